@@ -37,10 +37,10 @@ func (n *Node) newTableJobs() {
 		TopicConfig: n.catalog.Resolve, DialKafka: n.mirrors.local.Dial, SaveCatalog: n.streams.SaveCatalog,
 	})
 	n.rebuilds.Connect(map[rebuild.Kind]rebuild.Filler{rebuild.Capture: n.captures, rebuild.View: n.views, rebuild.Ingestion: n.ingestions})
-	n.tableService.CheckRenamesWith(n.captures.CheckRename)
-	n.tableService.EraseRebuildsWith(n.rebuilds.Erase)
-	n.tableService.BeforeColumnRemoval(n.ingestions.AwaitSavedProgress)
-	n.tableService.GetCaptureOffsetsWith(n.captures.Offsets)
+	n.tableService.DDL.CheckRenamesWith(n.captures.CheckRename)
+	n.tableService.Purges.EraseRebuildsWith(n.rebuilds.Erase)
+	n.tableService.DDL.BeforeColumnRemoval(n.ingestions.AwaitSavedProgress)
+	n.tableService.Plans.GetCaptureOffsetsWith(n.captures.Offsets)
 	n.tableService.ConnectViews(n.views)
 }
 

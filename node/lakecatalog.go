@@ -60,7 +60,7 @@ func (n *Node) serveLakeCatalog(ctx context.Context, tables lakecatalog.Tables) 
 	}
 	options.Exchange = n.httpGate.Exchange
 	options.Refresh = func(ctx context.Context, name string) error {
-		_, err := n.tableService.RefreshLake(ctx, protocol.OnLake{Named: protocol.Named{Name: name}})
+		_, err := n.tableService.Lakes.RefreshLake(ctx, protocol.OnLake{Named: protocol.Named{Name: name}})
 		return err
 	}
 	if c.Tables.LakeRole != "" {

@@ -156,7 +156,7 @@ func (n *Node) openTableService() {
 	}
 	options.IsSourceDropped = capture.IsSourceDropped
 	n.tableService = tableservice.New(options)
-	n.lakes.Connect(n.tablets, n.tableService)
+	n.lakes.Connect(n.tablets, n.tableService.Buckets)
 	n.objectTopics.Connect(n.tableService)
 	n.undo("the table service", func(context.Context) error {
 		n.tableService.Close()

@@ -125,7 +125,7 @@ func (s *session) alignTable(ctx context.Context, t *table, next *shape) (*table
 func (s *session) createTable(ctx context.Context, t *table, next *shape) (*tablecatalog.Table, error) {
 	options := protocol.Options{Buckets: s.def.Buckets, Lake: s.def.Lake, PrimaryKey: namesOf(next.key()), BucketKey: next.bucketKey()}
 	body := protocol.CreateTable{Named: protocol.Named{Name: t.Name}, Schema: schemaOf(next.fields(s.def.SoftDeletes)), Options: options}
-	if _, err := s.o.Tables.CreateTable(ctx, body); err != nil {
+	if _, err := s.o.Tables.DDL.CreateTable(ctx, body); err != nil {
 		return nil, err
 	}
 	t.Former = nil
@@ -210,7 +210,7 @@ func (s *session) alterColumns(ctx context.Context, stored *tablecatalog.Table, 
 	if len(a.Drop)+len(a.Rename) == 0 && a.Widen.Schema == nil && a.Add.Schema == nil {
 		return stored, nil
 	}
-	if _, err := s.o.Tables.AlterTable(ctx, protocol.AlterTable{Named: protocol.Named{Name: stored.Name}, Alteration: a}); err != nil {
+	if _, err := s.o.Tables.DDL.AlterTable(ctx, protocol.AlterTable{Named: protocol.Named{Name: stored.Name}, Alteration: a}); err != nil {
 		return nil, err
 	}
 	return s.o.Catalog.ByID(stored.ID)

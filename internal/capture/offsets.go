@@ -115,7 +115,7 @@ func (s *session) planMeasuring(writes []*tableWrite) func(context.Context) erro
 		defer cancel()
 		err := concurrently(s.log, len(measured), func(i int) error {
 			id := measured[i]
-			state, err := s.o.Tables.BucketState(ctx, tableservice.WireBucket(id)) // this node's metadata may be behind
+			state, err := s.o.Tables.Buckets.BucketState(ctx, tableservice.WireBucket(id)) // this node's metadata may be behind
 			offsets[id.Table][id.Bucket] = state.HighWatermark
 			return err
 		})
@@ -166,7 +166,7 @@ func (s *Service) Offsets(ctx context.Context, tables []*tablecatalog.Table, isF
 // askOwner adds to result what another node knows, and reports whether that has answered.
 func (s *Service) askOwner(ctx context.Context, name string, tables []*tablecatalog.Table, result protocol.CaptureOffsets) bool {
 	owner := s.o.Owner(s.o.Meta.View(), name)
-	nodes := s.o.Tables.OtherNodes()
+	nodes := s.o.Tables.Nodes.OtherNodes()
 	at := slices.IndexFunc(nodes, func(node protocol.Node) bool { return node.ID == owner })
 	if at < 0 {
 		return false
@@ -178,7 +178,7 @@ func (s *Service) askOwner(ctx context.Context, name string, tables []*tablecata
 	ctx, cancel := context.WithTimeout(ctx, ownerTimeout)
 	defer cancel()
 	var answer protocol.CaptureOffsets
-	if s.o.Tables.CallNode(ctx, nodes[at], protocol.ActionCaptureOffsets, request, &answer) != nil {
+	if s.o.Tables.Nodes.CallNode(ctx, nodes[at], protocol.ActionCaptureOffsets, request, &answer) != nil {
 		return false
 	}
 	maps.Copy(result.Tables, answer.Tables)

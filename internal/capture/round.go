@@ -149,7 +149,7 @@ func (s *session) drain(ctx context.Context) error {
 }
 
 func (w *tableWrite) run(ctx context.Context) error {
-	end, err := w.target.tables.BeginWrite(ctx, w.target.table.ID)
+	end, err := w.target.tables.Writes.BeginWrite(ctx, w.target.table.ID)
 	if err != nil {
 		return err
 	}

@@ -68,7 +68,7 @@ func (t *target) readPositions(ctx context.Context) ([]arrowbatch.SourceRange, e
 		barrier := tableservice.SourcedBatch{
 			Rows: rowcodec.Decode(t.schema, [][]byte{{}}), Changes: []byte{arrowbatch.UpdateBefore}, Source: t.sourceOf(arrowbatch.SourceRange{Last: -1}),
 		}
-		overlap, err := t.tables.AppendSourced(ctx, t.table, routing.Target{Bucket: int32(bucket)}, []tableservice.SourcedBatch{barrier})
+		overlap, err := t.tables.Writes.AppendSourced(ctx, t.table, routing.Target{Bucket: int32(bucket)}, []tableservice.SourcedBatch{barrier})
 		stored[bucket].Last = -1
 		if overlap != nil {
 			stored[bucket] = overlap.Ranges[0]
@@ -131,7 +131,7 @@ func (t *target) storeIn(ctx context.Context, bucket int32, changes []change) er
 			changes = changes[1:]
 			continue
 		}
-		overlap, err := t.tables.AppendSourced(ctx, t.table, routing.Target{Bucket: bucket}, t.batches(changes))
+		overlap, err := t.tables.Writes.AppendSourced(ctx, t.table, routing.Target{Bucket: bucket}, t.batches(changes))
 		switch {
 		case err == nil && overlap != nil: // the call has repeated a batch at a new leader
 			t.positions[bucket] = overlap.Ranges[0].Last
@@ -214,7 +214,7 @@ func (t *target) lookUpAll(ctx context.Context, keys []string, visit func(key st
 	if err != nil {
 		return err
 	}
-	lookup, err := t.tables.OpenLookup(ctx, protocol.Lookup{Op: protocol.OpLookup, Path: []string{now.Name}})
+	lookup, err := t.tables.Lookups.OpenLookup(ctx, protocol.Lookup{Op: protocol.OpLookup, Path: []string{now.Name}})
 	if err != nil {
 		return err
 	}

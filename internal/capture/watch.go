@@ -294,7 +294,7 @@ func (s *session) followRenames(ctx context.Context, named map[string]*pgsource.
 				return err
 			}
 			own := context.WithValue(ctx, ownRename{}, true)
-			_, err := s.o.Tables.RenameTable(own, protocol.RenameTable{Named: protocol.Named{Name: t.Name}, To: to, TableID: uint64(stored.ID)})
+			_, err := s.o.Tables.DDL.RenameTable(own, protocol.RenameTable{Named: protocol.Named{Name: t.Name}, To: to, TableID: uint64(stored.ID)})
 			if isRefusal(err) {
 				continue
 			}

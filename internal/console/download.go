@@ -65,13 +65,13 @@ func (r *request) downloadTable() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	plan, err := r.node.Tables.Plan(r.ctx, r.name, r.selection())
+	plan, err := r.node.Tables.Plans.Plan(r.ctx, r.name, r.selection())
 	if err != nil {
 		return nil, err
 	}
 	err = d.Begin(plan.Schema)
 	if err == nil {
-		err = r.node.Tables.Read(r.ctx, plan, func(rows arrow.RecordBatch, _ protocol.Batch) error {
+		err = r.node.Tables.Scans.Read(r.ctx, plan, func(rows arrow.RecordBatch, _ protocol.Batch) error {
 			if err := r.session.Authorize(auth.Read, tableResource(r.name)); err != nil {
 				return err
 			}

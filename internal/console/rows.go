@@ -82,7 +82,7 @@ func (r *request) getRows() (any, error) {
 		if err != nil {
 			return nil, err
 		}
-		state, err := r.node.Tables.BucketState(r.ctx, t.Buckets[index].Bucket)
+		state, err := r.node.Tables.Buckets.BucketState(r.ctx, t.Buckets[index].Bucket)
 		if err != nil {
 			return nil, err
 		}
@@ -94,7 +94,7 @@ func (r *request) getRows() (any, error) {
 		only, selection.Offset, selection.To = &t.Buckets[index].Bucket, &g.From, &g.End
 	}
 	selection.Limit = new(g.skip + pageRows + 1)
-	plan, err := r.node.Tables.Plan(r.ctx, r.name, selection)
+	plan, err := r.node.Tables.Plans.Plan(r.ctx, r.name, selection)
 	if err != nil {
 		return nil, err
 	}
@@ -102,7 +102,7 @@ func (r *request) getRows() (any, error) {
 		plan.Tickets = slices.DeleteFunc(plan.Tickets, func(t protocol.Scan) bool { return t.Bucket.String() != only.String() })
 	}
 	g.Columns = uuidtypes.Columns(plan.Schema)
-	return g, r.node.Tables.Read(r.ctx, plan, func(rows arrow.RecordBatch, _ protocol.Batch) error {
+	return g, r.node.Tables.Scans.Read(r.ctx, plan, func(rows arrow.RecordBatch, _ protocol.Batch) error {
 		g.add(rows)
 		return nil
 	})
@@ -116,7 +116,7 @@ func (r *request) lookup(t *protocol.Table, values []string, g *grid) error {
 	if err != nil {
 		return invalid("%v", err)
 	}
-	lookup, err := r.node.Tables.OpenLookup(r.ctx, protocol.Lookup{Path: []string{t.Name}})
+	lookup, err := r.node.Tables.Lookups.OpenLookup(r.ctx, protocol.Lookup{Path: []string{t.Name}})
 	if err != nil {
 		return err
 	}

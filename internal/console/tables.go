@@ -15,11 +15,11 @@ import (
 )
 
 func (r *request) describeTable(name string) (*protocol.Table, error) {
-	return r.node.Tables.DescribeTable(r.ctx, protocol.Named{Name: name})
+	return r.node.Tables.Catalog.DescribeTable(r.ctx, protocol.Named{Name: name})
 }
 
 func (r *request) listTables() (any, error) {
-	listed, err := r.node.Tables.ListTables(r.ctx, protocol.ListTables{})
+	listed, err := r.node.Tables.Catalog.ListTables(r.ctx, protocol.ListTables{})
 	tables := []object{}
 	for _, name := range listed.Names {
 		t, err := r.describeTable(name)
@@ -38,7 +38,7 @@ func (r *request) listTables() (any, error) {
 func (r *request) countRows() (any, error) {
 	names := []string{protocol.FullName(r.name)}
 	if r.name == "" {
-		listed, err := r.node.Tables.ListTables(r.ctx, protocol.ListTables{})
+		listed, err := r.node.Tables.Catalog.ListTables(r.ctx, protocol.ListTables{})
 		if err != nil {
 			return nil, err
 		}
@@ -56,7 +56,7 @@ func (r *request) countRows() (any, error) {
 			continue
 		}
 		group.Go(func() error {
-			counted, err := r.node.Tables.Count(ctx, name, protocol.Selection{})
+			counted, err := r.node.Tables.Plans.Count(ctx, name, protocol.Selection{})
 			if err != nil {
 				return err
 			}
@@ -109,7 +109,7 @@ func (r *request) getBuckets() (any, error) {
 	group.SetLimit(16)
 	for i, p := range t.Buckets {
 		group.Go(func() error {
-			state, err := r.node.Tables.BucketState(ctx, p.Bucket)
+			state, err := r.node.Tables.Buckets.BucketState(ctx, p.Bucket)
 			if err == nil {
 				buckets[i].BucketState = &state
 			}
@@ -123,6 +123,6 @@ func (r *request) getBuckets() (any, error) {
 func (r *request) getLake() (any, error) {
 	ctx, cancel := context.WithTimeout(r.ctx, 5*time.Second)
 	defer cancel()
-	status, err := r.node.Tables.DescribeLake(ctx, protocol.OnLake{Named: protocol.Named{Name: r.name}})
+	status, err := r.node.Tables.Lakes.DescribeLake(ctx, protocol.OnLake{Named: protocol.Named{Name: r.name}})
 	return object{"lake": status}, err
 }

@@ -20,7 +20,7 @@ func (s *service) checkRows(ctx context.Context, stream flight.FlightService_DoP
 	if err != nil {
 		return err
 	}
-	draft, err := s.o.Tables.OpenDraft(ctx, command.CreateTable, schema)
+	draft, err := s.o.Tables.Writes.OpenDraft(ctx, command.CreateTable, schema)
 	if err != nil {
 		return err
 	}

@@ -18,7 +18,7 @@ const unreadTimeout = 10 * time.Second
 
 // DoExchange is a tail, a lookup or a routing. A path descriptor is a lookup.
 func (s *service) DoExchange(stream flight.FlightService_DoExchangeServer) error {
-	ctx, cancel := s.o.Tables.UntilStopped(stream.Context())
+	ctx, cancel := s.o.Tables.Nodes.UntilStopped(stream.Context())
 	defer cancel()
 	in, first, err := s.receive(ctx, stream)
 	if err != nil {
@@ -42,7 +42,7 @@ func (s *service) DoExchange(stream flight.FlightService_DoExchangeServer) error
 			return err
 		}
 	}
-	lookup, err := s.o.Tables.OpenLookup(ctx, command)
+	lookup, err := s.o.Tables.Lookups.OpenLookup(ctx, command)
 	if err != nil {
 		return err
 	}

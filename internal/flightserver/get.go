@@ -33,7 +33,7 @@ func (s *service) readFile(stream grpc.ServerStream, text []byte) error {
 	if err != nil {
 		return err
 	}
-	return s.o.Tables.ReadFile(stream.Context(), ticket, fileOutput{output{stream}})
+	return s.o.Tables.Lakes.ReadFile(stream.Context(), ticket, fileOutput{output{stream}})
 }
 
 func (s *service) scan(stream grpc.ServerStream, text []byte) error {
@@ -45,7 +45,7 @@ func (s *service) scan(stream grpc.ServerStream, text []byte) error {
 	if !slices.Contains(metadata.ValueFromIncomingContext(ctx, protocol.AcceptCompressionHeader), "zstd") {
 		ctx = tableservice.WithoutZstd(ctx)
 	}
-	return s.o.Tables.Scan(ctx, ticket, output{stream})
+	return s.o.Tables.Scans.Scan(ctx, ticket, output{stream})
 }
 
 // output sends a scan to a client.

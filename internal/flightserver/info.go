@@ -27,7 +27,7 @@ func (s *service) plan(ctx context.Context, descriptor *flight.FlightDescriptor)
 	if err != nil {
 		return nil, err
 	}
-	p, err := s.o.Tables.Plan(ctx, name, read.Selection)
+	p, err := s.o.Tables.Plans.Plan(ctx, name, read.Selection)
 	if err == nil && read.StoredBatches {
 		p.KeepStoredBatches()
 	}
@@ -53,7 +53,7 @@ func (s *service) GetFlightInfo(ctx context.Context, descriptor *flight.FlightDe
 	if err != nil {
 		return nil, err
 	}
-	if err := s.o.Tables.Pin(ctx, p); err != nil {
+	if err := s.o.Tables.Plans.Pin(ctx, p); err != nil {
 		return nil, err
 	}
 	return s.flightInfo(descriptor, p), nil
@@ -67,7 +67,7 @@ func (s *service) flightInfo(descriptor *flight.FlightDescriptor, p *tableservic
 	if s.o.TLS {
 		scheme = "grpc+tls://"
 	}
-	for _, e := range s.o.Tables.Endpoints(p) {
+	for _, e := range s.o.Tables.Plans.Endpoints(p) {
 		endpoint := &flight.FlightEndpoint{Ticket: &flight.Ticket{Ticket: flightrpc.JSON(e.Ticket)}}
 		if e.Placement != nil {
 			endpoint.AppMetadata = flightrpc.JSON(e.Placement)
@@ -82,7 +82,7 @@ func (s *service) flightInfo(descriptor *flight.FlightDescriptor, p *tableservic
 
 // ListFlights lists all tables, or those of the database that the criteria name.
 func (s *service) ListFlights(criteria *flight.Criteria, stream flight.FlightService_ListFlightsServer) error {
-	return s.o.Tables.PlanAll(stream.Context(), string(criteria.Expression), func(p *tableservice.Plan) error {
+	return s.o.Tables.Plans.PlanAll(stream.Context(), string(criteria.Expression), func(p *tableservice.Plan) error {
 		database, table := protocol.SplitName(p.Table.Name)
 		return stream.Send(s.flightInfo(&flight.FlightDescriptor{Type: flight.DescriptorPATH, Path: []string{database, table}}, p))
 	})

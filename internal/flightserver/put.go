@@ -12,7 +12,7 @@ import (
 )
 
 func (s *service) DoPut(stream flight.FlightService_DoPutServer) error {
-	ctx, cancel := s.o.Tables.UntilStopped(stream.Context())
+	ctx, cancel := s.o.Tables.Nodes.UntilStopped(stream.Context())
 	defer cancel()
 	in, first, err := s.receive(ctx, stream)
 	if err != nil {
@@ -37,7 +37,7 @@ func (s *service) DoPut(stream flight.FlightService_DoPutServer) error {
 	if err != nil {
 		return err
 	}
-	draft, err := s.o.Tables.DraftOf(ctx, command, schema)
+	draft, err := s.o.Tables.Writes.DraftOf(ctx, command, schema)
 	if err != nil {
 		return err
 	}
@@ -48,7 +48,9 @@ func (s *service) DoPut(stream flight.FlightService_DoPutServer) error {
 		Routed:   func(r protocol.Routed) { results.push(flightrpc.JSON(r)) },
 		Failed:   cancel,
 	}
-	open := func() (*tableservice.Writer, error) { return s.o.Tables.OpenWriter(ctx, command, schema, options) }
+	open := func() (*tableservice.Writer, error) {
+		return s.o.Tables.Writes.OpenWriter(ctx, command, schema, options)
+	}
 	write := func(writer *tableservice.Writer, batch input) error {
 		info, err := parse[protocol.PutBatch](batch.metadata)
 		if err != nil && command.Op == protocol.OpAppend {

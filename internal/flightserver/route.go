@@ -15,7 +15,7 @@ func (s *service) route(ctx context.Context, stream flight.FlightService_DoExcha
 	if err != nil {
 		return err
 	}
-	router, err := s.o.Tables.OpenRouter(ctx, command)
+	router, err := s.o.Tables.Writes.OpenRouter(ctx, command)
 	if err != nil {
 		return err
 	}

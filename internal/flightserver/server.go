@@ -58,6 +58,7 @@ type Server struct {
 type service struct {
 	flight.BaseFlightServer
 	o        Options
+	actions  map[string]Action // of the table service
 	decoding *budget.Budget
 	buffers  *bufpool.Pool // for the batches of writes
 	sql      *sqlserver.Server
@@ -72,6 +73,7 @@ func New(o Options) *Server {
 func newServer(o Options, offer func(*service) flightpb.FlightServiceServer) *Server {
 	o.Log = ratelog.New(o.Log) // clients can cause its lines at will
 	s := &service{o: o, decoding: o.Memory.NewBudget(memplan.Decoding), buffers: bufpool.New(o.Memory.Bytes(memplan.IdleBuffers)), sql: o.SQL}
+	s.actions = tableActions(o.Tables)
 	server := &Server{service: s, health: health.NewServer(), grpc: grpc.NewServer(slices.Concat([]grpc.ServerOption{
 		grpc.ForceServerCodecV2(flightrpc.Codec{}), grpc.WaitForHandlers(true),
 		grpc.ReadBufferSize(flightrpc.BufferBytes), grpc.WriteBufferSize(flightrpc.BufferBytes),

@@ -46,7 +46,7 @@ func (r *request) getRows() error {
 // lookUp begins the output anew.
 func (r *request) lookUp(ctx context.Context, out *output) (tableservice.Found, error) {
 	database, table := protocol.SplitName(r.http.PathValue("table"))
-	lookup, err := r.o.Tables.OpenLookup(ctx, protocol.Lookup{Op: protocol.OpLookup, Path: []string{database, table}})
+	lookup, err := r.o.Tables.Lookups.OpenLookup(ctx, protocol.Lookup{Op: protocol.OpLookup, Path: []string{database, table}})
 	if err != nil {
 		return tableservice.Found{}, err
 	}

@@ -87,7 +87,7 @@ func (s *Service) hasStored(ctx context.Context, d *definition, spans []Span) bo
 		return false
 	}
 	return !slices.ContainsFunc(spans, func(span Span) bool {
-		state, err := s.o.Tables.BucketState(auth.WithoutSession(ctx), protocol.Bucket{Topic: d.Topic, Bucket: span.Partition})
+		state, err := s.o.Tables.Buckets.BucketState(auth.WithoutSession(ctx), protocol.Bucket{Topic: d.Topic, Bucket: span.Partition})
 		return err != nil || state.HighWatermark < p.position(span.Partition).Next
 	})
 }

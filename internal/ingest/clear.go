@@ -76,7 +76,7 @@ func (c clearer) clearBuckets(ctx context.Context) error {
 			return err
 		}
 	}
-	described, err := c.run.o.Tables.DescribeTable(ctx, protocol.Named{Name: table.Name})
+	described, err := c.run.o.Tables.Catalog.DescribeTable(ctx, protocol.Named{Name: table.Name})
 	if err != nil {
 		return err
 	}

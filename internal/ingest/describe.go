@@ -177,7 +177,7 @@ func (s *Service) ends(ctx context.Context, d *definition) []int64 {
 		if d.Lost[b.Bucket] != "" {
 			return nil
 		}
-		if state, err := s.o.Tables.BucketState(ctx, b); err == nil {
+		if state, err := s.o.Tables.Buckets.BucketState(ctx, b); err == nil {
 			ends[b.Bucket] = state.HighWatermark
 		}
 		return nil

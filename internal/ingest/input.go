@@ -33,7 +33,7 @@ func (in input) state(ctx context.Context, partition int32) (protocol.BucketStat
 	if _, err := in.topic(); err != nil {
 		return protocol.BucketState{}, err
 	}
-	return in.worker.o.Tables.BucketState(ctx, in.bucket(partition))
+	return in.worker.o.Tables.Buckets.BucketState(ctx, in.bucket(partition))
 }
 
 // scan reads a partition at its leader.

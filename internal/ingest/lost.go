@@ -56,7 +56,7 @@ func (in input) isCompacted() bool {
 // endsEarly explains a partition whose state ends before what was read. The state of a new leader can be behind for a moment, but
 // such a leader answers no search by time.
 func (in input) endsEarly(ctx context.Context, partition int32, read int64) error {
-	end, err := in.worker.o.Tables.OffsetForTimestamp(ctx, in.bucket(partition), math.MaxInt64)
+	end, err := in.worker.o.Tables.Buckets.OffsetForTimestamp(ctx, in.bucket(partition), math.MaxInt64)
 	switch {
 	case err != nil:
 		return err

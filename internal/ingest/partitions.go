@@ -102,7 +102,7 @@ func (f *follower) bucketProbe(table *tablecatalog.Table, to routing.Target) pro
 		}
 		ctx, cancel := context.WithTimeout(auth.WithoutSession(ctx), tableservice.CallTimeout)
 		defer cancel()
-		if _, err := f.o.Tables.BucketState(ctx, bucket); err != nil {
+		if _, err := f.o.Tables.Buckets.BucketState(ctx, bucket); err != nil {
 			return atBucket(table, to, err)
 		}
 		return nil

@@ -57,14 +57,14 @@ func (s *Service) resolve(ctx context.Context, d *definition, topic *meta.Topic,
 }
 
 func (s *Service) offsetAt(ctx context.Context, b protocol.Bucket, place protocol.Place) (int64, error) {
-	state, err := s.o.Tables.BucketState(ctx, b)
+	state, err := s.o.Tables.Buckets.BucketState(ctx, b)
 	if err != nil {
 		return 0, err
 	}
 	offset := state.LogStart
 	switch {
 	case place.Timestamp != nil:
-		return s.o.Tables.OffsetForTimestamp(ctx, b, *place.Timestamp)
+		return s.o.Tables.Buckets.OffsetForTimestamp(ctx, b, *place.Timestamp)
 	case place.BeforeEnd != nil:
 		offset = max(offset, state.HighWatermark-*place.BeforeEnd)
 	case place.Offset != nil:

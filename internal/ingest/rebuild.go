@@ -197,7 +197,7 @@ func (s *Service) refillStart(ctx context.Context, d *definition, allowLoss bool
 	}
 	start := make([]position, topic.Partitions())
 	err = eachPartition(topic, func(b protocol.Bucket) error {
-		state, err := s.o.Tables.BucketState(ctx, b)
+		state, err := s.o.Tables.Buckets.BucketState(ctx, b)
 		if err != nil {
 			return fmt.Errorf("partition %d: %w", b.Bucket, err)
 		}

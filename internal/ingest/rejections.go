@@ -184,7 +184,7 @@ func (s *rejections) scanTo(ctx context.Context, partition int32, to int64) erro
 		}
 	}
 	if elsewhereMs < math.MaxInt64 {
-		offset, err := s.run.o.Tables.OffsetForTimestamp(ctx, s.run.input.bucket(partition), max(elsewhereMs, 0))
+		offset, err := s.run.o.Tables.Buckets.OffsetForTimestamp(ctx, s.run.input.bucket(partition), max(elsewhereMs, 0))
 		if err != nil {
 			return err
 		}

@@ -107,7 +107,7 @@ func (p replayer) ReadTopic(ctx context.Context, sinceMs int64, first map[int32]
 		if err != nil {
 			return err
 		}
-		from, err := p.run.o.Tables.OffsetForTimestamp(ctx, in.bucket(partition), sinceMs)
+		from, err := p.run.o.Tables.Buckets.OffsetForTimestamp(ctx, in.bucket(partition), sinceMs)
 		if err != nil {
 			return err
 		}

@@ -157,5 +157,5 @@ func (f *follower) beginRound(ctx context.Context) (end func(), err error) {
 	if f.def.TableID == 0 {
 		return func() {}, nil
 	}
-	return f.o.Tables.BeginWrite(ctx, f.def.TableID)
+	return f.o.Tables.Writes.BeginWrite(ctx, f.def.TableID)
 }

@@ -99,7 +99,7 @@ func (c *sourceKeyCheck) lookUp(ctx context.Context, columns []string) error {
 
 // scanFor notes the stored rows with some keys of the source, for which the table has no index.
 func (c *sourceKeyCheck) scanFor(ctx context.Context, wanted map[string]bool) error {
-	described, err := c.tables.DescribeTable(ctx, protocol.Named{Name: c.table.Name})
+	described, err := c.tables.Catalog.DescribeTable(ctx, protocol.Named{Name: c.table.Name})
 	if err != nil {
 		return err
 	}

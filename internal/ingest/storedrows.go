@@ -22,7 +22,7 @@ const lookupKeys = 256
 
 // lookUp visits the stored rows that have some primary keys, or begin with them. The rows are valid only during the visit.
 func lookUp(ctx context.Context, tables *tableservice.Service, table *tablecatalog.Table, keys arrow.RecordBatch, visit func(arrow.RecordBatch)) error {
-	lookup, err := tables.OpenLookup(ctx, protocol.Lookup{Op: protocol.OpLookup, Path: []string{table.Name}})
+	lookup, err := tables.Lookups.OpenLookup(ctx, protocol.Lookup{Op: protocol.OpLookup, Path: []string{table.Name}})
 	if err != nil {
 		return err
 	}
@@ -119,5 +119,5 @@ func (r *run) appendFirst(ctx context.Context, table *tablecatalog.Table, to rou
 	for i := range batches {
 		batches[i].Source = source
 	}
-	return r.o.Tables.AppendSourced(ctx, table, to, batches)
+	return r.o.Tables.Writes.AppendSourced(ctx, table, to, batches)
 }

@@ -34,7 +34,7 @@ func (r *run) bind(ctx context.Context, records []convert.Record) (plan, error) 
 	if err := r.checkOptions(first.definition.Options, first.definition.Schema.Schema); err != nil {
 		return plan{}, err
 	}
-	_, err = r.o.Tables.CreateTable(ctx, first.definition)
+	_, err = r.o.Tables.DDL.CreateTable(ctx, first.definition)
 	switch {
 	case err == nil, errors.Is(err, tablecatalog.ErrExists):
 		return r.bind(ctx, records)
@@ -217,7 +217,7 @@ func (s storedTable) table() (*tablecatalog.Table, error) {
 func (s storedTable) alter(ctx context.Context, table *tablecatalog.Table, growth *convert.Growth) error {
 	name := protocol.Named{Name: table.Name}
 	if table.Options.AddColumns && !growth.Widens {
-		_, err := s.o.Tables.AddColumns(ctx, protocol.AddColumns{Named: name, Schema: protocol.Schema{Schema: growth.Input}})
+		_, err := s.o.Tables.DDL.AddColumns(ctx, protocol.AddColumns{Named: name, Schema: protocol.Schema{Schema: growth.Input}})
 		return err
 	}
 	if table.Options.AddColumns && growth.Inferred {
@@ -226,7 +226,7 @@ func (s storedTable) alter(ctx context.Context, table *tablecatalog.Table, growt
 		}
 		ctx = auth.WithoutSession(ctx)
 	}
-	_, err := s.o.Tables.AlterTable(ctx, protocol.AlterTable{Named: name, Alteration: growth.Alteration})
+	_, err := s.o.Tables.DDL.AlterTable(ctx, protocol.AlterTable{Named: name, Alteration: growth.Alteration})
 	if err == nil {
 		return nil
 	}

@@ -144,7 +144,7 @@ func (w *write) send(ctx context.Context, b bucketRows) (overlap *arrowbatch.Sou
 		}
 		batches = append(batches, batch)
 	}
-	return w.run.o.Tables.AppendSourced(ctx, w.table, b.to, batches)
+	return w.run.o.Tables.Writes.AppendSourced(ctx, w.table, b.to, batches)
 }
 
 // changesOf returns the change types and omitted columns of rows. A column with Debezium's placeholder keeps its stored value.

@@ -18,7 +18,7 @@ var awaitPoll = backoff.Policy{Min: 100 * time.Millisecond, Max: 100 * time.Mill
 // Await returns once a view has everything that was written to its sources before the call, and a view that is being built beside it
 // has replaced it. It fails if the view is paused or stopped before that.
 func (s *Service) Await(ctx context.Context, body protocol.Named) (*protocol.View, error) {
-	ctx, cancel := s.o.Tables.UntilStopped(ctx)
+	ctx, cancel := s.o.Tables.Nodes.UntilStopped(ctx)
 	defer cancel()
 	t, _, err := s.find(ctx, body.Name, auth.Describe)
 	if err != nil {

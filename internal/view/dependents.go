@@ -52,7 +52,7 @@ func (s *Service) viewsWith(matches func(*definition) bool) (found []dependent, 
 
 // mention names a view only to those who may describe it.
 func (s *Service) mention(ctx context.Context, name string) string {
-	if !s.o.Tables.May(ctx, auth.Describe, name) {
+	if !s.o.Tables.Access.May(ctx, auth.Describe, name) {
 		return "a view that you may not describe"
 	}
 	return fmt.Sprintf("view %q", name)
@@ -101,7 +101,7 @@ func (s *Service) Purge(ctx context.Context, t *tablecatalog.Table) (left []stri
 			left = append(left, fmt.Sprintf("view %q is paused or stopped, and may have deleted rows; mend or delete it, and purge again", v.name))
 			continue
 		}
-		result, err := s.o.Tables.PurgeTable(ctx, protocol.Named{Name: v.name})
+		result, err := s.o.Tables.Purges.PurgeTable(ctx, protocol.Named{Name: v.name})
 		if err != nil {
 			return nil, fmt.Errorf("view %q: %w", v.name, err)
 		}

@@ -79,9 +79,9 @@ func (s *Service) ask(ctx context.Context, owner int32, request FailuresRequest)
 	case supervisor.NoOwner:
 		return result, errors.New("no node can run it")
 	}
-	for _, node := range s.o.Tables.OtherNodes() {
+	for _, node := range s.o.Tables.Nodes.OtherNodes() {
 		if node.ID == owner {
-			err := s.o.Tables.CallNode(ctx, node, protocol.ActionViewFailures, request, &result)
+			err := s.o.Tables.Nodes.CallNode(ctx, node, protocol.ActionViewFailures, request, &result)
 			return result, err
 		}
 	}
@@ -228,7 +228,7 @@ func (s *Service) List(ctx context.Context, _ struct{}) (protocol.Views, error) 
 	asked := answers{}
 	for id := range definedIDs(state) {
 		t, err := s.o.Catalog.ByID(id)
-		if err != nil || t.Lifecycle.Owner != "" || !s.o.Tables.May(ctx, auth.Describe, t.Name) {
+		if err != nil || t.Lifecycle.Owner != "" || !s.o.Tables.Access.May(ctx, auth.Describe, t.Name) {
 			continue
 		}
 		d, err := loadDefinition(state, id)

@@ -55,7 +55,7 @@ func (s *Service) hasSameEnds(ctx context.Context, positions []position) bool {
 	defer cancel()
 	for _, p := range positions {
 		for b, known := range p.Buckets {
-			end, err := s.o.Tables.HighWatermark(ctx, p.id(b))
+			end, err := s.o.Tables.Buckets.HighWatermark(ctx, p.id(b))
 			if err != nil || end != known.End {
 				return false
 			}

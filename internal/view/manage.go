@@ -27,7 +27,7 @@ const (
 )
 
 func (s *Service) mayReadSources(ctx context.Context, d *definition) bool {
-	return !slices.ContainsFunc(d.Planned.Sources, func(name string) bool { return !s.o.Tables.May(ctx, auth.Read, name) })
+	return !slices.ContainsFunc(d.Planned.Sources, func(name string) bool { return !s.o.Tables.Access.May(ctx, auth.Read, name) })
 }
 
 // find authorizes operations on a view before it looks the name up.
@@ -320,5 +320,5 @@ func (s *Service) Delete(ctx context.Context, body protocol.Named) (struct{}, er
 	if _, _, err := s.find(ctx, body.Name, auth.Delete); err != nil {
 		return struct{}{}, err
 	}
-	return struct{}{}, s.o.Tables.DropTable(ctx, body)
+	return struct{}{}, s.o.Tables.DDL.DropTable(ctx, body)
 }

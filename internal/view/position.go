@@ -160,7 +160,7 @@ func (s *Service) observe(ctx context.Context, t *tablecatalog.Table) (observed,
 			if err != nil {
 				return o, err
 			}
-			end, err := s.o.Tables.HighWatermark(ctx, o.id(b))
+			end, err := s.o.Tables.Buckets.HighWatermark(ctx, o.id(b))
 			if err != nil {
 				return o, err
 			}
@@ -186,7 +186,7 @@ func (s *Service) observeSources(ctx context.Context, d *definition) (sources ma
 		if err != nil {
 			return nil, false, err
 		}
-		if s.o.Tables.IsSourceDropped(name) {
+		if s.o.Tables.Catalog.IsSourceDropped(name) {
 			return nil, false, invalid("its source %q was dropped or renamed in PostgreSQL; give the view another query with 'tidemark view alter', or delete it", name)
 		}
 		upstream, err := loadCheckpoint(s.o.Meta.View(), t.ID) // first, so that the buckets have reached it
@@ -246,7 +246,7 @@ func (s *Service) endAtCommits(ctx context.Context, sources map[string]observed,
 	if len(names) == 0 {
 		return nil
 	}
-	commits, err := s.o.Tables.CaptureOffsets(ctx, protocol.OnTables{Names: names})
+	commits, err := s.o.Tables.Plans.CaptureOffsets(ctx, protocol.OnTables{Names: names})
 	if err != nil {
 		return err
 	}

@@ -81,7 +81,7 @@ func (w *worker) append(ctx context.Context, t *tablecatalog.Table, batches map[
 	for number, some := range batches {
 		writes.Go(func() error {
 			return supervisor.Guard(w.o.Log, func() error {
-				overlap, err := w.o.Tables.AppendSourced(ctx, t, routing.Target{Bucket: number}, some)
+				overlap, err := w.o.Tables.Writes.AppendSourced(ctx, t, routing.Target{Bucket: number}, some)
 				if err == nil && overlap != nil {
 					return errOtherOwner
 				}
@@ -213,7 +213,7 @@ func (w *writer) close(ctx context.Context) (position, error) {
 	defer cancel()
 	for number := range w.written {
 		b := bucket{partition: meta.NoPartition, number: number}
-		state, err := w.worker.o.Tables.BucketState(ctx, tableservice.WireBucket(w.position.id(b))) // this node's metadata may be behind
+		state, err := w.worker.o.Tables.Buckets.BucketState(ctx, tableservice.WireBucket(w.position.id(b))) // this node's metadata may be behind
 		if err != nil {
 			w.worker.claimed = 0
 			return w.position, err

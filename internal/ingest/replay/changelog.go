@@ -50,7 +50,7 @@ func (c *changelog) readAll(ctx context.Context) error {
 		}
 	}
 	return c.eachBucket(ctx, c.table, func(ctx context.Context, to routing.Target, bucket protocol.Bucket) error {
-		state, err := c.job.Errors.Tables.BucketState(ctx, bucket)
+		state, err := c.job.Errors.Tables.Buckets.BucketState(ctx, bucket)
 		if err != nil {
 			return err
 		}
@@ -82,7 +82,7 @@ func (c *changelog) readOn(ctx context.Context, written []routing.Target) error 
 		if !isWritten[to] {
 			return nil
 		}
-		state, err := c.job.Errors.Tables.BucketState(ctx, bucket)
+		state, err := c.job.Errors.Tables.Buckets.BucketState(ctx, bucket)
 		if err != nil {
 			return err
 		}
@@ -108,7 +108,7 @@ func (c *changelog) readOn(ctx context.Context, written []routing.Target) error 
 
 func (c *changelog) eachBucket(ctx context.Context, table *tablecatalog.Table, visit func(context.Context, routing.Target, protocol.Bucket) error) error {
 	ctx = auth.WithoutSession(ctx) // the keys are not shown to the creator
-	described, err := c.job.Errors.Tables.DescribeTable(ctx, protocol.Named{Name: table.Name})
+	described, err := c.job.Errors.Tables.Catalog.DescribeTable(ctx, protocol.Named{Name: table.Name})
 	if err != nil {
 		return err
 	}
@@ -133,7 +133,7 @@ func (c *changelog) scan(ctx context.Context, table *tablecatalog.Table, bucket 
 
 // trimmedUntil returns a time after which a bucket's changelog has every change, or 0 if it has all from an offset on.
 func (c *changelog) trimmedUntil(ctx context.Context, table *tablecatalog.Table, bucket protocol.Bucket, from int64) (int64, error) {
-	state, err := c.job.Errors.Tables.BucketState(ctx, bucket)
+	state, err := c.job.Errors.Tables.Buckets.BucketState(ctx, bucket)
 	if err != nil || state.LogStart <= from {
 		return 0, err
 	}

@@ -103,7 +103,7 @@ func TestAnErrorsTableGainsCodesOnlyOnceEveryNodeKnowsThem(t *testing.T) {
 
 		// A user's change of the table stops neither writes nor replays.
 		drop := protocol.AlterTable{Named: protocol.Named{Name: "t_errors"}, Alteration: protocol.Alteration{Drop: []string{codeColumn}}}
-		_, err = r.errors.Tables.AlterTable(r.ctx, drop)
+		_, err = r.errors.Tables.DDL.AlterTable(r.ctx, drop)
 		require.NoError(t, err)
 		r.produce(0, event{key: 3, width: 2})
 		r.width = 1
@@ -115,7 +115,7 @@ func TestAConditionalWriteNeedsASourceAndAPrimaryKey(t *testing.T) {
 	for _, options := range []protocol.Options{keyed, {Buckets: 1}} {
 		withRig(t, meta.LevelRebuild, options, func(r *rig) {
 			e := r.produce(0, event{key: 1, width: 1})
-			w, err := r.errors.Tables.OpenWriter(r.ctx, protocol.Put{Op: protocol.OpAppend, Bucket: new(r.bucket())}, rowSchema, tableservice.WriterOptions{})
+			w, err := r.errors.Tables.Writes.OpenWriter(r.ctx, protocol.Put{Op: protocol.OpAppend, Bucket: new(r.bucket())}, rowSchema, tableservice.WriterOptions{})
 			require.NoError(t, err)
 			refusals := []error{w.Write(r.ctx, tableservice.Input{Rows: r.rowsOf([]*event{e}), PutBatch: protocol.PutBatch{UnchangedSince: new(int64)}})}
 			_ = w.Close() // it may repeat the refusal
@@ -126,7 +126,7 @@ func TestAConditionalWriteNeedsASourceAndAPrimaryKey(t *testing.T) {
 				require.Equal(t, tableservice.Invalid, tableservice.KindOf(err))
 				require.ErrorContains(t, err, "unchanged_since needs a source and a primary key")
 			}
-			state, err := r.errors.Tables.BucketState(r.ctx, r.bucket())
+			state, err := r.errors.Tables.Buckets.BucketState(r.ctx, r.bucket())
 			require.NoError(t, err)
 			require.Zero(t, state.HighWatermark)
 		})

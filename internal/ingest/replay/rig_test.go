@@ -139,7 +139,7 @@ func (r *rig) overwrite(e event) {
 	if e.deletes {
 		rows = arrowtest.Rows(r.t, arrowtest.Schema("k int64"), fmt.Sprintf("[%d]", e.key))
 	}
-	w, err := r.errors.Tables.OpenWriter(r.ctx, command, rows.Schema(), tableservice.WriterOptions{})
+	w, err := r.errors.Tables.Writes.OpenWriter(r.ctx, command, rows.Schema(), tableservice.WriterOptions{})
 	require.NoError(r.t, err)
 	require.NoError(r.t, w.Write(r.ctx, tableservice.Input{Rows: rows}))
 	require.NoError(r.t, w.Close())
@@ -167,7 +167,7 @@ func (r *rig) append(ctx context.Context, source uint64, events []*event, unchan
 				batch.Changes = append(batch.Changes, arrowbatch.Insert)
 			}
 		}
-		overlap, err := r.errors.Tables.AppendSourced(ctx, r.table, routing.Target{}, []tableservice.SourcedBatch{batch})
+		overlap, err := r.errors.Tables.Writes.AppendSourced(ctx, r.table, routing.Target{}, []tableservice.SourcedBatch{batch})
 		if err != nil || overlap == nil {
 			return err
 		}

@@ -108,7 +108,7 @@ func (e ErrorsTable) open(ctx context.Context, name string, batch arrow.RecordBa
 			batch = withoutCode(batch)
 		}
 		options := protocol.Options{PrimaryKey: primaryKey, Merge: protocol.MergeFirst, RetentionMs: changelogTime.Milliseconds()}
-		_, err = e.Tables.CreateTable(ctx, protocol.CreateTable{Named: named, Schema: protocol.Schema{Schema: batch.Schema()}, Options: options})
+		_, err = e.Tables.DDL.CreateTable(ctx, protocol.CreateTable{Named: named, Schema: protocol.Schema{Schema: batch.Schema()}, Options: options})
 		if err == nil || errors.Is(err, tablecatalog.ErrExists) {
 			t, err = e.Catalog.Table(name)
 		}
@@ -127,7 +127,7 @@ func (e ErrorsTable) open(ctx context.Context, name string, batch arrow.RecordBa
 		return nil, err
 	}
 	added := arrow.NewSchema([]arrow.Field{{Name: codeColumn, Type: arrow.BinaryTypes.String, Nullable: true}}, nil)
-	_, err = e.Tables.AlterTable(auth.WithoutSession(ctx), protocol.AlterTable{Named: named, Alteration: protocol.Alteration{Add: protocol.Schema{Schema: added}}})
+	_, err = e.Tables.DDL.AlterTable(auth.WithoutSession(ctx), protocol.AlterTable{Named: named, Alteration: protocol.Alteration{Add: protocol.Schema{Schema: added}}})
 	if err != nil && tableservice.KindOf(err) != tableservice.Invalid { // another writer may have been first
 		return nil, err
 	}
@@ -142,7 +142,7 @@ func hasCodes(schema *arrow.Schema) bool {
 func (e ErrorsTable) put(ctx context.Context, name string, command protocol.Put, batch arrow.RecordBatch) error {
 	command.Op = protocol.OpAppendTable
 	command.Path = []string{name}
-	writer, err := e.Tables.OpenWriter(ctx, command, batch.Schema(), tableservice.WriterOptions{})
+	writer, err := e.Tables.Writes.OpenWriter(ctx, command, batch.Schema(), tableservice.WriterOptions{})
 	if err != nil {
 		return err
 	}

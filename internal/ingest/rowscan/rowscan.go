@@ -22,7 +22,7 @@ func Bucket(ctx context.Context, tables *tableservice.Service, ticket protocol.S
 	defer cancel()
 	ticket.Forward = true
 	out := &output{begin: begin, visit: visit}
-	err := tables.Scan(ctx, ticket, out)
+	err := tables.Scans.Scan(ctx, ticket, out)
 	if out.satisfied {
 		return nil
 	}

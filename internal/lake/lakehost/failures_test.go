@@ -37,14 +37,14 @@ func TestALostFileHoldsUpOnlyTheMergesOfItsBucket(t *testing.T) {
 			r.write(fmt.Sprintf("[1,%d] [3,%d]", n, n))
 			r.sync()
 		}
-		require.NoError(r, r.DropPartition(r.ctx, protocol.NamedPartition{Named: tableT, Key: "day=2"}))
+		require.NoError(r, r.DDL.DropPartition(r.ctx, protocol.NamedPartition{Named: tableT, Key: "day=2"}))
 		r.pass(settle)
 		require.Equal(r, map[string]int{"1": 6, "3": 1}, r.filesByPartition())
 		require.Len(r, r.files(".parquet"), 6, "unused files are deleted")
 		require.Regexp(r, "^maintaining bucket 0 of partition day=1: "+lost+"[^\n]*$", r.sync().Error)
 		require.True(r, r.host.States()[0].Failing)
 
-		require.NoError(r, r.DropPartition(r.ctx, protocol.NamedPartition{Named: tableT, Key: "day=1"}))
+		require.NoError(r, r.DDL.DropPartition(r.ctx, protocol.NamedPartition{Named: tableT, Key: "day=1"}))
 		r.pass(settle)
 		require.Empty(r, r.status().Error)
 	})
@@ -73,7 +73,7 @@ func TestABucketWithoutALeaderDoesNotCostTheOthersTheirFreshness(t *testing.T) {
 	options.Buckets = 2
 	options.BucketKey = []string{"n"}
 	run(t, options, func(r *rig) {
-		r.host.Connect(r.node.Host, silentLeader{leaders: r.Service, bucket: 1})
+		r.host.Connect(r.node.Host, silentLeader{leaders: r.Buckets, bucket: 1})
 		r.pass(5 * time.Minute)
 		seen := 0
 		for range 3 {

@@ -18,7 +18,7 @@ import (
 
 func (r *rig) planFiles() protocol.FilePlan {
 	r.Helper()
-	plan, err := r.PlanFiles(r.ctx, protocol.PlanFiles{OnLake: protocol.OnLake{Named: tableT}})
+	plan, err := r.Lakes.PlanFiles(r.ctx, protocol.PlanFiles{OnLake: protocol.OnLake{Named: tableT}})
 	require.NoError(r, err)
 	return plan
 }
@@ -43,7 +43,7 @@ func (o *received) Send(b tableservice.Batch) error {
 func (r *rig) tailOf(plan protocol.FilePlan) string {
 	var out received
 	for _, ticket := range plan.Tickets {
-		require.NoError(r, r.Scan(r.ctx, ticket, &out))
+		require.NoError(r, r.Scans.Scan(r.ctx, ticket, &out))
 	}
 	var texts []string
 	for _, rows := range out.batches {
@@ -54,7 +54,7 @@ func (r *rig) tailOf(plan protocol.FilePlan) string {
 
 func (r *rig) readFile(name string, offset, length int64) (data []byte, err error) {
 	var out received
-	err = r.ReadFile(r.ctx, protocol.ReadFile{Table: uint64(r.table().ID), File: name, Offset: offset, Length: length}, &out)
+	err = r.Lakes.ReadFile(r.ctx, protocol.ReadFile{Table: uint64(r.table().ID), File: name, Offset: offset, Length: length}, &out)
 	for _, rows := range out.batches {
 		data = append(data, rows.Column(0).(*array.Binary).Value(0)...)
 	}
@@ -144,7 +144,7 @@ func TestFilesStayWhileAClientHoldsThemAndOthersGo(t *testing.T) {
 		for _, row := range []string{"[2,1]", "[3,1]", "[4,1]"} { // each replaces the only file
 			r.write(row)
 			r.pass(tableservice.FileHold / 2)
-			require.NoError(r, r.HoldFiles(r.ctx, hold))
+			require.NoError(r, r.Lakes.HoldFiles(r.ctx, hold))
 		}
 		_, err := r.readFile(plan.Files[0].Name, 0, 1)
 		require.NoError(r, err)
@@ -154,6 +154,6 @@ func TestFilesStayWhileAClientHoldsThemAndOthersGo(t *testing.T) {
 		_, err = r.readFile(plan.Files[0].Name, 0, 1)
 		require.ErrorContains(r, err, "run the statement again")
 		hold.Version = math.MaxInt64
-		require.Equal(r, tableservice.NotFound, tableservice.KindOf(r.HoldFiles(r.ctx, hold)))
+		require.Equal(r, tableservice.NotFound, tableservice.KindOf(r.Lakes.HoldFiles(r.ctx, hold)))
 	})
 }

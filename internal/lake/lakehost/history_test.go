@@ -41,7 +41,7 @@ func TestOpenLakesCountAgainstTheirMemoryUntilTheyAreDropped(t *testing.T) {
 		r.sync()
 		open := r.host.listBytes.Load()
 		require.Greater(r, open, int64(3000))
-		require.NoError(r, r.DropTable(r.ctx, tableT))
+		require.NoError(r, r.DDL.DropTable(r.ctx, tableT))
 		r.pass(freshness)
 		require.Zero(r, r.host.listBytes.Load())
 	})

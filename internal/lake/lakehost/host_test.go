@@ -135,11 +135,11 @@ func TestFilterSkipsFilesOfTheLake(t *testing.T) {
 	run(t, logOptions(), func(r *rig) {
 		r.write("[1,1] [1,2]")
 		r.pass(settle)
-		counted, err := r.Count(r.ctx, "t", protocol.Selection{Filter: "n > 2"})
+		counted, err := r.Plans.Count(r.ctx, "t", protocol.Selection{Filter: "n > 2"})
 		require.NoError(r, err)
 		require.Zero(r, counted.Rows)
 		require.EqualValues(r, 1, counted.FilesSkipped)
-		counted, err = r.Count(r.ctx, "t", protocol.Selection{Filter: "n > 1"})
+		counted, err = r.Plans.Count(r.ctx, "t", protocol.Selection{Filter: "n > 1"})
 		require.NoError(r, err)
 		require.EqualValues(r, 1, counted.Rows)
 	})
@@ -152,7 +152,7 @@ func TestScanGoesOnWhenItsRowsLeaveTheLog(t *testing.T) {
 			require.NoError(r, r.put(protocol.Put{}, array.NewRecordBatch(dayAndN, []arrow.Array{zeros, zeros}, 1<<16)))
 		}
 		var count int64
-		require.NoError(r, r.Read(r.ctx, r.plan(protocol.Selection{}), func(rows arrow.RecordBatch, _ protocol.Batch) error {
+		require.NoError(r, r.Scans.Read(r.ctx, r.plan(protocol.Selection{}), func(rows arrow.RecordBatch, _ protocol.Batch) error {
 			if count == 0 {
 				require.NoError(r, r.alter(protocol.Alteration{Lake: new(true), LogRetentionMs: new(int64(1))}))
 				r.pass(freshness)
@@ -179,7 +179,7 @@ func TestLogKeepsWhatTheLakeLacksAndTheErrorIsShown(t *testing.T) {
 		require.EqualValues(r, 2, status.LagRows)
 		require.GreaterOrEqual(r, status.LagMs, settle.Milliseconds())
 		require.True(r, r.host.States()[0].Failing)
-		_, err := r.SyncTable(r.ctx, protocol.OnLake{Named: tableT})
+		_, err := r.Lakes.SyncTable(r.ctx, protocol.OnLake{Named: tableT})
 		require.ErrorIs(r, err, objstore.ErrDenied)
 
 		r.store.SetInjector(nil)
@@ -253,9 +253,9 @@ func TestTrimReachesRowsThatAreOnlyInTheLake(t *testing.T) {
 		r.pass(settle)
 		r.trim(1)
 		require.Equal(r, "[1,2] [1,3]", r.all())
-		p, err := r.Plan(r.ctx, "t", protocol.Selection{Offset: new(int64(0))})
+		p, err := r.Plans.Plan(r.ctx, "t", protocol.Selection{Offset: new(int64(0))})
 		require.NoError(r, err)
-		require.Equal(r, tableservice.OutOfRange, tableservice.KindOf(r.Pin(r.ctx, p)))
+		require.Equal(r, tableservice.OutOfRange, tableservice.KindOf(r.Plans.Pin(r.ctx, p)))
 		r.sync()
 		require.Equal(r, "[1,2] [1,3]", r.inLake())
 
@@ -317,21 +317,21 @@ func TestDroppedPartitionAndTableFreeTheirFiles(t *testing.T) {
 	run(t, logOptions("day"), func(r *rig) {
 		r.write("[1,1] [2,2]")
 		r.sync()
-		require.NoError(r, r.DropPartition(r.ctx, protocol.NamedPartition{Named: tableT, Key: "day=1"}))
+		require.NoError(r, r.DDL.DropPartition(r.ctx, protocol.NamedPartition{Named: tableT, Key: "day=1"}))
 		r.write("[1,3]")
 		r.sync()
 		require.Equal(r, "[1,3] [2,2]", r.inLake())
 
 		old := r.state().Prefix
 		require.NoError(r, lakestate.SetError(r.ctx, r.node.Meta, r.table().ID, lakestate.SourceCatalog, errors.New("down")))
-		require.NoError(r, r.DropTable(r.ctx, tableT))
+		require.NoError(r, r.DDL.DropTable(r.ctx, tableT))
 		r.create(logOptions())
 		r.write("[7,7]")
 		r.sync()
 		require.Equal(r, "[7,7]", r.inLake())
 		require.NotContains(r, strings.Join(r.files(""), " "), old)
 
-		require.NoError(r, r.DropTable(r.ctx, tableT))
+		require.NoError(r, r.DDL.DropTable(r.ctx, tableT))
 		r.node.Pass(lateUploads + 2*maxBackoff)
 		require.Empty(r, r.files(""))
 		for key := range r.node.Meta.View().List("lake/") {

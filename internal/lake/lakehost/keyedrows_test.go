@@ -72,7 +72,7 @@ func (r *rig) sortedRows() string {
 }
 
 func (r *rig) repairError() error {
-	_, err := r.RepairTable(r.ctx, protocol.RepairTable{OnLake: protocol.OnLake{Named: tableT}, Execute: true})
+	_, err := r.Lakes.RepairTable(r.ctx, protocol.RepairTable{OnLake: protocol.OnLake{Named: tableT}, Execute: true})
 	return err
 }
 

@@ -29,7 +29,7 @@ func (r *rig) load() (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(r.ctx, 5*time.Second)
 	defer cancel()
 	began := time.Now()
-	_, err := r.RefreshLake(ctx, protocol.OnLake{Named: tableT})
+	_, err := r.Lakes.RefreshLake(ctx, protocol.OnLake{Named: tableT})
 	return time.Since(began), err
 }
 
@@ -145,7 +145,7 @@ func TestNoValueThatWouldStopRoundsGetsIntoALakeThatIsSwitchedOnLater(t *testing
 		far := arrowtest.Rows(r, seconds, "[9000000000000000]")
 		require.NoError(r, r.alter(protocol.Alteration{Add: protocol.Schema{Schema: seconds}}))
 		require.NoError(r, r.put(protocol.Put{}, far))
-		w, err := r.OpenWriter(r.ctx, protocol.Put{Op: protocol.OpAppendTable, Path: []string{"t"}}, seconds, tableservice.WriterOptions{})
+		w, err := r.Writes.OpenWriter(r.ctx, protocol.Put{Op: protocol.OpAppendTable, Path: []string{"t"}}, seconds, tableservice.WriterOptions{})
 		require.NoError(r, err)
 		defer func() { _ = w.Close() }()
 

@@ -39,7 +39,7 @@ func (r *rig) holders(value string) []string {
 
 func (r *rig) purge() protocol.Purge {
 	r.Helper()
-	result, err := r.PurgeTable(r.ctx, tableT)
+	result, err := r.Purges.PurgeTable(r.ctx, tableT)
 	require.NoError(r, err)
 	return result
 }
@@ -128,7 +128,7 @@ func TestADroppedPartitionLeavesTheStoreByAPurgeOrInTime(t *testing.T) {
 			r.addText()
 			r.write(fmt.Sprintf(`[2,1,%q] [1,2,"kept"]`, secret))
 			r.sync()
-			require.NoError(r, r.DropPartition(r.ctx, protocol.NamedPartition{Named: tableT, Key: "day=2"}))
+			require.NoError(r, r.DDL.DropPartition(r.ctx, protocol.NamedPartition{Named: tableT, Key: "day=2"}))
 			if purged {
 				require.Empty(r, r.purge().Left)
 				require.Empty(r, r.holders(secret))
@@ -147,7 +147,7 @@ func TestAPurgeDeletesTheQuarantineAndRefusesADamagedLake(t *testing.T) {
 		r.write(fmt.Sprintf(`[1,1,%q]`, secret))
 		r.pass(settle)
 		harms["truncated"](r, r.dataFiles()[0])
-		_, err := r.PurgeTable(r.ctx, tableT)
+		_, err := r.Purges.PurgeTable(r.ctx, tableT)
 		require.ErrorContains(r, err, "tidemark table repair")
 		require.Len(r, r.repair(true).Quarantined, 1)
 		require.Empty(r, r.purge().Left)
@@ -283,11 +283,11 @@ func TestAPurgeShowsWhatItWaitsForAndGivesUpOnAFailingStore(t *testing.T) {
 		r.node.Objects().SetInjector(faultstore.When(faultstore.Writes, faultstore.Always(faultstore.Fault{Err: objstore.ErrTransient})))
 		outcome := make(chan error, 1)
 		go func() {
-			_, err := r.PurgeTable(r.ctx, tableT)
+			_, err := r.Purges.PurgeTable(r.ctx, tableT)
 			outcome <- err
 		}()
 		r.pass(30 * time.Second)
-		progress, err := r.DescribePurge(r.ctx, tableT)
+		progress, err := r.Purges.DescribePurge(r.ctx, tableT)
 		require.NoError(r, err)
 		require.Equal(r, "the buckets to rewrite their objects", progress.WaitingFor)
 		require.Contains(r, progress.Problem, objstore.ErrTransient.Error())

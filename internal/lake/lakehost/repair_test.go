@@ -34,7 +34,7 @@ func (r *rig) check(deep bool) string {
 
 func (r *rig) repair(execute bool) protocol.Repair {
 	r.Helper()
-	result, err := r.RepairTable(r.ctx, protocol.RepairTable{OnLake: protocol.OnLake{Named: tableT}, Execute: execute})
+	result, err := r.Lakes.RepairTable(r.ctx, protocol.RepairTable{OnLake: protocol.OnLake{Named: tableT}, Execute: execute})
 	require.NoError(r, err)
 	return result
 }
@@ -47,12 +47,12 @@ func (r *rig) forgetLakes() {
 }
 
 func (r *rig) readError(selection protocol.Selection) error {
-	p, err := r.Plan(r.ctx, "t", selection)
+	p, err := r.Plans.Plan(r.ctx, "t", selection)
 	require.NoError(r, err)
-	if err := r.Pin(r.ctx, p); err != nil {
+	if err := r.Plans.Pin(r.ctx, p); err != nil {
 		return err
 	}
-	return r.Read(r.ctx, p, func(arrow.RecordBatch, protocol.Batch) error { return nil })
+	return r.Scans.Read(r.ctx, p, func(arrow.RecordBatch, protocol.Batch) error { return nil })
 }
 
 // dataFiles returns the keys of the current snapshot's data files, in the order of their versions.
@@ -274,7 +274,7 @@ func TestARepairGivesNothingUpWhileTheStoreFails(t *testing.T) {
 			}
 			return faultstore.Fault{}
 		})
-		_, err := r.RepairTable(r.ctx, protocol.RepairTable{OnLake: protocol.OnLake{Named: tableT}, Execute: true})
+		_, err := r.Lakes.RepairTable(r.ctx, protocol.RepairTable{OnLake: protocol.OnLake{Named: tableT}, Execute: true})
 		require.ErrorIs(r, err, objstore.ErrDenied)
 		r.store.SetInjector(nil)
 		require.Equal(r, "[1,1]", r.all())

@@ -103,7 +103,7 @@ func (r *rig) start(h *Host) *tableservice.Service {
 		NodeID: hosttest.NodeID, Meta: n.Meta, Catalog: n.Catalog, Tablets: n.Host, Lake: h, LookupBytes: 1 << 26, Now: n.Now,
 		Address: func(int32) string { return "" },
 	})
-	h.Connect(n.Host, service)
+	h.Connect(n.Host, service.Buckets)
 	ctx, cancel := context.WithCancel(context.Background())
 	var following sync.WaitGroup
 	following.Go(func() {
@@ -144,13 +144,13 @@ func (r *rig) table() *tablecatalog.Table {
 }
 
 func (r *rig) alter(change protocol.Alteration) error {
-	_, err := r.AlterTable(r.ctx, protocol.AlterTable{Named: tableT, Alteration: change})
+	_, err := r.DDL.AlterTable(r.ctx, protocol.AlterTable{Named: tableT, Alteration: change})
 	return err
 }
 
 func (r *rig) put(command protocol.Put, rows arrow.RecordBatch) error {
 	command.Op, command.Path = protocol.OpAppendTable, []string{"t"}
-	w, err := r.OpenWriter(r.ctx, command, rows.Schema(), tableservice.WriterOptions{})
+	w, err := r.Writes.OpenWriter(r.ctx, command, rows.Schema(), tableservice.WriterOptions{})
 	require.NoError(r, err)
 	defer func() { require.NoError(r, w.Close()) }()
 	return w.Write(r.ctx, tableservice.Input{Rows: rows})
@@ -163,13 +163,13 @@ func (r *rig) write(rows string) {
 
 func (r *rig) sync() protocol.LakeStatus {
 	r.Helper()
-	status, err := r.SyncTable(r.ctx, protocol.OnLake{Named: tableT})
+	status, err := r.Lakes.SyncTable(r.ctx, protocol.OnLake{Named: tableT})
 	require.NoError(r, err)
 	return status
 }
 
 func (r *rig) status() protocol.LakeStatus {
-	status, err := r.DescribeLake(r.ctx, protocol.OnLake{Named: tableT})
+	status, err := r.Lakes.DescribeLake(r.ctx, protocol.OnLake{Named: tableT})
 	require.NoError(r, err)
 	return status
 }
@@ -202,9 +202,9 @@ func (r *rig) inLogs() (rows int64) {
 
 func (r *rig) plan(selection protocol.Selection) *tableservice.Plan {
 	r.Helper()
-	p, err := r.Plan(r.ctx, "t", selection)
+	p, err := r.Plans.Plan(r.ctx, "t", selection)
 	require.NoError(r, err)
-	require.NoError(r, r.Pin(r.ctx, p))
+	require.NoError(r, r.Plans.Pin(r.ctx, p))
 	return p
 }
 
@@ -216,7 +216,7 @@ func (r *rig) read(selection protocol.Selection) string {
 func (r *rig) readPlan(p *tableservice.Plan) string {
 	r.Helper()
 	var batches []string
-	require.NoError(r, r.Read(r.ctx, p, func(rows arrow.RecordBatch, _ protocol.Batch) error {
+	require.NoError(r, r.Scans.Read(r.ctx, p, func(rows arrow.RecordBatch, _ protocol.Batch) error {
 		batches = append(batches, arrowtest.Text(rows))
 		return nil
 	}))
@@ -229,7 +229,7 @@ func (r *rig) all() string { return r.read(protocol.Selection{}) }
 func (r *rig) storedBatches() (batches []string) {
 	p := r.plan(protocol.Selection{})
 	p.KeepStoredBatches()
-	require.NoError(r, r.Read(r.ctx, p, func(rows arrow.RecordBatch, info protocol.Batch) error {
+	require.NoError(r, r.Scans.Read(r.ctx, p, func(rows arrow.RecordBatch, info protocol.Batch) error {
 		batches = append(batches, fmt.Sprint(info.BaseOffset, info.LastOffset, info.CommitTimestamp, rows.Schema(), arrowtest.Text(rows)))
 		return nil
 	}))
@@ -237,7 +237,7 @@ func (r *rig) storedBatches() (batches []string) {
 }
 
 func (r *rig) trim(offset int64) {
-	state, err := r.Trim(r.ctx, protocol.Trim{OnBucket: protocol.OnBucket{Bucket: r.plan(protocol.Selection{}).Table.Buckets[0].Bucket}, Offset: offset})
+	state, err := r.Buckets.Trim(r.ctx, protocol.Trim{OnBucket: protocol.OnBucket{Bucket: r.plan(protocol.Selection{}).Table.Buckets[0].Bucket}, Offset: offset})
 	require.NoError(r, err)
 	require.Equal(r, offset, state.LogStart)
 }

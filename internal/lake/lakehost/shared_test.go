@@ -79,7 +79,7 @@ func TestSharedFilesFollowTheCurrentRowsThroughTrimsLossesAndPurges(t *testing.T
 			step,
 			func() { // the lake has not seen some of the changes
 				step()
-				state, err := r.BucketState(r.ctx, r.plan(protocol.Selection{}).Table.Buckets[0].Bucket)
+				state, err := r.Buckets.BucketState(r.ctx, r.plan(protocol.Selection{}).Table.Buckets[0].Bucket)
 				require.NoError(r, err)
 				r.trim(state.HighWatermark)
 			},
@@ -118,11 +118,11 @@ func TestABucketWithoutALeaderDoesNotHoldUpThoseThatShareItsFiles(t *testing.T) 
 		r.write(sequence(100, 150))
 		r.sync()
 		require.True(r, r.shares())
-		r.host.Connect(r.node.Host, silentLeader{leaders: r.Service, bucket: 1})
+		r.host.Connect(r.node.Host, silentLeader{leaders: r.Buckets, bucket: 1})
 		r.write(sequence(150, 200))
 		r.pass(settle)
 		require.InDelta(r, 90, len(strings.Fields(r.inLake())), 9)
-		r.host.Connect(r.node.Host, r.Service)
+		r.host.Connect(r.node.Host, r.Buckets)
 		r.sync()
 		r.requireLakeHasCurrentRows()
 	})
@@ -133,7 +133,7 @@ func TestFilesAreNotSharedWhileANodeOfRelease3MayRun(t *testing.T) {
 		r.write(sequence(100, 150))
 		r.sync()
 		require.False(r, r.shares())
-		_, err := r.PurgeTable(r.ctx, tableT)
+		_, err := r.Purges.PurgeTable(r.ctx, tableT)
 		require.ErrorIs(r, err, meta.LevelTooLow)
 	})
 }

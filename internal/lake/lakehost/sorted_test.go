@@ -111,7 +111,7 @@ func (m *sortedModel) checkRead() {
 	require.Equal(m, want, m.read(protocol.Selection{Offset: new(int64(from)), To: new(int64(to))}))
 	require.Equal(m, want, m.read(protocol.Selection{Offset: new(int64(from)), Limit: new(int64(to - from))}))
 	require.Equal(m, want, m.read(protocol.Selection{Filter: fmt.Sprintf("n >= %d and n < %d", from, to)}))
-	counted, err := m.Count(m.ctx, m.table().Name, protocol.Selection{Offset: new(int64(from)), Filter: fmt.Sprint("n < ", to)})
+	counted, err := m.Plans.Count(m.ctx, m.table().Name, protocol.Selection{Offset: new(int64(from)), Filter: fmt.Sprint("n < ", to)})
 	require.NoError(m, err)
 	require.EqualValues(m, to-from, counted.Rows)
 	first := max(slices.Index(m.times, m.times[from]), m.start)
@@ -173,7 +173,7 @@ func TestAFilteredReadOfASortedFileSkipsRowGroupsAndResumesAfterItsLimit(t *test
 		for next := int64(0); next < rows; {
 			selection := protocol.Selection{Offset: new(next), Filter: "day = 7", Limit: new(int64(30))}
 			before := len(got)
-			require.NoError(r, r.Read(r.ctx, r.plan(selection), func(rows arrow.RecordBatch, info protocol.Batch) error {
+			require.NoError(r, r.Scans.Read(r.ctx, r.plan(selection), func(rows arrow.RecordBatch, info protocol.Batch) error {
 				got = append(got, arrowtest.Lines(rows)...)
 				next = info.LastOffset + 1
 				return nil
@@ -273,11 +273,11 @@ func TestRowsThatOnlyASortedLakeHasAreOneEndpoint(t *testing.T) {
 		plan.Tickets[0].Pinned = true
 		plan.Tickets[0].Offset = new(int64(0))
 		plan.Tickets[0].To = new(int64(3 * million))
-		require.Len(r, r.Endpoints(plan), 6)
+		require.Len(r, r.Plans.Endpoints(plan), 6)
 		id := meta.BucketID{Table: r.table().ID, Partition: meta.NoPartition}
 		require.NoError(r, tablethost.RaiseExtent(r.ctx, r.node.Meta, id, tablethost.Extent{Evicted: 2 * million}))
 		var bounds []int64
-		for _, e := range r.Endpoints(plan) {
+		for _, e := range r.Plans.Endpoints(plan) {
 			bounds = append(bounds, *e.Ticket.Offset, *e.Ticket.To)
 		}
 		require.Equal(r, []int64{0, 2.5 * million, 2.5 * million, 3 * million}, bounds)

@@ -90,18 +90,18 @@ func (c *session) request(ctx context.Context, t tokens, r *rendering) (request 
 }
 
 func (s *Server) catalog(ctx context.Context) (*catalog, error) {
-	databases, err := s.o.Tables.ListDatabases(ctx)
+	databases, err := s.o.Tables.Catalog.ListDatabases(ctx)
 	if err != nil {
 		return nil, err
 	}
 	all := &catalog{Types: pgtypes.Bases, Schemas: databases.Names, Tables: []catalogTable{}}
 	for _, database := range databases.Names {
-		listed, err := s.o.Tables.ListTables(ctx, protocol.ListTables{Database: database})
+		listed, err := s.o.Tables.Catalog.ListTables(ctx, protocol.ListTables{Database: database})
 		if err != nil && !wasDropped(err) {
 			return nil, err
 		}
 		for _, name := range listed.Names {
-			t, err := s.o.Tables.DescribeTable(ctx, protocol.Named{Name: name})
+			t, err := s.o.Tables.Catalog.DescribeTable(ctx, protocol.Named{Name: name})
 			if wasDropped(err) || slices.Contains(listed.SourceDropped, name) {
 				continue
 			}
@@ -121,9 +121,9 @@ func wasDropped(err error) bool {
 var privileges = map[string]auth.Operation{"select": auth.Read, "insert": auth.Write, "delete": auth.Delete}
 
 func (s *Server) catalogTable(ctx context.Context, t *protocol.Table) catalogTable {
-	table := catalogTable{Key: t.Options.PrimaryKey, Query: s.o.Tables.ViewQuery(t), Privileges: []string{}}
+	table := catalogTable{Key: t.Options.PrimaryKey, Query: s.o.Tables.Catalog.ViewQuery(t), Privileges: []string{}}
 	for name, operation := range privileges {
-		if s.o.Tables.May(ctx, operation, t.Name) {
+		if s.o.Tables.Access.May(ctx, operation, t.Name) {
 			table.Privileges = append(table.Privileges, name)
 		}
 	}

@@ -130,7 +130,7 @@ func (c *session) qualify(ctx context.Context, t tokens, at int, isNew bool) (to
 		return nil, err
 	}
 	for _, schema := range path {
-		listed, err := c.server.o.Tables.ListTables(ctx, protocol.ListTables{Database: schema})
+		listed, err := c.server.o.Tables.Catalog.ListTables(ctx, protocol.ListTables{Database: schema})
 		if err != nil && schema != protocol.DefaultDatabase {
 			return nil, err
 		}
@@ -154,7 +154,7 @@ func (c *session) existingSchemas(ctx context.Context) ([]string, error) {
 	if isDefaultPath(path) {
 		return path, nil
 	}
-	databases, err := c.server.o.Tables.ListDatabases(ctx)
+	databases, err := c.server.o.Tables.Catalog.ListDatabases(ctx)
 	isMissing := func(schema string) bool {
 		return schema != protocol.DefaultDatabase && !slices.Contains(databases.Names, schema)
 	}

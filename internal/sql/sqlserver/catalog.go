@@ -103,7 +103,7 @@ func (s *Server) databases(ctx context.Context, request flightsql.GetDBSchemas) 
 	if err != nil || !isOurs(request.GetCatalog()) {
 		return nil, err
 	}
-	all, err := s.tables.ListDatabases(ctx)
+	all, err := s.tables.Catalog.ListDatabases(ctx)
 	slices.Sort(all.Names)
 	return slices.DeleteFunc(all.Names, func(name string) bool { return !matches(name) }), err
 }
@@ -159,7 +159,7 @@ func (s *Server) tableNames(ctx context.Context, request flightsql.GetTables) (n
 		return nil, err
 	}
 	for _, database := range databases {
-		listed, err := s.tables.ListTables(ctx, protocol.ListTables{Database: database})
+		listed, err := s.tables.Catalog.ListTables(ctx, protocol.ListTables{Database: database})
 		if err != nil && !isNotFound(err) {
 			return nil, err
 		}
@@ -184,7 +184,7 @@ func (*Server) GetFlightInfoPrimaryKeys(_ context.Context, _ flightsql.TableRef,
 // DoGetPrimaryKeys implements [flightsql.Server]. An unknown table has none.
 func (s *Server) DoGetPrimaryKeys(ctx context.Context, ref flightsql.TableRef) (*arrow.Schema, chunks, error) {
 	l := newListing(schema_ref.PrimaryKeys)
-	t, err := s.tables.DescribeTable(ctx, protocol.Named{Name: tableName(ref.DBSchema, ref.Table)})
+	t, err := s.tables.Catalog.DescribeTable(ctx, protocol.Named{Name: tableName(ref.DBSchema, ref.Table)})
 	if isNotFound(err) || !isOurs(ref.Catalog) {
 		return l.result()
 	}

@@ -30,7 +30,7 @@ func (s *Server) OpenIngest(
 	if err := s.prepareTable(ctx, name, schema, command.TableDefinitionOptions); err != nil {
 		return nil, err
 	}
-	return s.tables.OpenWriter(ctx, protocol.Put{Op: protocol.OpAppendTable, Path: []string{name}}, schema, options)
+	return s.tables.Writes.OpenWriter(ctx, protocol.Put{Op: protocol.OpAppendTable, Path: []string{name}}, schema, options)
 }
 
 // DraftOf returns the table that [Server.OpenIngest] would create where none is, or nil.
@@ -39,10 +39,10 @@ func (s *Server) DraftOf(ctx context.Context, command *flightpb.CommandStatement
 		return nil, nil
 	}
 	named := protocol.Named{Name: tableName(command.Schema, command.Table)}
-	if _, err := s.tables.DescribeTable(ctx, named); !isNotFound(err) {
+	if _, err := s.tables.Catalog.DescribeTable(ctx, named); !isNotFound(err) {
 		return nil, err
 	}
-	return s.tables.OpenDraft(ctx, protocol.CreateTable{Named: named, Schema: protocol.Schema{Schema: schema}}, schema)
+	return s.tables.Writes.OpenDraft(ctx, protocol.CreateTable{Named: named, Schema: protocol.Schema{Schema: schema}}, schema)
 }
 
 func (s *Server) prepareTable(ctx context.Context, name string, schema *arrow.Schema, mode *flightsql.TableDefinitionOptions) error {
@@ -50,10 +50,10 @@ func (s *Server) prepareTable(ctx context.Context, name string, schema *arrow.Sc
 	defer cancel()
 	definition := protocol.CreateTable{Named: protocol.Named{Name: name}, Schema: protocol.Schema{Schema: schema}}
 	appends := mode.GetIfExists() == flightsql.TableDefinitionOptionsTableExistsOptionAppend
-	_, err := s.tables.DescribeTable(ctx, definition.Named)
+	_, err := s.tables.Catalog.DescribeTable(ctx, definition.Named)
 	switch {
 	case isNotFound(err) && mode.GetIfNotExist() == flightsql.TableDefinitionOptionsTableNotExistOptionCreate:
-		_, err = s.tables.CreateTable(ctx, definition)
+		_, err = s.tables.DDL.CreateTable(ctx, definition)
 		if err != nil && appends && tableservice.KindOf(err) == tableservice.Exists { // by a concurrent ingest
 			return nil
 		}
@@ -61,7 +61,7 @@ func (s *Server) prepareTable(ctx context.Context, name string, schema *arrow.Sc
 	case err != nil || appends:
 		return err
 	case mode.GetIfExists() == flightsql.TableDefinitionOptionsTableExistsOptionReplace:
-		return s.tables.ReplaceTable(ctx, name, schema)
+		return s.tables.DDL.ReplaceTable(ctx, name, schema)
 	}
 	return tableservice.Errorf(tableservice.Exists, "table %q already exists; ingest with the mode append or replace", name)
 }

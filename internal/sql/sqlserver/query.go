@@ -62,7 +62,7 @@ func (s *Server) run(ctx context.Context, h handle, out Output) error {
 
 // atWholeTransactions makes the selection of a captured table end at a commit of its source.
 func (s *Server) atWholeTransactions(ctx context.Context, table string, selection protocol.Selection) (protocol.Selection, error) {
-	captured, err := s.tables.CaptureOffsets(ctx, protocol.OnTables{Names: []string{table}})
+	captured, err := s.tables.Plans.CaptureOffsets(ctx, protocol.OnTables{Names: []string{table}})
 	selection.At = captured.Tables[protocol.FullName(table)]
 	return selection, err
 }
@@ -74,7 +74,7 @@ func (s *Server) sendRow(ctx context.Context, st *statement, selection protocol.
 		if err != nil {
 			return err
 		}
-		counted, err := s.tables.Count(ctx, st.Table, selection)
+		counted, err := s.tables.Plans.Count(ctx, st.Table, selection)
 		if err != nil {
 			return err
 		}
@@ -95,7 +95,7 @@ func (s *Server) sendRows(ctx context.Context, st *statement, selection protocol
 	if err != nil {
 		return err
 	}
-	plan, err := s.tables.Plan(ctx, st.Table, selection)
+	plan, err := s.tables.Plans.Plan(ctx, st.Table, selection)
 	if err != nil {
 		return err
 	}
@@ -109,5 +109,5 @@ func (s *Server) sendRows(ctx context.Context, st *statement, selection protocol
 	if err := out.Begin(announced(ctx, st.projection.Schema)); err != nil {
 		return err
 	}
-	return s.tables.Read(ctx, plan, func(rows arrow.RecordBatch, _ protocol.Batch) error { return send(rows) })
+	return s.tables.Scans.Read(ctx, plan, func(rows arrow.RecordBatch, _ protocol.Batch) error { return send(rows) })
 }

@@ -46,7 +46,7 @@ func (s *Server) Select(ctx context.Context, query string) (*Selection, error) {
 	if !st.isByEquality() {
 		return selection, nil
 	}
-	t, err := s.tables.DescribeTable(ctx, protocol.Named{Name: st.Table})
+	t, err := s.tables.Catalog.DescribeTable(ctx, protocol.Named{Name: st.Table})
 	if err != nil {
 		return nil, err
 	}
@@ -55,7 +55,7 @@ func (s *Server) Select(ctx context.Context, query string) (*Selection, error) {
 		return selection, nil
 	}
 	database, table := protocol.SplitName(t.Name)
-	lookup, err := s.tables.OpenLookup(ctx, protocol.Lookup{Path: []string{database, table}})
+	lookup, err := s.tables.Lookups.OpenLookup(ctx, protocol.Lookup{Path: []string{database, table}})
 	if err != nil {
 		return nil, err
 	}
@@ -96,7 +96,7 @@ func (s *Selection) Find(ctx context.Context, key arrow.RecordBatch) (arrow.Reco
 	if err := auth.Recheck(s.authorized); err != nil {
 		return nil, err
 	}
-	if s.server.tables.IsSourceDropped(s.statement.Table) {
+	if s.server.tables.Catalog.IsSourceDropped(s.statement.Table) {
 		return nil, tableservice.ErrSchemaChanged
 	}
 	found, err := s.lookup.Find(ctx, key, 0)

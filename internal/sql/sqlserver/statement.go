@@ -53,11 +53,11 @@ type statement struct {
 }
 
 func (s *Server) schemaOf(ctx context.Context, name string) (*arrow.Schema, error) {
-	t, err := s.tables.DescribeTable(ctx, protocol.Named{Name: name})
+	t, err := s.tables.Catalog.DescribeTable(ctx, protocol.Named{Name: name})
 	if err != nil {
 		return nil, err
 	}
-	if s.tables.IsSourceDropped(name) {
+	if s.tables.Catalog.IsSourceDropped(name) {
 		return nil, tableservice.Errorf(tableservice.NotFound, "the source of table %q was dropped; rename the table to query its last rows", t.Name)
 	}
 	return t.Schema(), nil

@@ -84,7 +84,7 @@ func (d *logDeletion) count() (int64, error) {
 	if d.where.MayDifferInDuckDB(schema) {
 		return 0, invalid("DELETE on a log table takes only conditions that select the same rows as a filter; give each value the type of its column")
 	}
-	counted, err := d.service.o.Tables.Count(d.ctx, d.table.Name, protocol.Selection{Filter: d.where.String()})
+	counted, err := d.service.o.Tables.Plans.Count(d.ctx, d.table.Name, protocol.Selection{Filter: d.where.String()})
 	return counted.Rows, err
 }
 
@@ -92,7 +92,7 @@ func (d *logDeletion) count() (int64, error) {
 func (d *logDeletion) await(state *protocol.Rebuild) (int64, error) {
 	rebuilds := d.service.o.Rebuilds
 	named := protocol.OnRebuild{Named: protocol.Named{Name: d.table.Name}, TableID: state.TableID}
-	waiting, stop := d.service.o.Tables.UntilStopped(d.ctx)
+	waiting, stop := d.service.o.Tables.Nodes.UntilStopped(d.ctx)
 	defer stop()
 	startedMs := state.StartedMs
 	for state.State == protocol.RebuildRunning {

@@ -40,7 +40,7 @@ func (s *Service) newRowWrite(ctx context.Context, t *tablecatalog.Table, schema
 		return nil, err
 	}
 	put := protocol.Put{Op: protocol.OpAppendTable, Path: []string{t.Name}, Delete: deletes}
-	w.writer, err = s.o.Tables.OpenWriter(ctx, put, w.converter.Schema(), tableservice.WriterOptions{Routed: w.count})
+	w.writer, err = s.o.Tables.Writes.OpenWriter(ctx, put, w.converter.Schema(), tableservice.WriterOptions{Routed: w.count})
 	return w, err
 }
 

@@ -60,6 +60,6 @@ func (c *viewCommand) create(named protocol.Named) (int64, error) {
 	if _, err := o.Views.Await(c.ctx, named); err != nil {
 		return 0, failure(err, fmt.Sprintf("The view was created; see 'tidemark view describe %s'", named.Name), true)
 	}
-	counted, err := o.Tables.Count(auth.WithoutSession(c.ctx), named.Name, protocol.Selection{})
+	counted, err := o.Tables.Plans.Count(auth.WithoutSession(c.ctx), named.Name, protocol.Selection{})
 	return counted.Rows, err
 }

@@ -152,7 +152,7 @@ func (a *attempt) syncLake(ctx context.Context) error {
 	if !a.staged.Options.Lake {
 		return nil
 	}
-	_, err := a.o.Tables.SyncTable(ctx, protocol.OnLake{Named: protocol.Named{Name: a.staged.Name}})
+	_, err := a.o.Tables.Lakes.SyncTable(ctx, protocol.OnLake{Named: protocol.Named{Name: a.staged.Name}})
 	return err
 }
 

@@ -151,7 +151,7 @@ func (b *bucketCopy) copyLog(ctx context.Context, end int64) error {
 		if tableservice.KindOf(err) != tableservice.OutOfRange {
 			return err
 		}
-		state, stateErr := a.o.Tables.BucketState(ctx, tableservice.WireBucket(b.bucket.id))
+		state, stateErr := a.o.Tables.Buckets.BucketState(ctx, tableservice.WireBucket(b.bucket.id))
 		if stateErr != nil || state.LogStart <= b.at.Next {
 			return cmp.Or(stateErr, err)
 		}

@@ -93,7 +93,7 @@ func (s *Service) checkRows(ctx context.Context, r *record, old *tablecatalog.Ta
 		return err
 	}
 	definition := protocol.CreateTable{Named: protocol.Named{Name: r.stagedName()}, Schema: protocol.Schema{Schema: p.schema}, Options: p.options}
-	draft, err := s.o.Tables.OpenDraft(ctx, definition, p.schema)
+	draft, err := s.o.Tables.Writes.OpenDraft(ctx, definition, p.schema)
 	if err != nil {
 		return err
 	}
@@ -173,7 +173,7 @@ func (s *Service) estimateBytes(ctx context.Context, old *tablecatalog.Table) (i
 	calls.SetLimit(concurrentCalls)
 	for b := range bucketsOf(old) {
 		calls.Go(func() error {
-			state, err := s.o.Tables.BucketState(asking, tableservice.WireBucket(b.id))
+			state, err := s.o.Tables.Buckets.BucketState(asking, tableservice.WireBucket(b.id))
 			if err != nil && !s.isGone(asking, b, err) {
 				return fmt.Errorf("%s: %w", b, err)
 			}
@@ -184,6 +184,6 @@ func (s *Service) estimateBytes(ctx context.Context, old *tablecatalog.Table) (i
 	if err := calls.Wait(); err != nil || !old.Options.Lake {
 		return logs.Load(), err
 	}
-	lake, err := s.o.Tables.DescribeLake(ctx, protocol.OnLake{Named: protocol.Named{Name: old.Name}})
+	lake, err := s.o.Tables.Lakes.DescribeLake(ctx, protocol.OnLake{Named: protocol.Named{Name: old.Name}})
 	return max(logs.Load(), lake.Bytes) + lake.Bytes, err
 }

@@ -205,7 +205,7 @@ func (a *attempt) endsOf(ctx context.Context, id meta.TableID) (map[bucket]int64
 	ends := map[bucket]int64{}
 	var mu sync.Mutex
 	err := a.eachBucket(ctx, id, func(ctx context.Context, b bucket) error {
-		end, err := a.o.Tables.HighWatermark(ctx, b.id)
+		end, err := a.o.Tables.Buckets.HighWatermark(ctx, b.id)
 		if err != nil {
 			return err
 		}

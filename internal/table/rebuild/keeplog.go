@@ -47,7 +47,7 @@ func (c *copier) endAtOneTime(ctx context.Context, ends map[bucket]int64, ms int
 		if copying, err := c.bucketCopy(b); err != nil || copying.at.Next >= end {
 			continue // the pass reports the error
 		}
-		offset, err := a.o.Tables.OffsetForTimestamp(ctx, tableservice.WireBucket(b.id), ms)
+		offset, err := a.o.Tables.Buckets.OffsetForTimestamp(ctx, tableservice.WireBucket(b.id), ms)
 		switch {
 		case err == nil:
 			ends[b] = min(end, offset)
@@ -124,7 +124,7 @@ func (c *copier) chooseRows(ctx context.Context, ends map[bucket]int64) (*chosen
 
 // skipExpired raises the start of a range to the first row that retention has left.
 func (a *attempt) skipExpired(ctx context.Context, b bucket, r *chosenRange) error {
-	state, err := a.o.Tables.BucketState(ctx, tableservice.WireBucket(b.id))
+	state, err := a.o.Tables.Buckets.BucketState(ctx, tableservice.WireBucket(b.id))
 	if a.service.isGone(ctx, b, err) {
 		state.LogStart = r.to
 	} else if err != nil {
@@ -215,7 +215,7 @@ func (a *attempt) storedKeys(ctx context.Context, rows arrow.RecordBatch) (map[s
 		columns = append(columns, rows.Column(at))
 	}
 	keys := array.NewRecordBatch(arrow.NewSchema(fields, nil), columns, rows.NumRows())
-	lookup, err := a.o.Tables.OpenLookup(ctx, protocol.Lookup{Op: protocol.OpLookup, Path: []string{a.staged.Name}})
+	lookup, err := a.o.Tables.Lookups.OpenLookup(ctx, protocol.Lookup{Op: protocol.OpLookup, Path: []string{a.staged.Name}})
 	if err == nil {
 		err = lookup.MatchKeys(keys.Schema())
 	}

@@ -116,7 +116,7 @@ func checkAgainstModel(t *testing.T, r *rig, random *rand.Rand, options protocol
 	m := &model{rig: r, random: rand.New(rand.NewPCG(random.Uint64(), 2)), options: options, current: map[int]modelRow{}, moves: len(options.PrimaryKey) == 1}
 	open := func(columns string, deletes bool) *tableservice.Writer {
 		command := protocol.Put{Op: protocol.OpAppendTable, Path: []string{"t"}, Delete: deletes}
-		w, err := r.tables.OpenWriter(r.ctx, command, arrowtest.Schema(columns), tableservice.WriterOptions{})
+		w, err := r.tables.Writes.OpenWriter(r.ctx, command, arrowtest.Schema(columns), tableservice.WriterOptions{})
 		require.NoError(t, err)
 		t.Cleanup(func() { require.NoError(t, w.Close()) })
 		return w

@@ -83,7 +83,7 @@ type visitor func(rows arrow.RecordBatch, info protocol.Batch) error
 func (s *Service) scan(ctx context.Context, ticket protocol.Scan, visit visitor) error {
 	ctx, cancel := context.WithCancel(ctx) // ends a relayed scan that is left early
 	defer cancel()
-	return s.o.Tables.Scan(ctx, ticket, &output{visit: visit})
+	return s.o.Tables.Scans.Scan(ctx, ticket, &output{visit: visit})
 }
 
 type output struct {
@@ -130,6 +130,6 @@ func (s *Service) eachRow(ctx context.Context, t *tablecatalog.Table, columns []
 }
 
 func (s *Service) countRows(ctx context.Context, t *tablecatalog.Table) (int64, error) {
-	counted, err := s.o.Tables.Count(ctx, t.Name, protocol.Selection{})
+	counted, err := s.o.Tables.Plans.Count(ctx, t.Name, protocol.Selection{})
 	return counted.Rows, err
 }

@@ -173,7 +173,7 @@ func TestVersionedDeletesThatTheChangelogLacksStillHoldAfterARebuild(t *testing.
 	run(t, schema, options, func(t *testing.T, r *rig) {
 		r.write(schema, `["a",-1,1,""] ["a",2,1,""] ["b",3,1,""]`)
 		r.delete("city string, id int32, v int64", `["a",-1,5] ["b",3,5]`)
-		_, err := r.tables.PurgeTable(t.Context(), protocol.Named{Name: r.table().Name})
+		_, err := r.tables.Purges.PurgeTable(t.Context(), protocol.Named{Name: r.table().Name})
 		require.NoError(t, err)
 		r.node.Pass(time.Minute) // which closes the buckets
 		r.start(protocol.Reshape{Types: columns("id int64")})
@@ -216,7 +216,7 @@ func TestRowsThatExpireBeforeTheyAreCopiedArePassedOver(t *testing.T) {
 func (r *rig) appendTo(table uint64, sequence int32, deletes bool, rows string) (result protocol.Appended, err error) {
 	schema := arrowtest.Schema("id int32")
 	command := protocol.Put{Op: protocol.OpAppend, Bucket: &protocol.Bucket{Table: table}, WriterID: new(int64(1)), Delete: deletes}
-	w, err := r.tables.OpenWriter(r.ctx, command, schema, tableservice.WriterOptions{Appended: func(a protocol.Appended) { result = a }})
+	w, err := r.tables.Writes.OpenWriter(r.ctx, command, schema, tableservice.WriterOptions{Appended: func(a protocol.Appended) { result = a }})
 	require.NoError(r.t, err)
 	err = w.Write(r.ctx, tableservice.Input{Rows: arrowtest.Rows(r.t, schema, rows), PutBatch: protocol.PutBatch{Sequence: &sequence}})
 	require.NoError(r.t, w.Close())
@@ -255,14 +255,14 @@ func (v visitOutput) Send(b tableservice.Batch) error {
 func TestReadersOfTheOldTableAreToldAfterItsLastRow(t *testing.T) {
 	run(t, "id int32", protocol.Options{PrimaryKey: []string{"id"}}, func(t *testing.T, r *rig) {
 		r.write("id int32", "[1] [2]")
-		lookup, err := r.tables.OpenLookup(r.ctx, protocol.Lookup{Path: []string{"t"}})
+		lookup, err := r.tables.Lookups.OpenLookup(r.ctx, protocol.Lookup{Path: []string{"t"}})
 		require.NoError(t, err)
 		keys := arrowtest.Rows(t, arrowtest.Schema("id int32"), "[1]")
 		require.NoError(t, lookup.MatchKeys(keys.Schema()))
 		r.rebuild(protocol.Reshape{})
 
 		var rows int64
-		err = r.tables.Scan(r.ctx, protocol.Scan{Op: protocol.OpTail, Bucket: protocol.Bucket{Table: 1}}, visitOutput(func(b tableservice.Batch) { rows += b.Rows }))
+		err = r.tables.Scans.Scan(r.ctx, protocol.Scan{Op: protocol.OpTail, Bucket: protocol.Bucket{Table: 1}}, visitOutput(func(b tableservice.Batch) { rows += b.Rows }))
 		require.ErrorContains(t, err, "offsets begin anew")
 		require.EqualValues(t, 2, rows)
 		_, err = lookup.Find(r.ctx, keys, 0)
@@ -298,7 +298,7 @@ func TestATableWithTheOldOnesNameHoldsUpTheSwapWithoutPauses(t *testing.T) {
 		require.Contains(t, r.state().Reason, "rename that table")
 		require.Zero(t, pauses.Load())
 
-		_, err := r.tables.RenameTable(r.ctx, protocol.RenameTable{Named: protocol.Named{Name: "t__old_1"}, To: "mine"})
+		_, err := r.tables.DDL.RenameTable(r.ctx, protocol.RenameTable{Named: protocol.Named{Name: "t__old_1"}, To: "mine"})
 		require.NoError(t, err)
 		r.done()
 		require.Equal(t, []string{"[1]"}, r.lines("mine"))
@@ -356,17 +356,17 @@ func TestWhatWouldMakeTheCopyWrongIsRefusedWhileItRuns(t *testing.T) {
 		r.holdBack()
 		r.start(protocol.Reshape{})
 		r.start(protocol.Reshape{}) // a repeated request gets the running rebuild
-		_, trimErr := r.tables.Trim(r.ctx, protocol.Trim{OnBucket: protocol.OnBucket{Bucket: protocol.Bucket{Table: 1, Partition: new(int64(0))}}, Offset: 1})
-		_, renameErr := r.tables.RenameTable(r.ctx, protocol.RenameTable{Named: tableT, To: "u"})
+		_, trimErr := r.tables.Buckets.Trim(r.ctx, protocol.Trim{OnBucket: protocol.OnBucket{Bucket: protocol.Bucket{Table: 1, Partition: new(int64(0))}}, Offset: 1})
+		_, renameErr := r.tables.DDL.RenameTable(r.ctx, protocol.RenameTable{Named: tableT, To: "u"})
 		_, secondErr := r.service.Start(r.ctx, protocol.RebuildTable{Named: tableT, Reshape: protocol.Reshape{Buckets: 2}})
-		for _, err := range []error{trimErr, renameErr, secondErr, r.tables.DropPartition(r.ctx, protocol.NamedPartition{Named: tableT, Key: "day=1"})} {
+		for _, err := range []error{trimErr, renameErr, secondErr, r.tables.DDL.DropPartition(r.ctx, protocol.NamedPartition{Named: tableT, Key: "day=1"})} {
 			require.ErrorContains(t, err, "is being rebuilt")
 		}
 		require.ErrorContains(t, r.tryPut(protocol.Put{Path: []string{"t__new_1"}}, "day int32", "[2]"), "is filled by a rebuild")
-		_, alterErr := r.tables.AlterForClient(r.ctx, protocol.AlterTable{Named: protocol.Named{Name: "t__new_1"}, Alteration: protocol.Alteration{Buckets: 2}})
+		_, alterErr := r.tables.DDL.AlterForClient(r.ctx, protocol.AlterTable{Named: protocol.Named{Name: "t__new_1"}, Alteration: protocol.Alteration{Buckets: 2}})
 		require.ErrorContains(t, alterErr, "is filled by a rebuild")
 
-		require.NoError(t, r.tables.DropTable(r.ctx, tableT))
+		require.NoError(t, r.tables.DDL.DropTable(r.ctx, tableT))
 		require.Empty(t, r.node.Catalog.Names(""))
 		require.Empty(t, r.keys())
 	})
@@ -420,21 +420,21 @@ func TestNoOtherNameShowsRowsToThoseWhoMayNotReadTheTable(t *testing.T) {
 
 		release := r.holdBack()
 		r.start(protocol.Reshape{})
-		isDenied(r.tables.Count(noReader, "t__new_1", protocol.Selection{}))
+		isDenied(r.tables.Plans.Count(noReader, "t__new_1", protocol.Selection{}))
 		isDenied(r.service.Cancel(r.as("default.t", auth.Alter), protocol.OnRebuild{Named: tableT}))
 		release()
 		r.done()
-		isDenied(r.tables.Count(noReader, "t__old_1", protocol.Selection{}))
-		isDenied(nil, r.tables.Scan(noReader, protocol.Scan{Op: protocol.OpScan, Bucket: protocol.Bucket{Table: 1}}, nil))
-		isDenied(r.tables.RenameTable(noReader, protocol.RenameTable{Named: tableT, To: "mine"}))
+		isDenied(r.tables.Plans.Count(noReader, "t__old_1", protocol.Selection{}))
+		isDenied(nil, r.tables.Scans.Scan(noReader, protocol.Scan{Op: protocol.OpScan, Bucket: protocol.Bucket{Table: 1}}, nil))
+		isDenied(r.tables.DDL.RenameTable(noReader, protocol.RenameTable{Named: tableT, To: "mine"}))
 		isDenied(r.service.DrainWrites(noReader, protocol.OnTableID{Table: 1}))
-		isDenied(r.tables.SealBucket(noReader, protocol.OnBucket{Bucket: protocol.Bucket{Table: 1}}))
+		isDenied(r.tables.Buckets.SealBucket(noReader, protocol.OnBucket{Bucket: protocol.Bucket{Table: 1}}))
 
-		_, err = r.tables.RenameTable(r.ctx, protocol.RenameTable{Named: tableT, To: "u"})
+		_, err = r.tables.DDL.RenameTable(r.ctx, protocol.RenameTable{Named: tableT, To: "u"})
 		require.NoError(t, err)
-		isDenied(r.tables.Count(r.as("default.u", auth.Read), "t__old_1", protocol.Selection{}))
-		isDenied(r.tables.Count(noReader, "t__old_1", protocol.Selection{}))
-		_, err = r.tables.Count(r.as("default.other", auth.Read), "t__old_1", protocol.Selection{})
+		isDenied(r.tables.Plans.Count(r.as("default.u", auth.Read), "t__old_1", protocol.Selection{}))
+		isDenied(r.tables.Plans.Count(noReader, "t__old_1", protocol.Selection{}))
+		_, err = r.tables.Plans.Count(r.as("default.other", auth.Read), "t__old_1", protocol.Selection{})
 		require.NoError(t, err)
 	})
 }
@@ -445,15 +445,15 @@ func TestPublishingATableDoesNotPublishItsOldTable(t *testing.T) {
 		old := r.rebuild(protocol.Reshape{Drop: []string{"ssn"}}).OldTable
 		_, err := r.node.Catalog.Create(r.ctx, "public", arrowtest.Schema("id int32"), keyedBy("id"))
 		require.NoError(t, err)
-		require.NoError(t, r.tables.SwapTables(r.ctx, protocol.RenameTable{Named: tableT, To: "public"}))
+		require.NoError(t, r.tables.DDL.SwapTables(r.ctx, protocol.RenameTable{Named: tableT, To: "public"}))
 
 		analyst := r.as("default.t", auth.All)
-		listed, err := r.tables.ListTables(analyst, protocol.ListTables{})
+		listed, err := r.tables.Catalog.ListTables(analyst, protocol.ListTables{})
 		require.NoError(t, err)
 		require.Equal(t, []string{"default.public"}, listed.Names)
-		_, err = r.tables.Count(analyst, old, protocol.Selection{})
+		_, err = r.tables.Plans.Count(analyst, old, protocol.Selection{})
 		require.Equal(t, tableservice.Denied, tableservice.KindOf(err), err)
-		err = r.tables.Scan(analyst, protocol.Scan{Op: protocol.OpScan, Bucket: protocol.Bucket{Table: 1}}, nil)
+		err = r.tables.Scans.Scan(analyst, protocol.Scan{Op: protocol.OpScan, Bucket: protocol.Bucket{Table: 1}}, nil)
 		require.Equal(t, tableservice.Denied, tableservice.KindOf(err), err)
 
 		require.Equal(t, []string{`[1,"secret"]`}, r.lines(old))
@@ -465,7 +465,7 @@ func TestPublishingATableDoesNotPublishItsOldTable(t *testing.T) {
 
 func TestAWriterWithoutRightsIsToldWhichItNeeds(t *testing.T) {
 	run(t, "id int32", protocol.Options{}, func(t *testing.T, r *rig) {
-		_, err := r.tables.InitWriter(r.as(auth.Wildcard, auth.Write))
+		_, err := r.tables.Writes.InitWriter(r.as(auth.Wildcard, auth.Write))
 		require.Equal(t, tableservice.Denied, tableservice.KindOf(err))
 		require.ErrorContains(t, err, "the right Write on its table")
 	})
@@ -476,14 +476,14 @@ func TestTablesExchangeTheirNames(t *testing.T) {
 		r.write("id int32", "[1]")
 		require.NoError(t, r.tryPut(protocol.Put{Path: []string{"u"}}, "id int32", "[2]"))
 		swap := protocol.RenameTable{Named: tableT, To: "u", TableID: 1}
-		require.NoError(t, r.tables.SwapTables(r.ctx, swap))
-		require.Equal(t, tableservice.Aborted, tableservice.KindOf(r.tables.SwapTables(r.ctx, swap)), "a repeated call")
+		require.NoError(t, r.tables.DDL.SwapTables(r.ctx, swap))
+		require.Equal(t, tableservice.Aborted, tableservice.KindOf(r.tables.DDL.SwapTables(r.ctx, swap)), "a repeated call")
 		require.Equal(t, "[2]", r.rows())
 		for to, kind := range map[string]tableservice.Kind{"u": tableservice.Exists, "t": tableservice.Invalid, "kafka.t": tableservice.Invalid, "a b": tableservice.Invalid} {
-			_, err := r.tables.RenameTable(r.ctx, protocol.RenameTable{Named: tableT, To: to})
+			_, err := r.tables.DDL.RenameTable(r.ctx, protocol.RenameTable{Named: tableT, To: to})
 			require.Equal(t, kind, tableservice.KindOf(err), to)
 		}
-		_, err := r.tables.RenameTable(r.ctx, protocol.RenameTable{Named: tableT, To: "other.t"})
+		_, err := r.tables.DDL.RenameTable(r.ctx, protocol.RenameTable{Named: tableT, To: "other.t"})
 		require.NoError(t, err)
 		require.Equal(t, []string{"default.u", "other.t"}, r.node.Catalog.Names(""))
 	})

@@ -225,7 +225,7 @@ func (r *refiller) checkTable(ctx context.Context, t *tablecatalog.Table, starts
 
 func (r *refiller) checkBucket(ctx context.Context, t *tablecatalog.Table, b bucket, from, end int64, own []uint64) error {
 	a := r.attempt
-	start, err := a.o.Tables.LogStart(ctx, b.id)
+	start, err := a.o.Tables.Buckets.LogStart(ctx, b.id)
 	if err == nil && max(from, start) < end {
 		ticket := b.ticket(t)
 		ticket.Selection = protocol.Selection{Offset: new(max(from, start)), To: &end, Columns: t.Options.PrimaryKey}

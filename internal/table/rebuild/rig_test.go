@@ -149,7 +149,7 @@ func (r *rig) pass(d time.Duration) { require.NoError(r.t, backoff.Sleep(r.ctx, 
 func (r *rig) tryPut(command protocol.Put, columns, rows string) error {
 	schema := arrowtest.Schema(columns)
 	command.Op = protocol.OpAppendTable
-	w, err := r.tables.OpenWriter(r.ctx, command, schema, tableservice.WriterOptions{})
+	w, err := r.tables.Writes.OpenWriter(r.ctx, command, schema, tableservice.WriterOptions{})
 	if err != nil {
 		return err
 	}
@@ -169,16 +169,16 @@ func (r *rig) delete(columns, rows string) {
 
 func (r *rig) alter(a protocol.Alteration) {
 	r.t.Helper()
-	_, err := r.tables.AlterTable(r.ctx, protocol.AlterTable{Named: tableT, Alteration: a})
+	_, err := r.tables.DDL.AlterTable(r.ctx, protocol.AlterTable{Named: tableT, Alteration: a})
 	require.NoError(r.t, err)
 }
 
 func (r *rig) lines(name string) []string {
 	r.t.Helper()
-	plan, err := r.tables.Plan(r.ctx, name, protocol.Selection{})
+	plan, err := r.tables.Plans.Plan(r.ctx, name, protocol.Selection{})
 	require.NoError(r.t, err)
 	lines := []string{}
-	require.NoError(r.t, r.tables.Read(r.ctx, plan, func(rows arrow.RecordBatch, _ protocol.Batch) error {
+	require.NoError(r.t, r.tables.Scans.Read(r.ctx, plan, func(rows arrow.RecordBatch, _ protocol.Batch) error {
 		lines = append(lines, arrowtest.Lines(rows)...)
 		return nil
 	}))

@@ -61,7 +61,7 @@ func TestARebuildWhoseConditionIsLostStops(t *testing.T) {
 
 func TestTheRowsThatStoppedARebuildAreNotInTheMetadataAndGoWithAPurgeOrDrop(t *testing.T) {
 	run(t, "name string", protocol.Options{}, func(t *testing.T, r *rig) {
-		r.tables.EraseRebuildsWith(r.service.Erase)
+		r.tables.Purges.EraseRebuildsWith(r.service.Erase)
 		r.write("name string", `["Erased"]`)
 		stop := func() {
 			r.start(protocol.Reshape{Types: columns("name int64")})
@@ -69,13 +69,13 @@ func TestTheRowsThatStoppedARebuildAreNotInTheMetadataAndGoWithAPurgeOrDrop(t *t
 			r.requireNotInMetadata("Erased")
 		}
 		stop()
-		_, err := r.tables.PurgeTable(r.ctx, tableT)
+		_, err := r.tables.Purges.PurgeTable(r.ctx, tableT)
 		require.NoError(t, err)
 		require.Empty(t, r.objects())
 		require.Empty(t, r.state().Findings)
 
 		stop()
-		require.NoError(t, r.tables.DropTable(r.ctx, tableT))
+		require.NoError(t, r.tables.DDL.DropTable(r.ctx, tableT))
 		r.pass(time.Second)
 		require.Empty(t, r.objects())
 	})

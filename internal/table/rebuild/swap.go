@@ -144,9 +144,9 @@ func (a *attempt) followedTable(phase tablecatalog.Phase) (*tablecatalog.Table, 
 func (a *attempt) drain(ctx context.Context) error {
 	body := protocol.OnTableID{Table: uint64(a.old.ID)}
 	calls, ctx := errgroup.WithContext(ctx)
-	for _, node := range a.o.Tables.OtherNodes() {
+	for _, node := range a.o.Tables.Nodes.OtherNodes() {
 		calls.Go(func() error {
-			if err := a.o.Tables.CallNode(ctx, node, protocol.ActionDrainWrites, body, nil); err != nil {
+			if err := a.o.Tables.Nodes.CallNode(ctx, node, protocol.ActionDrainWrites, body, nil); err != nil {
 				return fmt.Errorf("waiting for the writes of node %d: %w", node.ID, err)
 			}
 			return nil
@@ -161,7 +161,7 @@ func (s *Service) DrainWrites(ctx context.Context, body protocol.OnTableID) (str
 	if err := auth.Authorize(ctx, auth.ClusterAction, auth.Cluster()); err != nil {
 		return struct{}{}, err
 	}
-	if err := s.o.Tables.DrainWrites(ctx, meta.TableID(body.Table)); err != nil {
+	if err := s.o.Tables.Writes.DrainWrites(ctx, meta.TableID(body.Table)); err != nil {
 		return struct{}{}, err
 	}
 	for _, filler := range s.fillers {
@@ -175,7 +175,7 @@ func (a *attempt) seal(ctx context.Context) (*sealedTable, error) {
 	sealed := &sealedTable{ends: map[bucket]int64{}}
 	var mu sync.Mutex
 	err := a.eachBucket(ctx, a.old.ID, func(ctx context.Context, b bucket) error {
-		final, err := a.o.Tables.SealAtLeader(ctx, b.id)
+		final, err := a.o.Tables.Buckets.SealAtLeader(ctx, b.id)
 		if err != nil {
 			return err
 		}

@@ -134,7 +134,7 @@ func (a *attempt) send(ctx context.Context, from bucket, all numberedRows, g rou
 		}
 		batches = append(batches, batch)
 	}
-	return a.o.Tables.AppendSourced(ctx, a.staged, g.Target, batches)
+	return a.o.Tables.Writes.AppendSourced(ctx, a.staged, g.Target, batches)
 }
 
 // refused turns the refusal of a row, which no retry would change, into a [*StopError].

@@ -40,11 +40,11 @@ func TestAWriterAddsColumnsOnlyAfterSomeoneWhoMayAlterAllowsIt(t *testing.T) {
 	run(t, logByDay, func(t *testing.T, r *rig) {
 		wider := arrowtest.Schema("day int64, n int64, more bool")
 		add := func(ctx context.Context) error {
-			_, err := r.AddColumns(ctx, protocol.AddColumns{Named: tableT, Schema: protocol.Schema{Schema: wider}})
+			_, err := r.DDL.AddColumns(ctx, protocol.AddColumns{Named: tableT, Schema: protocol.Schema{Schema: wider}})
 			return err
 		}
 		allow := func(ctx context.Context) error {
-			_, err := r.AlterTable(ctx, protocol.AlterTable{Named: tableT, Alteration: protocol.Alteration{AddColumns: new(true)}})
+			_, err := r.DDL.AlterTable(ctx, protocol.AlterTable{Named: tableT, Alteration: protocol.Alteration{AddColumns: new(true)}})
 			return err
 		}
 		require.Equal(t, Invalid, KindOf(add(r.with(auth.Write))))
@@ -55,17 +55,17 @@ func TestAWriterAddsColumnsOnlyAfterSomeoneWhoMayAlterAllowsIt(t *testing.T) {
 
 		reader := r.with(auth.Read)
 		require.Equal(t, Denied, KindOf(add(reader)))
-		_, err := r.OpenWriter(reader, protocol.Put{Op: protocol.OpAppendTable, Path: []string{"t"}}, wider, WriterOptions{})
+		_, err := r.Writes.OpenWriter(reader, protocol.Put{Op: protocol.OpAppendTable, Path: []string{"t"}}, wider, WriterOptions{})
 		require.Equal(t, Denied, KindOf(err))
-		table, err := r.DescribeTable(reader, tableT)
+		table, err := r.Catalog.DescribeTable(reader, tableT)
 		require.NoError(t, err)
 		require.Len(t, table.Schemas, 1)
 
 		require.NoError(t, add(r.with(auth.Write)))
-		table, err = r.DescribeTable(reader, tableT)
+		table, err = r.Catalog.DescribeTable(reader, tableT)
 		require.NoError(t, err)
 		require.True(t, table.Schema().HasField("more"))
-		_, err = r.AlterTable(r.with(auth.Write), protocol.AlterTable{Named: tableT, Alteration: protocol.Alteration{Drop: []string{"more"}}})
+		_, err = r.DDL.AlterTable(r.with(auth.Write), protocol.AlterTable{Named: tableT, Alteration: protocol.Alteration{Drop: []string{"more"}}})
 		require.Equal(t, Denied, KindOf(err))
 	})
 }
@@ -80,14 +80,14 @@ func TestTrimmingNeedsDeleteAndCountingNeedsRead(t *testing.T) {
 	run(t, protocol.Options{}, func(t *testing.T, r *rig) {
 		r.write(r.tableWriter(), "[1,1] [1,2]")
 		trim := protocol.Trim{OnBucket: protocol.OnBucket{Bucket: r.firstBucket()}, Offset: 1}
-		_, err := r.Trim(r.with(auth.Read, auth.Write, auth.Alter), trim)
+		_, err := r.Buckets.Trim(r.with(auth.Read, auth.Write, auth.Alter), trim)
 		require.Equal(t, Denied, KindOf(err))
-		_, err = r.Trim(r.with(auth.Delete), trim)
+		_, err = r.Buckets.Trim(r.with(auth.Delete), trim)
 		require.NoError(t, err)
 
-		_, err = r.Count(r.with(auth.Describe, auth.Write), "t", protocol.Selection{})
+		_, err = r.Plans.Count(r.with(auth.Describe, auth.Write), "t", protocol.Selection{})
 		require.Equal(t, Denied, KindOf(err))
-		counted, err := r.Count(r.with(auth.Read), "t", protocol.Selection{})
+		counted, err := r.Plans.Count(r.with(auth.Read), "t", protocol.Selection{})
 		require.NoError(t, err)
 		require.EqualValues(t, 1, counted.Rows)
 	})
@@ -97,10 +97,10 @@ func TestAListHasOnlyTheTablesThatTheCallerMayDescribe(t *testing.T) {
 	run(t, protocol.Options{}, func(t *testing.T, r *rig) {
 		_, err := r.node.Catalog.Create(r.ctx, "hr.salaries", dayAndN, protocol.Options{})
 		require.NoError(t, err)
-		tables, err := r.ListTables(r.with(auth.Describe), protocol.ListTables{})
+		tables, err := r.Catalog.ListTables(r.with(auth.Describe), protocol.ListTables{})
 		require.NoError(t, err)
 		require.Equal(t, []string{"default.t"}, tables.Names)
-		databases, err := r.ListDatabases(r.with(auth.Describe))
+		databases, err := r.Catalog.ListDatabases(r.with(auth.Describe))
 		require.NoError(t, err)
 		require.Equal(t, []string{"default"}, databases.Names)
 	})
@@ -110,7 +110,7 @@ func TestARenameGivesNobodyRowsThatTheyCouldNotRead(t *testing.T) {
 	run(t, protocol.Options{}, func(t *testing.T, r *rig) {
 		rename := func(onOldName ...auth.Operation) error {
 			ctx := r.withRights(map[string][]auth.Operation{"t": onOldName, "mine": {auth.All}})
-			_, err := r.RenameTable(ctx, protocol.RenameTable{Named: tableT, To: "mine"})
+			_, err := r.DDL.RenameTable(ctx, protocol.RenameTable{Named: tableT, To: "mine"})
 			return err
 		}
 		require.Equal(t, Denied, KindOf(rename(auth.Delete)))
@@ -122,9 +122,9 @@ func TestARenameGivesNobodyRowsThatTheyCouldNotRead(t *testing.T) {
 func TestAWriteCreatesItsTableOnlyWithTheRightToCreate(t *testing.T) {
 	run(t, protocol.Options{}, func(t *testing.T, r *rig) {
 		put := protocol.Put{Op: protocol.OpAppendTable, Path: []string{"new"}}
-		_, err := r.OpenWriter(r.withRights(map[string][]auth.Operation{"new": {auth.Write}}), put, dayAndN, WriterOptions{})
+		_, err := r.Writes.OpenWriter(r.withRights(map[string][]auth.Operation{"new": {auth.Write}}), put, dayAndN, WriterOptions{})
 		require.Equal(t, Denied, KindOf(err))
-		w, err := r.OpenWriter(r.withRights(map[string][]auth.Operation{"new": {auth.Write, auth.Create}}), put, dayAndN, WriterOptions{})
+		w, err := r.Writes.OpenWriter(r.withRights(map[string][]auth.Operation{"new": {auth.Write, auth.Create}}), put, dayAndN, WriterOptions{})
 		require.NoError(t, err)
 		require.NoError(t, w.Close())
 	})

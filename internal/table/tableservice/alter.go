@@ -5,28 +5,25 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"sync"
-	"time"
+	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-// announceTimeout is how long a schema change waits for a node to apply it.
-const announceTimeout = 5 * time.Second
-
 // AlterTable changes a table's columns or options. Before a column gets a type that may not hold all its values, they are read.
 // So are the times and decimals of a table that gets a lake.
-func (s *Service) AlterTable(ctx context.Context, body protocol.AlterTable) (*protocol.Table, error) {
+func (s *DDL) AlterTable(ctx context.Context, body protocol.AlterTable) (*protocol.Table, error) {
 	return s.alterTable(ctx, body, nil)
 }
 
 // alterTable calls beforeRemoval, unless that is nil, before it drops or renames a column.
-func (s *Service) alterTable(ctx context.Context, body protocol.AlterTable, beforeRemoval func(context.Context, *tablecatalog.Table)) (*protocol.Table, error) {
+func (s *DDL) alterTable(ctx context.Context, body protocol.AlterTable, beforeRemoval func(context.Context, *tablecatalog.Table)) (*protocol.Table, error) {
 	wantsLake := valueOr(body.Lake, false)
 	if body.Widen.Schema == nil && !wantsLake {
 		var cancel context.CancelFunc
@@ -35,7 +32,7 @@ func (s *Service) alterTable(ctx context.Context, body protocol.AlterTable, befo
 	}
 	call := protocol.ActionAlterTable
 	if body.ChangesOptions() {
-		if err := s.authorize(ctx, alterOptions, body.Name); err != nil {
+		if err := s.access.authorize(ctx, alterOptions, body.Name); err != nil {
 			return nil, err
 		}
 		// add_columns lets writers change the schema, so it needs the right to do that.
@@ -43,14 +40,14 @@ func (s *Service) alterTable(ctx context.Context, body protocol.AlterTable, befo
 			call = alterOptions
 		}
 	}
-	t, err := s.table(ctx, call, body.Name)
+	t, err := s.access.table(ctx, call, body.Name)
 	if err != nil {
 		return nil, err
 	}
-	if err := s.checkNoView(t); err != nil && call != alterOptions && t.Lifecycle.Phase != tablecatalog.Staged {
+	if err := checkNoView(s.catalog, t); err != nil && call != alterOptions && t.Lifecycle.Phase != tablecatalog.Staged {
 		return nil, err
 	}
-	s.audit(ctx, "alter table", t.Name, describeAlteration(body.Alteration))
+	s.access.audit(ctx, "alter table", t.Name, describeAlteration(body.Alteration))
 	gainsLake := wantsLake && !t.Options.Lake
 	if gainsLake {
 		if err := s.checkStoredForLake(ctx, t, body.Drop); err != nil {
@@ -59,32 +56,31 @@ func (s *Service) alterTable(ctx context.Context, body protocol.AlterTable, befo
 	}
 	if len(body.Drop)+len(body.Rename) > 0 && beforeRemoval != nil {
 		beforeRemoval(ctx, t)
-		t, err = s.table(ctx, call, body.Name) // which may have gained columns meanwhile
+		t, err = s.access.table(ctx, call, body.Name) // which may have gained columns meanwhile
 		if err != nil {
 			return nil, err
 		}
 	}
-	altered, err := s.o.Catalog.Alter(ctx, t, body.Alteration, s.checkValues)
+	altered, err := s.catalog.Alter(ctx, t, body.Alteration, s.checkValues)
 	if err != nil {
 		return nil, err
 	}
 	if gainsLake || altered.Newest().ID != t.Newest().ID {
-		s.announce(ctx, altered)
+		s.nodes.announce(ctx, altered)
 	}
-	return s.describe(body.Name)
+	return s.listing.describe(body.Name)
 }
 
 // BeforeColumnRemoval has f called before each alteration by a client that drops or renames a column. Call it before the service takes calls.
-func (s *Service) BeforeColumnRemoval(f func(context.Context, *tablecatalog.Table)) {
+func (s *DDL) BeforeColumnRemoval(f func(context.Context, *tablecatalog.Table)) {
 	s.beforeRemoval = f
 }
 
-// AlterForClient is [Service.AlterTable], but refuses a staged table, since the swap would put the change in place unchecked.
-func (s *Service) AlterForClient(ctx context.Context, body protocol.AlterTable) (*protocol.Table, error) {
-	s.catchUp(ctx)
-	t, err := s.o.Catalog.Table(body.Name)
-	if err == nil && t.Lifecycle.Phase == tablecatalog.Staged {
-		if err := s.authorize(ctx, protocol.ActionDescribeTable, body.Name); err != nil {
+// AlterForClient is [DDL.AlterTable], but refuses a staged table, since the swap would put the change in place unchecked.
+func (s *DDL) AlterForClient(ctx context.Context, body protocol.AlterTable) (*protocol.Table, error) {
+	s.access.catchUp(ctx)
+	if t, err := s.catalog.Table(body.Name); err == nil && t.Lifecycle.Phase == tablecatalog.Staged {
+		if err := s.access.authorize(ctx, protocol.ActionDescribeTable, body.Name); err != nil {
 			return nil, err
 		}
 		return nil, Errorf(Precondition, "table %q is filled by a rebuild; alter %q", t.Name, t.Lifecycle.Owner)
@@ -93,53 +89,28 @@ func (s *Service) AlterForClient(ctx context.Context, body protocol.AlterTable) 
 }
 
 // AddColumns extends a table that has the option for it, so that it takes rows of the given schema.
-func (s *Service) AddColumns(ctx context.Context, body protocol.AddColumns) (*protocol.Table, error) {
-	t, err := s.table(ctx, protocol.ActionAddColumns, body.Name)
+func (s *DDL) AddColumns(ctx context.Context, body protocol.AddColumns) (*protocol.Table, error) {
+	t, err := s.access.table(ctx, protocol.ActionAddColumns, body.Name)
 	if err != nil {
 		return nil, err
 	}
 	if body.Schema.Schema == nil {
 		return nil, invalid("%s needs a schema", protocol.ActionAddColumns)
 	}
-	if _, err := s.extend(ctx, t, body.Schema.Schema); err != nil {
+	if _, err := extend(ctx, s.catalog, t, body.Schema.Schema); err != nil {
 		return nil, err
 	}
-	return s.describe(body.Name)
+	return s.listing.describe(body.Name)
 }
 
-func (s *Service) extend(ctx context.Context, t *tablecatalog.Table, input *arrow.Schema) (*tablecatalog.Table, error) {
+func extend(ctx context.Context, catalog *tablecatalog.Catalog, t *tablecatalog.Table, input *arrow.Schema) (*tablecatalog.Table, error) {
 	ctx, cancel := context.WithTimeout(ctx, CallTimeout)
 	defer cancel()
-	return s.o.Catalog.Extend(ctx, t, input)
-}
-
-// announce waits until the leaders of a table's buckets have applied this node's metadata. Appends do not consult the
-// metadata store, so a leader that lags would go on acknowledging values of a dropped column. The change is committed
-// already, and a leader that cannot be reached is no reason to report a failure.
-func (s *Service) announce(ctx context.Context, t *tablecatalog.Table) {
-	ctx, cancel := context.WithTimeout(ctx, announceTimeout)
-	defer cancel()
-	var calls sync.WaitGroup
-	told := map[int32]bool{s.o.NodeID: true}
-	for p := range t.Partitions() {
-		for n, b := range p.Buckets() {
-			leader := s.node(s.o.Tablets.Leader(b))
-			if leader.ID < 0 || told[leader.ID] {
-				continue
-			}
-			told[leader.ID] = true
-			calls.Go(func() {
-				if peer, err := s.o.Peers.Peer(leader, s.o.Meta.View().Index()); err == nil {
-					_, _ = peer.DescribeBucket(ctx, wireBucket(meta.BucketID{Table: t.ID, Partition: p.ID, Bucket: n}))
-				}
-			})
-		}
-	}
-	calls.Wait()
+	return catalog.Extend(ctx, t, input)
 }
 
 // checkValues converts every stored value of some columns, for which the caller needs the right to read.
-func (s *Service) checkValues(ctx context.Context, t *tablecatalog.Table, from, to arrowcast.Version) error {
+func (s *DDL) checkValues(ctx context.Context, t *tablecatalog.Table, from, to arrowcast.Version) error {
 	converter := arrowcast.ByID(from, to)
 	return s.eachStored(ctx, t, from, func(id meta.BucketID, rows arrow.RecordBatch) error {
 		err := converter.Each(rows, func(arrow.RecordBatch) error { return nil })
@@ -151,7 +122,7 @@ func (s *Service) checkValues(ctx context.Context, t *tablecatalog.Table, from, 
 }
 
 // eachStored calls f with every stored value of some columns.
-func (s *Service) eachStored(ctx context.Context, t *tablecatalog.Table, columns arrowcast.Version, f func(meta.BucketID, arrow.RecordBatch) error) error {
+func (s *DDL) eachStored(ctx context.Context, t *tablecatalog.Table, columns arrowcast.Version, f func(meta.BucketID, arrow.RecordBatch) error) error {
 	ctx, cancel := context.WithCancel(ctx) // ends a relayed scan that is left early
 	defer cancel()
 	ticket := protocol.Scan{Op: protocol.OpScan, SchemaID: &columns.ID, MaxBytes: -1, Forward: true}
@@ -162,7 +133,7 @@ func (s *Service) eachStored(ctx context.Context, t *tablecatalog.Table, columns
 		for p := range t.Partitions() {
 			for n := range p.Buckets() {
 				id := meta.BucketID{Table: t.ID, Partition: p.ID, Bucket: n}
-				ticket.Bucket, ticket.Offset = wireBucket(id), checked[id]
+				ticket.Bucket, ticket.Offset = WireBucket(id), checked[id]
 				visit := func(rows arrow.RecordBatch, _ protocol.Batch) error { return f(id, rows) }
 				next, err := s.readStored(ctx, ticket, t.Keyed() && checked[id] == nil, visit)
 				if err != nil && KindOf(err) != NotFound { // a dropped partition has no values
@@ -172,7 +143,7 @@ func (s *Service) eachStored(ctx context.Context, t *tablecatalog.Table, columns
 			}
 		}
 		var err error
-		if t, err = s.o.Catalog.ByID(t.ID); err != nil {
+		if t, err = s.catalog.ByID(t.ID); err != nil {
 			return err
 		}
 	}
@@ -180,11 +151,31 @@ func (s *Service) eachStored(ctx context.Context, t *tablecatalog.Table, columns
 }
 
 // readStored reads a bucket's log and, if asked, its current rows. It returns the offset to go on from, or nil for the start.
-func (s *Service) readStored(ctx context.Context, ticket protocol.Scan, current bool, f func(arrow.RecordBatch, protocol.Batch) error) (*int64, error) {
+func (s *DDL) readStored(ctx context.Context, ticket protocol.Scan, current bool, f func(arrow.RecordBatch, protocol.Batch) error) (*int64, error) {
 	log := &reader{f: f, left: math.MaxInt64, ticket: ticket}
-	if err := s.readTicket(ctx, log); err != nil || !current {
+	if err := s.scans.readTicket(ctx, log); err != nil || !current {
 		return log.ticket.Offset, err
 	}
 	ticket.Snapshot = true
-	return log.ticket.Offset, s.readTicket(ctx, &reader{f: f, left: math.MaxInt64, ticket: ticket})
+	return log.ticket.Offset, s.scans.readTicket(ctx, &reader{f: f, left: math.MaxInt64, ticket: ticket})
+}
+
+// checkStoredForLake refuses a lake for a table that has values which would stop its rounds.
+func (s *DDL) checkStoredForLake(ctx context.Context, t *tablecatalog.Table, dropped []string) error {
+	var limited []int
+	for i, f := range t.Newest().Schema.Fields() {
+		if s.lake != nil && s.lake.LimitsValues(f.Type) && !slices.Contains(dropped, f.Name) {
+			limited = append(limited, i)
+		}
+	}
+	if len(limited) == 0 {
+		return nil
+	}
+	// The caller learns no value, so it needs no right to read.
+	return s.eachStored(auth.WithoutSession(ctx), t, t.Newest().At(limited), func(id meta.BucketID, rows arrow.RecordBatch) error {
+		if err := s.lake.CheckRows(rows); err != nil {
+			return invalid("bucket %s has a value that a lake cannot hold: %v", id, err)
+		}
+		return nil
+	})
 }

@@ -14,16 +14,16 @@ import (
 type CaptureOffsetsFunc func(ctx context.Context, tables []*tablecatalog.Table, isForwarded bool) (protocol.CaptureOffsets, error)
 
 // GetCaptureOffsetsWith gives the service the captures. Call it before the service takes calls.
-func (s *Service) GetCaptureOffsetsWith(get CaptureOffsetsFunc) { s.captureOffsets = get }
+func (s *Plans) GetCaptureOffsetsWith(get CaptureOffsetsFunc) { s.captureOffsets = get }
 
 // CaptureOffsets returns the offsets at which captured tables have whole transactions. It leaves out the names of other tables.
-func (s *Service) CaptureOffsets(ctx context.Context, body protocol.OnTables) (protocol.CaptureOffsets, error) {
+func (s *Plans) CaptureOffsets(ctx context.Context, body protocol.OnTables) (protocol.CaptureOffsets, error) {
 	var tables []*tablecatalog.Table
 	for _, name := range body.Names {
-		if err := s.authorize(ctx, protocol.ActionDescribeTable, name); err != nil {
+		if err := s.access.authorize(ctx, protocol.ActionDescribeTable, name); err != nil {
 			return protocol.CaptureOffsets{}, err
 		}
-		if t, err := s.o.Catalog.Table(name); err == nil && t.Keyed() { // a read reports the error
+		if t, err := s.catalog.Table(name); err == nil && t.Keyed() { // a read reports the error
 			tables = append(tables, t)
 		}
 	}
@@ -33,14 +33,14 @@ func (s *Service) CaptureOffsets(ctx context.Context, body protocol.OnTables) (p
 	return s.captureOffsets(ctx, tables, body.Forwarded)
 }
 
-func (s *Service) readsAtOffsets() bool { return s.o.Meta.View().Level() >= meta.LevelRelease060 }
+func (s *Plans) readsAtOffsets() bool { return s.meta.View().Level() >= meta.LevelRelease060 }
 
 // nameAt returns the name that a table has now, if a rebuild has replaced it since some of its offsets were taken.
-func (s *Service) nameAt(name string, at []protocol.BucketOffset) string {
+func (s *Plans) nameAt(name string, at []protocol.BucketOffset) string {
 	if len(at) == 0 {
 		return name
 	}
-	old, err := s.o.Catalog.ByID(meta.TableID(at[0].Bucket.Table))
+	old, err := s.catalog.ByID(meta.TableID(at[0].Bucket.Table))
 	if err == nil && old.Lifecycle.Phase == tablecatalog.Retired && old.Lifecycle.Owner == protocol.FullName(name) {
 		return old.Name
 	}
@@ -48,7 +48,7 @@ func (s *Service) nameAt(name string, at []protocol.BucketOffset) string {
 }
 
 // offsetsByBucket checks the offsets of a read. A bucket without one had no rows then.
-func (s *Service) offsetsByBucket(table *protocol.Table, selection protocol.Selection) (map[meta.BucketID]int64, error) {
+func (s *Plans) offsetsByBucket(table *protocol.Table, selection protocol.Selection) (map[meta.BucketID]int64, error) {
 	switch {
 	case !s.readsAtOffsets():
 		return nil, fmt.Errorf("%w: reading at offsets needs every node of the cluster to run release 0.6.0 or later", meta.LevelTooLow)
@@ -60,7 +60,7 @@ func (s *Service) offsetsByBucket(table *protocol.Table, selection protocol.Sele
 	offsets := make(map[meta.BucketID]int64, len(selection.At))
 	for _, at := range selection.At {
 		id := bucketID(at.Bucket)
-		if _, exists := s.o.Meta.View().Bucket(id); !exists || at.Bucket.Table != table.ID {
+		if _, exists := s.meta.View().Bucket(id); !exists || at.Bucket.Table != table.ID {
 			return nil, Errorf(Aborted, "table %q has no bucket %s: it was replaced, or has lost a partition, since the offsets were taken", table.Name, at.Bucket)
 		}
 		if _, isRepeated := offsets[id]; isRepeated || at.Offset < 0 {

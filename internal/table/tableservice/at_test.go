@@ -22,10 +22,10 @@ import (
 
 // ends returns the offsets at which the buckets of the table end now.
 func (r *rig) ends() (at []protocol.BucketOffset) {
-	table, err := r.DescribeTable(r.ctx, tableT)
+	table, err := r.Catalog.DescribeTable(r.ctx, tableT)
 	require.NoError(r.t, err)
 	for _, placement := range table.Buckets {
-		state, err := r.BucketState(r.ctx, placement.Bucket)
+		state, err := r.Buckets.BucketState(r.ctx, placement.Bucket)
 		require.NoError(r.t, err)
 		at = append(at, protocol.BucketOffset{Bucket: placement.Bucket, Offset: state.HighWatermark})
 	}
@@ -33,7 +33,7 @@ func (r *rig) ends() (at []protocol.BucketOffset) {
 }
 
 func (r *rig) countAt(selection protocol.Selection) (int64, error) {
-	counted, err := r.Count(r.ctx, "t", selection)
+	counted, err := r.Plans.Count(r.ctx, "t", selection)
 	return counted.Rows, err
 }
 
@@ -77,7 +77,7 @@ func TestAPrimaryKeyTableAtOffsetsHasTheRowsThatItHadThen(t *testing.T) {
 				require.EqualValues(t, len(*want), count, step)
 			}
 		}
-		require.Zero(t, r.undoBytes.Load())
+		require.Zero(t, r.Scans.undoBytes.Load())
 	})
 }
 
@@ -114,13 +114,13 @@ func TestEarlierRowsThatCannotBeKnownAreAnError(t *testing.T) {
 		_, err := r.countAt(protocol.Selection{At: within})
 		require.ErrorContains(t, err, "between the two changes of an update")
 
-		limit := r.o.LookupBytes
-		r.o.LookupBytes = 1
+		limit := r.Scans.maxUndoBytes
+		r.Scans.maxUndoBytes = 1
 		_, err = r.countAt(protocol.Selection{At: at})
 		require.Equal(t, Exhausted, KindOf(err))
-		r.o.LookupBytes = limit
+		r.Scans.maxUndoBytes = limit
 
-		_, err = r.Trim(r.ctx, protocol.Trim{OnBucket: protocol.OnBucket{Bucket: at[0].Bucket}, Offset: r.ends()[0].Offset})
+		_, err = r.Buckets.Trim(r.ctx, protocol.Trim{OnBucket: protocol.OnBucket{Bucket: at[0].Bucket}, Offset: r.ends()[0].Offset})
 		require.NoError(t, err)
 		_, err = r.countAt(protocol.Selection{At: at})
 		require.ErrorContains(t, err, "no longer reaches back")
@@ -138,7 +138,7 @@ func TestARetractionInventsNoRowAtEarlierOffsets(t *testing.T) {
 		upserts := r.tableWriter()
 		r.write(upserts, "[1,1]")
 		at := r.ends()
-		_, err = r.AppendSourced(r.ctx, table, routing.Target{}, []SourcedBatch{{
+		_, err = r.Writes.AppendSourced(r.ctx, table, routing.Target{}, []SourcedBatch{{
 			Rows: arrowtest.Rows(t, table.Newest().Schema, "[2,0]"), Changes: []byte{arrowbatch.Delete},
 			Source: arrowbatch.Source{ID: source, Ranges: []arrowbatch.SourceRange{kvtablet.Retraction()}},
 		}})

@@ -2,31 +2,34 @@ package tableservice
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
+	"time"
 
+	"github.com/tidemark-io/tidemark/internal/table/logstats"
 	"github.com/tidemark-io/tidemark/internal/table/tablethost"
+	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-// InitWriter allocates the id of an idempotent writer.
-func (s *Service) InitWriter(ctx context.Context) (w protocol.Writer, err error) {
-	if err = s.authorize(ctx, protocol.ActionInitWriter, ""); err == nil {
-		w.ID, err = s.o.NewWriterID(ctx)
-	}
-	return w, err
-}
-
-// sourceFor authorizes an action and opens its bucket.
-func (s *Service) sourceFor(ctx context.Context, action string, b protocol.Bucket) (Source, error) {
-	if _, err := s.tableOf(ctx, action, b); err != nil {
-		return nil, err
-	}
-	return s.openSource(ctx, b)
+// Buckets opens single buckets as a [Source], and serves the actions on them: offsets, trims, seals and the tasks of a lake.
+type Buckets struct {
+	access     *Access
+	nodes      *Nodes
+	meta       *meta.Log
+	tablets    *tablethost.Host
+	topics     Topics          // may be nil
+	lake       Lake            // may be nil
+	statistics *logstats.Cache // may be nil
+	now        func() time.Time
 }
 
 // ListOffsets finds an offset in a bucket that this node leads.
-func (s *Service) ListOffsets(ctx context.Context, body protocol.ListOffsets) (result protocol.Offset, err error) {
-	log, err := s.sourceFor(ctx, protocol.ActionListOffsets, body.Bucket)
+func (s *Buckets) ListOffsets(ctx context.Context, body protocol.ListOffsets) (result protocol.Offset, err error) {
+	if _, err := s.access.tableOf(ctx, protocol.ActionListOffsets, body.Bucket); err != nil {
+		return result, err
+	}
+	log, err := s.openSource(ctx, body.Bucket)
 	switch spec := body.Spec; {
 	case err != nil:
 	case spec.Kind == "earliest" && spec.Timestamp == nil:
@@ -42,59 +45,58 @@ func (s *Service) ListOffsets(ctx context.Context, body protocol.ListOffsets) (r
 }
 
 // DescribeBucket returns the offsets and size of a bucket that this node leads.
-func (s *Service) DescribeBucket(ctx context.Context, body protocol.OnBucket) (protocol.BucketState, error) {
-	log, err := s.sourceFor(ctx, protocol.ActionDescribeBucket, body.Bucket)
-	if err != nil {
+func (s *Buckets) DescribeBucket(ctx context.Context, body protocol.OnBucket) (protocol.BucketState, error) {
+	if _, err := s.access.tableOf(ctx, protocol.ActionDescribeBucket, body.Bucket); err != nil {
 		return protocol.BucketState{}, err
 	}
-	return s.stateWithUsage(body.Bucket, log), nil
+	return s.stateAt(ctx, nil, body.Bucket)
 }
 
 // stateWithUsage returns the state of a bucket that this node leads, with its size in the object store.
-func (s *Service) stateWithUsage(b protocol.Bucket, source Source) protocol.BucketState {
+func (s *Buckets) stateWithUsage(b protocol.Bucket, source Source) protocol.BucketState {
 	state := source.State()
 	if b.Topic == "" {
-		state.LiveBytes, state.StoredBytes = s.o.Tablets.Usage(bucketID(b), state.Bytes)
+		state.LiveBytes, state.StoredBytes = s.tablets.Usage(bucketID(b), state.Bytes)
 	}
 	return state
 }
 
 // FindLeader returns a bucket's leader. For a dropped partition that is this node, which takes its late batches.
-func (s *Service) FindLeader(ctx context.Context, body protocol.OnBucket) (protocol.Node, error) {
-	if _, err := s.tableOf(ctx, protocol.ActionFindLeader, body.Bucket); err != nil {
+func (s *Buckets) FindLeader(ctx context.Context, body protocol.OnBucket) (protocol.Node, error) {
+	if _, err := s.access.tableOf(ctx, protocol.ActionFindLeader, body.Bucket); err != nil {
 		return protocol.Node{}, err
 	}
-	leader, err := s.leader(body.Bucket)
-	if s.dropped(body.Bucket) {
-		leader, err = s.node(s.o.NodeID), nil
+	leader, err := s.nodes.leader(body.Bucket)
+	if s.access.dropped(body.Bucket) {
+		leader, err = s.nodes.node(s.nodes.self()), nil
 	}
-	return s.relative(leader), err
+	return s.nodes.relative(leader), err
 }
 
 // Trim deletes the log below an offset of a bucket that this node leads.
-func (s *Service) Trim(ctx context.Context, body protocol.Trim) (protocol.BucketState, error) {
-	t, err := s.tableOf(ctx, protocol.ActionTrim, body.Bucket)
+func (s *Buckets) Trim(ctx context.Context, body protocol.Trim) (protocol.BucketState, error) {
+	t, err := s.access.tableOf(ctx, protocol.ActionTrim, body.Bucket)
 	if err != nil {
 		return protocol.BucketState{}, err
 	}
 	if err := checkNotRebuilding(t); err != nil {
 		return protocol.BucketState{}, err
 	}
-	log := &bucketSource{service: s, id: bucketID(body.Bucket)}
+	log := &bucketSource{buckets: s, id: bucketID(body.Bucket)}
 	if err := log.refresh(ctx); err != nil {
-		return protocol.BucketState{}, s.redirect(body.Bucket, err)
+		return protocol.BucketState{}, s.nodes.redirect(body.Bucket, err)
 	}
-	s.audit(ctx, "trim table", t.Name, fmt.Sprintf("bucket %s below offset %d", body.Bucket, body.Offset))
+	s.access.audit(ctx, "trim table", t.Name, fmt.Sprintf("bucket %s below offset %d", body.Bucket, body.Offset))
 	err = log.use(ctx, func(open *tablethost.Bucket) error { return open.Trim(ctx, body.Offset) })
 	return s.stateWithUsage(body.Bucket, s.withHistory(log)), err
 }
 
-// BucketState is [Service.DescribeBucket] for a bucket that any node leads.
-func (s *Service) BucketState(ctx context.Context, b protocol.Bucket) (state protocol.BucketState, err error) {
-	if _, err := s.tableOf(ctx, protocol.ActionDescribeBucket, b); err != nil {
+// BucketState is [Buckets.DescribeBucket] for a bucket that any node leads.
+func (s *Buckets) BucketState(ctx context.Context, b protocol.Bucket) (state protocol.BucketState, err error) {
+	if _, err := s.access.tableOf(ctx, protocol.ActionDescribeBucket, b); err != nil {
 		return state, err
 	}
-	err = s.atLeader(ctx, b, func(peer Peer) (err error) {
+	err = s.nodes.atLeader(ctx, b, func(peer Peer) (err error) {
 		state, err = s.stateAt(ctx, peer, b)
 		return err
 	})
@@ -102,7 +104,7 @@ func (s *Service) BucketState(ctx context.Context, b protocol.Bucket) (state pro
 }
 
 // stateAt asks a peer, or this node if that is nil.
-func (s *Service) stateAt(ctx context.Context, peer Peer, b protocol.Bucket) (protocol.BucketState, error) {
+func (s *Buckets) stateAt(ctx context.Context, peer Peer, b protocol.Bucket) (protocol.BucketState, error) {
 	if peer != nil {
 		return peer.DescribeBucket(ctx, b)
 	}
@@ -114,20 +116,109 @@ func (s *Service) stateAt(ctx context.Context, peer Peer, b protocol.Bucket) (pr
 }
 
 // OffsetForTimestamp returns the first offset that is not older than a time in ms since 1970, in a bucket that any node leads.
-func (s *Service) OffsetForTimestamp(ctx context.Context, b protocol.Bucket, ms int64) (offset int64, err error) {
-	if _, err := s.tableOf(ctx, protocol.ActionListOffsets, b); err != nil {
+func (s *Buckets) OffsetForTimestamp(ctx context.Context, b protocol.Bucket, ms int64) (offset int64, err error) {
+	if _, err := s.access.tableOf(ctx, protocol.ActionListOffsets, b); err != nil {
 		return 0, err
 	}
-	err = s.atLeader(ctx, b, func(peer Peer) (err error) {
-		if peer != nil {
-			offset, err = peer.OffsetForTimestamp(ctx, b, ms)
-			return err
-		}
-		source, err := s.openSource(ctx, b)
-		if err == nil {
-			offset, err = source.OffsetForTimestamp(ctx, ms)
-		}
+	err = s.nodes.atLeader(ctx, b, func(peer Peer) (err error) {
+		offset, err = s.offsetAt(ctx, peer, b, ms)
 		return err
 	})
 	return offset, err
+}
+
+// offsetAt asks a peer, or this node if that is nil.
+func (s *Buckets) offsetAt(ctx context.Context, peer Peer, b protocol.Bucket, ms int64) (int64, error) {
+	if peer != nil {
+		return peer.OffsetForTimestamp(ctx, b, ms)
+	}
+	source, err := s.openSource(ctx, b)
+	if err != nil {
+		return 0, err
+	}
+	return source.OffsetForTimestamp(ctx, ms)
+}
+
+// openSource returns a bucket or topic partition that this node leads.
+func (s *Buckets) openSource(ctx context.Context, b protocol.Bucket) (Source, error) {
+	if b.Topic == "" {
+		source := &bucketSource{buckets: s, id: bucketID(b)}
+		return s.withHistory(source), s.nodes.redirect(b, source.refresh(ctx))
+	}
+	switch leader, err := s.nodes.leader(b); {
+	case err != nil:
+		return nil, err
+	case leader.ID != s.nodes.self():
+		return nil, &NotLeaderError{b, leader}
+	}
+	return s.topics.Open(ctx, b.Topic, b.Bucket)
+}
+
+// HighWatermark returns the end of a bucket that any node leads. It does not open an idle one, whose end is as of this node's
+// metadata.
+func (s *Buckets) HighWatermark(ctx context.Context, id meta.BucketID) (int64, error) {
+	view := s.meta.View()
+	b, exists := view.Bucket(id)
+	if stream, _ := view.Stream(b.Stream); exists && !stream.Opened {
+		return stream.End, nil
+	}
+	state, err := s.BucketState(ctx, WireBucket(id))
+	return state.HighWatermark, err
+}
+
+// LogStart returns the offset from which a bucket's log has the rows. Those before it, if any, are only in the lake.
+func (s *Buckets) LogStart(ctx context.Context, id meta.BucketID) (int64, error) {
+	state, err := s.BucketState(ctx, WireBucket(id))
+	if err != nil {
+		return 0, err
+	}
+	extent, err := tablethost.ExtentOf(s.meta.View(), id)
+	return max(state.LogStart, extent.Evicted), err
+}
+
+// SealBucket returns where a bucket of a sealed table ends. This node must lead it.
+func (s *Buckets) SealBucket(ctx context.Context, body protocol.OnBucket) (protocol.SealedBucket, error) {
+	t, err := s.access.tableOf(ctx, protocol.ActionSealBucket, body.Bucket)
+	if err != nil {
+		return protocol.SealedBucket{}, err
+	}
+	if t == nil || !t.Lifecycle.Phase.IsSealed() {
+		return protocol.SealedBucket{}, Errorf(Aborted, "bucket %s is not sealed", body.Bucket)
+	}
+	final, rows, err := s.tablets.Final(ctx, bucketID(body.Bucket), t.Keyed())
+	result := protocol.SealedBucket{End: final.End, Rows: rows}
+	for _, source := range final.Sources {
+		result.Sources = append(result.Sources, source.Text())
+	}
+	return result, s.nodes.redirect(body.Bucket, err)
+}
+
+// SealAtLeader is [Buckets.SealBucket] for a bucket that any node leads.
+func (s *Buckets) SealAtLeader(ctx context.Context, id meta.BucketID) (protocol.SealedBucket, error) {
+	body := protocol.OnBucket{Bucket: WireBucket(id)}
+	return callLeader(ctx, s.nodes, body.Bucket, protocol.ActionSealBucket, body, s.SealBucket)
+}
+
+// WriteLake does a task of a lake's owner for a bucket that this node leads.
+func (s *Buckets) WriteLake(ctx context.Context, body protocol.WriteLake) (json.RawMessage, error) {
+	t, err := s.access.tableOf(ctx, protocol.ActionWriteLake, body.Bucket)
+	if err != nil {
+		return nil, err
+	}
+	if t == nil || s.lake == nil {
+		return nil, invalid("bucket %s has no lake", body.Bucket)
+	}
+	ctx, cancel := s.nodes.UntilStopped(ctx)
+	defer cancel()
+	result, err := s.lake.WriteBucket(ctx, bucketID(body.Bucket), body.Task)
+	if err != nil && ctx.Err() != nil {
+		return nil, context.Cause(ctx)
+	}
+	return result, s.nodes.redirect(body.Bucket, err)
+}
+
+// WriteLakeAtLeader is [Buckets.WriteLake] for a bucket that any node leads.
+func (s *Buckets) WriteLakeAtLeader(ctx context.Context, id meta.BucketID, task json.RawMessage) (json.RawMessage, error) {
+	body := protocol.WriteLake{OnBucket: protocol.OnBucket{Bucket: WireBucket(id)}, Task: task}
+	return callLeader(ctx, s.nodes, body.Bucket, protocol.ActionWriteLake, body, s.WriteLake)
 }

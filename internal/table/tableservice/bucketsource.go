@@ -5,6 +5,9 @@ import (
 	"errors"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/table/logstats"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
 	"github.com/tidemark-io/tidemark/internal/table/tablethost"
 	"github.com/tidemark-io/tidemark/meta"
@@ -14,7 +17,7 @@ import (
 // bucketSource is a bucket of a table that this node leads. It holds the bucket only during a call, and reads an
 // idle one without opening it.
 type bucketSource struct {
-	service *Service
+	buckets *Buckets
 	id      meta.BucketID
 	state   protocol.BucketState // as of the last call
 }
@@ -23,24 +26,22 @@ func (b *bucketSource) State() protocol.BucketState { return b.state }
 
 // use calls f with the open bucket.
 func (b *bucketSource) use(ctx context.Context, f func(*tablethost.Bucket) error) error {
-	open, err := b.service.o.Tablets.Bucket(ctx, b.id)
+	return b.hold(ctx, b.buckets.tablets.Bucket, f)
+}
+
+// read is [bucketSource.use] for an f that only reads.
+func (b *bucketSource) read(ctx context.Context, f func(*tablethost.Bucket) error) error {
+	return b.hold(ctx, b.buckets.tablets.Reader, f)
+}
+
+func (b *bucketSource) hold(ctx context.Context, get func(context.Context, meta.BucketID) (*tablethost.Bucket, error), f func(*tablethost.Bucket) error) error {
+	open, err := get(ctx, b.id)
 	if err != nil {
 		return err
 	}
 	defer open.Release()
 	defer b.observe(open)
 	return f(open)
-}
-
-// read is [bucketSource.use] for an f that only reads.
-func (b *bucketSource) read(ctx context.Context, f func(*tablethost.Bucket) error) error {
-	readable, err := b.service.o.Tablets.Reader(ctx, b.id)
-	if err != nil {
-		return err
-	}
-	defer readable.Release()
-	defer b.observe(readable)
-	return f(readable)
 }
 
 func (b *bucketSource) observe(open *tablethost.Bucket) {
@@ -56,12 +57,12 @@ func stateOf(s tablet.Summary, leaderEpoch int32) protocol.BucketState {
 
 // idle describes the bucket if it is closed and this node still leads it.
 func (b *bucketSource) idle() (tablet.Summary, bool) {
-	summary, epoch, ok := b.service.o.Tablets.Idle(b.id)
+	summary, epoch, ok := b.buckets.tablets.Idle(b.id)
 	if !ok || !b.leads() {
 		return summary, false
 	}
 	b.state = stateOf(summary, epoch)
-	if t, exists := b.service.o.Meta.View().TableByID(b.id.Table); exists && t.Kind == meta.PrimaryKeyTable {
+	if t, exists := b.buckets.meta.View().TableByID(b.id.Table); exists && t.Kind == meta.PrimaryKeyTable {
 		b.state.TrimmedMs = summary.TrimmedUntil
 	}
 	return summary, true
@@ -73,17 +74,11 @@ func (b *bucketSource) idleRows() (rows int64, known bool) {
 	if !ok {
 		return 0, false
 	}
-	return b.service.o.Tablets.StoredRows(b.id, summary.HighWatermark)
-}
-
-// idleWithoutRows reports whether a primary-key bucket need not be opened to know that it has no current rows.
-func (b *bucketSource) idleWithoutRows() bool {
-	rows, known := b.idleRows()
-	return known && rows == 0
+	return b.buckets.tablets.StoredRows(b.id, summary.HighWatermark)
 }
 
 func (b *bucketSource) refresh(ctx context.Context) error {
-	if open, _ := b.service.o.Tablets.Peek(b.id); open != nil && b.leads() {
+	if open, _ := b.buckets.tablets.Peek(b.id); open != nil && b.leads() {
 		b.observe(open)
 		return nil
 	}
@@ -94,12 +89,12 @@ func (b *bucketSource) refresh(ctx context.Context) error {
 }
 
 func (b *bucketSource) leads() bool {
-	placed, exists := b.service.o.Meta.View().Bucket(b.id)
-	return exists && b.service.o.Tablets.Leader(placed) == b.service.o.NodeID
+	placed, exists := b.buckets.meta.View().Bucket(b.id)
+	return exists && b.buckets.tablets.Leader(placed) == b.buckets.nodes.self()
 }
 
 func (b *bucketSource) OffsetForTimestamp(ctx context.Context, ms int64) (offset int64, err error) {
-	if summary, ok := b.idle(); ok && ms <= b.service.o.Now().UnixMilli() {
+	if summary, ok := b.idle(); ok && ms <= b.buckets.now().UnixMilli() {
 		if offset, known := summary.OffsetForTimestamp(ms); known {
 			return offset, nil
 		}
@@ -113,7 +108,7 @@ func (b *bucketSource) OffsetForTimestamp(ctx context.Context, ms int64) (offset
 
 func (b *bucketSource) WaitPast(ctx context.Context, offset int64, timeout time.Duration) (int64, error) {
 	for deadline := time.Now().Add(timeout); ; {
-		open, opened := b.service.o.Tablets.Peek(b.id)
+		open, opened := b.buckets.tablets.Peek(b.id)
 		if err := b.refresh(ctx); err != nil {
 			return 0, err
 		}
@@ -137,7 +132,7 @@ func (b *bucketSource) WaitPast(ctx context.Context, offset int64, timeout time.
 }
 
 func (b *bucketSource) Read(ctx context.Context, r ReadRequest) (ReadResult, error) {
-	if r.Filter != nil && b.service.statistics != nil {
+	if r.Filter != nil && b.buckets.statistics != nil {
 		return b.readMatching(ctx, r)
 	}
 	to := r.From + min(r.To-r.From, r.MaxRows)
@@ -151,4 +146,128 @@ func (b *bucketSource) readLog(ctx context.Context, from, to int64, maxBytes int
 		return err
 	})
 	return read, err
+}
+
+// readMatching reads the next batches in which statistics allow a match, or skips to them.
+func (b *bucketSource) readMatching(ctx context.Context, r ReadRequest) (ReadResult, error) {
+	n, err := b.buckets.statistics.Narrow(ctx, logstats.Query{Bucket: b.id, From: r.From, To: r.To, Filter: r.Filter, Columns: r.Columns})
+	if err != nil {
+		return ReadResult{}, err
+	}
+	r.Counters.BytesRead += n.BytesRead
+	if n.From > r.From {
+		r.Counters.RowsSkipped += n.From - r.From
+		return ReadResult{Next: n.From}, nil
+	}
+	read, err := b.readLog(ctx, r.From, n.To, r.MaxBytes)
+	if err != nil {
+		return ReadResult{}, err
+	}
+	if n.Unknown {
+		b.buckets.statistics.Summarize(b.id, r.From, read.Next)
+	}
+	// The last batch is used up even beyond n.To, or a later match in it would read it again.
+	return ReadResult{Stored: read.Batches, Next: min(r.To, read.Next)}, nil
+}
+
+// statisticsLogs is what the statistics are made from.
+type statisticsLogs struct {
+	buckets *Buckets
+	catalog *tablecatalog.Catalog
+}
+
+func (s statisticsLogs) Read(ctx context.Context, id meta.BucketID, from, to int64, maxBytes int) ([]arrowbatch.Batch, error) {
+	read, err := (&bucketSource{buckets: s.buckets, id: id}).readLog(ctx, from, to, maxBytes)
+	return read.Batches, err
+}
+
+func (s statisticsLogs) Start(id meta.BucketID) (int64, bool) {
+	view := s.buckets.meta.View()
+	b, exists := view.Bucket(id)
+	stream, _ := view.Stream(b.Stream)
+	return stream.Start, exists
+}
+
+func (s statisticsLogs) Table(id meta.TableID) (*tablecatalog.Table, error) {
+	return s.catalog.ByID(id)
+}
+
+// unionSource is a bucket of a log table whose oldest rows may have left the log for the lake. That can begin during a scan,
+// so the buckets of tables without a lake are read through it too.
+type unionSource struct {
+	log     *bucketSource
+	history History // nil before its first use
+}
+
+// withHistory returns the source of all rows of a bucket.
+func (s *Buckets) withHistory(b *bucketSource) Source {
+	t, exists := s.meta.View().TableByID(b.id.Table)
+	if !exists || t.Kind != meta.LogTable || s.lake == nil {
+		return b
+	}
+	return &unionSource{log: b}
+}
+
+// withExtent moves the start of a log's state to the first retained row. An extent that cannot be read fails the reads.
+func (s *Buckets) withExtent(id meta.BucketID, state protocol.BucketState) protocol.BucketState {
+	if extent, err := tablethost.ExtentOf(s.meta.View(), id); err == nil && extent.NeedsLake() {
+		state.LogStart = extent.Start
+	} else {
+		state.LogStart = min(max(state.LogStart, extent.Start), state.HighWatermark)
+	}
+	return state
+}
+
+func (u *unionSource) State() protocol.BucketState {
+	return u.log.buckets.withExtent(u.log.id, u.log.state)
+}
+
+func (u *unionSource) lake() History {
+	if u.history == nil {
+		u.history = u.log.buckets.lake.History(u.log.id)
+	}
+	return u.history
+}
+
+func (u *unionSource) OffsetForTimestamp(ctx context.Context, ms int64) (int64, error) {
+	offset, err := u.log.OffsetForTimestamp(ctx, ms)
+	if err != nil {
+		return 0, err
+	}
+	start := u.State().LogStart
+	if offset > u.log.state.LogStart || start >= u.log.state.LogStart {
+		return max(offset, start), nil
+	}
+	older, err := u.lake().OffsetForTimestamp(ctx, ms)
+	return max(min(older, u.log.state.LogStart), start), err
+}
+
+func (u *unionSource) WaitPast(ctx context.Context, offset int64, timeout time.Duration) (int64, error) {
+	return u.log.WaitPast(ctx, offset, timeout)
+}
+
+func (u *unionSource) Read(ctx context.Context, r ReadRequest) (ReadResult, error) {
+	for {
+		extent, err := tablethost.ExtentOf(u.log.buckets.meta.View(), u.log.id)
+		switch {
+		case err != nil:
+			return ReadResult{}, err
+		case r.From < extent.Start:
+			return ReadResult{}, tablet.OutOfRange(r.From, extent.Start, u.log.state.HighWatermark)
+		case r.From < min(extent.Evicted, u.log.state.LogStart):
+			return u.lake().Read(ctx, r)
+		}
+		logStart := u.log.state.LogStart
+		result, err := u.log.Read(ctx, r)
+		if !errors.Is(err, tablet.ErrOffsetOutOfRange) || u.log.state.LogStart == logStart {
+			return result, err
+		}
+	}
+}
+
+// closeHistory releases what a scan holds of the lake.
+func (sc *scanner) closeHistory() {
+	if u, is := sc.log.(*unionSource); is && u.history != nil {
+		u.history.Close()
+	}
 }

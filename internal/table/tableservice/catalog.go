@@ -1,39 +1,32 @@
 package tableservice
 
 import (
-	"cmp"
 	"context"
-	"fmt"
 	"slices"
 
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tablethost"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-// CreateDatabase creates an empty database.
-func (s *Service) CreateDatabase(ctx context.Context, body protocol.Named) error {
-	if err := s.authorize(ctx, protocol.ActionCreateDatabase, body.Name); err != nil {
-		return err
-	}
-	return s.o.Catalog.CreateDatabase(ctx, body.Name)
-}
-
-// DropDatabase removes a database without tables.
-func (s *Service) DropDatabase(ctx context.Context, body protocol.Named) error {
-	if err := s.authorize(ctx, protocol.ActionDropDatabase, body.Name); err != nil {
-		return err
-	}
-	s.catchUp(ctx)
-	s.audit(ctx, "drop database", body.Name, "")
-	return s.o.Catalog.DropDatabase(ctx, body.Name)
+// Catalog lists and describes the databases, tables and topics that the caller may see. It changes nothing.
+type Catalog struct {
+	access          *Access
+	nodes           *Nodes
+	meta            *meta.Log
+	catalog         *tablecatalog.Catalog
+	tablets         *tablethost.Host
+	topics          Topics                                   // may be nil
+	views           Views                                    // may be nil
+	isSourceDropped func(view *meta.State, name string) bool // may be nil
 }
 
 // ListDatabases returns the databases that the caller may see.
-func (s *Service) ListDatabases(ctx context.Context) (protocol.Names, error) {
-	s.catchUp(ctx)
-	return protocol.Names{Names: slices.DeleteFunc(s.o.Catalog.Databases(), func(name string) bool {
+func (s *Catalog) ListDatabases(ctx context.Context) (protocol.Names, error) {
+	s.access.catchUp(ctx)
+	return protocol.Names{Names: slices.DeleteFunc(s.catalog.Databases(), func(name string) bool {
 		return !mayDescribeDatabase(ctx, name) && len(s.tableNames(ctx, name)) == 0
 	})}, nil
 }
@@ -42,21 +35,21 @@ func mayDescribeDatabase(ctx context.Context, name string) bool {
 	return auth.Allowed(ctx, auth.Describe, auth.Topic(name+"."))
 }
 
-func (s *Service) tableNames(ctx context.Context, database string) []string {
-	names := append([]string{}, s.o.Catalog.Names(database)...)
-	if database == protocol.KafkaDatabase && s.o.Topics != nil {
-		for _, topic := range s.o.Topics.Names() {
+func (s *Catalog) tableNames(ctx context.Context, database string) []string {
+	names := append([]string{}, s.catalog.Names(database)...)
+	if database == protocol.KafkaDatabase && s.topics != nil {
+		for _, topic := range s.topics.Names() {
 			names = append(names, database+"."+topic)
 		}
 	}
-	return s.describable(ctx, names)
+	return slices.DeleteFunc(names, func(name string) bool { return !s.access.May(ctx, auth.Describe, name) })
 }
 
 // ListTables returns the tables that the caller may describe.
-func (s *Service) ListTables(ctx context.Context, body protocol.ListTables) (_ protocol.Names, err error) {
-	s.catchUp(ctx)
+func (s *Catalog) ListTables(ctx context.Context, body protocol.ListTables) (_ protocol.Names, err error) {
+	s.access.catchUp(ctx)
 	if body.Database != "" && mayDescribeDatabase(ctx, body.Database) {
-		err = s.o.Catalog.CheckDatabase(body.Database)
+		err = s.catalog.CheckDatabase(body.Database)
 	}
 	listed := protocol.Names{Names: s.tableNames(ctx, body.Database)}
 	for _, name := range listed.Names {
@@ -68,137 +61,39 @@ func (s *Service) ListTables(ctx context.Context, body protocol.ListTables) (_ p
 }
 
 // IsSourceDropped reports whether a table is one of [protocol.Names.SourceDropped]. It checks no rights.
-func (s *Service) IsSourceDropped(name string) bool {
-	return s.o.IsSourceDropped != nil && s.o.IsSourceDropped(s.o.Meta.View(), protocol.FullName(name))
-}
-
-// CreateTable creates a table, and its database if needed.
-func (s *Service) CreateTable(ctx context.Context, body protocol.CreateTable) (*protocol.Table, error) {
-	if err := s.authorize(ctx, protocol.ActionCreateTable, body.Name); err != nil {
-		return nil, err
-	}
-	if _, err := s.o.Catalog.Create(ctx, body.Name, body.Schema.Schema, body.Options); err != nil {
-		return nil, err
-	}
-	return s.describe(body.Name)
+func (s *Catalog) IsSourceDropped(name string) bool {
+	return s.isSourceDropped != nil && s.isSourceDropped(s.meta.View(), protocol.FullName(name))
 }
 
 // DescribeTable returns the options, schemas and buckets of a table or topic.
-func (s *Service) DescribeTable(ctx context.Context, body protocol.Named) (*protocol.Table, error) {
-	if err := s.authorize(ctx, protocol.ActionDescribeTable, body.Name); err != nil {
+func (s *Catalog) DescribeTable(ctx context.Context, body protocol.Named) (*protocol.Table, error) {
+	if err := s.access.authorize(ctx, protocol.ActionDescribeTable, body.Name); err != nil {
 		return nil, err
 	}
-	s.catchUp(ctx)
+	s.access.catchUp(ctx)
 	return s.describe(body.Name)
 }
 
-// DropTable removes a table and its rows.
-func (s *Service) DropTable(ctx context.Context, body protocol.Named) error {
-	t, err := s.table(ctx, protocol.ActionDropTable, body.Name)
-	if err != nil {
-		return err
-	}
-	if err := s.checkUnused(ctx, t); err != nil {
-		return err
-	}
-	s.audit(ctx, "drop table", t.Name, "")
-	return s.o.Catalog.Drop(ctx, t)
-}
-
-// CheckRemoval fails as an action that removes rows would, and names the other tables that it would drop.
-func (s *Service) CheckRemoval(ctx context.Context, body protocol.CheckRemoval) (result protocol.Removal, err error) {
-	action := cmp.Or(body.Action, protocol.ActionDropTable)
-	if !slices.Contains([]string{protocol.ActionDropTable, protocol.ActionDropPartition, protocol.ActionPurgeTable}, action) {
-		return result, invalid("%.100q is no action that can be checked", action)
-	}
-	t, err := s.table(ctx, action, body.Name)
-	if err == nil && action != protocol.ActionDropTable {
-		err = checkNotRebuilding(t)
-	}
-	if err == nil && action == protocol.ActionDropTable {
-		err = s.checkUnused(ctx, t)
-	}
-	if err != nil || action == protocol.ActionDropPartition {
-		return result, err
-	}
-	for _, owned := range s.o.Catalog.Owned(t) {
-		result.Tables = append(result.Tables, owned.Name)
-	}
-	slices.Sort(result.Tables)
-	return result, nil
-}
-
-// CreatePartition creates a partition unless it exists, and returns its first bucket.
-func (s *Service) CreatePartition(ctx context.Context, body protocol.NamedPartition) (protocol.Bucket, error) {
-	t, err := s.table(ctx, protocol.ActionCreatePartition, body.Name)
-	if err != nil {
-		return protocol.Bucket{}, err
-	}
-	partition, err := s.o.Catalog.EnsurePartition(ctx, t.ID, body.Key)
-	return wireBucket(meta.BucketID{Table: t.ID, Partition: partition}), err
-}
-
-// CreatePartitions is [Service.CreatePartition] for many keys.
-func (s *Service) CreatePartitions(ctx context.Context, body protocol.NamedPartitions) (result protocol.Buckets, err error) {
-	t, err := s.table(ctx, protocol.ActionCreatePartition, body.Name)
-	if err != nil {
-		return result, err
-	}
-	if len(body.Keys) > protocol.MaxPartitionKeys {
-		return result, invalid("%d keys, the limit is %d", len(body.Keys), protocol.MaxPartitionKeys)
-	}
-	partitions, err := s.o.Catalog.EnsurePartitions(ctx, t.ID, body.Keys)
-	result.Buckets = make([]protocol.Bucket, len(partitions))
-	for i, partition := range partitions {
-		result.Buckets[i] = wireBucket(meta.BucketID{Table: t.ID, Partition: partition})
-	}
-	return result, err
-}
-
-// DropPartition removes a partition and its rows.
-func (s *Service) DropPartition(ctx context.Context, body protocol.NamedPartition) error {
-	t, err := s.table(ctx, protocol.ActionDropPartition, body.Name)
-	if err != nil {
-		return err
-	}
-	if err := checkNotRebuilding(t); err != nil {
-		return err
-	}
-	s.audit(ctx, "drop partition", t.Name, fmt.Sprintf("%q", body.Key))
-	if err := s.tellFollowers(ctx, t, body.Key); err != nil {
-		return err
-	}
-	return s.o.Catalog.DropPartition(ctx, t, body.Key)
-}
-
-// relative leaves out the address of a server that is alone, so that clients keep theirs behind a forwarded port.
-func (s *Service) relative(node protocol.Node) protocol.Node {
-	if !s.o.Meta.View().Clustered() && node.ID == s.o.NodeID {
-		node.Address = ""
-	}
-	return node
-}
-
 // describe returns a table or topic.
-func (s *Service) describe(name string) (*protocol.Table, error) {
+func (s *Catalog) describe(name string) (*protocol.Table, error) {
 	d := &protocol.Table{Name: protocol.FullName(name), Buckets: []protocol.Placement{}}
 	if _, topic := protocol.SplitName(name); tablecatalog.IsTopic(name) {
-		leaders, err := s.topicLeaders(topic)
+		leaders, err := s.nodes.topicLeaders(topic)
 		if err != nil {
 			return nil, err
 		}
-		topic, columns, err := s.o.Topics.Describe(s.life, topic)
+		topic, columns, err := s.topics.Describe(s.nodes.life, topic)
 		if err != nil {
 			return nil, err
 		}
-		d.TopicID = s.o.Topics.ID(topic)
+		d.TopicID = s.topics.ID(topic)
 		d.Schemas, d.Options.Buckets = []protocol.Schema{{Schema: columns}}, int32(len(leaders))
 		for i, leader := range leaders {
-			d.Buckets = append(d.Buckets, protocol.Placement{Bucket: protocol.Bucket{Topic: topic, Bucket: int32(i)}, Leader: s.relative(s.node(leader))})
+			d.Buckets = append(d.Buckets, protocol.Placement{Bucket: protocol.Bucket{Topic: topic, Bucket: int32(i)}, Leader: s.nodes.relative(s.nodes.node(leader))})
 		}
 		return d, nil
 	}
-	t, err := s.o.Catalog.Table(name)
+	t, err := s.catalog.Table(name)
 	if err != nil {
 		return nil, err
 	}
@@ -210,10 +105,18 @@ func (s *Service) describe(name string) (*protocol.Table, error) {
 	for p := range t.Partitions() {
 		for n, b := range p.Buckets() {
 			d.Buckets = append(d.Buckets, protocol.Placement{
-				Bucket: wireBucket(meta.BucketID{Table: t.ID, Partition: p.ID, Bucket: n}), PartitionKey: p.Key,
-				Leader: s.relative(s.node(s.o.Tablets.Leader(b))),
+				Bucket: WireBucket(meta.BucketID{Table: t.ID, Partition: p.ID, Bucket: n}), PartitionKey: p.Key,
+				Leader: s.nodes.relative(s.nodes.node(s.tablets.Leader(b))),
 			})
 		}
 	}
 	return d, nil
+}
+
+// ViewQuery returns the query of a table that the caller has described, or "" if that is no view.
+func (s *Catalog) ViewQuery(t *protocol.Table) string {
+	if s.views == nil {
+		return ""
+	}
+	return s.views.Query(meta.TableID(t.ID))
 }

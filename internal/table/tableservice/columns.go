@@ -25,11 +25,11 @@ func (w *Writer) matchColumns(ctx context.Context, input *arrow.Schema) (err err
 		return invalid("table %q has no primary key to delete by", w.table.Name)
 	}
 	if w.table.Options.AddColumns && w.command.SchemaID == nil && !w.command.Delete {
-		if w.table, err = w.service.extend(ctx, w.table, input); err != nil {
+		if w.table, err = extend(ctx, w.writes.catalog, w.table, input); err != nil {
 			return err
 		}
 	}
-	version, err := w.service.version(ctx, w.table, w.command.SchemaID)
+	version, err := w.writes.access.version(ctx, w.table, w.command.SchemaID)
 	if err != nil {
 		return err
 	}
@@ -55,7 +55,7 @@ func (w *Writer) bind(input *arrow.Schema, version arrowcast.Version) (b binding
 // followSchema adapts to a schema change. A writer without a schema id moves to the new version if its input matches that
 // by name. Any other stays with its version, whose columns may have been renamed, for as long as no value is lost.
 func (w *Writer) followSchema() error {
-	table, err := w.service.o.Catalog.ByID(w.table.ID)
+	table, err := w.writes.catalog.ByID(w.table.ID)
 	if err != nil {
 		return err
 	}

@@ -14,15 +14,15 @@ import (
 // concurrentCounts is how many buckets, or parts of large ones, a count reads at once.
 const concurrentCounts = 4
 
-// CountRows is [Service.Count] as an action.
-func (s *Service) CountRows(ctx context.Context, body protocol.CountRows) (protocol.Counted, error) {
+// CountRows is [Plans.Count] as an action.
+func (s *Plans) CountRows(ctx context.Context, body protocol.CountRows) (protocol.Counted, error) {
 	return s.Count(ctx, body.Name, body.Selection)
 }
 
 // Count returns the number of rows that a read would return. The leaders of the buckets count them, and without a filter
 // the offsets of a table's log tell the number. It needs the right to read.
-func (s *Service) Count(ctx context.Context, name string, selection protocol.Selection) (protocol.Counted, error) {
-	if err := s.authorize(ctx, protocol.OpScan, name); err != nil {
+func (s *Plans) Count(ctx context.Context, name string, selection protocol.Selection) (protocol.Counted, error) {
+	if err := s.access.authorize(ctx, protocol.OpScan, name); err != nil {
 		return protocol.Counted{}, err
 	}
 	p, err := s.Plan(ctx, name, selection)
@@ -58,14 +58,14 @@ func (s *Service) Count(ctx context.Context, name string, selection protocol.Sel
 	return total, err
 }
 
-func (s *Service) countTicket(ctx context.Context, ticket protocol.Scan) (protocol.Counted, error) {
-	ticket.Count = s.upgraded() // an older node sends its rows, which are counted here
+func (s *Plans) countTicket(ctx context.Context, ticket protocol.Scan) (protocol.Counted, error) {
+	ticket.Count = s.nodes.upgraded() // an older node sends its rows, which are counted here
 	var out countingOutput
-	err := s.atLeader(ctx, ticket.Bucket, func(Peer) error {
+	err := s.nodes.atLeader(ctx, ticket.Bucket, func(Peer) error {
 		out = countingOutput{}
-		return s.Scan(ctx, ticket, &out)
+		return s.scans.Scan(ctx, ticket, &out)
 	})
-	if ticket.To == nil && s.partitionGone(ctx, ticket.Bucket, err) {
+	if ticket.To == nil && s.access.partitionGone(ctx, ticket.Bucket, err) {
 		return protocol.Counted{}, nil
 	}
 	return out.Counted, err

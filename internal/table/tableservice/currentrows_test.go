@@ -17,7 +17,7 @@ func TestCurrentRowsHaveTheColumnsAndRowsThatAreAskedFor(t *testing.T) {
 		schema := arrowtest.Schema("k int64, long string, n int64, s string")
 		_, err := r.node.Catalog.Create(r.ctx, "wide", schema, protocol.Options{PrimaryKey: []string{"k"}})
 		require.NoError(t, err)
-		w, err := r.OpenWriter(r.ctx, protocol.Put{Op: protocol.OpAppendTable, Path: []string{"wide"}}, schema, WriterOptions{})
+		w, err := r.Writes.OpenWriter(r.ctx, protocol.Put{Op: protocol.OpAppendTable, Path: []string{"wide"}}, schema, WriterOptions{})
 		require.NoError(t, err)
 		long := strings.Repeat("x", 127) // the first length that takes two bytes
 		require.NoError(t, w.Write(r.ctx, Input{Rows: arrowtest.Rows(t, schema, `[1,"`+long+`",10,"a"] [2,null,20,"b"] [3,"`+long[1:]+`",null,"c"] [4,"y",40,"d"]`)}))
@@ -31,10 +31,10 @@ func TestCurrentRowsHaveTheColumnsAndRowsThatAreAskedFor(t *testing.T) {
 			`[3]`:                             {Columns: []string{"k"}, Filter: "n is null"},
 			"":                                {Filter: "s = 'e'"},
 		} {
-			p, err := r.Plan(r.ctx, "wide", selection)
+			p, err := r.Plans.Plan(r.ctx, "wide", selection)
 			require.NoError(t, err)
 			require.Equal(t, want, r.scan(p.Tickets[0]).String())
-			counted, err := r.Count(r.ctx, "wide", selection)
+			counted, err := r.Plans.Count(r.ctx, "wide", selection)
 			require.NoError(t, err)
 			require.Len(t, strings.Fields(want), int(counted.Rows))
 		}
@@ -63,7 +63,7 @@ func TestCurrentRowsOfManyFilesArriveInKeyOrder(t *testing.T) {
 			strings.Join(all[3:10], " "): {Filter: "n between 3 and 9"},
 			strings.Join(all[:5], " "):   {Filter: "day >= 0", Limit: new(int64(5))},
 		} {
-			p, err := r.Plan(r.ctx, "t", selection)
+			p, err := r.Plans.Plan(r.ctx, "t", selection)
 			require.NoError(t, err)
 			for range 20 { // how far a scan reads ahead differs each time
 				require.Equal(t, want, r.scan(p.Tickets[0]).String())

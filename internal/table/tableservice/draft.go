@@ -21,7 +21,7 @@ import (
 // Draft is a table that is not created yet. It checks the first rows beforehand, because dropping the table after a refusal
 // could take the rows of another writer with it. It stores nothing, and is not safe for concurrent use.
 type Draft struct {
-	service   *Service
+	writes    *Writes
 	options   protocol.Options
 	schema    *arrow.Schema
 	router    *routing.Router
@@ -31,17 +31,15 @@ type Draft struct {
 
 // OpenDraft returns the error that creating a table and opening a writer of an input schema would give, other than that the
 // table exists. With a primary key, the input may have [protocol.ChangeColumn].
-func (s *Service) OpenDraft(ctx context.Context, table protocol.CreateTable, input *arrow.Schema) (*Draft, error) {
-	for _, call := range []string{protocol.ActionCreateTable, protocol.OpAppendTable} {
-		if err := s.authorize(ctx, call, table.Name); err != nil {
-			return nil, err
-		}
+func (s *Writes) OpenDraft(ctx context.Context, table protocol.CreateTable, input *arrow.Schema) (*Draft, error) {
+	if err := s.access.authorizeFill(ctx, table.Name); err != nil {
+		return nil, err
 	}
-	schema, options, err := s.o.Catalog.CheckCreate(table.Name, table.Schema.Schema, table.Options)
+	schema, options, err := s.catalog.CheckCreate(table.Name, table.Schema.Schema, table.Options)
 	if err != nil {
 		return nil, err
 	}
-	d := &Draft{service: s, options: options, schema: schema, router: routing.New(options), changeAt: -1}
+	d := &Draft{writes: s, options: options, schema: schema, router: routing.New(options), changeAt: -1}
 	if at := input.FieldIndices(protocol.ChangeColumn); len(at) > 0 && len(options.PrimaryKey) > 0 {
 		d.changeAt = at[0]
 		input = arrow.NewSchema(slices.Delete(input.Fields(), at[0], at[0]+1), nil)
@@ -50,8 +48,8 @@ func (s *Service) OpenDraft(ctx context.Context, table protocol.CreateTable, inp
 	return d, err
 }
 
-// DraftOf returns the table that [Service.OpenWriter] would create, or nil if there is none.
-func (s *Service) DraftOf(ctx context.Context, command protocol.Put, schema *arrow.Schema) (*Draft, error) {
+// DraftOf returns the table that [Writes.OpenWriter] would create, or nil if there is none.
+func (s *Writes) DraftOf(ctx context.Context, command protocol.Put, schema *arrow.Schema) (*Draft, error) {
 	if command.Op != protocol.OpAppendTable || !s.autoCreates(command) {
 		return nil, nil
 	}
@@ -59,10 +57,10 @@ func (s *Service) DraftOf(ctx context.Context, command protocol.Put, schema *arr
 	if err != nil {
 		return nil, err
 	}
-	if _, known := s.o.Meta.View().Table(name); known {
+	if _, known := s.meta.View().Table(name); known {
 		return nil, nil
 	}
-	if _, err := s.table(ctx, command.Op, name); !errors.Is(err, tablecatalog.ErrNotFound) {
+	if _, err := s.access.table(ctx, command.Op, name); !errors.Is(err, tablecatalog.ErrNotFound) {
 		return nil, err
 	}
 	return s.OpenDraft(ctx, protocol.CreateTable{Named: protocol.Named{Name: name}, Schema: protocol.Schema{Schema: schema}}, schema)
@@ -70,7 +68,7 @@ func (s *Service) DraftOf(ctx context.Context, command protocol.Put, schema *arr
 
 // Check returns the error that the table would give if rows were its first batch.
 func (d *Draft) Check(rows arrow.RecordBatch) error {
-	if err := d.service.checkSpace(); err != nil {
+	if err := d.writes.checkSpace(); err != nil {
 		return err
 	}
 	rows, upserts, err := d.cutChanges(rows)
@@ -85,7 +83,7 @@ func (d *Draft) Check(rows arrow.RecordBatch) error {
 	onlyUpserts := upserts == rows.NumRows()
 	partitions := map[string]bool{}
 	return d.converter.Each(rows, func(part arrow.RecordBatch) error {
-		if err := d.service.checkLake(d.options, part); err != nil {
+		if err := d.writes.checkLake(d.options, part); err != nil {
 			return err
 		}
 		if err := d.checkGroups(part, partitions); err != nil || !onlyUpserts { // a delete starts a sum again
@@ -138,7 +136,7 @@ func (d *Draft) checkGroups(rows arrow.RecordBatch, partitions map[string]bool) 
 			return err
 		}
 	}
-	if limit := d.service.o.Catalog.MaxBuckets(); (len(partitions)-1)*int(d.options.Buckets) >= limit {
+	if limit := d.writes.catalog.MaxBuckets(); (len(partitions)-1)*int(d.options.Buckets) >= limit {
 		return invalid("the rows make %d partitions of %d buckets each, and the limit is %d buckets", len(partitions), d.options.Buckets, limit)
 	}
 	return nil

@@ -36,23 +36,23 @@ type Endpoint struct {
 
 // Endpoints returns one endpoint for each bucket of a plan, or for each part of a large one, so that clients can read in
 // parallel. If that would be more than a client accepts, an endpoint has several buckets of one leader.
-func (s *Service) Endpoints(p *Plan) []Endpoint {
+func (s *Plans) Endpoints(p *Plan) []Endpoint {
 	endpoints, size := make([]Endpoint, len(p.Tickets)), 0
 	for i, placement := range p.buckets {
-		placement.Leader, _ = s.leader(placement.Bucket) // without a leader, any node takes the ticket
+		placement.Leader, _ = s.nodes.leader(placement.Bucket) // without a leader, any node takes the ticket
 		endpoints[i] = Endpoint{Ticket: p.Tickets[i], Placement: &placement}
 		if size <= maxEndpointBytes {
 			ticket, _ := json.Marshal(p.Tickets[i]) // which cannot fail
 			size += len(ticket) + len(placement.PartitionKey) + endpointOverhead
 		}
 	}
-	grouped := size > maxEndpointBytes && p.Table.ID != 0 && s.upgraded() && (p.at == nil || !p.snapshot)
+	grouped := size > maxEndpointBytes && p.Table.ID != 0 && s.nodes.upgraded() && (p.at == nil || !p.snapshot)
 	if grouped {
 		endpoints = groupEndpoints(endpoints)
 	} else {
 		endpoints = s.splitLarge(p, endpoints)
 	}
-	nodes := s.liveAddresses()
+	nodes := s.nodes.liveAddresses()
 	for i := range endpoints {
 		e := &endpoints[i]
 		if leader := e.Placement.Leader.Address; leader != "" {
@@ -66,7 +66,7 @@ func (s *Service) Endpoints(p *Plan) []Endpoint {
 }
 
 // splitLarge divides the ranges of pinned tickets. One with a limit or of stored batches stays whole.
-func (s *Service) splitLarge(p *Plan, whole []Endpoint) (split []Endpoint) {
+func (s *Plans) splitLarge(p *Plan, whole []Endpoint) (split []Endpoint) {
 	rowsOf := func(t protocol.Scan) int64 {
 		if !t.Pinned || !t.Merge || t.Limit != nil {
 			return 0
@@ -93,22 +93,13 @@ func (s *Service) splitLarge(p *Plan, whole []Endpoint) (split []Endpoint) {
 
 // splittableFrom returns the offset from which a pinned ticket may be divided. Rows that only a sorted lake has stay together, since
 // each part would decode the same files.
-func (s *Service) splittableFrom(p *Plan, t protocol.Scan) int64 {
+func (s *Plans) splittableFrom(p *Plan, t protocol.Scan) int64 {
 	sortBy := p.Table.Options.SortBy
 	if len(sortBy) == 0 || tablecatalog.IsUnsorted(sortBy) {
 		return *t.Offset
 	}
-	extent, _ := tablethost.ExtentOf(s.o.Meta.View(), bucketID(t.Bucket)) // the read reports the error
+	extent, _ := tablethost.ExtentOf(s.meta.View(), bucketID(t.Bucket)) // the read reports the error
 	return min(max(*t.Offset, extent.Evicted), *t.To)
-}
-
-func (s *Service) liveAddresses() (addresses []string) {
-	for b := range s.o.Meta.View().Brokers() {
-		if address := s.node(b.ID).Address; address != "" {
-			addresses = append(addresses, address)
-		}
-	}
-	return addresses
 }
 
 // fallback returns a node other than the leader, if there is one. The nodes take turns.
@@ -188,7 +179,7 @@ func nextRange(grouped *protocol.Scan) (protocol.Scan, error) {
 }
 
 // scanRanges reads the buckets of a grouped ticket one after the other.
-func (s *Service) scanRanges(ctx context.Context, grouped protocol.Scan, out Output) error {
+func (s *Scans) scanRanges(ctx context.Context, grouped protocol.Scan, out Output) error {
 	if grouped.Op != protocol.OpScan || grouped.SchemaID == nil || grouped.HasRange() || len(grouped.At) > 0 || grouped.Count || grouped.Explain {
 		return invalid("ranges is only for the tickets of GetFlightInfo")
 	}

@@ -51,12 +51,12 @@ type Snapshot interface {
 
 // PlanFiles returns all rows that were acknowledged before the call, or those at its offsets, as files of the table's lake and ranges of its logs, and holds
 // those files for [FileHold].
-func (s *Service) PlanFiles(ctx context.Context, body protocol.PlanFiles) (protocol.FilePlan, error) {
-	forwarded := protocol.PlanFiles{OnLake: protocol.OnLake{Named: body.Named, Forwarded: true}, At: body.At}
-	if err := s.authorize(ctx, protocol.ActionPlanFiles, body.Name); err != nil {
+func (s *Lakes) PlanFiles(ctx context.Context, body protocol.PlanFiles) (protocol.FilePlan, error) {
+	forwarded := protocol.PlanFiles{OnLake: forwardedName(body.OnLake), At: body.At}
+	if err := s.access.authorize(ctx, protocol.ActionPlanFiles, body.Name); err != nil {
 		return protocol.FilePlan{}, err
 	}
-	if s.o.Meta.View().Level() < meta.LevelRelease040 {
+	if s.meta.View().Level() < meta.LevelRelease040 {
 		return withoutFiles("not every node can serve files yet"), nil
 	}
 	return onOwner(ctx, s, protocol.ActionPlanFiles, body.OnLake, forwarded, func(id meta.TableID) (protocol.FilePlan, error) {
@@ -69,15 +69,15 @@ func withoutFiles(format string, args ...any) protocol.FilePlan {
 }
 
 // planFiles looks at the lake before the table, so that the schema and the ends of the logs are no older than the files.
-func (s *Service) planFiles(ctx context.Context, id meta.TableID, at []protocol.BucketOffset) (protocol.FilePlan, error) {
-	snapshot, err := s.o.Lake.Snapshot(ctx, id)
+func (s *Lakes) planFiles(ctx context.Context, id meta.TableID, at []protocol.BucketOffset) (protocol.FilePlan, error) {
+	snapshot, err := s.lake.Snapshot(ctx, id)
 	if err != nil {
 		return protocol.FilePlan{}, err
 	}
 	if snapshot == nil {
 		return withoutFiles("the lake has no commit yet"), nil
 	}
-	t, err := s.o.Catalog.ByID(id)
+	t, err := s.catalog.ByID(id)
 	if err != nil {
 		return protocol.FilePlan{}, err
 	}
@@ -85,7 +85,7 @@ func (s *Service) planFiles(ctx context.Context, id meta.TableID, at []protocol.
 	if err != nil {
 		return withoutFiles("%v", err), nil
 	}
-	logs, err := s.plan(t.Name, protocol.Selection{Changes: t.Keyed(), At: at})
+	logs, err := s.plans.plan(t.Name, protocol.Selection{Changes: t.Keyed(), At: at})
 	if err != nil {
 		return protocol.FilePlan{}, err
 	}
@@ -95,7 +95,7 @@ func (s *Service) planFiles(ctx context.Context, id meta.TableID, at []protocol.
 	if len(at) > 0 && len(at) != len(logs.Table.Buckets) { // buckets share files
 		return withoutFiles("the offsets leave out a bucket"), nil
 	}
-	if err := s.Pin(ctx, logs); err != nil {
+	if err := s.plans.Pin(ctx, logs); err != nil {
 		return protocol.FilePlan{}, err
 	}
 	plan := protocol.FilePlan{
@@ -120,7 +120,7 @@ func (s *Service) planFiles(ctx context.Context, id meta.TableID, at []protocol.
 	if countFiles(plan.Files) > maxPlannedFiles {
 		return withoutFiles("the lake has more than %d files", maxPlannedFiles), nil
 	}
-	if t.Keyed() && plan.TailRows <= maxLocatedChanges && s.o.Meta.View().Level() >= meta.LevelRebuild {
+	if t.Keyed() && plan.TailRows <= maxLocatedChanges && s.meta.View().Level() >= meta.LevelRebuild {
 		locateReplaced(ctx, snapshot, tail, &plan)
 	}
 	return plan, nil
@@ -182,11 +182,11 @@ func joinTickets(single []protocol.Scan) (joined []protocol.Scan) {
 }
 
 // HoldFiles keeps the files of a plan for another [FileHold].
-func (s *Service) HoldFiles(ctx context.Context, body protocol.HoldFiles) error {
+func (s *Lakes) HoldFiles(ctx context.Context, body protocol.HoldFiles) error {
 	forwarded := body
 	forwarded.Forwarded = true
 	_, err := onOwner(ctx, s, protocol.ActionHoldFiles, body.OnLake, forwarded, func(id meta.TableID) (struct{}, error) {
-		return struct{}{}, s.o.Lake.HoldFiles(ctx, id, body.Version)
+		return struct{}{}, s.lake.HoldFiles(ctx, id, body.Version)
 	})
 	return err
 }
@@ -194,15 +194,15 @@ func (s *Service) HoldFiles(ctx context.Context, body protocol.HoldFiles) error 
 var fileSchema = arrow.NewSchema([]arrow.Field{{Name: "bytes", Type: arrow.BinaryTypes.Binary}}, nil)
 
 // ReadFile sends a range of a data or delete file of a table's lake. Any node serves it.
-func (s *Service) ReadFile(ctx context.Context, ticket protocol.ReadFile, out Output) error {
-	if _, known := s.o.Meta.View().TableByID(meta.TableID(ticket.Table)); !known {
-		s.catchUp(ctx)
+func (s *Lakes) ReadFile(ctx context.Context, ticket protocol.ReadFile, out Output) error {
+	if _, known := s.meta.View().TableByID(meta.TableID(ticket.Table)); !known {
+		s.access.catchUp(ctx)
 	}
-	t, err := s.tableByID(ctx, protocol.OpReadFile, ticket.Table)
+	t, err := s.access.tableByID(ctx, protocol.OpReadFile, ticket.Table)
 	if err != nil {
 		return err
 	}
-	if s.o.Lake == nil {
+	if s.lake == nil {
 		return Errorf(NotFound, "table %q has no lake", t.Name)
 	}
 	if ticket.Offset < 0 || ticket.Length < 1 || ticket.Length > math.MaxInt64-ticket.Offset {
@@ -213,7 +213,7 @@ func (s *Service) ReadFile(ctx context.Context, ticket protocol.ReadFile, out Ou
 	}
 	for done := int64(0); done < ticket.Length; done += readBytes {
 		part := make([]byte, min(ticket.Length-done, readBytes))
-		if err := s.o.Lake.ReadFile(ctx, t.ID, ticket.File, part, ticket.Offset+done); err != nil {
+		if err := s.lake.ReadFile(ctx, t.ID, ticket.File, part, ticket.Offset+done); err != nil {
 			return err
 		}
 		message, err := oneValue(part)

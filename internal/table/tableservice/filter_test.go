@@ -18,7 +18,7 @@ func (r *rig) where(filter string) string { return r.read(protocol.Selection{Fil
 
 func (r *rig) counted(filter string) protocol.Counted {
 	r.t.Helper()
-	counted, err := r.Count(r.ctx, "t", protocol.Selection{Filter: filter})
+	counted, err := r.Plans.Count(r.ctx, "t", protocol.Selection{Filter: filter})
 	require.NoError(r.t, err)
 	return counted
 }
@@ -36,7 +36,7 @@ func TestFilterReadsColumnsThatAreNotSelected(t *testing.T) {
 		selection.Offset = new(first.infos[len(first.infos)-1].LastOffset + 1)
 		require.Equal(t, `[60]`, r.read(selection))
 
-		_, err := r.Plan(r.ctx, "t", protocol.Selection{Filter: "dai = 1"})
+		_, err := r.Plans.Plan(r.ctx, "t", protocol.Selection{Filter: "dai = 1"})
 		require.Equal(t, Invalid, KindOf(err))
 		require.ErrorContains(t, err, `did you mean "day"`)
 	})
@@ -62,7 +62,7 @@ func TestFilterSkipsPartitionsBucketsAndKeys(t *testing.T) {
 
 		require.Empty(t, r.where("day = 9"))
 		require.Zero(t, r.counted("day = 9").Rows)
-		require.Len(t, r.Endpoints(r.pinned(protocol.Selection{Filter: "day = 9"})), 1)
+		require.Len(t, r.Plans.Endpoints(r.pinned(protocol.Selection{Filter: "day = 9"})), 1)
 	})
 }
 
@@ -94,7 +94,7 @@ func TestBusyTailWithoutMatchesTellsItsPosition(t *testing.T) {
 		ticket := protocol.Scan{Op: protocol.OpTail, Bucket: r.pinned(protocol.Selection{}).Tickets[0].Bucket, Selection: protocol.Selection{Filter: "day = 1"}}
 		ctx, cancel := context.WithCancel(r.ctx)
 		ended := make(chan error)
-		go func() { ended <- r.Scan(ctx, ticket, out) }()
+		go func() { ended <- r.Scans.Scan(ctx, ticket, out) }()
 		for range 20 {
 			r.write(w, `[2, 0]`)
 			<-time.After(100 * time.Millisecond)
@@ -125,7 +125,7 @@ func TestFilterSkipsRangesOfTheLog(t *testing.T) {
 func TestLargeRangesAreSplitIntoEndpoints(t *testing.T) {
 	ticket := protocol.Scan{Pinned: true, Merge: true}
 	setRange(&ticket, 7, 7+3*splitRows+2)
-	s, plan := &Service{}, &Plan{Table: &protocol.Table{}}
+	s, plan := &Plans{}, &Plan{Table: &protocol.Table{}}
 	parts := s.splitLarge(plan, []Endpoint{{Ticket: ticket}})
 	require.Len(t, parts, 3)
 	next := *ticket.Offset

@@ -40,45 +40,47 @@ type follower struct {
 	emptyAt atomic.Int64
 }
 
-// followers has the followers of the buckets that this node leads.
-type followers struct {
+// Followers owns the list of the tails on this node, and lets them see the deletes before a partition is dropped.
+type Followers struct {
+	access       *Access
+	nodes        *Nodes
+	tablets      *tablethost.Host
+	lastConsumed func(meta.BucketID) (asked, read time.Time)
+
 	mu       sync.Mutex
 	byBucket map[meta.BucketID]map[*follower]bool
 }
 
-func (f *followers) add(id meta.BucketID) (_ *follower, remove func()) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.byBucket == nil {
-		f.byBucket = map[meta.BucketID]map[*follower]bool{}
-	}
-	if f.byBucket[id] == nil {
-		f.byBucket[id] = map[*follower]bool{}
+func (s *Followers) follow(id meta.BucketID) (_ *follower, remove func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.byBucket[id] == nil {
+		s.byBucket[id] = map[*follower]bool{}
 	}
 	added := &follower{}
-	f.byBucket[id][added] = true
+	s.byBucket[id][added] = true
 	return added, func() {
-		f.mu.Lock()
-		defer f.mu.Unlock()
-		delete(f.byBucket[id], added)
-		if len(f.byBucket[id]) == 0 {
-			delete(f.byBucket, id)
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		delete(s.byBucket[id], added)
+		if len(s.byBucket[id]) == 0 {
+			delete(s.byBucket, id)
 		}
 	}
 }
 
-func (f *followers) of(id meta.BucketID) []*follower {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return slices.Collect(maps.Keys(f.byBucket[id]))
+func (s *Followers) following(id meta.BucketID) []*follower {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Collect(maps.Keys(s.byBucket[id]))
 }
 
 func (sc *scanner) tailChangelog(ctx context.Context, out Output) error {
 	var remove func()
-	sc.follower, remove = sc.service.followers.add(bucketID(sc.ticket.Bucket))
+	sc.follower, remove = sc.scans.followers.follow(bucketID(sc.ticket.Bucket))
 	defer remove()
-	err := sc.service.redirect(sc.ticket.Bucket, sc.run(ctx, out))
-	if sc.columns != nil && sc.next == sc.follower.emptyAt.Load() && sc.service.partitionGone(ctx, sc.ticket.Bucket, err) {
+	err := sc.scans.nodes.redirect(sc.ticket.Bucket, sc.run(ctx, out))
+	if sc.columns != nil && sc.next == sc.follower.emptyAt.Load() && sc.scans.access.partitionGone(ctx, sc.ticket.Bucket, err) {
 		return nil
 	}
 	return err
@@ -91,30 +93,30 @@ func (sc *scanner) reportPosition() {
 	}
 	sc.follower.next.Store(sc.next)
 	id := bucketID(sc.ticket.Bucket)
-	if sc.log.State().LogStart == sc.next && sc.follower.emptyAt.Load() < sc.next && sc.service.o.Tablets.HasNoRows(id, sc.next) {
+	if sc.log.State().LogStart == sc.next && sc.follower.emptyAt.Load() < sc.next && sc.scans.tablets.HasNoRows(id, sc.next) {
 		sc.follower.emptyAt.Store(sc.next)
 	}
 }
 
 // tellFollowers prepares the drop of a partition at the leaders of its buckets.
-func (s *Service) tellFollowers(ctx context.Context, t *tablecatalog.Table, key string) error {
+func (s *Followers) tellFollowers(ctx context.Context, t *tablecatalog.Table, key string) error {
 	p, exists := t.PartitionOf(key)
-	if !exists || !t.Keyed() || !s.upgraded() {
+	if !exists || !t.Keyed() || !s.nodes.upgraded() {
 		return nil
 	}
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(64)
 	for n := range p.Buckets() {
-		b := wireBucket(meta.BucketID{Table: t.ID, Partition: p.ID, Bucket: n})
+		b := WireBucket(meta.BucketID{Table: t.ID, Partition: p.ID, Bucket: n})
 		group.Go(func() error {
-			leader, err := s.leader(b)
+			leader, err := s.nodes.leader(b)
 			switch {
 			case err != nil: // without a leader there is no tail
 				return nil
-			case leader.ID == s.o.NodeID:
+			case leader.ID == s.nodes.self():
 				return s.prepareDrop(ctx, bucketID(b))
 			}
-			peer, err := s.o.Peers.Peer(leader, s.o.Meta.View().Index())
+			peer, err := s.nodes.peer(leader)
 			if err != nil {
 				return err
 			}
@@ -126,22 +128,22 @@ func (s *Service) tellFollowers(ctx context.Context, t *tablecatalog.Table, key 
 
 // PrepareDrop deletes the rows of a primary-key bucket whose changelog is being followed on this node, and waits until the
 // tails and Kafka consumers have read the deletes.
-func (s *Service) PrepareDrop(ctx context.Context, body protocol.OnBucket) error {
-	if _, err := s.tableOf(ctx, protocol.ActionPrepareDrop, body.Bucket); err != nil {
+func (s *Followers) PrepareDrop(ctx context.Context, body protocol.OnBucket) error {
+	if _, err := s.access.tableOf(ctx, protocol.ActionPrepareDrop, body.Bucket); err != nil {
 		return err
 	}
 	return s.prepareDrop(ctx, bucketID(body.Bucket))
 }
 
-func (s *Service) prepareDrop(ctx context.Context, id meta.BucketID) error {
+func (s *Followers) prepareDrop(ctx context.Context, id meta.BucketID) error {
 	asked, _ := s.lastConsumed(id)
 	consumed := time.Since(asked) < consumerIdle
-	if len(s.followers.of(id)) == 0 && !consumed {
+	if len(s.following(id)) == 0 && !consumed {
 		return nil
 	}
-	open, err := s.o.Tablets.Bucket(ctx, id)
+	open, err := s.tablets.Bucket(ctx, id)
 	if err != nil {
-		return s.redirect(wireBucket(id), err)
+		return s.nodes.redirect(WireBucket(id), err)
 	}
 	defer open.Release()
 	emptyAt, err := deleteCurrentRows(ctx, open)
@@ -152,7 +154,7 @@ func (s *Service) prepareDrop(ctx context.Context, id meta.BucketID) error {
 		lastAsked, read := s.lastConsumed(id)
 		isReconnecting := lastAsked.Before(asked) // the bucket was closed, and has a new leader epoch now
 		behind := consumed && (isReconnecting || min(time.Since(deleted), time.Since(read)) < consumerQuiet)
-		for _, f := range s.followers.of(id) {
+		for _, f := range s.following(id) {
 			f.emptyAt.Store(emptyAt)
 			behind = behind || f.next.Load() < emptyAt
 		}
@@ -163,13 +165,6 @@ func (s *Service) prepareDrop(ctx context.Context, id meta.BucketID) error {
 			return err
 		}
 	}
-}
-
-func (s *Service) lastConsumed(id meta.BucketID) (asked, read time.Time) {
-	if s.o.LastConsumed == nil {
-		return asked, read
-	}
-	return s.o.LastConsumed(id)
 }
 
 // deleteCurrentRows returns an offset at which the bucket has no rows, or -1 if writers keep adding some.

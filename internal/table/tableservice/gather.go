@@ -72,8 +72,8 @@ func (w *Writer) hold(ctx context.Context, part routedPart, wanted bool) bool {
 	if err != nil || size > routing.BatchBytes {
 		return false
 	}
-	if w.service.gatheredBytes.Add(size) > gatherBytes {
-		w.service.gatheredBytes.Add(-size)
+	if w.writes.gatheredBytes.Add(size) > gatherBytes {
+		w.writes.gatheredBytes.Add(-size)
 		return false
 	}
 	g := &w.gathered
@@ -116,7 +116,7 @@ func (w *Writer) routeGathered() error {
 		return nil
 	}
 	w.gathered = gathered{buckets: g.buckets}
-	defer w.service.gatheredBytes.Add(-g.bytes)
+	defer w.writes.gatheredBytes.Add(-g.bytes)
 	if err := w.acks.failure(); err != nil {
 		return err
 	}
@@ -181,7 +181,7 @@ func (w *Writer) group(ctx context.Context, parts []routedPart) ([]routing.Group
 
 // partitionsFit reports whether the table can get the partitions that it lacks.
 func (w *Writer) partitionsFit(groups []routing.Group) bool {
-	table, err := w.service.o.Catalog.ByID(w.table.ID)
+	table, err := w.writes.catalog.ByID(w.table.ID)
 	if err != nil {
 		return false
 	}
@@ -194,7 +194,7 @@ func (w *Writer) partitionsFit(groups []routing.Group) bool {
 			missing[g.Partition] = true
 		}
 	}
-	return len(missing) <= w.service.o.Catalog.PartitionsLeft(table)
+	return len(missing) <= w.writes.catalog.PartitionsLeft(table)
 }
 
 // maxPreparedKeyed is well below the number of primary-key buckets that may be open at once.
@@ -216,14 +216,14 @@ func (w *Writer) prepareBuckets(ctx context.Context, groups []routing.Group) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, CallTimeout)
 	defer cancel()
-	partitions, _ := w.service.o.Catalog.EnsurePartitions(ctx, w.table.ID, keys)
+	partitions, _ := w.writes.catalog.EnsurePartitions(ctx, w.table.ID, keys)
 	if w.table.Keyed() && len(targets) > maxPreparedKeyed {
 		return
 	}
 	var opens errgroup.Group
 	for i, partition := range partitions {
 		opens.Go(func() error {
-			_, err := w.service.o.Tablets.Tablet(ctx, meta.BucketID{Table: w.table.ID, Partition: partition, Bucket: targets[i].Bucket})
+			_, err := w.writes.tablets.Tablet(ctx, meta.BucketID{Table: w.table.ID, Partition: partition, Bucket: targets[i].Bucket})
 			return err
 		})
 	}

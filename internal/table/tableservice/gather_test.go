@@ -26,13 +26,13 @@ func TestWaitingBatchesAreStoredTogetherAndAcknowledgedEach(t *testing.T) {
 	run(t, logByDay, func(t *testing.T, r *rig) {
 		var results []protocol.Routed
 		command := protocol.Put{Op: protocol.OpAppendTable, Path: []string{"t"}}
-		w, err := r.OpenWriter(r.ctx, command, dayAndN, WriterOptions{Routed: func(result protocol.Routed) { results = append(results, result) }})
+		w, err := r.Writes.OpenWriter(r.ctx, command, dayAndN, WriterOptions{Routed: func(result protocol.Routed) { results = append(results, result) }})
 		require.NoError(t, err)
 		for _, rows := range []string{eachDay("[%d,%d]", 0), eachDay("[%d,%d]", 1) + "[0,1]", "[1,2]", eachDay("[%d,%d]", 3), ""} {
 			require.NoError(t, w.Write(r.ctx, Input{Rows: arrowtest.Rows(t, dayAndN, rows), More: another}))
 		}
 		require.NoError(t, w.Close())
-		require.Zero(t, r.gatheredBytes.Load())
+		require.Zero(t, r.Writes.gatheredBytes.Load())
 
 		plan := r.pinned(protocol.Selection{})
 		plan.KeepStoredBatches()
@@ -57,7 +57,7 @@ func TestARefusedBatchAmongGatheredOnesEndsTheWriteThere(t *testing.T) {
 		require.NoError(t, err)
 		acknowledged := 0
 		command := protocol.Put{Op: protocol.OpAppendTable, Path: []string{"u"}}
-		w, err := r.OpenWriter(r.ctx, command, schema, WriterOptions{Routed: func(protocol.Routed) { acknowledged++ }})
+		w, err := r.Writes.OpenWriter(r.ctx, command, schema, WriterOptions{Routed: func(protocol.Routed) { acknowledged++ }})
 		require.NoError(t, err)
 		tooLong := fmt.Sprintf("[%q,2]", strings.Repeat("x", 5000))
 		for _, rows := range []string{eachDay(`["%d",%d]`, 0), eachDay(`["%d",%d]`, 1), tooLong, eachDay(`["%d",%d]`, 3)} {
@@ -65,7 +65,7 @@ func TestARefusedBatchAmongGatheredOnesEndsTheWriteThere(t *testing.T) {
 		}
 		require.Equal(t, Invalid, KindOf(w.Close()))
 		require.Equal(t, 2, acknowledged)
-		counted, err := r.Count(r.ctx, "u", protocol.Selection{})
+		counted, err := r.Plans.Count(r.ctx, "u", protocol.Selection{})
 		require.NoError(t, err)
 		require.EqualValues(t, 2*gatherMinBuckets, counted.Rows)
 	})
@@ -77,7 +77,7 @@ func TestASchemaChangeStoresTheGatheredRowsFirst(t *testing.T) {
 		for n := range 4 {
 			if n == 2 {
 				added := protocol.Schema{Schema: arrow.NewSchema([]arrow.Field{{Name: "m", Type: arrow.PrimitiveTypes.Int8, Nullable: true}}, nil)}
-				_, err := r.AlterTable(r.ctx, protocol.AlterTable{Named: tableT, Alteration: protocol.Alteration{Add: added}})
+				_, err := r.DDL.AlterTable(r.ctx, protocol.AlterTable{Named: tableT, Alteration: protocol.Alteration{Add: added}})
 				require.NoError(t, err)
 			}
 			require.NoError(t, w.Write(r.ctx, Input{Rows: arrowtest.Rows(t, dayAndN, eachDay("[%d,%d]", n)), More: another}))

@@ -12,7 +12,7 @@ func TestACountOpensNoIdlePrimaryKeyBucket(t *testing.T) {
 		r.write(r.tableWriter(), `[1, 1] [1, 2] [2, 1]`, `[1, 2]`)
 		require.EqualValues(t, 3, r.counted("").Rows)
 		r.node.Restart()
-		r.o.Tablets = r.node.Host
+		r.startService()
 		r.node.Pass(time.Second)
 		require.EqualValues(t, 3, r.counted("").Rows)
 		require.Zero(t, r.node.Host.State().OpenBuckets)

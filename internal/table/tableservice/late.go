@@ -10,32 +10,22 @@ import (
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/table/routing"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
-	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // A late batch names a bucket whose partition was dropped or removed by retention. Any node takes it, and stores it in the
 // partition that has the key of its rows now. It keeps its writer id and sequence number, so a retry is recognised there.
 
-// dropped reports whether this node knows that a bucket existed, and that its table has outlived it.
-func (s *Service) dropped(b protocol.Bucket) bool {
-	if b.Partition == nil || b.Topic != "" {
-		return false
-	}
-	t, exists := s.o.Meta.View().TableByID(meta.TableID(b.Table))
-	return exists && t.PartitionDropped(meta.PartitionID(*b.Partition)) && b.Bucket >= 0 && b.Bucket < t.Buckets
-}
-
 // submitToBucket submits converted rows to the bucket that the writer's command names, or to its successor.
 func (w *Writer) submitToBucket(ctx context.Context, rows arrow.RecordBatch, batch Input) (durable, error) {
 	to := w.only
-	if !w.service.dropped(to.bucket) {
+	if !w.writes.access.dropped(to.bucket) {
 		var wait durable
 		err := w.checkRouting(rows, to.bucket)
 		if err == nil || isBarrier(batch.PutBatch) {
 			wait, err = to.submit(ctx, rows, batch.PutBatch, w.compressionOf(batch))
 		}
-		if err == nil || !w.service.dropped(to.bucket) {
+		if err == nil || !w.writes.access.dropped(to.bucket) {
 			return wait, err
 		}
 	}

@@ -12,12 +12,12 @@ import (
 func TestALateBatchGoesToThePartitionThatHasItsKeyNow(t *testing.T) {
 	for _, options := range []protocol.Options{logByDay, keyedByDay} {
 		run(t, options, func(t *testing.T, r *rig) {
-			old, err := r.CreatePartition(r.ctx, protocol.NamedPartition{Named: tableT, Key: "day=1"})
+			old, err := r.DDL.CreatePartition(r.ctx, protocol.NamedPartition{Named: tableT, Key: "day=1"})
 			require.NoError(t, err)
 			var last protocol.Appended
 			open := func() *Writer {
 				command := protocol.Put{Op: protocol.OpAppend, Bucket: &old, WriterID: new(int64(7))}
-				w, err := r.OpenWriter(r.ctx, command, dayAndN, WriterOptions{Appended: func(a protocol.Appended) { last = a }})
+				w, err := r.Writes.OpenWriter(r.ctx, command, dayAndN, WriterOptions{Appended: func(a protocol.Appended) { last = a }})
 				require.NoError(t, err)
 				return w
 			}
@@ -31,9 +31,9 @@ func TestALateBatchGoesToThePartitionThatHasItsKeyNow(t *testing.T) {
 			require.NoError(t, w.Close())
 			require.Equal(t, r.pinned(protocol.Selection{}).Tickets[0].Bucket, *last.Bucket)
 
-			leader, err := r.FindLeader(r.ctx, protocol.OnBucket{Bucket: old})
+			leader, err := r.Buckets.FindLeader(r.ctx, protocol.OnBucket{Bucket: old})
 			require.NoError(t, err)
-			require.Equal(t, r.o.NodeID, leader.ID)
+			require.Equal(t, r.Nodes.self(), leader.ID)
 			w = open()
 			require.NoError(t, send(w, 1, "[1,2]"))
 			require.ErrorContains(t, send(w, 2, "[1,3] [2,3]"), `has rows of bucket 0 of partition "day=2"`)
@@ -42,7 +42,7 @@ func TestALateBatchGoesToThePartitionThatHasItsKeyNow(t *testing.T) {
 			require.Equal(t, "[1,2]", r.read(protocol.Selection{}))
 
 			for _, never := range []protocol.Bucket{{Table: old.Table, Partition: new(int64(9))}, {Table: old.Table, Partition: old.Partition, Bucket: 1}} {
-				_, err := r.OpenWriter(r.ctx, protocol.Put{Op: protocol.OpAppend, Bucket: &never}, dayAndN, WriterOptions{})
+				_, err := r.Writes.OpenWriter(r.ctx, protocol.Put{Op: protocol.OpAppend, Bucket: &never}, dayAndN, WriterOptions{})
 				require.Equal(t, NotFound, KindOf(err))
 			}
 		})

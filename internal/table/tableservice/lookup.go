@@ -12,15 +12,27 @@ import (
 	"github.com/tidemark-io/tidemark/internal/table/kvtablet"
 	"github.com/tidemark-io/tidemark/internal/table/routing"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tablethost"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 const smallLookupBytes = 1 << 20
 
+// Lookups opens a [Lookup], and owns the memory of large results.
+type Lookups struct {
+	access  *Access
+	nodes   *Nodes
+	buckets *Buckets
+	catalog *tablecatalog.Catalog
+	tablets *tablethost.Host
+	// A lookup in a table holds memory while other nodes look in their buckets. With one workspace, two nodes could deadlock.
+	tableLookups, bucketLookups *kvtablet.Workspace
+}
+
 // Lookup finds the current rows of keys in a primary-key table. It is not safe for concurrent use.
 type Lookup struct {
-	service   *Service
+	lookups   *Lookups
 	command   protocol.Lookup
 	table     *tablecatalog.Table
 	converter *arrowcast.Converter
@@ -30,8 +42,8 @@ type Lookup struct {
 }
 
 // OpenLookup authorizes lookups in a table, or in a bucket that this node leads. Call [Lookup.MatchKeys] next.
-func (s *Service) OpenLookup(ctx context.Context, command protocol.Lookup) (*Lookup, error) {
-	l := &Lookup{service: s, command: command}
+func (s *Lookups) OpenLookup(ctx context.Context, command protocol.Lookup) (*Lookup, error) {
+	l := &Lookup{lookups: s, command: command}
 	if err := l.findTable(ctx); err != nil {
 		return nil, err
 	}
@@ -50,14 +62,12 @@ type Found struct {
 
 // Find returns the rows of a batch of keys. If maxBytes is positive, a larger result is refused.
 func (l *Lookup) Find(ctx context.Context, keys arrow.RecordBatch, maxBytes int) (Found, error) {
-	workspace := l.service.tableLookups
+	workspace := l.lookups.tableLookups
 	if l.command.Bucket != nil {
-		workspace = l.service.bucketLookups
+		workspace = l.lookups.bucketLookups
 	}
-	var (
-		found    Found
-		reserved bool
-	)
+	var found Found
+	var reserved bool
 	release, err := workspace.Run(ctx, 0, func(limit int) (err error) {
 		reserved = limit > smallLookupBytes
 		if maxBytes > 0 {
@@ -81,9 +91,9 @@ func (l *Lookup) findTable(ctx context.Context) error {
 	case l.command.Bucket != nil && l.command.Path != nil:
 		err = invalid("a lookup takes a path or a bucket, not both")
 	case l.command.Bucket != nil:
-		l.table, err = l.service.tableOf(ctx, protocol.OpLookup, *l.command.Bucket)
+		l.table, err = l.lookups.access.tableOf(ctx, protocol.OpLookup, *l.command.Bucket)
 	case err == nil:
-		l.table, err = l.service.table(ctx, protocol.OpLookup, name)
+		l.table, err = l.lookups.access.table(ctx, protocol.OpLookup, name)
 	}
 	if err == nil && !l.table.Keyed() {
 		err = invalid("table %q has no primary key", l.table.Name)
@@ -138,11 +148,11 @@ func (l *Lookup) find(ctx context.Context, keys arrow.RecordBatch, limit int) (a
 	for _, group := range groups {
 		for _, bucket := range l.buckets(table, group.Target) {
 			var rows arrow.RecordBatch
-			err := l.service.atLeader(ctx, bucket, func(peer Peer) (err error) {
+			err := l.lookups.nodes.atLeader(ctx, bucket, func(peer Peer) (err error) {
 				rows, err = l.findIn(ctx, peer, bucket, group.Rows, limit)
 				return err
 			})
-			if l.service.partitionGone(ctx, bucket, err) {
+			if l.lookups.access.partitionGone(ctx, bucket, err) {
 				continue
 			}
 			if err != nil {
@@ -160,26 +170,9 @@ func (l *Lookup) find(ctx context.Context, keys arrow.RecordBatch, limit int) (a
 	return arrowbatch.Concatenate(table.Newest().Schema, parts), nil
 }
 
-// tableFor returns a table with every partition that an acknowledged write of the groups' keys can have created.
-func (s *Service) tableFor(ctx context.Context, id meta.TableID, groups []routing.Group) (*tablecatalog.Table, error) {
-	table, err := s.o.Catalog.ByID(id)
-	if err == nil && slices.ContainsFunc(groups, lacksPartition(table)) {
-		s.catchUp(ctx)
-		return s.o.Catalog.ByID(id)
-	}
-	return table, err
-}
-
-func lacksPartition(table *tablecatalog.Table) func(routing.Group) bool {
-	return func(g routing.Group) bool {
-		_, known := table.FindPartition(g.Partition)
-		return !known
-	}
-}
-
 // currentTable is tableFor, and fails if the schema or the name has changed since the call began.
 func (l *Lookup) currentTable(ctx context.Context, groups []routing.Group) (*tablecatalog.Table, error) {
-	table, err := l.service.tableFor(ctx, l.table.ID, groups)
+	table, err := l.lookups.access.tableFor(ctx, l.table.ID, groups)
 	if err == nil && (table.Newest().ID != l.table.Newest().ID || table.Name != l.table.Name) {
 		err = ErrSchemaChanged
 	}
@@ -193,7 +186,7 @@ func (l *Lookup) buckets(table *tablecatalog.Table, target routing.Target) (buck
 			from, to = 0, table.Buckets
 		}
 		for n := from; n < to; n++ {
-			buckets = append(buckets, wireBucket(meta.BucketID{Table: table.ID, Partition: partition, Bucket: n}))
+			buckets = append(buckets, WireBucket(meta.BucketID{Table: table.ID, Partition: partition, Bucket: n}))
 		}
 	}
 	if l.allPartitions {
@@ -215,22 +208,23 @@ func (l *Lookup) findIn(ctx context.Context, peer Peer, bucket protocol.Bucket, 
 		return rows, err
 	}
 	// The rows of a replaced table are out of date, and this node may know that before the caller does.
-	if t, err := l.service.o.Catalog.ByID(l.table.ID); err == nil && t.Name != l.table.Name {
+	if t, err := l.lookups.catalog.ByID(l.table.ID); err == nil && t.Name != l.table.Name {
 		return nil, ErrSchemaChanged
 	}
-	if source := (bucketSource{service: l.service, id: bucketID(bucket)}); source.idleWithoutRows() {
+	source := bucketSource{buckets: l.lookups.buckets, id: bucketID(bucket)}
+	if rows, known := source.idleRows(); known && rows == 0 {
 		return arrowbatch.Empty(l.Schema()), nil
 	}
-	open, err := l.service.o.Tablets.Reader(ctx, bucketID(bucket))
+	open, err := l.lookups.tablets.Reader(ctx, bucketID(bucket))
 	if err != nil {
-		return nil, l.service.redirect(bucket, err)
+		return nil, l.lookups.nodes.redirect(bucket, err)
 	}
 	defer open.Release()
 	rows, err := open.KV.Lookup(keys, limit)
 	if err == nil && rows.Version.ID != l.table.Newest().ID {
 		err = ErrSchemaChanged
 	}
-	return rows.RecordBatch, l.service.redirect(bucket, err)
+	return rows.RecordBatch, l.lookups.nodes.redirect(bucket, err)
 }
 
 // PrimaryKey returns the names of the key's columns, which must not be changed.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"sync"
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
@@ -21,31 +20,22 @@ const drainPoll = 2 * time.Millisecond
 
 var errPaused = errors.New("writes are paused")
 
-// activeWrites counts, for each table, the writes that this node has begun and that are not durable yet.
-type activeWrites struct {
-	mu      sync.Mutex
-	byTable map[meta.TableID]int
-}
-
-// add returns the new count.
-func (a *activeWrites) add(id meta.TableID, n int) int {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.byTable == nil {
-		a.byTable = map[meta.TableID]int{}
-	}
-	a.byTable[id] += n
-	count := a.byTable[id]
+// addActive changes the number of a table's writes that have begun and are not durable yet, and returns it.
+func (s *Writes) addActive(id meta.TableID, n int) int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.active[id] += n
+	count := s.active[id]
 	if count == 0 {
-		delete(a.byTable, id)
+		delete(s.active, id)
 	}
 	return count
 }
 
 // tryBeginWrite counts the write before it looks at the table, so a drain that has seen the pause sees the write, or the write the pause.
-func (s *Service) tryBeginWrite(id meta.TableID) error {
-	s.writes.add(id, 1)
-	t, err := s.o.Catalog.ByID(id)
+func (s *Writes) tryBeginWrite(id meta.TableID) error {
+	s.addActive(id, 1)
+	t, err := s.catalog.ByID(id)
 	switch {
 	case err != nil:
 	case t.Lifecycle.Phase.IsPaused():
@@ -55,16 +45,16 @@ func (s *Service) tryBeginWrite(id meta.TableID) error {
 	default:
 		return nil
 	}
-	s.writes.add(id, -1)
+	s.addActive(id, -1)
 	return err
 }
 
 // BeginWrite waits while a rebuild has paused the writes to a table. The next pause waits for the call of end.
-func (s *Service) BeginWrite(ctx context.Context, id meta.TableID) (end func(), err error) {
+func (s *Writes) BeginWrite(ctx context.Context, id meta.TableID) (end func(), err error) {
 	for {
 		err := s.tryBeginWrite(id)
 		if err == nil {
-			return func() { s.writes.add(id, -1) }, nil
+			return func() { s.addActive(id, -1) }, nil
 		}
 		if !errors.Is(err, errPaused) {
 			return nil, err
@@ -75,11 +65,11 @@ func (s *Service) BeginWrite(ctx context.Context, id meta.TableID) (end func(), 
 	}
 }
 
-func (s *Service) awaitUnpaused(ctx context.Context, id meta.TableID) error {
+func (s *Writes) awaitUnpaused(ctx context.Context, id meta.TableID) error {
 	timeout := time.After(CallTimeout)
 	for {
-		changed := s.o.Meta.Changes()
-		t, err := s.o.Catalog.ByID(id)
+		changed := s.meta.Changes()
+		t, err := s.catalog.ByID(id)
 		if err != nil || !t.Lifecycle.Phase.IsPaused() {
 			return err
 		}
@@ -87,7 +77,7 @@ func (s *Service) awaitUnpaused(ctx context.Context, id meta.TableID) error {
 		case <-changed:
 		case <-timeout:
 			return errSealed(t)
-		case <-s.life.Done():
+		case <-s.nodes.life.Done():
 			return ErrShutdown
 		case <-ctx.Done():
 			return ctx.Err()
@@ -96,8 +86,8 @@ func (s *Service) awaitUnpaused(ctx context.Context, id meta.TableID) error {
 }
 
 // DrainWrites returns once the writes that this node began before it learned of a table's pause have ended. It checks no rights.
-func (s *Service) DrainWrites(ctx context.Context, id meta.TableID) error {
-	for s.writes.add(id, 0) > 0 {
+func (s *Writes) DrainWrites(ctx context.Context, id meta.TableID) error {
+	for s.addActive(id, 0) > 0 {
 		if err := backoff.Sleep(ctx, drainPoll); err != nil {
 			return err
 		}
@@ -130,7 +120,7 @@ func checkNotRebuilding(t *tablecatalog.Table) error {
 // begin admits the next batch of a write to a table. It waits for the end of a pause, and moves on to the table's successor.
 func (w *Writer) begin(ctx context.Context, batch Input) error {
 	for {
-		err := w.service.tryBeginWrite(w.table.ID)
+		err := w.writes.tryBeginWrite(w.table.ID)
 		if err == nil {
 			w.active.Add(1)
 			w.unqueued++
@@ -145,7 +135,7 @@ func (w *Writer) begin(ctx context.Context, batch Input) error {
 			if batch.Release != nil { // the rebuild needs that memory for its last rows
 				batch.Release()
 			}
-			err = w.service.awaitUnpaused(ctx, w.table.ID)
+			err = w.writes.awaitUnpaused(ctx, w.table.ID)
 		}
 		if err != nil {
 			return err
@@ -162,7 +152,7 @@ func (w *Writer) endWhenDurable() error {
 	w.unqueued = 0
 	return w.acks.add(func() error {
 		w.active.Add(-n)
-		w.service.writes.add(id, -int(n))
+		w.writes.addActive(id, -int(n))
 		return nil
 	})
 }
@@ -170,7 +160,7 @@ func (w *Writer) endWhenDurable() error {
 // moveToSuccessor binds a flushed writer to the table that has replaced its own. If there is none, it returns cause.
 func (w *Writer) moveToSuccessor(ctx context.Context, cause error) error {
 	name, _ := NameOf(w.command.Path) // OpenWriter has checked it
-	successor, err := w.service.table(ctx, w.command.Op, name)
+	successor, err := w.writes.access.table(ctx, w.command.Op, name)
 	if err != nil || w.command.SchemaID != nil {
 		return cause
 	}
@@ -192,8 +182,8 @@ func (w *Writer) checkNotStaged(ctx context.Context) error {
 	if w.table.Lifecycle.Phase != tablecatalog.Staged {
 		return nil
 	}
-	w.service.catchUp(ctx) // the client may know of the swap before this node does
-	t, err := w.service.o.Catalog.ByID(w.table.ID)
+	w.writes.access.catchUp(ctx) // the client may know of the swap before this node does
+	t, err := w.writes.catalog.ByID(w.table.ID)
 	if err != nil {
 		return err
 	}

@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"math"
+	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/arrow/filter"
 	"github.com/tidemark-io/tidemark/internal/table/routing"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
@@ -33,6 +35,20 @@ type Plan struct {
 	counters protocol.ScanCounters
 }
 
+// Plans turns a read of a table into tickets, fixes their ranges, and counts their rows.
+type Plans struct {
+	access         *Access
+	nodes          *Nodes
+	listing        *Catalog
+	buckets        *Buckets
+	scans          *Scans
+	meta           *meta.Log
+	catalog        *tablecatalog.Catalog
+	tablets        *tablethost.Host
+	now            func() time.Time
+	captureOffsets CaptureOffsetsFunc // may be nil
+}
+
 // KeepStoredBatches makes the tickets return each stored batch by itself instead of merging small ones.
 func (p *Plan) KeepStoredBatches() {
 	for i := range p.Tickets {
@@ -40,21 +56,18 @@ func (p *Plan) KeepStoredBatches() {
 	}
 }
 
-// upgraded reports whether every node knows the fields merge, pinned and ranges of a ticket.
-func (s *Service) upgraded() bool { return s.o.Meta.View().Level() >= meta.LevelRecovery }
-
-// Plan authorizes and checks a read. Its tickets read up to the high watermark that they find; see [Service.Pin].
-func (s *Service) Plan(ctx context.Context, name string, selection protocol.Selection) (*Plan, error) {
-	if err := s.authorize(ctx, protocol.OpRead, name); err != nil {
+// Plan authorizes and checks a read. Its tickets read up to the high watermark that they find; see [Plans.Pin].
+func (s *Plans) Plan(ctx context.Context, name string, selection protocol.Selection) (*Plan, error) {
+	if err := s.access.authorize(ctx, protocol.OpRead, name); err != nil {
 		return nil, err
 	}
-	s.catchUp(ctx)
+	s.access.catchUp(ctx)
 	return s.plan(s.nameAt(name, selection.At), selection)
 }
 
-// PlanAll calls f with a read of each table that [Service.ListTables] returns.
-func (s *Service) PlanAll(ctx context.Context, database string, f func(*Plan) error) error {
-	tables, err := s.ListTables(ctx, protocol.ListTables{Database: database})
+// PlanAll calls f with a read of each table that [Catalog.ListTables] returns.
+func (s *Plans) PlanAll(ctx context.Context, database string, f func(*Plan) error) error {
+	tables, err := s.listing.ListTables(ctx, protocol.ListTables{Database: database})
 	if err != nil {
 		return err
 	}
@@ -70,12 +83,12 @@ func (s *Service) PlanAll(ctx context.Context, database string, f func(*Plan) er
 	return nil
 }
 
-func (s *Service) plan(name string, selection protocol.Selection) (*Plan, error) {
-	table, err := s.describe(name)
+func (s *Plans) plan(name string, selection protocol.Selection) (*Plan, error) {
+	table, err := s.listing.describe(name)
 	if err != nil {
 		return nil, err
 	}
-	predicate, err := s.compileFilter(selection, table.Schema())
+	predicate, err := compileFilter(selection, table.Schema(), s.now())
 	if err != nil {
 		return nil, err
 	}
@@ -85,7 +98,7 @@ func (s *Service) plan(name string, selection protocol.Selection) (*Plan, error)
 	keyed := len(table.Options.PrimaryKey) > 0
 	ticket := protocol.Scan{
 		Op: protocol.OpScan, Selection: selection, SchemaID: new(int16(len(table.Schemas) - 1)),
-		Snapshot: keyed && !selection.Changes, MaxBytes: -1, Forward: true, Merge: s.upgraded(),
+		Snapshot: keyed && !selection.Changes, MaxBytes: -1, Forward: true, Merge: s.nodes.upgraded(),
 	}
 	ticket.At = nil
 	_, schema, err := checkScan(ticket, arrowcast.Positional(table.Schema()), keyed)
@@ -116,11 +129,11 @@ func (s *Service) plan(name string, selection protocol.Selection) (*Plan, error)
 }
 
 // Pin fixes each bucket's range, so that a ticket returns the same rows each time or fails. Current rows have no range.
-func (s *Service) Pin(ctx context.Context, p *Plan) error {
+func (s *Plans) Pin(ctx context.Context, p *Plan) error {
 	if p.snapshot {
 		return nil
 	}
-	current, upgraded := s.caughtUp(ctx), s.upgraded()
+	current, upgraded := s.access.catchUp(ctx), s.nodes.upgraded()
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(16)
 	for i := range p.Tickets {
@@ -130,8 +143,8 @@ func (s *Service) Pin(ctx context.Context, p *Plan) error {
 			continue
 		}
 		group.Go(func() error {
-			err := s.atLeader(ctx, t.Bucket, func(peer Peer) error { return s.pinAt(ctx, peer, t) })
-			if s.partitionGone(ctx, t.Bucket, err) {
+			err := s.nodes.atLeader(ctx, t.Bucket, func(peer Peer) error { return s.pinAt(ctx, peer, t) })
+			if s.access.partitionGone(ctx, t.Bucket, err) {
 				setRange(t, 0, 0)
 				return nil
 			}
@@ -156,15 +169,15 @@ func (s *Service) Pin(ctx context.Context, p *Plan) error {
 }
 
 // pinIdle pins a ticket from the metadata alone, if that describes its bucket and resolves its times.
-func (s *Service) pinIdle(t *protocol.Scan) bool {
+func (s *Plans) pinIdle(t *protocol.Scan) bool {
 	id := bucketID(t.Bucket)
-	summary, epoch, idle := s.o.Tablets.Idle(id)
+	summary, epoch, idle := s.tablets.Idle(id)
 	if !idle {
 		return false
 	}
-	now := s.o.Now().UnixMilli()
+	now := s.now().UnixMilli()
 	resolves := func(ms int64) bool {
-		extent, err := tablethost.ExtentOf(s.o.Meta.View(), id)
+		extent, err := tablethost.ExtentOf(s.meta.View(), id)
 		inLog := err == nil && extent.Start == summary.LogStart
 		_, known := summary.OffsetForTimestamp(ms)
 		return known && inLog && ms <= now
@@ -179,23 +192,14 @@ func (s *Service) pinIdle(t *protocol.Scan) bool {
 		offset, _ := summary.OffsetForTimestamp(ms)
 		return offset, nil
 	}
-	describe := func() (protocol.BucketState, error) { return s.withExtent(id, stateOf(summary, epoch)), nil }
+	describe := func() (protocol.BucketState, error) { return s.buckets.withExtent(id, stateOf(summary, epoch)), nil }
 	return pin(t, now, offsetAt, describe) == nil
 }
 
 // pinAt pins a ticket with the help of a peer, or of this node if that is nil.
-func (s *Service) pinAt(ctx context.Context, peer Peer, t *protocol.Scan) error {
-	offsetAt := func(ms int64) (int64, error) {
-		if peer != nil {
-			return peer.OffsetForTimestamp(ctx, t.Bucket, ms)
-		}
-		source, err := s.openSource(ctx, t.Bucket)
-		if err != nil {
-			return 0, err
-		}
-		return source.OffsetForTimestamp(ctx, ms)
-	}
-	return pin(t, s.o.Now().UnixMilli(), offsetAt, func() (protocol.BucketState, error) { return s.stateAt(ctx, peer, t.Bucket) })
+func (s *Plans) pinAt(ctx context.Context, peer Peer, t *protocol.Scan) error {
+	offsetAt := func(ms int64) (int64, error) { return s.buckets.offsetAt(ctx, peer, t.Bucket, ms) }
+	return pin(t, s.now().UnixMilli(), offsetAt, func() (protocol.BucketState, error) { return s.buckets.stateAt(ctx, peer, t.Bucket) })
 }
 
 // pin replaces a ticket's times and open ends with offsets. After an error the ticket is unchanged.
@@ -234,4 +238,15 @@ func valueOr[T any](p *T, fallback T) T {
 		return fallback
 	}
 	return *p
+}
+
+// fixFilter prepares a filter for the tickets of a plan, which any node may get.
+func (s *Plans) fixFilter(text string) (string, error) {
+	if text == "" {
+		return "", nil
+	}
+	if s.meta.View().Clustered() && !s.nodes.upgraded() {
+		return "", Errorf(Precondition, "filters need release 0.3.0 on every node of the cluster")
+	}
+	return filter.FixTime(text, s.now())
 }

@@ -11,7 +11,9 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/table/logstats"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tablethost"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -30,30 +32,52 @@ const (
 	metadataErasureTimeout = 5 * time.Minute
 )
 
+// Purges erases deleted rows on all nodes. It owns the progress of the purges that this node leads.
+type Purges struct {
+	access        *Access
+	nodes         *Nodes
+	buckets       *Buckets
+	lakes         *Lakes
+	meta          *meta.Log
+	catalog       *tablecatalog.Catalog
+	tablets       *tablethost.Host
+	lake          Lake                                      // may be nil
+	statistics    *logstats.Cache                           // may be nil
+	views         Views                                     // may be nil
+	eraseRebuilds func(context.Context, meta.TableID) error // may be nil
+
+	mu       sync.Mutex
+	progress map[*purge]*protocol.PurgeProgress
+}
+
 // PurgeTable removes the rows that were deleted and the columns that were dropped before the call from the object store, the
 // metadata and the data directories, and with them whatever dropped tables and partitions have left there.
-func (s *Service) PurgeTable(ctx context.Context, body protocol.Named) (protocol.Purge, error) {
-	ctx, cancel := s.UntilStopped(ctx)
+func (s *Purges) PurgeTable(ctx context.Context, body protocol.Named) (protocol.Purge, error) {
+	ctx, cancel := s.nodes.UntilStopped(ctx)
 	defer cancel()
-	t, err := s.table(ctx, protocol.ActionPurgeTable, body.Name)
+	t, err := s.access.table(ctx, protocol.ActionPurgeTable, body.Name)
 	if err != nil {
 		return protocol.Purge{}, err
 	}
-	if err := s.o.Catalog.CheckWidening(); err != nil { // a node of 0.3.0 could not do its part
+	if err := s.catalog.CheckWidening(); err != nil { // a node of 0.3.0 could not do its part
 		return protocol.Purge{}, err
 	}
 	if err := checkNotRebuilding(t); err != nil {
 		return protocol.Purge{}, err
 	}
-	s.audit(ctx, "purge table", t.Name, "")
-	for _, old := range s.o.Catalog.Owned(t) { // that a rebuild has kept, with the rows and columns of that time
-		if err := s.o.Catalog.Drop(ctx, old); err != nil && !errors.Is(err, tablecatalog.ErrNotFound) {
+	s.access.audit(ctx, "purge table", t.Name, "")
+	for _, old := range s.catalog.Owned(t) { // that a rebuild has kept, with the rows and columns of that time
+		if err := s.catalog.Drop(ctx, old); err != nil && !errors.Is(err, tablecatalog.ErrNotFound) {
 			return protocol.Purge{}, err
 		}
 	}
-	p := &purge{service: s, table: t, named: protocol.OnLake{Named: body}}
+	p := &purge{purges: s, table: t, named: protocol.OnLake{Named: body}}
 	err = p.run(auth.WithoutSession(ctx))
-	if last := s.purges.end(p); err != nil {
+	s.mu.Lock()
+	last := s.progress[p]
+	delete(s.progress, p)
+	s.mu.Unlock()
+	if err != nil {
 		err = fmt.Errorf("gave up waiting for %s: %w", last.WaitingFor, err)
 	}
 	slices.Sort(p.result.Left)
@@ -65,22 +89,22 @@ func (s *Service) PurgeTable(ctx context.Context, body protocol.Named) (protocol
 }
 
 // EraseRebuildsWith makes each purge call erase for its table. Call it before the service takes calls.
-func (s *Service) EraseRebuildsWith(erase func(context.Context, meta.TableID) error) {
+func (s *Purges) EraseRebuildsWith(erase func(context.Context, meta.TableID) error) {
 	s.eraseRebuilds = erase
 }
 
 // purge is one call of PurgeTable.
 type purge struct {
-	service *Service
-	table   *tablecatalog.Table
-	named   protocol.OnLake
+	purges *Purges
+	table  *tablecatalog.Table
+	named  protocol.OnLake
 
 	mu     sync.Mutex
 	result protocol.Purge
 }
 
 func (p *purge) run(ctx context.Context) error {
-	s := p.service
+	s := p.purges
 	if s.views != nil { // first, while they can still read the changelog
 		p.waitFor("the table's views to catch up and be purged", 0)
 		left, err := s.views.Purge(ctx, p.table)
@@ -89,7 +113,7 @@ func (p *purge) run(ctx context.Context) error {
 		}
 		p.add("", protocol.Purge{Left: left})
 	}
-	began := s.o.Meta.View()
+	began := s.meta.View()
 	if began.Clustered() && began.Level() < meta.LevelRebuild {
 		p.leave("nodes of release 0.4.0 keep dropped columns and local files; purge again when all nodes are upgraded")
 	}
@@ -97,7 +121,7 @@ func (p *purge) run(ctx context.Context) error {
 	for partition := range p.table.Partitions() {
 		for n := range partition.Buckets() {
 			id := meta.BucketID{Table: p.table.ID, Partition: partition.ID, Bucket: n}
-			buckets = append(buckets, protocol.PurgePart{OnLake: p.named, Part: purgeBucket, Bucket: wireBucket(id)})
+			buckets = append(buckets, protocol.PurgePart{OnLake: p.named, Part: purgeBucket, Bucket: WireBucket(id)})
 		}
 	}
 	if p.table.Keyed() {
@@ -106,7 +130,7 @@ func (p *purge) run(ctx context.Context) error {
 			return err
 		}
 	}
-	if s.o.Lake != nil && s.o.Lake.Has(p.table) {
+	if s.lake != nil && s.lake.Has(p.table) {
 		p.waitFor("the lake to finish its round and rewrite its files", 0)
 		result, err := s.PurgePart(ctx, protocol.PurgePart{OnLake: p.named, Part: purgeLake})
 		if err != nil {
@@ -126,7 +150,13 @@ func (p *purge) run(ctx context.Context) error {
 		return err
 	}
 	p.waitFor("the deletion of interrupted uploads", 0)
-	err := s.unlessStoreFails(ctx, p.table.ID, func(ctx context.Context) error { return p.eraseUncommitted(ctx, began) })
+	err := s.unlessStoreFails(ctx, p.table.ID, func(ctx context.Context) error {
+		left, err := s.tablets.EraseUncommitted(ctx, began)
+		if left != "" {
+			p.leave(left)
+		}
+		return err
+	})
 	if err != nil {
 		return err
 	}
@@ -141,24 +171,24 @@ func (p *purge) run(ctx context.Context) error {
 }
 
 func (p *purge) removeUnused(ctx context.Context) error {
-	s := p.service
-	if err := s.o.Meta.CatchUp(ctx); err != nil { // so that this node, and through it every other, knows of the trims
+	s := p.purges
+	if err := s.meta.CatchUp(ctx); err != nil { // so that this node, and through it every other, knows of the trims
 		return err
 	}
-	removed, left, err := s.o.Tablets.RemoveEmptyPartitions(ctx, p.table.ID)
+	removed, left, err := s.tablets.RemoveEmptyPartitions(ctx, p.table.ID)
 	p.add("", protocol.Purge{RemovedPartitions: removed, Left: left})
-	if err != nil || s.o.Lake == nil {
+	if err != nil || s.lake == nil {
 		return err
 	}
-	return s.o.Lake.DeleteDropped(ctx)
+	return s.lake.DeleteDropped(ctx)
 }
 
 // eraseInMetadata removes the keys of dropped partitions, the only values of rows that the metadata has.
 func (p *purge) eraseInMetadata(ctx context.Context) error {
-	s := p.service
+	s := p.purges
 	ctx, cancel := context.WithTimeout(ctx, metadataErasureTimeout)
 	defer cancel()
-	erased, err := s.o.Meta.EraseHistory(ctx)
+	erased, err := s.meta.EraseHistory(ctx)
 	if err != nil {
 		return err
 	}
@@ -166,14 +196,6 @@ func (p *purge) eraseInMetadata(ctx context.Context) error {
 		p.result.Notes = append(p.result.Notes, "etcd keeps the keys of removed partitions until its history is compacted and its members are defragmented")
 	}
 	return nil
-}
-
-func (p *purge) eraseUncommitted(ctx context.Context, began *meta.State) error {
-	left, err := p.service.o.Tablets.EraseUncommitted(ctx, began)
-	if left != "" {
-		p.leave(left)
-	}
-	return err
 }
 
 func (p *purge) leave(sentence string) { p.add("", protocol.Purge{Left: []string{sentence}}) }
@@ -197,7 +219,7 @@ func (p *purge) eachBucket(ctx context.Context, parts []protocol.PurgePart, f fu
 	for i := range parts {
 		calls.Go(func() error {
 			err := f(ctx, &parts[i])
-			if err == nil || p.service.partitionGone(ctx, parts[i].Bucket, err) {
+			if err == nil || p.purges.access.partitionGone(ctx, parts[i].Bucket, err) {
 				p.countDone()
 				return nil
 			}
@@ -215,35 +237,28 @@ func placeOf(t *tablecatalog.Table, b protocol.Bucket) string {
 }
 
 func (p *purge) findChangelogEnd(ctx context.Context, part *protocol.PurgePart) error {
-	state, err := p.service.BucketState(ctx, part.Bucket)
+	state, err := p.purges.buckets.BucketState(ctx, part.Bucket)
 	part.ChangelogEnd = state.HighWatermark
 	p.add("", protocol.Purge{TrimmedChanges: state.HighWatermark - state.LogStart})
 	return err
 }
 
 func (p *purge) purgeBucket(ctx context.Context, part *protocol.PurgePart) error {
-	var result protocol.Purge
-	err := p.service.atLeader(ctx, part.Bucket, func(peer Peer) (err error) {
-		if peer != nil {
-			return peer.Action(ctx, protocol.ActionPurgePart, part, &result)
-		}
-		result, err = p.service.PurgePart(ctx, *part)
-		return err
-	})
+	result, err := callLeader(ctx, p.purges.nodes, part.Bucket, protocol.ActionPurgePart, *part, p.purges.PurgePart)
 	p.add(placeOf(p.table, part.Bucket), result)
 	return err
 }
 
 // eraseOnAllNodes includes the nodes that lead none of the table's buckets: they may have led some.
 func (p *purge) eraseOnAllNodes(ctx context.Context) error {
-	s := p.service
-	view := s.o.Meta.View()
-	nodes := []int32{s.o.NodeID}
+	s := p.purges
+	view := s.meta.View()
+	nodes := []int32{s.nodes.self()}
 	for node := range view.Nodes() {
 		broker, isMember := view.Broker(node.ID)
 		switch {
-		case node.ID == s.o.NodeID:
-		case broker.Alive() && s.node(node.ID).ID >= 0:
+		case node.ID == s.nodes.self():
+		case broker.Alive() && s.nodes.node(node.ID).ID >= 0:
 			nodes = append(nodes, node.ID)
 		case node.WALEpoch >= 0:
 			p.leave(fmt.Sprintf("node %d cannot be reached and its WAL has not been recovered; purge again later", node.ID))
@@ -254,7 +269,13 @@ func (p *purge) eraseOnAllNodes(ctx context.Context) error {
 	part := protocol.PurgePart{OnLake: p.named, Part: purgeNode}
 	for _, id := range nodes {
 		p.waitFor(fmt.Sprintf("node %d to empty its WAL and delete replaced objects and local files", id), 0)
-		result, err := p.eraseOn(ctx, id, part)
+		var result protocol.Purge
+		var err error
+		if id == s.nodes.self() {
+			result, err = s.PurgePart(ctx, part)
+		} else {
+			err = s.nodes.CallNode(ctx, s.nodes.node(id), protocol.ActionPurgePart, part, &result)
+		}
 		if err != nil {
 			return err
 		}
@@ -263,20 +284,11 @@ func (p *purge) eraseOnAllNodes(ctx context.Context) error {
 	return nil
 }
 
-func (p *purge) eraseOn(ctx context.Context, node int32, part protocol.PurgePart) (result protocol.Purge, err error) {
-	s := p.service
-	if node == s.o.NodeID {
-		return s.PurgePart(ctx, part)
-	}
-	err = s.forwardTo(ctx, s.node(node), protocol.ActionPurgePart, part, &result)
-	return result, err
-}
-
-// PurgePart does a step of [Service.PurgeTable].
-func (s *Service) PurgePart(ctx context.Context, body protocol.PurgePart) (result protocol.Purge, err error) {
-	ctx, cancel := s.UntilStopped(ctx)
+// PurgePart does a step of [Purges.PurgeTable].
+func (s *Purges) PurgePart(ctx context.Context, body protocol.PurgePart) (result protocol.Purge, err error) {
+	ctx, cancel := s.nodes.UntilStopped(ctx)
 	defer cancel()
-	t, err := s.table(ctx, protocol.ActionPurgePart, body.Name)
+	t, err := s.access.table(ctx, protocol.ActionPurgePart, body.Name)
 	if err != nil {
 		return result, err
 	}
@@ -287,21 +299,21 @@ func (s *Service) PurgePart(ctx context.Context, body protocol.PurgePart) (resul
 	return result, err
 }
 
-func (s *Service) purgePart(ctx context.Context, table meta.TableID, body protocol.PurgePart) (result protocol.Purge, err error) {
+func (s *Purges) purgePart(ctx context.Context, table meta.TableID, body protocol.PurgePart) (result protocol.Purge, err error) {
 	switch body.Part {
 	case purgeLake:
 		forwarded := body
 		forwarded.Forwarded = true
-		return onOwner(ctx, s, protocol.ActionPurgePart, body.OnLake, forwarded, func(id meta.TableID) (protocol.Purge, error) {
-			return s.o.Lake.Purge(ctx, id)
+		return onOwner(ctx, s.lakes, protocol.ActionPurgePart, body.OnLake, forwarded, func(id meta.TableID) (protocol.Purge, error) {
+			return s.lake.Purge(ctx, id)
 		})
 	case purgeBucket:
-		result.Left, err = s.o.Tablets.Purge(ctx, bucketID(body.Bucket), body.ChangelogEnd)
-		return result, s.redirect(body.Bucket, err)
+		result.Left, err = s.tablets.Purge(ctx, bucketID(body.Bucket), body.ChangelogEnd)
+		return result, s.nodes.redirect(body.Bucket, err)
 	case purgeNode:
-		result.Left, err = s.o.Tablets.Erase(ctx, table)
-		if err == nil && s.o.Lake != nil {
-			err = s.o.Lake.EraseLocalFiles()
+		result.Left, err = s.tablets.Erase(ctx, table)
+		if err == nil && s.lake != nil {
+			err = s.lake.EraseLocalFiles()
 		}
 		if err == nil && s.statistics != nil {
 			err = s.statistics.Erase(ctx, table)

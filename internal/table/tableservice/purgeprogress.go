@@ -20,28 +20,11 @@ const (
 	storeFailureLimit  = time.Minute
 )
 
-// runningPurges has what the purges that this node leads are waiting for. The zero value is empty.
-type runningPurges struct {
-	mu       sync.Mutex
-	progress map[*purge]protocol.PurgeProgress
-}
-
-func (r *runningPurges) update(p *purge, change func(*protocol.PurgeProgress)) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.progress == nil {
-		r.progress = map[*purge]protocol.PurgeProgress{}
-	}
-	progress := r.progress[p]
-	change(&progress)
-	r.progress[p] = progress
-}
-
 // reportStore records the outcome of a test of the store for the purges of a table.
-func (r *runningPurges) reportStore(table meta.TableID, outcome error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for p, progress := range r.progress {
+func (s *Purges) reportStore(table meta.TableID, outcome error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for p, progress := range s.progress {
 		if p.table.ID != table {
 			continue
 		}
@@ -49,30 +32,20 @@ func (r *runningPurges) reportStore(table meta.TableID, outcome error) {
 		if outcome != nil {
 			progress.Problem = outcome.Error()
 		}
-		r.progress[p] = progress
 	}
-}
-
-// end forgets a purge, and returns what it last waited for.
-func (r *runningPurges) end(p *purge) protocol.PurgeProgress {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	last := r.progress[p]
-	delete(r.progress, p)
-	return last
 }
 
 // DescribePurge says what a purge of a table that was sent to this node is waiting for.
-func (s *Service) DescribePurge(ctx context.Context, body protocol.Named) (protocol.PurgeProgress, error) {
-	t, err := s.table(ctx, protocol.ActionDescribePurge, body.Name)
+func (s *Purges) DescribePurge(ctx context.Context, body protocol.Named) (protocol.PurgeProgress, error) {
+	t, err := s.access.table(ctx, protocol.ActionDescribePurge, body.Name)
 	if err != nil {
 		return protocol.PurgeProgress{}, err
 	}
-	s.purges.mu.Lock()
-	defer s.purges.mu.Unlock()
-	for p, progress := range s.purges.progress {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for p, progress := range s.progress {
 		if p.table.ID == t.ID {
-			return progress, nil
+			return *progress, nil
 		}
 	}
 	return protocol.PurgeProgress{}, nil
@@ -80,19 +53,21 @@ func (s *Service) DescribePurge(ctx context.Context, body protocol.Named) (proto
 
 // waitFor begins a step of so many parts, or 0 if they are not counted.
 func (p *purge) waitFor(what string, parts int) {
-	p.service.purges.update(p, func(progress *protocol.PurgeProgress) {
-		*progress = protocol.PurgeProgress{WaitingFor: what, Total: parts}
-	})
+	p.purges.mu.Lock()
+	defer p.purges.mu.Unlock()
+	p.purges.progress[p] = &protocol.PurgeProgress{WaitingFor: what, Total: parts}
 }
 
 func (p *purge) countDone() {
-	p.service.purges.update(p, func(progress *protocol.PurgeProgress) { progress.Done++ })
+	p.purges.mu.Lock()
+	defer p.purges.mu.Unlock()
+	p.purges.progress[p].Done++
 }
 
 var errStoreFails = errors.New("the object store has failed for a minute")
 
 // unlessStoreFails runs a step of a table's purge, and ends it with the store's error if that keeps failing.
-func (s *Service) unlessStoreFails(ctx context.Context, table meta.TableID, step func(context.Context) error) error {
+func (s *Purges) unlessStoreFails(ctx context.Context, table meta.TableID, step func(context.Context) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	var watching sync.WaitGroup
 	watching.Go(func() { cancel(s.watchStore(ctx, table)) })
@@ -106,15 +81,15 @@ func (s *Service) unlessStoreFails(ctx context.Context, table meta.TableID, step
 }
 
 // watchStore returns an errStoreFails, or nil when ctx ends.
-func (s *Service) watchStore(ctx context.Context, table meta.TableID) error {
+func (s *Purges) watchStore(ctx context.Context, table meta.TableID) error {
 	for worked := time.Now(); backoff.Sleep(ctx, storeCheckInterval) == nil; {
 		check, cancel := context.WithTimeout(ctx, storeCheckTimeout)
-		err := s.o.Tablets.CheckStore(check)
+		err := s.tablets.CheckStore(check)
 		cancel()
 		if ctx.Err() != nil {
 			break
 		}
-		s.purges.reportStore(table, err)
+		s.reportStore(table, err)
 		if err == nil {
 			worked = time.Now()
 		} else if time.Since(worked) >= storeFailureLimit {

@@ -13,7 +13,7 @@ import (
 
 // writeToBucket writes one batch to the first bucket, and waits for the result.
 func (r *rig) writeToBucket(rows string, info protocol.PutBatch) error {
-	w, err := r.OpenWriter(r.ctx, protocol.Put{Op: protocol.OpAppend, Bucket: new(r.firstBucket())}, dayAndN, WriterOptions{})
+	w, err := r.Writes.OpenWriter(r.ctx, protocol.Put{Op: protocol.OpAppend, Bucket: new(r.firstBucket())}, dayAndN, WriterOptions{})
 	require.NoError(r.t, err)
 	err = w.Write(r.ctx, Input{Rows: arrowtest.Rows(r.t, dayAndN, rows), PutBatch: info})
 	return cmp.Or(err, w.Close())
@@ -21,7 +21,7 @@ func (r *rig) writeToBucket(rows string, info protocol.PutBatch) error {
 
 func TestALogTableTakesNoDeletes(t *testing.T) {
 	run(t, protocol.Options{}, func(t *testing.T, r *rig) {
-		_, err := r.OpenWriter(r.ctx, protocol.Put{Op: protocol.OpAppendTable, Path: []string{"t"}, Delete: true}, dayAndN, WriterOptions{})
+		_, err := r.Writes.OpenWriter(r.ctx, protocol.Put{Op: protocol.OpAppendTable, Path: []string{"t"}, Delete: true}, dayAndN, WriterOptions{})
 		require.ErrorContains(t, err, "no primary key")
 		require.ErrorContains(t, r.writeToBucket("[1,1]", protocol.PutBatch{Changes: []byte{arrowbatch.Delete}}), "no primary key")
 		require.Empty(t, r.read(protocol.Selection{}))
@@ -30,7 +30,7 @@ func TestALogTableTakesNoDeletes(t *testing.T) {
 
 func TestADeleteCreatesNoTable(t *testing.T) {
 	run(t, protocol.Options{}, func(t *testing.T, r *rig) {
-		_, err := r.OpenWriter(r.ctx, protocol.Put{Op: protocol.OpAppendTable, Path: []string{"missing"}, Delete: true}, dayAndN, WriterOptions{})
+		_, err := r.Writes.OpenWriter(r.ctx, protocol.Put{Op: protocol.OpAppendTable, Path: []string{"missing"}, Delete: true}, dayAndN, WriterOptions{})
 		require.Equal(t, NotFound, KindOf(err))
 	})
 }
@@ -46,7 +46,7 @@ func TestABucketRefusesTheRowsOfAnotherPartition(t *testing.T) {
 func TestAnOpenWriterFailsAtAValueOfADroppedColumn(t *testing.T) {
 	run(t, protocol.Options{}, func(t *testing.T, r *rig) {
 		w := r.writer(protocol.Put{Op: protocol.OpAppend, Bucket: new(r.firstBucket())})
-		_, err := r.AlterTable(r.ctx, protocol.AlterTable{Named: tableT, Alteration: protocol.Alteration{Drop: []string{"n"}}})
+		_, err := r.DDL.AlterTable(r.ctx, protocol.AlterTable{Named: tableT, Alteration: protocol.Alteration{Drop: []string{"n"}}})
 		require.NoError(t, err)
 		r.write(w, "[1,null]")
 		require.Equal(t, Aborted, KindOf(w.Write(r.ctx, Input{Rows: arrowtest.Rows(t, dayAndN, "[2,7]")})))
@@ -58,7 +58,7 @@ func TestAColumnGetsNoTypeThatLacksOneOfItsValues(t *testing.T) {
 	run(t, protocol.Options{}, func(t *testing.T, r *rig) {
 		widen := func(column string) error {
 			alteration := protocol.Alteration{Widen: protocol.Schema{Schema: arrowtest.Schema(column)}}
-			_, err := r.AlterTable(r.ctx, protocol.AlterTable{Named: tableT, Alteration: alteration})
+			_, err := r.DDL.AlterTable(r.ctx, protocol.AlterTable{Named: tableT, Alteration: alteration})
 			return err
 		}
 		r.write(r.tableWriter(), "[1,9007199254740993]")
@@ -71,10 +71,10 @@ func TestARepeatedSwapDoesNotSwapBack(t *testing.T) {
 	run(t, protocol.Options{}, func(t *testing.T, r *rig) {
 		_, err := r.node.Catalog.Create(r.ctx, "other", dayAndN, protocol.Options{})
 		require.NoError(t, err)
-		table, err := r.DescribeTable(r.ctx, tableT)
+		table, err := r.Catalog.DescribeTable(r.ctx, tableT)
 		require.NoError(t, err)
 		swap := protocol.RenameTable{Named: tableT, To: "other", TableID: table.ID}
-		require.NoError(t, r.SwapTables(r.ctx, swap))
-		require.Equal(t, Aborted, KindOf(r.SwapTables(r.ctx, swap)))
+		require.NoError(t, r.DDL.SwapTables(r.ctx, swap))
+		require.Equal(t, Aborted, KindOf(r.DDL.SwapTables(r.ctx, swap)))
 	})
 }

@@ -24,18 +24,18 @@ const (
 )
 
 // RepairTable examines a table's primary-key snapshots and its lake, and if asked to restores each from the other.
-func (s *Service) RepairTable(ctx context.Context, body protocol.RepairTable) (protocol.Repair, error) {
-	ctx, cancel := s.UntilStopped(ctx)
+func (s *Lakes) RepairTable(ctx context.Context, body protocol.RepairTable) (protocol.Repair, error) {
+	ctx, cancel := s.nodes.UntilStopped(ctx)
 	defer cancel()
-	t, err := s.table(ctx, protocol.ActionRepairTable, body.Name)
+	t, err := s.access.table(ctx, protocol.ActionRepairTable, body.Name)
 	if err != nil {
 		return protocol.Repair{}, err
 	}
 	if body.Execute {
-		if err := s.o.Catalog.CheckWidening(); err != nil { // a node of 0.3.0 would skip lost offsets silently
+		if err := s.catalog.CheckWidening(); err != nil { // a node of 0.3.0 would skip lost offsets silently
 			return protocol.Repair{}, err
 		}
-		s.audit(ctx, "repair table", t.Name, "")
+		s.access.audit(ctx, "repair table", t.Name, "")
 	}
 	var result protocol.Repair
 	if t.Keyed() && !body.Forwarded { // first, since the lake is repaired from the current rows
@@ -43,14 +43,14 @@ func (s *Service) RepairTable(ctx context.Context, body protocol.RepairTable) (p
 		if body.Execute && result.SnapshotsFromLake > 0 && s.views != nil {
 			err = errors.Join(err, s.views.Repaired(ctx, t))
 		}
-		if err != nil || s.o.Lake == nil || !s.o.Lake.Has(t) {
+		if err != nil || s.lake == nil || !s.lake.Has(t) {
 			return result, err
 		}
 	}
 	forwarded := body
 	forwarded.Forwarded = true
 	ofLake, err := onOwner(ctx, s, protocol.ActionRepairTable, body.OnLake, forwarded, func(id meta.TableID) (protocol.Repair, error) {
-		return s.o.Lake.Repair(ctx, id, body)
+		return s.lake.Repair(ctx, id, body)
 	})
 	addSnapshotRepair(&ofLake, result)
 	return ofLake, err
@@ -67,7 +67,7 @@ func addSnapshotRepair(sum *protocol.Repair, part protocol.Repair) {
 }
 
 // repairSnapshots tries every bucket, also if one of them cannot be restored.
-func (s *Service) repairSnapshots(ctx context.Context, t *tablecatalog.Table, body protocol.RepairTable) (result protocol.Repair, err error) {
+func (s *Lakes) repairSnapshots(ctx context.Context, t *tablecatalog.Table, body protocol.RepairTable) (result protocol.Repair, err error) {
 	var (
 		mu    sync.Mutex
 		calls errgroup.Group
@@ -75,10 +75,10 @@ func (s *Service) repairSnapshots(ctx context.Context, t *tablecatalog.Table, bo
 	calls.SetLimit(concurrentRepairs)
 	for partition := range t.Partitions() {
 		for n := range partition.Buckets() {
-			bucket := wireBucket(meta.BucketID{Table: t.ID, Partition: partition.ID, Bucket: n})
+			bucket := WireBucket(meta.BucketID{Table: t.ID, Partition: partition.ID, Bucket: n})
 			calls.Go(func() error {
 				part, err := s.repairAtLeader(ctx, protocol.RepairBucket{OnBucket: protocol.OnBucket{Bucket: bucket}, Execute: body.Execute, Quick: body.Quick})
-				if err != nil && !s.partitionGone(ctx, bucket, err) {
+				if err != nil && !s.access.partitionGone(ctx, bucket, err) {
 					return fmt.Errorf("%s%w", placeOf(t, bucket), err)
 				}
 				mu.Lock()
@@ -92,27 +92,20 @@ func (s *Service) repairSnapshots(ctx context.Context, t *tablecatalog.Table, bo
 	return result, err
 }
 
-func (s *Service) repairAtLeader(ctx context.Context, body protocol.RepairBucket) (result protocol.Repair, err error) {
-	err = s.atLeader(ctx, body.Bucket, func(peer Peer) (err error) {
-		if peer == nil {
-			result, err = s.RepairBucket(ctx, body)
-			return err
-		}
-		err = peer.Action(ctx, protocol.ActionRepairBucket, body, &result)
-		if KindOf(err) == Invalid && strings.Contains(err.Error(), "unknown action") {
-			result.Notes = []string{"the primary-key snapshots on nodes of release 0.5.0 were not read; repair again when all nodes are upgraded"}
-			return nil
-		}
-		return err
-	})
+func (s *Lakes) repairAtLeader(ctx context.Context, body protocol.RepairBucket) (protocol.Repair, error) {
+	result, err := callLeader(ctx, s.nodes, body.Bucket, protocol.ActionRepairBucket, body, s.RepairBucket)
+	if KindOf(err) == Invalid && strings.Contains(err.Error(), "unknown action") {
+		result.Notes = []string{"the primary-key snapshots on nodes of release 0.5.0 were not read; repair again when all nodes are upgraded"}
+		return result, nil
+	}
 	return result, err
 }
 
-// RepairBucket is the part of [Service.RepairTable] for the snapshot of a bucket that this node leads.
-func (s *Service) RepairBucket(ctx context.Context, body protocol.RepairBucket) (result protocol.Repair, err error) {
-	ctx, cancel := s.UntilStopped(ctx)
+// RepairBucket is the part of [Lakes.RepairTable] for the snapshot of a bucket that this node leads.
+func (s *Lakes) RepairBucket(ctx context.Context, body protocol.RepairBucket) (result protocol.Repair, err error) {
+	ctx, cancel := s.nodes.UntilStopped(ctx)
 	defer cancel()
-	t, err := s.tableOf(ctx, protocol.ActionRepairBucket, body.Bucket)
+	t, err := s.access.tableOf(ctx, protocol.ActionRepairBucket, body.Bucket)
 	if err != nil {
 		return result, err
 	}
@@ -120,17 +113,17 @@ func (s *Service) RepairBucket(ctx context.Context, body protocol.RepairBucket) 
 		return result, invalid("bucket %s has no primary key", body.Bucket)
 	}
 	id := bucketID(body.Bucket)
-	repair, err := s.o.Tablets.RepairSnapshot(ctx, id, tablethost.RepairOptions{
+	repair, err := s.tablets.RepairSnapshot(ctx, id, tablethost.RepairOptions{
 		Execute: body.Execute, Quick: body.Quick,
 		Lake: func(ctx context.Context) (*kvtablet.Copy, error) {
-			if s.o.Lake == nil {
+			if s.lake == nil {
 				return nil, nil
 			}
-			return s.o.Lake.KeyedRows(ctx, id)
+			return s.lake.KeyedRows(ctx, id)
 		},
 	})
 	if err != nil || len(repair.Damage) == 0 {
-		return result, s.redirect(body.Bucket, err)
+		return result, s.nodes.redirect(body.Bucket, err)
 	}
 	result.Needed = true
 	result.Damaged = len(repair.Damage)

@@ -33,12 +33,12 @@ type Router struct {
 }
 
 // OpenRouter authorizes a write to a table, and returns its router.
-func (s *Service) OpenRouter(ctx context.Context, command protocol.Route) (*Router, error) {
+func (s *Writes) OpenRouter(ctx context.Context, command protocol.Route) (*Router, error) {
 	name, err := NameOf(command.Path)
 	if err != nil {
 		return nil, err
 	}
-	t, err := s.table(ctx, protocol.OpAppendTable, name)
+	t, err := s.access.table(ctx, protocol.OpAppendTable, name)
 	if err != nil {
 		return nil, err
 	}

@@ -5,10 +5,15 @@ import (
 	"context"
 	"errors"
 	"io"
+	"math"
+	"sync/atomic"
+	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tablethost"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -33,20 +38,35 @@ type Output interface {
 	Send(Batch) error
 }
 
+// Scans sends the rows of tickets. It owns the bounds on the memory that all scans of a node hold.
+type Scans struct {
+	access       *Access
+	nodes        *Nodes
+	buckets      *Buckets
+	followers    *Followers
+	catalog      *tablecatalog.Catalog
+	tablets      *tablethost.Host
+	topics       Topics // may be nil
+	now          func() time.Time
+	scansAhead   atomic.Int64 // that may hold rows which they have decoded ahead
+	undoBytes    atomic.Int64 // of the keys that reads at offsets hold
+	maxUndoBytes int64
+}
+
 // Scan sends the rows of a ticket to out. Unless the ticket allows forwarding, this node must lead the bucket.
-func (s *Service) Scan(ctx context.Context, ticket protocol.Scan, out Output) (err error) {
+func (s *Scans) Scan(ctx context.Context, ticket protocol.Scan, out Output) (err error) {
 	if ticket.Ranges != nil {
 		return s.scanRanges(ctx, ticket, out)
 	}
 	if ticket.Op == protocol.OpTail {
 		var cancel context.CancelFunc
-		ctx, cancel = s.UntilStopped(ctx)
+		ctx, cancel = s.nodes.UntilStopped(ctx)
 		defer cancel()
 		defer func() { err = cmp.Or(context.Cause(ctx), err) }()
 	} else if ticket.Op != protocol.OpScan {
 		return invalid("unknown op %q: a ticket has %q or %q", ticket.Op, protocol.OpScan, protocol.OpTail)
 	}
-	table, err := s.tableOf(ctx, ticket.Op, ticket.Bucket)
+	table, err := s.access.tableOf(ctx, ticket.Op, ticket.Bucket)
 	if err != nil {
 		return err
 	}
@@ -58,12 +78,12 @@ func (s *Service) Scan(ctx context.Context, ticket protocol.Scan, out Output) (e
 		}
 		return out.Begin(columns.schema) // even if the range was trimmed, or its partition removed
 	}
-	sc := &scanner{service: s, ticket: ticket, table: table}
+	sc := &scanner{scans: s, ticket: ticket, table: table}
 	defer sc.closeHistory()
 	var upstream PeerScan
 	open := func(peer Peer) (err error) {
 		if peer == nil {
-			sc.log, err = s.openSource(ctx, ticket.Bucket)
+			sc.log, err = s.buckets.openSource(ctx, ticket.Bucket)
 		} else {
 			upstream, err = peer.Scan(ctx, ticket)
 		}
@@ -71,7 +91,7 @@ func (s *Service) Scan(ctx context.Context, ticket protocol.Scan, out Output) (e
 	}
 	if ticket.Forward {
 		ticket.Forward = false // or two nodes that disagree about the leader would pass it back and forth
-		err = s.atLeader(ctx, ticket.Bucket, open)
+		err = s.nodes.atLeader(ctx, ticket.Bucket, open)
 	} else {
 		err = open(nil)
 	}
@@ -84,7 +104,7 @@ func (s *Service) Scan(ctx context.Context, ticket protocol.Scan, out Output) (e
 	if ticket.Op == protocol.OpTail && sc.table != nil && sc.table.Keyed() && sc.table.Partitioned {
 		return sc.tailChangelog(ctx, out)
 	}
-	return s.redirect(ticket.Bucket, sc.run(ctx, out))
+	return s.nodes.redirect(ticket.Bucket, sc.run(ctx, out))
 }
 
 func relay(from PeerScan, to Output) error {
@@ -103,4 +123,112 @@ func relay(from PeerScan, to Output) error {
 			return err
 		}
 	}
+}
+
+// Read passes the decoded rows of a plan to f, one bucket after the other, up to the plan's limit. It resumes after a
+// leader change without missing or repeating a row. Batches are not empty, and f may keep them.
+func (s *Scans) Read(ctx context.Context, p *Plan, f func(arrow.RecordBatch, protocol.Batch) error) error {
+	if len(p.Tickets) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithCancel(ctx) // ends a relayed scan that is left early
+	defer cancel()
+	r := &reader{f: f, left: valueOr(p.Tickets[0].Limit, math.MaxInt64)}
+	for _, ticket := range p.Tickets {
+		r.ticket = ticket
+		r.inSnapshot = false
+		left := r.left
+		err := s.readTicket(ctx, r)
+		promisedRows := ticket.To != nil || r.left < left
+		if err != nil && (promisedRows || !s.access.partitionGone(ctx, ticket.Bucket, err)) {
+			return err
+		}
+		if r.left == 0 {
+			break
+		}
+	}
+	return nil
+}
+
+func (s *Scans) readTicket(ctx context.Context, r *reader) error {
+	return s.nodes.atLeader(ctx, r.ticket.Bucket, func(Peer) error {
+		for {
+			if r.ticket.Limit != nil { // the scan ends by itself where the whole read does
+				r.ticket.Limit = new(r.left)
+			}
+			before := r.ticket.Offset
+			err := s.Scan(ctx, r.ticket, r)
+			switch {
+			case err == nil || !retriable(err):
+				return err
+			case r.inSnapshot:
+				return Errorf(Aborted, "the read of current rows was interrupted and cannot resume: %v", err)
+			case r.ticket.Offset == before:
+				return err
+			}
+		}
+	})
+}
+
+// reader decodes the batches of a scan, and moves its ticket past them.
+type reader struct {
+	f          func(arrow.RecordBatch, protocol.Batch) error
+	left       int64 // rows
+	ticket     protocol.Scan
+	schema     *arrow.Schema
+	inSnapshot bool
+}
+
+func (r *reader) Begin(schema *arrow.Schema) error {
+	r.schema = schema
+	return nil
+}
+
+func (r *reader) Send(b Batch) error {
+	r.inSnapshot = b.Info.Snapshot
+	if !r.inSnapshot {
+		r.ticket.Offset = new(b.Info.LastOffset + 1)
+		r.ticket.Timestamp = nil
+	}
+	if b.Rows == 0 || r.left == 0 {
+		return nil
+	}
+	rows, err := b.DecodeTrusted(r.schema)
+	if err != nil {
+		return err
+	}
+	if rows.NumRows() > r.left {
+		rows = rows.NewSlice(0, r.left)
+	}
+	r.left -= rows.NumRows()
+	return r.f(rows, b.Info)
+}
+
+type withoutZstdKey struct{}
+
+// WithoutZstd marks the scans under ctx as those of a reader that may lack zstd, which is optional in Arrow. They get no zstd from a
+// table whose owner did not ask for compression.
+func WithoutZstd(ctx context.Context) context.Context {
+	return context.WithValue(ctx, withoutZstdKey{}, true)
+}
+
+// readableOutput returns the output for a scan of t, which is nil for a topic.
+func readableOutput(ctx context.Context, t *tablecatalog.Table, out Output) Output {
+	if ctx.Value(withoutZstdKey{}) == nil || t == nil || t.Options.Compression != "" {
+		return out
+	}
+	return withoutZstd{out}
+}
+
+// withoutZstd decompresses zstd batches.
+type withoutZstd struct{ Output }
+
+func (o withoutZstd) Send(b Batch) (err error) {
+	if b.Codec == arrowbatch.Zstd {
+		b.Message, err = b.Recompress(arrowbatch.None)
+	}
+	if err != nil {
+		return err
+	}
+	return o.Output.Send(b)
 }

@@ -3,9 +3,12 @@ package tableservice
 import (
 	"context"
 	"math"
+	"slices"
+	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/arrow/filter"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
@@ -36,7 +39,7 @@ type projection struct {
 }
 
 // selectColumns checks a ticket against the schema of its table, which is nil for a topic.
-func (s *Service) selectColumns(ctx context.Context, t protocol.Scan, table *tablecatalog.Table) (*scanColumns, error) {
+func (s *Scans) selectColumns(ctx context.Context, t protocol.Scan, table *tablecatalog.Table) (*scanColumns, error) {
 	version, err := s.scannedVersion(ctx, t, table)
 	if err != nil {
 		return nil, err
@@ -45,7 +48,7 @@ func (s *Service) selectColumns(ctx context.Context, t protocol.Scan, table *tab
 	if c.sent, c.schema, err = checkScan(t, version, table != nil && table.Keyed()); err != nil {
 		return nil, err
 	}
-	if c.filter, err = s.compileFilter(t.Selection, version.Schema); err != nil {
+	if c.filter, err = compileFilter(t.Selection, version.Schema, s.now()); err != nil {
 		return nil, err
 	}
 	if table == nil {
@@ -57,26 +60,15 @@ func (s *Service) selectColumns(ctx context.Context, t protocol.Scan, table *tab
 	return c, nil
 }
 
-func (s *Service) scannedVersion(ctx context.Context, t protocol.Scan, table *tablecatalog.Table) (arrowcast.Version, error) {
+func (s *Scans) scannedVersion(ctx context.Context, t protocol.Scan, table *tablecatalog.Table) (arrowcast.Version, error) {
 	if table != nil {
-		return s.version(ctx, table, t.SchemaID)
+		return s.access.version(ctx, table, t.SchemaID)
 	}
-	_, columns, err := s.o.Topics.Describe(ctx, t.Bucket.Topic)
+	_, columns, err := s.topics.Describe(ctx, t.Bucket.Topic)
 	if err != nil {
 		return arrowcast.Version{}, err
 	}
 	return arrowcast.Positional(columns), nil
-}
-
-// version returns a version of a table's schema, by default the newest.
-func (s *Service) version(ctx context.Context, t *tablecatalog.Table, id *int16) (_ arrowcast.Version, err error) {
-	if valueOr(id, 0) > t.Newest().ID {
-		s.catchUp(ctx)
-		if t, err = s.o.Catalog.ByID(t.ID); err != nil {
-			return arrowcast.Version{}, err
-		}
-	}
-	return t.Version(valueOr(id, t.Newest().ID))
 }
 
 // checkScan returns the selected columns and the schema of the stream.
@@ -128,4 +120,66 @@ func (c *scanColumns) projection(table *tablecatalog.Table, schemaID int16) (pro
 	p.exact = !c.mustDecode && p.result.Identical(c.selected)
 	c.projections[schemaID] = p
 	return p, nil
+}
+
+// compileFilter ties the filter of a read to a version of the schema. It returns nil if there is no filter.
+func compileFilter(selection protocol.Selection, schema *arrow.Schema, now time.Time) (*filter.Predicate, error) {
+	if selection.Changes {
+		schema = withChangeColumn(schema)
+	}
+	return filter.Compile(selection.Filter, schema, now)
+}
+
+// withFilterColumns returns the selected columns, followed by the others that a filter reads.
+func withFilterColumns(version, selected arrowcast.Version, predicate *filter.Predicate) arrowcast.Version {
+	positions := version.Positions(selected)
+	for _, name := range predicate.Columns() {
+		if at := version.Schema.FieldIndices(name); len(at) > 0 && !slices.Contains(positions, at[0]) {
+			positions = append(positions, at[0])
+		}
+	}
+	if len(positions) == len(selected.Fields) {
+		return selected
+	}
+	return version.At(positions)
+}
+
+// rowsBeforeLimit returns how many of a topic's rows precede the first match beyond the limit, or -1 if there is none.
+func (sc *scanner) rowsBeforeLimit(ctx context.Context, rows arrow.RecordBatch) (int64, error) {
+	left := sc.sender.rowsLeft
+	if sc.columns.filter == nil || sc.table != nil || rows.NumRows() <= left {
+		return -1, nil
+	}
+	matches, err := sc.columns.filter.Select(ctx, rows)
+	if err != nil || int64(len(matches)) <= left {
+		return -1, err
+	}
+	return int64(matches[left]), nil
+}
+
+// noneMatch tries a compressed batch on the filter's columns alone, if that may spare the decompression of many others.
+// After an error it reports false, since the full decoding meets the error again.
+func (c *scanColumns) noneMatch(ctx context.Context, m arrowbatch.Message, p projection) bool {
+	names := c.filter.Columns()
+	if len(names) == 0 || m.Codec == arrowbatch.None || len(p.positions) < 4*len(names) {
+		return false
+	}
+	if len(c.tested.Fields) < len(names) { // it tests the change type, which is no stored column
+		return false
+	}
+	positions := p.result.Shared(c.tested)
+	stored := p.result.At(positions)
+	m, err := m.Project(p.result.Schema, positions)
+	if err != nil {
+		return false
+	}
+	rows, err := m.View(stored.Schema)
+	if err != nil {
+		return false
+	}
+	if rows, err = arrowcast.ByID(stored, c.tested).Convert(rows); err != nil {
+		return false
+	}
+	matches, err := c.filter.Select(ctx, rows)
+	return err == nil && len(matches) == 0
 }

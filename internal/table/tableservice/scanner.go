@@ -14,7 +14,7 @@ import (
 
 // scanner is one scan or tail of a log that this node leads. It moves through the offsets; what goes out is up to its sender.
 type scanner struct {
-	service *Service
+	scans   *Scans
 	ticket  protocol.Scan
 	table   *tablecatalog.Table // nil for a topic
 	log     Source
@@ -63,7 +63,7 @@ func (sc *scanner) finish(err error) error {
 
 // prepare checks the ticket and finds its range.
 func (sc *scanner) prepare(ctx context.Context, out Output) (err error) {
-	if sc.columns, err = sc.service.selectColumns(ctx, sc.ticket, sc.table); err != nil {
+	if sc.columns, err = sc.scans.selectColumns(ctx, sc.ticket, sc.table); err != nil {
 		return err
 	}
 	sc.sender = newSender(out, sc.ticket, sc.columns)
@@ -147,7 +147,7 @@ func (sc *scanner) sendProgress() error {
 
 // refresh learns the schemas below the high watermark, and the end offset once the end time has come.
 func (sc *scanner) refresh(ctx context.Context) (err error) {
-	if end := sc.ticket.ToTimestamp; end != nil && *end <= sc.service.o.Now().UnixMilli() {
+	if end := sc.ticket.ToTimestamp; end != nil && *end <= sc.scans.now().UnixMilli() {
 		offset, err := sc.log.OffsetForTimestamp(ctx, *end)
 		if err != nil {
 			return err
@@ -158,7 +158,7 @@ func (sc *scanner) refresh(ctx context.Context) (err error) {
 	if sc.table == nil {
 		return nil
 	}
-	if sc.table, err = sc.service.o.Catalog.ByID(sc.table.ID); err != nil {
+	if sc.table, err = sc.scans.catalog.ByID(sc.table.ID); err != nil {
 		return err
 	}
 	if sc.ticket.Op == protocol.OpTail && sc.ticket.SchemaID == nil && sc.table.Newest().ID != sc.columns.selected.ID {

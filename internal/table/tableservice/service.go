@@ -8,7 +8,6 @@ package tableservice
 import (
 	"context"
 	"log/slog"
-	"sync/atomic"
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/budget"
@@ -17,6 +16,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tablethost"
 	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // CallTimeout bounds a change of the catalog that a write makes.
@@ -60,38 +60,75 @@ type Options struct {
 	Log *slog.Logger
 }
 
-// Service is safe for concurrent use.
-type Service struct {
-	o    Options
-	life context.Context // ends with Stop
-	stop context.CancelFunc
-	// A lookup in a table holds memory while other nodes look in their buckets. With one workspace, two nodes could deadlock.
-	tableLookups, bucketLookups *kvtablet.Workspace
-	gatheredBytes               atomic.Int64 // that writers hold back
-	scansAhead                  atomic.Int64 // that may hold rows which they have decoded ahead
-	followers                   followers
-	purges                      runningPurges
-	writes                      activeWrites
-	statistics                  *logstats.Cache    // may be nil
-	checkRename                 RenameCheck        // likewise
-	captureOffsets              CaptureOffsetsFunc // likewise
-	views                       Views              // likewise
-	undoBytes                   atomic.Int64       // of the keys that reads at offsets hold
+// Views are the jobs that keep tables equal to queries over other tables.
+type Views interface {
+	// CheckUnused fails if a view reads the table.
+	CheckUnused(context.Context, *tablecatalog.Table) error
+	// Query returns that of the view with an id, or "" if the table is no view.
+	Query(meta.TableID) string
+	// Purge brings the views that read a table up to date, and purges them. It returns a sentence for each that may keep deleted rows.
+	Purge(context.Context, *tablecatalog.Table) (left []string, err error)
+	// Repaired says that the rows of a table may have changed without a trace in its changelog.
+	Repaired(context.Context, *tablecatalog.Table) error
+}
 
-	eraseRebuilds func(context.Context, meta.TableID) error  // may be nil
-	beforeRemoval func(context.Context, *tablecatalog.Table) // likewise
+// Service holds the parts, which are safe for concurrent use. Each calls only those above it.
+type Service struct {
+	Access    *Access
+	Nodes     *Nodes
+	Catalog   *Catalog
+	Buckets   *Buckets
+	Followers *Followers
+	Scans     *Scans
+	Plans     *Plans
+	Lookups   *Lookups
+	Writes    *Writes
+	DDL       *DDL
+	Lakes     *Lakes
+	Purges    *Purges
 }
 
 // New returns the table service of a node.
 func New(o Options) *Service {
-	s := &Service{
-		o:             o,
+	if o.LastConsumed == nil {
+		o.LastConsumed = func(meta.BucketID) (asked, read time.Time) { return asked, read }
+	}
+	life, stop := context.WithCancel(context.Background())
+	access := &Access{meta: o.Meta, catalog: o.Catalog, log: o.Log}
+	nodes := &Nodes{
+		meta: o.Meta, catalog: o.Catalog, tablets: o.Tablets, topics: o.Topics,
+		nodeID: o.NodeID, advertised: o.Advertised, address: o.Address, peers: o.Peers, life: life, stop: stop,
+	}
+	s := &Service{Access: access, Nodes: nodes}
+	s.Catalog = &Catalog{
+		access: access, nodes: nodes, meta: o.Meta, catalog: o.Catalog, tablets: o.Tablets, topics: o.Topics, isSourceDropped: o.IsSourceDropped,
+	}
+	s.Buckets = &Buckets{access: access, nodes: nodes, meta: o.Meta, tablets: o.Tablets, topics: o.Topics, lake: o.Lake, now: o.Now}
+	if o.Statistics.MemoryBytes > 0 {
+		s.Buckets.statistics = logstats.New(statisticsLogs{buckets: s.Buckets, catalog: o.Catalog}, o.Statistics)
+	}
+	s.Followers = &Followers{access: access, nodes: nodes, tablets: o.Tablets, lastConsumed: o.LastConsumed, byBucket: map[meta.BucketID]map[*follower]bool{}}
+	s.Scans = &Scans{
+		access: access, nodes: nodes, buckets: s.Buckets, followers: s.Followers,
+		catalog: o.Catalog, tablets: o.Tablets, topics: o.Topics, now: o.Now, maxUndoBytes: o.LookupBytes,
+	}
+	s.Plans = &Plans{
+		access: access, nodes: nodes, listing: s.Catalog, buckets: s.Buckets, scans: s.Scans, meta: o.Meta, catalog: o.Catalog, tablets: o.Tablets, now: o.Now,
+	}
+	s.Lookups = &Lookups{
+		access: access, nodes: nodes, buckets: s.Buckets, catalog: o.Catalog, tablets: o.Tablets,
 		tableLookups:  kvtablet.NewWorkspace(o.Pool.NewBudget(o.LookupBytes), smallLookupBytes),
 		bucketLookups: kvtablet.NewWorkspace(o.Pool.NewBudget(o.LookupBytes), smallLookupBytes),
 	}
-	s.life, s.stop = context.WithCancel(context.Background())
-	if o.Statistics.MemoryBytes > 0 {
-		s.statistics = logstats.New(statisticsLogs{s}, o.Statistics)
+	s.Writes = &Writes{
+		access: access, nodes: nodes, meta: o.Meta, catalog: o.Catalog, tablets: o.Tablets, lake: o.Lake, statistics: s.Buckets.statistics,
+		newWriterID: o.NewWriterID, spaceError: o.CheckSpace, disableAutoCreate: o.DisableAutoCreate, active: map[meta.TableID]int{},
+	}
+	s.DDL = &DDL{access: access, nodes: nodes, listing: s.Catalog, scans: s.Scans, followers: s.Followers, catalog: o.Catalog, lake: o.Lake}
+	s.Lakes = &Lakes{access: access, nodes: nodes, plans: s.Plans, meta: o.Meta, catalog: o.Catalog, tablets: o.Tablets, lake: o.Lake}
+	s.Purges = &Purges{
+		access: access, nodes: nodes, buckets: s.Buckets, lakes: s.Lakes, meta: o.Meta, catalog: o.Catalog, tablets: o.Tablets, lake: o.Lake,
+		statistics: s.Buckets.statistics, progress: map[*purge]*protocol.PurgeProgress{},
 	}
 	return s
 }
@@ -99,20 +136,18 @@ func New(o Options) *Service {
 // Close stops the service and saves its statistics. Call it once, after the last call and before the tablets close.
 func (s *Service) Close() {
 	s.Stop()
-	if s.statistics != nil {
-		s.statistics.Close()
+	if s.Buckets.statistics != nil {
+		s.Buckets.statistics.Close()
 	}
 }
 
 // Stop ends tails and waits for a leader with [ErrShutdown]. Other calls go on. It may be repeated.
-func (s *Service) Stop() { s.stop() }
+func (s *Service) Stop() { s.Nodes.stop() }
 
-// UntilStopped returns a context for waits that have no natural end. Stop cancels it with [ErrShutdown].
-func (s *Service) UntilStopped(ctx context.Context) (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	stop := context.AfterFunc(s.life, func() { cancel(ErrShutdown) })
-	return ctx, func() {
-		stop()
-		cancel(nil)
-	}
+// ConnectViews gives the service the views. Call it before the service takes calls.
+func (s *Service) ConnectViews(views Views) {
+	s.Catalog.views = views
+	s.DDL.views = views
+	s.Purges.views = views
+	s.Lakes.views = views
 }

@@ -39,19 +39,25 @@ type rig struct {
 func run(t *testing.T, options protocol.Options, test func(*testing.T, *rig)) {
 	synctest.Test(t, func(t *testing.T) {
 		n := hosttest.Start(t, meta.NewestLevel)
-		r := &rig{node: n, t: t, ctx: t.Context(), Service: New(Options{
-			NodeID: hosttest.NodeID, Meta: n.Meta, Catalog: n.Catalog, Tablets: n.Host, LookupBytes: 1 << 26, Now: n.Now,
-			Address: func(int32) string { return "" }, Statistics: logstats.Options{MemoryBytes: 1 << 20, Log: slog.New(slog.DiscardHandler)},
-		})}
-		t.Cleanup(r.Close)
+		r := &rig{node: n, t: t, ctx: t.Context()}
+		r.startService()
 		_, err := n.Catalog.Create(r.ctx, "t", dayAndN, options)
 		require.NoError(t, err)
 		test(t, r)
 	})
 }
 
+func (r *rig) startService() {
+	n := r.node
+	r.Service = New(Options{
+		NodeID: hosttest.NodeID, Meta: n.Meta, Catalog: n.Catalog, Tablets: n.Host, LookupBytes: 1 << 26, Now: n.Now,
+		Address: func(int32) string { return "" }, Statistics: logstats.Options{MemoryBytes: 1 << 20, Log: slog.New(slog.DiscardHandler)},
+	})
+	r.t.Cleanup(r.Close)
+}
+
 func (r *rig) writer(command protocol.Put) *Writer {
-	w, err := r.OpenWriter(r.ctx, command, dayAndN, WriterOptions{})
+	w, err := r.Writes.OpenWriter(r.ctx, command, dayAndN, WriterOptions{})
 	require.NoError(r.t, err)
 	r.t.Cleanup(func() { require.NoError(r.t, w.Close()) })
 	return w
@@ -70,16 +76,16 @@ func (r *rig) write(w *Writer, batches ...string) {
 }
 
 func (r *rig) pinned(selection protocol.Selection) *Plan {
-	p, err := r.Plan(r.ctx, "t", selection)
+	p, err := r.Plans.Plan(r.ctx, "t", selection)
 	require.NoError(r.t, err)
-	require.NoError(r.t, r.Pin(r.ctx, p))
+	require.NoError(r.t, r.Plans.Pin(r.ctx, p))
 	return p
 }
 
 func (r *rig) firstBucket() protocol.Bucket { return r.pinned(protocol.Selection{}).Tickets[0].Bucket }
 
 func (r *rig) drop(key string) {
-	require.NoError(r.t, r.DropPartition(r.ctx, protocol.NamedPartition{Named: tableT, Key: key}))
+	require.NoError(r.t, r.DDL.DropPartition(r.ctx, protocol.NamedPartition{Named: tableT, Key: key}))
 }
 
 // collected is the result of a scan.
@@ -111,14 +117,14 @@ func (c *collected) String() string { return strings.Join(c.batches, " ") }
 func (r *rig) scan(ticket protocol.Scan) *collected {
 	r.t.Helper()
 	c := &collected{}
-	require.NoError(r.t, r.Scan(r.ctx, ticket, c))
+	require.NoError(r.t, r.Scans.Scan(r.ctx, ticket, c))
 	return c
 }
 
 func (r *rig) read(selection protocol.Selection) string {
 	r.t.Helper()
 	var batches []string
-	require.NoError(r.t, r.Read(r.ctx, r.pinned(selection), func(rows arrow.RecordBatch, _ protocol.Batch) error {
+	require.NoError(r.t, r.Scans.Read(r.ctx, r.pinned(selection), func(rows arrow.RecordBatch, _ protocol.Batch) error {
 		batches = append(batches, arrowtest.Text(rows))
 		return nil
 	}))
@@ -129,7 +135,7 @@ func (r *rig) read(selection protocol.Selection) string {
 func (r *rig) tail(selection protocol.Selection, out *collected) (wait func() error) {
 	ticket := protocol.Scan{Op: protocol.OpTail, Bucket: r.pinned(selection).Tickets[0].Bucket, Selection: selection}
 	ended := make(chan error, 1)
-	go func() { ended <- r.Scan(r.ctx, ticket, out) }()
+	go func() { ended <- r.Scans.Scan(r.ctx, ticket, out) }()
 	synctest.Wait()
 	return func() error { return <-ended }
 }
@@ -141,18 +147,18 @@ func TestRightsAreCheckedBeforeANameIsLookedUp(t *testing.T) {
 		r.write(r.tableWriter(), "[1,1]")
 		stranger := auth.NewContext(r.ctx, auth.Nobody())
 		for _, name := range []string{"t", "missing"} {
-			_, planErr := r.Plan(stranger, name, protocol.Selection{})
-			_, writeErr := r.OpenWriter(stranger, protocol.Put{Op: protocol.OpAppendTable, Path: []string{name}}, dayAndN, WriterOptions{})
-			_, lookupErr := r.OpenLookup(stranger, protocol.Lookup{Path: []string{name}})
-			_, countErr := r.Count(stranger, name, protocol.Selection{})
+			_, planErr := r.Plans.Plan(stranger, name, protocol.Selection{})
+			_, writeErr := r.Writes.OpenWriter(stranger, protocol.Put{Op: protocol.OpAppendTable, Path: []string{name}}, dayAndN, WriterOptions{})
+			_, lookupErr := r.Lookups.OpenLookup(stranger, protocol.Lookup{Path: []string{name}})
+			_, countErr := r.Plans.Count(stranger, name, protocol.Selection{})
 			for _, err := range []error{planErr, writeErr, lookupErr, countErr} {
 				require.Equal(t, Denied, KindOf(err))
 			}
 		}
 		ticket := r.pinned(protocol.Selection{}).Tickets[0]
-		require.Equal(t, Denied, KindOf(r.Scan(stranger, ticket, &collected{})))
-		require.Equal(t, Denied, KindOf(r.PrepareDrop(stranger, protocol.OnBucket{Bucket: ticket.Bucket})))
-		_, err := r.Plan(r.ctx, "missing", protocol.Selection{})
+		require.Equal(t, Denied, KindOf(r.Scans.Scan(stranger, ticket, &collected{})))
+		require.Equal(t, Denied, KindOf(r.Followers.PrepareDrop(stranger, protocol.OnBucket{Bucket: ticket.Bucket})))
+		_, err := r.Plans.Plan(r.ctx, "missing", protocol.Selection{})
 		require.Equal(t, NotFound, KindOf(err))
 	})
 }
@@ -184,12 +190,12 @@ func TestATicketGivesItsRowsOrFails(t *testing.T) {
 
 		beyond := ticket
 		beyond.To = new(int64(4))
-		require.Equal(t, OutOfRange, KindOf(r.Scan(r.ctx, beyond, &collected{})))
-		_, err := r.Trim(r.ctx, protocol.Trim{OnBucket: protocol.OnBucket{Bucket: ticket.Bucket}, Offset: 1})
+		require.Equal(t, OutOfRange, KindOf(r.Scans.Scan(r.ctx, beyond, &collected{})))
+		_, err := r.Buckets.Trim(r.ctx, protocol.Trim{OnBucket: protocol.OnBucket{Bucket: ticket.Bucket}, Offset: 1})
 		require.NoError(t, err)
-		require.Equal(t, OutOfRange, KindOf(r.Scan(r.ctx, ticket, &collected{})))
+		require.Equal(t, OutOfRange, KindOf(r.Scans.Scan(r.ctx, ticket, &collected{})))
 		r.drop("day=1")
-		require.Equal(t, NotFound, KindOf(r.Scan(r.ctx, ticket, &collected{})))
+		require.Equal(t, NotFound, KindOf(r.Scans.Scan(r.ctx, ticket, &collected{})))
 		require.Empty(t, r.scan(empty).batches)
 	})
 }
@@ -228,7 +234,7 @@ func TestWritersTailsAndLookupsOutliveTheClosingOfAnIdleBucket(t *testing.T) {
 			r.write(w, fmt.Sprintf("[1,%d]", i+2))
 		}
 		r.node.Pass(2 * time.Minute)
-		lookup, err := r.OpenLookup(r.ctx, protocol.Lookup{Path: []string{"t"}})
+		lookup, err := r.Lookups.OpenLookup(r.ctx, protocol.Lookup{Path: []string{"t"}})
 		require.NoError(t, err)
 		require.NoError(t, lookup.MatchKeys(dayAndN))
 		found, err := lookup.Find(r.ctx, arrowtest.Rows(t, dayAndN, "[1,3] [1,4] [9,1]"), 0)
@@ -243,7 +249,7 @@ func TestWritersTailsAndLookupsOutliveTheClosingOfAnIdleBucket(t *testing.T) {
 func TestLogBucketsStayOpenWhileTheirBatchIsRouted(t *testing.T) {
 	run(t, logByDay, func(t *testing.T, r *rig) {
 		proceed := make(chan struct{})
-		w, err := r.OpenWriter(r.ctx, protocol.Put{Op: protocol.OpAppendTable, Path: []string{"t"}}, dayAndN, WriterOptions{
+		w, err := r.Writes.OpenWriter(r.ctx, protocol.Put{Op: protocol.OpAppendTable, Path: []string{"t"}}, dayAndN, WriterOptions{
 			Routed: func(protocol.Routed) { <-proceed },
 		})
 		require.NoError(t, err)
@@ -334,12 +340,12 @@ func TestManyBucketsShareEndpoints(t *testing.T) {
 	run(t, options, func(t *testing.T, r *rig) {
 		r.write(r.tableWriter(), "[1,1] [1,2] [2,1] [3,1]")
 		for _, pin := range []bool{true, false} {
-			p, err := r.Plan(r.ctx, "t", protocol.Selection{})
+			p, err := r.Plans.Plan(r.ctx, "t", protocol.Selection{})
 			require.NoError(t, err)
 			if pin {
-				require.NoError(t, r.Pin(r.ctx, p))
+				require.NoError(t, r.Plans.Pin(r.ctx, p))
 			}
-			endpoints := r.Endpoints(p)
+			endpoints := r.Plans.Endpoints(p)
 			require.LessOrEqual(t, len(endpoints), groupedEndpoints)
 			var rows []string
 			for _, e := range endpoints {
@@ -348,14 +354,14 @@ func TestManyBucketsShareEndpoints(t *testing.T) {
 			require.ElementsMatch(t, strings.Fields("[1,1] [1,2] [2,1] [3,1]"), rows)
 
 			endpoints[0].Ticket.Ranges = []byte{0x80}
-			require.Equal(t, Invalid, KindOf(r.Scan(r.ctx, endpoints[0].Ticket, &collected{})))
+			require.Equal(t, Invalid, KindOf(r.Scans.Scan(r.ctx, endpoints[0].Ticket, &collected{})))
 		}
 	})
 }
 
 func TestAWriteIsRefusedWithoutSpace(t *testing.T) {
 	run(t, protocol.Options{}, func(t *testing.T, r *rig) {
-		r.o.CheckSpace = func() error { return errors.New("the disk is full") }
+		r.Writes.spaceError = func() error { return errors.New("the disk is full") }
 		require.Equal(t, Exhausted, KindOf(r.tableWriter().Write(r.ctx, Input{Rows: arrowtest.Rows(t, dayAndN, "[1,1]")})))
 		require.Empty(t, r.read(protocol.Selection{}))
 	})
@@ -366,14 +372,14 @@ func TestAReadFailsIfAPartitionWhoseRowsItPromisedIsDropped(t *testing.T) {
 		r.write(r.tableWriter(), "[1,1] [2,1]")
 		p := r.pinned(protocol.Selection{})
 		r.drop("day=1")
-		require.Equal(t, NotFound, KindOf(r.Read(r.ctx, p, func(arrow.RecordBatch, protocol.Batch) error { return nil })))
+		require.Equal(t, NotFound, KindOf(r.Scans.Read(r.ctx, p, func(arrow.RecordBatch, protocol.Batch) error { return nil })))
 	})
 }
 
 func TestTheLimitOfACountIsForAllBucketsTogether(t *testing.T) {
 	run(t, logByDay, func(t *testing.T, r *rig) {
 		r.write(r.tableWriter(), "[1,1] [1,2] [2,1] [2,2]")
-		counted, err := r.Count(r.ctx, "t", protocol.Selection{Filter: "n > 0", Limit: new(int64(3))})
+		counted, err := r.Plans.Count(r.ctx, "t", protocol.Selection{Filter: "n > 0", Limit: new(int64(3))})
 		require.NoError(t, err)
 		require.EqualValues(t, 3, counted.Rows)
 	})
@@ -383,7 +389,7 @@ func TestALookupByAPrefixSearchesEveryBucketWithinItsByteLimit(t *testing.T) {
 	run(t, protocol.Options{PrimaryKey: []string{"day", "n"}, Buckets: 4}, func(t *testing.T, r *rig) {
 		r.write(r.tableWriter(), "[1,1] [1,2] [1,3] [1,4] [1,5] [1,6] [2,1]")
 		day := arrowtest.Schema("day int64")
-		lookup, err := r.OpenLookup(r.ctx, protocol.Lookup{Path: []string{"t"}})
+		lookup, err := r.Lookups.OpenLookup(r.ctx, protocol.Lookup{Path: []string{"t"}})
 		require.NoError(t, err)
 		require.NoError(t, lookup.MatchKeys(day))
 		found, err := lookup.Find(r.ctx, arrowtest.Rows(t, day, "[1]"), 0)

@@ -37,10 +37,10 @@ type durable func() (protocol.Appended, error)
 func (w *Writer) sink(ctx context.Context, target routing.Target) (*sink, error) {
 	if s := w.sinks[target]; s != nil {
 		if s.remote != nil && s.bucket.Partition != nil && time.Since(w.caughtUpAt) > staleAfter {
-			w.service.catchUp(ctx)
+			w.writes.access.catchUp(ctx)
 			w.caughtUpAt = time.Now()
 		}
-		if placed, exists := w.service.o.Meta.View().Bucket(bucketID(s.bucket)); exists && placed == s.placed {
+		if placed, exists := w.writes.meta.View().Bucket(bucketID(s.bucket)); exists && placed == s.placed {
 			return s, nil
 		}
 		if err := w.acks.drain(); err != nil {
@@ -50,18 +50,18 @@ func (w *Writer) sink(ctx context.Context, target routing.Target) (*sink, error)
 	}
 	wait, cancel := context.WithTimeout(ctx, CallTimeout)
 	defer cancel()
-	partition, err := w.service.o.Catalog.EnsurePartition(wait, w.table.ID, target.Partition)
+	partition, err := w.writes.catalog.EnsurePartition(wait, w.table.ID, target.Partition)
 	if err != nil {
 		return nil, err
 	}
 	id := meta.BucketID{Table: w.table.ID, Partition: partition, Bucket: target.Bucket}
-	s := &sink{writer: w, bucket: wireBucket(id)}
+	s := &sink{writer: w, bucket: WireBucket(id)}
 	w.sinks[target] = s
-	return s, w.service.atLeader(wait, s.bucket, func(peer Peer) (err error) {
-		s.placed, _ = w.service.o.Meta.View().Bucket(id)
+	return s, w.writes.nodes.atLeader(wait, s.bucket, func(peer Peer) (err error) {
+		s.placed, _ = w.writes.meta.View().Bucket(id)
 		if peer == nil {
-			if s.local, err = w.service.openBucket(wait, s.bucket); err == nil {
-				s.placed.Node = w.service.o.NodeID
+			if s.local, err = w.writes.openBucket(wait, s.bucket); err == nil {
+				s.placed.Node = w.writes.nodes.self()
 				s.placed.LeaderEpoch = int64(s.local.Log.LeaderEpoch())
 				s.local.Release()
 			}
@@ -87,7 +87,7 @@ func (s *sink) hold(ctx context.Context) error {
 	if err := s.writer.acks.drain(); err != nil {
 		return err
 	}
-	reopened, err := s.writer.service.openBucket(ctx, s.bucket)
+	reopened, err := s.writer.writes.openBucket(ctx, s.bucket)
 	if err == nil {
 		s.local = reopened
 	}
@@ -129,7 +129,7 @@ func (w *Writer) submitTo(ctx context.Context, target routing.Target, submit fun
 		if err == nil {
 			wait, err = submit(to)
 		}
-		if to == nil || !w.service.partitionGone(ctx, to.bucket, err) {
+		if to == nil || !w.writes.access.partitionGone(ctx, to.bucket, err) {
 			return to, wait, err
 		}
 	}
@@ -204,19 +204,19 @@ func (s *sink) append(ctx context.Context, info protocol.PutBatch, c compression
 	}
 	pending, err := s.local.Log.Submit(ctx, batches...)
 	if err != nil {
-		return nil, s.writer.service.redirect(s.bucket, err)
+		return nil, s.writer.writes.nodes.redirect(s.bucket, err)
 	}
 	s.writer.overlapped = pending.Batches[0].Overlap != nil
-	if s.writer.service.statistics != nil && c.received.Codec != arrowbatch.None && c.codec != arrowbatch.None && !pending.Batches[0].Duplicate {
+	if s.writer.writes.statistics != nil && c.received.Codec != arrowbatch.None && c.codec != arrowbatch.None && !pending.Batches[0].Duplicate {
 		for i, m := range messages {
-			s.writer.service.statistics.Offer(bucketID(s.bucket), batches[i], m, s.writer.table.Newest())
+			s.writer.writes.statistics.Offer(bucketID(s.bucket), batches[i], m, s.writer.table.Newest())
 		}
 	}
 	return func() (protocol.Appended, error) {
 		first, last := pending.Batches[0], pending.Batches[len(pending.Batches)-1]
 		err := pending.Wait(ctx)
-		if err == nil && s.writer.service.statistics != nil {
-			s.writer.service.statistics.Written(bucketID(s.bucket), first.First, last.Last+1)
+		if err == nil && s.writer.writes.statistics != nil {
+			s.writer.writes.statistics.Written(bucketID(s.bucket), first.First, last.Last+1)
 		}
 		return protocol.Appended{FirstOffset: first.First, LastOffset: last.Last, Duplicated: first.Duplicate, Overlap: first.Overlap.Text()}, err
 	}, nil
@@ -247,7 +247,7 @@ func (s *sink) upsert(ctx context.Context, rows arrow.RecordBatch, info protocol
 		}, nil
 	}
 	if !errors.Is(err, arrowbatch.ErrTooLarge) || isAtomic(info) || n == 1 {
-		return nil, s.writer.service.redirect(s.bucket, err)
+		return nil, s.writer.writes.nodes.redirect(s.bucket, err)
 	}
 	var halves [2]durable
 	for i := range int64(2) {
@@ -261,4 +261,17 @@ func (s *sink) upsert(ctx context.Context, rows arrow.RecordBatch, info protocol
 		second, err := halves[1]()
 		return protocol.Appended{FirstOffset: first.FirstOffset, LastOffset: second.LastOffset}, cmp.Or(firstErr, err)
 	}, nil
+}
+
+// openBucket returns a bucket that the caller must release.
+func (s *Writes) openBucket(ctx context.Context, b protocol.Bucket) (*tablethost.Bucket, error) {
+	open, err := s.tablets.Bucket(ctx, bucketID(b))
+	return open, s.nodes.redirect(b, err)
+}
+
+// expedite tells a local bucket that its writer is blocked.
+func (s *sink) expedite() {
+	if s.local != nil {
+		s.local.Log.Expedite()
+	}
 }

@@ -38,25 +38,25 @@ var errAfterOverlap = Errorf(Aborted, "an earlier batch of this write overlapped
 // AppendSourced stores batches in order, at whichever node leads their bucket, and returns when they are durable. It stops at
 // a batch that does not begin after the bucket's durable positions, and returns those. So it may be repeated. After an
 // error, the first few batches may be stored. A batch that is too large is of kind [Invalid].
-func (s *Service) AppendSourced(ctx context.Context, t *tablecatalog.Table, to routing.Target, batches []SourcedBatch) (*arrowbatch.Source, error) {
-	if err := s.authorize(ctx, protocol.OpAppend, t.Name); err != nil {
+func (s *Writes) AppendSourced(ctx context.Context, t *tablecatalog.Table, to routing.Target, batches []SourcedBatch) (*arrowbatch.Source, error) {
+	if err := s.access.authorize(ctx, protocol.OpAppend, t.Name); err != nil {
 		return nil, err
 	}
 	isForeign := len(batches) > 0 && !batches[0].OfView && t.Lifecycle.Phase != tablecatalog.Staged
-	if err := s.checkNoView(t); err != nil && isForeign {
+	if err := checkNoView(s.catalog, t); err != nil && isForeign {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(auth.WithoutSession(ctx), CallTimeout)
 	defer cancel()
 	for {
-		partition, err := s.o.Catalog.EnsurePartition(ctx, t.ID, to.Partition)
+		partition, err := s.catalog.EnsurePartition(ctx, t.ID, to.Partition)
 		if err != nil {
 			return nil, err
 		}
-		bucket := wireBucket(meta.BucketID{Table: t.ID, Partition: partition, Bucket: to.Bucket})
+		bucket := WireBucket(meta.BucketID{Table: t.ID, Partition: partition, Bucket: to.Bucket})
 		command := protocol.Put{Op: protocol.OpAppend, Bucket: &bucket, SchemaID: new(t.Newest().ID)}
 		var overlap string
-		err = s.atLeader(ctx, bucket, func(peer Peer) (err error) {
+		err = s.nodes.atLeader(ctx, bucket, func(peer Peer) (err error) {
 			if peer == nil {
 				overlap, err = s.appendSourced(ctx, command, batches)
 			} else {
@@ -67,13 +67,13 @@ func (s *Service) AppendSourced(ctx context.Context, t *tablecatalog.Table, to r
 		if err == nil {
 			return arrowbatch.ParseSource(overlap)
 		}
-		if !s.partitionGone(ctx, bucket, err) {
+		if !s.access.partitionGone(ctx, bucket, err) {
 			return nil, err
 		}
 	}
 }
 
-func (s *Service) appendSourced(ctx context.Context, command protocol.Put, batches []SourcedBatch) (overlap string, err error) {
+func (s *Writes) appendSourced(ctx context.Context, command protocol.Put, batches []SourcedBatch) (overlap string, err error) {
 	w, err := s.OpenWriter(ctx, command, batches[0].Rows.Schema(), WriterOptions{Appended: func(a protocol.Appended) { overlap = a.Overlap }})
 	if err != nil {
 		return "", err

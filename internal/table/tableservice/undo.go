@@ -30,7 +30,7 @@ const (
 type undo struct {
 	key     arrowcast.Version // the columns of the primary key
 	changed map[string]struct{}
-	bytes   int64 // counted in Service.undoBytes
+	bytes   int64 // counted in Scans.undoBytes
 }
 
 // scanFrom starts a scan of current rows that has all changes below the ticket's offset, if it has one.
@@ -58,7 +58,7 @@ func (sc *scanner) undoChanges(ctx context.Context, from, to int64) error {
 	if sc.table.Options.VersionedDeletes { // their changes do not have the deleted row
 		return invalid("table %q has versioned deletes, so its earlier rows cannot be read", sc.table.Name)
 	}
-	version, err := sc.service.version(ctx, sc.table, &sc.columns.selected.ID)
+	version, err := sc.scans.access.version(ctx, sc.table, &sc.columns.selected.ID)
 	if err != nil {
 		return err
 	}
@@ -77,7 +77,7 @@ func (sc *scanner) undoChanges(ctx context.Context, from, to int64) error {
 		Op: protocol.OpScan, Bucket: sc.ticket.Bucket, SchemaID: &version.ID, Pinned: true, Merge: true, MaxBytes: -1, SkipRetractions: true,
 		Selection: protocol.Selection{Offset: &from, To: &to, Columns: columns, Changes: true},
 	}
-	err = sc.service.Scan(ctx, changes, &reader{left: math.MaxInt64, f: func(rows arrow.RecordBatch, _ protocol.Batch) error {
+	err = sc.scans.Scan(ctx, changes, &reader{left: math.MaxInt64, f: func(rows arrow.RecordBatch, _ protocol.Batch) error {
 		return sc.sendReplaced(ctx, rows)
 	}})
 	if err != nil && KindOf(err) == OutOfRange {
@@ -110,7 +110,7 @@ func (sc *scanner) sendReplaced(ctx context.Context, changes arrow.RecordBatch) 
 		}
 	}
 	sc.undo.bytes += bytes
-	if sc.service.undoBytes.Add(bytes) > sc.service.o.LookupBytes {
+	if sc.scans.undoBytes.Add(bytes) > sc.scans.maxUndoBytes {
 		return Errorf(Exhausted, "too many rows of table %q have changed since offset %d, as within a large transaction. %s", sc.table.Name, sc.next, newestRowsAdvice)
 	}
 	if sc.columns.filter == nil {
@@ -130,7 +130,7 @@ func (sc *scanner) sendReplaced(ctx context.Context, changes arrow.RecordBatch) 
 
 func (sc *scanner) endUndo() {
 	if sc.undo != nil {
-		sc.service.undoBytes.Add(-sc.undo.bytes)
+		sc.scans.undoBytes.Add(-sc.undo.bytes)
 	}
 }
 

@@ -5,19 +5,44 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/table/logstats"
 	"github.com/tidemark-io/tidemark/internal/table/routing"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tablethost"
+	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-// WriterOptions configure [Service.OpenWriter]. The functions may be nil. They are called from one goroutine, and must
+// idempotentWindow is how many batches a writer with an id may have in flight to a bucket.
+const idempotentWindow = 5
+
+// Writes opens a [Writer], [Draft] or [Router]. It owns what all writers of a node share: the memory of the rows that they hold
+// back, and the count of the writes that a rebuild waits for.
+type Writes struct {
+	access            *Access
+	nodes             *Nodes
+	meta              *meta.Log
+	catalog           *tablecatalog.Catalog
+	tablets           *tablethost.Host
+	lake              Lake            // may be nil
+	statistics        *logstats.Cache // may be nil
+	newWriterID       func(context.Context) (int64, error)
+	spaceError        func() error // may be nil
+	disableAutoCreate bool
+	gatheredBytes     atomic.Int64
+
+	mu     sync.Mutex
+	active map[meta.TableID]int
+}
+
+// WriterOptions configure [Writes.OpenWriter]. The functions may be nil. They are called from one goroutine, and must
 // not block.
 type WriterOptions struct {
 	// Appended and Routed are called in order for each durable batch: the first for a bucket, the second for a table.
@@ -41,7 +66,7 @@ type Input struct {
 
 // Writer converts batches to a table's schema and appends them to its buckets. It is not safe for concurrent use.
 type Writer struct {
-	service        *Service
+	writes         *Writes
 	binding        binding
 	command        protocol.Put
 	options        WriterOptions
@@ -56,7 +81,7 @@ type Writer struct {
 	unacknowledged atomic.Int32 // batches of a write to one bucket
 	overlapped     bool         // a batch with a source was not stored
 
-	// Of a write to a table: the batches in Service.writes, and those of them whose end is not queued in acks.
+	// Of a write to a table: the batches in Writes.active, and those of them whose end is not queued in acks.
 	active   atomic.Int32
 	unqueued int32
 	moved    bool // to the successor of the table that the input was made for
@@ -79,11 +104,11 @@ func CheckPut(c protocol.Put) error {
 
 // OpenWriter authorizes a write of batches with a schema to a table, which it creates if needed, or to a bucket that
 // this node leads or whose partition was dropped. ctx bounds only this call. The caller must close the writer.
-func (s *Service) OpenWriter(ctx context.Context, command protocol.Put, schema *arrow.Schema, options WriterOptions) (_ *Writer, err error) {
+func (s *Writes) OpenWriter(ctx context.Context, command protocol.Put, schema *arrow.Schema, options WriterOptions) (_ *Writer, err error) {
 	if err := CheckPut(command); err != nil {
 		return nil, err
 	}
-	w := &Writer{service: s, command: command, options: options, sinks: map[routing.Target]*sink{}}
+	w := &Writer{writes: s, command: command, options: options, sinks: map[routing.Target]*sink{}}
 	if w.table, err = w.findTable(ctx, schema); err != nil {
 		return nil, err
 	}
@@ -95,13 +120,13 @@ func (s *Service) OpenWriter(ctx context.Context, command protocol.Put, schema *
 		local, err := s.openBucket(ctx, *command.Bucket)
 		if err == nil {
 			local.Release()
-		} else if !s.dropped(*command.Bucket) {
+		} else if !s.access.dropped(*command.Bucket) {
 			return nil, err
 		}
 		w.only = &sink{writer: w, bucket: *command.Bucket, local: local}
 	}
 	if command.Delete {
-		s.audit(ctx, "delete rows", w.table.Name, "")
+		s.access.audit(ctx, "delete rows", w.table.Name, "")
 	}
 	w.acks = startAcks(options.Failed)
 	return w, nil
@@ -110,14 +135,14 @@ func (s *Service) OpenWriter(ctx context.Context, command protocol.Put, schema *
 // Write submits a batch without waiting until it is durable. ctx must last until Close: the wait and the streams to other
 // nodes run under it. After an error the writer must be closed.
 func (w *Writer) Write(ctx context.Context, batch Input) error {
-	if err := w.service.checkSpace(); err != nil {
+	if err := w.writes.checkSpace(); err != nil {
 		return err
 	}
 	if batch.Source == "" {
 		if err := w.checkNotStaged(ctx); err != nil {
 			return err
 		}
-		if err := w.service.checkNoView(w.table); err != nil {
+		if err := checkNoView(w.writes.catalog, w.table); err != nil {
 			return err
 		}
 	}
@@ -138,14 +163,28 @@ func (w *Writer) Write(ctx context.Context, batch Input) error {
 	return w.endWhenDurable()
 }
 
-func (s *Service) checkSpace() error {
-	if s.o.CheckSpace == nil {
+func (s *Writes) checkSpace() error {
+	if s.spaceError == nil {
 		return nil
 	}
-	if err := s.o.CheckSpace(); err != nil {
+	if err := s.spaceError(); err != nil {
 		return Errorf(Exhausted, "%v", err)
 	}
 	return nil
+}
+
+// EndOfInput says that the client sends nothing more and waits for its batches, which are then stored sooner at the cost of
+// more PUTs. Only Flush and Close may follow.
+func (w *Writer) EndOfInput() {
+	if w.only != nil {
+		w.only.expedite()
+	}
+	for _, s := range w.sinks {
+		s.expedite()
+		if remote, ok := s.remote.(interface{ EndOfInput() }); ok {
+			remote.EndOfInput()
+		}
+	}
 }
 
 // Flush waits until the batches written so far are durable.
@@ -163,7 +202,7 @@ func (w *Writer) Flush() error {
 func (w *Writer) Close() error {
 	err := w.routeGathered()
 	err = cmp.Or(w.acks.finish(), err)
-	w.service.writes.add(w.table.ID, -int(w.active.Load()))
+	w.writes.addActive(w.table.ID, -int(w.active.Load()))
 	for _, sink := range w.sinks {
 		sink.close(err == nil)
 	}
@@ -173,30 +212,30 @@ func (w *Writer) Close() error {
 func (w *Writer) findTable(ctx context.Context, schema *arrow.Schema) (*tablecatalog.Table, error) {
 	c := w.command
 	if c.Op == protocol.OpAppend {
-		return w.service.tableOf(ctx, c.Op, *c.Bucket)
+		return w.writes.access.tableOf(ctx, c.Op, *c.Bucket)
 	}
 	name, err := NameOf(c.Path)
 	if err != nil {
 		return nil, err
 	}
-	t, err := w.service.table(ctx, c.Op, name)
-	if !errors.Is(err, tablecatalog.ErrNotFound) || !w.service.autoCreates(c) {
+	t, err := w.writes.access.table(ctx, c.Op, name)
+	if !errors.Is(err, tablecatalog.ErrNotFound) || !w.writes.autoCreates(c) {
 		return t, err
 	}
-	if err := w.service.authorize(ctx, protocol.ActionCreateTable, name); err != nil {
+	if err := w.writes.access.authorize(ctx, protocol.ActionCreateTable, name); err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, CallTimeout)
 	defer cancel()
-	if t, err = w.service.o.Catalog.Create(ctx, name, schema, protocol.Options{}); errors.Is(err, tablecatalog.ErrExists) {
-		return w.service.o.Catalog.Table(name)
+	if t, err = w.writes.catalog.Create(ctx, name, schema, protocol.Options{}); errors.Is(err, tablecatalog.ErrExists) {
+		return w.writes.catalog.Table(name)
 	}
 	return t, err
 }
 
 // autoCreates reports whether a write to a missing table creates it.
-func (s *Service) autoCreates(c protocol.Put) bool {
-	return !s.o.DisableAutoCreate && c.SchemaID == nil && !c.Delete
+func (s *Writes) autoCreates(c protocol.Put) bool {
+	return !s.disableAutoCreate && c.SchemaID == nil && !c.Delete
 }
 
 // compression says how to store the rows of a batch.
@@ -295,7 +334,7 @@ func (w *Writer) route(ctx context.Context, batch Input) error {
 }
 
 func (w *Writer) inExistingPartitions(ctx context.Context, groups []routing.Group) ([]routing.Group, error) {
-	table, err := w.service.tableFor(ctx, w.table.ID, groups)
+	table, err := w.writes.access.tableFor(ctx, w.table.ID, groups)
 	if err != nil {
 		return nil, err
 	}
@@ -326,4 +365,12 @@ func (w *Writer) routeGroup(ctx context.Context, group routing.Group, c compress
 		}
 	}
 	return nil
+}
+
+// InitWriter allocates the id of an idempotent writer.
+func (s *Writes) InitWriter(ctx context.Context) (w protocol.Writer, err error) {
+	if err = s.access.authorize(ctx, protocol.ActionInitWriter, ""); err == nil {
+		w.ID, err = s.newWriterID(ctx)
+	}
+	return w, err
 }

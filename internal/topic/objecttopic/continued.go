@@ -177,7 +177,7 @@ func (c *continued) scan(ctx context.Context, s span, from int64, maxBytes int) 
 	}
 	if err == nil {
 		out.schema.table = c.log.Topic()
-		err = tables.Scan(ctx, protocol.Scan{
+		err = tables.Scans.Scan(ctx, protocol.Scan{
 			Op: protocol.OpScan, Bucket: tableservice.WireBucket(s.bucket), SchemaID: new(t.Newest().ID), MaxBytes: int64(maxBytes), Forward: true,
 			Selection: protocol.Selection{Offset: new(from - s.base), To: new(s.end - s.base)},
 		}, out)
