@@ -131,10 +131,11 @@ bench: ## benchmarks of the parts; compare two runs with benchstat
 
 bench-kafka: ## the whole server beside Apache Kafka; writes the table in docs/benchmarks.md
 	./interop/setup.sh
-	./bench/kafka.sh
+	cd interop && $(GO) run ./bench -output ../docs/benchmarks.md -charts ../docs/charts
 
 bench-flusher: ## acknowledgements by the number of partitions written to at once, beside Apache Kafka; writes docs/benchmarks.md
-	./bench/flusher.sh
+	./interop/setup.sh
+	cd interop && $(GO) run ./bench flusher -output ../docs/benchmarks.md
 
 fuzz: ## every fuzz target for FUZZTIME each
 	./scripts/fuzz.sh $(FUZZTIME)

@@ -16,19 +16,22 @@ export INTEROP_CACHE=${INTEROP_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/tidemark-i
 package_bench() { go test -run '^$' -bench "$2" -benchtime "$3" "${@:4}" "$1"; }
 integration_bench() { package_bench ./internal/testing/integration "$@"; }
 peer_bench() { (cd interop && package_bench ./heavy "$1" 1x -tags disable_grpc_modules,pebblegozstd,peers); }
-view_bench() { TIDEMARK=$INTEROP_BINARY PYTHONPATH=python/src "$INTEROP_CACHE/venv/bin/python" -B interop/peers/view_bench.py "$@"; }
 program() { (cd interop && go run "$@"); }
+# python_bench VENV SCRIPT [ARGUMENT...] runs a benchmark whose client is a script of interop/peers.
+python_bench() { program ./bench python "$@"; }
+page=$PWD/docs/benchmarks.md charts=$PWD/docs/charts
+published() { program ./bench -output "$page" -charts "$charts" "$@"; }
 
 run_fluss() { peer_bench Fluss; }
 run_distant() { program ./bench/distant; }
-run_throughput() { bench/kafka.sh -parts=throughput -servers=tidemark,tidemark-direct,kafka -phase=4s -rounds=5 -warm=40s; }
-run_cold() { bench/kafka.sh -parts=cold -servers=tidemark,kafka -output=; }
-run_latency() { bench/kafka.sh -parts=endtoend,cleaner -servers=tidemark,kafka -sustain=10s -rounds=5 -warm=40s; }
-run_starts() { bench/kafka.sh -parts=starts -servers=tidemark,kafka -rounds=5; }
-run_flusher() { bench/flusher.sh -servers tidemark,kafka,kafka-flush -partitions 1000 -rounds 5 -phase 6s -warm 15s; }
-run_groups() { bench/groups.sh -settle 5s -idle 5s; }
-run_profile() { INTEROP_BINARY="" bench/profile.sh -phase 4s -warm 5s; } # builds a binary with symbols
-run_streams() { bench/streams.sh -phase 2s -bytes 268435456; }
+run_throughput() { published -parts=throughput -servers=tidemark,tidemark-direct,kafka -phase=4s -rounds=5 -warm=40s; }
+run_cold() { program ./bench -parts=cold -servers=tidemark,kafka; }
+run_latency() { published -parts=endtoend,cleaner -servers=tidemark,kafka -sustain=10s -rounds=5 -warm=40s; }
+run_starts() { published -parts=starts -servers=tidemark,kafka -rounds=5; }
+run_flusher() { program ./bench flusher -output "$page" -servers tidemark,kafka,kafka-flush -partitions 1000 -rounds 5 -phase 6s -warm 15s; }
+run_groups() { program ./bench groups -settle 5s -idle 5s; }
+run_profile() { INTEROP_BINARY="" program ./bench profile -phase 4s -warm 5s; } # builds a binary with symbols
+run_streams() { program ./bench/streams -phase 2s -bytes 268435456; }
 run_tables() {
 	integration_bench 'Table_Read$' 100x
 	integration_bench 'Table_Write$' 20x
@@ -40,19 +43,19 @@ run_flights() { (cd interop && TPCH_SCALE=0.1 package_bench ./flights 'IntoPyarr
 run_sorted() { (cd interop && package_bench ./lake SortedLake 1x); }
 run_oldpartitions() { (cd interop && package_bench ./lake OldPartitions 1x -timeout 1h); }
 run_disk() { package_bench ./partition BesideTheDisk 8x; }
-run_capture() { TIDEMARK=$INTEROP_BINARY PYTHONPATH=python/src "$INTEROP_CACHE/venv-lake/bin/python" -B interop/peers/capture_bench.py; }
+run_capture() { python_bench venv-lake capture_bench.py; }
 run_sql() { peer_bench PostgresListener; }
-run_scale() { TIDEMARK=$INTEROP_BINARY PYTHONPATH=python/src "$INTEROP_CACHE/venv-lake/bin/python" -B interop/peers/scale_bench.py; }
+run_scale() { python_bench venv-lake scale_bench.py; }
 run_rebuild() { (cd interop && package_bench ./flights Rebuild 1x -timeout 1h); }
 run_lake() {
 	package_bench ./internal/lake/laketable . 1x
 	integration_bench AppendsDuringLakeRounds 1x
 	(cd interop && package_bench ./lake Load 15x)
 }
-run_ingest() { "$INTEROP_CACHE/venv/bin/python" interop/peers/ingest_bench.py "$INTEROP_BINARY" 1000000 10; }
-run_views() { view_bench view flink; }
-run_refresh() { view_bench history postgres; }
-run_idleviews() { view_bench idle; }
+run_ingest() { python_bench venv ingest_bench.py 1000000 10; }
+run_views() { python_bench venv view_bench.py view flink; }
+run_refresh() { python_bench venv view_bench.py history postgres; }
+run_idleviews() { python_bench venv view_bench.py idle; }
 run_console() { (cd interop && package_bench ./page Console 1x); }
 run_http() { (cd interop && package_bench ./page HTTP 3s); }
 run_cluster() { program ./bench/cluster -warmup 100s; }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -11,24 +12,31 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/interop/proc"
 )
 
-func TestProcessorTimeIsReadWhateverTheProcessIsCalled(t *testing.T) {
-	got, err := parseStat("42 (a) b ( c)) S 1 42 42 0 -1 4194304 100 0 0 0 150 25 7 8 20 0 12 0 100 1000 50\n")
+func TestTheCPUTimeOfATreeIncludesChildrenThatRunAndThatHaveEnded(t *testing.T) {
+	shell := exec.Command("sh", "-c", "(i=0; while [ $i -lt 50000 ]; do i=$((i+1)); done; echo; read line); echo; read line")
+	in, err := shell.StdinPipe()
 	require.NoError(t, err)
-	require.Equal(t, 1750*time.Millisecond, got)
-	_, err = parseStat("42 (short) S 1")
-	require.Error(t, err)
-	own, err := ownTime()
+	out, err := shell.StdoutPipe()
 	require.NoError(t, err)
-	require.GreaterOrEqual(t, own, time.Duration(0))
-}
-
-func TestPeakMemoryIsInBytes(t *testing.T) {
-	got, err := parsePeak("VmPeak:\t  999 kB\nVmHWM:\t    2048 kB\nVmRSS:\t 1 kB\n")
-	require.NoError(t, err)
-	require.Equal(t, int64(2<<20), got)
-	_, err = parsePeak("VmRSS:\t 1 kB\n")
+	require.NoError(t, shell.Start())
+	for _, children := range []int{1, 0} {
+		_, err = out.Read(make([]byte, 1))
+		require.NoError(t, err)
+		require.Len(t, proc.Children(shell.Process.Pid), children)
+		own, err := proc.CPU(shell.Process.Pid)
+		require.NoError(t, err)
+		require.Positive(t, own)
+		tree, err := proc.TreeCPU(shell.Process.Pid)
+		require.NoError(t, err)
+		require.Greater(t, tree, own)
+		_, err = in.Write([]byte("\n"))
+		require.NoError(t, err)
+	}
+	require.NoError(t, shell.Wait())
+	_, err = proc.TreeCPU(shell.Process.Pid)
 	require.Error(t, err)
 }
 
@@ -37,12 +45,14 @@ func TestAPeakOfMemoryIsForgotten(t *testing.T) {
 	b, err := syscall.Mmap(-1, 0, large, syscall.PROT_READ|syscall.PROT_WRITE, syscall.MAP_ANON|syscall.MAP_PRIVATE|syscall.MAP_POPULATE)
 	require.NoError(t, err)
 	require.NoError(t, syscall.Munmap(b))
-	before, err := peakMemory(os.Getpid())
+	before, err := proc.MemoryOf(os.Getpid())
 	require.NoError(t, err)
-	require.NoError(t, forgetPeak(os.Getpid()))
-	after, err := peakMemory(os.Getpid())
+	require.NoError(t, proc.ResetPeak(os.Getpid()))
+	after, err := proc.MemoryOf(os.Getpid())
 	require.NoError(t, err)
-	require.Less(t, after, before)
+	require.Greater(t, before.Peak, int64(large), "in bytes")
+	require.Less(t, after.Peak, before.Peak)
+	require.Positive(t, after.Resident)
 }
 
 func TestEveryRowIsAMedianWithItsSpread(t *testing.T) {
@@ -94,15 +104,11 @@ func TestAnUnknownServerIsRefused(t *testing.T) {
 }
 
 func TestAProcessIsSeenWithItsDescriptorsThreadsAndWakeUps(t *testing.T) {
-	p, err := look(os.Getpid())
+	a, err := proc.ActivityOf(os.Getpid())
 	require.NoError(t, err)
-	require.Positive(t, p.resident)
-	require.Positive(t, p.descriptors)
-	require.Positive(t, p.threads)
-	require.Positive(t, p.switches)
-	n, err := statusField("VmRSS:\t 12 kB\nvoluntary_ctxt_switches:\t34\n", "voluntary_ctxt_switches")
-	require.NoError(t, err)
-	require.Equal(t, int64(34), n)
+	require.Positive(t, a.Descriptors)
+	require.Positive(t, a.Threads)
+	require.Positive(t, a.WakeUps)
 }
 
 func TestAServerAtRestIsMeasuredStepByStep(t *testing.T) {

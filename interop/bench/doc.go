@@ -1,9 +1,9 @@
 // Command bench drives Kafka-format servers side by side with one client and writes what it measured as a table into
-// docs/benchmarks.md. bench/kafka.sh runs it as it should be run.
+// docs/benchmarks.md. bench/all.sh runs it as it should be run. It needs a limit of some thousand open files.
 //
 // A measurement is one phase of one workload on one server: producing for a while, or consuming what was just produced.
 // Phases of all servers alternate, round after round, and the order turns around each round, so that what else the
-// machine does falls on all of them. A server's cost is the processor time that its process used, from /proc, divided by
+// machine does falls on all of them. A server's cost is the processor time that its process used, divided by
 // the records; that hardly depends on the client, which needs the same cores.
 //
 // Before the first round Apache Kafka is put under load until its compiler has done its work (100 s), and tidemark for a
@@ -21,8 +21,11 @@
 // cache beside a program that only sends the files (cold.go), and the life of a server with 5,000 partitions (starts.go).
 //
 // `bench flusher` measures how long an acknowledgement takes by the number of partitions that are written to at once.
-// bench/flusher.sh runs it.
 //
 // `bench groups` measures something else: what one server at rest holds and how often it wakes with thousands of partitions
-// and hundreds of groups, without and with members. bench/groups.sh runs it.
+// and hundreds of groups, without and with members.
+//
+// `bench profile` prints where the CPU time goes. It needs perf(1) and the right to use it.
+//
+// `bench python` runs a benchmark whose client is a script of peers/.
 package main

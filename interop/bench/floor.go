@@ -59,7 +59,7 @@ func (f *floor) drop(topics []string) error {
 
 // floorMain is a separate process that serves a floor, so that its processor time can be told from the client's. It
 // prints its address, and ends with its standard input.
-func floorMain(args []string) error {
+func floorMain(_ context.Context, args []string) error {
 	flags := flag.NewFlagSet("floor", flag.ExitOnError)
 	dir := flags.String("dir", "", "where to store")
 	if err := flags.Parse(args); err != nil {

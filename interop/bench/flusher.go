@@ -50,7 +50,7 @@ func flusherMain(ctx context.Context, args []string) error {
 	if flags.NArg() > 0 {
 		return fmt.Errorf("bench: flusher: unexpected argument %q", flags.Arg(0))
 	}
-	o.command = fmt.Sprintf("bench/flusher.sh -servers %s -partitions %s -rounds %d -phase %v -pause %v -warm %v",
+	o.command = fmt.Sprintf("go -C interop run ./bench flusher -servers %s -partitions %s -rounds %d -phase %v -pause %v -warm %v",
 		o.servers, o.counts, o.rounds, o.phase, o.pause, o.warm)
 	table, err := measureFlusher(ctx, o)
 	if err != nil {

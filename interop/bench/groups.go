@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"os"
@@ -11,7 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/tidemark-io/tidemark/interop/server"
+	"github.com/tidemark-io/tidemark/interop/bench/driver"
+	"github.com/tidemark-io/tidemark/interop/proc"
 )
 
 // groupOptions are the flags of `bench groups`.
@@ -40,7 +42,7 @@ func groupsMain(ctx context.Context, args []string) error {
 	if flags.NArg() > 0 || o.groups < 1 || o.partitions < o.groups {
 		return fmt.Errorf("bench: groups: wants at least one group, a partition for each, and no other argument")
 	}
-	o.command = fmt.Sprintf("bench/groups.sh -partitions %d -groups %d -settle %v -idle %v", o.partitions, o.groups, o.settle, o.idle)
+	o.command = fmt.Sprintf("go -C interop run ./bench groups -partitions %d -groups %d -settle %v -idle %v", o.partitions, o.groups, o.settle, o.idle)
 	table, err := measureGroups(ctx, o)
 	if err != nil {
 		return err
@@ -69,23 +71,12 @@ func measureGroups(ctx context.Context, o groupOptions) (string, error) {
 		return "", fmt.Errorf("bench: %w", err)
 	}
 	defer os.RemoveAll(dir)
-	install, err := server.Located()
+	binary, err := tidemarkBinary(dir)
 	if err != nil {
 		return "", err
 	}
-	binary, err := server.BuildTidemark(install, dir)
+	s, err := driver.Env{Binary: binary, Dir: dir}.StartTidemark(ctx, "--max-partitions", "0")
 	if err != nil {
-		return "", err
-	}
-	data, err := os.MkdirTemp(dir, "data-")
-	if err != nil {
-		return "", fmt.Errorf("bench: %w", err)
-	}
-	s, err := server.NewTidemark(server.TidemarkOptions{Dir: data, Binary: binary, Args: []string{"--max-partitions", "0"}})
-	if err != nil {
-		return "", err
-	}
-	if err := s.Start(ctx); err != nil {
 		return "", err
 	}
 	defer s.Kill()
@@ -223,24 +214,21 @@ func atRest(ctx context.Context, pid int, state string, settle, idle time.Durati
 	if err := pause(ctx, settle); err != nil {
 		return rest{}, err
 	}
-	before, err := look(pid)
-	if err != nil {
-		return rest{}, err
-	}
+	before, activityErr := proc.ActivityOf(pid)
+	cpuBefore, cpuErr := proc.CPU(pid)
 	began := time.Now()
-	if err := pause(ctx, idle); err != nil {
+	if err := errors.Join(activityErr, cpuErr, pause(ctx, idle)); err != nil {
 		return rest{}, err
 	}
-	after, err := look(pid)
-	if err != nil {
-		return rest{}, err
-	}
+	after, activityErr := proc.ActivityOf(pid)
+	cpuAfter, cpuErr := proc.CPU(pid)
 	seconds := time.Since(began).Seconds()
+	memory, err := proc.MemoryOf(pid)
 	return rest{
-		state: state, resident: after.resident, descriptors: after.descriptors, threads: after.threads,
-		wakeUps:   float64(after.switches-before.switches) / seconds,
-		processor: float64((after.processor - before.processor).Milliseconds()) / seconds,
-	}, nil
+		state: state, resident: memory.Resident, descriptors: after.Descriptors, threads: after.Threads,
+		wakeUps:   float64(after.WakeUps-before.WakeUps) / seconds,
+		processor: (cpuAfter - cpuBefore).Seconds() * 1000 / seconds,
+	}, errors.Join(activityErr, cpuErr, err)
 }
 
 func pause(ctx context.Context, d time.Duration) error {

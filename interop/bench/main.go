@@ -40,27 +40,13 @@ func (o options) has(part string) bool { return slices.Contains(strings.Split(o.
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	if len(os.Args) > 1 {
-		switch os.Args[1] {
-		case "groups":
-			exitOn(groupsMain(ctx, os.Args[2:]))
-			return
-		case "transactions":
-			exitOn(transactionsMain(ctx, os.Args[2:]))
-			return
-		case "rebalance":
-			exitOn(rebalanceMain(ctx, os.Args[2:]))
-			return
-		case "flusher":
-			exitOn(flusherMain(ctx, os.Args[2:]))
-			return
-		case "profile":
-			exitOn(profileMain(ctx, os.Args[2:]))
-			return
-		case "floor":
-			exitOn(floorMain(os.Args[2:]))
-			return
-		}
+	commands := map[string]func(context.Context, []string) error{
+		"groups": groupsMain, "transactions": transactionsMain, "rebalance": rebalanceMain, "flusher": flusherMain,
+		"profile": profileMain, "python": pythonMain, "floor": floorMain,
+	}
+	if len(os.Args) > 1 && commands[os.Args[1]] != nil {
+		exitOn(commands[os.Args[1]](ctx, os.Args[2:]))
+		return
 	}
 	var o options
 	flag.StringVar(&o.servers, "servers", "tidemark,tidemark-os,kafka,kafka-flush,floor,null", "what to measure: "+strings.Join(variantNames(), ", "))
@@ -78,7 +64,7 @@ func main() {
 	flag.IntVar(&o.rate, "rate", 20_000, "records a second in the latency phases")
 	flag.Int64Var(&o.backlog, "backlog", 512, "MiB to compact and to read cold; retention deletes twice that")
 	flag.Parse()
-	o.command = "bench/kafka.sh"
+	o.command = "go -C interop run ./bench"
 	flag.Visit(func(f *flag.Flag) {
 		if f.Name != "output" && f.Name != "charts" && f.Name != "dir" {
 			o.command += fmt.Sprintf(" -%s=%s", f.Name, f.Value)

@@ -39,7 +39,7 @@ func profileMain(ctx context.Context, args []string) error {
 	if flags.NArg() > 0 {
 		return fmt.Errorf("bench: profile: unexpected argument %q", flags.Arg(0))
 	}
-	o.command = fmt.Sprintf("bench/profile.sh -partitions %d -phase %v -warm %v", o.partitions, o.phase, o.warm)
+	o.command = fmt.Sprintf("go -C interop run ./bench profile -partitions %d -phase %v -warm %v", o.partitions, o.phase, o.warm)
 	columns, err := profileServer(ctx, o)
 	if err != nil {
 		return err

@@ -12,6 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tidemark-io/tidemark/interop/proc"
 )
 
 // rebalanceMain measures how long members of the consumer protocol that start together take until each owns its two
@@ -74,7 +76,7 @@ func formGroup(ctx context.Context, v *variant, group string, members int) (reba
 			return rebalanceCost{}, err
 		}
 	}
-	before, err := processTime(v.pid)
+	before, err := proc.CPU(v.pid)
 	if err != nil {
 		return rebalanceCost{}, err
 	}
@@ -89,7 +91,7 @@ func formGroup(ctx context.Context, v *variant, group string, members int) (reba
 			stable = stable && owned[i].Load() == partitionsEach
 		}
 	}
-	after, err := processTime(v.pid)
+	after, err := proc.CPU(v.pid)
 	return rebalanceCost{time.Since(began), after - before}, err
 }
 

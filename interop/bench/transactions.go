@@ -13,6 +13,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tidemark-io/tidemark/interop/proc"
 )
 
 // txnPartitions is how many partitions each transaction writes a record to.
@@ -108,7 +110,7 @@ func transact(ctx context.Context, v *variant, producers int, d time.Duration) (
 	if err := applyFlush(ctx, v, kadm.NewClient(clients[0])); err != nil {
 		return txnRate{}, err
 	}
-	before, unmeasured := processTime(v.pid)
+	before, unmeasured := proc.CPU(v.pid)
 	var commits atomic.Int64
 	var running sync.WaitGroup
 	errs, began := make([]error, producers), time.Now()
@@ -120,7 +122,7 @@ func transact(ctx context.Context, v *variant, producers int, d time.Duration) (
 		})
 	}
 	running.Wait()
-	after, err := processTime(v.pid)
+	after, err := proc.CPU(v.pid)
 	n := float64(commits.Load())
 	return txnRate{n / time.Since(began).Seconds(), float64((after - before).Microseconds()) / n}, errors.Join(append(errs, err, unmeasured)...)
 }

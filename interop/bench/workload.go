@@ -2,14 +2,18 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"sync/atomic"
 	"syscall"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tidemark-io/tidemark/interop/proc"
 )
 
 // spreads are the numbers of partitions over which a workload is measured.
@@ -116,15 +120,9 @@ func measure(ctx context.Context, v *variant, cache *pageCache, w workload, part
 
 // clocked runs f, which returns how many records it moved, and measures what that cost.
 func clocked(v *variant, f func() (int64, error)) (phase, error) {
-	server, err := processTime(v.pid)
-	if err != nil {
-		return phase{}, err
-	}
-	client, err := ownTime()
-	if err != nil {
-		return phase{}, err
-	}
-	if err := forgetPeak(v.pid); err != nil {
+	server, serverErr := proc.CPU(v.pid)
+	client, clientErr := proc.CPU(os.Getpid())
+	if err := errors.Join(serverErr, clientErr, proc.ResetPeak(v.pid)); err != nil {
 		return phase{}, err
 	}
 	start := time.Now()
@@ -133,18 +131,13 @@ func clocked(v *variant, f func() (int64, error)) (phase, error) {
 		return phase{}, fmt.Errorf("bench: %s: %w", v.name, err)
 	}
 	p := phase{records: records, elapsed: time.Since(start)}
-	serverEnd, err := processTime(v.pid)
-	if err != nil {
+	serverEnd, serverErr := proc.CPU(v.pid)
+	clientEnd, clientErr := proc.CPU(os.Getpid())
+	memory, memoryErr := proc.MemoryOf(v.pid)
+	if err := errors.Join(serverErr, clientErr, memoryErr); err != nil {
 		return phase{}, err
 	}
-	clientEnd, err := ownTime()
-	if err != nil {
-		return phase{}, err
-	}
-	p.serverCPU, p.clientCPU = serverEnd-server, clientEnd-client
-	if p.peak, err = peakMemory(v.pid); err != nil {
-		return phase{}, err
-	}
+	p.serverCPU, p.clientCPU, p.peak = serverEnd-server, clientEnd-client, memory.Peak
 	if records == 0 {
 		return phase{}, fmt.Errorf("bench: %s: not one record in %v", v.name, p.elapsed)
 	}

@@ -7,6 +7,10 @@ import (
 	"fmt"
 	"os"
 	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark-io/tidemark/interop/bench/driver"
 )
 
 func TestEverySceneOnTheOldestAndTheNewestPostgreSQL(t *testing.T) {
@@ -25,6 +29,6 @@ func TestEverySceneOnTheOldestAndTheNewestPostgreSQL(t *testing.T) {
 
 func BenchmarkCapture(b *testing.B) {
 	for b.Loop() {
-		b.Log(run(b, python("", "capture_bench.py")))
+		require.NoError(b, driver.RunPython(b.Context(), install, binary, install.LakePython("capture_bench.py")))
 	}
 }

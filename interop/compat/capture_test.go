@@ -2,13 +2,10 @@ package compat
 
 import (
 	"fmt"
-	"net"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -16,55 +13,25 @@ import (
 	"github.com/tidemark-io/tidemark/interop/server"
 )
 
-// postgres is a running PostgreSQL. The role "reader" needs a password, and the superuser none.
 type postgres struct {
-	t                   *testing.T
-	programs, dir, port string
-	owner               *syscall.Credential
+	t *testing.T
+	*server.PostgreSQL
 }
 
-func startPostgres(t *testing.T) *postgres {
-	found, err := filepath.Glob("/usr/lib/postgresql/*/bin")
+func startPostgres(t *testing.T) postgres {
+	p, err := server.StartPostgreSQL(t.Context(), "shared_buffers=16MB")
 	require.NoError(t, err)
-	require.NotEmpty(t, found, "run interop/setup.sh")
-	addr, err := server.FreeAddr()
-	require.NoError(t, err)
-	p := &postgres{t: t, programs: found[len(found)-1]}
-	_, p.port, err = net.SplitHostPort(addr)
-	require.NoError(t, err)
-
-	// PostgreSQL refuses to run as root, and another user cannot enter the test's own directory.
-	p.dir, err = os.MkdirTemp("", "tidemark-compat-")
-	require.NoError(t, err)
-	t.Cleanup(func() { require.NoError(t, os.RemoveAll(p.dir)) })
-	if os.Geteuid() == 0 {
-		const nobody = 65534
-		require.NoError(t, os.Chown(p.dir, nobody, nobody))
-		p.owner = &syscall.Credential{Uid: nobody, Gid: nobody}
-	}
-	p.run("initdb", "-D", "data", "-U", "postgres", "-E", "UTF8", "--no-locale", "--no-sync", "-A", "trust")
-	rules := "host all reader 127.0.0.1/32 scram-sha-256\nhost all postgres 127.0.0.1/32 trust\n"
-	require.NoError(t, os.WriteFile(filepath.Join(p.dir, "data", "pg_hba.conf"), []byte(rules), 0o600))
-	p.run("pg_ctl", "start", "-D", "data", "-l", "log", "-o",
-		"--port="+p.port+" --listen_addresses=127.0.0.1 --unix_socket_directories= --wal_level=logical --fsync=off --shared_buffers=16MB")
-	t.Cleanup(func() { p.run("pg_ctl", "stop", "-D", "data", "-m", "immediate") })
-	return p
-}
-
-func (p *postgres) run(program string, args ...string) string {
-	p.t.Helper()
-	c := exec.Command(filepath.Join(p.programs, program), args...)
-	c.Dir = p.dir
-	c.SysProcAttr = &syscall.SysProcAttr{Credential: p.owner}
-	out, err := c.CombinedOutput()
-	require.NoError(p.t, err, "%s", out)
-	return string(out)
+	t.Cleanup(func() { require.NoError(t, p.Close()) })
+	return postgres{t, p}
 }
 
 // sql returns the rows of the last statement as CSV, with a header.
-func (p *postgres) sql(text string) string {
+func (p postgres) sql(text string) string {
 	p.t.Helper()
-	return p.run("psql", "-h", "127.0.0.1", "-p", p.port, "-U", "postgres", "-qX", "--csv", "-v", "ON_ERROR_STOP=1", "-c", text)
+	psql := exec.Command(filepath.Join(p.Programs, "psql"), "-h", "127.0.0.1", "-p", p.Port, "-U", "postgres", "-qX", "--csv", "-v", "ON_ERROR_STOP=1", "-c", text)
+	out, err := psql.CombinedOutput()
+	require.NoError(p.t, err, "%s", out)
+	return string(out)
 }
 
 const sourceTables = `
@@ -116,7 +83,7 @@ func testCaptures(t *testing.T, u *upgrade) {
 	source.sql(sourceTables)
 	s := u.newServer()
 	u.released.start(t, s)
-	u.released.script(t, s, "postgres://reader@127.0.0.1:"+source.port+"/postgres", captures)
+	u.released.script(t, s, "postgres://reader@127.0.0.1:"+source.Port+"/postgres", captures)
 	source.sql(sourceChanges(1) + "alter table prices drop constraint prices_pkey, add primary key (n)") // which leaves an old table
 	u.released.script(t, s, "", "tidemark capture describe following --wait")
 	require.Contains(t, u.released.script(t, s, "", "tidemark capture describe copying --output json"), `"state": "copying"`)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/interop/harness"
 	"github.com/tidemark-io/tidemark/interop/server"
 )
 
@@ -44,7 +45,7 @@ func BenchmarkMemory(b *testing.B) {
 				b.ReportMetric(float64(copies*flights)/time.Since(began).Seconds(), args[0]+"-rows/s")
 				b.ReportMetric(float64(c.ProcessState.SysUsage().(*syscall.Rusage).Maxrss)/1024, args[0]+"-MiB")
 			}
-			b.ReportMetric(peakMiB(b, w.PID()), "server-MiB")
+			b.ReportMetric(harness.PeakMiB(b, w.PID()), "server-MiB")
 			b.ReportMetric(0, "ns/op")
 		})
 	}

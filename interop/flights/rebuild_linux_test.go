@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"os/exec"
-	"strings"
 	"testing"
 	"time"
 
@@ -14,6 +12,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch/arrowtest"
+	"github.com/tidemark-io/tidemark/interop/harness"
+	"github.com/tidemark-io/tidemark/interop/proc"
 	"github.com/tidemark-io/tidemark/tableclient"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -35,13 +35,12 @@ func BenchmarkRebuild(b *testing.B) {
 				require.NoError(b, err)
 				defer func() { _ = client.Close() }()
 
-				const resetPeak = "5"
-				require.NoError(b, os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", w.PID()), []byte(resetPeak), 0))
+				require.NoError(b, proc.ResetPeak(w.PID()))
 				began := time.Now()
 				longestWait := rebuildUnderAWriter(b, client)
 				b.ReportMetric(float64(copies*flights)/time.Since(began).Seconds(), "rebuild-rows/s")
 				b.ReportMetric(float64(longestWait.Milliseconds()), "longest-write-ms")
-				b.ReportMetric(peakMiB(b, w.PID()), "server-MiB")
+				b.ReportMetric(harness.PeakMiB(b, w.PID()), "server-MiB")
 
 				began = time.Now()
 				copyWithTheClient(b, client)
@@ -98,14 +97,4 @@ func copyWithTheClient(b *testing.B, client *tableclient.Client) {
 		require.NoError(b, writer.Write(reader.RecordBatch()))
 	}
 	require.NoError(b, errors.Join(reader.Err(), writer.Close()))
-}
-
-func peakMiB(b *testing.B, pid int) float64 {
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
-	require.NoError(b, err)
-	var kib float64
-	_, peak, _ := strings.Cut(string(status), "VmHWM:")
-	_, err = fmt.Sscan(peak, &kib)
-	require.NoError(b, err)
-	return kib / 1024
 }

@@ -1,6 +1,7 @@
 package flights
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"maps"
@@ -10,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark-io/tidemark/interop/bench/driver"
 )
 
 // BenchmarkSQL times db.sql after a restart, beside DuckDB on local Parquet. CPU time is that of client and server. Run it with
@@ -24,11 +27,19 @@ func BenchmarkSQL(b *testing.B) {
 }
 
 func measureSQL(b *testing.B, w workspace, data string) {
-	w.run(install.Python("sql_bench.py", "load_"+data))
+	run := func(args ...string) []byte {
+		var out bytes.Buffer
+		c := install.Python("sql_bench.py", args...)
+		c.Dir, c.Stdout = w.dir, &out
+		c.Env = append(os.Environ(), "TIDEMARK_FLIGHT="+w.FlightAddr(), "TZ=UTC")
+		require.NoError(b, driver.RunPython(b.Context(), install, binary, c))
+		return out.Bytes()
+	}
+	run("load_" + data)
 	require.NoError(b, w.Stop(b.Context()))
 	require.NoError(b, w.Start(b.Context()))
 	var queries map[string]map[string]float64
-	require.NoError(b, json.Unmarshal(w.run(install.Python("sql_bench.py", "measure_"+data, strconv.Itoa(w.PID()))), &queries))
+	require.NoError(b, json.Unmarshal(run("measure_"+data, strconv.Itoa(w.PID())), &queries))
 	for _, query := range slices.Sorted(maps.Keys(queries)) {
 		b.Run(query, func(b *testing.B) {
 			for unit, value := range queries[query] {

@@ -7,14 +7,14 @@ import (
 	"flag"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
-	"strings"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark-io/tidemark/interop/harness"
 )
 
 const (
@@ -42,11 +42,11 @@ func (*tableFigures) add(s tableServer, what, format string, args ...any) {
 // settle returns the CPU time of a server once its background work has ended, or after 15 s.
 func settle(b *testing.B, s tableServer) time.Duration {
 	const interval = 400 * time.Millisecond
-	used := processCPU(b, []int{s.pid})
+	used := harness.CPU(b, s.pid)
 	for deadline := time.Now().Add(15 * time.Second); time.Now().Before(deadline); {
 		<-time.After(interval)
 		before := used
-		used = processCPU(b, []int{s.pid})
+		used = harness.CPU(b, s.pid)
 		if used-before <= interval/20 {
 			break
 		}
@@ -89,16 +89,6 @@ func storedMiB(b *testing.B, dir string) int64 {
 	return blocks * 512 >> 20
 }
 
-func peakMiB(b *testing.B, pid int) int64 {
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
-	require.NoError(b, err)
-	_, rest, _ := strings.Cut(string(status), "VmHWM:")
-	var kib int64
-	_, err = fmt.Sscan(rest, &kib)
-	require.NoError(b, err)
-	return kib >> 10
-}
-
 // logTable appends rows and scans them, after doing both with another table to warm a JVM up.
 func (f *tableFigures) logTable(b *testing.B, s tableServer) {
 	rows, warmUp := scaled(12_000_000), scaled(8_000_000)
@@ -109,7 +99,7 @@ func (f *tableFigures) logTable(b *testing.B, s tableServer) {
 	f.measure(b, s, tableStep{operation: "append", table: "events", rows: rows})
 	f.add(s, fmt.Sprintf("stored just after appending %d rows", warmUp+rows), "%d MiB", storedMiB(b, s.dir))
 	f.measure(b, s, tableStep{operation: "scan", table: "events", rows: rows})
-	f.add(s, "peak memory, log tables", "%d MiB", peakMiB(b, s.pid))
+	f.add(s, "peak memory, log tables", "%.0f MiB", harness.PeakMiB(b, s.pid))
 }
 
 // keyedTable inserts each key, then updates and looks up random ones. The first fifth of each warms a JVM up.
@@ -124,7 +114,7 @@ func (f *tableFigures) keyedTable(b *testing.B, s tableServer) {
 		first += step.rows
 	}
 	f.add(s, fmt.Sprintf("stored in addition for %d keys", keys), "%d MiB", storedMiB(b, s.dir)-stored)
-	f.add(s, "peak memory, with primary keys", "%d MiB", peakMiB(b, s.pid))
+	f.add(s, "peak memory, with primary keys", "%.0f MiB", harness.PeakMiB(b, s.pid))
 }
 
 // BenchmarkFluss runs the same rows through Apache Fluss and Tidemark, each with default settings and its own client, and
@@ -147,7 +137,7 @@ func BenchmarkFluss(b *testing.B) {
 			began := time.Now()
 			require.NoError(b, process.Start(b.Context()))
 			driveTidemark(b, process).run(tableStep{operation: "lookup", table: "keyed", rows: 1, keys: 1})
-			f.add(s, "from kill -9 to a lookup", "%.2f s, %.2f s of server CPU", time.Since(began).Seconds(), processCPU(b, []int{process.PID()}).Seconds())
+			f.add(s, "from kill -9 to a lookup", "%.2f s, %.2f s of server CPU", time.Since(began).Seconds(), harness.CPU(b, process.PID()).Seconds())
 		})
 	})
 	b.Run("doput", func(b *testing.B) {

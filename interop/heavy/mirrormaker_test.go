@@ -8,8 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
-	"strings"
 	"testing"
 	"time"
 
@@ -17,26 +15,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tidemark-io/tidemark/interop/harness"
 	"github.com/tidemark-io/tidemark/interop/server"
 )
 
 const mirroredRecords, mirroredRecordBytes, mirroredPartitions = 500_000, 1000, 6
-
-// processCPU is the CPU time of running processes so far. It needs Linux.
-func processCPU(b *testing.B, pids []int) (sum time.Duration) {
-	const tick = 10 * time.Millisecond
-	for _, pid := range pids {
-		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-		require.NoError(b, err)
-		fields := strings.Fields(string(stat[strings.LastIndexByte(string(stat), ')')+1:]))
-		for _, field := range fields[11:13] { // user and system
-			ticks, err := strconv.Atoi(field)
-			require.NoError(b, err)
-			sum += time.Duration(ticks) * tick
-		}
-	}
-	return sum
-}
 
 // measureCopy times the copy from when its first records are seen in the target, so that the start of a JVM does not count.
 func measureCopy(b *testing.B, target *server.Server, pids ...int) {
@@ -50,13 +33,13 @@ func measureCopy(b *testing.B, target *server.Server, pids ...int) {
 		copied = 0
 		ends.Each(func(o kadm.ListedOffset) { copied += max(o.Offset, 0) })
 		if first == 0 {
-			first, began, cpuBefore = copied, time.Now(), processCPU(b, pids)
+			first, began, cpuBefore = copied, time.Now(), harness.CPU(b, pids...)
 		}
 	}
 	megabytes := float64((copied-first)*mirroredRecordBytes) / 1e6
 	b.ReportMetric(0, "ns/op")
 	b.ReportMetric(megabytes/time.Since(began).Seconds(), "MB/s")
-	b.ReportMetric((processCPU(b, pids)-cpuBefore).Seconds()/megabytes*1000, "cpu-s/GB")
+	b.ReportMetric((harness.CPU(b, pids...)-cpuBefore).Seconds()/megabytes*1000, "cpu-s/GB")
 }
 
 // BenchmarkMirror copies one topic of Apache Kafka to Tidemark. The CPU time is that of the target and, if there is one, of

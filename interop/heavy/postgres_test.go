@@ -8,11 +8,11 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/interop/bench/driver"
 	"github.com/tidemark-io/tidemark/interop/server"
 )
 
@@ -55,9 +55,6 @@ func TestPostgreSQLsHeavierClientsQueryAndFindTheTables(t *testing.T) {
 func BenchmarkPostgresListener(b *testing.B) {
 	for b.Loop() {
 		command := install.Python("postgres_bench.py", cmp.Or(os.Getenv("BENCH_ROWS"), "3400000"), "10")
-		command.Env = append(os.Environ(), "TIDEMARK="+binary, "PYTHONPATH="+filepath.Join(install.Root(), "python", "src"))
-		out, err := command.CombinedOutput()
-		require.NoError(b, err, "%s", out)
-		b.Log(strings.TrimSpace(string(out)))
+		require.NoError(b, driver.RunPython(b.Context(), install, binary, command))
 	}
 }

@@ -1,6 +1,7 @@
 package lake
 
 import (
+	"bytes"
 	"encoding/json"
 	"io"
 	"net/http"
@@ -8,7 +9,6 @@ import (
 	"net/http/httputil"
 	"net/url"
 	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"testing"
@@ -18,6 +18,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch/arrowtest"
 	"github.com/tidemark-io/tidemark/internal/lake/lakecatalog"
+	"github.com/tidemark-io/tidemark/interop/bench/driver"
 	"github.com/tidemark-io/tidemark/interop/server"
 	"github.com/tidemark-io/tidemark/tableclient"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -94,16 +95,13 @@ func measureLoads(b *testing.B, s *server.Server) {
 // BenchmarkSortedLake reports the figures of lake_sorted_bench.py.
 func BenchmarkSortedLake(b *testing.B) {
 	s := startTidemark(b)
-	source, err := filepath.Abs("../../python/src")
-	require.NoError(b, err)
+	var out bytes.Buffer
 	c := install.LakePython("lake_sorted_bench.py", strconv.Itoa(s.PID()))
-	c.Dir = b.TempDir()
-	c.Env = append(os.Environ(), "TIDEMARK_FLIGHT="+s.FlightAddr(), "LAKE_CATALOG=http://"+s.HTTPAddr()+"/iceberg", "PYTHONPATH="+source)
-	c.Stderr = os.Stderr
-	out, err := c.Output()
-	require.NoError(b, err)
+	c.Dir, c.Stdout = b.TempDir(), &out
+	c.Env = append(os.Environ(), "TIDEMARK_FLIGHT="+s.FlightAddr(), "LAKE_CATALOG=http://"+s.HTTPAddr()+"/iceberg")
+	require.NoError(b, driver.RunPython(b.Context(), install, binary, c))
 	var figures map[string]float64
-	require.NoError(b, json.Unmarshal(out, &figures))
+	require.NoError(b, json.Unmarshal(out.Bytes(), &figures))
 	for unit, value := range figures {
 		b.ReportMetric(value, unit)
 	}

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"os"
 	"os/exec"
 	"regexp"
 	"strconv"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/interop/harness"
 	"github.com/tidemark-io/tidemark/interop/server"
 )
 
@@ -44,8 +44,8 @@ func measurePartitions(b *testing.B, partitions int, options ...string) {
 		run("", append([]string{"table", "create", "t", "--schema=id int64, at timestamp", "--partition-by=hour(at)"}, options...)...)
 		run(rows.String(), "write", "t")
 		b.ReportMetric(putsAndLists(b, s), "write-requests")
-		b.ReportMetric(peakMiB(b, s), "write-MiB")
-		b.ReportMetric(cpuSeconds(b, s), "write-cpu-s")
+		b.ReportMetric(harness.PeakMiB(b, s.PID()), "write-MiB")
+		b.ReportMetric(harness.CPU(b, s.PID()).Seconds(), "write-cpu-s")
 
 		require.NoError(b, s.Stop(b.Context()))
 		require.NoError(b, s.Start(b.Context()))
@@ -53,13 +53,18 @@ func measurePartitions(b *testing.B, partitions int, options ...string) {
 		before := putsAndLists(b, s)
 		require.Equal(b, partitions, strings.Count(run("", "read", "t", "--format=jsonl"), "\n"))
 		b.ReportMetric(putsAndLists(b, s)-before, "read-requests")
-		b.ReportMetric(peakMiB(b, s), "read-MiB")
-		b.ReportMetric(cpuSeconds(b, s), "read-cpu-s")
+		b.ReportMetric(harness.PeakMiB(b, s.PID()), "read-MiB")
+		b.ReportMetric(harness.CPU(b, s.PID()).Seconds(), "read-cpu-s")
 	}
 }
 
-func sumOfMatches(b *testing.B, pattern string, text []byte) (sum float64) {
-	matches := regexp.MustCompile(pattern).FindAllSubmatch(text, -1)
+func putsAndLists(b *testing.B, s *server.Server) (sum float64) {
+	response, err := http.Get("http://" + s.HTTPAddr() + "/metrics")
+	require.NoError(b, err)
+	defer func() { _ = response.Body.Close() }()
+	metrics, err := io.ReadAll(response.Body)
+	require.NoError(b, err)
+	matches := regexp.MustCompile(`(?m)^tidemark_objstore_requests_total\{.*class="write".* (\S+)$`).FindAllSubmatch(metrics, -1)
 	require.NotEmpty(b, matches)
 	for _, match := range matches {
 		value, err := strconv.ParseFloat(string(match[1]), 64)
@@ -67,29 +72,4 @@ func sumOfMatches(b *testing.B, pattern string, text []byte) (sum float64) {
 		sum += value
 	}
 	return sum
-}
-
-func putsAndLists(b *testing.B, s *server.Server) float64 {
-	return sumOfMatches(b, `(?m)^tidemark_objstore_requests_total\{.*class="write".* (\S+)$`, metricsText(b, s))
-}
-
-// cpuSeconds counts from the start of the process.
-func cpuSeconds(b *testing.B, s *server.Server) float64 {
-	return sumOfMatches(b, `(?m)^process_cpu_seconds_total (\S+)$`, metricsText(b, s))
-}
-
-func metricsText(b *testing.B, s *server.Server) []byte {
-	response, err := http.Get("http://" + s.HTTPAddr() + "/metrics")
-	require.NoError(b, err)
-	defer func() { _ = response.Body.Close() }()
-	metrics, err := io.ReadAll(response.Body)
-	require.NoError(b, err)
-	return metrics
-}
-
-// peakMiB includes the pages of the program's file.
-func peakMiB(b *testing.B, s *server.Server) float64 {
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", s.PID()))
-	require.NoError(b, err)
-	return sumOfMatches(b, `VmHWM:\s*(\d+) kB`, status) / 1024
 }

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
@@ -18,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tidemark-io/tidemark/interop/harness"
 	"github.com/tidemark-io/tidemark/interop/server"
 )
 
@@ -140,19 +140,6 @@ func TestEveryFlowOfTheConsole(t *testing.T) {
 		"http://"+full.HTTPAddr())
 }
 
-// cpuTime sums the time that the threads of a process have run, on Linux.
-func cpuTime(t testing.TB, pid int) (sum time.Duration) {
-	files, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", pid))
-	require.NotEmpty(t, files)
-	for _, file := range files {
-		var ns time.Duration
-		text, _ := os.ReadFile(file) // a thread may have ended
-		_, _ = fmt.Sscan(string(text), &ns)
-		sum += ns
-	}
-	return sum
-}
-
 // BenchmarkConsole times views in Chromium with 5,000 partitions and 500 groups, and compares the idle CPU use of servers with
 // and without the console, in percent of a core. CONSOLE_TOPICS sets the number of groups, and of topics of ten partitions.
 func BenchmarkConsole(b *testing.B) {
@@ -173,9 +160,9 @@ func BenchmarkConsole(b *testing.B) {
 	<-time.After(65 * time.Second) // for the checkpoints and the lag sample that follow the set-up
 	const idle = 2 * time.Minute   // the period of Go's forced GC, so that each server has one
 	figures := map[string]float64{}
-	on, off := cpuTime(b, with.PID()), cpuTime(b, without.PID())
+	on, off := harness.CPU(b, with.PID()), harness.CPU(b, without.PID())
 	<-time.After(idle)
-	figures["idle-%"], figures["idle-without-%"] = 100*float64(cpuTime(b, with.PID())-on)/float64(idle), 100*float64(cpuTime(b, without.PID())-off)/float64(idle)
+	figures["idle-%"], figures["idle-without-%"] = 100*float64(harness.CPU(b, with.PID())-on)/float64(idle), 100*float64(harness.CPU(b, without.PID())-off)/float64(idle)
 	require.NoError(b, json.Unmarshal(r.browser("timing", "http://"+with.HTTPAddr()), &figures))
 	for unit, value := range figures {
 		b.ReportMetric(value, unit)

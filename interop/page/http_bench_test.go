@@ -21,27 +21,17 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/tidemark-io/tidemark/interop/harness"
 	"github.com/tidemark-io/tidemark/interop/server"
 )
 
 const benchEvent = `{"user":12345,"page":"/products/oars","at":"2026-01-31T08:00:00Z","agent":"Mozilla/5.0 (X11; Linux x86_64)","total":12.5}`
 
-// processTime returns the processor time of a process. Unlike cpuTime it counts the threads that have ended.
-func processTime(b *testing.B, pid int) time.Duration {
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	require.NoError(b, err)
-	fields := strings.Fields(string(stat))
-	var user, system time.Duration
-	_, err = fmt.Sscan(fields[13]+" "+fields[14], &user, &system)
-	require.NoError(b, err)
-	return (user + system) * 10 * time.Millisecond
-}
-
 // measure makes b.N calls from some goroutines. It reports their rate, their 99th percentile, and the processor time of a server, unless pid is 0.
 func measure(b *testing.B, pid, callers, eventsPerCall int, call func(n int) error) {
 	var before time.Duration
 	if pid != 0 {
-		before = processTime(b, pid)
+		before = harness.CPU(b, pid)
 	}
 	took := make([]time.Duration, b.N)
 	var next atomic.Int64
@@ -65,7 +55,7 @@ func measure(b *testing.B, pid, callers, eventsPerCall int, call func(n int) err
 	slices.Sort(took)
 	b.ReportMetric(took[b.N*99/100].Seconds()*1000, "p99-ms")
 	if pid != 0 {
-		b.ReportMetric(float64(processTime(b, pid)-before)/events, "cpu-ns/event")
+		b.ReportMetric(float64(harness.CPU(b, pid)-before)/events, "cpu-ns/event")
 	}
 }
 
@@ -79,7 +69,7 @@ done = function(all, latency)
 end`
 	require.NoError(b, os.WriteFile(file, []byte(script+report), 0o600))
 	duration := flag.Lookup("test.benchtime").Value.String()
-	before := processTime(b, pid)
+	before := harness.CPU(b, pid)
 	out, err := exec.Command("wrk", "-t1", fmt.Sprint("-c", connections), "-d", duration, "--timeout", "30s", "-s", file, url).CombinedOutput()
 	require.NoError(b, err, "%s", out)
 	_, result, _ := strings.Cut(string(out), "result")
@@ -89,7 +79,7 @@ end`
 	require.Zero(b, failures, "%s", out)
 	b.ReportMetric(requests/micros*1e6, "events/s")
 	b.ReportMetric(p99Micros/1000, "p99-ms")
-	b.ReportMetric(float64(processTime(b, pid)-before)/requests, "cpu-ns/event")
+	b.ReportMetric(float64(harness.CPU(b, pid)-before)/requests, "cpu-ns/event")
 }
 
 // clickHouseSettings takes a directory and a port. The file is also that of the users.

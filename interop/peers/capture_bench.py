@@ -1,20 +1,20 @@
-"""Measures a capture beside PostgreSQL's own clients and Debezium, whose jars are in $INTEROP_CACHE.
+"""Measures a capture beside PostgreSQL's own clients and Debezium.
 
-Arguments: any of rates, copies, latency, transaction and idle; the default is all.
+Usage: go run ./bench python venv-lake capture_bench.py [rates] [copies] [latency] [transaction] [idle]
 """
 
 import os
-import re
 import statistics
 import subprocess
 import sys
 import time
 from collections.abc import Callable
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
 
-from capture_rig import Postgres, Tidemark, until
+from bench_rig import Postgres, Tidemark, memory_mib, tree_cpu_seconds
+from capture_rig import until
 
 ROWS = int(os.environ.get("CAPTURE_ROWS", "1000000"))
 ORDERS = "create table orders (id bigint primary key, customer int, total numeric(12, 2), at timestamptz, status text, note text)"
@@ -24,28 +24,12 @@ def insert(first: int, count: int) -> str:
     return f"insert into orders select i, i % 9973, i / 7.0, now(), 'new', md5(i::text) from generate_series({first}, {first + count - 1}) i"
 
 
-def cpu_seconds(pid: int) -> float:
-    """Counts the process's children too."""
-    while True:
-        children = Path(f"/proc/{pid}/task/{pid}/children").read_text().split()
-        fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
-        own = sum(map(int, fields[11:15])) / os.sysconf("SC_CLK_TCK")
-        # The time of a child that has just ended is now in its parent's total, so read both again.
-        with suppress(FileNotFoundError, ProcessLookupError):
-            return own + sum(cpu_seconds(int(child)) for child in children)
-
-
-def peak_mib(pid: int) -> int:
-    return int(re.findall(r"VmHWM:\s+(\d+)", Path(f"/proc/{pid}/status").read_text())[0]) // 1024
-
-
 def measure(name: str, rows: int, pg: Postgres, server: Tidemark, work: Callable[[], object]) -> None:
-    assert pg.process
-    pids = server.process.pid, pg.process.pid
-    began, before = time.monotonic(), list(map(cpu_seconds, pids))
+    pids = server.pid, pg.pid
+    began, before = time.monotonic(), list(map(tree_cpu_seconds, pids))
     work()
     seconds = time.monotonic() - began
-    ours, theirs = (cpu_seconds(pid) - used for pid, used in zip(pids, before, strict=True))
+    ours, theirs = (tree_cpu_seconds(pid) - used for pid, used in zip(pids, before, strict=True))
     print(f"{name}: {rows / seconds:,.0f} rows/s in {seconds:.1f} s; CPU: Tidemark {ours:.2f} s, PostgreSQL {theirs:.2f} s; load {os.getloadavg()[0]:.1f}", flush=True)
 
 
@@ -93,7 +77,7 @@ def through_debezium(pg: Postgres, server: Tidemark) -> None:
         until("Debezium sends a change", rows)
         left = ROWS - rows()
         measure("Debezium and an ingestion", left, pg, server, lambda: until("all changes are stored", lambda: rows() == ROWS))
-        print(f"CPU of Kafka Connect, with its start: {cpu_seconds(connect.pid):.1f} s", flush=True)
+        print(f"CPU of Kafka Connect, with its start: {tree_cpu_seconds(connect.pid):.1f} s", flush=True)
 
 
 def rates(pg: Postgres, server: Tidemark) -> None:
@@ -171,10 +155,10 @@ def latency(pg: Postgres, server: Tidemark) -> None:
 def transaction(pg: Postgres, server: Tidemark) -> None:
     pg.sql(ORDERS)
     server.db.captures.create("bench", pg.url("postgres"), "orders")
-    before = peak_mib(server.process.pid)
+    before = memory_mib("Peak", server.pid)
     pg.sql(insert(0, 5 * ROWS))
     measure("one transaction", 5 * ROWS, pg, server, lambda: server.db.captures.wait("bench"))
-    print(f"peak resident memory: {before} MiB before, {peak_mib(server.process.pid)} MiB after", flush=True)
+    print(f"peak resident memory: {before} MiB before, {memory_mib('Peak', server.pid)} MiB after", flush=True)
     assert server.db.table("bench.orders").count_rows() == 5 * ROWS
 
 

@@ -75,7 +75,30 @@ def as_owner(*command: Any) -> None:
     subprocess.run(command, check=True, user=OWNER, cwd="/", stdout=subprocess.DEVNULL)
 
 
-class Postgres:
+class PostgresClient:
+    port: int
+    programs: Path
+
+    def connect(self, database: str = "postgres") -> psycopg.Connection[Any]:
+        options = "-c timezone=UTC -c datestyle=ISO -c intervalstyle=postgres -c extra_float_digits=3 -c bytea_output=hex"
+        return psycopg.connect(
+            host="127.0.0.1", port=self.port, user="postgres", dbname=database, autocommit=True, options=options,
+            client_encoding="UTF8", prepare_threshold=None,
+        )
+
+    def sql(self, text: str, database: str = "postgres") -> list[tuple[Any, ...]]:
+        with self.connect(database) as connection:
+            cursor = connection.execute(text.encode())
+            return cursor.fetchall() if cursor.description else []
+
+    def url(self, database: str, user: str = "postgres") -> str:
+        return f"postgres://{user}@127.0.0.1:{self.port}/{database}"
+
+    def client(self, program: str, *args: Any) -> list[str]:
+        return [str(self.programs / program), "-h", "127.0.0.1", "-p", str(self.port), "-U", "postgres", *map(str, args)]
+
+
+class Postgres(PostgresClient):
     """A server whose superuser needs no password. The role "reader" does."""
 
     def __init__(self, stack: ExitStack, *settings: str, make: Callable[[Path], None] | None = None, installation: Path | None = None) -> None:
@@ -115,24 +138,6 @@ class Postgres:
             self.process.wait(TIMEOUT)
             self.process = None
 
-    def connect(self, database: str = "postgres") -> psycopg.Connection[Any]:
-        options = "-c timezone=UTC -c datestyle=ISO -c intervalstyle=postgres -c extra_float_digits=3 -c bytea_output=hex"
-        return psycopg.connect(
-            host="127.0.0.1", port=self.port, user="postgres", dbname=database, autocommit=True, options=options,
-            client_encoding="UTF8", prepare_threshold=None,
-        )
-
-    def sql(self, text: str, database: str = "postgres") -> list[tuple[Any, ...]]:
-        with self.connect(database) as connection:
-            cursor = connection.execute(text.encode())
-            return cursor.fetchall() if cursor.description else []
-
-    def url(self, database: str, user: str = "postgres") -> str:
-        return f"postgres://{user}@127.0.0.1:{self.port}/{database}"
-
-    def client(self, program: str, *args: Any) -> list[str]:
-        return [str(self.programs / program), "-h", "127.0.0.1", "-p", str(self.port), "-U", "postgres", *map(str, args)]
-
     def standby(self, stack: ExitStack, *settings: str) -> "Postgres":
         return Postgres(stack, *settings, make=lambda data: as_owner(*self.client("pg_basebackup", "-D", data, "-R", "-c", "fast", "--no-sync")))
 
@@ -154,7 +159,26 @@ def url_of(database: str, *servers: Postgres) -> str:
     return f"postgres://postgres@{','.join(f'127.0.0.1:{pg.port}' for pg in servers)}/{database}"
 
 
-class Tidemark:
+class TidemarkClient:
+    kafka: str
+    http: str
+    flight: str
+
+    def get(self, path: str) -> str:
+        with urllib.request.urlopen(f"http://{self.http}{path}", timeout=TIMEOUT) as response:
+            return str(response.read().decode())
+
+    def run(self, *args: Any, stdin: str = "", code: int = 0) -> str:
+        """Runs a command, checks its exit code, and returns all that it printed."""
+        env = os.environ | {"TIDEMARK_SERVER": self.kafka, "TIDEMARK_FLIGHT": self.flight}
+        done = subprocess.run(
+            [PROGRAM, *map(str, args)], env=env, input=stdin, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=TIMEOUT, check=False
+        )
+        assert done.returncode == code, f"exit code {done.returncode}: {done.stdout}"
+        return done.stdout
+
+
+class Tidemark(TidemarkClient):
     def __init__(self, stack: ExitStack, *args: str) -> None:
         self.directory = scratch(stack)
         self.data = self.directory / "data"
@@ -188,19 +212,6 @@ class Tidemark:
 
     def log(self) -> str:
         return (self.directory / "log").read_text()
-
-    def get(self, path: str) -> str:
-        with urllib.request.urlopen(f"http://{self.http}{path}", timeout=TIMEOUT) as response:
-            return str(response.read().decode())
-
-    def run(self, *args: Any, stdin: str = "", code: int = 0) -> str:
-        """Runs a command, checks its exit code, and returns all that it printed."""
-        env = os.environ | {"TIDEMARK_SERVER": self.kafka, "TIDEMARK_FLIGHT": self.flight}
-        done = subprocess.run(
-            [PROGRAM, *map(str, args)], env=env, input=stdin, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=TIMEOUT, check=False
-        )
-        assert done.returncode == code, f"exit code {done.returncode}: {done.stdout}"
-        return done.stdout
 
 
 def source_rows(connection: psycopg.Connection[Any], table: str, schema: pa.Schema) -> list[str]:

@@ -1,35 +1,33 @@
 """Measures ingestion beside a consumer that decodes records and writes them through pyarrow, the time from produce to row,
 and what misfits and idle ingestions cost.
 
-Usage: ingest_bench.py TIDEMARK [RECORDS] [SECONDS] [throughput,latency,misfits,idle]
+Usage: go run ./bench python venv ingest_bench.py [RECORDS] [SECONDS] [throughput,latency,misfits,idle]
 """
 
 import base64
 import io
 import itertools
 import json
-import os
-import re
-import subprocess
 import sys
-import tempfile
 import threading
 import time
 from collections.abc import Callable
+from contextlib import ExitStack
 from typing import Any
 
 import fastavro
 import numpy as np
 import pyarrow as pa
 import pyarrow.json
+from bench_rig import Tidemark, cpu_seconds, timed
+from capture_rig import scratch
 from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
 from confluent_kafka.schema_registry import Schema, SchemaRegistryClient
 from pyarrow import flight
 
-TIDEMARK = sys.argv[1]
-RECORDS = int(sys.argv[2]) if len(sys.argv) > 2 else 2_000_000
-SECONDS = int(sys.argv[3]) if len(sys.argv) > 3 else 20
-SECTIONS = sys.argv[4].split(",") if len(sys.argv) > 4 else ["throughput", "latency", "misfits", "idle"]
+RECORDS = int(sys.argv[1]) if len(sys.argv) > 1 else 2_000_000
+SECONDS = int(sys.argv[2]) if len(sys.argv) > 2 else 20
+SECTIONS = sys.argv[3].split(",") if len(sys.argv) > 3 else ["throughput", "latency", "misfits", "idle"]
 PARTITIONS, RATE, BATCH = 4, 20_000, 20_000
 TYPES = {"id": "long", "customer": "string", "item": "string", "quantity": "long", "price": "double", "paid": "boolean", "sent": "long"}
 AVRO = {"type": "record", "name": "Order", "fields": [{"name": name, "type": kind} for name, kind in TYPES.items()]}
@@ -41,34 +39,21 @@ def order(n: int) -> dict[str, Any]:
             "paid": n % 3 == 0, "sent": time.time_ns()}
 
 
-class Server:
-    def __init__(self, directory: str) -> None:
-        listeners = [f"--{name}-listen=127.0.0.1:0" for name in ("kafka", "flight", "http")]
-        self.process = subprocess.Popen([TIDEMARK, "serve", "--data-dir", directory, *listeners], stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True)
-        assert self.process.stdout
-        banner = "".join(iter(self.process.stdout.readline, "ready\n"))
-        self.kafka, flight_address, self.http = (re.findall(rf"(?im)^\s*{name}\s.*?(127\.0\.0\.1:\d+)", banner)[0] for name in ("kafka", "flight", "http"))
-        self.flight = flight.connect(f"grpc://{flight_address}")
+class Server(Tidemark):
+    def __init__(self, stack: ExitStack) -> None:
+        super().__init__(stack, data=scratch(stack))
+        self.client = flight.connect(f"grpc://{self.flight}")
 
     def act(self, action: str, **body: Any) -> Any:
-        return json.loads(next(iter(self.flight.do_action((action, json.dumps(body).encode())))).body.to_pybytes())
+        return json.loads(next(iter(self.client.do_action((action, json.dumps(body).encode())))).body.to_pybytes())
 
     def create_topic(self, *names: str, partitions: int = PARTITIONS) -> None:
-        subprocess.run([TIDEMARK, "topic", "create", *names, "-p", str(partitions)], env={"TIDEMARK_SERVER": self.kafka}, check=True, stdout=subprocess.DEVNULL)
+        self.run("topic", "create", *names, "-p", partitions)
 
     def await_records(self, name: str, count: int) -> None:
         while (state := self.act("describe_ingestion", name=name))["records"] < count:
             assert state["state"] == "running" and state["errors"] == 0, state
             time.sleep(0.05)
-
-    def own_cpu(self) -> float:
-        """Seconds of the server."""
-        with open(f"/proc/{self.process.pid}/stat") as stat:
-            return sum(map(int, stat.read().rpartition(")")[2].split()[11:13])) / os.sysconf("SC_CLK_TCK")
-
-    def cpu(self) -> float:
-        """Seconds of the server and of this process."""
-        return self.own_cpu() + time.process_time()
 
 
 def fill(server: Server, topic: str, encode: Callable[[dict[str, Any]], bytes]) -> None:
@@ -88,7 +73,7 @@ def consume(server: Server, topic: str, table: str, decode: Callable[[list[bytes
         values = [m.value() for m in consumer.consume(min(BATCH, left), 600)]
         rows = decode(values)
         if writer is None:
-            writer, _ = server.flight.do_put(flight.FlightDescriptor.for_path(table), rows.schema)
+            writer, _ = server.client.do_put(flight.FlightDescriptor.for_path(table), rows.schema)
         writer.write_table(rows)
         left -= len(values)
     assert writer
@@ -102,9 +87,7 @@ def ingest(server: Server, topic: str) -> None:
 
 
 def measure(server: Server, label: str, run: Callable[[], None]) -> None:
-    wall, cpu = time.monotonic(), server.cpu()
-    run()
-    wall, cpu = time.monotonic() - wall, server.cpu() - cpu
+    _, wall, cpu = timed(server.pid, run)
     print(f"{label:<44}{RECORDS / wall:>12,.0f} rows/s{RECORDS / cpu:>12,.0f} rows per CPU second", flush=True)
 
 
@@ -115,7 +98,7 @@ def latency(server: Server) -> None:
     server.act("create_ingestion", name="live", topic="live", table="live")
     server.await_records("live", 1)
     bucket = server.act("describe_table", name="live")["buckets"][0]["bucket"]
-    tail = server.flight.do_get(flight.Ticket(json.dumps({"op": "tail", "bucket": bucket, "offset": 1, "columns": ["sent"]})))
+    tail = server.client.do_get(flight.Ticket(json.dumps({"op": "tail", "bucket": bucket, "offset": 1, "columns": ["sent"]})))
     delays: list[Any] = []
 
     def follow() -> None:
@@ -154,13 +137,13 @@ def misfits(server: Server) -> None:
         seconds: dict[str, list[float]] = {kind: [] for kind in changes}
         for repetition, kind in itertools.product(range(3), changes):
             name = f"{kind}_{strict}_{repetition}"
-            before = server.own_cpu()
+            before = cpu_seconds(server.pid)
             server.act("create_ingestion", name=name, topic=kind, table=name, strict=strict, schema=schema, options={"lake": True, "lake_freshness_ms": 3_600_000})
             while server.act("describe_ingestion", name=name)["lag"] > 0:
                 time.sleep(0.2)
-            seconds[kind].append(server.own_cpu() - before)
+            seconds[kind].append(cpu_seconds(server.pid) - before)
             for action in ("delete_ingestion", "drop_table"):
-                list(server.flight.do_action((action, json.dumps({"name": name}).encode())))
+                list(server.client.do_action((action, json.dumps({"name": name}).encode())))
         tidy = min(seconds["tidy"])
         more = ", ".join(f"1% with a refused {kind} {min(seconds[kind]) / tidy - 1:+.0%}" for kind in ("value", "key"))
         print(f"{'strict' if strict else 'default'} rules: tidy {tidy:.2f} CPU seconds, {more}", flush=True)
@@ -169,9 +152,9 @@ def misfits(server: Server) -> None:
 def idle(server: Server) -> None:
     def share() -> float:
         time.sleep(5)  # for what was written to settle
-        before = server.own_cpu()
+        before = cpu_seconds(server.pid)
         time.sleep(3 * SECONDS)
-        return (server.own_cpu() - before) / (3 * SECONDS)
+        return (cpu_seconds(server.pid) - before) / (3 * SECONDS)
 
     names = [f"idle{n}" for n in range(100)]
     server.create_topic(*names, partitions=1)
@@ -185,7 +168,7 @@ def idle(server: Server) -> None:
         server.await_records(name, 1)
     running = share()
     for name in names:
-        list(server.flight.do_action(("delete_ingestion", json.dumps({"name": name}).encode())))
+        list(server.client.do_action(("delete_ingestion", json.dumps({"name": name}).encode())))
     print(f"100 idle ingestions: the server takes {running:.2%} of a core, and {share():.2%} with only their topics and tables", flush=True)
 
 
@@ -210,12 +193,6 @@ def throughput(server: Server) -> None:
 
 
 for section in (throughput, latency, misfits, idle):
-    if section.__name__ not in SECTIONS:
-        continue
-    with tempfile.TemporaryDirectory() as data:
-        running = Server(data)
-        try:
-            section(running)
-        finally:
-            running.process.kill()
-            running.process.wait()
+    if section.__name__ in SECTIONS:
+        with ExitStack() as stack:
+            section(Server(stack))

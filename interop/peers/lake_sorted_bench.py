@@ -17,12 +17,13 @@ from pathlib import Path
 import duckdb
 import pyarrow.parquet as pq
 import tidemark
+from bench_rig import timed
 from lake_engines import action, attach, client, open_catalog
 from pyarrow import flight
 
 ROUNDS = 28
 QUERY = "SELECT * FROM {} WHERE tailnum = 'N14228'"
-SERVER_CLOCK = ~int(sys.argv[1]) << 3 | 2  # as clock_getcpuclockid computes it
+SERVER_PID = int(sys.argv[1])
 
 db = tidemark.connect()
 local = duckdb.connect(config={"memory_limit": "1GB"})
@@ -31,9 +32,8 @@ figures: dict[str, float] = {}
 
 def cpu_ms(run: Callable[[], object]) -> float:
     """Returns the time of the client and the server together."""
-    before = time.process_time() + time.clock_gettime(SERVER_CLOCK)
-    run()
-    return 1000 * (time.process_time() + time.clock_gettime(SERVER_CLOCK) - before)
+    _, _, cpu = timed(SERVER_PID, run)
+    return 1000 * cpu
 
 
 def write_plain_file() -> None:
@@ -89,9 +89,9 @@ def query(name: str, pause: float) -> None:
         time.sleep(pause)
         db.write(name, [{"id": -written, "tailnum": "N14228"}])
         for way, run in ways.items():
-            began = time.perf_counter()
-            samples[way].append(cpu_ms(run))
-            elapsed[way].append(1000 * (time.perf_counter() - began))
+            _, seconds, cpu = timed(SERVER_PID, run)
+            samples[way].append(1000 * cpu)
+            elapsed[way].append(1000 * seconds)
     assert ways["sql"]().num_rows == ways["iceberg"]().num_rows == ways["plain"]().num_rows + written
     for way, times in samples.items():
         label = f"{name}-{way}-after-pause" if pause else f"{name}-{way}"

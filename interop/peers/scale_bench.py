@@ -1,6 +1,6 @@
 """Measures what idle tables cost, and how the server's CPU time grows with ten times the work. It needs Linux.
 
-Arguments: any of idle, partitions, capture, upserts and schemas; the default is all. $TIDEMARK is the program.
+Usage: go run ./bench python venv-lake scale_bench.py [idle] [partitions] [capture] [upserts] [schemas]
 $SCALE_TABLES replaces the 10,000 tables of idle, and $SCALE_DIR keeps them in a directory for the next run.
 """
 
@@ -18,7 +18,8 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import pyarrow as pa
-from capture_rig import TIMEOUT, Postgres, Tidemark, scratch
+from bench_rig import Postgres, Tidemark, ask, cpu_seconds, memory_mib
+from capture_rig import TIMEOUT, scratch
 
 TABLES = int(os.environ.get("SCALE_TABLES", "10000"))
 # A lake expires snapshots and deletes files for over an hour after its last commit. These settings make that a matter of seconds.
@@ -32,34 +33,19 @@ Work = Callable[[], object]
 
 class Server(Tidemark):
     def __init__(self, stack: ExitStack, *args: str, data: Path | None = None) -> None:
-        self.kept = data or scratch(stack) / "data"
-        super().__init__(stack, *args)
-
-    def start(self) -> None:
-        self.data = self.kept
-        self.store = f"file://{self.kept}/tidemark-objects"
-        super().start()
-
-    def stop(self) -> None:
-        self.process.terminate()
-        self.process.wait(TIMEOUT)
-
-    def cpu_seconds(self) -> float:
-        return time.clock_gettime((~self.process.pid << 3) | 2)  # the id that clock_getcpuclockid(3) returns
+        data = data or scratch(stack) / "data"
+        super().__init__(stack, "--store", f"file://{data}/tidemark-objects", *args, data=data)
 
     def cost(self, work: Work) -> float:
         """Returns the server's CPU seconds during some work."""
-        before = self.cpu_seconds()
+        before = cpu_seconds(self.pid)
         work()
-        return self.cpu_seconds() - before
+        return cpu_seconds(self.pid) - before
 
     def settle(self, seconds: int) -> None:
         """Waits until the server has used less than 3% of a core for some time."""
         while self.cost(lambda: time.sleep(seconds)) > 0.03 * seconds:
             pass
-
-    def memory_mib(self, field: str) -> int:
-        return int(re.findall(rf"{field}:\s+(\d+)", Path(f"/proc/{self.process.pid}/status").read_text())[0]) // 1024
 
     def requests(self) -> dict[str, int]:
         found = re.findall(r"^tidemark_objstore_requests_total{(.*)} (\S+)", self.get("/metrics"), re.MULTILINE)
@@ -101,23 +87,23 @@ def idle() -> None:
         data = Path(os.environ.get("SCALE_DIR") or scratch(stack) / "data")
         server = Server(stack, *IDLE_SETTINGS, data=data)
         fill(server, TABLES)
-        print(f"start and filling: {server.cpu_seconds():.1f} s of CPU, peak {server.memory_mib('VmHWM')} MiB", flush=True)
+        print(f"start and filling: {cpu_seconds(server.pid):.1f} s of CPU, peak {memory_mib('Peak', server.pid)} MiB", flush=True)
         before = server.requests()
         share = server.cost(lambda: time.sleep(IDLE_SECONDS)) / IDLE_SECONDS
-        print(f"idle: {share:.2%} of a core, {server.memory_mib('VmRSS')} MiB resident, {server.memory_mib('RssFile')} of them the program's file")
+        print(f"idle: {share:.2%} of a core, {memory_mib('Resident', server.pid)} MiB resident, {memory_mib('Files', server.pid)} of them the program's file")
         print("requests meanwhile:", {labels: n - before.get(labels, 0) for labels, n in server.requests().items() if n != before.get(labels)}, flush=True)
         print(f"a change of the metadata: {change_ms(server):.1f} ms of CPU; beside one table {alone:.1f}", flush=True)
         lookups(server)
-        server.stop()
+        ask("stop", pid=server.pid)
 
 
 def lookups(server: Server) -> None:
     cpu, elapsed = [], []
     for i in random.sample(range(TABLES), min(TABLES, 30)):
-        before, began = server.cpu_seconds(), time.monotonic()
+        before, began = cpu_seconds(server.pid), time.monotonic()
         assert server.db.get(f"shop.t{i}", 1) is not None
         elapsed.append(1000 * (time.monotonic() - began))
-        cpu.append(1000 * (server.cpu_seconds() - before))
+        cpu.append(1000 * (cpu_seconds(server.pid) - before))
     print(f"first lookup: median {statistics.median(elapsed):.1f} ms, {statistics.median(cpu):.1f} ms of CPU; load {os.getloadavg()[0]:.1f}", flush=True)
 
 

@@ -15,6 +15,7 @@ from typing import Any
 import duckdb
 import pyarrow as pa
 import tidemark
+from bench_rig import timed
 
 QUERIES = {
     "count": "select count(*) from {}",
@@ -62,11 +63,8 @@ class Timer:
         self.db = tidemark.connect()
         self.local = duckdb.connect()
         self.db.sql("select 1").to_arrow_table()  # loads the libraries
-        self._server_clock = ~int(pid) << 3 | 2  # as clock_getcpuclockid computes it
+        self._server_pid = int(pid)
         self._samples: dict[str, dict[str, list[float]]] = defaultdict(lambda: defaultdict(list))
-
-    def _cpu(self) -> float:
-        return time.process_time() + time.clock_gettime(self._server_clock)
 
     def run(self, name: str, query: str) -> tuple[pa.Table, pa.Table]:
         """Returns the rows through the server, and those of the local files."""
@@ -75,10 +73,9 @@ class Timer:
         first.sql("select 1").to_arrow_table()
         ways: dict[str, Callable[[str], Any]] = {"": self.db.sql, "first-": first.sql, "parquet-": self.local.sql}
         for way, sql in ways.items():
-            wall, cpu = time.perf_counter(), self._cpu()
-            rows[way] = sql(query).to_arrow_table()
-            self._samples[name][f"{way}ms"].append(1000 * (time.perf_counter() - wall))
-            self._samples[name][f"{way}cpu-ms"].append(1000 * (self._cpu() - cpu))
+            rows[way], seconds, cpu = timed(self._server_pid, lambda: sql(query).to_arrow_table())  # noqa: B023
+            self._samples[name][f"{way}ms"].append(1000 * seconds)
+            self._samples[name][f"{way}cpu-ms"].append(1000 * cpu)
         return rows[""], rows["parquet-"]
 
     def medians(self) -> dict[str, Figures]:

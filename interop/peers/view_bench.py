@@ -2,8 +2,8 @@
 
 Every system gets the same events, and its result must equal DuckDB's over them.
 
-Usage: view_bench.py [view] [flink] [history] [postgres] [idle]
-$VIEW_BENCH_SCALE shortens a rehearsal, for example 0.1. $INTEROP_CACHE has Flink.
+Usage: go run ./bench python venv view_bench.py [view] [flink] [history] [postgres] [idle]
+$VIEW_BENCH_SCALE shortens a rehearsal, for example 0.1.
 """
 
 import datetime as dt
@@ -24,7 +24,8 @@ import duckdb
 import numpy as np
 import pyarrow as pa
 import pyarrow.csv
-from capture_rig import TIMEOUT, Postgres, Tidemark, until
+from bench_rig import Postgres, Tidemark, ask, cpu_seconds, memory_mib
+from capture_rig import TIMEOUT, until
 from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
 
 SCALE = float(os.environ.get("VIEW_BENCH_SCALE", "1"))
@@ -57,28 +58,18 @@ def view_rows(server: Tidemark) -> Iterable[tuple[Any, ...]]:
 
 
 def workers(server: Tidemark) -> list[int]:
-    tasks = Path(f"/proc/{server.process.pid}/task").iterdir()
-    return [int(child) for task in tasks for child in (task / "children").read_text().split()]
-
-
-def cpu_seconds(*pids: int) -> float:
-    stats = [Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split() for pid in pids]
-    return sum(int(fields[11]) + int(fields[12]) for fields in stats) / os.sysconf("SC_CLK_TCK")
+    return ask("children", pid=server.pid)
 
 
 def cpu_of(server: Tidemark, others: list[int]) -> Any:
     """Returns an array with the CPU seconds of the server, and those of the others together."""
-    return np.array([cpu_seconds(server.process.pid), cpu_seconds(*others)])
+    return np.array([cpu_seconds(server.pid), cpu_seconds(*others)])
 
 
 def is_quiet(server: Tidemark) -> bool:
-    before = cpu_seconds(server.process.pid)
+    before = cpu_seconds(server.pid)
     time.sleep(2)
-    return cpu_seconds(server.process.pid) - before < 0.02
-
-
-def peak_mib(*pids: int) -> int:
-    return sum(int(Path(f"/proc/{pid}/status").read_text().partition("VmHWM:")[2].split()[0]) for pid in pids) >> 10
+    return cpu_seconds(server.pid) - before < 0.02
 
 
 def start_server(stack: ExitStack) -> Tidemark:
@@ -130,7 +121,7 @@ class Stream:
         p50, p99 = np.percentile(delays, [50, 99])
         print(f"from write to totals: p50 {p50:.0f} ms, p99 {p99:.0f} ms")
         print(f"CPU for an event: {engine_us:.1f} us in {name}, {server_us:.1f} us in the server")
-        print(f"peak memory: {peak_mib(*engine())} MiB in {name}, {peak_mib(self.server.process.pid)} MiB in the server")
+        print(f"peak memory: {memory_mib('Peak', *engine())} MiB in {name}, {memory_mib('Peak', self.server.pid)} MiB in the server")
 
 
 def view(stack: ExitStack) -> None:
@@ -254,16 +245,16 @@ def idle(stack: ExitStack) -> None:
     db.write("events", batch)
     write()
     db.views.create("busy", "select count(*) as n from clicks")
-    without = share([server.process.pid], write)
+    without = share([server.pid], write)
     names = [f"totals{number}" for number in range(100)]
     for name in names:
         db.views.create(name, TOTALS, wait=False)
     for name in names:
         db.views.wait(name)
-    pids = [server.process.pid, *workers(server)]
+    pids = [server.pid, *workers(server)]
     for period in range(3):
         print(f"100 idle views, from {period * SECONDS} s after their rounds: {share(pids, lambda: None):.2%} of a core")
-    print(f"the server with a busy view: {share([server.process.pid], write):.2%} of a core beside them, {without:.2%} without")
+    print(f"the server with a busy view: {share([server.pid], write):.2%} of a core beside them, {without:.2%} without")
 
 
 def main() -> None:

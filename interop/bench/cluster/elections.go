@@ -12,7 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/tidemark-io/tidemark/interop/server"
+	"github.com/tidemark-io/tidemark/interop/bench/driver"
 )
 
 // diskLoad keeps the disk busy for the time of a measurement.
@@ -36,10 +36,10 @@ var diskLoads = []diskLoad{
 }
 
 // countElections changes metadata under each load on the disk. An idle etcd syncs nothing, so no disk could stall it.
-func countElections(ctx context.Context, in server.Install, dir string) error {
+func countElections(ctx context.Context, env driver.Env) error {
 	fmt.Println("| load | written, MB/s | elections | a change of metadata: median, ms | slowest, ms |\n|---|---:|---:|---:|---:|")
 	for _, load := range diskLoads {
-		if err := countElectionsUnder(ctx, in, dir, load); err != nil {
+		if err := countElectionsUnder(ctx, env, load); err != nil {
 			return fmt.Errorf("%s: %w", load.name, err)
 		}
 	}
@@ -47,14 +47,14 @@ func countElections(ctx context.Context, in server.Install, dir string) error {
 }
 
 // countElectionsUnder prints one row. Only etcd's leader has its log on the disk: a follower that stalls too would start no election.
-func countElectionsUnder(ctx context.Context, in server.Install, dir string, load diskLoad) error {
+func countElectionsUnder(ctx context.Context, env driver.Env, load diskLoad) error {
 	memory, err := os.MkdirTemp("/dev/shm", "tidemark-bench-")
 	if err != nil {
 		return err
 	}
 	defer func() { _ = os.RemoveAll(memory) }()
-	s, err := newSubject(ctx, in, dir, "", true)
-	defer func() { _ = os.RemoveAll(filepath.Join(dir, s.name)) }()
+	s, err := newSubject(ctx, env, "", true)
+	defer func() { _ = os.RemoveAll(filepath.Join(env.Dir, s.name)) }()
 	defer s.close()
 	if err != nil {
 		return err

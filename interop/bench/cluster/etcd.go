@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/tidemark-io/tidemark/internal/cluster/clusterstatus"
+	"github.com/tidemark-io/tidemark/interop/bench/driver"
 	"github.com/tidemark-io/tidemark/interop/cluster"
-	"github.com/tidemark-io/tidemark/interop/server"
 )
 
 // subject is a cluster with the default timeouts, and with the topics "disk" and "object".
@@ -24,21 +24,17 @@ type subject struct {
 }
 
 // newSubject returns a cluster that is not started. Without a store's URL it uses a directory. The caller closes it, even after an error.
-func newSubject(ctx context.Context, in server.Install, dir, store string, embedded bool) (s *subject, err error) {
+func newSubject(ctx context.Context, env driver.Env, store string, embedded bool) (s *subject, err error) {
 	s = &subject{Cluster: &cluster.Cluster{}, name: "outside"}
 	if embedded {
 		s.name = "embedded"
 	}
-	program, err := server.BuildTidemark(in, dir)
-	if err != nil {
-		return s, err
-	}
-	dir = filepath.Join(dir, s.name)
+	dir := filepath.Join(env.Dir, s.name)
 	objects := filepath.Join(dir, "objects")
 	if err := os.MkdirAll(objects, 0o700); err != nil {
 		return s, err
 	}
-	s.Cluster, err = cluster.New(ctx, cluster.Options{Install: in, Binary: program, Dir: dir, Embedded: embedded, Args: []string{
+	s.Cluster, err = cluster.New(ctx, cluster.Options{Install: env.Install, Binary: env.Binary, Dir: dir, Embedded: embedded, Args: []string{
 		"--store", cmp.Or(store, "file://"+objects), "--store.shared", "--leader.imbalance.check.interval.seconds=2",
 	}})
 	return s, err

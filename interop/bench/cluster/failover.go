@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/tidemark-io/tidemark/interop/bench/distantstore"
+	"github.com/tidemark-io/tidemark/interop/bench/driver"
 	"github.com/tidemark-io/tidemark/interop/server"
 )
 
@@ -60,26 +61,26 @@ func spread(d []time.Duration) string {
 }
 
 // compareFailover measures one cluster after another.
-func compareFailover(ctx context.Context, in server.Install, dir string) error {
-	if err := distantstore.AdmitNodes(dir); err != nil {
+func compareFailover(ctx context.Context, env driver.Env) error {
+	if err := distantstore.AdmitNodes(env.Dir); err != nil {
 		return err
 	}
 	fmt.Println("| cluster | fault | times | disk topic, s | object topic, s | table, s |\n|---|---|---:|---:|---:|---:|")
 	for _, embedded := range []bool{true, false} {
-		if err := tidemarkFailover(ctx, in, dir, embedded); err != nil {
+		if err := tidemarkFailover(ctx, env, embedded); err != nil {
 			return err
 		}
 	}
 	if !*withKafka {
 		return nil
 	}
-	return kafkaFailover(ctx, in, dir)
+	return kafkaFailover(ctx, env)
 }
 
-func tidemarkFailover(ctx context.Context, in server.Install, dir string, embedded bool) error {
+func tidemarkFailover(ctx context.Context, env driver.Env, embedded bool) error {
 	store := distantstore.Start(*delay, *trace)
 	defer store.Close()
-	s, err := newSubject(ctx, in, dir, store.StoreURL(), embedded)
+	s, err := newSubject(ctx, env, store.StoreURL(), embedded)
 	defer s.close()
 	if err != nil {
 		return err
@@ -169,8 +170,8 @@ func (s *subject) traceLogs() {
 }
 
 // kafkaFailover measures each fault once, since a start takes long.
-func kafkaFailover(ctx context.Context, in server.Install, dir string) error {
-	nodes, err := server.StartKafkaCluster(ctx, in, dir, 3)
+func kafkaFailover(ctx context.Context, env driver.Env) error {
+	nodes, err := server.StartKafkaCluster(ctx, env.Install, env.Dir, 3)
 	defer func() {
 		for _, n := range nodes {
 			_ = n.Kill()

@@ -15,7 +15,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/tidemark-io/tidemark/interop/server"
+	"github.com/tidemark-io/tidemark/interop/bench/driver"
+	"github.com/tidemark-io/tidemark/interop/proc"
 )
 
 var (
@@ -76,7 +77,7 @@ func (m *meter) takeLatencies() []time.Duration {
 }
 
 // compareKeyed prints a row for each server, number of partitions and load, as soon as it is measured.
-func compareKeyed(ctx context.Context, in server.Install, dir string) error {
+func compareKeyed(ctx context.Context, env driver.Env) error {
 	var counts []int
 	for text := range strings.SplitSeq(*keyedPartitions, ",") {
 		n, err := strconv.Atoi(text)
@@ -94,20 +95,21 @@ func compareKeyed(ctx context.Context, in server.Install, dir string) error {
 	fmt.Println("| server | partitions | load | records/s | CPU a record, µs | cores | p50, ms | p99, ms | reads a record | writes | wake-ups | peak memory of a node, MiB |")
 	fmt.Println("|---|---:|---|---:|---:|---:|---:|---:|---:|---:|---:|---:|")
 	for name := range strings.SplitSeq(*keyed, ",") {
-		if err := measureServer(ctx, in, dir, name, counts, names); err != nil {
+		if err := measureServer(ctx, env, name, counts, names); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
 	}
 	return nil
 }
 
-func measureServer(ctx context.Context, in server.Install, dir, name string, counts []int, loadNames []string) error {
-	dir, err := os.MkdirTemp(dir, name)
+func measureServer(ctx context.Context, env driver.Env, name string, counts []int, loadNames []string) error {
+	dir, err := os.MkdirTemp(env.Dir, name)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
-	t, err := startTarget(ctx, in, dir, name)
+	env.Dir = dir
+	t, err := startTarget(ctx, env, name)
 	defer t.close()
 	if err != nil {
 		return err
@@ -176,7 +178,7 @@ func (t target) measure(ctx context.Context, l load, count int, length time.Dura
 		return nil, nil
 	}
 	time.Sleep(rampUp)
-	if err := forgetPeaks(t.pids); err != nil {
+	if err := proc.ResetPeak(t.pids...); err != nil {
 		return nil, err
 	}
 	log.Printf("measuring values of %d bytes, processes %v", l.valueBytes, t.pids)

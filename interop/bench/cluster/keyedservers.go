@@ -22,22 +22,23 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
+	"github.com/tidemark-io/tidemark/interop/bench/driver"
 	"github.com/tidemark-io/tidemark/interop/cluster"
 	"github.com/tidemark-io/tidemark/interop/server"
 )
 
 // startTarget starts a server that -keyed names. The caller closes it, even after an error.
-func startTarget(ctx context.Context, in server.Install, dir, name string) (target, error) {
+func startTarget(ctx context.Context, env driver.Env, name string) (target, error) {
 	if name == "floor" {
-		return startFloor(dir)
+		return startFloor(env.Dir)
 	}
 	var b brokers
 	var err error
 	switch kind, secured := strings.CutSuffix(name, "-tls"); kind {
 	case "kafka":
-		err = b.startKafka(ctx, in, dir, secured)
+		err = b.startKafka(ctx, env, secured)
 	case "tidemark", "release":
-		err = b.startTidemark(ctx, in, dir, kind == "release", secured)
+		err = b.startTidemark(ctx, env, kind == "release", secured)
 	default:
 		err = errors.New("-keyed knows no such server")
 	}
@@ -64,15 +65,15 @@ func (b *brokers) close() {
 	}
 }
 
-func (b *brokers) startKafka(ctx context.Context, in server.Install, dir string, secured bool) (err error) {
+func (b *brokers) startKafka(ctx context.Context, env driver.Env, secured bool) (err error) {
 	var addrs []string
 	if secured {
 		var trust *tls.Config
-		b.nodes, addrs, trust, err = server.StartKafkaClusterWithTLS(ctx, in, dir, 3)
+		b.nodes, addrs, trust, err = server.StartKafkaClusterWithTLS(ctx, env.Install, env.Dir, 3)
 		b.options = []kgo.Opt{kgo.SeedBrokers(addrs...), kgo.DialTLSConfig(trust)}
 		return err
 	}
-	b.nodes, err = server.StartKafkaCluster(ctx, in, dir, 3)
+	b.nodes, err = server.StartKafkaCluster(ctx, env.Install, env.Dir, 3)
 	for _, n := range b.nodes {
 		addrs = append(addrs, n.Addr())
 	}
@@ -80,15 +81,15 @@ func (b *brokers) startKafka(ctx context.Context, in server.Install, dir string,
 	return err
 }
 
-func (b *brokers) startTidemark(ctx context.Context, in server.Install, dir string, released, secured bool) error {
-	program, err := programOf(in, dir, released)
+func (b *brokers) startTidemark(ctx context.Context, env driver.Env, released, secured bool) error {
+	program, err := programOf(env, released)
 	if err != nil {
 		return err
 	}
 	if secured {
-		return b.startInitialized(ctx, program, dir)
+		return b.startInitialized(ctx, program, env.Dir)
 	}
-	c, err := cluster.New(ctx, cluster.Options{Install: in, Binary: program, Dir: dir, Embedded: true})
+	c, err := cluster.New(ctx, cluster.Options{Install: env.Install, Binary: program, Dir: env.Dir, Embedded: true})
 	for _, n := range c.Nodes {
 		b.nodes = append(b.nodes, n.Server)
 	}
@@ -99,16 +100,16 @@ func (b *brokers) startTidemark(ctx context.Context, in server.Install, dir stri
 	return c.Start(ctx, c.Nodes...)
 }
 
-func programOf(in server.Install, dir string, released bool) (string, error) {
+func programOf(env driver.Env, released bool) (string, error) {
 	if !released {
-		return server.BuildTidemark(in, dir)
+		return env.Binary, nil
 	}
-	releases, err := server.Releases(in)
+	releases, err := server.Releases(env.Install)
 	if err != nil {
 		return "", err
 	}
 	last := releases[len(releases)-1]
-	return last.Binary, last.Build(in)
+	return last.Binary, last.Build(env.Install)
 }
 
 // startInitialized starts the nodes that `cluster init` describes, which have TLS, logins and ACLs.

@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"log"
 	"maps"
-	"os"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -19,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tidemark-io/tidemark/interop/bench/driver"
 	"github.com/tidemark-io/tidemark/interop/cluster"
 	"github.com/tidemark-io/tidemark/interop/server"
 )
@@ -43,42 +43,33 @@ type result struct {
 func main() {
 	flag.Parse()
 	log.SetFlags(log.Lmicroseconds)
-	if err := run(); err != nil {
+	if *floorAddrs != "" {
+		log.Fatal(serveFloor(strings.Split(*floorAddrs, ","), flag.Arg(0)))
+	}
+	if err := driver.With(run); err != nil {
 		log.Fatal(err)
 	}
 }
 
-func run() error {
-	if *floorAddrs != "" {
-		return serveFloor(strings.Split(*floorAddrs, ","), flag.Arg(0))
-	}
+func run(env driver.Env) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 40*time.Minute)
 	defer cancel()
-	in, err := server.Installed()
-	if err != nil {
-		return err
-	}
-	dir, err := os.MkdirTemp("", "tidemark-bench-")
-	if err != nil {
-		return err
-	}
-	defer func() { _ = os.RemoveAll(dir) }()
 	if *keyed != "" {
-		return compareKeyed(ctx, in, dir)
+		return compareKeyed(ctx, env)
 	}
 	switch *etcdPart {
 	case "":
-		return compareWithKafka(ctx, in, dir)
+		return compareWithKafka(ctx, env)
 	case "failover":
-		return compareFailover(ctx, in, dir)
+		return compareFailover(ctx, env)
 	case "elections":
-		return countElections(ctx, in, dir)
+		return countElections(ctx, env)
 	}
 	return fmt.Errorf("-etcd is failover or elections, not %q", *etcdPart)
 }
 
-func compareWithKafka(ctx context.Context, in server.Install, dir string) error {
-	ours, err := tidemark(ctx, in, dir)
+func compareWithKafka(ctx context.Context, env driver.Env) error {
+	ours, err := tidemark(ctx, env)
 	if err != nil {
 		return err
 	}
@@ -90,7 +81,7 @@ func compareWithKafka(ctx context.Context, in server.Install, dir string) error 
 	if !*withKafka {
 		return nil
 	}
-	theirs, err := kafka(ctx, in, dir)
+	theirs, err := kafka(ctx, env)
 	if err != nil {
 		return err
 	}
@@ -99,12 +90,8 @@ func compareWithKafka(ctx context.Context, in server.Install, dir string) error 
 	return nil
 }
 
-func tidemark(ctx context.Context, in server.Install, dir string) (result, error) {
-	program, err := server.BuildTidemark(in, dir)
-	if err != nil {
-		return result{}, err
-	}
-	c, err := cluster.New(ctx, cluster.Options{Install: in, Binary: program, Dir: dir, Embedded: true})
+func tidemark(ctx context.Context, env driver.Env) (result, error) {
+	c, err := cluster.New(ctx, cluster.Options{Install: env.Install, Binary: env.Binary, Dir: env.Dir, Embedded: true})
 	if err != nil {
 		c.Close() // what did start
 		return result{}, err
@@ -117,8 +104,8 @@ func tidemark(ctx context.Context, in server.Install, dir string) (result, error
 	return s.measure(ctx, 0, map[string]*string{"tidemark.flush": new("os")}, nil)
 }
 
-func kafka(ctx context.Context, in server.Install, dir string) (result, error) {
-	nodes, err := server.StartKafkaCluster(ctx, in, dir, 3)
+func kafka(ctx context.Context, env driver.Env) (result, error) {
+	nodes, err := server.StartKafkaCluster(ctx, env.Install, env.Dir, 3)
 	defer func() {
 		for _, n := range nodes {
 			_ = n.Kill()

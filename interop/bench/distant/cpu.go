@@ -4,18 +4,16 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
-	"os"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tidemark-io/tidemark/interop/proc"
 	"github.com/tidemark-io/tidemark/interop/server"
 )
 
-// cpuReads is how often the records are read, since one read takes few ticks of the kernel's clock.
+// cpuReads is how often the records are read, since one read takes little CPU time.
 const cpuReads = 4
 
 func (b *bench) cpuRows() (rows []row) {
@@ -90,33 +88,15 @@ func (b *bench) measureCPU(ctx context.Context, storage string, codec kgo.Compre
 }
 
 func cpuDuring(node *server.Server, work func() error) (time.Duration, error) {
-	before, err := processTime(node.PID())
+	before, err := proc.CPU(node.PID())
 	if err != nil {
 		return 0, err
 	}
 	if err := work(); err != nil {
 		return 0, err
 	}
-	after, err := processTime(node.PID())
+	after, err := proc.CPU(node.PID())
 	return after - before, err
-}
-
-// processTime returns the user and system time of a process. It needs Linux.
-func processTime(pid int) (sum time.Duration, _ error) {
-	const tick = 10 * time.Millisecond
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	if err != nil {
-		return 0, err
-	}
-	afterName := string(stat[strings.LastIndexByte(string(stat), ')')+1:])
-	for _, field := range strings.Fields(afterName)[11:13] {
-		ticks, err := strconv.Atoi(field)
-		if err != nil {
-			return 0, err
-		}
-		sum += time.Duration(ticks) * tick
-	}
-	return sum, nil
 }
 
 // jsonValues returns events of recordBytes each, which compress to about a fifth.

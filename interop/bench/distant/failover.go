@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"log"
 	"math"
-	"os"
 	"sync"
 	"time"
 
@@ -19,19 +18,11 @@ import (
 func (b *bench) failover(ctx context.Context) (string, error) {
 	s := startStore()
 	defer s.Close()
-	dir, err := os.MkdirTemp(b.dir, "cluster")
+	c, err := b.startCluster(ctx, s)
 	if err != nil {
-		return "", err
-	}
-	c, err := cluster.New(ctx, cluster.Options{Install: b.install, Binary: b.binary, Dir: dir, Args: []string{"--store", s.StoreURL()}})
-	if err != nil {
-		c.Close() // what it had started
 		return "", err
 	}
 	defer c.Close()
-	if err := c.Start(ctx, c.Nodes...); err != nil {
-		return "", err
-	}
 	if err := createTopic(ctx, 1, c.Addrs()...); err != nil {
 		return "", err
 	}

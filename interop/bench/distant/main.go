@@ -17,6 +17,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tidemark-io/tidemark/interop/bench/distantstore"
+	"github.com/tidemark-io/tidemark/interop/bench/driver"
+	"github.com/tidemark-io/tidemark/interop/cluster"
 	"github.com/tidemark-io/tidemark/interop/server"
 )
 
@@ -36,11 +38,7 @@ var (
 	trace      = flag.Bool("trace", false, "log the store's requests")
 )
 
-// bench is what all measurements share.
-type bench struct {
-	install     server.Install
-	binary, dir string
-}
+type bench struct{ env driver.Env }
 
 // row is one measurement, which returns its cells.
 type row struct {
@@ -51,28 +49,18 @@ type row struct {
 func main() {
 	flag.Parse()
 	log.SetFlags(log.Lmicroseconds)
-	if err := run(); err != nil {
+	if err := driver.With(run); err != nil {
 		log.Fatal(err)
 	}
 }
 
-func run() error {
+func run(env driver.Env) error {
 	selected, err := regexp.Compile(*only)
 	if err != nil {
 		return err
 	}
-	b := &bench{}
-	if b.install, err = server.Installed(); err != nil {
-		return err
-	}
-	if b.dir, err = os.MkdirTemp("", "tidemark-bench-"); err != nil {
-		return err
-	}
-	defer func() { _ = os.RemoveAll(b.dir) }()
-	if b.binary, err = server.BuildTidemark(b.install, b.dir); err != nil {
-		return err
-	}
-	if err := distantstore.AdmitNodes(b.dir); err != nil {
+	b := &bench{env: env}
+	if err := distantstore.AdmitNodes(b.env.Dir); err != nil {
 		return err
 	}
 	fmt.Printf("| store with %v a request, records of 1 KiB, one partition | p50, ms | p99, ms | MB/s | PUTs a second | $ a GiB |\n", *delay)
@@ -123,15 +111,23 @@ func startStore() *distantstore.Store { return distantstore.Start(*delay, *trace
 
 // startNode starts a server on an empty bucket. The caller kills it.
 func (b *bench) startNode(ctx context.Context, s *distantstore.Store, args ...string) (*server.Server, error) {
-	dir, err := os.MkdirTemp(b.dir, "node")
+	return b.env.StartTidemark(ctx, append([]string{"--store", s.StoreURL()}, args...)...)
+}
+
+// startCluster starts three nodes on an empty bucket. The caller closes them.
+func (b *bench) startCluster(ctx context.Context, s *distantstore.Store, args ...string) (*cluster.Cluster, error) {
+	dir, err := os.MkdirTemp(b.env.Dir, "cluster")
 	if err != nil {
 		return nil, err
 	}
-	node, err := server.NewTidemark(server.TidemarkOptions{Dir: dir, Binary: b.binary, Args: append([]string{"--store", s.StoreURL()}, args...)})
-	if err != nil {
-		return nil, err
+	c, err := cluster.New(ctx, cluster.Options{Install: b.env.Install, Binary: b.env.Binary, Dir: dir, Args: append([]string{"--store", s.StoreURL()}, args...)})
+	if err == nil {
+		err = c.Start(ctx, c.Nodes...)
 	}
-	return node, node.Start(ctx)
+	if err != nil {
+		c.Close() // what it had started
+	}
+	return c, err
 }
 
 // createTopic returns once the object topic has taken a record, which has no value.

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"os"
 	"slices"
 	"time"
 
@@ -91,21 +90,11 @@ func (b *bench) transactions(ctx context.Context) (string, error) {
 func (b *bench) coordinatorFailover(ctx context.Context) (string, error) {
 	s := startStore()
 	defer s.Close()
-	dir, err := os.MkdirTemp(b.dir, "cluster")
+	nodes, err := b.startCluster(ctx, s, withoutDisks...)
 	if err != nil {
-		return "", err
-	}
-	nodes, err := cluster.New(ctx, cluster.Options{
-		Install: b.install, Binary: b.binary, Dir: dir, Args: append([]string{"--store", s.StoreURL()}, withoutDisks...),
-	})
-	if err != nil {
-		nodes.Close()
 		return "", err
 	}
 	defer nodes.Close()
-	if err := nodes.Start(ctx, nodes.Nodes...); err != nil {
-		return "", err
-	}
 	c, victim, err := copierOnOneNode(ctx, nodes)
 	if err != nil {
 		return "", err

@@ -55,7 +55,7 @@ func franz(rate int, options ...kgo.Opt) writeFunc {
 
 func (b *bench) python(client string, rate int) writeFunc {
 	return func(ctx context.Context, node *server.Server) error {
-		return runUntilDone(ctx, b.install.Python("distant_writer.py", client, node.Addr(), node.FlightAddr(), name, strconv.Itoa(rate)))
+		return runUntilDone(ctx, b.env.Install.Python("distant_writer.py", client, node.Addr(), node.FlightAddr(), name, strconv.Itoa(rate)))
 	}
 }
 
@@ -65,7 +65,7 @@ func (b *bench) java(rate int, more ...string) writeFunc {
 			"--bootstrap-server", node.Addr(), "--topic", name, "--num-records", strconv.Itoa(math.MaxInt32),
 			"--record-size", strconv.Itoa(recordBytes), "--throughput", strconv.Itoa(rate),
 		}
-		return runUntilDone(ctx, b.install.Java("org.apache.kafka.tools.ProducerPerformance", append(args, more...)...))
+		return runUntilDone(ctx, b.env.Install.Java("org.apache.kafka.tools.ProducerPerformance", append(args, more...)...))
 	}
 }
 

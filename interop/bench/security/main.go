@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tidemark-io/tidemark/interop/bench/driver"
 	"github.com/tidemark-io/tidemark/interop/server"
 )
 
@@ -28,30 +29,20 @@ var (
 
 func main() {
 	flag.Parse()
-	if err := run(context.Background()); err != nil {
+	if err := driver.With(run); err != nil {
 		log.Fatal(err)
 	}
 }
 
 type bench struct {
-	install     server.Install
-	dir, binary string
-	ours        *server.Secured
+	env  driver.Env
+	ours *server.Secured
 }
 
-func run(ctx context.Context) (err error) {
-	var b bench
-	if b.install, err = server.Installed(); err != nil {
-		return err
-	}
-	if b.dir, err = os.MkdirTemp("", "tidemark-bench-"); err != nil {
-		return err
-	}
-	defer func() { _ = os.RemoveAll(b.dir) }()
-	if b.binary, err = server.BuildTidemark(b.install, b.dir); err != nil {
-		return err
-	}
-	if b.ours, err = server.StartSecuredTidemark(ctx, b.binary, b.dir, "--topic-default", "tidemark.flush=os"); err != nil {
+func run(env driver.Env) (err error) {
+	ctx := context.Background()
+	b := bench{env: env}
+	if b.ours, err = server.StartSecuredTidemark(ctx, b.env.Binary, b.env.Dir, "--topic-default", "tidemark.flush=os"); err != nil {
 		return err
 	}
 	defer func() { _ = b.ours.Kill() }()
@@ -74,7 +65,7 @@ func run(ctx context.Context) (err error) {
 const allowBench = "acl allow bench all --topic bench-*"
 
 func (b *bench) administer(s *server.Secured, command string) error {
-	out, err := exec.Command(b.binary, append(strings.Fields(command), "--server", s.Addr())...).CombinedOutput()
+	out, err := exec.Command(b.env.Binary, append(strings.Fields(command), "--server", s.Addr())...).CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("%w: %s", err, out)
 	}
@@ -115,11 +106,11 @@ func compare(what string, skip, rounds int, sides ...func() (sample, error)) err
 }
 
 func (b *bench) tls(ctx context.Context) error {
-	dir := filepath.Join(b.dir, "kafka")
+	dir := filepath.Join(b.env.Dir, "kafka")
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return err
 	}
-	kafka, err := server.StartSecuredKafka(ctx, b.install, dir)
+	kafka, err := server.StartSecuredKafka(ctx, b.env.Install, dir)
 	if err != nil {
 		return err
 	}
@@ -140,11 +131,11 @@ func (b *bench) acls(ctx context.Context) error {
 	}
 	var sides []func() (sample, error)
 	for _, rules := range []string{"acl allow bench write" + topics.String(), allowBench} {
-		dir, err := os.MkdirTemp(b.dir, "acls")
+		dir, err := os.MkdirTemp(b.env.Dir, "acls")
 		if err != nil {
 			return err
 		}
-		s, err := server.StartSecuredTidemark(ctx, b.binary, dir, "--topic-default", "tidemark.flush=os")
+		s, err := server.StartSecuredTidemark(ctx, b.env.Binary, dir, "--topic-default", "tidemark.flush=os")
 		if err != nil {
 			return err
 		}

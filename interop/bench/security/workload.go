@@ -4,14 +4,12 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"fmt"
-	"os"
-	"path/filepath"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tidemark-io/tidemark/interop/proc"
 	"github.com/tidemark-io/tidemark/interop/server"
 )
 
@@ -51,40 +49,35 @@ func (w workload) run(ctx context.Context, s *server.Secured) (result sample, er
 	if err := client.ProduceSync(ctx, &kgo.Record{Value: value}).FirstErr(); err != nil { // waits for the leader
 		return result, err
 	}
-	result[produceRate], result[produceEfficiency] = w.measure(s, func() {
+	result[produceRate], result[produceEfficiency], err = w.measure(s, func() error {
 		failed := kgo.AbortingFirstErrPromise(client)
 		for range w.records {
 			client.Produce(ctx, &kgo.Record{Value: value}, failed.Promise())
 		}
-		err = failed.Err()
+		return failed.Err()
 	})
+	if err != nil {
+		return result, err
+	}
 	client.AddConsumeTopics(topic)
 	first := client.PollRecords(ctx, 1).Err()
-	result[consumeRate], result[consumeEfficiency] = w.measure(s, func() {
+	result[consumeRate], result[consumeEfficiency], err = w.measure(s, func() (err error) {
 		for n := 0; n < w.records && err == nil; {
 			fetches := client.PollFetches(ctx)
 			n, err = n+fetches.NumRecords(), fetches.Err()
 		}
+		return err
 	})
 	_, deleted := admin.DeleteTopic(ctx, topic)
 	return result, errors.Join(err, first, deleted)
 }
 
-func (w workload) measure(s *server.Secured, work func()) (perSecond, perCPUSecond float64) {
-	cpu, began := cpuTime(s.PID()), time.Now()
-	work()
+func (w workload) measure(s *server.Secured, work func() error) (perSecond, perCPUSecond float64, _ error) {
+	before, beforeErr := proc.CPU(s.PID())
+	began := time.Now()
+	err := work()
+	seconds := time.Since(began).Seconds()
+	after, afterErr := proc.CPU(s.PID())
 	mib := float64(w.records-w.uncounted) / (1 << 10)
-	return mib / time.Since(began).Seconds(), mib / (cpuTime(s.PID()) - cpu).Seconds()
-}
-
-// cpuTime sums the threads' scheduler statistics, because the ticks of /proc/PID/stat are too coarse for a difference of 3%.
-func cpuTime(pid int) (total time.Duration) {
-	files, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", pid))
-	for _, file := range files {
-		var running time.Duration
-		text, _ := os.ReadFile(file) // the thread may have ended
-		_, _ = fmt.Sscan(string(text), &running)
-		total += running
-	}
-	return total
+	return mib / seconds, mib / (after - before).Seconds(), errors.Join(err, beforeErr, afterErr)
 }

@@ -8,7 +8,6 @@ import (
 	"flag"
 	"fmt"
 	"log"
-	"os"
 	"path/filepath"
 	"slices"
 	"sync/atomic"
@@ -20,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/tidemark-io/tidemark/interop/bench/driver"
 	"github.com/tidemark-io/tidemark/interop/server"
 )
 
@@ -35,41 +35,30 @@ const topic = "jobs"
 
 func main() {
 	flag.Parse()
-	if err := run(); err != nil {
+	if err := driver.With(run); err != nil {
 		log.Fatal(err)
 	}
 }
 
-func prepare(dir string) (servers [2]*server.Server, err error) {
-	install, err := server.Installed()
-	if err != nil {
-		return servers, err
-	}
-	ours := server.TidemarkOptions{Dir: filepath.Join(dir, "ours"), Args: []string{"--topic-default", "tidemark.flush=os"}}
-	kafka := server.KafkaOptions{Dir: dir, Heap: "1g", Settings: map[string]string{
+func prepare(env driver.Env) (servers [2]*server.Server, err error) {
+	ours := server.TidemarkOptions{Dir: filepath.Join(env.Dir, "ours"), Binary: env.Binary, Args: []string{"--topic-default", "tidemark.flush=os"}}
+	kafka := server.KafkaOptions{Dir: env.Dir, Heap: "1g", Settings: map[string]string{
 		"group.share.heartbeat.interval.ms": "200", "group.share.min.heartbeat.interval.ms": "200", // Kafka assigns in a later heartbeat
 	}}
 	if *synced {
 		ours.Args, kafka.Settings["log.flush.interval.messages"] = nil, "1"
 	}
-	if ours.Binary, err = server.BuildTidemark(install, dir); err == nil {
-		servers[0], err = server.NewTidemark(ours)
-	}
+	servers[0], err = server.NewTidemark(ours)
 	if err == nil {
-		servers[1], err = server.NewKafka(install, kafka)
+		servers[1], err = server.NewKafka(env.Install, kafka)
 	}
 	return servers, err
 }
 
-func run() error {
+func run(env driver.Env) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Minute)
 	defer cancel()
-	dir, err := os.MkdirTemp("", "tidemark-bench-")
-	if err != nil {
-		return err
-	}
-	defer func() { _ = os.RemoveAll(dir) }()
-	servers, err := prepare(dir)
+	servers, err := prepare(env)
 	if err != nil {
 		return err
 	}

@@ -36,7 +36,7 @@ func main() {
 	flag.StringVar(&o.dir, "dir", os.TempDir(), "where the stores put their data")
 	flag.StringVar(&o.output, "output", "", "Markdown file whose table between the bench:streams markers is replaced")
 	flag.Parse()
-	o.command = fmt.Sprintf("bench/streams.sh -stores %s -phase %v -lone %d -bytes %d", o.stores, o.phase, o.lone, o.bytes)
+	o.command = fmt.Sprintf("go -C interop run ./bench/streams -stores %s -phase %v -lone %d -bytes %d", o.stores, o.phase, o.lone, o.bytes)
 	if o.only != "" {
 		o.command += " -only " + o.only
 	}

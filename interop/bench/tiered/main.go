@@ -14,7 +14,6 @@ import (
 	"net"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"runtime"
 	"slices"
 	"strconv"
@@ -27,6 +26,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/interop/bench/driver"
 	"github.com/tidemark-io/tidemark/interop/server"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/objstore/cloud"
@@ -42,28 +42,15 @@ func main() {
 	size := flag.Int64("mib", 2048, "size of the topic in MiB")
 	rounds := flag.Int("rounds", 9, "measurements of each kind; the median counts")
 	flag.Parse()
-	if err := run(*size<<20/recordBytes, max(*rounds, 1)); err != nil {
+	if err := driver.With(func(env driver.Env) error { return run(env, *size<<20/recordBytes, max(*rounds, 1)) }); err != nil {
 		log.Fatal(err)
 	}
 }
 
-func run(records int64, rounds int) error {
+func run(env driver.Env, records int64, rounds int) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Minute)
 	defer cancel()
-	in, err := server.Installed()
-	if err != nil {
-		return err
-	}
-	dir, err := os.MkdirTemp("", "tidemark-tiered-")
-	if err != nil {
-		return err
-	}
-	defer func() { _ = os.RemoveAll(dir) }()
-	program, err := server.BuildTidemark(in, dir)
-	if err != nil {
-		return err
-	}
-	s3, err := server.NewSeaweed(in, dir)
+	s3, err := server.NewSeaweed(env.Install, env.Dir)
 	if err != nil {
 		return err
 	}
@@ -79,15 +66,11 @@ func run(records int64, rounds int) error {
 	if err != nil {
 		return err
 	}
-	node, err := server.NewTidemark(server.TidemarkOptions{Dir: filepath.Join(dir, "node"), Binary: program,
-		Args: []string{"--store", bucket, "--remote.log.manager.task.interval.ms", "500"}})
+	node, err := env.StartTidemark(ctx, "--store", bucket, "--remote.log.manager.task.interval.ms", "500")
 	if err != nil {
 		return err
 	}
 	defer func() { _ = node.Kill() }()
-	if err := node.Start(ctx); err != nil {
-		return err
-	}
 	if err := fill(ctx, node.Addr(), records); err != nil {
 		return err
 	}
