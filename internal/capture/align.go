@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -27,18 +28,26 @@ func isRefusal(err error) bool {
 	return kind == tableservice.Invalid || kind == tableservice.Exists || kind == tableservice.Precondition
 }
 
+// aligner gives tables the shapes of their sources. It has no state, and changes only the table that it is given, so it may run for
+// several at once while the session's goroutine waits.
+type aligner struct {
+	o        *Options
+	def      *definition
+	log      *slog.Logger
+	progress *progress // for the ids under which targets write
+}
+
 // align creates, alters or rebuilds a table so that it has a shape, and binds the session to it. A table that cannot have it is stopped.
-// It changes only t, so it may run for several tables at once.
-func (s *session) align(ctx context.Context, t *table, next *shape) error {
+func (al *aligner) align(ctx context.Context, t *table, next *shape) error {
 	t.isDirty = true
-	stored, err := s.alignTable(ctx, t, next)
+	stored, err := al.alignTable(ctx, t, next)
 	switch {
 	case errors.Is(err, errRebuilding), errors.Is(err, meta.ConfigConflict):
 		t.repairAll(errRebuilding.Error())
 		t.target = nil
 		return nil
 	case isRefusal(err):
-		s.stopUntilNextCheck(t, tableservice.Message(err))
+		t.stopUntilNextCheck(al.log, tableservice.Message(err))
 		return nil
 	case err != nil:
 		return fmt.Errorf("table %q: %w", t.Name, err)
@@ -53,8 +62,8 @@ func (s *session) align(ctx context.Context, t *table, next *shape) error {
 	isSame = isSame && t.Shape.Source.OID == next.Source.OID // a layout has the numbers of the source's columns
 	if !isSame {
 		t.target = &target{
-			layout: newLayout(next, stored.Newest().Schema, s.def.SoftDeletes),
-			tables: s.o.Tables, catalog: s.o.Catalog, table: stored, log: s.log, source: s.progress.Source, lease: s.progress.Lease,
+			layout: newLayout(next, stored.Newest().Schema, al.def.SoftDeletes),
+			tables: al.o.Tables, catalog: al.o.Catalog, table: stored, log: al.log, source: al.progress.Source, lease: al.progress.Lease,
 		}
 	}
 	t.Shape = next
@@ -65,10 +74,10 @@ func (s *session) align(ctx context.Context, t *table, next *shape) error {
 }
 
 // alignTable returns the table to write to. That is a staged one if the change would touch stored values.
-func (s *session) alignTable(ctx context.Context, t *table, next *shape) (*tablecatalog.Table, error) {
-	stored, err := s.o.Catalog.Table(t.Name)
+func (al *aligner) alignTable(ctx context.Context, t *table, next *shape) (*tablecatalog.Table, error) {
+	stored, err := al.o.Catalog.Table(t.Name)
 	if errors.Is(err, tablecatalog.ErrNotFound) {
-		return s.createTable(ctx, t, next)
+		return al.createTable(ctx, t, next)
 	}
 	if err != nil {
 		return nil, err
@@ -85,23 +94,23 @@ func (s *session) alignTable(ctx context.Context, t *table, next *shape) (*table
 	if isKnown && have.Shape.Source.OID == next.Source.OID {
 		renames = columnRenames(have.Shape, next)
 	}
-	alteration, err := alterationFor(stored.Newest().Schema, next.fields(s.def.SoftDeletes), have.Shape, renames)
+	alteration, err := alterationFor(stored.Newest().Schema, next.fields(al.def.SoftDeletes), have.Shape, renames)
 	if err != nil {
 		return nil, err
 	}
 	reshape := reshapeFor(stored, alteration, next)
-	rebuilds := s.o.Rebuilds
+	rebuilds := al.o.Rebuilds
 	staged := rebuilds.Staged(stored.ID)
-	added, goesOn := t.addedToStaged(staged, next, s.def.SoftDeletes)
+	added, goesOn := t.addedToStaged(staged, next, al.def.SoftDeletes)
 	isAsPlanned := staged != nil && rebuilds.HasShape(stored.ID, reshape) && t.TableID != staged.ID
 	if !goesOn && !isAsPlanned {
-		if err := s.abandonRebuild(ctx, stored); err != nil {
+		if err := al.abandonRebuild(ctx, stored); err != nil {
 			return nil, err
 		}
 		changesHashes := next.Source.IsMultiset() && len(alteration.Drop) > 0
 		canAdd := addsOnlyNulls(alteration, have.Shape, next) || (isKnown && t.takesValuesInPlace())
 		if hasKey(stored, next) && canAdd && !changesHashes {
-			altered, err := s.alterColumns(ctx, stored, alteration)
+			altered, err := al.alterColumns(ctx, stored, alteration)
 			if err == nil && (!isKnown || t.Former != nil) {
 				t.Former = nil
 				t.repairAll("the table was rebuilt or altered")
@@ -110,7 +119,7 @@ func (s *session) alignTable(ctx context.Context, t *table, next *shape) (*table
 				return altered, err
 			}
 		}
-		if err := s.startRebuild(ctx, t.Name, reshape); err != nil {
+		if err := al.startRebuild(ctx, t.Name, reshape); err != nil {
 			return nil, err
 		}
 	}
@@ -118,19 +127,19 @@ func (s *session) alignTable(ctx context.Context, t *table, next *shape) (*table
 	if !isKnown {
 		t.refill = nil
 	}
-	return s.stagedTable(ctx, t, added)
+	return al.stagedTable(ctx, t, added)
 }
 
 // createTable starts the first copy. That needs no sweep, since the table has no other rows than those of the stream.
-func (s *session) createTable(ctx context.Context, t *table, next *shape) (*tablecatalog.Table, error) {
-	options := protocol.Options{Buckets: s.def.Buckets, Lake: s.def.Lake, PrimaryKey: namesOf(next.key()), BucketKey: next.bucketKey()}
-	body := protocol.CreateTable{Named: protocol.Named{Name: t.Name}, Schema: schemaOf(next.fields(s.def.SoftDeletes)), Options: options}
-	if _, err := s.o.Tables.DDL.CreateTable(ctx, body); err != nil {
+func (al *aligner) createTable(ctx context.Context, t *table, next *shape) (*tablecatalog.Table, error) {
+	options := protocol.Options{Buckets: al.def.Buckets, Lake: al.def.Lake, PrimaryKey: namesOf(next.key()), BucketKey: next.bucketKey()}
+	body := protocol.CreateTable{Named: protocol.Named{Name: t.Name}, Schema: schemaOf(next.fields(al.def.SoftDeletes)), Options: options}
+	if _, err := al.o.Tables.DDL.CreateTable(ctx, body); err != nil {
 		return nil, err
 	}
 	t.Former = nil
 	t.startCopy()
-	return s.o.Catalog.Table(t.Name)
+	return al.o.Catalog.Table(t.Name)
 }
 
 func schemaOf(fields []arrow.Field) protocol.Schema {
@@ -206,12 +215,12 @@ func alterationFor(schema *arrow.Schema, wanted []arrow.Field, before *shape, re
 }
 
 // alterColumns makes one version of the schema, or none. The table service refuses what would change a stored value.
-func (s *session) alterColumns(ctx context.Context, stored *tablecatalog.Table, a protocol.Alteration) (*tablecatalog.Table, error) {
+func (al *aligner) alterColumns(ctx context.Context, stored *tablecatalog.Table, a protocol.Alteration) (*tablecatalog.Table, error) {
 	if len(a.Drop)+len(a.Rename) == 0 && a.Widen.Schema == nil && a.Add.Schema == nil {
 		return stored, nil
 	}
-	if _, err := s.o.Tables.DDL.AlterTable(ctx, protocol.AlterTable{Named: protocol.Named{Name: stored.Name}, Alteration: a}); err != nil {
+	if _, err := al.o.Tables.DDL.AlterTable(ctx, protocol.AlterTable{Named: protocol.Named{Name: stored.Name}, Alteration: a}); err != nil {
 		return nil, err
 	}
-	return s.o.Catalog.ByID(stored.ID)
+	return al.o.Catalog.ByID(stored.ID)
 }

@@ -117,7 +117,7 @@ func TestAChunkTakesTheChangesThatItsSnapshotMissed(t *testing.T) {
 }
 
 func TestAStoredChangeOfAnotherTransactionShowsARestore(t *testing.T) {
-	f := follower{sum: commit{LSN: 1}.checksum(), ahead: map[int64]uint32{1: commit{LSN: 1}.checksum(), 2: commit{LSN: 1, Xid: 9}.checksum()}}
+	f := streamPosition{sum: commit{LSN: 1}.checksum(), ahead: map[int64]uint32{1: commit{LSN: 1}.checksum(), 2: commit{LSN: 1, Xid: 9}.checksum()}}
 	require.NoError(t, f.count())
 	require.ErrorIs(t, f.count(), errRestored)
 }

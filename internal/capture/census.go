@@ -41,11 +41,11 @@ type census struct {
 // difference counts the rows of one hash that the snapshot did not see.
 type difference struct{ inserted, deleted int64 }
 
-func (s *session) newCensus(ctx context.Context, l *layout, after string) *census {
+func (pl *planner) newCensus(ctx context.Context, l *layout, after string) *census {
 	c := &census{layout: l, after: after, changed: map[string]difference{}}
-	c.sorted = rowSort{dir: s.o.SortDir, memoryBytes: sortMemoryBytes, reserveBytes: sortReserveBytes}
+	c.sorted = rowSort{dir: pl.o.SortDir, memoryBytes: sortMemoryBytes, reserveBytes: sortReserveBytes}
 	c.ctx, c.cancel = context.WithCancel(ctx)
-	s.background.Go(func() {
+	pl.background.Go(func() {
 		<-c.ctx.Done()
 		c.mu.Lock()
 		defer c.mu.Unlock()
@@ -251,7 +251,7 @@ func (r *repair) stopCensus() {
 }
 
 // planCensus prepares the next reading of a multiset, for which all passes are the same.
-func (s *session) planCensus(ctx context.Context, r *reading) {
+func (pl *planner) planCensus(ctx context.Context, r *reading) {
 	t, work := r.table, r.repair
 	if work.census != nil && work.census.layout != r.layout {
 		work.stopCensus()
@@ -259,7 +259,7 @@ func (s *session) planCensus(ctx context.Context, r *reading) {
 	c := work.census
 	if c != nil {
 		r.census = c
-		limit := s.throttled(maxChunkRows)
+		limit := pl.throttled(maxChunkRows)
 		r.read = func(context.Context, *pgsource.Conn) (*chunk, error) { return c.next(limit) }
 		r.advance = func(_ context.Context, w *tableWrite) error {
 			c.update(w.chunk.groups)
@@ -276,23 +276,23 @@ func (s *session) planCensus(ctx context.Context, r *reading) {
 	if work.Passes[0].After != nil {
 		after = work.Passes[0].After[0]
 	}
-	c = s.newCensus(ctx, r.layout, after)
+	c = pl.newCensus(ctx, r.layout, after)
 	work.census = c
 	r.census = c
-	s.closeIdleReaders(1)
+	pl.readers.closeIdle(1)
 	// A standby's snapshot does not tell which transactions it shows.
-	address, query := s.servers.Primary, s.queryOf(t)
+	address, query := pl.conns.servers.Primary, pl.queryOf(t)
 	query.KeepsLock = work.wasInterrupted
 	r.read = func(context.Context, *pgsource.Conn) (*chunk, error) {
 		return &chunk{layout: r.layout}, c.open(address, query)
 	}
 	r.advance = func(ctx context.Context, _ *tableWrite) error {
-		if err := s.drain(ctx); err != nil || !r.isCurrent() {
+		if err := pl.rounds.drain(ctx); err != nil || !r.isCurrent() {
 			return err
 		}
 		target := t.target
 		for bucket := range target.table.Buckets {
-			c.buckets = append(c.buckets, s.startSweep(c.ctx, 1, func(ctx context.Context, _ int32, visit func([]string) error) error {
+			c.buckets = append(c.buckets, pl.startSweep(c.ctx, 1, func(ctx context.Context, _ int32, visit func([]string) error) error {
 				return target.scanKeys(ctx, bucket, visit)
 			}))
 		}

@@ -5,7 +5,6 @@ import (
 	"maps"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/jackc/pglogrepl"
@@ -20,20 +19,22 @@ import (
 // unsent stands for a large value that an update has left alone.
 const unsent = "(unsent)"
 
-// streaming returns a session without connections, whose stream has described the table orders with some columns.
-func streaming(columns ...string) (*session, *table) {
+func unconnected() *session {
+	def := &definition{CaptureSpec: protocol.CaptureSpec{Name: "shop"}}
+	return newSession(&worker{service: &Service{}, def: def, log: slog.New(slog.DiscardHandler)}, selection{})
+}
+
+// streaming returns a follower without connections, whose stream has described the table orders with some columns.
+func streaming(columns ...string) (*follower, *table) {
 	t := following(orders())
 	t.target = &target{layout: newLayout(t.Shape, arrow.NewSchema(t.Shape.fields(false), nil), false), table: &tablecatalog.Table{Table: &meta.Table{Buckets: 1}}}
 	message := &pglogrepl.RelationMessage{RelationID: 1}
 	for _, name := range columns {
 		message.Columns = append(message.Columns, &pglogrepl.RelationMessageColumn{Name: name, Flags: 1})
 	}
-	s := &session{
-		def: &definition{CaptureSpec: protocol.CaptureSpec{Name: "shop"}}, log: slog.New(slog.DiscardHandler),
-		byRelation: map[uint32][]*table{1: {t}}, readTimer: time.NewTimer(time.Hour),
-	}
-	s.relations = map[uint32]*relation{1: {message: message, xid: 5}}
-	s.rounds.next = map[*table]*tableWrite{}
+	s := unconnected().follower
+	s.tables.byRelation = map[uint32][]*table{1: {t}}
+	s.relations[1] = &relation{message: message, xid: 5}
 	return s, t
 }
 
@@ -135,20 +136,22 @@ func TestAValueThatDoesNotFitStopsItsTableButNotTheSession(t *testing.T) {
 
 func TestAStreamMustBeginWithTheVeryAnchor(t *testing.T) {
 	s, _ := streaming()
-	s.progress.Anchor.Commit = commit{LSN: 1, Xid: 2, TimeMicros: 3}
-	s.expectsAnchor = true
+	saved := commit{LSN: 1, Xid: 2, TimeMicros: 3}
+	s.position.resume(&progress{Anchor: anchor{Commit: saved}})
 	for _, other := range []commit{{LSN: 9, Xid: 2, TimeMicros: 3}, {LSN: 1, Xid: 9, TimeMicros: 3}, {LSN: 1, Xid: 2, TimeMicros: 9}} {
-		require.ErrorIs(t, s.handleBegin(other), errRestored)
+		require.ErrorIs(t, s.position.begin(other), errRestored)
 	}
-	require.NoError(t, s.handleBegin(s.progress.Anchor.Commit))
+	require.NoError(t, s.position.begin(saved))
 	require.NoError(t, s.handle(t.Context(), []byte{byte(pglogrepl.MessageTypeInsert)}))
-	require.Zero(t, s.sequence, "the anchor's changes are stored already")
+	require.Zero(t, s.position.sequence, "the anchor's changes are stored already")
 	require.NoError(t, s.handleCommit(t.Context()))
-	require.True(t, s.hasAnchor)
+	require.True(t, s.position.hasAnchor)
 }
 
 func TestAStoredChangeThatHasNotRecurredByTheFirstMarkerShowsARestore(t *testing.T) {
-	s := &session{firstMarker: "first", follower: follower{hasAnchor: true, marker: "first", ahead: map[int64]uint32{9: 1}}}
+	s := unconnected().follower
+	*s.position = streamPosition{hasAnchor: true, ahead: map[int64]uint32{9: 1}}
+	s.markers.first, s.marker = "first", "first"
 	require.ErrorIs(t, s.handleCommit(t.Context()), errRestored)
 }
 

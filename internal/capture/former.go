@@ -170,13 +170,13 @@ func (c *conversion) refuse(former []byte, column string) error {
 }
 
 // nextFormerRows returns up to n further rows of the table that a rebuild replaces, and none at the end or without a rebuild.
-func (s *session) nextFormerRows(ctx context.Context, t *table, n int) ([]string, error) {
+func (pl *planner) nextFormerRows(ctx context.Context, t *table, n int) ([]string, error) {
 	work := t.Repair
 	if t.Former == nil || work.Kind != copying {
 		return nil, nil
 	}
 	if work.conversion == nil || work.conversion.to != t.target.layout {
-		former, err := s.o.Catalog.ByID(t.Former.TableID)
+		former, err := pl.o.Catalog.ByID(t.Former.TableID)
 		if err != nil {
 			return nil, fmt.Errorf("reading the rows of table %q: %w", t.Name, err)
 		}
@@ -190,8 +190,8 @@ func (s *session) nextFormerRows(ctx context.Context, t *table, n int) ([]string
 		if work.isRefilling() {
 			work.Rows = 0
 		}
-		work.formerRows = s.startSweep(ctx, former.Buckets, func(ctx context.Context, bucket int32, visit func([]string) error) error {
-			return scanRows(ctx, s.o.Tables, former, bucket, visit)
+		work.formerRows = pl.startSweep(ctx, former.Buckets, func(ctx context.Context, bucket int32, visit func([]string) error) error {
+			return scanRows(ctx, pl.o.Tables, former, bucket, protocol.Scan{}, visit)
 		})
 	}
 	rows, err := work.formerRows.peekBatch(n)
@@ -223,15 +223,13 @@ func (t *table) conversionOf(former *tablecatalog.Table) *conversion {
 	return c
 }
 
-func scanRows(ctx context.Context, tables *tableservice.Service, t *tablecatalog.Table, bucket int32, visit func(rows []string) error) error {
-	ticket := protocol.Scan{
-		Op: protocol.OpScan, Bucket: protocol.Bucket{Table: uint64(t.ID), Bucket: bucket}, Snapshot: t.Keyed(), MaxBytes: -1, SchemaID: new(t.Newest().ID),
-	}
-	return scanCells(ctx, tables, ticket, visit)
-}
-
-// scanCells visits the rows of a scan as cells, a batch at a time.
-func scanCells(ctx context.Context, tables *tableservice.Service, ticket protocol.Scan, visit func(rows []string) error) error {
+// scanRows visits the rows of a bucket as cells, a batch at a time. ticket may have columns and a filter.
+func scanRows(ctx context.Context, tables *tableservice.Service, t *tablecatalog.Table, bucket int32, ticket protocol.Scan, visit func(rows []string) error) error {
+	ticket.Op = protocol.OpScan
+	ticket.Bucket = protocol.Bucket{Table: uint64(t.ID), Bucket: bucket}
+	ticket.Snapshot = t.Keyed()
+	ticket.MaxBytes = -1
+	ticket.SchemaID = new(t.Newest().ID)
 	return rowscan.Bucket(ctx, tables, ticket, nil, func(batch arrow.RecordBatch, _ tableservice.Batch) (bool, error) {
 		if batch.NumRows() == 0 {
 			return true, nil

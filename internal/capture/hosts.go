@@ -82,13 +82,13 @@ func (w *worker) watchOtherHosts(ctx context.Context) error {
 }
 
 // noteTimeline notices a failover behind an address with one host, at which the former primary cannot be reached any more.
-func (s *session) noteTimeline() {
+func (s *progressStore) noteTimeline(c *connections) {
 	p := &s.progress
-	endpoint := s.servers.Stream.Endpoint()
-	if s.address.IsPlain() && p.Endpoint == endpoint && p.Timeline != s.system.Timeline {
+	endpoint := c.servers.Stream.Endpoint()
+	if c.address.IsPlain() && p.Endpoint == endpoint && p.Timeline != c.system.Timeline {
 		p.FailedOverIn = s.def.Generation
 		s.log.Warn("the former primary of a capture may have its slot", "advice", failoverText(s.def))
 	}
 	p.Endpoint = endpoint
-	p.Timeline = s.system.Timeline
+	p.Timeline = c.system.Timeline
 }

@@ -32,25 +32,25 @@ func (t *table) noteLabel(enum uint32, label []byte, xid uint32) {
 }
 
 // checkLabels must directly follow a check of the catalog.
-func (s *session) checkLabels(ctx context.Context) error {
-	for _, t := range s.tables {
+func (w *catalogWatcher) checkLabels(ctx context.Context) error {
+	for _, t := range w.tables.byName {
 		if t.labels == nil {
 			continue
 		}
-		now, err := s.control.Snapshot(ctx)
+		now, err := w.conns.control.Snapshot(ctx)
 		if err == nil {
-			s.repairRenamedLabels(now.Sees)
+			w.tables.repairRenamedLabels(now.Sees)
 		}
 		return err
 	}
 	return nil
 }
 
-func (s *session) repairRenamedLabels(isVisible func(xid uint32) bool) {
-	for _, t := range s.tables {
+func (s *tableSet) repairRenamedLabels(isVisible func(xid uint32) bool) {
+	for _, t := range s.byName {
 		if t.target != nil && t.labels.hasRenamed(t.Shape.Source, isVisible) {
 			t.repairSome("a label of an enum was renamed", allPasses()...)
-			s.readTimer.Reset(0)
+			s.timers.readAfter(0)
 		}
 		t.labels = nil
 	}

@@ -44,42 +44,6 @@ func (l *layout) withNumber(row []byte, number int64) []byte {
 	return row
 }
 
-// convertMultiset is [session.convert] for a multiset. An update that changes no captured value has no changes.
-func (s *session) convertMultiset(r *mapping, row *pgsource.RowChange) (changes [2]change, n int, err error) {
-	l := r.layout
-	if len(row.New) > 0 {
-		if err := s.hashTexts(r, row); err != nil {
-			return changes, 0, err
-		}
-		if err := s.convertTexts(l); err != nil {
-			return changes, 0, err
-		}
-		changes[0].row = s.memory.copy(s.scratch)
-		n++
-	}
-	if len(row.Old) == 0 {
-		return changes, n, nil
-	}
-	if err := s.hashTexts(r, &pgsource.RowChange{New: row.Old}); err != nil {
-		return changes, 0, err
-	}
-	key := multisetKey(string(s.texts[l.key[0]]), 0)
-	if n > 0 && key == l.keyOf(changes[0].row) {
-		return changes, 0, nil
-	}
-	changes[n] = l.deletion(key, s.point().timeMs)
-	return changes, n + 1, nil
-}
-
-// hashTexts puts the new values and their hash into texts.
-func (s *session) hashTexts(r *mapping, row *pgsource.RowChange) error {
-	if omitted := s.collectTexts(r, row); omitted != nil {
-		return errNoKey
-	}
-	r.layout.setHash(s.texts, &s.hash)
-	return nil
-}
-
 // setHash takes the text of each field.
 func (l *layout) setHash(texts [][]byte, hash *pgsource.RowHash) {
 	for _, field := range l.hashed {

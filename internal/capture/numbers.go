@@ -69,10 +69,10 @@ func (h history) numberType(source *pgsource.Table, c pgsource.Column) pgvalue.T
 }
 
 // takeMisfit gives an open number a type that holds the value, and stops the table for any other.
-func (s *session) takeMisfit(t *table, value *misfit) {
+func (s *tableSet) takeMisfit(t *table, value *misfit) {
 	if !t.Shape.hasOpenNumber(value.column) {
 		command := alterCommand(s.def.Name, "text", s.def.Text, t.Origin+"."+value.column)
-		s.stopTable(t, fmt.Sprintf("%v; store the column as text with: %s", value, command))
+		s.stop(t, fmt.Sprintf("%v; store the column as text with: %s", value, command))
 		return
 	}
 	at := slices.IndexFunc(t.Shape.Source.Columns, func(c pgsource.Column) bool { return c.Name == value.column })
@@ -83,7 +83,7 @@ func (s *session) takeMisfit(t *table, value *misfit) {
 	t.Digits[number] = t.Digits[number].With(value.text)
 	t.repairAll("the column " + value.column + " needs more digits")
 	t.target = nil
-	s.checkSoon()
+	s.timers.checkSoon()
 }
 
 // textNumbersNote names the numbers that would sort as text, or is "".

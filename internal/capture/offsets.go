@@ -3,6 +3,7 @@ package capture
 import (
 	"bytes"
 	"context"
+	"log/slog"
 	"maps"
 	"slices"
 	"sync"
@@ -47,59 +48,40 @@ func (l *latestOffsets) set(slot string, offsets commitOffsets) {
 	l.bySlot[slot] = offsets
 }
 
-// boundary is what a session knows of its rounds' relation to the transactions.
-type boundary struct {
-	isInTransaction bool
-	// isRoundDue makes the next commit start a round.
-	isRoundDue bool
-	// isCurrent is set once the session has measured every table. From then on, only the written ones can have other offsets.
+// offsetTracker measures where the buckets end after the rounds of a session. Only the session's goroutine calls its methods.
+type offsetTracker struct {
+	def     *definition
+	log     *slog.Logger
+	service *tableservice.Service
+	tables  *tableSet
+	latest  *latestOffsets
+
+	// isCurrent is set once every table was measured. From then on, only the written ones can have other offsets.
 	isCurrent bool
 	written   map[meta.TableID]bool
 }
 
-// startRoundAtCommit starts a round now, or at the end of the open transaction.
-func (s *session) startRoundAtCommit(ctx context.Context) error {
-	if s.boundary.isInTransaction {
-		s.boundary.isRoundDue = true
-		return nil
-	}
-	return s.startRound(ctx)
-}
-
-// endTransaction also starts a round that is nearly full, or a session that is behind would never end one at a commit.
-func (s *session) endTransaction(ctx context.Context) error {
-	s.boundary.isInTransaction = false
-	if s.boundary.isRoundDue || s.rounds.bytes >= roundBytes/8*7 || s.rounds.changes >= roundChanges/8*7 {
-		return s.startRound(ctx)
-	}
-	return nil
-}
+// invalidate makes the next round at a commit measure every table.
+func (o *offsetTracker) invalidate() { o.isCurrent = false }
 
 // planMeasuring takes the writes of a round that is about to start. If the round ends at a commit and any offset may have changed,
 // it returns what must run after them, and before the next round.
-func (s *session) planMeasuring(writes []*tableWrite) func(context.Context) error {
-	b := &s.boundary
-	if b.written == nil {
-		b.written = map[meta.TableID]bool{}
-	}
+func (o *offsetTracker) planMeasuring(writes []*tableWrite, at *streamPosition) func(context.Context) error {
 	for _, w := range writes {
-		b.written[w.target.table.ID] = true
+		o.written[w.target.table.ID] = true
 	}
-	b.isRoundDue = b.isInTransaction
-	// While buckets are ahead, they have later transactions from an earlier session.
-	if b.isInTransaction || !s.hasAnchor || len(s.ahead) > 0 || (b.isCurrent && len(b.written) == 0) {
+	if at.isInTransaction || !at.isVerified() || (o.isCurrent && len(o.written) == 0) {
 		return nil
 	}
-	latest := &s.worker.service.latest
-	before := latest.get(s.def.Slot)
+	before := o.latest.get(o.def.Slot)
 	offsets := commitOffsets{}
 	var measured []meta.BucketID
-	for _, t := range s.tables {
+	for _, t := range o.tables.byName {
 		if t.target == nil { // it does not change, and a fault of its buckets must not hold up the others
 			continue
 		}
 		stored := t.target.table
-		if known := before[stored.ID]; b.isCurrent && !b.written[stored.ID] && known != nil {
+		if known := before[stored.ID]; o.isCurrent && !o.written[stored.ID] && known != nil {
 			offsets[stored.ID] = known
 			continue
 		}
@@ -108,34 +90,33 @@ func (s *session) planMeasuring(writes []*tableWrite) func(context.Context) erro
 			measured = append(measured, meta.BucketID{Table: stored.ID, Partition: meta.NoPartition, Bucket: bucket})
 		}
 	}
-	b.isCurrent = true
-	clear(b.written)
+	o.isCurrent = true
+	clear(o.written)
 	return func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, tableservice.CallTimeout)
 		defer cancel()
-		err := concurrently(s.log, len(measured), func(i int) error {
+		err := concurrently(o.log, len(measured), func(i int) error {
 			id := measured[i]
-			state, err := s.o.Tables.Buckets.BucketState(ctx, tableservice.WireBucket(id)) // this node's metadata may be behind
+			state, err := o.service.Buckets.BucketState(ctx, tableservice.WireBucket(id)) // this node's metadata may be behind
 			offsets[id.Table][id.Bucket] = state.HighWatermark
 			return err
 		})
 		if err == nil {
-			latest.set(s.def.Slot, offsets)
+			o.latest.set(o.def.Slot, offsets)
 		}
 		return err
 	}
 }
 
-// saveOffsets adds the latest offsets to a command, if they have changed. A node of an older release would leave them outdated.
-func (s *session) saveOffsets(command *meta.ChangeTables) {
-	view := s.o.Meta.View()
-	offsets := s.worker.service.latest.get(s.def.Slot)
+// save adds the latest offsets to a command, if they have changed. A node of an older release would leave them outdated.
+func (o *offsetTracker) save(view *meta.State, command *meta.ChangeTables) {
+	offsets := o.latest.get(o.def.Slot)
 	if offsets == nil || view.Level() < meta.LevelRelease060 {
 		return
 	}
-	saved, _ := view.Get(offsetsKey(s.def.Name))
+	saved, _ := view.Get(offsetsKey(o.def.Name))
 	if now := encode(offsets); !bytes.Equal(now, saved.Value) {
-		command.Put = append(command.Put, meta.PutKv{Key: offsetsKey(s.def.Name), Value: now})
+		command.Put = append(command.Put, meta.PutKv{Key: offsetsKey(o.def.Name), Value: now})
 	}
 }
 

@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"log/slog"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/capture/pgsource"
@@ -15,37 +17,50 @@ const (
 	maxRecheckKeys = 4096
 )
 
+// planner decides what a repair reads next, and keeps the repairs within the capture's rate. Only the session's goroutine uses it.
+type planner struct {
+	o          *Options
+	def        *definition
+	log        *slog.Logger
+	background *sync.WaitGroup
+	conns      *connections
+	position   *streamPosition
+	tables     *tableSet
+	rounds     *rounds
+	readers    *readerPool
+
+	throttledUntil time.Time
+}
+
 // planReading says what a table's repair reads next. If it sets no advance, it has changed the repair instead.
-func (s *session) planReading(ctx context.Context, r *reading) error {
+func (pl *planner) planReading(ctx context.Context, r *reading) error {
 	t, work := r.table, r.repair
 	switch {
-	case work.isRefilling():
-		return s.planRefill(ctx, r)
-	case len(work.Passes) == 0 && len(work.Recheck) == 0:
-		return s.planFormerRows(ctx, r)
+	case work.isRefilling(), len(work.Passes) == 0 && len(work.Recheck) == 0:
+		return pl.planFormerRows(ctx, r)
 	case work.isRecheckNext():
-		s.planRecheck(r)
+		pl.planRecheck(r)
 	case !work.hasWaited:
-		return s.awaitWriters(ctx, t)
+		return pl.awaitWriters(ctx, t)
 	case r.layout.isMultiset():
-		s.planCensus(ctx, r)
-	case s.servers.UsesStandby() && !work.hasMarker:
+		pl.planCensus(ctx, r)
+	case pl.conns.servers.UsesStandby() && !work.hasMarker:
 		r.advance = func(context.Context, *tableWrite) error {
 			work.hasMarker = true
 			return nil
 		}
 	case work.Passes[0].IsSweep:
-		return s.planSweep(r)
+		return pl.planSweep(r)
 	default:
-		s.planRange(r)
+		pl.planRange(r)
 	}
 	return nil
 }
 
-func (s *session) queryOf(t *table) pgsource.Query {
+func (pl *planner) queryOf(t *table) pgsource.Query {
 	source := t.Shape.Source
 	return pgsource.Query{
-		Table: source, Key: t.Shape.key(), Publication: s.def.Publication, MustSee: slices.Clone(s.unseen),
+		Table: source, Key: t.Shape.key(), Publication: pl.def.Publication, MustSee: slices.Clone(pl.position.unseen),
 		Check: func(now *pgsource.Table) error {
 			if !sameDefinition(source, now) {
 				return errOutdated
@@ -55,40 +70,63 @@ func (s *session) queryOf(t *table) pgsource.Query {
 	}
 }
 
-func (s *session) throttled(rows int) int {
-	if s.def.CopyRate > 0 {
-		return int(min(int64(rows), s.def.CopyRate/4+1))
+// throttle delays the next reading by the time that some rows may take.
+func (pl *planner) throttle(rows int) {
+	if pl.def.CopyRate > 0 {
+		pl.throttledUntil = time.Now().Add(time.Duration(rows) * time.Second / time.Duration(pl.def.CopyRate))
+	}
+}
+
+func (pl *planner) throttled(rows int) int {
+	if pl.def.CopyRate > 0 {
+		return int(min(int64(rows), pl.def.CopyRate/4+1))
 	}
 	return rows
 }
 
-// planFormerRows needs only a marker, since the rows are those of the table that a rebuild replaces.
-func (s *session) planFormerRows(ctx context.Context, r *reading) error {
+// planFormerRows needs only a marker, since the rows are those of the table that a rebuild replaces. A refill ends with a marker
+// also for an empty table: the changes from before the migration, which need the defaults, precede it.
+func (pl *planner) planFormerRows(ctx context.Context, r *reading) error {
 	t, work := r.table, r.repair
-	if work.Refill != nil && !s.def.SoftDeletes { // the refill has stored them all
-		s.finishRepair(t)
+	isRefilling, limit := work.isRefilling(), sweepKeys
+	if isRefilling {
+		limit = pl.throttled(sweepKeys)
+	} else if work.Refill != nil && !pl.def.SoftDeletes { // the refill has stored them all
+		pl.tables.finishRepair(t)
 		return nil
 	}
-	rows, err := s.nextFormerRows(ctx, t, sweepKeys)
-	if err != nil {
+	rows, err := pl.nextFormerRows(ctx, t, limit)
+	switch {
+	case err != nil:
 		return err
-	}
-	if len(rows) == 0 {
-		s.finishRepair(t)
-		return nil
-	}
-	r.advance = func(_ context.Context, w *tableWrite) error {
-		w.formerRows = rows
-		w.conversion = work.conversion
-		work.formerRows.skip(len(rows))
-		return nil
+	case len(rows) > 0:
+		r.advance = func(_ context.Context, w *tableWrite) error {
+			w.formerRows = rows
+			w.conversion = work.conversion
+			work.formerRows.skip(len(rows))
+			if isRefilling {
+				work.Rows += int64(len(rows))
+				pl.throttle(len(rows))
+			}
+			return nil
+		}
+	case isRefilling:
+		r.advance = func(context.Context, *tableWrite) error {
+			work.Refill.IsDone = true
+			work.formerRows.stop()
+			work.formerRows = nil
+			work.conversion = nil
+			return nil
+		}
+	default:
+		pl.tables.finishRepair(t)
 	}
 	return nil
 }
 
-func (s *session) planRecheck(r *reading) {
+func (pl *planner) planRecheck(r *reading) {
 	work := r.repair
-	request := &chunkRequest{layout: r.layout, query: s.queryOf(r.table)}
+	request := &chunkRequest{layout: r.layout, query: pl.queryOf(r.table)}
 	work.rechecking = min(len(work.Recheck), max(work.recheckRows, recheckKeys))
 	for _, key := range work.Recheck[:work.rechecking] {
 		request.keys = append(request.keys, string(key))
@@ -103,19 +141,19 @@ func (s *session) planRecheck(r *reading) {
 	}
 }
 
-func (s *session) planSweep(r *reading) error {
+func (pl *planner) planSweep(r *reading) error {
 	t, work := r.table, r.repair
 	if work.sweep == nil {
 		r.advance = func(ctx context.Context, _ *tableWrite) error {
-			if err := s.drain(ctx); err != nil || t.Repair != work {
+			if err := pl.rounds.drain(ctx); err != nil || t.Repair != work {
 				return err
 			}
-			work.sweep = s.startSweep(ctx, t.target.table.Buckets, t.target.scanKeys)
+			work.sweep = pl.startSweep(ctx, t.target.table.Buckets, t.target.scanKeys)
 			return nil
 		}
 		return nil
 	}
-	keys, err := work.sweep.peek(s.throttled(sweepKeys))
+	keys, err := work.sweep.peek(pl.throttled(sweepKeys))
 	if err != nil {
 		return fmt.Errorf("reading the keys of table %q: %w", t.Name, err)
 	}
@@ -123,7 +161,7 @@ func (s *session) planSweep(r *reading) error {
 		work.finishPass()
 		return nil
 	}
-	request := &chunkRequest{layout: r.layout, query: s.queryOf(t), keys: keys, onlyAbsent: true}
+	request := &chunkRequest{layout: r.layout, query: pl.queryOf(t), keys: keys, onlyAbsent: true}
 	r.read = request.read
 	r.advance = func(context.Context, *tableWrite) error {
 		work.sweep.skip(len(keys))
@@ -132,14 +170,14 @@ func (s *session) planSweep(r *reading) error {
 	return nil
 }
 
-func (s *session) planRange(r *reading) {
+func (pl *planner) planRange(r *reading) {
 	work := r.repair
 	p := &work.Passes[0]
 	p.IsByKey = p.IsByKey || r.source.HidesSystemColumns
-	request := &chunkRequest{layout: r.layout, query: s.queryOf(r.table)}
+	request := &chunkRequest{layout: r.layout, query: pl.queryOf(r.table)}
 	request.query.Partition = p.Partition
 	request.query.After = p.After
-	request.query.Limit = s.throttled(cmp.Or(work.chunkRows, firstChunkRows))
+	request.query.Limit = pl.throttled(cmp.Or(work.chunkRows, firstChunkRows))
 	if p.isPhysical() {
 		request.place = new(p.Place)
 	}
@@ -172,7 +210,7 @@ func (s *session) planRange(r *reading) {
 
 // awaitWriters holds a pass back until the transactions have ended that were writing to the table before it. The stream may lack
 // their changes, as when the table was not published yet, and a snapshot would too.
-func (s *session) awaitWriters(ctx context.Context, t *table) error {
+func (pl *planner) awaitWriters(ctx context.Context, t *table) error {
 	work := t.Repair
 	if work.writers == nil && !work.Passes[0].hasBegun() && t.Shape.Source.IsMultiset() { // one census does the work of all
 		work.Passes = []pass{{}}
@@ -181,7 +219,7 @@ func (s *session) awaitWriters(ctx context.Context, t *table) error {
 		work.hasWaited = true
 		return nil
 	}
-	writers, err := s.control.Writers(ctx, t.Shape.Source)
+	writers, err := pl.conns.control.Writers(ctx, t.Shape.Source)
 	if err != nil {
 		return err
 	}

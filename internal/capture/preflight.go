@@ -1,7 +1,6 @@
 package capture
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -48,15 +47,15 @@ func serverProblems(s pgsource.Server, user string) (problems []protocol.Capture
 	return problems
 }
 
-// checkServers returns the server that is to have the slot. standby is nil if that is the primary.
-func checkServers(ctx context.Context, primary, standby *pgsource.Conn, user string) (pgsource.Server, []protocol.CaptureProblem, error) {
-	server, err := primary.Server(ctx)
-	if err != nil || standby == nil {
-		return server, serverProblems(server, user), err
+// checkServers returns the server that is to have the slot.
+func (c *connections) checkServers(ctx context.Context) (pgsource.Server, []protocol.CaptureProblem, error) {
+	server, err := c.control.Server(ctx)
+	if err != nil || c.standby == nil {
+		return server, serverProblems(server, c.address.User), err
 	}
 	server.Synchronous = "" // no commit waits for a stream from a standby
-	problems := serverProblems(server, user)
-	server, err = standby.Server(ctx)
+	problems := serverProblems(server, c.address.User)
+	server, err = c.standby.Server(ctx)
 	switch {
 	case server.Version < pgsource.StandbyVersion:
 		problems = append(problems, protocol.CaptureProblem{Text: "a standby as the source needs PostgreSQL 16 or later; remove target_session_attrs from the URL"})
@@ -104,23 +103,12 @@ func unreachable(err error) error {
 // preflight checks a new definition against its source, and changes nothing there. It fills in the identity, the publication,
 // and what the patterns match.
 func (s *Service) preflight(ctx context.Context, d *definition, address pgsource.Address, chosen selection) (*protocol.CapturePlan, error) {
-	servers, err := pgsource.Locate(ctx, address, d.Slot)
-	if err != nil {
+	conns := &connections{def: d}
+	defer conns.close()
+	if err := conns.open(ctx, address); err != nil {
 		return nil, unreachable(err)
 	}
-	conn, err := pgsource.Connect(ctx, servers.Primary)
-	if err != nil {
-		return nil, unreachable(err)
-	}
-	defer conn.Close()
-	var standby *pgsource.Conn
-	if servers.UsesStandby() {
-		if standby, err = pgsource.Connect(ctx, servers.Stream); err != nil {
-			return nil, unreachable(err)
-		}
-		defer standby.Close()
-	}
-	server, problems, err := checkServers(ctx, conn, standby, address.User)
+	server, problems, err := conns.checkServers(ctx)
 	if err != nil {
 		return nil, unreachable(err)
 	}
@@ -133,21 +121,21 @@ func (s *Service) preflight(ctx context.Context, d *definition, address pgsource
 			Text: "all replication slots are taken; more take a restart of PostgreSQL", SQL: fmt.Sprintf("ALTER SYSTEM SET max_replication_slots = %d;", server.MaxSlots+1),
 		})
 	}
-	d.Identity, err = identify(ctx, servers.Stream)
+	d.Identity, err = identify(ctx, conns.servers.Stream)
 	switch {
 	case pgsource.LacksRight(err):
 		plan.Problems = append(plan.Problems, protocol.CaptureProblem{
 			Text: address.User + " may not replicate", SQL: fmt.Sprintf("ALTER ROLE %s REPLICATION;", pgsource.Quote(address.User)),
 		})
 	case err != nil:
-		err = cmp.Or(standby, conn).ExplainPooler(ctx, err)
+		err = conns.slotConn().ExplainPooler(ctx, err)
 		plan.Problems = append(plan.Problems, protocol.CaptureProblem{Text: fmt.Sprintf("the source refuses a connection for replication: %v", err)})
 	}
 	mayOwn := d.Publication == ""
 	if mayOwn {
 		d.Publication = sqlName(d.Name)
 	}
-	catalog, err := conn.Catalog(ctx, d.Publication, func(all *pgsource.Listing) (oids []uint32) {
+	catalog, err := conns.control.Catalog(ctx, d.Publication, func(all *pgsource.Listing) (oids []uint32) {
 		oids, d.excluded = chosen.chooseFirst(all)
 		return oids
 	})

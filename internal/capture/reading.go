@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
+	"sync"
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/capture/pgsource"
@@ -72,91 +74,30 @@ func (r *reading) isCurrent() bool {
 	return !r.isVoid && t.Repair == r.repair && t.target != nil && t.target.layout == r.layout && (r.census == nil || r.census == r.repair.census)
 }
 
-// countReaders returns the tables that are being read. A census counts also between its chunks, since it holds a sort.
-func (s *session) countReaders() int {
-	n := s.readings
-	for _, t := range s.tables {
-		if t.reading == nil && t.Repair != nil && t.Repair.census != nil {
-			n++
-		}
-	}
-	return n
+// readerPool runs the queries of readings in the background, and owns their connections between them. Only the session's
+// goroutine calls its methods.
+type readerPool struct {
+	log        *slog.Logger
+	background *sync.WaitGroup
+	conns      *connections
+
+	idle []*pgsource.Conn
+	// results gets one for each reading that was started.
+	results chan readResult
+	// refused counts the connections that the source has refused.
+	refused int
 }
 
-func (s *session) closeIdleReaders(n int) {
-	for _, conn := range s.idleReaders[:min(n, len(s.idleReaders))] {
-		conn.Close()
-	}
-	s.idleReaders = s.idleReaders[min(n, len(s.idleReaders)):]
-}
-
-// nextRepair returns the smallest table that can go on, so that a large one does not hold up many small ones. If there is none,
-// it returns when to ask again, or the zero time.
-func (s *session) nextRepair(now time.Time) (next *table, later time.Time) {
-	if s.def.CopyRate > 0 && s.readings > 0 {
-		return nil, later
-	}
-	isFull := s.countReaders() >= maxReaders-s.refusedReaders
-	for _, t := range s.tables {
-		if t.target == nil {
-			continue
-		}
-		t.startVerification()
-		if t.Repair == nil || t.reading != nil || (isFull && t.Repair.census == nil) {
-			continue
-		}
-		due := t.Repair.retryAfter
-		if due.Before(s.throttledUntil) {
-			due = s.throttledUntil
-		}
-		switch {
-		case due.After(now) && (later.IsZero() || due.Before(later)):
-			later = due
-		case due.After(now):
-		case next == nil || cmp.Or(cmp.Compare(t.Shape.Source.Rows, next.Shape.Source.Rows), cmp.Compare(t.Name, next.Name)) < 0:
-			next = t
-		}
-	}
-	return next, later
-}
-
-// startReading begins the next chunks of the tables that need one, and sets the timer for the next try.
-func (s *session) startReading(ctx context.Context) error {
-	for {
-		t, later := s.nextRepair(time.Now())
-		if t == nil {
-			if !later.IsZero() {
-				s.readTimer.Reset(time.Until(later))
-			}
-			return nil
-		}
-		if err := s.startChunk(ctx, t); err != nil {
-			return err
-		}
-	}
-}
-
-// startChunk starts a reading, or else changes the repair so that it is not chosen again in vain.
-func (s *session) startChunk(ctx context.Context, t *table) error {
-	r := &reading{table: t, repair: t.Repair, layout: t.target.layout, source: t.Shape.Source}
-	if err := s.planReading(ctx, r); err != nil || r.advance == nil {
-		return err
-	}
-	t.reading = r
-	s.readings++
-	if r.read == nil {
-		return s.receiveChunk(ctx, readResult{reading: r, chunk: &chunk{layout: r.layout}})
-	}
+func (p *readerPool) start(ctx context.Context, r *reading) {
 	result := readResult{reading: r}
-	if last := len(s.idleReaders) - 1; last >= 0 && r.census == nil {
-		result.conn = s.idleReaders[last]
-		s.idleReaders = s.idleReaders[:last]
+	if last := len(p.idle) - 1; last >= 0 && r.census == nil {
+		result.conn = p.idle[last]
+		p.idle = p.idle[:last]
 	}
-	s.background.Go(func() {
-		result.err = supervisor.Guard(s.log, func() error { return result.fill(ctx, s.servers.Stream) })
-		s.results <- result
+	p.background.Go(func() {
+		result.err = supervisor.Guard(p.log, func() error { return result.fill(ctx, p.conns.servers.Stream) })
+		p.results <- result
 	})
-	return nil
 }
 
 func (result *readResult) fill(ctx context.Context, address pgsource.Address) (err error) {
@@ -175,57 +116,174 @@ func (result *readResult) fill(ctx context.Context, address pgsource.Address) (e
 	return failureOn(result.conn, err)
 }
 
-// receiveChunk takes the result of a reading, and emits its marker.
-func (s *session) receiveChunk(ctx context.Context, result readResult) error {
-	r := result.reading
-	if result.conn != nil && !result.conn.IsClosed() {
-		s.idleReaders = append(s.idleReaders, result.conn)
+// release takes the connection of a result, which may be nil.
+func (p *readerPool) release(conn *pgsource.Conn) {
+	if conn != nil && !conn.IsClosed() {
+		p.idle = append(p.idle, conn)
 	}
+}
+
+// useFewer lets a session go on within the source's limit of connections.
+func (p *readerPool) useFewer(refusal error) error {
+	if p.refused == maxReaders-1 {
+		return refusal
+	}
+	p.refused++
+	return nil
+}
+
+func (p *readerPool) closeIdle(n int) {
+	for _, conn := range p.idle[:min(n, len(p.idle))] {
+		conn.Close()
+	}
+	p.idle = p.idle[min(n, len(p.idle)):]
+}
+
+// reset closes the idle connections, and lets the next repairs try all again.
+func (p *readerPool) reset() {
+	p.closeIdle(len(p.idle))
+	p.refused = 0
+}
+
+// close must follow the end of the background work.
+func (p *readerPool) close() {
+	for len(p.results) > 0 {
+		if conn := (<-p.results).conn; conn != nil {
+			conn.Close()
+		}
+	}
+	p.reset()
+}
+
+// repairer takes the chunks of repairs from their queries, through their markers, to the rounds. It owns the tables' readings.
+// Only the session's goroutine uses it.
+type repairer struct {
+	def     *definition
+	conns   *connections
+	markers *markers
+	timers  *timers
+	tables  *tableSet
+	rounds  *rounds
+	catalog *catalogWatcher
+	planner *planner
+	readers *readerPool
+
+	// readings counts those that have begun, and have neither failed nor reached their marker.
+	readings int
+}
+
+// countReaders returns the tables that are being read. A census counts also between its chunks, since it holds a sort.
+func (rp *repairer) countReaders() int {
+	n := rp.readings
+	for _, t := range rp.tables.byName {
+		if t.reading == nil && t.Repair != nil && t.Repair.census != nil {
+			n++
+		}
+	}
+	return n
+}
+
+// nextRepair returns the smallest table that can go on, so that a large one does not hold up many small ones. If there is none,
+// it returns when to ask again, or the zero time.
+func (rp *repairer) nextRepair(now time.Time) (next *table, later time.Time) {
+	if rp.def.CopyRate > 0 && rp.readings > 0 {
+		return nil, later
+	}
+	isFull := rp.countReaders() >= maxReaders-rp.readers.refused
+	for _, t := range rp.tables.byName {
+		if t.target == nil {
+			continue
+		}
+		t.startVerification()
+		if t.Repair == nil || t.reading != nil || (isFull && t.Repair.census == nil) {
+			continue
+		}
+		due := t.Repair.retryAfter
+		if due.Before(rp.planner.throttledUntil) {
+			due = rp.planner.throttledUntil
+		}
+		switch {
+		case due.After(now) && (later.IsZero() || due.Before(later)):
+			later = due
+		case due.After(now):
+		case next == nil || cmp.Or(cmp.Compare(t.Shape.Source.Rows, next.Shape.Source.Rows), cmp.Compare(t.Name, next.Name)) < 0:
+			next = t
+		}
+	}
+	return next, later
+}
+
+// startReading begins the next chunks of the tables that need one, and sets the timer for the next try.
+func (rp *repairer) startReading(ctx context.Context) error {
+	for {
+		t, later := rp.nextRepair(time.Now())
+		if t == nil {
+			if !later.IsZero() {
+				rp.timers.readAfter(time.Until(later))
+			}
+			return nil
+		}
+		if err := rp.startChunk(ctx, t); err != nil {
+			return err
+		}
+	}
+}
+
+// startChunk starts a reading, or else changes the repair so that it is not chosen again in vain.
+func (rp *repairer) startChunk(ctx context.Context, t *table) error {
+	r := &reading{table: t, repair: t.Repair, layout: t.target.layout, source: t.Shape.Source}
+	if err := rp.planner.planReading(ctx, r); err != nil || r.advance == nil {
+		return err
+	}
+	t.reading = r
+	rp.readings++
+	if r.read == nil {
+		return rp.receiveChunk(ctx, readResult{reading: r, chunk: &chunk{layout: r.layout}})
+	}
+	rp.readers.start(ctx, r)
+	return nil
+}
+
+// receiveChunk takes the result of a reading, and emits its marker.
+func (rp *repairer) receiveChunk(ctx context.Context, result readResult) error {
+	r := result.reading
+	rp.readers.release(result.conn)
 	if result.err != nil {
-		s.endReading(r)
-		return s.readingFailed(ctx, r, result.err)
+		rp.endReading(r)
+		return rp.readingFailed(ctx, r, result.err)
 	}
 	r.chunk = result.chunk
-	r.chunk.isOfStandby = s.servers.UsesStandby()
+	r.chunk.isOfStandby = rp.conns.servers.UsesStandby()
 	for i := range r.log {
 		r.chunk.apply(r.log[i].xid, &r.log[i].change)
 	}
 	r.log = nil
 	if !r.isRecheck { // rechecks must keep up with the writes that cause them
-		s.throttle(r.chunk.rows)
+		rp.planner.throttle(r.chunk.rows)
 	}
-	marker := s.newMarker()
-	s.marked[marker] = r
-	return s.control.Emit(ctx, marker)
+	return rp.markers.emit(ctx, func(ctx context.Context) error { return rp.reachChunk(ctx, r) })
 }
 
-// throttle delays the next reading by the time that some rows may take.
-func (s *session) throttle(rows int) {
-	if s.def.CopyRate > 0 {
-		s.throttledUntil = time.Now().Add(time.Duration(rows) * time.Second / time.Duration(s.def.CopyRate))
-	}
-}
-
-func (s *session) endReading(r *reading) {
+func (rp *repairer) endReading(r *reading) {
 	r.table.reading = nil
-	s.readings--
-	s.readTimer.Reset(0)
+	rp.readings--
+	rp.timers.readAfter(0)
 }
 
-func (s *session) readingFailed(ctx context.Context, r *reading, err error) error {
+func (rp *repairer) readingFailed(ctx context.Context, r *reading, err error) error {
 	if !r.isCurrent() {
 		return nil
 	}
 	t, work := r.table, r.repair
 	work.stopCensus()
 	if refused, isRefused := errors.AsType[connectFailure](err); isRefused {
-		return s.useFewerReaders(refused.error)
+		return rp.readers.useFewer(refused.error)
 	}
 	if lost, isLost := errors.AsType[lostConnection](err); isLost {
 		return lost.error
 	}
 	if value, isMisfit := errors.AsType[*misfit](err); isMisfit {
-		s.takeMisfit(t, value)
+		rp.tables.takeMisfit(t, value)
 		return nil
 	}
 	if r.census != nil && r.census.snapshot.Load() != nil { // it had begun to read
@@ -244,13 +302,12 @@ func (s *session) readingFailed(ctx context.Context, r *reading, err error) erro
 		work.restartRelation()
 	case errors.Is(err, errOutdated):
 	case work.failures == maxFailures:
-		s.stopTable(t, fmt.Sprintf("reading the source's table fails: %v; once that is mended, run: tidemark capture resume %s", err, s.def.Name))
+		rp.tables.stop(t, fmt.Sprintf("reading the source's table fails: %v; once that is mended, run: tidemark capture resume %s", err, rp.def.Name))
 	default:
 		work.failures++
 		work.chunkRows = firstChunkRows
 	}
-	s.digest = ""
-	if err := s.checkCatalog(ctx); err != nil {
+	if err := rp.catalog.reread(ctx); err != nil {
 		return err
 	}
 	// After a pause, a table that changes often would have changed again.
@@ -260,21 +317,12 @@ func (s *session) readingFailed(ctx context.Context, r *reading, err error) erro
 	return nil
 }
 
-// useFewerReaders lets a session go on within the source's limit of connections.
-func (s *session) useFewerReaders(refusal error) error {
-	if s.refusedReaders == maxReaders-1 {
-		return refusal
-	}
-	s.refusedReaders++
-	return nil
-}
-
 // noteChange passes a change of the stream to what reads its table.
-func (s *session) noteChange(ctx context.Context, t *table, c *change) error {
+func (rp *repairer) noteChange(ctx context.Context, t *table, xid uint32, c *change) error {
 	r := t.reading
 	switch {
 	case t.Repair != nil && t.Repair.census != nil:
-		t.Repair.census.note(s.current.Xid, c)
+		t.Repair.census.note(xid, c)
 		if len(t.Repair.census.changed) > maxChangedHashes {
 			t.Repair.stopCensus()
 			t.Repair.Waiting = "the source's table has no key, and changes faster than it can be sorted; give it a key"
@@ -282,12 +330,12 @@ func (s *session) noteChange(ctx context.Context, t *table, c *change) error {
 		}
 	case r == nil || !r.isCurrent():
 	case r.chunk != nil:
-		r.chunk.apply(s.current.Xid, c)
+		r.chunk.apply(xid, c)
 	default:
-		r.log = append(r.log, loggedChange{s.current.Xid, *c})
+		r.log = append(r.log, loggedChange{xid, *c})
 		r.loggedBytes += len(c.row) + 100 // about the size of the struct
 		for r.loggedBytes > maxLoggedBytes && r.chunk == nil && t.reading == r {
-			if err := s.receiveChunk(ctx, <-s.results); err != nil {
+			if err := rp.receiveChunk(ctx, <-rp.readers.results); err != nil {
 				return err
 			}
 		}
@@ -296,12 +344,12 @@ func (s *session) noteChange(ctx context.Context, t *table, c *change) error {
 }
 
 // reachChunk is called at the marker of a reading. The repair moves on at once, but is saved only after the round.
-func (s *session) reachChunk(ctx context.Context, r *reading) error {
+func (rp *repairer) reachChunk(ctx context.Context, r *reading) error {
 	t, work := r.table, r.repair
-	if err := s.flushChunk(ctx, t); err != nil {
+	if err := rp.rounds.flushChunk(ctx, t); err != nil {
 		return err
 	}
-	s.endReading(r)
+	rp.endReading(r)
 	if !r.isCurrent() {
 		return nil
 	}
@@ -309,10 +357,7 @@ func (s *session) reachChunk(ctx context.Context, r *reading) error {
 		r.chunk.verification = t.Verification
 	}
 	work.markNew(r.chunk)
-	w := s.rounds.writeOf(t)
-	w.chunk = r.chunk
-	w.at = s.point()
-	s.rounds.chunkBytes += r.chunk.bytes
+	w := rp.rounds.addChunk(t, r.chunk)
 	work.Waiting = ""
 	work.failures = 0
 	work.hasRechecked = r.isRecheck
@@ -321,41 +366,8 @@ func (s *session) reachChunk(ctx context.Context, r *reading) error {
 		return err
 	}
 	// The next chunk is read while this one waits for the running round.
-	if err := s.startReading(ctx); err != nil || !s.rounds.isFull() {
+	if err := rp.startReading(ctx); err != nil {
 		return err
 	}
-	return s.startRound(ctx)
-}
-
-func (s *session) finishRepair(t *table) {
-	if t.Repair.Kind == verifying {
-		t.Verification.Rows = t.Repair.Rows
-		t.Verification.Done = true
-	}
-	if t.Repair.isRefillOnly() {
-		s.log.Info("a captured table was refilled with its former rows", "table", t.Name, "rows", t.Repair.Rows)
-	} else {
-		s.log.Info("a captured table was compared with its source", "table", t.Name, "work", t.Repair.Kind, "reason", t.Repair.Reason, "rows", t.Repair.Rows)
-	}
-	t.setRepair(nil)
-	if !s.isBusy() { // otherwise the tables that finish share the next checkpoint
-		s.checkSoon()
-	}
-}
-
-// stopTable stops writing a table until the definition or its columns change.
-func (s *session) stopTable(t *table, reason string) {
-	s.stopUntilNextCheck(t, reason)
-	t.StoppedIn = s.def.Generation
-	s.checkSoon()
-}
-
-func (s *session) stopUntilNextCheck(t *table, reason string) {
-	if t.Stopped != reason {
-		s.log.Warn("a captured table is stopped", "table", t.Name)
-	}
-	t.repairAll("it was stopped")
-	t.Stopped = reason
-	t.StoppedIn = 0
-	t.target = nil
+	return rp.rounds.startIfFull(ctx)
 }

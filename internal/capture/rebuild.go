@@ -31,27 +31,27 @@ func reshapeFor(stored *tablecatalog.Table, a protocol.Alteration, next *shape) 
 }
 
 // abandonRebuild ends the capture's rebuild of a table, if it has one. It fails if that has just replaced the table.
-func (s *session) abandonRebuild(ctx context.Context, stored *tablecatalog.Table) error {
-	if err := s.o.Rebuilds.Abandon(ctx, stored.ID, "the source's table has changed again"); err != nil {
+func (al *aligner) abandonRebuild(ctx context.Context, stored *tablecatalog.Table) error {
+	if err := al.o.Rebuilds.Abandon(ctx, stored.ID, "the source's table has changed again"); err != nil {
 		return err
 	}
-	if now, exists := s.o.Meta.View().Table(stored.Name); !exists || now.ID != stored.ID {
+	if now, exists := al.o.Meta.View().Table(stored.Name); !exists || now.ID != stored.ID {
 		return errRebuilding
 	}
 	return nil
 }
 
-func (s *session) startRebuild(ctx context.Context, name string, reshape protocol.Reshape) error {
-	if s.o.Meta.View().Level() < meta.LevelRelease060 {
+func (al *aligner) startRebuild(ctx context.Context, name string, reshape protocol.Reshape) error {
+	if al.o.Meta.View().Level() < meta.LevelRelease060 {
 		return fmt.Errorf("%w: its source has other columns or another key, and the rebuild for that needs every node to run release 0.6.0", meta.LevelTooLow)
 	}
 	body := protocol.RebuildTable{Named: protocol.Named{Name: name}, Reshape: reshape}
-	_, err := s.o.Rebuilds.StartRefill(ctx, body, &rebuild.Refill{By: rebuild.Capture, Job: s.def.Name})
+	_, err := al.o.Rebuilds.StartRefill(ctx, body, &rebuild.Refill{By: rebuild.Capture, Job: al.def.Name})
 	if err == nil {
-		s.log.Info("a captured table is rebuilt for its source's new shape", "table", name)
+		al.log.Info("a captured table is rebuilt for its source's new shape", "table", name)
 		return nil
 	}
-	if now, lookupErr := s.o.Catalog.Table(name); lookupErr == nil && now.Lifecycle.Phase.IsRebuilding() {
+	if now, lookupErr := al.o.Catalog.Table(name); lookupErr == nil && now.Lifecycle.Phase.IsRebuilding() {
 		return errRebuilding
 	}
 	return fmt.Errorf("its source has other columns or another key, and the rebuild for that cannot begin: %w", err)
@@ -76,8 +76,8 @@ func (t *table) addedToStaged(staged *tablecatalog.Table, next *shape, softDelet
 
 // stagedTable returns the table that replaces t.Former, with some added columns.
 // Columns that have left the key get to take null, as a rebuild keeps that constraint.
-func (s *session) stagedTable(ctx context.Context, t *table, added protocol.Schema) (*tablecatalog.Table, error) {
-	staged := s.o.Rebuilds.Staged(t.Former.TableID)
+func (al *aligner) stagedTable(ctx context.Context, t *table, added protocol.Schema) (*tablecatalog.Table, error) {
+	staged := al.o.Rebuilds.Staged(t.Former.TableID)
 	if staged == nil {
 		return nil, errRebuilding
 	}
@@ -97,33 +97,32 @@ func (s *session) stagedTable(ctx context.Context, t *table, added protocol.Sche
 			relaxed = append(relaxed, f)
 		}
 	}
-	return s.alterColumns(ctx, staged, protocol.Alteration{Add: added, Widen: schemaOf(relaxed)})
+	return al.alterColumns(ctx, staged, protocol.Alteration{Add: added, Widen: schemaOf(relaxed)})
 }
 
 // watchRebuilds brings the next check forward if a rebuild has ended.
-func (s *session) watchRebuilds() {
-	view := s.o.Meta.View()
-	for _, t := range s.tables {
+func (s *tableSet) watchRebuilds(view *meta.State) {
+	for _, t := range s.byName {
 		if t.Former != nil && t.target != nil && !t.isCurrent(view) {
-			s.checkSoon()
+			s.timers.checkSoon()
 		}
 	}
 }
 
 // noteEndedRebuilds forgets the tables that were replaced, and stops those whose rebuild a user has cancelled.
-func (s *session) noteEndedRebuilds() {
-	for _, t := range s.tables {
+func (w *catalogWatcher) noteEndedRebuilds() {
+	for _, t := range w.tables.byName {
 		if t.Former == nil || t.TableID == t.Former.TableID { // no staged table was written yet
 			continue
 		}
-		target, err := s.o.Catalog.ByID(t.TableID)
+		target, err := w.o.Catalog.ByID(t.TableID)
 		switch {
 		case err == nil && target.Lifecycle.Phase != tablecatalog.Staged:
 			t.Former = nil
 			t.isDirty = true
-		case err != nil && t.TableID != 0 && s.o.Rebuilds.WasCancelled(t.Former.TableID):
+		case err != nil && t.TableID != 0 && w.o.Rebuilds.WasCancelled(t.Former.TableID):
 			t.TableID = 0
-			s.stopTable(t, "the rebuild for its source's new columns or key was cancelled; to begin it again, run: tidemark capture resume "+s.def.Name)
+			w.tables.stop(t, "the rebuild for its source's new columns or key was cancelled; to begin it again, run: tidemark capture resume "+w.def.Name)
 		}
 	}
 }

@@ -69,7 +69,7 @@ func keepsRows(before, after *shape) bool {
 }
 
 // findRefill returns how a rebuild could give a table a shape without reading its source, or nil.
-func (s *session) findRefill(ctx context.Context, t *table, next *shape) (*refill, error) {
+func (w *catalogWatcher) findRefill(ctx context.Context, t *table, next *shape) (*refill, error) {
 	if !t.isComplete() || !keepsRows(t.Shape, next) {
 		return nil, nil
 	}
@@ -78,7 +78,7 @@ func (s *session) findRefill(ctx context.Context, t *table, next *shape) (*refil
 		if _, wasCaptured := t.Shape.Stored[c.Number]; wasCaptured || !c.HasMissing {
 			continue
 		}
-		text, err := s.control.MissingValue(ctx, next.Source, c)
+		text, err := w.conns.control.MissingValue(ctx, next.Source, c)
 		if err != nil || text == nil {
 			return nil, err
 		}
@@ -112,29 +112,4 @@ func (t *table) noteUnfilled(key string) {
 	}
 	t.Repair.Recheck = append(t.Repair.Recheck, []byte(key))
 	t.isDirty = true
-}
-
-// planRefill ends with a marker also for an empty table: the changes from before the migration, which need the defaults, precede it.
-func (s *session) planRefill(ctx context.Context, r *reading) error {
-	work := r.repair
-	rows, err := s.nextFormerRows(ctx, r.table, s.throttled(sweepKeys))
-	if err != nil {
-		return err
-	}
-	r.advance = func(_ context.Context, w *tableWrite) error {
-		if len(rows) == 0 {
-			work.Refill.IsDone = true
-			work.formerRows.stop()
-			work.formerRows = nil
-			work.conversion = nil
-			return nil
-		}
-		w.formerRows = rows
-		w.conversion = work.conversion
-		work.formerRows.skip(len(rows))
-		work.Rows += int64(len(rows))
-		s.throttle(len(rows))
-		return nil
-	}
-	return nil
 }

@@ -45,38 +45,38 @@ type enumField struct {
 }
 
 // handleRelation takes a description, which PostgreSQL sends before a relation's first change and after it may have changed.
-func (s *session) handleRelation(ctx context.Context, m *pglogrepl.RelationMessage, announced uint32) error {
-	r := &relation{message: m, xid: s.current.Xid}
-	s.relations[m.RelationID] = r
-	s.announced = m.RelationID
-	tables := s.byRelation[m.RelationID]
+func (f *follower) handleRelation(ctx context.Context, m *pglogrepl.RelationMessage, announced uint32) error {
+	r := &relation{message: m, xid: f.position.current.Xid}
+	f.relations[m.RelationID] = r
+	f.announced = m.RelationID
+	tables := f.tables.byRelation[m.RelationID]
 	differs := func(t *table) bool {
 		return t.target != nil && (!r.mappingFor(t).isExact || r.mappingFor(t).mayHideChange)
 	}
 	if len(tables) == 0 || slices.ContainsFunc(tables, differs) {
 		// A catalog that is older than the description would cost a needless repair. If the wait is in vain, it does.
-		isVisible, err := s.control.AwaitVisible(ctx, s.current.Xid)
+		isVisible, err := f.conns.control.AwaitVisible(ctx, f.position.current.Xid)
 		if err != nil {
 			return err
 		}
 		r.mayBeNewer = !isVisible
 		r.mappings = nil
-		if err := s.checkCatalog(ctx); err != nil {
+		if err := f.catalog.check(ctx); err != nil {
 			return err
 		}
 	}
-	for _, t := range s.byRelation[m.RelationID] {
+	for _, t := range f.tables.byRelation[m.RelationID] {
 		t.noteRows(m.RelationID)
 		if r.mayBeNewer && t.target != nil && r.mappingFor(t).mayHideChange {
 			t.repairAll("changes came before the catalog showed their transaction")
-			s.readTimer.Reset(0)
+			f.timers.readAfter(0)
 		}
 	}
 	// Through the root, a partition is described after its table. One that is gone already has left rows behind.
-	for _, root := range s.byRelation[announced] {
-		if root.Shape.ViaRoot && root.Shape.Source.IsPartitioned && len(s.byRelation[m.RelationID]) == 0 {
+	for _, root := range f.tables.byRelation[announced] {
+		if root.Shape.ViaRoot && root.Shape.Source.IsPartitioned && len(f.tables.byRelation[m.RelationID]) == 0 {
 			root.repairSome("a partition was removed", pass{IsSweep: true})
-			s.readTimer.Reset(0)
+			f.timers.readAfter(0)
 		}
 	}
 	return nil

@@ -1,10 +1,12 @@
 package capture
 
 import (
+	"log/slog"
 	"slices"
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/capture/pgsource"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // maxRecheckBytes bounds the keys that a repair saves. Beyond it, the table is read once more instead.
@@ -243,6 +245,16 @@ func (t *table) repairAll(reason string) {
 	t.setRepair(r)
 }
 
+func (t *table) stopUntilNextCheck(log *slog.Logger, reason string) {
+	if t.Stopped != reason {
+		log.Warn("a captured table is stopped", "table", t.Name)
+	}
+	t.repairAll("it was stopped")
+	t.Stopped = reason
+	t.StoppedIn = 0
+	t.target = nil
+}
+
 func (t *table) dropSuspended() {
 	if t.Suspended != nil {
 		t.Suspended.sweep.stop()
@@ -286,4 +298,17 @@ func (t *table) startVerification() {
 	restarted.Examples = nil
 	t.Verification = &restarted
 	t.setRepair(&repair{Kind: verifying, Passes: allPasses()})
+}
+
+// requestVerification replaces a verification that is running, whose client then gets the result of this one.
+func (t *table) requestVerification(request verifyRequest) {
+	if t.Verification != nil && !t.Verification.Done {
+		request.Repair = request.Repair || t.Verification.Repair
+	}
+	if t.Repair != nil && t.Repair.Kind == verifying {
+		t.setRepair(nil)
+	}
+	t.dropSuspended()
+	t.Verification = &protocol.Verification{Request: request.Request, Repair: request.Repair}
+	t.isDirty = true
 }

@@ -83,22 +83,22 @@ func TestNewDefaultsDuringACopyCostOneMorePassAtMost(t *testing.T) {
 
 func TestTheSmallestTableThatIsDueIsReadFirst(t *testing.T) {
 	now := time.Now()
-	s := &session{def: &definition{}, tables: map[string]*table{}}
+	s := unconnected().repairs
 	for rows, name := range []string{"stopped", "waiting", "small", "large"} {
 		table := following(orders(func(t *pgsource.Table) { t.Rows = int64(rows) }))
 		table.target = &target{}
 		table.repairAll("")
-		s.tables[name] = table
+		s.tables.byName[name] = table
 	}
-	s.tables["stopped"].target = nil
-	s.tables["waiting"].Repair.retryAfter = now.Add(time.Minute)
+	s.tables.byName["stopped"].target = nil
+	s.tables.byName["waiting"].Repair.retryAfter = now.Add(time.Minute)
 	next, _ := s.nextRepair(now)
-	require.Same(t, s.tables["small"], next)
+	require.Same(t, s.tables.byName["small"], next)
 
-	s.throttledUntil = now.Add(time.Second)
+	s.planner.throttledUntil = now.Add(time.Second)
 	next, later := s.nextRepair(now)
 	require.Nil(t, next)
-	require.Equal(t, s.throttledUntil, later)
+	require.Equal(t, s.planner.throttledUntil, later)
 }
 
 func TestARebuildTakesTheFormerRowsOnlyIfTheSourceHasKeptThem(t *testing.T) {

@@ -39,7 +39,7 @@ func (r *rewrites) forget(oid uint32) {
 }
 
 // sampleRewrites must directly follow a check of the catalog.
-func (s *session) sampleRewrites(ctx context.Context, t *table) error {
+func (w *catalogWatcher) sampleRewrites(ctx context.Context, t *table) error {
 	r := &t.Rewrites
 	if t.target == nil || (len(r.Pending) == 0 && !r.IsLocked) {
 		return nil
@@ -47,17 +47,17 @@ func (s *session) sampleRewrites(ctx context.Context, t *table) error {
 	r.IsLocked = false
 	t.isDirty = true
 	for _, oid := range slices.Sorted(maps.Keys(r.Pending)) {
-		sample, err := s.control.Sample(ctx, t.Shape.Source, oid, r.Pending[oid])
+		sample, err := w.conns.control.Sample(ctx, t.Shape.Source, oid, r.Pending[oid])
 		switch {
 		case err == nil:
 			t.takeSample(oid, sample)
-		case s.control.IsClosed():
+		case w.conns.control.IsClosed():
 			return err
 		case pgsource.IsLocked(err):
 			r.IsLocked = true
 			return nil
 		default:
-			s.log.Warn("a rewritten table could not be sampled, so it is repaired", "table", t.Name, "error", err)
+			w.log.Warn("a rewritten table could not be sampled, so it is repaired", "table", t.Name, "error", err)
 			t.takeSample(oid, pgsource.Sample{})
 		}
 	}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
+	"sync"
 )
 
 // The bounds of the changes that wait for the next round. A transaction may span many rounds.
@@ -30,14 +32,25 @@ type tableWrite struct {
 	refused *refusal
 }
 
-// rounds writes to the tables in the background, while the session gathers what comes next.
+// rounds gathers changes and chunks, and writes them to the tables. Only the session's goroutine calls its methods. One round at
+// a time runs in the background, and has its writes to itself.
 type rounds struct {
-	next           map[*table]*tableWrite
-	bytes, changes int
-	chunkBytes     int
+	def        *definition
+	log        *slog.Logger
+	background *sync.WaitGroup
+	position   *streamPosition
+	tables     *tableSet
+	offsets    *offsetTracker
+
+	next                       map[*table]*tableWrite
+	bytes, changes, chunkBytes int
+	// isDue makes the next commit start a round.
+	isDue bool
 	// running is written until done has a result. done is nil between rounds.
 	running []*tableWrite
 	done    chan error
+	// hasCompared is set once a round has had a chunk.
+	hasCompared bool
 }
 
 // writeOf returns a table's part of the next round.
@@ -57,25 +70,61 @@ func (r *rounds) add(t *table, c change) {
 	r.changes++
 }
 
-func (r *rounds) isFull() bool {
-	return r.bytes >= roundBytes || r.changes >= roundChanges || r.chunkBytes >= roundChunkBytes
+func (r *rounds) addTruncation(t *table) {
+	w := r.writeOf(t)
+	w.truncates = true
+	w.at = r.position.point()
 }
 
-// flushChunk must come before anything is added for a table, since a chunk is the last part of its write. The chunks of several
-// tables share a round otherwise.
-func (s *session) flushChunk(ctx context.Context, t *table) error {
-	if w := s.rounds.next[t]; w != nil && w.chunk != nil {
-		return s.startRound(ctx)
+func (r *rounds) addChunk(t *table, c *chunk) *tableWrite {
+	w := r.writeOf(t)
+	w.chunk = c
+	w.at = r.position.point()
+	r.chunkBytes += c.bytes
+	return w
+}
+
+func (r *rounds) startIfFull(ctx context.Context) error {
+	if r.bytes >= roundBytes || r.changes >= roundChanges || r.chunkBytes >= roundChunkBytes {
+		return r.start(ctx)
 	}
 	return nil
 }
 
-// startRound waits for the running round, and starts the next one.
-func (s *session) startRound(ctx context.Context) error {
-	if err := s.awaitRound(); err != nil {
+// startIfIdle starts a round now, or at the end of the open transaction, unless one is running.
+func (r *rounds) startIfIdle(ctx context.Context) error {
+	switch {
+	case r.done != nil:
+	case r.position.isInTransaction:
+		r.isDue = true
+	default:
+		return r.start(ctx)
+	}
+	return nil
+}
+
+// endTransaction also starts a round that is nearly full, or a session that is behind would never end one at a commit.
+func (r *rounds) endTransaction(ctx context.Context) error {
+	if r.isDue || r.bytes >= roundBytes/8*7 || r.changes >= roundChanges/8*7 {
+		return r.start(ctx)
+	}
+	return nil
+}
+
+// flushChunk must come before anything is added for a table, since a chunk is the last part of its write. The chunks of several
+// tables share a round otherwise.
+func (r *rounds) flushChunk(ctx context.Context, t *table) error {
+	if w := r.next[t]; w != nil && w.chunk != nil {
+		return r.start(ctx)
+	}
+	return nil
+}
+
+// start waits for the running round, and starts the next one.
+func (r *rounds) start(ctx context.Context) error {
+	if err := r.await(); err != nil {
 		return err
 	}
-	r := &s.rounds
 	for t, w := range r.next {
 		if t.Stopped == "" {
 			r.running = append(r.running, w)
@@ -85,14 +134,15 @@ func (s *session) startRound(ctx context.Context) error {
 	r.bytes = 0
 	r.changes = 0
 	r.chunkBytes = 0
-	measure := s.planMeasuring(r.running)
+	r.isDue = r.position.isInTransaction
+	measure := r.offsets.planMeasuring(r.running, r.position)
 	if len(r.running) == 0 && measure == nil {
 		return nil
 	}
 	r.done = make(chan error, 1)
 	writes, done := r.running, r.done
-	s.background.Go(func() {
-		err := concurrently(s.log, len(writes), func(i int) error { return writes[i].run(ctx) })
+	r.background.Go(func() {
+		err := concurrently(r.log, len(writes), func(i int) error { return writes[i].run(ctx) })
 		if err == nil && measure != nil {
 			err = measure(ctx)
 		}
@@ -101,18 +151,18 @@ func (s *session) startRound(ctx context.Context) error {
 	return nil
 }
 
-// awaitRound needs no context, since the round ends with the session's.
-func (s *session) awaitRound() error {
-	if s.rounds.done == nil {
+// await needs no context, since the round ends with the session's.
+func (r *rounds) await() error {
+	if r.done == nil {
 		return nil
 	}
-	return s.finishRound(<-s.rounds.done)
+	return r.finish(<-r.done)
 }
 
-func (s *session) finishRound(err error) error {
-	writes := s.rounds.running
-	s.rounds.running = nil
-	s.rounds.done = nil
+func (r *rounds) finish(err error) error {
+	writes := r.running
+	r.running = nil
+	r.done = nil
 	if err != nil {
 		return err
 	}
@@ -120,14 +170,14 @@ func (s *session) finishRound(err error) error {
 		switch {
 		case w.refused == nil:
 		case w.refused.number != nil && w.table.Shape.hasOpenNumber(w.refused.number.column):
-			s.takeMisfit(w.table, w.refused.number)
+			r.tables.takeMisfit(w.table, w.refused.number)
 		default:
-			s.stopTable(w.table, fmt.Sprintf("%v, and run: tidemark capture resume %s", w.refused, s.def.Name))
+			r.tables.stop(w.table, fmt.Sprintf("%v, and run: tidemark capture resume %s", w.refused, r.def.Name))
 		}
 		if w.chunk == nil {
 			continue
 		}
-		s.hasCompared = true
+		r.hasCompared = true
 		if w.conversion != nil && w.conversion.hasKeptDeleted {
 			w.table.noteReadAsUTC(w.conversion.readAsUTC)
 		}
@@ -141,11 +191,11 @@ func (s *session) finishRound(err error) error {
 }
 
 // drain returns when everything that the session has received is durable.
-func (s *session) drain(ctx context.Context) error {
-	if err := s.startRound(ctx); err != nil {
+func (r *rounds) drain(ctx context.Context) error {
+	if err := r.start(ctx); err != nil {
 		return err
 	}
-	return s.awaitRound()
+	return r.await()
 }
 
 func (w *tableWrite) run(ctx context.Context) error {

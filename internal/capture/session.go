@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
+	"math/rand/v2"
 	"sync"
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/capture/pgsource"
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
+	"github.com/tidemark-io/tidemark/meta"
 )
 
 const (
@@ -20,146 +20,178 @@ const (
 	heartbeatInterval = 10 * time.Second
 )
 
-// session runs a capture for as long as its connections last. One goroutine owns it. Rounds, readings and sweeps run in the
-// background, and share only what does not change.
+// session runs a capture for as long as its connections last. It is the loop that drives the parts below, each of which uses only
+// those before it. One goroutine runs them all. Rounds, readings and sweeps run in the background, and share only what does not change.
 type session struct {
-	o         *Options
-	worker    *worker
-	def       *definition
-	selection selection
-	address   pgsource.Address
-	servers   pgsource.Servers
-	system    pgsource.System
-	version   int
-	log       *slog.Logger
+	worker     *worker
+	background sync.WaitGroup
+	// isSyncing is set while a marker is on its way for which clients wait.
+	isSyncing bool
 
-	stream      *pgsource.Replication
-	control     *pgsource.Conn // to the primary
-	standby     *pgsource.Conn // nil unless one has the slot
-	idleReaders []*pgsource.Conn
-	background  sync.WaitGroup
+	conns    *connections
+	timers   *timers
+	position *streamPosition
+	markers  *markers
+	tables   *tableSet
+	offsets  *offsetTracker
+	rounds   *rounds
+	store    *progressStore
+	catalog  *catalogWatcher
+	readers  *readerPool
+	repairs  *repairer
+	follower *follower
+}
 
-	progress      progress
-	savedProgress []byte
-	leaseVersion  uint64
-	tables        map[string]*table
-	excluded      excludedTables
-	savedExcluded []byte
-	// forgotten has the tables whose state is to be removed.
-	forgotten []string
-
-	// byRelation has the tables that show the rows of each relation. digest is that of the catalog when it was last read, or "".
-	byRelation map[uint32][]*table
-	digest     string
-	readAt     time.Time
-	// horizon is from before the last check of the catalog.
-	horizon pgsource.Horizon
-	// isMidStep stays set if a failure has interrupted a batch of the stream, or the following of a changed catalog.
-	isMidStep bool
-	// awaited is the last position for which the source has asked for a reply.
-	awaited pgsource.LSN
-
-	follower
-	boundary boundary
-	rounds   rounds
-	// readings counts those that have begun. Each sends one result, and is in marked from then until its marker.
-	readings int
-	results  chan readResult
-	marked   map[string]*reading
-	// refusedReaders counts the connections for reading that the source has refused.
-	refusedReaders int
-	readTimer      *time.Timer
-	throttledUntil time.Time
-	hasCompared    bool
-
-	// isLive is set once the stream has reached firstMarker. syncMarker is the marker for the requests in asked, or "".
-	markers                 int
-	firstMarker, syncMarker string
-	isLive                  bool
-	asked                   requests
-	checkTimer              *time.Timer
-	checkDue                time.Time
+func newSession(w *worker, chosen selection) *session {
+	o, def, log := &w.service.o, w.def, w.log
+	s := &session{worker: w, conns: &connections{def: def}, position: &streamPosition{ahead: map[int64]uint32{}}}
+	s.timers = &timers{read: time.NewTimer(checkInterval), check: time.NewTimer(checkInterval), checkDue: time.Now().Add(checkInterval)}
+	s.markers = &markers{conns: s.conns, id: rand.Int64(), waiting: map[string]func(context.Context) error{}}
+	s.tables = &tableSet{def: def, log: log, timers: s.timers, selection: chosen, byName: map[string]*table{}}
+	s.offsets = &offsetTracker{def: def, log: log, service: o.Tables, tables: s.tables, latest: &w.service.latest, written: map[meta.TableID]bool{}}
+	s.rounds = &rounds{def: def, log: log, background: &s.background, position: s.position, tables: s.tables, offsets: s.offsets, next: map[*table]*tableWrite{}}
+	s.store = &progressStore{def: def, log: log, meta: o.Meta, change: w.service.commit, tables: s.tables, rounds: s.rounds, offsets: s.offsets}
+	s.catalog = &catalogWatcher{
+		o: o, def: def, log: log, conns: s.conns, position: s.position, timers: s.timers, tables: s.tables, rounds: s.rounds, store: s.store,
+		aligner: &aligner{o: o, def: def, log: log, progress: &s.store.progress},
+	}
+	s.readers = &readerPool{log: log, background: &s.background, conns: s.conns, results: make(chan readResult, maxReaders)}
+	s.repairs = &repairer{
+		def: def, conns: s.conns, markers: s.markers, timers: s.timers, tables: s.tables, rounds: s.rounds, catalog: s.catalog, readers: s.readers,
+		planner: &planner{o: o, def: def, log: log, background: &s.background, conns: s.conns, position: s.position, tables: s.tables, rounds: s.rounds, readers: s.readers},
+	}
+	s.follower = &follower{
+		conns: s.conns, position: s.position, markers: s.markers, timers: s.timers, tables: s.tables, rounds: s.rounds, catalog: s.catalog, repairs: s.repairs,
+		relations: map[uint32]*relation{},
+	}
+	return s
 }
 
 // runSession returns nil if the history has changed, so that the next session should begin at once.
 func (w *worker) runSession(ctx context.Context) error {
-	ctx, cancel := context.WithCancel(ctx)
-	s := &session{
-		o: &w.service.o, worker: w, def: w.def, log: w.log, tables: map[string]*table{},
-		readTimer: time.NewTimer(checkInterval), checkTimer: time.NewTimer(checkInterval), checkDue: time.Now().Add(checkInterval),
+	chosen, err := newSelection(w.def.CaptureSpec)
+	if err != nil {
+		return err
 	}
-	s.rounds.next = map[*table]*tableWrite{}
-	s.relations = map[uint32]*relation{}
-	s.results = make(chan readResult, maxReaders)
-	s.marked = map[string]*reading{}
-	s.ahead = map[int64]uint32{}
+	ctx, cancel := context.WithCancel(ctx)
+	s := newSession(w, chosen)
 	defer s.close()
 	defer cancel()
 	if err := s.open(ctx); err != nil {
 		return err
 	}
-	err := s.follow(ctx)
+	err = s.follow(ctx)
 	if changed, isHistory := errors.AsType[historyError](err); isHistory {
-		if err := s.drain(ctx); err != nil {
+		if err := s.rounds.drain(ctx); err != nil {
 			return err
 		}
-		return s.forgetHistory(ctx, changed)
+		return s.store.forgetHistory(ctx, changed)
 	}
 	if s.mayRelease(ctx) {
 		if err := s.releaseSlot(ctx); err != nil {
-			s.log.Warn("the source shuts down before the capture has stored all its WAL", "error", err)
+			w.log.Warn("the source shuts down before the capture has stored all its WAL", "error", err)
 		}
 	}
 	return err
 }
 
+// open connects, fences earlier sessions, and starts the stream at the anchor, or with a new slot if that cannot be.
+func (s *session) open(ctx context.Context) error {
+	w, c, slot := s.worker, s.conns, s.worker.def.Slot
+	address, err := w.service.addressOf(w.def)
+	if err != nil {
+		return needsPerson{err}
+	}
+	if err := c.open(ctx, address); err != nil {
+		return err
+	}
+	w.servers.Store(new(c.servers))
+	if err := c.openStream(ctx, w.service.o.Meta); err != nil {
+		return err
+	}
+	publication, err := c.findPublication(ctx)
+	if err != nil {
+		return err
+	}
+	if err := s.store.takeLease(ctx); err != nil {
+		return err
+	}
+	// The fenced session may be that of a node that hangs, whose connection PostgreSQL may never give up.
+	if err := c.slotConn().FreeSlot(ctx, slot); err != nil {
+		return err
+	}
+	s.store.noteTimeline(c)
+	if c.standby != nil { // a slot that was made for the primary would keep its WAL, and its copy would have the name on the standby
+		if err := c.control.DropSlot(ctx, slot); err != nil {
+			return fmt.Errorf("dropping the slot %s on the primary: %w", slot, err)
+		}
+	}
+	needsSlot, err := s.store.resumeHistory(ctx, c, publication)
+	if err != nil {
+		return err
+	}
+	if needsSlot {
+		if err := c.slotConn().DropSlot(ctx, slot); err != nil {
+			return fmt.Errorf("dropping the slot %s: %w", slot, err)
+		}
+		if err := c.createSlot(ctx, &s.background); err != nil {
+			return fmt.Errorf("creating the slot %s: %w", slot, err)
+		}
+	}
+	s.position.resume(&s.store.progress)
+	if c.servers.SyncsSlot && c.version >= pgsource.FailoverVersion {
+		if err := c.stream.EnableFailover(ctx, slot); err != nil {
+			w.log.Warn("standbys cannot copy the slot, so a failover will cost a repair", "error", err)
+		}
+	}
+	if err := c.stream.Start(ctx, slot, w.def.Publication, s.position.last.Commit.LSN); err != nil {
+		return fmt.Errorf("starting to read the slot %s: %w", slot, err)
+	}
+	if err := s.catalog.start(ctx); err != nil {
+		return err
+	}
+	return s.markers.emit(ctx, s.catchUp)
+}
+
 func (s *session) close() {
 	s.worker.setStreaming(false)
 	s.background.Wait()
-	if s.stream != nil {
-		s.stream.Close()
-	}
-	for len(s.results) > 0 {
-		s.idleReaders = append(s.idleReaders, (<-s.results).conn)
-	}
-	for _, conn := range append(s.idleReaders, s.control, s.standby) {
-		if conn != nil {
-			conn.Close()
-		}
-	}
+	s.conns.close()
+	s.readers.close()
 }
 
 // follow is the session's loop. It returns only with an error.
 func (s *session) follow(ctx context.Context) error {
 	heartbeat := time.NewTicker(heartbeatInterval)
 	defer heartbeat.Stop()
-	metadata := s.o.Meta.Changes()
+	metadata := s.worker.service.o.Meta
+	changed := metadata.Changes()
 	for {
 		var err error
 		select {
-		case batch, isOpen := <-s.stream.Batches():
-			err = s.handleBatch(ctx, batch, isOpen)
+		case batch, isOpen := <-s.conns.stream.Batches():
+			err = s.follower.handleBatch(ctx, batch, isOpen)
 		case result := <-s.rounds.done:
-			err = s.finishRound(result)
-		case result := <-s.results:
-			err = s.receiveChunk(ctx, result)
-		case <-s.readTimer.C:
-			if s.isLive {
-				err = s.startReading(ctx)
+			err = s.rounds.finish(result)
+		case result := <-s.readers.results:
+			err = s.repairs.receiveChunk(ctx, result)
+		case <-s.timers.read.C:
+			if s.markers.isLive { // repairs wait for that
+				err = s.repairs.startReading(ctx)
 			}
-		case <-s.checkTimer.C:
+		case <-s.timers.check.C:
 			err = s.checkpoint(ctx)
 		case <-heartbeat.C:
-			err = s.control.Emit(ctx, "heartbeat")
-		case <-metadata:
-			metadata = s.o.Meta.Changes()
-			s.watchRebuilds()
+			err = s.conns.control.Emit(ctx, "heartbeat")
+		case <-changed:
+			changed = metadata.Changes()
+			s.tables.watchRebuilds(metadata.View())
 			err = s.askForSync(ctx)
 		case <-ctx.Done():
 			err = ctx.Err()
 		}
-		if err == nil && s.rounds.done == nil {
-			err = s.startRoundAtCommit(ctx)
+		if err == nil {
+			err = s.rounds.startIfIdle(ctx)
 		}
 		if err != nil {
 			return err
@@ -167,161 +199,142 @@ func (s *session) follow(ctx context.Context) error {
 	}
 }
 
-func (s *session) handleBatch(ctx context.Context, batch [][]byte, isOpen bool) error {
-	if !isOpen && pgsource.LacksPublication(s.stream.Err()) {
-		return historyError("the publication was missing for a while")
-	}
-	if !isOpen {
-		return s.stream.Err()
-	}
-	s.isMidStep = true
-	for _, message := range batch {
-		if position, isRequest := pgsource.AwaitedPosition(message); isRequest {
-			s.awaited = position
-			s.checkSoon() // which fails if the source shuts down
-			continue
-		}
-		if err := s.handle(ctx, message); err != nil {
-			return err
-		}
-	}
-	s.isMidStep = false
-	return nil
-}
-
-// newMarker returns a text that no other marker of any capture has.
-func (s *session) newMarker() string {
-	s.markers++
-	return fmt.Sprintf("%x-%d", s.progress.Lease, s.markers)
-}
-
-// goLive is called when the stream has reached the time at which the session began. Repairs wait for that.
-func (s *session) goLive(ctx context.Context) error {
-	s.isLive = true
+// catchUp is called at the first marker, and at each for which clients wait.
+func (s *session) catchUp(ctx context.Context) error {
 	if err := s.checkpoint(ctx); err != nil {
 		return err
 	}
 	return s.askForSync(ctx)
-}
-
-// checkSoon brings the next checkpoint forward, but leaves time for other tables to share it.
-func (s *session) checkSoon() {
-	const delay = 50 * time.Millisecond
-	if time.Until(s.checkDue) > delay {
-		s.scheduleCheck(delay)
-	}
-}
-
-func (s *session) scheduleCheck(after time.Duration) {
-	s.checkDue = time.Now().Add(after)
-	s.checkTimer.Reset(after)
 }
 
 // checkpoint checks the catalog, saves the progress, and lets the source forget what is stored.
 func (s *session) checkpoint(ctx context.Context) error {
-	if err := s.checkCatalog(ctx); err != nil {
+	if err := s.catalog.check(ctx); err != nil {
 		return err
 	}
-	snapshot, err := s.control.Snapshot(ctx)
+	snapshot, err := s.conns.control.Snapshot(ctx)
 	if err != nil {
 		return err
 	}
-	s.unseen = snapshot.Unseen(s.unseen)
-	// Until the buckets' positions have all recurred, it is not known that what was skipped is what they have.
-	if s.hasAnchor && len(s.ahead) == 0 {
-		if s.progress.Anchor != s.last { // the horizon alone is not worth a write
-			s.progress.Horizon = s.horizon
-		}
-		s.progress.Anchor = s.last
-		s.progress.Checked = s.last.Commit
-		s.progress.Unseen = s.unseen
+	s.position.forgetSeen(snapshot)
+	if s.position.isVerified() {
+		s.store.advance(s.position, s.catalog.horizon)
 	}
-	if err := s.save(ctx); err != nil {
+	if err := s.saveAndConfirm(ctx); err != nil {
 		return err
 	}
-	s.stream.Confirm(s.progress.confirmed())
-
-	isBusy := s.isBusy()
-	if s.hasAnchor && (!isBusy || s.hasCompared || time.Since(s.worker.sessionStart) > checkInterval) {
+	isBusy := s.tables.isBusy()
+	if s.position.hasAnchor && (!isBusy || s.rounds.hasCompared || time.Since(s.worker.sessionStart) > checkInterval) {
 		s.worker.setStreaming(true)
 	}
-	s.readTimer.Reset(0)
+	s.timers.readAfter(0)
 	if isBusy {
-		s.scheduleCheck(busyCheckInterval)
+		s.timers.checkAfter(busyCheckInterval)
 		return nil
 	}
-	s.closeIdleReaders(maxReaders)
-	s.refusedReaders = 0
-	s.scheduleCheck(checkInterval)
+	s.readers.reset()
+	s.timers.checkAfter(checkInterval)
 	return nil
 }
 
-// isBusy reports whether a table is being copied, repaired or verified.
-func (s *session) isBusy() bool {
-	for _, t := range s.tables {
-		hasWork := t.Repair != nil || t.Former != nil
-		if t.Rewrites.IsLocked || (hasWork && t.Stopped == "" && !t.IsRemoved) {
-			return true
-		}
+func (s *session) saveAndConfirm(ctx context.Context) error {
+	if err := s.store.save(ctx); err != nil {
+		return err
 	}
-	return false
+	s.conns.stream.Confirm(s.store.progress.confirmed())
+	return nil
 }
 
 // askForSync emits a marker if a client waits for the present.
 func (s *session) askForSync(ctx context.Context) error {
-	if !s.isLive || s.syncMarker != "" {
+	if !s.markers.isLive || s.isSyncing {
 		return nil
 	}
-	view := s.o.Meta.View()
-	if stored, _ := view.Get(s.def.key()); stored.Version != s.def.Version {
+	def, view := s.worker.def, s.worker.service.o.Meta.View()
+	if stored, _ := view.Get(def.key()); stored.Version != def.Version {
 		return nil // the request is for the worker with the newer settings
 	}
-	s.asked = requests{}
-	if _, err := load(view, requestsKey(s.def.Name), &s.asked); err != nil || s.asked.Count <= s.progress.Synced {
+	var asked requests
+	if _, err := load(view, requestsKey(def.Name), &asked); err != nil || asked.Count <= s.store.progress.Synced {
 		return err
 	}
-	s.syncMarker = s.newMarker()
-	return s.control.Emit(ctx, s.syncMarker)
+	s.isSyncing = true
+	return s.markers.emit(ctx, func(ctx context.Context) error { return s.reachSync(ctx, asked) })
 }
 
 // reachSync meets the requests that were made before their marker.
-func (s *session) reachSync(ctx context.Context) error {
-	s.syncMarker = ""
-	s.digest = ""
-	s.boundary.isCurrent = false // someone else may have written to a table
-	if err := s.checkCatalog(ctx); err != nil {
+func (s *session) reachSync(ctx context.Context, asked requests) error {
+	s.isSyncing = false
+	s.offsets.invalidate() // someone else may have written to a table
+	if err := s.catalog.reread(ctx); err != nil {
 		return err
 	}
-	for _, request := range s.asked.Verifications {
-		if request.Request <= s.progress.Synced {
-			continue
-		}
-		wanted, err := compilePatterns(request.Tables, 2)
-		if err != nil {
-			return err
-		}
-		for _, t := range s.tables {
-			if !t.IsRemoved && (len(wanted) == 0 || wanted.match(t.Origin)) {
-				t.requestVerification(request)
-			}
-		}
-	}
-	s.progress.Synced = s.asked.Count
-	if err := s.checkpoint(ctx); err != nil {
+	if err := s.tables.requestVerifications(asked.Verifications, s.store.progress.Synced); err != nil {
 		return err
 	}
-	return s.askForSync(ctx)
+	s.store.noteSynced(asked.Count)
+	return s.catchUp(ctx)
 }
 
-// requestVerification replaces a verification that is running, whose client then gets the result of this one.
-func (t *table) requestVerification(request verifyRequest) {
-	if t.Verification != nil && !t.Verification.Done {
-		request.Repair = request.Repair || t.Verification.Repair
+// At a clean shutdown, PostgreSQL ends the other connections, and then waits until the stream has confirmed all its WAL. pg_upgrade
+// refuses a slot that has not. So the session stores the rest and confirms it, although that passes the anchor. The next session then
+// knows the history by the slot's position, which the progress has as Released.
+
+// shutdownGrace is the longest that a shutdown waits for that. A session that is further behind just leaves.
+const shutdownGrace = 5 * time.Second
+
+// mayRelease reports whether a session has failed because its source shuts down, and can still take the rest of the stream.
+func (s *session) mayRelease(ctx context.Context) bool {
+	canFollow := ctx.Err() == nil && s.markers.isLive && !s.follower.isMidBatch && !s.catalog.isMidChange && len(s.position.ahead) == 0
+	return canFollow && !s.conns.servers.UsesStandby() && s.conns.control.IsClosed() && pgsource.IsShuttingDown(ctx, s.conns.servers.Stream)
+}
+
+// releaseSlot returns once PostgreSQL has ended the stream. It fails at a change that needs the catalog.
+func (s *session) releaseSlot(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, shutdownGrace)
+	defer cancel()
+	s.markers.abandon()
+	for {
+		at, awaited := s.position, s.follower.awaited
+		if awaited > max(at.last.Commit.LSN, s.store.progress.Released) && at.sequence == at.last.Sequence {
+			// This is a checkpoint without the catalog, which the next session checks.
+			s.tables.repairRenamedLabels(func(uint32) bool { return true })
+			s.store.release(at, awaited)
+			if err := s.saveAndConfirm(ctx); err != nil {
+				return err
+			}
+		}
+		select {
+		case batch, isOpen := <-s.conns.stream.Batches():
+			if !isOpen {
+				return nil
+			}
+			if err := s.follower.handleBatch(ctx, batch, true); err != nil {
+				return err
+			}
+		case <-ctx.Done():
+			return ctx.Err()
+		}
 	}
-	if t.Repair != nil && t.Repair.Kind == verifying {
-		t.setRepair(nil)
+}
+
+// timers let the parts of a session wake its loop for the next reading and the next checkpoint. Only its goroutine uses them.
+type timers struct {
+	read, check *time.Timer
+	checkDue    time.Time
+}
+
+func (t *timers) readAfter(delay time.Duration) { t.read.Reset(delay) }
+
+func (t *timers) checkAfter(delay time.Duration) {
+	t.checkDue = time.Now().Add(delay)
+	t.check.Reset(delay)
+}
+
+// checkSoon brings the next checkpoint forward, but leaves time for other tables to share it.
+func (t *timers) checkSoon() {
+	const delay = 50 * time.Millisecond
+	if time.Until(t.checkDue) > delay {
+		t.checkAfter(delay)
 	}
-	t.dropSuspended()
-	t.Verification = &protocol.Verification{Request: request.Request, Repair: request.Repair}
-	t.isDirty = true
 }

@@ -15,7 +15,7 @@ type sweep struct {
 }
 
 // startSweep must be called when the table has all changes up to a marker that is later than the cause of the sweep.
-func (s *session) startSweep(ctx context.Context, buckets int32, scan func(context.Context, int32, func([]string) error) error) *sweep {
+func (pl *planner) startSweep(ctx context.Context, buckets int32, scan func(context.Context, int32, func([]string) error) error) *sweep {
 	ctx, cancel := context.WithCancel(ctx)
 	w := &sweep{cancel: cancel, batches: make(chan []string)}
 	send := func(keys []string) error {
@@ -26,10 +26,10 @@ func (s *session) startSweep(ctx context.Context, buckets int32, scan func(conte
 			return ctx.Err()
 		}
 	}
-	s.background.Go(func() {
+	pl.background.Go(func() {
 		defer close(w.batches)
 		for bucket := int32(0); bucket < buckets && w.err == nil; bucket++ {
-			w.err = supervisor.Guard(s.log, func() error { return scan(ctx, bucket, send) })
+			w.err = supervisor.Guard(pl.log, func() error { return scan(ctx, bucket, send) })
 		}
 	})
 	return w

@@ -258,12 +258,10 @@ func (t *target) lookUpAll(ctx context.Context, keys []string, visit func(key st
 
 // scanKeys visits the keys of a bucket's rows that are not deleted, as of its start.
 func (t *target) scanKeys(ctx context.Context, bucket int32, visit func(keys []string) error) error {
-	ticket := protocol.Scan{
-		Op: protocol.OpScan, Bucket: protocol.Bucket{Table: uint64(t.table.ID), Bucket: bucket}, Snapshot: true, MaxBytes: -1, SchemaID: new(t.table.Newest().ID),
-	}
+	var ticket protocol.Scan
 	ticket.Columns = t.table.Options.PrimaryKey
 	if t.deletedAt >= 0 {
 		ticket.Filter = softdelete.NotDeleted
 	}
-	return scanCells(ctx, t.tables, ticket, visit)
+	return scanRows(ctx, t.tables, t.table, bucket, ticket, visit)
 }

@@ -3,6 +3,7 @@ package capture
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"strings"
@@ -21,188 +22,132 @@ const rereadInterval = time.Minute
 // concurrentAlignments lets new tables share the saves of the metadata, and the passes over all tables that follow each change of it.
 const concurrentAlignments = 32
 
-// checkCatalog makes the tables follow the source's catalog, and starts the repairs that its changes call for.
-func (s *session) checkCatalog(ctx context.Context) error {
-	horizon, err := s.control.Horizon(ctx)
+// catalogWatcher compares the source's catalog with what the tables have of it, and keeps the capture's own publication up to date.
+// Only the session's goroutine uses it.
+type catalogWatcher struct {
+	o        *Options
+	def      *definition
+	log      *slog.Logger
+	conns    *connections
+	position *streamPosition
+	timers   *timers
+	tables   *tableSet
+	rounds   *rounds
+	store    *progressStore
+	aligner  *aligner
+
+	// digest is that of the catalog when it was last read, or "".
+	digest string
+	readAt time.Time
+	// horizon is from before the last check.
+	horizon pgsource.Horizon
+	// isMidChange stays set if a failure has interrupted the following of a changed catalog.
+	isMidChange bool
+}
+
+// start is the first check of a session.
+func (w *catalogWatcher) start(ctx context.Context) error {
+	w.horizon = w.store.progress.Horizon
+	return w.check(ctx)
+}
+
+// reread is a check that does not trust the digest.
+func (w *catalogWatcher) reread(ctx context.Context) error {
+	w.digest = ""
+	return w.check(ctx)
+}
+
+// check makes the tables follow the source's catalog, and starts the repairs that its changes call for.
+func (w *catalogWatcher) check(ctx context.Context) error {
+	horizon, err := w.conns.control.Horizon(ctx)
 	if err != nil {
 		return err
 	}
-	if err := s.followCatalog(ctx); err != nil {
+	if err := w.followCatalog(ctx); err != nil {
 		return err
 	}
-	if err := s.checkLabels(ctx); err != nil {
+	if err := w.checkLabels(ctx); err != nil {
 		return err
 	}
-	s.horizon = horizon
-	for _, t := range s.tables {
-		if err := s.sampleRewrites(ctx, t); err != nil {
+	w.horizon = horizon
+	for _, t := range w.tables.byName {
+		if err := w.sampleRewrites(ctx, t); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (s *session) followCatalog(ctx context.Context) error {
-	digest, err := s.control.Digest(ctx)
+func (w *catalogWatcher) followCatalog(ctx context.Context) error {
+	digest, err := w.conns.control.Digest(ctx)
 	if err != nil {
 		return err
 	}
-	if digest == s.digest && time.Since(s.readAt) < rereadInterval && s.areTargetsCurrent() {
+	if digest == w.digest && time.Since(w.readAt) < rereadInterval && w.tables.areTargetsCurrent(w.o.Meta.View()) {
 		return nil
 	}
-	s.digest = digest
-	s.readAt = time.Now()
-	catalog, err := s.readCatalog(ctx)
+	w.digest = digest
+	w.readAt = time.Now()
+	catalog, err := w.readCatalog(ctx)
 	if err != nil {
 		return err
 	}
-	wasMidStep := s.isMidStep
-	s.isMidStep = true
-	if err := s.takeCatalog(ctx, catalog); err != nil {
-		return err
-	}
-	s.isMidStep = wasMidStep
-	return nil
+	err = w.takeCatalog(ctx, catalog)
+	w.isMidChange = err != nil
+	return err
 }
 
-func (s *session) takeCatalog(ctx context.Context, catalog *pgsource.Catalog) (err error) {
-	if err := s.drain(ctx); err != nil {
+func (w *catalogWatcher) takeCatalog(ctx context.Context, catalog *pgsource.Catalog) (err error) {
+	if err := w.rounds.drain(ctx); err != nil {
 		return err
 	}
-	s.noteEndedRebuilds()
-	named := nameTables(s.def.Database, catalog.Tables)
-	if err := s.followRenames(ctx, named); err != nil {
+	w.noteEndedRebuilds()
+	named := nameTables(w.def.Database, catalog.Tables)
+	if err := w.followRenames(ctx, named); err != nil {
 		return err
 	}
-	s.noteRemoved(named, catalog.Listing)
+	w.tables.noteRemoved(w.o.Meta.View(), named, catalog.Listing)
 	wanted := map[*table]*shape{}
-	for name, next := range s.shapesOf(named, catalog) {
-		t := s.tables[name]
-		if t == nil {
-			t = &table{tableState: &tableState{Name: name}}
-			s.tables[name] = t
-		}
+	allowsDecimals := w.o.Meta.View().Level() >= meta.LevelRelease060
+	for name, next := range w.tables.shapesOf(named, catalog, w.store.progress.Planned, allowsDecimals) {
+		t := w.tables.named(name)
 		t.wasCopying = t.isCopying()
-		t.refill, err = s.findRefill(ctx, t, next)
+		t.refill, err = w.findRefill(ctx, t, next)
 		if err != nil {
 			return err
 		}
-		if s.review(t, next, catalog.Publication) {
+		if w.review(t, next, catalog.Publication) {
 			wanted[t] = next
 		}
 	}
-	s.progress.Planned = nil // the tables' states have taken it over
+	w.store.forgetPlanned() // the tables' states have taken it over
 	// The repairs are saved before the tables change. A change that a crash leaves unsaved shows in a table's schema id.
-	if err := s.save(ctx); err != nil {
+	if err := w.store.save(ctx); err != nil {
 		return err
 	}
-	s.byRelation = map[uint32][]*table{}
 	for group := range slices.Chunk(slices.Collect(maps.Keys(wanted)), concurrentAlignments) {
-		err := concurrently(s.log, len(group), func(i int) error { return s.align(ctx, group[i], wanted[group[i]]) })
+		err := concurrently(w.log, len(group), func(i int) error { return w.aligner.align(ctx, group[i], wanted[group[i]]) })
 		if err != nil {
 			return err
 		}
 	}
-	for _, t := range s.tables {
-		if t.target == nil {
-			continue
-		}
-		for _, oid := range t.Shape.Source.OIDs() {
-			s.byRelation[oid] = append(s.byRelation[oid], t)
-		}
-	}
-	s.readTimer.Reset(0)
-	if err := s.readPositions(ctx); err != nil {
+	w.tables.indexRelations()
+	w.timers.readAfter(0)
+	if err := w.readPositions(ctx); err != nil {
 		return err
 	}
-	return s.save(ctx)
-}
-
-// areTargetsCurrent reports whether no table was dropped, altered or rebuilt on this side, and none waits for that.
-func (s *session) areTargetsCurrent() bool {
-	view := s.o.Meta.View()
-	for _, t := range s.tables {
-		if t.Stopped != "" || t.IsRemoved {
-			continue
-		}
-		if t.target == nil || !t.isCurrent(view) {
-			return false
-		}
-	}
-	return true
-}
-
-// isCurrent reports whether the table with the name, and a staged one, are those of the state.
-func (t *tableState) isCurrent(view *meta.State) bool {
-	live := t.live()
-	stored, exists := view.Table(t.Name)
-	_, targetExists := view.TableByID(t.TableID)
-	return exists && targetExists && stored.ID == live.TableID && stored.NewestSchema() == live.SchemaID
-}
-
-// shapesOf applies the patterns to the source's tables.
-func (s *session) shapesOf(named map[string]*pgsource.Table, catalog *pgsource.Catalog) map[string]*shape {
-	known := knownShapesOf(s.tables, s.progress.Planned)
-	shapeOf := func(name string) *shape {
-		return newShape(named[name], catalog.Publication, s.selection, s.historyOf(name, named[name], catalog.Listing, known))
-	}
-	names := slices.Sorted(maps.Keys(named))
-	shapes := map[string]*shape{}
-	for _, name := range names {
-		shapes[name] = shapeOf(name)
-	}
-	// A new table may be a copy of one in which a pattern has matched only now.
-	for _, name := range names {
-		known.add(shapes[name])
-	}
-	for _, name := range names {
-		if s.tables[name] == nil {
-			shapes[name] = shapeOf(name)
-		}
-	}
-	return shapes
-}
-
-func (s *session) historyOf(name string, source *pgsource.Table, all *pgsource.Listing, known knownShapes) history {
-	h := history{allowsDecimals: s.o.Meta.View().Level() >= meta.LevelRelease060}
-	var state *tableState
-	if t := s.tables[name]; t != nil {
-		state = t.tableState
-		h.stored = t.Shape
-		h.digits = t.Digits
-	} else if planned, hasExisted := s.progress.Planned[source.OID]; hasExisted {
-		state = &tableState{Seen: planned}
-	}
-	h.lineage = known.lineageOf(source, all, state)
-	return h
-}
-
-// chooseTables also notes what is excluded.
-func (s *session) chooseTables(all *pgsource.Listing) (chosen []uint32) {
-	origins := map[string]bool{}
-	oids := map[uint32]bool{}
-	for _, t := range s.tables {
-		if t.Shape != nil && !t.IsRemoved {
-			origins[t.Origin] = true
-			oids[t.Shape.Source.OID] = true
-		}
-	}
-	if s.excluded.Identity != s.def.Identity {
-		s.excluded = excludedTables{Identity: s.def.Identity}
-	}
-	chosen, s.excluded = s.selection.chooseTables(all, s.excluded, func(r pgsource.Relation) bool { return origins[r.String()] || oids[r.OID] })
-	return chosen
+	return w.store.save(ctx)
 }
 
 // readCatalog first brings the capture's own publication up to date.
-func (s *session) readCatalog(ctx context.Context) (*pgsource.Catalog, error) {
-	catalog, err := s.control.Catalog(ctx, s.def.Publication, s.chooseTables)
+func (w *catalogWatcher) readCatalog(ctx context.Context) (*pgsource.Catalog, error) {
+	catalog, err := w.conns.control.Catalog(ctx, w.def.Publication, w.tables.choose)
 	switch {
 	case err != nil:
 		return nil, err
-	case catalog.Publication.OID != s.progress.Publication:
-		return nil, fmt.Errorf("the publication %s was dropped", s.def.Publication)
-	case !s.def.OwnsPublication:
+	case catalog.Publication.OID != w.store.progress.Publication:
+		return nil, fmt.Errorf("the publication %s was dropped", w.def.Publication)
+	case !w.def.OwnsPublication:
 		return catalog, nil
 	}
 	unpublish, publish := publicationChanges(catalog)
@@ -210,28 +155,28 @@ func (s *session) readCatalog(ctx context.Context) (*pgsource.Catalog, error) {
 		return catalog, nil
 	}
 	for _, r := range unpublish {
-		err := s.control.Apply(ctx, pgsource.UnpublishSQL(s.def.Publication, r))
-		if err := s.tolerateRefusal(r, err); err != nil {
+		err := w.conns.control.Apply(ctx, pgsource.UnpublishSQL(w.def.Publication, r))
+		if err := w.tolerateRefusal(r, err); err != nil {
 			return nil, err
 		}
 	}
 	for _, r := range publish {
-		err := s.control.Publish(ctx, s.def.Publication, r)
-		if err := s.tolerateRefusal(r, err); err != nil {
+		err := w.conns.control.Publish(ctx, w.def.Publication, r)
+		if err := w.tolerateRefusal(r, err); err != nil {
 			return nil, err
 		}
 	}
-	return s.control.Catalog(ctx, s.def.Publication, s.chooseTables)
+	return w.conns.control.Catalog(ctx, w.def.Publication, w.tables.choose)
 }
 
 // tolerateRefusal takes the result of publishing or unpublishing a table, which must not hold up the others.
-func (s *session) tolerateRefusal(r pgsource.Relation, err error) error {
-	if err == nil || s.control.IsClosed() {
+func (w *catalogWatcher) tolerateRefusal(r pgsource.Relation, err error) error {
+	if err == nil || w.conns.control.IsClosed() {
 		return err
 	}
-	s.log.Warn("the publication could not be changed", "source", r.String(), "error", err)
+	w.log.Warn("the publication could not be changed", "source", r.String(), "error", err)
 	if pgsource.IsLocked(err) {
-		s.digest = ""
+		w.digest = ""
 	}
 	return nil
 }
@@ -275,26 +220,26 @@ func (s *Service) CheckRename(ctx context.Context, stored *tablecatalog.Table) e
 }
 
 // followRenames renames the tables whose source was renamed, if both names are free otherwise. Other tables go by their names.
-func (s *session) followRenames(ctx context.Context, named map[string]*pgsource.Table) error {
+func (w *catalogWatcher) followRenames(ctx context.Context, named map[string]*pgsource.Table) error {
 	newNames := map[uint32]string{}
 	for name, source := range named {
 		newNames[source.OID] = name
 	}
-	for _, t := range slices.Collect(maps.Values(s.tables)) {
+	for _, t := range slices.Collect(maps.Values(w.tables.byName)) {
 		if t.Shape == nil || named[t.Name] != nil {
 			continue
 		}
 		to := newNames[t.Shape.Source.OID]
-		stored, exists := s.o.Meta.View().TableByID(t.live().TableID)
-		if to == "" || s.tables[to] != nil || !exists {
+		stored, exists := w.o.Meta.View().TableByID(t.live().TableID)
+		if to == "" || w.tables.byName[to] != nil || !exists {
 			continue
 		}
 		if stored.Name != to { // or else an earlier session has renamed it
-			if err := s.o.Rebuilds.Abandon(ctx, stored.ID, "the source's table was renamed"); err != nil {
+			if err := w.o.Rebuilds.Abandon(ctx, stored.ID, "the source's table was renamed"); err != nil {
 				return err
 			}
 			own := context.WithValue(ctx, ownRename{}, true)
-			_, err := s.o.Tables.DDL.RenameTable(own, protocol.RenameTable{Named: protocol.Named{Name: t.Name}, To: to, TableID: uint64(stored.ID)})
+			_, err := w.o.Tables.DDL.RenameTable(own, protocol.RenameTable{Named: protocol.Named{Name: t.Name}, To: to, TableID: uint64(stored.ID)})
 			if isRefusal(err) {
 				continue
 			}
@@ -302,50 +247,20 @@ func (s *session) followRenames(ctx context.Context, named map[string]*pgsource.
 				return err
 			}
 		}
-		s.forget(t)
-		t.Name = to
-		t.target = nil
-		t.isDirty = true
-		s.tables[to] = t
+		w.tables.rename(t, to)
 	}
 	return nil
 }
 
-func (s *session) forget(t *table) {
-	delete(s.tables, t.Name)
-	s.forgotten = append(s.forgotten, t.Name)
-}
-
-// noteRemoved keeps the tables whose source is gone, until someone drops them.
-func (s *session) noteRemoved(named map[string]*pgsource.Table, all *pgsource.Listing) {
-	isListed := map[string]bool{}
-	for _, r := range all.Relations {
-		isListed[r.String()] = true
-	}
-	for _, t := range s.tables {
-		if named[t.Name] != nil {
-			continue
-		}
-		t.repairAll("its source was missing for a while")
-		t.IsRemoved = true
-		t.IsDropped = !isListed[t.Origin]
-		t.Stopped = ""
-		t.target = nil
-		if _, exists := s.o.Meta.View().Table(t.Name); !exists || !t.IsClaimed {
-			s.forget(t)
-		}
-	}
-}
-
 // review reports whether a table is to get a shape. Otherwise it is stopped.
-func (s *session) review(t *table, next *shape, publication pgsource.Publication) bool {
+func (w *catalogWatcher) review(t *table, next *shape, publication pgsource.Publication) bool {
 	t.Origin = next.Source.String()
 	t.IsRemoved = false
 	t.IsDropped = false
 	t.isDirty = true
 	t.noteSeen(next)
-	if reason := s.obstacle(t, next, publication); reason != "" {
-		s.stopUntilNextCheck(t, reason)
+	if reason := w.obstacle(t, next, publication); reason != "" {
+		t.stopUntilNextCheck(w.log, reason)
 		return false
 	}
 	if t.Shape == nil {
@@ -355,29 +270,29 @@ func (s *session) review(t *table, next *shape, publication pgsource.Publication
 		return true
 	}
 	d := driftBetween(t.Shape, next)
-	if t.Stopped != "" && t.StoppedIn == s.def.Generation && !d.isTotal && maps.Equal(t.Shape.Stored, next.Stored) {
+	if t.Stopped != "" && t.StoppedIn == w.def.Generation && !d.isTotal && maps.Equal(t.Shape.Stored, next.Stored) {
 		return false
 	}
 	t.Stopped = ""
-	t.takeDrift(d, s.horizon)
+	t.takeDrift(d, w.horizon)
 	return true
 }
 
 // obstacle returns why a table cannot be captured, or "".
-func (s *session) obstacle(t *table, next *shape, publication pgsource.Publication) string {
-	problems := next.problems(s.address.User, s.def.SoftDeletes, s.selection)
+func (w *catalogWatcher) obstacle(t *table, next *shape, publication pgsource.Publication) string {
+	problems := next.problems(w.conns.address.User, w.def.SoftDeletes, w.tables.selection)
 	source := next.Source
-	_, exists := s.o.Meta.View().Table(t.Name)
+	_, exists := w.o.Meta.View().Table(t.Name)
 	switch {
 	case keyProblem(source) != nil: // it must not be published
-		if problem := refusedWrites(s.def.Publication, source); problem != nil {
+		if problem := refusedWrites(w.def.Publication, source); problem != nil {
 			problems = append(problems, *problem)
 		}
 	case !publication.IsComplete:
-		problems = append(problems, incompletePublication(s.def.Publication))
+		problems = append(problems, incompletePublication(w.def.Publication))
 	case !source.IsPublished:
-		problems = append(problems, unpublished(s.def.Publication, source))
-	case len(problems) == 0 && exists && !t.IsClaimed && !s.def.UseExisting:
+		problems = append(problems, unpublished(w.def.Publication, source))
+	case len(problems) == 0 && exists && !t.IsClaimed && !w.def.UseExisting:
 		return "another table has its name; rename or drop that one"
 	}
 	var texts []string
@@ -388,22 +303,18 @@ func (s *session) obstacle(t *table, next *shape, publication pgsource.Publicati
 }
 
 // readPositions asks the buckets of new targets, and notes what the stream must have at their positions.
-func (s *session) readPositions(ctx context.Context) error {
+func (w *catalogWatcher) readPositions(ctx context.Context) error {
 	var targets []*target
-	for _, t := range s.tables {
+	for _, t := range w.tables.byName {
 		if t.target != nil && t.target.positions == nil {
 			targets = append(targets, t.target)
 		}
 	}
 	stored := make([][]arrowbatch.SourceRange, len(targets))
-	err := concurrently(s.log, len(targets), func(i int) (err error) {
+	err := concurrently(w.log, len(targets), func(i int) (err error) {
 		stored[i], err = targets[i].readPositions(ctx)
 		return err
 	})
-	for _, r := range slices.Concat(stored...) {
-		if sequence := r.Last >> positionBits; sequence > s.sequence {
-			s.ahead[sequence] = r.Sum
-		}
-	}
+	w.position.expect(slices.Concat(stored...))
 	return err
 }

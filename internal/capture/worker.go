@@ -162,22 +162,12 @@ func (w *worker) watchSource(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	servers, err := pgsource.Locate(ctx, address, w.def.Slot)
-	if err != nil {
+	conns := &connections{def: w.def}
+	defer conns.close()
+	if err := conns.open(ctx, address); err != nil {
 		return err
 	}
-	conn, err := pgsource.Connect(ctx, servers.Primary)
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
-	slotConn := conn
-	if servers.UsesStandby() {
-		if slotConn, err = pgsource.Connect(ctx, servers.Stream); err != nil {
-			return err
-		}
-		defer slotConn.Close()
-	}
+	servers, conn, slotConn := conns.servers, conns.control, conns.slotConn()
 	var measured slotReport
 	var measuredAt time.Time
 	var checked pgsource.Snapshot
