@@ -230,13 +230,6 @@ func (c *sessionCache) freeIDLocked() int32 {
 	}
 }
 
-// len is the number of sessions.
-func (c *sessionCache) len() int {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return len(c.sessions)
-}
-
 // fullItems are the partitions of a full fetch.
 func fullItems(req *kmsg.FetchRequest) []fetchItem {
 	n := 0

@@ -294,3 +294,10 @@ func TestAllFetchSessionsShareTheRoomForPartitions(t *testing.T) {
 		require.Equal(t, 1, c.len())
 	})
 }
+
+// len is the number of sessions.
+func (c *sessionCache) len() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(c.sessions)
+}

@@ -158,9 +158,12 @@ func TestKafkasTransactionIndexesAreReadAndWrittenByteForByte(t *testing.T) {
 		for base, data := range p.contentsOf(t, logfile.TxnIndexSuffix) {
 			x := index.OpenTxn(filecache.New(p.fs, 4).Open(logfile.Path(logtest.Dir, base, logfile.TxnIndexSuffix), vfs.ReadWrite), base)
 			require.NoError(t, x.Verify())
-			all, err := x.All()
-			require.NoError(t, err)
-			require.Equal(t, data, index.EncodeTxns(all...))
+			var all []index.AbortedTxn
+			require.NoError(t, x.Each(func(_ int, txn index.AbortedTxn) error {
+				all = append(all, txn)
+				return nil
+			}))
+			require.Equal(t, data, encodeTxns(all...))
 			count += len(all)
 		}
 	})
@@ -259,7 +262,7 @@ func TestReplayedRecordsGiveKafkasOwnSnapshotsAndTransactionIndexes(t *testing.T
 				}
 				compare(b.NextOffset())
 			}
-			require.Equal(t, string(p.contentsOf(t, logfile.TxnIndexSuffix)[base]), string(index.EncodeTxns(ended...)), "segment %d", base)
+			require.Equal(t, string(p.contentsOf(t, logfile.TxnIndexSuffix)[base]), string(encodeTxns(ended...)), "segment %d", base)
 			aborted += len(ended)
 		}
 	})
@@ -321,4 +324,13 @@ func TestRecoveryMakesKafkasIndexesAgain(t *testing.T) {
 		}
 	})
 	require.Positive(t, compared)
+}
+
+// encodeTxns returns the content of a transaction index with the given entries.
+func encodeTxns(all ...index.AbortedTxn) []byte {
+	data := make([]byte, len(all)*index.TxnEntrySize)
+	for i, t := range all {
+		index.PutAbortedTxn(data[i*index.TxnEntrySize:], t)
+	}
+	return data
 }

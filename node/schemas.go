@@ -10,7 +10,7 @@ import (
 
 // openSchemas serves the schema registry. It follows the object store, whose catalog must have each change before it is used.
 func (n *Node) openSchemas(context.Context) error {
-	n.schemas = registry.NewWithin(n.meta, n.memory.Bytes(memplan.SchemaParsing))
+	n.schemas = registry.New(n.meta, n.memory.Bytes(memplan.SchemaParsing))
 	n.memory.Pool().Count(n.schemas.HeldBytes)
 	n.registryAPI.Serve(registryapi.New(n.schemas, n.log))
 	n.undo("the schema registry", func(context.Context) error {

@@ -116,7 +116,7 @@ func (r *storeRecovery) newest(ctx context.Context, known *meta.State) (*meta.St
 	if r == nil || r.cluster == "" {
 		return known, nil
 	}
-	loaded, err := storecatalog.LoadOr(ctx, r.store, r.cluster, known)
+	loaded, err := storecatalog.Load(ctx, r.store, r.cluster, known)
 	if err != nil {
 		return nil, err
 	}

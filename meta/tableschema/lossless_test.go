@@ -10,9 +10,9 @@ import (
 )
 
 func parsedType(t *testing.T, text string) arrow.DataType {
-	parsed, err := arrowtext.ParseType(text)
+	parsed, err := arrowtext.ParseSchema("c " + text)
 	require.NoError(t, err)
-	return parsed
+	return parsed.Field(0).Type
 }
 
 func TestOnlyLosslessChangesMayFollow(t *testing.T) {

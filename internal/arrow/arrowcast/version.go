@@ -2,11 +2,8 @@ package arrowcast
 
 import (
 	"slices"
-	"strconv"
 
 	"github.com/apache/arrow-go/v18/arrow"
-
-	"github.com/tidemark-io/tidemark/meta/tableschema"
 )
 
 // Version is a version of a table's schema, or some of its columns.
@@ -73,21 +70,6 @@ func (v Version) Has(other Version) bool { return !MapIDs(other, v).Drops() }
 func (v Version) Identical(other Version) bool {
 	sameType := func(a, b arrow.Field) bool { return arrow.TypeEqual(a.Type, b.Type) }
 	return slices.EqualFunc(v.Schema.Fields(), other.Schema.Fields(), sameType) && !MapIDs(v, other).Moves()
-}
-
-// WithFieldIDs returns the schema with the id of every column and nested field under [tableschema.FieldIDKey], where Parquet
-// and Iceberg writers look for it.
-func (v Version) WithFieldIDs() *arrow.Schema {
-	return arrow.NewSchema(v.identify(v.Schema.Fields(), v.Fields), nil)
-}
-
-func (v Version) identify(fields []arrow.Field, ids []int32) []arrow.Field {
-	for i, id := range ids {
-		f := WithMetadata(fields[i], tableschema.FieldIDKey, strconv.Itoa(int(id)))
-		f.Type = WithChildren(f.Type, v.identify(Children(f.Type), v.Nested[id]))
-		fields[i] = f
-	}
-	return fields
 }
 
 // WithMetadata returns f with one more pair of metadata.

@@ -49,7 +49,7 @@ var parseCases = [][3]string{ // type, text, and the result or "!" and a part of
 
 func TestValuesAreParsedExactlyOrRefused(t *testing.T) {
 	for _, c := range parseCases {
-		dataType, err := ParseType(c[0])
+		dataType, err := parseType(c[0])
 		require.NoError(t, err)
 		require.Equal(t, c[0], FormatType(dataType))
 		got, err := reprint(t, dataType, Style{}, Value{c[1], Untyped})
@@ -100,7 +100,7 @@ func TestAColumnWithoutNullsRefusesANullButNotAnOmittedValue(t *testing.T) {
 }
 
 func mustParseType(t *testing.T, name string) arrow.DataType {
-	dataType, err := ParseType(name)
+	dataType, err := parseType(name)
 	require.NoError(t, err)
 	return dataType
 }
@@ -146,7 +146,7 @@ func FuzzPrintedValuesParseBack(f *testing.F) {
 		f.Add(c[0], c[1])
 	}
 	f.Fuzz(func(t *testing.T, name, text string) {
-		dataType, err := ParseType(name)
+		dataType, err := parseType(name)
 		if err != nil {
 			return
 		}
@@ -159,4 +159,11 @@ func FuzzPrintedValuesParseBack(f *testing.F) {
 		require.NoError(t, err)
 		require.Equal(t, printed, again)
 	})
+}
+
+// parseType reads one type, such as `timestamp(ms, UTC)`.
+func parseType(text string) (arrow.DataType, error) {
+	p := typeParser{rest: text}
+	t := p.dataType(0)
+	return t, p.end()
 }

@@ -36,7 +36,7 @@ var typeAliases = map[string]string{
 
 var timeUnits = map[string]arrow.TimeUnit{"s": arrow.Second, "ms": arrow.Millisecond, "us": arrow.Microsecond, "ns": arrow.Nanosecond}
 
-// FormatType returns the name that ParseType reads. Types without one get Arrow's own.
+// FormatType returns the name that [ParseSchema] reads. Types without one get Arrow's own.
 func FormatType(t arrow.DataType) string {
 	switch t := t.(type) {
 	case *arrow.TimestampType:
@@ -98,13 +98,6 @@ func ParseSchema(text string) (*arrow.Schema, error) {
 		return nil, err
 	}
 	return arrow.NewSchema(fields, nil), nil
-}
-
-// ParseType reads one type, such as `timestamp(ms, UTC)`.
-func ParseType(text string) (arrow.DataType, error) {
-	p := typeParser{rest: text}
-	t := p.dataType(0)
-	return t, p.end()
 }
 
 // typeParser is a recursive-descent parser. Its first error empties the input, which ends every loop.

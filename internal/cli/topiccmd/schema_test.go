@@ -18,7 +18,7 @@ import (
 )
 
 func TestASchemaIsRegisteredCheckedPrintedAndDeleted(t *testing.T) {
-	api := registryapi.New(registry.New(registrytest.Log(t, meta.NewestLevel)), slog.New(slog.DiscardHandler))
+	api := registryapi.New(registry.New(registrytest.Log(t, meta.NewestLevel), 0), slog.New(slog.DiscardHandler))
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if user, password, _ := r.BasicAuth(); user != "alice" || password != "secret" {
 			registryapi.WriteError(w, http.StatusUnauthorized, "wrong login")

@@ -132,7 +132,9 @@ func (f *filledTable) requireRebuilds(records []string) {
 	for i, row := range rows {
 		jsontest.RequireRebuilds(f.t, records[i], row)
 	}
-	require.NoError(f.t, laketypes.CheckNames(nil, f.table.Newest().Schema.Fields()))
+	lake, err := laketypes.New(f.table.Newest())
+	require.NoError(f.t, err)
+	require.NotContains(f.t, strings.Join(lake.Notes(), "\n"), "engines see the name")
 }
 
 func valuesOfV(values ...string) (records []string) {

@@ -520,15 +520,6 @@ func (h *Handle) noteClosed(err error) {
 	}
 }
 
-// What only tests ask of the parts of a log.
-
-// openFiles returns how many descriptors are open, pinned ones included.
-func (c *Cache) openFiles() int {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.mu.open + c.mu.pinned
-}
-
 // Create makes a file with one of the creating modes and returns its handle, which opens it for reading and writing
 // from then on. The directory is not synced.
 func (c *Cache) Create(name string, mode vfs.Mode) (*Handle, error) {

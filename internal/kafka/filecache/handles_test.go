@@ -388,3 +388,10 @@ func BenchmarkHandleAcquireParallel(b *testing.B) {
 		}
 	})
 }
+
+// openFiles returns how many descriptors are open, pinned ones included.
+func (c *Cache) openFiles() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.mu.open + c.mu.pinned
+}

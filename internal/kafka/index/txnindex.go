@@ -13,15 +13,6 @@ import (
 	"github.com/tidemark-io/tidemark/vfs"
 )
 
-// All returns every aborted transaction of the segment.
-func (x *Txn) All() ([]AbortedTxn, error) {
-	var all []AbortedTxn
-	return all, x.Each(func(_ int, t AbortedTxn) error {
-		all = append(all, t)
-		return nil
-	})
-}
-
 // The transaction index of a segment is an array of entries, big-endian, without header or checksum: one for each
 // transaction that wrote records and whose abort marker lies in the segment, in the order of the markers.
 //
@@ -409,13 +400,4 @@ func (x *Txn) read(file vfs.File, from, to int, f func(i int, t AbortedTxn) erro
 
 func (x *Txn) corrupt(i int, reason string) error {
 	return &logerr.CorruptionError{Path: x.File.Path(), Position: int64(i) * TxnEntrySize, Reason: reason}
-}
-
-// EncodeTxns returns the content of a transaction index with the given entries.
-func EncodeTxns(all ...AbortedTxn) []byte {
-	data := make([]byte, len(all)*TxnEntrySize)
-	for i, t := range all {
-		PutAbortedTxn(data[i*TxnEntrySize:], t)
-	}
-	return data
 }

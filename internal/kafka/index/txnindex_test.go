@@ -125,7 +125,7 @@ func TestTruncateDropsTheTransactionsWhoseMarkerGoes(t *testing.T) {
 	aborts := fourAborts()
 	for offset, want := range map[int64]int{0: 0, 50: 0, 51: 1, 60: 1, 61: 2, 80: 2, 81: 3, 99: 3, 100: 4} {
 		fsys := logtest.NewFS(t)
-		logtest.StoreFile(t, fsys, txnIndexPath, EncodeTxns(aborts...))
+		logtest.StoreFile(t, fsys, txnIndexPath, encodeTxns(aborts...))
 		x := reopenTxnIndex(fsys)
 		require.NoError(t, x.TruncateTo(offset))
 		requireTxns(t, x, aborts[:want]...)
@@ -187,19 +187,19 @@ func TestSyncedAbortsSurviveAPowerCut(t *testing.T) {
 func TestADamagedTxnIndexIsReportedAndCanBeReset(t *testing.T) {
 	good := fourAborts()[0]
 	versioned := func(high, low byte) []byte {
-		data := EncodeTxns(good)
+		data := encodeTxns(good)
 		data[0], data[1] = high, low
 		return data
 	}
 	for name, data := range map[string][]byte{
-		"half an entry":                   append(EncodeTxns(good), 0, 0),
+		"half an entry":                   append(encodeTxns(good), 0, 0),
 		"version 256":                     versioned(1, 0),
 		"version 1":                       versioned(0, 1),
 		"version -1":                      versioned(0xff, 0xff),
-		"a marker below the segment":      EncodeTxns(AbortedTxn{1, 30, 39, 40}),
-		"markers that do not rise":        EncodeTxns(good, good),
-		"a first offset after the marker": EncodeTxns(AbortedTxn{1, 51, 50, 51}),
-		"no producer":                     EncodeTxns(AbortedTxn{-1, 41, 50, 51}),
+		"a marker below the segment":      encodeTxns(AbortedTxn{1, 30, 39, 40}),
+		"markers that do not rise":        encodeTxns(good, good),
+		"a first offset after the marker": encodeTxns(AbortedTxn{1, 51, 50, 51}),
+		"no producer":                     encodeTxns(AbortedTxn{-1, 41, 50, 51}),
 	} {
 		fsys := logtest.NewFS(t)
 		logtest.StoreFile(t, fsys, txnIndexPath, data)
@@ -307,8 +307,8 @@ func TestTheTxnIndexAgreesWithALinearScan(t *testing.T) {
 }
 
 func FuzzTxnIndexLoad(f *testing.F) {
-	f.Add(EncodeTxns(fourAborts()...))
-	f.Add(EncodeTxns(AbortedTxn{1, 51, 50, 51}))
+	f.Add(encodeTxns(fourAborts()...))
+	f.Add(encodeTxns(AbortedTxn{1, 51, 50, 51}))
 	f.Add([]byte{0, 0, 1})
 	f.Fuzz(func(t *testing.T, data []byte) {
 		fsys := logtest.NewFS(t)
@@ -320,7 +320,7 @@ func FuzzTxnIndexLoad(f *testing.F) {
 		}
 		all, err := x.All()
 		require.NoError(t, err)
-		require.Equal(t, data, EncodeTxns(all...)[:len(data)])
+		require.Equal(t, data, encodeTxns(all...)[:len(data)])
 		collected, _, err := x.Collect(nil, 0, 1<<62)
 		require.NoError(t, err)
 		require.LessOrEqual(t, len(collected), len(all))
@@ -362,4 +362,22 @@ func TestAReaderSeesNoCorruptionInTheMiddleOfATruncation(t *testing.T) {
 	}
 	require.NoError(t, x.TruncateTo(aborts[1].LastOffset))
 	require.Equal(t, aborts[:1], seen)
+}
+
+// encodeTxns returns the content of a transaction index with the given entries.
+func encodeTxns(all ...AbortedTxn) []byte {
+	data := make([]byte, len(all)*TxnEntrySize)
+	for i, t := range all {
+		PutAbortedTxn(data[i*TxnEntrySize:], t)
+	}
+	return data
+}
+
+// All returns every aborted transaction of the segment.
+func (x *Txn) All() ([]AbortedTxn, error) {
+	var all []AbortedTxn
+	return all, x.Each(func(_ int, t AbortedTxn) error {
+		all = append(all, t)
+		return nil
+	})
 }

@@ -2,7 +2,6 @@ package laketypes
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -20,30 +19,13 @@ var fragmentColumns = []string{"__filename", "__fragment_index", "__batch_index"
 // reservedField is a name that ClickHouse refuses in a struct.
 const reservedField = "null"
 
-// CheckNames returns an [ErrUnsupported] if the columns after a change have a name, at any depth, that a lake would refuse or
-// show to engines under another name. Names that had that fault before the change are no error. It takes time in proportion
-// to the number of fields.
-func CheckNames(before, after []arrow.Field) error {
-	known := map[string]int{}
-	for _, fault := range findNameFaults(before, nil) {
-		known[fault.path]++
-	}
-	for _, fault := range findNameFaults(after, nil) {
-		known[fault.path]--
-		if known[fault.path] < 0 {
-			return unsupported("the name %q %s", fault.path, fault.reason)
-		}
-	}
-	return nil
-}
-
 // AllowsName reports whether engines accept a name for a column, or for a field within one, whatever other fields there are.
 func AllowsName(name string, isColumn bool) bool {
 	n := &namedField{name: name}
 	if !isColumn {
 		n.parent = &namedField{}
 	}
-	return (&nameChecker{}).faultOf(n) == ""
+	return !(&nameChecker{}).isRefused(n)
 }
 
 // FoldName returns the same text for names that engines take for equal.
@@ -61,9 +43,7 @@ type namedField struct {
 
 // nameFault is a field that needs another name.
 type nameFault struct {
-	field  *namedField
-	path   string
-	reason string
+	field *namedField
 	// inFiles is set if PyIceberg refuses a Parquet file with the name too, whatever the table's schema calls the field.
 	inFiles bool
 }
@@ -88,12 +68,12 @@ func (c *nameChecker) checkStruct(parent *namedField, fields []arrow.Field) {
 	for _, f := range fields {
 		n := newNamedField(parent, f.Name, FieldID(f))
 		n.siblings = siblings
-		if reason := c.faultOf(n); reason != "" {
-			c.faults = append(c.faults, nameFault{field: n, path: n.path, reason: reason, inFiles: slices.Contains(fragmentColumns, n.path)})
+		if c.isRefused(n) {
+			c.faults = append(c.faults, nameFault{field: n, inFiles: slices.Contains(fragmentColumns, n.path)})
 		}
 		folded := fold(f.Name)
-		if other := siblings[folded]; other != nil {
-			c.faults = append(c.faults, nameFault{field: newest(other, n), path: n.path, reason: fmt.Sprintf("is %q to engines that ignore case", other.path)})
+		if other := siblings[folded]; other != nil { // the same name to engines that ignore case
+			c.faults = append(c.faults, nameFault{field: newest(other, n)})
 		}
 		siblings[folded] = n
 		c.checkField(n, f.Type)
@@ -108,29 +88,25 @@ func newNamedField(parent *namedField, name string, id int32) *namedField {
 	return n
 }
 
-// faultOf returns what is wrong with a name whatever other fields there are, or "".
-func (c *nameChecker) faultOf(n *namedField) string {
+// isRefused reports whether engines refuse a name whatever other fields there are.
+func (c *nameChecker) isRefused(n *namedField) bool {
 	source, namesPartition := c.partitionFields[n.name]
 	switch {
-	case n.name == "" || printable(n.name) != n.name:
-		return "is empty, is not UTF-8 or has a zero byte"
-	case n.parent != nil && n.name == reservedField:
-		return "is reserved by ClickHouse"
+	case n.name == "" || printable(n.name) != n.name: // not UTF-8, or with a zero byte
+		return true
 	case n.parent != nil:
-		return ""
+		return n.name == reservedField
 	case strings.HasPrefix(n.name, HiddenPrefix) || slices.Contains(metadataColumns, n.name) || slices.Contains(fragmentColumns, n.name):
-		return "is reserved"
-	case namesPartition && source != n.id:
-		return "is that of a partition field"
+		return true
 	}
-	return ""
+	return namesPartition && source != n.id
 }
 
 // checkField checks that no other field has the same path, since Iceberg's libraries index all fields by it.
 func (c *nameChecker) checkField(n *namedField, t arrow.DataType) {
 	if other := c.byPath[n.path]; other != nil {
 		blamed := newest(slices.Concat(other.namedBelowCommonParent(n), n.namedBelowCommonParent(other))...)
-		c.faults = append(c.faults, nameFault{field: blamed, path: n.path, reason: "is also the path of another field", inFiles: true})
+		c.faults = append(c.faults, nameFault{field: blamed, inFiles: true})
 		return // the clashes of its children follow from this one
 	}
 	c.byPath[n.path] = n

@@ -99,7 +99,7 @@ func randomFields(r *rand.Rand, depth int) (fields []arrow.Field) {
 	return fields
 }
 
-func TestRandomNamesBecomeDistinctAndCheckNamesForetellsARename(t *testing.T) {
+func TestRandomNamesBecomeDistinct(t *testing.T) {
 	for seed := range uint64(400) {
 		fields := randomFields(rand.New(rand.NewPCG(1, seed)), 2)
 		m := mappingOf(t, versionOf(arrow.NewSchema(fields, nil)))
@@ -108,25 +108,5 @@ func TestRandomNamesBecomeDistinctAndCheckNamesForetellsARename(t *testing.T) {
 			require.False(t, seen[path] || strings.Contains(path, "\x00") || strings.Contains(path, "\xff"), "seed %d: %q", seed, path)
 			seen[path] = true
 		}
-		require.Equal(t, len(m.Notes()) > 0, laketypes.CheckNames(nil, fields) != nil, "seed %d", seed)
-	}
-}
-
-func TestCheckNamesBlamesOnlyWhatAChangeAdds(t *testing.T) {
-	const before = `_partition int32, user struct<id int8>, "user.name" int8`
-	for after, want := range map[string]string{
-		before + ", other int8":       "",
-		before + `, "user.id" int8`:   `"user.id" is also the path of another field`,
-		before + ", USER int8":        `"USER" is "user" to engines that ignore case`,
-		before + ", _tidemark_x int8": `"_tidemark_x" is reserved`,
-		`_partition int32, user struct<id int8, name int8>, "user.name" int8`: `"user.name" is also the path`,
-	} {
-		err := laketypes.CheckNames(arrowtest.Schema(before).Fields(), arrowtest.Schema(after).Fields())
-		if want == "" {
-			require.NoError(t, err)
-			continue
-		}
-		require.ErrorIs(t, err, laketypes.ErrUnsupported)
-		require.ErrorContains(t, err, want)
 	}
 }

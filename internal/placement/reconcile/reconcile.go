@@ -2,9 +2,7 @@ package reconcile
 
 import (
 	"context"
-	"errors"
 	"log/slog"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -30,9 +28,6 @@ type Func func(ctx context.Context, view *meta.State) error
 type Reconciler struct {
 	env    *service.Env
 	source Source
-
-	mu    sync.Mutex
-	loops []*Loop
 }
 
 // New returns a reconciler whose loops end with the life of env.
@@ -62,21 +57,7 @@ func (r *Reconciler) Add(name string, f Func) *Loop {
 	if !r.env.Go(func() { l.run(ctx, f, r.env.Log.With("reconciler", name)) }) {
 		close(l.done)
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.loops = append(r.loops, l)
 	return l
-}
-
-// Sync is [Loop.Sync] for every loop.
-func (r *Reconciler) Sync(ctx context.Context) (err error) {
-	r.mu.Lock()
-	loops := r.loops
-	r.mu.Unlock()
-	for _, l := range loops {
-		err = errors.Join(err, l.Sync(ctx))
-	}
-	return err
 }
 
 func (l *Loop) run(ctx context.Context, f Func, log *slog.Logger) {

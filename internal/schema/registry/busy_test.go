@@ -14,10 +14,10 @@ import (
 
 func TestACheckThatWaitsTooLongForOthersIsRefusedAsBusy(t *testing.T) {
 	log := registrytest.Log(t, meta.NewestLevel)
-	state, err := New(log).State(t.Context())
+	state, err := New(log, 0).State(t.Context())
 	require.NoError(t, err)
 	synctest.Test(t, func(t *testing.T) {
-		r, definition := New(log), fixed("s", 1).Definition
+		r, definition := New(log, 0), fixed("s", 1).Definition
 		done, err := r.waitToParse(t.Context(), true)
 		require.NoError(t, err)
 		began := time.Now()

@@ -52,11 +52,9 @@ type Registry struct {
 	decoding sync.Mutex // the next state
 }
 
-// New returns the registry in a metadata log. It reads nothing yet.
-func New(log Log) *Registry { return NewWithin(log, 0) }
-
-// NewWithin is [New] with a bound on the bytes of memory that parsing a new schema takes. Half as much is for a cache. 0 is no bound.
-func NewWithin(log Log, parseBytes int64) *Registry {
+// New returns the registry in a metadata log. It reads nothing yet. parseBytes bounds the memory that parsing a new schema takes,
+// and half as much is for a cache. 0 is no bound.
+func New(log Log, parseBytes int64) *Registry {
 	r := &Registry{log: log, parseBytes: parseBytes, changing: make(chan struct{}, 1), parsing: semaphore.NewWeighted(maxParsers)}
 	r.state.Store(&State{cache: &schema.Cache{MaxBytes: min(parseBytes/2, schema.MaxCacheBytes)}})
 	return r

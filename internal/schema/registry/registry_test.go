@@ -95,13 +95,13 @@ func (n slowNode) Propose(ctx context.Context, commands ...meta.Command) (result
 func TestAnIDNeverMeansTwoSchemasAndNoRegistrationIsLost(t *testing.T) {
 	var faults atomic.Bool
 	c := newCluster(t, func() bool { return faults.Load() && rand.IntN(6) == 0 })
-	require.NoError(t, New(c).SetConfig(t.Context(), Global, "NONE", nil))
+	require.NoError(t, New(c, 0).SetConfig(t.Context(), Global, "NONE", nil))
 	var meanings, kept sync.Map // id to text, and id to subject
 	for round := range uint64(8) {
 		faults.Store(true)
 		var wg sync.WaitGroup
 		for node := range uint64(3) {
-			r, random := New(slowNode{c, &faults}), rand.New(rand.NewPCG(round, node))
+			r, random := New(slowNode{c, &faults}, 0), rand.New(rand.NewPCG(round, node))
 			wg.Go(func() {
 				for range 25 {
 					subject := []string{"kept-a", "kept-b", "deleted-a", "deleted-b"}[random.IntN(4)]
@@ -126,7 +126,7 @@ func TestAnIDNeverMeansTwoSchemasAndNoRegistrationIsLost(t *testing.T) {
 		wg.Wait()
 		faults.Store(false)
 		c = c.recovered(t)
-		r, count := New(c), 0
+		r, count := New(c, 0), 0
 		for id, subject := range kept.Range {
 			s, err := r.ByID(t.Context(), id.(int32))
 			require.NoError(t, err)
@@ -143,7 +143,7 @@ func TestAnIDNeverMeansTwoSchemasAndNoRegistrationIsLost(t *testing.T) {
 
 func TestWhileTheStoreIsUnavailableKnownSchemasAreServedAndNewOnesAreNot(t *testing.T) {
 	var down atomic.Bool
-	r := New(newCluster(t, down.Load))
+	r := New(newCluster(t, down.Load), 0)
 	known := register(t, r, fixed("known", 1))
 	down.Store(true)
 	for range 2 {
@@ -163,7 +163,7 @@ func TestWhileTheStoreIsUnavailableKnownSchemasAreServedAndNewOnesAreNot(t *test
 
 func TestAPermanentDeleteFreesTheTextAndKeepsTheIDTaken(t *testing.T) {
 	log := registrytest.Log(t, meta.NewestLevel)
-	r := New(log)
+	r := New(log, 0)
 	first := register(t, r, fixed("a", 1))
 	require.Equal(t, first, register(t, r, fixed("b", 1)))
 	for _, subject := range []string{"a", "b"} {
@@ -186,7 +186,7 @@ func TestAPermanentDeleteFreesTheTextAndKeepsTheIDTaken(t *testing.T) {
 }
 
 func TestAnImportKeepsIDsAndCanBeRepeated(t *testing.T) {
-	r := New(registrytest.Log(t, meta.NewestLevel))
+	r := New(registrytest.Log(t, meta.NewestLevel), 0)
 	base := fixed("base", 1)
 	base.ID, base.Version, base.GUID[0] = 40, 3, 1
 	user := schema.Version{Subject: "user", ID: 41, Version: 1, Definition: schema.Definition{
@@ -211,14 +211,14 @@ func TestAnImportKeepsIDsAndCanBeRepeated(t *testing.T) {
 
 func TestAFlawedSchemaIsImportedAndFoundButNotRegistered(t *testing.T) {
 	for i, text := range []string{`{"type":"record","name":"R","fields":[{"name":"f","type":"string","default":null}]}`, `["int","int"]`} {
-		r := New(registrytest.Log(t, meta.NewestLevel))
+		r := New(registrytest.Log(t, meta.NewestLevel), 0)
 		v := schema.Version{Subject: "s", Definition: schema.Definition{Format: schema.Avro, Text: text}}
 		_, _, err := r.Register(t.Context(), v, false)
 		require.ErrorIs(t, err, schema.ErrInvalid)
 
 		imported := v
 		imported.ID = 7
-		require.ErrorContains(t, New(registrytest.Log(t, meta.LevelRecovery)).Import(t.Context(), imported), "0.4.0")
+		require.ErrorContains(t, New(registrytest.Log(t, meta.LevelRecovery), 0).Import(t.Context(), imported), "0.4.0")
 		require.NoError(t, r.Import(t.Context(), imported))
 		s, err := r.ByID(t.Context(), 7)
 		require.NoError(t, err)
@@ -231,7 +231,7 @@ func TestAFlawedSchemaIsImportedAndFoundButNotRegistered(t *testing.T) {
 }
 
 func TestACheckEndsWithItsCaller(t *testing.T) {
-	r := New(registrytest.Log(t, meta.NewestLevel))
+	r := New(registrytest.Log(t, meta.NewestLevel), 0)
 	s, err := r.Local()
 	require.NoError(t, err)
 	done, err := r.waitToParse(t.Context(), true)
@@ -244,13 +244,13 @@ func TestACheckEndsWithItsCaller(t *testing.T) {
 }
 
 func TestOlderNodesAndNewerFormatsStopChanges(t *testing.T) {
-	_, _, err := New(registrytest.Log(t, meta.LevelTopics)).Register(t.Context(), fixed("a", 1), false)
+	_, _, err := New(registrytest.Log(t, meta.LevelTopics), 0).Register(t.Context(), fixed("a", 1), false)
 	require.ErrorContains(t, err, "every node")
 
 	log := registrytest.Log(t, meta.NewestLevel)
 	_, err = log.Do(t.Context(), meta.PutKv{Key: commitKey, Value: []byte{recordFormat + 1}})
 	require.NoError(t, err)
-	_, _, err = New(log).Register(t.Context(), fixed("a", 1), false)
+	_, _, err = New(log, 0).Register(t.Context(), fixed("a", 1), false)
 	require.ErrorContains(t, err, "upgrade the node")
 }
 
@@ -287,7 +287,7 @@ func BenchmarkRegistry(b *testing.B) {
 	}
 	_, err := log.Propose(b.Context(), puts...)
 	require.NoError(b, err)
-	r, next := New(log), subjects
+	r, next := New(log, 0), subjects
 	b.Run("Register", func(b *testing.B) {
 		for b.Loop() {
 			next++
@@ -307,11 +307,11 @@ func BenchmarkRegistry(b *testing.B) {
 func TestASchemaThatTakesTooMuchMemoryIsRefusedUnlessItIsStored(t *testing.T) {
 	log := registrytest.Log(t, meta.NewestLevel)
 	wide := schema.Version{Subject: "s", Definition: schema.Definition{Format: schema.Avro, Text: `{"type":"int","x":[` + strings.Repeat("0,", 5000) + `0]}`}}
-	small := NewWithin(log, 1<<20)
+	small := New(log, 1<<20)
 	_, _, err := small.Register(t.Context(), wide, false)
 	require.ErrorIs(t, err, schema.ErrTooLarge)
 	require.ErrorContains(t, err, "--memory-limit")
-	e, _, err := New(log).Register(t.Context(), wide, false)
+	e, _, err := New(log, 0).Register(t.Context(), wide, false)
 	require.NoError(t, err)
 	stored, err := small.ByID(t.Context(), e.ID)
 	require.NoError(t, err)
@@ -320,7 +320,7 @@ func TestASchemaThatTakesTooMuchMemoryIsRefusedUnlessItIsStored(t *testing.T) {
 
 func TestTheMemoryOfParsingAndOfCachedSchemasIsReported(t *testing.T) {
 	const parseBytes = 64 << 20
-	r := NewWithin(registrytest.Log(t, meta.NewestLevel), parseBytes)
+	r := New(registrytest.Log(t, meta.NewestLevel), parseBytes)
 	done, err := r.waitToParse(t.Context(), true)
 	require.NoError(t, err)
 	require.EqualValues(t, parseBytes, r.HeldBytes())

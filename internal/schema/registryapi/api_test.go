@@ -29,7 +29,7 @@ type caller struct {
 }
 
 func open(t *testing.T) caller {
-	return caller{t: t, handler: New(registry.New(registrytest.Log(t, meta.NewestLevel)), slog.New(slog.DiscardHandler))}
+	return caller{t: t, handler: New(registry.New(registrytest.Log(t, meta.NewestLevel), 0), slog.New(slog.DiscardHandler))}
 }
 
 // with returns a caller who may do only op on a resource.
@@ -294,8 +294,8 @@ func (cutOff) CatchUp(context.Context) error { return errors.New("no answer") }
 
 func TestWithoutTheMetadataStoreClientsOfKnownSchemasStart(t *testing.T) {
 	log, discard := registrytest.Log(t, meta.NewestLevel), slog.New(slog.DiscardHandler)
-	caller{t: t, handler: New(registry.New(log), discard)}.has("POST /subjects/s/versions", request(`"int"`), "id", "1")
-	c := caller{t: t, handler: New(registry.New(cutOff{log}), discard)}
+	caller{t: t, handler: New(registry.New(log, 0), discard)}.has("POST /subjects/s/versions", request(`"int"`), "id", "1")
+	c := caller{t: t, handler: New(registry.New(cutOff{log}, 0), discard)}
 	c.has("GET /associations/resources/-/s", "", whole, "[]")
 	c.has("POST /subjects/s/versions", request(`"int"`), "id", "1")
 	c.has("GET /schemas/ids/1", "", "schema", `"int"`)

@@ -54,7 +54,7 @@ func (n *testNode) putAndSave(key string, value any) {
 }
 
 func loadValue(t *testing.T, store objstore.Store, key string) (string, Loaded) {
-	loaded, err := Load(t.Context(), store, "c")
+	loaded, err := Load(t.Context(), store, "c", nil)
 	require.NoError(t, err)
 	pair, _ := loaded.State.Get(key)
 	return string(pair.Value), loaded
@@ -181,7 +181,7 @@ func TestAKnownStateIsUsedIfLessOfTheCatalogCanBeRead(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, store.Delete(t.Context(), l[2].info.Key))
 	for known, want := range map[int]string{0: "1", 3: "3"} {
-		loaded, err := LoadOr(t.Context(), store, "c", states[known])
+		loaded, err := Load(t.Context(), store, "c", states[known])
 		require.NoError(t, err)
 		require.ErrorContains(t, loaded.Damage, "the object before "+l[3].name()+" is missing")
 		pair, _ := loaded.State.Get("key")

@@ -42,14 +42,8 @@ type Loaded struct {
 }
 
 // Load reads the catalog of a cluster and changes nothing. No node may be saving. An object that a newer version wrote is an
-// error.
-func Load(ctx context.Context, store objstore.Store, cluster string) (Loaded, error) {
-	return LoadOr(ctx, store, cluster, nil)
-}
-
-// LoadOr is [Load] with a known state of the cluster, such as a backup's, to fall back on if the catalog is damaged. known may be
-// nil.
-func LoadOr(ctx context.Context, store objstore.Store, cluster string, known *meta.State) (Loaded, error) {
+// error. known, unless nil, is a state of the cluster, such as a backup's, to fall back on if the catalog is damaged.
+func Load(ctx context.Context, store objstore.Store, cluster string, known *meta.State) (Loaded, error) {
 	l, err := list(ctx, store, cluster)
 	if err != nil || len(l) == 0 {
 		return Loaded{}, err

@@ -107,7 +107,7 @@ func TestTheCatalogIsAheadOfAppendsUploadsAndTrims(t *testing.T) {
 	n := newStreamNode(t, metatest.NewMemory("c"), func() objstore.Store { return bucket.Open() })
 	n.loops.end() // nothing saves in the background
 	saved := func(id streamcatalog.StreamID) streamcatalog.Stream {
-		loaded, err := storecatalog.Load(t.Context(), bucket.Open(), "c")
+		loaded, err := storecatalog.Load(t.Context(), bucket.Open(), "c", nil)
 		require.NoError(t, err)
 		row, _ := loaded.State.Stream(id)
 		return row
@@ -145,7 +145,7 @@ func TestARevocationIsInTheCatalogWhenItIsAcknowledged(t *testing.T) {
 	} {
 		before := n.log.View().Index()
 		require.NoError(t, users.Apply(t.Context(), "test", change))
-		loaded, err := storecatalog.Load(t.Context(), bucket.Open(), "c")
+		loaded, err := storecatalog.Load(t.Context(), bucket.Open(), "c", nil)
 		require.NoError(t, err)
 		require.Greater(t, loaded.State.Index(), before, "%+v", change)
 	}

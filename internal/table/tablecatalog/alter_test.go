@@ -61,20 +61,24 @@ func widen(text string) protocol.Alteration {
 	return protocol.Alteration{Widen: protocol.Schema{Schema: arrowtest.Schema(text)}}
 }
 
-// idsOf lists fields with their ids, as Parquet would get them.
-func idsOf(fields []arrow.Field) string {
-	var parts []string
-	for _, f := range fields {
-		id, _ := f.Metadata.GetValue(tableschema.FieldIDKey)
-		parts = append(parts, strings.TrimSuffix(fmt.Sprintf("%s=%s(%s)", f.Name, id, idsOf(arrowcast.Children(f.Type))), "()"))
+// idsOf lists the fields of a version with their ids.
+func idsOf(v arrowcast.Version) string {
+	var list func(fields []arrow.Field, ids []int32) string
+	list = func(fields []arrow.Field, ids []int32) string {
+		var parts []string
+		for i, f := range fields {
+			children := list(arrowcast.Children(f.Type), v.Nested[ids[i]])
+			parts = append(parts, strings.TrimSuffix(fmt.Sprintf("%s=%d(%s)", f.Name, ids[i], children), "()"))
+		}
+		return strings.Join(parts, " ")
 	}
-	return strings.Join(parts, " ")
+	return list(v.Schema.Fields(), v.Fields)
 }
 
 func TestNestedFieldsKeepTheirIDsFromBeforeTheUpgrade(t *testing.T) {
 	a := newAltered(t, meta.LevelTables, "k int8, m map<string, struct<a int8, b int8>>")
 	require.NoError(t, a.alter(protocol.Alteration{Drop: []string{"k"}, Add: widen("l list<int8>").Widen}))
-	require.Equal(t, "m=2(key=3 value=4(a=5 b=6)) l=7(item=8)", idsOf(a.current().Newest().WithFieldIDs().Fields()))
+	require.Equal(t, "m=2(key=3 value=4(a=5 b=6)) l=7(item=8)", idsOf(a.current().Newest()))
 
 	a.raise(meta.LevelRecovery)
 	require.NoError(t, a.alter(protocol.Alteration{Rename: map[string]string{"m.b": "m.c"}}))
@@ -83,10 +87,10 @@ func TestNestedFieldsKeepTheirIDsFromBeforeTheUpgrade(t *testing.T) {
 	for _, id := range []int{9, 10, 11} {
 		require.NoError(t, a.alter(again))
 		want := fmt.Sprintf("m=2(key=3 value=4(c=6 a=%d)) l=7(item=8)", id)
-		require.Equal(t, want, idsOf(a.current().Newest().WithFieldIDs().Fields()))
+		require.Equal(t, want, idsOf(a.current().Newest()))
 		restarted := altered{New(a.log, nil), t}.current()
-		require.Equal(t, want, idsOf(restarted.Newest().WithFieldIDs().Fields()))
-		require.EqualValues(t, id, restarted.LastFieldID())
+		require.Equal(t, want, idsOf(restarted.Newest()))
+		require.EqualValues(t, id, restarted.fieldIDs.Last)
 	}
 }
 

@@ -34,9 +34,6 @@ type Table struct {
 // Newest returns the current version of the schema.
 func (t *Table) Newest() arrowcast.Version { return t.Versions[len(t.Versions)-1] }
 
-// LastFieldID returns the highest id that a column or nested field of any version has.
-func (t *Table) LastFieldID() int32 { return t.fieldIDs.Last }
-
 // Version returns a version of the schema, or an [ErrNotFound].
 func (t *Table) Version(id int16) (arrowcast.Version, error) {
 	if id < 0 || int(id) >= len(t.Versions) {

@@ -26,7 +26,7 @@ type typedRig struct {
 }
 
 func newTypedRig(t *testing.T) *typedRig {
-	return &typedRig{t: t, registry: registry.New(registrytest.Log(t, meta.NewestLevel)), level: meta.NewestLevel}
+	return &typedRig{t: t, registry: registry.New(registrytest.Log(t, meta.NewestLevel), 0), level: meta.NewestLevel}
 }
 
 // register returns the prefix of a schema's records.
