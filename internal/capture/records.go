@@ -171,11 +171,6 @@ type status struct {
 	Requested int64 `json:"requested,omitempty"`
 }
 
-func encode(value any) []byte { return jobrecord.Encode(value) }
-
-func load(view *meta.State, key string, value any) (uint64, error) {
-	return jobrecord.Read(view, key, value)
-}
 
 func loadDefinition(view *meta.State, name string) (*definition, error) {
 	var d definition

@@ -10,8 +10,8 @@ from typing import Any
 import duckdb
 
 from ..._errors import NotFoundError
-from .relations import RELATIONS
 from ..._pushdown import quote_name
+from .relations import RELATIONS
 
 Row = dict[str, Any]
 

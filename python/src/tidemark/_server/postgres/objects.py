@@ -8,10 +8,10 @@ from typing import Any
 import duckdb
 
 from ..._errors import NotFoundError
-from .catalog import Catalog, name_parts, reserved_words
-from .relations import RELATIONS
 from ..._pushdown import quote_name, quote_text
 from ..._sqlnames import INTERNAL
+from .catalog import Catalog, name_parts, reserved_words
+from .relations import RELATIONS
 
 SCHEMA = f'memory."{INTERNAL}pg_catalog"'
 """Has the objects."""

@@ -8,14 +8,14 @@ from typing import Any
 import duckdb
 import pyarrow as pa
 
-from .catalog import Catalog
-from .dialect import Translation
-from .objects import Objects
 from ..._pushdown import quote_name, quote_text
 from ..._sql import Engine
 from ..._statement import Statement
 from ..._syntax import parse
 from ..worker.query import Query, _type_name
+from .catalog import Catalog
+from .dialect import Translation
+from .objects import Objects
 
 _HINT = "tidemark:postgres"  # package pgtypes reads it
 _MAX_PLANS = 64

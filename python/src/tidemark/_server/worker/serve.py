@@ -20,9 +20,9 @@ from ... import _errors
 from ..._connection import Connection, encode
 from ..._database import Database
 from ..._lake import Lakes
+from ..._sql import Engine
 from ..postgres.dialect import is_unchanged
 from ..postgres.query import PostgresQuery
-from ..._sql import Engine
 from .engines import Engines, WorkerEngine, is_plain
 from .query import Query
 
