@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/capture/pgsource"
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/meta"
 )
 
@@ -78,7 +79,7 @@ func (c *connections) openStream(ctx context.Context, metadata *meta.Log) error 
 func (c *connections) isUpgraded(ctx context.Context, view *meta.State) (bool, error) {
 	const major = 10000
 	var saved progress
-	if _, err := load(view, progressKey(c.def.Name), &saved); err != nil || saved.Identity != c.def.Identity || saved.System == "" {
+	if _, err := jobrecord.Read(view, progressKey(c.def.Name), &saved); err != nil || saved.Identity != c.def.Identity || saved.System == "" {
 		return false, err
 	}
 	if saved.System == c.system.Identity {

@@ -48,7 +48,7 @@ func (s *Service) Delete(ctx context.Context, body protocol.Named) (*protocol.De
 func (s *Service) removal(d *definition) (*tablecatalog.Change, error) {
 	view, name := s.o.Meta.View(), d.Name
 	var saved progress
-	version, err := load(view, progressKey(name), &saved)
+	version, err := jobrecord.Read(view, progressKey(name), &saved)
 	if err != nil {
 		return nil, err
 	}

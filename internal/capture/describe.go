@@ -136,7 +136,7 @@ func (s *Service) snapshot(view *meta.State, d *definition) (*protocol.Capture, 
 		excluded excludedTables
 	)
 	for key, value := range map[string]any{progressKey(d.Name): &saved, requestsKey(d.Name): &asked, statusKey(d.Name): &reported, excludedKey(d.Name): &excluded} {
-		if _, err := load(view, key, value); err != nil {
+		if _, err := jobrecord.Read(view, key, value); err != nil {
 			return nil, err
 		}
 	}

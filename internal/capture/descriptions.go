@@ -4,6 +4,7 @@ import (
 	"maps"
 	"sync"
 
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -31,7 +32,7 @@ func (c *descriptionCache) of(view *meta.State, capture string) (tables []descri
 		t, isKnown := known[stored.Version]
 		if !isKnown {
 			var state tableState
-			if _, err := load(view, key, &state); err != nil {
+			if _, err := jobrecord.Read(view, key, &state); err != nil {
 				return nil, err
 			}
 			t = describedTable{description: state.describe(), hasShape: state.Shape != nil}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/tidemark-io/tidemark/internal/capture/pgsource"
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -55,7 +56,7 @@ func (s selection) chooseTables(all *pgsource.Listing, before excludedTables, is
 			}
 		}
 	}
-	if len(encode(now)) > maxSaveBytes {
+	if len(jobrecord.Encode(now)) > maxSaveBytes {
 		maps.DeleteFunc(now.Relations, func(_ string, oids []uint32) bool { return len(oids) == 1 && former[oids[0]] == "" })
 		now.Warnings = append(now.Warnings, "too many tables are excluded to remember them all, so one that is renamed may be captured")
 	}

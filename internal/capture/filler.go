@@ -1,6 +1,9 @@
 package capture
 
-import "github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+import (
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+)
 
 // FillerOf returns the name of the capture that fills a table, or "". It checks no rights.
 func (s *Service) FillerOf(stored *tablecatalog.Table) (string, error) {
@@ -10,7 +13,7 @@ func (s *Service) FillerOf(stored *tablecatalog.Table) (string, error) {
 	}
 	for _, d := range definitions {
 		var t tableState
-		if _, err := load(s.o.Meta.View(), tablesPrefix(d.Name)+stored.Name, &t); err != nil {
+		if _, err := jobrecord.Read(s.o.Meta.View(), tablesPrefix(d.Name)+stored.Name, &t); err != nil {
 			return "", err
 		}
 		if !t.IsRemoved && t.live().TableID == stored.ID {

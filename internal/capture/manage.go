@@ -387,11 +387,11 @@ func (s *Service) request(ctx context.Context, name string, verify *verifyReques
 		}
 		var asked requests
 		var saved progress
-		version, err := load(view, requestsKey(name), &asked)
+		version, err := jobrecord.Read(view, requestsKey(name), &asked)
 		if err != nil {
 			return nil, err
 		}
-		if _, err := load(view, progressKey(name), &saved); err != nil {
+		if _, err := jobrecord.Read(view, progressKey(name), &saved); err != nil {
 			return nil, err
 		}
 		asked.Count = max(asked.Count, saved.Synced) + 1 // a recovery may have lost requests

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/meta"
@@ -115,7 +116,7 @@ func (o *offsetTracker) save(view *meta.State, command *meta.ChangeTables) {
 		return
 	}
 	saved, _ := view.Get(offsetsKey(o.def.Name))
-	if now := encode(offsets); !bytes.Equal(now, saved.Value) {
+	if now := jobrecord.Encode(offsets); !bytes.Equal(now, saved.Value) {
 		command.Put = append(command.Put, meta.PutKv{Key: offsetsKey(o.def.Name), Value: now})
 	}
 }
@@ -174,7 +175,7 @@ func (s *Service) addOffsets(name string, tables []*tablecatalog.Table, result p
 		return err
 	}
 	var saved commitOffsets
-	if _, err := load(view, offsetsKey(name), &saved); err != nil {
+	if _, err := jobrecord.Read(view, offsetsKey(name), &saved); err != nil {
 		return err
 	}
 	own := s.latest.get(d.Slot)

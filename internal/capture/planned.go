@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/tidemark-io/tidemark/internal/capture/pgsource"
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 )
 
 // maxPlannedBytes leaves room in an entry of the metadata log for what is saved with the planned shapes.
@@ -50,7 +51,7 @@ func (p plannedShapes) toSave() (saved plannedShapes, isWhole bool) {
 	if len(p.matching()) == 0 {
 		return nil, true
 	}
-	if len(encode(p)) <= maxPlannedBytes {
+	if len(jobrecord.Encode(p)) <= maxPlannedBytes {
 		return p, true
 	}
 	saved = plannedShapes{}

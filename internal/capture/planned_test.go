@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/capture/pgsource"
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -33,5 +34,5 @@ func TestPlannedShapesAreSavedOnlyWithMatchesAndWithinTheirLimit(t *testing.T) {
 	saved, isWhole = plan(excluding, 10_000)
 	require.False(t, isWhole)
 	require.Len(t, saved, 10_000, "the tables still count as older than the capture")
-	require.LessOrEqual(t, len(encode(saved)), maxPlannedBytes)
+	require.LessOrEqual(t, len(jobrecord.Encode(saved)), maxPlannedBytes)
 }

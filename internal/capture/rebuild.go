@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/tidemark-io/tidemark/internal/placement/jobapi"
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/table/rebuild"
 	"github.com/tidemark-io/tidemark/internal/table/routing"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
@@ -143,11 +144,11 @@ func (s *Service) RefillProgress(refill rebuild.Refill, staged *tablecatalog.Tab
 		return p, err
 	}
 	var reported status
-	if _, err := load(view, statusKey(capture), &reported); err != nil {
+	if _, err := jobrecord.Read(view, statusKey(capture), &reported); err != nil {
 		return p, err
 	}
 	var t tableState
-	version, err := load(view, tablesPrefix(capture)+staged.Lifecycle.Owner, &t)
+	version, err := jobrecord.Read(view, tablesPrefix(capture)+staged.Lifecycle.Owner, &t)
 	switch {
 	case err != nil:
 		return p, err
@@ -183,7 +184,7 @@ func (s *Service) CheckPlan(_ context.Context, plan rebuild.Plan) (notes []strin
 	}
 	for _, d := range definitions {
 		var t tableState
-		if _, err := load(s.o.Meta.View(), tablesPrefix(d.Name)+plan.Table.Name, &t); err != nil {
+		if _, err := jobrecord.Read(s.o.Meta.View(), tablesPrefix(d.Name)+plan.Table.Name, &t); err != nil {
 			return nil, err
 		}
 		if !t.IsClaimed || t.IsRemoved {
@@ -225,7 +226,7 @@ func (t *tableState) objection(plan rebuild.Plan, d *definition) string {
 		return "the table has the columns of its source; leave one out with 'tidemark capture alter " + d.Name + " --exclude'"
 	case len(r.Rename) > 0 || r.Types.Schema != nil || r.Add.Schema != nil:
 		return "the table has the columns of its source; change them there, or store one as text with 'tidemark capture alter " + d.Name + " --text'"
-	case string(encode(others)) != "{}": // also the settings that rebuilds gain later
+	case string(jobrecord.Encode(others)) != "{}": // also the settings that rebuilds gain later
 		return "the table has every row of its source; delete rows there"
 	}
 	return ""

@@ -171,7 +171,6 @@ type status struct {
 	Requested int64 `json:"requested,omitempty"`
 }
 
-
 func loadDefinition(view *meta.State, name string) (*definition, error) {
 	var d definition
 	if found, err := jobrecord.Load(view, definitionPrefix+name, &d); !found {
@@ -184,7 +183,7 @@ func loadDefinition(view *meta.State, name string) (*definition, error) {
 func loadTables(view *meta.State, name string) (tables []*tableState, err error) {
 	for key := range view.List(tablesPrefix(name)) {
 		var t tableState
-		if _, err := load(view, key, &t); err != nil {
+		if _, err := jobrecord.Read(view, key, &t); err != nil {
 			return nil, err
 		}
 		tables = append(tables, &t)

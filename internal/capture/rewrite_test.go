@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/capture/pgsource"
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -17,7 +18,7 @@ func following(s *shape) *table {
 // restarted returns a table as the next session loads it.
 func restarted(t *testing.T, before *table) *table {
 	var state tableState
-	require.NoError(t, json.Unmarshal(encode(before.tableState), &state))
+	require.NoError(t, json.Unmarshal(jobrecord.Encode(before.tableState), &state))
 	return &table{tableState: &state}
 }
 

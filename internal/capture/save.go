@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 
 	"github.com/tidemark-io/tidemark/internal/capture/pgsource"
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/meta"
 )
@@ -34,14 +35,14 @@ type progressStore struct {
 func (s *progressStore) takeLease(ctx context.Context) error {
 	view := s.meta.View()
 	key := progressKey(s.def.Name)
-	version, err := load(view, key, &s.progress)
+	version, err := jobrecord.Read(view, key, &s.progress)
 	if err != nil {
 		return err
 	}
 	_, oldLease := s.progress.sourceKeys()
 	s.progress.Lease = rand.Int64()
 	_, lease := s.progress.sourceKeys()
-	s.saved = encode(s.progress)
+	s.saved = jobrecord.Encode(s.progress)
 	err = s.change(ctx, meta.ChangeTables{
 		ExpectKeys: []meta.ExpectedKey{{Key: s.def.key(), Version: s.def.Version}, {Key: key, Version: version}},
 		Delete:     []meta.DeleteKv{{Key: oldLease}},
@@ -77,7 +78,7 @@ func (s *progressStore) resumeHistory(ctx context.Context, c *connections, publi
 	s.progress.Identity = s.def.Identity
 	s.progress.Publication = publication
 	source, _ := s.progress.sourceKeys()
-	s.saved = encode(s.progress)
+	s.saved = jobrecord.Encode(s.progress)
 	return true, s.commit(ctx, meta.ChangeTables{
 		Delete: []meta.DeleteKv{{Key: oldSource}},
 		Put:    []meta.PutKv{{Key: source, Value: []byte("{}")}, {Key: progressKey(s.def.Name), Value: s.saved}},
@@ -168,7 +169,7 @@ func (s *progressStore) save(ctx context.Context) error {
 // reencode reports whether a value differs from saved, which it replaces at once: if saving fails, the session ends.
 func reencode(saved *[]byte, value any) bool {
 	before := *saved
-	*saved = encode(value)
+	*saved = jobrecord.Encode(value)
 	return !bytes.Equal(before, *saved)
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/capture/pgsource"
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/meta"
 )
 
@@ -255,7 +256,7 @@ func (s *session) askForSync(ctx context.Context) error {
 		return nil // the request is for the worker with the newer settings
 	}
 	var asked requests
-	if _, err := load(view, requestsKey(def.Name), &asked); err != nil || asked.Count <= s.store.progress.Synced {
+	if _, err := jobrecord.Read(view, requestsKey(def.Name), &asked); err != nil || asked.Count <= s.store.progress.Synced {
 		return err
 	}
 	s.isSyncing = true

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/tidemark-io/tidemark/internal/capture/pgsource"
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/meta"
 )
 
@@ -28,13 +29,13 @@ type tableSet struct {
 }
 
 func (s *tableSet) load(view *meta.State) error {
-	if _, err := load(view, excludedKey(s.def.Name), &s.excluded); err != nil {
+	if _, err := jobrecord.Read(view, excludedKey(s.def.Name), &s.excluded); err != nil {
 		return err
 	}
-	s.savedExcluded = encode(s.excluded)
+	s.savedExcluded = jobrecord.Encode(s.excluded)
 	states, err := loadTables(view, s.def.Name)
 	for _, state := range states {
-		s.byName[state.Name] = &table{tableState: state, saved: encode(state)}
+		s.byName[state.Name] = &table{tableState: state, saved: jobrecord.Encode(state)}
 	}
 	return err
 }

@@ -107,7 +107,7 @@ func (w *worker) trySession(ctx context.Context) error {
 
 func (w *worker) requestCount() int64 {
 	var asked requests
-	_, _ = load(w.service.o.Meta.View(), requestsKey(w.def.Name), &asked) // a session reads them again
+	_, _ = jobrecord.Read(w.service.o.Meta.View(), requestsKey(w.def.Name), &asked) // a session reads them again
 	return asked.Count
 }
 
@@ -132,7 +132,7 @@ func (w *worker) notify() {
 func (w *worker) reportStatus(ctx context.Context) error {
 	for {
 		var saved progress
-		_, _ = load(w.service.o.Meta.View(), progressKey(w.def.Name), &saved) // a session reports the error
+		_, _ = jobrecord.Read(w.service.o.Meta.View(), progressKey(w.def.Name), &saved) // a session reports the error
 		w.job.Progress(saved.Checked.TimeMicros, false)
 		slot := w.slot.Load()
 		now := status{Generation: w.def.Generation, IsStreaming: w.isStreaming.Load(), RetainedBytes: slot.retainedBytes, Warnings: slices.Concat(slot.warnings, *w.leftSlots.Load())}
@@ -143,7 +143,7 @@ func (w *worker) reportStatus(ctx context.Context) error {
 		view := w.service.o.Meta.View()
 		stored, exists := view.Get(statusKey(w.def.Name))
 		// The key is made with the definition, so a late report does not bring it back.
-		if exists && !bytes.Equal(encode(now), stored.Value) {
+		if exists && !bytes.Equal(jobrecord.Encode(now), stored.Value) {
 			if _, err := jobrecord.Swap(ctx, w.service.o.Meta, statusKey(w.def.Name), stored.Version, now, nil); err != nil {
 				return err
 			}
