@@ -1,0 +1,21 @@
+package house
+
+import (
+	"io/fs"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark-io/tidemark/python"
+)
+
+func TestThePythonClientImportsNothingOfTheServer(t *testing.T) {
+	modules, err := fs.Glob(python.Files, "src/tidemark/*.py")
+	require.NoError(t, err)
+	require.NotEmpty(t, modules)
+	for _, module := range modules {
+		source, err := python.Files.ReadFile(module)
+		require.NoError(t, err)
+		require.NotRegexp(t, `(?m)^\s*(from|import) .*\b_server\b`, string(source), module)
+	}
+}
