@@ -15,8 +15,9 @@ import (
 //	tidemark-catalog/CLUSTER/log/GENERATION-SEQUENCE-FROM-TO                    the entries FROM to TO; with FROM 0, a snapshot as of TO
 //	tidemark-catalog/CLUSTER/attachments/GENERATION-INDEX-SEQUENCE-NODE-COUNT   a [bundle] of COUNT attachments, from level 6
 //	tidemark-catalog/CLUSTER/attachments/NAME                                   one attachment, below level 6
+//	tidemark-catalog/claims/GENERATION                                          empty; see [TakeOver]
 //
-// Each holds
+// Each of the first three holds
 //
 //	"TMCA" | version u8 = 1 | a zstd frame, with its checksum, of a list of (length uvarint | bytes)
 //

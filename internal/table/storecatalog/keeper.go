@@ -39,6 +39,8 @@ type Options struct {
 	URL string
 	// Stale is called when the metadata turns out to be older than the catalog. The node must stop.
 	Stale func(error)
+	// Exclusive says that the metadata came from [TakeOver]. A save then counts only if no other process has taken over by its end.
+	Exclusive bool
 }
 
 // Keeper saves one node's view of the metadata. It has no goroutine, and is safe for concurrent use: callers that arrive
@@ -228,6 +230,9 @@ func (k *Keeper) save(ctx context.Context, store objstore.Store, asSnapshot bool
 		return err
 	}
 	if err := store.Put(ctx, clusterPrefix(k.o.Log.ClusterID())+next.name(), data); err != nil {
+		return err
+	}
+	if err := k.checkExclusive(ctx, store, m.Generation); err != nil {
 		return err
 	}
 	k.saved.Store(state)
