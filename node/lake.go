@@ -8,6 +8,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/datadir"
 	"github.com/tidemark-io/tidemark/internal/lake/lakehost"
 	"github.com/tidemark-io/tidemark/internal/lake/laketable"
+	"github.com/tidemark-io/tidemark/internal/table/serverstore"
 	"github.com/tidemark-io/tidemark/observe"
 )
 
@@ -15,8 +16,9 @@ import (
 func (n *Node) openLakes() {
 	c := n.config
 	options := lakehost.Options{
-		NodeID: c.NodeID, Meta: n.meta, Catalog: n.tables, Standalone: !n.clustered, Store: n.streams.RetryingBucket, Location: c.streams().Location,
-		Memory: n.memory.Bytes(memplan.LakeRounds), Pool: n.memory.Pool(), IndexBytes: n.memory.Bytes(memplan.LakeIndex), Now: c.Now, Log: n.log,
+		NodeID: c.NodeID, Meta: n.meta, Catalog: n.tables, Standalone: !n.clustered, Store: n.streams.RetryingBucket,
+		Location: func() (string, error) { return serverstore.Location(c.streams()) },
+		Memory:   n.memory.Bytes(memplan.LakeRounds), Pool: n.memory.Pool(), IndexBytes: n.memory.Bytes(memplan.LakeIndex), Now: c.Now, Log: n.log,
 		ReadBytes: n.memory.Bytes(memplan.LakeReads), ManifestBytes: n.memory.Bytes(memplan.LakeManifests),
 		FileListBytes: n.memory.Bytes(memplan.LakeFiles),
 		Policy:        laketable.Policy{SnapshotRetention: c.Tables.LakeSnapshotRetention, Grace: c.Streams.GCGrace},

@@ -13,7 +13,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cluster/peer"
 	"github.com/tidemark-io/tidemark/internal/datadir/metastore"
 	"github.com/tidemark-io/tidemark/internal/placement/reconcile"
-	"github.com/tidemark-io/tidemark/internal/table/streamhost"
+	"github.com/tidemark-io/tidemark/internal/table/serverstore"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/meta/embedded"
 	"github.com/tidemark-io/tidemark/observe"
@@ -33,7 +33,7 @@ func (n *Node) openMeta(ctx context.Context) error {
 		return n.data.MetadataLost(backend.String(), nil)
 	}
 	if n.meta.View().Index() == 0 {
-		if err := streamhost.CheckFirstStart(ctx, n.config.streams(), n.meta.ClusterID()); err != nil {
+		if err := serverstore.CheckFirstStart(ctx, n.config.streams(), n.meta.ClusterID()); err != nil {
 			return err
 		}
 	}

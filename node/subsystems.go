@@ -5,7 +5,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/cluster/controller"
 	"github.com/tidemark-io/tidemark/internal/datadir"
-	"github.com/tidemark-io/tidemark/internal/table/streamhost"
+	"github.com/tidemark-io/tidemark/internal/table/serverstore"
 	"github.com/tidemark-io/tidemark/internal/topic/hosting"
 	"github.com/tidemark-io/tidemark/internal/topic/topicadmin"
 )
@@ -38,7 +38,7 @@ func (n *Node) openStreams(ctx context.Context) (err error) {
 	if n.cluster != nil {
 		c.CheckStore, c.FailoverCheck = n.cluster.CheckStore, controller.Tick
 	}
-	if n.streams, err = streamhost.Open(ctx, n.env, n.meta, n.member, c); err != nil {
+	if n.streams, err = serverstore.OpenHost(ctx, n.env, n.meta, n.member, c); err != nil {
 		return err
 	}
 	n.undo("streams", n.streams.Close)

@@ -5,7 +5,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/datadir/metastore"
 	"github.com/tidemark-io/tidemark/internal/offline"
-	"github.com/tidemark-io/tidemark/internal/table/streamhost"
+	"github.com/tidemark-io/tidemark/internal/table/serverstore"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/objstore"
 )
@@ -34,19 +34,19 @@ func RestoreMeta(ctx context.Context, target MetaSource, b meta.Backup, o Restor
 // bucket as package objstore/cloud describes. Writes to a directory's store stay in this process's memory; opening a
 // bucket does not touch it. The caller closes the store.
 func ReadObjects(ctx context.Context, storeURL string) (objstore.Store, error) {
-	return streamhost.ReadObjects(ctx, storeURL)
+	return serverstore.ReadObjects(ctx, storeURL)
 }
 
 // WriteObjects opens the object store at a URL for reading and writing, for repair tools. A missing directory is created.
 // The caller closes the store.
 func WriteObjects(ctx context.Context, storeURL string) (objstore.Store, error) {
-	return streamhost.WriteObjects(ctx, storeURL)
+	return serverstore.WriteObjects(ctx, storeURL)
 }
 
 // ReadObject finds the object at a URL, and opens its store as [ReadObjects] does: a file, as a path or file:// URL, or
 // s3://bucket/key. The caller closes the store.
 func ReadObject(ctx context.Context, objectURL string) (store objstore.Store, key string, err error) {
-	return streamhost.ReadObject(ctx, objectURL)
+	return serverstore.ReadObject(ctx, objectURL)
 }
 
 // RecoverMeta rebuilds a lost metadata log, in the data directory or in etcd. If the object store has a catalog, everything in

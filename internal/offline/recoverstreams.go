@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/datadir/metastore"
+	"github.com/tidemark-io/tidemark/internal/table/serverstore"
 	"github.com/tidemark-io/tidemark/internal/table/streamhost"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/meta/embedded"
@@ -86,7 +87,7 @@ func (plan *RecoverPlan) recoverStreams(ctx context.Context, o RecoverOptions, n
 	if o.Store == "" {
 		return nil, nil
 	}
-	store, err := streamhost.ReadObjects(ctx, o.Store)
+	store, err := serverstore.ReadObjects(ctx, o.Store)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -162,7 +163,7 @@ func (r *streamRecovery) add(s *meta.State) (*meta.State, error) {
 func (r *streamRecovery) execute(
 	ctx context.Context, url, cluster string, s *meta.State, scratch string,
 ) (*meta.State, error) {
-	store, err := streamhost.WriteObjects(ctx, url)
+	store, err := serverstore.WriteObjects(ctx, url)
 	if err != nil {
 		return nil, err
 	}

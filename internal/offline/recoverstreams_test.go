@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/datadir/metastore"
-	"github.com/tidemark-io/tidemark/internal/table/streamhost"
+	"github.com/tidemark-io/tidemark/internal/table/serverstore"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/meta/embedded"
 	"github.com/tidemark-io/tidemark/meta/metatest"
@@ -123,7 +123,7 @@ func (c *lostCluster) holds(dataDir string) {
 	for s := range log.View().Streams() {
 		require.False(c, s.Opened, "stream %d", s.ID)
 	}
-	store, err := streamhost.WriteObjects(c.Context(), c.bucket)
+	store, err := serverstore.WriteObjects(c.Context(), c.bucket)
 	require.NoError(c, err)
 	defer func() { require.NoError(c, store.Close()) }()
 	mark, known := log.View().Get("streams/bucket")

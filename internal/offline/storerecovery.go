@@ -13,6 +13,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/datadir"
 	"github.com/tidemark-io/tidemark/internal/lake/lakestate"
+	"github.com/tidemark-io/tidemark/internal/table/serverstore"
 	"github.com/tidemark-io/tidemark/internal/table/storecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/streamhost"
 	"github.com/tidemark-io/tidemark/internal/table/tablethost"
@@ -63,7 +64,7 @@ func openStore(ctx context.Context, o RecoverOptions, cluster string) (*storeRec
 	if o.Store == "" {
 		return nil, nil
 	}
-	store, err := streamhost.ReadObjects(ctx, o.Store)
+	store, err := serverstore.ReadObjects(ctx, o.Store)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}

@@ -2,17 +2,17 @@ package service
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/tidemark-io/tidemark/internal/base/lifetime"
 	"github.com/tidemark-io/tidemark/observe"
 )
 
 // ErrClosed is the cause of contexts that the node's shutdown cancelled.
-var ErrClosed = errors.New("node: closed")
+var ErrClosed = lifetime.ErrClosed
 
 // Env is what a node gives each of its subsystems. Its fields do not change once the first subsystem has started.
 type Env struct {

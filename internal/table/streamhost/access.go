@@ -10,7 +10,6 @@ import (
 	"github.com/tidemark-io/tidemark/internal/placement"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/objstore"
-	"github.com/tidemark-io/tidemark/observe"
 	streamcatalog "github.com/tidemark-io/tidemark/stream/catalog"
 )
 
@@ -176,7 +175,7 @@ func (m *accessMonitor) leaveLease(leave bool, cause error) {
 		held := s.log.Leads()
 		s.log.Resign(leasePause)
 		if tell := s.tell().LeaseLeft; held && tell != nil {
-			tell(observe.LeaseLeftEvent{Err: cause, Failing: time.Since(m.failing), Pause: leasePause})
+			tell(LeaseLeftEvent{Err: cause, Failing: time.Since(m.failing), Pause: leasePause})
 		}
 	} else if s.failsAlone.Load() {
 		s.log.Candidate()

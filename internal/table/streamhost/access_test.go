@@ -15,7 +15,6 @@ import (
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/objstore/faultstore"
 	"github.com/tidemark-io/tidemark/objstore/mem"
-	"github.com/tidemark-io/tidemark/observe"
 	"github.com/tidemark-io/tidemark/stream"
 	streamcatalog "github.com/tidemark-io/tidemark/stream/catalog"
 )
@@ -31,7 +30,7 @@ type clusterNode struct {
 	*streamNode
 	way     *faultstore.Store
 	written streamcatalog.StreamID
-	left    chan observe.LeaseLeftEvent
+	left    chan LeaseLeftEvent
 }
 
 // inCluster runs a test of three nodes with the real intervals, in a bubble. Node 0 holds the lease.

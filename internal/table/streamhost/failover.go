@@ -8,7 +8,6 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/placement"
 	"github.com/tidemark-io/tidemark/meta"
-	"github.com/tidemark-io/tidemark/observe"
 	streamcatalog "github.com/tidemark-io/tidemark/stream/catalog"
 )
 
@@ -159,7 +158,7 @@ func (s *Host) takeOver(life context.Context, id streamcatalog.NodeID, try int) 
 		err = context.Cause(ctx)
 	}
 	if tell := s.tell().TakeOver; tell != nil && life.Err() == nil && !back && (err != nil || !own) {
-		tell(observe.TakeOverEvent{Node: int32(id), Own: own, Took: time.Since(began), Try: try, Err: err})
+		tell(TakeOverEvent{Node: int32(id), Own: own, Took: time.Since(began), Try: try, Err: err})
 	}
 	return err
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/objstore/faultstore"
 	"github.com/tidemark-io/tidemark/objstore/mem"
-	"github.com/tidemark-io/tidemark/observe"
 	"github.com/tidemark-io/tidemark/stream"
 	streamcatalog "github.com/tidemark-io/tidemark/stream/catalog"
 )
@@ -21,15 +20,15 @@ import (
 // heard are the take-overs that a node told of.
 type heard struct {
 	mu     sync.Mutex
-	events []observe.TakeOverEvent
+	events []TakeOverEvent
 	came   chan struct{} // receives with each
 }
 
 // hear has a node tell of its take-overs. It is called before the node has an engine.
 func hear(n *streamNode) *heard {
 	h := &heard{came: make(chan struct{}, 1000)}
-	n.observe = func(func() observe.StreamState) observe.StreamEvents {
-		return observe.StreamEvents{TakeOver: func(e observe.TakeOverEvent) {
+	n.observe = func(func() State) Events {
+		return Events{TakeOver: func(e TakeOverEvent) {
 			h.mu.Lock()
 			defer h.mu.Unlock()
 			e.Took = 0
@@ -41,15 +40,15 @@ func hear(n *streamNode) *heard {
 }
 
 // hearLease has a node tell when it leaves the lease to others.
-func hearLease(n *streamNode) (left chan observe.LeaseLeftEvent) {
-	left = make(chan observe.LeaseLeftEvent, 100)
-	n.observe = func(func() observe.StreamState) observe.StreamEvents {
-		return observe.StreamEvents{LeaseLeft: func(e observe.LeaseLeftEvent) { left <- e }}
+func hearLease(n *streamNode) (left chan LeaseLeftEvent) {
+	left = make(chan LeaseLeftEvent, 100)
+	n.observe = func(func() State) Events {
+		return Events{LeaseLeft: func(e LeaseLeftEvent) { left <- e }}
 	}
 	return left
 }
 
-func (h *heard) all() []observe.TakeOverEvent {
+func (h *heard) all() []TakeOverEvent {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.events
@@ -120,7 +119,7 @@ func TestU03_TheLogOfADeadNodeIsTakenOverByTheHolderOfTheLease(t *testing.T) {
 
 	until(t, first, tookOver(2))
 	<-told.came
-	require.Equal(t, []observe.TakeOverEvent{{Node: 2, Try: 1}}, told.all())
+	require.Equal(t, []TakeOverEvent{{Node: 2, Try: 1}}, told.all())
 	row, _ := first.log.View().Stream(id)
 	require.Equal(t, []any{int64(3), false}, []any{row.End, row.Opened}, "what was acknowledged is committed")
 	s, err := e.OpenStream(t.Context(), id, 2)
@@ -250,7 +249,7 @@ func TestU03_AHolderOfTheLeaseThatWasNeverAskedForAStreamTakesOver(t *testing.T)
 
 	until(t, first, tookOver(2))
 	<-told.came
-	require.Equal(t, []observe.TakeOverEvent{{Node: 2, Try: 1}}, told.all())
+	require.Equal(t, []TakeOverEvent{{Node: 2, Try: 1}}, told.all())
 	require.Equal(t, 1, first.opened)
 	row, _ := first.log.View().Stream(id)
 	require.Equal(t, []any{int64(3), false}, []any{row.End, row.Opened})

@@ -33,7 +33,7 @@ func (g guardedStore) wait(ctx context.Context, save func(context.Context) error
 		failed.Err = ctx.Err()
 	case errors.Is(err, objstore.ErrDenied):
 		failed.Class = objstore.ErrDenied
-	case !storecatalog.IsStale(err) && !errors.Is(err, objstore.ErrClosed) && g.host.log.Err() == nil:
+	case !storecatalog.IsStale(err) && !errors.Is(err, storecatalog.ErrTakenOver) && !errors.Is(err, objstore.ErrClosed) && g.host.log.Err() == nil:
 		failed.Class = objstore.ErrTransient
 	}
 	return failed

@@ -19,7 +19,7 @@ const (
 
 // kindOfStore returns the kind of the store at a URL. Without a URL it is a directory.
 func kindOfStore(storeURL string) storeKind {
-	_, local, _ := localPath(storeURL)
+	_, local, _ := LocalPath(storeURL)
 	if local || strings.HasPrefix(storeURL, "file:") || strings.HasPrefix(storeURL, "mem:") {
 		return localStore
 	}

@@ -11,7 +11,6 @@ import (
 
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/objstore"
-	"github.com/tidemark-io/tidemark/objstore/cloud"
 	"github.com/tidemark-io/tidemark/stream"
 	streamcatalog "github.com/tidemark-io/tidemark/stream/catalog"
 )
@@ -73,22 +72,9 @@ func claim(ctx context.Context, store objstore.Store, cluster string) error {
 	return err
 }
 
-// firstStartTime is how long a first start waits to learn who owns the store.
-const firstStartTime = 5 * time.Second
-
-// CheckFirstStart returns a [*ForeignStoreError] if the configured store belongs to another cluster. It is for a node whose
-// metadata is still empty, so that a refused start leaves nothing in the way of a recovery. Other faults are left to [Open].
-func CheckFirstStart(ctx context.Context, c Config, cluster string) error {
-	if c.Store == "" {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, firstStartTime)
-	defer cancel()
-	store, err := c.openStore(ctx, cloud.Options{})
-	if err != nil {
-		return nil
-	}
-	defer func() { _ = store.Close() }() // nothing was written
+// CheckUnowned returns a [*ForeignStoreError] if a store belongs to another cluster. It is for a process whose metadata is still
+// empty, so that a refused start leaves nothing in the way of a recovery. Other faults of the store are left to the host.
+func CheckUnowned(ctx context.Context, store objstore.Store, cluster string) error {
 	if others, _ := otherOwners(ctx, store, cluster); len(others) > 0 {
 		return &ForeignStoreError{Store: store.String(), Owner: others[0]}
 	}

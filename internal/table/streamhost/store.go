@@ -5,18 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path"
-	"sync"
+	"log/slog"
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
-	"github.com/tidemark-io/tidemark/internal/base/service"
-	"github.com/tidemark-io/tidemark/internal/datadir"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/objstore"
-	"github.com/tidemark-io/tidemark/objstore/cloud"
-	"github.com/tidemark-io/tidemark/objstore/dir"
-	"github.com/tidemark-io/tidemark/observe"
 )
 
 // storeTime is how long a node waits for an object store that cannot be reached or asks clients to slow down.
@@ -49,33 +43,46 @@ func (e *StoreError) Unwrap() error { return e.Err }
 // startTime is how long a start waits for an object store that does not answer, and reachAgain the pause between two later tries.
 const startTime, reachAgain = 10 * time.Second, 5 * time.Second
 
-// Open makes what starts a stream engine when the first stream is asked for or it is needed otherwise. A store that the
-// configuration names is opened and probed now: a server should not find out hours later that it cannot write there. One that
-// does not answer now is another matter: topics on disk do not need it, so they are served, and it is tried on.
-func Open(ctx context.Context, env *service.Env, log *meta.Log, member *meta.Member, c Config) (*Host, error) {
+// DefaultUploadParts is how many parts the uploads outside the stream engine may hold in memory together.
+const DefaultUploadParts = 24
+
+// Options are what a host needs from the program that runs it. So this package links no cloud SDK and no exporter of metrics.
+type Options struct {
+	// OpenStore opens the store that [Config] names.
+	OpenStore func(context.Context) (objstore.Store, error)
+	// UploadParts replaces [DefaultUploadParts] unless it is 0.
+	UploadParts int
+	// Fail reports that the process must stop using the store, and does not block. Log takes warnings. Both may be nil.
+	Fail func(error)
+	Log  *slog.Logger
+	// Observe is called once, before the first engine starts, with a function that may be called at any time. It may be nil.
+	Observe func(state func() State) Events
+	// Exclusive is [storecatalog.Options.Exclusive].
+	Exclusive bool
+	// ProbeNow opens and probes the store at once: a server should not find out hours later that it cannot write there. One that
+	// does not answer is tried again in the background, since topics on disk do not need it.
+	ProbeNow bool
+}
+
+// Open makes what starts a stream engine when the first stream is asked for or it is needed otherwise.
+func Open(ctx context.Context, log *meta.Log, member *meta.Member, c Config, o Options) (*Host, error) {
 	settings, err := c.EngineConfig()
 	if err != nil {
 		return nil, err
 	}
-	partBytes, parts := uploadBuffers(c.MemoryLimit)
-	o := &opener{config: c, env: env, partBytes: partBytes}
-	o.streams = newStreams(log, member, streamOptions{
-		url: PublicURL(c.Store), fail: env.Fail, logger: env.Log,
-		open: o.openBucket, check: c.CheckStore, look: c.FailoverCheck, config: settings, storeCalls: c.Streams.StoreInflight,
-		uploadParts: parts,
-		observe: func(state func() observe.StreamState) observe.StreamEvents {
-			observe.StreamsHeld(env.Reg, state)
-			return observe.Streams(env.Reg, env.Log)
-		},
+	s := newStreams(log, member, streamOptions{
+		url: PublicURL(c.Store), fail: o.Fail, logger: o.Log, exclusive: o.Exclusive,
+		open: o.OpenStore, check: c.CheckStore, look: c.FailoverCheck, config: settings, storeCalls: c.Streams.StoreInflight,
+		uploadParts: o.UploadParts, observe: o.Observe,
 	})
-	if c.Store != "" {
-		if err := o.reachStore(ctx); err != nil {
-			return nil, errors.Join(err, o.streams.Close(ctx))
+	if o.ProbeNow {
+		if err := s.reachStore(ctx); err != nil {
+			return nil, errors.Join(err, s.Close(ctx))
 		}
 	}
-	log.AfterPropose(o.streams.saveProposed)
-	o.streams.watch()
-	return o.streams, nil
+	log.AfterPropose(s.saveProposed)
+	s.watch()
+	return s, nil
 }
 
 // Warnings says why the object store cannot be used, for the readiness report.
@@ -93,50 +100,40 @@ func (s *Host) Warnings() (warnings []string) {
 	return warnings
 }
 
-// opener opens the configured object store.
-type opener struct {
-	config      Config
-	env         *service.Env
-	streams     *Host
-	partBytes   int
-	storeEvents sync.Once
-	storeCalled objstore.Events // from storeEvents on
-}
-
 // reachStore makes sure that the store can be used, for the start. A store that does not answer is tried on in the background.
-func (o *opener) reachStore(ctx context.Context) error {
+func (s *Host) reachStore(ctx context.Context) error {
 	soon, cancel := context.WithTimeout(ctx, startTime)
 	defer cancel()
-	err := o.streams.reach(soon)
-	if _, foreign := errors.AsType[*ForeignStoreError](err); foreign { // a new cluster was refused by CheckFirstStart
-		o.streams.storeProblem.set(err.Error())
-		o.env.Log.Warn("only topics on disk are served", "error", err)
+	err := s.reach(soon)
+	if _, foreign := errors.AsType[*ForeignStoreError](err); foreign { // a new cluster was refused by CheckUnowned
+		s.storeProblem.set(err.Error())
+		s.logger.Warn("only topics on disk are served", "error", err)
 		return nil
 	}
 	if err == nil || ctx.Err() != nil || !isSilent(err) {
 		return err
 	}
-	o.streams.storeProblem.set(err.Error())
-	o.env.Log.Warn("topics on disk are served without the object store, which is tried on; streams wait for it", "error", err)
-	o.streams.loops.begin("the store", o.keepReaching)
+	s.storeProblem.set(err.Error())
+	s.logger.Warn("topics on disk are served without the object store, which is tried on; streams wait for it", "error", err)
+	s.loops.begin("the store", s.keepReaching)
 	return nil
 }
 
 // keepReaching tries to reach the store until that succeeds or life ends. What it lacks, if it answers, is told as what is wrong
 // with it.
-func (o *opener) keepReaching(life context.Context) {
+func (s *Host) keepReaching(life context.Context) {
 	for {
-		err := o.streams.reach(life)
+		err := s.reach(life)
 		switch {
 		case life.Err() != nil:
 			return
 		case err == nil:
-			o.streams.storeProblem.set("")
-			o.env.Log.Info("the object store answers")
+			s.storeProblem.set("")
+			s.logger.Info("the object store answers")
 			return
-		case o.streams.storeProblem.get() != err.Error():
-			o.streams.storeProblem.set(err.Error())
-			o.env.Log.Error("the object store cannot be used; it is tried on", "error", err)
+		case s.storeProblem.get() != err.Error():
+			s.storeProblem.set(err.Error())
+			s.logger.Error("the object store cannot be used; it is tried on", "error", err)
 		}
 		if backoff.Sleep(life, reachAgain) != nil {
 			return
@@ -144,34 +141,12 @@ func (o *opener) keepReaching(life context.Context) {
 	}
 }
 
-// openBucket opens the object store that the configuration names, or the one in the data directory. Metrics tell of it from
-// then on.
-func (o *opener) openBucket(ctx context.Context) (objstore.Store, error) {
-	store, err := o.config.openStore(ctx, cloud.Options{PartBytes: o.partBytes, Replaces: o.warnOfReplacing})
-	if err != nil {
-		return nil, err
+// Probe returns a [*StoreError] unless a store has every required feature. It waits up to 30 s for one that does not answer.
+func Probe(ctx context.Context, store objstore.Store) error {
+	if err := probeStore(ctx, store, storeTime); err != nil {
+		return &StoreError{Store: store.String(), Err: err}
 	}
-	o.storeEvents.Do(func() { o.storeCalled = observe.ObjectStore(o.env.Reg, o.env.Log) })
-	return objstore.Observed(store, o.storeCalled), nil
-}
-
-// openStore opens the configured store.
-func (c Config) openStore(ctx context.Context, o cloud.Options) (objstore.Store, error) {
-	name, local, err := localPath(cmp.Or(c.Store, path.Join(c.DataDir, datadir.ObjectsDir)))
-	if err != nil {
-		return nil, err
-	}
-	if local {
-		return dir.Open(c.FS, name)
-	}
-	return cloud.Open(ctx, c.Store, o)
-}
-
-// warnOfReplacing logs that the store lacks the feature that keeps two clusters from replacing each other's large
-// objects.
-func (o *opener) warnOfReplacing() {
-	o.env.Log.Warn("the object store ignores If-None-Match when an upload in parts is finished: a data object of this cluster could "+
-		"replace one of a copy of it that uses the same bucket", "store", o.config.Store)
+	return nil
 }
 
 // probeStore probes a store for every required feature, and retries for as long as patience while the failure may be

@@ -3,70 +3,31 @@ package streamhost
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/internal/base/service"
-	"github.com/tidemark-io/tidemark/internal/datadir"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/meta/metatest"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/objstore/faultstore"
 	"github.com/tidemark-io/tidemark/objstore/mem"
-	"github.com/tidemark-io/tidemark/vfs"
-	"github.com/tidemark-io/tidemark/vfs/memfs"
 )
 
-// storeNode opens a node over a file system, and returns it and what its metrics begin with.
-func storeNode(t *testing.T, fs vfs.FS, store string) (n *Host, families func() []string) {
-	t.Helper()
-	joined := newStreamNode(t, metatest.NewMemory("c"), nil)
-	env := service.NewEnv(1, slog.New(slog.DiscardHandler), "")
-	n, err := Open(t.Context(), env, joined.log, joined.member, Config{DataDir: "/data", FS: fs, Store: store, MemoryLimit: 1 << 30})
-	require.NoError(t, err)
-	t.Cleanup(func() { require.NoError(t, n.Close(context.Background())) })
-	return n, func() (names []string) {
-		gathered, err := env.Reg.Gather()
-		require.NoError(t, err)
-		for _, f := range gathered {
-			names = append(names, f.GetName())
-		}
-		return names
-	}
-}
-
-func TestAServerWithoutAStorePaysNothing(t *testing.T) {
-	fs := memfs.New()
-	n, families := storeNode(t, fs, "")
-	_, err := fs.Stat("/data/" + datadir.ObjectsDir)
-	require.Error(t, err)
-	for _, name := range families() {
-		require.NotContains(t, name, "tidemark_stream_")
-		require.NotContains(t, name, "tidemark_objstore_")
-	}
-	engine, err := n.Engine(t.Context())
-	require.NoError(t, err)
-	write(t, engine)
-	_, err = fs.Stat("/data/" + datadir.ObjectsDir)
-	require.NoError(t, err)
-	require.Subset(t, families(), []string{
-		"tidemark_stream_streams", "tidemark_stream_appended_bytes_total", "tidemark_objstore_requests_total",
+func TestAProbeAtTheStartLeavesNothingInTheStore(t *testing.T) {
+	joined, store := newStreamNode(t, metatest.NewMemory("c"), nil), mem.New()
+	c := Config{Store: "file:///objects", MemoryLimit: 1 << 30}
+	n, err := Open(t.Context(), joined.log, joined.member, c, Options{
+		ProbeNow: true, OpenStore: func(context.Context) (objstore.Store, error) { return store, nil },
 	})
-}
-
-func TestAServerThatIsGivenAStoreProbesItAtItsStart(t *testing.T) {
-	fs := memfs.New()
-	n, families := storeNode(t, fs, "file:///objects")
-	require.Contains(t, families(), "tidemark_objstore_requests_total")
-	require.NotContains(t, families(), "tidemark_stream_streams", "there is none")
+	require.NoError(t, err)
+	defer func() { require.NoError(t, n.Close(context.Background())) }()
 	page, err := n.store.List(t.Context(), objstore.ListRequest{})
 	require.NoError(t, err)
-	require.Empty(t, page.Objects, "the probe leaves nothing")
-	require.Equal(t, StreamConfig{}.config(1<<30, Config{MemoryLimit: 1 << 30}.memoryBudgets().streams, localStore), n.config)
+	require.Empty(t, page.Objects)
+	require.Equal(t, StreamConfig{}.config(1<<30, c.memoryBudgets().streams, localStore), n.config)
 }
 
 func TestAStoreThatLacksSomethingIsNamedAndSoIsWhatItLacks(t *testing.T) {

@@ -10,11 +10,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tidemark-io/tidemark/internal/base/service"
+	"github.com/tidemark-io/tidemark/internal/base/lifetime"
 	"github.com/tidemark-io/tidemark/internal/table/storecatalog"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/objstore"
-	"github.com/tidemark-io/tidemark/observe"
 	"github.com/tidemark-io/tidemark/stream"
 	streamcatalog "github.com/tidemark-io/tidemark/stream/catalog"
 )
@@ -41,7 +40,7 @@ type Host struct {
 
 	reached atomic.Pointer[objstore.Store] // is store, for who does not have the turn; nil: it is not open
 	telling sync.Once
-	events  observe.StreamEvents // those of observe; ask tell
+	events  Events // those of observe; ask tell
 	loops   loops
 
 	// storeProblem is why the object store could not be reached so far; empty: it was, or there is none.
@@ -67,6 +66,8 @@ type streamOptions struct {
 	check func() error
 	// url names the bucket in the metadata, without secrets. It may be empty.
 	url string
+	// exclusive is [storecatalog.Options.Exclusive].
+	exclusive bool
 	// fail stops the node, and logger takes warnings. Both may be nil.
 	fail   func(error)
 	logger *slog.Logger
@@ -75,11 +76,11 @@ type streamOptions struct {
 	// storeCalls is how many calls of the bucket may be in flight, beside the puts of the log, which config bounds; 0 is
 	// [objstore.DefaultCalls].
 	storeCalls int
-	// uploadParts is how many parts the uploads outside the engine may hold in memory; 0 is [maxUploadParts].
+	// uploadParts is how many parts the uploads outside the engine may hold in memory; 0 is [DefaultUploadParts].
 	uploadParts int
 	// observe returns the events that streams report to, and begins to observe state. It is called once, before the first
 	// engine starts. It may be nil.
-	observe func(state func() observe.StreamState) observe.StreamEvents
+	observe func(state func() State) Events
 	// look is how often the holder of the lease looks for dead nodes; 0 is [lookForDead].
 	look time.Duration
 	// clean is how often it checks what is left of the logs of nodes that do not come back; 0 is [cleanLogs].
@@ -93,7 +94,7 @@ func newStreams(log *meta.Log, member *meta.Member, o streamOptions) *Host {
 		log: log, member: member, streamOptions: o, turn: make(chan struct{}, 1), begun: -1,
 		logPuts: objstore.NewLimit(cmp.Or(o.config.WALInflight, stream.DefaultConfig().WALInflight)),
 		calls:   objstore.NewLimit(cmp.Or(o.storeCalls, objstore.DefaultCalls())),
-		parts:   objstore.NewLimit(cmp.Or(o.uploadParts, maxUploadParts)),
+		parts:   objstore.NewLimit(cmp.Or(o.uploadParts, DefaultUploadParts)),
 	}
 	if s.logger == nil {
 		s.logger = slog.New(slog.DiscardHandler)
@@ -101,7 +102,7 @@ func newStreams(log *meta.Log, member *meta.Member, o streamOptions) *Host {
 	if s.fail == nil {
 		s.fail = func(error) {}
 	}
-	s.catalog = storecatalog.NewKeeper(storecatalog.Options{Log: log, Store: s.ownStore, URL: o.url, Stale: s.fail})
+	s.catalog = storecatalog.NewKeeper(storecatalog.Options{Log: log, Store: s.ownStore, URL: o.url, Stale: s.fail, Exclusive: o.exclusive})
 	s.catalogNeeded = make(chan struct{}, 1)
 	s.turn <- struct{}{}
 	return s
@@ -154,7 +155,7 @@ func (s *Host) take(ctx context.Context) (done func(), err error) {
 	}
 	if s.closed {
 		s.turn <- struct{}{}
-		return nil, service.ErrClosed
+		return nil, lifetime.ErrClosed
 	}
 	return sync.OnceFunc(func() { s.turn <- struct{}{} }), nil
 }
@@ -183,8 +184,8 @@ func (s *Host) openStore(ctx context.Context) error {
 	if err != nil {
 		return &StoreError{Err: err}
 	}
-	if err := probeStore(ctx, store, storeTime); err != nil {
-		return errors.Join(&StoreError{Store: store.String(), Err: err}, store.Close())
+	if err := Probe(ctx, store); err != nil {
+		return errors.Join(err, store.Close())
 	}
 	s.store = store
 	s.reached.Store(&store)
@@ -227,7 +228,7 @@ func (s *Host) watch() {
 }
 
 // tell returns the events for metrics and the log.
-func (s *Host) tell() observe.StreamEvents {
+func (s *Host) tell() Events {
 	s.telling.Do(func() {
 		if s.observe != nil {
 			s.events = s.observe(s.state)
@@ -293,9 +294,9 @@ func hasDuties(view *meta.State) bool {
 }
 
 // state is what metrics show of streams and of their calls to the bucket.
-func (s *Host) state() observe.StreamState {
+func (s *Host) state() State {
 	view := s.log.View()
-	return observe.StreamState{
+	return State{
 		Streams: view.StreamCount(), Objects: view.StreamObjectCount(), SetObjects: view.StreamSetCount(),
 		Destroyed: view.DestroyedCount(), DeadLogs: len(s.deadLogs()),
 		StoreCalls: s.calls.UnderWay() + s.logPuts.UnderWay(), StoreWaiting: s.calls.Waiting() + s.logPuts.Waiting(),
@@ -319,7 +320,7 @@ func (s *Host) options() stream.Options {
 func (s *Host) Close(ctx context.Context) error {
 	s.loops.end()
 	done, err := s.take(ctx)
-	if errors.Is(err, service.ErrClosed) {
+	if errors.Is(err, lifetime.ErrClosed) {
 		return nil
 	}
 	if err != nil {
@@ -329,7 +330,7 @@ func (s *Host) Close(ctx context.Context) error {
 	s.closed = true
 	var errs []error
 	if s.engine != nil {
-		committing, cancel := service.Until(ctx, s.log.Done()) // the last upload needs the metadata log
+		committing, cancel := lifetime.Until(ctx, s.log.Done()) // the last upload needs the metadata log
 		defer cancel()
 		err := s.engine.Close(committing)
 		if err != nil && ctx.Err() != nil {

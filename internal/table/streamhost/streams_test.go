@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/internal/base/service"
+	"github.com/tidemark-io/tidemark/internal/base/lifetime"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/meta/metatest"
 	"github.com/tidemark-io/tidemark/objstore"
@@ -81,7 +81,7 @@ func TestANodeWithoutStreamsPaysNothing(t *testing.T) {
 	require.Zero(t, n.opened)
 	require.Equal(t, meta.LevelTopics, n.log.View().Level())
 	_, err := n.Engine(t.Context())
-	require.ErrorIs(t, err, service.ErrClosed)
+	require.ErrorIs(t, err, lifetime.ErrClosed)
 }
 
 func TestTheEngineStartsWithTheFirstStreamUnderTheNodesEpoch(t *testing.T) {

@@ -17,6 +17,23 @@ type Retention struct {
 	CopyAge time.Duration
 }
 
+// Retention is checked ten times per retention period, within these bounds.
+const MinRetentionInterval, MaxRetentionInterval = time.Second, 5 * time.Minute
+
+// Interval returns the time between two checks of the retention.
+func (r Retention) Interval() time.Duration {
+	shortest := MaxRetentionInterval
+	for _, age := range []time.Duration{r.Age, r.CopyAge} {
+		if age > 0 {
+			shortest = min(shortest, max(age/10, MinRetentionInterval))
+		}
+	}
+	return shortest
+}
+
+// IsExceededBy reports whether a log of that size is trimmed without waiting for the next check.
+func (r Retention) IsExceededBy(bytes int64) bool { return r.Bytes > 0 && bytes-r.Bytes > r.Bytes/8 }
+
 // Trim moves the log start up to offset, durably. An offset above the high watermark is an [ErrOffsetOutOfRange].
 func (t *Tablet) Trim(ctx context.Context, offset int64) error {
 	start, hw := t.LogStart(), t.HighWatermark()

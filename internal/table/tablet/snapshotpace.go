@@ -7,6 +7,12 @@ import (
 	"golang.org/x/time/rate"
 )
 
+// A tablet's owner takes a snapshot after so much data or time, if the rate of snapshots allows. It shortens the replay after a crash.
+const (
+	SnapshotBytes    = 64 << 20
+	SnapshotInterval = 10 * time.Minute
+)
+
 // The metadata log carries every writer snapshot to every node, and etcd keeps it in its history.
 const (
 	snapshotBytesPerSecond = 8 << 10

@@ -44,6 +44,8 @@ type Options struct {
 	Schema func(id int16) *arrow.Schema
 	// Changelog makes the tablet take batches with a change vector instead of append-only ones.
 	Changelog bool
+	// NeverSkips promises that [Tablet.Skip] is not called, so that a changelog checks sequences as strictly as any other log.
+	NeverSkips bool
 	// BackgroundCodec returns the compression that uncompressed batches get on their way from the write-ahead log to a data
 	// object. It may be nil for none.
 	BackgroundCodec func() arrowbatch.Codec
@@ -113,6 +115,15 @@ func Open(ctx context.Context, o Options) (*Tablet, error) {
 		s.SetRewrite(t.compress)
 	}
 	return t, nil
+}
+
+// CloseLeftOpen closes a stream that a failed [Open] or [Tablet.Close] has left open in an engine.
+func CloseLeftOpen(ctx context.Context, engine *stream.Engine, s catalog.Stream) error {
+	open, err := engine.OpenStream(ctx, s.ID, s.Epoch)
+	if err != nil {
+		return err
+	}
+	return open.Close(ctx)
 }
 
 func (t *Tablet) recover(ctx context.Context) error {

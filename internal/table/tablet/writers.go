@@ -54,6 +54,8 @@ func (t *Tablet) expired(w window, now int64) bool {
 	return len(w.batches) == 0 || now-w.newest().timestamp > t.o.WriterTTL.Milliseconds()
 }
 
+func (t *Tablet) maySkip() bool { return t.o.Changelog && !t.o.NeverSkips }
+
 // check decides on a stamped batch. It returns the first outcome of a duplicate, and nil for a batch to append.
 func (t *Tablet) check(w window, h arrowbatch.Header) (*Appended, error) {
 	switch {
@@ -75,9 +77,9 @@ func (t *Tablet) check(w window, h arrowbatch.Header) (*Appended, error) {
 	}
 	// Skipped batches are not in the log, so a changelog's replayed window can lack them, at its end or inside it.
 	switch gap := w.gap(h.Sequence); {
-	case gap == 0, t.o.Changelog && w.replayed && gap > 0:
+	case gap == 0, t.maySkip() && w.replayed && gap > 0:
 		return nil, nil
-	case t.o.Changelog && gap < 0 && gap >= -WindowSize:
+	case t.maySkip() && gap < 0 && gap >= -WindowSize:
 		return &Appended{First: h.BaseOffset, Last: h.BaseOffset - 1, Timestamp: h.Timestamp, Duplicate: true}, nil
 	}
 	return nil, fmt.Errorf("%w: writer %d sent %d, its last is %d", ErrOutOfOrderSequence, producerOf(w.id), h.Sequence, w.lastSequence())
@@ -86,7 +88,7 @@ func (t *Tablet) check(w window, h arrowbatch.Header) (*Appended, error) {
 // extend returns the window after an accepted batch.
 func (t *Tablet) extend(w window, h arrowbatch.Header) window {
 	next := window{id: h.WriterID, rowSequenced: h.RowSequenced, batches: make([]entry, 0, WindowSize)}
-	if !t.expired(w, h.Timestamp) && w.id == h.WriterID && (t.o.Changelog || w.gap(h.Sequence) == 0) {
+	if !t.expired(w, h.Timestamp) && w.id == h.WriterID && (t.maySkip() || w.gap(h.Sequence) == 0) {
 		next.batches = append(next.batches, w.batches[max(0, len(w.batches)-WindowSize+1):]...)
 	}
 	next.batches = append(next.batches, entry{h.Sequence, h.Rows - 1, h.BaseOffset, h.Timestamp})

@@ -63,5 +63,5 @@ func (h *Host) destroy(ctx context.Context, d meta.DroppedBucket) error {
 			return err
 		}
 	}
-	return tablet.DeleteSnapshot(ctx, store{h.o.Meta}, d.WriterSnapshotKey())
+	return tablet.DeleteSnapshot(ctx, tablecatalog.Snapshots{Log: h.o.Meta}, d.WriterSnapshotKey())
 }

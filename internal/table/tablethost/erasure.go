@@ -2,6 +2,7 @@ package tablethost
 
 import (
 	"github.com/tidemark-io/tidemark/internal/table/kvtablet"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/meta"
 )
 
@@ -16,5 +17,5 @@ func (h *Host) awaitsErasure(view *meta.State, id meta.BucketID) bool {
 		return true
 	}
 	_, keyed := view.Get(manifestKey(id))
-	return keyed && kvtablet.DescribeSnapshot(store{h.o.Meta}, manifestKey(id)).Purged < s.Start
+	return keyed && kvtablet.DescribeSnapshot(tablecatalog.Snapshots{Log: h.o.Meta}, manifestKey(id)).Purged < s.Start
 }

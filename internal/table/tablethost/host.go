@@ -14,8 +14,8 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"github.com/tidemark-io/tidemark/internal/base/lifetime"
 	"github.com/tidemark-io/tidemark/internal/base/memplan"
-	"github.com/tidemark-io/tidemark/internal/base/service"
 	"github.com/tidemark-io/tidemark/internal/table/kvtablet"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
@@ -117,7 +117,7 @@ func New(o Options) *Host {
 		admitting: make(chan struct{}, 1), discharged: make(chan struct{}, 1), admitted: map[*slot]bool{},
 		readers: map[meta.BucketID]*reader{}, runningReaders: map[*reader]bool{}, fallbacks: map[meta.BucketID]*kvtablet.Copy{},
 	}
-	h.life, h.abort = service.Until(context.Background(), o.Meta.Done())
+	h.life, h.abort = lifetime.Until(context.Background(), o.Meta.Done())
 	var sweeping context.Context
 	sweeping, h.stopSweep = context.WithCancel(h.life)
 	h.running.Go(func() { h.sweep(sweeping) })

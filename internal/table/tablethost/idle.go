@@ -7,6 +7,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/base/memplan"
 	"github.com/tidemark-io/tidemark/internal/table/kvtablet"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
 	"github.com/tidemark-io/tidemark/meta"
 )
@@ -53,7 +54,7 @@ func (b *Bucket) Release() {
 // stopIfIdle stops the slot of a bucket that has been idle for long enough. It returns when to ask again.
 func (h *Host) stopIfIdle(ctx context.Context, s *slot, b *Bucket, r tablet.Retention) time.Duration {
 	if !h.o.Meta.View().OpensOnDemand(s.id.Table) {
-		return maxInterval
+		return tablet.MaxRetentionInterval
 	}
 	erases := h.opensForErasure(s.id, r)
 	if erases && !h.isUrgent(s) {
@@ -67,9 +68,9 @@ func (h *Host) stopIfIdle(ctx context.Context, s *slot, b *Bucket, r tablet.Rete
 	isPartition := s.id.Partition != meta.NoPartition
 	switch {
 	case b.KV == nil && h.hasTooManyOpen(): // primary-key buckets have their own bound
-		limit = minInterval
+		limit = tablet.MinRetentionInterval
 	case isPartition && r.Age > 0 && b.Log.LogStart() == b.Log.LogEnd() && (b.KV == nil || h.HasNoRows(s.id, b.Log.LogEnd())):
-		limit = min(limit, max(r.Age, minInterval)) // so that the partition is removed in proportion to its retention
+		limit = min(limit, max(r.Age, tablet.MinRetentionInterval)) // so that the partition is removed in proportion to its retention
 	case b.KV != nil:
 		bytes := h.snapshotSize(s.id) + b.KV.ReplayBytes()
 		limit += time.Duration(bytes>>20) * idleTimePerMiB
@@ -85,7 +86,7 @@ func (h *Host) stopIfIdle(ctx context.Context, s *slot, b *Bucket, r tablet.Rete
 	}
 	if b.Log.HighWatermark() < b.Log.LogEnd() {
 		b.Log.Expedite()
-		return minInterval // a move of the high watermark ends the wait
+		return tablet.MinRetentionInterval // a move of the high watermark ends the wait
 	}
 	if b.KV != nil { // while callers can still use the bucket
 		ctx, cancel := context.WithTimeout(ctx, maintenanceTimeout)
@@ -100,7 +101,7 @@ func (h *Host) stopIfIdle(ctx context.Context, s *slot, b *Bucket, r tablet.Rete
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if s.untilIdle(limit) > 0 || b.Log.HighWatermark() < b.Log.LogEnd() {
-		return minInterval
+		return tablet.MinRetentionInterval
 	}
 	s.slotState = slotState{}
 	s.stop()
@@ -124,7 +125,7 @@ func (h *Host) endVisit(s *slot) {
 
 // snapshotSize returns the bytes that opening a primary-key bucket downloads.
 func (h *Host) snapshotSize(id meta.BucketID) int64 {
-	return kvtablet.DescribeSnapshot(store{h.o.Meta}, manifestKey(id)).Bytes
+	return kvtablet.DescribeSnapshot(tablecatalog.Snapshots{Log: h.o.Meta}, manifestKey(id)).Bytes
 }
 
 // hasTooManyOpen reports whether the open buckets exceed their share of the memory. A backfill can open thousands within idleTime.
@@ -191,7 +192,7 @@ func (s *slot) untilIdle(limit time.Duration) time.Duration {
 	case s.evicting() && s.urgent:
 		return 0
 	case s.evicting(): // a bucket that is polled stays open
-		limit = minInterval
+		limit = tablet.MinRetentionInterval
 	}
 	return limit - time.Since(s.used)
 }
@@ -212,24 +213,24 @@ func (h *Host) Idle(id meta.BucketID) (summary tablet.Summary, leaderEpoch int32
 	if !exists || s.Opened || !view.OpensOnDemand(id.Table) {
 		return summary, 0, false
 	}
-	summary, ok = tablet.StoredSummary(store{h.o.Meta}, id.WriterSnapshotKey(), s.Start, s.End)
+	summary, ok = tablet.StoredSummary(tablecatalog.Snapshots{Log: h.o.Meta}, id.WriterSnapshotKey(), s.Start, s.End)
 	return summary, int32(max(s.Epoch, 0)), ok
 }
 
 // HasNoRows reports whether a primary-key bucket's stored snapshot shows that it has no current rows at an offset.
 func (h *Host) HasNoRows(id meta.BucketID, offset int64) bool {
-	snapshot := kvtablet.DescribeSnapshot(store{h.o.Meta}, manifestKey(id))
+	snapshot := kvtablet.DescribeSnapshot(tablecatalog.Snapshots{Log: h.o.Meta}, manifestKey(id))
 	return snapshot.Empty && snapshot.Offset == offset
 }
 
 // StoredRows returns the number of current rows of a primary-key bucket at an offset, if the metadata has that.
 func (h *Host) StoredRows(id meta.BucketID, offset int64) (rows int64, known bool) {
-	return kvtablet.StoredRows(store{h.o.Meta}, manifestKey(id), offset)
+	return kvtablet.StoredRows(tablecatalog.Snapshots{Log: h.o.Meta}, manifestKey(id), offset)
 }
 
 // isDisposable is [Host.HasNoRows] for a bucket whose versioned deletes, if any, have expired too.
 func (h *Host) isDisposable(id meta.BucketID, offset int64) bool {
-	snapshot := kvtablet.DescribeSnapshot(store{h.o.Meta}, manifestKey(id))
+	snapshot := kvtablet.DescribeSnapshot(tablecatalog.Snapshots{Log: h.o.Meta}, manifestKey(id))
 	return snapshot.Empty && snapshot.Offset == offset && snapshot.TombstonesExpireMs < h.o.Now().UnixMilli()
 }
 

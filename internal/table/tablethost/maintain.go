@@ -13,15 +13,7 @@ import (
 	"github.com/tidemark-io/tidemark/meta"
 )
 
-const (
-	// A snapshot is taken after so much data or time, if the node's rate of snapshots allows. It shortens the replay after a crash.
-	snapshotBytes    = 64 << 20
-	snapshotInterval = 10 * time.Minute
-
-	// Retention is checked ten times per retention period, within these bounds.
-	minInterval, maxInterval = time.Second, 5 * time.Minute
-	maintenanceTimeout       = time.Hour
-)
+const maintenanceTimeout = time.Hour
 
 func (h *Host) retention(id meta.TableID) tablet.Retention {
 	t, err := h.o.Catalog.ByID(id)
@@ -41,18 +33,9 @@ type upkeep struct {
 	logEnd                        int64 // at snapshotted
 }
 
-// interval returns the time between two checks of a retention.
-func interval(r tablet.Retention) time.Duration {
-	shortest := maxInterval
-	for _, age := range []time.Duration{r.Age, r.CopyAge} {
-		if age > 0 {
-			shortest = min(shortest, max(age/10, minInterval))
-		}
-	}
-	return shortest
+func (h *Host) purgeInterval() time.Duration {
+	return cmp.Or(h.o.PurgeInterval, tablet.SnapshotInterval)
 }
-
-func (h *Host) purgeInterval() time.Duration { return cmp.Or(h.o.PurgeInterval, snapshotInterval) }
 
 // maintain snapshots and trims a bucket until ctx ends, which it does once the bucket is idle, or the bucket fails.
 func (h *Host) maintain(ctx context.Context, s *slot, b *Bucket) error {
@@ -75,7 +58,7 @@ func (h *Host) maintain(ctx context.Context, s *slot, b *Bucket) error {
 		}
 	}
 	u := upkeep{snapshotted: time.Now(), purged: time.Now()}
-	pauses := backoff.Policy{Min: minInterval / 4, Max: maxBackoff}
+	pauses := backoff.Policy{Min: tablet.MinRetentionInterval / 4, Max: maxBackoff}
 	for failures := 0; ctx.Err() == nil && b.Err() == nil; {
 		if err := h.maintainOnce(ctx, s.id, b, &u); err == nil {
 			failures = 0
@@ -89,7 +72,7 @@ func (h *Host) maintain(ctx context.Context, s *slot, b *Bucket) error {
 			wait(pauses.Delay(failures), nil, nil) // every append pokes
 		}
 		if !hurried {
-			wait(min(interval(u.retention), h.purgeInterval(), untilIdle), s.wake, compacted)
+			wait(min(u.retention.Interval(), h.purgeInterval(), untilIdle), s.wake, compacted)
 		}
 	}
 	return b.Err()
@@ -99,11 +82,11 @@ func (h *Host) maintainOnce(ctx context.Context, id meta.BucketID, b *Bucket, u 
 	ctx, cancel := context.WithTimeout(ctx, maintenanceTimeout)
 	defer cancel()
 	ctx = storecatalog.SaveTrimsLater(ctx)
-	due := time.Since(u.snapshotted) >= snapshotInterval
+	due := time.Since(u.snapshotted) >= tablet.SnapshotInterval
 	if due {
 		u.snapshotted = time.Now()
 	}
-	if due || b.Log.ReplayBytes() >= snapshotBytes {
+	if due || b.Log.ReplayBytes() >= tablet.SnapshotBytes {
 		_, err = b.Log.SnapshotPast(ctx, b.Log.LogEnd())
 	}
 	if b.KV != nil && due {
@@ -122,7 +105,7 @@ func (h *Host) maintainOnce(ctx context.Context, id meta.BucketID, b *Bucket, u 
 		err = errors.Join(err, limited(ctx, h.snapshots, b.KV.Purge))
 	}
 	r := h.retention(id.Table)
-	if r == u.retention && !oversized(r, b.Log.Size()) && time.Since(u.retained) < interval(u.retention) {
+	if r == u.retention && !r.IsExceededBy(b.Log.Size()) && time.Since(u.retained) < u.retention.Interval() {
 		return err
 	}
 	u.retention, u.retained = r, time.Now()
@@ -158,5 +141,3 @@ func (h *Host) retentionOffset(ctx context.Context, id meta.BucketID, log *table
 	hold := h.hold(id)
 	return max(bySize, min(offset, log.HeldFrom(hold.From, hold.Bytes))), err
 }
-
-func oversized(r tablet.Retention, bytes int64) bool { return r.Bytes > 0 && bytes-r.Bytes > r.Bytes/8 }

@@ -66,7 +66,7 @@ func (h *Host) logOptions(
 ) tablet.Options {
 	return tablet.Options{
 		Engine: engine, Stream: streamID,
-		Store: store{h.o.Meta}, SnapshotKey: id.WriterSnapshotKey(), Changelog: table.Keyed(),
+		Store: tablecatalog.Snapshots{Log: h.o.Meta}, SnapshotKey: id.WriterSnapshotKey(), Changelog: table.Keyed(),
 		Objects: h.o.Streams.Bucket, ObjectPrefix: h.snapshotPrefix(streamID),
 		WriterTTL: h.o.WriterTTL, Now: h.o.Now, Counters: &h.counters, SnapshotRate: h.snapshotRate,
 		BackgroundCodec: func() arrowbatch.Codec { return h.backgroundCodec(id.Table) },
@@ -89,7 +89,7 @@ func (h *Host) kvOptions(
 ) kvtablet.Options {
 	return kvtablet.Options{
 		Name: fmt.Sprint(streamID), Log: log, Table: table.Options, Versions: versions,
-		Prefix: h.snapshotPrefix(streamID), Store: store{h.o.Meta}, ManifestKey: manifestKey(id),
+		Prefix: h.snapshotPrefix(streamID), Store: tablecatalog.Snapshots{Log: h.o.Meta}, ManifestKey: manifestKey(id),
 		MayPack: func() bool { return h.o.Meta.View().Level() >= meta.LevelRebuild },
 	}
 }
@@ -131,11 +131,7 @@ func (h *Host) release(ctx context.Context, s catalog.Stream) error {
 	if err != nil {
 		return err
 	}
-	open, err := engine.OpenStream(ctx, s.ID, s.Epoch)
-	if err != nil {
-		return err
-	}
-	return open.Close(ctx)
+	return tablet.CloseLeftOpen(ctx, engine, s)
 }
 
 // backgroundCodec returns the compression for what a table's writers sent uncompressed. Object topics get none, because every

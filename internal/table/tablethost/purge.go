@@ -105,7 +105,7 @@ func (h *Host) purgeCurrentRows(ctx context.Context, id meta.BucketID, b *Bucket
 		left = append(left, fmt.Sprintf("--delete-retention keeps the keys and versions of deleted rows: %d; purge again after %s",
 			tombstones.Count, formatTime(tombstones.ExpireMs+time.Second.Milliseconds())))
 	}
-	if kvtablet.DescribeSnapshot(store{h.o.Meta}, manifestKey(id)).Purged < changelogEnd {
+	if kvtablet.DescribeSnapshot(tablecatalog.Snapshots{Log: h.o.Meta}, manifestKey(id)).Purged < changelogEnd {
 		left = append(left, "a scan that is still running keeps replaced rows in its snapshot; purge again when that has ended")
 	}
 	return left, nil

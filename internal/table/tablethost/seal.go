@@ -3,6 +3,7 @@ package tablethost
 import (
 	"context"
 
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
 	"github.com/tidemark-io/tidemark/meta"
 )
@@ -16,7 +17,7 @@ func (h *Host) sealed(id meta.TableID) bool {
 // primary-key bucket. It opens an idle bucket only if the metadata cannot tell.
 func (h *Host) Final(ctx context.Context, id meta.BucketID, keyed bool) (final tablet.Final, rows int64, err error) {
 	if summary, _, idle := h.Idle(id); idle {
-		final, known := tablet.StoredFinal(store{h.o.Meta}, id.WriterSnapshotKey(), summary.HighWatermark)
+		final, known := tablet.StoredFinal(tablecatalog.Snapshots{Log: h.o.Meta}, id.WriterSnapshotKey(), summary.HighWatermark)
 		if known && keyed && final.End > 0 {
 			rows, known = h.StoredRows(id, final.End)
 		}

@@ -89,7 +89,7 @@ func (s *sweeper) followTables(ctx context.Context) {
 			if err := s.sweepTable(ctx, id, t); err != nil && ctx.Err() == nil {
 				h.o.Log.Warn("retention of idle buckets failed; retrying", "table", id, "error", err)
 			}
-			s.timers.Set(&t.timer, s.now()+int64(interval(t.retention)))
+			s.timers.Set(&t.timer, s.now()+int64(t.retention.Interval()))
 		}
 		s.tables[id] = t
 		s.timers.Set(&t.timer, s.now())
@@ -165,7 +165,7 @@ func (h *Host) needsVisit(ctx context.Context, id meta.BucketID, r tablet.Retent
 	if expired && h.waitsForLake(ctx, id, known.Summary) {
 		return false
 	}
-	return expired || (known.retained != r && oversized(r, known.Bytes)) || h.hasCopiedRows(ctx, id, known.Summary, r)
+	return expired || (known.retained != r && r.IsExceededBy(known.Bytes)) || h.hasCopiedRows(ctx, id, known.Summary, r)
 }
 
 // visit opens a bucket, which applies its retention and closes again unless a caller uses it.

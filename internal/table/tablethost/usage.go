@@ -2,6 +2,7 @@ package tablethost
 
 import (
 	"github.com/tidemark-io/tidemark/internal/table/kvtablet"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/meta"
 )
 
@@ -42,5 +43,5 @@ func (h *Host) objectBytes(view *meta.State, id meta.BucketID) (log, snapshot in
 	if !exists {
 		return 0, 0
 	}
-	return view.StreamBytes(b.Stream), kvtablet.DescribeSnapshot(store{h.o.Meta}, manifestKey(id)).Bytes
+	return view.StreamBytes(b.Stream), kvtablet.DescribeSnapshot(tablecatalog.Snapshots{Log: h.o.Meta}, manifestKey(id)).Bytes
 }

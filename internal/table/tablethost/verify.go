@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/tidemark-io/tidemark/internal/table/kvtablet"
+	"github.com/tidemark-io/tidemark/internal/table/streamhost"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/stream"
@@ -30,6 +31,9 @@ func Verify(ctx context.Context, o VerifyOptions) iter.Seq2[stream.Finding, erro
 		view, err := o.View(ctx)
 		if err != nil {
 			yield(stream.Finding{}, err)
+			return
+		}
+		if streamhost.IsUsedOnlyBy(view, streamhost.Library, streamhost.LibraryWithEtcd) { // which keeps only the changelogs
 			return
 		}
 		for s := range view.Streams() {

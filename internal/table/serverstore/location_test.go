@@ -1,9 +1,11 @@
-package streamhost
+package serverstore
 
 import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark-io/tidemark/internal/table/streamhost"
 )
 
 func TestLocationsHaveSchemesThatEnginesKnow(t *testing.T) {
@@ -16,7 +18,7 @@ func TestLocationsHaveSchemesThatEnginesKnow(t *testing.T) {
 		"azblob://box?storage_account=other&domain=blob.core.chinacloudapi.cn": "abfss://box@other.dfs.core.chinacloudapi.cn/",
 		"azblob://box?localemu=true&protocol=http&domain=127.0.0.1:10000":      "abfss://box@main.dfs.core.windows.net/",
 	} {
-		location, err := Config{Store: store}.Location()
+		location, err := Location(streamhost.Config{Store: store})
 		require.NoError(t, err)
 		require.Equal(t, want, location)
 	}

@@ -1,4 +1,4 @@
-package streamhost
+package serverstore
 
 import (
 	"context"
@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/tidemark-io/tidemark/internal/table/streamhost"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/objstore/cloud"
 	"github.com/tidemark-io/tidemark/objstore/dir"
@@ -20,7 +21,7 @@ import (
 // bucket as package objstore/cloud describes. Writes to a directory's store stay in this process's memory; opening a
 // bucket does not touch it. The caller closes the store.
 func ReadObjects(ctx context.Context, storeURL string) (objstore.Store, error) {
-	path, local, err := localPath(storeURL)
+	path, local, err := streamhost.LocalPath(storeURL)
 	if err != nil {
 		return nil, err
 	}
@@ -40,7 +41,7 @@ func ReadObjects(ctx context.Context, storeURL string) (objstore.Store, error) {
 // WriteObjects opens the object store at a URL for reading and writing, for repair tools. A missing directory is created.
 // The caller closes the store.
 func WriteObjects(ctx context.Context, storeURL string) (objstore.Store, error) {
-	name, local, err := localPath(storeURL)
+	name, local, err := streamhost.LocalPath(storeURL)
 	if err != nil {
 		return nil, err
 	}
@@ -62,7 +63,7 @@ func openRemote(ctx context.Context, storeURL string) (objstore.Store, error) {
 // ReadObject finds the object at a URL, and opens its store as [ReadObjects] does: a file, as a path or file:// URL, or
 // s3://bucket/key. The caller closes the store.
 func ReadObject(ctx context.Context, objectURL string) (store objstore.Store, key string, err error) {
-	path, local, err := localPath(objectURL)
+	path, local, err := streamhost.LocalPath(objectURL)
 	if err != nil {
 		return nil, "", err
 	}
@@ -81,42 +82,4 @@ func ReadObject(ctx context.Context, objectURL string) (store objstore.Store, ke
 	}
 	store, err = ReadObjects(ctx, u.String())
 	return store, key, err
-}
-
-// PublicURL returns a URL that finds a store from anywhere on the machine, without parameters that may be secret. It is empty
-// for no store, or a malformed URL.
-func PublicURL(storeURL string) string {
-	name, local, err := localPath(storeURL)
-	if storeURL == "" || err != nil {
-		return ""
-	}
-	if local {
-		absolute, _ := filepath.Abs(name) // empty on failure
-		return absolute
-	}
-	u, err := url.Parse(storeURL)
-	if err != nil {
-		return ""
-	}
-	public := url.Values{}
-	for _, name := range []string{"region", "endpoint", "profile", "use_path_style", "storage_account", "domain", "protocol"} {
-		if value := u.Query().Get(name); value != "" && !strings.ContainsAny(value, "@?") {
-			public.Set(name, value)
-		}
-	}
-	return (&url.URL{Scheme: u.Scheme, Host: u.Host, Path: u.Path, RawQuery: public.Encode()}).String()
-}
-
-// localPath reports whether a URL is on this machine, and its path.
-func localPath(storeURL string) (path string, local bool, err error) {
-	scheme, rest, hasScheme := strings.Cut(storeURL, "://")
-	switch {
-	case !hasScheme:
-		return storeURL, true, nil
-	case scheme != "file":
-		return "", false, nil
-	case !strings.HasPrefix(rest, "/"):
-		return "", false, fmt.Errorf("open object store %s: a file URL has three slashes before its path", storeURL)
-	}
-	return rest, true, nil
 }

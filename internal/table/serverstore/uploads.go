@@ -1,13 +1,14 @@
-package streamhost
+package serverstore
 
 import (
 	"github.com/tidemark-io/tidemark/internal/base/memplan"
+	"github.com/tidemark-io/tidemark/internal/table/streamhost"
 	"github.com/tidemark-io/tidemark/objstore/cloud"
 )
 
 const (
 	// With one buffer a throttled tier upload would hold up every snapshot.
-	minUploadParts, maxUploadParts = 2, 24
+	minUploadParts, maxUploadParts = 2, streamhost.DefaultUploadParts
 	// preferredUploadParts is how many buffers the share is divided into before parts get their full size.
 	preferredUploadParts = 4
 )

@@ -1,4 +1,4 @@
-package streamhost
+package serverstore
 
 import (
 	"cmp"
@@ -10,13 +10,13 @@ import (
 
 	"gocloud.dev/blob/azureblob"
 
-	"github.com/tidemark-io/tidemark/internal/datadir"
+	"github.com/tidemark-io/tidemark/internal/table/streamhost"
 )
 
 // Location returns the URI by which other programs find an object once its key is appended. It ends with a slash. Like
 // Iceberg's locations, it is not percent-encoded.
-func (c Config) Location() (string, error) {
-	name, local, err := localPath(cmp.Or(c.Store, path.Join(c.DataDir, datadir.ObjectsDir)))
+func Location(c streamhost.Config) (string, error) {
+	name, local, err := localPath(c)
 	if err != nil {
 		return "", err
 	}

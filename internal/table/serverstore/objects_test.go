@@ -1,4 +1,4 @@
-package streamhost
+package serverstore
 
 import (
 	"io"

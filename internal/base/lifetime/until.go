@@ -1,6 +1,13 @@
-package service
+// Package lifetime has what subsystems need to end with their owner. It has no dependency, so libraries can use it.
+package lifetime
 
-import "context"
+import (
+	"context"
+	"errors"
+)
+
+// ErrClosed is the cause of contexts that the node's shutdown cancelled.
+var ErrClosed = errors.New("node: closed")
 
 // Until returns a context that also ends when done is closed.
 func Until(ctx context.Context, done <-chan struct{}) (context.Context, context.CancelFunc) {
