@@ -72,8 +72,8 @@ var allowedImporters = map[string][]string{
 	"config":         {"cmd", "internal/cli"},
 	"node":           {"cmd", "internal/cli"},
 	"meta/embedded":  {"node", "internal/datadir/metastore", "internal/offline"},
-	"meta/etcd":      {"node", "internal/datadir/metastore", "internal/offline"},
-	"objstore/cloud": {"internal/table/streamhost", "internal/cli/doctorcmd"},
+	"meta/etcd":      {"node", "tablet/etcd", "internal/datadir/metastore", "internal/offline"},
+	"objstore/cloud": {"internal/table/serverstore", "tablet/cloud", "internal/cli/doctorcmd"},
 
 	"internal/cluster/etcdmember": {"internal/cli/etcdcmd"}, // it links etcd's server
 }
@@ -87,6 +87,12 @@ var allowedModules = map[string][]string{
 	"batch":    {"github.com/klauspost/compress", "github.com/pierrec/lz4/v4", "golang.org/x/sys"},
 	"kafkalog": {"github.com/klauspost/compress", "github.com/pierrec/lz4/v4", "golang.org/x/sys"},
 	"vfs":      {"golang.org/x/sys"},
+	// arrow-go, what that needs, and what the table catalog does. No cloud SDK, etcd or gRPC.
+	"tablet": {
+		"github.com/apache/arrow-go/v18", "github.com/goccy/go-json", "github.com/google/flatbuffers", "github.com/google/uuid",
+		"github.com/klauspost", "github.com/pierrec/lz4/v4", "github.com/tidwall", "github.com/x448/float16", "github.com/zeebo/xxh3",
+		"github.com/alecthomas/participle/v2", "github.com/cespare/xxhash/v2", "golang.org/x",
+	},
 }
 
 // under reports whether a package is one of the roots or below one.

@@ -1,0 +1,166 @@
+package tablet
+
+import (
+	"context"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	bucket "github.com/tidemark-io/tidemark/internal/table/tablet"
+)
+
+// Change says what a row means to the reader of a changelog.
+type Change uint8
+
+// The change types. The numbers are stored.
+const (
+	// Append is the type of every row of a tablet without a primary key, and of no other.
+	Append       Change = 0
+	Insert       Change = 1
+	UpdateBefore Change = 2
+	UpdateAfter  Change = 3
+	Delete       Change = 4
+)
+
+// String returns +A, +I, -U, +U or -D.
+func (c Change) String() string {
+	if c > Delete {
+		return "?"
+	}
+	return arrowbatch.ChangeName(byte(c))
+}
+
+// AppendOptions describe one append. The zero value is for a tablet without a primary key, and does not recognise a retry.
+type AppendOptions struct {
+	// Changes has the type of each row if the tablet has a primary key, and is nil otherwise.
+	Changes []Change
+	// Writer, from [Store.NewWriterID], makes the append idempotent. Sequence then numbers the writer's appends to this tablet: each
+	// has the number after the last one, and 0 follows [math.MaxInt32]. The first may have any that is not negative, and so may one
+	// after [Options.WriterTTL]. An append with one of the last five numbers is a retry: its rows are ignored.
+	Writer   WriterID
+	Sequence int32
+}
+
+// Appended is the outcome of an append.
+type Appended struct {
+	// First and Last are the offsets of its first and last row.
+	First, Last int64
+	// Committed is the time that the tablet assigned, in whole milliseconds. It never decreases along the log.
+	Committed time.Time
+	// Duplicate says that the append was a retry. The other fields are those of the first time.
+	Duplicate bool
+}
+
+// Append adds rows to the log as one batch, and returns when they are durable. It is [Tablet.Submit] followed by [Pending.Wait].
+func (t *Tablet) Append(ctx context.Context, rows arrow.RecordBatch, o AppendOptions) (Appended, error) {
+	pending, err := t.Submit(ctx, rows, o)
+	if err != nil {
+		return Appended{}, err
+	}
+	return pending.Wait(ctx)
+}
+
+// Submit assigns offsets to rows, in the order of the calls, and does not wait until they are durable. So one goroutine can have many
+// appends in flight. It waits only while 128 MiB are not yet rewritten for reading. The rows are copied; the caller keeps and releases them.
+//
+// Columns are matched by name. Missing ones are null, and numbers and times are converted where no value changes. A batch is stored whole
+// or not at all, and may take 32 MiB. After an error, such as [ErrInvalid] or [ErrOutOfOrderSequence], nothing was appended.
+func (t *Tablet) Submit(ctx context.Context, rows arrow.RecordBatch, o AppendOptions) (*Pending, error) {
+	batch, err := t.encode(rows, o)
+	if err != nil {
+		return nil, classify(err)
+	}
+	pending, err := t.log.Submit(ctx, batch)
+	if err != nil {
+		return nil, t.store.explain(err)
+	}
+	return &Pending{tablet: t, pending: pending}, nil
+}
+
+// maxWriterID keeps clear of the bits in which the log has the epoch of a Kafka producer.
+const maxWriterID = 1<<48 - 1
+
+func (t *Tablet) encode(rows arrow.RecordBatch, o AppendOptions) (arrowbatch.Batch, error) {
+	version := t.table.Newest()
+	header := arrowbatch.Header{SchemaID: version.ID, WriterID: -1, Sequence: -1}
+	switch {
+	case rows == nil || rows.NumRows() == 0:
+		return nil, invalid("an append needs rows")
+	case o.Writer < 0 || o.Writer > maxWriterID:
+		return nil, invalid("%d is not from NewWriterID", o.Writer)
+	case o.Sequence < 0 || (o.Writer == 0 && o.Sequence != 0):
+		return nil, invalid("a sequence number needs a writer, and cannot be negative")
+	case o.Writer != 0:
+		header.WriterID = int64(o.Writer)
+		header.Sequence = o.Sequence
+	}
+	changes, err := t.encodeChanges(o.Changes, rows.NumRows())
+	if err != nil {
+		return nil, err
+	}
+	converter, err := arrowcast.ByName(rows.Schema(), version.Schema)
+	if err != nil {
+		return nil, err
+	}
+	converted, err := converter.Convert(rows)
+	if err != nil {
+		return nil, kindError{ErrInvalid, err}
+	}
+	defer converted.Release()
+	batch, err := arrowbatch.Encode(header, converted, changes, arrowbatch.None)
+	if err == nil {
+		err = validate(batch, version.Schema)
+	}
+	if err != nil {
+		return nil, kindError{ErrInvalid, err}
+	}
+	return batch, nil
+}
+
+// validate refuses what a read would refuse. arrow-go's builders accept, for example, text that is not UTF-8.
+func validate(batch arrowbatch.Batch, schema *arrow.Schema) error {
+	_, err := batch.Decode(schema)
+	return err
+}
+
+func (t *Tablet) encodeChanges(changes []Change, rows int64) ([]byte, error) {
+	switch {
+	case !t.table.Keyed() && changes == nil:
+		return nil, nil
+	case !t.table.Keyed():
+		return nil, invalid("only a tablet with a primary key takes change types")
+	case int64(len(changes)) != rows:
+		return nil, invalid("a tablet with a primary key needs a change type for each row, and %d rows have %d", rows, len(changes))
+	}
+	encoded := make([]byte, len(changes))
+	for i, change := range changes {
+		if change < Insert || change > Delete {
+			return nil, invalid("row %d has the change type %d, which a changelog does not take", i, change)
+		}
+		encoded[i] = byte(change)
+	}
+	return encoded, nil
+}
+
+// Pending is an append that has its offsets, and may not be durable yet.
+type Pending struct {
+	tablet  *Tablet
+	pending *bucket.Pending
+}
+
+// Wait returns when the append, and every one submitted before it, is durable. While the store cannot be reached it waits for as long as
+// ctx allows. After any error the rows may or may not be stored: repeat the append with the same writer and sequence number to store them once.
+func (p *Pending) Wait(ctx context.Context) (Appended, error) {
+	select {
+	case <-p.pending.Done():
+	default:
+		p.tablet.log.Expedite()
+	}
+	if err := p.pending.Wait(ctx); err != nil {
+		return Appended{}, p.tablet.store.explain(err)
+	}
+	outcome := p.pending.Batches[0]
+	return Appended{First: outcome.First, Last: outcome.Last, Committed: time.UnixMilli(outcome.Timestamp), Duplicate: outcome.Duplicate}, nil
+}

@@ -1,0 +1,84 @@
+package tablet
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/table/storecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	bucket "github.com/tidemark-io/tidemark/internal/table/tablet"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/stream"
+)
+
+// Errors to match with [errors.Is].
+var (
+	// ErrClosed says that the tablet or its store was closed.
+	ErrClosed = errors.New("closed")
+	// ErrFenced says that another process has taken the store over. Appends in flight may or may not be stored. Close the [Store].
+	ErrFenced = errors.New("fenced")
+	// ErrFailed says that the tablet must be opened again with [Store.Tablet], as after a long outage of the store. Appends in flight
+	// may or may not be stored.
+	ErrFailed = errors.New("failed")
+	// ErrNotFound says that there is no tablet of that name.
+	ErrNotFound = errors.New("not found")
+	// ErrInUse says that the tablet is open already, in this process or another.
+	ErrInUse = errors.New("in use")
+	// ErrInvalid refuses an argument, such as rows that do not fit the schema or a time in the future. Nothing was changed.
+	ErrInvalid = errors.New("invalid argument")
+	// ErrOutOfOrderSequence refuses an append that is neither its writer's next one nor one of the last five.
+	ErrOutOfOrderSequence = errors.New("out of order sequence")
+	// ErrOffsetOutOfRange refuses an offset that is trimmed, or beyond the end of the log.
+	ErrOffsetOutOfRange = errors.New("offset out of range")
+	// ErrCorrupt says that stored data is damaged.
+	ErrCorrupt = errors.New("corrupt")
+)
+
+// kinds has the errors of other packages that each exported one stands for. The first match decides.
+var kinds = []struct {
+	exported error
+	causes   []error
+}{
+	{ErrFenced, []error{stream.ErrFenced, storecatalog.ErrTakenOver}},
+	{ErrFailed, []error{bucket.ErrFailed}},
+	{ErrClosed, []error{bucket.ErrClosed, stream.ErrClosed, meta.ErrClosed}},
+	{ErrNotFound, []error{tablecatalog.ErrNotFound}},
+	{ErrOutOfOrderSequence, []error{bucket.ErrOutOfOrderSequence}},
+	{ErrOffsetOutOfRange, []error{bucket.ErrOffsetOutOfRange}},
+	{ErrCorrupt, []error{bucket.ErrDataLoss, stream.ErrCorrupt, storecatalog.ErrCorrupt}},
+	{ErrInvalid, []error{bucket.ErrInvalid, bucket.ErrInvalidTimestamp, tablecatalog.ErrInvalid, arrowcast.ErrMismatch, arrowbatch.ErrTooLarge}},
+}
+
+// kindError has the text of its cause, and also matches an exported error.
+type kindError struct{ kind, cause error }
+
+func (e kindError) Error() string   { return e.cause.Error() }
+func (e kindError) Unwrap() []error { return []error{e.kind, e.cause} }
+
+// classify makes an error match the exported one of its kind, if there is one.
+func classify(err error) error {
+	for _, kind := range kinds {
+		for _, cause := range kind.causes {
+			if errors.Is(err, cause) {
+				return kindError{kind.exported, err}
+			}
+		}
+	}
+	return err
+}
+
+func invalid(format string, args ...any) error {
+	return fmt.Errorf("%w: %s", ErrInvalid, fmt.Sprintf(format, args...))
+}
+
+// explain is classify for a call on an open store. Once the store has stopped, that is the reason for whatever fails.
+func (s *Store) explain(err error) error {
+	if err != nil && s.life.Err() != nil {
+		return cmp.Or(context.Cause(s.ownership), context.Cause(s.life))
+	}
+	return classify(err)
+}

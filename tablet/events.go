@@ -1,0 +1,52 @@
+package tablet
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+
+	"github.com/tidemark-io/tidemark/internal/table/streamhost"
+	"github.com/tidemark-io/tidemark/stream"
+)
+
+// observe logs the failures that no call returns, and stops the store when its stream engine is fenced.
+func (s *Store) observe(func() streamhost.State) streamhost.Events {
+	return streamhost.Events{
+		TakeOver: func(e streamhost.TakeOverEvent) { s.warn("recovering the appends of a process", e.Err) },
+		Engine: stream.Events{
+			PutRetried:       func(e stream.PutRetriedEvent) { s.warn("storing appends", e.Err) },
+			UploadRetried:    func(e stream.UploadRetriedEvent) { s.warn("rewriting appends for reading", e.Err) },
+			WALDeleteFailed:  func(e stream.FailedEvent) { s.warn("deleting from the write-ahead log", e.Err) },
+			CompactionFailed: func(e stream.FailedEvent) { s.warn("a compaction", e.Err) },
+			Cleaned:          func(e stream.CleanedEvent) { s.warn("deleting garbage", e.Err) },
+			Recovered: func(e stream.RecoveredEvent) {
+				if len(e.Dead) > 0 {
+					s.options.Logger.Warn("the write-ahead log has objects after a gap; unless somebody deleted one, they were never acknowledged",
+						"objects", len(e.Dead), "first", e.Dead[0])
+				}
+			},
+			Failed: func(e stream.FailedEvent) {
+				if errors.Is(e.Err, stream.ErrFenced) {
+					s.stopFenced(e.Err)
+				}
+			},
+		},
+	}
+}
+
+// warn logs a failure of background work, if there is one and the store still runs.
+func (s *Store) warn(work string, err error) {
+	if err != nil && s.life.Err() == nil {
+		s.options.Logger.Warn(work+" failed; retrying", "error", err)
+	}
+}
+
+// whileOwned drops the warnings of a store that is fenced, since its calls report that.
+type whileOwned struct {
+	slog.Handler
+	ownership context.Context
+}
+
+func (h whileOwned) Enabled(ctx context.Context, level slog.Level) bool {
+	return h.ownership.Err() == nil && h.Handler.Enabled(ctx, level)
+}

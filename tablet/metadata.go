@@ -1,0 +1,176 @@
+package tablet
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
+	"github.com/tidemark-io/tidemark/internal/table/storecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/streamhost"
+	"github.com/tidemark-io/tidemark/logdir"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/objstore"
+	"github.com/tidemark-io/tidemark/tablet/internal/driver"
+)
+
+const (
+	// callTimeout bounds a step that waits for etcd or the store.
+	callTimeout = 30 * time.Second
+	// joinTimeout is how long a process waits for a node id that another has chosen at the same time.
+	joinTimeout = 5 * time.Second
+	// claimInterval is how often the only owner of a store checks that it still is. The stream engine acknowledges nothing once the
+	// last check is ten minutes old, since the fence that a successor has written does not stay for ever.
+	claimInterval = time.Minute
+)
+
+// metadata is a process's connection to the metadata log.
+type metadata struct {
+	backend meta.Backend
+	log     *meta.Log
+	member  *meta.Member
+	// generation is the process's claim of the catalog, or 0 with etcd.
+	generation uint64
+}
+
+// takeOverCatalog makes this process the only owner of a store, with the metadata from its catalog.
+func takeOverCatalog(ctx context.Context, objects objstore.Store) (*metadata, error) {
+	ctx, cancel := context.WithTimeout(ctx, 10*callTimeout) // a catalog can have hundreds of objects
+	defer cancel()
+	owners, err := streamhost.Owners(ctx, objects) // first, because a process claims a new store before it marks it
+	if err != nil {
+		return nil, err
+	}
+	isClaimed, err := storecatalog.IsClaimed(ctx, objects)
+	if err != nil {
+		return nil, err
+	}
+	notOurs := fmt.Errorf("%w: %s belongs to a server, or to processes that use etcd", ErrInUse, objects)
+	if len(owners) > 1 || (len(owners) == 1 && !isClaimed) {
+		return nil, notOurs
+	}
+	cluster := logdir.NewUUID().String()
+	if len(owners) == 1 {
+		cluster = owners[0]
+	}
+	claimed := time.Now()
+	generation, err := storecatalog.Claim(ctx, objects)
+	if err != nil {
+		return nil, err
+	}
+	state, err := storecatalog.TakeOver(ctx, objects, cluster, generation)
+	if err != nil {
+		return nil, err
+	}
+	if !mayUse(state, streamhost.Library) {
+		return nil, notOurs
+	}
+	m := &metadata{backend: newMemoryBackend(cluster, state, claimed), generation: generation}
+	return m, m.join(ctx, 1, streamhost.Library)
+}
+
+// mayUse reports whether metadata is of one of the builds. A process that has registered announces its build only afterwards, so
+// without any announcement the absence of topics decides.
+func mayUse(view *meta.State, builds ...string) bool {
+	if len(slices.Collect(view.NodeLevels())) == 0 {
+		return view.TopicCount() == 0
+	}
+	return streamhost.IsUsedOnlyBy(view, builds...)
+}
+
+// watchClaim fails when another process has claimed the catalog, and returns nil when ctx ends.
+func (m *metadata) watchClaim(ctx context.Context, objects objstore.Store) error {
+	for backoff.Sleep(ctx, claimInterval) == nil {
+		asked := time.Now()
+		call, cancel := context.WithTimeout(ctx, callTimeout)
+		err := storecatalog.CheckClaim(call, objects, m.generation)
+		cancel()
+		if errors.Is(err, storecatalog.ErrTakenOver) {
+			return err
+		}
+		if err == nil {
+			m.backend.(*memoryBackend).proved.Store(&asked)
+		}
+	}
+	return nil
+}
+
+// joinEtcd registers this process in a log that several share, under the lowest node id that no living one has.
+func joinEtcd(ctx context.Context, e Etcd, objects objstore.Store) (*metadata, error) {
+	if driver.OpenEtcd == nil {
+		return nil, invalid(`to use etcd, import _ "github.com/tidemark-io/tidemark/tablet/etcd"`)
+	}
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	backend, err := driver.OpenEtcd(ctx, driver.Etcd(e), logdir.NewUUID().String())
+	if err != nil {
+		return nil, err
+	}
+	m := &metadata{backend: backend}
+	for {
+		node, err := m.freeNode(ctx, objects)
+		if err == nil {
+			err = m.join(ctx, node, streamhost.LibraryWithEtcd)
+		}
+		if err == nil {
+			return m, nil
+		}
+		if !errors.Is(err, meta.ErrClaimed) {
+			return nil, errors.Join(err, backend.Close())
+		}
+	}
+}
+
+// freeNode checks that the log in etcd is for this library and this store, and returns an id without a liveness key.
+func (m *metadata) freeNode(ctx context.Context, objects objstore.Store) (node int32, err error) {
+	log, err := meta.Open(ctx, m.backend, meta.Options{})
+	if err != nil {
+		return 0, err
+	}
+	defer func() { _ = log.Close() }() // it was only read
+	if !mayUse(log.View(), streamhost.Library, streamhost.LibraryWithEtcd) {
+		return 0, fmt.Errorf("%w: %s is the metadata of a server", ErrInUse, m.backend)
+	}
+	if err := streamhost.CheckUnowned(ctx, objects, log.ClusterID()); err != nil {
+		return 0, err
+	}
+	live, err := log.Live(ctx)
+	for node = 1; ; node++ {
+		if _, isTaken := live[node]; !isTaken {
+			return node, err
+		}
+	}
+}
+
+// join opens the log and registers the process in it. After an error only the backend is open.
+func (m *metadata) join(ctx context.Context, node int32, build string) (err error) {
+	m.log, err = meta.Open(ctx, m.backend, meta.Options{Node: node})
+	if err != nil {
+		return err
+	}
+	joining, cancel := context.WithTimeout(ctx, joinTimeout)
+	defer cancel()
+	m.member, err = meta.Join(joining, m.log, meta.MemberOptions{Node: node, Slots: 1, Build: build, Announce: true})
+	if err != nil {
+		return errors.Join(err, m.log.Close())
+	}
+	return nil
+}
+
+// upgrade raises the level of the log, unless a process of an earlier release still uses it.
+func (m *metadata) upgrade(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	err := m.member.Upgrade(ctx)
+	if _, mustWait := errors.AsType[*meta.LevelError](err); mustWait {
+		return nil
+	}
+	return err
+}
+
+func (m *metadata) close() error {
+	m.member.Close()
+	return errors.Join(m.log.Close(), m.backend.Close())
+}

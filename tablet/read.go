@@ -1,0 +1,150 @@
+package tablet
+
+import (
+	"context"
+	"iter"
+	"math"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	bucket "github.com/tidemark-io/tidemark/internal/table/tablet"
+)
+
+// End, as the end of a range, reads all that the isolation allows.
+const End int64 = math.MaxInt64
+
+// readBytes is how much of a range is fetched at once.
+const readBytes = 8 << 20
+
+// Isolation is the bound of a read.
+type Isolation uint8
+
+// The isolations.
+const (
+	// HighWatermark reads durable rows.
+	HighWatermark Isolation = iota
+	// LogEnd also reads submitted rows that a crash could lose.
+	LogEnd
+)
+
+// ReadOptions describe one read. The zero value reads all columns of durable rows.
+type ReadOptions struct {
+	// Columns selects columns by name, in this order. The others are not decompressed.
+	Columns   []string
+	Isolation Isolation
+}
+
+// Batch is the rows of one append that lie in the range of a read.
+type Batch struct {
+	// Offset is that of the first row.
+	Offset int64
+	// Rows may share memory with the store's cache, so they must not be changed. They stay valid, and need not be released.
+	Rows arrow.RecordBatch
+	// Committed is [Appended.Committed].
+	Committed time.Time
+
+	changes []byte
+}
+
+// Next returns the offset after the last row.
+func (b Batch) Next() int64 { return b.Offset + b.Rows.NumRows() }
+
+// Change returns the change type of the row at an index of Rows.
+func (b Batch) Change(row int) Change {
+	if b.changes == nil {
+		return Append
+	}
+	return Change(b.changes[row])
+}
+
+// Read yields the rows at the offsets [from, to), in order. It ends at the isolation's bound as of its start, and waits for no append.
+//
+// An error is yielded last: [ErrOffsetOutOfRange] if from lies outside [LogStart, LogEnd] or a trim overtakes the read, [ErrCorrupt] at
+// a damaged batch, or [ErrInvalid].
+func (t *Tablet) Read(ctx context.Context, from, to int64, o ReadOptions) iter.Seq2[Batch, error] {
+	return func(yield func(Batch, error) bool) {
+		if err := t.read(ctx, from, to, o, func(b Batch) bool { return yield(b, nil) }); err != nil {
+			yield(Batch{}, t.store.explain(err))
+		}
+	}
+}
+
+func (t *Tablet) read(ctx context.Context, from, to int64, o ReadOptions, yield func(Batch) bool) error {
+	wanted, err := t.table.Newest().Select(o.Columns)
+	if err != nil {
+		return err
+	}
+	request := bucket.ReadRequest{From: from, MaxBytes: readBytes}
+	bound := t.log.HighWatermark()
+	switch o.Isolation {
+	case HighWatermark:
+	case LogEnd:
+		request.Isolation = bucket.LogEnd
+		bound = t.log.LogEnd()
+	default:
+		return invalid("there is no isolation %d", o.Isolation)
+	}
+	request.To = min(to, max(bound, from))
+	for {
+		result, err := t.log.Read(ctx, request)
+		if err != nil {
+			return err
+		}
+		for _, stored := range result.Batches {
+			batch, err := t.decode(stored, wanted)
+			if err != nil {
+				return kindError{ErrCorrupt, err}
+			}
+			if !yield(batch.within(from, request.To)) {
+				return nil
+			}
+		}
+		if result.Next >= request.To {
+			return nil
+		}
+		request.From = result.Next
+	}
+}
+
+// decode returns the wanted columns of a batch. Those that were added after it are null.
+func (t *Tablet) decode(stored arrowbatch.Batch, wanted arrowcast.Version) (Batch, error) {
+	header := stored.Header()
+	version, err := t.table.Version(header.SchemaID)
+	if err != nil {
+		return Batch{}, err
+	}
+	message, err := stored.Message()
+	if err != nil {
+		return Batch{}, err
+	}
+	positions := version.Shared(wanted)
+	if message, err = message.Project(version.Schema, positions); err != nil {
+		return Batch{}, err
+	}
+	shared := version.At(positions)
+	rows, err := message.DecodeTrusted(shared.Schema) // validated by the append, and covered by the CRC since
+	if err != nil {
+		return Batch{}, err
+	}
+	if rows, err = arrowcast.ByID(shared, wanted).Convert(rows); err != nil {
+		return Batch{}, err
+	}
+	return Batch{Offset: header.BaseOffset, Rows: rows, Committed: time.UnixMilli(header.Timestamp), changes: stored.Changes()}, nil
+}
+
+// within returns the rows at the offsets [from, to).
+func (b Batch) within(from, to int64) Batch {
+	first, end := max(from-b.Offset, 0), min(to, b.Next())-b.Offset
+	if end-first == b.Rows.NumRows() {
+		return b
+	}
+	b.Offset += first
+	b.Rows = b.Rows.NewSlice(first, end)
+	if b.changes != nil {
+		b.changes = b.changes[first:end]
+	}
+	return b
+}

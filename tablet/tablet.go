@@ -1,0 +1,87 @@
+package tablet
+
+import (
+	"context"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	bucket "github.com/tidemark-io/tidemark/internal/table/tablet"
+)
+
+// Tablet is an open log. Offsets count its rows from 0.
+type Tablet struct {
+	store     *Store
+	table     *tablecatalog.Table
+	log       *bucket.Tablet
+	retention bucket.Retention
+
+	snapshotted, retained time.Time // used only by the store's maintenance
+}
+
+// Schema returns the columns that reads return.
+func (t *Tablet) Schema() *arrow.Schema { return t.table.Newest().Schema }
+
+// schemaOf returns a version of the schema, or nil.
+func (t *Tablet) schemaOf(id int16) *arrow.Schema {
+	version, _ := t.table.Version(id)
+	return version.Schema
+}
+
+// Offsets are the bounds of a log. LogStart <= HighWatermark <= LogEnd.
+type Offsets struct {
+	// LogStart is the offset of the oldest row that is not trimmed.
+	LogStart int64
+	// HighWatermark is the offset after the last durable row.
+	HighWatermark int64
+	// LogEnd is the offset of the next row to be appended.
+	LogEnd int64
+}
+
+// Offsets returns the current offsets. It does no I/O.
+func (t *Tablet) Offsets() Offsets {
+	return Offsets{LogStart: t.log.LogStart(), HighWatermark: t.log.HighWatermark(), LogEnd: t.log.LogEnd()}
+}
+
+// WaitPast waits until the row at an offset is durable or the timeout has passed, and returns the high watermark in either case. It fails
+// when ctx ends, or the tablet is closed.
+func (t *Tablet) WaitPast(ctx context.Context, offset int64, timeout time.Duration) (highWatermark int64, err error) {
+	highWatermark, err = t.log.WaitPast(ctx, offset, timeout)
+	return highWatermark, t.store.explain(err)
+}
+
+// OffsetForTimestamp returns the first offset that was committed in or after the millisecond of a time, or the high watermark if there is
+// none. A time in the future is an [ErrInvalid]. It reads about log2 of the number of batches.
+func (t *Tablet) OffsetForTimestamp(ctx context.Context, at time.Time) (int64, error) {
+	offset, err := t.log.OffsetForTimestamp(ctx, at.UnixMilli())
+	return offset, t.store.explain(err)
+}
+
+// Trim durably removes the rows below an offset. Their objects are deleted in the background, usually within an hour. An offset above
+// the high watermark is an [ErrOffsetOutOfRange].
+func (t *Tablet) Trim(ctx context.Context, offset int64) error {
+	return t.store.explain(t.log.Trim(ctx, offset))
+}
+
+// Close waits for the appends in flight and releases the tablet, so that it can be opened again, here or by another process. It may be
+// repeated. If it fails, nothing that was acknowledged is lost.
+func (t *Tablet) Close(ctx context.Context) error {
+	if err := t.log.Close(ctx); err != nil {
+		return t.store.explain(err)
+	}
+	t.store.forget(t)
+	return nil
+}
+
+// Destroy durably deletes an open tablet, whose name is then free. Its objects are deleted in the background.
+func (t *Tablet) Destroy(ctx context.Context) error {
+	if err := t.log.Err(); err != nil { // another process may have opened it since
+		return t.store.explain(err)
+	}
+	if err := t.store.tables.Drop(ctx, t.table); err != nil {
+		return t.store.explain(err)
+	}
+	defer t.store.forget(t)
+	return t.store.explain(t.log.Destroy(ctx))
+}
