@@ -5,7 +5,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io/fs"
 	"iter"
+	"os"
 
 	"github.com/spf13/cobra"
 
@@ -14,6 +16,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli/render"
 	"github.com/tidemark-io/tidemark/internal/cli/serverconf"
 	"github.com/tidemark-io/tidemark/internal/lake/lakehost"
+	"github.com/tidemark-io/tidemark/internal/offline"
 	"github.com/tidemark-io/tidemark/internal/table/tablethost"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/node"
@@ -32,8 +35,9 @@ of lakes and of primary-key snapshots that are missing or damaged; and objects t
 verifies every record and row; without it only sizes, headers, indexes, manifests and footers are read.
 
 The metadata is the file in the data directory of a stopped server, or the log in etcd that --meta-url names, which servers
-may be using. Nothing is written. The exit code is 1 if anything is damaged; unused objects do not change it, nor do
-offsets that 'tidemark table repair' has given up.
+may be using. A store that the Go package tablet has written without etcd has its metadata in it; stop the program first.
+Nothing is written. The exit code is 1 if anything is damaged; unused objects do not change it, nor do offsets that
+'tidemark table repair' has given up.
 
 'tidemark log check' checks the partitions in a data directory, 'tidemark meta check' the metadata alone.`,
 		Example: `  tidemark check --store 's3://bucket?region=eu-central-1' --meta-url etcd://10.0.0.1:2379/prod
@@ -56,7 +60,7 @@ offsets that 'tidemark table repair' has given up.
 		if server.Store == "" {
 			return cli.Usagef(c, "%s needs --store: the bucket to check, as a URL", c.CommandPath())
 		}
-		found, err := metacmd.InspectMeta(c, source)
+		found, err := inspectMetadata(c, source, server.Store)
 		if err != nil {
 			return err
 		}
@@ -67,6 +71,16 @@ offsets that 'tidemark table repair' has given up.
 		return checkStore(c, server.Store, source, found, deep, asJSON)
 	}
 	return c
+}
+
+// inspectMetadata reads the named metadata. If that is a file which does not exist, the store may be one of the tablet library.
+func inspectMetadata(c *cobra.Command, source node.MetaSource, url string) (*meta.Inspection, error) {
+	if _, err := os.Stat(source.String()); source.URL == "" && errors.Is(err, fs.ErrNotExist) {
+		if found, err := offline.InspectLibraryStore(c.Context(), url); found != nil || err != nil {
+			return found, err
+		}
+	}
+	return metacmd.InspectMeta(c, source)
 }
 
 // checkStore prints findings as they come, and then a summary.

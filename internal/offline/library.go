@@ -1,0 +1,39 @@
+package offline
+
+import (
+	"context"
+
+	"github.com/tidemark-io/tidemark/internal/table/serverstore"
+	"github.com/tidemark-io/tidemark/internal/table/storecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/streamhost"
+	"github.com/tidemark-io/tidemark/meta"
+)
+
+// InspectLibraryStore reads the metadata of a store that package tablet has written without etcd, which is the catalog in it. It returns
+// nil for any other store, and changes nothing.
+func InspectLibraryStore(ctx context.Context, url string) (*meta.Inspection, error) {
+	store, err := serverstore.ReadObjects(ctx, url)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = store.Close() }() // it was only read
+	isClaimed, err := storecatalog.IsClaimed(ctx, store)
+	if err != nil || !isClaimed {
+		return nil, err
+	}
+	owners, err := streamhost.Owners(ctx, store)
+	if err != nil || len(owners) != 1 {
+		return nil, err
+	}
+	loaded, err := storecatalog.Load(ctx, store, owners[0], nil)
+	if err != nil {
+		return nil, err
+	}
+	if loaded.Damage != nil {
+		return nil, loaded.Damage
+	}
+	if loaded.State == nil || !streamhost.IsUsedOnlyBy(loaded.State, streamhost.Library) {
+		return nil, nil
+	}
+	return &meta.Inspection{Where: "the catalog in " + store.String(), ClusterID: owners[0], State: loaded.State}, nil
+}
