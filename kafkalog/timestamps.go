@@ -25,13 +25,14 @@ func (l *Log) OffsetForTimestamp(ts int64) (TimestampOffset, bool, error) {
 
 // OffsetForTimestampChecked is the lookup of Kafka's ListOffsets. The first segment whose largest timestamp reaches ts
 // decides; one without timestamps counts with its file's modification time. When that segment has no such record the
-// answer is none, even if a later segment has one. A record of a compressed batch above MaxDecompressedRecord that
-// must be read is a [*BatchError] around [*batch.RecordTooLargeError].
+// answer is none, even if a later segment has one, unless compaction removed the record. A record of a compressed batch
+// above MaxDecompressedRecord that must be read is a [*BatchError] around [*batch.RecordTooLargeError].
 func (l *Log) OffsetForTimestampChecked(ts int64) (TimestampOffset, bool, error) {
 	return l.searchAgain(timeSearch{target: ts, checked: true})
 }
 
-// OffsetForTimestampCheckedFrom is [Log.OffsetForTimestampChecked] for records at or above minimum.
+// OffsetForTimestampCheckedFrom is [Log.OffsetForTimestampChecked] for records at or above minimum, and at or above the log
+// start. A segment that begins below minimum does not end the search, since its largest timestamp may be of a record left out.
 func (l *Log) OffsetForTimestampCheckedFrom(ts, minimum int64) (TimestampOffset, bool, error) {
 	return l.searchAgain(timeSearch{target: ts, minimum: minimum, checked: true})
 }
@@ -60,11 +61,12 @@ func (l *Log) searchAgain(q timeSearch) (TimestampOffset, bool, error) {
 }
 
 func (l *Log) searchView(v *view, q timeSearch) (TimestampOffset, bool, error) {
-	q.minimum = max(q.minimum, v.start)
+	asked := q.minimum
+	q.minimum = max(asked, v.start)
 	if q.checked {
 		q.limits.MaxRecordBytes = l.config.Load().MaxDecompressedRecord
 	}
-	for _, s := range v.segments {
+	for _, s := range v.segments[v.find(asked):] {
 		stamp, err := q.stampOf(s)
 		if err != nil {
 			return TimestampOffset{}, false, err
@@ -73,7 +75,8 @@ func (l *Log) searchView(v *view, q timeSearch) (TimestampOffset, bool, error) {
 			continue
 		}
 		found, ok, err := q.segment(s)
-		if ok || err != nil || q.checked && !q.emptied {
+		decides := q.checked && !q.emptied && s.base >= asked
+		if ok || err != nil || decides {
 			return found, ok, err
 		}
 	}
@@ -231,7 +234,7 @@ func (l *Log) maxTimestampOf(v *view) (TimestampOffset, bool, error) {
 			return TimestampOffset{}, false, err
 		}
 		if h.MaxTimestamp == best && h.Count == 0 {
-			return l.maxTimestampOfRecords(v)
+			return l.maxTimestampOfRecords(v, limits)
 		}
 		if h.MaxTimestamp == best {
 			return r.firstRecord(&h, at, limits, func(rec batch.RecordInfo) bool { return rec.Timestamp == best })
@@ -240,12 +243,13 @@ func (l *Log) maxTimestampOf(v *view) (TimestampOffset, bool, error) {
 }
 
 // maxTimestampOfRecords reads every header, for a log whose largest timestamp is that of a batch that compaction emptied.
-func (l *Log) maxTimestampOfRecords(v *view) (TimestampOffset, bool, error) {
-	best := int64(-1)
+func (l *Log) maxTimestampOfRecords(v *view, limits batch.Limits) (TimestampOffset, bool, error) {
+	var in *segment
+	q := timeSearch{target: -1, limits: limits}
 	for _, s := range v.segments {
-		err := s.headers(v.start, func(h *batch.Header) bool {
-			if h.Count > 0 {
-				best = max(best, h.MaxTimestamp)
+		err := s.headers(s.base, func(h *batch.Header) bool {
+			if h.Count > 0 && h.MaxTimestamp > q.target {
+				in, q.target, q.minimum = s, h.MaxTimestamp, h.BaseOffset
 			}
 			return true
 		})
@@ -253,10 +257,10 @@ func (l *Log) maxTimestampOfRecords(v *view) (TimestampOffset, bool, error) {
 			return TimestampOffset{}, false, err
 		}
 	}
-	if best < 0 {
+	if in == nil {
 		return TimestampOffset{}, false, nil
 	}
-	return l.searchView(v, timeSearch{target: best, checked: true})
+	return q.segment(in)
 }
 
 // Special times of [Log.LegacyOffsetsBefore].

@@ -3,6 +3,7 @@ package kafkalog
 import (
 	"math"
 	"path"
+	"slices"
 	"testing"
 	"time"
 
@@ -77,8 +78,8 @@ func TestTimestampLookupsStartAtTheLogStart(t *testing.T) {
 	require.False(t, ok, "the first candidate segment decides")
 	found, ok, err = l.OffsetForTimestampCheckedFrom(50, 2)
 	require.NoError(t, err)
-	require.False(t, ok)
-	require.Zero(t, found)
+	require.True(t, ok)
+	require.Equal(t, TimestampOffset{2, 500}, found)
 	newest, ok, err := l.MaxTimestampOffset()
 	require.NoError(t, err)
 	require.True(t, ok)
@@ -157,4 +158,52 @@ func TestF06_HugeHolesSplitSegmentsInsteadOfWrapping(t *testing.T) {
 	l = b.reopen(l, Options{})
 	require.NoError(t, l.Close())
 	check(b.open(Options{}))
+}
+
+func TestALookupFromAMinimumFindsTheFirstRecordThatRemains(t *testing.T) {
+	l := newBench(t).open(Options{})
+	var all []TimestampOffset
+	for _, segment := range [][]int64{{100, 900, 200}, {50}, {800, 300}, {400, 1000}} {
+		for _, ts := range segment {
+			base := mustAppend(t, l, data{records: 2, ts: ts})
+			all = append(all, TimestampOffset{base, ts}, TimestampOffset{base + 1, ts + 1})
+		}
+		_, err := l.Roll()
+		require.NoError(t, err)
+	}
+	for _, start := range []int64{0, 5, 9} {
+		require.NoError(t, l.SetLogStart(start))
+		for minimum := start; minimum <= l.LogEnd()+1; minimum++ {
+			for _, record := range all {
+				ts := record.Timestamp
+				at := slices.IndexFunc(all, func(r TimestampOffset) bool { return r.Offset >= minimum && r.Timestamp >= ts })
+				found, ok, err := l.OffsetForTimestampCheckedFrom(ts, minimum)
+				require.NoError(t, err)
+				require.Equal(t, at >= 0, ok, "time %d from offset %d", ts, minimum)
+				if ok {
+					require.Equal(t, all[at], found, "time %d from offset %d", ts, minimum)
+				}
+			}
+		}
+	}
+	_, ok, err := l.OffsetForTimestampCheckedFrom(0, math.MaxInt64)
+	require.NoError(t, err)
+	require.False(t, ok)
+}
+
+func TestTheLargestTimestampIsFoundBesideAnEmptiedBatchAndASegmentWithoutTimestamps(t *testing.T) {
+	l := newBench(t).open(Options{})
+	mustAppend(t, l, data{ts: -1})
+	_, err := l.Roll()
+	require.NoError(t, err)
+	mustAppend(t, l, data{ts: 100})
+	h, err := batch.ParseHeader(data{ts: 200}.build(t))
+	require.NoError(t, err)
+	_, err = l.AppendAt(batch.RetainEmpty(h), 2)
+	require.NoError(t, err)
+
+	found, ok, err := l.MaxTimestampOffset()
+	require.NoError(t, err)
+	require.True(t, ok)
+	require.Equal(t, TimestampOffset{1, 100}, found)
 }
