@@ -60,8 +60,9 @@ func newFleetOf(t require.TestingT, n int, state func(i int) int) *fleet {
 func (f *fleet) write(t require.TestingT, i int, l *Log, state int) {
 	require.NoError(t, l.AssignEpoch(int32(i), 0))
 	switch state {
-	case 0: // young
-		mustAppend(t, l, data{size: 50, seed: i})
+	case 0: // young: its records carry the epoch, so they say all that there is to know
+		_, err := l.Append(data{size: 50, seed: i}.build(t), AppendOptions{LeaderEpoch: int32(i)})
+		require.NoError(t, err)
 	case 1: // no longer young
 		c := smallSegments()
 		c.SegmentBytes = 1 << 20

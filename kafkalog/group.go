@@ -461,6 +461,9 @@ func (l *Log) applyStaged(c *Config, active *segment) error {
 				return err
 			}
 		}
+		if latest, found := l.epochs.latest(); found && latest.Start == b.header.BaseOffset && b.header.LeaderEpoch < 0 {
+			l.beyondRecords.Store(true) // the epoch was assigned, and its first batch does not carry it
+		}
 		if position == 0 {
 			active.firstStamp = b.header.MaxTimestamp
 		}

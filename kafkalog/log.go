@@ -30,6 +30,9 @@ type Log struct {
 	rollJobs  rollQueue               // guarded by the roll flusher's own lock
 	sealed    sealedSegments          // has its own lock, taken after mu and held over fsyncs
 
+	// beyondRecords says that the records alone no longer give the producers or the leader epochs, so the log is not young.
+	beyondRecords atomic.Bool
+
 	contiguous bool // see Options
 	delivery   delivery
 	compaction atomic.Pointer[CompactionJob] // set under mu
@@ -238,7 +241,7 @@ func (l *Log) EpochsInRange(from, to int64) []EpochEntry { return l.epochs.inRan
 // AssignEpoch records that a leader epoch starts at an offset, normally [Log.LogEnd] when a replica becomes leader. It
 // does nothing if that epoch is the latest and started at or below the offset; otherwise entries that contradict it are
 // removed. It does not wait for the device: the next roll, [Log.Sync] or [Log.Close] makes it durable, and before that
-// recovery finds the epoch in the records that carry it. If there are none, nothing that a restart needs depends on it.
+// recovery finds the epoch in the records that carry it. As in Kafka, [Open] drops an epoch that starts at or above the log end.
 // A negative epoch or offset is an [*ArgumentError].
 func (l *Log) AssignEpoch(epoch int32, start int64) error {
 	l.mu.Lock()
@@ -246,7 +249,13 @@ func (l *Log) AssignEpoch(epoch int32, start int64) error {
 	if err := l.writable(); err != nil {
 		return err
 	}
-	return l.epochs.assignLater(epoch, start)
+	if err := l.epochs.assignLater(epoch, start); err != nil {
+		return err
+	}
+	if start < l.end.Load() {
+		l.beyondRecords.Store(true)
+	}
+	return nil
 }
 
 // neverHeldRecords reports whether the log is as Open creates it, apart from an assigned epoch. The caller holds the

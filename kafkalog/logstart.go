@@ -148,6 +148,10 @@ func (l *Log) unlinkRetired() bool {
 
 // DiffersFromLeaderLogStart reports whether [Log.FollowLeaderLogStart] would change anything. It does not wait.
 func (l *Log) DiffersFromLeaderLogStart(leader int64) bool {
+	if leader < 0 {
+		return false
+	}
+	leader = min(leader, l.end.Load())
 	v := l.view.Load()
 	if l.config.Load().RemoteStorage {
 		return leader != v.start || !v.established
@@ -175,7 +179,8 @@ func (l *Log) FollowLeaderLogStart(leader int64) (int64, error) {
 	v := l.view.Load()
 	switch {
 	case leader > v.start:
-		return leader, l.setStartLocked(leader)
+		err := l.setStartLocked(leader)
+		return l.LogStart(), err
 	case leader == v.start && v.established:
 		return leader, nil
 	}

@@ -1,6 +1,7 @@
 package kafkalog
 
 import (
+	"errors"
 	"time"
 
 	"github.com/tidemark-io/tidemark/batch"
@@ -68,7 +69,11 @@ func (l *Log) ActiveProducers() []ActiveProducer {
 func (l *Log) RemoveExpiredProducers(now time.Time, expiration time.Duration) {
 	l.producers.Lock()
 	defer l.producers.Unlock()
+	before := len(l.producers.state.Producers)
 	l.producers.state.Expire(now.UnixMilli(), expiration.Milliseconds())
+	if len(l.producers.state.Producers) < before {
+		l.beyondRecords.Store(true)
+	}
 }
 
 // ProducerStateEntry returns the state of one producer, as a snapshot would contain it. It waits for no I/O.
@@ -96,13 +101,23 @@ func (l *Log) RecoveredProducers() []RecoveredProducer {
 }
 
 // TakeProducerSnapshot writes the producers' state at the log end, durably, so that a later open replays nothing up to
-// here. It does nothing if that snapshot already exists, or at the log start of a log that never took one. It blocks on
-// the device. Errors are of class [ErrStorage].
+// here. It does nothing if that snapshot already exists, or if the log ends at its start. It waits for the background
+// flush, and blocks on the device. Errors are of class [ErrStorage].
 func (l *Log) TakeProducerSnapshot() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err := l.changeable(); err != nil {
 		return err
+	}
+	if l.end.Load() <= l.LogStart() {
+		return nil // Open deletes such a snapshot
+	}
+	// Right after a roll, the background flush writes this snapshot.
+	if err := l.env.roll.drain(&l.rollJobs); err != nil {
+		return err
+	}
+	if unwritten, err := l.retrySealed(); err != nil || unwritten != nil {
+		return errors.Join(err, unwritten)
 	}
 	return l.takeSnapshotLocked(l.snapshots.Publish)
 }

@@ -22,7 +22,8 @@ func (l *Log) isYoung() bool {
 	v := l.view.Load()
 	s := v.active()
 	return len(v.segments) == 1 && s.base == 0 && s.noIndexes && s.size.Load() <= youngBytes &&
-		v.start == 0 && !v.established && l.mu.startOwed < 0 && l.epochs.optional && len(l.snapshots.All()) == 0
+		v.start == 0 && !v.established && l.mu.startOwed < 0 && l.epochs.optional && len(l.snapshots.All()) == 0 &&
+		!l.beyondRecords.Load()
 }
 
 // onlyRecords reports whether the files of a log are those of a young one, but for its size: the records from offset 0 on,
