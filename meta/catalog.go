@@ -16,7 +16,8 @@ type Catalog struct{ log *Log }
 
 var _ catalog.Catalog = (*Catalog)(nil)
 
-// NewCatalog returns the catalog that a log holds.
+// NewCatalog returns the catalog that a log holds. A new log does not admit streams: call [Join], and then [Member.RaiseLevel]
+// with [LevelStreams] or higher. Until then, every change but RegisterNode fails with a [*LevelError].
 func NewCatalog(log *Log) *Catalog { return &Catalog{log: log} }
 
 // View implements [catalog.Catalog].
@@ -26,7 +27,7 @@ func (c *Catalog) View() catalog.View { return catalogView{c.log.View()} }
 func (c *Catalog) Wait(ctx context.Context, index uint64) (catalog.View, error) {
 	s, err := c.log.WaitApplied(ctx, index)
 	if err != nil {
-		return nil, unavailable(ctx, err)
+		return nil, c.unavailable(ctx, err)
 	}
 	return catalogView{s}, nil
 }
@@ -123,24 +124,32 @@ func (c *Catalog) CleanDestroyed(ctx context.Context, ids ...catalog.ObjectID) (
 	return int(done.Count), err
 }
 
-// do proposes a command. A rejection matches the catalog's refusal; what the log could not do matches
-// [catalog.ErrUnavailable], unless it says that it never will.
+// do proposes a command. A rejection matches the catalog's refusal. Only a failure of the log matches
+// [catalog.ErrUnavailable]: a command that was refused before it was proposed would be refused again.
 func (c *Catalog) do(ctx context.Context, command Command) (Result, error) {
 	done, err := c.log.Do(ctx, command)
 	var rejected *Rejection
+	var level *LevelError
 	switch {
 	case err == nil, errors.As(err, &rejected):
 		return done, err
 	case errors.Is(err, ErrTooLarge):
 		return Result{}, fmt.Errorf("%w: %w", catalog.ErrTooLarge, err)
+	case errors.Is(err, errNotUTF8):
+		return Result{}, fmt.Errorf("%w: %w", catalog.ErrInvalidArgument, err)
+	case errors.As(err, &level):
+		return Result{}, fmt.Errorf("%w: call meta.Join, and then Member.RaiseLevel with meta.LevelStreams", err)
 	}
-	return Result{}, unavailable(ctx, err)
+	return Result{}, c.unavailable(ctx, err)
 }
 
 // unavailable says that the outcome is unknown, unless ctx has ended, which says so too.
-func unavailable(ctx context.Context, err error) error {
-	if ctx.Err() != nil {
+func (c *Catalog) unavailable(ctx context.Context, err error) error {
+	switch {
+	case ctx.Err() != nil:
 		return err
+	case c.log.Err() != nil:
+		return fmt.Errorf("%w: %w: %w", catalog.ErrUnavailable, catalog.ErrStopped, err)
 	}
 	return fmt.Errorf("%w: %w", catalog.ErrUnavailable, err)
 }

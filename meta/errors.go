@@ -36,6 +36,9 @@ var (
 // ErrTooLarge says that one command does not fit in an entry. It was not proposed.
 var ErrTooLarge = errors.New("meta: command is too large for an entry")
 
+// errNotUTF8 says that a string of a command cannot be encoded. The command was not proposed.
+var errNotUTF8 = errors.New("not valid UTF-8")
+
 // FormatError says that bytes are not a well-formed entry or snapshot: torn, damaged or something else entirely.
 type FormatError struct {
 	// Offset is the byte at which decoding failed.

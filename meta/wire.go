@@ -30,7 +30,7 @@ func (w *writer) blob(p []byte) {
 
 func (w *writer) str(s string) {
 	if !utf8.ValidString(s) && w.err == nil {
-		w.err = fmt.Errorf("meta: %q is not valid UTF-8", s)
+		w.err = fmt.Errorf("meta: %q is %w", s, errNotUTF8)
 	}
 	w.count(len(s))
 	w.b = append(w.b, s...)

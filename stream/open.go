@@ -18,7 +18,8 @@ import (
 //
 // Streams that the node had open are closed in the process. After a clean [Engine.Close] there is nothing to recover,
 // and Open costs one listing and two calls of the catalog. While a store or the catalog cannot be reached Open waits,
-// as long as ctx allows; ctx has no part in the engine after that.
+// as long as ctx allows; ctx has no part in the engine after that. Any other error of theirs is returned at once, such as
+// [catalog.ErrStopped], or the refusal of a metadata log whose level does not admit streams yet.
 //
 // In these cases it fails and changes nothing but the node's epoch: [ErrInvalidOptions]; an [*EpochTakenError]; a log
 // that is incomplete or damaged: [ErrCorrupt], a [*VersionError], an [*UnknownKeyError], a [*WALGapError], a

@@ -182,6 +182,8 @@ func (u *uploader) commit(ctx context.Context, c catalog.Commit) error {
 			continue
 		case ctx.Err() != nil:
 			return err
+		case errors.Is(err, catalog.ErrStopped): // no rejection: the commit may have been applied
+			return engineError(err)
 		}
 		if fenced := engineError(err); errors.Is(fenced, ErrFenced) {
 			return fenced
@@ -203,11 +205,11 @@ func (u *uploader) awaitApplied(ctx context.Context, c catalog.Commit) error {
 }
 
 // untilKnown calls the catalog until the outcome is known: a call with an unknown outcome is repeated, with the same
-// ids (UP-4).
+// ids (UP-4), unless the catalog has stopped.
 func (u *uploader) untilKnown(ctx context.Context, step string, call func() error) error {
 	for try := 0; ; try++ {
 		err := call()
-		if err == nil || ctx.Err() != nil || !isUnknown(err) {
+		if err == nil || ctx.Err() != nil || !isUnknown(err) || errors.Is(err, catalog.ErrStopped) {
 			return err
 		}
 		delay := pace.RetryDelay(try)

@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -142,6 +143,20 @@ func (c Credentials) tls() (*tls.Config, error) {
 		}
 	}
 	return config, nil
+}
+
+// check refuses a config with which no request could ever reach etcd.
+func (c Config) check() error {
+	mayConnect := func(endpoint string) bool {
+		return strings.Contains(endpoint, ":") || len(c.DialOptions) > 0 // a dialer of the caller's may need no port
+	}
+	switch {
+	case !slices.ContainsFunc(c.Endpoints, mayConnect):
+		return errors.New("no endpoint of the form HOST:PORT")
+	case c.Timeout < 0:
+		return fmt.Errorf("the timeout %v is negative", c.Timeout)
+	}
+	return nil
 }
 
 func (c Config) withDefaults() Config {

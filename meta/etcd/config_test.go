@@ -1,6 +1,7 @@
 package etcd
 
 import (
+	"context"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -81,6 +82,20 @@ func TestFilesOfCredentialsTurnTLSOn(t *testing.T) {
 		"may have been switched": {Cert: key, Key: cert},
 	} {
 		_, err := ParseURL("etcd://one/prod", wrong)
+		require.ErrorContains(t, err, want)
+	}
+}
+
+func TestOpenDoesNotWaitWithAConfigThatCannotReachEtcd(t *testing.T) {
+	for want, c := range map[string]Config{
+		"etcd:///prod: no endpoint":          {Username: "me", Password: "secret"},
+		"etcd://127.0.0.1/prod: no endpoint": {Endpoints: []string{"127.0.0.1"}},
+		"is negative":                        {Endpoints: []string{"127.0.0.1:0"}, Timeout: -1},
+	} {
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		c.Name = "prod"
+		_, err := Open(ctx, c)
+		cancel()
 		require.ErrorContains(t, err, want)
 	}
 }

@@ -44,6 +44,7 @@ var reconnectSoon = grpc.WithConnectParams(grpc.ConnectParams{
 })
 
 // Open opens the log, or makes it, and waits for etcd as long as ctx allows. What is made is durable when Open returns.
+// A failed TLS handshake counts as no answer, since a member may get a new certificate, so give ctx a deadline.
 //
 // Errors to match: [*meta.MissingError] under MustExist, [*meta.ClusterIDError], [*meta.VersionError] for a log that a newer
 // version made, [meta.ErrUnavailable] when ctx ended before etcd answered.
@@ -67,6 +68,9 @@ func Open(ctx context.Context, c Config) (*Backend, error) {
 // dial returns a backend that has found nothing yet. It does not wait for etcd, except to authenticate, for as long
 // as ctx allows.
 func dial(ctx context.Context, c Config) (*Backend, error) {
+	if err := c.check(); err != nil {
+		return nil, fmt.Errorf("meta: %s: %w", c, err)
+	}
 	for {
 		b, err := dialOnce(ctx, c)
 		if !errors.Is(err, meta.ErrUnavailable) || c.Username == "" || backoff.Sleep(ctx, retryAfter) != nil {

@@ -36,7 +36,7 @@ const (
 // Every method that changes something is atomic, and durable when it returns nil; then [Catalog.View] has it already,
 // in this process. A refusal is one of the errors below and changes nothing. [ErrUnavailable] and context errors say
 // that the outcome is unknown: the same call may be repeated, and answers [ErrRedundant] or success if the first one
-// was applied.
+// was applied. With [ErrStopped], no later call succeeds.
 //
 // Methods that take a [Node] fail with [ErrNodeEpochMismatch] unless the node is registered with exactly that epoch
 // (MD-2). That check comes before all others.

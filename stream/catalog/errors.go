@@ -35,5 +35,9 @@ var (
 // ErrUnavailable is metadata that cannot be reached. The request may have been applied, or may be applied later.
 var ErrUnavailable = errors.New("metadata is not available")
 
+// ErrStopped comes with [ErrUnavailable] from a catalog that was closed, or has failed for good. The request may have been
+// applied, but repeating it on this catalog cannot succeed.
+var ErrStopped = errors.New("metadata has stopped")
+
 // ErrTooLarge is a call that does not fit into one change of the metadata. Nothing was done; a smaller one may succeed.
 var ErrTooLarge = errors.New("too large for one change of the metadata")

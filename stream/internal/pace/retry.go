@@ -19,6 +19,9 @@ func RetryDelay(try int) time.Duration {
 
 // Retriable reports whether a call of a store or of the catalog may succeed later. Its outcome may be unknown.
 func Retriable(err error) bool {
+	if errors.Is(err, catalog.ErrStopped) {
+		return false
+	}
 	return objstore.Retriable(err) || errors.Is(err, catalog.ErrUnavailable)
 }
 
