@@ -1,18 +1,31 @@
 package command
 
 import (
+	"cmp"
 	"fmt"
 	"runtime"
 	"runtime/debug"
 
 	"github.com/spf13/cobra"
 
+	"github.com/tidemark-io/tidemark/internal/base/buildinfo"
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
 )
 
-// version is the newest release in CHANGELOG.md, unless the linker (-X) sets another.
+// version is the newest release in CHANGELOG.md, unless the linker (-X) sets another, or `go install` fetched a tag.
 var version = "0.7.0"
+
+// buildCommit is the revision that the binary was built from.
+var buildCommit = "unknown"
+
+func init() {
+	if build, ok := debug.ReadBuildInfo(); ok {
+		tag, revision := buildinfo.Source(build)
+		version = cmp.Or(tag, version)
+		buildCommit = cmp.Or(revision, buildCommit)
+	}
+}
 
 // buildInfo is what `tidemark version` prints.
 type buildInfo struct {
@@ -23,20 +36,7 @@ type buildInfo struct {
 }
 
 func readBuildInfo() buildInfo {
-	info := buildInfo{
-		Version:  version,
-		Commit:   "unknown",
-		Go:       runtime.Version(),
-		Platform: runtime.GOOS + "/" + runtime.GOARCH,
-	}
-	if build, ok := debug.ReadBuildInfo(); ok {
-		for _, s := range build.Settings {
-			if s.Key == "vcs.revision" {
-				info.Commit = s.Value
-			}
-		}
-	}
-	return info
+	return buildInfo{Version: version, Commit: buildCommit, Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH}
 }
 
 func newVersion() *cobra.Command {
