@@ -221,7 +221,7 @@ func (l *Log) CheckpointLogStartIfDue() error {
 }
 
 func (l *Log) checkpointIfDue(now int64) error {
-	if l.mu.startOwed < 0 || now < dueMs(l.mu.startOwed, l.config.Load().StartCheckpointMs, now) {
+	if l.mu.startOwed < 0 || now < l.dueMs(l.mu.startOwed, l.config.Load().StartCheckpointMs, now) {
 		return nil
 	}
 	return l.flushStartLocked()

@@ -96,7 +96,7 @@ func (l *Log) TakeDueDeletions(now time.Time) DueDeletions {
 	ms := now.UnixMilli()
 	var due DueDeletions
 	l.mu.retired = slices.DeleteFunc(l.mu.retired, func(f retiredFile) bool {
-		if f.deadline > ms && f.since <= ms {
+		if f.deadline > ms && !l.clockWentBack(f.since, ms) {
 			return false
 		}
 		due.files = append(due.files, f)
@@ -123,10 +123,10 @@ func (l *Log) MaintenanceDelay(now time.Time) (time.Duration, bool) {
 	ms := now.UnixMilli()
 	at := l.flushDue(ms)
 	if l.mu.startOwed >= 0 && !l.fenced.Load() {
-		at = min(at, dueMs(l.mu.startOwed, l.config.Load().StartCheckpointMs, ms))
+		at = min(at, l.dueMs(l.mu.startOwed, l.config.Load().StartCheckpointMs, ms))
 	}
 	for _, f := range l.mu.retired {
-		if f.since > ms {
+		if l.clockWentBack(f.since, ms) {
 			at = min(at, ms)
 		}
 		at = min(at, f.deadline)
@@ -139,11 +139,17 @@ func (l *Log) MaintenanceDelay(now time.Time) (time.Duration, bool) {
 
 // dueMs returns when something is due that waits for a delay since a moment, all in ms. If the clock was set back to
 // before that moment it is due now: doing it too early does no harm here, and it must not wait for the clock to catch up.
-func dueMs(since, delay, now int64) int64 {
-	if since > now {
+func (l *Log) dueMs(since, delay, now int64) int64 {
+	if l.clockWentBack(since, now) {
 		return now
 	}
 	return addMs(since, delay)
+}
+
+// clockWentBack reports whether the clock stands before a moment that it has shown, in ms. The caller's now alone does not tell:
+// it may have been read just before that moment.
+func (l *Log) clockWentBack(moment, now int64) bool {
+	return moment > now && moment > l.env.nowMs()
 }
 
 // flushDue is when the flush policy wants a flush in ms, or never.
@@ -155,7 +161,7 @@ func (l *Log) flushDue(now int64) int64 {
 	if flushMs == never {
 		return never
 	}
-	return dueMs(l.mu.lastFlush, flushMs, now)
+	return l.dueMs(l.mu.lastFlush, flushMs, now)
 }
 
 // dropFirst takes the oldest n segments out of the log and retires their files. If the files of one cannot be renamed,

@@ -72,3 +72,22 @@ func TestAnAssignedEpochThatNoRecordCarriesSurvivesACloseOfASmallLog(t *testing.
 		require.Equal(t, []EpochEntry{{Epoch: 3, Start: 0}}, b.open(Options{}).Epochs())
 	}
 }
+
+func TestATimeFromBeforeARemovalMakesNoFileDue(t *testing.T) {
+	b := newBench(t)
+	l := b.open(Options{Config: smallSegments()})
+	fill(t, l, 9)
+	before := b.now()
+	b.advance(time.Millisecond)
+	_, err := l.TrimTo(6)
+	require.NoError(t, err)
+
+	delay, waits := l.MaintenanceDelay(before)
+	require.True(t, waits)
+	require.Equal(t, 1001*time.Millisecond, delay)
+	due := l.TakeDueDeletions(before)
+	require.Zero(t, due.Len())
+	due = l.TakeDueDeletions(before.Add(delay))
+	require.NotZero(t, due.Len())
+	require.NoError(t, due.Delete())
+}
