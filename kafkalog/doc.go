@@ -3,11 +3,23 @@
 //
 // # Start here
 //
-// An [Env] holds what the logs of a process share. [Open] opens or creates one log in a directory of its own:
+// An [Env] holds what the logs of a process share. [Open] opens or creates one log in a directory of its own.
+// This example appends a record and reads it back; must stands for the handling of an error:
 //
-//	env := kafkalog.NewEnv(kafkalog.EnvOptions{})
+//	env := kafkalog.NewEnv(kafkalog.EnvOptions{FS: memfs.New()}) // without FS, the real file system
 //	defer env.Close()
-//	l, err := kafkalog.Open(env, "orders-0", kafkalog.Options{})
+//	orders := must(kafkalog.Open(env, "orders-0", kafkalog.Options{}))
+//
+//	builder := batch.NewBuilder(batch.BuilderOptions{})
+//	builder.Add(time.Now().UnixMilli(), []byte("order-1"), []byte("two chairs"))
+//	appended := must(orders.Append(must(builder.Build()), kafkalog.AppendOptions{}))
+//	must(orders.SyncTo()) // durable from here on
+//
+//	records := must(orders.Read(appended.BaseOffset, 1<<20)).Batches[0].Records(batch.Limits{})
+//	defer records.Close()
+//	for records.Next() {
+//		fmt.Printf("%s\n", records.Record().Value)
+//	}
 //
 // [Log.Append] takes one batch of package batch, assigns the next offset and writes it. [Log.Read] and [Log.ReadRaw]
 // return batches from an offset onwards; [Log.ReadRegions] describes the same bytes as file ranges that can be sent

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"log"
+	"time"
 
 	"github.com/tidemark-io/tidemark/batch"
 	"github.com/tidemark-io/tidemark/kafkalog"
@@ -56,6 +57,24 @@ func Example() {
 	// offsets 0 to 1
 	// 0: order-1 = two chairs
 	// 1: order-2 = one table
+}
+
+func ExampleOpen() {
+	env := kafkalog.NewEnv(kafkalog.EnvOptions{FS: memfs.New()}) // without FS, the real file system
+	defer env.Close()
+	orders := must(kafkalog.Open(env, "orders-0", kafkalog.Options{}))
+
+	builder := batch.NewBuilder(batch.BuilderOptions{})
+	builder.Add(time.Now().UnixMilli(), []byte("order-1"), []byte("two chairs"))
+	appended := must(orders.Append(must(builder.Build()), kafkalog.AppendOptions{}))
+	must(orders.SyncTo()) // durable from here on
+
+	records := must(orders.Read(appended.BaseOffset, 1<<20)).Batches[0].Records(batch.Limits{})
+	defer records.Close()
+	for records.Next() {
+		fmt.Printf("%s\n", records.Record().Value)
+	}
+	// Output: two chairs
 }
 
 // Records can go from the file to a connection without being copied: WriteTo uses sendfile where both can.

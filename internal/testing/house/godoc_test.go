@@ -31,6 +31,16 @@ func TestAliasesInKafkalogShowTheirDefinition(t *testing.T) {
 	require.NotZero(t, checked)
 }
 
+// go doc does not print Example functions, so the package's comment repeats one.
+func TestTheExampleInKafkalogsCommentIsOneThatRuns(t *testing.T) {
+	source, err := os.ReadFile("../../../kafkalog/example_test.go")
+	require.NoError(t, err)
+	_, example, found := strings.Cut(string(source), "func ExampleOpen() {\n")
+	require.True(t, found)
+	example, _, _ = strings.Cut(example, "\t// Output:")
+	require.Contains(t, parseRoom(t, "kafkalog", false)["kafkalog/doc.go"].Doc.Text(), "\n\n"+example+"\n")
+}
+
 // typesOf returns the types that a file declares, with their comments.
 func typesOf(file *ast.File) map[*ast.TypeSpec]string {
 	types := map[*ast.TypeSpec]string{}
