@@ -43,7 +43,6 @@ func appendCity(t *testing.T, log *tablet.Tablet, city string) {
 
 // filesWith counts the files below a directory that have a text.
 func filesWith(t *testing.T, dir, text string) (count int) {
-	synctest.Wait()
 	require.NoError(t, filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() {
 			return err
@@ -57,7 +56,11 @@ func filesWith(t *testing.T, dir, text string) (count int) {
 	return count
 }
 
-// The sleeps in these tests pass virtual time.
+// pass moves the virtual time of a bubble, and lets its goroutines finish what is due.
+func pass(d time.Duration) {
+	<-time.After(d)
+	synctest.Wait()
+}
 
 func TestObjectsAreCompactedAndTrimmedOrDestroyedRowsLeaveTheStore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -69,13 +72,13 @@ func TestObjectsAreCompactedAndTrimmedOrDestroyedRowsLeaveTheStore(t *testing.T)
 		appendCity(t, log, "Trimmed")
 		for range 5 {
 			appendCity(t, log, "Kept")
-			time.Sleep(2 * time.Minute)
+			pass(2 * time.Minute)
 		}
 		require.GreaterOrEqual(t, filesWith(t, dir, "Kept"), 5)
 		require.NoError(t, log.Trim(t.Context(), 1))
 		require.NoError(t, destroyed.Destroy(t.Context()))
 
-		time.Sleep(time.Hour)
+		pass(time.Hour)
 		require.Zero(t, filesWith(t, dir, "Trimmed"))
 		require.Zero(t, filesWith(t, dir, "Destroyed"))
 		require.Contains(t, []int{1, 2}, filesWith(t, dir, "Kept"))
@@ -87,7 +90,7 @@ func TestAnIdleFormerOwnerLearnsThatItIsFenced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
 		_, former := openTablet(t, dir, "log")
-		time.Sleep(30 * time.Minute) // after which it saves no catalog
+		pass(30 * time.Minute) // after which it saves no catalog
 		openTablet(t, dir, "log")
 		_, err := former.WaitPast(t.Context(), 0, 61*time.Second)
 		require.ErrorIs(t, err, tablet.ErrFenced)
