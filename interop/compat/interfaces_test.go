@@ -2,7 +2,6 @@ package compat
 
 import (
 	"encoding/json"
-	"io"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -13,6 +12,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark-io/tidemark/interop/server"
 )
 
 // requireKept fails for each name that list found in a release and does not find in the current version.
@@ -89,36 +90,52 @@ func TestHTTPRoutesAreKept(t *testing.T) {
 	}
 	requireKept(t, "routes", 50, func(v version) (found []string) {
 		s := v.serve(t, t.TempDir())
-		call := func(method, path, body string) (int, string, string) {
-			request, err := http.NewRequestWithContext(deadline(t), method, "http://"+s.HTTPAddr()+path, strings.NewReader(body))
-			require.NoError(t, err)
-			response, err := http.DefaultClient.Do(request)
-			require.NoError(t, err)
-			text, err := io.ReadAll(response.Body)
-			require.NoError(t, err)
-			require.NoError(t, response.Body.Close())
-			return response.StatusCode, response.Header.Get("Content-Type"), string(text)
-		}
-		// Kafka clients are served a moment before the server reports that it is ready.
-		for status, ctx := 0, deadline(t); status != http.StatusOK; {
-			require.NoError(t, ctx.Err())
-			status, _, _ = call("GET", "/readyz", "")
-		}
+		require.Equal(t, http.StatusOK, request{method: "GET", path: "/readyz"}.send(t, s).status)
 		for _, r := range [][3]string{
 			{"GET", "/"}, {"GET", "/healthz"}, {"GET", "/readyz"}, {"GET", "/status"}, {"GET", "/metrics"},
 			{"GET", "/loglevel"}, {"PUT", "/loglevel", "debug"}, {"GET", "/groupmetrics"}, {"PUT", "/groupmetrics", "group"},
 			{"GET", "/debug/pprof/"}, {"GET", "/debug/pprof/cmdline"}, {"GET", "/debug/pprof/symbol"},
 			{"GET", "/debug/pprof/profile?seconds=1"}, {"GET", "/debug/pprof/trace?seconds=0.01"},
 		} {
-			status, contentType, text := call(r[0], r[1], r[2])
-			assert.Equal(t, http.StatusOK, status, r)
-			found = append(found, r[0]+" "+r[1]+" "+contentType)
+			got := request{method: r[0], path: r[1], body: r[2]}.send(t, s)
+			assert.Equal(t, http.StatusOK, got.status, r)
+			found = append(found, r[0]+" "+r[1]+" "+got.contentType)
 			if pattern := names[r[1]]; pattern != nil {
-				for _, name := range pattern.FindAllString(text, -1) {
+				for _, name := range pattern.FindAllString(got.body, -1) {
 					found = append(found, r[1]+" "+name)
 				}
 			}
 		}
+		if v == current || v.isAtLeast("0.6.0") {
+			found = append(found, describedRoutes(t, s)...)
+		}
 		return found
 	})
+}
+
+// describedRoutes lists the operations in a server's OpenAPI document, and their parameters.
+func describedRoutes(t *testing.T, s *server.Server) (found []string) {
+	type parameter struct {
+		Name string
+		Ref  string `json:"$ref"`
+	}
+	var document struct {
+		Paths      map[string]map[string]struct{ Parameters []parameter }
+		Components struct{ Parameters map[string]parameter }
+	}
+	require.NoError(t, json.Unmarshal([]byte(request{method: "GET", path: "/v0/openapi.json"}.send(t, s).body), &document))
+	require.NotEmpty(t, document.Paths)
+	for route, operations := range document.Paths {
+		for method, operation := range operations {
+			found = append(found, method+" "+route)
+			for _, p := range operation.Parameters {
+				if p.Ref != "" {
+					p = document.Components.Parameters[strings.TrimPrefix(p.Ref, "#/components/parameters/")]
+				}
+				require.NotEmpty(t, p.Name, route)
+				found = append(found, method+" "+route+" "+p.Name)
+			}
+		}
+	}
+	return found
 }

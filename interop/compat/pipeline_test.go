@@ -1,8 +1,6 @@
 package compat
 
 import (
-	"fmt"
-	"math/rand/v2"
 	"strings"
 	"testing"
 
@@ -96,14 +94,11 @@ func TestReleasedLakesSchemasIngestionsAndMirrorsGoOnAfterAnUpgradeOrARecovery(t
 	scenario{name: "pipeline", first: "0.3.0", variants: []variant{killed, stopped}}.run(t, testPipeline)
 }
 
-// newSource prepares the source of mirrors. A recorded mirror keeps its source's address, so that has a loopback host of its own.
+// newSource prepares the source of mirrors.
 func (u *upgrade) newSource() *server.Server {
-	if u.releaseRuns() {
-		u.note("source", fmt.Sprintf("127.%d.%d.1:11092", 1+rand.IntN(254), rand.IntN(256)))
-	}
 	o := u.options(oneOffsetsPartition, noRebalanceDelay)
 	o.Dir = u.path("source")
-	o.Addr = u.noted("source")
+	o.Addr = u.sourceAddr(11092)
 	source, err := server.NewTidemark(o)
 	require.NoError(u.t, err)
 	return source

@@ -1,6 +1,7 @@
 package compat
 
 import (
+	"bytes"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -20,9 +21,9 @@ func TestAReleasedPythonPackagePassesItsOwnTestsAgainstThisServer(t *testing.T) 
 }
 
 func testPythonPackage(t *testing.T, released version) {
-	install, err := server.Installed()
+	listener, postgres, err := server.PostgresListener()
 	require.NoError(t, err)
-	s := current.serve(t, t.TempDir())
+	s := current.serve(t, t.TempDir(), append(listener, "--sql-python", sqlPython(t))...)
 	var restarting sync.Mutex
 	// The answer comes between the kill and the start, so that the package meets a server that is down.
 	restarts := httptest.NewServer(http.HandlerFunc(func(answer http.ResponseWriter, _ *http.Request) {
@@ -33,11 +34,28 @@ func testPythonPackage(t *testing.T, released version) {
 		assert.NoError(t, s.Start(t.Context()))
 	}))
 	t.Cleanup(restarts.Close)
-	tests := exec.CommandContext(t.Context(), install.Path("venv", "bin", "python"), "-m", "unittest")
-	tests.Dir = t.TempDir()
-	require.NoError(t, os.CopyFS(tests.Dir, os.DirFS(filepath.Join(released.tree, "python", "tests"))))
+	dir := t.TempDir()
+	require.NoError(t, os.CopyFS(dir, os.DirFS(filepath.Join(released.tree, "python", "tests"))))
+	tests := exec.CommandContext(t.Context(), sqlPython(t), append([]string{"-m", "unittest"}, modulesWithServer(t, dir)...)...)
+	tests.Dir = dir
 	tests.Env = append(clientEnvironment(s), "RESTART_URL="+restarts.URL, "PYTHONPATH="+filepath.Join(released.tree, "python", "src"),
 		"PATH="+filepath.Dir(released.binary)+string(os.PathListSeparator)+os.Getenv("PATH"))
+	tests.Env = append(tests.Env, postgres...)
 	out, err := tests.CombinedOutput()
 	require.NoError(t, err, "%s", out)
+}
+
+// modulesWithServer leaves out the files of tests that run only the release's own code, since no change here can fail them.
+func modulesWithServer(t *testing.T, dir string) (modules []string) {
+	files, err := filepath.Glob(filepath.Join(dir, "test_*.py"))
+	require.NoError(t, err)
+	for _, file := range files {
+		source, err := os.ReadFile(file)
+		require.NoError(t, err)
+		if bytes.Contains(source, []byte("support")) {
+			modules = append(modules, filepath.Base(file))
+		}
+	}
+	require.NotEmpty(t, modules)
+	return modules
 }

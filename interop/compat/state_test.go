@@ -86,7 +86,7 @@ func (v version) shell(t *testing.T, s *server.Secured, script string) string {
 	const prelude = `set -euo pipefail
 tidemark() {
 	case $1 in
-	table | read | write | get | delete) TIDEMARK_CLIENT_CA=$ca TIDEMARK_CLIENT_USER=${TIDEMARK_CLIENT_USER:-admin:admin-secret} "$binary" "$@" --flight "$flight" ;;
+	table | read | write | get | delete | token) TIDEMARK_CLIENT_CA=$ca TIDEMARK_CLIENT_USER=${TIDEMARK_CLIENT_USER:-admin:admin-secret} "$binary" "$@" --flight "$flight" ;;
 	*) "$binary" "$@" --server "$kafka" ;;
 	esac
 }

@@ -3,6 +3,7 @@ package compat
 import (
 	"bytes"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,7 +17,6 @@ import (
 	"github.com/tidemark-io/tidemark/interop/etcdserver"
 	"github.com/tidemark-io/tidemark/interop/server"
 	"github.com/tidemark-io/tidemark/objstore/dir"
-	"github.com/tidemark-io/tidemark/tableclient"
 	"github.com/tidemark-io/tidemark/vfs"
 )
 
@@ -48,6 +48,8 @@ type scenario struct {
 	name string
 	// first and last are the releases that it applies to. An empty last means all later ones.
 	first, last string
+	// unrecorded is a release that lacks this recording, so the test runs only if that release is built.
+	unrecorded string
 	// variants run for each release that is built. The first one is recorded, so it has no etcd.
 	variants []variant
 }
@@ -73,7 +75,7 @@ func (s scenario) run(t *testing.T, test func(t *testing.T, u *upgrade)) {
 		end = indexOf(s.last) + 1
 	}
 	for _, released := range releases[indexOf(s.first):end] {
-		if released.isRecorded() && !isRecording {
+		if released.isRecorded() && released.name != s.unrecorded && !isRecording {
 			t.Run(released.name+"/recorded", func(t *testing.T) {
 				t.Parallel()
 				u := &upgrade{variant: s.variants[0], t: t, released: released, client: current, dir: t.TempDir()}
@@ -127,6 +129,14 @@ func (u *upgrade) noted(name string) string {
 	return string(text)
 }
 
+// sourceAddr returns the loopback address of a source. A recorded mirror or capture keeps its source's address, so that has a host of its own.
+func (u *upgrade) sourceAddr(port int) string {
+	if u.releaseRuns() {
+		u.note("source", fmt.Sprintf("127.%d.%d.1:%d", 1+rand.IntN(254), rand.IntN(256), port))
+	}
+	return u.noted("source")
+}
+
 func (u *upgrade) path(name string) string { return filepath.Join(u.dir, name) }
 
 // options returns those of a server with the data directory "data".
@@ -142,10 +152,15 @@ func (u *upgrade) options(args ...string) server.TidemarkOptions {
 
 // newServer prepares a server with the store [storeURL]. It keeps its addresses through the upgrade.
 func (u *upgrade) newServer(args ...string) *server.Server {
-	require.NoError(u.t, os.MkdirAll(u.path("store"), 0o700))
-	s, err := server.NewTidemark(u.options(append(args, "--store", storeURL)...))
+	s, err := server.NewTidemark(u.options(slices.Concat(args, u.storeFlags())...))
 	require.NoError(u.t, err)
 	return s
+}
+
+// storeFlags creates the folder of [storeURL], and returns the flags of a server that uses it.
+func (u *upgrade) storeFlags() []string {
+	require.NoError(u.t, os.MkdirAll(u.path("store"), 0o700))
+	return []string{"--store", storeURL}
 }
 
 // stop kills or stops a server, as the variant says.
@@ -211,13 +226,10 @@ func clientEnvironment(s *server.Server) []string {
 
 // openLake brings a table's lake up to date, and reads it from the store's directory as an engine does.
 func openLake(t *testing.T, s *server.Server, store, table string) *laketest.Table {
-	client, err := tableclient.Dial(s.FlightAddr())
-	require.NoError(t, err)
-	defer func() { _ = client.Close() }()
 	objects, err := dir.Open(vfs.OS(), store)
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = objects.Close() })
-	status, err := client.SyncTable(deadline(t), table)
+	status, err := dial(t, s).SyncTable(deadline(t), table)
 	require.NoError(t, err)
 	key := strings.TrimPrefix(status.MetadataLocation, storeURL+"/")
 	return laketest.Open(t, objects, strings.TrimPrefix(key, "file://"+store+"/"))

@@ -14,20 +14,25 @@ import (
 // PostgreSQL is a running server of Debian's installation. The superuser "postgres" needs no password, and the role "reader" does.
 type PostgreSQL struct {
 	*Server
-	Port     string // on 127.0.0.1
-	Programs string // the directory of psql and the other clients
+	Host, Port string
+	Programs   string // the directory of psql and the other clients
 }
 
 // StartPostgreSQL starts a server with logical replication, without fsync, and with further settings of the form NAME=VALUE. The
 // caller closes it.
-func StartPostgreSQL(ctx context.Context, settings ...string) (_ *PostgreSQL, err error) {
-	found, _ := filepath.Glob("/usr/lib/postgresql/*/bin/postgres") // the pattern is valid
-	if len(found) == 0 {
-		return nil, errors.New("postgresql: it is not installed, run interop/setup.sh")
-	}
+func StartPostgreSQL(ctx context.Context, settings ...string) (*PostgreSQL, error) {
 	addr, err := FreeAddr()
 	if err != nil {
 		return nil, err
+	}
+	return StartPostgreSQLAt(ctx, addr, settings...)
+}
+
+// StartPostgreSQLAt is [StartPostgreSQL] at a loopback address.
+func StartPostgreSQLAt(ctx context.Context, addr string, settings ...string) (_ *PostgreSQL, err error) {
+	found, _ := filepath.Glob("/usr/lib/postgresql/*/bin/postgres") // the pattern is valid
+	if len(found) == 0 {
+		return nil, errors.New("postgresql: it is not installed, run interop/setup.sh")
 	}
 	// PostgreSQL refuses to run as root, and another user cannot enter the caller's directories.
 	dir, err := os.MkdirTemp("", "tidemark-postgresql-")
@@ -45,21 +50,21 @@ func StartPostgreSQL(ctx context.Context, settings ...string) (_ *PostgreSQL, er
 		}
 	}
 	p := &PostgreSQL{Server: &Server{name: "postgresql", addr: addr, dataDir: dir}, Programs: filepath.Dir(found[len(found)-1])}
-	_, p.Port, _ = strings.Cut(addr, ":")
+	p.Host, p.Port, _ = strings.Cut(addr, ":")
 	if out, err := p.asOwner("initdb", "-D", dir, "-U", "postgres", "-E", "UTF8", "--no-locale", "--no-sync", "-A", "trust").CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("postgresql: initdb: %w\n%s", err, out)
 	}
-	const rules = "host all reader 127.0.0.1/32 scram-sha-256\nhost all postgres 127.0.0.1/32 trust\n"
+	const rules = "host all reader 127.0.0.0/8 scram-sha-256\nhost all postgres 127.0.0.0/8 trust\n"
 	if err := os.WriteFile(filepath.Join(dir, "pg_hba.conf"), []byte(rules), 0o600); err != nil {
 		return nil, err
 	}
-	args := []string{"-D", dir, "-p", p.Port, "--listen_addresses=127.0.0.1", "--unix_socket_directories=", "--wal_level=logical", "--fsync=off", "--shared_buffers=32MB"}
+	args := []string{"-D", dir, "-p", p.Port, "--listen_addresses=" + p.Host, "--unix_socket_directories=", "--wal_level=logical", "--fsync=off", "--shared_buffers=32MB"}
 	for _, setting := range settings {
 		args = append(args, "--"+setting)
 	}
 	p.command = func() *exec.Cmd { return p.asOwner("postgres", args...) }
 	p.ask = func(ctx context.Context) error {
-		return exec.CommandContext(ctx, filepath.Join(p.Programs, "pg_isready"), "-h", "127.0.0.1", "-p", p.Port, "-U", "postgres").Run()
+		return exec.CommandContext(ctx, filepath.Join(p.Programs, "pg_isready"), "-h", p.Host, "-p", p.Port, "-U", "postgres").Run()
 	}
 	return p, p.Start(ctx)
 }
