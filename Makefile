@@ -114,10 +114,15 @@ setup: ## installs the peers of interop and compat
 interop-build: ## compiles what interop needs, and links nothing
 	cd interop && $(GO) list -export -test -deps ./... >/dev/null
 
+# A pipe loses the exit code, so a failure prints a line that is not JSON, on which interop/timing fails.
+TIMED_TEST = sh -c '"$$@" || echo "go test exited with $$?"' - $(GO) test -json -count=1 -exec '$(CURDIR)/scripts/timed-exec.sh'
+
 interop compat-api compat-servers compat-upgrade compat-record: export INTEROP_BINARY := $(CURDIR)/bin/tidemark
 interop: build setup ## real clients, a real Apache Kafka, kill -9, and faults of the machine; installs the peers first
-	cd interop && $(GO) test -p 2 -count=1 -timeout 60m -skip RollingUpgrade ./cluster $$($(GO) list ./... | grep -Ev '/(faults|compat)$$')
-	cd interop && $(GO) test -count=1 -timeout 10m -v ./faults/
+	cd interop && { \
+		$(TIMED_TEST) -p 2 -timeout 60m -skip RollingUpgrade ./cluster $$($(GO) list ./... | grep -Ev '/(faults|compat)$$'); \
+		$(TIMED_TEST) -timeout 10m ./faults/; \
+	} | $(GO) run ./timing -verbose faults
 
 peers repeat: export INTEROP_BINARY := $(CURDIR)/bin/tidemark
 peers: build ## tests against peers that take too long to install for CI; those of the image, chart and alerts need root
