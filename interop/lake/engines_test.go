@@ -1,8 +1,12 @@
 package lake
 
 import (
+	"bufio"
+	"bytes"
 	"fmt"
+	"io"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -56,24 +60,75 @@ func startTidemark(t testing.TB, args ...string) *server.Server {
 	return s
 }
 
-// run runs steps of lake_engines.py. env holds further variables as NAME=VALUE.
-func run(t *testing.T, s *server.Server, env []string, steps ...string) {
+// enginesCommand returns a command that runs steps of lake_engines.py. env holds further variables as NAME=VALUE.
+func enginesCommand(s *server.Server, env []string, steps ...string) *exec.Cmd {
 	c := install.LakePython("lake_engines.py", steps...)
 	c.Dir = filepath.Dir(s.DataDir()) // ClickHouse reads local files only below its working directory
 	c.Env = append(os.Environ(), "TIDEMARK_SERVER="+s.Addr(), "TIDEMARK_FLIGHT="+s.FlightAddr(), "LAKE_CATALOG=http://"+s.HTTPAddr()+"/iceberg",
 		"PATH="+filepath.Dir(binary)+string(os.PathListSeparator)+os.Getenv("PATH"))
 	c.Env = append(c.Env, env...)
-	out, err := c.CombinedOutput()
+	return c
+}
+
+func run(t *testing.T, s *server.Server, env []string, steps ...string) {
+	out, err := enginesCommand(s, env, steps...).CombinedOutput()
 	require.NoError(t, err, "%s\n%s", out, s.Output())
 }
 
+// engines runs steps in one process, since loading the engines takes longer than many steps. After a failure it starts another.
+type engines struct {
+	server  *server.Server
+	process *exec.Cmd
+	steps   io.WriteCloser
+	printed *bufio.Scanner
+	stderr  bytes.Buffer
+}
+
+func (e *engines) start(t *testing.T) {
+	process := enginesCommand(e.server, nil)
+	e.stderr.Reset()
+	process.Stderr = &e.stderr
+	steps, err := process.StdinPipe()
+	require.NoError(t, err)
+	printed, err := process.StdoutPipe()
+	require.NoError(t, err)
+	require.NoError(t, process.Start())
+	e.process, e.steps, e.printed = process, steps, bufio.NewScanner(printed)
+}
+
+func (e *engines) run(t *testing.T, step string) {
+	if e.process == nil {
+		e.start(t)
+	}
+	_, _ = fmt.Fprintln(e.steps, step) // stop has the reason of a failure
+	for e.printed.Scan() {
+		if strings.HasSuffix(e.printed.Text(), "passed "+step) {
+			return
+		}
+		t.Log(e.printed.Text())
+	}
+	e.stop(t)
+	t.Fatal("the script ended without an error, but before the step did")
+}
+
+func (e *engines) stop(t *testing.T) {
+	if e.process == nil {
+		return
+	}
+	_ = e.steps.Close() // Wait has the reason of a failure
+	err := e.process.Wait()
+	e.process = nil
+	require.NoError(t, err, "%s\n%s", &e.stderr, e.server.Output())
+}
+
 func TestEnginesReadWhatFlightReadsOnTheDefaultStore(t *testing.T) {
-	s := startTidemark(t)
+	e := &engines{server: startTidemark(t)}
+	defer e.stop(t)
 	for _, step := range []string{
 		"flights", "types", "partitions", "changes", "widened", "rounds", "incremental", "shared_files", "random_tables", "own_writes",
 		"sorted_files", "sorted_runs", "sorted_types", "sorted_urls", "rebuilt", "nans",
 	} {
-		t.Run(step, func(t *testing.T) { run(t, s, nil, step) })
+		t.Run(step, func(t *testing.T) { e.run(t, step) })
 	}
 }
 

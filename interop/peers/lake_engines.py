@@ -1,5 +1,6 @@
-"""PyIceberg, DuckDB, Polars and ClickHouse must read from the lake what Flight reads. Usage: lake_engines.py STEP
+"""PyIceberg, DuckDB, Polars and ClickHouse must read from the lake what Flight reads. Usage: lake_engines.py [STEP...]
 
+Without arguments, it runs the step that each line of its input names, and then prints "passed STEP".
 `tidemark` is on PATH. TIDEMARK_FLIGHT and LAKE_CATALOG name the server; LAKE_S3 is the HOST:PORT of an S3 store, if it has one.
 """
 
@@ -80,12 +81,27 @@ def open_catalog(uri: str = CATALOG, **properties: Any) -> Any:
     return load_catalog(type="rest", uri=uri, **keys, **properties)
 
 
-def attach(login: str = "AUTHORIZATION_TYPE 'none'", keys: bool = True) -> duckdb.DuckDBPyConnection:
-    db = duckdb.connect(config={"autoinstall_known_extensions": False})
+def connect_with_extensions(files: list[str], check_signatures: bool) -> duckdb.DuckDBPyConnection:
+    db = duckdb.connect(config={"autoinstall_known_extensions": False, "allow_unsigned_extensions": not check_signatures})
+    for file in files:
+        db.load_extension(file)
+    return db
+
+
+@functools.cache
+def checked_extensions() -> list[str]:
+    """Has DuckDB check their signatures once. It would hash the files for each database, which takes longer than most queries."""
+    files = []
     for name in ("httpfs", "avro", "iceberg"):
-        files = importlib.metadata.distribution(f"duckdb-extension-{name}").files or []
-        (file,) = (f for f in files if f.name.endswith(".duckdb_extension"))
-        db.load_extension(str(file.locate()))
+        installed = importlib.metadata.distribution(f"duckdb-extension-{name}").files or []
+        (file,) = (f for f in installed if f.name.endswith(".duckdb_extension"))
+        files.append(str(file.locate()))
+    connect_with_extensions(files, check_signatures=True).close()
+    return files
+
+
+def attach(login: str = "AUTHORIZATION_TYPE 'none'", keys: bool = True) -> duckdb.DuckDBPyConnection:
+    db = connect_with_extensions(checked_extensions(), check_signatures=False)
     db.execute("SET TimeZone = 'UTC'")
     if S3 and keys:
         db.execute(f"CREATE SECRET (TYPE s3, KEY_ID '{KEY}', SECRET '{SECRET}', ENDPOINT '{S3}', URL_STYLE 'path', USE_SSL false)")
@@ -622,5 +638,6 @@ def require_raises(error: type[Exception], call: Callable[..., object], *args: A
 
 
 if __name__ == "__main__":
-    for step in sys.argv[1:]:
+    for step in sys.argv[1:] or map(str.strip, sys.stdin):
         globals()[step]()
+        print("passed", step, flush=True)
