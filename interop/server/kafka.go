@@ -2,6 +2,7 @@ package server
 
 import (
 	"cmp"
+	"encoding/xml"
 	"fmt"
 	"maps"
 	"os"
@@ -27,6 +28,21 @@ type KafkaOptions struct {
 
 // clusterID is the id of every cluster that is formatted here; nothing depends on its value.
 const clusterID = "dGlkZW1hcmstaW50ZXJvcA"
+
+// KafkaVersion returns the version of Apache Kafka that kafka/pom.xml pins.
+func (in Install) KafkaVersion() (string, error) {
+	pom, err := os.ReadFile(filepath.Join(in.module, "kafka", "pom.xml"))
+	if err != nil {
+		return "", fmt.Errorf("kafka: %w", err)
+	}
+	var project struct {
+		Version string `xml:"properties>kafka.version"`
+	}
+	if err := xml.Unmarshal(pom, &project); err != nil {
+		return "", fmt.Errorf("kafka: pom.xml: %w", err)
+	}
+	return project.Version, nil
+}
 
 // NewKafka prepares a single-node Apache Kafka, broker and controller in one. It does not start it.
 func NewKafka(in Install, o KafkaOptions) (*Server, error) {

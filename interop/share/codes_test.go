@@ -15,21 +15,8 @@ import (
 	"github.com/tidemark-io/tidemark/interop/server"
 )
 
-func TestStaleEpochsAndBadRangesAreAnsweredAsByKafka(t *testing.T) {
-	install, err := server.Installed()
-	require.NoError(t, err)
-	binary, err := server.BuildTidemark(install, t.TempDir())
-	require.NoError(t, err)
-	ours, err := server.NewTidemark(server.TidemarkOptions{Dir: t.TempDir(), Binary: binary})
-	require.NoError(t, err)
-	kafka, err := server.NewKafka(install, server.KafkaOptions{Dir: t.TempDir(), Settings: map[string]string{
-		"offsets.topic.num.partitions": "1", "share.coordinator.state.topic.num.partitions": "1", "broker.session.timeout.ms": "30000",
-	}})
-	require.NoError(t, err)
-	require.Equal(t, errorCodes(t, kafka), errorCodes(t, ours))
-}
-
-// errorCodes runs a server, acquires records in a share group and returns the code of each kind of wrong request.
+// errorCodes runs a server, acquires records in a share group and returns the code of each kind of wrong request. Any change to this
+// file invalidates the recording of Kafka's codes.
 func errorCodes(t *testing.T, s *server.Server) map[string]int16 {
 	const member, stranger, accept = "bWVtYmVyLW1lbWJlci0xMg", "c3RyYW5nZXItc3RyYW5nZQ", 1
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
