@@ -1,7 +1,6 @@
 package answers
 
 import (
-	"bytes"
 	"encoding/json"
 	"flag"
 	"fmt"
@@ -55,7 +54,7 @@ func runTools(t *testing.T, runs []toolRun) []toolRun {
 
 func runToolsAt(t *testing.T, addr string, runs []toolRun) []toolRun {
 	t.Helper()
-	var lines bytes.Buffer
+	var tools []harness.Tool
 	for _, r := range runs {
 		args := r.args
 		if slices.Contains(commandFirst, r.main) {
@@ -63,18 +62,10 @@ func runToolsAt(t *testing.T, addr string, runs []toolRun) []toolRun {
 		} else {
 			args = append(slices.Clone(args), "--bootstrap-server", addr)
 		}
-		fmt.Fprintln(&lines, strings.Join(append([]string{r.main}, args...), "\t"))
+		tools = append(tools, harness.Tool{Class: r.main, Args: args})
 	}
-	command := harness.Install.Java(harness.Install.Peer("Tools.java"))
-	command.Stdin = &lines
-	out, errs, err := harness.Bounded(t, command, 3*time.Minute)
-	require.NoError(t, err, "%.3000s", errs)
-	for i := range runs {
-		var size int
-		_, err := fmt.Sscanf(string(out), "exit %d %d\n", &runs[i].code, &size)
-		require.NoError(t, err, "%.300s\n%.3000s", out, errs)
-		out = out[bytes.IndexByte(out, '\n')+1:]
-		runs[i].out, out = string(out[:size]), out[size:]
+	for i, result := range harness.TryTools(t, tools...) {
+		runs[i].code, runs[i].out = result.Code, result.Out
 	}
 	return runs
 }

@@ -38,6 +38,7 @@ func orNull(b []byte) string {
 
 func (consolePeer) write(t *testing.T, jobs []job) {
 	t.Helper()
+	var producers []harness.Tool
 	for _, j := range jobs {
 		var lines bytes.Buffer
 		for _, r := range j.Records {
@@ -50,30 +51,41 @@ func (consolePeer) write(t *testing.T, jobs []job) {
 			}
 			fmt.Fprintf(&lines, "%s\t%s\t%s\n", strings.Join(headers, ","), orNull(r.Key), orNull(r.Value))
 		}
-		harness.Java(t, &lines, "org.apache.kafka.tools.ConsoleProducer", "--bootstrap-server", harness.Server.Addr(),
+		producers = append(producers, harness.Tool{Class: "org.apache.kafka.tools.ConsoleProducer", Stdin: lines.Bytes(), Args: []string{
+			"--bootstrap-server", harness.Server.Addr(),
 			"--topic", j.Topic, "--compression-codec", j.Codec, "--batch-size", fmt.Sprint(smallLimit),
-			"--max-memory-bytes", fmt.Sprint(4*largeLimit),
+			"--max-memory-bytes", fmt.Sprint(4 * largeLimit),
 			"--request-timeout-ms", "30000", // the client's default; with the tool's 1,500 it drops records on a busy machine
 			"--command-property", fmt.Sprintf("enable.idempotence=%t", j.Idempotent),
 			"--command-property", fmt.Sprintf("max.request.size=%d", j.MaxBytes),
 			"--command-property", "linger.ms=50",
 			"--reader-property", "parse.key=true", "--reader-property", "parse.headers=true",
-			"--reader-property", "null.marker="+nullText)
+			"--reader-property", "null.marker=" + nullText,
+		}})
 	}
+	harness.Tools(t, producers...)
 }
 
 func (consolePeer) read(t *testing.T, jobs []job) map[string][]corpus.Record {
 	t.Helper()
-	got := map[string][]corpus.Record{}
+	var consumers []harness.Tool
 	for _, j := range jobs {
-		out := harness.Java(t, nil, "org.apache.kafka.tools.consumer.ConsoleConsumer", "--bootstrap-server", harness.Server.Addr(),
+		consumers = append(consumers, harness.Tool{Class: "org.apache.kafka.tools.consumer.ConsoleConsumer", Args: []string{
+			"--bootstrap-server", harness.Server.Addr(),
 			"--topic", j.Topic, "--partition", "0", "--offset", "earliest",
 			"--max-messages", fmt.Sprint(len(j.Records)), "--timeout-ms", "60000",
 			"--command-property", fmt.Sprintf("max.partition.fetch.bytes=%d", j.MaxBytes),
 			"--formatter-property", "print.timestamp=true", "--formatter-property", "print.offset=true",
 			"--formatter-property", "print.headers=true", "--formatter-property", "print.key=true",
-			"--formatter-property", "null.literal="+nullText)
-		for _, line := range strings.Split(strings.TrimSuffix(string(out), "\n"), "\n") {
+			"--formatter-property", "null.literal=" + nullText,
+		}})
+	}
+	got := map[string][]corpus.Record{}
+	for i, out := range harness.Tools(t, consumers...) {
+		j := jobs[i]
+		records, complete := strings.CutSuffix(out, fmt.Sprintf("\nProcessed a total of %d messages\n", len(j.Records)))
+		require.True(t, complete, "%s ends with %s", j.Topic, out[max(0, len(out)-1000):])
+		for line := range strings.SplitSeq(records, "\n") {
 			got[j.Topic] = append(got[j.Topic], parseConsole(t, line))
 		}
 	}
@@ -110,18 +122,26 @@ func parseConsole(t *testing.T, line string) corpus.Record {
 
 func TestKafkaProducerPerfTestSendsEveryRecord(t *testing.T) {
 	const records = 50_000
-	for _, tc := range []struct{ acks, codec, idempotent string }{
+	cases := []struct{ acks, codec, idempotent string }{
 		{"all", "none", "true"},
 		{"1", "lz4", "false"},
 		{"0", "zstd", "false"},
-	} {
+	}
+	var producers []harness.Tool
+	for _, tc := range cases {
+		topic := "perf-acks-" + tc.acks
+		harness.CreateTopics(t, nil, topic)
+		producers = append(producers, harness.Tool{Class: "org.apache.kafka.tools.ProducerPerformance", Args: []string{
+			"--bootstrap-server", harness.Server.Addr(),
+			"--topic", topic, "--num-records", fmt.Sprint(records), "--record-size", "200", "--throughput", "-1",
+			"--command-property", "acks=" + tc.acks, "compression.type=" + tc.codec, "enable.idempotence=" + tc.idempotent,
+		}})
+	}
+	printed := harness.Tools(t, producers...)
+	for i, tc := range cases {
 		t.Run("acks "+tc.acks+" "+tc.codec, func(t *testing.T) {
 			topic := "perf-acks-" + tc.acks
-			harness.CreateTopics(t, nil, topic)
-			out := harness.Java(t, nil, "org.apache.kafka.tools.ProducerPerformance", "--bootstrap-server", harness.Server.Addr(),
-				"--topic", topic, "--num-records", fmt.Sprint(records), "--record-size", "200", "--throughput", "-1",
-				"--command-property", "acks="+tc.acks, "compression.type="+tc.codec, "enable.idempotence="+tc.idempotent)
-			require.Contains(t, string(out), fmt.Sprintf("%d records sent", records))
+			require.Contains(t, printed[i], fmt.Sprintf("%d records sent", records))
 			ends, err := kadm.NewClient(harness.Client(t)).ListEndOffsets(harness.Limited(t, time.Minute), topic)
 			require.NoError(t, err)
 			end, _ := ends.Lookup(topic, 0)
@@ -131,16 +151,15 @@ func TestKafkaProducerPerfTestSendsEveryRecord(t *testing.T) {
 }
 
 func TestKafkaTopicsCreatesListsAndDeletes(t *testing.T) {
-	topics := func(args ...string) string {
-		return string(harness.Java(t, nil, "org.apache.kafka.tools.TopicCommand",
-			append([]string{"--bootstrap-server", harness.Server.Addr()}, args...)...))
+	topics := func(args ...string) harness.Tool {
+		return harness.Tool{Class: "org.apache.kafka.tools.TopicCommand", Args: append([]string{"--bootstrap-server", harness.Server.Addr()}, args...)}
 	}
-	topics("--create", "--topic", "made-by-kafka-topics", "--partitions", "3", "--replication-factor", "1",
-		"--config", "max.message.bytes=2000000", "--config", "retention.ms=-1")
-	require.Contains(t, strings.Split(topics("--list"), "\n"), "made-by-kafka-topics")
+	printed := harness.Tools(t, topics("--create", "--topic", "made-by-kafka-topics", "--partitions", "3", "--replication-factor", "1",
+		"--config", "max.message.bytes=2000000", "--config", "retention.ms=-1"), topics("--list"))
+	require.Contains(t, strings.Split(printed[1], "\n"), "made-by-kafka-topics")
 	metadata, err := kadm.NewClient(harness.Client(t)).Metadata(harness.Limited(t, time.Minute), "made-by-kafka-topics")
 	require.NoError(t, err)
 	require.Len(t, metadata.Topics["made-by-kafka-topics"].Partitions, 3)
-	topics("--delete", "--topic", "made-by-kafka-topics")
-	require.NotContains(t, strings.Split(topics("--list"), "\n"), "made-by-kafka-topics")
+	printed = harness.Tools(t, topics("--delete", "--topic", "made-by-kafka-topics"), topics("--list"))
+	require.NotContains(t, strings.Split(printed[1], "\n"), "made-by-kafka-topics")
 }

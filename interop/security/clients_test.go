@@ -50,9 +50,7 @@ func TestClientsLogInWithEveryMechanism(t *testing.T) {
 	bad := []string{file("SCRAM-SHA-512", "wrong"), file("OAUTHBEARER", s.Issuer.Token("alice", map[string]any{"aud": "other"}))}
 
 	t.Run("Java", func(t *testing.T) {
-		classes := t.TempDir()
-		require.NoError(t, install.CompileJava("", "Logins.java", classes))
-		out := run(t, install.JavaClient("", classes, "Logins", slices.Concat(good, bad)...), "")
+		out := run(t, install.JavaProgram("Logins.java", slices.Concat(good, bad)...), "")
 		require.Equal(t, len(good), strings.Count(out, "read hello, then TopicAuthorizationException"), out)
 		require.Equal(t, len(bad), strings.Count(out, "read nothing, then SaslAuthenticationException"), out)
 	})
@@ -87,9 +85,8 @@ func TestClientsLogInWithEveryMechanism(t *testing.T) {
 }
 
 func TestKafkaToolsManageUsersACLsAndQuotas(t *testing.T) {
-	s, classes := start(t, t.TempDir()), t.TempDir()
+	s := start(t, t.TempDir())
 	administer(t, s, "user create admin")
-	require.NoError(t, install.CompileJava("", "Tools.java", classes))
 	const configs, acls = "org.apache.kafka.tools.ConfigCommand ", "org.apache.kafka.tools.AclCommand "
 	commands := []string{
 		configs + "--alter --entity-type users --entity-name bob --add-config SCRAM-SHA-256=[iterations=8192,password=bobs]",
@@ -102,7 +99,7 @@ func TestKafkaToolsManageUsersACLsAndQuotas(t *testing.T) {
 		acls + "--list --topic b-1 --resource-pattern-type match",
 	}
 	login := " --bootstrap-server " + s.SASLSSL + " --command-config " + javaProperties(t, s, "SCRAM-SHA-512", "admin", password) + "\n"
-	out := run(t, install.JavaClient("", classes, "Tools"), strings.ReplaceAll(strings.Join(commands, login)+login, " ", "\t"))
+	out := run(t, install.JavaProgram("Tools.java"), strings.ReplaceAll(strings.Join(commands, login)+login, " ", "\t"))
 	require.Len(t, regexp.MustCompile(`(?m)^exit 0 `).FindAllString(out, -1), len(commands), out)
 	require.Contains(t, out, "SCRAM-SHA-256=iterations=8192")
 	require.Contains(t, out[strings.LastIndex(out, "exit 0"):], "operation=WRITE")

@@ -93,16 +93,6 @@ func (in Install) JavaClient(version, classes, class string, args ...string) *ex
 	return exec.Command("java", slices.Concat(jvm, []string{"-cp", path, class}, args)...)
 }
 
-// CompileJava compiles one of the files in peers/ into a directory, against one version of Kafka's Java client.
-func (in Install) CompileJava(version, file, dir string) error {
-	javac := exec.Command("javac", "-J-XX:TieredStopAtLevel=1", "-J-XX:+UseSerialGC", "-cp", in.javaClient(version), "-d", dir, in.Peer(file))
-	out, err := javac.CombinedOutput()
-	if err != nil {
-		return fmt.Errorf("server: %s with the Java client %s: %w\n%s", file, version, err, out)
-	}
-	return nil
-}
-
 func (in Install) javaClient(version string) string {
 	if version == "" {
 		return filepath.Join(in.cache, "kafka", "*")
