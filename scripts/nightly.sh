@@ -150,5 +150,7 @@ step json "JSON of changing shapes through kills, with a lake" "${JSON_SEEDS:=50
 step sql "TPC-H and random queries beside DuckDB, on three nodes" "${SQL_SEEDS:=0:100}" \
 	env SQL_SEEDS="$SQL_SEEDS" TPCH_SCALE=0.1 go -C interop test -count=1 -timeout 1h -run SQLEqualsDuckDB ./cluster/
 step compat "every release, built and run; rolling upgrades with an outside etcd" "all" env COMPAT_RELEASES=all make compat
+step interop "the recorded answers, asked of Apache Kafka again" "all" \
+	env INTEROP_SERVER=kafka go -C interop test -count=1 -timeout 1h ./answers/
 step interop "real clients and Apache Kafka" "all" make interop
 exit $failed
