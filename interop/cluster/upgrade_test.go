@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"fmt"
+	"net/http"
 	"os/exec"
 	"slices"
 	"strings"
@@ -36,14 +37,32 @@ func testRollingUpgrade(t *testing.T, from server.Release, embedded bool) {
 	require.NoError(t, from.Build(install))
 	released := from.Binary
 	hasLevel6 := from.Version != "0.4.0"
-	w := startWorkloadWith(t, Options{Binary: released, Embedded: embedded, Args: quickTimeouts})
+	hasViewsAndHTTP := hasLevel6 && from.Version != "0.5.0"
+	args := quickTimeouts
+	if hasViewsAndHTTP {
+		args = slices.Concat(args, []string{"--sql-python", install.Path("venv", "bin", "python"), "--sql-workers=1"})
+	}
+	w := startWorkloadWith(t, Options{Binary: released, Embedded: embedded, Args: args})
 	at := func(n *Node) string { return "--flight=" + n.FlightAddr() }
 
 	w.cli("", "topic", "create", "json", "--partitions=3")
+	steps := []string{"0"}
+	w.cli(`{"step": 0}`, "produce", "json")
 	for _, name := range upgradedIngestions {
-		w.output(exec.Command(released, "ingest", "create", name, "--topic=json", "--schema=step int64", "--lake", "--buckets=2", at(w.Nodes[0])))
+		w.output(exec.Command(released, "ingest", "create", name, "--topic=json", "--schema=step int64", "--lake", "--buckets=2", "--wait", at(w.Nodes[0])))
 	}
-	var steps []string
+	if hasViewsAndHTTP {
+		// The view goes from one release to the other and back if the first node runs it. The id of its table decides that.
+		for {
+			w.cli("", "view", "create", "totals", "select count(*) as n, sum(step) as total from orders", at(w.Nodes[0]))
+			if strings.Contains(w.cli("", "view", "describe", "totals", "--output=json", at(w.Nodes[0])), `"node": 1,`) {
+				break
+			}
+			w.cli("", "view", "delete", "totals", at(w.Nodes[0]))
+		}
+		w.cli("", "topic", "create", "retried", "--partitions=3")
+		w.postWithIdempotencyKey(w.Nodes[0], "retried")
+	}
 	// ingest shows that each ingestion and lake has an owner, whichever release its nodes run.
 	ingest := func(through *Node) {
 		steps = append(steps, fmt.Sprint(len(steps)))
@@ -56,6 +75,17 @@ func testRollingUpgrade(t *testing.T, from server.Release, embedded bool) {
 			}, 2*time.Minute, 200*time.Millisecond, name)
 			w.output(exec.Command(released, "table", "sync", name, at(through)))
 		}
+		if !hasViewsAndHTTP {
+			return
+		}
+		require.EventuallyWithT(t, func(c *assert.CollectT) {
+			out, err := exec.Command(released, "view", "describe", "totals", "--wait", at(through)).CombinedOutput()
+			require.NoError(c, err, "%s", out)
+		}, 2*time.Minute, 200*time.Millisecond)
+		n := len(steps)
+		totals := w.output(exec.Command(released, "read", "totals", "--columns=n,total", "--format=csv", at(through)))
+		require.Equal(t, fmt.Sprintf("n,total\n%d,%d\n", n, n*(n-1)/2), totals)
+		w.postWithIdempotencyKey(through, "retried")
 	}
 	upgrade := func(n *Node) {
 		w.must(n.Stop(w.ctx))
@@ -108,5 +138,21 @@ func testRollingUpgrade(t *testing.T, from server.Release, embedded bool) {
 	require.Eventually(t, func() bool { return exec.Command(program, exclude...).Run() == nil }, time.Minute, 200*time.Millisecond)
 	replay(true)
 	require.Contains(t, w.cli("", "read", "mixed", at(w.Nodes[2])), "both releases")
+	if hasViewsAndHTTP {
+		require.Equal(t, "{}\n", w.cli("", "consume", "retried", "--until-end"), "nodes of both releases have found the retry")
+	}
 	w.verify()
+}
+
+// postWithIdempotencyKey sends the same request each time, until the node has stored it.
+func (f *fixture) postWithIdempotencyKey(n *Node, topic string) {
+	require.EventuallyWithT(f.t, func(c *assert.CollectT) {
+		request, err := http.NewRequestWithContext(f.ctx, "POST", "http://"+n.HTTPAddr()+"/v0/events?name="+topic, strings.NewReader("{}"))
+		require.NoError(c, err)
+		request.Header.Set("Idempotency-Key", "once")
+		response, err := http.DefaultClient.Do(request)
+		require.NoError(c, err)
+		require.NoError(c, response.Body.Close())
+		require.Equal(c, http.StatusAccepted, response.StatusCode)
+	}, time.Minute, 200*time.Millisecond)
 }
