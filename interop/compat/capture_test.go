@@ -79,7 +79,7 @@ const untouchedVisits = "tidemark read following.visits --format jsonl | grep ho
 
 // PostgreSQL's files are too large for a recording. Its captures get a new source with the same rows, and so repair their tables.
 func TestReleasedCapturesGoOnInTheirFirstCopyAndWhileFollowing(t *testing.T) {
-	scenario{name: "captures", first: "0.5.0", unrecorded: "0.5.0", variants: []variant{killed, stopped}}.run(t, testCaptures)
+	scenario{name: "captures", first: "0.5.0", variants: []variant{killed, stopped}}.run(t, testCaptures)
 }
 
 func testCaptures(t *testing.T, u *upgrade) {

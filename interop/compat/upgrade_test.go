@@ -48,8 +48,6 @@ type scenario struct {
 	name string
 	// first and last are the releases that it applies to. An empty last means all later ones.
 	first, last string
-	// unrecorded is a release that lacks this recording, so the test runs only if that release is built.
-	unrecorded string
 	// variants run for each release that is built. The first one is recorded, so it has no etcd.
 	variants []variant
 }
@@ -75,7 +73,7 @@ func (s scenario) run(t *testing.T, test func(t *testing.T, u *upgrade)) {
 		end = indexOf(s.last) + 1
 	}
 	for _, released := range releases[indexOf(s.first):end] {
-		if released.isRecorded() && released.name != s.unrecorded && !isRecording {
+		if released.isRecorded() && !isRecording {
 			t.Run(released.name+"/recorded", func(t *testing.T) {
 				t.Parallel()
 				u := &upgrade{variant: s.variants[0], t: t, released: released, client: current, dir: t.TempDir()}
