@@ -66,8 +66,12 @@ func (t *Tablet) Append(ctx context.Context, rows arrow.RecordBatch, o AppendOpt
 // appends in flight. It waits only while 128 MiB are not yet rewritten for reading. The rows are copied; the caller keeps and releases them.
 //
 // Columns are matched by name. Missing ones are null, and numbers and times are converted where no value changes. A batch is stored whole
-// or not at all, and may take 32 MiB. After an error, such as [ErrInvalid] or [ErrOutOfOrderSequence], nothing was appended.
+// or not at all. It needs a row, and may take 32 MiB.
+// After an error, such as [ErrInvalid] or [ErrOutOfOrderSequence], nothing was appended.
 func (t *Tablet) Submit(ctx context.Context, rows arrow.RecordBatch, o AppendOptions) (*Pending, error) {
+	if err := t.store.checkWriter(ctx, o.Writer); err != nil {
+		return nil, t.store.explain(err)
+	}
 	batch, err := t.encode(rows, o)
 	if err != nil {
 		return nil, classify(err)
@@ -79,8 +83,20 @@ func (t *Tablet) Submit(ctx context.Context, rows arrow.RecordBatch, o AppendOpt
 	return &Pending{tablet: t, pending: pending}, nil
 }
 
-// maxWriterID keeps clear of the bits in which the log has the epoch of a Kafka producer.
-const maxWriterID = 1<<48 - 1
+// checkWriter refuses an id that [Store.NewWriterID] could still return, since its later owner's appends would count as retries.
+func (s *Store) checkWriter(ctx context.Context, id WriterID) error {
+	log := s.metadata.log
+	isGivenOut := func() bool { return id == 0 || uint64(id) < log.View().NextProducerID() }
+	if isGivenOut() {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	if err := log.CatchUp(ctx); err != nil || isGivenOut() { // another process may just have got it
+		return err
+	}
+	return invalid("the writer id %d is not from NewWriterID of this store", id)
+}
 
 func (t *Tablet) encode(rows arrow.RecordBatch, o AppendOptions) (arrowbatch.Batch, error) {
 	version := t.table.Newest()
@@ -88,8 +104,6 @@ func (t *Tablet) encode(rows arrow.RecordBatch, o AppendOptions) (arrowbatch.Bat
 	switch {
 	case rows == nil || rows.NumRows() == 0:
 		return nil, invalid("an append needs rows")
-	case o.Writer < 0 || o.Writer > maxWriterID:
-		return nil, invalid("%d is not from NewWriterID", o.Writer)
 	case o.Sequence < 0 || (o.Writer == 0 && o.Sequence != 0):
 		return nil, invalid("a sequence number needs a writer, and cannot be negative")
 	case o.Writer != 0:

@@ -133,8 +133,9 @@ func (m *metadata) freeNode(ctx context.Context, objects objstore.Store) (node i
 	if !mayUse(log.View(), streamhost.Library, streamhost.LibraryWithEtcd) {
 		return 0, fmt.Errorf("%w: %s is the metadata of a server", ErrInUse, m.backend)
 	}
-	if err := streamhost.CheckUnowned(ctx, objects, log.ClusterID()); err != nil {
-		return 0, err
+	if streamhost.CheckUnowned(ctx, objects, log.ClusterID()) != nil {
+		return 0, fmt.Errorf("%w: the metadata of %s is not at %s; use the etcd and the name that it had before, or none if it had none",
+			ErrInUse, objects, m.backend)
 	}
 	live, err := log.Live(ctx)
 	for node = 1; ; node++ {

@@ -24,7 +24,8 @@ import (
 // Config describes a tablet to [Store.Tablet].
 type Config struct {
 	// Schema creates the tablet if it does not exist. For one that does, it is nil, the tablet's schema, or that followed by new
-	// nullable columns, which are added. Dictionaries, views, run-end encodings and extension types are stored and read as their plain types.
+	// nullable columns, which are added. Dictionaries, views, run-end encodings and extension types are stored and read
+	// as their plain types; the field's metadata keeps an extension's name under tidemark:extension:name.
 	Schema *arrow.Schema
 	// PrimaryKey makes a new tablet a changelog, whose rows each have a [Change]. It names the columns that identify a row, which are
 	// never null; the tablet does not compare their values. For an existing tablet it is nil or the same as before.
@@ -38,8 +39,8 @@ type Config struct {
 // ownerTimeout is how long an open waits for another process to close a tablet. A dead one's liveness key expires sooner.
 const ownerTimeout = 15 * time.Second
 
-// Tablet opens a tablet, or creates it. A name has up to 120 ASCII letters, digits, _ and -, and may follow another and a dot.
-// A new tablet or column is durable when it returns.
+// Tablet opens a tablet, or creates it. A name has up to 120 ASCII letters, digits, _ and -, and may follow a database's name and
+// a dot, as a table's does; the database "default" is the same as none. A new tablet or column is durable when it returns.
 //
 // With [Options.Etcd] it waits up to 15 s for another process to close the tablet or to be found dead, and then fails with [ErrInUse].
 // Other errors to match are [ErrNotFound], [ErrInvalid] and [ErrCorrupt].
@@ -115,8 +116,11 @@ func (s *Store) findOrCreate(ctx context.Context, name string, c Config) (*table
 		return nil, err
 	}
 	table, err := s.tables.Table(name)
-	if c.Schema == nil || !errors.Is(err, tablecatalog.ErrNotFound) {
+	if !errors.Is(err, tablecatalog.ErrNotFound) {
 		return table, err
+	}
+	if c.Schema == nil {
+		return nil, fmt.Errorf("tablet %q was %w; a Config with a Schema creates it", name, ErrNotFound)
 	}
 	table, err = s.tables.Create(ctx, name, c.Schema, protocol.Options{PrimaryKey: c.PrimaryKey})
 	if errors.Is(err, tablecatalog.ErrExists) { // another process was first
@@ -200,7 +204,7 @@ func (s *Store) checkDead(ctx context.Context, name string, node int32) error {
 	defer cancel()
 	live, err := s.metadata.log.Live(ctx)
 	if _, lives := live[node]; lives {
-		return fmt.Errorf("tablet %q is %w in another process, which is node %d", name, ErrInUse, node)
+		return fmt.Errorf("tablet %q is %w in another process", name, ErrInUse)
 	}
 	return err
 }

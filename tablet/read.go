@@ -95,10 +95,13 @@ func (t *Tablet) read(ctx context.Context, from, to int64, o ReadOptions, yield 
 		}
 		for _, stored := range result.Batches {
 			batch, err := t.decode(stored, wanted)
+			if err == nil {
+				batch, err = batch.within(from, request.To)
+			}
 			if err != nil {
 				return kindError{ErrCorrupt, err}
 			}
-			if !yield(batch.within(from, request.To)) {
+			if !yield(batch) {
 				return nil
 			}
 		}
@@ -135,16 +138,17 @@ func (t *Tablet) decode(stored arrowbatch.Batch, wanted arrowcast.Version) (Batc
 	return Batch{Offset: header.BaseOffset, Rows: rows, Committed: time.UnixMilli(header.Timestamp), changes: stored.Changes()}, nil
 }
 
-// within returns the rows at the offsets [from, to).
-func (b Batch) within(from, to int64) Batch {
+// within returns the rows at the offsets [from, to). A part of a batch is copied, since arrow-go's IPC writer reads past the end of
+// a sliced union's buffer unless that has spare capacity.
+func (b Batch) within(from, to int64) (_ Batch, err error) {
 	first, end := max(from-b.Offset, 0), min(to, b.Next())-b.Offset
 	if end-first == b.Rows.NumRows() {
-		return b
+		return b, nil
 	}
 	b.Offset += first
-	b.Rows = b.Rows.NewSlice(first, end)
+	b.Rows, _, err = arrowbatch.Clone(b.Rows.NewSlice(first, end))
 	if b.changes != nil {
 		b.changes = b.changes[first:end]
 	}
-	return b
+	return b, err
 }

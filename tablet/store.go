@@ -181,9 +181,10 @@ func (s *Store) start(ctx context.Context) error {
 
 func (s *Store) stopFenced(cause error) {
 	if s.metadata.generation != 0 { // the causes have advice for a server
-		cause = storecatalog.ErrTakenOver
+		s.fence(fmt.Errorf("%w: %w", ErrFenced, storecatalog.ErrTakenOver))
+		return
 	}
-	s.fence(fmt.Errorf("%w: %w", ErrFenced, cause))
+	s.fence(fmt.Errorf("%w: this process has lost its tablets, as after a long pause, and must open the store again: %w", ErrFenced, cause))
 }
 
 // watchOwnership stops the store when another process has taken its place.

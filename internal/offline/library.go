@@ -2,6 +2,7 @@ package offline
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/tidemark-io/tidemark/internal/table/serverstore"
 	"github.com/tidemark-io/tidemark/internal/table/storecatalog"
@@ -36,4 +37,19 @@ func InspectLibraryStore(ctx context.Context, url string) (*meta.Inspection, err
 		return nil, nil
 	}
 	return &meta.Inspection{Where: "the catalog in " + store.String(), ClusterID: owners[0], State: loaded.State}, nil
+}
+
+// trimmedChangelogs warns of the tablets of the library that a server cannot open: it needs a snapshot of the rows that were trimmed.
+func trimmedChangelogs(state *meta.State) (problems []string) {
+	if state == nil || !streamhost.IsUsedOnlyBy(state, streamhost.Library, streamhost.LibraryWithEtcd) {
+		return nil
+	}
+	for table := range state.Tables() {
+		bucket, _ := state.Bucket(meta.BucketID{Table: table.ID, Partition: meta.NoPartition})
+		if log, _ := state.Stream(bucket.Stream); table.Kind == meta.PrimaryKeyTable && log.Start > 0 {
+			problems = append(problems, fmt.Sprintf("%s is a trimmed changelog, which only the package tablet can read; "+
+				"copy its rows before you start a server on this store", table.Name))
+		}
+	}
+	return problems
 }

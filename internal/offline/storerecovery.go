@@ -220,6 +220,7 @@ func (r *storeRecovery) report(state *meta.State) (catalog *RecoveredCatalog, st
 	if r == nil {
 		return nil, nil, nil
 	}
+	r.problems = append(r.problems, trimmedChangelogs(state)...)
 	if r.streams == nil || r.streams.made == nil {
 		return r.catalog, nil, r.problems
 	}

@@ -47,6 +47,7 @@ func TestTheServersCommandsReadWhatTheLibraryWrote(t *testing.T) {
 	// A server can take the store over for good, and has each tablet as a table.
 	s, err := server.NewTidemark(server.TidemarkOptions{Dir: t.TempDir(), Binary: p.binary(), Args: []string{"--store", p.location}})
 	require.NoError(t, err)
+	require.Contains(t, p.tidemark("recover", "--store", p.location, "--data-dir", s.DataDir()), "default.changelog is a trimmed changelog")
 	p.tidemark("recover", "--execute", "--store", p.location, "--data-dir", s.DataDir())
 	require.Contains(t, p.tidemark("meta", "dump", "tables", "--data-dir", s.DataDir()), "default.changelog")
 	require.NoError(t, s.Start(p.ctx))

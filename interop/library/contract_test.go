@@ -174,7 +174,9 @@ func TestABadAppendStoresNothing(t *testing.T) {
 			"too few changes":         {keyed, rows(1, 2), tablet.AppendOptions{Changes: []tablet.Change{tablet.Insert}}},
 			"an unknown change":       {keyed, rows(1), tablet.AppendOptions{Changes: []tablet.Change{5}}},
 			"a sequence of no writer": {l, rows(1), tablet.AppendOptions{Sequence: 1}},
-			"a negative sequence":     {l, rows(1), tablet.AppendOptions{Writer: 1, Sequence: -1}},
+			"a negative sequence":     {l, rows(1), tablet.AppendOptions{Writer: p.newWriter(store), Sequence: -1}},
+			"a made-up writer":        {l, rows(1), tablet.AppendOptions{Writer: 1000}},
+			"a negative writer":       {l, rows(1), tablet.AppendOptions{Writer: -1}},
 		} {
 			_, err := bad.log.Append(p.ctx, bad.rows, bad.options)
 			require.ErrorIs(p, err, tablet.ErrInvalid, name)
@@ -291,6 +293,28 @@ func TestAReadReturnsExactlyItsRangeAndColumns(t *testing.T) {
 		require.ErrorIs(p, reversed, tablet.ErrInvalid)
 		require.ErrorIs(p, unknown, tablet.ErrInvalid)
 	})
+}
+
+func TestAPartOfABatchCanBeWrittenAsArrowIPC(t *testing.T) {
+	t.Parallel()
+	p := newPlace(t, false)
+	union := arrow.SparseUnionOf([]arrow.Field{{Name: "n", Type: arrow.PrimitiveTypes.Int64, Nullable: true}}, []arrow.UnionTypeCode{0})
+	unions := arrow.NewSchema([]arrow.Field{{Name: "u", Type: union}}, nil)
+	written, _, err := array.RecordFromJSON(memory.DefaultAllocator, unions, strings.NewReader(`[{"u": [0, 1]}, {"u": [0, 2]}, {"u": [0, 3]}]`))
+	require.NoError(t, err)
+	store := p.open(tablet.Options{})
+	l := p.log(store, "log", tablet.Config{Schema: unions})
+	_, err = l.Append(p.ctx, written, tablet.AppendOptions{})
+	require.NoError(t, err)
+	batches, err := l.batches(1, 2, tablet.ReadOptions{})
+	require.NoError(t, err)
+
+	var stream bytes.Buffer
+	require.NoError(t, ipc.NewWriter(&stream, ipc.WithSchema(l.Schema())).Write(batches[0].Rows))
+	reader, err := ipc.NewReader(&stream)
+	require.NoError(t, err)
+	require.True(t, reader.Next(), reader.Err())
+	require.Equal(t, written.NewSlice(1, 2).Column(0).ValueStr(0), reader.RecordBatch().Column(0).ValueStr(0))
 }
 
 func TestOnlyNewNullableColumnsChangeASchema(t *testing.T) {

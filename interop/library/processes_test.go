@@ -264,7 +264,7 @@ func TestProcessesShareAStoreThroughEtcd(t *testing.T) {
 	_, err = tablet.Open(p.ctx, p.location, tablet.Options{})
 	require.ErrorIs(t, err, tablet.ErrInUse, "without etcd it would fence them all")
 	_, err = tablet.Open(p.ctx, p.location, tablet.Options{Etcd: tablet.Etcd{URL: "etcd://" + etcd.Addr() + "/other"}})
-	require.ErrorContains(t, err, "belongs to cluster")
+	require.ErrorIs(t, err, tablet.ErrInUse)
 	theirs.add(3)
 	require.NoError(t, first.Close(p.ctx))
 	require.NoError(t, second.Close(p.ctx))
