@@ -19,7 +19,7 @@ import (
 // storeNode opens a node over a file system, and returns it and what its metrics begin with.
 func storeNode(t *testing.T, fs vfs.FS, store string) (n *streamhost.Host, families func() []string) {
 	t.Helper()
-	log, err := meta.Open(t.Context(), metatest.NewMemory("c"), meta.Options{Node: 1})
+	log, err := meta.Open(t.Context(), metatest.NewMemory("c").Join(), meta.Options{Node: 1})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, log.Close()) })
 	member, err := meta.Join(t.Context(), log, meta.MemberOptions{Node: 1})
