@@ -7,6 +7,7 @@ FUZZTIME ?= 60s
 CUTS    ?= 100
 CUTS_SEED ?= $(shell date +%s)
 
+MAKEFLAGS += --no-print-directory
 export CGO_ENABLED := 0
 export GOFLAGS := $(GOFLAGS) $(shell ./scripts/goflags.sh)
 
