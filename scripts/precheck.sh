@@ -18,8 +18,8 @@ changed_packages() {
 	go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | sed "s#^$(go list -m)#.#" | grep -Fx "$dirs" || true
 }
 
-# The tests of these run whole nodes, which takes too long under the race detector; `make nightly` does that.
-whole_nodes='^\./(node|node/importer|cmd/tidemark/command|internal/testing/integration|internal/testing/ledger)$'
+# The tests of these run whole nodes, or write many files of lakes, which takes minutes under the race detector; `make nightly` does that.
+too_slow='^\./(node|node/importer|cmd/tidemark/command|internal/testing/.*|internal/lake/laketable)$'
 
 step house go test ./internal/testing/house
 stop_if_failed
@@ -33,10 +33,10 @@ wait
 stop_if_failed
 
 changed=$(changed_packages)
-with_race=$(grep -Ev "$whole_nodes" <<<"$changed" | xargs) || true
-without_race=$(grep -E "$whole_nodes" <<<"$changed" | xargs) || true
+with_race=$(grep -Ev "$too_slow" <<<"$changed" | xargs) || true
+without_race=$(grep -E "$too_slow" <<<"$changed" | xargs) || true
 [[ -z $with_race ]] || step "changed packages, with the race detector" make race RACE_PACKAGES="$with_race" &
-[[ -z $without_race ]] || step "changed tests of whole nodes" make test TEST_PACKAGES="$without_race"
+[[ -z $without_race ]] || step "changed packages, without it" make test TEST_PACKAGES="$without_race"
 step "new tests, repeated" env REPEATS="${REPEATS:-3}" REPEAT_INTEROP=no scripts/repeat.sh
 wait
 stop_if_failed
