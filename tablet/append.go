@@ -123,20 +123,24 @@ func (t *Tablet) encode(rows arrow.RecordBatch, o AppendOptions) (arrowbatch.Bat
 		return nil, kindError{ErrInvalid, err}
 	}
 	defer converted.Release()
-	batch, err := arrowbatch.Encode(header, converted, changes, arrowbatch.None)
-	if err == nil {
-		err = validate(batch, version.Schema)
-	}
+	batch, err := assemble(header, converted, changes)
 	if err != nil {
 		return nil, kindError{ErrInvalid, err}
 	}
 	return batch, nil
 }
 
-// validate refuses what a read would refuse. arrow-go's builders accept, for example, text that is not UTF-8.
-func validate(batch arrowbatch.Batch, schema *arrow.Schema) error {
-	_, err := batch.Decode(schema)
-	return err
+// assemble refuses what a read would refuse: arrow-go's builders accept, for example, text that is not UTF-8. It checks the caller's
+// buffers, since those of the batch are not aligned and would be copied.
+func assemble(header arrowbatch.Header, rows arrow.RecordBatch, changes []byte) (arrowbatch.Batch, error) {
+	message, err := arrowbatch.NewMessage(rows, arrowbatch.None)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := message.Decode(rows.Schema()); err != nil {
+		return nil, err
+	}
+	return arrowbatch.Assemble(header, message, changes)
 }
 
 func (t *Tablet) encodeChanges(changes []Change, rows int64) ([]byte, error) {

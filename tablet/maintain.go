@@ -9,6 +9,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/table/storecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	bucket "github.com/tidemark-io/tidemark/internal/table/tablet"
+	"github.com/tidemark-io/tidemark/meta"
 )
 
 // maintenanceTimeout bounds one pass over all tablets.
@@ -19,7 +20,8 @@ func (s *Store) maintain() {
 	for backoff.Sleep(s.life, bucket.MinRetentionInterval) == nil {
 		ctx, cancel := context.WithTimeout(storecatalog.SaveTrimsLater(s.life), maintenanceTimeout)
 		for _, t := range s.openTablets() {
-			if err := t.maintain(ctx); t.log.Err() == nil {
+			err := t.maintain(ctx)
+			if t.log.Err() == nil && !errors.Is(err, meta.TableNotExist) { // otherwise it was closed or destroyed meanwhile
 				s.warn("the snapshot or retention of tablet "+t.table.Name, err)
 			}
 		}
