@@ -67,19 +67,17 @@ RACE_SKIP := $(RACE_SKIP)|SnappyAgreesWithTheLibrary|LargeBatchesSpanBlocks
 # Long runs of code that shorter tests also run concurrently.
 RACE_SKIP := $(RACE_SKIP)|AColdScanComesClose|HalvesABatchWithTooManyChanges
 
-race: ## the concurrent packages with the race detector; needs a C compiler
-	CGO_ENABLED=1 STREAM_WAL_RUNS=100 LOG_FAULT_RUNS=20 $(GO) test -race -p $$(($(CORES) + 1)) -exec '$(CURDIR)/scripts/race-exec.sh' \
-		-short -skip '$(RACE_SKIP)' -timeout 20m $(RACE_PACKAGES)
+RACE_LEFT := $(filter-out $(RACE_DONE),$(RACE_PACKAGES))
+
+race: ## the concurrent packages, except those in RACE_DONE, with the race detector; needs a C compiler
+	$(if $(RACE_LEFT),,exit 0;) CGO_ENABLED=1 STREAM_WAL_RUNS=100 LOG_FAULT_RUNS=20 $(GO) test -race -p $$(($(CORES) + 1)) -exec '$(CURDIR)/scripts/race-exec.sh' \
+		-short -skip '$(RACE_SKIP)' -timeout 20m $(RACE_LEFT)
 
 race-build: ## compiles what race needs, and links nothing
 	CGO_ENABLED=1 $(GO) list -race -export -test -deps $(RACE_PACKAGES) >/dev/null
 
+# One after the other: the upgrade's load is not paced, so beside the others it lasts longer and takes more processor time.
 compat: compat-api compat-servers compat-upgrade ## every release's API, commands, routes, metrics and stored data still work, and a cluster upgrades
-
-# These mostly wait, so they run together.
-ifeq ($(MAKECMDGOALS),compat)
-MAKEFLAGS += --jobs=3
-endif
 
 compat-api: build ## builds the last release, or those in COMPAT_RELEASES, and compares their Go API; starts no server
 	cd interop && $(GO) test -count=1 -timeout 90m -run ExportedGoAPI ./compat/

@@ -10,14 +10,6 @@ BASE=$(scripts/base.sh)
 export BASE
 . scripts/steps.sh
 
-# changed_packages prints the packages with tests in whose directory or testdata a file has changed, committed or not.
-changed_packages() {
-	local dirs
-	dirs=$({ git diff --name-only "$BASE" && git ls-files --others --exclude-standard; } |
-		sed -E 's#/testdata/.*#/#' | sed -En 's#(.*)/[^/]*$#./\1#p' | sort -u)
-	go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | sed "s#^$(go list -m)#.#" | grep -Fx "$dirs" || true
-}
-
 # The tests of these run whole nodes, or write many files of lakes, which takes minutes under the race detector; `make nightly` does that.
 too_slow='^\./(node|node/importer|cmd/tidemark/command|internal/testing/.*|internal/lake/laketable)$'
 
@@ -32,7 +24,7 @@ step cross make cross
 wait
 stop_if_failed
 
-changed=$(changed_packages)
+changed=$(scripts/changed.sh)
 with_race=$(grep -Ev "$too_slow" <<<"$changed" | xargs) || true
 without_race=$(grep -E "$too_slow" <<<"$changed" | xargs) || true
 [[ -z $with_race ]] || step "changed packages, with the race detector" make race RACE_PACKAGES="$with_race" &
