@@ -31,7 +31,7 @@ run_starts() { published -parts=starts -servers=tidemark,kafka -rounds=5; }
 run_flusher() { program ./bench flusher -output "$page" -servers tidemark,kafka,kafka-flush -partitions 1000 -rounds 5 -phase 6s -warm 15s; }
 run_groups() { program ./bench groups -settle 5s -idle 5s; }
 run_profile() { INTEROP_BINARY="" program ./bench profile -phase 4s -warm 5s; } # builds a binary with symbols
-run_library() { (cd interop && package_bench ./library LargeAppends 5x && package_bench ./library IdleAppend 25x); }
+run_library() { (cd interop && package_bench ./library LargeAppends 2x && package_bench ./library IdleAppend 25x); }
 run_streams() { program ./bench/streams -phase 2s -bytes 268435456; }
 run_tables() {
 	integration_bench 'Table_Read$' 100x
