@@ -11,7 +11,7 @@ step() {
 	local name=$1 log=$scratch/$1.running status=0 TIMEFORMAT='%0R %0U %0S' seconds
 	shift
 	echo "== $name began at $(date -u +%H:%M:%S)"
-	{ time "$@" >"$log" 2>&1 || status=$?; } 2>"$scratch/$name.time"
+	(time "$@" >"$log" 2>&1) 2>"$scratch/$name.time" || status=$? # a subshell, so that steps in the background do not count
 	read -ra seconds <"$scratch/$name.time"
 	printf '%8d %8d %8d  %s\n' "${seconds[@]}" "$name" >>"$scratch/times"
 	((status == 0)) || echo "$name" >>"$scratch/failed"
