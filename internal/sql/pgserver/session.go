@@ -10,6 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/sql/pgtypes"
 )
@@ -255,16 +256,19 @@ func isBinary(formats []int16, i int) bool {
 
 // call is the context of a statement, which may outlast a message.
 type call struct {
-	ctx    context.Context
-	cancel context.CancelCauseFunc
+	ctx      context.Context
+	cancel   context.CancelCauseFunc
+	warnings *warning.List // of ctx
 }
 
 func (c *session) newCall() *call {
 	ctx, cancel := context.WithCancelCause(c.life)
-	return &call{ctx: auth.NewContext(ctx, c.identity), cancel: cancel}
+	ctx, warnings := warning.Collect(auth.NewContext(ctx, c.identity))
+	return &call{ctx: ctx, cancel: cancel, warnings: warnings}
 }
 
-// work runs a step of a call, which the client ends if it cancels, disconnects or has set a timeout. Steps do not nest.
+// work runs a step of a call, which the client ends if it cancels, disconnects or has set a timeout. Its warnings become
+// notices. Steps do not nest.
 func (c *session) work(on *call, step func() error) error {
 	c.cancelRunning.Store(&on.cancel)
 	defer c.cancelRunning.Store(nil)
@@ -273,5 +277,9 @@ func (c *session) work(on *call, step func() error) error {
 	if c.settings.timeout > 0 {
 		defer time.AfterFunc(c.settings.timeout, func() { on.cancel(errTimeout) }).Stop()
 	}
-	return step()
+	err := step()
+	for _, text := range on.warnings.Take() {
+		c.warn("01000", text)
+	}
+	return err
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 	"github.com/jackc/pgx/v5/pgtype"
 
+	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/sql/pgtypes"
 )
 
@@ -161,7 +162,7 @@ func (c *session) describe(st *statement) (schema *arrow.Schema, _ error) {
 	on := c.newCall()
 	defer on.cancel(nil)
 	err := c.work(on, func() (err error) {
-		schema, err = c.describeIn(on.ctx, st)
+		schema, err = c.describeIn(warning.Ignore(on.ctx), st) // running it repeats them
 		return err
 	})
 	if err != nil {

@@ -82,6 +82,10 @@ func fakeWorker() {
 		switch r.Query {
 		case "pid":
 			replyText(fmt.Sprint(os.Getpid()))
+		case "warn":
+			reply(replyWarning, []byte("before"))
+			replyText("rows")
+			reply(replyWarning, []byte("after"))
 		case "environment":
 			replyText(strings.Join(os.Environ(), " "))
 		case "socket":

@@ -16,6 +16,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 )
@@ -257,4 +258,12 @@ func TestAnUnfitPythonIsNamedWithThePipLineUntilItIsRepaired(t *testing.T) {
 	}
 	t.Setenv("FAKE_PROBE", "")
 	f.ask("alice", "pid")
+}
+
+func TestWarningsOfAWorkerReachItsCaller(t *testing.T) {
+	f := newFixture(t, Options{})
+	ctx, warnings := warning.Collect(f.as("alice"))
+	require.NoError(t, f.Run(ctx, Statement{Query: "warn"}, onText(func(string) error { return nil })))
+	require.Equal(t, []string{"before", "after"}, warnings.Take())
+	require.Equal(t, "rows", f.ask("alice", "warn"), "a caller need not collect them")
 }

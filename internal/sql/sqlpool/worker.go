@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 )
 
@@ -22,6 +23,7 @@ const (
 	replyParameters = 'P'
 	replyBatch      = 'B'
 	replyWrite      = 'W' // what a statement does with its rows, as JSON; it comes first, and alone unless the request may write
+	replyWarning    = 'N' // text for the caller, before any other reply
 	replyError      = 'E' // a failure as JSON
 	replyDone       = 'D'
 )
@@ -152,6 +154,11 @@ func (w *worker) exchange(r request, handle func(kind byte, payload []byte) erro
 			return err
 		}
 		switch kind {
+		case replyWarning:
+			if caller := w.caller.Load(); caller != nil {
+				warning.Add(*caller, "%s", payload)
+			}
+			continue
 		case replyDone:
 			w.reusable.Store(true)
 			return nil

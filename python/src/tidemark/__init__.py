@@ -24,6 +24,7 @@ from ._rebuild import Rebuild, RebuildCheck
 from ._scan import Scan
 from ._table import Table
 from ._views import View, ViewPlan, Views, ViewVerification
+from ._warnings import ResultWarning
 
 __version__ = "0.7.0"
 
@@ -49,6 +50,7 @@ __all__ = [
     "RebuildStoppedError",
     "ReplacedError",
     "ResourceExhaustedError",
+    "ResultWarning",
     "Scan",
     "Table",
     "UnavailableError",

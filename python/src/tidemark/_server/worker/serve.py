@@ -8,6 +8,7 @@ import re
 import struct
 import sys
 import threading
+import warnings
 from collections.abc import Iterator
 from contextlib import suppress
 from typing import Any, BinaryIO
@@ -21,6 +22,7 @@ from ..._connection import Connection, encode
 from ..._database import Database
 from ..._lake import Lakes
 from ..._sql import Engine
+from ..._warnings import ResultWarning
 from ..postgres.dialect import is_unchanged
 from ..postgres.query import PostgresQuery
 from .engines import Engines, WorkerEngine, is_plain
@@ -67,8 +69,10 @@ class Worker:
         self._replies = replies
         self._listed: list[str] | None = None  # the tables of the running statement's caller
         self._view_engine: WorkerEngine | None = None
+        self._warnings: queue.SimpleQueue[str] = queue.SimpleQueue()  # DuckDB's threads add some too
 
     def serve(self, sandbox: dict[str, bool]) -> None:
+        warnings.showwarning = self._keep_warning
         requests: queue.SimpleQueue[bytes] = queue.SimpleQueue()
         threading.Thread(target=_read_requests, args=[requests], daemon=True).start()
         engines = Engines(self._new_engine)
@@ -176,7 +180,16 @@ class Worker:
         for batch in batches:
             self._send(b"B", batch.serialize())
 
+    def _keep_warning(self, message: Warning | str, category: type[Warning], *_: Any, **__: Any) -> None:
+        if category is ResultWarning:
+            self._warnings.put(str(message))
+
     def _send(self, kind: bytes, payload: Any) -> None:
+        while not self._warnings.empty():
+            self._write(b"N", self._warnings.get().encode(errors="replace"))
+        self._write(kind, payload)
+
+    def _write(self, kind: bytes, payload: Any) -> None:
         self._replies.write(kind + struct.pack("<Q", len(payload)))
         self._replies.write(payload)
         self._replies.flush()
