@@ -35,7 +35,7 @@ func TestTPCDSGivesDuckDBsAnswers(t *testing.T) {
 	dir, scale := t.TempDir(), cmp.Or(os.Getenv("TPCDS_SCALE"), "0.02")
 	out, err := exec.Command(install.Path("venv-tpcds", "bin", "python"), install.Peer("tpcds.py"), "generate", dir, scale).CombinedOutput()
 	require.NoError(t, err, "%s", out)
-	for _, tables := range []string{"lakes", "no-lakes"} {
+	for _, tables := range []string{"lakes", "no-lakes", "views"} {
 		t.Run(tables, func(t *testing.T) {
 			onEachDuckDB(t, "tpcds.py", func(string) []string { return []string{"check", dir, tables} })
 		})

@@ -2,6 +2,7 @@
 
 generate needs a DuckDB with the extension tpcds built in. check writes the tables to the server at TIDEMARK_FLIGHT, with
 lakes or, after a further argument no-lakes, without. PGHOST and PGPORT name its PostgreSQL listener.
+After the argument views, it makes a view of each query instead.
 """
 
 import json
@@ -47,6 +48,12 @@ def is_same(got: pa.Table, want: pa.Table) -> bool:
     return all(all(map(is_close, a, b)) for a, b in zip(rows_of(got), rows_of(want), strict=True))
 
 
+def key_of(rows: pa.Table) -> dict[str, Any]:
+    """The dimensions have a primary key."""
+    is_unique = len(rows.column(0).unique()) == rows.num_rows and rows.column(0).null_count == 0
+    return {"primary_key": rows.column_names[0]} if is_unique else {}
+
+
 def check(directory: Path, has_lakes: bool) -> None:
     import adbc_driver_flightsql.dbapi as adbc  # the environment that generates has only DuckDB and pyarrow
     import psycopg
@@ -59,13 +66,11 @@ def check(directory: Path, has_lakes: bool) -> None:
     for file in directory.glob("*.parquet"):
         rows = pq.read_table(file)
         reference.from_arrow(rows).create(file.stem)
-        # The dimensions have a primary key. Each lake is a tenth behind.
-        is_unique = len(rows.column(0).unique()) == rows.num_rows and rows.column(0).null_count == 0
-        key = {"primary_key": rows.column_names[0]} if is_unique else {}
+        key = key_of(rows)
         if not has_lakes:
             db.write(file.stem, rows, **key)
             continue
-        most = rows.num_rows - rows.num_rows // 10
+        most = rows.num_rows - rows.num_rows // 10  # each lake is a tenth behind
         db.write(file.stem, rows.slice(0, most), lake=True, lake_freshness_ms=86_400_000, **key)
         sync(file.stem)
         db.write(file.stem, rows.slice(most))
@@ -108,8 +113,32 @@ def check(directory: Path, has_lakes: bool) -> None:
     assert len(queries) == 99 and not failures
 
 
+def check_views(directory: Path) -> None:
+    import tidemark
+
+    db, reference = tidemark.connect(progress=False), duckdb.connect()
+    for file in directory.glob("*.parquet"):
+        rows = pq.read_table(file)
+        reference.from_arrow(rows).create(file.stem)
+        db.write(file.stem, rows, buckets=1, **key_of(rows))
+    queries = json.loads((directory / "queries.json").read_text(encoding="utf-8"))
+    failures = []
+    for number, query in enumerate(queries, 1):
+        want = reference.sql(query).to_arrow_table()
+        db.views.create(f"q{number}", query, buckets=1)
+        got = db.table(f"q{number}").to_arrow().select(want.column_names).cast(want.schema)
+        if not is_same(got, want):
+            failures.append(number)
+            print(f"query {number}: other rows", flush=True)
+        db.views.delete(f"q{number}")
+    print(f"DuckDB {duckdb.__version__}: {len(queries) - len(failures)} views of {len(queries)} are right")
+    assert len(queries) == 99 and not failures, failures
+
+
 if __name__ == "__main__":
     if sys.argv[1] == "generate":
         generate(Path(sys.argv[2]), float(sys.argv[3]))
+    elif sys.argv[3:] == ["views"]:
+        check_views(Path(sys.argv[2]))
     else:
         check(Path(sys.argv[2]), has_lakes=sys.argv[3:] != ["no-lakes"])

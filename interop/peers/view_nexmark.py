@@ -72,7 +72,7 @@ NEXMARK = {
     "q20": ("recompute", "select auction, bidder, price, b.ts, seller from bid b join auction a on a.id = auction where category = 1"),
     "q21": ("append", "select auction, if(channel = 'apple', '0', regexp_extract(url, 'channel=(\\w+)', 1)) as channel from bid"),
     "q22": ("append", "select auction, split_part(url, '/', 4) as dir1, split_part(url, '/', 5) as dir2 from bid"),
-    "q23": ("full", "select b.auction, price, p.name, a.id from bid b join person p on p.id = bidder join auction a on a.seller = bidder"),
+    "q23": ("recompute", "select b.auction, price, p.name, a.id from bid b join person p on p.id = bidder join auction a on a.seller = bidder"),
 }
 Q12 = "select bidder, time_bucket(interval 10 seconds, now()) as start, count(*) as n from bid group by all"
 

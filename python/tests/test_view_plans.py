@@ -17,7 +17,7 @@ from tidemark import InvalidError
 from tidemark._server.views.plan import Planner, Program
 from tidemark._server.views.round import Round
 from tidemark._server.views.shape import Table
-from tidemark._server.views.sql import Session
+from tidemark._server.views.sql import PARTS, Session
 
 Row = dict[str, Any]
 
@@ -65,14 +65,50 @@ QUERIES = {
     "select id, region from {} o left join s.shops s on s.shop = o.shop": ("recompute",) * 2,
     "select city, region, sum(n) total from {} join s.shops using (shop) group by all": ("recompute",) * 2,
     "select city, max(c) c from (select city, shop, count(*) c from {} group by all) group by city": ("recompute",) * 2,
-    "select region, count(*) c from {} join s.shops using (shop) group by region": ("full",) * 2,
+    "select region, count(*) c from {} join s.shops using (shop) group by region": ("full", "recompute"),
     "select city, sum(n) s from {} group by city order by s desc, city limit 2": ("full",) * 2,
     "select id from {0} where n > (select avg(n) from {0})": ("full",) * 2,
     "select city, shop, count(*) c from {} group by rollup (city, shop)": ("full",) * 2,
     "select city, sum(n) over () s from {}": ("full",) * 2,
     "select max(n) hi from {}": ("full", "add"),
     "with c as (select city from {}) select city from c union all select region from s.shops": ("full",) * 2,
+    "with a as (select * from {}), b as (select id as k, n + 1 as m from a) select * from b": ("recompute", "append"),
+    "with a(k) as (from {} where n > 0), b as (select city, count(k) c, avg(price) p from a group by 1) from b": ("add",)
+    * 2,
+    "select c + 1 as d, city from (select city, count(*) c from (from {}) group by city)": ("add", "add"),
+    "from (select city, count(*) c from {} group by city) where c > 1": ("recompute",) * 2,
+    "with a as (select id, unnest(tags) tag from {}) from a": ("recompute", "append"),
+    "with a as (select * replace (n + 1 as n) from {}) select n from a": ("full", "append"),
+    "select region from {} o, s.shops s where s.shop = o.shop": ("full", "recompute"),
+    "select id, a.region, b.region r from {} o join s.shops a using (shop) left join s.shops b on b.shop = n": (
+        "recompute",
+    )
+    * 2,
+    "with t as (select shop, max(n) hi, count(*) c from {} group by 1) from s.shops left join t using (shop)": (
+        "recompute",
+    )
+    * 2,
+    "select s.shop, id from s.shops s left join {} o on o.shop = s.shop and n > 1 where id is null or id > 3": (
+        "recompute",
+    )
+    * 2,
+    "with t as (select shop, sum(n) s from {} group by 1) select region, s from s.shops join t on s = shops.shop": (
+        "full",
+    )
+    * 2,
+    "with a as (from {}) select a.id, b.n from a join a b on b.id = a.n": ("full",) * 2,
+    "with recursive r as (select id from {} union select id + 1 from r where id < 15) from r": ("full",) * 2,
+    "select count(*) c from {} limit 5": ("full",) * 2,
 }
+
+
+# A join of totals, of which one is by a column of a further table.
+SHOP_TOTALS = """
+with orders as (select * from s.orders), log as (select * from log),
+counts as (select shop, count(id) as orders from orders group by shop),
+paid as (select orders.shop, sum(log.price) as paid from log left join orders on log.n = orders.id group by orders.shop)
+select shops.shop, region, orders, paid from s.shops left join counts using (shop) left join paid on paid.shop = shops.shop
+"""
 
 
 class Model:
@@ -83,6 +119,7 @@ class Model:
         self.key = key
         self.rows: dict[Any, Row] = {}
         self.log: list[tuple[Row, str]] = []
+        self.searches = 0
 
     def write(self, row: Row, deletes: bool = False) -> None:
         key = tuple(row[name] for name in self.key) or len(self.log)
@@ -108,6 +145,7 @@ class ModelInput:
         self.has_history = True
 
     def rows(self, filter: pc.Expression | None = None) -> str:
+        self._model.searches += 1
         rows = self._model.table().select(self.schema.names)
         return f"FROM {self._session.load(rows if filter is None else rows.filter(filter))}"
 
@@ -213,6 +251,35 @@ def change(rig: Rig, r: random.Random, nulls: float) -> None:
         rig.sources["s.shops"].write({"shop": r.randrange(4), "region": maybe(r.choice("NS"))}, r.random() < 0.2)
 
 
+def generate_select(r: random.Random, depth: int, tables: list[str], named: list[str]) -> str:
+    """Returns a query for the integers a, b and c. It adds queries to those of a WITH clause."""
+    if depth == 0 or len(tables) == 1:
+        table = tables.pop() if len(tables) > 1 or r.random() < 0.8 else "s.orders"
+        values = ["shop", "ascii(region) % 4", "shop // 2"] if table == "s.shops" else ["id", "shop", "n", "id % 4"]
+        return "select {} a, {} b, {} c from ".format(*r.sample(values, 3)) + table
+    parts = []
+    for _ in range(r.choice([1, 2, 2]) if len(tables) > 2 else 1):
+        named.append(generate_select(r, depth - 1, tables, named))
+        parts.append(f"q{len(named)}" if r.random() < 0.7 else f"({named[-1]})")
+    source, columns = f"{parts[0]} x", ["x.a", "x.b", "x.c"]
+    if parts[1:]:
+        source += f" {r.choice(['', 'left'])} join {parts[1]} y on x.{r.choice('aab')} = y.{r.choice('aab')}"
+        source += r.choice(["", "", " and x.c <= y.c", " and x.c = y.c"])
+        columns += ["y.a", "y.b", "y.c", "coalesce(y.a, 1)"]
+    a, b, c = r.choice([columns[0], r.choice(columns)]), r.choice(columns), r.choice(columns)
+    source += r.choice(["", "", "", f" where {c} is distinct from 1"])
+    return r.choice(
+        [
+            f"select {a} a, {b} b, {c} c from {source}",
+            f"select {a} a, {b} b, {c} c from {source}",
+            f"select distinct {a} a, {b} b, {c} c from {source}",
+            f"select {a} a, count({b}) b, max({c}) c from {source} group by 1",
+            f"select {a} a, {b} b, sum({c})::bigint c from {source} group by 1, 2",
+            f"select {a} a, {b} b, count({c}) over (partition by {a}) c from {source}",
+        ]
+    )
+
+
 class ViewPlanTest(unittest.TestCase):
     def test_every_finished_round_equals_the_query_although_others_are_cut_off(self) -> None:
         seed = int(os.environ.get("VIEW_SEED", "1"))
@@ -221,18 +288,149 @@ class ViewPlanTest(unittest.TestCase):
         for number, (text, table, kind) in enumerate(cases):
             if os.environ.get("NIGHTLY") or number % 9 == 0:
                 with self.subTest(query=text.format(table), seed=seed):
-                    r = random.Random(f"{seed} {number} {table}")
                     rig = Rig(text.format(table))
                     self.assertEqual(rig.plan["kind"], kind, rig.plan["reason"])
-                    for at in range(rounds):
-                        change(rig, r, nulls=0.2 if at else 0)
-                        if r.random() < 0.4:
-                            rig.run(cut=r)
-                            change(rig, r, nulls=0.2)
-                        rig.run()
-                        self.assertEqual(rig.shown(), rig.expected())
+                    self.follow(rig, random.Random(f"{seed} {number} {table}"), rounds)
+
+    def follow(self, rig: Rig, r: random.Random, rounds: int) -> None:
+        for at in range(rounds):
+            change(rig, r, nulls=0.2 if at else 0)
+            if r.random() < 0.4:
+                rig.run(cut=r)
+                change(rig, r, nulls=0.2)
+            rig.run()
+            self.assertEqual(rig.shown(), rig.expected())
+        verified = rig.verify()
+        self.assertEqual((verified["missing"], verified["extra"]), (0, 0), verified)
+
+    def test_generated_joins_of_subqueries_equal_their_queries(self) -> None:
+        first = int(os.environ.get("VIEW_SEED", "1")) * 1000
+        for seed in range(first, first + (60 if os.environ.get("NIGHTLY") else 2)):
+            r = random.Random(seed)
+            for _ in range(20):  # the plan full needs few tests
+                named: list[str] = []
+                last = generate_select(r, r.choice([1, 2, 3]), ["log", *r.sample(["log", "s.orders", "s.shops"], 3)], named)
+                rig = Rig(f"with {', '.join(f'q{at} as ({each})' for at, each in enumerate(named, 1))} {last}")
+                if rig.program.joins:
+                    break
+            with self.subTest(query=rig.query, seed=seed):
+                self.follow(rig, r, 5)
+
+    def test_a_join_of_totals_is_recomputed_and_its_plan_names_the_scans(self) -> None:
+        rig = Rig(SHOP_TOTALS)
+        self.assertEqual((rig.plan["kind"], rig.plan["key"], rig.plan["scans"]), ("recompute", ["shop"], True))
+        self.assertIn("Each round scans s.orders, because its primary key does not begin with shop.", rig.plan["notes"])
+        self.assertIn("Each round scans default.log, because a log has no index of n.", rig.plan["notes"])
+        self.follow(rig, random.Random(1), int(os.environ.get("VIEW_ROUNDS", "4")))
+
+    def test_a_joined_log_is_searched_only_when_the_other_table_has_changed(self) -> None:
+        for select, key in [("region", []), ("id, region", ["id"]), ("region, avg(n) a", [])]:
+            with self.subTest(select):
+                rig = Rig(f"select {select} from log join s.shops using (shop) {'group by 1' * ('avg' in select)}", key)
+                log, shops = rig.sources["default.log"], rig.sources["s.shops"]
+                self.assertFalse(rig.plan["scans"])
+                shops.write({"shop": 1, "region": "N"})
+                rig.run()
+                log.searches = rig.view.searches = 0
+                for at in range(4):
+                    for n in range(3):
+                        log.write(fact(id=3 * at + n, shop=1, n=n))
+                    rig.run()
+                self.assertEqual((rig.shown(), log.searches, rig.view.searches), (rig.expected(), 0, 0))
+                shops.write({"shop": 1, "region": "S"})
+                rig.run()
+                self.assertEqual(rig.shown(), rig.expected())
+                if key:
+                    log.write(fact(id=0, shop=1))
+                    self.assertRaisesRegex(InvalidError, "two rows", rig.run)
+
+    def test_a_name_of_a_with_clause_hides_a_table_where_sql_says_so(self) -> None:
+        for query, sources in {
+            "with log as (from s.orders) select id from log": ["s.orders"],
+            "with log as (from log) select id from log": ["default.log"],
+            "with a as (from log), log as (from s.orders) select id from a": ["default.log"],
+            "with log as (from s.orders) select id from main.log": ["default.log"],
+            "select id from (with log as (from s.orders) from log) union select id from log": ["s.orders", "default.log"],
+            "with a0 as (from log)"
+            + "".join(f", a{n + 1} as (select id from a{n} union select id from a{n})" for n in range(6))
+            + " from a6": ["default.log"],
+        }.items():
+            with self.subTest(query):
+                self.assertEqual(Rig(query).plan["sources"], sources)
+
+    def test_a_view_depends_only_on_the_columns_that_it_uses(self) -> None:
+        everything = " ".join(FACTS.names)
+        for query, columns in {
+            "with a as (select * from log), b as (select n as m from a) select * from b": "n",
+            "select n from (select * exclude (f) from log where city = 'a')": "city n f",
+            "select s.* from s.shops s join log l on l.n = s.shop": "n",
+            "select n from log l where exists (select * from s.orders where city = 'a' and id = l.shop)": "shop n",
+            "select city.upper() u from log": "city",
+            "select n from (select distinct * from log)": everything,
+            "select n from (from log order by all limit 1)": everything,
+            "select hash(a) h from (from log) a": everything,
+            "select n from (from log union from s.orders)": everything,
+            "select #5 n from log": everything,
+        }.items():
+            with self.subTest(query):
+                self.assertEqual(" ".join(Rig(query).plan["columns"]["default.log"]), columns)
+
+    def test_a_view_keeps_the_settings_before_its_query(self) -> None:
+        rig = Rig("set TimeZone = 'Asia/Tokyo'; set integer_division to true; select ts::date d, median(n / 2) m from log group by d")
+        for n in (1, 7):  # it is then February in Tokyo
+            rig.sources["default.log"].write(fact(ts=START, n=n))
+            rig.run()
+        self.assertEqual(list(rig.view.rows.values()), [{"d": dt.date(2026, 2, 1), "m": 1.5}])
+        self.assertEqual(rig.verify()["examples"], [])
+
+    def test_an_average_has_every_bit_of_the_querys(self) -> None:
+        database = duckdb.connect(config={"threads": 1})
+        values = "SELECT i % 200 AS g, (hash(i) % 9000)::INTEGER - 3000 AS n FROM range(8200) r(i)"
+        values += " UNION ALL SELECT -1, (i = 0)::INTEGER FROM range(2731) r(i)"
+        table = Table(pa.schema({"g": pa.int64(), "n": pa.int32()}), [])
+        price = "(n * 0.01)::decimal(12, 2)"
+        for select in [
+            f"avg({price}) a",
+            f"avg({price}) a, count(*) c",
+            f"avg({price}) a, avg(n) b, avg((n * 0.1)::decimal(4, 1)) c",
+            f"avg({price}) filter (n > 0) a, max(n) b",
+            "avg((n * 0.1)::decimal(4, 1)) a",
+            "avg(n) a",
+        ]:
+            with self.subTest(select):
+                session = Session(database.cursor())
+                query = f"select g, {select} from t group by g"
+                plan, _ = Planner(session, query, ["default.t"], lambda _: table).plan([], False)
+                totals = plan["program"]["totals"]
+                session.bind("default.t", f"FROM {session.keep(values)}")
+                session.cursor.execute(f"CREATE OR REPLACE TEMP VIEW {PARTS} AS {totals['added']}")
+                wanted = sorted(session.fetch(query))
+                self.assertEqual([row[: len(wanted[0])] for row in sorted(session.fetch(totals["merge"]))], wanted)
+
+    def test_a_mean_price_has_the_querys_cents_also_with_a_plan_of_release_0_6_0(self) -> None:
+        for is_old in (False, True):
+            rig = Rig("select city, avg(price)::decimal(10, 2) as mean from log group by city")
+            if is_old:
+                assert rig.program.totals
+                rig.program.totals.merge = rig.program.totals.merge.replace(
+                    '"tidemark:t0:avg"', '(CAST("tidemark:t0" AS DOUBLE) / "tidemark:t1")', 1
+                )
+            for price in [*["50.00"] * 9, "73.65"]:
+                rig.sources["default.log"].write(fact(city="a", price=Decimal(price)))
+            rig.run()
+            self.assertEqual(rig.shown(), rig.expected())
+
+    def test_verify_allows_for_rounding_in_sums_that_cancel_and_for_no_more(self) -> None:
+        for balance in ["sum(f)", "avg(f)", "sum(f) filter (f > 0) - sum(-f) filter (f < 0)"]:
+            with self.subTest(balance):
+                rig = Rig(f"select city, {balance} as balance, sum(n) as n from log group by city")
+                for f in (0.1, 0.2, -0.3):
+                    rig.sources["default.log"].write(fact(city="a", f=f, n=1))
+                rig.run()
+                for stored, wrong in [(0.0, 0), (-3e-17, 0), (1e-12, 1)]:
+                    rig.view.write(rig.view.rows["a",] | {"balance": stored})
                     verified = rig.verify()
-                    self.assertEqual((verified["missing"], verified["extra"]), (0, 0), verified)
+                    self.assertEqual((verified["missing"], verified["extra"]), (wrong, wrong))
 
     def test_the_key_follows_from_the_query(self) -> None:
         for query, key, scans in [
@@ -281,6 +479,8 @@ class ViewPlanTest(unittest.TestCase):
             "select id, current_date d from log": "current_date",
             "select id, current_localtimestamp() t from log": "current_localtimestamp",
             "select id, age(ts) a from log": "age",
+            "select id, current_user u from log": "current_user",
+            "set default_collation = 'nocase'; from log": "only SET",
             "select id, random() r from log": "random",
             "select id from log using sample 3": "sample",
             "select id from log limit 3": "ORDER BY",

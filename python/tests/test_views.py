@@ -355,6 +355,18 @@ class ViewTest(ServerTest):
         with self.assertRaises(subprocess.CalledProcessError):
             self.run_command("view describe @.v 2>/dev/null")
 
+    def test_a_view_keeps_the_time_zone_of_its_session_and_refuses_what_it_cannot_keep(self) -> None:
+        self.orders()
+        self.write((1, "Bergen", 5))
+        create = 'create materialized view @.v as with o as (from @.orders) select hour("at") as h, upper(city) as c from o'
+        for before, reason in [("set default_collation = nocase", "collation"), ("create macro upper(x) as x", "upper")]:
+            with tidemark.connect() as db, self.assertRaisesRegex(tidemark.InvalidError, reason):
+                db.sql(self.named(f"{before}; {create}"))
+        statement = self.named(create.replace('"', '\\"'))
+        shell(f'psql -Xq -v ON_ERROR_STOP=1 -c "set time zone \'Asia/Tokyo\'; set search_path = {self.name}" -c "{statement}"')
+        self.write((2, "Oslo", 1))
+        self.assertEqual(self.rows("@.v", "h", "c"), [(17, "BERGEN"), (17, "OSLO")])
+
     def test_psql_creates_reads_and_drops_a_view(self) -> None:
         self.orders()
         self.write((1, "Bergen", 5))

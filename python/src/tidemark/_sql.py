@@ -25,6 +25,7 @@ from ._sqlresult import Rows
 from ._sqlscan import register_handle, select_counted, select_plan, select_rows
 from ._sqltarget import CREATE, CREATE_VIEW, VIEW_COMMANDS, resolve, target_of
 from ._sqltypes import is_duckdb_1
+from ._sqlview import standalone_query
 from ._sqlwrite import Write
 from ._statement import Statement, split
 from ._table import Table
@@ -103,8 +104,8 @@ class Engine:
             cursor.extract_statements(in_duckdb_terms(statement, tables).text)  # which raises errors of syntax
         search_path = cursor.sql("SELECT current_schemas(false)").fetchall()[0][0]
         name, exists = resolve(target, list(map(_full, tables)), search_path)
-        if target.command == CREATE_VIEW and any(_is_unqualified(target.rest, each) for each in search_path):
-            raise InvalidError("a view does not keep the search path; write its tables as database.table")
+        if target.command == CREATE_VIEW:
+            target.rest = standalone_query(target.rest, cursor, search_path, {*definitions, *map(str.lower, frames)})
         if target.command != CREATE and not is_view and not exists:
             return None
         if self._has_begun:
@@ -270,11 +271,6 @@ class Engine:
             self._root = sys.modules["duckdb"].connect(config=config)
             self._lakes.register(self._root)
         return self._root.cursor()
-
-
-def _is_unqualified(query: str, database: str) -> bool:
-    """Reports whether a query may mean a table of a database other than the default one, without naming that."""
-    return database not in ("main", "default") and any(not schema for schema, _ in Statement(query).names())
 
 
 def _capture_offsets(sources: list[Source]) -> dict[str, Any]:

@@ -4,19 +4,9 @@ from dataclasses import dataclass
 
 from ..._pushdown import quote_name
 from ..._syntax import Node, arguments, walk
-from .check import function_of
-from .shape import (
-    Select,
-    Shape,
-    UnsupportedError,
-    is_aggregate,
-    is_unnest,
-    query_of,
-    reference_to,
-    rewritten,
-    sql_of,
-    sql_of_query,
-)
+from .average import Average
+from .check import function_of, is_aggregate, is_unnest
+from .shape import Relation, Select, Shape, UnsupportedError, query_of, reference_to, rewritten, sql_of, sql_of_query
 from .sql import PARTS, Session, unused_name
 
 # These cannot take a row back, so they suit only a log.
@@ -43,19 +33,20 @@ class _Total:
     column: str = ""  # of the view
 
 
-def plan_totals(session: Session, shape: Shape, names: list[str]) -> Totals:
+def plan_totals(session: Session, shape: Shape, result: Relation, names: list[str]) -> Totals:
     """names are those of the result. Raises UnsupportedError unless the query consists of such totals."""
-    select = shape.selects[-1]
-    node = select.node
-    if select.groups is None or len(shape.selects) > 1 or shape.lookups:
+    select = result.select
+    main = shape.reads[0]
+    if select is None or select.groups is None:
         raise UnsupportedError("")
-    if node["having"] or node["qualify"] or len(shape.divisions) > 1 or any(map(is_unnest, walk(select.items))):
-        raise UnsupportedError("it has HAVING, DISTINCT, a window or unnest")
+    node = select.node
+    if node["having"] or node["qualify"] or len(main.divisions) > 1 or any(map(is_unnest, walk(select.items))):
+        raise UnsupportedError("it has HAVING, DISTINCT, a window, unnest or a second GROUP BY")
     found = [select.position(group) for group in select.groups]
     if None in found:
         raise UnsupportedError("it groups by something that it does not select")
     planner = _Planner(
-        select, [at for at in dict.fromkeys(found) if at is not None], bool(shape.tables[shape.main].key)
+        select, [at for at in dict.fromkeys(found) if at is not None], bool(shape.tables[main.table].key)
     )
     return planner.plan(session, names)
 
@@ -67,6 +58,8 @@ class _Planner:
         self._groups = {select.source.identity(select.items[at]): f"tidemark:g{at}" for at in positions}
         self._can_shrink = can_shrink
         self._totals: dict[str, _Total] = {}  # by their SQL
+        self._averages: dict[str, tuple[str, _Total, _Total]] = {}  # the call, its sum and its count, by name
+        self._functions: dict[str, str] = {}  # of the query's aggregates, by their SQL
 
     def _total(self, function: str, call: str) -> _Total:
         total = self._totals.setdefault(function + call, _Total(function, f"tidemark:t{len(self._totals)}"))
@@ -88,11 +81,13 @@ class _Planner:
         call = f"({''.join(map(sql_of, arguments(node))) or '*'})"
         if node["filter"]:
             call += f" FILTER (WHERE {sql_of(node['filter'])})"
+        self._functions[function + call] = "max" if function in _ONLY_GROWING else function
         if function != "avg":
             return reference_to(self._total(function, call).name)
-        total, count = (quote_name(self._total(each, call).name) for each in ("sum", "count"))
-        average: Node = query_of(f"SELECT {total}::DOUBLE / {count}")["select_list"][0]
-        return average
+        total, count = (self._total(each, call) for each in ("sum", "count"))
+        name = f"{total.name}:avg"
+        self._averages[name] = (call, total, count)
+        return reference_to(name)
 
     def plan(self, session: Session, names: list[str]) -> Totals:
         items = [rewritten(item, self._from_totals) for item in self._select.items]
@@ -100,7 +95,7 @@ class _Planner:
         rows = self._total("count", "(*)") if is_counted or not self._totals else None
         groups = list(map(quote_name, self._groups.values()))
         totals = list(self._totals.values())
-        added = self._added()
+        added = self._grouped([f"{text} AS {quote_name(total.name)}" for text, total in self._totals.items()])
         types = dict(
             zip([*self._groups.values(), *(total.name for total in totals)], session.types(added), strict=True)
         )
@@ -119,6 +114,12 @@ class _Planner:
         outputs += [f"{quote_name(total.name)} AS {quote_name(total.column)}" for total in hidden]
         if rows and is_counted:
             merge = f"FROM ({merge}) WHERE {quote_name(rows.name)} <> 0"
+        for name, (call, total, count) in self._averages.items():
+            kind = session.types(self._grouped([f"any_value{call}"]))[-1]
+            others = [function for text, function in self._functions.items() if text != f"avg{call}"]
+            average = Average(kind, ") FILTER (WHERE " in call, bool(groups), others)
+            mean = average.sql(session, quote_name(total.name), quote_name(count.name))
+            merge = f"SELECT *, {mean} AS {quote_name(name)} FROM ({merge})"
         return Totals(
             added=added,
             removed=", ".join([*groups, *(f"-{quote_name(total.name)}" for total in totals)]),
@@ -127,10 +128,11 @@ class _Planner:
             merge=f"SELECT {', '.join(outputs)} FROM ({merge})",
         )
 
-    def _added(self) -> str:
+    def _grouped(self, aggregates: list[str]) -> str:
+        """Returns a query for the groups of the main table's rows."""
         select = self._select
         columns = [f'{sql_of(select.items[at])} AS "tidemark:g{at}"' for at in self._positions]
-        columns += [f"{text} AS {quote_name(total.name)}" for text, total in self._totals.items()]
+        columns += aggregates
         rows = {
             **query_of("SELECT 1"),
             "from_table": select.node["from_table"],

@@ -1,16 +1,19 @@
 """Refuses the queries whose result depends on more than the rows of their tables, since no view could equal them."""
 
+from collections.abc import Iterator
 from dataclasses import dataclass
 from functools import cache
 from itertools import pairwise
+from typing import Any
 
 from ..._errors import InvalidError
 from ..._syntax import Node, _parser, _parser_lock, arguments, tokenize, walk
 
-# DuckDB's catalog does not tell these from the functions that depend only on the time zone, which is always UTC here.
-_UNSTABLE = {"now", "today", "in_search_path", "getvariable", "getenv", "version"}
+# DuckDB's catalog does not tell these from the functions that depend only on the time zone, which a view keeps.
+_UNSTABLE = {"now", "today", "in_search_path", "getvariable", "getenv", "version", "session_user", "user"}
 _UNSTABLE_PREFIXES = ("current_", "get_current_", "transaction_", "txid_")
 _CLOCK_COLUMNS = {"current_date", "current_time", "current_timestamp", "localtime", "localtimestamp"}
+_SESSION_COLUMNS = {"current_catalog", "current_role", "current_schema", "current_user", "session_user", "user"}
 _APPROXIMATE = {"approx_quantile", "approx_top_k", "reservoir_quantile"}
 _ORDERED = {"first", "last", "any_value", "arbitrary", "list", "array_agg", "string_agg", "group_concat", "listagg"}
 _POSITIONAL = {"row_number", "ntile", "lag", "lead", "first_value", "last_value", "nth_value"}
@@ -65,10 +68,34 @@ def function_of(node: Node) -> str:
     return str(node["function_name"]).lower() if node.get("class") == "FUNCTION" else ""
 
 
-def check_deterministic(query: Node, columns: set[str]) -> list[str]:
+def is_aggregate(node: Node) -> bool:
+    return function_of(node) in functions().aggregates
+
+
+def is_unnest(node: Node) -> bool:
+    return function_of(node) in functions().unnesting
+
+
+def walk_own(tree: Any) -> Iterator[Node]:
+    """Yields the objects of a tree, but none inside of a query that is part of it."""
+    pending = [tree]
+    while pending:
+        value = pending.pop()
+        if isinstance(value, dict):
+            yield value
+            pending += reversed(value.values()) if value is tree or "cte_map" not in value else ()
+        elif isinstance(value, list):
+            pending += reversed(value)
+
+
+def check_deterministic(trees: list[Node], columns: set[str]) -> list[str]:
     """Returns notes on what cannot be checked. columns has the names of the tables' columns, in lower case."""
     has_ties = False
-    for node in walk(query):
+    nodes = list(walk(trees))
+    aliases = {name.lower() for node in nodes for name in [node.get("alias", ""), *node.get("column_name_alias", ())]}
+    # DuckDB 1 parses list(x ORDER BY x) as such a pair.
+    sorted_lists = {id(arguments(node)[0]) for node in nodes if function_of(node) == "list_sort" and arguments(node)}
+    for node in nodes:
         if node.get("sample"):
             raise InvalidError("a view cannot take a sample, which differs each time; filter by hash(key) % n instead")
         if node.get("class") == "PARAMETER":
@@ -82,10 +109,12 @@ def check_deterministic(query: Node, columns: set[str]) -> list[str]:
         if node.get("ref_type") == "POSITIONAL":
             raise InvalidError("the rows of a table have no order, so a view cannot use POSITIONAL JOIN")
         if node.get("class") == "COLUMN_REF" and (name := ".".join(node["column_names"]).lower()) not in columns:
-            _check_stable(name, name in _CLOCK_COLUMNS)
-        if node.get("class") in ("FUNCTION", "WINDOW"):
+            _check_stable(name, name in _CLOCK_COLUMNS or (name in _SESSION_COLUMNS and name not in aliases))
+        if node.get("class") in ("FUNCTION", "WINDOW") and not (
+            function_of(node) == "list" and id(node) in sorted_lists
+        ):
             has_ties |= _check_call(node)
-        if node.get("modifiers"):
+        if node.get("modifiers") and not _has_one_row(node):
             has_ties |= _check_modifiers(node["modifiers"])
     return [_TIES_NOTE] if has_ties else []
 
@@ -112,6 +141,18 @@ def _check_call(node: Node) -> bool:
             raise InvalidError(f"the rows of a table have no order, so {name} needs an ORDER BY in a view")
         return True
     return name in _TIED
+
+
+def _has_one_row(node: Node) -> bool:
+    """Reports whether a query or an item of FROM certainly has no second row, so that its order does not matter."""
+    if node["type"] == "SUBQUERY":
+        return _has_one_row(node["subquery"]["node"])
+    if node["type"] == "JOIN":
+        return node["join_type"] == "INNER" and _has_one_row(node["left"]) and _has_one_row(node["right"])
+    if node["type"] != "SELECT_NODE" or node["group_sets"] or node["aggregate_handling"] == "FORCE_AGGREGATES":
+        return False
+    items = list(walk_own(node["select_list"]))
+    return not any(map(is_unnest, items)) and (any(map(is_aggregate, items)) or _has_one_row(node["from_table"]))
 
 
 def _check_modifiers(modifiers: list[Node]) -> bool:

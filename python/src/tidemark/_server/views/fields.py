@@ -29,7 +29,9 @@ def path_of(parent: str, kind: pa.DataType, child: pa.Field) -> str:
     return f"{parent}.{quote_name(child.name) if pa.types.is_struct(kind) else ''}"
 
 
-def whole_structs(session: Session, text: str, tree: Node, sources: dict[str, pa.Schema]) -> dict[str, list[str]]:
+def whole_structs(
+    session: Session, text: str, trees: list[Node], sources: dict[str, pa.Schema]
+) -> dict[str, list[str]]:
     """Returns the paths of those of each source. It binds the sources to other rows, unless they have no struct."""
     markers: dict[str, tuple[str, str]] = {}
 
@@ -56,15 +58,15 @@ def whole_structs(session: Session, text: str, tree: Node, sources: dict[str, pa
     for name, schema in schemas.items():
         session.bind(name, f"FROM {session.load(schema.empty_table())}")
     found: dict[str, list[str]] = {}
-    for marker in sorted(_consumed(session, text, tree, set(markers))):
+    for marker in sorted(_consumed(session, text, trees, set(markers))):
         source, path = markers[marker]
         found.setdefault(source, []).append(path)
     return found
 
 
-def _consumed(session: Session, text: str, tree: Node, markers: set[str]) -> set[str]:
+def _consumed(session: Session, text: str, trees: list[Node], markers: set[str]) -> set[str]:
     """Returns all markers if it cannot tell."""
-    if any(function_of(node) in _TYPE_FUNCTIONS for node in walk(tree)):
+    if any(function_of(node) in _TYPE_FUNCTIONS for node in walk(trees)):
         return markers
     try:
         [(serialized,)] = session.cursor.execute("SELECT json_serialize_plan(?)", [text]).fetchall()

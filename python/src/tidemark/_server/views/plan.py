@@ -1,8 +1,9 @@
 """Chooses how a view's rounds work, and its key."""
 
 import sys
-from collections.abc import Callable
-from dataclasses import asdict, dataclass, field
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from dataclasses import asdict, dataclass, field, replace
 from difflib import get_close_matches
 
 import pyarrow as pa
@@ -11,20 +12,24 @@ from ..._connection import Document
 from ..._constants import check_constants
 from ..._errors import InvalidError, NotFoundError
 from ..._pushdown import quote_name
-from ..._sqlnames import in_duckdb_terms
+from ..._sqlnames import INTERNAL, in_duckdb_terms
+from ..._sqlview import KEPT_SETTINGS, with_quoted_at
 from ..._statement import Statement, split
-from ..._syntax import Node, arguments, parse, text_of, walk
+from ..._syntax import Node, arguments, parse, text_of, tokenize, walk
+from ..._withclause import inlined
 from .add import Totals, plan_totals
 from .check import check_deterministic, function_of
+from .columns import used_columns
 from .fields import path_of, whole_structs
-from .shape import Column, Relation, Shape, Table, UnsupportedError, meaning, sql_of
-from .sql import PARTS, Session, listed, unused_name
+from .joins import Join, plan_joins, scans_of_joins, why_scanned
+from .shape import Column, Relation, Shape, Table, UnsupportedError, sql_of
+from .sql import INTEGERS, PARTS, Session, listed, unused_name
 
 ADD, APPEND, RECOMPUTE, FULL = "add", "append", "recompute", "full"
 
-_INTEGERS = {sign + size for sign in ("", "U") for size in ("TINYINT", "SMALLINT", "INTEGER", "BIGINT", "HUGEINT")}
 _TEXTS = ("VARCHAR", "JSON", "UUID")
 _FLOATS = ("FLOAT", "DOUBLE")
+_NEWER_FIELDS = ("joins", "only_adds", "settings")
 _UNITS = {"second", "minute", "hour", "day", "week", "month", "quarter", "year"}
 
 
@@ -54,15 +59,34 @@ class Program:
     key: list[str] = field(default_factory=list)
     derived: dict[str, str] = field(default_factory=dict)  # the SQL of the key's columns that are not in the result
     scope: list[Scope] = field(default_factory=list)
-    lookups: dict[str, list[str]] = field(default_factory=dict)  # SQL over the main table for each joined table's key
     totals: Totals | None = None
+    joins: list[Join] = field(default_factory=list)
+    # While no joined table changes, the new rows of the main one, a log, only add rows or totals to the view.
+    only_adds: bool = False
+    settings: dict[str, str] = field(default_factory=dict)
 
     @staticmethod
     def of(document: Document) -> "Program":
-        program = Program(**document)
+        program = Program(**{name: value for name, value in document.items() if name != "lookups"})
         program.scope = [Scope(**each) for each in document["scope"]]
         program.totals = Totals(**document["totals"]) if document["totals"] else None
+        program.joins = [Join(**each) for each in document.get("joins", ())]
+        for name, values in document.get("lookups", {}).items():
+            key = [quote_name(token.text) for token in tokenize(program.layouts[name]["key"]) if token.is_name]
+            program.joins.append(Join(name, key, 0, values))
         return program
+
+    def document(self) -> Document:
+        """Release 0.6.0 refuses fields that it does not know, so they are left out unless they are needed."""
+        document = asdict(self)
+        lookups = {
+            join.source: join.parent_values
+            for join in self.joins
+            if join.parent == 0 and ", ".join(join.values) == self.layouts[join.source]["key"]
+        }
+        if len(lookups) == len(self.joins):
+            document |= {"lookups": lookups, "joins": []}
+        return {name: value for name, value in document.items() if value or name not in _NEWER_FIELDS}
 
     def with_key(self, query: str) -> str:
         """Adds the derived columns to those of a query."""
@@ -92,16 +116,15 @@ class Planner:
         self._session = session
         self._names = names
         statements = split(text)
-        if len(statements) != 1:
+        if not statements:
             raise InvalidError("a view has one query")
-        statement = in_duckdb_terms(_with_quoted_at(statements[0]), names)
-        self._query = _tree_of(statement)
-        nodes = list(walk(self._query))
-        self._own_names = {
-            entry["key"].lower() for node in nodes if "cte_map" in node for entry in node["cte_map"]["map"]
-        }
-        found = [self._name_of(node) for node in nodes if node.get("type") == "BASE_TABLE"]
-        self._tables = {name: describe(name) for name in found if name}
+        settings = dict(map(_setting_of, statements[:-1]))
+        session.configure(settings)
+        statement = in_duckdb_terms(with_quoted_at(statements[-1]), names)
+        trees = inlined(_tree_of(statement))
+        self._query = trees[0]
+        found = [self._name_of(node) for node in walk(trees) if node.get("type") == "BASE_TABLE"]
+        self._tables = {name: describe(name) for name in dict.fromkeys(found)}
         if not self._tables:
             raise InvalidError("a view reads at least one table")
         if len({name.lower().removeprefix("default.").removeprefix("main.") for name in self._tables}) < len(
@@ -109,21 +132,32 @@ class Planner:
         ):
             raise InvalidError(f"DuckDB cannot tell the tables {', '.join(self._tables)} apart")
         schemas = [table.schema for table in self._tables.values()]
-        self._notes = check_deterministic(self._query, {name.lower() for schema in schemas for name in schema.names})
+        self._notes = check_deterministic(trees, {name.lower() for schema in schemas for name in schema.names})
         check_constants(statement, schemas, None)
-        columns = {name: _read_columns(table, nodes) for name, table in self._tables.items()}
-        read = {name: pa.schema(map(table.schema.field, columns[name])) for name, table in self._tables.items()}
-        whole = whole_structs(session, statement.text, self._query, read)
-        for name, schema in read.items():
-            session.bind(name, f"FROM {session.load(schema.empty_table())}")
-        result = session.cursor.sql(statement.text).columns
+        columns = {name: list(table.schema.names) for name, table in self._tables.items()}
+        result, types = self._result(statement.text, columns)
         if len(set(map(str.lower, result))) < len(result):
             raise InvalidError(f"the columns ({', '.join(result)}) need different names; give them others with AS")
+        if len(trees) == 1:
+            used = used_columns(self._query, self._tables, self._name_of)
+            with suppress(sys.modules["duckdb"].BinderException):  # it names a column in a way that is not known here
+                columns = used if self._result(statement.text, used) == (result, types) else columns
+        read = self._schemas(columns)
+        whole = whole_structs(session, statement.text, trees, read)
+        self._result(statement.text, columns)
         layouts = {name: layout_of(read[name], table.key, table.has_history) for name, table in self._tables.items()}
-        types = session.types(statement.text)
-        self._program = Program(FULL, statement.text, list(result), types, columns, layouts, whole)
+        self._program = Program(FULL, statement.text, result, types, columns, layouts, whole, settings=settings)
 
-    def _name_of(self, node: Node) -> str | None:
+    def _schemas(self, columns: dict[str, list[str]]) -> dict[str, pa.Schema]:
+        return {name: pa.schema(map(table.schema.field, columns[name])) for name, table in self._tables.items()}
+
+    def _result(self, query: str, columns: dict[str, list[str]]) -> tuple[list[str], list[str]]:
+        """Binds the sources to empty tables with some columns, and returns the names and types of the query."""
+        for name, schema in self._schemas(columns).items():
+            self._session.bind(name, f"FROM {self._session.load(schema.empty_table())}")
+        return list(self._session.cursor.sql(query).columns), self._session.types(query)
+
+    def _name_of(self, node: Node) -> str:
         database, table = node["schema_name"], node["table_name"]
         if database.lower() == "kafka":
             raise InvalidError(
@@ -131,10 +165,6 @@ class Planner:
             )
         wanted = [f"{database or 'default'}.{table}", *([f"default.{table}"] if database.lower() == "main" else [])]
         similar = [name for name in self._names if name.lower() in map(str.lower, wanted)]
-        if not database and table.lower() in self._own_names:
-            if similar:
-                raise InvalidError(f"{table} is both a table and a query of a WITH clause; give that another name")
-            return None
         exact = [name for name in wanted if name in similar] or similar
         if not exact:
             close = get_close_matches(wanted[0], self._names, n=1)
@@ -149,7 +179,7 @@ class Planner:
         shape = Shape(self._tables, self._name_of)
         result = shape.query(self._query)
         is_known = len(result.columns) == len(program.names) and all(
-            column.name.lower() in ("", name.lower())
+            column.name.lower() == name.lower() or column.name.startswith(INTERNAL)
             for column, name in zip(result.columns, program.names, strict=True)
         )
         if not is_known:
@@ -159,9 +189,9 @@ class Planner:
         unique = None if result.key is None else [column.name for column in result.key]
         chosen = [self._column(name) for name in primary_key]
         is_own_key = bool(chosen) and set(chosen) != set(unique or ())
-        program.main = shape.main
+        program.main = shape.reads[0].table if shape.reads else ""
         reason = self._choose(shape, result, chosen if is_own_key else [])
-        if program.kind == ADD and self._tables[shape.main].expires:  # a rebuild at the first null would lose totals
+        if program.kind == ADD and self._tables[program.main].expires:  # a rebuild at the first null would lose totals
             null_keys = True
         rows = program.totals.merge if program.totals else program.query
         columns = list(self._session.cursor.sql(rows).columns)
@@ -170,9 +200,10 @@ class Planner:
         if own := schema.names[len(program.names) :]:
             self._notes.append(f"The view has further columns for its key and its rounds: {', '.join(own)}.")
         self._note_retention()
-        document = {"kind": program.kind, "reason": reason, "scans": self._scans(), "sources": list(self._tables)}
+        scans = self._note_scans()
+        document = {"kind": program.kind, "reason": reason, "scans": scans, "sources": list(self._tables)}
         document |= {"key": program.key, "bucket_key": bucket_key, "notes": self._notes, "columns": program.columns}
-        return document | {"program": asdict(program)}, schema
+        return document | {"program": program.document()}, schema
 
     def _column(self, name: str) -> str:
         for column in self._program.names:
@@ -187,34 +218,42 @@ class Planner:
         program = self._program
         if shape.obstacle:
             return shape.obstacle
-        if not self._tables[shape.main].key and not shape.divisions and not shape.lookups and not own_key:
+        try:
+            joins = plan_joins(self._session, shape)
+        except UnsupportedError as error:
+            return str(error)
+        is_log = not self._tables[program.main].key
+        is_row_by_row = is_log and not shape.reads[0].divisions
+        if is_row_by_row and not joins and not own_key:
             program.kind = APPEND
             return "each row of the result comes from one row of a log"
         no_totals = ""
-        if result.columns and not own_key:
+        if result.columns and not own_key and (is_log or not joins):
             try:
                 program.totals = self._totals(shape, result)
-                program.kind = ADD
-                return "its totals can be adjusted by the changed rows"
             except UnsupportedError as error:
                 no_totals = f"{error}, and " if str(error) else ""
+        if program.totals and not joins:
+            program.kind = ADD
+            return "its totals can be adjusted by the changed rows"
+        program.only_adds = bool(joins) and (is_row_by_row or program.totals is not None)
         try:
-            scope = [self._scope(column) for column in _scope_columns(shape, result, own_key)]
-            program.lookups = {name: self._lookup(name, origins) for name, origins in shape.lookups.items()}
+            program.scope = [self._scope(column) for column in _scope_columns(shape, result, own_key)]
         except UnsupportedError as error:
-            return f"{no_totals}{error}"
-        program.scope = scope
+            if not program.only_adds:
+                return f"{no_totals}{error}"
         program.kind = RECOMPUTE
-        if shape.lookups:
-            self._notes.append(
-                f"A round in which {' or '.join(shape.lookups)} has changed searches all of {shape.main}."
-            )
-        return f"{no_totals}a change affects only the rows with the same {' and '.join(each.column for each in scope)}"
+        program.joins = joins
+        if program.only_adds:
+            added = "totals" if program.totals else "rows"
+            return f"new rows of {program.main} only add to its {added}, and a change of a joined table corrects them"
+        scope = " and ".join(each.column for each in program.scope)
+        return f"{no_totals}a change affects only the rows with the same {scope}"
 
     def _totals(self, shape: Shape, result: Relation) -> Totals:
         program = self._program
         try:
-            totals = plan_totals(self._session, shape, program.names)
+            totals = plan_totals(self._session, shape, result, program.names)
             self._session.cursor.execute(f"CREATE TEMP VIEW {PARTS} AS {totals.added}")
             types = self._session.types(totals.merge)
         except sys.modules["duckdb"].BinderException:
@@ -229,22 +268,12 @@ class Planner:
 
     def _scope(self, column: Column) -> Scope:
         assert column.origin is not None
-        scope = Scope(column.name, sql_of(column.origin), equal=_whole_column(column.origin))
-        bucketed = _whole_column(_bucketed(column.origin))
+        origin = column.origin.expression
+        scope = Scope(column.name, sql_of(origin), equal=_whole_column(origin))
+        bucketed = _whole_column(_bucketed(origin))
         if bucketed and pa.types.is_timestamp(self._tables[self._program.main].schema.field(bucketed).type):
             scope.not_before = bucketed
         return scope
-
-    def _lookup(self, name: str, origins: list[Node]) -> list[str]:
-        texts = list(map(sql_of, origins))
-        table = self._tables[name]
-        given = self._session.types(f"SELECT {', '.join(texts)} FROM {_qualified(self._program.main)}")
-        for kind, other in zip(
-            given, self._session.types(f"SELECT {listed(table.key)} FROM {_qualified(name)}"), strict=True
-        ):
-            if kind != other and not {kind, other} <= _INTEGERS:
-                raise UnsupportedError(f"its join compares {kind} with the {other} in the key of {name}")
-        return texts
 
     def _set_key(self, unique: list[str] | None, null_keys: bool, taken: list[str]) -> list[str]:
         """Returns the bucket key. unique is None if no columns are known to tell the rows apart."""
@@ -268,12 +297,21 @@ class Planner:
         program.key = list(program.derived) or program.unique
         return program.key[: len(program.unique) or 1]
 
-    def _scans(self) -> bool:
+    def _note_scans(self) -> bool:
+        """Reports whether each round scans a source."""
         program = self._program
         if program.kind != RECOMPUTE:
             return program.kind == FULL
-        key = self._tables[program.main].key
-        return not any(each.equal == key[0] if key else each.not_before for each in program.scope)
+        main = self._tables[program.main]
+        always, sometimes = scans_of_joins(self._tables, program.main, program.joins)
+        if not program.scope:
+            joined = " or ".join(dict.fromkeys(join.source for join in program.joins))
+            sometimes = [f"A round in which {joined} has changed scans all sources, because any row may then change."]
+        elif not program.only_adds and (main.key or not any(each.not_before for each in program.scope)):
+            reason = why_scanned(main, [each.origin for each in program.scope])
+            always += [f"Each round scans {program.main}, because {reason}."] if reason else []
+        self._notes += dict.fromkeys([*always, *sometimes])
+        return bool(always)
 
     def _note_retention(self) -> None:
         for name, table in self._tables.items():
@@ -283,11 +321,34 @@ class Planner:
                 self._notes.append(f"When rows of {name} expire, the view is computed again without them.")
 
 
-def _with_quoted_at(statement: Statement) -> Statement:
-    """The usual name of an event's time is a reserved word of DuckDB."""
-    keyword = statement.keyword
-    found = [at for at in range(len(statement.tokens)) if keyword(at) == "at" and keyword(at + 1) not in ("time", "(")]
-    return statement.replaced({at: quote_name(statement.tokens[at].text) for at in found})
+def with_current_averages(session: Session, program: Program, tables: Mapping[str, Table]) -> Program:
+    """Release 0.6.0 divided a float copy of each sum, which rounds twice. Its totals suit the present division too."""
+    totals = program.totals
+    if totals is None or f'AS DOUBLE) / "{INTERNAL}t' not in totals.merge:
+        return program
+    known = (program.query, totals.merge, totals.stored)
+    if known not in _merges:
+        with session.cursor.cursor() as cursor:
+            own = Session(cursor)
+            own.configure(program.settings)
+            plan, _ = Planner(own, program.query, list(tables), tables.__getitem__).plan([], False)
+        current = Program.of(plan["program"]).totals
+        _merges[known] = current.merge if current and current.stored == totals.stored else totals.merge
+    return replace(program, totals=replace(totals, merge=_merges[known]))
+
+
+_merges: dict[tuple[str, str, str], str] = {}  # planning takes longer than a round
+
+
+def _setting_of(statement: Statement) -> tuple[str, str]:
+    """Returns the name and the value that a statement before the query sets."""
+    if statement.keyword(0) != "set":
+        raise InvalidError("a view has one query")
+    names = {name.lower(): name for name in KEPT_SETTINGS}
+    match statement.words:
+        case [_, name, "=" | "to", _] if name in names:
+            return names[name], statement.tokens[-1].text.strip("'")
+    raise InvalidError(f"before its query, a view can have only SET name = 'value' for {', '.join(KEPT_SETTINGS)}")
 
 
 def _tree_of(statement: Statement) -> Node:
@@ -302,37 +363,17 @@ def _tree_of(statement: Statement) -> Node:
     return node
 
 
-def _qualified(name: str) -> str:
-    return "memory." + ".".join(map(quote_name, name.split(".", 1)))
-
-
-def _read_columns(table: Table, nodes: list[Node]) -> list[str]:
-    """Returns the columns that a query may read of a table, and its key. A star stands for those that it has now."""
-    words = {name.lower() for node in nodes for name in [*node.get("column_names", ()), *node.get("using_columns", ())]}
-    tables = [node for node in nodes if node.get("type") == "BASE_TABLE"]
-    references = {node["column_names"][-1].lower() for node in nodes if node.get("class") == "COLUMN_REF"}
-    whole_rows = references & {(node["alias"] or node["table_name"]).lower() for node in tables}
-    if (
-        whole_rows - set(map(str.lower, table.schema.names))
-        or any(node["column_name_alias"] for node in tables)
-        or any(node.get("class") in ("STAR", "POSITIONAL_REFERENCE") for node in nodes)
-        or any(node.get("ref_type") == "NATURAL" or node.get("type") == "PIVOT" for node in nodes)
-    ):
-        return list(table.schema.names)
-    return [name for name in table.schema.names if name.lower() in words or name in table.key] or table.schema.names[:1]
-
-
 def _scope_columns(shape: Shape, result: Relation, own_key: list[str]) -> list[Column]:
     """A key of the user's choice must contain the scope, or a round could not see that two rows have the same."""
-    origins = [(column, meaning(column.origin)) for column in result.columns if column.origin]
-    scope = [column for column, origin in origins if all(origin in division for division in shape.divisions)]
+    main = shape.reads[0]
+    scope = [each for each in result.columns if each.origin and each.origin.read is main and each.origin.divides()]
     in_key = [column for column in scope if column.name in own_key] if own_key else []
     if not own_key and result.key and all(column in scope for column in result.key):
         in_key = result.key
     if own_key and scope and not in_key:
         raise UnsupportedError("no column of the primary key divides the rows")
     if not scope:
-        raise UnsupportedError(f"it selects no value of {shape.main} that is in every GROUP BY and PARTITION BY")
+        raise UnsupportedError(f"it selects no value of {main.table} that is in every GROUP BY and PARTITION BY")
     return in_key or scope
 
 
@@ -357,10 +398,12 @@ def _placeholder(kind: str) -> str | None:
     """Returns the value that a key has in place of null, or None unless a key can have the type."""
     if kind.endswith("]"):
         return None
-    if kind in _INTEGERS or kind == "BOOLEAN" or kind.startswith("DECIMAL"):
+    if kind in INTEGERS or kind == "BOOLEAN" or kind.startswith("DECIMAL"):
         return "0"
     if kind in (*_TEXTS, "BLOB") or kind.startswith("ENUM"):
         return "''"
+    if kind == "TIMESTAMP WITH TIME ZONE":
+        return "'1970-01-01 00:00:00+00'"
     if kind == "DATE" or kind.startswith("TIMESTAMP"):
         return "'1970-01-01'"
     return "'00:00:00'" if kind in ("TIME", "TIME_NS") else None

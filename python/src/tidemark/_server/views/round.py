@@ -15,14 +15,14 @@ from ..._errors import InvalidError
 from ..._pushdown import quote_name
 from ..._sqlnames import INTERNAL
 from ..._sqlresult import Rows
-from .plan import ADD, APPEND, Program, layout_of
+from .compare import Comparison
+from .plan import ADD, APPEND, Program, layout_of, with_current_averages
+from .rounding import variants
+from .shape import Table
 from .sql import PARTS, Session, listed
 
 _CHANGE, _NUMBER, _DELETED = (f"{INTERNAL}{name}" for name in ("change", "number", "deleted"))
 _FILTER_VALUES = 10_000
-_EXAMPLES = 10
-# A sum of floats depends on the order of its terms.
-_TOLERANCES = {"DOUBLE": 1e-9, "FLOAT": 1e-5}
 
 NO_ROWS: Rows = (pa.schema([(_DELETED, pa.bool_())]), iter(()))
 
@@ -88,6 +88,13 @@ class Round:
         self._program = program
         self._view = view
         self._sources = sources
+        self._read_changes: dict[str, _Changes] = {}
+        session.configure(program.settings)
+
+    def _changes(self, name: str) -> _Changes:
+        if name not in self._read_changes:
+            self._read_changes[name] = _Changes(self._session, self._sources[name])
+        return self._read_changes[name]
 
     def run(self, is_full: bool) -> tuple[Document, Rows]:
         """Returns the server's outcome, and the rows to write. All errors of the query are raised before the first row."""
@@ -95,12 +102,17 @@ class Round:
             return {"outdated": outdated}, NO_ROWS
         if self._program.kind == APPEND:
             return self._append()
-        if is_full:
-            wanted, current = self._full()
-        elif self._program.kind == ADD:
+        tables = {name: Table(source.schema, source.key) for name, source in self._sources.items()}
+        program = self._program = with_current_averages(self._session, self._program, tables)
+        only_adds = program.only_adds and not is_full and not any(self._changes(j.source).exist for j in program.joins)
+        if only_adds and not program.totals and not _Changes(self._session, self._view).exist:
+            return self._add_rows()
+        if not is_full and (program.kind == ADD or (only_adds and program.totals)):
             wanted, current = self._add()
-        else:
+        elif not is_full and program.scope:
             wanted, current = self._recompute()
+        else:
+            wanted, current = self._full()
         return self._differences(self._store(self._program.with_key(wanted)), current)
 
     def _changed_source(self) -> str:
@@ -157,19 +169,84 @@ class Round:
         session = self._session
         self._bind_all_rows()
         current = session.keep(self._view.rows())
+        return self._result(), current
+
+    def _result(self) -> str:
+        """Returns a query for the rows that the bound sources give the view."""
         totals = self._program.totals
         if totals is None:
-            return f"FROM ({self._program.query}\n)", current
-        session.cursor.execute(f"CREATE TEMP VIEW {PARTS} AS {totals.added}")
-        return totals.merge, current
+            return f"FROM ({self._program.query}\n)"
+        self._session.cursor.execute(f"CREATE TEMP VIEW {PARTS} AS {totals.added}")
+        return totals.merge
+
+    def _bind_with_joined(self, rows: str) -> None:
+        """Binds the main table to a table of some of its rows, and the other sources to the rows that those need."""
+        program = self._program
+        tables = [rows]
+        needed = {program.main: f"FROM {rows}"}
+        for join in program.joins:
+            tables.append(self._search(join.source, join.values, tables[join.parent], join.parent_values))
+            found = f"FROM {tables[-1]}"
+            if join.source in needed:  # each has all copies of a row or none
+                found += f" UNION ALL ({needed[join.source]} EXCEPT ALL {found})"
+            needed[join.source] = found
+        for name, query in needed.items():
+            self._session.bind(name, query)
+
+    def _search(self, name: str, values: list[str], rows: str, others: list[str]) -> str:
+        """Returns a table with the rows of a source whose values equal other values of some rows."""
+        session, source = self._session, self._sources[name]
+        names = [f"{INTERNAL}joined{at}" for at in range(len(values))]
+        named = ", ".join(f"TRY({value}) AS {quote_name(each)}" for value, each in zip(others, names, strict=True))
+        wanted = session.keep(f"FROM (SELECT DISTINCT {named} FROM {rows}) WHERE COLUMNS(*) IS NOT NULL")
+        if not session.fetch(f"SELECT 1 FROM {wanted} LIMIT 1"):
+            return session.load(source.schema.empty_table())
+        whole = {quote_name(column): column for column in source.schema.names}
+        pairs = zip(values, names, strict=True)
+        found = source.rows(_all_of([self._among(source, whole.get(value, ""), wanted, each) for value, each in pairs]))
+        return session.keep(_matching(found, [f"TRY({value})" for value in values], wanted, names))
+
+    def _add_rows(self) -> tuple[Document, Rows]:
+        """Gives the view the result for the new rows of a log, and reads no older ones."""
+        session, program = self._session, self._program
+        self._bind_with_joined(self._changes(program.main).after)
+        new = self._store(program.with_key(self._result()))
+        if program.unique:  # which no row of the view may have yet
+            current = self._look_up(f"SELECT {listed(program.key)} FROM {new}")
+            return self._differences(session.keep(f"FROM {new} UNION ALL FROM {current}"), current)
+        digest, copy = map(quote_name, program.key)
+        digests = [each for (each,) in session.fetch(f"SELECT DISTINCT {digest} FROM {new}")]
+        counts = session.load(pa.table([digests, self._count_copies(digests)], schema=self._key_schema()))
+        numbered = f"new.* REPLACE (new.{copy} + counts.{copy} AS {copy})"
+        return {}, session.stream(
+            f'SELECT {numbered}, false AS "{_DELETED}" FROM {new} AS new JOIN {counts} AS counts USING ({digest})'
+        )
+
+    def _key_schema(self) -> pa.Schema:
+        return pa.schema(map(self._view.schema.field, self._program.key))
+
+    def _count_copies(self, digests: list[str]) -> list[int]:
+        """The copies of a row are numbered from 1, so a binary search finds the last without reading them all."""
+        present = dict.fromkeys(digests, 0)
+        absent: dict[str, int] = {}
+        while probes := {
+            digest: (low + absent[digest]) // 2 if digest in absent else 2 * low + 1
+            for digest, low in present.items()
+            if absent.get(digest) != low + 1
+        }:
+            keys = pa.table([list(probes), list(probes.values())], schema=self._key_schema())
+            found = set(self._view.lookup(keys).column(self._program.key[0]).to_pylist())
+            for digest, number in probes.items():
+                (present if digest in found else absent)[digest] = number
+        return list(present.values())
 
     def _add(self) -> tuple[str, str]:
         session, program = self._session, self._program
         totals = program.totals
         assert totals is not None
         main = self._sources[program.main]
-        changes = _Changes(session, main)
-        session.bind(program.main, f"FROM {changes.after}")
+        changes = self._changes(program.main)
+        self._bind_with_joined(changes.after)
         parts = f"FROM {session.keep(totals.added)}"
         if main.key:
             session.bind(program.main, f"FROM {changes.before}")
@@ -193,13 +270,13 @@ class Round:
     def _recompute(self) -> tuple[str, str]:
         session, program = self._session, self._program
         main = self._sources[program.main]
-        changes = _Changes(session, main)
+        changes = self._changes(program.main)
         columns = [each.column for each in program.scope]
         origins = [
             f"TRY({each.origin})" for each in program.scope
         ]  # the query may filter out a row before it would fail
         select = ", ".join(f"{origin} AS {quote_name(name)}" for origin, name in zip(origins, columns, strict=True))
-        others = [f"SELECT {select} FROM {rows}" for rows in self._with_changed_lookups()]
+        others = [f"SELECT {select} FROM {rows}" for rows in self._with_changed_joins()]
         written = _Changes(session, self._view)
         if written.exist:
             others.append(f"SELECT {listed(columns)} FROM {written.both()}")
@@ -211,37 +288,25 @@ class Round:
             filters = [self._among(main, each.equal, scopes, each.column) for each in program.scope]
             filters += [self._not_before(main, each.not_before, scopes, each.column) for each in program.scope]
             rows = session.keep(_matching(main.rows(_all_of(filters)), origins, scopes, columns))
-        session.bind(program.main, f"FROM {rows}")
-        for name, values in program.lookups.items():
-            joined = self._sources[name]
-            named = (f"TRY({value}) AS {quote_name(column)}" for value, column in zip(values, joined.key, strict=True))
-            keys = session.keep(f"SELECT DISTINCT {', '.join(named)} FROM {rows}")
-            session.bind(
-                name, joined.rows(_all_of([self._among(joined, column, keys, column) for column in joined.key]))
-            )
+        self._bind_with_joined(rows)
         if set(columns) == set(program.unique):
             current = self._look_up(f"SELECT {listed(program.key)} FROM ({program.with_key(f'FROM {scopes}')})")
         else:
             stored = self._view.rows(_all_of([self._among(self._view, name, scopes, name) for name in columns]))
             current = session.keep(_matching(stored, list(map(quote_name, columns)), scopes, columns))
-        return f"FROM ({program.query}\n)", current
+        return self._result(), current
 
-    def _with_changed_lookups(self) -> list[str]:
-        """Returns subqueries for the rows of the main table that refer to a changed row of a joined one."""
-        main = self._sources[self._program.main]
-        found = []
-        for name, values in self._program.lookups.items():
-            joined = self._sources[name]
-            changes = _Changes(self._session, joined)
-            if changes.exist:
-                keys = self._session.keep(f"SELECT DISTINCT {listed(joined.key)} FROM {changes.both()}")
-                whole = {quote_name(column): column for column in main.schema.names}
-                pairs = zip(values, joined.key, strict=True)
-                rows = main.rows(
-                    _all_of([self._among(main, whole.get(value, ""), keys, column) for value, column in pairs])
-                )
-                found.append(f"({_matching(rows, [f'TRY({value})' for value in values], keys, joined.key)})")
-        return found
+    def _with_changed_joins(self) -> list[str]:
+        """Returns tables with the rows of the main table from which joins lead to a changed row, or did so before."""
+        joins = self._program.joins
+        sources = [self._program.main, *(join.source for join in joins)]
+        found: list[list[str]] = [[] for _ in sources]
+        for number, join in reversed(list(enumerate(joins, 1))):
+            changes = self._changes(join.source)
+            if touched := found[number] + ([changes.both()] if changes.exist else []):
+                rows = f"(FROM {' UNION ALL FROM '.join(touched)})"
+                found[join.parent].append(self._search(sources[join.parent], join.parent_values, rows, join.values))
+        return found[0]
 
     def _among(self, source: Input, column: str, table: str, values: str) -> pc.Expression | None:
         """Returns a filter that spares reading the rows whose column has none of some values, if there is one."""
@@ -267,7 +332,9 @@ class Round:
         )
         if not is_plain:
             return None
-        bound = dt.datetime.fromtimestamp(int(earliest) - 2, dt.UTC)  # DuckDB may round nanoseconds up
+        # DuckDB may round nanoseconds up, and in another time zone a day may begin before it does in UTC.
+        margin = 86_400 if "TimeZone" in self._program.settings else 2
+        bound = dt.datetime.fromtimestamp(int(earliest) - margin, dt.UTC)
         return pc.field(column) >= pa.scalar(bound, source.schema.field(column).type)
 
     def _differences(self, wanted: str, current: str) -> tuple[Document, Rows]:
@@ -298,45 +365,20 @@ class Round:
         names = list(map(quote_name, program.names))
         stored = f"SELECT {', '.join(names)} FROM ({self._view.rows()})"
         types = dict(zip(names, session.types(stored), strict=True))
-        wanted = (
-            f"SELECT {', '.join(f'CAST({name} AS {types[name]}) AS {name}' for name in names)} FROM ({program.query}\n)"
-        )
+        casts = ", ".join(f"CAST({name} AS {types[name]}) AS {name}" for name in names)
+
+        def as_stored(query: str) -> str:
+            return f"SELECT {casts} FROM ({query}\n) AS result({', '.join(names)})"
+
+        wanted = as_stored(program.query)
         digest = f"SELECT count(*), sum(hash(CAST(row({', '.join(names)}) AS VARCHAR))) FROM"
         [(rows, checksum)] = session.fetch(f"{digest} ({stored})")
         result: Document = {"rows": rows, "missing": 0, "extra": 0, "examples": []}
         if session.fetch(f"{digest} ({wanted})") == [(rows, checksum)]:
             return result
-        wanted, stored = session.keep(wanted), session.keep(stored)
-        sides = {
-            "missing": self._numbered(f"FROM {wanted} EXCEPT ALL FROM {stored}", types),
-            "extra": self._numbered(f"FROM {stored} EXCEPT ALL FROM {wanted}", types),
-        }
-        are_close = " AND ".join(
-            [f'a."{_NUMBER}" = b."{_NUMBER}"', *(_close(name, kind) for name, kind in types.items())]
+        return result | Comparison(session, types).run(
+            wanted, stored, lambda: list(map(as_stored, variants(program.query)))
         )
-        text = f"left(CAST(struct_pack({', '.join(names)}) AS VARCHAR), 500)"
-        for (kind, own), other in zip(sides.items(), reversed(sides.values()), strict=True):
-            differing = f"FROM {own} AS a ANTI JOIN {other} AS b ON {are_close}"
-            for example, count in session.fetch(
-                f"SELECT {text}, count(*) OVER () {differing} ORDER BY 1 LIMIT {_EXAMPLES}"
-            ):
-                result[kind] = count
-                result["examples"].append(f"{kind}: {example}")
-        return result
-
-    def _numbered(self, query: str, types: dict[str, str]) -> str:
-        """Pairs off the rows that differ only in floats."""
-        exact = ", ".join(name for name, kind in types.items() if kind not in _TOLERANCES) or "NULL"
-        number = f"row_number() OVER (PARTITION BY {exact} ORDER BY {', '.join(types)})"
-        return self._session.keep(f'SELECT *, {number} AS "{_NUMBER}" FROM ({query})')
-
-
-def _close(name: str, kind: str) -> str:
-    same = f"a.{name} IS NOT DISTINCT FROM b.{name}"
-    if kind not in _TOLERANCES:
-        return same
-    bound = f"{_TOLERANCES[kind]} * greatest(abs(a.{name}), abs(b.{name}))"
-    return f"({same} OR (isfinite(a.{name}) AND isfinite(b.{name}) AND abs(a.{name} - b.{name}) <= {bound}))"
 
 
 def _matching(rows: str, values: list[str], table: str, columns: list[str]) -> str:

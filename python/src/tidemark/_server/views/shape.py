@@ -1,19 +1,21 @@
 """Finds out from the syntax tree of a query which rows of its result a changed row can affect.
 
-The main table is the first one in FROM. The origin of a column is the expression over one row of that table which gives
-its value. An origin that is in every GROUP BY and PARTITION BY divides the table and the result into the same parts.
+The main table is the first one in FROM. The origin of a column is the expression over one row of a table which gives its
+value. An origin that is in every GROUP BY and PARTITION BY around its table divides the table and the result into the same
+parts. The equalities of joins link the tables into a tree, along which rounds find the rows that belong together.
 """
 
 import json
 from collections.abc import Callable, Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 import pyarrow as pa
 
 from ..._pushdown import quote_name
+from ..._sqlnames import INTERNAL
 from ..._syntax import Node, integer_of, operator_of, parse, unparse, walk
-from .check import function_of, functions
+from .check import function_of, is_aggregate, is_unnest, walk_own
 
 _PLAIN_CLASSES = {"COLUMN_REF", "CONSTANT", "FUNCTION", "CAST", "TYPE", "OPERATOR", "COMPARISON", "CONJUNCTION"}
 _PLAIN_CLASSES |= {"CASE", "BETWEEN"}
@@ -35,9 +37,37 @@ class Table:
 
 
 @dataclass(eq=False)
+class Read:
+    """One place in a query that reads a table."""
+
+    table: str
+    # For each GROUP BY, DISTINCT and window around it so far, the meanings of its origins that divide the rows.
+    divisions: list[set[str]] = field(default_factory=list)
+    is_optional: bool = False  # a left join may give nulls in place of its row
+
+
+@dataclass
+class Origin:
+    read: Read
+    expression: Node
+
+    def divides(self) -> bool:
+        return all(meaning(self.expression) in division for division in self.read.divisions)
+
+
+@dataclass
+class Link:
+    """Rows of one table need only those rows of another whose values equal theirs."""
+
+    parent: Read
+    read: Read
+    pairs: list[tuple[Node, Node]]  # an expression over a row of the parent, and one over a row of the other
+
+
+@dataclass(eq=False)
 class Column:
     name: str
-    origin: Node | None = None
+    origin: Origin | None = None
     table: str = ""  # the name that qualifies it
     is_in_star: bool = True  # a star without a table has the column of USING only once
 
@@ -47,6 +77,8 @@ class Relation:
     columns: list[Column]
     key: list[Column] | None = None  # those that tell the rows apart, if that is known; none for a single row
     has_unknown_columns: bool = False
+    reads: list[Read] = field(default_factory=list)
+    select: "Select | None" = None  # one that gives the same rows, with an item for each column
 
     def find(self, names: list[str]) -> tuple[Column, list[str]] | None:
         """Returns the column that a reference begins with, and the fields after that."""
@@ -71,20 +103,27 @@ class Relation:
 
         return meaning(rewritten(node, numbered))
 
-    def origin(self, node: Node) -> Node | None:
+    def origin(self, node: Node) -> Origin | None:
         references = [each for each in walk(node) if each.get("class") == "COLUMN_REF"]
         if not references or not all(map(_is_plain, walk(node))):
             return None
-        origins = {}
+        expressions = {}
+        reads = set()
         for reference in references:
             column, fields = self.find(reference["column_names"]) or (Column(""), [])
-            if column.origin is None or (fields and column.origin["class"] != "COLUMN_REF"):
+            if column.origin is None or (fields and column.origin.expression["class"] != "COLUMN_REF"):
                 return None
-            origins[id(reference)] = column.origin
-            if fields:
-                origins[id(reference)] = reference_to(*column.origin["column_names"], *fields)
-        result: Node = rewritten(node, lambda each: origins.get(id(each)))
-        return result
+            reads.add(column.origin.read)
+            expression = column.origin.expression
+            expressions[id(reference)] = reference_to(*expression["column_names"], *fields) if fields else expression
+        read = reads.pop()
+        if reads or (read.is_optional and node["class"] != "COLUMN_REF"):  # which may have a value without a row
+            return None
+        return Origin(read, rewritten(node, lambda each: expressions.get(id(each))))
+
+    def divide(self, origins: list[Origin | None]) -> None:
+        for read in self.reads:
+            read.divisions.append({meaning(each.expression) for each in origins if each and each.read is read})
 
 
 def rewritten(tree: Any, replacement: Callable[[Node], Node | None]) -> Any:
@@ -135,23 +174,10 @@ def sql_of(expression: Node) -> str:
     return sql_of_query(query).removeprefix("SELECT ")
 
 
-def is_aggregate(node: Node) -> bool:
-    return function_of(node) in functions().aggregates
-
-
-def is_unnest(node: Node) -> bool:
-    return function_of(node) in functions().unnesting
-
-
 def _is_plain(node: Node) -> bool:
     if function_of(node) == "error":  # which TRY refuses
         return False
     return node.get("class", "CONSTANT") in _PLAIN_CLASSES and not is_aggregate(node) and not is_unnest(node)
-
-
-def _walk_own(tree: Node) -> Iterator[Node]:
-    """Leaves out what is inside of subqueries."""
-    return walk(rewritten(tree, lambda node: {"class": "SUBQUERY"} if node.get("class") == "SUBQUERY" else None))
 
 
 def _conjuncts(condition: Node | None) -> Iterator[Node]:
@@ -183,20 +209,36 @@ class Select:
         name = ".".join(expression["column_names"]).lower()
         return next((item for item in reversed(self.items) if item["alias"].lower() == name), expression)
 
+    def flattened(self) -> "Select":
+        """Merges a SELECT that only computes columns from the groups of a subquery with that."""
+        inner = self.source.select
+        if inner is None or inner.groups is None or self.groups is not None or self.source.has_unknown_columns:
+            return self
+        if self.node["where_clause"] or self.node["qualify"]:
+            return self
+        for node in walk(self.items):
+            if not _is_plain(node) or ("column_names" in node and not self.source.column_of(node)):
+                return self
+        if not all(inner.source.find(node["column_names"]) for node in walk(inner.items) if "column_names" in node):
+            return self  # an alias could mean another item here
+
+        def item_of(node: Node) -> Node | None:
+            column = self.source.column_of(node)
+            return inner.items[self.source.columns.index(column)] if column else None
+
+        return replace(inner, items=rewritten(self.items, item_of))
+
 
 @dataclass
 class Shape:
-    """Analyses a query. Only the key of the result is known if there is an obstacle."""
+    """Analyses a query without WITH clauses. Only the key of the result is known if there is an obstacle."""
 
     tables: Mapping[str, Table]
-    name_of: Callable[[Node], str | None]  # the full name of a table in FROM, or None for one of a WITH clause
-    main: str = ""
+    name_of: Callable[[Node], str]  # the full name of a table in FROM
     obstacle: str = ""
-    # For each joined table, the origins that the columns of its key equal.
-    lookups: dict[str, list[Node]] = field(default_factory=dict)
-    # For each GROUP BY, DISTINCT and window, the meanings of the origins that it divides the rows by.
-    divisions: list[set[str]] = field(default_factory=list)
-    selects: list[Select] = field(default_factory=list)  # the innermost first
+    reads: list[Read] = field(default_factory=list)  # that of the main table first
+    links: list[Link] = field(default_factory=list)  # two for each join, one in each direction
+    joins_groups: bool = False  # a joined subquery has divisions
 
     def _block(self, reason: str) -> Relation:
         self.obstacle = self.obstacle or reason
@@ -205,32 +247,35 @@ class Shape:
     def query(self, node: Node) -> Relation:
         if node["type"] != "SELECT_NODE":
             return self._block("it combines several queries")
-        if node["cte_map"]["map"]:
-            self._block("it has a WITH clause")
-        source = self._from(node["from_table"])
-        own = list(_walk_own({key: value for key, value in node.items() if key not in ("from_table", "cte_map")}))
+        source = self._from(node["from_table"], node["where_clause"])
+        own = list(walk_own({key: value for key, value in node.items() if key != "from_table"}))
         self._check_expressions(own)
         modifiers = {each["type"]: each for each in node["modifiers"]}
         is_distinct_on = bool(modifiers.get("DISTINCT_MODIFIER", {}).get("distinct_on_targets"))
         if is_distinct_on or modifiers.keys() - {"ORDER_MODIFIER", "DISTINCT_MODIFIER"}:
             self._block("it has LIMIT or DISTINCT ON")
         items = self._items(node["select_list"], source)
-        if items is None or node["group_sets"] not in ([], [list(range(len(node["group_expressions"])))]):
-            return self._block("it has grouping sets, or a star that is not plain")
+        windows = [each for each in own if each.get("class") == "WINDOW"]
+        has_star = any(item["class"] == "STAR" for item in node["select_list"])
+        is_incomplete = items is None or (has_star and source.has_unknown_columns)
+        if is_incomplete and (windows or "DISTINCT_MODIFIER" in modifiers or _is_grouped(node, own)):
+            return self._block("it divides the rows of a star whose columns are not known")
+        if node["group_sets"] not in ([], [list(range(len(node["group_expressions"])))]):
+            return self._block("it has grouping sets")
+        if items is None:
+            return Relation([], has_unknown_columns=True, reads=source.reads)
         select = Select(node, source, items, None)
         select.groups = self._groups(select, own)
-        self.selects.append(select)
-        columns = [Column(_name(item), source.origin(item)) for item in items]
-        windows = [each for each in own if each.get("class") == "WINDOW"]
+        columns = [Column(_name(item, at), source.origin(item)) for at, item in enumerate(items)]
         for expressions in [*(window["partitions"] for window in windows), select.groups]:
             if expressions is not None:
-                self.divisions.append({meaning(each) for each in map(source.origin, expressions) if each})
+                source.divide(list(map(source.origin, expressions)))
         is_multiplied = any(map(is_unnest, own))
         key = None if is_multiplied else self._key(select, columns)
         if "DISTINCT_MODIFIER" in modifiers and not is_distinct_on:
-            self.divisions.append({meaning(column.origin) for column in columns if column.origin})
+            source.divide([column.origin for column in columns])
             key = columns if key is None else key
-        return Relation(columns, key, has_unknown_columns=is_multiplied)
+        return Relation(columns, key, is_multiplied or is_incomplete, source.reads, select.flattened())
 
     def _check_expressions(self, nodes: list[Node]) -> None:
         classes = {node.get("class") for node in nodes}
@@ -248,7 +293,7 @@ class Shape:
                 items.append(item)
                 continue
             options = ("columns", "expr", "replace_list", "rename_list", "qualified_exclude_list")
-            if source.has_unknown_columns or any(item.get(option) for option in options):
+            if any(item.get(option) for option in options):
                 return None
             table = item["relation_name"].lower()
             excluded = {name.lower() for name in item["exclude_list"]}
@@ -261,10 +306,10 @@ class Shape:
     def _groups(self, select: Select, own: list[Node]) -> list[Node] | None:
         node = select.node
         if node["aggregate_handling"] == "FORCE_AGGREGATES":
-            kinds = [(item, [each.get("class") for each in _walk_own(item)]) for item in select.items]
+            kinds = [(item, [each.get("class") for each in walk_own(item)]) for item in select.items]
             plain = [item for item, classes in kinds if "COLUMN_REF" in classes and "WINDOW" not in classes]
-            return [item for item in plain if not any(map(is_aggregate, _walk_own(item)))]
-        if not node["group_sets"] and not node["having"] and not any(map(is_aggregate, own)):
+            return [item for item in plain if not any(map(is_aggregate, walk_own(item)))]
+        if not _is_grouped(node, own):
             return None
         groups = []
         for group in node["group_expressions"]:
@@ -290,67 +335,100 @@ class Shape:
                 return [columns[at] for at in dict.fromkeys(positions) if at is not None]
         return None
 
-    def _from(self, node: Node) -> Relation:
+    def _from(self, node: Node, where: Node | None) -> Relation:
         if node["type"] == "JOIN":
-            return self._join(node)
-        if node.get("column_name_alias"):
-            return self._block("it renames the columns of a table in FROM")
+            return self._join(node, where)
         if node["type"] == "SUBQUERY":
-            inner = self.query(node["subquery"]["node"])
-            if len({column.name.lower() for column in inner.columns} - {""}) < len(inner.columns):
-                inner.has_unknown_columns = True  # DuckDB makes up names
-            for column in inner.columns:
-                column.table = node["alias"] or "unnamed_subquery"
-            return inner
-        name = self.name_of(node) if node["type"] == "BASE_TABLE" else None
-        if name is None:
-            return self._block("it does not begin with a table")
-        self.main = name
-        relation = self._table(node, name)
+            relation = self.query(node["subquery"]["node"])
+        elif node["type"] == "BASE_TABLE":
+            relation = self._table(self.name_of(node))
+        else:
+            return self._block("it reads something that is neither a table nor a subquery")
+        if node["column_name_alias"] and relation.has_unknown_columns:
+            return self._block("it renames columns whose number is not known")
+        for column, name in zip(relation.columns, node["column_name_alias"], strict=False):
+            column.name = name
         for column in relation.columns:
-            column.origin = reference_to(column.name)
+            column.table = node["alias"] or node.get("table_name", "unnamed_subquery")
+        if len({column.name.lower() for column in relation.columns}) < len(relation.columns):
+            relation.has_unknown_columns = True  # DuckDB makes up names
+            relation.key = None
         return relation
 
-    def _table(self, node: Node, name: str) -> Relation:
+    def _table(self, name: str) -> Relation:
         table = self.tables[name]
         if not table.has_history:
             self._block(f"{name} has versioned deletes, whose changes lack the deleted rows")
-        columns = {each: Column(each, table=node["alias"] or node["table_name"]) for each in table.schema.names}
-        return Relation(list(columns.values()), [columns[each] for each in table.key] or None)
+        read = Read(name)
+        self.reads.append(read)
+        columns = {each: Column(each, Origin(read, reference_to(each))) for each in table.schema.names}
+        return Relation(list(columns.values()), [columns[each] for each in table.key] or None, reads=[read])
 
-    def _join(self, node: Node) -> Relation:
-        left = self._from(node["left"])
-        right = node["right"]
-        self._check_expressions(list(walk([node["condition"], right])))
+    def _join(self, node: Node, where: Node | None) -> Relation:
+        left = self._from(node["left"], where)
+        self._check_expressions(list(walk(node["condition"])))
         if node["join_type"] not in ("INNER", "LEFT") or node["ref_type"] not in ("REGULAR", "CROSS"):
             return self._block("it has a join that is neither inner nor left")
-        if right["type"] == "TABLE_FUNCTION" and is_unnest(right["function"]):
-            names = right["column_name_alias"]
-            added = [Column(name, table=right["alias"] or "unnest") for name in names]
-            return Relation([*left.columns, *added], None, left.has_unknown_columns or len(names) != 1)
-        name = self.name_of(right) if right["type"] == "BASE_TABLE" and not right["column_name_alias"] else None
-        if name is None or name == self.main or name in self.lookups:
-            return self._block("it joins a subquery, or a table twice")
-        joined = self._table(right, name)
-        both = Relation([*left.columns, *joined.columns], None, left.has_unknown_columns)
-        pairs = [
-            (joined.column_of(reference_to(each)), left.origin(reference_to(each))) for each in node["using_columns"]
+        if node["right"]["type"] == "TABLE_FUNCTION" and is_unnest(node["right"]["function"]):
+            self._check_expressions(list(walk(node["right"])))
+            names = node["right"]["column_name_alias"]
+            added = [Column(name, table=node["right"]["alias"] or "unnest") for name in names]
+            return Relation([*left.columns, *added], None, left.has_unknown_columns or len(names) != 1, left.reads)
+        right = self._from(node["right"], None)
+        if {each.table.lower() for each in left.columns} & {each.table.lower() for each in right.columns}:
+            return self._block("it joins two tables of the same name")
+        has_unknown_columns = left.has_unknown_columns or right.has_unknown_columns
+        both = Relation([*left.columns, *right.columns], None, has_unknown_columns, [*left.reads, *right.reads])
+        # Each has a value of the left side, and the column and the origin of the right one that equal it.
+        equal = [
+            (left.origin(name), right.column_of(name), right.origin(name))
+            for name in map(reference_to, node["using_columns"])
         ]
-        for condition in _conjuncts(node["condition"]):
+        for condition in [*_conjuncts(node["condition"]), *_conjuncts(where if node["join_type"] == "INNER" else None)]:
             if operator_of(condition) == "=":
-                pairs.append((both.column_of(condition["left"]), both.origin(condition["right"])))
-                pairs.append((both.column_of(condition["right"]), both.origin(condition["left"])))
-        equals = {column: origin for column, origin in pairs if origin}
-        if joined.key and all(column in equals for column in joined.key):
-            self.lookups[name] = [equals[column] for column in joined.key]
+                sides = [condition["left"], condition["right"]]
+                equal += [(both.origin(a), both.column_of(b), both.origin(b)) for a, b in (sides, sides[::-1])]
+        from_left = [(value, column, other) for value, column, other in equal if value and value.read in left.reads]
+        if right.key is not None and set(right.key) <= {column for _, column, _ in from_left}:
             both.key = left.key
-        else:
-            self._block(f"its join does not set the whole primary key of {name} equal to values of the first table")
+        self._link([(value, other) for value, _, other in from_left if other and other.read in right.reads])
+        for read in right.reads:
+            read.is_optional |= node["join_type"] == "LEFT"
+            self.joins_groups |= bool(read.divisions)
         for each in node["using_columns"]:
-            if repeated := joined.column_of(reference_to(each)):
+            if repeated := right.column_of(reference_to(each)):
                 repeated.is_in_star = False
         return both
 
+    def _link(self, equal: list[tuple[Origin, Origin]]) -> None:
+        """Links one table of each side of a join, by a whole primary key if it can."""
+        candidates = []
+        for left, right in dict.fromkeys((a.read, b.read) for a, b in equal):
+            pairs = [(a, b) for a, b in equal if a.read is left and b.read is right]
+            forth, has_key = self._narrowed(right, pairs)
+            back, _ = self._narrowed(left, [(b, a) for a, b in pairs])
+            candidates.append(((has_key, len(forth)), [Link(left, right, forth), Link(right, left, back)]))
+        if not candidates:
+            self._block("it has a join that does not set values of two tables equal")
+            return
+        self.links += max(candidates, key=lambda each: each[0])[1]
 
-def _name(item: Node) -> str:
-    return str(item["alias"] or (item["column_names"][-1] if item["class"] == "COLUMN_REF" else ""))
+    def _narrowed(self, read: Read, equal: list[tuple[Origin, Origin]]) -> tuple[list[tuple[Node, Node]], bool]:
+        """Returns the pairs by which the rows of a table can be chosen, and whether those are its primary key."""
+        pairs = {meaning(b.expression): (a.expression, b.expression) for a, b in equal if b.divides()}
+        key = [meaning(reference_to(name)) for name in self.tables[read.table].key]
+        if key and all(each in pairs for each in key):
+            return [pairs[each] for each in key], True
+        return list(pairs.values()), False
+
+
+def _is_grouped(node: Node, own: list[Node]) -> bool:
+    is_forced = node["aggregate_handling"] == "FORCE_AGGREGATES"
+    return bool(is_forced or node["group_sets"] or node["having"]) or any(map(is_aggregate, own))
+
+
+def _name(item: Node, position: int) -> str:
+    """Has an internal one in place of the text of an expression."""
+    return str(
+        item["alias"] or (item["column_names"][-1] if item["class"] == "COLUMN_REF" else f"{INTERNAL}{position}")
+    )

@@ -1,11 +1,12 @@
 """What the planning and the rounds of a view do in DuckDB. Queries run unchanged, with other rows under the names of their tables."""
 
+from collections.abc import Mapping
 from itertools import count
 from typing import TYPE_CHECKING, Any
 
 import pyarrow as pa
 
-from ..._pushdown import quote_name
+from ..._pushdown import quote_name, quote_text
 from ..._sql import _views
 from ..._sqlnames import INTERNAL
 from ..._sqlresult import Rows, rows_of
@@ -14,6 +15,7 @@ if TYPE_CHECKING:
     import duckdb
 
 PARTS = f'"{INTERNAL}parts"'
+INTEGERS = {sign + size for sign in ("", "U") for size in ("TINYINT", "SMALLINT", "INTEGER", "BIGINT", "HUGEINT")}
 
 
 def listed(names: list[str]) -> str:
@@ -33,6 +35,11 @@ class Session:
         self.cursor = cursor
         self._numbers = count()
         self._schemas = {"memory.main"}
+
+    def configure(self, settings: Mapping[str, str]) -> None:
+        """The settings end with the cursor."""
+        for name, value in settings.items():
+            self.cursor.execute(f"SET SESSION {quote_name(name)} = {quote_text(value)}")
 
     def new_name(self) -> str:
         return f"{INTERNAL}{next(self._numbers)}"

@@ -33,7 +33,10 @@ def answer(cursor: "duckdb.DuckDBPyConnection", database: Database, task: Docume
         return plan, (schema, iter(()))
     program = Program.of(task["program"])
     view = _Input(session, database, task["view"], None)
-    sources = {name: _Input(session, database, each, program.columns[name]) for name, each in task["sources"].items()}
+    may_join = len(task["sources"]) > 1
+    sources = {
+        name: _Input(session, database, each, program.columns[name], may_join) for name, each in task["sources"].items()
+    }
     computed = Round(session, program, view, sources)
     return (computed.verify(), NO_ROWS) if task["op"] == "verify" else computed.run(task.get("is_full", False))
 
@@ -57,7 +60,11 @@ def _refuse_cut(reason: str) -> None:
 class _Input:
     """Reads a table of the server."""
 
-    def __init__(self, session: Session, database: Database, given: Document, columns: list[str] | None) -> None:
+    def __init__(
+        self, session: Session, database: Database, given: Document, columns: list[str] | None, may_join: bool = False
+    ) -> None:
+        """With may_join, DuckDB is told the number of rows, without which it may join large tables in a bad order."""
+        self._may_join = may_join
         self._session = session
         self._database = database
         self._given = given
@@ -75,8 +82,9 @@ class _Input:
         if not self._given["at"]:  # it has no partition yet
             return f"FROM {session.load(self.schema.empty_table())}"
         source = replace(self._source, local=filter)
+        may_join = self._may_join and filter is None
         query = select_rows(
-            session.cursor, session.new_name(), source, _refuse_cut, is_repeated=self._is_newest, may_join=False
+            session.cursor, session.new_name(), source, _refuse_cut, is_repeated=self._is_newest, may_join=may_join
         )
         return f"SELECT {listed(self.schema.names)} FROM ({query})"
 

@@ -1,0 +1,152 @@
+"""Finds the columns of its tables that a query uses, so that a view outlasts changes of the others.
+
+A star uses only what the queries around it take from it. Where a query depends on the number or the order of columns, it uses all.
+"""
+
+import re
+from collections.abc import Callable, Mapping
+from typing import Any
+
+from ..._syntax import Node, walk
+from .check import is_unnest, walk_own
+from .shape import Table
+
+_Path = tuple[str, ...]  # the parts of a reference, in lower case
+_Names = set[str] | None  # in lower case; None stands for all columns
+
+_NUMBERED = re.compile(r"([_:]\d+)+$")  # as DuckDB renames a subquery's second column of a name
+
+
+def used_columns(query: Node, tables: Mapping[str, Table], name_of: Callable[[Node], str]) -> dict[str, list[str]]:
+    """The query has no WITH clause. Each table also gets its key, and at least one column."""
+    finder = _Finder(tables, name_of)
+    finder.query(query, None)
+    return {
+        name: [each for each in table.schema.names if each.lower() in finder.used[name] or each in table.key]
+        or table.schema.names[:1]
+        for name, table in tables.items()
+    }
+
+
+class _Finder:
+    def __init__(self, tables: Mapping[str, Table], name_of: Callable[[Node], str]) -> None:
+        self._columns = {name: set(map(str.lower, table.schema.names)) for name, table in tables.items()}
+        self._name_of = name_of
+        self.used: dict[str, set[str]] = {name: set() for name in tables}
+
+    def query(self, node: Node, wanted: _Names) -> set[_Path]:
+        """Notes the columns that some of a query's own need. Returns the references that may be to outer queries."""
+        if node["type"] != "SELECT_NODE":
+            return self._references(list(node.values()))
+        items, joins = _from_items(node["from_table"])
+        clauses = [value for key, value in node.items() if key != "from_table"]
+        clauses += [value for join in joins for key, value in join.items() if key not in ("left", "right")]
+        paths = self._references(clauses)
+        stars = list(filter(_is_plain_star, node["select_list"]))
+        named = {name.lower() for join in joins for name in join["using_columns"]}
+        named |= {name.lower() for star in stars for name in _names_in(star)}
+        sorted_by = [order["expression"] for each in node["modifiers"] for order in each.get("orders", ())]
+        harmless = {id(each) for each in [*stars, *sorted_by] if each["class"] == "STAR" and not each["expr"]}
+        takes_all = any(join["ref_type"] == "NATURAL" for join in joins) or any(
+            each.get("class") in ("STAR", "POSITIONAL_REFERENCE") and id(each) not in harmless
+            for each in walk_own([clauses, items])
+        )
+        if _compares_rows(node, sorted_by):
+            wanted = None
+        for item in reversed(items):  # each may refer to those before it
+            alias = _alias(item)
+            has_star = any(star["relation_name"].lower() in ("", alias) for star in stars)
+            is_whole_row = any(path[-1] == alias for path in paths) and alias not in self._known_columns(item)
+            names = named | {path[0] for path in paths} | (wanted or set() if has_star else set())
+            names |= {path[path.index(alias) + 1] for path in paths if alias in path[:-1]}
+            names |= {_NUMBERED.sub("", name) for name in names} if item["type"] == "SUBQUERY" else set()
+            is_whole = takes_all or is_whole_row or item.get("column_name_alias") or (has_star and wanted is None)
+            earlier = self._item(item, None if is_whole else names)
+            paths = {path for path in paths if not self._has(item, path)} | earlier
+        return paths
+
+    def _item(self, item: Node, names: _Names) -> set[_Path]:
+        if item["type"] == "SUBQUERY":
+            return self.query(item["subquery"]["node"], names)
+        if item["type"] == "BASE_TABLE":
+            table = self._name_of(item)
+            self.used[table] |= self._columns[table] if names is None else names
+            return set()
+        if item["type"] == "PIVOT":  # which groups by all columns that it does not name
+            for node in walk_own(item):
+                if node.get("type") == "BASE_TABLE":
+                    self._item(node, None)
+        return self._references(item)
+
+    def _references(self, tree: Any) -> set[_Path]:
+        """Also notes what the subqueries use."""
+        paths: set[_Path] = set()
+        untested = set()
+        for node in walk_own(tree):
+            if node.get("subquery_type") == "EXISTS":
+                untested.add(id(node["subquery"]["node"]))
+            elif "cte_map" in node:
+                paths |= self.query(node, set() if id(node) in untested else None)
+            elif node.get("class") == "COLUMN_REF":
+                paths.add(tuple(map(str.lower, node["column_names"])))
+            elif node.get("class") == "FUNCTION" and node["schema"]:  # name.upper()
+                paths.add(tuple(part.lower() for part in (node["catalog"], node["schema"]) if part))
+        return paths
+
+    def _has(self, item: Node, path: _Path) -> bool:
+        """Reports whether a reference can only be to an item of FROM."""
+        is_qualified = len(path) == 2 and path[0] == _alias(item)
+        return (len(path) == 1 or is_qualified) and path[-1] in self._known_columns(item)
+
+    def _known_columns(self, item: Node) -> set[str]:
+        """Returns names that an item of FROM certainly has."""
+        if item.get("column_name_alias"):
+            return set(map(str.lower, item["column_name_alias"]))
+        if item["type"] == "BASE_TABLE":
+            return self._columns[self._name_of(item)]
+        if item["type"] != "SUBQUERY" or item["subquery"]["node"]["type"] != "SELECT_NODE":
+            return set()
+        node = item["subquery"]["node"]
+        names = set()
+        for each in node["select_list"]:
+            if each["class"] == "COLUMN_REF" or (each["alias"] and not any(map(_may_be_several, walk(each)))):
+                names.add((each["alias"] or each["column_names"][-1]).lower())
+            elif _is_plain_star(each) and not any(_names_in(each)):
+                names.update(*map(self._known_columns, _from_items(node["from_table"])[0]))
+        return names
+
+
+def _from_items(node: Node) -> tuple[list[Node], list[Node]]:
+    """Returns the tables and subqueries of a FROM clause, and its joins."""
+    if node["type"] != "JOIN":
+        return [node], []
+    left, right = _from_items(node["left"]), _from_items(node["right"])
+    return left[0] + right[0], [*left[1], *right[1], node]
+
+
+def _alias(item: Node) -> str:
+    return str(item["alias"] or item.get("table_name", "unnamed_subquery")).lower()
+
+
+def _is_plain_star(item: Node) -> bool:
+    return item["class"] == "STAR" and not (item["columns"] or item["expr"] or item["rename_list"])
+
+
+def _may_be_several(node: Node) -> bool:
+    return node.get("class") == "STAR" or is_unnest(node)
+
+
+def _names_in(star: Node) -> list[str]:
+    """The first may be that of a struct."""
+    names = [star["relation_name"], *star["exclude_list"], *(each["key"] for each in star["replace_list"])]
+    return names + [each["column"] for each in star["qualified_exclude_list"]]
+
+
+def _compares_rows(node: Node, sorted_by: list[Node]) -> bool:
+    """Reports whether the rows of a SELECT may depend on columns of its result that it does not name."""
+    return (
+        bool(node["group_expressions"])
+        or node["aggregate_handling"] == "FORCE_AGGREGATES"
+        or any(each["type"] == "DISTINCT_MODIFIER" for each in node["modifiers"])
+        or any(each["class"] in ("STAR", "CONSTANT", "COLLATE") for each in sorted_by)
+    )

@@ -1,0 +1,56 @@
+"""Writes variants of a query whose sums of floats are as far off as another order of their terms could make them.
+
+The error of such a sum is relative to its terms, not to its result, which may be zero.
+"""
+
+from ..._syntax import Node, arguments, walk
+from .shape import UnsupportedError, meaning, query_of, rewritten, sql_of_query
+
+_SUMS = {"sum", "fsum", "sumkahan", "kahan_sum", "avg", "mean", "favg"}
+# Each addition is off by at most 2**-53 of the terms' magnitudes. The rest is for both orders, and for several sums.
+_ERROR_PER_TERM = 2.0**-50
+_MAGNITUDE = "CASE WHEN typeof(term) IN ('FLOAT', 'DOUBLE') THEN abs(TRY_CAST(term AS DOUBLE)) END"
+_MOVED = "coalesce(cast_to_type(TRY_CAST(result AS DOUBLE) + magnitude * terms * '{}'::DOUBLE, result), result)"
+
+
+def variants(query: str) -> list[str]:
+    """Each sum moves up in one and down in another, and any two move apart in some. A query without sums has none."""
+    tree = query_of(query)
+    sums = list(dict.fromkeys(meaning(node) for node in walk(tree) if _is_sum(node)))
+    patterns = [0, *(1 << bit for bit in range((len(sums) - 1).bit_length()))] if sums else []
+    signs = [
+        {each: -sign if at & pattern else sign for at, each in enumerate(sums)}
+        for pattern in patterns
+        for sign in (1, -1)
+    ]
+    try:
+        return [sql_of_query(_with_moved_sums(tree, each)) for each in signs]
+    except UnsupportedError:
+        return []
+
+
+def _is_sum(node: Node) -> bool:
+    return node.get("function_name", "").lower() in _SUMS and len(arguments(node)) == 1
+
+
+def _with_moved_sums(tree: Node, signs: dict[str, int]) -> Node:
+    def moved(call: Node) -> Node | None:
+        if not _is_sum(call):
+            return None
+        magnitude = _expression(_MAGNITUDE, term=arguments(call)[0])
+        terms = {**call, "function_name": "count"}
+        if "qualified_name" in call:
+            terms["qualified_name"] = {"path": ["count"]}
+        magnitudes = rewritten(call, lambda node: magnitude if node is arguments(call)[0] else None)
+        text = _MOVED.format(signs[meaning(call)] * _ERROR_PER_TERM)
+        return _expression(text, result=call, magnitude=magnitudes, terms=terms)
+
+    result: Node = rewritten(tree, moved)
+    return result
+
+
+def _expression(text: str, **parts: Node) -> Node:
+    """Returns the tree of an expression, with others in place of its columns."""
+    template = query_of(f"SELECT {text}")["select_list"][0]
+    result: Node = rewritten(template, lambda node: parts[node["column_names"][0]] if "column_names" in node else None)
+    return result
