@@ -77,6 +77,9 @@ type Refill struct {
 // the job may end it. It may be called on nil.
 func (r *Refill) isOwnedByJob() bool { return r != nil && r.By != Ingestion }
 
+// isOfView may be called on nil. A view gets other keys without a user's request, so its changelog topic then deletes the former ones.
+func (r *Refill) isOfView() bool { return r != nil && r.By == View }
+
 // storedRefill is the JSON of a [Refill], which has a field for each kind.
 type storedRefill struct {
 	Capture   string `json:"capture,omitempty"`

@@ -80,7 +80,7 @@ func (s *Service) tryStart(ctx context.Context, body protocol.RebuildTable, refi
 	if err != nil {
 		return nil, err
 	}
-	r.Notes = append(p.notes(old.Options), notes...)
+	r.Notes = append(p.notes(old.Options, r.Refill), notes...)
 	change := r.edited(func(*record) {})
 	change.Command.Create = staging.Command.Create
 	change.Command.Put = append(change.Command.Put, jobrecord.Put(r.statusKey(), status{}))

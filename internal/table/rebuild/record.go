@@ -51,6 +51,8 @@ type record struct {
 	LeftOut   int64 `json:"left_out,omitempty"`
 	PausedMs  int64 `json:"paused_ms,omitempty"`
 	ExpiresMs int64 `json:"expires_ms,omitempty"`
+
+	Copy *storedCopy `json:"copy,omitempty"`
 }
 
 func recordKey(id meta.TableID) string { return fmt.Sprint(recordPrefix, id) }

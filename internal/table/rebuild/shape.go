@@ -249,7 +249,7 @@ func checkKeep(keep string, options protocol.Options, isRefill bool) error {
 }
 
 // notes explains the consequences of a rebuild that a user may not expect.
-func (p *plan) notes(old protocol.Options) (notes []string) {
+func (p *plan) notes(old protocol.Options, refill *Refill) (notes []string) {
 	for _, f := range p.schema.Fields() {
 		if inputs := p.inputs[f.Name]; len(inputs) > 1 {
 			notes = append(notes, fmt.Sprintf("Column %q gets the values of %s.", f.Name, strings.Join(inputs, " and ")))
@@ -268,7 +268,7 @@ func (p *plan) notes(old protocol.Options) (notes []string) {
 	if p.where != nil {
 		notes = append(notes, "The rows that are left out stay in the old table until that expires, or 'tidemark table purge' erases it.")
 	}
-	if len(old.PrimaryKey) > 0 && !p.keepsRecordKeys {
+	if len(old.PrimaryKey) > 0 && !p.keepsRecordKeys && !refill.isOfView() {
 		notes = append(notes, "The records of the changelog get other keys, and no deletes for the former ones. "+
 			"A consumer that keeps a copy of the table must empty it, and begin again at the earliest offset.")
 	}

@@ -31,13 +31,18 @@ const (
 type sealedTable struct {
 	ends    map[bucket]int64
 	rows    int64 // of a primary-key table
+	rowsIn  map[bucket]int64
 	sources []arrowbatch.Source
 }
 
-func (s *sealedTable) endsByID() map[meta.BucketID]int64 {
+// topicEnds returns where the buckets end in the changelog topic. With deletesRows, that has a delete for each row after the last change.
+func (s *sealedTable) topicEnds(deletesRows bool) map[meta.BucketID]int64 {
 	ends := make(map[meta.BucketID]int64, len(s.ends))
 	for b, end := range s.ends {
 		ends[b.id] = end
+		if deletesRows {
+			ends[b.id] += s.rowsIn[b]
+		}
 	}
 	return ends
 }
@@ -105,7 +110,7 @@ func (a *attempt) swapInPause(ctx context.Context, began time.Time) error {
 	if err := a.syncLake(ctx); err != nil { // its one snapshot so far becomes the first that engines see
 		return err
 	}
-	a.o.Catalog.HandOverChangelog(&swap, old, a.staged, sealed.endsByID())
+	a.o.Catalog.HandOverChangelog(&swap, old, a.staged, sealed.topicEnds(a.record.Refill.isOfView() && !a.plan.keepsRecordKeys))
 	if err := a.commitSwap(ctx, old, &swap, began); err != nil {
 		return err
 	}
@@ -172,7 +177,7 @@ func (s *Service) DrainWrites(ctx context.Context, body protocol.OnTableID) (str
 
 // seal asks the buckets that the old table had when it was sealed. Later ones never take a row.
 func (a *attempt) seal(ctx context.Context) (*sealedTable, error) {
-	sealed := &sealedTable{ends: map[bucket]int64{}}
+	sealed := &sealedTable{ends: map[bucket]int64{}, rowsIn: map[bucket]int64{}}
 	var mu sync.Mutex
 	err := a.eachBucket(ctx, a.old.ID, func(ctx context.Context, b bucket) error {
 		final, err := a.o.Tables.Buckets.SealAtLeader(ctx, b.id)
@@ -183,6 +188,7 @@ func (a *attempt) seal(ctx context.Context) (*sealedTable, error) {
 		defer mu.Unlock()
 		sealed.ends[b] = final.End
 		sealed.rows += final.Rows
+		sealed.rowsIn[b] = final.Rows
 		for _, text := range final.Sources {
 			source, err := arrowbatch.ParseSource(text)
 			if err != nil {
@@ -198,6 +204,10 @@ func (a *attempt) seal(ctx context.Context) (*sealedTable, error) {
 // commitSwap succeeds only if old has stayed sealed since it was read.
 func (a *attempt) commitSwap(ctx context.Context, old *tablecatalog.Table, swap *tablecatalog.Change, began time.Time) error {
 	staged, err := a.o.Catalog.ByID(a.staged.ID)
+	if err != nil {
+		return err
+	}
+	copied, err := a.measureCopy(ctx, staged)
 	if err != nil {
 		return err
 	}
@@ -217,6 +227,7 @@ func (a *attempt) commitSwap(ctx context.Context, old *tablecatalog.Table, swap 
 		r.State = protocol.RebuildDone
 		r.Rows = a.loader.progress()
 		r.LeftOut = a.leftOut
+		r.Copy = copied
 		r.PausedMs = time.Since(began).Milliseconds()
 		r.ExpiresMs = nowMs + r.KeepOldMs
 	})

@@ -1,6 +1,7 @@
 package objecttopic
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -8,8 +9,10 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/base/readcache"
 	"github.com/tidemark-io/tidemark/internal/table/changelogmap"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/partition"
@@ -31,7 +34,8 @@ type continued struct {
 	earlier []span
 }
 
-// span is the offsets [base, end) of a partition, which a replaced table's bucket holds from its offset 0 on.
+// span is the offsets [base, end) of a partition, which a replaced table's bucket holds from its offset 0 on. If the span is longer
+// than the bucket's log, the rest is a delete for each of its rows, in the order of their keys.
 type span struct {
 	bucket    meta.BucketID
 	base, end int64
@@ -175,12 +179,24 @@ func (c *continued) scan(ctx context.Context, s span, from int64, maxBytes int) 
 	if err == nil {
 		out.schema, err = describeChangelog(c.host.o.Tables, t.ID, t.Newest().ID)
 	}
+	var state protocol.BucketState
+	if err == nil {
+		state, err = tables.Buckets.BucketState(ctx, tableservice.WireBucket(s.bucket))
+	}
 	if err == nil {
 		out.schema.table = c.log.Topic()
-		err = tables.Scans.Scan(ctx, protocol.Scan{
+		ticket := protocol.Scan{
 			Op: protocol.OpScan, Bucket: tableservice.WireBucket(s.bucket), SchemaID: new(t.Newest().ID), MaxBytes: int64(maxBytes), Forward: true,
-			Selection: protocol.Selection{Offset: new(from - s.base), To: new(s.end - s.base)},
-		}, out)
+			Selection: protocol.Selection{Offset: new(from - s.base), To: new(min(s.end-s.base, state.HighWatermark))},
+		}
+		var rows tableservice.Output = out
+		if logEnd := s.base + state.HighWatermark; from >= logEnd {
+			ticket.Snapshot = true
+			ticket.MaxBytes = -1
+			ticket.Selection = protocol.Selection{Limit: new(min(from+deletesPerRead, s.end) - logEnd)}
+			rows = &rowDeletes{changeBatches: out, next: logEnd, from: from, commitMs: c.host.swappedMs(t)}
+		}
+		err = tables.Scans.Scan(ctx, ticket, rows)
 	}
 	if err == nil && len(out.batches) == 0 {
 		err = fmt.Errorf("bucket %s of the replaced table has no change at offset %d", s.bucket, from-s.base)
@@ -218,12 +234,54 @@ func (o *changeBatches) Send(b tableservice.Batch) error {
 	if err != nil {
 		return err
 	}
-	first := o.base + b.Info.BaseOffset
+	return o.add(rows, b.Info.Changes, o.base+b.Info.BaseOffset, b.Info.CommitTimestamp)
+}
+
+func (o *changeBatches) add(rows arrow.RecordBatch, changes []byte, first, commitMs int64) error {
 	builder := batch.NewBuilder(batch.BuilderOptions{BaseOffset: first, LeaderEpoch: o.epoch})
-	if err := o.schema.addEvents(builder, rows, b.Info.Changes, first, b.Info.CommitTimestamp); err != nil {
+	if err := o.schema.addEvents(builder, rows, changes, first, commitMs); err != nil {
 		return err
 	}
 	records, err := builder.AppendTo(nil)
 	o.batches = append(o.batches, records...)
 	return err
+}
+
+const (
+	// deletesPerRead is high, because each read scans the rows before its first one again.
+	deletesPerRead  = 1 << 16
+	deletesPerBatch = 256
+)
+
+// rowDeletes turns a scan of current rows into deletes with consecutive offsets, and leaves out those below one.
+type rowDeletes struct {
+	*changeBatches
+	next, from int64
+	commitMs   int64
+}
+
+func (o *rowDeletes) Send(b tableservice.Batch) error {
+	first := o.next
+	o.next += b.Rows
+	if o.next <= max(o.from, first) || len(o.batches) >= o.maxBytes {
+		return nil
+	}
+	rows, err := b.DecodeTrusted(o.columns)
+	for at := max(o.from, first); err == nil && at < o.next && len(o.batches) < o.maxBytes; at += deletesPerBatch {
+		some := rows.NewSlice(at-first, min(at+deletesPerBatch, o.next)-first)
+		err = o.add(some, bytes.Repeat([]byte{arrowbatch.Delete}, int(some.NumRows())), at, o.commitMs)
+	}
+	return err
+}
+
+// swappedMs returns when a table was replaced, or 0 if that is no longer known.
+func (h *Host) swappedMs(old *tablecatalog.Table) int64 {
+	if t, err := h.o.Tables.Table(old.Lifecycle.Owner); err == nil {
+		for _, p := range t.Lifecycle.Predecessors {
+			if p.ID == uint64(old.ID) {
+				return p.SwappedMs
+			}
+		}
+	}
+	return 0
 }
