@@ -30,7 +30,7 @@ func (n *Node) newTableJobs() {
 	}
 	n.rebuilds = rebuild.New(rebuild.Options{Env: env, MemoryBytes: n.memory.Bytes(memplan.Rebuilds), Pool: n.memory.Pool(), Store: n.streams.RetryingBucket})
 	n.captures = capture.New(capture.Options{Env: env, Rebuilds: n.rebuilds, Keys: n.sealingKeys(), SortDir: sortDir})
-	n.views = view.New(view.Options{Env: env, Rebuilds: n.rebuilds})
+	n.views = view.New(view.Options{Env: env, Rebuilds: n.rebuilds, Captures: n.captures})
 	env.Prepare = n.prepareIngestion
 	n.ingestions = ingest.New(ingest.Options{
 		Env: env, Rebuilds: n.rebuilds, Schemas: n.schemas.Restricted(registryapi.Sees), MemoryBytes: n.memory.Bytes(memplan.Ingestion),
@@ -40,8 +40,9 @@ func (n *Node) newTableJobs() {
 	n.tableService.DDL.CheckRenamesWith(n.captures.CheckRename)
 	n.tableService.Purges.EraseRebuildsWith(n.rebuilds.Erase)
 	n.tableService.DDL.BeforeColumnRemoval(n.ingestions.AwaitSavedProgress)
-	n.tableService.Plans.GetCaptureOffsetsWith(n.captures.Offsets)
+	n.tableService.Plans.GetCaptureOffsetsWith(n.views.Offsets)
 	n.tableService.ConnectViews(n.views)
+	n.tableService.DDL.BeforePartitionDrop(n.views.BeforePartitionDrop)
 }
 
 // runJobs keeps the workers of a kind of job in step with the metadata, until the node closes.

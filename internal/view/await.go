@@ -85,6 +85,13 @@ func (w *waiter) check(ctx context.Context) (isDone bool, _ error) {
 	case d.Paused:
 		return false, tableservice.Errorf(tableservice.Precondition, "%s is paused", s.mention(ctx, w.name))
 	}
+	r, err := loadRequest(s.o.Meta.View(), d.table)
+	if err == nil && r.isOpen(c) { // the sources must serve it, however long their intervals are
+		err = w.awaitSources(ctx, d)
+	}
+	if err != nil {
+		return false, err
+	}
 	return false, w.checkRunning(ctx, d)
 }
 
@@ -99,7 +106,7 @@ func (w *waiter) isOutdated(d *definition) bool {
 	return false
 }
 
-func (w *waiter) setTargets(ctx context.Context, d *definition) (err error) {
+func (w *waiter) awaitSources(ctx context.Context, d *definition) error {
 	s := w.service
 	for _, source := range d.Planned.Sources {
 		if t, err := s.o.Catalog.Table(source); err == nil && s.o.Catalog.IsView(t.ID) {
@@ -108,9 +115,16 @@ func (w *waiter) setTargets(ctx context.Context, d *definition) (err error) {
 			}
 		}
 	}
+	return nil
+}
+
+func (w *waiter) setTargets(ctx context.Context, d *definition) (err error) {
+	if err := w.awaitSources(ctx, d); err != nil {
+		return err
+	}
 	w.table = d.table
 	w.isAsked = false
-	w.targets, _, err = s.observeSources(auth.WithoutSession(ctx), d)
+	w.targets, _, err = w.service.observeSources(auth.WithoutSession(ctx), d)
 	return err
 }
 
@@ -154,6 +168,12 @@ func (s *Service) hasReached(d *definition, c checkpoint, targets map[string]obs
 		reached := c.Sources[name]
 		if reached.Table != target.Table || reached.Columns != target.Columns {
 			return false
+		}
+		for input, want := range target.inputs {
+			have, isKnown := c.Upstream[input] // release 0.6.0 records none
+			if isKnown && (have.Table < want.Table || (have.Table == want.Table && s.remaining(want).exceeds(have))) {
+				return false
+			}
 		}
 		for b := range reached.Buckets {
 			_, wasThere := target.Buckets[b]

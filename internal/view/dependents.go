@@ -133,6 +133,37 @@ func (s *Service) Repaired(ctx context.Context, t *tablecatalog.Table) error {
 	return nil
 }
 
+// BeforePartitionDrop makes the views of a log take the rows of a partition out once it is gone, which they do not if it expires. It
+// fails if one of them cannot.
+func (s *Service) BeforePartitionDrop(ctx context.Context, t *tablecatalog.Table, partition meta.PartitionID) error {
+	views, err := s.dependents(t)
+	views = slices.DeleteFunc(views, func(v dependent) bool { return !v.def.accumulates(t) })
+	if err != nil || len(views) == 0 {
+		return err
+	}
+	now, err := s.observe(auth.WithoutSession(ctx), t)
+	if err != nil {
+		return err
+	}
+	dropped := partitionID{Table: t.ID, Partition: partition}
+	views = slices.DeleteFunc(views, func(v dependent) bool { return !now.hasRows(dropped) && !v.checkpoint.Sources[t.Name].hasRows(dropped) })
+	for _, v := range views {
+		if s.outlives(v.def, v.checkpoint) {
+			return tableservice.Errorf(tableservice.Precondition, "%s cannot take out the rows of this partition without losing what it made of rows that have expired. "+
+				"To accept that, first run 'tidemark view rebuild' with --allow-loss. To let the view keep these rows too, first trim the partition",
+				s.mention(ctx, v.name))
+		}
+	}
+	for _, v := range views {
+		isDone := func(p partitionID) bool { return !v.checkpoint.Sources[t.Name].hasRows(p) && !now.hasRows(p) }
+		v.def.DroppedPartitions = append(slices.DeleteFunc(v.def.DroppedPartitions, isDone), dropped)
+		if err := s.o.Commit(ctx, v.def.store()); err != nil {
+			return fmt.Errorf("telling %s of the drop: %w", s.mention(ctx, v.name), err)
+		}
+	}
+	return nil
+}
+
 // CheckPlan implements [rebuild.Filler].
 func (s *Service) CheckPlan(ctx context.Context, plan rebuild.Plan) (notes []string, err error) {
 	isOwn := plan.Refill != nil && plan.Refill.By == rebuild.View
@@ -147,6 +178,9 @@ func (s *Service) CheckPlan(ctx context.Context, plan rebuild.Plan) (notes []str
 				return nil, err
 			}
 			effect = "then stops, since computing it again would lose what it made of rows that have expired"
+			if plan.MakesCopy() && keepsColumns(plan.Shape, v.def.Planned.Columns[plan.Table.Name]) {
+				effect = "keeps what it has made of the rows so far, and goes on with the new ones"
+			}
 		}
 		notes = append(notes, fmt.Sprintf("The table is read by %s, which %s.", s.mention(ctx, v.name), effect))
 	}

@@ -74,7 +74,8 @@ func (s *Service) plan(ctx context.Context, name string, d *definition) (*arrow.
 		return nil, err
 	}
 	var out output
-	if err := s.run(ctx, task{Op: opPlan, Query: d.Query, PrimaryKey: d.PrimaryKey, NullKeys: d.NullKeys}, &d.Planned, &out); err != nil {
+	planning := task{Op: opPlan, Query: d.Query, PrimaryKey: d.PrimaryKey, NullKeys: d.NullKeys, InheritedColumns: d.inheritedColumns}
+	if err := s.run(ctx, planning, &d.Planned, &out); err != nil {
 		return nil, err
 	}
 	for _, source := range d.Planned.Sources {
@@ -262,7 +263,9 @@ func (s *Service) Alter(ctx context.Context, body protocol.AlterView) (*protocol
 	if err != nil {
 		return nil, err
 	}
-	if s.outlives(old, c) && !body.AllowLoss {
+	outlives := s.outlives(old, c)
+	inherits := outlives && body.Query == "" && body.PrimaryKey == nil && !body.Rebuild
+	if outlives && !inherits && !body.AllowLoss {
 		return nil, tableservice.Errorf(tableservice.Precondition,
 			"view %q has rows, or totals of rows, that its source no longer has, and a new one would lack them; accept that with --allow-loss", t.Name)
 	}
@@ -276,9 +279,15 @@ func (s *Service) Alter(ctx context.Context, body protocol.AlterView) (*protocol
 	if body.PrimaryKey != nil {
 		d.PrimaryKey = body.PrimaryKey
 	}
+	if inherits {
+		d.inheritFrom(old)
+	}
 	schema, err := s.plan(ctx, t.Name, d)
 	if err != nil {
 		return nil, err
+	}
+	if inherits && d.Planned.Kind != old.Planned.Kind {
+		return nil, invalid("view %q needs another plan first; see 'tidemark view describe %[1]s --wait'", t.Name)
 	}
 	buckets, err := bucketsFor(d, body.Buckets)
 	if err != nil {

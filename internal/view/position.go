@@ -4,13 +4,9 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"hash/fnv"
 	"maps"
 	"slices"
 
-	"github.com/apache/arrow-go/v18/arrow"
-
-	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/internal/table/tablethost"
@@ -23,14 +19,6 @@ type position struct {
 	Table   meta.TableID    `json:"table,omitempty"`
 	Columns columnHashes    `json:"columns,omitzero"`
 	Buckets map[bucket]span `json:"buckets,omitempty"`
-}
-
-// columnHashes stand for the columns that a query reads. An alteration changes those without a change in the log.
-type columnHashes struct {
-	// Values changes when rows that exist get other values.
-	Values uint64 `json:"values"`
-	// Types also changes when a struct gains a field. The next round finds out whether the query's result depends on that.
-	Types uint64 `json:"types"`
 }
 
 type bucket struct {
@@ -84,59 +72,48 @@ func (p position) since(earlier position) (rows int64) {
 	return rows
 }
 
-func hashColumns(t *tablecatalog.Table, names []string) columnHashes {
-	values, types := fnv.New64a(), fnv.New64a()
-	version := t.Newest()
-	for _, name := range names {
-		for _, i := range version.Schema.FieldIndices(name) {
-			id, kind := version.Fields[i], version.Schema.Field(i).Type
-			shape := kind.String()
-			_, _ = fmt.Fprint(types, shape)
-			if _, isNested := kind.(arrow.NestedType); isNested { // the fields that it gains are null in older rows
-				shape = fmt.Sprint(lastFieldChange(t, id))
-			}
-			_, _ = fmt.Fprintf(values, "%q %d %s;", name, id, shape)
+func (p position) hasRows(id partitionID) bool {
+	for b, own := range p.Buckets {
+		if p.Table == id.Table && b.partition == id.Partition && own.End > own.Start {
+			return true
 		}
 	}
-	return columnHashes{Values: values.Sum64(), Types: types.Sum64()}
+	return false
 }
 
-// lastFieldChange returns the last schema version in which a field of a nested column was dropped, renamed or widened, or 0.
-func lastFieldChange(t *tablecatalog.Table, column int32) int16 {
-	var changed int16
-	var before map[string]bool
-	for _, version := range t.Versions {
-		fields := map[string]bool{}
-		if i := slices.Index(version.Fields, column); i >= 0 {
-			addFields(fields, version, column, version.Schema.Field(i).Type)
+// exceeds reports whether a bucket ends later than in another position of the same table.
+func (p position) exceeds(other position) bool {
+	for b, own := range p.Buckets {
+		if own.End > other.Buckets[b].End {
+			return true
 		}
-		for field := range before {
-			if !fields[field] {
-				changed = version.ID
-			}
-		}
-		before = fields
 	}
-	return changed
+	return false
 }
 
-// addFields adds the id, the name and the type of each field within a parent, at any depth.
-func addFields(fields map[string]bool, version arrowcast.Version, parent int32, kind arrow.DataType) {
-	for i, child := range arrowcast.Children(kind) {
-		id := int32(-1) // then its name stands for it
-		if ids := version.Nested[parent]; i < len(ids) {
-			id = ids[i]
+func (p position) hasSameEnds(other position) bool {
+	return p.Table == other.Table && !p.exceeds(other) && !other.exceeds(p)
+}
+
+// contains reports whether the table can still be read as it was at an earlier position.
+func (p position) contains(earlier position) bool {
+	for b, now := range p.Buckets {
+		if now.Start > earlier.Buckets[b].End {
+			return false
 		}
-		if kind.ID() != arrow.STRUCT {
-			child.Name = ""
-		}
-		shape := child.Type.String()
-		if _, isNested := child.Type.(arrow.NestedType); isNested {
-			shape = ""
-		}
-		fields[fmt.Sprintf("%d %q %s", id, child.Name, shape)] = true
-		addFields(fields, version, id, child.Type)
 	}
+	return p.Table == earlier.Table && !earlier.exceeds(p)
+}
+
+// endingAt returns the position with the ends of an earlier one.
+func (p position) endingAt(earlier position) position {
+	buckets := map[bucket]span{}
+	for b, now := range p.Buckets {
+		end := earlier.Buckets[b].End
+		buckets[b] = span{Start: min(now.Start, end), End: end}
+	}
+	p.Buckets = buckets
+	return p
 }
 
 // observed is a table and its position.
@@ -145,6 +122,9 @@ type observed struct {
 	position
 	// isOpen says that a bucket can get rows without a change of the metadata.
 	isOpen bool
+	// For a view, inputs is what it has read at the position, and snapshots are those of its checkpoint.
+	inputs    moment
+	snapshots []snapshot
 }
 
 // observe opens no bucket. The end of a closed one is as of this node's metadata.
@@ -201,10 +181,9 @@ func (s *Service) observeSources(ctx context.Context, d *definition) (sources ma
 		if s.o.Catalog.IsView(t.ID) {
 			isReady = isReady && upstream.IsFilled
 			o.isOpen = false
-			for b, now := range o.Buckets {
-				end := upstream.View.Buckets[b].End
-				o.Buckets[b] = span{Start: min(now.Start, end), End: end}
-			}
+			o.snapshots = upstream.snapshots()
+			o.position = o.endingAt(o.snapshots[0].View)
+			o.inputs = o.snapshots[0].Inputs
 		}
 		sources[name] = o
 	}
@@ -224,7 +203,7 @@ func (s *Service) outlives(d *definition, c checkpoint) bool {
 		}
 		for b, before := range was.Buckets {
 			_, exists := state.Bucket(was.id(b))
-			hasExpired := !exists && t.Options.RetentionMs > 0
+			hasExpired := !exists && t.Options.RetentionMs > 0 && !d.wasDropped(was.id(b))
 			extent, _ := tablethost.ExtentOf(state, was.id(b)) // a round reports an error
 			if before.End > before.Start && (hasExpired || extent.Start > before.Start) {
 				return true
@@ -235,8 +214,8 @@ func (s *Service) outlives(d *definition, c checkpoint) bool {
 }
 
 // endAtCommits moves the ends of captured tables back to where they have the same, whole transactions. The offsets of a capture
-// can be older than those of the checkpoint while its owner is down, and those then stay.
-func (s *Service) endAtCommits(ctx context.Context, sources map[string]observed, c checkpoint) error {
+// can be older than those that the view has read while its owner is down, and those then stay.
+func (s *Service) endAtCommits(ctx context.Context, sources map[string]observed, read moment) error {
 	var names []string
 	for name, o := range sources {
 		if o.table.Keyed() && !s.o.Catalog.IsView(o.Table) {
@@ -259,8 +238,8 @@ func (s *Service) endAtCommits(ctx context.Context, sources map[string]observed,
 			b := bucket{partition: meta.NoPartition, number: at.Bucket.Bucket}
 			now := o.Buckets[b]
 			var reached int64
-			if c.Sources[name].Table == o.Table {
-				reached = min(c.Sources[name].Buckets[b].End, now.End)
+			if read[name].Table == o.Table {
+				reached = min(read[name].Buckets[b].End, now.End)
 			}
 			now.End = max(at.Offset, reached)
 			o.Buckets[b] = now

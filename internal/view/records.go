@@ -20,6 +20,7 @@ import (
 //
 //	tables/views/TABLE   the definition, saved in the object store before a change is acknowledged
 //	views/TABLE          the checkpoint
+//	view-requests/TABLE  the latest request, if the view reaches a table by several ways; from release 0.7.0 on
 //	sources/SOURCE       empty; while it exists, the table takes the rows of rounds
 
 // defaultInterval keeps a view less than a second behind. Much of the CPU time of a round does not depend on its rows.
@@ -42,8 +43,31 @@ type definition struct {
 	// that it has acted on.
 	Repairs int `json:"repairs,omitempty"`
 	Skips   int `json:"skips,omitempty"`
+	// DroppedPartitions are those of logs that a user has dropped, which the view must not take as expired.
+	DroppedPartitions []partitionID `json:"dropped_partitions,omitempty"`
 
 	table meta.TableID
+	// inheritedColumns, unless nil, asks for a plan that inherits from a view which reads these.
+	inheritedColumns map[string][]string
+}
+
+type partitionID struct {
+	Table     meta.TableID     `json:"table"`
+	Partition meta.PartitionID `json:"partition"`
+}
+
+func (d *definition) wasDropped(b meta.BucketID) bool {
+	return slices.Contains(d.DroppedPartitions, partitionID{Table: b.Table, Partition: b.Partition})
+}
+
+// hasDropped reports whether a user has dropped a partition between two positions.
+func (d *definition) hasDropped(was, now position) bool {
+	for b := range was.Buckets {
+		if _, exists := now.Buckets[b]; !exists && d.wasDropped(was.id(b)) {
+			return true
+		}
+	}
+	return false
 }
 
 // planned is a SQL worker's plan of a query.
@@ -99,10 +123,18 @@ func hasEnded(state *meta.State, id meta.TableID) bool {
 
 // checkpoint says that the view, at its own offsets, equals its query at those of the sources. Before the first round it is empty.
 type checkpoint struct {
-	View    position            `json:"view"`
-	Sources map[string]position `json:"sources,omitempty"`
-	Rounds  int64               `json:"rounds,omitempty"`
-	RoundMs int64               `json:"round_ms,omitempty"`
+	View    position `json:"view"`
+	Sources moment   `json:"sources,omitempty"`
+	// Upstream is what the views among the sources had read, directly or not.
+	Upstream moment `json:"upstream,omitempty"`
+	// LastWhole is set while the view takes the rounds of another in slices. It is the last state that had whole ones.
+	LastWhole *snapshot `json:"last_whole,omitempty"`
+	// Kept has the earlier states that requests need, the latest first.
+	Kept []snapshot `json:"kept,omitempty"`
+	// Inherited is the offset up to which an heir has copied a log.
+	Inherited int64 `json:"inherited,omitempty"`
+	Rounds    int64 `json:"rounds,omitempty"`
+	RoundMs   int64 `json:"round_ms,omitempty"`
 	// IsFilled is set once a round has reached the ends of the sources.
 	IsFilled bool `json:"filled,omitempty"`
 	// Outlives is set once the view has rows, or totals of rows, that its source may no longer have.

@@ -36,20 +36,27 @@ func (s *Service) replace(ctx context.Context, t *tablecatalog.Table, d *definit
 	return err
 }
 
-// reshape keeps the first columns as far as they stay the same. If the key is among them, the changelog's consumers can go on.
+// reshape keeps the first columns as far as their names stay the same. If the key is among them, the changelog's records can keep theirs.
 func reshape(t *tablecatalog.Table, schema *arrow.Schema, p planned) protocol.Reshape {
 	before, after := t.Newest().Schema.Fields(), arrowcast.PlainSchema(schema).Fields()
+	var retyped []arrow.Field
 	kept := 0
 	for kept < min(len(before), len(after)) {
 		old, next := before[kept], after[kept]
-		if old.Name != next.Name || !arrow.TypeEqual(old.Type, next.Type) || old.Nullable == slices.Contains(p.Key, next.Name) {
+		if old.Name != next.Name || old.Nullable == slices.Contains(p.Key, next.Name) {
 			break
+		}
+		if !arrow.TypeEqual(old.Type, next.Type) {
+			retyped = append(retyped, next)
 		}
 		kept++
 	}
 	shape := protocol.Reshape{PrimaryKey: append([]string{}, p.Key...), BucketKey: append([]string{}, p.BucketKey...)}
 	for _, f := range before[kept:] {
 		shape.Drop = append(shape.Drop, f.Name)
+	}
+	if len(retyped) > 0 {
+		shape.Types.Schema = arrow.NewSchema(retyped, nil)
 	}
 	if kept < len(after) {
 		shape.Add.Schema = arrow.NewSchema(after[kept:], nil)

@@ -27,12 +27,22 @@ import (
 	"github.com/tidemark-io/tidemark/internal/table/tablejob"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // Options configure [New].
 type Options struct {
 	tablejob.Env
 	Rebuilds *rebuild.Service
+	Captures Captures
+}
+
+// Captures are the jobs that fill tables from PostgreSQL.
+type Captures interface {
+	// FillerOf returns the name of the one that fills a table, or "".
+	FillerOf(*tablecatalog.Table) (string, error)
+	// Offsets is a [tableservice.CaptureOffsetsFunc].
+	Offsets(ctx context.Context, tables []*tablecatalog.Table, isForwarded bool) (protocol.CaptureOffsets, error)
 }
 
 // Service manages the views of a cluster and runs those of one node. It is safe for concurrent use. The caller's session comes
@@ -44,8 +54,7 @@ type Service struct {
 	sql     *sqlpool.Pool // nil if SQL workers are off
 	// unfinishedName names a table that a restart of this node drops.
 	unfinishedName func(name string) string
-	// computing has an element for each round that uses a SQL worker.
-	computing chan struct{}
+	slots          *slots
 	// attempts counts the attempts at a round that this node has begun, of all views.
 	attempts atomic.Int64
 }
@@ -67,7 +76,7 @@ func New(o Options) *Service {
 	return s
 }
 
-// ConnectSQL gives the service the SQL workers, or nil if they are off. Rounds take half of them, so that queries find the others free.
+// ConnectSQL gives the service the SQL workers, or nil if they are off. Long rounds take half of them, so that queries find the others free.
 // unfinishedName returns a temporary name for a new table, under which a restart of this node drops it.
 func (s *Service) ConnectSQL(pool *sqlpool.Pool, unfinishedName func(name string) string) {
 	s.sql = pool
@@ -76,7 +85,7 @@ func (s *Service) ConnectSQL(pool *sqlpool.Pool, unfinishedName func(name string
 	if pool != nil {
 		limit = max(pool.Workers()/2, 1)
 	}
-	s.computing = make(chan struct{}, limit)
+	s.slots = newSlots(limit)
 }
 
 // Jobs returns the views as jobs.
@@ -120,7 +129,9 @@ func (s *Service) start(state *meta.State, id meta.TableID, job *supervisor.Job)
 	if err != nil {
 		return nil, err
 	}
-	return &worker{service: s, o: &s.o, def: d, job: job, wake: make(chan struct{}, 1), sliceRows: sliceRows}, nil
+	return &worker{
+		service: s, o: &s.o, def: d, job: job, wake: make(chan struct{}, 1), sliceRows: sliceRows, failedRequests: map[meta.TableID]uint64{},
+	}, nil
 }
 
 func (s *Service) describeJob(ctx context.Context, state *meta.State, id meta.TableID) (jobs.Description, error) {

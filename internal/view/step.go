@@ -5,6 +5,7 @@ import (
 	"maps"
 	"time"
 
+	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -22,6 +23,8 @@ type step struct {
 	restart string
 	// lost, unless empty, names a source that has lost rows which the view has not read.
 	lost string
+	// former is set if the round takes the rows of the view that this one replaces, and none of the sources.
+	former *input
 }
 
 // situation is what a step is chosen by.
@@ -41,7 +44,7 @@ const maxChanges = 2 << 20
 
 func (s situation) step() step {
 	p := step{next: s.last, from: map[string]position{}}
-	p.next.Sources = map[string]position{}
+	p.next.Sources = moment{}
 	p.next.Repairs = s.def.Repairs
 	p.next.Skips = s.def.Skips
 	if s.last.Repairs != s.def.Repairs {
@@ -68,7 +71,22 @@ func (s situation) step() step {
 		}
 	}
 	p.next.IsFilled = s.last.IsFilled || !p.isPartial
+	s.addUpstream(&p)
 	return p
+}
+
+// addUpstream records what the source views have read. That can change while their rows do not, and the view's readers need it.
+func (s situation) addUpstream(p *step) {
+	upstream, agrees := upstreamOf(s.sources)
+	p.isDue = p.isDue || !agrees || !upstream.hasSameEnds(s.last.Upstream)
+	p.next.Upstream = upstream
+	p.next.LastWhole = nil
+	if p.isPartial && len(upstream) > 0 {
+		p.next.Upstream = nil
+		if s.last.IsFilled {
+			p.next.LastWhole = new(s.last.published())
+		}
+	}
 }
 
 func (s situation) addSource(p *step, name string, now observed) {
@@ -88,17 +106,17 @@ func (s situation) addSource(p *step, name string, now observed) {
 	case was.Table != now.Table:
 		p.restart = fmt.Sprintf("its source %q was rebuilt", name)
 		return
-	case was.Columns.Values != now.Columns.Values:
+	case was.Columns.Values != now.Columns.Values && (!s.last.Outlives || !keepsValues(now.table, s.def.Planned.Columns[name], was.Columns)):
 		p.restart = fmt.Sprintf("a column of its source %q was changed", name)
 		return
-	case was.Columns.Types != now.Columns.Types:
+	case was.Columns != now.Columns: // the round finds out whether the plan still fits
 		p.hasChanges = true
 	}
 	for b, before := range was.Buckets {
 		after, exists := now.Buckets[b]
 		switch {
 		case !exists:
-			s.dropBucket(p, name, now, before)
+			s.dropBucket(p, name, now, was.id(b), before)
 		case after.End < before.End:
 			p.restart = fmt.Sprintf("its source %q was restored to an earlier state", name)
 		}
@@ -120,16 +138,17 @@ func (s situation) addSource(p *step, name string, now observed) {
 	}
 }
 
-// dropBucket takes a partition that is gone as expired if the table has a retention, and otherwise as deleted.
-func (s situation) dropBucket(p *step, name string, now observed, before span) {
+// dropBucket takes a partition that is gone as expired if it was empty or the table has a retention, unless a user has dropped its rows.
+func (s situation) dropBucket(p *step, name string, now observed, id meta.BucketID, before span) {
 	retentionMs := now.table.Options.RetentionMs
-	if !s.def.accumulates(now.table) || retentionMs <= 0 {
+	mayHaveExpired := retentionMs > 0 || before.Start == before.End
+	if !s.def.accumulates(now.table) || !mayHaveExpired || s.def.wasDropped(id) {
 		p.restart = fmt.Sprintf("a partition of its source %q was dropped", name)
 		return
 	}
 	p.isDue = true
 	p.next.Outlives = p.next.Outlives || before.End > 0
-	if s.unseen.Milliseconds() >= retentionMs { // it may have got rows since
+	if retentionMs > 0 && s.unseen.Milliseconds() >= retentionMs { // it may have got rows since
 		s.lose(p, name)
 	}
 }

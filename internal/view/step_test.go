@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/meta"
@@ -76,6 +77,28 @@ func TestAnExpiredPartitionMayHaveHadUnreadRowsOnlyAfterALongAbsence(t *testing.
 	require.Equal(t, "t", s.step().lost)
 	s.def.Skips++
 	require.Empty(t, s.step().lost)
+}
+
+func TestAPartitionThatAUserHasDroppedHasNotExpired(t *testing.T) {
+	var log meta.TableKind
+	s := between(protocol.PlanAdd, log, partitions(span{End: 10}), partitions())
+	s.sources["t"].table.Options.RetentionMs = time.Hour.Milliseconds()
+	s.def.DroppedPartitions = []partitionID{{Table: 1}}
+	require.NotEmpty(t, s.step().restart)
+}
+
+func TestAnHeirCopiesEachRowOfALogOnce(t *testing.T) {
+	only := bucket{partition: meta.NoPartition}
+	former := &tablecatalog.Table{Table: &meta.Table{}, Versions: []arrowcast.Version{{}}}
+	s := situation{sliceRows: 10}
+	var ranges []int64
+	for !s.last.IsFilled {
+		p := s.inheritance(former, position{Buckets: map[bucket]span{only: {Start: 3, End: 25}}})
+		ranges = append(ranges, *p.former.Changes[0].Offset, *p.former.Changes[0].To)
+		s.last = p.next
+	}
+	require.Equal(t, []int64{3, 13, 13, 23, 23, 25}, ranges)
+	require.True(t, s.last.Outlives)
 }
 
 func TestSlicesOfALogCoverEachRowOnce(t *testing.T) {

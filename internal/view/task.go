@@ -23,12 +23,16 @@ type task struct {
 	Query      string   `json:"query,omitempty"`
 	PrimaryKey []string `json:"primary_key,omitempty"`
 	NullKeys   bool     `json:"null_keys,omitempty"`
+	// InheritedColumns asks for the program of an heir. A star then stands for these columns of each source.
+	InheritedColumns map[string][]string `json:"inherited_columns,omitempty"`
 
 	// For opRound and opVerify. The document of the former is an [outcome], and its rows have a last column that marks deletes.
 	Program json.RawMessage  `json:"program,omitempty"`
 	IsFull  bool             `json:"is_full,omitempty"`
 	View    *input           `json:"view,omitempty"`
 	Sources map[string]input `json:"sources,omitempty"`
+	// Former is the view whose rows the round of an heir converts.
+	Former *input `json:"former,omitempty"`
 }
 
 const opPlan, opRound, opVerify = "plan", "round", "verify"
@@ -49,6 +53,8 @@ type outcome struct {
 	IsAhead bool `json:"is_ahead"`
 	// Outdated names a source whose key or types are not those that the plan was made for.
 	Outdated string `json:"outdated"`
+	// Inconvertible says why an heir cannot take the rows of the former view.
+	Inconvertible string `json:"inconvertible"`
 }
 
 // inputOf returns a table at a position, and unless from is nil its changes since then.
@@ -92,7 +98,7 @@ func (o *output) Send(rows arrow.RecordBatch) error {
 // run has a SQL worker do a task with the rights of the session in ctx, and decodes its document.
 func (s *Service) run(ctx context.Context, t task, document any, out *output) error {
 	if s.sql == nil {
-		return invalid("views need SQL, which is off on node %d; start it with --sql", s.o.NodeID)
+		return invalid("views need SQL, which is off on node %d; start it with 'tidemark serve --sql'", s.o.NodeID)
 	}
 	err := s.sql.RunOrWrite(ctx, sqlpool.Statement{View: jobrecord.Encode(t)}, out, func(text []byte) error {
 		if err := json.Unmarshal(text, document); err != nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"slices"
 
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
@@ -11,8 +12,8 @@ import (
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-// Verify runs a view's whole query at the offsets of its last round, and compares the result with the view at its own. It needs the
-// right to read the view and its sources.
+// Verify runs a view's whole query at the offsets of its last round, and compares the result with the view at its own. It does the same
+// for the views that this one reads, directly or not, with one set of offsets for all. It needs the right to read the view and its sources.
 func (s *Service) Verify(ctx context.Context, body protocol.Named) (*protocol.ViewVerification, error) {
 	t, d, err := s.find(ctx, body.Name, auth.Read)
 	if err != nil {
@@ -25,12 +26,83 @@ func (s *Service) Verify(ctx context.Context, body protocol.Named) (*protocol.Vi
 	if c.Rounds == 0 {
 		return nil, tableservice.Errorf(tableservice.Precondition, "view %q has not finished a round yet; see 'tidemark view describe %[1]s --wait'", t.Name)
 	}
-	request := task{Op: opVerify, Program: d.Planned.Program, View: new(inputOf(t, nil, c.View, nil)), Sources: map[string]input{}}
-	sources := map[string]*tablecatalog.Table{}
-	for name, p := range c.Sources {
+	for _, name := range d.Planned.Sources {
 		if err := s.o.Authorize(ctx, name, auth.Read); err != nil {
 			return nil, err
 		}
+	}
+	result, err := s.compare(ctx, t, d, c)
+	if err != nil || result.Missing+result.Extra > 0 {
+		return result, err
+	}
+	if err := s.verifyUpstream(ctx, t.Name, d, c.published().Inputs, result); err != nil {
+		return nil, err
+	}
+	return result, nil
+}
+
+// verifyUpstream sets in result the differences of the first view among the inputs of another that has some. One that has outlived
+// rows of its source counts as a table, since nothing else has those.
+func (s *Service) verifyUpstream(ctx context.Context, reader string, own *definition, inputs moment, result *protocol.ViewVerification) error {
+	_, shared, err := s.sharedTables(own)
+	if err != nil {
+		return err
+	}
+	isUnknown := func(name string) bool { return inputs[name].Table == 0 }
+	if slices.ContainsFunc(shared, isUnknown) {
+		return tableservice.Errorf(tableservice.Precondition,
+			"the last round of view %q has not recorded the offsets that its sources had read; see 'tidemark view describe %[1]s --wait'", reader)
+	}
+	state := s.o.Meta.View()
+	for _, name := range slices.Sorted(maps.Keys(inputs)) {
+		t, err := s.o.Catalog.ByID(inputs[name].Table)
+		if err != nil || !s.o.Catalog.IsView(t.ID) { // it has been replaced, or is no view
+			continue
+		}
+		d, err := loadDefinition(state, t.ID)
+		if err != nil {
+			return err
+		}
+		c, err := loadCheckpoint(state, t.ID)
+		if err != nil {
+			return err
+		}
+		if s.outlives(d, c) || slices.ContainsFunc(d.Planned.Sources, isUnknown) {
+			continue
+		}
+		c.View = inputs[name]
+		for source, latest := range c.Sources {
+			c.Sources[source] = position{Table: inputs[source].Table, Columns: latest.Columns, Buckets: inputs[source].Buckets}
+		}
+		mayRead := s.o.Tables.Access.May(ctx, auth.Read, name) && s.mayReadSources(ctx, d)
+		found, err := s.compare(s.o.AsCreator(ctx, d.Creator), t, d, c)
+		switch {
+		case err != nil && !mayRead: // its text may quote rows
+			return tableservice.Errorf(tableservice.KindOf(err), "%s could not be verified %s", s.mention(ctx, name), hiddenReason)
+		case err != nil:
+			return fmt.Errorf("%s: %w", s.mention(ctx, name), err)
+		case found.Missing+found.Extra == 0:
+			continue
+		}
+		result.Missing = found.Missing
+		result.Extra = found.Extra
+		result.Examples = []string{fmt.Sprintf("The rows that differ are in %s, which this one reads. Verify and rebuild that one instead.", s.mention(ctx, name))}
+		if mayRead {
+			result.Examples = append(result.Examples, found.Examples...)
+			result.Unchecked = found.Unchecked
+		} else if found.Unchecked != "" {
+			result.Unchecked = hiddenReason
+		}
+		return nil
+	}
+	return nil
+}
+
+// compare verifies one view at a checkpoint, with the rights of the session in ctx.
+func (s *Service) compare(ctx context.Context, t *tablecatalog.Table, d *definition, c checkpoint) (_ *protocol.ViewVerification, err error) {
+	request := task{Op: opVerify, Program: d.Planned.Program, View: new(inputOf(t, nil, c.View, nil)), Sources: map[string]input{}}
+	sources := map[string]*tablecatalog.Table{}
+	for name, p := range c.Sources {
 		if sources[name], err = s.o.Catalog.ByID(p.Table); err != nil {
 			return nil, tableservice.Errorf(tableservice.Precondition, "the table %q of the view's last round is gone; see 'tidemark view describe %s --wait'", name, t.Name)
 		}

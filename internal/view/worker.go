@@ -2,9 +2,6 @@ package view
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
-	"fmt"
 	"sync/atomic"
 	"time"
 
@@ -15,7 +12,6 @@ import (
 	"github.com/tidemark-io/tidemark/internal/table/tablejob"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/meta"
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 const (
@@ -50,10 +46,23 @@ type worker struct {
 	completeAt time.Time
 	// isReplaced is set once the view cannot go on, and another is being built beside it.
 	isReplaced bool
+	// attemptNumber is that of the present attempt, and requestedIn that of the one which stored the view's request.
+	attemptNumber, requestedIn int64
+	// failedRequests has the version of each requester's last request at which a round failed. Later offsets may have mended the cause.
+	failedRequests map[meta.TableID]uint64
+	// failure is that of the last attempt, if only a user can end it. It stands while the view waits for its sources.
+	failure error
+	// pacedMs is when the view last began a round after its interval.
+	pacedMs int64
+	// overruns counts the rounds in a row that were too long for the spare slot, which it may not take before bannedUntil.
+	overruns    int
+	bannedUntil time.Time
 }
 
 // pace says when the next attempt may begin.
 type pace struct {
+	// observedIn is the number of the attempt whose offsets this one has tried, or 0 if it has only waited.
+	observedIn int64
 	// rest limits the view's share of a core, so no request shortens it.
 	rest time.Duration
 	// hasWorked is false if there was nothing to do, and hasMore true if the next round should follow at once.
@@ -70,16 +79,24 @@ func (w *worker) Run(ctx context.Context) error {
 	if t, exists := w.o.Meta.View().TableByID(w.def.table); exists {
 		w.job.Label("view", t.Name)
 	}
+	var p pace
 	for workedAt := time.Now(); ctx.Err() == nil; {
 		changed := w.o.Meta.Changes()
 		if hasEnded(w.o.Meta.View(), w.def.table) {
 			return w.removeKeys(ctx)
 		}
 		began := time.Now()
-		number := w.service.attempts.Add(1)
-		var p pace
+		if !p.hasMore {
+			w.pacedMs = w.o.Now().UnixMilli()
+		}
+		w.attemptNumber = w.service.attempts.Add(1)
+		p = pace{observedIn: w.attemptNumber}
 		err := w.job.Try(ctx, supervisor.Whole, func(ctx context.Context) error { return w.attempt(ctx, &p, true) })
-		w.lastAttempt.Store(number)
+		w.lastAttempt.Store(max(w.lastAttempt.Load(), p.observedIn))
+		w.failure = nil
+		if tableservice.KindOf(err) == tableservice.Invalid {
+			w.failure = err
+		}
 		if p.hasWorked {
 			workedAt = time.Now()
 		}
@@ -121,7 +138,7 @@ func (w *worker) removeKeys(ctx context.Context) error {
 		return err
 	}
 	change := tablejob.Expect(checkpointKey(w.def.table), c.stored)
-	change.Command.Delete = jobrecord.Deletes(tablecatalog.ViewKey(w.def.table), checkpointKey(w.def.table), tablecatalog.SourceKey(c.Source))
+	change.Command.Delete = jobrecord.Deletes(tablecatalog.ViewKey(w.def.table), checkpointKey(w.def.table), requestKey(w.def.table), tablecatalog.SourceKey(c.Source))
 	return w.o.Commit(ctx, change)
 }
 
@@ -135,34 +152,83 @@ func (w *worker) attempt(ctx context.Context, p *pace, mayClaim bool) error {
 	for _, source := range s.sources {
 		p.sleeps = p.sleeps && !source.isOpen
 	}
-	w.isReplaced = w.isReplaced && s.view.table.Lifecycle.Phase.IsRebuilding()
-	if !isReady || w.isReplaced {
+	t := s.view.table
+	inherits := isHeir(t, w.def)
+	w.isReplaced = w.isReplaced && t.Lifecycle.Phase.IsRebuilding()
+	if !isReady || w.isReplaced || w.isHandingOver(s) {
 		return nil
 	}
-	if !s.step().isDue {
+	if !inherits && !s.step().isDue {
 		w.completeAt = w.o.Now()
 		p.open = openPositions(s.sources)
 		return nil
 	}
 	p.sleeps = false
-	if err := w.service.endAtCommits(ctx, s.sources, s.last); err != nil {
-		return err
+	var served *request
+	var next step
+	if !inherits {
+		if err := w.service.endAtCommits(ctx, s.sources, s.last.Sources); err != nil {
+			return err
+		}
+		if s.sources, served, err = w.align(ctx, s); err != nil {
+			return err
+		}
+		if s.sources == nil {
+			p.observedIn = 0
+			return w.failure
+		}
+		next = s.step()
+		if !next.isDue && served == nil {
+			return nil
+		}
 	}
-	next := s.step()
-	if !next.isDue {
-		return nil
+	if (inherits || next.hasChanges) && (w.claimed == 0 || w.claimed != s.last.Source) {
+		if !mayClaim {
+			return errOtherOwner
+		}
+		if err := w.claim(ctx, t, s.last); err != nil {
+			return withRemedy(err, w.name(s), s)
+		}
+		return w.attempt(ctx, p, false) // the view may have got an earlier owner's rows meanwhile
 	}
 	switch {
-	case !next.hasChanges, w.claimed != 0 && w.claimed == s.last.Source:
+	case inherits:
+		return w.inherit(ctx, s, p)
+	case served == nil:
 		return w.round(ctx, s, next, p)
-	case !mayClaim:
-		return errOtherOwner
 	}
-	if err := w.claim(ctx, s.view.table, s.last); err != nil {
-		return err
-	}
-	return w.attempt(ctx, p, false) // the view may have got an earlier owner's rows meanwhile
+	return w.serve(ctx, s, next, served, p)
 }
+
+// isHandingOver reports whether the view waits for the swap with its heir, or is an heir that does.
+func (w *worker) isHandingOver(s situation) bool {
+	t := s.view.table
+	if t.Lifecycle.Phase.IsRebuilding() {
+		_, successor := w.service.successor(t)
+		return successor != nil && successor.inherits()
+	}
+	return s.last.IsFilled && isHeir(t, w.def)
+}
+
+// serve runs the round for a request.
+func (w *worker) serve(ctx context.Context, s situation, next step, r *request, p *pace) error {
+	err := w.round(ctx, s, next, p)
+	if err != nil || !next.isDue {
+		w.failedRequests[r.requester] = r.stored
+	}
+	switch {
+	case r.requester == w.def.table:
+		p.observedIn = w.requestedIn
+	case err != nil && ctx.Err() == nil:
+		return w.attempt(ctx, p, true)
+	case r.Ms <= w.pacedMs: // the view's own readers must not wait for another interval
+		p.hasMore = true
+	}
+	return err
+}
+
+// name returns the one that users know, also of a view that is being built beside another.
+func (w *worker) name(s situation) string { return w.o.Catalog.RightsNames(s.view.table.Name)[0] }
 
 func (w *worker) look(ctx context.Context) (s situation, isReady bool, err error) {
 	s = situation{def: w.def, sliceRows: w.sliceRows}
@@ -177,162 +243,14 @@ func (w *worker) look(ctx context.Context) (s situation, isReady bool, err error
 	if s.view, err = w.service.observe(ctx, t); err != nil {
 		return s, false, err
 	}
-	s.sources, isReady, err = w.service.observeSources(ctx, w.def)
+	if s.sources, isReady, err = w.service.observeSources(ctx, w.def); err != nil {
+		return s, false, err
+	}
 	s.last.Outlives = w.service.outlives(w.def, s.last)
-	return s, isReady, err
-}
-
-func (w *worker) round(ctx context.Context, s situation, next step, p *pace) error {
-	t := s.view.table
-	name := w.o.Catalog.RightsNames(t.Name)[0]
-	if err := s.checkColumns(name); err != nil {
-		return err
+	if err := w.followRebuilds(ctx, &s); err != nil {
+		return s, false, err
 	}
-	switch {
-	case next.lost != "":
-		return invalid("its source %q has lost rows that the view had not read; to go on without them, run: tidemark view resume %s --skip-lost", next.lost, name)
-	case next.restart != "" && (s.last.Outlives || !t.Keyed()):
-		return w.rebuild(ctx, s, next.restart, w.def.NullKeys)
-	}
-	out := newWriter(w, s.view)
-	if next.hasChanges {
-		began := time.Now()
-		result, err := w.compute(ctx, s, next, out)
-		if !next.isPartial || err != nil {
-			p.rest = time.Since(began)
-		}
-		if w.def.Planned.Kind == protocol.PlanFull || err != nil {
-			p.rest *= fullRest
-		}
-		switch {
-		case tableservice.KindOf(err) == tableservice.Exhausted && !next.isFull(w.def) && w.sliceRows > minSliceRows:
-			w.sliceRows /= 4
-			return err
-		case err != nil:
-			return err
-		case result.Outdated != "":
-			return w.rebuild(ctx, s, fmt.Sprintf("its source %q has got another key, other types or new fields", result.Outdated), w.def.NullKeys)
-		case result.NullKey != "":
-			return w.rebuild(ctx, s, fmt.Sprintf("a row has null in the column %q of its key", result.NullKey), true)
-		case result.IsAhead && next.isPartial: // the metadata is older than several rounds
-			w.sliceRows *= 2
-			p.hasMore = true
-			return nil
-		case result.IsAhead:
-			return w.rebuild(ctx, s, "it has rows that its source no longer gives", false)
-		}
-	}
-	p.hasWorked = true
-	p.hasMore = next.isPartial
-	if !next.isPartial {
-		w.sliceRows = sliceRows
-	}
-	finishing, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	defer cancel()
-	defer context.AfterFunc(ctx, func() { time.AfterFunc(commitGrace, cancel) })()
-	return w.finish(finishing, next, out)
-}
-
-// checkColumns fails if a source lacks a column that the plan of the view with a name reads.
-func (s situation) checkColumns(view string) error {
-	for name, source := range s.sources {
-		for _, column := range s.def.Planned.Columns[name] {
-			if !source.table.Newest().Schema.HasField(column) {
-				return invalid("its source %q no longer has the column %q; give the view another query with 'tidemark view alter %s', "+
-					"or plan it again with 'tidemark view rebuild %[3]s'", name, column, view)
-			}
-		}
-	}
-	return nil
-}
-
-func (w *worker) compute(ctx context.Context, s situation, next step, out *writer) (result outcome, err error) {
-	request := task{Op: opRound, Program: w.def.Planned.Program, IsFull: next.isFull(w.def), Sources: map[string]input{}}
-	for name, source := range s.sources {
-		from := new(next.from[name])
-		if request.IsFull {
-			from = nil
-		}
-		request.Sources[name] = inputOf(source.table, from, next.next.Sources[name], w.def.Planned.Columns[name])
-	}
-	from := &s.last.View
-	if request.IsFull {
-		from = nil
-	}
-	request.View = new(inputOf(s.view.table, from, s.view.position, nil))
-	select {
-	case w.service.computing <- struct{}{}:
-		defer func() { <-w.service.computing }()
-	case <-ctx.Done():
-		return result, ctx.Err()
-	}
-	err = w.service.run(w.o.AsCreator(ctx, w.def.Creator), request, &result, out.output(ctx))
-	return result, err
-}
-
-var errOtherOwner = tableservice.Errorf(tableservice.Aborted, "another node has worked on the view")
-
-// finish writes the last rows of a round, and then its checkpoint.
-func (w *worker) finish(ctx context.Context, next step, out *writer) (err error) {
-	c := next.next
-	if c.View, err = out.close(ctx); err != nil {
-		return err
-	}
-	c.Rounds++
-	c.RoundMs = w.o.Now().UnixMilli()
-	value := json.RawMessage(jobrecord.Encode(c))
-	if len(value) > meta.MaxValueBytes {
-		return invalid("its sources have too many buckets for their offsets to be recorded")
-	}
-	_, err = jobrecord.Swap(ctx, w.o.Meta, checkpointKey(w.def.table), c.stored, value, errOtherOwner)
-	if err != nil {
-		w.claimed = 0 // which also settles whether this checkpoint counts
-	}
-	w.job.Progress(c.Rounds, !next.isPartial)
-	return err
-}
-
-// rebuild starts to build the view anew beside itself, unless that would lose what only the view has.
-func (w *worker) rebuild(ctx context.Context, s situation, reason string, nullKeys bool) error {
-	t := s.view.table
-	w.isReplaced = true
-	if t.Lifecycle.Phase.IsRebuilding() {
-		return nil
-	}
-	isStaged := t.Lifecycle.Phase == tablecatalog.Staged
-	name := w.o.Catalog.RightsNames(t.Name)[0]
-	if s.last.Outlives && !isStaged {
-		return invalid("it must be built anew, because %s. It would then lack the rows that its source no longer has. "+
-			"To accept that, copy the view if you need it, and run: tidemark view rebuild %s --allow-loss", reason, name)
-	}
-	buckets := t.Buckets
-	if isStaged {
-		var err error
-		if t, err = w.o.Catalog.Table(name); err != nil {
-			return err
-		}
-	}
-	d := &definition{
-		Query: w.def.Query, PrimaryKey: w.def.PrimaryKey, IntervalMs: w.def.IntervalMs, Creator: w.def.Creator, NullKeys: nullKeys,
-		FormerSources: w.def.FormerSources,
-	}
-	schema, err := w.service.plan(w.o.AsCreator(ctx, w.def.Creator), name, d)
-	if tableservice.KindOf(err) == tableservice.Invalid {
-		return invalid("it must be planned again, because %s, and needs another query from 'tidemark view alter %s': %s", reason, name, tableservice.Message(err))
-	}
-	if err != nil {
-		return err
-	}
-	if len(d.Planned.Key) == 0 {
-		buckets = 1
-	}
-	w.o.Log.Info("a view is built anew", "view", name, "because", reason)
-	// Ending the rebuild of a staged view stops this worker.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), tableservice.CallTimeout)
-	defer cancel()
-	err = w.service.replace(auth.WithoutSession(w.o.AsCreator(ctx, w.def.Creator)), t, d, schema, buckets)
-	if errors.Is(err, meta.ConfigConflict) {
-		return errOtherOwner
-	}
-	return err
+	// A newer definition may say that a partition which is gone has not expired. Its worker is about to replace this one.
+	stored, _ := w.o.Meta.View().Get(tablecatalog.ViewKey(t.ID))
+	return s, isReady && stored.Version == w.def.Version, nil
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -19,7 +20,7 @@ func TestGeneratedViewsEqualTheirQueriesThroughKills(t *testing.T) {
 	f := prepare(t, Options{Args: append(args, quickTimeouts...)}).startAll()
 	seed := fmt.Sprint(rand.Uint32())
 	var stderr bytes.Buffer
-	script := install.Python("view_model.py", seed, "12", f.Nodes[0].FlightAddr(), f.Nodes[1].FlightAddr(), f.Nodes[2].FlightAddr())
+	script := install.Python("view_model.py", seed, "12", strings.Join(f.Addrs(), ","), f.Nodes[0].FlightAddr(), f.Nodes[1].FlightAddr(), f.Nodes[2].FlightAddr())
 	script.Env = append(script.Environ(), "PYTHONPATH="+filepath.Join(install.Root(), "python", "src"), "PYTHONDONTWRITEBYTECODE=1")
 	script.Stderr = &stderr
 	answers, err := script.StdinPipe()

@@ -112,6 +112,10 @@ func TestAViewIsCreatedInOneStepIdlesWithoutAWorkerAndVerifyFindsItsSpoiltRow(t 
 	require.EqualError(t, err, "exit status 1")
 	require.Contains(t, string(found), "missing: {'city': Oslo, 'total': 107}\nextra: {'city': Oslo, 'total': 10}\n")
 	require.Contains(t, string(found), "mend it with: tidemark view rebuild sales")
+	w.tidemark("", "view", "create", "all_sales", "select sum(total) as total from sales", "--wait")
+	found, err = exec.Command(binary, "view", "verify", "all_sales", "--flight", w.FlightAddr()).CombinedOutput()
+	require.EqualError(t, err, "exit status 1")
+	require.Regexp(t, `are in view "default.sales".*\nmissing: {'city': Oslo`, string(found))
 	w.tidemark("", "view", "rebuild", "sales", "--wait")
 	require.Equal(t, "sales equals its query: 2 rows\n", w.tidemark("", "view", "verify", "sales"))
 }

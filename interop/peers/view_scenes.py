@@ -30,12 +30,16 @@ class Pgbench(Scene):
         query = "select " + ", ".join(f"(select sum({t[0]}balance) from {self.name}.pgbench_{t}) as {t}" for t in tables)
         self.db.views.create("sums", query)
         self.db.views.create("by_branch", f"select bid, sum(abalance) as total from {self.name}.pgbench_accounts group by bid")
+        for t in tables:
+            self.db.views.create(f"staged_{t}", f"select sum({t[0]}balance) as total from {self.name}.pgbench_{t}")
+        self.db.views.create("staged", "select " + ", ".join(f"(select total from staged_{t}) as {t}" for t in tables))
         seen: set[Decimal] = set()
 
         def has_seen_many() -> bool:
             (sums,) = self.db.sql(query).fetchall()
             self.assertEqual(len(set(sums)), 1, sums)
             self.db.views.wait("sums")
+            self.db.views.wait("staged")
             seen.update(self.db.table("sums").to_arrow()["accounts"].to_pylist())
             return len(seen) >= 8
 
@@ -48,8 +52,9 @@ class Pgbench(Scene):
         for name, column in (("sums", "accounts"), ("by_branch", "total")):
             self.db.views.wait(name)
             self.assertEqual(self.db.table(name).to_arrow()[column].to_pylist(), [total])
-        for row in self.db.table("sums", changes=True).to_arrow().to_pylist():  # which has the result of every round
-            self.assertEqual(len({row[t] for t in tables}), 1, row)
+        for name in ("sums", "staged"):
+            for row in self.db.table(name, changes=True).to_arrow().to_pylist():  # which has the result of every round
+                self.assertEqual(len({row[t] for t in tables}), 1, row)
 
 
 class Renamed(Scene):

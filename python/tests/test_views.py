@@ -89,7 +89,8 @@ class ViewTest(ServerTest):
         self.create("@.clean", "select id, city::int as city, total from @.orders")
         self.create("@.v", TOTALS.replace("orders", "clean"))
         self.write((2, "two", 1), (3, "1", 1))
-        with self.assertRaisesRegex(tidemark.ViewStoppedError, "clean.* is stopped.*two"):
+        remedy = self.named("corrected or deleted.*tidemark view alter @.clean")
+        with self.assertRaisesRegex(tidemark.ViewStoppedError, f"(?s)clean.* is stopped.*two.*{remedy}"):
             self.db.views.wait(self.named("@.v"))
         self.assertEqual(self.db.views.describe(self.named("@.clean")).state, "stopped")
         self.assertEqual(self.db.views.describe(self.named("@.v")).lag, 2)
@@ -263,6 +264,110 @@ class ViewTest(ServerTest):
         self.run_command("table sync @.sums")
         self.assertEqual(self.db.sql(self.named("select max(city), count(*) from @.sums")).fetchall(), [("Molde", 1)])
         self.assertIn(self.named("@.sums"), self.run_command("topic list"))
+
+    def test_a_view_of_views_reads_their_table_at_one_moment_and_sql_sees_whole_rounds(self) -> None:
+        self.orders(buckets=1)
+        self.write((0, "in", 1), (0, "out", 1))
+        self.create("@.ins", "select id, total from @.orders where city = 'in'")
+        self.create("@.credit", "select sum(total) as total from @.ins")
+        self.create("@.debit", TOTALS, interval=dt.timedelta(hours=1), buckets=2)
+        query = "select c.total as credit, d.total as debit from @.credit c, @.debit d where city = 'out'"
+        self.create("@.both", query)
+        for number in (1, 2):
+            self.write((number, "in", 10), (number, "out", 10))
+            self.assertEqual(self.rows("@.credit", "total"), [(1 + 10 * number,)], "it does not wait for the other")
+        self.assertEqual(self.rows("@.both", "credit", "debit"), [(21, 21)])
+        for row in self.db.table(self.named("@.both"), changes=True).to_arrow().to_pylist():
+            self.assertEqual(row["credit"], row["debit"])
+        names = [self.named(name) for name in ("@.ins", "@.debit")]
+        offsets = self.db._connection.action("capture_offsets", names=names)["tables"]
+        for name in names:
+            self.assertEqual(offsets[name], self.db._connection.action("describe_view", name=name)["at"][name])
+        self.assertEqual(self.db.sql(self.named("select count(*), sum(total) from @.ins")).fetchall(), [(3, 21)])
+
+    def test_history_outlasts_a_wider_type_a_null_group_and_other_buckets(self) -> None:
+        name = self.named("@.orders")
+        self.db.write(name, pa.table({"city": ["Bergen", "Oslo"], "total": pa.array([40, 2], pa.int32())}), buckets=1)
+        self.create("@.v", "select city, sum(total) as total, avg(total) as mean from @.orders group by city")
+        self.create("@.copy", "select * from @.orders")
+        self.trim(1)
+        self.db.alter_table(name, widen={"total": pa.float64()}, add={"note": pa.string()})
+        self.db.write(name, pa.table({"city": ["Bergen", None], "total": [0.5, 1]}))
+        expected = [("Bergen", 40.5, 20.25), ("Oslo", 2, 2), (None, 1, 1)]
+        self.assertEqual(self.rows("@.v", "city", "total", "mean"), expected)
+        self.db.views.pause(self.named("@.v"))
+        self.db.write(name, pa.table({"city": ["Oslo"], "total": [4.0]}))
+        self.db.rebuild_table(name, buckets=3)
+        self.db.write(name, pa.table({"city": ["Oslo"], "total": [8.0]}))
+        self.db.views.alter(self.named("@.v"), buckets=2)
+        self.assertEqual(self.rows("@.v"), [("Bergen", 40.5), ("Oslo", 14), (None, 1)])
+        copied = [("Bergen", 40), ("Bergen", 0.5), (None, 1), ("Oslo", 2), ("Oslo", 4), ("Oslo", 8)]
+        self.assertCountEqual(self.rows("@.copy"), copied)
+        self.assertEqual(self.db.table(self.named("@.copy")).schema.names, ["city", "total"])
+
+    @at_night
+    def test_history_outlasts_a_new_field_but_not_other_values(self) -> None:
+        name = self.named("@.orders")
+        self.db.write(name, pa.table({"item": [{"a": 9}, {"a": 10}], "n": [9, 10]}), buckets=1)
+        self.create("@.items", "select item from @.orders", lake=True)
+        self.create("@.fields", "select unnest(item) from @.orders")
+        self.create("@.least", "select min(n) as n from @.orders")
+        self.trim(1)
+        self.db.alter_table(name, widen={"item": pa.struct({"a": pa.int64(), "b": pa.int64()})})
+        self.db.write(name, pa.table({"item": [{"a": 3, "b": 4}]}))
+        self.assertEqual(self.rows("@.fields", "a", "b"), [(10, None), (3, 4), (9, None)])
+        self.assertEqual(len(self.rows("@.items", "item")), 3)
+        self.run_command("table sync @.items")
+        self.assertEqual(self.db.sql(self.named("select sum(item.a), sum(item.b) from @.items")).fetchall(), [(22, 4)])
+        self.db.rebuild_table(name, types={"n": pa.string()})
+        with self.assertRaisesRegex(tidemark.ViewStoppedError, "from BIGINT to VARCHAR.*rebuild .* --allow-loss"):
+            self.db.views.wait(self.named("@.least"))
+        self.db.views.rebuild(self.named("@.least"), allow_loss=True)
+        self.assertEqual(self.rows("@.least", "n"), [("10",)])
+        self.assertEqual(len(self.rows("@.fields", "a")), 3)
+        self.db.views.pause(self.named("@.fields"))
+        self.db.alter_table(name, drop="item.a")
+        self.db.alter_table(name, widen={"item": pa.struct({"b": pa.int64(), "a": pa.int64()})})
+        self.db.views.resume(self.named("@.fields"))
+        with self.assertRaisesRegex(tidemark.ViewStoppedError, "was changed.*--allow-loss"):
+            self.db.views.wait(self.named("@.fields"))
+
+    def test_a_dropped_partition_leaves_the_totals_unless_they_have_history(self) -> None:
+        self.orders(partition_by="city", buckets=1, retention=dt.timedelta(days=400))
+        self.write((1, "Bergen", 9900), (2, "Oslo", 7))
+        self.create("@.v", TOTALS)
+        self.run_command("table drop @.orders --partition city=Bergen")
+        self.write((1, "Bergen", 99))
+        self.assertEqual(self.rows("@.v"), [("Bergen", 99), ("Oslo", 7)])
+        self.run_command("table trim @.orders --partition city=Oslo --before end --execute")
+        refusal = self.run_command("table drop @.orders --partition city=Bergen 2>&1 || true")
+        self.assertRegex(refusal, self.named('"@.v" cannot take out the rows'))
+        self.db.views.wait(self.named("@.v"))
+        self.run_command("table drop @.orders --partition city=Oslo")
+        self.assertEqual(self.rows("@.v"), [("Bergen", 99), ("Oslo", 7)])
+
+    def test_a_consumer_gets_deletes_for_the_keys_that_a_null_group_replaces(self) -> None:
+        self.orders(primary_key="id")
+        self.write(*((n, f"c{n}", 1) for n in range(600)))
+        self.create("@.v", TOTALS, buckets=2)
+        command = ["timeout", "300", "tidemark", "consume", self.named("@.v"), "--format", r"%k\t%s\n"]
+        consumer = self.enterContext(subprocess.Popen(command, stdout=subprocess.PIPE, text=True))
+        self.addCleanup(consumer.terminate)
+        copy: dict[str, tuple[Any, ...]] = {}
+
+        def follow() -> None:
+            expected = self.rows("@.v")
+            while sorted(copy.values(), key=str) != expected:
+                assert consumer.stdout is not None
+                key, value = consumer.stdout.readline().split("\t")
+                copy.pop(key, None)
+                if row := json.loads(value)["after"]:
+                    copy[key] = (row["city"], int(row["total"]))
+
+        follow()
+        self.write((1, None, 5), (2, "c2", 77))
+        follow()
+        self.assertFalse([key for key in copy if "_nulls" not in key])
 
     def trim(self, offset: int) -> None:
         bucket = self.db._connection.describe(self.named("@.orders")).placements[0]["bucket"]

@@ -13,17 +13,17 @@ import (
 // CaptureOffsetsFunc returns [protocol.CaptureOffsets] for some tables, and checks no rights. isForwarded forbids it to ask another node.
 type CaptureOffsetsFunc func(ctx context.Context, tables []*tablecatalog.Table, isForwarded bool) (protocol.CaptureOffsets, error)
 
-// GetCaptureOffsetsWith gives the service the captures. Call it before the service takes calls.
+// GetCaptureOffsetsWith gives the service the captures and views. Call it before the service takes calls.
 func (s *Plans) GetCaptureOffsetsWith(get CaptureOffsetsFunc) { s.captureOffsets = get }
 
-// CaptureOffsets returns the offsets at which captured tables have whole transactions. It leaves out the names of other tables.
+// CaptureOffsets returns the offsets at which captured tables have whole transactions, and views whole rounds. It leaves out the names of other tables.
 func (s *Plans) CaptureOffsets(ctx context.Context, body protocol.OnTables) (protocol.CaptureOffsets, error) {
 	var tables []*tablecatalog.Table
 	for _, name := range body.Names {
 		if err := s.access.authorize(ctx, protocol.ActionDescribeTable, name); err != nil {
 			return protocol.CaptureOffsets{}, err
 		}
-		if t, err := s.catalog.Table(name); err == nil && t.Keyed() { // a read reports the error
+		if t, err := s.catalog.Table(name); err == nil && (t.Keyed() || s.catalog.IsView(t.ID)) { // a read reports the error
 			tables = append(tables, t)
 		}
 	}

@@ -25,6 +25,8 @@ type DDL struct {
 	views         Views                                      // may be nil
 	checkRename   RenameCheck                                // may be nil
 	beforeRemoval func(context.Context, *tablecatalog.Table) // may be nil
+
+	beforePartitionDrop PartitionDropFunc // may be nil
 }
 
 // CreateDatabase creates an empty database.
@@ -143,6 +145,12 @@ func (s *DDL) CreatePartitions(ctx context.Context, body protocol.NamedPartition
 	return result, err
 }
 
+// PartitionDropFunc prepares the jobs that read a table for a user's drop of a partition. Its error refuses that.
+type PartitionDropFunc func(context.Context, *tablecatalog.Table, meta.PartitionID) error
+
+// BeforePartitionDrop makes [DDL.DropPartition] call prepare. Call it before the service takes calls.
+func (s *DDL) BeforePartitionDrop(prepare PartitionDropFunc) { s.beforePartitionDrop = prepare }
+
 // DropPartition removes a partition and its rows.
 func (s *DDL) DropPartition(ctx context.Context, body protocol.NamedPartition) error {
 	t, err := s.access.table(ctx, protocol.ActionDropPartition, body.Name)
@@ -153,6 +161,11 @@ func (s *DDL) DropPartition(ctx context.Context, body protocol.NamedPartition) e
 		return err
 	}
 	s.access.audit(ctx, "drop partition", t.Name, fmt.Sprintf("%q", body.Key))
+	if p, exists := t.PartitionOf(body.Key); exists && s.beforePartitionDrop != nil {
+		if err := s.beforePartitionDrop(ctx, t, p.ID); err != nil {
+			return err
+		}
+	}
 	if err := s.followers.tellFollowers(ctx, t, body.Key); err != nil {
 		return err
 	}

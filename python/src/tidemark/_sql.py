@@ -274,8 +274,8 @@ class Engine:
 
 
 def _capture_offsets(sources: list[Source]) -> dict[str, Any]:
-    """Returns the offsets at which the captured ones among some tables have the same, whole transactions."""
-    names = [source.name for source in sources if source.keyed]
+    """Returns the offsets at which captured tables have the same, whole transactions, and views whole rounds."""
+    names = [source.name for source in sources if not source.name.startswith("kafka.")]
     try:
         return dict(sources[0].connection.action("capture_offsets", names=names)["tables"]) if names else {}
     except InvalidError as error:

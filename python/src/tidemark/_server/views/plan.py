@@ -191,7 +191,7 @@ class Planner:
         is_own_key = bool(chosen) and set(chosen) != set(unique or ())
         program.main = shape.reads[0].table if shape.reads else ""
         reason = self._choose(shape, result, chosen if is_own_key else [])
-        if program.kind == ADD and self._tables[program.main].expires:  # a rebuild at the first null would lose totals
+        if program.kind == ADD and self._tables[program.main].expires:  # so no null will change its keys later
             null_keys = True
         rows = program.totals.merge if program.totals else program.query
         columns = list(self._session.cursor.sql(rows).columns)

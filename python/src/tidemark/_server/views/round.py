@@ -16,6 +16,7 @@ from ..._pushdown import quote_name
 from ..._sqlnames import INTERNAL
 from ..._sqlresult import Rows
 from .compare import Comparison
+from .inherit import InconvertibleError, converted
 from .plan import ADD, APPEND, Program, layout_of, with_current_averages
 from .rounding import variants
 from .shape import Table
@@ -115,6 +116,25 @@ class Round:
             wanted, current = self._full()
         return self._differences(self._store(self._program.with_key(wanted)), current)
 
+    def inherit(self, former: Input) -> tuple[Document, Rows]:
+        """Is `run` for a view that takes the rows of the one it replaces: all of them, or the changes of a log."""
+        session, program = self._session, self._program
+        if outdated := self._changed_source():
+            return {"outdated": outdated}, NO_ROWS
+        for name, source in self._sources.items():
+            session.bind(name, f"FROM {session.load(source.schema.empty_table())}")
+        stored = session.keep(former.rows()) if former.key else session.load(former.changes())
+        try:
+            rows = converted(session, program, stored, self._view.schema)
+        except InconvertibleError as error:
+            return {"inconvertible": str(error)}, NO_ROWS
+        totals = program.totals
+        if totals is None:
+            return self._unwritten(self._store(rows))
+        parts = f"(FROM ({totals.added}) LIMIT 0) UNION ALL SELECT {totals.stored} FROM ({rows})"
+        session.cursor.execute(f"CREATE TEMP VIEW {PARTS} AS {parts}")
+        return self._differences(self._store(program.with_key(totals.merge)), session.keep(self._view.rows()))
+
     def _changed_source(self) -> str:
         """Returns the name of a source that the plan no longer fits, or nothing."""
         program, session = self._program, self._session
@@ -156,7 +176,11 @@ class Round:
     def _append(self) -> tuple[Document, Rows]:
         session = self._session
         session.bind(self._program.main, f"FROM {_Changes(session, self._sources[self._program.main]).after}")
-        new = self._store(f"FROM ({self._program.query}\n)")
+        return self._unwritten(self._store(f"FROM ({self._program.query}\n)"))
+
+    def _unwritten(self, new: str) -> tuple[Document, Rows]:
+        """Returns the rows of a table that no round has appended since the checkpoint."""
+        session = self._session
         written = _Changes(session, self._view)
         if written.exist:
             if session.fetch(f"SELECT 1 FROM (FROM {written.after} EXCEPT ALL FROM {new}) LIMIT 1"):

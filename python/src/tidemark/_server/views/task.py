@@ -23,31 +23,42 @@ from .sql import Session, listed
 if TYPE_CHECKING:
     import duckdb
 
+# The server reads this field of a program.
+_INHERITS = "inherits"
+
 
 def answer(cursor: "duckdb.DuckDBPyConnection", database: Database, task: Document) -> tuple[Document, Rows]:
     session = Session(cursor)
     if task["op"] == "plan":
         names = list(map(_full, database._sql_tables(None)))
-        planner = Planner(session, task["query"], names, lambda name: _describe(database, name))
+        inherited = task.get("inherited_columns", {})
+        planner = Planner(session, task["query"], names, lambda name: _describe(database, name, inherited.get(name)))
         plan, schema = planner.plan(task.get("primary_key", []), task.get("null_keys", False))
+        if inherited:
+            plan["program"][_INHERITS] = True
         return plan, (schema, iter(()))
-    program = Program.of(task["program"])
+    program = Program.of({name: value for name, value in task["program"].items() if name != _INHERITS})
     view = _Input(session, database, task["view"], None)
     may_join = len(task["sources"]) > 1
     sources = {
         name: _Input(session, database, each, program.columns[name], may_join) for name, each in task["sources"].items()
     }
     computed = Round(session, program, view, sources)
+    if "former" in task:
+        return computed.inherit(_Input(session, database, task["former"], None))
     return (computed.verify(), NO_ROWS) if task["op"] == "verify" else computed.run(task.get("is_full", False))
 
 
-def _describe(database: Database, name: str) -> Table:
+def _describe(database: Database, name: str, columns: list[str] | None) -> Table:
+    """columns, unless None, are the only ones that the plan may read."""
     table, source = database._open(name)
     options = table.options
     has_retention = options.get("retention_ms", 0) > 0 or options.get("retention_bytes", 0) > 0
     schema = readable(source).schema
     if len(schema) < len(source.schema):
         raise InvalidError(f"table {name} has a decimal with more digits than DuckDB has")
+    if columns is not None:
+        schema = pa.schema(each for each in schema if each.name in columns or each.name in table.primary_key)
     return Table(
         schema, table.primary_key, not options.get("versioned_deletes"), has_retention and not table.primary_key
     )

@@ -1,0 +1,232 @@
+package view
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
+	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+func (w *worker) round(ctx context.Context, s situation, next step, p *pace) error {
+	t := s.view.table
+	name := w.name(s)
+	if err := s.checkColumns(name); err != nil {
+		return err
+	}
+	switch {
+	case next.lost != "":
+		return invalid("its source %q has lost rows that the view had not read; to go on without them, run: tidemark view resume %s --skip-lost", next.lost, name)
+	case next.restart != "" && s.last.Outlives && t.Lifecycle.Phase == tablecatalog.Ordinary:
+		return lossError(name, next.restart)
+	case next.restart != "" && (s.last.Outlives || !t.Keyed()):
+		return w.rebuild(ctx, s, next.restart, w.def.NullKeys)
+	}
+	out := newWriter(w, s.view)
+	if next.hasChanges {
+		result, took, err := w.compute(ctx, s, next, out)
+		if errors.Is(err, errOverrun) {
+			w.bannedUntil = time.Now().Add(spareBan << min(w.overruns, 10))
+			w.overruns++
+			p.hasMore = true
+			return nil
+		}
+		w.overruns = 0
+		w.bannedUntil = time.Time{}
+		if !next.isPartial || err != nil {
+			p.rest = took
+		}
+		if w.def.Planned.Kind == protocol.PlanFull || err != nil {
+			p.rest *= fullRest
+		}
+		switch {
+		case tableservice.KindOf(err) == tableservice.Exhausted && !next.isFull(w.def) && w.sliceRows > minSliceRows:
+			w.sliceRows /= 4
+			return err
+		case err != nil:
+			return withRemedy(err, name, s)
+		case result.Inconvertible != "":
+			return lossError(name, result.Inconvertible)
+		case result.Outdated != "":
+			return w.rebuild(ctx, s, fmt.Sprintf("its source %q has got another key, other types or new fields", result.Outdated), w.def.NullKeys)
+		case result.NullKey != "":
+			return w.rebuild(ctx, s, fmt.Sprintf("a row has null in the column %q of its key", result.NullKey), true)
+		case result.IsAhead && next.isPartial: // the metadata is older than several rounds
+			w.sliceRows *= 2
+			p.hasMore = true
+			return nil
+		case result.IsAhead && s.last.Outlives && t.Lifecycle.Phase == tablecatalog.Ordinary:
+			return lossError(name, "it has rows that its source no longer gives")
+		case result.IsAhead:
+			return w.rebuild(ctx, s, "it has rows that its source no longer gives", false)
+		}
+	}
+	p.hasWorked = true
+	p.hasMore = next.isPartial
+	for _, source := range s.sources { // the old table of a rebuild may be gone before the next interval
+		p.hasMore = p.hasMore || source.table.Lifecycle.Phase == tablecatalog.Retired
+	}
+	if !next.isPartial {
+		w.sliceRows = sliceRows
+	}
+	finishing, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(commitGrace, cancel) })()
+	return withRemedy(w.finish(finishing, s, next, out), name, s)
+}
+
+// withRemedy adds to the failure of a round what the owner of the view with a name can do about it, unless it says so itself.
+func withRemedy(err error, name string, s situation) error {
+	if err == nil {
+		return nil
+	}
+	kind, text := tableservice.KindOf(err), tableservice.Message(err)
+	alter := alterCommand(name, s.last)
+	var remedy string
+	switch {
+	case kind == tableservice.Denied:
+		remedy = "Give its creator that right, or take the view over with " + alter
+	case kind == tableservice.Invalid && !strings.Contains(text, "tidemark "):
+		remedy = "The view goes on once the rows on which its query fails are corrected or deleted. Or give it a query that takes them, as with TRY(...), by " + alter
+	case strings.Contains(text, "sql-timeout"):
+		remedy = "Raise that setting, or give the view a cheaper query with " + alter
+	case kind == tableservice.Exhausted && strings.Contains(text, "memory"):
+		remedy = "Give the SQL workers more memory, or give the view a smaller result with " + alter
+	default:
+		return err
+	}
+	return tableservice.Errorf(kind, "%.1500s\n%s", text, remedy)
+}
+
+// checkColumns fails if a source lacks a column that the plan of the view with a name reads.
+func (s situation) checkColumns(view string) error {
+	for name, source := range s.sources {
+		for _, column := range s.def.Planned.Columns[name] {
+			if !source.table.Newest().Schema.HasField(column) {
+				rebuild := "tidemark view rebuild " + view
+				if s.last.Outlives {
+					rebuild += " --allow-loss"
+				}
+				return invalid("its source %q no longer has the column %q; give the view another query with %s. If only a * in the query "+
+					"reads that column, run: %s", name, column, alterCommand(view, s.last), rebuild)
+			}
+		}
+	}
+	return nil
+}
+
+// compute has a SQL worker send the rows of a round to out. took leaves out the wait for a slot.
+func (w *worker) compute(ctx context.Context, s situation, next step, out *writer) (result outcome, took time.Duration, err error) {
+	t := task{Op: opRound, Program: w.def.Planned.Program, IsFull: next.isFull(w.def), Sources: map[string]input{}, Former: next.former}
+	for name, source := range s.sources {
+		from := new(next.from[name])
+		if t.IsFull || t.Former != nil {
+			from = nil
+		}
+		in := inputOf(source.table, from, next.next.Sources[name], w.def.Planned.Columns[name])
+		in.Table = name // so the last rows of a table that was rebuilt get the types of the new one
+		t.Sources[name] = in
+	}
+	from := &s.last.View
+	if t.IsFull {
+		from = nil
+	}
+	t.View = new(inputOf(s.view.table, from, s.view.position, nil))
+	err = w.service.slots.run(ctx, w.bannedUntil, func(ctx context.Context) error {
+		began := time.Now()
+		defer func() { took = time.Since(began) }()
+		return w.service.run(w.o.AsCreator(ctx, w.def.Creator), t, &result, out.output(ctx))
+	})
+	return result, took, err
+}
+
+var (
+	errOtherOwner     = tableservice.Errorf(tableservice.Aborted, "another node has worked on the view")
+	errTooManyBuckets = invalid("the tables that it reads have too many buckets for their offsets to be recorded; give them fewer with 'tidemark table rebuild'")
+)
+
+// finish writes the last rows of a round, and then its checkpoint.
+func (w *worker) finish(ctx context.Context, s situation, next step, out *writer) (err error) {
+	c := next.next
+	if c.View, err = out.close(ctx); err != nil {
+		return err
+	}
+	c.Rounds++
+	c.RoundMs = w.o.Now().UnixMilli()
+	name := s.view.table.Name
+	requests, err := requestsTo(w.o.Meta.View(), name)
+	if err != nil {
+		return err
+	}
+	c.Kept = keptFor(requests, name, s.last, c)
+	value := json.RawMessage(jobrecord.Encode(c))
+	if len(value) > meta.MaxValueBytes { // the requesters ask again
+		c.Kept = nil
+		value = jobrecord.Encode(c)
+	}
+	if len(value) > meta.MaxValueBytes {
+		return errTooManyBuckets
+	}
+	_, err = jobrecord.Swap(ctx, w.o.Meta, checkpointKey(w.def.table), c.stored, value, errOtherOwner)
+	if err != nil {
+		w.claimed = 0 // which also settles whether this checkpoint counts
+	}
+	w.job.Progress(c.Rounds, !next.isPartial)
+	return err
+}
+
+// rebuild starts to build the view anew beside itself. If it has outlived rows of its source, the new one inherits.
+func (w *worker) rebuild(ctx context.Context, s situation, reason string, nullKeys bool) error {
+	t := s.view.table
+	w.isReplaced = true
+	if t.Lifecycle.Phase.IsRebuilding() {
+		return nil
+	}
+	isStaged := t.Lifecycle.Phase == tablecatalog.Staged
+	inherits := (s.last.Outlives && !isStaged) || isHeir(t, w.def)
+	name := w.name(s)
+	buckets := t.Buckets
+	if isStaged {
+		var err error
+		if t, err = w.o.Catalog.Table(name); err != nil {
+			return err
+		}
+	}
+	d := &definition{
+		Query: w.def.Query, PrimaryKey: w.def.PrimaryKey, IntervalMs: w.def.IntervalMs, Creator: w.def.Creator, NullKeys: nullKeys,
+		FormerSources: w.def.FormerSources,
+	}
+	if inherits {
+		d.inheritFrom(w.def)
+	}
+	schema, err := w.service.plan(w.o.AsCreator(ctx, w.def.Creator), name, d)
+	if tableservice.KindOf(err) == tableservice.Invalid {
+		return invalid("it must be planned again, because %s, and needs another query from %s: %s", reason, alterCommand(name, s.last), tableservice.Message(err))
+	}
+	if err != nil {
+		return withRemedy(err, name, s)
+	}
+	if inherits && d.Planned.Kind != w.def.Planned.Kind {
+		return lossError(name, reason)
+	}
+	if len(d.Planned.Key) == 0 {
+		buckets = 1
+	}
+	w.o.Log.Info("a view is built anew", "view", name, "because", reason)
+	// Ending the rebuild of a staged view stops this worker.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), tableservice.CallTimeout)
+	defer cancel()
+	err = w.service.replace(auth.WithoutSession(w.o.AsCreator(ctx, w.def.Creator)), t, d, schema, buckets)
+	if errors.Is(err, meta.ConfigConflict) {
+		return errOtherOwner
+	}
+	return err
+}
