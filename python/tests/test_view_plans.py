@@ -479,7 +479,7 @@ class ViewPlanTest(unittest.TestCase):
             "select id, current_date d from log": "current_date",
             "select id, current_localtimestamp() t from log": "current_localtimestamp",
             "select id, age(ts) a from log": "age",
-            "select id, current_user u from log": "current_user",
+            "select id, current_schema s from log": "current_schema",
             "set default_collation = 'nocase'; from log": "only SET",
             "select id, random() r from log": "random",
             "select id from log using sample 3": "sample",

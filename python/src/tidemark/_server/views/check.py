@@ -13,7 +13,7 @@ from ..._syntax import Node, _parser, _parser_lock, arguments, tokenize, walk
 _UNSTABLE = {"now", "today", "in_search_path", "getvariable", "getenv", "version", "session_user", "user"}
 _UNSTABLE_PREFIXES = ("current_", "get_current_", "transaction_", "txid_")
 _CLOCK_COLUMNS = {"current_date", "current_time", "current_timestamp", "localtime", "localtimestamp"}
-_SESSION_COLUMNS = {"current_catalog", "current_role", "current_schema", "current_user", "session_user", "user"}
+_SESSION_COLUMNS = {"current_catalog", "current_schema"}
 _APPROXIMATE = {"approx_quantile", "approx_top_k", "reservoir_quantile"}
 _ORDERED = {"first", "last", "any_value", "arbitrary", "list", "array_agg", "string_agg", "group_concat", "listagg"}
 _POSITIONAL = {"row_number", "ntile", "lag", "lead", "first_value", "last_value", "nth_value"}
@@ -92,7 +92,6 @@ def check_deterministic(trees: list[Node], columns: set[str]) -> list[str]:
     """Returns notes on what cannot be checked. columns has the names of the tables' columns, in lower case."""
     has_ties = False
     nodes = list(walk(trees))
-    aliases = {name.lower() for node in nodes for name in [node.get("alias", ""), *node.get("column_name_alias", ())]}
     # DuckDB 1 parses list(x ORDER BY x) as such a pair.
     sorted_lists = {id(arguments(node)[0]) for node in nodes if function_of(node) == "list_sort" and arguments(node)}
     for node in nodes:
@@ -109,7 +108,7 @@ def check_deterministic(trees: list[Node], columns: set[str]) -> list[str]:
         if node.get("ref_type") == "POSITIONAL":
             raise InvalidError("the rows of a table have no order, so a view cannot use POSITIONAL JOIN")
         if node.get("class") == "COLUMN_REF" and (name := ".".join(node["column_names"]).lower()) not in columns:
-            _check_stable(name, name in _CLOCK_COLUMNS or (name in _SESSION_COLUMNS and name not in aliases))
+            _check_stable(name, name in _CLOCK_COLUMNS | _SESSION_COLUMNS)
         if node.get("class") in ("FUNCTION", "WINDOW") and not (
             function_of(node) == "list" and id(node) in sorted_lists
         ):
