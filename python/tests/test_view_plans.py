@@ -365,6 +365,7 @@ class ViewPlanTest(unittest.TestCase):
             "select n from (select * exclude (f) from log where city = 'a')": "city n f",
             "select s.* from s.shops s join log l on l.n = s.shop": "n",
             "select n from log l where exists (select * from s.orders where city = 'a' and id = l.shop)": "shop n",
+            "select l.id as n from log l semi join s.orders o using (id) where n > 1": "id n",
             "select city.upper() u from log": "city",
             "select n from (select distinct * from log)": everything,
             "select n from (from log order by all limit 1)": everything,

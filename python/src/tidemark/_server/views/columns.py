@@ -53,6 +53,7 @@ class _Finder:
         )
         if _compares_rows(node, sorted_by):
             wanted = None
+        outer = set(paths)
         for item in reversed(items):  # each may refer to those before it
             alias = _alias(item)
             has_star = any(star["relation_name"].lower() in ("", alias) for star in stars)
@@ -62,8 +63,9 @@ class _Finder:
             names |= {_NUMBERED.sub("", name) for name in names} if item["type"] == "SUBQUERY" else set()
             is_whole = takes_all or is_whole_row or item.get("column_name_alias") or (has_star and wanted is None)
             earlier = self._item(item, None if is_whole else names)
-            paths = {path for path in paths if not self._has(item, path)} | earlier
-        return paths
+            paths |= earlier
+            outer = {path for path in outer if not self._has(item, path)} | earlier
+        return outer
 
     def _item(self, item: Node, names: _Names) -> set[_Path]:
         if item["type"] == "SUBQUERY":
@@ -94,7 +96,7 @@ class _Finder:
         return paths
 
     def _has(self, item: Node, path: _Path) -> bool:
-        """Reports whether a reference can only be to an item of FROM."""
+        """Reports whether a reference is to a column that an item of FROM has."""
         is_qualified = len(path) == 2 and path[0] == _alias(item)
         return (len(path) == 1 or is_qualified) and path[-1] in self._known_columns(item)
 
