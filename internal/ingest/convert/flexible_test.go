@@ -363,23 +363,69 @@ func TestKeysThatAreIDsStopMakingColumns(t *testing.T) {
 	}
 }
 
-func TestKeysPastTheLimitsOfASchemaGoToTheRest(t *testing.T) {
-	object := func(prefix string, keys int, value string) string {
-		var members []string
-		for i := range keys {
-			members = append(members, fmt.Sprintf(`"%s%d":%s`, prefix, i, value))
-		}
-		return "{" + strings.Join(members, ",") + "}"
+func wideObject(prefix string, keys int, value string) string {
+	var members []string
+	for i := range keys {
+		members = append(members, fmt.Sprintf(`"%s%d":%s`, prefix, i, value))
 	}
-	for _, records := range [][]string{
-		{object("c", 3000, `"2026-01-31T08:00:00Z"`), object("c", 3000, `"2026-01-31T08:00:00.000000001Z"`)},
-		{object(strings.Repeat("long", 60), 1000, "1")},
-		{`{"s":{"a":1}}`, `{"s":` + object("c", 3000, `"2026-01-31T08:00:00Z"`) + `}`, `{"s":` + object("c", 3000, `1`) + `}`},
-		{`{"s":` + object("c", 3000, `"2026-01-31T08:00:00Z"`) + `}`, object("k", 500, "[1e30]")},
+	return "{" + strings.Join(members, ",") + "}"
+}
+
+func TestKeysPastTheLimitsOfASchemaGoToTheRest(t *testing.T) {
+	const at = `"2026-01-31T08:00:00Z"`
+	within := func(object string) string { return `{"s":` + object + `}` }
+	for _, rounds := range [][]string{
+		{wideObject("c", 1000, at), wideObject("c", 2000, at), wideObject("c", 2000, `"2026-01-31T08:00:00.000000001Z"`)},
+		{wideObject(strings.Repeat("long", 60), 1000, "1")},
+		{`{"s":{"a":1}}`, within(wideObject("c", 1000, at)), within(wideObject("c", 2000, at)), within(wideObject("c", 2000, `1`))},
+		{within(wideObject("c", 2500, at)), wideObject("k", 500, "[1e30]")},
 	} {
-		f := newFilledTable(t, protocol.IngestionSpec{}).trickle(records...)
+		f := newFilledTable(t, protocol.IngestionSpec{})
+		var records []string
+		for _, record := range rounds {
+			together := slices.Repeat([]string{record}, 5) // enough to lift the limits of one record
+			f.add(together...)
+			records = append(records, together...)
+		}
 		require.Greater(t, strings.Count(f.columns(), ","), 400)
+		require.NotEmpty(t, f.restPaths)
 		f.requireRebuilds(records)
+	}
+}
+
+func TestOneRecordCannotUseUpTheFieldsOfATable(t *testing.T) {
+	const first = `{"page":"/","s":{"a":1},"l":[[]]}`
+	const columns = "page string, s struct<a int64>, l list<list<null>>, "
+	for wide, added := range map[string]string{
+		wideObject("f", 201, "1"):                            "",
+		wideObject("f", 25, wideObject("g", 100, "1")):       "",
+		`{"s":` + wideObject("f", 201, "1") + `}`:            "",
+		`{"l":[[` + wideObject("f", 601, "1") + `]]}`:        "",
+		`{"n":1,"new":[` + wideObject("f", 5000, "1") + `]}`: "n int64, ",
+	} {
+		records := []string{first, wide, wide, `{"referrer":"mail"}`}
+		f := newFilledTable(t, protocol.IngestionSpec{}).trickle(records...)
+		require.Equal(t, columns+added+"_rest string, referrer string", f.columns())
+		f.requireRebuilds(records)
+	}
+	keyed := protocol.IngestionSpec{Options: protocol.Options{PrimaryKey: []string{"f4999"}}}
+	require.Equal(t, "f4999 int64 not null, _rest string", newFilledTable(t, keyed).add(wideObject("f", 5000, "1")).columns())
+}
+
+func TestWideRecordsGetTheirColumnsInANewTableOrTogether(t *testing.T) {
+	wide := wideObject("f", 300, "1")
+	require.Equal(t, 300, newFilledTable(t, protocol.IngestionSpec{}).add(wide).table.Newest().Schema.NumFields())
+	require.Equal(t, 301, newFilledTable(t, protocol.IngestionSpec{}).add(`{"n":1}`).add(wide, wide).table.Newest().Schema.NumFields())
+}
+
+func TestColumnsWithoutValuesShareTheirMemory(t *testing.T) {
+	f := newFilledTable(t, protocol.IngestionSpec{}).add(wideObject("f", 300, "1"))
+	f.add(slices.Repeat([]string{`{"f0":7}`}, 100)...)
+	rows := f.batches[1]
+	require.Zero(t, rows.Column(0).NullN())
+	for _, empty := range rows.Columns()[1:] {
+		require.Equal(t, 100, empty.NullN())
+		require.Same(t, &rows.Column(1).Data().Buffers()[1].Bytes()[0], &empty.Data().Buffers()[1].Bytes()[0])
 	}
 }
 

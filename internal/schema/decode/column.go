@@ -31,6 +31,9 @@ type column struct {
 	width    int // of a fixed value, in bytes
 	weight   int // bytes of one value or null, without the contents of strings and lists
 	children []*column
+	// isSparse lets the children of a struct be shorter than it is, so that a row costs nothing for the fields that it lacks. The
+	// missing rows are null, and [column.padTo] adds them before a child gets a value.
+	isSparse bool
 
 	length int
 	nulls  []int32 // ascending rows
@@ -135,6 +138,24 @@ func (c *column) endList() {
 	c.length++
 }
 
+// endStruct makes a row of what was added to the children. The others are null.
+func (c *column) endStruct() {
+	c.length++
+	if c.isSparse {
+		return
+	}
+	for _, child := range c.children {
+		child.padTo(c.length)
+	}
+}
+
+// padTo adds nulls until the column has some number of rows.
+func (c *column) padTo(rows int) {
+	for c.length < rows {
+		c.addNull()
+	}
+}
+
 func (c *column) addNull() {
 	c.nulls = append(c.nulls, int32(c.length))
 	switch c.layout {
@@ -143,9 +164,8 @@ func (c *column) addNull() {
 	case layoutBytes, layoutList:
 		c.ends = append(c.ends, int32(c.start(c.length)))
 	case layoutStruct:
-		for _, child := range c.children {
-			child.addNull()
-		}
+		c.endStruct()
+		return
 	}
 	c.length++
 }
@@ -171,6 +191,7 @@ func (c *column) value(row int) []byte {
 
 // truncate keeps the first rows, and nothing of an unfinished one.
 func (c *column) truncate(rows int) {
+	rows = min(rows, c.length)
 	kept, _ := slices.BinarySearch(c.nulls, int32(rows))
 	c.nulls, c.length = c.nulls[:kept], rows
 	switch c.layout {
@@ -226,12 +247,53 @@ func (c *column) finish() arrow.ArrayData {
 		buffers = append(buffers, c.offsets())
 	}
 	var children []arrow.ArrayData
+	var zeros []byte
 	for _, child := range c.children {
-		children = append(children, child.finish())
+		switch {
+		case !c.isSparse:
+			children = append(children, child.finish())
+		case child.length > 0:
+			child.padTo(c.length)
+			children = append(children, child.finish())
+		default:
+			children = append(children, child.allNull(c.length, &zeros))
+		}
 	}
 	data := array.NewData(c.field.Type, c.length, buffers, children, len(c.nulls), 0)
 	c.length, c.nulls, c.data, c.ends = 0, c.nulls[:0], c.data[:0], c.ends[:0]
 	return data
+}
+
+// allNull returns rows of nulls without adding them. Its buffers are the start of zeros, which it enlarges as needed, so that many
+// columns can share their memory.
+func (c *column) allNull(rows int, zeros *[]byte) arrow.ArrayData {
+	buffer := func(size int) *memory.Buffer {
+		if len(*zeros) < size {
+			*zeros = make([]byte, size)
+		}
+		return memory.NewBufferBytes((*zeros)[:size:size])
+	}
+	bitmapBytes, offsetBytes := int(bitutil.BytesForBits(int64(rows))), (rows+1)*arrow.Int32SizeBytes
+	buffers := []*memory.Buffer{buffer(bitmapBytes)}
+	childRows := rows
+	switch {
+	case c.layout == layoutNull:
+		buffers[0] = nil
+	case c.field.Type.ID() == arrow.BOOL:
+		buffers = append(buffers, buffer(bitmapBytes))
+	case c.layout == layoutFixed:
+		buffers = append(buffers, buffer(rows*c.width))
+	case c.layout == layoutBytes:
+		buffers = append(buffers, buffer(offsetBytes), buffer(0))
+	case c.layout == layoutList:
+		buffers = append(buffers, buffer(offsetBytes))
+		childRows = 0
+	}
+	var children []arrow.ArrayData
+	for _, child := range c.children {
+		children = append(children, child.allNull(childRows, zeros))
+	}
+	return array.NewData(c.field.Type, rows, buffers, children, rows, 0)
 }
 
 // free gives up the buffers of an empty column.

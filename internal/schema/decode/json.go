@@ -154,6 +154,7 @@ func newJSONNode(c *column, rules jsonRules) *jsonNode {
 	switch t := c.field.Type.(type) {
 	case *arrow.StructType:
 		n.kind, n.index = jsonStruct, map[string]int{}
+		c.isSparse = rules.flexible
 		for i, child := range children {
 			n.index[child.field.Name] = i
 		}
@@ -373,6 +374,7 @@ func (n *jsonNode) readStruct(in *jsonInput) error {
 			repeatsKey = true
 			child.column.truncate(row)
 		}
+		child.column.padTo(row)
 		memberMark := len(in.rest)
 		if err := child.read(in); err != nil {
 			return inField(child.column.field.Name, err)
@@ -381,12 +383,7 @@ func (n *jsonNode) readStruct(in *jsonInput) error {
 			in.nameRest(memberMark, child.key)
 		}
 	}
-	for _, child := range n.column.children {
-		if child.length == row {
-			child.addNull()
-		}
-	}
-	n.column.length++
+	n.column.endStruct()
 	if hasNewKeys {
 		in.survey.observeKeys(n, in.text[start:in.at])
 		repeatsKey = repeatsKey || (dropsNulls && hasRepeatedKey(in.text[start:in.at])) // the null may be the last value

@@ -225,10 +225,11 @@ func (p *flexiblePlan) decode(records [][]byte, survey *shapeSurvey, maxBytes in
 	run = Run{Count: len(records), Format: JSON, Index: make([]int32, 0, len(records))}
 	size := 0
 	for at, record := range records {
-		if size >= maxBytes {
+		if size+(len(records)-at-1)*p.root.column.weight >= maxBytes && len(records) > 1 { // each is likely to have a row
 			return Run{}, false
 		}
 		used, err := p.add(record, survey)
+		survey.endRecord()
 		if err != nil {
 			p.truncate(len(run.Index))
 			run.Failures = append(run.Failures, Failure{at, err})
@@ -349,8 +350,8 @@ func (p *flexiblePlan) finish() arrow.RecordBatch {
 	rows := p.root.column.length
 	fields := arrowcast.Children(p.root.column.field.Type)
 	var columns []arrow.Array
-	for _, child := range p.root.column.children {
-		columns = append(columns, array.MakeFromData(child.finish()))
+	for _, child := range p.root.column.finish().Children() {
+		columns = append(columns, array.MakeFromData(child))
 	}
 	// A table gets the column with its first value, or if it would have none otherwise.
 	if p.rest != nil && (p.hasRest || len(p.rest.nulls) < rows || len(fields) == 0) {

@@ -51,6 +51,7 @@ type shapeSurvey struct {
 	oldPaths, newPaths map[string]bool
 	// shapes has the new keys of a struct, and the misfits of any other node.
 	shapes map[*jsonNode]*shape
+	width  widthLimit
 }
 
 // shape is what the values at one path have in common. The first of them decides between scalar, object and array.
@@ -99,7 +100,13 @@ func (p fieldPath) element() fieldPath {
 func newShapeSurvey(p *flexiblePlan, names NameRules, full []string) *shapeSurvey {
 	return &shapeSurvey{
 		names: names, full: full, shapes: map[*jsonNode]*shape{}, oldPaths: p.paths, newPaths: map[string]bool{},
-		freeFields: maxFields - len(p.paths), freeBytes: maxSchemaBytes - p.schemaBytes,
+		freeFields: maxFields - len(p.paths), freeBytes: maxSchemaBytes - p.schemaBytes, width: newWidthLimit(len(p.paths) == 0),
+	}
+}
+
+func (s *shapeSurvey) endRecord() {
+	if s != nil {
+		s.width.endRecord()
 	}
 }
 
@@ -111,7 +118,9 @@ func (s *shapeSurvey) observeMisfit(n *jsonNode, v arrowtext.Value, text string)
 		if s.shapes[n] == nil {
 			s.shapes[n] = &shape{path: n.path}
 		}
-		s.add(s.shapes[n], v)
+		if !isNested(v) || s.width.allowsValue(n.path, v) {
+			s.add(s.shapes[n], v)
+		}
 	case n.widens && !isNested(v) && !hasLoneSurrogate(text):
 		before := &arrowtext.Profile{Exact: true}
 		if s.shapes[n] != nil {
@@ -156,7 +165,11 @@ func (s *shapeSurvey) observeKeys(n *jsonNode, object string) {
 			s.count(s.shapes[n], name)
 		}
 	}
-	s.addMembers(s.shapes[n], object, n.index)
+	chosen := s.width.chooseKeys(n, object)
+	s.addMembers(s.shapes[n], object, func(key string) bool {
+		_, known := n.index[key]
+		return chosen[key] || (!known && n.path.depth == 0 && s.uses.has(key))
+	})
 }
 
 func isNested(v arrowtext.Value) bool {
@@ -224,15 +237,15 @@ func (s *shapeSurvey) addElements(to *shape, text string) {
 	}
 }
 
-// addMembers adds the members of an object, except those that have fields.
-func (s *shapeSurvey) addMembers(to *shape, object string, fields map[string]int) {
+// addMembers adds the members of an object. If its struct exists, isNew picks them, and otherwise that is nil.
+func (s *shapeSurvey) addMembers(to *shape, object string, isNew func(key string) bool) {
 	var keys *keyCounts
 	for in := (jsonInput{text: object, at: 1}); !in.closes(); {
 		start := in.at
 		key := in.value().Text
 		keyText := in.text[start:in.at]
 		v := in.value()
-		if _, known := fields[key]; known || v.Kind == arrowtext.Null || hasLoneSurrogate(keyText) {
+		if (isNew != nil && !isNew(key)) || v.Kind == arrowtext.Null || hasLoneSurrogate(keyText) {
 			continue
 		}
 		if to.members[key] == nil && s.mayName(to, key) {
@@ -240,7 +253,7 @@ func (s *shapeSurvey) addMembers(to *shape, object string, fields map[string]int
 				keys = countKeys(object)
 			}
 			if !to.isSparse(key, keys) {
-				s.addKey(to, strings.Clone(key), fields != nil)
+				s.addKey(to, strings.Clone(key), isNew != nil)
 			}
 		}
 		if member := to.members[key]; member != nil {

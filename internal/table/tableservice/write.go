@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/table/logstats"
@@ -252,7 +253,34 @@ func (w *Writer) compressionOf(batch Input) compression {
 	if codec, err := arrowbatch.ParseCodec(w.table.Options.Compression); err == nil && w.table.Options.Compression != "" {
 		return compression{codec, batch.Received}
 	}
+	if batch.Source != "" && isMostlyNull(batch.Rows) {
+		return compression{arrowbatch.Zstd, batch.Received}
+	}
 	return compression{batch.Received.Codec, batch.Received}
+}
+
+// isMostlyNull reports whether compression would save nearly all of a batch, since a null takes as much space as a value. Jobs
+// otherwise leave compression to the upload, so that the write-ahead log and the cache would hold all those nulls.
+func isMostlyNull(rows arrow.RecordBatch) bool {
+	const minRows, cellsPerValue = 64, 8
+	if rows.NumRows() < minRows {
+		return false
+	}
+	cells, values := 0, 0
+	var count func(arrow.Array)
+	count = func(column arrow.Array) {
+		cells += column.Len()
+		values += column.Len() - column.NullN()
+		if fields, isStruct := column.(*array.Struct); isStruct {
+			for i := range fields.NumField() {
+				count(fields.Field(i))
+			}
+		}
+	}
+	for _, column := range rows.Columns() {
+		count(column)
+	}
+	return values*cellsPerValue <= cells
 }
 
 // appendBatch handles a batch for one bucket.
