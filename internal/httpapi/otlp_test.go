@@ -192,6 +192,32 @@ func TestOTLP_ASmallRequestCannotMakeHugeRows(t *testing.T) {
 	require.ErrorContains(t, err, "smaller batches")
 }
 
+func TestOTLP_TextThatIsNotUTF8CostsOnlyTheRowsThatHaveIt(t *testing.T) {
+	const bad = `"attributes": [{"key": "k", "value": {"stringValue": "caf` + "\xe9" + `"}}]`
+	for _, c := range []struct {
+		request        string
+		kept, rejected int
+	}{
+		{`{"resourceLogs": [{"scopeLogs": [{"logRecords": [{}, {` + bad + `}, {}]}]}]}`, 2, 1},
+		{`{"resourceLogs": [{"resource": {` + bad + `}, "scopeLogs": [{"logRecords": [{}, {}]}]}, {"scopeLogs": [{"logRecords": [{}]}]}]}`, 1, 2},
+		{`{"resourceSpans": [{"scopeSpans": [{"spans": [{"kind": 1, "events": [{` + bad + `}]}, {"kind": 1}]}]}]}`, 1, 1},
+		{`{"resourceMetrics": [{"scopeMetrics": [{"metrics": [{"name": "a", "sum": {"dataPoints": [{}, {` + bad + `}, {}]}}]}]}]}`, 2, 1},
+		{`{"resourceMetrics": [{"scopeMetrics": [{"metrics": [{"name": "` + "\xe9" + `", "gauge": {"dataPoints": [{}, {` + bad + `}]}}]}]}]}`, 0, 2},
+	} {
+		request, signal, err := otlp.FromJSON([]byte(c.request))
+		require.NoError(t, err)
+		var parts [][]byte
+		rejected, err := otlp.Split(request, signal, 1<<20, func(part []byte) error {
+			parts = append(parts, part)
+			return nil
+		})
+		require.NoError(t, err)
+		require.EqualValues(t, c.rejected, rejected.Rows, c.request)
+		require.ErrorContains(t, rejected.Reason, "is not UTF-8")
+		require.Len(t, rowsOf(t, parts...), c.kept, c.request)
+	}
+}
+
 func FuzzOTLP(f *testing.F) {
 	f.Add([]byte(`{"resourceLogs": [{"scopeLogs": [{"logRecords": [{"body": {"arrayValue": {"values": [{"doubleValue": "NaN"}]}}}]}]}]}`))
 	f.Add([]byte("\n\x06\x12\x04\x12\x02\x30\x02"))

@@ -102,10 +102,7 @@ func (r *Rows) Add(index int32, request []byte, arrivalMs int64) (rows int, err 
 	var rowBytes int64
 	messages, err := eachItem(request, signal, func(it item) error {
 		rowBytes += it.rowBytes()
-		if it.cost.hasBadTime {
-			return errBadTime
-		}
-		return nil
+		return it.flaw()
 	})
 	if err := cmp.Or(err, checkCost(messages, rowBytes)); err != nil {
 		return 0, fmt.Errorf("not a usable request of OTLP: %w", err)

@@ -24,16 +24,26 @@ type Rejected struct {
 	Reason error
 }
 
+func (r *Rejected) add(rows int, reason error) {
+	r.Rows += int64(rows)
+	if r.Reason == nil {
+		r.Reason = reason
+	}
+}
+
 // Split cuts a request in Protobuf into requests of at most maxBytes, and leaves out the items that could not become rows. It fails
 // if the request is malformed, or with the error of emit, which may keep each part.
 func Split(request []byte, signal Signal, maxBytes int, emit func(part []byte) error) (rejected Rejected, _ error) {
 	var part partBuilder
 	_, err := eachItem(request, signal, func(it item) error {
-		if reason := it.refusal(signal, maxBytes); reason != nil {
-			rejected.Rows += int64(max(it.cost.rows, 1))
-			if rejected.Reason == nil {
-				rejected.Reason = reason
+		if signal == Metrics && it.cost.flaw != nil {
+			if kept := it.withoutFlawedPoints(); kept.cost.rows > 0 {
+				rejected.add(it.cost.rows-kept.cost.rows, it.cost.flaw)
+				it = kept
 			}
+		}
+		if reason := it.refusal(signal, maxBytes); reason != nil {
+			rejected.add(max(it.cost.rows, 1), reason)
 			return nil
 		}
 		isFull := part.size+part.growth(it) > min(maxBytes, partBytes) || part.rowBytes+it.rowBytes() > partRowBytes
@@ -54,14 +64,42 @@ func Split(request []byte, signal Signal, maxBytes int, emit func(part []byte) e
 func (it *item) refusal(signal Signal, maxBytes int) error {
 	size := new(partBuilder).growth(*it)
 	switch {
+	case it.flaw() != nil:
+		return it.flaw()
 	case signalOfItem(it.encoded) != signal:
 		return fmt.Errorf("an item is not one of %s: a span needs its times, and a metric its name", signal)
-	case it.cost.hasBadTime:
-		return errBadTime
 	case size > maxBytes:
 		return fmt.Errorf("an item has %d bytes with its resource, and the topic's max.message.bytes allows %d", size, maxBytes)
 	}
 	return checkCost(it.resource.messages+it.scope.messages+it.cost.messages, it.rowBytes())
+}
+
+// withoutFlawedPoints takes a metric, which was measured and so is well-formed.
+func (it *item) withoutFlawedPoints() item {
+	const pointDepth = 2
+	_, _, metric := Metrics.shapes()
+	kept := item{resource: it.resource, scope: it.scope, encoded: withoutFlawedRows(it.encoded, metric, pointDepth)}
+	_ = kept.cost.measure(kept.encoded, metric, 0)
+	return kept
+}
+
+// withoutFlawedRows looks for rows in a well-formed message, at most some levels below it.
+func withoutFlawedRows(message []byte, s *shape, levels int) (kept []byte) {
+	_ = eachField(message, func(w wireField) error {
+		switch f := s.byNumber[w.number]; {
+		case f == nil || f.message == nil || w.kind != protowire.BytesType || levels == 0:
+			kept = append(kept, w.whole...)
+		case f.message.isRow:
+			var c cost
+			if err := c.measure(w.value, f.message, 0); err == nil && c.flaw == nil {
+				kept = append(kept, w.whole...)
+			}
+		default:
+			kept = appendMessage(kept, w.number, withoutFlawedRows(w.value, f.message, levels-1))
+		}
+		return nil
+	})
+	return kept
 }
 
 func checkCost(messages int, rowBytes int64) error {

@@ -6,6 +6,7 @@
 package otlp
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -153,7 +154,8 @@ type cost struct {
 	messages, rows int
 	// labelBytes counts the texts and metadata of the outermost message, which a metric repeats in each row.
 	labelBytes int
-	hasBadTime bool
+	// flaw is the first value that no row can have.
+	flaw error
 }
 
 // measure validates a message, and adds its cost.
@@ -171,15 +173,17 @@ func (c *cost) measure(message []byte, s *shape, depth int) error {
 		case f == nil:
 		case f.isTime && w.kind == protowire.Fixed64Type:
 			nanos, _ := protowire.ConsumeFixed64(w.value)
-			c.hasBadTime = c.hasBadTime || nanos > math.MaxInt64
+			if nanos > math.MaxInt64 {
+				c.flaw = cmp.Or(c.flaw, errBadTime)
+			}
 		case w.kind != protowire.BytesType:
 		case f.message != nil:
 			if f.isMetadata {
 				c.labelBytes += len(w.whole)
 			}
 			return c.measure(w.value, f.message, depth+1)
-		case f.kind == protoreflect.StringKind && !utf8.Valid(w.value):
-			return fmt.Errorf("%s is not UTF-8", f.Name())
+		case f.kind == protoreflect.StringKind && c.flaw == nil && !utf8.Valid(w.value):
+			c.flaw = fmt.Errorf("%s is not UTF-8", f.Name())
 		case depth == 0:
 			c.labelBytes += len(w.value)
 		}
@@ -191,6 +195,7 @@ func (c *cost) measure(message []byte, s *shape, depth int) error {
 type parent struct {
 	fields   []byte
 	messages int
+	flaw     error
 }
 
 // item is a log record, a span or a metric.
@@ -199,6 +204,8 @@ type item struct {
 	encoded         []byte
 	cost            cost
 }
+
+func (it *item) flaw() error { return cmp.Or(it.resource.flaw, it.scope.flaw, it.cost.flaw) }
 
 // rowBytes estimates the size of its rows, each of which repeats the resource and the scope.
 func (it *item) rowBytes() int64 {
@@ -220,6 +227,7 @@ func readParent(message []byte, s *shape, children protowire.Number) (*parent, e
 	var c cost
 	err = c.measure(p.fields, s, 0)
 	p.messages = c.messages
+	p.flaw = c.flaw
 	return p, err
 }
 
@@ -232,11 +240,15 @@ func eachChild(message []byte, number protowire.Number, visit func([]byte) error
 	})
 }
 
+func (s Signal) shapes() (resource, scope, item *shape) {
+	resource = requestShapes()[s].byNumber[resourcesField].message
+	scope = resource.byNumber[scopesField].message
+	return resource, scope, scope.byNumber[itemsField].message
+}
+
 // eachItem validates a request in Protobuf, and visits its items. It returns the number of its messages.
 func eachItem(request []byte, signal Signal, visit func(item) error) (messages int, err error) {
-	resourceShape := requestShapes()[signal].byNumber[resourcesField].message
-	scopeShape := resourceShape.byNumber[scopesField].message
-	itemShape := scopeShape.byNumber[itemsField].message
+	resourceShape, scopeShape, itemShape := signal.shapes()
 	err = eachChild(request, resourcesField, func(encoded []byte) error {
 		resource, err := readParent(encoded, resourceShape, scopesField)
 		if err != nil {
