@@ -15,6 +15,9 @@ type DataAPI struct {
 	Paths []string
 	// Origins, such as https://example.com, are those whose pages may call it.
 	Origins []string
+	// BeaconPaths are those to which these pages may POST with the browser's credentials. navigator.sendBeacon always asks for that, and
+	// the browser drops a beacon that is denied it. Their answers must reveal nothing that needs a login.
+	BeaconPaths []string
 	// WriteError writes a refusal in the form that the clients of a route expect.
 	WriteError func(w http.ResponseWriter, r *http.Request, status int, message string)
 
@@ -46,6 +49,9 @@ func (d *DataAPI) guard(authenticator Authenticator, rule *Console) http.Handler
 			h.Set("Access-Control-Allow-Origin", origin)
 			h.Set("Access-Control-Expose-Headers", "Retry-After")
 		}
+		if isListed && slices.Contains(d.BeaconPaths, r.URL.Path) {
+			h.Set("Access-Control-Allow-Credentials", "true")
+		}
 		switch {
 		case !isListed && isCrossOrigin(r):
 			d.WriteError(w, r, http.StatusForbidden, "pages of other origins are refused, unless http-origins lists them")
@@ -76,7 +82,7 @@ func isCrossOrigin(r *http.Request) bool {
 	return err != nil || page.Host != r.Host
 }
 
-// answerPreflight allows any header, but no cookies or stored passwords.
+// answerPreflight allows any header.
 func answerPreflight(w http.ResponseWriter, r *http.Request) {
 	h := w.Header()
 	h.Set("Access-Control-Allow-Methods", "GET, POST")

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/http"
 
 	"github.com/tidemark-io/tidemark/admin"
 	"github.com/tidemark-io/tidemark/internal/base/bufpool"
@@ -32,13 +33,28 @@ func (c Config) checkOrigins() error {
 
 // openTokens adds the Flight actions that manage API tokens.
 func (n *Node) openTokens(actions map[string]flightserver.Action) {
-	s := &tokens.Service{Security: n.security, Propagate: n.propagate, Log: n.log}
+	usage := tokens.StartTracker(n.meta, n.security.Policy().Tokens, n.log)
+	n.security.ObserveTokens(usage.Note)
+	n.undo("the usage of tokens", usage.Close)
+	countsRepeats := func(name string) bool {
+		topic, exists := n.meta.View().Topic(name)
+		return exists && n.ingestions.CountsRepeats(topic.ID)
+	}
+	s := &tokens.Service{Security: n.security, Propagate: n.propagate, Log: n.log, Usage: usage, CountsRepeats: countsRepeats}
 	n.tokens = s
 	maps.Copy(actions, map[string]flightserver.Action{
 		protocol.ActionCreateToken: flightserver.NewAction("Create an API token: {name, write, read, lifetime_ms, webhook, ...}", s.Create),
 		protocol.ActionListTokens:  flightserver.NewAction("List the API tokens: {}", s.List),
 		protocol.ActionRevokeToken: flightserver.NewAction("Delete an API token: {name}", s.Revoke),
 	})
+}
+
+func (n *Node) newDataAPI() *admin.DataAPI {
+	refuse := func(w http.ResponseWriter, r *http.Request, status int, message string) {
+		n.security.NoteRefusal(r, message)
+		httpapi.WriteError(w, r, status, message)
+	}
+	return &admin.DataAPI{Paths: httpapi.Paths(), Origins: n.config.HTTPOrigins, BeaconPaths: httpapi.BeaconPaths(), WriteError: refuse}
 }
 
 // openDataAPI serves the routes by which applications send events and read tables.
@@ -59,6 +75,7 @@ func (n *Node) openDataAPI(context.Context) error {
 		Producer:      produce.New(produce.Options{Life: life, NodeID: c.NodeID, Topics: topics, Broker: n.broker, Buffers: buffers, Peer: n.peers.At}),
 		CreatesTopics: !c.DisableAutoCreateTopics, CreatesTables: !c.Tables.DisableAutoCreate, LocalSQL: n.sql, RemoteSQL: remoteSQL,
 		Quotas: n.security.Quotas(), Memory: n.memory.NewBudget(memplan.HTTPBodies), Buffers: buffers, Finished: observe.HTTP(n.env.Reg),
+		Refused: n.security.NoteRefusal,
 	})
 	n.dataAPI.Serve(server)
 	n.undo("the HTTP routes for events and reads", func(ctx context.Context) error {

@@ -12,7 +12,6 @@ import (
 
 	"github.com/tidemark-io/tidemark/admin"
 	"github.com/tidemark-io/tidemark/broker"
-	"github.com/tidemark-io/tidemark/internal/httpapi"
 	"github.com/tidemark-io/tidemark/internal/placement/jobs"
 	"github.com/tidemark-io/tidemark/internal/security"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
@@ -35,7 +34,7 @@ func (n *Node) openAdmin(ctx context.Context) error {
 		return err
 	}
 	n.httpAddr = l.Addr()
-	n.dataAPI = &admin.DataAPI{Paths: httpapi.Paths(), Origins: n.config.HTTPOrigins, WriteError: httpapi.WriteError}
+	n.dataAPI = n.newDataAPI()
 	gate := n.gate(security.HTTP, n.config.HTTP, l.Addr())
 	n.httpGate = gate
 	n.admin = admin.New(admin.Options{

@@ -29,6 +29,20 @@ func ingestionOf(topic, format string) *protocol.IngestionSpec {
 	return &protocol.IngestionSpec{Name: topic, Topic: topic, Table: topic, Format: format, Options: protocol.Options{Lake: true}}
 }
 
+// forExistingTable leaves the columns and options to a table that someone has created already. The ingestion may be nil.
+func (s *Server) forExistingTable(ingestion *protocol.IngestionSpec) *protocol.IngestionSpec {
+	if ingestion == nil {
+		return nil
+	}
+	if _, exists := s.o.Meta.View().Table(protocol.FullName(ingestion.Table)); !exists {
+		return ingestion
+	}
+	changed := *ingestion
+	changed.Schema = protocol.Schema{}
+	changed.Options = protocol.Options{}
+	return &changed
+}
+
 // findTopic returns nil for a topic that does not exist.
 func (s *Server) findTopic(name string) (topic *broker.Topic, isPending bool) {
 	topic, exists := s.o.Topics().ByName(name)
@@ -55,6 +69,7 @@ func (r *request) openTopic(name string, ingestion *protocol.IngestionSpec) (*br
 	if err := s.o.Meta.CatchUp(ctx); err != nil {
 		return nil, err
 	}
+	ingestion = s.forExistingTable(ingestion)
 	if topic, _ := s.findTopic(name); topic == nil {
 		if err := s.createTopic(ctx, name, ingestion); err != nil {
 			return nil, err

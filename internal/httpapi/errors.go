@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -21,6 +22,8 @@ type httpError struct {
 	status     int
 	text       string
 	retryAfter time.Duration
+	// proxyCode, unless it is 0, replaces the REST Proxy's usual error code for the status.
+	proxyCode int
 }
 
 func (e *httpError) Error() string { return e.text }
@@ -67,24 +70,46 @@ func (r *request) fail(err error) {
 		_ = http.NewResponseController(r.w).Flush()
 		panic(http.ErrAbortHandler)
 	}
-	if own, ok := errors.AsType[*httpError](err); ok && own.retryAfter > 0 {
-		r.w.Header().Set("Retry-After", strconv.Itoa(int(math.Ceil(own.retryAfter.Seconds()))))
+	answer := httpError{status: statusOf(err), text: message}
+	if own, ok := errors.AsType[*httpError](err); ok {
+		answer.proxyCode = own.proxyCode
+		if own.retryAfter > 0 {
+			r.w.Header().Set("Retry-After", strconv.Itoa(int(math.Ceil(own.retryAfter.Seconds()))))
+		}
 	}
-	WriteError(r.w, r.http, statusOf(err), message)
+	if r.isRefused(answer.status) {
+		r.o.Refused(r.http, message)
+	}
+	answer.write(r.w, r.http)
+}
+
+// isRefused reports whether a failure is one to show with the caller's token. The errors of a read may quote rows, so of those only a
+// lack of rights or quota is.
+func (r *request) isRefused(status int) bool {
+	if scope := r.session.TokenScope(); scope != nil && scope.Operation == auth.Read {
+		return status == http.StatusUnauthorized || status == http.StatusForbidden || status == http.StatusTooManyRequests
+	}
+	return status != http.StatusGatewayTimeout && r.ctx.Err() == nil
 }
 
 // WriteError writes a refusal in the form that the clients of the request's route expect.
 func WriteError(w http.ResponseWriter, r *http.Request, status int, message string) {
+	answer := httpError{status: status, text: message}
+	answer.write(w, r)
+}
+
+func (e *httpError) write(w http.ResponseWriter, r *http.Request) {
+	status := e.status
 	isPassing := status == http.StatusTooManyRequests || status == http.StatusServiceUnavailable
 	if isPassing && w.Header().Get("Retry-After") == "" {
 		w.Header().Set("Retry-After", "1")
 	}
-	message = strings.ToValidUTF8(message, "\uFFFD")
+	message := strings.ToValidUTF8(e.text, "\uFFFD")
 	switch {
 	case strings.HasPrefix(r.URL.Path, otlpPath):
 		writeOTLPError(w, r, status, message)
 	case strings.HasPrefix(r.URL.Path, proxyPath):
-		write(w, status, proxyType, encode(map[string]any{"error_code": proxyCode(status), "message": message}))
+		write(w, status, proxyType, encode(map[string]any{"error_code": cmp.Or(e.proxyCode, proxyCode(status)), "message": message}))
 	default:
 		write(w, status, jsonType, encode(map[string]string{"error": message}))
 	}

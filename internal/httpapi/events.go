@@ -4,16 +4,14 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"net/url"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
-	"github.com/tidemark-io/tidemark/batch"
 	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/httpapi/produce"
 	"github.com/tidemark-io/tidemark/internal/ingest"
+	"github.com/tidemark-io/tidemark/internal/ingest/convert"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -30,41 +28,48 @@ func (r *request) postEvents() error {
 	if err != nil {
 		return err
 	}
-	headers := cloudEventHeaders(r.http.Header)
-	malformed := 0
-	add := func(event []byte) error {
-		if !isEvent(event) && !isArrayOfEvents(event) {
-			malformed++
+	headers, err := cloudEventHeaders(r.http.Header)
+	if err != nil {
+		return err
+	}
+	if len(body) == 0 && r.http.Header.Get("Ce-Type") != "" { // a CloudEvent needs no data
+		body = []byte("{}")
+	}
+	d := delivery{ingestion: ingestionOf(name, "json"), id: r.identify(body)}
+	err = eachEvent(body, func(event []byte, isValid bool) error {
+		if !isValid {
+			d.malformed = append(d.malformed, len(*r.records))
 		}
 		return r.addRecord(produce.Record{Value: event, Headers: headers})
-	}
-	err = splitEvents(body, func(event []byte) error {
-		if isArrayOfEvents(event) { // so that the answer counts each of its rows
-			return eachValue(event[1:len(event)-1], add)
-		}
-		return add(event)
 	})
 	if err != nil {
 		return err
 	}
-	return r.deliver(delivery{ingestion: ingestionOf(name, "json"), records: *r.records, id: r.identify(body), malformed: malformed})
+	d.records = *r.records
+	if err := r.checkReadable(d); err != nil {
+		return err
+	}
+	return r.deliver(d)
 }
 
-// cloudEventHeaders returns the attributes of a CloudEvent in binary mode, under the names that they have in Kafka.
-func cloudEventHeaders(h http.Header) (headers []batch.RecordHeader) {
-	for name, values := range h {
-		attribute, ok := strings.CutPrefix(name, "Ce-")
-		if !ok {
-			continue
-		}
-		value, err := url.PathUnescape(values[0])
-		if err != nil {
-			value = values[0]
-		}
-		headers = append(headers, batch.RecordHeader{Key: "ce_" + strings.ToLower(attribute), Value: []byte(value)})
+// checkReadable refuses a request of which no event can become a row. A topic without an ingestion, or with a raw one, takes any text.
+func (r *request) checkReadable(d delivery) error {
+	if len(d.records) == 0 {
+		return nil
 	}
-	slices.SortFunc(headers, func(a, b batch.RecordHeader) int { return strings.Compare(a.Key, b.Key) })
-	return headers
+	formats := []string{d.ingestion.Format}
+	if topic, isPending := r.server.findTopic(d.ingestion.Topic); topic != nil && !isPending {
+		formats = r.o.Ingestions.Formats(topic.ID)
+	}
+	readsJSON := func(format string) bool { return format != protocol.FormatOTLP }
+	switch {
+	case len(formats) == 0 || slices.Contains(formats, protocol.FormatRaw):
+	case len(d.malformed) == len(d.records):
+		return invalid("nothing was stored: the body has no valid JSON object in UTF-8")
+	case !slices.ContainsFunc(formats, readsJSON) && !isExport(d.records[0].Value):
+		return refusal(http.StatusConflict, "nothing was stored: the ingestion of topic %q reads only OTLP; send events to another topic", d.ingestion.Topic)
+	}
+	return nil
 }
 
 // delivery is JSON events on their way to a table.
@@ -73,8 +78,31 @@ type delivery struct {
 	ingestion *protocol.IngestionSpec
 	records   []produce.Record
 	id        []byte
-	// malformed counts the records that are no JSON objects.
-	malformed int
+	// malformed has the indexes of the records that are no JSON objects.
+	malformed []int
+}
+
+// counts is the answer to a delivery.
+type counts struct {
+	Successful  int `json:"successful_rows"`
+	Quarantined int `json:"quarantined_rows"`
+	// WithRest counts those of the successful rows that have a value in _rest.
+	WithRest  int64    `json:"rows_with_rest,omitempty"`
+	RestPaths []string `json:"rest_paths,omitempty"`
+}
+
+func (d delivery) countsOf(outcome ingest.Outcome) counts {
+	c := counts{Quarantined: len(outcome.Rejected), WithRest: outcome.WithRest}
+	for _, index := range d.malformed {
+		if !outcome.Rejected[index] { // null is in no errors table
+			c.Quarantined++
+		}
+	}
+	c.Successful = len(d.records) - c.Quarantined
+	for _, p := range outcome.RestPaths {
+		c.RestPaths = append(c.RestPaths, p.Path)
+	}
+	return c
 }
 
 // deliver stores events, and answers the request.
@@ -83,9 +111,9 @@ func (r *request) deliver(d delivery) error {
 	if err != nil {
 		return err
 	}
-	quarantined := 0
+	var outcome ingest.Outcome
 	if len(d.records) > 0 {
-		if quarantined, err = r.storeEvents(d, wait); err != nil {
+		if outcome, err = r.storeEvents(d, wait); err != nil {
 			return err
 		}
 	}
@@ -93,7 +121,7 @@ func (r *request) deliver(d delivery) error {
 	if wait {
 		status = http.StatusOK
 	}
-	return r.reply(status, jsonType, fmt.Appendf(nil, `{"successful_rows":%d,"quarantined_rows":%d}`+"\n", len(d.records)-quarantined, quarantined))
+	return r.reply(status, jsonType, encode(d.countsOf(outcome)))
 }
 
 func (r *request) flag(name string) (bool, error) {
@@ -108,49 +136,54 @@ func (r *request) flag(name string) (bool, error) {
 	return is, nil
 }
 
-func (r *request) storeEvents(d delivery, wait bool) (quarantined int, _ error) {
+// storeEvents has an outcome only if it waits.
+func (r *request) storeEvents(d delivery, wait bool) (none ingest.Outcome, _ error) {
 	topic, err := r.openTopic(d.ingestion.Topic, d.ingestion)
 	if err != nil {
-		return 0, err
+		return none, err
 	}
 	if wait {
 		if err := r.checkIngested(topic); err != nil {
-			return 0, fmt.Errorf("nothing was stored: %w", err)
+			return none, fmt.Errorf("nothing was stored: %w", err)
 		}
 	}
 	spans, err := r.store(topic, produce.AnyPartition, d.records, d.id)
 	if err != nil || !wait {
-		return d.malformed, err
+		return none, err
 	}
-	return r.awaitRows(topic, spans, d.malformed)
+	return r.awaitRows(topic, spans, d.records)
 }
 
 // checkIngested returns an error unless new records of a topic will become rows.
 func (r *request) checkIngested(topic *broker.Topic) error {
-	if !r.o.Ingestions.HasIngestion(topic.ID) {
+	if len(r.o.Ingestions.Formats(topic.ID)) == 0 {
 		ctx, cancel := context.WithTimeout(r.ctx, createTimeout)
 		defer cancel()
 		if err := r.o.Meta.CatchUp(ctx); err != nil { // another node may have just created one
 			return err
 		}
 	}
-	if !r.o.Ingestions.HasIngestion(topic.ID) {
+	if len(r.o.Ingestions.Formats(topic.ID)) == 0 {
 		return refusal(http.StatusConflict, "no ingestion reads topic %q; run 'tidemark ingest create %[1]s', resume one that fails, or leave out wait", topic.Name)
 	}
 	return r.o.Ingestions.CheckRunning(topic.ID)
 }
 
 // awaitRows fails with a status that senders do not retry, since the events are stored.
-func (r *request) awaitRows(topic *broker.Topic, stored []produce.Span, malformed int) (quarantined int, _ error) {
+func (r *request) awaitRows(topic *broker.Topic, stored []produce.Span, records []produce.Record) (ingest.Outcome, error) {
 	spans := make([]ingest.Span, len(stored))
 	for i, span := range stored {
 		spans[i] = ingest.Span(span)
 	}
 	ctx, cancel := context.WithTimeout(r.ctx, waitTimeout)
 	defer cancel()
-	rejected, err := r.o.Ingestions.Await(ctx, topic.ID, spans)
+	now := time.Now().UnixMilli()
+	outcome, err := r.o.Ingestions.Await(ctx, topic.ID, spans, func(index int) convert.Record {
+		sent := records[index]
+		return convert.Record{Timestamp: now, Key: sent.Key, Value: sent.Value, Headers: sent.Headers}
+	})
 	if err != nil {
-		return 0, refusal(http.StatusGatewayTimeout, "the events are durable in the topic, but not yet in the table: %v", err)
+		return outcome, refusal(http.StatusGatewayTimeout, "the events are durable in the topic, but not yet in the table: %v", err)
 	}
-	return max(rejected, malformed), nil
+	return outcome, nil
 }

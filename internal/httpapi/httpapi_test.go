@@ -42,6 +42,23 @@ func TestBodiesAreSplitIntoTheirEvents(t *testing.T) {
 	require.Equal(t, []string{deep}, eventsOf(t, deep))
 }
 
+func TestObjectsWithoutNewlinesBetweenThemAreEvents(t *testing.T) {
+	for body, want := range map[string][]string{
+		`{"a":"}{"}{"a":2} {"a":3}`: {`{"a":"}{"}`, `{"a":2}`, `{"a":3}`},
+		`{"a":1}{bad}{"a":2}{"a":`:  {`{"a":1}`, `!{bad}`, `{"a":2}`, `!{"a":`},
+		`[{"a":1},7][{"a":2}]`:      {`{"a":1}`, `!7`, `{"a":2}`},
+		`{"a":1} and {"a":2}`:       {`!{"a":1} and {"a":2}`},
+		"{\"a\":\"\xe9\"}{}":        {"!{\"a\":\"\xe9\"}", "{}"},
+	} {
+		var events []string
+		require.NoError(t, eachEvent([]byte(body), func(event []byte, isValid bool) error {
+			events = append(events, map[bool]string{false: "!"}[isValid]+string(event))
+			return nil
+		}))
+		require.Equal(t, want, events, body)
+	}
+}
+
 func FuzzSplittingLosesNothing(f *testing.F) {
 	for _, seed := range []string{`[1, {"a": "\""}, [2]]`, "{}\n{\n", "{\n}{\n}", "}\n]"} {
 		f.Add(seed)
@@ -49,6 +66,10 @@ func FuzzSplittingLosesNothing(f *testing.F) {
 	f.Fuzz(func(t *testing.T, body string) {
 		body = "\n" + strings.ReplaceAll(body, "\uFEFF", "")
 		events := eventsOf(t, body)
+		require.NoError(t, eachEvent([]byte(body), func(event []byte, isValid bool) error {
+			require.True(t, !isValid || json.Valid(event), "%s", event)
+			return nil
+		}))
 		var elements []json.RawMessage
 		if json.Unmarshal([]byte(body), &elements) == nil && elements != nil {
 			require.Len(t, events, len(elements))

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"mime"
 	"net/http"
+	"slices"
 	"strconv"
 
 	"google.golang.org/grpc/codes"
@@ -83,10 +84,21 @@ func (r *request) decodeExport(body []byte, signal otlp.Signal) ([]byte, error) 
 
 func (r *request) storeExport(name string, records []produce.Record, id []byte) error {
 	topic, err := r.openTopic(name, ingestionOf(name, protocol.FormatOTLP))
-	if err == nil {
-		_, err = r.store(topic, produce.AnyPartition, records, id)
+	if err != nil {
+		return err
 	}
+	formats := r.o.Ingestions.Formats(topic.ID)
+	if len(formats) > 0 && !slices.Contains(formats, protocol.FormatOTLP) && !slices.Contains(formats, protocol.FormatRaw) {
+		return refusal(http.StatusConflict, "nothing was stored: the ingestion of topic %q does not read OTLP; give it --format otlp, or choose another topic with ?name=", name)
+	}
+	_, err = r.store(topic, produce.AnyPartition, records, id)
 	return err
+}
+
+// isExport reports whether a JSON object is a request of OTLP.
+func isExport(object []byte) bool {
+	export, _, err := otlp.FromJSON(object)
+	return err == nil && len(export) > 0
 }
 
 func (r *request) replyToExport(signal otlp.Signal, rejected otlp.Rejected) error {

@@ -4,11 +4,13 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
 	"net/http"
 	"slices"
+	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
@@ -27,10 +29,20 @@ const (
 	proxyFinalError     = 1
 	proxyRetriableError = 2
 
+	// proxyNoPartition is the error code of a request for a partition that does not exist.
+	proxyNoPartition = 40402
+
 	concurrentPartitions = 16
 	// proxyRecordMemory is for a record's position and its answer.
 	proxyRecordMemory = 256
 )
+
+// proxyIsBinary has the content types of requests. One that names no format means binary, and version 1 has the same requests.
+var proxyIsBinary = map[string]bool{
+	proxyJSONType: false, "application/vnd.kafka.json.v1+json": false,
+	proxyBinaryType: true, "application/vnd.kafka.binary.v1+json": true,
+	proxyType: true, "application/vnd.kafka.v1+json": true, "application/vnd.kafka+json": true, jsonType: true, "application/octet-stream": true,
+}
 
 // proxyCode returns the error code of a refused request.
 func proxyCode(status int) int {
@@ -66,6 +78,9 @@ func (r *request) postRecords() error {
 	if err != nil {
 		return err
 	}
+	if err := sent.setPartition(r.http.PathValue("partition")); err != nil {
+		return err
+	}
 	topic, err := r.openTopic(name, nil)
 	if err != nil {
 		return err
@@ -84,8 +99,8 @@ func (r *request) postRecords() error {
 }
 
 func (r *request) decodeRecords(body []byte) (sent proxyRecords, _ error) {
-	kind := mediaType(r.http)
-	if kind != proxyJSONType && kind != proxyBinaryType {
+	isBinary, isKnown := proxyIsBinary[mediaType(r.http)]
+	if !isKnown {
 		return sent, refusal(http.StatusUnsupportedMediaType, "Content-Type is %s or %s", proxyJSONType, proxyBinaryType)
 	}
 	if err := r.memory.add(r.ctx, len(body)); err != nil {
@@ -99,7 +114,7 @@ func (r *request) decodeRecords(body []byte) (sent proxyRecords, _ error) {
 	}
 	list := document.Records
 	if bytes.HasPrefix(list, []byte("[")) {
-		err := eachValue(list[1:len(list)-1], func(text []byte) error { return r.decodeRecord(&sent, text, kind == proxyBinaryType) })
+		err := eachValue(list[1:len(list)-1], func(text []byte) error { return r.decodeRecord(&sent, text, isBinary) })
 		if err != nil {
 			return sent, err
 		}
@@ -142,12 +157,35 @@ func proxyBytes(text json.RawMessage, isBinary bool) (decoded []byte, err error)
 		return nil, nil
 	}
 	if isBinary {
-		err = json.Unmarshal(text, &decoded)
-		return decoded, err
+		if text[0] != '"' || json.Unmarshal(text, &decoded) != nil {
+			return nil, errors.New("this Content-Type takes keys and values in base64; for JSON, use " + proxyJSONType)
+		}
+		return decoded, nil
 	}
 	var compact bytes.Buffer
 	err = json.Compact(&compact, text)
 	return compact.Bytes(), err
+}
+
+// setPartition takes the partition in the path, if there is one. As in the REST Proxy, a record's own partition comes first.
+func (sent *proxyRecords) setPartition(text string) error {
+	if text == "" {
+		return nil
+	}
+	partition, err := strconv.ParseUint(text, 10, 31)
+	if err != nil {
+		return noPartition("%.100q is not the number of a partition", text)
+	}
+	for at, own := range sent.partitions {
+		if own == produce.AnyPartition {
+			sent.partitions[at] = int32(partition)
+		}
+	}
+	return nil
+}
+
+func noPartition(format string, args ...any) error {
+	return &httpError{status: http.StatusNotFound, text: fmt.Sprintf(format, args...), proxyCode: proxyNoPartition}
 }
 
 // byPartition returns the positions of each partition's records. Keys are hashed as by Kafka's own producer. The records without a
@@ -163,7 +201,7 @@ func (sent *proxyRecords) byPartition(topic *broker.Topic, id []byte) (map[int32
 	for at, partition := range sent.partitions {
 		switch key := sent.records[at].Key; {
 		case int(partition) >= count:
-			return nil, refusal(http.StatusNotFound, "topic %q has no partition %d", topic.Name, partition)
+			return nil, noPartition("topic %q has no partition %d", topic.Name, partition)
 		case partition != produce.AnyPartition:
 		case key != nil:
 			partition = int32(partitioner.Partition(&kgo.Record{Key: key}, count))

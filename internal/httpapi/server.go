@@ -55,6 +55,8 @@ type Options struct {
 	Memory   *budget.Budget
 	Buffers  *bufpool.Pool
 	Finished func(route string, status int, took time.Duration)
+	// Refused is told why a request was refused, so that its token can show that.
+	Refused func(r *http.Request, reason string)
 }
 
 // Server is an http.Handler that takes the caller from auth.FromContext.
@@ -80,6 +82,7 @@ var routes = []route{
 	{"POST /v1/traces", "traces", exportOf(otlp.Traces)},
 	{"POST /v1/metrics", "metrics", exportOf(otlp.Metrics)},
 	{"POST /topics/{topic}", "topics", (*request).postRecords},
+	{"POST /topics/{topic}/partitions/{partition}", "topics", (*request).postRecords},
 	{"GET /v0/tables/{table}/rows", "rows", (*request).getRows},
 	{"GET /v0/sql", "sql", (*request).getSQL},
 	{"POST /v0/sql", "sql", (*request).postSQL},
@@ -88,6 +91,9 @@ var routes = []route{
 
 // Paths returns the patterns of an http.ServeMux that cover all routes.
 func Paths() []string { return []string{"/v0/", otlpPath, proxyPath} }
+
+// BeaconPaths returns the paths to which pages send with navigator.sendBeacon. Their answers have no stored data.
+func BeaconPaths() []string { return []string{"/v0/events", "/v1/logs", "/v1/traces", "/v1/metrics"} }
 
 // Routes returns the method and path of every call, so that tests miss none.
 func Routes() (all []string) {

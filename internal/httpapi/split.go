@@ -32,6 +32,41 @@ func isArrayOfEvents(text []byte) bool {
 	return bytes.HasPrefix(text, []byte("[")) && bytes.HasPrefix(bytes.TrimLeft(text[1:], jsonSpace), []byte("{")) && isValidJSON(text)
 }
 
+// eachEvent visits the events of a body, and says of each whether it can become rows.
+func eachEvent(body []byte, visit func(event []byte, isValid bool) error) error {
+	visitElement := func(element []byte) error { return visit(element, isEvent(element) || isArrayOfEvents(element)) }
+	return splitEvents(body, func(line []byte) error {
+		if isEvent(line) {
+			return visit(line, true)
+		}
+		for len(line) > 0 {
+			var value []byte
+			value, line = cutJoined(line)
+			var err error
+			if isArrayOfEvents(value) { // so that the answer counts each of its rows
+				err = eachValue(value[1:len(value)-1], visitElement)
+			} else {
+				err = visit(value, isEvent(value))
+			}
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// cutJoined takes the first of several objects or arrays from a line, or else all of it. curl -d sends a file without its newlines.
+func cutJoined(line []byte) (first, rest []byte) {
+	opens := func(text []byte) bool { return len(text) > 0 && (text[0] == '{' || text[0] == '[') }
+	end := valueEnd(line)
+	rest = trimSpace(line[end:])
+	if !opens(line) || !opens(rest) {
+		return line, nil
+	}
+	return line[:end], rest
+}
+
 // splitEvents visits the events of a body: the elements of an array, objects that span lines, or else its lines. What is not valid is
 // visited too, so every byte but space and an array's punctuation is in some event.
 func splitEvents(body []byte, visit func(event []byte) error) error {

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"errors"
 	"net/http"
 	"time"
@@ -63,5 +64,14 @@ func (r *request) postWebhook() error {
 	if err := r.addRecord(record); err != nil {
 		return err
 	}
-	return r.deliver(delivery{ingestion: webhookIngestion(topic, scope.Sender), records: *r.records})
+	d := delivery{ingestion: webhookIngestion(topic, scope.Sender), records: *r.records}
+	opened, err := r.openTopic(topic, d.ingestion)
+	if err != nil {
+		return err
+	}
+	if r.o.Ingestions.CountsRepeats(opened.ID) { // the log can at least find the early retries
+		id := sha256.Sum256([]byte("webhook " + scope.Sender + " " + event.ID))
+		d.id = id[:]
+	}
+	return r.deliver(d)
 }

@@ -20,5 +20,8 @@ func (s *Service) CheckAhead(ctx context.Context, spec protocol.IngestionSpec) e
 	if err := cmp.Or(d.authorize(ctx), s.checkAbsent(d), s.checkTables(ctx, d), s.checkOptions(d)); err != nil {
 		return err
 	}
+	if t := s.tableOf(d); t != nil && s.o.Catalog.IsView(t.ID) {
+		return invalid("table %q is a view, so its query decides its rows", t.Name)
+	}
 	return cmp.Or(s.o.Prepare(ctx), s.checkLevel(d))
 }

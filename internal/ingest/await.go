@@ -3,11 +3,13 @@ package ingest
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
-	"github.com/tidemark-io/tidemark/internal/ingest/replay"
+	"github.com/tidemark-io/tidemark/internal/ingest/convert"
+	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
@@ -35,52 +37,89 @@ func (s *Service) awaited(topic meta.TopicID) []*definition {
 	return all
 }
 
-// HasIngestion reports whether [Service.Await] has an ingestion to wait for. It needs no rights.
-func (s *Service) HasIngestion(topic meta.TopicID) bool { return len(s.awaited(topic)) > 0 }
+// Formats returns the format of each ingestion that [Service.Await] would wait for. It needs no rights.
+func (s *Service) Formats(topic meta.TopicID) (formats []string) {
+	for _, d := range s.awaited(topic) {
+		formats = append(formats, d.Format)
+	}
+	return formats
+}
 
-// CheckRunning returns an error of the kind Unavailable if [Service.Await] would wait for an ingestion that only a user can
-// start again. It needs no rights.
+// CountsRepeats reports whether a record that a topic gets again would count twice in a table that [Service.Await] waits for. It
+// needs no rights.
+func (s *Service) CountsRepeats(topic meta.TopicID) bool {
+	return slices.ContainsFunc(s.awaited(topic), func(d *definition) bool {
+		options := d.Options
+		if t := s.tableOf(d); t != nil {
+			options = t.Options
+		}
+		return len(options.PrimaryKey) == 0 || slices.Contains(slices.Collect(maps.Values(options.Aggregates)), "sum")
+	})
+}
+
+// CheckRunning returns an error of the kind Unavailable if [Service.Await] would wait for an ingestion that is paused or failing. It
+// needs no rights.
 func (s *Service) CheckRunning(topic meta.TopicID) error {
 	for _, d := range s.awaited(topic) {
-		if d.Paused {
-			return tableservice.Errorf(tableservice.Unavailable, "the ingestion of the topic is paused")
+		if err := s.checkNotStopped(d); err != nil {
+			return err
 		}
-		if len(d.Lost) > 0 { // its positions are those of the lost records
-			return tableservice.Errorf(tableservice.Unavailable, "the ingestion of the topic is failing, since the topic has lost records; %s", seeDescribe)
+		p, err := s.progressOf(d)
+		if (err == nil && p.isFailing(d)) || s.o.Owner(s.o.Meta.View(), d.Name) == supervisor.NoOwner {
+			return tableservice.Errorf(tableservice.Unavailable, "the ingestion of the topic is failing; %s", seeDescribe)
 		}
 	}
 	return nil
 }
 
-// Await waits until the ingestion that is named after a topic, or else each of its ingestions, has stored some committed records. It
-// returns how many of those are in an errors table. It needs no rights. Where another node runs one, it waits for the saved progress.
-func (s *Service) Await(ctx context.Context, topic meta.TopicID, spans []Span) (rejected int, _ error) {
+// checkNotStopped fails if only a user can start an ingestion again.
+func (s *Service) checkNotStopped(d *definition) error {
+	switch {
+	case d.Paused:
+		return tableservice.Errorf(tableservice.Unavailable, "the ingestion of the topic is paused")
+	case len(d.Lost) > 0: // its positions are those of the lost records
+		return tableservice.Errorf(tableservice.Unavailable, "the ingestion of the topic is failing, since the topic has lost records; %s", seeDescribe)
+	case d.TableID != 0 && s.tableOf(d) == nil:
+		return tableservice.Errorf(tableservice.Unavailable, "the ingestion of the topic is failing, since its table was dropped; %s", seeDescribe)
+	}
+	return nil
+}
+
+func (p *progress) isFailing(d *definition) bool {
+	return p.Failure != "" && p.Failed == d.Version && !p.Rebuilding
+}
+
+// Await waits until the ingestion that is named after a topic, or else each of its ingestions, has stored some committed records.
+// contentOf returns the one at an index of [Outcome]. It needs no rights. Where another node runs an ingestion, it waits for the
+// saved progress.
+func (s *Service) Await(ctx context.Context, topic meta.TopicID, spans []Span, contentOf func(index int) convert.Record) (Outcome, error) {
 	var definitions []*definition
 	err := s.o.Await(ctx, awaitPolicy, func() (bool, error) {
 		definitions = s.awaited(topic)
 		if len(definitions) == 0 {
 			return false, errors.New("the ingestion of the topic was deleted")
 		}
-		if slices.ContainsFunc(definitions, func(d *definition) bool { return !s.hasStored(ctx, d, spans) }) {
-			return false, s.CheckRunning(topic)
+		for _, d := range definitions {
+			if !s.hasStored(ctx, d, spans) {
+				return false, s.checkNotStopped(d)
+			}
 		}
 		return true, nil
 	})
 	switch {
 	case err == nil:
-		return s.countRejected(ctx, definitions, spans)
+		return s.outcomeOf(ctx, definitions, spans, contentOf)
 	case errors.Is(err, context.Cause(ctx)):
-		return 0, errors.New("the ingestion of the topic is behind or failing; " + seeDescribe)
+		return Outcome{}, errors.New("the ingestion of the topic is behind or failing; " + seeDescribe)
 	}
-	return 0, err
+	return Outcome{}, err
 }
 
 // hasStored does not trust the positions of a failing ingestion, nor one beyond its partition's end: a restored topic may have other
 // records at those offsets, and the worker takes a moment to notice that.
 func (s *Service) hasStored(ctx context.Context, d *definition, spans []Span) bool {
 	p, err := s.progressOf(d)
-	isFailing := p.Failure != "" && p.Failed == d.Version && !p.Rebuilding
-	if err != nil || isFailing || len(d.Lost) > 0 {
+	if err != nil || p.isFailing(d) || len(d.Lost) > 0 {
 		return false
 	}
 	if slices.ContainsFunc(spans, func(span Span) bool { return p.position(span.Partition).Next < span.End }) {
@@ -90,27 +129,6 @@ func (s *Service) hasStored(ctx context.Context, d *definition, spans []Span) bo
 		state, err := s.o.Tables.Buckets.BucketState(auth.WithoutSession(ctx), protocol.Bucket{Topic: d.Topic, Bucket: span.Partition})
 		return err != nil || state.HighWatermark < p.position(span.Partition).Next
 	})
-}
-
-func (s *Service) countRejected(ctx context.Context, definitions []*definition, spans []Span) (int, error) {
-	rejected := map[replay.Position]bool{}
-	for _, d := range definitions {
-		if p, err := s.progressOf(d); err == nil && p.Errors == 0 {
-			continue
-		}
-		for _, span := range spans {
-			offsets, err := s.errorsTableOf(d).OffsetsFrom(ctx, d.runID(), replay.Position{Partition: span.Partition, Offset: span.First})
-			if err != nil {
-				return 0, err
-			}
-			for offset := range offsets {
-				if offset < span.End {
-					rejected[replay.Position{Partition: span.Partition, Offset: offset}] = true
-				}
-			}
-		}
-	}
-	return len(rejected), nil
 }
 
 // catchUpTimeout bounds how long the removal of a column waits for an ingestion that is behind or failing.

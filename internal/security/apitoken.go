@@ -1,11 +1,13 @@
 package security
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
+	"net/http"
 	"net/netip"
 	"slices"
 	"strings"
@@ -59,12 +61,39 @@ func (g *Gate) apiToken(ctx context.Context, host netip.Addr, secret string) (*a
 	if err == nil && g.kind != HTTP && session.Scope.Operation == auth.Write {
 		err = errTokenWrites
 	}
+	switch {
+	case err == nil:
+		g.service.noteToken(session.Scope.Token, "")
+	case session != nil && g.kind != HTTP: // its routes call NoteRefusal
+		g.service.noteToken(session.Scope.Token, err.Error())
+	}
 	if err != nil {
 		l := &login{gate: g, host: host}
 		return nil, g.failed("token", "", host, l.delayRefusal(ctx, err))
 	}
 	g.handshakes.loggedIn(host)
 	return session, nil
+}
+
+// ObserveTokens sets the function that is told whenever a listener accepts a stored token, and then with an empty reason, or refuses a
+// request with one. It must not block.
+func (s *Service) ObserveTokens(observe func(name, reason string)) { s.tokenObserver.Store(&observe) }
+
+func (s *Service) noteToken(name, reason string) {
+	if observe := s.tokenObserver.Load(); observe != nil {
+		(*observe)(name, reason)
+	}
+}
+
+// NoteRefusal tells the observer of tokens why a request was refused, if it has a stored token. It need not have been authenticated.
+func (s *Service) NoteRefusal(r *http.Request, reason string) {
+	secret := cmp.Or(r.URL.Query().Get("token"), apiTokenIn(r.Header.Get("Authorization")))
+	if secret == "" || s.Policy() == nil {
+		return
+	}
+	if t := s.Policy().Tokens()[sha256.Sum256([]byte(secret))]; t != nil {
+		s.noteToken(t.Name, reason)
+	}
 }
 
 func (s *Service) tokenSession(secret string, host netip.Addr) (*auth.Session, error) {

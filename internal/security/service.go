@@ -53,6 +53,8 @@ type Service struct {
 	quotas     *quota.Limiter
 	identity   *nodeIdentity // nil if no listener is secured
 	store      atomic.Pointer[policy.Store]
+
+	tokenObserver atomic.Pointer[func(name, reason string)]
 }
 
 // New validates the settings and reads the files that they name. Until [Service.Start] only HTTP gates may be used, and they

@@ -61,6 +61,33 @@ func (r consoleRig) awaitRows(s *server.Server, statement string, want ...string
 	}, browserLimit, 200*time.Millisecond, statement)
 }
 
+func (r consoleRig) sendWithPythonSDK(s *server.Server, token string) {
+	python := r.install.Python("otel_peer.py")
+	python.Env = append(os.Environ(), "OTEL_SERVICE_NAME=py", "OTEL_EXPORTER_OTLP_ENDPOINT=http://"+s.HTTPAddr(), "OTEL_EXPORTER_OTLP_COMPRESSION=gzip",
+		"OTEL_EXPORTER_OTLP_TIMEOUT=120", "OTEL_EXPORTER_OTLP_HEADERS=Authorization=Bearer%20"+token)
+	r.output(python)
+}
+
+// telemetryQueries returns those of the manual, and the statement that it puts before them for DuckDB 1.
+func (r consoleRig) telemetryQueries() (setting string, queries []string) {
+	page, err := os.ReadFile(filepath.Join(r.install.Root(), "docs", "tables", "http.md"))
+	require.NoError(r, err)
+	statements := strings.Split(string(regexp.MustCompile("(?s)```sql\n(.*?)```").FindSubmatch(page)[1]), ";")
+	return statements[0] + ";", statements[1:]
+}
+
+func TestTheManualsQueriesOfTelemetryRunWithDuckDB1(t *testing.T) {
+	t.Parallel()
+	r := newConsoleRig(t)
+	s := r.start("--sql-python", r.install.Path("venv-lake", "bin", "python"), "--sql-workers", "1")
+	r.awaitRoutes(s)
+	r.sendWithPythonSDK(s, r.token(s, "writer", "--write", "otel_logs,otel_traces,otel_metrics"))
+	setting, queries := r.telemetryQueries()
+	r.awaitRows(s, setting+queries[0], `{"minute":"2026-01-31T08:00:00Z","ServiceName":"py","errors":1}`)
+	r.awaitRows(s, setting+"select SpanName, ms from ("+queries[1]+")", `{"SpanName":"GET","ms":5.0}`)
+	r.awaitRows(s, setting+queries[2], `{"route":"/py","calls":1,"p99_ms":5.0}`)
+}
+
 func TestRealSendersFillTables(t *testing.T) {
 	t.Parallel()
 	r := newConsoleRig(t)
@@ -77,10 +104,7 @@ func TestRealSendersFillTables(t *testing.T) {
 	encoded, err := json.Marshal(tokens)
 	require.NoError(t, err)
 	r.output(r.install.HTTPNode("senders.js", url, signingSecret, string(encoded)))
-	python := r.install.Python("otel_peer.py")
-	python.Env = append(os.Environ(), "OTEL_SERVICE_NAME=py", "OTEL_EXPORTER_OTLP_ENDPOINT="+url, "OTEL_EXPORTER_OTLP_COMPRESSION=gzip",
-		"OTEL_EXPORTER_OTLP_TIMEOUT=120", "OTEL_EXPORTER_OTLP_HEADERS=Authorization=Bearer%20"+tokens["writer"])
-	r.output(python)
+	r.sendWithPythonSDK(s, tokens["writer"])
 
 	for _, sender := range senders {
 		r.awaitRows(s, "select _key, text from "+sender, `{"_key":"evt_1","text":"ü"}`)
@@ -90,11 +114,9 @@ func TestRealSendersFillTables(t *testing.T) {
 	r.awaitRows(s, "select MetricType, IntValue, Sum from otel_metrics",
 		`{"MetricType":"Sum","IntValue":9007199254740993,"Sum":null}`, `{"MetricType":"Histogram","IntValue":null,"Sum":7.5}`)
 
-	page, err := os.ReadFile(filepath.Join(r.install.Root(), "docs", "tables", "http.md"))
-	require.NoError(t, err)
-	queries := strings.Split(string(regexp.MustCompile("(?s)```sql\n(.*?)```").FindSubmatch(page)[1]), ";")
+	setting, queries := r.telemetryQueries()
 	r.awaitRows(s, queries[0], `{"minute":"2026-01-31T08:00:00Z","ServiceName":"js","errors":1}`, `{"minute":"2026-01-31T08:00:00Z","ServiceName":"py","errors":1}`)
-	r.awaitRows(s, "select SpanName, ms from ("+queries[1]+")", `{"SpanName":"GET","ms":5.0}`)
+	r.awaitRows(s, setting+"select SpanName, ms from ("+queries[1]+")", `{"SpanName":"GET","ms":5.0}`)
 	r.awaitRows(s, queries[2], `{"route":"/py","calls":1,"p99_ms":5.0}`, `{"route":"/js","calls":1,"p99_ms":2.0}`)
 	for _, write := range []string{"insert into visits (page) values ('sql')", `{"q": "insert into visits (page) values (?)", "params": ["sql"]}`} {
 		for _, token := range []string{"", tokens["reader"]} {
@@ -121,7 +143,7 @@ func TestOnlyPagesOfListedOriginsSendEvents(t *testing.T) {
 	require.NoError(t, err)
 	r.output(browser)
 	row := `{"origin":"` + origins[0] + `"}`
-	r.awaitRows(s, "select origin from clicks", row, row, row)
+	r.awaitRows(s, "select origin from clicks", row, row, row, row)
 }
 
 func TestTokensSurviveABackupAndARecoveryFromTheStore(t *testing.T) {

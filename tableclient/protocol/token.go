@@ -42,8 +42,20 @@ type Token struct {
 	ExpiresMs int64  `json:"expires_ms,omitempty"`
 	// Invalid says why it no longer works.
 	Invalid string `json:"invalid,omitempty"`
+	// Warning says what may not work as its creator expects.
+	Warning string `json:"warning,omitempty"`
+	// LastUsedMs is when a listener last accepted it, or 0. Refusals has the latest refused request for each of up to five reasons, the
+	// newest first. Both can lack the last minute of other nodes, or that before a crash.
+	LastUsedMs int64          `json:"last_used_ms,omitempty"`
+	Refusals   []TokenRefusal `json:"refusals,omitempty"`
 	// Secret is set only in the result of create_token. The server does not keep it.
 	Secret string `json:"secret,omitempty"`
+}
+
+// TokenRefusal is a refused request that had a token.
+type TokenRefusal struct {
+	TimeMs int64  `json:"time_ms"`
+	Reason string `json:"reason"`
 }
 
 // Tokens is the result of list_tokens.

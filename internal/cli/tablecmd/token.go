@@ -1,6 +1,7 @@
 package tablecmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -70,6 +71,9 @@ func newTokenCreate(server *fclient.Flags) *cobra.Command {
 		if c.AsJSON {
 			return render.WriteJSON(c.OutOrStdout(), token)
 		}
+		if token.Warning != "" {
+			c.PrintErrf("warning: %s\n", render.Text(token.Warning))
+		}
 		_, err = fmt.Fprintln(c.OutOrStdout(), render.Text(token.Secret))
 		return err
 	})
@@ -95,15 +99,22 @@ func newTokenList(server *fclient.Flags) *cobra.Command {
 		Use: "list", Aliases: []string{"ls"}, Short: "List your tokens, or all if you may alter the cluster", Args: cli.NoArguments,
 		Example: "  tidemark token list",
 	}
-	header := []string{"TOKEN", "WRITES", "READS", "WEBHOOK", "CREATOR", "EXPIRES", "PROBLEM"}
+	header := []string{"TOKEN", "WRITES", "READS", "WEBHOOK", "CREATOR", "EXPIRES", "PROBLEM", "LAST USED", "LAST REFUSAL"}
 	return asList(server, c, (*tableclient.Client).ListTokens, header, func(t *protocol.Token) []any {
-		expires := "never"
-		if t.ExpiresMs != 0 {
-			expires = time.UnixMilli(t.ExpiresMs).UTC().Format(time.RFC3339)
+		refusal := ""
+		if len(t.Refusals) > 0 {
+			refusal = timeOrNever(t.Refusals[0].TimeMs) + " " + t.Refusals[0].Reason
 		}
 		return []any{t.Name, render.Dash(strings.Join(t.Write, ",")), render.Dash(strings.Join(t.Read, ",")), render.Dash(t.Webhook),
-			t.Creator, expires, render.Dash(t.Invalid)}
+			t.Creator, timeOrNever(t.ExpiresMs), render.Dash(cmp.Or(t.Invalid, t.Warning)), timeOrNever(t.LastUsedMs), render.Dash(refusal)}
 	})
+}
+
+func timeOrNever(ms int64) string {
+	if ms == 0 {
+		return "never"
+	}
+	return time.UnixMilli(ms).UTC().Format(time.RFC3339)
 }
 
 func newTokenRevoke(server *fclient.Flags) *cobra.Command {

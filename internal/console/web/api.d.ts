@@ -94,6 +94,7 @@ declare namespace API {
   interface Mirror { name: string; state: string; topics: string; servers: string[]; mirrored_topics: MirroredTopic[]; problems?: string[] }
   interface Token {
     name: string; write?: string[]; read?: string[]; webhook?: string; creator: string; created_ms: number; expires_ms?: number; invalid?: string; secret?: string;
+    warning?: string; last_used_ms?: number; refusals?: { time_ms: number; reason: string }[];
   }
   interface User { name: string; mechanisms: string[]; super: boolean }
   interface ACL { principal: string; host: string; permission: string; operation: string; resource: string; name: string; pattern: string }

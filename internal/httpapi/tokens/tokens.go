@@ -41,6 +41,9 @@ type Service struct {
 	// Propagate waits until the other nodes have applied the metadata that this one has.
 	Propagate func(context.Context)
 	Log       *slog.Logger
+	Usage     *Tracker
+	// CountsRepeats reports whether a table of a topic would count a record twice that is sent again.
+	CountsRepeats func(topic string) bool
 }
 
 func invalid(format string, args ...any) error {
@@ -170,6 +173,12 @@ func (s *Service) describe(t *policy.Token) protocol.Token {
 	if err := s.Security.CheckToken(t); err != nil {
 		described.Invalid = err.Error()
 	}
+	if t.Webhook != "" && s.CountsRepeats(t.Write[0]) {
+		described.Warning = "a delivery that is repeated after 15 minutes counts twice; the topic's ingestion needs --include key --primary-key _key --merge first"
+	}
+	used := s.Usage.of(t, s.Usage.meta.View())
+	described.LastUsedMs = used.LastUsedMs
+	described.Refusals = used.Refusals
 	return described
 }
 

@@ -80,6 +80,14 @@ func (c *claim) add(signature []byte, err error) {
 	}
 }
 
+// standardHeader also finds a header under the name that Svix gives it by default.
+func standardHeader(h http.Header, name string) string {
+	if h.Get("Webhook-Signature") == "" {
+		return h.Get("Svix-" + name)
+	}
+	return h.Get("Webhook-" + name)
+}
+
 func claimOf(sender string, h http.Header) (c claim) {
 	switch sender {
 	case protocol.WebhookGitHub:
@@ -95,13 +103,13 @@ func claimOf(sender string, h http.Header) (c claim) {
 		}
 		c.prefix = c.seconds + "."
 	case protocol.WebhookStandard:
-		for item := range strings.FieldsSeq(h.Get("Webhook-Signature")) {
+		for item := range strings.FieldsSeq(standardHeader(h, "Signature")) {
 			if value, ok := strings.CutPrefix(item, "v1,"); ok {
 				c.add(base64.StdEncoding.DecodeString(value))
 			}
 		}
-		c.seconds = h.Get("Webhook-Timestamp")
-		c.prefix = h.Get("Webhook-Id") + "." + c.seconds + "."
+		c.seconds = standardHeader(h, "Timestamp")
+		c.prefix = standardHeader(h, "Id") + "." + c.seconds + "."
 	}
 	return c
 }
@@ -160,7 +168,7 @@ func deliveryOf(sender string, h http.Header, body []byte) (Delivery, error) {
 		}
 		d.ID = event.ID
 	case protocol.WebhookStandard:
-		d.ID = h.Get("Webhook-Id")
+		d.ID = standardHeader(h, "Id")
 	}
 	if d.ID == "" || len(d.ID) > maxIDBytes {
 		return d, fmt.Errorf("a delivery needs an id of 1 to %d bytes", maxIDBytes)

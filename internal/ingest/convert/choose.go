@@ -42,6 +42,7 @@ func CheckTable(spec protocol.IngestionSpec, table *arrow.Schema, options protoc
 
 // decodeChosen is [Converter.decode] for the rows and fields that the definition chooses.
 func (c *Converter) decodeChosen(ctx context.Context, records []Record, table *arrow.Schema, restraint decode.Restraint) (*Changes, error) {
+	records = c.withAttributes(records, table)
 	if c.where == nil && c.reshaping.isEmpty() {
 		return c.decode(ctx, records, table, restraint)
 	}

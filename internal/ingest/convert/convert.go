@@ -96,6 +96,8 @@ type Converter struct {
 	skipBefore   Order
 	sawEnvelope  bool
 	decimalForms map[string]decimalForm
+	// hasFixedColumns means that the table exists, and that adding a column to it takes the right to alter it.
+	hasFixedColumns bool
 }
 
 // CheckSpec returns an error unless the settings of a definition are valid and go together.

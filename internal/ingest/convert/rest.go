@@ -2,6 +2,7 @@ package convert
 
 import (
 	"cmp"
+	"context"
 	"maps"
 	"slices"
 	"strings"
@@ -26,6 +27,18 @@ type Rest struct {
 	Paths map[string]int64
 	// misfits has the number of values that a field of the table did not take.
 	misfits map[MisfitField]int64
+}
+
+// RestOf counts what records leave in the rest of a table that does not change for them. Errors are those of [Converter.Decode].
+func (c *Converter) RestOf(ctx context.Context, records []Record, table *arrow.Schema) (Rest, error) {
+	if c.flexible == nil || len(records) == 0 {
+		return Rest{}, nil
+	}
+	changes, err := c.decodeChosen(ctx, records, table, decode.Restraint{Frozen: true})
+	if err != nil || len(changes.Rows) == 0 || !c.isFlexible(changes.Rows[0]) {
+		return Rest{}, err
+	}
+	return countRest(changes.Rows[0]), nil
 }
 
 // countRest takes rows of a table.

@@ -22,7 +22,10 @@ import (
 func (c *Converter) valueSubject() string { return cmp.Or(c.spec.Subject, c.spec.Topic+"-value") }
 
 // SetTableOptions gives the options of a table that exists, which may have more than the definition names.
-func (c *Converter) SetTableOptions(options protocol.Options) { c.tableOptions = options }
+func (c *Converter) SetTableOptions(options protocol.Options) {
+	c.tableOptions = options
+	c.hasFixedColumns = !options.AddColumns
+}
 
 // destination returns what the decoder of records with a schema needs to know of some columns of the table.
 func (c *Converter) destination(subject string, columns []arrow.Field) decode.Destination {

@@ -3,6 +3,7 @@ package integration
 import (
 	"crypto/hmac"
 	"crypto/sha256"
+	"encoding/base64"
 	"fmt"
 	"log/slog"
 	"net/http"
@@ -33,7 +34,7 @@ func (c caller) token(name, body string) string {
 
 // dataRoutes returns every route for events and reads, about the topic and the table "secret".
 func dataRoutes() (all []string) {
-	names := strings.NewReplacer("{topic}", "secret", "{table}", "secret")
+	names := strings.NewReplacer("{topic}", "secret", "{table}", "secret", "{partition}", "0")
 	for _, route := range httpapi.Routes() {
 		all = append(all, names.Replace(route)+"?name=secret&key=1&q=select+*+from+secret")
 	}
@@ -158,16 +159,23 @@ func TestHTTP_PagesOfOtherOriginsNeitherWriteNorRead(t *testing.T) {
 		}
 	}
 	c.has("GET topics", "", "topics", "[]")
-	for method, want := range map[string]int{http.MethodOptions: 204, http.MethodPost: 202} {
-		request, err := http.NewRequest(method, "http://"+c.node.Addrs().HTTP.String()+"/v0/events?name=t", strings.NewReader(`{"n": 1}`))
+	for route, want := range map[string]struct {
+		status      int
+		credentials string
+	}{
+		"OPTIONS /v0/events?name=t": {204, "true"}, "POST /v0/events?name=t": {202, "true"}, "OPTIONS /v1/traces": {204, "true"},
+		"OPTIONS /v0/sql": {204, ""}, "POST /v0/sql": {400, ""}, "OPTIONS /v0/tables/t/rows": {204, ""},
+	} {
+		method, path, _ := strings.Cut(route, " ")
+		request, err := http.NewRequest(method, "http://"+c.node.Addrs().HTTP.String()+path, strings.NewReader(`{"n": 1}`))
 		require.NoError(t, err)
 		request.Header = http.Header{"Origin": {listed}, "Sec-Fetch-Site": {"cross-site"}}
 		response, err := withoutKeepAlive.Do(request)
 		require.NoError(t, err)
 		require.NoError(t, response.Body.Close())
-		require.Equal(t, want, response.StatusCode)
+		require.Equal(t, want.status, response.StatusCode, route)
 		require.Equal(t, listed, response.Header.Get("Access-Control-Allow-Origin"))
-		require.Empty(t, response.Header.Get("Access-Control-Allow-Credentials"))
+		require.Equal(t, want.credentials, response.Header.Get("Access-Control-Allow-Credentials"), route)
 	}
 	c.expect(403, "POST topic?name=u", `{}`, "Origin", listed)
 }
@@ -191,6 +199,51 @@ func TestHTTP_ARepeatedDeliveryOfAWebhookIsOneRow(t *testing.T) {
 	deliver(200, "new", "a", `{"n": 1}`)
 	deliver(200, "new", "b", `payload=%7B%22n%22%3A2%7D`)
 	c.has(sqlRoute("select * from pushes"), "", "data.#.[_key,n,_headers.0.value]", `[["a",1,"push"],["b",2,"push"]]`)
+}
+
+func TestHTTP_ARepeatedDeliveryIsOneRowInATableWithoutAKeyToo(t *testing.T) {
+	t.Parallel()
+	c := openConsole(t, nil)
+	c.expect(200, "POST topic?name=t", `{"partitions": 3}`)
+	c.expect(200, "POST ingestion?name=t", `{"topic": "t", "table": "t"}`)
+	created := c.expect(200, "POST token?name=hook", `{"write": ["t"], "webhook": "standard", "signing_secrets": ["whsec_a2V5"]}`)
+	require.Contains(t, gjson.Get(created, "warning").Str, "--primary-key _key")
+	for _, delivery := range [][2]string{{"svix", "a"}, {"svix", "a"}, {"webhook", "a"}, {"svix", "b"}} {
+		prefix, id, now := delivery[0], delivery[1], fmt.Sprint(time.Now().Unix())
+		mac := hmac.New(sha256.New, []byte("key"))
+		mac.Write([]byte(id + "." + now + `.{"n": 1}`))
+		c.expect(200, "POST /v0/webhooks?wait=true&token="+gjson.Get(created, "secret").Str, `{"n": 1}`,
+			prefix+"-id", id, prefix+"-timestamp", now, prefix+"-signature", "v1,"+base64.StdEncoding.EncodeToString(mac.Sum(nil)))
+	}
+	c.has(sqlRoute("select n from t"), "", "rows", "2")
+}
+
+func TestHTTP_ATokenShowsItsLastUseAndRefusalsAlsoAfterARestart(t *testing.T) {
+	t.Parallel()
+	m := nodetest.New(t)
+	c := caller{t: t, node: m.Start()}
+	c.expect(200, "POST topic?name=t", `{}`)
+	token := c.token("page", `{"write": ["t"]}`)
+	c.has("GET tokens", "", "tokens.0.[last_used_ms,refusals]", "[]")
+	before := time.Now().UnixMilli()
+	c.expect(403, "POST /v0/events?name=t&token="+token, `{}`, "Origin", "https://other.example")
+	for range 2 {
+		c.expect(403, "POST /v0/events?name=other", `{}`, "Authorization", "Bearer "+token)
+	}
+	c.expect(202, "POST /v0/events?name=t&token="+token, `{}`)
+	listed := c.expect(200, "GET tokens", "")
+	require.GreaterOrEqual(t, gjson.Get(listed, "tokens.0.last_used_ms").Int(), before)
+	reasons := gjson.Get(listed, "tokens.0.refusals.#.reason").Array()
+	require.Len(t, reasons, 2)
+	require.Contains(t, reasons[0].Str, "other")
+	require.Contains(t, reasons[1].Str, "http-origins")
+
+	m.Stop()
+	c.node = m.Start()
+	require.Equal(t, listed, c.expect(200, "GET tokens", ""))
+	c.expect(200, "DELETE token?name=page&confirm=page", "")
+	c.token("page", `{"write": ["t"]}`)
+	c.has("GET tokens", "", "tokens.0.[last_used_ms,refusals]", "[]")
 }
 
 func TestAccess_FlightGivesATokenNoMoreThanItsTables(t *testing.T) {

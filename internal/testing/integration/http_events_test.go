@@ -19,8 +19,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowtext"
 	"github.com/tidemark-io/tidemark/node"
 	"github.com/tidemark-io/tidemark/node/nodetest"
+	"github.com/tidemark-io/tidemark/tableclient"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 const proxyJSON = "application/vnd.kafka.json.v2+json"
@@ -76,16 +79,17 @@ func TestHTTP_AFirstEventCreatesATableThatTakesEveryFormOfJSON(t *testing.T) {
 		{body: zstdCompressed(t, "{\n \"n\": 6\n}\n{\n \"n\": 9007199254740993\n}\n"), encoding: "zstd", successful: 2},
 		{body: `[{"n": -1}, {"n": -2}]` + "\n" + `[{"n": -3}]`, successful: 3},
 		{body: " \n"},
+		{body: `{"n": -4}{"n": -5}`, successful: 2},
 	} {
 		answer := c.expect(200, route, sent.body, "Content-Encoding", sent.encoding, "Content-Type", "text/plain")
 		require.JSONEq(t, fmt.Sprintf(`{"successful_rows": %d, "quarantined_rows": %d}`, sent.successful, sent.other), answer)
 	}
-	c.has(sqlRoute("select n from orders"), "", "data.#.n", "[1,2,3,4,5,6,9007199254740993,-1,-2,-3]")
+	c.has(sqlRoute("select n from orders"), "", "data.#.n", "[1,2,3,4,5,6,9007199254740993,-1,-2,-3,-4,-5]")
 	c.has(sqlRoute("select value from orders_errors"), "", "data.#.value", `["7","{\"n\":"]`)
 	c.has("GET table?name=orders", "", "options.lake", "true")
 
 	c.expect(202, "POST /v0/events?name=orders", `{"n": 8}`, "Ce-Type", "order%20placed")
-	require.Equal(t, []kgo.RecordHeader{{Key: "ce_type", Value: []byte("order placed")}}, c.consume("orders", 13)[12].Headers)
+	require.Equal(t, []kgo.RecordHeader{{Key: "ce_type", Value: []byte("order placed")}}, c.consume("orders", 15)[14].Headers)
 }
 
 func TestHTTP_WaitingTellsWhatTheIngestionDid(t *testing.T) {
@@ -107,6 +111,72 @@ func TestHTTP_WaitingTellsWhatTheIngestionDid(t *testing.T) {
 	c.expect(200, "DELETE topic?name=t&confirm=t", "")
 	c.expect(200, "POST topic?name=t", `{}`)
 	c.expect(409, "POST /v0/events?name=t&wait=true", `{"n": 5}`)
+}
+
+func TestHTTP_TheAnswerSaysWhatBecameOfEachEvent(t *testing.T) {
+	t.Parallel()
+	c := openConsole(t, nil)
+	tables, err := tableclient.Dial(c.node.Addrs().Flight.String())
+	require.NoError(t, err)
+	defer func() { require.NoError(t, tables.Close()) }()
+	schema, err := arrowtext.ParseSchema("id int64 not null, amount decimal(12, 2)")
+	require.NoError(t, err)
+	_, err = tables.CreateTable(t.Context(), "usage", schema, protocol.Options{AddColumns: true})
+	require.NoError(t, err)
+	const route = "POST /v0/events?name=usage&wait=true"
+	require.JSONEq(t, `{"successful_rows": 2, "quarantined_rows": 2, "rows_with_rest": 1, "rest_paths": ["amount"]}`,
+		c.expect(200, route, `[{"id": 1, "amount": 1.25}, {"id": 2, "amount": 900.125}, {"id": "x", "amount": "-"}, null]`))
+	require.JSONEq(t, `{"successful_rows": 1, "quarantined_rows": 0}`, c.expect(200, route, `{"id": 3, "amount": 2, "new": true}`))
+	c.has(sqlRoute("select * from usage"), "", "data.#.[amount,_rest]", `[[1.25,null],[null,"{\"amount\":900.125}"],[2.00,null]]`)
+
+	c.expect(400, "POST /v0/events?name=usage", "id=4&amount=1")
+	c.expect(400, "POST /v0/events?name=absent", "id=4&amount=1")
+	const logs = `{"resourceLogs": [{"scopeLogs": [{"logRecords": [{}]}]}]}`
+	require.Contains(t, c.expect(409, "POST /v1/logs?name=usage", logs), "--format otlp")
+	c.expect(200, "POST /v1/logs", logs)
+	c.expect(409, "POST /v0/events?name=otel_logs", `{"id": 4}`)
+	c.expect(202, "POST /v0/events?name=otel_logs", logs)
+	require.NoError(t, tables.DropTable(t.Context(), "usage"))
+	require.Contains(t, c.expect(503, route, `{"id": 4}`), "dropped")
+	require.EqualValues(t, 5, c.endOf("usage"))
+	c.has("GET topics", "", `topics.#(name=="absent")#`, "[]")
+
+	c.expect(200, "POST topic?name=keyed", `{}`)
+	c.expect(200, "POST ingestion?name=keyed", `{"topic": "keyed", "table": "keyed", "options": {"primary_key": ["id"]}}`)
+	c.expect(202, "POST /v0/events?name=keyed", `{"n": 1}`)
+	c.await("GET ingestion?name=keyed", "state", `"failing"`)
+	require.Contains(t, c.expect(503, "POST /v0/events?name=keyed&wait=true", `{"id": 1}`), "nothing was stored")
+}
+
+func TestHTTP_ACloudEventKeepsItsAttributes(t *testing.T) {
+	t.Parallel()
+	c := openConsole(t, nil)
+	const route = "POST /v0/events?name=t&wait=true"
+	c.expect(200, route, `{"n": 1}`)
+	c.expect(200, route, `{"n": 2}`, "Ce-Type", `"order%20placed"`, "Ce-Time", "2026-01-31T08:00:00Z", "Ce-Id", "7")
+	c.expect(200, route, "", "Ce-Type", "ping")
+	c.expect(200, route, `{"ce_type": "own"}`, "Ce-Type", "other")
+	c.expect(400, route, `{}`, "Ce-Type", "%C0%A0")
+	c.has(sqlRoute("select * from t"), "", "data.#.[n,ce_type,ce_id]", `[[1,null,null],[2,"order placed","7"],[null,"ping",null],[null,"own",null]]`)
+	c.has(sqlRoute("select ce_time from t"), "", "[meta.0.type,data.1.ce_time]", `["timestamp(us, UTC)","2026-01-31T08:00:00Z"]`)
+	require.Equal(t, `{"n": 2}`, string(c.consume("t", 4)[1].Value))
+}
+
+func TestHTTP_RowsOfAWideTableAreStoredWithoutTheirNulls(t *testing.T) {
+	t.Parallel()
+	c := openConsole(t, nil)
+	const route = "POST /v0/events?name=t&wait=true"
+	wide := `{"page": "/"`
+	for i := range 200 {
+		wide += fmt.Sprintf(`, "f%d": 1`, i)
+	}
+	c.expect(200, route, wide+"}")
+	const events = 2000
+	c.expect(200, route, strings.Repeat(`{"page": "/"}`+"\n", events))
+	c.has(sqlRoute("select count(*) as n from t where f199 is null and page = '/'"), "", "data.0.n", fmt.Sprint(events))
+	size := gjson.Get(c.expect(200, "GET table/buckets?name=t", ""), "buckets.0.live_bytes").Int()
+	require.Positive(t, size)
+	require.Less(t, size, int64(100*events), "the nulls of a row would take 1,600 bytes")
 }
 
 func TestHTTP_EachTokenHasItsOwnIdempotencyKeys(t *testing.T) {
@@ -246,6 +316,15 @@ func TestHTTP_TheRESTProxyPlacesRecordsAsKafkaDoes(t *testing.T) {
 
 	c.expect(400, "POST /topics/t", `{"records": [{"value": "a compacted topic needs a key"}]}`, "Content-Type", proxyJSON)
 	c.expect(404, "POST /topics/t", `{"records": [{"value": 1, "partition": 7}]}`, "Content-Type", proxyJSON)
+	const binary = `{"records": [{"key": "Imsi", "value": "AP8="}]}`
+	for _, kind := range []string{"application/vnd.kafka.v2+json", "application/json"} {
+		answer := c.expect(200, fmt.Sprint("POST /topics/t/partitions/", other), binary, "Content-Type", kind)
+		require.EqualValues(t, other, gjson.Get(answer, "offsets.0.partition").Int())
+	}
+	for _, absent := range []string{"7", "-1", "x"} {
+		require.Contains(t, c.expect(404, "POST /topics/t/partitions/"+absent, binary), "40402")
+	}
+	require.Contains(t, c.expect(422, "POST /topics/t", body), proxyJSON)
 	c.expect(422, "POST /topics/t", `{"records": []}`, "Content-Type", proxyJSON)
 	c.expect(415, "POST /topics/t", body, "Content-Type", "application/vnd.kafka.avro.v2+json")
 }

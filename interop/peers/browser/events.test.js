@@ -24,17 +24,19 @@ async function sendFrom(origin, token) {
   await page.goto(origin);
   const target = `${url}/v0/events?name=clicks&wait=true`;
   const beacon = page.waitForEvent(origin === listed ? "response" : "request", (r) => r.url().includes("beacon"));
+  const blob = origin === listed && page.waitForEvent("response", (r) => r.url().includes("blob") && r.request().method() === "POST");
   const statuses = await page.evaluate(async ([url, target, token]) => {
     const event = (by) => JSON.stringify({ by, origin: location.origin, screen: { sizes: [1, 2] } });
     const status = (request) => request.then((response) => response.status, () => "refused");
     navigator.sendBeacon(`${target}&token=${token}&beacon`, event("beacon"));
+    navigator.sendBeacon(`${target}&token=${token}&blob`, new Blob([event("blob")], { type: "application/json" }));
     return [
       await status(fetch(target, { method: "POST", headers: { Authorization: `Bearer ${token}`, "Content-Type": "application/json" }, body: event("fetch") })),
       await status(fetch(target, { method: "POST", mode: "no-cors", body: event("no-cors") })),
       await status(fetch(`${url}/v0/sql?q=select+1`)),
     ];
   }, [url, target, token]);
-  await beacon;
+  await Promise.all([beacon, blob]);
   return statuses;
 }
 
@@ -58,6 +60,8 @@ async function walkConsole() {
   await role("heading", "again").waitFor();
 
   await page.goto(`${url}/#/tokens`);
+  await role("table", "Tokens").locator("summary").click();
+  await page.getByText("pages of other origins are refused").waitFor();
   await click("Revoke page");
   await type("Type page to confirm", "page");
   await click("Revoke");

@@ -36,6 +36,18 @@ function revokeToken(name, revoked) {
   dialog({ title: `Revoke ${name}`, action: "Revoke", confirm: name, submit }, notice("warning", "Whatever uses the token stops working at once."));
 }
 
+/** @param {API.Token} token */
+function stateOf({ invalid, warning }) {
+  if (invalid) return badge("error", invalid);
+  return warning ? notice("warning", warning) : badge("good", "valid");
+}
+
+/** @param {API.Token} token */
+function refusalsOf({ refusals }) {
+  if (!refusals) return "none";
+  return h("details", {}, h("summary", {}, time(refusals[0].time_ms)), refusals.map((r) => h("p", {}, `${time(r.time_ms)}: ${r.reason}`)));
+}
+
 /** @param {import("../lib/view.js").View} view */
 export async function tokens(view) {
   const latest = h("div", "stack");
@@ -47,12 +59,14 @@ export async function tokens(view) {
   /** @type {List<API.Token>} */
   const list = new List("Tokens", "A token lets an application send events or read tables. There are none yet.", [
     { title: "Name", value: (t) => t.name },
-    { title: "State", value: (t) => t.invalid ?? "", cell: (t) => (t.invalid ? badge("error", t.invalid) : badge("good", "valid")) },
+    { title: "State", value: (t) => t.invalid ?? t.warning ?? "", cell: stateOf },
     { title: "Writes", value: (t) => t.write?.join(", ") ?? "" },
     { title: "Reads", value: (t) => t.read?.join(", ") ?? "" },
     { title: "Webhook", value: (t) => t.webhook ?? "" },
     { title: "Creator", value: (t) => t.creator },
     { title: "Expires", value: (t) => t.expires_ms ?? 0, cell: (t) => (t.expires_ms ? time(t.expires_ms) : "never") },
+    { title: "Last used", value: (t) => t.last_used_ms ?? 0, cell: (t) => (t.last_used_ms ? time(t.last_used_ms) : "never") },
+    { title: "Refusals", value: (t) => t.refusals?.[0]?.time_ms ?? 0, cell: refusalsOf },
     {
       title: "",
       className: "number",
