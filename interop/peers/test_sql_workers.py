@@ -155,6 +155,9 @@ class WorkerTest(unittest.TestCase):
         self.assertRegex(command("sql", "select max(took) from laps").stderr, "^tidemark: the column took .* nanoseconds")
         accepted = command("sql", "set variable cut_nanoseconds = true; select max(took) m from laps", "--format", "csv")
         self.assertEqual(accepted.stdout, "m\n00:00:00.000001\n")
+        self.db.write("keyed_laps", {"took": pa.array([1001, 1000], pa.duration("ns")), "n": [1, 2]}, primary_key="took")
+        refused = command("sql", "set variable cut_nanoseconds = true; delete from keyed_laps where n = 1")
+        self.assertIn("DELETE could remove other rows", refused.stderr)
         with self.assertRaisesRegex(adbc.Error, "a parameter has nanoseconds"):
             self.cursor.execute("select ?", pa.record_batch([pa.array([1], pa.duration("ns"))], ["1"]))
         for value in "interval 3000000 hours", "[interval 3000000 hours]":

@@ -136,6 +136,21 @@ class SQLWriteTest(ServerTest):
         self.assertEqual(self.rows("delete from @ where true"), [(2,)])
         self.assertEqual(self.db.table(self.name).count_rows(), 0)
 
+    def test_a_delete_removes_the_matching_row_or_fails_whatever_duckdb_cuts(self) -> None:
+        self.db.sql("set variable cut_nanoseconds = true")
+        kinds = [pa.timestamp("ns", "UTC"), pa.timestamp("ns"), pa.duration("ns"), pa.time64("ns")]
+        for at, kind in enumerate(kinds):
+            with self.subTest(kind):
+                rows = {"k": pa.array([7, 0], kind), "n": [1, 2]}
+                self.db.write(f"{self.name}_{at}", rows, primary_key="k")
+                try:
+                    self.assertEqual(self.rows(f"delete from @_{at} where n = 1"), [(1,)])
+                    want = [2]
+                except (tidemark.InvalidError, duckdb.Error) as error:
+                    self.assertIn("DELETE could remove other rows", str(error))
+                    want = [1, 2]
+                self.assertCountEqual(self.db.table(f"{self.name}_{at}").to_arrow()["n"].to_pylist(), want)
+
     def test_a_delete_rebuilds_a_log_and_keeps_rows_whose_condition_is_null(self) -> None:
         hours = [dt.datetime(2026, 1, 1, hour, tzinfo=dt.UTC) for hour in range(4)]
         self.db.write(self.name, {"n": [0, 1, 2, 3], "who": ["a", None, "b", "c"], "seen": hours})

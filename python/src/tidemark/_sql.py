@@ -23,7 +23,7 @@ from ._sqlnames import INTERNAL, ROW, create_information_schema, in_duckdb_terms
 from ._sqlparameters import exact_parameters, run_with_parameters
 from ._sqlresult import Rows
 from ._sqlscan import register_handle, select_counted, select_plan, select_rows
-from ._sqltarget import CREATE, CREATE_VIEW, VIEW_COMMANDS, resolve, target_of
+from ._sqltarget import CREATE, CREATE_VIEW, DELETE, VIEW_COMMANDS, resolve, target_of
 from ._sqltypes import is_duckdb_1
 from ._sqlview import standalone_query
 from ._sqlwrite import Write
@@ -42,6 +42,11 @@ _MISSING_TABLE = re.compile(r"Table with name (.*?) does not exist")
 def _mentions(query: str, name: str) -> bool:
     """Reports whether a query may refer to a name. A false match costs only the table's description."""
     return name.lower() in query.lower() and bool(re.search(rf"(?<!\w){re.escape(name)}(?!\w)", query, re.IGNORECASE))
+
+
+def _refuse_cut(reason: str) -> None:
+    """With a cut value, a condition matches other rows, and a key is that of another row."""
+    raise InvalidError(f"{reason}, so DELETE could remove other rows. Use `tidemark delete` or `table rebuild --where`")
 
 
 class Engine:
@@ -80,13 +85,15 @@ class Engine:
         self._settings: list[str] = []  # statements
         self._has_begun = False  # the user believes a transaction to be open
 
-    def query(self, query: str, parameters: Any, frames: Mapping[str, Any]) -> "duckdb.DuckDBPyRelation":
-        """Returns the result of the last statement, which gets the parameters."""
+    def query(
+        self, query: str, parameters: Any, frames: Mapping[str, Any], for_delete: bool = False
+    ) -> "duckdb.DuckDBPyRelation":
+        """Returns the result of the last statement, which gets the parameters. for_delete allows it no cut value."""
         frames = {name: _portable(frame) for name, frame in frames.items()}
         *first, last = split(query) or [Statement(query)]
         for statement in first:
             self._run(statement, None, frames)
-        return self._run(last, parameters, frames)
+        return self._run(last, parameters, frames, for_delete)
 
     def find_write(self, statement: Statement, frames: Mapping[str, Any]) -> Write | None:
         """Returns None unless a statement writes to a table of the server. It runs nothing."""
@@ -127,19 +134,25 @@ class Engine:
     def _write(self, write: Write, parameters: Any, frames: Mapping[str, Any]) -> "duckdb.DuckDBPyRelation":
         if self._store is None:
             raise InvalidError("a statement that writes must be the last of its call; nothing was changed")
-        rows = self._store(*write.compute(lambda text, values: self._run(Statement(text), values, frames), parameters))
+
+        def run(text: str, values: Any) -> "duckdb.DuckDBPyRelation":
+            return self._run(Statement(text), values, frames, write.command == DELETE)
+
+        rows = self._store(*write.compute(run, parameters))
         with self._lock:
             cursor = self._cursor()
         return cursor.sql(f"SELECT {rows:d}::BIGINT AS count")
 
-    def _run(self, statement: Statement, parameters: Any, frames: Mapping[str, Any]) -> "duckdb.DuckDBPyRelation":
+    def _run(
+        self, statement: Statement, parameters: Any, frames: Mapping[str, Any], for_delete: bool = False
+    ) -> "duckdb.DuckDBPyRelation":
         if write := self.find_write(statement, frames):
             return self._write(write, parameters, frames)
         if statement.keyword(0) in _TRANSACTION_WORDS:
             self._has_begun = _TRANSACTION_WORDS[statement.keyword(0)]
         tables = self._list_tables(None)
         text = _text_to_run(statement, tables)
-        report_cut = self._cut_reporter()
+        report_cut = _refuse_cut if for_delete else self._cut_reporter()
         cursor, schemas = self._prepare(statement, tables, frames, report_cut)
         parameters = exact_parameters(cursor, parameters, report_cut)
         check_constants(statement, schemas, parameters, self.reads_postgres)

@@ -12,6 +12,7 @@ from ..._pushdown import quote_text
 from ..._sql import Engine, _views
 from ..._sqlnames import in_duckdb_terms
 from ..._sqlresult import Rows, check_types, rows_of, without_dictionaries
+from ..._sqltarget import DELETE
 from ..._sqltypes import readable
 from ..._statement import Statement, split
 from ..._syntax import arguments
@@ -148,7 +149,8 @@ class Query:
         return cursor
 
     def _relation(self, text: str, parameters: dict[str, Any] | None) -> duckdb.DuckDBPyRelation:
-        relation = self._engine.query(text, parameters, {})
+        for_delete = self.write is not None and self.write.command == DELETE
+        relation = self._engine.query(text, parameters, {}, for_delete)
         if relation is None:
             raise InvalidError(_NO_QUERY)
         check_types(relation)
