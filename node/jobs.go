@@ -39,6 +39,7 @@ func (n *Node) newTableJobs() {
 	n.rebuilds.Connect(map[rebuild.Kind]rebuild.Filler{rebuild.Capture: n.captures, rebuild.View: n.views, rebuild.Ingestion: n.ingestions})
 	n.tableService.DDL.CheckRenamesWith(n.captures.CheckRename)
 	n.tableService.Purges.EraseRebuildsWith(n.rebuilds.Erase)
+	n.tableService.DDL.CheckAlterationsWith(n.rebuilds.CheckAlteration)
 	n.tableService.DDL.BeforeColumnRemoval(n.ingestions.AwaitSavedProgress)
 	n.tableService.Plans.GetCaptureOffsetsWith(n.views.Offsets)
 	n.tableService.ConnectViews(n.views)

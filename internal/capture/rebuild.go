@@ -4,8 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/placement/jobapi"
 	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/table/rebuild"
@@ -193,12 +196,14 @@ func (s *Service) CheckPlan(_ context.Context, plan rebuild.Plan) (notes []strin
 		if reason := t.objection(plan, d); reason != "" {
 			return nil, invalid("capture %q fills the table, and could not go on: %s", d.Name, reason)
 		}
-		notes = append(notes, fmt.Sprintf("Capture %q goes on in the new table, and first compares all its rows with the source.", d.Name))
+		if !plan.IsInPlace {
+			notes = append(notes, fmt.Sprintf("Capture %q goes on in the new table, and first compares all its rows with the source.", d.Name))
+		}
 	}
 	return notes, nil
 }
 
-// objection returns why the table could not follow its source after a rebuild, or "".
+// objection returns why the table could not follow its source after a rebuild or alteration, or "".
 func (t *tableState) objection(plan rebuild.Plan, d *definition) string {
 	r := plan.Shape
 	var captured []string
@@ -206,6 +211,13 @@ func (t *tableState) objection(plan rebuild.Plan, d *definition) string {
 		for _, f := range live.Shape.fields(d.SoftDeletes) {
 			captured = append(captured, f.Name)
 		}
+	}
+	isCaptured := func(path string) bool {
+		return slices.ContainsFunc(captured, func(name string) bool { return path == name || strings.HasPrefix(path, name+".") })
+	}
+	changed := slices.Collect(maps.Keys(r.Rename))
+	if r.Types.Schema != nil {
+		changed = append(changed, arrowcast.Names(r.Types.Schema)...)
 	}
 	others := r
 	others.Drop = nil
@@ -222,8 +234,9 @@ func (t *tableState) objection(plan rebuild.Plan, d *definition) string {
 		return "the table has the key of its source; change it there"
 	case t.Shape != nil && t.Shape.bucketKey() != nil && !slices.Equal(plan.Options.BucketKey, plan.Table.Options.BucketKey):
 		return "its source has no key, so equal rows must share a bucket"
-	case slices.ContainsFunc(r.Drop, func(name string) bool { return slices.Contains(captured, name) }):
+	case slices.ContainsFunc(r.Drop, isCaptured):
 		return "the table has the columns of its source; leave one out with 'tidemark capture alter " + d.Name + " --exclude'"
+	case plan.IsInPlace && !slices.ContainsFunc(changed, isCaptured):
 	case len(r.Rename) > 0 || r.Types.Schema != nil || r.Add.Schema != nil:
 		return "the table has the columns of its source; change them there, or store one as text with 'tidemark capture alter " + d.Name + " --text'"
 	case string(jobrecord.Encode(others)) != "{}": // also the settings that rebuilds gain later

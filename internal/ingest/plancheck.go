@@ -36,7 +36,7 @@ func (s *Service) CheckPlan(ctx context.Context, plan rebuild.Plan) (notes []str
 			return nil, invalid("ingestion %q fills the table, and could not go on: %s", d.Name, tableservice.Message(err))
 		}
 		if err != nil {
-			return nil, fmt.Errorf("checking the rebuild for ingestion %q: %w", d.Name, err)
+			return nil, fmt.Errorf("checking the change for ingestion %q: %w", d.Name, err)
 		}
 		notes = append(notes, more...)
 	}
@@ -70,7 +70,11 @@ func (s *Service) checkPlanOf(ctx context.Context, d *definition, plan rebuild.P
 		return nil, invalid("its newest records fit the table, and would not fit the new one: %s", reason)
 	}
 	for _, from := range slices.Sorted(maps.Keys(plan.Shape.Rename)) {
-		if to := plan.Shape.Rename[from]; from != to && keepsOldName(trials, from, to) {
+		switch to := plan.Shape.Rename[from]; {
+		case from == to || !keepsOldName(trials, from, to):
+		case plan.IsInPlace: // which is how a table is prepared for records with the new name
+			notes = append(notes, fmt.Sprintf("Records of ingestion %q still have the field %q, so new rows lack %q until they have that name.", d.Name, from, to))
+		default:
 			return nil, invalid("its records still have the field %q, so new rows would lack %q; rename the column once they have the new name, "+
 				"or give the field that name with --column and --exclude of 'tidemark ingest rebuild'", from, to)
 		}

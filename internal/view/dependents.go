@@ -166,6 +166,9 @@ func (s *Service) BeforePartitionDrop(ctx context.Context, t *tablecatalog.Table
 
 // CheckPlan implements [rebuild.Filler].
 func (s *Service) CheckPlan(ctx context.Context, plan rebuild.Plan) (notes []string, err error) {
+	if plan.IsInPlace { // a view goes on unless it reads the column, and then says so itself
+		return nil, nil
+	}
 	isOwn := plan.Refill != nil && plan.Refill.By == rebuild.View
 	if s.o.Catalog.IsView(plan.Table.ID) && !isOwn {
 		return nil, invalid("table %q is a view, so its query decides its rows and columns; use 'tidemark view alter'", plan.Table.Name)

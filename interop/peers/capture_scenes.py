@@ -339,12 +339,14 @@ class Rebuilds(SlowRebuilds):
         self.check()
         self.assertEqual(deleted(), [(1, "v1"), (2, "v2")])
 
-    def test_a_rebuild_by_hand_is_refused_unless_the_table_can_follow(self) -> None:
+    def test_a_rebuild_or_alteration_by_hand_is_refused_unless_the_table_can_follow(self) -> None:
         self.capture(self.TIMES)
         layouts = ["--primary-key at,id --partition-by month(at)", "--primary-key v", "--primary-key v --keep last"]
         for flags in *layouts, "--type id=int64", "--rename v=w", "--drop v", "--add 'n int32'", "--where id>5":
             for mode in "--dry-run", "--no-wait":
                 self.assertIn("could not go on", self.server.run("table", "rebuild", f"{self.name}.t", mode, *shlex.split(flags), code=1))
+        for flags in "--drop v", "--rename v=w", "--widen 'at string'":
+            self.assertIn("could not go on", self.server.run("table", "alter", f"{self.name}.t", *shlex.split(flags), code=1))
         self.server.run("table", "rebuild", f"{self.name}.t", "--buckets", 3)
         self.step("delete from t where id < 9; update t set v = 'x' where id > 290")
 

@@ -46,9 +46,12 @@ type Reshape struct {
 
 	// Where is a filter, as for a read of the old table. Rows that do not match it are left out.
 	Where string `json:"where,omitempty"`
-	// Keep is [KeepFirst] or [KeepLast]: the row that stays of those with the same new primary key. A log's rows are in the order of
-	// their commit times, and others in that of their old primary key. Without Keep, such rows stop the rebuild.
+	// Keep is [KeepFirst] or [KeepLast]: the row that stays of those with the same new primary key. Without it, such rows stop the rebuild.
+	// Rows are in the order of KeepBy, and then in that of their commit times in a log, or else of their old primary key. A row
+	// that a primary-key table marks as deleted stays only if all of them are.
 	Keep string `json:"keep,omitempty"`
+	// KeepBy is a column of the new table, by default its version column. A row with null there stays only if all of them have it.
+	KeepBy string `json:"keep_by,omitempty"`
 }
 
 // The values of [Reshape.Keep].

@@ -190,6 +190,10 @@ type BucketState struct {
 	// TrimmedMs is a time in ms since 1970 after which the changelog of a primary-key bucket has every change. It is 0 if
 	// nothing is trimmed, for other buckets, and from servers before 0.4.0.
 	TrimmedMs int64 `json:"trimmed_ms,omitempty"`
+	// The offsets in [ClientFrom, ClientTo) are the latest consecutive changes of a primary-key bucket that clients wrote, rather than
+	// an ingestion, capture, view or rebuild. Both are 0 if none are known, for other buckets, and from servers before 0.7.0.
+	ClientFrom int64 `json:"client_from,omitempty"`
+	ClientTo   int64 `json:"client_to,omitempty"`
 }
 
 // Alteration changes a table. Its column changes make one schema version, in the order drop, rename, widen, add.

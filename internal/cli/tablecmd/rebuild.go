@@ -30,7 +30,7 @@ now, as in 'tidemark read'. What no flag names stays as it is; --partition-by ''
 		Example: `  tidemark table rebuild shop.orders --buckets 16 --type id=int64 --rename cust=customer --dry-run
   tidemark table rebuild shop.orders --primary-key region,id --partition-by region
   tidemark table rebuild clicks --where 'person != 7 or person is null'
-  tidemark table rebuild signups --primary-key email --keep last
+  tidemark table rebuild signups --primary-key email --keep last --keep-by updated_at
   tidemark table rebuild shop.orders --status`,
 		Args: cli.Exactly("TABLE"),
 	}
@@ -43,6 +43,7 @@ now, as in 'tidemark read'. What no flag names stays as it is; --partition-by ''
 	flags.StringSliceVar(&shape.PartitionBy, "partition-by", nil, "keep separate buckets for each value of these columns, or each hour(COLUMN), day(COLUMN) or month(COLUMN)")
 	flags.StringSliceVar(&shape.PrimaryKey, "primary-key", nil, "keep one row for each value of these columns")
 	flags.StringVar(&shape.Where, "where", "", "keep only the rows that match this `CONDITION`")
+	flags.StringVar(&shape.KeepBy, "keep-by", "", "order the rows for --keep by this `COLUMN`, which is by default the version column")
 	for flag, value := range map[string]string{"add": "COLUMNS", "bucket-key": "COLUMN,...", "partition-by": "COLUMN,...", "primary-key": "COLUMN,..."} {
 		cli.NameValue(flags, flag, value)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/arrow/filter"
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
+	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
@@ -109,6 +110,10 @@ func (d *logDeletion) await(state *protocol.Rebuild) (int64, error) {
 	}
 	if state.State != protocol.RebuildDone {
 		return 0, failure(tableservice.Errorf(tableservice.Aborted, "the rebuild has stopped: %s", state.Reason), notDeleted, false)
+	}
+	if d.table.Options.Lake {
+		warning.Add(d.ctx, "DELETE has rebuilt table %q, so its lake's history has ended: engines find a new Iceberg table under that name, "+
+			"without the earlier snapshots", d.table.Name)
 	}
 	return state.LeftOut, nil
 }

@@ -3,6 +3,7 @@ package rebuild
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -70,6 +71,8 @@ func describeFailure(err error) string {
 	return shorten(tableservice.Message(err))
 }
 
+var errOlderRelease = fmt.Errorf("%w: a node of release 0.6.0 has chosen among rows with the same key", errRestart)
+
 // claim gives the attempt a number above all earlier ones.
 func (a *attempt) claim(ctx context.Context) (err error) {
 	a.statusVersion, err = jobrecord.Read(a.o.Meta.View(), a.record.statusKey(), &a.status)
@@ -79,6 +82,10 @@ func (a *attempt) claim(ctx context.Context) (err error) {
 	if a.statusVersion == 0 { // the rebuild has ended
 		return errOtherOwner
 	}
+	if a.status.Attempt > 0 && !a.status.KeepsInOrder && a.record.Shape.Keep != "" && a.record.Refill == nil {
+		return errOlderRelease
+	}
+	a.status.KeepsInOrder = true
 	a.status.Attempt++
 	a.number = a.status.Attempt
 	a.total.Store(a.status.Total)
@@ -120,7 +127,7 @@ func (a *attempt) run(ctx context.Context) (err error) {
 		return err
 	}
 	err = a.swap(ctx)
-	if errors.Is(err, errCount) && a.plan.mayMerge() && a.plan.keepRule == "" {
+	if errors.Is(err, errCount) && a.plan.mayMerge() && a.plan.keepRule == nil {
 		if found := a.service.findMerges(ctx, a.old, a.plan); found != nil {
 			return found
 		}

@@ -19,12 +19,11 @@ import (
 
 const saveInterval = 2 * time.Second
 
-// bucketCopy copies one bucket of the old table. One goroutine uses it at a time: while a chunk is written, the scan touches only
-// the next chunk.
+// bucketCopy has the position in one bucket of the old table, and copies the bucket if it has a primary key; for logs, see [logCopy].
+// One goroutine uses it at a time: while a chunk is written, the scan touches only the next chunk.
 //
-// A log's rows go to the staged table with their offsets, so its buckets take each once. A primary-key bucket is copied as its
-// current rows and then its changes from an offset that is no later. That may be repeated from any saved position, because the
-// last change of each key decides.
+// A primary-key bucket is copied as its current rows and then its changes from an offset that is no later. That may be repeated from
+// any saved position, because the last change of each key decides.
 type bucketCopy struct {
 	copier *copier
 	bucket bucket
@@ -44,11 +43,17 @@ type chunk struct {
 	parts   []arrow.RecordBatch
 	changes []byte // of a changelog
 	bytes   int64
-	// first and next are the offsets of a log or changelog.
+	// first and next are the offsets of a changelog.
 	first, next int64
 }
 
 func (c *chunk) rows() arrow.RecordBatch { return arrowbatch.Concatenate(c.parts[0].Schema(), c.parts) }
+
+// heldBytes estimates the memory of rows that are copied, with their origins and the positions of routing.
+func heldBytes(rows arrow.RecordBatch) int64 {
+	const rowBytes, columnBytes = 32, 512
+	return int64(kvtablet.BatchBytes(rows)) + rowBytes*rows.NumRows() + columnBytes*rows.NumCols()
+}
 
 func (b *bucketCopy) isBehind(end int64) bool {
 	return b.at.Next < end || (b.copier.attempt.old.Keyed() && !b.at.Copied && end > 0)
@@ -63,11 +68,7 @@ func (b *bucketCopy) run(ctx context.Context, end int64, saves bool) (err error)
 	if b.toRows, err = a.plan.newTransform(a.old.Newest().Schema, a.staged.Newest().Schema); err != nil {
 		return err
 	}
-	if a.old.Keyed() {
-		err = b.copyKeyed(ctx, end)
-	} else {
-		err = b.copyLog(ctx, end)
-	}
+	err = b.copyKeyed(ctx, end)
 	if err != nil || !saves || b.copier.touched != nil {
 		return err
 	}
@@ -120,7 +121,7 @@ func (b *bucketCopy) eachChunk(ctx context.Context, ticket protocol.Scan, begin 
 		}
 		current.parts = append(current.parts, rows)
 		current.changes = append(current.changes, info.Changes...)
-		current.bytes += int64(kvtablet.BatchBytes(rows)) + 8*rows.NumRows() // with the positions of routing
+		current.bytes += heldBytes(rows)
 		current.next = info.LastOffset + 1
 		if current.bytes < b.copier.chunkBytes {
 			return nil
@@ -133,58 +134,11 @@ func (b *bucketCopy) eachChunk(ctx context.Context, ticket protocol.Scan, begin 
 	return cmp.Or(writing.Wait(), err)
 }
 
-// copyLog passes over the rows that retention removes before they are read.
-func (b *bucketCopy) copyLog(ctx context.Context, end int64) error {
+// convertAndWrite stores the rows that match the condition, and returns how many do not.
+func (b *bucketCopy) convertAndWrite(ctx context.Context, toRows *transform, rows arrow.RecordBatch) (leftOut int64, err error) {
 	a := b.copier.attempt
-	for b.at.Next < end {
-		err := b.eachChunk(ctx, b.bucket.rangeTicket(a.old, b.at.Next, end), nil, func(c *chunk) error {
-			rows := c.rows()
-			leftOut, err := b.convertAndWrite(ctx, b.toRows, rows, c.first)
-			if err != nil {
-				return err
-			}
-			b.addLeftOut(leftOut)
-			b.at.Rows += rows.NumRows()
-			b.copier.rows.Add(rows.NumRows())
-			return b.advance(ctx, c.next)
-		})
-		if tableservice.KindOf(err) != tableservice.OutOfRange {
-			return err
-		}
-		state, stateErr := a.o.Tables.Buckets.BucketState(ctx, tableservice.WireBucket(b.bucket.id))
-		if stateErr != nil || state.LogStart <= b.at.Next {
-			return cmp.Or(stateErr, err)
-		}
-		b.at.Next = state.LogStart
-	}
-	return nil
-}
-
-// convertAndWrite stores the rows that match the condition, and returns how many do not. The rows have consecutive numbers from first on,
-// which in a log are their offsets.
-func (b *bucketCopy) convertAndWrite(ctx context.Context, toRows *transform, all arrow.RecordBatch, first int64) (leftOut int64, err error) {
-	a := b.copier.attempt
-	rows, positions, err := a.plan.where.apply(ctx, all)
-	if err != nil {
-		return 0, err
-	}
-	parts, err := toRows.apply(rows, nameAt(positions, b.bucket.nameRows(a.old, all, first)))
-	if err != nil {
-		return 0, err
-	}
-	for _, part := range parts {
-		stored := numbered(part, first, positions)
-		positions = positions[part.NumRows():]
-		if a.plan.keepRule != "" && !a.old.Keyed() {
-			if stored, err = b.copier.withoutDuplicates(ctx, b.bucket, stored); err != nil {
-				return 0, err
-			}
-		}
-		if err := a.write(ctx, b.bucket, stored); err != nil {
-			return 0, err
-		}
-	}
-	return all.NumRows() - rows.NumRows(), nil
+	matching, err := a.convertAndWrite(ctx, toRows, b.number(rows), b.bucket.nameRows(a.old, rows, 0))
+	return rows.NumRows() - int64(len(matching)), err
 }
 
 // addLeftOut counts rows that do not match the condition.
@@ -193,11 +147,11 @@ func (b *bucketCopy) addLeftOut(rows int64) {
 	b.copier.leftOut.Add(rows)
 }
 
-// number reserves the numbers of some rows, and returns the first.
-func (b *bucketCopy) number(rows int64) int64 {
-	first := b.numbered
-	b.numbered += rows
-	return first
+// number gives rows the next numbers.
+func (b *bucketCopy) number(rows arrow.RecordBatch) numberedRows {
+	first := origin{from: &b.bucket, number: b.numbered}
+	b.numbered += rows.NumRows()
+	return numberedRows{rows: rows, origins: appendOrigins(nil, first, rows.NumRows())}
 }
 
 func (b *bucketCopy) copyKeyed(ctx context.Context, end int64) (err error) {
@@ -252,7 +206,7 @@ func (b *bucketCopy) copyCurrentRows(ctx context.Context) error {
 		rows := c.rows()
 		copied += rows.NumRows()
 		b.copier.rows.Add(rows.NumRows())
-		n, err := b.convertAndWrite(ctx, b.toRows, rows, b.number(rows.NumRows()))
+		n, err := b.convertAndWrite(ctx, b.toRows, rows)
 		leftOut += n
 		return err
 	})

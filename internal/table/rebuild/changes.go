@@ -57,7 +57,7 @@ func (b *bucketCopy) applyChanges(ctx context.Context, c *chunk) error {
 		}
 		b.copier.touched.add(parts, a.plan.options.PrimaryKey)
 	}
-	_, err = b.convertAndWrite(ctx, b.toRows, stored, b.number(stored.NumRows()))
+	_, err = b.convertAndWrite(ctx, b.toRows, stored)
 	return err
 }
 
@@ -76,9 +76,9 @@ func (b *bucketCopy) writeDeletes(ctx context.Context, rows arrow.RecordBatch, p
 		b.copier.touched.add(parts, a.plan.options.PrimaryKey)
 	}
 	for _, keys := range parts {
-		deletes := numbered(arrowcast.Pad(keys, a.staged.Newest().Schema), b.number(keys.NumRows()), sequence(int(keys.NumRows())))
+		deletes := b.number(arrowcast.Pad(keys, a.staged.Newest().Schema))
 		deletes.deletes = true
-		if err := a.write(ctx, b.bucket, deletes); err != nil {
+		if err := a.write(ctx, deletes); err != nil {
 			return err
 		}
 	}

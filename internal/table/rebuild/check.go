@@ -135,7 +135,7 @@ func (s *Service) checkRows(ctx context.Context, r *record, old *tablecatalog.Ta
 		return stop
 	case err != nil || !p.mayMerge():
 		return err
-	case p.keepRule == "":
+	case p.keepRule == nil:
 		return s.findMerges(ctx, old, p)
 	}
 	keys, err := s.countNewKeys(ctx, old, p)

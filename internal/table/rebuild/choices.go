@@ -3,17 +3,17 @@ package rebuild
 import (
 	"context"
 	"maps"
+	"slices"
 
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // choice is the row that stays among those with one new primary key.
 type choice struct {
 	// rank names the row, and orders it among the others.
-	rank    string
+	rank    []byte
 	hasMore bool
 }
 
@@ -28,9 +28,9 @@ type share struct{ remainder, modulus uint64 }
 
 func (s share) has(hash uint64) bool { return hash%s.modulus == s.remainder }
 
-// choose finds the row with the lowest or highest rank for each key. If the keys need more than half of a rebuild's memory, it halves
+// choose finds for each key the row that no other replaces. If the keys need more than half of a rebuild's memory, it halves
 // its share of them and scans again for the rest. use gets the choices of each share.
-func (s *Service) choose(keep string, scan rankedScan, use func(map[string]choice) error) error {
+func (s *Service) choose(replaces func(rank, kept []byte) bool, scan rankedScan, use func(map[string]choice) error) error {
 	limit := int(s.slotBytes() / 2)
 	for pending := []share{{modulus: 1}}; len(pending) > 0; {
 		current := pending[0]
@@ -50,8 +50,8 @@ func (s *Service) choose(keep string, scan rankedScan, use func(map[string]choic
 			}
 			c, isKnown := choices[string(key)]
 			bytes -= len(c.rank)
-			if !isKnown || (string(rank) < c.rank) == (keep == protocol.KeepFirst) {
-				c.rank = string(rank)
+			if !isKnown || replaces(rank, c.rank) {
+				c.rank = slices.Clone(rank)
 			}
 			bytes += len(c.rank)
 			c.hasMore = isKnown
@@ -80,7 +80,7 @@ func (s *Service) countNewKeys(ctx context.Context, t *tablecatalog.Table, p *pl
 	scan := func(visit func(key, rank []byte)) error {
 		return s.eachNewKey(ctx, t, p, func(key newKey) { visit(key.encoded, nil) })
 	}
-	err = s.choose(p.keepRule, scan, func(choices map[string]choice) error {
+	err = s.choose(func(_, _ []byte) bool { return false }, scan, func(choices map[string]choice) error {
 		keys += int64(len(choices))
 		return nil
 	})

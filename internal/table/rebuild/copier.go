@@ -36,11 +36,10 @@ type copier struct {
 	rows atomic.Int64
 	// leftOut is the sum of the positions' rows that do not match the condition.
 	leftOut atomic.Int64
-	// chunkBytes is how much of one bucket is written at once in the current pass.
+	// chunkBytes is how much of one primary-key bucket is written at once in the current pass.
 	chunkBytes int64
-	// If duplicates are left out, a pass over a primary-key table has touched, and one over a log may have chosen.
+	// touched is set in a pass over a primary-key table whose duplicates are left out.
 	touched *touchedKeys
-	chosen  *chosenRows
 }
 
 func newCopier(a *attempt) (*copier, error) {
@@ -68,11 +67,7 @@ func (c *copier) catchUp(ctx context.Context) error {
 	a.total.Store(total)
 	for range maxPasses {
 		began := time.Now()
-		beganMs := a.o.Now().UnixMilli()
-		ends, err := a.ends(ctx)
-		if err == nil && a.plan.keepRule != "" && !a.old.Keyed() {
-			err = c.endAtOneTime(ctx, ends, beganMs)
-		}
+		ends, err := a.endsOfPass(ctx)
 		if err == nil {
 			err = c.pass(ctx, ends, true)
 		}
@@ -115,15 +110,15 @@ func (c *copier) pass(ctx context.Context, ends map[bucket]int64, saves bool) er
 		}
 	}
 	switch {
-	case c.attempt.plan.keepRule == "":
-		return c.copyBuckets(ctx, behind, ends, saves)
-	case c.attempt.old.Keyed():
+	case !c.attempt.old.Keyed():
+		return c.copyLogs(ctx, behind, ends, saves)
+	case c.attempt.plan.keepRule != nil:
 		return c.passOverKeys(ctx, behind, ends, saves)
 	}
-	return c.passOverLog(ctx, behind, ends, saves)
+	return c.copyBuckets(ctx, behind, ends, saves)
 }
 
-// copyBuckets runs the copies of the buckets that are behind their ends.
+// copyBuckets runs the copies of the primary-key buckets that are behind their ends.
 func (c *copier) copyBuckets(ctx context.Context, behind []*bucketCopy, ends map[bucket]int64, saves bool) error {
 	const copies = 4 // one chunk is read while another is held as read, joined and routed
 	c.chunkBytes = c.attempt.service.slotBytes() / copies / int64(max(min(len(behind), concurrentBuckets), 1))
@@ -188,7 +183,7 @@ func (c *copier) finish(ctx context.Context, sealed *sealedTable, _ *tablecatalo
 	}
 	want := had - c.leftOut.Load()
 	least := want
-	if a.plan.keepRule != "" { // the number of different keys is not known
+	if a.plan.keepRule != nil { // the number of different keys is not known
 		least = min(want, 1)
 	}
 	if got < least || (got > want && a.old.Keyed()) {
@@ -202,10 +197,34 @@ func (c *copier) finish(ctx context.Context, sealed *sealedTable, _ *tablecatalo
 func (a *attempt) ends(ctx context.Context) (map[bucket]int64, error) { return a.endsOf(ctx, a.old.ID) }
 
 func (a *attempt) endsOf(ctx context.Context, id meta.TableID) (map[bucket]int64, error) {
+	return a.offsetsOf(ctx, id, a.o.Tables.Buckets.HighWatermark)
+}
+
+// endsOfPass ends the buckets of a log at one time, so that the next pass has no older row than this one.
+func (a *attempt) endsOfPass(ctx context.Context) (map[bucket]int64, error) {
+	if a.old.Keyed() || (a.old.Buckets == 1 && !a.old.Partitioned) {
+		return a.ends(ctx)
+	}
+	ms := a.o.Now().UnixMilli()
+	if err := a.o.CatchUp(ctx); err != nil { // which finds every partition with an older row
+		return nil, err
+	}
+	buckets := a.o.Tables.Buckets
+	return a.offsetsOf(ctx, a.old.ID, func(ctx context.Context, id meta.BucketID) (int64, error) {
+		offset, err := buckets.OffsetForTimestamp(ctx, tableservice.WireBucket(id), ms)
+		if tableservice.KindOf(err) == tableservice.Invalid { // the leader's clock has not reached that time
+			return buckets.HighWatermark(ctx, id)
+		}
+		return offset, err
+	})
+}
+
+// offsetsOf finds an offset for each bucket of a table.
+func (a *attempt) offsetsOf(ctx context.Context, id meta.TableID, find func(context.Context, meta.BucketID) (int64, error)) (map[bucket]int64, error) {
 	ends := map[bucket]int64{}
 	var mu sync.Mutex
 	err := a.eachBucket(ctx, id, func(ctx context.Context, b bucket) error {
-		end, err := a.o.Tables.Buckets.HighWatermark(ctx, b.id)
+		end, err := find(ctx, b.id)
 		if err != nil {
 			return err
 		}

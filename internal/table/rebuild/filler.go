@@ -16,7 +16,7 @@ import (
 // Filler is a kind of job that fills tables. Each kind has a say in every rebuild, and fills the staged table of one whose [Refill]
 // names it. The errors of the methods that take a Refill may be a [*StopError].
 type Filler interface {
-	// CheckPlan returns why a job that fills the table could not go on following its source after the rebuild. Otherwise it
+	// CheckPlan returns why a job that fills the table could not go on following its source after the change. Otherwise it
 	// returns the consequences that a user may not expect. It changes nothing, and ctx has the user's session.
 	CheckPlan(ctx context.Context, plan Plan) (notes []string, err error)
 

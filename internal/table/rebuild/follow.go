@@ -46,6 +46,9 @@ func (a *attempt) followColumns(ctx context.Context, from, to arrowcast.Version)
 	if err == nil && p.where.changesMeaning(from.Schema, to.Schema) {
 		return fmt.Errorf("%w: a column of the condition has another type", errRestart)
 	}
+	if err == nil && p.keepRule != nil && p.keepRule.changesMeaning(a.staged.Newest().Schema) {
+		return fmt.Errorf("%w: the column that orders the rows has another type", errRestart)
+	}
 	if err == nil {
 		_, err = p.newTransform(to.Schema, p.schema)
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/arrow/rowcodec"
 )
 
-// Of a primary-key table's rows with one new primary key, the first or last by the old key stays. Rows and changes are copied as if there were
+// Of a primary-key table's rows with one new primary key, the [keepRule] chooses one. Rows and changes are copied as if there were
 // no duplicates, so such a key ends a pass with any of its rows, or with none if one of them was deleted. The pass then writes the right
 // ones again. It saves its positions only after that, so that an interrupted one is repeated.
 
@@ -93,15 +93,16 @@ func (c *copier) restoreChoices(ctx context.Context) error {
 	scan := func(visit func(key, rank []byte)) error {
 		return a.service.eachNewKey(ctx, old, a.plan, func(key newKey) {
 			if touched.copiedRows || touched.has(key.hash) {
-				visit(key.encoded, key.oldKey())
+				visit(key.encoded, key.rank())
 			}
 		})
 	}
-	return a.service.choose(a.plan.keepRule, scan, func(choices map[string]choice) error {
+	return a.service.choose(a.plan.keepRule.replaces, scan, func(choices map[string]choice) error {
 		oldKeys := map[string]bool{}
 		for key, one := range choices {
 			if one.hasMore || touched.has(xxhash.Sum64String(key)) {
-				oldKeys[one.rank] = true
+				_, oldKey := splitRank(one.rank)
+				oldKeys[string(oldKey)] = true
 			}
 		}
 		if len(oldKeys) == 0 {
@@ -142,7 +143,7 @@ func (c *copier) copyAgain(ctx context.Context, b bucket, oldKeys map[string]boo
 		}
 		rows, err := take(rows, positions)
 		if err == nil {
-			_, err = copying.convertAndWrite(ctx, toRows, rows, copying.number(rows.NumRows()))
+			_, err = copying.convertAndWrite(ctx, toRows, rows)
 		}
 		return err
 	})

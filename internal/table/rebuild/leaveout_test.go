@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/meta"
@@ -74,6 +75,9 @@ func TestAConditionOrRuleThatCannotApplyIsRefusedAtOnce(t *testing.T) {
 			"first or last":                  {PrimaryKey: []string{"id"}, Keep: "any"},
 			"the new table has none":         {Keep: protocol.KeepFirst},
 			"":                               {Where: " "},
+			"needs keep":                     {PrimaryKey: []string{"id"}, KeepBy: "id"},
+			`no column "at" to order`:        {PrimaryKey: []string{"id"}, Keep: protocol.KeepLast, KeepBy: "at"},
+			"cannot order the rows":          {PrimaryKey: []string{"id"}, Add: columns("l list<int8>"), Keep: protocol.KeepLast, KeepBy: "l"},
 		} {
 			_, err := r.service.Start(r.ctx, protocol.RebuildTable{Named: tableT, Reshape: shape})
 			require.ErrorContains(t, err, want)
@@ -82,6 +86,7 @@ func TestAConditionOrRuleThatCannotApplyIsRefusedAtOnce(t *testing.T) {
 		for want, shape := range map[string]protocol.Reshape{
 			"selects records":       {Where: "id > 1"},
 			"not to keep the first": {PrimaryKey: []string{"id"}, Keep: protocol.KeepFirst},
+			"does not order them":   {PrimaryKey: []string{"id"}, Keep: protocol.KeepLast, KeepBy: "id"},
 		} {
 			_, err := r.service.StartRefill(r.ctx, protocol.RebuildTable{Named: tableT, Reshape: shape}, &Refill{By: Ingestion})
 			require.ErrorContains(t, err, want)
@@ -128,7 +133,7 @@ func (m *selectionModel) step() bool {
 	deletes := m.isKeyed && m.random.IntN(3) == 0
 	for _, zone := range m.random.Perm(12)[:1+m.random.IntN(3)] {
 		m.written++
-		row := modelRow{id: m.written, zone: zone, n: m.random.IntN(100)}
+		row := modelRow{id: m.written, zone: zone, n: 20 * m.random.IntN(5)} // so that some are equal
 		if m.isKeyed {
 			row.id = m.random.IntN(20) - 10
 		}
@@ -146,6 +151,9 @@ func (m *selectionModel) step() bool {
 
 func (m *selectionModel) want(shape protocol.Reshape) (lines []string) {
 	rows := slices.SortedFunc(maps.Values(m.rows), func(a, b modelRow) int { return cmp.Compare(a.id, b.id) })
+	if shape.KeepBy != "" {
+		slices.SortStableFunc(rows, func(a, b modelRow) int { return cmp.Compare(a.n, b.n) })
+	}
 	if shape.Keep == protocol.KeepLast {
 		slices.Reverse(rows)
 	}
@@ -164,13 +172,16 @@ func (m *selectionModel) want(shape protocol.Reshape) (lines []string) {
 func TestRowsAreLeftOutExactlyUnderWritesAndInterruptions(t *testing.T) {
 	byID := []string{"id"}
 	layouts := []protocol.Options{{Buckets: 1}, {Buckets: 3, BucketKey: byID}, {Buckets: 2, PartitionBy: []string{"zone"}, BucketKey: byID}, keyedBy("id")}
-	for seed := range uint64(24) {
+	for seed := range uint64(48) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			options := layouts[seed%4]
 			shape := protocol.Reshape{Buckets: 2, Keep: []string{"", protocol.KeepFirst, protocol.KeepLast}[seed/4%3]}
 			if shape.Keep != "" {
 				shape.PrimaryKey = []string{"zone"}
 				shape.BucketKey = []string{}
+			}
+			if shape.Keep != "" && seed >= 24 {
+				shape.KeepBy = "n"
 			}
 			if shape.Keep == "" || seed/12%2 == 0 {
 				shape.Where = "n >= 40"
@@ -219,4 +230,52 @@ func checkSelection(t *testing.T, r *rig, seed uint64, shape protocol.Reshape) {
 	record, err := loadRecord(r.node.Meta.View(), 1)
 	require.NoError(t, err)
 	require.Zero(t, record.Restarts)
+}
+
+func TestKeepChoosesAsTheTablesOwnRulesWould(t *testing.T) {
+	const schema = "id int32, email string, v float64, _deleted_at int64"
+	versioned := protocol.Options{PrimaryKey: []string{"id"}, VersionColumn: "v"}
+	for name, c := range map[string]struct {
+		options        protocol.Options
+		keep, by, rows string
+		want           string
+	}{
+		"the highest version":  {versioned, protocol.KeepLast, "", `[1,"a",10,null] [2,"a",9,null] [3,"a",-20,null]`, `[1,"a",10,null]`},
+		"the lowest version":   {versioned, protocol.KeepFirst, "", `[1,"a",10,null] [2,"a",-9,null] [3,"a",-1,null]`, `[2,"a",-9,null]`},
+		"another column":       {versioned, protocol.KeepLast, "id", `[1,"a",10,null] [2,"a",9,null]`, `[2,"a",9,null]`},
+		"no null as the first": {protocol.Options{}, protocol.KeepFirst, "v", `[1,"a",null,null] [2,"a",9,null] [3,"a",null,null]`, `[2,"a",9,null]`},
+		"no null as the last":  {keyedBy("id"), protocol.KeepLast, "v", `[1,"a",-1,null] [2,"a",null,null]`, `[1,"a",-1,null]`},
+		"no soft-deleted row":  {keyedBy("id"), protocol.KeepLast, "", `[1,"a",1,null] [2,"a",2,7]`, `[1,"a",1,null]`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, schema, c.options, func(t *testing.T, r *rig) {
+				r.write(schema, c.rows)
+				r.leavesOut(protocol.Reshape{PrimaryKey: []string{"email"}, Keep: c.keep, KeepBy: c.by}, len(strings.Fields(c.rows))-1)
+				require.Equal(t, c.want, r.rows())
+			})
+		})
+	}
+}
+
+func TestAChoiceIsNotSharedWithRelease060(t *testing.T) {
+	const schema = "id int32, n int32"
+	run(t, schema, protocol.Options{}, func(t *testing.T, r *rig) {
+		r.write(schema, "[1,2] [1,1]")
+		release := r.holdBack()
+		r.start(protocol.Reshape{PrimaryKey: []string{"id"}, Keep: protocol.KeepLast, KeepBy: "n"})
+		r.pass(time.Second)
+		r.stop()
+		stored, _ := r.node.Meta.View().Get(recordKey(1))
+		require.NotContains(t, string(stored.Value), `"keep":`, "which that release would apply without the column")
+
+		record, err := loadRecord(r.node.Meta.View(), 1)
+		require.NoError(t, err)
+		_, err = r.node.Meta.Do(r.ctx, jobrecord.Put(record.statusKey(), status{Attempt: 9})) // as that release stores it
+		require.NoError(t, err)
+		release()
+		r.startService()
+		r.done()
+		require.Equal(t, "[1,2]", r.rows())
+		require.EqualValues(t, 3, r.table().ID, "the copy has begun again")
+	})
 }

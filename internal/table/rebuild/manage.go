@@ -144,7 +144,7 @@ func (s *Service) stage(change *tablecatalog.Change, r *record, old *tablecatalo
 	if err != nil {
 		return nil, err
 	}
-	if err := checkKeep(r.Shape.Keep, p.options, r.Refill != nil); err != nil {
+	if err := checkKeep(r.Shape, p.options, r.Refill != nil); err != nil {
 		return nil, err
 	}
 	if r.Refill == nil {

@@ -24,8 +24,8 @@ type newKey struct {
 	hash    uint64
 	// position is that of the row in the batch that was read.
 	position int32
-	// oldKey returns the row's encoded old primary key, which is valid during the call.
-	oldKey func() []byte
+	// rank returns that of the row under the plan's [keepRule]. It ends in the old primary key, and is valid during the call.
+	rank func() []byte
 	// describe returns the key's values, and which old row has them.
 	describe func() (key, row string)
 }
@@ -128,7 +128,7 @@ type keyReader struct {
 }
 
 func (p *plan) newKeyReader(old *tablecatalog.Table, to *arrow.Schema) (*keyReader, error) {
-	toKeys, err := p.newKeyTransform(old.Newest().Schema, to)
+	toKeys, err := p.newKeyTransform(old.Newest().Schema, to, p.keepRule.columns()...)
 	if err != nil {
 		return nil, err
 	}
@@ -147,13 +147,14 @@ func (r *keyReader) each(ctx context.Context, all arrow.RecordBatch, name func(i
 	newNames := r.plan.options.PrimaryKey
 	oldKeys := rowcodec.NewKeys(all, r.oldKey)
 	var key newKey
-	var encodedOld []byte
-	key.oldKey = func() []byte {
-		encodedOld = oldKeys.Append(encodedOld[:0], int(key.position))
-		return encodedOld
-	}
+	var rank []byte
 	for _, part := range parts {
 		var row int64
+		appendRank := r.plan.keepRule.ranks(part)
+		key.rank = func() []byte {
+			rank = oldKeys.Append(appendRank(rank[:0], int(row)), int(key.position))
+			return rank
+		}
 		key.describe = func() (string, string) { return describeKey(part, newNames, row), name(int64(key.position)) }
 		keys := rowcodec.NewKeys(part, newNames)
 		for ; row < part.NumRows(); row++ {

@@ -43,6 +43,7 @@ func (m *model) send(w *tableservice.Writer, columns, rows string) bool {
 }
 
 func (m *model) step() bool {
+	m.rig.node.Jump(time.Millisecond) // or a log's rows would all wait for the pause
 	var texts []string
 	deletes := len(m.options.PrimaryKey) > 0 && m.random.IntN(4) == 0
 	for range 1 + m.random.IntN(6) {

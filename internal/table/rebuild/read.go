@@ -34,8 +34,9 @@ func bucketsOf(t *tablecatalog.Table) iter.Seq[bucket] {
 	}
 }
 
+// compareBuckets does not use the ids of partitions, which differ in a rebuilt table.
 func compareBuckets(a, b bucket) int {
-	return cmp.Or(cmp.Compare(a.id.Partition, b.id.Partition), cmp.Compare(a.id.Bucket, b.id.Bucket))
+	return cmp.Or(cmp.Compare(a.partition, b.partition), cmp.Compare(a.id.Bucket, b.id.Bucket))
 }
 
 func (b bucket) String() string {
@@ -72,8 +73,12 @@ func (b bucket) nameRows(t *tablecatalog.Table, rows arrow.RecordBatch, offset i
 		if t.Keyed() {
 			return "the row with " + describeKey(rows, t.Options.PrimaryKey, row)
 		}
-		return fmt.Sprintf("the row at offset %d of %s", offset+row, b)
+		return b.nameOffset(offset + row)
 	}
+}
+
+func (b bucket) nameOffset(offset int64) string {
+	return fmt.Sprintf("the row at offset %d of %s", offset, b)
 }
 
 // visitor takes one batch of a scan, which may be empty. It may keep the rows.

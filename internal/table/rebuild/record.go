@@ -31,12 +31,15 @@ type record struct {
 	Name  string           `json:"name"`
 	Shape protocol.Reshape `json:"shape"`
 	// HasWhere means that the shape has a condition, which is stored apart; see [Service.loadCondition].
-	HasWhere  bool     `json:"has_where,omitempty"`
-	Refill    *Refill  `json:"refill,omitempty"`
-	KeepOldMs int64    `json:"keep_old_ms"`
-	StartedMs int64    `json:"started_ms"`
-	Notes     []string `json:"notes,omitempty"`
-	Source    uint64   `json:"source"`
+	HasWhere bool `json:"has_where,omitempty"`
+	// KeepWithColumn is stored in place of the shape's Keep if that has a KeepBy. Release 0.6.0 ignores both, so it stops at rows that
+	// would merge instead of choosing the wrong ones.
+	KeepWithColumn string   `json:"keep_with_column,omitempty"`
+	Refill         *Refill  `json:"refill,omitempty"`
+	KeepOldMs      int64    `json:"keep_old_ms"`
+	StartedMs      int64    `json:"started_ms"`
+	Notes          []string `json:"notes,omitempty"`
+	Source         uint64   `json:"source"`
 	// Followed is the version of the old table's schema that the staged table has the columns for.
 	Followed int16 `json:"followed"`
 	Restarts int   `json:"restarts,omitempty"`
@@ -75,6 +78,10 @@ func (r *record) edited(edit func(*record)) *tablecatalog.Change {
 	next := *r
 	edit(&next)
 	next.Shape.Where = ""
+	if next.Shape.KeepBy != "" {
+		next.KeepWithColumn = next.Shape.Keep
+		next.Shape.Keep = ""
+	}
 	change := tablejob.Replace(recordKey(r.Table), r.Version, next)
 	if !next.isRunning() {
 		change.Command.Delete = []meta.DeleteKv{{Key: r.statusKey()}}
@@ -87,6 +94,7 @@ func loadRecord(view *meta.State, id meta.TableID) (*record, error) {
 	if found, err := jobrecord.Load(view, recordKey(id), &r); !found {
 		return nil, cmp.Or(err, fmt.Errorf("a rebuild of table %d %w", id, tablecatalog.ErrNotFound))
 	}
+	r.Shape.Keep = cmp.Or(r.Shape.Keep, r.KeepWithColumn)
 	return &r, nil
 }
 
@@ -97,6 +105,8 @@ type status struct {
 	Done    int64  `json:"done,omitempty"`
 	Total   int64  `json:"total,omitempty"`
 	Waiting string `json:"waiting,omitempty"`
+	// KeepsInOrder is unset by an attempt of release 0.6.0, whose choice among rows with the same key a later release cannot continue.
+	KeepsInOrder bool `json:"keeps_in_order,omitempty"`
 }
 
 // position says that the staged table has the effect of a bucket's log below Next.
@@ -110,8 +120,6 @@ type position struct {
 	// Next, or of ScannedAt if that is later.
 	LeftOut   int64 `json:"left_out,omitempty"`
 	ScannedAt int64 `json:"scanned_at,omitempty"`
-	// Settled is where a log's bucket ended in the last pass that was completed, if duplicates are left out.
-	Settled int64 `json:"settled,omitempty"`
 }
 
 func positionsOf(old meta.TableID) string { return fmt.Sprintf("%s%d/", positionPrefix, old) }

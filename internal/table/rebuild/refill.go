@@ -160,6 +160,9 @@ func (s *Service) refillNotes(old *tablecatalog.Table, refill *Refill) []string 
 		return nil
 	}
 	var notes []string
+	if !old.Keyed() && old.Options.RetentionMs > 0 {
+		notes = append(notes, "Rows that are decoded again count as stored at the time of the rebuild, so the retention keeps them for one more period.")
+	}
 	if refill.AllowLoss || refill.Filters || refill.ChoosesFields {
 		notes = append(notes, "Fields have the names that they have in the records. "+
 			"A column that was renamed only in the table is null in the new one, unless --column names its field.")

@@ -77,8 +77,8 @@ func (a *attempt) retractScanned(ctx context.Context, b bucket, ticket protocol.
 		}
 		parts, err := toKeys.apply(rows, b.nameRows(a.old, rows, 0))
 		for _, keys := range parts {
-			rows := numberedRows{rows: arrowcast.Pad(keys, schema), numbers: make([]int64, keys.NumRows()), deletes: true, retracts: true}
-			if err := a.write(ctx, b, rows); err != nil {
+			rows := numberedRows{rows: arrowcast.Pad(keys, schema), origins: appendOrigins(nil, origin{from: &b}, keys.NumRows()), deletes: true, retracts: true}
+			if err := a.write(ctx, rows); err != nil {
 				return err
 			}
 		}

@@ -29,8 +29,8 @@ type plan struct {
 	// keepsRecordKeys is set if consumers of the changelog know each row by the same key as before.
 	keepsRecordKeys bool
 	where           *rowFilter
-	// keepRule is that of the reshape if rows can have the same new key, and otherwise empty.
-	keepRule string
+	// keepRule is that of the reshape if rows can have the same new key, and otherwise nil.
+	keepRule *keepRule
 }
 
 // newPlan checks the names in a reshape. The catalog checks the result.
@@ -70,8 +70,12 @@ func newPlan(shape protocol.Reshape, old *arrow.Schema, options protocol.Options
 	}
 	p.schema = arrow.NewSchema(fields, nil)
 	p.keepsRecordKeys = p.hasRecordKeysOf(old, options.PrimaryKey)
+	rule, err := newKeepRule(shape, p.schema, p.options, len(p.oldKey) > 0)
+	if err != nil {
+		return nil, err
+	}
 	if p.mayMerge() {
-		p.keepRule = shape.Keep
+		p.keepRule = rule
 	}
 	return p, nil
 }
@@ -230,24 +234,6 @@ func (p *plan) checkCopyable() error {
 	return nil
 }
 
-// checkKeep refuses a rule for duplicates that the new table, or the ingestion that fills it, cannot apply.
-func checkKeep(keep string, options protocol.Options, isRefill bool) error {
-	keptByWrites := protocol.KeepLast
-	if options.Merge == protocol.MergeFirst {
-		keptByWrites = protocol.KeepFirst
-	}
-	switch {
-	case keep == "":
-	case keep != protocol.KeepFirst && keep != protocol.KeepLast:
-		return invalid("keep is first or last, not %.100q", keep)
-	case len(options.PrimaryKey) == 0:
-		return invalid("keep chooses among rows with the same primary key, and the new table has none")
-	case isRefill && (keep != keptByWrites || options.VersionColumn != "" || len(options.Aggregates) > 0):
-		return invalid("records with the same key merge by the table's rule, which is not to keep the %s; use 'tidemark table rebuild'", keep)
-	}
-	return nil
-}
-
 // notes explains the consequences of a rebuild that a user may not expect.
 func (p *plan) notes(old protocol.Options, refill *Refill) (notes []string) {
 	for _, f := range p.schema.Fields() {
@@ -258,8 +244,8 @@ func (p *plan) notes(old protocol.Options, refill *Refill) (notes []string) {
 	if len(old.PrimaryKey) == 0 && len(p.options.PrimaryKey) > 0 && (old.RetentionMs > 0 || old.RetentionBytes > 0) {
 		notes = append(notes, "With a primary key, the retention shortens only the changelog: rows no longer expire.")
 	}
-	if len(p.options.PrimaryKey) == 0 && old.RetentionMs > 0 {
-		notes = append(notes, "Rows count as stored at the time of the rebuild, so the retention keeps them for one more period.")
+	if p.keepRule != nil && len(p.options.Aggregates) > 0 {
+		notes = append(notes, "Of rows with the same new key, one stays as it is. The values of the others are not added to its aggregates.")
 	}
 	if len(p.options.PrimaryKey) == 0 && old.RetentionBytes > 0 {
 		notes = append(notes, "The retention in bytes applies to each new bucket, so one that gets more rows than before loses its oldest.")

@@ -65,13 +65,14 @@ func conversionRule(from, to arrow.DataType) string {
 	return rule
 }
 
-// newKeyTransform returns a transform to the primary key and the version column, which is all that a delete needs.
-func (p *plan) newKeyTransform(from, to *arrow.Schema) (*transform, error) {
-	names := slices.Clone(p.options.PrimaryKey)
+// newKeyTransform returns a transform to the primary key and the version column, which is all that a delete needs, and to
+// any further columns.
+func (p *plan) newKeyTransform(from, to *arrow.Schema, further ...string) (*transform, error) {
+	names := slices.Concat(p.options.PrimaryKey, further)
 	if p.options.VersionedDeletes {
 		names = append(names, p.options.VersionColumn)
 	}
-	if !p.keepsKey() {
+	if !p.keepsKey() || len(further) > 0 {
 		names = append(names, decode.RestColumn)
 	}
 	return p.newTransform(from, arrowcast.Subset(to, arrow.NewSchema(nil, nil), names...))

@@ -147,6 +147,9 @@ func (w *worker) restart(ctx context.Context, cause error) error {
 	if staged := w.service.stagedOf(w.record); staged != nil {
 		change.Drop(staged)
 	}
+	if errors.Is(cause, errOlderRelease) {
+		change.Command.Put = append(change.Command.Put, jobrecord.Put(w.record.statusKey(), status{}))
+	}
 	if _, err := w.service.stage(change, w.record, old); err != nil {
 		return w.service.stop(ctx, w.record, &StopError{Reason: "the table was changed, and now " + tableservice.Message(err)})
 	}

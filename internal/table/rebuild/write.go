@@ -3,7 +3,7 @@ package rebuild
 import (
 	"bytes"
 	"context"
-	"sort"
+	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"golang.org/x/sync/errgroup"
@@ -13,128 +13,245 @@ import (
 	"github.com/tidemark-io/tidemark/internal/table/kvtablet"
 	"github.com/tidemark-io/tidemark/internal/table/routing"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/internal/table/tablet"
 )
 
 const (
 	// concurrentWrites is high, because each mostly waits for the object store.
 	concurrentWrites = 64
+	// batchesPerCall is within what a leader takes before its acknowledgements are read.
+	batchesPerCall = 4000
 	// attemptShift puts the attempt above the count in the numbers of a primary-key bucket's rows, which fences earlier attempts.
 	attemptShift = 40
 )
 
-// numberedRows have the staged table's schema, and ascending numbers. A staged bucket keeps the highest number of each old
-// bucket, and refuses those up to it.
+// origin says where a row comes from. A staged bucket keeps the highest number of each old bucket, and refuses those up to it.
+type origin struct {
+	from *bucket
+	// number is the offset in a log.
+	number int64
+	// commitMs is the commit time that the row keeps, in ms since 1970, or 0 if it gets a new one.
+	commitMs int64
+}
+
+// appendOrigins appends those of some consecutive rows.
+func appendOrigins(origins []origin, first origin, rows int64) []origin {
+	origins = slices.Grow(origins, int(rows))
+	for range rows {
+		origins = append(origins, first)
+		first.number++
+	}
+	return origins
+}
+
+func originsAt(all []origin, positions []int32) []origin {
+	if len(positions) == len(all) {
+		return all
+	}
+	origins := make([]origin, len(positions))
+	for i, at := range positions {
+		origins[i] = all[at]
+	}
+	return origins
+}
+
+// numberedRows are rows with their origins. The numbers of each old bucket ascend, and so do the commit times.
 type numberedRows struct {
 	rows    arrow.RecordBatch
-	numbers []int64
+	origins []origin
 	deletes bool
 	// retracts makes the deletes a [kvtablet.Retraction], which ignores the numbers.
 	retracts bool
 }
 
-// numbered gives rows the numbers that lie at some distances from first.
-func numbered(rows arrow.RecordBatch, first int64, distances []int32) numberedRows {
-	numbers := make([]int64, rows.NumRows())
-	for i := range numbers {
-		numbers[i] = first + int64(distances[i])
+// filter returns the rows for which keeps is true. It asks for each in order.
+func (n numberedRows) filter(keeps func(row int) bool) (_ numberedRows, err error) {
+	var positions []int32
+	for row := range n.origins {
+		if keeps(row) {
+			positions = append(positions, int32(row))
+		}
 	}
-	return numberedRows{rows: rows, numbers: numbers}
+	n.origins = originsAt(n.origins, positions)
+	n.rows, err = take(n.rows, positions)
+	return n, err
 }
 
-// take returns the rows at ascending positions.
-func (n numberedRows) take(positions []int32) (numberedRows, error) {
-	numbers := make([]int64, len(positions))
-	for i, at := range positions {
-		numbers[i] = n.numbers[at]
-	}
-	rows, err := take(n.rows, positions)
-	return numberedRows{rows: rows, numbers: numbers, deletes: n.deletes}, err
+func (n numberedRows) slice(from, to int) numberedRows {
+	n.rows = n.rows.NewSlice(int64(from), int64(to))
+	n.origins = n.origins[from:to]
+	return n
 }
 
-// write returns once rows of an old bucket are durable in the staged table. Without a bucket key, the old bucket picks the new one,
-// since a row must always go to the same.
-func (a *attempt) write(ctx context.Context, from bucket, all numberedRows) error {
-	if len(all.numbers) == 0 {
-		return nil
+// ranges returns what the source of a batch of the rows has. They have one commit time.
+func (n numberedRows) ranges() (ranges []arrowbatch.SourceRange) {
+	if n.retracts {
+		return []arrowbatch.SourceRange{kvtablet.Retraction()}
 	}
-	options := a.staged.Options
-	hashed := len(options.BucketKey) > 0
-	if !hashed {
-		options.Buckets = 1
+	indexOf := map[*bucket]int{}
+	at := 0
+	for row, o := range n.origins {
+		if row == 0 || o.from != n.origins[row-1].from {
+			if _, isKnown := indexOf[o.from]; !isKnown {
+				indexOf[o.from] = len(ranges)
+				ranges = append(ranges, arrowbatch.SourceRange{Partition: int32(o.from.stream), First: o.number})
+			}
+			at = indexOf[o.from]
+		}
+		ranges[at].Last = o.number
 	}
-	groups, err := routing.New(options).Route(all.rows)
+	if ms := n.origins[0].commitMs; ms > 0 {
+		ranges = append(ranges, tablet.CommitTime(ms))
+	}
+	return ranges
+}
+
+// convertAndWrite stores those rows of the old table that match the condition, and returns their positions.
+func (a *attempt) convertAndWrite(ctx context.Context, toRows *transform, all numberedRows, name func(row int64) string) ([]int32, error) {
+	rows, positions, err := a.plan.where.apply(ctx, all.rows)
+	if err != nil {
+		return nil, err
+	}
+	parts, err := toRows.apply(rows, nameAt(positions, name))
+	if err != nil {
+		return nil, err
+	}
+	origins := originsAt(all.origins, positions)
+	for _, part := range parts {
+		stored := numberedRows{rows: part, origins: origins[:part.NumRows()]}
+		origins = origins[part.NumRows():]
+		if a.plan.keepRule != nil && !a.old.Keyed() {
+			if stored, err = a.withoutDuplicates(ctx, stored); err != nil {
+				return nil, err
+			}
+		}
+		if err := a.write(ctx, stored); err != nil {
+			return nil, err
+		}
+	}
+	return positions, nil
+}
+
+// write returns once rows with the staged table's schema are durable there.
+func (a *attempt) write(ctx context.Context, all numberedRows) error {
+	groups, err := a.route(all)
 	if err != nil {
 		return refused(err)
 	}
 	writes, ctx := errgroup.WithContext(ctx)
 	writes.SetLimit(concurrentWrites)
-	for _, g := range groups {
-		if !hashed {
-			g.Bucket = from.id.Bucket % a.staged.Buckets
-		}
-		if g.Positions == nil {
-			g.Positions = sequence(int(g.Rows.NumRows()))
-		}
+	for to, rows := range groups {
 		writes.Go(func() error {
-			return supervisor.Guard(a.log, func() error { return a.writeGroup(ctx, from, all, g) })
+			return supervisor.Guard(a.log, func() error { return a.writeBucket(ctx, to, rows) })
 		})
 	}
 	return writes.Wait()
 }
 
-// writeGroup stores the rows that their bucket does not have yet. It halves those whose changes are too large for one batch.
-func (a *attempt) writeGroup(ctx context.Context, from bucket, all numberedRows, g routing.Group) error {
-	for len(g.Positions) > 0 {
-		overlap, err := a.send(ctx, from, all, g)
-		n := len(g.Positions)
+// route groups rows by their new bucket. Without a bucket key, the old bucket picks the new one, since a row must always go to the same.
+func (a *attempt) route(all numberedRows) (map[routing.Target]numberedRows, error) {
+	options := a.staged.Options
+	isHashed := len(options.BucketKey) > 0
+	if !isHashed {
+		options.Buckets = 1
+	}
+	groups, err := routing.New(options).Route(all.rows)
+	if err != nil {
+		return nil, err
+	}
+	routed := map[routing.Target]numberedRows{}
+	for _, g := range groups {
+		group := all
+		group.rows = g.Rows
+		if g.Positions != nil {
+			group.origins = originsAt(all.origins, g.Positions)
+		}
+		if isHashed {
+			routed[g.Target] = group
+			continue
+		}
+		byBucket := map[int32][]int32{}
+		for row, o := range group.origins {
+			n := o.from.id.Bucket % a.staged.Buckets
+			byBucket[n] = append(byBucket[n], int32(row))
+		}
+		for n, positions := range byBucket {
+			part := group
+			part.origins = originsAt(group.origins, positions)
+			if part.rows, err = take(group.rows, positions); err != nil {
+				return nil, err
+			}
+			routed[routing.Target{Partition: g.Partition, Bucket: n}] = part
+		}
+	}
+	return routed, nil
+}
+
+// writeBucket stores the rows that their bucket does not have yet. It halves those whose changes are too large for one batch.
+func (a *attempt) writeBucket(ctx context.Context, to routing.Target, left numberedRows) error {
+	for len(left.origins) > 0 {
+		overlap, err := a.send(ctx, to, left)
+		n := len(left.origins)
 		switch {
 		case tableservice.KindOf(err) == tableservice.Invalid && n > 1:
-			if err := a.writeGroup(ctx, from, all, slice(g, 0, n/2)); err != nil {
+			if err := a.writeBucket(ctx, to, left.slice(0, n/2)); err != nil {
 				return err
 			}
-			g = slice(g, n/2, n)
+			left = left.slice(n/2, n)
 		case err != nil || overlap == nil:
 			return refused(err)
 		case a.old.Keyed() && overlap.Ranges[0].Last>>attemptShift > a.number:
 			return errOtherOwner
 		default:
-			isNew := func(i int) bool { return all.numbers[g.Positions[i]] > overlap.Ranges[0].Last }
-			g = slice(g, sort.Search(n, isNew), n)
+			if left, err = left.after(overlap); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
 }
 
-func slice(g routing.Group, from, to int) routing.Group {
-	return routing.Group{Target: g.Target, Rows: g.Rows.NewSlice(int64(from), int64(to)), Positions: g.Positions[from:to]}
+// after returns the rows that lie after the positions of a staged bucket.
+func (n numberedRows) after(stored *arrowbatch.Source) (numberedRows, error) {
+	next := map[int32]int64{}
+	for _, r := range stored.Ranges {
+		next[r.Partition] = r.Last + 1
+	}
+	return n.filter(func(row int) bool { return n.origins[row].number >= next[int32(n.origins[row].from.stream)] })
 }
 
-// send cuts rows into the batches that any writer would store. Its result is that of AppendSourced.
-func (a *attempt) send(ctx context.Context, from bucket, all numberedRows, g routing.Group) (*arrowbatch.Source, error) {
-	messages, err := routing.New(a.staged.Options).Split(g.Rows, g.Rows.Schema())
+// send cuts rows into the batches that any writer would store, and at each new commit time. Its result is that of AppendSourced.
+func (a *attempt) send(ctx context.Context, to routing.Target, all numberedRows) (*arrowbatch.Source, error) {
+	messages, err := routing.New(a.staged.Options).Split(all.rows, all.rows.Schema())
 	if err != nil {
 		return nil, err
 	}
 	var batches []tableservice.SourcedBatch
-	next := 0
+	first := 0
 	for _, m := range messages {
-		part := slice(g, next, next+int(m.Rows))
-		next += int(m.Rows)
-		numbers := arrowbatch.SourceRange{
-			Partition: int32(from.stream), First: all.numbers[part.Positions[0]], Last: all.numbers[part.Positions[m.Rows-1]],
+		for end := first + int(m.Rows); first < end; {
+			next := first + 1
+			for next < end && all.origins[next].commitMs == all.origins[first].commitMs {
+				next++
+			}
+			batches = append(batches, a.batchOf(all.slice(first, next)))
+			first = next
 		}
-		if all.retracts {
-			numbers = kvtablet.Retraction()
-		}
-		batch := tableservice.SourcedBatch{
-			Rows: part.Rows, Source: arrowbatch.Source{ID: a.record.Source, Ranges: []arrowbatch.SourceRange{numbers}}, Verbatim: a.staged.Keyed(),
-		}
-		if all.deletes {
-			batch.Changes = bytes.Repeat([]byte{arrowbatch.Delete}, int(m.Rows))
-		}
-		batches = append(batches, batch)
 	}
-	return a.o.Tables.Writes.AppendSourced(ctx, a.staged, g.Target, batches)
+	for some := range slices.Chunk(batches, batchesPerCall) {
+		if overlap, err := a.o.Tables.Writes.AppendSourced(ctx, a.staged, to, some); overlap != nil || err != nil {
+			return overlap, err
+		}
+	}
+	return nil, nil
+}
+
+func (a *attempt) batchOf(n numberedRows) tableservice.SourcedBatch {
+	batch := tableservice.SourcedBatch{Rows: n.rows, Source: arrowbatch.Source{ID: a.record.Source, Ranges: n.ranges()}, Verbatim: a.staged.Keyed()}
+	if n.deletes {
+		batch.Changes = bytes.Repeat([]byte{arrowbatch.Delete}, len(n.origins))
+	}
+	return batch
 }
 
 // refused turns the refusal of a row, which no retry would change, into a [*StopError].

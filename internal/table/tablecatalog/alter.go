@@ -85,6 +85,12 @@ func (c *Catalog) Alter(ctx context.Context, t *Table, a protocol.Alteration, ch
 	return altered, err
 }
 
+// AlteredSchema returns the columns that [Catalog.Alter] would give a table, and changes nothing.
+func (c *Catalog) AlteredSchema(t *Table, a protocol.Alteration) (*arrow.Schema, error) {
+	next, err := c.nextSchema(t, a)
+	return next.Schema, err
+}
+
 // checkUpgraded refuses a schema change or option that a node of an earlier release would misread.
 func (c *Catalog) checkUpgraded() error {
 	if c.log.View().Level() < meta.LevelRecovery {

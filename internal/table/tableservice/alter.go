@@ -19,11 +19,11 @@ import (
 // AlterTable changes a table's columns or options. Before a column gets a type that may not hold all its values, they are read.
 // So are the times and decimals of a table that gets a lake.
 func (s *DDL) AlterTable(ctx context.Context, body protocol.AlterTable) (*protocol.Table, error) {
-	return s.alterTable(ctx, body, nil)
+	return s.alterTable(ctx, body, false)
 }
 
-// alterTable calls beforeRemoval, unless that is nil, before it drops or renames a column.
-func (s *DDL) alterTable(ctx context.Context, body protocol.AlterTable, beforeRemoval func(context.Context, *tablecatalog.Table)) (*protocol.Table, error) {
+// alterTable involves the jobs that fill the table only for a client, since their own changes come here too.
+func (s *DDL) alterTable(ctx context.Context, body protocol.AlterTable, isForClient bool) (*protocol.Table, error) {
 	wantsLake := valueOr(body.Lake, false)
 	if body.Widen.Schema == nil && !wantsLake {
 		var cancel context.CancelFunc
@@ -47,6 +47,11 @@ func (s *DDL) alterTable(ctx context.Context, body protocol.AlterTable, beforeRe
 	if err := checkNoView(s.catalog, t); err != nil && call != alterOptions && t.Lifecycle.Phase != tablecatalog.Staged {
 		return nil, err
 	}
+	if isForClient && s.checkAlteration != nil {
+		if err := s.checkAlteration(ctx, t, body.Alteration); err != nil {
+			return nil, err
+		}
+	}
 	s.access.audit(ctx, "alter table", t.Name, describeAlteration(body.Alteration))
 	gainsLake := wantsLake && !t.Options.Lake
 	if gainsLake {
@@ -54,8 +59,8 @@ func (s *DDL) alterTable(ctx context.Context, body protocol.AlterTable, beforeRe
 			return nil, err
 		}
 	}
-	if len(body.Drop)+len(body.Rename) > 0 && beforeRemoval != nil {
-		beforeRemoval(ctx, t)
+	if len(body.Drop)+len(body.Rename) > 0 && isForClient && s.beforeRemoval != nil {
+		s.beforeRemoval(ctx, t)
 		t, err = s.access.table(ctx, call, body.Name) // which may have gained columns meanwhile
 		if err != nil {
 			return nil, err
@@ -71,6 +76,12 @@ func (s *DDL) alterTable(ctx context.Context, body protocol.AlterTable, beforeRe
 	return s.listing.describe(body.Name)
 }
 
+// AlterationCheck returns why a table must not be altered so. The context has the session of a user who may alter it.
+type AlterationCheck func(context.Context, *tablecatalog.Table, protocol.Alteration) error
+
+// CheckAlterationsWith has check called before each alteration by a client. Call it before the service takes calls.
+func (s *DDL) CheckAlterationsWith(check AlterationCheck) { s.checkAlteration = check }
+
 // BeforeColumnRemoval has f called before each alteration by a client that drops or renames a column. Call it before the service takes calls.
 func (s *DDL) BeforeColumnRemoval(f func(context.Context, *tablecatalog.Table)) {
 	s.beforeRemoval = f
@@ -85,7 +96,7 @@ func (s *DDL) AlterForClient(ctx context.Context, body protocol.AlterTable) (*pr
 		}
 		return nil, Errorf(Precondition, "table %q is filled by a rebuild; alter %q", t.Name, t.Lifecycle.Owner)
 	}
-	return s.alterTable(ctx, body, s.beforeRemoval)
+	return s.alterTable(ctx, body, true)
 }
 
 // AddColumns extends a table that has the option for it, so that it takes rows of the given schema.

@@ -4,6 +4,9 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/meta"
@@ -30,7 +33,33 @@ func (s *Plans) CaptureOffsets(ctx context.Context, body protocol.OnTables) (pro
 	if len(tables) == 0 || s.captureOffsets == nil || !s.readsAtOffsets() {
 		return protocol.CaptureOffsets{Tables: map[string][]protocol.BucketOffset{}}, nil
 	}
-	return s.captureOffsets(ctx, tables, body.Forwarded)
+	offsets, err := s.captureOffsets(ctx, tables, body.Forwarded)
+	if err == nil && !body.Forwarded {
+		s.includeClientWrites(ctx, offsets)
+	}
+	return offsets, err
+}
+
+// includeClientWrites moves offsets past the changes that clients have made since, such as the removal of a soft-deleted row. Those
+// belong to no transaction of the source, and the capture takes new offsets only when it writes to the table itself.
+func (s *Plans) includeClientWrites(ctx context.Context, offsets protocol.CaptureOffsets) {
+	const concurrentCalls, timeout = 32, 2 * time.Second
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	var calls errgroup.Group
+	calls.SetLimit(concurrentCalls)
+	for _, buckets := range offsets.Tables {
+		for i, at := range buckets {
+			calls.Go(func() error {
+				state, err := s.buckets.BucketState(ctx, at.Bucket)
+				if err == nil && state.ClientFrom <= at.Offset {
+					buckets[i].Offset = max(at.Offset, state.ClientTo)
+				}
+				return err
+			})
+		}
+	}
+	_ = calls.Wait() // a bucket that does not answer must fail only the reads that need it
 }
 
 func (s *Plans) readsAtOffsets() bool { return s.meta.View().Level() >= meta.LevelRelease060 }

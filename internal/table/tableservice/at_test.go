@@ -1,6 +1,7 @@
 package tableservice
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -147,5 +148,47 @@ func TestARetractionInventsNoRowAtEarlierOffsets(t *testing.T) {
 		require.Equal(t, "[1,1]", r.read(protocol.Selection{At: at}))
 		r.write(upserts, "[2,5]", "[1,3]")
 		require.Equal(t, "[1,1]", r.read(protocol.Selection{At: at}))
+	})
+}
+
+func TestTheOffsetsOfACaptureIncludeWhatClientsHaveChangedSince(t *testing.T) {
+	run(t, protocol.Options{PrimaryKey: []string{"day"}, Buckets: 1}, func(t *testing.T, r *rig) {
+		const source = 7
+		_, err := r.node.Meta.Do(r.ctx, meta.PutKv{Key: tablecatalog.SourceKey(source), Value: []byte("{}")})
+		require.NoError(t, err)
+		table, err := r.node.Catalog.Table("t")
+		require.NoError(t, err)
+		capture := func(number int64, rows string) {
+			_, err := r.Writes.AppendSourced(r.ctx, table, routing.Target{}, []SourcedBatch{{
+				Rows:   arrowtest.Rows(t, table.Newest().Schema, rows),
+				Source: arrowbatch.Source{ID: source, Ranges: []arrowbatch.SourceRange{{First: number, Last: number}}},
+			}})
+			require.NoError(t, err)
+		}
+		capture(1, "[1,1] [2,1] [3,1]")
+		atCommit := r.ends()
+		r.Plans.GetCaptureOffsetsWith(func(context.Context, []*tablecatalog.Table, bool) (protocol.CaptureOffsets, error) {
+			return protocol.CaptureOffsets{Tables: map[string][]protocol.BucketOffset{table.Name: slices.Clone(atCommit)}}, nil
+		})
+		read := func() []string {
+			offsets, err := r.Plans.CaptureOffsets(r.ctx, protocol.OnTables{Names: []string{"t"}})
+			require.NoError(t, err)
+			return strings.Fields(r.read(protocol.Selection{At: offsets.Tables[table.Name]}))
+		}
+
+		deletes := r.writer(protocol.Put{Op: protocol.OpAppendTable, Path: []string{"t"}, Delete: true})
+		r.write(deletes, "[2,0]", "[3,0]")
+		require.Equal(t, []string{"[1,1]"}, read())
+		_, err = r.Purges.PurgeTable(r.ctx, tableT)
+		require.NoError(t, err)
+		r.node.Pass(10 * time.Minute) // the bucket closes
+		require.Equal(t, []string{"[1,1]"}, read())
+
+		capture(2, "[4,1]")
+		require.Equal(t, []string{"[1,1]"}, read(), "the transaction has not ended")
+		atCommit = r.ends()
+		capture(3, "[5,1]")
+		r.write(deletes, "[9,0] [1,0]")
+		require.NotContains(t, read(), "[5,1]", "nor has this one")
 	})
 }

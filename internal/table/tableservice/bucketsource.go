@@ -52,7 +52,10 @@ func (b *bucketSource) observe(open *tablethost.Bucket) {
 }
 
 func stateOf(s tablet.Summary, leaderEpoch int32) protocol.BucketState {
-	return protocol.BucketState{LogStart: s.LogStart, HighWatermark: s.HighWatermark, LeaderEpoch: leaderEpoch, Bytes: s.Bytes}
+	return protocol.BucketState{
+		LogStart: s.LogStart, HighWatermark: s.HighWatermark, LeaderEpoch: leaderEpoch, Bytes: s.Bytes,
+		ClientFrom: min(s.Unsourced.From, s.HighWatermark), ClientTo: min(s.Unsourced.To, s.HighWatermark),
+	}
 }
 
 // idle describes the bucket if it is closed and this node still leads it.

@@ -27,6 +27,7 @@ type DDL struct {
 	beforeRemoval func(context.Context, *tablecatalog.Table) // may be nil
 
 	beforePartitionDrop PartitionDropFunc // may be nil
+	checkAlteration     AlterationCheck   // may be nil
 }
 
 // CreateDatabase creates an empty database.

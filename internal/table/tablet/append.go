@@ -170,8 +170,8 @@ func (t *Tablet) plan(batches []arrowbatch.Batch) ([]Appended, error) {
 	next, now := t.LogEnd(), t.clock()
 	for i, b := range batches {
 		h := b.Header()
-		h.BaseOffset, h.Timestamp = next, now
 		source := b.Source()
+		h.BaseOffset, h.Timestamp = next, t.commitTimeLocked(source, now)
 		if source != nil && len(batches) > 1 {
 			return nil, fmt.Errorf("%w: a batch with a source is submitted alone", ErrInvalid)
 		}
@@ -197,7 +197,7 @@ func (t *Tablet) plan(batches []arrowbatch.Batch) ([]Appended, error) {
 			}
 			planned[producerOf(h.WriterID)] = t.extend(w, h)
 		}
-		outcomes[i], next = Appended{First: next, Last: h.End() - 1, Timestamp: now}, h.End()
+		outcomes[i], next = Appended{First: next, Last: h.End() - 1, Timestamp: h.Timestamp}, h.End()
 	}
 	if next > t.LogEnd() {
 		return outcomes, t.CheckUnsealed()
@@ -219,7 +219,11 @@ func (t *Tablet) record(b arrowbatch.Batch) error {
 	if b.IsKafka() {
 		return t.recordKafka(b)
 	}
-	t.sources.advance(b.Source())
+	source := b.Source()
+	if source == nil && t.o.Changelog {
+		t.unsourced.add(h)
+	}
+	t.sources.advance(source)
 	t.remember(h)
 	return nil
 }

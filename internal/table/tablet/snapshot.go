@@ -46,6 +46,7 @@ type snapshot struct {
 	Sources      []savedSource `json:"sources,omitempty"`
 	Sizes        sizes         `json:"sizes,omitempty"`
 	Trimmed      trimmed       `json:"trimmed,omitzero"`
+	Unsourced    Span          `json:"unsourced,omitzero"`
 	Kafka        *savedKafka   `json:"kafka,omitempty"`
 	// Revision tells apart a leader's snapshots with Kafka state, which may differ at one offset.
 	Revision int64 `json:"revision,omitempty"`
@@ -140,6 +141,7 @@ func (t *Tablet) loadSnapshot(ctx context.Context) error {
 		t.sizes = s.Sizes
 		t.sizes.trim(t.LogStart())
 	}
+	t.unsourced = s.Unsourced
 	t.oldest.timestamp = s.MinTimestamp
 	t.trimmed = s.trimmedAt(t.LogStart())
 	t.savedTrimmed = t.trimmed
@@ -211,7 +213,7 @@ func (t *Tablet) capture() (snapshot, *Pending) {
 	defer t.mu.Unlock()
 	s := snapshot{
 		Version: snapshotVersion, Offset: t.LogEnd(), MaxTimestamp: t.maxTimestamp, LeaderEpoch: t.o.LeaderEpoch, Sizes: slices.Clone(t.sizes),
-		MinTimestamp: t.oldest.timestamp, Sources: t.saveSourcesLocked(), Trimmed: t.trimmed,
+		MinTimestamp: t.oldest.timestamp, Sources: t.saveSourcesLocked(), Trimmed: t.trimmed, Unsourced: t.unsourced,
 	}
 	if t.kafka != nil {
 		t.revision++

@@ -15,12 +15,46 @@ import (
 // once, provided that they send it to the same bucket. Positions do not expire, as writers do: they go with their source.
 type sources map[uint64]map[int32]arrowbatch.SourceRange
 
-const leasePartition = -1
+// These mark ranges that are no positions. Package kvtablet uses -2.
+const leasePartition, commitTimePartition = -1, -3
 
 // Lease returns a range that moves no position, and makes a bucket refuse the batch unless a second source, with the given id
 // that is not negative, exists too. Removing that source fences a writer, while the positions stay for its successor.
 func Lease(id int64) arrowbatch.SourceRange {
 	return arrowbatch.SourceRange{Partition: leasePartition, First: id, Last: -1}
+}
+
+// CommitTime returns a range that moves no position, and gives a copied batch the commit time of its original, in ms since 1970.
+// If the log has a later batch, it gets that one's time instead. Releases before 0.7.0 ignore the range.
+func CommitTime(ms int64) arrowbatch.SourceRange {
+	return arrowbatch.SourceRange{Partition: commitTimePartition, First: ms, Last: -1}
+}
+
+// commitTimeLocked returns the time for a new batch with a source, which may be nil.
+func (t *Tablet) commitTimeLocked(source *arrowbatch.Source, now int64) int64 {
+	if source == nil {
+		return now
+	}
+	for _, r := range source.Ranges {
+		if r.Partition == commitTimePartition {
+			return max(t.maxTimestamp, r.First)
+		}
+	}
+	return now
+}
+
+// Span is the offsets in [From, To).
+type Span struct {
+	From int64 `json:"from"`
+	To   int64 `json:"to"`
+}
+
+// add extends the span by a batch that follows it, and otherwise begins a new one.
+func (s *Span) add(h arrowbatch.Header) {
+	if h.BaseOffset != s.To {
+		s.From = h.BaseOffset
+	}
+	s.To = h.End()
 }
 
 type savedSource struct {

@@ -9,6 +9,8 @@ type Summary struct {
 	MinTimestamp, MaxTimestamp int64
 	// TrimmedUntil is [Tablet.TrimmedUntil], or 0 if that is not known.
 	TrimmedUntil int64
+	// Unsourced has the latest consecutive batches without a source, if the log is a changelog. They may be trimmed, or not yet durable.
+	Unsourced Span
 }
 
 // OffsetForTimestamp is [Tablet.OffsetForTimestamp], and returns false for a time that only the batches can resolve.
@@ -25,6 +27,7 @@ func (t *Tablet) Summary() Summary {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	s.MinTimestamp, s.MaxTimestamp = t.oldest.timestamp, t.maxTimestamp
+	s.Unsourced = t.unsourced
 	return s
 }
 
@@ -40,6 +43,7 @@ func StoredSummary(store Store, key string, start, end int64) (Summary, bool) {
 	if err != nil || s.Offset != end || len(s.Sizes) == 0 {
 		return summary, start == end
 	}
+	summary.Unsourced = s.Unsourced
 	summary.TrimmedUntil = s.trimmedAt(start).Timestamp
 	if start == end {
 		return summary, true

@@ -76,6 +76,7 @@ type Tablet struct {
 	closed       bool
 	writers      map[int64]window // by producer id, batches in flight included
 	sources      sources          // batches in flight included
+	unsourced    Span             // see [Summary]; batches in flight included
 	kafka        *kafkaState      // nil while the log has Arrow batches only
 	maxTimestamp int64
 	sizes        sizes

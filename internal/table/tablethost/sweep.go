@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tidemark-io/tidemark/internal/base/timerheap"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
 	"github.com/tidemark-io/tidemark/meta"
 )
@@ -202,6 +203,11 @@ func (h *Host) removeEmptied(ctx context.Context, id meta.TableID, t *tableSweep
 	if !exists {
 		return nil
 	}
+	// A rebuild counts the rows that it has copied by the ends of the buckets, and those rows may have expired.
+	lifecycle, err := tablecatalog.LifecycleOf(view, table)
+	if err != nil {
+		return err
+	}
 	var commands []meta.Command
 	emptied := map[meta.DropEmptyPartition]bool{}
 	for p := range table.Partitions() {
@@ -211,7 +217,7 @@ func (h *Host) removeEmptied(ctx context.Context, id meta.TableID, t *tableSweep
 		if appended := h.emptiedRows(view, table, p); appended > 0 && isClosed(view, p) {
 			command := meta.DropEmptyPartition{Table: id, Partition: p.ID, Appended: appended}
 			emptied[command] = true
-			if t.emptied[command] {
+			if t.emptied[command] && lifecycle.Phase != tablecatalog.Staged {
 				commands = append(commands, command)
 			}
 		}
@@ -219,7 +225,6 @@ func (h *Host) removeEmptied(ctx context.Context, id meta.TableID, t *tableSweep
 	t.emptied = emptied
 	ctx, cancel := context.WithTimeout(ctx, visitTimeout)
 	defer cancel()
-	var err error
 	for some := range slices.Chunk(commands, removalsPerCall) {
 		_, proposeErr := h.o.Meta.Propose(ctx, some...) // a partition that was used meanwhile is rejected
 		err = errors.Join(err, proposeErr)

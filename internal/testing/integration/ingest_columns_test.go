@@ -87,6 +87,18 @@ func TestIngest_RefusedKeysFailOnlyTheirRecordsAndSplitNoRound(t *testing.T) {
 	require.Equal(t, 2, batches)
 }
 
+func TestIngest_AnAlterationIsRefusedIfTheIngestionCouldNotGoOn(t *testing.T) {
+	r := newIngestRig(t, 1)
+	r.produce(0, `{"k":1,"n":2}`)
+	r.create(protocol.IngestionSpec{SoftDeletes: true, Options: protocol.Options{PrimaryKey: []string{"k"}}})
+	r.caughtUp()
+	for _, alteration := range []protocol.Alteration{{Drop: []string{"_deleted_at"}}, {Rename: map[string]string{"_deleted_at": "gone"}}} {
+		_, err := r.tables.AlterTable(r.ctx, "rows", alteration)
+		require.ErrorContains(t, err, "could not go on")
+	}
+	require.Contains(t, r.columnTypes(), "_deleted_at")
+}
+
 func TestIngest_ADroppedColumnStaysAwayAfterACrash(t *testing.T) {
 	r := newIngestRig(t, 1)
 	r.produce(0, `{"n":1,"note":"a","obsolete":1}`)

@@ -283,7 +283,8 @@ class Database:
 
         The changes are buckets, bucket_key, partition_by and primary_key, as for a new table; drop and rename, as for
         alter_table; and the schemas types, for existing columns, and add. where is a condition on the old columns, and
-        leaves out the other rows. keep, "first" or "last", chooses among rows with the same new primary key.
+        leaves out the other rows. keep, "first" or "last", chooses among rows with the same new primary key, in
+        the order of the column keep_by if that is given.
         Raises RebuildStoppedError if a value would change or rows would merge. The server goes on if this call ends.
         """
         request = _rebuild.request(name, changes) | _rebuild.keeping_old(keep_old)

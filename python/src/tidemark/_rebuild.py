@@ -13,6 +13,7 @@ from ._progress import Progress
 from ._scan import names_of
 
 _CHANGES = {"buckets", "bucket_key", "partition_by", "primary_key", "drop", "rename", "types", "add", "where", "keep"}
+_CHANGES |= {"keep_by"}
 _CHECK_SECONDS = 86_400.0
 
 

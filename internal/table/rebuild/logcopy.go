@@ -1,0 +1,125 @@
+package rebuild
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
+)
+
+// logCopy writes the rows of one pass over a log table. One goroutine uses it at a time.
+//
+// The rows keep their commit times. Those never decrease within a bucket, and a new bucket may get rows of any old one, so all rows are
+// written in the order of their times. They go with their offsets, so the staged buckets take each once.
+type logCopy struct {
+	copier *copier
+	toRows *transform
+	// unsaved has the buckets whose positions have moved since savedAt.
+	unsaved map[*bucketCopy]bool
+	savedAt time.Time
+}
+
+// logChunk is batches that are written together, and the bucket of each.
+type logChunk struct {
+	batches []logBatch
+	from    []*bucketCopy
+	bytes   int64
+}
+
+// copyLogs copies the buckets of a log table that are behind their ends. It reads the next chunk while it writes one.
+func (c *copier) copyLogs(ctx context.Context, behind []*bucketCopy, ends map[bucket]int64, saves bool) error {
+	a := c.attempt
+	toRows, err := a.plan.newTransform(a.old.Newest().Schema, a.staged.Newest().Schema)
+	if err != nil {
+		return err
+	}
+	l := &logCopy{copier: c, toRows: toRows, unsaved: map[*bucketCopy]bool{}, savedAt: time.Now()}
+	const shares = 5 // the merge's buffer, the next chunk, and one that is held as read, joined and routed
+	merge := &logMerge{attempt: a, limit: a.service.slotBytes() / shares}
+	for _, b := range behind {
+		merge.cursors = append(merge.cursors, &logCursor{copying: b, next: b.at.Next, end: ends[b.bucket]})
+	}
+
+	var writing errgroup.Group
+	var current logChunk
+	flush := func() error {
+		if err := writing.Wait(); err != nil || len(current.batches) == 0 {
+			return err
+		}
+		full := current
+		current = logChunk{}
+		writing.Go(func() error { return supervisor.Guard(a.log, func() error { return l.write(ctx, full) }) })
+		return nil
+	}
+	err = merge.run(ctx, func(from *bucketCopy, batch logBatch) error {
+		current.batches = append(current.batches, batch)
+		current.from = append(current.from, from)
+		current.bytes += heldBytes(batch.rows)
+		if current.bytes < merge.limit {
+			return nil
+		}
+		return flush()
+	})
+	if err == nil {
+		err = flush()
+	}
+	if err := cmp.Or(writing.Wait(), err); err != nil || !saves {
+		return err
+	}
+	return l.save(ctx)
+}
+
+func (l *logCopy) write(ctx context.Context, c logChunk) error {
+	a := l.copier.attempt
+	var parts []arrow.RecordBatch
+	var origins []origin
+	for i, batch := range c.batches {
+		first := origin{from: &c.from[i].bucket, number: batch.offset}
+		if !a.staged.Keyed() { // a changelog begins with the rebuild
+			first.commitMs = batch.commitMs
+		}
+		parts = append(parts, batch.rows)
+		origins = appendOrigins(origins, first, batch.rows.NumRows())
+	}
+	all := numberedRows{rows: arrowbatch.Concatenate(parts[0].Schema(), parts), origins: origins}
+	matching, err := a.convertAndWrite(ctx, l.toRows, all, func(row int64) string { return origins[row].from.nameOffset(origins[row].number) })
+	if err != nil {
+		return err
+	}
+
+	var end int64
+	for i, batch := range c.batches {
+		rows := batch.rows.NumRows()
+		end += rows
+		matched, _ := slices.BinarySearch(matching, int32(end))
+		matching = matching[matched:]
+		b := c.from[i]
+		b.addLeftOut(rows - int64(matched))
+		b.at.Rows += rows
+		b.at.Next = batch.offset + rows
+		l.unsaved[b] = true
+	}
+	l.copier.rows.Add(end)
+	if time.Since(l.savedAt) < saveInterval {
+		return nil
+	}
+	return l.save(ctx)
+}
+
+func (l *logCopy) save(ctx context.Context) error {
+	var saving errgroup.Group
+	saving.SetLimit(concurrentCalls)
+	for b := range l.unsaved {
+		saving.Go(func() error { return b.save(ctx) })
+	}
+	err := saving.Wait()
+	clear(l.unsaved)
+	l.savedAt = time.Now()
+	return err
+}
