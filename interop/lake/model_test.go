@@ -20,7 +20,7 @@ import (
 func TestReadersGetOnlyAnswersOfTheModelWhileTablesChange(t *testing.T) {
 	tables := os.Getenv("MODEL_TABLES")
 	if tables == "" && !nightly.Running() {
-		tables = "t00 t02 t11" // of seed 0: JSON into a log, Debezium and a capture
+		tables = "t04 t08 t09 t13" // of seed 0: a capture, Debezium, JSON into a log, and a log that gets a key
 	}
 	var from, to int
 	_, err := fmt.Sscanf(cmp.Or(os.Getenv("MODEL_SEEDS"), "0:1"), "%d:%d", &from, &to)

@@ -67,6 +67,17 @@ class Timeline:
         return found
 
 
+@dataclass(frozen=True)
+class Age:
+    """A moment between two writes to a log table."""
+
+    ms: int  # since 1970
+    seq: int  # the highest that was written before
+
+    def is_before(self, row: Row) -> bool:
+        return bool(abs(row["seq"]) > self.seq)
+
+
 def require(what: str, answer: list[Row], timelines: list[Timeline], selects: Callable[[Row], bool] = lambda row: True) -> None:
     """The whole answer must be of one timeline, so a table that is partly reshaped fails."""
     found = min((timeline.differences(answer, selects) for timeline in timelines), key=len)

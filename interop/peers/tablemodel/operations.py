@@ -4,17 +4,19 @@ The source stops writing a column before an operation changes it, so that its wr
 """
 
 import base64
+import time
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any
 
+import duckdb
 import options
 import pyarrow as pa
 import tidemark
-from model import Row, Timeline
+from model import Row, Timeline, require
 from options import Features
-from readers import Changelog
+from readers import EVERYTHING, Changelog, flight
 from sources import JSON, WIDE, Capture
 from table import UNTOUCHED, Table
 
@@ -152,15 +154,54 @@ def rebuild_where(t: Table) -> None:
 
 
 def rebuild_keep(t: Table) -> None:
-    keep = t.rng.choice(["first", "last"])
+    keep, by = t.rng.choice(["first", "last"]), t.rng.choice(["", "seq"])
     key = options.settings(options.replacing(t.features, "last"))["primary_key"]
-    rebuild(t, reversed if keep == "first" else list, "last", primary_key=key, keep=keep)
+
+    def winners_last(rows: list[Row]) -> Iterable[Row]:
+        ordered = sorted(rows, key=lambda row: row[by]) if by else rows
+        return reversed(ordered) if keep == "first" else ordered
+
+    rebuild(t, winners_last, "last", primary_key=key, keep=keep, keep_by=by)
     t.options["primary_key"] = key
     t.options.pop("log_retention_ms", None)
 
 
 def rebuild_ingestion(t: Table) -> None:
     rebuild(t, of="ingestion")
+    t.ages.clear()  # the records are stored again
+
+
+def delete(t: Table) -> None:
+    """The row is written only once, so the statement can be repeated through an outage."""
+    statement = f"delete from {t.name} where id = 1"
+    outcome: list[str] = []
+
+    def is_answered() -> bool:
+        try:
+            t.servers.db.sql(statement).fetchall()
+        except (tidemark.Error, duckdb.Error) as error:
+            outcome[:] = [str(error)]
+            return t.expects_refusal and "change the rows there" in str(error)
+        assert not t.expects_refusal, f"{statement} was not refused"
+        return True
+
+    with t.reshaping(lambda rows: (row for row in rows if row["id"] != 1 or t.expects_refusal)):
+        t.until(f"{statement} is answered", is_answered, outcome)
+
+
+def expire(t: Table) -> None:
+    """Trims the rows of the first rounds, and has the retention remove the others."""
+    t.delete_views()  # which would keep the rows
+    t.requested.set()
+    t.servers.outage_over.wait()
+    timeline, age = t.timelines[-1], t.rng.choice(t.ages)
+    timeline.states.append({seq: row for seq, row in timeline.states[-1].items() if age.is_before(row)})
+    t.servers.tidemark.run("table", "trim", t.name, "--before", f"@{age.ms}", "--execute")
+    require(f"Flight, after a trim before {age},", flight(t.servers, t.name, EVERYTHING), [timeline.only_last()])
+    timeline.states.append({})
+    t.request("alter_table", retention_ms=max(int(1000 * time.time()) - t.ages[-1].ms, 1000))
+    t.until("all rows have expired", lambda: t.servers.db.table(t.name).count_rows() == 0)
+    t.request("alter_table", retention_ms=t.options.get("retention_ms", 0))
 
 
 def rename(t: Table) -> None:
@@ -228,8 +269,15 @@ OPERATIONS = [
     Operation("rebuild where", rebuild_where, is_refused=has("capture")),
     # Only a bucket key gives the rows of an id an order.
     Operation("rebuild keep", rebuild_keep, gives="last", applies=lambda features: {"log", "bucket key"} <= features),
+    Operation("delete", delete, is_refused=has("capture")),
+    Operation("expire", expire, applies=has("log")),
     # The topic has what the others took from the table.
-    Operation("rebuild ingestion", rebuild_ingestion, applies=has("json", "debezium"), not_after=("alter columns", "rebuild columns", "rebuild where", "rebuild keep")),
+    Operation(
+        "rebuild ingestion",
+        rebuild_ingestion,
+        applies=has("json", "debezium"),
+        not_after=("alter columns", "rebuild columns", "rebuild where", "rebuild keep", "delete", "expire"),
+    ),
     Operation("rename", rename, is_refused=has("capture")),
     Operation("swap", swap, is_refused=has("capture")),
     Operation("purge", purge),

@@ -14,10 +14,10 @@ import options
 import readers
 import tidemark
 from capture_rig import TIMEOUT
-from model import Change, Row, State, Timeline, require
+from model import Age, Change, Row, State, Timeline, require
 from readers import EVERYTHING, FILTERS, Filter
 from servers import Servers
-from sources import SOURCES
+from sources import EPOCH, SOURCES
 
 if TYPE_CHECKING:
     from operations import Operation
@@ -56,6 +56,7 @@ class Table:
         self.timelines = [Timeline(rule, [{}])]
         self.past: list[Timeline] = []  # those that have ended in this round
         self.earlier: list[Timeline] = []  # and in earlier rounds
+        self.ages: list[Age] = []  # of a log table, one after each round
 
         self.changelog = readers.Changelog(servers, self.name)
         self.views: set[str] = set()  # that exist
@@ -239,9 +240,20 @@ class Table:
             self.verify_lake(last)
         if "log" not in self.features:
             self.verify_changelog(at_start, after_operation)
+        else:
+            self.verify_ages(last)
         if os.environ.get("NIGHTLY"):
             self.verify_views()
         self.counts["settled states"] += 1
+
+    def verify_ages(self, last: list[Timeline]) -> None:
+        """A read from the end of an earlier round gets the rows of the later ones."""
+        for age in self.ages:
+            rows = self.servers.db.table(self.name, start=EPOCH.replace(tzinfo=datetime.UTC) + datetime.timedelta(milliseconds=age.ms))
+            require(f"a read from {age}", readers.rows_of(rows.to_arrow()), last, age.is_before)
+            self.counts["reads by time"] += 1
+        self.ages.append(Age(int(1000 * time.time()) + 1, self.seq))
+        self.until("the next row would be newer", lambda: 1000 * time.time() > self.ages[-1].ms)
 
     def verify_views(self) -> None:
         """The table has just been compared with the model. Its views are created once, and live through the operations."""
