@@ -15,6 +15,8 @@ type SQL struct {
 	Workers int32         // sql-workers
 	Memory  int64         // sql-memory, in bytes
 	Timeout time.Duration // sql-timeout
+
+	PostgresSemantics bool // postgres-semantics
 }
 
 func sqlKeys() []key {
@@ -35,5 +37,7 @@ func sqlKeys() []key {
 			"The memory of each SQL worker, beside memory-limit; less if the container's limit leaves less."),
 		durationKey("sql-timeout", func(s *Server) *time.Duration { return &s.SQL.Timeout }, 10*time.Minute, time.Second,
 			"How long a statement of a SQL worker may take."),
+		boolKey("postgres-semantics", func(s *Server) *bool { return &s.SQL.PostgresSemantics }, false,
+			"Give PostgreSQL clients its integer division and order of nulls, unless a session sets postgres_semantics."),
 	}
 }

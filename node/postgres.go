@@ -43,7 +43,8 @@ func (n *Node) openPostgres(ctx context.Context) error {
 	server := pgserver.New(pgserver.Options{
 		SQL: n.sql, Tables: n.tableService, Gate: n.gate(security.Postgres, address, l.Addr()), Quotas: n.security.Quotas(),
 		MaxPendingConnections: c.MaxPendingConnections, WriteTimeout: c.SQL.Timeout, Version: c.Version, Log: n.log,
-		Sessions: sessions, Failed: observe.Postgres(n.env.Reg, sessions.Len),
+		PostgresSemantics: c.Tables.PostgresSemantics,
+		Sessions:          sessions, Failed: observe.Postgres(n.env.Reg, sessions.Len),
 	})
 	n.serve("the PostgreSQL listener", func() error { return server.Serve(l) }, server.Shutdown)
 	n.show(func(s *shown) {

@@ -36,6 +36,8 @@ type TableConfig struct {
 	PostgresListen string
 	// PostgresOptional lets the node start without that listener if it cannot be opened.
 	PostgresOptional bool
+	// PostgresSemantics gives its statements PostgreSQL's integer division and order of nulls, unless a session turns that off.
+	PostgresSemantics bool
 	// DisableAutoCreate is the opposite of [auto.create.tables.enable, true].
 	DisableAutoCreate bool
 	// WriterTTL [writer.ttl, 7 days] is how long a bucket remembers an idle idempotent writer.

@@ -79,6 +79,11 @@ func TestThePostgreSQLListenerSendsWhatARealPostgreSQLSends(t *testing.T) {
 	run(t, python("", "postgres_beside.py"))
 }
 
+func TestSQLOfPostgreSQLsClientsMeansWhatItDoesInARealPostgreSQL(t *testing.T) {
+	t.Parallel()
+	run(t, python("", "postgres_dialect.py"))
+}
+
 func TestSQLSeesWholeTransactionsOfTheSource(t *testing.T) {
 	t.Parallel()
 	run(t, python("", "capture_transactions.py"))

@@ -282,6 +282,8 @@ def compare_writes(generator: Generator, db: tidemark.Database, paths: dict[str,
             where.check_comparisons(reference)
         except duckdb.Error:
             continue
+        if where.may_be_refused and path.startswith("psycopg"):  # where it has PostgreSQL's meaning
+            path = "db.sql"
         reference.execute(f"create table {name} as from {source} limit 0")
         db.create_table(name, db.table(source).schema, **({"primary_key": "id"} if "keyed" in source else {}))
         for template in (
@@ -351,6 +353,8 @@ def main(seed: str, count: int, every: int, console: str, others: list[str]) -> 
         outcomes = {}
         for path in ["db.sql", *(others if number % every == 0 else [])]:
             if query.parameters and path in ("command", "console"):
+                continue
+            if path not in paths and outcomes["db.sql"] == "refused":  # postgres_dialect.py has what it means there
                 continue
             try:
                 rows = paths[path](query) if path in paths else through_postgres(path, query)

@@ -134,6 +134,7 @@ func tableSettings(s config.Server) node.TableConfig {
 	return node.TableConfig{
 		Flight: node.Listener{Listen: s.FlightListen, Advertise: auth.Address(s.FlightAdvertise)}, DisableAutoCreate: !s.AutoCreateTables, WriterTTL: s.WriterTTL,
 		PostgresListen:        s.PostgresListen,
+		PostgresSemantics:     s.SQL.PostgresSemantics,
 		LakeCatalog:           s.LakeCatalog,
 		LakeRole:              s.LakeRole,
 		LakeSnapshotRetention: s.LakeSnapshotRetention,

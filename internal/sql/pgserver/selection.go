@@ -87,8 +87,29 @@ func (s *selection) row(values []pgtypes.Value) arrow.RecordBatch {
 	return s.builder.NewRecordBatch()
 }
 
+// mayEscapePattern reports whether a pattern of LIKE may have a backslash, which is an escape character only once a worker has
+// rewritten the statement.
+func mayEscapePattern(t tokens, values []pgtypes.Value) bool {
+	for i, each := range t {
+		if (!each.is("like") && !each.is("ilike")) || t.at(i+2).is("escape") {
+			continue
+		}
+		pattern := t.at(i + 1)
+		if pattern.kind == parameterToken {
+			pattern.text = values[pattern.number()].Text
+		}
+		if strings.Contains(pattern.text, `\`) {
+			return true
+		}
+	}
+	return false
+}
+
 // startSelection reports false, and no error, if the query needs a worker.
 func (c *session) startSelection(r *rows, st *statement, values []pgtypes.Value) (isAnswered bool, _ error) {
+	if mayEscapePattern(st.tokens, values) {
+		return false, nil
+	}
 	kept := st.lookup
 	s, err := c.selectionOf(r.call.ctx, st)
 	if s == nil {

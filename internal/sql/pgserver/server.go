@@ -39,6 +39,8 @@ type Options struct {
 	MaxPendingConnections int
 	// WriteTimeout is how long a client may read nothing of a result before it is disconnected; 0 is [sqlpool.DefaultTimeout].
 	WriteTimeout time.Duration
+	// PostgresSemantics is the value of postgres_semantics with which a session begins.
+	PostgresSemantics bool
 	// Version is Tidemark's.
 	Version string
 	// Failed is told the SQLSTATE of each error that a client gets.

@@ -67,6 +67,7 @@ var knownSettings = map[string]setting{
 	"lock_timeout":                        {initial: "0", accepted: anything}, // no statement waits for a lock
 	"max_identifier_length":               {initial: "255"},
 	"max_index_keys":                      {initial: "32"},
+	postgresSemantics:                     {initial: "off", accepted: boolean},
 	"search_path":                         {initial: `"default"`, accepted: anything},
 	"server_version_num":                  {initial: "150000"},
 	"statement_timeout":                   {initial: "0", accepted: anything},
@@ -76,18 +77,23 @@ var knownSettings = map[string]setting{
 
 const (
 	readCommitted = "read committed"
+	// postgresSemantics is the only setting that PostgreSQL lacks. Workers read it.
+	postgresSemantics = "postgres_semantics"
 	// These bound the settings with a dot in their name, which are the client's own.
 	maxSettings     = 256
 	maxSettingBytes = 4 << 10
 )
 
-func defaultSettings(user, version string) *settings {
+func defaultSettings(user string, o *Options) *settings {
 	s := &settings{values: map[string]string{}, zone: time.UTC, searchPath: []string{protocol.DefaultDatabase}}
 	for name, known := range knownSettings {
 		s.values[name] = known.initial
 	}
 	s.values["session_authorization"] = user
-	s.values["server_version"] = serverVersion + " (Tidemark " + version + ")"
+	s.values["server_version"] = serverVersion + " (Tidemark " + o.Version + ")"
+	if o.PostgresSemantics {
+		s.values[postgresSemantics] = "on"
+	}
 	return s
 }
 

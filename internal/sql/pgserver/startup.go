@@ -146,7 +146,7 @@ func (c *session) applyStartup(parameters map[string]string) (err error) {
 	if replication := parameters["replication"]; replication != "" && replication != "false" {
 		return errorf("0A000", "there is no replication; read a table's changelog over Kafka or Flight")
 	}
-	c.settings = defaultSettings(c.user, c.server.o.Version)
+	c.settings = defaultSettings(c.user, &c.server.o)
 	const escapedSpace = "\x00"
 	for _, option := range strings.Fields(strings.ReplaceAll(parameters["options"], `\ `, escapedSpace)) {
 		option = strings.TrimPrefix(strings.TrimPrefix(option, "-c"), "--")

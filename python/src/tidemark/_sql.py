@@ -22,7 +22,7 @@ from ._scan import Source
 from ._sqlnames import INTERNAL, ROW, create_information_schema, in_duckdb_terms, lists_tables, with_own_listings
 from ._sqlparameters import exact_parameters, run_with_parameters
 from ._sqlresult import Rows
-from ._sqlscan import register_handle, select_counted, select_plan, select_rows
+from ._sqlscan import register_handle, select_counted, select_nulls, select_plan, select_rows
 from ._sqltarget import CREATE, CREATE_VIEW, DELETE, VIEW_COMMANDS, resolve, target_of
 from ._sqltypes import is_duckdb_1
 from ._sqlview import standalone_query
@@ -131,6 +131,10 @@ class Engine:
         """Makes the views of the tables that a statement names."""
         self._prepare(statement, self._list_tables(None), {}, self._cut_reporter())
 
+    def without_rows(self, statement: Statement) -> "duckdb.DuckDBPyConnection":
+        """Returns a cursor in which a query's tables have only their columns. DuckDB shows no plan that scans Arrow."""
+        return self._prepare(statement, self._list_tables(None), {}, lambda _: None, has_rows=False)[0]
+
     def _write(self, write: Write, parameters: Any, frames: Mapping[str, Any]) -> "duckdb.DuckDBPyRelation":
         if self._store is None:
             raise InvalidError("a statement that writes must be the last of its call; nothing was changed")
@@ -180,7 +184,12 @@ class Engine:
         return report
 
     def _prepare(
-        self, statement: Statement, tables: list[str], frames: Mapping[str, Any], report_cut: Callable[[str], None]
+        self,
+        statement: Statement,
+        tables: list[str],
+        frames: Mapping[str, Any],
+        report_cut: Callable[[str], None],
+        has_rows: bool = True,
     ) -> tuple["duckdb.DuckDBPyConnection", list[pa.Schema]]:
         """Returns a cursor that has the settings, and all that a statement names directly or through views.
 
@@ -192,7 +201,7 @@ class Engine:
             frames = {name: frame for name, frame in self._frames.items() if _mentions(text, name)} | dict(frames)
             uses = sum((each.uses() for each in statements), Counter[str]())
             repeats_all = any(uses[name] > 1 for name in self._definitions)
-            reads_newest = _NEWEST_ROWS in map(str.lower, self._settings)
+            reads_newest = not has_rows or _NEWEST_ROWS in map(str.lower, self._settings)
         computes_names = any(each.computes_names() for each in statements)
         repeats_all = repeats_all or computes_names or any(each.repeats_a_subquery() for each in statements)
         names = list(tables)
@@ -215,9 +224,12 @@ class Engine:
             if at := offsets.get(table.name):
                 source = replace(source, selection={"at": at})
                 is_repeated = False  # every scan gets the same rows
-            plan = self._lakes.plan(cursor, table, restricted, at) if name in mentioned and not is_counted else None
+            is_scanned = has_rows and name in mentioned and not is_counted
+            plan = self._lakes.plan(cursor, table, restricted, at) if is_scanned else None
             registered = _registered(source.name)
-            if is_counted and name in mentioned and table.options.get("lake"):
+            if not has_rows:
+                select = select_nulls(cursor, source)
+            elif is_counted and name in mentioned and table.options.get("lake"):
                 select = select_counted(cursor, registered, source, report_cut)
             elif plan is None:
                 joins = may_join and name in mentioned

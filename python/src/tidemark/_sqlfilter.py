@@ -25,6 +25,7 @@ if TYPE_CHECKING:
 Run = Callable[[str, Any], "duckdb.DuckDBPyRelation"]
 
 _PATTERNS = {"~~": "LIKE", "!~~": "NOT LIKE", "~~*": "ILIKE", "!~~*": "NOT ILIKE"}
+_ESCAPED_PATTERNS = {"like_escape": "LIKE", "not_like_escape": "NOT LIKE"}
 _NULL_TESTS = {"OPERATOR_IS_NULL": "IS NULL", "OPERATOR_IS_NOT_NULL": "IS NOT NULL"}
 _LISTS = {"COMPARE_IN": "IN", "COMPARE_NOT_IN": "NOT IN"}
 _BARE_FUNCTIONS = {"user", "session_user", "localtime", "localtimestamp"}
@@ -150,6 +151,9 @@ class _Translator:
             return f" {operator} ".join(self._operands([node["left"], node["right"]]))
         if node["class"] == "FUNCTION" and node["function_name"] in _PATTERNS:
             return f" {_PATTERNS[node['function_name']]} ".join(self._operands(arguments(node)))
+        if node["class"] == "FUNCTION" and node["function_name"] in _ESCAPED_PATTERNS:
+            tested, pattern, escape = self._operands(arguments(node))
+            return f"{tested} {_ESCAPED_PATTERNS[node['function_name']]} {pattern} ESCAPE {escape}"
         return self._operands([node])[0]
 
     def listed(self, condition: Node, run: Run, parameters: Any) -> str:

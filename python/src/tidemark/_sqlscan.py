@@ -73,6 +73,14 @@ def select_counted(
     return _register(cursor, f"{prefix}:scan", source.schema, _CountingTable(shown, state, report_cut))
 
 
+def select_nulls(cursor: "duckdb.DuckDBPyConnection", source: Source) -> str:
+    """Returns a query that has the columns of a table, and does not read it."""
+    schema = readable(source).schema
+    types = dict(zip(schema.names, cursor.from_arrow(schema.empty_table()).types, strict=True))
+    nulls = (f"NULL::{types.get(name, 'DOUBLE')} AS {quote_name(name)}" for name in source.schema.names)  # as select_list
+    return f"SELECT NULL AS {ROW}, {', '.join(nulls)}"
+
+
 def _size(source: Source) -> int:
     """Returns the number of a table's rows, or 0 if the server does not tell it at once."""
     try:

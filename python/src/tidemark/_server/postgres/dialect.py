@@ -22,8 +22,6 @@ _CATALOG_FUNCTION = re.compile(
 _CLAUSES = {"select", "from", "where", "group", "order", "having", "on", "union", "limit"}
 _BEFORE_PARENTHESES = _CLAUSES | {"by", "and", "or", "not", "when", "then", "else", "case", "distinct", "in", "as"}
 _REGISTERED = ("regclass", "regtype", "regnamespace", "regproc")
-_RENAMED = {"json_build_object": "json_object", "json_agg": "json_group_array"}
-_FORMAT = re.compile("(%[sIL%])")
 
 
 class _NeedsObjectsError(Exception):
@@ -164,9 +162,6 @@ class Translation:
         end = self._partners.get(at + 1, at)  # of the parentheses or brackets that follow
         if word == "operator" and after == "(":
             self._replace(at, end, "".join(self._words[at + 4 : end]))
-            self._pattern(end + 1, self._texts[at])
-        elif word in ("~", "!~"):
-            self._pattern(at + 1, word)
         elif self._word(at - 1) == "as" and word in ("collate", "check", "default", "table", "column"):
             self._texts[at] = f'"{word}"'
         elif word == "collate" and self._identifier(at + 1) in ("pg_catalog", "default", "c"):  # DuckDB's default
@@ -178,34 +173,8 @@ class Translation:
             self._texts[end] += " - 1)"
         elif word == "'{0}'" and self._word(at - 1) == "=":  # psql compares the roles of a policy with it
             self._texts[at] = "[0]"
-        elif word in _RENAMED and after == "(":
-            self._texts[at] = _RENAMED[word]
-        elif word == "format" and after == "(" and "%" in self._word(at + 2):
-            self._format(at, end)
         elif after == "(" and self._in_from[at] and self._word(self._start(at) - 1) in ("from", "join", ",", "lateral"):
             self._function_in_from(at, end)
-
-    def _pattern(self, at: int, operator: str) -> None:
-        """In DuckDB 1, a pattern must match the whole text."""
-        at += self._word(at) == "("
-        if operator in ("~", "!~") and self._word(at).startswith("'"):
-            self._texts[at] = f"'(?s).*(?:{self._texts[at][1:-1]}).*'"
-
-    def _format(self, at: int, end: int) -> None:
-        """DuckDB's format has other placeholders. Each argument gets the function of its placeholder."""
-        parts = _FORMAT.split(self._texts[at + 2])
-        placeholders = [part for part in parts[1::2] if part != "%%"]
-        commas = []
-        inner = at + 2
-        while inner < end:
-            commas += [inner] * (self._word(inner) == ",")
-            inner = max(self._partners.get(inner, inner), inner) + 1
-        self._texts[at] = "printf"
-        self._texts[at + 2] = "".join("%s" if part in placeholders else part for part in parts)
-        for placeholder, comma in zip(placeholders, commas, strict=False):
-            name = {"%I": "quote_ident", "%L": "quote_literal"}.get(placeholder)
-            self._texts[comma] = f"{')' * (comma != commas[0])}, {self._objects.function(name) if name else 'concat'}("
-        self._texts[end] = ")" * bool(commas) + self._texts[end]
 
     def _function_in_from(self, at: int, end: int) -> None:
         """In PostgreSQL any function can stand for a table, whose only column has the table's alias."""

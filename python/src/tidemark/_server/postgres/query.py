@@ -8,14 +8,19 @@ from typing import Any
 import duckdb
 import pyarrow as pa
 
+from ..._connection import Document
 from ..._pushdown import quote_name, quote_text
 from ..._sql import Engine
+from ..._sqlresult import Rows
 from ..._statement import Statement
 from ..._syntax import parse
-from ..worker.query import Query, _type_name
+from ..._warnings import warn
+from ..worker.query import Query
 from .catalog import Catalog
 from .dialect import Translation
 from .objects import Objects
+from .semantics import SETTING, Session, rewrite
+from .tree import type_name
 
 _HINT = "tidemark:postgres"  # package pgtypes reads it
 _MAX_PLANS = 64
@@ -33,21 +38,31 @@ class PostgresQuery(Query):
             self._cursor.execute(setting)
         translation = Translation(text, Objects(Catalog(session, self._cursor), self._cursor))
         self._reads_catalog = translation.reads_catalog
+        self._settings: dict[str, str] = session["settings"]
         self._inferred: dict[str, str] | None = None
         # These are of the last relation that was made.
         self._types: list[Any] = []
         self._columns: list[str] = []
         super().__init__(engine, translation.text)
+        self._written = self._text  # which names the columns, and which each rewriting begins with
 
     def run(self, values: pa.Table | None) -> tuple[pa.Schema, Iterator[pa.RecordBatch]]:
+        self._text = self._rewritten(self._written)
         schema, batches = super().run(values)
         return self._as_in_postgres(schema), batches
+
+    def run_write(self, values: pa.Table | None) -> tuple[Document, Rows]:
+        self._text = self._rewritten(self._written)
+        if self._text != self._written:
+            self.write = self._engine.find_write(Statement(self._text), {})
+        return super().run_write(values)
 
     def schema(self, values: pa.Table | None) -> pa.Schema:
         """The result has the types that it will have once the parameters have theirs."""
         if self._names:
-            text = _with_nulls(self._text, self._parameter_types())
+            text = self._rewritten(_with_nulls(self._written, self._parameter_types()))
             return self._as_in_postgres(self._relation(text, None).limit(0).to_arrow_reader().schema)
+        self._text = self._rewritten(self._written)
         return self._as_in_postgres(super().schema(values))
 
     def parameters(self) -> pa.Schema:
@@ -60,6 +75,7 @@ class PostgresQuery(Query):
 
     def _parameter_types(self) -> dict[str, str]:
         if self._inferred is None:
+            self._text = self._rewritten(self._written)
             if not self._reads_catalog:
                 self._engine._prepare(Statement(self._text), self._engine._list_tables(None), {}, lambda _: None)
             cursor = self._with_empty_tables()
@@ -67,6 +83,31 @@ class PostgresQuery(Query):
                 cursor.execute(setting)
             self._inferred = _infer(cursor, self._text_for_duckdb(), self._names)
         return self._inferred
+
+    def _rewritten(self, text: str) -> str:
+        engine = self._engine
+        session = Session(
+            follows_postgres=self._settings[SETTING] == "on",
+            is_utc=self._settings["timezone"] == "UTC",
+            tables=engine._list_tables(None),
+            planner=(lambda _: self._cursor) if self._reads_catalog else engine.without_rows,
+            required_columns=self._required_columns,
+        )
+        text = rewrite(text, session)
+        if not self._reads_catalog:  # tools write those statements, and their users could do nothing about a notice
+            for notice in sorted(session.notices):
+                warn(notice)
+        return text
+
+    def _required_columns(self, name: str) -> set[str]:
+        """Of tables that have one name in several databases, returns the columns that have no nulls in any."""
+        found = []
+        for each in self._engine._list_tables(None):
+            if each.rpartition(".")[2].lower() == name.lower():
+                table = self._engine._open_table(each)[0]
+                required = [*table.primary_key, *(field.name for field in table.schema if not field.nullable)]
+                found.append(set(map(str.lower, required)))
+        return set.intersection(*found) if found else set()
 
     def _relation(self, text: str, parameters: dict[str, Any] | None) -> duckdb.DuckDBPyRelation:
         relation = self._catalog_relation(text) if self._reads_catalog and not parameters else None
@@ -88,7 +129,7 @@ class PostgresQuery(Query):
         return None
 
     def _as_in_postgres(self, schema: pa.Schema) -> pa.Schema:
-        names = _column_names(self._text, self._columns)
+        names = _column_names(self._written, self._columns)
         fields = map(self._with_hint, schema, self._types)
         return pa.schema(field.with_name(name) for field, name in zip(fields, names, strict=True))
 
@@ -141,17 +182,11 @@ def _planned_types(cursor: duckdb.DuckDBPyConnection, text: str) -> dict[str, st
 
     def note(node: dict[str, Any]) -> dict[str, Any]:
         if node.get("expression_class") == "BOUND_PARAMETER":
-            types[node["identifier"]] = _list_type_name(node["return_type"])
+            types[node["identifier"]] = type_name(node["return_type"])
         return node
 
     (plan,) = cursor.sql(f"SELECT json_serialize_plan({quote_text(text)})").fetchall()[0]
     return None if json.loads(plan, object_hook=note)["error"] else types
-
-
-def _list_type_name(described: dict[str, Any]) -> str:
-    if described["id"] == "LIST":
-        return _type_name(described["type_info"]["child_type"]) + "[]"
-    return _type_name(described)
 
 
 def _with_nulls(text: str, types: dict[str, str]) -> str:

@@ -1,0 +1,273 @@
+"""Sends the same SQL to a real PostgreSQL and to the PostgreSQL listener, with each version of DuckDB that workers accept.
+
+With UPDATE=1 it writes the results into the manual's list of differences, to which you may add a row with only its SQL.
+"""
+
+import datetime as dt
+import os
+import re
+import sys
+import unittest
+from decimal import Decimal
+from pathlib import Path
+from typing import Any, ClassVar
+
+import psycopg
+import pyarrow as pa
+from capture_rig import Postgres, Tidemark, hold_port, shared
+from psycopg import errors
+
+MANUAL = Path(__file__).parents[2] / "docs" / "reference" / "postgres-differences.md"
+ZONE = "Europe/Berlin"
+BEGAN = dt.datetime(2026, 3, 28, 12, 0, 5, tzinfo=dt.UTC)
+ENDED = [BEGAN + dt.timedelta(days=1), BEGAN + dt.timedelta(days=300, microseconds=1500), None, BEGAN]
+# Each column has its type in PostgreSQL, and its values.
+COLUMNS = {
+    "id": ("bigint", pa.array([1, 2, 3, 4])),
+    "n": ("int", pa.array([7, None, -7, 2], pa.int32())),
+    "name": ("text", pa.array(["keep_a", "keepXb", "a\\b%\nÉ", None])),
+    "pattern": ("text", pa.array(["keep\\_%", "keep\\_%", "a\\\\b\\%%", "%"])),
+    "total": ("numeric(9, 2)", pa.array([Decimal("1.50"), Decimal("2.50"), None, Decimal(0)], pa.decimal128(9, 2))),
+    "ratio": ("float8", pa.array([0.5 / 7, 2.675, -1234567.125, None])),
+    "began": ("timestamptz", pa.array([BEGAN] * 4, pa.timestamp("us", "UTC"))),
+    "ended": ("timestamptz", pa.array(ENDED, pa.timestamp("us", "UTC"))),
+    "day": ("date", pa.array([each and each.date() for each in ENDED])),
+}
+TIMES = [f"t_{unit}{zone}" for unit in ("s", "ms", "us", "ns") for zone in ("", "_zoned")]
+for each in TIMES:
+    arrow = pa.timestamp(each.split("_")[1], "UTC" if "zoned" in each else None)
+    seconds = pa.array([int(BEGAN.timestamp()) + at for at in range(4)], pa.timestamp("s", arrow.tz))
+    COLUMNS[each] = ("timestamptz" if arrow.tz else "timestamp", seconds.cast(arrow))
+ROWS = pa.table({name: values for name, (_, values) in COLUMNS.items()})
+
+# These have PostgreSQL's values for each row, whatever the setting is, and get no notice.
+SAME = r"""
+name like 'keep\_%', name not like 'keep\_%', name ilike 'KEEP\_%', name not ilike '%\\b\%_É', name like pattern
+name like 'keep' || '\_' || '%', name like 'keep\_%' escape '', name like 'keep!_%' escape '!', name ~~ 'keep\_%'::text
+name similar to 'keep%', name not similar to '(keep|x)\_[a-c]+', name similar to 'keep.a', (name similar to 'a%_')
+'é' || name ~ 'eep', name !~ 'b$', name ~* 'KEEP', name !~* '^K', (name ~ '%.É'), not name ~ 'X', name operator(pg_catalog.~) 'p_'
+round(cast(ratio as numeric), 5), round(ratio::decimal, 2), ratio::numeric, (total * 1.2345)::numeric, (id * 1e15::bigint)::numeric
+1.23456::numeric, '1.23456'::numeric, numeric '1e-25', 1.23456::numeric(18, 3), ratio::float4::numeric, ratio::text::dec
+coalesce(n::numeric, 0.12345), array[1.2345]::numeric[], (ratio::numeric * 2)::numeric, null::numeric, n::text::int::numeric
+cast(123456789 as float)::bigint, (123456789::float)::bigint, float '0.1' = 0.1::float8, 16777217::real::int, array[0.1]::float[]
+format('%s!', name), format('%2$s %s%% {%1$L}', name, n, total), format('%I.%I %I %s', 'a', 'B "c', 'select', n > 0)
+(n, id) > (7, 0), (n, id) <= (2, 3), (id, n) < (2, 5), (n, id) = (n, id), (n, id) <> (1, 2), (id, n, total) >= (2, 1, 0)
+(n, id) in ((7, 1), (1, 2)), (id, n) not in ((2, 2), (9, 9)), (id, n) between (1, 8) and (2, 5), (total, id) > ('1.499', 9)
+(n, null) is null, (n, name) is not null, (n, id) is distinct from (null::int, 2::bigint)
+ended - began, extract(epoch from began - ended), ended - day, ended - t_us, timestamptz '2026-04-01 00:00:00Z' - began, ended - interval '1 day', day - date '2026-01-01'
+total * 2 > '2.999', coalesce(total, 0) <= '1.499', total in ('1.501', '2.5'), -total between '-1.499' and '0', total > '1.499'
+coalesce(total, '0.001'), greatest(total, '1.505'), case when n > 2 then total else '1e-3' end, nullif(total, '1.504'), name > '1.5'
+least(sum(total) over (), 3.999), '3.999' in (select sum(total) from t), ratio > '2.6749'
+to_char(ended, 'YYYY-MM-DD"T"HH24:MI:SS.US MS'), to_char(day, 'Dy DY day Day, FMDD FMMonth MONTH Mon yy Q'), to_char(t_us, 'HH12 am PM 100%')
+to_char(ended, 'IYYY-IW-ID DDD D WW W'), to_char(ended - began, 'DD HH24:MI:SS'), to_char(t_ns, 'yyyymmdd'), to_char(t_ns_zoned, 'HH24')
+to_char(total, '999.99'), to_char(ratio, 'FM9,999,990.0009'), to_char(n, '000'), to_char(ratio, '$9G999D9'), to_char(total, 'FM9.99%'), to_char(n, '9')
+date_bin('15 minutes', ended, '2001-01-01'), date_bin(interval '2 days', ended, timestamptz '2030-01-01 00:00:01'), date_bin('2 s', t_s, t_us - interval '1 s')
+(select json_agg(n order by id desc) filter (where id > 1) from t), (select json_agg(n) from t where false)
+json_agg(json_build_object('a', n, 'b', name)) over (order by id), (select jsonb_agg(u order by id) from (select id, name from t) u)
+ratio / 2, total / 2, n / 2.0, interval '1 hour' / 2, n / 4::numeric, 1e0::float8 / 4, name like pattern and 5e0 / 2 > 2
+""".strip().splitlines()
+SAME_QUERIES = [
+    "select sum(total) from t having sum(total) > '3.999'",
+    "select t.ended - began, count(*) from t group by ended - began order by 1",
+    "select to_char(day, 'YYYY'), sum(id) / count(*), round(avg(ratio)::numeric, 4) from t group by to_char(day, 'YYYY') order by 1",
+    "select id from t where (id, n) in (select id, n from t) order by id desc",
+    "select name like pattern as x, count(*) as c from t group by 1 order by c desc, 1 desc nulls last",
+    "select x from (values (1.5), ('1.25')) u(x) union all select '0.125' union all select sum(total) from t order by 1",
+    "select count(*), sum(c.n::numeric) from t a cross join t b right join t c on b.id = c.n, (values (1)) d(x)",
+    "select total from (select t.total from t union all select '0.125') u where total > '1.499' or total < '1' order by total",
+    r"select count(*) from t where name like 'keep\_%'",
+    r"with u as (select name from t where name not like 'keep\_%') select * from u union all select 'x' order by 1",
+]
+# Grafana writes these for $__timeFilter and $__timeGroup.
+SAME_QUERIES += [
+    f"""select floor(extract(epoch from {column}) / 2) * 2 as "time", count(*) from t
+        where {column} between '2026-03-28T12:00:05.4Z' and '2026-03-29T12:00:00.123Z' group by 1 order by 1"""
+    for column in ["day", *TIMES]
+]
+# These need the setting, and without it get a notice.
+SETTLED = [
+    "select 7 / 2",
+    "select n / 2, id / 2 / 2, -id / '3', (n / 2)::numeric, n / 2 * 1.5, ratio / 2, interval '1 hour' / id from t order by id",
+    "select sum(n) / count(*), sum(id) / 4, max(extract(year from day)) / 4 from t",
+    "select half / 2, count(*) from (select n / 2 as half from t) u group by half / 2 order by 1",
+    "select id from t order by n desc limit 1",
+    "select n as id, rank() over (order by id) from t order by id desc",
+    "select rank() over (order by total desc) from t order by id",
+    "select array_agg(id order by name desc) from t",
+    "select count(*) from (select generate_series(1, 3)) s",
+]
+# PostgreSQL answers these, and DuckDB would give another value.
+REFUSED = [
+    "select name similar to pattern from t",
+    "select format(pattern, 1) from t where id = 0",
+    "select format('%5s', 1)",
+    "select to_char(began, 'DDth') from t",
+    "select to_char(began, 'SSSS') from t",
+    "select (1e-20::float8 / 3)::numeric",
+    "select (id, n) > any (select 1, n from t) from t",
+]
+REFUSED_BY_DUCKDB_1 = [
+    "select id from t where (id, n) not in (select 9, null::int)",
+    "select count(*)::numeric from (select 1 as id) a natural left join ((select 2 as id) b join (select 3 as x) c on true)",
+]
+
+
+def rows(db: psycopg.Connection[Any], query: str, *values: Any) -> list[Any]:
+    return [tuple(map(comparable, row)) for row in db.execute(query.encode(), values or None)]
+
+
+def comparable(value: Any) -> Any:
+    """The type of a number is not compared."""
+    if isinstance(value, list):
+        return list(map(comparable, value))
+    return Decimal(repr(value)) if isinstance(value, float) else value
+
+
+def printed(db: psycopg.Connection[Any], expression: str) -> str:
+    try:
+        result = db.execute(f"select {expression}".encode()).pgresult
+    except psycopg.DatabaseError:
+        return "error"
+    assert result is not None
+    values = [result.get_value(row, 0) for row in range(result.ntuples)]
+    return ", ".join("null" if value is None else f"`{value.decode()}`" if value else "empty" for value in values)
+
+
+def connect(port: int, options: str = "") -> psycopg.Connection[Any]:
+    url = f"postgres://postgres@127.0.0.1:{port}/postgres"
+    db = psycopg.connect(url, autocommit=True, options=f"-c TimeZone={ZONE} {options}", cursor_factory=psycopg.RawCursor)
+    return shared.enter_context(db)
+
+
+def fill(db: psycopg.Connection[Any]) -> None:
+    db.execute(f"create table t ({', '.join(f'{name} {kind}' for name, (kind, _) in COLUMNS.items())})".encode())
+    for row in ROWS.to_pylist():
+        db.execute(f"insert into t values ({', '.join(f'${at + 1}' for at in range(len(row)))})".encode(), list(row.values()))
+
+
+class Dialect(unittest.TestCase):
+    """The server of DuckDB 1 begins its sessions with postgres_semantics on."""
+
+    theirs: ClassVar[psycopg.Connection[Any]]
+    servers: ClassVar[dict[str, tuple[Tidemark, int]]]
+
+    @classmethod
+    def setUpClass(cls) -> None:
+        cls.theirs = connect(Postgres(shared).port)
+        fill(cls.theirs)
+        cls.servers = {}
+        newer = os.path.join(os.environ["INTEROP_CACHE"], "venv", "bin", "python")
+        for version, flags in {"1": [sys.executable, "--postgres-semantics=true"], "2": [newer]}.items():
+            port = hold_port(shared)
+            server = Tidemark(shared, "--postgres-listen", f"127.0.0.1:{port}", "--sql-python", *flags)
+            server.db.write("t", ROWS, primary_key="id", buckets=1)
+            cls.servers[version] = server, port
+
+    def setUp(self) -> None:
+        self.notices: list[str] = []
+
+    def sessions(self, semantics: str) -> dict[str, psycopg.Connection[Any]]:
+        found = {version: connect(port, f"-c postgres_semantics={semantics}") for version, (_, port) in self.servers.items()}
+        for db in found.values():
+            db.add_notice_handler(lambda notice: self.notices.append(notice.message_primary or ""))
+        return found
+
+    def check(self, semantics: str, queries: list[str]) -> None:
+        for version, ours in self.sessions(semantics).items():
+            for query in queries:
+                with self.subTest(query, duckdb=version):
+                    self.notices.clear()
+                    self.assertEqual((rows(ours, query), self.notices), (rows(self.theirs, query), []))
+
+    def test_what_nobody_means_otherwise_has_postgresqls_values(self) -> None:
+        self.check("off", [f"select {values} from t order by id" for values in SAME] + SAME_QUERIES)
+
+    def test_the_setting_gives_postgresqls_division_and_order(self) -> None:
+        self.check("on", [*SETTLED, f"select {SAME[-1]} from t order by id"])
+
+    def test_without_the_setting_duckdbs_meaning_stays_with_a_notice(self) -> None:
+        for version, ours in self.sessions("off").items():
+            for query in SETTLED:
+                with self.subTest(query, duckdb=version):
+                    self.notices.clear()
+                    self.assertNotEqual(rows(ours, query), rows(self.theirs, query))
+                    self.assertRegex("".join(self.notices), "SET postgres_semantics = on$")
+            self.assertEqual(rows(ours, r"select format('{}%', 5), list_transform([7], lambda x: x::numeric)"), [("5%", [7])])
+            rows(ours, "pivot (select id, n from t) on id using sum(n)")
+            self.assertIn("PIVOT without IN", self.notices[-1])
+
+    def test_a_session_overrides_the_servers_setting(self) -> None:
+        for version, initial, other, quotients in ("1", "on", "off", (3, 3.5)), ("2", "off", "on", (3.5, 3)):
+            ours = connect(self.servers[version][1])
+            self.assertEqual(rows(ours, "show postgres_semantics"), [(initial,)])
+            before = rows(ours, "select 7 / 2")
+            ours.execute(f"set postgres_semantics = {other}".encode())
+            self.assertEqual(before[0] + rows(ours, "select 7 / 2")[0], quotients)
+
+    def test_what_cannot_have_postgresqls_value_is_refused(self) -> None:
+        for version, ours in self.sessions("off").items():
+            for query in REFUSED + REFUSED_BY_DUCKDB_1 * (version == "1"):
+                with self.subTest(query, duckdb=version):
+                    rows(self.theirs, query)
+                    self.assertRaises((errors.FeatureNotSupported, errors.InvalidParameterValue), rows, ours, query)
+
+    def test_parameters_and_column_names_are_as_in_postgresql(self) -> None:
+        query = b"select id / $1, to_char(day, $2), total::numeric from t where name like $3 or total * 2 > $4 order by id"
+        values = [b"2", b"YYYY", rb"keep\_%", b"4.999"]
+        for ours in self.sessions("on").values():
+            results = []
+            for db in ours, self.theirs:
+                db.pgconn.prepare(b"", query)
+                described = db.pgconn.describe_prepared(b"")
+                result = db.pgconn.exec_prepared(b"", values)
+                self.assertEqual(result.ntuples, 2, described.error_message + result.error_message)
+                results.append([(described.fname(at), described.ftype(at), result.get_value(1, at)) for at in range(3)])
+            self.assertEqual(*results)
+            self.assertEqual(rows(ours, "select id from t where name like $1", r"keep\_%"), [(1,)])
+            self.assertEqual(rows(ours, "select sum(total) from t having sum(total) > $1", "3.999"), [(4,)])
+
+    def test_writes_copy_and_views_have_the_same_meaning(self) -> None:
+        statements = [
+            r"insert into @ (id, name, n) select id, name, n / 2 from t where name like pattern or n < 0 or id = 2",
+            r"insert into @ (id, name, n) values (5, format('keep_%s', 7 / 2), 9 / 2), (6, 'keep_c', null)",
+            r"delete from @ where name not like 'keep\_%'",
+            r"delete from @ as u where (u.n, id) > (3, 1)",
+        ]
+        view = r"""select to_char(day, 'YYYY') as year, sum(n) / 2 as half, sum(ratio::numeric) as ratios from t
+            where name like 'keep\_%' or id > 2 group by 1"""
+        self.theirs.execute("create table kept as select id, name, n from t limit 0")
+        tags = [self.theirs.execute(each.replace("@", "kept").encode()).statusmessage for each in statements]
+        for version, ours in self.sessions("on").items():
+            server = self.servers[version][0]
+            server.db.create_table("keyed", ROWS.select(["id", "name", "n"]).schema, primary_key="id", buckets=1)
+            ours.execute(r"create table log as select id, name, n from t where name like '\_'")
+            for table in "keyed", "log":
+                self.assertEqual([ours.execute(each.replace("@", table).encode()).statusmessage for each in statements], tags)
+                self.assertEqual(rows(ours, f"from {table} order by id"), rows(self.theirs, "table kept order by id"))
+            with ours.cursor().copy(r"copy (select n / 2 from t where name like 'keep\_%') to stdout") as copy:
+                self.assertEqual(list(copy.rows()), [("3",)])
+            ours.execute(f"create materialized view halves as {view}".encode())
+            self.assertEqual(rows(ours, "select year, half, ratios from halves order by 1"), rows(self.theirs, view + " order by 1"))
+            server.run("view", "verify", "halves")
+
+    def test_the_manual_lists_the_other_differences(self) -> None:
+        sessions = self.sessions("on")
+
+        def row(match: re.Match[str]) -> str:
+            expression = match[1].replace(r"\|", "|")
+            theirs, older, newer = (printed(db, expression) for db in (self.theirs, sessions["1"], sessions["2"]))
+            self.assertTrue({older, newer} - {theirs, "error"}, f"{expression} does not differ in silence")
+            ours = newer if older == newer else f"{newer}; with DuckDB 1.5, {older}"
+            return f"| `{match[1]}` | {theirs} | {ours} |"
+
+        page = MANUAL.read_text()
+        before, heading, listed = page.partition("## What still differs")
+        listed, count = re.subn(r"(?m)^\| `(.*?)` \|.*", row, listed)
+        self.assertGreater(count, 0)
+        if os.environ.get("UPDATE"):
+            MANUAL.write_text(before + heading + listed)
+        self.assertEqual(MANUAL.read_text().splitlines(), (before + heading + listed).splitlines())
+
+
+if __name__ == "__main__":
+    unittest.main()

@@ -1,0 +1,159 @@
+"""Some of PostgreSQL's functions and patterns as expressions of DuckDB, in which $1, $2 and so on are the arguments.
+
+They are no macros, so that the stored query of a view needs nothing but DuckDB.
+"""
+
+import re
+
+from ..._errors import InvalidError
+from ..._pushdown import quote_text
+from ..._syntax import _parser, _parser_lock
+from .catalog import reserved_words
+
+_STRIDE = "CAST($1 AS INTERVAL)"
+# In a time zone, DuckDB would count days by the calendar. The last CASE gives an origin in quotes its type.
+DATE_BIN = f"""time_bucket(
+    CASE WHEN year({_STRIDE}) <> 0 OR month({_STRIDE}) <> 0 THEN error('date_bin takes no months or years; use date_trunc')
+        ELSE to_microseconds(epoch_us({_STRIDE})) END,
+    $2, CASE WHEN false THEN $2 ELSE $3 END)"""
+
+
+def unsupported(message: str) -> InvalidError:
+    return InvalidError(f"Not implemented Error: {message}")  # from which the server takes the SQLSTATE
+
+
+_SIMILAR_PART = re.compile(r"\\.|\[\^?\]?(?:\[:\w+:\]|\\.|[^\]])*\]|.", re.DOTALL)
+_SIMILAR_SIGNS = {"%": ".*", "_": ".", ".": r"\.", "^": r"\^", "$": r"\$", r"\"": ""}
+
+
+def similar_to(pattern: str) -> str:
+    expression = "".join(_SIMILAR_SIGNS.get(part, part) for part in _SIMILAR_PART.findall(pattern))
+    return f"regexp_full_match($1, {quote_text(expression)}, 's')"
+
+
+_SPECIFIER = re.compile(r"%(?:([1-9]\d{0,3})\$)?([sIL])|%%|%|[^%]+")
+_DUCKDB_PLACEHOLDER = re.compile(r"\{\d*(:[^{}]*)?\}")
+
+
+def format_text(text: str, count: int) -> str | None:
+    """Takes the number of arguments after the text, which is $1. Returns None for a text with DuckDB's placeholders."""
+    parts = list(_SPECIFIER.finditer(text))
+    if _DUCKDB_PLACEHOLDER.search(text) and not any(part[2] for part in parts):
+        return None
+    values = ["''"]
+    number = 0
+    for part in parts:
+        if part[0] == "%":
+            raise unsupported("format takes %s, %I, %L and %%, without widths; for others, use printf")
+        if not part[2]:
+            values.append(quote_text(part[0].replace("%%", "%")))
+            continue
+        number = int(part[1] or number + 1)
+        if number > count:
+            raise InvalidError("Invalid Input Error: too few arguments for format")
+        values.append(_formatted(f"${number + 1}", part[2]))
+    return f"concat({', '.join(values)})"
+
+
+def _formatted(argument: str, kind: str) -> str:
+    text = f"CAST({argument} AS VARCHAR)"
+    text = f"CASE WHEN typeof({argument}) = 'BOOLEAN' THEN left({text}, 1) ELSE {text} END"
+    if kind == "s":
+        return text
+    if kind == "L":
+        doubled = rf"regexp_replace({text}, '[''\\]', '\0\0', 'g')"
+        return rf"coalesce(if(contains({text}, '\'), 'E''', '''') || {doubled} || '''', 'NULL')"
+    with _parser_lock:
+        reserved = quote_text("|".join(reserved_words(_parser())))
+    is_plain = f"regexp_full_match({text}, '[a-z_][a-z0-9_]*') AND NOT regexp_full_match({text}, {reserved})"
+    quoted = f"""'"' || replace({text}, '"', '""') || '"'"""
+    return f"CASE WHEN {argument} IS NULL THEN error('a name cannot be null') WHEN {is_plain} THEN {text} ELSE {quoted} END"
+
+
+# Each pattern has its value and its width.
+_NUMBERS = {
+    "YYYY": ("year($1)", 4),
+    "YY": ("year($1) % 100", 2),
+    "IYYY": ("isoyear($1)", 4),
+    "Q": ("quarter($1)", 1),
+    "MM": ("month($1)", 2),
+    "IW": ("week($1)", 2),
+    "WW": ("(dayofyear($1) + 6) // 7", 2),
+    "W": ("(day($1) + 6) // 7", 1),
+    "DDD": ("dayofyear($1)", 3),
+    "DD": ("day($1)", 2),
+    "D": ("dayofweek($1) + 1", 1),
+    "ID": ("isodow($1)", 1),
+    "HH24": ("hour($1)", 2),
+    **dict.fromkeys(["HH12", "HH"], ("(hour($1) + 11) % 12 + 1", 2)),
+    "MI": ("minute($1)", 2),
+    "SS": ("second($1)", 2),
+    "MS": ("millisecond($1) % 1000", 3),
+    "US": ("microsecond($1) % 1000000", 6),
+}
+_NUMBERS |= {name.lower(): number for name, number in _NUMBERS.items()}
+_NAMES = {
+    "Month": ("monthname($1)", 9),
+    "Mon": ("left(monthname($1), 3)", 3),
+    "Day": ("dayname($1)", 9),
+    "Dy": ("left(dayname($1), 3)", 2),
+    **dict.fromkeys(["AM", "PM"], ("['AM', 'PM'][hour($1) % 24 // 12 + 1]", 2)),
+}
+_NAMES |= {
+    change(name): (f"{change.__name__}({value})", width)
+    for name, (value, width) in _NAMES.items()
+    for change in (str.upper, str.lower)
+}
+_TIME_PATTERNS = "|".join(sorted([*_NUMBERS, *_NAMES], key=len, reverse=True))
+# The first are patterns of PostgreSQL that would be taken for several others.
+_TIME_PART = re.compile(
+    rf"""(?i:SSSS|IDDD|YYY(?!Y))|(?P<bare>FM|fm)?(?P<pattern>{_TIME_PATTERNS})"""
+    r"""|"(?P<quoted>[^"\\]*)"|(?P<text>[^A-Za-z"\\]|T(?![HMZ])|Z)|.""",
+    re.DOTALL,
+)
+_NUMBER_FORMAT = re.compile(
+    r"(?P<bare>FM)?(?P<before>\$?)(?=\.?[09])(?P<whole>9*0[09]*|9*|[09]{1,3}(?:,[09]{3})+)(?:\.(?P<fraction>[09]+))?(?P<after> ?%?)"
+)
+
+
+def to_char(pattern: str) -> str:
+    if number := _NUMBER_FORMAT.fullmatch(pattern.upper().replace("G", ",").replace("D", ".")):
+        return _number_to_char(number)
+    layout = ""
+    values = []
+    for part in _TIME_PART.finditer(pattern):
+        name = part["pattern"]
+        if name:
+            value, width = _NUMBERS.get(name) or _NAMES[name]
+            is_bare = part["bare"] and name.upper() not in ("MS", "US")
+            padding = "" if is_bare else f"0{width}" if name in _NUMBERS else f"-{width}"
+            layout += f"%{padding}{'d' if name in _NUMBERS else 's'}"
+            values.append(value)
+        elif part["text"] or part["quoted"] is not None:
+            layout += (part["text"] or part["quoted"]).replace("%", "%%")
+        else:
+            raise unsupported(f"to_char has no pattern {pattern[part.start() :][:20]!r}; use strftime or printf")
+    if not values:
+        raise unsupported(f"to_char has no format {pattern[:40]!r}; use strftime or printf")
+    return f"printf({quote_text(layout)}, {', '.join(values)})"
+
+
+def _number_to_char(parts: re.Match[str]) -> str:
+    whole, fraction = parts["whole"], parts["fraction"] or ""
+    places = whole.replace(",", "")
+    zeros = len(places.lstrip("9"))
+    number = f"CAST($1 AS DECIMAL(38, {len(fraction)}))"
+    text = f"printf('%0{max(zeros, 1)}d', CAST(trunc(abs({number})) AS BIGINT))"
+    if "," in whole:
+        text = rf"reverse(regexp_replace(reverse({text}), '\d{{3}}\B', '\0,', 'g'))"
+    if fraction:
+        text = f"{text} || right(CAST({number} AS VARCHAR), {len(fraction) + 1})"
+    if fraction and parts["bare"]:
+        text = f"regexp_replace({text}, '0{{0,{len(fraction) - len(fraction.rstrip('9'))}}}$', '')"
+    if not zeros:
+        text = rf"regexp_replace({text}, '^0(\.\d)', '\1')"
+    overflow = re.sub("[09]", "#", f"{whole}.{fraction}".rstrip("."))
+    text = f"if({number} < 0, '-', '') || if(abs({number}) >= 1{'0' * len(places)}, '{overflow}', {text})"
+    if not parts["bare"]:
+        text = f"lpad({text}, {len(overflow) + 1}, ' ')"
+    return f"'{parts['before']}' || {text} || '{parts['after']}'"

@@ -1,0 +1,288 @@
+"""DuckDB's syntax tree of one query, which can be changed, asked for the types of its expressions, and written as SQL again."""
+
+import json
+import re
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
+from functools import cached_property, lru_cache
+from itertools import takewhile
+from typing import Any
+
+import duckdb
+
+from ..._errors import InvalidError
+from ..._pushdown import quote_name, quote_text
+from ..._sqlnames import INTERNAL
+from ..._sqltypes import is_duckdb_1
+from ..._statement import _CLOCKS, Statement
+from ..._syntax import Node, arguments, column_of, integer_of, parse, text_of, unparse, walk
+from ..worker.query import _type_name
+
+TEXT, UNTYPED = "text in quotes", "null or parameter"
+"""Stand for the types of the expressions that take one from their place."""
+
+_MARK = f"{INTERNAL}type"
+_LAMBDA = f"{INTERNAL}lambda "
+
+
+class Tree:
+    """Nodes are changed in place, so each goes on standing for its expression. One node may be in several places."""
+
+    def __init__(self, statement: Statement, document: Node, cursor: Callable[[], duckdb.DuckDBPyConnection]) -> None:
+        """document is the statement's verbose one. In cursor, DuckDB can plan the statement."""
+        self.statement = statement
+        self.is_changed = False
+        self.lacks_types = False  # DuckDB has not told some, although the query is valid
+        self._document = document
+        self._cursor = cursor
+        self.nodes: list[Node] = []  # each comes after its operands
+        self._parents: dict[int, Node] = {}
+        self.find_nodes()
+        for node in self.nodes if is_duckdb_1() else ():
+            self._keep_meaning(node)
+
+    def find_nodes(self) -> None:
+        """Adds the nodes that replacements have brought in. Until then, nodes has only those that the user wrote."""
+        self.nodes = []
+        self._parents = {}
+        pending: list[tuple[Any, Node]] = [(self._document["statements"], self._document)]
+        while pending:
+            value, parent = pending.pop()
+            if isinstance(value, list):
+                pending += [(each, parent) for each in value]
+            elif isinstance(value, dict) and id(value) not in self._parents:
+                self._parents[id(value)] = parent
+                if isinstance(value.get("type"), str):
+                    self.nodes.append(value)
+                    parent = value
+                pending += [(each, parent) for each in value.values() if isinstance(each, dict | list)]
+        self.nodes.reverse()
+
+    def _keep_meaning(self, node: Node) -> None:
+        """DuckDB 1 would write 1e0 as the decimal 1.0, a lambda in a form that DuckDB 2 refuses, and CROSS JOIN as a comma."""
+        if node["type"] == "JOIN" and node["ref_type"] == "CROSS":
+            outer = takewhile(lambda each: each.get("type") == "JOIN", self.ancestors(node))
+            if any(each["ref_type"] != "CROSS" for each in outer):
+                node |= {"ref_type": "REGULAR", "condition": {"alias": ""}}
+                _put(node["condition"], "true", [])
+        elif node.get("class") == "CONSTANT" and node["value"]["type"]["id"] == "DOUBLE":
+            _put(node, f"CAST('{node['value']['value']!r}' AS DOUBLE)", [])
+        elif node.get("class") == "LAMBDA":
+            parameters = values_of(node["lhs"]) or [node["lhs"]]
+            if all(each["class"] == "COLUMN_REF" and self.index(each) is None for each in parameters):  # not x -> 'a'
+                names = ", ".join(quote_name(each["column_names"][0]) for each in parameters)
+                _put(node["lhs"], quote_name(_LAMBDA + names), [])
+
+    def ancestors(self, node: Node) -> Iterator[Node]:
+        """Yields the nearest first."""
+        while id(node) in self._parents:
+            node = self._parents[id(node)]
+            yield node
+
+    def parent(self, node: Node) -> Node:
+        return self._parents[id(node)]
+
+    def query_of(self, node: Node) -> Node:
+        """Returns the SELECT or set operation that a node belongs to."""
+        return next((each for each in self.ancestors(node) if each.get("type", "").endswith("_NODE")), {})
+
+    def calls(self, *names: str) -> list[Node]:
+        """Returns the calls of some functions or operators."""
+        return [node for node in self.nodes if name_of(node) in names]
+
+    @cached_property
+    def _indexes(self) -> dict[int, int]:
+        """Has the index of each token by its offset in bytes."""
+        indexes = {}
+        offset = start = 0
+        for at, token in enumerate(self.statement.tokens):
+            offset += len(self.statement.text[start : token.start].encode())
+            start = token.start
+            indexes[offset] = at
+        return indexes
+
+    def index(self, node: Node) -> int | None:
+        """Returns the token at which DuckDB has found a node. Only it tells spellings with the same tree apart."""
+        return self._indexes.get(node.get("query_location", -1))
+
+    def word(self, at: int | None) -> str:
+        return "" if at is None or not 0 <= at < len(self.statement.words) else self.statement.words[at]
+
+    def replace(self, node: Node, template: str, *operands: Node) -> None:
+        """Puts an expression in the place of a node. Its $1, $2 and so on are the operands, which may include the node."""
+        self.will_change(node)
+        _put(node, template, operands)
+
+    def will_change(self, node: Node) -> None:
+        """Keeps the names of the columns that a node is part of, which DuckDB makes of their expressions."""
+        self.is_changed = True
+        for each in [node, *self.ancestors(node)][:-1]:
+            if self._is_unnamed_column(each) and not _expands(each):
+                each["alias"] = each["column_names"][-1] if each["class"] == "COLUMN_REF" else sql_of(each)
+
+    def _is_unnamed_column(self, node: Node) -> bool:
+        items = self._parents.get(id(node), {}).get("select_list", ())
+        return any(item is node for item in items) and not node["alias"]
+
+    def text(self) -> str:
+        return _unparse(self._document)
+
+    def types(self, expressions: Iterable[Node]) -> Callable[[Node], str | None]:
+        """Returns what gives the type of each expression, or None if DuckDB does not tell it, as in an invalid query."""
+        nodes = {id(node): node for node in expressions}
+        known = {key: _type_of_constant(node) for key, node in nodes.items()}
+        left = [node for key, node in nodes.items() if known[key] is None and not _expands(node)]
+        if alone := [node for node in left if _stands_alone(node)]:  # DuckDB 2 has only their values in a plan
+            with suppress(duckdb.Error):
+                kinds = self._cursor().sql(f"SELECT {sql_of(*alone)}").types
+                known |= {id(node): str(kind) for node, kind in zip(alone, kinds, strict=True)}
+        if placed := [node for node in left if not _stands_alone(node)]:
+            known |= self._planned_types(placed)
+        return lambda node: known[id(node)]
+
+    def _identity(self, node: Node) -> Any:
+        """An expression of GROUP BY and its copies need the same mark, or DuckDB would no longer find them equal."""
+        query = self.query_of(node)
+        if not query.get("group_expressions"):
+            return id(node)
+
+        def essence(part: Node) -> Node:
+            if part.get("class") == "COLUMN_REF":
+                return {"name": part["column_names"][-1].lower()}
+            return {key: value for key, value in part.items() if not key.startswith(("query_location", "alias"))}
+
+        return id(query), json.dumps(json.loads(json.dumps(node), object_hook=essence))
+
+    def _planned_types(self, nodes: list[Node]) -> dict[int, str]:
+        """Puts each expression into a struct whose field has a name of its own, and finds that name in DuckDB's plan."""
+        names: dict[Any, str] = {}
+        marks = [(node, names.setdefault(self._identity(node), f"{_MARK}{len(names)}")) for node in nodes]
+        changes = [(node, f"""struct_extract(struct_pack("{mark}" := [$1]), '{mark}')[1]""") for node, mark in marks]
+        for node in self.nodes:
+            if _type_of_constant(node) == UNTYPED:  # a plan has no division by null, and no parameter without a type
+                user = next(each for each in self.ancestors(node) if each.get("class") != "CAST")
+                changes.append((node, "1" if name_of(user) == "/" else "NULL"))
+        saved = [dict(node) for node, _ in changes]
+        for node, template in changes:
+            if node["class"] == "COLUMN_REF" and self._is_unnamed_column(node):
+                node["alias"] = node["column_names"][-1]
+            _put(node, template, [node])
+        text = self.text()
+        for (node, _), before in zip(changes, saved, strict=True):
+            node.clear()
+            node.update(before)
+        found: dict[str, set[str]] = {}
+
+        def note(part: Node) -> Node:
+            if isinstance(part.get("first"), str) and part["first"].startswith(_MARK):
+                found.setdefault(part["first"], set()).add(type_name(part["second"]).removesuffix("[]"))
+            return part
+
+        if json.loads(self._plan(text), object_hook=note)["error"] and not json.loads(self._plan(self.text()))["error"]:
+            self.lacks_types = True
+        return {id(node): min(found[mark]) for node, mark in marks if len(found.get(mark, ())) == 1}
+
+    def _plan(self, text: str) -> str:
+        return str(
+            self._cursor().sql(f"SELECT json_serialize_plan({quote_text(text)}, skip_null := true)").fetchall()[0][0]
+        )
+
+
+def type_name(described: Node) -> str:
+    """Takes a type of one of DuckDB's plans."""
+    if described["id"] == "LIST":
+        return type_name(described["type_info"]["child_type"]) + "[]"
+    return _type_name(described)
+
+
+def name_of(node: Node) -> str:
+    """Returns the function or operator that an expression calls, or nothing."""
+    return str(node.get("function_name", "")).lower()
+
+
+def values_of(node: Node) -> list[Node]:
+    """Returns the values of a row such as (a, b), and nothing for any other expression."""
+    return arguments(node) if name_of(node) == "row" else []
+
+
+def constant_text(node: Node) -> str | None:
+    """Returns the value of a constant in quotes, also with a cast to text."""
+    if node["class"] == "CAST":
+        kind = node["type_expr"].get("type_name", "") if "type_expr" in node else node["cast_type"]["id"]
+        return constant_text(node["child"]) if kind.lower() in ("varchar", "text") else None
+    return text_of(node)
+
+
+def is_untyped(node: Node) -> bool:
+    """Reports whether an expression is a null or a parameter, also with casts."""
+    return is_untyped(node["child"]) if node["class"] == "CAST" else _type_of_constant(node) == UNTYPED
+
+
+def sql_of(*nodes: Node) -> str:
+    document = json.loads(_parsed("1"))
+    document["statements"][0]["node"]["select_list"] = [node | {"alias": ""} for node in nodes]
+    return _unparse(document).removeprefix("SELECT ")
+
+
+def _unparse(document: Node) -> str:
+    text = unparse(document)
+    if not is_duckdb_1():
+        return text
+    joins = _joins(document)
+    if len(joins) > 1 and joins != _joins(parse(text, is_verbose=True)):
+        raise InvalidError(
+            "Not implemented Error: DuckDB 1 would lose the parentheses of a join; write it as a subquery"
+        )
+    return re.sub(f'"{_LAMBDA}((?:[^"]|"")*)" ->', lambda m: "lambda " + m[1].replace('""', '"') + ":", text)
+
+
+def _joins(document: Node) -> list[tuple[bool, bool]]:
+    """Tells of each join, other than by a comma, which of its sides are joins."""
+    joins = (node for node in walk(document) if node.get("type") == "JOIN" and node["ref_type"] != "CROSS")
+    return sorted((node["left"]["type"] == "JOIN", node["right"]["type"] == "JOIN") for node in joins)
+
+
+def _expands(node: Node) -> bool:
+    """Reports whether an expression stands for several, as one with * or COLUMNS does."""
+    return node.get("class") == "STAR" or any(each.get("columns") is True for each in walk(node))
+
+
+def _stands_alone(node: Node) -> bool:
+    """Reports whether an expression needs nothing of its query."""
+    others = ("COLUMN_REF", "POSITIONAL_REFERENCE", "SUBQUERY", "PARAMETER", "WINDOW")
+    return all(each.get("class") not in others or column_of(each) in _CLOCKS for each in walk(node))
+
+
+def _type_of_constant(node: Node) -> str | None:
+    if node.get("class") == "PARAMETER":
+        return UNTYPED
+    if node.get("class") != "CONSTANT":
+        return None
+    if text_of(node) is not None:
+        return TEXT
+    if digits := integer_of(node):
+        return "INTEGER" if abs(int(digits)) < 2**31 else "BIGINT" if abs(int(digits)) < 2**63 else "HUGEINT"
+    if "value" in node:
+        return UNTYPED if node["value"]["is_null"] else _type_name(node["value"]["type"])
+    if node["literal"]["kind"] == "NUMERIC" and (parts := re.fullmatch(r"-?(\d*)\.(\d+)", node["literal"]["text"])):
+        return f"DECIMAL({len(parts[1] + parts[2])}, {len(parts[2])})"
+    return UNTYPED if node["literal"]["kind"] == "NULL_LITERAL" else None
+
+
+@lru_cache(maxsize=256)
+def _parsed(template: str) -> str:
+    return json.dumps(parse(f"SELECT {template}", is_verbose=True))
+
+
+def _put(node: Node, template: str, operands: Iterable[Node]) -> None:
+    given = [node | {"alias": ""} if each is node else each for each in operands]
+
+    def fill(part: Node) -> Node:
+        if "query_location" in part:
+            part["query_location"] = 2**64 - 1  # none
+        return given[int(part["identifier"]) - 1] if part.get("class") == "PARAMETER" else part
+
+    (expression,) = json.loads(_parsed(template), object_hook=fill)["statements"][0]["node"]["select_list"]
+    changed = expression | {"alias": node["alias"]}
+    node.clear()
+    node.update(changed)
