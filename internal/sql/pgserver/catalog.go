@@ -30,6 +30,8 @@ type catalog struct {
 	Types   []pgtypes.Base `json:"types"`
 	Schemas []string       `json:"schemas"`
 	Tables  []catalogTable `json:"tables"`
+	// Activity is set if the statement names pg_stat_activity.
+	Activity []activityRow `json:"activity,omitempty"`
 }
 
 type catalogTable struct {
@@ -71,6 +73,38 @@ func readsCatalog(t tokens) bool {
 	return false
 }
 
+// readsNoTable reports whether a query has only functions, subqueries and the catalog after FROM and JOIN. That decides no more than
+// which worker it may have, so a table after a comma goes unnoticed.
+func readsNoTable(t tokens) bool {
+	if !t.begins("select") && !t.begins("with") && !t.begins("values") {
+		return false
+	}
+	isDefined := map[string]bool{} // by WITH
+	var calls []string             // the word before each open parenthesis
+	for i, each := range t {
+		switch {
+		case each.is("("):
+			calls = append(calls, t.at(i-1).value())
+		case each.is(")") && len(calls) > 0:
+			calls = calls[:len(calls)-1]
+		case t[i+1:].begins("as", "("):
+			isDefined[each.value()] = true
+		case each.is("from") && len(calls) > 0 && slices.Contains([]string{"extract", "substring", "trim", "overlay"}, calls[len(calls)-1]):
+		case each.is("join"), each.is("from") && !t.at(i-1).is("distinct"):
+			source := t[i+1:]
+			for source.begins("(") || source.begins("lateral") {
+				source.next()
+			}
+			name := source.next().value()
+			isCatalog := strings.HasPrefix(name, "pg_") || name == "information_schema"
+			if !isCatalog && !isDefined[name] && name != "select" && name != "with" && !source.begins("(") {
+				return false
+			}
+		}
+	}
+	return true
+}
+
 // request returns a statement for a worker.
 func (c *session) request(ctx context.Context, t tokens, r *rendering) (request sqlpool.Statement, err error) {
 	if request.Query, err = r.render(t); err != nil {
@@ -84,7 +118,11 @@ func (c *session) request(ctx context.Context, t tokens, r *rendering) (request 
 		if state.Catalog, err = c.server.catalog(ctx); err != nil {
 			return request, err
 		}
+		if slices.ContainsFunc(t, func(t token) bool { return t.isName() && t.value() == "pg_stat_activity" }) {
+			state.Catalog.Activity = c.visibleActivity()
+		}
 	}
+	request.ReadsNoTable = readsNoTable(t)
 	request.Postgres, err = json.Marshal(state)
 	return request, err
 }
@@ -94,7 +132,7 @@ func (s *Server) catalog(ctx context.Context) (*catalog, error) {
 	if err != nil {
 		return nil, err
 	}
-	all := &catalog{Types: pgtypes.Bases, Schemas: databases.Names, Tables: []catalogTable{}}
+	all := &catalog{Types: slices.Concat(pgtypes.Bases, pgtypes.CatalogBases), Schemas: databases.Names, Tables: []catalogTable{}}
 	for _, database := range databases.Names {
 		listed, err := s.o.Tables.Catalog.ListTables(ctx, protocol.ListTables{Database: database})
 		if err != nil && !wasDropped(err) {

@@ -53,7 +53,7 @@ func (c *session) command(p *portal) (tag string, _ error) {
 	case "unlisten": // no session listens
 		return tag, nil
 	case "discard":
-		return "DISCARD ALL", c.discard(t)
+		return "DISCARD " + strings.ToUpper(t.at(0).text), c.discard(t)
 	case "deallocate":
 		return c.deallocate(t)
 	case "declare":
@@ -69,15 +69,20 @@ func (c *session) command(p *portal) (tag string, _ error) {
 }
 
 func (c *session) discard(t tokens) error {
-	if !t.take("all") || len(t) > 0 {
-		return errorf("0A000", "of DISCARD, only DISCARD ALL is supported")
+	if t.take("plans") || t.take("sequences") || t.take("temp") { // a session keeps none of these
+		return t.end()
 	}
-	if c.block != nil {
+	if !t.take("all") || len(t) > 0 {
+		return t.unexpected()
+	}
+	if c.tx.kind != untilSync {
 		return errorf("25001", "DISCARD ALL cannot run inside a transaction block")
 	}
 	c.settings = c.initial
 	c.closePortals(func(*portal) bool { return true })
 	c.closeNamedStatements()
+	c.tx.committed = c.initial
+	c.tx.savepoints[0] = c.savepoint("") // a later error does not undo it
 	return nil
 }
 
@@ -149,7 +154,7 @@ func (c *session) declare(t tokens, p *portal) error {
 	if err != nil {
 		return err
 	}
-	if c.block == nil && !d.isHeld {
+	if c.tx.kind == untilSync && !d.isHeld {
 		return errorf("25P01", "DECLARE CURSOR can only be used in transaction blocks")
 	}
 	st, err := innerQuery(d.query, p.statement)
@@ -160,6 +165,7 @@ func (c *session) declare(t tokens, p *portal) error {
 	if err != nil {
 		return err
 	}
+	st.text = p.statement.text
 	cursor.isHeld = d.isHeld
 	if err = c.open(cursor); err == nil {
 		_, err = c.sendRows(cursor.rows, 0, nil, nil) // which reads ahead

@@ -28,16 +28,20 @@ func errorf(code, format string, args ...any) error {
 }
 
 var (
-	errShutdown = errorf("57P01", "terminating connection because the server is shutting down")
-	errCanceled = errorf("57014", "canceling statement due to user request")
-	errTimeout  = errorf("57014", "canceling statement due to statement timeout")
-	errAborted  = errorf("25P02", "current transaction is aborted, commands ignored until end of transaction block")
+	errShutdown   = errorf("57P01", "terminating connection because the server is shutting down")
+	errCanceled   = errorf("57014", "canceling statement due to user request")
+	errTimeout    = errorf("57014", "canceling statement due to statement timeout")
+	errAborted    = errorf("25P02", "current transaction is aborted, commands ignored until end of transaction block")
+	errObjectType = errorf("08P01", "Describe and Close take S for a statement or P for a portal")
 	// Drivers prepare the statement again after this one.
 	errResultChanged = &sqlError{code: "0A000", message: "cached plan must not change result type", routine: "RevalidateCachedQuery"}
 )
 
 // receiveError returns a sqlError for a message that is wrong, and a failure of the connection as it is.
 func receiveError(err error) error {
+	if _, ok := errors.AsType[*sqlError](err); ok {
+		return err
+	}
 	if large, ok := errors.AsType[*pgproto3.ExceededMaxBodyLenErr](err); ok {
 		return errorf("54000", "a message has %d bytes, the limit is %d", large.ActualBodyLen, large.MaxExpectedBodyLen)
 	}
@@ -97,7 +101,17 @@ func toSQLError(err error) *sqlError {
 	return e
 }
 
+// withOutcome adds a sentence that says what was changed before an error.
+func withOutcome(e *sqlError, outcome string) *sqlError {
+	return &sqlError{code: e.code, message: strings.TrimRight(e.message, ". \n") + ". " + outcome, routine: e.routine}
+}
+
 func (c *session) sendError(severity string, e *sqlError) {
+	if c.tx.writes > 0 {
+		e = withOutcome(e, c.tx.keptWrites())
+		e.message = strings.Replace(e.message, ". No row was ", ". No row of this statement was ", 1)
+		e.routine = "" // or a driver would send the batch again
+	}
 	c.server.o.Failed(e.code)
 	c.wire.send(&pgproto3.ErrorResponse{
 		Severity: severity, SeverityUnlocalized: severity, Code: e.code, Message: protocolText(e.message), Routine: e.routine,
@@ -107,6 +121,12 @@ func (c *session) sendError(severity string, e *sqlError) {
 func (c *session) warn(code, message string) {
 	if c.settings.values["client_min_messages"] != "error" {
 		c.wire.send(&pgproto3.NoticeResponse{Severity: "WARNING", SeverityUnlocalized: "WARNING", Code: code, Message: message})
+	}
+}
+
+func (c *session) notice(message string) {
+	if level := c.settings.values["client_min_messages"]; level != "error" && level != "warning" {
+		c.wire.send(&pgproto3.NoticeResponse{Severity: "NOTICE", SeverityUnlocalized: "NOTICE", Code: "00000", Message: protocolText(message)})
 	}
 }
 

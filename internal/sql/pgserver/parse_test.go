@@ -36,6 +36,19 @@ func TestAParameterThatDuckDBWouldRoundIsRefused(t *testing.T) {
 	}
 }
 
+func TestOnlyAQueryWithoutTablesMayHaveTheExtraWorker(t *testing.T) {
+	for query, want := range map[string]bool{
+		"select now()": true, "select extract(epoch from now() - x), 1 is distinct from y": true,
+		"with c as (select 1) select * from (c join pg_class on true), current_schema()": true,
+		"select * from (select 1 from information_schema.tables) t":                      true,
+		"select 1 from t": false, "select (select 1 from pg_class join t on true)": false, "create table t as select 1": false,
+	} {
+		statements, err := split(query)
+		require.NoError(t, err)
+		require.Equal(t, want, readsNoTable(statements[0]), query)
+	}
+}
+
 // The text of a statement has the same tokens again, and no parser of a command panics.
 func FuzzStatements(f *testing.F) {
 	for _, seed := range []string{
@@ -52,6 +65,9 @@ func FuzzStatements(f *testing.F) {
 			require.Len(t, again, 1)
 			require.Len(t, again[0], len(each))
 			_, _ = parseDeclaration(each[1:])
+			_, _, _ = parseDrop(each[1:])
+			_, _ = parseCancellation(each)
+			readsNoTable(each)
 			if _, options, err := parseCopy(each[1:]); err == nil {
 				_, _ = parseCopyFormat(options)
 			}

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"math"
 	"strconv"
+	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/jackc/pgx/v5/pgproto3"
@@ -22,7 +23,8 @@ type portal struct {
 	statement *statement
 	values    []pgtypes.Value
 	formats   []int16 // of the result
-	isHeld    bool    // it outlasts its transaction
+	isHeld    bool    // it outlasts its transaction, if that commits
+	number    int64   // counts the portals of the session
 
 	// rows is nil until the query has begun. Those of FETCH belong to its cursor.
 	rows *rows
@@ -53,7 +55,8 @@ func (c *session) openPortal(name string, st *statement, values []pgtypes.Value,
 	if err := c.checkBlock(st); err != nil {
 		return nil, err
 	}
-	p := &portal{statement: st, values: values, formats: formats, remaining: math.MaxInt64}
+	c.portalsOpened++
+	p := &portal{statement: st, values: values, formats: formats, number: c.portalsOpened, remaining: math.MaxInt64}
 	c.portals[name] = p
 	return p, nil
 }
@@ -151,16 +154,22 @@ func (c *session) execute(p *portal, maxRows int64) error {
 		return err
 	}
 	p.remaining -= sent
-	if maxRows > 0 && p.remaining > 0 && !p.rows.isExhausted() {
+	if maxRows > 0 && sent == maxRows { // also after the last row, as in PostgreSQL
 		c.wire.send(&pgproto3.PortalSuspended{})
 		return nil
 	}
-	tag := []byte("SELECT ")
-	if st.verb == "fetch" {
-		tag = []byte("FETCH ")
-	}
-	c.wire.send(&pgproto3.CommandComplete{CommandTag: strconv.AppendInt(tag, sent, 10)})
+	c.wire.send(&pgproto3.CommandComplete{CommandTag: queryTag(st.verb, sent)})
 	return nil
+}
+
+func queryTag(verb string, rows int64) []byte {
+	switch verb {
+	case "show", "explain":
+		return []byte(strings.ToUpper(verb))
+	case "fetch":
+		return strconv.AppendInt([]byte("FETCH "), rows, 10)
+	}
+	return strconv.AppendInt([]byte("SELECT "), rows, 10)
 }
 
 // columnFormats fails if the columns no longer have the names and types by which the client will decode them. Any value can be text.

@@ -34,6 +34,11 @@ func (c *session) answer(r *rows, st *statement, values []pgtypes.Value) error {
 		}
 		return err
 	}
+	if q, err := parseCancellation(st.tokens); err != nil {
+		return err
+	} else if q != nil {
+		return c.cancelOthers(r, q, st, values)
+	}
 	if isAnswered, err := c.startSelection(r, st, values); isAnswered || err != nil {
 		return err
 	}
@@ -79,6 +84,11 @@ func (c *session) describeQuery(ctx context.Context, st *statement) (*arrow.Sche
 	}
 	if batch != nil {
 		return batch.Schema(), nil
+	}
+	if q, err := parseCancellation(st.tokens); err != nil {
+		return nil, err
+	} else if q != nil {
+		return c.describeCancellation(ctx, q, st)
 	}
 	st.lookup = nil // its columns may be out of date
 	s, err := c.selectionOf(ctx, st)
@@ -135,6 +145,15 @@ func (c *session) write(p *portal) (tag string, _ error) {
 		return "", err
 	}
 	st := p.statement
+	if t := st.tokens; t.take("drop", "table") {
+		on := c.newCall()
+		defer on.cancel(nil)
+		if err := c.work(on, func() error { return c.dropTables(on.ctx, t) }); err != nil {
+			return "", err
+		}
+		c.tx.writes++
+		return "DROP TABLE", nil
+	}
 	if st.hasUntypedParameters() { // it must not be tried twice
 		if _, err := c.describe(st); err != nil {
 			return "", err
@@ -154,7 +173,10 @@ func (c *session) write(p *portal) (tag string, _ error) {
 	if err != nil {
 		return "", err // not the cause of a cancellation alone, since this says what was stored
 	}
-	return sqlserver.CommandTag(sqlserver.CommandOf(r.schema), r.batches[0].Column(0).(*array.Int64).Value(0)), nil
+	count := r.batches[0].Column(0).(*array.Int64).Value(0)
+	c.tx.writes++
+	c.tx.rows += count
+	return sqlserver.CommandTag(sqlserver.CommandOf(r.schema), count), nil
 }
 
 // ownResult returns that of SHOW for a setting, and of the queries with which pools test and reset a connection. It is nil for others.

@@ -85,8 +85,6 @@ func (r *rows) readAhead() {
 	}
 }
 
-func (r *rows) isExhausted() bool { return r.next == nil && len(r.batches) == 0 && r.err == nil }
-
 // take returns at most limit rows, as a range of a batch. The batch is nil at the end.
 func (r *rows) take(limit int64) (batch arrow.RecordBatch, from, to int, _ error) {
 	if len(r.batches) == 0 && r.next != nil {

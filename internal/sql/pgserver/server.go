@@ -160,14 +160,15 @@ func (s *Sessions) remove(c *session) {
 	delete(s.byID, c.key.ProcessID)
 }
 
-func (s *Sessions) cancel(request *pgproto3.CancelRequest) {
+// find returns nil for an id that no session has.
+func (s *Sessions) find(id uint32) *session {
 	s.mu.Lock()
-	c := s.byID[request.ProcessID]
-	s.mu.Unlock()
-	if c == nil || subtle.ConstantTimeCompare(c.key.SecretKey, request.SecretKey) != 1 {
-		return
-	}
-	if cancel := c.cancelRunning.Load(); cancel != nil {
-		(*cancel)(errCanceled)
+	defer s.mu.Unlock()
+	return s.byID[id]
+}
+
+func (s *Sessions) cancel(request *pgproto3.CancelRequest) {
+	if c := s.find(request.ProcessID); c != nil && subtle.ConstantTimeCompare(c.key.SecretKey, request.SecretKey) == 1 {
+		c.cancel()
 	}
 }

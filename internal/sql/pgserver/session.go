@@ -15,7 +15,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/sql/pgtypes"
 )
 
-// session is one connection. Other goroutines use only key and cancelRunning.
+// session is one connection. Other goroutines use only identity, key, cancelRunning and activity.
 type session struct {
 	server *Server
 	wire   wire
@@ -27,15 +27,17 @@ type session struct {
 	key      pgproto3.BackendKeyData
 	// cancelRunning ends the work for the current message, if there is any.
 	cancelRunning atomic.Pointer[context.CancelCauseFunc]
+	activity      activity
 
 	settings *settings
 	initial  *settings // as RESET leaves them
 	reported *settings // what the client was told of them
-	block    *block    // nil outside a transaction block
+	tx       transaction
 
 	statements     map[string]*statement
 	statementBytes int
 	portals        map[string]*portal
+	portalsOpened  int64
 }
 
 func newSession(s *Server, nc net.Conn) *session {
@@ -89,11 +91,8 @@ func (c *session) serve() error {
 			return errDisconnected
 		}
 		if err != nil {
-			c.sendError("ERROR", toSQLError(err))
+			c.fail(err)
 			skipsToSync = true
-			if c.block != nil {
-				c.block.hasFailed = true
-			}
 		}
 		if endsExchange {
 			skipsToSync = false
@@ -107,15 +106,16 @@ func (c *session) serve() error {
 	}
 }
 
-// ready ends an exchange, and with it the portals outside a transaction block.
+// ready ends an exchange, and with it the transaction unless that is a block.
 func (c *session) ready() error {
 	status := byte('T')
-	if c.block == nil {
+	if c.tx.kind != explicitBlock {
 		status = 'I'
-		c.closePortals(func(p *portal) bool { return !p.isHeld })
-	} else if c.block.hasFailed {
+		c.endTransaction(true)
+	} else if c.tx.hasFailed {
 		status = 'E'
 	}
+	c.activity.idle(status, c.settings.values["application_name"])
 	c.reportSettings()
 	c.wire.send(&pgproto3.ReadyForQuery{TxStatus: status})
 	err := c.wire.flush()
@@ -150,6 +150,9 @@ func (c *session) handle(message pgproto3.FrontendMessage) error {
 		if m.ObjectType == 'S' {
 			return c.describeStatement(m.Name)
 		}
+		if m.ObjectType != 'P' {
+			return errObjectType
+		}
 		p, err := c.portal(m.Name)
 		if err != nil {
 			return err
@@ -160,12 +163,18 @@ func (c *session) handle(message pgproto3.FrontendMessage) error {
 		if err != nil {
 			return err
 		}
+		if m.Portal != "" { // which may have been bound before the last Sync
+			c.activity.run(p.statement.text)
+		}
 		return c.execute(p, int64(int32(m.MaxRows)))
 	case *pgproto3.Close:
-		if m.ObjectType == 'S' {
+		switch m.ObjectType {
+		case 'S':
 			c.closeStatement(m.Name)
-		} else {
+		case 'P':
 			c.closePortal(m.Name)
+		default:
+			return errObjectType
 		}
 		c.wire.send(&pgproto3.CloseComplete{})
 		return nil
@@ -177,6 +186,8 @@ func (c *session) handle(message pgproto3.FrontendMessage) error {
 
 // query runs the statements of a simple query, up to the first that fails.
 func (c *session) query(text string) error {
+	c.activity.run(shownQuery(text))
+	c.closeStatement("")
 	statements, err := split(text)
 	if err != nil {
 		return err
@@ -187,8 +198,10 @@ func (c *session) query(text string) error {
 	if slices.ContainsFunc(statements[:len(statements)-1], tokens.writes) {
 		return errorf("25001", "a statement that writes must be the last of its query, since it cannot be rolled back; send each by itself")
 	}
-	c.closeStatement("")
 	for _, t := range statements {
+		if len(statements) > 1 {
+			c.tx.kind = max(c.tx.kind, implicitBlock)
+		}
 		st, err := newStatement(t, nil)
 		if err != nil {
 			return err
@@ -240,6 +253,7 @@ func (c *session) bind(m *pgproto3.Bind) error {
 	if _, err := c.openPortal(m.DestinationPortal, st, values, slices.Clone(m.ResultFormatCodes)); err != nil {
 		return err
 	}
+	c.activity.run(st.text) // Describe may begin the query
 	c.wire.send(&pgproto3.BindComplete{})
 	return nil
 }
@@ -265,6 +279,13 @@ func (c *session) newCall() *call {
 	ctx, cancel := context.WithCancelCause(c.life)
 	ctx, warnings := warning.Collect(auth.NewContext(ctx, c.identity))
 	return &call{ctx: ctx, cancel: cancel, warnings: warnings}
+}
+
+// cancel ends the running statement, if there is one.
+func (c *session) cancel() {
+	if cancel := c.cancelRunning.Load(); cancel != nil {
+		(*cancel)(errCanceled)
+	}
 }
 
 // work runs a step of a call, which the client ends if it cancels, disconnects or has set a timeout. Its warnings become

@@ -226,12 +226,18 @@ func (c *session) set(t tokens) error {
 	if !t.begins("session", "authorization") {
 		t.take("session")
 	}
+	if c.tx.kind == untilSync && (isLocal || t.begins("transaction")) {
+		c.warn("25P01", "this setting lasts only for a transaction block, and there is none")
+	}
 	if t.take("transaction") {
 		return c.setModes(t, "")
 	}
 	name := settingName(&t)
 	if !t.take("to") {
 		t.take("=")
+	}
+	if name == "timezone" && t.begins("interval") && t.at(1).kind == stringToken {
+		return c.setZoneInterval(t[1:], isLocal)
 	}
 	if len(t) == 0 {
 		return t.unexpected()
@@ -253,7 +259,19 @@ func (c *session) set(t tokens) error {
 	return c.change(name, value.String(), isLocal)
 }
 
-// change sets a value for the session, or if isLocal until the end of the transaction block.
+// setZoneInterval reads an offset east of Greenwich, as in '+02:00' HOUR TO MINUTE.
+func (c *session) setZoneInterval(t tokens, isLocal bool) error {
+	hours := strings.TrimSuffix(t.next().value(), ":00")
+	if !t.take("hour", "to", "minute") {
+		t.take("hour")
+	}
+	if _, err := strconv.Atoi(hours); err != nil || len(t) > 0 {
+		return errorf("22023", "the interval of a time zone must be whole hours, such as '+02:00'; or use a name such as Asia/Kolkata")
+	}
+	return c.change("timezone", hours, isLocal)
+}
+
+// change sets a value for the session, or if isLocal until the end of the transaction.
 func (c *session) change(name, value string, isLocal bool) error {
 	changed, err := c.settings.with(name, value)
 	if err != nil {
@@ -264,16 +282,12 @@ func (c *session) change(name, value string, isLocal bool) error {
 		c.warn("01000", "the isolation is read committed: each statement sees the rows that are stored when it reads them")
 	}
 	isLocal = isLocal || strings.HasPrefix(name, "transaction_")
-	if c.block == nil && isLocal {
-		c.warn("25P01", "this setting lasts only for a transaction block, and there is none")
-		return nil
-	}
-	if c.block != nil && !isLocal {
-		committed, err := c.block.committed.with(name, value)
+	if !isLocal {
+		committed, err := c.tx.committed.with(name, value)
 		if err != nil {
 			return err
 		}
-		c.block.committed = committed
+		c.tx.committed = committed
 	}
 	c.settings = changed
 	return nil
@@ -282,9 +296,7 @@ func (c *session) change(name, value string, isLocal bool) error {
 func (c *session) reset(t tokens) error {
 	if t.take("all") {
 		c.settings = c.initial
-		if c.block != nil {
-			c.block.committed = c.initial
-		}
+		c.tx.committed = c.initial
 		return t.end()
 	}
 	name := settingName(&t)

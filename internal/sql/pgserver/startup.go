@@ -1,7 +1,9 @@
 package pgserver
 
 import (
+	"bytes"
 	"context"
+	"encoding/binary"
 	"errors"
 	"io"
 	"maps"
@@ -40,8 +42,10 @@ func (c *session) start() error {
 			delete(startup.Parameters, name)
 		}
 	}
-	if len(unknown) > 0 {
-		w.send(&pgproto3.NegotiateProtocolVersion{NewestMinorProtocol: startup.ProtocolVersion, UnrecognizedOptions: unknown})
+	version := min(startup.ProtocolVersion, pgproto3.ProtocolVersion32)
+	if len(unknown) > 0 || version < startup.ProtocolVersion {
+		slices.Sort(unknown)
+		w.send(&pgproto3.NegotiateProtocolVersion{NewestMinorProtocol: version, UnrecognizedOptions: unknown})
 	}
 	if err := c.logIn(ctx, startup.Parameters["user"]); err != nil {
 		return err
@@ -55,9 +59,12 @@ func (c *session) start() error {
 		return err
 	}
 	secretBytes := 4
-	if startup.ProtocolVersion == pgproto3.ProtocolVersion32 {
+	if version == pgproto3.ProtocolVersion32 {
 		secretBytes = 32
 	}
+	c.startTransaction()
+	now := time.Now()
+	c.activity.row = activityRow{User: c.user, Host: auth.HostOf(w.socket.RemoteAddr()).String(), Connected: now, Changed: now, State: "idle"}
 	c.server.o.Sessions.add(c, secretBytes)
 	w.send(&c.key)
 	return c.ready()
@@ -69,7 +76,7 @@ func (c *session) negotiate() (*pgproto3.StartupMessage, error) {
 	w, gate := &c.wire, c.server.o.Gate
 	isEncrypted := false
 	for range 3 { // a client may ask for GSSAPI, and then for TLS
-		message, err := w.messages.ReceiveStartupMessage()
+		message, err := w.receiveStartup()
 		if err != nil {
 			return nil, receiveError(err)
 		}
@@ -106,6 +113,35 @@ func (c *session) negotiate() (*pgproto3.StartupMessage, error) {
 		}
 	}
 	return nil, errorf("08P01", "expected a startup message")
+}
+
+// receiveStartup takes any minor version of the protocol, unlike the library. The message has the version that the client asked for.
+func (w *wire) receiveStartup() (pgproto3.FrontendMessage, error) {
+	const maxBytes, major, requestMajor = 10000, 3, 1234
+	var header [4]byte
+	if _, err := io.ReadFull(w.reader, header[:]); err != nil {
+		return nil, err
+	}
+	size := binary.BigEndian.Uint32(header[:])
+	if size < 8 || size > maxBytes {
+		return nil, errorf("08P01", "invalid length of startup packet: %d", size)
+	}
+	packet := append(header[:], make([]byte, size-4)...)
+	if _, err := io.ReadFull(w.reader, packet[4:]); err != nil {
+		return nil, err
+	}
+	switch version := binary.BigEndian.Uint32(packet[4:]); version >> 16 {
+	case requestMajor: // to cancel, or for encryption
+		return pgproto3.NewBackend(bytes.NewReader(packet), nil).ReceiveStartupMessage()
+	case major:
+		binary.BigEndian.PutUint32(packet[4:], pgproto3.ProtocolVersion30)
+		var startup pgproto3.StartupMessage
+		err := startup.Decode(packet[4:])
+		startup.ProtocolVersion = version
+		return &startup, err
+	default:
+		return nil, errorf("0A000", "unsupported frontend protocol %d.%d: the server supports 3.0 to 3.2", version>>16, uint16(version))
+	}
 }
 
 // logIn asks for a password, unless the listener takes none or the user is that of the client's certificate.

@@ -23,6 +23,7 @@ const maxStatementBytes = 32 << 20
 type statement struct {
 	tokens tokens
 	verb   string // the first word
+	text   string // for pg_stat_activity
 	// parameters has the OID of each. It is 0 until it is known.
 	parameters []uint32
 	// announced has the columns that the client was last told of, or is nil.
@@ -67,7 +68,8 @@ func (t token) number() int {
 
 // writes reports whether a statement may change a table.
 func (t tokens) writes() bool {
-	return t.begins("insert") || t.begins("delete") || t.begins("create") || t.begins("refresh", "materialized") || t.begins("drop", "materialized")
+	return t.begins("insert") || t.begins("delete") || t.begins("create") || t.begins("refresh", "materialized") ||
+		t.begins("drop", "materialized") || t.begins("drop", "table")
 }
 
 func (st *statement) writes() bool { return st.tokens.writes() }
@@ -105,7 +107,9 @@ func (c *session) closeStatement(name string) {
 
 // parse leaves the mistakes of a statement to be found when it is described or run, which saves a request to a worker.
 func (c *session) parse(m *pgproto3.Parse) error {
-	c.closeStatement("")
+	if m.Name == "" {
+		c.closeStatement("")
+	}
 	statements, err := split(m.Query)
 	switch {
 	case err != nil:
@@ -122,6 +126,7 @@ func (c *session) parse(m *pgproto3.Parse) error {
 	if err := c.checkBlock(st); err != nil {
 		return err
 	}
+	st.text = shownQuery(m.Query)
 	st.bytes += len(m.Name) + len(m.Query)
 	if c.statementBytes+st.bytes > maxStatementBytes {
 		return errorf("54000", "the prepared statements of this session take more than %d bytes; deallocate some", maxStatementBytes)

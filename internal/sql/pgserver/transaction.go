@@ -1,37 +1,92 @@
 package pgserver
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 )
 
-// block is a transaction block. It holds no snapshot and changes no table, so it only groups settings and cursors.
-type block struct {
+// transaction holds no snapshot and cannot undo a write, so it only groups settings and cursors. A session always has one.
+type transaction struct {
+	kind      transactionKind
 	hasFailed bool
 	// committed are the settings without those of SET LOCAL.
 	committed *settings
-	// savepoints begins with the start of the block, which has no name.
+	// savepoints begins with the start of the transaction, which has no name.
 	savepoints []savepoint
+	// writes counts the statements that have changed tables, and rows what they have stored or deleted.
+	writes, rows int64
 }
+
+type transactionKind uint8
+
+const (
+	untilSync     transactionKind = iota // or for a query of one statement
+	implicitBlock                        // of a query with several statements
+	explicitBlock                        // after BEGIN
+)
 
 type savepoint struct {
 	name                string
 	settings, committed *settings
+	portals             int64 // how many the session had opened
 }
 
 const maxSavepoints = 1000
 
+func (c *session) savepoint(name string) savepoint {
+	return savepoint{name: name, settings: c.settings, committed: c.tx.committed, portals: c.portalsOpened}
+}
+
+func (c *session) restore(s savepoint) {
+	c.settings = s.settings
+	c.tx.committed = s.committed
+	c.closePortals(func(p *portal) bool { return p.number > s.portals })
+}
+
+func (c *session) startTransaction() {
+	clear(c.tx.savepoints)
+	c.tx = transaction{committed: c.settings, savepoints: c.tx.savepoints[:0]}
+	c.tx.savepoints = append(c.tx.savepoints, c.savepoint(""))
+}
+
+// endTransaction also starts the next one.
+func (c *session) endTransaction(commits bool) {
+	if !commits {
+		c.restore(c.tx.savepoints[0])
+	}
+	c.settings = c.tx.committed
+	c.closePortals(func(p *portal) bool { return !p.isHeld })
+	c.startTransaction()
+}
+
+// keptWrites tells what a rollback does not undo, although it would in PostgreSQL.
+func (tx *transaction) keptWrites() string {
+	return fmt.Sprintf("The earlier statements of this batch are not rolled back (statements that wrote: %d, rows: %d)", tx.writes, tx.rows)
+}
+
+// fail reports an error, and rolls back unless the client must do that.
+func (c *session) fail(err error) {
+	c.sendError("ERROR", toSQLError(err))
+	if c.tx.kind == explicitBlock {
+		c.tx.hasFailed = true
+	} else {
+		c.endTransaction(false)
+	}
+}
+
+// begin makes the statements since the last Sync part of the block.
 func (c *session) begin(modes tokens) error {
-	if c.block != nil {
+	if c.tx.kind == explicitBlock {
 		c.warn("25001", "there is already a transaction in progress")
-		return nil
+		return c.setModes(modes, "")
 	}
-	c.block = &block{committed: c.settings, savepoints: []savepoint{{settings: c.settings, committed: c.settings}}}
-	err := c.setModes(modes, "")
-	if err != nil {
-		c.endBlock(false)
+	c.tx.kind = implicitBlock // which an error ends
+	if err := c.setModes(modes, ""); err != nil {
+		return err
 	}
-	return err
+	c.tx.kind = explicitBlock
+	return nil
 }
 
 // setModes reads the modes of a transaction. prefix makes them the default ones.
@@ -64,29 +119,30 @@ func (c *session) finish(t tokens, commits bool) (tag string, _ error) {
 	if !commits && t.take("to") {
 		return "ROLLBACK", c.leaveSavepoint(t, true)
 	}
-	t.take("and", "no", "chain")
+	chains := !t.take("and", "no", "chain") && t.take("and", "chain")
 	if err := t.end(); err != nil {
 		return "", err
 	}
-	if c.block == nil {
+	if c.tx.kind != explicitBlock && chains {
+		return "", errorf("25P01", "AND CHAIN can only be used in transaction blocks")
+	}
+	if c.tx.kind != explicitBlock {
 		c.warn("25P01", "there is no transaction in progress")
-	} else {
-		commits = commits && !c.block.hasFailed
-		c.endBlock(commits)
 	}
-	if commits {
-		return "COMMIT", nil
+	tag = "COMMIT"
+	if !commits || c.tx.hasFailed {
+		tag = "ROLLBACK"
 	}
-	return "ROLLBACK", nil
-}
-
-func (c *session) endBlock(commits bool) {
-	c.settings = c.block.savepoints[0].settings
-	if commits {
-		c.settings = c.block.committed
+	if tag == "ROLLBACK" && c.tx.writes > 0 {
+		c.warn("01000", c.tx.keptWrites())
 	}
-	c.block = nil
-	c.closePortals(func(p *portal) bool { return !p.isHeld })
+	readOnly := c.settings.values["transaction_read_only"]
+	c.endTransaction(tag == "COMMIT")
+	if !chains {
+		return tag, nil
+	}
+	c.tx.kind = explicitBlock
+	return tag, c.change("transaction_read_only", readOnly, true)
 }
 
 var errNoBlock = errorf("25P01", "savepoints can only be used in transaction blocks")
@@ -95,13 +151,12 @@ func (c *session) addSavepoint(t tokens) error {
 	switch {
 	case len(t) != 1 || !t[0].isName():
 		return t.unexpected()
-	case c.block == nil:
+	case c.tx.kind != explicitBlock:
 		return errNoBlock
-	case len(c.block.savepoints) > maxSavepoints || len(t[0].text) > maxSettingBytes:
+	case len(c.tx.savepoints) > maxSavepoints || len(t[0].text) > maxSettingBytes:
 		return errorf("54000", "a transaction has at most %d savepoints, with names of %d bytes", maxSavepoints, maxSettingBytes)
 	}
-	added := savepoint{name: strings.Clone(t[0].value()), settings: c.settings, committed: c.block.committed}
-	c.block.savepoints = append(c.block.savepoints, added)
+	c.tx.savepoints = append(c.tx.savepoints, c.savepoint(strings.Clone(t[0].value())))
 	return nil
 }
 
@@ -111,8 +166,8 @@ func (c *session) leaveSavepoint(t tokens, rollsBack bool) error {
 	if len(t) != 1 {
 		return t.unexpected()
 	}
-	b := c.block
-	if b == nil {
+	b := &c.tx
+	if b.kind != explicitBlock {
 		return errNoBlock
 	}
 	for i, s := range slices.Backward(b.savepoints) {
@@ -123,8 +178,7 @@ func (c *session) leaveSavepoint(t tokens, rollsBack bool) error {
 		if rollsBack {
 			b.savepoints = append(b.savepoints, s)
 			b.hasFailed = false
-			b.committed = s.committed
-			c.settings = s.settings
+			c.restore(s)
 		}
 		return nil
 	}
@@ -133,7 +187,7 @@ func (c *session) leaveSavepoint(t tokens, rollsBack bool) error {
 
 // checkBlock refuses a statement in a block that has failed, unless it can end that.
 func (c *session) checkBlock(st *statement) error {
-	if c.block == nil || !c.block.hasFailed || slices.Contains([]string{"", "commit", "end", "rollback", "abort"}, st.verb) {
+	if !c.tx.hasFailed || slices.Contains([]string{"", "commit", "end", "rollback", "abort"}, st.verb) {
 		return nil
 	}
 	return errAborted
@@ -141,10 +195,10 @@ func (c *session) checkBlock(st *statement) error {
 
 // checkWrite refuses a statement that changes a table, if a client could expect to roll it back.
 func (c *session) checkWrite() error {
-	if c.block != nil {
+	if c.tx.kind == explicitBlock {
 		return errorf("25001", "a statement that writes cannot run inside a transaction block, since it cannot be rolled back; use autocommit")
 	}
-	if c.settings.values["default_transaction_read_only"] == "on" {
+	if c.settings.values["default_transaction_read_only"] == "on" || c.settings.values["transaction_read_only"] == "on" {
 		return errorf("25006", "cannot write in a read-only session")
 	}
 	return nil

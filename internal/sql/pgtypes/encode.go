@@ -43,8 +43,13 @@ func NewEncoder(field arrow.Field, column arrow.Array, f Format) Encoder {
 	list := column.(array.ListLike)
 	elements := newScalarEncoder(element, list.ListValues(), f)
 	e := Encoder{column: column, hasNulls: column.NullN() > 0, value: textArray(list, elements)}
-	if f.Binary {
-		e.value = binaryArray(list, elements, scalarOID(element))
+	switch isVector := vectorOID(field) != 0; {
+	case f.Binary && isVector:
+		e.value = binaryArray(list, elements, scalarOID(element), 0)
+	case f.Binary:
+		e.value = binaryArray(list, elements, scalarOID(element), 1)
+	case isVector:
+		e.value = textVector(list, elements)
 	}
 	return e
 }
@@ -76,7 +81,7 @@ func scalar(oid uint32, column arrow.Array, f Format) appender {
 	switch oid {
 	case pgtype.BoolOID:
 		return boolean(column.(*array.Boolean), f)
-	case pgtype.Int2OID, pgtype.Int4OID, pgtype.Int8OID, pgtype.OIDOID:
+	case pgtype.Int2OID, pgtype.Int4OID, pgtype.Int8OID, pgtype.OIDOID, pgtype.XIDOID:
 		return integer(oid, integers(column), f)
 	case pgtype.Float4OID, pgtype.Float8OID:
 		return float(column, f)
@@ -96,6 +101,9 @@ func scalar(oid uint32, column arrow.Array, f Format) appender {
 		return interval(column, f)
 	}
 	if texts, ok := column.(interface{ Value(int) string }); ok {
+		if f.Binary && (oid == regprocOID || oid == pgtype.InetOID) {
+			return binaryOfCatalog(oid, texts.Value)
+		}
 		return text(texts.Value)
 	}
 	if oid == pgtype.JSONOID {
@@ -287,7 +295,7 @@ func appendElement(dst, element []byte) []byte {
 	return append(dst, '"')
 }
 
-func binaryArray(list array.ListLike, elements Encoder, oid uint32) appender {
+func binaryArray(list array.ListLike, elements Encoder, oid, firstIndex uint32) appender {
 	return func(dst []byte, row int) (_ []byte, err error) {
 		start, end := list.ValueOffsets(row)
 		header := len(dst)
@@ -296,7 +304,7 @@ func binaryArray(list array.ListLike, elements Encoder, oid uint32) appender {
 		dst = binary.BigEndian.AppendUint32(dst, oid)
 		if end > start {
 			dst = binary.BigEndian.AppendUint32(dst, uint32(end-start))
-			dst = binary.BigEndian.AppendUint32(dst, 1) // the first index
+			dst = binary.BigEndian.AppendUint32(dst, firstIndex)
 		}
 		for i := int(start); i < int(end) && err == nil; i++ {
 			if elements.IsNull(i) {

@@ -131,8 +131,25 @@ const maxArrayText = 4 << 20
 
 var errDimensions = errorf("0A000", "an array must have one dimension")
 
+// arrayPart matches a quoted element, an escaped character, or punctuation with the white space around it.
+var arrayPart = regexp.MustCompile(`(?s)"(?:[^"\\]|\\.)*"|\\.|\s*[{},]\s*`)
+
+// withoutPadding removes the white space around the elements of an array, which the library would take as part of them.
+func withoutPadding(text string) string {
+	if !strings.ContainsAny(text, " \t\r\n\f") {
+		return text
+	}
+	return arrayPart.ReplaceAllStringFunc(text, func(part string) string {
+		if part[0] == '\\' {
+			return part
+		}
+		return strings.TrimSpace(part)
+	})
+}
+
 // Elements returns those of an array in the text format, as values of a type. Its errors are of type [*Error].
 func Elements(text string, oid uint32) ([]Value, error) {
+	text = withoutPadding(text)
 	if !strings.HasPrefix(text, "{") {
 		return nil, errorf("22P02", "malformed array literal: %.100q", text)
 	}

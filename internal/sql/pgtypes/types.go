@@ -87,14 +87,17 @@ type Type struct {
 	Modifier int32
 }
 
-// HintKey is the key of a field's metadata by which a worker names a type that Arrow lacks: uuid, json or char for text, and oid
-// for uint32. That of a list names the type of its elements.
+// HintKey is the key of a field's metadata by which a worker names a type that Arrow lacks, such as uuid for text and oid for
+// uint32. That of a list names the type of its elements, or is int2vector or oidvector.
 const HintKey = "tidemark:postgres"
 
 // Of returns the type that holds every value of a field.
 func Of(field arrow.Field) Type {
 	element, isList := elementOf(field)
-	b, _, _ := baseOf(scalarOID(element))
+	if vector := vectorOID(field); vector != 0 {
+		return Type{OID: vector, Size: -1, Modifier: -1}
+	}
+	b := resultBase(scalarOID(element))
 	t := Type{OID: b.OID, Size: b.Size, Modifier: -1}
 	if isList {
 		t.OID = b.Array
@@ -148,16 +151,16 @@ var plainOIDs = map[arrow.Type]uint32{
 func scalarOID(field arrow.Field) uint32 {
 	switch t := field.Type.(type) {
 	case *arrow.StringType, *arrow.LargeStringType:
-		if hint := hintOf(field); hint == "uuid" || hint == "json" || hint == "char" {
-			return Named(hint)
+		if oid, ok := textHints[hintOf(field)]; ok {
+			return oid
 		}
 	case *arrow.FixedSizeBinaryType:
 		if t.ByteWidth == 16 && hintOf(field) == "uuid" {
 			return pgtype.UUIDOID
 		}
 	case *arrow.Uint32Type:
-		if hintOf(field) == "oid" {
-			return pgtype.OIDOID
+		if oid, ok := uint32Hints[hintOf(field)]; ok {
+			return oid
 		}
 	case *arrow.TimestampType:
 		if t.Unit != arrow.Nanosecond && t.TimeZone != "" {

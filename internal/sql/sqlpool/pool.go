@@ -41,7 +41,7 @@ type Options struct {
 	// Python is the interpreter's path, or its name in PATH. The default is python3, which stands for that of
 	// `tidemark sql install` if there is one.
 	Python string
-	// Workers bounds the processes. Further statements wait.
+	// Workers bounds the processes. Further statements wait, except one with [Statement.ReadsNoTable].
 	Workers int
 	// Memory bounds the resident bytes of each worker.
 	Memory int64
@@ -64,6 +64,8 @@ type Statement struct {
 	Postgres json.RawMessage `json:"postgres,omitempty"`
 	// View replaces all that with a task for a view, as _server/views/task.py reads it. The worker answers as it does for a write.
 	View json.RawMessage `json:"view,omitempty"`
+	// ReadsNoTable lets the statement have one worker beyond [Options.Workers], so that tools can connect during slow queries.
+	ReadsNoTable bool `json:"-"`
 }
 
 // Description is what is known of a statement without running it.
@@ -95,6 +97,7 @@ type Pool struct {
 	life     context.Context
 	stop     context.CancelCauseFunc
 	slots    chan struct{} // has an element for each running request
+	extra    chan struct{} // likewise for the one beyond those
 	listener *listener
 	// stalled yields the function that ends a statement whose caller has taken no rows for stallTime.
 	stalled   chan func(cause error)
@@ -116,7 +119,10 @@ func New(o Options) *Pool {
 	o.Memory = cmp.Or(o.Memory, DefaultMemory)
 	o.Timeout = cmp.Or(o.Timeout, DefaultTimeout)
 	o.Log = ratelog.New(o.Log)
-	p := &Pool{o: o, slots: make(chan struct{}, o.Workers), listener: newListener(), stalled: make(chan func(error)), stallTime: stallTime}
+	p := &Pool{
+		o: o, slots: make(chan struct{}, o.Workers), extra: make(chan struct{}, 1), listener: newListener(),
+		stalled: make(chan func(error)), stallTime: stallTime,
+	}
 	p.life, p.stop = context.WithCancelCause(context.Background())
 	return p
 }
@@ -139,7 +145,7 @@ func (p *Pool) Workers() int { return p.o.Workers }
 func (p *Pool) Stats() Stats {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return Stats{Busy: len(p.slots), Idle: len(p.idle), Waiting: p.waiting, Started: p.started}
+	return Stats{Busy: len(p.slots) + len(p.extra), Idle: len(p.idle), Waiting: p.waiting, Started: p.started}
 }
 
 // Run sends the result of a statement to out, with the rights of the session in ctx. The worker is killed if ctx ends first, or
@@ -151,12 +157,12 @@ func (p *Pool) Run(ctx context.Context, s Statement, out Output) error {
 // RunOrWrite is [Pool.Run] that also takes a statement that writes. A worker stores nothing: beginWrite gets its JSON document of what
 // is to be done, and out then gets the rows to do that with.
 func (p *Pool) RunOrWrite(ctx context.Context, s Statement, out Output, beginWrite func(write []byte) error) error {
-	return p.use(ctx, func(w *worker, end func(error)) error { return w.run(s, yieldingOutput{p, out, end}, beginWrite) })
+	return p.use(ctx, s, func(w *worker, end func(error)) error { return w.run(s, yieldingOutput{p, out, end}, beginWrite) })
 }
 
 // Describe returns the schemas of a statement, with the rights of the session in ctx.
 func (p *Pool) Describe(ctx context.Context, s Statement) (d Description, err error) {
-	err = p.use(ctx, func(w *worker, _ func(error)) (err error) {
+	err = p.use(ctx, s, func(w *worker, _ func(error)) (err error) {
 		d, err = w.describe(s)
 		return err
 	})
@@ -164,7 +170,7 @@ func (p *Pool) Describe(ctx context.Context, s Statement) (d Description, err er
 }
 
 // use lends a worker of the caller to one request. Its function end fails the request from outside, and frees its slot.
-func (p *Pool) use(ctx context.Context, request func(w *worker, end func(cause error)) error) (err error) {
+func (p *Pool) use(ctx context.Context, s Statement, request func(w *worker, end func(cause error)) error) (err error) {
 	began := time.Now()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -179,12 +185,17 @@ func (p *Pool) use(ctx context.Context, request func(w *worker, end func(cause e
 			p.o.Finished(outcomeOf(err), time.Since(began))
 		}
 	}()
-	w, err := p.acquire(ctx)
+	slot, err := p.takeSlot(ctx, s.ReadsNoTable)
 	if err != nil {
 		return err
 	}
+	w, err := p.acquire(ctx)
+	if err != nil {
+		p.freeSlot(slot)
+		return err
+	}
 	// The slot is freed here too, because a caller that reads nothing can block the request for ever.
-	release := sync.OnceFunc(func() { p.release(w) })
+	release := sync.OnceFunc(func() { p.release(w, slot) })
 	defer release()
 	w.reusable.Store(false)
 	w.caller.Store(&ctx)
@@ -196,11 +207,8 @@ func (p *Pool) use(ctx context.Context, request func(w *worker, end func(cause e
 	})
 }
 
-// acquire takes a slot, and returns an idle or new worker of the caller.
+// acquire returns an idle or new worker of a caller that has a slot.
 func (p *Pool) acquire(ctx context.Context) (*worker, error) {
-	if err := p.takeSlot(ctx); err != nil {
-		return nil, err
-	}
 	var user string
 	if session := auth.FromContext(ctx); session != nil {
 		user = session.Actor()
@@ -212,53 +220,58 @@ func (p *Pool) acquire(ctx context.Context) (*worker, error) {
 	if surplus != nil {
 		surplus.kill()
 	}
-	w, err := p.start(ctx, user)
-	if err != nil {
-		p.freeSlot()
-	}
-	return w, err
+	return p.start(ctx, user)
 }
 
-func (p *Pool) takeSlot(ctx context.Context) error {
+// takeSlot returns the channel that has the slot.
+func (p *Pool) takeSlot(ctx context.Context, mayTakeExtra bool) (chan struct{}, error) {
 	p.mu.Lock()
 	p.waiting++
 	p.mu.Unlock()
-	err := p.waitForSlot(ctx)
+	slot, err := p.waitForSlot(ctx, mayTakeExtra)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.waiting--
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if p.life.Err() != nil {
-		<-p.slots
-		return tableservice.ErrShutdown
+		<-slot
+		return nil, tableservice.ErrShutdown
 	}
 	p.running.Add(1)
-	return nil
+	return slot, nil
 }
 
-// waitForSlot ends stalled statements, but only while no slot is free.
-func (p *Pool) waitForSlot(ctx context.Context) error {
+// waitForSlot takes the extra slot only while no other is free, and ends stalled statements only while it can take none.
+func (p *Pool) waitForSlot(ctx context.Context, mayTakeExtra bool) (chan struct{}, error) {
+	var extra chan struct{} // blocks while it is nil
+	if mayTakeExtra {
+		extra = p.extra
+	}
 	for {
-		select {
-		case p.slots <- struct{}{}:
-			return nil
-		default:
+		for _, slot := range []chan struct{}{p.slots, extra} {
+			select {
+			case slot <- struct{}{}:
+				return slot, nil
+			default:
+			}
 		}
 		select {
 		case p.slots <- struct{}{}:
-			return nil
+			return p.slots, nil
+		case extra <- struct{}{}:
+			return extra, nil
 		case end := <-p.stalled:
 			end(stallError(p.stallTime))
 		case <-ctx.Done():
-			return context.Cause(ctx)
+			return nil, context.Cause(ctx)
 		}
 	}
 }
 
-func (p *Pool) freeSlot() {
-	<-p.slots
+func (p *Pool) freeSlot(slot chan struct{}) {
+	<-slot
 	p.running.Done()
 }
 
@@ -281,8 +294,8 @@ func (p *Pool) takeIdle(user string) (own, surplus *worker) {
 }
 
 // release frees the slot of a worker, which is kept only if it has finished its request and does not hold much memory.
-func (p *Pool) release(w *worker) {
-	defer p.freeSlot()
+func (p *Pool) release(w *worker, slot chan struct{}) {
+	defer p.freeSlot(slot)
 	w.caller.Store(nil)
 	if !w.reusable.Load() || residentBytes(w.pid) > (p.o.Memory+MinMemory)/2 {
 		w.kill()

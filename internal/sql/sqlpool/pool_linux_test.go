@@ -161,6 +161,17 @@ func TestAWorkerIsKilledWhenItsCallerGoesAndTheNextStatementWaitsForThat(t *test
 	require.NoError(t, <-next)
 }
 
+func TestOnlyAStatementThatReadsNoTableGetsAWorkerWhileAllAreBusy(t *testing.T) {
+	f := newFixture(t, Options{Workers: 1})
+	f.hang(f.as("alice"))
+	go func() { _, _ = f.try("bob", "pid") }() // which waits until the pool is closed
+	f.eventually(func() bool { return f.Stats().Waiting == 1 })
+	for _, user := range []string{"alice", "bob", "bob"} {
+		require.NoError(t, f.Run(f.as(user), Statement{Query: "pid", ReadsNoTable: true}, onText(func(string) error { return nil })))
+	}
+	require.Equal(t, Stats{Busy: 1, Idle: 1, Waiting: 1, Started: 3}, f.Stats())
+}
+
 func TestAWorkerIsKilledWhenItsOutputFails(t *testing.T) {
 	f := newFixture(t, Options{})
 	pid := f.ask("alice", "pid")

@@ -25,12 +25,13 @@ func TestACallerThatReadsNothingLosesItsWorkerOnlyToAStatementThatWaits(t *testi
 	f.ask("bob", "pid")
 	require.DirExists(t, "/proc/"+stalled, "a worker was free")
 
-	require.NoError(t, f.takeSlot(t.Context())) // as a statement that computes
-	defer f.freeSlot()
+	slot, err := f.takeSlot(t.Context(), false) // as a statement that computes
+	require.NoError(t, err)
+	defer f.freeSlot(slot)
 	f.ask("bob", "pid")
 	require.NoDirExists(t, "/proc/"+stalled)
 	close(resume)
-	err := <-ended
+	err = <-ended
 	require.ErrorContains(t, err, "the result was not read")
 	require.Equal(t, tableservice.Aborted, tableservice.KindOf(err))
 }

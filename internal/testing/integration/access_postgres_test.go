@@ -165,3 +165,25 @@ func TestAccess_AQuotaPausesPostgresUntilTheClientCancels(t *testing.T) {
 	require.Eventually(t, func() bool { return db.PgConn().CancelRequest(s.ctx) == nil && len(result) > 0 }, patience, 20*poll)
 	require.Equal(t, "57014", <-result)
 }
+
+func TestAccess_PostgresDropsTablesAndCancelsOthersOnlyWithTheRight(t *testing.T) {
+	t.Parallel()
+	s := newPostgresAccess(t)
+	alice, other, admin := s.login("alice", securitytest.Password), s.login("alice", securitytest.Password), s.login("admin", securitytest.Password)
+	cancel := func(by, target *pgx.Conn) string {
+		return queryText(s.ctx, by, "select pg_cancel_backend($1)", target.PgConn().PID())
+	}
+	require.Equal(t, "42501", cancel(alice, admin))
+	require.Equal(t, "[[true]]", cancel(alice, other))
+	require.Equal(t, "[[true]]", cancel(admin, alice))
+	require.Equal(t, "57014", cancel(alice, alice))
+	require.Equal(t, "[[false]]", queryText(s.ctx, alice, "select pg_catalog.pg_cancel_backend(999) as found"))
+
+	require.Equal(t, "42501", queryText(s.ctx, alice, "drop table if exists secret"))
+	s.allow(kadm.OpWrite, "default.secret")
+	s.allow(kadm.OpDelete, "default.keyed")
+	require.Equal(t, "42501", queryText(s.ctx, alice, "drop table keyed, secret"))
+	require.Equal(t, "[]", queryText(s.ctx, alice, "drop table keyed"))
+	require.Contains(t, s.logged(), `"drop table" name=default.keyed`)
+	require.Equal(t, "[[2]]", queryText(s.ctx, admin, "select count(*) from secret"))
+}

@@ -125,6 +125,45 @@ func TestPostgres_AWriteThatIsNotTheLastOfItsQueryIsRefused(t *testing.T) {
 	require.Equal(t, "25001", sqlState(err))
 }
 
+func TestPostgres_DropTableChecksEveryNameFirst(t *testing.T) {
+	t.Parallel()
+	f := startPostgres(t, nodetest.New(t))
+	for _, name := range []string{"shop.t", "shop.Twin", "shop.twin"} {
+		_, err := f.CreateTable(f.ctx, name, arrowtest.Schema(people), protocol.Options{})
+		require.NoError(t, err)
+	}
+	f.expect(
+		"drop table t, absent", "42P01", `drop table "T"`, "42P01", "drop table shop.twin", "42P09", "drop table t u", "42601",
+		"begin", "[]", "drop table t", "25001", "rollback", "[]",
+		"set search_path = shop", "[]", `drop table if exists T, absent, tidemark.shop."Twin" cascade`, "[]",
+		"select id from shop.t", "42P01", "select count(*) from shop.twin", "[[0]]", "select count(*) from t", "[[3]]",
+	)
+	var batch pgx.Batch
+	batch.Queue("drop table t")
+	batch.Queue("drop table absent")
+	require.ErrorContains(t, f.db.SendBatch(f.ctx, &batch).Close(), "not rolled back (statements that wrote: 1,")
+	f.expect("select id from t", "42P01")
+}
+
+func TestPostgres_ALaterMinorVersionIsNegotiatedDown(t *testing.T) {
+	t.Parallel()
+	f := startPostgres(t, nodetest.New(t))
+	for asked, want := range map[uint32]pgproto3.BackendMessage{
+		3<<16 | 1:    &pgproto3.AuthenticationOk{},
+		3<<16 | 9999: &pgproto3.NegotiateProtocolVersion{NewestMinorProtocol: pgproto3.ProtocolVersion32, UnrecognizedOptions: []string{}},
+	} {
+		conn, err := net.Dial("tcp", f.postgresAddress())
+		require.NoError(t, err)
+		t.Cleanup(func() { _ = conn.Close() })
+		frontend := pgproto3.NewFrontend(conn, conn)
+		frontend.Send(&pgproto3.StartupMessage{ProtocolVersion: asked, Parameters: map[string]string{"user": "ana"}})
+		require.NoError(t, frontend.Flush())
+		answer, err := frontend.Receive()
+		require.NoError(t, err)
+		require.Equal(t, want, answer)
+	}
+}
+
 func TestPostgres_LookupsReachTheBucketsOfOtherNodes(t *testing.T) {
 	t.Parallel()
 	machines := nodetest.NewCluster(t, 3)
