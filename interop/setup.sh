@@ -184,6 +184,11 @@ peer_postgres() {
 	install_jar pgjdbc org.postgresql:postgresql:42.7.8
 	install_node node-pg postgres/package.json
 	install_python venv-pgcli requirements-pgcli.txt
+	install_python venv-postgres-tools requirements-postgres-tools.txt
+	install_conda psql-oldest postgresql=10.6
+	install_conda psql-newest postgresql=18
+	compgen -G '/usr/lib/*/odbc/psqlodbcw.so' >/dev/null || install_debian odbc-postgresql
+	compgen -G '/usr/lib/*/libodbc.so.2' >/dev/null || install_debian libodbc2
 }
 
 peer_superset() { install_python venv-superset requirements-superset.txt; }

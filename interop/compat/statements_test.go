@@ -136,7 +136,11 @@ func (s statement) run(t *testing.T, conn *pgconn.PgConn, out *strings.Builder) 
 
 // requireAnswers compares with the release's, and makes sure that those are results and not a list of errors.
 func requireAnswers(t *testing.T, released, now string) {
-	require.Equal(t, released, now)
+	// Up to 0.6.0, the catalog's columns were text where PostgreSQL has name or varchar.
+	corrected := strings.NewReplacer(
+		"column_name:25(", "column_name:19(", "matviewname:25(", "matviewname:19(", "data_type:25(", "data_type:1043(", "is_nullable:25(", "is_nullable:1043(",
+	)
+	require.Equal(t, corrected.Replace(released), now)
 	for _, want := range []string{
 		`{"shop":"north","item":"oar","count":8}`, `"id":"9007199254740993"`, `{"shop":"south","count":1}`,
 		`"18446744073709551615"`, `"north" "11" "5.5"`, `"2026-01-02 04:04:05+01"`, "FETCH 2", "INSERT 0 2", `"82"`, "DELETE 1",

@@ -38,9 +38,14 @@ func TestPostgreSQLsHeavierClientsQueryAndFindTheTables(t *testing.T) {
 		require.NoError(t, err, "%s", out)
 	}
 	run(t, install.Python("postgres_tables.py"))
+	odbc, _ := filepath.Glob("/usr/lib/*/odbc/psqlodbcw.so") // the pattern is valid
+	require.NotEmpty(t, odbc, "run interop/setup.sh peers")
+	env = append(env, "PSQLODBC="+odbc[0], "PSQL="+install.Path("psql-oldest", "bin", "psql")+":"+install.Path("psql-newest", "bin", "psql"))
 	for name, command := range map[string]*exec.Cmd{
 		"pgJDBC": exec.Command("java", "-XX:TieredStopAtLevel=1", "-cp", pgJDBC(), install.Peer("PostgresJdbc.java")),
 		"node":   exec.Command("node", install.Peer("postgres_node.js")),
+		"ORMs":   exec.Command("node", install.Peer("postgres_orms.js")),
+		"tools":  exec.Command(install.Path("venv-postgres-tools", "bin", "python"), install.Peer("postgres_tools.py")),
 		"pgcli":  exec.Command(install.Path("venv-pgcli", "bin", "python"), install.Peer("postgres_pgcli.py")),
 	} {
 		t.Run(name, func(t *testing.T) { run(t, command) })

@@ -6,10 +6,12 @@ import unittest
 from contextlib import ExitStack
 from typing import Any
 
+import postgres_messages
 import psycopg
 import pyarrow as pa
 from capture_rig import Scene, Tidemark, hold_port, programs
 from psycopg import errors
+from tidemark._server.postgres.relations import RELATIONS
 
 VALUES = {
     "bool": ["t", "f"],
@@ -28,6 +30,21 @@ VALUES = {
     "timestamptz": ["-infinity", "1880-01-01 00:00Z", "2026-07-01 10:00:00.000001Z", "2026-12-31 23:00Z"],
 }
 INTERVALS = ["0", "1 year 1 month 1 day 1 second", "-14 months 2 days -1 microsecond", "1 month -1 day 100 hours", "-1 second"]
+
+OF_EARLIER_RELEASES = {"relhasoids", "proisagg", "proiswindow"}
+SHOP = "join pg_class c on c.oid = {} and relname like 'kinds%'"
+CATALOG_QUERIES = [
+    """select t.oid, t.typname, typlen, typbyval, typtype, typcategory, typispreferred, typdelim, typelem, typarray, typalign, typstorage,
+        typinput::text as i, typoutput::text as o, typsend::text as s, typreceive != 0 as receives, proname
+        from pg_type t left join pg_proc p on p.oid = t.typreceive where t.oid in ({types}) order by 1""",
+    f"""select relname, relkind, relnatts, attname, atttypid, attlen, attnum, atttypmod, attbyval, attalign, attstorage, attnotnull
+        from pg_attribute {SHOP.format("attrelid")} where attnum > 0 and relkind = 'r' order by attnum""",
+    f"""select indkey, indoption as options, indkey[0] as first, indkey::text as written, indnatts, indpred, relacl,
+        array(select attname from pg_attribute where attrelid = indexrelid and attnum = 1) as names from pg_index {SHOP.format("indrelid")}""",
+    f"select conname, contype, conkey, confkey, confupdtype, conbin from pg_constraint {SHOP.format('conrelid')} where contype = 'p'",
+    """select column_name, ordinal_position, is_nullable, data_type, character_octet_length, numeric_precision, numeric_precision_radix,
+        numeric_scale, datetime_precision, udt_name, is_identity, is_generated from information_schema.columns where table_name = 'kinds' order by 2""",
+]
 
 
 class Beside(Scene):
@@ -57,10 +74,34 @@ class Beside(Scene):
         for query in queries:
             for form in psycopg.pq.Format:
                 self.assertEqual(cells(ours, query, form), cells(source, query, form), (query, form))
+        self.compare_catalogs(ours, source)
         for options in "", "(format csv, header)", "(format csv, delimiter ';', null 'NULL', escape '\\')", "(format binary)":
             statement = f"copy ({queries[1]}) to stdout {options}".encode()
             with ours.cursor().copy(statement) as got, source.cursor().copy(statement) as want:
                 self.assertEqual(list(map(bytes, got)), list(map(bytes, want)))
+
+    def compare_catalogs(self, ours: psycopg.Connection[Any], real: psycopg.Connection[Any]) -> None:
+        types = ", ".join(str(oid) for (oid,) in ours.execute("select oid from pg_type"))
+        for query in CATALOG_QUERIES:
+            query = query.replace("{types}", types)
+            self.assertEqual(cells(ours, query, psycopg.pq.Format.TEXT), cells(real, query, psycopg.pq.Format.TEXT), query)
+        vectors = f"select indkey, indoption from pg_index {SHOP.format('indrelid')}"
+        self.assertEqual(cells(ours, vectors, psycopg.pq.Format.BINARY), cells(real, vectors, psycopg.pq.Format.BINARY))
+        function = "select typreceive, p.oid from pg_type t join pg_proc p on t.typreceive = p.oid limit 1"
+        as_regproc, as_oid = cells(ours, function, psycopg.pq.Format.BINARY)
+        self.assertEqual(as_regproc[1:], (24, as_oid[2]))
+        query = f"select * from {', '.join(RELATIONS)} limit 0"
+        self.assertLessEqual({each for each in column_types(ours, query) if each[0] not in OF_EARLIER_RELEASES}, column_types(real, query))
+
+    def test_the_same_messages_get_the_same_answers(self) -> None:
+        self.db.write("flow", pa.table({"n": [1, 2, 3]}), buckets=1)
+        self.sql("create table flow as select generate_series(1, 3)::bigint as n")
+        sessions: dict[str, Any] = {name: [messages] for name, messages in postgres_messages.FLOWS.items()}
+        sessions |= {"an unknown option": [[], 3 << 16, "_pq_.x", "1"], "an unknown major version": [[], 4 << 16]}
+        for name, arguments in sessions.items():
+            with self.subTest(name):
+                got, want = (postgres_messages.answers(port, self.name, *arguments) for port in (self.port, self.pg.port))
+                self.assertEqual(got, want)
 
     def test_postgres_fdw_imports_a_schema_and_joins_its_tables(self) -> None:
         self.db.write("shop.orders", pa.table({"id": range(500), "City": ["a", "it's"] * 250, "tags": [[1.5]] * 500}), primary_key="id")
@@ -92,8 +133,18 @@ class Rights(unittest.TestCase):
         self.assertEqual(db.execute(listed).fetchall(), [("described", "described", False), ("open", "open", True)])
         self.assertEqual(db.execute("select count(*) from information_schema.schemata where schema_name = 'vault'").fetchall(), [(0,)])
         self.assertEqual(db.execute("select to_regclass('shop.hidden'), max(open) from shop.open").fetchall(), [(None, 1)])
+        server.run("user", "create", "bo", stdin="a-long-password")
+        stack.enter_context(psycopg.connect(f"postgres://bo:a-long-password@{address}/tidemark"))
+        sessions = "select usename from pg_stat_activity order by 1"
+        self.assertEqual(db.execute(sessions).fetchall(), [("ana",)])
+        server.run("acl", "allow", "ana", "alter", "--cluster")
+        self.assertEqual(db.execute(sessions).fetchall(), [("ana",), ("bo",)])
         self.assertRaises(errors.InsufficientPrivilege, db.execute, "select max(described) from shop.described")
         self.assertRaises(errors.UndefinedTable, db.execute, "select max(hidden) from shop.hidden")
+
+
+def column_types(db: psycopg.Connection[Any], query: str) -> set[tuple[str, int]]:
+    return {(column.name, column.type_code) for column in db.execute(query.encode()).description or []}
 
 
 def cells(db: psycopg.Connection[Any], query: str, form: psycopg.pq.Format) -> list[Any]:

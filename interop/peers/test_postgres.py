@@ -6,7 +6,9 @@ import io
 import subprocess
 import threading
 import unittest
+from contextlib import closing
 from decimal import Decimal
+from ipaddress import ip_address
 from typing import Any
 from zoneinfo import ZoneInfo
 
@@ -130,6 +132,24 @@ class Psycopg(unittest.TestCase):
         self.assertRaises(errors.Error, self.db.execute, "with c as (select 6, 'z') insert into copied from c")
         self.assertEqual(self.one("select count(*), max(id) from copied"), (4, 4))
 
+    def test_a_failed_batch_says_what_it_has_stored(self) -> None:
+        self.db.execute("create table batched as select 0::int as n")
+        with self.assertRaisesRegex(errors.Error, r"No row of this statement .* \(statements that wrote: 2, rows: 2\)"):
+            self.db.cursor().executemany("insert into batched values (%s::bigint)", [[1], [2], [2**40]])
+        self.assertEqual(self.one("select count(*) from batched"), (3,))
+        self.assertEqual(self.db.execute("drop table batched").statusmessage, "DROP TABLE")
+
+    def test_a_slow_statement_is_listed_and_canceled(self) -> None:
+        slow = self.enterContext(closing(psycopg.connect(application_name="slow")))
+        slow.pgconn.send_query(ENDLESS.encode())
+        active = "from pg_stat_activity where application_name = 'slow' and state = 'active'"
+        listed = f"select pid, query, usename, client_addr, query_start >= backend_start {active}"
+        row = next(filter(None, (self.one(listed, binary=True) for _ in range(50))))  # once the server has read the message
+        self.assertEqual(row, (slow.info.backend_pid, ENDLESS, "ana", ip_address("127.0.0.1"), True))
+        self.assertEqual(self.one(f"select pg_cancel_backend(pid) {active}"), (True,))
+        result = slow.pgconn.get_result()
+        self.assertIn(b"user request", result.error_message if result else b"")
+
     def test_a_session_does_not_get_the_settings_of_another(self) -> None:
         query = "select hour(min(placed)) from shop.orders"
         in_utc = self.one(query)
@@ -198,6 +218,33 @@ class SQLAlchemy(unittest.TestCase):
             with engine.connect() as connection:
                 self.assertEqual(connection.execute(orders.select().where(orders.c.id == 1)).one(), FIRST_ORDER)
         self.assertEqual(pd.read_sql_table("numbers", engine)["n"].sum(), 499500)
+
+
+class Tools(unittest.TestCase):
+    """These statements have the forms that some tools need. postgres_tools.py and postgres_orms.js run the tools."""
+
+    def test_their_forms_of_statements(self) -> None:
+        key = "pg_index i join pg_class c on c.oid = indrelid and relname = 'lines'"
+        cases = {
+            # Sequelize and TypeORM
+            "set time zone interval '-02:00' hour to minute; show timezone": "SET Etc/GMT+2",
+            "select * from current_schema(), current_database() d where d = 'tidemark'": "default|tidemark",
+            """select ('"pg_catalog"' || '."int8"')::"regtype"::text, count(*) from pg_statio_all_tables where relname = 'lines'""": "bigint|1",
+            # ADBC and Npgsql
+            "select typname from pg_type where typsend != 0 and typreceive::text = 'int4recv'": "int4",
+            "select proname from pg_type t join pg_proc p on p.oid = t.typreceive where typname = '_int4'": "array_recv",
+            """select relkind from pg_class where relname = 'lines' and relkind = any('{"v", "r" }')""": "r",
+            # psqlODBC and Django
+            f"select indkey, indoption from {key}": "2 1|0 0",
+            f"select generate_series(1, indnatts) from {key}": "1 2",
+            f"select k.* from {key}, unnest(i.indkey, i.indoption) with ordinality k(a, b, n) order by n": "2|0|1 1|0|2",
+            # psql 10 and 18
+            "select relhasoids, pg_get_partition_constraintdef(oid) from pg_class where relname = 'lines'": "f|",
+            "select 1 in (select pg_catalog.pg_partition_ancestors('1')), count(*) from pg_available_extensions()": "f|0",
+        }
+        for statement, want in cases.items():
+            with self.subTest(statement):
+                self.assertEqual(" ".join(psql(statement)), want)
 
 
 class Dashboards(unittest.TestCase):

@@ -20,6 +20,10 @@ _SYSTEM_TABLES = {"pg_type": 1247, "pg_attribute": 1249, "pg_proc": 1255, "pg_cl
 _FIRST_OID = 16384
 _HEAP, _BTREE = 2, 403
 _BITS = {"int2": 16, "int4": 32, "int8": 64, "float4": 24, "float8": 53}
+_PREFERRED = {"bool", "text", "oid", "float8", "timestamptz", "interval", "inet"}  # in their categories
+_SUBSCRIPTED = {"name": 18, "int2vector": 21, "oidvector": 26}  # the elements of types that are no ordinary arrays
+_WITH_UNDERSCORE = {"json", "jsonb", "numeric", "uuid", "inet", "pg_node_tree"}  # as in json_in, and the types of times
+_ROLES = {"typinput": "in", "typoutput": "out", "typreceive": "recv", "typsend": "send"}
 _NAME_PART = re.compile(r'"((?:[^"]|"")*)"|([^".\s]+)')
 
 
@@ -137,10 +141,17 @@ class Catalog:
     def types(self) -> dict[int, Row]:
         found = {}
         for base in self._told["types"]:
-            found[base["oid"]] = base | {"element": 0}
+            found[base["oid"]] = base | {"element": 0, "align": _alignment(base)}
             array = {"name": "_" + base["name"], "sql": base["sql"] + "[]", "size": -1, "category": "A", "array": 0}
-            found[base["array"]] = array | {"element": base["oid"]}
+            if base["array"]:
+                found[base["array"]] = array | {"element": base["oid"], "align": "d" if _alignment(base) == "d" else "i"}
         return found
+
+    @cached_property
+    def functions(self) -> dict[str, int]:
+        """Has those that read and write the types, by which drivers recognize them. Package pgtypes computes the same OIDs."""
+        names = sorted({name for kind in self.types.values() for name in _functions_of(kind).values()} - {"-"})
+        return {name: 3 << 29 | zlib.crc32(name.encode()) >> 3 for name in names}
 
     def key_columns(self, index: Relation) -> str:
         return ", ".join(map(self.quoted, index.table["key"]))
@@ -179,26 +190,28 @@ class Catalog:
                     "attrelid": each.oid,
                     "attname": column["name"],
                     "atttypid": column["type"],
-                    "attlen": kind["size"],
                     "attnum": number,
                     "attndims": int(kind["element"] != 0),
                     "atttypmod": column["modifier"],
                     "attnotnull": column["not_null"],
+                    **_layout(kind, "att"),
                 }
 
     def _pg_type(self) -> Iterator[Row]:
         for oid, kind in self.types.items():
-            prefix = "array_" if kind["element"] else kind["name"]
             yield {
                 "oid": oid,
                 "typname": kind["name"],
-                "typlen": kind["size"],
                 "typcategory": kind["category"],
-                "typelem": kind["element"],
+                "typispreferred": kind["name"] in _PREFERRED,
+                "typelem": _SUBSCRIPTED.get(kind["name"], kind["element"]),
                 "typarray": kind["array"],
-                **{f"typ{role}": prefix + end for role, end in (("input", "in"), ("output", "out"))},
-                **{f"typ{role}": prefix + end for role, end in (("receive", "recv"), ("send", "send"))},
+                **_layout(kind, "typ"),
+                **_functions_of(kind),
             }
+
+    def _pg_proc(self) -> Iterator[Row]:
+        return ({"oid": oid, "proname": name} for name, oid in self.functions.items())
 
     def _pg_index(self) -> Iterator[Row]:
         for index in self.indexes:
@@ -260,6 +273,11 @@ class Catalog:
     def _pg_stat_user_tables(self) -> Iterator[Row]:
         return ({"relid": each.oid, "schemaname": each.schema, "relname": each.name} for each in self.tables)
 
+    _pg_statio_all_tables = _pg_stat_user_tables
+
+    def _pg_stat_activity(self) -> Iterator[Row]:
+        return (row | {"usesysid": 10 if row["usename"] == self.user else None} for row in self._told["activity"])
+
     def _information_schema_schemata(self) -> Iterator[Row]:
         return ({"schema_name": name, "schema_owner": self.user} for name in self.schemas)
 
@@ -277,6 +295,7 @@ class Catalog:
                     "ordinal_position": number,
                     "is_nullable": "NO" if column["not_null"] else "YES",
                     "data_type": "ARRAY" if kind["element"] else kind["sql"],
+                    "character_octet_length": 1 << 30 if kind["name"] == "text" else None,
                     "numeric_precision": precision if has_scale else _BITS.get(kind["name"]),
                     "numeric_precision_radix": {"numeric": 10, **dict.fromkeys(_BITS, 2)}.get(kind["name"]),
                     "numeric_scale": scale if has_scale else {"int2": 0, "int4": 0, "int8": 0}.get(kind["name"]),
@@ -293,6 +312,30 @@ class Catalog:
                 yield _constraint_names(index) | {"column_name": name, "ordinal_position": number}
 
     _information_schema_constraint_column_usage = _information_schema_key_column_usage
+
+
+def _alignment(base: Row) -> str:
+    by_name = {"name": "c", "uuid": "c", "interval": "d"}
+    return by_name.get(base["name"]) or {1: "c", 2: "s", 8: "d"}.get(base["size"], "i")
+
+
+def _layout(kind: Row, prefix: str) -> Row:
+    """Gives the columns of pg_type or pg_attribute that say how PostgreSQL stores a type."""
+    storage = "p" if kind["size"] > 0 or kind["name"] in _SUBSCRIPTED else "x"
+    return {
+        f"{prefix}len": kind["size"],
+        f"{prefix}byval": kind["size"] in (1, 2, 4, 8),
+        f"{prefix}align": kind["align"],
+        f"{prefix}storage": "m" if kind["name"] in ("numeric", "inet") else storage,
+    }
+
+
+def _functions_of(kind: Row) -> dict[str, str]:
+    prefix = "array_" if kind["element"] else kind["name"]
+    if prefix in _WITH_UNDERSCORE or kind["category"] in "DT":
+        prefix += "_"
+    names = {column: prefix + ending for column, ending in _ROLES.items()}
+    return names | {"typreceive": "-", "typsend": "-"} if kind["name"] == "aclitem" else names
 
 
 def _table_names(relation: Relation) -> Row:

@@ -14,7 +14,8 @@ _TOKEN = re.compile(
     re.DOTALL | re.ASCII,
 )
 _WITHOUT_PARENTHESES = {"current_user", "session_user", "current_role", "user", "current_catalog", "current_schema"}
-_OWN_HELPERS = {"words", "name_key", "if_caller", "table_oid"}
+_OWN_HELPERS = {"words", "name_key", "if_caller", "table_oid", "type_oid", "function_oid", "no_oids"}
+_OWN_HELPERS |= {"unnest_two", "unnest_two_numbered"}
 # DuckDB's own versions of these have made-up results, or tell of its internal tables.
 _CATALOG_FUNCTION = re.compile(
     r"pg_(?!typeof|size_pretty|sleep|timezone_names).*|has_.*_privilege|inet_(client|server)_.*"
@@ -22,6 +23,9 @@ _CATALOG_FUNCTION = re.compile(
 _CLAUSES = {"select", "from", "where", "group", "order", "having", "on", "union", "limit"}
 _BEFORE_PARENTHESES = _CLAUSES | {"by", "and", "or", "not", "when", "then", "else", "case", "distinct", "in", "as"}
 _REGISTERED = ("regclass", "regtype", "regnamespace", "regproc")
+# These match tokens with spaces between them.
+_NUMBER_BEFORE = re.compile(r"\b(\d+|oid) (=|! =|< >)$")
+_NUMBER_AFTER = re.compile(r"(=|! =|< >|>) (\d+|(\w+ \. )?oid)\b|:: (pg_catalog \. )?(oid|int\w*|bigint)\b")
 
 
 class _NeedsObjectsError(Exception):
@@ -58,8 +62,10 @@ class Translation:
         self._is_for_catalog = self.reads_catalog or "pg_catalog" in self._words
         for at in range(len(self._words)):
             self._cast(at)
-            if self._is_for_catalog:
+            if self._is_for_catalog or (self._word(at) in FUNCTIONS and self._word(at + 1) == "("):
                 self._syntax(at)
+            if self.reads_catalog:
+                self._column(at)
         self.text = "".join(gap + each for gap, each in zip(self._gaps, self._texts, strict=True))
 
     def _word(self, at: int) -> str:
@@ -93,7 +99,9 @@ class Translation:
             raise NotFoundError(f"the catalog has no table {schema or 'pg_catalog'}.{name}")
         elif before == "::" or (before == "as" and not is_call):
             self._replace(start, at, self._texts[at])
-        elif is_call and (name in TABLE_FUNCTIONS or (name in FUNCTIONS and name not in _OWN_HELPERS)):
+        elif is_call and name == "pg_partition_ancestors" and not self._in_from[at]:
+            self._replace(start, at, self._objects.function("no_oids"))
+        elif is_call and (name in TABLE_FUNCTIONS or name in FUNCTIONS) and name not in _OWN_HELPERS:
             self._replace(start, at, self._objects.function(name))
         elif is_call and _CATALOG_FUNCTION.fullmatch(name):
             raise InvalidError(f"Catalog Error: Function with name {name} does not exist in this server's catalog")
@@ -120,6 +128,8 @@ class Translation:
     def _cast(self, at: int) -> None:
         """Takes the index of a type's name."""
         name, start = self._word(at), self._start(at)
+        if self._identifier(at) in _REGISTERED:
+            name = self._identifier(at)
         if self._word(start - 1) == "::":
             first, last = self._operand(start - 2), at
             operand = (first, start - 2)
@@ -129,7 +139,7 @@ class Translation:
         else:
             return
         if name in _REGISTERED:
-            value = " ".join(self._texts[operand[0] : operand[1] + 1])
+            value = "".join(self._gaps[each] + self._texts[each] for each in range(operand[0], operand[1] + 1))
             if self._word(last + 1) == "[":
                 self._replace(first, last + 2, f"list_transform({value}, lambda p: {self._objects.function(name)}(p))")
             else:
@@ -171,17 +181,39 @@ class Translation:
         elif word == "generate_subscripts" and self._word(end - 3) == "indkey":
             self._texts[at] = "(" + self._texts[at]
             self._texts[end] += " - 1)"
+        elif word == "generate_series" and after == "(" and not self._in_from[at] and self._word(at - 2) != "unnest":
+            self._texts[at] = "unnest(" + self._texts[at]  # DuckDB would give one list
+            self._texts[end] += ")"
         elif word == "'{0}'" and self._word(at - 1) == "=":  # psql compares the roles of a policy with it
             self._texts[at] = "[0]"
         elif after == "(" and self._in_from[at] and self._word(self._start(at) - 1) in ("from", "join", ",", "lateral"):
             self._function_in_from(at, end)
 
+    def _column(self, at: int) -> None:
+        """A regproc is stored as its name, but beside a number it is one. The text of a vector has spaces and no brackets."""
+        kind = self._objects.column_types.get(self._identifier(at))
+        if kind not in ("regproc", "int2vector", "oidvector"):
+            return
+        first = self._operand(at)
+        before = " ".join(map(self._identifier, range(first - 3, first)))
+        after = " ".join(map(self._identifier, range(at + 1, at + 6)))
+        if kind == "regproc" and (_NUMBER_BEFORE.search(before) or _NUMBER_AFTER.match(after)):
+            self._texts[first] = f"{self._objects.function('function_oid')}({self._texts[first]}"
+            self._texts[at] += ")"
+        elif kind != "regproc" and re.match(r":: (pg_catalog \. )?(text|varchar)\b(?! \[)", after):
+            self._texts[first] = f"array_to_string({self._texts[first]}"
+            self._texts[at] += ", ' ')"
+
     def _function_in_from(self, at: int, end: int) -> None:
         """In PostgreSQL any function can stand for a table, whose only column has the table's alias."""
         alias = end + 1 + (self._word(end + 1) == "as")
-        if self._word(at) == "string_to_array":
+        if self._word(at) == "string_to_array" or self._word(at) in FUNCTIONS.keys() - _OWN_HELPERS:
             self._texts[self._start(at)] = "(SELECT " + self._texts[self._start(at)]
-            self._texts[end] += ")"
+            self._texts[end] += f' AS "{self._word(at)}")'
+        elif self._word(at) == "unnest" and self._word(self._operand(end - 1) - 1) == ",":
+            is_numbered = self._word(end + 2) == "ordinality"
+            self._replace(self._start(at), at, self._objects.function("unnest_two" + "_numbered" * is_numbered))
+            self._replace(end, end + 2 * is_numbered, ")")
         elif self._word(at) not in ("generate_series", "unnest"):
             return
         is_alias = self._word(alias).isidentifier() and self._word(alias) not in _CLAUSES | {

@@ -2,6 +2,7 @@
 
 import json
 import re
+import string
 from collections.abc import Callable, Iterable
 from typing import Any
 
@@ -16,10 +17,17 @@ from .relations import RELATIONS
 SCHEMA = f'memory."{INTERNAL}pg_catalog"'
 """Has the objects."""
 
-CHAR = "ENUM ('', ',', " + ", ".join(f"'{c}'" for c in "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ") + ")"
+CHAR = "ENUM ('', ',', " + ", ".join(f"'{c}'" for c in string.ascii_letters + " *") + ")"
 """Stands for the type "char", which drivers decode otherwise than text."""
 
-TYPES = {"oid": "UINTEGER", "name": "VARCHAR", "char": CHAR}
+TYPES = {
+    "char": CHAR,
+    "int2vector": "SMALLINT[]",
+    "oidvector": "UINTEGER[]",
+    **dict.fromkeys(["oid", "xid"], "UINTEGER"),
+    **dict.fromkeys(["name", "varchar", "regproc", "pg_node_tree", "aclitem", "inet"], "VARCHAR"),
+}
+"""Has what stands for the catalog's types that DuckDB lacks, or does not tell apart."""
 
 _NO_TEXT = "NULL::VARCHAR"
 _OF_NOTHING = ["(x) AS " + _NO_TEXT, "(x, y) AS " + _NO_TEXT, "(x, y, z) AS " + _NO_TEXT]
@@ -66,14 +74,18 @@ FUNCTIONS: dict[str, list[str]] = {
     **dict.fromkeys(["pg_get_serial_sequence", "pg_get_triggerdef", "pg_get_ruledef"], _OF_NOTHING),
     **dict.fromkeys(["pg_get_partkeydef", "pg_get_statisticsobjdef_columns", "pg_get_function_result"], _OF_NOTHING),
     **dict.fromkeys(["pg_get_function_arguments", "pg_get_function_identity_arguments"], _OF_NOTHING),
+    "pg_get_partition_constraintdef": _OF_NOTHING,
     # The server does not tell the workers any size.
     **{f"pg_{kind}_size": ["(x) AS NULL::BIGINT"] for kind in ("table", "relation", "total_relation", "indexes")},
     "to_regclass": ["(x) AS {relation_oids[{name_key}(x)]}"],
-    "to_regtype": ["(x) AS {type_oids[lower(x)]}"],
+    "to_regtype": [r"""(x) AS {type_oids[regexp_replace(replace(lower(x), '"', ''), '^pg_catalog\.', '')]}"""],
     "to_regnamespace": ["(x) AS {schema_oids[{name_key}(x)]}"],
     "regclass": ["(x) AS coalesce({relation_names[{table_oid}(x)]}, if(x::VARCHAR = '0', '-', x::VARCHAR))"],
-    "regtype": ["(x) AS coalesce({type_names}[x::BIGINT], if(x = 0, '-', x::VARCHAR))"],
+    "regtype": ["(x) AS coalesce({type_names}[{type_oid}(x)::BIGINT], if(x::VARCHAR = '0', '-', x::VARCHAR))"],
     "regnamespace": ["(x) AS coalesce({schema_names[x]}, if(x = 0, '-', x::VARCHAR))"],
+    "type_oid": ["(x) AS coalesce(try_cast(x::VARCHAR AS UINTEGER), {to_regtype}(x::VARCHAR))"],
+    "function_oid": ["(x) AS if(x = '-', 0, {function_oids[x]})::UINTEGER"],
+    "no_oids": ["(x) AS unnest([]::UINTEGER[])"],
     "table_oid": [
         (
             "(x) AS coalesce(try_cast(x::VARCHAR AS UINTEGER), {to_regclass}(x::VARCHAR), "
@@ -115,6 +127,9 @@ FUNCTIONS: dict[str, list[str]] = {
 TABLE_FUNCTIONS = {
     "pg_get_keywords": "() AS TABLE SELECT keyword_name AS word FROM duckdb_keywords()",
     "pg_partition_ancestors": "(x) AS TABLE SELECT 0::UINTEGER AS relid WHERE false",
+    "pg_available_extensions": "() AS TABLE SELECT '' AS name, '' AS default_version, '' AS comment WHERE false",
+    "unnest_two": "(x, y) AS TABLE SELECT unnest(x), unnest(y)",
+    "unnest_two_numbered": "(x, y) AS TABLE SELECT unnest(x), unnest(y), unnest(range(1, 1 + greatest(len(x), len(y))))",
 }
 
 
@@ -141,6 +156,7 @@ def _index_texts(catalog: Catalog) -> dict[int, list[str]]:
 _LOOKUPS: dict[str, tuple[str, str, Callable[[Catalog], dict[Any, Any]]]] = {
     "visible": ("oid", "bool", lambda c: {r.oid: c.visible.get(r.name) == r.oid for r in c.relations}),
     "type_oids": ("text", "oid", _type_oids),
+    "function_oids": ("text", "oid", lambda c: c.functions),
     "schema_names": ("oid", "text", lambda c: {oid: c.quoted(name) for name, oid in c.schemas.items()}),
     "schema_oids": ("text", "oid", lambda c: c.schemas),
     "relation_names": ("oid", "text", _relation_names),
@@ -184,6 +200,7 @@ class Objects:
         self.catalog = catalog
         self._cursor = cursor
         self._created: set[str] = set()
+        self.column_types: dict[str, str] = {}  # PostgreSQL's, by the names in the tables that were created
 
     def _is_new(self, name: str) -> bool:
         if not self._created:
@@ -195,6 +212,7 @@ class Objects:
     def relation(self, name: str) -> str:
         table = f"{SCHEMA}.{quote_name(name.rpartition('.')[2])}"
         if self._is_new(table):
+            self.column_types |= {column: kind for column, kind, _ in _columns(RELATIONS[name])}
             self._create_table(table, RELATIONS[name], self.catalog.rows(name))
         return table
 

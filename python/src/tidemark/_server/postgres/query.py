@@ -18,7 +18,8 @@ from ..._warnings import warn
 from ..worker.query import Query
 from .catalog import Catalog
 from .dialect import Translation
-from .objects import Objects
+from .objects import TYPES, Objects
+from .origins import origins, select_list
 from .semantics import SETTING, Session, rewrite
 from .tree import type_name
 
@@ -36,7 +37,8 @@ class PostgresQuery(Query):
         engine._settings += _settings(session, self._cursor)
         for setting in engine._settings:
             self._cursor.execute(setting)
-        translation = Translation(text, Objects(Catalog(session, self._cursor), self._cursor))
+        self._objects = Objects(Catalog(session, self._cursor), self._cursor)
+        translation = Translation(text, self._objects)
         self._reads_catalog = translation.reads_catalog
         self._settings: dict[str, str] = session["settings"]
         self._inferred: dict[str, str] | None = None
@@ -130,15 +132,19 @@ class PostgresQuery(Query):
 
     def _as_in_postgres(self, schema: pa.Schema) -> pa.Schema:
         names = _column_names(self._written, self._columns)
-        fields = map(self._with_hint, schema, self._types)
+        sources = origins(self._written, self._columns) if self._reads_catalog else [""] * len(names)
+        fields = map(self._with_hint, schema, self._types, sources)
         return pa.schema(field.with_name(name) for field, name in zip(fields, names, strict=True))
 
-    def _with_hint(self, field: pa.Field, kind: Any) -> pa.Field:
+    def _with_hint(self, field: pa.Field, kind: Any, origin: str = "") -> pa.Field:
         if pa.types.is_dictionary(field.type):
             field = field.with_type(field.type.value_type)
         name = str(kind).removesuffix("[]")
         hint = {"UUID": "uuid", "JSON": "json"}.get(name)
-        if self._reads_catalog and name == "UINTEGER":
+        declared = self._objects.column_types.get(origin, "").removesuffix("[]")
+        if TYPES.get(declared) == str(kind) or (TYPES.get(declared) == name and declared != "pg_node_tree"):  # it has no arrays
+            hint = declared
+        elif self._reads_catalog and name == "UINTEGER":
             hint = "oid"
         elif self._reads_catalog and name.startswith("ENUM('', ','"):
             hint = "char"
@@ -204,7 +210,7 @@ def _column_names(text: str, names: list[str]) -> list[str]:
     if all(name.isidentifier() and name != "NULL" for name in names):
         return names
     tree = parse(text)
-    items = _select_list(tree["statements"][0]["node"]) if "statements" in tree else []
+    items = select_list(tree["statements"][0]["node"]) if "statements" in tree else []
     stars = [
         at for at, item in enumerate(items) if '"class": "STAR"' in json.dumps(item) and item["class"] != "SUBQUERY"
     ]
@@ -221,13 +227,6 @@ def _column_names(text: str, names: list[str]) -> list[str]:
     return names
 
 
-def _select_list(node: dict[str, Any]) -> list[dict[str, Any]]:
-    if node["type"] == "SET_OPERATION_NODE":
-        return _select_list(node.get("left") or node["children"][0])
-    items: list[dict[str, Any]] = node.get("select_list", [])
-    return items
-
-
 def _column_name(item: dict[str, Any]) -> str:
     name: str = item.get("alias", "")
     if name:
@@ -242,7 +241,7 @@ def _column_name(item: dict[str, Any]) -> str:
         case "CASE":
             name = "case"
         case "SUBQUERY" if item["subquery_type"] == "SCALAR":
-            name = "".join(map(_column_name, _select_list(item["subquery"]["node"])[:1]))
+            name = "".join(map(_column_name, select_list(item["subquery"]["node"])[:1]))
         case "SUBQUERY" if item["subquery_type"] == "EXISTS":
             name = "exists"
         case "OPERATOR":
