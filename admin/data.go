@@ -47,7 +47,7 @@ func (d *DataAPI) guard(authenticator Authenticator, rule *Console) http.Handler
 		isListed := slices.ContainsFunc(d.Origins, func(listed string) bool { return strings.EqualFold(listed, origin) })
 		if isListed {
 			h.Set("Access-Control-Allow-Origin", origin)
-			h.Set("Access-Control-Expose-Headers", "Retry-After")
+			h.Set("Access-Control-Expose-Headers", "Retry-After, Tidemark-Warning")
 		}
 		if isListed && slices.Contains(d.BeaconPaths, r.URL.Path) {
 			h.Set("Access-Control-Allow-Credentials", "true")

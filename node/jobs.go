@@ -44,6 +44,7 @@ func (n *Node) newTableJobs() {
 	n.tableService.Plans.GetCaptureOffsetsWith(n.views.Offsets)
 	n.tableService.ConnectViews(n.views)
 	n.tableService.DDL.BeforePartitionDrop(n.views.BeforePartitionDrop)
+	n.tableService.Feeds.Connect(n.ingestions.Feeds, n.captures.Feeds, n.views.Feeds)
 }
 
 // runJobs keeps the workers of a kind of job in step with the metadata, until the node closes.
@@ -60,7 +61,7 @@ func (n *Node) listJobs(context.Context) error {
 		}
 		return n.tables.RightsNames(name)
 	}
-	tables := jobs.Tables{Offline: n.tablets.Offline, RightsNames: rightsNames}
+	tables := jobs.Tables{Offline: n.tablets.Offline, RightsNames: rightsNames, Upstream: n.tableService.Feeds.Upstream}
 	n.jobs.Open(tables, n.ingestions.Jobs(), n.captures.Jobs(), n.views.Jobs(), n.rebuilds.Jobs(), n.mirrors.host.Jobs(), n.moves.Jobs(), n.lakes.Jobs())
 	observe.Jobs(n.env.Reg, n.jobs.Count)
 	return nil

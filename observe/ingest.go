@@ -16,7 +16,7 @@ type IngestionState struct {
 func Ingestions(registry prometheus.Registerer, states func() []IngestionState) {
 	c := newCollector(registry, "ingest")
 	add := func(kind Kind, name, help string) family { return c.family(kind, name, help, "ingestion") }
-	lag := add(Gauge, "lag_records", "Offsets of committed records that are not stored yet. One series for each ingestion, on the node that runs it.")
+	lag := add(Gauge, "lag_records", "Offsets of acknowledged records that are not stored yet. One series for each ingestion, on the node that runs it.")
 	paused := add(Gauge, "paused", "1 if the ingestion is paused.")
 	stalled := add(Gauge, "stalled", "1 if the ingestion is failing, or a record has paused it.")
 	records := add(Counter, "records_total", "Records applied to the table since the ingestion began.")

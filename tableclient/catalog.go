@@ -53,15 +53,20 @@ func (c *Client) AlterTable(ctx context.Context, name string, change protocol.Al
 }
 
 func (c *Client) table(ctx context.Context, action string, body any) (*protocol.Table, error) {
-	var table protocol.Table
-	from, err := c.action(ctx, action, body, &table)
+	described, err := c.described(ctx, action, body)
+	return described.Table, err
+}
+
+func (c *Client) described(ctx context.Context, action string, body any) (flightrpc.DescribedTable, error) {
+	described := flightrpc.DescribedTable{Table: &protocol.Table{}}
+	from, err := c.action(ctx, action, body, &described)
 	if err != nil {
-		return nil, err
+		return flightrpc.DescribedTable{}, err
 	}
-	for _, p := range table.Buckets {
+	for _, p := range described.Buckets {
 		c.learn(p.Bucket, p.Leader, from)
 	}
-	return &table, nil
+	return described, nil
 }
 
 // DropTable removes a table and its rows.

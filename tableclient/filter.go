@@ -58,6 +58,7 @@ func (s *scanner) setFilter(text string) (err error) {
 	if err != nil {
 		return invalid(err.Error())
 	}
+	s.filtered = predicate.Columns()
 	s.pruner = routing.NewPruner(s.table, predicate)
 	return nil
 }

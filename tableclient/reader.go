@@ -7,6 +7,9 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/table/flightrpc"
+	"github.com/tidemark-io/tidemark/internal/table/textnumbers"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -94,14 +97,16 @@ type chunk struct {
 
 // Read starts reading a table or topic. ctx bounds the reader's whole life. The caller must close the reader.
 func (c *Client) Read(ctx context.Context, name string, options ReadOptions) (*Reader, error) {
-	table, err := c.DescribeTable(ctx, name)
+	described, err := c.described(ctx, protocol.ActionDescribeTable, protocol.Named{Name: name})
 	if err != nil {
 		return nil, err
 	}
-	s, err := newScanner(ctx, c, table, options)
+	s, err := newScanner(ctx, c, described.Table, options)
 	if err != nil {
 		return nil, err
 	}
+	flightrpc.Report(ctx, described.ReadWarnings.For(arrowcast.Names(s.schema), s.filtered))
+	flightrpc.Report(ctx, textnumbers.InFilter(options.Filter, described.Schema()))
 	r := &Reader{schema: s.schema, counted: &s.counted, chunks: s.chunks, left: s.limit}
 	r.refs.Store(1)
 	ctx, r.cancel = context.WithCancel(ctx)

@@ -40,6 +40,7 @@ type scanner struct {
 	limit      int64
 	chunks     chan chunk
 	pruner     *routing.Pruner
+	filtered   []string // the columns that the filter reads
 	counted    tally
 }
 

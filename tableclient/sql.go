@@ -45,11 +45,21 @@ func query(ctx context.Context, conn *flightrpc.Conn, sql string, mayWrite bool)
 	if err != nil {
 		return nil, serverError(err)
 	}
-	rows, err := flight.NewRecordReader(stream)
+	rows, err := flight.NewRecordReader(warningStream{ctx: ctx, stream: stream})
 	return rows, serverError(err)
 }
 
 type queryReader struct{ *flight.Reader }
+
+// Next implements [array.RecordReader]. It skips a batch that only carries warnings.
+func (r queryReader) Next() bool {
+	for r.Reader.Next() {
+		if r.RecordBatch().NumRows() > 0 || len(r.LatestAppMetadata()) == 0 {
+			return true
+		}
+	}
+	return false
+}
 
 // Err implements [array.RecordReader].
 func (r queryReader) Err() error { return serverError(r.Reader.Err()) }

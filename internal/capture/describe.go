@@ -127,8 +127,8 @@ func (s *Service) describeJob(ctx context.Context, view *meta.State, name string
 	return job, nil
 }
 
-// snapshot returns what the metadata says about a capture.
-func (s *Service) snapshot(view *meta.State, d *definition) (*protocol.Capture, error) {
+// summary is [Service.snapshot] without the tables, of which there can be thousands.
+func (s *Service) summary(view *meta.State, d *definition) (*protocol.Capture, error) {
 	var (
 		saved    progress
 		asked    requests
@@ -169,6 +169,15 @@ func (s *Service) snapshot(view *meta.State, d *definition) (*protocol.Capture, 
 	if saved.Checked != (commit{}) {
 		c.LSN = saved.Checked.LSN.String()
 		c.CommittedMs = saved.Checked.TimeMicros / 1000
+	}
+	return c, nil
+}
+
+// snapshot returns what the metadata says about a capture.
+func (s *Service) snapshot(view *meta.State, d *definition) (*protocol.Capture, error) {
+	c, err := s.summary(view, d)
+	if err != nil {
+		return nil, err
 	}
 	tables, err := s.descriptions.of(view, d.Name)
 	for _, t := range tables {

@@ -16,7 +16,7 @@ func (s *Service) FillerOf(stored *tablecatalog.Table) (string, error) {
 		if _, err := jobrecord.Read(s.o.Meta.View(), tablesPrefix(d.Name)+stored.Name, &t); err != nil {
 			return "", err
 		}
-		if !t.IsRemoved && t.live().TableID == stored.ID {
+		if !t.IsRemoved && (t.live().TableID == stored.ID || t.TableID == stored.ID) { // the second just after the swap of a rebuild
 			return d.Name, nil
 		}
 	}

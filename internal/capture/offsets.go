@@ -28,25 +28,32 @@ func offsetsKey(name string) string { return "capture-offsets/" + name }
 // commitOffsets has the end of each table's buckets after one commit of the source. It is not changed once it is shared.
 type commitOffsets map[meta.TableID][]int64
 
-// latestOffsets has those that the sessions of this node have reached, by the slot of their capture.
-type latestOffsets struct {
-	mu     sync.Mutex
-	bySlot map[string]commitOffsets
+// reached is what a session has stored up to a commit. Its maps are not changed once they are shared.
+type reached struct {
+	offsets commitOffsets
+	// isComplete has the tables that have every change up to their offsets.
+	isComplete map[meta.TableID]bool
 }
 
-func (l *latestOffsets) get(slot string) commitOffsets {
+// latestOffsets has what the sessions of this node have reached, by the slot of their capture.
+type latestOffsets struct {
+	mu     sync.Mutex
+	bySlot map[string]reached
+}
+
+func (l *latestOffsets) get(slot string) reached {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.bySlot[slot]
 }
 
-func (l *latestOffsets) set(slot string, offsets commitOffsets) {
+func (l *latestOffsets) set(slot string, r reached) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.bySlot == nil {
-		l.bySlot = map[string]commitOffsets{}
+		l.bySlot = map[string]reached{}
 	}
-	l.bySlot[slot] = offsets
+	l.bySlot[slot] = r
 }
 
 // offsetTracker measures where the buckets end after the rounds of a session. Only the session's goroutine calls its methods.
@@ -74,7 +81,7 @@ func (o *offsetTracker) planMeasuring(writes []*tableWrite, at *streamPosition) 
 	if at.isInTransaction || !at.isVerified() || (o.isCurrent && len(o.written) == 0) {
 		return nil
 	}
-	before := o.latest.get(o.def.Slot)
+	before, isComplete := o.latest.get(o.def.Slot).offsets, o.completeTables()
 	offsets := commitOffsets{}
 	var measured []meta.BucketID
 	for _, t := range o.tables.byName {
@@ -103,18 +110,31 @@ func (o *offsetTracker) planMeasuring(writes []*tableWrite, at *streamPosition) 
 			return err
 		})
 		if err == nil {
-			o.latest.set(o.def.Slot, offsets)
+			o.latest.set(o.def.Slot, reached{offsets: offsets, isComplete: isComplete})
 		}
 		return err
 	}
 }
 
-// save adds the latest offsets to a command, if they have changed. A node of an older release would leave them outdated.
+// completeTables returns those that take the stream's changes, and are neither copied nor repaired.
+func (o *offsetTracker) completeTables() map[meta.TableID]bool {
+	isComplete := map[meta.TableID]bool{}
+	for _, t := range o.tables.byName {
+		if t.target != nil && (t.Repair == nil || t.Repair.Kind == verifying) {
+			isComplete[t.target.table.ID] = true
+		}
+	}
+	return isComplete
+}
+
+// save adds the latest offsets to a command, if they have changed. A node of an older release would leave them outdated. No round
+// may be running.
 func (o *offsetTracker) save(view *meta.State, command *meta.ChangeTables) {
-	offsets := o.latest.get(o.def.Slot)
+	offsets := o.latest.get(o.def.Slot).offsets
 	if offsets == nil || view.Level() < meta.LevelRelease060 {
 		return
 	}
+	o.latest.set(o.def.Slot, reached{offsets: offsets, isComplete: o.completeTables()}) // a repair can end without a round
 	saved, _ := view.Get(offsetsKey(o.def.Name))
 	if now := jobrecord.Encode(offsets); !bytes.Equal(now, saved.Value) {
 		command.Put = append(command.Put, meta.PutKv{Key: offsetsKey(o.def.Name), Value: now})
@@ -122,8 +142,9 @@ func (o *offsetTracker) save(view *meta.State, command *meta.ChangeTables) {
 }
 
 // Offsets implements [tableservice.CaptureOffsetsFunc].
-func (s *Service) Offsets(ctx context.Context, tables []*tablecatalog.Table, isForwarded bool) (protocol.CaptureOffsets, error) {
-	result := protocol.CaptureOffsets{Tables: map[string][]protocol.BucketOffset{}}
+func (s *Service) Offsets(ctx context.Context, tables []*tablecatalog.Table, isForwarded bool) (tableservice.CaptureOffsets, error) {
+	result := tableservice.CaptureOffsets{Problems: map[string]tableservice.Problem{}}
+	result.Tables = map[string][]protocol.BucketOffset{}
 	byCapture := map[string][]*tablecatalog.Table{}
 	for _, t := range tables {
 		name, err := s.FillerOf(t)
@@ -132,13 +153,14 @@ func (s *Service) Offsets(ctx context.Context, tables []*tablecatalog.Table, isF
 		}
 		if name != "" {
 			byCapture[name] = append(byCapture[name], t)
+			result.Problems[t.Name] = outOfStep(name, t.Name)
 		}
 	}
 	for name, tables := range byCapture {
-		if !isForwarded && s.askOwner(ctx, name, tables, result) {
+		if !isForwarded && s.askOwner(ctx, name, tables, &result) {
 			continue
 		}
-		if err := s.addOffsets(name, tables, result); err != nil {
+		if err := s.addOffsets(name, tables, &result); err != nil {
 			return result, err
 		}
 	}
@@ -146,7 +168,7 @@ func (s *Service) Offsets(ctx context.Context, tables []*tablecatalog.Table, isF
 }
 
 // askOwner adds to result what another node knows, and reports whether that has answered.
-func (s *Service) askOwner(ctx context.Context, name string, tables []*tablecatalog.Table, result protocol.CaptureOffsets) bool {
+func (s *Service) askOwner(ctx context.Context, name string, tables []*tablecatalog.Table, result *tableservice.CaptureOffsets) bool {
 	owner := s.o.Owner(s.o.Meta.View(), name)
 	nodes := s.o.Tables.Nodes.OtherNodes()
 	at := slices.IndexFunc(nodes, func(node protocol.Node) bool { return node.ID == owner })
@@ -159,16 +181,17 @@ func (s *Service) askOwner(ctx context.Context, name string, tables []*tablecata
 	}
 	ctx, cancel := context.WithTimeout(ctx, ownerTimeout)
 	defer cancel()
-	var answer protocol.CaptureOffsets
+	var answer tableservice.CaptureOffsets
 	if s.o.Tables.Nodes.CallNode(ctx, nodes[at], protocol.ActionCaptureOffsets, request, &answer) != nil {
 		return false
 	}
 	maps.Copy(result.Tables, answer.Tables)
+	result.OutOfStep = append(result.OutOfStep, answer.OutOfStep...)
 	return true
 }
 
 // addOffsets adds the later of the saved offsets and this node's own. Offsets only rise, so that one has the higher for each bucket.
-func (s *Service) addOffsets(name string, tables []*tablecatalog.Table, result protocol.CaptureOffsets) error {
+func (s *Service) addOffsets(name string, tables []*tablecatalog.Table, result *tableservice.CaptureOffsets) error {
 	view := s.o.Meta.View()
 	d, err := loadDefinition(view, name)
 	if err != nil {
@@ -179,9 +202,10 @@ func (s *Service) addOffsets(name string, tables []*tablecatalog.Table, result p
 		return err
 	}
 	own := s.latest.get(d.Slot)
+	isOwner := own.offsets != nil && s.o.Owner(view, name) == s.o.NodeID
 	for _, t := range tables {
 		at := make([]protocol.BucketOffset, t.Buckets)
-		for _, offsets := range [][]int64{saved[t.ID], own[t.ID]} {
+		for _, offsets := range [][]int64{saved[t.ID], own.offsets[t.ID]} {
 			if len(offsets) != len(at) { // the table is new
 				continue
 			}
@@ -190,6 +214,16 @@ func (s *Service) addOffsets(name string, tables []*tablecatalog.Table, result p
 				at[bucket].Offset = max(at[bucket].Offset, offset)
 			}
 			result.Tables[t.Name] = at
+		}
+		if result.Tables[t.Name] != nil && (!isOwner || own.isComplete[t.ID]) {
+			continue
+		}
+		var state tableState
+		if _, err := jobrecord.Read(view, tablesPrefix(name)+t.Name, &state); err != nil {
+			return err
+		}
+		if state.Stopped == "" { // which has a warning of its own
+			result.OutOfStep = append(result.OutOfStep, t.Name)
 		}
 	}
 	return nil

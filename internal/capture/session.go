@@ -148,6 +148,7 @@ func (s *session) open(ctx context.Context) error {
 	if err := c.stream.Start(ctx, slot, w.def.Publication, s.position.last.Commit.LSN); err != nil {
 		return fmt.Errorf("starting to read the slot %s: %w", slot, err)
 	}
+	w.stream.Store(c.stream)
 	if err := s.catalog.start(ctx); err != nil {
 		return err
 	}

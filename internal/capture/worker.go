@@ -23,6 +23,9 @@ const (
 	// retainedStep rounds the retained WAL, so that an idle capture seldom changes the metadata.
 	retainedStep = 64 << 10
 	streamPart   = "stream"
+	// After these times, a source counts as not answering. Its stream is silent for up to 30 s while it passes over a large transaction.
+	querySilence  = 10 * time.Second
+	streamSilence = 45 * time.Second
 )
 
 var errSessionEnded = errors.New("each session ends with a change that needs a new one")
@@ -41,6 +44,9 @@ type worker struct {
 	// servers are those of the latest session, and leftSlots has warnings about the other hosts.
 	servers   atomic.Pointer[pgsource.Servers]
 	leftSlots atomic.Pointer[[]string]
+	// stream is that of the latest session. askedAt is nil unless watchSource waits for an answer.
+	stream  atomic.Pointer[pgsource.Replication]
+	askedAt atomic.Pointer[time.Time]
 	// endSession ends the latest session, with its argument as the failure.
 	endSession atomic.Pointer[context.CancelCauseFunc]
 	// failedRequests is the count of requests when the last failed session began.
@@ -139,6 +145,9 @@ func (w *worker) reportStatus(ctx context.Context) error {
 		if err := w.job.Failure(streamPart); err != nil {
 			now.Failure = fmt.Sprintf("%.2000s", tableservice.Message(err))
 			now.Requested = w.failedRequests.Load()
+		} else if w.isSourceSilent() {
+			now.Failure = "the source has stopped answering"
+			now.Requested = w.requestCount()
 		}
 		view := w.service.o.Meta.View()
 		stored, exists := view.Get(statusKey(w.def.Name))
@@ -153,6 +162,12 @@ func (w *worker) reportStatus(ctx context.Context) error {
 			return nil
 		}
 	}
+}
+
+// isSourceSilent notices a source that hangs, or a network that drops packets, long before a call's deadline does.
+func (w *worker) isSourceSilent() bool {
+	askedAt, stream := w.askedAt.Load(), w.stream.Load()
+	return (askedAt != nil && time.Since(*askedAt) > querySilence) || (stream != nil && stream.Silence() > streamSilence)
 }
 
 // watchSource looks for what hurts the source: a stream that holds it up, published tables without a key, and retained WAL.
@@ -172,7 +187,9 @@ func (w *worker) watchSource(ctx context.Context) error {
 	var measuredAt time.Time
 	var checked pgsource.Snapshot
 	var warnings []string
+	defer w.askedAt.Store(nil)
 	for {
+		w.askedAt.Store(new(time.Now()))
 		if now := w.servers.Load(); now != nil && w.isStreaming.Load() && now.Stream.Endpoint() != servers.Stream.Endpoint() {
 			return errors.New("the stream has moved to another host")
 		}
@@ -183,6 +200,7 @@ func (w *worker) watchSource(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		w.askedAt.Store(nil) // the other queries may be slow
 		if !snapshot.Equal(checked) || len(warnings) > 0 {
 			checked = snapshot
 			warnings, err = w.unpublishKeyless(ctx, conn)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowtext"
 	"github.com/tidemark-io/tidemark/internal/arrow/uuidtypes"
+	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -21,13 +22,14 @@ const (
 // grid is a page of rows as text, which keeps every digit in JavaScript. In a log, From, Start and End are offsets; among
 // current rows and those of a filter, From counts the rows skipped.
 type grid struct {
-	Columns []arrowtext.Column `json:"columns"`
-	Rows    [][]*string        `json:"rows"`
-	From    int64              `json:"from"`
-	Start   int64              `json:"start"`
-	End     int64              `json:"end"`
-	More    bool               `json:"more"`
-	skip    int64
+	Columns  []arrowtext.Column `json:"columns"`
+	Rows     [][]*string        `json:"rows"`
+	From     int64              `json:"from"`
+	Start    int64              `json:"start"`
+	End      int64              `json:"end"`
+	More     bool               `json:"more"`
+	Warnings []string           `json:"warnings,omitempty"`
+	skip     int64
 }
 
 // cellText returns nil for a null, and the beginning of a long value.
@@ -70,6 +72,9 @@ func (r *request) getRows() (any, error) {
 		return nil, err
 	}
 	g, selection := &grid{Rows: [][]*string{}, From: max(from, 0), skip: max(from, 0)}, r.selection()
+	ctx, warnings := warning.Collect(r.ctx)
+	r.node.Tables.Feeds.Warn(ctx, t.Name, selection.Columns, selection.Filter)
+	g.Warnings = warnings.Take()
 	if key := r.query["key"]; key != nil {
 		if selection.Filter != "" {
 			return nil, invalid("a lookup by key takes no filter")

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowtext"
 	"github.com/tidemark-io/tidemark/internal/arrow/uuidtypes"
+	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlserver"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 )
@@ -30,7 +31,8 @@ type result struct {
 	More      bool `json:"more"`
 	Shortened bool `json:"shortened"`
 	// Command is set if the statement has written. The one cell is then the number of rows.
-	Command string `json:"command,omitempty"`
+	Command  string   `json:"command,omitempty"`
+	Warnings []string `json:"warnings,omitempty"`
 
 	schema *arrow.Schema
 	bytes  int
@@ -88,9 +90,11 @@ func (r *request) runStatement(ctx context.Context, out sqlserver.Output) error 
 
 func (r *request) querySQL() (any, error) {
 	res := &result{Columns: []arrowtext.Column{}, Rows: [][]*string{}}
-	if err := r.runStatement(sqlserver.WithWrites(r.ctx), res); err != nil && !res.More {
+	ctx, warnings := warning.Collect(r.ctx)
+	if err := r.runStatement(sqlserver.WithWrites(ctx), res); err != nil && !res.More {
 		return nil, err
 	}
+	res.Warnings = warnings.Take()
 	return res, nil
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow/flight"
 
+	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -39,6 +40,16 @@ func withoutResult[Body any](run func(context.Context, Body) error) func(context
 	return func(ctx context.Context, body Body) (empty, error) { return empty{}, run(ctx, body) }
 }
 
+func describeTable(s *tableservice.Service) func(context.Context, protocol.Named) (flightrpc.DescribedTable, error) {
+	return func(ctx context.Context, body protocol.Named) (flightrpc.DescribedTable, error) {
+		t, err := s.Catalog.DescribeTable(ctx, body)
+		if err != nil {
+			return flightrpc.DescribedTable{}, err
+		}
+		return flightrpc.DescribedTable{Table: t, ReadWarnings: s.Feeds.ReadWarnings(ctx, t.Name)}, nil
+	}
+}
+
 func tableActions(s *tableservice.Service) map[string]Action {
 	return map[string]Action{
 		protocol.ActionInitWriter:      NewAction("Allocate an id for an idempotent writer: {}", withoutBody(s.Writes.InitWriter)),
@@ -52,7 +63,7 @@ func tableActions(s *tableservice.Service) map[string]Action {
 		protocol.ActionDropDatabase:    NewAction("Drop an empty database: {name}", withoutResult(s.DDL.DropDatabase)),
 		protocol.ActionCreateTable:     NewAction("Create a table: {name, schema, options}", s.DDL.CreateTable),
 		protocol.ActionListTables:      NewAction("List tables: {database}", s.Catalog.ListTables),
-		protocol.ActionDescribeTable:   NewAction("Get a table's options, schemas and buckets: {name}", s.Catalog.DescribeTable),
+		protocol.ActionDescribeTable:   NewAction("Get a table's options, schemas and buckets: {name}", describeTable(s)),
 		protocol.ActionAlterTable:      NewAction("Change a table: {name, add, drop, rename, widen, buckets, retention_ms, retention_bytes, compression, add_columns, lake, lake_freshness_ms, log_retention_ms, lake_history_ms, lake_stale_reads, lake_portable_types, sort_by, bloom_filter}", s.DDL.AlterForClient),
 		protocol.ActionAddColumns:      NewAction("Add the columns that a write needs, if the table allows it: {name, schema}", s.DDL.AddColumns),
 		protocol.ActionDropTable:       NewAction("Drop a table: {name}", withoutResult(s.DDL.DropTable)),
@@ -112,10 +123,11 @@ func (s *service) DoAction(request *flight.Action, stream flight.FlightService_D
 	}
 	ctx, cancel := context.WithTimeout(stream.Context(), flightrpc.ActionTimeout(request.Type))
 	defer cancel()
+	ctx, warnings := warning.Collect(ctx)
 	result, err := a.run(ctx, request.Body)
 	s.reportIndex(ctx)
 	if err != nil {
 		return err
 	}
-	return stream.Send(&flight.Result{Body: flightrpc.JSON(result)})
+	return stream.Send(&flight.Result{Body: flightrpc.WithWarnings(flightrpc.JSON(result), warnings.Take())})
 }

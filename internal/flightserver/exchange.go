@@ -8,6 +8,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/flight"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -66,12 +67,14 @@ func (s *service) DoExchange(stream flight.FlightService_DoExchangeServer) error
 			return err
 		}
 		batch.release()
-		return sendFound(ctx, stream, found)
+		reading, warnings := warning.Collect(ctx)
+		lookup.Warn(reading, nil)
+		return sendFound(ctx, stream, found, flightrpc.WithWarnings(nil, warnings.Take()))
 	})
 }
 
 // sendFound keeps the memory of the rows reserved until they are sent, which SendMsg does not await.
-func sendFound(ctx context.Context, stream flight.FlightService_DoExchangeServer, found tableservice.Found) error {
+func sendFound(ctx context.Context, stream flight.FlightService_DoExchangeServer, found tableservice.Found, metadata []byte) error {
 	var sent func()
 	if found.Release != nil {
 		unsent, cancel := context.WithTimeout(ctx, unreadTimeout)
@@ -82,7 +85,7 @@ func sendFound(ctx context.Context, stream flight.FlightService_DoExchangeServer
 	if err != nil {
 		return err
 	}
-	frame := flightrpc.BatchFrame(m, nil)
+	frame := flightrpc.BatchFrame(m, metadata)
 	frame.Sent = sent
 	return stream.SendMsg(frame)
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlserver"
 	"github.com/tidemark-io/tidemark/internal/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
@@ -28,10 +29,14 @@ func (s *service) plan(ctx context.Context, descriptor *flight.FlightDescriptor)
 		return nil, err
 	}
 	p, err := s.o.Tables.Plans.Plan(ctx, name, read.Selection)
-	if err == nil && read.StoredBatches {
+	if err != nil {
+		return nil, err
+	}
+	if read.StoredBatches {
 		p.KeepStoredBatches()
 	}
-	return p, err
+	s.o.Tables.Feeds.Warn(ctx, name, arrowcast.Names(p.Schema), read.Filter)
+	return p, nil
 }
 
 func (s *service) GetSchema(ctx context.Context, descriptor *flight.FlightDescriptor) (*flight.SchemaResult, error) {
@@ -49,6 +54,7 @@ func (s *service) GetFlightInfo(ctx context.Context, descriptor *flight.FlightDe
 	if sqlserver.IsCommand(descriptor.Cmd) {
 		return s.sql.Calls().GetFlightInfo(ctx, descriptor)
 	}
+	ctx, warnings := warning.Collect(ctx)
 	p, err := s.plan(ctx, descriptor)
 	if err != nil {
 		return nil, err
@@ -56,7 +62,9 @@ func (s *service) GetFlightInfo(ctx context.Context, descriptor *flight.FlightDe
 	if err := s.o.Tables.Plans.Pin(ctx, p); err != nil {
 		return nil, err
 	}
-	return s.flightInfo(descriptor, p), nil
+	info := s.flightInfo(descriptor, p)
+	info.AppMetadata = flightrpc.WithWarnings(nil, warnings.Take())
+	return info, nil
 }
 
 func (s *service) flightInfo(descriptor *flight.FlightDescriptor, p *tableservice.Plan) *flight.FlightInfo {

@@ -31,6 +31,6 @@ func (s *service) route(ctx context.Context, stream flight.FlightService_DoExcha
 			return err
 		}
 		batch.release()
-		return sendFound(ctx, stream, tableservice.Found{Rows: answer})
+		return sendFound(ctx, stream, tableservice.Found{Rows: answer}, nil)
 	})
 }

@@ -4,14 +4,17 @@ import (
 	"context"
 
 	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/apache/arrow-go/v18/arrow/flight"
 	"github.com/apache/arrow-go/v18/arrow/flight/flightsql"
 	flightpb "github.com/apache/arrow-go/v18/arrow/flight/gen/flight"
+	"github.com/apache/arrow-go/v18/arrow/memory"
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/anypb"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlserver"
 	"github.com/tidemark-io/tidemark/internal/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/table/routing"
@@ -38,27 +41,50 @@ func (s *service) getSQL(ticket *flight.Ticket, stream flight.FlightService_DoGe
 	if err != nil { // a catalog call
 		return s.sql.Calls().DoGet(ticket, stream)
 	}
-	return s.sql.Query(stream.Context(), statement.GetStatementHandle(), sqlOutput{stream})
+	ctx, warnings := warning.Collect(stream.Context())
+	out := &sqlOutput{stream: stream, warnings: warnings}
+	if err := s.sql.Query(ctx, statement.GetStatementHandle(), out); err != nil {
+		return err
+	}
+	return out.finish()
 }
 
-// sqlOutput sends the result of a query in messages below the default limits of the drivers.
-type sqlOutput struct{ stream grpc.ServerStream }
+// sqlOutput sends the result of a query in messages below the default limits of the drivers. A warning goes with the next batch.
+type sqlOutput struct {
+	stream   grpc.ServerStream
+	warnings *warning.List
+	schema   *arrow.Schema
+}
 
-func (o sqlOutput) Begin(schema *arrow.Schema) error {
+func (o *sqlOutput) Begin(schema *arrow.Schema) error {
+	o.schema = schema
 	return o.stream.SendMsg(flightrpc.SchemaFrame(schema))
 }
 
-func (o sqlOutput) Send(rows arrow.RecordBatch) error {
+func (o *sqlOutput) Send(rows arrow.RecordBatch) error {
 	messages, err := arrowbatch.Split(rows, routing.BatchBytes, arrowbatch.MaxValues)
 	if err != nil {
 		return err
 	}
 	for _, m := range messages {
-		if err := o.stream.SendMsg(flightrpc.BatchFrame(m, nil)); err != nil {
+		if err := o.stream.SendMsg(flightrpc.BatchFrame(m, flightrpc.WithWarnings(nil, o.warnings.Take()))); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// finish sends the remaining warnings with a batch without rows, since not every driver takes a message without a batch.
+func (o *sqlOutput) finish() error {
+	left := o.warnings.Take()
+	if len(left) == 0 {
+		return nil
+	}
+	m, err := arrowbatch.NewMessage(array.NewRecordBuilder(memory.DefaultAllocator, o.schema).NewRecordBatch(), arrowbatch.None)
+	if err != nil {
+		return err
+	}
+	return o.stream.SendMsg(flightrpc.BatchFrame(m, flightrpc.WithWarnings(nil, left)))
 }
 
 // putSQL takes the parameters of a query, an update, or the rows of a bulk ingest. cancel ends ctx.

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlpool"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlserver"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlwrite"
@@ -39,7 +40,8 @@ func (s *service) putSQLWrite(ctx context.Context, stream flight.FlightService_D
 	if err != nil {
 		return err
 	}
-	statement, err := s.sql.OpenWrite(stream.Context(), command.Request, schema)
+	writing, warnings := warning.Collect(stream.Context())
+	statement, err := s.sql.OpenWrite(writing, command.Request, schema)
 	if err != nil {
 		return err
 	}
@@ -57,7 +59,7 @@ func (s *service) putSQLWrite(ctx context.Context, stream flight.FlightService_D
 	if err != nil {
 		return err
 	}
-	return stream.Send(&flight.PutResult{AppMetadata: flightrpc.JSON(map[string]int64{"rows": rows})})
+	return stream.Send(&flight.PutResult{AppMetadata: flightrpc.WithWarnings(flightrpc.JSON(map[string]int64{"rows": rows}), warnings.Take())})
 }
 
 func (s *service) updateSQL(ctx context.Context, command *flightpb.CommandStatementUpdate) (proto.Message, error) {

@@ -1,9 +1,11 @@
 package httpapi
 
 import (
+	"bytes"
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
@@ -11,12 +13,15 @@ import (
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowtext"
 	"github.com/tidemark-io/tidemark/internal/arrow/uuidtypes"
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
+	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/security/quota"
 )
 
 const (
 	linesType = "application/x-ndjson"
+	// warningHeader stands for the field warnings where each line is a row.
+	warningHeader = "Tidemark-Warning"
 	// chunkBytes is how much of a result is held back. A statement that fails before that gets the status of its error.
 	chunkBytes    = 256 << 10
 	smallRowBytes = 256
@@ -27,9 +32,10 @@ type output struct {
 	r                      *request
 	isLines, numbersAsText bool
 
-	layout *layout
-	rows   int64
-	held   []byte
+	warnings *warning.List
+	layout   *layout
+	rows     int64
+	held     []byte
 }
 
 // newOutput admits a request that reads.
@@ -45,7 +51,9 @@ func (r *request) newOutput() (*output, error) {
 	if numbers != "" && numbers != "text" {
 		return nil, invalid("numbers can only be text, not %.100q", numbers)
 	}
-	return &output{r: r, isLines: format == "jsonl", numbersAsText: numbers == "text"}, r.checkQuota(quota.Fetch)
+	var warnings *warning.List
+	r.ctx, warnings = warning.Collect(r.ctx)
+	return &output{r: r, warnings: warnings, isLines: format == "jsonl", numbersAsText: numbers == "text"}, r.checkQuota(quota.Fetch)
 }
 
 func (o *output) Begin(schema *arrow.Schema) error {
@@ -131,6 +139,7 @@ func (o *output) flush() error {
 		r.w.Header().Set("Content-Type", jsonType)
 		if o.isLines {
 			r.w.Header().Set("Content-Type", linesType)
+			o.addWarnings(warningHeader)
 		}
 	}
 	r.chargeQuota(quota.Fetch, len(o.held))
@@ -143,7 +152,21 @@ func (o *output) flush() error {
 func (o *output) finish() error {
 	if !o.isLines {
 		o.held = strconv.AppendInt(append(o.held, `],"rows":`...), o.rows, 10)
+		if warnings := o.warnings.Take(); len(warnings) > 0 {
+			o.held = append(o.held, `,"warnings":`...)
+			o.held = append(o.held, bytes.TrimSpace(encode(warnings))...)
+		}
 		o.held = append(o.held, "}\n"...)
 	}
-	return o.flush()
+	err := o.flush()
+	o.addWarnings(http.TrailerPrefix + warningHeader)
+	return err
+}
+
+// addWarnings gives a header the warnings that were not sent yet, in ASCII.
+func (o *output) addWarnings(header string) {
+	for _, text := range o.warnings.Take() {
+		quoted := strconv.QuoteToASCII(text)
+		o.r.w.Header().Add(header, strings.ReplaceAll(quoted[1:len(quoted)-1], `\"`, `"`))
+	}
 }

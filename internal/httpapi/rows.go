@@ -70,6 +70,7 @@ func (r *request) lookUp(ctx context.Context, out *output) (tableservice.Found, 
 	if err := lookup.MatchKeys(key.Schema()); err != nil {
 		return tableservice.Found{}, err
 	}
+	lookup.Warn(ctx, nil)
 	return lookup.Find(ctx, key, maxLookupBytes)
 }
 

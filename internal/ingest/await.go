@@ -151,7 +151,7 @@ func (s *Service) AwaitSavedProgress(ctx context.Context, t *tablecatalog.Table)
 				break
 			}
 			if len(ends) == 0 || slices.Min(ends) < 0 {
-				ends = s.ends(ctx, d)
+				ends = s.backlogOf(ctx, d).committed
 			}
 			s.SaveProgress(ctx, t.ID)
 			if s.hasSaved(d, ends) {

@@ -116,7 +116,7 @@ func (s *Service) describe(ctx context.Context, d *definition) (*protocol.Ingest
 	if d.Topics != "" {
 		return result, s.describeMembers(ctx, d, result)
 	}
-	result.Warning = cmp.Or(result.Warning, s.collisionWarning(ctx, d), s.compactionWarning(d))
+	result.Warning = cmp.Or(result.Warning, s.collisionWarning(ctx, d), s.compactionWarning(d), s.textWarning(d))
 	if !auth.Allowed(ctx, auth.Read, auth.Topic(d.Topic)) { // reasons quote records
 		result.LastError = ""
 		if result.Reason != "" {
@@ -128,10 +128,19 @@ func (s *Service) describe(ctx context.Context, d *definition) (*protocol.Ingest
 		result.Misfits = s.describeMisfits(d, p)
 		result.Migrations = s.describeMigrations(d, p)
 	}
-	for partition, end := range s.ends(ctx, d) {
+	upstream := s.o.Tables.Feeds.Upstream(ctx, s.index().sourceTables(d))
+	b := s.backlogOf(ctx, d)
+	for partition, end := range b.committed {
 		next := p.position(int32(partition)).Next
 		result.Partitions = append(result.Partitions, protocol.IngestionPartition{Partition: int32(partition), Offset: next, End: end})
-		result.Lag += max(end-next, 0)
+	}
+	lag, waiting := b.after(p)
+	result.Lag = lag
+	if upstream.Records != nil {
+		result.Lag += *upstream.Records
+	}
+	if result.State == protocol.IngestionRunning {
+		result.Reason = cmp.Or(waiting, upstream.Reason)
 	}
 	return result, nil
 }
@@ -160,29 +169,6 @@ func describeState(result *protocol.Ingestion, d *definition, p progress) {
 		result.State = protocol.IngestionFailing
 		result.Reason = d.lostError(partition, d.Lost[partition]).Error()
 	}
-}
-
-// ends returns where the committed records of each partition end, or -1 for one that does not answer. The same goes for
-// one that has lost records, whose end says nothing about what is left to store.
-func (s *Service) ends(ctx context.Context, d *definition) []int64 {
-	topic, ok := s.o.Meta.View().TopicByID(d.TopicID)
-	if !ok {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(auth.WithoutSession(ctx), endsTimeout)
-	defer cancel()
-	ends := make([]int64, topic.Partitions())
-	_ = eachPartition(topic, func(b protocol.Bucket) error {
-		ends[b.Bucket] = -1
-		if d.Lost[b.Bucket] != "" {
-			return nil
-		}
-		if state, err := s.o.Tables.Buckets.BucketState(ctx, b); err == nil {
-			ends[b.Bucket] = state.HighWatermark
-		}
-		return nil
-	})
-	return ends
 }
 
 func eachPartition(topic *meta.Topic, f func(protocol.Bucket) error) error {

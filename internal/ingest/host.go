@@ -79,6 +79,7 @@ func (s *Service) describeJob(ctx context.Context, view *meta.State, name string
 	}
 	job := jobs.Description{Name: name, MayDescribe: s.isVisible(ctx, d), MayRead: d.Topics != "" || auth.Allowed(ctx, auth.Read, auth.Topic(d.Topic))}
 	job.Topic = d.Topic
+	job.Sources = s.index().sourceTables(d)
 	switch {
 	case d.Paused && d.isReplaying(): // a replay goes on during a pause
 	case d.Paused && d.Obstacle != nil:
@@ -102,18 +103,8 @@ func (w *worker) status() jobapi.Status {
 	return jobs.Failing("%s", p.Failure)
 }
 
-// measureLag asks the leaders of the topic's partitions. A pattern has no topic: its members are jobs of their own.
-func (s *Service) measureLag(ctx context.Context, w *worker) jobapi.Lag {
-	ends := s.ends(ctx, w.def)
-	p, loaded := w.tracker.snapshot()
-	if !loaded || len(ends) == 0 || slices.Min(ends) < 0 {
-		return jobapi.Lag{}
-	}
-	var lag int64
-	for partition, end := range ends {
-		lag += max(end-p.position(int32(partition)).Next, 0)
-	}
-	return jobapi.Lag{Records: &lag}
+func (s *Service) measureJob(ctx context.Context, w *worker) jobapi.Status {
+	return s.measure(ctx, w.def)
 }
 
 // States describes the ingestions that this node runs, without I/O.

@@ -69,7 +69,7 @@ func New(o Options) *Service {
 		TransientFor: transientTime,
 	}, jobs.Kind[string, *worker]{
 		Name: "ingestion", Assign: s.assign, AssignChanged: s.assignChanged, Start: s.start,
-		Describe: s.describeJob, Observe: (*worker).status, Measure: s.measureLag,
+		Describe: s.describeJob, Observe: (*worker).status, Measure: s.measureJob,
 	})
 	return s
 }

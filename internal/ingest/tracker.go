@@ -1,6 +1,10 @@
 package ingest
 
-import "sync"
+import (
+	"sync"
+
+	"github.com/tidemark-io/tidemark/internal/ingest/convert"
+)
 
 // tracker holds a worker's progress between saves, and the ends of its partitions. It is safe for concurrent use.
 type tracker struct {
@@ -11,6 +15,8 @@ type tracker struct {
 	loaded   bool
 	progress progress
 	ends     map[int32]int64
+	// acknowledged is that of the last [backlog].
+	acknowledged []int64
 }
 
 func newTracker() *tracker { return &tracker{touched: make(chan struct{}, 1), ends: map[int32]int64{}} }
@@ -41,6 +47,13 @@ func (t *tracker) snapshot() (p progress, loaded bool) {
 	return t.progress.clone(), t.loaded
 }
 
+// misfits returns a list that is not changed any more.
+func (t *tracker) misfits() (_ []convert.Misfits, loaded bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.progress.Misfits, t.loaded
+}
+
 func (t *tracker) position(partition int32) position {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -63,19 +76,33 @@ func (t *tracker) sawEnd(partition int32, end int64) {
 	}
 }
 
+func (t *tracker) sawAcknowledged(ends []int64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.acknowledged = ends
+}
+
+// lag includes the records behind open transactions.
 func (t *tracker) lag() (lag int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for partition, end := range t.ends {
+		if int(partition) < len(t.acknowledged) {
+			end = max(end, t.acknowledged[partition])
+		}
 		lag += max(end-t.progress.position(partition).Next, 0)
 	}
 	return lag
 }
 
-// isCaughtUp reports whether ends were seen, and all were reached.
+// isCaughtUp reports whether the ends of the committed records were seen, and all were reached.
 func (t *tracker) isCaughtUp() bool {
 	t.mu.Lock()
-	hasEnds := len(t.ends) > 0
-	t.mu.Unlock()
-	return hasEnds && t.lag() == 0
+	defer t.mu.Unlock()
+	for partition, end := range t.ends {
+		if t.progress.position(partition).Next < end {
+			return false
+		}
+	}
+	return len(t.ends) > 0
 }

@@ -180,8 +180,10 @@ func (w *worker) save(ctx context.Context) (isSettled bool) {
 }
 
 func (w *worker) measureEnds(ctx context.Context) error {
-	for partition, end := range w.service.ends(ctx, w.def) {
+	b := w.service.backlogOf(ctx, w.def)
+	for partition, end := range b.committed {
 		w.tracker.sawEnd(int32(partition), end)
 	}
+	w.tracker.sawAcknowledged(b.acknowledged)
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/placement/jobapi"
 	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
@@ -125,11 +126,12 @@ func (s *Service) describe(ctx context.Context, t *tablecatalog.Table, d *defini
 		a.Failures, a.err = s.ask(ctx, v.Node, FailuresRequest{})
 		asked[v.Node] = a
 	}
-	measuring, cancel := context.WithTimeout(auth.WithoutSession(ctx), askTimeout)
+	measuring, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	lag, lagErr := s.lag(measuring, d, 0)
+	upstream := s.o.Tables.Feeds.Upstream(measuring, d.Planned.Sources)
+	lag, lagErr := s.lag(auth.WithoutSession(measuring), d)
 	if lagErr == nil {
-		v.Lag = &lag
+		v.Lag = upstream.Plus(jobapi.Lag{Records: &lag}).Records
 	}
 	failure, fails := a.ByTable[t.ID]
 	switch {
@@ -149,6 +151,9 @@ func (s *Service) describe(ctx context.Context, t *tablecatalog.Table, d *defini
 	isDenial := v.State == protocol.ViewStopped && failure.IsDenial
 	if v.Reason != "" && !isDenial && !s.mayReadSources(ctx, d) {
 		v.Reason = hiddenReason
+	}
+	if t.Lifecycle.Phase != tablecatalog.Staged { // the reason of a successor means that it cannot be built
+		v.Reason = cmp.Or(v.Reason, upstream.Reason)
 	}
 	if s.outlives(d, c) {
 		v.Plan.Notes = append(slices.Clone(v.Plan.Notes), "The view has rows, or totals of rows, that its source no longer has.")
@@ -183,8 +188,8 @@ func (s *Service) successor(t *tablecatalog.Table) (*tablecatalog.Table, *defini
 	return staged, d
 }
 
-// lag counts the rows and changes that a view lacks, and those that the views which it reads lack. It is not 0 while a round is due.
-func (s *Service) lag(ctx context.Context, d *definition, depth int) (rows int64, _ error) {
+// lag counts the rows and changes of its sources that a view lacks. It is not 0 while a round is due.
+func (s *Service) lag(ctx context.Context, d *definition) (rows int64, _ error) {
 	c, err := loadCheckpoint(s.o.Meta.View(), d.table)
 	if err != nil {
 		return 0, err
@@ -195,13 +200,6 @@ func (s *Service) lag(ctx context.Context, d *definition, depth int) (rows int64
 	}
 	for name, now := range sources {
 		rows += now.since(c.Sources[name])
-		if _, upstream, err := s.lookUp(name); err == nil && depth < maxDepth {
-			behind, err := s.lag(ctx, upstream, depth+1)
-			if err != nil {
-				return 0, err
-			}
-			rows += behind
-		}
 	}
 	if !s.hasReached(d, c, sources) {
 		rows = max(rows, 1)

@@ -11,7 +11,7 @@ import (
 )
 
 // Offsets implements [tableservice.CaptureOffsetsFunc]. To those of the captures, it adds where views ended after their last rounds.
-func (s *Service) Offsets(ctx context.Context, tables []*tablecatalog.Table, isForwarded bool) (protocol.CaptureOffsets, error) {
+func (s *Service) Offsets(ctx context.Context, tables []*tablecatalog.Table, isForwarded bool) (tableservice.CaptureOffsets, error) {
 	result, err := s.o.Captures.Offsets(ctx, tables, isForwarded)
 	views := slices.DeleteFunc(slices.Clone(tables), func(t *tablecatalog.Table) bool { return !s.o.Catalog.IsView(t.ID) })
 	if err != nil || len(views) == 0 {

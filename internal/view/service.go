@@ -14,6 +14,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -27,7 +28,6 @@ import (
 	"github.com/tidemark-io/tidemark/internal/table/tablejob"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/meta"
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // Options configure [New].
@@ -42,7 +42,7 @@ type Captures interface {
 	// FillerOf returns the name of the one that fills a table, or "".
 	FillerOf(*tablecatalog.Table) (string, error)
 	// Offsets is a [tableservice.CaptureOffsetsFunc].
-	Offsets(ctx context.Context, tables []*tablecatalog.Table, isForwarded bool) (protocol.CaptureOffsets, error)
+	Offsets(ctx context.Context, tables []*tablecatalog.Table, isForwarded bool) (tableservice.CaptureOffsets, error)
 }
 
 // Service manages the views of a cluster and runs those of one node. It is safe for concurrent use. The caller's session comes
@@ -57,6 +57,8 @@ type Service struct {
 	slots          *slots
 	// attempts counts the attempts at a round that this node has begun, of all views.
 	attempts atomic.Int64
+	// recent has a [*recentAnswer] for each other node, by its id.
+	recent sync.Map
 }
 
 // transientTime is how long a failure that may pass, such as a change of leader, lasts before a view counts as stopped.
@@ -146,6 +148,7 @@ func (s *Service) describeJob(ctx context.Context, state *meta.State, id meta.Ta
 	name := s.o.Catalog.RightsNames(t.Name)[0]
 	job := jobs.OfTopics(ctx, t.Name, name)
 	job.Table = id
+	job.Sources = d.Planned.Sources
 	job.MayRead = s.mayReadSources(ctx, d)
 	if d.Paused {
 		job.Status.State = jobapi.Paused
@@ -153,8 +156,12 @@ func (s *Service) describeJob(ctx context.Context, state *meta.State, id meta.Ta
 	return job, nil
 }
 
-func (s *Service) measureJob(ctx context.Context, w *worker) jobapi.Lag {
-	lag, err := s.lag(ctx, w.def, 0)
+func (s *Service) measureJob(ctx context.Context, w *worker) jobapi.Status {
+	return jobapi.Status{Lag: s.measure(ctx, w.def)}
+}
+
+func (s *Service) measure(ctx context.Context, d *definition) jobapi.Lag {
+	lag, err := s.lag(ctx, d)
 	if err != nil {
 		return jobapi.Lag{}
 	}

@@ -1,9 +1,14 @@
 """SQL sees each transaction of a capture's source whole, also across tables and buckets."""
 
+import os
 import random
+import signal
 import sys
 import unittest
+import warnings
+from contextlib import ExitStack, suppress
 
+import tidemark
 from capture_rig import Scene, repeating, until
 
 BANK = """
@@ -19,7 +24,52 @@ class Transactions(Scene):
         self.use_own_tidemark("--sql-python", sys.executable)
 
     def scalar(self, query: str) -> int:
-        return int(self.server.run("sql", query, "--format", "csv").split()[-1])
+        lines = self.server.run("sql", query, "--format", "csv").splitlines()
+        return int([line for line in lines if not line.startswith("warning: ")][-1])
+
+    def with_warnings(self, query: str) -> tuple[int, str]:
+        with warnings.catch_warnings(record=True) as seen:
+            ((value,),) = self.db.sql(query).fetchall()
+        return value, "\n".join(str(each.message) for each in seen if each.category is tidemark.ResultWarning)
+
+    def test_a_query_during_a_rebuild_is_whole_or_has_a_warning(self) -> None:
+        self.capture(BANK)
+        connection = self.connect()
+        transfer = "update accounts set balance = balance + 1 where id = 1; update branches set balance = balance + 1 where id = 1"
+        difference = f"select (select sum(balance) from {self.name}.accounts) - (select sum(balance) from {self.name}.branches)"
+        told = []
+
+        def is_rebuilt() -> bool:
+            has_new_key = self.db.table(f"{self.name}.accounts").options["primary_key"] == ["id", "kind"]
+            with suppress(tidemark.AbortedError):  # by the swap
+                torn, warning = self.with_warnings(difference)
+                self.assertTrue(warning or not torn)
+                told.append(warning)
+            return bool(has_new_key and not told[-1])
+
+        with repeating(lambda: connection.execute(transfer)):
+            self.assertEqual(self.with_warnings(difference), (0, ""))
+            self.sql("alter table accounts add kind int not null default 0, drop constraint accounts_pkey, add primary key (id, kind)")
+            until("the table is rebuilt, and queries have no warning", is_rebuilt)
+        self.assertIn(f'table "{self.name}.accounts" is being copied, rebuilt or repaired', "".join(told))
+        self.db.captures.pause(self.name)
+        self.assertIn("because its capture is paused", self.server.run("sql", f"select count(*) from {self.name}.branches"))
+
+    @unittest.skipUnless(os.environ.get("NIGHTLY"), "runs in make nightly, or with NIGHTLY=1")
+    def test_a_source_that_hangs_makes_its_capture_fail_until_it_answers(self) -> None:
+        self.capture("create table t (id int primary key)")
+        count = f"select count(*) from {self.name}.t"
+        backends = [pid for (pid,) in self.sql("select pid from pg_stat_activity where application_name = 'tidemark' and datname = current_database()")]
+        with ExitStack() as stopped:
+            for pid in backends:
+                with suppress(ProcessLookupError):  # a reader that has just left
+                    os.kill(pid, signal.SIGSTOP)
+                    stopped.callback(os.kill, pid, signal.SIGCONT)
+            until("the capture fails", lambda: self.db.captures.describe(self.name).state == "failing")
+            self.assertRegex(self.server.run("jobs"), "failing .* the source has stopped answering")
+            self.assertIn("because its capture is failing", self.with_warnings(count)[1])
+        self.step("insert into t values (1)")
+        self.assertEqual(self.with_warnings(count), (1, ""))
 
     def test_the_sums_of_all_tables_agree_under_load(self) -> None:
         self.capture(BANK, buckets=3, lake=True)

@@ -56,6 +56,13 @@ func Add(ctx context.Context, format string, args ...any) {
 	}
 }
 
+// AddAll is [Add] for each of some texts.
+func AddAll(ctx context.Context, texts []string) {
+	for _, text := range texts {
+		Add(ctx, "%s", text)
+	}
+}
+
 // Line returns a text as [Add] keeps it.
 func Line(text string) string {
 	text = strings.Map(func(r rune) rune {

@@ -25,13 +25,14 @@ const (
 
 // Replication is a connection for the replication protocol.
 type Replication struct {
-	pg        *pgconn.PgConn
-	stop      context.CancelFunc // nil until Start
-	running   sync.WaitGroup
-	confirmed atomic.Uint64
-	confirm   chan struct{}
-	batches   chan [][]byte
-	err       error // set before batches is closed
+	pg           *pgconn.PgConn
+	stop         context.CancelFunc // nil until Start
+	running      sync.WaitGroup
+	confirmed    atomic.Uint64
+	confirm      chan struct{}
+	batches      chan [][]byte
+	err          error                     // set before batches is closed
+	waitingSince atomic.Pointer[time.Time] // nil unless receive is reading
 }
 
 // ConnectReplication logs in, which needs the right to replicate. The caller must close the connection.
@@ -77,7 +78,7 @@ func (r *Replication) EnableFailover(ctx context.Context, slot string) error {
 }
 
 // Start begins the stream with the transactions whose commit record begins at or after from, or at the slot's position if
-// that is later. After it, only Batches, Err, Confirm and Close may be called.
+// that is later. After it, only Batches, Err, Silence, Confirm and Close may be called.
 func (r *Replication) Start(ctx context.Context, slot, publication string, from LSN) error {
 	call, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
@@ -101,6 +102,15 @@ func (r *Replication) Batches() <-chan [][]byte { return r.batches }
 // Err returns why Batches was closed.
 func (r *Replication) Err() error { return fmt.Errorf("the stream of changes has ended: %w", r.err) }
 
+// Silence returns for how long the stream has waited for a message. The source is asked for one every two seconds. Any goroutine may
+// call it.
+func (r *Replication) Silence() time.Duration {
+	if since := r.waitingSince.Load(); since != nil {
+		return time.Since(*since)
+	}
+	return 0
+}
+
 // Confirm lets the source forget the transactions whose commit record begins before a position.
 func (r *Replication) Confirm(position LSN) {
 	r.confirmed.Store(uint64(position))
@@ -123,7 +133,9 @@ func (r *Replication) Close() {
 // receive reads beneath pgconn, whose methods would exclude the concurrent writes of report.
 func (r *Replication) receive(ctx context.Context) error {
 	frontend := r.pg.Frontend()
+	defer r.waitingSince.Store(nil)
 	for {
+		r.waitingSince.Store(new(time.Now()))
 		if err := r.pg.Conn().SetReadDeadline(time.Now().Add(silenceTimeout)); err != nil {
 			return err
 		}
@@ -138,6 +150,7 @@ func (r *Replication) receive(ctx context.Context) error {
 				size += len(message)
 			}
 		}
+		r.waitingSince.Store(nil)
 		if len(batch) == 0 {
 			continue
 		}

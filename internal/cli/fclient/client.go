@@ -9,6 +9,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -112,14 +113,19 @@ func dial(ctx context.Context, address string, settings *clientauth.Settings) (*
 	return nil, fmt.Errorf("cannot talk to %s; --flight takes the address that the server prints for Flight, and %s: %w", address, settings.Hint(), err)
 }
 
-// With runs do with a connected client.
+// With runs do with a connected client, and prints the warnings of its calls.
 func (f *Flags) With(c *cobra.Command, do func(context.Context, *tableclient.Client) error) error {
 	client, err := f.connect(c.Context())
 	if err != nil {
 		return err
 	}
 	defer func() { _ = client.Close() }()
-	return do(c.Context(), client)
+	var shown sync.Map // a command may make several reads
+	return do(tableclient.WithWarnings(c.Context(), func(warning string) {
+		if _, isRepeated := shown.LoadOrStore(warning, true); !isRepeated {
+			cli.Warnf(c, "%s", warning)
+		}
+	}), client)
 }
 
 // WithTable is With for a command on an existing table.

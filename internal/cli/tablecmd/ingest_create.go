@@ -71,6 +71,9 @@ schema. With a primary key, records are upserts and tombstones delete. The inges
 			return err
 		}
 		i, err := catchUp(ctx, c, body.Name)
+		if err == nil && i.Warning != "" && (created == nil || created.Warning != i.Warning) { // the table exists only now
+			cli.Warnf(c.Command, "%s", i.Warning)
+		}
 		if err == nil && i.Records == 0 && i.Filtered > 0 {
 			cli.Warnf(c.Command, "--where has left out all %d records; names in it are case-sensitive, and text needs single quotes", i.Filtered)
 		}

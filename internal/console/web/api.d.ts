@@ -50,10 +50,10 @@ declare namespace API {
     reason?: string; findings?: string[]; notes?: string[]; old_table?: string; expires_ms?: number; left_out?: number;
   }
   interface RebuildCheck { columns: Column[]; options: TableOptions; rows: number; left_out: number; bytes: number; reason: string; findings: string[] | null; notes: string[] | null }
-  interface Rows { columns: Column[]; rows: (string | null)[][]; from: number; start: number; end: number; more: boolean }
+  interface Rows { columns: Column[]; rows: (string | null)[][]; from: number; start: number; end: number; more: boolean; warnings?: string[] }
 
   /** `more` says that rows were left out, and `shortened` that a value was cut to 1,000 bytes. With `command`, the one cell counts written rows. */
-  interface Result { columns: Column[]; rows: (string | null)[][]; more: boolean; shortened: boolean; command?: "INSERT" | "DELETE" | "CREATE TABLE AS" }
+  interface Result { columns: Column[]; rows: (string | null)[][]; more: boolean; shortened: boolean; warnings?: string[]; command?: "INSERT" | "DELETE" | "CREATE TABLE AS" }
 
   interface IngestionPartition { partition: number; offset: number; end: number }
   interface Ingestion {

@@ -27,6 +27,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/lru"
 	"github.com/tidemark-io/tidemark/internal/lake/lakestate"
 	"github.com/tidemark-io/tidemark/internal/lake/laketable"
+	"github.com/tidemark-io/tidemark/internal/placement/jobapi"
 	"github.com/tidemark-io/tidemark/internal/placement/jobs"
 	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
@@ -151,7 +152,8 @@ func New(o Options) *Host {
 		orphans:  map[meta.TableID]bool{},
 	}
 	h.owners = jobs.NewRunner(o.NodeID, supervised, jobs.Kind[meta.TableID, *owner]{
-		Name: "lake", Assign: h.assign, AssignChanged: h.assignChanged, Start: h.start, Describe: h.describeJob, Measure: h.measureLag,
+		Name: "lake", Assign: h.assign, AssignChanged: h.assignChanged, Start: h.start, Describe: h.describeJob,
+		Measure: func(ctx context.Context, o *owner) jobapi.Status { return jobapi.Status{Lag: h.measureLag(ctx, o)} },
 	})
 	o.Pool.Count(h.listBytes.Load)
 	h.life, h.end = context.WithCancel(context.Background())

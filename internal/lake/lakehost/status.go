@@ -110,6 +110,7 @@ func (h *Host) describeJob(ctx context.Context, view *meta.State, id meta.TableI
 	job := jobs.OfTopics(ctx, t.Name, rightsNames[0], rightsNames[1:]...)
 	job.MayRead = job.MayDescribe // as for [Host.Status]
 	job.Table = id
+	job.Sources = []string{t.Name}
 	job.Unlisted = rightsNames[0] != t.Name // it belongs to a rebuild
 	if reason := h.catalogError(view, id); reason != "" {
 		job.Status = jobs.Failing("the external catalog is behind: %s", reason)

@@ -42,6 +42,22 @@ type Lag struct {
 	Ms *int64 `json:"lag_ms,omitempty"`
 }
 
+// Plus adds the lag of a job that feeds this one. The sum of records is known only if both are. The time is the longer one.
+func (l Lag) Plus(feeding Lag) (sum Lag) {
+	if l.Records != nil && feeding.Records != nil {
+		sum.Records = new(*l.Records + *feeding.Records)
+	}
+	sum.Ms = l.Ms
+	isCaughtUp := l.Records != nil && *l.Records == 0
+	switch {
+	case l.Ms == nil && isCaughtUp:
+		sum.Ms = feeding.Ms
+	case l.Ms != nil && feeding.Ms != nil:
+		sum.Ms = new(max(*l.Ms, *feeding.Ms))
+	}
+	return sum
+}
+
 // Status is what the metadata, or one node, knows about a job.
 type Status struct {
 	State State `json:"state"`

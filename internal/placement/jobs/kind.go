@@ -35,8 +35,9 @@ type Kind[K comparable, W supervisor.Worker] struct {
 
 	// Observe, if not nil, returns a worker's status without I/O. Otherwise that is [StatusOf] its failures.
 	Observe func(W) jobapi.Status
-	// Measure, if not nil, returns a worker's lag. It may call other nodes, and returns when the context ends.
-	Measure func(context.Context, W) jobapi.Lag
+	// Measure, if not nil, returns a worker's own lag, and a reason if it waits for its source. It may call other nodes, and returns
+	// when the context ends.
+	Measure func(context.Context, W) jobapi.Status
 }
 
 // Assignment says where a job runs.
@@ -60,6 +61,8 @@ type Description struct {
 	Topic string
 	// Table, unless it is 0, makes the job fail while that table is offline.
 	Table meta.TableID
+	// Sources has the full names of the tables that the job reads. The lag of the jobs that fill those is added to its own.
+	Sources []string
 	// Status may have an empty State, which leaves that to the workers. A Lag here replaces theirs.
 	Status jobapi.Status
 	// Unlisted marks a job that users need not know of, such as one that only cleans up. It is listed only if it fails.
@@ -162,7 +165,7 @@ type Source interface {
 	jobs(*meta.State) ([]definedJob, error)
 }
 
-type measureFunc = func(context.Context) jobapi.Lag
+type measureFunc = func(context.Context) jobapi.Status
 
 // definedJob is a job of any kind.
 type definedJob struct {
@@ -217,7 +220,7 @@ func (r *Runner[K, W]) observe(key K) (status jobapi.Status, measure measureFunc
 		status.State = jobapi.Starting
 	}
 	if r.kind.Measure != nil {
-		measure = func(ctx context.Context) jobapi.Lag { return r.kind.Measure(ctx, w) }
+		measure = func(ctx context.Context) jobapi.Status { return r.kind.Measure(ctx, w) }
 	}
 	return status, measure
 }

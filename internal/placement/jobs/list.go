@@ -94,6 +94,10 @@ func (l *Lister) List(ctx context.Context, problemsOnly bool) (*jobapi.List, err
 	if err != nil {
 		return nil, err
 	}
+	var upstream map[string]jobapi.Status
+	if !problemsOnly { // before the jobs' own lags, so that rows which move on meanwhile are not missed
+		upstream = l.measureUpstream(ctx, defined)
+	}
 	answers := l.ask(ctx, view, defined, problemsOnly)
 	outages := outagesOf(answers)
 	for _, job := range append(defined, l.offlineTables(view, outages)...) {
@@ -113,6 +117,10 @@ func (l *Lister) List(ctx context.Context, problemsOnly bool) (*jobapi.List, err
 			if status.Reason != "" && status.State != jobapi.Unknown && !d.MayRead {
 				status.Reason = hiddenReason
 			}
+			if feeding, hasSources := upstream[job.id]; hasSources {
+				status.Lag = status.Plus(feeding.Lag)
+				status.Reason = cmp.Or(status.Reason, feeding.Reason)
+			}
 			list.Jobs = append(list.Jobs, jobapi.Job{Kind: job.kind, Name: d.Name, Node: job.assignment.Owner, Topic: d.Topic, Status: status})
 		case isProblem && auth.Allowed(ctx, auth.Describe, auth.Cluster()):
 			list.HiddenProblems++
@@ -120,6 +128,29 @@ func (l *Lister) List(ctx context.Context, problemsOnly bool) (*jobapi.List, err
 	}
 	slices.SortFunc(list.Jobs, func(a, b jobapi.Job) int { return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Name, b.Name)) })
 	return list, nil
+}
+
+// measureUpstream returns by the id of each job what it takes over from its sources.
+func (l *Lister) measureUpstream(ctx context.Context, defined []definedJob) map[string]jobapi.Status {
+	var ids []string
+	var sources [][]string
+	for _, job := range defined {
+		if d := job.describe(ctx); d.MayDescribe && len(d.Sources) > 0 {
+			ids = append(ids, job.id)
+			sources = append(sources, d.Sources)
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
+	defer cancel()
+	measured := make([]jobapi.Status, len(ids))
+	_ = parallel.Each(ctx, len(ids), concurrentMeasurements, func(i int) { // the error is that of ctx
+		measured[i] = l.opened.Load().tables.Upstream(ctx, sources[i])
+	})
+	byID := map[string]jobapi.Status{}
+	for i, id := range ids {
+		byID[id] = measured[i]
+	}
+	return byID
 }
 
 // Count reports how many of this node's jobs are in each state, without I/O. A job that no running node has counts on every node.
@@ -273,7 +304,7 @@ func (l *Lister) observe(ctx context.Context, defined []definedJob, problemsOnly
 	type measurement struct {
 		id      string
 		measure measureFunc
-		lag     jobapi.Lag
+		result  jobapi.Status
 	}
 	var measurements []measurement
 	workers := map[string]jobapi.Status{}
@@ -292,11 +323,14 @@ func (l *Lister) observe(ctx context.Context, defined []definedJob, problemsOnly
 	ctx, cancel := context.WithTimeout(auth.WithoutSession(ctx), measureTimeout)
 	defer cancel()
 	_ = parallel.Each(ctx, len(measurements), concurrentMeasurements, func(i int) { // the error is that of ctx
-		measurements[i].lag = measurements[i].measure(ctx)
+		measurements[i].result = measurements[i].measure(ctx)
 	})
 	for _, m := range measurements {
 		status := workers[m.id]
-		status.Lag = m.lag
+		status.Lag = m.result.Lag
+		if status.State == jobapi.Running {
+			status.Reason = cmp.Or(status.Reason, m.result.Reason)
+		}
 		workers[m.id] = status
 	}
 	return workers

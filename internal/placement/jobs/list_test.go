@@ -57,7 +57,9 @@ func startCluster(t *testing.T, assigned map[string]Assignment) *testCluster {
 				}
 				return d, nil
 			},
-			Measure: func(context.Context, idleWorker) jobapi.Lag { return jobapi.Lag{Records: new(int64(id))} },
+			Measure: func(context.Context, idleWorker) jobapi.Status {
+				return jobapi.Status{Lag: jobapi.Lag{Records: new(int64(id))}}
+			},
 		})
 		require.NoError(t, runner.Reconcile(t.Context(), c.view))
 		t.Cleanup(func() { require.NoError(t, runner.Close(context.Background())) })

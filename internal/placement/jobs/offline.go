@@ -7,12 +7,14 @@ import (
 	"github.com/tidemark-io/tidemark/meta"
 )
 
-// Tables tells a [Lister] of the tables that are offline. Both functions must be safe for concurrent use, and do no I/O.
+// Tables tells a [Lister] about tables. Its functions must be safe for concurrent use, and only Upstream does I/O.
 type Tables struct {
 	// Offline returns for each table why this node cannot open one of its buckets.
 	Offline func() map[meta.TableID]string
 	// RightsNames returns the names whose ACLs apply to the table with a name, or none if it is no user's table.
 	RightsNames func(name string) []string
+	// Upstream returns the lag of the jobs that fill some tables, and a reason for the caller if one of them is held up.
+	Upstream func(ctx context.Context, names []string) jobapi.Status
 }
 
 // outage is what one node says of an offline table.

@@ -67,6 +67,11 @@ func (s *Server) atWholeTransactions(ctx context.Context, table string, selectio
 	return selection, err
 }
 
+// warn adds the warnings about the table of a statement.
+func (s *Server) warn(ctx context.Context, st *statement, filter string) {
+	s.tables.Feeds.Warn(ctx, st.Table, append([]string{}, st.projection.Columns...), filter)
+}
+
 func (s *Server) sendRow(ctx context.Context, st *statement, selection protocol.Selection, out Output) error {
 	count := int64(1)
 	if st.Table != "" {
@@ -79,6 +84,7 @@ func (s *Server) sendRow(ctx context.Context, st *statement, selection protocol.
 			return err
 		}
 		count = counted.Rows
+		s.warn(ctx, st, selection.Filter)
 	}
 	if err := out.Begin(st.projection.Schema); err != nil || (st.Limit != nil && *st.Limit == 0) {
 		return err
@@ -102,6 +108,7 @@ func (s *Server) sendRows(ctx context.Context, st *statement, selection protocol
 	if !plan.Table.Schema().Equal(st.table) {
 		return tableservice.Errorf(tableservice.Aborted, "the columns of %s have changed; run the query again", st.Table)
 	}
+	s.warn(ctx, st, selection.Filter)
 	send, err := toClientTypes(ctx, plan.Schema, func(rows arrow.RecordBatch) error { return out.Send(st.projection.Apply(rows)) })
 	if err != nil {
 		return err

@@ -106,6 +106,7 @@ func (s *Selection) Find(ctx context.Context, key arrow.RecordBatch) (arrow.Reco
 	if found.Release != nil {
 		defer found.Release()
 	}
+	s.lookup.Warn(ctx, append([]string{}, s.statement.projection.Columns...))
 	return s.statement.projection.Apply(found.Rows), nil
 }
 

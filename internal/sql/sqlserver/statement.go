@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/arrow/filter"
+	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlpool"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlquery"
 	"github.com/tidemark-io/tidemark/internal/table/flightrpc"
@@ -149,10 +151,18 @@ func (s *Server) describe(ctx context.Context, h handle, toRun bool) (d sqlpool.
 	if toRun {
 		err = st.bind(h)
 	}
+	if toRun && err == nil && st.Table != "" {
+		where := ""
+		if st.where != nil {
+			where = st.where.String()
+		}
+		s.warn(ctx, st, where)
+	}
 	return sqlpool.Description{Result: announced(ctx, st.projection.Schema), Parameters: arrow.NewSchema(st.parameters, nil)}, err
 }
 
 func (s *Server) statementInfo(ctx context.Context, h handle, d descriptor) (*flight.FlightInfo, error) {
+	ctx, collected := warning.Collect(ctx)
 	described, err := s.describe(ctx, h, true)
 	if err != nil {
 		return nil, err
@@ -169,7 +179,20 @@ func (s *Server) statementInfo(ctx context.Context, h handle, d descriptor) (*fl
 	if err != nil {
 		return nil, err
 	}
-	return newInfo(d, described.Result, ticket), nil
+	warnings := collected.Take()
+	info := newInfo(d, withWarnings(described.Result, warnings), ticket)
+	info.AppMetadata = flightrpc.WithWarnings(nil, warnings)
+	return info, nil
+}
+
+// withWarnings puts them into the metadata of a schema, one on each line. That is all that a driver such as ADBC shows its user.
+func withWarnings(schema *arrow.Schema, warnings []string) *arrow.Schema {
+	if len(warnings) == 0 {
+		return schema
+	}
+	values := schema.Metadata().ToMap()
+	values["tidemark.warnings"] = strings.Join(warnings, "\n")
+	return arrow.NewSchema(schema.Fields(), new(arrow.MetadataFrom(values)))
 }
 
 func (s *Server) statementSchema(ctx context.Context, h handle) (*flight.SchemaResult, error) {

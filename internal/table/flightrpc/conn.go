@@ -138,6 +138,7 @@ func (c *Conn) Action(ctx context.Context, name string, body, result any) error 
 	if _, err := stream.Recv(); err != nil && !errors.Is(err, io.EOF) {
 		return err
 	}
+	ReportFrom(ctx, reply.Body)
 	if result == nil {
 		return nil
 	}

@@ -74,7 +74,7 @@ func (c *Conn) idleLookup(command string, keys *arrow.Schema) *lookupStream {
 func (c *Conn) lookup(ctx context.Context, s *lookupStream, request *Frame) (arrow.RecordBatch, error) {
 	stop := context.AfterFunc(ctx, s.Close)
 	s.Send(request)
-	rows, err := s.reply()
+	rows, err := s.reply(ctx)
 	if !stop() || err != nil {
 		s.Close()
 		return nil, cmp.Or(ctx.Err(), err)
@@ -89,7 +89,7 @@ func (c *Conn) lookup(ctx context.Context, s *lookupStream, request *Frame) (arr
 	return rows, nil
 }
 
-func (s *lookupStream) reply() (arrow.RecordBatch, error) {
+func (s *lookupStream) reply(ctx context.Context) (arrow.RecordBatch, error) {
 	var data flight.FlightData
 	err := s.receive(&data)
 	if err == nil && s.rows == nil {
@@ -100,6 +100,7 @@ func (s *lookupStream) reply() (arrow.RecordBatch, error) {
 	if err != nil {
 		return nil, err
 	}
+	ReportFrom(ctx, data.AppMetadata)
 	return Rows(&data, s.rows)
 }
 

@@ -36,6 +36,7 @@ func (s *Service) CheckRefill(ctx context.Context, body protocol.RebuildTable, r
 		return nil, err
 	}
 	ctx = auth.WithoutSession(ctx)
+	notes = append(notes, p.textNotes(old.Newest().Schema)...)
 	result := &protocol.RebuildCheck{Notes: append(p.notes(old.Options, r.Refill), notes...)}
 	if result.Schema.Schema, result.Options, err = s.o.Catalog.CheckCreate(r.stagedName(), p.schema, p.options); err != nil {
 		return nil, err

@@ -80,6 +80,7 @@ func (s *Service) tryStart(ctx context.Context, body protocol.RebuildTable, refi
 	if err != nil {
 		return nil, err
 	}
+	notes = append(notes, p.textNotes(old.Newest().Schema)...)
 	r.Notes = append(p.notes(old.Options, r.Refill), notes...)
 	change := r.edited(func(*record) {})
 	change.Command.Create = staging.Command.Create

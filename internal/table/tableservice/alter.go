@@ -10,8 +10,10 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/textnumbers"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -70,6 +72,7 @@ func (s *DDL) alterTable(ctx context.Context, body protocol.AlterTable, isForCli
 	if err != nil {
 		return nil, err
 	}
+	warning.AddAll(ctx, textnumbers.InVersions([]arrowcast.Version{t.Newest(), altered.Newest()}))
 	if gainsLake || altered.Newest().ID != t.Newest().ID {
 		s.nodes.announce(ctx, altered)
 	}

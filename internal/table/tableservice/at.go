@@ -8,34 +8,50 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/tidemark-io/tidemark/internal/base/warning"
+	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-// CaptureOffsetsFunc returns [protocol.CaptureOffsets] for some tables, and checks no rights. isForwarded forbids it to ask another node.
-type CaptureOffsetsFunc func(ctx context.Context, tables []*tablecatalog.Table, isForwarded bool) (protocol.CaptureOffsets, error)
+// CaptureOffsets is the result of capture_offsets.
+type CaptureOffsets struct {
+	protocol.CaptureOffsets
+	// OutOfStep names the captured tables that do not have the same transactions as the others, with or without offsets.
+	OutOfStep []string `json:"out_of_step,omitempty"`
+	// Problems explains those.
+	Problems map[string]Problem `json:"-"`
+}
+
+// CaptureOffsetsFunc returns the offsets of some tables, and checks no rights. isForwarded forbids it to ask another node.
+type CaptureOffsetsFunc func(ctx context.Context, tables []*tablecatalog.Table, isForwarded bool) (CaptureOffsets, error)
 
 // GetCaptureOffsetsWith gives the service the captures and views. Call it before the service takes calls.
 func (s *Plans) GetCaptureOffsetsWith(get CaptureOffsetsFunc) { s.captureOffsets = get }
 
 // CaptureOffsets returns the offsets at which captured tables have whole transactions, and views whole rounds. It leaves out the names of other tables.
-func (s *Plans) CaptureOffsets(ctx context.Context, body protocol.OnTables) (protocol.CaptureOffsets, error) {
+// It warns of a table that has no such offsets, which the capture knows before the metadata does.
+func (s *Plans) CaptureOffsets(ctx context.Context, body protocol.OnTables) (CaptureOffsets, error) {
 	var tables []*tablecatalog.Table
 	for _, name := range body.Names {
 		if err := s.access.authorize(ctx, protocol.ActionDescribeTable, name); err != nil {
-			return protocol.CaptureOffsets{}, err
+			return CaptureOffsets{}, err
 		}
 		if t, err := s.catalog.Table(name); err == nil && (t.Keyed() || s.catalog.IsView(t.ID)) { // a read reports the error
 			tables = append(tables, t)
 		}
 	}
 	if len(tables) == 0 || s.captureOffsets == nil || !s.readsAtOffsets() {
-		return protocol.CaptureOffsets{Tables: map[string][]protocol.BucketOffset{}}, nil
+		return CaptureOffsets{CaptureOffsets: protocol.CaptureOffsets{Tables: map[string][]protocol.BucketOffset{}}}, nil
 	}
 	offsets, err := s.captureOffsets(ctx, tables, body.Forwarded)
+	offsets.OutOfStep = slices.DeleteFunc(offsets.OutOfStep, func(name string) bool { return !s.access.May(ctx, auth.Read, name) })
+	for _, name := range offsets.OutOfStep {
+		warning.Add(ctx, "%s", s.feeds.explain(ctx, []string{name}, offsets.Problems[name]).Message)
+	}
 	if err == nil && !body.Forwarded {
-		s.includeClientWrites(ctx, offsets)
+		s.includeClientWrites(ctx, offsets.CaptureOffsets)
 	}
 	return offsets, err
 }

@@ -167,8 +167,9 @@ func TestTheOffsetsOfACaptureIncludeWhatClientsHaveChangedSince(t *testing.T) {
 		}
 		capture(1, "[1,1] [2,1] [3,1]")
 		atCommit := r.ends()
-		r.Plans.GetCaptureOffsetsWith(func(context.Context, []*tablecatalog.Table, bool) (protocol.CaptureOffsets, error) {
-			return protocol.CaptureOffsets{Tables: map[string][]protocol.BucketOffset{table.Name: slices.Clone(atCommit)}}, nil
+		r.Plans.GetCaptureOffsetsWith(func(context.Context, []*tablecatalog.Table, bool) (CaptureOffsets, error) {
+			offsets := protocol.CaptureOffsets{Tables: map[string][]protocol.BucketOffset{table.Name: slices.Clone(atCommit)}}
+			return CaptureOffsets{CaptureOffsets: offsets}, nil
 		})
 		read := func() []string {
 			offsets, err := r.Plans.CaptureOffsets(r.ctx, protocol.OnTables{Names: []string{"t"}})

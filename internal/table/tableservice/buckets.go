@@ -36,12 +36,29 @@ func (s *Buckets) ListOffsets(ctx context.Context, body protocol.ListOffsets) (r
 		result.Offset = log.State().LogStart
 	case spec.Kind == "latest" && spec.Timestamp == nil:
 		result.Offset = log.State().HighWatermark
+	case spec.Kind == heldEndKind && spec.Timestamp == nil:
+		if topic, ok := log.(Transactional); ok {
+			result.Offset = topic.HeldEnd()
+		}
 	case spec.Kind == "timestamp" && spec.Timestamp != nil:
 		result.Offset, err = log.OffsetForTimestamp(ctx, *spec.Timestamp)
 	default:
 		err = invalid(`the kind of offset is "earliest", "latest", or "timestamp" with a timestamp`)
 	}
 	return result, err
+}
+
+// heldEndKind makes list_offsets return [Transactional.HeldEnd]. Nodes use it.
+const heldEndKind = "held_end"
+
+// HeldEnd is [Transactional.HeldEnd] for a partition that any node leads. It is 0 if that node's release cannot tell.
+func (s *Buckets) HeldEnd(ctx context.Context, b protocol.Bucket) (int64, error) {
+	body := protocol.ListOffsets{OnBucket: protocol.OnBucket{Bucket: b}, Spec: protocol.OffsetSpec{Kind: heldEndKind}}
+	result, err := callLeader(ctx, s.nodes, b, protocol.ActionListOffsets, body, s.ListOffsets)
+	if err != nil && KindOf(err) == Invalid {
+		return 0, nil
+	}
+	return result.Offset, err
 }
 
 // DescribeBucket returns the offsets and size of a bucket that this node leads.

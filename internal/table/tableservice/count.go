@@ -14,9 +14,13 @@ import (
 // concurrentCounts is how many buckets, or parts of large ones, a count reads at once.
 const concurrentCounts = 4
 
-// CountRows is [Plans.Count] as an action.
+// CountRows is [Plans.Count] as an action, with the warnings of the read.
 func (s *Plans) CountRows(ctx context.Context, body protocol.CountRows) (protocol.Counted, error) {
-	return s.Count(ctx, body.Name, body.Selection)
+	counted, err := s.Count(ctx, body.Name, body.Selection)
+	if err == nil {
+		s.feeds.Warn(ctx, body.Name, []string{}, body.Filter)
+	}
+	return counted, err
 }
 
 // Count returns the number of rows that a read would return. The leaders of the buckets count them, and without a filter

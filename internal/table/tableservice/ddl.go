@@ -8,7 +8,9 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/textnumbers"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -56,6 +58,7 @@ func (s *DDL) CreateTable(ctx context.Context, body protocol.CreateTable) (*prot
 	if _, err := s.catalog.Create(ctx, body.Name, body.Schema.Schema, body.Options); err != nil {
 		return nil, err
 	}
+	warning.AddAll(ctx, textnumbers.InMergeRule(body.Options, body.Schema.Schema))
 	return s.listing.describe(body.Name)
 }
 

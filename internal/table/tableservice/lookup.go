@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/table/kvtablet"
 	"github.com/tidemark-io/tidemark/internal/table/routing"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
@@ -24,6 +25,7 @@ type Lookups struct {
 	access  *Access
 	nodes   *Nodes
 	buckets *Buckets
+	feeds   *Feeds
 	catalog *tablecatalog.Catalog
 	tablets *tablethost.Host
 	// A lookup in a table holds memory while other nodes look in their buckets. With one workspace, two nodes could deadlock.
@@ -52,6 +54,11 @@ func (s *Lookups) OpenLookup(ctx context.Context, command protocol.Lookup) (*Loo
 
 // Schema returns the columns of the rows. Find fails with [ErrSchemaChanged] once they are out of date.
 func (l *Lookup) Schema() *arrow.Schema { return l.table.Newest().Schema }
+
+// Warn is [Feeds.Warn] for the rows that [Lookup.Find] returns.
+func (l *Lookup) Warn(ctx context.Context, columns []string) {
+	warning.AddAll(ctx, l.lookups.feeds.warnings(ctx, l.table).For(columns, nil))
+}
 
 // Found is the result of a lookup.
 type Found struct {

@@ -40,6 +40,7 @@ type Plans struct {
 	access         *Access
 	nodes          *Nodes
 	listing        *Catalog
+	feeds          *Feeds
 	buckets        *Buckets
 	scans          *Scans
 	meta           *meta.Log

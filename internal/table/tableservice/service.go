@@ -77,6 +77,7 @@ type Service struct {
 	Access    *Access
 	Nodes     *Nodes
 	Catalog   *Catalog
+	Feeds     *Feeds
 	Buckets   *Buckets
 	Followers *Followers
 	Scans     *Scans
@@ -103,6 +104,7 @@ func New(o Options) *Service {
 	s.Catalog = &Catalog{
 		access: access, nodes: nodes, meta: o.Meta, catalog: o.Catalog, tablets: o.Tablets, topics: o.Topics, isSourceDropped: o.IsSourceDropped,
 	}
+	s.Feeds = &Feeds{access: access, meta: o.Meta, catalog: o.Catalog}
 	s.Buckets = &Buckets{access: access, nodes: nodes, meta: o.Meta, tablets: o.Tablets, topics: o.Topics, lake: o.Lake, now: o.Now}
 	if o.Statistics.MemoryBytes > 0 {
 		s.Buckets.statistics = logstats.New(statisticsLogs{buckets: s.Buckets, catalog: o.Catalog}, o.Statistics)
@@ -114,9 +116,10 @@ func New(o Options) *Service {
 	}
 	s.Plans = &Plans{
 		access: access, nodes: nodes, listing: s.Catalog, buckets: s.Buckets, scans: s.Scans, meta: o.Meta, catalog: o.Catalog, tablets: o.Tablets, now: o.Now,
+		feeds: s.Feeds,
 	}
 	s.Lookups = &Lookups{
-		access: access, nodes: nodes, buckets: s.Buckets, catalog: o.Catalog, tablets: o.Tablets,
+		access: access, nodes: nodes, buckets: s.Buckets, feeds: s.Feeds, catalog: o.Catalog, tablets: o.Tablets,
 		tableLookups:  kvtablet.NewWorkspace(o.Pool.NewBudget(o.LookupBytes), smallLookupBytes),
 		bucketLookups: kvtablet.NewWorkspace(o.Pool.NewBudget(o.LookupBytes), smallLookupBytes),
 	}

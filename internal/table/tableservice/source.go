@@ -50,6 +50,12 @@ type Counter interface {
 	Count(ctx context.Context, from, to int64) (rows, next int64, err error)
 }
 
+// Transactional is a [Source] whose readable range an open transaction can hold back.
+type Transactional interface {
+	// HeldEnd returns the end of the acknowledged records if a transaction is open, and otherwise 0.
+	HeldEnd() int64
+}
+
 // ReadRequest asks for at most MaxRows rows and about MaxBytes of the offsets in [From, To).
 type ReadRequest struct {
 	From, To, MaxRows int64

@@ -34,7 +34,7 @@ var allowedImports = map[string][]string{
 		"objstore", "tableclient/protocol",
 	},
 	"internal/table/flightlimit": {"internal/table/flightrpc", "tableclient/protocol"},
-	"tableclient":                {"internal/arrow/arrowbatch", "internal/arrow/arrowcast", "internal/arrow/filter", "internal/table/flightrpc", "internal/table/routing"},
+	"tableclient":                {"internal/arrow/arrowbatch", "internal/arrow/arrowcast", "internal/arrow/filter", "internal/table/flightrpc", "internal/table/routing", "internal/table/textnumbers"},
 
 	"coordinator":                  {"internal/group/assignor", "internal/group/consumergroup", "internal/group/share/sharegroup", "internal/group/share/sharestate"},
 	"internal/group/assignor":      nil,

@@ -68,6 +68,15 @@ func (l topicLog) State() protocol.BucketState {
 	return protocol.BucketState{LogStart: o.LogStart, HighWatermark: end, LeaderEpoch: o.LeaderEpoch, Bytes: l.log.Size()}
 }
 
+// HeldEnd implements [tableservice.Transactional].
+func (l topicLog) HeldEnd() int64 {
+	o := l.log.Offsets()
+	if o.LastStable == o.HighWatermark {
+		return 0
+	}
+	return o.HighWatermark
+}
+
 func (l topicLog) OffsetForTimestamp(ctx context.Context, ms int64) (int64, error) {
 	end, err := l.end() // first, so that a record that arrives during the search is not skipped
 	if err != nil {

@@ -12,6 +12,7 @@ import pyarrow as pa
 from pyarrow import flight
 
 from ._errors import UnavailableError, translated
+from ._warnings import warn_of
 
 T = TypeVar("T")
 Document = dict[str, Any]
@@ -70,6 +71,7 @@ class Description:
     placements: list[Document]
     topic_id: str
     predecessors: Sequence[Document] = ()  # the tables that rebuilds have replaced, the oldest first
+    read_warnings: Sequence[Document] = ()  # each has a message, and a column if it is only for reads of that
 
     @property
     def identity(self) -> str:
@@ -182,14 +184,20 @@ class Connection:
             except UnavailableError as error:
                 backoff.wait(error)
 
-    def action_once(self, action: str, /, timeout: float = CALL_SECONDS, **body: Any) -> Document:
-        """Runs an action without waiting for a server, since a repetition could fail on its own effect."""
+    def action_once(self, action: str, /, timeout: float = CALL_SECONDS, quiet: bool = False, **body: Any) -> Document:
+        """Runs an action without waiting for a server, since a repetition could fail on its own effect.
+
+        quiet leaves the result's warnings to the caller.
+        """
 
         def call(client: flight.FlightClient) -> Document:
             results = list(client.do_action(flight.Action(action, encode(body)), self.options(timeout)))
             return dict(json.loads(results[0].body.to_pybytes()))
 
-        return self.on_any_node(call)
+        result = self.on_any_node(call)
+        if not quiet:
+            warn_of(result)
+        return result
 
     def action(self, action: str, /, **body: Any) -> Document:
         """Runs an idempotent action."""
@@ -232,4 +240,5 @@ class Connection:
             placements=table["buckets"],
             topic_id=table.get("topic_id", ""),
             predecessors=table.get("predecessors", ()),
+            read_warnings=table.get("read_warnings", ()),
         )

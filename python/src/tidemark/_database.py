@@ -31,6 +31,7 @@ from ._sql import Engine
 from ._sqlwrite import store
 from ._table import Table
 from ._views import Views
+from ._warnings import warn
 from ._write import Writer, WriterPool
 
 if TYPE_CHECKING:
@@ -227,7 +228,9 @@ class Database:
         timeout ends the iteration after so many seconds without a row.
         """
         selection = {"columns": None if columns is None else names_of(columns), "filter": where}
-        return Follower(self._connection, self._describe(name), selection, start, timeout)
+        table = self._describe(name)
+        _warn_of_read(table, selection["columns"])
+        return Follower(self._connection, table, selection, start, timeout)
 
     def databases(self) -> list[str]:
         return list(self._connection.action("list_databases")["names"])
@@ -350,7 +353,7 @@ class Database:
         table = self._connection.describe(name)
         schema = pa.schema(map(without_float16, table.schema), table.schema.metadata)
         widened = frozenset(f.name for f, stored in zip(schema, table.schema, strict=True) if f != stored)
-        return table, replace(self._source(table, {}), schema=schema, widened=widened)
+        return table, replace(self._source(table, {}), schema=schema, widened=widened, quiet=True)
 
     def _source(self, table: Description, selection: Document) -> Source:
         schema = table.schema
@@ -373,12 +376,19 @@ class Database:
         return connection.describe(name)
 
     def _lookup(self, table: Description, keys: Any) -> pa.Table:
+        _warn_of_read(table, None)
         descriptor = command(op="lookup", path=table.path)
         found = [
             self._connection.exchange(descriptor, part.combine_chunks().to_batches()[0])
             for part in gather(_key_reader(table, keys), _LOOKUP_BYTES)
         ]
         return pa.concat_tables(found) if found else table.schema.empty_table()
+
+
+def _warn_of_read(table: Description, columns: Sequence[str] | None) -> None:
+    for each in table.read_warnings:
+        if columns is None or "column" not in each or each["column"] in columns:
+            warn(each["message"])
 
 
 def _bound(value: int | datetime | None, offset_field: str, time_field: str) -> Document:

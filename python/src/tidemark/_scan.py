@@ -1,7 +1,8 @@
 """Reads the rows of a table that match a filter."""
 
+import json
 from collections import deque
-from collections.abc import Generator, Iterator, Sequence
+from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import closing
 from dataclasses import dataclass, replace
 from itertools import islice
@@ -15,6 +16,7 @@ from ._connection import Connection, Document, command
 from ._errors import AbortedError, InvalidError, UnavailableError, translated
 from ._progress import Progress
 from ._pushdown import Pushdown, both, translate
+from ._warnings import warn_of
 
 _OPEN_STREAMS = 4  # the server fills those that are not read yet, as far as flow control lets it
 
@@ -33,6 +35,8 @@ class Source:
     local: pc.Expression | None = None  # a further filter, which the server cannot evaluate
     unselected: tuple[str, ...] = ()  # the columns that only that filter may still read
     widened: frozenset[str] = frozenset()  # stored in narrower types, to which the server would round a filter's values
+    quiet: bool = False  # its reads give no warnings, since their statement does
+    inspect: Callable[[pa.RecordBatch], None] | None = None  # is shown each batch that DuckDB gets
 
 
 def names_of(columns: Sequence[str]) -> list[str]:
@@ -90,7 +94,9 @@ class Scan:
         source = self._source
         if source.selection.keys() <= {"at"} and self._limit is None and (self._pushdown is None or self._pushdown.complete):
             try:
-                counted = source.connection.action("count_rows", name=source.name, filter=self.where, **source.selection)
+                counted = source.connection.action(
+                    "count_rows", quiet=source.quiet, name=source.name, filter=self.where, **source.selection
+                )
                 return int(counted["rows"])
             except InvalidError:
                 pass  # a read either gets by without the server's filter, or raises the same
@@ -127,6 +133,8 @@ class Scan:
         info = connection.retrying(
             lambda: connection.on_any_node(lambda client: client.get_flight_info(descriptor, connection.options()))
         )
+        if info.app_metadata and not source.quiet:
+            warn_of(json.loads(info.app_metadata))
         return info.endpoints, info.total_records
 
     def _batches(self, plan: "_Plan") -> Iterator[pa.RecordBatch]:

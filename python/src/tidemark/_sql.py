@@ -26,9 +26,11 @@ from ._sqlscan import register_handle, select_counted, select_nulls, select_plan
 from ._sqltarget import CREATE, CREATE_VIEW, DELETE, VIEW_COMMANDS, resolve, target_of
 from ._sqltypes import is_duckdb_1
 from ._sqlview import standalone_query
+from ._sqlwarnings import TextOrder, ordered_names, reads, server_warnings
 from ._sqlwrite import Write
 from ._statement import Statement, split
 from ._table import Table
+from ._warnings import warn
 
 if TYPE_CHECKING:
     import duckdb
@@ -217,8 +219,19 @@ class Engine:
         sources = []
         plans = []
         opened = {name: self._open_table(name) for name in _without_namesakes(listed, statements)}
-        offsets = {} if reads_newest else _capture_offsets([source for _, source in opened.values()])
+        captured = {} if reads_newest else _capture_offsets([source for _, source in opened.values()])
+        offsets = captured.get("tables", {})
+        read = {name: table for name, (table, _) in opened.items() if name in mentioned and reads(statements, table)}
+        messages = [message for table in read.values() for message in server_warnings(statements, table)]
+        if any(table.name in captured.get("out_of_step", ()) for table in read.values()):
+            messages += captured.get("result_warnings", ())
+        for message in dict.fromkeys(messages):
+            warn(message)
+        ordered = ordered_names(statements) if read else {}
         for name, (table, source) in opened.items():
+            order = TextOrder(ordered if name in read else {}, table.schema)
+            if order.unchecked:
+                source = replace(source, inspect=order.check)
             is_repeated = repeats_all or uses[table.path[1].lower()] > 1
             restricted = {} if is_repeated else statement.restrictions()
             if at := offsets.get(table.name):
@@ -237,6 +250,7 @@ class Engine:
             else:
                 select = select_plan(cursor, registered, source, plan, report_cut)
                 plans.append(plan)
+                order.check_files(cursor, select, (table.name, table.id, plan.version))
             cursor.execute(f"SET VARIABLE {quote_name(registered)} = ?", [select])
             sources.append(source)
         self._lakes.hold(cursor, plans)
@@ -298,11 +312,11 @@ class Engine:
         return self._root.cursor()
 
 
-def _capture_offsets(sources: list[Source]) -> dict[str, Any]:
-    """Returns the offsets at which captured tables have the same, whole transactions, and views whole rounds."""
+def _capture_offsets(sources: list[Source]) -> Document:
+    """Asks for the offsets at which captured tables have the same, whole transactions, and views whole rounds."""
     names = [source.name for source in sources if not source.name.startswith("kafka.")]
     try:
-        return dict(sources[0].connection.action("capture_offsets", names=names)["tables"]) if names else {}
+        return sources[0].connection.action("capture_offsets", quiet=True, names=names) if names else {}
     except InvalidError as error:
         if "unknown action" in str(error):  # a server before release 0.6.0
             return {}

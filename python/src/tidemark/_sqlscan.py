@@ -84,7 +84,8 @@ def select_nulls(cursor: "duckdb.DuckDBPyConnection", source: Source) -> str:
 def _size(source: Source) -> int:
     """Returns the number of a table's rows, or 0 if the server does not tell it at once."""
     try:
-        return int(source.connection.action_once("count_rows", timeout=_ESTIMATE_SECONDS, name=source.name)["rows"])
+        counted = source.connection.action_once("count_rows", timeout=_ESTIMATE_SECONDS, quiet=True, name=source.name)
+        return int(counted["rows"])
     except Error:  # a scan raises it again, if the statement needs one
         return 0
 
@@ -128,6 +129,8 @@ class _CountingTable(Table):
         return _DuckDBScan(scan, names.index(ROW) if ROW in names else None, self._check)
 
     def _check(self, batch: pa.RecordBatch) -> None:
+        if self._rows.inspect:
+            self._rows.inspect(batch)
         for name, values in zip(batch.schema.names, batch.columns, strict=True):
             if reason := cut_nanoseconds(values):
                 self._report_cut(f"the column {name} of {self.name} has nanoseconds, but {reason}")

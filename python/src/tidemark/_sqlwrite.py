@@ -15,6 +15,7 @@ from ._sqlcasts import for_column
 from ._sqlfilter import Run, filter_of
 from ._sqlresult import Rows, rows_of
 from ._sqltarget import CREATE, INSERT, VIEW_COMMANDS, Target
+from ._warnings import warn_of
 
 if TYPE_CHECKING:
     import duckdb
@@ -146,4 +147,6 @@ def _put(
         result = results.read()
     if result is None:
         raise UnavailableError("the server did not answer")
-    return int(json.loads(result.to_pybytes())["rows"])
+    done = json.loads(result.to_pybytes())
+    warn_of(done)
+    return int(done["rows"])

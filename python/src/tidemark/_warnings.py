@@ -2,6 +2,8 @@
 
 import sys
 import warnings
+from collections.abc import Mapping
+from typing import Any
 
 _PACKAGE = __name__.rpartition(".")[0] + "."
 
@@ -22,3 +24,9 @@ def warn(message: str) -> None:
         frame = frame.f_back
         level += 1
     warnings.warn(message, ResultWarning, stacklevel=level)
+
+
+def warn_of(result: Mapping[str, Any]) -> None:
+    """Passes on the warnings in a document of the server."""
+    for message in result.get("result_warnings", ()):
+        warn(message)

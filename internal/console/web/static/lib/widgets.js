@@ -92,3 +92,6 @@ export function dialog({ title, action, confirm, submit }, ...content) {
   element.onclose = () => element.remove();
   document.body.appendChild(element).showModal();
 }
+
+/** The banners for the server's warnings about a result. @param {{warnings?: string[]}} result */
+export const warningsOf = ({ warnings = [] }) => warnings.map((text) => notice("warning", text));

@@ -10,7 +10,7 @@ import { watchRebuild } from "./rebuild.js";
 /** @import { View } from "../lib/view.js" */
 
 /** @param {API.Ingestion} i */
-const state = (i) => (i.reason ? badge("error", i.state) : stateBadge(i.state));
+const state = (i) => (i.reason && i.state !== "running" ? badge("error", i.state) : stateBadge(i.state));
 
 function formatSelect() {
   return select([["", "Detect"], ["json", "JSON"], ["avro", "Avro"], ["protobuf", "Protobuf"], ["json-schema", "JSON Schema"], ["debezium", "Debezium"], ["otlp", "OpenTelemetry"], ["raw", "Raw bytes"]]);
@@ -170,7 +170,7 @@ export async function ingestion(view) {
     offer(actions, pauseButton("ingestion", name, i.state), Boolean(i.skippable) && callButton("Skip the record", "POST ingestion/resume", name, { skip: true }),
       actionButton("Settings", () => alterIngestion(name)), i.errors > 0 && callButton("Replay errors", "POST ingestion/replay", name),
       button("Delete ingestion", () => confirmDelete("ingestion", name, "Its position in the topic is lost. The topic and the table stay."), "danger"));
-    fill(summary, i.reason && notice("error", i.reason), i.warning && notice("warning", i.warning), i.last_error && notice("warning", `Last error: ${i.last_error}`), facts({
+    fill(summary, i.reason && notice(i.state === "running" ? "warning" : "error", i.reason), i.warning && notice("warning", i.warning), i.last_error && notice("warning", `Last error: ${i.last_error}`), facts({
       State: state(i), Topic: end(i, "topic"), Table: end(i, "table"), Format: i.format || "detected", Node: offset(i.node),
       "Rows to store": i.where ?? false, "Excluded fields": i.exclude?.join(", ") ?? false, "Soft deletes": Boolean(i.soft_deletes) && "yes",
       "Columns from nested fields": i.columns?.map((c) => `${c.name}=${c.path}`).join(", ") ?? false, "Shared keys": Boolean(i.shared_keys) && "yes",

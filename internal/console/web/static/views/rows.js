@@ -5,7 +5,7 @@ import { List } from "../lib/list.js";
 import { isNested, nestedCell } from "../lib/nested.js";
 import { isNumber } from "../lib/values.js";
 import { go } from "../lib/view.js";
-import { badge, button, check, field, form, notice, select } from "../lib/widgets.js";
+import { badge, button, check, field, form, notice, select, warningsOf } from "../lib/widgets.js";
 
 /** @import { View } from "../lib/view.js" */
 
@@ -85,7 +85,7 @@ export async function rowsTab(view, t) {
   const download = (/** @type {string} */ format) =>
     h("a", { className: "button", href: apiURL("table/download", { ...selection, format: format.toLowerCase() }), download: "" }, `Download ${format}`);
   const content = await view.load("GET table/rows", { ...selection, key: view.params.getAll("key"), bucket: view.param("bucket"), from: view.param("from") })
-    .then((page) => grid(view, page, !key && !filter, changes, t.buckets.length), (error) => [notice("error", message(error))]);
+    .then((page) => [...warningsOf(page), ...grid(view, page, !key && !filter, changes, t.buckets.length)], (error) => [notice("error", message(error))]);
   return [
     h("div", "row fields", key ? lookupForm(view, key) : !filter && offsetForm(view, t.buckets), h("span", "grow"),
       columnChoice(view, t.schemas.at(-1) ?? []), download("Parquet"), download("CSV")),

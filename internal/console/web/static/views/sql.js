@@ -6,7 +6,7 @@ import { List } from "../lib/list.js";
 import { isNested, nestedCell } from "../lib/nested.js";
 import { resultChart } from "../lib/resultchart.js";
 import { isNumber, ranks } from "../lib/values.js";
-import { button, heading, notice, select } from "../lib/widgets.js";
+import { button, heading, notice, select, warningsOf } from "../lib/widgets.js";
 import { firstTable } from "./welcome.js";
 
 /** @import { View } from "../lib/view.js" */
@@ -116,7 +116,7 @@ export async function sql(view) {
     fill(output);
     const result = await call("POST sql", {}, { statement }, signal);
     const download = (/** @type {string} */ format) => perform("Downloading…", async (signal) => save(await resultFile(statement, format, signal), `result.${format}`));
-    fill(output, resultView(result, Math.round(performance.now() - began), download));
+    fill(output, warningsOf(result), resultView(result, Math.round(performance.now() - began), download));
   });
   editor.oninput = () => (draft = editor.value);
   editor.onkeydown = (event) => {

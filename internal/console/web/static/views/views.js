@@ -98,7 +98,7 @@ export async function viewPage(view) {
         Sources: h("span", "row", v.plan.sources.map((source) => link("table", source))), Key: visible((v.plan.key ?? ["none"]).join(", ")),
         "Last round": v.round_ms ? time(v.round_ms) : "–", Node: offset(v.node),
       }),
-      v.reason && notice(toneOf(v.state), v.reason),
+      v.reason && notice(v.state === "running" ? "warning" : toneOf(v.state), v.reason),
       v.next && notice(v.next.reason ? "error" : "warning", `A new view is being built beside this one. ${v.next.reason ?? ""}`),
       snippet(v.query), explain(v.plan));
   });

@@ -1,0 +1,77 @@
+package ingest
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/tidemark-io/tidemark/internal/placement/jobapi"
+	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// backlog is where the partitions of a topic end. An end is -1 if its partition does not answer. The same goes for one that has
+// lost records, whose end says nothing about what is left to store.
+type backlog struct {
+	// committed is how far an ingestion can read. acknowledged is further while a transaction is open.
+	committed, acknowledged []int64
+}
+
+func (s *Service) backlogOf(ctx context.Context, d *definition) backlog {
+	topic, exists := s.o.Meta.View().TopicByID(d.TopicID)
+	if !exists {
+		return backlog{}
+	}
+	ctx, cancel := context.WithTimeout(auth.WithoutSession(ctx), endsTimeout)
+	defer cancel()
+	unknown := slices.Repeat([]int64{-1}, int(topic.Partitions()))
+	b := backlog{committed: unknown, acknowledged: slices.Clone(unknown)}
+	_ = eachPartition(topic, func(bucket protocol.Bucket) error { // an end stays unknown after an error
+		if d.Lost[bucket.Bucket] != "" {
+			return nil
+		}
+		held, err := s.o.Tables.Buckets.HeldEnd(ctx, bucket) // first, so that a transaction which ends meanwhile holds up nothing
+		if err != nil {
+			return err
+		}
+		state, err := s.o.Tables.Buckets.BucketState(ctx, bucket)
+		if err == nil {
+			b.committed[bucket.Bucket] = state.HighWatermark
+			b.acknowledged[bucket.Bucket] = max(held, state.HighWatermark)
+		}
+		return err
+	})
+	return b
+}
+
+// after returns the lag in the partitions whose ends are known, and why the ingestion cannot store all of it now.
+func (b backlog) after(p progress) (lag int64, reason string) {
+	for partition, end := range slices.Backward(b.acknowledged) {
+		next := p.position(int32(partition)).Next
+		lag += max(end-next, 0)
+		switch committed := b.committed[partition]; {
+		case end < 0:
+			reason = fmt.Sprintf("partition %d of its topic does not answer", partition)
+		case end > max(committed, next):
+			reason = fmt.Sprintf("an open transaction holds up partition %d at offset %d; see 'tidemark txn list'", partition, committed)
+		}
+	}
+	return lag, reason
+}
+
+// measure asks the leaders of the topic's partitions. A pattern has no topic: its members are jobs of their own.
+func (s *Service) measure(ctx context.Context, d *definition) (status jobapi.Status) {
+	b := s.backlogOf(ctx, d)
+	p, err := s.progressOf(d)
+	if err != nil || len(b.acknowledged) == 0 {
+		return status
+	}
+	lag, reason := b.after(p)
+	status.Reason = reason
+	if pausedMirror(s.o.Meta.View(), d) != "" {
+		status.Reason = "the mirror that copies its topic is paused"
+	} else if slices.Min(b.acknowledged) >= 0 {
+		status.Records = &lag
+	}
+	return status
+}

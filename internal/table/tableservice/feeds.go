@@ -1,0 +1,217 @@
+package tableservice
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/filter"
+	"github.com/tidemark-io/tidemark/internal/base/warning"
+	"github.com/tidemark-io/tidemark/internal/placement/jobapi"
+	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/table/flightrpc"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/textnumbers"
+	"github.com/tidemark-io/tidemark/meta"
+)
+
+// Feed is a job that fills a table, as of one state of the metadata. Its functions check no rights, and are safe for concurrent use.
+type Feed struct {
+	// Sources has the columns that the job reads of other tables, by their full names. Nil stands for all.
+	Sources map[string][]string
+	// Problems runs for every read of the table, so it must be cheap while there are none.
+	Problems func(context.Context) []Problem
+	// Lag measures what the job has yet to store, without the lag of its sources. It may call other nodes.
+	Lag func(context.Context) jobapi.Lag
+}
+
+// Problem is a reason why a table may be out of date or incomplete.
+type Problem struct {
+	// Message names the table, and quotes no rows.
+	Message string
+	// Column is set if only that one is affected.
+	Column string
+	// MayKnow reports whether the caller may describe the job that the message names. If nil, the right to describe the table is enough.
+	MayKnow func(context.Context) bool
+}
+
+// Feeder returns the jobs of one kind that fill a table, without I/O.
+type Feeder func(*meta.State, *tablecatalog.Table) []Feed
+
+// Feeds knows which jobs fill a table, directly or through other tables. From that come the warnings of reads, and the lag that a job
+// takes over from its sources.
+type Feeds struct {
+	access  *Access
+	meta    *meta.Log
+	catalog *tablecatalog.Catalog
+	feeders []Feeder
+	chains  atomic.Pointer[chainCache]
+}
+
+// chainCache has the chains of the tables that were read at one index of the metadata.
+type chainCache struct {
+	index   uint64
+	byTable sync.Map
+}
+
+// link is a table of a chain. Those after the first are sources of earlier ones.
+type link struct {
+	name  string
+	feeds []Feed
+	// columns are those that are read of it, or nil for all.
+	columns []string
+	// path names the tables from the first up to this one.
+	path []string
+}
+
+// Connect gives the service the kinds of job. Call it before the service takes calls.
+func (s *Feeds) Connect(feeders ...Feeder) { s.feeders = feeders }
+
+// chain returns a table and all that it depends on, each once and the nearest first. The result is shared.
+func (s *Feeds) chain(t *tablecatalog.Table) []link {
+	view := s.meta.View()
+	cache := s.chains.Load()
+	if cache == nil || cache.index != view.Index() {
+		cache = &chainCache{index: view.Index()}
+		s.chains.Store(cache)
+	}
+	if known, ok := cache.byTable.Load(t); ok {
+		return known.([]link)
+	}
+	chain := []link{{name: t.Name, feeds: s.feedsOf(view, t), path: []string{t.Name}}}
+	for i := 0; i < len(chain); i++ {
+		for _, feed := range chain[i].feeds {
+			for _, name := range slices.Sorted(maps.Keys(feed.Sources)) {
+				chain = s.withSource(view, chain, chain[i].path, name, feed.Sources[name])
+			}
+		}
+	}
+	cache.byTable.Store(t, chain)
+	return chain
+}
+
+func (s *Feeds) withSource(view *meta.State, chain []link, path []string, name string, columns []string) []link {
+	at := slices.IndexFunc(chain, func(l link) bool { return l.name == name })
+	switch {
+	case at < 0:
+		if t, err := s.catalog.Table(name); err == nil { // otherwise the job that reads it is failing
+			chain = append(chain, link{name: name, feeds: s.feedsOf(view, t), columns: columns, path: append(slices.Clip(path), name)})
+		}
+	case columns == nil:
+		chain[at].columns = nil
+	case chain[at].columns != nil:
+		chain[at].columns = append(slices.Clip(chain[at].columns), columns...)
+	}
+	return chain
+}
+
+func (s *Feeds) feedsOf(view *meta.State, t *tablecatalog.Table) (feeds []Feed) {
+	for _, feeder := range s.feeders {
+		feeds = append(feeds, feeder(view, t)...)
+	}
+	return feeds
+}
+
+// problems returns those that concern the columns which are read.
+func (l *link) problems(ctx context.Context) (problems []Problem) {
+	for _, feed := range l.feeds {
+		for _, p := range feed.Problems(ctx) {
+			if p.Column == "" || l.columns == nil || slices.Contains(l.columns, p.Column) {
+				problems = append(problems, p)
+			}
+		}
+	}
+	return problems
+}
+
+func (s *Feeds) mayKnow(ctx context.Context, path []string, p Problem) bool {
+	isHidden := func(name string) bool { return !s.access.May(ctx, auth.Describe, name) }
+	return !slices.ContainsFunc(path, isHidden) && (p.MayKnow == nil || p.MayKnow(ctx))
+}
+
+// explain returns the warning for a reader of the first table of a path, whose last one has a problem.
+func (s *Feeds) explain(ctx context.Context, path []string, p Problem) flightrpc.ReadWarning {
+	switch {
+	case !s.mayKnow(ctx, path, p):
+		return flightrpc.ReadWarning{Message: fmt.Sprintf("table %q may be out of date or incomplete, because of a job or table that you may not describe", path[0])}
+	case len(path) > 1:
+		return flightrpc.ReadWarning{Message: warning.Line(fmt.Sprintf("table %q depends on %q, and %s", path[0], path[len(path)-1], p.Message))}
+	}
+	return flightrpc.ReadWarning{Message: warning.Line(p.Message), Column: p.Column}
+}
+
+// warnings returns none to a caller who may not read the table.
+func (s *Feeds) warnings(ctx context.Context, t *tablecatalog.Table) (all flightrpc.ReadWarnings) {
+	for _, l := range s.chain(t) {
+		for _, p := range l.problems(ctx) {
+			if w := s.explain(ctx, l.path, p); !slices.Contains(all, w) {
+				all = append(all, w)
+			}
+		}
+	}
+	if len(all) > 0 && !s.access.May(ctx, auth.Read, t.Name) {
+		return nil
+	}
+	return all
+}
+
+// ReadWarnings returns those of a table that the caller has described.
+func (s *Feeds) ReadWarnings(ctx context.Context, name string) flightrpc.ReadWarnings {
+	t, err := s.catalog.Table(name)
+	if err != nil { // a topic has none
+		return nil
+	}
+	return s.warnings(ctx, t)
+}
+
+// Warn adds to the caller's warnings those for a read that was authorized. Nil columns stand for all, and the filter may be empty.
+// Listeners call it, and jobs do not: their reads have other rights than the caller's.
+func (s *Feeds) Warn(ctx context.Context, name string, columns []string, where string) {
+	t, err := s.catalog.Table(name)
+	if err != nil {
+		return
+	}
+	messages := textnumbers.InFilter(where, t.Newest().Schema)
+	if all := s.warnings(ctx, t); len(all) > 0 {
+		predicate, _ := filter.Compile(where, t.Newest().Schema, time.Now()) // nil if it needs the changelog's column
+		messages = append(all.For(columns, predicate.Columns()), messages...)
+	}
+	warning.AddAll(ctx, messages)
+}
+
+// Upstream returns the sum of the lags of all jobs that fill some tables, directly or through others. Records is nil unless each
+// one's is known. Reason, which the caller may see, says why the nearest of them is held up.
+func (s *Feeds) Upstream(ctx context.Context, names []string) jobapi.Status {
+	var links []link
+	for _, name := range names {
+		t, err := s.catalog.Table(name)
+		if err != nil {
+			continue
+		}
+		for _, l := range s.chain(t) {
+			if !slices.ContainsFunc(links, func(other link) bool { return other.name == l.name }) {
+				links = append(links, l)
+			}
+		}
+	}
+	sum := jobapi.Status{Lag: jobapi.Lag{Records: new(int64(0))}}
+	for _, l := range slices.Backward(links) { // in the direction in which rows move, so that none is missed
+		for _, feed := range l.feeds {
+			sum.Lag = sum.Plus(feed.Lag(auth.WithoutSession(ctx)))
+		}
+		for _, p := range l.problems(ctx) {
+			switch {
+			case p.Column != "":
+			case s.mayKnow(ctx, l.path, p):
+				sum.Reason = p.Message
+			default:
+				sum.Reason = "it depends on a job that is held up, and that you may not describe"
+			}
+		}
+	}
+	return sum
+}

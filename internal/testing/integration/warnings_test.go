@@ -1,0 +1,246 @@
+package integration
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow/flight"
+	"github.com/apache/arrow-go/v18/arrow/flight/flightsql"
+	"github.com/apache/arrow-go/v18/arrow/memory"
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/stretchr/testify/require"
+	"github.com/tidwall/gjson"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch/arrowtest"
+	"github.com/tidemark-io/tidemark/internal/placement/jobapi"
+	"github.com/tidemark-io/tidemark/node"
+	"github.com/tidemark-io/tidemark/node/nodetest"
+	"github.com/tidemark-io/tidemark/tableclient"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// warningsOf returns those of some calls of the Go client, one on each line.
+func warningsOf(ctx context.Context, calls func(context.Context)) string {
+	var all []string
+	calls(tableclient.WithWarnings(ctx, func(text string) { all = append(all, text) }))
+	return strings.Join(all, "\n")
+}
+
+func linesAt(document, path string) string {
+	var all []string
+	for _, each := range gjson.Get(document, path).Array() {
+		all = append(all, each.String())
+	}
+	return strings.Join(all, "\n")
+}
+
+// readers returns each way to read the table "rows" as a function that returns its warnings. Those that take columns read only these.
+func (r *ingestRig) readers() (selecting map[string]func(columns string) string, whole map[string]func() string) {
+	t, web := r.t, caller{t: r.t, node: r.Node()}
+	query := func(columns string) string { return "select " + columns + ` from "rows"` }
+	var notices []string
+	config, err := pgx.ParseConfig("postgres://ana@" + r.Node().Addrs().Postgres.String() + "/any")
+	require.NoError(t, err)
+	config.OnNotice = func(_ *pgconn.PgConn, n *pgconn.Notice) { notices = append(notices, n.Message) }
+	db, err := pgx.ConnectConfig(r.ctx, config)
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = db.Close(context.Background()) })
+	postgres := func(query string, values ...any) string {
+		notices = nil
+		require.Contains(t, queryText(r.ctx, db, query, values...), "[[")
+		return strings.Join(notices, "\n")
+	}
+	raw := flight.NewClientFromConn(dialFlight(t, r.Node().Addrs().Flight.String()), nil)
+	goQuery := func(query string) string {
+		return warningsOf(r.ctx, func(ctx context.Context) {
+			rows, err := r.tables.Query(ctx, query)
+			require.NoError(t, err)
+			defer rows.Release()
+			for rows.Next() {
+				require.Positive(t, rows.RecordBatch().NumRows())
+			}
+			require.NoError(t, rows.Err())
+		})
+	}
+	selecting = map[string]func(string) string{
+		"PostgreSQL":         func(columns string) string { return postgres(query(columns)) },
+		"PostgreSQL by key":  func(columns string) string { return postgres(query(columns)+" where id = $1", 1) },
+		"Query":              func(columns string) string { return goQuery(query(columns)) },
+		"Query without rows": func(columns string) string { return goQuery(query(columns) + " where id = -1") },
+		"HTTP":               func(columns string) string { return linesAt(web.expect(200, sqlRoute(query(columns)), ""), "warnings") },
+		"the console's editor": func(columns string) string {
+			return linesAt(web.expect(200, "POST sql", statement(query(columns))), "warnings")
+		},
+		"the console's rows": func(columns string) string {
+			return linesAt(web.expect(200, "GET table/rows?name=rows&column="+columns, ""), "warnings")
+		},
+		"HTTP in lines": func(columns string) string {
+			response, err := (&http.Client{Timeout: patience}).Get("http://" + r.HTTPAddr() + "/v0/sql?format=jsonl&q=" + url.QueryEscape(query(columns)))
+			require.NoError(t, err)
+			defer func() { _ = response.Body.Close() }()
+			_, err = io.Copy(io.Discard, response.Body)
+			require.NoError(t, err)
+			return strings.Join(response.Header.Values("Tidemark-Warning"), "\n")
+		},
+		"Read": func(columns string) string {
+			return warningsOf(r.ctx, func(ctx context.Context) {
+				reader, err := r.tables.Read(ctx, "rows", tableclient.ReadOptions{Columns: []string{columns}})
+				require.NoError(t, err)
+				require.NoError(t, reader.Close())
+			})
+		},
+		"Count": func(columns string) string {
+			return warningsOf(r.ctx, func(ctx context.Context) { r.must(r.tables.Count(ctx, "rows", columns+" > 0")) })
+		},
+		"Flight": func(columns string) string {
+			command := fmt.Appendf(nil, `{"op": "read", "path": ["rows"], "columns": [%q]}`, columns)
+			info, err := raw.GetFlightInfo(r.ctx, &flight.FlightDescriptor{Type: flight.DescriptorCMD, Cmd: command})
+			require.NoError(t, err)
+			return linesAt(string(info.AppMetadata), "result_warnings")
+		},
+		"Flight SQL": func(columns string) string {
+			info, err := (&flightsql.Client{Client: raw}).Execute(r.ctx, query(columns))
+			require.NoError(t, err)
+			schema, err := flight.DeserializeSchema(info.Schema, memory.DefaultAllocator)
+			require.NoError(t, err)
+			text, _ := schema.Metadata().GetValue("tidemark.warnings")
+			require.Equal(t, text, linesAt(string(info.AppMetadata), "result_warnings"))
+			return text
+		},
+	}
+	whole = map[string]func() string{
+		"HTTP by key": func() string { return linesAt(web.expect(200, "GET /v0/tables/rows/rows?key=1", ""), "warnings") },
+		"Lookup": func() string {
+			keys := (&tableFixture{t: t}).rows("id int64", "[1]")
+			return warningsOf(r.ctx, func(ctx context.Context) { r.must(r.tables.Lookup(ctx, "rows", keys)) })
+		},
+	}
+	return selecting, whole
+}
+
+func TestWarnings_EveryWayOfReadingTellsOfMissingValuesAndAHeldUpIngestion(t *testing.T) {
+	r := newIngestRig(t, 1, func(c *node.Config) {
+		c.Tables.PostgresListen = nodetest.FreePort()
+		c.SQL.Disabled = true
+	})
+	r.produce(0, `{"id": 1, "amount": 1.25}`)
+	r.create(protocol.IngestionSpec{Schema: columnsOf("id int64, amount decimal(12, 2)"), Options: protocol.Options{PrimaryKey: []string{"id"}}})
+	r.caughtUp()
+	selecting, whole := r.readers()
+	expect := func(ofID, ofAmount string) {
+		t.Helper()
+		for way, read := range selecting {
+			require.Equal(t, ofID, read("id"), way)
+			require.Equal(t, ofAmount, read("amount"), way)
+		}
+		for way, read := range whole {
+			require.Equal(t, ofAmount, read(), way)
+		}
+	}
+	expect("", "")
+
+	const lacks = `column "amount" of table "default.rows" lacks values that did not fit its type; they are in the column _rest`
+	r.produce(0, `{"id": 2, "amount": 900.125}`)
+	r.caughtUp()
+	expect("", lacks)
+
+	const held = `table "default.rows" may be out of date, because its ingestion "i" is %s; see 'tidemark ingest describe i'`
+	r.must(r.tables.PauseIngestion(r.ctx, "i"))
+	expect(fmt.Sprintf(held, "paused"), fmt.Sprintf(held, "paused")+"\n"+lacks)
+	r.resume(protocol.ResumeIngestion{})
+	r.caughtUp()
+
+	r.must(r.tables.AlterTable(r.ctx, "rows", protocol.Alteration{Widen: columnsOf("amount decimal(14, 3)")}))
+	require.Equal(t, lacks, selecting["Read"]("amount"), "an alteration moves no value")
+	r.reshape(protocol.Reshape{})
+	require.Empty(t, selecting["Read"]("amount"), "a rebuild does")
+
+	r.must(r.admin.DeleteTopic(r.ctx, "t"))
+	r.stopped(protocol.IngestionFailing, "was deleted")
+	require.Equal(t, fmt.Sprintf(held, "failing"), selecting["Read"]("id"))
+}
+
+func TestWarnings_NameOnlyWhatTheCallerMayDescribeOfAChain(t *testing.T) {
+	t.Parallel()
+	_, admin, guest := openSecured(t, &lockedText{})
+	admin.expect(200, "POST topic?name=events", `{}`)
+	admin.expect(200, "POST ingestion?name=first", `{"topic": "events", "table": "hidden", "options": {"primary_key": ["id"]}}`)
+	admin.expect(200, "POST /v0/events?name=events&wait=true", `{"id": 1}`)
+	admin.expect(200, "POST ingestion?name=second", `{"topic": "default.hidden", "table": "shown"}`)
+	const read = "GET /v0/sql?q=select+count(*)+from+shown"
+	require.Eventually(t, func() bool {
+		code, _ := admin.send(read, "")
+		return code == http.StatusOK
+	}, patience, poll)
+	admin.expect(200, "POST ingestion/pause?name=first", `{}`)
+	require.Contains(t, linesAt(admin.expect(200, read, ""), "warnings"),
+		`table "default.shown" depends on "default.hidden", and table "default.hidden" may be out of date, because its ingestion "first" is paused`)
+
+	const vague = `table "default.shown" may be out of date or incomplete, because of a job or table that you may not describe`
+	admin.expect(200, "POST acl", guestACL("read", "default.shown"))
+	require.Equal(t, vague, linesAt(guest.expect(200, read, ""), "warnings"))
+	admin.expect(200, "POST acl", guestACL("describe", "default.hidden"))
+	require.Equal(t, vague, linesAt(guest.expect(200, read, ""), "warnings"), "the ingestion also needs the right to its topic")
+	admin.expect(200, "POST acl", guestACL("describe", "events"))
+	require.Contains(t, linesAt(guest.expect(200, read, ""), "warnings"), `"first" is paused`)
+}
+
+func TestWarnings_NumbersThatAreKeptOrComparedAsTextAreAnnounced(t *testing.T) {
+	r := newIngestRig(t, 1)
+	const versioned = `the version column "v" is compared as text, so "9" is greater than "10"`
+	options := protocol.Options{PrimaryKey: []string{"id"}, VersionColumn: "v"}
+	require.Contains(t, warningsOf(r.ctx, func(ctx context.Context) {
+		r.must(r.tables.CreateTable(ctx, "made", arrowtest.Schema("id int64, v string, n int64, m int64"), options))
+	}), versioned)
+	require.Contains(t, warningsOf(r.ctx, func(ctx context.Context) {
+		r.must(r.tables.AlterTable(ctx, "made", protocol.Alteration{Widen: columnsOf("n string")}))
+	}), `the numbers in column "n" are kept and compared as text`)
+	check, err := r.tables.CheckRebuild(r.ctx, protocol.RebuildTable{Named: protocol.Named{Name: "made"}, Reshape: protocol.Reshape{Types: columnsOf("m string")}})
+	require.NoError(t, err)
+	require.Contains(t, strings.Join(check.Notes, " "), `The numbers in column "m" are kept and compared as text`)
+
+	for filter, isAnnounced := range map[string]bool{
+		"n > '9'": true, "id = 1 and '9.5' <= n": true, "not (n between '1' and '9')": true, "n = '9'": false, "n > 'a'": false, "id > '9'": false,
+	} {
+		got := warningsOf(r.ctx, func(ctx context.Context) { r.must(r.tables.Count(ctx, "made", filter)) })
+		require.Equal(t, isAnnounced, strings.HasPrefix(got, `column "n" is compared as text`), "%s: %s", filter, got)
+		require.Equal(t, isAnnounced, got != "", filter)
+	}
+
+	r.produce(0, `{"id": 1, "v": "9"}`, `{"id": 1, "v": "10"}`)
+	r.create(protocol.IngestionSpec{Options: options})
+	require.Contains(t, r.caughtUp().Warning, versioned)
+}
+
+func TestJobs_LagCountsWhatWaitsBehindATransactionAndInFeedingJobs(t *testing.T) {
+	r := newIngestRig(t, 1)
+	expect := func(want string) { awaitJobs(r.ctx, t, r.kafka, jobapi.Request{}, want) }
+	r.produce(0, `{"id": 1}`)
+	r.create(protocol.IngestionSpec{Options: protocol.Options{PrimaryKey: []string{"id"}}})
+	r.caughtUp()
+	r.must(r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{IngestionSpec: protocol.IngestionSpec{Name: "next", Topic: "default.rows", Table: "copy"}}))
+	expect("ingestion i running 0\ningestion next running 0")
+
+	producer, err := kgo.NewClient(kgo.SeedBrokers(r.Addr()), kgo.TransactionalID("slow"), kgo.TransactionTimeout(10*time.Minute))
+	require.NoError(t, err)
+	defer producer.Close()
+	require.NoError(t, producer.BeginTransaction())
+	require.NoError(t, producer.ProduceSync(r.ctx, &kgo.Record{Topic: "t", Value: []byte(`{"id": 2}`)}).FirstErr())
+	r.produce(0, `{"id": 3}`, `{"id": 4}`)
+	expect("ingestion i running 3 an open transaction holds up partition 0 at offset 1.*\ningestion next running 3")
+	r.await(func(i *protocol.Ingestion) bool { return i.Lag == 3 && strings.Contains(i.Reason, "open transaction") })
+	require.NoError(t, producer.EndTransaction(r.ctx, kgo.TryCommit))
+	expect("ingestion i running 0\ningestion next running 0")
+
+	r.must(r.tables.PauseIngestion(r.ctx, "i"))
+	r.produce(0, `{"id": 5}`)
+	expect(`ingestion i paused 1\ningestion next running 1 .* its ingestion "i" is paused.*`)
+}
