@@ -45,6 +45,14 @@ func TestLongRoundsLeaveASlotForShortOnes(t *testing.T) {
 		for range 3 {
 			require.NoError(t, <-results)
 		}
+
+		for range 8 { // while the ordinary slots take turns, no round is cancelled
+			start(time.Time{}, spareFor-time.Second)
+		}
+		start(time.Time{}, time.Minute)
+		for range 9 {
+			require.NoError(t, <-results)
+		}
 		synctest.Wait()
 		require.Zero(t, len(s.ordinary)+len(s.spare))
 	})
