@@ -39,7 +39,6 @@ class Pgbench(Scene):
             (sums,) = self.db.sql(query).fetchall()
             self.assertEqual(len(set(sums)), 1, sums)
             self.db.views.wait("sums")
-            self.db.views.wait("staged")
             seen.update(self.db.table("sums").to_arrow()["accounts"].to_pylist())
             return len(seen) >= 8
 
@@ -49,7 +48,7 @@ class Pgbench(Scene):
             self.assertEqual(self.db.views.verify("by_branch").examples, [])
         self.wait()
         total = self.sql("select sum(abalance) from pgbench_accounts")[0][0]
-        for name, column in (("sums", "accounts"), ("by_branch", "total")):
+        for name, column in (("sums", "accounts"), ("staged", "accounts"), ("by_branch", "total")):
             self.db.views.wait(name)
             self.assertEqual(self.db.table(name).to_arrow()[column].to_pylist(), [total])
         for name in ("sums", "staged"):
