@@ -75,7 +75,24 @@ func (l *Log) cleanable(v *view, conf *Config, now, limit int64) (Cleanable, err
 	return c, nil
 }
 
-// compactionLag compares the timestamps of a sealed segment with the minimum and the maximum compaction lag.
+// RollIfOverdue rolls the active segment if its first batch is older than MaxCompactionLagMs, so that an idle log is compacted too.
+// Errors are those of [Log.Roll].
+func (l *Log) RollIfOverdue(now time.Time) error {
+	v := l.view.Load()
+	if v.active().size.Load() == 0 {
+		return nil
+	}
+	_, overdue, err := v.active().compactionLag(&Config{MaxCompactionLagMs: l.config.Load().MaxCompactionLagMs}, now.UnixMilli())
+	switch {
+	case l.viewChanged(v, err):
+		return nil
+	case err == nil && overdue:
+		_, err = l.Roll()
+	}
+	return err
+}
+
+// compactionLag compares the timestamps of a segment with the minimum and the maximum compaction lag.
 func (s *segment) compactionLag(c *Config, now int64) (recent, overdue bool, err error) {
 	if c.MinCompactionLagMs > 0 {
 		if newest, err := s.age(); err != nil || newest > now-c.MinCompactionLagMs {

@@ -256,12 +256,16 @@ func (c *segmentCleaner) throttle(bytes int) error {
 // scan calls visit with each batch of a sealed segment until it returns false. Checksums are verified, or a rebuilt batch would
 // hide corruption under a new one. buf is reused between calls.
 func (c *segmentCleaner) scan(s *segment, buf *[]byte, visit func(b batch.Batch, h *batch.Header, position int64) (bool, error)) error {
+	return c.scanFrom(s, 0, buf, visit)
+}
+
+// scanFrom is scan from the position of a batch on.
+func (c *segmentCleaner) scanFrom(s *segment, position int64, buf *[]byte, visit func(b batch.Batch, h *batch.Header, position int64) (bool, error)) error {
 	r, err := s.reader()
 	if err != nil {
 		return err
 	}
 	defer r.close()
-	var position int64
 	var ahead []byte // the bytes from position on that have been read
 	fill := func(need int) error {
 		if len(ahead) >= need {

@@ -54,6 +54,8 @@ type CompactionJob struct {
 	config  *Config
 	options CompactionOptions
 	rules   compact.Options
+	// deletedBytes is what an erasure cuts off the first segment. It is 0 in a compaction.
+	deletedBytes int64
 
 	alive  context.Context // ends with Abort
 	cancel context.CancelFunc
@@ -67,7 +69,10 @@ type CompactionJob struct {
 	lastHorizon  int64
 }
 
-var errNotBuilt = fmt.Errorf("%w: the compaction job was not built for this log", ErrInvalidArgument)
+var (
+	errNotBuilt = fmt.Errorf("%w: the compaction job was not built for this log", ErrInvalidArgument)
+	errJobOut   = fmt.Errorf("%w: the log has another compaction job", ErrInvalidArgument)
+)
 
 // Compact runs one pass, due or not: it keeps the latest committed record of each key in the segments that [Log.Cleanable]
 // measures, and removes aborted records, records without a key, and expired tombstones and markers. Offsets do not change.
@@ -116,10 +121,15 @@ func (l *Log) claimCompaction(o CompactionOptions) (*CompactionJob, error) {
 	if err := l.settle(); err != nil {
 		return nil, err
 	}
-	j := &CompactionJob{log: l, view: l.view.Load(), config: c, options: o, err: errNotBuilt}
+	return l.newJob(o), nil
+}
+
+// newJob needs the writer's lock.
+func (l *Log) newJob(o CompactionOptions) *CompactionJob {
+	j := &CompactionJob{log: l, view: l.view.Load(), config: l.config.Load(), options: o, err: errNotBuilt}
 	j.alive, j.cancel = context.WithCancel(context.Background())
 	l.compaction.Store(j)
-	return j, nil
+	return j
 }
 
 // plan finds the range of the pass, and reports whether there is anything to do.
@@ -162,7 +172,11 @@ func (j *CompactionJob) Build(ctx context.Context) error {
 	if j.ended {
 		return context.Canceled
 	}
-	if j.err == errNotBuilt {
+	switch {
+	case j.err != errNotBuilt:
+	case j.deletedBytes > 0:
+		j.err = (&segmentCleaner{ctx: ctx, job: j}).erase()
+	default:
 		j.err = (&segmentCleaner{ctx: ctx, job: j, pass: compact.NewPass(j.rules)}).run()
 	}
 	return j.err

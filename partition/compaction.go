@@ -19,14 +19,17 @@ func (l *Log) compactor() (compactor, bool) {
 	return c, ok && !l.OnDisk() && l.settings.Load().config.CleanupPolicy.Compacts() && l.unreadable() == nil
 }
 
-// Cleanable returns what [Log.Compact] would work on. It is zero unless the topic is compacted and the log is healthy. Errors
-// match [ErrStorage].
+// Cleanable returns what [Log.Compact] would work on. It is zero unless the topic is compacted and the log is healthy. It first
+// rolls an active segment that is older than max.compaction.lag.ms. Errors match [ErrStorage].
 func (l *Log) Cleanable() (kafkalog.Cleanable, error) {
 	if c, ok := l.compactor(); ok {
 		return c.Cleanable(l.now())
 	}
 	if !l.compactable() {
 		return kafkalog.Cleanable{}, nil
+	}
+	if err := l.files().RollIfOverdue(l.now()); err != nil && l.unreadable() == nil {
+		l.upkeepFailed("roll for compaction", err) // the sealed segments can be compacted all the same
 	}
 	c, err := l.files().Cleanable(l.now(), l.compactionLimit())
 	return c, l.compactionError(err)
@@ -55,21 +58,28 @@ func (l *Log) Compact(ctx context.Context, o kafkalog.CompactionOptions) (kafkal
 	if job == nil {
 		return kafkalog.CompactionResult{}, l.compactionError(err)
 	}
+	done, err := l.runJob(ctx, job)
+	return done, l.compactionError(err)
+}
+
+// runJob builds and installs rewritten segments. The caller holds the compacting lock.
+func (l *Log) runJob(ctx context.Context, job *kafkalog.CompactionJob) (kafkalog.CompactionResult, error) {
 	defer job.Abort()
 	if job.Build(ctx) == nil {
 		// After one more round, none is under way that holds bytes of the sealed segments.
-		if err = l.syncer.kick().wait(ctx); err == nil {
+		err := l.syncer.kick().wait(ctx)
+		if err == nil {
 			err = l.voidJournal()
 		}
 		if err != nil {
-			return kafkalog.CompactionResult{}, l.compactionError(err)
+			return kafkalog.CompactionResult{}, err
 		}
 	}
 	done, err := l.files().FinishCompaction(job)
 	if l.store.Failed() != nil {
 		l.syncer.kick() // its round reports the failure
 	}
-	return done, l.compactionError(err)
+	return done, err
 }
 
 func (l *Log) compactionLimit() int64 {

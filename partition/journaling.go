@@ -3,6 +3,7 @@ package partition
 import (
 	"context"
 	"errors"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -21,6 +22,9 @@ type JournalOptions struct {
 	Dir   string // the data directory
 	Bytes int64  // reserved on the disk while it is in use; 0 is 128 MiB
 	From  int    // number of dirty logs from which the journal is used; 0 is 2
+
+	// MaxAge is how long after a round the journal begins to erase its copy of the records; 0 is 30 minutes.
+	MaxAge time.Duration
 
 	// Failed is called once when the journal is abandoned, on the goroutine that did the work: from then on every log
 	// is synced individually. Nothing that was acknowledged depends on this call. May be nil.
@@ -65,9 +69,11 @@ const (
 	settleWorkers = 2
 )
 
-// sharedJournal is the flusher's use of the journal. What is not atomic belongs to the worker that has the turn.
+// sharedJournal is the flusher's use of the journal. What is not atomic belongs to whoever holds writing.
 type sharedJournal struct {
 	options JournalOptions
+	writing sync.Mutex // held by the worker that has the turn, and taken before the flusher's lock
+	expires bool       // a goroutine waits to erase the rounds so far
 	writer  *journal.Writer
 	side    int          // that the last round went to
 	holds   [2][]*syncer // the logs of which a side holds records
@@ -101,6 +107,9 @@ func (j *sharedJournal) open(o JournalOptions) {
 	}
 	if o.From == 0 {
 		o.From = defaultJournalFrom
+	}
+	if o.MaxAge <= 0 {
+		o.MaxAge = defaultJournalMaxAge
 	}
 	j.options = o
 	j.writer = journal.NewWriter(journal.Options{FS: o.FS, Dir: o.Dir, Bytes: o.Bytes})
@@ -208,6 +217,7 @@ func replayJournal(fs vfs.FS, dir string, find func(topic [16]byte, index int32)
 func (f *Flusher) journalTurn() {
 	j := &f.journal
 	var gathered []kafkalog.Tail
+	j.writing.Lock()
 	riders, err := f.gather()
 	if err == nil && len(riders) > 0 {
 		if err = j.writer.Commit(); err == nil {
@@ -223,6 +233,7 @@ func (f *Flusher) journalTurn() {
 	case err != nil:
 		j.giveUp(err)
 	}
+	j.writing.Unlock()
 	f.mu.Lock()
 	f.mu.turn = false
 	if j.loneRounds = max(j.loneRounds-1, 0); len(riders) >= j.options.From {
@@ -308,11 +319,19 @@ func (r *rider) addTo(w *journal.Writer) error {
 func (f *Flusher) beginRound() error {
 	j := &f.journal
 	side, err := j.writer.Begin(j.roundBytes())
+	if err == nil && !j.expires {
+		j.expires = true
+		f.ended.Go(f.expireJournal)
+	}
 	if err != nil || side == j.side {
 		return err
 	}
 	settled := j.holds[j.side]
-	f.ended.Go(func() { f.settleSide(1-side, settled) })
+	f.ended.Go(func() {
+		if f.settleSide(1-side, settled) {
+			j.free(1 - side)
+		}
+	})
 	j.side, j.holds[side] = side, nil
 	return nil
 }
@@ -368,9 +387,9 @@ func (s *syncer) gather(tail kafkalog.Tail) {
 	s.since = tail
 }
 
-// settleSide syncs the logs of which a full side holds records, and frees the side. Its records of logs that failed are set
-// aside first.
-func (f *Flusher) settleSide(side int, logs []*syncer) {
+// settleSide syncs the logs of which a full side holds records, and reports whether the side may be freed. Its records of logs
+// that failed are set aside first.
+func (f *Flusher) settleSide(side int, logs []*syncer) bool {
 	for {
 		failed, again := settleLogs(logs)
 		if !again {
@@ -381,20 +400,22 @@ func (f *Flusher) settleSide(side int, logs []*syncer) {
 			if !vfs.IsNoSpace(err) {
 				// The side may be the only place that has the acknowledged records of these logs.
 				f.journal.giveUp(errors.Join(err, failed[0].err))
-				return
+				return false
 			}
 		}
-		select {
-		case <-time.After(syncRetryDelay):
-		case <-f.stop:
-			return
+		if !f.sleep(syncRetryDelay) {
+			return false
 		}
 	}
 	for _, s := range logs {
 		s.sides[side] = false
 	}
-	f.journal.writer.Free(side)
-	f.journal.full.Store(false)
+	return true
+}
+
+func (j *sharedJournal) free(side int) {
+	j.writer.Free(side)
+	j.full.Store(false)
 }
 
 // unsettled is a log that failed, so the journal may be the only place that has its acknowledged records.

@@ -3,6 +3,7 @@ package partition
 import (
 	"cmp"
 	"container/heap"
+	"context"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -67,6 +68,10 @@ type Maintainer struct {
 	wake   chan struct{} // the first deadline changed, or closed
 	ended  sync.WaitGroup
 	wakeUp func() // counts wake-ups in tests; nil otherwise
+
+	life       context.Context // ends with Close
+	stop       context.CancelFunc
+	background chan struct{} // has an element while work runs in the background
 }
 
 // NewMaintainer returns a maintainer whose goroutine runs until [Maintainer.Close].
@@ -75,6 +80,8 @@ func NewMaintainer(o MaintainerOptions) *Maintainer { return newMaintainer(o, ni
 func newMaintainer(o MaintainerOptions, wakeUp func()) *Maintainer {
 	m := &Maintainer{options: o.withDefaults(), wake: make(chan struct{}, 1), wakeUp: wakeUp}
 	m.started = monotonic()
+	m.life, m.stop = context.WithCancel(context.Background())
+	m.background = make(chan struct{}, 1)
 	m.SetProducerExpiry(0)
 	m.mu.finished = sync.NewCond(&m.mu)
 	m.ended.Go(m.loop)
@@ -100,7 +107,20 @@ func (m *Maintainer) Close() {
 	m.mu.tasks = nil
 	m.mu.Unlock()
 	m.nudge()
+	m.stop()
 	m.ended.Wait()
+}
+
+// inBackground runs work that would delay other tasks, one at a time. Only a task may call it.
+func (m *Maintainer) inBackground(work func(context.Context)) {
+	m.ended.Go(func() {
+		select {
+		case m.background <- struct{}{}:
+			work(m.life)
+			<-m.background
+		case <-m.life.Done():
+		}
+	})
 }
 
 func (m *Maintainer) nudge() {

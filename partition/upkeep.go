@@ -22,10 +22,13 @@ type upkeep struct {
 	producers atomic.Bool
 	// settleEnd is the log end at the last settle. It is the maintainer's.
 	settleEnd int64
+	// armedStart is the log start when the erasure was scheduled, and erasureStart that of the last one which has begun and not failed.
+	armedStart, erasureStart atomic.Int64
 
 	mu        sync.Mutex
 	flush     time.Time // flush.ms
 	retention time.Time
+	erasure   time.Time // of deleted batches
 	expiry    time.Time // of producers
 	settle    time.Time // of what only the journal has durably
 	retry     time.Time // not before, after a failure
@@ -59,8 +62,8 @@ func (l *Log) rearmFlush(s *settings) {
 	l.armFlush(s)
 }
 
-// arm sets one of the deadlines of l.upkeep unless it is set.
-func (l *Log) arm(deadline *time.Time, at time.Time) {
+// arm sets one of the deadlines of l.upkeep unless it is set, and reports whether it did.
+func (l *Log) arm(deadline *time.Time, at time.Time) bool {
 	l.upkeep.mu.Lock()
 	armed := deadline.IsZero()
 	if armed {
@@ -70,6 +73,7 @@ func (l *Log) arm(deadline *time.Time, at time.Time) {
 	if armed {
 		l.upkeep.task.dueAt(at)
 	}
+	return armed
 }
 
 // take clears a deadline and reports true if it has passed.
@@ -89,6 +93,7 @@ func (l *Log) scheduleUpkeep() {
 	if l.store.Size() > 0 && l.settings.Load().retains() {
 		l.arm(&l.upkeep.retention, l.maintainer.periodic(now, l.maintainer.options.RetentionInterval))
 	}
+	l.armErasure(now)
 	if l.upkeep.producers.Load() {
 		l.arm(&l.upkeep.expiry, l.maintainer.periodic(now, l.maintainer.options.ProducerExpiryInterval))
 	}
@@ -132,6 +137,9 @@ func (l *Log) maintain(now time.Time) (next time.Time) {
 	if l.take(&l.upkeep.retention, at) && l.compacting.TryLock() {
 		l.retain(now)
 		l.compacting.Unlock()
+	}
+	if l.take(&l.upkeep.erasure, at) {
+		l.startErasure()
 	}
 	if l.take(&l.upkeep.expiry, at) {
 		l.upkeep.producers.Store(false) // first: an append that the look misses sets it again
@@ -201,7 +209,7 @@ func (l *Log) nextUpkeep() time.Time {
 	l.upkeep.mu.Lock()
 	defer l.upkeep.mu.Unlock()
 	var next time.Time
-	for _, at := range [...]time.Time{l.upkeep.flush, l.upkeep.retention, l.upkeep.expiry, l.upkeep.settle} {
+	for _, at := range [...]time.Time{l.upkeep.flush, l.upkeep.retention, l.upkeep.erasure, l.upkeep.expiry, l.upkeep.settle} {
 		if !at.IsZero() && (next.IsZero() || at.Before(next)) {
 			next = at
 		}

@@ -31,7 +31,7 @@ type Options struct {
 }
 
 // Writer adds rounds to a journal. One goroutine at a time uses it, except that any may call [Writer.Free] and, for a side
-// that takes no rounds, [Writer.SetAside].
+// that takes no rounds, [Writer.SetAside] and [Writer.Erase].
 //
 // The file is created with the first round. It must not exist before: [Replay] and [Remove] ensure that.
 type Writer struct {
@@ -47,6 +47,7 @@ type Writer struct {
 	sequence   uint32   // of the next round
 	round      []byte   // room for the header, then entries; reused for every round
 	written    [2]int64 // how far each side was ever written
+	filled     [2]int64 // how far each side has had rounds since it was erased
 	used       [2]atomic.Bool
 	holds      [2]sideRounds
 	last       lastEntries
@@ -187,6 +188,10 @@ func (w *Writer) Commit() error {
 	if w.Size() == 0 {
 		return nil
 	}
+	return w.writeRound()
+}
+
+func (w *Writer) writeRound() error {
 	w.last.add(w.round[roundHeaderSize:], w.generation)
 	round := sealRound(w.round, w.generation, w.sequence)
 	if _, err := w.file.WriteAt(w.withZerosAhead(round), sectorSize+int64(w.side)*w.sideSize+w.end); err != nil {
@@ -196,6 +201,7 @@ func (w *Writer) Commit() error {
 		return w.fail(err)
 	}
 	w.end += int64(len(round))
+	w.filled[w.side] = max(w.filled[w.side], w.end)
 	w.sequence++
 	w.holds[w.side] = sideRounds{generation: w.generation, rounds: w.sequence, end: w.end}
 	w.round = round[:roundHeaderSize]

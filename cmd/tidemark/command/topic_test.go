@@ -106,6 +106,12 @@ func TestRecordsAreDeletedOnlyWhenThatIsMeant(t *testing.T) {
 	beyond := tidemark(t, "", "topic", "delete-records", "orders", "--before", "10", "--server", server)
 	require.Equal(t, ExitFailed, beyond.Code)
 	require.Contains(t, beyond.Err, "offset 10 is beyond the end, which is 3")
+
+	done(t, "", "topic", "delete-records", "orders", "--before", "1=1", "--execute", "--server", server)
+	require.Equal(t, "c\n", done(t, "", "consume", "orders", "-e", "--server", server))
+	for _, before := range []string{"0=4", "0=1,0=2", "0=x", "7=0"} {
+		require.NotEqual(t, ExitOK, tidemark(t, "", "topic", "delete-records", "orders", "--before", before, "--server", server).Code, before)
+	}
 }
 
 func TestTheClusterIsShown(t *testing.T) {

@@ -62,12 +62,23 @@ func (p *prober) Empty(ctx context.Context, partition int32, from, end int64) (b
 	return true, nil
 }
 
+// BatchAt returns the first offset of the batch that holds or follows an offset, and the one after its last. Both are 0 if the
+// server has sent none.
+func (p *prober) BatchAt(ctx context.Context, partition int32, offset int64) (first, end int64, err error) {
+	got, err := p.fetch(ctx, partition, offset)
+	if err != nil || got.first.Magic != 2 {
+		return 0, 0, err
+	}
+	return got.first.FirstOffset, got.first.FirstOffset + int64(got.first.LastOffsetDelta) + 1, nil
+}
+
 // probed is what one fetch found.
 type probed struct {
-	offsets  []int64 // of records that a reader would see
-	next     int64   // where to continue
-	bound    int64   // where the server stops serving
-	withheld bool    // a quota or a slow store may have kept records back
+	first    kmsg.RecordBatch // zero if there is none
+	offsets  []int64          // of records that a reader would see
+	next     int64            // where to continue
+	bound    int64            // where the server stops serving
+	withheld bool             // a quota or a slow store may have kept records back
 }
 
 func (p *prober) fetch(ctx context.Context, partition int32, from int64) (probed, error) {
@@ -109,6 +120,9 @@ func (p *prober) fetch(ctx context.Context, partition int32, from int64) (probed
 		return probed{}, records.Err
 	}
 	out := probed{next: next, bound: data.HighWatermark, withheld: resp.ThrottleMillis > 0 || p.since(sent) >= heldFetch}
+	if out.first.ReadFrom(data.RecordBatches) != nil {
+		out.first = kmsg.RecordBatch{}
+	}
 	if p.committed {
 		out.bound = data.LastStableOffset
 	}

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -31,7 +33,8 @@ func newTopicDeleteRecords(client *kclient.Flags) *cobra.Command {
 		Use:   "delete-records TOPIC",
 		Short: "Delete the records of a topic before an offset or a time",
 		Long: `Delete the records of a topic before a PLACE. Without --execute nothing changes: the command shows what would be deleted.
-Deleting cannot be undone.
+Deleting cannot be undone. With the default settings, the records leave disks and the object store within an hour. A batch is
+erased whole, so the command warns of deleted records that share one with later records.
 
 ` + kclient.PlaceHelp,
 		Example: `  tidemark topic delete-records orders --before -7d
@@ -40,7 +43,7 @@ Deleting cannot be undone.
 		Args:              cli.Exactly("TOPIC"),
 		ValidArgsFunction: kclient.OnlyFirst(client.CompleteTopics),
 	}
-	c.Flags().StringVar(&before, "before", "", "`PLACE` of the first record to keep")
+	c.Flags().StringVar(&before, "before", "", "`PLACE` of the first record to keep, or the offsets of some partitions, as in 0=4711,1=80")
 	c.Flags().Int32SliceVarP(&partitions, "partition", "p", nil, "partitions to delete from (default all)")
 	cli.NameValue(c.Flags(), "partition", "N,...")
 	c.Flags().BoolVar(&execute, "execute", false, cli.ExecuteHelp)
@@ -53,11 +56,11 @@ Deleting cannot be undone.
 		if before == "" {
 			return cli.Usagef(c, "%s needs --before", c.CommandPath())
 		}
-		to, err := kclient.ParsePlace(c, "before", before, time.Now())
+		cut, err := parseCut(c, before, partitions)
 		if err != nil {
 			return err
 		}
-		rows, err := deleteRecords(c, client, args[0], partitions, to, execute)
+		rows, err := deleteRecords(c, client, args[0], cut, execute)
 		if err != nil {
 			return err
 		}
@@ -76,9 +79,35 @@ Deleting cannot be undone.
 	return c
 }
 
-func deleteRecords(
-	c *cobra.Command, client *kclient.Flags, topic string, partitions []int32, to kclient.Place, execute bool,
-) ([]trimmedPartition, error) {
+// cut is where partitions are to begin: at a place, or each at an offset.
+type cut struct {
+	partitions []int32 // empty for all
+	place      kclient.Place
+	offsets    map[int32]int64 // nil with a place
+}
+
+func parseCut(c *cobra.Command, before string, partitions []int32) (cut, error) {
+	if !strings.Contains(before, "=") {
+		place, err := kclient.ParsePlace(c, "before", before, time.Now())
+		return cut{partitions: partitions, place: place}, err
+	}
+	if len(partitions) > 0 {
+		return cut{}, cli.Usagef(c, "--before names the partitions, so leave out --partition")
+	}
+	offsets := map[int32]int64{}
+	for item := range strings.SplitSeq(before, ",") {
+		left, right, _ := strings.Cut(strings.TrimSpace(item), "=")
+		partition, partitionErr := strconv.ParseUint(left, 10, 31)
+		offset, offsetErr := strconv.ParseUint(right, 10, 63)
+		if _, isRepeated := offsets[int32(partition)]; isRepeated || partitionErr != nil || offsetErr != nil {
+			return cut{}, cli.Usagef(c, "--before takes PARTITION=OFFSET once for each partition, unlike %q", item)
+		}
+		offsets[int32(partition)] = int64(offset)
+	}
+	return cut{partitions: slices.Sorted(maps.Keys(offsets)), offsets: offsets}, nil
+}
+
+func deleteRecords(c *cobra.Command, client *kclient.Flags, topic string, to cut, execute bool) ([]trimmedPartition, error) {
 	ctx := c.Context()
 	kc, err := client.Connect(ctx)
 	if err != nil {
@@ -90,7 +119,7 @@ func deleteRecords(
 	if err != nil {
 		return nil, err
 	}
-	partitions, err = kclient.Chosen(about, partitions)
+	partitions, err := kclient.Chosen(about, to.partitions)
 	if err != nil {
 		return nil, err
 	}
@@ -98,20 +127,35 @@ func deleteRecords(
 	if err != nil {
 		return nil, err
 	}
-	offsets, err := to.Resolve(ctx, kc, topic, readable)
+	offsets, err := to.place.Resolve(ctx, kc, topic, readable)
 	if err != nil {
 		return nil, err
 	}
-	if err := kclient.CheckOffset(topic, to, readable); err != nil {
+	if err := kclient.CheckOffset(topic, to.place, readable); err != nil {
 		return nil, err
 	}
+	for _, p := range slices.Sorted(maps.Keys(to.offsets)) {
+		offsets[p] = to.offsets[p]
+		if offsets[p] > readable[p].End {
+			return nil, fmt.Errorf("topic %q: offset %d is beyond the end of partition %d, which is %d", topic, offsets[p], p, readable[p].End)
+		}
+	}
 	rows := []trimmedPartition{}
+	prober := kclient.NewProber(kc, about, false)
 	remove := kadm.Offsets{}
 	for _, p := range slices.Sorted(maps.Keys(readable)) {
 		e := readable[p]
 		first := min(max(offsets[p], e.Start), e.End)
 		rows = append(rows, trimmedPartition{Partition: p, Start: e.Start, Before: first, Records: first - e.Start})
 		remove.AddOffset(topic, p, first, -1)
+		if first == e.Start || first == e.End {
+			continue
+		}
+		// A caller who may delete but not read gets no warning.
+		if base, end, err := prober.BatchAt(ctx, p, first); err == nil && base < first && first < end {
+			cli.Warnf(c, "partition %d: the offsets %d to %d share a batch with later records, and stay stored until those are deleted too, "+
+				"as with --before %[1]d=%[4]d", p, base, first-1, end)
+		}
 	}
 	if !execute {
 		return rows, nil

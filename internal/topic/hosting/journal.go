@@ -7,10 +7,13 @@ import (
 	"github.com/tidemark-io/tidemark/vfs"
 )
 
+// ErasureChecks is for how many retention checks the journal and the tier may keep their copy of a deleted record.
+const ErasureChecks = 6
+
 // journalOptions puts the shared journal of the logs into the data directory.
 func (s *Set) journalOptions() partition.JournalOptions {
 	return partition.JournalOptions{
-		FS: s.data.FS, Dir: s.data.Path, From: s.config.JournalFrom,
+		FS: s.data.FS, Dir: s.data.Path, From: s.config.JournalFrom, MaxAge: ErasureChecks * s.config.RetentionCheck,
 		Failed: func(err error) {
 			s.env.Log.Warn("the shared journal is no longer used: every log is synced on its own until the next start", "error", err)
 		},

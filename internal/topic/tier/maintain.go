@@ -105,6 +105,9 @@ func (p *pass) lead(ctx context.Context, copies bool) error {
 		return err
 	}
 	f, err = p.deleteExpired(ctx, f)
+	if err == nil {
+		f, err = p.eraseDeleted(ctx, f)
+	}
 	if copies {
 		err = errors.Join(err, p.copy(ctx, f))
 	}
@@ -293,13 +296,18 @@ func (p *pass) copy(ctx context.Context, f *manifest) error {
 		}
 		p.replica.manager.o.Events.Copied(s.bytes)
 		budget -= s.bytes
-		objects := append(slices.Clone(f.objects), s)
-		slices.SortFunc(objects, func(a, b segment) int { return cmp.Compare(a.key, b.key) })
-		if f, err = p.record(ctx, p.replica.newManifest(f.version, objects)); err != nil {
+		if f, err = p.record(ctx, p.replica.newManifest(f.version, withSegment(f.objects, s))); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// withSegment returns a copy of a listing with one more object.
+func withSegment(objects []segment, s segment) []segment {
+	objects = append(slices.Clone(objects), s)
+	slices.SortFunc(objects, func(a, b segment) int { return cmp.Compare(a.key, b.key) })
+	return objects
 }
 
 // deleteLocal applies local retention to the segments whose copy is both recorded and seen in the store.

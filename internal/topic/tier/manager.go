@@ -53,6 +53,7 @@ type Options struct {
 	Now     func() time.Time
 
 	Interval           time.Duration // between rounds of maintenance; 0 is 5 s
+	EraseAfter         time.Duration // from a trim into an object until that is rewritten; 0 is 30 minutes
 	CacheBytes         int64         // for reads; 0 is 256 MiB
 	CopyBytesPerSecond int64         // of all uploads; 0 is no limit
 
@@ -85,6 +86,7 @@ type Manager struct {
 // New returns a manager that serves reads. [Manager.Run] does everything else.
 func New(o Options) *Manager {
 	o.Interval = cmp.Or(o.Interval, 5*time.Second)
+	o.EraseAfter = cmp.Or(o.EraseAfter, defaultEraseAfter)
 	o.CacheBytes = cmp.Or(o.CacheBytes, largestCache)
 	return &Manager{
 		o:        o,

@@ -19,6 +19,11 @@ type replica struct {
 	key      string                   // of its checkpoint
 	manifest atomic.Pointer[manifest] // nil until the first listing
 	lagBytes atomic.Int64             // in sealed segments that the leader has yet to copy
+	// trimmed is the object that begins below the log start, and since when maintenance has seen that.
+	trimmed struct {
+		key     string
+		sinceMs int64
+	}
 }
 
 // manifest is an immutable listing of a partition's objects.
@@ -82,7 +87,8 @@ func (r *replica) load(ctx context.Context) (*manifest, error) {
 func (r *replica) newManifest(version uint64, objects []segment) *manifest {
 	files := r.log.Segments()
 	f := &manifest{version: version, objects: objects}
-	covered, logEnd := files.LogStart(), files.LogEnd()
+	start, logEnd := files.LogStart(), files.LogEnd()
+	covered := start
 	var possible []segment
 	for _, s := range objects {
 		// Two logs with the same epoch at an offset are equal up to that offset.
@@ -92,7 +98,10 @@ func (r *replica) newManifest(version uint64, objects []segment) *manifest {
 		}
 	}
 	for _, s := range latestHistory(possible, covered) {
-		if s.end > covered {
+		switch {
+		case s.base <= start && s.end >= covered: // the earlier ones add only deleted records, and may be about to go
+			f.chain, covered = []segment{s}, s.end
+		case s.end > covered:
 			f.chain, covered = append(f.chain, s), s.end
 		}
 	}

@@ -29,6 +29,18 @@ func (r *replica) upload(ctx context.Context, local kafkalog.SegmentExport, from
 	if err != nil {
 		return s, err
 	}
+	var buffer []byte
+	return r.put(ctx, s, x, func() (_ []byte, c chunk, err error) {
+		if buffer, c, err = readChunk(r.log.Segments(), from, s.end, buffer[:0]); err != nil {
+			return nil, c, fmt.Errorf("%s at offset %d: %w", local.LogPath, from, err)
+		}
+		from = c.End
+		return buffer, c, nil
+	})
+}
+
+// put stores an object with the chunks that next returns, and adds those to its index.
+func (r *replica) put(ctx context.Context, s segment, x *index, next func() ([]byte, chunk, error)) (segment, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	stalled := time.AfterFunc(stallTimeout, cancel)
@@ -51,19 +63,19 @@ func (r *replica) upload(ctx context.Context, local kafkalog.SegmentExport, from
 		}
 		stalled.Reset(stallTimeout)
 		var c chunk
-		if buffer, c, err = readChunk(r.log.Segments(), from, s.end, buffer[:0]); err != nil {
-			return s, fmt.Errorf("%s at offset %d: %w", local.LogPath, from, err)
+		if buffer, c, err = next(); err != nil {
+			return s, err
 		}
 		if _, err := up.Write(buffer); err != nil {
 			return s, err
 		}
-		c.Position, c.CRC, from = position, x.checksum(buffer), c.End
+		c.Position, c.CRC = position, x.checksum(buffer)
 		x.chunks = append(x.chunks, c)
 	}
 	encoded := x.encode()
 	s.indexBytes = int64(len(encoded))
 	if _, err := decodeIndex(encoded, s.bytes); err != nil {
-		return s, fmt.Errorf("%s changed during its upload: %w", local.LogPath, err)
+		return s, fmt.Errorf("the records of %s changed during its upload: %w", s.key, err)
 	}
 	if _, err := up.Write(encoded); err != nil {
 		return s, err
@@ -101,19 +113,24 @@ func (r *replica) describe(local kafkalog.SegmentExport, from int64) (segment, *
 	return s, x, err
 }
 
-// readChunk checks every batch: a corrupt copy would let the other replicas delete their good ones.
 func readChunk(files *kafkalog.Log, from, to int64, buffer []byte) ([]byte, chunk, error) {
-	c := chunk{MaxTimestamp: -1}
 	regions, err := files.ReadRegions(from, to, chunkBytes)
 	if err != nil {
-		return nil, c, err
+		return nil, chunk{}, err
 	}
 	defer regions.Release()
 	if buffer, err = regions.AppendTo(buffer); err != nil {
-		return nil, c, err
+		return nil, chunk{}, err
 	}
+	c, err := describeChunk(buffer)
+	return buffer, c, err
+}
+
+// describeChunk checks every batch: a corrupt copy would let the other replicas delete their good ones.
+func describeChunk(buffer []byte) (c chunk, err error) {
+	c.MaxTimestamp = -1
 	if len(buffer) == 0 {
-		return nil, c, io.ErrUnexpectedEOF
+		return c, io.ErrUnexpectedEOF
 	}
 	for rest := buffer; len(rest) > 0; {
 		var b batch.Batch
@@ -121,10 +138,10 @@ func readChunk(files *kafkalog.Log, from, to int64, buffer []byte) ([]byte, chun
 			err = b.VerifyCRC()
 		}
 		if err != nil {
-			return nil, c, err
+			return c, err
 		}
 		c.End, c.MaxTimestamp = b.NextOffset(), max(c.MaxTimestamp, b.MaxTimestamp())
 	}
 	c.Bytes = uint32(len(buffer))
-	return buffer, c, nil
+	return c, nil
 }

@@ -1,0 +1,69 @@
+package partition
+
+import (
+	"context"
+	"time"
+)
+
+// A trim removes whole segments. The deleted batches of the segment that holds the log start are erased later, by a rewrite.
+
+const (
+	// A rewrite waits in proportion to its size, so that a log which is trimmed all the time is not copied all the time.
+	maxErasureDelay   = 20 * time.Minute
+	erasureDelayBytes = 1 << 30 // from which the delay is the longest
+)
+
+// armErasure schedules an erasure at a retention check, if the first segment may have deleted batches.
+func (l *Log) armErasure(now time.Time) {
+	start := l.store.LogStart()
+	if l.files() == nil || l.store.FirstSegmentBase() >= start || l.upkeep.erasureStart.Load() == start {
+		return
+	}
+	share := min(float64(l.store.Size())/erasureDelayBytes, 1)
+	at := l.maintainer.periodic(now.Add(time.Duration(share*float64(maxErasureDelay))), l.maintainer.options.RetentionInterval)
+	if l.arm(&l.upkeep.erasure, at) {
+		l.upkeep.armedStart.Store(start)
+	}
+}
+
+// startErasure does nothing if later trims have removed the segment that the erasure was scheduled for. The next one is then scheduled anew.
+func (l *Log) startErasure() {
+	start := l.store.LogStart()
+	if l.store.FirstSegmentBase() >= min(l.upkeep.armedStart.Load(), start) {
+		return
+	}
+	l.upkeep.erasureStart.Store(start)
+	l.maintainer.inBackground(func(ctx context.Context) {
+		if !l.erase(ctx) {
+			l.upkeep.erasureStart.Store(0)
+		}
+		if l.unreadable() == nil {
+			l.scheduleUpkeep()
+		}
+	})
+}
+
+// erase reports whether it need not be repeated.
+func (l *Log) erase(ctx context.Context) bool {
+	l.compacting.Lock()
+	defer l.compacting.Unlock()
+	if l.unreadable() != nil || l.Failed() != nil || l.moveState() != NotMoving {
+		return false
+	}
+	files := l.files()
+	job, err := files.PrepareErasure()
+	isStale := false
+	if job != nil {
+		done, finishErr := l.runJob(ctx, job)
+		isStale, err = done.Stale, finishErr
+	}
+	if err == nil { // without the delay of other deletions; reads that hold a file continue
+		due := files.TakeDueDeletions(l.now().AddDate(100, 0, 0))
+		err = due.Delete()
+		files.RestoreDeletions(due, l.now())
+	}
+	if err != nil && l.unreadable() == nil && ctx.Err() == nil {
+		l.upkeepFailed("erase deleted records", err)
+	}
+	return err == nil && !isStale
+}
