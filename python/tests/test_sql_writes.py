@@ -187,6 +187,14 @@ class SQLWriteTest(ServerTest):
             self.assertEqual(self.rows(statement, parameters), want, condition)
         self.assertCountEqual(self.rows("from @"), reference.table(self.name).fetchall())
 
+    def test_a_delete_on_a_log_finds_a_value_within_a_map_or_struct(self) -> None:
+        attributes = [{"user.id": "ana"}, {"User.Id": "ana"}, None, {"user.id": "bo"}, {}]
+        rows = {"n": range(5), "attributes": pa.array(attributes, pa.map_(pa.string(), pa.string()))}
+        self.db.write(self.name, pa.table({**rows, "who": [{"id": n} for n in range(5)]}))
+        self.assertEqual(self.rows("select n from @ where attributes['user.id'] = 'bo'"), [(3,)])
+        self.assertEqual(self.rows("delete from @ where attributes['user.id'] = ? or who['ID'] = 4", ["ana"]), [(2,)])
+        self.assertEqual(self.rows("select n from @"), [(1,), (2,), (3,)])
+
     def test_a_delete_on_a_log_compares_durations_as_duckdb_does(self) -> None:
         took = [dt.timedelta(microseconds=each) for each in (-1000, 0, 1, 2, 3)]
         took += [dt.timedelta(days=each) for each in (1, 30, 31, 360, 361)]

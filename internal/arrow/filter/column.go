@@ -8,27 +8,41 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/apache/arrow-go/v18/arrow/bitutil"
 
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/base/nearest"
 )
 
-// column is a column or a field of a struct, with the names that the schema has.
+// column is a column, a field of a struct or the value for a key of a map, with the names that the schema has.
 type column struct {
 	path []string
 	domain
 	extension string // the name of the extension type that the column stores, if any
+	isInMap   bool
 }
 
 func (c column) name() string { return strings.Join(c.path, ".") }
 
-// resolve finds an operand's column. A name matches exactly, or else in another case if only one does.
+// statsIn does not ask about the values of a map, since statistics do not tell its keys apart.
+func (c column) statsIn(stats func(path []string) Stats) Stats {
+	if c.isInMap {
+		return Stats{}
+	}
+	return stats(c.path)
+}
+
+// resolve finds an operand's column. A name matches exactly, or else in another case if only one does. A key matches only exactly.
 func resolve(o operand, schema *arrow.Schema) (column, error) {
 	var c column
 	fields := schema.Fields()
 	for i, name := range o.path {
-		if i > 0 {
+		if parent, isMap := c.dataType.(*arrow.MapType); isMap && !isBinary(parent.KeyType()) {
+			fields = []arrow.Field{parent.ItemField()}
+			fields[0].Name = name
+			c.isInMap = true
+		} else if i > 0 {
 			parent, isStruct := c.dataType.(*arrow.StructType)
 			if !isStruct {
-				return c, errorAt(o.at, "column %q is not a struct, so it has no field %.80q", c.name(), name)
+				return c, errorAt(o.at, "column %q is not a struct or a map with keys of text, so it has no field %.80q", c.name(), name)
 			}
 			fields = parent.Fields()
 		}
@@ -40,7 +54,7 @@ func resolve(o operand, schema *arrow.Schema) (column, error) {
 			return c, unknownColumn(o, c.path, name, fields)
 		}
 		extension, _ := fields[at].Metadata.GetValue("ARROW:extension:name")
-		c = column{append(c.path, fields[at].Name), domainOf(fields[at].Type), extension}
+		c = column{append(c.path, fields[at].Name), domainOf(fields[at].Type), extension, c.isInMap}
 	}
 	return c, nil
 }
@@ -70,15 +84,40 @@ func unknownColumn(o operand, parents []string, name string, fields []arrow.Fiel
 	return errorAt(o.at, "there is no column %.80q; if it is text, put it in single quotes", within(name))
 }
 
-// arrays returns the structs around the column, and last the column itself.
+// arrays returns the structs and maps around the column, and last the column itself.
 func (c column) arrays(rows arrow.RecordBatch) []arrow.Array {
 	arrays := []arrow.Array{rows.Column(rows.Schema().FieldIndices(c.path[0])[0])}
 	for i, name := range c.path[1:] {
+		if parent, isMap := arrays[i].(*array.Map); isMap {
+			arrays = append(arrays, valuesFor(parent, name))
+			continue
+		}
 		parent := arrays[i].(*array.Struct)
 		at, _ := parent.DataType().(*arrow.StructType).FieldIdx(name)
 		arrays = append(arrays, parent.Field(at))
 	}
 	return arrays
+}
+
+// valuesFor returns the value that each row has for a key, or null.
+func valuesFor(maps *array.Map, key string) arrow.Array {
+	keys := maps.Keys().(array.StringLike)
+	positions := slices.Repeat([]int32{-1}, maps.Len())
+	for row := range positions {
+		start, end := maps.ValueOffsets(row)
+		for at := start; at < end && positions[row] < 0 && maps.IsValid(row); at++ {
+			if keys.Value(int(at)) == key {
+				positions[row] = int32(at)
+			}
+		}
+	}
+	items := maps.Items()
+	schema := arrow.NewSchema([]arrow.Field{{Type: items.DataType(), Nullable: true}}, nil)
+	values, err := arrowcast.Take(array.NewRecordBatch(schema, []arrow.Array{items}, int64(items.Len())), positions)
+	if err != nil { // a part of a column has its type, and is no larger
+		panic(err)
+	}
+	return values.Column(0)
 }
 
 // present returns the column, and keeps the selected rows in which neither it nor a struct around it is null.

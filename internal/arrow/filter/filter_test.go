@@ -42,6 +42,8 @@ func sample(t testing.TB) arrow.RecordBatch {
 		{"took", arrow.FixedWidthTypes.Duration_ms, `[-1, 0, 1500, 5400000, null]`},
 		{"a b", arrow.StructOf(arrow.Field{Name: "City", Type: arrow.BinaryTypes.String, Nullable: true}), `[{"City": "Oslo"}, {"City": null}, null, {"City": "Rome"}, null]`},
 		{"tags", arrow.ListOf(arrow.BinaryTypes.String), `[[], null, ["a"], null, null]`},
+		{"attrs", arrow.MapOf(arrow.BinaryTypes.String, arrow.BinaryTypes.String), `[[{"key": "a", "value": "x"}, {"key": "user.id", "value": "7"}],
+			[], null, [{"key": "user.id", "value": "8"}], [{"key": "A", "value": "x"}, {"key": "user.id", "value": null}]]`},
 		{"nothing", arrow.Null, `[null, null, null, null, null]`},
 	}
 	var fields []arrow.Field
@@ -74,6 +76,7 @@ var examples = map[string]string{
 	"clock > time '10:00:00.5'": "23", "took = interval '90 minutes'": "3", "took <= '1.5 seconds'": "012",
 	`"a b".city = 'Oslo'`: "0", "`a b`.City is null": "124", `"a b" is null`: "24", `"a b"."City" != 'Oslo'`: "3", "tags is not null": "02",
 	"nothing = 1": "", "nothing is null": "01234", "1=0": "", "true": "01234", "'a' < 'b' -- why\n and /* not */ null is null": "01234",
+	"attrs['user.id'] = '7'": "0", "attrs['user.id'] != '7'": "3", "attrs['user.id'] is null": "124", "attrs.a like 'x'": "0", `"a b"['City'] = 'Rome'`: "3",
 	"n = 0 or n = 3 and ok": "12", "(n = 0 or n = 3) and ok": "2",
 }
 
@@ -182,6 +185,7 @@ func TestStatisticsRuleOutRows(t *testing.T) {
 		want   bool
 	}{
 		{"n = 3", Stats{}, true},
+		{"attrs.a = 'x'", Stats{AllNull: true}, true},
 		{"n = 3", Stats{Min: int64(4)}, false},
 		{"n in (1, 9)", Stats{Min: int64(2), Max: int64(8)}, false},
 		{"n != 3", Stats{Min: int64(3), Max: int64(3)}, false},

@@ -77,7 +77,7 @@ type nameSyntax struct {
 	Text   string   `parser:"( @String"`
 	Call   bool     `parser:"| @'('"`
 	Within []string `parser:"  (@~')')* ')'"`
-	Fields []string `parser:"| '.' @(Ident | Quoted) ('.' @(Ident | Quoted))* )?"`
+	Fields []string `parser:"| ('.' @(Ident | Quoted) | '[' @String ']') ('.' @(Ident | Quoted) | '[' @String ']')* )?"`
 }
 
 type shiftSyntax struct {

@@ -125,9 +125,9 @@ func (c isNull) narrow(_ context.Context, rows arrow.RecordBatch, selected []int
 
 func (c isNull) mayMatch(stats func([]string) Stats) bool {
 	if c.negated {
-		return !stats(c.path).AllNull
+		return !c.statsIn(stats).AllNull
 	}
-	return !stats(c.path).NoNulls
+	return !c.statsIn(stats).NoNulls
 }
 
 // intIn tests a column that has int64 keys.
@@ -151,7 +151,7 @@ func (c intIn) narrow(_ context.Context, rows arrow.RecordBatch, selected []int3
 }
 
 func (c intIn) mayMatch(stats func([]string) Stats) bool {
-	s := stats(c.path)
+	s := c.statsIn(stats)
 	if s.AllNull {
 		return false
 	}
@@ -175,7 +175,7 @@ func (c stringIn) narrow(_ context.Context, rows arrow.RecordBatch, selected []i
 }
 
 func (c stringIn) mayMatch(stats func([]string) Stats) bool {
-	s := stats(c.path)
+	s := c.statsIn(stats)
 	return !s.AllNull && c.overlaps(possibleKeys(s, c.domain, c.cutStrings))
 }
 
@@ -192,7 +192,7 @@ func (c textMatches) narrow(ctx context.Context, rows arrow.RecordBatch, selecte
 	return keep(selected, func(row int) bool { return c.matches(ctx, text(row)) != c.negated })
 }
 
-func (c textMatches) mayMatch(stats func([]string) Stats) bool { return !stats(c.path).AllNull }
+func (c textMatches) mayMatch(stats func([]string) Stats) bool { return !c.statsIn(stats).AllNull }
 
 // twoColumns compares columns of one class.
 type twoColumns struct {
@@ -228,7 +228,7 @@ func (c twoColumns) order(left, right arrow.Array) func(row int) int {
 }
 
 func (c twoColumns) mayMatch(stats func([]string) Stats) bool {
-	return !stats(c.left.path).AllNull && !stats(c.right.path).AllNull
+	return !c.left.statsIn(stats).AllNull && !c.right.statsIn(stats).AllNull
 }
 
 // compare orders two constants that are not text: exactly, or as the nearest float64.

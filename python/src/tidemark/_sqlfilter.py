@@ -123,6 +123,14 @@ def _is_duration(column: pa.DataType | None) -> bool:
     return column is not None and pa.types.is_duration(column)
 
 
+def _member(parent: str, kind: pa.DataType, key: str) -> tuple[str, pa.DataType] | None:
+    """Returns the name and type of a map's value for a key, or of a struct's field, whose name may have any case."""
+    if pa.types.is_map(kind) and kind.key_type in (pa.string(), pa.large_string()):
+        return f"{parent}[{quote_text(key)}]", kind.item_type
+    similar = [field for field in kind if field.name.lower() == key.lower()] if pa.types.is_struct(kind) else []
+    return (f"{parent}.{quote_name(similar[0].name)}", similar[0].type) if len(similar) == 1 else None
+
+
 class _Translator:
     def __init__(self, table: Description, alias: str) -> None:
         self._table = table
@@ -201,7 +209,10 @@ class _Translator:
         return "?"
 
     def _column(self, node: Node) -> tuple[str, pa.DataType] | None:
-        """Returns the name of a column or a field of a struct as a filter spells it, and its type."""
+        """Returns the name of a column, a struct's field or a map's value as a filter spells it, and its type."""
+        if node["class"] == "OPERATOR" and node["type"] in ("ARRAY_EXTRACT", "STRUCT_EXTRACT"):
+            parent, key = self._column(node["children"][0]), text_of(node["children"][1])
+            return None if parent is None or key is None else _member(*parent, key)
         if node["class"] != "COLUMN_REF":
             return None
         return self._column_at([part.lower() for part in node["column_names"]])
