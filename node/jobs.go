@@ -14,6 +14,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/table/rebuild"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tablejob"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/internal/view"
 	"github.com/tidemark-io/tidemark/observe"
 )
@@ -38,7 +39,10 @@ func (n *Node) newTableJobs() {
 	})
 	n.rebuilds.Connect(map[rebuild.Kind]rebuild.Filler{rebuild.Capture: n.captures, rebuild.View: n.views, rebuild.Ingestion: n.ingestions})
 	n.tableService.DDL.CheckRenamesWith(n.captures.CheckRename)
-	n.tableService.Purges.EraseRebuildsWith(n.rebuilds.Erase)
+	n.tableService.Purges.ConnectJobs(tableservice.JobPlaces{
+		EraseRebuilds: n.rebuilds.Erase, EraseIngestionErrors: n.ingestions.EraseLastErrors,
+		Copies: []tableservice.CopyFinder{n.ingestions.Copies, n.captures.Copies},
+	})
 	n.tableService.DDL.CheckAlterationsWith(n.rebuilds.CheckAlteration)
 	n.tableService.DDL.BeforeColumnRemoval(n.ingestions.AwaitSavedProgress)
 	n.tableService.Plans.GetCaptureOffsetsWith(n.views.Offsets)

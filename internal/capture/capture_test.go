@@ -123,7 +123,7 @@ func TestAStoredChangeOfAnotherTransactionShowsARestore(t *testing.T) {
 }
 
 func TestPatternsMatchWholeNames(t *testing.T) {
-	s, err := newSelection(protocol.CaptureSpec{Tables: []string{"order*", "sales.a+"}, ExcludeTables: []string{"*.*_old"}})
+	s, err := newSelection(&definition{CaptureSpec: protocol.CaptureSpec{Tables: []string{"order*", "sales.a+"}, ExcludeTables: []string{"*.*_old"}}})
 	require.NoError(t, err)
 	for name, want := range map[string]bool{
 		"public.orders": true, "sales.a+": true, "sales.orders": false, "public.reorder": false, "sales.aa": false, "public.orders_old": false,
@@ -131,7 +131,7 @@ func TestPatternsMatchWholeNames(t *testing.T) {
 		schema, table, _ := strings.Cut(name, ".")
 		require.Equal(t, want, s.selects(pgsource.Relation{Schema: schema, Name: table}), name)
 	}
-	_, err = newSelection(protocol.CaptureSpec{Tables: []string{"*"}, Exclude: []string{"email"}})
+	_, err = newSelection(&definition{CaptureSpec: protocol.CaptureSpec{Tables: []string{"*"}, Exclude: []string{"email"}}})
 	require.ErrorContains(t, err, "names no table")
 }
 
@@ -142,7 +142,7 @@ func TestTablesThatWouldShareANameGetTheirOwn(t *testing.T) {
 }
 
 func TestACommandInAMessageIsSafeToPaste(t *testing.T) {
-	require.Equal(t, `tidemark capture alter shop --text 't.a,"public.t.%,'\''; $(x)*"'`, alterCommand("shop", "text", []string{"t.a"}, "public.t.%,'; $(x)\n"))
+	require.Equal(t, `tidemark capture alter shop --add --text '"public.t.%,'\''; $(x)*"'`, alterCommand("shop", "text", "public.t.%,'; $(x)\n"))
 }
 
 func FuzzEveryTableGetsAValidName(f *testing.F) {

@@ -13,7 +13,7 @@ import (
 )
 
 // Patterns match names, but users mean the data. So an exclusion stays with a relation that is renamed, passes between a table and its
-// partitions, and passes to a table that takes the name.
+// partitions, and passes to a table that takes the name or may be a copy.
 
 // maxAliases bounds the other names of a table that a shape remembers.
 const maxAliases = 16
@@ -24,8 +24,16 @@ type excludedTables struct {
 	Identity string `json:"identity"`
 	// Relations has the OIDs that are excluded under each name.
 	Relations map[string][]uint32 `json:"relations,omitempty"`
+	// Newest is the highest OID of a table when the capture was created. Only later tables can be taken for copies.
+	Newest uint32 `json:"newest,omitempty"`
 	// Warnings are about the tables that stay out under another name.
 	Warnings []string `json:"warnings,omitempty"`
+}
+
+// excludedTable is a table that stays out, and the name that a pattern matches.
+type excludedTable struct {
+	table      pgsource.Listed
+	excludedAs string
 }
 
 // chooseTables returns the tables to capture, and what is excluded now. A table that isCaptured stays so, unless its own name is excluded.
@@ -37,7 +45,8 @@ func (s selection) chooseTables(all *pgsource.Listing, before excludedTables, is
 			former[oid] = name
 		}
 	}
-	now = excludedTables{Identity: before.Identity, Relations: map[string][]uint32{}}
+	now = excludedTables{Identity: before.Identity, Newest: before.Newest, Relations: map[string][]uint32{}}
+	var originals []excludedTable // so far, which are the older tables
 	for _, r := range all.Relations {
 		names := []string{r.String(), former[r.OID]}
 		for _, ancestor := range all.Ancestors(r.OID) {
@@ -46,13 +55,21 @@ func (s selection) chooseTables(all *pgsource.Listing, before excludedTables, is
 		at := slices.IndexFunc(names, func(name string) bool { return name != "" && s.excludeTables.match(name) })
 		isPart := r.IsPartition || (r.IsChunk() && len(r.Parents) > 0 && !isCaptured(r.Relation))
 		isWanted := !isPart && s.selects(r.Relation)
+		if isWanted && at < 0 && r.OID > before.Newest && !isCaptured(r.Relation) {
+			if i := slices.IndexFunc(originals, func(o excludedTable) bool { return mayBeCopy(r.Name, r.ColumnNames, o.table.Name, o.table.ColumnNames) }); i >= 0 {
+				names, at = []string{originals[i].excludedAs}, 0
+			}
+		}
 		switch {
 		case isWanted && (at < 0 || isCaptured(r.Relation) || s.tables.names(r.String())):
 			chosen = append(chosen, r.OID)
 		case at >= 0:
 			now.Relations[names[at]] = append(now.Relations[names[at]], r.OID)
+			if !isPart {
+				originals = append(originals, excludedTable{table: r, excludedAs: names[at]})
+			}
 			if isWanted && len(now.Warnings) < maxWarnings {
-				now.Warnings = append(now.Warnings, fmt.Sprintf("%s is left out, since it has rows of the excluded table %s; to take it, name it in --tables", r, names[at]))
+				now.Warnings = append(now.Warnings, fmt.Sprintf("%s is left out, since it may have rows of the excluded table %s; to take it, name it with --add --tables", r, names[at]))
 			}
 		}
 	}
@@ -65,7 +82,10 @@ func (s selection) chooseTables(all *pgsource.Listing, before excludedTables, is
 
 // chooseFirst is [selection.chooseTables] for a capture that has yet to begin.
 func (s selection) chooseFirst(all *pgsource.Listing) (chosen []uint32, excluded excludedTables) {
-	return s.chooseTables(all, excludedTables{}, func(pgsource.Relation) bool { return false })
+	if len(all.Relations) > 0 {
+		excluded.Newest = all.Relations[len(all.Relations)-1].OID
+	}
+	return s.chooseTables(all, excluded, func(pgsource.Relation) bool { return false })
 }
 
 // lineage has the other names under which patterns apply to a source's table.
@@ -170,11 +190,14 @@ func (l *lineage) inherit(source *pgsource.Table, known *shape) {
 
 // resembles reports whether a new table may be a copy of another, or a partition that was detached before the capture saw it.
 func resembles(source, other *pgsource.Table) bool {
-	names := namesOf(source.Columns)
-	isLacking := func(c pgsource.Column) bool {
-		return !c.IsAdded() && !slices.Contains(names, c.Name)
-	}
-	return strings.Contains(source.Name, other.Name) || !slices.ContainsFunc(other.Columns, isLacking)
+	own := slices.DeleteFunc(slices.Clone(other.Columns), pgsource.Column.IsAdded)
+	return mayBeCopy(source.Name, namesOf(source.Columns), other.Name, namesOf(own))
+}
+
+// mayBeCopy reports whether a table's name contains that of an original, or it has all of that one's columns.
+func mayBeCopy(name string, columns []string, original string, originalColumns []string) bool {
+	isLacking := func(column string) bool { return !slices.Contains(columns, column) }
+	return strings.Contains(name, original) || (len(originalColumns) > 0 && !slices.ContainsFunc(originalColumns, isLacking))
 }
 
 // withoutStored returns a copy with only the matches of the columns that are left out.

@@ -1,8 +1,14 @@
 package capture
 
 import (
+	"context"
+	"fmt"
+
+	"github.com/tidemark-io/tidemark/internal/base/cmdline"
 	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
+	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 )
 
 // FillerOf returns the name of the capture that fills a table, or "". It checks no rights.
@@ -21,4 +27,37 @@ func (s *Service) FillerOf(stored *tablecatalog.Table) (string, error) {
 		}
 	}
 	return "", nil
+}
+
+// Copies is a [tableservice.CopyFinder].
+func (s *Service) Copies(ctx context.Context, stored *tablecatalog.Table) ([]tableservice.Copy, error) {
+	name, err := s.FillerOf(stored)
+	if err != nil || name == "" {
+		return nil, err
+	}
+	if !auth.Allowed(ctx, auth.Describe, auth.Cluster()) {
+		return []tableservice.Copy{{What: "the source of a capture that you may not describe has copies of the rows"}}, nil
+	}
+	var t tableState
+	if _, err := jobrecord.Read(s.o.Meta.View(), tablesPrefix(name)+stored.Name, &t); err != nil {
+		return nil, err
+	}
+	purge := " && " + cmdline.Join("tidemark", "table", "purge", stored.Name, "--execute")
+	copies := []tableservice.Copy{{
+		What:    fmt.Sprintf("the rows come from %s in PostgreSQL, so delete them there first", t.Origin),
+		Command: cmdline.Join("tidemark", "capture", "describe", name, "--wait") + purge,
+	}}
+	if t.Stopped != "" {
+		copies = append(copies, tableservice.Copy{
+			What:    fmt.Sprintf("capture %s has stopped the table, and its reason may quote a row; once that is corrected", name),
+			Command: cmdline.Join("tidemark", "capture", "resume", name) + " && " + copies[0].Command,
+		})
+	}
+	if t.Verification != nil && len(t.Verification.Examples) > 0 {
+		copies = append(copies, tableservice.Copy{
+			What:    fmt.Sprintf("the last verification of capture %s names rows", name),
+			Command: cmdline.Join("tidemark", "capture", "verify", name, "--tables", cmdline.JoinList(t.Origin)) + purge,
+		})
+	}
+	return copies, nil
 }

@@ -130,7 +130,7 @@ func TestAValueThatDoesNotFitStopsItsTableButNotTheSession(t *testing.T) {
 		require.NoError(t, s.handleRow(t.Context(), &pgsource.RowChange{Relation: 1, New: tuple(id, "a", "b")}))
 	}
 	require.Empty(t, s.rounds.next)
-	require.Contains(t, table.describe().Reason, "tidemark capture alter shop --text public.orders.id")
+	require.Contains(t, table.describe().Reason, "tidemark capture alter shop --add --text public.orders.id")
 	require.Equal(t, allPasses(), table.Repair.Passes)
 }
 

@@ -57,7 +57,7 @@ func (d *definition) check() (pgsource.Address, selection, error) {
 	if err != nil {
 		return address, selection{}, err
 	}
-	chosen, err := newSelection(d.CaptureSpec)
+	chosen, err := newSelection(d)
 	return address, chosen, err
 }
 
@@ -114,7 +114,7 @@ func (s *Service) plan(ctx context.Context, action string, body protocol.CreateC
 	if err := s.authorize(ctx, auth.Alter); err != nil {
 		return nil, nil, err
 	}
-	d := &definition{CaptureSpec: body.CaptureSpec, Generation: 1}
+	d := &definition{CaptureSpec: body.CaptureSpec, ExcludesEverywhere: true, Generation: 1}
 	d.Database = cmp.Or(d.Database, d.Name)
 	d.Slot = fmt.Sprintf("%s_%08x", sqlName(d.Name), rand.Uint32())
 	password, warnings, err := takePasted(&d.From, body.Password != "")
@@ -300,7 +300,7 @@ func (s *Service) Alter(ctx context.Context, body protocol.AlterCapture) (*proto
 		if err != nil {
 			return err
 		}
-		warnings, err = checkAltered(ctx, d, before.CaptureSpec, address, chosen)
+		warnings, err = checkAltered(ctx, d, &before, address, chosen)
 		warnings = append(warnings, unused...)
 		return err
 	})
@@ -329,7 +329,7 @@ func (d *definition) set(body protocol.AlterCapture) {
 }
 
 // checkAltered logs in, and checks the patterns that are new. Other problems stop only their table.
-func checkAltered(ctx context.Context, d *definition, before protocol.CaptureSpec, address pgsource.Address, chosen selection) (warnings []string, err error) {
+func checkAltered(ctx context.Context, d, before *definition, address pgsource.Address, chosen selection) (warnings []string, err error) {
 	servers, err := pgsource.Locate(ctx, address, d.Slot)
 	if err != nil {
 		return nil, unreachable(err)

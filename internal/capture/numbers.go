@@ -71,7 +71,7 @@ func (h history) numberType(source *pgsource.Table, c pgsource.Column) pgvalue.T
 // takeMisfit gives an open number a type that holds the value, and stops the table for any other.
 func (s *tableSet) takeMisfit(t *table, value *misfit) {
 	if !t.Shape.hasOpenNumber(value.column) {
-		command := alterCommand(s.def.Name, "text", s.def.Text, t.Origin+"."+value.column)
+		command := alterCommand(s.def.Name, "text", t.Origin+"."+value.column)
 		s.stop(t, fmt.Sprintf("%v; store the column as text with: %s", value, command))
 		return
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 func TestPlannedShapesAreSavedOnlyWithMatchesAndWithinTheirLimit(t *testing.T) {
-	excluding, err := newSelection(protocol.CaptureSpec{Tables: []string{"*"}, Exclude: []string{"orders.note"}})
+	excluding, err := newSelection(&definition{CaptureSpec: protocol.CaptureSpec{Tables: []string{"*"}, Exclude: []string{"orders.note"}}})
 	require.NoError(t, err)
 	plan := func(chosen selection, tables uint32) (plannedShapes, bool) {
 		planned := plannedShapes{}

@@ -30,7 +30,7 @@ func TestEachUnusableServerIsRefusedWithItsReason(t *testing.T) {
 func TestTheChunksOfAHypertableAreNeitherChosenNorAltered(t *testing.T) {
 	hypertable := pgsource.Relation{OID: 1, Schema: "public", Name: "m"}
 	chunk := pgsource.Relation{OID: 2, Schema: "_timescaledb_internal", Name: "_hyper_1_1_chunk"}
-	all, err := newSelection(protocol.CaptureSpec{Tables: []string{"*.*"}})
+	all, err := newSelection(&definition{CaptureSpec: protocol.CaptureSpec{Tables: []string{"*.*"}}})
 	require.NoError(t, err)
 	listing := pgsource.NewListing([]pgsource.Listed{{Relation: hypertable}, {Relation: chunk, Parents: []uint32{1}}})
 	first, _ := all.chooseFirst(listing)
@@ -112,7 +112,7 @@ func TestANumberThatAnEarlierReleaseStoredAsTextStaysSo(t *testing.T) {
 
 func TestAnExcludedColumnCannotLeakThroughATypoOrARename(t *testing.T) {
 	spec := protocol.CaptureSpec{Tables: []string{"*"}, Exclude: []string{"orders.note", "orders.bdoy", "*.later"}}
-	chosen, err := newSelection(spec)
+	chosen, err := newSelection(&definition{CaptureSpec: spec})
 	require.NoError(t, err)
 	all := pgsource.NewListing([]pgsource.Listed{{Relation: orders().Source.Relation}})
 	problems, warnings := chosen.unmatched(&pgsource.Catalog{Tables: []*pgsource.Table{orders().Source}, Listing: all})

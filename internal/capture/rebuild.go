@@ -235,10 +235,10 @@ func (t *tableState) objection(plan rebuild.Plan, d *definition) string {
 	case t.Shape != nil && t.Shape.bucketKey() != nil && !slices.Equal(plan.Options.BucketKey, plan.Table.Options.BucketKey):
 		return "its source has no key, so equal rows must share a bucket"
 	case slices.ContainsFunc(r.Drop, isCaptured):
-		return "the table has the columns of its source; leave one out with 'tidemark capture alter " + d.Name + " --exclude'"
+		return "the table has the columns of its source; leave one out with 'tidemark capture alter " + d.Name + " --add --exclude'"
 	case plan.IsInPlace && !slices.ContainsFunc(changed, isCaptured):
 	case len(r.Rename) > 0 || r.Types.Schema != nil || r.Add.Schema != nil:
-		return "the table has the columns of its source; change them there, or store one as text with 'tidemark capture alter " + d.Name + " --text'"
+		return "the table has the columns of its source; change them there, or store one as text with 'tidemark capture alter " + d.Name + " --add --text'"
 	case string(jobrecord.Encode(others)) != "{}": // also the settings that rebuilds gain later
 		return "the table has every row of its source; delete rows there"
 	}

@@ -33,6 +33,8 @@ type definition struct {
 	Slot            string `json:"slot"`
 	OwnsPublication bool   `json:"owns_publication,omitempty"`
 	Paused          bool   `json:"paused,omitempty"`
+	// ExcludesEverywhere makes an exclusion without a schema cover all schemas. In the captures of earlier releases it covers only public.
+	ExcludesEverywhere bool `json:"excludes_everywhere,omitempty"`
 	// Skipped has the source's tables that could not be captured when the capture was created.
 	Skipped []string `json:"skipped,omitempty"`
 	// Generation counts its changes, from 1.

@@ -12,7 +12,6 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/cmdline"
 	"github.com/tidemark-io/tidemark/internal/capture/pgsource"
 	"github.com/tidemark-io/tidemark/internal/capture/pgvalue"
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 const (
@@ -43,7 +42,12 @@ func trimmed(texts []string) (items []string) {
 }
 
 // compilePatterns takes those of names with a number of parts: 2 for tables and 3 for columns. The first part may be missing.
-func compilePatterns(texts []string, parts int) (compiled patterns, err error) {
+func compilePatterns(texts []string, parts int) (patterns, error) {
+	return compileIn(defaultSchema, texts, parts)
+}
+
+// compileIn takes the pattern of the schemas for those that name none.
+func compileIn(schema string, texts []string, parts int) (compiled patterns, err error) {
 	if len(texts) > maxPatterns {
 		return nil, invalid("%d patterns, the limit is %d", len(texts), maxPatterns)
 	}
@@ -57,9 +61,9 @@ func compilePatterns(texts []string, parts int) (compiled patterns, err error) {
 		case dots < parts-2:
 			return nil, invalid("%q names no table: write TABLE.COLUMN or SCHEMA.TABLE.COLUMN, where * stands for any text", text)
 		case dots == parts-2:
-			text = defaultSchema + "." + text
+			text = schema + "." + text
 		}
-		p.isExact = !strings.Contains(text, "*")
+		p.isExact = !strings.Contains(p.text, "*")
 		p.Regexp, err = regexp.Compile(`(?s)^` + strings.ReplaceAll(regexp.QuoteMeta(text), `\*`, `.*`) + `\s*$`) // a name may end in what was trimmed
 		if err != nil {
 			return nil, invalid("the pattern %q is not UTF-8", text)
@@ -87,12 +91,12 @@ func (p patterns) names(name string) bool {
 }
 
 // tableParts returns the patterns of the tables that some patterns of columns are for.
-func (p patterns) tableParts() (patterns, error) {
+func (p patterns) tableParts(schema string) (patterns, error) {
 	var texts []string
 	for _, one := range p {
 		texts = append(texts, cmp.Or(strings.TrimSpace(one.text[:strings.LastIndexByte(one.text, '.')]), "*"))
 	}
-	return compilePatterns(texts, 2)
+	return compileIn(schema, texts, 2)
 }
 
 // selection is the patterns of a capture.
@@ -105,18 +109,23 @@ type selection struct {
 	types []pgvalue.Type
 }
 
-func newSelection(spec protocol.CaptureSpec) (s selection, err error) {
+func newSelection(d *definition) (s selection, err error) {
+	spec := d.CaptureSpec
+	excludedSchema := defaultSchema
+	if d.ExcludesEverywhere {
+		excludedSchema = "*"
+	}
 	if len(spec.Tables) == 0 {
 		return s, invalid("a capture needs patterns of tables, such as public.*")
 	}
 	var errs [8]error
 	s.tables, errs[0] = compilePatterns(trimmed(spec.Tables), 2)
-	s.excludeTables, errs[1] = compilePatterns(trimmed(spec.ExcludeTables), 2)
-	s.exclude, errs[2] = compilePatterns(trimmed(spec.Exclude), 3)
+	s.excludeTables, errs[1] = compileIn(excludedSchema, trimmed(spec.ExcludeTables), 2)
+	s.exclude, errs[2] = compileIn(excludedSchema, trimmed(spec.Exclude), 3)
 	s.columns, errs[3] = compilePatterns(trimmed(spec.Columns), 3)
 	s.text, errs[4] = compilePatterns(trimmed(spec.Text), 3)
-	s.excludeFrom, errs[5] = s.exclude.tableParts()
-	s.columnsFrom, errs[6] = s.columns.tableParts()
+	s.excludeFrom, errs[5] = s.exclude.tableParts(excludedSchema)
+	s.columnsFrom, errs[6] = s.columns.tableParts(defaultSchema)
 	s.typed, s.types, errs[7] = parseTypes(spec.Types)
 	return s, cmp.Or(errs[:]...)
 }
@@ -162,13 +171,13 @@ func nameTables(database string, tables []*pgsource.Table) map[string]*pgsource.
 }
 
 // alterCommand returns the command that adds a name to the patterns of a flag. Control characters, which could not be pasted, become *.
-func alterCommand(capture, flag string, patterns []string, name string) string {
+func alterCommand(capture, flag, name string) string {
 	printable := func(c rune) rune {
 		if unicode.IsControl(c) {
 			return '*'
 		}
 		return c
 	}
-	list := cmdline.JoinList(append(slices.Clone(patterns), strings.Map(printable, name))...)
-	return cmdline.Join("tidemark", "capture", "alter", capture, "--"+flag, list)
+	list := cmdline.JoinList(strings.Map(printable, name))
+	return cmdline.Join("tidemark", "capture", "alter", capture, "--add", "--"+flag, list)
 }

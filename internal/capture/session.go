@@ -70,7 +70,7 @@ func newSession(w *worker, chosen selection) *session {
 
 // runSession returns nil if the history has changed, so that the next session should begin at once.
 func (w *worker) runSession(ctx context.Context) error {
-	chosen, err := newSelection(w.def.CaptureSpec)
+	chosen, err := newSelection(w.def)
 	if err != nil {
 		return err
 	}

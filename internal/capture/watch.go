@@ -216,7 +216,7 @@ func (s *Service) CheckRename(ctx context.Context, stored *tablecatalog.Table) e
 		return err
 	}
 	return invalid("capture %q fills table %q, which has the name of its source; rename it there, or first leave it out with "+
-		"'tidemark capture alter %s --exclude-tables'", name, stored.Name, name)
+		"'tidemark capture alter %s --add --exclude-tables'", name, stored.Name, name)
 }
 
 // followRenames renames the tables whose source was renamed, if both names are free otherwise. Other tables go by their names.

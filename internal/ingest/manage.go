@@ -232,6 +232,9 @@ func (s *Service) Resume(ctx context.Context, body protocol.ResumeIngestion) (*p
 				return err
 			}
 		}
+		if d.Obstacle != nil {
+			d.Obstacle.Reason = "" // which may quote the record
+		}
 		d.Paused = false
 		return s.store(ctx, d)
 	})

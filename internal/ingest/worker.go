@@ -127,6 +127,12 @@ func (w *worker) report() (p progress, loaded bool) {
 	if loaded {
 		w.job.Progress(p.offsets(), w.tracker.isCaughtUp())
 	}
+	if p.LastError != "" {
+		stored, err := loadProgress(w.o.Meta.View(), w.def)
+		if err == nil && stored.LastError == "" && stored.Errors == p.Errors && stored.Missed == p.Missed { // a purge has erased it
+			p.LastError = ""
+		}
+	}
 	failures := w.job.Failures()
 	p.Failure = supervisor.Summarize(failures)
 	p.Blocked = firstBlocker(failures)
@@ -158,9 +164,9 @@ func (w *worker) keepSaving(ctx context.Context) {
 func (w *worker) save(ctx context.Context) (isSettled bool) {
 	w.saving.Lock()
 	defer w.saving.Unlock()
+	view := w.o.Meta.View() // before the report, which then knows of every purge that this does
 	p, loaded := w.report()
 	value := jobrecord.Encode(p)
-	view := w.o.Meta.View()
 	current, exists := view.Get(w.def.progressKey())
 	if !loaded || !exists {
 		return false

@@ -18,6 +18,8 @@ type Listed struct {
 	IsPartition bool `json:"partition"`
 	// Parents are the tables that it is a partition of, or inherits from.
 	Parents []uint32 `json:"parents"`
+	// ColumnNames is empty for a partition.
+	ColumnNames []string `json:"columns"`
 }
 
 // NewListing keeps the slice.
@@ -35,7 +37,8 @@ func NewListing(relations []Listed) *Listing {
 func (c *Conn) list(ctx context.Context) (*Listing, error) {
 	var all []Listed
 	err := c.decode(ctx, &all, `SELECT json_agg(json_build_object('oid', c.oid::int8, 'schema', n.nspname, 'name', c.relname, 'partition', c.relispartition,
-			'parents', ARRAY (SELECT inhparent::int8 FROM pg_inherits WHERE inhrelid = c.oid)) ORDER BY c.oid)
+			'parents', ARRAY (SELECT inhparent::int8 FROM pg_inherits WHERE inhrelid = c.oid),
+			'columns', ARRAY (SELECT attname FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped AND NOT c.relispartition)) ORDER BY c.oid)
 		FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
 		WHERE c.oid >= 16384 AND c.relkind IN ('r', 'p') AND c.relpersistence <> 't' AND n.nspname <> 'information_schema'
 		AND c.oid NOT IN (SELECT objid FROM pg_depend WHERE classid = 'pg_class'::regclass AND deptype = 'e')`)

@@ -18,7 +18,8 @@ import (
 
 const (
 	maxFileBytes = 256 << 10
-	patternHelp  = `In a pattern, * stands for any text. A table is SCHEMA.TABLE and a column is SCHEMA.TABLE.COLUMN; without SCHEMA, it is in public.`
+	patternHelp  = `In a pattern, * stands for any text. A table is SCHEMA.TABLE and a column is SCHEMA.TABLE.COLUMN; without SCHEMA, it is in public,
+but an exclusion then covers every schema.`
 )
 
 // captureSettings are the flags that create and alter share.
@@ -85,14 +86,15 @@ func newCaptureAlter(server *fclient.Flags) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "alter NAME",
 		Short: "Change what a capture copies, or how it reaches its source",
-		Long: `Replace the settings that the flags name; '' empties a list. Tables are repaired as needed, and stopped ones are tried again.
-Another server, user, sslmode or authority needs the password again.
+		Long: `Replace the settings that the flags name; '' empties a list, and --add extends it. Tables are repaired as needed, and
+stopped ones are tried again. Another server, user, sslmode or authority needs the password again.
 
 ` + patternHelp,
-		Example: "  tidemark capture alter shop --text public.orders.total\n  tidemark capture alter shop --source-password-file - < password.txt",
+		Example: "  tidemark capture alter shop --add --text public.orders.total\n  tidemark capture alter shop --source-password-file - < password.txt",
 		Args:    cli.Exactly("NAME"),
 	}
 	s := addCaptureSettings(c)
+	adds := c.Flags().Bool("add", false, "add the patterns to those that are set, instead of replacing them")
 	var body protocol.AlterCapture
 	c.PreRunE = func(c *cobra.Command, args []string) error {
 		changed := c.Flags().Changed
@@ -116,6 +118,13 @@ Another server, user, sslmode or authority needs the password again.
 	}
 	return server.Connected(c, func(ctx context.Context, c fclient.Call) error {
 		return c.Each("altered", func(string) (bool, error) {
+			if *adds {
+				current, err := c.Client.DescribeCapture(ctx, body.Name)
+				if err != nil {
+					return false, err
+				}
+				addToPatterns(&body, current.CaptureSpec)
+			}
 			altered, err := c.Client.AlterCapture(ctx, body)
 			if err != nil {
 				return false, err
@@ -126,6 +135,19 @@ Another server, user, sslmode or authority needs the password again.
 			return true, nil
 		})
 	})
+}
+
+// addToPatterns puts the current patterns before those of each list that an alteration has.
+func addToPatterns(body *protocol.AlterCapture, current protocol.CaptureSpec) {
+	for list, set := range map[*[]string][]string{
+		&body.Tables: current.Tables, &body.ExcludeTables: current.ExcludeTables, &body.Exclude: current.Exclude,
+		&body.Columns: current.Columns, &body.Text: current.Text, &body.Types: current.Types,
+	} {
+		if *list != nil {
+			others := slices.DeleteFunc(slices.Clone(set), func(pattern string) bool { return slices.Contains(*list, pattern) })
+			*list = append(others, *list...)
+		}
+	}
 }
 
 func given[T any](isGiven bool, value *T) *T {

@@ -27,7 +27,8 @@ and the nodes' data directories. This deletes the changelog of a primary-key tab
 --lake-history says. Queries that engines are running fail. Without --execute, the command only says what it would delete.
 
 The command shows what it is waiting for. It gives up if the object store fails for a minute, and may be repeated. It prints "purged"
-only if no copy is left. Otherwise it names each copy, and the exit code is 1.`,
+only if no copy is left. Otherwise it names each copy, and the exit code is 1. It ends with a note for each copy outside
+the table, such as an ingestion's topic, and the command that removes it.`,
 		Example: "  tidemark table purge users --execute",
 	}
 	execute := c.Flags().Bool("execute", false, cli.ExecuteHelp)
@@ -53,7 +54,6 @@ only if no copy is left. Otherwise it names each copy, and the exit code is 1.`,
 		if err != nil {
 			return err
 		}
-		purge.Notes = append(purge.Notes, ingestionNotes(ctx, c, table)...)
 		if err := printPurge(c, table, purge); err != nil {
 			return err
 		}
@@ -103,17 +103,6 @@ func describeProgress(p protocol.PurgeProgress) string {
 	return render.Text(text)
 }
 
-// ingestionNotes names the ingestions that fill a table, as far as the caller may see them.
-func ingestionNotes(ctx context.Context, c fclient.Call, table *protocol.Table) (notes []string) {
-	ingestions, _ := c.Client.ListIngestions(ctx) // the purge itself has succeeded
-	for _, i := range ingestions {
-		if protocol.FullName(i.Table) == table.Name {
-			notes = append(notes, fmt.Sprintf("the topic of ingestion %s and its errors table keep the records that the rows were made of", i.Name))
-		}
-	}
-	return notes
-}
-
 func printPurgePlan(c fclient.Call, table *protocol.Table, old []string) error {
 	deletes := []string{"every copy of the deleted rows and dropped columns"}
 	for _, name := range old {
@@ -150,14 +139,14 @@ func printPurge(c fclient.Call, table *protocol.Table, p protocol.Purge) error {
 	if p.RemovedPartitions > 0 {
 		lines = append(lines, "removed "+render.Plural(p.RemovedPartitions, "empty partition"))
 	}
-	for _, note := range p.Notes {
-		lines = append(lines, "note: "+render.Text(note))
-	}
 	for _, left := range p.Left {
 		lines = append(lines, "left: "+render.Text(left))
 	}
 	if len(p.Left) == 0 {
 		lines = append(lines, "purged "+render.Text(c.Args[0]))
+	}
+	for _, note := range p.Notes {
+		lines = append(lines, "note: "+render.Text(note))
 	}
 	_, err := fmt.Fprintln(c.OutOrStdout(), strings.Join(lines, "\n"))
 	return err

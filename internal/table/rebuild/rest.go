@@ -15,21 +15,24 @@ import (
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowtext"
 	"github.com/tidemark-io/tidemark/internal/arrow/rowcodec"
 	"github.com/tidemark-io/tidemark/internal/schema/decode"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 )
 
-// restMover moves values from the column _rest to the columns that fit them, by the rules of an ingestion.
+// restMover moves values from the column _rest to the columns that fit them, by the rules of an ingestion. It removes those of
+// dropped columns.
 type restMover struct {
 	at      int
+	dropped []string
 	decoder *decode.Flexible
 }
 
 // newRestMover takes nullable columns, and returns nil if none is the rest.
-func newRestMover(schema *arrow.Schema) *restMover {
+func newRestMover(schema *arrow.Schema, dropped []string) *restMover {
 	at := indexOf(schema.Fields(), decode.RestColumn)
 	if at < 0 || schema.Field(at).Type.ID() != arrow.STRING {
 		return nil
 	}
-	m := &restMover{at: at, decoder: decode.NewFlexible(decode.FlexibleOptions{MaxBytes: math.MaxInt32})}
+	m := &restMover{at: at, dropped: dropped, decoder: decode.NewFlexible(decode.FlexibleOptions{MaxBytes: math.MaxInt32})}
 	m.decoder.Expect(schema.Fields())
 	return m
 }
@@ -39,6 +42,7 @@ func (m *restMover) move(rows arrow.RecordBatch) (arrow.RecordBatch, error) {
 	if m == nil || rows.Column(m.at).NullN() == int(rows.NumRows()) {
 		return rows, nil
 	}
+	rows = m.withoutDropped(rows)
 	decoded, positions, err := m.decode(rows.Column(m.at).(*array.String))
 	if err != nil || len(positions) == 0 {
 		return rows, err
@@ -65,6 +69,25 @@ func (m *restMover) move(rows arrow.RecordBatch) (arrow.RecordBatch, error) {
 	}
 	moved := array.NewRecordBatch(rows.Schema(), columns, base.NumRows())
 	return arrowcast.Take(arrowbatch.Concatenate(rows.Schema(), []arrow.RecordBatch{rows, moved}), chosen)
+}
+
+func (m *restMover) withoutDropped(rows arrow.RecordBatch) arrow.RecordBatch {
+	if len(m.dropped) == 0 {
+		return rows
+	}
+	texts := rows.Column(m.at).(*array.String)
+	kept := array.NewStringBuilder(memory.DefaultAllocator)
+	for row := range texts.Len() {
+		text, changed := tableservice.RestWithout(texts.Value(row), m.dropped)
+		if texts.IsNull(row) || (changed && text == "") {
+			kept.AppendNull()
+		} else {
+			kept.Append(text)
+		}
+	}
+	columns := slices.Clone(rows.Columns())
+	columns[m.at] = kept.NewArray()
+	return array.NewRecordBatch(rows.Schema(), columns, rows.NumRows())
 }
 
 // decode returns a row for each text that is one JSON object, and the positions of those texts.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -61,7 +62,7 @@ func TestARebuildWhoseConditionIsLostStops(t *testing.T) {
 
 func TestTheRowsThatStoppedARebuildAreNotInTheMetadataAndGoWithAPurgeOrDrop(t *testing.T) {
 	run(t, "name string", protocol.Options{}, func(t *testing.T, r *rig) {
-		r.tables.Purges.EraseRebuildsWith(r.service.Erase)
+		r.tables.Purges.ConnectJobs(tableservice.JobPlaces{EraseRebuilds: r.service.Erase})
 		r.write("name string", `["Erased"]`)
 		stop := func() {
 			r.start(protocol.Reshape{Types: columns("name int64")})

@@ -120,7 +120,7 @@ func (s *Service) start(view *meta.State, id meta.TableID, job *supervisor.Job) 
 }
 
 // describeJob names a rebuild as its table is named now. One that is done remains a job until it has dropped the old table,
-// but only a table's latest rebuild is listed.
+// but only a table's latest rebuild is listed. A table that was set aside is listed under its own name.
 func (s *Service) describeJob(ctx context.Context, view *meta.State, id meta.TableID) (jobs.Description, error) {
 	r, err := loadRecord(view, id)
 	if isNotFound(err) {
@@ -142,6 +142,9 @@ func (s *Service) describeJob(ctx context.Context, view *meta.State, id meta.Tab
 	job.Unlisted = !exists || r.Reason == Cancelled
 	job.Status.Reason = now.Reason
 	switch {
+	case r.isSetAside() && exists:
+		job = jobs.OfTopics(ctx, old.Name, name)
+		job.Status = jobapi.Status{State: jobapi.Done, Reason: setAsideNote}
 	case r.State == protocol.RebuildDone:
 		job.Status.State = jobapi.Done
 		job.Unlisted = job.Unlisted || !s.isLatest(name, r)

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/meta"
@@ -13,10 +12,19 @@ import (
 )
 
 // When a key changed, the captures of release 0.5.0 renamed the table to TABLE__old_ID and created a new one. Such a table is
-// retired here as if a rebuild had replaced it, so that it expires and a purge reaches it.
+// retired here as if a rebuild had replaced it, so that a purge reaches it. It does not expire.
 
-// keepSetAside is longer than the default, since nobody was told at the time that the table would expire.
-const keepSetAside = 7 * 24 * time.Hour
+const setAsideNote = "a capture of release 0.5.0 set this table aside; it stays until it is dropped, or its successor is dropped or purged"
+
+// isSetAside reports whether a record is that of such a table. Every rebuild has a source.
+func (r *record) isSetAside() bool { return r.State == protocol.RebuildDone && r.Source == 0 }
+
+// keepForGood uses an expiry that is never reached, which also holds on nodes of release 0.6.0. That release stored one of seven days.
+func (r *record) keepForGood() {
+	r.KeepOldMs = maxKeepOld.Milliseconds()
+	r.ExpiresMs = r.StartedMs + r.KeepOldMs
+	r.Notes = []string{setAsideNote}
+}
 
 // successorOfSetAside returns the table that has replaced one which was set aside, and nil for any other.
 func successorOfSetAside(view *meta.State, t *meta.Table) *meta.Table {
@@ -43,10 +51,8 @@ func (w *worker) retireSetAside(ctx context.Context, old *tablecatalog.Table, su
 	}
 	nowMs := w.o.Now().UnixMilli()
 	change := w.record.edited(func(r *record) {
-		*r = record{
-			Table: old.ID, Name: successor.Name, State: protocol.RebuildDone,
-			StartedMs: nowMs, KeepOldMs: keepSetAside.Milliseconds(), ExpiresMs: nowMs + keepSetAside.Milliseconds(),
-		}
+		*r = record{Table: old.ID, Name: successor.Name, State: protocol.RebuildDone, StartedMs: nowMs}
+		r.keepForGood()
 	})
 	change.Command.Delete = nil // it has no status
 	change.Set(old, old.Name, tablecatalog.Lifecycle{Phase: tablecatalog.Retired, Owner: successor.Name})
@@ -56,6 +62,6 @@ func (w *worker) retireSetAside(ctx context.Context, old *tablecatalog.Table, su
 	if err := w.o.Commit(ctx, change); err != nil {
 		return err
 	}
-	w.log.Warn("a table that a capture has set aside is now read-only, and will be dropped", "table", old.Name, "after", keepSetAside)
+	w.log.Info("a table that a capture has set aside is now read-only", "table", old.Name)
 	return nil
 }

@@ -31,6 +31,8 @@ type plan struct {
 	where           *rowFilter
 	// keepRule is that of the reshape if rows can have the same new key, and otherwise nil.
 	keepRule *keepRule
+	// dropped has the paths of the columns and fields whose values leave _rest.
+	dropped []string
 }
 
 // newPlan checks the names in a reshape. The catalog checks the result.

@@ -60,6 +60,10 @@ func (w *worker) Run(ctx context.Context) error {
 		change := w.record.expect()
 		change.Command.Delete = []meta.DeleteKv{{Key: recordKey(w.record.Table)}, {Key: w.record.statusKey()}}
 		return w.o.Commit(ctx, change)
+	case w.record.isSetAside() && w.record.KeepOldMs != maxKeepOld.Milliseconds():
+		return w.o.Commit(ctx, w.record.edited((*record).keepForGood))
+	case w.record.isSetAside():
+		return nil
 	case w.record.State == protocol.RebuildDone:
 		return w.expire(ctx, old)
 	}

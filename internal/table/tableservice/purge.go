@@ -2,7 +2,6 @@ package tableservice
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -18,7 +17,7 @@ import (
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-// The parts of a purge, in their order. The lake comes first, because it must have what the logs then lose.
+// The parts of a purge that other nodes do.
 const (
 	purgeLake   = "lake"
 	purgeBucket = "bucket"
@@ -34,17 +33,18 @@ const (
 
 // Purges erases deleted rows on all nodes. It owns the progress of the purges that this node leads.
 type Purges struct {
-	access        *Access
-	nodes         *Nodes
-	buckets       *Buckets
-	lakes         *Lakes
-	meta          *meta.Log
-	catalog       *tablecatalog.Catalog
-	tablets       *tablethost.Host
-	lake          Lake                                      // may be nil
-	statistics    *logstats.Cache                           // may be nil
-	views         Views                                     // may be nil
-	eraseRebuilds func(context.Context, meta.TableID) error // may be nil
+	access     *Access
+	nodes      *Nodes
+	buckets    *Buckets
+	lakes      *Lakes
+	ddl        *DDL
+	meta       *meta.Log
+	catalog    *tablecatalog.Catalog
+	tablets    *tablethost.Host
+	lake       Lake            // may be nil
+	statistics *logstats.Cache // may be nil
+	views      Views           // may be nil
+	jobs       JobPlaces
 
 	mu       sync.Mutex
 	progress map[*purge]*protocol.PurgeProgress
@@ -66,12 +66,7 @@ func (s *Purges) PurgeTable(ctx context.Context, body protocol.Named) (protocol.
 		return protocol.Purge{}, err
 	}
 	s.access.audit(ctx, "purge table", t.Name, "")
-	for _, old := range s.catalog.Owned(t) { // that a rebuild has kept, with the rows and columns of that time
-		if err := s.catalog.Drop(ctx, old); err != nil && !errors.Is(err, tablecatalog.ErrNotFound) {
-			return protocol.Purge{}, err
-		}
-	}
-	p := &purge{purges: s, table: t, named: protocol.OnLake{Named: body}}
+	p := &purge{purges: s, caller: ctx, table: t, named: protocol.OnLake{Named: body}}
 	err = p.run(auth.WithoutSession(ctx))
 	s.mu.Lock()
 	last := s.progress[p]
@@ -88,86 +83,28 @@ func (s *Purges) PurgeTable(ctx context.Context, body protocol.Named) (protocol.
 	return p.result, err
 }
 
-// EraseRebuildsWith makes each purge call erase for its table. Call it before the service takes calls.
-func (s *Purges) EraseRebuildsWith(erase func(context.Context, meta.TableID) error) {
-	s.eraseRebuilds = erase
-}
-
 // purge is one call of PurgeTable.
 type purge struct {
 	purges *Purges
 	table  *tablecatalog.Table
 	named  protocol.OnLake
+	caller context.Context // with the user's session, which the steps lack
+	// began and buckets are set before the first bucket is changed.
+	began   *meta.State
+	buckets []protocol.PurgePart
 
 	mu     sync.Mutex
 	result protocol.Purge
 }
 
 func (p *purge) run(ctx context.Context) error {
-	s := p.purges
-	if s.views != nil { // first, while they can still read the changelog
-		p.waitFor("the table's views to catch up and be purged", 0)
-		left, err := s.views.Purge(ctx, p.table)
-		if err != nil {
-			return err
-		}
-		p.add("", protocol.Purge{Left: left})
-	}
-	began := s.meta.View()
-	if began.Clustered() && began.Level() < meta.LevelRebuild {
-		p.leave("nodes of release 0.4.0 keep dropped columns and local files; purge again when all nodes are upgraded")
-	}
-	var buckets []protocol.PurgePart
-	for partition := range p.table.Partitions() {
-		for n := range partition.Buckets() {
-			id := meta.BucketID{Table: p.table.ID, Partition: partition.ID, Bucket: n}
-			buckets = append(buckets, protocol.PurgePart{OnLake: p.named, Part: purgeBucket, Bucket: WireBucket(id)})
-		}
-	}
-	if p.table.Keyed() {
-		p.waitFor("the buckets' leaders", len(buckets))
-		if err := p.eachBucket(ctx, buckets, p.findChangelogEnd); err != nil {
+	for _, place := range places() {
+		p.waitFor(place.waitingFor)
+		if err := place.erase(p, ctx); err != nil {
 			return err
 		}
 	}
-	if s.lake != nil && s.lake.Has(p.table) {
-		p.waitFor("the lake to finish its round and rewrite its files", 0)
-		result, err := s.PurgePart(ctx, protocol.PurgePart{OnLake: p.named, Part: purgeLake})
-		if err != nil {
-			return err
-		}
-		p.add("", result)
-	}
-	p.waitFor("the buckets to rewrite their objects", len(buckets))
-	if err := p.eachBucket(ctx, buckets, p.purgeBucket); err != nil {
-		return err
-	}
-	p.waitFor("the removal of empty partitions and dropped lakes", 0)
-	if err := s.unlessStoreFails(ctx, p.table.ID, p.removeUnused); err != nil {
-		return err
-	}
-	if err := p.eraseOnAllNodes(ctx); err != nil {
-		return err
-	}
-	p.waitFor("the deletion of interrupted uploads", 0)
-	err := s.unlessStoreFails(ctx, p.table.ID, func(ctx context.Context) error {
-		left, err := s.tablets.EraseUncommitted(ctx, began)
-		if left != "" {
-			p.leave(left)
-		}
-		return err
-	})
-	if err != nil {
-		return err
-	}
-	if s.eraseRebuilds != nil {
-		p.waitFor("the deletion of what rebuilds have kept", 0)
-		if err := s.eraseRebuilds(ctx, p.table.ID); err != nil {
-			return err
-		}
-	}
-	p.waitFor("the metadata to erase its history", 0)
-	return p.eraseInMetadata(ctx)
+	return nil
 }
 
 func (p *purge) removeUnused(ctx context.Context) error {
@@ -213,7 +150,9 @@ func (p *purge) add(place string, part protocol.Purge) {
 }
 
 // eachBucket passes over those whose partition is dropped meanwhile.
-func (p *purge) eachBucket(ctx context.Context, parts []protocol.PurgePart, f func(context.Context, *protocol.PurgePart) error) error {
+func (p *purge) eachBucket(ctx context.Context, f func(context.Context, *protocol.PurgePart) error) error {
+	parts := p.buckets
+	p.expect(len(parts))
 	calls, ctx := errgroup.WithContext(ctx)
 	calls.SetLimit(concurrentPurges)
 	for i := range parts {
@@ -268,7 +207,7 @@ func (p *purge) eraseOnAllNodes(ctx context.Context) error {
 	}
 	part := protocol.PurgePart{OnLake: p.named, Part: purgeNode}
 	for _, id := range nodes {
-		p.waitFor(fmt.Sprintf("node %d to empty its WAL and delete replaced objects and local files", id), 0)
+		p.waitFor(fmt.Sprintf("node %d to empty its WAL and delete replaced objects and local files", id))
 		var result protocol.Purge
 		var err error
 		if id == s.nodes.self() {

@@ -51,11 +51,18 @@ func (s *Purges) DescribePurge(ctx context.Context, body protocol.Named) (protoc
 	return protocol.PurgeProgress{}, nil
 }
 
-// waitFor begins a step of so many parts, or 0 if they are not counted.
-func (p *purge) waitFor(what string, parts int) {
+// waitFor begins a step.
+func (p *purge) waitFor(what string) {
 	p.purges.mu.Lock()
 	defer p.purges.mu.Unlock()
-	p.purges.progress[p] = &protocol.PurgeProgress{WaitingFor: what, Total: parts}
+	p.purges.progress[p] = &protocol.PurgeProgress{WaitingFor: what}
+}
+
+// expect gives the current step parts that are counted.
+func (p *purge) expect(parts int) {
+	p.purges.mu.Lock()
+	defer p.purges.mu.Unlock()
+	p.purges.progress[p].Total = parts
 }
 
 func (p *purge) countDone() {

@@ -131,7 +131,7 @@ func New(o Options) *Service {
 	s.Lakes = &Lakes{access: access, nodes: nodes, plans: s.Plans, meta: o.Meta, catalog: o.Catalog, tablets: o.Tablets, lake: o.Lake}
 	s.Purges = &Purges{
 		access: access, nodes: nodes, buckets: s.Buckets, lakes: s.Lakes, meta: o.Meta, catalog: o.Catalog, tablets: o.Tablets, lake: o.Lake,
-		statistics: s.Buckets.statistics, progress: map[*purge]*protocol.PurgeProgress{},
+		ddl: s.DDL, statistics: s.Buckets.statistics, progress: map[*purge]*protocol.PurgeProgress{},
 	}
 	return s
 }

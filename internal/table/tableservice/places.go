@@ -1,0 +1,189 @@
+package tableservice
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+
+	"github.com/tidemark-io/tidemark/internal/base/cmdline"
+	"github.com/tidemark-io/tidemark/internal/schema/decode"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// place is somewhere, other than memory, that can hold the values of a table's rows.
+type place struct {
+	// waitingFor is what a purge shows as its progress, and in its error.
+	waitingFor string
+	// erase removes the deleted values. What it cannot remove yet goes into the result's Left, and what is not the table's into its Notes.
+	erase func(*purge, context.Context) error
+}
+
+// places lists them all, in the order in which a purge visits them. Whatever stores a user's values somewhere new adds itself here.
+// The seeded test of erasure finds a place that is missing.
+func places() []place {
+	return []place{
+		{"the drop of the old tables that rebuilds have kept", (*purge).dropOldTables},
+		{"the table's views to catch up and be purged", (*purge).purgeViews}, // while they can still read the changelog
+		{"the buckets' leaders", (*purge).findChangelogEnds},
+		{"the lake to finish its round and rewrite its files", (*purge).purgeLake}, // which must have what the logs then lose
+		{"the buckets to rewrite their objects", (*purge).purgeBuckets},            // logs, changelogs and snapshots
+		{"the search of _rest for dropped columns", (*purge).searchRest},
+		{"the removal of empty partitions and dropped lakes", (*purge).purgeUnused},
+		{"the ingestions to catch up and forget their last errors", (*purge).eraseIngestionErrors},
+		{"the nodes", (*purge).eraseOnAllNodes}, // WALs, replaced objects, local files, statistics and the recovery catalog
+		{"the deletion of interrupted uploads", (*purge).eraseUploads},
+		{"the deletion of what rebuilds have kept", (*purge).eraseRebuildObjects}, // conditions and findings
+		{"the metadata to erase its history", (*purge).eraseInMetadata},
+		{"the list of copies that jobs have", (*purge).nameCopies}, // topics, errors tables, sources and the states of jobs
+	}
+}
+
+// Copy is a place outside a table that may have its deleted rows, and that a purge may not change.
+type Copy struct {
+	// What says what is kept where, and Command removes it. A word in capitals in the command is for the user to replace.
+	What, Command string
+}
+
+// CopyFinder returns the copies of a table's rows that one kind of job knows of. ctx has the user's session.
+type CopyFinder func(context.Context, *tablecatalog.Table) ([]Copy, error)
+
+// JobPlaces reach the places that jobs own. Each may be nil.
+type JobPlaces struct {
+	EraseRebuilds        func(context.Context, meta.TableID) error
+	EraseIngestionErrors func(context.Context, *tablecatalog.Table) error
+	Copies               []CopyFinder
+}
+
+// ConnectJobs must be called before the service takes calls.
+func (s *Purges) ConnectJobs(jobs JobPlaces) { s.jobs = jobs }
+
+// EraseRowsCommand returns the command that deletes the rows of a primary-key table that match a filter, and purges it.
+func EraseRowsCommand(t *tablecatalog.Table, where string) string {
+	return cmdline.Join("tidemark", "read", t.Name, "--columns", cmdline.JoinList(t.Options.PrimaryKey...), "--format", "jsonl", "--where", where) +
+		" | " + cmdline.Join("tidemark", "delete", t.Name, "--keys", "-", "--format", "jsonl") +
+		" && " + cmdline.Join("tidemark", "table", "purge", t.Name, "--execute")
+}
+
+func (p *purge) dropOldTables(ctx context.Context) error {
+	catalog := p.purges.catalog
+	for _, old := range catalog.Owned(p.table) {
+		if err := catalog.Drop(ctx, old); err != nil && !errors.Is(err, tablecatalog.ErrNotFound) {
+			return err
+		}
+	}
+	return nil
+}
+
+func (p *purge) purgeViews(ctx context.Context) error {
+	if p.purges.views == nil {
+		return nil
+	}
+	left, err := p.purges.views.Purge(ctx, p.table)
+	p.add("", protocol.Purge{Left: left})
+	return err
+}
+
+// findChangelogEnds fixes what the later steps erase.
+func (p *purge) findChangelogEnds(ctx context.Context) error {
+	p.began = p.purges.meta.View()
+	if p.began.Clustered() && p.began.Level() < meta.LevelRebuild {
+		p.leave("nodes of release 0.4.0 keep dropped columns and local files; purge again when all nodes are upgraded")
+	}
+	for partition := range p.table.Partitions() {
+		for n := range partition.Buckets() {
+			id := meta.BucketID{Table: p.table.ID, Partition: partition.ID, Bucket: n}
+			p.buckets = append(p.buckets, protocol.PurgePart{OnLake: p.named, Part: purgeBucket, Bucket: WireBucket(id)})
+		}
+	}
+	if !p.table.Keyed() {
+		return nil
+	}
+	return p.eachBucket(ctx, p.findChangelogEnd)
+}
+
+func (p *purge) purgeLake(ctx context.Context) error {
+	if p.purges.lake == nil || !p.purges.lake.Has(p.table) {
+		return nil
+	}
+	result, err := p.purges.PurgePart(ctx, protocol.PurgePart{OnLake: p.named, Part: purgeLake})
+	p.add("", result)
+	return err
+}
+
+func (p *purge) purgeBuckets(ctx context.Context) error { return p.eachBucket(ctx, p.purgeBucket) }
+
+// searchRest only reports, since a purge changes no current row.
+func (p *purge) searchRest(ctx context.Context) error {
+	newest := p.table.Newest()
+	at := newest.Schema.FieldIndices(decode.RestColumn)
+	dropped := DroppedFields(p.table, nil, newest.Schema)
+	if len(dropped) == 0 || len(at) == 0 || newest.Schema.Field(at[0]).Type.ID() != arrow.STRING || p.purges.catalog.IsView(p.table.ID) {
+		return nil
+	}
+	found := false
+	err := p.purges.ddl.eachStored(ctx, p.table, newest.At(at), func(_ meta.BucketID, rows arrow.RecordBatch) error {
+		texts := rows.Column(0).(*array.String)
+		for row := 0; row < texts.Len() && !found; row++ {
+			if texts.IsValid(row) {
+				_, found = RestWithout(texts.Value(row), dropped)
+			}
+		}
+		return nil
+	})
+	if found {
+		p.leave(fmt.Sprintf("the column _rest has values of dropped columns (%.200s); to remove them, run: %s && %s", strings.Join(dropped, ", "),
+			cmdline.Join("tidemark", "table", "rebuild", p.table.Name), cmdline.Join("tidemark", "table", "purge", p.table.Name, "--execute")))
+	}
+	return err
+}
+
+func (p *purge) purgeUnused(ctx context.Context) error {
+	return p.purges.unlessStoreFails(ctx, p.table.ID, p.removeUnused)
+}
+
+func (p *purge) eraseIngestionErrors(ctx context.Context) error {
+	if p.purges.jobs.EraseIngestionErrors == nil {
+		return nil
+	}
+	return p.purges.jobs.EraseIngestionErrors(ctx, p.table)
+}
+
+func (p *purge) eraseUploads(ctx context.Context) error {
+	return p.purges.unlessStoreFails(ctx, p.table.ID, func(ctx context.Context) error {
+		left, err := p.purges.tablets.EraseUncommitted(ctx, p.began)
+		if left != "" {
+			p.leave(left)
+		}
+		return err
+	})
+}
+
+func (p *purge) eraseRebuildObjects(ctx context.Context) error {
+	if p.purges.jobs.EraseRebuilds == nil {
+		return nil
+	}
+	return p.purges.jobs.EraseRebuilds(ctx, p.table.ID)
+}
+
+func (p *purge) nameCopies(context.Context) error {
+	for _, find := range p.purges.jobs.Copies {
+		copies, err := find(p.caller, p.table)
+		if err != nil {
+			return err
+		}
+		for _, c := range copies {
+			note := c.What
+			if c.Command != "" {
+				note += "; run: " + c.Command
+			}
+			p.result.Notes = append(p.result.Notes, note)
+		}
+	}
+	return nil
+}
