@@ -151,6 +151,11 @@ class SQLWriteTest(ServerTest):
                     want = [1, 2]
                 self.assertCountEqual(self.db.table(f"{self.name}_{at}").to_arrow()["n"].to_pylist(), want)
 
+    def test_a_delete_on_a_log_says_that_it_ends_the_history_of_a_lake(self) -> None:
+        self.db.write(self.name, {"n": [1, 2]}, lake=True)
+        with self.assertWarnsRegex(tidemark.ResultWarning, "lake's history has ended"):
+            self.rows("delete from @ where n = 1")
+
     def test_a_delete_rebuilds_a_log_and_keeps_rows_whose_condition_is_null(self) -> None:
         hours = [dt.datetime(2026, 1, 1, hour, tzinfo=dt.UTC) for hour in range(4)]
         self.db.write(self.name, {"n": [0, 1, 2, 3], "who": ["a", None, "b", "c"], "seen": hours})
