@@ -132,13 +132,13 @@ class Views:
 
         allow_loss accepts that it lacks what the old one has made of rows that have expired.
         """
-        body = _settings(primary_key, buckets, interval) | {"query": query, "allow_loss": allow_loss}
+        body: Document = _settings(primary_key, buckets, interval) | {"query": query, "allow_loss": allow_loss}
         altered = self._connection.action_once("alter_view", _DAY_SECONDS, name=name, **body)
         return self.wait(name) if wait and "next" in altered else _view_of(altered)
 
     def rebuild(self, name: str, *, allow_loss: bool = False, wait: bool = True) -> View:
         """Plans a view again, and builds it anew from what its sources have now."""
-        body = {"name": name, "rebuild": True, "allow_loss": allow_loss}
+        body: Document = {"name": name, "rebuild": True, "allow_loss": allow_loss}
         altered = self._connection.action_once("alter_view", _DAY_SECONDS, **body)
         return self.wait(name) if wait else _view_of(altered)
 
