@@ -4,12 +4,16 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/server/v3/embed"
+	"google.golang.org/grpc"
 
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/meta/etcd"
@@ -94,6 +98,29 @@ func TestAnEtcdWithoutSpaceRefusesAndGoesOnWhenThereIsSome(t *testing.T) {
 	require.NoError(t, err)
 	_, err = l.Do(t.Context(), meta.PutKv{Key: "k", Value: []byte("small")})
 	require.NoError(t, err)
+}
+
+// etcd applies the write that exceeds its quota and then reports no space. Which write that is depends on timing, so the test
+// changes the answer of one.
+func TestAWriteThatEtcdAppliesWithoutSpaceIsReportedAsStored(t *testing.T) {
+	c := startCluster(t, 1, nil)
+	var isFull atomic.Bool
+	refuse := func(ctx context.Context, method string, request, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, options ...grpc.CallOption) error {
+		err := invoke(ctx, method, request, reply, conn, options...)
+		txn, isTxn := request.(*etcdserverpb.TxnRequest)
+		if err == nil && isTxn && len(txn.Compare) > 0 && isFull.Swap(false) {
+			return rpctypes.ErrGRPCNoSpace
+		}
+		return err
+	}
+	config := c.config("applied")
+	config.DialOptions = []grpc.DialOption{grpc.WithChainUnaryInterceptor(refuse)}
+	l := openLog(t, config, meta.Options{})
+	isFull.Store(true)
+	_, err := l.Do(t.Context(), meta.PutKv{Key: "k", Value: []byte("v")})
+	require.NoError(t, err)
+	require.False(t, isFull.Load())
+	require.EqualValues(t, 1, l.View().Index(), "it is stored once")
 }
 
 func TestAUserOfEtcdNeedsTheRightPassword(t *testing.T) {

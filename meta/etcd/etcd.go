@@ -241,13 +241,26 @@ func (b *Backend) Append(ctx context.Context, index uint64, entry []byte) error 
 		If(clientv3.Compare(clientv3.Value(b.keys.head()), "=", encodeIndex(index-1))).
 		Then(clientv3.OpPut(b.keys.entry(index), string(entry)), clientv3.OpPut(b.keys.head(), encodeIndex(index))).
 		Commit()
+	if err = b.writeFailed(ctx, err); errors.Is(err, meta.ErrNoSpace) {
+		return b.checkRefused(ctx, index, err)
+	}
 	if err != nil {
-		return b.writeFailed(ctx, err)
+		return err
 	}
 	if !done.Succeeded {
 		return fmt.Errorf("%w: the head is not %d", meta.ErrConflict, index-1)
 	}
 	return nil
+}
+
+// checkRefused returns noSpace only if the entry at index was not stored. etcd applies the transaction that exceeds its quota, and
+// then answers that it has no space.
+func (b *Backend) checkRefused(ctx context.Context, index uint64, noSpace error) error {
+	entries, err := b.Read(ctx, index, 1)
+	if err != nil || len(entries) > 0 {
+		return fmt.Errorf("%w: %s", meta.ErrOutcomeUnknown, noSpace.Error()) // so the caller reads the log
+	}
+	return noSpace
 }
 
 // Read returns entries from the index on, as they were at one moment.
