@@ -56,6 +56,12 @@ var httpWrites = []struct {
 	},
 }
 
+// The answer to a request with logs does not wait for their table.
+const keepLogs = `
+until tidemark table describe otel_logs >&2; do sleep 0.2; done
+tidemark table alter otel_logs --retention 36500d
+`
+
 // A retry to a recording may be stored again, so equal rows count once.
 const rowsFromHTTP = `
 column() { tidemark read $1 --columns $2 --format csv | tail -n +2 | sort -u | xargs; }
@@ -79,7 +85,7 @@ func testTokens(t *testing.T, u *upgrade) {
 		u.note("secrets", u.released.shell(t, s, tokenCreations))
 		secrets := u.tokens()
 		secrets.write(t, s.Server, "before")
-		u.released.shell(t, s, "tidemark table alter otel_logs --retention 36500d")
+		u.released.shell(t, s, keepLogs)
 		secrets.deliverWebhooks(t, s.Server, "1")
 		secrets.requireRights(t, s.Server)
 		u.note("list", u.released.shell(t, s, "tidemark token list --output json"))
