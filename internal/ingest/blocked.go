@@ -11,6 +11,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/mirror/mirrorstate"
 	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
 	"github.com/tidemark-io/tidemark/internal/schema"
+	"github.com/tidemark-io/tidemark/internal/table/tablejob"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/partition"
 )
@@ -44,7 +45,7 @@ func firstBlocker(failures []supervisor.Failure) *blocker {
 func (w *worker) blockedByRecord(partition int32, offset int64, cause error) error {
 	return &blockedError{
 		by:    blocker{Record: &obstacle{Partition: partition, Offset: offset, Reason: shorten(cause.Error())}},
-		cause: fmt.Errorf("%w; 'tidemark ingest resume %s --skip' goes on without it", cause, w.def.Name),
+		cause: tablejob.Lasting(fmt.Errorf("%w; 'tidemark ingest resume %s --skip' goes on without it", cause, w.def.Name)),
 	}
 }
 

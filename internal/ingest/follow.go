@@ -14,6 +14,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/table/routing"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tablejob"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -167,7 +168,11 @@ func (r *run) requestRebuild(ctx context.Context, table *tablecatalog.Table, sha
 	case err == nil && latest.State == protocol.RebuildStopped && r.o.Rebuilds.HasShape(table.ID, shape):
 		return fmt.Errorf("%w of table %q, which has stopped: %s; see 'tidemark table rebuild %[2]s --status'", errNeedsRebuild, table.Name, latest.Reason)
 	case err != nil || latest.State == protocol.RebuildStopped:
-		if _, err := r.o.Rebuilds.Start(ctx, protocol.RebuildTable{Named: named, Reshape: shape}); err != nil {
+		_, err := r.o.Rebuilds.Start(ctx, protocol.RebuildTable{Named: named, Reshape: shape})
+		if err != nil && tablejob.IsTransient(err) && tableservice.KindOf(err) != tableservice.Precondition {
+			return fmt.Errorf("starting a rebuild of table %q: %w", table.Name, err)
+		}
+		if err != nil {
 			return fmt.Errorf("%w of table %q, which cannot begin: %w", errNeedsRebuild, table.Name, err)
 		}
 	}
@@ -175,7 +180,7 @@ func (r *run) requestRebuild(ctx context.Context, table *tablecatalog.Table, sha
 }
 
 // errRebuilding holds up records, but is no failure to those who ask: it ends by itself.
-var errRebuilding = errors.New("it waits for the rebuild")
+var errRebuilding = tablejob.Lasting(errors.New("it waits for the rebuild"))
 
-// errNeedsRebuild means that no rebuild is under way.
-var errNeedsRebuild = errors.New("it needs a rebuild")
+// errNeedsRebuild means that a rebuild has stopped or was refused.
+var errNeedsRebuild = tablejob.Lasting(errors.New("it needs a rebuild"))

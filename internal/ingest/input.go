@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/ingest/rowscan"
+	"github.com/tidemark-io/tidemark/internal/table/tablejob"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -22,7 +23,7 @@ func (in input) topic() (*meta.Topic, error) {
 	if topic, ok := in.worker.o.Meta.View().TopicByID(in.worker.def.TopicID); ok {
 		return topic, nil
 	}
-	return nil, fmt.Errorf("topic %q was deleted; once it exists again, %s", in.worker.def.Topic, in.worker.def.restartHint())
+	return nil, tablejob.Lasting(fmt.Errorf("topic %q was deleted; once it exists again, %s", in.worker.def.Topic, in.worker.def.restartHint()))
 }
 
 func (in input) bucket(partition int32) protocol.Bucket {

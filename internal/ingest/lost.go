@@ -8,6 +8,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/placement/objectstate"
+	"github.com/tidemark-io/tidemark/internal/table/tablejob"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/meta"
 )
@@ -94,5 +95,5 @@ func (in input) lose(ctx context.Context, partition int32, finding string) error
 }
 
 func (d *definition) lostError(partition int32, finding string) error {
-	return fmt.Errorf("partition %d %s, so it has lost records; %s", partition, finding, d.restartHint())
+	return tablejob.Lasting(fmt.Errorf("partition %d %s, so it has lost records; %s", partition, finding, d.restartHint()))
 }

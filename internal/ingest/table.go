@@ -11,6 +11,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tablejob"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -208,7 +209,7 @@ type storedTable struct {
 func (s storedTable) table() (*tablecatalog.Table, error) {
 	t, err := s.o.Catalog.ByID(s.def.TableID)
 	if tableservice.KindOf(err) == tableservice.NotFound {
-		return nil, fmt.Errorf("table %q was dropped; %s", s.def.Table, s.def.restartHint())
+		return nil, tablejob.Lasting(fmt.Errorf("table %q was dropped; %s", s.def.Table, s.def.restartHint()))
 	}
 	return t, err
 }

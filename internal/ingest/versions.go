@@ -10,7 +10,6 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
-	"github.com/tidemark-io/tidemark/internal/table/tablejob"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -85,7 +84,7 @@ func (r *run) widen(ctx context.Context, table *tablecatalog.Table, widenings []
 		return table, nil
 	}
 	err := r.requestRebuild(ctx, table, protocol.Reshape{Types: protocol.Schema{Schema: arrow.NewSchema(keys, nil)}})
-	if isOptional && errors.Is(err, errNeedsRebuild) && !tablejob.IsTransient(err) {
+	if isOptional && errors.Is(err, errNeedsRebuild) {
 		return table, nil
 	}
 	return nil, err

@@ -70,7 +70,7 @@ func New(o Options) *Service {
 	s.workers = jobs.NewRunner(o.NodeID, supervisor.Options{
 		Log:          o.Log,
 		Backoff:      backoff.Policy{Min: 100 * time.Millisecond, Max: 10 * time.Second},
-		Transient:    tablejob.MayPass,
+		Transient:    tablejob.IsTransient,
 		TransientFor: transientTime,
 	}, jobs.Kind[meta.TableID, *worker]{
 		Name: "view", Assign: s.assign, AssignChanged: s.assignChanged, Start: s.start, Describe: s.describeJob, Measure: s.measureJob,

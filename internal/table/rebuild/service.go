@@ -58,7 +58,7 @@ func New(o Options) *Service {
 		Clock:        supervisor.Clock{Now: o.Now},
 		Log:          o.Log,
 		Backoff:      backoff.Policy{Min: 100 * time.Millisecond, Max: 10 * time.Second},
-		Transient:    tablejob.MayPass,
+		Transient:    tablejob.IsTransient,
 		TransientFor: 30 * time.Second,
 	}, jobs.Kind[meta.TableID, *worker]{Name: "rebuild", Assign: s.assign, AssignChanged: s.assignChanged, Start: s.start, Describe: s.describeJob})
 	return s

@@ -81,11 +81,11 @@ func TestAWaitEndsAtAChangeOfTheMetadataOrWithItsContext(t *testing.T) {
 	require.NoError(t, env.Await(ctx, never, func() (bool, error) { return true, nil }))
 }
 
-func TestEveryTransientErrorMayPassAndLostDataDoesNot(t *testing.T) {
-	for kind := range tableservice.TimedOut + 1 {
-		err := tableservice.Errorf(kind, "an error")
-		require.True(t, tablejob.MayPass(err) || !tablejob.IsTransient(err), "kind %d", kind)
-	}
+func TestAnErrorIsTransientUnlessItNeedsAUser(t *testing.T) {
 	require.True(t, tablejob.IsTransient(tablejob.Conflict("changed")))
-	require.False(t, tablejob.MayPass(tableservice.Errorf(tableservice.DataLoss, "lost")))
+	require.True(t, tablejob.IsTransient(errors.New("a worker has ended")))
+	require.False(t, tablejob.IsTransient(tableservice.Errorf(tableservice.DataLoss, "lost")))
+	lasting := tablejob.Lasting(tableservice.Errorf(tableservice.NotFound, "dropped"))
+	require.False(t, tablejob.IsTransient(errors.Join(errors.New("storing"), lasting)))
+	require.Equal(t, tableservice.NotFound, tableservice.KindOf(lasting))
 }

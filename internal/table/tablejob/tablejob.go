@@ -150,21 +150,22 @@ func (e *Env) Await(ctx context.Context, poll backoff.Policy, check func() (isDo
 	return context.Cause(ctx)
 }
 
-// IsTransient reports whether an error is known to pass by itself, as a change of leader does.
+// IsTransient reports whether an error may pass without a user, as a change of leader does, or because the next attempt adapts to a
+// source that was trimmed or replaced. A job reports such an error only once it has lasted, and any other at once.
 func IsTransient(err error) bool {
-	switch tableservice.KindOf(err) {
-	case tableservice.Unavailable, tableservice.NotLeader, tableservice.Aborted, tableservice.TimedOut, tableservice.Canceled:
-		return true
+	if _, is := errors.AsType[lastingError](err); is {
+		return false
 	}
-	return false
-}
-
-// MayPass reports whether an error is not known to need a user. A job whose next attempt adapts to a source that was trimmed or
-// replaced, or to a lack of memory, waits for these too before it reports a failure.
-func MayPass(err error) bool {
 	switch tableservice.KindOf(err) {
 	case tableservice.Invalid, tableservice.Denied, tableservice.Unauthenticated, tableservice.DataLoss:
 		return false
 	}
 	return true
 }
+
+type lastingError struct{ error }
+
+func (l lastingError) Unwrap() error { return l.error }
+
+// Lasting marks an error that a retry does not mend. Its text and its kind stay.
+func Lasting(err error) error { return lastingError{err} }
