@@ -52,7 +52,7 @@ func TestF19_F52_ManyReadersWithACacheOfOneByte(t *testing.T) {
 		<-time.After(3 * cache.MaxUnusedAge)
 		synctest.Wait()
 		require.Zero(t, r.blocks.Size())
-		require.Zero(t, r.blocks.Count())
+		require.False(t, r.blocks.EvictUnused(time.Time{}), "a unit is left")
 	})
 }
 

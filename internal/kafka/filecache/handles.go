@@ -519,14 +519,3 @@ func (h *Handle) noteClosed(err error) {
 		h.failed = &logerr.IOError{Op: logerr.OpClose, Path: h.name, Err: err}
 	}
 }
-
-// Create makes a file with one of the creating modes and returns its handle, which opens it for reading and writing
-// from then on. The directory is not synced.
-func (c *Cache) Create(name string, mode vfs.Mode) (*Handle, error) {
-	h := &Handle{Cache: c, name: name, mode: mode}
-	if _, err := h.Acquire(); err != nil {
-		return nil, err
-	}
-	h.Release()
-	return h, nil
-}

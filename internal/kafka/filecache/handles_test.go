@@ -208,9 +208,8 @@ func TestAClosedCacheOpensNothingAndClosesWhatIsReleased(t *testing.T) {
 
 func TestCreateMakesTheFileOnceAndReopensItWithItsContent(t *testing.T) {
 	fsys, c, handles := handleFiles(t, 2, 1)
-	h, err := c.Create(logtest.Dir+"/new", vfs.CreateNew)
-	require.NoError(t, err)
-	_, err = mustAcquire(t, h).WriteAt([]byte("content"), 0)
+	h := c.CreateLater(logtest.Dir + "/new")
+	_, err := mustAcquire(t, h).WriteAt([]byte("content"), 0)
 	require.NoError(t, err)
 	h.Release()
 	use(t, handles...)
@@ -218,8 +217,8 @@ func TestCreateMakesTheFileOnceAndReopensItWithItsContent(t *testing.T) {
 	h.Release()
 	require.EqualValues(t, 1, fsys.OpenNow.Load())
 
-	_, err = c.Create(logtest.Dir+"/new", vfs.CreateNew)
-	require.ErrorIs(t, err, fs.ErrExist)
+	_, err = c.Open(logtest.Dir+"/absent", vfs.ReadWrite).Acquire()
+	require.ErrorIs(t, err, fs.ErrNotExist)
 	require.ErrorIs(t, err, logerr.ErrStorage)
 	require.Zero(t, c.openFiles(), "a failed open takes no room, and what was closed for it stays closed")
 }

@@ -23,8 +23,8 @@ const indexPath = logtest.Dir + "/00000000000000001000.index"
 // newTestIndex returns an empty active index with base 1000 and its file.
 func newTestIndex(t testing.TB, fsys vfs.FS, maxEntries int) *Offset {
 	t.Helper()
-	file, err := filecache.New(fsys, 4).Create(indexPath, vfs.CreateTruncate)
-	require.NoError(t, err)
+	file := filecache.New(fsys, 4).CreateLater(indexPath)
+	require.NoError(t, file.CreateFile())
 	return NewOffset(file, 1000, maxEntries)
 }
 
@@ -50,8 +50,8 @@ func requireLookup(t testing.TB, x *Offset, offset, wantOffset, wantPosition int
 
 func TestAnIndexEntryHasKafkasBytes(t *testing.T) {
 	fsys := logtest.NewFS(t)
-	file, err := filecache.New(fsys, 4).Create(indexPath, vfs.CreateNew)
-	require.NoError(t, err)
+	file := filecache.New(fsys, 4).CreateLater(indexPath)
+	require.NoError(t, file.CreateFile())
 	x := NewOffset(file, 0, logtest.RoomyIndex)
 	require.NoError(t, x.Append(43, 4200))
 	require.NoError(t, x.Seal())
@@ -552,8 +552,8 @@ func TestTheOffsetIndexAgreesWithALinearScan(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		fsys := logtest.NewFS(t)
 		cache := filecache.New(fsys, 2)
-		file, err := cache.Create(indexPath, vfs.CreateTruncate)
-		require.NoError(t, err)
+		file := cache.CreateLater(indexPath)
+		require.NoError(t, file.CreateFile())
 		x := NewOffset(file, 1000, logtest.RoomyIndex)
 		var naive []OffsetEntry
 		active := true
@@ -683,8 +683,7 @@ func BenchmarkIndexLookup(b *testing.B) {
 	dir := b.TempDir()
 	fsys := vfs.OS()
 	c := filecache.New(fsys, 4)
-	file, err := c.Create(dir+"/00000000000000001000.index", vfs.CreateNew)
-	require.NoError(b, err)
+	file := c.CreateLater(dir + "/00000000000000001000.index")
 	x := NewOffset(file, 1000, logtest.RoomyIndex)
 	fillIndex(b, x, 0, entries)
 	for _, place := range []string{"recent", "sealed"} {

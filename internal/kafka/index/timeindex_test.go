@@ -19,8 +19,8 @@ import (
 const timeIndexPath = logtest.Dir + "/00000000000000001000.timeindex"
 
 func newTestTimeIndex(t require.TestingT, fsys vfs.FS, maxEntries int) *Time {
-	file, err := filecache.New(fsys, 4).Create(timeIndexPath, vfs.CreateTruncate)
-	require.NoError(t, err)
+	file := filecache.New(fsys, 4).CreateLater(timeIndexPath)
+	require.NoError(t, file.CreateFile())
 	return NewTime(file, 1000, maxEntries)
 }
 
@@ -57,8 +57,8 @@ func requireTimes(t *testing.T, x *Time, want ...TimeEntry) {
 
 func TestATimeIndexEntryHasKafkasBytes(t *testing.T) {
 	fsys := logtest.NewFS(t)
-	file, err := filecache.New(fsys, 4).Create(timeIndexPath, vfs.CreateNew)
-	require.NoError(t, err)
+	file := filecache.New(fsys, 4).CreateLater(timeIndexPath)
+	require.NoError(t, file.CreateFile())
 	x := NewTime(file, 0, logtest.RoomyIndex)
 	require.NoError(t, x.MaybeAppend(1700000000005, 43, false))
 	require.NoError(t, x.Seal())

@@ -8,3 +8,13 @@ func (x *Index) IsCompacting() bool {
 	m := x.db.pebble.Metrics()
 	return m.Compact.NumInProgress+m.Flush.NumInProgress > 0
 }
+
+// Metadata returns the metadata file, which must not be changed.
+func (t *Table) Metadata() []byte { return t.json }
+
+// Bytes returns what is cached.
+func (c *MetricsCache) Bytes() int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.manifests.Cost()
+}

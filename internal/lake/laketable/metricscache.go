@@ -37,13 +37,6 @@ func NewMetricsCache(bytes int64) *MetricsCache {
 	return &MetricsCache{capacity: bytes}
 }
 
-// Bytes returns what is cached.
-func (c *MetricsCache) Bytes() int64 {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.manifests.Cost()
-}
-
 func (c *MetricsCache) get(key string) ([]columnMetrics, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

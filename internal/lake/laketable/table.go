@@ -191,9 +191,6 @@ func (t *Table) Pointer() string { return t.pointer }
 // MetadataURL returns the metadata file as engines address it.
 func (t *Table) MetadataURL() string { return t.storage.url(t.pointer) }
 
-// Metadata returns the metadata file, which must not be changed.
-func (t *Table) Metadata() []byte { return t.json }
-
 // Version grows with each commit.
 func (t *Table) Version() int64 { return t.version }
 

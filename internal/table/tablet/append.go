@@ -61,15 +61,6 @@ func (p *Pending) Wait(ctx context.Context) error {
 	}
 }
 
-// Append is [Tablet.Submit] followed by [Pending.Wait].
-func (t *Tablet) Append(ctx context.Context, batches ...arrowbatch.Batch) ([]Appended, error) {
-	p, err := t.Submit(ctx, batches...)
-	if err != nil {
-		return nil, err
-	}
-	return p.Batches, p.Wait(ctx)
-}
-
 // Submit checks batches, assigns them consecutive offsets and hands them to the stream. It waits only for memory. One
 // refused batch refuses the call. The tablet stamps the batches in place and keeps them: the caller must not change or
 // submit them again.

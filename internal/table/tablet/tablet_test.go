@@ -401,3 +401,12 @@ func TestTimestampLookupWaitsForOlderBatchesInFlight(t *testing.T) {
 		require.EqualValues(t, 2, offset)
 	})
 }
+
+// Append submits batches and waits until they are durable.
+func (r *rig) Append(ctx context.Context, batches ...arrowbatch.Batch) ([]tablet.Appended, error) {
+	p, err := r.Submit(ctx, batches...)
+	if err != nil {
+		return nil, err
+	}
+	return p.Batches, p.Wait(ctx)
+}

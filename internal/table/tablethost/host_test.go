@@ -65,8 +65,9 @@ func (r *rig) write(id meta.BucketID, changes ...byte) {
 	}
 	batch, err := arrowbatch.Encode(arrowbatch.Header{WriterID: -1, Sequence: -1}, rows, nil, arrowbatch.None)
 	require.NoError(r.t, err)
-	_, err = b.Log.Append(ctx, batch)
+	pending, err := b.Log.Submit(ctx, batch)
 	require.NoError(r.t, err)
+	require.NoError(r.t, pending.Wait(ctx))
 }
 
 func (r *rig) open() int { return int(r.Host.State().OpenBuckets) }

@@ -30,8 +30,9 @@ func TestTheSnapshotAfterManyBytesWaitsForTheRateOfItsNode(t *testing.T) {
 		for range 5 {
 			batch, err := arrowbatch.Encode(arrowbatch.Header{WriterID: -1, Sequence: -1}, sixteenMiB, nil, arrowbatch.None)
 			require.NoError(t, err)
-			_, err = b.Log.Append(t.Context(), batch)
+			pending, err := b.Log.Submit(t.Context(), batch)
 			require.NoError(t, err)
+			require.NoError(t, pending.Wait(t.Context()))
 		}
 		r.Pass(30 * time.Second)
 		require.Zero(t, b.Log.SnapshotOffset())

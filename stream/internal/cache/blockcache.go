@@ -389,10 +389,3 @@ func (c *BlockCache) Size() int64 {
 	defer c.mu.Unlock()
 	return c.mu.cost
 }
-
-// Count returns the number of units.
-func (c *BlockCache) Count() int {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return len(c.mu.units)
-}

@@ -141,7 +141,7 @@ func TestBC8_ALoadGoesOnWhileOneOfItsUnitsIsWanted(t *testing.T) {
 		<-units[1].Done
 		require.ErrorIs(t, units[1].Err, format.ErrCorrupt)
 		synctest.Wait()
-		require.Equal(t, 1, c.Count(), "what is broken is not kept")
+		require.Len(t, c.mu.units, 1, "what is broken is not kept")
 		c.Release(units[0], false)
 	})
 }
