@@ -39,22 +39,11 @@ type tableServer struct {
 // startFluss starts a server and a client that are killed when the benchmark ends.
 func startFluss(b *testing.B) tableServer {
 	dir, classes := b.TempDir(), b.TempDir()
-	start := func(class, jar string, args ...string) (pid int, in io.Writer, out *bufio.Reader) {
+	command := func(class, jar string, args ...string) []string {
 		path := strings.Join([]string{classes, install.Path("fluss", jar), install.Path("fluss", "slf4j-api-1.7.36.jar")}, string(filepath.ListSeparator))
 		compiled, err := exec.Command("javac", "-J-XX:TieredStopAtLevel=1", "-proc:none", "-cp", path, "-d", classes, install.Peer(class+".java")).CombinedOutput()
 		require.NoError(b, err, "%s", compiled)
-		java := exec.Command("java", append([]string{"--add-opens=java.base/java.nio=ALL-UNNAMED", "-Djava.io.tmpdir=" + classes, "-cp", path, class}, args...)...)
-		java.Stderr = os.Stderr
-		stdin, err := java.StdinPipe()
-		require.NoError(b, err)
-		stdout, err := java.StdoutPipe()
-		require.NoError(b, err)
-		require.NoError(b, java.Start())
-		b.Cleanup(func() {
-			_ = java.Process.Kill()
-			_ = java.Wait()
-		})
-		return java.Process.Pid, stdin, bufio.NewReader(stdout)
+		return append([]string{"java", "--add-opens=java.base/java.nio=ALL-UNNAMED", "-Djava.io.tmpdir=" + classes, "-cp", path, class}, args...)
 	}
 	addresses := make([]string, 3) // of ZooKeeper, the coordinator and the tablet server
 	for i := range addresses {
@@ -62,11 +51,18 @@ func startFluss(b *testing.B) tableServer {
 		addresses[i], err = server.FreeAddr()
 		require.NoError(b, err)
 	}
-	pid, _, ready := start("FlussServer", "fluss-server-"+flussVersion+".jar", append([]string{dir, b.TempDir()}, addresses...)...)
-	line, err := ready.ReadString('\n')
+	serve := command("FlussServer", "fluss-server-"+flussVersion+".jar", append([]string{dir, b.TempDir()}, addresses...)...)
+	pid := startPeer(b, "Fluss", "ready\n", serve...).PID()
+
+	client := exec.CommandContext(b.Context(), "java", command("FlussClient", "fluss-client-"+flussVersion+".jar", addresses[1])[1:]...)
+	client.Stderr = os.Stderr
+	steps, err := client.StdinPipe()
 	require.NoError(b, err)
-	require.Equal(b, "ready\n", line)
-	_, steps, sums := start("FlussClient", "fluss-client-"+flussVersion+".jar", addresses[1])
+	output, err := client.StdoutPipe()
+	require.NoError(b, err)
+	require.NoError(b, client.Start())
+	b.Cleanup(func() { _ = client.Wait() }) // its context has killed it
+	sums := bufio.NewReader(output)
 	return tableServer{name: "Fluss", dir: dir, pid: pid, run: func(s tableStep) (sum int64) {
 		_, err := fmt.Fprintln(steps, s.operation, s.table, s.first, s.rows, s.keys)
 		require.NoError(b, err)

@@ -43,3 +43,14 @@ func startTidemark(t testing.TB, args ...string) *server.Server {
 	t.Cleanup(func() { require.NoError(t, s.Kill()) })
 	return s
 }
+
+// startPeer starts another system's program, which is killed when the test ends.
+func startPeer(t testing.TB, name, ready string, args ...string) *server.Server {
+	s, err := server.StartPeer(t.Context(), name, ready, args...)
+	require.NoError(t, err)
+	t.Cleanup(func() {
+		defer func() { require.NoError(t, s.Kill()) }()
+		require.NoError(t, s.Alive())
+	})
+	return s
+}

@@ -68,15 +68,9 @@ func BenchmarkMirror(b *testing.B) {
 		target := startTidemark(b)
 		properties := filepath.Join(b.TempDir(), "mm2.properties")
 		require.NoError(b, os.WriteFile(properties, fmt.Appendf(nil, mirrorMakerProperties, kafka.Addr(), target.Addr()), 0o600))
-		mm2 := exec.Command("java", "-Xmx1g", "-cp", install.Path("mirrormaker", "*"),
+		mm2 := startPeer(b, "MirrorMaker", "", "java", "-Xmx1g", "-cp", install.Path("mirrormaker", "*"),
 			"org.apache.kafka.connect.mirror.MirrorMaker", properties, "--clusters", "target")
-		mm2.Stderr = os.Stderr
-		require.NoError(b, mm2.Start())
-		defer func() {
-			_ = mm2.Process.Kill()
-			_ = mm2.Wait()
-		}()
-		measureCopy(b, target, target.PID(), mm2.Process.Pid)
+		measureCopy(b, target, target.PID(), mm2.PID())
 	})
 }
 

@@ -49,6 +49,13 @@ def timed(server_pid: int, work: Callable[[], Any]) -> tuple[Any, float, float]:
     return result, seconds, own + cpu_seconds(server_pid) - server
 
 
+def start_peer(stack: ExitStack, name: str, *command: object) -> int:
+    """Runs another system's program until the stack closes, and returns its process id."""
+    pid: int = ask("start_peer", args=[name, *map(str, command)])
+    stack.callback(ask, "kill", pid=pid)
+    return pid
+
+
 class Postgres(PostgresClient):
     def __init__(self, stack: ExitStack, *settings: str) -> None:
         self.pid, port, programs = ask("start_postgres", args=settings)

@@ -13,7 +13,7 @@ from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
 
-from bench_rig import Postgres, Tidemark, memory_mib, tree_cpu_seconds
+from bench_rig import Postgres, Tidemark, memory_mib, start_peer, tree_cpu_seconds
 from capture_rig import until
 
 ROWS = int(os.environ.get("CAPTURE_ROWS", "1000000"))
@@ -33,7 +33,7 @@ def measure(name: str, rows: int, pg: Postgres, server: Tidemark, work: Callable
     print(f"{name}: {rows / seconds:,.0f} rows/s in {seconds:.1f} s; CPU: Tidemark {ours:.2f} s, PostgreSQL {theirs:.2f} s; load {os.getloadavg()[0]:.1f}", flush=True)
 
 
-def start_debezium(stack: ExitStack, pg: Postgres, server: Tidemark) -> subprocess.Popen[bytes]:
+def start_debezium(stack: ExitStack, pg: Postgres, server: Tidemark) -> int:
     """Runs Kafka Connect on the slot debezium, with JSON without schemas and large batches, which are its faster settings."""
     cache = Path(os.environ["INTEROP_CACHE"])
     plugin = server.directory / "plugins" / "debezium"
@@ -56,10 +56,7 @@ def start_debezium(stack: ExitStack, pg: Postgres, server: Tidemark) -> subproce
     files = {server.directory / "worker.properties": worker, server.directory / "connector.properties": connector}
     for file, settings in files.items():
         file.write_text("".join(f"{key}={value}\n" for key, value in settings.items()))
-    process = subprocess.Popen(["java", "-Xmx1g", "-cp", cache / "kafka" / "*", "org.apache.kafka.connect.cli.ConnectStandalone", *files])
-    stack.callback(process.wait)
-    stack.callback(process.kill)
-    return process
+    return start_peer(stack, "Connect", "java", "-Xmx1g", "-cp", cache / "kafka" / "*", "org.apache.kafka.connect.cli.ConnectStandalone", *files)
 
 
 def through_debezium(pg: Postgres, server: Tidemark) -> None:
@@ -77,7 +74,7 @@ def through_debezium(pg: Postgres, server: Tidemark) -> None:
         until("Debezium sends a change", rows)
         left = ROWS - rows()
         measure("Debezium and an ingestion", left, pg, server, lambda: until("all changes are stored", lambda: rows() == ROWS))
-        print(f"CPU of Kafka Connect, with its start: {tree_cpu_seconds(connect.pid):.1f} s", flush=True)
+        print(f"CPU of Kafka Connect, with its start: {tree_cpu_seconds(connect):.1f} s", flush=True)
 
 
 def rates(pg: Postgres, server: Tidemark) -> None:

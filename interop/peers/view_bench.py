@@ -24,7 +24,7 @@ import duckdb
 import numpy as np
 import pyarrow as pa
 import pyarrow.csv
-from bench_rig import Postgres, Tidemark, ask, cpu_seconds, memory_mib
+from bench_rig import Postgres, Tidemark, ask, cpu_seconds, memory_mib, start_peer
 from capture_rig import TIMEOUT, until
 from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
 
@@ -148,8 +148,7 @@ def flink(stack: ExitStack) -> None:
     # The launcher of a source file would keep the compiler in Flink's memory.
     subprocess.run(["javac", "-proc:none", "-cp", jars, "-d", server.directory, Path(__file__).with_name("FlinkTotals.java")], check=True)
     java = ["java", "-Xmx1g", "--add-opens=java.base/java.util=ALL-UNNAMED", "-cp", f"{jars}:{server.directory}"]
-    job = stack.enter_context(subprocess.Popen([*java, "FlinkTotals", server.kafka, str(server.directory / "checkpoints")]))
-    stack.callback(job.kill)
+    job = start_peer(stack, "Flink", *java, "FlinkTotals", server.kafka, server.directory / "checkpoints")
     settings = {"bootstrap.servers": server.kafka, "group.id": "reader", "enable.auto.commit": False, "fetch.queue.backoff.ms": 10}
     consumer = stack.enter_context(closing(Consumer(settings)))
     consumer.assign([TopicPartition("totals", 0, OFFSET_BEGINNING)])
@@ -157,7 +156,7 @@ def flink(stack: ExitStack) -> None:
     counts: dict[Any, int] = {}  # of customer 0
 
     def arrived() -> int:
-        assert job.poll() is None, "Flink has ended"
+        ask("check_running", pid=job)
         for record in consumer.consume(ROUND, 0.02):
             key = record.key()
             assert key, record.error()
@@ -170,7 +169,7 @@ def flink(stack: ExitStack) -> None:
         arrived()
         return sum(json.loads(value)["n"] for value in latest.values()) >= len(stream.events)
 
-    stream.measure("Flink", arrived, lambda: [job.pid])
+    stream.measure("Flink", arrived, lambda: [job])
     until("the reader has the rest of the last totals", has_all)
     rows = map(json.loads, latest.values())
     check(((row["customer"], dt.datetime.fromisoformat(row["minute"]), row["n"], row["total"]) for row in rows), stream.events)

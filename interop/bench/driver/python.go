@@ -19,7 +19,7 @@ type request struct {
 	Op   string
 	PID  int
 	Data string   // the data directory of a new Tidemark
-	Args []string // the flags of a new Tidemark, or the settings of a new PostgreSQL
+	Args []string // the flags of a new Tidemark, the settings of a new PostgreSQL, or a peer's name and command
 }
 
 type answer struct {
@@ -106,6 +106,15 @@ func (d session) do(ctx context.Context, r request) (any, error) {
 		}
 		d.running[p.PID()] = startedServer{server: p.Server, kill: p.Close}
 		return []any{p.PID(), p.Port, p.Programs}, nil
+	case "start_peer":
+		s, err := server.StartPeer(ctx, r.Args[0], "", r.Args[1:]...)
+		if err != nil {
+			return nil, err
+		}
+		d.running[s.PID()] = startedServer{server: s, kill: s.Kill}
+		return s.PID(), nil
+	case "check_running":
+		return nil, d.running[r.PID].server.Alive()
 	case "stop":
 		s := d.running[r.PID]
 		delete(d.running, r.PID)
