@@ -349,6 +349,8 @@ async function sql() {
   await run("select date '2026-01-01' + n::int as day, round(50 + n / 3 + 10 * sin(n / 5), 1) as level from numbers");
   assert.equal(await role("combobox", "As").inputValue(), "line");
   await look("sql-line");
+  await run("select n, n * n as square from numbers order by n limit 7");
+  await see("The statement's LIMIT ends the chart after 7 rows");
   await run(`select date '2026-01-01' + (n // 2)::int as day, if(n % 2, '${markup}', 'even') as side, n as up, -n as down from numbers order by n`);
   await click("Chart");
   await role("checkbox", "down").check();
@@ -526,6 +528,25 @@ async function views() {
   await type("Type default.sizes to confirm", "default.sizes");
   await submit("Delete");
   await see("There are none yet.");
+  await stuckPipeline();
+}
+
+async function stuckPipeline() {
+  const send = (method, path, data) => page.evaluate(async ([method, path, data]) => {
+    const { call } = await import(new URL("lib/api.js", document.querySelector("script[src]").src));
+    await call(`${method} ${path[0]}`, path[1], data);
+  }, [method, path, data]);
+  await send("POST", ["ingestion", { name: "feed" }], { topic: "orders", table: "fed" });
+  await visit("ingestion?name=feed");
+  await see(/^300$/);
+  await send("POST", ["view", { name: "metres" }], { query: "select item, sum(metres) as metres from fed group by all" });
+  await send("POST", ["ingestion/pause", { name: "feed" }], {});
+  await visit("views");
+  await see("The ingestion feed is paused");
+  assert.deepEqual(await role("group", "What feeds what").locator("title").allTextContents(), ["default.metres", "orders", "feed", "default.fed"]);
+  await look("views-stuck");
+  await send("DELETE", ["view", { name: "metres", confirm: "metres" }]);
+  await send("DELETE", ["ingestion", { name: "feed", confirm: "feed" }]);
 }
 
 async function withoutRights() {

@@ -1,8 +1,8 @@
 import { ceiling, svg } from "./chart.js";
 import { fill, h } from "./dom.js";
-import { compact, count, visible } from "./format.js";
+import { compact, count, plural, visible } from "./format.js";
 import { isInstant, isNumber, position } from "./values.js";
-import { check, field, select } from "./widgets.js";
+import { check, field, notice, select } from "./widgets.js";
 
 /** @typedef {{y: number, text: string}} Value */
 /** A place on the horizontal axis, with a value for some of the series. `x` runs from 0 to 100. @typedef {{x: number, label: string, values: (Value | undefined)[]}} Mark */
@@ -95,8 +95,14 @@ function plot(title, kind, names, marks, reading) {
     h("div", kind === "bars" ? "axis x labels" : "axis x", labelled.map(({ label }) => h("span", { title: label }, label))));
 }
 
-/** A chart of numeric columns by another column, or nothing if the result has no such pair. @param {API.Result} result */
-export function resultChart(result) {
+/** Reports whether a result has as many rows as a limit in its statement allows. @param {string} statement @param {number} rows */
+function fillsLimit(statement, rows) {
+  const limits = statement.matchAll(/\b(?:limit|fetch\s+(?:first|next))\s+(\d[\d_]*)/gi);
+  return [...limits].some(([, digits]) => Number(digits.replaceAll("_", "")) === rows);
+}
+
+/** A chart of numeric columns by another column, or nothing if the result has no such pair. @param {API.Result} result @param {string} statement */
+export function resultChart(result, statement) {
   const { columns, rows } = result, all = [...columns.keys()];
   const numbers = all.filter((c) => isNumber(columns[c].type)), others = all.filter((c) => !numbers.includes(c));
   if (columns.length < 2 || !numbers.length || !rows.length) return undefined;
@@ -109,6 +115,8 @@ export function resultChart(result) {
   const yChoices = numbers.map((c) => h("input", { checked: c === firstY, onchange: () => draw() }));
   const kind = select([["bars", "Bars"], ["line", "Line"], ["points", "Points"]]);
   const reading = h("span", "reading"), area = h("div", "stack");
+  const limit = result.more ? "The console's limit" : fillsLimit(statement, rows.length) && "The statement's LIMIT";
+  const cut = limit && `${limit} ends the chart after ${plural(rows.length, "row")}, so it may lack others.`;
 
   const draw = () => {
     const x = Number(xChoice.value), split = Number(splitChoice.value), ys = numbers.filter((_, i) => yChoices[i].checked), isBars = kind.value === "bars";
@@ -135,5 +143,5 @@ export function resultChart(result) {
   kind.onchange = draw;
   chooseKind();
   return h("figure", "card", h("div", "row fields", field("By", xChoice), field("Split by", splitChoice), field("As", kind),
-    numbers.map((c, i) => check(named[c][1], yChoices[i])), reading), area);
+    numbers.map((c, i) => check(named[c][1], yChoices[i])), reading), area, cut && notice("warning", cut));
 }

@@ -63,10 +63,10 @@ function save(file, name) {
 
 const outcomes = { INSERT: "Inserted", DELETE: "Deleted", "CREATE TABLE AS": "Stored" };
 
-/** @param {API.Result} result @param {number} ms @param {(format: string) => unknown} download */
-function resultView(result, ms, download) {
+/** @param {API.Result} result @param {string} statement @param {number} ms @param {(format: string) => unknown} download */
+function resultView(result, statement, ms, download) {
   if (result.command) return h("p", "soft", `${outcomes[result.command]} ${plural(Number(result.rows[0][0]), "row")} · ${duration(ms)}`);
-  const { columns, rows, more, shortened } = result, chart = resultChart(result);
+  const { columns, rows, more, shortened } = result, chart = resultChart(result, statement);
   const showChart = (/** @type {boolean} */ shown) => {
     if (chart) chart.hidden = !shown;
     toggle.ariaPressed = String(shown);
@@ -116,7 +116,7 @@ export async function sql(view) {
     fill(output);
     const result = await call("POST sql", {}, { statement }, signal);
     const download = (/** @type {string} */ format) => perform("Downloading…", async (signal) => save(await resultFile(statement, format, signal), `result.${format}`));
-    fill(output, warningsOf(result), resultView(result, Math.round(performance.now() - began), download));
+    fill(output, warningsOf(result), resultView(result, statement, Math.round(performance.now() - began), download));
   });
   editor.oninput = () => (draft = editor.value);
   editor.onkeydown = (event) => {

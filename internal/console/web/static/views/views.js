@@ -1,37 +1,17 @@
 import { call } from "../lib/api.js";
 import { fill, h } from "../lib/dom.js";
-import { flow } from "../lib/flow.js";
 import { count, message, offset, time, visible } from "../lib/format.js";
 import { List, numeric } from "../lib/list.js";
 import { actionButton, confirmDelete, offer, pauseButton, stateBadge, toneOf } from "../lib/manage.js";
 import { go, href, link } from "../lib/view.js";
 import { button, dialog, facts, field, heading, notice, snippet } from "../lib/widgets.js";
-
-/** @import { Box } from "../lib/flow.js" */
+import { pipelines } from "./pipelines.js";
 
 /** @param {API.ViewPlan} plan */
 const explain = (plan) => [
   h("p", {}, visible(`The plan is ${plan.kind}, because ${plan.reason}. Rounds ${plan.scans ? "scan" : "do not scan"} the source.`)),
   ...(plan.notes ?? []).map((note) => notice("soft", note)),
 ];
-
-/** The views, the tables that they read, and the topics that fill those. @param {API.View[]} all @param {API.Ingestion[]} ingestions */
-function boxesOf(all, ingestions) {
-  /** @type {Map<string, Box>} */
-  const boxes = new Map();
-  for (const { name, plan, state } of all) {
-    boxes.set(name, { id: name, label: name, detail: `view, ${state}`, href: href("view", { name }), tone: toneOf(state), sources: plan.sources });
-  }
-  for (const name of all.flatMap((v) => v.plan.sources)) {
-    if (boxes.has(name)) continue;
-    const topics = ingestions.filter((i) => i.table === name || `default.${i.table}` === name).map((i) => i.topic);
-    boxes.set(name, { id: name, label: name, detail: "table", href: href("table", { name }), sources: topics.map((topic) => `topic ${topic}`) });
-    for (const topic of topics) {
-      boxes.set(`topic ${topic}`, { id: `topic ${topic}`, label: topic, detail: "topic", href: href("topic", { name: topic }), sources: [] });
-    }
-  }
-  return [...boxes.values()];
-}
 
 /** @param {string} value */
 const queryInput = (value) => h("textarea", { required: true, spellcheck: false, rows: 6, value });
@@ -73,12 +53,17 @@ export async function views(view) {
     numeric("Lag", (v) => v.lag ?? -1),
     { title: "Sources", value: (v) => v.plan.sources.join(", ") },
   ]);
-  const picture = h("div", "flow-frame"), { ingestions } = await view.load("GET ingestions");
-  await view.watch("GET views", ({ views }) => {
-    const example = `tidemark view create sales "select city, sum(total) as total from orders group by city"`;
-    fill(picture, views.length === 0 ? snippet(example) : flow("What feeds what", boxesOf(views, ingestions)));
+  const picture = h("div", "stack");
+  const example = `tidemark view create sales "select city, sum(total) as total from orders group by city"`;
+  const refresh = async () => {
+    const [{ views }, { ingestions }, { captures }] = await Promise.all([
+      view.load("GET views"), view.load("GET ingestions"), view.session.describe_cluster ? view.load("GET captures") : { captures: [] },
+    ]);
+    fill(picture, views.length === 0 ? snippet(example) : pipelines(views, ingestions, captures));
     list.show(views);
-  });
+  };
+  await refresh();
+  view.every(3000, refresh);
   return [heading("Views", view.filter("Filter views", list.filter), button("Create view", createView, "primary")), list.element, picture];
 }
 
