@@ -67,6 +67,24 @@ func (s *Service) CheckUnused(ctx context.Context, t *tablecatalog.Table) error 
 	return tableservice.Errorf(tableservice.Precondition, "%s reads table %q; delete that view first, or give it another query", s.mention(ctx, views[0].name), t.Name)
 }
 
+// Readers implements [tableservice.Views].
+func (s *Service) Readers(t *tablecatalog.Table) (names []string, _ error) {
+	all, err := s.viewsWith(func(*definition) bool { return true })
+	seen := map[string]bool{t.Name: true}
+	var visit func(source string)
+	visit = func(source string) {
+		for _, v := range all {
+			if !seen[v.name] && slices.Contains(v.def.Planned.Sources, source) {
+				seen[v.name] = true
+				visit(v.name)
+				names = append(names, v.name)
+			}
+		}
+	}
+	visit(t.Name)
+	return names, err
+}
+
 // Query implements [tableservice.Views].
 func (s *Service) Query(id meta.TableID) string {
 	d, err := loadDefinition(s.o.Meta.View(), id)

@@ -331,3 +331,11 @@ func (s *Service) Delete(ctx context.Context, body protocol.Named) (struct{}, er
 	}
 	return struct{}{}, s.o.Tables.DDL.DropTable(ctx, body)
 }
+
+// DeleteWithReaders is [Service.Delete] for the view and all views that read it.
+func (s *Service) DeleteWithReaders(ctx context.Context, body protocol.Named) (struct{}, error) {
+	if _, _, err := s.find(ctx, body.Name, auth.Delete); err != nil {
+		return struct{}{}, err
+	}
+	return struct{}{}, s.o.Tables.DDL.DropWithViews(ctx, body)
+}

@@ -472,6 +472,37 @@ class ViewTest(ServerTest):
         self.write((2, "Oslo", 1))
         self.assertEqual(self.rows("@.v", "h", "c"), [(17, "BERGEN"), (17, "OSLO")])
 
+    def test_sql_replaces_a_view_names_its_columns_and_drops_its_readers(self) -> None:
+        def run(statement: str) -> list[tuple[Any, ...]]:
+            return self.db.sql(self.named(statement)).fetchall()
+
+        self.orders()
+        self.write((1, "Bergen", 5), (2, "Bergen", 1))
+        create = "create or replace materialized view @.v(place, n) as select city, {} from @.orders group by city"
+        run(create.format("sum(total)"))
+        self.assertEqual(self.db.views.describe(self.named("@.v")).plan.kind, "add")
+        run("create materialized view @.w as select place, n from @.v where n > 1")
+        run("create materialized view @.x as select place, w.n from @.v v join @.w w using (place)")
+        run(create.format("count(*)") + ";")
+        self.assertEqual(run("select place, n from @.v"), [("Bergen", 2)])
+        for statement, reason in [
+            ("create materialized view @.y(a, b) as select id from @.orders", "2 columns specified"),
+            ("create materialized view @.y(a, A) as select id, city from @.orders", "name one twice"),
+            ("create or replace materialized view @.orders as select n from @.v", "is no view"),
+            ("drop materialized view @.orders cascade", "is no view"),
+            ("drop materialized view @.v restrict", "reads table"),
+        ]:
+            with self.assertRaisesRegex(tidemark.Error, reason):
+                run(statement)
+        run("drop materialized view @.v cascade")
+        left = [view.name for view in self.db.views.list()]
+        self.assertEqual([name for name in left if name.startswith(self.named("@."))], [])
+        self.assertEqual(run("select count(*) from @.orders"), [(2,)])
+        statements = [create.format("count(*)"), "drop table @.orders cascade"]
+        shell(self.named("psql -XAt -v ON_ERROR_STOP=1" + "".join(f' -c "{each}"' for each in statements)))
+        with self.assertRaises(tidemark.NotFoundError):
+            self.db.views.describe(self.named("@.v"))
+
     def test_psql_creates_reads_and_drops_a_view(self) -> None:
         self.orders()
         self.write((1, "Bergen", 5))

@@ -15,14 +15,21 @@ import (
 // tableName has a table's name, after that of its schema if the statement gives one.
 type tableName []token
 
+type tableDrop struct {
+	names    []tableName
+	ifExists bool
+	// cascade also drops the views that read the tables.
+	cascade bool
+}
+
 // parseDrop reads DROP TABLE, after those words.
-func parseDrop(t tokens) (names []tableName, ifExists bool, _ error) {
-	ifExists = t.take("if", "exists")
-	for len(names) == 0 || t.take(",") {
+func parseDrop(t tokens) (d tableDrop, _ error) {
+	d.ifExists = t.take("if", "exists")
+	for len(d.names) == 0 || t.take(",") {
 		var name tableName
 		for len(name) == 0 || t.take(".") {
 			if !t.at(0).isName() {
-				return nil, false, t.unexpected()
+				return d, t.unexpected()
 			}
 			name = append(name, t.next())
 		}
@@ -30,28 +37,25 @@ func parseDrop(t tokens) (names []tableName, ifExists bool, _ error) {
 			name = name[1:]
 		}
 		if len(name) > 2 {
-			return nil, false, errorf("42601", "a table is named table, schema.table or tidemark.schema.table")
+			return d, errorf("42601", "a table is named table, schema.table or tidemark.schema.table")
 		}
-		names = append(names, name)
+		d.names = append(d.names, name)
 	}
-	// With either word, a table that a view reads is refused.
-	if !t.take("restrict") {
-		t.take("cascade")
-	}
-	return names, ifExists, t.end()
+	d.cascade = !t.take("restrict") && t.take("cascade")
+	return d, t.end()
 }
 
 // dropTables checks all names and rights before it drops the first table.
 func (c *session) dropTables(ctx context.Context, t tokens) error {
-	names, ifExists, err := parseDrop(t)
+	d, err := parseDrop(t)
 	if err != nil {
 		return err
 	}
 	var tables []string
-	for _, name := range names {
+	for _, name := range d.names {
 		table, err := c.tableToDrop(ctx, name)
 		switch {
-		case ifExists && wasDropped(err):
+		case d.ifExists && wasDropped(err):
 			c.notice(fmt.Sprintf("table %.100q does not exist, skipping", name[len(name)-1].value()))
 		case err != nil:
 			return err
@@ -59,9 +63,13 @@ func (c *session) dropTables(ctx context.Context, t tokens) error {
 			tables = append(tables, table)
 		}
 	}
+	drop := c.server.o.Tables.DDL.DropTable
+	if d.cascade {
+		drop = c.server.o.Tables.DDL.DropWithViews
+	}
 	for i, table := range tables {
-		err := c.server.o.Tables.DDL.DropTable(ctx, protocol.Named{Name: table})
-		if err == nil || (ifExists && wasDropped(err)) {
+		err := drop(ctx, protocol.Named{Name: table})
+		if err == nil || (d.ifExists && wasDropped(err)) {
 			continue
 		}
 		if i > 0 {

@@ -65,7 +65,7 @@ func FuzzStatements(f *testing.F) {
 			require.Len(t, again, 1)
 			require.Len(t, again[0], len(each))
 			_, _ = parseDeclaration(each[1:])
-			_, _, _ = parseDrop(each[1:])
+			_, _ = parseDrop(each[1:])
 			_, _ = parseCancellation(each)
 			readsNoTable(each)
 			if _, options, err := parseCopy(each[1:]); err == nil {

@@ -38,6 +38,10 @@ type Request struct {
 	IfNotExists bool `json:"if_not_exists,omitempty"`
 	// IfExists makes DROP MATERIALIZED VIEW do nothing if there is no such table.
 	IfExists bool `json:"if_exists,omitempty"`
+	// Replace makes CREATE MATERIALIZED VIEW give an existing view the query.
+	Replace bool `json:"replace,omitempty"`
+	// Cascade makes DROP MATERIALIZED VIEW drop the views that read it, too.
+	Cascade bool `json:"cascade,omitempty"`
 	// Query is that of CREATE MATERIALIZED VIEW.
 	Query string `json:"query,omitempty"`
 	// Where is the filter of a DELETE on a log table, whose one row has the values of the parameters. On a primary-key table

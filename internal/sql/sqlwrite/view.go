@@ -14,8 +14,10 @@ import (
 // Views manages the views, and checks the caller's rights itself.
 type Views interface {
 	Create(context.Context, protocol.ViewSpec) (*protocol.View, error)
+	Alter(context.Context, protocol.AlterView) (*protocol.View, error)
 	Await(context.Context, protocol.Named) (*protocol.View, error)
 	Delete(context.Context, protocol.Named) (struct{}, error)
+	DeleteWithReaders(context.Context, protocol.Named) (struct{}, error)
 }
 
 // viewCommand has no rows. It acts at its end, when its worker is free to plan the view and to run its rounds.
@@ -38,7 +40,11 @@ func (c *viewCommand) Finish(cause error) (int64, error) {
 		_, err := views.Await(c.ctx, named)
 		return 0, err
 	case DropView:
-		_, err := views.Delete(c.ctx, named)
+		drop := views.Delete
+		if c.request.Cascade {
+			drop = views.DeleteWithReaders
+		}
+		_, err := drop(c.ctx, named)
 		if c.request.IfExists && tableservice.KindOf(err) == tableservice.NotFound {
 			return 0, nil
 		}
@@ -51,14 +57,20 @@ func (c *viewCommand) Finish(cause error) (int64, error) {
 func (c *viewCommand) create(named protocol.Named) (int64, error) {
 	o := c.service.o
 	_, err := o.Views.Create(c.ctx, protocol.ViewSpec{Name: named.Name, Query: c.request.Query})
-	if c.request.IfNotExists && tableservice.KindOf(err) == tableservice.Exists {
+	exists := tableservice.KindOf(err) == tableservice.Exists
+	if exists && c.request.IfNotExists {
 		return 0, nil
+	}
+	outcome := "The view was created"
+	if exists && c.request.Replace {
+		outcome = "The former view stays until the new one is filled"
+		_, err = o.Views.Alter(c.ctx, protocol.AlterView{Named: named, Query: c.request.Query})
 	}
 	if err != nil {
 		return 0, err
 	}
 	if _, err := o.Views.Await(c.ctx, named); err != nil {
-		return 0, failure(err, fmt.Sprintf("The view was created; see 'tidemark view describe %s'", named.Name), true)
+		return 0, failure(err, fmt.Sprintf("%s; see 'tidemark view describe %s'", outcome, named.Name), true)
 	}
 	counted, err := o.Tables.Plans.Count(auth.WithoutSession(c.ctx), named.Name, protocol.Selection{})
 	return counted.Rows, err

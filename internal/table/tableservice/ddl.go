@@ -5,10 +5,12 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/base/warning"
+	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/textnumbers"
 	"github.com/tidemark-io/tidemark/meta"
@@ -73,6 +75,34 @@ func (s *DDL) DropTable(ctx context.Context, body protocol.Named) error {
 	}
 	s.access.audit(ctx, "drop table", t.Name, "")
 	return s.catalog.Drop(ctx, t)
+}
+
+// DropWithViews drops a table and every view that reads it, also through other views. That is not atomic, so all rights are checked first.
+func (s *DDL) DropWithViews(ctx context.Context, body protocol.Named) error {
+	t, err := s.access.table(ctx, protocol.ActionDropTable, body.Name)
+	if err != nil {
+		return err
+	}
+	var names []string
+	if s.views != nil {
+		if names, err = s.views.Readers(t); err != nil {
+			return err
+		}
+	}
+	if slices.ContainsFunc(names, func(name string) bool { return !s.access.May(ctx, auth.Delete, name) }) {
+		return Errorf(Denied, "a view that you may not delete reads %q; nothing was dropped", t.Name)
+	}
+	names = append(names, t.Name)
+	for i, name := range names {
+		err := s.DropTable(ctx, protocol.Named{Name: name})
+		if err != nil && i > 0 {
+			return Errorf(Aborted, "%s. Dropped before that: %s", Message(err), strings.Join(names[:i], ", "))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // ReplaceTable drops a table, and creates an empty one without options that the caller may write to. That is not atomic, so

@@ -64,6 +64,8 @@ type Options struct {
 type Views interface {
 	// CheckUnused fails if a view reads the table.
 	CheckUnused(context.Context, *tablecatalog.Table) error
+	// Readers returns the names of the views that read the table, also through other views. Each comes before its sources.
+	Readers(*tablecatalog.Table) ([]string, error)
 	// Query returns that of the view with an id, or "" if the table is no view.
 	Query(meta.TableID) string
 	// Purge brings the views that read a table up to date, and purges them. It returns a sentence for each that may keep deleted rows.

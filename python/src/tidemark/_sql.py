@@ -25,7 +25,7 @@ from ._sqlresult import Rows
 from ._sqlscan import register_handle, select_counted, select_nulls, select_plan, select_rows
 from ._sqltarget import CREATE, CREATE_VIEW, DELETE, VIEW_COMMANDS, resolve, target_of
 from ._sqltypes import is_duckdb_1
-from ._sqlview import standalone_query
+from ._sqlview import standalone_query, with_column_names
 from ._sqlwarnings import TextOrder, ordered_names, reads, server_warnings
 from ._sqlwrite import Write
 from ._statement import Statement, split
@@ -114,7 +114,8 @@ class Engine:
         search_path = cursor.sql("SELECT current_schemas(false)").fetchall()[0][0]
         name, exists = resolve(target, list(map(_full, tables)), search_path)
         if target.command == CREATE_VIEW:
-            target.rest = standalone_query(target.rest, cursor, search_path, {*definitions, *map(str.lower, frames)})
+            query = with_column_names(target.rest, target.columns)
+            target.rest = standalone_query(query, cursor, search_path, {*definitions, *map(str.lower, frames)})
         if target.command != CREATE and not is_view and not exists:
             return None
         if self._has_begun:

@@ -25,6 +25,7 @@ class Target:
     replaces: bool = False
     if_not_exists: bool = False
     if_exists: bool = False
+    cascades: bool = False
     rest: str = ""  # the query, or the condition of a DELETE
     refusal: str = ""  # why only a temporary table can take the statement
 
@@ -68,8 +69,12 @@ class _Reader:
 
 def target_of(statement: Statement) -> Target | None:
     """Returns None for a statement that cannot write to a table of the server. It does not check the syntax."""
-    if " ".join(map(statement.keyword, range(3))).upper() in VIEW_COMMANDS:
-        return _view(_Reader(statement))
+    reader = _Reader(statement)
+    if reader.take("create", "or", "replace", "materialized", "view"):
+        return _view(reader, Target(CREATE_VIEW, replaces=True))
+    for command in VIEW_COMMANDS:
+        if reader.take(*command.lower().split()):
+            return _view(reader, Target(command))
     if statement.keyword(0) not in ("insert", "delete", "create"):
         return None
     reader = _Reader(statement.with_numbered_parameters())
@@ -123,19 +128,21 @@ def _create(reader: _Reader) -> Target:
     return target
 
 
-def _view(reader: _Reader) -> Target:
-    target = Target(f"{reader.statement.keyword(0).upper()} MATERIALIZED VIEW")
-    reader.at = 3
-    target.if_not_exists = target.command == CREATE_VIEW and reader.take("if", "not", "exists")
-    target.if_exists = target.command == DROP_VIEW and reader.take("if", "exists")
+def _view(reader: _Reader, target: Target) -> Target:
+    creates, drops = target.command == CREATE_VIEW, target.command == DROP_VIEW
+    target.if_not_exists = creates and not target.replaces and reader.take("if", "not", "exists")
+    target.if_exists = drops and reader.take("if", "exists")
     target.path = reader.names(".")
+    target.columns = reader.columns() if creates else None
+    target.cascades = drops and not reader.take("restrict") and reader.take("cascade")
     has_query = reader.take("as")
     target.rest = reader.statement.rest(reader.at)
-    is_complete = has_query if target.command == CREATE_VIEW else not has_query and not target.rest
+    is_complete = has_query if creates else not has_query and not target.rest
     if not is_complete or len(target.path) not in (1, 2, 3):
         raise InvalidError(
-            "write CREATE MATERIALIZED VIEW [IF NOT EXISTS] name AS query, REFRESH MATERIALIZED VIEW name or "
-            "DROP MATERIALIZED VIEW [IF EXISTS] name. For options, use `tidemark view`"
+            "write CREATE [OR REPLACE] MATERIALIZED VIEW [IF NOT EXISTS] name [(columns)] AS query, "
+            "REFRESH MATERIALIZED VIEW name or DROP MATERIALIZED VIEW [IF EXISTS] name [CASCADE]. "
+            "For options, use `tidemark view`"
         )
     return target
 

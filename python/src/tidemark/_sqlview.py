@@ -42,6 +42,15 @@ def with_quoted_at(statement: Statement) -> Statement:
     return statement.replaced({at: quote_name(statement.tokens[at].text) for at in found})
 
 
+def with_column_names(query: str, names: list[str] | None) -> str:
+    """Gives the first columns of a query's result other names."""
+    if names is None:
+        return query
+    if len(set(map(str.lower, names))) < len(names):
+        raise InvalidError(f"the columns ({', '.join(names)}) name one twice")
+    return f"SELECT * FROM ({query}\n) AS named({', '.join(map(quote_name, names))})"
+
+
 def standalone_query(
     query: str, cursor: "duckdb.DuckDBPyConnection", search_path: list[str], own_names: Collection[str]
 ) -> str:

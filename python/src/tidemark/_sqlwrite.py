@@ -46,6 +46,8 @@ class Write:
         if self.command in VIEW_COMMANDS:
             target = self._target
             request |= {"query": target.rest, "if_not_exists": target.if_not_exists, "if_exists": target.if_exists}
+            newer = {"replace": target.replaces, "cascade": target.cascades}  # which release 0.6.0 would refuse
+            request |= {name: True for name, is_set in newer.items() if is_set}
             return request, (pa.schema([("none", pa.bool_())]), iter(()))
         if self.command == CREATE or self._table is None:
             request["if_not_exists"] = self._target.if_not_exists
