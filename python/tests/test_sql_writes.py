@@ -151,6 +151,16 @@ class SQLWriteTest(ServerTest):
                     want = [1, 2]
                 self.assertCountEqual(self.db.table(f"{self.name}_{at}").to_arrow()["n"].to_pylist(), want)
 
+    def test_a_delete_fails_if_duckdb_would_cut_the_values_of_a_frame(self) -> None:
+        self.db.write(self.name, {"took": pa.array([0, 1], pa.duration("us"))}, primary_key="took")
+        statement = f"delete from {self.name} where took in (select took from gone)"
+        cut = pa.table({"took": pa.array([7], pa.duration("ns"))})
+        for frame in cut, cut.to_pandas(), cut.to_reader():
+            with self.assertRaisesRegex(tidemark.InvalidError, "DELETE could remove other rows"):
+                self.db.sql(statement, gone=frame)
+        whole = pa.table({"took": pa.array([1000], pa.duration("ns"))})
+        self.assertEqual(self.db.sql(statement, gone=whole.to_reader()).fetchall(), [(1,)])
+
     def test_a_delete_on_a_log_says_that_it_ends_the_history_of_a_lake(self) -> None:
         self.db.write(self.name, {"n": [1, 2]}, lake=True)
         with self.assertWarnsRegex(tidemark.ResultWarning, "lake's history has ended"):

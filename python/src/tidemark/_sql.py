@@ -24,7 +24,7 @@ from ._sqlparameters import exact_parameters, run_with_parameters
 from ._sqlresult import Rows
 from ._sqlscan import register_handle, select_counted, select_nulls, select_plan, select_rows
 from ._sqltarget import CREATE, CREATE_VIEW, DELETE, VIEW_COMMANDS, resolve, target_of
-from ._sqltypes import is_duckdb_1
+from ._sqltypes import cut_nanoseconds, is_duckdb_1
 from ._sqlview import standalone_query, with_column_names
 from ._sqlwarnings import TextOrder, ordered_names, reads, server_warnings
 from ._sqlwrite import Write
@@ -49,6 +49,23 @@ def _mentions(query: str, name: str) -> bool:
 def _refuse_cut(reason: str) -> None:
     """With a cut value, a condition matches other rows, and a key is that of another row."""
     raise InvalidError(f"{reason}, so DELETE could remove other rows. Use `tidemark delete` or `table rebuild --where`")
+
+
+def _uncut(frame: Any) -> Any:
+    """Refuses a frame whose nanoseconds DuckDB would drop. A stream is read into memory, since it can be read only once."""
+    if isinstance(frame, Table):  # whose scan checks its values
+        return frame
+    if is_instance(frame, "pandas", "DataFrame"):  # DuckDB takes columns of objects that Arrow refuses
+        times = (pa.array(column) for _, column in frame.items() if column.dtype.kind != "O")
+        columns = [pa.chunked_array(each) if isinstance(each, pa.Array) else each for each in times]
+    else:
+        if is_instance(frame, "polars", "LazyFrame"):
+            frame = frame.collect()
+        frame = frame.to_table() if hasattr(frame, "to_table") else pa.table(frame)
+        columns = frame.columns
+    for reason in filter(None, (cut_nanoseconds(chunk) for column in columns for chunk in column.chunks)):
+        _refuse_cut(reason)
+    return frame
 
 
 class Engine:
@@ -141,6 +158,8 @@ class Engine:
     def _write(self, write: Write, parameters: Any, frames: Mapping[str, Any]) -> "duckdb.DuckDBPyRelation":
         if self._store is None:
             raise InvalidError("a statement that writes must be the last of its call; nothing was changed")
+        if write.command == DELETE:
+            frames = {name: _uncut(frame) for name, frame in frames.items()}
 
         def run(text: str, values: Any) -> "duckdb.DuckDBPyRelation":
             return self._run(Statement(text), values, frames, write.command == DELETE)
