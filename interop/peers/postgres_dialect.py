@@ -56,7 +56,7 @@ format('%s!', name), format('%2$s %s%% {%1$L}', name, n, total), format('%I.%I %
 (n, null) is null, (n, name) is not null, (n, id) is distinct from (null::int, 2::bigint)
 ended - began, extract(epoch from began - ended), ended - day, ended - t_us, timestamptz '2026-04-01 00:00:00Z' - began, ended - interval '1 day', day - date '2026-01-01'
 total * 2 > '2.999', coalesce(total, 0) <= '1.499', total in ('1.501', '2.5'), -total between '-1.499' and '0', total > '1.499'
-coalesce(total, '0.001'), greatest(total, '1.505'), case when n > 2 then total else '1e-3' end, nullif(total, '1.504'), name > '1.5'
+coalesce(total, '0.001'), greatest(total, '1.505'), case when n > 2 then total else '1e-3' end, nullif(total, '1.504'), name <> '1.5'
 least(sum(total) over (), 3.999), '3.999' in (select sum(total) from t), ratio > '2.6749'
 to_char(ended, 'YYYY-MM-DD"T"HH24:MI:SS.US MS'), to_char(day, 'Dy DY day Day, FMDD FMMonth MONTH Mon yy Q'), to_char(t_us, 'HH12 am PM 100%')
 to_char(ended, 'IYYY-IW-ID DDD D WW W'), to_char(ended - began, 'DD HH24:MI:SS'), to_char(t_ns, 'yyyymmdd'), to_char(t_ns_zoned, 'HH24')
@@ -64,6 +64,8 @@ to_char(total, '999.99'), to_char(ratio, 'FM9,999,990.0009'), to_char(n, '000'),
 date_bin('15 minutes', ended, '2001-01-01'), date_bin(interval '2 days', ended, timestamptz '2030-01-01 00:00:01'), date_bin('2 s', t_s, t_us - interval '1 s')
 (select json_agg(n order by id desc) filter (where id > 1) from t), (select json_agg(n) from t where false)
 json_agg(json_build_object('a', n, 'b', name)) over (order by id), (select jsonb_agg(u order by id) from (select id, name from t) u)
+id = any('{1, 3}'), name <> all('{keep_a,"a,\"b"}'), n = any('{}'), n <> all('{7,NULL}'), id <> all(null), day = any('{2026-03-29}')
+'{1.23456,NULL}'::numeric[], cast('{ a b , "", "NULL",\\}' as text[]), '\x4142'::bytea, '{"\\x00ff",a\\001}'::bytea[], '{}'::int[]
 ratio / 2, total / 2, n / 2.0, interval '1 hour' / 2, n / 4::numeric, 1e0::float8 / 4, name like pattern and 5e0 / 2 > 2
 """.strip().splitlines()
 SAME_QUERIES = [
@@ -225,6 +227,40 @@ class Dialect(unittest.TestCase):
             self.assertEqual(*results)
             self.assertEqual(rows(ours, "select id from t where name like $1", r"keep\_%"), [(1,)])
             self.assertEqual(rows(ours, "select sum(total) from t having sum(total) > $1", "3.999"), [(4,)])
+
+    def test_a_division_by_a_parameter_without_a_type_gets_the_notice(self) -> None:
+        for version, ours in self.sessions("off").items():
+            for query, value, want, notices in (
+                (b"select id / $1 from t where id = 3", b"2", 1.5, 1),
+                (b"select id / $1 from t where id = 3", b"1.5", 2, 0),
+                (b"select id / $1::float8 from t where id = 3", b"2", 1.5, 0),
+                (b"select total / $1 from t where id = 1", b"2", 0.75, 0),
+            ):
+                with self.subTest(query, value=value, duckdb=version):
+                    self.notices.clear()
+                    ours.pgconn.prepare(b"", query)
+                    ours.pgconn.describe_prepared(b"")
+                    got = float(ours.pgconn.exec_prepared(b"", [value]).get_value(0, 0) or "nan")
+                    self.assertEqual((got, len(self.notices)), (want, notices))
+
+    def test_parameters_are_exact_also_where_the_tree_is_of_no_use(self) -> None:
+        quoted = r"""select '$1''', E'\'$1', $a$ $1 $a$, 1 as "$1", 2 as a$1, /* /* $1 */ ; */ $1::numeric -- $1"""
+        joined = "select $1::int from (select 1 as id) a natural left join ((select 2 as id) b join (select 3 as x) c on true)"
+        pivot = "pivot (select id, n from t where id = any($1)) on id using sum(n + $2)"
+        for ours in self.sessions("off").values():
+            for query, value in (quoted, "1.23456"), (joined, "5"):
+                self.assertEqual(rows(ours, query, value), rows(self.theirs, query, value))
+            self.assertEqual(rows(ours, pivot, "{1,4}", 1), [(8, 3)])
+            self.assertRaises(errors.FeatureNotSupported, rows, ours, "pivot pg_class on relkind")
+            for kind, value, error in (
+                ("int", "1.5", errors.InvalidTextRepresentation),
+                ("numeric", "1e38", errors.NumericValueOutOfRange),
+                ("numeric[]", "{NaN}", errors.InvalidTextRepresentation),
+                ("text[]", "{a'); --", errors.InvalidTextRepresentation),
+                ("int[]", "{{1}}", errors.FeatureNotSupported),
+                ("bytea", "\\x4", errors.InvalidTextRepresentation),
+            ):
+                self.assertRaises(error, rows, ours, f"select $1::{kind}", value)
 
     def test_writes_copy_and_views_have_the_same_meaning(self) -> None:
         statements = [

@@ -19,6 +19,8 @@ type sessionState struct {
 	User     string            `json:"user"`
 	ID       uint32            `json:"id"`
 	Settings map[string]string `json:"settings"`
+	// Parameters are all of the type describedParameter, or all of the type boundParameter.
+	Parameters []any `json:"parameters"`
 	// Schemas are those of the search path that exist.
 	Schemas []string `json:"schemas"`
 	// Catalog is set if the statement may read it.
@@ -106,11 +108,9 @@ func readsNoTable(t tokens) bool {
 }
 
 // request returns a statement for a worker.
-func (c *session) request(ctx context.Context, t tokens, r *rendering) (request sqlpool.Statement, err error) {
-	if request.Query, err = r.render(t); err != nil {
-		return request, err
-	}
-	state := sessionState{User: c.user, ID: c.key.ProcessID, Settings: c.settings.values}
+func (c *session) request(ctx context.Context, t tokens, parameters []any) (request sqlpool.Statement, err error) {
+	request.Query = t.String()
+	state := sessionState{User: c.user, ID: c.key.ProcessID, Settings: c.settings.values, Parameters: parameters}
 	if state.Schemas, err = c.existingSchemas(ctx); err != nil {
 		return request, err
 	}

@@ -1,7 +1,9 @@
 package pgserver
 
 import (
+	"strings"
 	"testing"
+	"unicode/utf8"
 
 	"github.com/jackc/pgx/v5/pgtype"
 	"github.com/stretchr/testify/require"
@@ -9,30 +11,21 @@ import (
 	"github.com/tidemark-io/tidemark/internal/sql/pgtypes"
 )
 
-func bound(t *testing.T, query string, values ...pgtypes.Value) (string, error) {
-	statements, err := split(query)
+func TestOnlyAParameterOutsideOfQuotesAndCommentsCounts(t *testing.T) {
+	statements, err := split(`select '$2''', E'\'$2', $a$ $2 $a$, "$2", a$2 /* /* $2 */ ; */ -$1::int[] -- $2`)
 	require.NoError(t, err)
 	st, err := newStatement(statements[0], nil)
 	require.NoError(t, err)
-	return (&rendering{values: values, types: st.parameters}).render(st.tokens)
+	require.Equal(t, []uint32{pgtype.Int4ArrayOID}, st.parameters)
 }
 
-func TestParametersAreReplacedOnlyOutsideOfQuotesAndComments(t *testing.T) {
-	for query, want := range map[string]string{
-		`select '$1''', E'\'$1', $a$ $1 $a$, "$1", a$1 /* /* $1 */ ; */ -$1 -- $1`: `select '$1''', E'\'$1', $a$ $1 $a$, "$1", a$1 - ('{a''}') `,
-		`select x = any($1), x <= any($1)`:                                         `select x  IN ('a'''), x <= any( ('{a''}') )`,
-		`select '{1,NULL}'::integer[], '\x0102'::bytea, '[1]'::int[]`:              `select  (['1'::INTEGER, NULL::INTEGER]::INTEGER[]) ,  (unhex('0102')) , '[1]'::int[]`,
-	} {
-		got, err := bound(t, query, pgtypes.Value{Text: "{a'}"})
+func TestEachUseOfAParameterCountsForTheLengthOfAStatement(t *testing.T) {
+	values := []pgtypes.Value{{Text: strings.Repeat("x", maxBoundBytes/2)}}
+	for query, want := range map[string]error{"select $1": nil, "select $1, $1": errTooLong} {
+		statements, err := split(query)
 		require.NoError(t, err)
-		require.Equal(t, want, got)
-	}
-}
-
-func TestAParameterThatDuckDBWouldRoundIsRefused(t *testing.T) {
-	for query, text := range map[string]string{"select $1::int": "1.5", "select $1::numeric": "1e38", "select $1::numeric[]": "{NaN}"} {
-		_, err := bound(t, query, pgtypes.Value{Text: text})
-		require.Error(t, err, query)
+		_, err = boundParameters(statements[0], []uint32{0}, values)
+		require.Equal(t, want, err, query)
 	}
 }
 
@@ -72,13 +65,13 @@ func FuzzStatements(f *testing.F) {
 				_, _ = parseCopyFormat(options)
 			}
 			if st, err := newStatement(each, nil); err == nil {
-				_, _ = (&rendering{types: st.parameters}).render(each)
+				_, _ = boundParameters(each, st.parameters, nil)
 			}
 		}
 	})
 }
 
-// Whatever a client sends as a value stays within one constant.
+// Whatever a client sends as a value is refused, or becomes text that JSON carries to a worker unchanged.
 func FuzzParameters(f *testing.F) {
 	f.Add(uint32(pgtype.TextArrayOID), []byte(`{"'); --",NULL}`), false)
 	f.Add(uint32(pgtype.Int4ArrayOID), []byte("\x00\x00\x00\x01\x00\x00\x00\x00\x00\x00\x00\x17\x7f\xff\xff\xff\x00\x00\x00\x01"), true)
@@ -89,15 +82,7 @@ func FuzzParameters(f *testing.F) {
 		if err != nil {
 			return
 		}
-		constant, err := v.Constant()
-		if err != nil || len(constant) > 100_000 {
-			return
-		}
-		statements, err := split(constant)
-		require.NoError(t, err)
-		require.Len(t, statements, 1)
-		for _, each := range statements[0] {
-			require.Regexp(t, `^('(?s:.*)'|[A-Z]+|unhex|\d+|::|[][(),])$`, each.text)
-		}
+		require.True(t, utf8.ValidString(v.Text))
+		require.NotContains(t, v.Text, "\x00")
 	})
 }

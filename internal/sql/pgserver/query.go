@@ -67,7 +67,11 @@ func (c *session) answer(r *rows, st *statement, values []pgtypes.Value) error {
 }
 
 func (c *session) startInWorker(r *rows, t tokens, types []uint32, values []pgtypes.Value) error {
-	request, err := c.request(r.call.ctx, t, &rendering{values: values, types: types})
+	parameters, err := boundParameters(t, types, values)
+	if err != nil {
+		return err
+	}
+	request, err := c.request(r.call.ctx, t, parameters)
 	if err != nil {
 		return err
 	}
@@ -105,8 +109,7 @@ func (c *session) describeQuery(ctx context.Context, st *statement) (*arrow.Sche
 	if err != nil {
 		return nil, err
 	}
-	r := &rendering{types: st.parameters}
-	request, err := c.request(ctx, t, r)
+	request, err := c.request(ctx, t, describedParameters(st.parameters))
 	if err != nil {
 		return nil, err
 	}
@@ -114,16 +117,14 @@ func (c *session) describeQuery(ctx context.Context, st *statement) (*arrow.Sche
 	if err != nil {
 		return nil, err
 	}
-	if d.Parameters.NumFields() != len(r.untyped) {
-		return nil, errorf("42601", "parameters are written $1, $2 and so on")
-	}
-	for i, n := range r.untyped {
-		oid := pgtypes.Of(d.Parameters.Field(i)).OID
-		if r.isArray[i] {
-			oid = pgtypes.ArrayOf(oid)
+	for _, use := range d.Parameters.Fields() {
+		number, err := strconv.Atoi(use.Name)
+		if err != nil || number < 1 || number > len(st.parameters) {
+			return nil, errorf("42601", "parameters are written $1, $2 and so on")
 		}
+		n := number - 1
 		if st.parameters[n] == 0 || isText(st.parameters[n]) { // text is also what is left if a place tells nothing
-			st.parameters[n] = oid
+			st.parameters[n] = pgtypes.Of(use).OID
 		}
 	}
 	return d.Result, nil

@@ -245,6 +245,7 @@ func (c *session) bind(m *pgproto3.Bind) error {
 		if values[i], err = pgtypes.Decode(st.parameters[i], data, binary); err != nil {
 			return err
 		}
+		values[i].IsInferred = st.isInferred[i]
 		size += len(values[i].Text)
 		if size > maxBoundBytes {
 			return errTooLong

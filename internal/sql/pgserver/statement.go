@@ -26,6 +26,8 @@ type statement struct {
 	text   string // for pg_stat_activity
 	// parameters has the OID of each. It is 0 until it is known.
 	parameters []uint32
+	// isInferred tells of each parameter whether the client has left its type to the server.
+	isInferred []bool
 	// announced has the columns that the client was last told of, or is nil.
 	announced []announcedColumn
 	lookup    *selection // kept if it is one by key
@@ -53,7 +55,10 @@ func newStatement(t tokens, declared []uint32) (*statement, error) {
 			st.parameters[n], _ = castAt(t[i+1:])
 		}
 	}
-	st.bytes += 4 * len(st.parameters)
+	for _, oid := range st.parameters {
+		st.isInferred = append(st.isInferred, oid == 0)
+	}
+	st.bytes += 5 * len(st.parameters)
 	return st, nil
 }
 

@@ -1,7 +1,6 @@
 package pgtypes
 
 import (
-	"cmp"
 	"encoding/binary"
 	"encoding/hex"
 	"fmt"
@@ -24,6 +23,8 @@ type Value struct {
 	// Text is the value in the text format.
 	Text   string
 	IsNull bool
+	// IsInferred is set if the client has left the type to the server.
+	IsInferred bool
 }
 
 // Decode reads a parameter, whose data is nil for a null. It does not retain data. Its errors are of type [*Error].
@@ -131,133 +132,13 @@ const maxArrayText = 4 << 20
 
 var errDimensions = errorf("0A000", "an array must have one dimension")
 
-// arrayPart matches a quoted element, an escaped character, or punctuation with the white space around it.
-var arrayPart = regexp.MustCompile(`(?s)"(?:[^"\\]|\\.)*"|\\.|\s*[{},]\s*`)
-
-// withoutPadding removes the white space around the elements of an array, which the library would take as part of them.
-func withoutPadding(text string) string {
-	if !strings.ContainsAny(text, " \t\r\n\f") {
-		return text
-	}
-	return arrayPart.ReplaceAllStringFunc(text, func(part string) string {
-		if part[0] == '\\' {
-			return part
-		}
-		return strings.TrimSpace(part)
-	})
-}
-
-// Elements returns those of an array in the text format, as values of a type. Its errors are of type [*Error].
-func Elements(text string, oid uint32) ([]Value, error) {
-	text = withoutPadding(text)
-	if !strings.HasPrefix(text, "{") {
-		return nil, errorf("22P02", "malformed array literal: %.100q", text)
-	}
-	var parsed pgtype.Array[pgtype.Text]
-	if err := pgtype.NewMap().Scan(pgtype.TextArrayOID, pgtype.TextFormatCode, []byte(text), &parsed); err != nil {
-		return nil, errorf("22P02", "malformed array literal: %.100q", text)
-	}
-	if len(parsed.Dims) > 1 {
-		return nil, errDimensions
-	}
-	values := make([]Value, len(parsed.Elements))
-	for i, element := range parsed.Elements {
-		values[i] = Value{OID: oid, Text: element.String, IsNull: !element.Valid}
-	}
-	return values, nil
-}
-
-// Quote returns a string constant.
-func Quote(text string) string { return "'" + strings.ReplaceAll(text, "'", "''") + "'" }
-
-// Constant returns the value as a constant in DuckDB's dialect, in which text stands only within quotes. Its errors are of type [*Error].
-func (v Value) Constant() (string, error) {
-	b, isArray, _ := baseOf(v.OID)
-	switch {
-	case isArray:
-		return v.listConstant(b)
-	case v.IsNull && b.DuckDB == "":
-		return "NULL", nil
-	case v.IsNull:
-		return "NULL::" + b.DuckDB, nil
-	case b.DuckDB == "":
-		return Quote(v.Text), nil
-	case b.OID == pgtype.NumericOID:
-		return decimalConstant(v.Text)
-	case b.OID == pgtype.ByteaOID:
-		value, err := parseBytea(v.Text)
-		return "unhex('" + hex.EncodeToString(value) + "')", err
-	case isInteger(b.OID) && strings.ContainsAny(v.Text, ".eE"): // DuckDB would round it
-		return "", errorf("22P02", "invalid input syntax for type %s: %.100q", b.SQL, v.Text)
-	case b.Category == "D":
-		v.Text = timeForDuckDB(v.Text, b.OID)
-	}
-	return Quote(v.Text) + "::" + b.DuckDB, nil
-}
-
-var withOffset = regexp.MustCompile(`^(\d+-\d\d-\d\d |(?:\d+-\d\d-\d\d[ T])?\d\d:[\d:.]+ ?)(?:Z|[+-]\d\d[\d:]*)$`)
+var withOffset = regexp.MustCompile(`^(?:\d+-\d\d-\d\d |(?:\d+-\d\d-\d\d[ T])?\d\d:[\d:.]+ ?)(?:Z|[+-]\d\d[\d:]*)$`)
 
 // HasOffset reports whether the value looks like a date or time with an offset, whose meaning depends on its type.
 func (v Value) HasOffset() bool { return withOffset.MatchString(strings.TrimSuffix(v.Text, " BC")) }
 
-// timeForDuckDB moves the era to where DuckDB reads it. It removes an offset that the type lacks, as PostgreSQL does: JDBC sends
-// one with every date and time.
-func timeForDuckDB(text string, oid uint32) string {
-	text, isBC := strings.CutSuffix(text, " BC")
-	if parts := withOffset.FindStringSubmatch(text); parts != nil && oid != pgtype.TimestamptzOID {
-		text = parts[1]
-	}
-	if isBC {
-		day, clock, _ := strings.Cut(text, " ")
-		text = day + " (BC) " + clock
-	}
-	return strings.TrimSpace(text)
-}
-
 func isInteger(oid uint32) bool {
 	return oid == pgtype.Int2OID || oid == pgtype.Int4OID || oid == pgtype.Int8OID
-}
-
-func (v Value) listConstant(b Base) (string, error) {
-	cast := "::" + cmp.Or(b.DuckDB, "VARCHAR") + "[]"
-	if v.IsNull {
-		return "NULL" + cast, nil
-	}
-	elements, err := Elements(v.Text, b.OID)
-	if err != nil {
-		return "", err
-	}
-	constants := make([]string, len(elements))
-	for i, element := range elements {
-		if constants[i], err = element.Constant(); err != nil {
-			return "", err
-		}
-	}
-	if b.OID == pgtype.NumericOID && len(elements) > 0 {
-		cast = "" // which would round
-	}
-	return "[" + strings.Join(constants, ", ") + "]" + cast, nil
-}
-
-var decimalText = regexp.MustCompile(`^\s*([+-]?)(\d*)\.?(\d*)(?:[eE]([+-]?\d{1,3}))?\s*$`)
-
-// decimalConstant gives a number the type that holds just its digits.
-func decimalConstant(text string) (string, error) {
-	const maxDigits = 38
-	parts := decimalText.FindStringSubmatch(text)
-	if parts == nil || parts[2]+parts[3] == "" {
-		return "", errorf("22P02", "%.100q is not a finite number", text)
-	}
-	exponent, _ := strconv.Atoi(parts[4]) // 0 if there is none
-	scale := len(parts[3]) - exponent
-	digits := strings.TrimLeft(parts[2]+parts[3]+strings.Repeat("0", max(-scale, 0)), "0")
-	scale = max(scale, 0)
-	precision := max(len(digits), scale, 1)
-	if precision > maxDigits {
-		return "", errorf("22003", "DuckDB has no decimal with more than %d digits, as the parameter %.100s", maxDigits, text)
-	}
-	plain := appendTextNumeric(nil, []byte(digits), scale, parts[1] == "-")
-	return fmt.Sprintf("'%s'::DECIMAL(%d, %d)", plain, precision, scale), nil
 }
 
 // parseBytea reads the hex format, or the older one with octal escapes.

@@ -3,6 +3,7 @@
 package pgtypes
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -66,6 +67,15 @@ func ArrayOf(oid uint32) uint32 {
 		return b.Array
 	}
 	return pgtype.TextArrayOID
+}
+
+// InDuckDB returns DuckDB's type for a parameter. It is empty for text, and for an unknown type.
+func InDuckDB(oid uint32) string {
+	b, isArray, _ := baseOf(oid)
+	if isArray {
+		return cmp.Or(b.DuckDB, "VARCHAR") + "[]"
+	}
+	return b.DuckDB
 }
 
 var otherNames = map[string]string{"int": "int4", "decimal": "numeric", "double": "float8", "blob": "bytea"}

@@ -55,12 +55,15 @@ def with_own_listings(statement: Statement, tables: list[str]) -> Statement:
     return statement.replaced(texts)
 
 
-def in_duckdb_terms(statement: Statement, tables: list[str]) -> Statement:
-    """Respells what the server takes and DuckDB would refuse or take for something else."""
+def in_duckdb_terms(statement: Statement, tables: list[str], has_own_catalog: bool = False) -> Statement:
+    """Respells what the server takes and DuckDB would refuse or take for something else.
+
+    A caller that has_own_catalog gives information_schema its meaning.
+    """
     statement = statement.with_quoted_default()
     known = set(map(str.lower, tables))
     words = ["", "", *statement.words, "", "", ""]
-    reads_catalog = "information_schema" in words
+    reads_catalog = "information_schema" in words and not has_own_catalog
     texts: dict[int, str] = {}
     for at, token in enumerate(statement.tokens):
         catalog, before, word, dot, name, next_dot = words[at : at + 6]
@@ -69,7 +72,7 @@ def in_duckdb_terms(statement: Statement, tables: list[str]) -> Statement:
         if not token.is_name:
             if word.startswith("x'") and is_duckdb_1():  # which takes these bytes for text
                 texts[at] = f" unhex({spelt[1:]})"
-        elif word == "information_schema" and dot == "." and name in _OWN_VIEWS:
+        elif reads_catalog and word == "information_schema" and dot == "." and name in _OWN_VIEWS:
             if is_first:
                 texts[at] = f" {_OWN_SCHEMA}"
             elif catalog in ("tidemark", "memory", "system"):

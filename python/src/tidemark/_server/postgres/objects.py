@@ -14,7 +14,8 @@ from ..._sqlnames import INTERNAL
 from .catalog import Catalog, name_parts, reserved_words
 from .relations import RELATIONS
 
-SCHEMA = f'memory."{INTERNAL}pg_catalog"'
+SCHEMA_PATH = ("memory", f"{INTERNAL}pg_catalog")
+SCHEMA = ".".join(map(quote_name, SCHEMA_PATH))
 """Has the objects."""
 
 CHAR = "ENUM ('', ',', " + ", ".join(f"'{c}'" for c in string.ascii_letters + " *") + ")"
@@ -194,13 +195,17 @@ def _in_duckdb(kind: str) -> str:
 
 
 class Objects:
-    """Each method creates an object if it must, and returns its name. DuckDB's database then lasts for one statement."""
+    """Creates each object when it is first asked for. DuckDB's database then lasts for one statement."""
 
     def __init__(self, catalog: Catalog, cursor: duckdb.DuckDBPyConnection) -> None:
         self.catalog = catalog
         self._cursor = cursor
         self._created: set[str] = set()
         self.column_types: dict[str, str] = {}  # PostgreSQL's, by the names in the tables that were created
+
+    @property
+    def has_tables(self) -> bool:
+        return bool(self.column_types)
 
     def _is_new(self, name: str) -> bool:
         if not self._created:
@@ -209,12 +214,11 @@ class Objects:
         self._created.add(name)
         return is_new
 
-    def relation(self, name: str) -> str:
+    def relation(self, name: str) -> None:
         table = f"{SCHEMA}.{quote_name(name.rpartition('.')[2])}"
         if self._is_new(table):
             self.column_types |= {column: kind for column, kind, _ in _columns(RELATIONS[name])}
             self._create_table(table, RELATIONS[name], self.catalog.rows(name))
-        return table
 
     def _create_table(self, table: str, specification: str, rows: list[dict[str, Any]]) -> None:
         given = rows[0] if rows else {}

@@ -1,6 +1,7 @@
 """A request to a SQL worker from a session of the PostgreSQL listener, whose package pgserver describes it."""
 
 import json
+import re
 from collections.abc import Iterator
 from itertools import islice, product
 from typing import Any
@@ -8,19 +9,18 @@ from typing import Any
 import duckdb
 import pyarrow as pa
 
-from ..._connection import Document
 from ..._pushdown import quote_name, quote_text
 from ..._sql import Engine
-from ..._sqlresult import Rows
 from ..._statement import Statement
 from ..._syntax import parse
 from ..._warnings import warn
 from ..worker.query import Query
 from .catalog import Catalog
-from .dialect import Translation
 from .objects import TYPES, Objects
 from .origins import origins, select_list
-from .semantics import SETTING, Session, rewrite
+from .rewrite import rewrite
+from .semantics import SETTING, Session
+from .tokens import for_duckdb, number_of, with_nulls
 from .tree import type_name
 
 _HINT = "tidemark:postgres"  # package pgtypes reads it
@@ -38,52 +38,56 @@ class PostgresQuery(Query):
         for setting in engine._settings:
             self._cursor.execute(setting)
         self._objects = Objects(Catalog(session, self._cursor), self._cursor)
-        translation = Translation(text, self._objects)
-        self._reads_catalog = translation.reads_catalog
+        self._engine = engine
         self._settings: dict[str, str] = session["settings"]
         self._inferred: dict[str, str] | None = None
+        self._arrays: set[str] = set()
         # These are of the last relation that was made.
         self._types: list[Any] = []
         self._columns: list[str] = []
-        super().__init__(engine, translation.text)
-        self._written = self._text  # which names the columns, and which each rewriting begins with
+        self._written = for_duckdb(text, session["parameters"])  # which names the columns
+        super().__init__(engine, self._rewritten(self._written))
+        self._numbers = list(map(number_of, self._names))
+        if self._settings[SETTING] != "on" and "/" in text:
+            self._warn_of_divisions(text, session["parameters"])
 
     def run(self, values: pa.Table | None) -> tuple[pa.Schema, Iterator[pa.RecordBatch]]:
-        self._text = self._rewritten(self._written)
         schema, batches = super().run(values)
         return self._as_in_postgres(schema), batches
-
-    def run_write(self, values: pa.Table | None) -> tuple[Document, Rows]:
-        self._text = self._rewritten(self._written)
-        if self._text != self._written:
-            self.write = self._engine.find_write(Statement(self._text), {})
-        return super().run_write(values)
 
     def schema(self, values: pa.Table | None) -> pa.Schema:
         """The result has the types that it will have once the parameters have theirs."""
         if self._names:
-            text = self._rewritten(_with_nulls(self._written, self._parameter_types()))
+            text = self._rewritten(with_nulls(self._written, self._parameter_types()))
             return self._as_in_postgres(self._relation(text, None).limit(0).to_arrow_reader().schema)
-        self._text = self._rewritten(self._written)
         return self._as_in_postgres(super().schema(values))
 
     def parameters(self) -> pa.Schema:
+        """Has a field for each use of a parameter without a type, whose name is the parameter's number."""
         if not self._names:
             return pa.schema([])
         nulls = self._engine._cursor().sql(
             "SELECT " + ", ".join(f"NULL::{kind}" for kind in self._parameter_types().values())
         )
-        return pa.schema(map(self._with_hint, nulls.to_arrow_reader().schema, nulls.types))
+        fields = map(self._with_hint, nulls.to_arrow_reader().schema, nulls.types)
+        return pa.schema(field.with_name(number) for field, number in zip(fields, self._numbers, strict=True))
+
+    def _warn_of_divisions(self, text: str, parameters: list[dict[str, Any]]) -> None:
+        """In id / $1, DuckDB infers a type with fractions, and PostgreSQL an integer. Only the latter gets the notice."""
+        as_integers = [each | {"type": "BIGINT"} if _may_be_integer(each) else each for each in parameters]
+        if as_integers != parameters:
+            self._rewritten(for_duckdb(text, as_integers))
 
     def _parameter_types(self) -> dict[str, str]:
         if self._inferred is None:
-            self._text = self._rewritten(self._written)
-            if not self._reads_catalog:
+            if not self._objects.has_tables:
                 self._engine._prepare(Statement(self._text), self._engine._list_tables(None), {}, lambda _: None)
             cursor = self._with_empty_tables()
             for setting in self._engine._settings:
                 cursor.execute(setting)
             self._inferred = _infer(cursor, self._text_for_duckdb(), self._names)
+            for name in self._arrays.intersection(self._names):
+                self._inferred[name] = self._inferred[name].removesuffix("[]") + "[]"
         return self._inferred
 
     def _rewritten(self, text: str) -> str:
@@ -92,11 +96,12 @@ class PostgresQuery(Query):
             follows_postgres=self._settings[SETTING] == "on",
             is_utc=self._settings["timezone"] == "UTC",
             tables=engine._list_tables(None),
-            planner=(lambda _: self._cursor) if self._reads_catalog else engine.without_rows,
+            planner=lambda query: self._cursor if self._objects.has_tables else engine.without_rows(query),
             required_columns=self._required_columns,
         )
-        text = rewrite(text, session)
-        if not self._reads_catalog:  # tools write those statements, and their users could do nothing about a notice
+        text = rewrite(text, session, self._objects)
+        self._arrays |= session.arrays
+        if not self._objects.has_tables:  # tools write those statements, and their users could do nothing about a notice
             for notice in sorted(session.notices):
                 warn(notice)
         return text
@@ -112,7 +117,7 @@ class PostgresQuery(Query):
         return set.intersection(*found) if found else set()
 
     def _relation(self, text: str, parameters: dict[str, Any] | None) -> duckdb.DuckDBPyRelation:
-        relation = self._catalog_relation(text) if self._reads_catalog and not parameters else None
+        relation = self._catalog_relation(text) if self._objects.has_tables and not parameters else None
         if relation is None:
             relation = super()._relation(text, parameters)
         self._types = relation.types
@@ -132,7 +137,7 @@ class PostgresQuery(Query):
 
     def _as_in_postgres(self, schema: pa.Schema) -> pa.Schema:
         names = _column_names(self._written, self._columns)
-        sources = origins(self._written, self._columns) if self._reads_catalog else [""] * len(names)
+        sources = origins(self._text, self._columns) if self._objects.has_tables else [""] * len(names)
         fields = map(self._with_hint, schema, self._types, sources)
         return pa.schema(field.with_name(name) for field, name in zip(fields, names, strict=True))
 
@@ -144,9 +149,9 @@ class PostgresQuery(Query):
         declared = self._objects.column_types.get(origin, "").removesuffix("[]")
         if TYPES.get(declared) == str(kind) or (TYPES.get(declared) == name and declared != "pg_node_tree"):  # it has no arrays
             hint = declared
-        elif self._reads_catalog and name == "UINTEGER":
+        elif self._objects.has_tables and name == "UINTEGER":
             hint = "oid"
-        elif self._reads_catalog and name.startswith("ENUM('', ','"):
+        elif self._objects.has_tables and name.startswith("ENUM('', ','"):
             hint = "char"
         return field.with_metadata({_HINT: hint}) if hint else field
 
@@ -172,11 +177,11 @@ def _infer(cursor: duckdb.DuckDBPyConnection, text: str, names: list[str]) -> di
     if not types and len(names) > 1:
         for name in names[:_MAX_PLANS]:
             others = {other: types.get(other, "") for other in names if other != name}
-            types |= _planned_types(cursor, _with_nulls(text, others)) or {}
+            types |= _planned_types(cursor, with_nulls(text, others)) or {}
     left = [name for name in names if name not in types]
     for guess in islice(product(_LIKELY_TYPES, repeat=len(left)), _MAX_PLANS if left else 0):
         trial = types | dict(zip(left, guess, strict=True))
-        if _planned_types(cursor, _with_nulls(text, trial)) is not None:
+        if _planned_types(cursor, with_nulls(text, trial)) is not None:
             types = trial
             break
     return {name: types.get(name, "VARCHAR") for name in names}
@@ -195,14 +200,9 @@ def _planned_types(cursor: duckdb.DuckDBPyConnection, text: str) -> dict[str, st
     return None if json.loads(plan, object_hook=note)["error"] else types
 
 
-def _with_nulls(text: str, types: dict[str, str]) -> str:
-    """Replaces some parameters, which are written $1, by nulls. A type may be empty."""
-    statement = Statement(text)
-    texts: dict[int, str] = {}
-    for at, token in enumerate(statement.tokens[:-1]):
-        if text[token.start : token.end] == "$" and (name := statement.words[at + 1]) in types:
-            texts |= {at: "", at + 1: f"NULL::{types[name]}" if types[name] else "NULL"}
-    return statement.replaced(texts).text
+def _may_be_integer(parameter: dict[str, Any]) -> bool:
+    has_fractions = parameter.get("is_inferred") and parameter["type"] in ("FLOAT", "DOUBLE", "DECIMAL")
+    return bool(has_fractions and re.fullmatch(r"\s*[+-]?\d{1,18}\s*", parameter["text"] or ""))
 
 
 def _column_names(text: str, names: list[str]) -> list[str]:

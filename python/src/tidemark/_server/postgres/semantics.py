@@ -1,27 +1,24 @@
 """Changes a statement where DuckDB would silently give it another meaning than PostgreSQL does.
 
-The result is plain SQL of DuckDB, so a view can store it. A statement that needs no change keeps its text.
+The result is plain SQL of DuckDB, so a view can store it.
 """
 
 import re
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from decimal import Decimal, InvalidOperation
-from functools import cache, partial
+from functools import partial
 
 import duckdb
 
 from ..._constants import _decimals
-from ..._errors import InvalidError
-from ..._sqlnames import in_duckdb_terms
-from ..._sqltarget import DELETE, VIEW_COMMANDS, target_of
 from ..._sqltypes import MAX_DIGITS, is_duckdb_1
-from ..._sqlview import with_quoted_at
-from ..._statement import _PIVOTS, Statement
-from ..._syntax import Node, arguments, column_of, integer_of, operator_of, parse, text_of, walk
+from ..._statement import Statement
+from ..._syntax import Node, arguments, column_of, integer_of, operator_of, text_of
 from . import functions
+from .constants import BYTES, CONVERTED, HEX_BYTES, constant, elements, exact_number
+from .dialect import reads_catalog
 from .functions import unsupported
-from .tree import TEXT, UNTYPED, Tree, constant_text, is_untyped, name_of, sql_of, values_of
+from .tree import TEXT, UNTYPED, Tree, constant_text, is_untyped, name_of, type_of_cast, values_of, verb_of
 
 SETTING = "postgres_semantics"
 
@@ -49,6 +46,7 @@ class Session:
     planner: Callable[[Statement], duckdb.DuckDBPyConnection]  # returns a cursor in which a query can be planned
     required_columns: Callable[[str], set[str]]  # of a table without its schema, in lower case: those without nulls
     notices: set[str] = field(default_factory=set)
+    arrays: set[str] = field(default_factory=set)  # the parameters in ANY or ALL, which now stand for one element
 
     def follows(self, difference: str) -> bool:
         """Reports whether PostgreSQL's meaning is wanted, and leaves a notice if not."""
@@ -57,73 +55,43 @@ class Session:
         return self.follows_postgres
 
 
-def rewrite(text: str, session: Session) -> str:
-    """Takes one statement. One that is not valid is left for DuckDB to refuse."""
-    statement = Statement(text)
-    target = target_of(statement)
-    if target:
-        query = target.rest
-    elif statement.keyword(0) == "explain":
-        query = statement.rest(next((at for at in statement.outside_parentheses() if statement.starts_query(at)), 1))
-    else:
-        query = text
-    if not query or not text.endswith(query):
-        return text
-    head = text.removesuffix(query)
-    is_delete = target is not None and target.command == DELETE
-    statement = Statement(f"SELECT 1 {head.lstrip()[len(DELETE) :]} ({query}\n)" if is_delete else query)
-    if target and target.command in VIEW_COMMANDS:
-        statement = with_quoted_at(statement)
-    statement = _with_plain_spaces(in_duckdb_terms(statement, session.tables))
-    document = parse(statement.text, is_verbose=True)
-    if "statements" not in document:
-        is_pivot = document["error_type"] == "not implemented" and not _PIVOTS.isdisjoint(statement.words)
-        if is_pivot or document["error_type"] == "too deep":
-            reason = "has a PIVOT without IN" if is_pivot else "is nested too deeply"
-            if is_delete:
-                raise unsupported(f"the statement {reason}, so it cannot be given PostgreSQL's meaning")
-            session.notices.add(f"the statement {reason}, so LIKE, numeric and all else have DuckDB's meaning in it")
-        return text
-    tree = Tree(statement, document, cache(lambda: session.planner(statement)))
-    _Rules(tree, session).apply()
-    if tree.lacks_types:
-        session.notices.add(
-            "the types in this statement are not known, so its numbers and times may have DuckDB's meaning"
-        )
-    if not tree.is_changed:
-        return text
-    if is_delete:
-        return f"{head} {sql_of(document['statements'][0]['node']['where_clause'])}"
-    changed = tree.text()
-    if statement.keyword(0) == "values" and (
-        rows := re.fullmatch(r"(?s)SELECT \* FROM \((.*)\) AS valueslist", changed)
-    ):
-        changed = rows[1]  # so that parameters still get the types of the columns that they are inserted into
-    return f"{head} {changed}".lstrip()
-
-
-def _with_plain_spaces(statement: Statement) -> Statement:
-    """DuckDB replaces other white space before it parses, which would move its nodes away from their tokens."""
-    if statement.text.isascii():
-        return statement
-    parts = []
-    end = 0
-    for token in statement.tokens:
-        parts += [
-            re.sub(r"[^\0-\x7f]", " ", statement.text[end : token.start]),
-            statement.text[token.start : token.end],
-        ]
-        end = token.end
-    return Statement("".join(parts))
-
-
-class _Rules:
+class Rules:
     def __init__(self, tree: Tree, session: Session) -> None:
         self._tree = tree
         self._session = session
 
+    def read_constants(self) -> None:
+        """DuckDB would refuse an array in braces, and read only the first byte of a bytea as hex."""
+        tree = self._tree
+        for node in tree.nodes:
+            if node.get("subquery_type") == "ANY" and node["comparison_type"] == "COMPARE_EQUAL":
+                self._in_array(node)
+            elif node.get("class") == "CAST" and (text := text_of(node["child"])):
+                kind, brackets = type_of_cast(node)
+                if brackets == "[]" and text.startswith("{"):
+                    tree.replace(node["child"], constant(text, f"{kind if kind in CONVERTED else 'VARCHAR'}[]"))
+                elif not brackets and kind in BYTES and HEX_BYTES.fullmatch(text):
+                    tree.replace(node, constant(text, kind))
+        tree.find_nodes()
+
+    def _in_array(self, node: Node) -> None:
+        """Turns = ANY (array) into IN, where the elements of an array without a type get that of the other operand."""
+        tree = self._tree
+        call = node["subquery"]["node"].get("select_list", [{}])[0]
+        if name_of(call) != "unnest" or tree.index(call) is not None:  # the parser adds this call
+            return
+        (array,) = arguments(call)
+        if array["class"] == "PARAMETER":
+            self._session.arrays.add(array["identifier"])
+        if array["class"] != "CAST" and is_untyped(array):
+            tree.replace(node, "$1 IN ($2)", node["child"], array)
+        elif (text := text_of(array)) is not None and not text.startswith("["):
+            values = ", ".join(constant(each, "") for each in elements(text))
+            tree.replace(node, f"$1 IN ({values or 'SELECT NULL WHERE false'})", node["child"])
+
     def apply(self) -> None:
         """DuckDB can tell types only once the query is valid for it, and a rule needs those that the earlier ones leave."""
+        self._tree.find_nodes()
         self._rows()
         self._tree.find_nodes()
         self._patterns()
@@ -131,7 +99,7 @@ class _Rules:
         casts = [(node, self._bare_type(node)) for node in self._tree.nodes if node.get("class") == "CAST"]
         for node, kind in casts:
             if kind.startswith("float"):
-                self._tree.replace(node, f"{_verb(node)}($1 AS {kind.replace('float', 'DOUBLE')})", node["child"])
+                self._tree.cast(node, kind.replace("float", "DOUBLE"))
         self._series()
         self._descending_orders()
         self._divisions()
@@ -223,35 +191,16 @@ class _Rules:
                 case "date_bin", [_, _, _] as operands:
                     tree.replace(node, functions.DATE_BIN, *operands)
                 case "json_agg" | "jsonb_agg", [_]:  # DuckDB's json_group_array takes no ORDER BY, FILTER or OVER
-                    self._rename(node, "list")
+                    tree.rename(node, "list")
                     tree.replace(node, "to_json($1)", node)
                 case "json_build_object", _:
-                    self._rename(node, "json_object")
-
-    def _rename(self, call: Node, name: str) -> None:
-        self._tree.will_change(call)
-        call["function_name"] = name
-        if "qualified_name" in call:
-            call["qualified_name"] = {"path": [name]}
+                    tree.rename(node, "json_object")
 
     def _bare_type(self, cast: Node) -> str:
         """Returns numeric or float, with any brackets, for a cast to one of those without a precision."""
-        tree = self._tree
-        parts = list(walk(cast.get("type_expr") or cast["cast_type"]))
-        named = [part for part in parts if str(part.get("type_name") or part.get("id")).upper() in ("DECIMAL", "FLOAT")]
-        if not named:
-            return ""
-        at = tree.index(named[0] if "type_expr" in cast else cast)
-        if at is None:  # as in numeric '1.5'
-            at = (tree.index(cast["child"]) or 0) - 1
-        elif tree.word(at) == ":":
-            at += 2
-        elif tree.word(at) in ("cast", "try_cast"):
-            at = next(each for each in range(tree.statement.closing(at + 1), at, -1) if tree.word(each) == "as") + 1
-        name = {"decimal": "numeric", "dec": "numeric"}.get(tree.word(at), tree.word(at))
-        if name not in ("numeric", "float") or tree.word(at + 1) == "(":
-            return ""
-        return name + "[]" * sum(str(part.get("type_name") or part.get("id")).upper() == "LIST" for part in parts)
+        name = self._tree.written_type(cast)
+        name = {"decimal": "numeric", "dec": "numeric"}.get(name, name)
+        return name + type_of_cast(cast)[1] if name in ("numeric", "float") else ""
 
     def _numerics(self, casts: list[tuple[Node, str]]) -> None:
         """DuckDB's numeric has three decimals, and PostgreSQL's all that its value has."""
@@ -264,11 +213,11 @@ class _Rules:
             if _DECIMAL.fullmatch(given):
                 template = "$1"
             elif given in _WHOLE_NUMBERS:  # beside 38 digits, DuckDB would round the decimals of another value
-                template = f"{_verb(node)}($1 AS DECIMAL({28 if given == 'HUGEINT' else 20}, 0){brackets})"
-            elif given == TEXT and (exact := _exact_number(text_of(value) or "")):
+                template = f"{verb_of(node)}($1 AS DECIMAL({28 if given == 'HUGEINT' else 20}, 0){brackets})"
+            elif given == TEXT and (exact := exact_number(text_of(value) or "")):
                 template = exact
             elif brackets or node["try_cast"] or given == "BOOLEAN":
-                template = f"{_verb(node)}($1 AS DECIMAL({MAX_DIGITS}, {_NUMERIC_SCALE}){brackets})"
+                template = f"{verb_of(node)}($1 AS DECIMAL({MAX_DIGITS}, {_NUMERIC_SCALE}){brackets})"
             else:
                 is_rounded = any(name_of(each) in ("round", "trunc") for each in tree.ancestors(node))
                 template = _as_numeric(given, is_rounded)
@@ -285,8 +234,8 @@ class _Rules:
             is_exact = (scales or _WHOLE_NUMBERS.intersection(kinds)) and {"FLOAT", "DOUBLE"}.isdisjoint(kinds)
             for peer in peers:
                 text = text_of(peer) or ""
-                if is_exact and _decimals(text) and (exact := _exact_number(text)):
-                    tree.replace(peer, exact, peer)
+                if is_exact and _decimals(text) and (exact := exact_number(text)):
+                    tree.replace(peer, exact)
                     scales.append(_decimals(text))
                 elif instant := _INSTANT.fullmatch(text):
                     self._instant(peer, instant, set(kinds) - {TEXT, UNTYPED})
@@ -297,12 +246,12 @@ class _Rules:
                     # DuckDB would keep all digits before the point, and round the others' decimals.
                     tree.replace(peer, f"CAST($1 AS DECIMAL({MAX_DIGITS}, {max(scales)}))", peer)
 
-    def _instant(self, constant: Node, instant: re.Match[str], beside: set[str]) -> None:
+    def _instant(self, node: Node, instant: re.Match[str], beside: set[str]) -> None:
         decimals = len((instant[2] or "").rstrip("0"))
         if beside == {"DATE"}:
-            self._tree.replace(constant, f"'{instant[1]}'")
+            self._tree.replace(node, f"'{instant[1]}'")
         elif beside and all(decimals > _UNIT_DIGITS.get(kind, decimals) for kind in beside):
-            self._tree.replace(constant, "CAST($1 AS TIMESTAMP)", constant)
+            self._tree.replace(node, "CAST($1 AS TIMESTAMP)", node)
 
     def _differences_of_instants(self) -> None:
         """DuckDB counts the days between two instants by the calendar of the time zone, where some have 23 or 25 hours."""
@@ -323,7 +272,8 @@ class _Rules:
             is_list = name_of(parent).startswith(("unnest", "list", "array", "len"))
             if parent["type"] == "TABLE_FUNCTION" or is_list:
                 continue
-            if self._session.follows("generate_series outside FROM gives one list here, and rows in PostgreSQL"):
+            difference = "generate_series outside FROM gives one list here, and rows in PostgreSQL"
+            if reads_catalog(self._tree.statement) or self._session.follows(difference):
                 self._tree.replace(node, "unnest($1)", node)
 
     def _descending_orders(self) -> None:
@@ -400,28 +350,6 @@ def _row_comparison(pairs: list[tuple[str, str]], operator: str) -> str:
     if not rest:
         return f"{left} {operator} {right}"
     return f"{left} {operator[0]} {right} OR ({left} = {right} AND ({_row_comparison(rest, operator)}))"
-
-
-def _verb(cast: Node) -> str:
-    return "TRY_CAST" if cast["try_cast"] else "CAST"
-
-
-def _exact_number(text: str) -> str | None:
-    """Casts a constant in quotes to the decimal that holds just its digits. Returns None unless it is a number."""
-    try:
-        _, digits, exponent = Decimal(text).as_tuple()
-    except InvalidOperation:
-        return None
-    if isinstance(exponent, str):
-        return None
-    scale = max(-exponent, 0)
-    precision = max(len(digits) + max(exponent, 0), scale)
-    if precision > MAX_DIGITS:
-        raise InvalidError(
-            f"Out of Range Error: DuckDB has no decimal with more than {MAX_DIGITS} digits, as {text:.100}"
-        )
-    constant = f"'{Decimal(text):f}'" if "e" in text.lower() else "$1"  # which DuckDB reads only with more digits
-    return f"CAST({constant} AS DECIMAL({precision}, {scale}))"
 
 
 def _as_numeric(given: str, is_rounded: bool) -> str:

@@ -2,7 +2,7 @@
 
 import json
 import re
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from functools import cached_property, lru_cache
 from itertools import takewhile
@@ -23,6 +23,7 @@ TEXT, UNTYPED = "text in quotes", "null or parameter"
 
 _MARK = f"{INTERNAL}type"
 _LAMBDA = f"{INTERNAL}lambda "
+_MAX_KEPT_TEMPLATE = 1000  # characters; one with the elements of an array may have millions
 
 
 class Tree:
@@ -37,12 +38,17 @@ class Tree:
         self._cursor = cursor
         self.nodes: list[Node] = []  # each comes after its operands
         self._parents: dict[int, Node] = {}
+        self._is_stale = True  # something has changed since the nodes were found
         self.find_nodes()
         for node in self.nodes if is_duckdb_1() else ():
             self._keep_meaning(node)
+        self._is_stale = is_duckdb_1()
 
     def find_nodes(self) -> None:
         """Adds the nodes that replacements have brought in. Until then, nodes has only those that the user wrote."""
+        if not self._is_stale:
+            return
+        self._is_stale = False
         self.nodes = []
         self._parents = {}
         pending: list[tuple[Any, Node]] = [(self._document["statements"], self._document)]
@@ -108,6 +114,49 @@ class Tree:
     def word(self, at: int | None) -> str:
         return "" if at is None or not 0 <= at < len(self.statement.words) else self.statement.words[at]
 
+    def is_quoted(self, name: Node) -> bool:
+        at = self.index(name)
+        return at is not None and not self.statement.keyword(at)
+
+    def written_type(self, node: Node) -> str:
+        """Returns the first word of the type in a cast that the user has written without a precision, and else nothing.
+
+        The tree has the same type for numeric and numeric(18, 3), and in DuckDB 1 for oid and bigint.
+        """
+        if node.get("class") != "CAST":
+            return ""
+        at = self.index(_element_type(node)[0] if "type_expr" in node else node)
+        if at is None:  # as in numeric '1.5'
+            at = (self.index(node["child"]) or 0) - 1 if text_of(node["child"]) is not None else -1
+        elif self.word(at) == ":":
+            at += 2
+        elif self.word(at) in ("cast", "try_cast"):
+            at = next(each for each in range(self.statement.closing(at + 1), at, -1) if self.word(each) == "as") + 1
+        if self.word(at) == "char" and not self.statement.keyword(at):
+            return '"char"'
+        return self.word(at) if self.word(at + 1) != "(" else ""
+
+    def cast(self, node: Node, kind: str) -> None:
+        """Changes the type of a cast."""
+        self.replace(node, f"{verb_of(node)}($1 AS {kind})", node["child"])
+
+    def rename(self, node: Node, *path: str) -> None:
+        """Gives a table or a call another name, which may have a catalog and a schema."""
+        self.will_change(node)
+        is_table = node["type"] == "BASE_TABLE"
+        keys = ("catalog_name", "schema_name", "table_name") if is_table else ("catalog", "schema", "function_name")
+        node.update(zip(keys, ("", "", *path)[-3:], strict=True))
+        if "qualified_name" in node:
+            node["qualified_name"] = {"path": list(path)}
+
+    def replace_table(self, table: Node, subquery: str, *operands: Node) -> None:
+        """Puts a subquery in the place of a part of FROM, under the same aliases."""
+        self.will_change(table)
+        changed = _filled(f"1 FROM {subquery}", operands)["from_table"]
+        changed |= {key: table[key] for key in ("alias", "column_name_alias")}
+        table.clear()
+        table.update(changed)
+
     def replace(self, node: Node, template: str, *operands: Node) -> None:
         """Puts an expression in the place of a node. Its $1, $2 and so on are the operands, which may include the node."""
         self.will_change(node)
@@ -115,7 +164,7 @@ class Tree:
 
     def will_change(self, node: Node) -> None:
         """Keeps the names of the columns that a node is part of, which DuckDB makes of their expressions."""
-        self.is_changed = True
+        self.is_changed = self._is_stale = True
         for each in [node, *self.ancestors(node)][:-1]:
             if self._is_unnamed_column(each) and not _expands(each):
                 each["alias"] = each["column_names"][-1] if each["class"] == "COLUMN_REF" else sql_of(each)
@@ -200,6 +249,24 @@ def name_of(node: Node) -> str:
     return str(node.get("function_name", "")).lower()
 
 
+def verb_of(cast: Node) -> str:
+    return "TRY_CAST" if cast["try_cast"] else "CAST"
+
+
+def type_of_cast(cast: Node) -> tuple[str, str]:
+    """Returns the name of the type or of its elements in upper case, and the brackets of its lists."""
+    element, dimensions = _element_type(cast)
+    return str(element.get("type_name") or element["id"]).upper(), "[]" * dimensions
+
+
+def _element_type(cast: Node) -> tuple[Node, int]:
+    kind, dimensions = cast.get("type_expr") or cast["cast_type"], 0
+    while kind.get("id") == "LIST" or (kind.get("type_name") == "list" and kind["children"]):
+        kind = kind["children"][0] if "children" in kind else kind["type_info"]["child_type"]
+        dimensions += 1
+    return kind, dimensions
+
+
 def values_of(node: Node) -> list[Node]:
     """Returns the values of a row such as (a, b), and nothing for any other expression."""
     return arguments(node) if name_of(node) == "row" else []
@@ -274,15 +341,25 @@ def _parsed(template: str) -> str:
     return json.dumps(parse(f"SELECT {template}", is_verbose=True))
 
 
-def _put(node: Node, template: str, operands: Iterable[Node]) -> None:
-    given = [node | {"alias": ""} if each is node else each for each in operands]
+def _filled(template: str, operands: Sequence[Node]) -> Node:
+    """Returns the query SELECT template."""
 
     def fill(part: Node) -> Node:
         if "query_location" in part:
             part["query_location"] = 2**64 - 1  # none
-        return given[int(part["identifier"]) - 1] if part.get("class") == "PARAMETER" else part
+        if part.get("class") != "PARAMETER":
+            return part
+        operand = operands[int(part["identifier"]) - 1]
+        return operand | {"alias": part["alias"]} if part["alias"] else operand
 
-    (expression,) = json.loads(_parsed(template), object_hook=fill)["statements"][0]["node"]["select_list"]
+    parsed = _parsed if len(template) < _MAX_KEPT_TEMPLATE else _parsed.__wrapped__
+    query: Node = json.loads(parsed(template), object_hook=fill)["statements"][0]["node"]
+    return query
+
+
+def _put(node: Node, template: str, operands: Iterable[Node]) -> None:
+    given = [node | {"alias": ""} if each is node else each for each in operands]
+    (expression,) = _filled(template, given)["select_list"]
     changed = expression | {"alias": node["alias"]}
     node.clear()
     node.update(changed)

@@ -22,9 +22,11 @@ from ..._connection import Connection, encode
 from ..._database import Database
 from ..._lake import Lakes
 from ..._sql import Engine
+from ..._statement import Statement
 from ..._warnings import ResultWarning
-from ..postgres.dialect import is_unchanged
+from ..postgres.dialect import needs_objects
 from ..postgres.query import PostgresQuery
+from ..postgres.tokens import for_duckdb
 from .engines import Engines, WorkerEngine, is_plain
 from .query import Query
 
@@ -106,9 +108,10 @@ class Worker:
 
     def _plain_tables(self, request: dict[str, Any]) -> list[str] | None:
         """Returns the caller's tables if a request leaves its database as it is, apart from their views."""
-        text = request["query"]
+        session = request.get("postgres")
+        text = for_duckdb(request["query"], session["parameters"]) if session else request["query"]
         infers_types = request.get("describe") and ("?" in text or "$" in text)  # for which tables replace the views
-        if infers_types or (request.get("postgres") and not is_unchanged(text)):
+        if infers_types or (session and needs_objects(Statement(text))):
             return None
         tables = self._list_tables(None)
         return tables if is_plain(text, tables) else None
