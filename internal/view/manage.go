@@ -267,7 +267,8 @@ func (s *Service) Alter(ctx context.Context, body protocol.AlterView) (*protocol
 	inherits := outlives && body.Query == "" && body.PrimaryKey == nil && !body.Rebuild
 	if outlives && !inherits && !body.AllowLoss {
 		return nil, tableservice.Errorf(tableservice.Precondition,
-			"view %q has rows, or totals of rows, that its source no longer has, and a new one would lack them; accept that with --allow-loss", t.Name)
+			"view %q has rows, or totals of rows, that its source no longer has, and a new one would lack them; "+
+				"to accept that, give --allow-loss to 'tidemark view alter' or 'tidemark view rebuild'", t.Name)
 	}
 	d := &definition{
 		Query: cmp.Or(body.Query, old.Query), PrimaryKey: old.PrimaryKey, IntervalMs: cmp.Or(body.IntervalMs, old.IntervalMs),

@@ -485,8 +485,15 @@ class ViewTest(ServerTest):
         run("create materialized view @.x as select place, w.n from @.v v join @.w w using (place)")
         run(create.format("count(*)") + ";")
         self.assertEqual(run("select place, n from @.v"), [("Bergen", 2)])
+        run("refresh materialized view concurrently @.x")
+        listed = {view.name: view for view in self.db.views.list()}[self.named("@.x")]
+        self.assertEqual((listed.state, listed.lag), ("running", 0))
+        plan = self.db.views.check(self.named("@.y"), self.named("select (select max(n) from @.v) as n"))
+        self.assertIn("without FROM", plan.reason)
         for statement, reason in [
-            ("create materialized view @.y(a, b) as select id from @.orders", "2 columns specified"),
+            ("create materialized view @.y(a, b) as select id from @.orders", '"y" has .* 2 columns specified'),
+            ("create materialized view @.y as select id from @.orders with data", "leave out WITH DATA"),
+            ("create materialized view @.y as select id from @.orders WITH NO DATA", "leave out WITH DATA"),
             ("create materialized view @.y(a, A) as select id, city from @.orders", "name one twice"),
             ("create or replace materialized view @.orders as select n from @.v", "is no view"),
             ("drop materialized view @.orders cascade", "is no view"),

@@ -131,7 +131,7 @@ class Engine:
         search_path = cursor.sql("SELECT current_schemas(false)").fetchall()[0][0]
         name, exists = resolve(target, list(map(_full, tables)), search_path)
         if target.command == CREATE_VIEW:
-            query = with_column_names(target.rest, target.columns)
+            query = with_column_names(target.rest, target.path[-1], target.columns)
             target.rest = standalone_query(query, cursor, search_path, {*definitions, *map(str.lower, frames)})
         if target.command != CREATE and not is_view and not exists:
             return None

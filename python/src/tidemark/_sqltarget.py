@@ -66,6 +66,10 @@ class _Reader:
         starts = (at for at in self.statement.outside_parentheses() if at >= self.at)
         return any(all(keyword(at) == word for at, word in enumerate(words, start)) for start in starts)
 
+    def ends_with(self, *words: str) -> bool:
+        start = len(self.statement.tokens) - len(words)
+        return start >= self.at and all(self.statement.keyword(at) == word for at, word in enumerate(words, start))
+
 
 def target_of(statement: Statement) -> Target | None:
     """Returns None for a statement that cannot write to a table of the server. It does not check the syntax."""
@@ -133,8 +137,12 @@ def _view(reader: _Reader, target: Target) -> Target:
     target.if_not_exists = creates and not target.replaces and reader.take("if", "not", "exists")
     target.if_exists = drops and reader.take("if", "exists")
     target.path = reader.names(".")
+    if target.command == REFRESH_VIEW and ".".join(target.path).lower() == "concurrently":  # which every refresh is
+        target.path = reader.names(".") or target.path
     target.columns = reader.columns() if creates else None
     target.cascades = drops and not reader.take("restrict") and reader.take("cascade")
+    if reader.ends_with("with", "data") or reader.ends_with("with", "no", "data"):
+        raise InvalidError("a view is always filled and kept current; leave out WITH DATA or WITH NO DATA")
     has_query = reader.take("as")
     target.rest = reader.statement.rest(reader.at)
     is_complete = has_query if creates else not has_query and not target.rest

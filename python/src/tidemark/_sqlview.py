@@ -42,13 +42,13 @@ def with_quoted_at(statement: Statement) -> Statement:
     return statement.replaced({at: quote_name(statement.tokens[at].text) for at in found})
 
 
-def with_column_names(query: str, names: list[str] | None) -> str:
-    """Gives the first columns of a query's result other names."""
+def with_column_names(query: str, view: str, names: list[str] | None) -> str:
+    """Gives the first columns of a query's result other names. If they are too many, DuckDB's error names the view."""
     if names is None:
         return query
     if len(set(map(str.lower, names))) < len(names):
         raise InvalidError(f"the columns ({', '.join(names)}) name one twice")
-    return f"SELECT * FROM ({query}\n) AS named({', '.join(map(quote_name, names))})"
+    return f"SELECT * FROM ({query}\n) AS {quote_name(view)}({', '.join(map(quote_name, names))})"
 
 
 def standalone_query(

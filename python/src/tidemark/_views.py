@@ -1,5 +1,6 @@
 """Views, which are tables that the server keeps equal to the results of queries."""
 
+import builtins
 import time
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -76,7 +77,11 @@ class Views:
         body = _settings(primary_key, None, None)
         return _view_of(self._connection.action_once("check_view", _DAY_SECONDS, name=name, query=query, **body)).plan
 
-    def names(self) -> list[str]:
+    def list(self) -> Sequence[View]:
+        """Returns the views that the caller may describe, each with its state and lag."""
+        return [_view_of(view) for view in self._connection.action("list_views")["views"]]
+
+    def names(self) -> builtins.list[str]:
         return [view["name"].removeprefix("default.") for view in self._connection.action("list_views")["views"]]
 
     def describe(self, name: str) -> View:

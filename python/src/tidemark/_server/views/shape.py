@@ -342,6 +342,8 @@ class Shape:
             relation = self.query(node["subquery"]["node"])
         elif node["type"] == "BASE_TABLE":
             relation = self._table(self.name_of(node))
+        elif node["type"] == "EMPTY":
+            return self._block("it has a SELECT without FROM")
         else:
             return self._block("it reads something that is neither a table nor a subquery")
         if node["column_name_alias"] and relation.has_unknown_columns:
