@@ -18,6 +18,9 @@ import (
 // maxAliases bounds the other names of a table that a shape remembers.
 const maxAliases = 16
 
+// leftOutText follows the name of a table in the warning that it stays out.
+const leftOutText = " is left out, since it may have rows of the excluded table "
+
 // excludedTables is saved, so that a table stays out when it gets a name that no pattern excludes.
 type excludedTables struct {
 	// Identity is that of the database with these OIDs.
@@ -69,7 +72,7 @@ func (s selection) chooseTables(all *pgsource.Listing, before excludedTables, is
 				originals = append(originals, excludedTable{table: r, excludedAs: names[at]})
 			}
 			if isWanted && len(now.Warnings) < maxWarnings {
-				now.Warnings = append(now.Warnings, fmt.Sprintf("%s is left out, since it may have rows of the excluded table %s; to take it, name it with --add --tables", r, names[at]))
+				now.Warnings = append(now.Warnings, r.String()+leftOutText+names[at]+"; to take it, name it with --add --tables")
 			}
 		}
 	}
@@ -78,6 +81,12 @@ func (s selection) chooseTables(all *pgsource.Listing, before excludedTables, is
 		now.Warnings = append(now.Warnings, "too many tables are excluded to remember them all, so one that is renamed may be captured")
 	}
 	return chosen, now
+}
+
+// outdates reports whether a warning of [selection.chooseTables] is about a table that this selection takes by name.
+func (s selection) outdates(warning string) bool {
+	table, _, isLeftOut := strings.Cut(warning, leftOutText)
+	return isLeftOut && s.tables.names(table)
 }
 
 // chooseFirst is [selection.chooseTables] for a capture that has yet to begin.

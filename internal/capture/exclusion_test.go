@@ -45,6 +45,8 @@ func TestANewCopyOfAnExcludedTableStaysOutUntilItIsNamed(t *testing.T) {
 	d.Tables = append(d.Tables, "saved")
 	s, err = newSelection(d)
 	require.NoError(t, err)
+	require.False(t, s.outdates(excluded.Warnings[0]), "keys_backup is still left out")
+	require.True(t, s.outdates(excluded.Warnings[1]))
 	chosen, _ = s.chooseTables(pgsource.NewListing(tables[1:]), excluded, noneIsCaptured) // the original was dropped
 	require.Equal(t, []uint32{2, 4, 5}, chosen)
 }

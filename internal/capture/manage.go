@@ -279,6 +279,7 @@ func (s *Service) Resume(ctx context.Context, body protocol.ResumeCapture) (*pro
 // Alter changes the settings of a capture, once the source has accepted them. The result also has the warnings about the change.
 func (s *Service) Alter(ctx context.Context, body protocol.AlterCapture) (*protocol.Capture, error) {
 	var before definition
+	var selected selection
 	var warnings []string
 	altered, err := s.change(ctx, body.Name, "alter capture", func(d *definition) error {
 		before = *d
@@ -300,6 +301,7 @@ func (s *Service) Alter(ctx context.Context, body protocol.AlterCapture) (*proto
 		if err != nil {
 			return err
 		}
+		selected = chosen
 		warnings, err = checkAltered(ctx, d, &before, address, chosen)
 		warnings = append(warnings, unused...)
 		return err
@@ -310,6 +312,7 @@ func (s *Service) Alter(ctx context.Context, body protocol.AlterCapture) (*proto
 	if altered.From != before.From {
 		warnings = append(warnings, s.leaveFormerSource(ctx, &before, altered.From)...)
 	}
+	altered.Warnings = slices.DeleteFunc(altered.Warnings, selected.outdates) // the worker has yet to see the change
 	altered.Warnings = append(altered.Warnings, warnings...)
 	return altered, nil
 }
