@@ -79,7 +79,10 @@ func (s *Service) Copies(ctx context.Context, t *tablecatalog.Table) (copies []t
 	}
 	for _, name := range slices.Sorted(maps.Keys(errorsTables)) {
 		if errs, err := s.o.Catalog.Table(name); err == nil && checkErrorsTable(errs) == nil {
-			add(name, tableservice.Copy{What: fmt.Sprintf("table %s has the records that did not fit", name), Command: tableservice.EraseRowsCommand(errs, "value like '%TEXT%'")})
+			add(name, tableservice.Copy{
+				What:    fmt.Sprintf("table %s has the records that did not fit, so replace TEXT with a value of those to erase", name),
+				Command: tableservice.EraseRowsCommand(errs, "value like '%TEXT%'"),
+			})
 		}
 	}
 	if changelog, exists := changelogmap.Find(x.view, t.Name, t.ID); exists {
@@ -95,7 +98,7 @@ func (s *Service) Copies(ctx context.Context, t *tablecatalog.Table) (copies []t
 
 // copyInTopic gives a command that spares the records which the ingestion has not stored.
 func (s *Service) copyInTopic(view *meta.State, d *definition, topic *meta.Topic) (tableservice.Copy, error) {
-	what := fmt.Sprintf("topic %s has the records that the rows were made of", topic.Name)
+	what := fmt.Sprintf("topic %s may have the records that the rows were made of", topic.Name)
 	if storage, _ := topic.Config("tidemark.storage"); storage == "changelog" {
 		return tableservice.Copy{What: what + ", so delete the rows of that table too", Command: cmdline.Join("tidemark", "table", "purge", topic.Name, "--execute")}, nil
 	}

@@ -46,7 +46,7 @@ func places() []place {
 
 // Copy is a place outside a table that may have its deleted rows, and that a purge may not change.
 type Copy struct {
-	// What says what is kept where, and Command removes it. A word in capitals in the command is for the user to replace.
+	// What says what is kept where, and Command removes it. If the user must replace a word of the command, What says so.
 	What, Command string
 }
 
@@ -172,18 +172,23 @@ func (p *purge) eraseRebuildObjects(ctx context.Context) error {
 }
 
 func (p *purge) nameCopies(context.Context) error {
+	hasJobs := false
 	for _, find := range p.purges.jobs.Copies {
 		copies, err := find(p.caller, p.table)
 		if err != nil {
 			return err
 		}
 		for _, c := range copies {
+			hasJobs = true
 			note := c.What
 			if c.Command != "" {
 				note += "; run: " + c.Command
 			}
 			p.result.Notes = append(p.result.Notes, note)
 		}
+	}
+	if hasJobs {
+		p.noteEtcd("any former errors of the table's ingestions and captures, which may quote records,")
 	}
 	return nil
 }

@@ -92,6 +92,8 @@ type purge struct {
 	// began and buckets are set before the first bucket is changed.
 	began   *meta.State
 	buckets []protocol.PurgePart
+	// etcdKeepsHistory is set once the metadata has erased what it can.
+	etcdKeepsHistory bool
 
 	mu     sync.Mutex
 	result protocol.Purge
@@ -120,7 +122,7 @@ func (p *purge) removeUnused(ctx context.Context) error {
 	return s.lake.DeleteDropped(ctx)
 }
 
-// eraseInMetadata removes the keys of dropped partitions, the only values of rows that the metadata has.
+// eraseInMetadata removes the keys of dropped partitions and the former errors of jobs, the only values of rows that the metadata has.
 func (p *purge) eraseInMetadata(ctx context.Context) error {
 	s := p.purges
 	ctx, cancel := context.WithTimeout(ctx, metadataErasureTimeout)
@@ -129,10 +131,17 @@ func (p *purge) eraseInMetadata(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if !erased && p.table.Partitioned {
-		p.result.Notes = append(p.result.Notes, "etcd keeps the keys of removed partitions until its history is compacted and its members are defragmented")
+	p.etcdKeepsHistory = !erased
+	if p.table.Partitioned {
+		p.noteEtcd("the keys of removed partitions")
 	}
 	return nil
+}
+
+func (p *purge) noteEtcd(what string) {
+	if p.etcdKeepsHistory {
+		p.result.Notes = append(p.result.Notes, "etcd keeps "+what+" until its history is compacted, its members are defragmented and its log files are replaced")
+	}
 }
 
 func (p *purge) leave(sentence string) { p.add("", protocol.Purge{Left: []string{sentence}}) }
