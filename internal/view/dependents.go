@@ -6,6 +6,8 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/apache/arrow-go/v18/arrow"
+
 	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/table/rebuild"
@@ -116,7 +118,7 @@ func (s *Service) Purge(ctx context.Context, t *tablecatalog.Table) (left []stri
 			if ctx.Err() != nil {
 				return nil, err
 			}
-			left = append(left, fmt.Sprintf("view %q is paused or stopped, and may have deleted rows; mend or delete it, and purge again", v.name))
+			left = append(left, fmt.Sprintf("view %q is paused or stopped, and may have deleted rows; resume, mend or delete it, and purge again", v.name))
 			continue
 		}
 		result, err := s.o.Tables.Purges.PurgeTable(ctx, protocol.Named{Name: v.name})
@@ -193,19 +195,31 @@ func (s *Service) CheckPlan(ctx context.Context, plan rebuild.Plan) (notes []str
 	}
 	views, err := s.dependents(plan.Table)
 	for _, v := range views {
+		columns := v.def.Planned.Columns[plan.Table.Name]
 		effect := "is then computed again from all rows"
 		if s.outlives(v.def, v.checkpoint) {
 			if err := s.saveOutlives(ctx, v); err != nil {
 				return nil, err
 			}
 			effect = "then stops, since computing it again would lose what it made of rows that have expired"
-			if plan.MakesCopy() && keepsColumns(plan.Shape, v.def.Planned.Columns[plan.Table.Name]) {
+			if plan.MakesCopy() && keepsColumns(plan.Shape, columns) {
 				effect = "keeps what it has made of the rows so far, and goes on with the new ones"
 			}
 		}
 		notes = append(notes, fmt.Sprintf("The table is read by %s, which %s.", s.mention(ctx, v.name), effect))
+		if changesColumns(plan.Table.Newest().Schema, plan.Schema, columns) {
+			notes = append(notes, "That view reads a column that is dropped, renamed or given another type, so it stops unless its query still works.")
+		}
 	}
 	return notes, err
+}
+
+// changesColumns reports whether a later schema lacks one of some columns, or gives it another type.
+func changesColumns(before, after *arrow.Schema, columns []string) bool {
+	return slices.ContainsFunc(before.Fields(), func(old arrow.Field) bool {
+		at := after.FieldIndices(old.Name)
+		return slices.Contains(columns, old.Name) && (len(at) == 0 || !arrow.TypeEqual(old.Type, after.Field(at[0]).Type))
+	})
 }
 
 // saveOutlives is for a view that may have no round before its source is replaced, and could then no longer tell.

@@ -47,6 +47,8 @@ class WarningsTest(ServerTest):
         self.assertEqual((described.state, described.lag), ("running", 1))
         self.assertRegex(described.reason, "its ingestion .* is paused")
         self.assertRegex(self.caught(self.db.table(view).count_rows)[0], "depends on .* is paused")
+        self.assertRegex(self.caught(lambda: self.db.sql(f"refresh materialized view {view}"))[0], "depends on .* is paused")
+        self.assertRegex(shell(f"psql -Xc 'refresh materialized view {view}' 2>&1"), "WARNING: .* depends on .* is paused")
 
         shell(f"tidemark ingest resume {name}; tidemark ingest describe {name} --wait")
         with self.assertRaises(tidemark.ViewStoppedError):
@@ -54,6 +56,15 @@ class WarningsTest(ServerTest):
         self.assertRegex(self.of_sql("select max(n) from @_v")[0], f'view "default.{view}" is stopped')
         self.db.views.delete(view)
         shell(f"tidemark ingest delete {name}")
+
+    def test_a_rebuild_says_that_it_may_stop_a_view(self) -> None:
+        self.db.write(self.name, pa.table({"amount": [1], "other": [2]}))
+        self.db.views.create(self.name + "_v", f"select sum(amount) as total from {self.name}")
+        for change, may_stop in (("--type amount=string", True), ("--rename amount=n", True), ("--drop other", False)):
+            printed = shell(f"tidemark table rebuild {self.name} {change} --dry-run 2>&1")
+            self.assertIn("is read by view", printed)
+            self.assertEqual("stops unless its query still works" in printed, may_stop, change)
+        self.db.views.delete(self.name + "_v")
 
     def test_numbers_that_sql_orders_as_text_are_announced(self) -> None:
         self.db.write(self.name, pa.table({"v": ["9", "10", None], "padded": ["09", "10", "11"], "word": ["b", "a", "1"]}))

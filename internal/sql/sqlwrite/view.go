@@ -37,8 +37,7 @@ func (c *viewCommand) Finish(cause error) (int64, error) {
 	named := protocol.Named{Name: c.request.Table}
 	switch c.request.Command {
 	case RefreshView:
-		_, err := views.Await(c.ctx, named)
-		return 0, err
+		return 0, c.await(named)
 	case DropView:
 		drop := views.Delete
 		if c.request.Cascade {
@@ -51,6 +50,15 @@ func (c *viewCommand) Finish(cause error) (int64, error) {
 		return 0, err
 	}
 	return c.create(named)
+}
+
+// await warns as a read does, since a view that has caught up with its sources is out of date if they are.
+func (c *viewCommand) await(named protocol.Named) error {
+	if _, err := c.service.o.Views.Await(c.ctx, named); err != nil {
+		return err
+	}
+	c.service.o.Tables.Feeds.Warn(c.ctx, named.Name, nil, "")
+	return nil
 }
 
 // create returns once the view is filled, so that the next statement finds its rows.
@@ -69,7 +77,7 @@ func (c *viewCommand) create(named protocol.Named) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	if _, err := o.Views.Await(c.ctx, named); err != nil {
+	if err := c.await(named); err != nil {
 		return 0, failure(err, fmt.Sprintf("%s; see 'tidemark view describe %s'", outcome, named.Name), true)
 	}
 	counted, err := o.Tables.Plans.Count(auth.WithoutSession(c.ctx), named.Name, protocol.Selection{})
