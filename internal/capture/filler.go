@@ -47,16 +47,14 @@ func (s *Service) Copies(ctx context.Context, stored *tablecatalog.Table) ([]tab
 		What:    fmt.Sprintf("the rows come from %s in PostgreSQL, so delete them there first", t.Origin),
 		Command: cmdline.Join("tidemark", "capture", "describe", name, "--wait") + purge,
 	}}
+	if t.Verification != nil && len(t.Verification.Examples) > 0 { // waiting fails until the table passes a verification
+		copies[0].What += fmt.Sprintf("; the last verification of capture %s names rows too", name)
+		copies[0].Command = cmdline.Join("tidemark", "capture", "verify", name, "--tables", cmdline.JoinList(t.Origin), "--repair") + " && " + copies[0].Command
+	}
 	if t.Stopped != "" {
 		copies = append(copies, tableservice.Copy{
 			What:    fmt.Sprintf("capture %s has stopped the table, and its reason may quote a row; once that is corrected", name),
 			Command: cmdline.Join("tidemark", "capture", "resume", name) + " && " + copies[0].Command,
-		})
-	}
-	if t.Verification != nil && len(t.Verification.Examples) > 0 {
-		copies = append(copies, tableservice.Copy{
-			What:    fmt.Sprintf("the last verification of capture %s names rows", name),
-			Command: cmdline.Join("tidemark", "capture", "verify", name, "--tables", cmdline.JoinList(t.Origin)) + purge,
 		})
 	}
 	return copies, nil

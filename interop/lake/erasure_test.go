@@ -25,6 +25,7 @@ type erasure struct {
 	marker string
 	// deletions has for each table the commands that delete the marker from it.
 	deletions []deletion
+	views     []string
 	describes []string
 }
 
@@ -104,6 +105,45 @@ func (e *erasure) export() {
 	e.describes = append(e.describes, "ingest describe otel_logs")
 }
 
+// insert sends the marker through SQL: to a primary-key table, to a log, and to a table that a query makes.
+func (e *erasure) insert() {
+	e.run(fmt.Sprintf(`tidemark table create inserted --schema 'id int64, who string' --primary-key id %s
+		tidemark table create logged --schema 'id int64, who string' %s
+		tidemark sql "insert into inserted values (1, 'kept'), (2, 'MARKER')"
+		tidemark sql "insert into logged select * from inserted"
+		tidemark sql "create table made as select id, 'MARKER' as who from inserted where id = 2 union all select 1, 'kept'"
+		! tidemark sql "insert into inserted values ('MARKER', 'does not fit')"`, e.pick("", "--lake"), e.pick("", "--lake")))
+	for _, name := range []string{"inserted", "logged", "made"} {
+		e.deletions = append(e.deletions, deletion{name, fmt.Sprintf(`tidemark sql "delete from %s where who = 'MARKER'"`, name)})
+	}
+}
+
+// capture sends the marker from PostgreSQL: in the first copy, as a change, and as a key that a verification names.
+func (e *erasure) capture() {
+	source, err := server.StartPostgreSQL(e.t.Context())
+	require.NoError(e.t, err)
+	e.t.Cleanup(func() { require.NoError(e.t, source.Close()) })
+	url := "postgres://postgres@" + source.Addr() + "/postgres"
+	psql := source.Programs + "/psql -X -v ON_ERROR_STOP=1 " + url + " -c"
+	e.run(fmt.Sprintf(`%[1]s "create table people (who text primary key, note text); insert into people values ('kept', 'a'), ('MARKER', 'b')"
+		tidemark capture create shop --from %[2]s --tables 'public.*' --wait %[3]s
+		%[1]s "insert into people values ('MARKER 2', 'c'); update people set note = 'MARKER' where who = 'kept'"
+		tidemark capture describe shop --wait
+		tidemark delete shop.people MARKER
+		! tidemark capture verify shop`, psql, url, e.pick("", "--lake")))
+	require.Contains(e.t, e.run("tidemark capture describe shop --output json || true"), e.marker)
+	e.deletions = append(e.deletions, deletion{"shop.people", psql + ` "delete from people where who like 'MARKER%'; update people set note = 'a'"`})
+	e.describes = append(e.describes, "capture describe shop")
+}
+
+// view has the marker reach a view, which nothing but the purge of its source erases.
+func (e *erasure) view(name, query string) {
+	e.run(fmt.Sprintf(`tidemark view create %s "%s" --wait %s`, name, query, e.pick("", "--lake")))
+	require.Contains(e.t, e.run("tidemark read --format jsonl "+name), e.marker)
+	e.views = append(e.views, name)
+	e.describes = append(e.describes, "view describe "+name)
+}
+
 // purge runs the commands that a purge prints, and those that they print.
 func (e *erasure) purge(table string) {
 	done := map[string]bool{}
@@ -128,13 +168,19 @@ func TestAMarkerThatIsErasedAsTheManualSaysIsLeftNowhere(t *testing.T) {
 			}
 			e.server = startTidemark(t, "--log.retention.check.interval.ms=500ms", "--log.initial.task.delay.ms=1ms",
 				"--remote.log.manager.task.interval.ms=200ms", "--compact.interval=1s", "--compact.minor_interval=1s", "--gc.grace=1s", "--gc.interval=1s",
-				"--upload.interval=1s")
+				"--upload.interval=1s", "--sql-python", install.Path("venv", "bin", "python"), "--sql-workers=2")
 			e.ingest("disk", "--partitions 3")
 			e.ingest("object", "--config tidemark.storage=object")
 			e.ingest("tiered", "--config remote.storage.enable=true --config local.retention.ms=1")
 			e.pause("paused")
 			e.write("written")
 			e.export()
+			e.insert()
+			e.capture()
+			e.view("counted", "select who, count(*) as n from inserted group by who")
+			e.view("chained", "select upper(who) as key, max(who) as who from counted group by 1")
+			e.view("summed", "select who, sum(id) as total from logged group by who")
+			e.view("joined", "select p.who, p.note, w.n from shop.people p join written w on p.who = w.who")
 			holders := func() string { return strings.Join(holdersOnDisk(t, e.server.DataDir(), e.marker), " ") }
 			before := holders()
 			for _, place := range []string{"/disk-", "/otel_logs-", "tidemark-objects/tiered/", "tidemark-objects/rebuilds/", "meta"} {
@@ -146,11 +192,15 @@ func TestAMarkerThatIsErasedAsTheManualSaysIsLeftNowhere(t *testing.T) {
 				e.purge(d.table)
 			}
 			require.EventuallyWithT(t, func(t *assert.CollectT) { assert.Empty(t, holders()) }, 2*time.Minute, 500*time.Millisecond)
+			tables := e.views
 			for _, d := range e.deletions {
-				rows := e.run("tidemark read --format jsonl " + d.table)
+				tables = append(tables, d.table)
+			}
+			for _, table := range tables {
+				rows := e.run("tidemark read --format jsonl " + table)
 				require.Contains(t, rows, "kept")
 				require.NotContains(t, rows, e.marker)
-				e.describes = append(e.describes, "table describe "+d.table)
+				e.describes = append(e.describes, "table describe "+table)
 			}
 			for _, describe := range append(e.describes, "jobs") {
 				out, _ := e.try("tidemark " + describe + " --output json") // a job that has stopped is an error
