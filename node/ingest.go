@@ -15,6 +15,7 @@ import (
 // openIngestion runs this node's ingestions in the background, and adds the Flight actions that manage them.
 func (n *Node) openIngestion(actions map[string]flightserver.Action) {
 	s := n.ingestions
+	n.undo("the searches of _rest", s.StopSearches)
 	n.runJobs("ingestions", s.Jobs().Reconcile, s.Jobs().Close)
 	observe.Ingestions(n.env.Reg, s.States)
 	maps.Copy(actions, map[string]flightserver.Action{

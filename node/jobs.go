@@ -35,7 +35,7 @@ func (n *Node) newTableJobs() {
 	env.Prepare = n.prepareIngestion
 	n.ingestions = ingest.New(ingest.Options{
 		Env: env, Rebuilds: n.rebuilds, Schemas: n.schemas.Restricted(registryapi.Sees), MemoryBytes: n.memory.Bytes(memplan.Ingestion),
-		TopicConfig: n.catalog.Resolve, DialKafka: n.mirrors.local.Dial, SaveCatalog: n.streams.SaveCatalog,
+		TopicConfig: n.catalog.Resolve, DialKafka: n.mirrors.local.Dial, SaveCatalog: n.streams.SaveCatalog, MirrorLag: n.mirrors.host.TopicLag,
 	})
 	n.rebuilds.Connect(map[rebuild.Kind]rebuild.Filler{rebuild.Capture: n.captures, rebuild.View: n.views, rebuild.Ingestion: n.ingestions})
 	n.tableService.DDL.CheckRenamesWith(n.captures.CheckRename)

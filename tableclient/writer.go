@@ -18,6 +18,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/table/routing"
+	"github.com/tidemark-io/tidemark/internal/table/textnumbers"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -66,6 +67,7 @@ type Writer struct {
 	bytes     int // in flight
 	rows      atomic.Int64
 	err       error
+	hasWarned bool
 
 	// replaced is set from when the writer learns that a rebuild has replaced its table until it has moved to the new one.
 	replaced bool
@@ -154,6 +156,11 @@ func (w *Writer) WritePatches(rows arrow.RecordBatch, omitted map[string][]bool)
 	if err != nil {
 		w.err = err
 		return err
+	}
+	if !w.hasWarned {
+		warnings := textnumbers.InWrite(w.table.Options, w.table.Schema(), rows)
+		w.hasWarned = len(warnings) > 0
+		flightrpc.Report(w.ctx, warnings)
 	}
 	write := func() (started bool, err error) {
 		renamed, flags := rename(w.renames, rows, omitted)

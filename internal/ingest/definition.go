@@ -42,6 +42,9 @@ type definition struct {
 	// release 0.4.0 lack it, and only warn.
 	YieldsKeys bool `json:"yields_keys,omitempty"`
 
+	// InheritsRest means that the table may have values in its column _rest which the progress does not count.
+	InheritsRest bool `json:"inherits_rest,omitempty"`
+
 	Paused bool `json:"paused,omitempty"`
 	// Obstacle is the record at which the ingestion has paused itself, or that is to be skipped.
 	Obstacle *obstacle `json:"obstacle,omitempty"`
@@ -88,6 +91,12 @@ func (d *definition) progressKey() string { return tablecatalog.SourceKey(d.Sour
 func (d *definition) bindTo(t *tablecatalog.Table) {
 	d.TableID = t.ID
 	d.Buckets = t.Buckets
+}
+
+// bindToExisting is bindTo for a table that others may have written to.
+func (d *definition) bindToExisting(t *tablecatalog.Table) {
+	d.bindTo(t)
+	d.InheritsRest = hasRest(t)
 }
 
 func (d *definition) restartHint() string {

@@ -116,7 +116,7 @@ func (s *Service) describe(ctx context.Context, d *definition) (*protocol.Ingest
 	if d.Topics != "" {
 		return result, s.describeMembers(ctx, d, result)
 	}
-	result.Warning = cmp.Or(result.Warning, s.collisionWarning(ctx, d), s.compactionWarning(d), s.textWarning(d))
+	result.Warning = cmp.Or(result.Warning, s.collisionWarning(ctx, d), s.compactionWarning(d), s.textWarning(d, p))
 	if !auth.Allowed(ctx, auth.Read, auth.Topic(d.Topic)) { // reasons quote records
 		result.LastError = ""
 		if result.Reason != "" {
@@ -129,7 +129,7 @@ func (s *Service) describe(ctx context.Context, d *definition) (*protocol.Ingest
 		result.Migrations = s.describeMigrations(d, p)
 	}
 	upstream := s.o.Tables.Feeds.Upstream(ctx, s.index().sourceTables(d))
-	b := s.backlogOf(ctx, d)
+	b := s.wholeBacklogOf(ctx, d)
 	for partition, end := range b.committed {
 		next := p.position(int32(partition)).Next
 		result.Partitions = append(result.Partitions, protocol.IngestionPartition{Partition: int32(partition), Offset: next, End: end})

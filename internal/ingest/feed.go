@@ -37,16 +37,17 @@ type feed struct {
 // explainedMisfits saves finding the columns of the same misfits for each read.
 type explainedMisfits struct {
 	first    *convert.Misfits // identifies a list, since that is never changed in place
-	problems []tableservice.Problem
+	byColumn map[int32]int64
 }
 
 // Feeds implements [tableservice.Feeder].
 func (s *Service) Feeds(view *meta.State, t *tablecatalog.Table) (feeds []tableservice.Feed) {
 	x := s.index()
+	var all []*feed
 	for _, d := range x.byTable[t.Name] {
 		f := &feed{service: s, def: d, table: t, hasOwner: s.o.Owner(view, d.Name) != supervisor.NoOwner, pausedMirror: pausedMirror(view, d)}
 		// A pattern can have thousands of members, and decoding each progress would slow reads.
-		if stored, _ := view.Get(d.progressKey()); bytes.Contains(stored.Value, []byte(`"failure"`)) || bytes.Contains(stored.Value, []byte(`"misfits"`)) {
+		if stored, _ := view.Get(d.progressKey()); bytes.Contains(stored.Value, []byte(`"failure"`)) || bytes.Contains(stored.Value, []byte(`"rest_paths"`)) {
 			f.saved, _ = loadProgress(view, d) // its worker reports the error
 		}
 		sources := map[string][]string{}
@@ -54,6 +55,10 @@ func (s *Service) Feeds(view *meta.State, t *tablecatalog.Table) (feeds []tables
 			sources[name] = nil
 		}
 		feeds = append(feeds, tableservice.Feed{Sources: sources, Problems: f.problems, Lag: f.lag})
+		all = append(all, f)
+	}
+	if hasRest(t) && !s.o.Catalog.IsView(t.ID) { // a view has the warnings of its sources
+		feeds = append(feeds, s.restFeed(t, all))
 	}
 	return feeds
 }
@@ -85,14 +90,9 @@ func (f *feed) lag(ctx context.Context) jobapi.Lag {
 func (f *feed) problems(context.Context) []tableservice.Problem {
 	d := f.def
 	isFailing := f.saved.Failure != "" && f.saved.Failed == d.Version && !f.saved.Rebuilding
-	misfits := f.saved.Misfits
 	if w, found := f.service.workers.Get(d.Name); found && w.def.Version == d.Version {
-		if own, loaded := w.tracker.misfits(); loaded {
-			misfits = own
-		}
 		isFailing = slices.ContainsFunc(w.job.Failures(), func(f supervisor.Failure) bool { return !errors.Is(f.Err, errRebuilding) })
 	}
-	problems := f.explainMisfits(misfits)
 	const format = "table %q may be out of date, because %s %q is %s; see 'tidemark %s describe %[3]s'"
 	var p tableservice.Problem
 	switch {
@@ -103,9 +103,9 @@ func (f *feed) problems(context.Context) []tableservice.Problem {
 	case f.pausedMirror != "":
 		p = tableservice.Problem{Message: fmt.Sprintf(format, f.table.Name, "the mirror", f.pausedMirror, "paused", "mirror"), MayKnow: mayDescribeCluster}
 	default:
-		return problems
+		return nil
 	}
-	return append([]tableservice.Problem{p}, problems...)
+	return []tableservice.Problem{p}
 }
 
 func (f *feed) isVisible(ctx context.Context) bool { return f.service.isVisible(ctx, f.def) }
@@ -114,44 +114,54 @@ func mayDescribeCluster(ctx context.Context) bool {
 	return auth.Allowed(ctx, auth.Describe, auth.Cluster())
 }
 
-func (f *feed) explainMisfits(misfits []convert.Misfits) (problems []tableservice.Problem) {
+// misfits returns by field id how many values the ingestion has put into the rest instead of each column, and whether it has put
+// anything there. The map is shared.
+func (f *feed) misfits() (byColumn map[int32]int64, wroteRest bool) {
+	misfits, paths := f.saved.Misfits, f.saved.RestPaths
+	if w, found := f.service.workers.Get(f.def.Name); found && w.def.Version == f.def.Version {
+		if own, ownPaths, loaded := w.tracker.rest(); loaded {
+			misfits, paths = own, ownPaths
+		}
+	}
 	if len(misfits) == 0 {
-		return nil
+		return nil, len(paths) > 0
 	}
 	if known := f.explained.Load(); known != nil && known.first == &misfits[0] {
-		return known.problems
+		return known.byColumn, true
 	}
+	byColumn = map[int32]int64{}
 	for _, m := range misfits {
-		if column := columnOf(f.table, m.MisfitField); column != "" {
-			message := fmt.Sprintf("column %q of table %q lacks values that did not fit its type; they are in the column _rest", column, f.table.Name)
-			problems = append(problems, tableservice.Problem{Message: message, Column: column})
+		if id, found := columnOf(f.table, m.MisfitField); found {
+			byColumn[id] += m.Values
 		}
 	}
-	f.explained.Store(&explainedMisfits{first: &misfits[0], problems: problems})
-	return problems
+	f.explained.Store(&explainedMisfits{first: &misfits[0], byColumn: byColumn})
+	return byColumn, true
 }
 
-// columnOf returns the column that lacks a field's misfits, or "". It also looks at earlier versions of the schema, since an alteration
-// leaves values in the rest. Only a rebuild moves them, and that begins new versions.
-func columnOf(t *tablecatalog.Table, m convert.MisfitField) string {
-	newest := t.Newest()
+// columnOf returns the id of the column that lacks a field's misfits. It also looks at earlier versions of the schema, since an
+// alteration leaves values in the rest. Only a rebuild moves them, and that begins new versions.
+func columnOf(t *tablecatalog.Table, m convert.MisfitField) (id int32, found bool) {
 	for _, version := range slices.Backward(t.Versions) {
-		at := m.MakeText(version.Schema.Fields())
-		if at < 0 {
-			continue
-		}
-		if now := slices.Index(newest.Fields, version.Fields[at]); now >= 0 {
-			return newest.Schema.Field(now).Name
+		if at := m.MakeText(version.Schema.Fields()); at >= 0 && slices.Contains(t.Newest().Fields, version.Fields[at]) {
+			return version.Fields[at], true
 		}
 	}
-	return ""
+	return 0, false
 }
 
 // textWarning names the columns of a definition's table that keep or compare numbers as text.
-func (s *Service) textWarning(d *definition) string {
+func (s *Service) textWarning(d *definition, p progress) string {
 	t := s.tableOf(d)
 	if t == nil {
 		return ""
 	}
-	return strings.Join(append(textnumbers.InMergeRule(t.Options, t.Newest().Schema), textnumbers.InVersions(t.Versions)...), "; ")
+	schema := t.Newest().Schema
+	warnings := append(textnumbers.InMergeRule(t.Options, schema), textnumbers.InVersions(t.Versions)...)
+	for _, c := range p.SourceColumns {
+		if fields, found := schema.FieldsByName(c.Name); found && c.IsDecimal {
+			warnings = append(warnings, textnumbers.InColumnOfNumbers(fields[0])...)
+		}
+	}
+	return strings.Join(slices.Compact(slices.Sorted(slices.Values(warnings))), "; ")
 }

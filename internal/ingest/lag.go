@@ -15,6 +15,9 @@ import (
 type backlog struct {
 	// committed is how far an ingestion can read. acknowledged is further while a transaction is open.
 	committed, acknowledged []int64
+	// unmirrored counts the records that a mirror has yet to copy to the topic, unless mirrorErr says why that is not known.
+	unmirrored int64
+	mirrorErr  error
 }
 
 func (s *Service) backlogOf(ctx context.Context, d *definition) backlog {
@@ -44,8 +47,21 @@ func (s *Service) backlogOf(ctx context.Context, d *definition) backlog {
 	return b
 }
 
+// wholeBacklogOf also asks the topic's mirror. It does that first, so that records which are copied meanwhile are not missed.
+func (s *Service) wholeBacklogOf(ctx context.Context, d *definition) backlog {
+	unmirrored, err := s.o.MirrorLag(auth.WithoutSession(ctx), d.TopicID, d.Topic)
+	b := s.backlogOf(ctx, d)
+	b.unmirrored = unmirrored
+	b.mirrorErr = err
+	return b
+}
+
 // after returns the lag in the partitions whose ends are known, and why the ingestion cannot store all of it now.
 func (b backlog) after(p progress) (lag int64, reason string) {
+	lag = b.unmirrored
+	if b.mirrorErr != nil {
+		reason = b.mirrorErr.Error()
+	}
 	for partition, end := range slices.Backward(b.acknowledged) {
 		next := p.position(int32(partition)).Next
 		lag += max(end-next, 0)
@@ -61,16 +77,14 @@ func (b backlog) after(p progress) (lag int64, reason string) {
 
 // measure asks the leaders of the topic's partitions. A pattern has no topic: its members are jobs of their own.
 func (s *Service) measure(ctx context.Context, d *definition) (status jobapi.Status) {
-	b := s.backlogOf(ctx, d)
+	b := s.wholeBacklogOf(ctx, d)
 	p, err := s.progressOf(d)
 	if err != nil || len(b.acknowledged) == 0 {
 		return status
 	}
 	lag, reason := b.after(p)
 	status.Reason = reason
-	if pausedMirror(s.o.Meta.View(), d) != "" {
-		status.Reason = "the mirror that copies its topic is paused"
-	} else if slices.Min(b.acknowledged) >= 0 {
+	if b.mirrorErr == nil && slices.Min(b.acknowledged) >= 0 {
 		status.Records = &lag
 	}
 	return status

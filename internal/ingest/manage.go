@@ -112,7 +112,7 @@ func (s *Service) startAt(ctx context.Context, d *definition, topic *meta.Topic,
 		TopicID: topic.ID, YieldsKeys: d.YieldsKeys, ErrorsBase: d.ErrorsBase,
 	}
 	if t, err := s.o.Catalog.Table(d.Table); err == nil {
-		d.bindTo(t)
+		d.bindToExisting(t)
 	}
 	obsolete := s.succeed(d, &previous, start)
 	if err := s.storeWithSource(ctx, d, start); err != nil {

@@ -27,6 +27,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/schema"
 	"github.com/tidemark-io/tidemark/internal/table/rebuild"
 	"github.com/tidemark-io/tidemark/internal/table/tablejob"
+	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/topicconfig"
 )
 
@@ -41,6 +42,8 @@ type Options struct {
 	TopicConfig func(name string, own map[string]string) (topicconfig.Config, error)
 	// DialKafka connects to the Kafka listener of this cluster that has the address, or else to this node, with the rights of a node.
 	DialKafka func(ctx context.Context, address string) (net.Conn, error)
+	// MirrorLag returns how many records of a topic a mirror has yet to copy, or why that is not known.
+	MirrorLag func(ctx context.Context, topic meta.TopicID, name string) (int64, error)
 	// MemoryBytes bounds the records that all ingestions of the node have read and not stored yet. Their rows take about as much again.
 	MemoryBytes int64
 }
@@ -48,10 +51,11 @@ type Options struct {
 // Service manages the ingestions of a cluster and runs those of one node. It is safe for concurrent use. The caller's session
 // comes from the context, and tableservice.KindOf classifies errors.
 type Service struct {
-	o       Options
-	memory  *semaphore.Weighted
-	workers *jobs.Runner[string, *worker]
-	indexes indexCache
+	o        Options
+	memory   *semaphore.Weighted
+	workers  *jobs.Runner[string, *worker]
+	indexes  indexCache
+	searches *restSearches
 }
 
 // transientTime is how long a failure that says nothing about the ingestion, such as a change of leader, lasts before it is reported.
@@ -60,7 +64,7 @@ const transientTime = 10 * time.Second
 // New returns a service that runs nothing until [Service.Jobs] are reconciled.
 func New(o Options) *Service {
 	o.MemoryBytes = max(o.MemoryBytes, 4*readReservation)
-	s := &Service{o: o, memory: semaphore.NewWeighted(o.MemoryBytes)}
+	s := &Service{o: o, memory: semaphore.NewWeighted(o.MemoryBytes), searches: newRestSearches()}
 	s.workers = jobs.NewRunner(o.NodeID, supervisor.Options{
 		Clock:        supervisor.Clock{Now: o.Now},
 		Log:          o.Log,

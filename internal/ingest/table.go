@@ -26,7 +26,7 @@ func (r *run) bind(ctx context.Context, records []convert.Record) (plan, error) 
 	defer cancel()
 	t, err := r.o.Catalog.Table(r.def.Table)
 	if err == nil {
-		return plan{change: func(d *definition) { d.bindTo(t) }}, r.def.checkKeyed(t)
+		return plan{change: func(d *definition) { d.bindToExisting(t) }}, r.def.checkKeyed(t)
 	}
 	first, p, err := r.planTable(ctx, records)
 	if first == nil {

@@ -4,6 +4,7 @@ import (
 	"sync"
 
 	"github.com/tidemark-io/tidemark/internal/ingest/convert"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // tracker holds a worker's progress between saves, and the ends of its partitions. It is safe for concurrent use.
@@ -47,11 +48,11 @@ func (t *tracker) snapshot() (p progress, loaded bool) {
 	return t.progress.clone(), t.loaded
 }
 
-// misfits returns a list that is not changed any more.
-func (t *tracker) misfits() (_ []convert.Misfits, loaded bool) {
+// rest returns lists that are not changed any more.
+func (t *tracker) rest() (_ []convert.Misfits, _ []protocol.RestPath, loaded bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.progress.Misfits, t.loaded
+	return t.progress.Misfits, t.progress.RestPaths, t.loaded
 }
 
 func (t *tracker) position(partition int32) position {

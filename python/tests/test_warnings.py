@@ -83,7 +83,22 @@ class WarningsTest(ServerTest):
         shell(f"tidemark table alter {self.name} --lake; tidemark table sync {self.name}")
         self.assertEqual(self.of_sql("select max(v), max(padded) from @"), announced)
 
+    def test_numbers_in_fields_and_maps_that_sql_orders_as_text_are_announced(self) -> None:
+        tags = pa.array([{"Size": "9"}, {"Size": "10"}], pa.map_(pa.string(), pa.string()))
+        self.db.write(self.name, pa.table({"s": [{"v": "9", "n": 9}, {"v": "10", "n": 10}], "tags": tags, "n": ["9", "10"]}))
+
+        def check() -> None:
+            for selected, name in (("max(t.s.v), max(s.n)", "s.v"), ("min(tags['Size'])", "tags.Size")):
+                self.assertEqual([message.split('"')[1] for message in self.of_sql(f"select {selected} from @ t")], [name])
+
+        check()
+        shell(f"tidemark table alter {self.name} --lake; tidemark table sync {self.name}")
+        check()
+
     def test_a_version_that_is_text_is_announced(self) -> None:
         rows = pa.table({"id": [1], "v": ["9"]})
         (message,) = self.caught(lambda: self.db.write(self.name, rows, primary_key="id", version_column="v"))
         self.assertIn('the version column "v" is compared as text', message)
+        self.assertEqual(self.caught(lambda: self.db.write(self.name, {"id": [1], "v": ["10"]})), [message])
+        self.assertEqual(self.caught(lambda: self.db.write(self.name, {"id": [1], "v": ["2026-01-01"]})), [])
+        self.assertEqual(self.caught(lambda: self.db.sql(f"insert into {self.name} values (1, 11)")), [message])

@@ -27,6 +27,17 @@ const (
 	maxDecimalTextBytes              = 16 << 20 // of a column
 )
 
+// isSourceDecimal takes a field with the type in which it was written. With decimal.handling.mode=string, only
+// column.propagate.source.type shows a decimal.
+func isSourceDecimal(f arrow.Field) bool {
+	if list, isList := f.Type.(*arrow.ListType); isList {
+		return isSourceDecimal(list.ElemField())
+	}
+	name, _ := f.Metadata.GetValue(decode.MetaConnectName)
+	sourceType := sourceTypeOf(f.Metadata)
+	return name == connectDecimal || name == variableDecimal || strings.HasPrefix(sourceType, "NUMERIC") || strings.HasPrefix(sourceType, "DECIMAL")
+}
+
 // number is unscaled / 10^scale.
 type number struct {
 	unscaled *big.Int

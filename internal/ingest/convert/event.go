@@ -46,6 +46,8 @@ type SourceColumn struct {
 	Name string `json:"n"`
 	// Type is a checksum of its schema, or zero without one.
 	Type uint32 `json:"t,omitempty"`
+	// IsDecimal means that its schema calls it a decimal, or a list of them.
+	IsDecimal bool `json:"d,omitempty"`
 }
 
 // IsDelete reports whether the event is a delete that is not flattened.
@@ -133,7 +135,7 @@ func memberOf(row []byte, name string) (found []byte) {
 func sourceColumnsOf(rows *arrow.Schema) []SourceColumn {
 	columns := make([]SourceColumn, rows.NumFields())
 	for i, f := range rows.Fields() {
-		columns[i] = SourceColumn{Name: f.Name, Type: crc32.ChecksumIEEE(appendSchemaText(nil, f))}
+		columns[i] = SourceColumn{Name: f.Name, Type: crc32.ChecksumIEEE(appendSchemaText(nil, f)), IsDecimal: isSourceDecimal(f)}
 	}
 	return columns
 }

@@ -138,8 +138,12 @@ func (l logicalTypes) asColumnText(integers arrow.ArrayData, column arrow.Type) 
 // isUnsignedBigint recognises the MySQL type whose upper half Debezium sends as negative numbers. The name of the type is there only
 // with column.propagate.source.type.
 func isUnsignedBigint(metadata arrow.Metadata) bool {
+	return strings.HasPrefix(sourceTypeOf(metadata), "BIGINT UNSIGNED")
+}
+
+func sourceTypeOf(metadata arrow.Metadata) string {
 	parameters, _ := metadata.GetValue(decode.MetaConnectParameters)
-	return strings.HasPrefix(gjson.Get(parameters, `__debezium\.source\.column\.type`).Str, "BIGINT UNSIGNED")
+	return gjson.Get(parameters, `__debezium\.source\.column\.type`).Str
 }
 
 func relabel(data arrow.ArrayData, to arrow.DataType) arrow.ArrayData {

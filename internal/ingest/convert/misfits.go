@@ -128,3 +128,54 @@ func (m MisfitField) asText(path string, f arrow.Field, inferred bool) (_ arrow.
 	}
 	return f, found
 }
+
+// LackingColumns returns the columns that are null, or have a field that is, where the rest of a row has a value. names maps the
+// members of the rest to their columns.
+func LackingColumns(rows arrow.RecordBatch, names map[string]string) map[string]bool {
+	texts, ok := column(rows, decode.RestColumn).(array.StringLike)
+	if !ok {
+		return nil
+	}
+	lacking := map[string]bool{}
+	var text []byte
+	for row := range texts.Len() {
+		if texts.IsNull(row) {
+			continue
+		}
+		text = append(text[:0], texts.Value(row)...)
+		members(text, func(member, value []byte) bool {
+			name := names[memberName(member)]
+			if at := rows.Schema().FieldIndices(name); len(at) > 0 && !lacking[name] && lacks(rows.Column(at[0]), row, value) {
+				lacking[name] = true
+			}
+			return true
+		})
+	}
+	return lacking
+}
+
+// lacks reports whether some JSON has a value for a field that is null in a row.
+func lacks(values arrow.Array, row int, text []byte) (found bool) {
+	if isNull(text) {
+		return false
+	}
+	if !hasValue(values, row) {
+		return values.DataType().ID() != arrow.NULL
+	}
+	switch values := values.(type) {
+	case *array.Struct:
+		members(text, func(name, value []byte) bool {
+			at, known := values.DataType().(*arrow.StructType).FieldIdx(memberName(name))
+			found = known && lacks(values.Field(at), row, value)
+			return !found
+		})
+	case *array.List:
+		start, end := values.ValueOffsets(row)
+		elements(text, func(item []byte) bool {
+			found = start < end && lacks(values.ListValues(), int(start), item)
+			start++
+			return !found
+		})
+	}
+	return found
+}

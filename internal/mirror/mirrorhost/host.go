@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"golang.org/x/sync/singleflight"
 
 	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
@@ -53,6 +54,7 @@ type Host struct {
 	options Options
 	metrics observe.MirrorCounters
 	workers *jobs.Runner[string, *worker]
+	reports singleflight.Group
 	// tidied is the state of the last pass as the manager, if that has succeeded.
 	tidied atomic.Pointer[meta.State]
 }

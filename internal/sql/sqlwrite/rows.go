@@ -8,15 +8,18 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/table/routing"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/internal/table/textnumbers"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // rowWrite appends rows, or deletes keys, as any other writer does.
 type rowWrite struct {
 	ctx       context.Context
+	table     *tablecatalog.Table
 	deletes   bool
 	converter *arrowcast.Converter
 	writer    *tableservice.Writer
@@ -33,7 +36,7 @@ func (s *Service) openRows(ctx context.Context, t *tablecatalog.Table, schema *a
 }
 
 func (s *Service) newRowWrite(ctx context.Context, t *tablecatalog.Table, schema *arrow.Schema, deletes bool) (_ *rowWrite, err error) {
-	w := &rowWrite{ctx: ctx, deletes: deletes}
+	w := &rowWrite{ctx: ctx, table: t, deletes: deletes}
 	// SQL writes most constants as text or decimals, whatever their column is.
 	w.converter, err = arrowcast.Retype(schema, routing.WriteSchema(t.Options, t.Newest().Schema, schema))
 	if err != nil {
@@ -54,6 +57,7 @@ func (w *rowWrite) Add(rows arrow.RecordBatch) error {
 	if rows.NumRows() == 0 {
 		return nil
 	}
+	warning.AddAll(w.ctx, textnumbers.InWrite(w.table.Options, w.table.Newest().Schema, rows))
 	return w.converter.Each(rows, func(converted arrow.RecordBatch) error {
 		w.submitted += converted.NumRows()
 		return w.writer.Write(w.ctx, tableservice.Input{Rows: converted})

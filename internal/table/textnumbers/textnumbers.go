@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowtext"
@@ -33,12 +34,78 @@ func InMergeRule(options protocol.Options, schema *arrow.Schema) (warnings []str
 	return warnings
 }
 
-// InChange has a warning if a column's new type is text, and its former one was a number.
-func InChange(former arrow.DataType, column arrow.Field) []string {
-	if !arrowtext.IsNumber(former) || !rowcodec.IsText(column.Type) {
+// number matches the text of a number. Zeros in front are left out, since they show that the writer has seen to the order.
+var number = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^-?(?:0|[1-9]\d*)(?:\.\d+)?$`) })
+
+// InWrite is [InMergeRule] for the columns whose first value in some rows is a number.
+func InWrite(options protocol.Options, table *arrow.Schema, rows arrow.RecordBatch) []string {
+	if options.VersionColumn == "" && len(options.Aggregates) == 0 {
+		return nil
+	}
+	var numeric []arrow.Field
+	for i, values := range rows.Columns() {
+		name := rows.ColumnName(i)
+		if name != options.VersionColumn && options.Aggregates[name] == "" {
+			continue
+		}
+		if fields, found := table.FieldsByName(name); found && rowcodec.IsText(fields[0].Type) && beginsWithNumber(values) {
+			numeric = append(numeric, fields[0])
+		}
+	}
+	if numeric == nil {
+		return nil
+	}
+	return InMergeRule(options, arrow.NewSchema(numeric, nil))
+}
+
+func beginsWithNumber(values arrow.Array) bool {
+	texts, isText := values.(array.StringLike)
+	if !isText {
+		return arrowtext.IsNumber(values.DataType())
+	}
+	for row := range texts.Len() {
+		if texts.IsValid(row) {
+			return number().MatchString(texts.Value(row))
+		}
+	}
+	return false
+}
+
+// InColumnOfNumbers has a warning if a column whose values are numbers is text, or a list of text.
+func InColumnOfNumbers(column arrow.Field) []string {
+	if list, isList := column.Type.(*arrow.ListType); isList {
+		return InColumnOfNumbers(arrow.Field{Name: column.Name, Type: list.Elem()})
+	}
+	if !rowcodec.IsText(column.Type) {
 		return nil
 	}
 	return []string{fmt.Sprintf("the numbers in column %q are kept and compared as text, %s", column.Name, effect)}
+}
+
+// InChange has a warning for a column, and each field within it, whose new type is text and whose former one was a number.
+func InChange(former arrow.DataType, column arrow.Field) (warnings []string) {
+	if arrowtext.IsNumber(former) {
+		return InColumnOfNumbers(column)
+	}
+	if former.ID() != column.Type.ID() {
+		return nil
+	}
+	before := arrowcast.Children(former)
+	for at, child := range arrowcast.Children(column.Type) {
+		path := column.Name
+		if fields, isStruct := former.(*arrow.StructType); isStruct {
+			var existed bool
+			at, existed = fields.FieldIdx(child.Name)
+			if !existed {
+				continue
+			}
+			path += "." + child.Name
+		}
+		if at < len(before) {
+			warnings = append(warnings, InChange(before[at].Type, arrow.Field{Name: path, Type: child.Type})...)
+		}
+	}
+	return warnings
 }
 
 // InVersions is [InChange] for all columns of the last version of a schema.
@@ -56,11 +123,11 @@ func InVersions(versions []arrowcast.Version) (warnings []string) {
 
 // orderedNumber matches a column that is ordered against a number in quotes, as [filter.Expr.String] writes that.
 var orderedNumber = sync.OnceValue(func() *regexp.Regexp {
-	const column, number = `"((?:[^"]|"")+)"`, `'-?\d+(?:\.\d+)?'`
-	return regexp.MustCompile(`(?:^|[ (])(?:` + column + ` (?:[<>]=?|BETWEEN) ` + number + `|` + number + ` [<>]=? ` + column + `)`)
+	const column, quoted = `"((?:[^"]|"")+)"`, `'-?\d+(?:\.\d+)?'`
+	return regexp.MustCompile(`(?:^|[ (])(?:` + column + ` (?:[<>]=?|BETWEEN) ` + quoted + `|` + quoted + ` [<>]=? ` + column + `)`)
 })
 
-// InFilter has a warning for each text column that a filter orders against a number.
+// InFilter has a warning for each text column, field or value of a map that a filter orders against a number.
 func InFilter(text string, schema *arrow.Schema) (warnings []string) {
 	mayOrder := strings.ContainsAny(text, "<>") || strings.Contains(strings.ToLower(text), "between")
 	if !mayOrder || !strings.Contains(text, "'") {
@@ -70,13 +137,40 @@ func InFilter(text string, schema *arrow.Schema) (warnings []string) {
 	if err != nil { // which the read reports
 		return nil
 	}
-	for _, match := range orderedNumber().FindAllStringSubmatch(parsed.String(), -1) {
-		name := strings.ReplaceAll(match[1]+match[2], `""`, `"`)
-		for _, f := range schema.Fields() {
-			if strings.EqualFold(f.Name, name) && rowcodec.IsText(f.Type) {
-				warnings = append(warnings, fmt.Sprintf("column %q is compared as text, %s; in SQL, cast it to compare numbers", f.Name, effect))
-			}
+	flat, paths := parsed.Flatten()
+	for _, match := range orderedNumber().FindAllStringSubmatch(flat.String(), -1) {
+		ordered := strings.ReplaceAll(match[1]+match[2], `""`, `"`)
+		at := slices.IndexFunc(paths, func(path []string) bool { return filter.FlatName(path) == ordered })
+		if at < 0 {
+			continue
+		}
+		if names, isText := textAt(arrow.StructOf(schema.Fields()...), paths[at]); isText {
+			warnings = append(warnings, fmt.Sprintf("column %q is compared as text, %s; in SQL, cast it to compare numbers", strings.Join(names, "."), effect))
 		}
 	}
 	return slices.Compact(warnings)
+}
+
+// textAt reports whether a path of fields and keys leads to text, and returns it as the type spells it.
+func textAt(t arrow.DataType, path []string) (names []string, isText bool) {
+	for _, name := range path {
+		switch within := t.(type) {
+		case *arrow.MapType:
+			t = within.ItemType()
+		case *arrow.StructType:
+			at, found := within.FieldIdx(name)
+			if !found {
+				at = slices.IndexFunc(within.Fields(), func(f arrow.Field) bool { return strings.EqualFold(f.Name, name) })
+			}
+			if at < 0 {
+				return nil, false
+			}
+			name = within.Field(at).Name
+			t = within.Field(at).Type
+		default:
+			return nil, false
+		}
+		names = append(names, name)
+	}
+	return names, rowcodec.IsText(t)
 }

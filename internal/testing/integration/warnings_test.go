@@ -15,12 +15,16 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/memory"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"github.com/tidwall/gjson"
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch/arrowtest"
+	"github.com/tidemark-io/tidemark/internal/mirror/mirrorapi"
 	"github.com/tidemark-io/tidemark/internal/placement/jobapi"
+	"github.com/tidemark-io/tidemark/meta/metatest"
 	"github.com/tidemark-io/tidemark/node"
 	"github.com/tidemark-io/tidemark/node/nodetest"
 	"github.com/tidemark-io/tidemark/tableclient"
@@ -168,6 +172,45 @@ func TestWarnings_EveryWayOfReadingTellsOfMissingValuesAndAHeldUpIngestion(t *te
 	require.Equal(t, fmt.Sprintf(held, "failing"), selecting["Read"]("id"))
 }
 
+func TestWarnings_AColumnLacksValuesForAsLongAsItsRowsDo(t *testing.T) {
+	r := newIngestRig(t, 1)
+	expect := func(why string, want ...string) {
+		t.Helper()
+		require.EventuallyWithT(t, func(c *assert.CollectT) {
+			var got []string
+			ctx := tableclient.WithWarnings(r.ctx, func(text string) { got = append(got, strings.Split(text, `"`)[1]) })
+			reader, err := r.tables.Read(ctx, "rows", tableclient.ReadOptions{})
+			require.NoError(c, err)
+			require.NoError(c, reader.Close())
+			require.Equal(c, want, got)
+		}, patience, poll, why)
+	}
+	spec := protocol.IngestionSpec{Schema: columnsOf("id int64, n int64, s struct<a: int64>, late int64"), Options: protocol.Options{PrimaryKey: []string{"id"}}}
+	r.produce(0, `{"id": 1, "n": "one"}`, `{"id": 2, "s": {"a": "two"}}`, `{"id": 3, "late": 3}`)
+	r.create(spec)
+	r.caughtUp()
+	expect("misfits", "n", "s")
+	r.produce(0, `{"id": 2, "s": {"a": 2}}`)
+	expect("the row was replaced", "n")
+
+	r.produce(0, `{"id": 4, "late": "four"}`)
+	r.caughtUp()
+	require.NoError(t, r.tables.DeleteIngestion(r.ctx, "i"))
+	expect("without the ingestion", "n", "late")
+	r.must(r.tables.AlterTable(r.ctx, "rows", protocol.Alteration{Drop: []string{"late"}, Rename: map[string]string{"n": "m"}}))
+	expect("after a drop and a rename", "m")
+	r.must(r.tables.AlterTable(r.ctx, "rows", protocol.Alteration{Rename: map[string]string{"m": "n"}, Add: columnsOf("late string")}))
+	expect("a column that is younger than its values", "n", "late")
+	r.reshape(protocol.Reshape{})
+	expect("a rebuild has moved the values that fit", "n")
+
+	r.must(r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{
+		IngestionSpec: protocol.IngestionSpec{Name: "i", Topic: "t", Table: "rows"}, From: protocol.Place{BeforeEnd: new(int64)},
+	}))
+	r.caughtUp()
+	expect("with another ingestion", "n")
+}
+
 func TestWarnings_NameOnlyWhatTheCallerMayDescribeOfAChain(t *testing.T) {
 	t.Parallel()
 	_, admin, guest := openSecured(t, &lockedText{})
@@ -215,9 +258,36 @@ func TestWarnings_NumbersThatAreKeptOrComparedAsTextAreAnnounced(t *testing.T) {
 		require.Equal(t, isAnnounced, got != "", filter)
 	}
 
+	require.Contains(t, warningsOf(r.ctx, func(ctx context.Context) {
+		w, err := r.tables.NewWriter(ctx, "made", tableclient.WriterOptions{})
+		require.NoError(t, err)
+		require.NoError(t, w.Write((&tableFixture{t: t}).rows("id int64, v string", `[1, "9"]`)))
+		require.NoError(t, w.Close())
+	}), versioned)
+
+	r.must(r.tables.CreateTable(r.ctx, "nested", arrowtest.Schema("s struct<v: string, n: int64>, tags map<string, string>"), protocol.Options{}))
+	for filter, want := range map[string]string{"s.v > '9'": `"s.v"`, "tags['size'] < '9'": `"tags.size"`, "s.n > '9'": "^$"} {
+		require.Regexp(t, want, warningsOf(r.ctx, func(ctx context.Context) { r.must(r.tables.Count(ctx, "nested", filter)) }), filter)
+	}
+	require.Contains(t, warningsOf(r.ctx, func(ctx context.Context) {
+		r.must(r.tables.AlterTable(ctx, "nested", protocol.Alteration{Widen: columnsOf("s struct<v: string, n: string>")}))
+	}), `the numbers in column "s.n" are kept`)
+
 	r.produce(0, `{"id": 1, "v": "9"}`, `{"id": 1, "v": "10"}`)
 	r.create(protocol.IngestionSpec{Options: options})
 	require.Contains(t, r.caughtUp().Warning, versioned)
+}
+
+func TestWarnings_ADecimalOfDebeziumThatIsStoredAsTextIsAnnounced(t *testing.T) {
+	r := newIngestRig(t, 1)
+	r.create(debezium)
+	c := r.connector()
+	c.keyType = "int32"
+	const decimal = `{"field":%q,"type":"bytes","name":"org.apache.kafka.connect.data.Decimal","parameters":{"scale":"0","connect.decimal.precision":"%d"}}`
+	c.fields = fmt.Sprintf(decimal, "narrow", 10) + "," + fmt.Sprintf(decimal, "wide", 50)
+	c.event("c", `"id":1`, `"narrow":"CQ==","wide":"CQ=="`)
+	c.stored()
+	require.Equal(t, `the numbers in column "wide" are kept and compared as text, so "9" is greater than "10"`, r.caughtUp().Warning)
 }
 
 func TestJobs_LagCountsWhatWaitsBehindATransactionAndInFeedingJobs(t *testing.T) {
@@ -243,4 +313,36 @@ func TestJobs_LagCountsWhatWaitsBehindATransactionAndInFeedingJobs(t *testing.T)
 	r.must(r.tables.PauseIngestion(r.ctx, "i"))
 	r.produce(0, `{"id": 5}`)
 	expect(`ingestion i paused 1\ningestion next running 1 .* its ingestion "i" is paused.*`)
+}
+
+func TestJobs_AnIngestionHasTheLagOfItsTopicsMirrorOrSaysWhyThatIsUnknown(t *testing.T) {
+	r := newIngestRig(t, 1)
+	expect := func(want string) { awaitJobs(r.ctx, t, r.kafka, jobapi.Request{}, want) }
+	source := nodetest.New(t)
+	source.Meta = metatest.NewMemory("source")
+	source.Start()
+	producer, err := kgo.NewClient(kgo.SeedBrokers(source.Addr()), kgo.ProducerBatchCompression(kgo.NoCompression()))
+	require.NoError(t, err)
+	defer producer.Close()
+	r.must(kadm.NewClient(producer).CreateTopic(r.ctx, 1, 1, nil, "far"))
+	const records = 5
+	for range records { // each takes the mirror hours at its rate
+		require.NoError(t, producer.ProduceSync(r.ctx, &kgo.Record{Topic: "far", Value: fmt.Appendf(nil, `{"n": "%0*d"}`, 100<<10, 0)}).FirstErr())
+	}
+	call := func(req mirrorapi.Request) {
+		req.Name = "m"
+		r.must(mirrorapi.Call(r.ctx, r.kafka, &req))
+	}
+	call(mirrorapi.Request{Action: mirrorapi.Create, Spec: mirrorapi.Spec{Servers: []string{source.Addr()}, Topics: "far", BytesPerSecond: 10}})
+	expect("mirror m running [1-4]")
+	r.must(r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{IngestionSpec: protocol.IngestionSpec{Name: "i", Topic: "far", Table: "rows"}}))
+	r.await(func(i *protocol.Ingestion) bool {
+		return i.Records > 0 && i.Records < records && i.Records+i.Lag == records
+	})
+	expect("ingestion i running [1-4]\nmirror m running [1-4]")
+
+	source.CutPower(nodetest.Cut{})
+	expect("ingestion i running - the mirror that copies its topic is failing\nmirror m failing .*the source does not answer.*")
+	call(mirrorapi.Request{Action: mirrorapi.Pause})
+	r.await(func(i *protocol.Ingestion) bool { return i.Reason == "the mirror that copies its topic is paused" })
 }

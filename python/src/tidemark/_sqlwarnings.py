@@ -6,6 +6,7 @@ from decimal import Decimal
 from typing import TYPE_CHECKING
 
 import pyarrow as pa
+import pyarrow.compute as pc
 
 from ._connection import Description
 from ._pushdown import quote_name
@@ -24,7 +25,9 @@ _ORDERING_FUNCTIONS = {"min": 0, "max": 0, "median": 0, "greatest": None, "least
 _ORDERING_FUNCTIONS |= dict.fromkeys(("arg_min", "arg_max", "min_by", "max_by"), 1)
 _MAX_KEPT = 1000
 
-_file_verdicts: dict[tuple[object, str], bool] = {}  # by the version of a lake and a column
+Path = tuple[str, ...]  # a column, and the fields or keys within it
+
+_file_verdicts: dict[tuple[object, Path], bool] = {}  # by the version of a lake and a column
 
 
 def reads(statements: list[Statement], table: Description) -> bool:
@@ -46,54 +49,90 @@ def _may_read(statement: Statement, column: str) -> bool:
     return column.lower() in statement.words or any(node.get("class") == "STAR" for node in statement.nodes)
 
 
-def ordered_names(statements: list[Statement]) -> dict[str, bool]:
-    """Returns the columns that some statements order, in lower case, each with whether that is against a number in quotes."""
-    names: dict[str, bool] = {}
+def ordered_names(statements: list[Statement]) -> dict[Path, bool]:
+    """Returns what some statements order, as they spell it, each with whether that is against a number in quotes."""
+    paths: dict[Path, bool] = {}
     for node in (node for statement in statements for node in statement.nodes):
-        for name in filter(None, map(column_of, _sorted_by(node))):
-            names.setdefault(name, False)
+        for path in filter(None, map(_path_of, _sorted_by(node))):
+            paths.setdefault(path, False)
         for left, operator, right in comparisons(node):
-            if operator in _ORDERING and (compared := column_of(left)):
-                names[compared] = names.get(compared) or bool(_NUMBER.fullmatch(text_of(right) or ""))
-    return names
+            if operator in _ORDERING and (compared := _path_of(left)):
+                paths[compared] = paths.get(compared) or bool(_NUMBER.fullmatch(text_of(right) or ""))
+    return paths
+
+
+def _path_of(node: Node) -> Path:
+    """Returns the parts of a name such as t.user.age or tags['size'], and none for any other expression."""
+    if node.get("class") == "COLUMN_REF":
+        return tuple(node["column_names"])
+    if node.get("type") in ("ARRAY_EXTRACT", "STRUCT_EXTRACT") and len(parts := arguments(node)) == 2:
+        outer, key = _path_of(parts[0]), text_of(parts[1])
+        return (*outer, key) if outer and key is not None else ()
+    return ()
+
+
+def _text_path(schema: pa.Schema, spelt: Path) -> Path:
+    """Returns a path without the names of its table and as the schema spells it, or none unless it leads to text."""
+    for start in range(len(spelt)):
+        path: Path = ()
+        within = pa.struct(schema)
+        for name in spelt[start:]:
+            if pa.types.is_map(within) and within.key_type == pa.string():
+                path, within = (*path, name), within.item_type
+            elif pa.types.is_struct(within) and (fields := [f for f in within if f.name.lower() == name.lower()]):
+                path, within = (*path, fields[0].name), fields[0].type
+            else:
+                break
+        else:
+            return path if within in (pa.string(), pa.large_string()) else ()
+    return ()
+
+
+def _first_values(rows: pa.RecordBatch, path: Path) -> list[str]:
+    values = rows.column(path[0]).slice(0, _SAMPLE_ROWS)
+    for name in path[1:]:
+        values = pc.map_lookup(values, name, "first") if pa.types.is_map(values.type) else pc.struct_field(values, [name])
+    return list(values.drop_null().to_pylist())
 
 
 class TextOrder:
-    """Warns once for each ordered text column of a table, if it has numbers that sort otherwise as text."""
+    """Warns once for each ordered text column or field of a table, if it has numbers that sort otherwise as text."""
 
-    def __init__(self, ordered: dict[str, bool], schema: pa.Schema) -> None:
-        texts = [f.name for f in schema if f.type in (pa.string(), pa.large_string())] if ordered else []
-        self.unchecked = {name for name in texts if name.lower() in ordered}
-        self._samples: dict[str, list[str]] = {}
-        for name in texts:
-            if ordered.get(name.lower()):  # the scan has only the rows that pass the comparison, which tell nothing
-                self._warn(name)
+    def __init__(self, ordered: dict[Path, bool], schema: pa.Schema) -> None:
+        texts = [(path, is_compared) for spelt, is_compared in ordered.items() if (path := _text_path(schema, spelt))]
+        self.unchecked = {path for path, _ in texts}
+        self._samples: dict[Path, list[str]] = {}
+        for path, is_compared in texts:
+            if is_compared and path in self.unchecked:  # the scan has only the rows that pass the comparison, which tell nothing
+                self._warn(path)
 
     def check(self, rows: pa.RecordBatch) -> None:
         """Looks only at the first values of a scan."""
-        for name in self.unchecked.intersection(rows.schema.names):
-            sample = self._samples.setdefault(name, [])
-            sample += rows.column(name).slice(0, _SAMPLE_ROWS).drop_null().to_pylist()
+        for path in [path for path in tuple(self.unchecked) if path[0] in rows.schema.names]:
+            sample = self._samples.setdefault(path, [])
+            sample += _first_values(rows, path)
             if _is_misordered(sample):
-                self._warn(name)
+                self._warn(path)
             elif len(sample) >= _SAMPLE_ROWS:
-                self.unchecked.discard(name)
+                self.unchecked.discard(path)
 
     def check_files(self, cursor: "duckdb.DuckDBPyConnection", select: str, version: object) -> None:
         """DuckDB reads a lake's files itself, so this costs a query, once for each version of the lake."""
-        names, self.unchecked = self.unchecked, set()
-        for name in names:
-            verdict = _file_verdicts.get((version, name))
+        paths, self.unchecked = self.unchecked, set()
+        for path in paths:
+            verdict = _file_verdicts.get((version, path))
             if verdict is None:
-                rows = cursor.execute(f"SELECT {quote_name(name)} FROM ({select}) LIMIT {_SAMPLE_ROWS}").fetchall()
+                value = quote_name(path[0]) + "".join("['" + name.replace("'", "''") + "']" for name in path[1:])
+                rows = cursor.execute(f"SELECT {value} FROM ({select}) LIMIT {_SAMPLE_ROWS}").fetchall()
                 if len(_file_verdicts) >= _MAX_KEPT:
                     _file_verdicts.clear()
-                verdict = _file_verdicts[version, name] = _is_misordered([text for (text,) in rows if text is not None])
+                verdict = _file_verdicts[version, path] = _is_misordered([text for (text,) in rows if text is not None])
             if verdict:
-                self._warn(name)
+                self._warn(path)
 
-    def _warn(self, name: str) -> None:
-        self.unchecked.discard(name)
+    def _warn(self, path: Path) -> None:
+        self.unchecked.discard(path)
+        name = ".".join(path)
         warn(f'column "{name}" is compared as text, so "9" is greater than "10"; in SQL, cast it to compare numbers')
 
 

@@ -4,6 +4,7 @@ import base64
 import json
 import os
 import random
+import re
 import threading
 from collections import deque
 from collections.abc import Callable, Iterator
@@ -21,11 +22,14 @@ from ._errors import AbortedError, Error, InvalidError, NotFoundError, ReplacedE
 from ._feed import Feed
 from ._frames import plain_batches, split
 from ._progress import Progress
+from ._warnings import warn
 
+_NUMBER = re.compile(r"-?(0|[1-9][0-9]*)(\.[0-9]+)?")  # zeros in front show that the writer has seen to the order
 _GATHER_BYTES = 64 << 20  # so that rows which spread over many buckets still make large batches
 _BATCH_BYTES = 3 << 20
 _MIN_COMPRESSED_BYTES = 4 << 10
 _KEYED_BATCH_ROWS = 8192
+_SAMPLE_ROWS = 256
 _ROUTE_ROWS = 1 << 20
 _WINDOW = 5  # the batches that the server recognises in a retry
 _CONCURRENT_BUCKETS = 16
@@ -91,6 +95,17 @@ def _refuse_sums(options: Document, schema: pa.Schema) -> None:
             )
 
 
+def _warn_of_text_order(table: Description, rows: pa.RecordBatch) -> None:
+    """Warns of each text column by whose order the table keeps one value of a key, if its first value is a number."""
+    uses = (table.options.get("aggregates") or {}) | {table.options.get("version_column"): "version"}
+    for name, use in uses.items():
+        if name in rows.schema.names and name in table.schema.names and table.schema.field(name).type in (pa.string(), pa.large_string()):
+            first = rows.column(name).slice(0, _SAMPLE_ROWS).to_pylist()
+            if _NUMBER.fullmatch(next((str(value) for value in first if value is not None), "")):
+                effect = 'so "9" is greater than "10"; if it holds numbers, give it a numeric type'
+                warn(f'the {use} column "{name}" is compared as text, {effect}')
+
+
 class Writer:
     """One write or delete."""
 
@@ -131,6 +146,7 @@ class Writer:
     def write_new(self, create: Callable[[pa.Table | None], Description], reader: pa.RecordBatchReader) -> int:
         """Like write, for a table that create makes. That gets the first rows, or None if there are none."""
         pool = ThreadPoolExecutor(_CONCURRENT_BUCKETS, "tidemark-write")
+        is_checked = not self._has_begun  # the creation of a table has its own warning
 
         def store(rows: pa.Table) -> None:
             if not self._has_begun:
@@ -141,6 +157,9 @@ class Writer:
             with pool, Feed(_GATHER_BYTES, store) as feed:
                 try:
                     for batch in plain_batches(reader, _GATHER_BYTES):
+                        if not is_checked and batch.num_rows:
+                            is_checked = True
+                            _warn_of_text_order(self._table, batch)
                         feed.add(batch)
                     feed.flush()
                 finally:

@@ -1,0 +1,249 @@
+package ingest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/tidemark-io/tidemark/internal/ingest/convert"
+	"github.com/tidemark-io/tidemark/internal/placement/jobapi"
+	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
+	"github.com/tidemark-io/tidemark/internal/schema/decode"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+const (
+	// searchWait is how long after the start of a search reads wait for its result.
+	searchWait = 500 * time.Millisecond
+	// A search is repeated after searchInterval, and after searchPauseFactor times its duration, at the earliest.
+	searchInterval    = 2 * time.Second
+	searchPauseFactor = 20
+	searchTimeout     = time.Hour
+)
+
+var errAllFound = errors.New("all columns were found")
+
+// restSearches finds the columns that lack values which are in the column _rest. Only the rows can tell, since they outlive their
+// ingestion, expire, and may be older than a column. An ingestion's misfits count until a search has seen their rows.
+type restSearches struct {
+	life    context.Context
+	stop    context.CancelFunc
+	running sync.WaitGroup
+
+	mu      sync.Mutex // also guards each restSearch
+	byTable map[meta.TableID]*restSearch
+}
+
+// restBasis is what a search is valid for. After a change, any column may lack values.
+type restBasis struct {
+	versions int
+	// sources is the sum of the ingestions' sources.
+	sources uint64
+}
+
+// restSearch is the state of one table. Columns are field ids, and maps and slices are never changed in place.
+type restSearch struct {
+	// basis, misfits and lacking are those of the last search that has succeeded.
+	basis   restBasis
+	misfits map[int32]int64
+	lacking []int32
+
+	began     time.Time
+	done      chan struct{} // nil unless a search is running
+	notBefore time.Time
+	// wasQuick lets a new basis be searched at once.
+	wasQuick bool
+}
+
+func newRestSearches() *restSearches {
+	life, stop := context.WithCancel(context.Background())
+	return &restSearches{life: life, stop: stop, byTable: map[meta.TableID]*restSearch{}}
+}
+
+// StopSearches ends the searches that the reads of tables have started, and waits for them.
+func (s *Service) StopSearches(context.Context) error {
+	s.searches.mu.Lock()
+	s.searches.stop()
+	s.searches.mu.Unlock()
+	s.searches.running.Wait()
+	return nil
+}
+
+func hasRest(t *tablecatalog.Table) bool {
+	fields, found := t.Newest().Schema.FieldsByName(decode.RestColumn)
+	return found && fields[0].Type.ID() == arrow.STRING
+}
+
+// restFeed has the problems of a table's columns. feeds are all its ingestions.
+func (s *Service) restFeed(t *tablecatalog.Table, feeds []*feed) tableservice.Feed {
+	return tableservice.Feed{
+		Lag: func(context.Context) jobapi.Lag { return jobapi.Lag{Records: new(int64(0))} },
+		Problems: func(ctx context.Context) (problems []tableservice.Problem) {
+			newest := t.Newest()
+			for _, id := range s.lackingColumns(ctx, t, feeds) {
+				if at := slices.Index(newest.Fields, id); at >= 0 {
+					column := newest.Schema.Field(at).Name
+					message := fmt.Sprintf("column %q of table %q lacks values that did not fit its type; they are in the column _rest", column, t.Name)
+					problems = append(problems, tableservice.Problem{Message: message, Column: column})
+				}
+			}
+			return problems
+		},
+	}
+}
+
+func (s *Service) lackingColumns(ctx context.Context, t *tablecatalog.Table, feeds []*feed) []int32 {
+	basis := restBasis{versions: len(t.Versions)}
+	mayHaveRest := len(feeds) == 0
+	misfits := map[int32]int64{}
+	for _, f := range feeds {
+		basis.sources += f.def.Source
+		counts, wroteRest := f.misfits()
+		mayHaveRest = mayHaveRest || wroteRest || f.def.InheritsRest
+		for id, values := range counts {
+			misfits[id] += values
+		}
+	}
+	if !mayHaveRest {
+		return nil
+	}
+	search, done, began := s.searchIfDue(t, basis, misfits)
+	if done != nil {
+		ctx, cancel := context.WithDeadline(ctx, began.Add(searchWait))
+		defer cancel()
+		select {
+		case <-done:
+		case <-ctx.Done():
+		}
+	}
+	s.searches.mu.Lock()
+	defer s.searches.mu.Unlock()
+	return search.suspects(t, misfits)
+}
+
+// suspects returns the columns that the last search has found, and those with misfits that it could not see. An aggregate lacks a
+// value for good, although its row does not show that.
+func (r *restSearch) suspects(t *tablecatalog.Table, misfits map[int32]int64) []int32 {
+	ids := slices.Clone(r.lacking)
+	for id, values := range misfits {
+		if values > r.misfits[id] || len(t.Options.Aggregates) > 0 {
+			ids = append(ids, id)
+		}
+	}
+	slices.Sort(ids)
+	return slices.Compact(ids)
+}
+
+// searchIfDue returns a table's state, and the end and start of its running search, if there is one.
+func (s *Service) searchIfDue(t *tablecatalog.Table, basis restBasis, misfits map[int32]int64) (_ *restSearch, done <-chan struct{}, began time.Time) {
+	all := s.searches
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	r := all.byTable[t.ID]
+	if r == nil {
+		view := s.o.Meta.View()
+		maps.DeleteFunc(all.byTable, func(id meta.TableID, _ *restSearch) bool { return tableName(view, id) == "" })
+		r = &restSearch{}
+		all.byTable[t.ID] = r
+	}
+	isNew := r.basis != basis
+	isPausing := time.Now().Before(r.notBefore) && (!isNew || !r.wasQuick)
+	if r.done != nil || isPausing || all.life.Err() != nil {
+		return r, r.done, r.began
+	}
+	wanted := t.Newest().Fields
+	if !isNew {
+		wanted = r.suspects(t, misfits)
+	}
+	if len(wanted) > 0 {
+		r.began = time.Now()
+		r.done = make(chan struct{})
+		counts := maps.Clone(misfits)
+		all.running.Go(func() { s.runSearch(r, t, wanted, basis, counts) })
+	}
+	return r, r.done, r.began
+}
+
+func (s *Service) runSearch(r *restSearch, t *tablecatalog.Table, wanted []int32, basis restBasis, misfits map[int32]int64) {
+	var found []int32
+	err := supervisor.Guard(s.o.Log, func() (err error) {
+		found, err = s.searchRest(t, wanted)
+		return err
+	})
+	s.searches.mu.Lock()
+	defer s.searches.mu.Unlock()
+	if err == nil {
+		r.basis = basis
+		r.misfits = misfits
+		r.lacking = found
+	} else {
+		s.o.Log.Debug("the column _rest was not searched", "table", t.Name, "error", err)
+	}
+	took := time.Since(r.began)
+	r.notBefore = time.Now().Add(max(searchInterval, searchPauseFactor*took))
+	r.wasQuick = err == nil && took < searchWait
+	close(r.done)
+	r.done = nil
+}
+
+// searchRest returns the columns that lack values. It ends early once it has found all that are wanted.
+func (s *Service) searchRest(t *tablecatalog.Table, wanted []int32) (found []int32, err error) {
+	ctx, cancel := context.WithTimeout(s.searches.life, searchTimeout)
+	defer cancel()
+	const allRows = int64(1) << 53 // a scan without a limit ends after some bytes
+	plan, err := s.o.Tables.Plans.Plan(ctx, t.Name, protocol.Selection{Filter: decode.RestColumn + " is not null", Limit: new(allRows)})
+	if err != nil {
+		return nil, err
+	}
+	newest := t.Newest()
+	names := formerNames(t)
+	err = s.o.Tables.Scans.Read(ctx, plan, func(rows arrow.RecordBatch, _ protocol.Batch) error {
+		for name := range convert.LackingColumns(rows, names) {
+			if at := newest.Schema.FieldIndices(name); len(at) > 0 && !slices.Contains(found, newest.Fields[at[0]]) {
+				found = append(found, newest.Fields[at[0]])
+			}
+		}
+		if !slices.ContainsFunc(wanted, func(id int32) bool { return !slices.Contains(found, id) }) {
+			return errAllFound
+		}
+		return nil
+	})
+	if errors.Is(err, errAllFound) {
+		return found, nil
+	}
+	return found, err
+}
+
+// formerNames maps each name that a column has had to its present one. The rest keeps the names under which values arrived.
+func formerNames(t *tablecatalog.Table) map[string]string {
+	newest := t.Newest()
+	present := map[int32]string{}
+	for i, id := range newest.Fields {
+		present[id] = newest.Schema.Field(i).Name
+	}
+	names := map[string]string{}
+	for _, version := range t.Versions {
+		for i, id := range version.Fields {
+			if name, isKept := present[id]; isKept {
+				names[version.Schema.Field(i).Name] = name
+			}
+		}
+	}
+	for _, p := range slices.Backward(t.Lifecycle.Predecessors) {
+		for former, name := range p.Renamed {
+			if names[former] == "" {
+				names[former] = names[name]
+			}
+		}
+	}
+	return names
+}
