@@ -96,6 +96,7 @@ class Beside(Scene):
     def test_the_same_messages_get_the_same_answers(self) -> None:
         self.db.write("flow", pa.table({"n": [1, 2, 3]}), buckets=1)
         self.sql("create table flow as select generate_series(1, 3)::bigint as n")
+        self.sql(f"alter database {self.name} set timezone = 'UTC'")  # PostgreSQL starts with the machine's
         sessions: dict[str, Any] = {name: [messages] for name, messages in postgres_messages.FLOWS.items()}
         sessions |= {"an unknown option": [[], 3 << 16, "_pq_.x", "1"], "an unknown major version": [[], 4 << 16]}
         for name, arguments in sessions.items():
