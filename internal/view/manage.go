@@ -264,7 +264,9 @@ func (s *Service) Alter(ctx context.Context, body protocol.AlterView) (*protocol
 		return nil, err
 	}
 	outlives := s.outlives(old, c)
-	inherits := outlives && body.Query == "" && body.PrimaryKey == nil && !body.Rebuild
+	isRepeated := body.Query == old.Query && !body.AllowLoss // as by a script that deploys every view again
+	keepsQuery := (body.Query == "" || isRepeated) && body.PrimaryKey == nil
+	inherits := outlives && keepsQuery && !body.Rebuild
 	if outlives && !inherits && !body.AllowLoss {
 		return nil, tableservice.Errorf(tableservice.Precondition,
 			"view %q has rows, or totals of rows, that its source no longer has, and a new one would lack them; "+
@@ -272,7 +274,7 @@ func (s *Service) Alter(ctx context.Context, body protocol.AlterView) (*protocol
 	}
 	d := &definition{
 		Query: cmp.Or(body.Query, old.Query), PrimaryKey: old.PrimaryKey, IntervalMs: cmp.Or(body.IntervalMs, old.IntervalMs),
-		Creator: old.Creator, NullKeys: old.NullKeys && body.Query == "" && body.PrimaryKey == nil, FormerSources: old.allSources(),
+		Creator: old.Creator, NullKeys: old.NullKeys && keepsQuery, FormerSources: old.allSources(),
 	}
 	if body.Query != "" {
 		d.Creator = s.o.Identities.Identify(auth.FromContext(ctx))

@@ -301,6 +301,8 @@ class ViewTest(ServerTest):
         self.db.write(name, pa.table({"city": ["Oslo"], "total": [8.0]}))
         self.db.views.alter(self.named("@.v"), buckets=2)
         self.assertEqual(self.rows("@.v"), [("Bergen", 40.5), ("Oslo", 14), (None, 1)])
+        self.db.views.alter(self.named("@.v"), query=self.db.views.describe(self.named("@.v")).query)
+        self.assertEqual(self.rows("@.v"), [("Bergen", 40.5), ("Oslo", 14), (None, 1)])
         copied = [("Bergen", 40), ("Bergen", 0.5), (None, 1), ("Oslo", 2), ("Oslo", 4), ("Oslo", 8)]
         self.assertCountEqual(self.rows("@.copy"), copied)
         self.assertEqual(self.db.table(self.named("@.copy")).schema.names, ["city", "total"])
