@@ -238,8 +238,9 @@ func TestChangesBecomeDebeziumEvents(t *testing.T) {
 	changes, err := arrowbatch.Encode(arrowbatch.Header{WriterID: -1, Sequence: -1}, rows,
 		[]byte{arrowbatch.UpdateBefore, arrowbatch.UpdateAfter, arrowbatch.Delete, arrowbatch.Insert}, arrowbatch.None)
 	require.NoError(t, err)
-	_, err = f.tablet.Append(t.Context(), changes)
+	pending, err := f.tablet.Submit(t.Context(), changes)
 	require.NoError(t, err)
+	require.NoError(t, pending.Wait(t.Context()))
 
 	var got []string
 	for _, r := range f.records(1) {
