@@ -2,9 +2,11 @@ package ledger
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
@@ -79,7 +81,7 @@ func (l *Ledger) checkCommits(ctx context.Context, client []kgo.Opt) error {
 		if err == nil {
 			err = stored.Error()
 		}
-		if err != nil {
+		if err != nil && !errors.Is(err, kerr.GroupIDNotFound) { // the first commit may be on its way
 			return fmt.Errorf("ledger: the offsets of group %s: %w", group, err)
 		}
 		found := map[int32]int64{}
