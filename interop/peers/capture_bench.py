@@ -13,7 +13,7 @@ from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
 
-from bench_rig import Postgres, Tidemark, memory_mib, start_peer, tree_cpu_seconds
+from bench_rig import Postgres, Tidemark, ask, memory_mib, start_peer, tree_cpu_seconds
 from capture_rig import until
 
 ROWS = int(os.environ.get("CAPTURE_ROWS", "1000000"))
@@ -63,7 +63,7 @@ def through_debezium(pg: Postgres, server: Tidemark) -> None:
     """Times the changes from the first stored row on, which leaves out the start of the JVM."""
 
     def rows() -> int:
-        assert connect.poll() is None, "Kafka Connect has ended"
+        ask("check_running", pid=connect)
         time.sleep(0.1)
         return server.db.table("peer").count_rows() if "peer" in server.db.tables() else 0
 

@@ -350,7 +350,7 @@ def main(seed: str, count: int, every: int, console: str, others: list[str]) -> 
         except duckdb.Error:
             seen["invalid in DuckDB"] += 1
             continue
-        outcomes = {}
+        outcomes: dict[str, str] = {}
         for path in ["db.sql", *(others if number % every == 0 else [])]:
             if query.parameters and path in ("command", "console"):
                 continue
