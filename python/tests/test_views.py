@@ -476,7 +476,7 @@ class ViewTest(ServerTest):
 
     def test_sql_replaces_a_view_names_its_columns_and_drops_its_readers(self) -> None:
         def run(statement: str) -> list[tuple[Any, ...]]:
-            return self.db.sql(self.named(statement)).fetchall()
+            return list(self.db.sql(self.named(statement)).fetchall())
 
         self.orders()
         self.write((1, "Bergen", 5), (2, "Bergen", 1))
