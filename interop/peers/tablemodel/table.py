@@ -195,7 +195,11 @@ class Table:
         def attempt(reader: str, read: Callable[[Any, str, Filter], list[Row]], client: Any) -> None:
             where = rng.choice([EVERYTHING] * len(FILTERS) + FILTERS)
             try:
-                self.answers.append((reader, read(client, name, where), where))
+                columns = self.servers.db.table(name).schema.names
+                rows = read(client, name, where)
+                if set(self.servers.db.table(name).schema.names) > set(columns):
+                    return  # a read has the columns of its start, and may have rows that were written with one more
+                self.answers.append((reader, rows, where))
                 self.counts[f"{reader} answers"] += 1
             except Exception:  # noqa: BLE001 - any error is an acceptable answer
                 self.counts[f"{reader} errors"] += 1
