@@ -254,8 +254,9 @@ func TestF06_OffsetsFarApartBecomeBlocksOfTheirOwn(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, records, got)
 	for _, r := range records {
-		holds := func(e IndexEntry) bool { return e.Start <= r.Base && r.End() <= e.End() }
-		require.True(t, slices.ContainsFunc(index, holds), "offset %d", r.Base)
+		found := index.Find(1, r.Base, r.End(), 1)
+		require.Len(t, found, 1)
+		require.GreaterOrEqual(t, found[0].End(), r.End())
 	}
 	require.EqualValues(t, 1<<31-1, index[0].Delta, "the largest there is")
 }
@@ -279,6 +280,39 @@ func (f *failing) Write(p []byte) (int, error) {
 	}
 	f.after--
 	return len(p), nil
+}
+
+func TestFind(t *testing.T) {
+	index := Index{
+		{Stream: 1, Start: 0, Delta: 10, Records: 1, Size: 143},
+		{Stream: 3, Start: 100, Delta: 10, Records: 1, Size: 143},
+		{Stream: 3, Start: 110, Delta: 10, Records: 1, Size: 143},
+		{Stream: 3, Start: 130, Delta: 10, Records: 1, Size: 143}, // behind a gap
+		{Stream: 5, Start: 0, Delta: 10, Records: 1, Size: 143},
+	}
+	for _, c := range []struct {
+		stream     catalog.StreamID
+		start, end int64
+		maxBytes   int
+		want       Index
+	}{
+		{3, 100, 140, 1000, index[1:4]},
+		{3, 100, 110, 1000, index[1:2]},
+		{3, 100, 111, 1000, index[1:3]},
+		{3, 109, 111, 1000, index[1:3]},
+		{3, 100, 140, 0, index[1:2]},   // at least one
+		{3, 100, 140, 100, index[1:2]}, // the first costs 100
+		{3, 100, 140, 101, index[1:3]},
+		{3, 105, 140, 100, index[1:3]}, // the first costs nothing
+		{3, 120, 140, 1000, nil},       // in the gap
+		{3, 99, 140, 1000, nil},
+		{3, 140, 150, 1000, nil},
+		{2, 0, 10, 1000, nil},
+		{6, 0, 10, 1000, nil},
+		{5, 9, 10, 1000, index[4:]},
+	} {
+		require.Equal(t, c.want, index.Find(c.stream, c.start, c.end, c.maxBytes), "%+v", c)
+	}
 }
 
 func TestOneIndexEntryMayHoldSeveralBlocks(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math"
+	"sort"
 
 	"github.com/tidemark-io/tidemark/stream/catalog"
 )
@@ -96,6 +97,30 @@ func DecodeIndex(object string, f Footer, b []byte) (Index, error) {
 		index = append(index, e)
 	}
 	return index, nil
+}
+
+// Find returns the entries to read for a stream's records from start to end: the one that holds start, then those that
+// follow while they begin before end and the budget lasts (OBJ-5). It returns none if no entry holds start. An entry that
+// begins at start or above costs the bytes of its payloads; one that begins below it costs nothing, as the reader may
+// want only a little of it. The result is a part of the index.
+func (x Index) Find(stream catalog.StreamID, start, end int64, maxBytes int) Index {
+	first := sort.Search(len(x), func(i int) bool {
+		return x[i].Stream > stream || x[i].Stream == stream && x[i].End() > start
+	})
+	if first == len(x) || x[first].Stream != stream || x[first].Start > start {
+		return nil
+	}
+	budget, last := int64(maxBytes), first
+	for ; last < len(x); last++ {
+		e := x[last]
+		if last > first && (e.Stream != stream || e.Start >= end || budget <= 0) {
+			break
+		}
+		if e.Start >= start {
+			budget -= e.PayloadBytes()
+		}
+	}
+	return x[first:last]
 }
 
 // PayloadBytes returns the payload bytes of an entry of one block; for several blocks it is a few bytes more.
