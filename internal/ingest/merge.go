@@ -26,7 +26,7 @@ const mergingPart = "reading the partitions in their order"
 // apply in the order in which the connector sent them, so a record is queued only once no partition can have an earlier one. What
 // was read beyond that point is dropped and read again, which bounds the memory however the partitions differ.
 //
-// The refill of a log table goes by [storedTimes] instead, since the commit times in a bucket never decrease.
+// The refill of other formats goes by [storedTimes] instead, since the commit times in a bucket never decrease.
 type merger struct {
 	run     *run
 	readers []*reader // they only keep the positions and report gaps

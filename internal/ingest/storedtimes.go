@@ -19,7 +19,7 @@ const (
 	notStored = int64(math.MaxInt64)
 )
 
-// storedTimes tells when an ingestion has stored each record in a log table, so that a refill can give the record's rows that time
+// storedTimes tells when an ingestion has stored each record in a table, so that a refill can give the record's rows that time
 // again. It comes from the offsets that the table's batches name. Where those do not tell exactly, it has a later time, so that
 // retention removes no row sooner.
 type storedTimes struct {
@@ -37,7 +37,8 @@ func newStoredTimes() *storedTimes {
 	return &storedTimes{marks: map[int32][]timeMark{}, ends: map[int32]int64{}, stepMs: 1}
 }
 
-// loadStoredTimes returns nil unless the run refills a log table. Change events must keep the order of their own timestamps.
+// loadStoredTimes returns nil unless the run refills a table. Change events must keep the order of their own timestamps, and a
+// versioned delete with its first time could expire before the refill has read the outdated rows that follow it.
 func (r *run) loadStoredTimes(ctx context.Context) (*storedTimes, error) {
 	if r.def.Refills == "" || r.def.Format == protocol.FormatDebezium {
 		return nil, nil
@@ -51,7 +52,7 @@ func (r *run) loadStoredTimes(ctx context.Context) (*storedTimes, error) {
 		return nil, err
 	}
 	staged, err := r.table()
-	if err != nil || old.Keyed() || staged.Keyed() {
+	if err != nil || !staged.TakesEarlierTimes() || staged.Options.VersionedDeletes {
 		return nil, err
 	}
 	times := newStoredTimes()

@@ -46,7 +46,7 @@ func newMerger(table protocol.Options, versions []arrowcast.Version, w Write, li
 	m := &merger{stored: newRowSet(versions), limit: limit, input: w.Rows, key: table.PrimaryKey, keepFirst: table.Merge == protocol.MergeFirst, requested: w.Changes}
 	if w.Verbatim {
 		m.verbatim = true
-		m.keepFirst = false
+		m.keepFirst = w.Source != nil && slices.Contains(w.Source.Ranges, OnlyMissing())
 		table.VersionColumn = ""
 		table.Aggregates = nil
 	}

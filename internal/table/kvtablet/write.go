@@ -35,6 +35,10 @@ type Write struct {
 	Verbatim bool
 }
 
+// OnlyMissing returns a range that makes a verbatim write keep the stored rows, if its source has it. The range moves no position.
+// Releases before 0.7.0 ignore it.
+func OnlyMissing() arrowbatch.SourceRange { return arrowbatch.SourceRange{Partition: -4, Last: -1} }
+
 // Pending is a write that is in the changelog.
 type Pending struct {
 	// Appended has the offsets of its changes. Last is below First if there are none.

@@ -12,7 +12,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch/arrowtest"
-	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -94,13 +93,7 @@ func (m *agedLog) step() {
 		m.remove(func(row agedRow) bool { return row.zone == zone })
 	case 3:
 		before := min(m.someTime(), m.someTime())
-		for b := range bucketsOf(r.table()) {
-			wire := tableservice.WireBucket(b.id)
-			offset, err := r.tables.Buckets.OffsetForTimestamp(r.ctx, wire, before)
-			require.NoError(r.t, err)
-			_, err = r.tables.Buckets.Trim(r.ctx, protocol.Trim{OnBucket: protocol.OnBucket{Bucket: wire}, Offset: offset})
-			require.NoError(r.t, err)
-		}
+		r.trimBefore(before)
 		m.remove(func(row agedRow) bool { return row.commitMs < before })
 	default:
 		r.node.Jump(modelRetention*2/3 - 20*time.Minute)
@@ -144,6 +137,10 @@ func (m *agedLog) checkKeep(keep string) {
 		}
 	}
 	require.Equal(m.rig.t, kept.rows(), m.rig.rows())
+	changed, _ := m.rig.changedSince(0)
+	for id, row := range kept.current {
+		require.Equal(m.rig.t, m.rows[row.n], changed[id])
+	}
 }
 
 func TestRowsKeepTheirAgeAndOrderThroughRebuilds(t *testing.T) {

@@ -35,7 +35,10 @@ type bucketCopy struct {
 	// numbered is the number for the next row that is made of a primary-key bucket.
 	numbered int64
 
-	toRows, toKeys *transform // only during a run
+	// scanned is set while the current rows have been read, and are not all written.
+	scanned *rowScan
+
+	toRows, toKeys *transform // only within withTransforms
 }
 
 // chunk is consecutive batches of a scan.
@@ -59,7 +62,7 @@ func (b *bucketCopy) isBehind(end int64) bool {
 	return b.at.Next < end || (b.copier.attempt.old.Keyed() && !b.at.Copied && end > 0)
 }
 
-func (b *bucketCopy) run(ctx context.Context, end int64, saves bool) (err error) {
+func (b *bucketCopy) withTransforms(work func() error) (err error) {
 	a := b.copier.attempt
 	defer func() {
 		b.toRows = nil
@@ -68,11 +71,10 @@ func (b *bucketCopy) run(ctx context.Context, end int64, saves bool) (err error)
 	if b.toRows, err = a.plan.newTransform(a.old.Newest().Schema, a.staged.Newest().Schema); err != nil {
 		return err
 	}
-	err = b.copyKeyed(ctx, end)
-	if err != nil || !saves || b.copier.touched != nil {
+	if b.toKeys, err = a.plan.newKeyTransform(a.old.Newest().Schema, a.staged.Newest().Schema); err != nil {
 		return err
 	}
-	return b.save(ctx)
+	return work()
 }
 
 func (b *bucketCopy) save(ctx context.Context) (err error) {
@@ -134,11 +136,11 @@ func (b *bucketCopy) eachChunk(ctx context.Context, ticket protocol.Scan, begin 
 	return cmp.Or(writing.Wait(), err)
 }
 
-// convertAndWrite stores the rows that match the condition, and returns how many do not.
-func (b *bucketCopy) convertAndWrite(ctx context.Context, toRows *transform, rows arrow.RecordBatch) (leftOut int64, err error) {
+// convertAndWrite stores the rows that match the condition.
+func (b *bucketCopy) convertAndWrite(ctx context.Context, toRows *transform, all numberedRows) error {
 	a := b.copier.attempt
-	matching, err := a.convertAndWrite(ctx, toRows, b.number(rows), b.bucket.nameRows(a.old, rows, 0))
-	return rows.NumRows() - int64(len(matching)), err
+	_, err := a.convertAndWrite(ctx, toRows, all, b.bucket.nameRows(a.old, all.rows, 0))
+	return err
 }
 
 // addLeftOut counts rows that do not match the condition.
@@ -147,20 +149,18 @@ func (b *bucketCopy) addLeftOut(rows int64) {
 	b.copier.leftOut.Add(rows)
 }
 
-// number gives rows the next numbers.
-func (b *bucketCopy) number(rows arrow.RecordBatch) numberedRows {
-	first := origin{from: &b.bucket, number: b.numbered}
+// number gives rows the next numbers, and a commit time unless that is 0.
+func (b *bucketCopy) number(rows arrow.RecordBatch, commitMs int64) numberedRows {
+	first := origin{from: &b.bucket, number: b.numbered, commitMs: commitMs}
 	b.numbered += rows.NumRows()
 	return numberedRows{rows: rows, origins: appendOrigins(nil, first, rows.NumRows())}
 }
 
-func (b *bucketCopy) copyKeyed(ctx context.Context, end int64) (err error) {
+// copyChanges first completes the copy of the current rows, which must have been scanned.
+func (b *bucketCopy) copyChanges(ctx context.Context, end int64) (err error) {
 	a := b.copier.attempt
-	if b.toKeys, err = a.plan.newKeyTransform(a.old.Newest().Schema, a.staged.Newest().Schema); err != nil {
-		return err
-	}
 	if !b.at.Copied {
-		err = b.copyCurrentRows(ctx)
+		err = b.completeCurrentRows(ctx)
 	} else if b.savedAt.IsZero() {
 		err = b.save(ctx) // so that an earlier owner cannot move the position past changes that this one undoes for a moment
 	}
@@ -177,59 +177,4 @@ func (b *bucketCopy) copyKeyed(ctx context.Context, end int64) (err error) {
 		return fmt.Errorf("%w: the changelog was trimmed before it was read; raise the table's retention", errRestart)
 	}
 	return err
-}
-
-func (b *bucketCopy) copyCurrentRows(ctx context.Context) error {
-	ticket := b.bucket.ticket(b.copier.attempt.old)
-	ticket.Snapshot = true
-	begin := func(offset int64) error {
-		if err := b.copier.checkSchema(ctx); err != nil {
-			return err
-		}
-		// An earlier scan may have stored rows that were deleted since, so its offset stays.
-		if b.version == 0 || offset < b.at.Next {
-			b.at.Next = offset
-		}
-		if b.copier.attempt.plan.where != nil {
-			b.at.ScannedAt = offset
-		}
-		if err := b.save(ctx); err != nil {
-			return err
-		}
-		return b.copyDeletes(ctx)
-	}
-	if b.copier.touched != nil {
-		b.copier.touched.addCopy()
-	}
-	var copied, leftOut int64
-	err := b.eachChunk(ctx, ticket, begin, func(c *chunk) error {
-		rows := c.rows()
-		copied += rows.NumRows()
-		b.copier.rows.Add(rows.NumRows())
-		n, err := b.convertAndWrite(ctx, b.toRows, rows)
-		leftOut += n
-		return err
-	})
-	if err != nil {
-		return err
-	}
-	b.addLeftOut(leftOut)
-	b.at.Rows = copied
-	b.at.Copied = true
-	return nil
-}
-
-// copyDeletes gives a table with versioned deletes those that the old one remembers, which a scan of current rows does not show.
-func (b *bucketCopy) copyDeletes(ctx context.Context) error {
-	old := b.copier.attempt.old
-	if !old.Options.VersionedDeletes {
-		return nil
-	}
-	ticket := b.bucket.ticket(old)
-	ticket.Snapshot = true
-	ticket.Deleted = true
-	return b.eachChunk(ctx, ticket, nil, func(c *chunk) error {
-		rows := c.rows()
-		return b.writeDeletes(ctx, rows, sequence(int(rows.NumRows())))
-	})
 }

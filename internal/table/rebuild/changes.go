@@ -57,8 +57,7 @@ func (b *bucketCopy) applyChanges(ctx context.Context, c *chunk) error {
 		}
 		b.copier.touched.add(parts, a.plan.options.PrimaryKey)
 	}
-	_, err = b.convertAndWrite(ctx, b.toRows, stored)
-	return err
+	return b.convertAndWrite(ctx, b.toRows, b.number(stored, 0))
 }
 
 // writeDeletes deletes the new keys of the old rows at some positions.
@@ -76,7 +75,7 @@ func (b *bucketCopy) writeDeletes(ctx context.Context, rows arrow.RecordBatch, p
 		b.copier.touched.add(parts, a.plan.options.PrimaryKey)
 	}
 	for _, keys := range parts {
-		deletes := b.number(arrowcast.Pad(keys, a.staged.Newest().Schema))
+		deletes := b.number(arrowcast.Pad(keys, a.staged.Newest().Schema), 0)
 		deletes.deletes = true
 		if err := a.write(ctx, deletes); err != nil {
 			return err

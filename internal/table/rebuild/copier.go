@@ -1,9 +1,11 @@
 package rebuild
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -120,19 +122,44 @@ func (c *copier) pass(ctx context.Context, ends map[bucket]int64, saves bool) er
 
 // copyBuckets runs the copies of the primary-key buckets that are behind their ends.
 func (c *copier) copyBuckets(ctx context.Context, behind []*bucketCopy, ends map[bucket]int64, saves bool) error {
-	const copies = 4 // one chunk is read while another is held as read, joined and routed
-	c.chunkBytes = c.attempt.service.slotBytes() / copies / int64(max(min(len(behind), concurrentBuckets), 1))
+	const shares = 8 // one chunk is read while another is held as read, joined and routed; the other half is for recent changes
+	laneBytes := c.attempt.service.slotBytes() / int64(max(min(len(behind), concurrentBuckets), 1))
+	c.chunkBytes = laneBytes / shares
+	bitsOfBucket := c.attempt.service.slotBytes() / int64(max(len(behind), 1)) // all buckets keep a bit for each recent change
+	recentLimit := max(min(laneBytes/2/upsertBytes, bitsOfBucket, maxRecentChanges), minRecentChanges)
 
-	// A new schema ends the pass, but not the scans that have begun, which could otherwise begin again for ever.
+	uncopied := slices.DeleteFunc(slices.Clone(behind), func(b *bucketCopy) bool { return b.at.Copied })
+	scanErr := c.eachCopy(ctx, uncopied, func(ctx context.Context, b *bucketCopy) error { return b.scanCurrentRows(ctx, recentLimit) })
+	if scanErr != nil && !errors.Is(scanErr, errSchemaChanged) {
+		return scanErr
+	}
+	if err := c.copyDeferredRows(ctx, uncopied); err != nil {
+		return err
+	}
+	begun := slices.DeleteFunc(slices.Clone(behind), func(b *bucketCopy) bool { return !b.at.Copied && b.scanned == nil })
+	err := c.eachCopy(ctx, begun, func(ctx context.Context, b *bucketCopy) error {
+		if err := b.copyChanges(ctx, ends[b.bucket]); err != nil || !saves || c.touched != nil {
+			return err
+		}
+		return b.save(ctx)
+	})
+	return cmp.Or(err, scanErr)
+}
+
+// eachCopy works on several primary-key buckets at once, and passes over those that are removed meanwhile. A new schema ends it,
+// but not the work that has begun, which could otherwise begin again for ever.
+func (c *copier) eachCopy(ctx context.Context, copies []*bucketCopy, work func(context.Context, *bucketCopy) error) error {
 	var schemaChanged atomic.Bool
 	lanes, ctx := errgroup.WithContext(ctx)
 	lanes.SetLimit(concurrentBuckets)
-	for _, copying := range behind {
+	for _, copying := range copies {
 		lanes.Go(func() error {
 			if schemaChanged.Load() || ctx.Err() != nil {
 				return ctx.Err()
 			}
-			err := supervisor.Guard(c.attempt.log, func() error { return copying.run(ctx, ends[copying.bucket], saves) })
+			err := supervisor.Guard(c.attempt.log, func() error {
+				return copying.withTransforms(func() error { return work(ctx, copying) })
+			})
 			if errors.Is(err, errSchemaChanged) {
 				schemaChanged.Store(true)
 			} else if err != nil && !c.attempt.service.isGone(ctx, copying.bucket, err) {

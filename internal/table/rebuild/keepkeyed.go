@@ -143,7 +143,7 @@ func (c *copier) copyAgain(ctx context.Context, b bucket, oldKeys map[string]boo
 		}
 		rows, err := take(rows, positions)
 		if err == nil {
-			_, err = copying.convertAndWrite(ctx, toRows, rows)
+			err = copying.convertAndWrite(ctx, toRows, copying.number(rows, 0))
 		}
 		return err
 	})

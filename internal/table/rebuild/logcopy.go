@@ -19,7 +19,6 @@ import (
 // written in the order of their times. They go with their offsets, so the staged buckets take each once.
 type logCopy struct {
 	copier *copier
-	toRows *transform
 	// unsaved has the buckets whose positions have moved since savedAt.
 	unsaved map[*bucketCopy]bool
 	savedAt time.Time
@@ -32,19 +31,28 @@ type logChunk struct {
 	bytes   int64
 }
 
-// copyLogs copies the buckets of a log table that are behind their ends. It reads the next chunk while it writes one.
+// copyLogs copies the buckets of a log table that are behind their ends.
 func (c *copier) copyLogs(ctx context.Context, behind []*bucketCopy, ends map[bucket]int64, saves bool) error {
+	var cursors []*logCursor
+	for _, b := range behind {
+		cursors = append(cursors, &logCursor{copying: b, next: b.at.Next, end: ends[b.bucket]})
+	}
+	l := &logCopy{copier: c, unsaved: map[*bucketCopy]bool{}, savedAt: time.Now()}
+	if err := c.mergeLogs(ctx, cursors, l.write); err != nil || !saves {
+		return err
+	}
+	return l.save(ctx)
+}
+
+// mergeLogs passes on the batches of some logs or changelogs in the order of their times. It reads the next chunk while write takes one.
+func (c *copier) mergeLogs(ctx context.Context, cursors []*logCursor, write func(context.Context, *transform, logChunk) error) error {
 	a := c.attempt
 	toRows, err := a.plan.newTransform(a.old.Newest().Schema, a.staged.Newest().Schema)
 	if err != nil {
 		return err
 	}
-	l := &logCopy{copier: c, toRows: toRows, unsaved: map[*bucketCopy]bool{}, savedAt: time.Now()}
 	const shares = 5 // the merge's buffer, the next chunk, and one that is held as read, joined and routed
-	merge := &logMerge{attempt: a, limit: a.service.slotBytes() / shares}
-	for _, b := range behind {
-		merge.cursors = append(merge.cursors, &logCursor{copying: b, next: b.at.Next, end: ends[b.bucket]})
-	}
+	merge := &logMerge{attempt: a, cursors: cursors, limit: a.service.slotBytes() / shares}
 
 	var writing errgroup.Group
 	var current logChunk
@@ -54,7 +62,7 @@ func (c *copier) copyLogs(ctx context.Context, behind []*bucketCopy, ends map[bu
 		}
 		full := current
 		current = logChunk{}
-		writing.Go(func() error { return supervisor.Guard(a.log, func() error { return l.write(ctx, full) }) })
+		writing.Go(func() error { return supervisor.Guard(a.log, func() error { return write(ctx, toRows, full) }) })
 		return nil
 	}
 	err = merge.run(ctx, func(from *bucketCopy, batch logBatch) error {
@@ -69,26 +77,20 @@ func (c *copier) copyLogs(ctx context.Context, behind []*bucketCopy, ends map[bu
 	if err == nil {
 		err = flush()
 	}
-	if err := cmp.Or(writing.Wait(), err); err != nil || !saves {
-		return err
-	}
-	return l.save(ctx)
+	return cmp.Or(writing.Wait(), err)
 }
 
-func (l *logCopy) write(ctx context.Context, c logChunk) error {
+func (l *logCopy) write(ctx context.Context, toRows *transform, c logChunk) error {
 	a := l.copier.attempt
 	var parts []arrow.RecordBatch
 	var origins []origin
 	for i, batch := range c.batches {
-		first := origin{from: &c.from[i].bucket, number: batch.offset}
-		if !a.staged.Keyed() { // a changelog begins with the rebuild
-			first.commitMs = batch.commitMs
-		}
+		first := origin{from: &c.from[i].bucket, number: batch.offset, commitMs: batch.commitMs}
 		parts = append(parts, batch.rows)
 		origins = appendOrigins(origins, first, batch.rows.NumRows())
 	}
 	all := numberedRows{rows: arrowbatch.Concatenate(parts[0].Schema(), parts), origins: origins}
-	matching, err := a.convertAndWrite(ctx, l.toRows, all, func(row int64) string { return origins[row].from.nameOffset(origins[row].number) })
+	matching, err := a.convertAndWrite(ctx, toRows, all, func(row int64) string { return origins[row].from.nameOffset(origins[row].number) })
 	if err != nil {
 		return err
 	}

@@ -41,7 +41,7 @@ type logCursor struct {
 	stop func()
 }
 
-// logMerge reads the buckets of a log table in the order of their commit times.
+// logMerge reads the logs of buckets in the order of their commit times.
 //
 // Some buckets keep a scan open, since opening one again may read a file of the lake again. The others read a share of a limited
 // buffer at a time. A batch that does not fit there is read twice: first only for its time.

@@ -55,7 +55,7 @@ func (w *worker) retireSetAside(ctx context.Context, old *tablecatalog.Table, su
 		r.keepForGood()
 	})
 	change.Command.Delete = nil // it has no status
-	change.Set(old, old.Name, tablecatalog.Lifecycle{Phase: tablecatalog.Retired, Owner: successor.Name})
+	change.Set(old, old.Name, tablecatalog.Lifecycle{Phase: tablecatalog.Retired, Owner: successor.Name, StagedMs: old.Lifecycle.StagedMs})
 	lifecycle := successor.Lifecycle
 	lifecycle.Predecessors = slices.Insert(slices.Clone(lifecycle.Predecessors), 0, protocol.Predecessor{ID: uint64(old.ID), SwappedMs: nowMs})
 	change.Set(successor, successor.Name, lifecycle)

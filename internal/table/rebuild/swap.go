@@ -220,8 +220,9 @@ func (a *attempt) commitSwap(ctx context.Context, old *tablecatalog.Table, swap 
 		replaced.RetractionSource = a.record.Source
 	}
 	predecessors := append(slices.Clone(old.Lifecycle.Predecessors), replaced)
-	swap.Set(old, a.record.oldName(), tablecatalog.Lifecycle{Phase: tablecatalog.Retired, Owner: old.Name})
-	swap.Set(staged, old.Name, tablecatalog.Lifecycle{Predecessors: predecessors[max(len(predecessors)-maxPredecessors, 0):]})
+	predecessors = predecessors[max(len(predecessors)-maxPredecessors, 0):]
+	swap.Set(old, a.record.oldName(), tablecatalog.Lifecycle{Phase: tablecatalog.Retired, Owner: old.Name, StagedMs: old.Lifecycle.StagedMs})
+	swap.Set(staged, old.Name, tablecatalog.Lifecycle{Predecessors: predecessors, StagedMs: staged.Lifecycle.StagedMs})
 
 	done := a.record.edited(func(r *record) {
 		r.State = protocol.RebuildDone

@@ -60,6 +60,8 @@ type numberedRows struct {
 	deletes bool
 	// retracts makes the deletes a [kvtablet.Retraction], which ignores the numbers.
 	retracts bool
+	// onlyMissing leaves out the rows whose keys the staged table has, so that a repeated scan does not give them later times.
+	onlyMissing bool
 }
 
 // filter returns the rows for which keeps is true. It asks for each in order.
@@ -81,7 +83,7 @@ func (n numberedRows) slice(from, to int) numberedRows {
 	return n
 }
 
-// ranges returns what the source of a batch of the rows has. They have one commit time.
+// ranges returns what the source of a batch of the rows has.
 func (n numberedRows) ranges() (ranges []arrowbatch.SourceRange) {
 	if n.retracts {
 		return []arrowbatch.SourceRange{kvtablet.Retraction()}
@@ -98,9 +100,6 @@ func (n numberedRows) ranges() (ranges []arrowbatch.SourceRange) {
 		}
 		ranges[at].Last = o.number
 	}
-	if ms := n.origins[0].commitMs; ms > 0 {
-		ranges = append(ranges, tablet.CommitTime(ms))
-	}
 	return ranges
 }
 
@@ -116,7 +115,7 @@ func (a *attempt) convertAndWrite(ctx context.Context, toRows *transform, all nu
 	}
 	origins := originsAt(all.origins, positions)
 	for _, part := range parts {
-		stored := numberedRows{rows: part, origins: origins[:part.NumRows()]}
+		stored := numberedRows{rows: part, origins: origins[:part.NumRows()], onlyMissing: all.onlyMissing}
 		origins = origins[part.NumRows():]
 		if a.plan.keepRule != nil && !a.old.Keyed() {
 			if stored, err = a.withoutDuplicates(ctx, stored); err != nil {
@@ -239,8 +238,15 @@ func (a *attempt) send(ctx context.Context, to routing.Target, all numberedRows)
 	return a.o.Tables.Writes.AppendSourced(ctx, a.staged, to, batches)
 }
 
+// batchOf takes rows with one commit time.
 func (a *attempt) batchOf(n numberedRows) tableservice.SourcedBatch {
 	batch := tableservice.SourcedBatch{Rows: n.rows, Source: arrowbatch.Source{ID: a.record.Source, Ranges: n.ranges()}, Verbatim: a.staged.Keyed()}
+	if ms := n.origins[0].commitMs; ms > 0 && a.staged.TakesEarlierTimes() {
+		batch.Source.Ranges = append(batch.Source.Ranges, tablet.CommitTime(ms))
+	}
+	if n.onlyMissing {
+		batch.Source.Ranges = append(batch.Source.Ranges, kvtablet.OnlyMissing())
+	}
 	if n.deletes {
 		batch.Changes = bytes.Repeat([]byte{arrowbatch.Delete}, len(n.origins))
 	}

@@ -48,11 +48,17 @@ type Lifecycle struct {
 	Owner string `json:"owner,omitempty"`
 	// Predecessors are the latest tables that this one has replaced, directly or not. The oldest is first.
 	Predecessors []protocol.Predecessor `json:"predecessors,omitempty"`
+	// StagedMs is when a rebuild created the table, in ms since 1970, and 0 before release 0.7.0. Copied rows keep earlier times. The consumers
+	// of a changelog must get all of them once more, so its retention and its topic treat no change as older than this.
+	StagedMs int64 `json:"staged_ms,omitempty"`
 	// Renames counts the changes of the table's name.
 	Renames int `json:"renames,omitempty"`
 	// LakeAdded is set if an alteration switched the lake on, so that it began without the table's rows.
 	LakeAdded bool `json:"lake_added,omitempty"`
 }
+
+// TakesEarlierTimes reports whether the rows that a rebuild gives a staged table may keep their commit times.
+func (t *Table) TakesEarlierTimes() bool { return !t.Keyed() || t.Lifecycle.StagedMs > 0 }
 
 // LifecycleOf returns a table's lifecycle as of a state of the metadata.
 func LifecycleOf(view *meta.State, t *meta.Table) (Lifecycle, error) {
@@ -158,12 +164,12 @@ func (c *Change) Drop(t *Table) {
 }
 
 // Stage adds to a change the creation of a staged table. Its errors are those of [Catalog.CheckCreate].
-func (c *Catalog) Stage(change *Change, name string, owner *Table, schema *arrow.Schema, options protocol.Options) error {
+func (c *Catalog) Stage(change *Change, name string, owner *Table, schema *arrow.Schema, options protocol.Options, nowMs int64) error {
 	command, proposed, err := c.planCreate(name, schema, options)
 	if err != nil {
 		return err
 	}
-	command.Options = encodeOptions(proposed.Options, Lifecycle{Phase: Staged, Owner: owner.Name})
+	command.Options = encodeOptions(proposed.Options, Lifecycle{Phase: Staged, Owner: owner.Name, StagedMs: nowMs})
 	change.Command.Create = append(change.Command.Create, command)
 	return nil
 }

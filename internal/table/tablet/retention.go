@@ -11,6 +11,8 @@ import (
 type Retention struct {
 	// Age is measured from a batch's commit time.
 	Age time.Duration
+	// SinceMs, in ms since 1970, replaces earlier commit times for Age.
+	SinceMs int64
 	// Bytes is how much of the newest data is kept at least.
 	Bytes int64
 	// CopyAge is Age for the rows that are also stored elsewhere. Only the tablet's owner knows those, so it applies this bound.
@@ -29,6 +31,11 @@ func (r Retention) Interval() time.Duration {
 		}
 	}
 	return shortest
+}
+
+// HasExpired reports whether a batch with a commit time, in ms since 1970, is beyond Age.
+func (r Retention) HasExpired(commitMs int64, now time.Time) bool {
+	return r.Age > 0 && max(commitMs, r.SinceMs) < now.Add(-r.Age).UnixMilli()
 }
 
 // IsExceededBy reports whether a log of that size is trimmed without waiting for the next check.
@@ -106,8 +113,8 @@ func (t *Tablet) RetentionOffset(ctx context.Context, r Retention) (int64, error
 		t.oldest = oldest
 		t.mu.Unlock()
 	}
-	if cutoff := t.o.Now().Add(-r.Age).UnixMilli(); oldest.timestamp < cutoff {
-		return t.searchTimestamp(ctx, cutoff, t.LogStart(), t.HighWatermark())
+	if now := t.o.Now(); r.HasExpired(oldest.timestamp, now) {
+		return t.searchTimestamp(ctx, now.Add(-r.Age).UnixMilli(), t.LogStart(), t.HighWatermark())
 	}
 	return keep, nil
 }

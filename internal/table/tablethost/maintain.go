@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math"
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
@@ -20,10 +21,19 @@ func (h *Host) retention(id meta.TableID) tablet.Retention {
 	if err != nil {
 		return tablet.Retention{} // opening the bucket reports it
 	}
-	return tablet.Retention{
+	r := tablet.Retention{
 		Age: time.Duration(t.Options.RetentionMs) * time.Millisecond, Bytes: t.Options.RetentionBytes,
 		CopyAge: time.Duration(t.Options.LogRetentionMs) * time.Millisecond,
 	}
+	if !t.Keyed() {
+		return r
+	}
+	r.SinceMs = t.Lifecycle.StagedMs
+	if t.Lifecycle.Phase.IsRebuilding() { // which reads the times of rows from changes that are about to expire
+		r.Age = 2 * min(r.Age, math.MaxInt64/2)
+		r.Bytes = 2 * min(r.Bytes, math.MaxInt64/2)
+	}
+	return r
 }
 
 // upkeep remembers when a bucket was last snapshotted and trimmed.

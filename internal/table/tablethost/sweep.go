@@ -161,7 +161,7 @@ func (h *Host) needsVisit(ctx context.Context, id meta.BucketID, r tablet.Retent
 		}
 		h.mu.Unlock()
 	}
-	expired := r.Age > 0 && known.MinTimestamp < h.o.Now().Add(-r.Age).UnixMilli()
+	expired := r.HasExpired(known.MinTimestamp, h.o.Now())
 	expired = expired && !h.hold(id).Keeps(known.LogStart+1, known.Bytes)
 	if expired && h.waitsForLake(ctx, id, known.Summary) {
 		return false

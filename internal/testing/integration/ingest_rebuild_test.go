@@ -111,15 +111,25 @@ func TestIngest_RebuildsOfBothKindsStoreEachRecordOnceThroughPowerCuts(t *testin
 	}
 }
 
-func TestIngest_ARebuildKeepsTheTimesOfALogsRows(t *testing.T) {
+func TestIngest_ARebuildKeepsTheTimesOfRows(t *testing.T) {
+	t.Run("log", func(t *testing.T) { checkTimesAfterRefills(t, nil) })
+	t.Run("primary key", func(t *testing.T) { checkTimesAfterRefills(t, []string{"n"}) })
+}
+
+func checkTimesAfterRefills(t *testing.T, key []string) {
 	r := newIngestRig(t, 3)
-	r.create(protocol.IngestionSpec{Schema: columns(t, "n int64"), Options: protocol.Options{Buckets: 2, RetentionMs: time.Hour.Milliseconds()}})
+	r.create(protocol.IngestionSpec{Schema: columns(t, "n int64"), Options: protocol.Options{Buckets: 2, PrimaryKey: key, RetentionMs: time.Hour.Milliseconds()}})
+	var stored int64
 	for n := range int32(9) {
-		r.produce(2*n%3, fmt.Sprintf(`{"n":%d}`, n), fmt.Sprintf(`{"n":%d}`, 100+n))
-		r.caughtUp()
+		records := []string{fmt.Sprintf(`{"n":%d}`, n)}
+		if key == nil { // rows that go to several buckets at once get the latest of their times
+			records = append(records, fmt.Sprintf(`{"n":%d}`, 100+n))
+		}
+		r.produce(2*n%3, records...)
+		stored = r.caughtUp().Records
 	}
 	times := func() map[int64]int64 {
-		reader, err := r.tables.Read(r.ctx, "rows", tableclient.ReadOptions{Columns: []string{"n"}})
+		reader, err := r.tables.Read(r.ctx, "rows", tableclient.ReadOptions{Columns: []string{"n"}, Changes: key != nil})
 		require.NoError(t, err)
 		defer func() { _ = reader.Close() }()
 		byRow := map[int64]int64{}
@@ -133,7 +143,7 @@ func TestIngest_ARebuildKeepsTheTimesOfALogsRows(t *testing.T) {
 		return byRow
 	}
 	want := times()
-	require.Len(t, want, 18)
+	require.Len(t, want, int(stored))
 	for _, buckets := range []int32{1, 3} {
 		r.rebuild(protocol.RebuildIngestion{RebuildTable: protocol.RebuildTable{Reshape: protocol.Reshape{Buckets: buckets}}}, `{}`, protocol.RebuildDone)
 		require.Equal(t, want, times(), buckets)

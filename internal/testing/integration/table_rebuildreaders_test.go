@@ -191,6 +191,8 @@ func TestTable_ALookupByTimeInAChangelogTopicFindsTheChangesBeforeRebuilds(t *te
 		consume(1)
 		check(records)
 	}
+	byTime := func(a, b *kgo.Record) int { return a.Timestamp.Compare(b.Timestamp) }
+	require.True(t, slices.IsSortedFunc(records, byTime), "a consumer must not take the copies for outdated changes")
 	require.NoError(t, f.DropTable(f.ctx, "t__old_1"))
 	check(records[3:])
 }

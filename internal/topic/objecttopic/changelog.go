@@ -43,9 +43,13 @@ func describeChangelog(tables *tablecatalog.Catalog, id meta.TableID, schemaID i
 type changelogFormat struct {
 	describe func(schemaID int16) (*changelogSchema, error)
 	versions sync.Map // int16 to *changelogSchema
+	// stagedMs is that of the table's lifecycle. No record is older.
+	stagedMs int64
 }
 
-func (*changelogFormat) ceiling(b arrowbatch.Batch) (int64, error) { return b.Header().Timestamp, nil }
+func (f *changelogFormat) ceiling(b arrowbatch.Batch) (int64, error) {
+	return max(b.Header().Timestamp, f.stagedMs), nil
+}
 
 func (f *changelogFormat) version(id int16) (*changelogSchema, error) {
 	if known, ok := f.versions.Load(id); ok {
@@ -69,7 +73,7 @@ func (f *changelogFormat) build(builder *batch.Builder, b arrowbatch.Batch) erro
 		return err
 	}
 	builder.Reset(batch.BuilderOptions{BaseOffset: h.BaseOffset, LeaderEpoch: h.LeaderEpoch})
-	return s.addEvents(builder, rows, b.Changes(), h.BaseOffset, h.Timestamp)
+	return s.addEvents(builder, rows, b.Changes(), h.BaseOffset, max(h.Timestamp, f.stagedMs))
 }
 
 // addEvents adds the changes of one commit, which begin at an offset.

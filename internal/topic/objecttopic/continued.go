@@ -149,6 +149,9 @@ func (c *continued) findIn(ctx context.Context, s span, ts int64) (partition.Lis
 	if swappedMs := c.host.swappedMs(t); swappedMs > 0 && ts > swappedMs { // which spares most lookups a call to another node
 		return noOffset, nil
 	}
+	if ts <= t.Lifecycle.StagedMs { // which all records have at least
+		ts = 0
+	}
 	offset, err := tables.Buckets.OffsetForTimestamp(ctx, tableservice.WireBucket(s.bucket), ts)
 	if tableservice.KindOf(err) == tableservice.Invalid { // the leader's clock has not reached that time
 		return noOffset, nil
@@ -242,6 +245,7 @@ func (c *continued) scan(ctx context.Context, s span, from int64, maxBytes int) 
 		state, err = tables.Buckets.BucketState(ctx, tableservice.WireBucket(s.bucket))
 	}
 	if err == nil {
+		out.stagedMs = t.Lifecycle.StagedMs
 		out.schema.table = c.log.Topic()
 		ticket := protocol.Scan{
 			Op: protocol.OpScan, Bucket: tableservice.WireBucket(s.bucket), SchemaID: new(t.Newest().ID), MaxBytes: int64(maxBytes), Forward: true,
@@ -282,6 +286,7 @@ type changeBatches struct {
 	base     int64
 	epoch    int32
 	maxBytes int
+	stagedMs int64 // as in [changelogFormat]
 
 	columns *arrow.Schema
 	batches []byte
@@ -300,7 +305,7 @@ func (o *changeBatches) Send(b tableservice.Batch) error {
 	if err != nil {
 		return err
 	}
-	return o.add(rows, b.Info.Changes, o.base+b.Info.BaseOffset, b.Info.CommitTimestamp)
+	return o.add(rows, b.Info.Changes, o.base+b.Info.BaseOffset, max(b.Info.CommitTimestamp, o.stagedMs))
 }
 
 func (o *changeBatches) add(rows arrow.RecordBatch, changes []byte, first, commitMs int64) error {

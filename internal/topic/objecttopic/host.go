@@ -202,7 +202,11 @@ func (h *Host) attachLocked(view *meta.State, t *broker.Topic, index int32, forC
 	}}
 	b.level = func() meta.Level { return h.o.Meta.View().Level() }
 	if t.Config.Storage == topicconfig.StorageChangelog {
-		b.format = &changelogFormat{describe: func(schemaID int16) (*changelogSchema, error) {
+		table, err := h.o.Tables.ByID(id.Table)
+		if err != nil { // it was dropped meanwhile
+			return nil, broker.ErrNotLeader
+		}
+		b.format = &changelogFormat{stagedMs: table.Lifecycle.StagedMs, describe: func(schemaID int16) (*changelogSchema, error) {
 			return describeChangelog(h.o.Tables, id.Table, schemaID)
 		}}
 	}

@@ -62,13 +62,13 @@ func (b *backend) find(ctx context.Context, ts int64) (partition.ListedOffset, e
 func (b *backend) scan(ctx context.Context, from, to, ts int64) (partition.ListedOffset, error) {
 	found := noOffset
 	for from < to && found.Timestamp < ts {
-		stored, _, err := b.probe(ctx, from)
+		stored, ceiling, err := b.probe(ctx, from)
 		if err != nil {
 			return noOffset, err
 		}
 		h := stored.Header()
-		if b.readOnly() { // every change has the commit time
-			return partition.ListedOffset{Offset: from, Timestamp: h.Timestamp, LeaderEpoch: h.LeaderEpoch}, nil
+		if b.readOnly() { // every change has that time
+			return partition.ListedOffset{Offset: from, Timestamp: ceiling, LeaderEpoch: h.LeaderEpoch}, nil
 		}
 		records, err := b.kafkaBatch(ctx, nil, stored)
 		if err == nil && records != nil && records.MaxTimestamp() > found.Timestamp {
