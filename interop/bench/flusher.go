@@ -12,7 +12,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -137,6 +136,8 @@ type burst struct {
 
 // newBurst makes the topic. The caller closes the client.
 func newBurst(ctx context.Context, v *variant, partitions int) (*burst, error) {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
+	defer cancel()
 	topic := fmt.Sprintf("bench-flusher-%s-%d", v.name, partitions)
 	if err := createTopic(ctx, v, topic, partitions); err != nil {
 		return nil, err
@@ -149,7 +150,7 @@ func newBurst(ctx context.Context, v *variant, partitions int) (*burst, error) {
 		c.Close()
 		return nil, fmt.Errorf("bench: %s: %w", v.name, err)
 	}
-	described, err := kadm.NewClient(c).Metadata(ctx, topic)
+	described, err := awaitMetadata(ctx, c, topic)
 	if err != nil {
 		return fail(err)
 	}
@@ -161,7 +162,7 @@ func newBurst(ctx context.Context, v *variant, partitions int) (*burst, error) {
 		return fail(err)
 	}
 	to := kmsg.NewProduceRequestTopic()
-	to.Topic, to.TopicID = topic, described.Topics[topic].ID
+	to.Topic, to.TopicID = topic, described.Topics[0].TopicID
 	for i := range partitions {
 		p := kmsg.NewProduceRequestTopicPartition()
 		p.Partition, p.Records = int32(i), records
@@ -179,6 +180,25 @@ func newBurst(ctx context.Context, v *variant, partitions int) (*burst, error) {
 	return b, nil
 }
 
+// awaitMetadata waits until a new topic has an id: Kafka answers its creation before the broker knows it.
+func awaitMetadata(ctx context.Context, c *kgo.Client, topic string) (*kmsg.MetadataResponse, error) {
+	request := kmsg.NewPtrMetadataRequest()
+	request.Topics = []kmsg.MetadataRequestTopic{{Topic: &topic}}
+	for {
+		described, err := request.RequestWith(ctx, c)
+		if err != nil {
+			return nil, err
+		}
+		unknown := kerr.ErrorForCode(described.Topics[0].ErrorCode)
+		if unknown == nil {
+			return described, nil
+		}
+		if err := pause(ctx, 50*time.Millisecond); err != nil {
+			return nil, errors.Join(unknown, err)
+		}
+	}
+}
+
 // accepted sends the request until the server accepts it: Kafka answers the creation of a topic before it leads the
 // partitions.
 func (b *burst) accepted(ctx context.Context) error {
@@ -191,8 +211,8 @@ func (b *burst) accepted(ctx context.Context) error {
 		if err == nil || !kerr.IsRetriable(err) {
 			return err
 		}
-		if err := pause(ctx, 50*time.Millisecond); err != nil {
-			return err
+		if ended := pause(ctx, 50*time.Millisecond); ended != nil {
+			return errors.Join(err, ended)
 		}
 	}
 }
