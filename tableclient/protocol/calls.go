@@ -200,6 +200,8 @@ type Batch struct {
 	Source uint64 `json:"source,omitempty"`
 	// SourceRanges has the records that the whole stored batch was made of. Servers before 0.7.0 leave it out.
 	SourceRanges []SourceRange `json:"source_ranges,omitempty"`
+	// DeletedMs has the time of each row's delete in ms since 1970, for [Scan.Deleted]. Servers before 0.7.0 leave it out.
+	DeletedMs []int64 `json:"deleted_ms,omitempty"`
 }
 
 // SourceRange is the offsets from First to Last of a partition.

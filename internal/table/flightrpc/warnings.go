@@ -94,6 +94,6 @@ func ChangelogWarnings(t *protocol.Table, from, until *int64) []string {
 	if !isEarlier(from) && !isEarlier(until) {
 		return nil
 	}
-	return []string{fmt.Sprintf("table %q was rebuilt at %s, so up to then its changelog has only an insert for each row, which may have a later time than the row's last change; "+
-		"the updates and deletes are in the old table, which 'tidemark table rebuild %[1]s --status' names", t.Name, time.UnixMilli(swappedMs).UTC().Format(time.RFC3339))}
+	return []string{fmt.Sprintf("table %q was rebuilt at %s, so up to then its changelog has only copies of its rows, which may have later times than their last changes; "+
+		"the original changes are in the old table, which 'tidemark table rebuild %[1]s --status' names", t.Name, time.UnixMilli(swappedMs).UTC().Format(time.RFC3339))}
 }

@@ -22,6 +22,9 @@ var scanBuffers = sync.Pool{New: func() any { return &scanBuffer{values: make([]
 // EncodedRows are current rows as they are stored, so that a reader can decode the columns of its filter first, and then the
 // others for the rows that match. They are for one goroutine.
 type EncodedRows struct {
+	// DeletedMs is nil except after [Scan.OnlyDeleted]. It has the time of each delete in ms since 1970, and stays valid after Release.
+	DeletedMs []int64
+
 	rows   *rowSet
 	buffer *scanBuffer
 }
@@ -68,7 +71,11 @@ func (e *EncodedRows) Keep(indices []int32) {
 	for to, from := range indices {
 		rows[to] = rows[from]
 		e.buffer.packed[to] = e.buffer.packed[from]
+		if e.DeletedMs != nil {
+			e.DeletedMs[to] = e.DeletedMs[from]
+		}
 	}
+	e.DeletedMs = e.DeletedMs[:min(len(e.DeletedMs), len(indices))]
 	clear(rows[len(indices):])
 	e.rows.rows = rows[:len(indices)]
 }

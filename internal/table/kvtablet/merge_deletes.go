@@ -13,9 +13,9 @@ import (
 
 // versionedDeletes is the merge rule of a table with that option.
 type versionedDeletes struct {
-	merger        *merger
-	versionAt     int   // among the columns
-	nowMs, expiry int64 // tombstones from before expiry do not count
+	merger            *merger
+	versionAt         int   // among the columns
+	deletedMs, expiry int64 // tombstones from before expiry do not count
 }
 
 // merge is merger.merge for values that may be tombstones. A delete wins a tie in either order, because it often carries the
@@ -63,7 +63,7 @@ func (d *versionedDeletes) merge(old []byte, row int) ([]byte, error) {
 	if version != nil {
 		cells[d.versionAt] = version
 	}
-	tombstone := newTombstone(d.nowMs, d.merger.stored.newest.ID, len(cells), d.versionAt, cells[d.versionAt])
+	tombstone := newTombstone(d.deletedMs, d.merger.stored.newest.ID, len(cells), d.versionAt, cells[d.versionAt])
 	return tombstone, d.merger.emitDelete(cells)
 }
 

@@ -111,7 +111,9 @@ func (t *Tablet) updateOf(b arrowbatch.Batch) (*update, error) {
 		u.replacing = b.Header().BaseOffset
 		return u, nil
 	}
-	return t.updateOfRows(rows, b.Changes(), b.Header()), nil
+	h := b.Header()
+	h.Timestamp = deleteTimeOf(b.Source(), h.Timestamp)
+	return t.updateOfRows(rows, b.Changes(), h), nil
 }
 
 func (t *Tablet) updateOfRows(rows arrow.RecordBatch, changes []byte, h arrowbatch.Header) *update {

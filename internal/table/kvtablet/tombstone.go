@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"slices"
 
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/arrow/rowcodec"
 )
 
@@ -24,6 +25,27 @@ func isTombstone(value []byte) bool { return bytes.HasPrefix(value, []byte(tombs
 
 func deletedAt(tombstone []byte) int64 {
 	return int64(binary.LittleEndian.Uint64(tombstone[len(tombstoneMark):]))
+}
+
+const deleteTimePartition = -5
+
+// DeleteTime returns a range that gives the tombstones of a write a time in ms since 1970, if its source has it. The range moves no
+// position. Releases before 0.7.0 ignore it.
+func DeleteTime(ms int64) arrowbatch.SourceRange {
+	return arrowbatch.SourceRange{Partition: deleteTimePartition, First: ms, Last: -1}
+}
+
+// deleteTimeOf returns the time for the tombstones of a write with a source, which may be nil.
+func deleteTimeOf(source *arrowbatch.Source, writtenMs int64) int64 {
+	if source == nil {
+		return writtenMs
+	}
+	for _, r := range source.Ranges {
+		if r.Partition == deleteTimePartition {
+			return r.First
+		}
+	}
+	return writtenMs
 }
 
 // newTombstone returns nil for a null version, which is below that of any later row.
@@ -52,6 +74,7 @@ func (s *Scan) addDeleted(to *EncodedRows, key, value []byte) error {
 	if !isTombstone(value) || deletedAt(value) < o.Now().UnixMilli()-o.Table.DeleteRetentionMs {
 		return nil
 	}
+	to.DeletedMs = append(to.DeletedMs, deletedAt(value))
 	value, err := to.rows.upgrade(value[tombstoneHeaderSize:])
 	if err != nil {
 		return err

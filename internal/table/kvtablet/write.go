@@ -151,7 +151,7 @@ func (t *Tablet) writeWithin(ctx context.Context, w Write, entries []entry, entr
 	} else if t.o.Table.VersionedDeletes {
 		now := t.o.Now().UnixMilli()
 		versionAt := m.stored.newest.Schema.FieldIndices(t.o.Table.VersionColumn)[0]
-		merge = (&versionedDeletes{merger: m, versionAt: versionAt, nowMs: now, expiry: now - t.o.Table.DeleteRetentionMs}).merge
+		merge = (&versionedDeletes{merger: m, versionAt: versionAt, deletedMs: deleteTimeOf(w.Source, now), expiry: now - t.o.Table.DeleteRetentionMs}).merge
 	}
 	changed, added := make([]bool, len(entries)), int64(0)
 	for row, at := range entryOf {

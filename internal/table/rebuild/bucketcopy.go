@@ -43,9 +43,10 @@ type bucketCopy struct {
 
 // chunk is consecutive batches of a scan.
 type chunk struct {
-	parts   []arrow.RecordBatch
-	changes []byte // of a changelog
-	bytes   int64
+	parts     []arrow.RecordBatch
+	changes   []byte  // of a changelog
+	deletedMs []int64 // of versioned deletes
+	bytes     int64
 	// first and next are the offsets of a changelog.
 	first, next int64
 }
@@ -54,7 +55,7 @@ func (c *chunk) rows() arrow.RecordBatch { return arrowbatch.Concatenate(c.parts
 
 // heldBytes estimates the memory of rows that are copied, with their origins and the positions of routing.
 func heldBytes(rows arrow.RecordBatch) int64 {
-	const rowBytes, columnBytes = 32, 512
+	const rowBytes, columnBytes = 40, 512
 	return int64(kvtablet.BatchBytes(rows)) + rowBytes*rows.NumRows() + columnBytes*rows.NumCols()
 }
 
@@ -123,6 +124,7 @@ func (b *bucketCopy) eachChunk(ctx context.Context, ticket protocol.Scan, begin 
 		}
 		current.parts = append(current.parts, rows)
 		current.changes = append(current.changes, info.Changes...)
+		current.deletedMs = append(current.deletedMs, info.DeletedMs...)
 		current.bytes += heldBytes(rows)
 		current.next = info.LastOffset + 1
 		if current.bytes < b.copier.chunkBytes {

@@ -43,7 +43,7 @@ func (b *bucketCopy) applyChanges(ctx context.Context, c *chunk) error {
 	}
 	b.addLeftOut(leftOut)
 	deletes, upserts := netChanges(rows, changes, a.old.Options.PrimaryKey, a.plan.keepsKey())
-	if err := b.writeDeletes(ctx, rows, deletes); err != nil || len(upserts) == 0 {
+	if err := b.writeDeletes(ctx, rows, deletes, nil); err != nil || len(upserts) == 0 {
 		return err
 	}
 	stored, err := arrowcast.Take(rows, upserts)
@@ -60,8 +60,8 @@ func (b *bucketCopy) applyChanges(ctx context.Context, c *chunk) error {
 	return b.convertAndWrite(ctx, b.toRows, b.number(stored, 0))
 }
 
-// writeDeletes deletes the new keys of the old rows at some positions.
-func (b *bucketCopy) writeDeletes(ctx context.Context, rows arrow.RecordBatch, positions []int32) error {
+// writeDeletes deletes the new keys of the old rows at some positions. deletedMs is nil, or has a time for each old row.
+func (b *bucketCopy) writeDeletes(ctx context.Context, rows arrow.RecordBatch, positions []int32, deletedMs []int64) error {
 	if len(positions) == 0 {
 		return nil
 	}
@@ -77,6 +77,12 @@ func (b *bucketCopy) writeDeletes(ctx context.Context, rows arrow.RecordBatch, p
 	for _, keys := range parts {
 		deletes := b.number(arrowcast.Pad(keys, a.staged.Newest().Schema), 0)
 		deletes.deletes = true
+		if deletedMs != nil {
+			for i := range deletes.origins {
+				deletes.origins[i].deletedMs = deletedMs[positions[i]]
+			}
+			positions = positions[len(deletes.origins):]
+		}
 		if err := a.write(ctx, deletes); err != nil {
 			return err
 		}

@@ -1,7 +1,9 @@
 package rebuild
 
 import (
+	"cmp"
 	"context"
+	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/bitutil"
@@ -163,6 +165,16 @@ func (b *bucketCopy) copyDeletes(ctx context.Context) error {
 	ticket.Deleted = true
 	return b.eachChunk(ctx, ticket, nil, func(c *chunk) error {
 		rows := c.rows()
-		return b.writeDeletes(ctx, rows, sequence(int(rows.NumRows())))
+		positions := sequence(int(rows.NumRows()))
+		if len(c.deletedMs) != len(positions) { // the bucket's leader runs an earlier release
+			return b.writeDeletes(ctx, rows, positions, nil)
+		}
+		// Each time needs a batch of its own, so they are rounded up. A further rebuild does not move them again.
+		stepMs := max(old.Options.DeleteRetentionMs/256, 1)
+		for i, ms := range c.deletedMs {
+			c.deletedMs[i] = (ms + stepMs - 1) / stepMs * stepMs
+		}
+		slices.SortStableFunc(positions, func(i, j int32) int { return cmp.Compare(c.deletedMs[i], c.deletedMs[j]) })
+		return b.writeDeletes(ctx, rows, positions, c.deletedMs)
 	})
 }

@@ -171,3 +171,20 @@ func TestRowsWhoseChangesExpireDuringTheCopyAreNotLost(t *testing.T) {
 		r.startService()
 	})
 }
+
+func TestVersionedDeletesExpireOnTimeDespiteRebuilds(t *testing.T) {
+	const schema = "id int32, v int64"
+	options := protocol.Options{PrimaryKey: []string{"id"}, VersionColumn: "v", VersionedDeletes: true, DeleteRetentionMs: time.Hour.Milliseconds()}
+	run(t, schema, options, func(t *testing.T, r *rig) {
+		for i, deleted := range []string{"[2,5] [4,5]", "[1,5] [3,5]"} {
+			r.delete(schema, deleted)
+			r.node.Jump(25 * time.Minute)
+			r.rebuild(protocol.Reshape{Buckets: int32(1 + i)})
+		}
+		for _, want := range []string{"", "[2,1] [4,1]", "[1,1] [2,1] [3,1] [4,1]"} {
+			r.write(schema, "[1,1] [2,1] [3,1] [4,1]")
+			require.Equal(t, want, r.rows())
+			r.node.Jump(20 * time.Minute)
+		}
+	})
+}

@@ -30,6 +30,12 @@ type origin struct {
 	number int64
 	// commitMs is the commit time that the row keeps, in ms since 1970, or 0 if it gets a new one.
 	commitMs int64
+	// deletedMs is the same for the time from which a versioned delete is remembered.
+	deletedMs int64
+}
+
+func (o origin) hasTimesOf(other origin) bool {
+	return o.commitMs == other.commitMs && o.deletedMs == other.deletedMs
 }
 
 // appendOrigins appends those of some consecutive rows.
@@ -217,7 +223,7 @@ func (n numberedRows) after(stored *arrowbatch.Source) (numberedRows, error) {
 	return n.filter(func(row int) bool { return n.origins[row].number >= next[int32(n.origins[row].from.stream)] })
 }
 
-// send cuts rows into the batches that any writer would store, and at each new commit time. Its result is that of AppendSourced.
+// send cuts rows into the batches that any writer would store, and at each new time. Its result is that of AppendSourced.
 func (a *attempt) send(ctx context.Context, to routing.Target, all numberedRows) (*arrowbatch.Source, error) {
 	messages, err := routing.New(a.staged.Options).Split(all.rows, all.rows.Schema())
 	if err != nil {
@@ -228,7 +234,7 @@ func (a *attempt) send(ctx context.Context, to routing.Target, all numberedRows)
 	for _, m := range messages {
 		for end := first + int(m.Rows); first < end; {
 			next := first + 1
-			for next < end && all.origins[next].commitMs == all.origins[first].commitMs {
+			for next < end && all.origins[next].hasTimesOf(all.origins[first]) {
 				next++
 			}
 			batches = append(batches, a.batchOf(all.slice(first, next)))
@@ -238,11 +244,14 @@ func (a *attempt) send(ctx context.Context, to routing.Target, all numberedRows)
 	return a.o.Tables.Writes.AppendSourced(ctx, a.staged, to, batches)
 }
 
-// batchOf takes rows with one commit time.
+// batchOf takes rows with the same times.
 func (a *attempt) batchOf(n numberedRows) tableservice.SourcedBatch {
 	batch := tableservice.SourcedBatch{Rows: n.rows, Source: arrowbatch.Source{ID: a.record.Source, Ranges: n.ranges()}, Verbatim: a.staged.Keyed()}
 	if ms := n.origins[0].commitMs; ms > 0 && a.staged.TakesEarlierTimes() {
 		batch.Source.Ranges = append(batch.Source.Ranges, tablet.CommitTime(ms))
+	}
+	if ms := n.origins[0].deletedMs; ms > 0 {
+		batch.Source.Ranges = append(batch.Source.Ranges, kvtablet.DeleteTime(ms))
 	}
 	if n.onlyMissing {
 		batch.Source.Ranges = append(batch.Source.Ranges, kvtablet.OnlyMissing())

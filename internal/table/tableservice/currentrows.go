@@ -89,8 +89,9 @@ func (sc *scanner) sendPart(ctx context.Context, part *kvtablet.Scan) error {
 
 // currentRows is one step of a scan of current rows.
 type currentRows struct {
-	read     int64             // how many rows were tested
-	matching arrow.RecordBatch // with the columns to send
+	read      int64             // how many rows were tested
+	matching  arrow.RecordBatch // with the columns to send
+	deletedMs []int64           // of the matching rows, if they are versioned deletes
 }
 
 // nextCurrentRows reads up to limit rows. Of those that do not match, it decodes only the columns that the filter tests. It
@@ -122,6 +123,7 @@ func (sc *scanner) nextCurrentRows(ctx context.Context, part *kvtablet.Scan, lim
 		}
 		encoded.Keep(matches)
 	}
+	step.deletedMs = encoded.DeletedMs
 	step.matching, err = encoded.Decode(sc.columns.sent)
 	return step, err
 }
@@ -134,6 +136,9 @@ func (sc *scanner) sendCurrentBatch(step currentRows) error {
 		return nil
 	}
 	info := sc.asInserts(rows)
+	if sc.ticket.Deleted {
+		info.DeletedMs = step.deletedMs[:rows.NumRows()]
+	}
 	return sc.sender.encode(sc.sender.streamColumns(sc.sender.withChanges(rows, info.Changes)), info)
 }
 

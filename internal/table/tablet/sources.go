@@ -15,7 +15,7 @@ import (
 // once, provided that they send it to the same bucket. Positions do not expire, as writers do: they go with their source.
 type sources map[uint64]map[int32]arrowbatch.SourceRange
 
-// These mark ranges that are no positions. Package kvtablet uses -2 and -4.
+// These mark ranges that are no positions. Package kvtablet uses -2, -4 and -5.
 const leasePartition, commitTimePartition = -1, -3
 
 // Lease returns a range that moves no position, and makes a bucket refuse the batch unless a second source, with the given id

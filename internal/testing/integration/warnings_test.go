@@ -375,7 +375,7 @@ func TestWarnings_AChangelogDoesNotReachBackBeforeARebuild(t *testing.T) {
 	before := time.Now().Add(-time.Minute)
 	require.Empty(t, from(before))
 	r.reshape(protocol.Reshape{})
-	require.Contains(t, from(before), "its changelog has only an insert for each row")
+	require.Contains(t, from(before), "its changelog has only copies of its rows")
 	require.Empty(t, from(time.Now()))
 }
 
