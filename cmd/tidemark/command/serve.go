@@ -163,6 +163,8 @@ func announce(out io.Writer, server config.Server, n *node.Node) {
 	if addrs.Postgres != nil {
 		fmt.Fprintf(out, "  psql   %s  (for every PostgreSQL client)\n", addrs.Postgres)
 		access(security.Postgres, server.PostgresListen)
+	} else if addrs.Flight != nil && server.PostgresListen != "" {
+		fmt.Fprintf(out, "  no PostgreSQL clients: another program has %s; choose an address with --postgres-listen\n", auth.Address(server.PostgresListen))
 	}
 	if addrs.HTTP != nil {
 		fmt.Fprintf(out, "  http   %s://%s  (/ /healthz /readyz /metrics)\n", auth.ProtocolOf(server.HTTPListen).HTTPScheme(), addrs.HTTP)
