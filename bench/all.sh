@@ -25,9 +25,9 @@ python_bench() { program ./bench python "$@"; }
 
 published=(keys planes views large fluss sql tpch topics flusher ingest replicas failover starts distant capture)
 
-run_topics() { program ./bench -parts=throughput,endtoend -servers=tidemark,kafka,kafka-flush -scenarios=quiet -phase=2s -sustain=6s -warm=30s; }
+run_topics() { program ./bench -parts=throughput,endtoend -servers=tidemark,kafka,kafka-flush -scenarios=quiet -phase=2s -sustain=6s -warm=50s; }
 run_flusher() { program ./bench flusher -servers tidemark,kafka,kafka-flush -partitions 1000 -rounds 3 -phase 3s -warm 15s; }
-run_starts() { program ./bench -parts=starts -servers=tidemark,kafka -rounds=1; }
+run_starts() { program ./bench -parts=starts -servers=tidemark,kafka; }
 run_replicas() { program ./bench/cluster -warmup 100s -duration 3s; }
 run_failover() { program ./bench/cluster -etcd failover -rounds 1; }
 run_distant() { program ./bench/distant -run '(5,000/s|unthrottled|franz-go, 5,000/s.*250ms)$'; }
