@@ -9,7 +9,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
+	"github.com/tidemark-io/tidemark/internal/table/kvtablet"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -71,4 +73,10 @@ func TestARecordOfANewerVersionIsRefusedByName(t *testing.T) {
 		_, err = r.service.Describe(r.ctx, protocol.OnRebuild{Named: tableT})
 		require.ErrorContains(t, err, "tables/rebuilds/1 has version 2")
 	})
+}
+
+func TestTheTimesOfCopiesKeepTheirStoredForm(t *testing.T) {
+	require.JSONEq(t, `{"staged_ms":7}`, string(jobrecord.Encode(tablecatalog.Lifecycle{StagedMs: 7})))
+	require.Equal(t, arrowbatch.SourceRange{Partition: -4, Last: -1}, kvtablet.OnlyMissing())
+	require.Equal(t, arrowbatch.SourceRange{Partition: -5, First: 7, Last: -1}, kvtablet.DeleteTime(7))
 }
