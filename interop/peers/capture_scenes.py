@@ -5,6 +5,7 @@ import os
 import random
 import re
 import shlex
+import sys
 import time
 import unittest
 
@@ -363,6 +364,7 @@ class Rebuilds(SlowRebuilds):
 
 class Tables(Scene):
     def test_later_tables_are_picked_up_and_dropped_ones_keep_their_rows(self) -> None:
+        self.use_own_tidemark("--sql-python", sys.executable)
         self.capture(PLAIN, tables="*.*")
         self.step('create schema "Other"; create table "Other"."a ""b" ("Id" int primary key, "x y" text); insert into "Other"."a ""b" values (1, \'é\')')
         self.assertEqual(self.rows("Other_a__b").num_rows, 1)

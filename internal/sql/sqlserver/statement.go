@@ -59,9 +59,6 @@ func (s *Server) schemaOf(ctx context.Context, name string) (*arrow.Schema, erro
 	if err != nil {
 		return nil, err
 	}
-	if s.tables.Catalog.IsSourceDropped(name) {
-		return nil, tableservice.Errorf(tableservice.NotFound, "the source of table %q was dropped; rename the table to query its last rows", t.Name)
-	}
 	return t.Schema(), nil
 }
 
@@ -88,6 +85,10 @@ func (s *Server) analyze(ctx context.Context, h handle) (*statement, *needsWorke
 		}
 		if err != nil {
 			return nil, nil, err
+		}
+		if s.tables.Catalog.IsSourceDropped(parsed.Table) { // a worker would say only that it does not exist
+			return nil, nil, tableservice.Errorf(tableservice.NotFound,
+				"the source of table %q was dropped; rename the table to query its last rows", protocol.FullName(parsed.Table))
 		}
 	}
 	if err := st.resolve(ctx); err != nil {
