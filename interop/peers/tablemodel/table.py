@@ -314,8 +314,9 @@ class Table:
         self.until("the changelog's consumer has the changes of these ids", has_all, missed)
         assert changelog.may_find_gap or not changelog.found_gap, "the consumer's offset was out of range"
         changelog.found_gap = changelog.may_find_gap = False
-        states = [state for each in self.earlier + self.past + self.timelines if each.rule != "log" for state in each.states]
+        # A log that gets a key has its rows replace each other in the changelog.
+        states = [("seq" if each.rule == "log" else "id", state) for each in self.earlier + self.past + self.timelines for state in each.states]
         for row in changelog.events:
-            assert any(state.get(row["id"]) == row for state in states), f"the changelog has {row}, which the table never had"
+            assert any(state.get(row[key]) == row for key, state in states), f"the changelog has {row}, which the table never had"
         self.counts["changelog events"] += len(changelog.events)
         changelog.events.clear()
