@@ -8,7 +8,11 @@ import (
 	"sort"
 
 	"github.com/tidemark-io/tidemark/internal/ingest/convert"
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tablejob"
+	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -20,27 +24,33 @@ const (
 )
 
 // storedTimes tells when an ingestion has stored each record in a table, so that a refill can give the record's rows that time
-// again. It comes from the offsets that the table's batches name. Where those do not tell exactly, it has a later time, so that
-// retention removes no row sooner.
+// again. It comes from the offsets that the table's batches name, and from [savedTimes]. Where those do not tell exactly, it has a later
+// time, so that retention removes no row sooner.
 type storedTimes struct {
 	// marks has for each partition the first offset of each batch, and ends the offset after the last.
 	marks map[int32][]timeMark
 	ends  map[int32]int64
-	count int
+	// count is the number of marks. It stays below limit, besides one for each partition.
+	count, limit int
 	// stepMs is the length of the periods in which marks are joined.
 	stepMs int64
 }
 
 type timeMark struct{ offset, ms int64 }
 
-func newStoredTimes() *storedTimes {
-	return &storedTimes{marks: map[int32][]timeMark{}, ends: map[int32]int64{}, stepMs: 1}
+func newStoredTimes(limit int) *storedTimes {
+	return &storedTimes{marks: map[int32][]timeMark{}, ends: map[int32]int64{}, limit: limit, stepMs: 1}
 }
 
-// loadStoredTimes returns nil unless the run refills a table. Change events must keep the order of their own timestamps, and a
-// versioned delete with its first time could expire before the refill has read the outdated rows that follow it.
+// keepsTimesIn reports whether a refill of a table gives rows their earlier times. Change events must keep the order of their own
+// timestamps, and a versioned delete with its first time could expire before the refill has read the outdated rows that follow it.
+func (d *definition) keepsTimesIn(t *tablecatalog.Table) bool {
+	return d.Format != protocol.FormatDebezium && !t.Options.VersionedDeletes
+}
+
+// loadStoredTimes returns nil unless the run refills a table.
 func (r *run) loadStoredTimes(ctx context.Context) (*storedTimes, error) {
-	if r.def.Refills == "" || r.def.Format == protocol.FormatDebezium {
+	if r.def.Refills == "" {
 		return nil, nil
 	}
 	current, err := loadDefinition(r.o.Meta.View(), r.def.Refills)
@@ -52,17 +62,27 @@ func (r *run) loadStoredTimes(ctx context.Context) (*storedTimes, error) {
 		return nil, err
 	}
 	staged, err := r.table()
-	if err != nil || !staged.TakesEarlierTimes() || staged.Options.VersionedDeletes {
+	if err != nil || !staged.TakesEarlierTimes() || !r.def.keepsTimesIn(staged) {
 		return nil, err
 	}
-	times := newStoredTimes()
+	times := newStoredTimes(maxTimeMarks)
 	err = r.o.Rebuilds.EachBatch(auth.WithoutSession(ctx), old, func(b protocol.Batch) {
 		if b.Source == current.Source {
 			times.add(b.SourceRanges, b.CommitTimestamp)
 		}
 	})
-	times.compact()
-	return times, err
+	if err != nil {
+		return nil, err
+	}
+	saved, _, err := loadSavedTimes(r.o.Meta.View(), current)
+	if err != nil {
+		return nil, err
+	}
+	times.prepend(saved)
+	// The new table's log loses the old rows as soon as its lake has them.
+	change := tablejob.Expect(r.def.key(), r.def.Version)
+	change.Command.Put = []meta.PutKv{jobrecord.Put(timesKey(r.def.Source), times.toSaved(old, r.o.Now(), maxSavedMarks))}
+	return times, r.o.Commit(ctx, change)
 }
 
 func (t *storedTimes) add(ranges []protocol.SourceRange, ms int64) {
@@ -71,12 +91,37 @@ func (t *storedTimes) add(ranges []protocol.SourceRange, ms int64) {
 		t.ends[r.Partition] = max(t.ends[r.Partition], r.Last+1)
 		t.count++
 	}
-	if t.count < maxTimeMarks {
-		return
+	if t.count >= t.limit+len(t.marks) {
+		t.reduceTo(t.limit / 2)
 	}
-	for t.compact(); t.count > maxTimeMarks/2; t.compact() {
+}
+
+// reduceTo rounds times up until some marks are left, besides one for each partition.
+func (t *storedTimes) reduceTo(count int) {
+	for t.compact(); t.count > count+len(t.marks); t.compact() {
 		t.stepMs *= 2
 	}
+}
+
+// prepend takes from earlier the times of the records before its own, and compacts.
+func (t *storedTimes) prepend(earlier *storedTimes) {
+	t.compact()
+	for partition, marks := range earlier.marks {
+		end := earlier.ends[partition]
+		first := timeMark{offset: end, ms: notStored}
+		if own := t.marks[partition]; len(own) > 0 {
+			own[0].offset = min(own[0].offset, end) // the records in between get the later time
+			first = own[0]
+		} else {
+			t.ends[partition] = end
+		}
+		for _, m := range marks {
+			if m.offset < first.offset {
+				t.marks[partition] = append(t.marks[partition], timeMark{offset: m.offset, ms: min(m.ms, first.ms)})
+			}
+		}
+	}
+	t.compact()
 }
 
 // compact makes both the offsets and the times of each partition ascend. Batches of several buckets overlap, and the latest counts.

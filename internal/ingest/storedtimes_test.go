@@ -13,13 +13,13 @@ func TestStoredTimesAreNeverTooEarlyAndStayWithinTheirMemory(t *testing.T) {
 	// Each round has ten records. One bucket stores the even ones, and another the odd ones 3 ms later.
 	const roundMs, firstRound = 100, 5
 	for rounds, maxLateMs := range map[int64]int64{20: 3, maxTimeMarks: 8 * roundMs} {
-		times := newStoredTimes()
+		times := newStoredTimes(maxTimeMarks)
 		for bucket := range int64(2) {
 			for round := int64(firstRound); round < rounds; round++ {
 				times.add([]protocol.SourceRange{{First: 10*round + bucket, Last: 10*round + 8 + bucket}}, round*roundMs+3*bucket)
 			}
 		}
-		require.Less(t, times.count, maxTimeMarks)
+		require.LessOrEqual(t, times.count, maxTimeMarks)
 		times.compact()
 		for offset := int64(0); offset < 10*rounds; offset += 1 + rounds/999 {
 			storedMs := max(offset/10, firstRound)*roundMs + 3*(offset%2)

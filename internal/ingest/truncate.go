@@ -56,7 +56,7 @@ func (d *definition) runID() uint64 {
 
 // sourceKeys returns the metadata keys of the sources that may exist.
 func (d *definition) sourceKeys() []string {
-	keys := []string{d.progressKey()}
+	keys := []string{d.progressKey(), timesKey(d.Source)}
 	if pending := d.pendingRestart(); pending != nil {
 		keys = append(keys, tablecatalog.SourceKey(pending.Replaces))
 	}

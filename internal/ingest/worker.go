@@ -73,9 +73,11 @@ func (w *worker) Run(ctx context.Context) error {
 		return err
 	}
 	w.tracker.load(stored)
+	w.saveTimes(ctx)
 	var tasks sync.WaitGroup
 	tasks.Go(func() { w.keepSaving(ctx) })
 	tasks.Go(func() { w.job.Every(ctx, "measuring the lag", endsInterval, w.measureEnds) })
+	tasks.Go(func() { w.keepSavingTimes(ctx) })
 	switch {
 	case w.def.Topics != "" && !w.def.Paused:
 		w.job.Every(ctx, supervisor.Whole, checkInterval, w.followTopics)

@@ -42,10 +42,12 @@ type copier struct {
 	chunkBytes int64
 	// touched is set in a pass over a primary-key table whose duplicates are left out.
 	touched *touchedKeys
+
+	observation *observation
 }
 
 func newCopier(a *attempt) (*copier, error) {
-	c := &copier{attempt: a, buckets: map[meta.BucketID]*bucketCopy{}}
+	c := &copier{attempt: a, buckets: map[meta.BucketID]*bucketCopy{}, observation: newObservation(a)}
 	view := a.o.Meta.View()
 	for key := range view.List(fmt.Sprintf("%s%d/", positionsOf(a.old.ID), a.staged.ID)) { // also those of partitions that are gone
 		var at position
@@ -110,6 +112,9 @@ func (c *copier) pass(ctx context.Context, ends map[bucket]int64, saves bool) er
 		if copying.isBehind(end) {
 			behind = append(behind, copying)
 		}
+	}
+	if err := c.observation.advance(ctx, ends); err != nil {
+		return err
 	}
 	switch {
 	case !c.attempt.old.Keyed():
@@ -191,7 +196,7 @@ func (c *copier) bucketCopy(b bucket) (*bucketCopy, error) {
 var errCount = fmt.Errorf("%w: the new table does not have the rows of the old one", errRestart)
 
 // finish copies the last rows, and checks that the staged table has as many as it should.
-func (c *copier) finish(ctx context.Context, sealed *sealedTable, _ *tablecatalog.Change) error {
+func (c *copier) finish(ctx context.Context, sealed *sealedTable, swap *tablecatalog.Change) error {
 	a := c.attempt
 	if err := a.service.checkSettled(a.old.ID, sealed.sources); err != nil {
 		return err
@@ -217,7 +222,7 @@ func (c *copier) finish(ctx context.Context, sealed *sealedTable, _ *tablecatalo
 		return fmt.Errorf("%w: %d instead of %d", errCount, got, want)
 	}
 	a.leftOut = max(had-got, 0)
-	return nil
+	return c.observation.finish(swap)
 }
 
 // ends returns where the buckets of the old table end.

@@ -32,6 +32,8 @@ type Filler interface {
 	SaveProgress(ctx context.Context, table meta.TableID)
 	// CheckSettled says why a job could not go on in the copy of a table whose buckets have these positions.
 	CheckSettled(table meta.TableID, stored []arrowbatch.Source) error
+	// ObserveCopy returns nil if no job needs the sources of a table's batches.
+	ObserveCopy(table *tablecatalog.Table) Observer
 }
 
 // NoHandOver is embedded by a [Filler] whose jobs take no position from the old table to the new one.
@@ -47,6 +49,9 @@ func (NoHandOver) SaveProgress(context.Context, meta.TableID) {}
 
 // CheckSettled returns nil.
 func (NoHandOver) CheckSettled(meta.TableID, []arrowbatch.Source) error { return nil }
+
+// ObserveCopy returns nil.
+func (NoHandOver) ObserveCopy(*tablecatalog.Table) Observer { return nil }
 
 // Kind names a [Filler].
 type Kind uint8

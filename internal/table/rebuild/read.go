@@ -7,6 +7,7 @@ import (
 	"iter"
 
 	"github.com/apache/arrow-go/v18/arrow"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
@@ -136,6 +137,18 @@ func (s *Service) scanSources(ctx context.Context, t *tablecatalog.Table, b buck
 		return nil
 	}
 	return err
+}
+
+// eachRange calls read for the buckets that have offsets between their starts and ends, for several at once. starts may be nil.
+func eachRange(ctx context.Context, starts, ends map[bucket]int64, read func(ctx context.Context, b bucket, from, end int64) error) error {
+	calls, ctx := errgroup.WithContext(ctx)
+	calls.SetLimit(concurrentBuckets)
+	for b, end := range ends {
+		if from := starts[b]; from < end {
+			calls.Go(func() error { return read(ctx, b, from, end) })
+		}
+	}
+	return calls.Wait()
 }
 
 // EachBatch visits the time and source of each batch in the logs of a table, one bucket after the other.

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
@@ -162,7 +161,7 @@ func (s *Service) refillNotes(old *tablecatalog.Table, refill *Refill) []string 
 	var notes []string
 	copied, someGone := s.copiedFrom(old)
 	if !old.Keyed() && (old.Options.Lake || len(copied) > 0 || someGone) {
-		notes = append(notes, "Rows that only the lake has, or that an earlier rebuild or DELETE has copied, get later times, so a retention keeps them longer.")
+		notes = append(notes, "The times of rows that only the lake has, or that an earlier rebuild or DELETE has copied, may be rounded up.")
 	}
 	if refill.AllowLoss || refill.Filters || refill.ChoosesFields {
 		notes = append(notes, "Fields have the names that they have in the records. "+
@@ -217,14 +216,9 @@ func (r *refiller) checkTable(ctx context.Context, t *tablecatalog.Table, starts
 	for _, p := range r.attempt.old.Lifecycle.Predecessors {
 		own = append(own, p.Source, p.RetractionSource)
 	}
-	calls, scanning := errgroup.WithContext(ctx)
-	calls.SetLimit(concurrentBuckets)
-	for b, end := range ends {
-		if from := starts[b]; from < end {
-			calls.Go(func() error { return r.checkBucket(scanning, t, b, from, end, own) })
-		}
-	}
-	return calls.Wait()
+	return eachRange(ctx, starts, ends, func(ctx context.Context, b bucket, from, end int64) error {
+		return r.checkBucket(ctx, t, b, from, end, own)
+	})
 }
 
 func (r *refiller) checkBucket(ctx context.Context, t *tablecatalog.Table, b bucket, from, end int64, own []uint64) error {

@@ -54,6 +54,8 @@ func (h *hooks) CheckPlan(context.Context, Plan) ([]string, error) { return nil,
 
 func (h *hooks) SaveProgress(context.Context, meta.TableID) {}
 
+func (h *hooks) ObserveCopy(*tablecatalog.Table) Observer { return nil }
+
 func (h *hooks) CheckSettled(id meta.TableID, _ []arrowbatch.Source) error {
 	h.mu.Lock()
 	unsettled, early, sealed := h.unsettled, h.early, h.sealed

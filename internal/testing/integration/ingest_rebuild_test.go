@@ -116,37 +116,74 @@ func TestIngest_ARebuildKeepsTheTimesOfRows(t *testing.T) {
 	t.Run("primary key", func(t *testing.T) { checkTimesAfterRefills(t, []string{"n"}) })
 }
 
+// commitTimes returns the time of each row, by its column n.
+func (r *ingestRig) commitTimes(ofChanges bool) map[int64]int64 {
+	reader, err := r.tables.Read(r.ctx, "rows", tableclient.ReadOptions{Columns: []string{"n"}, Changes: ofChanges})
+	require.NoError(r.t, err)
+	defer func() { _ = reader.Close() }()
+	byRow := map[int64]int64{}
+	for reader.Next() {
+		batch := reader.Batch()
+		for _, n := range reader.RecordBatch().Column(0).(*array.Int64).Int64Values() {
+			byRow[n] = batch.CommitTimestamp
+		}
+	}
+	require.NoError(r.t, reader.Err())
+	return byRow
+}
+
 func checkTimesAfterRefills(t *testing.T, key []string) {
 	r := newIngestRig(t, 3)
 	r.create(protocol.IngestionSpec{Schema: columns(t, "n int64"), Options: protocol.Options{Buckets: 2, PrimaryKey: key, RetentionMs: time.Hour.Milliseconds()}})
-	var stored int64
-	for n := range int32(9) {
-		records := []string{fmt.Sprintf(`{"n":%d}`, n)}
-		if key == nil { // rows that go to several buckets at once get the latest of their times
-			records = append(records, fmt.Sprintf(`{"n":%d}`, 100+n))
-		}
-		r.produce(2*n%3, records...)
-		stored = r.caughtUp().Records
-	}
-	times := func() map[int64]int64 {
-		reader, err := r.tables.Read(r.ctx, "rows", tableclient.ReadOptions{Columns: []string{"n"}, Changes: key != nil})
-		require.NoError(t, err)
-		defer func() { _ = reader.Close() }()
-		byRow := map[int64]int64{}
-		for reader.Next() {
-			batch := reader.Batch()
-			for _, n := range reader.RecordBatch().Column(0).(*array.Int64).Int64Values() {
-				byRow[n] = batch.CommitTimestamp
+	var n int32
+	for round, step := range []string{"refill", "refill", "copy", "copy", "refill", "copy", "refill"} {
+		var stored int64
+		for range 2 + 2*(round%2) { // so that some partitions have no record since the last copy
+			n++
+			records := []string{fmt.Sprintf(`{"n":%d}`, n)}
+			if key == nil { // rows that go to several buckets at once get the latest of their times
+				records = append(records, fmt.Sprintf(`{"n":%d}`, 100+n))
 			}
+			r.produce(2*n%3, records...)
+			stored = r.caughtUp().Records
 		}
-		require.NoError(t, reader.Err())
-		return byRow
+		want := r.commitTimes(key != nil)
+		require.Len(t, want, int(stored))
+		shape := protocol.Reshape{Buckets: int32(1 + 2*round%3)}
+		if step == "copy" {
+			r.awaitRebuild(r.startTableRebuild(shape), protocol.RebuildDone)
+		} else {
+			r.rebuild(protocol.RebuildIngestion{RebuildTable: protocol.RebuildTable{Reshape: shape}}, `{}`, protocol.RebuildDone)
+		}
+		require.Equal(t, want, r.commitTimes(key != nil), "round %d", round)
 	}
-	want := times()
-	require.Len(t, want, int(stored))
-	for _, buckets := range []int32{1, 3} {
-		r.rebuild(protocol.RebuildIngestion{RebuildTable: protocol.RebuildTable{Reshape: protocol.Reshape{Buckets: buckets}}}, `{}`, protocol.RebuildDone)
-		require.Equal(t, want, times(), buckets)
+}
+
+func TestIngest_ARebuildGivesRowsThatOnlyTheLakeHasTheNextSavedTime(t *testing.T) {
+	r := newIngestRig(t, 1)
+	r.create(protocol.IngestionSpec{Schema: columns(t, "n int64"), Options: protocol.Options{Lake: true, LogRetentionMs: 1}})
+	const last = 3
+	for n := range last + 1 {
+		r.Stop()
+		r.start() // which saves a time
+		r.produce(0, fmt.Sprintf(`{"n":%d}`, n))
+		r.caughtUp()
+	}
+	stored := r.commitTimes(false)
+	for range 2 {
+		r.must(r.tables.SyncTable(r.ctx, "rows"))
+		table, err := r.tables.DescribeTable(r.ctx, "rows")
+		require.NoError(t, err)
+		require.Eventually(t, func() bool {
+			state, err := r.tables.DescribeBucket(r.ctx, protocol.Bucket{Table: table.ID})
+			return err == nil && state.Bytes == 0
+		}, patience, 10*time.Millisecond, "the rows leave the log")
+		r.rebuild(protocol.RebuildIngestion{}, `{}`, protocol.RebuildDone)
+		got := r.commitTimes(false)
+		for n := range int64(last) {
+			require.GreaterOrEqual(t, got[n], stored[n])
+			require.LessOrEqual(t, got[n], stored[n+1])
+		}
 	}
 }
 

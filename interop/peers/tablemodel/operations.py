@@ -168,7 +168,8 @@ def rebuild_keep(t: Table) -> None:
 
 def rebuild_ingestion(t: Table) -> None:
     rebuild(t, of="ingestion")
-    t.ages.clear()  # rows that only the lake has, or that a rebuild has copied, get later times
+    if "log retention" in t.features:  # the times of rows that only the lake has are rounded up
+        t.ages.clear()
 
 
 def delete(t: Table) -> None:

@@ -1,0 +1,178 @@
+package ingest
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
+	"github.com/tidemark-io/tidemark/internal/table/rebuild"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+const (
+	// These bound the marks of one partition, on average, and of one change of the metadata. A mark takes about 15 bytes.
+	savedMarksOfPartition, maxSavedMarks = 1024, 8192
+	// maxSavedBytes keeps a swap within one entry of the metadata's log, however many ingestions fill the table.
+	maxSavedBytes = 256 << 10
+	// savedTimesInterval is how often an ingestion notes its position, if a lake takes rows out of its table's log.
+	savedTimesInterval = time.Hour
+)
+
+// savedTimes is the value of [timesKey]: a [storedTimes] for rows that no longer name their offsets in the topic, because a rebuild has
+// copied them or only the lake has them.
+type savedTimes struct {
+	jobrecord.Record
+	Partitions map[int32]savedMarks `json:"partitions"`
+}
+
+type savedMarks struct {
+	// Deltas has the offset and the time in ms of each mark, less those of the one before.
+	Deltas [][2]int64 `json:"deltas"`
+	End    int64      `json:"end"`
+}
+
+func timesKey(source uint64) string { return fmt.Sprintf("ingestion-times/%016x", source) }
+
+// loadSavedTimes also returns the version of the key, which is 0 if none were saved.
+func loadSavedTimes(view *meta.State, d *definition) (*storedTimes, uint64, error) {
+	var saved savedTimes
+	_, err := jobrecord.Load(view, timesKey(d.Source), &saved)
+	return saved.decode(), saved.Version, err
+}
+
+func (s savedTimes) decode() *storedTimes {
+	times := newStoredTimes(maxTimeMarks)
+	for partition, saved := range s.Partitions {
+		var m timeMark
+		for _, delta := range saved.Deltas {
+			m.offset += delta[0]
+			m.ms += delta[1]
+			times.add([]protocol.SourceRange{{Partition: partition, First: m.offset, Last: saved.End - 1}}, m.ms)
+		}
+	}
+	return times
+}
+
+// toSaved returns about limit marks at most. Of those beyond the table's retention, the newest stands for all. It needs compact.
+func (t *storedTimes) toSaved(table *tablecatalog.Table, now time.Time, limit int) savedTimes {
+	retentionMs := table.Options.RetentionMs
+	fewer := newStoredTimes(limit)
+	for partition, marks := range t.marks {
+		for retentionMs > 0 && len(marks) > 1 && marks[1].ms < now.UnixMilli()-retentionMs {
+			marks = marks[1:]
+		}
+		fewer.marks[partition] = slices.Clone(marks)
+	}
+	fewer.reduceTo(min(limit, savedMarksOfPartition*len(t.marks)))
+
+	saved := savedTimes{Partitions: map[int32]savedMarks{}}
+	for partition, marks := range fewer.marks {
+		var deltas [][2]int64
+		var previous timeMark
+		for _, m := range marks {
+			deltas = append(deltas, [2]int64{m.offset - previous.offset, m.ms - previous.ms})
+			previous = m
+		}
+		saved.Partitions[partition] = savedMarks{Deltas: deltas, End: t.ends[partition]}
+	}
+	return saved
+}
+
+func (w *worker) keepSavingTimes(ctx context.Context) {
+	for w.job.Wait(ctx, savedTimesInterval, nil) {
+		w.saveTimes(ctx)
+	}
+}
+
+// saveTimes notes that the records below the worker's positions were stored by now. A failure only makes the times less exact.
+func (w *worker) saveTimes(ctx context.Context) {
+	if w.def.Refills != "" || w.def.TableID == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, saveTimeout)
+	defer cancel()
+	if err := w.extendSavedTimes(ctx); err != nil {
+		w.log.Debug("the times of the ingestion's rows were not saved", "error", err)
+	}
+}
+
+func (w *worker) extendSavedTimes(ctx context.Context) error {
+	table, err := w.o.Catalog.ByID(w.def.TableID)
+	if err != nil || !table.Options.Lake || table.Keyed() || !w.def.keepsTimesIn(table) {
+		return err
+	}
+	times, version, err := loadSavedTimes(w.o.Meta.View(), w.def)
+	if err != nil {
+		return err
+	}
+	p, _ := w.tracker.snapshot()
+	var stored []protocol.SourceRange
+	for partition := range int32(len(p.Positions)) {
+		first := max(times.ends[partition], p.start(partition))
+		if next := p.position(partition).Next; next > first {
+			stored = append(stored, protocol.SourceRange{Partition: partition, First: first, Last: next - 1})
+		}
+	}
+	if len(stored) == 0 {
+		return nil
+	}
+	now := w.o.Now()
+	times.add(stored, now.UnixMilli())
+	times.compact()
+	_, err = jobrecord.Swap(ctx, w.o.Meta, timesKey(w.def.Source), version, times.toSaved(table, now, maxSavedMarks), errChanged)
+	return err
+}
+
+// timesObserver saves the times of the ingestions that fill a table, when a rebuild copies it.
+type timesObserver struct {
+	service  *Service
+	table    *tablecatalog.Table
+	bySource map[uint64]*storedTimes
+}
+
+// ObserveCopy implements [rebuild.Filler].
+func (s *Service) ObserveCopy(table *tablecatalog.Table) rebuild.Observer {
+	o := &timesObserver{service: s, table: table, bySource: map[uint64]*storedTimes{}}
+	filling := s.index().byTableID[table.ID]
+	for _, d := range filling {
+		if d.keepsTimesIn(table) {
+			o.bySource[d.Source] = newStoredTimes(maxTimeMarks / len(filling))
+		}
+	}
+	if len(o.bySource) == 0 {
+		return nil
+	}
+	return o
+}
+
+func (o *timesObserver) Observe(batch protocol.Batch) {
+	if times := o.bySource[batch.Source]; times != nil {
+		times.add(batch.SourceRanges, batch.CommitTimestamp)
+	}
+}
+
+func (o *timesObserver) Finish(swap *tablecatalog.Change) error {
+	x := o.service.index()
+	bytes := 0
+	for _, d := range x.byTableID[o.table.ID] {
+		times := o.bySource[d.Source]
+		if times == nil {
+			continue
+		}
+		saved, _, err := loadSavedTimes(x.view, d)
+		if err != nil {
+			return err
+		}
+		times.prepend(saved)
+		put := jobrecord.Put(timesKey(d.Source), times.toSaved(o.table, o.service.o.Now(), maxSavedMarks/len(o.bySource)))
+		bytes += len(put.Key) + len(put.Value)
+		if bytes <= maxSavedBytes {
+			swap.Command.Put = append(swap.Command.Put, put)
+		}
+	}
+	return nil
+}
