@@ -137,13 +137,19 @@ func (f *tableFigures) largeKeyedTable(b *testing.B, s tableServer) {
 }
 
 // BenchmarkFluss runs the same rows through Apache Fluss and Tidemark, each with default settings and its own client, and
-// prints a table. Fluss syncs nothing, and its ZooKeeper and both servers share one JVM. Run it on Linux with -benchtime 1x;
+// prints a table. Fluss syncs only in the part "synced", and its ZooKeeper and both servers share one JVM. Run it on Linux with -benchtime 1x;
 // a pattern such as Fluss/tidemark/keys runs a part. For the part "large", Tidemark has a memory limit of a tenth of the rows.
 // Fluss has no such setting, so compare the peaks of memory.
 func BenchmarkFluss(b *testing.B) {
 	f := &tableFigures{sums: map[tableStep]int64{}}
 	b.Run("fluss", func(b *testing.B) {
-		s := startFluss(b)
+		s := startFluss(b, false)
+		b.Run("log", func(b *testing.B) { f.logTable(b, s) })
+		b.Run("keys", func(b *testing.B) { f.keyedTable(b, s) })
+	})
+	b.Run("synced", func(b *testing.B) {
+		s := startFluss(b, true)
+		s.name = "Fluss with syncs"
 		b.Run("log", func(b *testing.B) { f.logTable(b, s) })
 		b.Run("keys", func(b *testing.B) { f.keyedTable(b, s) })
 	})
@@ -165,7 +171,7 @@ func BenchmarkFluss(b *testing.B) {
 		b.Run("log", func(b *testing.B) { f.logTable(b, s) })
 	})
 	b.Run("large", func(b *testing.B) {
-		b.Run("fluss", func(b *testing.B) { f.largeKeyedTable(b, startFluss(b)) })
+		b.Run("fluss", func(b *testing.B) { f.largeKeyedTable(b, startFluss(b, false)) })
 		b.Run("tidemark", func(b *testing.B) {
 			f.largeKeyedTable(b, driveTidemark(b, startTidemark(b, "--memory-limit", fmt.Sprintf("%dMiB", smallLimitMiB))))
 		})

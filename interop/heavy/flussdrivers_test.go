@@ -37,7 +37,7 @@ type tableServer struct {
 }
 
 // startFluss starts a server and a client that are killed when the benchmark ends.
-func startFluss(b *testing.B) tableServer {
+func startFluss(b *testing.B, syncs bool) tableServer {
 	dir, classes := b.TempDir(), b.TempDir()
 	command := func(class, jar string, args ...string) []string {
 		path := strings.Join([]string{classes, install.Path("fluss", jar), install.Path("fluss", "slf4j-api-1.7.36.jar")}, string(filepath.ListSeparator))
@@ -52,6 +52,7 @@ func startFluss(b *testing.B) tableServer {
 		require.NoError(b, err)
 	}
 	serve := command("FlussServer", "fluss-server-"+flussVersion+".jar", append([]string{dir, b.TempDir()}, addresses...)...)
+	serve = append(serve, strconv.FormatBool(syncs))
 	pid := startPeer(b, "Fluss", "ready\n", serve...).PID()
 
 	client := exec.CommandContext(b.Context(), "java", command("FlussClient", "fluss-client-"+flussVersion+".jar", addresses[1])[1:]...)

@@ -1,6 +1,7 @@
 import java.io.File;
 import java.net.InetSocketAddress;
 import java.util.Map;
+import org.apache.fluss.config.ConfigOptions;
 import org.apache.fluss.config.Configuration;
 import org.apache.fluss.server.coordinator.CoordinatorServer;
 import org.apache.fluss.server.tablet.TabletServer;
@@ -9,7 +10,7 @@ import org.apache.fluss.shaded.zookeeper3.org.apache.zookeeper.server.ZooKeeperS
 
 /**
  * Runs ZooKeeper, a coordinator and a tablet server with default settings in one JVM, until it is killed.
- * Arguments: the directory of the data, that of ZooKeeper, and the three addresses.
+ * Arguments: the directory of the data, that of ZooKeeper, the three addresses, and whether to sync each append.
  */
 public class FlussServer {
     public static void main(String[] args) throws Exception {
@@ -20,7 +21,11 @@ public class FlussServer {
         ServerCnxnFactory.createFactory(new InetSocketAddress(hostPort[0], Integer.parseInt(hostPort[1])), 100)
                 .startup(new ZooKeeperServer(zookeeperDir, zookeeperDir, 3000));
         new CoordinatorServer(settings(data, zookeeper, args[3])).start();
-        new TabletServer(settings(data, zookeeper, args[4])).start();
+        Configuration tablets = settings(data, zookeeper, args[4]);
+        if (Boolean.parseBoolean(args[5])) {
+            tablets.set(ConfigOptions.LOG_FLUSH_INTERVAL_MESSAGES, 1L);
+        }
+        new TabletServer(tablets).start();
         System.out.println("ready");
         Thread.currentThread().join();
     }
