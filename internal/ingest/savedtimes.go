@@ -18,12 +18,13 @@ const (
 	savedMarksOfPartition, maxSavedMarks = 1024, 8192
 	// maxSavedBytes keeps a swap within one entry of the metadata's log, however many ingestions fill the table.
 	maxSavedBytes = 256 << 10
-	// savedTimesInterval is how often an ingestion notes its position, if a lake takes rows out of its table's log.
-	savedTimesInterval = time.Hour
+	// An ingestion notes its positions savesPerAge times within the age of its oldest rows, and at least every maxTimesInterval.
+	savesPerAge      = 64
+	maxTimesInterval = time.Hour
 )
 
 // savedTimes is the value of [timesKey]: a [storedTimes] for rows that no longer name their offsets in the topic, because a rebuild has
-// copied them or only the lake has them.
+// copied them or they have left the table's log.
 type savedTimes struct {
 	jobrecord.Record
 	Partitions map[int32]savedMarks `json:"partitions"`
@@ -82,34 +83,47 @@ func (t *storedTimes) toSaved(table *tablecatalog.Table, now time.Time, limit in
 	return saved
 }
 
-func (w *worker) keepSavingTimes(ctx context.Context) {
-	for w.job.Wait(ctx, savedTimesInterval, nil) {
-		w.saveTimes(ctx)
+// saveInterval keeps the rounding of times small beside the age of the rows, or the retention. It needs compact.
+func (t *storedTimes) saveInterval(table *tablecatalog.Table, now time.Time) time.Duration {
+	var ageMs int64
+	for _, marks := range t.marks {
+		ageMs = max(ageMs, now.UnixMilli()-marks[0].ms)
 	}
+	if table.Options.RetentionMs > 0 {
+		ageMs = min(ageMs, table.Options.RetentionMs)
+	}
+	return min(time.Duration(ageMs/savesPerAge)*time.Millisecond, maxTimesInterval)
 }
 
-// saveTimes notes that the records below the worker's positions were stored by now. A failure only makes the times less exact.
+// saveTimes notes that the records below the worker's positions were stored by now, if that is due. A failure only makes the times
+// less exact.
 func (w *worker) saveTimes(ctx context.Context) {
-	if w.def.Refills != "" || w.def.TableID == 0 {
+	p, _ := w.tracker.snapshot()
+	if w.def.Refills != "" || w.def.TableID == 0 || p.offsets() == w.timedOffsets || w.o.Now().Before(w.timesDue) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, saveTimeout)
 	defer cancel()
-	if err := w.extendSavedTimes(ctx); err != nil {
+	if err := w.extendSavedTimes(ctx, p); err != nil {
 		w.log.Debug("the times of the ingestion's rows were not saved", "error", err)
+		return
 	}
+	w.timedOffsets = p.offsets()
 }
 
-func (w *worker) extendSavedTimes(ctx context.Context) error {
+func (w *worker) extendSavedTimes(ctx context.Context, p progress) error {
+	view := w.o.Meta.View()
+	if _, exists := view.Get(w.def.progressKey()); !exists { // the times were deleted with it
+		return nil
+	}
 	table, err := w.o.Catalog.ByID(w.def.TableID)
-	if err != nil || !table.Options.Lake || table.Keyed() || !w.def.keepsTimesIn(table) {
+	if err != nil || !w.def.keepsTimesIn(table) {
 		return err
 	}
-	times, version, err := loadSavedTimes(w.o.Meta.View(), w.def)
+	times, version, err := loadSavedTimes(view, w.def)
 	if err != nil {
 		return err
 	}
-	p, _ := w.tracker.snapshot()
 	var stored []protocol.SourceRange
 	for partition := range int32(len(p.Positions)) {
 		first := max(times.ends[partition], p.start(partition))
@@ -123,6 +137,7 @@ func (w *worker) extendSavedTimes(ctx context.Context) error {
 	now := w.o.Now()
 	times.add(stored, now.UnixMilli())
 	times.compact()
+	w.timesDue = now.Add(times.saveInterval(table, now))
 	_, err = jobrecord.Swap(ctx, w.o.Meta, timesKey(w.def.Source), version, times.toSaved(table, now, maxSavedMarks), errChanged)
 	return err
 }

@@ -74,3 +74,13 @@ func TestTimesOfMorePartitionsThanMarksKeepOneForEach(t *testing.T) {
 	require.Len(t, saved.Partitions, 10)
 	require.Equal(t, savedMarks{Deltas: [][2]int64{{3, 93}}, End: 94}, saved.Partitions[3])
 }
+
+func TestTimesAreSavedLessOftenAsRowsGetOlder(t *testing.T) {
+	times := newStoredTimes(maxTimeMarks)
+	times.add([]protocol.SourceRange{{}}, 0)
+	began := time.UnixMilli(0)
+	require.Equal(t, time.Minute, times.saveInterval(&tablecatalog.Table{}, began.Add(64*time.Minute)))
+	require.Equal(t, time.Hour, times.saveInterval(&tablecatalog.Table{}, began.AddDate(1, 0, 0)))
+	expiring := &tablecatalog.Table{Options: protocol.Options{RetentionMs: 640_000}}
+	require.Equal(t, 10*time.Second, times.saveInterval(expiring, began.AddDate(1, 0, 0)))
+}

@@ -41,6 +41,10 @@ type worker struct {
 	// isSaved means that the object store's catalog has the definition. Only attempts use it.
 	isSaved bool
 
+	// timedOffsets is the sum of the positions whose times are saved. Only saveTimes uses it and timesDue, and never concurrently.
+	timedOffsets int64
+	timesDue     time.Time
+
 	saving sync.Mutex // taken before the locks of tracker and job
 }
 
@@ -77,7 +81,6 @@ func (w *worker) Run(ctx context.Context) error {
 	var tasks sync.WaitGroup
 	tasks.Go(func() { w.keepSaving(ctx) })
 	tasks.Go(func() { w.job.Every(ctx, "measuring the lag", endsInterval, w.measureEnds) })
-	tasks.Go(func() { w.keepSavingTimes(ctx) })
 	switch {
 	case w.def.Topics != "" && !w.def.Paused:
 		w.job.Every(ctx, supervisor.Whole, checkInterval, w.followTopics)
@@ -157,6 +160,7 @@ func (w *worker) keepSaving(ctx context.Context) {
 	}
 	for w.job.Wait(ctx, interval, nil) {
 		isSettled := w.save(ctx)
+		w.saveTimes(ctx)
 		if isSettled {
 			w.job.Wait(ctx, idleInterval, w.tracker.touched)
 		}

@@ -158,16 +158,12 @@ func (s *Service) refillNotes(old *tablecatalog.Table, refill *Refill) []string 
 	if refill == nil || refill.isOwnedByJob() {
 		return nil
 	}
-	var notes []string
-	copied, someGone := s.copiedFrom(old)
-	if !old.Keyed() && (old.Options.Lake || len(copied) > 0 || someGone) {
-		notes = append(notes, "The times of rows that only the lake has, or that an earlier rebuild or DELETE has copied, may be rounded up.")
-	}
+	notes := []string{"Rows that were deleted, trimmed or purged come back if the topic still has their records. The times of rows may be rounded up."}
 	if refill.AllowLoss || refill.Filters || refill.ChoosesFields {
 		notes = append(notes, "Fields have the names that they have in the records. "+
 			"A column that was renamed only in the table is null in the new one, unless --column names its field.")
 	}
-	if someGone && !refill.AllowLoss {
+	if _, someGone := s.copiedFrom(old); someGone && !refill.AllowLoss {
 		notes = append(notes, "What other writers changed before an earlier rebuild cannot be recognised any more, and is not in the new table.")
 	}
 	return notes

@@ -159,9 +159,27 @@ func checkTimesAfterRefills(t *testing.T, key []string) {
 	}
 }
 
-func TestIngest_ARebuildGivesRowsThatOnlyTheLakeHasTheNextSavedTime(t *testing.T) {
+func TestIngest_ARebuildGivesRowsThatHaveLeftTheLogTheNextSavedTime(t *testing.T) {
+	t.Run("lake", func(t *testing.T) {
+		checkSavedTimes(t, protocol.Options{Lake: true, LogRetentionMs: 1}, func(r *ingestRig, b protocol.Bucket) {
+			r.must(r.tables.SyncTable(r.ctx, "rows"))
+			require.Eventually(t, func() bool {
+				state, err := r.tables.DescribeBucket(r.ctx, b)
+				return err == nil && state.Bytes == 0
+			}, patience, 10*time.Millisecond, "the rows leave the log")
+		})
+	})
+	t.Run("trim", func(t *testing.T) {
+		checkSavedTimes(t, protocol.Options{}, func(r *ingestRig, b protocol.Bucket) { r.must(r.tables.Trim(r.ctx, b, 3)) })
+	})
+	t.Run("purge", func(t *testing.T) {
+		checkSavedTimes(t, protocol.Options{PrimaryKey: []string{"n"}}, func(r *ingestRig, _ protocol.Bucket) { r.must(r.tables.PurgeTable(r.ctx, "rows")) })
+	})
+}
+
+func checkSavedTimes(t *testing.T, options protocol.Options, shortenLog func(*ingestRig, protocol.Bucket)) {
 	r := newIngestRig(t, 1)
-	r.create(protocol.IngestionSpec{Schema: columns(t, "n int64"), Options: protocol.Options{Lake: true, LogRetentionMs: 1}})
+	r.create(protocol.IngestionSpec{Schema: columns(t, "n int64"), Options: options})
 	const last = 3
 	for n := range last + 1 {
 		r.Stop()
@@ -169,17 +187,14 @@ func TestIngest_ARebuildGivesRowsThatOnlyTheLakeHasTheNextSavedTime(t *testing.T
 		r.produce(0, fmt.Sprintf(`{"n":%d}`, n))
 		r.caughtUp()
 	}
-	stored := r.commitTimes(false)
+	stored := r.commitTimes(options.PrimaryKey != nil)
+	require.Len(t, stored, last+1)
 	for range 2 {
-		r.must(r.tables.SyncTable(r.ctx, "rows"))
 		table, err := r.tables.DescribeTable(r.ctx, "rows")
 		require.NoError(t, err)
-		require.Eventually(t, func() bool {
-			state, err := r.tables.DescribeBucket(r.ctx, protocol.Bucket{Table: table.ID})
-			return err == nil && state.Bytes == 0
-		}, patience, 10*time.Millisecond, "the rows leave the log")
+		shortenLog(r, protocol.Bucket{Table: table.ID})
 		r.rebuild(protocol.RebuildIngestion{}, `{}`, protocol.RebuildDone)
-		got := r.commitTimes(false)
+		got := r.commitTimes(options.PrimaryKey != nil)
 		for n := range int64(last) {
 			require.GreaterOrEqual(t, got[n], stored[n])
 			require.LessOrEqual(t, got[n], stored[n+1])
