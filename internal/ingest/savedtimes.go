@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// These bound the marks of one partition, on average, and of one change of the metadata. A mark takes about 15 bytes.
-	savedMarksOfPartition, maxSavedMarks = 1024, 8192
+	// These bound the marks of one partition, on average, of one change of the metadata, and of all ingestions. A mark takes about 15 bytes.
+	savedMarksOfPartition, maxSavedMarks, savedMarksOfCluster = 1024, 8192, 1 << 17
 	// maxSavedBytes keeps a swap within one entry of the metadata's log, however many ingestions fill the table.
 	maxSavedBytes = 256 << 10
 	// An ingestion notes its positions savesPerAge times within the age of its oldest rows, and at least every maxTimesInterval.
@@ -37,6 +37,11 @@ type savedMarks struct {
 }
 
 func timesKey(source uint64) string { return fmt.Sprintf("ingestion-times/%016x", source) }
+
+// savedMarksOfEach is an ingestion's share of the marks, since every node holds all metadata in memory.
+func (x definitionIndex) savedMarksOfEach() int {
+	return min(maxSavedMarks, savedMarksOfCluster/max(len(x.byName), 1))
+}
 
 // loadSavedTimes also returns the version of the key, which is 0 if none were saved.
 func loadSavedTimes(view *meta.State, d *definition) (*storedTimes, uint64, error) {
@@ -138,7 +143,8 @@ func (w *worker) extendSavedTimes(ctx context.Context, p progress) error {
 	times.add(stored, now.UnixMilli())
 	times.compact()
 	w.timesDue = now.Add(times.saveInterval(table, now))
-	_, err = jobrecord.Swap(ctx, w.o.Meta, timesKey(w.def.Source), version, times.toSaved(table, now, maxSavedMarks), errChanged)
+	saved := times.toSaved(table, now, w.service.index().savedMarksOfEach())
+	_, err = jobrecord.Swap(ctx, w.o.Meta, timesKey(w.def.Source), version, saved, errChanged)
 	return err
 }
 
@@ -172,6 +178,7 @@ func (o *timesObserver) Observe(batch protocol.Batch) {
 
 func (o *timesObserver) Finish(swap *tablecatalog.Change) error {
 	x := o.service.index()
+	limit := min(x.savedMarksOfEach(), maxSavedMarks/len(o.bySource))
 	bytes := 0
 	for _, d := range x.byTableID[o.table.ID] {
 		times := o.bySource[d.Source]
@@ -183,7 +190,7 @@ func (o *timesObserver) Finish(swap *tablecatalog.Change) error {
 			return err
 		}
 		times.prepend(saved)
-		put := jobrecord.Put(timesKey(d.Source), times.toSaved(o.table, o.service.o.Now(), maxSavedMarks/len(o.bySource)))
+		put := jobrecord.Put(timesKey(d.Source), times.toSaved(o.table, o.service.o.Now(), limit))
 		bytes += len(put.Key) + len(put.Value)
 		if bytes <= maxSavedBytes {
 			swap.Command.Put = append(swap.Command.Put, put)

@@ -81,7 +81,7 @@ func (r *run) loadStoredTimes(ctx context.Context) (*storedTimes, error) {
 	times.prepend(saved)
 	// The new table's log loses the old rows as soon as its lake has them.
 	change := tablejob.Expect(r.def.key(), r.def.Version)
-	change.Command.Put = []meta.PutKv{jobrecord.Put(timesKey(r.def.Source), times.toSaved(old, r.o.Now(), maxSavedMarks))}
+	change.Command.Put = []meta.PutKv{jobrecord.Put(timesKey(r.def.Source), times.toSaved(old, r.o.Now(), r.worker.service.index().savedMarksOfEach()))}
 	return times, r.o.Commit(ctx, change)
 }
 
