@@ -15,6 +15,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch/arrowtest"
+	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
+	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/node/nodetest"
 	"github.com/tidemark-io/tidemark/tableclient"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -163,7 +165,7 @@ func TestIngest_ARebuildGivesRowsThatHaveLeftTheLogTheNextSavedTime(t *testing.T
 	t.Run("lake", func(t *testing.T) {
 		checkSavedTimes(t, protocol.Options{Lake: true, LogRetentionMs: 1}, func(r *ingestRig, b protocol.Bucket) {
 			r.must(r.tables.SyncTable(r.ctx, "rows"))
-			require.Eventually(t, func() bool {
+			require.Eventually(r.t, func() bool {
 				state, err := r.tables.DescribeBucket(r.ctx, b)
 				return err == nil && state.Bytes == 0
 			}, patience, 10*time.Millisecond, "the rows leave the log")
@@ -200,6 +202,40 @@ func checkSavedTimes(t *testing.T, options protocol.Options, shortenLog func(*in
 			require.LessOrEqual(t, got[n], stored[n+1])
 		}
 	}
+}
+
+// savedTimesKeys restarts the node to read its metadata.
+func (r *ingestRig) savedTimesKeys() []string {
+	r.Stop()
+	backend, err := r.Meta.Open()
+	require.NoError(r.t, err)
+	log, err := meta.Open(r.ctx, backend, meta.Options{})
+	require.NoError(r.t, err)
+	keys := jobrecord.Names(log.View(), "ingestion-times/")
+	require.NoError(r.t, log.Close())
+	require.NoError(r.t, backend.Close())
+	r.start()
+	return keys
+}
+
+func TestIngest_SavedTimesAreReplacedByARebuildAndDeletedWithTheIngestion(t *testing.T) {
+	r := newIngestRig(t, 1)
+	r.create(protocol.IngestionSpec{Schema: columns(t, "n int64")})
+	r.produce(0, `{"n":1}`)
+	r.caughtUp()
+	r.awaitRebuild(r.startTableRebuild(protocol.Reshape{Buckets: 2}), protocol.RebuildDone)
+	first := r.savedTimesKeys()
+	require.Len(t, first, 1)
+
+	r.produce(0, `{"n":2}`)
+	r.caughtUp()
+	r.rebuild(protocol.RebuildIngestion{}, `{}`, protocol.RebuildDone)
+	second := r.savedTimesKeys()
+	require.Len(t, second, 1)
+	require.NotEqual(t, first, second)
+
+	require.NoError(t, r.tables.DeleteIngestion(r.ctx, "i"))
+	require.Empty(t, r.savedTimesKeys())
 }
 
 func TestIngest_ARebuildDecodesRecordsThatWereErrors(t *testing.T) {

@@ -314,9 +314,12 @@ class Table:
         self.until("the changelog's consumer has the changes of these ids", has_all, missed)
         assert changelog.may_find_gap or not changelog.found_gap, "the consumer's offset was out of range"
         changelog.found_gap = changelog.may_find_gap = False
-        # A log that gets a key has its rows replace each other in the changelog.
-        states = [("seq" if each.rule == "log" else "id", state) for each in self.earlier + self.past + self.timelines for state in each.states]
+        history = self.earlier + self.past + self.timelines
+        states = [state for each in history if each.rule != "log" for state in each.states]
+        # The rows that a log has when it gets a key replace each other in the changelog.
+        logged = next((each.states[-1] for each in reversed(history) if each.rule == "log"), {})
         for row in changelog.events:
-            assert any(state.get(row[key]) == row for key, state in states), f"the changelog has {row}, which the table never had"
+            is_known = logged.get(row["seq"]) == row or any(state.get(row["id"]) == row for state in states)
+            assert is_known, f"the changelog has {row}, which the table never had"
         self.counts["changelog events"] += len(changelog.events)
         changelog.events.clear()
