@@ -317,7 +317,7 @@ class Table:
         history = self.earlier + self.past + self.timelines
         states = [state for each in history if each.rule != "log" for state in each.states]
         # The rows that a log has when it gets a key replace each other in the changelog.
-        logged = next((each.states[-1] for each in reversed(history) if each.rule == "log"), {})
+        logged: dict[int, Row] = next((each.states[-1] for each in reversed(history) if each.rule == "log"), {})
         for row in changelog.events:
             is_known = logged.get(row["seq"]) == row or any(state.get(row["id"]) == row for state in states)
             assert is_known, f"the changelog has {row}, which the table never had"
