@@ -53,16 +53,21 @@ func mounted(t *testing.T, args ...string) (disk, error) {
 	}, nil
 }
 
-// fillUp writes to a file until not one byte more finds room.
+// fillUp writes to a file until not one byte more finds room, and that has lasted for a while. The server gives back the space of a
+// write that it could not complete, and of a file that it replaces.
 func fillUp(t *testing.T, name string) {
 	t.Helper()
 	f, err := os.Create(name)
 	require.NoError(t, err)
-	for _, size := range []int{1 << 20, 4096, 1} {
-		for err = nil; err == nil; {
-			_, err = f.Write(make([]byte, size))
+	block := make([]byte, 1<<20)
+	for refused := 0; refused < 30; refused++ {
+		written, err := f.Write(block)
+		if written > 0 {
+			refused = 0
+			continue
 		}
 		require.ErrorIs(t, err, syscall.ENOSPC)
+		time.Sleep(10 * time.Millisecond)
 	}
 	require.NoError(t, f.Close())
 }

@@ -105,11 +105,11 @@ func create(t *testing.T, h *server.Server, partitions int32, topic string) erro
 	return nil
 }
 
-// produce sends one record of so many bytes.
+// produce sends one record that takes so many bytes on the disk.
 func produce(t *testing.T, h *server.Server, topic string, partition int32, size int) error {
 	t.Helper()
 	r := &kgo.Record{Topic: topic, Partition: partition, Value: make([]byte, size)}
-	return client(t, h).ProduceSync(within(t), r).FirstErr()
+	return client(t, h, kgo.ProducerBatchCompression(kgo.NoCompression())).ProduceSync(within(t), r).FirstErr()
 }
 
 // get asks the HTTP side.
