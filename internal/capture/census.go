@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/tidemark-io/tidemark/internal/base/extsort"
 	"github.com/tidemark-io/tidemark/internal/capture/pgsource"
 )
 
@@ -33,7 +34,7 @@ type census struct {
 	buckets []*sweep
 
 	mu     sync.Mutex
-	sorted rowSort
+	sorted extsort.Sorter // counts the rows of each hash
 	// fetched has the hashes that the sort has returned, and no chunk has taken.
 	fetched []equalRows
 }
@@ -43,13 +44,13 @@ type difference struct{ inserted, deleted int64 }
 
 func (pl *planner) newCensus(ctx context.Context, l *layout, after string) *census {
 	c := &census{layout: l, after: after, changed: map[string]difference{}}
-	c.sorted = rowSort{dir: pl.o.SortDir, memoryBytes: sortMemoryBytes, reserveBytes: sortReserveBytes}
+	c.sorted = extsort.Sorter{Dir: pl.o.SortDir, MemoryBytes: 16 << 20, Combine: func(a, b int64) int64 { return a + b }}
 	c.ctx, c.cancel = context.WithCancel(ctx)
 	pl.background.Go(func() {
 		<-c.ctx.Done()
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		c.sorted.close()
+		c.sorted.Close()
 	})
 	return c
 }
@@ -77,7 +78,7 @@ func (c *census) open(address pgsource.Address, q pgsource.Query) error {
 			return failureOn(conn, err)
 		}
 	}
-	return c.sorted.finish()
+	return c.sorted.Finish()
 }
 
 // scan adds one chunk to the sort, and returns the limit of the next.
@@ -103,7 +104,7 @@ func (c *census) scan(conn *pgsource.Conn, q pgsource.Query, after pgsource.Plac
 		}
 		row, rowErr = l.appendRow(row[:0], texts)
 		if rowErr == nil {
-			rowErr = c.sorted.add(texts[l.key[0]], row)
+			rowErr = c.sorted.Add(extsort.Record{Key: texts[l.key[0]], Value: row, Number: 1})
 		}
 	})
 	return scanned, nextChunkRows(rows, bytes), cmp.Or(err, rowErr)
@@ -174,15 +175,15 @@ func (c *census) next(limit int) (*chunk, error) {
 func (c *census) fetch(limit int) error {
 	rows, bytes := 0, 0
 	for i := 0; rows < limit && bytes < maxChunkBytes/2; i++ {
-		if i == len(c.fetched) && c.sorted.isDone() {
+		if i == len(c.fetched) && c.sorted.IsDone() {
 			return nil
 		}
 		if i == len(c.fetched) {
-			g, err := c.sorted.next()
+			g, err := c.sorted.Next()
 			if err != nil {
 				return err
 			}
-			c.fetched = append(c.fetched, g)
+			c.fetched = append(c.fetched, equalRows{hash: string(g.Key), row: append([]byte{}, g.Value...), count: g.Number})
 		}
 		rows += int(c.fetched[i].count)
 		bytes += len(c.fetched[i].row)
@@ -192,7 +193,7 @@ func (c *census) fetch(limit int) error {
 
 // bound returns the last hash of the next chunk, unless that takes all that are left.
 func (c *census) bound() (last string, isBounded bool, err error) {
-	if !c.sorted.isDone() {
+	if !c.sorted.IsDone() {
 		last = c.fetched[len(c.fetched)-1].hash
 		isBounded = true
 	}
