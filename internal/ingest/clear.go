@@ -49,7 +49,7 @@ func (c clearer) clearTable(ctx context.Context, pending *restart) error {
 func (c clearer) replaceSource(ctx context.Context, pending *restart) (isCurrent bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, tableservice.CallTimeout)
 	defer cancel()
-	_, err = c.run.o.Meta.Propose(ctx,
+	_, err = c.run.o.Meta.Propose(ctx, meta.DeleteKv{Key: timesKey(pending.Replaces)},
 		meta.DeleteKv{Key: tablecatalog.SourceKey(pending.Replaces)}, meta.CasKv{Key: c.run.def.progressKey(), Value: jobrecord.Encode(pending.Progress)})
 	if err != nil {
 		return false, err

@@ -200,7 +200,7 @@ func (m *merger) passEmpty(ctx context.Context, r *reader, s *stretch) error {
 // queueWindow queues what can be merged of some stretches, with as much of a reservation as that needs.
 func (m *merger) queueWindow(ctx context.Context, stretches []stretch, reserved *int64) error {
 	timeOf := timestampOf
-	if m.run.storedTimes != nil {
+	if m.run.storedTimes != nil && m.run.def.Format != protocol.FormatDebezium {
 		timeOf = m.run.storedTimes.of
 	}
 	records, taken := mergeStretches(stretches, timeOf)

@@ -122,7 +122,7 @@ func (w *worker) extendSavedTimes(ctx context.Context, p progress) error {
 		return nil
 	}
 	table, err := w.o.Catalog.ByID(w.def.TableID)
-	if err != nil || !w.def.keepsTimesIn(table) {
+	if err != nil {
 		return err
 	}
 	times, version, err := loadSavedTimes(view, w.def)
@@ -145,6 +145,9 @@ func (w *worker) extendSavedTimes(ctx context.Context, p progress) error {
 	w.timesDue = now.Add(times.saveInterval(table, now))
 	saved := times.toSaved(table, now, w.service.index().savedMarksOfEach())
 	_, err = jobrecord.Swap(ctx, w.o.Meta, timesKey(w.def.Source), version, saved, errChanged)
+	if _, exists := w.o.Meta.View().Get(w.def.progressKey()); err == nil && !exists { // it was deleted meanwhile
+		return jobrecord.Remove(ctx, w.o.Meta, timesKey(w.def.Source))
+	}
 	return err
 }
 
@@ -160,9 +163,7 @@ func (s *Service) ObserveCopy(table *tablecatalog.Table) rebuild.Observer {
 	o := &timesObserver{service: s, table: table, bySource: map[uint64]*storedTimes{}}
 	filling := s.index().byTableID[table.ID]
 	for _, d := range filling {
-		if d.keepsTimesIn(table) {
-			o.bySource[d.Source] = newStoredTimes(maxTimeMarks / len(filling))
-		}
+		o.bySource[d.Source] = newStoredTimes(maxTimeMarks / len(filling))
 	}
 	if len(o.bySource) == 0 {
 		return nil

@@ -10,7 +10,6 @@ import (
 	"github.com/tidemark-io/tidemark/internal/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
-	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tablejob"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -42,12 +41,6 @@ func newStoredTimes(limit int) *storedTimes {
 	return &storedTimes{marks: map[int32][]timeMark{}, ends: map[int32]int64{}, limit: limit, stepMs: 1}
 }
 
-// keepsTimesIn reports whether a refill of a table gives rows their earlier times. Change events must keep the order of their own
-// timestamps, and a versioned delete with its first time could expire before the refill has read the outdated rows that follow it.
-func (d *definition) keepsTimesIn(t *tablecatalog.Table) bool {
-	return d.Format != protocol.FormatDebezium && !t.Options.VersionedDeletes
-}
-
 // loadStoredTimes returns nil unless the run refills a table.
 func (r *run) loadStoredTimes(ctx context.Context) (*storedTimes, error) {
 	if r.def.Refills == "" {
@@ -62,7 +55,7 @@ func (r *run) loadStoredTimes(ctx context.Context) (*storedTimes, error) {
 		return nil, err
 	}
 	staged, err := r.table()
-	if err != nil || !staged.TakesEarlierTimes() || !r.def.keepsTimesIn(staged) {
+	if err != nil || !staged.TakesEarlierTimes() {
 		return nil, err
 	}
 	times := newStoredTimes(maxTimeMarks)

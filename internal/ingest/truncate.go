@@ -58,7 +58,7 @@ func (d *definition) runID() uint64 {
 func (d *definition) sourceKeys() []string {
 	keys := []string{d.progressKey(), timesKey(d.Source)}
 	if pending := d.pendingRestart(); pending != nil {
-		keys = append(keys, tablecatalog.SourceKey(pending.Replaces))
+		keys = append(keys, tablecatalog.SourceKey(pending.Replaces), timesKey(pending.Replaces))
 	}
 	if d.Replay != nil {
 		keys = append(keys, tablecatalog.SourceKey(d.Replay.Run))

@@ -13,6 +13,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/ingest/reason"
 	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
+	"github.com/tidemark-io/tidemark/internal/table/kvtablet"
 	"github.com/tidemark-io/tidemark/internal/table/routing"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
@@ -155,6 +156,9 @@ func (w *write) batchOf(b bucketRows) tableservice.SourcedBatch {
 	batch := tableservice.SourcedBatch{Rows: b.rows, Source: w.sourceOf(b.index)}
 	if ms := w.run.storedTimes.of(&w.records[b.index[0]]); ms != notStored {
 		batch.Source.Ranges = append(batch.Source.Ranges, tablet.CommitTime(ms))
+		if w.table.Options.VersionedDeletes { // with its first time, a delete could expire before the outdated rows that follow it are read
+			batch.Source.Ranges = append(batch.Source.Ranges, kvtablet.DeleteTime(w.run.o.Now().UnixMilli()))
+		}
 	}
 	if w.unread != nil {
 		batch.UnchangedSince = w.unread(b.to)

@@ -114,8 +114,11 @@ func TestIngest_RebuildsOfBothKindsStoreEachRecordOnceThroughPowerCuts(t *testin
 }
 
 func TestIngest_ARebuildKeepsTheTimesOfRows(t *testing.T) {
-	t.Run("log", func(t *testing.T) { checkTimesAfterRefills(t, nil) })
-	t.Run("primary key", func(t *testing.T) { checkTimesAfterRefills(t, []string{"n"}) })
+	t.Run("log", func(t *testing.T) { checkTimesAfterRefills(t, protocol.Options{}) })
+	t.Run("primary key", func(t *testing.T) { checkTimesAfterRefills(t, protocol.Options{PrimaryKey: []string{"n"}}) })
+	t.Run("versioned deletes", func(t *testing.T) {
+		checkTimesAfterRefills(t, protocol.Options{PrimaryKey: []string{"n"}, VersionColumn: "v", VersionedDeletes: true})
+	})
 }
 
 // commitTimes returns the time of each row, by its column n.
@@ -134,15 +137,18 @@ func (r *ingestRig) commitTimes(ofChanges bool) map[int64]int64 {
 	return byRow
 }
 
-func checkTimesAfterRefills(t *testing.T, key []string) {
+func checkTimesAfterRefills(t *testing.T, options protocol.Options) {
+	key := options.PrimaryKey
+	options.Buckets = 2
+	options.RetentionMs = time.Hour.Milliseconds()
 	r := newIngestRig(t, 3)
-	r.create(protocol.IngestionSpec{Schema: columns(t, "n int64"), Options: protocol.Options{Buckets: 2, PrimaryKey: key, RetentionMs: time.Hour.Milliseconds()}})
+	r.create(protocol.IngestionSpec{Schema: columns(t, "n int64, v int64"), Options: options})
 	var n int32
 	for round, step := range []string{"refill", "refill", "copy", "copy", "refill", "copy", "refill"} {
 		var stored int64
 		for range 2 + 2*(round%2) { // so that some partitions have no record since the last copy
 			n++
-			records := []string{fmt.Sprintf(`{"n":%d}`, n)}
+			records := []string{fmt.Sprintf(`{"n":%d,"v":1}`, n)}
 			if key == nil { // rows that go to several buckets at once get the latest of their times
 				records = append(records, fmt.Sprintf(`{"n":%d}`, 100+n))
 			}
@@ -159,6 +165,29 @@ func checkTimesAfterRefills(t *testing.T, key []string) {
 		}
 		require.Equal(t, want, r.commitTimes(key != nil), "round %d", round)
 	}
+}
+
+func TestIngest_ARebuildKeepsTheTimesOfChangeEvents(t *testing.T) {
+	r := newIngestRig(t, 2)
+	r.create(debezium)
+	c := r.connector()
+	for n, op := range []string{"c", "c", "c", "u", "u", "u", "u"} {
+		c.partition = int32(n % 2)
+		c.event(op, fmt.Sprintf(`"id":%d`, n%3), fmt.Sprintf(`"n":%d`, n))
+		c.stored()
+	}
+	times, rows := r.commitTimes(true), r.read("rows")
+	require.Len(t, times, 7)
+	r.rebuild(protocol.RebuildIngestion{RebuildTable: protocol.RebuildTable{Reshape: protocol.Reshape{Buckets: 1}}}, `{}`, protocol.RebuildDone)
+	require.Equal(t, times, r.commitTimes(true))
+	require.ElementsMatch(t, rows, r.read("rows"))
+
+	beforeTruncation := r.savedTimesKeys()
+	require.Len(t, beforeTruncation, 1)
+	c.event("t", `"id":0`, "")
+	c.stored()
+	require.Empty(t, r.read("rows"))
+	require.NotContains(t, r.savedTimesKeys(), beforeTruncation[0])
 }
 
 func TestIngest_ARebuildGivesRowsThatHaveLeftTheLogTheNextSavedTime(t *testing.T) {
