@@ -29,7 +29,9 @@ func (n *Node) newTableJobs() {
 	if datadir.OnHost(c.FS, c.DataDir) {
 		sortDir = filepath.Join(c.DataDir, datadir.SortDir)
 	}
-	n.rebuilds = rebuild.New(rebuild.Options{Env: env, MemoryBytes: n.memory.Bytes(memplan.Rebuilds), Pool: n.memory.Pool(), Store: n.streams.RetryingBucket})
+	n.rebuilds = rebuild.New(rebuild.Options{
+		Env: env, MemoryBytes: n.memory.Bytes(memplan.Rebuilds), Pool: n.memory.Pool(), Store: n.streams.RetryingBucket, SortDir: sortDir,
+	})
 	n.captures = capture.New(capture.Options{Env: env, Rebuilds: n.rebuilds, Keys: n.sealingKeys(), SortDir: sortDir})
 	n.views = view.New(view.Options{Env: env, Rebuilds: n.rebuilds, Captures: n.captures})
 	env.Prepare = n.prepareIngestion

@@ -3,7 +3,6 @@ package rebuild
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -13,7 +12,6 @@ import (
 	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
 	"github.com/tidemark-io/tidemark/internal/table/kvtablet"
-	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -31,7 +29,8 @@ type bucketCopy struct {
 	key     string
 	at      position
 	version uint64 // of the key; 0 while there is no position
-	savedAt time.Time
+	// isSaved means that this attempt has stored the position.
+	isSaved bool
 	// numbered is the number for the next row that is made of a primary-key bucket.
 	numbered int64
 
@@ -44,11 +43,8 @@ type bucketCopy struct {
 // chunk is consecutive batches of a scan.
 type chunk struct {
 	parts     []arrow.RecordBatch
-	changes   []byte  // of a changelog
 	deletedMs []int64 // of versioned deletes
 	bytes     int64
-	// first and next are the offsets of a changelog.
-	first, next int64
 }
 
 func (c *chunk) rows() arrow.RecordBatch { return arrowbatch.Concatenate(c.parts[0].Schema(), c.parts) }
@@ -80,19 +76,8 @@ func (b *bucketCopy) withTransforms(work func() error) (err error) {
 
 func (b *bucketCopy) save(ctx context.Context) (err error) {
 	b.version, err = jobrecord.Swap(ctx, b.copier.attempt.o.Meta, b.key, b.version, b.at, errOtherOwner)
-	b.savedAt = time.Now()
+	b.isSaved = true
 	return err
-}
-
-func (b *bucketCopy) advance(ctx context.Context, next int64) error {
-	b.at.Next = next
-	if b.savedAt.IsZero() {
-		b.savedAt = time.Now()
-	}
-	if time.Since(b.savedAt) < saveInterval || b.copier.touched != nil {
-		return nil
-	}
-	return b.save(ctx)
 }
 
 // eachChunk reads the next chunk while write takes one. begin, unless it is nil, gets the offset of the first batch.
@@ -119,14 +104,9 @@ func (b *bucketCopy) eachChunk(ctx context.Context, ticket protocol.Scan, begin 
 		if rows.NumRows() == 0 {
 			return nil
 		}
-		if len(current.parts) == 0 {
-			current.first = info.BaseOffset
-		}
 		current.parts = append(current.parts, rows)
-		current.changes = append(current.changes, info.Changes...)
 		current.deletedMs = append(current.deletedMs, info.DeletedMs...)
 		current.bytes += heldBytes(rows)
-		current.next = info.LastOffset + 1
 		if current.bytes < b.copier.chunkBytes {
 			return nil
 		}
@@ -156,27 +136,4 @@ func (b *bucketCopy) number(rows arrow.RecordBatch, commitMs int64) numberedRows
 	first := origin{from: &b.bucket, number: b.numbered, commitMs: commitMs}
 	b.numbered += rows.NumRows()
 	return numberedRows{rows: rows, origins: appendOrigins(nil, first, rows.NumRows())}
-}
-
-// copyChanges first completes the copy of the current rows, which must have been scanned.
-func (b *bucketCopy) copyChanges(ctx context.Context, end int64) (err error) {
-	a := b.copier.attempt
-	if !b.at.Copied {
-		err = b.completeCurrentRows(ctx)
-	} else if b.savedAt.IsZero() {
-		err = b.save(ctx) // so that an earlier owner cannot move the position past changes that this one undoes for a moment
-	}
-	if err != nil || b.at.Next >= end {
-		return err
-	}
-	err = b.eachChunk(ctx, b.bucket.rangeTicket(a.old, b.at.Next, end), nil, func(c *chunk) error {
-		if err := b.applyChanges(ctx, c); err != nil {
-			return err
-		}
-		return b.advance(ctx, c.next)
-	})
-	if tableservice.KindOf(err) == tableservice.OutOfRange {
-		return fmt.Errorf("%w: the changelog was trimmed before it was read; raise the table's retention", errRestart)
-	}
-	return err
 }

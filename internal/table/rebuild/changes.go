@@ -35,54 +35,135 @@ func netChanges(rows arrow.RecordBatch, changes []byte, key []string, keepsKey b
 	return deletes, upserts
 }
 
-func (b *bucketCopy) applyChanges(ctx context.Context, c *chunk) error {
-	a := b.copier.attempt
-	rows, changes, leftOut, err := a.plan.where.applyToChanges(ctx, c.rows(), c.changes, b.at.ScannedAt-c.first)
+// Each time needs a batch of its own, which may be too slow to catch up with the writers. So once pausesWithExactTimes have failed, the
+// rows of a chunk all get the latest of their times.
+const pausesWithExactTimes = 2
+
+// changeCopy writes the changes of one pass over a primary-key table, in the order of their times. One goroutine uses it at a time.
+type changeCopy struct {
+	copier    *copier
+	toKeys    *transform
+	positions *movedPositions
+}
+
+// copyChanges takes buckets whose current rows have been copied.
+func (c *copier) copyChanges(ctx context.Context, behind []*bucketCopy, ends map[bucket]int64, saves bool) error {
+	a := c.attempt
+	toKeys, err := a.plan.newKeyTransform(a.old.Newest().Schema, a.staged.Newest().Schema)
 	if err != nil {
 		return err
 	}
-	b.addLeftOut(leftOut)
-	deletes, upserts := netChanges(rows, changes, a.old.Options.PrimaryKey, a.plan.keepsKey())
-	if err := b.writeDeletes(ctx, rows, deletes, nil); err != nil || len(upserts) == 0 {
+	var cursors []*logCursor
+	for _, b := range behind {
+		cursors = append(cursors, &logCursor{copying: b, next: b.at.Next, end: ends[b.bucket], needsAll: true})
+	}
+	changes := &changeCopy{copier: c, toKeys: toKeys, positions: newMovedPositions()}
+	if err := c.mergeLogs(ctx, cursors, changes.write); err != nil || !saves || c.touched != nil {
 		return err
 	}
-	stored, err := arrowcast.Take(rows, upserts)
-	if err != nil {
-		return err
-	}
-	if b.copier.touched != nil {
-		parts, err := b.toKeys.apply(stored, b.bucket.nameRows(a.old, stored, 0))
+	return changes.positions.save(ctx)
+}
+
+func (c *changeCopy) write(ctx context.Context, toRows *transform, chunk logChunk) error {
+	var parts []arrow.RecordBatch
+	var changes []byte
+	var batchOf []int32
+	leftOut := make([]int64, len(chunk.batches))
+	for i, batch := range chunk.batches {
+		rows, matching, more, err := c.copier.attempt.plan.where.applyToChanges(ctx, batch.rows, batch.changes, chunk.from[i].at.ScannedAt-batch.offset)
 		if err != nil {
 			return err
 		}
-		b.copier.touched.add(parts, a.plan.options.PrimaryKey)
+		parts = append(parts, rows)
+		changes = append(changes, matching...)
+		batchOf = append(batchOf, slices.Repeat([]int32{int32(i)}, len(matching))...)
+		leftOut[i] = more
 	}
-	return b.convertAndWrite(ctx, b.toRows, b.number(stored, 0))
-}
-
-// writeDeletes deletes the new keys of the old rows at some positions. deletedMs is nil, or has a time for each old row.
-func (b *bucketCopy) writeDeletes(ctx context.Context, rows arrow.RecordBatch, positions []int32, deletedMs []int64) error {
-	if len(positions) == 0 {
+	matching := chunkChanges{chunk: chunk, rows: arrowbatch.Concatenate(parts[0].Schema(), parts), changes: changes, batchOf: batchOf}
+	if err := c.apply(ctx, toRows, matching); err != nil {
+		return err
+	}
+	for i, batch := range chunk.batches {
+		chunk.from[i].addLeftOut(leftOut[i])
+		c.positions.movePast(chunk.from[i], batch)
+	}
+	if c.copier.touched != nil {
 		return nil
 	}
-	a := b.copier.attempt
-	deleted, err := arrowcast.Take(rows, positions)
+	return c.positions.saveIfDue(ctx)
+}
+
+// chunkChanges is those changes of a chunk that match the condition. batchOf has the index in the chunk of each one's batch.
+type chunkChanges struct {
+	chunk   logChunk
+	rows    arrow.RecordBatch
+	changes []byte
+	batchOf []int32
+}
+
+// number returns the rows at some positions, with their times and the next numbers of their buckets.
+func (c chunkChanges) number(positions []int32) (numberedRows, error) {
+	origins := make([]origin, len(positions))
+	for i, at := range positions {
+		batch := c.batchOf[at]
+		b := c.chunk.from[batch]
+		origins[i] = origin{from: &b.bucket, number: b.numbered, commitMs: c.chunk.batches[batch].commitMs}
+		b.numbered++
+	}
+	rows, err := take(c.rows, positions)
+	return numberedRows{rows: rows, origins: origins}, err
+}
+
+func (c *changeCopy) apply(ctx context.Context, toRows *transform, all chunkChanges) error {
+	a := c.copier.attempt
+	b := all.chunk.from[0] // which names rows by their keys alone
+	deleted, stored := netChanges(all.rows, all.changes, a.old.Options.PrimaryKey, a.plan.keepsKey())
+	deletes, err := all.number(deleted)
 	if err != nil {
 		return err
 	}
-	parts, err := b.toKeys.apply(deleted, b.bucket.nameRows(a.old, deleted, 0))
+	for i, o := range deletes.origins {
+		if a.old.Options.VersionedDeletes {
+			deletes.origins[i].deletedMs = o.commitMs
+		}
+		deletes.origins[i].commitMs = all.chunk.batches[0].commitMs // since they precede all rows
+	}
+	if err := b.writeDeletes(ctx, c.toKeys, deletes); err != nil || len(stored) == 0 {
+		return err
+	}
+	upserts, err := all.number(stored)
+	if err != nil {
+		return err
+	}
+	if a.worker.pauses >= pausesWithExactTimes {
+		for i := range upserts.origins {
+			upserts.origins[i].commitMs = upserts.origins[len(stored)-1].commitMs
+		}
+	}
+	if c.copier.touched != nil {
+		parts, err := c.toKeys.apply(upserts.rows, b.bucket.nameRows(a.old, upserts.rows, 0))
+		if err != nil {
+			return err
+		}
+		c.copier.touched.add(parts, a.plan.options.PrimaryKey)
+	}
+	return b.convertAndWrite(ctx, toRows, upserts)
+}
+
+// writeDeletes deletes the new keys of old rows.
+func (b *bucketCopy) writeDeletes(ctx context.Context, toKeys *transform, deleted numberedRows) error {
+	if len(deleted.origins) == 0 {
+		return nil
+	}
+	a := b.copier.attempt
+	parts, err := toKeys.apply(deleted.rows, b.bucket.nameRows(a.old, deleted.rows, 0))
 	if b.copier.touched != nil {
 		b.copier.touched.add(parts, a.plan.options.PrimaryKey)
 	}
+	origins := deleted.origins
 	for _, keys := range parts {
-		deletes := b.number(arrowcast.Pad(keys, a.staged.Newest().Schema), 0)
-		deletes.deletes = true
-		if deletedMs != nil {
-			for i := range deletes.origins {
-				deletes.origins[i].deletedMs = deletedMs[positions[i]]
-			}
-			positions = positions[len(deletes.origins):]
-		}
+		deletes := numberedRows{rows: arrowcast.Pad(keys, a.staged.Newest().Schema), origins: origins[:keys.NumRows()], deletes: true}
+		origins = origins[keys.NumRows():]
 		if err := a.write(ctx, deletes); err != nil {
 			return err
 		}

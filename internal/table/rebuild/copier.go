@@ -127,14 +127,14 @@ func (c *copier) pass(ctx context.Context, ends map[bucket]int64, saves bool) er
 
 // copyBuckets runs the copies of the primary-key buckets that are behind their ends.
 func (c *copier) copyBuckets(ctx context.Context, behind []*bucketCopy, ends map[bucket]int64, saves bool) error {
-	const shares = 8 // one chunk is read while another is held as read, joined and routed; the other half is for recent changes
+	const shares = 8 // one chunk is read while another is held as read, joined and routed; the other half sorts keys
 	laneBytes := c.attempt.service.slotBytes() / int64(max(min(len(behind), concurrentBuckets), 1))
 	c.chunkBytes = laneBytes / shares
-	bitsOfBucket := c.attempt.service.slotBytes() / int64(max(len(behind), 1)) // all buckets keep a bit for each recent change
-	recentLimit := max(min(laneBytes/2/upsertBytes, bitsOfBucket, maxRecentChanges), minRecentChanges)
+	// All buckets keep a bit for each change that they have searched, in half of the memory.
+	searchLimit := max(8*c.attempt.service.slotBytes()/2/int64(max(len(behind), 1)), minSearchedChanges)
 
 	uncopied := slices.DeleteFunc(slices.Clone(behind), func(b *bucketCopy) bool { return b.at.Copied })
-	scanErr := c.eachCopy(ctx, uncopied, func(ctx context.Context, b *bucketCopy) error { return b.scanCurrentRows(ctx, recentLimit) })
+	scanErr := c.eachCopy(ctx, uncopied, func(ctx context.Context, b *bucketCopy) error { return b.scanCurrentRows(ctx, searchLimit) })
 	if scanErr != nil && !errors.Is(scanErr, errSchemaChanged) {
 		return scanErr
 	}
@@ -143,12 +143,19 @@ func (c *copier) copyBuckets(ctx context.Context, behind []*bucketCopy, ends map
 	}
 	begun := slices.DeleteFunc(slices.Clone(behind), func(b *bucketCopy) bool { return !b.at.Copied && b.scanned == nil })
 	err := c.eachCopy(ctx, begun, func(ctx context.Context, b *bucketCopy) error {
-		if err := b.copyChanges(ctx, ends[b.bucket]); err != nil || !saves || c.touched != nil {
-			return err
+		if !b.at.Copied {
+			if err := b.completeCurrentRows(ctx); err != nil || !saves || c.touched != nil {
+				return err
+			}
+		} else if b.isSaved {
+			return nil
 		}
-		return b.save(ctx)
+		return b.save(ctx) // also so that an earlier owner cannot move the position past changes that this one undoes for a moment
 	})
-	return cmp.Or(err, scanErr)
+	if err := cmp.Or(err, scanErr); err != nil {
+		return err
+	}
+	return c.copyChanges(ctx, begun, ends, saves)
 }
 
 // eachCopy works on several primary-key buckets at once, and passes over those that are removed meanwhile. A new schema ends it,
@@ -232,23 +239,25 @@ func (a *attempt) endsOf(ctx context.Context, id meta.TableID) (map[bucket]int64
 	return a.offsetsOf(ctx, id, a.o.Tables.Buckets.HighWatermark)
 }
 
-// endsOfPass ends the buckets of a log at one time, so that the next pass has no older row than this one.
+// endsOfPass ends the buckets at one time, so that the next pass has no older row than this one.
 func (a *attempt) endsOfPass(ctx context.Context) (map[bucket]int64, error) {
-	if a.old.Keyed() || (a.old.Buckets == 1 && !a.old.Partitioned) {
+	if a.old.Buckets == 1 && !a.old.Partitioned {
 		return a.ends(ctx)
 	}
 	ms := a.o.Now().UnixMilli()
 	if err := a.o.CatchUp(ctx); err != nil { // which finds every partition with an older row
 		return nil, err
 	}
-	buckets := a.o.Tables.Buckets
-	return a.offsetsOf(ctx, a.old.ID, func(ctx context.Context, id meta.BucketID) (int64, error) {
-		offset, err := buckets.OffsetForTimestamp(ctx, tableservice.WireBucket(id), ms)
-		if tableservice.KindOf(err) == tableservice.Invalid { // the leader's clock has not reached that time
-			return buckets.HighWatermark(ctx, id)
-		}
-		return offset, err
-	})
+	return a.offsetsOf(ctx, a.old.ID, func(ctx context.Context, id meta.BucketID) (int64, error) { return a.offsetAt(ctx, id, ms) })
+}
+
+// offsetAt returns the first offset of a bucket that is not older than a time in ms since 1970, or its end.
+func (a *attempt) offsetAt(ctx context.Context, id meta.BucketID, ms int64) (int64, error) {
+	offset, err := a.o.Tables.Buckets.OffsetForTimestamp(ctx, tableservice.WireBucket(id), ms)
+	if tableservice.KindOf(err) == tableservice.Invalid { // the leader's clock has not reached that time
+		return a.o.Tables.Buckets.HighWatermark(ctx, id)
+	}
+	return offset, err
 }
 
 // offsetsOf finds an offset for each bucket of a table.

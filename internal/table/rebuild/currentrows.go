@@ -3,68 +3,91 @@ package rebuild
 import (
 	"cmp"
 	"context"
+	"math"
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/bitutil"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/arrow/rowcodec"
 )
 
 // A current row of a primary-key table keeps the time of its last change, which only the changelog knows. Times never decrease within a
 // new bucket, so the copy has three steps, each for all buckets:
 //
-//  1. The rows are scanned. Those with a recent change are deferred. The others are written, with a time that is not before theirs.
+//  1. The rows are scanned. Those whose last change is in the changelog are deferred. The others are written, with a time that is not
+//     before theirs.
 //  2. The changelogs are merged by time, and the deferred rows are written from there.
-//  3. If a changelog has lost deferred rows meanwhile, its bucket is scanned again. They get new times.
+//  3. If a changelog has lost deferred rows meanwhile, its bucket is scanned again. They get the time at which the copy began.
+//
+// Buckets are scanned at different times. So a row that has changed since the copy began is left to the copy of the changes, which
+// starts at that time in every bucket.
+
+// stagedMs is when the copy began, in ms since 1970. It is 0 if an earlier release began it, so that rows get new times.
+func (a *attempt) stagedMs() int64 { return a.staged.Lifecycle.StagedMs }
 
 // rowScan is the result of the first step for one bucket.
 type rowScan struct {
 	rows, leftOut int64
 	// isRepeated means that the staged table may have some of the rows.
 	isRepeated bool
-	// deferred has a bit for each offset in [from, to). unwritten counts the deferred rows that the staged table still lacks.
-	from, to  int64
-	deferred  []byte
+	// deferred has a bit for each offset from base on. Those that are set lie in [from, to).
+	deferred       []byte
+	base, from, to int64
+	// unwritten counts the deferred rows that the staged table still lacks.
 	unwritten int64
 }
 
-// scanCurrentRows sets b.scanned. It searches at most recentLimit changes for the times of the rows.
-func (b *bucketCopy) scanCurrentRows(ctx context.Context, recentLimit int64) error {
+func (s *rowScan) deferRow(offset int64) {
+	bitutil.SetBit(s.deferred, int(offset-s.base))
+	s.from = min(s.from, offset)
+	s.to = max(s.to, offset+1)
+	s.unwritten++
+}
+
+// scanCurrentRows sets b.scanned. It searches at most limit changes from before the copy for the times of the rows.
+func (b *bucketCopy) scanCurrentRows(ctx context.Context, limit int64) error {
 	a := b.copier.attempt
-	scan := &rowScan{isRepeated: b.version != 0}
-	var recent recentChanges
-	begin := func(offset int64) error {
-		err := b.saveScanOffset(ctx, offset)
-		if err != nil || recentLimit == 0 {
+	changesFrom, err := a.offsetAt(ctx, b.bucket.id, cmp.Or(a.stagedMs(), a.record.StartedMs)+1)
+	if err != nil {
+		return err
+	}
+	last := newLastChanges(b)
+	defer last.sorter.Close()
+	if limit > 0 {
+		if err := last.begin(ctx, changesFrom, limit); err != nil {
 			return err
 		}
-		recent, err = a.readRecentChanges(ctx, b.bucket, offset, recentLimit)
-		scan.from = recent.from
-		scan.to = recent.to
-		scan.deferred = make([]byte, bitutil.BytesForBits(recent.to-recent.from))
-		return err
+	}
+	scan := &rowScan{isRepeated: b.version != 0, base: last.from, from: math.MaxInt64}
+	scan.deferred = make([]byte, bitutil.BytesForBits(last.to-last.from))
+	begin := func(offset int64) error {
+		if err := b.saveScanOffset(ctx, offset, min(offset, changesFrom)); err != nil {
+			return err
+		}
+		return last.finish(ctx, offset)
 	}
 	if b.copier.touched != nil {
 		b.copier.touched.addCopy()
 	}
 	ticket := b.bucket.ticket(a.old)
 	ticket.Snapshot = true
-	err := b.eachChunk(ctx, ticket, begin, func(c *chunk) error { return b.writeOrDefer(ctx, c.rows(), scan, &recent) })
+	err = b.eachChunk(ctx, ticket, begin, func(c *chunk) error { return b.writeOrDefer(ctx, c.rows(), scan, last) })
 	if err == nil {
 		b.scanned = scan
 	}
 	return err
 }
 
-func (b *bucketCopy) saveScanOffset(ctx context.Context, offset int64) error {
+func (b *bucketCopy) saveScanOffset(ctx context.Context, offset, changesFrom int64) error {
 	if err := b.copier.checkSchema(ctx); err != nil {
 		return err
 	}
 	// An earlier scan may have stored rows that were changed since, so its offset stays.
-	if b.version == 0 || offset < b.at.Next {
-		b.at.Next = offset
+	if b.version == 0 || changesFrom < b.at.Next {
+		b.at.Next = changesFrom
 	}
 	if b.copier.attempt.plan.where != nil {
 		b.at.ScannedAt = offset
@@ -72,7 +95,7 @@ func (b *bucketCopy) saveScanOffset(ctx context.Context, offset int64) error {
 	return b.save(ctx)
 }
 
-func (b *bucketCopy) writeOrDefer(ctx context.Context, all arrow.RecordBatch, scan *rowScan, recent *recentChanges) error {
+func (b *bucketCopy) writeOrDefer(ctx context.Context, all arrow.RecordBatch, scan *rowScan, last *lastChanges) error {
 	a := b.copier.attempt
 	matching, _, err := a.plan.where.apply(ctx, all)
 	if err != nil {
@@ -80,22 +103,29 @@ func (b *bucketCopy) writeOrDefer(ctx context.Context, all arrow.RecordBatch, sc
 	}
 	keys := rowcodec.NewKeys(matching, a.old.Options.PrimaryKey)
 	var key []byte
-	earlier, err := b.number(matching, recent.earlierMs).filter(func(row int) bool {
+	var positions []int32
+	done := all.NumRows()
+	for row := range int(matching.NumRows()) {
 		key = keys.Append(key[:0], row)
-		index, isRecent := recent.find(key)
-		if isRecent {
-			bitutil.SetBit(scan.deferred, index)
+		offset, err := last.find(key)
+		switch {
+		case err != nil:
+			return err
+		case offset < 0:
+			positions = append(positions, int32(row))
+		case offset < b.at.Next:
+			scan.deferRow(offset)
+			done--
 		}
-		return !isRecent
-	})
+	}
+	scan.rows += all.NumRows()
+	scan.leftOut += all.NumRows() - matching.NumRows()
+	b.copier.rows.Add(done)
+	rows, err := take(matching, positions)
 	if err != nil {
 		return err
 	}
-	deferred := matching.NumRows() - earlier.rows.NumRows()
-	scan.rows += all.NumRows()
-	scan.leftOut += all.NumRows() - matching.NumRows()
-	scan.unwritten += deferred
-	b.copier.rows.Add(all.NumRows() - deferred)
+	earlier := b.number(rows, last.earlierMs)
 	earlier.onlyMissing = scan.isRepeated
 	return b.convertAndWrite(ctx, b.toRows, earlier)
 }
@@ -117,7 +147,7 @@ func (c *copier) writeDeferredRows(ctx context.Context, toRows *transform, chang
 	var isDeferred []bool
 	for i, batch := range changes.batches {
 		b := changes.from[i]
-		first := int(batch.offset - b.scanned.from)
+		first := int(batch.offset - b.scanned.base)
 		rows := int(batch.rows.NumRows())
 		for row := range rows {
 			isDeferred = append(isDeferred, bitutil.BitIsSet(b.scanned.deferred, first+row))
@@ -163,18 +193,21 @@ func (b *bucketCopy) copyDeletes(ctx context.Context) error {
 	ticket := b.bucket.ticket(old)
 	ticket.Snapshot = true
 	ticket.Deleted = true
-	return b.eachChunk(ctx, ticket, nil, func(c *chunk) error {
+	return b.eachChunk(ctx, ticket, nil, func(c *chunk) (err error) {
 		rows := c.rows()
+		deletes := b.number(rows, b.copier.attempt.stagedMs())
 		positions := sequence(int(rows.NumRows()))
-		if len(c.deletedMs) != len(positions) { // the bucket's leader runs an earlier release
-			return b.writeDeletes(ctx, rows, positions, nil)
+		if len(c.deletedMs) == len(positions) { // unless the bucket's leader runs an earlier release
+			// Each time needs a batch of its own, so they are rounded up. A further rebuild does not move them again.
+			stepMs := max(old.Options.DeleteRetentionMs/256, 1)
+			slices.SortStableFunc(positions, func(i, j int32) int { return cmp.Compare(c.deletedMs[i], c.deletedMs[j]) })
+			for i, at := range positions {
+				deletes.origins[i].deletedMs = (c.deletedMs[at] + stepMs - 1) / stepMs * stepMs
+			}
 		}
-		// Each time needs a batch of its own, so they are rounded up. A further rebuild does not move them again.
-		stepMs := max(old.Options.DeleteRetentionMs/256, 1)
-		for i, ms := range c.deletedMs {
-			c.deletedMs[i] = (ms + stepMs - 1) / stepMs * stepMs
+		if deletes.rows, err = arrowcast.Take(rows, positions); err != nil {
+			return err
 		}
-		slices.SortStableFunc(positions, func(i, j int32) int { return cmp.Compare(c.deletedMs[i], c.deletedMs[j]) })
-		return b.writeDeletes(ctx, rows, positions, c.deletedMs)
+		return b.writeDeletes(ctx, b.toKeys, deletes)
 	})
 }

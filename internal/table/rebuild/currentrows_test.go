@@ -5,8 +5,11 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -97,6 +100,86 @@ func TestKeyedRowsKeepTheTimeOfTheirLastChangeThroughRebuilds(t *testing.T) {
 	}
 }
 
+func TestKeyedRowsThatChangeDuringARebuildKeepTheirTimes(t *testing.T) {
+	for seed := range uint64(12) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			run(t, modelColumns, protocol.Options{PrimaryKey: []string{"id"}, Buckets: 3}, func(t *testing.T, r *rig) {
+				random := rand.New(rand.NewPCG(seed, 5))
+				want := map[int]agedRow{}
+				changeRandomRows(r, random, want)
+				shape := pick(random, protocol.Reshape{}, protocol.Reshape{Where: "n < 700000"},
+					protocol.Reshape{PrimaryKey: []string{"zone", "id"}, PartitionBy: []string{"zone"}})
+				shape.Buckets = 1 + random.Int32N(4)
+				r.stop()
+				r.memoryBytes = pick[int64](random, 256, 1<<20)
+				release := r.holdBack()
+				r.start(shape)
+				changeRandomRows(r, random, want) // before the scans
+				r.startService()
+				changeRandomRows(r, random, want)
+				release()
+				r.done()
+				maps.DeleteFunc(want, func(_ int, row agedRow) bool { return shape.Where != "" && row.n >= 700_000 })
+				got, _ := r.changedSince(0)
+				require.Equal(t, want, got)
+			})
+		})
+	}
+}
+
+func TestChangesShareTheirLatestTimeOnceSeveralPausesHaveFailed(t *testing.T) {
+	run(t, modelColumns, protocol.Options{PrimaryKey: []string{"id"}, Buckets: 1}, func(t *testing.T, r *rig) {
+		r.memoryBytes = 1 << 20
+		r.interrupt()
+		r.hooks.set(func(h *hooks) { h.unsettled = tableservice.Errorf(tableservice.Aborted, "not yet") })
+		r.start(protocol.Reshape{})
+		r.pass(time.Minute)
+		paused := make(chan struct{})
+		r.hooks.set(func(h *hooks) { h.sealed = sync.OnceFunc(func() { close(paused) }) })
+		<-paused // the next attempt is seconds away
+		for _, row := range []string{"[1,0,0]", "[2,0,0]"} {
+			r.node.Jump(time.Second)
+			r.write(modelColumns, row)
+		}
+		latestMs := r.node.Now().UnixMilli()
+		r.node.Jump(time.Second)
+		r.hooks.set(func(h *hooks) { h.unsettled = nil })
+		require.Contains(t, strings.Join(r.done().Notes, " "), "Earlier updates and deletes are only in the old table")
+		got, _ := r.changedSince(0)
+		require.Equal(t, map[int]agedRow{1: {modelRow{id: 1}, latestMs}, 2: {modelRow{id: 2}, latestMs}}, got)
+	})
+}
+
+func TestKeysThatDoNotFitInMemoryAreSortedOnDisk(t *testing.T) {
+	for name, dir := range map[string]string{"usable": t.TempDir(), "broken": filepath.Join(os.DevNull, "sort")} {
+		t.Run(name, func(t *testing.T) {
+			run(t, modelColumns, protocol.Options{PrimaryKey: []string{"id"}, Buckets: 1}, func(t *testing.T, r *rig) {
+				r.memoryBytes = 2 * minSortBytes
+				r.sortDir = dir
+				r.interrupt()
+				random := rand.New(rand.NewPCG(1, 6))
+				for n := range 10 {
+					var texts []string
+					for range 1500 {
+						texts = append(texts, fmt.Sprintf("[%d,0,%d]", random.IntN(10_000)-5000, n))
+					}
+					r.write(modelColumns, strings.Join(texts, " "))
+					r.node.Jump(time.Second)
+				}
+				want, _ := r.changedSince(0)
+				if name == "broken" {
+					for id, row := range want {
+						want[id] = agedRow{row.modelRow, r.node.Now().UnixMilli()}
+					}
+				}
+				r.rebuild(protocol.Reshape{Buckets: 2})
+				got, _ := r.changedSince(0)
+				require.Equal(t, want, got)
+			})
+		})
+	}
+}
+
 func changeRandomRows(r *rig, random *rand.Rand, current map[int]agedRow) {
 	for range 15 {
 		var texts []string
@@ -119,7 +202,7 @@ func TestARowBeforeTheSearchedChangesGetsTheTimeOfTheFirstOfThem(t *testing.T) {
 		r.write(modelColumns, "[1,0,0]")
 		r.node.Jump(time.Second)
 		searchedMs := r.node.Now().UnixMilli()
-		r.write(modelColumns, strings.Join(slices.Repeat([]string{"[2,0,0]"}, minRecentChanges), " ")+" [2,0,7]")
+		r.write(modelColumns, strings.Join(slices.Repeat([]string{"[2,0,0]"}, minSearchedChanges), " ")+" [2,0,7]")
 		r.node.Jump(time.Second)
 		r.rebuild(protocol.Reshape{})
 		got, _ := r.changedSince(0)
@@ -158,7 +241,7 @@ func TestRowsWhoseChangesExpireDuringTheCopyAreNotLost(t *testing.T) {
 		b, err := c.bucketCopy(slices.Collect(bucketsOf(a.old))[0])
 		require.NoError(t, err)
 
-		require.NoError(t, b.withTransforms(func() error { return b.scanCurrentRows(r.ctx, minRecentChanges) }))
+		require.NoError(t, b.withTransforms(func() error { return b.scanCurrentRows(r.ctx, minSearchedChanges) }))
 		r.node.Pass(90 * time.Second)
 		_, changes := r.changedSince(0)
 		require.Equal(t, 2, changes, "the rebuild doubles the retention")

@@ -143,7 +143,7 @@ func (c *copier) copyAgain(ctx context.Context, b bucket, oldKeys map[string]boo
 		}
 		rows, err := take(rows, positions)
 		if err == nil {
-			err = copying.convertAndWrite(ctx, toRows, copying.number(rows, 0))
+			err = copying.convertAndWrite(ctx, toRows, copying.number(rows, a.stagedMs())) // or the latest time that the new bucket has
 		}
 		return err
 	})

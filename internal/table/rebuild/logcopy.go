@@ -18,10 +18,8 @@ import (
 // The rows keep their commit times. Those never decrease within a bucket, and a new bucket may get rows of any old one, so all rows are
 // written in the order of their times. They go with their offsets, so the staged buckets take each once.
 type logCopy struct {
-	copier *copier
-	// unsaved has the buckets whose positions have moved since savedAt.
-	unsaved map[*bucketCopy]bool
-	savedAt time.Time
+	copier    *copier
+	positions *movedPositions
 }
 
 // logChunk is batches that are written together, and the bucket of each.
@@ -37,11 +35,11 @@ func (c *copier) copyLogs(ctx context.Context, behind []*bucketCopy, ends map[bu
 	for _, b := range behind {
 		cursors = append(cursors, &logCursor{copying: b, next: b.at.Next, end: ends[b.bucket]})
 	}
-	l := &logCopy{copier: c, unsaved: map[*bucketCopy]bool{}, savedAt: time.Now()}
+	l := &logCopy{copier: c, positions: newMovedPositions()}
 	if err := c.mergeLogs(ctx, cursors, l.write); err != nil || !saves {
 		return err
 	}
-	return l.save(ctx)
+	return l.positions.save(ctx)
 }
 
 // mergeLogs passes on the batches of some logs or changelogs in the order of their times. It reads the next chunk while write takes one.
@@ -104,24 +102,42 @@ func (l *logCopy) write(ctx context.Context, toRows *transform, c logChunk) erro
 		b := c.from[i]
 		b.addLeftOut(rows - int64(matched))
 		b.at.Rows += rows
-		b.at.Next = batch.offset + rows
-		l.unsaved[b] = true
+		l.positions.movePast(b, batch)
 	}
 	l.copier.rows.Add(end)
-	if time.Since(l.savedAt) < saveInterval {
-		return nil
-	}
-	return l.save(ctx)
+	return l.positions.saveIfDue(ctx)
 }
 
-func (l *logCopy) save(ctx context.Context) error {
+// movedPositions has the buckets whose positions have moved since savedAt.
+type movedPositions struct {
+	unsaved map[*bucketCopy]bool
+	savedAt time.Time
+}
+
+func newMovedPositions() *movedPositions {
+	return &movedPositions{unsaved: map[*bucketCopy]bool{}, savedAt: time.Now()}
+}
+
+func (p *movedPositions) movePast(b *bucketCopy, written logBatch) {
+	b.at.Next = written.offset + written.rows.NumRows()
+	p.unsaved[b] = true
+}
+
+func (p *movedPositions) saveIfDue(ctx context.Context) error {
+	if time.Since(p.savedAt) < saveInterval {
+		return nil
+	}
+	return p.save(ctx)
+}
+
+func (p *movedPositions) save(ctx context.Context) error {
 	var saving errgroup.Group
 	saving.SetLimit(concurrentCalls)
-	for b := range l.unsaved {
+	for b := range p.unsaved {
 		saving.Go(func() error { return b.save(ctx) })
 	}
 	err := saving.Wait()
-	clear(l.unsaved)
-	l.savedAt = time.Now()
+	clear(p.unsaved)
+	p.savedAt = time.Now()
 	return err
 }

@@ -23,6 +23,7 @@ const maxOpenScans = 16
 // logBatch is consecutive rows of a log with one commit time.
 type logBatch struct {
 	rows             arrow.RecordBatch
+	changes          []byte // of a changelog
 	offset, commitMs int64
 	// buffered is what the batch adds to the merge's field of that name.
 	buffered int64
@@ -32,6 +33,8 @@ type logBatch struct {
 type logCursor struct {
 	copying   *bucketCopy
 	next, end int64
+	// needsAll makes the copy begin again if retention removes some of them.
+	needsAll bool
 	// batches were read from below next, and are not yet merged.
 	batches []logBatch
 	// commitMs is no later than the next row to be merged, and is its time while there are batches.
@@ -165,7 +168,7 @@ func (m *logMerge) scan(ctx context.Context, b bucket, from, to int64) iter.Seq2
 		isOpen := true
 		err := m.attempt.service.scan(ctx, ticket, func(rows arrow.RecordBatch, info protocol.Batch) error {
 			if isOpen && rows.NumRows() > 0 {
-				isOpen = yield(logBatch{rows: rows, offset: info.BaseOffset, commitMs: info.CommitTimestamp}, nil)
+				isOpen = yield(logBatch{rows: rows, changes: info.Changes, offset: info.BaseOffset, commitMs: info.CommitTimestamp}, nil)
 			}
 			if !isOpen {
 				return errScanClosed
@@ -182,6 +185,9 @@ func (m *logMerge) scan(ctx context.Context, b bucket, from, to int64) iter.Seq2
 func (m *logMerge) skipExpired(ctx context.Context, c *logCursor, failure error) error {
 	b := c.copying.bucket
 	if tableservice.KindOf(failure) == tableservice.OutOfRange {
+		if c.needsAll {
+			return fmt.Errorf("%w: the changelog was trimmed before it was read; raise the table's retention", errRestart)
+		}
 		state, err := m.attempt.o.Tables.Buckets.BucketState(ctx, tableservice.WireBucket(b.id))
 		if err == nil && state.LogStart > c.next {
 			c.next = state.LogStart

@@ -77,7 +77,8 @@ func (a *attempt) retractScanned(ctx context.Context, b bucket, ticket protocol.
 		}
 		parts, err := toKeys.apply(rows, b.nameRows(a.old, rows, 0))
 		for _, keys := range parts {
-			rows := numberedRows{rows: arrowcast.Pad(keys, schema), origins: appendOrigins(nil, origin{from: &b}, keys.NumRows()), deletes: true, retracts: true}
+			first := origin{from: &b, commitMs: a.stagedMs()} // a later time would also raise those of the last changes
+			rows := numberedRows{rows: arrowcast.Pad(keys, schema), origins: appendOrigins(nil, first, keys.NumRows()), deletes: true, retracts: true}
 			if err := a.write(ctx, rows); err != nil {
 				return err
 			}

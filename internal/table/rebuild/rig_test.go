@@ -37,6 +37,9 @@ type rig struct {
 	service *Service
 	hooks   *hooks
 	stop    func()
+	// These configure the next service.
+	memoryBytes int64
+	sortDir     string
 }
 
 // hooks stands for the ingestions, and lets a test act at the steps of a swap.
@@ -117,7 +120,8 @@ func (r *rig) startService() {
 		Env: tablejob.Env{
 			NodeID: hosttest.NodeID, Meta: r.node.Meta, Catalog: r.node.Catalog, Tables: r.tables, Now: r.node.Now, Log: slog.New(slog.DiscardHandler),
 		},
-		MemoryBytes: 256, Store: func(context.Context) (objstore.Store, error) { return r.node.Objects(), nil },
+		MemoryBytes: cmp.Or(r.memoryBytes, 256), SortDir: r.sortDir,
+		Store: func(context.Context) (objstore.Store, error) { return r.node.Objects(), nil },
 	})
 	s.Connect(map[Kind]Filler{Ingestion: r.hooks})
 	ctx, cancel := context.WithCancel(context.Background())

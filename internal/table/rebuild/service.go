@@ -31,6 +31,8 @@ type Options struct {
 	// MemoryBytes bounds the rows that the rebuilds of this node hold. They draw on Pool, which may be nil.
 	MemoryBytes int64
 	Pool        *budget.Pool
+	// SortDir holds the temporary files for the keys of long changelogs. If it is empty, memory does.
+	SortDir string
 }
 
 // Service manages the rebuilds of a cluster and runs those of one node. It is safe for concurrent use. The caller's session comes

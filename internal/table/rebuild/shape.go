@@ -257,6 +257,9 @@ func (p *plan) notes(old protocol.Options, refill *Refill) (notes []string) {
 	if p.where != nil {
 		notes = append(notes, "The rows that are left out stay in the old table until that expires, or 'tidemark table purge' erases it.")
 	}
+	if len(old.PrimaryKey) > 0 && refill == nil {
+		notes = append(notes, "The new changelog begins with the current rows. Earlier updates and deletes are only in the old table, and expire with it.")
+	}
 	if len(old.PrimaryKey) > 0 && !p.keepsRecordKeys && !refill.isOfView() {
 		notes = append(notes, "The records of the changelog get other keys, and no deletes for the former ones. "+
 			"A consumer that keeps a copy of the table must empty it, and begin again at the earliest offset.")
