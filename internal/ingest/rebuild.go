@@ -7,10 +7,12 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/ingest/convert"
+	"github.com/tidemark-io/tidemark/internal/ingest/softdelete"
 	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/table/rebuild"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
@@ -84,7 +86,27 @@ func (s *Service) planRebuild(ctx context.Context, body protocol.RebuildIngestio
 	if plan.check, err = s.o.Rebuilds.CheckRefill(ctx, plan.request, plan.refill); err != nil {
 		return nil, err
 	}
+	if d.SoftDeletes && next.SoftDeletes && !body.AllowLoss {
+		if err := s.checkNoTruncatedRows(ctx, d); err != nil {
+			return nil, err
+		}
+	}
 	return plan, s.checkRefill(ctx, &next, plan.check)
+}
+
+// checkNoTruncatedRows fails if a table has soft-deleted rows from before its latest truncation, which is where a refill begins.
+func (s *Service) checkNoTruncatedRows(ctx context.Context, d *definition) error {
+	t, err := s.o.Catalog.ByID(d.TableID)
+	if err != nil || d.Truncation == nil || !t.Newest().Schema.HasField(softdelete.Column) {
+		return err
+	}
+	truncated := time.UnixMilli(d.Truncation.TimeMs).UTC().Format("2006-01-02 15:04:05.000")
+	counted, err := s.o.Tables.Plans.Count(ctx, d.Table, protocol.Selection{Filter: fmt.Sprintf("%s <= '%s'", softdelete.Column, truncated)})
+	if err != nil || counted.Rows == 0 {
+		return err
+	}
+	return tableservice.Errorf(tableservice.Precondition,
+		"the topic is read again from its latest truncation, so the new table would lack %d of the soft-deleted rows; %s", counted.Rows, rebuild.AllowLossHint)
 }
 
 // choosesOtherFields reports whether new settings can leave a field empty that the old ones filled.

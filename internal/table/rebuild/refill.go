@@ -159,6 +159,9 @@ func (s *Service) refillNotes(old *tablecatalog.Table, refill *Refill) []string 
 		return nil
 	}
 	notes := []string{"Rows that were deleted, trimmed or purged come back if the topic still has their records. The times of rows may be rounded up."}
+	if refill.Filters && !refill.AllowLoss {
+		notes = append(notes, "This rebuild may leave rows out, so it does not stop if the new table has fewer rows or values than the old one.")
+	}
 	if refill.AllowLoss || refill.Filters || refill.ChoosesFields {
 		notes = append(notes, "Fields have the names that they have in the records. "+
 			"A column that was renamed only in the table is null in the new one, unless --column names its field.")

@@ -478,6 +478,28 @@ func TestIngest_ARebuildKeepsATruncationAndAPause(t *testing.T) {
 	require.Equal(t, []string{`{"id":4}`}, r.read("rows", "id"))
 }
 
+func TestIngest_ARebuildThatWouldLoseSoftDeletedRowsOfATruncationIsRefused(t *testing.T) {
+	r := newIngestRig(t, 1)
+	r.create(protocol.IngestionSpec{Format: protocol.FormatDebezium, SoftDeletes: true})
+	c := r.connector()
+	c.event("c", `"id":1`, "")
+	c.stored()
+	c.event("t", `"id":0`, "")
+	c.event("c", `"id":2`, "")
+	c.event("d", `"id":2`, "")
+	c.stored()
+	keepLast := protocol.RebuildIngestion{RebuildTable: protocol.RebuildTable{Reshape: protocol.Reshape{Keep: "last"}}}
+	_, err := r.startRebuild(keepLast, `{}`)
+	require.ErrorContains(t, err, "would lack 1 of the soft-deleted rows")
+
+	c.event("c", `"id":1`, "")
+	c.stored()
+	rows := r.read("rows")
+	ended := r.rebuild(keepLast, `{}`, protocol.RebuildDone)
+	require.Contains(t, fmt.Sprint(ended.Notes), "does not stop if the new table has fewer rows")
+	require.Equal(t, rows, r.read("rows"))
+}
+
 func TestIngest_ARebuildNeedsTheRightToReadTheTopic(t *testing.T) {
 	r := newIngestRig(t, 1, enforceACLs)
 	r.create(protocol.IngestionSpec{})
