@@ -43,6 +43,8 @@ type attempt struct {
 	waiting     atomic.Pointer[string]
 	// leftOut is set by the loader's finish.
 	leftOut int64
+	// copiedMs is when the latest pass of a copy began, in ms since 1970. It has all earlier changes.
+	copiedMs int64
 
 	// Used by one goroutine at a time.
 	status        status

@@ -71,6 +71,7 @@ func (c *copier) catchUp(ctx context.Context) error {
 	a.total.Store(total)
 	for range maxPasses {
 		began := time.Now()
+		a.copiedMs = a.o.Now().UnixMilli()
 		ends, err := a.endsOfPass(ctx)
 		if err == nil {
 			err = c.pass(ctx, ends, true)
@@ -244,7 +245,11 @@ func (a *attempt) endsOfPass(ctx context.Context) (map[bucket]int64, error) {
 	if a.old.Buckets == 1 && !a.old.Partitioned {
 		return a.ends(ctx)
 	}
-	ms := a.o.Now().UnixMilli()
+	return a.offsetsAt(ctx, a.copiedMs)
+}
+
+// offsetsAt is [attempt.offsetAt] for each bucket of the old table.
+func (a *attempt) offsetsAt(ctx context.Context, ms int64) (map[bucket]int64, error) {
 	if err := a.o.CatchUp(ctx); err != nil { // which finds every partition with an older row
 		return nil, err
 	}

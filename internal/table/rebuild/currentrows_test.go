@@ -127,6 +127,25 @@ func TestKeyedRowsThatChangeDuringARebuildKeepTheirTimes(t *testing.T) {
 	}
 }
 
+// Consumers order the records of a key by their times, if it has moved to another partition.
+func TestTheDeleteOfALeftOutRowIsNotOlderThanItsLastChange(t *testing.T) {
+	for _, wait := range []time.Duration{0, time.Second} { // so that it is sent during the pause, or before
+		run(t, modelColumns, keyedBy("id"), func(t *testing.T, r *rig) {
+			release := r.holdBack()
+			r.start(protocol.Reshape{Where: "n = 0", Buckets: 1})
+			r.node.Jump(time.Second)
+			changedMs := r.node.Now().UnixMilli()
+			r.write(modelColumns, "[1,0,1]")
+			r.node.Jump(wait)
+			release()
+			r.done()
+			current, changes := r.changedSince(changedMs)
+			require.Empty(t, current)
+			require.Equal(t, 1, changes)
+		})
+	}
+}
+
 func TestChangesShareTheirLatestTimeOnceSeveralPausesHaveFailed(t *testing.T) {
 	run(t, modelColumns, protocol.Options{PrimaryKey: []string{"id"}, Buckets: 1}, func(t *testing.T, r *rig) {
 		r.memoryBytes = 1 << 20

@@ -1,6 +1,7 @@
 package rebuild
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -32,8 +33,19 @@ func (a *attempt) retracts() bool {
 	return leavesOut && a.plan.keepsRecordKeys && a.o.Catalog.KeepsChangelogTopics()
 }
 
-// retract sends the keys that the old table has had up to the ends of its buckets.
-func (a *attempt) retract(ctx context.Context, ends map[bucket]int64) error {
+// retractBeforePause sends most keys. Consumers may ignore a delete that is older than the row's last change, and a time after the
+// last pass would raise those of the changes that are still to be copied. So it ends at that pass, and takes its time.
+func (a *attempt) retractBeforePause(ctx context.Context) error {
+	ms := cmp.Or(a.copiedMs, a.o.Now().UnixMilli())
+	ends, err := a.offsetsAt(ctx, ms)
+	if err != nil {
+		return err
+	}
+	return a.retract(ctx, ends, ms)
+}
+
+// retract sends the keys that the old table has had up to the ends of its buckets, with a commit time unless that is 0.
+func (a *attempt) retract(ctx context.Context, ends map[bucket]int64, commitMs int64) error {
 	sent := &a.worker.retractions
 	if sent.staged != a.staged.ID {
 		*sent = retractions{staged: a.staged.ID, next: map[bucket]int64{}}
@@ -48,7 +60,7 @@ func (a *attempt) retract(ctx context.Context, ends map[bucket]int64) error {
 			ticket = b.ticket(a.old)
 			ticket.Snapshot = true
 		}
-		err := a.retractScanned(ctx, b, ticket)
+		err := a.retractScanned(ctx, b, ticket, commitMs)
 		switch {
 		case err == nil: // current rows are at least as new as the end
 			sent.next[b] = end
@@ -62,7 +74,7 @@ func (a *attempt) retract(ctx context.Context, ends map[bucket]int64) error {
 	return nil
 }
 
-func (a *attempt) retractScanned(ctx context.Context, b bucket, ticket protocol.Scan) error {
+func (a *attempt) retractScanned(ctx context.Context, b bucket, ticket protocol.Scan, commitMs int64) error {
 	key := a.old.Options.PrimaryKey
 	schema := a.staged.Newest().Schema
 	toKeys, err := a.plan.newTransform(a.old.Newest().Schema, arrowcast.Subset(schema, arrow.NewSchema(nil, nil), key...))
@@ -77,7 +89,7 @@ func (a *attempt) retractScanned(ctx context.Context, b bucket, ticket protocol.
 		}
 		parts, err := toKeys.apply(rows, b.nameRows(a.old, rows, 0))
 		for _, keys := range parts {
-			first := origin{from: &b, commitMs: a.stagedMs()} // a later time would also raise those of the last changes
+			first := origin{from: &b, commitMs: commitMs}
 			rows := numberedRows{rows: arrowcast.Pad(keys, schema), origins: appendOrigins(nil, first, keys.NumRows()), deletes: true, retracts: true}
 			if err := a.write(ctx, rows); err != nil {
 				return err

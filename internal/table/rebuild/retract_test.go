@@ -42,6 +42,7 @@ func TestTheChangelogGetsTheKeysOfRowsThatAreLeftOut(t *testing.T) {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
 			run(t, schema, options, func(t *testing.T, r *rig) {
 				r.write(schema, `[1,1,"out"] [2,1,"in"] [3,1,"out"] [4,1,"in"]`)
+				r.node.Jump(time.Millisecond) // or the rows would all wait for the pause
 				r.hooks.set(func(h *hooks) { h.unsettled = tableservice.Errorf(tableservice.Aborted, "the first pause fails") })
 				r.start(protocol.Reshape{Where: "name = 'in'", Types: columns("id int64"), Buckets: 3})
 				r.pass(time.Second)

@@ -58,11 +58,7 @@ func (a *attempt) swap(ctx context.Context) error {
 		}
 	}
 	if a.retracts() {
-		ends, err := a.ends(ctx)
-		if err != nil {
-			return err
-		}
-		if err := a.retract(ctx, ends); err != nil {
+		if err := a.retractBeforePause(ctx); err != nil {
 			return err
 		}
 	}
@@ -103,7 +99,7 @@ func (a *attempt) swapInPause(ctx context.Context, began time.Time) error {
 		return err
 	}
 	if a.retracts() {
-		if err := a.retract(ctx, sealed.ends); err != nil {
+		if err := a.retract(ctx, sealed.ends, 0); err != nil {
 			return err
 		}
 	}
