@@ -259,7 +259,8 @@ func (a *attempt) offsetsAt(ctx context.Context, ms int64) (map[bucket]int64, er
 // offsetAt returns the first offset of a bucket that is not older than a time in ms since 1970, or its end.
 func (a *attempt) offsetAt(ctx context.Context, id meta.BucketID, ms int64) (int64, error) {
 	offset, err := a.o.Tables.Buckets.OffsetForTimestamp(ctx, tableservice.WireBucket(id), ms)
-	if tableservice.KindOf(err) == tableservice.Invalid { // the leader's clock has not reached that time
+	// The leader's clock may not have reached that time. The search may also meet a damaged change, which current rows do not need.
+	if kind := tableservice.KindOf(err); kind == tableservice.Invalid || kind == tableservice.DataLoss {
 		return a.o.Tables.Buckets.HighWatermark(ctx, id)
 	}
 	return offset, err

@@ -10,6 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc/codes"
 
+	"github.com/tidemark-io/tidemark/node/nodetest"
+	"github.com/tidemark-io/tidemark/objstore/dir"
 	"github.com/tidemark-io/tidemark/tableclient"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -22,6 +24,28 @@ func (f *tableFixture) rebuild(shape protocol.Reshape) *protocol.Rebuild {
 	require.NoError(f.t, err)
 	require.Equal(f.t, protocol.RebuildDone, ended.State, "%+v", ended)
 	return ended
+}
+
+func TestTable_ADamagedChangelogDoesNotStopARebuild(t *testing.T) {
+	t.Parallel()
+	m := nodetest.New(t)
+	m.Config.Store = "/store"
+	f := startTablesOn(t, m)
+	f.create("k int64", protocol.Options{PrimaryKey: []string{"k"}, Buckets: 1})
+	f.write("k int64", "[1] [2] [3] [4]")
+	m.Stop()
+	store, err := dir.Open(m.FS, m.Config.Store)
+	require.NoError(t, err)
+	const firstObject, withinFirstBatch = "00000000/DEFAULT/0", 100
+	data, err := store.Get(f.ctx, firstObject)
+	require.NoError(t, err)
+	data[withinFirstBatch] ^= 1
+	require.NoError(t, store.Put(f.ctx, firstObject, data))
+	require.NoError(t, store.Close())
+
+	f = startTablesOn(t, m)
+	f.write("k int64", "[5]") // opens the bucket, so that a lookup by time reads its batches
+	require.EqualValues(t, 5, f.rebuild(protocol.Reshape{Buckets: 2}).Done)
 }
 
 func TestTable_AWriterStoresEachRowOnceThroughRebuilds(t *testing.T) {
