@@ -81,6 +81,8 @@ func (s *Server) Launch() error {
 	exited := make(chan struct{})
 	go func() {
 		runtime.LockOSThread() // Pdeathsig fires when the thread that started the process ends
+		// A thread that stayed locked would end here, and signal what other goroutines have started on it before.
+		defer runtime.UnlockOSThread()
 		err := cmd.Start()
 		started <- err
 		if err == nil {
