@@ -69,7 +69,7 @@ func (s *Service) loadRefilling(refill rebuild.Refill) (r refilling, err error) 
 }
 
 // RefillProgress implements [rebuild.Filler].
-func (s *Service) RefillProgress(refill rebuild.Refill, staged *tablecatalog.Table) (rebuild.RefillProgress, error) {
+func (s *Service) RefillProgress(refill rebuild.Refill, staged *tablecatalog.Table, seen *rebuild.SourceEnds) (rebuild.RefillProgress, error) {
 	r, err := s.loadRefilling(refill)
 	if err != nil {
 		return rebuild.RefillProgress{}, err
@@ -81,7 +81,7 @@ func (s *Service) RefillProgress(refill rebuild.Refill, staged *tablecatalog.Tab
 	case r.next == nil || r.next.TableID != staged.ID: // the latter is that of an earlier rebuild, which is removing itself
 		return result, nil
 	}
-	wanted, err := s.progressOf(r.current)
+	current, err := s.progressOf(r.current)
 	if err != nil {
 		return result, err
 	}
@@ -96,6 +96,9 @@ func (s *Service) RefillProgress(refill rebuild.Refill, staged *tablecatalog.Tab
 	if r.next.pendingRestart() != nil {
 		result.Behind = 1
 	}
+	wanted := current.clone()
+	wanted.raiseTo(seen.Of(r.current.Source))
+	wanted.raiseTo(seen.Of(r.next.Source))
 	start := progress{Positions: r.settings.Start}
 	for partition := range int32(max(len(wanted.Positions), len(got.Positions))) {
 		next := got.position(partition).Next
@@ -104,12 +107,20 @@ func (s *Service) RefillProgress(refill rebuild.Refill, staged *tablecatalog.Tab
 			continue
 		}
 		result.Behind += max(wanted.position(partition).Next-next, 0)
-		result.Ahead += max(next-wanted.position(partition).Next, 0)
+		result.Ahead += max(next-current.position(partition).Next, 0)
 	}
 	if got.Failed == r.next.Version {
 		result.Failure = got.Failure
 	}
 	return result, nil
+}
+
+// raiseTo moves the positions forward to some offsets, by partition. The result is only for comparing: it must not be saved.
+func (p *progress) raiseTo(ends map[int32]int64) {
+	for partition, end := range ends {
+		at := p.at(partition)
+		at.Next = max(at.Next, end)
+	}
 }
 
 // BeginRefill implements [rebuild.Filler]. It stores the second definition only while the table is staged. Afterwards it would store
@@ -146,7 +157,7 @@ func (s *Service) BeginRefill(ctx context.Context, refill rebuild.Refill, staged
 }
 
 // HandOver implements [rebuild.Filler].
-func (s *Service) HandOver(ctx context.Context, refill rebuild.Refill, staged *tablecatalog.Table, swap *tablecatalog.Change) error {
+func (s *Service) HandOver(ctx context.Context, refill rebuild.Refill, staged *tablecatalog.Table, seen *rebuild.SourceEnds, swap *tablecatalog.Change) error {
 	r, err := s.loadRefilling(refill)
 	switch {
 	case err != nil:
@@ -157,7 +168,7 @@ func (s *Service) HandOver(ctx context.Context, refill rebuild.Refill, staged *t
 		return tableservice.Errorf(tableservice.Aborted, "the swap waits until ingestion %q has finished its replay", r.current.Name)
 	}
 	if !refill.AllowLoss {
-		if err := s.checkNewErrors(ctx, r); err != nil {
+		if err := s.checkNewErrors(ctx, r, seen); err != nil {
 			return err
 		}
 	}
@@ -186,11 +197,12 @@ func (d *definition) errorRuns() []uint64 {
 }
 
 // checkNewErrors stops a rebuild if records that the old table has do not fit the new one, or if one should pause the ingestion.
-func (s *Service) checkNewErrors(ctx context.Context, r refilling) error {
+func (s *Service) checkNewErrors(ctx context.Context, r refilling, seen *rebuild.SourceEnds) error {
 	stored, err := s.progressOf(r.current)
 	if err != nil {
 		return err
 	}
+	stored.raiseTo(seen.Of(r.current.Source))
 	errorsTable := s.errorsTableOf(r.current)
 	failed := map[replay.Position]bool{}
 	err = errorsTable.Positions(ctx, r.next.runID(), func(at replay.Position, _ reason.Code) {

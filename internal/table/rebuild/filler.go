@@ -20,12 +20,13 @@ type Filler interface {
 	// returns the consequences that a user may not expect. It changes nothing, and ctx has the user's session.
 	CheckPlan(ctx context.Context, plan Plan) (notes []string, err error)
 
-	// RefillProgress reports how far a staged table is filled, without I/O.
-	RefillProgress(refill Refill, staged *tablecatalog.Table) (RefillProgress, error)
+	// RefillProgress reports how far a staged table is filled, without I/O. seen has the batches that were found so far, in that table
+	// and in the old one.
+	RefillProgress(refill Refill, staged *tablecatalog.Table, seen *SourceEnds) (RefillProgress, error)
 	// BeginRefill is called while that progress has NeedsBegin.
 	BeginRefill(ctx context.Context, refill Refill, staged *tablecatalog.Table) error
-	// HandOver adds to a swap what makes the job go on in the staged table.
-	HandOver(ctx context.Context, refill Refill, staged *tablecatalog.Table, swap *tablecatalog.Change) error
+	// HandOver adds to a swap what makes the job go on in the staged table. For an ingestion, seen has all of the old table.
+	HandOver(ctx context.Context, refill Refill, staged *tablecatalog.Table, seen *SourceEnds, swap *tablecatalog.Change) error
 
 	// SaveProgress stores the progress of this node's jobs that fill a table whose writes are drained. A bucket's positions do not
 	// survive a swap, so that progress must be exact by then.
@@ -40,7 +41,7 @@ type Filler interface {
 type NoHandOver struct{}
 
 // HandOver adds nothing.
-func (NoHandOver) HandOver(context.Context, Refill, *tablecatalog.Table, *tablecatalog.Change) error {
+func (NoHandOver) HandOver(context.Context, Refill, *tablecatalog.Table, *SourceEnds, *tablecatalog.Change) error {
 	return nil
 }
 
@@ -122,7 +123,7 @@ func (r *Refill) UnmarshalJSON(text []byte) error {
 type RefillProgress struct {
 	// NeedsBegin says that no job fills the staged table yet.
 	NeedsBegin bool
-	// Done counts the rows or offsets that the staged table has, Behind those that it lacks, and Ahead those that the old table lacks.
+	// Done counts the rows or offsets that the staged table has, Behind those that it may lack, and Ahead those that the old table may lack.
 	// Behind is 0 only once it is complete and durable.
 	Done, Behind, Ahead int64
 	// Sources are those under which an ingestion has written to the old table.

@@ -15,9 +15,6 @@ import (
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-// recountWait is long enough for a refill to read the newest records, and to save its offsets.
-const recountWait = time.Second
-
 // fieldPath is a column's name, followed by those of fields within structs.
 type fieldPath []string
 
@@ -36,13 +33,6 @@ func (r *refiller) checkValues(ctx context.Context, before RefillProgress) error
 		return err
 	}
 	findings, err := r.findLostValues(ctx, counted, newFields, want, before)
-	if err != nil || findings == nil {
-		return err
-	}
-	if !a.worker.job.Wait(ctx, recountWait, nil) {
-		return ctx.Err()
-	}
-	findings, err = r.findLostValues(ctx, counted, newFields, want, before)
 	if err != nil || findings == nil {
 		return err
 	}
@@ -65,9 +55,6 @@ func (a *attempt) lastingRows() protocol.Selection {
 
 func (r *refiller) findLostValues(ctx context.Context, counted protocol.Selection, fields []fieldPath, want []int64, before RefillProgress) (findings []string, err error) {
 	a := r.attempt
-	if _, err := r.await(ctx, false); err != nil {
-		return nil, err
-	}
 	staged, err := a.o.Catalog.ByID(a.staged.ID) // the refill may have widened its columns
 	if err != nil {
 		return nil, err
@@ -76,7 +63,10 @@ func (r *refiller) findLostValues(ctx context.Context, counted protocol.Selectio
 	if err != nil {
 		return nil, err
 	}
-	after, err := r.measure(ctx)
+	if slices.EqualFunc(got, want, func(got, want int64) bool { return got >= want }) {
+		return nil, nil
+	}
+	after, err := r.measureWithAllBatches(ctx, staged, before.Sources)
 	if err != nil {
 		return nil, err
 	}
@@ -88,6 +78,17 @@ func (r *refiller) findLostValues(ctx context.Context, counted protocol.Selectio
 		}
 	}
 	return findings, nil
+}
+
+// measureWithAllBatches returns a progress whose Done and Behind together cover every record that either table had before the call.
+func (r *refiller) measureWithAllBatches(ctx context.Context, staged *tablecatalog.Table, own []uint64) (RefillProgress, error) {
+	if err := r.checkNewBatches(ctx, own); err != nil {
+		return RefillProgress{}, err
+	}
+	if err := r.attempt.service.EachBatch(ctx, staged, r.seen.addBatch); err != nil {
+		return RefillProgress{}, err
+	}
+	return r.measure(ctx)
 }
 
 // keptFields returns the fields that keep their type, by their old and their new paths.

@@ -31,6 +31,7 @@ type refiller struct {
 	filler  Filler
 	// checked has for each bucket the offset below which every batch is the ingestion's.
 	checked map[bucket]int64
+	seen    SourceEnds
 	// checkedEarlier is set once checkBeforeFilling has passed, and checkedValues once checkValues has.
 	checkedEarlier, checkedValues bool
 	done                          atomic.Int64
@@ -45,7 +46,7 @@ func (r *refiller) progress() int64 { return r.done.Load() }
 // measure begins the refill if nobody has.
 func (r *refiller) measure(ctx context.Context) (RefillProgress, error) {
 	a := r.attempt
-	p, err := r.filler.RefillProgress(*a.record.Refill, a.staged)
+	p, err := r.filler.RefillProgress(*a.record.Refill, a.staged, &r.seen)
 	if err == nil && p.NeedsBegin {
 		err = r.filler.BeginRefill(ctx, *a.record.Refill, a.staged)
 	}
@@ -92,11 +93,7 @@ func (r *refiller) catchUp(ctx context.Context) error {
 		return err
 	}
 	for range 2 { // the first time may take long
-		ends, err := a.ends(ctx)
-		if err != nil {
-			return err
-		}
-		if err := r.checkWriters(ctx, ends, p.Sources); err != nil {
+		if err := r.checkNewBatches(ctx, p.Sources); err != nil {
 			return err
 		}
 		if p, err = r.await(ctx, false); err != nil {
@@ -120,11 +117,12 @@ func (r *refiller) finish(ctx context.Context, sealed *sealedTable, swap *tablec
 			return err
 		}
 		r.done.Store(rows)
-		return r.filler.HandOver(ctx, *a.record.Refill, a.staged, swap)
+		return r.filler.HandOver(ctx, *a.record.Refill, a.staged, &r.seen, swap)
 	}
 	if err := a.o.CatchUp(ctx); err != nil {
 		return err
 	}
+	r.seen.addPositions(sealed.sources)
 	p, err := r.await(ctx, true)
 	if err != nil {
 		return err
@@ -132,7 +130,7 @@ func (r *refiller) finish(ctx context.Context, sealed *sealedTable, swap *tablec
 	if err := r.checkWriters(ctx, sealed.ends, p.Sources); err != nil {
 		return err
 	}
-	if err := r.filler.HandOver(ctx, *a.record.Refill, a.staged, swap); err != nil {
+	if err := r.filler.HandOver(ctx, *a.record.Refill, a.staged, &r.seen, swap); err != nil {
 		return err
 	}
 	return r.checkCount(ctx)
@@ -197,8 +195,17 @@ func (r *refiller) checkBeforeFilling(ctx context.Context, own []uint64) error {
 	return nil
 }
 
-// checkWriters stops the rebuild at a batch that the ingestion has not written. Rows that only the lake has do not show their
-// writer, and are left to checkCount.
+// checkNewBatches is [refiller.checkWriters] up to where the old table ends now.
+func (r *refiller) checkNewBatches(ctx context.Context, own []uint64) error {
+	ends, err := r.attempt.ends(ctx)
+	if err != nil {
+		return err
+	}
+	return r.checkWriters(ctx, ends, own)
+}
+
+// checkWriters stops the rebuild at a batch that the ingestion has not written, and adds the others to r.seen. Rows that only the
+// lake has do not show their writer, and are left to checkCount.
 func (r *refiller) checkWriters(ctx context.Context, ends map[bucket]int64, own []uint64) error {
 	if r.attempt.record.Refill.AllowLoss {
 		return nil
@@ -223,6 +230,7 @@ func (r *refiller) checkTable(ctx context.Context, t *tablecatalog.Table, starts
 func (r *refiller) checkBucket(ctx context.Context, t *tablecatalog.Table, b bucket, from, end int64, own []uint64) error {
 	return r.attempt.service.scanSources(ctx, t, b, from, &end, func(rows arrow.RecordBatch, info protocol.Batch) error {
 		if rows.NumRows() == 0 || (info.Source != 0 && slices.Contains(own, info.Source)) {
+			r.seen.addBatch(info)
 			return nil
 		}
 		return &StopError{

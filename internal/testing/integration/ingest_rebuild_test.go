@@ -233,18 +233,60 @@ func checkSavedTimes(t *testing.T, options protocol.Options, shortenLog func(*in
 	}
 }
 
-// savedTimesKeys restarts the node to read its metadata.
-func (r *ingestRig) savedTimesKeys() []string {
+// withMetadata restarts the node to read or change its metadata.
+func (r *ingestRig) withMetadata(use func(*meta.Log)) {
 	r.Stop()
 	backend, err := r.Meta.Open()
 	require.NoError(r.t, err)
 	log, err := meta.Open(r.ctx, backend, meta.Options{})
 	require.NoError(r.t, err)
-	keys := jobrecord.Names(log.View(), "ingestion-times/")
+	use(log)
 	require.NoError(r.t, log.Close())
 	require.NoError(r.t, backend.Close())
 	r.start()
+}
+
+func (r *ingestRig) savedTimesKeys() (keys []string) {
+	r.withMetadata(func(log *meta.Log) { keys = jobrecord.Names(log.View(), "ingestion-times/") })
 	return keys
+}
+
+// losePositions leaves the ingestion as a crash before its first save does. It is paused, so that it does not find them again.
+func (r *ingestRig) losePositions() {
+	r.must(r.tables.PauseIngestion(r.ctx, "i"))
+	r.withMetadata(func(log *meta.Log) {
+		for key, stored := range log.View().List("sources/") {
+			var progress map[string]json.RawMessage
+			require.NoError(r.t, json.Unmarshal(stored.Value, &progress))
+			require.Contains(r.t, progress, "positions")
+			delete(progress, "positions")
+			value, err := json.Marshal(progress)
+			require.NoError(r.t, err)
+			r.must(log.Do(r.ctx, meta.PutKv{Key: key, Value: value}))
+		}
+	})
+}
+
+func TestIngest_ARebuildCoversTheRecordsBeyondTheSavedProgress(t *testing.T) {
+	start := func(t *testing.T) *ingestRig {
+		r := newIngestRig(t, 2)
+		r.create(protocol.IngestionSpec{Schema: columns(t, "k int32, n int64"), Strict: true, Options: protocol.Options{PrimaryKey: []string{"k"}}})
+		r.produce(1, `{"k":1,"n":1}`, `{"k":1,"n":1000}`)
+		r.caughtUp()
+		r.losePositions()
+		return r
+	}
+	t.Run("it stops if one does not fit", func(t *testing.T) {
+		ended := start(t).rebuild(withColumns(t, "n int8"), `{}`, protocol.RebuildStopped)
+		require.Contains(t, strings.Join(ended.Findings, "\n"), "partition 1, offset 1")
+	})
+	for _, allowLoss := range []bool{false, true} {
+		t.Run(fmt.Sprint("it waits for them, allow-loss ", allowLoss), func(t *testing.T) {
+			r := start(t)
+			r.rebuild(protocol.RebuildIngestion{AllowLoss: allowLoss}, `{}`, protocol.RebuildDone)
+			require.Equal(t, []string{`{"k":1,"n":1000}`}, r.read("rows"))
+		})
+	}
 }
 
 func TestIngest_SavedTimesAreReplacedByARebuildAndDeletedWithTheIngestion(t *testing.T) {
