@@ -25,8 +25,10 @@ stop_if_failed() {
 }
 
 # last_lines LOG: go test prints a failure among the packages that passed, so these are left out, and the failed tests are named again.
+# So are the first failed assertions, which the logs of servers would push out of the last lines.
 last_lines() {
 	grep -Ev '^(ok|\?) ' "$1" | tail -n 60 || true
+	grep -E -m 3 -A 14 'Error Trace:|^panic: |^WARNING: DATA RACE' "$1" | cut -c 1-500 || true
 	grep -E '^ *--- FAIL|^FAIL[[:space:]]+[a-z]' "$1" | sort -u | head -n 20 || true
 }
 
