@@ -12,6 +12,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/ingest/reason"
 	"github.com/tidemark-io/tidemark/internal/ingest/replay"
+	"github.com/tidemark-io/tidemark/internal/table/rebuild"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -72,9 +73,27 @@ type dryRun struct {
 	findings []string
 }
 
+// progressInTable returns positions past every record that an ingestion has written to its table, even if it has not saved them.
+func (s *Service) progressInTable(ctx context.Context, d *definition) (progress, error) {
+	p, err := s.progressOf(d)
+	if err != nil {
+		return p, err
+	}
+	table, err := s.o.Catalog.ByID(d.TableID)
+	if err != nil {
+		return p, err
+	}
+	var seen rebuild.SourceEnds
+	if err := s.o.Rebuilds.EachBatch(ctx, table, seen.AddBatch); err != nil {
+		return p, err
+	}
+	p.raiseTo(seen.Of(d.Source))
+	return p, nil
+}
+
 // findMisfits adds to a check the records that the ingestion has stored, and that do not fit the planned table.
 func (s *Service) findMisfits(ctx context.Context, plan *refillPlan) error {
-	stored, err := s.progressOf(plan.current)
+	stored, err := s.progressInTable(ctx, plan.current)
 	if err != nil {
 		return err
 	}

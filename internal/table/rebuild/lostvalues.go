@@ -85,7 +85,7 @@ func (r *refiller) measureWithAllBatches(ctx context.Context, staged *tablecatal
 	if err := r.checkNewBatches(ctx, own); err != nil {
 		return RefillProgress{}, err
 	}
-	if err := r.attempt.service.EachBatch(ctx, staged, r.seen.addBatch); err != nil {
+	if err := r.attempt.service.EachBatch(ctx, staged, r.seen.AddBatch); err != nil {
 		return RefillProgress{}, err
 	}
 	return r.measure(ctx)

@@ -230,7 +230,7 @@ func (r *refiller) checkTable(ctx context.Context, t *tablecatalog.Table, starts
 func (r *refiller) checkBucket(ctx context.Context, t *tablecatalog.Table, b bucket, from, end int64, own []uint64) error {
 	return r.attempt.service.scanSources(ctx, t, b, from, &end, func(rows arrow.RecordBatch, info protocol.Batch) error {
 		if rows.NumRows() == 0 || (info.Source != 0 && slices.Contains(own, info.Source)) {
-			r.seen.addBatch(info)
+			r.seen.AddBatch(info)
 			return nil
 		}
 		return &StopError{

@@ -23,7 +23,8 @@ func (s *SourceEnds) Of(source uint64) map[int32]int64 {
 	return maps.Clone(s.ends[source])
 }
 
-func (s *SourceEnds) addBatch(batch protocol.Batch) {
+// AddBatch takes a batch of [Service.EachBatch].
+func (s *SourceEnds) AddBatch(batch protocol.Batch) {
 	for _, r := range batch.SourceRanges {
 		s.add(batch.Source, r.Partition, r.Last)
 	}

@@ -280,6 +280,14 @@ func TestIngest_ARebuildCoversTheRecordsBeyondTheSavedProgress(t *testing.T) {
 		ended := start(t).rebuild(withColumns(t, "n int8"), `{}`, protocol.RebuildStopped)
 		require.Contains(t, strings.Join(ended.Findings, "\n"), "partition 1, offset 1")
 	})
+	t.Run("a dry run names one that does not fit", func(t *testing.T) {
+		r := start(t)
+		body := withColumns(t, "n int8")
+		body.Name = "i"
+		check, err := r.tables.CheckIngestionRebuild(r.ctx, body)
+		require.NoError(t, err)
+		require.Contains(t, strings.Join(check.Findings, "\n"), "partition 1, offset 1")
+	})
 	for _, allowLoss := range []bool{false, true} {
 		t.Run(fmt.Sprint("it waits for them, allow-loss ", allowLoss), func(t *testing.T) {
 			r := start(t)
