@@ -135,7 +135,7 @@ func (w *catalogWatcher) noteEndedRebuilds() {
 func (s *Service) BeginRefill(context.Context, rebuild.Refill, *tablecatalog.Table) error { return nil }
 
 // RefillProgress implements [rebuild.Filler].
-func (s *Service) RefillProgress(refill rebuild.Refill, staged *tablecatalog.Table, _ *rebuild.SourceEnds) (rebuild.RefillProgress, error) {
+func (s *Service) RefillProgress(refill rebuild.Refill, staged *tablecatalog.Table, _ rebuild.SourceEnds) (rebuild.RefillProgress, error) {
 	capture := refill.Job
 	view := s.o.Meta.View()
 	p := rebuild.RefillProgress{Behind: 1}

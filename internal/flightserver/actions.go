@@ -109,9 +109,10 @@ func tableActions(s *tableservice.Service) map[string]Action {
 
 		protocol.ActionCaptureOffsets: NewAction("Get the offsets at which captured tables have whole transactions: {names}", s.Plans.CaptureOffsets),
 
-		protocol.ActionRenameTable: NewAction("Give a table another name: {name, to}", s.DDL.RenameTable),
-		protocol.ActionSwapTables:  NewAction("Exchange the names of two tables: {name, to}", withoutResult(s.DDL.SwapTables)),
-		protocol.ActionSealBucket:  NewAction("Tell another node where a bucket ends before a rebuild's swap: {bucket}", s.Buckets.SealBucket),
+		protocol.ActionRenameTable:   NewAction("Give a table another name: {name, to}", s.DDL.RenameTable),
+		protocol.ActionSwapTables:    NewAction("Exchange the names of two tables: {name, to}", withoutResult(s.DDL.SwapTables)),
+		protocol.ActionSealBucket:    NewAction("Tell another node where a bucket ends before a rebuild's swap: {bucket}", s.Buckets.SealBucket),
+		protocol.ActionBucketSources: NewAction("Tell another node how far ingestions have filled a bucket: {bucket}", s.Buckets.Sources),
 
 		protocol.ActionRepairTable:   NewAction("Restore a table's Iceberg copy or primary-key snapshots after files were lost: {name, execute, quick}", s.Lakes.RepairTable),
 		protocol.ActionPurgeTable:    NewAction("Erase a table's deleted rows and dropped columns now: {name}", s.Purges.PurgeTable),

@@ -73,30 +73,17 @@ type dryRun struct {
 	findings []string
 }
 
-// progressInTable returns positions past every record that an ingestion has written to its table, even if it has not saved them.
-func (s *Service) progressInTable(ctx context.Context, d *definition) (progress, error) {
-	p, err := s.progressOf(d)
-	if err != nil {
-		return p, err
-	}
-	table, err := s.o.Catalog.ByID(d.TableID)
-	if err != nil {
-		return p, err
-	}
-	var seen rebuild.SourceEnds
-	if err := s.o.Rebuilds.EachBatch(ctx, table, seen.AddBatch); err != nil {
-		return p, err
-	}
-	p.raiseTo(seen.Of(d.Source))
-	return p, nil
-}
-
 // findMisfits adds to a check the records that the ingestion has stored, and that do not fit the planned table.
 func (s *Service) findMisfits(ctx context.Context, plan *refillPlan) error {
-	stored, err := s.progressInTable(ctx, plan.current)
+	stored, err := s.progressOf(plan.current)
 	if err != nil {
 		return err
 	}
+	seen := rebuild.SourceEnds{}
+	if err := s.o.Rebuilds.ReadSourceEnds(ctx, plan.current.TableID, seen); err != nil {
+		return err
+	}
+	stored.raiseTo(seen[plan.current.Source])
 	d := s.newDryRun(plan)
 	for _, run := range plan.current.errorRuns() {
 		err := s.errorsTableOf(plan.current).Positions(ctx, run, func(at replay.Position, _ reason.Code) { d.rejected[at] = true })

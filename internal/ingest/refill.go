@@ -69,7 +69,7 @@ func (s *Service) loadRefilling(refill rebuild.Refill) (r refilling, err error) 
 }
 
 // RefillProgress implements [rebuild.Filler].
-func (s *Service) RefillProgress(refill rebuild.Refill, staged *tablecatalog.Table, seen *rebuild.SourceEnds) (rebuild.RefillProgress, error) {
+func (s *Service) RefillProgress(refill rebuild.Refill, staged *tablecatalog.Table, seen rebuild.SourceEnds) (rebuild.RefillProgress, error) {
 	r, err := s.loadRefilling(refill)
 	if err != nil {
 		return rebuild.RefillProgress{}, err
@@ -97,8 +97,8 @@ func (s *Service) RefillProgress(refill rebuild.Refill, staged *tablecatalog.Tab
 		result.Behind = 1
 	}
 	wanted := current.clone()
-	wanted.raiseTo(seen.Of(r.current.Source))
-	wanted.raiseTo(seen.Of(r.next.Source))
+	wanted.raiseTo(seen[r.current.Source])
+	wanted.raiseTo(seen[r.next.Source])
 	start := progress{Positions: r.settings.Start}
 	for partition := range int32(max(len(wanted.Positions), len(got.Positions))) {
 		next := got.position(partition).Next
@@ -157,7 +157,7 @@ func (s *Service) BeginRefill(ctx context.Context, refill rebuild.Refill, staged
 }
 
 // HandOver implements [rebuild.Filler].
-func (s *Service) HandOver(ctx context.Context, refill rebuild.Refill, staged *tablecatalog.Table, seen *rebuild.SourceEnds, swap *tablecatalog.Change) error {
+func (s *Service) HandOver(ctx context.Context, refill rebuild.Refill, staged *tablecatalog.Table, seen rebuild.SourceEnds, swap *tablecatalog.Change) error {
 	r, err := s.loadRefilling(refill)
 	switch {
 	case err != nil:
@@ -197,12 +197,12 @@ func (d *definition) errorRuns() []uint64 {
 }
 
 // checkNewErrors stops a rebuild if records that the old table has do not fit the new one, or if one should pause the ingestion.
-func (s *Service) checkNewErrors(ctx context.Context, r refilling, seen *rebuild.SourceEnds) error {
+func (s *Service) checkNewErrors(ctx context.Context, r refilling, seen rebuild.SourceEnds) error {
 	stored, err := s.progressOf(r.current)
 	if err != nil {
 		return err
 	}
-	stored.raiseTo(seen.Of(r.current.Source))
+	stored.raiseTo(seen[r.current.Source])
 	errorsTable := s.errorsTableOf(r.current)
 	failed := map[replay.Position]bool{}
 	err = errorsTable.Positions(ctx, r.next.runID(), func(at replay.Position, _ reason.Code) {

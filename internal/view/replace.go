@@ -74,7 +74,7 @@ func (s *Service) BeginRefill(ctx context.Context, refill rebuild.Refill, staged
 }
 
 // RefillProgress implements [rebuild.Filler].
-func (s *Service) RefillProgress(_ rebuild.Refill, staged *tablecatalog.Table, _ *rebuild.SourceEnds) (rebuild.RefillProgress, error) {
+func (s *Service) RefillProgress(_ rebuild.Refill, staged *tablecatalog.Table, _ rebuild.SourceEnds) (rebuild.RefillProgress, error) {
 	c, err := loadCheckpoint(s.o.Meta.View(), staged.ID)
 	p := rebuild.RefillProgress{NeedsBegin: !s.o.Catalog.IsView(staged.ID), Done: c.View.since(position{})}
 	if !c.IsFilled {

@@ -12,8 +12,9 @@ const (
 	ActionCheckIngestionRebuild = "check_ingestion_rebuild"
 	ActionRenameTable           = "rename_table"
 	ActionSwapTables            = "swap_tables"
-	ActionDrainWrites           = "drain_writes" // between nodes, before a rebuild's swap
-	ActionSealBucket            = "seal_bucket"  // likewise
+	ActionDrainWrites           = "drain_writes"   // between nodes, before a rebuild's swap
+	ActionSealBucket            = "seal_bucket"    // likewise
+	ActionBucketSources         = "bucket_sources" // likewise
 )
 
 // TableReplaced begins the message of the error, with the code FAILED_PRECONDITION, that a table gives once a rebuild has
@@ -150,6 +151,12 @@ type RenameTable struct {
 // OnTableID is the body of drain_writes.
 type OnTableID struct {
 	Table uint64 `json:"table"`
+}
+
+// BucketSources is the result of bucket_sources, whose body is [OnBucket].
+type BucketSources struct {
+	// Sources are as in [SealedBucket]. They are durable, and later writes may move them.
+	Sources []string `json:"sources,omitempty"`
 }
 
 // SealedBucket is the result of seal_bucket, whose body is [OnBucket].

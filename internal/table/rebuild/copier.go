@@ -270,7 +270,7 @@ func (a *attempt) offsetAt(ctx context.Context, id meta.BucketID, ms int64) (int
 func (a *attempt) offsetsOf(ctx context.Context, id meta.TableID, find func(context.Context, meta.BucketID) (int64, error)) (map[bucket]int64, error) {
 	ends := map[bucket]int64{}
 	var mu sync.Mutex
-	err := a.eachBucket(ctx, id, func(ctx context.Context, b bucket) error {
+	err := a.service.eachBucket(ctx, id, func(ctx context.Context, b bucket) error {
 		end, err := find(ctx, b.id)
 		if err != nil {
 			return err
@@ -284,8 +284,8 @@ func (a *attempt) offsetsOf(ctx context.Context, id meta.TableID, find func(cont
 }
 
 // eachBucket calls f for the buckets that a table has now, and passes over those that are removed meanwhile.
-func (a *attempt) eachBucket(ctx context.Context, id meta.TableID, f func(context.Context, bucket) error) error {
-	t, err := a.o.Catalog.ByID(id)
+func (s *Service) eachBucket(ctx context.Context, id meta.TableID, f func(context.Context, bucket) error) error {
+	t, err := s.o.Catalog.ByID(id)
 	if err != nil {
 		return err
 	}
@@ -293,7 +293,7 @@ func (a *attempt) eachBucket(ctx context.Context, id meta.TableID, f func(contex
 	calls.SetLimit(concurrentCalls)
 	for b := range bucketsOf(t) {
 		calls.Go(func() error {
-			if err := f(ctx, b); err != nil && !a.service.isGone(ctx, b, err) {
+			if err := f(ctx, b); err != nil && !s.isGone(ctx, b, err) {
 				return fmt.Errorf("%s: %w", b, err)
 			}
 			return nil

@@ -20,13 +20,13 @@ type Filler interface {
 	// returns the consequences that a user may not expect. It changes nothing, and ctx has the user's session.
 	CheckPlan(ctx context.Context, plan Plan) (notes []string, err error)
 
-	// RefillProgress reports how far a staged table is filled, without I/O. seen has the batches that were found so far, in that table
-	// and in the old one.
-	RefillProgress(refill Refill, staged *tablecatalog.Table, seen *SourceEnds) (RefillProgress, error)
+	// RefillProgress reports how far a staged table is filled, without I/O. seen has what was read so far of that table and the
+	// old one, and may be nil.
+	RefillProgress(refill Refill, staged *tablecatalog.Table, seen SourceEnds) (RefillProgress, error)
 	// BeginRefill is called while that progress has NeedsBegin.
 	BeginRefill(ctx context.Context, refill Refill, staged *tablecatalog.Table) error
 	// HandOver adds to a swap what makes the job go on in the staged table. For an ingestion, seen has all of the old table.
-	HandOver(ctx context.Context, refill Refill, staged *tablecatalog.Table, seen *SourceEnds, swap *tablecatalog.Change) error
+	HandOver(ctx context.Context, refill Refill, staged *tablecatalog.Table, seen SourceEnds, swap *tablecatalog.Change) error
 
 	// SaveProgress stores the progress of this node's jobs that fill a table whose writes are drained. A bucket's positions do not
 	// survive a swap, so that progress must be exact by then.
@@ -41,7 +41,7 @@ type Filler interface {
 type NoHandOver struct{}
 
 // HandOver adds nothing.
-func (NoHandOver) HandOver(context.Context, Refill, *tablecatalog.Table, *SourceEnds, *tablecatalog.Change) error {
+func (NoHandOver) HandOver(context.Context, Refill, *tablecatalog.Table, SourceEnds, *tablecatalog.Change) error {
 	return nil
 }
 

@@ -12,6 +12,8 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/schema/decode"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -32,9 +34,13 @@ func (r *refiller) checkValues(ctx context.Context, before RefillProgress) error
 	if err != nil {
 		return err
 	}
+	isCertain := a.service.canReadSourceEnds()
 	findings, err := r.findLostValues(ctx, counted, newFields, want, before)
 	if err != nil || findings == nil {
 		return err
+	}
+	if !isCertain {
+		return tableservice.Errorf(tableservice.Aborted, "the values are counted again until they agree or every node runs release 0.7.0; %s", findings[0])
 	}
 	return &StopError{
 		Reason: "the records do not have all values under the table's names, as after a rename; " +
@@ -63,10 +69,12 @@ func (r *refiller) findLostValues(ctx context.Context, counted protocol.Selectio
 	if err != nil {
 		return nil, err
 	}
-	if slices.EqualFunc(got, want, func(got, want int64) bool { return got >= want }) {
-		return nil, nil
+	for _, table := range []meta.TableID{a.old.ID, staged.ID} { // either may have more than its ingestion has saved
+		if err := a.service.ReadSourceEnds(ctx, table, r.seen); err != nil {
+			return nil, err
+		}
 	}
-	after, err := r.measureWithAllBatches(ctx, staged, before.Sources)
+	after, err := r.measure(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -78,17 +86,6 @@ func (r *refiller) findLostValues(ctx context.Context, counted protocol.Selectio
 		}
 	}
 	return findings, nil
-}
-
-// measureWithAllBatches returns a progress whose Done and Behind together cover every record that either table had before the call.
-func (r *refiller) measureWithAllBatches(ctx context.Context, staged *tablecatalog.Table, own []uint64) (RefillProgress, error) {
-	if err := r.checkNewBatches(ctx, own); err != nil {
-		return RefillProgress{}, err
-	}
-	if err := r.attempt.service.EachBatch(ctx, staged, r.seen.AddBatch); err != nil {
-		return RefillProgress{}, err
-	}
-	return r.measure(ctx)
 }
 
 // keptFields returns the fields that keep their type, by their old and their new paths.

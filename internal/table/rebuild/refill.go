@@ -38,7 +38,7 @@ type refiller struct {
 }
 
 func newRefiller(a *attempt) *refiller {
-	return &refiller{attempt: a, filler: a.service.fillers[a.record.Refill.By], checked: map[bucket]int64{}}
+	return &refiller{attempt: a, filler: a.service.fillers[a.record.Refill.By], checked: map[bucket]int64{}, seen: SourceEnds{}}
 }
 
 func (r *refiller) progress() int64 { return r.done.Load() }
@@ -46,7 +46,7 @@ func (r *refiller) progress() int64 { return r.done.Load() }
 // measure begins the refill if nobody has.
 func (r *refiller) measure(ctx context.Context) (RefillProgress, error) {
 	a := r.attempt
-	p, err := r.filler.RefillProgress(*a.record.Refill, a.staged, &r.seen)
+	p, err := r.filler.RefillProgress(*a.record.Refill, a.staged, r.seen)
 	if err == nil && p.NeedsBegin {
 		err = r.filler.BeginRefill(ctx, *a.record.Refill, a.staged)
 	}
@@ -93,7 +93,14 @@ func (r *refiller) catchUp(ctx context.Context) error {
 		return err
 	}
 	for range 2 { // the first time may take long
-		if err := r.checkNewBatches(ctx, p.Sources); err != nil {
+		ends, err := a.ends(ctx)
+		if err != nil {
+			return err
+		}
+		if err := r.checkWriters(ctx, ends, p.Sources); err != nil {
+			return err
+		}
+		if err := a.service.ReadSourceEnds(ctx, a.old.ID, r.seen); err != nil {
 			return err
 		}
 		if p, err = r.await(ctx, false); err != nil {
@@ -117,12 +124,12 @@ func (r *refiller) finish(ctx context.Context, sealed *sealedTable, swap *tablec
 			return err
 		}
 		r.done.Store(rows)
-		return r.filler.HandOver(ctx, *a.record.Refill, a.staged, &r.seen, swap)
+		return r.filler.HandOver(ctx, *a.record.Refill, a.staged, r.seen, swap)
 	}
 	if err := a.o.CatchUp(ctx); err != nil {
 		return err
 	}
-	r.seen.addPositions(sealed.sources)
+	r.seen.add(sealed.sources...)
 	p, err := r.await(ctx, true)
 	if err != nil {
 		return err
@@ -130,7 +137,7 @@ func (r *refiller) finish(ctx context.Context, sealed *sealedTable, swap *tablec
 	if err := r.checkWriters(ctx, sealed.ends, p.Sources); err != nil {
 		return err
 	}
-	if err := r.filler.HandOver(ctx, *a.record.Refill, a.staged, &r.seen, swap); err != nil {
+	if err := r.filler.HandOver(ctx, *a.record.Refill, a.staged, r.seen, swap); err != nil {
 		return err
 	}
 	return r.checkCount(ctx)
@@ -195,17 +202,8 @@ func (r *refiller) checkBeforeFilling(ctx context.Context, own []uint64) error {
 	return nil
 }
 
-// checkNewBatches is [refiller.checkWriters] up to where the old table ends now.
-func (r *refiller) checkNewBatches(ctx context.Context, own []uint64) error {
-	ends, err := r.attempt.ends(ctx)
-	if err != nil {
-		return err
-	}
-	return r.checkWriters(ctx, ends, own)
-}
-
-// checkWriters stops the rebuild at a batch that the ingestion has not written, and adds the others to r.seen. Rows that only the
-// lake has do not show their writer, and are left to checkCount.
+// checkWriters stops the rebuild at a batch that the ingestion has not written. Rows that only the lake has do not show their
+// writer, and are left to checkCount.
 func (r *refiller) checkWriters(ctx context.Context, ends map[bucket]int64, own []uint64) error {
 	if r.attempt.record.Refill.AllowLoss {
 		return nil
@@ -230,7 +228,6 @@ func (r *refiller) checkTable(ctx context.Context, t *tablecatalog.Table, starts
 func (r *refiller) checkBucket(ctx context.Context, t *tablecatalog.Table, b bucket, from, end int64, own []uint64) error {
 	return r.attempt.service.scanSources(ctx, t, b, from, &end, func(rows arrow.RecordBatch, info protocol.Batch) error {
 		if rows.NumRows() == 0 || (info.Source != 0 && slices.Contains(own, info.Source)) {
-			r.seen.AddBatch(info)
 			return nil
 		}
 		return &StopError{

@@ -147,7 +147,7 @@ func (s *Service) describeJob(ctx context.Context, view *meta.State, id meta.Tab
 		job.Status.Records = new(now.Total - now.Done)
 	}
 	if staged := s.stagedOf(r); staged != nil && r.isRunning() && r.Refill != nil {
-		if p, _ := s.fillers[r.Refill.By].RefillProgress(*r.Refill, staged, &SourceEnds{}); p.State != "" { // the worker reports the error
+		if p, _ := s.fillers[r.Refill.By].RefillProgress(*r.Refill, staged, nil); p.State != "" { // the worker reports the error
 			job.Status.State = p.State
 			job.Status.Reason = p.Failure
 		}

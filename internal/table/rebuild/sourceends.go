@@ -1,54 +1,57 @@
 package rebuild
 
 import (
-	"maps"
+	"context"
 	"sync"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
+	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/meta"
 )
 
-// SourceEnds tells how far into a topic the batches of tables reach. An ingestion's saved progress does not: it lags by seconds, and
-// after a crash for as long as the ingestion does not run. The zero value is empty. It is safe for concurrent use.
-type SourceEnds struct {
-	mu   sync.Mutex
-	ends map[uint64]map[int32]int64
-}
+// SourceEnds has, by source and partition of its topic, the offset after the newest record that some bucket has stored. Other buckets
+// may lack earlier records. An ingestion's saved progress can be lower: by seconds, and after a crash for as long as it does not run.
+type SourceEnds map[uint64]map[int32]int64
 
-// Of returns for each partition the offset after the newest record that a batch of a source names. Other buckets may lack earlier
-// records. The caller owns the map.
-func (s *SourceEnds) Of(source uint64) map[int32]int64 {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return maps.Clone(s.ends[source])
-}
-
-// AddBatch takes a batch of [Service.EachBatch].
-func (s *SourceEnds) AddBatch(batch protocol.Batch) {
-	for _, r := range batch.SourceRanges {
-		s.add(batch.Source, r.Partition, r.Last)
-	}
-}
-
-// addPositions takes those that buckets keep of their sources.
-func (s *SourceEnds) addPositions(sources []arrowbatch.Source) {
+// add takes the positions of a bucket.
+func (e SourceEnds) add(sources ...arrowbatch.Source) {
 	for _, source := range sources {
+		if e[source.ID] == nil {
+			e[source.ID] = map[int32]int64{}
+		}
 		for _, r := range source.Ranges {
-			if r.Partition >= 0 { // the others are no positions
-				s.add(source.ID, r.Partition, r.Last)
-			}
+			e[source.ID][r.Partition] = max(e[source.ID][r.Partition], r.Last+1)
 		}
 	}
 }
 
-func (s *SourceEnds) add(source uint64, partition int32, last int64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.ends == nil {
-		s.ends = map[uint64]map[int32]int64{}
+// canReadSourceEnds reports whether every node tells the positions of a bucket that is not sealed.
+func (s *Service) canReadSourceEnds() bool { return s.o.Meta.View().Level() >= meta.LevelRelease070 }
+
+// ReadSourceEnds raises ends to what the buckets of a table have stored before the call. It needs no rights, and does nothing until
+// every node runs release 0.7.0.
+func (s *Service) ReadSourceEnds(ctx context.Context, table meta.TableID, ends SourceEnds) error {
+	if !s.canReadSourceEnds() {
+		return nil
 	}
-	if s.ends[source] == nil {
-		s.ends[source] = map[int32]int64{}
+	if err := s.o.CatchUp(ctx); err != nil { // which finds every partition of the table
+		return err
 	}
-	s.ends[source][partition] = max(s.ends[source][partition], last+1)
+	var mu sync.Mutex
+	return s.eachBucket(auth.WithoutSession(ctx), table, func(ctx context.Context, b bucket) error {
+		stored, err := s.o.Tables.Buckets.SourcesAtLeader(ctx, b.id)
+		if err != nil {
+			return err
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		for _, text := range stored.Sources {
+			source, err := arrowbatch.ParseSource(text)
+			if err != nil {
+				return err
+			}
+			ends.add(*source)
+		}
+		return nil
+	})
 }

@@ -175,7 +175,7 @@ func (s *Service) DrainWrites(ctx context.Context, body protocol.OnTableID) (str
 func (a *attempt) seal(ctx context.Context) (*sealedTable, error) {
 	sealed := &sealedTable{ends: map[bucket]int64{}, rowsIn: map[bucket]int64{}}
 	var mu sync.Mutex
-	err := a.eachBucket(ctx, a.old.ID, func(ctx context.Context, b bucket) error {
+	err := a.service.eachBucket(ctx, a.old.ID, func(ctx context.Context, b bucket) error {
 		final, err := a.o.Tables.Buckets.SealAtLeader(ctx, b.id)
 		if err != nil {
 			return err

@@ -57,7 +57,8 @@ var access = map[string]func(ctx context.Context, name string) error{
 	protocol.ActionDescribeLake: onTable(auth.Describe),
 	protocol.ActionWriteLake:    onCluster,
 
-	protocol.ActionSealBucket: onCluster,
+	protocol.ActionSealBucket:    onCluster,
+	protocol.ActionBucketSources: onCluster,
 
 	protocol.ActionPlanFiles: onTable(auth.Read),
 	protocol.ActionHoldFiles: onTable(auth.Read),

@@ -222,6 +222,31 @@ func (s *Buckets) SealAtLeader(ctx context.Context, id meta.BucketID) (protocol.
 	return callLeader(ctx, s.nodes, body.Bucket, protocol.ActionSealBucket, body, s.SealBucket)
 }
 
+// Sources returns the positions of the jobs that have written to a bucket which this node leads.
+func (s *Buckets) Sources(ctx context.Context, body protocol.OnBucket) (result protocol.BucketSources, err error) {
+	t, err := s.access.tableOf(ctx, protocol.ActionBucketSources, body.Bucket)
+	if err != nil {
+		return result, err
+	}
+	if t == nil {
+		return result, invalid("bucket %s is not of a table", body.Bucket)
+	}
+	if err := s.access.lease.Check(ctx); err != nil {
+		return result, err
+	}
+	now, _, err := s.tablets.Final(ctx, bucketID(body.Bucket), false)
+	for _, source := range now.Sources {
+		result.Sources = append(result.Sources, source.Text())
+	}
+	return result, s.nodes.redirect(body.Bucket, err)
+}
+
+// SourcesAtLeader is [Buckets.Sources] for a bucket that any node leads.
+func (s *Buckets) SourcesAtLeader(ctx context.Context, id meta.BucketID) (protocol.BucketSources, error) {
+	body := protocol.OnBucket{Bucket: WireBucket(id)}
+	return callLeader(ctx, s.nodes, body.Bucket, protocol.ActionBucketSources, body, s.Sources)
+}
+
 // WriteLake does a task of a lake's owner for a bucket that this node leads.
 func (s *Buckets) WriteLake(ctx context.Context, body protocol.WriteLake) (json.RawMessage, error) {
 	t, err := s.access.tableOf(ctx, protocol.ActionWriteLake, body.Bucket)

@@ -13,8 +13,8 @@ func (h *Host) sealed(id meta.TableID) bool {
 	return err == nil && t.Lifecycle.Phase.IsSealed()
 }
 
-// Final describes a sealed bucket that this node leads, once all its batches are durable. rows counts the current rows of a
-// primary-key bucket. It opens an idle bucket only if the metadata cannot tell.
+// Final describes a bucket that this node leads, once all its batches are durable. Unless it is sealed, more may follow. With keyed,
+// rows counts its current rows. It opens an idle bucket only if the metadata cannot tell.
 func (h *Host) Final(ctx context.Context, id meta.BucketID, keyed bool) (final tablet.Final, rows int64, err error) {
 	if summary, _, idle := h.Idle(id); idle {
 		final, known := tablet.StoredFinal(tablecatalog.Snapshots{Log: h.o.Meta}, id.WriterSnapshotKey(), summary.HighWatermark)

@@ -268,11 +268,13 @@ func (r *ingestRig) losePositions() {
 }
 
 func TestIngest_ARebuildCoversTheRecordsBeyondTheSavedProgress(t *testing.T) {
+	t.Parallel()
 	start := func(t *testing.T) *ingestRig {
 		r := newIngestRig(t, 2)
 		r.create(protocol.IngestionSpec{Schema: columns(t, "k int32, n int64"), Strict: true, Options: protocol.Options{PrimaryKey: []string{"k"}}})
 		r.produce(1, `{"k":1,"n":1}`, `{"k":1,"n":1000}`)
 		r.caughtUp()
+		r.must(r.tables.PurgeTable(r.ctx, "rows")) // so that the batches of the log cannot tell either
 		r.losePositions()
 		return r
 	}
