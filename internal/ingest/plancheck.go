@@ -25,7 +25,7 @@ const (
 // CheckPlan implements [rebuild.Filler]. A refill has its own checks, since it decodes the whole topic.
 func (s *Service) CheckPlan(ctx context.Context, plan rebuild.Plan) (notes []string, err error) {
 	if plan.Refill != nil {
-		return nil, nil
+		return retypingNotes(plan)
 	}
 	for _, d := range s.index().byTable[plan.Table.Name] {
 		if d.Refills != "" {

@@ -2,12 +2,16 @@ package ingest
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/ingest/reason"
 	"github.com/tidemark-io/tidemark/internal/ingest/replay"
@@ -66,6 +70,25 @@ func (s *Service) loadRefilling(refill rebuild.Refill) (r refilling, err error) 
 		return r, nil
 	}
 	return r, err
+}
+
+// retypingNotes warns of a refill in which a column's new type could move values to _rest, since that does not stop it.
+func retypingNotes(plan rebuild.Plan) ([]string, error) {
+	if plan.Refill.By != rebuild.Ingestion {
+		return nil, nil
+	}
+	var settings refillSettings
+	if err := json.Unmarshal(plan.Refill.Settings, &settings); err != nil {
+		return nil, err
+	}
+	isRetyped := func(old arrow.Field) bool {
+		planned, stays := plan.Schema.FieldsByName(cmp.Or(plan.Shape.Rename[old.Name], old.Name))
+		return stays && !arrow.TypeEqual(old.Type, planned[0].Type)
+	}
+	if settings.After.Strict || !slices.ContainsFunc(plan.Table.Newest().Schema.Fields(), isRetyped) {
+		return nil, nil
+	}
+	return []string{"In JSON without a schema, a value that its new type cannot hold goes to _rest, and the column has null. --strict stops at such a record instead."}, nil
 }
 
 // RefillProgress implements [rebuild.Filler].

@@ -25,7 +25,8 @@ type Filler interface {
 	RefillProgress(refill Refill, staged *tablecatalog.Table, seen SourceEnds) (RefillProgress, error)
 	// BeginRefill is called while that progress has NeedsBegin.
 	BeginRefill(ctx context.Context, refill Refill, staged *tablecatalog.Table) error
-	// HandOver adds to a swap what makes the job go on in the staged table. For an ingestion, seen has all of the old table.
+	// HandOver adds to a swap what makes the job go on in the staged table, and changes nothing else. For an ingestion, seen
+	// includes the old table.
 	HandOver(ctx context.Context, refill Refill, staged *tablecatalog.Table, seen SourceEnds, swap *tablecatalog.Change) error
 
 	// SaveProgress stores the progress of this node's jobs that fill a table whose writes are drained. A bucket's positions do not

@@ -2,6 +2,7 @@ package rebuild
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -38,6 +39,10 @@ func (r *refiller) checkValues(ctx context.Context, before RefillProgress) error
 	findings, err := r.findLostValues(ctx, counted, newFields, want, before)
 	if err != nil || findings == nil {
 		return err
+	}
+	// Records that do not fit lower the counts too. The filler names those when it prepares a swap, which is not committed here.
+	if stop, stops := errors.AsType[*StopError](r.filler.HandOver(ctx, *refill, a.staged, r.seen, &tablecatalog.Change{})); stops {
+		return stop
 	}
 	if !isCertain {
 		return tableservice.Errorf(tableservice.Aborted, "the values are counted again until they agree or every node runs release 0.7.0; %s", findings[0])

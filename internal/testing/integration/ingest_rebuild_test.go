@@ -351,6 +351,26 @@ func TestIngest_ARebuildStopsAtRecordsThatOnlyTheOldTableTakes(t *testing.T) {
 	require.Equal(t, []string{`{"n":1}`}, r.read("rows"))
 }
 
+func TestIngest_ARebuildNamesARecordThatDoesNotFitRatherThanItsOtherColumns(t *testing.T) {
+	r := newIngestRig(t, 1)
+	r.create(protocol.IngestionSpec{Schema: columns(t, "k int32, n int64"), Strict: true})
+	r.produce(0, `{"k":1,"n":1}`, `{"k":2,"n":1000}`)
+	r.caughtUp()
+	ended := r.rebuild(withColumns(t, "n int8"), `{}`, protocol.RebuildStopped)
+	require.Len(t, ended.Findings, 1)
+	require.Contains(t, ended.Findings[0], "partition 0, offset 1")
+}
+
+func TestIngest_ARebuildSaysThatANewTypeMayMoveValuesToRest(t *testing.T) {
+	r := newIngestRig(t, 1)
+	r.create(protocol.IngestionSpec{})
+	r.produce(0, `{"n":1000}`)
+	r.caughtUp()
+	require.NotContains(t, fmt.Sprint(r.rebuild(protocol.RebuildIngestion{}, `{}`, protocol.RebuildDone).Notes), "goes to _rest")
+	require.Contains(t, fmt.Sprint(r.rebuild(withColumns(t, "n int8"), `{}`, protocol.RebuildDone).Notes), "goes to _rest")
+	require.Equal(t, []string{`{"_rest":"{\"n\":1000}","n":null}`}, r.read("rows"))
+}
+
 func TestIngest_ARebuildRefusesWhenTheTopicLacksWhatTheTableHolds(t *testing.T) {
 	r := newIngestRig(t, 1)
 	r.create(protocol.IngestionSpec{})
