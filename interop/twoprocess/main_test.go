@@ -2,12 +2,17 @@ package twoprocess
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"testing"
+	"time"
 
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/interop/etcdserver"
 	"github.com/tidemark-io/tidemark/interop/server"
+	"github.com/tidemark-io/tidemark/objstore"
+	"github.com/tidemark-io/tidemark/objstore/cloud"
 )
 
 // shared is what the tests share: a running S3 server, and etcd in this process.
@@ -52,9 +57,35 @@ func run(m *testing.M) (code int, err error) {
 	os.Setenv("AWS_ACCESS_KEY_ID", server.SeaweedClient().AccessKey)
 	os.Setenv("AWS_SECRET_ACCESS_KEY", server.SeaweedClient().SecretKey)
 	shared.s3 = s3.Addr()
+	if err := awaitWarmUp(); err != nil {
+		return 0, err
+	}
 	code = m.Run()
 	if err := s3.Alive(); err != nil {
 		return code, err
 	}
 	return code, s3.Kill() // it takes ten seconds to stop, and has nothing to lose
+}
+
+// awaitWarmUp returns once the store takes writes promptly. For about 15 s after its start it creates only one volume, and holds up
+// writes. One that the engine has repeated meanwhile could arrive after the object's deletion, whose grace is short here, and leave an
+// orphan. A second bucket needs a second volume, so its first write ends after that time.
+func awaitWarmUp() error {
+	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
+	defer cancel()
+	for _, name := range []string{"first", "second"} {
+		bucket, err := server.MakeSeaweedBucket(ctx, shared.s3, name)
+		if err != nil {
+			return err
+		}
+		store, err := cloud.Open(ctx, bucket, cloud.Options{})
+		if err != nil {
+			return err
+		}
+		err = backoff.Every(time.Second).Retry(ctx, objstore.Retriable, func() error { return store.Put(ctx, "object", []byte{0}) })
+		if err := errors.Join(err, store.Close()); err != nil {
+			return err
+		}
+	}
+	return nil
 }
