@@ -182,10 +182,10 @@ func (c *Cluster) Addrs() (addrs []string) {
 	return addrs
 }
 
-// AwaitHealthy waits until every node says that all are active, all replicas are in sync and all buckets are served.
+// AwaitHealthy waits until every node has started, and says that all are active, all replicas are in sync and all buckets are served.
 func (c *Cluster) AwaitHealthy(ctx context.Context) error {
 	for _, n := range c.Nodes { // one that has exited says why
-		if _, err := n.Await(ctx, func(*clusterstatus.Status) bool { return true }); err != nil {
+		if _, err := n.Await(ctx, func(*clusterstatus.Status) bool { return n.IsReady() }); err != nil {
 			return err
 		}
 	}

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -59,7 +61,11 @@ func (s *Server) PID() int { return s.cmd.Process.Pid }
 // Output returns the end of what the server printed since it was last started.
 func (s *Server) Output() string { return s.log.String() }
 
-// Start runs the server and returns once it answers a client.
+// IsReady reports whether tidemark has printed "ready" since it was last started. It answers Kafka clients before that, while its other
+// listeners are still closed.
+func (s *Server) IsReady() bool { return s.log.hasReadyLine.Load() }
+
+// Start runs the server and returns once it answers a client, on every listener if it is tidemark.
 func (s *Server) Start(ctx context.Context) error {
 	if err := s.Launch(); err != nil {
 		return err
@@ -239,15 +245,24 @@ func exitCode(err error) int {
 type tail struct {
 	mu  sync.Mutex
 	buf []byte
+	// hasReadyLine stays true when the line has left buf.
+	hasReadyLine atomic.Bool
 }
 
 const tailBytes = 256 << 10
+
+// readyLine follows the addresses that every release prints at the end of its start.
+const readyLine = "\nready\n"
 
 // Write never fails.
 func (t *tail) Write(p []byte) (int, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	unsearched := max(0, len(t.buf)-len(readyLine))
 	t.buf = append(t.buf, p...)
+	if bytes.Contains(t.buf[unsearched:], []byte(readyLine)) {
+		t.hasReadyLine.Store(true)
+	}
 	if extra := len(t.buf) - tailBytes; extra > 0 {
 		t.buf = append(t.buf[:0], t.buf[extra:]...)
 	}

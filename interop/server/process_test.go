@@ -1,7 +1,9 @@
 package server
 
 import (
+	"fmt"
 	"os/exec"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -23,4 +25,16 @@ func TestTheEndOfAServerSignalsNoOtherProcess(t *testing.T) {
 	}
 	require.NoError(t, input.Close())
 	require.NoError(t, other.Wait())
+}
+
+func TestTidemarkCountsAsStartedOnlyAfterItHasPrintedReady(t *testing.T) {
+	s, err := NewTidemark(TidemarkOptions{})
+	require.NoError(t, err)
+	s.log = &tail{}
+	fmt.Fprint(s.log, "INFO Kafka listener\nINFO ready\nrea")
+	require.ErrorIs(t, s.ask(t.Context()), errNotReady)
+
+	fmt.Fprint(s.log, "dy\n", strings.Repeat("\n", tailBytes))
+	require.NotContains(t, s.Output(), "ready")
+	require.True(t, s.IsReady())
 }

@@ -2,6 +2,8 @@ package server
 
 import (
 	"cmp"
+	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -43,6 +45,8 @@ func BuildTidemark(in Install, dir string) (string, error) {
 	return binary, nil
 }
 
+var errNotReady = errors.New(`it has not printed "ready"`)
+
 // NewTidemark prepares a tidemark server. It does not start it.
 func NewTidemark(o TidemarkOptions) (*Server, error) {
 	addr, err := FreeAddr()
@@ -60,7 +64,13 @@ func NewTidemark(o TidemarkOptions) (*Server, error) {
 	}
 	// The ports are chosen here, not by the server, so that a restart uses the same addresses.
 	args := append([]string{"serve", "--data-dir", o.Dir, "--kafka-listen", addr, "--http-listen", web, "--flight-listen", o.FlightProtocol + flight}, o.Args...)
-	s := &Server{name: "tidemark", addr: addr, http: web, flight: flight, dataDir: o.Dir, binary: o.Binary, ask: namesItself(addr)}
+	s := &Server{name: "tidemark", addr: addr, http: web, flight: flight, dataDir: o.Dir, binary: o.Binary}
+	s.ask = func(ctx context.Context) error {
+		if !s.IsReady() {
+			return errNotReady
+		}
+		return namesItself(addr)(ctx)
+	}
 	s.command = func() *exec.Cmd {
 		command := exec.Command(s.binary, args...)
 		if o.OpenFiles > 0 {
