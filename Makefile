@@ -38,7 +38,7 @@ release: ## dist/: binaries for Linux and macOS (or PLATFORMS), checksums, unit 
 CORES := $(shell getconf _NPROCESSORS_ONLN)
 TEST_PACKAGES := ./internal/testing/integration ./node ./stream ./cmd/tidemark/command ./...
 
-test: ## unit, property, fault and crash tests; NIGHTLY=1 runs long sweeps whole, and not a sample
+test: ## unit, property, fault and crash tests; TEST_WHOLE=1 runs long sweeps whole, and not a sample
 	$(GO) test -p $$(($(CORES) + 2)) -parallel $$(($(CORES) + 2)) -timeout 30m $(TEST_PACKAGES)
 
 precheck: ## lint, types, apidiff, the house rules and docs; then the packages changed since the commit BASE, with the race detector

@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/internal/testing/nightly"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/vfs"
 	"github.com/tidemark-io/tidemark/vfs/faultfs"
 	"github.com/tidemark-io/tidemark/vfs/memfs"
@@ -197,7 +197,7 @@ func TestALogWhoseBytesTheVolumeLostIsNamed(t *testing.T) {
 
 // The power goes at each change that the closing makes, and a random part of what was not synced survives.
 func TestAPowerCutWhileManyLogsAreClosedLosesNothingThatWasSynced(t *testing.T) {
-	sample := nightly.NewSample(t, 3)
+	sample := sweep.NewSample(t, 3)
 	const logs = 40 // so many that the young ones among them are synced together
 	run := func(cut int, seed uint64) (changes int) {
 		f := newFleetOf(t, logs, func(i int) int { return i % 10 % 5 * (i % 10 / 5) }) // most are young

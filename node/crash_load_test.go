@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tidemark-io/tidemark/internal/testing/ledger"
-	"github.com/tidemark-io/tidemark/internal/testing/nightly"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/node/nodetest"
 	"github.com/tidemark-io/tidemark/vfs"
 	"github.com/tidemark-io/tidemark/vfs/faultfs"
@@ -226,7 +226,7 @@ func TestF01_F36_NothingAcknowledgedIsLostAndNoOffsetGoesBackInPowerCutsUnderLoa
 }
 
 func TestNothingAcknowledgedIsLostInPowerCutsUnderLoadOn300KeyedPartitions(t *testing.T) {
-	nightly.Only(t)
+	sweep.OnlyWhole(t)
 	m, seed := machine(t), fromEnv(t, "NODE_POWER_CUTS_SEED", 0)
 	g := newGuillotine(m)
 	l := beginWith(t, m, uint64(seed), "group", 300)

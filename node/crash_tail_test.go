@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/batch"
-	"github.com/tidemark-io/tidemark/internal/testing/nightly"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/node/nodetest"
 	"github.com/tidemark-io/tidemark/vfs"
 )
@@ -25,7 +25,7 @@ const (
 )
 
 func TestF03_ATornLastBatchIsCutAndSaidAndNothingElseHappens(t *testing.T) {
-	sample := nightly.NewSample(t, 4)
+	sample := sweep.NewSample(t, 4)
 	m := machine(t)
 	var log said
 	m.Config.Log = slog.New(slog.NewTextHandler(&log, nil))

@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/batch"
-	"github.com/tidemark-io/tidemark/internal/testing/nightly"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/kafkalog"
 	"github.com/tidemark-io/tidemark/logdir"
 	"github.com/tidemark-io/tidemark/node/nodetest"
@@ -128,7 +128,7 @@ func inQuarantine(t *testing.T, disk vfs.FS, data []byte) bool {
 }
 
 func TestU24_ADamagedFileOfAnyKindKeepsNobodyElseFromBeingServed(t *testing.T) {
-	sample := nightly.NewSample(t, 2)
+	sample := sweep.NewSample(t, 2)
 	first, want := spoilt(t)
 	for _, file := range spoilables(t, first.FS) {
 		for i, how := range spoils {

@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/batch"
-	"github.com/tidemark-io/tidemark/internal/testing/nightly"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/internal/topic/moveapi"
 	"github.com/tidemark-io/tidemark/node"
 	"github.com/tidemark-io/tidemark/vfs/memfs"
@@ -64,7 +64,7 @@ func TestAMovedTopicShowsWhatItDidOnDiskAndWhatAnObjectTopicDoes(t *testing.T) {
 		seeds, _ := strconv.Atoi(os.Getenv("TIDEMARK_MOVE_SEEDS"))
 		for seed := range max(seeds, 12) {
 			quick := []int{1, 2, 4, 7, 8, 11} // together they have every setting
-			if seeds == 0 && !nightly.Running() && !slices.Contains(quick, seed) {
+			if seeds == 0 && !sweep.Whole() && !slices.Contains(quick, seed) {
 				continue
 			}
 			t.Log("seed", seed)

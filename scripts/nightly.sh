@@ -7,7 +7,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 # Sweeps run whole, and the tests that are only for the night do not skip.
-export NIGHTLY=1
+export TEST_WHOLE=1
 
 RACE_RUNS=${RACE_RUNS:-3}
 KILL_ROUNDS=${KILL_ROUNDS:-1000}

@@ -16,7 +16,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/internal/testing/nightly"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/objstore/mem"
 	"github.com/tidemark-io/tidemark/stream/catalog"
@@ -40,7 +40,7 @@ import (
 func TestWAL15_NothingAcknowledgedIsLostOrDoubledWhateverTheOrder(t *testing.T) {
 	seed := envNumber("STREAM_WAL_SEED", uint64(time.Now().UnixNano()))
 	var acked, opened, takenOver, closed int
-	for i := range envNumber("STREAM_WAL_RUNS", nightly.Count[uint64](300, 1500)) {
+	for i := range envNumber("STREAM_WAL_RUNS", sweep.Count[uint64](300, 1500)) {
 		w := runWALModel(t, seed+i, walModel{})
 		require.Empty(t, w.violations, "STREAM_WAL_SEED=%d STREAM_WAL_RUNS=1", seed+i)
 		acked += len(w.acknowledged)

@@ -20,7 +20,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/table/storecatalog"
 	"github.com/tidemark-io/tidemark/internal/testing/ledger"
-	"github.com/tidemark-io/tidemark/internal/testing/nightly"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/interop/docsteps"
 	"github.com/tidemark-io/tidemark/interop/server"
 	"github.com/tidemark-io/tidemark/meta"
@@ -176,7 +176,7 @@ func prepareOnDirectory(t *testing.T) *fixture {
 }
 
 func TestLosingEveryDiskAndEtcdLosesNothingAcknowledged(t *testing.T) {
-	nightly.Only(t)
+	sweep.OnlyWhole(t)
 	f := prepareOnDirectory(t)
 	f.cli("", "topic", "create", "objects", "--partitions=3", "--config", "tidemark.storage=object")
 	records := ledger.New("objects")

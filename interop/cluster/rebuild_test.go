@@ -25,7 +25,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch/arrowtest"
 	"github.com/tidemark-io/tidemark/internal/lake/lakecatalog"
 	"github.com/tidemark-io/tidemark/internal/lake/laketest"
-	"github.com/tidemark-io/tidemark/internal/testing/nightly"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/objstore/cloud"
 	"github.com/tidemark-io/tidemark/tableclient"
@@ -173,7 +173,7 @@ func (m *rebuiltTable) check(f *fixture, store objstore.Store) {
 
 // REBUILD_SEED chooses other shapes, rows and kills.
 func TestRebuildsKeepEveryRowUnderWritersAnIngestionAndKills(t *testing.T) {
-	nightly.Only(t)
+	sweep.OnlyWhole(t)
 	seed, _ := strconv.ParseUint(os.Getenv("REBUILD_SEED"), 10, 64)
 	random := rand.New(rand.NewPCG(seed, 0))
 	f := prepare(t, Options{Store: true, Args: quickTimeouts}).startAll()

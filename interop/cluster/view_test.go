@@ -11,11 +11,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/internal/testing/nightly"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 )
 
 func TestGeneratedViewsEqualTheirQueriesThroughKills(t *testing.T) {
-	nightly.Only(t)
+	sweep.OnlyWhole(t)
 	args := []string{"--store", "file://" + t.TempDir(), "--store.shared", "--sql-python", install.Path("venv", "bin", "python")}
 	f := prepare(t, Options{Args: append(args, quickTimeouts...)}).startAll()
 	seed := fmt.Sprint(rand.Uint32())

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tidemark-io/tidemark/internal/testing/ledger"
-	"github.com/tidemark-io/tidemark/internal/testing/nightly"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/interop/server"
 )
 
@@ -38,7 +38,7 @@ func fromEnv(t *testing.T, name string, unset int64) int64 {
 }
 
 func TestEveryAcknowledgedRecordSurvivesKill9UnderLoad(t *testing.T) {
-	rounds := fromEnv(t, "INTEROP_CRASH_ROUNDS", int64(nightly.Count(10, 50)))
+	rounds := fromEnv(t, "INTEROP_CRASH_ROUNDS", int64(sweep.Count(10, 50)))
 	seed := fromEnv(t, "INTEROP_CRASH_SEED", time.Now().UnixNano())
 	t.Logf("INTEROP_CRASH_SEED=%d", seed)
 	rng := rand.New(rand.NewPCG(uint64(seed), 0))

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/tidemark-io/tidemark/internal/testing/nightly"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/interop/server"
 )
 
@@ -26,7 +26,7 @@ const (
 // TestGroupsSurviveKill9InTheMiddleOfRebalances kills the server while six consumers of a group rebalance.
 // INTEROP_GROUP_KILLS is how often for each of the two kinds of group, 2 unless set, or 5 at night; the full count is 10.
 func TestGroupsSurviveKill9InTheMiddleOfRebalances(t *testing.T) {
-	kills := int(fromEnv(t, "INTEROP_GROUP_KILLS", int64(nightly.Count(2, 5))))
+	kills := int(fromEnv(t, "INTEROP_GROUP_KILLS", int64(sweep.Count(2, 5))))
 	seed := fromEnv(t, "INTEROP_CRASH_SEED", time.Now().UnixNano())
 	t.Logf("INTEROP_CRASH_SEED=%d", seed)
 	s := start(t)

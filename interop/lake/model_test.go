@@ -11,7 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/internal/testing/nightly"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -19,7 +19,7 @@ import (
 // Except at night, it runs only a few tables of the seed, and so reaches few pairs.
 func TestReadersGetOnlyAnswersOfTheModelWhileTablesChange(t *testing.T) {
 	tables := os.Getenv("MODEL_TABLES")
-	if tables == "" && !nightly.Running() {
+	if tables == "" && !sweep.Whole() {
 		tables = "t04 t08 t09 t13" // of seed 0: a capture, Debezium, JSON into a log, and a log that gets a key
 	}
 	var from, to int

@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/internal/testing/nightly"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/interop/server"
 )
 
@@ -42,7 +42,7 @@ func kafkasCodes(t *testing.T, install server.Install) map[string]int16 {
 	requests, err := os.ReadFile("codes_test.go")
 	require.NoError(t, err)
 	current := recording{Kafka: version, Requests: fmt.Sprintf("%x", sha256.Sum256(requests))}
-	if *update || nightly.Running() {
+	if *update || sweep.Whole() {
 		kafka, err := server.NewKafka(install, server.KafkaOptions{Dir: t.TempDir(), Settings: map[string]string{
 			"offsets.topic.num.partitions": "1", "share.coordinator.state.topic.num.partitions": "1", "broker.session.timeout.ms": "30000",
 		}})

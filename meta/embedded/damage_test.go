@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/internal/testing/nightly"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/meta/embedded"
 )
@@ -61,7 +61,7 @@ func requireNamesFile(t *testing.T, err error, path string) {
 }
 
 func TestF13_ChangedBytesAreRefusedOrChangeNothing(t *testing.T) {
-	sample := nightly.NewSample(t, 5)
+	sample := sweep.NewSample(t, 5)
 	path, want := writtenLog(t)
 	whole, err := os.ReadFile(path)
 	require.NoError(t, err)

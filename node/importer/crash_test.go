@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/internal/testing/nightly"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/node"
 	"github.com/tidemark-io/tidemark/vfs"
 	"github.com/tidemark-io/tidemark/vfs/faultfs"
@@ -23,7 +23,7 @@ const crashPoints = 25
 // A power cut at any moment leaves a target that serves nothing of the import, or all of it, or does not start; and the
 // same import, run again, comes to its end.
 func TestAPowerCutAtAnyMomentIsFollowedByTheSameImport(t *testing.T) {
-	sample := nightly.NewSample(t, 3)
+	sample := sweep.NewSample(t, 3)
 	for _, how := range []How{Copy, Link, Move} {
 		calls := callsOf(t, how)
 		for i := range crashPoints {

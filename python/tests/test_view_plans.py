@@ -287,7 +287,7 @@ class ViewPlanTest(unittest.TestCase):
         rounds = int(os.environ.get("VIEW_ROUNDS", "4"))
         cases = [(text, *each) for text, kinds in QUERIES.items() for each in zip(["s.orders", "log"], kinds, strict=True)]
         for number, (text, table, kind) in enumerate(cases):
-            if os.environ.get("NIGHTLY") or number % 9 == 0:
+            if os.environ.get("TEST_WHOLE") or number % 9 == 0:
                 with self.subTest(query=text.format(table), seed=seed):
                     rig = Rig(text.format(table))
                     self.assertEqual(rig.plan["kind"], kind, rig.plan["reason"])
@@ -306,7 +306,7 @@ class ViewPlanTest(unittest.TestCase):
 
     def test_generated_joins_of_subqueries_equal_their_queries(self) -> None:
         first = int(os.environ.get("VIEW_SEED", "1")) * 1000
-        for seed in range(first, first + (60 if os.environ.get("NIGHTLY") else 2)):
+        for seed in range(first, first + (60 if os.environ.get("TEST_WHOLE") else 2)):
             r = random.Random(seed)
             for _ in range(20):  # the plan full needs few tests
                 named: list[str] = []

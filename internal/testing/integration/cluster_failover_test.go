@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tidemark-io/tidemark/internal/testing/ledger"
-	"github.com/tidemark-io/tidemark/internal/testing/nightly"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/logdir"
 	"github.com/tidemark-io/tidemark/node/nodetest"
 	"github.com/tidemark-io/tidemark/vfs"
@@ -26,7 +26,7 @@ var allNodes = []int32{1, 2, 3}
 func TestCluster_AcknowledgedRecordsSurvivePowerCuts(t *testing.T) { testClusterPowerCuts(t, 3) }
 
 func TestCluster_AcknowledgedRecordsSurvivePowerCutsOn300KeyedPartitions(t *testing.T) {
-	nightly.Only(t)
+	sweep.OnlyWhole(t)
 	testClusterPowerCuts(t, 300)
 }
 

@@ -19,7 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc/codes"
 
-	"github.com/tidemark-io/tidemark/internal/testing/nightly"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/tableclient"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -415,7 +415,7 @@ func runSchemaModel(t *testing.T, nodes []*tableFixture, seed uint64, keyed bool
 
 func TestTable_RandomSchemaChangesAmongLiveWritersFollowersAndLookups(t *testing.T) {
 	t.Parallel()
-	sample := nightly.NewSample(t, 3)
+	sample := sweep.NewSample(t, 3)
 	for seed := range uint64(6) {
 		if sample.Omits() {
 			continue

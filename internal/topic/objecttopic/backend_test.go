@@ -20,7 +20,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/base/readcache"
 	"github.com/tidemark-io/tidemark/internal/table/tablet/tablettest"
-	"github.com/tidemark-io/tidemark/internal/testing/nightly"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/internal/topic/inflate"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/partition"
@@ -112,7 +112,7 @@ func (f *fixture) records(maxBytes int) []batch.Record {
 }
 
 func TestRecordsAndLookupsMatchAModelThroughCrashes(t *testing.T) {
-	sample := nightly.NewSample(t, 2)
+	sample := sweep.NewSample(t, 2)
 	for seed := range uint64(6) {
 		if sample.Omits() {
 			continue

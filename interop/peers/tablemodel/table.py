@@ -246,7 +246,7 @@ class Table:
             self.verify_changelog(at_start, after_operation)
         else:
             self.verify_ages(last)
-        if os.environ.get("NIGHTLY"):
+        if os.environ.get("TEST_WHOLE"):
             self.verify_views()
         self.counts["settled states"] += 1
 
