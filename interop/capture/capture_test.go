@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/cluster/clusterstatus"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/interop/cluster"
 	"github.com/tidemark-io/tidemark/interop/server"
 )
@@ -56,13 +57,23 @@ func run(t testing.TB, c *exec.Cmd) string {
 	return string(out)
 }
 
+// The checks of each change run this one scene.
+func TestATableIsCopiedAndThenFollowsItsSource(t *testing.T) {
+	t.Parallel()
+	run(t, python("", "capture_scenes.py", "Rows.test_large_values_survive_updates_of_their_neighbours_and_keys"))
+}
+
 func TestTablesEqualTheirSourceAfterEachChangeOfRowsColumnsAndPartitions(t *testing.T) {
 	t.Parallel()
+	runScenes(t, "")
+}
+
+func runScenes(t *testing.T, postgres string) {
 	const parts = 3
 	for part := range parts {
 		t.Run(fmt.Sprint(part), func(t *testing.T) {
 			t.Parallel()
-			scenes := python("", "capture_scenes.py")
+			scenes := python(postgres, "capture_scenes.py")
 			scenes.Env = append(scenes.Env, fmt.Sprintf("CAPTURE_PART=%d/%d", part, parts))
 			run(t, scenes)
 		})
@@ -96,7 +107,7 @@ func TestTheCommandsCheckVerifyAndCleanUp(t *testing.T) {
 
 func TestThreeNodesFollowRandomWritesAndMigrationsThroughKills(t *testing.T) {
 	t.Parallel()
-	runRandom(t, "", "1", "2")
+	runRandom(t, "", fmt.Sprint(sweep.Seed(t)), "2")
 }
 
 func runRandom(t *testing.T, postgres, seed, rounds string) {

@@ -8,27 +8,41 @@ import (
 	"os"
 	"testing"
 
-	"github.com/stretchr/testify/require"
-
-	"github.com/tidemark-io/tidemark/interop/bench/driver"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 )
 
-func TestEverySceneOnTheOldestAndTheNewestPostgreSQL(t *testing.T) {
-	if _, err := os.Stat(cmp.Or(os.Getenv("CAPTURE_SAMPLES"), install.Path("capture-samples"))); err != nil {
-		fmt.Println("SKIPPED: Pagila, AdventureWorks and Lemmy, which setup.sh could not download:", err)
-	}
-	for _, postgres := range []string{"postgresql-oldest", "postgresql-newest"} {
-		t.Run(postgres, func(t *testing.T) {
-			for _, script := range []string{"capture_scenes.py", "capture_faults.py", "capture_commands.py", "capture_samples.py"} {
-				t.Run(script, func(t *testing.T) { run(t, python(postgres, script)) })
-			}
-			t.Run("random", func(t *testing.T) { runRandom(t, postgres, cmp.Or(os.Getenv("SEED"), "2"), "8") })
+// Installations of setup.sh.
+const oldest, newest = "postgresql-oldest", "postgresql-newest"
+
+func TestEverySceneOnTheOldestPostgreSQL(t *testing.T) { runEveryScene(t, oldest) }
+
+func TestEverySceneOnTheNewestPostgreSQL(t *testing.T) { runEveryScene(t, newest) }
+
+// CAPTURE_ROUNDS sets the rounds of random writes and migrations.
+func runEveryScene(t *testing.T, postgres string) {
+	for _, script := range [][]string{{"capture_faults.py"}, {"capture_commands.py"}, {"capture_samples.py", "Samples"}} {
+		t.Run(script[0], func(t *testing.T) {
+			t.Parallel()
+			run(t, python(postgres, script[0], script[1:]...))
 		})
 	}
+	runScenes(t, postgres)
+	t.Run("random", func(t *testing.T) {
+		t.Parallel()
+		seed := fmt.Sprint(sweep.Seed(t) + 1) // Debian's PostgreSQL gets the seed itself
+		runRandom(t, postgres, seed, cmp.Or(os.Getenv("CAPTURE_ROUNDS"), "3"))
+	})
 }
 
-func BenchmarkCapture(b *testing.B) {
-	for b.Loop() {
-		require.NoError(b, driver.RunPython(b.Context(), install, binary, install.LakePython("capture_bench.py")))
+func TestTheTablesOfApplicationsEqualTheirSource(t *testing.T) { runOnBoth(t, "Applications") }
+
+func TestTheTablesOfSampleDatabasesEqualTheirSource(t *testing.T) { runOnBoth(t, "Downloads") }
+
+func runOnBoth(t *testing.T, class string) {
+	for _, postgres := range []string{oldest, newest} {
+		t.Run(postgres, func(t *testing.T) {
+			t.Parallel()
+			run(t, python(postgres, "capture_samples.py", class))
+		})
 	}
 }

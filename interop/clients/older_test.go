@@ -9,7 +9,6 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/interop/corpus"
 	"github.com/tidemark-io/tidemark/interop/harness"
 )
@@ -84,7 +83,6 @@ func javaClient(version, classes string) olderClient {
 
 // TestF63_OlderClientsExchangeRecordsShareGroupsAndAdminister runs clients of 2018 to 2024.
 func TestF63_OlderClientsExchangeRecordsShareGroupsAndAdminister(t *testing.T) {
-	sweep.OnlyWhole(t)
 	for name, c := range olderClients(t) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel() // they wait for sessions to end most of the time

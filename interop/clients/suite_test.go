@@ -12,7 +12,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/interop/harness"
 )
 
@@ -69,7 +68,6 @@ var (
 var suiteOutcome = regexp.MustCompile(`(?m)^--- (PASS|SKIP|FAIL): (\w+)`)
 
 func TestFranzGosOwnSuitePasses(t *testing.T) {
-	sweep.OnlyWhole(t)
 	require.Len(t, append(suiteMustPass, suiteMaySkip...), 39)
 	binary := filepath.Join(t.TempDir(), "kgo.test")
 	build := exec.Command("go", "test", "-c", "-o", binary, "github.com/twmb/franz-go/pkg/kgo")

@@ -14,7 +14,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tidemark-io/tidemark/internal/testing/ledger"
-	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/interop/harness"
 	"github.com/tidemark-io/tidemark/interop/server"
 )
@@ -75,7 +74,6 @@ func TestAnsweredCommitsSurviveKill9WithAllTheirMarkers(t *testing.T) {
 }
 
 func TestKafkaStreamsCountsExactlyThroughKillsOfServerAndApplication(t *testing.T) {
-	sweep.OnlyWhole(t)
 	t.Parallel()
 	ctx := harness.Limited(t, 6*time.Minute)
 	s := killableServer(ctx, t, "words", "counts")

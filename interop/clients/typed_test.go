@@ -2,12 +2,14 @@ package clients
 
 import (
 	"cmp"
+	"fmt"
 	"os"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/interop/harness"
 )
 
@@ -24,7 +26,7 @@ func TestCompatibleVersionsReachTypedReadsAndTables(t *testing.T) {
 	t.Parallel()
 	s := harness.Server
 	seeds := cmp.Or(os.Getenv("INTEROP_VERSION_SEEDS"), "2")
-	script := harness.Install.Python("schema_versions.py", s.Addr(), s.FlightAddr(), s.HTTPAddr(), harness.Maker.Binary(), "0", seeds)
+	script := harness.Install.Python("schema_versions.py", s.Addr(), s.FlightAddr(), s.HTTPAddr(), harness.Maker.Binary(), fmt.Sprint(sweep.Seed(t)), seeds)
 	_, stderr, err := harness.Bounded(t, script, time.Hour)
 	require.NoError(t, err, "%s", stderr)
 }

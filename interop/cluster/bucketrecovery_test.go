@@ -20,7 +20,6 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/table/storecatalog"
 	"github.com/tidemark-io/tidemark/internal/testing/ledger"
-	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/interop/docsteps"
 	"github.com/tidemark-io/tidemark/interop/server"
 	"github.com/tidemark-io/tidemark/meta"
@@ -176,7 +175,6 @@ func prepareOnDirectory(t *testing.T) *fixture {
 }
 
 func TestLosingEveryDiskAndEtcdLosesNothingAcknowledged(t *testing.T) {
-	sweep.OnlyWhole(t)
 	f := prepareOnDirectory(t)
 	f.cli("", "topic", "create", "objects", "--partitions=3", "--config", "tidemark.storage=object")
 	records := ledger.New("objects")

@@ -12,13 +12,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/testing/ledger"
-	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 )
 
 // INTEROP_WIPES sets the number of rounds. The first empties every data directory, the others those of a random set of nodes. At the
 // end etcd is lost too, and recovered from the store.
 func TestAClusterWithoutDisksLosesNothingWhenAnyOfThemAreWiped(t *testing.T) {
-	sweep.OnlyWhole(t)
 	rounds, err := strconv.Atoi(cmp.Or(os.Getenv("INTEROP_WIPES"), "2"))
 	require.NoError(t, err)
 	store := "file://" + t.TempDir()

@@ -13,7 +13,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tidemark-io/tidemark/internal/cluster/clusterstatus"
-	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 )
 
 // etcdLeader waits until all three nodes vote, and returns the one that leads etcd.
@@ -69,7 +68,6 @@ func (w *workload) cutOneLink(leader *Node) {
 }
 
 func TestFaultsOfVotersLoseNothingAcknowledged(t *testing.T) {
-	sweep.OnlyWhole(t)
 	w := startWorkloadWith(t, Options{Embedded: true, Args: quickTimeouts})
 
 	n := w.etcdLeader()

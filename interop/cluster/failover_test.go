@@ -16,7 +16,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tidemark-io/tidemark/internal/cluster/clusterstatus"
-	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/meta/etcd"
 )
@@ -94,7 +93,6 @@ func (f *fixture) delaySyncs(n *Node, delay time.Duration) (release func()) {
 }
 
 func TestSlowHungAndRestoredDisksLoseNothingAcknowledged(t *testing.T) {
-	sweep.OnlyWhole(t)
 	w := startStepWriter(t)
 
 	n := w.leader("disk")
@@ -143,7 +141,6 @@ func TestSlowHungAndRestoredDisksLoseNothingAcknowledged(t *testing.T) {
 }
 
 func TestAWrongSuspicionOfDeathLosesNothingAcknowledged(t *testing.T) {
-	sweep.OnlyWhole(t)
 	w := startWorkload(t)
 	config, err := etcd.ParseURL(w.MetaURL, etcd.Credentials{})
 	w.must(err)
@@ -173,7 +170,6 @@ func TestAWrongSuspicionOfDeathLosesNothingAcknowledged(t *testing.T) {
 }
 
 func TestAStartingNodeWaitsForAnOutsideEtcd(t *testing.T) {
-	sweep.OnlyWhole(t)
 	f := prepare(t, Options{Proxied: true})
 	n := f.Nodes[0]
 	n.Etcd.Cut("")

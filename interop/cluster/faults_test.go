@@ -13,7 +13,6 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/cluster/clusterstatus"
 	"github.com/tidemark-io/tidemark/internal/testing/ledger"
-	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 )
 
 // workload writes to a replicated topic, an object topic, tables and in transactions, and keeps what was acknowledged.
@@ -135,7 +134,6 @@ func TestKillsLoseNothingAcknowledged(t *testing.T) {
 }
 
 func TestPausesAndNetworkCutsLoseNothingAcknowledged(t *testing.T) {
-	sweep.OnlyWhole(t)
 	w := startWorkload(t)
 	n := w.leader("disk")
 	w.must(syscall.Kill(n.PID(), syscall.SIGSTOP))

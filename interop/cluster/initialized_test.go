@@ -19,7 +19,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/config"
-	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/interop/docsteps"
 	"github.com/tidemark-io/tidemark/interop/etcdserver"
 	"github.com/tidemark-io/tidemark/interop/server"
@@ -261,7 +260,6 @@ func TestAnInitializedClusterIsSecuredAndGuardsItsQuorum(t *testing.T) {
 }
 
 func TestALostQuorumIsRecoveredFromTheSurvivorAndThenFromTheBucket(t *testing.T) {
-	sweep.OnlyWhole(t)
 	s := newSite(t, 3)
 	s.init(3)
 	s.serve(1, 2, 3)
@@ -295,7 +293,6 @@ func TestALostQuorumIsRecoveredFromTheSurvivorAndThenFromTheBucket(t *testing.T)
 }
 
 func TestOneNodeGrowsToThreeAndMovesToAnOutsideEtcdAndBack(t *testing.T) {
-	sweep.OnlyWhole(t)
 	s := newSite(t, 3)
 	require.NoError(t, os.MkdirAll(filepath.Join(s.dir, "objects"), 0o700))
 	s.launch(1, "serve", "--data-dir", s.dataDir(1), "--store", s.store(), "--kafka-listen", s.addrs[0], "--flight-listen=off", "--http-listen=off")
@@ -353,7 +350,6 @@ func TestOneNodeGrowsToThreeAndMovesToAnOutsideEtcdAndBack(t *testing.T) {
 }
 
 func TestTheAuthorityOfEtcdIsReplacedWhileTheClusterServes(t *testing.T) {
-	sweep.OnlyWhole(t)
 	s := newSite(t, 3)
 	s.init(3)
 	s.serve(1, 2, 3)

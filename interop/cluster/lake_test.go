@@ -14,7 +14,6 @@ import (
 	"github.com/tidemark-io/tidemark/internal/lake/lakecatalog"
 	"github.com/tidemark-io/tidemark/internal/lake/laketest"
 	"github.com/tidemark-io/tidemark/internal/testing/ledger"
-	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/objstore/cloud"
 )
@@ -82,7 +81,6 @@ func (r lakeReader) loadUntilCurrent(nodes ...*Node) {
 }
 
 func TestALoadHasEveryRowAcknowledgedBeforeItOrIsCountedAsLate(t *testing.T) {
-	sweep.OnlyWhole(t)
 	f := prepare(t, Options{Store: true, Args: quickTimeouts}).startAll()
 	f.must(f.AwaitHealthy(f.ctx))
 	store, err := cloud.Open(f.ctx, f.StoreURL, cloud.Options{})

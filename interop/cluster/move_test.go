@@ -14,12 +14,9 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
-
-	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 )
 
 func TestADiskClusterMovesIntoTheStoreUnderAnExactlyOnceJobAndThenLosesItsDisks(t *testing.T) {
-	sweep.OnlyWhole(t)
 	f := prepare(t, Options{Store: true}).startAll()
 	f.moveIn(install.Python("confluent_copy.py", strings.Join(f.Addrs(), ","), "in", "out"), f.Nodes[0])
 }

@@ -10,12 +10,9 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 )
 
 func TestThePythonPackageLeavesANodeThatHangs(t *testing.T) {
-	sweep.OnlyWhole(t)
 	f := prepare(t, Options{Args: []string{"--store", "file://" + t.TempDir(), "--store.shared"}}).startAll()
 	var stderr bytes.Buffer
 	script := install.Python("python_failover.py", f.Nodes[0].FlightAddr())

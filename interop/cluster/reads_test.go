@@ -14,7 +14,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/meta/etcd"
 	"github.com/tidemark-io/tidemark/tableclient"
@@ -215,12 +214,11 @@ func (l *readLoad) runFaults(rounds int) {
 
 func TestReadsOnEveryNodeAreLinearizableThroughFreezesCutsAndWrongSuspicions(t *testing.T) {
 	l := startReadLoad(t, "")
-	l.runFaults(sweep.Count(3, 24))
+	l.runFaults(24)
 	require.Empty(t, l.history.violations())
 }
 
 func TestReadsAreNotLinearizableWithoutTheReadLease(t *testing.T) {
-	sweep.OnlyWhole(t)
 	l := startReadLoad(t, buildChanged(t, "internal/table/readlease/lease.go", "l == nil || l.isHeld()", "l == nil || l.isHeld() || true"))
 	l.runFaults(3)
 	violations := l.history.violations()

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -171,10 +170,8 @@ func (m *rebuiltTable) check(f *fixture, store objstore.Store) {
 	require.Equal(f.t, m.lines(), slices.Sorted(slices.Values(lake.Lines(lake.Current()))), "the lake of %s", m.name)
 }
 
-// REBUILD_SEED chooses other shapes, rows and kills.
 func TestRebuildsKeepEveryRowUnderWritersAnIngestionAndKills(t *testing.T) {
-	sweep.OnlyWhole(t)
-	seed, _ := strconv.ParseUint(os.Getenv("REBUILD_SEED"), 10, 64)
+	seed := sweep.Seed(t)
 	random := rand.New(rand.NewPCG(seed, 0))
 	f := prepare(t, Options{Store: true, Args: quickTimeouts}).startAll()
 	f.must(f.AwaitHealthy(f.ctx))

@@ -8,11 +8,9 @@ import (
 	"testing"
 
 	"github.com/tidemark-io/tidemark/internal/security/auth/authtest"
-	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 )
 
 func TestSQLEqualsDuckDBThroughTheLakeFlightAndFlightSQL(t *testing.T) {
-	sweep.OnlyWhole(t)
 	const password = "a-long-secret"
 	ca := authtest.NewCA(t.TempDir())
 	pem := ca.Issue("server", authtest.Year).File

@@ -12,7 +12,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/testing/ledger"
-	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 )
 
 // buildUnfenced builds a server whose leaders shrink their in-sync sets without the metadata log's consent. The change is a
@@ -39,7 +38,6 @@ func buildChanged(t *testing.T, file, piece, replacement string) string {
 }
 
 func TestLedgerFailsWhenFencingIsSwitchedOff(t *testing.T) {
-	sweep.OnlyWhole(t)
 	f := prepare(t, Options{Binary: buildUnfenced(t), Proxied: true, Args: []string{
 		"--broker.session.timeout.ms=15s", "--replica.lag.time.max.ms=5s", "--auto.leader.rebalance.enable=false",
 	}}).startAll()

@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"bytes"
 	"fmt"
-	"math/rand/v2"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -15,10 +14,9 @@ import (
 )
 
 func TestGeneratedViewsEqualTheirQueriesThroughKills(t *testing.T) {
-	sweep.OnlyWhole(t)
 	args := []string{"--store", "file://" + t.TempDir(), "--store.shared", "--sql-python", install.Path("venv", "bin", "python")}
 	f := prepare(t, Options{Args: append(args, quickTimeouts...)}).startAll()
-	seed := fmt.Sprint(rand.Uint32())
+	seed := fmt.Sprint(sweep.Seed(t))
 	var stderr bytes.Buffer
 	script := install.Python("view_model.py", seed, "12", strings.Join(f.Addrs(), ","), f.Nodes[0].FlightAddr(), f.Nodes[1].FlightAddr(), f.Nodes[2].FlightAddr())
 	script.Env = append(script.Environ(), "PYTHONPATH="+filepath.Join(install.Root(), "python", "src"), "PYTHONDONTWRITEBYTECODE=1")

@@ -12,8 +12,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
-
-	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 )
 
 // zoneMember is a consumer of the consumer protocol in one zone.
@@ -46,7 +44,6 @@ func (m *zoneMember) partitions() []int32 {
 }
 
 func TestClientsOfObjectTopicsStayInTheirZonesAndUntunedOnesAreNamed(t *testing.T) {
-	sweep.OnlyWhole(t)
 	f := prepare(t, Options{Store: true, Racks: true}).startAll()
 	f.cli("", "topic", "create", "clicks", "--partitions", "12", "--config", "tidemark.storage=object")
 	members := map[int32]*zoneMember{}

@@ -38,10 +38,9 @@ func fromEnv(t *testing.T, name string, unset int64) int64 {
 }
 
 func TestEveryAcknowledgedRecordSurvivesKill9UnderLoad(t *testing.T) {
-	rounds := fromEnv(t, "INTEROP_CRASH_ROUNDS", int64(sweep.Count(10, 50)))
-	seed := fromEnv(t, "INTEROP_CRASH_SEED", time.Now().UnixNano())
-	t.Logf("INTEROP_CRASH_SEED=%d", seed)
-	rng := rand.New(rand.NewPCG(uint64(seed), 0))
+	rounds := fromEnv(t, "INTEROP_CRASH_ROUNDS", 50)
+	seed := sweep.Seed(t)
+	rng := rand.New(rand.NewPCG(seed, 0))
 
 	install, err := server.Installed()
 	require.NoError(t, err)

@@ -2,20 +2,19 @@ package crash
 
 import (
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tidemark-io/tidemark/internal/testing/ledger"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 )
 
 func TestEveryAcknowledgedRecordIsThereOnceWhenConnectionsAreCut(t *testing.T) {
-	seed := fromEnv(t, "INTEROP_CRASH_SEED", time.Now().UnixNano())
-	t.Logf("INTEROP_CRASH_SEED=%d", seed)
+	seed := sweep.Seed(t)
 	s := start(t)
 	client := kgo.SeedBrokers(s.Addr())
-	network := newFlaky(uint64(seed), 1_000, 8_000_000)
+	network := newFlaky(seed, 1_000, 8_000_000)
 	l := ledger.New(topic)
 	load, err := ledger.StartLoad(l, ledger.LoadOptions{Client: []kgo.Opt{client, kgo.Dialer(network.dial)}, Readers: 1})
 	require.NoError(t, err)

@@ -24,11 +24,10 @@ const (
 )
 
 // TestGroupsSurviveKill9InTheMiddleOfRebalances kills the server while six consumers of a group rebalance.
-// INTEROP_GROUP_KILLS is how often for each of the two kinds of group, 2 unless set, or 5 at night; the full count is 10.
+// INTEROP_GROUP_KILLS is how often for each of the two kinds of group, 5 unless set; the full count is 10.
 func TestGroupsSurviveKill9InTheMiddleOfRebalances(t *testing.T) {
-	kills := int(fromEnv(t, "INTEROP_GROUP_KILLS", int64(sweep.Count(2, 5))))
-	seed := fromEnv(t, "INTEROP_CRASH_SEED", time.Now().UnixNano())
-	t.Logf("INTEROP_CRASH_SEED=%d", seed)
+	kills := int(fromEnv(t, "INTEROP_GROUP_KILLS", 5))
+	seed := sweep.Seed(t)
 	s := start(t)
 	for kind, balancer := range map[string]kgo.GroupBalancer{
 		"cooperative": kgo.CooperativeStickyBalancer(),
@@ -36,7 +35,7 @@ func TestGroupsSurviveKill9InTheMiddleOfRebalances(t *testing.T) {
 	} {
 		t.Run(kind, func(t *testing.T) {
 			f := newFlock(t, s, "group-"+kind, balancer)
-			rng := rand.New(rand.NewPCG(uint64(seed), 2))
+			rng := rand.New(rand.NewPCG(seed, 2))
 			for range groupMembers - 1 {
 				f.join()
 			}

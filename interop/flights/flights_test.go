@@ -11,7 +11,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/interop/server"
 )
 
@@ -94,7 +93,6 @@ func TestFlightsEqualDuckDBsAfterAKillOnTheDefaultStore(t *testing.T) {
 }
 
 func TestFlightsEqualDuckDBsAfterAKillOnS3(t *testing.T) {
-	sweep.OnlyWhole(t)
 	s3, err := server.NewSeaweed(install, t.TempDir())
 	start(t, s3, err)
 	t.Setenv("AWS_ACCESS_KEY_ID", server.SeaweedClient().AccessKey)

@@ -1,11 +1,13 @@
 package flights
 
 import (
+	"io/fs"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -17,7 +19,27 @@ import (
 	"github.com/tidemark-io/tidemark/interop/server"
 )
 
+// viewTests are the files of the package's tests that belong to views. They take as long as all the others.
+var viewTests = []string{"test_view_plans.py", "test_views.py"}
+
 func TestThePythonPackageFromItsWheel(t *testing.T) {
+	files, err := fs.Glob(pythonTests(), "test*.py")
+	require.NoError(t, err)
+	runPythonTests(t, slices.DeleteFunc(files, func(file string) bool { return slices.Contains(viewTests, file) })...)
+}
+
+func TestViewsThroughThePythonPackage(t *testing.T) {
+	for _, file := range viewTests {
+		t.Run(file, func(t *testing.T) {
+			t.Parallel()
+			runPythonTests(t, file)
+		})
+	}
+}
+
+func pythonTests() fs.FS { return os.DirFS(filepath.Join(install.Root(), "python", "tests")) }
+
+func runPythonTests(t *testing.T, files ...string) {
 	w := newWorkspace(t)
 	var restarting sync.Mutex
 	// The answer comes between the kill and the start, so that the package meets a server that is down.
@@ -29,9 +51,9 @@ func TestThePythonPackageFromItsWheel(t *testing.T) {
 		assert.NoError(t, w.Start(t.Context()))
 	}))
 	defer restarts.Close()
-	t.Setenv("RESTART_URL", restarts.URL)
-	require.NoError(t, os.CopyFS(w.dir, os.DirFS(filepath.Join(install.Root(), "python", "tests"))))
-	w.run(exec.Command(install.Path("venv", "bin", "python"), "-m", "unittest"))
+	require.NoError(t, os.CopyFS(w.dir, pythonTests()))
+	unittest := []string{"RESTART_URL=" + restarts.URL, install.Path("venv", "bin", "python"), "-m", "unittest"}
+	w.run(exec.Command("env", append(unittest, files...)...))
 }
 
 func TestFlightSQLThroughADBC(t *testing.T) {

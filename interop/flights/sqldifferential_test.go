@@ -2,13 +2,16 @@ package flights
 
 import (
 	"cmp"
+	"fmt"
 	"os"
 	"testing"
+
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 )
 
-// SQL_SEED and SQL_COUNT choose other tables and more statements. `make peers` runs more, also with the oldest DuckDB.
+// SQL_COUNT sets the number of statements. Package heavy adds pgJDBC and the oldest DuckDB.
 func TestRandomStatementsGiveDuckDBsAnswersThroughEveryPath(t *testing.T) {
-	seed, count := cmp.Or(os.Getenv("SQL_SEED"), "1"), cmp.Or(os.Getenv("SQL_COUNT"), "100")
+	seed, count := fmt.Sprint(sweep.Seed(t)), cmp.Or(os.Getenv("SQL_COUNT"), "100")
 	t.Run("DuckDB 2", func(t *testing.T) {
 		w := newWorkspace(t)
 		w.run(install.Python("sql_differential.py", seed, count, "4", w.HTTPAddr(), "adbc", "command", "console", "psycopg", "psycopg-binary"))

@@ -17,7 +17,6 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/security/auth/authtest"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
-	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/interop/server"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/meta/embedded"
@@ -121,7 +120,6 @@ func TestAViewIsCreatedInOneStepIdlesWithoutAWorkerAndVerifyFindsItsSpoiltRow(t 
 }
 
 func TestEndlessViewsLeaveAWorkerForQueries(t *testing.T) {
-	sweep.OnlyWhole(t)
 	w := newWorkspace(t, "--sql-workers", "2")
 	w.tidemark("n\n1000000000000000\n", "write", "sizes", "--create")
 	awaitBusy := func(workers string) {

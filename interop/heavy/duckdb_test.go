@@ -4,12 +4,15 @@ package heavy
 
 import (
 	"cmp"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 )
 
 // onEachDuckDB runs a script with the oldest and the newest DuckDB that the package accepts, against a server whose workers have the same.
@@ -30,21 +33,27 @@ func onEachDuckDB(t *testing.T, script string, arguments func(console string) []
 	}
 }
 
+func TestTPCDSGivesDuckDBsAnswers(t *testing.T) { checkTPCDS(t, "lakes", "no-lakes") }
+
+func TestViewsOfTPCDSGiveDuckDBsAnswers(t *testing.T) { checkTPCDS(t, "views") }
+
 // TPCDS_SCALE chooses another scale factor.
-func TestTPCDSGivesDuckDBsAnswers(t *testing.T) {
+func checkTPCDS(t *testing.T, kinds ...string) {
 	dir, scale := t.TempDir(), cmp.Or(os.Getenv("TPCDS_SCALE"), "0.02")
 	out, err := exec.Command(install.Path("venv-tpcds", "bin", "python"), install.Peer("tpcds.py"), "generate", dir, scale).CombinedOutput()
 	require.NoError(t, err, "%s", out)
-	for _, tables := range []string{"lakes", "no-lakes", "views"} {
+	for _, tables := range kinds {
 		t.Run(tables, func(t *testing.T) {
 			onEachDuckDB(t, "tpcds.py", func(string) []string { return []string{"check", dir, tables} })
 		})
 	}
 }
 
-// SQL_SEED chooses other tables and statements.
+// SQL_COUNT sets the number of statements.
 func TestManyRandomStatementsGiveDuckDBsAnswersThroughEveryPath(t *testing.T) {
+	seed := fmt.Sprint(sweep.Seed(t) + 1) // package flights tries the seed itself
+	count := cmp.Or(os.Getenv("SQL_COUNT"), "300")
 	onEachDuckDB(t, "sql_differential.py", func(console string) []string {
-		return []string{cmp.Or(os.Getenv("SQL_SEED"), "2"), "1000", "2", console, "adbc", "command", "console", "psycopg", "psycopg-binary", "pgjdbc"}
+		return []string{seed, count, "2", console, "adbc", "command", "console", "psycopg", "psycopg-binary", "pgjdbc"}
 	})
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/interop/server"
 )
 
@@ -160,7 +159,7 @@ func (e *erasure) purge(table string) {
 }
 
 func TestAMarkerThatIsErasedAsTheManualSaysIsLeftNowhere(t *testing.T) {
-	for seed := range uint64(sweep.Count(1, 10)) {
+	for seed := range uint64(10) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			e := &erasure{t: t, random: rand.New(rand.NewPCG(seed, 0))}
 			for range 12 {

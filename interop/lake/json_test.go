@@ -14,13 +14,15 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/ingest/jsontest"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 )
 
 // JSON_SEEDS sets the number of seeds.
 func TestJSONOfChangingShapesIsRebuiltFromItsRowsAfterKills(t *testing.T) {
 	seeds, err := strconv.ParseUint(cmp.Or(os.Getenv("JSON_SEEDS"), "1"), 10, 32)
 	require.NoError(t, err)
-	for seed := range seeds {
+	first := sweep.Seed(t)
+	for seed := first; seed < first+seeds; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { trickleJSON(t, seed) })
 	}
 }

@@ -11,17 +11,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // MODEL_SEEDS=FROM:TO sets the seeds, without TO. MODEL_TABLES runs only some tables of each, such as "t03 t07".
-// Except at night, it runs only a few tables of the seed, and so reaches few pairs.
 func TestReadersGetOnlyAnswersOfTheModelWhileTablesChange(t *testing.T) {
 	tables := os.Getenv("MODEL_TABLES")
-	if tables == "" && !sweep.Whole() {
-		tables = "t04 t08 t09 t13" // of seed 0: a capture, Debezium, JSON into a log, and a log that gets a key
-	}
 	var from, to int
 	_, err := fmt.Sscanf(cmp.Or(os.Getenv("MODEL_SEEDS"), "0:1"), "%d:%d", &from, &to)
 	require.NoError(t, err)

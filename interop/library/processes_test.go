@@ -19,7 +19,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tidemark-io/tidemark/internal/testing/ledger"
-	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/interop/etcdserver"
 	"github.com/tidemark-io/tidemark/tablet"
 )
@@ -207,7 +206,7 @@ func TestProcessesThatAreKilledPausedOrOvertakenLoseNothingAcknowledged(t *testi
 	everywhere(t, func(p place) {
 		h := &history{p: p, next: map[int64]int32{}}
 		owner := h.start()
-		for round := range sweep.Count(6, 90) {
+		for round := range 90 {
 			owner.awaitAcks(p, 10+rand.IntN(60))
 			former := owner
 			switch round % 3 {

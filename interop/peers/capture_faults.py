@@ -249,7 +249,7 @@ class Histories(Scene):
 
 
 class Standbys(Scene):
-    """These need a newer PostgreSQL than Debian's, so only `make peers` runs them."""
+    """These need a newer PostgreSQL than Debian's, so only the shards capture-oldest and capture-newest run them."""
 
     pg: Postgres
 
@@ -300,7 +300,7 @@ class Standbys(Scene):
 
 
 class Slow(Scene):
-    """These wait for the capture's timers, so only `make peers` runs them."""
+    """These wait for the capture's timers, so only the shards capture-oldest and capture-newest run them."""
 
     pg: Postgres
 

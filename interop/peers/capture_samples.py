@@ -54,7 +54,7 @@ FILL = """set session_replication_role = replica; do $$ declare t record; i int;
 def samples(pattern: str) -> list[Path]:
     directory = Path(os.environ.get("CAPTURE_SAMPLES") or f"{os.environ['INTEROP_CACHE']}/capture-samples")
     if not directory.exists():
-        raise unittest.SkipTest(f"{directory} does not exist")
+        raise FileNotFoundError(f"{directory} does not exist")
     return sorted(directory.glob(pattern))
 
 
@@ -111,7 +111,7 @@ class Samples(Scene):
         self.assert_verified()
 
 
-class Applications(Scene):
+class WholeDatabase(Scene):
     """With `--tables '*.*'` and only the SQL that the capture prints, every table must be equal. PostgreSQL logs no change of an unlogged one."""
 
     def psql(self, *args: object, cwd: Path | None = None) -> None:
@@ -156,6 +156,8 @@ class Applications(Scene):
         rows = sum(self.db.table(t.name).count_rows() for t in following)
         print(f"{name}: {len(following)} tables of {len(tables)}, {rows} rows; {refills} rebuilds without the source; copies and repairs by reason: {reasons.most_common()}", file=sys.stderr)
 
+
+class Applications(WholeDatabase):
     def test_the_schema_of_synapse(self) -> None:
         self.run_application(SYNAPSE)
         self.sql(FILL)
@@ -169,6 +171,8 @@ class Applications(Scene):
         self.sql(FILL)
         self.assert_whole("Wagtail")
 
+
+class Downloads(WholeDatabase):
     def test_further_databases(self) -> None:
         for file in samples("*.sql"):
             with self.subTest(file.name):

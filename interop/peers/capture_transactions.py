@@ -55,7 +55,6 @@ class Transactions(Scene):
         self.db.captures.pause(self.name)
         self.assertIn("because its capture is paused", self.server.run("sql", f"select count(*) from {self.name}.branches"))
 
-    @unittest.skipUnless(os.environ.get("TEST_WHOLE"), "runs in make verify, or with TEST_WHOLE=1")
     def test_a_source_that_hangs_makes_its_capture_fail_until_it_answers(self) -> None:
         self.capture("create table t (id int primary key)")
         count = f"select count(*) from {self.name}.t"

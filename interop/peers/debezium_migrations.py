@@ -3,7 +3,7 @@
 A person is simulated who does only what `ingest describe` says. After each round every table must equal its source, except in the
 columns whose values a migration has changed, and `describe` must have named each such migration.
 
-Usage: debezium_migrations.py TIDEMARK KAFKA FLIGHT CACHE REGISTRY. The variable SEED picks another series.
+Usage: debezium_migrations.py TIDEMARK KAFKA FLIGHT CACHE REGISTRY. The variable TEST_SEED picks another series.
 """
 
 import datetime as dt
@@ -36,7 +36,7 @@ from debezium_rig import (
 
 ENCODINGS = ("typed", "bare", "avro")
 TABLES, ROUNDS, KEYS = 3, 13, 30
-SEED = int(os.environ.get("SEED", "1"))
+SEED = int(os.environ.get("TEST_SEED", "1"))
 rng = random.Random(SEED)
 Description = dict[str, Any]
 

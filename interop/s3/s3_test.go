@@ -35,7 +35,7 @@ func TestMain(m *testing.M) {
 }
 
 // conformanceTests run the object store suite, which the packaged SeaweedFS fails: it lists "a/b" before "a.b", answers for a key
-// that is only a prefix of others, and at times stalls when many write one key. `make peers` runs them against a newer version.
+// that is only a prefix of others, and at times stalls when many write one key. `make verify` runs them against a newer version.
 const conformanceTests = "PassesTheSuite|TheDoctor|ChecksumHeaders/the_suite"
 
 func run(m *testing.M) (code int, err error) {

@@ -10,7 +10,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/interop/server"
 )
 
@@ -35,14 +34,14 @@ func TestStaleEpochsAndBadRangesAreAnsweredAsByKafka(t *testing.T) {
 	require.Equal(t, kafkasCodes(t, install), errorCodes(t, ours))
 }
 
-// kafkasCodes returns the recorded codes. At night it checks them against a real Kafka.
+// kafkasCodes returns the recorded codes. With INTEROP_SERVER=kafka it checks them against a real Kafka.
 func kafkasCodes(t *testing.T, install server.Install) map[string]int16 {
 	version, err := install.KafkaVersion()
 	require.NoError(t, err)
 	requests, err := os.ReadFile("codes_test.go")
 	require.NoError(t, err)
 	current := recording{Kafka: version, Requests: fmt.Sprintf("%x", sha256.Sum256(requests))}
-	if *update || sweep.Whole() {
+	if *update || os.Getenv("INTEROP_SERVER") == "kafka" {
 		kafka, err := server.NewKafka(install, server.KafkaOptions{Dir: t.TempDir(), Settings: map[string]string{
 			"offsets.topic.num.partitions": "1", "share.coordinator.state.topic.num.partitions": "1", "broker.session.timeout.ms": "30000",
 		}})

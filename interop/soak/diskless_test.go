@@ -16,7 +16,6 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
-	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/interop/etcdserver"
 )
 
@@ -26,7 +25,6 @@ var disklessSettings = []string{
 }
 
 func TestCompactedAndInternalTopicsLevelOffInTheStoreAndInEtcd(t *testing.T) {
-	sweep.OnlyWhole(t)
 	t.Parallel()
 	etcd, err := etcdserver.Start(t.TempDir())
 	require.NoError(t, err)

@@ -7,13 +7,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/tableclient"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 func TestMemoryLevelsOffWhileMoreTablesAreWrittenInTurnThanCanBeOpen(t *testing.T) {
-	sweep.OnlyWhole(t)
 	t.Parallel()
 	s := start(t, []string{
 		"--memory-limit=256MiB", "--log-level=warn", "--lake.snapshot_retention=1s", "--gc.grace=2s", "--writer.ttl=2s",

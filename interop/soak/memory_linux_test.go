@@ -20,7 +20,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/tableclient"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -37,7 +36,6 @@ const (
 
 // MEMORY_ROUNDS=20 makes it write ten times as much.
 func TestEverythingAtOnceStaysWithinAContainer(t *testing.T) {
-	sweep.OnlyWhole(t)
 	rounds, err := strconv.Atoi(cmp.Or(os.Getenv("MEMORY_ROUNDS"), "2"))
 	require.NoError(t, err, "MEMORY_ROUNDS")
 	s := start(t, []string{fmt.Sprint("--memory-limit=", memoryLimit), "--log-level=warn"})

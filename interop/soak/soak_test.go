@@ -16,7 +16,6 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/interop/server"
 	"github.com/tidemark-io/tidemark/tableclient"
 )
@@ -75,7 +74,6 @@ func start(t *testing.T, settings []string) *soak {
 }
 
 func TestEverythingLevelsOffAndExpiredRowsLeaveTheStore(t *testing.T) {
-	sweep.OnlyWhole(t)
 	t.Parallel()
 	s := start(t, settings)
 	s.run(workloads, gauges)

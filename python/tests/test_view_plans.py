@@ -283,15 +283,14 @@ def generate_select(r: random.Random, depth: int, tables: list[str], named: list
 
 class ViewPlanTest(unittest.TestCase):
     def test_every_finished_round_equals_the_query_although_others_are_cut_off(self) -> None:
-        seed = int(os.environ.get("VIEW_SEED", "1"))
+        seed = int(os.environ.get("TEST_SEED", "1"))
         rounds = int(os.environ.get("VIEW_ROUNDS", "4"))
         cases = [(text, *each) for text, kinds in QUERIES.items() for each in zip(["s.orders", "log"], kinds, strict=True)]
         for number, (text, table, kind) in enumerate(cases):
-            if os.environ.get("TEST_WHOLE") or number % 9 == 0:
-                with self.subTest(query=text.format(table), seed=seed):
-                    rig = Rig(text.format(table))
-                    self.assertEqual(rig.plan["kind"], kind, rig.plan["reason"])
-                    self.follow(rig, random.Random(f"{seed} {number} {table}"), rounds)
+            with self.subTest(query=text.format(table), seed=seed):
+                rig = Rig(text.format(table))
+                self.assertEqual(rig.plan["kind"], kind, rig.plan["reason"])
+                self.follow(rig, random.Random(f"{seed} {number} {table}"), rounds)
 
     def follow(self, rig: Rig, r: random.Random, rounds: int) -> None:
         for at in range(rounds):
@@ -305,8 +304,8 @@ class ViewPlanTest(unittest.TestCase):
         self.assertEqual((verified["missing"], verified["extra"]), (0, 0), verified)
 
     def test_generated_joins_of_subqueries_equal_their_queries(self) -> None:
-        first = int(os.environ.get("VIEW_SEED", "1")) * 1000
-        for seed in range(first, first + (60 if os.environ.get("TEST_WHOLE") else 2)):
+        first = int(os.environ.get("TEST_SEED", "1")) * 1000
+        for seed in range(first, first + 60):
             r = random.Random(seed)
             for _ in range(20):  # the plan full needs few tests
                 named: list[str] = []

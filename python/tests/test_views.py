@@ -2,9 +2,7 @@
 
 import datetime as dt
 import json
-import os
 import subprocess
-import unittest
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
@@ -17,8 +15,6 @@ ORDERS = pa.schema({"id": pa.int64(), "city": pa.string(), "total": pa.int64(), 
 EIGHT = dt.datetime(2026, 1, 31, 8, tzinfo=dt.UTC)
 TOTALS = "select city, sum(total) as total from @.orders group by city"
 MINUTES = "select date_trunc('minute', at) as minute, {}(total) as total from @.orders group by all"
-
-only_whole = unittest.skipUnless(os.environ.get("TEST_WHOLE"), "runs in make verify, or with TEST_WHOLE=1")
 
 
 class ViewTest(ServerTest):
@@ -74,7 +70,6 @@ class ViewTest(ServerTest):
         self.db.views.delete(sales)
         self.db.drop_table(self.named("@.orders"))
 
-    @only_whole
     def test_a_null_group_gives_the_view_a_key_that_takes_it(self) -> None:
         self.orders(primary_key="id")
         self.write((1, "", 5), (2, "Oslo", None))
@@ -113,7 +108,6 @@ class ViewTest(ServerTest):
         self.assertEqual(self.rows("@.v"), [("Bergen", 5), ("Molde", 1)])
         self.assertEqual(self.rows("@.top"), [("Bergen", 5)])
 
-    @only_whole
     def test_a_view_follows_new_columns_and_rebuilds_of_its_source(self) -> None:
         self.orders()
         self.write((1, "Bergen", 5), (2, "Oslo", 7))
@@ -129,7 +123,6 @@ class ViewTest(ServerTest):
         with self.assertRaisesRegex(tidemark.ViewStoppedError, 'no longer has the column "total".*view alter'):
             self.db.views.wait(self.named("@.v"))
 
-    @only_whole
     def test_a_nested_field_that_is_dropped_and_added_again_has_lost_its_values(self) -> None:
         name = self.named("@.orders")
         self.db.write(name, pa.table({"id": [1], "item": [{"size": 2, "price": 5}]}), primary_key="id")
@@ -140,7 +133,6 @@ class ViewTest(ServerTest):
         self.db.views.resume(self.named("@.v"))
         self.assertEqual(self.rows("@.v", "price"), [(None,)])
 
-    @only_whole
     def test_nested_fields_that_exchange_their_names_exchange_their_values(self) -> None:
         name = self.named("@.orders")
         self.db.write(name, pa.table({"id": [1], "item": [{"a": 2, "b": 5}]}), primary_key="id")
@@ -152,7 +144,6 @@ class ViewTest(ServerTest):
             self.db.views.resume(self.named("@.v"))
             self.assertEqual(self.rows("@.v", "a"), [(expected,)])
 
-    @only_whole
     def test_a_view_of_a_whole_struct_gains_its_new_field(self) -> None:
         name = self.named("@.orders")
         self.db.write(name, pa.table({"item": [{"a": 2}]}))
@@ -179,7 +170,6 @@ class ViewTest(ServerTest):
         self.db.write(name, pa.table({"total": [0.75]}))
         self.assertEqual(self.rows("@.v", "total"), [(1.25,)])
 
-    @only_whole
     def test_views_get_other_plans_when_their_source_is_rebuilt_with_another_key(self) -> None:
         name = self.named("@.orders")
         self.orders(buckets=2)
@@ -196,7 +186,6 @@ class ViewTest(ServerTest):
         for view in ("@.v", "@.copy"):
             self.assertEqual(self.rows(view), [("Bergen", 5), ("Oslo", 6)])
 
-    @only_whole
     def test_a_view_can_become_a_log_and_get_a_key_again(self) -> None:
         self.orders()
         self.write((1, "Bergen", 5), (2, "Bergen", 7))
@@ -208,7 +197,6 @@ class ViewTest(ServerTest):
         self.db.views.alter(self.named("@.v"), self.named(TOTALS.replace("sum", "min")))
         self.assertEqual(self.rows("@.top", "total"), [(5,)])
 
-    @only_whole
     def test_rows_on_the_edges_of_time_buckets_count_once_also_after_a_trim(self) -> None:
         self.orders(buckets=1)
         nine, tick = EIGHT + dt.timedelta(minutes=1), dt.timedelta(microseconds=1)
@@ -225,7 +213,6 @@ class ViewTest(ServerTest):
         self.assertEqual(self.rows("@.sums", "total"), [(12,), (51,)])
         self.assertEqual(self.rows("@.middles", "total"), [(16.0,), (6.0,)])
 
-    @only_whole
     def test_a_view_that_is_created_under_load_misses_no_row(self) -> None:
         self.orders(buckets=3)
         written = 0
@@ -238,7 +225,6 @@ class ViewTest(ServerTest):
         self.assertEqual(self.rows("@.v"), [("Oslo", written)])
         self.assertCountEqual(self.rows("@.copy", "id"), [(n,) for n in range(written)])
 
-    @only_whole
     def test_extremes_that_come_and_go_leave_exact_sums(self) -> None:
         name = self.named("@.orders")
         self.db.write(name, pa.table({"id": [1], "g": [0], "n": [1], "f": [1.0]}), primary_key="id")
@@ -251,7 +237,6 @@ class ViewTest(ServerTest):
         for view in ("@.integers", "@.floats"):
             self.assertEqual(self.rows(view, "total"), [(1,)])
 
-    @only_whole
     def test_a_row_that_moves_to_another_group_leaves_no_empty_one(self) -> None:
         self.orders(primary_key="id", buckets=2)
         self.write((1, "Bergen", 5))
@@ -308,7 +293,6 @@ class ViewTest(ServerTest):
         self.assertCountEqual(self.rows("@.copy"), copied)
         self.assertEqual(self.db.table(self.named("@.copy")).schema.names, ["city", "total"])
 
-    @only_whole
     def test_history_outlasts_a_new_field_but_not_other_values(self) -> None:
         name = self.named("@.orders")
         self.db.write(name, pa.table({"item": [{"a": 9}, {"a": 10}], "n": [9, 10]}), buckets=1)
@@ -376,7 +360,6 @@ class ViewTest(ServerTest):
         bucket = self.db._connection.describe(self.named("@.orders")).placements[0]["bucket"]
         self.db._connection.action("trim", bucket=bucket, offset=offset)
 
-    @only_whole
     def test_totals_outlive_their_rows_but_no_unread_row_is_skipped(self) -> None:
         self.orders(buckets=1)
         self.write((1, "Bergen", 5), (2, "Oslo", 7))
@@ -403,7 +386,6 @@ class ViewTest(ServerTest):
         self.db.views.rebuild(v, allow_loss=True)
         self.assertEqual(self.rows("@.v"), [("Oslo", 2)])
 
-    @only_whole
     def test_a_paused_view_keeps_the_totals_of_rows_that_are_trimmed_meanwhile(self) -> None:
         self.orders(buckets=1)
         self.write((1, "Bergen", 5), (2, "Oslo", 7))
@@ -420,7 +402,6 @@ class ViewTest(ServerTest):
             self.db.views.wait(v)
         self.assertEqual(self.db.table(v).count_rows(), 2)
 
-    @only_whole
     def test_a_purge_of_the_source_reaches_the_changelogs_of_its_views(self) -> None:
         self.orders(primary_key="id")
         self.write((1, "Secret", 5), (2, "Oslo", 7))
@@ -438,7 +419,6 @@ class ViewTest(ServerTest):
         self.write((3, "Oslo", 1))
         self.assertEqual(self.rows("@.w"), [("Oslo", 8)])
 
-    @only_whole
     def test_a_source_with_versioned_deletes_gets_full_rounds(self) -> None:
         self.orders(primary_key="id", version_column="total", versioned_deletes=True)
         self.write((1, "Bergen", 5), (2, "Oslo", 7))
@@ -446,7 +426,6 @@ class ViewTest(ServerTest):
         self.db.delete(self.named("@.orders"), [{"id": 1, "total": 6}, {"id": 9, "total": 1}])
         self.assertEqual(self.rows("@.v"), [("Oslo", 7)])
 
-    @only_whole
     def test_sql_creates_refreshes_and_drops_a_view(self) -> None:
         self.orders()
         self.write((1, "Bergen", 5))
@@ -543,7 +522,6 @@ class ViewTest(ServerTest):
         expected = r"SELECT 1\nINSERT 0 1\nSET\nREFRESH MATERIALIZED VIEW\nBergen\|6\n@\|v\|materialized view\|\w+\nt\n"
         self.assertRegex(printed, self.named(f"^{expected}DROP MATERIALIZED VIEW$"))
 
-    @only_whole
     def test_each_row_counts_once_although_the_server_is_killed(self) -> None:
         self.orders(buckets=2)
         self.create("@.v", TOTALS, buckets=3)

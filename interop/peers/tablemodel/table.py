@@ -1,7 +1,6 @@
 """One table under test: it draws rows, sends requests, and compares what readers get with the model."""
 
 import datetime
-import os
 import random
 import threading
 import time
@@ -246,8 +245,7 @@ class Table:
             self.verify_changelog(at_start, after_operation)
         else:
             self.verify_ages(last)
-        if os.environ.get("TEST_WHOLE"):
-            self.verify_views()
+        self.verify_views()
         self.counts["settled states"] += 1
 
     def verify_ages(self, last: list[Timeline]) -> None:
