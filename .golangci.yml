@@ -2,7 +2,7 @@
 version: "2"
 run:
   relative-path-mode: gomod
-  build-tags: [disable_grpc_modules, peers, ext4, nightly]
+  build-tags: [disable_grpc_modules, peers, ext4]
 issues:
   max-issues-per-linter: 0
   max-same-issues: 0

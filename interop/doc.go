@@ -3,7 +3,7 @@
 //
 // setup.sh installs the peers; then
 //
-//	go test ./...
+//	go test ./clients
 //
 // in this directory builds tidemark from the tree around it and starts it on free ports. A peer that is missing fails the
 // tests; nothing is skipped. docs/developing/testing.md says what each folder proves.

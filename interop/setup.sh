@@ -3,11 +3,11 @@
 # is already installed in the same version is left alone.
 #
 # Needs on the machine: go with a C compiler, a JDK 17 with mvn, python3 with venv, node with npm, and apt-get (as root, or
-# with sudo) unless kcat and chromium are there. Puts everything but those two under $INTEROP_CACHE, by default .cache beside this script.
+# with sudo) unless kcat, strace, chromium and PostgreSQL are there. Puts everything else under $INTEROP_CACHE, by default ~/.cache/tidemark-interop.
 set -euo pipefail
 
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-cache=${INTEROP_CACHE:-$here/.cache}
+cache=${INTEROP_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/tidemark-interop}
 mkdir -p "$cache"
 
 # The output of a package client may name the registry that it was pointed at, which is private to the machine: it is cut out.
@@ -249,8 +249,8 @@ fetch_paths() {
 		"${git[@]}" checkout -q "$3"
 }
 
-# install_capture_samples: no package has Pagila, AdventureWorks or Lemmy's migrations, so a machine without GitHub goes without them.
-install_capture_samples() {
+# No package has Pagila, AdventureWorks or Lemmy's migrations, so a machine without GitHub goes without them.
+peer_samples() {
 	local samples=$cache/capture-samples work=$cache/capture-samples.new
 	local checksum=15e0c999ea6200294f9f1e8cbf748fba419964fa854635176829a02fbb469333
 	[ -n "${CAPTURE_SAMPLES:-}" ] && return
@@ -261,9 +261,9 @@ install_capture_samples() {
 		! quietly fetch_paths "$work/older" morenoh149/postgresDBSamples 2bdc9539762092912655e1b82b7433d3151389dc \
 			/pagila-0.10.1/pagila-{schema,data}.sql /adventureworks/install.sql ||
 		! quietly fetch_paths "$work/lemmy" LemmyNet/lemmy 439734dd638a2c06a2f907beab7dcf4646e88f86 /migrations/; then
-		echo "interop setup: SKIPPED: Pagila, AdventureWorks and Lemmy could not be downloaded, and CAPTURE_SAMPLES is not set"
+		echo "interop setup: Pagila, AdventureWorks and Lemmy could not be downloaded, and CAPTURE_SAMPLES is not set" >&2
 		rm -rf "$work"
-		return
+		return 1
 	fi
 	mkdir "$work/all"
 	cat "$work"/pagila/pagila-{schema,data}.sql >"$work/all/pagila.sql"
@@ -286,9 +286,7 @@ peer_capture() {
 	install_conda postgresql-oldest postgresql=15
 	install_conda postgresql-newest postgresql=18 pgvector postgis
 	install_conda postgresql postgresql=17.10
-	install_capture_samples
 	install_python venv-applications requirements-applications.txt
-	install_pom debezium
 }
 
 peer_admintools() {
@@ -339,8 +337,8 @@ seaweedfs) # all that `make cluster` needs
 	install_seaweedfs
 	exit
 	;;
-peers) # what `make peers` needs beyond the rest: each function peer_NAME, or only that of the next argument
-	for peer in $(compgen -A function "peer_${2:-}"); do "$peer"; done
+peers) # what only some shards and benchmarks need
+	"peer_${2:?usage: setup.sh peers NAME}"
 	;;
 esac
 
@@ -360,5 +358,6 @@ install_node browser browser/package.json
 install_older
 install_seaweedfs
 install_debian kcat
+install_debian strace
 install_debian chromium
 compgen -G '/usr/lib/postgresql/*/bin/postgres' >/dev/null || install_debian postgresql

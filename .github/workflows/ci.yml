@@ -19,23 +19,10 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with:
-          fetch-depth: 0 # make compat builds the earlier releases
+          fetch-depth: 0 # to find the change, and to build the last release
           persist-credentials: false
-      - uses: actions/setup-go@v5
-        with:
-          go-version: 1.26.x
-          cache: false # the tests run as root, whose caches the action cannot save
-      - uses: actions/setup-java@v4
-        with:
-          distribution: temurin
-          java-version: 17
-      - uses: actions/setup-python@v5
-        with:
-          python-version: "3.11"
-      - uses: actions/setup-node@v4
-        with:
-          node-version: 20
-      - name: Run .ci/run as root, which the tests on ext4 need
+      - uses: ./.github/actions/toolchains
+      - name: Run .ci/run as root, as the shards run
         run: sudo env "PATH=$PATH" "JAVA_HOME=$JAVA_HOME" "BASE=$BASE" .ci/run
         env:
-          BASE: ${{ github.event.pull_request.base.sha || github.event.before }} # make precheck tests what has changed since
+          BASE: ${{ github.event.pull_request.base.sha || github.event.before }} # make race tests what has changed since

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"os/exec"
@@ -24,7 +25,7 @@ func Located() (Install, error) {
 	}
 	in := Install{module: filepath.Join(strings.TrimSpace(string(dir)), "interop")}
 	if in.cache = os.Getenv("INTEROP_CACHE"); in.cache == "" {
-		in.cache = filepath.Join(in.module, ".cache")
+		in.cache = filepath.Join(cmp.Or(os.Getenv("XDG_CACHE_HOME"), filepath.Join(os.Getenv("HOME"), ".cache")), "tidemark-interop")
 	}
 	return in, nil
 }
@@ -115,12 +116,12 @@ func (in Install) LakePython(script string, args ...string) *exec.Cmd {
 	return in.python("venv-lake", script, args)
 }
 
-// SparkPython is [Install.Python] with Spark, which `setup.sh peers` installs.
+// SparkPython is [Install.Python] with Spark, which `setup.sh peers spark` installs.
 func (in Install) SparkPython(script string, args ...string) *exec.Cmd {
 	return in.python("venv-spark", script, args)
 }
 
-// SupersetPython is [Install.Python] with Superset, which `setup.sh peers` installs.
+// SupersetPython is [Install.Python] with Superset, which `setup.sh peers superset` installs.
 func (in Install) SupersetPython(script string, args ...string) *exec.Cmd {
 	return in.python("venv-superset", script, args)
 }

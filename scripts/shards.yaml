@@ -1,0 +1,394 @@
+# The shards of `make verify` and `make nightly`. Every test must be in one, which `make test` checks. A shard should take at most
+# 15 minutes on two cores. Its name begins with its subject, since SHARDS=capture also runs the shards capture-*.
+#
+# A shard has
+#   about    what it tests
+#   needs    conditions from the list below, without which it is skipped
+#   peers    what `interop/setup.sh peers NAME` installs for it, beyond the usual clients
+#   steps    which run one after another
+#
+# A step is one `go test` in one module, or else a shell command. It has
+#   tests    directories, trees (DIR/...) or files; after any of them, :WORD selects the tests with that word in their name
+#   except   tests to leave out, in the same form
+#   race     true to use the race detector
+#   flags    for `go test`, as shell words
+#   command  in place of the four above
+#   env      variables, as shell assignments; TEST_SEED and TEST_WHOLE=1 are already set
+#   nightly  further assignments for `make nightly`
+
+needs:
+  micromamba:
+    check: command -v micromamba >/dev/null
+    reason: it installs its peers with micromamba, which is missing
+  namespaces:
+    check: unshare --net --pid --mount --fork true
+    reason: it needs root, to make namespaces
+  loop-device:
+    check: |
+      dir=$(mktemp -d)
+      trap 'rm -rf --one-file-system "$dir"' EXIT
+      mkdir "$dir/mount"
+      mkfs.ext4 -q "$dir/image" 16M >/dev/null
+      mount -o loop "$dir/image" "$dir/mount"
+      umount "$dir/mount"
+    reason: it needs root, mkfs.ext4 and a loop device
+  disk-space:
+    check: |
+      dir=${TMPDIR:-/tmp}
+      [[ $(stat -f -c %T "$dir") != tmpfs && $(df --output=avail -B1G "$dir" | tail -1) -gt 4 ]]
+    reason: it needs 4 GiB of free space in TMPDIR, on a disk
+  sample-databases:
+    check: interop/setup.sh peers samples
+    reason: Pagila, AdventureWorks and Lemmy could not be downloaded from GitHub, and CAPTURE_SAMPLES is not set
+
+# What .ci/run takes from the shards.
+ci:
+  steps:
+    - tests:
+        - interop/compat
+        - interop/clients:TestConfluentKafka # Kafka's protocol
+        - interop/clients:ConfluentSerialisers # the schema registry
+        - interop/clients/pyarrow_test.go # Flight
+        - interop/flights:FlightSQLThroughADBC
+        - interop/flights/postgres_test.go
+        - interop/page:RealSendersFillTables # HTTP
+        - interop/lake:EnginesLogIn # the Iceberg catalog
+        - interop/capture:IsCopiedAndThenFollows
+        - interop/cluster:TestKillsLoseNothing
+      except: [interop/compat/api_test.go]
+      env: COMPAT_RELEASES=none
+
+shards:
+  - name: sweeps
+    about: the tests of make test, with every case of their sweeps
+    steps:
+      - tests: [./...]
+        except: [node/ext4_test.go]
+        flags: -p 4 -parallel 4
+        nightly: >-
+          RAPID_CHECKS=5000 LOG_FAULT_RUNS=5000 LOG_COMPACTION_RUNS=5000 STREAM_WAL_RUNS=100000 MIRROR_SEEDS=100 TIDEMARK_MOVE_ROUNDS=48
+          TIDEMARK_TEST_KILLS=50 TIDEMARK_TEST_TAKEOVERS=20 TIDEMARK_TEST_LIVES=12
+
+  - name: race-packages
+    about: the race detector on the packages that run no whole node
+    steps:
+      - tests: [./...]
+        except: [node/..., cmd/..., internal/testing/integration]
+        <<: &race {race: true, flags: -p 3 -count $RUNS, env: TEST_WHOLE= RUNS=1, nightly: TEST_WHOLE=1 RUNS=3}
+
+  - name: race-nodes
+    about: the race detector on whole nodes and the commands
+    steps:
+      - tests: [node/..., cmd/..., internal/testing/integration]
+        except: [node/ext4_test.go]
+        <<: *race
+
+  - name: fuzz
+    about: every fuzz target with new inputs
+    steps:
+      - command: scripts/fuzz.sh $FUZZTIME
+        env: FUZZTIME=2s
+        nightly: FUZZTIME=2m
+
+  - name: durability-kills
+    about: simulated power cuts, kill -9 under real clients, a full disk and other faults of the machine
+    steps:
+      - tests: ["node:PowerCutsUnderLoad"]
+        env: NODE_POWER_CUTS=100
+        nightly: NODE_POWER_CUTS=10000
+      - tests: [interop/crash]
+        env: INTEROP_CRASH_ROUNDS=20
+        nightly: INTEROP_CRASH_ROUNDS=1000 INTEROP_GROUP_KILLS=10
+      - tests: [interop/faults]
+
+  - name: durability-disk
+    about: power cuts of a real ext4, and a start with 128 GiB of records
+    needs: [loop-device, disk-space]
+    steps:
+      - tests: [node/ext4_test.go, node/fullsize_test.go]
+        env: NODE_SEGMENT_BYTES=67108864
+
+  - name: kafka-clients
+    about: stock clients, old and new, with groups, transactions and share groups, also on object topics
+    steps:
+      - tests: [interop/clients, interop/share]
+        except: [interop/clients/connect_test.go, interop/clients/typed_test.go]
+        nightly: INTEROP_RESTARTS=10 INTEROP_RESTART_EVERY=30s
+      - tests:
+          - interop/clients/suite_test.go
+          - interop/clients/connect_test.go
+          - interop/clients:KafkaStreamsCounts
+          - interop/clients:AnsweredCommits
+        env: INTEROP_STORAGE=object
+
+  - name: kafka-answers
+    about: requests, tools and files beside Apache Kafka, and other administration tools
+    needs: [micromamba]
+    peers: [admintools]
+    steps:
+      - tests: [interop/answers, interop/diskformat, interop/heavy/admintools_test.go]
+      - tests: [interop/answers, interop/share/recording_test.go]
+        env: INTEROP_SERVER=kafka
+
+  - name: mirror
+    about: a group and a Flink job move from Apache Kafka
+    peers: [flink]
+    steps:
+      - tests: [interop/mirror, interop/heavy/flink_test.go]
+
+  - name: security
+    about: logins, ACLs and quotas with real clients
+    steps:
+      - tests: [interop/security, interop/cluster/sql_test.go]
+
+  - name: store
+    about: the stream engine on a real S3 server, with processes that are killed and overtaken
+    peers: [seaweedfs]
+    steps:
+      - tests: [interop/s3]
+        env: INTEROP_SEAWEEDFS=pinned
+        nightly: TIDEMARK_TEST_KILLS=50 TIDEMARK_TEST_LIVES=12
+      - tests: [interop/twoprocess]
+        nightly: TIDEMARK_TEST_TAKEOVERS=20
+
+  - name: library
+    about: the package tablet from another module
+    steps:
+      - tests: [interop/library]
+
+  - name: cluster-faults
+    about: three nodes through kills, pauses, network cuts, bad disks and outages
+    steps:
+      - tests:
+          - interop/cluster/faults_test.go
+          - interop/cluster/failover_test.go
+          - interop/cluster/outage_test.go
+          - interop/cluster/unfenced_test.go
+        env: INTEROP_OUTAGE=40s
+        nightly: INTEROP_OUTAGE=6m
+      - tests: ["interop/cluster/faults_test.go:LoseNothing"]
+        flags: -parallel 1
+        env: INTEROP_KEYED_PARTITIONS=300
+
+  - name: cluster-tables
+    about: reads, ingestions, rebuilds, lakes and the Python package while nodes fail
+    steps:
+      - tests:
+          - interop/cluster/reads_test.go
+          - interop/cluster/ingest_test.go
+          - interop/cluster/rebuild_test.go
+          - interop/cluster/lake_test.go
+          - interop/cluster/python_test.go
+          - interop/cluster/pythonhang_test.go
+
+  - name: cluster-topics
+    about: replicas, reassignments, zones, and nodes without disks
+    steps:
+      - tests:
+          - interop/cluster/operation_test.go
+          - interop/cluster/franzgo_test.go
+          - interop/cluster/zones_test.go
+          - interop/cluster/move_test.go
+      - tests: [interop/cluster/diskless_test.go]
+        flags: -count $RUNS
+        env: RUNS=1
+        nightly: RUNS=10 INTEROP_WIPES=15
+
+  - name: cluster-etcd
+    about: the embedded and an outside etcd, and the manual's way to production
+    steps:
+      - tests:
+          - interop/etcd
+          - interop/cluster/embedded_test.go
+          - interop/cluster/initialized_test.go
+          - interop/cluster/production_test.go
+
+  - name: cluster-recovery
+    about: recovery from the store after the loss of etcd and disks
+    steps:
+      - tests:
+          - interop/cluster/bucketrecovery_test.go
+          - interop/cluster/etcdloss_test.go
+          - interop/cluster/rebuildrecovery_test.go
+          - interop/cluster/registry_test.go
+
+  - name: tables-clients
+    about: the Python package, filters, and tables after kills
+    steps:
+      - tests:
+          - interop/flights/flights_test.go
+          - interop/flights/filters_test.go
+          - interop/flights/rowfiles_test.go
+          - interop/flights/python_test.go
+        except: ["interop/flights:ViewsThrough"]
+
+  - name: tables-model
+    about: tables against their model while they are altered, rebuilt and killed
+    steps:
+      - tests: [interop/lake/model_test.go]
+        nightly: MODEL_SEEDS=${TEST_SEED}00:${TEST_SEED}20
+
+  - name: lake
+    about: PyIceberg, DuckDB, Polars, ClickHouse and Spark read lakes; purges erase
+    peers: [spark]
+    steps:
+      - tests: [interop/lake, interop/heavy/iceberg_test.go]
+        except: [interop/lake/model_test.go, interop/lake/json_test.go]
+        nightly: LAKE_SEEDS=$TEST_SEED:$((TEST_SEED + 300))
+
+  - name: ingest-formats
+    about: Avro, Protobuf and JSON of changing shapes
+    steps:
+      - tests: [interop/clients/typed_test.go, interop/lake/json_test.go]
+        nightly: INTEROP_VERSION_SEEDS=100 JSON_SEEDS=50
+
+  - name: ingest-debezium
+    about: Debezium on PostgreSQL, MySQL and MongoDB
+    needs: [micromamba]
+    peers: [debezium]
+    steps:
+      - tests: [interop/heavy/debezium_test.go]
+
+  - name: capture-scenes
+    about: captures of Debian's PostgreSQL through migrations, kills and restores
+    steps:
+      - tests: [interop/capture/capture_test.go]
+        except: ["interop/capture:ARealPostgreSQL"]
+        flags: -parallel 3
+
+  - name: capture-oldest
+    about: every scene on the oldest supported PostgreSQL
+    needs: [micromamba]
+    peers: [capture]
+    steps:
+      - tests: ["interop/capture:OnTheOldest"]
+        flags: -parallel 3
+        nightly: CAPTURE_ROUNDS=8
+
+  - name: capture-newest
+    about: every scene on the newest PostgreSQL, with standbys and extensions
+    needs: [micromamba]
+    peers: [capture]
+    steps:
+      - tests: ["interop/capture:OnTheNewest"]
+        flags: -parallel 3
+        nightly: CAPTURE_ROUNDS=8
+
+  - name: capture-applications
+    about: the databases of Synapse and Wagtail
+    needs: [micromamba]
+    peers: [capture]
+    steps:
+      - tests: ["interop/capture:OfApplications"]
+
+  - name: capture-samples
+    about: Pagila, AdventureWorks and Lemmy's migrations
+    needs: [micromamba, sample-databases]
+    peers: [capture]
+    steps:
+      - tests: ["interop/capture:OfSampleDatabases"]
+
+  - name: sql-workers
+    about: the SQL workers, and generated statements beside DuckDB and PostgreSQL
+    steps:
+      - tests:
+          - interop/flights/sql_test.go
+          - interop/flights/sql_linux_test.go
+          - interop/flights/sqldifferential_test.go
+          - interop/flights/postgres_test.go
+          - interop/capture:ARealPostgreSQL
+          - interop/cluster/sqlproof_test.go
+        nightly: SQL_SEEDS=$TEST_SEED:$((TEST_SEED + 100)) TPCH_SCALE=0.1
+
+  - name: sql-duckdb
+    about: TPC-DS and more generated statements, on the oldest and the newest DuckDB
+    needs: [micromamba]
+    peers: [duckdb, postgres]
+    steps:
+      - tests: [interop/heavy/duckdb_test.go]
+        except: ["interop/heavy:ViewsOfTPCDS"]
+        nightly: SQL_COUNT=1000
+
+  - name: sql-clients
+    about: JDBC, ODBC, Superset, ORMs and other clients of PostgreSQL and Flight SQL
+    needs: [micromamba]
+    peers: [jdbc, postgres, spark, superset]
+    steps:
+      - tests: [interop/heavy/jdbc_test.go, interop/heavy/postgres_test.go]
+
+  - name: views-plans
+    about: every plan of a view beside DuckDB, changes of its sources, and rights
+    steps:
+      - tests: [interop/flights/view_test.go, "interop/flights:ViewsThrough"]
+
+  - name: views-faults
+    about: views through kills of three nodes and a recovery, and over captures and Nexmark
+    steps:
+      - tests: [interop/cluster/view_test.go, interop/capture/view_test.go]
+
+  - name: views-tpcds
+    about: the queries of TPC-DS as views, on the oldest and the newest DuckDB
+    peers: [duckdb]
+    steps:
+      - tests: ["interop/heavy:ViewsOfTPCDS"]
+
+  - name: http
+    about: real senders, the OpenTelemetry Collector, and requests generated from the OpenAPI description
+    peers: [collector, schemathesis]
+    steps:
+      - tests: [interop/page/http_test.go, interop/heavy/collector_test.go, interop/heavy/openapi_test.go]
+
+  - name: console
+    about: the console in a browser
+    steps:
+      - tests: [interop/page]
+        except: [interop/page/http_test.go]
+
+  - name: manual
+    about: the README and the manual's examples
+    steps:
+      - tests: [interop/manual, interop/docsteps]
+
+  - name: soak
+    about: memory, metadata and the store level off under constant writes
+    steps:
+      - tests: [interop/soak]
+        nightly: MEMORY_ROUNDS=10
+
+  - name: compat-data
+    about: the last release is built and run, and at night every release
+    steps:
+      - tests: [interop/compat]
+        flags: -parallel 4
+        nightly: COMPAT_RELEASES=all
+
+  - name: compat-upgrade
+    about: rolling upgrades of three nodes under load
+    steps:
+      - tests: [interop/cluster/upgrade_test.go]
+        flags: -parallel 1
+        nightly: COMPAT_RELEASES=all
+      - tests: [interop/cluster/upgrade_test.go]
+        flags: -parallel 1
+        env: INTEROP_KEYED_PARTITIONS=300
+
+  - name: deploy-chart
+    about: the image, and the Helm chart in Kubernetes
+    needs: [micromamba, namespaces]
+    peers: [deploy]
+    steps:
+      - tests: [interop/deploy]
+        except: [interop/deploy/alerts_test.go]
+
+  - name: deploy-alerts
+    about: the alerts and the dashboard in Prometheus
+    needs: [micromamba, namespaces]
+    peers: [deploy]
+    steps:
+      - tests: [interop/deploy/alerts_test.go]
+
+  - name: tools
+    about: the files of a release, and the tests of the benchmarks and of the test servers
+    steps:
+      - command: make release VERSION=v0.0.0-verify PLATFORMS=$(go env GOOS)/$(go env GOARCH)
+      - tests: [interop/bench/..., interop/server]
