@@ -20,6 +20,8 @@ type laggingLog struct {
 	view   atomic.Pointer[meta.State]
 	isCut  atomic.Bool
 	reads  atomic.Int64
+	// delay is how long the answer to a read travels.
+	delay time.Duration
 }
 
 func (l *laggingLog) View() *meta.State        { return l.view.Load() }
@@ -31,7 +33,9 @@ func (l *laggingLog) CatchUp(ctx context.Context) error {
 		<-ctx.Done()
 		return ctx.Err()
 	}
-	l.view.Store(l.shared.View())
+	view := l.shared.View()
+	<-time.After(l.delay)
+	l.view.Store(view)
 	return nil
 }
 
@@ -48,6 +52,8 @@ type pair struct {
 	owner, reader *Lease
 	readerEpoch   uint64
 	asked         atomic.Int64
+	// answer is what becomes of the owner's requests.
+	answer func(context.Context, Announcement) bool
 }
 
 const ownerID, readerID = 1, 2
@@ -68,9 +74,10 @@ func withPair(t *testing.T, test func(*pair)) {
 		p.lagging.view.Store(log.View())
 		p.reader = New(p.lagging, readerID, nil)
 		p.reader.Begin(p.readerEpoch)
+		p.answer = p.reader.Confirm
 		p.owner = New(log, ownerID, func(ctx context.Context, _ int32, a Announcement) bool {
 			p.asked.Add(1)
-			return p.reader.Confirm(ctx, a)
+			return p.answer(ctx, a)
 		})
 		p.owner.Begin(ownerEpoch)
 		<-time.After(expiryWait) // virtual time
@@ -107,6 +114,8 @@ func (p *pair) requireReaderIsCurrent() {
 	require.Equal(p.t, p.log.View().Index(), p.lagging.View().Index())
 }
 
+func refuse(context.Context, Announcement) bool { return false }
+
 func TestANodeWithALeaseAsksNobody(t *testing.T) {
 	withPair(t, func(p *pair) {
 		before := p.lagging.reads.Load()
@@ -132,9 +141,22 @@ func TestAConfirmedAnnouncementWaitsForNoLeaseAndIsShared(t *testing.T) {
 
 func TestANodeThatMissedAnAnnouncementRefusesReads(t *testing.T) {
 	for name, event := range map[string]func(*pair){
-		"it is still active": func(*pair) {},
-		"it was fenced":      func(p *pair) { p.setReader(meta.BrokerFenced) },
-		"it was replaced":    func(p *pair) { p.setReader(meta.BrokerStopped) },
+		"it is still active":                func(*pair) {},
+		"it was fenced":                     func(p *pair) { p.setReader(meta.BrokerFenced) },
+		"it was replaced":                   func(p *pair) { p.setReader(meta.BrokerStopped) },
+		"its connection is refused at once": func(p *pair) { p.answer = refuse },
+		"another process answers at its address": func(p *pair) {
+			other := New(p.log, readerID, nil)
+			other.Begin(p.readerEpoch + 1)
+			p.answer = other.Confirm
+		},
+		"a process that has yet to register answers": func(p *pair) { p.answer = New(p.log, readerID, nil).Confirm },
+		"its successor has registered and confirms": func(p *pair) {
+			p.setReader(meta.BrokerStopped)
+			successor := New(p.log, readerID, nil)
+			successor.Begin(p.register(readerID))
+			p.answer = successor.Confirm
+		},
 		"it was removed": func(p *pair) {
 			p.setReader(meta.BrokerFenced)
 			p.do(meta.UnregisterBroker{Node: readerID})
@@ -170,4 +192,43 @@ func TestNobodyWaitsForANodeThatStopsInOrder(t *testing.T) {
 		require.Zero(p.t, p.change())
 		p.requireReaderIsCurrent()
 	})
+}
+
+func TestALeaseLastsFromTheStartOfItsRead(t *testing.T) {
+	withPair(t, func(p *pair) {
+		<-time.After(leaseTime)
+		p.lagging.delay = leaseTime / 2
+		p.answer = refuse
+		checked := make(chan error, 1)
+		go func() { checked <- p.reader.Check(p.t.Context()) }()
+		synctest.Wait() // the answer is on its way, without the change
+		p.change()
+		require.NoError(p.t, <-checked)
+		p.requireReaderIsCurrent()
+	})
+}
+
+func TestANodeThatCannotApplyAChangeDoesNotConfirmIt(t *testing.T) {
+	withPair(t, func(p *pair) {
+		p.do(meta.PutKv{Key: "changed"})
+		announcement := Announcement{Index: p.log.View().Index(), Epoch: p.readerEpoch}
+		p.lagging.isCut.Store(true)
+		require.False(p.t, p.reader.Confirm(p.t.Context(), announcement))
+		p.lagging.isCut.Store(false)
+		require.True(p.t, p.reader.Confirm(p.t.Context(), announcement))
+	})
+}
+
+func TestAChangeDuringAnAnnouncementGetsItsOwn(t *testing.T) {
+	withPair(t, func(p *pair) {
+		p.lagging.delay = time.Millisecond
+		go p.change()
+		synctest.Wait()
+		p.change()
+		p.requireReaderIsCurrent()
+	})
+}
+
+func TestALeaseIsWaitedOutAlsoIfItsClockIsATenthSlower(t *testing.T) {
+	require.LessOrEqual(t, leaseTime, expiryWait*9/10)
 }
