@@ -10,6 +10,11 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 cache=${INTEROP_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/tidemark-interop}
 mkdir -p "$cache"
 
+# Checkouts share the cache, so only one installs at a time. -o keeps the lock from servers that a package starts.
+if [ -z "${INTEROP_CACHE_LOCKED:-}" ] && command -v flock >/dev/null; then
+	INTEROP_CACHE_LOCKED=1 exec flock -o "$cache/lock" "$here/setup.sh" "$@"
+fi
+
 # The output of a package client may name the registry that it was pointed at, which is private to the machine: it is cut out.
 quietly() {
 	local log

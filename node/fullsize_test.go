@@ -76,7 +76,7 @@ func (k *killed) kill() {
 	_ = k.cmd.Wait() // it says that it was killed
 }
 
-// The field report's own size is 64 MiB a segment, 128 GiB in all: NODE_SEGMENT_BYTES=67108864, which 'make starts' sets. The
+// The field report's own size is 64 MiB a segment, 128 GiB in all: NODE_SEGMENT_BYTES=67108864, which 'make verify' sets. The
 // sealed segments of all partitions are names of the same files, so that it takes 1.4 GiB of a disk. What is read does not
 // depend on the size: it is the active segments.
 func TestF77_AStartAfterAKillReadsTheActiveSegmentsAndNoSealedOne(t *testing.T) {
