@@ -22,12 +22,16 @@ func TestARollingUpgradeFromTheLastReleaseLosesNothing(t *testing.T) {
 	t.Parallel()
 	releases, err := server.Releases(install)
 	require.NoError(t, err)
-	last := releases[len(releases)-1]
-	t.Run("embedded etcd", func(t *testing.T) { testRollingUpgrade(t, last, true) })
-	if !server.EveryRelease() {
-		return
-	}
-	for _, from := range releases[slices.IndexFunc(releases, func(r server.Release) bool { return r.Version == "0.4.0" }):] {
+	chosen, err := server.ChosenReleases(releases)
+	require.NoError(t, err)
+	oldest := slices.IndexFunc(releases, func(r server.Release) bool { return r.Version == "0.4.0" })
+	for _, from := range releases[oldest:] {
+		if !slices.Contains(chosen, from) {
+			continue
+		}
+		if from == releases[len(releases)-1] {
+			t.Run("embedded etcd", func(t *testing.T) { testRollingUpgrade(t, from, true) })
+		}
 		name := "outside etcd from " + from.Version // no comma: SeaweedFS would split the path of its directory there
 		t.Run(name, func(t *testing.T) { testRollingUpgrade(t, from, false) })
 	}

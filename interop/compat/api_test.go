@@ -30,6 +30,9 @@ func differsOnlyInPackage(change string) bool {
 
 // Only releases that are built are compared here. The others are checked by their listings.
 func TestExportedGoAPIIsCompatible(t *testing.T) {
+	if !slices.ContainsFunc(releases, version.isBuilt) {
+		t.Skip("COMPAT_RELEASES has no release")
+	}
 	dir := t.TempDir()
 	t.Setenv("GOBIN", dir)
 	current.run(t, "go", "install", apidiff)

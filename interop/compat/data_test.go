@@ -166,14 +166,7 @@ func journaledTails(t *testing.T, dir string) map[string]int64 {
 }
 
 func TestReleasedBucketOpensWhole(t *testing.T) {
-	source, err := filepath.Abs("testdata/streams/main.go")
-	require.NoError(t, err)
-	build := func(t *testing.T, v version) string {
-		program := filepath.Join(t.TempDir(), "streams")
-		v.run(t, "go", "build", "-ldflags", "-s -w", "-o", program, source)
-		return program
-	}
-	reader := build(t, current)
+	reader := current.build(t, "streams")
 	scenario{name: "streams", first: "0.1.0", variants: []variant{killed}}.run(t, func(t *testing.T, u *upgrade) {
 		records := func(program, verb string) (found []string) {
 			for line := range strings.Lines(current.run(t, program, u.dir)) {
@@ -183,7 +176,7 @@ func TestReleasedBucketOpensWhole(t *testing.T) {
 			}
 			return found
 		}
-		u.inRelease(func() { u.note("written", strings.Join(records(build(t, u.released), "wrote"), "")) })
+		u.inRelease(func() { u.note("written", strings.Join(records(u.released.build(t, "streams"), "wrote"), "")) })
 		written := slices.Collect(strings.Lines(u.noted("written")))
 		require.Len(t, written, 10)
 		require.ElementsMatch(t, written, records(reader, "read"))

@@ -2,13 +2,12 @@ package compat
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -53,11 +52,13 @@ func buildVersions(dir string) error {
 	if err != nil {
 		return err
 	}
-	chosen := strings.Fields(cmp.Or(os.Getenv("COMPAT_RELEASES"), all[len(all)-1].Version))
+	chosen, err := server.ChosenReleases(all)
+	if err != nil {
+		return err
+	}
 	for _, r := range all {
 		released := version{name: r.Version}
-		lacksRecordings := !released.isRecorded() && !isRecording
-		if server.EveryRelease() || slices.Contains(chosen, r.Version) || lacksRecordings {
+		if slices.Contains(chosen, r) {
 			if err := r.Build(in); err != nil {
 				return err
 			}
@@ -65,11 +66,6 @@ func buildVersions(dir string) error {
 			released.binary = r.Binary
 		}
 		releases = append(releases, released)
-	}
-	for _, name := range chosen {
-		if indexOf(name) < 0 && !server.EveryRelease() {
-			return fmt.Errorf("COMPAT_RELEASES has %s, which scripts/releases lacks", name)
-		}
 	}
 	return nil
 }
@@ -86,6 +82,9 @@ func (v version) isAtLeast(name string) bool { return indexOf(v.name) >= indexOf
 func eachBuilt(t *testing.T, first string, test func(t *testing.T, released version)) {
 	if isRecording {
 		t.Skip("it has no recording")
+	}
+	if !slices.ContainsFunc(releases[indexOf(first):], version.isBuilt) {
+		t.Skipf("COMPAT_RELEASES has no release from %s on", first)
 	}
 	t.Parallel()
 	for _, released := range releases[indexOf(first):] {
@@ -107,6 +106,16 @@ func (v version) run(t *testing.T, program string, args ...string) string {
 	out, err := c.Output()
 	require.NoError(t, err, "%s %v: %s", program, args, &stderr)
 	return string(out)
+}
+
+// build compiles a program in testdata against the version's libraries.
+func (v version) build(t *testing.T, name string) string {
+	t.Helper()
+	source, err := filepath.Abs(filepath.Join("testdata", name, "main.go"))
+	require.NoError(t, err)
+	program := filepath.Join(t.TempDir(), name)
+	v.run(t, "go", "build", "-ldflags", "-s -w", "-o", program, source)
+	return program
 }
 
 func (v version) serve(t *testing.T, dir string, args ...string) *server.Server {

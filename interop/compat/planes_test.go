@@ -1,18 +1,28 @@
 package compat
 
 import (
+	"encoding/binary"
+	"maps"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 )
 
 // The server compresses all of these: an ingestion's rows, a changelog, and a log that was sent uncompressed.
+// The integers have every width, and some ascend while others vary around a base.
 const planesWrites = `
-rows() { echo id,rank,name; seq 3000 | awk '{print $1 "," $1 * 37 % 101 - 50 ",name" $1 % 7}'; }
-rows | tidemark write keyed --create --primary-key id --buckets 1
-tidemark table create log --schema 'id int64, rank int64, name string' --compression none
+schema='id int64, rank int64, name string, tiny int8, small int16, medium int32'
+rows() {
+	echo id,rank,name,tiny,small,medium
+	seq 1000 | awk -v OFS=, '{print $1, $1 * 37 % 101 - 50, "name" $1 % 7, $1 % 100, $1 % 9 ? -$1 : "", $1 * 37 % 101 * 1000}'
+}
+rows | tidemark write keyed --create --schema "$schema" --primary-key id --buckets 1
+tidemark table create log --schema "$schema" --compression none
 rows | tidemark write log
 tidemark table alter log --compression ''
 tidemark topic create events --partitions 1
@@ -22,21 +32,71 @@ tidemark ingest create events --wait
 
 const planesReads = `
 for table in log keyed events; do
-	tidemark read $table --format csv
+	tidemark read $table --format csv | sha256sum
 	tidemark read $table --columns name,id --where 'rank = -13' --format csv
 done
-tidemark read keyed --changes --format csv
+tidemark read keyed --changes --format csv | sha256sum
+tidemark read log --from 999 --format csv
 `
 
-func TestAReleaseReadsBytePlanesThroughTheServerAndRefusesTheirStore(t *testing.T) {
+const lastPlanesRow = "1000,-16,name6,0,-1000,34000"
+
+var allKindsOfBatches = []string{"changelog", "ingested", "log"}
+
+// kindsWithPlanes searches the files of a store for batches with byte planes, which no reader can tell from others.
+func kindsWithPlanes(t *testing.T, store string) []string {
+	const lengthAt, magicAt, planesMagic = 8, 12, 2
+	kinds := map[string]bool{}
+	for data := archive(t, store); len(data) > arrowbatch.HeaderSize; data = data[1:] {
+		end := magicAt + int(binary.LittleEndian.Uint32(data[lengthAt:]))
+		if data[magicAt] != planesMagic || end > len(data) {
+			continue
+		}
+		batch := arrowbatch.Batch(data[:end])
+		if batch.Verify() != nil {
+			continue
+		}
+		switch {
+		case !batch.AppendOnly():
+			kinds["changelog"] = true
+		case batch.Source() != nil:
+			kinds["ingested"] = true
+		default:
+			kinds["log"] = true
+		}
+	}
+	return slices.Sorted(maps.Keys(kinds))
+}
+
+// Only a clean stop is sure to compress the log.
+func TestReleasedBytePlanesGiveTheSameRows(t *testing.T) {
+	scenario{name: "planes", first: "0.7.0", variants: []variant{stopped}}.run(t, func(t *testing.T, u *upgrade) {
+		s := u.newServer()
+		u.inRelease(func() {
+			u.released.start(t, s)
+			u.released.script(t, s, "", planesWrites)
+			u.note("reads", u.released.script(t, s, "", planesReads))
+			u.stop(s)
+		})
+		require.Contains(t, u.noted("reads"), lastPlanesRow)
+		require.Equal(t, allKindsOfBatches, kindsWithPlanes(t, u.path("store")))
+
+		current.start(t, s)
+		require.Equal(t, u.noted("reads"), u.client.script(t, s, "", planesReads))
+		u.stopAndCheck(s)
+	})
+}
+
+func TestAReleaseReadsBytePlanesThroughTheServerAndRefusesAStoreThatIsTooNew(t *testing.T) {
 	eachBuilt(t, "0.6.0", func(t *testing.T, released version) {
 		u := newUpgrade(t, released, stopped)
 		s := u.newServer()
 		current.start(t, s)
 		current.script(t, s, "", planesWrites)
 		written := current.script(t, s, "", planesReads)
-		require.Contains(t, written, "3000,-49,name4")
+		require.Contains(t, written, lastPlanesRow)
 		u.stopAndCheck(s)
+		require.Equal(t, allKindsOfBatches, kindsWithPlanes(t, u.path("store")))
 		current.start(t, s) // without the uncompressed copies in its cache
 		require.Equal(t, written, released.script(t, s, "", planesReads))
 		u.stop(s)

@@ -24,12 +24,6 @@ func (v version) recordingFile(name string) string {
 	return filepath.Join("testdata", v.name, name+".zst")
 }
 
-// isRecorded reports whether the release has recordings. One that has none yet is built instead.
-func (v version) isRecorded() bool {
-	_, err := os.Stat(filepath.Join("testdata", v.name))
-	return err == nil
-}
-
 // record stores a recording of the release.
 func (v version) record(t *testing.T, name string, data []byte) {
 	t.Helper()
@@ -55,7 +49,7 @@ func (v version) recording(t *testing.T, name string) []byte {
 	return data
 }
 
-// listing returns the listing of an interface of the release. list makes one, and runs only if no recording can be used.
+// listing returns the listing of an interface of the release. list makes one, and runs only to record it.
 func (v version) listing(t *testing.T, name string, list func() []byte) []byte {
 	t.Helper()
 	switch {
@@ -63,8 +57,6 @@ func (v version) listing(t *testing.T, name string, list func() []byte) []byte {
 		t.Skip("it is not being recorded")
 	case isRecording:
 		v.record(t, name, list())
-	case !v.isRecorded():
-		return list()
 	}
 	return v.recording(t, name)
 }

@@ -68,6 +68,12 @@ var statements = []statement{
 	{text: "update stock set count = 0"},
 }
 
+func connect(t *testing.T, postgresAddr string) *pgconn.PgConn {
+	conn, err := pgconn.Connect(deadline(t), "postgres://ana@"+postgresAddr+"/tidemark?sslmode=disable")
+	require.NoError(t, err)
+	return conn
+}
+
 // answers returns a server's answers to [httpReads] and [statements]. Of an error it has only the code, since messages may improve.
 func answers(t *testing.T, s *server.Server, postgresAddr, newTable string) string {
 	var all strings.Builder
@@ -78,8 +84,7 @@ func answers(t *testing.T, s *server.Server, postgresAddr, newTable string) stri
 		}
 		fmt.Fprintf(&all, "> %s %s %s\n%d %s\n%s\n", r.method, r.path, r.body, got.status, got.contentType, got.body)
 	}
-	conn, err := pgconn.Connect(deadline(t), "postgres://ana@"+postgresAddr+"/tidemark?sslmode=disable")
-	require.NoError(t, err)
+	conn := connect(t, postgresAddr)
 	defer func() { require.NoError(t, conn.Close(deadline(t))) }()
 	for _, each := range statements {
 		fmt.Fprintln(&all, ">", each.text)

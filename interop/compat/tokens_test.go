@@ -4,6 +4,7 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/base64"
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"strings"
@@ -95,7 +96,7 @@ func testTokens(t *testing.T, u *upgrade) {
 	recovered, _ := u.recoverCopy()
 
 	current.start(t, s.Server)
-	require.Equal(t, u.noted("list"), u.client.shell(t, s, "tidemark token list --output json"))
+	require.Equal(t, u.savedPart(u.noted("list")), u.savedPart(u.client.shell(t, s, "tidemark token list --output json")))
 	secrets.requireRights(t, s.Server)
 	secrets.write(t, s.Server, "before")
 	for _, w := range httpWrites {
@@ -113,6 +114,19 @@ func testTokens(t *testing.T, u *upgrade) {
 	current.start(t, recovered)
 	require.Equal(t, `{"item":"oar","count":8}`+"\n", secrets.lookup("reader", "stock").send(t, recovered).body)
 	require.Equal(t, http.StatusUnauthorized, secrets.lookup("revoked", "stock").send(t, recovered).status)
+}
+
+// savedPart parses a list of tokens. Their last use and refusals are saved only each minute and at a clean stop, so a kill may lose them.
+func (u *upgrade) savedPart(list string) (parsed []map[string]any) {
+	require.NoError(u.t, json.Unmarshal([]byte(list), &parsed))
+	if !u.killed {
+		return parsed
+	}
+	for _, token := range parsed {
+		delete(token, "last_used_ms")
+		delete(token, "refusals")
+	}
+	return parsed
 }
 
 func (u *upgrade) tokens() tokens {

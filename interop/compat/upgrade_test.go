@@ -73,7 +73,7 @@ func (s scenario) run(t *testing.T, test func(t *testing.T, u *upgrade)) {
 		end = indexOf(s.last) + 1
 	}
 	for _, released := range releases[indexOf(s.first):end] {
-		if released.isRecorded() && !isRecording {
+		if !isRecording {
 			t.Run(released.name+"/recorded", func(t *testing.T) {
 				t.Parallel()
 				u := &upgrade{variant: s.variants[0], t: t, released: released, client: current, dir: t.TempDir()}

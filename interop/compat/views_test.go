@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"net/http"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -22,13 +24,21 @@ import (
 // pausedView reads another view, and is paused before the last round of the release.
 const pausedView = "large"
 
-var releasedViews = []struct {
+// waitingView reads orders both directly and through a chain of views that ends with the paused one. The release leaves it with an
+// open request for the offsets of its next round.
+const waitingView = "others"
+
+type releasedView struct {
 	name, plan, query string
+	// timeZone, unless empty, is that of the session which creates the view.
+	timeZone string
 	// outlives says that the view has rows, or totals of rows, that its source no longer has.
 	outlives bool
 	// rows is what the columns have in the end, as sorted CSV.
 	columns, rows string
-}{
+}
+
+var viewsFrom060 = []releasedView{
 	{
 		name: "totals", plan: protocol.PlanAdd, query: "select city, count(*) as n, sum(total) as total, avg(total) as mean from orders group by city",
 		columns: "city,n,total,mean", rows: "Bergen,2,26,13.0 Oslo,3,24,8.0",
@@ -65,6 +75,36 @@ var releasedViews = []struct {
 		name: pausedView, plan: protocol.PlanRecompute, query: "select city, total from totals where total > 25",
 		columns: "city,total", rows: "Bergen,26",
 	},
+}
+
+var viewsFrom070 = []releasedView{
+	{
+		name: waitingView, plan: protocol.PlanRecompute, query: "select o.id, l.total - o.total as rest from orders o join large l on o.city = l.city",
+		columns: "id,rest", rows: "1,9 6,17",
+	},
+	{
+		name: "nested", plan: protocol.PlanRecompute,
+		query:   "with o as (select id, item from orders where total > 2) select o.id, i.material from o join items i on upper(o.item) = upper(i.item)",
+		columns: "id,material", rows: "1,carbon 4,cloth 5,hemp 6,cloth",
+	},
+	{
+		name: "hours", plan: protocol.PlanRecompute, query: "select id, hour(to_timestamp(total * 3600)) as h from orders", timeZone: "Asia/Tokyo",
+		columns: "id,h", rows: "1,2 3,10 4,5 5,12 6,18",
+	},
+}
+
+func (u *upgrade) hasWaitingView() bool { return u.released.isAtLeast("0.7.0") }
+
+func (u *upgrade) views() []releasedView {
+	if u.released.isAtLeast("0.7.0") {
+		return slices.Concat(viewsFrom060, viewsFrom070)
+	}
+	return viewsFrom060
+}
+
+// runningViews returns those that take part in the release's last round.
+func (u *upgrade) runningViews() []releasedView {
+	return slices.DeleteFunc(slices.Clone(u.views()), func(v releasedView) bool { return v.name == pausedView || v.name == waitingView })
 }
 
 const sourceFunctions = `
@@ -108,6 +148,7 @@ func TestReleasedViewsGoOnAndStatementsGetTheSameAnswers(t *testing.T) {
 		u.inRelease(func() {
 			u.released.start(t, s)
 			u.released.script(t, s, "", queriedTables)
+			u.createViews(s, listener)
 			u.leaveViewsInMidRound(s, func() { u.note("answers", answers(t, s, listener, "before")) })
 		})
 
@@ -118,33 +159,64 @@ func TestReleasedViewsGoOnAndStatementsGetTheSameAnswers(t *testing.T) {
 	})
 }
 
-// leaveViewsInMidRound creates the views, calls ask, and kills the server. The rows of their last round are stored, but not its checkpoint.
-func (u *upgrade) leaveViewsInMidRound(s *server.Server, ask func()) {
+func (u *upgrade) createViews(s *server.Server, postgresAddr string) {
 	t := u.t
 	client := dial(t, s)
 	u.released.script(t, s, "", sourcesOfViews)
 	// On a busy machine a worker can take longer to start than the client waits for a plan.
 	require.Equal(t, http.StatusOK, request{method: "POST", path: "/v0/sql", body: "select city, count(*) from orders group by 1"}.send(t, s).status)
-	for _, v := range releasedViews {
-		_, err := client.CreateView(deadline(t), protocol.ViewSpec{Name: v.name, Query: v.query, IntervalMs: 10})
+	conn := connect(t, postgresAddr)
+	for _, v := range u.views() {
+		var err error
+		if v.timeZone == "" {
+			_, err = client.CreateView(deadline(t), protocol.ViewSpec{Name: v.name, Query: v.query, IntervalMs: 10})
+		} else {
+			err = conn.Exec(deadline(t), fmt.Sprintf("set time zone '%s'; create materialized view %s as %s", v.timeZone, v.name, v.query)).Close()
+		}
 		require.NoError(t, err, v.name)
 	}
-	awaitViews(t, client)
+	require.NoError(t, conn.Close(deadline(t)))
+	awaitViews(t, client, u.views())
 	u.released.script(t, s, "", trimOfClicks)
-	awaitViews(t, client)
-	_, err := client.PauseView(deadline(t), pausedView)
-	require.NoError(t, err)
+	awaitViews(t, client, u.views())
+}
+
+// leaveViewsInMidRound calls ask, and kills the server. The rows of the views' last round are stored, but not its checkpoint.
+func (u *upgrade) leaveViewsInMidRound(s *server.Server, ask func()) {
+	t := u.t
+	u.released.script(t, s, "", "tidemark view pause "+pausedView)
+	if u.hasWaitingView() { // or it could ask for offsets in the middle of the writes, and the repeated round would return to those
+		u.released.script(t, s, "", "tidemark view pause "+waitingView)
+	}
 	ask()
 
 	before, err := metastore.InspectRunning(deadline(t), s.DataDir())
 	require.NoError(t, err)
 	u.released.script(t, s, "", writesOfTheLastRound)
-	times, err := json.Marshal(awaitViews(t, client))
+	times, err := json.Marshal(awaitViews(t, dial(t, s), u.runningViews()))
 	require.NoError(t, err)
 	u.note("rounds", string(times))
-	u.note("rows", u.released.script(t, s, "", readsOfViews()))
+	if u.hasWaitingView() {
+		u.released.script(t, s, "", "tidemark view resume "+waitingView)
+		awaitNewRequest(t, s, before.State)
+	}
+	u.note("rows", u.released.script(t, s, "", u.readsOfViews()))
 	require.NoError(t, s.Kill())
 	restoreCheckpoints(t, s, before.State)
+}
+
+// awaitNewRequest returns once the metadata has a request of the waiting view that it lacked before.
+func awaitNewRequest(t *testing.T, s *server.Server, before *meta.State) {
+	table, err := dial(t, s).DescribeTable(deadline(t), waitingView)
+	require.NoError(t, err)
+	key := fmt.Sprint("view-requests/", table.ID)
+	former, _ := before.Get(key)
+	require.EventuallyWithT(t, func(c *assert.CollectT) {
+		now, err := metastore.InspectRunning(t.Context(), s.DataDir())
+		require.NoError(c, err)
+		latest, _ := now.State.Get(key)
+		require.Greater(c, latest.Version, former.Version)
+	}, 2*time.Minute, 50*time.Millisecond)
 }
 
 // restoreCheckpoints takes back the last step of a round, since no kill can be timed to fall just before it.
@@ -168,16 +240,17 @@ func (u *upgrade) requireViewsGoOn(s *server.Server) {
 	client := dial(t, s)
 	var lastRounds map[string]int64
 	require.NoError(t, json.Unmarshal([]byte(u.noted("rounds")), &lastRounds))
-	rounds := awaitViews(t, client)
-	require.Len(t, rounds, len(releasedViews)-1, "one is still paused")
-	for name, ms := range rounds {
+	paused, err := client.DescribeView(deadline(t), pausedView)
+	require.NoError(t, err)
+	require.Equal(t, protocol.ViewPaused, paused.State)
+	for name, ms := range awaitViews(t, client, u.runningViews()) {
 		require.NotEqual(t, lastRounds[name], ms, "%s repeats its last round", name)
 	}
-	require.Equal(t, u.noted("rows"), u.client.script(t, s, "", readsOfViews()), "and that changes nothing")
+	require.Equal(t, u.noted("rows"), u.client.script(t, s, "", u.readsOfViews()), "and that changes nothing")
 
 	u.client.script(t, s, "", writesAfterTheUpgrade)
-	awaitViews(t, client)
-	for _, v := range releasedViews {
+	awaitViews(t, client, u.views())
+	for _, v := range u.views() {
 		rows := current.script(t, s, "", "tidemark read "+v.name+" --format csv --columns "+v.columns)
 		assert.ElementsMatch(t, strings.Fields(v.rows), strings.Fields(rows)[1:], v.name)
 		if v.outlives {
@@ -191,28 +264,24 @@ func (u *upgrade) requireViewsGoOn(s *server.Server) {
 	}
 }
 
-// awaitViews returns the time of the last round of each view that is not paused, once it has all rows.
-func awaitViews(t *testing.T, client *tableclient.Client) map[string]int64 {
+// awaitViews returns the time of the last round of each view, once it has all rows.
+func awaitViews(t *testing.T, client *tableclient.Client, views []releasedView) map[string]int64 {
 	t.Helper()
 	times := map[string]int64{}
-	for _, v := range releasedViews {
-		view, err := client.DescribeView(deadline(t), v.name)
+	for _, v := range views {
+		view, err := client.AwaitView(deadline(t), v.name)
 		require.NoError(t, err, v.name)
 		require.Equal(t, v.plan, view.Plan.Kind, v.name)
-		if view.State == protocol.ViewPaused {
-			continue
-		}
-		view, err = client.AwaitView(deadline(t), v.name)
-		require.NoError(t, err, v.name)
+		require.NotEqual(t, protocol.ViewPaused, view.State, v.name)
 		times[v.name] = view.RoundMs
 	}
 	return times
 }
 
 // readsOfViews prints all columns, also those for keys and rounds, and the offsets, which would show a row that is written again.
-func readsOfViews() string {
+func (u *upgrade) readsOfViews() string {
 	var script strings.Builder
-	for _, v := range releasedViews {
+	for _, v := range u.views() {
 		fmt.Fprintf(&script, "tidemark read %[1]s --format jsonl | LC_ALL=C sort\ntidemark table offsets %[1]s\n", v.name)
 	}
 	return script.String()

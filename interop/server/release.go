@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 )
 
@@ -26,8 +27,28 @@ func Releases(in Install) ([]Release, error) {
 	return releases, nil
 }
 
-// EveryRelease reports whether COMPAT_RELEASES is "all", as at night. Otherwise tests run only the last release, or those that it lists.
-func EveryRelease() bool { return os.Getenv("COMPAT_RELEASES") == "all" }
+// ChosenReleases returns those that tests are to build and run. COMPAT_RELEASES is a list of versions, "all" or "none".
+// The default is the last release.
+func ChosenReleases(all []Release) ([]Release, error) {
+	choice := os.Getenv("COMPAT_RELEASES")
+	switch choice {
+	case "":
+		return all[len(all)-1:], nil
+	case "all":
+		return all, nil
+	case "none":
+		return nil, nil
+	}
+	var chosen []Release
+	for version := range strings.FieldsSeq(choice) {
+		i := slices.IndexFunc(all, func(r Release) bool { return r.Version == version })
+		if i < 0 {
+			return nil, fmt.Errorf("COMPAT_RELEASES has %s, which scripts/releases lacks", version)
+		}
+		chosen = append(chosen, all[i])
+	}
+	return chosen, nil
+}
 
 // Build builds a release from the repository's history into the cache of the peers, unless it is there already. It inherits GOFLAGS,
 // whose -trimpath lets it share the compiled packages that have not changed since.
