@@ -26,7 +26,8 @@ type feed struct {
 	service *Service
 	def     *definition
 	table   *tablecatalog.Table
-	// These are as the metadata has them.
+	// These are as the metadata has them at index.
+	index        uint64
 	saved        progress
 	hasOwner     bool
 	pausedMirror string
@@ -46,10 +47,8 @@ func (s *Service) Feeds(view *meta.State, t *tablecatalog.Table) (feeds []tables
 	var all []*feed
 	for _, d := range x.byTable[t.Name] {
 		f := &feed{service: s, def: d, table: t, hasOwner: s.o.Owner(view, d.Name) != supervisor.NoOwner, pausedMirror: pausedMirror(view, d)}
-		// A pattern can have thousands of members, and decoding each progress would slow reads.
-		if stored, _ := view.Get(d.progressKey()); bytes.Contains(stored.Value, []byte(`"failure"`)) || bytes.Contains(stored.Value, []byte(`"rest_paths"`)) {
-			f.saved, _ = loadProgress(view, d) // its worker reports the error
-		}
+		f.index = view.Index()
+		f.saved = progressWithProblems(view, d)
 		feeds = append(feeds, tableservice.Feed{Sources: x.sourceTables(d), Problems: f.problems, Lag: f.lag})
 		all = append(all, f)
 	}
@@ -57,6 +56,15 @@ func (s *Service) Feeds(view *meta.State, t *tablecatalog.Table) (feeds []tables
 		feeds = append(feeds, s.restFeed(t, all))
 	}
 	return feeds
+}
+
+// progressWithProblems returns the saved progress only if it has a failure or values in the rest. A pattern can have thousands of
+// members, and decoding each progress would slow reads.
+func progressWithProblems(view *meta.State, d *definition) (p progress) {
+	if stored, _ := view.Get(d.progressKey()); bytes.Contains(stored.Value, []byte(`"failure"`)) || bytes.Contains(stored.Value, []byte(`"rest_paths"`)) {
+		p, _ = loadProgress(view, d) // its worker reports the error
+	}
+	return p
 }
 
 // sourceTables returns the table whose changelog a definition reads, if it reads one.
@@ -114,10 +122,11 @@ func mayDescribeCluster(ctx context.Context) bool {
 // anything there. The map is shared.
 func (f *feed) misfits() (byColumn map[int32]int64, wroteRest bool) {
 	misfits, paths := f.saved.Misfits, f.saved.RestPaths
-	if w, found := f.service.workers.Get(f.def.Name); found && w.def.Version == f.def.Version {
-		if own, ownPaths, loaded := w.tracker.rest(); loaded {
-			misfits, paths = own, ownPaths
-		}
+	if w := f.service.trackingWorker(f.def); w != nil {
+		misfits, paths = w.tracker.rest()
+	} else if view := f.service.o.Meta.View(); view.Index() != f.index { // a worker may have saved and ended since
+		saved := progressWithProblems(view, f.def)
+		misfits, paths = saved.Misfits, saved.RestPaths
 	}
 	if len(misfits) == 0 {
 		return nil, len(paths) > 0

@@ -122,12 +122,20 @@ func (s *Service) States() (states []observe.IngestionState) {
 	return states
 }
 
+// trackingWorker returns the worker whose progress may be ahead of the saved one, or nil. Just after a change of the definition, such
+// as a pause, that is still the worker of the previous version.
+func (s *Service) trackingWorker(d *definition) *worker {
+	if w, found := s.tracking.Load(d.Name); found && w.(*worker).def.Source == d.Source {
+		return w.(*worker)
+	}
+	return nil
+}
+
 // progressOf returns the newest progress that this node knows.
 func (s *Service) progressOf(d *definition) (progress, error) {
-	if w, found := s.workers.Get(d.Name); found && w.def.Version == d.Version {
-		if p, loaded := w.report(); loaded {
-			return p, nil
-		}
+	if w := s.trackingWorker(d); w != nil {
+		p, _ := w.report()
+		return p, nil
 	}
 	return loadProgress(s.o.Meta.View(), d)
 }

@@ -3,12 +3,14 @@ package ingest
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch/arrowtest"
 	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/placement/jobs"
+	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
 	"github.com/tidemark-io/tidemark/internal/schema/registry/registrytest"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tablejob"
@@ -47,4 +49,41 @@ func TestOnlyTheIngestionsThatAChangeTouchesAreAssignedAgain(t *testing.T) {
 	require.Len(t, changed(define("b", table.ID)), 1)
 	require.Len(t, changed(meta.DropTable{Table: table.ID}), 2)
 	require.True(t, changed(meta.DeleteKv{Key: definitionPrefix + "a"})["a"].Idle)
+}
+
+func TestUnsavedProgressStaysVisibleWhileAWorkerIsReplaced(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log := registrytest.Log(t, meta.NewestLevel)
+		s := New(Options{Env: tablejob.Env{Meta: log}})
+		d := &definition{IngestionSpec: protocol.IngestionSpec{Name: "i"}, Source: 1, Paused: true}
+		_, err := log.Do(t.Context(), jobrecord.Put(d.progressKey(), progress{}))
+		require.NoError(t, err)
+		var w *worker
+		require.NoError(t, s.workers.Supervisor.Reconcile(map[string]uint64{d.Name: d.Version}, func(_ string, job *supervisor.Job) (*worker, error) {
+			w = newWorker(s, d, job)
+			return w, nil
+		}))
+		stop := func() { require.NoError(t, s.workers.Close(t.Context())) }
+		defer stop()
+		synctest.Wait()
+		paths := []protocol.RestPath{{Path: "amount", Values: 1}}
+		w.tracker.update(func(p *progress) { p.RestPaths = paths })
+
+		changed := *d
+		changed.Version++
+		read := &feed{service: s, def: &changed, index: log.View().Index()}
+		expect := func(when string) {
+			_, wroteRest := read.misfits()
+			require.True(t, wroteRest, when)
+			p, err := s.progressOf(&changed)
+			require.NoError(t, err)
+			require.Equal(t, paths, p.RestPaths, when)
+		}
+		expect("before the worker of the previous version has saved")
+		restarted := changed
+		restarted.Source++
+		require.Nil(t, s.trackingWorker(&restarted), "a start at another place has a progress of its own")
+		stop()
+		expect("after its last save, for a read that began before")
+	})
 }

@@ -48,6 +48,8 @@ type restBasis struct {
 	versions int
 	// sources is the sum of the ingestions' sources.
 	sources uint64
+	// pauses is the sum of the versions of those that are paused.
+	pauses uint64
 }
 
 // restSearch is the state of one table. Columns are field ids, and maps and slices are never changed in place.
@@ -107,6 +109,10 @@ func (s *Service) lackingColumns(ctx context.Context, t *tablecatalog.Table, fee
 	misfits := map[int32]int64{}
 	for _, f := range feeds {
 		basis.sources += f.def.Source
+		if f.def.Paused { // rows that a crash or an interrupted round has left uncounted stay so until it is resumed
+			basis.pauses += f.def.Version
+			mayHaveRest = true
+		}
 		counts, wroteRest := f.misfits()
 		mayHaveRest = mayHaveRest || wroteRest || f.def.InheritsRest
 		for id, values := range counts {

@@ -195,6 +195,7 @@ func (s *Service) HandOver(ctx context.Context, refill rebuild.Refill, staged *t
 			return err
 		}
 	}
+	s.SaveProgress(ctx, staged.ID) // the successor has another name, so it does not wait for the last save of the refill
 	successor := *r.next
 	successor.Name = r.current.Name
 	successor.Parent = r.current.Parent

@@ -28,7 +28,7 @@ func (s *Service) Replay(ctx context.Context, body protocol.Named) (*protocol.In
 			return invalid("table %q has several buckets, so its records cannot be read in their order", t.Name)
 		}
 		// Only records below the saved progress are replayed, and a crash must not make those fewer than the caller has seen.
-		if w, found := s.workers.Get(d.Name); found {
+		if w := s.trackingWorker(d); w != nil {
 			w.save(ctx)
 		}
 		previous := d.Replay

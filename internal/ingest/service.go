@@ -3,6 +3,7 @@ package ingest
 import (
 	"context"
 	"net"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -42,6 +43,8 @@ type Service struct {
 	workers  *jobs.Runner[string, *worker]
 	indexes  indexCache
 	searches *restSearches
+	// tracking maps the name of an ingestion to the *worker that has loaded its progress and has yet to save it for the last time.
+	tracking sync.Map
 }
 
 // transientTime is how long a failure that says nothing about the ingestion, such as a change of leader, lasts before it is reported.

@@ -49,10 +49,10 @@ func (t *tracker) snapshot() (p progress, loaded bool) {
 }
 
 // rest returns lists that are not changed any more.
-func (t *tracker) rest() (_ []convert.Misfits, _ []protocol.RestPath, loaded bool) {
+func (t *tracker) rest() ([]convert.Misfits, []protocol.RestPath) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.progress.Misfits, t.progress.RestPaths, t.loaded
+	return t.progress.Misfits, t.progress.RestPaths
 }
 
 func (t *tracker) position(partition int32) position {

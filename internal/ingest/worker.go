@@ -77,6 +77,8 @@ func (w *worker) Run(ctx context.Context) error {
 		return err
 	}
 	w.tracker.load(stored)
+	w.service.tracking.Store(w.def.Name, w)
+	defer w.service.tracking.Delete(w.def.Name)
 	w.saveTimes(ctx)
 	var tasks sync.WaitGroup
 	tasks.Go(func() { w.keepSaving(ctx) })
