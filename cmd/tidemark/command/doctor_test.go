@@ -2,7 +2,6 @@ package command
 
 import (
 	"encoding/json"
-	"net"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -11,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/cli/doctorcmd"
+	"github.com/tidemark-io/tidemark/internal/testing/ports"
 )
 
 // diagnosed runs the doctor and returns its findings by check, and the exit code.
@@ -28,8 +28,7 @@ func diagnosed(t *testing.T, args ...string) (map[string][]doctorcmd.Finding, ou
 
 func TestTheDoctorFindsARunningServerWell(t *testing.T) {
 	dir := t.TempDir()
-	out, _, stop := background(t, "serve", "--data-dir", dir, "--kafka-listen", "127.0.0.1:0", "--http-listen", "127.0.0.1:0")
-	out.waitFor(t, "ready\n")
+	out, _, stop := serving(t, "--data-dir", dir, "--kafka-listen", "127.0.0.1:0", "--http-listen", "127.0.0.1:0")
 	kafka, http := listening(t, out.String(), "kafka"), listening(t, out.String(), "http")
 	found, got := diagnosed(t, "--data-dir", dir, "--kafka-listen", kafka, "--http-listen", http)
 	require.Equal(t, ExitOK, got.Code, got.Out)
@@ -46,10 +45,7 @@ func TestTheDoctorFindsARunningServerWell(t *testing.T) {
 }
 
 func TestTheDoctorExplainsAWrongAdvertisedAddress(t *testing.T) {
-	dumb, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	nobody := dumb.Addr().String()
-	require.NoError(t, dumb.Close())
+	nobody := ports.Addr(t)
 	other := startServer(t)
 	for name, test := range map[string]struct{ advertise, want string }{
 		"nothing answers": {nobody, nobody + " is advertised, but nothing answers there from here: set --kafka-advertise"},
@@ -57,9 +53,8 @@ func TestTheDoctorExplainsAWrongAdvertisedAddress(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
-			out, _, stop := background(t, "serve", "--data-dir", dir, "--kafka-listen", "127.0.0.1:0", "--http-listen", "off",
+			out, _, stop := serving(t, "--data-dir", dir, "--kafka-listen", "127.0.0.1:0", "--http-listen", "off",
 				"--kafka-advertise", test.advertise)
-			out.waitFor(t, "ready\n")
 			found, got := diagnosed(t, "--data-dir", dir, "--kafka-listen", listening(t, out.String(), "kafka"), "--http-listen", "off")
 			require.Equal(t, ExitFailed, got.Code)
 			require.Equal(t, doctorcmd.StatusFail, found["advertised address"][0].Status)
@@ -71,15 +66,11 @@ func TestTheDoctorExplainsAWrongAdvertisedAddress(t *testing.T) {
 }
 
 func TestTheDoctorLooksAtEveryListener(t *testing.T) {
-	closed, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	nobody := closed.Addr().String()
-	require.NoError(t, closed.Close())
+	nobody := ports.Addr(t)
 	other := startServer(t)
 	dir := t.TempDir()
-	out, _, stop := background(t, "serve", "--data-dir", dir, "--http-listen", "off",
+	out, _, stop := serving(t, "--data-dir", dir, "--http-listen", "off",
 		"--kafka-listen", "127.0.0.1:0,127.0.0.1:0", "--kafka-advertise", ","+nobody)
-	out.waitFor(t, "ready\n")
 	both := regexp.MustCompile(`kafka +(127\.0\.0\.1:\d+)`).FindAllStringSubmatch(out.String(), -1)
 	first, second := both[0][1], both[1][1]
 	found, got := diagnosed(t, "--data-dir", dir, "--kafka-listen", first+","+second+","+other, "--http-listen", "off")

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -165,6 +166,18 @@ func (b *lockedBuffer) waitFor(t *testing.T, word string) {
 			require.Fail(t, "never written", "%q is not in %q", word, b.String())
 		}
 	}
+}
+
+// serving is [background] for the command serve, and returns when the server is ready. It takes no default port: another process may
+// have that, or expect nothing there.
+func serving(t *testing.T, flags ...string) (out, errs *lockedBuffer, stop func() int) {
+	t.Helper()
+	if !slices.Contains(flags, "--flight-listen") {
+		flags = append(flags, "--flight-listen", "127.0.0.1:0", "--postgres-listen", "127.0.0.1:0")
+	}
+	out, errs, stop = background(t, append([]string{"serve"}, flags...)...)
+	out.waitFor(t, "ready\n")
+	return out, errs, stop
 }
 
 // background runs a command until stop is called, which interrupts it and returns its exit code.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/cli/doctorcmd"
 	"github.com/tidemark-io/tidemark/internal/cli/logcmd"
+	"github.com/tidemark-io/tidemark/internal/testing/ports"
 	"github.com/tidemark-io/tidemark/node"
 	"github.com/tidemark-io/tidemark/vfs"
 )
@@ -172,9 +173,8 @@ func TestU24_TheDoctorFailsWhileAnythingIsKeptAsideOrOffline(t *testing.T) {
 	require.Contains(t, got.Out, checkpoint)
 	require.Contains(t, got.Out, metadata)
 
-	out, _, stop := background(t, "serve", "--data-dir", dataDir, "--kafka-listen", "127.0.0.1:0", "--http-listen", "127.0.0.1:0")
-	out.waitFor(t, "ready\n")
-	kafka, http := listening(t, out.String(), "kafka"), listening(t, out.String(), "http")
+	kafka, http := ports.Addr(t), ports.Addr(t)
+	_, _, stop := serving(t, "--data-dir", dataDir, "--kafka-listen", kafka, "--http-listen", http)
 	require.Equal(t, "zero\n", done(t, "", "consume", "t", "--until-end", "--server", kafka))
 	found, got = diagnosed(t, "--data-dir", dataDir, "--kafka-listen", kafka, "--http-listen", http)
 	require.Equal(t, ExitFailed, got.Code)
@@ -186,8 +186,7 @@ func TestU24_TheDoctorFailsWhileAnythingIsKeptAsideOrOffline(t *testing.T) {
 	require.Contains(t, done(t, "", "log", "verify", dataDir), "  1 file in the quarantine, not part of the log\n")
 
 	require.NoError(t, os.WriteFile(filepath.Join(dataDir, "t-0", "strange.log"), nil, 0o600))
-	out, _, stop = background(t, "serve", "--data-dir", dataDir, "--kafka-listen", kafka, "--http-listen", http)
-	out.waitFor(t, "ready\n")
+	_, _, stop = serving(t, "--data-dir", dataDir, "--kafka-listen", kafka, "--http-listen", http)
 	found, _ = diagnosed(t, "--data-dir", dataDir, "--kafka-listen", kafka, "--http-listen", http)
 	require.Equal(t, doctorcmd.StatusFail, found["http listener"][0].Status)
 	require.Contains(t, found["http listener"][0].Detail, "1 partition offline or taking no records: t-0. ")

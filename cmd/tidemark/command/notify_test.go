@@ -42,8 +42,7 @@ func TestF60_AServiceManagerIsToldWhenTheServerIsReadyAndWhenItStops(t *testing.
 
 func TestAServiceManagerThatIsNotThereKeepsNobodyFromServing(t *testing.T) {
 	t.Setenv("NOTIFY_SOCKET", filepath.Join(t.TempDir(), "nobody"))
-	out, errs, stop := background(t, "serve", "--data-dir", t.TempDir(), "--kafka-listen", "127.0.0.1:0", "--http-listen", "off")
-	out.waitFor(t, "ready\n")
+	_, errs, stop := serving(t, "--data-dir", t.TempDir(), "--kafka-listen", "127.0.0.1:0", "--http-listen", "off")
 	require.Equal(t, ExitOK, stop())
 	require.Equal(t, 1, bytes.Count([]byte(errs.String()), []byte("the service manager cannot be reached")))
 }

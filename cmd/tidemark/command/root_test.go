@@ -1,7 +1,6 @@
 package command
 
 import (
-	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -9,6 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark-io/tidemark/internal/testing/ports"
 )
 
 func TestAMistakeInTheCallIsExitCodeTwoAndSaysWhereToLook(t *testing.T) {
@@ -113,10 +114,7 @@ func TestPatternsOfTopicNamesAreChecked(t *testing.T) {
 }
 
 func TestAServerThatIsNotThereIsSaidInWords(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	nobody := l.Addr().String()
-	require.NoError(t, l.Close())
+	nobody := ports.Addr(t)
 	for _, args := range [][]string{
 		{"topic", "list"}, {"topic", "describe", "a"}, {"topic", "create", "a"}, {"consume", "a"}, {"produce", "a"},
 		{"group", "list"}, {"group", "lag"}, {"cluster"}, {"bench", "produce", "-n", "1"},

@@ -29,9 +29,8 @@ func listening(t *testing.T, out, listener string) string {
 
 func TestServeSaysWhereToConnectAndStopsWhenInterrupted(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
-	out, errs, stop := background(t, "serve", "--data-dir", dir, "--kafka-listen", "127.0.0.1:0", "--http-listen", "127.0.0.1:0",
+	out, errs, stop := serving(t, "--data-dir", dir, "--kafka-listen", "127.0.0.1:0", "--http-listen", "127.0.0.1:0",
 		"--kafka-advertise", "localhost:0", "--flight-listen", "off")
-	out.waitFor(t, "ready\n")
 	kafka, http := listening(t, out.String(), "kafka"), listening(t, out.String(), "http")
 	_, port, err := net.SplitHostPort(kafka)
 	require.NoError(t, err)
@@ -45,10 +44,9 @@ func TestServeSaysWhereToConnectAndStopsWhenInterrupted(t *testing.T) {
 }
 
 func TestServeTellsOfEveryListener(t *testing.T) {
-	out, errs, stop := background(t, "serve", "--data-dir", t.TempDir(), "--http-listen", "off", "--flight-listen", "off", "--insecure-listen",
+	out, errs, stop := serving(t, "--data-dir", t.TempDir(), "--http-listen", "off", "--flight-listen", "off", "--insecure-listen",
 		"--kafka-listen", "127.0.0.1:0,127.0.0.1:0", "--kafka-listen", "0.0.0.0:0", "--kafka-advertise", "localhost:0", "--kafka-advertise",
 		"broker1:19092")
-	out.waitFor(t, "ready\n")
 	require.Regexp(t, `\A.*
   kafka  127\.0\.0\.1:(\d+)  \(advertised: localhost:\d+\)
   kafka  127\.0\.0\.1:\d+  \(advertised: broker1:19092\)
@@ -133,9 +131,8 @@ topic-patterns:
   - pattern: "big-*"
     max.message.bytes: 100000
 `), 0o600))
-	out, _, stop := background(t, "serve", "--data-dir", t.TempDir(), "--kafka-listen", "127.0.0.1:0", "--http-listen", "off",
+	out, _, stop := serving(t, "--data-dir", t.TempDir(), "--kafka-listen", "127.0.0.1:0", "--http-listen", "off",
 		"--config", file)
-	out.waitFor(t, "ready\n")
 	server := listening(t, out.String(), "kafka")
 	value := strings.Repeat("x", 5000)
 	done(t, value, "produce", "big-one", "--server", server)

@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark-io/tidemark/internal/testing/ports"
 )
 
 func TestTopicsAreCreatedListedDescribedAndDeleted(t *testing.T) {
@@ -128,7 +130,7 @@ func TestTheShellIsOfferedWhatTheServerHas(t *testing.T) {
 	require.Contains(t, done(t, "", "__complete", "consume", "--server", server, "o"), "orders\nother\n:4\n")
 	require.Contains(t, done(t, "", "__complete", "topic", "delete", "--server", server, "other", "o"), "orders\n:4\n")
 	require.Equal(t, ":4\n", done(t, "", "__complete", "consume", "--server", server, "orders", ""))
-	require.Equal(t, ":4\n", done(t, "", "__complete", "consume", "--server", "127.0.0.1:1", ""))
+	require.Equal(t, ":4\n", done(t, "", "__complete", "consume", "--server", ports.Addr(t), ""))
 	require.Contains(t, done(t, "", "__complete", "group", "reset-offsets", "g", "--server", server, "--topic", "a"), "audit\n")
 	require.Contains(t, done(t, "", "__complete", "topic", "list", "--output", ""), "text\njson\n:4\n")
 	require.Contains(t, done(t, "", "__complete", "produce", "t", "--compression", ""), "none\ngzip\nsnappy\nlz4\nzstd\n")

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/cluster/quorum"
+	"github.com/tidemark-io/tidemark/internal/testing/ports"
 )
 
 // The leader keeps sending heartbeats, so no election timeout explains its replacement.
@@ -21,7 +22,7 @@ func TestALeaderThatRefusesConnectionsIsReplacedAtOnce(t *testing.T) {
 	v[2].awaitReady()
 	v[0].put("kept")
 	server := m.etcd.Server
-	closed := freeAddress(t)
+	closed := ports.Range(t, 2)
 	require.Eventually(t, func() bool {
 		for _, voter := range m.o.Quorum.Voters {
 			leader := server.Cluster().Member(server.Leader())

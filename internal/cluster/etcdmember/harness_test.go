@@ -4,11 +4,8 @@ import (
 	"context"
 	"crypto/tls"
 	"flag"
-	"fmt"
 	"io"
 	"log/slog"
-	"math/rand/v2"
-	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -22,6 +19,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/cli/clusterfiles"
 	"github.com/tidemark-io/tidemark/internal/cluster/quorum"
+	"github.com/tidemark-io/tidemark/internal/testing/ports"
 	"github.com/tidemark-io/tidemark/meta/etcd"
 )
 
@@ -63,27 +61,6 @@ func (b *logBuffer) String() string {
 	return b.text.String()
 }
 
-// freeAddress returns a loopback address whose port and the next are free. They are below the ephemeral range, where a connection could
-// take them while a member restarts. A UDP socket keeps other tests from choosing the same.
-func freeAddress(t *testing.T) string {
-	for {
-		v := quorum.Voter{Address: fmt.Sprint("127.0.0.1:", 10000+2*rand.IntN(1000))}
-		reservation, err := net.ListenPacket("udp", v.Address)
-		if err != nil {
-			continue
-		}
-		t.Cleanup(func() { _ = reservation.Close() })
-		if canListen(v.Address) && canListen(v.PeerAddress()) {
-			return v.Address
-		}
-	}
-}
-
-func canListen(address string) bool {
-	listener, err := net.Listen("tcp", address)
-	return err == nil && listener.Close() == nil
-}
-
 // newCertificates returns options with the files of a new authority, and a client's configuration for them.
 func newCertificates(t *testing.T) (Options, *tls.Config) {
 	dir := t.TempDir()
@@ -107,7 +84,7 @@ func newVoters(t *testing.T, count int) []*voter {
 	for i := range count {
 		o.Node = int32(i + 1)
 		o.Dir = filepath.Join(t.TempDir(), "etcd")
-		o.Quorum.Voters = append(o.Quorum.Voters, quorum.Voter{Node: o.Node, Address: freeAddress(t)})
+		o.Quorum.Voters = append(o.Quorum.Voters, quorum.Voter{Node: o.Node, Address: ports.Range(t, 2)})
 		all = append(all, &voter{t: t, o: o})
 	}
 	return all

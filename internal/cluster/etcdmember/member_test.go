@@ -16,6 +16,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/cluster/clusterstatus"
 	"github.com/tidemark-io/tidemark/internal/cluster/quorum"
+	"github.com/tidemark-io/tidemark/internal/testing/ports"
 )
 
 func TestOnlyTheFirstVoterCreatesAClusterAndOnlyIfAllAreEmpty(t *testing.T) {
@@ -141,7 +142,7 @@ func TestARemovedVoterStopsAndRejoinsAtItsNextStart(t *testing.T) {
 func TestOneVoterGrowsToThreeOnceItsSettingsListThem(t *testing.T) {
 	v := newVoters(t, 3)
 	three := v[0].o.Quorum
-	one := &quorum.Client{Voters: []quorum.Voter{{Node: 1, Address: freeAddress(t)}}, TLS: three.TLS} // it also changes its address
+	one := &quorum.Client{Voters: []quorum.Voter{{Node: 1, Address: ports.Range(t, 2)}}, TLS: three.TLS} // it also changes its address
 	v[0].o.Quorum = one
 	start(v[0])
 	v[0].put("kept")
