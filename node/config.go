@@ -2,7 +2,6 @@ package node
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -196,10 +195,7 @@ type Config struct {
 	// Version says what is running, for metrics and the log.
 	Version string
 
-	journalFrom   int          // see partition.JournalOptions.From; for tests
-	kafkaListener net.Listener // stands in for the only one of Kafka; for tests
-
-	dialPeer func(ctx context.Context, node int32, address string) (net.Conn, error) // stands in for TCP between nodes; for tests
+	journalFrom int // see partition.JournalOptions.From; for tests
 }
 
 // Listener is an address to listen on, and the address that it advertises.

@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"net"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -24,18 +23,6 @@ func WithJournal(c Config) Config {
 
 // StreamCount is how many streams the metadata has.
 func (n *Node) StreamCount() int { return n.meta.View().StreamCount() }
-
-// WithKafkaListener returns a configuration that serves a listener of the test's, and opens no socket for Kafka.
-func WithKafkaListener(c Config, l net.Listener) Config {
-	c.kafkaListener = l
-	return c
-}
-
-// WithPeerDialer returns a configuration that reaches other nodes through the test's function.
-func WithPeerDialer(c Config, dial func(ctx context.Context, node int32, address string) (net.Conn, error)) Config {
-	c.dialPeer = dial
-	return c
-}
 
 // Metrics returns what /metrics shows.
 func (n *Node) Metrics() prometheus.Gatherer { return n.env.Reg }

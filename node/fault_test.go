@@ -22,8 +22,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tidemark-io/tidemark/internal/testing/ledger"
+	"github.com/tidemark-io/tidemark/internal/testing/ports"
 	"github.com/tidemark-io/tidemark/node"
-	"github.com/tidemark-io/tidemark/node/nodetest"
 	"github.com/tidemark-io/tidemark/vfs"
 	"github.com/tidemark-io/tidemark/vfs/faultfs"
 )
@@ -61,7 +61,7 @@ func onRealFiles(t *testing.T) *real {
 	t.Helper()
 	r := &real{t: t, disk: faultfs.New(vfs.OS(), nil)}
 	r.config = node.Config{
-		DataDir: t.TempDir(), NodeID: 1, Kafka: []node.Listener{{Listen: nodetest.FreePort()}}, HTTP: nodetest.FreePort(), FS: r.disk,
+		DataDir: t.TempDir(), NodeID: 1, Kafka: []node.Listener{{Listen: ports.Addr(t)}}, HTTP: ports.Addr(t), FS: r.disk,
 		DiskReserve: -1, Log: slog.New(slog.NewTextHandler(&r.log, nil)),
 	}
 	t.Cleanup(r.stop)
@@ -72,10 +72,10 @@ func onRealFiles(t *testing.T) *real {
 // start starts the node at the addresses that it had before.
 func (r *real) start() {
 	r.t.Helper()
+	ports.AwaitFree(r.config.Kafka[0].Listen, r.config.HTTP)
 	n, err := node.Open(r.t.Context(), r.config)
 	require.NoError(r.t, err)
 	r.node = n
-	r.config.Kafka[0].Listen, r.config.HTTP = n.Addrs().Kafka.String(), n.Addrs().HTTP.String()
 }
 
 // stop closes it, whatever its disk says to that.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/admin"
 	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/internal/base/network"
 	"github.com/tidemark-io/tidemark/internal/placement/jobs"
 	"github.com/tidemark-io/tidemark/internal/security"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
@@ -124,9 +125,6 @@ func (n *Node) openBroker(ctx context.Context) error {
 
 // listenAll opens every Kafka listener, or none.
 func (c Config) listenAll(ctx context.Context) (open []net.Listener, err error) {
-	if c.kafkaListener != nil {
-		return []net.Listener{c.kafkaListener}, nil
-	}
 	for _, wanted := range c.Kafka {
 		l, err := listen(ctx, wanted.Listen)
 		if err != nil {
@@ -168,6 +166,5 @@ func (n *Node) serve(name string, run func() error, shutdown func(ctx context.Co
 }
 
 func listen(ctx context.Context, address string) (net.Listener, error) {
-	var c net.ListenConfig
-	return c.Listen(ctx, "tcp", auth.Address(address))
+	return network.Listen(ctx, "tcp", auth.Address(address))
 }

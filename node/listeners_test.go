@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tidemark-io/tidemark/internal/testing/ports"
 	"github.com/tidemark-io/tidemark/node"
 	"github.com/tidemark-io/tidemark/node/nodetest"
 )
@@ -190,18 +191,16 @@ func TestClientsOfEveryListenerProduceAndConsumeAndStayThere(t *testing.T) {
 }
 
 func TestNoListenerStaysOpenWhenOneCannotBeOpened(t *testing.T) {
-	free, err := net.Listen("tcp", nodetest.FreePort())
-	require.NoError(t, err)
 	taken, err := net.Listen("tcp", nodetest.FreePort())
 	require.NoError(t, err)
 	defer taken.Close()
-	first := free.Addr().String()
-	require.NoError(t, free.Close())
+	first := ports.Addr(t)
 	_, err = node.Open(t.Context(), node.Config{
 		DataDir: t.TempDir(), Kafka: []node.Listener{{Listen: first}, {Listen: taken.Addr().String()}},
 	})
 	require.ErrorContains(t, err, "address already in use")
-	free, err = net.Listen("tcp", first)
+	ports.AwaitFree(first)
+	free, err := net.Listen("tcp", first)
 	require.NoError(t, err)
 	require.NoError(t, free.Close())
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/internal/testing/simulation"
 	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/internal/topic/moveapi"
 	"github.com/tidemark-io/tidemark/node"
@@ -60,7 +61,7 @@ type sentBatch struct {
 
 // TIDEMARK_MOVE_SEEDS runs more seeds.
 func TestAMovedTopicShowsWhatItDidOnDiskAndWhatAnObjectTopicDoes(t *testing.T) {
-	simulate(t, func(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
 		seeds, _ := strconv.Atoi(os.Getenv("TIDEMARK_MOVE_SEEDS"))
 		for seed := range max(seeds, 12) {
 			quick := []int{1, 2, 4, 7, 8, 11} // together they have every setting
@@ -79,7 +80,7 @@ func TestAMovedTopicShowsWhatItDidOnDiskAndWhatAnObjectTopicDoes(t *testing.T) {
 }
 
 func TestMovedRecordsExpireWhenTheyWouldHaveOnDiskAndABackfillIsKept(t *testing.T) {
-	simulate(t, func(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
 		u := startSimulated(t, memfs.New(), node.Config{RetentionCheck: modelCheck}).user()
 		require.NoError(t, u.create("local", 1, "retention.ms=600000", "segment.ms=60000"))
 		require.NoError(t, u.create("tiered", 1, "retention.ms=600000", "remote.storage.enable=true", "local.retention.ms=1"))

@@ -12,6 +12,7 @@ import (
 	"github.com/tidemark-io/tidemark/coordinator"
 	grouprecords "github.com/tidemark-io/tidemark/coordinator/records"
 	"github.com/tidemark-io/tidemark/internal/table/storecatalog"
+	"github.com/tidemark-io/tidemark/internal/testing/simulation"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/objstore/dir"
 )
@@ -39,7 +40,7 @@ func (n *meteredCluster) savedOffsets() map[string]int64 {
 }
 
 func TestTheStoreHasTheLastOffsetsOfGroupsWhoseCoordinatorChanges(t *testing.T) {
-	simulate(t, func(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
 		n := startMetered(t, 3, "disk", 1)
 		defer n.stop()
 		want := map[string]int64{}

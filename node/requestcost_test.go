@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tidemark-io/tidemark/internal/testing/simulation"
 	"github.com/tidemark-io/tidemark/node"
 	"github.com/tidemark-io/tidemark/vfs"
 	"github.com/tidemark-io/tidemark/vfs/memfs"
@@ -148,7 +149,7 @@ func (n *meteredCluster) commitInTenGroups(offset int64) {
 }
 
 func TestGroupsThatCommitUnchangedOffsetsCostAnIdleNodeNothing(t *testing.T) {
-	simulate(t, func(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
 		for _, storage := range []string{"object", "disk"} {
 			n := startMetered(t, 1, storage, 4)
 			n.commitInTenGroups(1)
@@ -182,7 +183,7 @@ func (u *topicUser) commitInGroups(count int, offset int64) {
 }
 
 func TestOffsetsOnDiskCostAQuietNodeTheSameForAnyNumberOfGroups(t *testing.T) {
-	simulate(t, func(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
 		for _, c := range []struct{ nodes, groups int }{{1, 1}, {1, 100}, {3, 100}} {
 			n := startMetered(t, c.nodes, "disk", 1)
 			offset := int64(0)
@@ -204,7 +205,7 @@ func TestOffsetsOnDiskCostAQuietNodeTheSameForAnyNumberOfGroups(t *testing.T) {
 }
 
 func TestTheRequestsOfAQuietNodeGrowWithTimeAndNotWithPartitions(t *testing.T) {
-	simulate(t, func(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
 		quietHour := func(partitions int32) requests {
 			n := startMetered(t, 1, "object", partitions, "retention.ms=600000")
 			defer n.stop()
@@ -223,7 +224,7 @@ func TestTheRequestsOfAQuietNodeGrowWithTimeAndNotWithPartitions(t *testing.T) {
 }
 
 func TestAPauseInTheWritesOfAQuietNodeCostsNoRequestForEachPartition(t *testing.T) {
-	simulate(t, func(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
 		const partitions = 100
 		n := startMetered(t, 1, "object", partitions)
 		defer n.stop()
@@ -233,7 +234,7 @@ func TestAPauseInTheWritesOfAQuietNodeCostsNoRequestForEachPartition(t *testing.
 }
 
 func TestThreeNodesCostAtMostThreeTimesAnIdleOrQuietNode(t *testing.T) {
-	simulate(t, func(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
 		n := startMetered(t, 3, "object", 100, "retention.ms=600000")
 		defer n.stop()
 		quiet := n.cost("an hour with a write to each partition every minute", func() { every(time.Minute, time.Hour, n.writeEverywhere) })
@@ -249,7 +250,7 @@ func TestThreeNodesCostAtMostThreeTimesAnIdleOrQuietNode(t *testing.T) {
 }
 
 func TestOneRequestToDeleteRecordsSharesItsSavesOfTheCatalog(t *testing.T) {
-	simulate(t, func(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
 		n := startMetered(t, 1, "object", 200)
 		defer n.stop()
 		var below kadm.Offsets

@@ -60,9 +60,6 @@ func (n *Node) startSecurity(ctx context.Context) error {
 		return err
 	}
 	n.peers.Dial = n.security.Dial
-	if n.config.dialPeer != nil {
-		n.peers.Dial = n.config.dialPeer
-	}
 	loop := n.reconciler.Add("security", func(context.Context, *meta.State) error {
 		n.refreshPolicy()
 		return nil

@@ -22,6 +22,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/internal/testing/ports"
 	"github.com/tidemark-io/tidemark/node"
 	"github.com/tidemark-io/tidemark/node/nodetest"
 	"github.com/tidemark-io/tidemark/vfs"
@@ -135,13 +136,7 @@ func TestF60_AHungDiskDoesNotHoldUpTheEndForEver(t *testing.T) {
 	require.False(t, exists(m.FS, "data/.kafka_cleanshutdown"))
 	hang.Store(false)
 	close(release) // what was given up ends by itself, the HTTP listener near the end
-	require.Eventually(t, func() bool {
-		conn, err := net.Dial("tcp", m.HTTPAddr())
-		if err == nil {
-			_ = conn.Close() // it only asks whether somebody listens
-		}
-		return err != nil
-	}, patience, 5*time.Millisecond)
+	ports.AwaitFree(m.HTTPAddr())
 	c.Close()
 	m.FS = m.FS.CrashClean()
 	m.Wrap = nil

@@ -12,6 +12,8 @@ import (
 	"net"
 	"strconv"
 	"time"
+
+	"github.com/tidemark-io/tidemark/internal/base/network"
 )
 
 // Nodes authenticate each other by mutual TLS on their ordinary listeners, whatever the protocol for clients. Each generates a key
@@ -92,7 +94,7 @@ func (s *Service) Dial(ctx context.Context, node int32, address string) (net.Con
 	if plaintext && !s.options.PlaintextPeers {
 		return nil, fmt.Errorf("node %d has published no key: it is still starting, or has no secured listener", node)
 	}
-	nc, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+	nc, err := network.Dial(ctx, "tcp", address)
 	if err != nil || plaintext {
 		return nc, err
 	}

@@ -9,13 +9,16 @@ package nodetest
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"os"
-	"runtime"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/testing/ports"
+	"github.com/tidemark-io/tidemark/internal/testing/simulation"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/meta/metatest"
 	"github.com/tidemark-io/tidemark/node"
@@ -51,30 +54,26 @@ type Machine struct {
 	http    string
 	node    *node.Node
 	session meta.Backend
+	running *sync.Map // maps each running *node.Node to its Meta; the machines of a cluster share it
 }
 
 // New returns a machine that is switched off. The test's end switches it off again.
 func New(t testing.TB) *Machine {
 	m := &Machine{
-		FS: memfs.New(), Meta: metatest.NewMemory("nodetest"), t: t, addr: FreePort(), http: FreePort(),
-		Config: node.Config{NodeID: 1},
+		FS: memfs.New(), Meta: metatest.NewMemory("nodetest"), t: t, addr: ports.Addr(t), http: ports.Addr(t),
+		Config: node.Config{NodeID: 1}, running: new(sync.Map),
 	}
+	m.Config.SQL.Disabled = simulation.Active() // a worker is a process, on real time
 	t.Cleanup(m.Stop)
 	return m
 }
 
-// FreePort is an address to listen on at any port, of a host that no other process listens on, where the system has as many
-// loopback addresses as one likes. So nobody takes the port of a machine that is off, as the tests of other packages do that
-// ask for a free one.
-func FreePort() string {
-	if runtime.GOOS != "linux" {
-		return "127.0.0.1:0"
-	}
-	id := os.Getpid() // up to 22 bits
-	return fmt.Sprintf("127.%d.%d.%d:0", 64+id>>16&63, id>>8&255, id&255)
-}
+// FreePort is a loopback address to listen on at any port. As a machine's Flight address, it becomes one that stays reserved while the
+// machine is off.
+func FreePort() string { return "127.0.0.1:0" }
 
-// Start starts the node and returns it when it serves clients. It listens at the address that it had before.
+// Start starts the node and returns it when it serves clients, and the other running nodes of its cluster know that. It listens at the
+// address that it had before.
 func (m *Machine) Start() *node.Node {
 	m.t.Helper()
 	n, err := m.TryStart(context.Background())
@@ -93,34 +92,40 @@ func (m *Machine) TryStart(ctx context.Context) (*node.Node, error) {
 	if err != nil {
 		return nil, err
 	}
+	flight := &m.Config.Tables.Flight.Listen
+	if protocol, isAnyPort := strings.CutSuffix(*flight, FreePort()); isAnyPort {
+		*flight = protocol + ports.Addr(m.t)
+	}
+	ports.AwaitFree(m.addr, m.http, auth.Address(*flight))
 	c := m.Config
 	c.DataDir, c.FS, c.Meta = DataDir, m.FS, backend
 	if m.Wrap != nil {
 		c.FS = m.Wrap(m.FS)
 	}
-	c.Kafka, c.HTTP = append([]node.Listener{{Listen: m.Protocol + withOwnPort(m.addr)}}, c.Kafka...), withOwnPort(m.http)
-	c.Tables.Flight.Listen = withOwnPort(c.Tables.Flight.Listen)
+	c.Kafka, c.HTTP = append([]node.Listener{{Listen: m.Protocol + m.addr}}, c.Kafka...), m.http
 	n, err := node.Open(ctx, c)
 	if err != nil {
 		_ = backend.Close() // the node's error says more
 		return nil, err
 	}
-	if flight := n.Addrs().Flight; flight != nil { // keep its protocol and its port
-		listen := &m.Config.Tables.Flight.Listen
-		*listen = (*listen)[:strings.LastIndex(*listen, "/")+1] + flight.String()
+	if bound := n.Addrs().Flight; bound != nil { // keep its protocol and its port
+		*flight = (*flight)[:strings.LastIndex(*flight, "/")+1] + bound.String()
 	}
 	m.node, m.session = n, backend
-	m.addr, m.http = n.Addrs().Kafka.String(), n.Addrs().HTTP.String()
+	m.running.Store(n, m.Meta)
+	if err := m.awaitPeers(ctx); err != nil {
+		return nil, errors.Join(err, m.TryStop(ctx))
+	}
 	return n, nil
 }
 
 // Node is the node that runs, or nil.
 func (m *Machine) Node() *node.Node { return m.node }
 
-// Addr is where Kafka clients connect. It is known after the first start and stays.
+// Addr is where Kafka clients connect. It never changes.
 func (m *Machine) Addr() string { return m.addr }
 
-// HTTPAddr is where the node answers administrators. It is known after the first start and stays.
+// HTTPAddr is where the node answers administrators. It never changes.
 func (m *Machine) HTTPAddr() string { return m.http }
 
 // Stop closes the node in order. A node that does not run is left alone.
@@ -137,6 +142,7 @@ func (m *Machine) Stop() {
 // TryStop closes the node, or says why it was not closed in order. It does not run after either.
 func (m *Machine) TryStop(ctx context.Context) error {
 	n := m.node
+	m.running.Delete(n)
 	m.node = nil
 	err := n.Close(ctx)
 	m.endSession() // its session: there is nothing left to write
@@ -155,13 +161,14 @@ type Cut struct {
 // CutPower stops the machine at once, in the middle of whatever it does. The next start finds what the disk kept.
 func (m *Machine) CutPower(c Cut) {
 	m.t.Helper()
+	m.running.Delete(m.node)
 	m.FS.Kill()
 	m.endSession()
 	if m.node != nil {
 		over, cancel := context.WithTimeout(context.Background(), stopTime)
 		_ = m.node.Close(over) // only ends its goroutines: disk and metadata are gone
 		if over.Err() != nil {
-			awaitFree(m.http) // the close goes on, and ends with this listener
+			ports.AwaitFree(m.http) // the close goes on, and ends with this listener
 		}
 		cancel()
 		m.node = nil
