@@ -22,7 +22,7 @@ import (
 )
 
 // clusterTimeout bounds waits that end only when something is wrong.
-const clusterTimeout = 90 * time.Second
+const clusterTimeout = patience
 
 // testCluster is whole nodes in this process, on disks in memory.
 type testCluster struct {
@@ -33,8 +33,8 @@ type testCluster struct {
 
 // newCluster returns machines that are switched off.
 func newCluster(t *testing.T, size int) *testCluster {
-	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), clusterTimeout)
+	parallel(t)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	t.Cleanup(cancel)
 	c := &testCluster{T: t, ctx: ctx, machines: nodetest.NewCluster(t, size)}
 	for _, m := range c.machines {
@@ -88,7 +88,7 @@ func (c *testCluster) options() []kgo.Opt {
 }
 
 func (c *testCluster) client(o ...kgo.Opt) *kgo.Client {
-	client, err := kgo.NewClient(slices.Concat(c.options(), []kgo.Opt{kgo.RecordPartitioner(kgo.ManualPartitioner())}, o)...)
+	client, err := newKafkaClient(slices.Concat(c.options(), []kgo.Opt{kgo.RecordPartitioner(kgo.ManualPartitioner())}, o)...)
 	require.NoError(c, err)
 	c.Cleanup(client.Close)
 	return client
@@ -107,15 +107,9 @@ func (c *testCluster) create(topic string, settings map[string]string, replicas 
 	}
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.Topics = append(req.Topics, t)
-	for client := c.client(); ; <-time.After(10 * time.Millisecond) {
-		resp, err := req.RequestWith(c.ctx, client)
-		require.NoError(c, err)
-		// The node that answers may not have heard yet of one that just started.
-		if code := resp.Topics[0].ErrorCode; code != kerr.InvalidReplicaAssignment.Code {
-			require.NoError(c, kerr.ErrorForCode(code))
-			return
-		}
-	}
+	resp, err := req.RequestWith(c.ctx, c.client())
+	require.NoError(c, err)
+	require.NoError(c, kerr.ErrorForCode(resp.Topics[0].ErrorCode))
 }
 
 func (c *testCluster) produce(topic string, values ...string) {

@@ -7,25 +7,26 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tidemark-io/tidemark/internal/cluster/clusterstatus"
+	"github.com/tidemark-io/tidemark/internal/testing/simulation"
 )
 
+// On virtual time, the check comes before the next tick of the controller, which fences the node.
 func TestCluster_ADeadNodeIsReportedBeforeTheMetadataShowsIt(t *testing.T) {
-	c := newCluster(t, 2)
-	for _, m := range c.machines {
-		m.Config.Cluster.SessionTimeout = 2 * clusterTimeout // the controller waits that long after its start
-	}
-	c.start(1, 2)
-	check := func(wanted func(*clusterstatus.Status) bool) (s *clusterstatus.Status) {
-		c.await(func(b *kgo.Broker) (any, bool) {
-			s, _ = clusterstatus.Check(c.ctx, b)
-			return s, s != nil && len(s.Nodes) == 2 && wanted(s)
-		})
-		return s
-	}
-	check((*clusterstatus.Status).Healthy)
-	c.kill(2)
-	s := check(func(s *clusterstatus.Status) bool { return !s.Healthy() })
-	require.True(t, s.Nodes[1].Active())
-	require.True(t, s.Nodes[1].Silent)
-	require.False(t, s.Nodes[0].Silent)
+	simulation.Run(t, func(t *testing.T) {
+		c := newCluster(t, 2)
+		c.start(1, 2)
+		check := func(wanted func(*clusterstatus.Status) bool) (s *clusterstatus.Status) {
+			c.await(func(b *kgo.Broker) (any, bool) {
+				s, _ = clusterstatus.Check(c.ctx, b)
+				return s, s != nil && len(s.Nodes) == 2 && wanted(s)
+			})
+			return s
+		}
+		check((*clusterstatus.Status).Healthy)
+		c.kill(2)
+		s := check(func(s *clusterstatus.Status) bool { return !s.Healthy() })
+		require.True(t, s.Nodes[1].Active())
+		require.True(t, s.Nodes[1].Silent)
+		require.False(t, s.Nodes[0].Silent)
+	})
 }

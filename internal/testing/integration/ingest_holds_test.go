@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tidemark-io/tidemark/internal/testing/simulation"
 	"github.com/tidemark-io/tidemark/node"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -80,31 +81,33 @@ func TestIngest_RetentionByAgeWaitsForUnreadRecordsUpToASize(t *testing.T) {
 		"changelog": expiringChangelogs,
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newIngestRig(t, 1, func(c *node.Config) {
-				c.IngestHoldBytes = holdBytes
-				c.InitialTaskDelay = time.Millisecond
-				c.RetentionCheck = 20 * time.Millisecond
-				c.TierInterval = 20 * time.Millisecond
-			})
-			held, unread := source.create(r, "held"), source.create(r, "unread")
-			r.must(r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{IngestionSpec: protocol.IngestionSpec{Name: "i", Topic: held, Table: "rows"}}))
-			r.must(r.tables.PauseIngestion(r.ctx, "i"))
-			source.append(r, "held", 0, "")
-			for id := range 2 { // so that a whole round of retention has passed
-				source.append(r, "unread", id, "")
-				r.awaitLogStart(unread, int64(id+1))
-			}
-			require.Zero(t, r.logStart(held))
+			simulation.Run(t, func(t *testing.T) {
+				r := newIngestRig(t, 1, func(c *node.Config) {
+					c.IngestHoldBytes = holdBytes
+					c.InitialTaskDelay = time.Millisecond
+					c.RetentionCheck = 20 * time.Millisecond
+					c.TierInterval = 20 * time.Millisecond
+				})
+				held, unread := source.create(r, "held"), source.create(r, "unread")
+				r.must(r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{IngestionSpec: protocol.IngestionSpec{Name: "i", Topic: held, Table: "rows"}}))
+				r.must(r.tables.PauseIngestion(r.ctx, "i"))
+				source.append(r, "held", 0, "")
+				for id := range 2 { // so that a whole round of retention has passed
+					source.append(r, "unread", id, "")
+					r.awaitLogStart(unread, int64(id+1))
+				}
+				require.Zero(t, r.logStart(held))
 
-			for id := 1; id <= 3; id++ {
-				source.append(r, "held", id, incompressible(2*holdBytes))
-				r.awaitLogStart(held, int64(id))
-			}
-			r.resume(protocol.ResumeIngestion{})
-			i := r.caughtUp()
-			require.EqualValues(t, 3, i.Missed)
-			require.Equal(t, []string{`{"id":3}`}, r.read("rows", "id"))
-			r.awaitLogStart(held, 4)
+				for id := 1; id <= 3; id++ {
+					source.append(r, "held", id, incompressible(2*holdBytes))
+					r.awaitLogStart(held, int64(id))
+				}
+				r.resume(protocol.ResumeIngestion{})
+				i := r.caughtUp()
+				require.EqualValues(t, 3, i.Missed)
+				require.Equal(t, []string{`{"id":3}`}, r.read("rows", "id"))
+				r.awaitLogStart(held, 4)
+			})
 		})
 	}
 }
@@ -118,66 +121,70 @@ func incompressible(bytes int) string {
 }
 
 func TestIngest_AnIngestionOfAChangelogMissesNothingThroughARebuild(t *testing.T) {
-	r := newIngestRig(t, 1, func(c *node.Config) {
-		c.InitialTaskDelay = time.Millisecond
-		c.RetentionCheck = 20 * time.Millisecond
-	})
-	source := expiringChangelogs
-	held, unread := source.create(r, "held"), source.create(r, "unread")
-	r.must(r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{IngestionSpec: protocol.IngestionSpec{Name: "i", Topic: held, Table: "rows"}}))
-	r.must(r.tables.PauseIngestion(r.ctx, "i"))
-	source.append(r, "held", 1, "")
-	started, err := r.tables.RebuildTable(r.ctx, protocol.RebuildTable{Named: protocol.Named{Name: "held"}})
-	require.NoError(t, err)
-	r.must(r.tables.AwaitRebuild(r.ctx, started, nil))
-	source.append(r, "held", 2, "")
-	for id := range 2 { // so that a whole round of retention has passed
-		source.append(r, "unread", id, "")
-		r.awaitLogStart(unread, int64(id+1))
-	}
+	simulation.Run(t, func(t *testing.T) {
+		r := newIngestRig(t, 1, func(c *node.Config) {
+			c.InitialTaskDelay = time.Millisecond
+			c.RetentionCheck = 20 * time.Millisecond
+		})
+		source := expiringChangelogs
+		held, unread := source.create(r, "held"), source.create(r, "unread")
+		r.must(r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{IngestionSpec: protocol.IngestionSpec{Name: "i", Topic: held, Table: "rows"}}))
+		r.must(r.tables.PauseIngestion(r.ctx, "i"))
+		source.append(r, "held", 1, "")
+		started, err := r.tables.RebuildTable(r.ctx, protocol.RebuildTable{Named: protocol.Named{Name: "held"}})
+		require.NoError(t, err)
+		r.must(r.tables.AwaitRebuild(r.ctx, started, nil))
+		source.append(r, "held", 2, "")
+		for id := range 2 { // so that a whole round of retention has passed
+			source.append(r, "unread", id, "")
+			r.awaitLogStart(unread, int64(id+1))
+		}
 
-	r.resume(protocol.ResumeIngestion{})
-	i := r.caughtUp()
-	require.Zero(t, i.Missed)
-	require.EqualValues(t, 3, i.Records)
-	r.awaitLogStart(held, 3)
+		r.resume(protocol.ResumeIngestion{})
+		i := r.caughtUp()
+		require.Zero(t, i.Missed)
+		require.EqualValues(t, 3, i.Records)
+		r.awaitLogStart(held, 3)
+	})
 }
 
 func TestIngest_CompactionWaitsForUnreadRecords(t *testing.T) {
 	t.Parallel()
 	for _, storage := range []string{"disk", "object"} {
 		t.Run(storage, func(t *testing.T) {
-			r := newIngestRig(t, 1, func(c *node.Config) { c.Cleaner.Backoff = poll })
-			source := expiringTopics("cleanup.policy=compact", "segment.ms=1", "min.cleanable.dirty.ratio=0", "tidemark.storage="+storage)
-			add := func(topic string) {
-				record := &kgo.Record{Topic: topic, Key: []byte("k"), Value: []byte(`{"k":1,"n":1}`)}
-				require.NoError(t, r.kafka.ProduceSync(r.ctx, record).FirstErr())
-			}
-			// awaitCompaction adds records, each in a segment of its own, until a pass has removed one.
-			awaitCompaction := func(topics ...string) (added int) {
-				require.Eventually(t, func() bool {
-					for _, topic := range topics {
-						add(topic)
-					}
-					added++
-					return len(r.read("kafka."+topics[0], "offset")) < added
-				}, patience, poll)
-				return added
-			}
-			options := protocol.Options{PrimaryKey: []string{"k"}, Aggregates: map[string]string{"n": "sum"}}
-			spec := protocol.IngestionSpec{Name: "i", Topic: source.create(r, "held"), Table: "rows", Format: "json", Options: options}
-			created, err := r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{IngestionSpec: spec})
-			require.NoError(t, err)
-			require.Contains(t, created.Warning, "compacted")
-			r.must(r.tables.PauseIngestion(r.ctx, "i"))
-			total := awaitCompaction(source.create(r, "first"), "held") + awaitCompaction(source.create(r, "second"), "held")
+			simulation.Run(t, func(t *testing.T) {
+				r := newIngestRig(t, 1, func(c *node.Config) { c.Cleaner.Backoff = poll })
+				source := expiringTopics("cleanup.policy=compact", "segment.ms=1", "min.cleanable.dirty.ratio=0", "tidemark.storage="+storage)
+				add := func(topic string) {
+					record := &kgo.Record{Topic: topic, Key: []byte("k"), Value: []byte(`{"k":1,"n":1}`)}
+					require.NoError(t, r.kafka.ProduceSync(r.ctx, record).FirstErr())
+				}
+				// awaitCompaction adds records, each in a segment of its own, until a pass has removed one.
+				awaitCompaction := func(topics ...string) (added int) {
+					require.Eventually(t, func() bool {
+						for _, topic := range topics {
+							add(topic)
+						}
+						added++
+						return len(r.read("kafka."+topics[0], "offset")) < added
+					}, patience, poll)
+					return added
+				}
+				options := protocol.Options{PrimaryKey: []string{"k"}, Aggregates: map[string]string{"n": "sum"}}
+				spec := protocol.IngestionSpec{Name: "i", Topic: source.create(r, "held"), Table: "rows", Format: "json", Options: options}
+				created, err := r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{IngestionSpec: spec})
+				require.NoError(t, err)
+				require.Contains(t, created.Warning, "compacted")
+				r.must(r.tables.PauseIngestion(r.ctx, "i"))
+				total := awaitCompaction(source.create(r, "first"), "held") + awaitCompaction(source.create(r, "second"), "held")
 
-			r.resume(protocol.ResumeIngestion{})
-			r.caughtUp()
-			require.Equal(t, []string{fmt.Sprintf(`{"n":%d}`, total)}, r.read("rows", "n"))
-			require.Eventually(t, func() bool { return len(r.read("kafka.held", "offset")) < total }, patience, poll)
-			_, err = r.startRebuild(protocol.RebuildIngestion{}, `{}`)
-			require.ErrorContains(t, err, "the topic is compacted")
+				r.resume(protocol.ResumeIngestion{})
+				r.caughtUp()
+				require.Equal(t, []string{fmt.Sprintf(`{"n":%d}`, total)}, r.read("rows", "n"))
+				require.Eventually(t, func() bool { return len(r.read("kafka.held", "offset")) < total }, patience, poll)
+				_, err = r.startRebuild(protocol.RebuildIngestion{}, `{}`)
+				require.ErrorContains(t, err, "the topic is compacted")
+			})
 		})
 	}
 }

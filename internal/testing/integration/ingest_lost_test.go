@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tidemark-io/tidemark/internal/table/storecatalog"
+	"github.com/tidemark-io/tidemark/internal/testing/simulation"
 	"github.com/tidemark-io/tidemark/node/nodetest"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 	"github.com/tidemark-io/tidemark/vfs"
@@ -34,7 +35,7 @@ func (r *ingestRig) loseRecords() {
 
 // commit writes a transaction of one record to partition 0, so that the offset after it is a marker's.
 func (r *ingestRig) commit(value string) {
-	producer, err := kgo.NewClient(kgo.SeedBrokers(r.Addr()), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.TransactionalID("till"),
+	producer, err := newKafkaClient(kgo.SeedBrokers(r.Addr()), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.TransactionalID("till"),
 		kgo.MetadataMinAge(10*time.Millisecond))
 	require.NoError(r.t, err)
 	defer producer.Close()
@@ -44,85 +45,93 @@ func (r *ingestRig) commit(value string) {
 }
 
 func TestIngest_ALostPositionStaysLostUntilAPersonGivesAnother(t *testing.T) {
-	r := newIngestRig(t, 2)
-	r.produce(0, `{"n":1}`, `{"n":2}`)
-	r.create(protocol.IngestionSpec{})
-	r.caughtUp()
-	r.loseRecords()
-	r.await(func(i *protocol.Ingestion) bool {
-		return i.State == protocol.IngestionFailing && i.Partitions[0].End < 0
+	simulation.Run(t, func(t *testing.T) {
+		r := newIngestRig(t, 2)
+		r.produce(0, `{"n":1}`, `{"n":2}`)
+		r.create(protocol.IngestionSpec{})
+		r.caughtUp()
+		r.loseRecords()
+		r.await(func(i *protocol.Ingestion) bool {
+			return i.State == protocol.IngestionFailing && i.Partitions[0].End < 0
+		})
+
+		// Once the new records have expired too, nothing in the topic shows that they were others.
+		r.commit(`{"n":3}`)
+		r.deleteRecords(2)
+		r.commit(`{"n":4}`)
+		r.Stop()
+		r.start()
+		r.resume(protocol.ResumeIngestion{})
+		r.produce(1, `{"n":5}`)
+		i := r.await(func(i *protocol.Ingestion) bool { return i.Partitions[1].Offset == 1 })
+		require.Contains(t, i.Reason, "partition 0 ended at offset 0, but was read up to 2, so it has lost records")
+		require.Equal(t, []string{`{"n":1}`, `{"n":2}`, `{"n":5}`}, r.read("rows"))
+		require.Contains(t, caller{t: t, node: r.Node()}.expect(503, "POST /v0/events?name=t&wait=true", `{"n":6}`), "lost records")
+
+		r.resume(protocol.ResumeIngestion{From: &protocol.Place{Offsets: &protocol.PartitionOffsets{0: 2}}})
+		r.caughtUp()
+		require.Equal(t, []string{`{"n":1}`, `{"n":2}`, `{"n":5}`, `{"n":4}`}, r.read("rows"))
 	})
-
-	// Once the new records have expired too, nothing in the topic shows that they were others.
-	r.commit(`{"n":3}`)
-	r.deleteRecords(2)
-	r.commit(`{"n":4}`)
-	r.Stop()
-	r.start()
-	r.resume(protocol.ResumeIngestion{})
-	r.produce(1, `{"n":5}`)
-	i := r.await(func(i *protocol.Ingestion) bool { return i.Partitions[1].Offset == 1 })
-	require.Contains(t, i.Reason, "partition 0 ended at offset 0, but was read up to 2, so it has lost records")
-	require.Equal(t, []string{`{"n":1}`, `{"n":2}`, `{"n":5}`}, r.read("rows"))
-	require.Contains(t, caller{t: t, node: r.Node()}.expect(503, "POST /v0/events?name=t&wait=true", `{"n":6}`), "lost records")
-
-	r.resume(protocol.ResumeIngestion{From: &protocol.Place{Offsets: &protocol.PartitionOffsets{0: 2}}})
-	r.caughtUp()
-	require.Equal(t, []string{`{"n":1}`, `{"n":2}`, `{"n":5}`, `{"n":4}`}, r.read("rows"))
 }
 
 // The request races with the worker's first look at the topic, and must fail in either order.
 func TestIngest_AnEventAtTheOffsetOfALostRecordIsNotCalledStored(t *testing.T) {
-	r := newIngestRig(t, 1)
-	r.produce(0, `{"n":1}`, `{"n":2}`)
-	r.create(protocol.IngestionSpec{})
-	r.caughtUp()
-	r.loseRecords()
-	status, text := caller{t: t, node: r.Node()}.send("POST /v0/events?name=t&wait=true", `{"n":3}`)
-	require.GreaterOrEqual(t, status, 500, text)
+	simulation.Run(t, func(t *testing.T) {
+		r := newIngestRig(t, 1)
+		r.produce(0, `{"n":1}`, `{"n":2}`)
+		r.create(protocol.IngestionSpec{})
+		r.caughtUp()
+		r.loseRecords()
+		status, text := caller{t: t, node: r.Node()}.send("POST /v0/events?name=t&wait=true", `{"n":3}`)
+		require.GreaterOrEqual(t, status, 500, text)
+	})
 }
 
 func TestIngest_AMarkerInPlaceOfTheLastStoredRecordShowsALoss(t *testing.T) {
-	r := newIngestRig(t, 1)
-	r.produce(0, `{"n":1}`, `{"n":2}`)
-	r.create(protocol.IngestionSpec{})
-	r.caughtUp()
-	r.must(r.tables.PauseIngestion(r.ctx, "i"))
-	r.loseRecords()
-	r.commit(`{"n":3}`)
-	r.commit(`{"n":4}`)
-	r.resume(protocol.ResumeIngestion{})
-	r.stopped(protocol.IngestionFailing, "no longer has the record at offset 1")
+	simulation.Run(t, func(t *testing.T) {
+		r := newIngestRig(t, 1)
+		r.produce(0, `{"n":1}`, `{"n":2}`)
+		r.create(protocol.IngestionSpec{})
+		r.caughtUp()
+		r.must(r.tables.PauseIngestion(r.ctx, "i"))
+		r.loseRecords()
+		r.commit(`{"n":3}`)
+		r.commit(`{"n":4}`)
+		r.resume(protocol.ResumeIngestion{})
+		r.stopped(protocol.IngestionFailing, "no longer has the record at offset 1")
+	})
 }
 
 // A recovery that found the rows without their definition would store the records once more.
 func TestIngest_NoRowIsStoredBeforeTheStoreHasItsDefinition(t *testing.T) {
-	r := newIngestRig(t, 1)
-	var catalogFails atomic.Bool
-	r.Stop()
-	r.Wrap = func(disk vfs.FS) vfs.FS {
-		return faultfs.New(disk, func(op faultfs.Op) (fault faultfs.Fault) {
-			if catalogFails.Load() && faultfs.Writes(op) && strings.Contains(op.Name+op.NewName, storecatalog.Prefix) {
-				fault.Err = syscall.EACCES
-			}
-			return fault
+	simulation.Run(t, func(t *testing.T) {
+		r := newIngestRig(t, 1)
+		var catalogFails atomic.Bool
+		r.Stop()
+		r.Wrap = func(disk vfs.FS) vfs.FS {
+			return faultfs.New(disk, func(op faultfs.Op) (fault faultfs.Fault) {
+				if catalogFails.Load() && faultfs.Writes(op) && strings.Contains(op.Name+op.NewName, storecatalog.Prefix) {
+					fault.Err = syscall.EACCES
+				}
+				return fault
+			})
+		}
+		r.start()
+		r.must(r.tables.CreateTable(r.ctx, "rows", columns(t, "n int64").Schema, protocol.Options{}))
+		r.produce(0, `{"n":1}`)
+		r.create(protocol.IngestionSpec{})
+		r.caughtUp()
+
+		catalogFails.Store(true)
+		_, err := r.tables.ResumeIngestion(r.ctx, protocol.ResumeIngestion{Named: protocol.Named{Name: "i"}, From: &protocol.Place{}})
+		require.Error(t, err)
+		r.await(func(i *protocol.Ingestion) bool {
+			return i.State == protocol.IngestionFailing || len(r.read("rows")) > 1
 		})
-	}
-	r.start()
-	r.must(r.tables.CreateTable(r.ctx, "rows", columns(t, "n int64").Schema, protocol.Options{}))
-	r.produce(0, `{"n":1}`)
-	r.create(protocol.IngestionSpec{})
-	r.caughtUp()
+		require.Len(t, r.read("rows"), 1)
 
-	catalogFails.Store(true)
-	_, err := r.tables.ResumeIngestion(r.ctx, protocol.ResumeIngestion{Named: protocol.Named{Name: "i"}, From: &protocol.Place{}})
-	require.Error(t, err)
-	r.await(func(i *protocol.Ingestion) bool {
-		return i.State == protocol.IngestionFailing || len(r.read("rows")) > 1
+		catalogFails.Store(false)
+		r.caughtUp()
+		require.Len(t, r.read("rows"), 2)
 	})
-	require.Len(t, r.read("rows"), 1)
-
-	catalogFails.Store(false)
-	r.caughtUp()
-	require.Len(t, r.read("rows"), 2)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tidemark-io/tidemark/internal/testing/simulation"
 	"github.com/tidemark-io/tidemark/tableclient"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -24,70 +25,76 @@ func (r *ingestRig) overwrite(key string) {
 }
 
 func TestIngest_AReplayOverwritesNothingThatIsWrittenWhileItRuns(t *testing.T) {
-	const keys = 2000
-	r := newIngestRig(t, 1)
-	r.create(narrow(t, protocol.Options{PrimaryKey: []string{"k"}, Buckets: 3}))
-	records := []*kgo.Record{{Topic: "t", Value: []byte(`{"k":"first","n":1}`)}}
-	for key := range keys {
-		records = append(records, &kgo.Record{Topic: "t", Value: fmt.Appendf(nil, `{"k":"%d","n":1000}`, key)})
-	}
-	require.NoError(t, r.kafka.ProduceSync(r.ctx, records...).FirstErr())
-	r.caughtUp()
-	r.widen("n int64")
-	i, err := r.tables.ReplayIngestion(r.ctx, "i")
-	require.NoError(t, err)
-	overwritten := 0
-	for ; i.Replay.Running && overwritten < keys; overwritten++ {
-		r.overwrite(fmt.Sprint(overwritten))
-		i, err = r.tables.DescribeIngestion(r.ctx, "i")
-		require.NoError(t, err)
-	}
-	result := r.replayed()
-	want := []string{`{"k":"first","n":1}`}
-	for key := range keys {
-		n := 1000
-		if key < overwritten {
-			n = 7
+	simulation.Run(t, func(t *testing.T) {
+		const keys = 2000
+		r := newIngestRig(t, 1)
+		r.create(narrow(t, protocol.Options{PrimaryKey: []string{"k"}, Buckets: 3}))
+		records := []*kgo.Record{{Topic: "t", Value: []byte(`{"k":"first","n":1}`)}}
+		for key := range keys {
+			records = append(records, &kgo.Record{Topic: "t", Value: fmt.Appendf(nil, `{"k":"%d","n":1000}`, key)})
 		}
-		want = append(want, fmt.Sprintf(`{"k":"%d","n":%d}`, key, n))
-	}
-	require.ElementsMatch(t, want, r.read("rows"))
-	require.EqualValues(t, keys, result.Moved+result.Kept)
-	changes, err := r.tables.Read(r.ctx, "rows", tableclient.ReadOptions{Changes: true})
-	require.NoError(t, err)
-	defer func() { _ = changes.Close() }()
-	var text strings.Builder
-	for changes.Next() {
-		require.NoError(t, array.RecordToJSON(changes.RecordBatch(), &text))
-	}
-	require.NoError(t, changes.Err())
-	replayed := strings.Count(text.String(), `"n":1000`) - strings.Count(text.String(), `"-U"`)
-	require.EqualValues(t, replayed, result.Moved, "a record is in the table or in the errors table")
+		require.NoError(t, r.kafka.ProduceSync(r.ctx, records...).FirstErr())
+		r.caughtUp()
+		r.widen("n int64")
+		i, err := r.tables.ReplayIngestion(r.ctx, "i")
+		require.NoError(t, err)
+		overwritten := 0
+		for ; i.Replay.Running && overwritten < keys; overwritten++ {
+			r.overwrite(fmt.Sprint(overwritten))
+			i, err = r.tables.DescribeIngestion(r.ctx, "i")
+			require.NoError(t, err)
+		}
+		result := r.replayed()
+		want := []string{`{"k":"first","n":1}`}
+		for key := range keys {
+			n := 1000
+			if key < overwritten {
+				n = 7
+			}
+			want = append(want, fmt.Sprintf(`{"k":"%d","n":%d}`, key, n))
+		}
+		require.ElementsMatch(t, want, r.read("rows"))
+		require.EqualValues(t, keys, result.Moved+result.Kept)
+		changes, err := r.tables.Read(r.ctx, "rows", tableclient.ReadOptions{Changes: true})
+		require.NoError(t, err)
+		defer func() { _ = changes.Close() }()
+		var text strings.Builder
+		for changes.Next() {
+			require.NoError(t, array.RecordToJSON(changes.RecordBatch(), &text))
+		}
+		require.NoError(t, changes.Err())
+		replayed := strings.Count(text.String(), `"n":1000`) - strings.Count(text.String(), `"-U"`)
+		require.EqualValues(t, replayed, result.Moved, "a record is in the table or in the errors table")
+	})
 }
 
 func TestIngest_ARecordFromTheFutureIsReplayedUnlessAnotherWriterHasItsKey(t *testing.T) {
-	r := newIngestRig(t, 1)
-	r.create(narrow(t, protocol.Options{PrimaryKey: []string{"k"}}))
-	r.produce(0, `{"k":"first","n":1}`)
-	for _, value := range []string{`{"k":"alone","n":1000}`, `{"k":"written","n":1000}`} {
-		record := &kgo.Record{Topic: "t", Value: []byte(value), Timestamp: time.Now().Add(30 * time.Minute)}
-		require.NoError(t, r.kafka.ProduceSync(r.ctx, record).FirstErr())
-	}
-	r.caughtUp()
-	r.overwrite("written")
-	r.widen("n int64")
-	require.Equal(t, protocol.IngestionReplay{Moved: 1, Kept: 1, Superseded: 1}, r.replay())
-	require.ElementsMatch(t, []string{`{"k":"first","n":1}`, `{"k":"alone","n":1000}`, `{"k":"written","n":7}`}, r.read("rows"))
-	require.Contains(t, r.reasons(), "written to the table")
+	simulation.Run(t, func(t *testing.T) {
+		r := newIngestRig(t, 1)
+		r.create(narrow(t, protocol.Options{PrimaryKey: []string{"k"}}))
+		r.produce(0, `{"k":"first","n":1}`)
+		for _, value := range []string{`{"k":"alone","n":1000}`, `{"k":"written","n":1000}`} {
+			record := &kgo.Record{Topic: "t", Value: []byte(value), Timestamp: time.Now().Add(30 * time.Minute)}
+			require.NoError(t, r.kafka.ProduceSync(r.ctx, record).FirstErr())
+		}
+		r.caughtUp()
+		r.overwrite("written")
+		r.widen("n int64")
+		require.Equal(t, protocol.IngestionReplay{Moved: 1, Kept: 1, Superseded: 1}, r.replay())
+		require.ElementsMatch(t, []string{`{"k":"first","n":1}`, `{"k":"alone","n":1000}`, `{"k":"written","n":7}`}, r.read("rows"))
+		require.Contains(t, r.reasons(), "written to the table")
+	})
 }
 
 func TestIngest_TheFirstReplayTakesARecordForWhichTheTableGainsAColumn(t *testing.T) {
-	r := newIngestRig(t, 1)
-	r.create(narrow(t, protocol.Options{PrimaryKey: []string{"k"}}))
-	r.produce(0, `{"k":"first","n":1}`, `{"k":"large","n":1000}`)
-	r.caughtUp()
-	require.NoError(t, r.alter(`{"strict":false}`))
-	require.Equal(t, protocol.IngestionReplay{Moved: 1}, r.replay())
+	simulation.Run(t, func(t *testing.T) {
+		r := newIngestRig(t, 1)
+		r.create(narrow(t, protocol.Options{PrimaryKey: []string{"k"}}))
+		r.produce(0, `{"k":"first","n":1}`, `{"k":"large","n":1000}`)
+		r.caughtUp()
+		require.NoError(t, r.alter(`{"strict":false}`))
+		require.Equal(t, protocol.IngestionReplay{Moved: 1}, r.replay())
+	})
 }
 
 // rebuildWith copies the table into one in which a column has another type, and returns the name of the old one.
@@ -101,36 +108,41 @@ func (r *ingestRig) rebuildWith(column string) string {
 }
 
 func TestIngest_AReplayAfterARebuildTakesCopiesForNoNewerRows(t *testing.T) {
-	r := newIngestRig(t, 1)
-	r.create(narrow(t, protocol.Options{PrimaryKey: []string{"k"}}))
-	r.produce(0, `{"k":"copied","n":1}`, `{"k":"copied","n":1000}`, `{"k":"updated","n":1000}`, `{"k":"updated","n":2}`, `{"k":"written","n":1000}`)
-	r.caughtUp()
-	r.rebuildWith("n int16")
-	require.NoError(t, r.tables.DeleteIngestion(r.ctx, "i"))
-	r.rebuildWith("n int32")
-	spec := protocol.IngestionSpec{Name: "i", Topic: "t", Table: "rows", Strict: true}
-	r.must(r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{IngestionSpec: spec, From: protocol.Place{Offset: new(int64(5))}}))
-	r.overwrite("written")
-	require.Equal(t, protocol.IngestionReplay{Moved: 1, Kept: 2, Superseded: 2}, r.replay())
-	require.ElementsMatch(t, []string{`{"k":"copied","n":1000}`, `{"k":"updated","n":2}`, `{"k":"written","n":7}`}, r.read("rows"))
+	simulation.Run(t, func(t *testing.T) {
+		r := newIngestRig(t, 1)
+		r.create(narrow(t, protocol.Options{PrimaryKey: []string{"k"}}))
+		r.produce(0, `{"k":"copied","n":1}`, `{"k":"copied","n":1000}`, `{"k":"updated","n":1000}`, `{"k":"updated","n":2}`, `{"k":"written","n":1000}`)
+		r.caughtUp()
+		r.rebuildWith("n int16")
+		require.NoError(t, r.tables.DeleteIngestion(r.ctx, "i"))
+		r.rebuildWith("n int32")
+		spec := protocol.IngestionSpec{Name: "i", Topic: "t", Table: "rows", Strict: true}
+		r.must(r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{IngestionSpec: spec, From: protocol.Place{Offset: new(int64(5))}}))
+		r.overwrite("written")
+		require.Equal(t, protocol.IngestionReplay{Moved: 1, Kept: 2, Superseded: 2}, r.replay())
+		require.ElementsMatch(t, []string{`{"k":"copied","n":1000}`, `{"k":"updated","n":2}`, `{"k":"written","n":7}`}, r.read("rows"))
+	})
 }
 
 func TestIngest_AReplayAfterARebuildOverwritesNothingThatOthersMayHaveWrittenBeforeIt(t *testing.T) {
-	r := newIngestRig(t, 1)
-	r.create(narrow(t, protocol.Options{PrimaryKey: []string{"k"}}))
-	r.produce(0, `{"k":"first","n":1}`, `{"k":"written","n":1000}`)
-	r.caughtUp()
-	r.overwrite("written")
-	old := r.rebuildWith("n int16")
-	require.NoError(t, r.kafka.ProduceSync(r.ctx, &kgo.Record{Topic: "t", Value: []byte(`{"k":"later","n":100000}`), Timestamp: time.Now().Add(time.Millisecond)}).FirstErr())
-	r.caughtUp()
-	want := []string{`{"k":"first","n":1}`, `{"k":"written","n":7}`}
-	require.Equal(t, protocol.IngestionReplay{Kept: 2}, r.replay())
-	require.ElementsMatch(t, want, r.read("rows"))
-	require.Contains(t, r.reasons(), "tidemark ingest rebuild")
+	simulation.Run(t, func(t *testing.T) {
+		r := newIngestRig(t, 1)
+		r.create(narrow(t, protocol.Options{PrimaryKey: []string{"k"}}))
+		r.produce(0, `{"k":"first","n":1}`, `{"k":"written","n":1000}`)
+		r.caughtUp()
+		r.overwrite("written")
+		old := r.rebuildWith("n int16")
+		tick()
+		require.NoError(t, r.kafka.ProduceSync(r.ctx, &kgo.Record{Topic: "t", Value: []byte(`{"k":"later","n":100000}`)}).FirstErr())
+		r.caughtUp()
+		want := []string{`{"k":"first","n":1}`, `{"k":"written","n":7}`}
+		require.Equal(t, protocol.IngestionReplay{Kept: 2}, r.replay())
+		require.ElementsMatch(t, want, r.read("rows"))
+		require.Contains(t, r.reasons(), "tidemark ingest rebuild")
 
-	require.NoError(t, r.tables.DropTable(r.ctx, old))
-	r.widen("n int32")
-	require.Equal(t, protocol.IngestionReplay{Moved: 1, Kept: 1}, r.replay())
-	require.ElementsMatch(t, append(want, `{"k":"later","n":100000}`), r.read("rows"))
+		require.NoError(t, r.tables.DropTable(r.ctx, old))
+		r.widen("n int32")
+		require.Equal(t, protocol.IngestionReplay{Moved: 1, Kept: 1}, r.replay())
+		require.ElementsMatch(t, append(want, `{"k":"later","n":100000}`), r.read("rows"))
+	})
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tidemark-io/tidemark/internal/testing/simulation"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -61,22 +62,24 @@ func TestIngest_ANamedKeyMergesNoRowsAndLeavesNoneBehind(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newIngestRig(t, 1)
-			r.create(protocol.IngestionSpec{Format: protocol.FormatDebezium, Options: protocol.Options{PrimaryKey: strings.Split(c.primaryKey, ","), Buckets: 2}})
-			for _, texts := range [][]string{c.records[:4], c.records[4:]} {
-				var records []*kgo.Record
-				for pair := range slices.Chunk(texts, 2) {
-					records = append(records, &kgo.Record{Topic: "t", Key: []byte(pair[0]), Value: []byte(pair[1])})
+			simulation.Run(t, func(t *testing.T) {
+				r := newIngestRig(t, 1)
+				r.create(protocol.IngestionSpec{Format: protocol.FormatDebezium, Options: protocol.Options{PrimaryKey: strings.Split(c.primaryKey, ","), Buckets: 2}})
+				for _, texts := range [][]string{c.records[:4], c.records[4:]} {
+					var records []*kgo.Record
+					for pair := range slices.Chunk(texts, 2) {
+						records = append(records, &kgo.Record{Topic: "t", Key: []byte(pair[0]), Value: []byte(pair[1])})
+					}
+					require.NoError(t, r.kafka.ProduceSync(r.ctx, records...).FirstErr())
+					r.caughtUp()
 				}
-				require.NoError(t, r.kafka.ProduceSync(r.ctx, records...).FirstErr())
-				r.caughtUp()
-			}
-			require.ElementsMatch(t, c.rows, r.read("rows"))
-			var want []string
-			for _, offset := range c.errors {
-				want = append(want, fmt.Sprintf(`{"offset":%d}`, offset))
-			}
-			require.Equal(t, want, r.read("rows_errors", "offset"))
+				require.ElementsMatch(t, c.rows, r.read("rows"))
+				var want []string
+				for _, offset := range c.errors {
+					want = append(want, fmt.Sprintf(`{"offset":%d}`, offset))
+				}
+				require.Equal(t, want, r.read("rows_errors", "offset"))
+			})
 		})
 	}
 }

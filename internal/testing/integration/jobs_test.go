@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	"github.com/tidemark-io/tidemark/internal/placement/jobapi"
+	"github.com/tidemark-io/tidemark/internal/testing/simulation"
 	"github.com/tidemark-io/tidemark/node/nodetest"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/objstore/dir"
@@ -45,140 +46,147 @@ func awaitJobs(ctx context.Context, t *testing.T, server kmsg.Requestor, req job
 }
 
 func TestJobs_AFailingIngestionShowsInTheListTheOverviewAndTheMetric(t *testing.T) {
-	r := newIngestRig(t, 1)
-	console := caller{t: t, node: r.Node()}
-	expect := func(want string) { awaitJobs(r.ctx, t, r.kafka, jobapi.Request{}, want) }
-	r.produce(0, `{"n": 1}`)
-	r.create(protocol.IngestionSpec{})
-	expect("ingestion i running 0")
-	console.has("GET overview", "", "problems", "[]")
-	require.Contains(t, r.metrics(), `tidemark_jobs{kind="ingestion",state="failing"} 0`)
+	simulation.Run(t, func(t *testing.T) {
+		r := newIngestRig(t, 1)
+		console := caller{t: t, node: r.Node()}
+		expect := func(want string) { awaitJobs(r.ctx, t, r.kafka, jobapi.Request{}, want) }
+		r.produce(0, `{"n": 1}`)
+		r.create(protocol.IngestionSpec{})
+		expect("ingestion i running 0")
+		console.has("GET overview", "", "problems", "[]")
+		require.Contains(t, r.metrics(), `tidemark_jobs{kind="ingestion",state="failing"} 0`)
 
-	require.NoError(t, r.tables.DropTable(r.ctx, "rows"))
-	r.produce(0, `{"n": 2}`, `{"n": 3}`)
-	expect(`ingestion i failing 2 table "default.rows" was dropped.*`)
-	console.has("GET overview", "", "problems.#.severity", `["error"]`)
-	require.Contains(t, console.expect(http.StatusOK, "GET overview", ""), "The ingestion i is failing: table")
-	require.Contains(t, r.metrics(), `tidemark_jobs{kind="ingestion",state="failing"} 1`)
+		require.NoError(t, r.tables.DropTable(r.ctx, "rows"))
+		r.produce(0, `{"n": 2}`, `{"n": 3}`)
+		expect(`ingestion i failing 2 table "default.rows" was dropped.*`)
+		console.has("GET overview", "", "problems.#.severity", `["error"]`)
+		require.Contains(t, console.expect(http.StatusOK, "GET overview", ""), "The ingestion i is failing: table")
+		require.Contains(t, r.metrics(), `tidemark_jobs{kind="ingestion",state="failing"} 1`)
 
-	r.must(r.tables.PauseIngestion(r.ctx, "i"))
-	expect("ingestion i paused 2")
-	console.has("GET overview", "", "problems", "[]")
+		r.must(r.tables.PauseIngestion(r.ctx, "i"))
+		expect("ingestion i paused 2")
+		console.has("GET overview", "", "problems", "[]")
+	})
 }
 
 func TestJobs_ALakeCountsItsMissingRowsAndFollowsARebuild(t *testing.T) {
-	t.Parallel()
-	f := startTables(t)
-	kafka, err := kgo.NewClient(kgo.SeedBrokers(f.machine.Addr()))
-	require.NoError(t, err)
-	t.Cleanup(kafka.Close)
-	expect := func(want string) { awaitJobs(f.ctx, t, kafka, jobapi.Request{}, want) }
-	sync := func() {
-		_, err := f.SyncTable(f.ctx, "t")
+	simulation.Run(t, func(t *testing.T) {
+		f := startTables(t)
+		kafka, err := newKafkaClient(kgo.SeedBrokers(f.machine.Addr()))
 		require.NoError(t, err)
-	}
-	f.create("k int64, n int64", protocol.Options{Buckets: 2, Lake: true, LakeFreshnessMs: 3_600_000})
-	sync()
-	f.write("k int64, n int64", "[1,1] [2,1] [3,1]")
-	expect("lake default.t running 3")
-	sync()
-	expect("lake default.t running 0")
+		t.Cleanup(kafka.Close)
+		expect := func(want string) { awaitJobs(f.ctx, t, kafka, jobapi.Request{}, want) }
+		sync := func() {
+			_, err := f.SyncTable(f.ctx, "t")
+			require.NoError(t, err)
+		}
+		f.create("k int64, n int64", protocol.Options{Buckets: 2, Lake: true, LakeFreshnessMs: 3_600_000})
+		sync()
+		f.write("k int64, n int64", "[1,1] [2,1] [3,1]")
+		expect("lake default.t running 3")
+		sync()
+		expect("lake default.t running 0")
 
-	rebuild := protocol.RebuildTable{Named: protocol.Named{Name: "t"}}
-	rebuild.PrimaryKey = []string{"n"}
-	_, err = f.RebuildTable(f.ctx, rebuild)
-	require.NoError(t, err)
-	expect("lake default.t running 0\nrebuild default.t stopped - .+")
-	awaitJobs(f.ctx, t, kafka, jobapi.Request{ProblemsOnly: true}, "")
+		rebuild := protocol.RebuildTable{Named: protocol.Named{Name: "t"}}
+		rebuild.PrimaryKey = []string{"n"}
+		_, err = f.RebuildTable(f.ctx, rebuild)
+		require.NoError(t, err)
+		expect("lake default.t running 0\nrebuild default.t stopped - .+")
+		awaitJobs(f.ctx, t, kafka, jobapi.Request{ProblemsOnly: true}, "")
 
-	rebuild.PrimaryKey = []string{"k"}
-	_, err = f.RebuildTable(f.ctx, rebuild)
-	require.NoError(t, err)
-	expect("lake default.t running 0\nrebuild default.t done -")
-	f.rebuild(protocol.Reshape{})
-	expect("lake default.t running 0\nrebuild default.t done -")
-	metrics := caller{t: t, node: f.machine.Node()}.expect(http.StatusOK, "GET /metrics", "")
-	require.Contains(t, metrics, `tidemark_lake_files{table="default.t"}`)
-	require.NotContains(t, metrics, "__new_")
+		rebuild.PrimaryKey = []string{"k"}
+		_, err = f.RebuildTable(f.ctx, rebuild)
+		require.NoError(t, err)
+		expect("lake default.t running 0\nrebuild default.t done -")
+		f.rebuild(protocol.Reshape{})
+		expect("lake default.t running 0\nrebuild default.t done -")
+		metrics := caller{t: t, node: f.machine.Node()}.expect(http.StatusOK, "GET /metrics", "")
+		require.Contains(t, metrics, `tidemark_lake_files{table="default.t"}`)
+		require.NotContains(t, metrics, "__new_")
+	})
 }
 
 func TestJobs_AnyNodeListsAllAndThoseOfADrainedOrDeadNodeMove(t *testing.T) {
-	c := newCluster(t, 2)
-	nodetest.ShareStore(c.machines)
-	var nodes []*tableFixture
-	for _, m := range c.machines {
-		nodes = append(nodes, startTablesOn(t, m))
-	}
-	c.awaitHealthy()
-	c.create("t", nil, []int32{1, 2}) // a drain would move a single replica to the node that is killed
-	for _, name := range []string{"a", "b", "c", "d"} {
-		spec := protocol.IngestionSpec{Name: name, Topic: "t", Table: name}
-		_, err := nodes[0].CreateIngestion(c.ctx, protocol.CreateIngestion{IngestionSpec: spec})
+	simulation.Run(t, func(t *testing.T) {
+		c := newCluster(t, 2)
+		nodetest.ShareStore(c.machines)
+		var nodes []*tableFixture
+		for _, m := range c.machines {
+			nodes = append(nodes, startTablesOn(t, m))
+		}
+		c.awaitHealthy()
+		c.create("t", nil, []int32{1, 2}) // a drain would move a single replica to the node that is killed
+		for _, name := range []string{"a", "b", "c", "d"} {
+			spec := protocol.IngestionSpec{Name: name, Topic: "t", Table: name}
+			_, err := nodes[0].CreateIngestion(c.ctx, protocol.CreateIngestion{IngestionSpec: spec})
+			require.NoError(t, err)
+		}
+		client := c.client()
+		const allRunning = "(ingestion [a-d] running 0\n?){4}"
+		list := awaitJobs(c.ctx, t, client.Broker(1), jobapi.Request{}, allRunning)
+		require.Equal(t, list, awaitJobs(c.ctx, t, client.Broker(2), jobapi.Request{}, allRunning))
+		isOnSecondNode := func(job jobapi.Job) bool { return job.Node == 2 }
+		require.True(t, slices.ContainsFunc(list.Jobs, isOnSecondNode))
+
+		_, err := nodes[0].CreateTable(c.ctx, "lake", schema, protocol.Options{Buckets: 2, Lake: true})
 		require.NoError(t, err)
-	}
-	client := c.client()
-	const allRunning = "(ingestion [a-d] running 0\n?){4}"
-	list := awaitJobs(c.ctx, t, client.Broker(1), jobapi.Request{}, allRunning)
-	require.Equal(t, list, awaitJobs(c.ctx, t, client.Broker(2), jobapi.Request{}, allRunning))
-	isOnSecondNode := func(job jobapi.Job) bool { return job.Node == 2 }
-	require.True(t, slices.ContainsFunc(list.Jobs, isOnSecondNode))
+		for _, drained := range []int{1, 2} {
+			c.configure("tidemark.drained.nodes", fmt.Sprint(drained))
+			require.EventuallyWithT(t, func(t *assert.CollectT) {
+				for id, want := range map[int]jobapi.Load{drained: {}, 3 - drained: {Owned: 5}} {
+					resp, err := jobapi.Call(c.ctx, client.Broker(id), jobapi.Request{Load: true})
+					require.NoError(t, err)
+					require.Equal(t, want, *resp.Load)
+				}
+			}, patience, poll)
+		}
+		require.NoError(t, nodes[0].DropTable(c.ctx, "lake"))
+		c.configure("tidemark.drained.nodes", "1")
 
-	_, err := nodes[0].CreateTable(c.ctx, "lake", schema, protocol.Options{Buckets: 2, Lake: true})
-	require.NoError(t, err)
-	for _, drained := range []int{1, 2} {
-		c.configure("tidemark.drained.nodes", fmt.Sprint(drained))
-		require.EventuallyWithT(t, func(t *assert.CollectT) {
-			for id, want := range map[int]jobapi.Load{drained: {}, 3 - drained: {Owned: 5}} {
-				resp, err := jobapi.Call(c.ctx, client.Broker(id), jobapi.Request{Load: true})
-				require.NoError(t, err)
-				require.Equal(t, want, *resp.Load)
-			}
-		}, patience, poll)
-	}
-	require.NoError(t, nodes[0].DropTable(c.ctx, "lake"))
-	c.configure("tidemark.drained.nodes", "1")
-
-	c.kill(2)
-	list = awaitJobs(c.ctx, t, client.Broker(1), jobapi.Request{}, allRunning)
-	require.False(t, slices.ContainsFunc(list.Jobs, isOnSecondNode), "the jobs of a dead node run only once they have moved")
+		c.kill(2)
+		list = awaitJobs(c.ctx, t, client.Broker(1), jobapi.Request{}, allRunning)
+		require.False(t, slices.ContainsFunc(list.Jobs, isOnSecondNode), "the jobs of a dead node run only once they have moved")
+	})
 }
 
 func TestJobs_EveryNodeNamesAnOfflineTableAndItsRepair(t *testing.T) {
-	c := newCluster(t, 3)
-	nodetest.ShareStore(c.machines)
-	var nodes []*tableFixture
-	for _, m := range c.machines {
-		nodes = append(nodes, startTablesOn(t, m))
-	}
-	c.awaitHealthy()
-	f := nodes[0]
-	f.create("k int64", protocol.Options{PrimaryKey: []string{"k"}, Buckets: 1, Lake: true})
-	f.write("k int64", "[1] [2]")
-	_, err := f.PurgeTable(f.ctx, "t") // so that the changelog cannot restore the rows
-	require.NoError(t, err)
-	table, err := f.DescribeTable(f.ctx, "t")
-	require.NoError(t, err)
-	store, err := dir.Open(f.machine.Wrap(f.machine.FS), f.machine.Config.Store)
-	require.NoError(t, err)
-	snapshot, err := objstore.ListAll(f.ctx, store.List, "kv/")
-	require.NoError(t, err)
-	for _, object := range snapshot {
-		require.NoError(t, store.Delete(f.ctx, object.Key))
-	}
-	require.NoError(t, store.Close())
-	leader := table.Buckets[0].Leader.ID
-	c.kill(leader)
+	simulation.Run(t, func(t *testing.T) {
+		c := newCluster(t, 3)
+		nodetest.ShareStore(c.machines)
+		var nodes []*tableFixture
+		for _, m := range c.machines {
+			nodes = append(nodes, startTablesOn(t, m))
+		}
+		c.awaitHealthy()
+		f := nodes[0]
+		f.create("k int64", protocol.Options{PrimaryKey: []string{"k"}, Buckets: 1, Lake: true})
+		f.write("k int64", "[1] [2]")
+		_, err := f.PurgeTable(f.ctx, "t") // so that the changelog cannot restore the rows
+		require.NoError(t, err)
+		table, err := f.DescribeTable(f.ctx, "t")
+		require.NoError(t, err)
+		store, err := dir.Open(f.machine.Wrap(f.machine.FS), f.machine.Config.Store)
+		require.NoError(t, err)
+		snapshot, err := objstore.ListAll(f.ctx, store.List, "kv/")
+		require.NoError(t, err)
+		for _, object := range snapshot {
+			require.NoError(t, store.Delete(f.ctx, object.Key))
+		}
+		require.NoError(t, store.Close())
+		leader := table.Buckets[0].Leader.ID
+		c.kill(leader)
 
-	client := c.client()
-	const hint = "see 'tidemark table repair default.t'"
-	require.EventuallyWithT(t, func(t *assert.CollectT) { // a closed bucket shows its damage only when it is used
-		_, err := nodes[leader%3].Lookup(c.ctx, "t", f.rows("k int64", "[1]"))
-		require.ErrorContains(t, err, hint)
-	}, patience, poll)
-	for _, id := range []int32{leader%3 + 1, (leader+1)%3 + 1} {
-		awaitJobs(c.ctx, t, client.Broker(int(id)), jobapi.Request{},
-			"lake default.t failing - its table is offline\ntable default.t failing - bucket 0 is offline: .*"+hint)
-	}
+		client := c.client()
+		const hint = "see 'tidemark table repair default.t'"
+		require.EventuallyWithT(t, func(t *assert.CollectT) { // a closed bucket shows its damage only when it is used
+			_, err := nodes[leader%3].Lookup(c.ctx, "t", f.rows("k int64", "[1]"))
+			require.ErrorContains(t, err, hint)
+		}, patience, poll)
+		for _, id := range []int32{leader%3 + 1, (leader+1)%3 + 1} {
+			awaitJobs(c.ctx, t, client.Broker(int(id)), jobapi.Request{},
+				"lake default.t failing - its table is offline\ntable default.t failing - bucket 0 is offline: .*"+hint)
+		}
+	})
 }
 
 func TestJobs_ACallerSeesWhatItMayDescribeAndReasonsIfItMayRead(t *testing.T) {

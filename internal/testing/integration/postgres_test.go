@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch/arrowtest"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/node/nodetest"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -290,14 +291,14 @@ func TestPostgres_IdleConnectionsLockNobodyOutAndHearOfAShutdown(t *testing.T) {
 		silent = append(silent, conn)
 	}
 	var idle []*pgx.Conn
-	for range 1000 {
+	for range sweep.Count(150, 1000) {
 		idle = append(idle, f.connect(""))
 	}
 	_, err := io.ReadAll(silent[0])
 	require.NoError(t, err)
 	require.Equal(t, "[[Ana]]", queryText(f.ctx, idle[0], "select name from t where id = $1", 1))
 	m.Stop()
-	_, err = idle[999].PgConn().ReceiveMessage(f.ctx)
+	_, err = idle[len(idle)-1].PgConn().ReceiveMessage(f.ctx)
 	require.Equal(t, "57P01", sqlState(err))
 }
 

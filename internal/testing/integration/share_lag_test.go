@@ -30,7 +30,7 @@ func (s *shareRig) requireMetric(line string) {
 			}
 		}
 		return false
-	}, 30*time.Second, 10*time.Millisecond, line)
+	}, patience, 10*time.Millisecond, line)
 }
 
 func TestShare_AnUnfinishedRecordCountsAsLagWhenTheLogEndsInAMarker(t *testing.T) {

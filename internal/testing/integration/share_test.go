@@ -29,7 +29,7 @@ type shareRig struct {
 }
 
 func newShareRig(t *testing.T, settings map[string]*string, machines ...*nodetest.Machine) *shareRig {
-	ctx, cancel := context.WithTimeout(t.Context(), 90*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	t.Cleanup(cancel)
 	s := &shareRig{T: t, ctx: ctx, machines: machines}
 	for _, m := range machines {
@@ -51,7 +51,7 @@ func (s *shareRig) connect(opts ...kgo.Opt) *kgo.Client {
 	for _, m := range s.machines {
 		seeds = append(seeds, m.Addr())
 	}
-	c, err := kgo.NewClient(append(opts, kgo.SeedBrokers(seeds...), kgo.DefaultProduceTopic("jobs"), kgo.RecordPartitioner(kgo.ManualPartitioner()),
+	c, err := newKafkaClient(append(opts, kgo.SeedBrokers(seeds...), kgo.DefaultProduceTopic("jobs"), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.MetadataMinAge(20*time.Millisecond), kgo.RetryBackoffFn(func(int) time.Duration { return 50 * time.Millisecond }))...)
 	require.NoError(s, err)
 	s.Cleanup(c.Close)

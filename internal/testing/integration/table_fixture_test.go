@@ -43,11 +43,11 @@ func startTables(t *testing.T) *tableFixture { return startTablesOn(t, nodetest.
 func startTablesOn(t *testing.T, m *nodetest.Machine) *tableFixture {
 	m.Config.Tables.Flight.Listen = nodetest.FreePort()
 	m.Config.Log = slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn}))
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	t.Cleanup(cancel)
 	f := &tableFixture{t: t, ctx: ctx, machine: m, address: m.Start().Addrs().Flight.String()}
 	var err error
-	f.Client, err = tableclient.Dial(f.address, grpc.WithDefaultCallOptions(grpc.WaitForReady(!m.Config.Cluster.Enabled)))
+	f.Client, err = tableclient.Dial(f.address, flightDialer, grpc.WithDefaultCallOptions(grpc.WaitForReady(!m.Config.Cluster.Enabled)))
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = f.Close() })
 	f.conn = dialFlight(t, f.address)
@@ -56,7 +56,7 @@ func startTablesOn(t *testing.T, m *nodetest.Machine) *tableFixture {
 }
 
 func dialFlight(t testing.TB, address string) *grpc.ClientConn {
-	conn, err := grpc.NewClient(address, grpc.WithTransportCredentials(insecure.NewCredentials()))
+	conn, err := grpc.NewClient(address, flightDialer, grpc.WithTransportCredentials(insecure.NewCredentials()))
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = conn.Close() })
 	return conn

@@ -1,7 +1,6 @@
 package integration
 
 import (
-	"context"
 	"fmt"
 	"maps"
 	"path/filepath"
@@ -11,13 +10,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc/codes"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch/arrowtest"
 	"github.com/tidemark-io/tidemark/internal/lake/laketest"
 	"github.com/tidemark-io/tidemark/internal/testing/ledger"
+	"github.com/tidemark-io/tidemark/internal/testing/simulation"
 	"github.com/tidemark-io/tidemark/node/nodetest"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/objstore/dir"
@@ -64,20 +63,15 @@ func TestTable_EachSnapshotIsAPrefixOfTheLogWhereverARoundIsKilled(t *testing.T)
 	var armed atomic.Pointer[trap]
 	var nodes []*tableFixture
 	var addresses []string
-	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Minute) // six failovers outlast the tableFixture's deadline on a slow machine
-	defer cancel()
 	for i, m := range machines {
 		shared := m.Wrap
 		m.Wrap = func(disk vfs.FS) vfs.FS { return trapped{shared(disk), i, &armed} }
 		nodes = append(nodes, startTablesOn(t, m))
-		nodes[i].ctx = ctx
 		addresses = append(addresses, nodes[i].address)
 	}
 	f := nodes[0]
-	require.EventuallyWithT(t, func(t *assert.CollectT) { // until the metadata has the level for it
-		_, err := f.CreateTable(f.ctx, "empty", arrowtest.Schema("n int64"), protocol.Options{Lake: true})
-		assert.NoError(t, err)
-	}, patience, poll)
+	_, err := f.CreateTable(f.ctx, "empty", arrowtest.Schema("n int64"), protocol.Options{Lake: true})
+	require.NoError(t, err)
 	load, err := ledger.StartTables(f.ctx, ledger.TableOptions{Addrs: addresses, Table: "t", Buckets: 3, Writers: 1, Lake: true})
 	require.NoError(t, err)
 	defer load.Stop()
@@ -158,8 +152,10 @@ func (f *tableFixture) checkSnapshots(store objstore.Store, table string, keyed 
 }
 
 func TestTable_SyncNeedsALake(t *testing.T) {
-	f := startTables(t)
-	f.create("n int64", protocol.Options{})
-	_, err := f.SyncTable(f.ctx, "t")
-	requireStatus(t, err, codes.FailedPrecondition, "does not have the option lake")
+	simulation.Run(t, func(t *testing.T) {
+		f := startTables(t)
+		f.create("n int64", protocol.Options{})
+		_, err := f.SyncTable(f.ctx, "t")
+		requireStatus(t, err, codes.FailedPrecondition, "does not have the option lake")
+	})
 }

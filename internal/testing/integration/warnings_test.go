@@ -23,9 +23,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch/arrowtest"
+	"github.com/tidemark-io/tidemark/internal/base/network"
 	"github.com/tidemark-io/tidemark/internal/mirror/mirrorapi"
 	"github.com/tidemark-io/tidemark/internal/placement/jobapi"
 	"github.com/tidemark-io/tidemark/internal/table/flightrpc"
+	"github.com/tidemark-io/tidemark/internal/testing/simulation"
+	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/meta/metatest"
 	"github.com/tidemark-io/tidemark/node"
 	"github.com/tidemark-io/tidemark/node/nodetest"
@@ -55,6 +58,7 @@ func (r *ingestRig) readers() (selecting map[string]func(columns string) string,
 	var notices []string
 	config, err := pgx.ParseConfig("postgres://ana@" + r.Node().Addrs().Postgres.String() + "/any")
 	require.NoError(t, err)
+	config.DialFunc = network.Dial
 	config.OnNotice = func(_ *pgconn.PgConn, n *pgconn.Notice) { notices = append(notices, n.Message) }
 	db, err := pgx.ConnectConfig(r.ctx, config)
 	require.NoError(t, err)
@@ -133,93 +137,114 @@ func (r *ingestRig) readers() (selecting map[string]func(columns string) string,
 }
 
 func TestWarnings_EveryWayOfReadingTellsOfMissingValuesAndAHeldUpIngestion(t *testing.T) {
-	r := newIngestRig(t, 1, func(c *node.Config) {
-		c.Tables.PostgresListen = nodetest.FreePort()
-		c.SQL.Disabled = true
+	simulation.Run(t, func(t *testing.T) {
+		r := newIngestRig(t, 1, func(c *node.Config) {
+			c.Tables.PostgresListen = nodetest.FreePort()
+			c.SQL.Disabled = true
+		})
+		r.produce(0, `{"id": 1, "amount": 1.25}`)
+		r.create(protocol.IngestionSpec{Schema: columnsOf("id int64, amount decimal(12, 2)"), Options: protocol.Options{PrimaryKey: []string{"id"}}})
+		r.caughtUp()
+		selecting, whole := r.readers()
+		expect := func(ofID, ofAmount string) {
+			t.Helper()
+			for way, read := range selecting {
+				require.Equal(t, ofID, read("id"), way)
+				require.Equal(t, ofAmount, read("amount"), way)
+			}
+			for way, read := range whole {
+				require.Equal(t, ofAmount, read(), way)
+			}
+		}
+		expect("", "")
+
+		const lacks = `column "amount" of table "default.rows" lacks values that did not fit its type; they are in the column _rest`
+		r.produce(0, `{"id": 2, "amount": 900.125}`)
+		r.caughtUp()
+		expect("", lacks)
+
+		const held = `table "default.rows" may be out of date, because its ingestion "i" is %s; see 'tidemark ingest describe i'`
+		r.must(r.tables.PauseIngestion(r.ctx, "i"))
+		expect(fmt.Sprintf(held, "paused"), fmt.Sprintf(held, "paused")+"\n"+lacks)
+		r.resume(protocol.ResumeIngestion{})
+		r.caughtUp()
+
+		r.must(r.tables.AlterTable(r.ctx, "rows", protocol.Alteration{Widen: columnsOf("amount decimal(14, 3)")}))
+		require.Equal(t, lacks, selecting["Read"]("amount"), "an alteration moves no value")
+		r.reshape(protocol.Reshape{})
+		require.Empty(t, selecting["Read"]("amount"), "a rebuild does")
+
+		r.must(r.admin.DeleteTopic(r.ctx, "t"))
+		r.stopped(protocol.IngestionFailing, "was deleted")
+		require.Equal(t, fmt.Sprintf(held, "failing"), selecting["Read"]("id"))
 	})
-	r.produce(0, `{"id": 1, "amount": 1.25}`)
-	r.create(protocol.IngestionSpec{Schema: columnsOf("id int64, amount decimal(12, 2)"), Options: protocol.Options{PrimaryKey: []string{"id"}}})
-	r.caughtUp()
-	selecting, whole := r.readers()
-	expect := func(ofID, ofAmount string) {
-		t.Helper()
-		for way, read := range selecting {
-			require.Equal(t, ofID, read("id"), way)
-			require.Equal(t, ofAmount, read("amount"), way)
-		}
-		for way, read := range whole {
-			require.Equal(t, ofAmount, read(), way)
-		}
-	}
-	expect("", "")
+}
 
-	const lacks = `column "amount" of table "default.rows" lacks values that did not fit its type; they are in the column _rest`
-	r.produce(0, `{"id": 2, "amount": 900.125}`)
-	r.caughtUp()
-	expect("", lacks)
-
-	const held = `table "default.rows" may be out of date, because its ingestion "i" is %s; see 'tidemark ingest describe i'`
-	r.must(r.tables.PauseIngestion(r.ctx, "i"))
-	expect(fmt.Sprintf(held, "paused"), fmt.Sprintf(held, "paused")+"\n"+lacks)
-	r.resume(protocol.ResumeIngestion{})
-	r.caughtUp()
-
-	r.must(r.tables.AlterTable(r.ctx, "rows", protocol.Alteration{Widen: columnsOf("amount decimal(14, 3)")}))
-	require.Equal(t, lacks, selecting["Read"]("amount"), "an alteration moves no value")
-	r.reshape(protocol.Reshape{})
-	require.Empty(t, selecting["Read"]("amount"), "a rebuild does")
-
-	r.must(r.admin.DeleteTopic(r.ctx, "t"))
-	r.stopped(protocol.IngestionFailing, "was deleted")
-	require.Equal(t, fmt.Sprintf(held, "failing"), selecting["Read"]("id"))
+func TestWarnings_APausedIngestionHidesNoMissingValueThatItHasNotCounted(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		r := newIngestRig(t, 1)
+		r.produce(0, `{"n": "one"}`)
+		r.create(protocol.IngestionSpec{Schema: columnsOf("n int64")})
+		r.caughtUp()
+		r.must(r.tables.PauseIngestion(r.ctx, "i"))
+		r.withMetadata(func(log *meta.Log) { // as after a crash before the first save
+			for key := range log.View().List("sources/") {
+				r.must(log.Do(r.ctx, meta.PutKv{Key: key, Value: []byte("{}")}))
+			}
+		})
+		got := warningsOf(r.ctx, func(ctx context.Context) { r.must(r.tables.Count(ctx, "rows", "n > 0")) })
+		require.Contains(t, got, `column "n" of table "default.rows" lacks values`)
+	})
 }
 
 func TestWarnings_AColumnLacksValuesForAsLongAsItsRowsDo(t *testing.T) {
-	r := newIngestRig(t, 1)
-	expect := func(why string, want ...string) {
-		t.Helper()
-		require.EventuallyWithT(t, func(c *assert.CollectT) {
-			var got []string
-			ctx := tableclient.WithWarnings(r.ctx, func(text string) { got = append(got, strings.Split(text, `"`)[1]) })
-			reader, err := r.tables.Read(ctx, "rows", tableclient.ReadOptions{})
-			require.NoError(c, err)
-			require.NoError(c, reader.Close())
-			require.Equal(c, want, got)
-		}, patience, poll, why)
-	}
-	spec := protocol.IngestionSpec{Schema: columnsOf("id int64, n int64, s struct<a: int64>, late int64"), Options: protocol.Options{PrimaryKey: []string{"id"}}}
-	r.produce(0, `{"id": 1, "n": "one"}`, `{"id": 2, "s": {"a": "two"}}`, `{"id": 3, "late": 3}`)
-	r.create(spec)
-	r.caughtUp()
-	expect("misfits", "n", "s")
-	r.produce(0, `{"id": 2, "s": {"a": 2}}`)
-	expect("the row was replaced", "n")
+	simulation.Run(t, func(t *testing.T) {
+		r := newIngestRig(t, 1)
+		expect := func(why string, want ...string) {
+			t.Helper()
+			require.EventuallyWithT(t, func(c *assert.CollectT) {
+				var got []string
+				ctx := tableclient.WithWarnings(r.ctx, func(text string) { got = append(got, strings.Split(text, `"`)[1]) })
+				reader, err := r.tables.Read(ctx, "rows", tableclient.ReadOptions{})
+				require.NoError(c, err)
+				require.NoError(c, reader.Close())
+				require.Equal(c, want, got)
+			}, patience, poll, why)
+		}
+		spec := protocol.IngestionSpec{Schema: columnsOf("id int64, n int64, s struct<a: int64>, late int64"), Options: protocol.Options{PrimaryKey: []string{"id"}}}
+		r.produce(0, `{"id": 1, "n": "one"}`, `{"id": 2, "s": {"a": "two"}}`, `{"id": 3, "late": 3}`)
+		r.create(spec)
+		r.caughtUp()
+		expect("misfits", "n", "s")
+		r.produce(0, `{"id": 2, "s": {"a": 2}}`)
+		expect("the row was replaced", "n")
 
-	r.produce(0, `{"id": 4, "late": "four"}`)
-	r.caughtUp()
-	require.NoError(t, r.tables.DeleteIngestion(r.ctx, "i"))
-	expect("without the ingestion", "n", "late")
-	r.must(r.tables.AlterTable(r.ctx, "rows", protocol.Alteration{Drop: []string{"late"}, Rename: map[string]string{"n": "m"}}))
-	expect("after a drop and a rename", "m")
-	r.must(r.tables.AlterTable(r.ctx, "rows", protocol.Alteration{Rename: map[string]string{"m": "n"}, Add: columnsOf("late string")}))
-	expect("a column that is younger than its values", "n", "late")
-	r.reshape(protocol.Reshape{})
-	expect("a rebuild has moved the values that fit", "n")
+		r.produce(0, `{"id": 4, "late": "four"}`)
+		r.caughtUp()
+		require.NoError(t, r.tables.DeleteIngestion(r.ctx, "i"))
+		expect("without the ingestion", "n", "late")
+		r.must(r.tables.AlterTable(r.ctx, "rows", protocol.Alteration{Drop: []string{"late"}, Rename: map[string]string{"n": "m"}}))
+		expect("after a drop and a rename", "m")
+		r.must(r.tables.AlterTable(r.ctx, "rows", protocol.Alteration{Rename: map[string]string{"m": "n"}, Add: columnsOf("late string")}))
+		expect("a column that is younger than its values", "n", "late")
+		r.reshape(protocol.Reshape{})
+		expect("a rebuild has moved the values that fit", "n")
 
-	r.must(r.tables.AlterTable(r.ctx, "rows", protocol.Alteration{Rename: map[string]string{"n": "k"}}))
-	r.reshape(protocol.Reshape{})
-	expect("after a rename and a rebuild", "k")
+		r.must(r.tables.AlterTable(r.ctx, "rows", protocol.Alteration{Rename: map[string]string{"n": "k"}}))
+		r.reshape(protocol.Reshape{})
+		expect("after a rename and a rebuild", "k")
 
-	r.must(r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{
-		IngestionSpec: protocol.IngestionSpec{Name: "i", Topic: "t", Table: "rows"}, From: protocol.Place{BeforeEnd: new(int64)},
-	}))
-	r.caughtUp()
-	expect("with another ingestion", "k")
-	r.produce(0, `{"id": 5, "s": {"a": "five"}}`)
-	r.caughtUp()
-	require.NoError(t, r.tables.DeleteIngestion(r.ctx, "i"))
-	r.must(r.tables.AlterTable(r.ctx, "rows", protocol.Alteration{Rename: map[string]string{"s.a": "b"}}))
-	expect("after the rename of a field", "k", "s")
+		r.must(r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{
+			IngestionSpec: protocol.IngestionSpec{Name: "i", Topic: "t", Table: "rows"}, From: protocol.Place{BeforeEnd: new(int64)},
+		}))
+		r.caughtUp()
+		expect("with another ingestion", "k")
+		r.produce(0, `{"id": 5, "s": {"a": "five"}}`)
+		r.caughtUp()
+		require.NoError(t, r.tables.DeleteIngestion(r.ctx, "i"))
+		r.must(r.tables.AlterTable(r.ctx, "rows", protocol.Alteration{Rename: map[string]string{"s.a": "b"}}))
+		expect("after the rename of a field", "k", "s")
+	})
 }
 
 func TestWarnings_NameOnlyWhatTheCallerMayDescribeOfAChain(t *testing.T) {
@@ -248,160 +273,172 @@ func TestWarnings_NameOnlyWhatTheCallerMayDescribeOfAChain(t *testing.T) {
 }
 
 func TestWarnings_NumbersThatAreKeptOrComparedAsTextAreAnnounced(t *testing.T) {
-	r := newIngestRig(t, 1)
-	const versioned = `the version column "v" is compared as text, so "9" is greater than "10"`
-	options := protocol.Options{PrimaryKey: []string{"id"}, VersionColumn: "v"}
-	require.Contains(t, warningsOf(r.ctx, func(ctx context.Context) {
-		r.must(r.tables.CreateTable(ctx, "made", arrowtest.Schema("id int64, v string, n int64, m int64"), options))
-	}), versioned)
-	require.Contains(t, warningsOf(r.ctx, func(ctx context.Context) {
-		r.must(r.tables.AlterTable(ctx, "made", protocol.Alteration{Widen: columnsOf("n string")}))
-	}), `the numbers in column "n" are kept and compared as text`)
-	check, err := r.tables.CheckRebuild(r.ctx, protocol.RebuildTable{Named: protocol.Named{Name: "made"}, Reshape: protocol.Reshape{Types: columnsOf("m string")}})
-	require.NoError(t, err)
-	require.Contains(t, strings.Join(check.Notes, " "), `The numbers in column "m" are kept and compared as text`)
-
-	for filter, isAnnounced := range map[string]bool{
-		"n > '9'": true, "id = 1 and '9.5' <= n": true, "not (n between '1' and '9')": true, "n = '9'": false, "n > 'a'": false, "id > '9'": false,
-	} {
-		got := warningsOf(r.ctx, func(ctx context.Context) { r.must(r.tables.Count(ctx, "made", filter)) })
-		require.Equal(t, isAnnounced, strings.HasPrefix(got, `column "n" is compared as text`), "%s: %s", filter, got)
-		require.Equal(t, isAnnounced, got != "", filter)
-	}
-
-	require.Contains(t, warningsOf(r.ctx, func(ctx context.Context) {
-		w, err := r.tables.NewWriter(ctx, "made", tableclient.WriterOptions{})
+	simulation.Run(t, func(t *testing.T) {
+		r := newIngestRig(t, 1)
+		const versioned = `the version column "v" is compared as text, so "9" is greater than "10"`
+		options := protocol.Options{PrimaryKey: []string{"id"}, VersionColumn: "v"}
+		require.Contains(t, warningsOf(r.ctx, func(ctx context.Context) {
+			r.must(r.tables.CreateTable(ctx, "made", arrowtest.Schema("id int64, v string, n int64, m int64"), options))
+		}), versioned)
+		require.Contains(t, warningsOf(r.ctx, func(ctx context.Context) {
+			r.must(r.tables.AlterTable(ctx, "made", protocol.Alteration{Widen: columnsOf("n string")}))
+		}), `the numbers in column "n" are kept and compared as text`)
+		check, err := r.tables.CheckRebuild(r.ctx, protocol.RebuildTable{Named: protocol.Named{Name: "made"}, Reshape: protocol.Reshape{Types: columnsOf("m string")}})
 		require.NoError(t, err)
-		require.NoError(t, w.Write((&tableFixture{t: t}).rows("id int64, v string", `[1, "9"]`)))
-		require.NoError(t, w.Close())
-	}), versioned)
+		require.Contains(t, strings.Join(check.Notes, " "), `The numbers in column "m" are kept and compared as text`)
 
-	put, err := flight.NewClientFromConn(dialFlight(t, r.Node().Addrs().Flight.String()), nil).DoPut(r.ctx)
-	require.NoError(t, err)
-	rows := (&tableFixture{t: t}).rows("id int64, v string", `[1, "10"]`)
-	raw := flight.NewRecordWriter(put, ipc.WithSchema(rows.Schema()))
-	raw.SetFlightDescriptor(pathDescriptor("made"))
-	require.NoError(t, raw.Write(rows))
-	require.NoError(t, put.CloseSend())
-	result, err := put.Recv()
-	require.NoError(t, err)
-	require.Contains(t, linesAt(string(result.AppMetadata), "result_warnings"), versioned)
+		for filter, isAnnounced := range map[string]bool{
+			"n > '9'": true, "id = 1 and '9.5' <= n": true, "not (n between '1' and '9')": true, "n = '9'": false, "n > 'a'": false, "id > '9'": false,
+		} {
+			got := warningsOf(r.ctx, func(ctx context.Context) { r.must(r.tables.Count(ctx, "made", filter)) })
+			require.Equal(t, isAnnounced, strings.HasPrefix(got, `column "n" is compared as text`), "%s: %s", filter, got)
+			require.Equal(t, isAnnounced, got != "", filter)
+		}
 
-	r.must(r.tables.CreateTable(r.ctx, "nested", arrowtest.Schema("s struct<v: string, n: int64>, tags map<string, string>"), protocol.Options{}))
-	for filter, want := range map[string]string{"s.v > '9'": `"s.v"`, "tags['size'] < '9'": `"tags.size"`, "s.n > '9'": "^$"} {
-		require.Regexp(t, want, warningsOf(r.ctx, func(ctx context.Context) { r.must(r.tables.Count(ctx, "nested", filter)) }), filter)
-	}
-	require.Contains(t, warningsOf(r.ctx, func(ctx context.Context) {
-		r.must(r.tables.AlterTable(ctx, "nested", protocol.Alteration{Widen: columnsOf("s struct<v: string, n: string>")}))
-	}), `the numbers in column "s.n" are kept`)
+		require.Contains(t, warningsOf(r.ctx, func(ctx context.Context) {
+			w, err := r.tables.NewWriter(ctx, "made", tableclient.WriterOptions{})
+			require.NoError(t, err)
+			require.NoError(t, w.Write((&tableFixture{t: t}).rows("id int64, v string", `[1, "9"]`)))
+			require.NoError(t, w.Close())
+		}), versioned)
 
-	r.produce(0, `{"id": 1, "v": "9"}`, `{"id": 1, "v": "10"}`)
-	r.create(protocol.IngestionSpec{Options: options})
-	require.Contains(t, r.caughtUp().Warning, versioned)
+		put, err := flight.NewClientFromConn(dialFlight(t, r.Node().Addrs().Flight.String()), nil).DoPut(r.ctx)
+		require.NoError(t, err)
+		rows := (&tableFixture{t: t}).rows("id int64, v string", `[1, "10"]`)
+		raw := flight.NewRecordWriter(put, ipc.WithSchema(rows.Schema()))
+		raw.SetFlightDescriptor(pathDescriptor("made"))
+		require.NoError(t, raw.Write(rows))
+		require.NoError(t, put.CloseSend())
+		result, err := put.Recv()
+		require.NoError(t, err)
+		require.Contains(t, linesAt(string(result.AppMetadata), "result_warnings"), versioned)
+
+		r.must(r.tables.CreateTable(r.ctx, "nested", arrowtest.Schema("s struct<v: string, n: int64>, tags map<string, string>"), protocol.Options{}))
+		for filter, want := range map[string]string{"s.v > '9'": `"s.v"`, "tags['size'] < '9'": `"tags.size"`, "s.n > '9'": "^$"} {
+			require.Regexp(t, want, warningsOf(r.ctx, func(ctx context.Context) { r.must(r.tables.Count(ctx, "nested", filter)) }), filter)
+		}
+		require.Contains(t, warningsOf(r.ctx, func(ctx context.Context) {
+			r.must(r.tables.AlterTable(ctx, "nested", protocol.Alteration{Widen: columnsOf("s struct<v: string, n: string>")}))
+		}), `the numbers in column "s.n" are kept`)
+
+		r.produce(0, `{"id": 1, "v": "9"}`, `{"id": 1, "v": "10"}`)
+		r.create(protocol.IngestionSpec{Options: options})
+		require.Contains(t, r.caughtUp().Warning, versioned)
+	})
 }
 
 func TestWarnings_ADecimalOfDebeziumThatIsStoredAsTextIsAnnounced(t *testing.T) {
-	r := newIngestRig(t, 1)
-	r.create(debezium)
-	c := r.connector()
-	c.keyType = "int32"
-	const decimal = `{"field":%q,"type":"bytes","name":"org.apache.kafka.connect.data.Decimal","parameters":{"scale":"0","connect.decimal.precision":"%d"}}`
-	c.fields = fmt.Sprintf(decimal, "narrow", 10) + "," + fmt.Sprintf(decimal, "wide", 50)
-	c.event("c", `"id":1`, `"narrow":"CQ==","wide":"CQ=="`)
-	c.stored()
-	require.Equal(t, `the numbers in column "wide" are kept and compared as text, so "9" is greater than "10"`, r.caughtUp().Warning)
+	simulation.Run(t, func(t *testing.T) {
+		r := newIngestRig(t, 1)
+		r.create(debezium)
+		c := r.connector()
+		c.keyType = "int32"
+		const decimal = `{"field":%q,"type":"bytes","name":"org.apache.kafka.connect.data.Decimal","parameters":{"scale":"0","connect.decimal.precision":"%d"}}`
+		c.fields = fmt.Sprintf(decimal, "narrow", 10) + "," + fmt.Sprintf(decimal, "wide", 50)
+		c.event("c", `"id":1`, `"narrow":"CQ==","wide":"CQ=="`)
+		c.stored()
+		require.Equal(t, `the numbers in column "wide" are kept and compared as text, so "9" is greater than "10"`, r.caughtUp().Warning)
+	})
 }
 
 func TestWarnings_ADecimalThatDebeziumSendsAsAStringIsAnnounced(t *testing.T) {
-	r := newIngestRig(t, 1)
-	r.create(debezium)
-	c := r.connector()
-	c.keyType = "int32"
-	c.fields = `{"field":"zip","type":"string"},{"field":"price","type":"string","optional":true},` +
-		`{"field":"s","type":"struct","optional":true,"fields":[{"field":"tax","type":"string"}]}`
-	c.event("c", `"id":1`, `"zip":"10115","price":"9.50","s":{"tax":"0.19"}`)
-	c.stored()
-	c.event("c", `"id":2`, `"zip":"20095","price":null,"s":null`)
-	require.Regexp(t, `^the numbers in column "price" are kept[^;]*; the numbers in column "s.tax" are kept[^;]*$`, c.stored().Warning)
+	simulation.Run(t, func(t *testing.T) {
+		r := newIngestRig(t, 1)
+		r.create(debezium)
+		c := r.connector()
+		c.keyType = "int32"
+		c.fields = `{"field":"zip","type":"string"},{"field":"price","type":"string","optional":true},` +
+			`{"field":"s","type":"struct","optional":true,"fields":[{"field":"tax","type":"string"}]}`
+		c.event("c", `"id":1`, `"zip":"10115","price":"9.50","s":{"tax":"0.19"}`)
+		c.stored()
+		c.event("c", `"id":2`, `"zip":"20095","price":null,"s":null`)
+		require.Regexp(t, `^the numbers in column "price" are kept[^;]*; the numbers in column "s.tax" are kept[^;]*$`, c.stored().Warning)
+	})
 }
 
 func TestWarnings_WholeNumbersThatDebeziumSendsAsStringsAreAnnounced(t *testing.T) {
-	r := newIngestRig(t, 1)
-	r.create(debezium)
-	c := r.connector()
-	c.keyType = "int32"
-	c.fields = `{"field":"zip","type":"string"},{"field":"house","type":"string"},{"field":"total","type":"string"}`
-	c.event("c", `"id":1`, `"zip":"10115","house":"1a","total":"8"`)
-	c.stored()
-	c.event("c", `"id":2`, `"zip":"20095","house":"2","total":"9"`)
-	require.Empty(t, c.stored().Warning)
-	c.event("c", `"id":3`, `"zip":"80331","house":"30","total":"10"`)
-	require.Regexp(t, `^the numbers in column "total" are kept[^;]*$`, c.stored().Warning)
+	simulation.Run(t, func(t *testing.T) {
+		r := newIngestRig(t, 1)
+		r.create(debezium)
+		c := r.connector()
+		c.keyType = "int32"
+		c.fields = `{"field":"zip","type":"string"},{"field":"house","type":"string"},{"field":"total","type":"string"}`
+		c.event("c", `"id":1`, `"zip":"10115","house":"1a","total":"8"`)
+		c.stored()
+		c.event("c", `"id":2`, `"zip":"20095","house":"2","total":"9"`)
+		require.Empty(t, c.stored().Warning)
+		c.event("c", `"id":3`, `"zip":"80331","house":"30","total":"10"`)
+		require.Regexp(t, `^the numbers in column "total" are kept[^;]*$`, c.stored().Warning)
+	})
 }
 
 func TestWarnings_AChangelogDoesNotReachBackBeforeARebuild(t *testing.T) {
-	r := newIngestRig(t, 1)
-	r.must(r.tables.CreateTable(r.ctx, "rows", arrowtest.Schema("id int64"), protocol.Options{PrimaryKey: []string{"id"}}))
-	from := func(at time.Time) string {
-		command := fmt.Appendf(nil, `{"op": "read", "path": ["rows"], "changes": true, "timestamp": %d}`, at.UnixMilli())
-		raw := flight.NewClientFromConn(dialFlight(t, r.Node().Addrs().Flight.String()), nil)
-		info, err := raw.GetFlightInfo(r.ctx, &flight.FlightDescriptor{Type: flight.DescriptorCMD, Cmd: command})
-		require.NoError(t, err)
-		got := warningsOf(r.ctx, func(ctx context.Context) {
-			reader, err := r.tables.Read(ctx, "rows", tableclient.ReadOptions{Changes: true, From: tableclient.AtTime(at)})
+	simulation.Run(t, func(t *testing.T) {
+		r := newIngestRig(t, 1)
+		r.must(r.tables.CreateTable(r.ctx, "rows", arrowtest.Schema("id int64"), protocol.Options{PrimaryKey: []string{"id"}}))
+		from := func(at time.Time) string {
+			command := fmt.Appendf(nil, `{"op": "read", "path": ["rows"], "changes": true, "timestamp": %d}`, at.UnixMilli())
+			raw := flight.NewClientFromConn(dialFlight(t, r.Node().Addrs().Flight.String()), nil)
+			info, err := raw.GetFlightInfo(r.ctx, &flight.FlightDescriptor{Type: flight.DescriptorCMD, Cmd: command})
 			require.NoError(t, err)
-			require.NoError(t, reader.Close())
-		})
-		require.Equal(t, got, linesAt(string(info.AppMetadata), "result_warnings"))
+			got := warningsOf(r.ctx, func(ctx context.Context) {
+				reader, err := r.tables.Read(ctx, "rows", tableclient.ReadOptions{Changes: true, From: tableclient.AtTime(at)})
+				require.NoError(t, err)
+				require.NoError(t, reader.Close())
+			})
+			require.Equal(t, got, linesAt(string(info.AppMetadata), "result_warnings"))
 
-		table, err := r.tables.DescribeTable(r.ctx, "rows")
-		require.NoError(t, err)
-		bucket := table.Buckets[0].Bucket
-		require.Equal(t, got, warningsOf(r.ctx, func(ctx context.Context) { r.must(r.tables.OffsetForTime(ctx, bucket, at)) }))
-		for _, selection := range []protocol.Selection{{Timestamp: new(at.UnixMilli())}, {ToTimestamp: new(at.UnixMilli())}} {
-			stream, err := raw.DoGet(r.ctx, &flight.Ticket{Ticket: flightrpc.JSON(protocol.Scan{Op: protocol.OpScan, Bucket: bucket, Selection: selection})})
+			table, err := r.tables.DescribeTable(r.ctx, "rows")
 			require.NoError(t, err)
-			batches, err := flight.NewRecordReader(stream)
-			require.NoError(t, err)
-			var sent string
-			for batches.Next() {
-				sent += linesAt(string(batches.LatestAppMetadata()), "result_warnings")
+			bucket := table.Buckets[0].Bucket
+			require.Equal(t, got, warningsOf(r.ctx, func(ctx context.Context) { r.must(r.tables.OffsetForTime(ctx, bucket, at)) }))
+			for _, selection := range []protocol.Selection{{Timestamp: new(at.UnixMilli())}, {ToTimestamp: new(at.UnixMilli())}} {
+				stream, err := raw.DoGet(r.ctx, &flight.Ticket{Ticket: flightrpc.JSON(protocol.Scan{Op: protocol.OpScan, Bucket: bucket, Selection: selection})})
+				require.NoError(t, err)
+				batches, err := flight.NewRecordReader(stream)
+				require.NoError(t, err)
+				var sent string
+				for batches.Next() {
+					sent += linesAt(string(batches.LatestAppMetadata()), "result_warnings")
+				}
+				require.NoError(t, batches.Err())
+				require.Equal(t, got, sent)
 			}
-			require.NoError(t, batches.Err())
-			require.Equal(t, got, sent)
+			return got
 		}
-		return got
-	}
-	before := time.Now().Add(-time.Minute)
-	require.Empty(t, from(before))
-	r.reshape(protocol.Reshape{})
-	require.Contains(t, from(before), "its changelog has only copies of its rows")
-	require.Empty(t, from(time.Now()))
+		before := time.Now().Add(-time.Minute)
+		require.Empty(t, from(before))
+		r.reshape(protocol.Reshape{})
+		require.Contains(t, from(before), "its changelog has only copies of its rows")
+		require.Empty(t, from(time.Now()))
+	})
 }
 
 func TestJobs_LagCountsWhatWaitsBehindATransactionAndInFeedingJobs(t *testing.T) {
-	r := newIngestRig(t, 1)
-	expect := func(want string) { awaitJobs(r.ctx, t, r.kafka, jobapi.Request{}, want) }
-	r.produce(0, `{"id": 1}`)
-	r.create(protocol.IngestionSpec{Options: protocol.Options{PrimaryKey: []string{"id"}}})
-	r.caughtUp()
-	r.must(r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{IngestionSpec: protocol.IngestionSpec{Name: "next", Topic: "default.rows", Table: "copy"}}))
-	expect("ingestion i running 0\ningestion next running 0")
+	simulation.Run(t, func(t *testing.T) {
+		r := newIngestRig(t, 1)
+		expect := func(want string) { awaitJobs(r.ctx, t, r.kafka, jobapi.Request{}, want) }
+		r.produce(0, `{"id": 1}`)
+		r.create(protocol.IngestionSpec{Options: protocol.Options{PrimaryKey: []string{"id"}}})
+		r.caughtUp()
+		r.must(r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{IngestionSpec: protocol.IngestionSpec{Name: "next", Topic: "default.rows", Table: "copy"}}))
+		expect("ingestion i running 0\ningestion next running 0")
 
-	producer, err := kgo.NewClient(kgo.SeedBrokers(r.Addr()), kgo.TransactionalID("slow"), kgo.TransactionTimeout(10*time.Minute))
-	require.NoError(t, err)
-	defer producer.Close()
-	require.NoError(t, producer.BeginTransaction())
-	require.NoError(t, producer.ProduceSync(r.ctx, &kgo.Record{Topic: "t", Value: []byte(`{"id": 2}`)}).FirstErr())
-	r.produce(0, `{"id": 3}`, `{"id": 4}`)
-	expect("ingestion i running 3 an open transaction holds up partition 0 at offset 1.*\ningestion next running 3")
-	r.await(func(i *protocol.Ingestion) bool { return i.Lag == 3 && strings.Contains(i.Reason, "open transaction") })
-	require.NoError(t, producer.EndTransaction(r.ctx, kgo.TryCommit))
-	expect("ingestion i running 0\ningestion next running 0")
+		producer, err := newKafkaClient(kgo.SeedBrokers(r.Addr()), kgo.TransactionalID("slow"), kgo.TransactionTimeout(10*time.Minute))
+		require.NoError(t, err)
+		defer producer.Close()
+		require.NoError(t, producer.BeginTransaction())
+		require.NoError(t, producer.ProduceSync(r.ctx, &kgo.Record{Topic: "t", Value: []byte(`{"id": 2}`)}).FirstErr())
+		r.produce(0, `{"id": 3}`, `{"id": 4}`)
+		expect("ingestion i running 3 an open transaction holds up partition 0 at offset 1.*\ningestion next running 3")
+		r.await(func(i *protocol.Ingestion) bool { return i.Lag == 3 && strings.Contains(i.Reason, "open transaction") })
+		require.NoError(t, producer.EndTransaction(r.ctx, kgo.TryCommit))
+		expect("ingestion i running 0\ningestion next running 0")
 
-	r.must(r.tables.PauseIngestion(r.ctx, "i"))
-	r.produce(0, `{"id": 5}`)
-	expect(`ingestion i paused 1\ningestion next running 1 .* its ingestion "i" is paused.*`)
+		r.must(r.tables.PauseIngestion(r.ctx, "i"))
+		r.produce(0, `{"id": 5}`)
+		expect(`ingestion i paused 1\ningestion next running 1 .* its ingestion "i" is paused.*`)
+	})
 }
 
 func TestJobs_AnIngestionHasTheLagOfItsTopicsMirrorOrSaysWhyThatIsUnknown(t *testing.T) {
@@ -410,7 +447,7 @@ func TestJobs_AnIngestionHasTheLagOfItsTopicsMirrorOrSaysWhyThatIsUnknown(t *tes
 	source := nodetest.New(t)
 	source.Meta = metatest.NewMemory("source")
 	source.Start()
-	producer, err := kgo.NewClient(kgo.SeedBrokers(source.Addr()), kgo.ProducerBatchCompression(kgo.NoCompression()))
+	producer, err := newKafkaClient(kgo.SeedBrokers(source.Addr()), kgo.ProducerBatchCompression(kgo.NoCompression()))
 	require.NoError(t, err)
 	defer producer.Close()
 	r.must(kadm.NewClient(producer).CreateTopic(r.ctx, 1, 1, nil, "far"))
