@@ -183,8 +183,10 @@ func TestWarnings_EveryWayOfReadingTellsOfMissingValuesAndAHeldUpIngestion(t *te
 func TestWarnings_APausedIngestionHidesNoMissingValueThatItHasNotCounted(t *testing.T) {
 	simulation.Run(t, func(t *testing.T) {
 		r := newIngestRig(t, 1)
-		r.produce(0, `{"n": "one"}`)
+		r.produce(0, `{"n": 1}`) // a table that begins with _rest is searched in any case
 		r.create(protocol.IngestionSpec{Schema: columnsOf("n int64")})
+		r.caughtUp()
+		r.produce(0, `{"n": "two"}`)
 		r.caughtUp()
 		r.must(r.tables.PauseIngestion(r.ctx, "i"))
 		r.withMetadata(func(log *meta.Log) { // as after a crash before the first save
