@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/vfs/faultfs"
 	"github.com/tidemark-io/tidemark/vfs/memfs"
 )
@@ -385,15 +386,14 @@ func (m *mixed) end() {
 }
 
 // TestF10_WhatWasSyncedIsThereAfterAnyFailuresAndPowerCuts does random things to logs on disks of which some calls fail. More of them:
-// LOG_FAULT_RUNS; others: LOG_FAULT_SEED.
+// LOG_FAULT_RUNS.
 func TestF10_WhatWasSyncedIsThereAfterAnyFailuresAndPowerCuts(t *testing.T) {
-	runs, first := numberOf(t, "LOG_FAULT_RUNS", 100), numberOf(t, "LOG_FAULT_SEED", 0)
-	for seed := first; seed < first+runs; seed++ {
+	for seed := range sweep.Seeds(t, numberOf(t, "LOG_FAULT_RUNS", sweep.Count(25, 100))) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			m := &mixed{
-				t: t, rand: rand.New(rand.NewPCG(uint64(seed), 0)), disk: memfs.New(), must: map[int64]batch.Batch{},
+				t: t, rand: rand.New(rand.NewPCG(seed, 0)), disk: memfs.New(), must: map[int64]batch.Batch{},
 				pending: map[int64]batch.Batch{}, ever: map[int64]map[string]bool{}, sent: map[int64]sentBatch{},
-				dice: rand.New(rand.NewPCG(uint64(seed), 1)),
+				dice: rand.New(rand.NewPCG(seed, 1)),
 			}
 			defer m.tell()
 			m.open(Options{})

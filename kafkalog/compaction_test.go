@@ -24,6 +24,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/batch"
 	"github.com/tidemark-io/tidemark/internal/kafka/logtest"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/vfs"
 	"github.com/tidemark-io/tidemark/vfs/faultfs"
 	"github.com/tidemark-io/tidemark/vfs/memfs"
@@ -315,7 +316,7 @@ func churn(t require.TestingT, l *Log, rng *rand.Rand, steps int) {
 }
 
 func TestACompactedLogAgreesWithItsUncompactedTwin(t *testing.T) {
-	for seed := range uint64(numberOf(t, "LOG_COMPACTION_RUNS", 15)) {
+	for seed := range sweep.Seeds(t, numberOf(t, "LOG_COMPACTION_RUNS", sweep.Count(4, 15))) {
 		rng, disk := rand.New(rand.NewPCG(seed, 0)), memfs.New()
 		b := makeBench(t, disk)
 		l, twin := b.open(Options{Config: compacted(), Contiguous: true}), newBench(t).open(Options{})
@@ -473,8 +474,9 @@ func TestReadsAndAppendsContinueDuringCompaction(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	failed := make(chan error, 2)
+	random := rand.New(rand.NewPCG(1, 2))
 	for _, work := range []func() error{
-		func() error { _, err := l.Read(rand.Int64N(l.LogEnd()+1), 2000); return err },
+		func() error { _, err := l.Read(random.Int64N(l.LogEnd()+1), 2000); return err },
 		func() error { _, err := l.Compact(t.Context(), CompactionOptions{LastStable: l.LogEnd()}); return err },
 	} {
 		go func() {

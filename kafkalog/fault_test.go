@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/vfs"
 	"github.com/tidemark-io/tidemark/vfs/faultfs"
 	"github.com/tidemark-io/tidemark/vfs/memfs"
@@ -146,7 +147,11 @@ func TestF10_EveryFailingCallLeavesAWholeLog(t *testing.T) {
 		}},
 	} {
 		t.Run(fault.name, func(t *testing.T) {
+			sample := sweep.NewSample(t, 4)
 			for n := 0; ; n++ {
+				if fault.name != "error" && sample.Omits() { // every call fails in at least one way
+					continue
+				}
 				base := memfs.New()
 				disk := faultfs.New(base, fault.at(n))
 				b := makeBench(t, disk)

@@ -14,6 +14,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/kafka/logfile"
 	"github.com/tidemark-io/tidemark/internal/kafka/logtest"
 	"github.com/tidemark-io/tidemark/internal/kafka/producer"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/vfs"
 	"github.com/tidemark-io/tidemark/vfs/memfs"
 )
@@ -384,6 +385,7 @@ func TestF54_AProducerThatExpiredWhileTheLogWasClosedGoesOn(t *testing.T) {
 
 // TestF41_EveryByteOfAnIndexMayBeWrong flips each bit of each index of a small log, one at a time.
 func TestF41_EveryByteOfAnIndexMayBeWrong(t *testing.T) {
+	sample := sweep.NewSample(t, 8)
 	src := newDamageSource(t)
 	for _, suffix := range []string{logfile.IndexSuffix, logfile.TimeIndexSuffix} {
 		base := src.bases[1]
@@ -391,6 +393,9 @@ func TestF41_EveryByteOfAnIndexMayBeWrong(t *testing.T) {
 		length := len(logtest.StoredFile(t, src.fs, name))
 		require.Positive(t, length)
 		for bit := range length * 8 {
+			if sample.Omits() {
+				continue
+			}
 			fsys := copyDir(t, src.fs)
 			edit(t, fsys, name, func(b []byte) []byte { b[bit/8] ^= 1 << (bit % 8); return b })
 			b := makeBench(t, fsys)

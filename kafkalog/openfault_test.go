@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/vfs/faultfs"
 	"github.com/tidemark-io/tidemark/vfs/memfs"
 )
@@ -14,6 +15,7 @@ import (
 // TestF10_AnOpenOfWhichAnyCallFailsCostsNothing opens what power cuts left with each call failing once: what the next Open finds, or
 // the log that came of it all the same, is what an Open without a failure makes of it.
 func TestF10_AnOpenOfWhichAnyCallFailsCostsNothing(t *testing.T) {
+	sample := sweep.NewSample(t, 4)
 	for _, seed := range []uint64{0, 3} {
 		base := memfs.New()
 		b := makeBench(t, base)
@@ -43,6 +45,9 @@ func TestF10_AnOpenOfWhichAnyCallFailsCostsNothing(t *testing.T) {
 		for _, fault := range []error{syscall.EIO, syscall.ENOSPC, syscall.EMFILE} {
 			for _, done := range []bool{false, true} { // whether the call that fails has taken effect
 				for n := 0; ; n++ {
+					if sample.Omits() {
+						continue
+					}
 					what := fmt.Sprintf("seed %d, %v, done %v, call %d", seed, fault, done, n)
 					fsys := copyDir(t, left)
 					fail := faultfs.FailNth(n, fault)

@@ -12,12 +12,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/vfs/faultfs"
 	"github.com/tidemark-io/tidemark/vfs/memfs"
 )
 
 // cutSeeds is how many power cuts a test looks at in each place.
-const cutSeeds = 3
+var cutSeeds = sweep.Count[uint64](1, 3)
 
 // bigChange removes records.
 type bigChange struct {
@@ -96,7 +97,7 @@ func TestAPowerCutAtAnyMomentOfAChangeLeavesNoHole(t *testing.T) {
 					taking.Lock()
 					defer taking.Unlock()
 					images = append(images, image{base.CrashClean(), what + ", clean"})
-					for seed := range uint64(cutSeeds) {
+					for seed := range cutSeeds {
 						images = append(images, image{
 							base.Crash(memfs.CrashOptions{Seed: seed, KeepUnsynced: 0.5, Torn: true}), fmt.Sprintf("%s, seed %d", what, seed),
 						})
@@ -217,7 +218,11 @@ func TestWhatASyncCoveredAfterAnyFailureSurvivesAPowerCut(t *testing.T) {
 	} {
 		for _, c := range changes {
 			t.Run(fault.name+", "+c.name, func(t *testing.T) {
+				sample := sweep.NewSample(t, 4)
 				for n := 0; ; n++ {
+					if fault.name != "error" && sample.Omits() { // every call fails in at least one way
+						continue
+					}
 					base := copyDir(t, source.fs)
 					disk := faultfs.New(base, nil)
 					b := makeBench(t, disk)

@@ -19,6 +19,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/datadir/quarantine"
 	"github.com/tidemark-io/tidemark/internal/kafka/logfile"
 	"github.com/tidemark-io/tidemark/internal/kafka/logtest"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/vfs"
 	"github.com/tidemark-io/tidemark/vfs/faultfs"
 	"github.com/tidemark-io/tidemark/vfs/memfs"
@@ -405,7 +406,7 @@ func TestU08_ACrashAtEveryCallOfARepairLeavesALogThatItCanFinish(t *testing.T) {
 
 func TestU08_RandomDamageNeverCostsABatchThatItDidNotTouch(t *testing.T) {
 	src := newDamageSource(t)
-	for seed := range uint64(60) {
+	for seed := range sweep.Seeds(t, sweep.Count(20, 60)) {
 		random := rand.New(rand.NewPCG(seed, 8))
 		fsys := copyDir(t, src.fs)
 		touched := map[string]bool{}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/kafka/logerr"
 	"github.com/tidemark-io/tidemark/internal/kafka/logfile"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/vfs/faultfs"
 )
 
@@ -116,7 +117,7 @@ func TestU08_AnIndexThatWasNotDurableProvesNoCommit(t *testing.T) {
 // TestU08_ARepairTurnsNoTransactionIntoItsOpposite loses runs of batches of many transactions at random. Their indexes stay.
 func TestU08_ARepairTurnsNoTransactionIntoItsOpposite(t *testing.T) {
 	put := 0
-	for seed := range uint64(300) {
+	for seed := range sweep.Seeds(t, 300) {
 		random := rand.New(rand.NewPCG(seed, 99))
 		type written struct {
 			producer int64

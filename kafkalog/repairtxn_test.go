@@ -13,6 +13,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/batch"
 	"github.com/tidemark-io/tidemark/internal/kafka/logfile"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/vfs"
 	"github.com/tidemark-io/tidemark/vfs/faultfs"
 	"github.com/tidemark-io/tidemark/vfs/memfs"
@@ -246,7 +247,7 @@ func TestU08_AMarkerOfWhichOneByteIsWrongIsPutRight(t *testing.T) {
 
 // TestU08_WhatAPlanSaysOfTransactionsIsWhatTheNextStartFinds damages logs of many transactions at random.
 func TestU08_WhatAPlanSaysOfTransactionsIsWhatTheNextStartFinds(t *testing.T) {
-	for seed := range uint64(60) {
+	for seed := range sweep.Seeds(t, sweep.Count(18, 60)) {
 		random := rand.New(rand.NewPCG(seed, 88))
 		var markers []int64
 		fsys := txnLog(t, func(l *Log) {

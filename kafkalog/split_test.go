@@ -11,6 +11,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/batch"
 	"github.com/tidemark-io/tidemark/internal/kafka/logfile"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/vfs"
 	"github.com/tidemark-io/tidemark/vfs/faultfs"
 	"github.com/tidemark-io/tidemark/vfs/memfs"
@@ -188,11 +189,15 @@ func lastBatch(t require.TestingT, l *Log) batch.Batch {
 }
 
 func TestASplitThatIsInterruptedAnywhereIsDoneAgain(t *testing.T) {
+	sample := sweep.NewSample(t, 3)
 	for _, sealed := range []bool{false, true} {
 		source := newOverflowing(t, sealed)
 		calls := openUntil(copyDir(t, source.fs), math.MaxInt)
 		for n := range calls {
 			for _, crash := range []memfs.CrashOptions{{KeepUnsynced: 1}, {}, {KeepUnsynced: 0.5, Seed: uint64(n), Torn: true}} {
+				if sample.Omits() {
+					continue
+				}
 				fsys := copyDir(t, source.fs)
 				openUntil(fsys, n)
 				o := *source
@@ -206,6 +211,7 @@ func TestASplitThatIsInterruptedAnywhereIsDoneAgain(t *testing.T) {
 }
 
 func TestASplitIsInterruptedTwice(t *testing.T) {
+	sample := sweep.NewSample(t, 4)
 	source := newOverflowing(t, true)
 	calls := openUntil(copyDir(t, source.fs), math.MaxInt)
 	for n := 0; n < calls; n += 5 {
@@ -214,6 +220,9 @@ func TestASplitIsInterruptedTwice(t *testing.T) {
 		first := fsys.Crash(memfs.CrashOptions{KeepUnsynced: 0.5, Seed: uint64(n)})
 		again := openUntil(first.Crash(memfs.CrashOptions{}), math.MaxInt)
 		for m := n % 4; m < again; m += 4 {
+			if sample.Omits() {
+				continue
+			}
 			second := first.Crash(memfs.CrashOptions{})
 			openUntil(second, m)
 			o := *source

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/meta/metatest"
 )
@@ -145,7 +146,7 @@ func (c *crowd) leaders() (nodes []int32) {
 // TestMP9_InAnyOrderOfEventsOneLeadsInTheEnd: the lease expires, which its holder hears late, replies are lost, processes end and
 // begin, renew their epochs, and resign. Of those that have read all of the log one leads at most, and when all is calm one does.
 func TestMP9_InAnyOrderOfEventsOneLeadsInTheEnd(t *testing.T) {
-	for seed := range uint64(40) {
+	for seed := range sweep.Seeds(t, sweep.Count(10, 40)) {
 		synctest.Test(t, func(t *testing.T) {
 			c := &crowd{T: t, random: rand.New(rand.NewPCG(seed, 9)), storage: metatest.NewMemory("c")}
 			for node := range int32(3) {

@@ -206,18 +206,18 @@ func fromEnv(t *testing.T, name string, unset int) int {
 	return n
 }
 
-// NODE_POWER_CUTS in the environment is how often the power is cut, NODE_POWER_CUTS_SEED makes other cuts of them.
+// NODE_POWER_CUTS in the environment is how often the power is cut, TEST_SEED makes other cuts of them.
 func TestF01_F36_NothingAcknowledgedIsLostAndNoOffsetGoesBackInPowerCutsUnderLoad(t *testing.T) {
-	cuts, seed := fromEnv(t, "NODE_POWER_CUTS", 5), fromEnv(t, "NODE_POWER_CUTS_SEED", 0)
+	cuts, seed := fromEnv(t, "NODE_POWER_CUTS", 5), sweep.Seed(t)
 	for first := 0; first < cuts; first += cutsOfALife {
 		number := first / cutsOfALife
 		flush := []string{"group", "every"}[number%2] // the two modes in which nothing acknowledged may be lost
 		t.Run(fmt.Sprintf("machine %d, %s", number, flush), func(t *testing.T) {
 			m := machine(t)
 			g := newGuillotine(m)
-			l := begin(t, m, uint64(seed+first), flush)
+			l := begin(t, m, seed+uint64(first), flush)
 			for i := first; i < min(first+cutsOfALife, cuts); i++ {
-				l.cutSomewhere(g, uint64(seed+i))
+				l.cutSomewhere(g, seed+uint64(i))
 				l.verify(fmt.Sprint("after cut ", i))
 			}
 			l.end()
@@ -227,12 +227,12 @@ func TestF01_F36_NothingAcknowledgedIsLostAndNoOffsetGoesBackInPowerCutsUnderLoa
 
 func TestNothingAcknowledgedIsLostInPowerCutsUnderLoadOn300KeyedPartitions(t *testing.T) {
 	sweep.OnlyWhole(t)
-	m, seed := machine(t), fromEnv(t, "NODE_POWER_CUTS_SEED", 0)
+	m, seed := machine(t), sweep.Seed(t)
 	g := newGuillotine(m)
-	l := beginWith(t, m, uint64(seed), "group", 300)
+	l := beginWith(t, m, seed, "group", 300)
 	for i := range min(fromEnv(t, "NODE_POWER_CUTS", 5), 10) { // each verification reads all earlier records again
 		l.works(1000) // most partitions then have records that only the journal has synced
-		l.cutSomewhere(g, uint64(seed+i))
+		l.cutSomewhere(g, seed+uint64(i))
 		l.verify(fmt.Sprint("after cut ", i))
 	}
 	l.end()

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/node/nodetest"
 )
 
@@ -60,13 +61,13 @@ func changeSettings(t *testing.T, m *nodetest.Machine, topic string, seed uint64
 }
 
 func TestF01_SettingsThatChangeUnderLoadAndPowerCutsCostNothingAcknowledged(t *testing.T) {
-	cuts, seed := fromEnv(t, "NODE_POWER_CUTS", 5), fromEnv(t, "NODE_POWER_CUTS_SEED", 0)
+	cuts, seed := fromEnv(t, "NODE_POWER_CUTS", 5), sweep.Seed(t)
 	m := machine(t)
 	g := newGuillotine(m)
-	l := begin(t, m, uint64(seed), "group")
-	stop := changeSettings(t, m, "loaded", uint64(seed))
+	l := begin(t, m, seed, "group")
+	stop := changeSettings(t, m, "loaded", seed)
 	for i := range min(cuts, cutsOfALife) {
-		l.cutSomewhere(g, uint64(seed+i))
+		l.cutSomewhere(g, seed+uint64(i))
 		l.verify("after a cut")
 	}
 	stop()

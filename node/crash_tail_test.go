@@ -2,8 +2,8 @@ package node_test
 
 import (
 	"bytes"
-	"crypto/rand"
 	"log/slog"
+	"math/rand/v2"
 	"strings"
 	"testing"
 	"time"
@@ -73,7 +73,7 @@ func TestF03_ATornLastBatchIsCutAndSaidAndNothingElseHappens(t *testing.T) {
 	}
 	m.Start()
 	incompressible := make([]byte, 128<<10) // more than a log holds without an index
-	_, _ = rand.Read(incompressible)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(incompressible)
 	produce(t, c, "orders", 0, string(incompressible))
 	m.Stop()
 	checkLogs(t, m)

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/node/nodetest"
 	"github.com/tidemark-io/tidemark/vfs"
 	"github.com/tidemark-io/tidemark/vfs/faultfs"
@@ -203,7 +204,7 @@ func TestF57_TopicsComeAndGoUnderLoadAndDisturbNobody(t *testing.T) {
 	c := client(t, m, kgo.ProducerBatchCompression(kgo.NoCompression()))
 	createTopic(t, c, 2, nil, "steady")
 	settings := map[string]string{"segment.bytes": "1048576", "retention.bytes": "1", "file.delete.delay.ms": "0"}
-	const loops = 200
+	loops := sweep.Count(30, 200)
 	for i := range loops {
 		name := fmt.Sprintf("passing%d", i)
 		createTopic(t, c, 2, settings, name)

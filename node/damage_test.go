@@ -128,7 +128,7 @@ func inQuarantine(t *testing.T, disk vfs.FS, data []byte) bool {
 }
 
 func TestU24_ADamagedFileOfAnyKindKeepsNobodyElseFromBeingServed(t *testing.T) {
-	sample := sweep.NewSample(t, 2)
+	sample := sweep.NewSample(t, 4)
 	first, want := spoilt(t)
 	for _, file := range spoilables(t, first.FS) {
 		for i, how := range spoils {

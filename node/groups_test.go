@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/node/nodetest"
 )
 
@@ -253,7 +254,7 @@ func TestF56_PowerCutsInTheMiddleOfRebalancesOrphanNoPartition(t *testing.T) {
 			for range 5 {
 				members = append(members, f.join())
 			}
-			for round := range 10 {
+			for round := range sweep.Count(3, 10) {
 				var values []string
 				for p := range int32(partitions) {
 					v := fmt.Sprintf("%d-%d", round, p)

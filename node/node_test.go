@@ -112,6 +112,7 @@ func consume(t *testing.T, m *nodetest.Machine, topic string) map[position]strin
 	t.Helper()
 	ctx := within(t)
 	c := client(t, m, kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
+	defer c.Close() // or it would fetch and redial until the test ends
 	ends, err := kadm.NewClient(c).ListEndOffsets(ctx, topic)
 	require.NoError(t, err)
 	starts, err := kadm.NewClient(c).ListStartOffsets(ctx, topic)

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tidemark-io/tidemark/internal/testing/simulation"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/node"
 	"github.com/tidemark-io/tidemark/vfs"
 	"github.com/tidemark-io/tidemark/vfs/memfs"
@@ -234,6 +235,7 @@ func TestAPauseInTheWritesOfAQuietNodeCostsNoRequestForEachPartition(t *testing.
 }
 
 func TestThreeNodesCostAtMostThreeTimesAnIdleOrQuietNode(t *testing.T) {
+	sweep.OnlyWhole(t) // two simulated hours of three nodes
 	simulation.Run(t, func(t *testing.T) {
 		n := startMetered(t, 3, "object", 100, "retention.ms=600000")
 		defer n.stop()

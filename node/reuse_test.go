@@ -20,6 +20,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/batch"
 	"github.com/tidemark-io/tidemark/internal/testing/ledger"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/node"
 )
 
@@ -213,8 +214,8 @@ func readersAmongChanges(t *testing.T, addr string) {
 	for _, b := range books { // enough that answers of all sizes are to be had
 		require.NoError(t, b.ledger.WaitAcks(within(t), 300))
 	}
-	const readers, slow = 64, 4
-	var enough [readers + slow]atomic.Bool
+	readers, slow := sweep.Count(8, 64), sweep.Count(2, 4)
+	enough := make([]atomic.Bool, readers+slow)
 	over := make(chan struct{})
 	var all sync.WaitGroup
 	errs := make(chan error, readers+slow)

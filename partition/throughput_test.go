@@ -2,8 +2,8 @@ package partition
 
 import (
 	"bytes"
-	"crypto/rand"
 	"fmt"
+	"math/rand/v2"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -26,8 +26,9 @@ const bareSyncBytes = 8 << 20
 func randomBatch(t testing.TB, size int) batch.Batch {
 	builder := batch.NewBuilder(batch.BuilderOptions{})
 	value := make([]byte, 1024)
+	random := rand.NewChaCha8([32]byte{})
 	for range size / len(value) {
-		_, _ = rand.Read(value) // never fails
+		_, _ = random.Read(value) // never fails
 		builder.Add(time.Now().UnixMilli(), nil, value)
 	}
 	built, err := builder.Build()
@@ -59,7 +60,7 @@ func producedRate(t testing.TB, l *Log, records batch.Batch, count int, transfer
 // bareRate writes and syncs a new file in count steps, and returns the bytes a second.
 func bareRate(t testing.TB, fs vfs.FS, name string, count int) float64 {
 	block := make([]byte, bareSyncBytes)
-	_, _ = rand.Read(block) // never fails
+	_, _ = rand.NewChaCha8([32]byte{}).Read(block) // never fails
 	file, err := fs.Open(name, vfs.CreateNew)
 	require.NoError(t, err)
 	defer func() { require.NoError(t, file.Close()) }()

@@ -17,6 +17,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/objstore/cloud"
 	"github.com/tidemark-io/tidemark/objstore/dir"
@@ -92,24 +93,10 @@ type world struct {
 	dying     atomic.Bool // the engine crashes: calls fail
 }
 
-// seedVariable has the seed that a failed test told of.
-const seedVariable = "TIDEMARK_TEST_SEED"
-
-func seed(t *testing.T) uint64 {
-	text := os.Getenv(seedVariable)
-	if text == "" {
-		return rand.Uint64()
-	}
-	n, err := strconv.ParseUint(text, 10, 64)
-	require.NoError(t, err)
-	return n
-}
-
 func newWorld(t *testing.T, wal, data objstore.Store, faults float64) *world {
-	w := &world{T: t, seed: seed(t), faults: faults}
+	w := &world{T: t, seed: sweep.Seed(t), faults: faults}
 	w.catalog = catalogtest.NewMemory(w.now)
 	w.wal, w.data = faultstore.New(wal, nil), faultstore.New(data, nil)
-	t.Logf("%s=%d", seedVariable, w.seed)
 	return w
 }
 

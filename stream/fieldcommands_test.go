@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/objstore/faultstore"
 	"github.com/tidemark-io/tidemark/stream/catalog"
 )
@@ -148,7 +149,7 @@ func (h *history) step(p *process, open []*Stream) []*Stream {
 // them. Nothing is applied twice, and nothing acknowledged is lost, in metadata and in the records that commits and the WAL
 // share.
 func TestF38_AThousandCommandsAmidCrashesAreAppliedOnce(t *testing.T) {
-	for seed := range uint64(2) {
+	for seed := range sweep.Seeds(t, 2) {
 		runCluster(t, func(c *cluster) {
 			h := &history{
 				cluster: c, seed: seed, random: rand.New(rand.NewPCG(seed, 38)), rows: map[catalog.StreamID]map[int64]string{},

@@ -104,10 +104,11 @@ func TestTheMemoryChild(t *testing.T) {
 			}
 		})
 	}
-	for range 20 {
+	for reader := range uint64(20) {
 		all.Go(func() {
+			random := rand.New(rand.NewPCG(reader, 0))
 			for ctx.Err() == nil {
-				s := streams[rand.IntN(len(streams))]
+				s := streams[random.IntN(len(streams))]
 				for at := s.Start(); ctx.Err() == nil; {
 					got, err := s.Fetch(ctx, stream.FetchRequest{Start: at, End: s.Confirm(), MaxBytes: 1 << 20})
 					if err != nil && ctx.Err() == nil {

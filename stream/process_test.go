@@ -23,6 +23,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/objstore/cloud"
 	"github.com/tidemark-io/tidemark/objstore/dir"
@@ -433,9 +434,10 @@ func (b *bench) settle(node catalog.NodeID) {
 // TestKilledProcessesLoseNothing: whole processes, with the metadata log in a file, are killed while they append.
 func TestKilledProcessesLoseNothing(t *testing.T) {
 	b := newLonelyBench(t)
-	for kill := range number(t, killsVariable, 4) {
+	random := rand.New(rand.NewPCG(sweep.Seed(t), 0))
+	for kill := range number(t, killsVariable, sweep.Count(2, 4)) {
 		c := b.start(1, false)
-		c.await(1 + rand.IntN(400)) // it has opened its engine
+		c.await(1 + random.IntN(400)) // it has opened its engine
 		c.signal(syscall.SIGKILL)
 		c.end()
 		e, done := b.open(1)
@@ -462,9 +464,10 @@ func TestKilledProcessesLoseNothingInABucket(t *testing.T) {
 	}
 	b := &bench{T: t, root: url, metadata: t.TempDir(), config: processConfig()}
 	b.fill()
+	random := rand.New(rand.NewPCG(sweep.Seed(t), 0))
 	for range number(t, killsVariable, 2) {
 		c := b.start(1, false)
-		c.await(1 + rand.IntN(400))
+		c.await(1 + random.IntN(400))
 		c.signal(syscall.SIGKILL)
 		c.end()
 		e, done := b.open(1)
@@ -480,9 +483,10 @@ func TestKilledProcessesLoseNothingInABucket(t *testing.T) {
 // first one appends.
 func TestProcessesThatAreOvertakenLoseNothing(t *testing.T) {
 	b := newBench(t)
-	for takeover := range number(t, takeoversVariable, 4) {
+	random := rand.New(rand.NewPCG(sweep.Seed(t), 0))
+	for takeover := range number(t, takeoversVariable, sweep.Count(2, 4)) {
 		c := b.start(1, false)
-		c.await(1 + rand.IntN(400)) // it has opened its engine
+		c.await(1 + random.IntN(400)) // it has opened its engine
 		node := catalog.NodeID(1 + takeover%2)
 		e, done := b.open(node)
 		if node != 1 {
@@ -692,9 +696,10 @@ func (o orders) catalog(ctx context.Context, t *testing.T) (c catalog.Catalog, c
 // appendForever appends until it fails, and says what was acknowledged. Now and then it reads, and trims. Uploads, compaction
 // and the cleaner run by themselves.
 func appendForever(ctx context.Context, s *stream.Stream, tag string, trims bool) {
+	random := rand.New(rand.NewPCG(uint64(s.ID()), uint64(s.Next())))
 	for n := 1; ; n++ {
 		if trims && n%20 == 0 {
-			at := s.Start() + rand.Int64N(s.Confirm()-s.Start()+1)
+			at := s.Start() + random.Int64N(s.Confirm()-s.Start()+1)
 			text, _ := json.Marshal(ackLine{Stream: s.ID(), Base: at})
 			fmt.Printf("trims %s\n", text)
 			if err := s.Trim(ctx, at); err != nil {
@@ -708,7 +713,7 @@ func appendForever(ctx context.Context, s *stream.Stream, tag string, trims bool
 				return
 			}
 		}
-		a := ackLine{Stream: s.ID(), Base: s.Next(), Count: 1 + rand.Int32N(5), Size: 1 + rand.IntN(5000), Tag: tag}
+		a := ackLine{Stream: s.ID(), Base: s.Next(), Count: 1 + random.Int32N(5), Size: 1 + random.IntN(5000), Tag: tag}
 		if _, err := s.Append(ctx, a.Count, payloadOf(a)); err != nil {
 			return
 		}

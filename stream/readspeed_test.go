@@ -12,6 +12,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/base/parallel"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/objstore/dir"
 	"github.com/tidemark-io/tidemark/objstore/faultstore"
@@ -81,9 +82,13 @@ func (r *readTest) rangesTime(size int64, parallel int) time.Duration {
 // TestAColdScanComesCloseToParallelRangeReads compares in the time of a bubble, in which only the store takes any: once the
 // readahead has grown, a scan is about as fast as the eight range GETs at a time that fit into it.
 func TestAColdScanComesCloseToParallelRangeReads(t *testing.T) {
+	sample := sweep.NewSample(t, 3)
 	const mib = 192
 	for _, maxBytes := range []int{1 << 20, 4 << 20, 16 << 20} {
 		for _, perObject := range []int{mib, 32} {
+			if sample.Omits() {
+				continue
+			}
 			t.Run(fmt.Sprintf("reads=%dMiB/objects=%dMiB", maxBytes>>20, perObject), func(t *testing.T) {
 				runRead(t, func(cfg *Config) { *cfg = DefaultConfig() }, func(t *testing.T, r *readTest) {
 					r.commitLarge(mib, perObject)

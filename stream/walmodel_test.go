@@ -36,13 +36,12 @@ import (
 // That holds too for rows that a process acknowledges only after the last one has taken over: it finds an object that it
 // had stored before.
 //
-// STREAM_WAL_RUNS sets the number of runs, STREAM_WAL_SEED the first seed: a violation names the one to replay.
+// STREAM_WAL_RUNS sets the number of runs. A violation names the seed to replay.
 func TestWAL15_NothingAcknowledgedIsLostOrDoubledWhateverTheOrder(t *testing.T) {
-	seed := envNumber("STREAM_WAL_SEED", uint64(time.Now().UnixNano()))
 	var acked, opened, takenOver, closed int
-	for i := range envNumber("STREAM_WAL_RUNS", sweep.Count[uint64](300, 1500)) {
-		w := runWALModel(t, seed+i, walModel{})
-		require.Empty(t, w.violations, "STREAM_WAL_SEED=%d STREAM_WAL_RUNS=1", seed+i)
+	for seed := range sweep.Seeds(t, envNumber("STREAM_WAL_RUNS", sweep.Count(60, 1500))) {
+		w := runWALModel(t, seed, walModel{})
+		require.Empty(t, w.violations, "TEST_SEED=%d STREAM_WAL_RUNS=1", seed)
 		acked += len(w.acknowledged)
 		opened, takenOver, closed = opened+w.opened, takenOver+w.takenOver, closed+w.closed
 	}
@@ -71,8 +70,8 @@ func TestWAL15_TheModelFindsWhatIsMissing(t *testing.T) {
 	}
 }
 
-func envNumber(name string, otherwise uint64) uint64 {
-	n, err := strconv.ParseUint(os.Getenv(name), 10, 64)
+func envNumber(name string, otherwise int) int {
+	n, err := strconv.Atoi(os.Getenv(name))
 	if err != nil {
 		return otherwise
 	}

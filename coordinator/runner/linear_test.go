@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/coordinator"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 )
 
 // offsetOp is a commit or a read of the offset of one partition of one group.
@@ -63,7 +64,7 @@ func (h *history) add(op porcupine.Operation) {
 // TestCommitsAndReadsAreLinearizableOverCrashes has clients commit and read offsets while the log is synced at random, and
 // lets the machine crash now and then: what was read or answered must still be so after it.
 func TestCommitsAndReadsAreLinearizableOverCrashes(t *testing.T) {
-	for seed := range uint64(10) {
+	for seed := range sweep.Seeds(t, sweep.Count(2, 10)) {
 		random := rand.New(rand.NewPCG(seed, 1))
 		h := &history{}
 		var values atomic.Int64

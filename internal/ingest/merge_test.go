@@ -7,10 +7,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/ingest/convert"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 )
 
 func TestWindowsOfAnySizeMergePartitionsInTheOrderOfTheirTimes(t *testing.T) {
-	for seed := range uint64(200) {
+	for seed := range sweep.Seeds(t, 200) {
 		random := rand.New(rand.NewPCG(seed, 1))
 		logs := make([][]convert.Record, 1+random.IntN(4))
 		const total = 60

@@ -16,6 +16,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/placement"
 	"github.com/tidemark-io/tidemark/internal/placement/isr"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/meta"
 )
 
@@ -300,10 +301,10 @@ func (s *simulation) run() error {
 }
 
 func TestSimulatedFaultsLoseNoCommittedRecord(t *testing.T) {
-	schedules, err := strconv.ParseUint(cmp.Or(os.Getenv("CLUSTER_SCHEDULES"), "2000"), 10, 64)
+	schedules, err := strconv.ParseUint(cmp.Or(os.Getenv("CLUSTER_SCHEDULES"), strconv.Itoa(sweep.Count(300, 2000))), 10, 64)
 	require.NoError(t, err)
 	var committed uint64
-	for seed := range schedules {
+	for seed := range sweep.Seeds(t, int(schedules)) {
 		s := newSimulation(seed, defects{})
 		require.NoError(t, s.run(), "seed %d", seed)
 		committed += uint64(len(s.acked))

@@ -2,7 +2,7 @@ package cloud_test
 
 import (
 	"bytes"
-	"crypto/rand"
+	"math/rand/v2"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -16,7 +16,7 @@ func TestALimitedUploadNeedsNoSparePartOrCall(t *testing.T) {
 	require.NoError(t, err)
 	defer func() { require.NoError(t, s.Close()) }()
 	content := make([]byte, 3*cloud.MinPartBytes+1)
-	_, _ = rand.Read(content)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(content)
 	for _, limits := range [][2]int{{1, 9}, {9, 1}, {2, 2}} {
 		calls, parts := objstore.NewLimit(limits[0]), objstore.NewLimit(limits[1])
 		up, err := objstore.LimitedUploads(s, calls, parts).Create(t.Context(), "k")

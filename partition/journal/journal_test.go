@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/partition/journal"
 	"github.com/tidemark-io/tidemark/vfs"
 	"github.com/tidemark-io/tidemark/vfs/faultfs"
@@ -425,7 +426,7 @@ func TestTheFormatIsAsItIsDrawn(t *testing.T) {
 // TestWhateverAPowerCutLeavesEveryRoundThatWasCommittedIsThere commits rounds of random size, frees sides, and cuts the power in
 // the middle of the next one.
 func TestWhateverAPowerCutLeavesEveryRoundThatWasCommittedIsThere(t *testing.T) {
-	for seed := range uint64(300) {
+	for seed := range sweep.Seeds(t, sweep.Count(60, 300)) {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		m := newFS(t)
 		w := newWriter(t, m)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/partition/journal"
 	"github.com/tidemark-io/tidemark/vfs"
 	"github.com/tidemark-io/tidemark/vfs/faultfs"
@@ -33,7 +34,7 @@ type livesCounts struct{ aside, waited, killed int }
 // TestNoLifeLosesWhatAnEarlierOneAcknowledged has logs fail in any life and at any start.
 func TestNoLifeLosesWhatAnEarlierOneAcknowledged(t *testing.T) {
 	var counts livesCounts
-	for seed := range uint64(40) {
+	for seed := range sweep.Seeds(t, 40) {
 		l := &livesOf{t: t, rand: rand.New(rand.NewPCG(seed, 3)), mem: newFS(t), counts: &counts}
 		durable(t, l.mem, 0, 1, 2, 3, 4, 5)
 		for range 5 {

@@ -21,6 +21,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/mirror/mirrorapi"
 	"github.com/tidemark-io/tidemark/internal/schema"
 	"github.com/tidemark-io/tidemark/internal/schema/registryclient"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 )
 
 func (s mirrorSide) registryURL() string { return "http://" + s.HTTPAddr() + "/registry" }
@@ -206,7 +207,7 @@ func TestAPromotionWithoutWarningsMeansThatBothSidesAreEqual(t *testing.T) {
 	t.Parallel()
 	seeds, err := strconv.Atoi(cmp.Or(os.Getenv("MIRROR_SEEDS"), "2"))
 	require.NoError(t, err)
-	for seed := range uint64(seeds) {
+	for seed := range sweep.Seeds(t, seeds) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Parallel()
 			r := rand.New(rand.NewPCG(seed, 0))

@@ -15,6 +15,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch/arrowtest"
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/arrow/rowcodec"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 )
 
 // requireUsable reads every value of accepted rows, and checks that they can be stored and read again.
@@ -105,9 +106,13 @@ func FuzzStream(f *testing.F) {
 
 func TestAStreamWithAnyByteChangedIsRefusedOrUsable(t *testing.T) {
 	for _, p := range seedStreams(t) {
+		sample := sweep.NewSample(t, 4) // one of the changes to each byte
 		for _, part := range p {
 			for at, b := range part {
 				for _, changed := range []byte{0, b + 1, b - 1, b ^ 0x80} {
+					if sample.Omits() {
+						continue
+					}
 					part[at] = changed
 					checkStream(t, p[0], p[2], p[3], p[4], p[5])
 				}

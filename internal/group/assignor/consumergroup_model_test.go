@@ -16,6 +16,7 @@ import (
 	"github.com/tidemark-io/tidemark/coordinator"
 	"github.com/tidemark-io/tidemark/internal/group/assignor"
 	cg "github.com/tidemark-io/tidemark/internal/group/consumergroup"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 )
 
 // consumer is a simulated client. It starts reading a partition at once and stops as late as it may.
@@ -162,7 +163,7 @@ func (c *consumer) leave(r *rig) {
 // partly compacted log.
 func TestNoPartitionHasTwoReadersAndEachEndsWithOne(t *testing.T) {
 	seeds, _ := strconv.Atoi(os.Getenv("CONSUMER_GROUP_SEEDS"))
-	for seed := range uint64(max(seeds, 150)) {
+	for seed := range sweep.Seeds(t, max(seeds, sweep.Count(40, 150))) {
 		if !t.Run(fmt.Sprint(seed), func(t *testing.T) { simulate(t, seed) }) {
 			return
 		}

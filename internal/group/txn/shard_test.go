@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/coordinator"
 	"github.com/tidemark-io/tidemark/coordinator/records"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 )
 
 const timeoutMs, expirationMs = 5000, 1_000_000_000
@@ -157,7 +158,7 @@ func TestInvalidRequestsChangeNothing(t *testing.T) {
 }
 
 func TestAnyOrderOfEndingsSurvivesRestartsAndEpochExhaustion(t *testing.T) {
-	for seed := range uint64(500) {
+	for seed := range sweep.Seeds(t, 500) {
 		random, r := rand.New(rand.NewPCG(seed, 0)), newRig(t)
 		coin := func() bool { return random.IntN(2) == 0 }
 		r.stored = Record{"x", &State{Producer: Producer{1, lastEpoch - int16(random.IntN(5))}, PreviousID: -1, NextID: -1, UpdatedMs: r.now}}

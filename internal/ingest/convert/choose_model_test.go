@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/schema"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -196,7 +197,7 @@ func modelEncodings(t *testing.T) (*registry, map[string]modelEncoding) {
 
 func TestEveryEncodingStoresTheRowsAndFieldsThatAModelChooses(t *testing.T) {
 	schemas, encodings := modelEncodings(t)
-	for seed := range uint64(40) {
+	for seed := range sweep.Seeds(t, sweep.Count(10, 40)) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		where, test := generateFilter(r, r.IntN(3))
 		var exclude, excluded []string

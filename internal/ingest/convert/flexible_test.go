@@ -18,6 +18,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/ingest/jsontest"
 	"github.com/tidemark-io/tidemark/internal/lake/laketypes"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/meta/metatest"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -437,7 +438,7 @@ func TestARecordWithSeveralObjectsHasAllItsRowsOrNone(t *testing.T) {
 }
 
 func TestRandomRecordsAreRebuiltFromTheirRows(t *testing.T) {
-	for seed := range uint64(40) {
+	for seed := range sweep.Seeds(t, sweep.Count(10, 40)) {
 		generator, random := jsontest.NewGenerator(seed), rand.New(rand.NewPCG(seed, 1))
 		f := newFilledTable(t, protocol.IngestionSpec{})
 		var records []string

@@ -14,6 +14,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/ingest/reason"
+	testsweep "github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -21,12 +22,12 @@ import (
 // The model is that an event counts unless it is in the errors table, and that the events of a key apply in the order of their times.
 func TestReplaysUnderCrashesAndOtherWritersAgreeWithAModel(t *testing.T) {
 	tables := []protocol.Options{keyed, keyed, {Buckets: 1}, {PrimaryKey: []string{"k"}, VersionColumn: "id", Buckets: 1}}
-	for seed := range 24 {
+	for seed := range testsweep.Seeds(t, testsweep.Count(12, 24)) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Parallel()
-			random := rand.New(rand.NewPCG(uint64(seed), 0))
+			random := rand.New(rand.NewPCG(seed, 0))
 			level := []meta.Level{meta.LevelRelease040, meta.LevelRebuild, meta.LevelRebuild}[seed%3]
-			withRig(t, level, tables[seed%len(tables)], func(r *rig) {
+			withRig(t, level, tables[seed%uint64(len(tables))], func(r *rig) {
 				m := &model{rig: r, random: random}
 				r.sweepRows = []int64{4, 1000}[random.IntN(2)]
 				for range 3 {

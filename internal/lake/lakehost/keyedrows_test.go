@@ -14,6 +14,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch/arrowtest"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/internal/table/tablethost"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -102,7 +103,11 @@ func TestCheckNamesADamagedSnapshotAndRepairRestoresItFromTheLakeAndTheChangelog
 			options.LakeFreshnessMs = 3_600_000
 			run(t, options, func(r *rig) {
 				random := rand.New(rand.NewPCG(1, 2))
+				sample := sweep.NewSample(t, len(harms))
 				for _, harm := range slices.Sorted(maps.Keys(harms)) {
+					if name != "one bucket" && sample.Omits() {
+						continue
+					}
 					for range 2 {
 						r.change(random)
 						r.sync()

@@ -20,6 +20,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/arrow/rowcodec"
 	"github.com/tidemark-io/tidemark/internal/lake/laketable"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 )
 
 func leafTypes() []arrow.DataType {
@@ -186,7 +187,7 @@ func TestEveryTypeReadsBackUnchanged(t *testing.T) {
 }
 
 func TestNestedTypesReadBackUnchanged(t *testing.T) {
-	for seed := range uint64(60) {
+	for seed := range sweep.Seeds(t, sweep.Count(15, 60)) {
 		r := rand.New(rand.NewPCG(2, seed))
 		schema := arrowcast.PlainSchema(arrowtest.Random(r).Schema())
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { requireRoundTrip(t, newFixture(t, schema), randomRows(r, schema, 1+r.IntN(30))) })

@@ -17,6 +17,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/schema"
 	"github.com/tidemark-io/tidemark/internal/schema/registry/registrytest"
 	"github.com/tidemark-io/tidemark/internal/table/storecatalog"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/meta"
 )
 
@@ -73,14 +74,15 @@ func (c *cluster) recovered(t *testing.T) *cluster {
 type slowNode struct {
 	*cluster
 	faults *atomic.Bool
+	intN   func(n int) int
 }
 
 func (n slowNode) Propose(ctx context.Context, commands ...meta.Command) (results []meta.Result, err error) {
 	for _, command := range commands {
-		for range rand.IntN(20) {
+		for range n.intN(20) {
 			runtime.Gosched()
 		}
-		if n.faults.Load() && rand.IntN(12) == 0 {
+		if n.faults.Load() && n.intN(12) == 0 {
 			return nil, errors.New("the node stopped")
 		}
 		result, err := n.cluster.Propose(ctx, command)
@@ -94,14 +96,21 @@ func (n slowNode) Propose(ctx context.Context, commands ...meta.Command) (result
 
 func TestAnIDNeverMeansTwoSchemasAndNoRegistrationIsLost(t *testing.T) {
 	var faults atomic.Bool
-	c := newCluster(t, func() bool { return faults.Load() && rand.IntN(6) == 0 })
+	var mu sync.Mutex
+	shared := rand.New(rand.NewPCG(sweep.Seed(t), 0))
+	intN := func(n int) int {
+		mu.Lock()
+		defer mu.Unlock()
+		return shared.IntN(n)
+	}
+	c := newCluster(t, func() bool { return faults.Load() && intN(6) == 0 })
 	require.NoError(t, New(c, 0).SetConfig(t.Context(), Global, "NONE", nil))
 	var meanings, kept sync.Map // id to text, and id to subject
 	for round := range uint64(8) {
 		faults.Store(true)
 		var wg sync.WaitGroup
 		for node := range uint64(3) {
-			r, random := New(slowNode{c, &faults}, 0), rand.New(rand.NewPCG(round, node))
+			r, random := New(slowNode{c, &faults, intN}, 0), rand.New(rand.NewPCG(round, node))
 			wg.Go(func() {
 				for range 25 {
 					subject := []string{"kept-a", "kept-b", "deleted-a", "deleted-b"}[random.IntN(4)]

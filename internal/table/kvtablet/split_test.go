@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch/arrowtest"
 	"github.com/tidemark-io/tidemark/internal/arrow/filter"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -25,7 +26,7 @@ func TestSplitRangesHaveTheSameKeysInOrder(t *testing.T) {
 		}
 		return found
 	}
-	for seed := range uint64(2000) {
+	for seed := range sweep.Seeds(t, 2000) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		ends := [][]byte{nil}[:random.IntN(2)]
 		var bounds [][]byte

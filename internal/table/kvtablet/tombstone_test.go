@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -25,7 +26,7 @@ func (r *rig) deleteRows(columns, rows string) {
 }
 
 func TestVersionedChangesGiveTheSameRowsInAnyOrder(t *testing.T) {
-	for seed := range uint64(5) {
+	for seed := range sweep.Seeds(t, sweep.Count(2, 5)) {
 		random, r := rand.New(rand.NewPCG(seed, 0)), newRig(t, "", versioned).withTinyBuffers()
 		const keys = 6
 		var written, deleted [keys]int

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch/arrowtest"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -144,7 +145,7 @@ func (m *agedLog) checkKeep(keep string) {
 }
 
 func TestRowsKeepTheirAgeAndOrderThroughRebuilds(t *testing.T) {
-	for seed := range uint64(8) {
+	for seed := range sweep.Seeds(t, sweep.Count(2, 8)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			options := protocol.Options{Buckets: 3, BucketKey: []string{"id"}, RetentionMs: modelRetention.Milliseconds()}
 			if seed%2 == 0 { // which has more buckets than open scans

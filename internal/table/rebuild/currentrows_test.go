@@ -19,6 +19,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch/arrowtest"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -58,7 +59,7 @@ func (r *rig) trimBefore(ms int64) {
 }
 
 func TestKeyedRowsKeepTheTimeOfTheirLastChangeThroughRebuilds(t *testing.T) {
-	for seed := range uint64(12) {
+	for seed := range sweep.Seeds(t, sweep.Count(4, 12)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			run(t, modelColumns, keyedBy("id"), func(t *testing.T, r *rig) {
 				random := rand.New(rand.NewPCG(seed, 4))
@@ -101,7 +102,7 @@ func TestKeyedRowsKeepTheTimeOfTheirLastChangeThroughRebuilds(t *testing.T) {
 }
 
 func TestKeyedRowsThatChangeDuringARebuildKeepTheirTimes(t *testing.T) {
-	for seed := range uint64(12) {
+	for seed := range sweep.Seeds(t, sweep.Count(4, 12)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			run(t, modelColumns, protocol.Options{PrimaryKey: []string{"id"}, Buckets: 3}, func(t *testing.T, r *rig) {
 				random := rand.New(rand.NewPCG(seed, 5))

@@ -19,6 +19,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -170,9 +171,13 @@ func (m *selectionModel) want(shape protocol.Reshape) (lines []string) {
 }
 
 func TestRowsAreLeftOutExactlyUnderWritesAndInterruptions(t *testing.T) {
+	sample := sweep.NewSample(t, 2)
 	byID := []string{"id"}
 	layouts := []protocol.Options{{Buckets: 1}, {Buckets: 3, BucketKey: byID}, {Buckets: 2, PartitionBy: []string{"zone"}, BucketKey: byID}, keyedBy("id")}
 	for seed := range uint64(48) {
+		if sample.Omits() {
+			continue
+		}
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			options := layouts[seed%4]
 			shape := protocol.Reshape{Buckets: 2, Keep: []string{"", protocol.KeepFirst, protocol.KeepLast}[seed/4%3]}

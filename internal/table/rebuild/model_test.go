@@ -16,6 +16,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch/arrowtest"
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -92,7 +93,7 @@ func (m *model) rows() string {
 func pick[T any](r *rand.Rand, choices ...T) T { return choices[r.IntN(len(choices))] }
 
 func TestARebuildUnderWritesAndInterruptionsKeepsEveryRow(t *testing.T) {
-	for seed := range uint64(40) {
+	for seed := range sweep.Seeds(t, sweep.Count(12, 40)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 1))
 			byID := []string{"id"}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/meta/metatest"
 	"github.com/tidemark-io/tidemark/objstore"
@@ -57,7 +58,7 @@ func TestTheLastSaveOfTheLatestOwnerComesBack(t *testing.T) {
 		faultstore.When(faultstore.Matching(objstore.OpDelete, attachmentKeys+"*"), faultstore.Always(faultstore.Fault{Err: objstore.ErrDenied})),
 		nil, nil, nil,
 	}
-	for seed := range uint64(4) {
+	for seed := range sweep.Seeds(t, sweep.Count(2, 4)) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		store := faultstore.New(mem.New(), nil)
 		n := newTestNode(t, metatest.NewMemory("c"), store)

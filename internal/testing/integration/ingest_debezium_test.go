@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowtext"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/node"
 	"github.com/tidemark-io/tidemark/node/nodetest"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -114,7 +115,7 @@ func TestIngest_APlaceholderKeepsTheValueOfAColumnThatTakesNoNull(t *testing.T) 
 
 // The source's rows have a large value, and a number that sometimes does not fit. Keys move as the topic gains partitions.
 func TestIngest_RowsAreTheSourcesOrReportedThroughErrorsNewPartitionsAndPowerCuts(t *testing.T) {
-	for seed := range uint64(2) {
+	for seed := range sweep.Seeds(t, 2) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			r := newIngestRig(t, 1)
 			spec := debezium

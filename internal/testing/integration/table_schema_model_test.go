@@ -394,7 +394,7 @@ func runSchemaModel(t *testing.T, nodes []*tableFixture, seed uint64, keyed bool
 	}
 	nodes[0].create(m.root.schemaText(), options)
 	m.follower = m.node().reader(tableclient.ReadOptions{Follow: true, FollowSchema: true, Changes: keyed})
-	const steps = 120
+	steps := sweep.Count(48, 120)
 	for step := range steps {
 		if step > 0 && m.r.IntN(5) < 2 {
 			m.alter()
@@ -415,11 +415,7 @@ func runSchemaModel(t *testing.T, nodes []*tableFixture, seed uint64, keyed bool
 
 func TestTable_RandomSchemaChangesAmongLiveWritersFollowersAndLookups(t *testing.T) {
 	t.Parallel()
-	sample := sweep.NewSample(t, 3)
-	for seed := range uint64(6) {
-		if sample.Omits() {
-			continue
-		}
+	for seed := range sweep.Seeds(t, sweep.Count(2, 6)) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { runSchemaModel(t, []*tableFixture{startTables(t)}, seed, seed%2 == 0) })
 	}
 }
@@ -432,8 +428,8 @@ func TestTable_RandomSchemaChangesThroughAnyNodeOfACluster(t *testing.T) {
 	for _, n := range nodes {
 		n.ctx = ctx
 	}
-	for seed := range uint64(2) {
-		runSchemaModel(t, nodes, 100+seed, seed == 0)
+	for seed := range sweep.Seeds(t, 2) {
+		runSchemaModel(t, nodes, 100+seed, seed%2 == 0)
 		require.NoError(t, nodes[0].DropTable(nodes[0].ctx, "t"))
 	}
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/batch"
 	"github.com/tidemark-io/tidemark/internal/testing/ledger"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/node/nodetest"
 )
 
@@ -122,7 +123,7 @@ func TestTxn_TransactionsStayAtomicThroughPowerCuts(t *testing.T) {
 		load := ledger.StartTransactions(ledger.TxnOptions{Addrs: []string{r.Addr()}, Topic: "t", Partitions: 6, Writers: 6})
 		defer load.Stop()
 		cuts, _ := strconv.Atoi(os.Getenv("TXN_POWER_CUTS"))
-		least := 12
+		least := sweep.Count(4, 12)
 		if !storage.OnDisk() { // clients back off while buckets open
 			least = 4
 		}

@@ -5,6 +5,7 @@
 package sweep
 
 import (
+	"iter"
 	"math/rand/v2"
 	"os"
 	"strconv"
@@ -47,6 +48,19 @@ func Seed(t testing.TB) uint64 {
 		}
 	})
 	return seed
+}
+
+// Seeds yields n consecutive seeds, beginning with [Seed]. So TEST_SEED set to one of them runs its case first.
+func Seeds(t testing.TB, n int) iter.Seq[uint64] {
+	t.Helper()
+	first := Seed(t)
+	return func(yield func(uint64) bool) {
+		for i := range uint64(n) {
+			if !yield(first + i) {
+				return
+			}
+		}
+	}
 }
 
 // Sample selects cases of a sweep. It is for one goroutine.

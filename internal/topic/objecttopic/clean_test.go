@@ -17,6 +17,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/batch"
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/kafkalog"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/objstore"
@@ -234,9 +235,9 @@ func (l *keyedLog) compactWithFaults(random *rand.Rand) {
 func TestACompactedLogAgreesWithItsUncompactedTwin(t *testing.T) {
 	runs, err := strconv.Atoi(os.Getenv("LOG_COMPACTION_RUNS"))
 	if err != nil {
-		runs = 6
+		runs = sweep.Count(2, 6)
 	}
-	for seed := range uint64(runs) {
+	for seed := range sweep.Seeds(t, runs) {
 		onBothKinds(t, func(l *keyedLog) {
 			random, twin, slow := rand.New(rand.NewPCG(seed, 0)), diskLog(l.T), &consumer{}
 			// The slow reader starts again before a tombstone that it has not seen can expire.

@@ -12,6 +12,7 @@ import (
 	"github.com/tidemark-io/tidemark/batch"
 	"github.com/tidemark-io/tidemark/internal/kafka/producer"
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/partition"
@@ -110,7 +111,7 @@ func TestBatchesComeBackAsTheyCameAfterArrowOnesFromEveryOffset(t *testing.T) {
 
 func TestTransactionsMatchAModelThroughCrashesSnapshotsAndTrims(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(3) {
+	for seed := range sweep.Seeds(t, 3) {
 		f, random := newFixture(t), rand.New(rand.NewPCG(seed, 1))
 		open, sequences, visible := map[int64][]int64{}, map[int64]int32{}, []int64{}
 		for range 150 {

@@ -13,6 +13,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/group/assignor"
 	"github.com/tidemark-io/tidemark/internal/group/share/sharegroup"
 	"github.com/tidemark-io/tidemark/internal/group/share/sharestate"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 )
 
 const (
@@ -148,7 +149,7 @@ func (m *model) acknowledge() {
 }
 
 func TestAcceptedRecordsNeverReturnAndOthersAlwaysDoUpToTheirLimit(t *testing.T) {
-	for seed := range uint64(200) {
+	for seed := range sweep.Seeds(t, 200) {
 		m := &model{T: t, random: rand.New(rand.NewPCG(seed, 0)), compacted: map[string][]byte{}}
 		for i := range m.due {
 			m.due[i] = m.random.Int64N(400) - 200
