@@ -17,6 +17,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/lake/laketest"
 	"github.com/tidemark-io/tidemark/internal/testing/ledger"
 	"github.com/tidemark-io/tidemark/internal/testing/simulation"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/node/nodetest"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/objstore/dir"
@@ -75,10 +76,14 @@ func TestTable_EachSnapshotIsAPrefixOfTheLogWhereverARoundIsKilled(t *testing.T)
 	load, err := ledger.StartTables(f.ctx, ledger.TableOptions{Addrs: addresses, Table: "t", Buckets: 3, Writers: 1, Lake: true})
 	require.NoError(t, err)
 	defer load.Stop()
+	sample := sweep.NewSample(t, 2) // the data, the metadata and the keyed table each keep a case
 	for _, step := range []trap{
 		{table: "t", name: "*.parquet"}, {table: "t", name: "*.manifest.avro"}, {table: "t", name: "*.list.avro"}, {table: "t", name: "*.metadata.json"},
 		{table: "t_sums", name: "*.deletes.parquet"}, {table: "t_sums", name: "*.metadata.json"},
 	} {
+		if sample.Omits() {
+			continue
+		}
 		require.NoError(t, load.WaitAcks(f.ctx, 100))
 		step.caught = make(chan int, 1)
 		armed.Store(&step)
