@@ -13,3 +13,8 @@ func lockRecord(fd int) error {
 	whole := syscall.Flock_t{Type: syscall.F_WRLCK, Whence: io.SeekStart}
 	return syscall.FcntlFlock(uintptr(fd), setRecordLock, &whole)
 }
+
+func unlockRecord(fd int) error {
+	whole := syscall.Flock_t{Type: syscall.F_UNLCK, Whence: io.SeekStart}
+	return syscall.FcntlFlock(uintptr(fd), setRecordLock, &whole)
+}

@@ -5,6 +5,8 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
+	"strconv"
 	"syscall"
 	"testing"
 
@@ -43,4 +45,28 @@ func TestLockNamesItsHolder(t *testing.T) {
 	require.ErrorIs(t, err, vfs.ErrLocked)
 	require.ErrorContains(t, err, fmt.Sprintf("(pid %d)", os.Getpid()))
 	require.NoError(t, held.Close())
+}
+
+func TestALockEndsWithItsCloseAlthoughAForkHasACopyOfItsFile(t *testing.T) {
+	name := filepath.Join(t.TempDir(), ".lock")
+	held, err := vfs.OS().Lock(name)
+	require.NoError(t, err)
+	locked, err := os.Stat(name)
+	require.NoError(t, err)
+	descriptors, err := filepath.Glob("/proc/self/fd/*")
+	require.NoError(t, err)
+	at := slices.IndexFunc(descriptors, func(link string) bool {
+		file, err := os.Stat(link)
+		return err == nil && os.SameFile(file, locked)
+	})
+	fd, err := strconv.Atoi(filepath.Base(descriptors[at]))
+	require.NoError(t, err)
+	copied, err := syscall.Dup(fd)
+	require.NoError(t, err)
+	defer syscall.Close(copied)
+
+	require.NoError(t, held.Close())
+	again, err := vfs.OS().Lock(name)
+	require.NoError(t, err)
+	require.NoError(t, again.Close())
 }

@@ -3,6 +3,8 @@
 package vfs
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"io/fs"
@@ -30,14 +32,23 @@ func (osFS) Lock(name string) (io.Closer, error) {
 		err = l.control("fcntl", lockRecord)
 	}
 	if err == nil {
-		return f, nil
+		return heldLock{file: l}, nil
 	}
-	f.Close()
+	heldLock{file: l}.Close()
 	switch err.(*fs.PathError).Err {
 	case syscall.EWOULDBLOCK, syscall.EACCES:
 		return nil, &fs.PathError{Op: "lock", Path: name, Err: lockedError(name)}
 	}
 	return nil, err
+}
+
+type heldLock struct{ file *osFile }
+
+// Close unlocks the file before it closes it. A child that another goroutine has forked shares the open file until its exec, and
+// would keep the locks for so long.
+func (h heldLock) Close() error {
+	err := h.file.control("unlock", func(fd int) error { return errors.Join(unlockRecord(fd), syscall.Flock(fd, syscall.LOCK_UN)) })
+	return cmp.Or(h.file.f.Close(), err)
 }
 
 // lockedError is ErrLocked with the holder's process id, where the kernel lists it. A holder in another container is not listed.
