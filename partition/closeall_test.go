@@ -73,3 +73,15 @@ func TestALogThatCannotBeSyncedIsTheOnlyOneNotClosedInOrder(t *testing.T) {
 	d.flusher.Close()
 	require.NoError(t, d.env.Close())
 }
+
+func TestASyncThatIsRequestedWhileALogClosesDoesNotFailTheClose(t *testing.T) {
+	l := newDisk(t).open(0)
+	appendOne(t, l)
+	require.True(t, l.beginShut(ErrClosed))
+	closed := l.backend.Close()
+	late := l.syncer.kick().wait(t.Context())
+	l.endShut(closed)
+
+	require.ErrorIs(t, late, ErrClosed)
+	require.NoError(t, l.Failed())
+}

@@ -48,6 +48,7 @@ type syncer struct {
 		sync.Mutex
 		open   *round        // joinable; nil when nothing waits for the next sync
 		active bool          // in the queue or with a worker
+		closed bool          // the log's files are being closed, so no further round begins
 		failed error         // sticky: a sync after which the next one proves nothing
 		idle   chan struct{} // closed when active ends; nil when nobody waits for that
 	}
@@ -119,6 +120,11 @@ func (s *syncer) kick() *round {
 	s.mu.open = r
 	if s.mu.failed != nil {
 		s.failLocked(s.mu.failed) // which releases the round
+		return r
+	}
+	if s.mu.closed { // a sync of closed files would count as a failure of the disk
+		s.mu.open = nil
+		s.releaseLocked(r, ErrClosed)
 		return r
 	}
 	s.activateLocked()
@@ -245,9 +251,11 @@ func (s *syncer) failure() error {
 	return s.mu.failed
 }
 
-// drain waits until the log is neither queued nor with a worker. The caller ensures that nobody joins any more.
+// drain waits until the log is neither queued nor with a worker. The caller ensures that nobody joins any more. Background work,
+// such as an erasure, may still request a sync, and then gets [ErrClosed].
 func (s *syncer) drain() {
 	s.mu.Lock()
+	s.mu.closed = true
 	s.activateLocked()
 	if !s.mu.active {
 		s.mu.Unlock()
