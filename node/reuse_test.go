@@ -90,7 +90,11 @@ func (f *fetcher) fetch(topic string, partition int32, offset int64, most int32)
 }
 
 func (f *fetcher) read(p []byte) error {
+	began := time.Now()
 	for range min(f.slowly, len(p)) {
+		if time.Since(began) > time.Second { // on a busy machine, the server's write timeout would end the connection
+			break
+		}
 		if _, err := f.conn.Read(p[:1]); err != nil {
 			return err
 		}

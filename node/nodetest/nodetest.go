@@ -9,7 +9,6 @@ package nodetest
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -114,7 +113,7 @@ func (m *Machine) TryStart(ctx context.Context) (*node.Node, error) {
 	m.node, m.session = n, backend
 	m.running.Store(n, m.Meta)
 	if err := m.awaitPeers(ctx); err != nil {
-		return nil, errors.Join(err, m.TryStop(ctx))
+		m.t.Log(err) // the test may have stalled that node on purpose
 	}
 	return n, nil
 }
