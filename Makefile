@@ -37,11 +37,14 @@ release: ## dist/: binaries for Linux and macOS (or PLATFORMS), checksums, unit 
 CORES := $(shell getconf _NPROCESSORS_ONLN)
 TEST_PACKAGES := ./internal/testing/integration ./node ./stream ./cmd/tidemark/command ./...
 
+# The library rapid reads these. Collecting garbage less often saves some time, in the go command too.
+TEST_ENV := RAPID_SEED=$(or $(TEST_SEED),1) RAPID_CHECKS=$(if $(TEST_WHOLE),100,30) GOGC=$(or $(GOGC),400)
+
 test: ## unit, property, fault and crash tests, with samples of long sweeps and fixed seeds
-	RAPID_SEED=$(or $(TEST_SEED),1) $(GO) test -p $$(($(CORES) + 2)) -parallel $$(($(CORES) + 2)) -timeout 30m $(TEST_PACKAGES)
+	$(TEST_ENV) $(GO) test -p $$(($(CORES) + 2)) -parallel $$(($(CORES) + 2)) -timeout 30m $(TEST_PACKAGES)
 
 race: ## the race detector on the concurrent packages changed since the commit BASE, for RACE_SECONDS; needs a C compiler
-	RAPID_SEED=$(or $(TEST_SEED),1) ./scripts/race-changed.sh $(RACE_SECONDS)
+	$(TEST_ENV) ./scripts/race-changed.sh $(RACE_SECONDS)
 
 VERIFY := $(GO) run ./internal/testing/verify
 api scenes verify nightly compat-record: export INTEROP_BINARY := $(CURDIR)/bin/tidemark

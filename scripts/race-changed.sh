@@ -39,7 +39,7 @@ for dir in $dirs; do
 	fi
 	# Within a directory, go test prints a failure at once, so the end of the budget cannot hide one.
 	status=0
-	output=$(CGO_ENABLED=1 timeout "$remaining" go -C "$dir" test -race -short -exec "'$PWD/scripts/race-exec.sh'" 2>&1) || status=$?
+	output=$(CGO_ENABLED=1 timeout "$remaining" go -C "$dir" test -race -exec "'$PWD/scripts/race-exec.sh'" 2>&1) || status=$?
 	if ((status == 0)); then
 		tail -n 1 <<<"$output"
 	elif ((status == 124)) && ! grep -qE -e '--- FAIL|WARNING: DATA RACE' <<<"$output"; then

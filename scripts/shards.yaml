@@ -74,7 +74,7 @@ shards:
     steps:
       - tests: [./...]
         except: [node/..., cmd/..., internal/testing/integration]
-        <<: &race {race: true, flags: -p 3 -count $RUNS, env: TEST_WHOLE= RUNS=1, nightly: TEST_WHOLE=1 RUNS=3}
+        <<: &race {race: true, flags: -p 3 -count $RUNS, env: TEST_WHOLE= RAPID_CHECKS=30 RUNS=1, nightly: TEST_WHOLE=1 RAPID_CHECKS=100 RUNS=3}
 
   - name: race-nodes
     about: the race detector on whole nodes and the commands
@@ -369,8 +369,14 @@ shards:
         flags: -parallel 1
         nightly: COMPAT_RELEASES=all
       - tests: [interop/cluster/upgrade_test.go]
-        flags: -parallel 1
+        flags: -parallel 1 -skip /outside
         env: INTEROP_KEYED_PARTITIONS=300
+
+  - name: compat-level
+    about: a rolling upgrade that raises the metadata level, and a release that refuses a newer store
+    steps:
+      - tests: [interop/cluster/upgrade_test.go, interop/compat/planes_test.go]
+        env: COMPAT_RELEASES=0.6.0
 
   - name: deploy-chart
     about: the image, and the Helm chart in Kubernetes

@@ -11,7 +11,7 @@ import (
 )
 
 // TestTheStreamEngineRunsEndToEndInABucket runs the end-to-end test of the stream engine, which is in the other module, in
-// a bucket of the real server. TIDEMARK_TEST_LIVES and TIDEMARK_TEST_SEED mean there what they always do.
+// a bucket of the real server. TIDEMARK_TEST_LIVES and TEST_SEED mean there what they always do.
 func TestTheStreamEngineRunsEndToEndInABucket(t *testing.T) { runTheStreamEngine(t, newBucket(t)) }
 
 // TestProcessesOfTheStreamEngineAreKilledOverABucket kills whole processes that append, read, trim, upload and compact there.
