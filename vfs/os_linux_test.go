@@ -116,7 +116,7 @@ func TestFilesCloseOnExecAndAreNotForOthersToRead(t *testing.T) {
 	lock, err := OS().Lock(dir + "/.lock")
 	require.NoError(t, err)
 	defer lock.Close()
-	for _, file := range []*os.File{f.(*osFile).f, lock.(*os.File)} {
+	for _, file := range []*os.File{f.(*osFile).f, lock.(heldLock).file.f} {
 		flags, err := unix.FcntlInt(file.Fd(), unix.F_GETFD, 0)
 		require.NoError(t, err)
 		require.NotZero(t, flags&unix.FD_CLOEXEC)
