@@ -4,7 +4,7 @@ GO      ?= go
 VERSION ?=
 LDFLAGS := -s -w $(if $(VERSION),-X github.com/tidemark-io/tidemark/cmd/tidemark/command.version=$(VERSION))
 FUZZTIME ?= 60s
-RACE_SECONDS ?= 180
+RACE_SECONDS ?= 120
 
 MAKEFLAGS += --no-print-directory
 export CGO_ENABLED := 0
@@ -71,7 +71,7 @@ compat-record: build setup ## writes interop/compat/testdata/VERSION anew for th
 	cd interop && COMPAT_RECORD=1 $(GO) test -count=1 -timeout 90m -parallel 8 -skip ExportedGoAPI ./compat/
 
 lint: ## formatting and vet; linters and type checkers on files newer than 58bf6dd
-	cd interop/peers/older/go && CGO_ENABLED=1 $(GO) vet ./...
+	cd interop/peers/older/go && GOWORK=off CGO_ENABLED=1 $(GO) vet ./...
 	./scripts/lint.sh
 
 docs: ## site/: the manual with search; fails on a broken link

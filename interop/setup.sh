@@ -9,6 +9,7 @@ set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 cache=${INTEROP_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/tidemark-interop}
 mkdir -p "$cache"
+export GOWORK=off # the peers in Go are modules of their own
 
 # Checkouts share the cache, so only one installs at a time. -o keeps the lock from servers that a package starts.
 if [ -z "${INTEROP_CACHE_LOCKED:-}" ] && command -v flock >/dev/null; then

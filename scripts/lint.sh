@@ -20,10 +20,10 @@ lint_format() {
 	[ -z "$unformatted" ] || { printf 'not formatted by gofmt:\n%s\n' "$unformatted"; return 1; }
 }
 
-# golangci_config MODULE: the settings, with the older files as paths from that module's directory.
+# golangci_config prints the settings, with the exceptions for the older files.
 golangci_config() {
 	cat .golangci.yml
-	sed -n "s#^#./#; s#^$1/\(.*\.go\)\$#\1#p" "$older" |
+	grep '\.go$' "$older" |
 		sed "s/.*/      - {path: '^&\$', linters: [errcheck, ineffassign, staticcheck, unused]}/"
 }
 
@@ -38,12 +38,8 @@ lint_go() {
 	# linted under the same one.
 	export GOLANGCI_LINT_CACHE=$tools/cache
 	ln -sfn "$PWD" "$tools/checkout"
-	local module failed=0
-	for module in . ./interop; do
-		golangci_config "$module" >"$tools/golangci.yml"
-		(cd "$tools/checkout/$module" && "$dir/bin/golangci-lint" run --config "$tools/golangci.yml" ./...) || failed=1
-	done
-	return $failed
+	golangci_config >"$tools/golangci.yml"
+	(cd "$tools/checkout" && GOWORK=$PWD/interop/go.work "$dir/bin/golangci-lint" run --config "$tools/golangci.yml" ./... ./interop/...)
 }
 
 lint_python() {

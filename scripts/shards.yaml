@@ -54,7 +54,8 @@ ci:
         - interop/page:RealSendersFillTables # HTTP
         - interop/lake:EnginesLogIn # the Iceberg catalog
         - interop/capture:IsCopiedAndThenFollows
-        - interop/cluster:TestKillsLoseNothing
+        - interop/cluster:AKilledNodeIsReplaced
+        - interop/cluster/python_test.go
       except: [interop/compat/api_test.go]
       env: COMPAT_RELEASES=none
 
@@ -166,6 +167,10 @@ shards:
           - interop/cluster/unfenced_test.go
         env: INTEROP_OUTAGE=40s
         nightly: INTEROP_OUTAGE=6m
+
+  - name: cluster-partitions
+    about: kills, pauses and network cuts with 300 keyed partitions
+    steps:
       - tests: ["interop/cluster/faults_test.go:LoseNothing"]
         flags: -parallel 1
         env: INTEROP_KEYED_PARTITIONS=300
