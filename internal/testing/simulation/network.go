@@ -88,6 +88,8 @@ type pipe struct {
 	unread   bytes.Buffer
 	closed   error // what reads return after the last byte
 	deadline time.Time
+	lastRead time.Time
+	reads    int // at the instant lastRead
 }
 
 func newPipe() *pipe { return &pipe{changed: sync.NewCond(new(sync.Mutex))} }
@@ -108,6 +110,23 @@ func (p *pipe) awaitChangeLocked() {
 	p.changed.Wait()
 }
 
+// readDelay counts a read, and returns how long it must wait. Requests take no time, so a client that repeats one until a timer fires
+// would otherwise keep the clock from ever reaching that timer.
+func (p *pipe) readDelay() time.Duration {
+	const readsAtOnce = 200
+	p.changed.L.Lock()
+	defer p.changed.L.Unlock()
+	if now := time.Now(); now.After(p.lastRead) {
+		p.lastRead = now
+		p.reads = 0
+	}
+	p.reads++
+	if p.reads > readsAtOnce {
+		return 20 * time.Millisecond
+	}
+	return 0
+}
+
 type conn struct {
 	addr    net.Addr
 	in, out *pipe
@@ -115,6 +134,7 @@ type conn struct {
 
 func (c conn) Read(b []byte) (int, error) {
 	p := c.in
+	time.Sleep(p.readDelay())
 	p.changed.L.Lock()
 	defer p.changed.L.Unlock()
 	for {
