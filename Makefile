@@ -58,7 +58,7 @@ scenes: build ## the releases' recordings, a real client for each protocol, a ca
 verify: build ## the shards of scripts/shards.yaml, or those in SHARDS, that have not passed on this tree; AGAIN=1 also repeats those
 	$(VERIFY) $(if $(AGAIN),-again) $(SHARDS)
 
-nightly: build ## the same shards with larger counts, and the date as their seed
+nightly: build ## the same shards with larger counts, and a new seed each day
 	$(VERIFY) -nightly $(if $(AGAIN),-again) $(SHARDS)
 
 results: ## the last result of each shard of make verify

@@ -231,7 +231,7 @@ shards:
     about: tables against their model while they are altered, rebuilt and killed
     steps:
       - tests: [interop/lake/model_test.go]
-        nightly: MODEL_SEEDS=${TEST_SEED}00:${TEST_SEED}20
+        nightly: MODEL_SEEDS=$TEST_SEED:$((TEST_SEED + 30))
 
   - name: lake
     about: PyIceberg, DuckDB, Polars, ClickHouse and Spark read lakes; purges erase

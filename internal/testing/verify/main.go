@@ -14,6 +14,7 @@ import (
 	"encoding/json"
 	"flag"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"os"
 	"path/filepath"
@@ -29,7 +30,7 @@ func main() {
 
 func execute(args []string, out io.Writer) error {
 	flags := flag.NewFlagSet("verify", flag.ExitOnError)
-	nightly := flags.Bool("nightly", false, "use the larger counts, and the date as the seed")
+	nightly := flags.Bool("nightly", false, "use the larger counts, and a new seed each day")
 	again := flags.Bool("again", false, "also run the shards that have passed on this tree")
 	results := flags.Bool("results", false, "only print the last result of each shard")
 	names := flags.Bool("names", false, "only print the names of the shards, as JSON")
@@ -49,7 +50,7 @@ func execute(args []string, out io.Writer) error {
 	r := runner{plan: p, out: out, dir: ".verify", seed: "1", nightly: *nightly}
 	if r.nightly {
 		r.dir = filepath.Join(r.dir, "nightly")
-		r.seed = time.Now().UTC().Format("20060102")
+		r.seed = seedOfDay(time.Now())
 	}
 	r.seed = cmp.Or(os.Getenv("TEST_SEED"), r.seed)
 	switch {
@@ -69,6 +70,12 @@ func execute(args []string, out io.Writer) error {
 		}
 	}
 	return r.printResults(shards)
+}
+
+// seedOfDay is a hash of the date. Sweeps count up from their seed, so the date itself would repeat the cases of the day before.
+func seedOfDay(now time.Time) string {
+	hash := crc32.ChecksumIEEE([]byte(now.UTC().Format(time.DateOnly)))
+	return fmt.Sprint(1e8 + hash%9e8)
 }
 
 func printf(out io.Writer, format string, args ...any) {

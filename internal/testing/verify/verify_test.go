@@ -123,7 +123,7 @@ func TestTheNightHasLargerCountsAndAnotherSeed(t *testing.T) {
 	require.Equal(t, "2 3 1", ran)
 	_, ran, err = verify(t, "-nightly")
 	require.NoError(t, err)
-	require.Regexp(t, `^20 3 \d{8}$`, ran)
+	require.Regexp(t, `^20 3 \d{9}$`, ran)
 	t.Setenv("TEST_SEED", "7")
 	_, ran, err = verify(t)
 	require.NoError(t, err)
