@@ -33,8 +33,8 @@ func Host(ctx context.Context, o Options, work func(context.Context, *Etcd) erro
 		if !isVoter {
 			return
 		}
-		background.Go(func() { m.maintain(ctx) })
-		background.Go(func() { m.followRecords(ctx) })
+		background.Go(func() { m.whileOpen(ctx, m.maintain) })
+		background.Go(func() { m.whileOpen(ctx, m.followRecords) })
 		background.Go(func() {
 			failure = m.awaitFailure(ctx)
 			cancel()
@@ -44,7 +44,9 @@ func Host(ctx context.Context, o Options, work func(context.Context, *Etcd) erro
 	cancel()
 	background.Wait()
 	if m.clients != nil && failure == nil {
-		_ = m.saveProgress(context.WithoutCancel(ctx)) // the earlier copy stays, as after a crash
+		m.whileOpen(context.WithoutCancel(ctx), func(ctx context.Context) {
+			_ = m.saveProgress(ctx) // the earlier copy stays, as after a crash
+		})
 	}
 	return errors.Join(failure, err)
 }

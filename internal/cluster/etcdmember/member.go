@@ -199,7 +199,7 @@ func (m *member) serveClients() error {
 	if err != nil {
 		return err
 	}
-	m.clients = v3rpc.Server(m.etcd.Server, config, nil,
+	m.clients = v3rpc.Server(m.etcd.Server, config, m.guardLocalReads,
 		grpc.ConnectionTimeout(handshakeTimeout),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: embed.DefaultGRPCKeepAliveMinTime}))
 	m.served = make(chan error, 1)
