@@ -23,6 +23,6 @@ jobs:
           persist-credentials: false
       - uses: ./.github/actions/toolchains
       - name: Run .ci/run as root, as the shards run
-        run: sudo env "PATH=$PATH" "JAVA_HOME=$JAVA_HOME" "BASE=$BASE" .ci/run
+        run: sudo env "PATH=$PATH" "JAVA_HOME=$JAVA_HOME" "BASE=$BASE" RACE_SECONDS=900 .ci/run # the race detector starts with empty caches here
         env:
           BASE: ${{ github.event.pull_request.base.sha || github.event.before }} # make race tests what has changed since
