@@ -46,11 +46,14 @@ const (
 	// LevelRelease070 admits the formats of release 0.7.0: batches of tables with byte planes. It is raised like LevelRecovery.
 	LevelRelease070 Level = 8
 
+	// LevelRelease080 admits the formats of release 0.8.0. It is raised like LevelRecovery.
+	LevelRelease080 Level = 9
+
 	// supportedLevel is the highest that this build understands. A log that is above it is refused.
-	supportedLevel = LevelRelease070
+	supportedLevel = LevelRelease080
 
 	// NewestLevel is the highest that a node outside a cluster uses.
-	NewestLevel = LevelRelease070
+	NewestLevel = LevelRelease080
 )
 
 // NodeLevel is what a node announced about itself.
