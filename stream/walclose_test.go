@@ -142,6 +142,6 @@ func TestAnObjectThatIsListedAndNeverThereDoesNotSpin(t *testing.T) {
 		defer cancel()
 		_, err := Open(ctx, next.options(5))
 		require.ErrorIs(c, err, context.DeadlineExceeded)
-		require.LessOrEqual(c, next.wal.Calls(), 130)
+		require.LessOrEqual(c, next.wal.Calls(), 200, "each second a listing, the object and the fence ahead of it")
 	})
 }

@@ -21,8 +21,8 @@ import (
 //	epoch      ... | trim | own | own | own | FENCE | own, dead
 //	windows          w0 ------------> x-W     x
 //
-// It reads and places objects, and never deletes one. Any number may run at once, for the same epoch and for different
-// ones that follow it; they meet at the fence.
+// It never deletes an object of the writer. Any number may run at once, for the same epoch and for different
+// ones that follow it; they meet at the fence. A writer that still runs is first stopped further on, see fenceahead.go.
 //
 // # What a missing object means
 //
@@ -37,10 +37,12 @@ import (
 type Takeover struct {
 	Store  objstore.Store
 	Prefix format.WALPrefix
-	Ended  int64 // the epoch to end
-	Start  int64 // where its log begins
-	By     int64 // the epoch that ends it
-	again  int   // how often it has started again because an object vanished
+	Ended  int64  // the epoch to end
+	Start  int64  // where its log begins
+	By     int64  // the epoch that ends it
+	again  int    // how often it has started again because an object vanished
+	seen   Survey // the last complete look
+	ahead  fencesAhead
 }
 
 // Run is the result of a takeover: the objects of the windows from From to To, without a gap. A fence is at To.
@@ -79,12 +81,20 @@ var ErrVanished = errors.New("a WAL object vanished")
 // End fences the epoch and returns what is to be recovered. It may be called again, and then finds the same fence, or
 // less to recover.
 func (t *Takeover) End(ctx context.Context) (Run, error) {
+	t.seen = Survey{Trim: -1}
 	for gaps := 0; ; {
 		run, err := t.tryEnd(ctx)
 		var gap *WALGapError
 		switch {
-		case errors.Is(err, ErrVanished):
-			if err := t.LookAgain(ctx); err != nil {
+		case err == nil:
+			t.removeFencesAhead(ctx, run.To)
+			return run, nil
+		case errors.Is(err, ErrVanished) || errors.Is(err, errWindowTaken):
+			placed, err := t.fenceAhead(ctx)
+			if err == nil && !placed {
+				err = t.LookAgain(ctx)
+			}
+			if err != nil {
 				return Run{}, err
 			}
 		case errors.As(err, &gap) && gaps < gapLooks:
@@ -107,9 +117,9 @@ func (t *Takeover) LookAgain(ctx context.Context) error {
 	return backoff.Sleep(ctx, gapPause)
 }
 
-// tryEnd is steps 3 to 5 once: ErrVanished makes them start again, a [*WALGapError] a few times.
+// tryEnd is steps 3 to 5 once: ErrVanished and errWindowTaken make them start again, a [*WALGapError] a few times.
 func (t *Takeover) tryEnd(ctx context.Context) (Run, error) {
-	before, err := t.look(ctx, Survey{})
+	before, err := t.look(ctx)
 	if err != nil {
 		return Run{}, err
 	}
@@ -117,7 +127,7 @@ func (t *Takeover) tryEnd(ctx context.Context) (Run, error) {
 	if err != nil {
 		return Run{}, err
 	}
-	after, err := t.look(ctx, before)
+	after, err := t.look(ctx)
 	if err != nil {
 		return Run{}, err
 	}
@@ -131,13 +141,18 @@ func (t *Takeover) tryEnd(ctx context.Context) (Run, error) {
 }
 
 // look lists the epoch's objects and reads their headers (step 3), except those that an earlier look has read.
-func (t *Takeover) look(ctx context.Context, earlier Survey) (Survey, error) {
+func (t *Takeover) look(ctx context.Context) (Survey, error) {
 	listed, err := ListAll(ctx, t.Store, t.Prefix.Epoch(t.Ended))
 	if err != nil {
 		return Survey{}, err
 	}
+	for _, o := range listed {
+		if key, err := t.Prefix.Parse(o.Key); err == nil {
+			t.ahead.newest = max(t.ahead.newest, key.Start)
+		}
+	}
 	known := map[string]Object{}
-	for _, o := range earlier.Own {
+	for _, o := range t.seen.Own {
 		// Only a fence or an emptied object can take the place of another, so any other size shows the same object.
 		if o.Size != FenceSize && o.Size != EmptiedSize {
 			known[o.Key] = o
@@ -161,6 +176,7 @@ func (t *Takeover) look(ctx context.Context, earlier Survey) (Survey, error) {
 		}
 		s.Add(o, t.Ended)
 	}
+	t.seen = s
 	return s, nil
 }
 
@@ -217,7 +233,8 @@ func (t *Takeover) fence(ctx context.Context, s Survey) (int64, error) {
 		if found.Header.Epoch > t.Ended {
 			return window, nil
 		}
-		s.Own[window] = found // the writer was faster
+		t.ahead.newest = max(t.ahead.newest, window)
+		return 0, errWindowTaken
 	}
 }
 
@@ -236,23 +253,33 @@ func (s *Survey) First(start int64) int64 {
 
 // Gap returns the error for a missing window that a later one follows.
 func (t *Takeover) Gap(want, next int64) error {
-	key := func(window int64) string { return t.Prefix.Key(format.WALKey{Epoch: t.Ended, Start: window}) }
-	return &WALGapError{Want: key(want), Next: key(next)}
+	return &WALGapError{Want: t.key(want), Next: t.key(next)}
+}
+
+func (t *Takeover) key(window int64) string {
+	return t.Prefix.Key(format.WALKey{Epoch: t.Ended, Start: window})
+}
+
+// putFence puts a fence at a window. The error is [objstore.ErrExists] if the window has an object.
+func (t *Takeover) putFence(ctx context.Context, window, trim int64) (Object, error) {
+	key := t.key(window)
+	header := format.WALHeader{Start: window, Node: t.Prefix.Node, Epoch: t.By, Trim: trim}
+	object := format.EncodeWALObject(header, []format.Record{format.Sentinel()})
+	err := pace.Retry(ctx, func() error { return t.Store.PutIfAbsent(ctx, key, object) })
+	if err != nil {
+		return Object{}, err
+	}
+	return Object{Key: key, Size: int64(len(object)), Header: header}, nil
 }
 
 // PlaceFence puts a fence at a window (WAL-13) and returns the object that is there: that fence, another one, or an
 // object of the writer.
 func (t *Takeover) PlaceFence(ctx context.Context, window, trim int64) (Object, error) {
-	key := t.Prefix.Key(format.WALKey{Epoch: t.Ended, Start: window})
-	header := format.WALHeader{Start: window, Node: t.Prefix.Node, Epoch: t.By, Trim: trim}
-	object := format.EncodeWALObject(header, []format.Record{format.Sentinel()})
-	err := pace.Retry(ctx, func() error { return t.Store.PutIfAbsent(ctx, key, object) })
-	switch {
-	case err == nil:
-		return Object{Key: key, Size: int64(len(object)), Header: header}, nil
-	case !errors.Is(err, objstore.ErrExists):
-		return Object{}, err
+	fence, err := t.putFence(ctx, window, trim)
+	if !errors.Is(err, objstore.ErrExists) {
+		return fence, err
 	}
+	key := t.key(window)
 	var info objstore.Info
 	err = pace.Retry(ctx, func() (err error) { info, err = t.Store.Head(ctx, key); return err })
 	if err != nil {
