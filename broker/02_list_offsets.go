@@ -3,9 +3,12 @@ package broker
 import (
 	"context"
 	"fmt"
+	"runtime/debug"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/partition"
@@ -70,6 +73,8 @@ func (c *call) listOffsets(req *kmsg.ListOffsetsRequest) (answer, error) {
 	}
 	ctx, cancel := context.WithTimeout(c.conn.reading, timeout)
 	defer cancel()
+	var searches timeSearches
+	searches.group.SetLimit(searchesAtOnce)
 	seen := make(map[topicPartition]bool)
 	resp := kmsg.NewPtrListOffsetsResponse()
 	resp.Topics = make([]kmsg.ListOffsetsResponseTopic, len(req.Topics))
@@ -85,10 +90,44 @@ func (c *call) listOffsets(req *kmsg.ListOffsetsRequest) (answer, error) {
 				err = errDuplicatePartition
 			}
 			seen[key] = true
-			out.Partitions[j] = c.listOffset(ctx, t, rp, iso, err)
+			list := func() { out.Partitions[j] = c.listOffset(ctx, t, rp, iso, err) }
+			if rp.Timestamp >= 0 || rp.Timestamp == partition.MaxTimestamp {
+				searches.start(list)
+			} else {
+				list()
+			}
 		}
 	}
+	searches.wait()
 	return c.reply(resp), nil
+}
+
+// searchesAtOnce is how many partitions of a request are searched by time at once. Each step of a search may wait for an object store.
+const searchesAtOnce = 40
+
+// timeSearches runs the searches of one request. A panic of one becomes the connection's.
+type timeSearches struct {
+	group    errgroup.Group
+	panicked atomic.Pointer[carriedPanic]
+}
+
+func (s *timeSearches) start(search func()) {
+	s.group.Go(func() error {
+		defer func() {
+			if v := recover(); v != nil {
+				s.panicked.Store(&carriedPanic{v, debug.Stack()})
+			}
+		}()
+		search()
+		return nil
+	})
+}
+
+func (s *timeSearches) wait() {
+	_ = s.group.Wait() // errors are in the response
+	if carried := s.panicked.Load(); carried != nil {
+		panic(carried)
+	}
 }
 
 // listOffset answers one partition, or fails it with err if that is set.
