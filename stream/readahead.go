@@ -46,6 +46,9 @@ func (s *seqReader) plan(ctx context.Context, o *objectReader, start, end int64,
 			return n, nil
 		}
 		if n == len(s.units) {
+			if n > 0 && how == lookAndWait {
+				s.loadIndexes(o, end)
+			}
 			if found, err := s.more(ctx, o, how); err != nil || !found {
 				return n, err
 			}
@@ -178,6 +181,17 @@ func (s *seqReader) lookAhead(o *objectReader) {
 	}
 	if len(s.objects) > 0 {
 		o.indexes.Prefetch(s.objects[0])
+	}
+}
+
+// loadIndexes begins to load the indexes of the next objects below an offset. A read across small objects would otherwise wait
+// for one after the other.
+func (s *seqReader) loadIndexes(o *objectReader, end int64) {
+	s.lookAhead(o)
+	for _, object := range s.objects {
+		if object.Start < end {
+			o.indexes.Prefetch(object)
+		}
 	}
 }
 

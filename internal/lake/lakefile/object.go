@@ -5,12 +5,16 @@ import (
 	"fmt"
 	"io"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/tidemark-io/tidemark/objstore"
 )
 
 const (
 	tailBytes = 64 << 10  // read with the footer; all of a small file
 	maxGap    = 256 << 10 // between two ranges that one request reads
+
+	concurrentRanges = 8
 )
 
 // object serves the Parquet reader from ranges that were fetched before, so that a row group takes few requests.
@@ -36,37 +40,54 @@ func (s span) holds(start, end int64) bool {
 }
 
 func (o *object) fetch(start, end int64) (span, error) {
-	if start < 0 || end <= start || end > o.size {
-		return span{}, fmt.Errorf("bytes %d to %d are outside the file", start, end)
-	}
-	s := span{start, make([]byte, end-start)}
-	if err := o.store.ReadRange(o.ctx, o.key, s.data, start); err != nil {
-		o.err = err
+	spans, err := o.fetchAll([][2]int64{{start, end}})
+	if err != nil {
 		return span{}, err
 	}
-	o.fetched += end - start
-	return s, nil
+	return spans[0], nil
+}
+
+// fetchAll reads ranges at the same time.
+func (o *object) fetchAll(ranges [][2]int64) ([]span, error) {
+	spans := make([]span, len(ranges))
+	var bytes int64
+	for i, r := range ranges {
+		start, end := r[0], r[1]
+		if start < 0 || end <= start || end > o.size {
+			return nil, fmt.Errorf("bytes %d to %d are outside the file", start, end)
+		}
+		spans[i] = span{start, make([]byte, end-start)}
+		bytes += end - start
+	}
+	reads, ctx := errgroup.WithContext(o.ctx)
+	reads.SetLimit(concurrentRanges)
+	for _, s := range spans {
+		reads.Go(func() error { return o.store.ReadRange(ctx, o.key, s.data, s.start) })
+	}
+	if err := reads.Wait(); err != nil {
+		o.err = err
+		return nil, err
+	}
+	o.fetched += bytes
+	return spans, nil
 }
 
 // prefetch replaces the fetched ranges by the given ones, which are in order.
-func (o *object) prefetch(ranges [][2]int64) error {
+func (o *object) prefetch(ranges [][2]int64) (err error) {
 	o.spans = nil
+	var joined [][2]int64
 	for len(ranges) > 0 {
 		start, end := ranges[0][0], ranges[0][1]
 		for len(ranges) > 0 && ranges[0][0] <= end+maxGap {
 			end = max(end, ranges[0][1])
 			ranges = ranges[1:]
 		}
-		if o.tail.holds(start, end) {
-			continue
+		if !o.tail.holds(start, end) {
+			joined = append(joined, [2]int64{start, end})
 		}
-		s, err := o.fetch(start, end)
-		if err != nil {
-			return err
-		}
-		o.spans = append(o.spans, s)
 	}
-	return nil
+	o.spans, err = o.fetchAll(joined)
+	return err
 }
 
 func (o *object) ReadAt(p []byte, start int64) (int, error) {

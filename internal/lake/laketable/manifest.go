@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/apache/iceberg-go"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/tidemark-io/tidemark/internal/lake/lakefile"
 )
@@ -76,6 +77,9 @@ type manifest struct {
 	entries []*entry // without the removed ones
 }
 
+// concurrentManifests is how many manifests are read at once. Each takes some MiB while it is decoded.
+const concurrentManifests = 8
+
 func (t *Table) readManifests(ctx context.Context, s snapshot) ([]*manifest, error) {
 	files, err := readList(ctx, t.storage, nameOf(s.ManifestList))
 	if err != nil {
@@ -86,15 +90,23 @@ func (t *Table) readManifests(ctx context.Context, s snapshot) ([]*manifest, err
 		known[m.name] = m
 	}
 	manifests := make([]*manifest, len(files))
+	reads, ctx := errgroup.WithContext(ctx)
+	reads.SetLimit(concurrentManifests)
 	for i, file := range files {
 		manifests[i] = known[nameOf(file.FilePath())]
 		if manifests[i] != nil {
 			continue
 		}
-		if manifests[i], err = readManifest(ctx, t.storage, file); err != nil {
-			return nil, err
-		}
-		t.storage.cacheMetrics(manifests[i])
+		reads.Go(func() (err error) {
+			manifests[i], err = readManifest(ctx, t.storage, file)
+			if err == nil {
+				t.storage.cacheMetrics(manifests[i])
+			}
+			return err
+		})
+	}
+	if err := reads.Wait(); err != nil {
+		return nil, err
 	}
 	return manifests, nil
 }

@@ -18,6 +18,7 @@ const (
 	largestCache = 256 << 20
 
 	blocksAhead   = 6
+	segmentsAhead = 16 // if they are smaller than blocks
 	blocksInCache = 16 // half of which may be prefetched
 
 	// maxLoans bounds the responses that refer to a block, which a slow client keeps in memory. The others get a copy.
@@ -42,6 +43,8 @@ func (k blockKey) limit() int64 { return k.position + k.size }
 
 func chunkKey(s segment, c chunk) rangeKey { return rangeKey{s.key, c.Position, int64(c.Bytes)} }
 
+func indexKey(s segment) rangeKey { return rangeKey{s.key, s.bytes, s.indexBytes} }
+
 // blockAt returns the key of the block that holds a position.
 func (m *Manager) blockAt(s segment, position int64) blockKey {
 	position -= position % m.blocks.size
@@ -53,7 +56,13 @@ func (m *Manager) blockAt(s segment, position int64) blockKey {
 func (r *replica) chunksAt(ctx context.Context, segments []segment, x *index, i, maxBytes int) (data []byte, release func(), err error) {
 	s, c := segments[0], x.chunks[i]
 	inBlock := func(c chunk) bool { return r.manager.cache.Has(r.manager.blockAt(s, c.Position)) }
-	if inBlock(c) || (i > 0 && (inBlock(x.chunks[i-1]) || r.manager.cache.Has(chunkKey(s, x.chunks[i-1])))) {
+	var continues bool
+	if i > 0 {
+		continues = inBlock(x.chunks[i-1]) || r.manager.cache.Has(chunkKey(s, x.chunks[i-1]))
+	} else {
+		continues = r.hasReadSegmentBefore(s)
+	}
+	if continues || inBlock(c) {
 		r.prefetch(segments, c.Position)
 	}
 	if inBlock(c) && !r.manager.cache.Has(chunkKey(s, c)) {
@@ -64,6 +73,16 @@ func (r *replica) chunksAt(ctx context.Context, segments []segment, x *index, i,
 	}
 	data, err = readcache.Get(ctx, r.manager.cache, r.chunkRequest(s, x, c))
 	return data, nil, err
+}
+
+// hasReadSegmentBefore recognises a sequential reader of segments that have only one chunk each.
+func (r *replica) hasReadSegmentBefore(s segment) bool {
+	f := r.manifest.Load()
+	if f == nil {
+		return false
+	}
+	earlier := len(f.chain) - len(f.from(s.end-1))
+	return earlier > 0 && r.manager.cache.Has(indexKey(f.chain[earlier-1]))
 }
 
 // fromBlocks lends chunks of one block, or copies the first chunk if it cannot.
@@ -124,17 +143,21 @@ func (r *replica) borrow(ctx context.Context, s segment, start, limit int64) (_ 
 
 // prefetch starts the loads of the blocks from a position in the first segment on, into the segments that follow.
 func (r *replica) prefetch(segments []segment, position int64) {
-	left, local, size := blocksAhead, r.log.Segments().LocalLogStart(), r.manager.blocks.size
+	local := r.log.Segments().LocalLogStart()
+	left := blocksAhead * r.manager.blocks.size // bytes
 	if key := r.manager.blockAt(segments[0], position); !r.manager.cache.Has(key) && position-key.position > key.size/2 {
 		position = key.limit() // not a block that is mostly behind the reader
 	}
-	for _, s := range segments {
-		if left == 0 || s.base >= local {
+	for _, s := range segments[:min(len(segments), segmentsAhead)] {
+		if left <= 0 || s.base >= local {
 			return
 		}
 		readcache.Prefetch(r.manager.cache, r.indexRequest(s))
-		for ; position < s.bytes && left > 0; position, left = position-position%size+size, left-1 {
-			readcache.Prefetch(r.manager.cache, r.blockRequest(r.manager.blockAt(s, position)))
+		for position < s.bytes && left > 0 {
+			key := r.manager.blockAt(s, position)
+			readcache.Prefetch(r.manager.cache, r.blockRequest(key))
+			position = key.limit()
+			left -= r.manager.blocks.capacity(key.size)
 		}
 		position = 0
 	}
@@ -150,7 +173,7 @@ func (r *replica) blockRequest(key blockKey) readcache.Request[*buffer] {
 }
 
 func (r *replica) indexRequest(s segment) readcache.Request[*index] {
-	return rangeRequest(r, rangeKey{s.key, s.bytes, s.indexBytes}, func(b []byte) (*index, error) {
+	return rangeRequest(r, indexKey(s), func(b []byte) (*index, error) {
 		return decodeIndex(b, s.bytes)
 	})
 }

@@ -2,14 +2,17 @@ package tier
 
 import (
 	"bytes"
+	"context"
 	"math"
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/objstore"
+	"github.com/tidemark-io/tidemark/objstore/faultstore"
 	"github.com/tidemark-io/tidemark/partition"
 )
 
@@ -86,5 +89,19 @@ func TestACorruptChunkOfABlockFailsOnlyItsOwnOffsets(t *testing.T) {
 			}
 		}
 		require.True(t, h.manager.loans.TryAcquire(maxLoans))
+	})
+}
+
+func TestSmallSegmentsAreReadAhead(t *testing.T) {
+	const segments, roundTrip = 64, 40 * time.Millisecond
+	run(t, func(t *testing.T, h *host) {
+		h.write(strings.Repeat("a|", segments) + "z")
+		for h.offset(partition.EarliestLocal) < segments {
+			h.maintain()
+		}
+		h.store.SetInjector(faultstore.Always(faultstore.Fault{Hook: func(context.Context) { <-time.After(roundTrip) }}))
+		began := time.Now()
+		require.Equal(t, strings.Repeat("a", segments)+"z", h.text())
+		require.Less(t, time.Since(began), 16*roundTrip)
 	})
 }
