@@ -16,6 +16,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
+	"github.com/tidemark-io/tidemark/internal/base/inorder"
 	"github.com/tidemark-io/tidemark/internal/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/table/routing"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -84,7 +85,12 @@ func newScanner(ctx context.Context, c *Client, table *protocol.Table, o ReadOpt
 	if err := s.setFilter(o.Filter); err != nil {
 		return nil, err
 	}
+	chosen := map[string]bool{}
 	for _, bucket := range s.chooseBuckets(o.Buckets) {
+		if chosen[bucket.String()] {
+			continue
+		}
+		chosen[bucket.String()] = true
 		if bucket.Table != table.ID {
 			return nil, invalid("bucket " + bucket.String() + " is not in table " + table.Name)
 		}
@@ -107,10 +113,34 @@ func newScanner(ctx context.Context, c *Client, table *protocol.Table, o ReadOpt
 }
 
 func (s *scanner) run(ctx context.Context) error {
-	group, ctx := errgroup.WithContext(ctx)
-	if s.template.Op == protocol.OpScan {
-		group.SetLimit(1)
+	if s.template.Op == protocol.OpTail {
+		return s.follow(ctx)
 	}
+	read := func(ctx context.Context, i int, emit inorder.Emit[chunk]) error {
+		return s.scan(ctx, s.tickets[i], emit)
+	}
+	return inorder.Each(ctx, len(s.tickets), read, func(c chunk) error { return s.deliver(ctx, c) })
+}
+
+// deliver hands a chunk to the reader.
+func (s *scanner) deliver(ctx context.Context, c chunk) error {
+	if c.batch.Counted != nil {
+		s.counted.add(*c.batch.Counted)
+	}
+	if c.rows.NumRows() == 0 {
+		return nil
+	}
+	select {
+	case s.chunks <- c:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// follow reads all buckets at once.
+func (s *scanner) follow(ctx context.Context) error {
+	group, ctx := errgroup.WithContext(ctx)
 	ended := map[string]chan struct{}{} // by bucket
 	start := func(ticket protocol.Scan, after <-chan struct{}) {
 		if ended[ticket.Bucket.String()] != nil {
@@ -123,7 +153,7 @@ func (s *scanner) run(ctx context.Context) error {
 			if after != nil {
 				<-after
 			}
-			return s.scan(ctx, ticket)
+			return s.scan(ctx, ticket, func(c chunk, _ int64) error { return s.deliver(ctx, c) })
 		})
 	}
 	for _, ticket := range s.tickets {
@@ -157,12 +187,12 @@ func (s *scanner) watchBuckets(ctx context.Context, ended map[string]chan struct
 }
 
 // scan reads one bucket. Progress restarts the retry timeout.
-func (s *scanner) scan(ctx context.Context, ticket protocol.Scan) error {
+func (s *scanner) scan(ctx context.Context, ticket protocol.Scan, emit inorder.Emit[chunk]) error {
 	begun := s.discover && (ticket.Offset != nil || ticket.Timestamp != nil) // the caller knows earlier rows
 	for {
 		err := retry(ctx, DefaultRetryTimeout, func() error {
 			before := ticket.Offset
-			err := s.client.onLeader(ctx, ticket.Bucket, func(conn *flightrpc.Conn) error { return s.receive(ctx, conn, &ticket, &begun) })
+			err := s.client.onLeader(ctx, ticket.Bucket, func(conn *flightrpc.Conn) error { return s.receive(ctx, conn, &ticket, &begun, emit) })
 			if flightrpc.Retriable(err) && ticket.Offset != before {
 				return nil
 			}
@@ -191,7 +221,7 @@ func (s *scanner) scan(ctx context.Context, ticket protocol.Scan) error {
 }
 
 // receive runs one call until io.EOF or another error, and moves the ticket past what it delivered.
-func (s *scanner) receive(ctx context.Context, conn *flightrpc.Conn, ticket *protocol.Scan, delivered *bool) error {
+func (s *scanner) receive(ctx context.Context, conn *flightrpc.Conn, ticket *protocol.Scan, delivered *bool, emit inorder.Emit[chunk]) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	stream, err := conn.Scan(ctx, *ticket)
@@ -208,6 +238,7 @@ func (s *scanner) receive(ctx context.Context, conn *flightrpc.Conn, ticket *pro
 			return err
 		}
 	}
+	cost := flightrpc.NewScanCost(*ticket)
 	for inSnapshot := false; ; {
 		data, err := stream.Recv()
 		if inSnapshot && flightrpc.Retriable(err) {
@@ -223,20 +254,13 @@ func (s *scanner) receive(ctx context.Context, conn *flightrpc.Conn, ticket *pro
 		if c.rows, err = flightrpc.Rows(data, schema); err != nil {
 			return err
 		}
-		if c.batch.Counted != nil {
-			s.counted.add(*c.batch.Counted)
-		}
 		inSnapshot = c.batch.Snapshot
 		if !inSnapshot {
 			ticket.Offset, ticket.Timestamp, ticket.Snapshot = new(c.batch.LastOffset+1), nil, false
 		}
-		if c.rows.NumRows() > 0 {
-			select {
-			case s.chunks <- c:
-				*delivered = true
-			case <-ctx.Done():
-				return ctx.Err()
-			}
+		if err := emit(c, cost.Of(c.batch, int64(len(data.DataBody)))); err != nil {
+			return err
 		}
+		*delivered = *delivered || c.rows.NumRows() > 0
 	}
 }

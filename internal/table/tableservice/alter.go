@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -166,12 +165,12 @@ func (s *DDL) eachStored(ctx context.Context, t *tablecatalog.Table, columns arr
 
 // readStored reads a bucket's log and, if asked, its current rows. It returns the offset to go on from, or nil for the start.
 func (s *DDL) readStored(ctx context.Context, ticket protocol.Scan, current bool, f func(arrow.RecordBatch, protocol.Batch) error) (*int64, error) {
-	log := &reader{f: f, left: math.MaxInt64, ticket: ticket}
-	if err := s.scans.readTicket(ctx, log); err != nil || !current {
-		return log.ticket.Offset, err
+	log := decodingOutput(ticket, f)
+	if err := s.scans.scanResuming(ctx, log); err != nil || !current {
+		return log.rest.Offset, err
 	}
 	ticket.Snapshot = true
-	return log.ticket.Offset, s.scans.readTicket(ctx, &reader{f: f, left: math.MaxInt64, ticket: ticket})
+	return log.rest.Offset, s.scans.scanResuming(ctx, decodingOutput(ticket, f))
 }
 
 // checkStoredForLake refuses a lake for a table that has values which would stop its rounds.

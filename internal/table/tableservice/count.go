@@ -1,18 +1,24 @@
 package tableservice
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"sync"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-// concurrentCounts is how many buckets, or parts of large ones, a count reads at once.
-const concurrentCounts = 4
+const (
+	// concurrentCounts is how many buckets, or parts of large ones, a count reads at once.
+	concurrentCounts = 4
+	// Buckets of up to smallBucketOffsets mostly wait for the store, so smallPerLarge of them take the place of one.
+	smallBucketOffsets, smallPerLarge = 1 << 14, 10
+)
 
 // CountRows is [Plans.Count] as an action, with the warnings of the read.
 func (s *Plans) CountRows(ctx context.Context, body protocol.CountRows) (protocol.Counted, error) {
@@ -47,9 +53,15 @@ func (s *Plans) Count(ctx context.Context, name string, selection protocol.Selec
 	}
 	var mu sync.Mutex
 	group, ctx := errgroup.WithContext(ctx)
-	group.SetLimit(concurrentCounts)
+	running := semaphore.NewWeighted(concurrentCounts * smallPerLarge)
 	for _, e := range s.splitLarge(p, whole) {
+		weight := s.countWeight(e.Ticket.Bucket)
+		err = running.Acquire(ctx, weight)
+		if err != nil {
+			break
+		}
 		group.Go(func() error {
+			defer running.Release(weight)
 			counted, err := s.countTicket(ctx, e.Ticket)
 			mu.Lock()
 			defer mu.Unlock()
@@ -57,9 +69,19 @@ func (s *Plans) Count(ctx context.Context, name string, selection protocol.Selec
 			return err
 		})
 	}
-	err = group.Wait()
+	err = cmp.Or(group.Wait(), err)
 	total.Rows = min(total.Rows, valueOr(selection.Limit, math.MaxInt64))
 	return total, err
+}
+
+func (s *Plans) countWeight(b protocol.Bucket) int64 {
+	view := s.meta.View()
+	bucket, exists := view.Bucket(bucketID(b))
+	stream, _ := view.Stream(bucket.Stream)
+	if exists && !stream.Opened && stream.End <= smallBucketOffsets {
+		return 1
+	}
+	return smallPerLarge
 }
 
 func (s *Plans) countTicket(ctx context.Context, ticket protocol.Scan) (protocol.Counted, error) {

@@ -7,8 +7,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/apache/arrow-go/v18/arrow"
-
+	"github.com/tidemark-io/tidemark/internal/base/inorder"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tablethost"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -21,6 +20,8 @@ const (
 	endpointOverhead = 250
 	// groupedEndpoints is about how many endpoints there are when each has several buckets.
 	groupedEndpoints = 128
+	// rangesAtOnce bounds the tickets that are decoded from a grouped one at a time.
+	rangesAtOnce = 1024
 	// A bucket is split into parts of at least splitRows, until a plan has about splitEndpoints.
 	splitRows, splitEndpoints = 1 << 19, 32
 )
@@ -178,22 +179,32 @@ func nextRange(grouped *protocol.Scan) (protocol.Scan, error) {
 	return t, nil
 }
 
-// scanRanges reads the buckets of a grouped ticket one after the other.
+// scanRanges sends the buckets of a grouped ticket one after the other.
 func (s *Scans) scanRanges(ctx context.Context, grouped protocol.Scan, out Output) error {
 	if grouped.Op != protocol.OpScan || grouped.SchemaID == nil || grouped.HasRange() || len(grouped.At) > 0 || grouped.Count || grouped.Explain {
 		return invalid("ranges is only for the tickets of GetFlightInfo")
 	}
 	joined := &joinedOutput{out: out}
 	for {
-		t, err := nextRange(&grouped)
-		if err != nil {
-			return err
+		atOnce := rangesAtOnce
+		if grouped.Limit != nil { // each bucket's limit depends on the rows before it
+			atOnce = 1
 		}
-		if t.Limit != nil {
-			t.Limit = new(*t.Limit - joined.rows)
+		var tickets []protocol.Scan
+		for len(tickets) == 0 || (len(tickets) < atOnce && len(grouped.Ranges) > 0) {
+			t, err := nextRange(&grouped)
+			if err != nil {
+				return err
+			}
+			if t.Limit != nil {
+				t.Limit = new(*t.Limit - joined.rows)
+			}
+			tickets = append(tickets, t)
 		}
-		joined.bucket = &t.Bucket
-		if err := s.Scan(ctx, t, joined); err != nil {
+		read := func(ctx context.Context, i int, emit inorder.Emit[scanned]) error {
+			return s.Scan(ctx, tickets[i], newBucketOutput(tickets[i], emit))
+		}
+		if err := inorder.Each(ctx, len(tickets), read, joined.send); err != nil {
 			return err
 		}
 		if len(grouped.Ranges) == 0 || joined.rows >= valueOr(grouped.Limit, math.MaxInt64) {
@@ -204,25 +215,20 @@ func (s *Scans) scanRanges(ctx context.Context, grouped protocol.Scan, out Outpu
 
 // joinedOutput makes one result of the scans of several buckets.
 type joinedOutput struct {
-	out    Output
-	bucket *protocol.Bucket
-	begun  bool
-	rows   int64
+	out   Output
+	begun bool
+	rows  int64
 }
 
-func (j *joinedOutput) Begin(schema *arrow.Schema) error {
-	if j.begun {
+func (j *joinedOutput) send(next scanned) error {
+	if !j.begun {
+		j.begun = true
+		return j.out.Begin(next.schema)
+	}
+	if next.batch.Rows == 0 {
 		return nil
 	}
-	j.begun = true
-	return j.out.Begin(schema)
-}
-
-func (j *joinedOutput) Send(b Batch) error {
-	if b.Rows == 0 {
-		return nil
-	}
-	j.rows += b.Rows
-	b.Info.Bucket = j.bucket
-	return j.out.Send(b)
+	j.rows += next.batch.Rows
+	next.batch.Info.Bucket = &next.bucket
+	return j.out.Send(next.batch)
 }

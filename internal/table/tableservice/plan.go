@@ -21,6 +21,9 @@ import (
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
+// concurrentPins is how many buckets are asked for their ranges at once. A search by time waits for the store at each step.
+const concurrentPins = 40
+
 // Plan is a read of a table or topic, as one ticket for each bucket that may have rows that match.
 type Plan struct {
 	Table *protocol.Table
@@ -144,7 +147,7 @@ func (s *Plans) Pin(ctx context.Context, p *Plan) error {
 	}
 	current, upgraded := s.access.catchUp(ctx), s.nodes.upgraded()
 	group, ctx := errgroup.WithContext(ctx)
-	group.SetLimit(16)
+	group.SetLimit(concurrentPins)
 	for i := range p.Tickets {
 		t := &p.Tickets[i]
 		t.Pinned = upgraded

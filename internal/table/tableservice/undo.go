@@ -2,7 +2,6 @@ package tableservice
 
 import (
 	"context"
-	"math"
 	"slices"
 	"time"
 
@@ -83,9 +82,9 @@ func (sc *scanner) undoChanges(ctx context.Context, from, to int64) error {
 	}
 	err = sc.findClientDeletes(ctx, changes)
 	if err == nil {
-		err = sc.scans.Scan(ctx, changes, &reader{left: math.MaxInt64, f: func(rows arrow.RecordBatch, _ protocol.Batch) error {
+		err = sc.scans.Scan(ctx, changes, decodingOutput(changes, func(rows arrow.RecordBatch, _ protocol.Batch) error {
 			return sc.sendReplaced(ctx, rows)
-		}})
+		}))
 	}
 	if err != nil && KindOf(err) == OutOfRange {
 		return Errorf(OutOfRange, "the changelog of table %q no longer reaches back to offset %d. %s", sc.table.Name, from, newestRowsAdvice)
@@ -102,7 +101,7 @@ func (sc *scanner) findClientDeletes(ctx context.Context, changes protocol.Scan)
 	changes.Selection = protocol.Selection{Offset: new(*changes.Offset), To: &end, Columns: sc.table.Options.PrimaryKey, Changes: true}
 	changes.Merge = false
 	changes.MarkSource = true
-	return sc.scans.Scan(ctx, changes, &reader{left: math.MaxInt64, f: func(rows arrow.RecordBatch, info protocol.Batch) error {
+	return sc.scans.Scan(ctx, changes, decodingOutput(changes, func(rows arrow.RecordBatch, info protocol.Batch) error {
 		if info.Source != 0 {
 			return nil
 		}
@@ -119,7 +118,7 @@ func (sc *scanner) findClientDeletes(ctx context.Context, changes protocol.Scan)
 			}
 		}
 		return sc.reserveUndo(bytes)
-	}})
+	}))
 }
 
 func (sc *scanner) reserveUndo(bytes int64) error {

@@ -19,6 +19,10 @@ from ._pushdown import Pushdown, both, translate
 from ._warnings import warn_of
 
 _OPEN_STREAMS = 4  # the server fills those that are not read yet, as far as flow control lets it
+# Small endpoints mostly wait for the object store, so more of them are open.
+_OPEN_SMALL_STREAMS = 40
+_SMALL_BYTES = 256 << 10
+_SMALL_OFFSETS = 1 << 14
 
 
 @dataclass(frozen=True)
@@ -192,14 +196,16 @@ def fetch(connection: Connection, endpoints: Sequence[flight.FlightEndpoint]) ->
     """Yields the batches of the endpoints in order."""
     waiting = iter(endpoints)
     streams: deque[_Stream] = deque()
+    wanted = _OPEN_STREAMS
     try:
         while True:
-            for endpoint in islice(waiting, _OPEN_STREAMS - len(streams)):
+            for endpoint in islice(waiting, max(wanted - len(streams), 0)):
                 streams.append(_Stream(connection, endpoint))
             if not streams:
                 return
             yield from streams[0].batches()
-            streams.popleft()
+            ended = streams.popleft()
+            wanted = min(2 * wanted, _OPEN_SMALL_STREAMS) if ended.is_small() else _OPEN_STREAMS
     finally:
         for stream in streams:
             stream.cancel()
@@ -212,7 +218,15 @@ class _Stream:
         self._connection = connection
         self._ticket = endpoint.ticket
         self._addresses = [location.uri.decode().partition("://")[2] for location in endpoint.locations]
+        self._bytes = 0
+        self._position: pa.Buffer | None = None  # the metadata of the last batch
         self._reader = connection.retrying(self._open)
+
+    def is_small(self) -> bool:
+        """Reports whether the server has read little for it. The offset also counts the rows that a filter has dropped."""
+        if self._bytes > _SMALL_BYTES:
+            return False
+        return not self._position or json.loads(self._position.to_pybytes()).get("last_offset", 0) < _SMALL_OFFSETS
 
     def _open(self) -> flight.FlightStreamReader:
         options = self._connection.options(timeout=None)
@@ -220,7 +234,13 @@ class _Stream:
 
     def _next(self) -> pa.RecordBatch | None:
         with translated():
-            return next((chunk.data for chunk in self._reader if chunk.data is not None and chunk.data.num_rows), None)
+            for chunk in self._reader:
+                self._position = chunk.app_metadata
+                batch = chunk.data
+                if batch is not None and batch.num_rows:
+                    self._bytes += batch.get_total_buffer_size()
+                    return batch
+        return None
 
     def _reopen(self) -> pa.RecordBatch | None:
         self._reader = self._open()
