@@ -5,6 +5,7 @@ import gc
 import random
 import sys
 import tempfile
+import threading
 import uuid
 from decimal import Decimal
 from typing import Any
@@ -17,6 +18,7 @@ from support import ServerTest, shell
 
 import tidemark
 from tidemark._connection import Connection
+from tidemark._lakecache import File, FileCache, fetch_range
 
 NAN, INF = float("nan"), float("inf")
 TIMES = [-(2**31) - 1, -1, 0, 1_700_000_001]
@@ -296,3 +298,34 @@ class LakeTest(ServerTest):
         with self.assertRaisesRegex(duckdb.Error, "run the statement again"):
             result.fetchall()
         self.check()
+
+    def test_small_files_are_fetched_together_and_once(self) -> None:
+        self.create({"p": range(60), "a": range(60), "b": range(60)}, partition_by="p")
+        fetched = []
+        many_wait = threading.Event()
+
+        def fetch(connection: Connection, file: File, *arguments: Any) -> bytes:
+            fetched.append(file)
+            if len(fetched) >= 45:
+                many_wait.set()
+            if len(fetched) > 20:
+                self.assertTrue(many_wait.wait(60))
+            return fetch_range(connection, file, *arguments)
+
+        with mock.patch("tidemark._lakecache.fetch_range", fetch), mock.patch("tidemark._lakefs.fetch_range", fetch):
+            for column in "ab":
+                self.assertEqual(self.db.sql(f"select sum({column}) from {self.name}").fetchall(), [(1770,)])
+        self.assertEqual(len(fetched), 60)
+
+    def test_the_cache_is_bounded_forgets_failures_and_serves_only_planned_files(self) -> None:
+        files = [File(1, 10, str(n)) for n in range(3)]
+        cache = FileCache(self.db._connection, capacity=19)
+        answers = [tidemark.UnavailableError("down"), b"0123456789", b"abcdefghij", b"ABCDEFGHIJ"]
+        with mock.patch("tidemark._lakecache.fetch_range", side_effect=answers):
+            cache.expect(1, files)
+            self.assertIsNone(cache.read(files[0], 2, 4))
+            self.assertEqual(cache.read(files[0], 2, 4), b"23")
+            cache.end_plans(keeps_files=True)
+            self.assertIsNone(cache.read(files[0], 2, 4))
+            cache.expect(1, files)
+            self.assertEqual([cache.read(files[n], 8, 10) for n in (0, 1, 0)], [b"89", b"ij", b"IJ"])

@@ -11,6 +11,7 @@ from pyarrow import flight
 
 from ._connection import Connection, Description, Document, encode
 from ._errors import Error
+from ._lakecache import File, FileCache
 from ._lakecolumns import FileColumns, file_columns
 from ._lakeholds import Holds
 from ._lakeplan import LakePlan
@@ -28,6 +29,7 @@ _MAX_CHANGE_BYTES = 256 << 20
 _SHORT_TAIL_ROWS = 1 << 13
 _SHORT_TAIL_BYTES = 2 << 20
 _BLOCK_BYTES = 2 << 20
+_CACHE_BYTES = 64 << 20
 _FEW_FILES = 32
 _ROWS_PER_FOOTER = 2000  # that take as long over Flight
 
@@ -41,7 +43,8 @@ class _NoPlanError(Error):
 class Lakes:
     """The lakes of one connection. Safe for concurrent use."""
 
-    def __init__(self, connection: Connection) -> None:
+    def __init__(self, connection: Connection, cache_bytes: int = _CACHE_BYTES) -> None:
+        self.cache = FileCache(connection, cache_bytes)
         self._connection = connection
         self._holds = Holds(connection)
         self._is_registered = False
@@ -53,7 +56,7 @@ class Lakes:
             from ._lakefs import LakeFileSystem
         except ImportError:
             return
-        root.register_filesystem(LakeFileSystem(self._connection))
+        root.register_filesystem(LakeFileSystem(self._connection, self.cache))
         # DuckDB 2 takes these files for local ones, which it would not cache, or in blocks that are too small for a call.
         if root.execute("FROM duckdb_settings() WHERE name = 'cache_local_files'").fetchall():
             root.execute("SET GLOBAL cache_local_files = true")
@@ -100,6 +103,8 @@ class Lakes:
         if _has_small_partitions(table, plan["files"]) and not _partition_columns(table).isdisjoint(restricted):
             raise _NoPlanError("the server skips partitions faster")
         columns = self._columns_of(cursor, table, plan["columns"])
+        deletes = [delete for file in plan["files"] for delete in file.get("deletes", ())]
+        self.cache.expect(table.id, [File(table.id, file["bytes"], file["name"]) for file in deletes + plan["files"]])
         files = LakePlan(table, columns, plan["version"], plan["hold_ms"] / 1000, plan["files"])
         return self._with_newer_rows(files, plan) if plan.get("tickets") else files
 

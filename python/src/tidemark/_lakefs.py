@@ -4,19 +4,19 @@ from datetime import UTC, datetime
 from typing import Any
 
 import fsspec
-from pyarrow import flight
 
-from ._connection import Connection, encode
+from ._connection import Connection
 from ._errors import NotFoundError
+from ._lakecache import File, FileCache, fetch_range
 
 _WRITTEN = datetime(2020, 1, 1, tzinfo=UTC)  # files never change, so DuckDB may keep what it has read
 
 
-def _parse(path: str) -> tuple[int, int, str]:
-    """Returns the table id, the size and the name in tidemark://TABLE/SIZE/NAME."""
+def _parse(path: str) -> File:
+    """Returns the file at tidemark://TABLE/SIZE/NAME."""
     try:
         table, size, name = path.removeprefix("tidemark://").split("/", 2)
-        return int(table), int(size), name
+        return File(int(table), int(size), name)
     except ValueError:
         raise NotFoundError(f"{path} is not a file of a lake") from None
 
@@ -27,9 +27,10 @@ class LakeFileSystem(fsspec.AbstractFileSystem):
     protocol = "tidemark"
     cachable = False  # or fsspec would share an instance between logins
 
-    def __init__(self, connection: Connection) -> None:
+    def __init__(self, connection: Connection, cache: FileCache) -> None:
         super().__init__()
         self._connection = connection
+        self._cache = cache
 
     def glob(self, path: str, *arguments: Any, **options: Any) -> list[str]:
         return [path]
@@ -38,7 +39,7 @@ class LakeFileSystem(fsspec.AbstractFileSystem):
         return {"name": path, "size": self.size(path), "type": "file"}
 
     def size(self, path: str) -> int:
-        return _parse(path)[1]
+        return _parse(path).size
 
     def modified(self, path: str) -> datetime:
         return _WRITTEN
@@ -48,24 +49,13 @@ class LakeFileSystem(fsspec.AbstractFileSystem):
             raise PermissionError("the files of a lake can only be read")
         return _File(self, path)
 
-    def cat_file(
-        self, path: str, start: int | None = None, end: int | None = None, **options: Any
-    ) -> bytes | memoryview:
-        table, size, name = _parse(path)
-        start, end, _ = slice(start, end).indices(size)
-        if start >= end:
+    def cat_file(self, path: str, start: int | None = None, end: int | None = None, **options: Any) -> bytes:
+        file = _parse(path)
+        first, last, _ = slice(start, end).indices(file.size)
+        if first >= last:
             return b""
-        ticket = flight.Ticket(
-            encode({"op": "read_file", "table": table, "file": name, "offset": start, "length": end - start})
-        )
-        connection = self._connection
-
-        def read(client: flight.FlightClient) -> bytes | memoryview:
-            parts = client.do_get(ticket, connection.options(timeout=None)).read_all().column(0)
-            views = [memoryview(part.buffers()[2])[: part.total_values_length] for part in parts.chunks]
-            return views[0] if len(views) == 1 else b"".join(views)
-
-        return connection.retrying(lambda: connection.on_any_node(read))
+        cached = self._cache.read(file, first, last)
+        return cached or self._connection.retrying(lambda: fetch_range(self._connection, file, first, last, None))
 
 
 class _File:
@@ -83,7 +73,7 @@ class _File:
     def read(self, length: int) -> bytes:
         data = self._files.cat_file(self._path, self._position, self._position + length)
         self._position += len(data)
-        return bytes(data)
+        return data
 
     def close(self) -> None:
         """Has nothing to release."""

@@ -36,7 +36,7 @@ from .query import Query
 _RETRY_SECONDS = 20.0
 _SHARING_SECONDS = 10.0  # without a statement, after which the memory of the shared database is freed
 _INTERPRETER_BYTES = 128 << 20
-_KEPT_SHARE = 32  # the part of a worker's memory that copies of tables may take
+_KEPT_SHARE = 32  # the part of a worker's memory that copies of tables may take, and files of lakes as much again
 _OLDEST = ((duckdb, (1, 5)), (pa, (21, 0)))
 
 # DuckDB keeps only the text of an exception that is raised while it scans a table.
@@ -69,7 +69,7 @@ class Worker:
                 sys.exit(f"{module.__name__} {module.__version__} is too old")
         connection = _NodeConnection(socket)
         self._database = Database(connection, False)
-        self._lakes = Lakes(connection)
+        self._lakes = Lakes(connection, memory // _KEPT_SHARE)
         self._memory = memory
         self._replies = replies
         self._known = KnownTables(connection)
@@ -110,6 +110,7 @@ class Worker:
         except Exception as error:  # noqa: BLE001
             has_failed = True
             self._send(b"E", json.dumps(_described(error)).encode())
+        self._lakes.cache.end_plans(keeps_files=not has_failed)  # a file may have been damaged
         engines.finish(has_failed)
 
     def _list_tables(self, database: str | None) -> list[str]:
