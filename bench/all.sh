@@ -45,6 +45,7 @@ run_tpch() { python_bench venv small_bench.py tpch; }
 run_background() { program ./bench -parts=endtoend,cleaner -servers=tidemark,kafka -sustain=10s -rounds=5 -warm=40s; }
 run_direct() { program ./bench -parts=throughput -servers=tidemark,tidemark-direct -phase=4s -rounds=5; }
 run_cold() { program ./bench -parts=cold -servers=tidemark,kafka; }
+run_coldreads() { program ./bench/coldreads; }
 run_groups() { program ./bench groups -settle 5s -idle 5s; }
 run_profile() { INTEROP_BINARY="" program ./bench profile -phase 4s -warm 5s; } # builds a binary with symbols
 run_library() { (cd interop && package_bench ./library LargeAppends 2x && package_bench ./library IdleAppend 25x); }
