@@ -22,7 +22,7 @@ const (
 	minBufferBytes, maxBufferBytes = 256 << 10, 32 << 20
 	// buffersPerTablet counts the active one, the frozen one, and as much again for sorting and writing that.
 	buffersPerTablet = 3
-	// minIngestBytes is the size from which the rows of a flush are worth a file that may never be merged.
+	// minIngestBytes is the size from which the rows of a flush bypass the memtable.
 	minIngestBytes = 4 << 20
 	// memtableBytes is small, so that Pebble flushes all but the smallest batches without inserting them into its skiplist.
 	memtableBytes = 16 << 10

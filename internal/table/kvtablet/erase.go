@@ -28,6 +28,7 @@ type Tombstones struct {
 // changelog must have been trimmed. It returns the tombstones that have to stay.
 func (t *Tablet) Erase(ctx context.Context) (kept Tombstones, err error) {
 	err = t.save(ctx, func(ctx context.Context) (err error) {
+		t.swept = false // so that Purge lists the objects
 		kept, err = t.rewriteOutdated(ctx)
 		return err
 	})

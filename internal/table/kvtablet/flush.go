@@ -117,7 +117,7 @@ func (t *Tablet) awaitOpen(ctx context.Context, done <-chan struct{}) error {
 	return cmp.Or(context.Cause(t.life), err)
 }
 
-// flushFrozen is the only writer of Pebble, and one runs at a time. After an error the buffer stays frozen, so no other follows.
+// flushFrozen alone changes the rows in Pebble, and one runs at a time. After an error the buffer stays frozen, so no other follows.
 //
 // A scan may last long, and must not keep the buffer in memory. So the rows are written in parts that end where scans began.
 func (t *Tablet) flushFrozen(b *buffer) error {
@@ -180,15 +180,17 @@ func (t *Tablet) moveScansToFiles(b *buffer, rows int) (err error) {
 
 // writeRows writes the rows of a view from an index on to Pebble's files.
 //
-// Pebble ingests a file at the lowest level where nothing overlaps it, and never merges neighbours there. So few rows go through
-// level 0 as a batch: with ascending keys, each snapshot would otherwise add a small file for good.
+// Pebble ingests a file at the lowest level where nothing overlaps it. Few rows go through level 0 as a batch instead, because
+// only there does Pebble bound the number of files.
 func (t *Tablet) writeRows(v bufferView, from int) error {
+	t.addingFiles.Lock()
+	defer t.addingFiles.Unlock()
 	var rows bufferCursor
 	rows.include(v, from)
 	rows.seek(nil)
 	size := v.buffer.pageBytes / len(v.buffer.rows) * (len(v.rows) - from)
 	if size >= t.o.Env.minIngestBytes {
-		return t.ingest(&rows)
+		return t.ingest(func(write func(entry) error) error { return t.copyRows(&rows, write) })
 	}
 	batch := t.db.NewBatchWithSize(size + size/8)
 	defer func() { _ = batch.Close() }()
@@ -211,8 +213,9 @@ func (t *Tablet) writeRows(v bufferView, from int) error {
 	return t.awaitOpen(t.life, flushed)
 }
 
-// ingest never waits for Pebble's memtable, which writeRows leaves empty.
-func (t *Tablet) ingest(rows *bufferCursor) error {
+// ingest adds a file with the entries that fill writes, in ascending order. It needs t.addingFiles, and never waits for Pebble's
+// memtable, which writeRows leaves empty.
+func (t *Tablet) ingest(fill func(write func(entry) error) error) error {
 	e := t.o.Env
 	name := e.fs.PathJoin(t.dir, "flush-"+rand.Text()[:10]+".sst")
 	file, err := e.fs.Create(name, vfs.WriteCategoryUnspecified)
@@ -222,7 +225,7 @@ func (t *Tablet) ingest(rows *bufferCursor) error {
 	options := e.pebbleOptions(nil)
 	options.EnsureDefaults()
 	w := sstable.NewWriter(objstorageprovider.NewFileWritable(file), options.MakeWriterOptions(0, t.db.TableFormat()))
-	err = t.copyRows(rows, func(e entry) error {
+	err = fill(func(e entry) error {
 		if e.value == nil {
 			return w.Delete(e.key)
 		}

@@ -35,9 +35,9 @@ func (t *Tablet) PrepareIdle(ctx context.Context) error {
 			return nil
 		}
 		// The stored one, since a snapshot that has failed may have replaced it.
-		return t.swapManifest(ctx, func(stored manifest) manifest {
+		return t.updateManifest(ctx, func(stored *manifest) error {
 			stored.Counted = counted
-			return stored
+			return nil
 		})
 	})
 }

@@ -125,7 +125,7 @@ func (t *Tablet) keep(dir string, f file) {
 // pruneKept removes the kept files that the manifest does not list.
 func (t *Tablet) pruneKept() error {
 	listed := map[string]bool{}
-	for _, f := range t.manifest.Files {
+	for _, f := range t.files {
 		listed[f.keptName()] = true
 	}
 	return removeExcept(t.o.Env.fs, t.keptDir, listed)

@@ -37,7 +37,7 @@ func (r *rig) restart(dir string) (downloaded int64, err error) {
 		return 0, err
 	}
 	downloaded = r.counters.RestoredBytes.Load()
-	for _, f := range r.manifest.Files {
+	for _, f := range r.files {
 		if !f.isTable() {
 			downloaded -= f.Size
 		}

@@ -23,6 +23,8 @@ const (
 	transferBytes   = 2 << 20
 	transferTries   = 8
 	downloads       = 4
+
+	concurrentUploads, concurrentChecks = 4, 16 // files of one snapshot
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -78,13 +80,17 @@ func (t *Tablet) uploadOnce(ctx context.Context, dir string, f *file) error {
 }
 
 // restore replaces the local directory with the manifest's files.
-func (t *Tablet) restore(ctx context.Context) error {
+func (t *Tablet) restore(ctx context.Context) (err error) {
+	t.files, t.listBase, err = readList(ctx, t.o.Objects, t.o.Prefix, t.manifest)
+	if err != nil {
+		return err
+	}
 	if err := errors.Join(t.o.Env.fs.RemoveAll(t.dir), t.o.Env.fs.MkdirAll(t.dir, 0o700), t.pruneKept()); err != nil {
 		return err
 	}
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(downloads)
-	for _, f := range t.manifest.Files {
+	for _, f := range t.files {
 		group.Go(func() error {
 			if t.reuse(ctx, f) {
 				return nil
@@ -117,7 +123,11 @@ func (t *Tablet) download(ctx context.Context, f file) (err error) {
 
 // readObject copies a file of a snapshot. One that is missing or corrupt is a [tablet.ErrDataLoss].
 func readObject(ctx context.Context, objects objstore.Store, prefix string, f file, to io.Writer) error {
-	buffer, sum := make([]byte, min(f.Size, transferBytes)), uint32(0)
+	if f.isInList() {
+		_, err := io.WriteString(to, f.content)
+		return err
+	}
+	buffer, sum := make([]byte, min(max(f.Size, 0), transferBytes)), uint32(0)
 	for at := int64(0); at < f.Size; at += transferBytes {
 		part := buffer[:min(f.Size-at, transferBytes)]
 		err := retry(ctx, func() error { return objects.ReadRange(ctx, f.key(prefix), part, at) })

@@ -2,7 +2,6 @@ package kvtablet
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"math"
@@ -53,6 +52,8 @@ func (t *Tablet) Purge(ctx context.Context) error {
 
 // dropReplaced rewrites the files that hold replaced rows or tombstones.
 func (t *Tablet) dropReplaced(ctx context.Context) error {
+	t.listBase = listBase{} // it has the first and last keys of earlier files
+	t.swept = false         // a former leader may have finished an upload since the last listing
 	t.applying.Lock()
 	before := t.unpurged
 	t.unpurged = purged
@@ -155,10 +156,16 @@ func (t *Tablet) compactAll(ctx context.Context) error {
 		return nil
 	}
 	// Split into several compactions, so that other tablets get the shared slots in between.
-	if err := t.db.Compact(ctx, []byte{}, end, true); err != nil {
-		return cmp.Or(ctx.Err(), t.fail(err))
+	return t.compact(ctx, []byte{}, end, true)
+}
+
+// compact is [pebble.DB.Compact]. Any error but the end of ctx fails the tablet.
+func (t *Tablet) compact(ctx context.Context, first, last []byte, split bool) error {
+	err := t.db.Compact(ctx, first, last, split)
+	if err != nil && ctx.Err() != nil {
+		return ctx.Err()
 	}
-	return nil
+	return t.fail(err)
 }
 
 // rewriteKey writes the current state of a key again.

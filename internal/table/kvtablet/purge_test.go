@@ -184,6 +184,14 @@ func (s *unreliableStore) Create(ctx context.Context, key string) (objstore.Uplo
 	return lostReply{u}, err
 }
 
+func (s *unreliableStore) PutIfAbsent(ctx context.Context, key string, data []byte) error {
+	s.creates.Add(1)
+	if err := s.Store.PutIfAbsent(ctx, key, data); err != nil {
+		return err
+	}
+	return &objstore.Error{Class: objstore.ErrTransient}
+}
+
 func (s *unreliableStore) ReadRange(ctx context.Context, key string, p []byte, off int64) error {
 	if s.reads.Add(1)%2 == 1 {
 		return &objstore.Error{Class: objstore.ErrThrottled}

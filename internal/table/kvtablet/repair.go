@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
@@ -43,28 +44,48 @@ func Verify(ctx context.Context, o VerifyOptions) (damage []Damage, err error) {
 			return []Damage{{Key: o.ManifestKey, Problem: err.Error()}}, nil
 		}
 	}
-	if m.Version > manifestVersion {
-		return nil, fmt.Errorf("snapshot %s has version %d, this build reads %d", o.ManifestKey, m.Version, manifestVersion)
+	if m.Version > listVersion {
+		return nil, fmt.Errorf("snapshot %s has version %d, this build reads up to %d", o.ManifestKey, m.Version, listVersion)
 	}
 	if m.Offset < o.LogStart {
 		problem := fmt.Sprintf("it ends at offset %d, and the changelog begins at %d", m.Offset, o.LogStart)
 		damage = append(damage, Damage{Key: o.ManifestKey, Problem: problem})
 	}
-	for _, f := range m.Files {
-		problem, err := verifyFile(ctx, o, f)
-		if err != nil {
-			return nil, err
-		}
-		if problem != "" {
-			damage = append(damage, Damage{Key: f.key(o.Prefix), Problem: problem})
-		}
+	files, _, listErr := readList(ctx, o.Objects, o.Prefix, m)
+	if errors.Is(listErr, tablet.ErrDataLoss) { // find out which of its objects is damaged
+		files = m.List.objects()
+		o.Deep = true
+	} else if listErr != nil {
+		return nil, listErr
 	}
-	return damage, nil
+	found, err := verifyFiles(ctx, o, files)
+	if err != nil {
+		return nil, err
+	}
+	if listErr != nil && len(found) == 0 {
+		found = []Damage{{Key: m.List.Base.key(o.Prefix), Problem: listErr.Error()}}
+	}
+	return append(damage, found...), nil
+}
+
+func verifyFiles(ctx context.Context, o VerifyOptions, files []file) ([]Damage, error) {
+	damage := make([]Damage, len(files))
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(concurrentChecks)
+	for i, f := range files {
+		group.Go(func() error {
+			problem, err := verifyFile(ctx, o, f)
+			damage[i] = Damage{Key: f.key(o.Prefix), Problem: problem}
+			return err
+		})
+	}
+	err := group.Wait()
+	return slices.DeleteFunc(damage, func(d Damage) bool { return d.Problem == "" }), err
 }
 
 // verifyFile returns an empty problem for a sound file.
 func verifyFile(ctx context.Context, o VerifyOptions, f file) (problem string, _ error) {
-	if f.Size == 0 { // it has no object
+	if !f.hasObject() {
 		return "", nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
@@ -105,20 +126,23 @@ func (t *Tablet) RewriteSnapshot(ctx context.Context, damage []Damage) error {
 			return err
 		}
 		t.unsettled = true
-		t.manifest.Files = slices.DeleteFunc(slices.Clone(t.manifest.Files), func(f file) bool { return t.isDamaged(f, damage) })
+		t.files = slices.DeleteFunc(slices.Clone(t.files), func(f file) bool { return t.isDamaged(f, damage) })
+		t.listBase = listBase{}
 		clear(t.uploaded)
 		return t.snapshot(ctx)
 	})
 }
 
+// isDamaged is true for every file if their list is damaged, since [Verify] could then check none.
 func (t *Tablet) isDamaged(f file, damage []Damage) bool {
-	return slices.ContainsFunc(damage, func(d Damage) bool { return d.Key == t.objectKey(f) })
+	key := t.objectKey(f)
+	return slices.ContainsFunc(damage, func(d Damage) bool { return d.Key == key || isListKey(d.Key) })
 }
 
 // checkLocalFiles needs t.saving.
 func (t *Tablet) checkLocalFiles(damage []Damage) error {
 	fs := t.o.Env.fs
-	for _, f := range t.manifest.Files {
+	for _, f := range t.files {
 		name := fs.PathJoin(t.dir, fs.PathBase(f.Name))
 		if !f.isTable() || !t.isDamaged(f, damage) || hasContent(fs, name, f) {
 			continue

@@ -3,162 +3,28 @@ package kvtablet
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
-	"encoding/json"
 	"errors"
-	"fmt"
+	"hash/crc32"
+	"io"
+	"maps"
 	"math"
+	"path"
+	"slices"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
 )
 
-const manifestVersion = 1
-
-// manifest lists the files of a Pebble checkpoint, as JSON. Each is an object PREFIX/EPOCH/ATTEMPT/NAME. Table files never
-// change, so a snapshot shares those that the one before it has.
-type manifest struct {
-	Version int `json:"v"`
-	// Offset is where replay starts. The files may hold later durable changes, which replay repeats.
-	Offset int64 `json:"offset"`
-	// LeaderEpoch is that of the only tablet that may replace the manifest.
-	LeaderEpoch int32  `json:"leader_epoch"`
-	Files       []file `json:"files,omitempty"`
-	// Purged is the offset below which no change has left a replaced row in the files.
-	Purged int64 `json:"purged,omitempty"`
-	// Rows is the number of rows at Offset, if it is known. A node of 0.2.0 drops it.
-	Rows *int64 `json:"rows,omitempty"`
-	// Empty means that the bucket has no rows at Offset.
-	Empty bool `json:"empty,omitempty"`
-	// TombstonesExpireMs is when the last tombstone of an empty bucket stops counting, in ms since 1970.
-	TombstonesExpireMs int64 `json:"tombstones_expire_ms,omitempty"`
-	// Counted is the number of rows at a later offset, at which the tablet was closed without a snapshot. A node of 0.4.0 drops it.
-	Counted countAt `json:"counted,omitzero"`
-}
-
-// rows returns nil if the number of rows at Offset is unknown.
-func (m manifest) rows() *int64 {
-	if m.Offset == 0 || m.Empty {
-		return new(int64)
-	}
-	return m.Rows
-}
-
-func (m manifest) tableBytes() (n int64) {
-	for _, f := range m.Files {
-		if f.isTable() {
-			n += f.Size
-		}
-	}
-	return n
-}
-
-type file struct {
-	Dir  string `json:"dir"`
-	Name string `json:"name"`
-	Size int64  `json:"size"`
-	CRC  uint32 `json:"crc32c"`
-}
-
-func (f file) key(prefix string) string { return prefix + f.Dir + "/" + f.Name }
-
-func (t *Tablet) objectKey(f file) string { return f.key(t.o.Prefix) }
-
-func epochDir(epoch int32) string { return fmt.Sprintf("%010d/", epoch) }
-
-// claimManifest loads the manifest and fences earlier leaders, whose next snapshot would delete files that it lists.
-func (t *Tablet) claimManifest(ctx context.Context) (err error) {
-	if t.o.ReadOnly {
-		t.manifest, _, err = t.storedManifest()
-		return err
-	}
-	return t.swapManifest(ctx, func(stored manifest) manifest { return stored })
-}
-
-func (t *Tablet) storedManifest() (m manifest, version uint64, err error) {
-	m.Version = manifestVersion
-	text, version := t.o.Store.Get(t.o.ManifestKey)
-	if version != 0 {
-		if err := json.Unmarshal(text, &m); err != nil {
-			return m, 0, fmt.Errorf("%w: snapshot %s: %w", tablet.ErrDataLoss, t.o.ManifestKey, err)
-		}
-	}
-	if m.Version != manifestVersion {
-		return m, 0, fmt.Errorf("snapshot %s has version %d, this build reads %d", t.o.ManifestKey, m.Version, manifestVersion)
-	}
-	return m, version, nil
-}
-
-func (t *Tablet) swapManifest(ctx context.Context, replace func(stored manifest) manifest) error {
-	for {
-		m, version, err := t.storedManifest()
-		if err != nil {
-			return err
-		}
-		if m.LeaderEpoch > t.o.Log.LeaderEpoch() {
-			return t.fail(fmt.Errorf("fenced by leader epoch %d", m.LeaderEpoch))
-		}
-		m = replace(m)
-		m.Version, m.LeaderEpoch = manifestVersion, t.o.Log.LeaderEpoch()
-		text, err := json.Marshal(m)
-		if err != nil {
-			return err
-		}
-		if version, err = t.o.Store.Swap(ctx, t.o.ManifestKey, version, text); err != nil {
-			return err
-		}
-		if version != 0 {
-			t.manifest = m
-			return nil
-		}
-	}
-}
-
-// StoredSnapshot describes the newest snapshot of a bucket.
-type StoredSnapshot struct {
-	// Offset is the first change that it does not reflect, and Empty says that the bucket had no rows there.
-	Offset int64
-	Empty  bool
-	// Rows is the number of rows at Offset, or -1 if it is unknown.
-	Rows int64
-	// TombstonesExpireMs is the time, in ms since 1970, until which an empty bucket still keeps late rows deleted.
-	TombstonesExpireMs int64
-	// Bytes is what the next open downloads.
-	Bytes int64
-	// Purged is the offset below which no change has left a replaced row in it, see [Tablet.Purge].
-	Purged int64
-}
-
-// DescribeSnapshot reads the manifest under a key. Without a readable one, the result is the empty bucket at offset 0.
-func DescribeSnapshot(store tablet.Store, manifestKey string) StoredSnapshot {
-	var m manifest
-	text, _ := store.Get(manifestKey)
-	if json.Unmarshal(text, &m) != nil || m.Offset == 0 {
-		return StoredSnapshot{Empty: true}
-	}
-	s := StoredSnapshot{Offset: m.Offset, Empty: m.Empty, TombstonesExpireMs: m.TombstonesExpireMs, Purged: m.Purged, Rows: -1}
-	if rows := m.rows(); rows != nil {
-		s.Rows = *rows
-	}
-	for _, f := range m.Files {
-		s.Bytes += f.Size
-	}
-	return s
-}
-
-// StoredRows returns the number of rows at an offset, if the manifest under a key has that.
-func StoredRows(store tablet.Store, manifestKey string, offset int64) (rows int64, known bool) {
-	var m manifest
-	if text, version := store.Get(manifestKey); version != 0 && json.Unmarshal(text, &m) != nil {
-		return 0, false
-	}
-	if rows := m.rows(); rows != nil && m.Offset == offset {
-		return *rows, true
-	}
-	return m.Counted.Rows, m.Counted.Offset == offset
-}
-
 // Snapshot uploads the files that changed since the last snapshot and deletes those no longer needed. Writes continue.
 func (t *Tablet) Snapshot(ctx context.Context) error { return t.snapshotPast(ctx, math.MaxInt64) }
+
+// FinalSnapshot is [Tablet.Snapshot] for a tablet whose next leader is waiting. It leaves the merging of small files to that one.
+func (t *Tablet) FinalSnapshot(ctx context.Context) error {
+	t.handingOver.Store(true)
+	return t.Snapshot(ctx)
+}
 
 // Trim trims the changelog, after taking a snapshot if the newest one is below offset.
 func (t *Tablet) Trim(ctx context.Context, offset int64) error {
@@ -190,7 +56,7 @@ func (t *Tablet) snapshotPast(ctx context.Context, offset int64) error {
 		}
 		counted := t.manifest // so that a bucket without writes is counted only once
 		counted.Rows = rows
-		return t.swapManifest(ctx, func(manifest) manifest { return counted })
+		return t.replaceManifest(ctx, counted)
 	})
 }
 
@@ -262,45 +128,86 @@ func (t *Tablet) snapshot(ctx context.Context) error {
 }
 
 // publish makes Pebble's files the snapshot. They must have all changes below the manifest's offset.
-func (t *Tablet) publish(ctx context.Context, next manifest, saved int64) (err error) {
+func (t *Tablet) publish(ctx context.Context, next manifest, saved int64) error {
+	if !t.handingOver.Load() {
+		if err := t.mergeSmallFiles(ctx); err != nil {
+			return cmp.Or(t.Err(), err)
+		}
+	}
+	wasSwept := t.swept && !t.unsettled
+	before := t.snapshotObjects()
 	t.unsettled = true
-	if next.Files, err = t.uploadCheckpoint(ctx); err != nil {
+	storesList := t.mayStoreList()
+	files, err := t.uploadCheckpoint(ctx, storesList)
+	var base listBase
+	if err == nil && storesList {
+		next.List, base, err = t.storeList(ctx, files)
+	} else {
+		next.Files = files
+	}
+	if err != nil {
 		return cmp.Or(t.Err(), err)
 	}
-	if err := t.swapManifest(ctx, func(manifest) manifest { return next }); err != nil {
+	if err := t.replaceManifest(ctx, next); err != nil {
 		return err
 	}
+	t.files, t.listBase = files, base
 	clear(t.uploaded)
 	t.unsettled, t.swept = false, false
 	t.unsaved.Add(-saved)
 	t.countSnapshotBytes()
 	t.o.Env.counters.Snapshots.Add(1)
+	if wasSwept {
+		return errors.Join(t.pruneKept(), t.deleteReplaced(ctx, before))
+	}
 	return errors.Join(t.pruneKept(), t.sweep(ctx))
 }
 
 func (t *Tablet) countSnapshotBytes() {
-	size := t.manifest.tableBytes()
+	size := tableBytes(t.files)
 	before := t.snapshotBytes.Swap(size)
 	t.o.Env.snapshotBytes.Add(size - before)
 	t.o.Env.fitBlockCache()
 }
 
-// sweep deletes the files that the manifest does not list, except those of later leaders.
+// snapshotObjects returns the keys of the snapshot's objects.
+func (t *Tablet) snapshotObjects() map[string]bool {
+	keys := map[string]bool{}
+	for _, f := range slices.Concat(t.files, t.manifest.List.objects()) {
+		if f.hasObject() {
+			keys[t.objectKey(f)] = true
+		}
+	}
+	return keys
+}
+
+// sweep deletes the objects that are not the snapshot's, except those of later leaders.
 func (t *Tablet) sweep(ctx context.Context) error {
 	if t.swept || t.unsettled {
 		return nil
 	}
-	listed, newer := map[string]bool{}, t.o.Prefix+epochDir(t.o.Log.LeaderEpoch()+1)
-	for _, f := range t.manifest.Files {
-		listed[t.objectKey(f)] = true
-	}
+	listed, newer := t.snapshotObjects(), t.o.Prefix+epochDir(t.o.Log.LeaderEpoch()+1)
 	err := deleteObjects(ctx, t.o.Objects, t.o.Prefix, func(key string) bool { return listed[key] || key >= newer })
 	t.swept = err == nil
 	return err
 }
 
-func (t *Tablet) uploadCheckpoint(ctx context.Context) (files []file, err error) {
-	fs, attempt := t.o.Env.fs, rand.Text()[:10]
+// deleteReplaced is a sweep without a listing, for a store that had only the objects of the snapshot before. It changes their map.
+func (t *Tablet) deleteReplaced(ctx context.Context, before map[string]bool) error {
+	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
+	defer cancel()
+	for key := range t.snapshotObjects() {
+		delete(before, key)
+	}
+	err := t.o.Objects.Delete(ctx, slices.Sorted(maps.Keys(before))...)
+	t.swept = err == nil
+	return err
+}
+
+// uploadCheckpoint returns the files of a new checkpoint. For a [fileList], it uploads only table files, and reads the others.
+func (t *Tablet) uploadCheckpoint(ctx context.Context, forList bool) (files []file, err error) {
+	fs, objectDir := t.o.Env.fs, t.newObjectDir()
+	attempt := path.Base(objectDir)
 	scratch, dir := fs.PathJoin(t.dir, "copy-"+attempt), fs.PathJoin(t.dir, "checkpoint-"+attempt)
 	defer func() { err = errors.Join(err, fs.RemoveAll(scratch), fs.RemoveAll(dir)) }()
 	if err := t.checkpoint(ctx, scratch, dir); err != nil {
@@ -310,20 +217,47 @@ func (t *Tablet) uploadCheckpoint(ctx context.Context) (files []file, err error)
 	if err != nil {
 		return nil, err
 	}
-	for _, f := range t.manifest.Files {
+	for _, f := range t.files {
 		t.uploaded[f.Name] = f
 	}
-	for _, name := range names {
-		f, stored := t.uploaded[name]
-		if !stored || !f.isTable() {
-			f = file{Dir: epochDir(t.o.Log.LeaderEpoch()) + attempt, Name: name}
-			if err := t.upload(ctx, dir, &f); err != nil {
-				return nil, err
-			}
-			t.uploaded[name] = f
-			t.keep(dir, f)
+	files = make([]file, len(names))
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(concurrentUploads)
+	for i, name := range names {
+		if f := t.uploaded[name]; f.isTable() {
+			files[i] = f
+			continue
 		}
-		files = append(files, f)
+		group.Go(func() (err error) {
+			f := file{Dir: objectDir, Name: name}
+			if forList && !f.isTable() {
+				files[i], err = readSmallFile(fs, dir, name)
+				return err
+			}
+			if err := t.upload(ctx, dir, &f); err != nil {
+				return err
+			}
+			t.keep(dir, f)
+			files[i] = f
+			return nil
+		})
 	}
-	return files, nil
+	err = group.Wait()
+	for _, f := range files {
+		if f.isTable() {
+			t.uploaded[f.Name] = f
+		}
+	}
+	return files, err
+}
+
+// readSmallFile returns a file with its content, for a [fileList].
+func readSmallFile(fs vfs.FS, dir, name string) (file, error) {
+	local, err := fs.Open(fs.PathJoin(dir, name))
+	if err != nil {
+		return file{}, err
+	}
+	content, err := io.ReadAll(local)
+	f := file{Name: name, Size: int64(len(content)), CRC: crc32.Checksum(content, castagnoli), content: string(content)}
+	return f, errors.Join(err, local.Close())
 }

@@ -51,6 +51,8 @@ type Options struct {
 	ManifestKey string
 	// MayPack reports whether all nodes that may open a snapshot can read packed rows, as 0.4.0 cannot. Nil means that they can.
 	MayPack func() bool
+	// MayStoreList reports the same for a list of files that is in the object store, which 0.7.0 cannot read.
+	MayStoreList func() bool
 	// Fallback, if set, stands in for a snapshot that is missing or corrupt, and is stored as the next one before Open returns.
 	Fallback *Copy
 	// ReadOnly is for a changelog that no node has open. The tablet stores nothing, and must only be read and closed.
@@ -63,8 +65,9 @@ type Options struct {
 //
 //  1. writing (one write at a time) or saving (one snapshot or purge at a time), never both;
 //  2. using, shared, which keeps Pebble open; only Close takes it exclusively;
-//  3. one of applying (the buffers, the count and their offset change together), the prewrite buffer's, or the changelog's;
-//  4. a buffer's sorting, a shard of the row cache, or the block cache's reservation.
+//  3. addingFiles;
+//  4. one of applying (the buffers, the count and their offset change together), the prewrite buffer's, or the changelog's;
+//  5. a buffer's sorting, a shard of the row cache, or the block cache's reservation.
 type Tablet struct {
 	o           Options
 	dir         string
@@ -104,8 +107,13 @@ type Tablet struct {
 
 	sweepFrom []byte // the next key to check for an expired tombstone; only the applier uses it
 
+	addingFiles sync.Mutex  // held to write to Pebble
+	handingOver atomic.Bool // see FinalSnapshot
+
 	saving    sync.Mutex
 	manifest  manifest
+	files     []file // of the snapshot
+	listBase  listBase
 	uploaded  map[string]file // by name; a snapshot that follows a failed one does not upload them again
 	unsettled bool            // the stored manifest may list other files than manifest, so none may be deleted
 	swept     bool            // the store holds no files but the manifest's

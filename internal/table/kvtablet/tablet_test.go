@@ -188,6 +188,8 @@ func (r *rig) tableObjects() (keys []string) {
 
 func TestSnapshotsAreIncrementalAndBoundTheReplay(t *testing.T) {
 	r := newRig(t, t.TempDir(), protocol.Options{})
+	r.options.MayStoreList = func() bool { return false }
+	require.NoError(t, r.reopen())
 	r.upsert("k", `[1]`)
 	require.NoError(t, r.Snapshot(t.Context()))
 	first := r.tableObjects()

@@ -93,7 +93,8 @@ func (h *Host) kvOptions(
 	return kvtablet.Options{
 		Name: fmt.Sprint(streamID), Log: log, Table: table.Options, Versions: versions,
 		Prefix: h.snapshotPrefix(streamID), Store: tablecatalog.Snapshots{Log: h.o.Meta}, ManifestKey: manifestKey(id),
-		MayPack: func() bool { return h.o.Meta.View().Level() >= meta.LevelRebuild },
+		MayPack:      func() bool { return h.o.Meta.View().Level() >= meta.LevelRebuild },
+		MayStoreList: func() bool { return h.o.Meta.View().Level() >= meta.LevelRelease080 },
 	}
 }
 

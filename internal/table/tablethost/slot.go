@@ -127,7 +127,7 @@ func (h *Host) close(id meta.BucketID, b *Bucket) {
 			if b.KV.IsCheapToReplay() { // it mostly waits for the store, and so do the bucket's writers
 				semaphore = h.opens
 			}
-			err = limited(ctx, semaphore, b.KV.Snapshot)
+			err = limited(ctx, semaphore, b.KV.FinalSnapshot)
 			if ctx.Err() != nil {
 				err = nil // expected with many buckets
 			}

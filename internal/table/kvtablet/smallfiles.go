@@ -1,0 +1,129 @@
+package kvtablet
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/cockroachdb/pebble/v2"
+)
+
+// Pebble merges only files that overlap. With rising keys none do, so each flush would stay a file of its own.
+const (
+	// smallFileBytes is the least size at which a compaction ends a file. Larger files are left alone.
+	smallFileBytes = 8 << 20
+	// A merge takes at least minMergeFiles, and its result is mergeGrowth times its largest input. So a row is rewritten once if flushes
+	// have 512 KiB, and at most five times if they have 1 KiB.
+	minMergeFiles, mergeGrowth = 16, 8
+	maxMergeBytes              = minMergeFiles * smallFileBytes
+)
+
+// fileRange describes one file, or several neighbours.
+type fileRange struct {
+	first, last []byte // keys, both included
+	bytes       uint64
+	inLastLevel bool // at least one of the files
+}
+
+// mergeSmallFiles merges neighbouring small files. It stops after about maxMergeBytes, so that a backlog delays no snapshot for long.
+// It needs t.saving.
+func (t *Tablet) mergeSmallFiles(ctx context.Context) error {
+	levels, err := t.db.SSTables()
+	if err != nil {
+		return t.fail(err)
+	}
+	var merged uint64
+	for files := bottomFiles(levels); len(files) > 0 && merged < maxMergeBytes; {
+		run, count := mergeableRun(files)
+		files = files[max(count, 1):]
+		if count == 0 {
+			continue
+		}
+		if run.inLastLevel { // which Pebble rewrites only together with a file above it
+			if err := t.ingestAgain(run.first, run.last); err != nil {
+				return t.fail(err)
+			}
+		}
+		if err := t.compact(ctx, run.first, run.last, false); err != nil {
+			return err
+		}
+		merged += run.bytes
+	}
+	return nil
+}
+
+// bottomFiles returns the files that overlap no older one, in the order of their keys.
+func bottomFiles(levels [][]pebble.SSTableInfo) (files []fileRange) {
+	var covered []fileRange // ascending and disjoint
+	for level, tables := range slices.Backward(levels) {
+		for _, table := range tables { // level 0 has its oldest file first
+			f := fileRange{first: table.Smallest.UserKey, last: table.Largest.UserKey, bytes: table.Size, inLastLevel: level == len(levels)-1}
+			from, _ := slices.BinarySearchFunc(covered, f.first, func(r fileRange, key []byte) int { return bytes.Compare(r.last, key) })
+			to := from
+			for to < len(covered) && bytes.Compare(covered[to].first, f.last) <= 0 {
+				f = f.union(covered[to])
+				to++
+			}
+			if to == from {
+				files = append(files, f)
+			}
+			covered = slices.Replace(covered, from, to, f)
+		}
+	}
+	slices.SortFunc(files, func(a, b fileRange) int { return bytes.Compare(a.first, b.first) })
+	return files
+}
+
+func (r fileRange) union(other fileRange) fileRange {
+	if bytes.Compare(other.first, r.first) < 0 {
+		r.first = other.first
+	}
+	if bytes.Compare(other.last, r.last) > 0 {
+		r.last = other.last
+	}
+	r.bytes += other.bytes
+	r.inLastLevel = r.inLastLevel || other.inLastLevel
+	return r
+}
+
+// mergeableRun returns the longest prefix of files that is worth merging, and its length, which is 0 if there is none.
+func mergeableRun(files []fileRange) (run fileRange, count int) {
+	prefix := fileRange{first: files[0].first}
+	var largest uint64
+	for i, f := range files {
+		prefix = prefix.union(f)
+		largest = max(largest, f.bytes)
+		if largest >= smallFileBytes || prefix.bytes > maxMergeBytes {
+			break
+		}
+		if i+1 >= minMergeFiles && prefix.bytes >= mergeGrowth*largest {
+			run, count = prefix, i+1
+		}
+	}
+	return run, count
+}
+
+// ingestAgain adds a file that repeats what Pebble has for some ascending keys. It changes no row.
+func (t *Tablet) ingestAgain(keys ...[]byte) error {
+	t.addingFiles.Lock()
+	defer t.addingFiles.Unlock()
+	if err := t.Err(); err != nil { // a flush that has failed may have left rows in the memtable
+		return err
+	}
+	return t.ingest(func(write func(entry) error) error {
+		for _, key := range keys {
+			value, closer, err := t.db.Get(key)
+			if errors.Is(err, pebble.ErrNotFound) {
+				err = write(entry{key: key})
+			} else if err == nil {
+				err = cmp.Or(write(entry{key: key, value: value}), closer.Close())
+			}
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
