@@ -40,6 +40,10 @@ func (fs scratchFS) Open(name string, options ...vfs.OpenOption) (vfs.File, erro
 	return fs.holder(name).Open(name, options...)
 }
 
+func (fs scratchFS) OpenReadWrite(name string, category vfs.DiskWriteCategory, options ...vfs.OpenOption) (vfs.File, error) {
+	return fs.holder(name).OpenReadWrite(name, category, options...)
+}
+
 func (fs scratchFS) Link(from, to string) error             { return fs.holder(from).Link(from, to) }
 func (fs scratchFS) Remove(name string) error               { return fs.holder(name).Remove(name) }
 func (fs scratchFS) Stat(name string) (vfs.FileInfo, error) { return fs.holder(name).Stat(name) }

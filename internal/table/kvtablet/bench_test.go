@@ -1,18 +1,23 @@
 package kvtablet
 
 import (
+	"context"
 	"encoding/binary"
 	"fmt"
 	"math/rand/v2"
 	"testing"
 	"time"
 
+	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/apache/arrow-go/v18/arrow/memory"
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/objstore/dir"
+	"github.com/tidemark-io/tidemark/objstore/faultstore"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
+	"github.com/tidemark-io/tidemark/vfs"
 )
 
 const benchRows = 5000
@@ -128,6 +133,7 @@ func BenchmarkRecovery(b *testing.B) {
 			r.close()
 			for b.Loop() {
 				require.NoError(b, r.reopen())
+				require.NoError(b, r.awaitDownload(b.Context()))
 				b.StopTimer()
 				r.close()
 				b.StartTimer()
@@ -135,4 +141,58 @@ func BenchmarkRecovery(b *testing.B) {
 			b.ReportMetric(float64(r.counters.RestoredBytes.Load())/1e6/float64(b.N), "snapshot-MB")
 		})
 	}
+}
+
+// BenchmarkFailover opens a tablet without local files, with 40 ms a request, and then looks up one random key and upserts another. Its
+// times count from the start of the open. A tenth of the rows were updated, so that a key is within files of several levels. It needs
+// twice the size on the disk.
+func BenchmarkFailover(b *testing.B) {
+	for _, megabytes := range []int64{50, 5000} {
+		b.Run(fmt.Sprintf("MB=%d", megabytes), func(b *testing.B) {
+			objects, err := dir.Open(vfs.OS(), b.TempDir())
+			require.NoError(b, err)
+			b.Cleanup(func() { require.NoError(b, objects.Close()) })
+			r, store := newRig(b, b.TempDir(), protocol.Options{}), faultstore.New(objects, nil)
+			r.options.Objects = store
+			require.NoError(b, r.reopen())
+			keys := megabytes * 1e6 / wideRowBytes
+			r.loadWide(keys)
+			r.close()
+			store.SetInjector(distant)
+			r.fixture.Objects.SetInjector(distant)
+			var lookup, upsert, download time.Duration
+			for b.Loop() {
+				began := time.Now()
+				require.NoError(b, r.reopen())
+				require.Len(b, r.lookup("k", fmt.Sprintf("[%d]", rand.Int64N(keys))), 1)
+				lookup += time.Since(began)
+				r.upsert("k n", fmt.Sprintf("[%d,-1]", rand.Int64N(keys)))
+				upsert += time.Since(began)
+				require.NoError(b, r.awaitDownload(b.Context()))
+				download += time.Since(began)
+				r.close()
+			}
+			b.ReportMetric(float64(lookup.Milliseconds())/float64(b.N), "lookup-ms")
+			b.ReportMetric(float64(upsert.Milliseconds())/float64(b.N), "upsert-ms")
+			b.ReportMetric(float64(r.counters.RestoredBytes.Load())/1e6/download.Seconds(), "download-MB/s")
+		})
+	}
+}
+
+// loadWide stores a snapshot without writing its rows to the changelog, which is in memory.
+func (r *rig) loadWide(keys int64) {
+	load := func(w Write) {
+		each := func(_ context.Context, use func(arrow.RecordBatch) error) error { return use(w.Rows) }
+		require.NoError(r.t, r.Tablet.load(r.t.Context(), &Copy{Each: each}))
+	}
+	for first := int64(0); first < keys; first += benchRows {
+		load(wideWrite(first, first+benchRows, 1, 0))
+	}
+	require.NoError(r.t, r.flush(r.t.Context()))
+	step := keys / benchRows
+	for first := range step / 10 {
+		load(wideWrite(first, keys, step, 1))
+	}
+	r.upsert("k n", "[0,1]")
+	require.NoError(r.t, r.Snapshot(r.t.Context()))
 }

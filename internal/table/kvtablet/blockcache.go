@@ -19,11 +19,13 @@ type reservation struct {
 	release func() // may be nil
 }
 
-// fitBlockCache shrinks the block cache by the memory of buffers and key filters, and by what the row cache has taken, since it would
+// fitBlockCache shrinks the block cache by the memory of buffers, key filters and downloads, and by what the row cache has taken, since it would
 // hold the same rows again. Against the row cache it keeps half the size of the snapshots, which is ample for filters and indexes,
 // and is all of it for tables that are much larger than the row cache.
 func (e *Env) fitBlockCache() {
-	taken := e.buffered.Load() + e.filterBytes.Load()
+	urgent, _ := e.urgentReads.Used()
+	bulk, _ := e.bulkReads.Used()
+	taken := e.buffered.Load() + e.filterBytes.Load() + urgent + bulk
 	needed := taken + max(e.snapshotBytes.Load()/2, e.minBlockBytes)
 	spare := taken + max(min(e.rows.allocated.Load(), e.cache.MaxSize()-needed), 0)
 	spare -= spare % reservationStep

@@ -22,6 +22,7 @@ import (
 func (r *rig) withTinyBuffers() *rig {
 	r.close()
 	r.options.Env.maxBufferBytes, r.options.Env.minIngestBytes = 500, 150
+	r.options.Env.minBackgroundBytes = 1 // and reads begin before the files have arrived
 	require.NoError(r.t, r.reopen())
 	return r
 }

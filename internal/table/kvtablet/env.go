@@ -32,6 +32,9 @@ const (
 	maxSublevels    = 12 // of level 0, at which writes wait for compactions; Pebble's default
 	maxOpenFiles    = 512
 	smallWriteBytes = 128 << 10 // of changes; a tablet merges one write at a time
+
+	// The bytes of all downloads in flight. With 40 ms a request, two thirds of the most read 1.6 GB/s.
+	minDownloadBytes, maxDownloadBytes = 12 * chunkBytes, 96 * chunkBytes
 )
 
 // Counters accumulate what KV tablets have done.
@@ -40,7 +43,7 @@ type Counters struct {
 }
 
 // Env is the directory and the memory that a node's KV tablets share. An eighth of the memory is for prewrite buffers, and
-// three eighths for the row cache. The other half is Pebble's block cache, which gives up what buffers and key filters take. Buffers
+// three eighths for the row cache. The other half is Pebble's block cache, which gives up what buffers, key filters and downloads take. Buffers
 // take at most three quarters of it, or minBufferBytes each if that is more, and filters a quarter.
 type Env struct {
 	fs       vfs.FS
@@ -55,9 +58,13 @@ type Env struct {
 	merging  *Workspace
 
 	compactionSlots chan struct{}
+	// The bytes of downloads in flight: those for which a read or a small tablet waits, and the others.
+	urgentReads, bulkReads *budget.Budget
+	suspects               sync.Map // the names of tablets, see Tablet.noteSuspect
 
 	allBufferBytes, maxBufferBytes int64 // for all tablets, and for one buffer
 	maxFilterBytes                 int64 // for all tablets
+	minBackgroundBytes             int64
 	minBlockBytes                  int64
 	minIngestBytes                 int
 
@@ -92,6 +99,9 @@ func NewEnv(dir string, plan memplan.Plan, counters *Counters, log *slog.Logger)
 	e.merging = NewWorkspace(plan.NewBudget(memplan.KeyedWrites), smallWriteBytes)
 	e.cache, e.files = pebble.NewCache(memory/2), pebble.NewFileCache(4, maxOpenFiles)
 	e.minBlockBytes = blockBytesPerProcessor * int64(runtime.GOMAXPROCS(0))
+	inFlight := min(max(memory/4, minDownloadBytes), maxDownloadBytes)
+	e.urgentReads, e.bulkReads = budget.New(inFlight/3), budget.New(inFlight*2/3)
+	e.minBackgroundBytes = minBackgroundBytes
 	e.compactionSlots = make(chan struct{}, max(2, runtime.GOMAXPROCS(0)/2))
 	return e, nil
 }
@@ -126,8 +136,9 @@ func (e *Env) unregister(t *Tablet) {
 }
 
 // openPebble opens a database that reports its background errors to fail, and the end of each compaction to compacted.
-func (e *Env) openPebble(dir string, bufferBytes int64, fail func(error), compacted ...chan<- struct{}) (*pebble.DB, error) {
+func (e *Env) openPebble(fs vfs.FS, dir string, bufferBytes int64, fail func(error), compacted ...chan<- struct{}) (*pebble.DB, error) {
 	o, scheduler := e.pebbleOptions(fail), newCompactions(e.compactionSlots)
+	o.FS = fs
 	o.LBaseMaxBytes = min(4*bufferBytes, 64<<20) // every few flushes of random keys rewrite the whole base level
 	o.Experimental.CompactionScheduler = scheduler
 	o.EventListener.CompactionEnd = func(pebble.CompactionInfo) {

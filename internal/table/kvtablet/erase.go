@@ -27,6 +27,9 @@ type Tombstones struct {
 // Erase is [Tablet.Purge], and also removes the values of dropped columns and expired tombstones, from the local files too. The
 // changelog must have been trimmed. It returns the tombstones that have to stay.
 func (t *Tablet) Erase(ctx context.Context) (kept Tombstones, err error) {
+	if err := t.awaitDownload(ctx); err != nil {
+		return kept, err
+	}
 	err = t.save(ctx, func(ctx context.Context) (err error) {
 		t.swept = false // so that Purge lists the objects
 		kept, err = t.rewriteOutdated(ctx)

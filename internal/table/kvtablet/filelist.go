@@ -159,8 +159,6 @@ func readList(ctx context.Context, objects objstore.Store, prefix string, m mani
 	if m.List == nil {
 		return slices.Clone(m.Files), listBase{}, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
-	defer cancel()
 	var base, delta bytes.Buffer
 	group, ctx := errgroup.WithContext(ctx)
 	group.Go(func() error { return readObject(ctx, objects, prefix, m.List.Base, &base) })

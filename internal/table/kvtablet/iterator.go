@@ -110,7 +110,7 @@ func (t *Tablet) iterateFrom(source rowSource, pinned func(), f func(*iterator) 
 		it.buffered.include(v, 0)
 	}
 	err = f(it)
-	return cmp.Or(t.fail(files.Close()), err)
+	return cmp.Or(t.fail(files.Close()), t.downloadErr(), err)
 }
 
 func (it *iterator) First() bool { return it.SeekGE(nil) }

@@ -3,8 +3,10 @@ package kvtablet
 import (
 	"context"
 	"errors"
+	"fmt"
 	"hash/crc32"
 	"io"
+	"math"
 	"path"
 	"strings"
 	"sync"
@@ -118,7 +120,7 @@ func (f file) keptName() string { return path.Base(f.Dir) + "-" + path.Base(f.Na
 // keep links a table file in dir. Without the link, the next open only downloads more.
 func (t *Tablet) keep(dir string, f file) {
 	if fs := t.o.Env.fs; f.isTable() {
-		_ = fs.Link(fs.PathJoin(dir, fs.PathBase(f.Name)), fs.PathJoin(t.keptDir, f.keptName()))
+		_ = fs.Link(fs.PathJoin(dir, fs.PathBase(f.Name)), t.keptPath(f))
 	}
 }
 
@@ -131,35 +133,53 @@ func (t *Tablet) pruneKept() error {
 	return removeExcept(t.o.Env.fs, t.keptDir, listed)
 }
 
-// reuse links a kept file into the database's directory, and reports whether it could. The object must still exist, since later
-// snapshots will refer to it.
-func (t *Tablet) reuse(ctx context.Context, f file) bool {
-	fs := t.o.Env.fs
-	kept := fs.PathJoin(t.keptDir, f.keptName())
-	if !f.isTable() {
-		return false
-	}
-	if hasContent(fs, kept, f) && t.isStored(ctx, f) && fs.Link(kept, fs.PathJoin(t.dir, fs.PathBase(f.Name))) == nil {
-		return true
-	}
-	_ = fs.Remove(kept) // it may not exist
-	return false
-}
+func (t *Tablet) keptPath(f file) string { return t.o.Env.fs.PathJoin(t.keptDir, f.keptName()) }
 
-func hasContent(fs vfs.FS, name string, f file) bool {
-	local, err := fs.Open(name)
+// linkKept links a kept file of the right size into the database's directory, and reports whether it could.
+func (t *Tablet) linkKept(f file) bool {
+	fs := t.o.Env.fs
+	info, err := fs.Stat(t.keptPath(f))
 	if err != nil {
 		return false
 	}
-	defer func() { _ = local.Close() }()
-	sum := crc32.New(castagnoli)
-	size, err := io.Copy(sum, local)
-	return err == nil && size == f.Size && sum.Sum32() == f.CRC
+	if info.Size() == f.Size && fs.Link(t.keptPath(f), t.localPath(f)) == nil {
+		return true
+	}
+	_ = fs.Remove(t.keptPath(f)) // otherwise the next open downloads it again
+	return false
 }
 
-func (t *Tablet) isStored(ctx context.Context, f file) bool {
-	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
-	defer cancel()
-	info, err := t.o.Objects.Head(ctx, t.objectKey(f))
-	return err == nil && info.Size == f.Size
+var errStaleCopy = errors.New("the local copy or its object differs from the snapshot's list")
+
+// verifyKept returns an errStaleCopy, and no longer keeps the file, unless a linked copy is intact. Its object must still exist, since
+// later snapshots will refer to it. Other errors are the store's.
+func (t *Tablet) verifyKept(ctx context.Context, f file) error {
+	problem, err := verifyFile(ctx, VerifyOptions{Objects: t.o.Objects, Prefix: t.o.Prefix}, f)
+	if err != nil {
+		return err
+	}
+	if problem == "" && hasContent(t.o.Env.fs, t.localPath(f), f) {
+		return nil
+	}
+	_ = t.o.Env.fs.Remove(t.keptPath(f)) // a snapshot may have pruned it
+	return fmt.Errorf("%s: %w", t.objectKey(f), errStaleCopy)
+}
+
+func hasContent(fs vfs.FS, name string, f file) bool {
+	if info, err := fs.Stat(name); err != nil || info.Size() != f.Size {
+		return false
+	}
+	sum, err := checksumFrom(fs, name, 0)
+	return err == nil && sum == f.CRC
+}
+
+// checksumFrom returns the CRC of a local file from an offset to its end.
+func checksumFrom(fs vfs.FS, name string, offset int64) (uint32, error) {
+	local, err := fs.Open(name)
+	if err != nil {
+		return 0, err
+	}
+	sum := crc32.New(castagnoli)
+	_, err = io.Copy(sum, io.NewSectionReader(local, offset, math.MaxInt64-offset))
+	return sum.Sum32(), errors.Join(err, local.Close())
 }

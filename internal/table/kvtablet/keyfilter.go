@@ -78,6 +78,9 @@ func (f *keyFilter) bytes() int64 {
 // rebuildFilterIfDue starts to build a filter once the reads that found nothing have cost as much as that will. This one rule covers
 // a tablet that was just opened, one that has outgrown its filter, and deleted keys. Only a flush calls it, after its last write.
 func (t *Tablet) rebuildFilterIfDue() error {
+	if t.isDownloading() { // the flush would wait for a request to each file
+		return nil
+	}
 	old, reads := t.filter.Load(), t.emptyReads.Load()
 	if reads < minEmptyReads || (old != nil && !old.complete.Load()) || reads < t.db.Metrics().Total().TablesSize/scannedBytesPerRead {
 		return nil

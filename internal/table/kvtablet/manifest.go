@@ -67,6 +67,8 @@ type file struct {
 	Name string `json:"name"`
 	Size int64  `json:"size"`
 	CRC  uint32 `json:"crc32c"`
+	// TailCRC is that of the last chunkBytes of a longer table file, or 0. Without it, a file is read only once all of it has arrived.
+	TailCRC uint32 `json:"tail_crc32c,omitempty"`
 
 	content string
 }

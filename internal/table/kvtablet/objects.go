@@ -9,9 +9,6 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-	"golang.org/x/sync/errgroup"
-
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/base/uploadsource"
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
@@ -19,10 +16,10 @@ import (
 )
 
 const (
-	transferTimeout = 10 * time.Minute // per file
-	transferBytes   = 2 << 20
-	transferTries   = 8
-	downloads       = 4
+	transferTimeout  = 10 * time.Minute // per file
+	transferBytes    = 2 << 20
+	transferTries    = 8
+	firstReadTimeout = 10 * time.Second
 
 	concurrentUploads, concurrentChecks = 4, 16 // files of one snapshot
 )
@@ -79,46 +76,30 @@ func (t *Tablet) uploadOnce(ctx context.Context, dir string, f *file) error {
 	return err
 }
 
-// restore replaces the local directory with the manifest's files.
-func (t *Tablet) restore(ctx context.Context) (err error) {
-	t.files, t.listBase, err = readList(ctx, t.o.Objects, t.o.Prefix, t.manifest)
-	if err != nil {
-		return err
-	}
-	if err := errors.Join(t.o.Env.fs.RemoveAll(t.dir), t.o.Env.fs.MkdirAll(t.dir, 0o700), t.pruneKept()); err != nil {
-		return err
-	}
-	group, ctx := errgroup.WithContext(ctx)
-	group.SetLimit(downloads)
-	for _, f := range t.files {
-		group.Go(func() error {
-			if t.reuse(ctx, f) {
-				return nil
-			}
-			err := t.download(ctx, f)
-			if err == nil {
-				t.keep(t.dir, f)
-			}
-			return err
-		})
-	}
-	return group.Wait()
-}
-
-func (t *Tablet) download(ctx context.Context, f file) (err error) {
+// readRange fills p from an object of a snapshot. One that is missing or too short is a [tablet.ErrDataLoss]. Lookups may be waiting, so
+// a request that hangs is soon repeated. It gets more time at each try, in case the network is only slow.
+func readRange(ctx context.Context, objects objstore.Store, key string, p []byte, offset int64) error {
 	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()
-	fs := t.o.Env.fs
-	local, err := fs.Create(fs.PathJoin(t.dir, fs.PathBase(f.Name)), vfs.WriteCategoryUnspecified)
-	if err != nil {
+	timeout := firstReadTimeout
+	err := retry(ctx, func() error {
+		attempt, cancel := context.WithTimeout(ctx, timeout)
+		defer cancel()
+		err := objects.ReadRange(attempt, key, p, offset)
+		if err != nil && attempt.Err() != nil && ctx.Err() == nil {
+			err = fmt.Errorf("%w: reading %s took longer than %s", objstore.ErrTransient, key, timeout)
+			timeout *= 2
+		}
 		return err
+	})
+	if errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrInvalid) {
+		return fmt.Errorf("%w: snapshot file is missing or truncated: %w", tablet.ErrDataLoss, err)
 	}
-	defer func() { err = errors.Join(err, local.Close()) }()
-	if err := readObject(ctx, t.o.Objects, t.o.Prefix, f, local); err != nil {
-		return err
-	}
-	t.o.Env.counters.RestoredBytes.Add(f.Size)
-	return nil
+	return err
+}
+
+func wrongChecksum(key string, sum, expected uint32) error {
+	return fmt.Errorf("%w: snapshot file %s has CRC %#08x, expected %#08x", tablet.ErrDataLoss, key, sum, expected)
 }
 
 // readObject copies a file of a snapshot. One that is missing or corrupt is a [tablet.ErrDataLoss].
@@ -130,11 +111,7 @@ func readObject(ctx context.Context, objects objstore.Store, prefix string, f fi
 	buffer, sum := make([]byte, min(max(f.Size, 0), transferBytes)), uint32(0)
 	for at := int64(0); at < f.Size; at += transferBytes {
 		part := buffer[:min(f.Size-at, transferBytes)]
-		err := retry(ctx, func() error { return objects.ReadRange(ctx, f.key(prefix), part, at) })
-		if errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrInvalid) {
-			return fmt.Errorf("%w: snapshot file is missing or truncated: %w", tablet.ErrDataLoss, err)
-		}
-		if err != nil {
+		if err := readRange(ctx, objects, f.key(prefix), part, at); err != nil {
 			return err
 		}
 		sum = crc32.Update(sum, castagnoli, part)
@@ -143,7 +120,7 @@ func readObject(ctx context.Context, objects objstore.Store, prefix string, f fi
 		}
 	}
 	if sum != f.CRC {
-		return fmt.Errorf("%w: snapshot file %s has CRC %#08x, expected %#08x", tablet.ErrDataLoss, f.key(prefix), sum, f.CRC)
+		return wrongChecksum(f.key(prefix), sum, f.CRC)
 	}
 	return nil
 }

@@ -52,6 +52,9 @@ func (t *Tablet) Purge(ctx context.Context) error {
 
 // dropReplaced rewrites the files that hold replaced rows or tombstones.
 func (t *Tablet) dropReplaced(ctx context.Context) error {
+	if err := t.awaitDownload(ctx); err != nil {
+		return err
+	}
 	t.listBase = listBase{} // it has the first and last keys of earlier files
 	t.swept = false         // a former leader may have finished an upload since the last listing
 	t.applying.Lock()
@@ -128,7 +131,7 @@ func (t *Tablet) Shrink(ctx context.Context) error {
 		t.applying.RUnlock()
 		metrics := t.db.Metrics()
 		all := metrics.Total().TablesSize
-		if !replaced || !worthFreeing(all-metrics.Levels[len(metrics.Levels)-1].TablesSize, all) {
+		if !replaced || t.isDownloading() || !worthFreeing(all-metrics.Levels[len(metrics.Levels)-1].TablesSize, all) {
 			return nil
 		}
 		return t.compactAll(ctx)

@@ -2,6 +2,7 @@ package kvtablet
 
 import (
 	"bytes"
+	"cmp"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/cockroachdb/pebble/v2"
@@ -60,7 +61,10 @@ func (t *Tablet) readStored(entries []entry, indices []int32, limit int) (fromFi
 	}
 	t.applying.RUnlock()
 	if files != nil {
-		err = t.seekAll(files, entries, indices, &memory, limit)
+		if t.isDownloading() {
+			t.download.prefetch(entries, indices)
+		}
+		err = cmp.Or(t.seekAll(files, entries, indices, &memory, limit), t.downloadErr())
 	}
 	if err != nil {
 		return nil, nil, t.fail(err)

@@ -38,7 +38,8 @@ func (t *Tablet) recover(ctx context.Context) error {
 		return err
 	}
 	t.countSnapshotBytes()
-	if t.db, err = t.o.Env.openPebble(t.dir, t.bufferBytes, func(err error) { _ = t.fail(err) }, t.compacted, t.filesReplaced); err != nil {
+	t.o.Env.suspects.Delete(t.o.Name)
+	if err := t.openFiles(); err != nil {
 		return err
 	}
 	t.applied, t.unpurged, t.count = t.manifest.Offset, purged, newRowCount(t.manifest.rows())
@@ -55,6 +56,19 @@ func (t *Tablet) recover(ctx context.Context) error {
 		return err
 	}
 	return t.save(ctx, t.snapshot)
+}
+
+// openFiles opens Pebble on the restored files, and starts their download if there is one.
+func (t *Tablet) openFiles() (err error) {
+	fs := t.o.Env.fs
+	if t.download != nil {
+		fs = downloadFS{FS: fs, download: t.download}
+	}
+	t.db, err = t.o.Env.openPebble(fs, t.dir, t.bufferBytes, func(err error) { _ = t.fail(err) }, t.compacted, t.filesReplaced)
+	if err != nil || t.download == nil {
+		return err
+	}
+	return t.download.start()
 }
 
 // checkOffset returns an error unless the changelog continues the manifest.

@@ -115,14 +115,14 @@ func verifyFile(ctx context.Context, o VerifyOptions, f file) (problem string, _
 // CanRewriteSnapshot reports whether the local files are sound where the snapshot is damaged. With a store in a directory they are
 // not, since both are the same files.
 func (t *Tablet) CanRewriteSnapshot(ctx context.Context, damage []Damage) bool {
-	return t.save(ctx, func(context.Context) error { return t.checkLocalFiles(damage) }) == nil
+	return t.save(ctx, func(ctx context.Context) error { return t.checkLocalFiles(ctx, damage) }) == nil
 }
 
 // RewriteSnapshot takes a snapshot that uses none of the damaged objects. It returns a [tablet.ErrDataLoss], and changes nothing,
 // if a local file is damaged too.
 func (t *Tablet) RewriteSnapshot(ctx context.Context, damage []Damage) error {
 	return t.save(ctx, func(ctx context.Context) error {
-		if err := t.checkLocalFiles(damage); err != nil {
+		if err := t.checkLocalFiles(ctx, damage); err != nil {
 			return err
 		}
 		t.unsettled = true
@@ -140,10 +140,13 @@ func (t *Tablet) isDamaged(f file, damage []Damage) bool {
 }
 
 // checkLocalFiles needs t.saving.
-func (t *Tablet) checkLocalFiles(damage []Damage) error {
+func (t *Tablet) checkLocalFiles(ctx context.Context, damage []Damage) error {
+	if err := t.awaitDownload(ctx); err != nil {
+		return err
+	}
 	fs := t.o.Env.fs
 	for _, f := range t.files {
-		name := fs.PathJoin(t.dir, fs.PathBase(f.Name))
+		name := t.localPath(f)
 		if !f.isTable() || !t.isDamaged(f, damage) || hasContent(fs, name, f) {
 			continue
 		}

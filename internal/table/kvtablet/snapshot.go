@@ -26,10 +26,14 @@ func (t *Tablet) FinalSnapshot(ctx context.Context) error {
 	return t.Snapshot(ctx)
 }
 
-// Trim trims the changelog, after taking a snapshot if the newest one is below offset.
+// Trim trims the changelog, after taking a snapshot if the newest one is below offset. It waits for the download, since
+// only the changelog can replace a file that turns out to be damaged.
 func (t *Tablet) Trim(ctx context.Context, offset int64) error {
 	if start, hw := t.o.Log.LogStart(), t.o.Log.HighWatermark(); offset > hw {
 		return tablet.OutOfRange(offset, start, hw)
+	}
+	if err := t.awaitDownload(ctx); err != nil {
+		return err
 	}
 	t.writing.Lock() // a write can be durable before it has entered the buffer
 	drained := t.prewrite.drained()
@@ -129,7 +133,7 @@ func (t *Tablet) snapshot(ctx context.Context) error {
 
 // publish makes Pebble's files the snapshot. They must have all changes below the manifest's offset.
 func (t *Tablet) publish(ctx context.Context, next manifest, saved int64) error {
-	if !t.handingOver.Load() {
+	if !t.handingOver.Load() && !t.isDownloading() {
 		if err := t.mergeSmallFiles(ctx); err != nil {
 			return cmp.Or(t.Err(), err)
 		}
@@ -181,9 +185,9 @@ func (t *Tablet) snapshotObjects() map[string]bool {
 	return keys
 }
 
-// sweep deletes the objects that are not the snapshot's, except those of later leaders.
+// sweep deletes the objects that are not the snapshot's, except those of later leaders. A download may still need replaced ones.
 func (t *Tablet) sweep(ctx context.Context) error {
-	if t.swept || t.unsettled {
+	if t.swept || t.unsettled || t.isDownloading() {
 		return nil
 	}
 	listed, newer := t.snapshotObjects(), t.o.Prefix+epochDir(t.o.Log.LeaderEpoch()+1)
@@ -210,6 +214,7 @@ func (t *Tablet) uploadCheckpoint(ctx context.Context, forList bool) (files []fi
 	attempt := path.Base(objectDir)
 	scratch, dir := fs.PathJoin(t.dir, "copy-"+attempt), fs.PathJoin(t.dir, "checkpoint-"+attempt)
 	defer func() { err = errors.Join(err, fs.RemoveAll(scratch), fs.RemoveAll(dir)) }()
+	isComplete := !t.isDownloading()
 	if err := t.checkpoint(ctx, scratch, dir); err != nil {
 		return nil, err
 	}
@@ -248,7 +253,19 @@ func (t *Tablet) uploadCheckpoint(ctx context.Context, forList bool) (files []fi
 			t.uploaded[f.Name] = f
 		}
 	}
-	return files, err
+	if err != nil || !forList {
+		return files, err
+	}
+	for i, f := range files {
+		// Files of earlier releases get their checksum here too.
+		if f.isTable() && f.Size > chunkBytes && f.TailCRC == 0 && (isComplete || f.Dir == objectDir) {
+			files[i].TailCRC, err = checksumFrom(fs, fs.PathJoin(dir, f.Name), f.Size-chunkBytes)
+			if err != nil {
+				return nil, err
+			}
+		}
+	}
+	return files, nil
 }
 
 // readSmallFile returns a file with its content, for a [fileList].

@@ -5,7 +5,7 @@
 // When that is full it is frozen, and flushed to Pebble as a sorted file. A key filter and the row cache save reads of the files.
 //
 // Local files are a cache: opening a tablet restores the newest snapshot, from the object store or from verified local copies, and
-// replays the changelog after it.
+// replays the changelog after it. A large snapshot is downloaded in the background, and meanwhile a read fetches the ranges that it needs.
 //
 // Scans and prefix lookups sort the buffer's new rows and merge them with the files. A flush is cut where open scans began, and
 // gives each a snapshot of Pebble instead, so a slow reader keeps no buffer in memory. A scan is split at Pebble's files, so that
@@ -55,6 +55,8 @@ type Options struct {
 	MayStoreList func() bool
 	// Fallback, if set, stands in for a snapshot that is missing or corrupt, and is stored as the next one before Open returns.
 	Fallback *Copy
+	// VerifyFirst makes Open wait until all files are local and verified, also those of a large snapshot.
+	VerifyFirst bool
 	// ReadOnly is for a changelog that no node has open. The tablet stores nothing, and must only be read and closed.
 	ReadOnly bool
 }
@@ -67,7 +69,7 @@ type Options struct {
 //  2. using, shared, which keeps Pebble open; only Close takes it exclusively;
 //  3. addingFiles;
 //  4. one of applying (the buffers, the count and their offset change together), the prewrite buffer's, or the changelog's;
-//  5. a buffer's sorting, a shard of the row cache, or the block cache's reservation.
+//  5. a buffer's sorting, a shard of the row cache, a pending file's, or the block cache's reservation.
 type Tablet struct {
 	o           Options
 	dir         string
@@ -77,6 +79,7 @@ type Tablet struct {
 	stop        context.CancelCauseFunc
 	applier     sync.WaitGroup
 	background  sync.WaitGroup // a flush, and the building of a filter
+	download    *download      // nil if Open has waited for all files
 
 	using sync.RWMutex // held for reading while db is used
 	db    *pebble.DB   // nil once closed
@@ -120,7 +123,8 @@ type Tablet struct {
 }
 
 // Open recovers the tablet. A snapshot that is missing or corrupt is an error only if the changelog was trimmed, and
-// no [Options.Fallback] reaches to its start.
+// no [Options.Fallback] reaches to its start. Damage to a large snapshot may show only later: it then fails the tablet, and the next
+// Open in the same [Env] verifies all files first.
 func Open(ctx context.Context, o Options) (*Tablet, error) {
 	if o.Now == nil {
 		o.Now = time.Now
@@ -132,7 +136,12 @@ func Open(ctx context.Context, o Options) (*Tablet, error) {
 	t.prewrite.wake, t.compacted = make(chan struct{}, 1), make(chan struct{}, 1)
 	t.filesReplaced = make(chan struct{}, 1)
 	t.uploaded = map[string]file{}
-	if err := t.recover(ctx); err != nil {
+	detach := context.AfterFunc(ctx, func() { t.stop(ctx.Err()) }) // a replay may be waiting for the download
+	err := t.recover(ctx)
+	if !detach() {
+		err = ctx.Err()
+	}
+	if err != nil {
 		return nil, errors.Join(err, t.Close())
 	}
 	t.applier.Go(t.applyDurable)
@@ -186,6 +195,10 @@ func (t *Tablet) Close() (err error) {
 	}
 	if t.db != nil {
 		err = errors.Join(err, t.db.Close())
+	}
+	if t.download != nil {
+		t.download.close()
+		t.noteSuspect()
 	}
 	t.o.Env.unregister(t)
 	t.db, t.scans = nil, nil

@@ -2,14 +2,17 @@ package tablethost_test
 
 import (
 	"context"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
 	"github.com/tidemark-io/tidemark/internal/table/tablethost"
 	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/objstore/faultstore"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -38,6 +41,31 @@ func TestDamageThatAReadHasFoundIsReportedAfterARestartUntilItIsRepaired(t *test
 		r.Pass(time.Minute)
 		require.False(t, tablethost.Damaged(r.Meta.View(), id))
 		require.EqualValues(t, 1, r.read(id))
+	})
+}
+
+func TestDamageThatADownloadFindsLaterKeepsTheBucketOffline(t *testing.T) {
+	run(t, meta.NewestLevel, protocol.Options{PrimaryKey: byDay}, func(t *testing.T, r *rig) {
+		const rows = 500_000
+		id := r.first()
+		r.fillAndSnapshot(rows)
+		b := r.hold(id)
+		require.NoError(t, b.Trim(t.Context(), rows))
+		b.Release()
+		r.Restart()
+		missingRows := faultstore.Fault{Err: objstore.ErrNotFound, Hook: func(ctx context.Context) { _ = backoff.Sleep(ctx, time.Second) }}
+		isFirstRows := func(op faultstore.Op) bool { return strings.HasSuffix(op.Key, ".sst") && op.Off == 0 }
+		r.Objects().SetInjector(faultstore.When(isFirstRows, faultstore.Always(missingRows)))
+		r.hold(id).Release()
+		r.Pass(5 * time.Second)
+		require.True(t, tablethost.Damaged(r.Meta.View(), id))
+
+		r.Restart()
+		_, err := r.Host.Bucket(t.Context(), id)
+		require.ErrorIs(t, err, tablet.ErrDataLoss)
+		r.Objects().SetInjector(nil)
+		r.Pass(time.Minute)
+		require.False(t, tablethost.Damaged(r.Meta.View(), id))
 	})
 }
 

@@ -47,7 +47,9 @@ func (h *Host) open(ctx context.Context, s *slot) (*Bucket, error) {
 			return err
 		}
 		keyed := h.kvOptions(id, placed.Stream, table, versions, b.Log)
-		keyed.Fallback = h.fallback(id)
+		fallback, isRepair := h.fallback(id)
+		keyed.Fallback = fallback
+		keyed.VerifyFirst = isRepair || Damaged(h.o.Meta.View(), id) // an open that succeeds clears that mark
 		b.KV, err = h.openKV(ctx, keyed)
 		if errors.Is(err, tablet.ErrDataLoss) {
 			err = fmt.Errorf("%w; see 'tidemark table repair %s'", err, table.Name)

@@ -164,9 +164,13 @@ func (h *Host) endReader(r *reader) {
 	close(r.done)
 }
 
+// maxReaderBytes is the size of a snapshot whose download takes about as long as opening its bucket.
+const maxReaderBytes = 128 << 20
+
 var (
 	errNotClosedCleanly = errors.New("the bucket was not closed cleanly")
 	errLarge            = errors.New("the next write would have to load the bucket's many rows again")
+	errSlowCopy         = errors.New("a read-only copy would download the whole snapshot before its first answer")
 )
 
 func (h *Host) openReader(ctx context.Context, r *reader) (*Bucket, error) {
@@ -184,6 +188,9 @@ func (h *Host) openReader(ctx context.Context, r *reader) (*Bucket, error) {
 	}
 	if table.Keyed() && !table.Partitioned && h.loadBytes(r.id, summary) >= largeBytes {
 		return nil, errLarge
+	}
+	if table.Keyed() && h.snapshotSize(r.id) >= maxReaderBytes {
+		return nil, errSlowCopy
 	}
 	versions := h.versions(table)
 	b := &Bucket{host: h, reader: r}

@@ -127,8 +127,9 @@ func (h *Host) reopen(ctx context.Context, id meta.BucketID, fallback *kvtablet.
 	}
 }
 
-func (h *Host) fallback(id meta.BucketID) *kvtablet.Copy {
+func (h *Host) fallback(id meta.BucketID) (rows *kvtablet.Copy, isRepair bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.fallbacks[id]
+	rows, isRepair = h.fallbacks[id]
+	return rows, isRepair
 }
