@@ -18,6 +18,8 @@ const (
 	// have 512 KiB, and at most five times if they have 1 KiB.
 	minMergeFiles, mergeGrowth = 16, 8
 	maxMergeBytes              = minMergeFiles * smallFileBytes
+	// manyFiles are merged even if that rewrites much else.
+	manyFiles = 128
 )
 
 // fileRange describes one file, or several neighbours.
@@ -25,6 +27,13 @@ type fileRange struct {
 	first, last []byte // keys, both included
 	bytes       uint64
 	inLastLevel bool // at least one of the files
+}
+
+// bottomFile overlaps no older file. Newer ones, such as an update of an old row, can link it to others, which its compaction may rewrite.
+type bottomFile struct {
+	fileRange
+	// linkedFrom and linkedTo bound the linked files, as offsets in the bytes of all files in the order of their keys.
+	linkedFrom, linkedTo uint64
 }
 
 // mergeSmallFiles merges neighbouring small files. It stops after about maxMergeBytes, so that a backlog delays no snapshot for long.
@@ -54,8 +63,8 @@ func (t *Tablet) mergeSmallFiles(ctx context.Context) error {
 	return nil
 }
 
-// bottomFiles returns the files that overlap no older one, in the order of their keys.
-func bottomFiles(levels [][]pebble.SSTableInfo) (files []fileRange) {
+// bottomFiles returns them in the order of their keys.
+func bottomFiles(levels [][]pebble.SSTableInfo) (files []bottomFile) {
 	var covered []fileRange // ascending and disjoint
 	for level, tables := range slices.Backward(levels) {
 		for _, table := range tables { // level 0 has its oldest file first
@@ -67,12 +76,20 @@ func bottomFiles(levels [][]pebble.SSTableInfo) (files []fileRange) {
 				to++
 			}
 			if to == from {
-				files = append(files, f)
+				files = append(files, bottomFile{fileRange: f})
 			}
 			covered = slices.Replace(covered, from, to, f)
 		}
 	}
-	slices.SortFunc(files, func(a, b fileRange) int { return bytes.Compare(a.first, b.first) })
+	slices.SortFunc(files, func(a, b bottomFile) int { return bytes.Compare(a.first, b.first) })
+	var offset uint64
+	for i, f := range files {
+		if bytes.Compare(covered[0].last, f.first) < 0 { // each range has at least one of the files
+			offset += covered[0].bytes
+			covered = covered[1:]
+		}
+		files[i].linkedFrom, files[i].linkedTo = offset, offset+covered[0].bytes
+	}
 	return files
 }
 
@@ -89,16 +106,20 @@ func (r fileRange) union(other fileRange) fileRange {
 }
 
 // mergeableRun returns the longest prefix of files that is worth merging, and its length, which is 0 if there is none.
-func mergeableRun(files []fileRange) (run fileRange, count int) {
+func mergeableRun(files []bottomFile) (run fileRange, count int) {
 	prefix := fileRange{first: files[0].first}
 	var largest uint64
 	for i, f := range files {
-		prefix = prefix.union(f)
+		prefix = prefix.union(f.fileRange)
 		largest = max(largest, f.bytes)
 		if largest >= smallFileBytes || prefix.bytes > maxMergeBytes {
 			break
 		}
-		if i+1 >= minMergeFiles && prefix.bytes >= mergeGrowth*largest {
+		if i+1 < minMergeFiles || prefix.bytes < mergeGrowth*largest {
+			continue
+		}
+		isCheap := f.linkedTo-files[0].linkedFrom <= 2*prefix.bytes
+		if isCheap || i+1 >= manyFiles || prefix.bytes > maxMergeBytes-smallFileBytes {
 			run, count = prefix, i+1
 		}
 	}

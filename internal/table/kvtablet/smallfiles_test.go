@@ -98,9 +98,25 @@ func TestAMergeKeepsLaterChangesOfItsFirstAndLastKeyAndOpenScans(t *testing.T) {
 	require.Equal(t, after, r.current())
 }
 
+func TestOnlyManySmallFilesAreWorthRewritingALargeOneThatAnUpdateLinksToThem(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, "", protocol.Options{})
+		r.options.Env.minIngestBytes = 0
+		require.NoError(t, r.submit(wideWrite(-1000, 0, 1, 0)).Wait(t.Context()))
+		require.NoError(t, r.flush(t.Context()))
+		r.addFiles(0, 20)
+		r.upsert("k n", "[-500,1] [20,1]")
+		require.NoError(t, r.Snapshot(t.Context()))
+		require.Len(t, r.tableObjects(), 22)
+		r.addFiles(21, manyFiles+1)
+		require.NoError(t, r.Snapshot(t.Context()))
+		require.Len(t, r.tableObjects(), 1)
+	})
+}
+
 func TestLargeFilesAreNeverMergedAgain(t *testing.T) {
 	count := func(size uint64) int {
-		_, count := mergeableRun(slices.Repeat([]fileRange{{bytes: size}}, 100))
+		_, count := mergeableRun(slices.Repeat([]bottomFile{{fileRange: fileRange{bytes: size}}}, 100))
 		return count
 	}
 	require.Zero(t, count(smallFileBytes))
