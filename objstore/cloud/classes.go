@@ -109,7 +109,7 @@ func byStatus(status int) error {
 	case http.StatusNotImplemented, http.StatusHTTPVersionNotSupported:
 		return nil
 	}
-	if status >= 500 {
+	if status >= 500 || status/100 == 2 { // a success fails if its body is cut off, or reports a late error
 		return objstore.ErrTransient
 	}
 	return nil

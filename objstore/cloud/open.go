@@ -95,7 +95,7 @@ func Open(ctx context.Context, rawURL string, o Options) (*Store, error) {
 	query := provider.Query()
 	s.checksums = u.Scheme == "s3" && query.Get("request_checksum_calculation") != "when_required"
 	if isS3 {
-		configure(client, query)
+		configure(client, query, &s.sockets)
 		s.s3 = newS3Bucket(client, u.Host, prefix, query, s.part, s.checksums)
 		s.s3.timeout = s.timeout
 		s.batch = &batchDeleter{s3Bucket: s.s3}

@@ -18,11 +18,12 @@ const idleConnections = 1100
 
 // configure replaces, in place, the client that gocloud.dev made and has not used yet. It keeps more connections, and has the
 // options of the URL that gocloud.dev checks but drops when it assumes a role.
-func configure(client *s3.Client, query url.Values) {
+func configure(client *s3.Client, query url.Values, sockets *connections) {
 	*client = *s3.New(client.Options(), func(o *s3.Options) {
 		if buildable, ok := o.HTTPClient.(*awshttp.BuildableClient); ok {
 			o.HTTPClient = buildable.WithTransportOptions(func(t *http.Transport) {
 				t.MaxIdleConns, t.MaxIdleConnsPerHost = idleConnections, idleConnections
+				t.DialContext = sockets.track(t.DialContext)
 			})
 		}
 		if n, _ := strconv.Atoi(os.Getenv("AWS_MAX_ATTEMPTS")); n > 0 { // ignored by gocloud.dev's retryer

@@ -34,6 +34,8 @@ type Store struct {
 	replaces func()
 	// hasFolders is set once a listing has shown a folder, as that of [objstore.Probe] does in a hierarchical namespace.
 	hasFolders atomic.Bool
+	// sockets are those to S3. The clients of the other providers share theirs with the whole process.
+	sockets connections
 
 	mu struct {
 		sync.RWMutex
@@ -308,5 +310,6 @@ func (s *Store) Close() error {
 	if closed {
 		return nil
 	}
+	s.sockets.close()
 	return s.bucket.Close()
 }
