@@ -63,6 +63,7 @@ type Store struct {
 	lock io.Closer
 	next atomic.Uint64 // names the next unfinished object or pin
 
+	isReadOnly bool        // it has no slot
 	linkFailed atomic.Bool // the sync of a linked file has failed
 
 	incarnation string // distinguishes this holder of the slot from earlier ones
@@ -71,7 +72,7 @@ type Store struct {
 	mu struct {
 		sync.Mutex
 		closed bool
-		failed error // the first directory sync that failed
+		failed error // why nothing is changed, such as the first directory sync that failed
 	}
 }
 
@@ -153,7 +154,7 @@ func (s *Store) Close() error {
 	closed := s.mu.closed
 	s.mu.closed = true
 	s.mu.Unlock()
-	if closed {
+	if closed || s.isReadOnly {
 		return nil
 	}
 	return errors.Join(vfs.RemoveAll(s.fs, s.slot), s.lock.Close())

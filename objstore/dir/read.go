@@ -55,6 +55,11 @@ func (s *Store) Get(ctx context.Context, key string) ([]byte, error) {
 	if err := readFull(f, data, 0); err != nil {
 		return nil, s.fail(objstore.OpGet, key, err)
 	}
+	if s.isReadOnly {
+		if err := s.syncName(key); err != nil {
+			return nil, s.fail(objstore.OpGet, key, err)
+		}
+	}
 	return data, nil
 }
 
