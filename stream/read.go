@@ -31,10 +31,16 @@ const (
 	sweepInterval = 10 * time.Second
 )
 
+// viewSource is the part of [catalog.Catalog] that reads need.
+type viewSource interface {
+	View() catalog.View
+	Wait(ctx context.Context, index uint64) (catalog.View, error)
+}
+
 // readerOptions are what an objectReader works with.
 type readerOptions struct {
 	data      objstore.Store
-	catalog   catalog.Catalog
+	catalog   viewSource
 	namespace string
 	cfg       Config
 	cache     *cache.LogCache
