@@ -180,3 +180,6 @@ func (v catalogView) Node(id catalog.NodeID) (catalog.NodeState, bool) {
 		WALStart: int64(n.WALStart),
 	}, true
 }
+
+// CompactsClosedStreams tells the stream engine whether [CompactStream] accepts a closed stream.
+func (v catalogView) CompactsClosedStreams() bool { return v.level >= LevelRelease080 }

@@ -9,6 +9,8 @@ import (
 // CompactStream replaces objects of one stream by one, or by none if all of it lies below the start (MD-10). Result:
 // nothing; rejected as [NodeEpochMismatch], [Redundant], [StreamNotExist], [ExpiredEpoch], [StreamFenced],
 // [ObjectNotPrepared], [ObjectIDInUse], [OffsetOutOfRange], [CompactionLoses] or [InvalidArgument].
+//
+// The stream is open on the node or, from [LevelRelease080] on, closed.
 type CompactStream struct {
 	Node      int32
 	NodeEpoch int64
@@ -62,6 +64,7 @@ func (c CompactStream) apply(t *transition) Result {
 		return r
 	case row.Epoch != c.Epoch:
 		return reject(ExpiredEpoch, "stream %d is at epoch %d, not %d", c.Stream, row.Epoch, c.Epoch)
+	case !row.Opened && t.next.level >= LevelRelease080:
 	case !row.Opened || row.Node != catalog.NodeID(c.Node):
 		return reject(StreamFenced, "stream %d is not open on node %d but on %d", c.Stream, c.Node, row.Node)
 	}

@@ -157,6 +157,7 @@ func (c *compactor) commitObjects(
 	if change.Object != catalog.NoObject {
 		written = append(written, change.Object)
 	}
+	change.Epoch = c.currentEpoch(change, written)
 	if err := c.settle(ctx, written, func() error { return c.catalog.CompactStream(ctx, c.node, change) }); err != nil {
 		return err
 	}

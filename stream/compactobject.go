@@ -20,7 +20,7 @@ const (
 )
 
 // objectRound runs one pass over the objects of one stream: dead ones are dropped, small ones merged, and in a major pass
-// the others are linked by composites (CP-13 to CP-16). It does nothing if the node does not lead the stream.
+// the others are linked by composites (CP-13 to CP-16). It does nothing unless the node is in charge of the stream.
 //
 // Each step is decided from a view of its own, and a step that meets a concurrent change ends without error.
 func (c *compactor) objectRound(ctx context.Context, s catalog.StreamID, major bool) error {
@@ -58,11 +58,11 @@ type streamView struct {
 	objects []catalog.StreamObjectState
 }
 
-// viewStream takes a view of a stream; ok if the node leads it.
+// viewStream takes a view of a stream; ok if the node is in charge of it.
 func (c *compactor) viewStream(s catalog.StreamID) (v streamView, ok bool) {
 	all := c.catalog.View()
 	row, exists := all.Stream(s)
-	if !exists || !row.Opened || row.Node != c.node.ID {
+	if !exists || !c.isInCharge(all, row) {
 		return v, false
 	}
 	return streamView{row, all.StreamObjects(s)}, true

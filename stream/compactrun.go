@@ -3,7 +3,6 @@ package stream
 import (
 	"context"
 	"errors"
-	"slices"
 	"sync"
 	"time"
 
@@ -27,7 +26,8 @@ func (c *compactor) runSets(ctx context.Context, stop func()) {
 		return
 	}
 	failures := 0
-	for next := c.config.interval; backoff.Sleep(ctx, next) == nil; {
+	first := min(c.config.interval, max(c.config.warmUp, c.config.interval-time.Since(c.oldestData())))
+	for next := first; backoff.Sleep(ctx, next) == nil; {
 		more, err := c.setRound(ctx)
 		if c.ends(ctx, err, stop) {
 			return
@@ -68,12 +68,14 @@ func (c *compactor) runObjects(ctx context.Context, stop func()) {
 	if c.config.minorInterval <= 0 {
 		return
 	}
-	opened := openedStreams{}
-	major, purged := time.Now(), time.Now()
+	streams := streamSchedule{}
+	last := c.oldestData()
+	major, purged := last, last
 	tick := min(c.config.minorInterval, max(c.config.warmUp, time.Second))
-	opened.look(c.catalog.View(), c.node.ID, time.Now())
-	for last := time.Now(); backoff.Sleep(ctx, tick) == nil; {
-		opened.look(c.catalog.View(), c.node.ID, time.Now())
+	streams.update(c.ownStreams(), time.Now())
+	for backoff.Sleep(ctx, tick) == nil {
+		ids := c.ownStreams()
+		streams.update(ids, time.Now())
 		if time.Since(last) < c.config.minorInterval {
 			continue
 		}
@@ -86,12 +88,26 @@ func (c *compactor) runObjects(ctx context.Context, stop func()) {
 		if purges {
 			purged = last
 		}
-		for _, s := range opened.since(time.Now().Add(-c.config.warmUp)) { // CP-16
-			if c.ends(ctx, c.streamRound(ctx, s, purges, isMajor), stop) {
+		for _, id := range ids {
+			isWarm := last.Sub(streams[id].seen) >= c.config.warmUp // CP-16
+			if isWarm && c.ends(ctx, c.scheduledRound(ctx, id, streams[id], purges, isMajor), stop) {
 				return
 			}
 		}
 	}
+}
+
+// scheduledRound is streamRound without the reads of a purge that has already found nothing to do in a closed stream.
+func (c *compactor) scheduledRound(ctx context.Context, id catalog.StreamID, s *scheduledStream, purges, major bool) error {
+	if row, _ := c.catalog.View().Stream(id); row.Opened || !purges {
+		return c.streamRound(ctx, id, purges, major)
+	}
+	head := c.headOf(id)
+	err := c.streamRound(ctx, id, head != s.purged, major)
+	if err == nil && c.headOf(id) == head {
+		s.purged = head
+	}
+	return err
 }
 
 // streamRound runs the passes over one stream's objects. A merge often leaves nothing to purge. Linking comes last, so that
@@ -105,39 +121,4 @@ func (c *compactor) streamRound(ctx context.Context, s catalog.StreamID, purges,
 		err = c.objectRound(ctx, s, true)
 	}
 	return err
-}
-
-// openedStreams records since when a node has been seen to lead its streams.
-type openedStreams map[catalog.StreamID]opening
-
-type opening struct {
-	epoch int64
-	seen  time.Time
-}
-
-// look records the streams of a view.
-func (o openedStreams) look(v catalog.View, node catalog.NodeID, now time.Time) {
-	for id := range o {
-		if s, exists := v.Stream(id); !exists || !s.Opened || s.Node != node {
-			delete(o, id)
-		}
-	}
-	for s := range v.Streams() {
-		known, seen := o[s.ID]
-		if s.Opened && s.Node == node && (!seen || known.epoch != s.Epoch) {
-			o[s.ID] = opening{s.Epoch, now}
-		}
-	}
-}
-
-// since returns the streams that were open by then, in the order of their ids.
-func (o openedStreams) since(by time.Time) []catalog.StreamID {
-	var ids []catalog.StreamID
-	for id, opening := range o {
-		if !opening.seen.After(by) {
-			ids = append(ids, id)
-		}
-	}
-	slices.Sort(ids)
-	return ids
 }

@@ -40,6 +40,8 @@ type Engine struct {
 	cancel context.CancelFunc
 	all    sync.WaitGroup
 	closed chan struct{} // when Close has ended
+	// oldEpochsTried is closed after the first attempt to delete what the node's earlier epochs left.
+	oldEpochsTried chan struct{}
 
 	mu struct {
 		sync.Mutex
@@ -239,6 +241,9 @@ func (e *Engine) closeCleanly(ctx context.Context) error {
 	e.gate.fail(ErrClosed)
 	for _, s := range e.openStreams() {
 		s.refuse(ErrClosed)
+	}
+	if err := e.shortenWAL(ctx); err != nil {
+		return err
 	}
 	if err := e.wal.Close(ctx); err != nil {
 		return err

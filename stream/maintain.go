@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/tidemark-io/tidemark/stream/internal/pace"
 	"github.com/tidemark-io/tidemark/stream/internal/wal"
 )
 
@@ -17,7 +18,8 @@ func (e *Engine) Upload(ctx context.Context) error {
 }
 
 // Compact runs a round of each kind of compaction now, in addition to those in the background (6.1 to 6.3): over the
-// stream-set objects of the node, until nothing is left to do, and over the objects of each open stream. Errors are
+// stream-set objects of the node, until nothing is left to do, and over the objects of each open stream. With the catalog of
+// package meta at its newest level, that includes the closed streams that were last open here. Errors are
 // those of the stores and of the catalog; what was compacted before the error stays compacted.
 func (e *Engine) Compact(ctx context.Context) error {
 	if err := e.usable(); err != nil {
@@ -29,8 +31,8 @@ func (e *Engine) Compact(ctx context.Context) error {
 			return e.compactionFailed(err)
 		}
 	}
-	for _, s := range e.openStreams() {
-		if err := e.compact.streamRound(ctx, s.id, true, true); err != nil {
+	for _, id := range e.compact.ownStreams() {
+		if err := e.compact.streamRound(ctx, id, true, true); err != nil {
 			return e.compactionFailed(err)
 		}
 	}
@@ -47,13 +49,15 @@ func (e *Engine) compactionFailed(err error) error {
 }
 
 // Clean runs a round of the cleaner now, whoever holds the lease (6.5): it releases reserved ids that have expired, and
-// removes destroyed objects whose grace period is over.
+// removes destroyed objects whose grace period is over. It also waits for the engine's first attempt to delete the WAL of earlier epochs.
 func (e *Engine) Clean(ctx context.Context) error {
 	if err := e.usable(); err != nil {
 		return err
 	}
-	_, err := e.clean.round(ctx)
-	return err
+	if _, err := e.clean.round(ctx); err != nil {
+		return err
+	}
+	return pace.Await(ctx, e.oldEpochsTried)
 }
 
 // startMaintenance starts compaction and the cleaner.

@@ -50,8 +50,11 @@ func CleanLog(ctx context.Context, o CleanLogOptions) (again time.Time, err erro
 // So the log is listed again at doubling intervals while it has a fence.
 func (e *Engine) removeOldEpochs(ctx context.Context, node catalog.Node, prefix WALPrefix) {
 	interval := time.Second
-	for {
+	for isFirst := true; ; isFirst = false {
 		young, err := endedEpochs{e.options.WAL, e.options.Config.WALFenceRetention}.remove(ctx, node, prefix)
+		if isFirst && node == e.node {
+			close(e.oldEpochsTried)
+		}
 		wait := time.Until(young)
 		switch {
 		case ctx.Err() != nil || err == nil && young.IsZero():
@@ -84,6 +87,12 @@ func (r endedEpochs) remove(ctx context.Context, node catalog.Node, prefix WALPr
 	if err != nil {
 		return again, err
 	}
+	counts := map[int64]int{} // of objects, by epoch
+	for _, o := range listed {
+		if key, err := prefix.Parse(o.Key); err == nil {
+			counts[key.Epoch]++
+		}
+	}
 	ended := map[int64]*endedEpoch{}
 	var order []*endedEpoch
 	for _, o := range listed {
@@ -96,6 +105,11 @@ func (r endedEpochs) remove(ctx context.Context, node catalog.Node, prefix WALPr
 			epoch = &endedEpoch{epoch: key.Epoch}
 			ended[key.Epoch] = epoch
 			order = append(order, epoch)
+		}
+		// Each crash leaves such an object for a week, so it is not read. If it is no fence, it still has no records.
+		if counts[key.Epoch] == 1 && o.Size == wal.FenceSize {
+			epoch.fences = append(epoch.fences, endedObject{o, key.Start})
+			continue
 		}
 		if err := epoch.add(ctx, r.store, key, o); err != nil {
 			return again, err

@@ -150,5 +150,6 @@ func (e *Engine) run(start int64) {
 	})
 	e.startMaintenance()
 	e.all.Go(func() { e.trimmer.Run(e.ctx) })
+	e.oldEpochsTried = make(chan struct{})
 	e.all.Go(func() { e.removeOldEpochs(e.ctx, e.node, e.prefix) })
 }

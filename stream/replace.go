@@ -65,7 +65,7 @@ func (s *Stream) replace(ctx context.Context, end int64, filter Filter) error {
 	}
 	defer release()
 	v, leads := c.viewStream(s.id)
-	if !leads || v.Epoch != s.epoch {
+	if !leads || !v.Opened || v.Epoch != s.epoch {
 		return fmt.Errorf("%w: stream %d is no longer open in epoch %d", catalog.ErrStreamFenced, s.id, s.epoch)
 	}
 	for _, group := range replaceGroups(v, end, c.config.replaceBytes) {

@@ -134,8 +134,8 @@ func TestWAL22_ARunningEngineRemovesFencesThatHaveGrownOld(t *testing.T) {
 			faultstore.FailNth(0, objstore.ErrTransient)))
 		calls := p.wal.Calls()
 		c.pass(c.config.WALFenceRetention - time.Second)
-		const passes, logs, fences = 19, 2, 3 // intervals that double from a second, within a week
-		require.Equal(c, calls+passes*(logs+fences), p.wal.Calls(), "a pass only lists each log and reads each fence")
+		const passes, logs = 19, 2 // intervals that double from a second, within a week
+		require.Equal(c, calls+passes*logs, p.wal.Calls(), "a pass only lists each log")
 		require.Equal(c, []string{"1/0", "2/1"}, c.walKeys(5))
 		c.pass(time.Second)
 		c.pass(wal.DeleteRetry) // one delete had failed

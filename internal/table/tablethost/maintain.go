@@ -68,6 +68,9 @@ func (h *Host) maintain(ctx context.Context, s *slot, b *Bucket) error {
 		}
 	}
 	u := upkeep{snapshotted: time.Now(), purged: time.Now()}
+	if h.awaitsErasure(h.o.Meta.View(), s.id) { // the node may never run for a whole interval
+		u.purged = time.Time{}
+	}
 	pauses := backoff.Policy{Min: tablet.MinRetentionInterval / 4, Max: maxBackoff}
 	for failures := 0; ctx.Err() == nil && b.Err() == nil; {
 		if err := h.maintainOnce(ctx, s.id, b, &u); err == nil {

@@ -23,3 +23,16 @@ func (t *Trimmer) HoldsUpTo(offset int64) bool {
 		return o.lastData >= 0 && o.lastData <= offset && !emptied
 	})
 }
+
+// Objects returns how many acknowledged objects have not been deleted.
+func (t *Trimmer) Objects() int {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return len(t.mu.ledger.objects)
+}
+
+// PersistNow writes the trim offset without waiting for an append, so that the objects below it are deleted.
+func (t *Trimmer) PersistNow() {
+	t.submitSentinel()
+	t.Writer.Seal()
+}

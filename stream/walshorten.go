@@ -1,0 +1,29 @@
+package stream
+
+import (
+	"context"
+	"time"
+
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
+)
+
+// shortenWAL lets the trimmer delete a long log in a few requests before the engine closes. The next engine would need one for each
+// object, see [deleteInOrder], and may not run for long enough. What is not deleted in time is left to that one.
+func (e *Engine) shortenWAL(ctx context.Context) error {
+	const fewObjects, deleteTimeout, poll = 6, time.Second, 5 * time.Millisecond
+	if e.trimmer.Objects() <= fewObjects {
+		return nil
+	}
+	e.wal.Seal()
+	if err := e.uploader.force(ctx); err != nil {
+		return err
+	}
+	before := e.trimmer.Objects()
+	e.trimmer.PersistNow()
+	for deadline := time.Now().Add(deleteTimeout); e.trimmer.Objects() >= max(before, fewObjects) && time.Now().Before(deadline); {
+		if err := backoff.Sleep(ctx, poll); err != nil {
+			return err
+		}
+	}
+	return nil
+}
