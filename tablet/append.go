@@ -41,6 +41,9 @@ type AppendOptions struct {
 	// after [Options.WriterTTL]. An append with one of the last five numbers is a retry: its rows are ignored.
 	Writer   WriterID
 	Sequence int32
+	// At, unless nil, is the offset that the first row must get, which is [Offsets.LogEnd]. Otherwise the append fails with
+	// [ErrUnexpectedOffset]. A writer's retry is recognised first.
+	At *int64
 }
 
 // Appended is the outcome of an append.
@@ -63,7 +66,8 @@ func (t *Tablet) Append(ctx context.Context, rows arrow.RecordBatch, o AppendOpt
 }
 
 // Submit assigns offsets to rows, in the order of the calls, and does not wait until they are durable. So one goroutine can have many
-// appends in flight. It waits only while 128 MiB are not yet rewritten for reading. The rows are copied; the caller keeps and releases them.
+// appends in flight. It waits only while 128 MiB, or up to a sixth of [Options.MemoryBytes], are not yet rewritten for reading.
+// The rows are copied; the caller keeps and releases them.
 //
 // Columns are matched by name. Missing ones are null, and numbers and times are converted where no value changes. A batch is stored whole
 // or not at all. It needs a row, and may take 32 MiB.
@@ -76,7 +80,7 @@ func (t *Tablet) Submit(ctx context.Context, rows arrow.RecordBatch, o AppendOpt
 	if err != nil {
 		return nil, classify(err)
 	}
-	pending, err := t.log.Submit(ctx, batch)
+	pending, err := t.log.SubmitAt(ctx, o.At, batch)
 	if err != nil {
 		return nil, t.store.explain(err)
 	}

@@ -3,7 +3,6 @@ package tablet_test
 import (
 	"bytes"
 	"context"
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -14,18 +13,12 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
+	"github.com/tidemark-io/tidemark/objstore"
+	"github.com/tidemark-io/tidemark/objstore/faultstore"
 	"github.com/tidemark-io/tidemark/tablet"
 )
 
-func TestMain(m *testing.M) {
-	// The catalog's codecs are shared by the process, so their channels must be made outside a bubble of package synctest.
-	ctx, dir := context.Background(), must(os.MkdirTemp("", "tablets"))
-	for range 2 {
-		_ = must(tablet.Open(ctx, dir, tablet.Options{})).Close(ctx)
-	}
-	_ = os.RemoveAll(dir)
-	goleak.VerifyTestMain(m)
-}
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func openTablet(t *testing.T, dir, name string) (*tablet.Store, *tablet.Tablet) {
 	store, err := tablet.Open(t.Context(), dir, tablet.Options{})
@@ -37,7 +30,7 @@ func openTablet(t *testing.T, dir, name string) (*tablet.Store, *tablet.Tablet) 
 }
 
 func appendCity(t *testing.T, log *tablet.Tablet, city string) {
-	_, err := log.Append(t.Context(), trips(fmt.Sprintf(`[{"city": %q, "fare": 1}]`, city)), tablet.AppendOptions{})
+	_, err := log.Append(t.Context(), trip(city), tablet.AppendOptions{})
 	require.NoError(t, err)
 }
 
@@ -141,4 +134,61 @@ func TestAStoreWithADamagedCatalogIsRefused(t *testing.T) {
 	require.NoError(t, os.RemoveAll(filepath.Dir(saves[0])))
 	_, err = tablet.Open(t.Context(), dir, tablet.Options{})
 	require.Error(t, err, "it is not taken for a new store")
+}
+
+func TestRemovedRowsLeaveTheStoreOfAnHourlyJob(t *testing.T) {
+	for _, lasts := range []time.Duration{0, 5 * time.Second, 5 * time.Minute} {
+		inBucket(t, func(b bucket) {
+			expiring := tablet.Config{Schema: tripSchema, Retention: 30 * time.Minute}
+			p := b.open()
+			p.log("expiring", expiring, "Removed")
+			require.NoError(b, p.log("destroyed", tripConfig, "Removed").Destroy(b.Context()))
+			require.NoError(b, p.log("trimmed", tripConfig, "Removed", "Kept").Trim(b.Context(), 1))
+			p.close()
+			for range 2 {
+				pass(time.Hour)
+				p = b.open()
+				p.log("expiring", expiring, "Later")
+				pass(lasts)
+				p.close()
+				require.Zero(b, p.Stats().BackgroundFailures)
+			}
+			require.Empty(b, b.keysWith("Removed"), lasts)
+			require.Equal(b, []string{"Kept"}, b.cities(b.open().log("trimmed", tripConfig)))
+		})
+	}
+}
+
+func TestAClosedTabletIsPurgedOnceAndThenLeftAlone(t *testing.T) {
+	inBucket(t, func(b bucket) {
+		p := b.open()
+		log := p.log("log", tripConfig, "Removed")
+		must(log.Append(b.Context(), trips(`[{"city": "Hidden", "fare": 1}, {"city": "Kept", "fare": 1}]`), tablet.AppendOptions{}))
+		pass(5 * time.Minute)
+		require.NoError(b, log.Trim(b.Context(), 2))
+		require.NoError(b, log.Close(b.Context()))
+		pass(time.Hour)
+		require.Empty(b, b.keysWith("Removed"))
+		read := p.Stats().BytesRead
+		pass(time.Hour)
+		require.Equal(b, read, p.Stats().BytesRead)
+		require.Equal(b, []string{"Kept"}, b.cities(p.log("log", tripConfig)))
+	})
+}
+
+func TestATabletThatIsOpenedForEachRequestIsCompacted(t *testing.T) {
+	inBucket(t, func(b bucket) {
+		p := b.open()
+		require.NoError(b, p.log("log", tripConfig, "Removed", "Kept").Close(b.Context()))
+		pass(time.Minute)
+		isRead := func(op faultstore.Op) bool { return op.Kind == objstore.OpReadRange }
+		p.link.SetInjector(faultstore.When(isRead, faultstore.Always(delay(20*time.Second))))
+		for range 4 * 45 {
+			log := p.log("log", tripConfig)
+			require.NoError(b, log.Trim(b.Context(), 1))
+			pass(15 * time.Second)
+			require.NoError(b, log.Close(b.Context()))
+		}
+		require.Empty(b, b.keysWith("Removed"))
+	})
 }

@@ -7,8 +7,9 @@
 // An append is acknowledged once it is in the store, which takes one PUT. Rewriting objects for reading, compacting them and deleting
 // garbage run in the background. The store has the metadata too, so a process keeps nothing on its own disk.
 //
-// One process has a store open at a time. [Open] takes it over with every acknowledged row, and fences the former owner, whether that
-// has closed, was killed or still runs. For several processes at once, set [Options.Etcd].
+// One process writes to a store at a time. [Open] takes it over with every acknowledged row, and fences the former owner, whether that
+// has closed, was killed or still runs. For several writing processes at once, set [Options.Etcd]. Without that,
+// any number of other processes can follow the tablets with [OpenReader].
 //
 // A program that uses only directories links no cloud SDK, etcd or gRPC. To use those, import
 //

@@ -24,7 +24,7 @@ var (
 	// ErrFailed says that the tablet must be opened again with [Store.Tablet], as after a long outage of the store. Appends in flight
 	// may or may not be stored.
 	ErrFailed = errors.New("failed")
-	// ErrNotFound says that there is no tablet of that name.
+	// ErrNotFound says that there is no tablet of that name, or no store for [OpenReader].
 	ErrNotFound = errors.New("not found")
 	// ErrInUse says that the tablet is open already, in this process or another.
 	ErrInUse = errors.New("in use")
@@ -32,6 +32,8 @@ var (
 	ErrInvalid = errors.New("invalid argument")
 	// ErrOutOfOrderSequence refuses an append that is neither its writer's next one nor one of the last five.
 	ErrOutOfOrderSequence = errors.New("out of order sequence")
+	// ErrUnexpectedOffset refuses an append whose first row would not get the offset [AppendOptions.At].
+	ErrUnexpectedOffset = errors.New("unexpected offset")
 	// ErrOffsetOutOfRange refuses an offset that is trimmed, or beyond the end of the log.
 	ErrOffsetOutOfRange = errors.New("offset out of range")
 	// ErrCorrupt says that stored data is damaged.
@@ -44,10 +46,11 @@ var kinds = []struct {
 	causes   []error
 }{
 	{ErrFenced, []error{stream.ErrFenced, storecatalog.ErrTakenOver}},
-	{ErrFailed, []error{bucket.ErrFailed}},
+	{ErrFailed, []error{bucket.ErrFailed, stream.ErrWALFailed, stream.ErrEngineFailed}},
 	{ErrClosed, []error{bucket.ErrClosed, stream.ErrClosed, meta.ErrClosed}},
 	{ErrNotFound, []error{tablecatalog.ErrNotFound}},
 	{ErrOutOfOrderSequence, []error{bucket.ErrOutOfOrderSequence}},
+	{ErrUnexpectedOffset, []error{bucket.ErrUnexpectedOffset}},
 	{ErrOffsetOutOfRange, []error{bucket.ErrOffsetOutOfRange}},
 	{ErrCorrupt, []error{bucket.ErrDataLoss, stream.ErrCorrupt, storecatalog.ErrCorrupt}},
 	{ErrInvalid, []error{bucket.ErrInvalid, bucket.ErrInvalidTimestamp, tablecatalog.ErrInvalid, arrowcast.ErrMismatch, arrowbatch.ErrTooLarge}},

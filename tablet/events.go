@@ -29,6 +29,7 @@ func (s *Store) observe(func() streamhost.State) streamhost.Events {
 				if errors.Is(e.Err, stream.ErrFenced) {
 					s.stopFenced(e.Err)
 				}
+				s.warn("storing or rewriting appends", e.Err)
 			},
 		},
 	}
@@ -37,16 +38,27 @@ func (s *Store) observe(func() streamhost.State) streamhost.Events {
 // warn logs a failure of background work, if there is one and the store still runs.
 func (s *Store) warn(work string, err error) {
 	if err != nil && s.life.Err() == nil {
-		s.options.Logger.Warn(work+" failed; retrying", "error", err)
+		s.failures.Warn(work+" failed; retrying", "error", err)
 	}
 }
 
-// whileOwned drops the warnings of a store that is fenced, since its calls report that.
-type whileOwned struct {
+// failureHandler counts warnings, whatever the level of the caller's logger. It drops those of a store that is fenced, since its calls
+// report that.
+type failureHandler struct {
 	slog.Handler
-	ownership context.Context
+	store *Store
 }
 
-func (h whileOwned) Enabled(ctx context.Context, level slog.Level) bool {
-	return h.ownership.Err() == nil && h.Handler.Enabled(ctx, level)
+func (h failureHandler) Enabled(context.Context, slog.Level) bool {
+	return h.store.ownership.Err() == nil
+}
+
+func (h failureHandler) Handle(ctx context.Context, record slog.Record) error {
+	if record.Level >= slog.LevelWarn {
+		h.store.counters.failures.Add(1)
+	}
+	if !h.Handler.Enabled(ctx, record.Level) {
+		return nil
+	}
+	return h.Handler.Handle(ctx, record)
 }

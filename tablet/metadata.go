@@ -13,12 +13,17 @@ import (
 	"github.com/tidemark-io/tidemark/logdir"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/objstore"
+	"github.com/tidemark-io/tidemark/stream"
 	"github.com/tidemark-io/tidemark/tablet/internal/driver"
 )
 
 const (
 	// callTimeout bounds a step that waits for etcd or the store.
 	callTimeout = 30 * time.Second
+	// loadTimeout bounds the reading of a catalog, which can have hundreds of objects.
+	loadTimeout = 10 * callTimeout
+	// onlyNode is the node id of every process without etcd.
+	onlyNode = 1
 	// joinTimeout is how long a process waits for a node id that another has chosen at the same time.
 	joinTimeout = 5 * time.Second
 	// claimInterval is how often the only owner of a store checks that it still is. The stream engine acknowledges nothing once the
@@ -35,40 +40,67 @@ type metadata struct {
 	generation uint64
 }
 
-// takeOverCatalog makes this process the only owner of a store, with the metadata from its catalog.
-func takeOverCatalog(ctx context.Context, objects objstore.Store) (*metadata, error) {
-	ctx, cancel := context.WithTimeout(ctx, 10*callTimeout) // a catalog can have hundreds of objects
+// claim is a process's right to a store's catalog, until there is a later one.
+type claim struct {
+	cluster    string
+	generation uint64
+	asked      time.Time
+}
+
+func notOursError(objects objstore.Store) error {
+	return fmt.Errorf("%w: %s belongs to a server, or to processes that use etcd", ErrInUse, objects)
+}
+
+// claimStore fences the saves of a store's former owner. It does not probe a store that the library has used before.
+func claimStore(ctx context.Context, objects objstore.Store) (c claim, err error) {
+	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
 	defer cancel()
-	owners, err := streamhost.Owners(ctx, objects) // first, because a process claims a new store before it marks it
+	retrying := stream.Retrying(objects)
+	looking, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	survey, err := storecatalog.Look(looking, retrying)
 	if err != nil {
-		return nil, err
+		return c, err
 	}
-	isClaimed, err := storecatalog.IsClaimed(ctx, objects)
-	if err != nil {
-		return nil, err
+	clusters := survey.Clusters()
+	isKnown := len(clusters) == 1 && survey.Generation > 0 && survey.RefusesTakenKeys(ctx, retrying)
+	if !isKnown {
+		if err := streamhost.Probe(ctx, objects); err != nil {
+			return c, err
+		}
+		clusters, err = streamhost.Owners(ctx, retrying)
+		if err == nil { // afterwards, because a process claims a new store before it marks it
+			survey, err = storecatalog.Look(ctx, retrying)
+		}
 	}
-	notOurs := fmt.Errorf("%w: %s belongs to a server, or to processes that use etcd", ErrInUse, objects)
-	if len(owners) > 1 || (len(owners) == 1 && !isClaimed) {
-		return nil, notOurs
+	switch {
+	case err != nil:
+		return c, err
+	case len(clusters) == 0:
+		c.cluster = logdir.NewUUID().String()
+	case len(clusters) == 1 && survey.Generation > 0:
+		c.cluster = clusters[0]
+	default:
+		return c, notOursError(objects)
 	}
-	cluster := logdir.NewUUID().String()
-	if len(owners) == 1 {
-		cluster = owners[0]
-	}
-	claimed := time.Now()
-	generation, err := storecatalog.Claim(ctx, objects)
-	if err != nil {
-		return nil, err
-	}
-	state, err := storecatalog.TakeOver(ctx, objects, cluster, generation)
+	c.asked = time.Now()
+	c.generation, err = storecatalog.Claim(ctx, objects, survey)
+	return c, err
+}
+
+// takeOverCatalog makes this process the only owner of a store, with the metadata from its catalog.
+func takeOverCatalog(ctx context.Context, objects objstore.Store, c claim) (*metadata, error) {
+	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
+	defer cancel()
+	state, err := storecatalog.TakeOver(ctx, objects, c.cluster, c.generation)
 	if err != nil {
 		return nil, err
 	}
 	if !mayUse(state, streamhost.Library) {
-		return nil, notOurs
+		return nil, notOursError(objects)
 	}
-	m := &metadata{backend: newMemoryBackend(cluster, state, claimed), generation: generation}
-	return m, m.join(ctx, 1, streamhost.Library)
+	m := &metadata{backend: newMemoryBackend(c.cluster, state, c.asked), generation: c.generation}
+	return m, m.join(ctx, onlyNode, streamhost.Library)
 }
 
 // mayUse reports whether metadata is of one of the builds. A process that has registered announces its build only afterwards, so

@@ -11,7 +11,6 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
-	"github.com/tidemark-io/tidemark/internal/base/lifetime"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	bucket "github.com/tidemark-io/tidemark/internal/table/tablet"
 	"github.com/tidemark-io/tidemark/meta"
@@ -23,14 +22,17 @@ import (
 // Config describes a tablet to [Store.Tablet].
 type Config struct {
 	// Schema creates the tablet if it does not exist. For one that does, it is nil, the tablet's schema, or that followed by new
-	// nullable columns, which are added. Dictionaries, views, run-end encodings and extension types are stored and read
+	// nullable columns, which are added. It may also lack the columns that were added last: reads then leave them out unless they
+	// name them, and appends store nulls there.
+	//
+	// Dictionaries, views, run-end encodings and extension types are stored and read
 	// as their plain types; the field's metadata keeps an extension's name under tidemark:extension:name.
 	Schema *arrow.Schema
 	// PrimaryKey makes a new tablet a changelog, whose rows each have a [Change]. It names the columns that identify a row, which are
 	// never null; the tablet does not compare their values. For an existing tablet it is nil or the same as before.
 	PrimaryKey []string
 	// Retention trims the rows that were appended longer ago, and RetentionBytes those beyond about so many bytes of newer rows. They
-	// hold while the tablet is open, and are not stored. Zero is no limit.
+	// are applied while the tablet is open and when it closes, and are not stored. Zero is no limit.
 	Retention      time.Duration
 	RetentionBytes int64
 }
@@ -42,23 +44,23 @@ const ownerTimeout = 15 * time.Second
 // a dot, as a table's does; the database "default" is the same as none. A new tablet or column is durable when it returns.
 //
 // With [Options.Etcd] it waits up to 15 s for another process to close the tablet or to be found dead, and then fails with [ErrInUse].
-// Other errors to match are [ErrNotFound], [ErrInvalid] and [ErrCorrupt].
+// Other errors to match are [ErrNotFound], [ErrInvalid] and [ErrCorrupt]. After an error the tablet is not open, although it or its
+// new columns may exist, and the call can be repeated.
 func (s *Store) Tablet(ctx context.Context, name string, c Config) (*Tablet, error) {
 	if c.Retention < 0 || c.RetentionBytes < 0 {
 		return nil, invalid("a retention cannot be negative")
 	}
-	s.opening.RLock()
-	defer s.opening.RUnlock()
-	if s.life.Err() != nil {
-		return nil, context.Cause(s.life)
+	ctx, leave, err := s.enter(ctx)
+	if err != nil {
+		return nil, err
 	}
-	ctx, cancel := lifetime.Until(ctx, s.life.Done())
-	defer cancel()
+	defer leave()
 	name = protocol.FullName(name)
-	if !s.reserve(name) {
+	former, isFree := s.reserve(name)
+	if !isFree {
 		return nil, fmt.Errorf("tablet %q is %w in this process", name, ErrInUse)
 	}
-	t, err := s.openTablet(ctx, name, c)
+	t, err := s.openTablet(ctx, name, c, former)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err != nil {
@@ -69,28 +71,28 @@ func (s *Store) Tablet(ctx context.Context, name string, c Config) (*Tablet, err
 	return t, nil
 }
 
-// reserve keeps others from opening a name, unless its tablet is being opened or works.
-func (s *Store) reserve(name string) bool {
+// reserve keeps others from opening a name, unless its tablet is being opened or works. It returns the name's unfinished release, or nil.
+func (s *Store) reserve(name string) (former *release, isFree bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	t, exists := s.tablets[name]
 	if exists && (t == nil || t.log.Err() == nil) {
-		return false
+		return nil, false
 	}
 	s.tablets[name] = nil
-	return true
+	return s.releases[name], true
 }
 
-// forget drops a tablet that is closed.
-func (s *Store) forget(t *Tablet) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.tablets[t.table.Name] == t {
-		delete(s.tablets, t.table.Name)
+func bucketOf(table meta.TableID) meta.BucketID {
+	return meta.BucketID{Table: table, Partition: meta.NoPartition}
+}
+
+func (s *Store) openTablet(ctx context.Context, name string, c Config, former *release) (*Tablet, error) {
+	if former != nil {
+		if err := s.await(ctx, former); err != nil && !errors.Is(err, ErrFailed) {
+			return nil, err
+		}
 	}
-}
-
-func (s *Store) openTablet(ctx context.Context, name string, c Config) (*Tablet, error) {
 	table, err := s.findOrCreate(ctx, name, c)
 	if err != nil {
 		return nil, err
@@ -99,13 +101,44 @@ func (s *Store) openTablet(ctx context.Context, name string, c Config) (*Tablet,
 		return nil, err
 	}
 	t := &Tablet{store: s, table: table, retention: bucket.Retention{Age: c.Retention, Bytes: c.RetentionBytes}, snapshotted: time.Now()}
-	if t.log, err = s.acquire(ctx, t); err != nil {
+	t.log, err = s.acquire(ctx, t)
+	if err == nil {
+		err = s.addColumns(ctx, t, c)
+	}
+	if err == nil {
+		err = s.saveDefinition(ctx, t.table)
+	}
+	if err != nil {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.attemptLocked(&release{name: name, work: func(ctx context.Context) error { return s.closeLeftOpen(ctx, table.ID) }})
 		return nil, err
 	}
-	if err := s.addColumns(ctx, t, c); err != nil {
-		return nil, errors.Join(err, t.log.Close(ctx))
-	}
+	t.columns = knownColumns(t.table.Newest(), c.Schema)
 	return t, nil
+}
+
+// saveDefinition makes a table or columns durable that a failed call has left only in memory.
+func (s *Store) saveDefinition(ctx context.Context, table *tablecatalog.Table) error {
+	saved, exists := s.streams.SavedCatalog().TableByID(table.ID)
+	if exists && saved.NewestSchema() == table.NewestSchema() {
+		return nil
+	}
+	return s.streams.SaveCatalog(ctx)
+}
+
+// knownColumns leaves out the columns that were added after a schema, which may be nil.
+func knownColumns(newest arrowcast.Version, known *arrow.Schema) arrowcast.Version {
+	if known == nil || known.NumFields() == newest.Schema.NumFields() {
+		return newest
+	}
+	positions := make([]int, known.NumFields())
+	for i := range positions {
+		positions[i] = i
+	}
+	columns := newest.At(positions)
+	columns.Schema = arrow.NewSchema(columns.Schema.Fields(), new(newest.Schema.Metadata()))
+	return columns
 }
 
 func (s *Store) findOrCreate(ctx context.Context, name string, c Config) (*tablecatalog.Table, error) {
@@ -138,6 +171,9 @@ func newColumns(table *tablecatalog.Table, c Config) ([]arrow.Field, error) {
 		return nil, nil
 	}
 	stored, given := table.Newest().Schema.Fields(), arrowcast.PlainSchema(c.Schema).Fields()
+	if len(given) >= table.Versions[0].Schema.NumFields() { // an earlier version of the program lacks the added columns
+		stored = stored[:min(len(stored), len(given))]
+	}
 	for i, f := range stored {
 		isSame := i < len(given) && given[i].Name == f.Name && arrow.TypeEqual(given[i].Type, f.Type)
 		if !isSame || (given[i].Nullable != f.Nullable && !slices.Contains(key, f.Name)) {
@@ -165,7 +201,7 @@ func (s *Store) addColumns(ctx context.Context, t *Tablet, c Config) (err error)
 
 // acquire opens a tablet's log under a new leader epoch, once no other process has it open.
 func (s *Store) acquire(ctx context.Context, t *Tablet) (*bucket.Tablet, error) {
-	id := meta.BucketID{Table: t.table.ID, Partition: meta.NoPartition}
+	id := bucketOf(t.table.ID)
 	for deadline := time.Now().Add(ownerTimeout); ; {
 		engine, err := s.streams.Engine(ctx) // which closes the streams of an engine that has failed
 		if err != nil {

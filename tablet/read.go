@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	bucket "github.com/tidemark-io/tidemark/internal/table/tablet"
 )
 
@@ -66,42 +67,53 @@ func (b Batch) Change(row int) Change {
 // a damaged batch, or [ErrInvalid].
 func (t *Tablet) Read(ctx context.Context, from, to int64, o ReadOptions) iter.Seq2[Batch, error] {
 	return func(yield func(Batch, error) bool) {
-		if err := t.read(ctx, from, to, o, func(b Batch) bool { return yield(b, nil) }); err != nil {
+		s := scanner{log: t.log, table: t.table, columns: t.columns}
+		if err := s.read(ctx, from, to, o, yield); err != nil {
 			yield(Batch{}, t.store.explain(err))
 		}
 	}
 }
 
-func (t *Tablet) read(ctx context.Context, from, to int64, o ReadOptions, yield func(Batch) bool) error {
-	wanted, err := t.table.Newest().Select(o.Columns)
-	if err != nil {
-		return err
+// scanner reads and decodes the batches of a [Tablet] or a [Follower].
+type scanner struct {
+	log     *bucket.Tablet
+	table   *tablecatalog.Table
+	columns arrowcast.Version // of a read that selects none
+}
+
+func (s scanner) read(ctx context.Context, from, to int64, o ReadOptions, yield func(Batch, error) bool) (err error) {
+	wanted := s.columns
+	if len(o.Columns) > 0 {
+		wanted, err = s.table.Newest().Select(o.Columns)
+		if err != nil {
+			return err
+		}
 	}
 	request := bucket.ReadRequest{From: from, MaxBytes: readBytes}
-	bound := t.log.HighWatermark()
+	bound := s.log.HighWatermark()
 	switch o.Isolation {
 	case HighWatermark:
 	case LogEnd:
 		request.Isolation = bucket.LogEnd
-		bound = t.log.LogEnd()
+		bound = s.log.LogEnd()
 	default:
 		return invalid("there is no isolation %d", o.Isolation)
 	}
 	request.To = min(to, max(bound, from))
 	for {
-		result, err := t.log.Read(ctx, request)
+		result, err := s.log.Read(ctx, request)
 		if err != nil {
 			return err
 		}
 		for _, stored := range result.Batches {
-			batch, err := t.decode(stored, wanted)
+			batch, err := s.decode(stored, wanted)
 			if err == nil {
 				batch, err = batch.within(from, request.To)
 			}
 			if err != nil {
 				return kindError{ErrCorrupt, err}
 			}
-			if !yield(batch) {
+			if !yield(batch, nil) {
 				return nil
 			}
 		}
@@ -113,9 +125,9 @@ func (t *Tablet) read(ctx context.Context, from, to int64, o ReadOptions, yield 
 }
 
 // decode returns the wanted columns of a batch. Those that were added after it are null.
-func (t *Tablet) decode(stored arrowbatch.Batch, wanted arrowcast.Version) (Batch, error) {
+func (s scanner) decode(stored arrowbatch.Batch, wanted arrowcast.Version) (Batch, error) {
 	header := stored.Header()
-	version, err := t.table.Version(header.SchemaID)
+	version, err := s.table.Version(header.SchemaID)
 	if err != nil {
 		return Batch{}, err
 	}

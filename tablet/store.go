@@ -10,9 +10,9 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/errgroup"
 	"golang.org/x/time/rate"
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
@@ -24,11 +24,8 @@ import (
 	bucket "github.com/tidemark-io/tidemark/internal/table/tablet"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/objstore"
-	"github.com/tidemark-io/tidemark/objstore/dir"
 	"github.com/tidemark-io/tidemark/stream"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
-	"github.com/tidemark-io/tidemark/tablet/internal/driver"
-	"github.com/tidemark-io/tidemark/vfs"
 )
 
 // Options configure [Open]. The zero value is usable.
@@ -43,6 +40,12 @@ type Options struct {
 	WriterTTL time.Duration
 	// Logger gets the failures of background work, which is retried. The default is [slog.Default].
 	Logger *slog.Logger
+	// MemoryBytes is about the most that caches, appends in flight and compaction keep on the heap together, if each append is much
+	// smaller. It is at least 64 MiB. With 0 the caches grow to about 300 MiB, and uploads and compaction can take as much again.
+	MemoryBytes int64
+	// Objects replaces the location, which must then be empty. The caller closes it after the store. It gets the defaults of a
+	// directory if its String is an absolute path or begins with mem:, and otherwise those of a cloud.
+	Objects objstore.Store
 }
 
 // Etcd locates shared metadata. It needs the package tablet/etcd.
@@ -56,113 +59,150 @@ type Etcd struct {
 // Store is an open directory or bucket of tablets. Its tablets share their PUTs and caches.
 type Store struct {
 	options      Options
+	objects      objstore.Store
 	metadata     *metadata
 	streams      *streamhost.Host
 	tables       *tablecatalog.Catalog
 	snapshotRate *rate.Limiter
+	counters     *counters
+	failures     *slog.Logger // counts its warnings
 
-	// ownership ends when the process is fenced, and life also when the store is closed. Each has the reason as its cause.
+	// ownership ends when the process is fenced, and life also when Close is called. Each has the reason as its cause.
 	ownership, life context.Context
 	fence, stop     context.CancelCauseFunc
-	background      sync.WaitGroup
-	shutdown        sync.Once
+	calls           sync.WaitGroup // and loops, which end with life
 
-	// opening is held for reading while a tablet is being opened. It is taken before mu.
-	opening sync.RWMutex
-	mu      sync.Mutex
-	tablets map[string]*Tablet // by full name; nil while one is being opened
+	// working ends with ownership, or when Close no longer waits for releases and for catchUp.
+	working              context.Context
+	stopWorking          context.CancelFunc
+	workers              sync.WaitGroup
+	catchUpNow, caughtUp chan struct{}
+
+	isClosing atomic.Bool
+	closed    chan struct{}
+	closeErr  error // set before closed is closed
+
+	// mu is taken before the locks of tablets. Close ends life and working under it, so that nothing joins their groups afterwards.
+	mu       sync.Mutex
+	tablets  map[string]*Tablet         // by full name; nil while one is being opened
+	releases map[string]*release        // unfinished ones, by full name
+	retained map[meta.TableID]time.Time // when the retention was applied, if that was recently
 }
 
 // Open opens the store at a location, and creates it if need be. That is the path of a directory, or with the package tablet/cloud the URL
 // of an existing bucket, such as s3://BUCKET/PREFIX?region=eu-central-1. ctx bounds only this call. The caller closes the store.
 //
-// Without [Options.Etcd], whoever had the store open gets [ErrFenced] from its next append, and within a minute from all calls.
+// Without [Options.Etcd], whoever had the store open gets [ErrFenced] from its next append, and within a minute from all calls. That
+// can also happen if Open fails. Of several calls at once, one gets the store, and the others get ErrFenced from Open or afterwards.
 // The store of a server is refused with [ErrInUse].
 func Open(ctx context.Context, location string, o Options) (*Store, error) {
-	if o.Logger == nil {
-		o.Logger = slog.Default()
-	}
-	o.Logger = ratelog.New(o.Logger)
-	switch {
-	case location == "":
-		return nil, invalid("a store needs a directory or a URL")
-	case o.WriterTTL < 0:
-		return nil, invalid("WriterTTL is %v", o.WriterTTL)
-	}
-	// The former owner may be saving its catalog at this moment, but it stops after that save.
-	const attempts = 4
-	for attempt := 1; ; attempt++ {
-		s, err := open(ctx, location, o)
-		if err == nil {
-			return s, nil
-		}
-		_, isUnusable := errors.AsType[*streamhost.StoreError](err)
-		mayPass := storecatalog.IsStale(err) || errors.Is(err, storecatalog.ErrTakenOver) || errors.Is(err, storecatalog.ErrCorrupt) ||
-			(errors.Is(err, objstore.ErrNotFound) && !isUnusable)
-		if !mayPass || o.Etcd != (Etcd{}) || attempt == attempts || backoff.Sleep(ctx, 100*time.Millisecond) != nil {
-			return nil, fmt.Errorf("opening the tablets at %s: %w", streamhost.PublicURL(location), classify(err))
-		}
-	}
-}
-
-func openObjects(ctx context.Context, location string) (objstore.Store, error) {
-	path, isLocal, err := streamhost.LocalPath(location)
+	o.Logger = ratelog.New(cmp.Or(o.Logger, slog.Default()))
+	config, err := engineConfig(location, o.Objects, o.MemoryBytes)
 	switch {
 	case err != nil:
 		return nil, err
-	case isLocal:
-		return dir.Open(vfs.OS(), path)
-	case driver.OpenCloud == nil:
-		return nil, invalid(`to use a URL, import _ "github.com/tidemark-io/tidemark/tablet/cloud"`)
+	case o.WriterTTL < 0:
+		return nil, invalid("WriterTTL is %v", o.WriterTTL)
 	}
-	return driver.OpenCloud(ctx, location)
-}
-
-func open(ctx context.Context, location string, o Options) (*Store, error) {
-	objects, err := openObjects(ctx, location)
+	config.Streams.WALBatchInterval = o.PutInterval
+	objects, err := openObjects(ctx, config.Store, o.Objects, false)
 	if err != nil {
-		return nil, err
+		return nil, openError(config, err)
 	}
-	s := &Store{options: o, snapshotRate: bucket.NewSnapshotRate(), tablets: map[string]*Tablet{}}
-	if err := s.openMetadata(ctx, objects); err != nil {
-		return nil, errors.Join(err, objects.Close())
+	opening := opener{options: o, config: config, counters: &counters{}}
+	opening.objects = opening.counters.observe(objects)
+	open := opening.withEtcd
+	if o.Etcd == (Etcd{}) {
+		open = opening.takeOver
 	}
-	s.ownership, s.fence = context.WithCancelCause(context.Background())
-	s.life, s.stop = context.WithCancelCause(s.ownership)
-	s.tables = tablecatalog.New(s.metadata.log, func(context.Context) error { return nil })
-	config := streamhost.Config{Store: location, Streams: streamhost.StreamConfig{WALBatchInterval: o.PutInterval}}
-	s.streams, err = streamhost.Open(ctx, s.metadata.log, s.metadata.member, config, streamhost.Options{
-		OpenStore: func(ctx context.Context) (objstore.Store, error) { return openObjects(ctx, location) },
-		Fail:      s.stopFenced, Observe: s.observe, Exclusive: s.metadata.generation != 0,
-		Log: slog.New(whileOwned{o.Logger.Handler(), s.ownership}),
-	})
+	s, err := open(ctx)
 	if err != nil {
-		return nil, errors.Join(err, s.metadata.close(), objects.Close())
+		return nil, openError(config, errors.Join(err, objects.Close()))
 	}
-	s.background.Go(func() {
-		defer func() { _ = objects.Close() }() // from here on it is only read
-		s.watchOwnership(objects)
-	})
-	if err := s.start(ctx); err != nil {
-		s.fence(err)
-		s.abandon()
-		return nil, err
-	}
-	s.background.Go(s.maintain)
-	context.AfterFunc(s.ownership, s.abandon) // which ends the calls that wait
 	return s, nil
 }
 
-func (s *Store) openMetadata(ctx context.Context, objects objstore.Store) (err error) {
-	if err := streamhost.Probe(ctx, objects); err != nil {
-		return err
+func openError(config streamhost.Config, err error) error {
+	return fmt.Errorf("opening the tablets at %s: %w", streamhost.PublicURL(config.Store), classify(err))
+}
+
+// opener has what the attempts of an [Open] share.
+type opener struct {
+	options  Options
+	config   streamhost.Config
+	objects  objstore.Store
+	counters *counters
+}
+
+func (o opener) withEtcd(ctx context.Context) (*Store, error) {
+	if err := streamhost.Probe(ctx, o.objects); err != nil {
+		return nil, err
 	}
-	if s.options.Etcd == (Etcd{}) {
-		s.metadata, err = takeOverCatalog(ctx, stream.Retrying(objects))
-	} else {
-		s.metadata, err = joinEtcd(ctx, s.options.Etcd, stream.Retrying(objects))
+	m, err := joinEtcd(ctx, o.options.Etcd, stream.Retrying(o.objects))
+	if err != nil {
+		return nil, err
 	}
-	return err
+	return o.run(ctx, m)
+}
+
+// takeOver begins again if a process with an earlier claim has got in the way, which it can do only once: in its last save, or by
+// marking a new store. It yields to a later claim, so that processes do not fence each other in turn.
+func (o opener) takeOver(ctx context.Context) (*Store, error) {
+	const attempts = 4
+	retrying := stream.Retrying(o.objects)
+	for attempt := 1; ; attempt++ {
+		c, err := claimStore(ctx, o.objects)
+		if err != nil {
+			return nil, err
+		}
+		var s *Store
+		m, err := takeOverCatalog(ctx, retrying, c)
+		if err == nil {
+			s, err = o.run(ctx, m)
+		}
+		if err == nil || ctx.Err() != nil {
+			return s, err
+		}
+		if overtaken := storecatalog.CheckClaim(ctx, o.objects, c.generation); errors.Is(overtaken, storecatalog.ErrTakenOver) {
+			return nil, overtaken
+		}
+		_, isMarked := errors.AsType[*streamhost.ForeignStoreError](err)
+		mayPass := isMarked || errors.Is(err, storecatalog.ErrCorrupt) || errors.Is(err, objstore.ErrNotFound)
+		if !mayPass || attempt == attempts || backoff.Sleep(ctx, 100*time.Millisecond) != nil {
+			return nil, err
+		}
+	}
+}
+
+// run starts a store. After an error the metadata is closed, and the objects are not.
+func (o opener) run(ctx context.Context, m *metadata) (_ *Store, err error) {
+	s := &Store{
+		options: o.options, objects: o.objects, counters: o.counters, metadata: m, snapshotRate: bucket.NewSnapshotRate(),
+		catchUpNow: make(chan struct{}), caughtUp: make(chan struct{}), closed: make(chan struct{}),
+		tablets: map[string]*Tablet{}, releases: map[string]*release{}, retained: map[meta.TableID]time.Time{},
+	}
+	s.ownership, s.fence = context.WithCancelCause(context.Background())
+	s.life, s.stop = context.WithCancelCause(s.ownership)
+	s.working, s.stopWorking = context.WithCancel(s.ownership)
+	s.failures = slog.New(failureHandler{Handler: o.options.Logger.Handler(), store: s})
+	s.tables = tablecatalog.New(m.log, func(context.Context) error { return nil })
+	s.streams, err = streamhost.Open(ctx, m.log, m.member, o.config, streamhost.Options{
+		OpenStore: func(context.Context) (objstore.Store, error) { return borrowed{o.objects}, nil },
+		Fail:      s.stopFenced, Observe: s.observe, Exclusive: m.generation != 0, Probed: true, Log: s.failures,
+	})
+	if err != nil {
+		return nil, errors.Join(err, m.close())
+	}
+	s.calls.Go(s.watchOwnership)
+	if err := s.start(ctx); err != nil {
+		s.fence(err)
+		_ = s.close(s.ownership) // it says that it could not close cleanly
+		return nil, err
+	}
+	s.calls.Go(s.maintain)
+	s.workers.Go(s.catchUp)
+	context.AfterFunc(s.ownership, s.abandon) // which ends the calls that wait
+	return s, nil
 }
 
 // start fences the former process of this node and recovers its appends.
@@ -180,17 +220,20 @@ func (s *Store) start(ctx context.Context) error {
 }
 
 func (s *Store) stopFenced(cause error) {
-	if s.metadata.generation != 0 { // the causes have advice for a server
+	switch {
+	case s.metadata.generation == 0:
+		s.fence(fmt.Errorf("%w: this process has lost its tablets, as after a long pause, and must open the store again: %w", ErrFenced, cause))
+	case storecatalog.IsStale(cause): // the causes have advice for a server
+		s.fence(fmt.Errorf("%w: the store has objects that it lacks", storecatalog.ErrCorrupt))
+	default:
 		s.fence(fmt.Errorf("%w: %w", ErrFenced, storecatalog.ErrTakenOver))
-		return
 	}
-	s.fence(fmt.Errorf("%w: this process has lost its tablets, as after a long pause, and must open the store again: %w", ErrFenced, cause))
 }
 
 // watchOwnership stops the store when another process has taken its place.
-func (s *Store) watchOwnership(objects objstore.Store) {
+func (s *Store) watchOwnership() {
 	if s.metadata.generation != 0 {
-		if err := s.metadata.watchClaim(s.life, objects); err != nil {
+		if err := s.metadata.watchClaim(s.life, s.objects); err != nil {
 			s.stopFenced(err)
 		}
 		return
@@ -203,10 +246,11 @@ func (s *Store) watchOwnership(objects objstore.Store) {
 }
 
 // Names returns the names of the store's tablets in order, whether they are open or not.
-func (s *Store) Names() []string {
-	names := s.tables.Names("")
-	for i, name := range names {
-		names[i] = strings.TrimPrefix(name, protocol.DefaultDatabase+".")
+func (s *Store) Names() []string { return namesOf(s.metadata.log.View()) }
+
+func namesOf(state *meta.State) (names []string) {
+	for table := range state.Tables() {
+		names = append(names, strings.TrimPrefix(table.Name, protocol.DefaultDatabase+"."))
 	}
 	slices.Sort(names)
 	return names
@@ -228,35 +272,6 @@ func (s *Store) NewWriterID(ctx context.Context) (WriterID, error) {
 		return 0, s.explain(err)
 	}
 	return WriterID(block.ID + 1), nil // the first of a block may be 0
-}
-
-// Close waits for the appends in flight, closes the open tablets, and releases the store. If it fails, as when ctx ends first, nothing
-// that was acknowledged is lost: the next [Open] recovers it. It may be repeated.
-func (s *Store) Close(ctx context.Context) (err error) {
-	s.stop(fmt.Errorf("the store is %w", ErrClosed))
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	defer context.AfterFunc(s.ownership, cancel)()
-	s.shutdown.Do(func() { err = s.close(ctx) })
-	return cmp.Or(context.Cause(s.ownership), classify(err))
-}
-
-// abandon ends a store that is fenced, as a crash would.
-func (s *Store) abandon() {
-	ended, cancel := context.WithCancel(context.Background())
-	cancel()
-	s.shutdown.Do(func() { _ = s.close(ended) }) // it says that it could not close cleanly
-}
-
-func (s *Store) close(ctx context.Context) error {
-	s.background.Wait()
-	s.opening.Lock()
-	defer s.opening.Unlock()
-	var closing errgroup.Group
-	for _, t := range s.openTablets() {
-		closing.Go(func() error { return t.log.Close(ctx) })
-	}
-	return errors.Join(closing.Wait(), s.streams.Close(ctx), s.metadata.close())
 }
 
 func (s *Store) openTablets() []*Tablet {

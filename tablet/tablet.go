@@ -6,6 +6,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	bucket "github.com/tidemark-io/tidemark/internal/table/tablet"
 )
@@ -14,14 +15,16 @@ import (
 type Tablet struct {
 	store     *Store
 	table     *tablecatalog.Table
+	columns   arrowcast.Version // those of the table that the caller knows
 	log       *bucket.Tablet
 	retention bucket.Retention
 
-	snapshotted, retained time.Time // used only by the store's maintenance
+	snapshotted time.Time // used only by the store's maintenance
+	release     *release  // nil while it is open; guarded by Store.mu
 }
 
 // Schema returns the columns that reads return.
-func (t *Tablet) Schema() *arrow.Schema { return t.table.Newest().Schema }
+func (t *Tablet) Schema() *arrow.Schema { return t.columns.Schema }
 
 // schemaOf returns a version of the schema, or nil.
 func (t *Tablet) schemaOf(id int16) *arrow.Schema {
@@ -58,30 +61,13 @@ func (t *Tablet) OffsetForTimestamp(ctx context.Context, at time.Time) (int64, e
 	return offset, t.store.explain(err)
 }
 
-// Trim durably removes the rows below an offset. Their objects are deleted in the background, usually within an hour. An offset above
-// the high watermark is an [ErrOffsetOutOfRange].
+// Trim durably removes the rows below an offset. They leave the object store in the background, usually within an hour, or with
+// [Store.Maintain]. An offset above the high watermark is an [ErrOffsetOutOfRange]. After other errors all those rows or none of them
+// are removed, and the call can be repeated.
 func (t *Tablet) Trim(ctx context.Context, offset int64) error {
-	return t.store.explain(t.log.Trim(ctx, offset))
-}
-
-// Close waits for the appends in flight and releases the tablet, so that it can be opened again, here or by another process. It may be
-// repeated. If it fails, nothing that was acknowledged is lost.
-func (t *Tablet) Close(ctx context.Context) error {
-	if err := t.log.Close(ctx); err != nil {
-		return t.store.explain(err)
+	err := t.log.Trim(ctx, offset)
+	if err == nil { // the retention may have been first, and does not wait for the catalog
+		err = t.store.streams.SaveCatalog(ctx)
 	}
-	t.store.forget(t)
-	return nil
-}
-
-// Destroy durably deletes an open tablet, whose name is then free. Its objects are deleted in the background.
-func (t *Tablet) Destroy(ctx context.Context) error {
-	if err := t.log.Err(); err != nil { // another process may have opened it since
-		return t.store.explain(err)
-	}
-	if err := t.store.tables.Drop(ctx, t.table); err != nil {
-		return t.store.explain(err)
-	}
-	defer t.store.forget(t)
-	return t.store.explain(t.log.Destroy(ctx))
+	return t.store.explain(err)
 }

@@ -63,6 +63,17 @@ var (
 	lz4Readers = sync.Pool{New: func() any { return lz4.NewReader(nil) }}
 )
 
+// InitCodecs creates the shared codecs now instead of at their first use. They hold channels, which would otherwise belong to the
+// bubble of package synctest in which that happens.
+func InitCodecs() {
+	_, _ = zstdDecoder() // each use reports the error
+	for _, shared := range []func() (*zstd.Encoder, error){zstdEncoder, planeEncoder} {
+		if encoder, err := shared(); err == nil {
+			encoder.EncodeAll(nil, nil)
+		}
+	}
+}
+
 // parallelBytes is the decoded size from which a spare processor takes some of a message's buffers.
 const parallelBytes = 256 << 10
 

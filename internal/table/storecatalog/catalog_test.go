@@ -218,7 +218,7 @@ func TestTwoRenewalsEraseWhatWasRemoved(t *testing.T) {
 	require.Len(t, l, 2)
 	for _, s := range l {
 		require.True(t, s.isSnapshot())
-		state, err := replay(t.Context(), store, nil, s)
+		state, _, err := replayChain(t.Context(), store, nil, listing{s})
 		require.NoError(t, err)
 		require.NotContains(t, string(state.EncodeSnapshot()), "secret")
 	}

@@ -45,6 +45,14 @@ var encoder = sync.OnceValues(func() (*zstd.Encoder, error) {
 	return zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithWindowSize(1<<20))
 })
 
+// InitCodec creates the shared encoder now instead of at its first use. It holds a channel, which would otherwise belong to the bubble
+// of package synctest in which that happens.
+func InitCodec() {
+	if e, err := encoder(); err == nil { // each use reports the error
+		e.EncodeAll(nil, nil)
+	}
+}
+
 func encodeObject(name string, items ...[]byte) ([]byte, error) {
 	e, err := encoder()
 	if err != nil {

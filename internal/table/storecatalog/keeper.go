@@ -54,6 +54,8 @@ type Keeper struct {
 	renewed  *meta.State // what the last renewal saved; guarded by turn
 	renewals int         // how many in a row have saved that content; guarded by turn
 
+	confirmed listing // after the last save of an exclusive keeper; guarded by turn
+
 	bundles knownBundles
 }
 
@@ -151,6 +153,9 @@ func (k *Keeper) has(want *meta.State) bool {
 	return true
 }
 
+// Saved returns the newest state that is known to be in the catalog, or nil before the first save.
+func (k *Keeper) Saved() *meta.State { return k.saved.Load() }
+
 // RequireForAppend makes later appends wait until the current state is saved.
 func (k *Keeper) RequireForAppend() {
 	index := k.o.Log.View().Index()
@@ -195,10 +200,13 @@ func (k *Keeper) verifiedListing(ctx context.Context, store objstore.Store) (lis
 
 // save makes one attempt. The listing comes before the marker, so that stale metadata never catches up in versions, and the
 // state before the marker, so that metadata which has the marker has all that was saved under it.
-func (k *Keeper) save(ctx context.Context, store objstore.Store, asSnapshot bool) error {
-	l, err := k.verifiedListing(ctx, store)
-	if err != nil {
-		return err
+func (k *Keeper) save(ctx context.Context, store objstore.Store, asSnapshot bool) (err error) {
+	l := k.confirmed
+	if !k.o.Exclusive {
+		l, err = k.verifiedListing(ctx, store)
+		if err != nil {
+			return err
+		}
 	}
 	state := k.o.Log.View()
 	m, err := markerOf(state)
@@ -232,12 +240,16 @@ func (k *Keeper) save(ctx context.Context, store objstore.Store, asSnapshot bool
 	if err := store.Put(ctx, clusterPrefix(k.o.Log.ClusterID())+next.name(), data); err != nil {
 		return err
 	}
-	if err := k.checkExclusive(ctx, store, m.Generation); err != nil {
-		return err
+	obsolete := l.obsolete()
+	if k.o.Exclusive {
+		obsolete, err = k.confirmExclusive(ctx, store, next)
+		if err != nil {
+			return err
+		}
 	}
 	k.saved.Store(state)
 	if next.isSnapshot() {
-		_ = store.Delete(ctx, l.obsolete()...) // what stays is obsolete at the next snapshot too
+		_ = store.Delete(ctx, obsolete...) // what stays is obsolete at the next snapshot too
 	}
 	return nil
 }

@@ -56,11 +56,13 @@ func parseSegment(name string) (s segment, isSegment bool) {
 type listing []segment
 
 func list(ctx context.Context, store objstore.Store, cluster string) (listing, error) {
+	objects, err := objstore.ListAll(ctx, store.List, clusterPrefix(cluster)+logDir)
+	return segmentsOf(objects, cluster), err
+}
+
+// segmentsOf picks a cluster's segments from any objects.
+func segmentsOf(objects []objstore.Info, cluster string) listing {
 	prefix := clusterPrefix(cluster) + logDir
-	objects, err := objstore.ListAll(ctx, store.List, prefix)
-	if err != nil {
-		return nil, err
-	}
 	var all listing
 	for _, info := range objects {
 		if s, isSegment := parseSegment(strings.TrimPrefix(info.Key, prefix)); isSegment {
@@ -69,7 +71,7 @@ func list(ctx context.Context, store objstore.Store, cluster string) (listing, e
 		}
 	}
 	slices.SortFunc(all, func(a, b segment) int { return a.compare(b.position) })
-	return all, nil
+	return all
 }
 
 // newest returns the last save, or the zero segment.

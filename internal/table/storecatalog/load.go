@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/base/parallel"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/objstore"
 )
@@ -15,7 +16,10 @@ import (
 // Clusters returns the ids of the clusters that have a catalog in a store, in order.
 func Clusters(ctx context.Context, store objstore.Store) ([]string, error) {
 	objects, err := objstore.ListAll(ctx, store.List, Prefix)
-	var clusters []string
+	return clustersOf(objects), err
+}
+
+func clustersOf(objects []objstore.Info) (clusters []string) {
 	for _, o := range objects {
 		cluster, name, _ := strings.Cut(strings.TrimPrefix(o.Key, Prefix), "/")
 		if strings.HasPrefix(name, logDir) {
@@ -23,7 +27,7 @@ func Clusters(ctx context.Context, store objstore.Store) ([]string, error) {
 		}
 	}
 	slices.Sort(clusters)
-	return slices.Compact(clusters), err
+	return slices.Compact(clusters)
 }
 
 // Loaded is a catalog that was read from a store.
@@ -45,8 +49,15 @@ type Loaded struct {
 // error. known, unless nil, is a state of the cluster, such as a backup's, to fall back on if the catalog is damaged.
 func Load(ctx context.Context, store objstore.Store, cluster string, known *meta.State) (Loaded, error) {
 	l, err := list(ctx, store, cluster)
-	if err != nil || len(l) == 0 {
+	if err != nil {
 		return Loaded{}, err
+	}
+	return l.load(ctx, store, cluster, known)
+}
+
+func (l listing) load(ctx context.Context, store objstore.Store, cluster string, known *meta.State) (Loaded, error) {
+	if len(l) == 0 {
+		return Loaded{}, nil
 	}
 	newest := l.newest()
 	loaded := Loaded{Saved: newest.info.Modified}
@@ -107,15 +118,8 @@ func isFurther(known, replayed *meta.State, generation uint64) bool {
 func replayNewest(ctx context.Context, store objstore.Store, l listing) (state *meta.State, damage, err error) {
 	generation := l.newest().Generation
 	for {
-		state = nil
 		var failed segment
-		for _, s := range l.chain(generation) {
-			state, err = replay(ctx, store, state, s)
-			if err != nil {
-				failed = s
-				break
-			}
-		}
+		state, failed, err = replayChain(ctx, store, nil, l.chain(generation))
 		if !errors.Is(err, ErrCorrupt) {
 			return state, damage, err
 		}
@@ -124,12 +128,27 @@ func replayNewest(ctx context.Context, store objstore.Store, l listing) (state *
 	}
 }
 
-// replay returns the state after a segment. The state before a snapshot is nil.
-func replay(ctx context.Context, store objstore.Store, state *meta.State, s segment) (*meta.State, error) {
-	data, err := store.Get(ctx, s.info.Key)
-	if err != nil {
-		return nil, err
+// replayChain returns the state after some segments that continue a state, or begin with a snapshot.
+func replayChain(ctx context.Context, store objstore.Store, state *meta.State, chain listing) (_ *meta.State, failed segment, err error) {
+	const readers = 32
+	data, errs := make([][]byte, len(chain)), make([]error, len(chain))
+	if err := parallel.Each(ctx, len(chain), readers, func(i int) { data[i], errs[i] = store.Get(ctx, chain[i].info.Key) }); err != nil {
+		return nil, segment{}, err
 	}
+	for i, s := range chain {
+		if errs[i] != nil {
+			return nil, s, errs[i]
+		}
+		state, err = replay(state, s, data[i])
+		if err != nil {
+			return nil, s, err
+		}
+	}
+	return state, segment{}, nil
+}
+
+// replay returns the state after a segment. The state before a snapshot is ignored.
+func replay(state *meta.State, s segment, data []byte) (*meta.State, error) {
 	count := s.to - s.from + 1
 	if s.isSnapshot() {
 		count = 1

@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/objstore"
 )
@@ -19,61 +21,83 @@ const claimPrefix = Prefix + "claims/"
 // ErrTakenOver says that another process has claimed a later generation of the catalog.
 var ErrTakenOver = errors.New("another process has opened the store")
 
-// claims returns the keys of all claims, and the highest generation among them, which is 0 if there is none.
-func claims(ctx context.Context, store objstore.Store) (keys []string, newest uint64, err error) {
-	listed, err := objstore.ListAll(ctx, store.List, claimPrefix)
-	for _, o := range listed {
+// Survey is what one listing shows of a store's catalogs and claims.
+type Survey struct {
+	objects []objstore.Info
+	claims  []string // their keys
+	// Generation is the highest that is claimed, or 0.
+	Generation uint64
+}
+
+// Look lists a store's catalogs and claims.
+func Look(ctx context.Context, store objstore.Store) (Survey, error) { return look(ctx, store, Prefix) }
+
+func look(ctx context.Context, store objstore.Store, prefix string) (s Survey, err error) {
+	s.objects, err = objstore.ListAll(ctx, store.List, prefix)
+	for _, o := range s.objects {
 		if generation, err := strconv.ParseUint(strings.TrimPrefix(o.Key, claimPrefix), 10, 64); err == nil {
-			keys = append(keys, o.Key)
-			newest = max(newest, generation)
+			s.claims = append(s.claims, o.Key)
+			s.Generation = max(s.Generation, generation)
 		}
 	}
-	return keys, newest, err
+	return s, err
+}
+
+// Clusters returns the ids of the clusters that have a catalog, in order.
+func (s Survey) Clusters() []string { return clustersOf(s.objects) }
+
+func claimKey(generation uint64) string { return fmt.Sprintf("%s%020d", claimPrefix, generation) }
+
+// RefusesTakenKeys reports whether a claimed store is seen to have put-if-absent, on which all fencing relies. Its objects may have been
+// copied from another provider.
+func (s Survey) RefusesTakenKeys(ctx context.Context, store objstore.Store) bool {
+	return errors.Is(store.PutIfAbsent(ctx, claimKey(s.Generation), nil), objstore.ErrExists)
 }
 
 // IsClaimed reports whether [Claim] was ever called for a store.
 func IsClaimed(ctx context.Context, store objstore.Store) (bool, error) {
-	_, newest, err := claims(ctx, store)
-	return newest > 0, err
+	s, err := look(ctx, store, claimPrefix)
+	return s.Generation > 0, err
 }
 
-// Claim returns a generation that no other process has. From then on no save of an [Options.Exclusive] keeper of an earlier one counts.
-// The error is [ErrTakenOver] if another process claims at the same time.
-func Claim(ctx context.Context, store objstore.Store) (generation uint64, err error) {
-	earlier, newest, err := claims(ctx, store)
-	if err != nil {
-		return 0, err
-	}
-	generation = newest + 1
-	err = store.PutIfAbsent(ctx, fmt.Sprintf("%s%020d", claimPrefix, generation), nil)
+// Claim claims a later generation than a survey shows, for [TakeOver]. From then on no save of an [Options.Exclusive] keeper of an
+// earlier one counts. The error is [ErrTakenOver] if another process was faster. The store must not retry by itself: a PUT whose reply
+// was lost would look like that other process.
+func Claim(ctx context.Context, store objstore.Store, before Survey) (generation uint64, err error) {
+	ctx, cancel := context.WithTimeout(ctx, saveTimeout)
+	defer cancel()
+	generation = before.Generation
+	err = backoff.Every(retryPause).Retry(ctx, objstore.Retriable, func() error {
+		generation++
+		return store.PutIfAbsent(ctx, claimKey(generation), nil)
+	})
 	if errors.Is(err, objstore.ErrExists) {
 		return 0, ErrTakenOver
 	}
-	if err != nil {
-		return 0, err
-	}
-	if err := CheckClaim(ctx, store, generation); err != nil { // a later process may have deleted the same key
-		return 0, err
-	}
-	if len(earlier) > 0 {
-		_ = store.Delete(ctx, earlier...) // the next claim deletes what stays
-	}
-	return generation, nil
+	return generation, err
 }
 
 // CheckClaim returns [ErrTakenOver] unless a generation is the newest that is claimed.
 func CheckClaim(ctx context.Context, store objstore.Store, generation uint64) error {
-	_, newest, err := claims(ctx, store)
-	if err == nil && newest != generation {
+	s, err := look(ctx, store, claimPrefix)
+	if err == nil && s.Generation != generation {
 		return ErrTakenOver
 	}
 	return err
 }
 
 // TakeOver returns the state of a cluster's catalog, or the empty one if it has none, as the beginning of a generation from [Claim].
-// A damaged catalog is an [ErrCorrupt]. While the former process is in its last save, that or [objstore.ErrNotFound] may pass.
+// The error is [ErrTakenOver] if there is a later claim. A damaged catalog is an [ErrCorrupt]. While the former process is in its last
+// save, that or [objstore.ErrNotFound] may pass.
 func TakeOver(ctx context.Context, store objstore.Store, cluster string, generation uint64) (*meta.State, error) {
-	loaded, err := Load(ctx, store, cluster, nil)
+	s, err := Look(ctx, store)
+	if err != nil {
+		return nil, err
+	}
+	if s.Generation != generation {
+		return nil, ErrTakenOver
+	}
+	loaded, err := segmentsOf(s.objects, cluster).load(ctx, store, cluster, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -95,13 +119,20 @@ func TakeOver(ctx context.Context, store objstore.Store, cluster string, generat
 	return Apply(state, m.put())
 }
 
-func (k *Keeper) checkExclusive(ctx context.Context, store objstore.Store, generation uint64) error {
-	if !k.o.Exclusive {
-		return nil
+// confirmExclusive follows the PUT of an exclusive keeper, and fails if that save does not count. It returns the keys that are
+// obsolete if the save was a snapshot. Nobody else saves in its generation, so the listing also serves the next save.
+func (k *Keeper) confirmExclusive(ctx context.Context, store objstore.Store, saved segment) (obsolete []string, err error) {
+	s, err := Look(ctx, store)
+	if err != nil {
+		return nil, err
 	}
-	err := CheckClaim(ctx, store, generation)
-	if errors.Is(err, ErrTakenOver) {
-		k.o.Stale(err)
+	l := segmentsOf(s.objects, k.o.Log.ClusterID())
+	if s.Generation != saved.Generation || l.newest().Generation > saved.Generation { // a recovery makes no claim
+		k.o.Stale(ErrTakenOver)
+		return nil, ErrTakenOver
 	}
-	return err
+	k.confirmed = l
+	earlier := slices.DeleteFunc(slices.Clone(l), func(other segment) bool { return other.position == saved.position })
+	earlierClaims := slices.DeleteFunc(s.claims, func(key string) bool { return key == claimKey(saved.Generation) })
+	return append(earlier.obsolete(), earlierClaims...), nil
 }

@@ -23,7 +23,7 @@ func TestASaveThatATakeOverHasMissedDoesNotCount(t *testing.T) {
 		return faultstore.Fault{Hook: beforePut}
 	}))
 	n.o.Exclusive = true
-	generation, err := Claim(t.Context(), store)
+	generation, err := Claim(t.Context(), store, Survey{})
 	require.NoError(t, err)
 	_, err = n.log.Do(t.Context(), marker{Version: markerVersion, Generation: generation}.put())
 	require.NoError(t, err)
@@ -31,7 +31,7 @@ func TestASaveThatATakeOverHasMissedDoesNotCount(t *testing.T) {
 
 	var successor *meta.State
 	beforePut = func(ctx context.Context) {
-		generation, err := Claim(ctx, store)
+		generation, err := Claim(ctx, store, Survey{Generation: generation})
 		require.NoError(t, err)
 		successor, err = TakeOver(ctx, store, "c", generation)
 		require.NoError(t, err)
@@ -45,13 +45,23 @@ func TestASaveThatATakeOverHasMissedDoesNotCount(t *testing.T) {
 
 func TestOnlyTheNewestClaimStaysInTheStore(t *testing.T) {
 	store := mem.New()
-	for want := range uint64(3) {
-		generation, err := Claim(t.Context(), store)
+	for before := range uint64(3) {
+		generation, err := Claim(t.Context(), store, Survey{Generation: before})
 		require.NoError(t, err)
-		require.Equal(t, want+1, generation)
+		require.Equal(t, before+1, generation)
 	}
-	keys, _, err := claims(t.Context(), store)
+	n := newTestNode(t, metatest.NewMemory("c"), store)
+	n.o.Exclusive = true
+	_, err := n.log.Do(t.Context(), marker{Version: markerVersion, Generation: 3}.put())
 	require.NoError(t, err)
-	require.Len(t, keys, 1)
+	n.putAndSave("key", "saved")
+	survey, err := Look(t.Context(), store)
+	require.NoError(t, err)
+	require.Len(t, survey.claims, 1)
 	require.ErrorIs(t, CheckClaim(t.Context(), store, 2), ErrTakenOver)
+
+	late, err := Claim(t.Context(), store, Survey{Generation: 1})
+	require.NoError(t, err, "its key is free again")
+	_, err = TakeOver(t.Context(), store, "c", late)
+	require.ErrorIs(t, err, ErrTakenOver)
 }

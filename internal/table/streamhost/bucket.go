@@ -44,6 +44,10 @@ func (e *WrongStoreError) Error() string {
 // the metadata is not older than the catalog in it.
 func (s *Host) checkBucket(ctx context.Context) error {
 	view, store := s.log.View(), s.store
+	if s.exclusive && StoreInUse(view) { // the metadata has just been read from this store
+		s.owned.Store(&store)
+		return nil
+	}
 	if err := s.checkMark(ctx, store); err != nil || s.owned.Load() != nil {
 		return err
 	}

@@ -60,6 +60,9 @@ func (s *Host) SaveCatalog(ctx context.Context) error {
 	return s.catalog.Save(ctx)
 }
 
+// SavedCatalog is [storecatalog.Keeper.Saved].
+func (s *Host) SavedCatalog() *meta.State { return s.catalog.Saved() }
+
 // RenewCatalog returns once the catalog holds nothing that was removed from the metadata before the call.
 func (s *Host) RenewCatalog(ctx context.Context) error {
 	if err := s.catalog.Renew(ctx); err != nil {
@@ -87,7 +90,7 @@ func (s *Host) keepCatalog(life context.Context) {
 	defer tick.Stop()
 	renewal := time.NewTicker(cmp.Or(s.config.CompactMinorInterval, stream.DefaultConfig().CompactMinorInterval))
 	defer renewal.Stop()
-	for due := true; ; {
+	for due := !s.exclusive; ; {
 		if due {
 			s.reportCatalog(life, s.catalog.Save(life))
 		}
@@ -125,6 +128,9 @@ func (s *Host) saveLast(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, lastSaveTime)
 	defer cancel()
+	if s.exclusive { // the next process then reads one object
+		_ = s.catalog.Renew(ctx) // Save tries again
+	}
 	if err := s.catalog.Save(ctx); err != nil {
 		s.logger.Warn("the last changes of the metadata are not in the object store's catalog", "error", err)
 	}
@@ -140,6 +146,9 @@ type engineCatalog struct {
 // so that thousands share a save.
 func (c engineCatalog) requireForAppend() {
 	c.host.catalog.RequireForAppend()
+	if c.host.exclusive { // a short-lived program would pay for a save of each step
+		return
+	}
 	select {
 	case c.host.catalogNeeded <- struct{}{}:
 	default:
@@ -168,7 +177,11 @@ func (c engineCatalog) OpenStream(
 
 // TrimStream implements [streamcatalog.Catalog]. Rows that a client trimmed stay gone after a recovery.
 func (c engineCatalog) TrimStream(ctx context.Context, n streamcatalog.Node, id streamcatalog.StreamID, epoch, start int64) error {
-	return saved(ctx, c.Catalog.TrimStream(ctx, n, id, epoch, start), c.host.catalog.SaveTrim)
+	err := saved(ctx, c.Catalog.TrimStream(ctx, n, id, epoch, start), c.host.catalog.SaveTrim)
+	if err != nil { // a repeat may find nothing to trim, and then only writes to the log
+		c.requireForAppend()
+	}
+	return err
 }
 
 // Commit implements [streamcatalog.Catalog]. The log is trimmed after it.

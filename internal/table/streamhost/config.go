@@ -54,6 +54,10 @@ func (c Config) CheckStreams() error {
 
 // EngineConfig are the settings of this node's stream engine.
 func (c Config) EngineConfig() (stream.Config, error) {
+	if c.EngineMemory > 0 {
+		made := c.Streams.config(c.EngineMemory, c.EngineMemory, kindOfStore(c.Store))
+		return made, c.Streams.check(made)
+	}
 	budgets := c.memoryBudgets()
 	made := c.Streams.config(c.MemoryLimit, budgets.streams, kindOfStore(c.Store))
 	return made, errors.Join(c.Streams.check(made), c.Streams.checkMemory(made, c.MemoryLimit, budgets))
@@ -116,6 +120,8 @@ type Config struct {
 	Streams        StreamConfig
 
 	MemoryLimit, QueuedMaxRequestBytes, MaxUnsyncedBytes int64
+	// EngineMemory, in bytes, replaces those three in a program that has only streams.
+	EngineMemory int64
 
 	// In a cluster: what may refuse the first use of the store, and how often dead nodes are looked for.
 	CheckStore    func() error

@@ -59,6 +59,8 @@ type Options struct {
 	Observe func(state func() State) Events
 	// Exclusive is [storecatalog.Options.Exclusive].
 	Exclusive bool
+	// Probed says that the store is known to have every required feature.
+	Probed bool
 	// ProbeNow opens and probes the store at once: a server should not find out hours later that it cannot write there. One that
 	// does not answer is tried again in the background, since topics on disk do not need it.
 	ProbeNow bool
@@ -71,7 +73,7 @@ func Open(ctx context.Context, log *meta.Log, member *meta.Member, c Config, o O
 		return nil, err
 	}
 	s := newStreams(log, member, streamOptions{
-		url: PublicURL(c.Store), fail: o.Fail, logger: o.Log, exclusive: o.Exclusive,
+		url: PublicURL(c.Store), fail: o.Fail, logger: o.Log, exclusive: o.Exclusive, probed: o.Probed,
 		open: o.OpenStore, check: c.CheckStore, look: c.FailoverCheck, config: settings, storeCalls: c.Streams.StoreInflight,
 		uploadParts: o.UploadParts, observe: o.Observe,
 	})

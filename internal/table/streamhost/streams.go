@@ -68,6 +68,8 @@ type streamOptions struct {
 	url string
 	// exclusive is [storecatalog.Options.Exclusive].
 	exclusive bool
+	// probed is [Options.Probed].
+	probed bool
 	// fail stops the node, and logger takes warnings. Both may be nil.
 	fail   func(error)
 	logger *slog.Logger
@@ -184,8 +186,10 @@ func (s *Host) openStore(ctx context.Context) error {
 	if err != nil {
 		return &StoreError{Err: err}
 	}
-	if err := Probe(ctx, store); err != nil {
-		return errors.Join(err, store.Close())
+	if !s.probed {
+		if err := Probe(ctx, store); err != nil {
+			return errors.Join(err, store.Close())
+		}
 	}
 	s.store = store
 	s.reached.Store(&store)

@@ -65,6 +65,12 @@ func (p *Pending) Wait(ctx context.Context) error {
 // refused batch refuses the call. The tablet stamps the batches in place and keeps them: the caller must not change or
 // submit them again.
 func (t *Tablet) Submit(ctx context.Context, batches ...arrowbatch.Batch) (*Pending, error) {
+	return t.SubmitAt(ctx, nil, batches...)
+}
+
+// SubmitAt is [Tablet.Submit], but fails with [ErrUnexpectedOffset] if the first batch is new and would get another offset than the
+// expected one. Nil expects any.
+func (t *Tablet) SubmitAt(ctx context.Context, expected *int64, batches ...arrowbatch.Batch) (*Pending, error) {
 	if len(batches) == 0 {
 		return nil, fmt.Errorf("%w: no batches", ErrInvalid)
 	}
@@ -86,6 +92,9 @@ func (t *Tablet) Submit(ctx context.Context, batches ...arrowbatch.Batch) (*Pend
 	outcomes, err := t.plan(batches)
 	if err != nil {
 		return nil, err
+	}
+	if expected != nil && !outcomes[0].Duplicate && outcomes[0].First != *expected {
+		return nil, fmt.Errorf("%w: the log ends at %d, not at %d", ErrUnexpectedOffset, outcomes[0].First, *expected)
 	}
 	var last *stream.Ack
 	for i, b := range batches {

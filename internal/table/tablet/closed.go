@@ -14,8 +14,7 @@ func ReadClosed(ctx context.Context, o Options) (*Tablet, error) {
 	}
 	o.LeaderEpoch = max(o.LeaderEpoch, int32(s.Epoch()))
 	o.WriterTTL = cmp.Or(o.WriterTTL, DefaultWriterTTL)
-	t := &Tablet{o: o, stream: s, writers: map[int64]window{}, sources: sources{}, sizes: sizes{{s.Start(), 0}}}
-	t.oldest.offset = -1
+	t := newTablet(o, s)
 	if err := t.recover(ctx); err != nil {
 		return nil, err
 	}

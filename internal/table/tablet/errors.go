@@ -16,6 +16,7 @@ var (
 	// ErrInvalid is a well-formed batch or request that this tablet does not take.
 	ErrInvalid            = errors.New("invalid request")
 	ErrOutOfOrderSequence = errors.New("out of order sequence")
+	ErrUnexpectedOffset   = errors.New("unexpected offset")
 	// ErrWriterFenced means that the writer has a newer epoch.
 	ErrWriterFenced     = errors.New("writer is fenced")
 	ErrOffsetOutOfRange = errors.New("offset out of range")

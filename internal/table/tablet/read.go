@@ -60,7 +60,7 @@ func (t *Tablet) Read(ctx context.Context, r ReadRequest) (ReadResult, error) {
 	case r.From >= fetch.End:
 		return result, nil
 	}
-	fetched, err := t.stream.Fetch(ctx, fetch)
+	fetched, err := t.records.Fetch(ctx, fetch)
 	if err != nil {
 		return result, translate(err)
 	}
@@ -101,7 +101,7 @@ func (t *Tablet) load(record stream.Record, projection func(int16) []int) (arrow
 // WaitPast returns the high watermark once it is above offset or the timeout has passed. It fails when the tablet
 // closes or ctx ends.
 func (t *Tablet) WaitPast(ctx context.Context, offset int64, timeout time.Duration) (int64, error) {
-	ready := func() bool { return t.HighWatermark() > offset || t.stream.Err() != nil }
+	ready := func() bool { return t.HighWatermark() > offset || t.records.Err() != nil }
 	if timeout > 0 && !ready() {
 		wait, wake := context.WithTimeout(ctx, timeout)
 		defer wake()

@@ -161,8 +161,10 @@ func (t *Tablet) ReplayBytes() int64 {
 func (t *Tablet) Snapshot(ctx context.Context) error { return t.snapshotIf(ctx, t.unsaved) }
 
 func (t *Tablet) snapshotIf(ctx context.Context, isNeeded func() bool) error {
-	t.saving.Lock()
-	defer t.saving.Unlock()
+	if err := t.saving.Acquire(ctx, 1); err != nil {
+		return err
+	}
+	defer t.saving.Release(1)
 	if err := t.Err(); err != nil || !isNeeded() {
 		return err
 	}

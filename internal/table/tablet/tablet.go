@@ -26,6 +26,7 @@ import (
 	"weak"
 
 	"github.com/apache/arrow-go/v18/arrow"
+	"golang.org/x/sync/semaphore"
 	"golang.org/x/time/rate"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
@@ -83,6 +84,7 @@ type Counters struct {
 type Tablet struct {
 	o        Options
 	stream   *stream.Stream
+	records  Records // the stream, unless the tablet is from [Follow]
 	verified verified
 
 	mu           sync.Mutex
@@ -102,7 +104,7 @@ type Tablet struct {
 
 	storedBytes atomic.Int64 // of the stored snapshot
 
-	saving sync.Mutex
+	saving *semaphore.Weighted
 	// Guarded by saving, which is taken before mu:
 	version  uint64 // of the stored snapshot
 	revision int64  // of the last snapshot with Kafka state that was begun
@@ -120,8 +122,7 @@ func Open(ctx context.Context, o Options) (*Tablet, error) {
 	if err != nil {
 		return nil, err
 	}
-	t := &Tablet{o: o, stream: s, writers: map[int64]window{}, sources: sources{}, sizes: sizes{{s.Start(), 0}}}
-	t.oldest.offset = -1
+	t := newTablet(o, s)
 	if err := t.recover(ctx); err != nil {
 		return nil, errors.Join(err, s.Close(ctx))
 	}
@@ -129,6 +130,14 @@ func Open(ctx context.Context, o Options) (*Tablet, error) {
 		s.SetRewrite(t.compress)
 	}
 	return t, nil
+}
+
+func newTablet(o Options, s *stream.Stream) *Tablet {
+	t := &Tablet{
+		o: o, stream: s, records: s, writers: map[int64]window{}, sources: sources{}, sizes: sizes{{s.Start(), 0}}, saving: semaphore.NewWeighted(1),
+	}
+	t.oldest.offset = -1
+	return t
 }
 
 // CloseLeftOpen closes a stream that a failed [Open] or [Tablet.Close] has left open in an engine.
@@ -167,28 +176,28 @@ func (t *Tablet) recover(ctx context.Context) error {
 }
 
 // LogStart returns the oldest retained offset.
-func (t *Tablet) LogStart() int64 { return t.stream.Start() }
+func (t *Tablet) LogStart() int64 { return t.records.Start() }
 
 // HighWatermark returns the offset after the last durable row.
-func (t *Tablet) HighWatermark() int64 { return t.stream.Confirm() }
+func (t *Tablet) HighWatermark() int64 { return t.records.Confirm() }
 
 // LogEnd returns the next offset to assign.
-func (t *Tablet) LogEnd() int64 { return t.stream.Next() }
+func (t *Tablet) LogEnd() int64 { return t.records.Next() }
 
 // LeaderEpoch returns the epoch in which the tablet is open.
 func (t *Tablet) LeaderEpoch() int32 { return t.o.LeaderEpoch }
 
 // Err returns nil while the tablet is open, then an [ErrClosed] or [ErrFailed].
-func (t *Tablet) Err() error { return translate(t.stream.Err()) }
+func (t *Tablet) Err() error { return translate(t.records.Err()) }
 
 // Watch calls wake whenever the high watermark moves and when the tablet closes or fails, until unwatch is called.
 // wake must not block.
-func (t *Tablet) Watch(wake func()) (unwatch func()) { return t.stream.Watch(wake) }
+func (t *Tablet) Watch(wake func()) (unwatch func()) { return t.records.Watch(wake) }
 
 // Close refuses new appends, waits for those submitted, snapshots the writers and closes the stream, after which any
 // node can open it. It may be repeated.
 func (t *Tablet) Close(ctx context.Context) error {
-	t.refuseAppends()
+	t.RefuseAppends()
 	var err error
 	if t.Err() == nil {
 		err = t.snapshotIf(ctx, func() bool { return t.unsaved() || t.hasUnsavedTrim() })
@@ -198,16 +207,19 @@ func (t *Tablet) Close(ctx context.Context) error {
 
 // Destroy closes the tablet and deletes its stream and its writer snapshot. It may be repeated.
 func (t *Tablet) Destroy(ctx context.Context) error {
-	t.refuseAppends()
+	t.RefuseAppends()
 	if err := t.stream.Destroy(ctx); err != nil {
 		return translate(err)
 	}
-	t.saving.Lock()
-	defer t.saving.Unlock()
+	if err := t.saving.Acquire(ctx, 1); err != nil {
+		return err
+	}
+	defer t.saving.Release(1)
 	return DeleteSnapshot(ctx, t.o.Store, t.o.SnapshotKey)
 }
 
-func (t *Tablet) refuseAppends() {
+// RefuseAppends makes later appends fail with [ErrClosed].
+func (t *Tablet) RefuseAppends() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.closed = true

@@ -1,0 +1,202 @@
+package tablet
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/tidemark-io/tidemark/internal/base/lifetime"
+	"github.com/tidemark-io/tidemark/internal/base/ratelog"
+	"github.com/tidemark-io/tidemark/internal/table/storecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/streamhost"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/objstore"
+	"github.com/tidemark-io/tidemark/stream"
+	"github.com/tidemark-io/tidemark/stream/catalog"
+)
+
+// The defaults of [ReaderOptions.PollInterval].
+const directoryPollInterval, bucketPollInterval = 250 * time.Millisecond, time.Second
+
+// ReaderOptions configure [OpenReader]. The zero value is usable.
+type ReaderOptions struct {
+	// PollInterval is how often the reader looks for new rows of all tablets. A poll that finds none makes at most two listings. The
+	// default is 250 ms for a directory, and 1 s for a cloud.
+	PollInterval time.Duration
+	// MemoryBytes, Objects and Logger are as in [Options].
+	MemoryBytes int64
+	Objects     objstore.Store
+	Logger      *slog.Logger
+}
+
+// Reader is a store that is open only for reading, while any other process may write to it.
+type Reader struct {
+	objects  objstore.Store
+	streams  *stream.Follower
+	state    atomic.Pointer[meta.State] // at least as new as what streams shows
+	counters counters
+
+	life   context.Context
+	stop   context.CancelCauseFunc
+	poller sync.WaitGroup
+
+	mu       sync.Mutex
+	failure  error // of the last poll in the background
+	watchers map[*func()]bool
+}
+
+// OpenReader opens the store at a location for reading; see [Open]. It only lists and gets objects, and fences nobody, so any number
+// of readers can run beside the writer and its successors. ctx bounds only this call. The caller closes the reader.
+//
+// A reader shows a row once it is durable, which may be before its append has returned. Every later writer has that row at the same
+// offset.
+//
+// A location without a store is an [ErrNotFound]. A store with [Options.Etcd] and that of a server are refused with [ErrInUse].
+func OpenReader(ctx context.Context, location string, o ReaderOptions) (*Reader, error) {
+	config, err := engineConfig(location, o.Objects, o.MemoryBytes)
+	switch {
+	case err != nil:
+		return nil, err
+	case o.PollInterval < 0:
+		return nil, invalid("PollInterval is %v", o.PollInterval)
+	case o.PollInterval == 0 && streamhost.IsLocalStore(config.Store):
+		o.PollInterval = directoryPollInterval
+	case o.PollInterval == 0:
+		o.PollInterval = bucketPollInterval
+	}
+	objects, err := openObjects(ctx, config.Store, o.Objects, true)
+	if err != nil {
+		return nil, openError(config, err)
+	}
+	r := &Reader{watchers: map[*func()]bool{}}
+	r.objects = r.counters.observe(objects)
+	if err := r.start(ctx, config); err != nil {
+		return nil, openError(config, errors.Join(err, objects.Close()))
+	}
+	r.life, r.stop = context.WithCancelCause(context.Background())
+	logger := ratelog.New(cmp.Or(o.Logger, slog.Default()))
+	r.poller.Go(func() { r.keepPolling(o.PollInterval, logger) })
+	return r, nil
+}
+
+// errNotFollowable refuses a store with several WALs, which a reader would all have to poll.
+var errNotFollowable = kindError{ErrInUse, errors.New("the store belongs to a server or to processes that use etcd, which a reader " +
+	"cannot follow; read from the server with package tableclient, or open the store with Options.Etcd")}
+
+// start finds the store's catalog, and polls for the first time.
+func (r *Reader) start(ctx context.Context, config streamhost.Config) error {
+	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
+	defer cancel()
+	settings, err := config.EngineConfig()
+	if err != nil {
+		return err
+	}
+	retrying := stream.Retrying(r.objects)
+	survey, err := storecatalog.Look(ctx, retrying)
+	clusters := survey.Clusters()
+	switch {
+	case err != nil:
+		return err
+	case len(clusters) == 0:
+		return fmt.Errorf("the store was %w; Open creates it", ErrNotFound)
+	case len(clusters) > 1 || survey.Generation == 0:
+		return errNotFollowable
+	}
+	saved := &storecatalog.Follower{Store: retrying, Cluster: clusters[0]}
+	load := func(ctx context.Context) (catalog.View, error) {
+		state, err := saved.Load(ctx)
+		if err != nil {
+			return nil, err
+		}
+		if !mayUse(state, streamhost.Library) {
+			return nil, errNotFollowable
+		}
+		r.state.Store(state)
+		return state.View(), nil
+	}
+	r.streams = stream.NewFollower(r.objects, stream.WALPrefix{Cluster: clusters[0], Node: onlyNode}, settings, load)
+	if err := r.streams.Poll(ctx); err != nil {
+		r.streams.Close()
+		return err
+	}
+	return nil
+}
+
+func (r *Reader) keepPolling(interval time.Duration, logger *slog.Logger) {
+	tick := time.NewTicker(interval)
+	defer tick.Stop()
+	for {
+		select {
+		case <-tick.C:
+		case <-r.life.Done():
+			return
+		}
+		err := r.poll(r.life)
+		if err != nil && r.life.Err() == nil {
+			r.counters.failures.Add(1)
+			logger.Warn("looking for new rows failed; retrying", "error", err)
+		}
+		r.mu.Lock()
+		r.failure = err
+		r.mu.Unlock()
+	}
+}
+
+func (r *Reader) poll(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	ctx, end := lifetime.Until(ctx, r.life.Done())
+	defer end()
+	defer r.wakeWatchers()
+	return r.streams.Poll(ctx)
+}
+
+// pollFailure returns why the reader may be behind, or nil.
+func (r *Reader) pollFailure() error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.failure != nil {
+		return fmt.Errorf("the reader cannot look for new rows: %w", r.failure)
+	}
+	return nil
+}
+
+// watch calls wake after each poll and when the reader closes, until unwatch is called.
+func (r *Reader) watch(wake func()) (unwatch func()) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.watchers[&wake] = true
+	return func() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		delete(r.watchers, &wake)
+	}
+}
+
+func (r *Reader) wakeWatchers() {
+	r.mu.Lock()
+	watchers := slices.Collect(maps.Keys(r.watchers))
+	r.mu.Unlock()
+	for _, wake := range watchers {
+		(*wake)()
+	}
+}
+
+// Names returns the names of the store's tablets in order, as of the last poll.
+func (r *Reader) Names() []string { return namesOf(r.state.Load()) }
+
+// Close stops polling and frees the reader's connections. Calls on its followers fail with [ErrClosed]. It may be repeated.
+func (r *Reader) Close() error {
+	r.stop(fmt.Errorf("the reader is %w", ErrClosed))
+	r.poller.Wait()
+	r.wakeWatchers()
+	r.streams.Close()
+	return r.objects.Close()
+}
