@@ -56,6 +56,8 @@ func TestTheServersCommandsReadWhatTheLibraryWrote(t *testing.T) {
 	require.Equal(t, "n,text\n1,row 1\n2,row 2\n", read())
 	_, err = tablet.Open(p.ctx, p.location, tablet.Options{})
 	require.ErrorIs(t, err, tablet.ErrInUse)
+	_, err = tablet.OpenReader(p.ctx, p.location, tablet.ReaderOptions{})
+	require.ErrorIs(t, err, tablet.ErrInUse)
 	require.Equal(t, "n,text\n1,row 1\n2,row 2\n", read())
 	require.NoError(t, s.Stop(p.ctx))
 }

@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"iter"
 	"math/rand/v2"
 	"os"
 	"os/exec"
@@ -20,11 +21,14 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/testing/ledger"
 	"github.com/tidemark-io/tidemark/interop/etcdserver"
+	"github.com/tidemark-io/tidemark/interop/server"
 	"github.com/tidemark-io/tidemark/tablet"
 )
 
 const (
 	childLocation, childEtcd = "LIBRARY_CHILD_LOCATION", "LIBRARY_CHILD_ETCD"
+	// childPolls makes the child a reader with that interval.
+	childPolls = "LIBRARY_CHILD_POLLS"
 	// inFlight is how many appends a writer has without an answer, which is all that a tablet remembers.
 	inFlight = 5
 )
@@ -35,6 +39,9 @@ var ledgerConfig = tablet.Config{Schema: ledger.TabletRows(0, 0).Schema()}
 // and four numbers.
 func runChild(location, etcd string) error {
 	ctx := context.Background()
+	if interval, err := time.ParseDuration(os.Getenv(childPolls)); err == nil {
+		return runReader(ctx, location, interval)
+	}
 	store, err := tablet.Open(ctx, location, tablet.Options{Etcd: tablet.Etcd{URL: etcd}, PutInterval: 5 * time.Millisecond})
 	if err != nil {
 		return err
@@ -47,7 +54,7 @@ func runChild(location, etcd string) error {
 	for range 2 {
 		group.Go(func() error { return appendForEver(ctx, store, log) })
 	}
-	group.Go(func() error { return followForEver(ctx, log) })
+	group.Go(func() error { return followForEver(ctx, log, log.Offsets().HighWatermark) })
 	group.Go(func() error { return changeMetadataForEver(ctx, store) })
 	return group.Wait()
 }
@@ -77,8 +84,25 @@ func appendForEver(ctx context.Context, store *tablet.Store, log *tablet.Tablet)
 	}
 }
 
-func followForEver(ctx context.Context, log *tablet.Tablet) error {
-	for next := log.Offsets().HighWatermark; ; {
+func runReader(ctx context.Context, location string, interval time.Duration) error {
+	reader, err := tablet.OpenReader(ctx, location, tablet.ReaderOptions{PollInterval: interval})
+	if err != nil {
+		return err
+	}
+	follower, err := reader.Tablet(ctx, "ledger")
+	if err != nil {
+		return err
+	}
+	return followForEver(ctx, follower, 0)
+}
+
+type followable interface {
+	WaitPast(ctx context.Context, offset int64, timeout time.Duration) (int64, error)
+	Read(ctx context.Context, from, to int64, o tablet.ReadOptions) iter.Seq2[tablet.Batch, error]
+}
+
+func followForEver(ctx context.Context, log followable, next int64) error {
+	for {
 		if _, err := log.WaitPast(ctx, next, time.Minute); err != nil {
 			return err
 		}
@@ -125,9 +149,18 @@ type child struct {
 	acks    chan struct{} // closed when the child has ended
 }
 
-func (h *history) start() *child {
+func (h *history) start() *child { return h.startChild("acknowledged") }
+
+// startReader starts a process that may only read. Each batch that it sees counts as an acknowledgement.
+func (h *history) startReader(interval string) *child {
+	user := server.SeaweedReader()
+	return h.startChild("seen", childPolls+"="+interval, "AWS_ACCESS_KEY_ID="+user.AccessKey, "AWS_SECRET_ACCESS_KEY="+user.SecretKey)
+}
+
+func (h *history) startChild(ackWord string, env ...string) *child {
 	c := &child{command: exec.CommandContext(h.p.ctx, os.Args[0]), acks: make(chan struct{}, 1<<20)}
 	c.command.Env = append(os.Environ(), childLocation+"="+h.p.location, childEtcd+"="+h.etcd)
+	c.command.Env = append(c.command.Env, env...)
 	c.command.Stderr = &c.stderr
 	stdout, err := c.command.StdoutPipe()
 	require.NoError(h.p, err)
@@ -135,7 +168,7 @@ func (h *history) start() *child {
 	go func() {
 		defer close(c.acks)
 		for lines := bufio.NewScanner(stdout); lines.Scan(); {
-			if h.record(lines.Text()) {
+			if h.record(lines.Text()) == ackWord {
 				c.acks <- struct{}{}
 			}
 		}
@@ -145,10 +178,9 @@ func (h *history) start() *child {
 	return c
 }
 
-func (h *history) record(line string) (isAck bool) {
+func (h *history) record(line string) (word string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	var word string
 	var writer, first, last int64
 	var sequence int32
 	_, _ = fmt.Sscan(line, &word, &writer, &sequence, &first, &last) // a line that is lost fails the ledger
@@ -161,7 +193,7 @@ func (h *history) record(line string) (isAck bool) {
 		h.ledger.Acknowledged(writer, first, last)
 		h.next[writer] = sequence + 1
 	}
-	return word == "acknowledged"
+	return word
 }
 
 func (c *child) awaitAcks(t testing.TB, count int) {
@@ -182,8 +214,8 @@ func (c *child) kill() {
 	c.awaitEnd()
 }
 
-// finish sends again what each writer may have had in flight, and judges the log.
-func (h *history) finish(store *tablet.Store) {
+// finish sends again what each writer may have had in flight, and judges the log once the readers have seen all of it.
+func (h *history) finish(store *tablet.Store, readers ...*child) {
 	l := h.p.log(store, "ledger", tablet.Config{})
 	for writer, next := range h.next {
 		for sequence := next; sequence < next+inFlight; sequence++ {
@@ -194,6 +226,11 @@ func (h *history) finish(store *tablet.Store) {
 	}
 	batches, err := l.batches(0, tablet.End, tablet.ReadOptions{})
 	require.NoError(h.p, err)
+	for _, reader := range readers {
+		reader.awaitAcks(h.p, len(batches))
+		reader.kill()
+		require.Empty(h.p, reader.stderr.String())
+	}
 	var all []arrow.RecordBatch
 	for _, batch := range batches {
 		all = append(all, batch.Rows)
@@ -206,6 +243,8 @@ func TestProcessesThatAreKilledPausedOrOvertakenLoseNothingAcknowledged(t *testi
 	everywhere(t, func(p place) {
 		h := &history{p: p, next: map[int64]int32{}}
 		owner := h.start()
+		owner.awaitAcks(p, 1)
+		readers := []*child{h.startReader("20ms"), h.startReader("1s")}
 		for round := range 90 {
 			owner.awaitAcks(p, 10+rand.IntN(60))
 			former := owner
@@ -225,7 +264,7 @@ func TestProcessesThatAreKilledPausedOrOvertakenLoseNothingAcknowledged(t *testi
 		}
 		owner.kill()
 		store := p.open(tablet.Options{PutInterval: -1})
-		h.finish(store)
+		h.finish(store, readers...)
 		require.NoError(p, store.Close(p.ctx))
 		require.Contains(p, p.tidemark("check", "--deep", "--store", p.location), "damage 0")
 	})
@@ -264,6 +303,8 @@ func TestProcessesShareAStoreThroughEtcd(t *testing.T) {
 	require.ErrorIs(t, err, tablet.ErrInUse, "without etcd it would fence them all")
 	_, err = tablet.Open(p.ctx, p.location, tablet.Options{Etcd: tablet.Etcd{URL: "etcd://" + etcd.Addr() + "/other"}})
 	require.ErrorIs(t, err, tablet.ErrInUse)
+	_, err = tablet.OpenReader(p.ctx, p.location, tablet.ReaderOptions{})
+	require.ErrorContains(t, err, "a reader cannot follow")
 	theirs.add(3)
 	require.NoError(t, first.Close(p.ctx))
 	require.NoError(t, second.Close(p.ctx))

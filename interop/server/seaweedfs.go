@@ -32,6 +32,9 @@ func SeaweedAdmin() SeaweedUser { return SeaweedUser{"tidemark-admin", "tidemark
 // SeaweedClient may use existing buckets, as a server should be allowed to.
 func SeaweedClient() SeaweedUser { return SeaweedUser{"tidemark", "tidemark-secret"} }
 
+// SeaweedReader may only list and get objects.
+func SeaweedReader() SeaweedUser { return SeaweedUser{"tidemark-reader", "tidemark-reader-secret"} }
+
 // NewSeaweed prepares SeaweedFS, an object store that speaks S3, as one process with all its data under dir, which must
 // exist. It does not start it. Its Addr is the S3 port, over plain HTTP.
 func NewSeaweed(in Install, dir string) (*Server, error) {
@@ -184,7 +187,7 @@ func writeSeaweedUsers(dir string, anonymous bool) (path string, err error) {
 	of := func(u SeaweedUser, actions ...string) identity {
 		return identity{u.AccessKey, []credential{{u.AccessKey, u.SecretKey}}, actions}
 	}
-	identities := []identity{of(SeaweedAdmin(), append(use, "Admin")...), of(SeaweedClient(), use...)}
+	identities := []identity{of(SeaweedAdmin(), append(use, "Admin")...), of(SeaweedClient(), use...), of(SeaweedReader(), "Read", "List")}
 	if anonymous {
 		identities = append(identities, identity{Name: "anonymous", Actions: []string{"Admin"}})
 	}

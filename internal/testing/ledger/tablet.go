@@ -15,7 +15,12 @@ import (
 // value is empty.
 type Tablet struct {
 	writers map[int64]*tableWriter
-	seen    map[int64]tableRow
+	seen    map[seenRow]bool // readers may disagree about an offset
+}
+
+type seenRow struct {
+	offset int64
+	row    tableRow
 }
 
 // TabletRows returns the rows that a writer appends under a sequence number, which counts from 0.
@@ -46,9 +51,9 @@ func (t *Tablet) Acknowledged(writer, first, last int64) {
 // Seen records that a reader was shown the first row of a writer's batch at an offset.
 func (t *Tablet) Seen(offset, writer int64, sequence int32) {
 	if t.seen == nil {
-		t.seen = map[int64]tableRow{}
+		t.seen = map[seenRow]bool{}
 	}
-	t.seen[offset] = rowsOf(TabletRows(writer, sequence))[0]
+	t.seen[seenRow{offset, rowsOf(TabletRows(writer, sequence))[0]}] = true
 }
 
 // Verify checks the whole log, once every append is acknowledged: each row is there once, at its acknowledged offset and in its writer's
@@ -66,7 +71,8 @@ func (t *Tablet) Verify(batches []arrow.RecordBatch) (err error) {
 	if extra != 0 {
 		err = errors.Join(err, fmt.Errorf("ledger: the tablet has %+d rows against those written", extra))
 	}
-	for offset, row := range t.seen {
+	for seen := range t.seen {
+		offset, row := seen.offset, seen.row
 		if offset >= int64(len(log)) || log[offset] != row {
 			return errors.Join(err, fmt.Errorf("ledger: a reader saw %+v at offset %d, and it is not there", row, offset))
 		}
