@@ -65,6 +65,9 @@ func (s *Store) catchUp() {
 }
 
 func (s *Store) awaitCatchUp(ctx context.Context) {
+	if !s.isCompactionOverdue() {
+		return
+	}
 	close(s.catchUpNow)
 	grace := catchUpGrace
 	if deadline, exists := ctx.Deadline(); exists {
