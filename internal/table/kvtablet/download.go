@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"golang.org/x/sync/errgroup"
@@ -25,6 +26,9 @@ const (
 	minRequestBytes = 128 << 10
 	// concurrentFiles is how many files a download has begun and not yet verified.
 	concurrentFiles = 64
+	// A download in the background begins with few requests at once. The replay and the clients that have waited for the failover need
+	// several requests in sequence, and each would queue behind a download that fills the network or the processors.
+	slowStartTime, slowStartRequests = time.Second, 8
 )
 
 var errUnusableFile = errors.New("a file of the snapshot could not be restored")
@@ -33,13 +37,14 @@ var chunkBuffers = sync.Pool{New: func() any { return new([chunkBytes]byte) }}
 
 // download fills the local table files of a snapshot, and reads each chunk from the store once. The first error ends all of it.
 type download struct {
-	tablet  *Tablet
-	files   []*pendingFile
-	byPath  map[string]*pendingFile
-	ctx     context.Context // its cause is the first error
-	fail    context.CancelCauseFunc
-	running sync.WaitGroup
-	done    chan struct{} // closed when all files are verified
+	tablet    *Tablet
+	files     []*pendingFile
+	byPath    map[string]*pendingFile
+	ctx       context.Context // its cause is the first error
+	fail      context.CancelCauseFunc
+	running   sync.WaitGroup
+	done      chan struct{} // closed when all files are verified
+	slowUntil time.Time     // see slowStartTime
 }
 
 // pendingFile is a local file that has its final name and size, but maybe not yet its content.
@@ -204,7 +209,7 @@ func (d *download) request(f *pendingFile, from, to int64, memory *budget.Budget
 		}
 		end := f.Size - chunk*chunkBytes
 		start := max(end-chunkBytes, 0)
-		held := max(end-start, minRequestBytes)
+		held := d.shareOf(memory, end-start)
 		if err := context.Cause(d.ctx); err != nil {
 			return nil, err
 		}
@@ -227,6 +232,14 @@ func (d *download) request(f *pendingFile, from, to int64, memory *budget.Budget
 		})
 	}
 	return arrivals, nil
+}
+
+// shareOf returns what a request for so many bytes takes of a budget.
+func (d *download) shareOf(memory *budget.Budget, bytes int64) int64 {
+	if memory == d.tablet.o.Env.bulkReads && time.Now().Before(d.slowUntil) {
+		return max(bytes, memory.Capacity()/slowStartRequests)
+	}
+	return max(bytes, minRequestBytes)
 }
 
 // fetch copies one chunk from the store to the local file.

@@ -160,8 +160,15 @@ func TestTheFirstAnswersNeedAsFewRequestsOnALargeTableAsOnASmallOne(t *testing.T
 			require.LessOrEqual(t, r.store.Calls()-requests, 8) // two are for Pebble's statistics
 			require.Less(t, r.counters.RestoredBytes.Load(), int64(8*chunkBytes))
 
-			began = time.Now()
+			gate := faultstore.NewGate(func(faultstore.Op) bool { return true })
+			r.store.SetInjector(gate.Inject)
+			requests = r.store.Calls()
 			resume()
+			<-time.After(slowStartTime)
+			require.LessOrEqual(t, r.store.Calls()-requests, slowStartRequests+1)
+			r.store.SetInjector(distant)
+			began = time.Now()
+			gate.Open()
 			require.NoError(t, r.awaitDownload(t.Context()))
 			require.LessOrEqual(t, time.Since(began), 2*requestTime)
 			require.Equal(t, totalBytes(r.files), r.counters.RestoredBytes.Load(), "no byte is read twice")

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -31,6 +32,7 @@ func (t *Tablet) restore(ctx context.Context) (err error) {
 	}
 	if inBackground {
 		t.download = newDownload(t.life, t, pending)
+		t.download.slowUntil = time.Now().Add(slowStartTime)
 		return nil
 	}
 	d := newDownload(ctx, t, pending)
