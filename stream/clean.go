@@ -58,7 +58,9 @@ func (c *cleaner) run(ctx context.Context) {
 		if !c.isMine() {
 			continue
 		}
-		if _, err := c.roundWhile(ctx, c.isMine); err != nil && ctx.Err() == nil {
+		done, err := c.roundWhile(ctx, c.isMine)
+		_ = c.events.maintained(ctx, "clean", -1, cmp.Or(err, done.Err)) // the event Cleaned has reported done.Err
+		if err != nil && ctx.Err() == nil {
 			c.events.compactionFailed(err)
 		}
 	}

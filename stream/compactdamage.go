@@ -61,6 +61,15 @@ func (d *damagedObjects) sound(ids []catalog.ObjectID) {
 	}
 }
 
+// err names an object that is left out now, or is nil.
+func (d *damagedObjects) err() error {
+	ids := d.current()
+	if len(ids) == 0 {
+		return nil
+	}
+	return fmt.Errorf("object %d is corrupt or missing, and is left out of compaction", ids[0])
+}
+
 // count returns how often damage was found so far.
 func (d *damagedObjects) count() int {
 	d.mu.Lock()

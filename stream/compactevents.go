@@ -1,6 +1,7 @@
 package stream
 
 import (
+	"context"
 	"time"
 
 	"github.com/tidemark-io/tidemark/stream/catalog"
@@ -22,6 +23,24 @@ func (e Events) cleaned(c CleanedEvent) {
 	if e.Cleaned != nil {
 		e.Cleaned(c)
 	}
+}
+
+// maintained reports the outcome of a step, unless its caller has ended it, and returns it.
+func (e Events) maintained(ctx context.Context, step string, s catalog.StreamID, err error) error {
+	if e.Maintained != nil && ctx.Err() == nil {
+		e.Maintained(MaintainedEvent{Step: step, Stream: s, Err: err})
+	}
+	return err
+}
+
+// MaintainedEvent is the outcome of a step of compaction or of the cleaner. A step that has failed is tried again.
+type MaintainedEvent struct {
+	// Step is "set" or "clean", or for one stream "minor", "purge" or "major". "set" also fails while damaged objects are left out.
+	Step string
+	// Stream is -1 unless the step is for one stream.
+	Stream catalog.StreamID
+	// Err is nil for a success.
+	Err error
 }
 
 // CompactedEvent describes a commit that replaced objects by others.

@@ -176,8 +176,10 @@ func (c *compactor) objectGroups(v streamView, limit int64, composites bool) [][
 // mergeSmall merges small plain objects by copying them.
 func (c *compactor) mergeSmall(ctx context.Context, v streamView) error {
 	for _, group := range c.objectGroups(v, c.config.minorBytes, false) {
-		if err := c.merge(ctx, v, "minor", group); err != nil {
-			return err
+		for _, part := range worthMerging(group) {
+			if err := c.merge(ctx, v, "minor", part); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
@@ -186,6 +188,10 @@ func (c *compactor) mergeSmall(ctx context.Context, v streamView) error {
 // linkAll links neighbouring objects by composites.
 func (c *compactor) linkAll(ctx context.Context, v streamView) error {
 	for _, group := range c.objectGroups(v, c.config.majorBytes, true) {
+		group = c.config.worthLinking(group)
+		if len(group) < 2 {
+			continue
+		}
 		if err := c.link(ctx, v, "major", group); err != nil {
 			return err
 		}

@@ -89,6 +89,9 @@ type compactor struct {
 	damaged damagedObjects
 	// setTurn and objectTurn are held by the running round.
 	setTurn, objectTurn turn
+	// withoutDead has the stream-set objects in which a purge has found no dead record, with their live offsets at that time. It is
+	// guarded by setTurn.
+	withoutDead map[catalog.ObjectID]int64
 	// reserved has the ids of the streams whose objects are being replaced. They are added under objectTurn.
 	reserved sync.Map
 }
@@ -97,7 +100,7 @@ func newCompactor(o compactorOptions) *compactor {
 	o.data = pace.NewPatientStore(o.data, pace.CompactPatience(), o.events.CompactionRetried)
 	return &compactor{
 		compactorOptions: o, config: o.cfg.compaction(), throttle: pace.NewThrottle(o.cfg.CompactBandwidth), plan: planCompaction,
-		setTurn: newTurn(), objectTurn: newTurn(),
+		setTurn: newTurn(), objectTurn: newTurn(), withoutDead: map[catalog.ObjectID]int64{},
 	}
 }
 

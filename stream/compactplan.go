@@ -22,6 +22,8 @@ type planLimits struct {
 	// maxObjects is how many objects with live blocks are considered; maxStreams bounds the streams in merged outputs,
 	// summed per output, and maxStreamObjects the split outputs, both before they are cut into stages (CP-1, CP-4).
 	maxObjects, maxStreams, maxStreamObjects int
+	// split, unless it is nil, makes stream objects of further runs.
+	split splitRule
 }
 
 // planObject is a stream-set object as the planner sees it.
@@ -119,7 +121,7 @@ func planCompaction(objects []planObject, live liveFrom, limits planLimits) (com
 		surplus := exclude(outputs, limits)
 		if len(surplus) == 0 {
 			plan.sources = slices.Sorted(slices.Values(append(plan.sources, objectsOf(blocks)...)))
-			plan.stages = cutStages(outputs, limits.cacheBytes)
+			plan.stages = cutStages(limits.split.apply(outputs, limits.maxStreamObjects), limits.cacheBytes)
 			slices.Sort(plan.excluded)
 			return plan, nil
 		}

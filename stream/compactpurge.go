@@ -3,6 +3,7 @@ package stream
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
@@ -20,8 +21,13 @@ func (c *compactor) purgeSets(ctx context.Context, v catalog.View, sets []catalo
 	for s := range c.catalog.View().StreamSets() {
 		current[s.Object] = true
 	}
+	maps.DeleteFunc(c.withoutDead, func(id catalog.ObjectID, _ int64) bool { return !current[id] })
 	for _, s := range sets {
 		if !current[s.Object] || c.damaged.has(s.Object) {
+			continue
+		}
+		offsets := liveOffsets(s, liveIn(v))
+		if before, isKnown := c.withoutDead[s.Object]; isKnown && before == offsets {
 			continue
 		}
 		// The index decides: metadata does not list what died while the object was being written.
@@ -30,7 +36,7 @@ func (c *compactor) purgeSets(ctx context.Context, v catalog.View, sets []catalo
 			return err
 		}
 		for _, o := range objects {
-			if err := c.purgeSet(ctx, v, o); err != nil {
+			if err := c.purgeSet(ctx, v, o, offsets); err != nil {
 				return err
 			}
 		}
@@ -38,7 +44,16 @@ func (c *compactor) purgeSets(ctx context.Context, v catalog.View, sets []catalo
 	return nil
 }
 
-func (c *compactor) purgeSet(ctx context.Context, v catalog.View, o planObject) error {
+// liveOffsets counts the offsets of an object that have been neither trimmed nor deleted.
+func liveOffsets(s catalog.StreamSetState, live liveFrom) (count int64) {
+	for _, r := range filterRanges(s.Ranges, live) {
+		start, _ := live(r.Stream)
+		count += r.End - max(r.Start, start)
+	}
+	return count
+}
+
+func (c *compactor) purgeSet(ctx context.Context, v catalog.View, o planObject, offsets int64) error {
 	dead, err := c.holdsDead(ctx, o.id, o.entries, liveIn(v))
 	if err != nil {
 		if c.isReplaced([]catalog.ObjectID{o.id}) {
@@ -47,15 +62,44 @@ func (c *compactor) purgeSet(ctx context.Context, v catalog.View, o planObject) 
 		return c.skipDamaged(o.id, err)
 	}
 	if !dead {
+		c.withoutDead[o.id] = offsets
 		return nil
 	}
-	kept := planOutput{blocks: liveBlocks(o, liveIn(v))}
-	plan := compactionPlan{sources: []catalog.ObjectID{o.id}, stages: cutStages([]planOutput{kept}, c.config.plans.cacheBytes)}
-	err = c.carryOut(ctx, v, "purge", plan)
+	plan, err := c.fit(func(l planLimits) (compactionPlan, error) { return purgePlan(o, liveIn(v), l), nil })
+	if err == nil {
+		err = c.carryOut(ctx, v, "purge", plan)
+	}
 	if errors.Is(err, errLeftOut) {
 		return nil
 	}
 	return err
+}
+
+// purgePlan copies the live blocks of a stream-set object. A run that has lost its beginning will probably lose more by the next round.
+// Such runs become stream objects if that saves copying much of the others again.
+func purgePlan(o planObject, live liveFrom, limits planLimits) compactionPlan {
+	const bytesWorthAPut = 256 << 10
+	isTrimmed := map[catalog.StreamID]bool{}
+	for _, e := range o.entries {
+		if start, _ := live(e.Stream); e.Start < start {
+			isTrimmed[e.Stream] = true
+		}
+	}
+	blocks := liveBlocks(o, live)
+	var trimmed []planOutput
+	var others planOutput
+	for _, run := range splitRuns(blocks) {
+		if isTrimmed[run.blocks[0].Stream] {
+			trimmed = append(trimmed, run)
+		} else {
+			others.blocks = append(others.blocks, run.blocks...)
+		}
+	}
+	outputs := []planOutput{{blocks: blocks}}
+	if len(trimmed) <= limits.maxStreamObjects && others.bytes() >= int64(len(trimmed))*bytesWorthAPut {
+		outputs = append(trimmed, others)
+	}
+	return compactionPlan{sources: []catalog.ObjectID{o.id}, stages: cutStages(outputs, limits.cacheBytes)}
 }
 
 // holdsDead reports whether the given blocks of a plain object hold a dead record.

@@ -113,12 +113,12 @@ func (c *compactor) scheduledRound(ctx context.Context, id catalog.StreamID, s *
 // streamRound runs the passes over one stream's objects. A merge often leaves nothing to purge. Linking comes last, so that
 // a composite does not hide from metadata that its first component holds dead records.
 func (c *compactor) streamRound(ctx context.Context, s catalog.StreamID, purges, major bool) error {
-	err := c.objectRound(ctx, s, false)
+	err := c.events.maintained(ctx, "minor", s, c.objectRound(ctx, s, false))
 	if err == nil && purges {
-		err = c.purgeStream(ctx, s)
+		err = c.events.maintained(ctx, "purge", s, c.purgeStream(ctx, s))
 	}
 	if err == nil && major {
-		err = c.objectRound(ctx, s, true)
+		err = c.events.maintained(ctx, "major", s, c.objectRound(ctx, s, true))
 	}
 	return err
 }

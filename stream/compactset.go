@@ -20,8 +20,9 @@ const maxPlanEntries = 1 << 20
 // minCommitBytes is the lowest limit for the length of a commit that a round goes down to.
 const minCommitBytes = 4 << 10
 
-// maxUnsplitSets is how many stream-set objects of a node may stay whole when they are old. Each costs a GET in every round.
-const maxUnsplitSets = 32
+// maxUnsplitSets is how many stream-set objects of a node may stay whole when they are old. Each has a range in the metadata for
+// each of its streams. Up to 24 of them wait for the last level.
+const maxUnsplitSets = 64
 
 // setRound runs one round of stream-set compaction: one plan, then the old objects that it did not take (CP-1 to CP-12).
 // more reports that objects are left for which another round is due soon.
@@ -46,6 +47,7 @@ func (c *compactor) setRound(ctx context.Context) (more bool, err error) {
 		c.config.maxCommitBytes /= 2 // metadata knows the length of a command better (CP-10)
 		return true, nil
 	}
+	_ = c.events.maintained(ctx, "set", -1, cmp.Or(err, c.damaged.err())) // damage does not fail the round
 	return left, err
 }
 
@@ -72,25 +74,51 @@ func liveIn(v catalog.View) liveFrom {
 	}
 }
 
-// compactSets makes a plan for stream-set objects and executes it. It returns the objects that it replaced, and whether
+// compactSets merges stream-set objects to the highest level that is due. It returns the objects that it replaced, and whether
 // others were left out.
 func (c *compactor) compactSets(
 	ctx context.Context, v catalog.View, sets []catalog.StreamSetState,
 ) (taken []catalog.ObjectID, left bool, err error) {
-	chosen, left := chooseSets(sets, liveIn(v), c.config.plans.maxObjects)
+	for level := lastLevel; level >= firstLevel; level-- {
+		plan, left, err := c.planLevel(ctx, v, sets, level)
+		if err != nil {
+			return nil, false, err
+		}
+		if plan.isEmpty() {
+			continue
+		}
+		err = c.carryOut(ctx, v, "set", plan)
+		if errors.Is(err, errLeftOut) {
+			return nil, true, nil
+		}
+		return plan.sources, left, err
+	}
+	return nil, false, nil
+}
+
+// planLevel plans the merge of the objects below a level. The plan is empty unless its result reaches that level.
+func (c *compactor) planLevel(
+	ctx context.Context, v catalog.View, sets []catalog.StreamSetState, level setLevel,
+) (plan compactionPlan, left bool, err error) {
+	live := liveIn(v)
+	sets = slices.DeleteFunc(c.config.setsBelow(level, sets, live), func(s catalog.StreamSetState) bool { return c.damaged.has(s.Object) })
+	chosen, left := chooseSets(sets, live, c.config.plans.maxObjects)
+	if !c.config.isDue(level, chosen, v) {
+		return compactionPlan{}, false, nil
+	}
 	objects, cut, err := c.loadSets(ctx, v, chosen)
 	if err != nil {
-		return nil, false, err
+		return compactionPlan{}, false, err
 	}
-	plan, err := c.fit(func(l planLimits) (compactionPlan, error) { return c.plan(objects, liveIn(v), l) })
-	if err != nil || plan.isEmpty() {
-		return nil, false, err
+	plan, err = c.fit(func(l planLimits) (compactionPlan, error) {
+		l.split = c.config.splitRuleOf(level, live)
+		return c.plan(objects, live, l)
+	})
+	planned := slices.DeleteFunc(chosen, func(s catalog.StreamSetState) bool { return !slices.Contains(plan.sources, s.Object) })
+	if err != nil || !c.config.isDue(level, planned, v) {
+		return compactionPlan{}, false, err
 	}
-	err = c.carryOut(ctx, v, "set", plan)
-	if errors.Is(err, errLeftOut) {
-		return nil, true, nil
-	}
-	return plan.sources, left || cut || len(plan.excluded) > 0, err
+	return plan, left || cut || len(plan.excluded) > 0, nil
 }
 
 // fit makes a plan whose commit fits into an entry of the metadata log, lowering the limits if necessary (CP-10).
@@ -201,13 +229,15 @@ func (c *compactor) splitOldSets(
 	if c.config.forceSplitAge <= 0 {
 		return nil
 	}
-	for i, s := range sets {
+	old := 0
+	for _, s := range sets {
 		age := time.Duration(v.ClockMs()-s.DataMs) * time.Millisecond
 		if age < c.config.forceSplitAge || slices.Contains(taken, s.Object) {
 			continue
 		}
+		old++
 		smallRuns := s.Size < int64(len(s.Ranges))*c.config.forceSplitRunBytes
-		if smallRuns && i < min(maxUnsplitSets, c.config.plans.maxObjects) {
+		if smallRuns && old <= min(maxUnsplitSets, c.config.plans.maxObjects) {
 			continue
 		}
 		objects, _, err := c.loadSets(ctx, v, []catalog.StreamSetState{s})

@@ -368,11 +368,14 @@ func TestObjectsThatSomebodyElseCompactedMeanwhileAreNoFailure(t *testing.T) {
 			})
 		}
 		for at := 1; at <= 7; at++ { // three indexes, three reads, a write
+			uploads := d.sets()[len(d.sets())-2:]
 			others(at)
 			_, err := d.compactor().setRound(d.Context())
 			require.NoError(d, err)
 			d.store.SetInjector(nil)
-			require.LessOrEqual(d, len(d.sets()), 1) // none, once the stream is long enough for an object of its own
+			require.NotContains(d, d.sets(), uploads[0])
+			require.NotContains(d, d.sets(), uploads[1])
+			require.LessOrEqual(d, len(d.sets()), at, "each round leaves one merged object")
 			d.verify()
 			for range 2 {
 				d.set(run{0, 1, 10})

@@ -36,6 +36,8 @@ type Events struct {
 	CompactionFailed  func(FailedEvent)
 	// Cleaned reports a round of the cleaner that did something.
 	Cleaned func(CleanedEvent)
+	// Maintained reports the outcome of each step of compaction and of the cleaner, also of one that had nothing to do.
+	Maintained func(MaintainedEvent)
 	// Failed reports, once, that the engine accepts no appends from now on: close it, and reopen it under a new epoch.
 	Failed func(FailedEvent)
 }

@@ -108,7 +108,7 @@ type Config struct {
 	// CompactMaxObjects, CompactMaxStreams and CompactMaxStreamObjects bound one compaction.
 	CompactMaxObjects, CompactMaxStreams, CompactMaxStreamObjects int
 	// CompactForceSplitAge is the age from which on a stream-set object that no plan took is split into stream objects.
-	// The 32 newest are exempt if their runs average less than an eighth of CompactSplit.
+	// The 64 newest are exempt if their runs average less than an eighth of CompactSplit.
 	CompactForceSplitAge time.Duration
 	// CompactMinorInterval and CompactMajorInterval are the pauses between two passes over a stream's objects.
 	CompactMinorInterval, CompactMajorInterval time.Duration

@@ -63,7 +63,8 @@ type Stream struct {
 	Opened     bool
 	// Node is the owner, or the last one; -1 before the first opening.
 	Node NodeID
-	// Epochs says where each epoch began, rising; those that lie wholly below Start are gone.
+	// Epochs says where each epoch began, rising; those that lie wholly below Start are gone. Of many, a catalog may keep only
+	// the first and the latest.
 	Epochs []EpochStart
 }
 
