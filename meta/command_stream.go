@@ -6,6 +6,10 @@ import (
 	"github.com/tidemark-io/tidemark/stream/catalog"
 )
 
+// maxStreamEpochs bounds the epochs of a stream that is never trimmed, from [LevelRelease080] on. The oldest then count as a part of
+// the first. Kafka's clients use the end of an epoch only to find a truncation, which a stream never has, so a later end is harmless.
+const maxStreamEpochs = 16
+
 // CreateStreams makes Count streams, 1 to [catalog.MaxStreams], closed and empty, with consecutive ids (MD-3). Result: the
 // first id in ID and Count; rejected as [NodeEpochMismatch] or [InvalidArgument].
 type CreateStreams struct {
@@ -157,6 +161,9 @@ func (c OpenStream) apply(t *transition) Result {
 	opened := *row
 	opened.Epoch, opened.Opened, opened.Node = c.Epoch, true, catalog.NodeID(c.Node)
 	opened.Epochs = append(slices.Clone(row.Epochs), catalog.EpochStart{Epoch: c.Epoch, Start: row.End})
+	if surplus := len(opened.Epochs) - maxStreamEpochs; surplus > 0 && t.next.level >= LevelRelease080 {
+		opened.Epochs = slices.Concat(opened.Epochs[:1], opened.Epochs[1+surplus:])
+	}
 	t.countOpened(opened.Node, 1)
 	t.putStream(&opened)
 	return Result{Stream: &opened.Stream}
