@@ -13,13 +13,6 @@ import (
 	"github.com/google/uuid"
 )
 
-const (
-	// maxManifestEntries bounds what the removal of one file rewrites. A manifest with less than half is small.
-	maxManifestEntries = 1000
-	// maxSmallManifests is the number of small manifests of one kind at which they are merged.
-	maxSmallManifests = 6
-)
-
 // Change is what a round does to one bucket. It can be sent to another node as JSON.
 type Change struct {
 	Bucket Bucket `json:"bucket"`
@@ -104,6 +97,9 @@ func (t *Table) Commit(ctx context.Context, def Definition, changes []Change, po
 	}
 	m := &next.metadata
 	m.Snapshots = keptSnapshots(m.Snapshots, now, def, policy)
+	if len(def.PartitionBy) > 0 && len(m.offsets) > maxEarlierSummaryBuckets {
+		dropOffsets(m.Snapshots[:len(m.Snapshots)-1])
+	}
 	if c.rewrites {
 		m.Snapshots = m.Snapshots[len(m.Snapshots)-1:]
 		m.MetadataLog = nil
@@ -293,18 +289,15 @@ func (c *commit) updateManifests(ctx context.Context, deletes bool) error {
 			c.next.manifests = append(c.next.manifests, m)
 		}
 	}
-	for _, m := range small {
-		if len(small) >= maxSmallManifests {
-			pending = append(pending, m.entries...)
-		} else {
-			c.next.manifests = append(c.next.manifests, m)
-		}
+	merged := manifestsToMerge(small)
+	for _, m := range small[:merged] {
+		pending = append(pending, m.entries...)
 	}
+	c.next.manifests = append(c.next.manifests, small[merged:]...)
 	if c.addsAll() {
 		pending = slices.DeleteFunc(pending, func(e *entry) bool { return c.removed[e.name] != nil })
 	}
-	slices.SortFunc(pending, compareEntries) // so that a manifest spans few partitions
-	for entries := range slices.Chunk(pending, maxManifestEntries) {
+	for _, entries := range c.groupEntries(pending) {
 		m, err := c.writeManifest(ctx, entries)
 		if err != nil {
 			return err

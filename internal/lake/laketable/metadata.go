@@ -13,7 +13,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/lake/laketypes"
 )
 
-// The properties of a table that are ours. The offsets are also in each snapshot's summary.
+// The properties of a table that are ours. The offsets of few buckets are also in a snapshot's summary.
 const (
 	formatProperty  = "tidemark.format"
 	offsetsProperty = "tidemark.offsets"

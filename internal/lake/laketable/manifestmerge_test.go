@@ -1,0 +1,44 @@
+package laketable_test
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark-io/tidemark/internal/lake/laketable"
+	"github.com/tidemark-io/tidemark/objstore"
+)
+
+func TestARoundDoesNotWriteTheEntriesAndOffsetsOfFinishedPartitionsAgain(t *testing.T) {
+	bytesOfRounds := func(finished int64) int64 {
+		f := newFixture(t, pairs)
+		f.def.PartitionBy = []laketable.PartitionField{{Column: "k"}}
+		write := func(partition int64) laketable.Change {
+			b := laketable.Bucket{Partition: partition}
+			return f.write(b, f.batch(b, f.rows(fmt.Sprintf("[%d,1]", partition))))
+		}
+		storedBytes := func() (bytes int64) {
+			for object, err := range objstore.Objects(f.ctx, f.storage.Store.List, "") {
+				require.NoError(t, err)
+				bytes += object.Size
+			}
+			return bytes
+		}
+		var changes []laketable.Change
+		for partition := range finished + 1 {
+			changes = append(changes, write(partition))
+		}
+		f.commit(changes...)
+		before := storedBytes()
+		const rounds = 30
+		for range rounds {
+			f.commit(write(finished))
+			f.maintain(0)
+		}
+		require.Len(t, f.engineLines(), int(finished)+1+rounds)
+		require.Len(t, f.engine().Offsets(f.engine().Current()), int(finished)+1)
+		return storedBytes() - before
+	}
+	require.Less(t, bytesOfRounds(250), bytesOfRounds(1)*13/10)
+}
