@@ -17,10 +17,11 @@ const requestPrefix = "view-requests/"
 func requestKey(id meta.TableID) string { return fmt.Sprint(requestPrefix, id) }
 
 // loadRequest returns the latest one of a view. If there is none, its version is 0.
-func loadRequest(state *meta.State, id meta.TableID) (r *request, err error) {
-	r = &request{requester: id}
-	r.stored, err = jobrecord.Read(state, requestKey(id), r)
-	return r, err
+func loadRequest(state *meta.State, id meta.TableID) (*request, error) {
+	r, version, err := loadRecord[request](state, requestKey(id))
+	r.requester = id
+	r.stored = version
+	return &r, err
 }
 
 // isOpen reports whether the requester has yet to run the round for which it asked.
@@ -196,12 +197,8 @@ func (w *worker) align(ctx context.Context, s situation) (sources map[string]obs
 	if sources, readiness := present.apply(s.sources); readiness == ready || (isOwnOpen && own.Tables.hasSameEnds(present.Tables)) {
 		return sources, nil, nil
 	}
-	if len(jobrecord.Encode(present)) > meta.MaxValueBytes {
-		return nil, nil, errTooManyBuckets
-	}
 	w.requestedIn = w.attemptNumber
-	_, err = jobrecord.Swap(ctx, w.o.Meta, requestKey(w.def.table), own.stored, present, errOtherOwner)
-	return nil, nil, err
+	return nil, nil, saveRecord(ctx, w.o.Meta, requestKey(w.def.table), own.stored, *present)
 }
 
 // goesBackTo reports whether the view has read beyond some sources.

@@ -2,13 +2,13 @@ package view
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/table/rebuild"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
@@ -239,7 +239,9 @@ func (s *Service) saveOutlives(ctx context.Context, v dependent) error {
 		return nil
 	}
 	c.Outlives = true
-	// If the checkpoint has changed, the view is running and notes the loss itself.
-	_, err := jobrecord.Swap(ctx, s.o.Meta, checkpointKey(v.def.table), c.stored, c, nil)
+	err := saveRecord(ctx, s.o.Meta, checkpointKey(v.def.table), c.stored, c)
+	if errors.Is(err, errOtherOwner) { // the view is running, and notes the loss itself
+		return nil
+	}
 	return err
 }

@@ -21,6 +21,7 @@ import (
 //	tables/views/TABLE   the definition, saved in the object store before a change is acknowledged
 //	views/TABLE          the checkpoint
 //	view-requests/TABLE  the latest request, if the view reaches a table by several ways; from release 0.7.0 on
+//	view-pages/KEY/HASH  offsets that belong to the checkpoint or request with the key KEY; from meta.LevelRelease080 on
 //	sources/SOURCE       empty; while it exists, the table takes the rows of rounds
 
 // defaultInterval keeps a view less than a second behind. Much of the CPU time of a round does not depend on its rows.
@@ -151,7 +152,8 @@ type checkpoint struct {
 
 func checkpointKey(id meta.TableID) string { return fmt.Sprint("views/", id) }
 
-func loadCheckpoint(state *meta.State, id meta.TableID) (c checkpoint, err error) {
-	c.stored, err = jobrecord.Read(state, checkpointKey(id), &c)
+func loadCheckpoint(state *meta.State, id meta.TableID) (checkpoint, error) {
+	c, version, err := loadRecord[checkpoint](state, checkpointKey(id))
+	c.stored = version
 	return c, err
 }

@@ -2,13 +2,11 @@ package view
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
 	"time"
 
-	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
@@ -173,15 +171,14 @@ func (w *worker) finish(ctx context.Context, s situation, next step, out *writer
 		return err
 	}
 	c.Kept = keptFor(requests, name, s.last, c)
-	value := json.RawMessage(jobrecord.Encode(c))
-	if len(value) > meta.MaxValueBytes { // the requesters ask again
+	err = saveRecord(ctx, w.o.Meta, checkpointKey(w.def.table), c.stored, c)
+	if errors.Is(err, errTooManyBuckets) { // the requesters ask again
 		c.Kept = nil
-		value = jobrecord.Encode(c)
+		err = saveRecord(ctx, w.o.Meta, checkpointKey(w.def.table), c.stored, c)
 	}
-	if len(value) > meta.MaxValueBytes {
-		return errTooManyBuckets
+	if errors.Is(err, errTooManyBuckets) {
+		return err
 	}
-	_, err = jobrecord.Swap(ctx, w.o.Meta, checkpointKey(w.def.table), c.stored, value, errOtherOwner)
 	if err != nil {
 		w.claimed = 0 // which also settles whether this checkpoint counts
 	}

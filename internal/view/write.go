@@ -17,7 +17,6 @@ import (
 	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
 	"github.com/tidemark-io/tidemark/internal/table/routing"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
-	"github.com/tidemark-io/tidemark/internal/table/tablejob"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/meta"
 )
@@ -35,14 +34,16 @@ const (
 // batches can be read or are refused. A log keeps its source, because its batches name the offsets at which they must be stored.
 func (w *worker) claim(ctx context.Context, t *tablecatalog.Table, c checkpoint) error {
 	w.claimed = 0
-	change := tablejob.Expect(tablecatalog.ViewKey(w.def.table), w.def.Version)
-	change.Command.ExpectKeys = append(change.Command.ExpectKeys, meta.ExpectedKey{Key: checkpointKey(t.ID), Version: c.stored})
+	var ended []meta.DeleteKv
 	if t.Keyed() || c.Source == 0 {
-		change.Command.Delete = []meta.DeleteKv{{Key: tablecatalog.SourceKey(c.Source)}}
+		ended = jobrecord.Deletes(tablecatalog.SourceKey(c.Source))
 		c.Source = rand.Uint64() | 1
 	}
-	change.Command.Put = []meta.PutKv{{Key: checkpointKey(t.ID), Value: jobrecord.Encode(c)}, {Key: tablecatalog.SourceKey(c.Source), Value: []byte("{}")}}
-	if err := w.o.Commit(ctx, change); err != nil {
+	command := replaceRecord(w.o.Meta.View(), checkpointKey(t.ID), c.stored, c)
+	command.ExpectKeys = append(command.ExpectKeys, meta.ExpectedKey{Key: tablecatalog.ViewKey(w.def.table), Version: w.def.Version})
+	command.Delete = append(command.Delete, ended...)
+	command.Put = append(command.Put, meta.PutKv{Key: tablecatalog.SourceKey(c.Source), Value: []byte("{}")})
+	if err := w.o.Commit(ctx, &tablecatalog.Change{Command: command}); err != nil {
 		return err
 	}
 	if t.Keyed() {

@@ -46,7 +46,9 @@ func mustSave(before *meta.State, command meta.Command) bool {
 	switch c := command.(type) {
 	case meta.CreateTable:
 		return !strings.HasPrefix(c.Name, objectTopicTables)
-	case meta.MoveTopic, meta.ChangeTables, meta.DropTable, meta.AddSchema, meta.AddBuckets, meta.DropPartition: // a new partition is saved with its first row
+	case meta.ChangeTables:
+		return !isProgressOfView(c)
+	case meta.MoveTopic, meta.DropTable, meta.AddSchema, meta.AddBuckets, meta.DropPartition: // a new partition is saved with its first row
 		return true
 	case meta.CreateTopic:
 		return c.Configs[topicconfig.StorageName] == string(topicconfig.StorageObject)
@@ -70,6 +72,15 @@ func mustSave(before *meta.State, command meta.Command) bool {
 		return isDurableKey(c.Key)
 	}
 	return false
+}
+
+// viewProgressPrefixes begin the keys that the rounds of views change. After a recovery, a view repeats the rounds that were lost.
+var viewProgressPrefixes = []string{"views/", "view-requests/", "view-pages/"}
+
+func isProgressOfView(c meta.ChangeTables) bool {
+	putsOthers := slices.ContainsFunc(c.Put, func(p meta.PutKv) bool { return !hasPrefix(p.Key, viewProgressPrefixes) })
+	deletesOthers := slices.ContainsFunc(c.Delete, func(d meta.DeleteKv) bool { return !hasPrefix(d.Key, viewProgressPrefixes) })
+	return len(c.Put) > 0 && !putsOthers && !deletesOthers && len(c.Drop)+len(c.Rename)+len(c.Create) == 0
 }
 
 func isObjectTopic(s *meta.State, id meta.TopicID) bool {
