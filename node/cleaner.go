@@ -23,6 +23,7 @@ func (n *Node) startCleaner(context.Context) error {
 	}
 	c := cleaner.New(n.config.Cleaner.WithDefaults(n.config.MemoryLimit), logs, n.env.Log, observe.Cleaner(n.env.Reg))
 	c.Contended = n.partitions.AppendsWaiting
+	c.Failures = n.env.Failures
 	n.status.warn(c.Warnings)
 	n.env.Go(func() { c.Run(n.env.Life) })
 	return nil

@@ -72,7 +72,7 @@ func (n *Node) openTables(context.Context) error {
 	n.openLakes()
 	options := tablethost.Options{
 		NodeID: c.NodeID, NodeEpoch: n.member.Epoch, Meta: n.meta, Catalog: n.tables, Streams: n.streams, Standalone: !n.clustered,
-		Memory: n.memory, WriterTTL: c.Tables.WriterTTL, Now: c.Now, Log: n.log,
+		Memory: n.memory, WriterTTL: c.Tables.WriterTTL, Now: c.Now, Log: n.log, Failures: n.env.Failures,
 		PurgeInterval: n.streams.CompactInterval(), Lake: n.lakes, RenewCatalog: n.streams.RenewCatalog, Hold: n.holds().OfChangelog,
 	}
 	if lease := n.cluster.ReadLease(); lease != nil {

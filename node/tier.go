@@ -24,7 +24,7 @@ func (n *Node) openTier(context.Context) error {
 		},
 		Enabled:  func(s *meta.State, t *meta.Topic) bool { return n.catalog.Definition(s, t).Config.RemoteStorageEnable },
 		Interval: c.TierInterval, CopyBytesPerSecond: c.TierCopyRate, CacheBytes: n.memory.Bytes(memplan.TierCache),
-		EraseAfter: hosting.ErasureChecks * c.RetentionCheck, Events: observe.Tier(n.env.Reg, n.env.Log),
+		EraseAfter: hosting.ErasureChecks * c.RetentionCheck, Events: observe.Tier(n.env.Reg, n.env.Log), Failures: n.env.Failures,
 	})
 	observe.TierUsage(n.env.Reg, n.tier.Usage)
 	n.undo("tiered storage", func(context.Context) error { n.tier.Close(); return nil })

@@ -212,6 +212,11 @@ func observeCompaction(f factory, log *slog.Logger, e *stream.Events) {
 		failures.Inc()
 		log.Warn("a compaction of streams failed; it is retried later", "error", x.Err)
 	}
+	e.Maintained = func(m stream.MaintainedEvent) {
+		if m.Err != nil { // the other events count it, and warn
+			log.Debug("a step of the maintenance of streams failed", "step", m.Step, "stream", m.Stream, "error", m.Err)
+		}
+	}
 	e.Cleaned = func(c stream.CleanedEvent) {
 		expired.Add(float64(c.Expired))
 		deleted.Add(float64(c.Deleted))

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/base/failing"
 	"github.com/tidemark-io/tidemark/internal/base/lifetime"
 	"github.com/tidemark-io/tidemark/observe"
 )
@@ -24,6 +25,8 @@ type Env struct {
 	Life context.Context
 	// Fail reports that the node cannot continue. It does not block.
 	Fail func(error)
+	// Failures takes the outcomes of maintenance, such as snapshots and retention.
+	Failures *failing.Tracker
 
 	background
 	end context.CancelCauseFunc
@@ -31,7 +34,7 @@ type Env struct {
 
 // NewEnv returns an environment with its own metrics registry and the real clock. Its Fail only logs.
 func NewEnv(nodeID int32, log *slog.Logger, version string) *Env {
-	e := &Env{NodeID: nodeID, Log: log, Now: time.Now, Reg: observe.NewRegistry()}
+	e := &Env{NodeID: nodeID, Log: log, Now: time.Now, Reg: observe.NewRegistry(), Failures: &failing.Tracker{}}
 	e.Metrics = observe.NewNode(e.Reg, version)
 	e.Fail = func(err error) { log.Error("the node cannot continue", "error", err) }
 	e.Life, e.end = context.WithCancelCause(context.Background())

@@ -15,6 +15,7 @@ import (
 	"github.com/tidemark-io/tidemark/coordinator/records"
 	"github.com/tidemark-io/tidemark/coordinator/runner"
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
+	"github.com/tidemark-io/tidemark/internal/base/failing"
 	"github.com/tidemark-io/tidemark/internal/group/share/sharegroup"
 	"github.com/tidemark-io/tidemark/internal/group/statetopic"
 	"github.com/tidemark-io/tidemark/internal/table/storecatalog"
@@ -127,7 +128,9 @@ func (t *offsetTable) encode() ([]byte, error) {
 func (h *Host) keepBackups(life context.Context) {
 	tables := map[int32]*offsetTable{}
 	for backoff.Sleep(life, backupInterval) == nil {
-		if err := h.backUp(life, tables); err != nil && life.Err() == nil {
+		err := h.backUp(life, tables)
+		h.config.Env.Failures.Report(failing.Task{Kind: failing.Upload, Part: "committed offsets"}, backupInterval, err)
+		if err != nil && life.Err() == nil {
 			h.config.Env.Log.Warn("committed offsets were not saved in the object store; retrying", "error", err)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tidemark-io/tidemark/internal/base/failing"
 	"github.com/tidemark-io/tidemark/internal/kafka/tagcall"
 )
 
@@ -118,6 +119,8 @@ type Response struct {
 	Workers map[string]Status `json:"workers,omitempty"`
 	// Offline does too. It says by the id of each table why the node cannot open one of its buckets.
 	Offline map[uint64]string `json:"offline,omitempty"`
+	// Maintenance does too. It has the work of the node that is no job, and keeps failing.
+	Maintenance []failing.Failure `json:"maintenance,omitempty"`
 }
 
 // ErrUnsupported says that a server ignored the request.

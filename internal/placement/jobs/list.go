@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tidemark-io/tidemark/internal/base/failing"
 	"github.com/tidemark-io/tidemark/internal/base/parallel"
 	"github.com/tidemark-io/tidemark/internal/placement"
 	"github.com/tidemark-io/tidemark/internal/placement/jobapi"
@@ -86,7 +87,7 @@ func (l *Lister) Handle(ctx context.Context, req jobapi.Request) (*jobapi.Respon
 	if err != nil {
 		return nil, err
 	}
-	return &jobapi.Response{Workers: l.observe(ctx, defined, req.ProblemsOnly), Offline: l.localOutages()}, nil
+	return &jobapi.Response{Workers: l.observe(ctx, defined, req.ProblemsOnly), Offline: l.localOutages(), Maintenance: l.localMaintenance()}, nil
 }
 
 // load counts this node's jobs by the current metadata, also those that the caller may not describe.
@@ -111,7 +112,7 @@ func (l *Lister) load(ctx context.Context) (*jobapi.Load, error) {
 	return load, nil
 }
 
-// List returns the jobs and offline tables that the caller may describe. It asks each node that runs jobs or leads buckets once. The
+// List returns the jobs, offline tables and failing maintenance that the caller may describe. It asks each running node once. The
 // jobs of a node that does not answer are in the state [jobapi.Unknown].
 func (l *Lister) List(ctx context.Context, problemsOnly bool) (*jobapi.List, error) {
 	list := &jobapi.List{Jobs: []jobapi.Job{}, Stale: l.catchUp(ctx) != nil}
@@ -126,7 +127,7 @@ func (l *Lister) List(ctx context.Context, problemsOnly bool) (*jobapi.List, err
 	}
 	answers := l.ask(ctx, view, defined, problemsOnly)
 	outages := outagesOf(answers)
-	for _, job := range append(defined, l.offlineTables(view, outages)...) {
+	for _, job := range slices.Concat(defined, l.offlineTables(view, outages), l.failingMaintenance(view, answers)) {
 		d := job.describe(ctx)
 		var reported []jobapi.Status
 		for _, node := range l.nodesOf(view, job.assignment) {
@@ -157,7 +158,9 @@ func (l *Lister) List(ctx context.Context, problemsOnly bool) (*jobapi.List, err
 			list.HiddenProblems++
 		}
 	}
-	slices.SortFunc(list.Jobs, func(a, b jobapi.Job) int { return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Name, b.Name)) })
+	slices.SortFunc(list.Jobs, func(a, b jobapi.Job) int {
+		return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Node, b.Node))
+	})
 	return list, nil
 }
 
@@ -229,6 +232,7 @@ func (l *Lister) Count(report func(kind, state string, jobs int)) {
 			counts[job.kind][state]++
 		}
 	}
+	l.countMaintenance(report)
 	for kind, byState := range counts {
 		for _, state := range jobapi.States() {
 			report(kind, string(state), byState[state])
@@ -289,8 +293,9 @@ func (l *Lister) absence(view *meta.State, node int32) *jobapi.Status {
 
 // answer is what a node has reported about its workers.
 type answer struct {
-	workers map[string]jobapi.Status
-	offline map[uint64]string
+	workers     map[string]jobapi.Status
+	offline     map[uint64]string
+	maintenance []failing.Failure
 	// failure, if not nil, is the status of all its jobs.
 	failure *jobapi.Status
 }
@@ -305,9 +310,9 @@ func (a *answer) statusOf(id string) jobapi.Status {
 	return jobapi.Status{State: jobapi.Starting} // the job has just moved, or only problems were asked for
 }
 
-// ask returns the answers of this node, and of all that should have workers or lead buckets.
+// ask returns the answers of all nodes.
 func (l *Lister) ask(ctx context.Context, view *meta.State, defined []definedJob, problemsOnly bool) map[int32]*answer {
-	answers := map[int32]*answer{l.node: {offline: l.localOutages()}}
+	answers := map[int32]*answer{l.node: {offline: l.localOutages(), maintenance: l.localMaintenance()}}
 	include := func(node int32) {
 		if answers[node] == nil {
 			answers[node] = &answer{failure: l.absence(view, node)}
@@ -319,8 +324,8 @@ func (l *Lister) ask(ctx context.Context, view *meta.State, defined []definedJob
 		}
 	}
 	if view.Clustered() {
-		for _, b := range placement.AllBuckets(view) {
-			include(b.Node)
+		for b := range view.Brokers() {
+			include(b.ID)
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
@@ -340,6 +345,7 @@ func (l *Lister) ask(ctx context.Context, view *meta.State, defined []definedJob
 				}
 				a.workers = resp.Workers
 				a.offline = resp.Offline
+				a.maintenance = resp.Maintenance
 			})
 		}
 	}

@@ -8,10 +8,12 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tidemark-io/tidemark/internal/base/failing"
 	"github.com/tidemark-io/tidemark/internal/placement"
 	"github.com/tidemark-io/tidemark/internal/placement/jobapi"
 	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
@@ -179,7 +181,20 @@ func TestAListCostsOneRequestForEachNodeAndIdleJobsNoWorker(t *testing.T) {
 		c := startCluster(t, assigned)
 		require.Empty(t, c.runners[3].Workers())
 		require.Len(t, c.list(t, false), 2000)
-		require.EqualValues(t, 1, c.requests.Load())
+		require.EqualValues(t, 2, c.requests.Load())
+	})
+}
+
+func TestAListHasTheFailingMaintenanceOfANodeWithoutJobs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startCluster(t, nil)
+		var tracker failing.Tracker
+		c.listers[3].Open(Tables{Maintenance: &tracker})
+		for range 2 {
+			tracker.Report(failing.OfPartition(failing.Retention, "orders-0"), time.Minute, errors.New("denied"))
+			<-time.After(time.Minute)
+		}
+		require.Equal(t, []string{`orders failing null "orders-0, since 2000-01-01T00:00:00Z: denied"`}, c.list(t, true))
 	})
 }
 

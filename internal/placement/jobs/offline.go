@@ -3,6 +3,7 @@ package jobs
 import (
 	"context"
 
+	"github.com/tidemark-io/tidemark/internal/base/failing"
 	"github.com/tidemark-io/tidemark/internal/placement/jobapi"
 	"github.com/tidemark-io/tidemark/meta"
 )
@@ -17,6 +18,8 @@ type Tables struct {
 	RightsNames func(name string) []string
 	// Upstream returns the lag of the jobs that fill some tables, and a reason for the caller if one of them is held up.
 	Upstream func(ctx context.Context, names []string) jobapi.Status
+	// Maintenance has the failures of this node's work on tables and topics that is no job. It may be nil.
+	Maintenance *failing.Tracker
 }
 
 // outage is what one node says of an offline table.

@@ -29,7 +29,7 @@ func OpenHost(ctx context.Context, env *service.Env, log *meta.Log, member *meta
 			"replace one of a copy of it that uses the same bucket", "store", c.Store)
 	}
 	return streamhost.Open(ctx, log, member, c, streamhost.Options{
-		UploadParts: parts, Fail: env.Fail, Log: env.Log, ProbeNow: c.Store != "",
+		UploadParts: parts, Fail: env.Fail, Log: env.Log, Failures: env.Failures, ProbeNow: c.Store != "",
 		OpenStore: func(ctx context.Context) (objstore.Store, error) {
 			store, err := openStore(ctx, c, cloud.Options{PartBytes: partBytes, Replaces: warnOfReplacing})
 			if err != nil {
@@ -41,7 +41,7 @@ func OpenHost(ctx context.Context, env *service.Env, log *meta.Log, member *meta
 			observe.StreamsHeld(env.Reg, func() observe.StreamState { return observe.StreamState(state()) })
 			observed := observe.Streams(env.Reg, env.Log)
 			return streamhost.Events{
-				Engine:    observed.Engine,
+				Engine:    trackFailures(observed.Engine, env.Failures, log, c.Streams),
 				TakeOver:  func(e streamhost.TakeOverEvent) { observed.TakeOver(observe.TakeOverEvent(e)) },
 				LeaseLeft: func(e streamhost.LeaseLeftEvent) { observed.LeaseLeft(observe.LeaseLeftEvent(e)) },
 			}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/base/failing"
 	"github.com/tidemark-io/tidemark/internal/table/storecatalog"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/objstore"
@@ -88,11 +89,11 @@ func (s *Host) keepCatalog(life context.Context) {
 	}
 	tick := time.NewTicker(catalogInterval)
 	defer tick.Stop()
-	renewal := time.NewTicker(cmp.Or(s.config.CompactMinorInterval, stream.DefaultConfig().CompactMinorInterval))
+	renewal := time.NewTicker(s.renewalInterval())
 	defer renewal.Stop()
 	for due := !s.exclusive; ; {
 		if due {
-			s.reportCatalog(life, s.catalog.Save(life))
+			s.reportCatalog(life, failing.Upload, s.catalog.Save(life))
 		}
 		select {
 		case <-s.catalogNeeded:
@@ -102,7 +103,7 @@ func (s *Host) keepCatalog(life context.Context) {
 		case <-renewal.C:
 			due = false
 			if s.log.Leads() {
-				s.reportCatalog(life, s.catalog.Renew(life))
+				s.reportCatalog(life, failing.Snapshot, s.catalog.Renew(life))
 			}
 		case <-life.Done():
 			return
@@ -110,7 +111,12 @@ func (s *Host) keepCatalog(life context.Context) {
 	}
 }
 
-func (s *Host) reportCatalog(life context.Context, err error) {
+func (s *Host) renewalInterval() time.Duration {
+	return cmp.Or(s.config.CompactMinorInterval, stream.DefaultConfig().CompactMinorInterval)
+}
+
+func (s *Host) reportCatalog(life context.Context, kind failing.Kind, err error) {
+	s.failures.Report(failing.Task{Kind: kind, Part: "the recovery catalog"}, s.renewalInterval(), err)
 	if err == nil || life.Err() != nil {
 		s.catalogProblem.set("")
 		return

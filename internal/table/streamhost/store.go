@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
+	"github.com/tidemark-io/tidemark/internal/base/failing"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/objstore"
 )
@@ -55,6 +56,8 @@ type Options struct {
 	// Fail reports that the process must stop using the store, and does not block. Log takes warnings. Both may be nil.
 	Fail func(error)
 	Log  *slog.Logger
+	// Failures takes the outcomes of saving the catalog in the background. It may be nil.
+	Failures *failing.Tracker
 	// Observe is called once, before the first engine starts, with a function that may be called at any time. It may be nil.
 	Observe func(state func() State) Events
 	// Exclusive is [storecatalog.Options.Exclusive].
@@ -73,7 +76,7 @@ func Open(ctx context.Context, log *meta.Log, member *meta.Member, c Config, o O
 		return nil, err
 	}
 	s := newStreams(log, member, streamOptions{
-		url: PublicURL(c.Store), fail: o.Fail, logger: o.Log, exclusive: o.Exclusive, probed: o.Probed,
+		url: PublicURL(c.Store), fail: o.Fail, logger: o.Log, failures: o.Failures, exclusive: o.Exclusive, probed: o.Probed,
 		open: o.OpenStore, check: c.CheckStore, look: c.FailoverCheck, config: settings, storeCalls: c.Streams.StoreInflight,
 		uploadParts: o.UploadParts, observe: o.Observe,
 	})

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/base/failing"
 	"github.com/tidemark-io/tidemark/internal/base/lifetime"
 	"github.com/tidemark-io/tidemark/internal/table/storecatalog"
 	"github.com/tidemark-io/tidemark/meta"
@@ -73,6 +74,8 @@ type streamOptions struct {
 	// fail stops the node, and logger takes warnings. Both may be nil.
 	fail   func(error)
 	logger *slog.Logger
+	// failures is [Options.Failures].
+	failures *failing.Tracker
 	// config has the settings; the zero value is [stream.DefaultConfig].
 	config stream.Config
 	// storeCalls is how many calls of the bucket may be in flight, beside the puts of the log, which config bounds; 0 is

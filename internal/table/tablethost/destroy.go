@@ -6,6 +6,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/tidemark-io/tidemark/internal/base/failing"
 	"github.com/tidemark-io/tidemark/internal/table/kvtablet"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
@@ -36,7 +37,9 @@ func (h *Host) DestroyDropped(ctx context.Context, view *meta.State) error {
 	for d := range view.Dropped() {
 		group.Go(func() error { return h.destroy(ctx, d) })
 	}
-	return group.Wait()
+	err := group.Wait()
+	h.o.Failures.Report(failing.Task{Kind: failing.GarbageCollection, Part: "dropped buckets"}, maxBackoff, err)
+	return err
 }
 
 func (h *Host) destroy(ctx context.Context, d meta.DroppedBucket) error {

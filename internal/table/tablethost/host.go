@@ -21,6 +21,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"github.com/tidemark-io/tidemark/internal/base/failing"
 	"github.com/tidemark-io/tidemark/internal/base/lifetime"
 	"github.com/tidemark-io/tidemark/internal/base/memplan"
 	"github.com/tidemark-io/tidemark/internal/table/kvtablet"
@@ -78,6 +79,8 @@ type Options struct {
 	PurgeInterval time.Duration
 	Now           func() time.Time
 	Log           *slog.Logger
+	// Failures takes the outcomes of snapshots and retention. It may be nil.
+	Failures *failing.Tracker
 }
 
 // Host is safe for concurrent use.

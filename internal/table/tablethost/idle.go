@@ -94,7 +94,7 @@ func (h *Host) stopIfIdle(ctx context.Context, s *slot, b *Bucket, r tablet.Rete
 		if erases { // others need its memory, so it cannot wait for the next compaction
 			h.eraseTrimmed(ctx, b)
 		}
-		if h.prepareIdle(ctx, s, b.KV) != nil {
+		if err := h.track(ctx, s.id, snapshotRows, h.prepareIdle(ctx, s, b.KV)); err != nil {
 			return maxBackoff
 		}
 	}

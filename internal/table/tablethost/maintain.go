@@ -101,21 +101,22 @@ func (h *Host) maintainOnce(ctx context.Context, id meta.BucketID, b *Bucket, u 
 	}
 	if due || b.Log.ReplayBytes() >= tablet.SnapshotBytes {
 		_, err = b.Log.SnapshotPast(ctx, b.Log.LogEnd())
+		err = h.track(ctx, id, snapshotWriters, err)
 	}
 	if b.KV != nil && due {
 		end := b.Log.LogEnd()
 		if end == u.logEnd {
-			err = errors.Join(err, limited(ctx, h.snapshots, b.KV.Shrink))
+			err = errors.Join(err, h.track(ctx, id, shrinkRows, limited(ctx, h.snapshots, b.KV.Shrink)))
 		}
 		u.logEnd = end
-		err = errors.Join(err, limited(ctx, h.snapshots, b.KV.Snapshot))
+		err = errors.Join(err, h.track(ctx, id, snapshotRows, limited(ctx, h.snapshots, b.KV.Snapshot)))
 	}
 	if b.KV != nil && !due && b.KV.SnapshotDue() {
-		err = errors.Join(err, limited(ctx, h.snapshots, b.KV.SnapshotFlushed))
+		err = errors.Join(err, h.track(ctx, id, snapshotRows, limited(ctx, h.snapshots, b.KV.SnapshotFlushed)))
 	}
 	if b.KV != nil && time.Since(u.purged) >= h.purgeInterval() {
 		u.purged = time.Now()
-		err = errors.Join(err, limited(ctx, h.snapshots, b.KV.Purge))
+		err = errors.Join(err, h.track(ctx, id, eraseRows, limited(ctx, h.snapshots, b.KV.Purge)))
 	}
 	r := h.retention(id.Table)
 	if r == u.retention && !r.IsExceededBy(b.Log.Size()) && time.Since(u.retained) < u.retention.Interval() {
@@ -134,7 +135,8 @@ func (h *Host) maintainOnce(ctx context.Context, id meta.BucketID, b *Bucket, u 
 	if trimErr == nil && offset > b.Log.LogStart() {
 		trimErr = b.Trim(ctx, offset)
 	}
-	return errors.Join(err, trimErr, extentErr, h.evictCopied(ctx, id, b.Log, r))
+	trimErr = errors.Join(trimErr, extentErr, h.evictCopied(ctx, id, b.Log, r))
+	return errors.Join(err, h.track(ctx, id, applyRetention, trimErr))
 }
 
 func (h *Host) hold(id meta.BucketID) kafkalog.Hold {

@@ -70,6 +70,9 @@ func (h *Host) followBucket(earlier, view *meta.State, id meta.BucketID) {
 	switch {
 	case !leads:
 		delete(h.idle, id)
+		if earlier != nil && h.leads(earlier, id) {
+			h.forgetFailures(id)
+		}
 		h.wakeAwaiting(id)
 	case !view.OpensOnDemand(id.Table):
 		h.ensure(id)

@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/tidemark-io/tidemark/internal/base/failing"
 	"github.com/tidemark-io/tidemark/internal/base/timerheap"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
@@ -87,7 +88,9 @@ func (s *sweeper) followTables(ctx context.Context) {
 		}
 		t := &tableSweep{retention: h.retentions[id]}
 		t.timer.Fire = func(int64) {
-			if err := s.sweepTable(ctx, id, t); err != nil && ctx.Err() == nil {
+			err := s.sweepTable(ctx, id, t)
+			h.o.Failures.Report(failing.Task{Kind: failing.Retention, Table: uint64(id), Part: "idle buckets"}, t.retention.Interval(), err)
+			if err != nil && ctx.Err() == nil {
 				h.o.Log.Warn("retention of idle buckets failed; retrying", "table", id, "error", err)
 			}
 			s.timers.Set(&t.timer, s.now()+int64(t.retention.Interval()))

@@ -21,6 +21,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
+	"github.com/tidemark-io/tidemark/internal/base/failing"
 	"github.com/tidemark-io/tidemark/internal/base/memplan"
 	"github.com/tidemark-io/tidemark/kafkalog"
 	"github.com/tidemark-io/tidemark/observe"
@@ -68,6 +69,8 @@ type Log interface {
 type Cleaner[L Log] struct {
 	// Contended, if set before Run, reports whether appends wait for the disk. Without a rate limit, passes then slow down.
 	Contended func() bool
+	// Failures, if set before Run, takes the outcome of each pass.
+	Failures *failing.Tracker
 
 	config  Config
 	logs    func() iter.Seq[L]
@@ -194,6 +197,7 @@ func (c *Cleaner[L]) clean(ctx context.Context, l L) bool {
 
 // record releases a log, and after a failure doubles the time until its next pass.
 func (c *Cleaner[L]) record(l L, err error) {
+	c.Failures.Report(failing.OfPartition(failing.Compaction, l.String()), max(maxRetryDelay, c.config.Backoff), err)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.busy, l)

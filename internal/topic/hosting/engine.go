@@ -1,12 +1,14 @@
 package hosting
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/base/failing"
 	"github.com/tidemark-io/tidemark/internal/base/parallel"
 	"github.com/tidemark-io/tidemark/internal/datadir"
 	"github.com/tidemark-io/tidemark/kafkalog"
@@ -67,6 +69,12 @@ func (s *Set) openEngine() {
 	s.checkpoints = s.newCheckpoints()
 	s.openSpace()
 	s.logEvents = s.env.Traces.Partitions(observe.Partitions(s.env.Reg, s.env.Log, s.topics))
+	observeFailure := s.logEvents.MaintenanceFailed
+	s.logEvents.MaintenanceFailed = func(e partition.MaintenanceFailed) {
+		observeFailure(e)
+		task := failing.Task{Kind: failing.Retention, Topic: e.Topic, Part: fmt.Sprintf("partition %d (%s)", e.Partition, e.Doing)}
+		s.env.Failures.Report(task, cmp.Or(c.RetentionCheck, 5*time.Minute), e.Err)
+	}
 	observe.Hosting(s.env.Reg, s.partitions.hosting)
 	observe.Flusher(s.env.Reg, s.flusher.Stats)
 }

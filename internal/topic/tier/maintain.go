@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/tidemark-io/tidemark/internal/base/failing"
 	"github.com/tidemark-io/tidemark/kafkalog"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/objstore"
@@ -56,7 +57,7 @@ func (p *pass) survey() error {
 	last := span{1, active.Size, localTimestamp(active.MaxTimestamp, active.LastModified, p.nowMs)}
 	if p.policy.local.exceeded([]span{last}, active.Size, p.nowMs, kafkalog.Hold{}) > 0 {
 		if _, err := p.files.Roll(); err != nil { // on a full disk, deleting older segments still helps
-			p.replica.manager.report(p.replica.log.String(), err)
+			p.replica.manager.report(failing.OfPartition(failing.Retention, p.replica.log.String()), err)
 		}
 	}
 	visible, err := p.replica.log.ListOffset(partition.Latest, partition.ReadCommitted)

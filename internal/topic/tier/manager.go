@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sync/semaphore"
 	"golang.org/x/time/rate"
 
+	"github.com/tidemark-io/tidemark/internal/base/failing"
 	"github.com/tidemark-io/tidemark/internal/base/readcache"
 	"github.com/tidemark-io/tidemark/kafkalog"
 	"github.com/tidemark-io/tidemark/meta"
@@ -57,7 +58,8 @@ type Options struct {
 	CacheBytes         int64         // for reads; 0 is 256 MiB
 	CopyBytesPerSecond int64         // of all uploads; 0 is no limit
 
-	Events Events
+	Events   Events
+	Failures *failing.Tracker // may be nil
 }
 
 // Events report the tier's work. None may be nil or block.
@@ -157,7 +159,7 @@ func (m *Manager) Maintain(ctx context.Context) (more bool) {
 			more, err := r.maintain(ctx)
 			unfinished.CompareAndSwap(false, more)
 			if ctx.Err() == nil {
-				m.report(r.log.String(), err)
+				m.report(failing.OfPartition(failing.Upload, r.log.String()), err)
 			}
 			return nil
 		})
@@ -169,7 +171,7 @@ func (m *Manager) Maintain(ctx context.Context) (more bool) {
 			continue
 		}
 		if err := m.purge(ctx, key); err != nil && ctx.Err() == nil {
-			m.report(key, err)
+			m.report(failing.Task{Kind: failing.GarbageCollection, Part: key}, err)
 			break
 		}
 	}
@@ -189,13 +191,15 @@ func topicDeleted(view *meta.State, key string) bool {
 }
 
 // report drops the errors of a log that was closed or lost its leadership meanwhile.
-func (m *Manager) report(what string, err error) {
+func (m *Manager) report(task failing.Task, err error) {
 	for _, ended := range []error{nil, kafkalog.ErrClosed, kafkalog.ErrFenced, partition.ErrClosed, partition.ErrDeleted, partition.ErrNotLeader} {
 		if errors.Is(err, ended) {
+			m.o.Failures.Report(task, 0, nil)
 			return
 		}
 	}
-	m.o.Events.Failed(what, err)
+	m.o.Failures.Report(task, m.o.Interval, err)
+	m.o.Events.Failed(task.Part, err)
 }
 
 // tiered returns the replicas that are tiered or are ceasing to be, and forgets those that were closed.

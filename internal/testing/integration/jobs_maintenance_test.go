@@ -1,0 +1,86 @@
+package integration
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch/arrowtest"
+	"github.com/tidemark-io/tidemark/internal/placement/jobapi"
+	"github.com/tidemark-io/tidemark/internal/testing/simulation"
+	"github.com/tidemark-io/tidemark/tableclient"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+	"github.com/tidemark-io/tidemark/vfs"
+	"github.com/tidemark-io/tidemark/vfs/faultfs"
+)
+
+func TestJobs_MaintenanceThatKeepsFailingShowsInTheListTheMetricAndReadiness(t *testing.T) {
+	puts := []faultfs.Kind{faultfs.OpLink, faultfs.OpRename}
+	for kind, c := range map[string]struct {
+		name, path string
+		calls      []faultfs.Kind
+	}{
+		"snapshot":   {"default.keyed", "/kv/", puts},
+		"retention":  {"default.keyed", "/kv/", puts},
+		"upload":     {"node-1", "/DEFAULT/", puts},
+		"compaction": {"default.keyed", "/DEFAULT/", []faultfs.Kind{faultfs.OpReadAt}},
+		"gc":         {"node-1", "/DEFAULT/", []faultfs.Kind{faultfs.OpRemove}},
+	} {
+		t.Run(kind, func(t *testing.T) {
+			simulation.Run(t, func(t *testing.T) {
+				r := newIngestRig(t, 1)
+				r.Stop()
+				disk := faultfs.New(r.FS, nil)
+				r.Wrap = func(vfs.FS) vfs.FS { return disk }
+				r.start()
+				schema := arrowtest.Schema("k int64")
+				r.must(r.tables.CreateTable(r.ctx, "keyed", schema, protocol.Options{PrimaryKey: []string{"k"}, RetentionMs: 900_000}))
+				metric := func(count int) string { return fmt.Sprintf(`tidemark_jobs{kind=%q,state="failing"} %d`, kind, count) }
+				write := func() {
+					w, err := r.tables.NewWriter(r.ctx, "keyed", tableclient.WriterOptions{})
+					require.NoError(t, err)
+					require.NoError(t, w.Write(arrowtest.Rows(t, schema, fmt.Sprintf("[%d]", time.Now().Unix()))))
+					require.NoError(t, w.Close())
+					<-time.After(3 * time.Minute)
+				}
+				writeUntil := func(sample string) {
+					for step := 0; !strings.Contains(r.metrics(), sample); step++ {
+						require.Less(t, step, 60, sample)
+						write()
+					}
+				}
+
+				write()
+				write() // a bucket that is needed again stays open
+				isAffected := func(op faultfs.Op) bool {
+					return slices.Contains(c.calls, op.Kind) && strings.Contains(op.String(), c.path)
+				}
+				disk.SetInjector(faultfs.When(isAffected, faultfs.Always(faultfs.Fault{Err: syscall.EIO})))
+				writeUntil(metric(1))
+				awaitJobs(r.ctx, t, r.kafka, jobapi.Request{ProblemsOnly: true}, fmt.Sprintf(`(?s:.*)%s %s failing - .*input/output error(?s:.*)`, kind, c.name))
+				require.Regexp(t, "background work keeps failing .*"+kind, r.readiness())
+
+				disk.SetInjector(nil)
+				writeUntil(metric(0))
+				require.NotContains(t, r.readiness(), kind)
+			})
+		})
+	}
+}
+
+// readiness returns what `tidemark doctor` reads.
+func (r *ingestRig) readiness() string {
+	resp, err := http.Get("http://" + r.HTTPAddr() + "/readyz")
+	require.NoError(r.t, err)
+	body, err := io.ReadAll(resp.Body)
+	require.NoError(r.t, errors.Join(err, resp.Body.Close()))
+	return string(body)
+}
