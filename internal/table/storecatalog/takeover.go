@@ -67,6 +67,9 @@ func Claim(ctx context.Context, store objstore.Store, before Survey) (generation
 	ctx, cancel := context.WithTimeout(ctx, saveTimeout)
 	defer cancel()
 	generation = before.Generation
+	for _, cluster := range before.Clusters() { // a recovery begins a generation without a claim
+		generation = max(generation, segmentsOf(before.objects, cluster).newest().Generation)
+	}
 	err = backoff.Every(retryPause).Retry(ctx, objstore.Retriable, func() error {
 		generation++
 		return store.PutIfAbsent(ctx, claimKey(generation), nil)

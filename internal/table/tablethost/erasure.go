@@ -6,7 +6,8 @@ import (
 	"github.com/tidemark-io/tidemark/meta"
 )
 
-// awaitsErasure reports whether objects of a bucket's own may hold trimmed rows. Only an open bucket rewrites them.
+// awaitsErasure reports whether objects of a bucket's own may hold trimmed rows. Only an open bucket rewrites its
+// snapshot, and below [meta.LevelRelease080] its log.
 func (h *Host) awaitsErasure(view *meta.State, id meta.BucketID) bool {
 	b, _ := view.Bucket(id)
 	s, exists := view.Stream(b.Stream)
