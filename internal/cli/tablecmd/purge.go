@@ -26,8 +26,8 @@ func newPurge(server *fclient.Flags) *cobra.Command {
 and the nodes' data directories. This deletes the changelog of a primary-key table so far, and all earlier Iceberg snapshots, whatever
 --lake-history says. Queries that engines are running fail. Without --execute, the command only says what it would delete.
 
-The command shows what it is waiting for. It gives up if the object store fails for a minute, and may be repeated. It prints "purged"
-only if no copy is left. Otherwise it names each copy, and the exit code is 1. It ends with a note for each copy outside
+The command shows what it is waiting for. It gives up if the object store fails for a minute, and may be repeated. Its last line says "purged"
+only if no copy is left. Otherwise it names each copy, and the exit code is 1. It also prints a note for each copy outside
 the table, such as an ingestion's topic, and the command that removes it.`,
 		Example: "  tidemark table purge users --execute",
 	}
@@ -142,11 +142,11 @@ func printPurge(c fclient.Call, table *protocol.Table, p protocol.Purge) error {
 	for _, left := range p.Left {
 		lines = append(lines, "left: "+render.Text(left))
 	}
-	if len(p.Left) == 0 {
-		lines = append(lines, "purged "+render.Text(c.Args[0]))
-	}
 	for _, note := range p.Notes {
 		lines = append(lines, "note: "+render.Text(note))
+	}
+	if len(p.Left) == 0 {
+		lines = append(lines, "purged "+render.Text(c.Args[0]))
 	}
 	_, err := fmt.Fprintln(c.OutOrStdout(), strings.Join(lines, "\n"))
 	return err
