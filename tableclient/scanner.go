@@ -224,7 +224,7 @@ func (s *scanner) scan(ctx context.Context, ticket protocol.Scan, emit inorder.E
 func (s *scanner) receive(ctx context.Context, conn *flightrpc.Conn, ticket *protocol.Scan, delivered *bool, emit inorder.Emit[chunk]) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	stream, err := conn.Scan(ctx, *ticket)
+	stream, err := conn.Scan(conn.MarkLoopback(ctx), *ticket)
 	if err != nil {
 		return err
 	}

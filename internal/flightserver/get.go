@@ -47,9 +47,10 @@ func (s *service) scan(stream grpc.ServerStream, text []byte) error {
 		return err
 	}
 	ctx, warnings := warning.Collect(stream.Context())
-	if !slices.Contains(metadata.ValueFromIncomingContext(ctx, protocol.AcceptCompressionHeader), "zstd") {
-		ctx = tableservice.WithoutZstd(ctx)
-	}
+	ctx = tableservice.WithRemoteReader(ctx, tableservice.RemoteReader{
+		AcceptsZstd:  slices.Contains(metadata.ValueFromIncomingContext(ctx, protocol.AcceptCompressionHeader), "zstd"),
+		IsOnLoopback: slices.Contains(metadata.ValueFromIncomingContext(ctx, protocol.LoopbackHeader), "true"),
+	})
 	return s.o.Tables.Scans.Scan(ctx, ticket, output{stream: stream, buffers: s.buffers, warnings: warnings})
 }
 
@@ -72,7 +73,6 @@ func (o output) Send(b tableservice.Batch) error {
 	if b.Codec != arrowbatch.Planes {
 		return o.stream.SendMsg(flightrpc.BatchFrame(b.Message, info))
 	}
-	// Compressing it again for Arrow would cost several times as much as the whole scan.
 	space := o.buffers.Get(b.DecompressSpace())
 	plain, _, err := b.Decompress(space)
 	if err != nil {

@@ -38,9 +38,13 @@ const (
 	MinAppliedIndexHeader = "tidemark-min-applied-index"
 )
 
-// AcceptCompressionHeader, with the value "zstd", asks for batches as they are stored. Without it, those of a table that has no
+// AcceptCompressionHeader, with the value "zstd", asks that compressed batches stay compressed. Without it, those of a table that has no
 // compression setting are never sent with zstd.
 const AcceptCompressionHeader = "tidemark-accept-compression"
+
+// LoopbackHeader, with the value "true", says that bytes cost the reader less than the server's time. Batches that are stored as
+// byte planes are then sent uncompressed, unless their table has a compression.
+const LoopbackHeader = "tidemark-loopback"
 
 // MaxMessageBytes is the size of the largest Flight message.
 const MaxMessageBytes = 256 << 20

@@ -130,6 +130,10 @@ func (r *recompression) run() error {
 		if i >= len(r.buffers) {
 			return nil
 		}
+		if b := r.from.buffers[i]; r.from.Codec == Planes && r.to == Zstd && isPlainZstd(b) {
+			r.buffers[i] = slices.Concat(b[:8], b[9:])
+			continue
+		}
 		raw, err := r.from.Codec.decompress(r.from.buffers[i], r.buffers[i])
 		if err != nil {
 			return corrupt("decompressing buffer %d: %v", i, err)

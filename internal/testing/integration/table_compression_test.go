@@ -98,7 +98,7 @@ func TestTable_RawBatchesAreStoredCompressedUnlessTheTableSaysNone(t *testing.T)
 	f.restart()
 	require.Less(t, f.scannedBytes(unset), f.scannedBytes(zstd), "byte planes")
 	require.Less(t, f.scannedBytes(zstd), f.scannedBytes(none)/2)
-	require.Equal(t, []arrowbatch.Codec{arrowbatch.None, arrowbatch.None}, f.tripCodecs(unset), "readers get standard Arrow")
+	require.Equal(t, []arrowbatch.Codec{arrowbatch.None, arrowbatch.Zstd}, f.tripCodecs(unset), "readers get standard Arrow")
 	require.Equal(t, []arrowbatch.Codec{arrowbatch.None, arrowbatch.None}, f.tripCodecs(none))
 }
 
@@ -107,4 +107,17 @@ func TestTable_AReaderThatDoesNotAskForZstdGetsItOnlyFromATableThatDoes(t *testi
 	unset, zstd := f.writeTrips("unset", "", "zstd"), f.writeTrips("zstd", "zstd", "none")
 	require.Equal(t, []arrowbatch.Codec{arrowbatch.None, arrowbatch.None}, f.tripCodecsWith(f.ctx, unset))
 	require.Equal(t, []arrowbatch.Codec{arrowbatch.Zstd, arrowbatch.Zstd}, f.tripCodecsWith(f.ctx, zstd))
+}
+
+func TestTable_BytePlanesAreSentUncompressedOnLoopbackUnlessTheTableHasACodec(t *testing.T) {
+	f := startTables(t)
+	bucket := f.writeTrips("trips", "", "none")
+	f.restart()
+	onLoopback := metadata.AppendToOutgoingContext(f.ctx, protocol.AcceptCompressionHeader, "zstd", protocol.LoopbackHeader, "true")
+	for name, want := range map[string]arrowbatch.Codec{"": arrowbatch.None, "zstd": arrowbatch.Zstd, "lz4": arrowbatch.LZ4} {
+		_, err := f.AlterTable(f.ctx, "trips", protocol.Alteration{Compression: &name})
+		require.NoError(t, err)
+		require.Equal(t, []arrowbatch.Codec{arrowbatch.None, want}, f.tripCodecsWith(onLoopback, bucket), name)
+		require.Equal(t, []arrowbatch.Codec{arrowbatch.None, want}, f.tripCodecsWith(f.ctx, bucket), name)
+	}
 }

@@ -3,6 +3,7 @@
 import base64
 import json
 import math
+import re
 import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
@@ -17,6 +18,8 @@ from ._warnings import warn_of
 
 T = TypeVar("T")
 Document = dict[str, Any]
+
+_LOOPBACK = re.compile(r"(localhost|127(\.\d+){3}|\[::1\]):\d+")
 
 # Streams have no deadline, so pings find a peer that is gone.
 _CHANNEL_OPTIONS = {
@@ -155,6 +158,8 @@ class Connection:
     def options(self, timeout: float | None = CALL_SECONDS, compression: str = "none") -> flight.FlightCallOptions:
         headers = [(b"authorization", self._authorization().encode())] if self._authorization else []
         headers.append((b"tidemark-accept-compression", b"zstd"))
+        if self._scheme == "grpc+unix" or all(map(_LOOPBACK.fullmatch, self._nodes)):
+            headers.append((b"tidemark-loopback", b"true"))
         writing = pa.ipc.IpcWriteOptions(compression=None if compression == "none" else compression)
         return flight.FlightCallOptions(timeout=timeout, headers=headers, write_options=writing, read_options=_ALIGNED)
 

@@ -1,0 +1,20 @@
+package flightrpc
+
+import (
+	"context"
+	"net"
+
+	"google.golang.org/grpc/metadata"
+
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// MarkLoopback adds [protocol.LoopbackHeader] to the calls under ctx if the node's address is on loopback. Nodes do not use it
+// among themselves, since they may relay the batches to a distant reader.
+func (c *Conn) MarkLoopback(ctx context.Context) context.Context {
+	host, _, _ := net.SplitHostPort(c.node.Address) // another kind of address has no host
+	if host != "localhost" && !net.ParseIP(host).IsLoopback() {
+		return ctx
+	}
+	return metadata.AppendToOutgoingContext(ctx, protocol.LoopbackHeader, "true")
+}
