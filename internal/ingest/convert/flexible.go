@@ -73,13 +73,16 @@ func (s *schemaless) add(index int32, text []byte, expected int) {
 }
 
 // readFlexible makes the first part of changes, so that no other changes the table before it. It returns the size of the rows.
-func (c *Converter) readFlexible(d *decode.Flexible, records schemaless, columns []arrow.Field, changes *Changes) (int64, error) {
+func (c *Converter) readFlexible(d *decode.Flexible, all []Record, records schemaless, columns []arrow.Field, changes *Changes) (int64, error) {
 	if len(records.texts) == 0 {
 		return 0, nil
 	}
 	d.Expect(columns)
 	d.SetUses(usesOf(c.tableOptions, arrow.NewSchema(columns, nil)))
-	run, fits := d.Decode(records.texts, changes.restraint)
+	run, fits := d.Decode(records.texts, changes.restraint, func(at int) decode.RecordID {
+		record := &all[records.index[at]]
+		return decode.RecordID{Partition: record.Partition, Offset: record.Offset}
+	})
 	if !fits {
 		return 0, ErrSplit
 	}

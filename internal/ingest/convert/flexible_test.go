@@ -35,6 +35,7 @@ type filledTable struct {
 	failures  []string
 	restPaths []protocol.RestPath
 	misfits   []Misfits
+	offset    int64 // of the next records
 }
 
 func newFilledTable(t testing.TB, spec protocol.IngestionSpec) *filledTable {
@@ -58,6 +59,7 @@ func (f *filledTable) add(values ...string) *filledTable {
 	records := make([]Record, len(values))
 	for i, value := range values {
 		records[i].Value = []byte(value)
+		records[i].Offset = f.offset
 	}
 	if f.table == nil {
 		changes, err := c.Decode(ctx, records, c.Declared())
@@ -417,6 +419,18 @@ func TestWideRecordsGetTheirColumnsInANewTableOrTogether(t *testing.T) {
 	wide := wideObject("f", 300, "1")
 	require.Equal(t, 300, newFilledTable(t, protocol.IngestionSpec{}).add(wide).table.Newest().Schema.NumFields())
 	require.Equal(t, 301, newFilledTable(t, protocol.IngestionSpec{}).add(`{"n":1}`).add(wide, wide).table.Newest().Schema.NumFields())
+}
+
+func TestWideRecordsThatComeOneByOneGetTheirColumnsIfTheFieldsRepeat(t *testing.T) {
+	f := newFilledTable(t, protocol.IngestionSpec{}).add(`{"n":1}`)
+	for _, prefix := range []string{"a", "b", "c"} {
+		f.offset++
+		f.add(wideObject(prefix, 250, "1"))
+	}
+	require.Equal(t, "n int64, _rest string", f.columns())
+	f.offset++
+	f.add(wideObject("b", 250, "1"))
+	require.Equal(t, 252, f.table.Newest().Schema.NumFields())
 }
 
 func TestColumnsWithoutValuesShareTheirMemory(t *testing.T) {

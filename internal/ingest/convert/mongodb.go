@@ -62,7 +62,7 @@ func (r *eventReader) readDocuments(ctx context.Context, table *arrow.Schema, al
 	if !slices.ContainsFunc(columns, func(f arrow.Field) bool { return f.Name == documentIDField }) {
 		columns = slices.Insert(columns, 0, arrow.Field{Name: documentIDField, Type: arrow.BinaryTypes.String}) // even if the first is like a date
 	}
-	size, err := c.readFlexible(c.documents, r.flexibleDocuments, c.withTestedColumns(columns), r.changes)
+	size, err := c.readFlexible(c.documents, r.records, r.flexibleDocuments, c.withTestedColumns(columns), r.changes)
 	if err != nil {
 		return err
 	}

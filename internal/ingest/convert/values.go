@@ -62,7 +62,7 @@ func (c *Converter) decode(ctx context.Context, records []Record, table *arrow.S
 			all.add(index, value, schema, "")
 		}
 	}
-	size, err := c.readFlexible(c.flexible, objects, c.valueColumns(table), changes)
+	size, err := c.readFlexible(c.flexible, records, objects, c.valueColumns(table), changes)
 	if err != nil {
 		return nil, err
 	}

@@ -67,12 +67,13 @@ type Flexible struct {
 	expected []arrow.Field
 	uses     Uses
 	plan     *flexiblePlan // of expected, or nil
+	wide     wideRecords
 }
 
 // NewFlexible returns a decoder that expects no columns.
 func NewFlexible(opts FlexibleOptions) *Flexible {
 	opts.MaxBytes = min(opts.MaxBytes, maxRunBytes)
-	return &Flexible{opts: opts}
+	return &Flexible{opts: opts, wide: wideRecords{}}
 }
 
 // Expect sets the columns that every call starts from. [arrowcast.IsInferred] says which of them may widen. A record fails if it has
@@ -124,8 +125,8 @@ func firstByte(data []byte) byte {
 
 // Decode makes one row of each object. A record is an object, an array of objects, or lines of objects, so Run.Index may repeat it;
 // it has either all its rows or a failure. All rows have the columns that the records need together. The result is false if several
-// records exceed FlexibleOptions.MaxBytes.
-func (f *Flexible) Decode(records [][]byte, restraint Restraint) (Run, bool) {
+// records exceed FlexibleOptions.MaxBytes. idOf may be nil if the columns are frozen.
+func (f *Flexible) Decode(records [][]byte, restraint Restraint, idOf func(record int) RecordID) (Run, bool) {
 	if f.plan == nil {
 		f.plan = f.newPlan(f.expected)
 	}
@@ -134,6 +135,8 @@ func (f *Flexible) Decode(records [][]byte, restraint Restraint) (Run, bool) {
 		survey = newShapeSurvey(f.plan, f.opts.Names, restraint.Full)
 		survey.nonFinite = f.opts.NonFinite
 		survey.uses = f.uses
+		survey.width.earlier = f.wide
+		survey.width.idOf = idOf
 	}
 	p := f.plan
 	run, fits := p.decode(records, survey, f.opts.MaxBytes)

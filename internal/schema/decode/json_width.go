@@ -3,6 +3,7 @@ package decode
 import (
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowtext"
 )
@@ -12,16 +13,51 @@ const (
 	maxNewKeys, maxNewFields = 200, 600
 	// maxWidthFactor is how many times those limits can grow, which is about all that a table takes.
 	maxWidthFactor = 5
+	// maxWideKinds bounds the entries of [wideRecords].
+	maxWideKinds = 256
 )
+
+// RecordID tells a record that is decoded again from another one with the same text.
+type RecordID struct {
+	Partition int32
+	Offset    int64
+}
+
+// wideRecords has the records that were beyond the limits, by the path of their first new field.
+type wideRecords map[string][]RecordID
+
+func (w wideRecords) add(path string, id RecordID) {
+	if len(w) >= maxWideKinds {
+		clear(w)
+	}
+	if known := w[path]; len(known) < maxWidthFactor && !slices.Contains(known, id) {
+		w[strings.Clone(path)] = append(known, id)
+	}
+}
+
+// countBefore returns how many records with a path came before one.
+func (w wideRecords) countBefore(path string, id RecordID) int {
+	if at := slices.Index(w[path], id); at >= 0 {
+		return at
+	}
+	return len(w[path])
+}
 
 // widthLimit keeps a single record from using up the fields of a table. A record beyond the limits adds none of its keys instead of
 // the first ones, because it may be decoded several times and would add more each time. Each such record raises the limits for
-// the later ones of the call, since a topic's records may really be that wide.
+// the later ones of the call, since a topic's records may really be that wide. In later calls it does so for the records whose new
+// fields begin with the same one.
 type widthLimit struct {
 	factor int
 	// added has the paths that the current record may add, and isExceeded says that it had more.
 	added      map[string]bool
 	isExceeded bool
+	// firstPath is that of the current record's first new field, and record its index in the call.
+	firstPath string
+	record    int
+
+	earlier wideRecords
+	idOf    func(record int) RecordID
 }
 
 // newWidthLimit lets the records that make a table have all their fields.
@@ -36,7 +72,10 @@ func newWidthLimit(isFirst bool) widthLimit {
 func (l *widthLimit) endRecord() {
 	if l.isExceeded {
 		l.factor = min(l.factor+1, maxWidthFactor)
+		l.earlier.add(l.firstPath, l.idOf(l.record))
 	}
+	l.record++
+	l.firstPath = ""
 	l.isExceeded = false
 	clear(l.added)
 }
@@ -75,6 +114,11 @@ func (l *widthLimit) allowsValue(path fieldPath, v arrowtext.Value) bool {
 
 // collect adds the paths of a value and of all within it. It reports whether they are within the limit.
 func (l *widthLimit) collect(paths map[string]bool, path fieldPath, v arrowtext.Value) bool {
+	if l.firstPath == "" {
+		l.firstPath = path.text
+		repeats := l.earlier.countBefore(path.text, l.idOf(l.record))
+		l.factor = max(l.factor, min(1+repeats, maxWidthFactor))
+	}
 	paths[path.text] = true
 	if len(paths) > maxNewFields*l.factor {
 		l.isExceeded = true

@@ -104,7 +104,7 @@ func (m *restMover) decode(texts *array.String) (arrow.RecordBatch, []int32, err
 			all = append(all, int32(row))
 		}
 	}
-	run, fits := m.decoder.Decode(objects, decode.Restraint{Frozen: true})
+	run, fits := m.decoder.Decode(objects, decode.Restraint{Frozen: true}, nil)
 	if !fits {
 		return nil, nil, arrowbatch.ErrTooLarge
 	}
