@@ -10,6 +10,8 @@ import (
 	"github.com/tidemark-io/tidemark/internal/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/table/rebuild"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tablejob"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -33,6 +35,8 @@ type storedTimes struct {
 	count, limit int
 	// stepMs is the length of the periods in which marks are joined.
 	stepMs int64
+
+	rounder rebuild.TimeRounder
 }
 
 type timeMark struct{ offset, ms int64 }
@@ -76,6 +80,21 @@ func (r *run) loadStoredTimes(ctx context.Context) (*storedTimes, error) {
 	change := tablejob.Expect(r.def.key(), r.def.Version)
 	change.Command.Put = []meta.PutKv{jobrecord.Put(timesKey(r.def.Source), times.toSaved(old, r.o.Now(), r.worker.service.index().savedMarksOfEach()))}
 	return times, r.o.Commit(ctx, change)
+}
+
+// commitTimes returns [storedTimes.of] for each record, or nil unless the run refills a table.
+func (r *run) commitTimes(table *tablecatalog.Table, records []convert.Record) []int64 {
+	if r.storedTimes == nil {
+		return nil
+	}
+	times := make([]int64, len(records))
+	for i := range records {
+		times[i] = r.storedTimes.of(&records[i])
+	}
+	if !table.Options.VersionedDeletes { // where the times decide whether a delete had expired
+		r.storedTimes.rounder.Round(len(times), func(at int) *int64 { return &times[at] }, r.o.Now().UnixMilli())
+	}
+	return times
 }
 
 func (t *storedTimes) add(ranges []protocol.SourceRange, ms int64) {

@@ -32,6 +32,8 @@ type write struct {
 	batch   *convert.Batch
 	// index has the record of each row, in ascending order.
 	index []int32
+	// times is that of [run.commitTimes].
+	times []int64
 	// unread is nil unless the rows are replayed. It returns their UnchangedSince for a bucket.
 	unread func(routing.Target) *int64
 
@@ -60,6 +62,7 @@ func (r *run) write(ctx context.Context, table *tablecatalog.Table, records []co
 		return nil, err
 	}
 	w := &write{run: r, table: table, records: records, batch: b, index: b.Index, unread: unread, checked: map[arrowbatch.SourceRange]bool{}}
+	w.times = r.commitTimes(table, records)
 	outcomes := make([]outcome, len(routed))
 	var buckets errgroup.Group
 	buckets.SetLimit(concurrentBuckets)
@@ -143,9 +146,8 @@ func (w *write) send(ctx context.Context, b bucketRows) (overlap *arrowbatch.Sou
 
 // rowsWithOneTime returns how many rows get the same commit time as the first.
 func (w *write) rowsWithOneTime(index []int32) int {
-	if times := w.run.storedTimes; times != nil {
-		first := times.of(&w.records[index[0]])
-		if other := slices.IndexFunc(index, func(at int32) bool { return times.of(&w.records[at]) != first }); other > 0 {
+	if w.times != nil {
+		if other := slices.IndexFunc(index, func(at int32) bool { return w.times[at] != w.times[index[0]] }); other > 0 {
 			return other
 		}
 	}
@@ -154,8 +156,8 @@ func (w *write) rowsWithOneTime(index []int32) int {
 
 func (w *write) batchOf(b bucketRows) tableservice.SourcedBatch {
 	batch := tableservice.SourcedBatch{Rows: b.rows, Source: w.sourceOf(b.index)}
-	if ms := w.run.storedTimes.of(&w.records[b.index[0]]); ms != notStored {
-		batch.Source.Ranges = append(batch.Source.Ranges, tablet.CommitTime(ms))
+	if w.times != nil && w.times[b.index[0]] != notStored {
+		batch.Source.Ranges = append(batch.Source.Ranges, tablet.CommitTime(w.times[b.index[0]]))
 		if w.table.Options.VersionedDeletes { // with its first time, a delete could expire before the outdated rows that follow it are read
 			batch.Source.Ranges = append(batch.Source.Ranges, kvtablet.DeleteTime(w.run.o.Now().UnixMilli()))
 		}

@@ -49,6 +49,8 @@ type attempt struct {
 	// Used by one goroutine at a time.
 	status        status
 	statusVersion uint64
+
+	rounder TimeRounder
 }
 
 // try returns nil once it has swapped the tables, or stored another version of the record.

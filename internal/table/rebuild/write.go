@@ -137,6 +137,7 @@ func (a *attempt) convertAndWrite(ctx context.Context, toRows *transform, all nu
 
 // write returns once rows with the staged table's schema are durable there.
 func (a *attempt) write(ctx context.Context, all numberedRows) error {
+	a.rounder.Round(len(all.origins), func(row int) *int64 { return &all.origins[row].commitMs }, a.o.Now().UnixMilli())
 	groups, err := a.route(all)
 	if err != nil {
 		return refused(err)
