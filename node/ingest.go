@@ -27,6 +27,7 @@ func (n *Node) openIngestion(actions map[string]flightserver.Action) {
 		protocol.ActionResumeIngestion:       flightserver.NewAction("Resume an ingestion: {name, skip, from}", s.Resume),
 		protocol.ActionAlterIngestion:        flightserver.NewAction("Change an ingestion's settings: {name, set}", s.Alter),
 		protocol.ActionReplayIngestion:       flightserver.NewAction("Move the records that now fit from the errors table into the table: {name}", s.Replay),
+		protocol.ActionAcceptIngestion:       flightserver.NewAction("End the warning about the records that the table lacks so far: {name}", s.Accept),
 		protocol.ActionRebuildIngestion:      flightserver.NewAction("Start to decode a topic again into a new table: {name, set, allow_loss, ...}", s.Rebuild),
 		protocol.ActionCheckIngestionRebuild: flightserver.NewAction("Make the first checks of rebuild_ingestion: {name, set, allow_loss, ...}", s.CheckRebuild),
 		protocol.ActionDeleteIngestion:       flightserver.NewAction("Delete an ingestion: {name}", s.Delete),

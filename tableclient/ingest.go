@@ -44,6 +44,12 @@ func (c *Client) AlterIngestion(ctx context.Context, body protocol.AlterIngestio
 	return actionResult[protocol.Ingestion](ctx, c, protocol.ActionAlterIngestion, body)
 }
 
+// AcceptIngestion ends the warning of reads about the records that an ingestion has rejected or missed so far. They stay in its
+// errors table, and can still be replayed.
+func (c *Client) AcceptIngestion(ctx context.Context, name string) (*protocol.Ingestion, error) {
+	return actionResult[protocol.Ingestion](ctx, c, protocol.ActionAcceptIngestion, protocol.Named{Name: name})
+}
+
 // ReplayIngestion begins to move the records that now fit from the errors table into the table. It does not wait: see
 // [protocol.Ingestion.Replay].
 func (c *Client) ReplayIngestion(ctx context.Context, name string) (*protocol.Ingestion, error) {

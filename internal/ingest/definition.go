@@ -74,6 +74,9 @@ type definition struct {
 	// one's runs until their errors are deleted. Both need meta.LevelRebuild.
 	Refills      string   `json:"refills,omitempty"`
 	ReplacedRuns []uint64 `json:"replaced_runs,omitempty"`
+
+	// Resolved needs meta.LevelRelease080. It is replaced, never changed in place.
+	Resolved *resolution `json:"resolved,omitempty"`
 }
 
 type obstacle struct {

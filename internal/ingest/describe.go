@@ -110,6 +110,8 @@ func (s *Service) describe(ctx context.Context, d *definition) (*protocol.Ingest
 		State: protocol.IngestionRunning, ErrorsTable: s.errorsTable(d), IngestionCounts: p.IngestionCounts, Partitions: []protocol.IngestionPartition{},
 	}
 	describeState(result, d, p)
+	rejected, missed := d.unresolved(p.IngestionCounts)
+	result.Unresolved = rejected + missed
 	if d.Replay != nil {
 		result.Replay = d.Replay.Describe()
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/table/textnumbers"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/partition"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // feed tells the readers of a table about one of its ingestions.
@@ -58,10 +59,12 @@ func (s *Service) Feeds(view *meta.State, t *tablecatalog.Table) (feeds []tables
 	return feeds
 }
 
-// progressWithProblems returns the saved progress only if it has a failure or values in the rest. A pattern can have thousands of
-// members, and decoding each progress would slow reads.
+// progressWithProblems returns the saved progress only if it has a failure, errors, missed records or values in the rest. A pattern
+// can have thousands of members, and decoding each progress would slow reads.
 func progressWithProblems(view *meta.State, d *definition) (p progress) {
-	if stored, _ := view.Get(d.progressKey()); bytes.Contains(stored.Value, []byte(`"failure"`)) || bytes.Contains(stored.Value, []byte(`"rest_paths"`)) {
+	stored, _ := view.Get(d.progressKey())
+	has := func(text string) bool { return bytes.Contains(stored.Value, []byte(text)) }
+	if has(`"failure"`) || has(`"rest_paths"`) || !has(`"errors":0`) || !has(`"missed":0`) {
 		p, _ = loadProgress(view, d) // its worker reports the error
 	}
 	return p
@@ -92,6 +95,31 @@ func (f *feed) lag(ctx context.Context) jobapi.Lag {
 }
 
 func (f *feed) problems(context.Context) []tableservice.Problem {
+	problems := f.delays()
+	if message := f.def.describeUnresolved(f.counts()); message != "" {
+		problems = append(problems, tableservice.Problem{Message: message, MayKnow: f.isVisible, DelaysNothing: true})
+	}
+	return problems
+}
+
+// counts may be zero if there are no errors and no missed records.
+func (f *feed) counts() protocol.IngestionCounts {
+	if w := f.service.trackingWorker(f.def); w != nil {
+		return w.tracker.counts()
+	}
+	return f.latestSaved().IngestionCounts
+}
+
+// latestSaved is [progressWithProblems] as of now. A worker may have saved and ended since the feed was made.
+func (f *feed) latestSaved() progress {
+	if view := f.service.o.Meta.View(); view.Index() != f.index {
+		return progressWithProblems(view, f.def)
+	}
+	return f.saved
+}
+
+// delays says why the table gets no new rows.
+func (f *feed) delays() []tableservice.Problem {
 	d := f.def
 	isFailing := f.saved.Failure != "" && f.saved.Failed == d.Version && !f.saved.Rebuilding
 	if w, found := f.service.workers.Get(d.Name); found && w.def.Version == d.Version {
@@ -121,11 +149,12 @@ func mayDescribeCluster(ctx context.Context) bool {
 // misfits returns by field id how many values the ingestion has put into the rest instead of each column, and whether it has put
 // anything there. The map is shared.
 func (f *feed) misfits() (byColumn map[int32]int64, wroteRest bool) {
-	misfits, paths := f.saved.Misfits, f.saved.RestPaths
+	var misfits []convert.Misfits
+	var paths []protocol.RestPath
 	if w := f.service.trackingWorker(f.def); w != nil {
 		misfits, paths = w.tracker.rest()
-	} else if view := f.service.o.Meta.View(); view.Index() != f.index { // a worker may have saved and ended since
-		saved := progressWithProblems(view, f.def)
+	} else {
+		saved := f.latestSaved()
 		misfits, paths = saved.Misfits, saved.RestPaths
 	}
 	if len(misfits) == 0 {

@@ -63,6 +63,7 @@ func (s *Service) mayHaveErrors(d *definition) bool {
 // retire removes a definition, and keeps a copy for the next ingestion of its topic into its table, which can then replay its
 // errors. It also removes the copies that nobody can use any more.
 func (s *Service) retire(ctx context.Context, d *definition) error {
+	s.detachUnresolved(d)
 	if err := s.remove(ctx, d); err != nil {
 		return err
 	}
@@ -83,12 +84,14 @@ func (s *Service) retire(ctx context.Context, d *definition) error {
 
 // succeed lets a definition that starts at some positions inherit from its previous version, or from a deleted one if it is new.
 // It returns the metadata keys that are obsolete once the definition is stored.
-func (s *Service) succeed(d, previous *definition, start []position) (obsolete []string) {
+func (s *Service) succeed(ctx context.Context, d, previous *definition, start []position) (obsolete []string) {
 	view := s.o.Meta.View()
 	if previous.Version != 0 {
 		if view.Level() >= meta.LevelRelease040 {
 			d.inherit(previous, start)
 		}
+		s.detachUnresolved(previous)
+		s.inheritUnresolved(ctx, d, previous, start)
 		return previous.sourceKeys()
 	}
 	retired, found := loadRetired(view, d.retiredKey())
@@ -99,6 +102,7 @@ func (s *Service) succeed(d, previous *definition, start []position) (obsolete [
 		retired.TableID = d.TableID
 	}
 	d.inherit(retired, start)
+	s.inheritUnresolved(ctx, d, retired, start)
 	return []string{d.retiredKey()}
 }
 
@@ -132,10 +136,7 @@ func (d *definition) inherit(previous *definition, start []position) {
 		return
 	}
 	// Of a replay that was under way this keeps only the new run, as some rows of the old one may be stored already.
-	ended := replay.FormerRun{Run: previous.runID()}
-	for _, at := range start {
-		ended.Below = append(ended.Below, at.Next)
-	}
+	ended := replay.FormerRun{Run: previous.runID(), Below: nextOffsets(start)}
 	for _, former := range lastOf(previous.FormerRuns, maxFormerRuns-1) {
 		former.Below = slices.Clone(former.Below[:min(len(former.Below), len(ended.Below))])
 		for partition := range former.Below {

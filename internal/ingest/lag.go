@@ -1,6 +1,7 @@
 package ingest
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -83,7 +84,7 @@ func (s *Service) measure(ctx context.Context, d *definition) (status jobapi.Sta
 		return status
 	}
 	lag, reason := b.after(p)
-	status.Reason = reason
+	status.Reason = cmp.Or(reason, d.describeUnresolved(p.IngestionCounts))
 	if b.mirrorErr == nil && slices.Min(b.acknowledged) >= 0 {
 		status.Records = &lag
 	}

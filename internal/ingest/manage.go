@@ -114,7 +114,7 @@ func (s *Service) startAt(ctx context.Context, d *definition, topic *meta.Topic,
 	if t, err := s.o.Catalog.Table(d.Table); err == nil {
 		d.bindToExisting(t)
 	}
-	obsolete := s.succeed(d, &previous, start)
+	obsolete := s.succeed(ctx, d, &previous, start)
 	if err := s.storeWithSource(ctx, d, start); err != nil {
 		return err
 	}

@@ -280,6 +280,7 @@ func (s *Service) describeMembers(ctx context.Context, d *definition, result *pr
 		result.Warning = cmp.Or(result.Warning, m.Warning)
 		result.Tombstones += m.Tombstones
 		result.Missed += m.Missed
+		result.Unresolved += m.Unresolved
 		if m.Reason != "" && result.State == protocol.IngestionRunning {
 			result.State = protocol.IngestionFailing
 			result.Reason = fmt.Sprintf("%s is %s: %s", m.Name, m.State, m.Reason)

@@ -174,7 +174,7 @@ func (r *reader) skipDeleted(ctx context.Context) error {
 	case err != nil:
 		return err
 	case r.next < state.LogStart:
-		reason := fmt.Errorf("the offsets %d to %d were deleted from the topic before they were read", r.next, state.LogStart-1)
+		reason := fmt.Errorf("the offsets %d to %d %s", r.next, state.LogStart-1, missedSuffix)
 		return r.enqueue(ctx, chunk{next: state.LogStart, gap: &gap{first: r.next, reason: reason}})
 	case r.next > state.HighWatermark:
 		return r.input.endsEarly(ctx, r.partition, r.next)

@@ -243,9 +243,9 @@ func (s *Service) checkNewErrors(ctx context.Context, r refilling, seen rebuild.
 		return err
 	}
 	stop := &rebuild.StopError{Reason: misfitsReason(len(failed))}
-	err = errorsTable.Reasons(ctx, r.next.runID(), func(at replay.Position, text string) {
+	err = errorsTable.Reasons(ctx, r.next.runID(), func(at replay.Position, why reason.Reason) {
 		if failed[at] && len(stop.Findings) < maxRefillFindings {
-			stop.Findings = append(stop.Findings, shorten(fmt.Sprintf("partition %d, offset %d: %s", at.Partition, at.Offset, text)))
+			stop.Findings = append(stop.Findings, shorten(fmt.Sprintf("partition %d, offset %d: %s", at.Partition, at.Offset, why.Text)))
 		}
 	})
 	if err != nil {

@@ -72,8 +72,13 @@ func (p replayer) replay(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	resolved, err := p.run.worker.resolvedAfter(ctx, state)
+	if err != nil {
+		return err
+	}
 	return p.run.redefine(ctx, func(d *definition) {
 		d.Replay = &state
+		d.Resolved = resolved
 		d.FormerRuns = nil
 	})
 }

@@ -55,6 +55,12 @@ func (t *tracker) rest() ([]convert.Misfits, []protocol.RestPath) {
 	return t.progress.Misfits, t.progress.RestPaths
 }
 
+func (t *tracker) counts() protocol.IngestionCounts {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.progress.IngestionCounts
+}
+
 func (t *tracker) position(partition int32) position {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -12,6 +12,7 @@ const (
 	ActionResumeIngestion   = "resume_ingestion"
 	ActionAlterIngestion    = "alter_ingestion"
 	ActionReplayIngestion   = "replay_ingestion"
+	ActionAcceptIngestion   = "accept_ingestion"
 	ActionDeleteIngestion   = "delete_ingestion"
 )
 
@@ -147,6 +148,8 @@ type Ingestion struct {
 	// Warning says that rows may be wrong although it runs.
 	Warning string `json:"warning,omitempty"`
 	IngestionCounts
+	// Unresolved counts the errors and missed records that reads of the table warn of, until a replay or accept_ingestion ends that.
+	Unresolved int64 `json:"unresolved,omitempty"`
 	// RestPaths has the commonest paths in the column _rest, for callers who may read the topic.
 	RestPaths []RestPath `json:"rest_paths,omitempty"`
 	// Misfits has the fields that have left most values in _rest because of their types, for the same callers.

@@ -25,7 +25,7 @@ func NewIngest() *cobra.Command {
 	server := fclient.AddFlags(c)
 	pause := newPause(server, (*tableclient.Client).PauseIngestion, "Stop ingestions until they are resumed", "  tidemark ingest pause orders")
 	c.AddCommand(newIngestCreate(server), newIngestList(server), newIngestDescribe(server), pause, newIngestResume(server),
-		newIngestAlter(server), newReplay(server), newIngestRebuild(server), newIngestDelete(server))
+		newIngestAlter(server), newReplay(server), newIngestAccept(server), newIngestRebuild(server), newIngestDelete(server))
 	return c
 }
 

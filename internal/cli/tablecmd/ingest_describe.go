@@ -75,6 +75,7 @@ func printIngestion(c fclient.Call, i *protocol.Ingestion) error {
 	out.RowIf("errors", fmt.Sprintf("%d so far, sent to %s", i.Errors, fclient.ShortName(i.ErrorsTable)), i.Errors > 0 && i.Topics == "")
 	out.RowIf("replay", replayText(i.Replay), i.Replay != nil)
 	out.RowIf("missed", fmt.Sprintf("%d, deleted from the topic before they were read", i.Missed), i.Missed > 0)
+	out.RowIf("unresolved", fmt.Sprintf("%d that reads warn of; see 'ingest replay' and 'ingest accept'", i.Unresolved), i.Unresolved > 0)
 	out.RowIf("last error", i.LastError, i.LastError != "")
 	printMigrations(out, i.Migrations)
 	out.Row()

@@ -39,6 +39,16 @@ func newIngestAlter(server *fclient.Flags) *cobra.Command {
 	})
 }
 
+func newIngestAccept(server *fclient.Flags) *cobra.Command {
+	c := &cobra.Command{
+		Use: "accept NAME...", Short: "End the warning about the records that a table lacks", Args: cli.AtLeastOne("NAME"),
+		Long: "Accept that the table lacks the records that the ingestion has rejected or missed so far, so that reads no longer warn of them.\n" +
+			"They stay in the errors table, and 'ingest replay' can still store them. A later error begins a new warning.",
+		Example: "  tidemark ingest accept orders",
+	}
+	return asChange(server, c, "accepted", (*tableclient.Client).AcceptIngestion)
+}
+
 func newReplay(server *fclient.Flags) *cobra.Command {
 	c := &cobra.Command{
 		Use: "replay NAME", Short: "Move the records that now fit from the errors table into the table", Args: cli.Exactly("NAME"),

@@ -17,6 +17,11 @@ func (p Position) before(other Position) bool {
 	return p.Partition < other.Partition || (p.Partition == other.Partition && p.Offset < other.Offset)
 }
 
+// IsBelow reports whether p lies before its partition's element of offsets. A missing element counts as 0.
+func (p Position) IsBelow(offsets []int64) bool {
+	return int(p.Partition) < len(offsets) && p.Offset < offsets[p.Partition]
+}
+
 // order says how a table's rows depend on the order in which the changes of a key arrive.
 type order int
 

@@ -123,9 +123,7 @@ func (j *Job) prepare(ctx context.Context) (State, error) {
 // adopt moves the errors of a former run that were never read again into the old run.
 func (j *Job) adopt(ctx context.Context, former FormerRun) error {
 	return j.Errors.rows(ctx, former.Run, protocol.Selection{}, func(rows []Row) error {
-		rows = slices.DeleteFunc(rows, func(row Row) bool {
-			return int(row.Record.Partition) >= len(former.Below) || row.Record.Offset >= former.Below[row.Record.Partition]
-		})
+		rows = slices.DeleteFunc(rows, func(row Row) bool { return !positionOf(&row.Record).IsBelow(former.Below) })
 		if err := j.Errors.Write(ctx, j.State.From, rows); err != nil {
 			return err
 		}

@@ -294,10 +294,11 @@ func (e ErrorsTable) Rows(ctx context.Context, run uint64, visit func([]Row) err
 
 // Positions visits the position and the code of each row of a run.
 func (e ErrorsTable) Positions(ctx context.Context, run uint64, visit func(Position, reason.Code)) error {
-	return e.eachReason(ctx, run, func(at Position, why reason.Reason) { visit(at, why.Code) })
+	return e.Reasons(ctx, run, func(at Position, why reason.Reason) { visit(at, why.Code) })
 }
 
-func (e ErrorsTable) eachReason(ctx context.Context, run uint64, visit func(Position, reason.Reason)) error {
+// Reasons is [ErrorsTable.Positions] with the whole reason.
+func (e ErrorsTable) Reasons(ctx context.Context, run uint64, visit func(Position, reason.Reason)) error {
 	return e.Scan(ctx, run, protocol.Selection{Columns: []string{"partition", "offset", "reason"}}, func(batch arrow.RecordBatch) error {
 		partitions := column(batch, "partition").(*array.Int32)
 		offsets := column(batch, "offset").(*array.Int64)
@@ -306,11 +307,6 @@ func (e ErrorsTable) eachReason(ctx context.Context, run uint64, visit func(Posi
 		}
 		return nil
 	})
-}
-
-// Reasons is [ErrorsTable.Positions] with the text of each reason.
-func (e ErrorsTable) Reasons(ctx context.Context, run uint64, visit func(at Position, text string)) error {
-	return e.eachReason(ctx, run, func(at Position, why reason.Reason) { visit(at, why.Text) })
 }
 
 // OffsetsFrom returns the offsets that a run has in a partition, from a position on.

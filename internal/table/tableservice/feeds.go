@@ -42,6 +42,8 @@ type Problem struct {
 	Column string
 	// MayKnow reports whether the caller may describe the job that the message names. If nil, the right to describe the table is enough.
 	MayKnow func(context.Context) bool
+	// DelaysNothing means that the job goes on, so that those which read its table are not held up.
+	DelaysNothing bool
 }
 
 // Feeder returns the jobs of one kind that fill a table, without I/O.
@@ -240,7 +242,7 @@ func (s *Feeds) Upstream(ctx context.Context, names []string) jobapi.Status {
 		}
 		for _, p := range l.problems(ctx) {
 			switch {
-			case p.Column != AllColumns:
+			case p.Column != AllColumns, p.DelaysNothing:
 			case s.mayKnow(ctx, l.path, p):
 				sum.Reason = p.Message
 			default:

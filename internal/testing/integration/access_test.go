@@ -220,7 +220,7 @@ func TestAccess_EveryFlightCallRefusesAnonymousAndRightlessClients(t *testing.T)
 		"describe_tables", "find_tables", // they leave out what the caller may not describe
 		protocol.ActionRebuildIngestion, protocol.ActionCheckIngestionRebuild,
 		protocol.ActionDescribeIngestion, protocol.ActionPauseIngestion, protocol.ActionResumeIngestion, protocol.ActionDeleteIngestion,
-		protocol.ActionAlterIngestion, protocol.ActionReplayIngestion,
+		protocol.ActionAlterIngestion, protocol.ActionReplayIngestion, protocol.ActionAcceptIngestion,
 		protocol.ActionCreateToken, protocol.ActionListTokens, protocol.ActionRevokeToken, // the tests of tokens check these
 		"CreatePreparedStatement", "ClosePreparedStatement", "CloseSession", // their bodies are not JSON, and closing frees nothing
 	}, open)
