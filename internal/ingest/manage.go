@@ -115,6 +115,9 @@ func (s *Service) startAt(ctx context.Context, d *definition, topic *meta.Topic,
 		d.bindToExisting(t)
 	}
 	obsolete := s.succeed(ctx, d, &previous, start)
+	if err := s.noteEarlierRows(ctx, d); err != nil {
+		return err
+	}
 	if err := s.storeWithSource(ctx, d, start); err != nil {
 		return err
 	}
@@ -149,6 +152,9 @@ func (s *Service) storeWithKey(ctx context.Context, d *definition, key string, v
 
 // remove deletes a definition and its sources.
 func (s *Service) remove(ctx context.Context, d *definition) error {
+	if err := s.noteSharedRows(ctx, d); err != nil {
+		return err
+	}
 	return jobrecord.Remove(ctx, s.o.Meta, append([]string{d.key()}, d.sourceKeys()...)...)
 }
 

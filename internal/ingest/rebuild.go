@@ -29,14 +29,14 @@ func (s *Service) Rebuild(ctx context.Context, body protocol.RebuildIngestion) (
 	return s.o.Rebuilds.StartRefill(ctx, plan.request, plan.refill)
 }
 
-// CheckRebuild says whether [Service.Rebuild] would stop for rows that merge or records that no longer fit. It reads the table and
+// CheckRebuild says whether [Service.Rebuild] would stop for edits, rows that merge or records that no longer fit. It reads the table and
 // the topic, and changes nothing.
 func (s *Service) CheckRebuild(ctx context.Context, body protocol.RebuildIngestion) (*protocol.RebuildCheck, error) {
 	plan, err := s.planRebuild(ctx, body)
 	if err != nil {
 		return nil, err
 	}
-	if body.AllowLoss {
+	if body.AllowLoss || plan.check.Reason != "" {
 		return plan.check, nil
 	}
 	if !plan.refill.Filters {

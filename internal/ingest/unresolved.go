@@ -19,7 +19,7 @@ import (
 // missedSuffix ends the reason of the one row that the errors table gets for a range of missed offsets.
 const missedSuffix = "were deleted from the topic before they were read"
 
-// recountTimeout keeps a large or unavailable errors table from holding up a new start.
+// recountTimeout keeps a large or unavailable table from holding up a new start.
 const recountTimeout = 10 * time.Second
 
 // resolution is the part of a progress's errors and missed records that reads do not warn of. A count is negative if the definition

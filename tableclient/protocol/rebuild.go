@@ -157,6 +157,8 @@ type OnTableID struct {
 type BucketSources struct {
 	// Sources are as in [SealedBucket]. They are durable, and later writes may move them.
 	Sources []string `json:"sources,omitempty"`
+	// ClientEnd is as in [SealedBucket].
+	ClientEnd int64 `json:"client_end,omitempty"`
 }
 
 // SealedBucket is the result of seal_bucket, whose body is [OnBucket].
@@ -166,4 +168,6 @@ type SealedBucket struct {
 	Rows int64 `json:"rows,omitempty"`
 	// Sources are opaque. They have the positions of the ingestions that have written to the bucket.
 	Sources []string `json:"sources,omitempty"`
+	// ClientEnd is the offset after the last row or change that a client has written, even if that is trimmed. It is 0 if none is known.
+	ClientEnd int64 `json:"client_end,omitempty"`
 }

@@ -21,7 +21,7 @@ func (s *Service) Check(ctx context.Context, body protocol.RebuildTable) (*proto
 	return s.CheckRefill(ctx, body, nil)
 }
 
-// CheckRefill is [Service.Check] for [Service.StartRefill]. With a refill it checks the new table's definition and reads no rows.
+// CheckRefill is [Service.Check] for [Service.StartRefill]. With a refill it checks the new table's definition and the old one's edits, and reads no rows.
 func (s *Service) CheckRefill(ctx context.Context, body protocol.RebuildTable, refill *Refill) (*protocol.RebuildCheck, error) {
 	old, r, err := s.prepare(ctx, body, refill)
 	if err != nil {
@@ -48,10 +48,14 @@ func (s *Service) CheckRefill(ctx context.Context, body protocol.RebuildTable, r
 		return nil, err
 	}
 	if refill != nil {
-		result.Notes = append(result.Notes, "The rebuild can still stop if the table has values that the topic does not give, such as another writer's.")
-		return result, nil
+		result.Notes = append(result.Notes, "The rebuild can still stop if the table has values that the topic does not give.")
 	}
-	err = s.checkRows(ctx, r, old, p, result)
+	switch {
+	case refill == nil:
+		err = s.checkRows(ctx, r, old, p, result)
+	case !refill.isOwnedByJob() && !refill.AllowLoss:
+		err = s.checkUnedited(ctx, old.ID)
+	}
 	if stop, stops := errors.AsType[*StopError](err); stops {
 		result.Reason = stop.Reason
 		result.Findings = stop.Findings

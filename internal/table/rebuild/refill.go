@@ -163,7 +163,10 @@ func (s *Service) refillNotes(old *tablecatalog.Table, refill *Refill) []string 
 	if refill == nil || refill.isOwnedByJob() {
 		return nil
 	}
-	notes := []string{"Rows that were deleted, trimmed or purged come back if the topic still has their records. The times of rows may be rounded up."}
+	notes := []string{"Columns that were dropped come back if the records have them, unless --exclude names them. The times of rows may be rounded up."}
+	if refill.AllowLoss || !s.o.Catalog.NotesEdits() {
+		notes = append(notes, "Rows that were corrected, deleted, trimmed or purged come back as the topic has them.")
+	}
 	if refill.Filters && !refill.AllowLoss {
 		notes = append(notes, "This rebuild may leave rows out, so it does not stop if the new table has fewer rows or values than the old one.")
 	}
@@ -172,7 +175,7 @@ func (s *Service) refillNotes(old *tablecatalog.Table, refill *Refill) []string 
 			"A column that was renamed only in the table is null in the new one, unless --column names its field.")
 	}
 	if _, someGone := s.copiedFrom(old); someGone && !refill.AllowLoss {
-		notes = append(notes, "What other writers changed before an earlier rebuild cannot be recognised any more, and is not in the new table.")
+		notes = append(notes, "If a release before 0.8.0 has rebuilt the table, what other writers had changed until then cannot be recognised, and is lost.")
 	}
 	return notes
 }
@@ -202,8 +205,8 @@ func (r *refiller) checkBeforeFilling(ctx context.Context, own []uint64) error {
 	return nil
 }
 
-// checkWriters stops the rebuild at a batch that the ingestion has not written. Rows that only the lake has do not show their
-// writer, and are left to checkCount.
+// checkWriters stops the rebuild at a change that the ingestion has not made. It searches the log first, which can name the row, and
+// shows the writers that earlier releases did not remember.
 func (r *refiller) checkWriters(ctx context.Context, ends map[bucket]int64, own []uint64) error {
 	if r.attempt.record.Refill.AllowLoss {
 		return nil
@@ -212,7 +215,7 @@ func (r *refiller) checkWriters(ctx context.Context, ends map[bucket]int64, own 
 		return err
 	}
 	r.checked = ends
-	return nil
+	return r.attempt.service.checkUnedited(ctx, r.attempt.old.ID)
 }
 
 func (r *refiller) checkTable(ctx context.Context, t *tablecatalog.Table, starts, ends map[bucket]int64, own []uint64) error {
@@ -230,10 +233,7 @@ func (r *refiller) checkBucket(ctx context.Context, t *tablecatalog.Table, b buc
 		if rows.NumRows() == 0 || (info.Source != 0 && slices.Contains(own, info.Source)) {
 			return nil
 		}
-		return &StopError{
-			Reason:   "another writer has changed the table, and the topic does not have that; " + AllowLossHint,
-			Findings: []string{b.nameRows(t, rows, info.BaseOffset)(0)},
-		}
+		return stopForEdit(tablecatalog.Written, b.nameRows(t, rows, info.BaseOffset)(0))
 	})
 }
 

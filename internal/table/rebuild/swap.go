@@ -33,6 +33,8 @@ type sealedTable struct {
 	rows    int64 // of a primary-key table
 	rowsIn  map[bucket]int64
 	sources []arrowbatch.Source
+
+	hasClientWrites bool
 }
 
 // topicEnds returns where the buckets end in the changelog topic. With deletesRows, that has a delete for each row after the last change.
@@ -107,7 +109,7 @@ func (a *attempt) swapInPause(ctx context.Context, began time.Time) error {
 		return err
 	}
 	a.o.Catalog.HandOverChangelog(&swap, old, a.staged, sealed.topicEnds(a.record.Refill.isOfView() && !a.plan.keepsRecordKeys))
-	if err := a.commitSwap(ctx, old, &swap, began); err != nil {
+	if err := a.commitSwap(ctx, old, sealed, &swap, began); err != nil {
 		return err
 	}
 	a.log.Info("the rebuild has swapped the tables", "old_table", a.record.oldName(), "paused", time.Since(began))
@@ -180,8 +182,13 @@ func (a *attempt) seal(ctx context.Context) (*sealedTable, error) {
 		if err != nil {
 			return err
 		}
+		isWritten, err := a.service.hasClientWrites(ctx, a.old, b, final.ClientEnd)
+		if err != nil {
+			return err
+		}
 		mu.Lock()
 		defer mu.Unlock()
+		sealed.hasClientWrites = sealed.hasClientWrites || isWritten
 		sealed.ends[b] = final.End
 		sealed.rows += final.Rows
 		sealed.rowsIn[b] = final.Rows
@@ -198,7 +205,7 @@ func (a *attempt) seal(ctx context.Context) (*sealedTable, error) {
 }
 
 // commitSwap succeeds only if old has stayed sealed since it was read.
-func (a *attempt) commitSwap(ctx context.Context, old *tablecatalog.Table, swap *tablecatalog.Change, began time.Time) error {
+func (a *attempt) commitSwap(ctx context.Context, old *tablecatalog.Table, sealed *sealedTable, swap *tablecatalog.Change, began time.Time) error {
 	staged, err := a.o.Catalog.ByID(a.staged.ID)
 	if err != nil {
 		return err
@@ -218,7 +225,7 @@ func (a *attempt) commitSwap(ctx context.Context, old *tablecatalog.Table, swap 
 	predecessors := append(slices.Clone(old.Lifecycle.Predecessors), replaced)
 	predecessors = predecessors[max(len(predecessors)-maxPredecessors, 0):]
 	swap.Set(old, a.record.oldName(), tablecatalog.Lifecycle{Phase: tablecatalog.Retired, Owner: old.Name, StagedMs: old.Lifecycle.StagedMs})
-	swap.Set(staged, old.Name, tablecatalog.Lifecycle{Predecessors: predecessors, StagedMs: staged.Lifecycle.StagedMs})
+	swap.Set(staged, old.Name, tablecatalog.Lifecycle{Predecessors: predecessors, StagedMs: staged.Lifecycle.StagedMs, Edit: a.inheritedEdit(old, sealed)})
 
 	done := a.record.edited(func(r *record) {
 		r.State = protocol.RebuildDone

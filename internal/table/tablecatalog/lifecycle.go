@@ -55,6 +55,8 @@ type Lifecycle struct {
 	Renames int `json:"renames,omitempty"`
 	// LakeAdded is set if an alteration switched the lake on, so that it began without the table's rows.
 	LakeAdded bool `json:"lake_added,omitempty"`
+	// Edit is the first that was noted, or empty. A copy of the table inherits it.
+	Edit Edit `json:"edit,omitempty"`
 }
 
 // TakesEarlierTimes reports whether the rows that a rebuild gives a staged table may keep their commit times.

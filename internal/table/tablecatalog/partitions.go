@@ -118,6 +118,9 @@ func (c *Catalog) DropPartition(ctx context.Context, t *Table, key string) error
 	if !ok {
 		return fmt.Errorf("partition %.600q of table %q %w", key, t.Name, ErrNotFound)
 	}
+	if err := c.NoteEdit(ctx, t.ID, PartitionDropped); err != nil {
+		return err
+	}
 	_, err := c.log.Do(ctx, meta.DropPartition{Table: t.ID, Partition: p.ID})
 	if err == nil && c.announce != nil {
 		c.announce()

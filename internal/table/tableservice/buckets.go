@@ -8,6 +8,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/table/logstats"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tablethost"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -105,6 +106,11 @@ func (s *Buckets) Trim(ctx context.Context, body protocol.Trim) (protocol.Bucket
 	log := &bucketSource{buckets: s, id: bucketID(body.Bucket)}
 	if err := log.refresh(ctx); err != nil {
 		return protocol.BucketState{}, s.nodes.redirect(body.Bucket, err)
+	}
+	if state := s.withHistory(log).State(); !t.Keyed() && state.LogStart < body.Offset && body.Offset <= state.HighWatermark {
+		if err := s.access.catalog.NoteEdit(ctx, t.ID, tablecatalog.Trimmed); err != nil {
+			return protocol.BucketState{}, err
+		}
 	}
 	s.access.audit(ctx, "trim table", t.Name, fmt.Sprintf("bucket %s below offset %d", body.Bucket, body.Offset))
 	err = log.use(ctx, func(open *tablethost.Bucket) error { return open.Trim(ctx, body.Offset) })
@@ -209,7 +215,7 @@ func (s *Buckets) SealBucket(ctx context.Context, body protocol.OnBucket) (proto
 		return protocol.SealedBucket{}, Errorf(Aborted, "bucket %s is not sealed", body.Bucket)
 	}
 	final, rows, err := s.tablets.Final(ctx, bucketID(body.Bucket), t.Keyed())
-	result := protocol.SealedBucket{End: final.End, Rows: rows}
+	result := protocol.SealedBucket{End: final.End, Rows: rows, ClientEnd: final.UnsourcedEnd}
 	for _, source := range final.Sources {
 		result.Sources = append(result.Sources, source.Text())
 	}
@@ -235,6 +241,7 @@ func (s *Buckets) Sources(ctx context.Context, body protocol.OnBucket) (result p
 		return result, err
 	}
 	now, _, err := s.tablets.Final(ctx, bucketID(body.Bucket), false)
+	result.ClientEnd = now.UnsourcedEnd
 	for _, source := range now.Sources {
 		result.Sources = append(result.Sources, source.Text())
 	}

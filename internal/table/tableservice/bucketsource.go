@@ -45,17 +45,17 @@ func (b *bucketSource) hold(ctx context.Context, get func(context.Context, meta.
 }
 
 func (b *bucketSource) observe(open *tablethost.Bucket) {
-	b.state = stateOf(open.Log.Summary(), open.Log.LeaderEpoch())
-	if open.KV != nil {
-		b.state.TrimmedMs = open.Log.TrimmedUntil()
-	}
+	b.state = stateOf(open.Log.Summary(), open.Log.LeaderEpoch(), open.KV != nil)
 }
 
-func stateOf(s tablet.Summary, leaderEpoch int32) protocol.BucketState {
-	return protocol.BucketState{
-		LogStart: s.LogStart, HighWatermark: s.HighWatermark, LeaderEpoch: leaderEpoch, Bytes: s.Bytes,
-		ClientFrom: min(s.Unsourced.From, s.HighWatermark), ClientTo: min(s.Unsourced.To, s.HighWatermark),
+func stateOf(s tablet.Summary, leaderEpoch int32, isKeyed bool) protocol.BucketState {
+	state := protocol.BucketState{LogStart: s.LogStart, HighWatermark: s.HighWatermark, LeaderEpoch: leaderEpoch, Bytes: s.Bytes}
+	if isKeyed {
+		state.TrimmedMs = s.TrimmedUntil
+		state.ClientFrom = min(s.Unsourced.From, s.HighWatermark)
+		state.ClientTo = min(s.Unsourced.To, s.HighWatermark)
 	}
+	return state
 }
 
 // idle describes the bucket if it is closed and this node still leads it.
@@ -64,10 +64,8 @@ func (b *bucketSource) idle() (tablet.Summary, bool) {
 	if !ok || !b.leads() {
 		return summary, false
 	}
-	b.state = stateOf(summary, epoch)
-	if t, exists := b.buckets.meta.View().TableByID(b.id.Table); exists && t.Kind == meta.PrimaryKeyTable {
-		b.state.TrimmedMs = summary.TrimmedUntil
-	}
+	t, exists := b.buckets.meta.View().TableByID(b.id.Table)
+	b.state = stateOf(summary, epoch, exists && t.Kind == meta.PrimaryKeyTable)
 	return summary, true
 }
 

@@ -204,7 +204,9 @@ func (s *Plans) pinIdle(t *protocol.Scan) bool {
 		offset, _ := summary.OffsetForTimestamp(ms)
 		return offset, nil
 	}
-	describe := func() (protocol.BucketState, error) { return s.buckets.withExtent(id, stateOf(summary, epoch)), nil }
+	describe := func() (protocol.BucketState, error) {
+		return s.buckets.withExtent(id, stateOf(summary, epoch, false)), nil
+	}
 	return pin(t, now, offsetAt, describe) == nil
 }
 

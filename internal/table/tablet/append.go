@@ -220,7 +220,7 @@ func (t *Tablet) record(b arrowbatch.Batch) error {
 		return t.recordKafka(b)
 	}
 	source := b.Source()
-	if source == nil && t.o.Changelog {
+	if source == nil {
 		t.unsourced.add(h)
 	}
 	t.sources.advance(source)

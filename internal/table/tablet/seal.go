@@ -12,6 +12,8 @@ type Final struct {
 	End int64
 	// Sources has the position of each source, in SourceRange.Last.
 	Sources []arrowbatch.Source
+	// UnsourcedEnd is the end of [Summary.Unsourced].
+	UnsourcedEnd int64
 }
 
 // CheckUnsealed returns [ErrSealed] while the tablet takes no new batches.
@@ -25,7 +27,7 @@ func (t *Tablet) CheckUnsealed() error {
 // Final waits until the submitted batches are durable. The result holds for as long as Options.Sealed has been true since before the call.
 func (t *Tablet) Final(ctx context.Context) (Final, error) {
 	t.mu.Lock()
-	final := Final{End: t.LogEnd(), Sources: restoreSources(t.saveSourcesLocked())}
+	final := Final{End: t.LogEnd(), Sources: restoreSources(t.saveSourcesLocked()), UnsourcedEnd: t.unsourced.To}
 	durable := t.pending(final.End)
 	t.mu.Unlock()
 	if err := durable.Wait(ctx); err != nil {
@@ -41,7 +43,7 @@ func StoredFinal(store Store, key string, end int64) (Final, bool) {
 	}
 	value, _ := store.Get(key)
 	s, err := decodeSnapshot(value)
-	return Final{End: end, Sources: restoreSources(s.Sources)}, err == nil && s.Offset == end && s.Pieces == 0
+	return Final{End: end, Sources: restoreSources(s.Sources), UnsourcedEnd: s.Unsourced.To}, err == nil && s.Offset == end && s.Pieces == 0
 }
 
 func restoreSources(saved []savedSource) (sources []arrowbatch.Source) {

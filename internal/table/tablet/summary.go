@@ -9,7 +9,7 @@ type Summary struct {
 	MinTimestamp, MaxTimestamp int64
 	// TrimmedUntil is [Tablet.TrimmedUntil], or 0 if that is not known.
 	TrimmedUntil int64
-	// Unsourced has the latest consecutive batches without a source, if the log is a changelog. They may be trimmed, or not yet durable.
+	// Unsourced has the latest consecutive batches without a source. They may be trimmed, or not yet durable.
 	Unsourced Span
 }
 

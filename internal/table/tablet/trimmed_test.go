@@ -45,7 +45,7 @@ func TestTheSnapshotOfATrimmedLogKeepsItsStoredForm(t *testing.T) {
 		stored, _ := r.Options.Store.Get(r.Options.SnapshotKey)
 		require.JSONEq(t, `{"v":1,"offset":6,"max_timestamp":1760000002000,"min_timestamp":1760000000000,"leader_epoch":1,
 			"sizes":[{"o":0,"b":0},{"o":2,"b":300},{"o":4,"b":600},{"o":6,"b":900}],
-			"trimmed":{"offset":2,"timestamp":1760000000000}}`, string(stored))
+			"trimmed":{"offset":2,"timestamp":1760000000000},"unsourced":{"from":0,"to":6}}`, string(stored))
 		r.Tablet = r.Open()
 		require.EqualValues(t, 1760000000000, r.TrimmedUntil())
 	})

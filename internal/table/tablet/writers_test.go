@@ -116,7 +116,7 @@ func TestSnapshotFormat(t *testing.T) {
 		require.NoError(t, r.Close(r.ctx))
 		text, version := r.Options.Store.Get("mink/writers/1/-/0")
 		require.JSONEq(t, `{"v":1,"offset":2,"max_timestamp":1760000000000,"min_timestamp":1760000000000,"leader_epoch":1,
-			"writers":[{"writer_id":4660,"batches":[[5,0,1,1760000000000]]}],"sizes":[{"o":0,"b":0},{"o":2,"b":300}]}`, string(text))
+			"writers":[{"writer_id":4660,"batches":[[5,0,1,1760000000000]]}],"sizes":[{"o":0,"b":0},{"o":2,"b":300}],"unsourced":{"from":0,"to":2}}`, string(text))
 
 		for _, bad := range []string{`{"v":3}`, `{"v":1,"offset":3}`, `{"v":1,"pieces":1}`, `{"v"`, "x", ""} {
 			var err error

@@ -96,6 +96,9 @@ func (h *Host) RemoveEmptyPartitions(ctx context.Context, id meta.TableID) (remo
 			commands = append(commands, meta.DropEmptyPartition{Table: id, Partition: p.ID, Appended: appended})
 		}
 	}
+	if err := h.noteClientWrites(ctx, view, table, commands); err != nil {
+		return 0, nil, err
+	}
 	for some := range slices.Chunk(commands, removalsPerCall) {
 		results, err := h.o.Meta.Propose(ctx, some...)
 		if err != nil {

@@ -228,6 +228,9 @@ func (h *Host) removeEmptied(ctx context.Context, id meta.TableID, t *tableSweep
 	t.emptied = emptied
 	ctx, cancel := context.WithTimeout(ctx, visitTimeout)
 	defer cancel()
+	if err := h.noteClientWrites(ctx, view, table, commands); err != nil {
+		return err
+	}
 	for some := range slices.Chunk(commands, removalsPerCall) {
 		_, proposeErr := h.o.Meta.Propose(ctx, some...) // a partition that was used meanwhile is rejected
 		err = errors.Join(err, proposeErr)

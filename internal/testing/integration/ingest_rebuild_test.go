@@ -232,7 +232,8 @@ func checkSavedTimes(t *testing.T, options protocol.Options, shortenLog func(*in
 			table, err := r.tables.DescribeTable(r.ctx, "rows")
 			require.NoError(t, err)
 			shortenLog(r, protocol.Bucket{Table: table.ID})
-			r.rebuild(protocol.RebuildIngestion{}, `{}`, protocol.RebuildDone)
+			isTrimmed := !options.Lake && options.PrimaryKey == nil
+			r.rebuild(protocol.RebuildIngestion{AllowLoss: isTrimmed}, `{}`, protocol.RebuildDone)
 			got := r.commitTimes(options.PrimaryKey != nil)
 			for n := range int64(last) {
 				require.GreaterOrEqual(t, got[n], stored[n])

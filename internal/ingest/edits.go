@@ -1,0 +1,38 @@
+package ingest
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// noteEarlierRows makes a table remember that it had rows before a definition began, unless those are the ingestion's own.
+func (s *Service) noteEarlierRows(ctx context.Context, d *definition) error {
+	t := s.tableOf(d)
+	if t == nil || t.Lifecycle.Edit != "" || len(d.FormerSources) > 0 {
+		return nil
+	}
+	counting, cancel := context.WithTimeout(auth.WithoutSession(ctx), recountTimeout)
+	defer cancel()
+	if counted, err := s.o.Tables.Plans.Count(counting, t.Name, protocol.Selection{}); err == nil && counted.Rows == 0 {
+		return nil
+	}
+	return s.o.Catalog.NoteEdit(ctx, t.ID, tablecatalog.OtherSource)
+}
+
+// noteSharedRows makes a table that other ingestions go on filling remember a definition that is about to be removed.
+func (s *Service) noteSharedRows(ctx context.Context, d *definition) error {
+	isOther := func(other *definition) bool { return other.Name != d.Name && other.Refills == "" }
+	if !slices.ContainsFunc(s.index().byTable[d.Table], isOther) {
+		return nil
+	}
+	err := s.o.Catalog.NoteEdit(ctx, d.TableID, tablecatalog.OtherSource)
+	if errors.Is(err, tablecatalog.ErrNotFound) {
+		return nil
+	}
+	return err
+}
