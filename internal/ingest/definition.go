@@ -132,6 +132,8 @@ type progress struct {
 	Migrations    []protocol.IngestionMigration `json:"migrations,omitempty"`
 	// DecimalTexts has the paths of the text fields to which Debezium sends decimals. A schema need not say so. It is replaced likewise.
 	DecimalTexts [][]string `json:"decimal_texts,omitempty"`
+	// Flattened means that the latest Debezium event with a row had no envelope. It is only a hint, which earlier releases drop.
+	Flattened bool `json:"flattened,omitempty"`
 	// Failure says why the definition of the version Failed makes no progress.
 	Failure string `json:"failure,omitempty"`
 	Failed  uint64 `json:"failed,omitempty"`

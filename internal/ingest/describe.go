@@ -118,7 +118,7 @@ func (s *Service) describe(ctx context.Context, d *definition) (*protocol.Ingest
 	if d.Topics != "" {
 		return result, s.describeMembers(ctx, d, result)
 	}
-	result.Warning = cmp.Or(result.Warning, s.collisionWarning(ctx, d), s.compactionWarning(d), s.textWarning(d, p))
+	result.Warning = cmp.Or(result.Warning, s.collisionWarning(ctx, d), s.compactionWarning(d), s.textWarning(d, p), flattenedWarningOf(p))
 	if !auth.Allowed(ctx, auth.Read, auth.Topic(d.Topic)) { // reasons quote records
 		result.LastError = ""
 		if result.Reason != "" {

@@ -79,7 +79,7 @@ func (r *run) checkEvents(ctx context.Context, table *tablecatalog.Table, record
 		return func() {}, nil
 	}
 	c.encodeKeys()
-	if c.comparesPartitions() {
+	if c.comparesPartitions() || c.ordersDeletes() {
 		c.findOutdated()
 	}
 	if err := c.load(ctx); err != nil {
@@ -113,7 +113,7 @@ func (c *eventCheck) comparesPartitions() bool {
 
 func (c *eventCheck) isNeeded() bool {
 	hasNewErrors := c.run.history.rejections != nil && len(c.batch.Failures) > 0
-	return c.comparesPartitions() || hasNewErrors || len(c.shared) > 0 || slices.ContainsFunc(c.batch.Index, c.dependsOnRow)
+	return c.comparesPartitions() || c.ordersDeletes() || hasNewErrors || len(c.shared) > 0 || slices.ContainsFunc(c.batch.Index, c.dependsOnRow)
 }
 
 func (c *eventCheck) hasPlaceholder(index int32) bool { return len(c.batch.Lacks(index)) > 0 }
@@ -152,8 +152,7 @@ func (c *eventCheck) findOutdated() {
 			last, known = history.recent.get(key)
 		}
 		switch {
-		case !known:
-		case last.outdates(change):
+		case known && last.outdates(change):
 			if last.hadPlaceholder {
 				c.failures[index] = errOvertaken
 			} else {
@@ -162,6 +161,8 @@ func (c *eventCheck) findOutdated() {
 			change = last
 			change.overtaken = true
 			change.overtakenIn = record.Partition
+		case c.ordersDeletes():
+			change = c.orderAfter(last, change, index)
 		case record.Value == nil: // a tombstone has the order of its delete
 			change.order = last.order
 		}

@@ -193,6 +193,7 @@ func (f *follower) advance(records []convert.Record, b *convert.Batch) {
 		p.Skipped += b.Skipped
 		p.Unmatched += b.Unmatched
 		p.noteMigrations(records, b)
+		p.noteFlattened(b)
 		if f.def.Format == protocol.FormatDebezium && len(b.Index) > 0 {
 			p.DecimalTexts = f.numbers.Find(p.DecimalTexts, b.Rows)
 		}

@@ -29,6 +29,7 @@ func (s *Service) Create(ctx context.Context, body protocol.CreateIngestion) (*p
 	create := s.create
 	if d.Topics != "" {
 		create = s.createPattern
+		s.warnOfUnorderedDeletes(ctx, *d, nil, nil)
 	}
 	if err := create(ctx, d, body.From); err != nil {
 		return nil, err
@@ -66,6 +67,7 @@ func (s *Service) create(ctx context.Context, d *definition, from protocol.Place
 		if _, err := s.preview(ctx, *d, topic, start); err != nil {
 			return err
 		}
+		s.warnOfUnorderedDeletes(ctx, *d, topic, start)
 	}
 	d.YieldsKeys = true
 	s.o.Audit(ctx, "create ingestion", d.Name, d.auditDetail())

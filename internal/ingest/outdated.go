@@ -24,6 +24,10 @@ type lastChange struct {
 	// overtaken is set while the key's latest record in the partition overtakenIn was outdated.
 	overtaken   bool
 	overtakenIn int32
+
+	// These are set only with versioned deletes. skipsTombstone means that the key's latest record is a delete that may have left
+	// the row, which its tombstone must then do too.
+	deletes, isSnapshot, skipsTombstone bool
 }
 
 func (k *recentKeys) get(key uint64) (lastChange, bool) {

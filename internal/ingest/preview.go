@@ -41,6 +41,7 @@ func (s *Service) Check(ctx context.Context, body protocol.CreateIngestion) (res
 	if err != nil {
 		return result, err
 	}
+	s.warnOfUnorderedDeletes(ctx, *d, topic, start)
 	result, err = s.preview(ctx, *d, topic, start)
 	result.Warning = cmp.Or(result.Warning, s.compactionWarning(d))
 	return result, err

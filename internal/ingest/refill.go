@@ -229,7 +229,10 @@ func (s *Service) checkNewErrors(ctx context.Context, r refilling, seen rebuild.
 	stored.raiseTo(seen[r.current.Source])
 	errorsTable := s.errorsTableOf(r.current)
 	failed := map[replay.Position]bool{}
-	err = errorsTable.Positions(ctx, r.next.runID(), func(at replay.Position, _ reason.Code) {
+	err = errorsTable.Positions(ctx, r.next.runID(), func(at replay.Position, code reason.Code) {
+		if code == reason.BlockedByDelete { // which earlier releases dropped; the count of rows shows if the old table has it
+			return
+		}
 		if at.Offset < stored.position(at.Partition).Next || r.next.OnError == protocol.OnErrorPause {
 			failed[at] = true
 		}

@@ -31,6 +31,8 @@ type storedTimes struct {
 	// marks has for each partition the first offset of each batch, and ends the offset after the last.
 	marks map[int32][]timeMark
 	ends  map[int32]int64
+	// read is the progress of the ingestion. Its records from ends on have changed no row.
+	read progress
 	// count is the number of marks. It stays below limit, besides one for each partition.
 	count, limit int
 	// stepMs is the length of the periods in which marks are joined.
@@ -63,6 +65,9 @@ func (r *run) loadStoredTimes(ctx context.Context) (*storedTimes, error) {
 		return nil, err
 	}
 	times := newStoredTimes(maxTimeMarks)
+	if times.read, err = r.worker.service.progressOf(current); err != nil {
+		return nil, err
+	}
 	err = r.o.Rebuilds.EachBatch(auth.WithoutSession(ctx), old, func(b protocol.Batch) {
 		if b.Source == current.Source {
 			times.add(b.SourceRanges, b.CommitTimestamp)
@@ -83,13 +88,16 @@ func (r *run) loadStoredTimes(ctx context.Context) (*storedTimes, error) {
 }
 
 // commitTimes returns [storedTimes.of] for each record, or nil unless the run refills a table.
-func (r *run) commitTimes(table *tablecatalog.Table, records []convert.Record) []int64 {
+func (r *run) commitTimes(table *tablecatalog.Table, records []convert.Record, b *convert.Batch) []int64 {
 	if r.storedTimes == nil {
 		return nil
 	}
 	times := make([]int64, len(records))
 	for i := range records {
 		times[i] = r.storedTimes.of(&records[i])
+		if times[i] == notStored && table.Options.VersionedDeletes && !b.Deleted[i] { // a delete must not expire sooner
+			times[i] = r.storedTimes.ofIgnored(&records[i])
+		}
 	}
 	if !table.Options.VersionedDeletes { // where the times decide whether a delete had expired
 		r.storedTimes.rounder.Round(len(times), func(at int) *int64 { return &times[at] }, r.o.Now().UnixMilli())
@@ -162,4 +170,14 @@ func (t *storedTimes) of(record *convert.Record) int64 {
 	marks := t.marks[record.Partition]
 	after := sort.Search(len(marks), func(i int) bool { return marks[i].offset > record.Offset })
 	return marks[max(after-1, 0)].ms
+}
+
+// ofIgnored gives a record that has changed no row the time of the last one that has, so that the delete which blocked it then
+// blocks it again. For a record that was not read yet it returns notStored.
+func (t *storedTimes) ofIgnored(record *convert.Record) int64 {
+	marks := t.marks[record.Partition]
+	if len(marks) == 0 || record.Offset >= t.read.position(record.Partition).Next {
+		return notStored
+	}
+	return marks[len(marks)-1].ms
 }

@@ -62,7 +62,7 @@ func (r *run) write(ctx context.Context, table *tablecatalog.Table, records []co
 		return nil, err
 	}
 	w := &write{run: r, table: table, records: records, batch: b, index: b.Index, unread: unread, checked: map[arrowbatch.SourceRange]bool{}}
-	w.times = r.commitTimes(table, records)
+	w.times = r.commitTimes(table, records, b)
 	outcomes := make([]outcome, len(routed))
 	var buckets errgroup.Group
 	buckets.SetLimit(concurrentBuckets)
@@ -94,9 +94,11 @@ func (w *write) append(ctx context.Context, b bucketRows, result *outcome) error
 	for len(b.index) > 0 && result.pause == nil {
 		overlap, err := w.send(ctx, b)
 		n := len(b.index)
-		switch {
+		switch blocked := kvtablet.BlockedRows(overlap); {
 		case err == nil && overlap == nil:
 			return nil
+		case err == nil && blocked != nil:
+			b, err = w.rejectBlocked(ctx, b, blocked, result)
 		case err == nil:
 			b, err = w.after(ctx, b, overlap)
 		case tableservice.KindOf(err) != tableservice.Invalid:
@@ -137,8 +139,12 @@ func (w *write) send(ctx context.Context, b bucketRows) (overlap *arrowbatch.Sou
 		for from < cut {
 			// A bucket that has a row of a record refuses its other rows, so they must be in one batch.
 			part := b.slice(from, b.endOfRecord(from+w.rowsWithOneTime(b.index[from:cut])))
+			batch := w.batchOf(part)
+			if w.table.Options.VersionedDeletes {
+				w.orderDeletes(&batch, part.index, from)
+			}
+			batches = append(batches, batch)
 			from += len(part.index)
-			batches = append(batches, w.batchOf(part))
 		}
 	}
 	return w.run.o.Tables.Writes.AppendSourced(ctx, w.table, b.to, batches)
@@ -158,9 +164,6 @@ func (w *write) batchOf(b bucketRows) tableservice.SourcedBatch {
 	batch := tableservice.SourcedBatch{Rows: b.rows, Source: w.sourceOf(b.index)}
 	if w.times != nil && w.times[b.index[0]] != notStored {
 		batch.Source.Ranges = append(batch.Source.Ranges, tablet.CommitTime(w.times[b.index[0]]))
-		if w.table.Options.VersionedDeletes { // with its first time, a delete could expire before the outdated rows that follow it are read
-			batch.Source.Ranges = append(batch.Source.Ranges, kvtablet.DeleteTime(w.run.o.Now().UnixMilli()))
-		}
 	}
 	if w.unread != nil {
 		batch.UnchangedSince = w.unread(b.to)

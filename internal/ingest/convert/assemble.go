@@ -181,7 +181,7 @@ func (a *assembly) add(parts []Part, failures []Failure) {
 
 func (a *assembly) addDeletes(ctx context.Context, changes *Changes) error {
 	for _, part := range changes.Deletes {
-		a.addKeys(part)
+		a.addKeysWithVersions(part, changes)
 	}
 	columns := slices.DeleteFunc(a.key.Fields(), a.isIncluded)
 	switch {

@@ -64,6 +64,8 @@ type Changes struct {
 	Events []Event
 
 	types logicalTypes
+	// deleteVersion is the version column if Debezium's deletes compete by it, and otherwise empty.
+	deleteVersion string
 	// cut has the records in which a time has lost digits.
 	cut []int32
 	// empty counts the records that are arrays without objects.

@@ -43,6 +43,9 @@ func (c *Converter) newEventReader(records []Record, changes *Changes) *eventRea
 	if c.debezium() {
 		changes.Events = make([]Event, len(records))
 	}
+	if c.debezium() && c.tableOptions.VersionedDeletes {
+		changes.deleteVersion = c.tableOptions.VersionColumn
+	}
 	return &eventReader{converter: c, records: records, changes: changes}
 }
 
@@ -73,6 +76,7 @@ func (r *eventReader) classify(index int32) []string {
 	case skipBefore != Order{} && e.Order().Before(skipBefore):
 		e.Voided = true
 	case e.op == opDelete && e.before.isRow():
+		e.HasVersion = e.hasRealVersion(c.deleteVersion)
 		return onlyBefore
 	case e.op == opDelete: // the record's key has to do
 		c.Tombstones = append(c.Tombstones, index)
@@ -189,19 +193,20 @@ func (r *eventReader) addRow(all *groups, index int32, schema, row []byte, membe
 	switch {
 	case schema != nil:
 	case member == memberBefore:
-		row = r.withKeyOnly(row)
+		row = r.withKeyOnly(index, row)
 	default:
 		row = r.inspect(index, row)
 	}
 	all.add(index, decode.Record{Data: row}, schema, member)
 }
 
-// withKeyOnly returns a deleted row without the values that are not in the primary key, so that those cannot fail the delete.
-func (r *eventReader) withKeyOnly(row []byte) []byte {
+// withKeyOnly returns a deleted row without the values that the delete does not need, so that those cannot fail it.
+func (r *eventReader) withKeyOnly(index int32, row []byte) []byte {
 	primaryKey := r.converter.tableOptions.PrimaryKey
+	version := r.changes.versionOf(index)
 	var others []string
 	members(row, func(name, _ []byte) bool {
-		if text := memberName(name); len(primaryKey) > 0 && !slices.Contains(primaryKey, text) && r.changes.types.isNullable(text) {
+		if text := memberName(name); len(primaryKey) > 0 && !slices.Contains(primaryKey, text) && text != version && r.changes.types.isNullable(text) {
 			others = append(others, text)
 		}
 		return true

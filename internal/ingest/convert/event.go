@@ -32,6 +32,10 @@ type Event struct {
 	OldKey string
 	// Voided means that a truncation has made the event obsolete, so that it has no row.
 	Voided bool
+	// HasVersion means that the event is a delete whose row has the table's version column besides the key.
+	HasVersion bool
+	// FollowsDelete is for the caller to set, if the event is known to be later than the last delete of its key.
+	FollowsDelete bool
 
 	op                    string // empty if the event is flattened
 	before, after, source eventPart
@@ -55,6 +59,12 @@ func (e *Event) IsDelete() bool { return e.op == opDelete }
 
 // IsCreate reports whether the event is a create that is not flattened.
 func (e *Event) IsCreate() bool { return e.op == opCreate }
+
+// IsSnapshot reports whether the event is a snapshot's read that is not flattened.
+func (e *Event) IsSnapshot() bool { return e.op == opRead }
+
+// IsFlattened reports whether the event is a row without an envelope.
+func (e *Event) IsFlattened() bool { return e.op == "" && e.Columns != nil }
 
 // Order returns the event's place among the changes of its database.
 func (e *Event) Order() Order {

@@ -33,11 +33,11 @@ func (c *Converter) logicalTypes(table *arrow.Schema) logicalTypes {
 }
 
 // withoutNullable leaves out the columns that cannot be part of the primary key, so that their values cannot fail a delete.
-func (l logicalTypes) withoutNullable(rows arrow.RecordBatch) arrow.RecordBatch {
+func (l logicalTypes) withoutNullable(rows arrow.RecordBatch, except string) arrow.RecordBatch {
 	if l.table == nil {
 		return rows
 	}
-	return withoutFields(rows, func(f arrow.Field) bool { return l.isNullable(f.Name) })
+	return withoutFields(rows, func(f arrow.Field) bool { return f.Name != except && l.isNullable(f.Name) })
 }
 
 // isNullable reports whether the table is known, and has no column of a name that takes no null.

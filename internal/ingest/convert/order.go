@@ -25,6 +25,11 @@ func (o Order) Before(other Order) bool {
 	return o != Order{} && cmp.Or(cmp.Compare(o.TimeMs, other.TimeMs), cmp.Compare(o.File, other.File), cmp.Compare(o.Position, other.Position)) < 0
 }
 
+// PrecedesInLog reports whether o has a lower log position than other, and no later time.
+func (o Order) PrecedesInLog(other Order) bool {
+	return o.Position > 0 && o.TimeMs <= other.TimeMs && cmp.Or(cmp.Compare(o.File, other.File), cmp.Compare(o.Position, other.Position)) < 0
+}
+
 // set takes one member of an event's source. A value that is no number counts as absent.
 func (o *Order) set(name string, text func() string) {
 	var to *int64

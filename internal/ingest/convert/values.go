@@ -120,7 +120,7 @@ func (c *Converter) asWritten(columns []arrow.Field) []arrow.Field {
 // add gives decoded rows their logical types.
 func (c *Changes) add(part Part, deletes bool) {
 	if deletes {
-		part.Rows = c.types.withoutNullable(part.Rows)
+		part.Rows = c.types.withoutNullable(part.Rows, c.versionOf(part.Index...))
 	}
 	if c.Events != nil && !deletes && !part.Inferred {
 		columns := sourceColumnsOf(part.Rows.Schema())

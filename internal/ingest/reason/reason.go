@@ -22,6 +22,8 @@ const (
 	PartlyStored Code = "partly_stored"
 	// SharedKey is a change of a key that two rows had in the source, if it is not known which of them stays.
 	SharedKey Code = "shared_key"
+	// BlockedByDelete is an upsert that a versioned delete has blocked, although it may be the later change.
+	BlockedByDelete Code = "blocked_by_delete"
 )
 
 // The reasons for which a replay leaves a record in the errors table.

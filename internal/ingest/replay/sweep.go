@@ -21,7 +21,7 @@ type sweep struct {
 // orderOf takes nil too.
 func orderOf(table *tablecatalog.Table) order {
 	switch {
-	case table == nil || !table.Keyed() || table.Options.VersionedDeletes:
+	case table == nil || !table.Keyed():
 		return anyOrder
 	case table.UpsertsCommute():
 		return deletesInOrder

@@ -14,8 +14,9 @@ import (
 // versionedDeletes is the merge rule of a table with that option.
 type versionedDeletes struct {
 	merger            *merger
-	versionAt         int   // among the columns
-	deletedMs, expiry int64 // tombstones from before expiry do not count
+	versionAt         int             // among the columns
+	deletedMs, expiry int64           // tombstones from before expiry do not count
+	blocked           *blockedUpserts // may be nil
 }
 
 // merge is merger.merge for values that may be tombstones. A delete wins a tie in either order, because it often carries the
@@ -45,10 +46,14 @@ func (d *versionedDeletes) merge(old []byte, row int) ([]byte, error) {
 			order = rowcodec.Compare(column.Type, version, cells[d.versionAt])
 		}
 	}
-	switch change := d.merger.change(row); {
+	change := d.merger.change(row)
+	if d.blocked != nil {
+		d.blocked.note(row, change, deleted && order <= 0, order == 0)
+	}
+	switch {
 	case change != arrowbatch.Delete && !deleted:
 		return d.merger.merge(old, row)
-	case d.merger.verbatim && change == arrowbatch.Insert:
+	case d.merger.verbatim && change == arrowbatch.Insert, d.blocked != nil && change == FollowsDelete:
 		return d.merger.merge(nil, row)
 	case change == arrowbatch.UpdateBefore, deleted && order <= 0 && (change == arrowbatch.Delete || d.merger.has(column, row)):
 		return old, nil

@@ -23,6 +23,8 @@ type update struct {
 	replayCost int64
 	held       int64 // of the prewrite budget
 	done       chan struct{}
+	// keepsExpired is set with a [DeleteTime]. Tombstones that have expired by now may still count for the next such write.
+	keepsExpired bool
 }
 
 func newUpdate(entries []entry) *update {

@@ -127,7 +127,9 @@ func (t *Tablet) updateOf(b arrowbatch.Batch) (*update, error) {
 	}
 	h := b.Header()
 	h.Timestamp = deleteTimeOf(b.Source(), h.Timestamp)
-	return t.updateOfRows(rows, b.Changes(), h), nil
+	u := t.updateOfRows(rows, b.Changes(), h)
+	u.keepsExpired = hasDeleteTime(b.Source())
+	return u, nil
 }
 
 func (t *Tablet) updateOfRows(rows arrow.RecordBatch, changes []byte, h arrowbatch.Header) *update {

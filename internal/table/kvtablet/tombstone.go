@@ -29,8 +29,8 @@ func deletedAt(tombstone []byte) int64 {
 
 const deleteTimePartition = -5
 
-// DeleteTime returns a range that gives the tombstones of a write a time in ms since 1970, if its source has it. The range moves no
-// position. Releases before 0.7.0 ignore it.
+// DeleteTime returns a range that gives the tombstones of a write a time in ms since 1970, if its source has it. From release
+// 0.8.0 on, the stored tombstones count as they did at that time. The range moves no position. Releases before 0.7.0 ignore it.
 func DeleteTime(ms int64) arrowbatch.SourceRange {
 	return arrowbatch.SourceRange{Partition: deleteTimePartition, First: ms, Last: -1}
 }
@@ -47,6 +47,8 @@ func deleteTimeOf(source *arrowbatch.Source, writtenMs int64) int64 {
 	}
 	return writtenMs
 }
+
+func hasDeleteTime(source *arrowbatch.Source) bool { return deleteTimeOf(source, -1) >= 0 }
 
 // newTombstone returns nil for a null version, which is below that of any later row.
 func newTombstone(nowMs int64, schemaID int16, columns, versionAt int, version []byte) []byte {
@@ -98,7 +100,7 @@ func (s *Scan) addDeleted(to *EncodedRows, key, value []byte) error {
 // expiredTombstones returns deletes for the expired tombstones among the next keys. Only the applier calls it, so no key gets a row
 // before they are applied.
 func (t *Tablet) expiredTombstones(u *update) (deletes []entry, err error) {
-	if !t.o.Table.VersionedDeletes {
+	if !t.o.Table.VersionedDeletes || u.keepsExpired {
 		return nil, nil
 	}
 	budget := 0

@@ -146,12 +146,13 @@ func (t *Tablet) writeWithin(ctx context.Context, w Write, entries []entry, entr
 		return nil, err
 	}
 	merge, retracts := m.merge, IsRetraction(w.Source)
+	blocked := newBlockedUpserts(w.Source, entryOf)
 	if retracts {
 		merge = m.retract
 	} else if t.o.Table.VersionedDeletes {
-		now := t.o.Now().UnixMilli()
+		ms := deleteTimeOf(w.Source, t.o.Now().UnixMilli())
 		versionAt := m.stored.newest.Schema.FieldIndices(t.o.Table.VersionColumn)[0]
-		merge = (&versionedDeletes{merger: m, versionAt: versionAt, deletedMs: deleteTimeOf(w.Source, now), expiry: now - t.o.Table.DeleteRetentionMs}).merge
+		merge = (&versionedDeletes{merger: m, versionAt: versionAt, deletedMs: ms, expiry: ms - t.o.Table.DeleteRetentionMs, blocked: blocked}).merge
 	}
 	changed, added := make([]bool, len(entries)), int64(0)
 	for row, at := range entryOf {
@@ -162,6 +163,11 @@ func (t *Tablet) writeWithin(ctx context.Context, w Write, entries []entry, entr
 		}
 		added += rowsIn(entries[at].value)
 		changed[at] = changed[at] || len(m.changes) > before
+	}
+	if overlap := blocked.overlap(); overlap != nil {
+		refused := t.o.Log.Skip(w.WriterID, w.Sequence)
+		refused.Batches[0].Overlap = overlap
+		return refused, nil
 	}
 	t.o.Env.counters.WrittenRows.Add(int64(len(entryOf)))
 	if len(m.changes) == 0 {
@@ -186,6 +192,7 @@ func (t *Tablet) writeWithin(ctx context.Context, w Write, entries []entry, entr
 	}
 	u, memory := newUpdate(kept), t.o.Env.prewrite
 	u.added, u.replayCost = added, replayCost(rows)
+	u.keepsExpired = hasDeleteTime(w.Source)
 	u.held = memory.Share(int64(max(u.bytes, m.stored.size) + entryOverhead*len(entries)))
 	if err := memory.Acquire(ctx, u.held); err != nil {
 		return nil, err

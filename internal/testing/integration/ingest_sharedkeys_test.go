@@ -133,6 +133,7 @@ func TestIngest_AFlattenedUpdateToAKeyThatHasARowIsReported(t *testing.T) {
 		send(2, `{"id":2,"name":"b","__deleted":"true"}`)
 		send(3, `{"id":3,"name":"b","__deleted":"false"}`, moved)
 		require.Equal(t, `{"offset":3,"reason_code":"shared_key"}`, r.sharedKeyErrors())
+		require.Contains(t, r.caughtUp().Warning, "DEFERRABLE")
 		require.Equal(t, []string{`{"id":3,"name":"b"}`}, r.read("rows"))
 	})
 }
