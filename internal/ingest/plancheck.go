@@ -29,6 +29,9 @@ func (s *Service) CheckPlan(ctx context.Context, plan rebuild.Plan) (notes []str
 	}
 	for _, d := range s.index().byTable[plan.Table.Name] {
 		if d.Refills != "" {
+			if plan.IsInPlace && plan.Table.Lifecycle.Phase.IsRebuilding() {
+				notes = append(notes, fmt.Sprintf("Ingestion %q is being rebuilt, and its new table does not get this change. Repeat it after the swap.", d.Refills))
+			}
 			continue
 		}
 		more, err := s.checkPlanOf(ctx, cmp.Or(s.followTable(d), d), plan)

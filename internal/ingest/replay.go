@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math/rand/v2"
 
+	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/ingest/replay"
 	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
@@ -26,6 +27,9 @@ func (s *Service) Replay(ctx context.Context, body protocol.Named) (*protocol.In
 		}
 		if t, err := s.o.Catalog.Table(s.errorsTable(d)); err == nil && t.Buckets > 1 {
 			return invalid("table %q has several buckets, so its records cannot be read in their order", t.Name)
+		}
+		if t := s.tableOf(d); t != nil && t.Keyed() && t.Partitioned && t.Lifecycle.Edit != "" {
+			warning.Add(ctx, "if a partition of table %q was dropped, the replay stores its records all the same", t.Name)
 		}
 		// Only records below the saved progress are replayed, and a crash must not make those fewer than the caller has seen.
 		if w := s.trackingWorker(d); w != nil {

@@ -44,6 +44,8 @@ type Profile struct {
 	FirstText Example
 	// AmbiguousNumber and AmbiguousDate are the first values that depend on the Style.
 	AmbiguousNumber, AmbiguousDate Example
+	// DottedDate is the first date such as 03.04.2026, which is day first unless the Style says otherwise.
+	DottedDate Example
 	// Declared says that the column's type is known, so that only its Style is wanted.
 	Declared bool
 	// Exact says that the values are JSON for [NewExactParser]: a string is text unless it is a time in ISO 8601, and no number
@@ -209,6 +211,8 @@ func (p *Profile) addMoment(m moment, s string, line int64) {
 		t.monthFirst = true
 	case !m.dotted:
 		p.AmbiguousDate.note(s, line)
+	default:
+		p.DottedDate.note(s, line)
 	}
 	if (t.dayFirst && t.monthFirst) || (m.hasZone && t.naive) || (!m.hasZone && t.zoned) {
 		p.classes |= classText

@@ -51,6 +51,18 @@ func changeType(text string) (string, error) {
 // needsOnlyKey reports whether a row of a change type stores none of its values.
 func needsOnlyKey(change string) bool { return change[0] == '-' }
 
+// overwrites reports whether a row of text replaces the stored value of a column.
+func (c *changeRules) overwrites(row []arrowtext.Value, column int) bool {
+	if !c.keyed || c.key[column] || column == c.column {
+		return false
+	}
+	if c.column < 0 {
+		return true
+	}
+	change, err := changeType(row[c.column].Text)
+	return err == nil && !needsOnlyKey(change)
+}
+
 // prepare spells the change type of a row of text, and marks the values that it does not need. Key columns are always needed.
 func (c *changeRules) prepare(row []arrowtext.Value) error {
 	onlyKey := false

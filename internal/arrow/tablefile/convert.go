@@ -81,6 +81,9 @@ func (f *textFile) read(target *arrow.Schema, emit func(arrow.RecordBatch) error
 				return fmt.Errorf("line %d: %w", line, extraColumn(rows.columns()[i], known))
 			}
 		}
+		if f.layout == nil && !f.opts.Patch {
+			f.clearLacking(row, positions, values, line)
+		}
 		for _, i := range exact {
 			if row[i].Kind == arrowtext.JSON {
 				row[i].Text = asDisplayed(row[i].Text)
@@ -108,6 +111,22 @@ func (f *textFile) read(target *arrow.Schema, emit func(arrow.RecordBatch) error
 		}
 		if err != nil {
 			return cmp.Or(flush(), err)
+		}
+	}
+}
+
+// clearLacking gives a row null for the keys that only other JSON objects have, and notes the first that may replace a stored value.
+// positions has the place in the row of each of the file's columns. values lacks those that only later objects have.
+func (f *textFile) clearLacking(row []arrowtext.Value, positions []int, values []arrowtext.Value, line int64) {
+	changes := f.in.changes
+	for i, at := range positions {
+		if at < 0 || (i < len(values) && values[i].Kind != arrowtext.Omitted) {
+			continue
+		}
+		row[at] = arrowtext.Value{}
+		if !f.hasNotedCleared && changes.overwrites(row, at) {
+			f.hasNotedCleared = true
+			f.opts.Note(fmt.Sprintf("line %d lacks %q, which other lines have, so its row gets null there; --patch keeps the stored value", line, changes.names[at]))
 		}
 	}
 }

@@ -399,3 +399,26 @@ func FuzzAFileFitsItsInferredSchema(f *testing.F) {
 		}
 	})
 }
+
+func TestGuessedAndClearedValuesAreNoted(t *testing.T) {
+	for data, want := range map[string]string{
+		"id\tn\n1\t1.234\n":                      `"1.234" is read with "." as the decimal mark`,
+		"id;n\n1;1,234\n":                        `"1,234" is read with "," as the decimal mark`,
+		"id,n\n1,\"1,234\"\n":                    `"1,234" is read with "." as the decimal mark`,
+		"id,n\n1,1.234\n":                        "",
+		"id\tn\n1\t1.234\n2\t1.5\n":              "",
+		"id,day\n1,03.04.2026\n":                 "with the day first",
+		"id,day\n1,03.04.2026\n2,13.04.2026\n":   "",
+		`{"id":1} {"id":2,"n":1} {"id":3}`:       `line 1 lacks "n"`,
+		`{"id":1,"n":1} {"id":2}`:                "--patch",
+		`{"id":1,"n":1} {"id":2,"n":null}`:       "",
+		`{"id":1,"n":1} {"id":2,"_change":"-D"}`: "",
+	} {
+		var notes []string
+		opts := Options{Key: []string{"id"}, Note: func(text string) { notes = append(notes, text) }}
+		_, _, err := convert(t, data, "id int64, n float64, day date, _change string", "csv", opts)
+		require.NoError(t, err)
+		require.Len(t, notes, min(len(want), 1), data)
+		require.Contains(t, strings.Join(notes, ""), want)
+	}
+}

@@ -22,7 +22,8 @@ type textFile struct {
 	layout  *layout // nil for JSON
 	columns []*column
 
-	strayLine int64 // see csvScanner
+	strayLine       int64 // see csvScanner
+	hasNotedCleared bool
 }
 
 type column struct {
@@ -65,7 +66,7 @@ func (f *textFile) rows(final bool) (rowSource, error) {
 	text, err := f.in.text(f.opts.Encoding, final)
 	if f.layout == nil {
 		rows := &jsonRows{textBuffer: text, nulls: f.opts.Nulls, index: map[string]int{}}
-		if f.opts.Patch && final {
+		if final {
 			rows.absent.Kind = arrowtext.Omitted
 		}
 		return rows, err
@@ -183,6 +184,12 @@ func (f *textFile) usualDecimal(example string) byte {
 	return 0
 }
 
+// isDoubtful reports whether [textFile.usualDecimal] is a guess for a value, which may be empty. A point is none in JSON or between commas.
+func (f *textFile) isDoubtful(example string) bool {
+	hasPoints := f.layout == nil || f.layout.delimiter == ','
+	return example != "" && (!hasPoints || strings.Contains(example, ","))
+}
+
 // settle gives each column its style and type. The user's flags decide first, then the column, then the rest of the file.
 func (f *textFile) settle() error {
 	common := f.commonStyle()
@@ -190,6 +197,7 @@ func (f *textFile) settle() error {
 		p := &c.profile
 		c.filler = c.filler && !p.HasValues()
 		c.style = overlay(overlay(f.opts.Style, p.Style()), common)
+		guessesDecimal := c.style.Decimal == 0 && f.isDoubtful(p.AmbiguousNumber.Text)
 		c.style.Decimal = cmp.Or(c.style.Decimal, f.usualDecimal(p.AmbiguousNumber.Text))
 		c.style.KeepStrings = f.opts.Grow
 		if !p.Declared {
@@ -205,6 +213,10 @@ func (f *textFile) settle() error {
 			f.opts.Note(fmt.Sprintf("%s is read as a date in %d, since two-digit years are taken as %d to %d (see --first-year)",
 				describe(date), year, arrowtext.DefaultFirstYear, arrowtext.DefaultFirstYear+99))
 		}
+		if guessesDecimal && c.style.Decimal != 0 && !arrowtext.IsText(c.Type) {
+			f.opts.Note(fmt.Sprintf("%s is read with %q as the decimal mark, which no other value confirms (see --decimal)",
+				describe(p.AmbiguousNumber), string(c.style.Decimal)))
+		}
 		switch {
 		case arrowtext.IsText(c.Type):
 			if odd := c.oddValue(); odd.Text != "" {
@@ -214,6 +226,8 @@ func (f *textFile) settle() error {
 			return fmt.Errorf("%s %w", describe(p.AmbiguousNumber), arrowtext.ErrAmbiguousNumber)
 		case p.AmbiguousDate.Text != "" && c.style.DateOrder == 0:
 			return fmt.Errorf("%s %w", describe(p.AmbiguousDate), arrowtext.ErrAmbiguousDate)
+		case p.DottedDate.Text != "" && c.style.DateOrder == 0:
+			f.opts.Note(describe(p.DottedDate) + " is read with the day first, which no other value confirms (see --date-order)")
 		case c.Type.ID() == arrow.FLOAT64 && p.Rounded(c.style).Text != "":
 			f.opts.Note(describe(p.Rounded(c.style)) + " has more digits than a float64 keeps, and is rounded; a decimal column would keep them")
 		case f.opts.Style.Decimal == 0 && p.Style().Decimal == ',' && f.usualDecimal(",") != ',':

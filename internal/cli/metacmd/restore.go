@@ -125,6 +125,7 @@ func (r RestoreReport) print(w io.Writer) error {
 		text += "  the backup is older than the object store, and catches up\n" + describeCatalog(r.Catalog)
 	} else {
 		text += "  users, passwords and ACLs are those of the backup: repeat any revocation made since\n"
+		text += "  so are schemas: import those registered since, or their ids are given to others\n"
 	}
 	if r.StoreUnchecked {
 		text += "  the cluster's object store was not found; name it with --store, since no node starts if it is newer than the backup\n"
