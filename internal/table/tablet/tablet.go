@@ -10,8 +10,8 @@
 // A tablet compresses raw batches during their upload, through its stream's rewrite hook, if that saves an eighth. The log cache
 // keeps the uncompressed form, so a batch's offsets are fixed, but not its length or CRC.
 //
-// Unless a table names a codec, what the node compresses gets byte planes. Those are not Arrow IPC, so package flightserver
-// decodes them before it sends a batch. A batch that is mostly nulls gets zstd instead, which can be sent as it is; a job
+// Unless a table names a codec, what the node compresses gets byte planes. Those are not Arrow IPC, so a reader gets
+// them as zstd or uncompressed. A batch that is mostly nulls gets zstd instead, which can be sent as it is; a job
 // compresses such a batch before it appends it. Rows that a node compresses to forward them get zstd too.
 package tablet
 
