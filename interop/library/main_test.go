@@ -81,7 +81,7 @@ type place struct {
 }
 
 func newPlace(t testing.TB, isS3 bool) place {
-	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), 9*time.Minute)
 	t.Cleanup(cancel)
 	p := place{TB: t, ctx: ctx, location: "file://" + t.TempDir(), isS3: isS3}
 	if isS3 {

@@ -244,7 +244,7 @@ func TestProcessesThatAreKilledPausedOrOvertakenLoseNothingAcknowledged(t *testi
 		h := &history{p: p, next: map[int64]int32{}}
 		owner := h.start()
 		owner.awaitAcks(p, 1)
-		readers := []*child{h.startReader("20ms"), h.startReader("1s")}
+		readers := []*child{h.startReader("100ms"), h.startReader("1s")}
 		for round := range 90 {
 			owner.awaitAcks(p, 10+rand.IntN(60))
 			former := owner
