@@ -25,3 +25,7 @@ func TestDebeziumsValuesFromPostgreSQLMySQLAndMongoDBAreExactOrReported(t *testi
 func TestTablesFollowRandomMigrationsOfPostgreSQLOrDescribeNamesThem(t *testing.T) {
 	runDebezium(t, "debezium_migrations.py")
 }
+
+func TestTablesEqualPostgreSQLAfterAKilledDebeziumRepeatsItsEvents(t *testing.T) {
+	runDebezium(t, "debezium_restart.py")
+}

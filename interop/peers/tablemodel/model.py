@@ -31,7 +31,7 @@ class Timeline:
             row, key = change.row, self.key(change.row)
             stored = state.get(key)
             if change.is_delete:
-                del state[key]
+                state.pop(key, None)
                 self.deleted.add(key)
             elif self._wins(row, stored):
                 if stored and self.rule == "aggregate":

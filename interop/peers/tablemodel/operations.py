@@ -14,9 +14,9 @@ import duckdb
 import options
 import pyarrow as pa
 import tidemark
-from model import Row, Timeline, require
+from model import Change, Row, Timeline, require
 from options import Features
-from readers import EVERYTHING, Changelog, flight
+from readers import EVERYTHING, Changelog, flight, plain
 from sources import JSON, WIDE, Capture
 from table import UNTOUCHED, Table
 
@@ -166,10 +166,57 @@ def rebuild_keep(t: Table) -> None:
     t.options.pop("log_retention_ms", None)
 
 
-def rebuild_ingestion(t: Table) -> None:
-    rebuild(t, of="ingestion")
+def rebuild_ingestion(t: Table, reshape: Callable[[list[Row]], Iterable[Row]] = list, **plan: Any) -> None:
+    rebuild(t, reshape, of="ingestion", **plan)
     if "log retention" in t.features:  # the times of rows that only the lake has are rounded up
         t.ages.clear()
+
+
+def rebuild_edited(t: Table) -> None:
+    """A write or delete by hand stops the ingestion's rebuild, also after a purge, unless the loss is allowed."""
+    (original,) = (row for row in t.timelines[-1].states[-1].values() if row["id"] == 1)
+    t.rng.choice([write_by_hand, delete])(t)
+    t.source.wait()
+    purge(t)
+    t.request("rebuild_ingestion", name=t.database)
+    t.await_rebuild(stops=True)
+    t.source.wait()
+    require("Flight, after the rebuild has stopped,", flight(t.servers, t.name, EVERYTHING), [t.timelines[-1].only_last()])
+    rebuild_ingestion(t, lambda rows: [original, *(row for row in rows if abs(row["id"]) != 1)], allow_loss=True)
+
+
+def write_by_hand(t: Table) -> None:
+    """Copies a row under another id."""
+    changed = {"id": -1, "seq": 0}
+    copy = t.servers.db.table(t.name, where="id = 1").to_arrow()
+    for name, value in changed.items():
+        copy = copy.drop_columns(name).append_column(name, [[value]])
+    with t.reshaping(lambda rows: [*rows, *(row | changed for row in rows if row["id"] == 1)]):
+        t.servers.db.write(t.name, copy)
+
+
+def repeat_events(t: Table) -> None:
+    """The source sends a suffix of its events again. The table then has the same rows as before, or its reads warn."""
+    source, timeline = t.source, t.timelines[-1]
+    assert isinstance(source, JSON)
+    source.sent.clear()  # the earlier events may have columns that are gone
+    for _ in range(3):
+        t.write()
+        t.send([Change(t.row(t.rng.choice(sorted(timeline.deleted))))])
+    source.wait()
+    first, expected = t.rng.randrange(len(source.sent)), timeline.only_last()
+    for change, _ in source.sent[first:]:  # for the states that readers may see meanwhile
+        timeline.write([Change(plain(change.row), change.is_delete)], source.keeps_missing_columns)
+    assert timeline.states[-1] == expected.states[-1]
+    t.requested.set()
+    source.send_from(first)
+    t.servers.outage_over.wait()
+    source.catch_up()
+    rows = flight(t.servers, t.name, EVERYTHING)
+    if differences := expected.differences(rows, EVERYTHING.selects):
+        assert "ingest accept" in str(t.describe().get("read_warnings")), f"reads have no warning, although {differences[0]}"
+        t.counts["warnings of lacking rows"] += 1
+        t.send([Change(t.row(id)) for id in sorted(expected.states[-1].keys() - {row["id"] for row in rows})])
 
 
 def delete(t: Table) -> None:
@@ -259,6 +306,8 @@ def has_fixed_key(features: Features) -> bool:
     return has("capture", "versioned deletes")(features) or {"debezium", "no partitions"} <= features
 
 
+# The topic has what these take from the table.
+REMOVALS = ("alter columns", "rebuild columns", "rebuild where", "rebuild keep", "delete", "expire")
 OPERATIONS = [
     Operation("alter columns", alter_columns),
     Operation("alter options", alter_options, gives="lake"),
@@ -272,13 +321,10 @@ OPERATIONS = [
     Operation("rebuild keep", rebuild_keep, gives="last", applies=lambda features: {"log", "bucket key"} <= features),
     Operation("delete", delete, is_refused=has("capture")),
     Operation("expire", expire, applies=has("log")),
-    # The topic has what the others took from the table.
-    Operation(
-        "rebuild ingestion",
-        rebuild_ingestion,
-        applies=has("json", "debezium"),
-        not_after=("alter columns", "rebuild columns", "rebuild where", "rebuild keep", "delete", "expire"),
-    ),
+    Operation("rebuild ingestion", rebuild_ingestion, applies=has("json", "debezium"), not_after=REMOVALS),
+    Operation("rebuild edited", rebuild_edited, applies=has("json", "debezium"), not_after=REMOVALS),
+    # To a log or a sum, a repeated record is one more.
+    Operation("repeat events", repeat_events, applies=lambda features: not has("writer", "capture", "log", "aggregate")(features)),
     Operation("rename", rename, is_refused=has("capture")),
     Operation("swap", swap, is_refused=has("capture")),
     Operation("purge", purge),

@@ -87,10 +87,16 @@ class JSON(Source):
             soft_deletes="soft deletes" in self.table.features,
         )  # fmt: skip
         self.records = 0
+        self.sent: list[tuple[Change, list[tuple[Any, Any]]]] = []  # with their keys and values
 
     def send(self, changes: list[Change]) -> None:
-        for change in changes:
-            for key, value in self.records_of(change):
+        first = len(self.sent)
+        self.sent += [(change, self.records_of(change)) for change in changes]
+        self.send_from(first)
+
+    def send_from(self, first: int) -> None:
+        for change, records in self.sent[first:]:
+            for key, value in records:
                 self.servers.producer.produce(self.table.database, value and json.dumps(value), json.dumps(key), partition=change.row["id"] % 2)
                 self.records += 1
         assert self.servers.producer.flush(TIMEOUT) == 0, "the records were not acknowledged"
@@ -103,14 +109,23 @@ class JSON(Source):
         return [(key, None if change.is_delete else row)]
 
     def wait(self) -> None:
+        if self.catch_up().get("unresolved"):
+            self.table.request("accept_ingestion", name=self.table.database)
+
+    def catch_up(self) -> dict[str, Any]:
+        """Returns the ingestion. Its only errors may be the rows that versioned deletes have blocked."""
         ingestion: dict[str, Any] = {}
 
         def has_caught_up() -> bool:
             ingestion.update(self.servers.action("describe_ingestion", name=self.table.database))
-            assert not ingestion["errors"], f"a record is an error: {ingestion.get('last_error')}"
+            assert not ingestion["errors"] or "versioned deletes" in self.table.features, f"a record is an error: {ingestion.get('last_error')}"
             return bool(sum(partition["offset"] for partition in ingestion["partitions"]) == self.records)
 
         self.table.until("the ingestion has caught up", has_caught_up, ingestion)
+        if ingestion["errors"]:
+            errors = self.db.table(ingestion["errors_table"], where="reason_code != 'blocked_by_delete'").to_arrow()
+            assert not len(errors), f"a record is an error: {errors['reason'][0]}"
+        return ingestion
 
 
 class Debezium(JSON):

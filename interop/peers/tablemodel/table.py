@@ -99,6 +99,9 @@ class Table:
                 changes.append(Change(self.row(self.rng.choice(sorted(timeline.deleted)), is_late=self.rng.random() < 0.7)))
             if timeline.rule != "log":
                 changes.append(Change(self.row(deleted), is_delete=True))
+        self.send(changes)
+
+    def send(self, changes: list[Change]) -> None:
         for each in self.timelines:
             each.write([Change(readers.plain(c.row), c.is_delete) for c in changes], self.source.keeps_missing_columns)
         self.source.send(changes)
@@ -134,7 +137,7 @@ class Table:
 
         self.until(f"{action} is answered", is_answered)
 
-    def await_rebuild(self) -> None:
+    def await_rebuild(self, stops: bool = False) -> None:
         rebuild: dict[str, Any] = {}
 
         def has_ended() -> bool:
@@ -143,7 +146,7 @@ class Table:
             return rebuild.get("state") != "running"
 
         self.until("the rebuild has ended", has_ended, rebuild)
-        assert rebuild.get("state") != "stopped", f"the rebuild has stopped: {rebuild}"
+        assert (rebuild.get("state") == "stopped") == stops, f"the rebuild has ended as {rebuild}"
 
     def describe(self) -> dict[str, Any]:
         return self.servers.action("describe_table", name=self.name)
