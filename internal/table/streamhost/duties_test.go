@@ -232,7 +232,8 @@ func TestANodeCompactsItsOwnObjectsAlthoughNobodyAsksItForAStream(t *testing.T) 
 	again.config.CompactInterval = time.Millisecond
 	require.False(t, again.log.Leads())
 	again.watch()
-	until(t, again, func(s *meta.State) bool { return s.StreamSetCount() == 1 })
+	// They become one, or an object of each stream if so many intervals have passed that they are due for the last level.
+	until(t, again, func(s *meta.State) bool { return s.StreamSetCount() <= 1 })
 }
 
 // TestAnEngineThatFailedIsStartedAgainAlthoughNobodyAsksForAStream: its log must be recovered, so that others can open its streams.
