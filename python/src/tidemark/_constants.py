@@ -13,10 +13,11 @@ from typing import Any
 import pyarrow as pa
 
 from ._errors import InvalidError
+from ._node import Node
 from ._sqlparameters import by_name
 from ._sqltypes import is_duckdb_1
 from ._statement import Statement
-from ._syntax import Node, column_of, comparisons, evaluate, text_of, type_keyword
+from ._syntax import evaluate
 
 _UNIT_DIGITS = {"s": 0, "ms": 3, "us": 6, "ns": 9}
 _KEYWORD_TYPES = {
@@ -68,8 +69,8 @@ def check_constants(statement: Statement, schemas: list[pa.Schema], parameters: 
         return
     values = by_name(parameters)
     compared = []
-    for left, operator, right in (each for node in statement.nodes for each in comparisons(node)):
-        column = column_of(left)
+    for left, operator, right in (each for node in statement.nodes for each in node.comparisons()):
+        column = left.column
         constant = _constant_of(right, values)
         if column is not None and column in types and constant is not None:
             compared.append((column, operator, constant))
@@ -91,18 +92,18 @@ def _column_types(statement: Statement, schemas: list[pa.Schema]) -> dict[str, l
         if pa.types.is_struct(field.type):
             fields += field.type.fields
     for node in statement.nodes if types else ():
-        for alias in [node.get("alias", ""), *node.get("column_name_alias", ()), *node.get("aliases", ())]:
-            if "class" in node or alias != node.get("alias"):  # not that of a table
+        for alias in [node.alias, *node.column_aliases, *node.get("aliases", ())]:
+            if "class" in node or alias != node.alias:  # not that of a table
                 types.pop(alias.lower(), None)  # the name may stand for a value of any type
     return types
 
 
 def _constant_of(node: Node, parameters: dict[str, Any]) -> _Constant | None:
     """Takes text in quotes, also after a type, and a parameter that is text."""
-    keyword = type_keyword(node) or ""
-    value: Any = text_of(node["child"] if keyword in _KEYWORD_TYPES else node)
-    if node.get("class") == "PARAMETER":
-        value = parameters.get(node["identifier"].lower())
+    keyword = node.type_keyword or ""
+    value: Any = (node.child if keyword in _KEYWORD_TYPES else node).text
+    if node.kind == "PARAMETER":
+        value = parameters.get(node.identifier.lower())
     return _Constant(value, keyword) if isinstance(value, str) else None
 
 

@@ -12,12 +12,13 @@ import pyarrow as pa
 
 from ._connection import Description
 from ._errors import InvalidError
+from ._node import Node, walk
 from ._pushdown import quote_name, quote_text
 from ._sqlcasts import is_zoned, zoned_type
 from ._sqlparameters import by_name
 from ._sqlresult import Rows, rows_of
 from ._statement import Statement
-from ._syntax import Node, arguments, integer_of, operator_of, parse, text_of, unparse, walk
+from ._syntax import parse, unparse
 
 if TYPE_CHECKING:
     import duckdb
@@ -46,12 +47,12 @@ def filter_of(query: str, table: Description, run: Run, parameters: Any) -> tupl
     document = parse(Statement(query).with_quoted_default().text, is_verbose=True)
     if "statements" not in document:
         raise InvalidError(_REFUSAL)
-    select = document["statements"][0]["node"]
-    translator = _Translator(table, select["from_table"]["alias"])
-    where = select["where_clause"]
+    select = document.query
+    translator = _Translator(table, select.from_table.alias)
+    where = select.where
     _check_same_for_all_rows(where, run)
     terms = []
-    for term in where["children"] if where["type"] == "CONJUNCTION_AND" else [where]:
+    for term in where.arguments if where.type == "CONJUNCTION_AND" else [where]:
         known = len(translator.values)
         text = translator.condition(term)
         if not _are_constants([node for node, _ in translator.values[known:]], run, parameters):
@@ -74,13 +75,13 @@ def filter_of(query: str, table: Description, run: Run, parameters: Any) -> tupl
 def _run_with(query: str, run: Run, parameters: Any, **clauses: Any) -> "duckdb.DuckDBPyRelation":
     """Runs a query in which trees replace some clauses, with the parameters that those have."""
     document = parse(query, is_verbose=True)
-    document["statements"][0]["node"] |= clauses
-    used = {node["identifier"].lower() for node in walk(document) if node.get("class") == "PARAMETER"}
+    document.query.update(clauses)
+    used = {node.identifier.lower() for node in walk(document) if node.kind == "PARAMETER"}
     return run(unparse(document), {name: each for name, each in by_name(parameters).items() if name in used} or None)
 
 
 def _are_constants(operands: list[Node], run: Run, parameters: Any) -> bool:
-    if any(node.get("class") == "COLLATE" for node in walk(operands)):
+    if any(node.kind == "COLLATE" for node in walk(operands)):
         return False
     try:
         if operands:
@@ -94,7 +95,7 @@ def _check_same_for_all_rows(condition: Node, run: Run) -> None:
     """Refuses what a filter and the values of its parameters cannot express, such as random()."""
     nodes = list(walk(condition))
     differs = "current_setting('default_collation') <> ''"
-    if called := {quote_text(node["function_name"].lower()) for node in nodes if node.get("class") == "FUNCTION"}:
+    if called := {quote_text(node.function) for node in nodes if node.kind == "FUNCTION"}:
         volatile = f"FROM duckdb_functions() WHERE stability = 'VOLATILE' AND function_name IN ({', '.join(called)})"
         differs += f" OR EXISTS ({volatile})"
     if run(f"SELECT {differs}", None).fetchall()[0][0]:
@@ -142,40 +143,40 @@ class _Translator:
         self.values: list[tuple[Node, pa.DataType | None]] = []  # each with the type of the column beside it
 
     def condition(self, node: Node) -> str:
-        kind = node["type"]
-        if node["class"] == "CONJUNCTION":
+        kind = node.type
+        if node.kind == "CONJUNCTION":
             return f" {kind.removeprefix('CONJUNCTION_')} ".join(
-                f"({self.condition(each)})" for each in node["children"]
+                f"({self.condition(each)})" for each in node.arguments
             )
         if kind == "OPERATOR_NOT":
-            return f"NOT ({self.condition(node['children'][0])})"
+            return f"NOT ({self.condition(node.arguments[0])})"
         if kind in _NULL_TESTS:
-            return f"{self._operands(node['children'])[0]} {_NULL_TESTS[kind]}"
-        if kind in _LISTS and node["class"] == "OPERATOR":
-            tested, *items = self._operands(node["children"])
+            return f"{self._operands(node.arguments)[0]} {_NULL_TESTS[kind]}"
+        if kind in _LISTS and node.kind == "OPERATOR":
+            tested, *items = self._operands(node.arguments)
             return f"{tested} {_LISTS[kind]} ({', '.join(items)})"
-        if node["class"] == "BETWEEN":
+        if node.kind == "BETWEEN":
             return "{} BETWEEN {} AND {}".format(*self._operands([node["input"], node["lower"], node["upper"]]))
-        operator = operator_of(node)
+        operator = node.operator
         if operator and "distinct" not in operator:
-            return f" {operator} ".join(self._operands([node["left"], node["right"]]))
-        if node["class"] == "FUNCTION" and node["function_name"] in _PATTERNS:
-            return f" {_PATTERNS[node['function_name']]} ".join(self._operands(arguments(node)))
-        if node["class"] == "FUNCTION" and node["function_name"] in _ESCAPED_PATTERNS:
-            tested, pattern, escape = self._operands(arguments(node))
+            return f" {operator} ".join(self._operands([node.left, node.right]))
+        if node.kind == "FUNCTION" and node["function_name"] in _PATTERNS:
+            return f" {_PATTERNS[node['function_name']]} ".join(self._operands(node.arguments))
+        if node.kind == "FUNCTION" and node["function_name"] in _ESCAPED_PATTERNS:
+            tested, pattern, escape = self._operands(node.arguments)
             return f"{tested} {_ESCAPED_PATTERNS[node['function_name']]} {pattern} ESCAPE {escape}"
-        if node["class"] == "FUNCTION" and node["function_name"].lower() in _LIST_TESTS:
-            column = self._column(arguments(node)[0])
+        if node.kind == "FUNCTION" and node.function in _LIST_TESTS:
+            column = self._column(node.arguments[0])
             if column and (pa.types.is_list(column[1]) or pa.types.is_large_list(column[1])):
-                return "list_contains({}, {})".format(*self._operands(arguments(node)))
+                return "list_contains({}, {})".format(*self._operands(node.arguments))
         return self._operands([node])[0]
 
     def listed(self, condition: Node, run: Run, parameters: Any) -> str:
         """Returns a test for the values of a column for which a condition on that column alone is true."""
         nodes = list(walk(condition))
-        names = [[part.lower() for part in node["column_names"]] for node in nodes if node.get("class") == "COLUMN_REF"]
+        names = [[part.lower() for part in node.column_names] for node in nodes if node.kind == "COLUMN_REF"]
         takes_row = any(name in self._qualifiers and self._column_at(name) is None for name in names)
-        if takes_row or any(node.get("columns") or node.get("class") == "POSITIONAL_REFERENCE" for node in nodes):
+        if takes_row or any(node.get("columns") or node.kind == "POSITIONAL_REFERENCE" for node in nodes):
             raise InvalidError(_REFUSAL)
         source = ".".join(map(quote_name, self._table.path))
         columns = dict(filter(None, map(self._column_at, names)))
@@ -206,22 +207,22 @@ class _Translator:
         return [column[0] if column else self._value(node, beside) for node, column in zip(nodes, columns, strict=True)]
 
     def _value(self, node: Node, beside: pa.DataType | None) -> str:
-        text = text_of(node)
+        text = node.text
         if text is not None and not _has_zone(beside) and not _is_duration(beside):
             return quote_text(text)
-        if digits := integer_of(node):
+        if digits := node.integer:
             return digits
         self.values.append((node, beside))
         return "?"
 
     def _column(self, node: Node) -> tuple[str, pa.DataType] | None:
         """Returns the name of a column, a struct's field or a map's value as a filter spells it, and its type."""
-        if node["class"] == "OPERATOR" and node["type"] in ("ARRAY_EXTRACT", "STRUCT_EXTRACT"):
-            parent, key = self._column(node["children"][0]), text_of(node["children"][1])
+        if node.kind == "OPERATOR" and node.type in ("ARRAY_EXTRACT", "STRUCT_EXTRACT"):
+            parent, key = self._column(node.arguments[0]), node.arguments[1].text
             return None if parent is None or key is None else _member(*parent, key)
-        if node["class"] != "COLUMN_REF":
+        if node.kind != "COLUMN_REF":
             return None
-        return self._column_at([part.lower() for part in node["column_names"]])
+        return self._column_at([part.lower() for part in node.column_names])
 
     def _column_at(self, path: list[str]) -> tuple[str, pa.DataType] | None:
         unqualified = (path[len(each) :] for each in self._qualifiers if path[: len(each)] == each and path != each)

@@ -4,10 +4,10 @@ from collections.abc import Collection
 from dataclasses import dataclass, field
 
 from ._connection import Description, Document
+from ._node import Node
 from ._scan import Source
 from ._sqlnames import lists_tables
 from ._statement import Statement
-from ._syntax import Node
 
 _PLAIN_SOURCES = {"range", "generate_series", "unnest"}
 _QUERY_NODES = ("SELECT_NODE", "SET_OPERATION_NODE", "CTE_NODE", "RECURSIVE_CTE_NODE")
@@ -56,14 +56,14 @@ def plain_names(statement: Statement) -> set[str] | None:
 
 
 def _is_plain(node: Node) -> bool:
-    match node.get("type"):
+    match node.type:
         case "BASE_TABLE":
             path = "".join(node.get(part, "") for part in ("catalog_name", "schema_name", "table_name"))
-            return ":" not in path and not node["table_name"].lower().startswith(_DUCKDB_VIEWS)
+            return ":" not in path and not node.table_name.lower().startswith(_DUCKDB_VIEWS)
         case "TABLE_FUNCTION":
-            return node["function"].get("function_name") in _PLAIN_SOURCES
+            return node.call.get("function_name") in _PLAIN_SOURCES
         case "FUNCTION":
-            return bool(node["function_name"].lower() != "json_serialize_plan")  # which binds a query of its own
+            return node.function != "json_serialize_plan"  # which binds a query of its own
         case str(kind) if kind.endswith("_NODE"):  # DuckDB 2 can have a write in a WITH clause
             return kind in _QUERY_NODES
-    return node.get("type") != "SHOW_REF"
+    return node.type != "SHOW_REF"

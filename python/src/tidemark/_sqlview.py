@@ -4,9 +4,10 @@ from collections.abc import Collection
 from typing import TYPE_CHECKING
 
 from ._errors import InvalidError
+from ._node import walk
 from ._pushdown import quote_name, quote_text
 from ._statement import Statement
-from ._syntax import evaluate, parse, walk
+from ._syntax import evaluate, parse
 from ._withclause import inlined
 
 if TYPE_CHECKING:
@@ -70,8 +71,8 @@ def _check_names(query: str, search_path: list[str], own_names: Collection[str])
     document = parse(with_quoted_at(Statement(query)).with_quoted_default().text, is_verbose=True)
     for statement in document.get("statements", ()):  # the server refuses a text that has none
         for node in walk(inlined(statement["node"])):
-            is_unqualified = node.get("type") == "BASE_TABLE" and not node["schema_name"]
-            name = node["table_name"] if is_unqualified else node.get("function_name", "")
+            is_unqualified = node.type == "BASE_TABLE" and not node.schema_name
+            name = node.table_name if is_unqualified else node.get("function_name", "")
             if name.lower() in own_names:
                 raise InvalidError(f"a view cannot use {name}, which only this session has")
             if is_unqualified and set(search_path) - {"main", "default"}:

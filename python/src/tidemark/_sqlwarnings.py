@@ -9,9 +9,9 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from ._connection import Description
+from ._node import Node
 from ._pushdown import quote_name
 from ._statement import Statement
-from ._syntax import Node, arguments, column_of, comparisons, integer_of, text_of
 from ._warnings import warn
 
 if TYPE_CHECKING:
@@ -47,7 +47,7 @@ def server_warnings(statements: list[Statement], table: Description) -> Iterator
 
 
 def _may_read(statement: Statement, column: str) -> bool:
-    return column.lower() in statement.words or any(node.get("class") == "STAR" for node in statement.nodes)
+    return column.lower() in statement.words or any(node.kind == "STAR" for node in statement.nodes)
 
 
 def ordered_names(statements: list[Statement]) -> dict[Path, bool]:
@@ -56,18 +56,18 @@ def ordered_names(statements: list[Statement]) -> dict[Path, bool]:
     for node in (node for statement in statements for node in statement.nodes):
         for path in filter(None, map(_path_of, _sorted_by(node))):
             paths.setdefault(path, False)
-        for left, operator, right in comparisons(node):
+        for left, operator, right in node.comparisons():
             if operator in _ORDERING and (compared := _path_of(left)):
-                paths[compared] = paths.get(compared) or bool(_NUMBER.fullmatch(text_of(right) or ""))
+                paths[compared] = paths.get(compared) or bool(_NUMBER.fullmatch(right.text or ""))
     return paths
 
 
 def _path_of(node: Node) -> Path:
     """Returns the parts of a name such as t.user.age or tags['size'], and none for any other expression."""
-    if node.get("class") == "COLUMN_REF":
-        return tuple(node["column_names"])
-    if node.get("type") in ("ARRAY_EXTRACT", "STRUCT_EXTRACT") and len(parts := arguments(node)) == 2:
-        outer, key = _path_of(parts[0]), text_of(parts[1])
+    if node.kind == "COLUMN_REF":
+        return tuple(node.column_names)
+    if node.type in ("ARRAY_EXTRACT", "STRUCT_EXTRACT") and len(parts := node.arguments) == 2:
+        outer, key = _path_of(parts[0]), parts[1].text
         return (*outer, key) if outer and key is not None else ()
     return ()
 
@@ -145,19 +145,19 @@ def _is_misordered(sample: list[str]) -> bool:
 
 def _sorted_by(node: Node) -> Iterator[Node]:
     """Yields the expressions that a node itself sorts, or takes the least or greatest of."""
-    if (function := node.get("function_name", "").lower()) in _ORDERING_FUNCTIONS:
+    if (function := node.function) in _ORDERING_FUNCTIONS:
         at = _ORDERING_FUNCTIONS[function]
-        yield from arguments(node) if at is None else arguments(node)[at : at + 1]
+        yield from node.arguments if at is None else node.arguments[at : at + 1]
     # A query has its ORDER BY among its modifiers, an aggregate in order_bys, and a window in itself.
-    for holder in (*node.get("modifiers", ()), node.get("order_bys") or {}, node if node.get("class") == "WINDOW" else {}):
-        for order in holder.get("orders", ()):
-            yield from _sort_keys(order["expression"], node.get("select_list", []))
+    for holder in (*node.modifiers, node.get("order_bys") or Node(), node if node.kind == "WINDOW" else Node()):
+        for order in holder.orders:
+            yield from _sort_keys(order.expression, node.select_list)
 
 
 def _sort_keys(key: Node, selected: list[Node]) -> list[Node]:
     """Resolves ALL, a position and an alias."""
-    if key.get("class") == "STAR":
+    if key.kind == "STAR":
         return selected
-    if position := integer_of(key):
+    if position := key.integer:
         return selected[int(position) - 1 : int(position)]
-    return [item for item in selected if item.get("alias", "").lower() == column_of(key)] or [key]
+    return [item for item in selected if item.alias.lower() == key.column] or [key]

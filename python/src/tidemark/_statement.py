@@ -7,7 +7,8 @@ from collections import Counter
 from collections.abc import Iterator, Mapping
 from functools import cached_property, lru_cache
 
-from ._syntax import Node, Token, arguments, column_of, comparisons, parse, tokenize, walk
+from ._node import Node, walk
+from ._syntax import Token, parse, tokenize
 
 _PIVOTS = {"pivot", "pivot_wider"}
 _QUERY_WORDS = {"select", "from", "with", "values", "unpivot", "pivot_longer", *_PIVOTS}
@@ -131,8 +132,8 @@ class Statement:
                     yield (self.tokens[at - 2].text if is_qualified else None), token.text
             return
         for node in self._whole_tree:
-            if node.get("type") == "BASE_TABLE":
-                yield node.get("schema_name"), node["table_name"]
+            if node.type == "BASE_TABLE":
+                yield node.schema_name or None, node.table_name
 
     def uses(self) -> Counter[str]:
         """Counts the uses of tables, views and macros, by their names in lower case. It may count too many."""
@@ -141,20 +142,20 @@ class Statement:
             uses[created[1]] -= 1
         for node in self._whole_tree or ():
             if "function_name" in node:
-                uses[node["function_name"].lower()] += 1
-            if node.get("type") == "TABLE_FUNCTION":  # such as histogram(t, x), which reads t twice
-                uses.update(2 * list(filter(None, map(column_of, arguments(node["function"])))))
+                uses[node.function] += 1
+            if node.type == "TABLE_FUNCTION":  # such as histogram(t, x), which reads t twice
+                uses.update(2 * [each.column for each in node.call.arguments if each.column])
         return uses
 
     def restrictions(self) -> dict[str, str]:
         """Returns the columns that a WHERE clause limits by constants, in lower case, each with the operator."""
         found = {}
-        conditions = [node["where_clause"] for node in self.nodes if "where_clause" in node]
+        conditions = [node.where for node in self.nodes if "where_clause" in node]
         for condition in conditions:  # which grows
-            if condition["type"] == "CONJUNCTION_AND":
-                conditions += condition["children"]
-            for left, operator, right in comparisons(condition):
-                column = column_of(left)
+            if condition.type == "CONJUNCTION_AND":
+                conditions += condition.arguments
+            for left, operator, right in condition.comparisons():
+                column = left.column
                 if column and operator in _RESTRICTING and _is_constant(right):
                     found[column] = operator
         return found
@@ -163,7 +164,7 @@ class Statement:
         """Reports whether the statement only counts all rows of one table."""
         match self._document.get("statements"):
             case [{"node": {"select_list": [count], "from_table": {"type": "BASE_TABLE"} as table} as query}]:
-                is_count = count["class"] == "FUNCTION" and count["function_name"] == "count_star"
+                is_count = count.kind == "FUNCTION" and count["function_name"] == "count_star"
                 clauses = {key for key, value in query.items() if value}
                 return is_count and "filter" not in count and "sample" not in table and clauses <= _BARE_SELECT
         return False
@@ -175,8 +176,8 @@ class Statement:
         if self._whole_tree is None:
             return "with" in self.words
         uses = self.uses()
-        named = (entry["key"] for node in self._whole_tree for entry in node.get("cte_map", {}).get("map", ()))
-        return any(uses[name.lower()] > 1 for name in named)  # as a recursive one is
+        named = (name for node in self._whole_tree for name, _, _ in node.named_queries)
+        return any(uses[name] > 1 for name in named)  # as a recursive one is
 
     def computes_names(self) -> bool:
         """Reports whether the statement may read tables whose names are values, which its text need not have."""
@@ -221,4 +222,4 @@ def split(text: str) -> list[Statement]:
 
 
 def _is_constant(expression: Node) -> bool:
-    return all(node.get("class") != "SUBQUERY" and column_of(node) in (None, *_CLOCKS) for node in walk(expression))
+    return all(node.kind != "SUBQUERY" and node.column in (None, *_CLOCKS) for node in walk(expression))

@@ -1,4 +1,4 @@
-"""The tokens and syntax trees of SQL text, as DuckDB finds them. The trees of its versions 1 and 2 differ a little."""
+"""The tokens and syntax trees of SQL text, as DuckDB finds them."""
 
 import json
 import sys
@@ -8,12 +8,11 @@ from dataclasses import dataclass
 from functools import cache, lru_cache
 from typing import TYPE_CHECKING, Any
 
+from ._node import Node
 from ._sqltypes import duckdb_version
 
 if TYPE_CHECKING:
     import duckdb
-
-Node = dict[str, Any]
 
 # DuckDB's parser takes these for white space, and its tokenizer for letters.
 _WIDE_SPACES = {"\u00a0", "\u202f", "\u205f", "\u2060", "\u3000", "\ufeff", *map(chr, range(0x2000, 0x2010))}
@@ -112,99 +111,11 @@ def parse(text: str, is_verbose: bool = False) -> Node:
     """
     serialized = _serialized.get((text, is_verbose)) or _call(f"SELECT {_SERIALIZE.format(not is_verbose)}", text)
     try:
-        document: Node = json.loads(serialized)
+        document: Node = json.loads(serialized, object_hook=Node)
     except RecursionError:
-        return {"error_type": "too deep"}
+        return Node(error_type="too deep")
     return document
 
 
 def unparse(document: Node) -> str:
     return _call("SELECT json_deserialize_sql($1::JSON)", json.dumps(document))
-
-
-def walk(tree: Any) -> Iterator[Node]:
-    """Yields every object of a tree."""
-    pending = [tree]
-    while pending:
-        value = pending.pop()
-        if isinstance(value, dict):
-            yield value
-            pending += reversed(value.values())
-        elif isinstance(value, list):
-            pending += reversed(value)
-
-
-def arguments(function: Node) -> list[Node]:
-    return list(function.get("children") or [argument["expression"] for argument in function.get("arguments", ())])
-
-
-def text_of(node: Node) -> str | None:
-    """Returns the value of a constant in quotes, and None for any other expression."""
-    if node.get("class") != "CONSTANT":
-        return None
-    if "literal" in node:
-        return str(node["literal"].get("text", "")) if node["literal"].get("kind") == "STRING" else None
-    value = node["value"]
-    return str(value.get("value", "")) if value["type"]["id"] == "VARCHAR" and not value.get("is_null") else None
-
-
-def integer_of(node: Node) -> str | None:
-    """Returns the digits of a whole number, and None for any other expression."""
-    if node.get("class") != "CONSTANT":
-        return None
-    if "literal" in node:
-        text = node["literal"].get("text", "") if node["literal"].get("kind") == "INTEGER" else ""
-    else:
-        text = str(node["value"].get("value")) if node["value"]["type"]["id"] in ("INTEGER", "BIGINT") else ""
-    return text if text.removeprefix("-").isdigit() else None
-
-
-def type_keyword(node: Node) -> str | None:
-    """Returns the type in lower case of a constant such as DATE '2026-01-31', and None for any other expression.
-
-    The tree has it as a cast, in which one part has no place in the text. Its document must not be verbose.
-    """
-    if node.get("class") != "CAST" or text_of(node["child"]) is None:
-        return None
-    if "query_location" in node and "query_location" in node["child"]:
-        return None
-    name = node["type_expr"].get("type_name") if "type_expr" in node else node["cast_type"].get("id")
-    return str(name).lower().replace("timestamp with time zone", "timestamptz")
-
-
-_OPERATORS = {
-    "COMPARE_EQUAL": "=",
-    "COMPARE_NOTEQUAL": "<>",
-    "COMPARE_LESSTHAN": "<",
-    "COMPARE_GREATERTHAN": ">",
-    "COMPARE_LESSTHANOREQUALTO": "<=",
-    "COMPARE_GREATERTHANOREQUALTO": ">=",
-    "COMPARE_DISTINCT_FROM": "is distinct from",
-    "COMPARE_NOT_DISTINCT_FROM": "is not distinct from",
-}
-_MIRRORED = {"<": ">", ">": "<", "<=": ">=", ">=": "<="}
-
-
-def operator_of(node: Node) -> str | None:
-    """Returns the operator of a comparison of two operands, and None for any other expression."""
-    return _OPERATORS.get(node["type"]) if node.get("class") == "COMPARISON" else None
-
-
-def comparisons(node: Node) -> Iterator[tuple[Node, str, Node]]:
-    """Yields the operands that an expression itself compares, with the operator between them, in both orders."""
-    pairs = []
-    if operator := operator_of(node):
-        pairs = [(node["left"], operator, node["right"])]
-    elif node.get("class") == "BETWEEN":
-        pairs = [(node["input"], ">=", node["lower"]), (node["input"], "<=", node["upper"])]
-    elif node.get("class") == "OPERATOR" and node["type"] in ("COMPARE_IN", "COMPARE_NOT_IN"):
-        tested, *items = node["children"]
-        pairs = [(tested, "in" if node["type"] == "COMPARE_IN" else "not in", item) for item in items]
-    for left, operator, right in pairs:
-        yield left, operator, right
-        yield right, _MIRRORED.get(operator, operator), left
-
-
-def column_of(node: Node) -> str | None:
-    """Returns the last part of a column's name in lower case, and None for any other expression."""
-    return str(node["column_names"][-1]).lower() if node.get("class") == "COLUMN_REF" else None

@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from ._syntax import Node
+from ._node import Node
 
 # These bound the size of a tree, which could double with each query of a clause, and its depth.
 _MAX_COPIES = 16
@@ -33,32 +33,30 @@ def inlined(query: Node) -> list[Node]:
     def copy(tree: Any, visible: Mapping[str, _Named | None], depth: int) -> Any:
         if isinstance(tree, list):
             return [copy(each, visible, depth) for each in tree]
-        if not isinstance(tree, dict):
+        if not isinstance(tree, Node):
             return tree
-        if tree.get("type") == "BASE_TABLE" and tree["table_name"].lower() in visible:
-            named = visible[tree["table_name"].lower()]
-            if not tree["schema_name"] or (named is None and tree["schema_name"].lower() == "recurring"):
+        if tree.type == "BASE_TABLE" and tree.table_name.lower() in visible:
+            named = visible[tree.table_name.lower()]
+            if not tree.schema_name or (named is None and tree.schema_name.lower() == "recurring"):
                 return reference(tree, named, depth)
         if "cte_map" in tree:
-            for entry in tree["cte_map"]["map"]:
-                value = entry["value"]
-                own = value["query_node"] if "query_node" in value else value["query"]["node"]
-                visible = {**visible, entry["key"].lower(): _Named(own, value["aliases"], visible)}
-            tree = {**tree, "cte_map": {"map": []}}
-        repeating = {**visible, tree["cte_name"].lower(): None} if tree.get("type") == "RECURSIVE_CTE_NODE" else visible
-        return {key: copy(value, repeating if key == "right" else visible, depth) for key, value in tree.items()}
+            for name, own, columns in tree.named_queries:
+                visible = {**visible, name: _Named(own, columns, visible)}
+            tree = tree.but(cte_map=Node(map=[]))
+        repeating = {**visible, tree["cte_name"].lower(): None} if tree.type == "RECURSIVE_CTE_NODE" else visible
+        return Node({key: copy(value, repeating if key == "right" else visible, depth) for key, value in tree.items()})
 
     def reference(table: Node, named: _Named | None, depth: int) -> Node:
-        common = {"alias": table["alias"] or table["table_name"], "sample": table["sample"]}
+        common = {"alias": table.alias or table.table_name, "sample": table["sample"]}
         if named is None:
-            return {"type": "NAMED", **common}
+            return Node(common, type="NAMED")
         if named.copies == _MAX_COPIES or depth == _MAX_DEPTH:
             if named not in apart:
                 apart.append(named)
-            return {"type": "NAMED", **common}
+            return Node(common, type="NAMED")
         named.copies += 1
-        columns = table["column_name_alias"] + named.columns[len(table["column_name_alias"]) :]
-        subquery = {"node": copy(named.query, named.visible, depth + 1), "named_param_map": []}
-        return {"type": "SUBQUERY", **common, "subquery": subquery, "column_name_alias": columns}
+        columns = table.column_aliases + named.columns[len(table.column_aliases) :]
+        subquery = Node(node=copy(named.query, named.visible, depth + 1), named_param_map=[])
+        return Node(common, type="SUBQUERY", subquery=subquery, column_name_alias=columns)
 
     return [copy(each.query, each.visible, 0) for each in apart]  # which grows

@@ -4,13 +4,14 @@ import re
 from itertools import pairwise
 
 from ..._errors import InvalidError, NotFoundError
+from ..._node import Node
 from ..._pushdown import quote_name, quote_text
 from ..._statement import Statement
-from ..._syntax import Node, arguments, column_of, integer_of, operator_of, text_of
+from ..._tree import Tree, type_of_cast
 from .functions import unsupported
 from .objects import CHAR, FUNCTIONS, SCHEMA_PATH, TABLE_FUNCTIONS, TYPES, Objects
 from .relations import RELATIONS
-from .tree import Tree, name_of, type_of_cast
+from .session import Session
 
 SCHEMAS = ("pg_catalog", "information_schema")
 
@@ -48,7 +49,11 @@ def _is_user_a_function(statement: Statement) -> bool:
     return (statement.keyword(0) == "select" and "from" not in statement.words) or reads_catalog(statement)
 
 
-class CatalogRules:
+def resolve_catalog(tree: Tree, session: Session) -> None:
+    _CatalogRules(tree, session.objects).apply()
+
+
+class _CatalogRules:
     def __init__(self, tree: Tree, objects: Objects) -> None:
         self._tree = tree
         self._objects = objects
@@ -58,19 +63,19 @@ class CatalogRules:
         tree = self._tree
         if needs_objects(tree.statement):
             for node in tree.nodes:
-                if node["type"] == "BASE_TABLE":
+                if node.type == "BASE_TABLE":
                     self._table(node)
             for node in tree.nodes:
-                if node.get("class") == "COLUMN_REF":
+                if node.kind == "COLUMN_REF":
                     self._column(node)
-                elif node.get("class") in ("FUNCTION", "WINDOW"):
+                elif node.kind in ("FUNCTION", "WINDOW"):
                     self._call(node)
-                elif node.get("class") == "CAST":
+                elif node.kind == "CAST":
                     self._registered(node)
             for node in tree.nodes if reads_catalog(tree.statement) else ():
                 self._expression(node)
             for node in tree.nodes:
-                if node["type"] == "TABLE_FUNCTION":
+                if node.type == "TABLE_FUNCTION":
                     self._function_in_from(node)
             tree.find_nodes()
         for node in tree.nodes:
@@ -78,7 +83,7 @@ class CatalogRules:
                 tree.cast(node, kind + type_of_cast(node)[1])
 
     def _table(self, node: Node) -> None:
-        schema, name = node["schema_name"].lower(), node["table_name"].lower()
+        schema, name = node.schema_name.lower(), node.table_name.lower()
         if schema not in ("", *SCHEMAS) or node["catalog_name"].lower() not in ("", "memory"):
             return
         relation = f"{schema}.{name}" if schema == "information_schema" else name
@@ -89,10 +94,10 @@ class CatalogRules:
             raise NotFoundError(f"the catalog has no table {schema or 'pg_catalog'}.{name}")
 
     def _call(self, node: Node) -> None:
-        tree, name, schema = self._tree, name_of(node), node["schema"].lower()
+        tree, name, schema = self._tree, node.function, node["schema"].lower()
         if schema not in ("", *SCHEMAS):
             return
-        if name == "pg_partition_ancestors" and tree.parent(node)["type"] != "TABLE_FUNCTION":
+        if name == "pg_partition_ancestors" and tree.parent(node).type != "TABLE_FUNCTION":
             self._as_macro(node, "no_oids")
         elif name in _MACROS:
             self._as_macro(node, name)
@@ -111,7 +116,7 @@ class CatalogRules:
     def _column(self, node: Node) -> None:
         """A regproc is stored as its name, but beside a number it is one. The text of a vector has spaces and no brackets."""
         tree = self._tree
-        *path, name = map(str.lower, node["column_names"])
+        *path, name = map(str.lower, node.column_names)
         is_function = name in _WITHOUT_PARENTHESES or (name == "user" and _is_user_a_function(tree.statement))
         if is_function and path in ([], ["pg_catalog"]) and not tree.is_quoted(node):
             tree.replace(node, f"{self._objects.function(name)}()")
@@ -122,8 +127,8 @@ class CatalogRules:
         kind, parent = self._objects.column_types.get(name), tree.parent(node)
         next_type = tree.written_type(parent)
         if kind == "regproc":
-            peers = [parent["left"], parent["right"]] if operator_of(parent) else []
-            is_compared = any(integer_of(peer) or column_of(peer) == "oid" for peer in peers)
+            peers = [parent.left, parent.right] if parent.operator else []
+            is_compared = any(peer.integer or peer.column == "oid" for peer in peers)
             if is_compared or re.fullmatch(r"oid|int\w*|bigint", next_type):
                 self._pass_to("function_oid", node, node)
         elif kind in ("int2vector", "oidvector") and next_type in ("text", "varchar") and not type_of_cast(parent)[1]:
@@ -135,8 +140,8 @@ class CatalogRules:
         kind = tree.written_type(cast)
         if kind not in _REGISTERED:
             return
-        value, parent = cast["child"], tree.parent(cast)
-        text, next_type = text_of(value), tree.written_type(parent)
+        value, parent = cast.child, tree.parent(cast)
+        text, next_type = value.text, tree.written_type(parent)
         if kind == "regproc":
             tree.replace(cast, "$1" if text is None else quote_text(text.removeprefix("pg_catalog.")), value)
         elif kind == "regtype" and type_of_cast(cast)[1]:
@@ -147,7 +152,7 @@ class CatalogRules:
             oid = f"{int(text) if text.isdecimal() else self._objects.find(kind, text)}::UINTEGER"
             is_shown = next_type not in ("", "oid")
             tree.replace(cast, f"{self._objects.function(kind)}({oid})" if is_shown else oid)
-        elif next_type != "oid" and not operator_of(parent):
+        elif next_type != "oid" and not parent.operator:
             self._pass_to(kind, cast, value)
         elif kind == "regclass":
             self._pass_to("table_oid", cast, value)
@@ -156,31 +161,31 @@ class CatalogRules:
 
     def _expression(self, node: Node) -> None:
         tree = self._tree
-        operands = arguments(node)
-        is_vector = bool(operands) and column_of(operands[0]) in ("indkey", "indoption")  # which begin at 0
-        if is_vector and node["type"] in ("ARRAY_EXTRACT", "ARRAY_SLICE"):
+        operands = node.arguments
+        is_vector = bool(operands) and operands[0].column in ("indkey", "indoption")  # which begin at 0
+        if is_vector and node.type in ("ARRAY_EXTRACT", "ARRAY_SLICE"):
             for index in operands[1:3]:
-                if name_of(index) != "list_value" and index.get("value", {}).get("type", {}).get("id") != "LIST":
+                if index.function != "list_value" and index.get("value", {}).get("type", {}).get("id") != "LIST":
                     tree.replace(index, "1 + $1", index)  # a bound that is left out is an empty list
-        elif is_vector and name_of(node) == "generate_subscripts":
+        elif is_vector and node.function == "generate_subscripts":
             tree.replace(node, "$1 - 1", node)
-        elif node["type"] == "COLLATE" and re.fullmatch(r"(?i)pg_catalog\..*|default|c", node["collation"]):
-            tree.replace(node, "$1", node["child"])  # these are DuckDB's default
-        elif operator_of(node) == "=" and text_of(node["right"]) == "{0}":  # psql compares a policy's roles with it
-            tree.replace(node["right"], "[0]")
+        elif node.type == "COLLATE" and re.fullmatch(r"(?i)pg_catalog\..*|default|c", node["collation"]):
+            tree.replace(node, "$1", node.child)  # these are DuckDB's default
+        elif node.operator == "=" and node.right.text == "{0}":  # psql compares a policy's roles with it
+            tree.replace(node.right, "[0]")
 
     def _function_in_from(self, table: Node) -> None:
         """In PostgreSQL any function can stand for a table, whose only column has the table's alias."""
-        tree, call = self._tree, table["function"]
-        name = name_of(call)
+        tree, call = self._tree, table.call
+        name = call.function
         is_scalar = name == "string_to_array" or name in _MACROS - TABLE_FUNCTIONS.keys()
         if not is_scalar and not (name in ("generate_series", "unnest") and reads_catalog(tree.statement)):
             return
-        if table["alias"] and not table["column_name_alias"]:
+        if table.alias and not table.column_aliases:
             tree.will_change(table)
-            table["column_name_alias"] = [table["alias"]]
+            table["column_name_alias"] = [table.alias]
         if is_scalar:
             tree.replace_table(table, f"(SELECT $1 AS {quote_name(name)})", call)
-        elif name == "unnest" and len(arguments(call)) == 2:
+        elif name == "unnest" and len(call.arguments) == 2:
             self._as_macro(call, "unnest_two" + "_numbered" * (table["with_ordinality"] == "WITH_ORDINALITY"))
             table["with_ordinality"] = "WITHOUT_ORDINALITY"

@@ -2,8 +2,9 @@
 
 from collections.abc import Iterator
 
-from ..._syntax import Node, column_of
-from .tree import Tree, expands, select_list
+from ..._node import Node
+from ..._tree import Tree, expands, select_list
+from .session import Session
 
 _NO_NAME = "?column?"
 _SEVERAL = "*"
@@ -27,7 +28,7 @@ def renamed(columns: list[str], names: list[str]) -> list[str]:
     return [name or column for name, column in zip(names, columns, strict=True)]
 
 
-def name_columns(tree: Tree, is_stored: bool) -> None:
+def name_columns(tree: Tree, session: Session) -> None:
     """Gives aliases to the columns that other queries read: those of subqueries, and of the result if it becomes a table.
 
     Where a subquery lacks a column, both systems look for it in the outer query, so another name can be another answer.
@@ -35,23 +36,23 @@ def name_columns(tree: Tree, is_stored: bool) -> None:
     uses_duckdbs = any(token.is_name and "(" in token.text for token in tree.statement.tokens)  # as in "count_star()"
     for query in () if uses_duckdbs else _sources(tree):
         _add_aliases(tree, query, {_NO_NAME})
-    if is_stored:
+    if session.names_are_stored:
         _add_aliases(tree, tree.query, set())
 
 
 def _sources(tree: Tree) -> Iterator[Node]:
     """Yields the queries in FROM and WITH."""
     for node in tree.nodes:
-        if node["type"] == "SUBQUERY" and "class" not in node:
-            yield node["subquery"]["node"]
-        for entry in node.get("cte_map", {}).get("map", ()):
-            yield entry["value"].get("query_node") or entry["value"]["query"]["node"]
+        if node.type == "SUBQUERY" and "class" not in node:
+            yield node.query
+        for _, query, _ in node.named_queries:
+            yield query
 
 
 def _add_aliases(tree: Tree, query: Node, left_out: set[str]) -> None:
     """A column whose name is taken keeps DuckDB's. PostgreSQL would refuse to read or store it."""
     items = [item for item in select_list(query) if not _is_several(item)]
-    taken = left_out | {item["alias"].lower() or column_of(item) for item in items}
+    taken = left_out | {item.alias.lower() or item.column for item in items}
     for item in items:
         name = _name(tree, item)
         if name.lower() not in taken:
@@ -61,32 +62,32 @@ def _add_aliases(tree: Tree, query: Node, left_out: set[str]) -> None:
 
 
 def _is_several(item: Node) -> bool:
-    return item["class"] != "SUBQUERY" and expands(item)
+    return item.kind != "SUBQUERY" and expands(item)
 
 
 def _has_name(item: Node) -> bool:
-    return bool(item["alias"]) or item["class"] == "COLUMN_REF"
+    return bool(item.alias) or item.kind == "COLUMN_REF"
 
 
 def _name(tree: Tree, item: Node) -> str:
-    name: str = item["alias"]
+    name: str = item.alias
     if name:
         return name
-    match item["class"]:
+    match item.kind:
         case "COLUMN_REF":
-            name = item["column_names"][-1]
+            name = item.column_names[-1]
         case "CAST" | "COLLATE":
-            name = _name(tree, item["child"])
+            name = _name(tree, item.child)
         case "FUNCTION" if (written := tree.word(tree.index(item))) in _RENAMED_BY_PARSER and not item["is_operator"]:
             name = written
         case "FUNCTION" | "WINDOW" if not item.get("is_operator"):
             name = _FUNCTIONS.get(item["function_name"]) or item["function_name"]
         case "CASE":
             name = "array" if tree.index(item) is None else "case"  # the parser makes one of ARRAY(query)
-        case "SUBQUERY" if item["subquery_type"] == "SCALAR":
-            name = "".join(_name(tree, first) for first in select_list(item["subquery"]["node"])[:1])
-        case "SUBQUERY" if item["subquery_type"] == "EXISTS":
+        case "SUBQUERY" if item.subquery_type == "SCALAR":
+            name = "".join(_name(tree, first) for first in select_list(item.query)[:1])
+        case "SUBQUERY" if item.subquery_type == "EXISTS":
             name = "exists"
         case "OPERATOR":
-            name = {"OPERATOR_COALESCE": "coalesce", "ARRAY_CONSTRUCTOR": "array"}.get(item["type"], "")
+            name = {"OPERATOR_COALESCE": "coalesce", "ARRAY_CONSTRUCTOR": "array"}.get(item.type, "")
     return name or _NO_NAME

@@ -5,8 +5,8 @@ from collections.abc import Mapping
 from typing import Any
 
 from ..._errors import InvalidError
+from ..._tree import Tree
 from .constants import constant
-from .tree import Tree
 
 NUMBERED = "Parser Error: parameters are written $1, $2 and so on"
 
@@ -37,12 +37,12 @@ class Parameters:
 
     def bind(self, tree: Tree) -> None:
         constants = []
-        uses = [node for node in tree.nodes if node.get("class") == "PARAMETER"]
+        uses = [node for node in tree.nodes if node.kind == "PARAMETER"]
         for node in sorted(uses, key=lambda use: use["query_location"]):
-            text = self.next_use(node["identifier"])
+            text = self.next_use(node.identifier)
             if text is None:
                 continue
-            if _may_be_integer(self._given[int(node["identifier"]) - 1]):
+            if _may_be_integer(self._given[int(node.identifier) - 1]):
                 self.whole_numbers.add(id(node))
             if text.startswith("$"):
                 tree.will_change(node)
@@ -50,7 +50,6 @@ class Parameters:
             else:
                 constants.append((node, text))
         tree.replace_each(constants)
-        tree.find_nodes()
 
 
 def number_of(name: str) -> str:

@@ -12,6 +12,7 @@ from ..._errors import InvalidError
 from ..._pushdown import quote_name, quote_text
 from ..._sql import Engine
 from ..._statement import Statement
+from ..._tree import type_name
 from ..._warnings import warn
 from ..worker.query import Query
 from .catalog import Catalog
@@ -22,9 +23,8 @@ from .objects import TYPES, Objects
 from .origins import origins
 from .parameters import NUMBERED, Parameters, number_of
 from .rewrite import rewrite
-from .semantics import SETTING, Session
+from .session import SETTING, Session
 from .tokens import respelled, with_values
-from .tree import type_name
 
 _HINT = "tidemark:postgres"  # package pgtypes reads it
 _VARIABLES = {"cut_nanoseconds": False, "whole_transactions": True}  # which the engine reads, with their defaults
@@ -98,11 +98,12 @@ class PostgresQuery(Query):
             follows_postgres=self._settings[SETTING] == "on",
             is_utc=self._settings["timezone"] == "UTC",
             parameters=Parameters(self._parameters, inferred),
+            objects=self._objects,
             tables=self._tables_for_respelling(Statement(text)),
             planner=lambda query: self._cursor if self._objects.has_tables else engine.without_rows(query),
             required_columns=self._required_columns,
         )
-        text = rewrite(text, session, self._objects)
+        text = rewrite(text, session)
         self._arrays |= session.arrays
         self._column_names = session.column_names
         if not self._objects.has_tables:  # tools write those statements, and their users could do nothing about a notice

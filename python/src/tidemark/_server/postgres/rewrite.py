@@ -8,16 +8,16 @@ from ..._sqltarget import CREATE, CREATE_VIEW, DELETE, VIEW_COMMANDS, target_of
 from ..._sqlview import with_quoted_at
 from ..._statement import _PIVOTS, Statement
 from ..._syntax import parse
-from .dialect import CatalogRules, needs_objects
+from ..._tree import Tree, is_writable, sql_of
+from .dialect import needs_objects
 from .functions import unsupported
-from .names import name_columns, result_names
-from .objects import Objects
-from .semantics import Rules, Session
+from .names import result_names
+from .passes import run_passes
+from .session import Session
 from .tokens import with_values
-from .tree import Tree, is_writable, sql_of
 
 
-def rewrite(text: str, session: Session, objects: Objects) -> str:
+def rewrite(text: str, session: Session) -> str:
     """Takes one statement. One that is not valid is left for DuckDB to refuse."""
     statement = Statement(text)
     target = target_of(statement)
@@ -39,7 +39,7 @@ def rewrite(text: str, session: Session, objects: Objects) -> str:
     if "$" in statement.words and not is_writable(document):
         bound = with_values(Statement(text), session.parameters.next_use).text
         if bound != text:
-            return rewrite(bound, session, objects)
+            return rewrite(bound, session)
     if "statements" not in document:
         is_pivot = document["error_type"] == "not implemented" and not _PIVOTS.isdisjoint(statement.words)
         if is_pivot or document["error_type"] == "too deep":
@@ -49,18 +49,14 @@ def rewrite(text: str, session: Session, objects: Objects) -> str:
                 raise unsupported(f"the statement {reason}, so it cannot be given PostgreSQL's meaning")
             session.notices.add(f"the statement {reason}, so LIKE, numeric and all else may have DuckDB's meaning in it")
             if inner:
-                texts = {at: each and rewrite(each, session, objects) for at, each in inner.items()}
+                texts = {at: each and rewrite(each, session) for at, each in inner.items()}
                 session.column_names = []  # those were of a subquery
                 return f"{head} {statement.replaced(texts).text}".lstrip()
         return text
     tree = Tree(statement, document, cache(lambda: session.planner(statement)))
     session.column_names = [] if head else result_names(tree)
-    name_columns(tree, is_stored=target is not None and (target.command in (CREATE, CREATE_VIEW) or target.by_name))
-    session.parameters.bind(tree)
-    rules = Rules(tree, session)
-    rules.read_constants()
-    CatalogRules(tree, objects).apply()
-    rules.apply()
+    session.names_are_stored = target is not None and (target.command in (CREATE, CREATE_VIEW) or target.by_name)
+    run_passes(tree, session)
     if tree.lacks_types:
         session.notices.add(
             "the types in this statement are not known, so its numbers and times may have DuckDB's meaning"
@@ -68,7 +64,7 @@ def rewrite(text: str, session: Session, objects: Objects) -> str:
     if not tree.is_changed:
         return text
     if is_delete:
-        return f"{head} {sql_of(tree.query['where_clause'])}"
+        return f"{head} {sql_of(tree.query.where)}"
     changed = tree.text()
     if statement.keyword(0) == "values" and (
         rows := re.fullmatch(r"(?s)SELECT \* FROM \((.*)\) AS valueslist", changed)

@@ -1,4 +1,4 @@
-"""The changes to a statement that cannot be made in its syntax tree. All others are in rewrite.py."""
+"""The changes to a statement that cannot be made in its syntax tree. All others are in passes.py."""
 
 from collections.abc import Callable
 

@@ -2,8 +2,8 @@
 
 from dataclasses import dataclass
 
+from ..._node import Node, walk
 from ..._pushdown import quote_name
-from ..._syntax import Node, arguments, walk
 from .average import Average
 from .check import function_of, is_aggregate, is_unnest
 from .shape import Relation, Select, Shape, UnsupportedError, query_of, reference_to, rewritten, sql_of, sql_of_query
@@ -40,7 +40,7 @@ def plan_totals(session: Session, shape: Shape, result: Relation, names: list[st
     if select is None or select.groups is None:
         raise UnsupportedError("")
     node = select.node
-    if node["having"] or node["qualify"] or len(main.divisions) > 1 or any(map(is_unnest, walk(select.items))):
+    if node.having or node.qualify or len(main.divisions) > 1 or any(map(is_unnest, walk(select.items))):
         raise UnsupportedError("it has HAVING, DISTINCT, a window, unnest or a second GROUP BY")
     found = [select.position(group) for group in select.groups]
     if None in found:
@@ -75,10 +75,10 @@ class _Planner:
             return None
         function = {"count_star": "count", "mean": "avg"}.get(function_of(node), function_of(node))
         is_known = function in ("count", "sum", "avg") or (function in _ONLY_GROWING and not self._can_shrink)
-        if not is_known or node["distinct"] or node["export_state"] or len(arguments(node)) > 1:
+        if not is_known or node["distinct"] or node["export_state"] or len(node.arguments) > 1:
             distinct = "(DISTINCT)" if node["distinct"] else ""
             raise UnsupportedError(f"{function}{distinct} cannot be adjusted by the changes alone")
-        call = f"({''.join(map(sql_of, arguments(node))) or '*'})"
+        call = f"({''.join(map(sql_of, node.arguments)) or '*'})"
         if node["filter"]:
             call += f" FILTER (WHERE {sql_of(node['filter'])})"
         self._functions.setdefault(call, set()).add(function)
@@ -133,11 +133,7 @@ class _Planner:
         select = self._select
         columns = [f'{sql_of(select.items[at])} AS "tidemark:g{at}"' for at in self._positions]
         columns += aggregates
-        rows = {
-            **query_of("SELECT 1"),
-            "from_table": select.node["from_table"],
-            "where_clause": select.node["where_clause"],
-        }
+        rows = query_of("SELECT 1").but(from_table=select.node.from_table, where_clause=select.node.where or None)
         query = f"SELECT {', '.join(columns)} {sql_of_query(rows).removeprefix('SELECT 1 ')}"
         ordinals = ", ".join(str(at + 1) for at in range(len(self._positions)))
         return f"{query} GROUP BY {ordinals}" if ordinals else query
@@ -145,7 +141,7 @@ class _Planner:
     def _place(self, items: list[Node], names: list[str]) -> list[_Total]:
         """Gives each total a column, and returns those that need one of their own."""
         shown = {
-            item["column_names"][0]: name for item, name in zip(items, names, strict=True) if "column_names" in item
+            item.column_names[0]: name for item, name in zip(items, names, strict=True) if "column_names" in item
         }
         taken = list(names)
         hidden = []

@@ -7,7 +7,8 @@ from itertools import pairwise
 from typing import Any
 
 from ..._errors import InvalidError
-from ..._syntax import Node, _parser, _parser_lock, arguments, tokenize, walk
+from ..._node import Node, walk
+from ..._syntax import _parser, _parser_lock, tokenize
 
 # DuckDB's catalog does not tell these from the functions that depend only on the time zone, which a view keeps.
 _UNSTABLE = {"now", "today", "in_search_path", "getvariable", "getenv", "version", "session_user", "user"}
@@ -65,7 +66,7 @@ def functions() -> Functions:
 
 def function_of(node: Node) -> str:
     """Returns the name of the function that an expression calls, or nothing. A window is no such call."""
-    return str(node["function_name"]).lower() if node.get("class") == "FUNCTION" else ""
+    return node.function if node.kind == "FUNCTION" else ""
 
 
 def is_aggregate(node: Node) -> bool:
@@ -81,7 +82,7 @@ def walk_own(tree: Any) -> Iterator[Node]:
     pending = [tree]
     while pending:
         value = pending.pop()
-        if isinstance(value, dict):
+        if isinstance(value, Node):
             yield value
             pending += reversed(value.values()) if value is tree or "cte_map" not in value else ()
         elif isinstance(value, list):
@@ -93,28 +94,28 @@ def check_deterministic(trees: list[Node], columns: set[str]) -> list[str]:
     has_ties = False
     nodes = list(walk(trees))
     # DuckDB 1 parses list(x ORDER BY x) as such a pair.
-    sorted_lists = {id(arguments(node)[0]) for node in nodes if function_of(node) == "list_sort" and arguments(node)}
+    sorted_lists = {id(node.arguments[0]) for node in nodes if function_of(node) == "list_sort" and node.arguments}
     for node in nodes:
         if node.get("sample"):
             raise InvalidError("a view cannot take a sample, which differs each time; filter by hash(key) % n instead")
-        if node.get("class") == "PARAMETER":
+        if node.kind == "PARAMETER":
             raise InvalidError("the query of a view has no parameters")
-        if node.get("type") == "SHOW_REF":
+        if node.type == "SHOW_REF":
             raise InvalidError("a view reads rows, not DESCRIBE, SHOW or SUMMARIZE")
-        if node.get("type") == "TABLE_FUNCTION" and function_of(node["function"]) not in _TABLE_FUNCTIONS:
+        if node.type == "TABLE_FUNCTION" and function_of(node.call) not in _TABLE_FUNCTIONS:
             raise InvalidError(
-                f"a view reads tables and {', '.join(_TABLE_FUNCTIONS)}, not {function_of(node['function'])}"
+                f"a view reads tables and {', '.join(_TABLE_FUNCTIONS)}, not {function_of(node.call)}"
             )
-        if node.get("ref_type") == "POSITIONAL":
+        if node.ref_type == "POSITIONAL":
             raise InvalidError("the rows of a table have no order, so a view cannot use POSITIONAL JOIN")
-        if node.get("class") == "COLUMN_REF" and (name := ".".join(node["column_names"]).lower()) not in columns:
+        if node.kind == "COLUMN_REF" and (name := ".".join(node.column_names).lower()) not in columns:
             _check_stable(name, name in _CLOCK_COLUMNS | _SESSION_COLUMNS)
-        if node.get("class") in ("FUNCTION", "WINDOW") and not (
+        if node.kind in ("FUNCTION", "WINDOW") and not (
             function_of(node) == "list" and id(node) in sorted_lists
         ):
             has_ties |= _check_call(node)
-        if node.get("modifiers") and not _has_one_row(node):
-            has_ties |= _check_modifiers(node["modifiers"])
+        if node.modifiers and not _has_one_row(node):
+            has_ties |= _check_modifiers(node.modifiers)
     return [_TIES_NOTE] if has_ties else []
 
 
@@ -128,15 +129,15 @@ def _check_stable(name: str, is_unstable: bool) -> None:
 
 def _check_call(node: Node) -> bool:
     """Reports whether ties in an order can change the result."""
-    name = node["function_name"].lower()
-    _check_stable(name, name in functions().unstable or (name == "age" and len(arguments(node)) == 1))
+    name = node.function
+    _check_stable(name, name in functions().unstable or (name == "age" and len(node.arguments) == 1))
     if name in _APPROXIMATE:
         raise InvalidError(
             f"the result of {name} depends on the order of the rows; use an exact function, such as quantile_cont"
         )
     counts_rows = "ROWS" in f"{node.get('start')} {node.get('end')}"
     if name in functions().ordered or name in _POSITIONAL or counts_rows:
-        if not (node.get("orders") or node.get("arg_orders") or (node.get("order_bys") or {}).get("orders")):
+        if not (node.orders or node.get("arg_orders") or (node.get("order_bys") or Node()).orders):
             raise InvalidError(f"the rows of a table have no order, so {name} needs an ORDER BY in a view")
         return True
     return name in _TIED
@@ -144,18 +145,18 @@ def _check_call(node: Node) -> bool:
 
 def _has_one_row(node: Node) -> bool:
     """Reports whether a query or an item of FROM certainly has no second row, so that its order does not matter."""
-    if node["type"] == "SUBQUERY":
-        return _has_one_row(node["subquery"]["node"])
-    if node["type"] == "JOIN":
-        return node["join_type"] == "INNER" and _has_one_row(node["left"]) and _has_one_row(node["right"])
-    if node["type"] != "SELECT_NODE" or node["group_sets"] or node["aggregate_handling"] == "FORCE_AGGREGATES":
+    if node.type == "SUBQUERY":
+        return _has_one_row(node.query)
+    if node.type == "JOIN":
+        return node.join_type == "INNER" and _has_one_row(node.left) and _has_one_row(node.right)
+    if node.type != "SELECT_NODE" or node["group_sets"] or node.groups_by_all:
         return False
-    items = list(walk_own(node["select_list"]))
-    return not any(map(is_unnest, items)) and (any(map(is_aggregate, items)) or _has_one_row(node["from_table"]))
+    items = list(walk_own(node.select_list))
+    return not any(map(is_unnest, items)) and (any(map(is_aggregate, items)) or _has_one_row(node.from_table))
 
 
 def _check_modifiers(modifiers: list[Node]) -> bool:
-    chooses = any(each["type"].startswith("LIMIT") or each.get("distinct_on_targets") for each in modifiers)
-    if chooses and not any(each["type"] == "ORDER_MODIFIER" for each in modifiers):
+    chooses = any(each.type.startswith("LIMIT") or each.get("distinct_on_targets") for each in modifiers)
+    if chooses and not any(each.type == "ORDER_MODIFIER" for each in modifiers):
         raise InvalidError("the rows of a table have no order, so LIMIT and DISTINCT ON need an ORDER BY in a view")
     return chooses

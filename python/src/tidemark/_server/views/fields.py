@@ -10,9 +10,9 @@ from typing import Any
 
 import pyarrow as pa
 
+from ..._node import Node, walk
 from ..._pushdown import quote_name
 from ..._sqlnames import INTERNAL
-from ..._syntax import Node, walk
 from .check import function_of
 from .sql import Session
 
@@ -72,7 +72,7 @@ def _consumed(session: Session, text: str, trees: list[Node], markers: set[str])
         [(serialized,)] = session.cursor.execute("SELECT json_serialize_plan(?)", [text]).fetchall()
     except sys.modules["duckdb"].Error:
         return markers
-    plan = json.loads(serialized)
+    plan = json.loads(serialized, object_hook=Node)
     if plan["error"]:
         return markers
 
@@ -81,9 +81,9 @@ def _consumed(session: Session, text: str, trees: list[Node], markers: set[str])
 
     consumed: set[str] = set()
     for node in walk(plan):
-        if "expression_class" not in node or node["type"] in _NULL_TESTS or _name(node) in _SELECTORS:
+        if "expression_class" not in node or node.type in _NULL_TESTS or _name(node) in _SELECTORS:
             continue
-        inputs = [*node.get("children", ()), node.get("child") or {}]
+        inputs = [*node.get("children", ()), node.child]
         consumed |= within([each.get("return_type") for each in inputs]) - within(node.get("return_type"))
     return consumed
 

@@ -12,11 +12,12 @@ import pyarrow as pa
 from ..._connection import Document
 from ..._constants import check_constants
 from ..._errors import InvalidError, NotFoundError
+from ..._node import Node, walk
 from ..._pushdown import quote_name
 from ..._sqlnames import INTERNAL, in_duckdb_terms
 from ..._sqlview import KEPT_SETTINGS, with_quoted_at
 from ..._statement import Statement, split
-from ..._syntax import Node, arguments, parse, text_of, tokenize, walk
+from ..._syntax import parse, tokenize
 from ..._withclause import inlined
 from .add import Totals, plan_totals
 from .check import check_deterministic, function_of
@@ -123,7 +124,7 @@ class Planner:
         session.configure(settings)
         statement = in_duckdb_terms(with_quoted_at(statements[-1]), names)
         trees = inlined(_tree_of(statement))
-        found = [self._name_of(node) for node in walk(trees) if node.get("type") == "BASE_TABLE"]
+        found = [self._name_of(node) for node in walk(trees) if node.type == "BASE_TABLE"]
         self._tables = {name: describe(name) for name in dict.fromkeys(found)}
         if not self._tables:
             raise InvalidError("a view reads at least one table")
@@ -166,7 +167,7 @@ class Planner:
         return list(self._session.cursor.sql(query).columns), self._session.types(query)
 
     def _name_of(self, node: Node) -> str:
-        database, table = node["schema_name"], node["table_name"]
+        database, table = node.schema_name, node.table_name
         if database.lower() == "kafka":
             raise InvalidError(
                 "a view reads tables, not topics; fill a table from the topic with `tidemark ingest create`"
@@ -369,8 +370,7 @@ def _tree_of(statement: Statement) -> Node:
         raise InvalidError(
             "a view has one SELECT whose columns do not depend on the rows; a PIVOT needs its values after IN"
         )
-    node: Node = document["statements"][0]["node"]
-    return node
+    return document.query
 
 
 def _scope_columns(shape: Shape, result: Relation, own_key: list[str]) -> list[Column]:
@@ -388,19 +388,19 @@ def _scope_columns(shape: Shape, result: Relation, own_key: list[str]) -> list[C
 
 
 def _whole_column(origin: Node | None) -> str:
-    names = (origin or {}).get("column_names", ())
+    names = origin.column_names if origin else []
     return str(names[0]) if len(names) == 1 else ""
 
 
 def _bucketed(origin: Node) -> Node | None:
     """Returns the time of which an expression is the start of a bucket."""
-    if origin["class"] == "CAST":
+    if origin.kind == "CAST":
         kind = origin["type_expr"]["type_name"] if "type_expr" in origin else origin["cast_type"]["id"]
-        return dict(origin["child"]) if kind.lower() == "date" else None
-    given = arguments(origin) if function_of(origin) else []
+        return origin.child if kind.lower() == "date" else None
+    given = origin.arguments if function_of(origin) else []
     if len(given) != 2:
         return None
-    is_cut = function_of(origin) in ("date_trunc", "datetrunc") and (text_of(given[0]) or "").lower() in _UNITS
+    is_cut = function_of(origin) in ("date_trunc", "datetrunc") and (given[0].text or "").lower() in _UNITS
     return given[1] if is_cut or function_of(origin) == "time_bucket" else None
 
 

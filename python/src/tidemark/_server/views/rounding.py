@@ -4,7 +4,7 @@ The error of such a sum is relative to its terms, not to its result, which may b
 in a way that depends on DuckDB's plan.
 """
 
-from ..._syntax import Node, arguments, walk
+from ..._node import Node, walk
 from .shape import UnsupportedError, meaning, query_of, rewritten, sql_of_query
 
 _SUMS = {"sum", "fsum", "sumkahan", "kahan_sum", "avg", "mean", "favg"}
@@ -36,18 +36,18 @@ def variants(query: str) -> list[str]:
 
 
 def _is_sum(node: Node) -> bool:
-    return node.get("function_name", "").lower() in _SUMS and len(arguments(node)) == 1
+    return node.function in _SUMS and len(node.arguments) == 1
 
 
 def _with_moved_sums(tree: Node, moves: dict[str, str]) -> Node:
     def moved(call: Node) -> Node | None:
         if not _is_sum(call):
             return None
-        magnitude = _expression(_MAGNITUDE, term=arguments(call)[0])
-        terms = {**call, "function_name": "count"}
+        magnitude = _expression(_MAGNITUDE, term=call.arguments[0])
+        terms = call.but(function_name="count")
         if "qualified_name" in call:
-            terms["qualified_name"] = {"path": ["count"]}
-        magnitudes = rewritten(call, lambda node: magnitude if node is arguments(call)[0] else None)
+            terms["qualified_name"] = Node(path=["count"])
+        magnitudes = rewritten(call, lambda node: magnitude if node is call.arguments[0] else None)
         text = f"coalesce(cast_to_type({moves[meaning(call)]}, result), result)"
         return _expression(text, result=call, magnitude=magnitudes, terms=terms)
 
@@ -57,6 +57,6 @@ def _with_moved_sums(tree: Node, moves: dict[str, str]) -> Node:
 
 def _expression(text: str, **parts: Node) -> Node:
     """Returns the tree of an expression, with others in place of its columns."""
-    template = query_of(f"SELECT {text}")["select_list"][0]
-    result: Node = rewritten(template, lambda node: parts[node["column_names"][0]] if "column_names" in node else None)
+    template = query_of(f"SELECT {text}").select_list[0]
+    result: Node = rewritten(template, lambda node: parts[node.column_names[0]] if "column_names" in node else None)
     return result

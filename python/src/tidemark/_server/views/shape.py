@@ -12,9 +12,10 @@ from typing import Any
 
 import pyarrow as pa
 
+from ..._node import Node, walk
 from ..._pushdown import quote_name
 from ..._sqlnames import INTERNAL
-from ..._syntax import Node, integer_of, operator_of, parse, unparse, walk
+from ..._syntax import parse, unparse
 from .check import function_of, is_aggregate, is_unnest, walk_own
 
 _PLAIN_CLASSES = {"COLUMN_REF", "CONSTANT", "FUNCTION", "CAST", "TYPE", "OPERATOR", "COMPARISON", "CONJUNCTION"}
@@ -91,33 +92,33 @@ class Relation:
 
     def column_of(self, node: Node) -> Column | None:
         """Returns None unless an expression is a whole column."""
-        found = self.find(node["column_names"]) if node.get("class") == "COLUMN_REF" else None
+        found = self.find(node.column_names) if node.kind == "COLUMN_REF" else None
         return found[0] if found and not found[1] else None
 
     def identity(self, node: Node) -> str:
         """Is the same for expressions that differ only in how they name columns."""
 
         def numbered(each: Node) -> Node | None:
-            found = self.find(each["column_names"]) if each.get("class") == "COLUMN_REF" else None
-            return {"column": self.columns.index(found[0]), "fields": found[1]} if found else None
+            found = self.find(each.column_names) if each.kind == "COLUMN_REF" else None
+            return Node(column=self.columns.index(found[0]), fields=found[1]) if found else None
 
         return meaning(rewritten(node, numbered))
 
     def origin(self, node: Node) -> Origin | None:
-        references = [each for each in walk(node) if each.get("class") == "COLUMN_REF"]
+        references = [each for each in walk(node) if each.kind == "COLUMN_REF"]
         if not references or not all(map(_is_plain, walk(node))):
             return None
         expressions = {}
         reads = set()
         for reference in references:
-            column, fields = self.find(reference["column_names"]) or (Column(""), [])
-            if column.origin is None or (fields and column.origin.expression["class"] != "COLUMN_REF"):
+            column, fields = self.find(reference.column_names) or (Column(""), [])
+            if column.origin is None or (fields and column.origin.expression.kind != "COLUMN_REF"):
                 return None
             reads.add(column.origin.read)
             expression = column.origin.expression
-            expressions[id(reference)] = reference_to(*expression["column_names"], *fields) if fields else expression
+            expressions[id(reference)] = reference_to(*expression.column_names, *fields) if fields else expression
         read = reads.pop()
-        if reads or (read.is_optional and node["class"] != "COLUMN_REF"):  # which may have a value without a row
+        if reads or (read.is_optional and node.kind != "COLUMN_REF"):  # which may have a value without a row
             return None
         return Origin(read, rewritten(node, lambda each: expressions.get(id(each))))
 
@@ -130,12 +131,12 @@ def rewritten(tree: Any, replacement: Callable[[Node], Node | None]) -> Any:
     """Returns a copy of a tree, with the outermost nodes replaced that have a replacement."""
     if isinstance(tree, list):
         return [rewritten(each, replacement) for each in tree]
-    if not isinstance(tree, dict):
+    if not isinstance(tree, Node):
         return tree
     replaced = replacement(tree)
     if replaced is None:
-        return {key: rewritten(value, replacement) for key, value in tree.items()}
-    return {**replaced, "alias": tree["alias"]} if "alias" in tree and "class" in replaced else replaced
+        return Node({key: rewritten(value, replacement) for key, value in tree.items()})
+    return replaced.but(alias=tree.alias) if "alias" in tree and "class" in replaced else replaced
 
 
 def meaning(node: Node) -> str:
@@ -151,26 +152,25 @@ def query_of(text: str) -> Node:
     document = parse(text, is_verbose=True)
     if "statements" not in document:
         raise UnsupportedError("DuckDB cannot write a part of the query as SQL")
-    node: Node = document["statements"][0]["node"]
-    return node
+    return document.query
 
 
 def reference_to(*names: str) -> Node:
-    return {"class": "COLUMN_REF", "type": "COLUMN_REF", "alias": "", "column_names": list(names)}
+    return Node({"class": "COLUMN_REF", "type": "COLUMN_REF", "alias": "", "column_names": list(names)})
 
 
 def sql_of_query(node: Node) -> str:
     """Raises UnsupportedError unless the text has exactly the meaning of the tree."""
-    text = unparse({"error": False, "statements": [{"node": node, "named_param_map": []}]})
+    text = unparse(Node(error=False, statements=[Node(node=node, named_param_map=[])]))
     if meaning(query_of(text)) != meaning(node):
         raise UnsupportedError("DuckDB cannot write a part of the query as SQL")
     return text
 
 
 def sql_of(expression: Node) -> str:
-    if expression["class"] == "COLUMN_REF":
-        return ".".join(map(quote_name, expression["column_names"]))
-    query = {**query_of("SELECT 1"), "select_list": [{**expression, "alias": ""}]}
+    if expression.kind == "COLUMN_REF":
+        return ".".join(map(quote_name, expression.column_names))
+    query = query_of("SELECT 1").but(select_list=[expression.but(alias="")])
     return sql_of_query(query).removeprefix("SELECT ")
 
 
@@ -182,12 +182,12 @@ def is_further(name: str) -> bool:
 def _is_plain(node: Node) -> bool:
     if function_of(node) == "error":  # which TRY refuses
         return False
-    return node.get("class", "CONSTANT") in _PLAIN_CLASSES and not is_aggregate(node) and not is_unnest(node)
+    return (node.kind or "CONSTANT") in _PLAIN_CLASSES and not is_aggregate(node) and not is_unnest(node)
 
 
 def _conjuncts(condition: Node | None) -> Iterator[Node]:
-    if condition and condition["type"] == "CONJUNCTION_AND":
-        for child in condition["children"]:
+    if condition and condition.type == "CONJUNCTION_AND":
+        for child in condition.arguments:
             yield from _conjuncts(child)
     elif condition:
         yield condition
@@ -209,22 +209,22 @@ class Select:
 
     def meant(self, expression: Node) -> Node:
         """Resolves the alias of an item. A column of the same name comes first, as in DuckDB."""
-        if expression["class"] != "COLUMN_REF" or self.source.find(expression["column_names"]):
+        if expression.kind != "COLUMN_REF" or self.source.find(expression.column_names):
             return expression
-        name = ".".join(expression["column_names"]).lower()
-        return next((item for item in reversed(self.items) if item["alias"].lower() == name), expression)
+        name = ".".join(expression.column_names).lower()
+        return next((item for item in reversed(self.items) if item.alias.lower() == name), expression)
 
     def flattened(self) -> "Select":
         """Merges a SELECT that only computes columns from the groups of a subquery with that."""
         inner = self.source.select
         if inner is None or inner.groups is None or self.groups is not None or self.source.has_unknown_columns:
             return self
-        if self.node["where_clause"] or self.node["qualify"]:
+        if self.node.where or self.node.qualify:
             return self
         for node in walk(self.items):
             if not _is_plain(node) or ("column_names" in node and not self.source.column_of(node)):
                 return self
-        if not all(inner.source.find(node["column_names"]) for node in walk(inner.items) if "column_names" in node):
+        if not all(inner.source.find(node.column_names) for node in walk(inner.items) if "column_names" in node):
             return self  # an alias could mean another item here
 
         def item_of(node: Node) -> Node | None:
@@ -250,29 +250,29 @@ class Shape:
         return Relation([], has_unknown_columns=True)
 
     def query(self, node: Node) -> Relation:
-        if node["type"] != "SELECT_NODE":
+        if node.type != "SELECT_NODE":
             return self._block("it combines several queries")
-        source = self._from(node["from_table"], node["where_clause"])
-        own = list(walk_own({key: value for key, value in node.items() if key != "from_table"}))
+        source = self._from(node.from_table, node.where)
+        own = list(walk_own(node.but(from_table=None)))
         self._check_expressions(own)
-        modifiers = {each["type"]: each for each in node["modifiers"]}
-        is_distinct_on = bool(modifiers.get("DISTINCT_MODIFIER", {}).get("distinct_on_targets"))
+        modifiers = {each.type: each for each in node.modifiers}
+        is_distinct_on = bool(modifiers.get("DISTINCT_MODIFIER", Node()).get("distinct_on_targets"))
         if is_distinct_on or modifiers.keys() - {"ORDER_MODIFIER", "DISTINCT_MODIFIER"}:
             self._block("it has LIMIT or DISTINCT ON")
-        items = self._items(node["select_list"], source)
-        windows = [each for each in own if each.get("class") == "WINDOW"]
-        has_star = any(item["class"] == "STAR" for item in node["select_list"])
+        items = self._items(node.select_list, source)
+        windows = [each for each in own if each.kind == "WINDOW"]
+        has_star = any(item.kind == "STAR" for item in node.select_list)
         is_incomplete = items is None or (has_star and source.has_unknown_columns)
         if is_incomplete and (windows or "DISTINCT_MODIFIER" in modifiers or _is_grouped(node, own)):
             return self._block("it divides the rows of a star whose columns are not known")
-        if node["group_sets"] not in ([], [list(range(len(node["group_expressions"])))]):
+        if node["group_sets"] not in ([], [list(range(len(node.groups)))]):
             return self._block("it has grouping sets")
         if items is None:
             return Relation([], has_unknown_columns=True, reads=source.reads)
         select = Select(node, source, items, None)
         select.groups = self._groups(select, own)
         columns = [Column(_name(item, at), source.origin(item)) for at, item in enumerate(items)]
-        for expressions in [*(window["partitions"] for window in windows), select.groups]:
+        for expressions in [*(window.partitions for window in windows), select.groups]:
             if expressions is not None:
                 source.divide(list(map(source.origin, expressions)))
         is_multiplied = any(map(is_unnest, own))
@@ -283,7 +283,7 @@ class Shape:
         return Relation(columns, key, is_multiplied or is_incomplete, source.reads, select.flattened())
 
     def _check_expressions(self, nodes: list[Node]) -> None:
-        classes = {node.get("class") for node in nodes}
+        classes = {node.kind for node in nodes}
         if "SUBQUERY" in classes:
             self._block("it has a subquery in an expression")
         if classes & {"COLLATE", "POSITIONAL_REFERENCE"}:
@@ -292,15 +292,15 @@ class Shape:
     def _items(self, select_list: list[Node], source: Relation) -> list[Node] | None:
         items = []
         for item in select_list:
-            if item["class"] != "STAR":
-                if any(each.get("class") == "STAR" for each in walk(item)):
+            if item.kind != "STAR":
+                if any(each.kind == "STAR" for each in walk(item)):
                     return None
                 items.append(item)
                 continue
             options = ("columns", "expr", "replace_list", "rename_list", "qualified_exclude_list")
             if any(item.get(option) for option in options):
                 return None
-            table = item["relation_name"].lower()
+            table = item.relation_name.lower()
             excluded = {name.lower() for name in item["exclude_list"]}
             chosen = [each for each in source.columns if (each.table.lower() == table if table else each.is_in_star)]
             if not chosen:  # the fields of a struct
@@ -310,15 +310,15 @@ class Shape:
 
     def _groups(self, select: Select, own: list[Node]) -> list[Node] | None:
         node = select.node
-        if node["aggregate_handling"] == "FORCE_AGGREGATES":
-            kinds = [(item, [each.get("class") for each in walk_own(item)]) for item in select.items]
+        if node.groups_by_all:
+            kinds = [(item, [each.kind for each in walk_own(item)]) for item in select.items]
             plain = [item for item, classes in kinds if "COLUMN_REF" in classes and "WINDOW" not in classes]
             return [item for item in plain if not any(map(is_aggregate, walk_own(item)))]
         if not _is_grouped(node, own):
             return None
         groups = []
-        for group in node["group_expressions"]:
-            ordinal = int(integer_of(group) or 0)
+        for group in node.groups:
+            ordinal = int(group.integer or 0)
             meant = select.items[ordinal - 1] if 0 < ordinal <= len(select.items) else select.meant(group)
             if meant is not group and (select.source.has_unknown_columns or any(map(is_unnest, own))):
                 self._block("it groups by a name or position that could be one of several columns")
@@ -329,11 +329,11 @@ class Shape:
         candidates = [select.groups]
         if select.groups is None and select.source.key is not None:
             candidates = [[reference_to(column.table, column.name) for column in select.source.key]]
-        for condition in _conjuncts(select.node["qualify"]):
-            if operator_of(condition) in ("=", "<=") and integer_of(condition["right"]) == "1":
-                window = select.meant(condition["left"])
-                if window["class"] == "WINDOW" and window["function_name"].lower() == "row_number":
-                    candidates.insert(0, window["partitions"])
+        for condition in _conjuncts(select.node.qualify):
+            if condition.operator in ("=", "<=") and condition.right.integer == "1":
+                window = select.meant(condition.left)
+                if window.kind == "WINDOW" and window.function == "row_number":
+                    candidates.insert(0, window.partitions)
         for expressions in candidates:
             positions = [select.position(each) for each in expressions or ()]
             if expressions is not None and None not in positions:
@@ -341,22 +341,22 @@ class Shape:
         return None
 
     def _from(self, node: Node, where: Node | None) -> Relation:
-        if node["type"] == "JOIN":
+        if node.type == "JOIN":
             return self._join(node, where)
-        if node["type"] == "SUBQUERY":
-            relation = self.query(node["subquery"]["node"])
-        elif node["type"] == "BASE_TABLE":
+        if node.type == "SUBQUERY":
+            relation = self.query(node.query)
+        elif node.type == "BASE_TABLE":
             relation = self._table(self.name_of(node))
-        elif node["type"] == "EMPTY":
+        elif node.type == "EMPTY":
             return self._block("it has a SELECT without FROM")
         else:
             return self._block("it reads something that is neither a table nor a subquery")
-        if node["column_name_alias"] and relation.has_unknown_columns:
+        if node.column_aliases and relation.has_unknown_columns:
             return self._block("it renames columns whose number is not known")
-        for column, name in zip(relation.columns, node["column_name_alias"], strict=False):
+        for column, name in zip(relation.columns, node.column_aliases, strict=False):
             column.name = name
         for at, column in enumerate(relation.columns):
-            column.table = node["alias"] or node.get("table_name", "unnamed_subquery")
+            column.table = node.alias or node.table_name or "unnamed_subquery"
             if is_further(column.name) and any(each.name == column.name for each in relation.columns[:at]):
                 column.name = f"{INTERNAL}{at}"  # DuckDB numbers it
         if len({column.name.lower() for column in relation.columns}) < len(relation.columns):
@@ -374,16 +374,16 @@ class Shape:
         return Relation(list(columns.values()), [columns[each] for each in table.key] or None, reads=[read])
 
     def _join(self, node: Node, where: Node | None) -> Relation:
-        left = self._from(node["left"], where)
-        self._check_expressions(list(walk(node["condition"])))
-        if node["join_type"] not in ("INNER", "LEFT") or node["ref_type"] not in ("REGULAR", "CROSS"):
+        left = self._from(node.left, where)
+        self._check_expressions(list(walk(node.condition)))
+        if node.join_type not in ("INNER", "LEFT") or node.ref_type not in ("REGULAR", "CROSS"):
             return self._block("it has a join that is neither inner nor left")
-        if node["right"]["type"] == "TABLE_FUNCTION" and is_unnest(node["right"]["function"]):
-            self._check_expressions(list(walk(node["right"])))
-            names = node["right"]["column_name_alias"]
-            added = [Column(name, table=node["right"]["alias"] or "unnest") for name in names]
+        if node.right.type == "TABLE_FUNCTION" and is_unnest(node.right.call):
+            self._check_expressions(list(walk(node.right)))
+            names = node.right.column_aliases
+            added = [Column(name, table=node.right.alias or "unnest") for name in names]
             return Relation([*left.columns, *added], None, left.has_unknown_columns or len(names) != 1, left.reads)
-        right = self._from(node["right"], None)
+        right = self._from(node.right, None)
         if {each.table.lower() for each in left.columns} & {each.table.lower() for each in right.columns}:
             return self._block("it joins two tables of the same name")
         has_unknown_columns = left.has_unknown_columns or right.has_unknown_columns
@@ -391,20 +391,20 @@ class Shape:
         # Each has a value of the left side, and the column and the origin of the right one that equal it.
         equal = [
             (left.origin(name), right.column_of(name), right.origin(name))
-            for name in map(reference_to, node["using_columns"])
+            for name in map(reference_to, node.using_columns)
         ]
-        for condition in [*_conjuncts(node["condition"]), *_conjuncts(where if node["join_type"] == "INNER" else None)]:
-            if operator_of(condition) == "=":
-                sides = [condition["left"], condition["right"]]
+        for condition in [*_conjuncts(node.condition), *_conjuncts(where if node.join_type == "INNER" else None)]:
+            if condition.operator == "=":
+                sides = [condition.left, condition.right]
                 equal += [(both.origin(a), both.column_of(b), both.origin(b)) for a, b in (sides, sides[::-1])]
         from_left = [(value, column, other) for value, column, other in equal if value and value.read in left.reads]
         if right.key is not None and set(right.key) <= {column for _, column, _ in from_left}:
             both.key = left.key
         self._link([(value, other) for value, _, other in from_left if other and other.read in right.reads])
         for read in right.reads:
-            read.is_optional |= node["join_type"] == "LEFT"
+            read.is_optional |= node.join_type == "LEFT"
             self.joins_groups |= bool(read.divisions)
-        for each in node["using_columns"]:
+        for each in node.using_columns:
             if repeated := right.column_of(reference_to(each)):
                 repeated.is_in_star = False
         return both
@@ -432,12 +432,12 @@ class Shape:
 
 
 def _is_grouped(node: Node, own: list[Node]) -> bool:
-    is_forced = node["aggregate_handling"] == "FORCE_AGGREGATES"
-    return bool(is_forced or node["group_sets"] or node["having"]) or any(map(is_aggregate, own))
+    is_forced = node.groups_by_all
+    return bool(is_forced or node["group_sets"] or node.having) or any(map(is_aggregate, own))
 
 
 def _name(item: Node, position: int) -> str:
     """Has an internal one in place of the text of an expression."""
     return str(
-        item["alias"] or (item["column_names"][-1] if item["class"] == "COLUMN_REF" else f"{INTERNAL}{position}")
+        item.alias or (item.column_names[-1] if item.kind == "COLUMN_REF" else f"{INTERNAL}{position}")
     )

@@ -120,5 +120,5 @@ def plain_tables(text: str, find: Callable[[set[str]], Tables]) -> Tables | None
         return None
     tables = find(names)
     known = {table.rpartition(".")[2].lower() for table in tables.names}
-    known |= {entry["key"].lower() for node in statements[0].nodes for entry in node.get("cte_map", {}).get("map", ())}
+    known |= {name for node in statements[0].nodes for name, _, _ in node.named_queries}
     return tables if names <= known else None  # DuckDB takes an unknown name for the path of a file

@@ -15,7 +15,7 @@ from ..._sqlresult import Rows, check_types, rows_of, without_dictionaries
 from ..._sqltarget import DELETE
 from ..._sqltypes import readable
 from ..._statement import Statement, split
-from ..._syntax import arguments
+from ..._tree import scalar_type_name
 
 _CHANGES = {"insert", "update", "delete", "merge", "truncate", "create", "alter", "drop"}
 _CHANGES |= {"set", "reset", "use", "begin", "start", "commit", "rollback"}
@@ -88,7 +88,7 @@ class Query:
         by_function: dict[str, list[str]] = {}
         for node in statement.nodes:
             passed = (
-                [each["identifier"] for each in arguments(node) if each["class"] == "PARAMETER"]
+                [each.identifier for each in node.arguments if each.kind == "PARAMETER"]
                 if "function_name" in node
                 else []
             )
@@ -125,7 +125,7 @@ class Query:
 
         def note(node: dict[str, Any]) -> dict[str, Any]:
             if node.get("expression_class") == "BOUND_PARAMETER":
-                types[node["identifier"]] = _type_name(node["return_type"])
+                types[node["identifier"]] = scalar_type_name(node["return_type"])
             return node
 
         if self.write is not None:
@@ -184,11 +184,3 @@ def _with_casts(statement: Statement, parameters: list[str], kind: str) -> State
         if statement.keyword(at) == "$" and statement.words[at + 1] in map(str.lower, parameters):
             texts[at + 1] = f"{statement.tokens[at + 1].text}::{kind} "
     return statement.replaced(texts)
-
-
-def _type_name(described: dict[str, Any]) -> str:
-    name: str = described["id"]
-    if name == "DECIMAL":
-        return f"DECIMAL({described['type_info']['width']}, {described['type_info']['scale']})"
-    is_simple = described.get("type_info") is None and name not in ("UNKNOWN", "ANY", "NULL", "INVALID")
-    return name if is_simple else "VARCHAR"

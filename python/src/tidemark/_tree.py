@@ -2,21 +2,23 @@
 
 import json
 import re
+import sys
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from functools import cached_property, lru_cache
 from itertools import takewhile
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
-import duckdb
+from ._errors import InvalidError
+from ._node import Node, walk
+from ._pushdown import quote_name, quote_text
+from ._sqlnames import INTERNAL
+from ._sqltypes import is_duckdb_1
+from ._statement import _CLOCKS, Statement
+from ._syntax import _parser, parse, unparse
 
-from ..._errors import InvalidError
-from ..._pushdown import quote_name, quote_text
-from ..._sqlnames import INTERNAL
-from ..._sqltypes import is_duckdb_1
-from ..._statement import _CLOCKS, Statement
-from ..._syntax import Node, arguments, column_of, integer_of, parse, text_of, unparse, walk
-from ..worker.query import _type_name
+if TYPE_CHECKING:
+    import duckdb
 
 TEXT, UNTYPED = "text in quotes", "null or parameter"
 """Stand for the types of the expressions that take one from their place."""
@@ -29,13 +31,13 @@ _MAX_KEPT_TEMPLATE = 1000  # characters; one with the elements of an array may h
 class Tree:
     """Nodes are changed in place, so each goes on standing for its expression. One node may be in several places."""
 
-    def __init__(self, statement: Statement, document: Node, cursor: Callable[[], duckdb.DuckDBPyConnection]) -> None:
+    def __init__(self, statement: Statement, document: Node, cursor: "Callable[[], duckdb.DuckDBPyConnection]" = _parser) -> None:
         """document is the statement's verbose one. In cursor, DuckDB can plan the statement."""
         self.statement = statement
         self.is_changed = False
         self.lacks_types = False  # DuckDB has not told some, although the query is valid
         self._document = document
-        self.query: Node = document["statements"][0]["node"]
+        self.query: Node = document.query
         self._cursor = cursor
         self.nodes: list[Node] = []  # each comes after its operands
         self._parents: dict[int, Node] = {}
@@ -57,9 +59,9 @@ class Tree:
             value, parent = pending.pop()
             if isinstance(value, list):
                 pending += [(each, parent) for each in value]
-            elif isinstance(value, dict) and id(value) not in self._parents:
+            elif isinstance(value, Node) and id(value) not in self._parents:
                 self._parents[id(value)] = parent
-                if isinstance(value.get("type"), str):
+                if value.type:
                     self.nodes.append(value)
                     parent = value
                 pending += [(each, parent) for each in value.values() if isinstance(each, dict | list)]
@@ -67,17 +69,17 @@ class Tree:
 
     def _keep_meaning(self, node: Node) -> None:
         """DuckDB 1 would write 1e0 as the decimal 1.0, a lambda in a form that DuckDB 2 refuses, and CROSS JOIN as a comma."""
-        if node["type"] == "JOIN" and node["ref_type"] == "CROSS":
-            outer = takewhile(lambda each: each.get("type") == "JOIN", self.ancestors(node))
-            if any(each["ref_type"] != "CROSS" for each in outer):
-                node |= {"ref_type": "REGULAR", "condition": {"alias": ""}}
-                _put(node["condition"], "true", [])
-        elif node.get("class") == "CONSTANT" and node["value"]["type"]["id"] == "DOUBLE":
+        if node.type == "JOIN" and node.ref_type == "CROSS":
+            outer = takewhile(lambda each: each.type == "JOIN", self.ancestors(node))
+            if any(each.ref_type != "CROSS" for each in outer):
+                node |= {"ref_type": "REGULAR", "condition": Node(alias="")}
+                _put(node.condition, "true", [])
+        elif node.kind == "CONSTANT" and node["value"]["type"]["id"] == "DOUBLE":
             _put(node, f"CAST('{node['value']['value']!r}' AS DOUBLE)", [])
-        elif node.get("class") == "LAMBDA":
-            parameters = values_of(node["lhs"]) or [node["lhs"]]
-            if all(each["class"] == "COLUMN_REF" and self.index(each) is None for each in parameters):  # not x -> 'a'
-                names = ", ".join(quote_name(each["column_names"][0]) for each in parameters)
+        elif node.kind == "LAMBDA":
+            parameters = node["lhs"].row_values or [node["lhs"]]
+            if all(each.kind == "COLUMN_REF" and self.index(each) is None for each in parameters):  # not x -> 'a'
+                names = ", ".join(quote_name(each.column_names[0]) for each in parameters)
                 _put(node["lhs"], quote_name(_LAMBDA + names), [])
 
     def ancestors(self, node: Node) -> Iterator[Node]:
@@ -91,11 +93,18 @@ class Tree:
 
     def query_of(self, node: Node) -> Node:
         """Returns the SELECT or set operation that a node belongs to."""
-        return next((each for each in self.ancestors(node) if each.get("type", "").endswith("_NODE")), {})
+        return next((each for each in self.ancestors(node) if each.type.endswith("_NODE")), Node())
+
+    def filtered_by(self, node: Node) -> Node:
+        """Returns the query or join in whose condition a null from a node counts as false. It is empty if there is none."""
+        path = [node, *self.ancestors(node)]
+        top = next(at for at, each in enumerate(path) if at and each.kind != "CONJUNCTION")
+        is_filter = any(path[top].get(key) is path[top - 1] for key in ("where_clause", "having", "condition"))
+        return path[top] if is_filter else Node()
 
     def calls(self, *names: str) -> list[Node]:
         """Returns the calls of some functions or operators."""
-        return [node for node in self.nodes if name_of(node) in names]
+        return [node for node in self.nodes if node.function in names]
 
     @cached_property
     def _indexes(self) -> dict[int, int]:
@@ -124,11 +133,11 @@ class Tree:
 
         The tree has the same type for numeric and numeric(18, 3), and in DuckDB 1 for oid and bigint.
         """
-        if node.get("class") != "CAST":
+        if node.kind != "CAST":
             return ""
         at = self.index(_element_type(node)[0] if "type_expr" in node else node)
         if at is None:  # as in numeric '1.5'
-            at = (self.index(node["child"]) or 0) - 1 if text_of(node["child"]) is not None else -1
+            at = (self.index(node.child) or 0) - 1 if node.child.text is not None else -1
         elif self.word(at) == ":":
             at += 2
         elif self.word(at) in ("cast", "try_cast"):
@@ -139,12 +148,12 @@ class Tree:
 
     def cast(self, node: Node, kind: str) -> None:
         """Changes the type of a cast."""
-        self.replace(node, f"{verb_of(node)}($1 AS {kind})", node["child"])
+        self.replace(node, f"{verb_of(node)}($1 AS {kind})", node.child)
 
     def rename(self, node: Node, *path: str) -> None:
         """Gives a table or a call another name, which may have a catalog and a schema."""
         self.will_change(node)
-        is_table = node["type"] == "BASE_TABLE"
+        is_table = node.type == "BASE_TABLE"
         keys = ("catalog_name", "schema_name", "table_name") if is_table else ("catalog", "schema", "function_name")
         node.update(zip(keys, ("", "", *path)[-3:], strict=True))
         if "qualified_name" in node:
@@ -153,7 +162,7 @@ class Tree:
     def replace_table(self, table: Node, subquery: str, *operands: Node) -> None:
         """Puts a subquery in the place of a part of FROM, under the same aliases."""
         self.will_change(table)
-        changed = _filled(f"1 FROM {subquery}", operands)["from_table"]
+        changed = _filled(f"1 FROM {subquery}", operands).from_table
         changed |= {key: table[key] for key in ("alias", "column_name_alias")}
         table.clear()
         table.update(changed)
@@ -169,7 +178,7 @@ class Tree:
             return
         for node, _ in changes:
             self.will_change(node)
-        parsed = _filled(", ".join(text for _, text in changes), [], is_repeated=False)["select_list"]
+        parsed = _filled(", ".join(text for _, text in changes), [], is_repeated=False).select_list
         for (node, _), expression in zip(changes, parsed, strict=True):
             _overwrite(node, expression)
 
@@ -178,11 +187,11 @@ class Tree:
         self.is_changed = self._is_stale = True
         for each in [node, *self.ancestors(node)][:-1]:
             if self._is_unnamed_column(each) and not expands(each):
-                each["alias"] = each["column_names"][-1] if each["class"] == "COLUMN_REF" else sql_of(each)
+                each["alias"] = each.column_names[-1] if each.kind == "COLUMN_REF" else sql_of(each)
 
     def _is_unnamed_column(self, node: Node) -> bool:
-        items = self._parents.get(id(node), {}).get("select_list", ())
-        return any(item is node for item in items) and not node["alias"]
+        items = self._parents.get(id(node), Node()).select_list
+        return any(item is node for item in items) and not node.alias
 
     def text(self) -> str:
         return _unparse(self._document)
@@ -193,7 +202,7 @@ class Tree:
         known = {key: _type_of_constant(node) for key, node in nodes.items()}
         left = [node for key, node in nodes.items() if known[key] is None and not expands(node)]
         if alone := [node for node in left if _stands_alone(node)]:  # DuckDB 2 has only their values in a plan
-            with suppress(duckdb.Error):
+            with suppress(sys.modules["duckdb"].Error):
                 kinds = self._cursor().sql(f"SELECT {sql_of(*alone)}").types
                 known |= {id(node): str(kind) for node, kind in zip(alone, kinds, strict=True)}
         if placed := [node for node in left if not _stands_alone(node)]:
@@ -203,12 +212,13 @@ class Tree:
     def _identity(self, node: Node) -> Any:
         """An expression of GROUP BY and its copies need the same mark, or DuckDB would no longer find them equal."""
         query = self.query_of(node)
-        if not query.get("group_expressions"):
+        if not query.groups:
             return id(node)
 
-        def essence(part: Node) -> Node:
-            if part.get("class") == "COLUMN_REF":
-                return {"name": part["column_names"][-1].lower()}
+        def essence(fields: dict[str, Any]) -> dict[str, Any]:
+            part = Node(fields)
+            if part.kind == "COLUMN_REF":
+                return {"name": part.column_names[-1].lower()}
             return {key: value for key, value in part.items() if not key.startswith(("query_location", "alias"))}
 
         return id(query), json.dumps(json.loads(json.dumps(node), object_hook=essence))
@@ -220,12 +230,12 @@ class Tree:
         changes = [(node, f"""struct_extract(struct_pack("{mark}" := [$1]), '{mark}')[1]""") for node, mark in marks]
         for node in self.nodes:
             if _type_of_constant(node) == UNTYPED:  # a plan has no division by null, and no parameter without a type
-                user = next(each for each in self.ancestors(node) if each.get("class") != "CAST")
-                changes.append((node, "1" if name_of(user) == "/" else "NULL"))
+                user = next(each for each in self.ancestors(node) if each.kind != "CAST")
+                changes.append((node, "1" if user.function == "/" else "NULL"))
         saved = [dict(node) for node, _ in changes]
         for node, template in changes:
-            if node["class"] == "COLUMN_REF" and self._is_unnamed_column(node):
-                node["alias"] = node["column_names"][-1]
+            if node.kind == "COLUMN_REF" and self._is_unnamed_column(node):
+                node["alias"] = node.column_names[-1]
             _put(node, template, [node])
         text = self.text()
         for (node, _), before in zip(changes, saved, strict=True):
@@ -233,7 +243,7 @@ class Tree:
             node.update(before)
         found: dict[str, set[str]] = {}
 
-        def note(part: Node) -> Node:
+        def note(part: dict[str, Any]) -> dict[str, Any]:
             if isinstance(part.get("first"), str) and part["first"].startswith(_MARK):
                 found.setdefault(part["first"], set()).add(type_name(part["second"]).removesuffix("[]"))
             return part
@@ -248,11 +258,19 @@ class Tree:
         )
 
 
-def type_name(described: Node) -> str:
+def type_name(described: dict[str, Any]) -> str:
     """Takes a type of one of DuckDB's plans."""
     if described["id"] == "LIST":
         return type_name(described["type_info"]["child_type"]) + "[]"
-    return _type_name(described)
+    return scalar_type_name(described)
+
+
+def scalar_type_name(described: dict[str, Any]) -> str:
+    name: str = described["id"]
+    if name == "DECIMAL":
+        return f"DECIMAL({described['type_info']['width']}, {described['type_info']['scale']})"
+    is_simple = described.get("type_info") is None and name not in ("UNKNOWN", "ANY", "NULL", "INVALID")
+    return name if is_simple else "VARCHAR"
 
 
 def is_writable(document: Node) -> bool:
@@ -262,15 +280,7 @@ def is_writable(document: Node) -> bool:
 
 def select_list(query: Node) -> list[Node]:
     """Of a union or a recursive query, returns that of the first part, which names the columns."""
-    if "select_list" in query:
-        return list(query["select_list"])
-    parts = [query["left"]] if query.get("left") else query.get("children", [])
-    return select_list(parts[0]) if parts else []
-
-
-def name_of(node: Node) -> str:
-    """Returns the function or operator that an expression calls, or nothing."""
-    return str(node.get("function_name", "")).lower()
+    return select_list(query.branches[0]) if query.branches else list(query.select_list)
 
 
 def verb_of(cast: Node) -> str:
@@ -291,27 +301,22 @@ def _element_type(cast: Node) -> tuple[Node, int]:
     return kind, dimensions
 
 
-def values_of(node: Node) -> list[Node]:
-    """Returns the values of a row such as (a, b), and nothing for any other expression."""
-    return arguments(node) if name_of(node) == "row" else []
-
-
 def constant_text(node: Node) -> str | None:
     """Returns the value of a constant in quotes, also with a cast to text."""
-    if node["class"] == "CAST":
+    if node.kind == "CAST":
         kind = node["type_expr"].get("type_name", "") if "type_expr" in node else node["cast_type"]["id"]
-        return constant_text(node["child"]) if kind.lower() in ("varchar", "text") else None
-    return text_of(node)
+        return constant_text(node.child) if kind.lower() in ("varchar", "text") else None
+    return node.text
 
 
 def is_untyped(node: Node) -> bool:
     """Reports whether an expression is a null or a parameter, also with casts."""
-    return is_untyped(node["child"]) if node["class"] == "CAST" else _type_of_constant(node) == UNTYPED
+    return is_untyped(node.child) if node.kind == "CAST" else _type_of_constant(node) == UNTYPED
 
 
 def sql_of(*nodes: Node) -> str:
-    document = json.loads(_parsed("1"))
-    document["statements"][0]["node"]["select_list"] = [node | {"alias": ""} for node in nodes]
+    document = json.loads(_parsed("1"), object_hook=Node)
+    document.query["select_list"] = [node.but(alias="") for node in nodes]
     return _unparse(document).removeprefix("SELECT ")
 
 
@@ -329,32 +334,32 @@ def _unparse(document: Node) -> str:
 
 def _joins(document: Node) -> list[tuple[bool, bool]]:
     """Tells of each join, other than by a comma, which of its sides are joins."""
-    joins = (node for node in walk(document) if node.get("type") == "JOIN" and node["ref_type"] != "CROSS")
-    return sorted((node["left"]["type"] == "JOIN", node["right"]["type"] == "JOIN") for node in joins)
+    joins = (node for node in walk(document) if node.type == "JOIN" and node.ref_type != "CROSS")
+    return sorted((node.left.type == "JOIN", node.right.type == "JOIN") for node in joins)
 
 
 def expands(node: Node) -> bool:
     """Reports whether an expression stands for several, as one with * or COLUMNS does."""
-    return node.get("class") == "STAR" or any(each.get("columns") is True for each in walk(node))
+    return node.kind == "STAR" or any(each.get("columns") is True for each in walk(node))
 
 
 def _stands_alone(node: Node) -> bool:
     """Reports whether an expression needs nothing of its query."""
     others = ("COLUMN_REF", "POSITIONAL_REFERENCE", "SUBQUERY", "PARAMETER", "WINDOW")
-    return all(each.get("class") not in others or column_of(each) in _CLOCKS for each in walk(node))
+    return all(each.kind not in others or each.column in _CLOCKS for each in walk(node))
 
 
 def _type_of_constant(node: Node) -> str | None:
-    if node.get("class") == "PARAMETER":
+    if node.kind == "PARAMETER":
         return UNTYPED
-    if node.get("class") != "CONSTANT":
+    if node.kind != "CONSTANT":
         return None
-    if text_of(node) is not None:
+    if node.text is not None:
         return TEXT
-    if digits := integer_of(node):
+    if digits := node.integer:
         return "INTEGER" if abs(int(digits)) < 2**31 else "BIGINT" if abs(int(digits)) < 2**63 else "HUGEINT"
     if "value" in node:
-        return UNTYPED if node["value"]["is_null"] else _type_name(node["value"]["type"])
+        return UNTYPED if node["value"]["is_null"] else scalar_type_name(node["value"]["type"])
     if node["literal"]["kind"] == "NUMERIC" and (parts := re.fullmatch(r"-?(\d*)\.(\d+)", node["literal"]["text"])):
         return f"DECIMAL({len(parts[1] + parts[2])}, {len(parts[2])})"
     return UNTYPED if node["literal"]["kind"] == "NULL_LITERAL" else None
@@ -368,26 +373,27 @@ def _parsed(template: str) -> str:
 def _filled(template: str, operands: Sequence[Node], is_repeated: bool = True) -> Node:
     """Returns the query SELECT template."""
 
-    def fill(part: Node) -> Node:
+    def fill(fields: dict[str, Any]) -> Node:
+        part = Node(fields)
         if "query_location" in part:
             part["query_location"] = 2**64 - 1  # none
-        if part.get("class") != "PARAMETER":
+        if part.kind != "PARAMETER":
             return part
-        operand = operands[int(part["identifier"]) - 1]
-        return operand | {"alias": part["alias"]} if part["alias"] else operand
+        operand = operands[int(part.identifier) - 1]
+        return operand.but(alias=part.alias) if part.alias else operand
 
     parsed = _parsed if is_repeated and len(template) < _MAX_KEPT_TEMPLATE else _parsed.__wrapped__
-    query: Node = json.loads(parsed(template), object_hook=fill)["statements"][0]["node"]
+    query: Node = json.loads(parsed(template), object_hook=fill).query
     return query
 
 
 def _put(node: Node, template: str, operands: Iterable[Node]) -> None:
-    given = [node | {"alias": ""} if each is node else each for each in operands]
-    (expression,) = _filled(template, given)["select_list"]
+    given = [node.but(alias="") if each is node else each for each in operands]
+    (expression,) = _filled(template, given).select_list
     _overwrite(node, expression)
 
 
 def _overwrite(node: Node, expression: Node) -> None:
-    changed = expression | {"alias": node["alias"]}
+    changed = expression | {"alias": node.alias}
     node.clear()
     node.update(changed)

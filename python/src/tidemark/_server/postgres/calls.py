@@ -1,0 +1,85 @@
+"""The passes for functions and operators that DuckDB lacks, or gives another meaning."""
+
+from collections.abc import Callable
+from functools import partial
+
+from ..._node import Node
+from ..._tree import Tree, constant_text, is_untyped
+from . import functions
+from .dialect import reads_catalog
+from .functions import unsupported
+from .session import Session
+
+_LIKES = {"~~": "LIKE", "!~~": "NOT LIKE", "~~*": "ILIKE", "!~~*": "NOT ILIKE"}
+
+
+def match_patterns(tree: Tree, session: Session) -> None:
+    for node in tree.calls(*_LIKES):
+        operands = node.arguments
+        pattern = constant_text(operands[-1])
+        if len(operands) == 2 and (pattern is None or "\\" in pattern):
+            tree.replace(node, f"$1 {_LIKES[node.function]} $2 ESCAPE '\\'", *operands)
+    for node in tree.calls("regexp_full_match", "regexp_matches", "~*", "!~*"):
+        operands = node.arguments
+        at = tree.index(node)
+        is_negated = at is None and tree.parent(node).type == "OPERATOR_NOT"
+        spelling = tree.word(tree.index(tree.parent(node)) if is_negated else at)
+        if spelling in ("similar", "not"):
+            _with_constant(tree, node, "SIMILAR TO", operands[1], functions.similar_to)
+        elif spelling in ("~", "!"):
+            ignores_case = len(operands) == 3 or node.function.endswith("*")
+            flags = "si" if ignores_case else "s"
+            negation = "NOT " if node.function.startswith("!") else ""
+            tree.replace(node, f"{negation}regexp_matches($1, $2, '{flags}')", *operands)
+
+
+def supply_functions(tree: Tree, session: Session) -> None:
+    for node in tree.calls("format", "to_char", "date_bin", "json_agg", "jsonb_agg", "json_build_object"):
+        match node.function, node.arguments:
+            case "format", [text, *values]:
+                _with_constant(tree, node, "format", text, partial(functions.format_text, count=len(values)))
+            case "to_char", [_, pattern]:
+                _with_constant(tree, node, "to_char", pattern, functions.to_char)
+            case "date_bin", [_, _, _] as operands:
+                tree.replace(node, functions.DATE_BIN, *operands)
+            case "json_agg" | "jsonb_agg", [_]:  # DuckDB's json_group_array takes no ORDER BY, FILTER or OVER
+                tree.rename(node, "list")
+                tree.replace(node, "to_json($1)", node)
+            case "json_build_object", _:
+                tree.rename(node, "json_object")
+
+
+def _with_constant(tree: Tree, node: Node, name: str, pattern: Node, template: Callable[[str], str | None]) -> None:
+    """Replaces a call by what its pattern means."""
+    text = constant_text(pattern)
+    if text is None and not is_untyped(pattern):
+        raise unsupported(f"the pattern of {name} must be a constant or a parameter")
+    if text is None and name == "to_char":
+        tree.replace(node, "CASE WHEN $1 IS NULL AND false THEN CAST($2 AS VARCHAR) END", *node.arguments)
+    elif text is not None and (expression := template(text)):
+        tree.replace(node, expression, *node.arguments)
+
+
+def expand_series(tree: Tree, session: Session) -> None:
+    for node in tree.calls("generate_series"):
+        parent = tree.parent(node)
+        is_list = parent.function.startswith(("unnest", "list", "array", "len"))
+        if parent.type == "TABLE_FUNCTION" or is_list:
+            continue
+        difference = "generate_series outside FROM gives one list here, and rows in PostgreSQL"
+        if reads_catalog(tree.statement) or session.follows(difference):
+            tree.replace(node, "unnest($1)", node)
+
+
+def subtract_instants(tree: Tree, session: Session) -> None:
+    """DuckDB counts the days between two instants by the calendar of the time zone, where some have 23 or 25 hours."""
+    if session.is_utc:
+        return
+    calls = [(node, node.arguments) for node in tree.calls("-")]
+    calls = [(node, pair) for node, pair in calls if len(pair) == 2 and not any(each.integer for each in pair)]
+    type_of = tree.types(operand for _, pair in calls for operand in pair)
+    for node, pair in calls:
+        kinds = [type_of(operand) or "" for operand in pair]
+        if "TIMESTAMP WITH TIME ZONE" in kinds and all(kind.startswith(("TIMESTAMP", "DATE")) for kind in kinds):
+            in_utc = "timezone('UTC', CAST($1 AS TIMESTAMPTZ)) - timezone('UTC', CAST($2 AS TIMESTAMPTZ))"
+            tree.replace(node, in_utc, *pair)

@@ -1,0 +1,136 @@
+"""The passes for constants in quotes, which include the parameters without a type."""
+
+import re
+
+from ..._constants import _decimals
+from ..._node import Node
+from ..._sqltypes import MAX_DIGITS, is_duckdb_1
+from ..._tree import TEXT, UNTYPED, Tree, is_untyped, type_of_cast
+from .constants import BYTES, CONVERTED, HEX_BYTES, constant, elements, exact_number
+from .numbers import DECIMAL, WHOLE_NUMBERS
+from .session import Session
+
+_INSTANT = re.compile(r"(\d{4}-\d\d-\d\d)[T ]\d\d:\d\d(?::\d\d(?:\.(\d+))?)?(?:Z|[+-]\d\d(?::?\d\d)?)?")
+_UNIT_DIGITS = {"TIMESTAMP_S": 0, "TIMESTAMP_MS": 3}
+
+_Peers = tuple[list[Node], bool]  # expressions that get one type, and whether DuckDB rounds decimals to find it
+
+
+def read_arrays_and_bytes(tree: Tree, session: Session) -> None:
+    """DuckDB would refuse an array in braces, and read only the first byte of a bytea as hex."""
+    for node in tree.nodes:
+        if node.subquery_type == "ANY" and node["comparison_type"] == "COMPARE_EQUAL":
+            _in_array(tree, session, node)
+        elif node.kind == "CAST" and (text := node.child.text):
+            kind, brackets = type_of_cast(node)
+            if brackets == "[]" and text.startswith("{"):
+                tree.replace(node.child, constant(text, f"{kind if kind in CONVERTED else 'VARCHAR'}[]"))
+            elif not brackets and kind in BYTES and HEX_BYTES.fullmatch(text):
+                tree.replace(node, constant(text, kind))
+
+
+def _in_array(tree: Tree, session: Session, node: Node) -> None:
+    """Turns = ANY (array) into IN, where the elements of an array without a type get that of the other operand."""
+    call = next(iter(node.query.select_list), Node())
+    if call.function != "unnest" or tree.index(call) is not None:  # the parser adds this call
+        return
+    (array,) = call.arguments
+    if array.kind == "PARAMETER":
+        session.arrays.add(array.identifier)
+    if array.kind != "CAST" and is_untyped(array):
+        tree.replace(node, "$1 IN ($2)", node.child, array)
+    elif (text := array.text) is not None and not text.startswith("["):
+        values = ", ".join(constant(each, "") for each in elements(text))
+        tree.replace(node, f"$1 IN ({values or 'SELECT NULL WHERE false'})", node.child)
+    elif is_duckdb_1() and tree.filtered_by(node).join_type not in ("", "INNER"):  # which refuses the subquery
+        tree.replace(node, "list_contains($2, $1)", node.child, array)
+
+
+def type_constants(tree: Tree, session: Session) -> None:
+    """The columns of VALUES and UNION come first, since they give other expressions their types."""
+    _constants(tree, [column for node in tree.nodes for column in _columns_of(node)])
+    _constants(tree, list(map(_peers, tree.nodes)))
+
+
+def _constants(tree: Tree, groups: list[_Peers]) -> None:
+    """DuckDB gives a constant in quotes, as an untyped parameter is, the type beside it, and drops what does not fit."""
+    groups = [group for group in groups if _may_lose(*group)]
+    type_of = tree.types(peer for peers, _ in groups for peer in peers)
+    for peers, is_merged in groups:
+        kinds = [type_of(peer) or "" for peer in peers]
+        scales = [int(match[2]) for match in map(DECIMAL.fullmatch, kinds) if match]
+        is_exact = (scales or WHOLE_NUMBERS.intersection(kinds)) and {"FLOAT", "DOUBLE"}.isdisjoint(kinds)
+        for peer in peers:
+            text = peer.text or ""
+            if is_exact and _decimals(text) and (exact := exact_number(text)):
+                tree.replace(peer, exact)
+                scales.append(_decimals(text))
+            elif instant := _INSTANT.fullmatch(text):
+                _instant(tree, peer, instant, set(kinds) - {TEXT, UNTYPED})
+        for peer, kind in zip(peers, kinds, strict=True):
+            match = DECIMAL.fullmatch(kind)
+            whole_digits = int(match[1]) - int(match[2]) if match else 0
+            if is_merged and is_exact and match and whole_digits + max(scales) > MAX_DIGITS:
+                # DuckDB would keep all digits before the point, and round the others' decimals.
+                tree.replace(peer, f"CAST($1 AS DECIMAL({MAX_DIGITS}, {max(scales)}))", peer)
+
+
+def _instant(tree: Tree, node: Node, instant: re.Match[str], beside: set[str]) -> None:
+    decimals = len((instant[2] or "").rstrip("0"))
+    if beside == {"DATE"}:
+        tree.replace(node, f"'{instant[1]}'")
+    elif beside and all(decimals > _UNIT_DIGITS.get(kind, decimals) for kind in beside):
+        tree.replace(node, "CAST($1 AS TIMESTAMP)", node)
+
+
+def _columns_of(node: Node) -> list[_Peers]:
+    if node.type not in ("EXPRESSION_LIST", "SET_OPERATION_NODE"):
+        return []
+    return [(list(column), True) for column in zip(*_rows_of(node), strict=False)]
+
+
+def _rows_of(node: Node) -> list[list[Node]]:
+    """Returns the rows of VALUES, or the columns of each query of a UNION, as far as their positions are known."""
+    if node.type == "EXPRESSION_LIST":
+        return list(node["values"])
+    if node.type == "SET_OPERATION_NODE" and "NAME" not in node["setop_type"]:
+        return [row for query in node.branches for row in _rows_of(query)]
+    items = node.select_list
+    return [items] if items and all(each.kind != "STAR" for each in items) else []
+
+
+def _peers(node: Node) -> _Peers:
+    match node.kind:
+        case "COMPARISON":
+            return [node.left, node.right], False
+        case "BETWEEN":
+            return [node["input"], node["lower"], node["upper"]], False
+        case "OPERATOR" if node.type in ("COMPARE_IN", "COMPARE_NOT_IN", "OPERATOR_COALESCE", "ARRAY_CONSTRUCTOR"):
+            return node.arguments, not node.type.startswith("COMPARE")
+        case "CASE":
+            return node.results, True
+        case "SUBQUERY" if node.subquery_type == "ANY":
+            return [node.child, *node.query.select_list[:1]], True
+        case "FUNCTION" if node.function in ("+", "-", "*", "/", "//", "%", "mod", "nullif"):
+            return node.arguments, False
+        case "FUNCTION" if node.function in ("greatest", "least", "list_value"):
+            return node.arguments, True
+    return [], False
+
+
+def _may_lose(peers: list[Node], is_merged: bool) -> bool:
+    """Reports whether a constant has decimals or a time of day, so that the types beside it are worth asking for."""
+    for peer in peers:
+        text = peer.text
+        if text is not None and (_INSTANT.fullmatch(text) or _decimals(text)):
+            return True
+        if is_merged and text is None and _is_fraction(peer):
+            return True
+    return False
+
+
+def _is_fraction(node: Node) -> bool:
+    """Takes a number such as 1.5, or a parameter of the type numeric."""
+    if node.kind == "CAST":
+        return bool(_decimals(node.child.text or ""))
+    return node.is_fraction

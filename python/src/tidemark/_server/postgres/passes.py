@@ -1,0 +1,52 @@
+"""Lists the passes that give a syntax tree PostgreSQL's meaning. They leave plain SQL of DuckDB, so a view can store it.
+
+To add one, write a function of the tree and the session, and enter it below with the passes that must run before it.
+"""
+
+from collections.abc import Callable
+from graphlib import TopologicalSorter
+
+from ..._tree import Tree
+from .calls import expand_series, match_patterns, subtract_instants, supply_functions
+from .dialect import resolve_catalog
+from .literals import read_arrays_and_bytes, type_constants
+from .names import name_columns
+from .numbers import cast_floats, cast_numerics, divide_integers
+from .orders import place_nulls
+from .rows import compare_rows
+from .session import Session
+
+Pass = Callable[[Tree, Session], None]
+
+
+def bind_parameters(tree: Tree, session: Session) -> None:
+    session.parameters.bind(tree)
+
+
+# DuckDB tells types only of a query that is valid for it. So a pass that calls Tree.types needs all of these.
+_VALID: list[Pass] = [resolve_catalog, compare_rows, match_patterns, supply_functions, expand_series, cast_floats]
+
+_NEEDS: dict[Pass, list[Pass]] = {
+    name_columns: [],  # names come from the expressions as they were written
+    bind_parameters: [name_columns],  # from here on, a parameter with a value is a constant
+    read_arrays_and_bytes: [bind_parameters],
+    resolve_catalog: [read_arrays_and_bytes],  # which reads the types of casts as they were written
+    cast_floats: [read_arrays_and_bytes],
+    compare_rows: [read_arrays_and_bytes],  # which turns = ANY into IN
+    match_patterns: [resolve_catalog],  # which removes pg_catalog from the names of functions and collations
+    supply_functions: [resolve_catalog],
+    expand_series: [resolve_catalog],
+    place_nulls: [bind_parameters],
+    divide_integers: _VALID,
+    cast_numerics: [divide_integers],  # which changes the types of their operands
+    type_constants: [cast_numerics],  # which decides the scale beside a constant
+    subtract_instants: [type_constants],
+}
+_ORDER = list(TopologicalSorter(_NEEDS).static_order())
+
+
+def run_passes(tree: Tree, session: Session) -> None:
+    """Each pass sees the nodes that the earlier ones have added."""
+    for each in _ORDER:
+        tree.find_nodes()
+        each(tree, session)
