@@ -7,22 +7,10 @@ import (
 	"github.com/alecthomas/participle/v2/lexer"
 )
 
-var tokens = sync.OnceValue(func() lexer.Definition {
-	return lexer.MustSimple([]lexer.SimpleRule{
-		{Name: "Space", Pattern: `\s+|--[^\n]*|/\*(?s:.*?)(?:\*/|$)`},
-		{Name: "Number", Pattern: `(?:\d+\.?\d*|\.\d+)(?:[eE][-+]?\d+)?`},
-		{Name: "String", Pattern: `'(?:[^']|'')*'`},
-		{Name: "Bytes", Pattern: `[xX]'[^']*'`},
-		{Name: "Ident", Pattern: `[\pL_][\pL\pM\pN_$]*`},
-		{Name: "Quoted", Pattern: `"(?:[^"]|"")*"|` + "`(?:[^`]|``)*`"},
-		{Name: "Symbol", Pattern: `<=|>=|<>|!=|==|(?s:.)`},
-	})
-})
-
 // ParserOptions returns what a grammar needs to have a field of type *[Expr]. The tokens are Ident, Quoted, String,
 // Bytes, Number and Symbol; see [Unquote]. The caller checks its text against [MaxBytes].
 func ParserOptions() []participle.Option {
-	return []participle.Option{participle.Lexer(tokens()), participle.Elide("Space"), participle.CaseInsensitive("Ident")}
+	return []participle.Option{participle.Lexer(tokens{}), participle.Elide("Space"), participle.CaseInsensitive("Ident")}
 }
 
 // The next token decides each choice. So nothing is parsed twice, and an error is at the token that is wrong.

@@ -10,6 +10,8 @@ import (
 
 	"github.com/alecthomas/participle/v2"
 	"github.com/alecthomas/participle/v2/lexer"
+
+	"github.com/tidemark-io/tidemark/internal/base/sqllex"
 )
 
 // Parse reads a filter.
@@ -20,11 +22,7 @@ func Parse(text string) (*Expr, error) {
 	if !utf8.ValidString(text) {
 		return nil, fmt.Errorf("%w: it is not UTF-8; write bytes as X'00ff'", ErrInvalid)
 	}
-	source, err := tokens().Lex("", strings.NewReader(text))
-	if err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
-	}
-	lex, err := lexer.Upgrade(source, tokens().Symbols()["Space"])
+	lex, err := lexer.Upgrade(newTokenReader(text), tokenType(sqllex.Space))
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
 	}

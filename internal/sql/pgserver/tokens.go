@@ -4,24 +4,23 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/tidemark-io/tidemark/internal/base/sqllex"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlquery"
 )
 
-type tokenKind uint8
-
 const (
-	symbolToken tokenKind = iota // one character, or ::
-	wordToken
-	quotedToken // a name in double quotes
-	stringToken
-	numberToken
-	parameterToken // such as $1
+	symbolToken    = sqllex.Symbol
+	wordToken      = sqllex.Word
+	quotedToken    = sqllex.Quoted
+	stringToken    = sqllex.String
+	numberToken    = sqllex.Number
+	parameterToken = sqllex.Parameter
 )
 
 type token struct {
-	kind tokenKind
+	kind sqllex.Kind
 	text string
-	// gap is what stands before it: nothing, a space or a line break. Comments count as spaces.
+	// gap is the white space and the comments before it.
 	gap string
 }
 
@@ -32,7 +31,9 @@ func (t token) is(text string) bool {
 
 func (t token) isName() bool { return t.kind == wordToken || t.kind == quotedToken }
 
-var escapes = strings.NewReplacer(`''`, `'`, `\'`, `'`, `\\`, `\`, `\t`, "\t", `\n`, "\n", `\r`, "\r")
+func (t token) hasEscapes() bool {
+	return t.kind == stringToken && (t.text[0] == 'e' || t.text[0] == 'E')
+}
 
 // value returns a name or string without its quotes, and a word in lower case.
 func (t token) value() string {
@@ -44,8 +45,9 @@ func (t token) value() string {
 	case t.text[0] == '$':
 		tag := strings.IndexByte(t.text[1:], '$') + 2
 		return t.text[tag : len(t.text)-tag]
-	case t.text[0] == 'e' || t.text[0] == 'E':
-		return escapes.Replace(t.text[2 : len(t.text)-1])
+	case t.hasEscapes():
+		value, _ := sqllex.Unescape(t.text) // split has checked it
+		return value
 	}
 	quote := t.text[:1]
 	return strings.ReplaceAll(t.text[1:len(t.text)-1], quote+quote, quote)
@@ -105,10 +107,15 @@ func (t tokens) unexpected() error {
 	return errorf("42601", "syntax error at or near %.50q", t[0].text)
 }
 
+// String leaves out the comments.
 func (t tokens) String() string {
 	var text strings.Builder
 	for _, each := range t {
-		text.WriteString(each.gap)
+		if strings.Contains(each.gap, "\n") {
+			text.WriteByte('\n')
+		} else if each.gap != "" {
+			text.WriteByte(' ')
+		}
 		text.WriteString(each.text)
 	}
 	return strings.TrimLeft(text.String(), " \n")
@@ -123,117 +130,32 @@ func split(text string) (statements []tokens, _ error) {
 		return nil, errorf("54000", "%v", err)
 	}
 	var current tokens
-	for gap := ""; text != ""; {
-		if n := gapLength(text); n > 0 {
-			if strings.Contains(text[:n], "\n") {
-				gap = "\n"
-			} else if gap == "" {
-				gap = " "
-			}
-			text = text[n:]
+	for gap := 0; gap < len(text); {
+		kind, length := sqllex.Statement.First(text[gap:])
+		if kind == sqllex.Space {
+			gap += length
 			continue
 		}
-		kind, n := firstToken(text)
-		if n < 0 {
-			return nil, errorf("42601", "unterminated quotes or comment at %.50q", text)
+		if kind == sqllex.Unclosed {
+			return nil, errorf("42601", "unterminated quotes or comment at %.50q", text[gap:])
 		}
-		if text[:n] != ";" {
-			current = append(current, token{kind: kind, text: text[:n], gap: gap})
+		next := token{kind: kind, text: text[gap : gap+length], gap: text[:gap]}
+		if next.hasEscapes() {
+			if _, err := sqllex.Unescape(next.text); err != nil {
+				return nil, errorf("22025", "%v: %.50s", err, next.text)
+			}
+		}
+		if !next.is(";") {
+			current = append(current, next)
 		} else if len(current) > 0 {
 			statements = append(statements, current)
 			current = nil
 		}
-		gap = ""
-		text = text[n:]
+		text = text[gap+length:]
+		gap = 0
 	}
 	if len(current) > 0 {
 		statements = append(statements, current)
 	}
 	return statements, nil
-}
-
-// gapLength returns the length of the white space or complete comment that begins a text.
-func gapLength(text string) int {
-	if strings.HasPrefix(text, "--") {
-		return span(text, 0, func(c byte) bool { return c != '\r' && c != '\n' })
-	}
-	if !strings.HasPrefix(text, "/*") {
-		return len(text) - len(strings.TrimLeft(text, " \t\r\n\f\v"))
-	}
-	for i, depth := 0, 0; i+1 < len(text); i++ {
-		switch text[i : i+2] {
-		case "/*":
-			depth++
-			i++
-		case "*/":
-			depth--
-			i++
-		}
-		if depth == 0 {
-			return i + 1
-		}
-	}
-	return 0
-}
-
-func isDigit(c byte) bool { return c >= '0' && c <= '9' }
-
-func isLetter(c byte) bool { return c == '_' || c >= utf8.RuneSelf || (c|0x20 >= 'a' && c|0x20 <= 'z') }
-
-func isAlphanumeric(c byte) bool { return isLetter(c) || isDigit(c) }
-
-// span returns the index of the first byte from start on that does not belong.
-func span(text string, start int, belongs func(byte) bool) int {
-	for start < len(text) && belongs(text[start]) {
-		start++
-	}
-	return start
-}
-
-// firstToken returns the length -1 for a token that does not end.
-func firstToken(text string) (_ tokenKind, length int) {
-	switch c := text[0]; {
-	case c == '\'':
-		return stringToken, quotedLength(text, 0, false)
-	case c == '"':
-		return quotedToken, quotedLength(text, 0, false)
-	case strings.HasPrefix(text, "e'") || strings.HasPrefix(text, "E'"):
-		return stringToken, quotedLength(text, 1, true)
-	case isLetter(c):
-		return wordToken, span(text, 0, func(c byte) bool { return isAlphanumeric(c) || c == '$' })
-	case isDigit(c):
-		return numberToken, span(text, 0, func(c byte) bool { return isDigit(c) || c == '.' })
-	case c == '$':
-		if end := span(text, 1, isDigit); end > 1 {
-			return parameterToken, end
-		}
-		end := span(text, 1, isAlphanumeric)
-		if !strings.HasPrefix(text[end:], "$") {
-			return symbolToken, 1
-		}
-		tag := text[:end+1]
-		if size := strings.Index(text[len(tag):], tag); size >= 0 {
-			return stringToken, size + 2*len(tag)
-		}
-		return stringToken, -1
-	case strings.HasPrefix(text, "/*"):
-		return symbolToken, -1
-	case strings.HasPrefix(text, "::"):
-		return symbolToken, 2
-	}
-	return symbolToken, 1
-}
-
-// quotedLength takes the quote at text[start].
-func quotedLength(text string, start int, hasEscapes bool) int {
-	quote := text[start]
-	for i := start + 1; i < len(text); i++ {
-		isDoubled := text[i] == quote && i+1 < len(text) && text[i+1] == quote
-		if isDoubled || (hasEscapes && text[i] == '\\') {
-			i++
-		} else if text[i] == quote {
-			return i + 1
-		}
-	}
-	return -1
 }

@@ -7,34 +7,29 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/filter"
+	"github.com/tidemark-io/tidemark/internal/base/sqllex"
 )
 
-// checkTokens refuses text that DuckDB divides into other tokens than the lexer of filters does.
+// checkTokens refuses text that DuckDB divides into other tokens than a filter has.
 func checkTokens(text string) error {
-	tokens, err := parser().Lex("", strings.NewReader(text))
-	if err != nil {
-		return refusal(err)
-	}
-	symbols := parser().Lexer().Symbols()
-	var before lexer.Token
-	for _, t := range tokens {
-		switch {
-		case t.Type == symbols["Space"] && !endsAsInDuckDB(t.Value):
-			return unexpected(t)
-		case t.Type == symbols["Ident"] && before.Type == symbols["Number"]: // as in 1_000
-			return unexpected(t)
+	at := lexer.Position{Line: 1, Column: 1}
+	for before := sqllex.Space; text != ""; {
+		kind, length := sqllex.Filter.First(text)
+		isGlued := kind == sqllex.Word && before == sqllex.Number // as in 1_000
+		if isGlued || (kind == sqllex.Space && !isSpaceInDuckDB(text[:length])) {
+			return unexpected(lexer.Token{Value: text[:length], Pos: at})
 		}
-		before = t
+		before = kind
+		at.Advance(text[:length])
+		text = text[length:]
 	}
 	return nil
 }
 
-// endsAsInDuckDB takes white space or a comment. In DuckDB, block comments nest, and a carriage return ends a line.
-func endsAsInDuckDB(space string) bool {
-	if rest, ok := strings.CutPrefix(space, "/*"); ok {
-		return strings.HasSuffix(rest, "*/") && !strings.Contains(rest, "/*")
-	}
-	return !strings.HasPrefix(space, "--") || !strings.Contains(strings.TrimRight(space, "\r"), "\r")
+// isSpaceInDuckDB takes the white space or comment of a filter.
+func isSpaceInDuckDB(space string) bool {
+	kind, length := sqllex.Statement.First(space)
+	return kind == sqllex.Space && strings.Trim(space[length:], "\r") == ""
 }
 
 // MayDifferInDuckDB reports whether DuckDB may give other rows for a statement than the server does. bound is the result of
