@@ -107,6 +107,7 @@ func (c *Client) Read(ctx context.Context, name string, options ReadOptions) (*R
 	}
 	flightrpc.Report(ctx, described.ReadWarnings.For(arrowcast.Names(s.schema), s.filtered))
 	flightrpc.Report(ctx, textnumbers.InFilter(options.Filter, described.Schema()))
+	flightrpc.Report(ctx, described.TextTypes.InFilter(options.Filter))
 	_, fromMs := options.From.fields()
 	_, untilMs := options.Until.fields()
 	flightrpc.Report(ctx, flightrpc.ChangelogWarnings(described.Table, fromMs, untilMs))

@@ -45,7 +45,9 @@ func (s *Service) Feeds(view *meta.State, t *tablecatalog.Table) []tableservice.
 		}
 		return lag
 	}
-	return []tableservice.Feed{{Problems: func(context.Context) []tableservice.Problem { return problems }, Lag: lag}}
+	var columns tableservice.FedColumns
+	columns.TextTypes = state.live().Shape.textTypes()
+	return []tableservice.Feed{{Problems: func(context.Context) []tableservice.Problem { return problems }, Lag: lag, Columns: columns}}
 }
 
 func problemsOf(c *protocol.Capture, t protocol.CapturedTable) (problems []tableservice.Problem) {

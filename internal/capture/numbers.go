@@ -91,12 +91,13 @@ func (s *shape) textNumbersNote() string {
 	var names []string
 	for _, c := range s.Source.Columns {
 		stored, isCaptured := s.Stored[c.Number]
-		if isCaptured && c.IsNumeric && stored == (pgvalue.Type{}) && s.Matched[c.Number] == "" {
+		hasNumbers := c.IsNumeric || c.TypeName == "numeric"
+		if isCaptured && hasNumbers && stored.Kind == pgvalue.Text && s.Matched[c.Number] == "" {
 			names = append(names, c.Name)
 		}
 	}
 	if names == nil {
 		return ""
 	}
-	return fmt.Sprintf("numbers that are stored and compared as text: %s; --type makes them decimals, if those hold all values", strings.Join(names, ", "))
+	return fmt.Sprintf("numbers that are stored and compared as text: %s; --type makes them decimals, if those hold all values and they are in no array", strings.Join(names, ", "))
 }

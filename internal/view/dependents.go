@@ -1,6 +1,7 @@
 package view
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -93,7 +94,7 @@ func (s *Service) Query(id meta.TableID) string {
 	if err != nil { // 'view describe' reports an unreadable definition
 		return ""
 	}
-	return d.Query
+	return cmp.Or(d.Written, d.Query)
 }
 
 // purgingKey is that of a context's value with the names of the tables whose purges wait for the present one. Through former

@@ -102,7 +102,7 @@ func (d *definition) describe(name string, options protocol.Options) *protocol.V
 		ViewSpec: protocol.ViewSpec{
 			Name: name, Query: d.Query, PrimaryKey: d.PrimaryKey, Buckets: options.Buckets, Lake: options.Lake, IntervalMs: d.interval().Milliseconds(),
 		},
-		Plan: d.Planned.ViewPlan, Creator: d.Creator.Principal, Node: supervisor.NoOwner,
+		Written: d.Written, Plan: d.Planned.ViewPlan, Creator: d.Creator.Principal, Node: supervisor.NoOwner,
 	}
 }
 
@@ -157,6 +157,9 @@ func (s *Service) describe(ctx context.Context, t *tablecatalog.Table, d *defini
 	}
 	if s.outlives(d, c) {
 		v.Plan.Notes = append(slices.Clone(v.Plan.Notes), "The view has rows, or totals of rows, that its source no longer has.")
+	}
+	if note := d.Planned.starNote(t.Name); note != "" {
+		v.Plan.Notes = append(slices.Clone(v.Plan.Notes), "The view "+note+".")
 	}
 	if staged, next := s.successor(t); next != nil {
 		v.Next, err = s.describe(ctx, staged, next, asked)

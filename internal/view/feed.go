@@ -41,6 +41,9 @@ func (s *Service) Feeds(state *meta.State, t *tablecatalog.Table) []tableservice
 		}}
 	}
 	stored := s.storedProblem(state, t, d)
+	if note := d.Planned.starNote(t.Name); note != "" {
+		stored = append(stored, problemOf(t, note)...)
+	}
 	owner := s.owner(state, t.ID)
 	problems := func(ctx context.Context) []tableservice.Problem {
 		if d.Paused {
@@ -55,7 +58,7 @@ func (s *Service) Feeds(state *meta.State, t *tablecatalog.Table) []tableservice
 		return stored
 	}
 	lag := func(ctx context.Context) jobapi.Lag { return s.measure(ctx, d) }
-	return []tableservice.Feed{{Sources: d.Planned.Sources, Affects: d.Planned.affects, Problems: problems, Lag: lag}}
+	return []tableservice.Feed{{Sources: d.Planned.Sources, Affects: d.Planned.affects, Problems: problems, Lag: lag, Columns: d.Planned.fedColumns(t)}}
 }
 
 // affects implements [tableservice.Feed.Affects].

@@ -23,7 +23,9 @@ import (
 
 const (
 	maxQueryBytes = 32 << 10
-	maxInterval   = 365 * 24 * time.Hour
+	// maxRewrittenBytes is for a query that has grown when it was given PostgreSQL's meaning.
+	maxRewrittenBytes = 96 << 10
+	maxInterval       = 365 * 24 * time.Hour
 	// maxDepth bounds a chain of views. It also ends a cycle that two concurrent alterations have made.
 	maxDepth = 32
 )
@@ -66,17 +68,30 @@ func (s *Service) lookUp(name string) (*tablecatalog.Table, *definition, error) 
 
 // plan completes a definition, with the rights of the session in ctx, and returns the view's columns.
 func (s *Service) plan(ctx context.Context, name string, d *definition) (*arrow.Schema, error) {
+	if d.Written == d.Query || len(d.Written) > maxRewrittenBytes {
+		d.Written = ""
+	}
+	limit := maxQueryBytes
+	if d.Written != "" {
+		limit = maxRewrittenBytes
+	}
 	switch {
 	case strings.TrimSpace(d.Query) == "":
 		return nil, invalid("a view needs a query")
-	case len(d.Query) > maxQueryBytes:
-		return nil, invalid("the query has %d bytes, the limit is %d", len(d.Query), maxQueryBytes)
+	case len(d.Query) > limit:
+		return nil, invalid("the query has %d bytes, the limit is %d", len(d.Query), limit)
 	}
 	if err := checkInterval(d.IntervalMs); err != nil {
 		return nil, err
 	}
 	var out output
 	planning := task{Op: opPlan, Query: d.Query, PrimaryKey: d.PrimaryKey, NullKeys: d.NullKeys, InheritedColumns: d.inheritedColumns}
+	if s.o.Meta.View().Level() >= meta.LevelRelease080 { // the rounds of earlier releases would read only the first log
+		planning.UnionPlans = []string{protocol.PlanAdd}
+		if !d.needsKey {
+			planning.UnionPlans = append(planning.UnionPlans, protocol.PlanAppend)
+		}
+	}
 	if err := s.run(ctx, planning, &d.Planned, &out); err != nil {
 		return nil, err
 	}
@@ -132,7 +147,7 @@ func bucketsFor(d *definition, wanted int32) (int32, error) {
 }
 
 // prepare checks a new view, and returns its definition and its table.
-func (s *Service) prepare(ctx context.Context, spec protocol.ViewSpec) (*definition, protocol.CreateTable, error) {
+func (s *Service) prepare(ctx context.Context, spec protocol.ViewSpec, written string) (*definition, protocol.CreateTable, error) {
 	name := protocol.FullName(spec.Name)
 	table := protocol.CreateTable{Named: protocol.Named{Name: name}}
 	if err := auth.AuthorizeCreate(ctx, name); err != nil {
@@ -150,7 +165,10 @@ func (s *Service) prepare(ctx context.Context, spec protocol.ViewSpec) (*definit
 	if _, exists := s.o.Meta.View().Table(name); exists {
 		return nil, table, fmt.Errorf("table %q %w", name, tablecatalog.ErrExists)
 	}
-	d := &definition{Query: spec.Query, PrimaryKey: spec.PrimaryKey, IntervalMs: spec.IntervalMs, Creator: s.o.Identities.Identify(auth.FromContext(ctx))}
+	d := &definition{
+		Query: spec.Query, Written: written, PrimaryKey: spec.PrimaryKey, IntervalMs: spec.IntervalMs,
+		Creator: s.o.Identities.Identify(auth.FromContext(ctx)), needsKey: spec.Buckets > 1,
+	}
 	schema, err := s.plan(ctx, name, d)
 	if err != nil {
 		return nil, table, err
@@ -166,7 +184,7 @@ func (s *Service) prepare(ctx context.Context, spec protocol.ViewSpec) (*definit
 
 // Check makes the checks of [Service.Create], and returns the plan.
 func (s *Service) Check(ctx context.Context, spec protocol.ViewSpec) (*protocol.View, error) {
-	d, table, err := s.prepare(ctx, spec)
+	d, table, err := s.prepare(ctx, spec, "")
 	if err != nil {
 		return nil, err
 	}
@@ -176,7 +194,12 @@ func (s *Service) Check(ctx context.Context, spec protocol.ViewSpec) (*protocol.
 // Create creates a view. It needs the rights to create, write and read its table, and to read its sources. Rounds have the rights that
 // the caller has at their time.
 func (s *Service) Create(ctx context.Context, spec protocol.ViewSpec) (*protocol.View, error) {
-	d, table, err := s.prepare(ctx, spec)
+	return s.CreateAsWritten(ctx, spec, "")
+}
+
+// CreateAsWritten is [Service.Create] with a [protocol.View.Written].
+func (s *Service) CreateAsWritten(ctx context.Context, spec protocol.ViewSpec, written string) (*protocol.View, error) {
+	d, table, err := s.prepare(ctx, spec, written)
 	if err != nil {
 		return nil, err
 	}
@@ -254,6 +277,11 @@ func (s *Service) Resume(ctx context.Context, body protocol.ResumeView) (*protoc
 // Alter changes a view. Unless only the interval changes, the caller needs the rights of a creator. One who gives a query becomes the
 // creator. A view that is already being built beside it is dropped.
 func (s *Service) Alter(ctx context.Context, body protocol.AlterView) (*protocol.View, error) {
+	return s.AlterAsWritten(ctx, body, "")
+}
+
+// AlterAsWritten is [Service.Alter] with a [protocol.View.Written].
+func (s *Service) AlterAsWritten(ctx context.Context, body protocol.AlterView, written string) (*protocol.View, error) {
 	if body.Query == "" && body.PrimaryKey == nil && body.Buckets == 0 && !body.Rebuild {
 		return s.alterInterval(ctx, body)
 	}
@@ -277,6 +305,10 @@ func (s *Service) Alter(ctx context.Context, body protocol.AlterView) (*protocol
 	d := &definition{
 		Query: cmp.Or(body.Query, old.Query), PrimaryKey: old.PrimaryKey, IntervalMs: cmp.Or(body.IntervalMs, old.IntervalMs),
 		Creator: old.Creator, NullKeys: old.NullKeys && keepsQuery, FormerSources: old.allSources(),
+		Written: written, needsKey: body.Buckets > 1 || (keepsQuery && t.Keyed()),
+	}
+	if d.Query == old.Query {
+		d.Written = cmp.Or(written, old.Written)
 	}
 	if body.Query != "" {
 		d.Creator = s.o.Identities.Identify(auth.FromContext(ctx))

@@ -35,6 +35,8 @@ type definition struct {
 	IntervalMs int64             `json:"interval_ms,omitempty"`
 	Creator    security.Identity `json:"creator"`
 	Planned    planned           `json:"planned"`
+	// Written is [protocol.View.Written].
+	Written string `json:"written,omitempty"`
 	// FormerSources are those of earlier definitions. Their rows may still be in the replaced table, and in the views that read this one.
 	FormerSources []string `json:"former_sources,omitempty"`
 	// NullKeys makes the plan take a key that allows null in the columns which tell rows apart.
@@ -50,6 +52,8 @@ type definition struct {
 	table meta.TableID
 	// inheritedColumns, unless nil, asks for a plan that inherits from a view which reads these.
 	inheritedColumns map[string][]string
+	// needsKey keeps a UNION ALL of logs from becoming a log, which has one bucket and no changelog.
+	needsKey bool
 }
 
 type partitionID struct {
@@ -79,6 +83,8 @@ type planned struct {
 	Columns map[string][]string `json:"columns"`
 	// Confined has, for those of them that do not decide which rows there are, the view's columns that are computed from each.
 	Confined map[string]map[string][]string `json:"confined,omitempty"`
+	// Lineage is nil until a plan of an earlier release has been reviewed.
+	Lineage *columnLineage `json:"lineage,omitempty"`
 	// Program belongs to the SQL workers.
 	Program json.RawMessage `json:"program"`
 }

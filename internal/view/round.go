@@ -111,6 +111,20 @@ func withRemedy(err error, name string, s situation) error {
 	return tableservice.Errorf(kind, "%.1500s\n%s", text, remedy)
 }
 
+// explainCreator replaces the failure of an attempt if the view's creator was deleted. That is its cause, whatever step has noticed.
+func (w *worker) explainCreator(failure error) error {
+	if failure == nil {
+		return nil
+	}
+	creator := w.o.Identities.SessionOf(w.def.Creator)
+	t, exists := w.o.Meta.View().TableByID(w.def.table)
+	if !exists || creator == nil || creator.Revoked() == nil {
+		return failure
+	}
+	return tableservice.Errorf(tableservice.Denied, "it runs with the rights of its creator %q, who was deleted. Create that user again, or take the view over "+
+		"with 'tidemark view alter %s QUERY', where QUERY is the one that it runs", creator.UserName(), w.o.Catalog.RightsNames(t.Name)[0])
+}
+
 // checkColumns fails if a source lacks a column that the plan of the view with a name reads.
 func (s situation) checkColumns(view string) error {
 	for name, source := range s.sources {
@@ -205,7 +219,7 @@ func (w *worker) rebuild(ctx context.Context, s situation, reason string, nullKe
 	}
 	d := &definition{
 		Query: w.def.Query, PrimaryKey: w.def.PrimaryKey, IntervalMs: w.def.IntervalMs, Creator: w.def.Creator, NullKeys: nullKeys,
-		FormerSources: w.def.FormerSources,
+		FormerSources: w.def.FormerSources, Written: w.def.Written, needsKey: s.view.table.Keyed(),
 	}
 	if inherits {
 		d.inheritFrom(w.def)

@@ -25,7 +25,10 @@ type task struct {
 	NullKeys   bool     `json:"null_keys,omitempty"`
 	// InheritedColumns asks for the program of an heir. A star then stands for these columns of each source.
 	InheritedColumns map[string][]string `json:"inherited_columns,omitempty"`
+	// UnionPlans are those that a UNION ALL of logs may have, beside full.
+	UnionPlans []string `json:"union_plans,omitempty"`
 
+	// For opReview, whose document is a [columnLineage], only Program is set.
 	// For opRound and opVerify. The document of the former is an [outcome], and its rows have a last column that marks deletes.
 	Program json.RawMessage  `json:"program,omitempty"`
 	IsFull  bool             `json:"is_full,omitempty"`
@@ -37,7 +40,7 @@ type task struct {
 	onBegin func() // see [sqlpool.Statement.OnBegin]
 }
 
-const opPlan, opRound, opVerify = "plan", "round", "verify"
+const opPlan, opRound, opVerify, opReview = "plan", "round", "verify", "review"
 
 // input is a table that a task reads.
 type input struct {

@@ -56,6 +56,8 @@ type worker struct {
 	pacedMs int64
 	// expected is how long the next round will probably compute, or 0 if that is unknown.
 	expected time.Duration
+	// nextReview is the earliest time for [worker.review].
+	nextReview time.Time
 }
 
 // pace says when the next attempt may begin.
@@ -84,13 +86,14 @@ func (w *worker) Run(ctx context.Context) error {
 		if hasEnded(w.o.Meta.View(), w.def.table) {
 			return w.removeKeys(ctx)
 		}
+		w.review(ctx)
 		began := time.Now()
 		if !p.hasMore {
 			w.pacedMs = w.o.Now().UnixMilli()
 		}
 		w.attemptNumber = w.service.attempts.Add(1)
 		p = pace{observedIn: w.attemptNumber}
-		err := w.job.Try(ctx, supervisor.Whole, func(ctx context.Context) error { return w.attempt(ctx, &p, true) })
+		err := w.job.Try(ctx, supervisor.Whole, func(ctx context.Context) error { return w.explainCreator(w.attempt(ctx, &p, true)) })
 		w.lastAttempt.Store(max(w.lastAttempt.Load(), p.observedIn))
 		w.failure = nil
 		if tableservice.KindOf(err) == tableservice.Invalid {

@@ -95,6 +95,11 @@ func TestSQLOfPostgreSQLsClientsMeansWhatItDoesInARealPostgreSQL(t *testing.T) {
 	run(t, python("", "postgres_dialect.py"))
 }
 
+func TestGeneratedQueriesAnswerAsARealPostgreSQLDoesOrWarn(t *testing.T) {
+	t.Parallel()
+	run(t, python("", "postgres_generated.py"))
+}
+
 func TestSQLSeesWholeTransactionsOfTheSource(t *testing.T) {
 	t.Parallel()
 	run(t, python("", "capture_transactions.py"))

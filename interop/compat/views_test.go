@@ -247,6 +247,7 @@ func (u *upgrade) requireViewsGoOn(s *server.Server) {
 		require.NotEqual(t, lastRounds[name], ms, "%s repeats its last round", name)
 	}
 	require.Equal(t, u.noted("rows"), u.client.script(t, s, "", u.readsOfViews()), "and that changes nothing")
+	require.Equal(t, "word", strings.Fields(current.script(t, s, "", "tidemark sql 'select * from words' --format csv"))[0], "its key is hidden")
 
 	u.client.script(t, s, "", writesAfterTheUpgrade)
 	awaitViews(t, client, u.views())

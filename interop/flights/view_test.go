@@ -137,6 +137,17 @@ func TestEndlessViewsLeaveAWorkerForQueries(t *testing.T) {
 	awaitBusy("0")
 }
 
+func TestAViewWhoseCreatorWasDeletedSaysHowToTakeItOver(t *testing.T) {
+	const password = "alice-secret"
+	s, err := server.StartSecuredTidemark(t.Context(), binary, t.TempDir(), sqlPython("venv")...)
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, s.Kill()) })
+	w := workspace{s.Server, t, t.TempDir(), nil}
+	w.tidemark(password+"\n", "user", "create", "alice")
+	w.tidemark("", "acl", "allow", "alice", "all", "--table", "shop.*")
+	w.run(install.Python("view_creator.py", s.Flight, s.CA.File, s.CA.Issue("admin", authtest.Year).File, password))
+}
+
 func TestViewsHaveTheRightsOfTheirCreators(t *testing.T) {
 	s, err := server.StartSecuredTidemark(t.Context(), binary, t.TempDir(), sqlPython("venv")...)
 	require.NoError(t, err)

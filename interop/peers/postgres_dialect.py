@@ -35,6 +35,7 @@ COLUMNS = {
     "ended": ("timestamptz", pa.array(ENDED, pa.timestamp("us", "UTC"))),
     "day": ("date", pa.array([each and each.date() for each in ENDED])),
     "day64": ("date", pa.array([each and each.date() for each in ENDED], pa.date64())),
+    "doc": ("jsonb", pa.array(['{"a": {"b": [1, "x", {"c": null}]}, "$os": "linux", "/p": 2, "on": true}', '["a", 1.5, ["b"]]', '"a"', None])),
     "unix": ("int", pa.array(SECONDS, pa.int32())),
     "unix_float": ("float8", pa.array([each + 0.5 for each in SECONDS])),
     "unix_ns": ("bigint", pa.array([each * 10**9 + 1 for each in SECONDS])),
@@ -74,9 +75,22 @@ date_bin('15 minutes', ended, '2001-01-01'), date_bin(interval '2 days', ended, 
 json_agg(json_build_object('a', n, 'b', name)) over (order by id), (select jsonb_agg(u order by id) from (select id, name from t) u)
 id = any('{1, 3}'), name <> all('{keep_a,"a,\"b"}'), n = any('{}'), n <> all('{7,NULL}'), id <> all(null), day = any('{2026-03-29}')
 '{1.23456,NULL}'::numeric[], cast('{ a b , "", "NULL",\\}' as text[]), '\x4142'::bytea, '{"\\x00ff",a\\001}'::bytea[], '{}'::int[]
+doc #>> '{a,b,1}', doc#>array['a', 'b']::text[], doc #>> array[(id - 2 + abs(id - 2))::text], doc #> '{}', doc ->> '$os', doc -> '/p'
+doc ? 'a', doc::jsonb ? 'b', doc ?| array['x', 'on'], doc ?& '{a,on}', not doc ? name, jsonb_typeof(doc), jsonb_array_length(doc -> 'a' -> 'b')
+doc -> 'a' is not null, id > 0 and doc -> 'a' -> 'b' ->> -2 = 'x', '1.5' = doc ->> 1, not doc ->> 'on' like 't%'
+doc @> '{"a": {"b": [{"c": null}, 1.0]}, "on": true}', doc @> '{"b": [1]}', doc @> '"a"', doc @> '["b"]', '[["b"], 1.50]'::jsonb <@ doc, doc @> '{}', array[id, 5] @> array[1::bigint]
+initcap('hELLO o''neil-x_y 1st ' || id), initcap(''), initcap(left(name, 4)), to_date('5 dec 2026', 'DD Mon YYYY'), to_date(to_char(day, 'yyyymmdd'), 'YYYYMMDD')
+to_timestamp('2026-07-01 3:04 PM', 'YYYY-MM-DD HH12:MI AM'), to_date('2026-3', 'YYYY-MM'), to_timestamp(unix), to_char(unix_ns::numeric * 100 + 1, '999999999999999999999')
 ratio / 2, total / 2, n / 2.0, interval '1 hour' / 2, n / 4::numeric, 1e0::float8 / 4, name like pattern and 5e0 / 2 > 2
 """.strip().splitlines()
+SAME += [f"to_char({each}, 'YYYY-MM-DD HH24:MI:SS.MS Dy')" for each in ["day", "day64", *TIMES]]
+SAME += [f"to_char({each}, 'HH24:MI:SS.MS')" for each in CLOCKS]
+SAME += [f"date_bin('2 s', {each}, '2001-01-01'), date_bin('5 hours', {each}, timestamp '2001-01-01'), date_bin('7 s', {each}, began)" for each in TIMES]
+SAME += ["date_bin('7 days', day, timestamp '2001-01-01'), date_bin('5 hours', day64, began)"]
 SAME_QUERIES = [
+    "select percentile_cont(0.25) within group (order by n desc) from t",
+    "select id from t where n is not null order by n desc limit 1",
+    "select name, sum(unix) as s, rank() over (order by max(began) desc) from t group by 1 order by s desc",
     "select sum(total) from t having sum(total) > '3.999'",
     "select t.ended - began, count(*) from t group by ended - began order by 1",
     "select to_char(day, 'YYYY'), sum(id) / count(*), round(avg(ratio)::numeric, 4) from t group by to_char(day, 'YYYY') order by 1",
@@ -111,6 +125,11 @@ MACROS += [f'select floor(({each})/2)*2 AS "time", count(*) from t group by 1' f
 # These need the setting, and without it get a notice.
 SETTLED = [
     "select 7 / 2",
+    "select round((total + 0.51) / 2, 2) from t order by id",
+    "select id from (select id, row_number() over (order by n desc) as r from t) u where r = 1",
+    "select array_agg(distinct n order by n desc), string_agg(distinct name, ',' order by name desc) from t",
+    "select n from t union select 1 order by 1 desc",
+    "select * from (select n from t) u order by 1 desc",
     "select n / 2, id / 2 / 2, -id / '3', (n / 2)::numeric, n / 2 * 1.5, ratio / 2, interval '1 hour' / id from t order by id",
     "select sum(n) / count(*), sum(id) / 4, max(extract(year from day)) / 4 from t",
     "select half / 2, count(*) from (select n / 2 as half from t) u group by half / 2 order by 1",
@@ -122,6 +141,9 @@ SETTLED = [
 ]
 # PostgreSQL answers these, and DuckDB would give another value.
 REFUSED = [
+    "select doc @> doc from t",
+    "select doc #>> '{-1}' from t",
+    "select to_date('69', 'YY')",
     "select name similar to pattern from t",
     "select format(pattern, 1) from t where id = 0",
     "select format('%5s', 1)",
@@ -217,7 +239,7 @@ class Dialect(unittest.TestCase):
                         self.assertCountEqual(rows(ours, query), rows(self.theirs, query))
 
     def test_the_setting_gives_postgresqls_division_and_order(self) -> None:
-        self.check("on", [*SETTLED, f"select {SAME[-1]} from t order by id"])
+        self.check("on", [*SETTLED, *(f"select {each} from t order by id" for each in SAME if " / " in each)])
 
     def test_without_the_setting_duckdbs_meaning_stays_with_a_notice(self) -> None:
         for version, ours in self.sessions("off").items():
@@ -362,6 +384,72 @@ class Dialect(unittest.TestCase):
             ours.execute(f"create materialized view halves as {view}".encode())
             self.assertEqual(rows(ours, "select year, half, ratios from halves order by 1"), rows(self.theirs, view + " order by 1"))
             server.run("view", "verify", "halves")
+
+    def test_json_and_money_take_parameters(self) -> None:
+        query = b"select doc #>> array[$1]::text[], doc ? $2, doc @> $3, doc ->> $4, round((total + 0.51) / $5, 2), round(total * $6 / 2, 2) from t where id = 1"
+        for ours in self.sessions("on").values():
+            results = []
+            for db in ours, self.theirs:
+                db.pgconn.prepare(b"", query)
+                described = db.pgconn.describe_prepared(b"")
+                result = db.pgconn.exec_prepared(b"", [b"on", b"a", b'{"on": true}', b"$os", b"2", b"1.19"])
+                self.assertEqual(result.ntuples, 1, described.error_message + result.error_message)
+                results.append([(described.ftype(at), result.get_value(0, at)) for at in range(6)])
+            self.assertEqual(*results)
+
+    def test_duckdbs_own_arrows_and_paths_still_work(self) -> None:
+        for version, ours in self.sessions("off").items():
+            self.assertEqual(rows(ours, "select doc ->> '$.a.b[1]', doc ->> '/a/b/1', [0.0] <-> [2.0] from t where id = 1"), [("x", "x", 2)])
+            if version == "1":
+                query = "select list_transform([doc], (x, i) -> (x ->> 'on') || i), [1].apply(x -> x + 1) from t where id = 1"
+                self.assertEqual(rows(ours, query), [(["true1"], [2])])
+
+    def test_the_top_rows_of_a_lake_have_the_notice_only_beside_a_null(self) -> None:
+        for version, ours in self.sessions("off").items():
+            self.servers[version][0].db.write("laked", ROWS.select(["id", "n"]), lake=True, buckets=1)
+            for condition, notices in ("id <> 2", 0), ("id < 3", 1):
+                self.notices.clear()
+                self.assertEqual(rows(ours, f"select * from laked where {condition} order by n desc limit 1"), [(1, 7)])
+                self.assertEqual(len(self.notices), notices)
+
+    def test_supplied_functions_leave_a_view_incremental_and_it_shows_its_sql(self) -> None:
+        groups = ["date_bin('5 minutes', t_us, timestamp '2020-01-01')", "initcap(left(name, 4))", "doc -> 'a' ->> 'c'", "doc ? 'a'", "doc @> '[1.5]'"]
+        groups += ["round(total / n, 2)", "ratio::numeric", "to_date(to_char(day, 'YYYY'), 'YYYY')", "jsonb_array_length(doc #> '{a,b}')"]
+        for version, ours in self.sessions("on").items():
+            db = self.servers[version][0].db
+            for group in groups:
+                for total, plan in ("count(distinct n)", "recompute"), ("round(avg(total), 2)", "add"):
+                    with self.subTest(group, plan=plan, duckdb=version):
+                        name = f"{plan}{groups.index(group)}"
+                        query = f"select {group} as g, -- a comment\n    {total} as x from t group by 1"
+                        ours.execute(f"create materialized view {name} as {query}".encode())
+                        db.write("t", ROWS)
+                        self.assertEqual(db.views.wait(name).plan.kind, plan)
+                        self.assertCountEqual(rows(ours, f"select * from {name}"), rows(self.theirs, query))
+                        self.assertEqual(rows(ours, f"select pg_get_viewdef('{name}')"), [(f"SET TimeZone = '{ZONE}';\n{query}",)])
+                        db.views.delete(name)
+
+    def test_metabase_and_grafana_find_each_column_of_a_views_query_once(self) -> None:
+        grafana = "select column_name from information_schema.columns where table_name = 'listed'"
+        metabase = """select c.column_name, c.udt_name, c.ordinal_position - 1,
+                col_description(cast(cast(format('%I.%I', cast(c.table_schema as text), cast(c.table_name as text)) as regclass) as oid), c.ordinal_position)
+            from information_schema.columns c where c.table_schema !~ '^information_schema|pg_' and c.table_name in ('listed')
+            union all select a.attname, case when n.nspname in ('public', 'pg_catalog') then t.typname else format('"%s"."%s"', n.nspname, t.typname) end, a.attnum - 1, null
+            from pg_catalog.pg_class r join pg_catalog.pg_attribute a on a.attrelid = r.oid join pg_catalog.pg_type t on t.oid = a.atttypid
+            join pg_catalog.pg_namespace n on n.oid = t.typnamespace where r.relkind = 'm' and a.attnum >= 1 and r.relname in ('listed')"""
+        self.theirs.execute("create materialized view listed as select name from t")
+        for ours in self.sessions("off").values():
+            ours.execute("create materialized view listed as select name from t")
+            self.assertEqual(rows(ours, metabase), rows(self.theirs, metabase))
+            self.assertEqual(rows(ours, grafana), [("name",)])
+
+    def test_the_options_of_copy_have_all_escapes(self) -> None:
+        def copied(db: psycopg.Connection[Any]) -> bytes:
+            options = r"format csv, delimiter E'\x1f', quote E'\b', escape E'\001', null E'\u00e9'"
+            with db.cursor().copy(f"copy (select n, name from t order by id) to stdout ({options})".encode()) as copy:
+                return b"".join(copy)
+
+        self.assertEqual(copied(self.sessions("off")["2"]), copied(self.theirs))
 
     def test_the_manual_lists_the_other_differences(self) -> None:
         sessions = self.sessions("on")

@@ -44,6 +44,11 @@ def generate_query(r: random.Random, kind: str) -> str:
         "with": f"with staged as (select *, n + 1 as next from {table} {where}) select {groups}, sum(next) as s from staged group by all",
         "chain": "select region, count(*) as c, sum(n) as s from v_join group by region",
         "log_chain": "select tag, count(*) as c from v_flat group by tag",
+        "union": f"select * from v_flat union all select id, g, n from events {where}",
+        "union_totals": "select g, sum(tag) as s from (select * from v_union union all select id, g, n from events) group by g",
+        "star": f"select * from v_{r.choice(['totals', 'having', 'with', 'union_totals'])}",
+        "staged": "select * exclude (id) from v_rows",
+        "distinct": "with staged as (select * from v_staged) select * from (select distinct * from staged)",
     }[kind]
 
 
@@ -90,7 +95,7 @@ class Model:
     def create(self, kind: str) -> None:
         name, query = f"v_{kind}", generate_query(self.r, kind)
         self.views[name] = query
-        plan = self.db.views.create(name, query, wait=False, buckets=None if kind == "flat" else 3).plan
+        plan = self.db.views.create(name, query, wait=False, buckets=None if kind in ("flat", "union") else 3).plan
         print(f"{plan.kind}: {query}", file=sys.stderr)
 
     def check(self) -> None:
@@ -241,6 +246,7 @@ def results(tables: dict[str, pa.Table], queries: dict[str, str]) -> dict[str, p
 
 def require_equal(db: tidemark.Database, view: str, expected: pa.Table) -> None:
     query = db.views.wait(view).query
+    assert db._connection.retrying(lambda: db.sql(f"from {view}").columns) == expected.column_names, query
     got = db._connection.retrying(lambda: db.table(view).to_arrow()).select(expected.column_names)
     assert counted(got) == counted(expected), (query, counted(got) - counted(expected), counted(expected) - counted(got))
 
@@ -253,7 +259,7 @@ def main() -> None:
     seed, steps, kafka, *addresses = sys.argv[1:]
     r = random.Random(int(seed))
     model = Model(tidemark.connect(",".join(addresses), retry_seconds=300), r)
-    for kind in ("totals", "having", "flat", "rows", "join", "top", "full", "with", "chain", "log_chain"):
+    for kind in ("totals", "having", "flat", "rows", "join", "top", "full", "with", "chain", "log_chain", "union", "union_totals", "star", "staged", "distinct"):
         model.change()
         model.create(kind)
     diamonds = [Diamond(model, "ledger", "id"), Diamond(model, "moves", None)]

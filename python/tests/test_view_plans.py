@@ -14,7 +14,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from tidemark import InvalidError
-from tidemark._server.views.plan import Planner, Program
+from tidemark._server.views.plan import Planner, Program, review
 from tidemark._server.views.round import Round
 from tidemark._server.views.shape import Table
 from tidemark._server.views.sql import PARTS, Session
@@ -35,6 +35,9 @@ FACTS = pa.schema(
 )
 SHOPS = pa.schema([("shop", pa.int64()), ("region", pa.string())])
 TABLES = {"s.orders": Table(FACTS, ["id"]), "default.log": Table(FACTS, []), "s.shops": Table(SHOPS, ["shop"])}
+# Another log, and a view of shop and n.
+STAGED = pa.schema({"shop": pa.int32(), "n": pa.int64(), "_count": pa.int64(), "_key": pa.int64(), "_copy": pa.int64()})
+TABLES |= {"s.visits": Table(FACTS, []), "s.staged": Table(STAGED, ["_key", "_copy"], hidden=["_count", "_key", "_copy"])}
 START = dt.datetime(2026, 1, 31, 23, 58, tzinfo=dt.UTC)
 
 # Each query, with its plan for the primary-key table and for the log.
@@ -98,6 +101,11 @@ QUERIES = {
     * 2,
     "with a as (from {}) select a.id, b.n from a join a b on b.id = a.n": ("full",) * 2,
     "with recursive r as (select id from {} union select id + 1 from r where id < 15) from r": ("full",) * 2,
+    "select id, city from {0} union all select n, 'v' from s.visits union all select 1, city from {0}": ("full", "append"),
+    "select city, max(n) m, avg(n) a from (from {} union all from s.visits where n > 1) group by 1": ("full", "add"),
+    "select distinct city from (from {} union all from s.visits)": ("full",) * 2,
+    "select n from {} union all select count(*) from s.visits": ("full",) * 2,
+    "select id from {} union all select v.n from s.visits v join log using (id)": ("full",) * 2,
     "select count(*) c from {} limit 5": ("full",) * 2,
 }
 
@@ -172,7 +180,7 @@ class Rig:
 
     def _plan(self, null_keys: bool) -> None:
         planner = Planner(Session(self._database.cursor()), self.query, list(TABLES), TABLES.__getitem__)
-        self.plan, schema = planner.plan(self._primary_key, null_keys)
+        self.plan, schema = planner.plan(self._primary_key, null_keys, ["add", "append"])
         self.program = Program.of(json.loads(json.dumps(self.plan["program"])))
         self.view = Model(schema, self.plan["key"])
         self._checkpoint: dict[str, int] = {}
@@ -213,7 +221,7 @@ class Rig:
         query = self.query
         for name, model in self.sources.items():
             short = name.partition(".")[2]
-            cursor.register("given", model.table())
+            cursor.register("given", model.table().drop_columns(list(TABLES[name].hidden)))
             cursor.execute(f"CREATE TEMP TABLE {short} AS FROM given").fetchall()
             query = query.replace(name, short)
         return comparable(cursor.sql(query).to_arrow_table())
@@ -248,6 +256,9 @@ def change(rig: Rig, r: random.Random, nulls: float) -> None:
         )
         rig.sources["s.orders"].write(row, deletes=r.random() < 0.3)
         rig.sources["default.log"].write(row)
+        if row["id"] % 3 == 0:
+            rig.sources["s.visits"].write(row)
+        rig.sources["s.staged"].write(row | {"_count": row["id"], "_key": row["id"], "_copy": 1}, deletes=row["n"] == 4)
     if r.random() < 0.5:
         rig.sources["s.shops"].write({"shop": r.randrange(4), "region": maybe(r.choice("NS"))}, r.random() < 0.2)
 
@@ -315,6 +326,36 @@ class ViewPlanTest(unittest.TestCase):
                     break
             with self.subTest(query=rig.query, seed=seed):
                 self.follow(rig, r, 5)
+
+    def test_a_star_at_any_level_has_no_hidden_column(self) -> None:
+        levels = ["select * from {}", "select distinct * from {}", "from {} where n > 0", "select t.* from {} t", "select columns(*) from {}"]
+        levels += ["select * from {} a natural join s.staged b", "from {} union from s.staged", "with w as (from {}) select * from w"]
+        levels += ["select shop, count(distinct t) n from {} t group by 1", "select * from {} group by all", "select * replace (n // 2 as n) from {}"]
+        r = random.Random(int(os.environ.get("TEST_SEED", "1")))
+        for first in levels:
+            query = first.format("s.staged")
+            for outer in r.sample(levels, r.randrange(3)):
+                query = outer.format(f"({query})")
+            with self.subTest(query):
+                rig = Rig(query)
+                self.assertEqual(rig.program.names, ["shop", "n"])
+                self.follow(rig, r, 3)
+
+    def test_a_hidden_column_can_be_named_beside_a_star(self) -> None:
+        rig = Rig("select *, s.staged._key as k from s.staged where _count > 0")
+        self.assertEqual((rig.program.names, rig.plan["kind"]), (["shop", "n", "k"], "recompute"))
+        self.assertEqual(Rig("select shop, sum(n) n from (from s.staged) group by 1").plan["kind"], "add")
+
+    def test_an_earlier_plan_is_reported_only_if_its_result_depends_on_hidden_columns(self) -> None:
+        for query, differs in {
+            "from s.staged": True,
+            "select sum(n) from (select distinct * from s.staged)": True,
+            "select sum(n) from (select * from s.staged)": False,
+            "select * exclude (_key, _copy, _count) from s.staged": False,
+            "select _key, count(*) from s.staged group by 1": False,
+        }.items():
+            program = Program("full", query, [], [], {}, {})
+            self.assertEqual(review(program, {"s.staged": TABLES["s.staged"]})["reads_hidden"], differs, query)
 
     def test_a_join_of_totals_is_recomputed_and_its_plan_names_the_scans(self) -> None:
         rig = Rig(SHOP_TOTALS)

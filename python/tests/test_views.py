@@ -43,6 +43,33 @@ class ViewTest(ServerTest):
     def run_command(self, words: str) -> str:
         return shell("tidemark " + self.named(words))
 
+    def test_sql_shows_hidden_columns_only_where_they_are_named(self) -> None:
+        self.orders(primary_key="id")
+        self.write((1, "Oslo", 5), (2, "Oslo", 5))
+        self.create("@.staged", "select city, total from @.orders")
+        self.assertEqual(self.db.table(self.named("@.staged")).schema.names, ["city", "total", "_key", "_copy"])
+        for query, lines in {
+            "select * from @.staged limit 1": ["Oslo,5"],
+            "select distinct * from @.staged": ["Oslo,5"],
+            "select *, _copy from @.staged order by all": ["Oslo,5,1", "Oslo,5,2"],
+            "from @.staged a join @.staged b using (city) where a._copy < b._copy": ["Oslo,5,5"],
+            "select distinct * exclude (_key, _copy) from @.staged": ["Oslo,5"],
+            "select count(*) from @.staged a natural join @.staged b": ["4"],
+            "select count(*) from information_schema.columns where table_schema = '@' and table_name = 'staged'": ["2"],
+        }.items():
+            with self.subTest(query):
+                self.assertEqual([",".join(map(str, row)) for row in self.db.sql(self.named(query)).fetchall()], lines)
+                self.assertEqual(self.run_command(f'sql "{query}" --format csv').split()[1:], lines)
+
+    def test_a_union_of_logs_is_a_log_unless_it_needs_buckets(self) -> None:
+        self.orders()
+        query = "select city, total from @.orders union all select 'all', total from @.orders"
+        self.assertEqual(self.create("@.log", query).plan.kind, "append")
+        self.assertEqual(self.create("@.keyed", query, buckets=2).plan.kind, "full")
+        self.assertEqual(self.db.views.rebuild(self.named("@.keyed")).plan.kind, "full")
+        self.write((1, "Oslo", 5))
+        self.assertEqual(self.rows("@.log"), [("Oslo", 5), ("all", 5)])
+
     def test_totals_follow_updates_and_deletes_and_only_rounds_write_them(self) -> None:
         self.orders(primary_key="id", buckets=3)
         self.write((1, "Bergen", 5), (2, "Bergen", 7), (3, "Oslo", 1))
@@ -498,7 +525,8 @@ class ViewTest(ServerTest):
         for name in ("a", "b"):
             self.create(f"@.{name}", f"select city, avg(total) as {name} from @.orders group by city")
         self.create("@.both", "select * from @.a join @.b using (city)")
-        self.assertEqual(self.rows("@.both", "a", "b", "_count", "_count_1"), [(5, 5, 1, 1)])
+        self.assertEqual(self.rows("@.both", "a", "b"), [(5, 5)])
+        self.assertEqual(self.db.table(self.named("@.both")).schema.names, ["city", "a", "b"])
         with self.assertWarnsRegex(tidemark.ResultWarning, self.named('column that view "@.both" reads is dropped')):
             self.db.sql(self.named("create or replace materialized view @.b as select distinct city from @.orders"))
         same = "select city, avg(total + 1) as a from @.orders group by city"

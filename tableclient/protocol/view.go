@@ -72,6 +72,8 @@ type View struct {
 	Plan    ViewPlan `json:"plan"`
 	Creator string   `json:"creator,omitempty"`
 	State   string   `json:"state,omitempty"`
+	// Written is the query as a client of PostgreSQL sent it, if that differs from Query, which is in DuckDB's dialect.
+	Written string `json:"written,omitempty"`
 	// Reason says why the view is stopped or unknown. It may quote rows, so it needs the right to read the sources.
 	Reason string `json:"reason,omitempty"`
 	// Node runs the rounds, or is -1 if none can.

@@ -107,6 +107,8 @@ type Column struct {
 	Enums *pgvalue.Enums `json:"-"`
 
 	Type pgvalue.Type `json:"type,omitzero"`
+	// TypeName names its type, or that of its elements, without domains and as package texttype takes it. Releases before 0.8.0 lack it.
+	TypeName string `json:"type_name,omitempty"`
 	// IsNumeric is set for the type numeric and its domains.
 	IsNumeric bool `json:"numeric,omitempty"`
 	// Base is set for a column of the key. It is its type without domains.

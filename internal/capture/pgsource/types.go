@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/tidemark-io/tidemark/internal/capture/pgvalue"
+	"github.com/tidemark-io/tidemark/internal/table/texttype"
 )
 
 // pgType is a row of pg_type.
@@ -25,6 +26,20 @@ type pgType struct {
 	Labels map[string]uint32
 }
 
+// name returns a [Column.TypeName].
+func (t *pgType) name(modifier int32) string {
+	const bpcharOID, modifierOffset = 1042, 4
+	switch {
+	case t.Kind == "e":
+		return texttype.Enum
+	case t.OID == bpcharOID && modifier > modifierOffset:
+		return fmt.Sprintf("char(%d)", modifier-modifierOffset)
+	case t.Kind != "b" && t.Schema != "pg_catalog": // a user's composite may have the name of another type
+		return t.String()
+	}
+	return t.Name
+}
+
 // types has every type that some tables use, directly or not.
 type types map[uint32]*pgType
 
@@ -39,11 +54,13 @@ func (all types) resolve(t *Table) error {
 		}
 		base, modifier := all.withoutDomains(c.TypeOID, c.Modifier)
 		c.Type = pgvalue.Of(base.OID, modifier)
+		c.TypeName = base.name(modifier)
 		c.Enums = all.enumsOf(base.OID)
 		c.IsNumeric = base.OID == pgvalue.NumericOID
 		if base.Element != 0 {
 			element, modifier := all.withoutDomains(base.Element, modifier)
 			c.Type = pgvalue.Of(element.OID, modifier)
+			c.TypeName = element.name(modifier)
 			c.Type.Delimiter = (all[base.Element].Delimiter + ",")[0]
 		}
 		if slices.Contains(t.Key, c.Number) {

@@ -39,7 +39,10 @@ func newViewDescribe(server *fclient.Flags) *cobra.Command {
 
 func printView(c fclient.Call, v *protocol.View) error {
 	out := render.NewTable(c.OutOrStdout(), "view", fclient.ShortName(v.Name))
-	addViewQuery(out, "query", v.Query)
+	addViewQuery(out, "query", cmp.Or(v.Written, v.Query))
+	if v.Written != "" {
+		addViewQuery(out, "runs as", v.Query)
+	}
 	out.Row("sources", viewSources(v.Plan))
 	addViewPlan(out, v.Plan)
 	out.Row("interval", units.FormatDuration(time.Duration(v.IntervalMs)*time.Millisecond))
@@ -48,7 +51,7 @@ func printView(c fclient.Call, v *protocol.View) error {
 	addViewState(out, "", v)
 	out.RowIf("last round", time.UnixMilli(v.RoundMs).UTC().Format(time.RFC3339), v.Rounds > 0)
 	if v.Next != nil {
-		addViewQuery(out, "next query", v.Next.Query)
+		addViewQuery(out, "next query", cmp.Or(v.Next.Written, v.Next.Query))
 		addViewState(out, "next ", v.Next)
 	}
 	return out.Flush()

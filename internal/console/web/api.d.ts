@@ -76,7 +76,7 @@ declare namespace API {
   interface Reference { name: string; subject: string; version: number }
   interface Schema { subject: string; version: number; id: number; guid: string; schemaType: "AVRO" | "PROTOBUF" | "JSON"; schema: string; references?: Reference[] }
   interface ViewPlan { kind: string; reason: string; scans: boolean; sources: string[]; key?: string[]; notes?: string[] }
-  interface View { name: string; query: string; plan: ViewPlan; state: string; reason?: string; node: number; lag?: number; round_ms?: number; next?: View }
+  interface View { name: string; query: string; written?: string; plan: ViewPlan; state: string; reason?: string; node: number; lag?: number; round_ms?: number; next?: View }
   interface ViewVerification { rows: number; missing: number; extra: number; examples?: string[]; unchecked?: string }
   interface CaptureProblem { text: string; sql?: string }
   interface CapturedTable {

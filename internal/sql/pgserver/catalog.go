@@ -19,6 +19,8 @@ type sessionState struct {
 	Parameters []any `json:"parameters"`
 	// Schemas are those of the search path that exist.
 	Schemas []string `json:"schemas"`
+	// Written is a CREATE statement with its comments and indentation, which a view keeps.
+	Written string `json:"written,omitempty"`
 	// Catalog is set if the statement may read it.
 	Catalog *catalog `json:"catalog,omitempty"`
 }
@@ -88,6 +90,9 @@ func (c *session) request(ctx context.Context, t tokens, parameters []any) (requ
 	request.Query = t.String()
 	state := sessionState{User: c.user, ID: c.key.ProcessID, Settings: c.settings.values, Parameters: parameters}
 	state.Schemas = c.existingSchemas(ctx)
+	if t.begins("create") {
+		state.Written = t.written()
+	}
 	if readsCatalog(t) {
 		state.Catalog = &catalog{Types: slices.Concat(pgtypes.Bases, pgtypes.CatalogBases)}
 		if slices.ContainsFunc(t, func(t token) bool { return t.isName() && t.value() == "pg_stat_activity" }) {

@@ -10,6 +10,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/sql/pgtypes"
+	"github.com/tidemark-io/tidemark/internal/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -77,7 +78,7 @@ func CatalogTables(service *tableservice.Service) func(context.Context, CatalogR
 		answer.Schemas = append([]string{}, databases.Names...)
 		answer.Tables = make([]catalogTable, len(visible))
 		for i, t := range visible {
-			answer.Tables[i] = t.converted()
+			answer.Tables[i] = t.converted(service.Feeds)
 		}
 		return answer, nil
 	}
@@ -116,16 +117,20 @@ func catalogVersion(databases []string, tables []visibleTable) string {
 	return fmt.Sprintf("%x", hash.Sum(nil))
 }
 
-func (v visibleTable) converted() catalogTable {
+func (v visibleTable) converted(feeds *tableservice.Feeds) catalogTable {
 	t := v.table
-	table := catalogTable{Key: t.Key, Query: t.Query, Privileges: []string{}}
+	var columns flightrpc.SQLColumns
+	if t.Query != "" {
+		columns = feeds.SQLColumns(t.Name)
+	}
+	table := catalogTable{Key: columns.ShownKey(t.Key), Query: t.Query, Privileges: []string{}}
 	table.Schema, table.Name = protocol.SplitName(t.Name)
 	for i, privilege := range privileges {
 		if v.granted&(1<<i) != 0 {
 			table.Privileges = append(table.Privileges, privilege.name)
 		}
 	}
-	for _, field := range arrowcast.WithExtensions(t.Schema).Fields() {
+	for _, field := range arrowcast.WithExtensions(columns.Shown(t.Schema)).Fields() {
 		kind := pgtypes.Of(field)
 		notNull := !field.Nullable || slices.Contains(table.Key, field.Name)
 		table.Columns = append(table.Columns, catalogColumn{Name: field.Name, Type: kind.OID, Modifier: kind.Modifier, NotNull: notNull})

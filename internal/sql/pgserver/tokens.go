@@ -107,6 +107,15 @@ func (t tokens) unexpected() error {
 	return errorf("42601", "syntax error at or near %.50q", t[0].text)
 }
 
+func (t tokens) written() string {
+	var text strings.Builder
+	for _, each := range t {
+		text.WriteString(each.gap)
+		text.WriteString(each.text)
+	}
+	return text.String()
+}
+
 // String leaves out the comments.
 func (t tokens) String() string {
 	var text strings.Builder

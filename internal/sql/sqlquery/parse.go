@@ -62,6 +62,8 @@ type Statement struct {
 	// Where and Limit are nil if the statement has none.
 	Where *filter.Expr
 	Limit *int64
+	// Hidden has the columns that * leaves out. The caller sets it before [Statement.Project].
+	Hidden []string
 
 	items      []itemSyntax
 	qualifiers []string // by which columns may name their table

@@ -112,7 +112,7 @@ func (s *Statement) columns(path []string, table *arrow.Schema) ([]arrow.Field, 
 		return nil, invalid("cannot select %.100s: select whole columns of %s", strings.Join(path, "."), s.qualifiers[0])
 	}
 	if path[0] == "*" {
-		return table.Fields(), nil
+		return slices.DeleteFunc(table.Fields(), func(f arrow.Field) bool { return slices.Contains(s.Hidden, f.Name) }), nil
 	}
 	name := filter.Unquote(path[0])
 	if exact, ok := table.FieldsByName(name); ok {

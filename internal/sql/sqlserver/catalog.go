@@ -144,6 +144,7 @@ func (s *Server) DoGetTables(ctx context.Context, request flightsql.GetTables) (
 		if err != nil {
 			return nil, nil, err
 		}
+		schema = s.tables.Feeds.SQLColumns(name).Shown(schema)
 		l.add(sqlquery.Catalog, database, table, kind, arrowbatch.EncodeSchema(withSQLTypes(announced(ctx, clientTypes(ctx, schema)))))
 	}
 	return l.result()
@@ -192,7 +193,7 @@ func (s *Server) DoGetPrimaryKeys(ctx context.Context, ref flightsql.TableRef) (
 		return nil, nil, err
 	}
 	database, table := protocol.SplitName(t.Name)
-	for i, column := range t.Options.PrimaryKey {
+	for i, column := range s.tables.Feeds.SQLColumns(t.Name).ShownKey(t.Options.PrimaryKey) {
 		l.add(sqlquery.Catalog, database, table, column, int32(i+1), nil)
 	}
 	return l.result()

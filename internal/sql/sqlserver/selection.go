@@ -8,6 +8,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/filter"
+	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlpool"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlquery"
@@ -107,6 +108,11 @@ func (s *Selection) Find(ctx context.Context, key arrow.RecordBatch) (arrow.Reco
 		defer found.Release()
 	}
 	s.lookup.Warn(ctx, append([]string{}, s.statement.projection.Columns...))
+	for i, column := range key.Columns() {
+		if _, isText := s.statement.textTypes[key.ColumnName(i)]; isText {
+			warning.AddAll(ctx, s.statement.textTypes.Warnings(filter.Comparison{Column: key.ColumnName(i), Constant: column.ValueStr(0)}))
+		}
+	}
 	return s.statement.projection.Apply(found.Rows), nil
 }
 

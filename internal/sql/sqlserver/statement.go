@@ -19,6 +19,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/sql/sqlquery"
 	"github.com/tidemark-io/tidemark/internal/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/internal/table/texttype"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -52,6 +53,7 @@ type statement struct {
 	where      *filter.Expr // may be nil, or have parameters
 	parameters []arrow.Field
 	projection *sqlquery.Projection
+	textTypes  texttype.Columns
 }
 
 func (s *Server) schemaOf(ctx context.Context, name string) (*arrow.Schema, error) {
@@ -90,6 +92,9 @@ func (s *Server) analyze(ctx context.Context, h handle) (*statement, *needsWorke
 			return nil, nil, tableservice.Errorf(tableservice.NotFound,
 				"the source of table %q was dropped; rename the table to query its last rows", protocol.FullName(parsed.Table))
 		}
+		columns := s.tables.Feeds.SQLColumns(parsed.Table)
+		st.Hidden = columns.Hidden
+		st.textTypes = columns.TextTypes
 	}
 	if err := st.resolve(ctx); err != nil {
 		return nil, &needsWorker{reason: err}, nil

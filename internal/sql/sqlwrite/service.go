@@ -47,6 +47,8 @@ type Request struct {
 	Cascade bool `json:"cascade,omitempty"`
 	// Query is that of CREATE MATERIALIZED VIEW.
 	Query string `json:"query,omitempty"`
+	// Written is that query as a client of PostgreSQL sent it.
+	Written string `json:"written,omitempty"`
 	// Where is the filter of a DELETE on a log table, whose one row has the values of the parameters. On a primary-key table
 	// the rows are the keys.
 	Where string `json:"where,omitempty"`

@@ -13,8 +13,8 @@ import (
 
 // Views manages the views, and checks the caller's rights itself.
 type Views interface {
-	Create(context.Context, protocol.ViewSpec) (*protocol.View, error)
-	Alter(context.Context, protocol.AlterView) (*protocol.View, error)
+	CreateAsWritten(ctx context.Context, spec protocol.ViewSpec, written string) (*protocol.View, error)
+	AlterAsWritten(ctx context.Context, body protocol.AlterView, written string) (*protocol.View, error)
 	Await(context.Context, protocol.Named) (*protocol.View, error)
 	Delete(context.Context, protocol.Named) (struct{}, error)
 	DeleteWithReaders(context.Context, protocol.Named) (struct{}, error)
@@ -64,7 +64,7 @@ func (c *viewCommand) await(named protocol.Named) error {
 // create returns once the view is filled, so that the next statement finds its rows.
 func (c *viewCommand) create(named protocol.Named) (int64, error) {
 	o := c.service.o
-	_, err := o.Views.Create(c.ctx, protocol.ViewSpec{Name: named.Name, Query: c.request.Query})
+	_, err := o.Views.CreateAsWritten(c.ctx, protocol.ViewSpec{Name: named.Name, Query: c.request.Query}, c.request.Written)
 	exists := tableservice.KindOf(err) == tableservice.Exists
 	if exists && c.request.IfNotExists {
 		return 0, nil
@@ -72,7 +72,7 @@ func (c *viewCommand) create(named protocol.Named) (int64, error) {
 	outcome := "The view was created"
 	if exists && c.request.Replace {
 		outcome = "The former view stays until the new one is filled"
-		_, err = o.Views.Alter(c.ctx, protocol.AlterView{Named: named, Query: c.request.Query})
+		_, err = o.Views.AlterAsWritten(c.ctx, protocol.AlterView{Named: named, Query: c.request.Query}, c.request.Written)
 	}
 	if err != nil {
 		return 0, err

@@ -60,6 +60,7 @@ func ReportFrom(ctx context.Context, document []byte) {
 // DescribedTable is the result of describe_table. A client that plans its own reads learns their warnings here, at no further call.
 type DescribedTable struct {
 	*protocol.Table
+	SQLColumns
 	ReadWarnings ReadWarnings `json:"read_warnings,omitempty"`
 }
 

@@ -29,6 +29,8 @@ type Feed struct {
 	Problems func(context.Context) []Problem
 	// Lag measures what the job has yet to store, without the lag of its sources. It may call other nodes.
 	Lag func(context.Context) jobapi.Lag
+	// Columns is set by views and captures.
+	Columns FedColumns
 }
 
 // AllColumns stands for the rows of a table as a whole, in place of the name of a column.
@@ -204,6 +206,7 @@ func (s *Feeds) Warn(ctx context.Context, name string, columns []string, where s
 	if err != nil {
 		return
 	}
+	warning.AddAll(ctx, s.SQLColumns(name).TextTypes.InFilter(where))
 	messages := textnumbers.InFilter(where, t.Newest().Schema)
 	if all := s.warnings(ctx, t); len(all) > 0 {
 		predicate, _ := filter.Compile(where, t.Newest().Schema, time.Now()) // nil if it needs the changelog's column

@@ -86,7 +86,7 @@ func (s *Plans) describeForQuery(ctx context.Context, names []string, smallRows 
 		if err != nil {
 			return nil, nil, err
 		}
-		described[i].DescribedTable = flightrpc.DescribedTable{Table: t, ReadWarnings: s.feeds.ReadWarnings(ctx, name)}
+		described[i].DescribedTable = flightrpc.DescribedTable{Table: t, SQLColumns: s.feeds.SQLColumns(name), ReadWarnings: s.feeds.ReadWarnings(ctx, name)}
 	}
 	captured, err := s.CaptureOffsets(ctx, protocol.OnTables{Names: names})
 	if err != nil {

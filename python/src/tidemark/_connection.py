@@ -7,7 +7,7 @@ import re
 import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, TypeVar
 
 import pyarrow as pa
@@ -81,6 +81,8 @@ class Description:
     topic_id: str
     predecessors: Sequence[Document] = ()  # the tables that rebuilds have replaced, the oldest first
     read_warnings: Sequence[Document] = ()  # each has a message, and a column if it is only for reads of that
+    hidden_columns: Sequence[str] = ()  # those of a view that SQL shows only where they are named
+    text_types: Document = field(default_factory=dict)  # of the text columns that have another type in PostgreSQL
 
     @property
     def identity(self) -> str:
@@ -301,6 +303,8 @@ class Connection:
             schema_id=schema_id,
             placements=table["buckets"],
             topic_id=table.get("topic_id", ""),
+            hidden_columns=table.get("hidden_columns", ()),
+            text_types=table.get("text_types", {}),
             predecessors=table.get("predecessors", ()),
             read_warnings=table.get("read_warnings", ()),
         )

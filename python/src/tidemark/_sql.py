@@ -19,6 +19,8 @@ from ._lake import Lakes
 from ._optional import is_instance
 from ._pushdown import quote_name, quote_text
 from ._scan import Source
+from ._sqlcolumns import for_columns
+from ._sqlhidden import unnamed
 from ._sqlnames import INTERNAL, ROW, create_information_schema, in_duckdb_terms, lists_tables, with_own_listings
 from ._sqlparameters import exact_parameters, run_with_parameters
 from ._sqlresult import Rows
@@ -130,7 +132,7 @@ class Engine:
         is_view = target.command in VIEW_COMMANDS
         if not is_view:
             cursor.extract_statements(in_duckdb_terms(statement, tables).text)  # which raises errors of syntax
-        search_path = cursor.sql("SELECT current_schemas(false)").fetchall()[0][0]
+        search_path = _search_path(cursor)
         name, exists = resolve(target, list(map(full_name, tables)), search_path)
         if target.command == CREATE_VIEW:
             query = with_column_names(target.rest, target.path[-1], target.columns)
@@ -194,9 +196,14 @@ class Engine:
         tables = self.tables_for(statement)
         text = _text_to_run(statement, tables.names)
         report_cut = _refuse_cut if for_delete else self._cut_reporter()
-        cursor, schemas = self._prepare(statement, tables, frames, report_cut)
+        cursor, opened = self._prepare(statement, tables, frames, report_cut)
         parameters = exact_parameters(cursor, parameters, report_cut)
-        check_constants(statement, schemas, parameters, self.reads_postgres)
+        check_constants(statement, [source.schema for _, source in opened], parameters, self.reads_postgres)
+        with self._lock:
+            statements = _with_definitions(statement, self._definitions)
+            has_path = any("search_path" in setting for setting in self._settings)
+        described = [table for table, _ in opened]
+        text = for_columns(text, statements, described, parameters, lambda: _search_path(cursor) if has_path else [])
         try:
             result = run_with_parameters(cursor, text, parameters)
         except sys.modules["duckdb"].CatalogException as error:
@@ -227,10 +234,10 @@ class Engine:
         frames: Mapping[str, Any],
         report_cut: Callable[[str], None],
         has_rows: bool = True,
-    ) -> tuple["duckdb.DuckDBPyConnection", list[pa.Schema]]:
+    ) -> tuple["duckdb.DuckDBPyConnection", list[tuple[Description, Source]]]:
         """Returns a cursor that has the settings, and all that a statement names directly or through views.
 
-        The schemas are those of the tables among that.
+        It also returns the tables among that.
         """
         with self._lock:
             statements = _with_definitions(statement, self._definitions)
@@ -271,7 +278,9 @@ class Engine:
             order = TextOrder(ordered if name in read else {}, table.schema)
             small = tables.small.get(name) if are_found and not reads_newest else None  # a copy has whole transactions
             kept = self._select_kept(cursor, source, small)
-            sources.append((source, kept))
+            hidden = unnamed(table.hidden_columns, statements)
+            shown = replace(source, schema=pa.schema(each for each in source.schema if each.name not in hidden)) if hidden else source
+            sources.append((shown, kept and _without(kept, hidden)))
             if kept:
                 order.check_files(cursor, kept, kept)
                 continue
@@ -296,7 +305,7 @@ class Engine:
                 select = select_plan(cursor, registered, source, plan, report_cut)
                 plans.append(plan)
                 order.check_files(cursor, select, (table.name, table.id, plan.version))
-            cursor.execute(f"SET VARIABLE {quote_name(registered)} = ?", [select])
+            cursor.execute(f"SET VARIABLE {quote_name(registered)} = ?", [_without(select, hidden)])
         self._lakes.hold(cursor, plans)
         with self._lock:
             # The view of a copy needs no call to the server, so it must go if the statement could reach it unchecked.
@@ -324,7 +333,7 @@ class Engine:
                 register_handle(cursor, name, frame._source, report_cut, may_join)
             else:
                 cursor.register(name, frame)
-        return cursor, [source.schema for source, _ in sources]
+        return cursor, list(opened.values())
 
     def _select_kept(self, cursor: "duckdb.DuckDBPyConnection", source: Source, small: Document | None) -> str | None:
         """Returns a query for a copy of a small table. Only the server's workers keep those, whose results end with their statement."""
@@ -361,6 +370,14 @@ class Engine:
             self._root = sys.modules["duckdb"].connect(config=config)
             self._lakes.register(self._root)
         return self._root.cursor()
+
+
+def _search_path(cursor: "duckdb.DuckDBPyConnection") -> list[str]:
+    return list(cursor.sql("SELECT current_schemas(false)").fetchall()[0][0])
+
+
+def _without(select: str, columns: list[str]) -> str:
+    return f"SELECT * EXCLUDE ({', '.join(map(quote_name, columns))}) FROM ({select})" if columns else select
 
 
 def _capture_offsets(sources: list[Source]) -> Document:

@@ -19,10 +19,11 @@ if TYPE_CHECKING:
 
 _SAMPLE_ROWS = 256
 _NUMBER = re.compile(r"-?[0-9]+(\.[0-9]+)?")
-_ORDERING = ("<", "<=", ">", ">=")
+ORDERING = ("<", "<=", ">", ">=")
 # Each with the position of the argument that it orders, or None for all.
 _ORDERING_FUNCTIONS = {"min": 0, "max": 0, "median": 0, "greatest": None, "least": None}
 _ORDERING_FUNCTIONS |= dict.fromkeys(("arg_min", "arg_max", "min_by", "max_by"), 1)
+_ORDERING_FUNCTIONS |= dict.fromkeys(("list_min", "list_max", "list_sort", "list_reverse_sort", "array_sort", "quantile_disc"), 0)
 _MAX_KEPT = 1000
 
 Path = tuple[str, ...]  # a column, and the fields or keys within it
@@ -42,12 +43,13 @@ def reads(statements: list[Statement], table: Description) -> bool:
 def server_warnings(statements: list[Statement], table: Description) -> Iterator[str]:
     """A message is repeated if it concerns several of the columns."""
     for each in table.read_warnings:
-        if "column" not in each or any(_may_read(statement, each["column"]) for statement in statements):
+        if "column" not in each or any(may_read(statement, each["column"]) for statement in statements):
             yield each["message"]
 
 
-def _may_read(statement: Statement, column: str) -> bool:
-    return column.lower() in statement.words or any(node.kind == "STAR" for node in statement.nodes)
+def may_read(statement: Statement, column: str) -> bool:
+    reads_all = any(node.kind == "STAR" or node.ref_type == "NATURAL" for node in statement.nodes)
+    return reads_all or column.lower() in statement.words
 
 
 def ordered_names(statements: list[Statement]) -> dict[Path, bool]:
@@ -57,7 +59,7 @@ def ordered_names(statements: list[Statement]) -> dict[Path, bool]:
         for path in filter(None, map(_path_of, _sorted_by(node))):
             paths.setdefault(path, False)
         for left, operator, right in node.comparisons():
-            if operator in _ORDERING and (compared := _path_of(left)):
+            if operator in ORDERING and (compared := _path_of(left)):
                 paths[compared] = paths.get(compared) or bool(_NUMBER.fullmatch(right.text or ""))
     return paths
 
@@ -143,11 +145,16 @@ def _is_misordered(sample: list[str]) -> bool:
     return 2 * len(numbers) > len(sample) and numbers != sorted(numbers, key=Decimal)
 
 
+def ordered_arguments(call: Node) -> list[Node]:
+    if call.function not in _ORDERING_FUNCTIONS:
+        return []
+    at = _ORDERING_FUNCTIONS[call.function]
+    return call.arguments if at is None else call.arguments[at : at + 1]
+
+
 def _sorted_by(node: Node) -> Iterator[Node]:
     """Yields the expressions that a node itself sorts, or takes the least or greatest of."""
-    if (function := node.function) in _ORDERING_FUNCTIONS:
-        at = _ORDERING_FUNCTIONS[function]
-        yield from node.arguments if at is None else node.arguments[at : at + 1]
+    yield from ordered_arguments(node)
     # A query has its ORDER BY among its modifiers, an aggregate in order_bys, and a window in itself.
     for holder in (*node.modifiers, node.get("order_bys") or Node(), node if node.kind == "WINDOW" else Node()):
         for order in holder.orders:

@@ -18,6 +18,9 @@ if TYPE_CHECKING:
 _WIDE_SPACES = {"\u00a0", "\u202f", "\u205f", "\u2060", "\u3000", "\ufeff", *map(chr, range(0x2000, 0x2010))}
 _SERIALIZE = "json_serialize_sql($1, skip_null := {0}, skip_empty := {0}, skip_default := {0})"
 
+VARIABLE = '"tidemark:v"'
+"""Is the parameter of the lambdas that the package writes. They use no other name, so they mean the same in any query."""
+
 _parser_lock = threading.Lock()
 _serialized: dict[tuple[str, bool], str] = {}  # the results of serialize_both, by the arguments of parse
 
@@ -118,4 +121,9 @@ def parse(text: str, is_verbose: bool = False) -> Node:
 
 
 def unparse(document: Node) -> str:
-    return _call("SELECT json_deserialize_sql($1::JSON)", json.dumps(document))
+    text = _call("SELECT json_deserialize_sql($1::JSON)", json.dumps(document))
+    return text.replace(f"({VARIABLE} -> ", f"(lambda {VARIABLE}: ")  # DuckDB 1 writes a form that DuckDB 2 refuses
+
+
+def is_variable(node: Node) -> bool:
+    return node.column_names == [VARIABLE.strip('"')]

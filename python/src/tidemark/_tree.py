@@ -25,7 +25,7 @@ TEXT, UNTYPED = "text in quotes", "null or parameter"
 
 _MARK = f"{INTERNAL}type"
 _LAMBDA = f"{INTERNAL}lambda "
-_MAX_KEPT_TEMPLATE = 1000  # characters; one with the elements of an array may have millions
+_MAX_KEPT_TEMPLATE = 4000  # characters; one with the elements of an array may have millions
 
 
 class Tree:
@@ -172,6 +172,11 @@ class Tree:
         self.will_change(node)
         _put(node, template, operands)
 
+    def restore(self, node: Node, template: str, *operands: Node) -> None:
+        """Is `replace` for what the user wrote, and the parser got in another spelling. It is no change of the statement."""
+        self._is_stale = True
+        _put(node, template, operands)
+
     def replace_each(self, changes: list[tuple[Node, str]]) -> None:
         """Is `replace` without operands. It parses only once, since a statement may have thousands of parameters."""
         if not changes:
@@ -179,8 +184,8 @@ class Tree:
         for node, _ in changes:
             self.will_change(node)
         parsed = _filled(", ".join(text for _, text in changes), [], is_repeated=False).select_list
-        for (node, _), expression in zip(changes, parsed, strict=True):
-            _overwrite(node, expression)
+        for (node, _), each in zip(changes, parsed, strict=True):
+            _overwrite(node, each)
 
     def will_change(self, node: Node) -> None:
         """Keeps the names of the columns that a node is part of, which DuckDB makes of their expressions."""
@@ -223,15 +228,30 @@ class Tree:
 
         return id(query), json.dumps(json.loads(json.dumps(node), object_hook=essence))
 
+    def copies(self, node: Node) -> list[Node]:
+        """Returns an expression, and those that must change with it because it is part of a GROUP BY."""
+        query = self.query_of(node)
+        named = {each.integer or each.column for each in query.groups}
+        items = [item for at, item in enumerate(query.select_list, 1) if named & {str(at), item.alias.lower()}]
+        identity = self._identity(node)
+
+        def is_copy(other: Node) -> bool:
+            return (other.type, other.function) == (node.type, node.function) and self._identity(other) == identity
+
+        if not any(map(is_copy, walk([query.groups, items]))):
+            return [node]
+        return [node, *(each for each in self.nodes if each is not node and is_copy(each))]
+
     def _planned_types(self, nodes: list[Node]) -> dict[int, str]:
         """Puts each expression into a struct whose field has a name of its own, and finds that name in DuckDB's plan."""
         names: dict[Any, str] = {}
         marks = [(node, names.setdefault(self._identity(node), f"{_MARK}{len(names)}")) for node in nodes]
         changes = [(node, f"""struct_extract(struct_pack("{mark}" := [$1]), '{mark}')[1]""") for node, mark in marks]
         for node in self.nodes:
-            if _type_of_constant(node) == UNTYPED:  # a plan has no division by null, and no parameter without a type
+            if _type_of_constant(node) == UNTYPED:  # a plan has no arithmetic with null, and no parameter without a type
                 user = next(each for each in self.ancestors(node) if each.kind != "CAST")
-                changes.append((node, "1" if user.function == "/" else "NULL"))
+                operators = ("/", "*") if user is self.parent(node) else ("/", "*", "+", "-")
+                changes.append((node, "1" if user.function in operators else "NULL"))
         saved = [dict(node) for node, _ in changes]
         for node, template in changes:
             if node.kind == "COLUMN_REF" and self._is_unnamed_column(node):
@@ -248,9 +268,15 @@ class Tree:
                 found.setdefault(part["first"], set()).add(type_name(part["second"]).removesuffix("[]"))
             return part
 
-        if json.loads(self._plan(text), object_hook=note)["error"] and not json.loads(self._plan(self.text()))["error"]:
+        if json.loads(self._plan(text), object_hook=note)["error"] and self.is_valid():
+            with_copies = {id(each): each for node in nodes for each in self.copies(node)}
+            if len(with_copies) > len(nodes):
+                return self._planned_types(list(with_copies.values()))
             self.lacks_types = True
         return {id(node): min(found[mark]) for node, mark in marks if len(found.get(mark, ())) == 1}
+
+    def is_valid(self) -> bool:
+        return not json.loads(self._plan(self.text()))["error"]
 
     def _plan(self, text: str) -> str:
         return str(
@@ -318,6 +344,15 @@ def sql_of(*nodes: Node) -> str:
     document = json.loads(_parsed("1"), object_hook=Node)
     document.query["select_list"] = [node.but(alias="") for node in nodes]
     return _unparse(document).removeprefix("SELECT ")
+
+
+def sql_of_query(query: Node) -> str:
+    return _unparse(Node(error=False, statements=[Node(node=query, named_param_map=[])]))
+
+
+def expression(template: str, *operands: Node) -> Node:
+    """Returns a new expression, in which $1, $2 and so on are the operands."""
+    return _filled(template, operands).select_list[0]
 
 
 def _unparse(document: Node) -> str:
@@ -389,8 +424,7 @@ def _filled(template: str, operands: Sequence[Node], is_repeated: bool = True) -
 
 def _put(node: Node, template: str, operands: Iterable[Node]) -> None:
     given = [node.but(alias="") if each is node else each for each in operands]
-    (expression,) = _filled(template, given).select_list
-    _overwrite(node, expression)
+    _overwrite(node, expression(template, *given))
 
 
 def _overwrite(node: Node, expression: Node) -> None:

@@ -37,6 +37,7 @@ class View:
     lag: int | None  # the rows and changes of the sources that it lacks
     rounds: int
     next: "View | None"  # the view that is being built to replace this one
+    written: str = ""  # the query as a client of PostgreSQL sent it, if that differs
 
 
 @dataclass(frozen=True)
@@ -175,4 +176,5 @@ def _view_of(view: Document) -> View:
         lag=view.get("lag"),
         rounds=view["rounds"],
         next=_view_of(view["next"]) if "next" in view else None,
+        written=view.get("written", ""),
     )

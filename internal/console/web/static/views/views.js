@@ -85,7 +85,7 @@ export async function viewPage(view) {
       }),
       v.reason && notice(v.state === "running" ? "warning" : toneOf(v.state), v.reason),
       v.next && notice(v.next.reason ? "error" : "warning", `A new view is being built beside this one. ${v.next.reason ?? ""}`),
-      snippet(v.query), explain(v.plan));
+      snippet(v.written || v.query), explain(v.plan));
   });
   return [heading(name, actions), summary, verified];
 }

@@ -11,6 +11,8 @@ from .functions import unsupported
 from .session import Session
 
 _LIKES = {"~~": "LIKE", "!~~": "NOT LIKE", "~~*": "ILIKE", "!~~*": "NOT ILIKE"}
+_RESULT_TYPES = {"to_char": "VARCHAR", "to_date": "DATE", "to_timestamp": "TIMESTAMPTZ"}
+_SUPPLIED = (*_RESULT_TYPES, "format", "initcap", "json_agg", "jsonb_agg", "json_build_object", "jsonb_build_object")
 
 
 def match_patterns(tree: Tree, session: Session) -> None:
@@ -34,19 +36,33 @@ def match_patterns(tree: Tree, session: Session) -> None:
 
 
 def supply_functions(tree: Tree, session: Session) -> None:
-    for node in tree.calls("format", "to_char", "date_bin", "json_agg", "jsonb_agg", "json_build_object"):
+    for node in tree.calls(*_SUPPLIED):
         match node.function, node.arguments:
             case "format", [text, *values]:
                 _with_constant(tree, node, "format", text, partial(functions.format_text, count=len(values)))
             case "to_char", [_, pattern]:
                 _with_constant(tree, node, "to_char", pattern, functions.to_char)
-            case "date_bin", [_, _, _] as operands:
-                tree.replace(node, functions.DATE_BIN, *operands)
+            case "to_date" | "to_timestamp" as name, [_, pattern]:
+                _with_constant(tree, node, name, pattern, partial(functions.from_char, kind=_RESULT_TYPES[name]))
+            case "initcap", [text]:
+                tree.replace(node, functions.INITCAP, text)
             case "json_agg" | "jsonb_agg", [_]:  # DuckDB's json_group_array takes no ORDER BY, FILTER or OVER
                 tree.rename(node, "list")
                 tree.replace(node, "to_json($1)", node)
-            case "json_build_object", _:
+            case "json_build_object" | "jsonb_build_object", _:
                 tree.rename(node, "json_object")
+
+
+def bin_times(tree: Tree, session: Session) -> None:
+    """DuckDB's time_bucket takes only some pairs of types. Where it refuses, the times become microseconds."""
+    calls = [(node, node.arguments) for node in tree.calls("date_bin") if len(node.arguments) == 3]
+    for node, operands in calls:
+        tree.replace(node, functions.DATE_BIN, *operands)
+    if not calls or tree.is_valid():
+        return
+    for time in (each for _, operands in calls for each in operands[1:]):
+        if time.text is None and not is_untyped(time):
+            tree.replace(time, "date_trunc('microseconds', $1)", time)
 
 
 def _with_constant(tree: Tree, node: Node, name: str, pattern: Node, template: Callable[[str], str | None]) -> None:
@@ -54,8 +70,8 @@ def _with_constant(tree: Tree, node: Node, name: str, pattern: Node, template: C
     text = constant_text(pattern)
     if text is None and not is_untyped(pattern):
         raise unsupported(f"the pattern of {name} must be a constant or a parameter")
-    if text is None and name == "to_char":
-        tree.replace(node, "CASE WHEN $1 IS NULL AND false THEN CAST($2 AS VARCHAR) END", *node.arguments)
+    if text is None and name in _RESULT_TYPES:
+        tree.replace(node, f"CASE WHEN $1 IS NULL AND false THEN CAST(CAST($2 AS VARCHAR) AS {_RESULT_TYPES[name]}) END", *node.arguments)
     elif text is not None and (expression := template(text)):
         tree.replace(node, expression, *node.arguments)
 

@@ -7,7 +7,7 @@ from ..._errors import InvalidError, NotFoundError
 from ..._node import Node
 from ..._pushdown import quote_name, quote_text
 from ..._statement import Statement
-from ..._tree import Tree, type_of_cast
+from ..._tree import Tree, constant_text, type_of_cast
 from .functions import unsupported
 from .objects import CHAR, FUNCTIONS, SCHEMA_PATH, TABLE_FUNCTIONS, TYPES, Objects
 from .relations import RELATIONS
@@ -89,9 +89,17 @@ class _CatalogRules:
         relation = f"{schema}.{name}" if schema == "information_schema" else name
         if relation in RELATIONS:
             self._objects.relation(relation)
+            if relation == "information_schema.columns" and self._adds_columns_of_views():
+                self._objects.leave_out_views(name)
             self._tree.rename(node, *SCHEMA_PATH, name)
         elif schema or name == "pg_prepared_statements":
             raise NotFoundError(f"the catalog has no table {schema or 'pg_catalog'}.{name}")
+
+    def _adds_columns_of_views(self) -> bool:
+        """PostgreSQL's information_schema lacks materialized views, so Metabase adds their columns. Grafana needs them there."""
+        compared = (each for node in self._tree.nodes for each in node.comparisons())
+        kinds = {constant_text(right) for left, operator, right in compared if left.column == "relkind" and operator in ("=", "in")}
+        return kinds == {"m"} and {"union", "pg_attribute"}.issubset(self._tree.statement.words)
 
     def _call(self, node: Node) -> None:
         tree, name, schema = self._tree, node.function, node["schema"].lower()

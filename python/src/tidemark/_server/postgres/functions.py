@@ -7,7 +7,7 @@ import re
 
 from ..._errors import InvalidError
 from ..._pushdown import quote_text
-from ..._syntax import _parser, _parser_lock
+from ..._syntax import VARIABLE, _parser, _parser_lock
 from .catalog import reserved_words
 
 _STRIDE = "CAST($1 AS INTERVAL)"
@@ -16,6 +16,22 @@ DATE_BIN = f"""time_bucket(
     CASE WHEN year({_STRIDE}) <> 0 OR month({_STRIDE}) <> 0 THEN error('date_bin takes no months or years; use date_trunc')
         ELSE to_microseconds(epoch_us({_STRIDE})) END,
     $2, CASE WHEN false THEN $2 ELSE $3 END)"""
+
+_WORDS = r"regexp_extract_all(lower(CAST($1 AS VARCHAR)), '[\pL\pN]+|[^\pL\pN]+|^$')"
+INITCAP = f"""list_aggregate(
+    list_transform({_WORDS}, lambda {VARIABLE}: upper(left({VARIABLE}, 1)) || substr({VARIABLE}, 2)), 'string_agg', '')"""
+
+
+def steps(first: str, *later: str) -> str:
+    """Returns an expression that computes its parts once.
+
+    Each step but the last is a list of `name := value`, which the next one reads as @name. Only the first may use arguments.
+    """
+    values = f"[struct_pack({first})]"
+    for step in [*(f"struct_pack({each})" for each in later[:-1]), later[-1]]:
+        body = re.sub(r"@(\w+)", rf"{VARIABLE}['\1']", step)
+        values = f"list_transform({values}, lambda {VARIABLE}: {body})"
+    return f"{values}[1]"
 
 
 def unsupported(message: str) -> InvalidError:
@@ -138,12 +154,32 @@ def to_char(pattern: str) -> str:
     return f"printf({quote_text(layout)}, {', '.join(values)})"
 
 
+_READ_PATTERNS = {"YYYY": "%Y", "MM": "%m", "MONTH": "%B", "MON": "%b", "DDD": "%j", "DD": "%d", "DAY": "%A", "DY": "%a"}
+_READ_PATTERNS |= {"HH24": "%H", "HH12": "%I", "HH": "%I", "MI": "%M", "SS": "%S", "AM": "%p", "PM": "%p"}
+
+
+def from_char(pattern: str, kind: str) -> str:
+    """Is to_date or to_timestamp. Unlike PostgreSQL's, it fails unless the whole text fits the pattern."""
+    layout = ""
+    for part in _TIME_PART.finditer(pattern):
+        if (part["pattern"] or "").upper() in _READ_PATTERNS:
+            layout += _READ_PATTERNS[part["pattern"].upper()]
+        elif part["text"] or part["quoted"] is not None:
+            layout += (part["text"] or part["quoted"]).replace("%", "%%")
+        else:
+            raise unsupported(f"to_date and to_timestamp have no pattern {pattern[part.start() :][:20]!r}; use strptime")
+    if "%Y" not in layout or ("%I" in layout) != ("%p" in layout):
+        raise unsupported("the pattern of to_date or to_timestamp needs YYYY, and HH12 needs AM; use strptime")
+    return f"CAST(strptime(CAST($1 AS VARCHAR), {quote_text(layout)}) AS {kind})"
+
+
 def _number_to_char(parts: re.Match[str]) -> str:
     whole, fraction = parts["whole"], parts["fraction"] or ""
     places = whole.replace(",", "")
     zeros = len(places.lstrip("9"))
     number = f"CAST($1 AS DECIMAL(38, {len(fraction)}))"
-    text = f"printf('%0{max(zeros, 1)}d', CAST(trunc(abs({number})) AS BIGINT))"
+    integer = "BIGINT" if len(places) <= 18 else "HUGEINT"
+    text = f"printf('%0{max(zeros, 1)}d', CAST(trunc(abs({number})) AS {integer}))"
     if "," in whole:
         text = rf"reverse(regexp_replace(reverse({text}), '\d{{3}}\B', '\0,', 'g'))"
     if fraction:

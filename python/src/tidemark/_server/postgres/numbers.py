@@ -10,8 +10,8 @@ from .session import Session
 
 # The listener calls these smallint or integer, and the next bigint. The others are numeric, which has no integer division.
 _SMALL_INTEGERS = {"TINYINT", "SMALLINT", "INTEGER", "UTINYINT", "USMALLINT"}
-_INTEGERS = {*_SMALL_INTEGERS, "UINTEGER", "BIGINT"}
-WHOLE_NUMBERS = {*_INTEGERS, "UBIGINT", "HUGEINT"}
+INTEGERS = {*_SMALL_INTEGERS, "UINTEGER", "BIGINT"}
+WHOLE_NUMBERS = {*INTEGERS, "UBIGINT", "HUGEINT"}
 DECIMAL = re.compile(r"DECIMAL\((\d+), ?(\d+)\)")
 _NUMERIC_SCALE = 18  # of a float or text that is cast to numeric
 
@@ -67,7 +67,7 @@ def divide_integers(tree: Tree, session: Session) -> None:
     divisions = [node for node in tree.calls("/") if len(node.arguments) == 2]
     if not divisions:
         return
-    integers = _INTEGERS
+    integers = INTEGERS
     sums = [node for node in tree.calls("sum") if len(node.arguments) == 1]
     type_of = tree.types(node.arguments[0] for node in sums)
     small_sums = [node for node in sums if type_of(node.arguments[0]) in _SMALL_INTEGERS]

@@ -224,6 +224,11 @@ class Objects:
             self.column_types |= {column: kind for column, kind, _ in _columns(RELATIONS[name])}
             self._create_table(table, RELATIONS[name], self._rows(name, lambda: self.catalog.rows(name)))
 
+    def leave_out_views(self, name: str) -> None:
+        """Takes a table of information_schema that was created."""
+        views = text_list(f"{each.schema}.{each.name}" for each in self.catalog.tables if each.kind == "m")
+        self._cursor.execute(f"DELETE FROM {SCHEMA}.{quote_name(name)} WHERE table_schema || '.' || table_name = ANY ({views})")
+
     def _rows(self, name: str, make: Callable[[], list[dict[str, Any]]]) -> pa.Table:
         """The rows have the columns of the first."""
         if name in _KEPT:

@@ -22,18 +22,22 @@ class Parameters:
         self._given = given
         self._inferred = inferred
         self._uses = 0
-        self.whole_numbers: set[int] = set()  # ids of the nodes to which DuckDB gives fractions, and PostgreSQL may not
+        # These have the ids of the nodes to which DuckDB has given a type with fractions, where PostgreSQL may give another.
+        self.inferred_fractions: set[int] = set()
+        self.whole_numbers: set[int] = set()
 
     def next_use(self, identifier: str) -> str | None:
         """Returns what stands for a parameter: a constant, or $ and a name. Returns None unless it has a number."""
         if not re.fullmatch("[0-9]+", identifier):
             return None
         parameter = self._given[int(identifier) - 1]
-        if "text" in parameter or parameter["type"]:
-            return constant(parameter.get("text"), parameter["type"])
+        if "text" in parameter:
+            return constant(parameter["text"], parameter["type"])
+        if parameter["type"]:
+            return _without_value(parameter["type"])
         self._uses += 1
         name = f"p{self._uses:07}_{int(identifier)}"
-        return constant(None, self._inferred[name]) if name in self._inferred else f"${name}"
+        return _without_value(self._inferred[name]) if name in self._inferred else f"${name}"
 
     def bind(self, tree: Tree) -> None:
         constants = []
@@ -42,8 +46,11 @@ class Parameters:
             text = self.next_use(node.identifier)
             if text is None:
                 continue
-            if _may_be_integer(self._given[int(node.identifier) - 1]):
-                self.whole_numbers.add(id(node))
+            given = self._given[int(node.identifier) - 1]
+            if given.get("is_inferred") and given["type"] in ("REAL", "DOUBLE", "DECIMAL"):
+                self.inferred_fractions.add(id(node))
+                if re.fullmatch(r"\s*[+-]?\d{1,18}\s*", given["text"] or ""):
+                    self.whole_numbers.add(id(node))
             if text.startswith("$"):
                 tree.will_change(node)
                 node["identifier"] = text.removeprefix("$")
@@ -52,13 +59,13 @@ class Parameters:
         tree.replace_each(constants)
 
 
+def _without_value(kind: str) -> str:
+    """In DuckDB 1, arithmetic with a null decimal has no type."""
+    return "1::DECIMAL" if kind == "DECIMAL" else constant(None, kind)
+
+
 def number_of(name: str) -> str:
     """Takes the name of a use that has stayed, and returns the number that the client has given its parameter."""
     if not (parts := re.fullmatch(r"p\d{7}_(\d+)", name)):
         raise InvalidError(NUMBERED)
     return parts[1]
-
-
-def _may_be_integer(parameter: dict[str, Any]) -> bool:
-    has_fractions = parameter.get("is_inferred") and parameter["type"] in ("REAL", "DOUBLE", "DECIMAL")
-    return bool(has_fractions and re.fullmatch(r"\s*[+-]?\d{1,18}\s*", parameter["text"] or ""))

@@ -7,12 +7,14 @@ from collections.abc import Callable
 from graphlib import TopologicalSorter
 
 from ..._tree import Tree
-from .calls import expand_series, match_patterns, subtract_instants, supply_functions
+from .calls import bin_times, expand_series, match_patterns, subtract_instants, supply_functions
 from .dialect import resolve_catalog
+from .jsonb import contain_json, read_json
 from .literals import read_arrays_and_bytes, type_constants
 from .names import name_columns
 from .numbers import cast_floats, cast_numerics, divide_integers
 from .orders import place_nulls
+from .quotients import round_quotients
 from .rows import compare_rows
 from .session import Session
 
@@ -22,9 +24,6 @@ Pass = Callable[[Tree, Session], None]
 def bind_parameters(tree: Tree, session: Session) -> None:
     session.parameters.bind(tree)
 
-
-# DuckDB tells types only of a query that is valid for it. So a pass that calls Tree.types needs all of these.
-_VALID: list[Pass] = [resolve_catalog, compare_rows, match_patterns, supply_functions, expand_series, cast_floats]
 
 _NEEDS: dict[Pass, list[Pass]] = {
     name_columns: [],  # names come from the expressions as they were written
@@ -36,11 +35,17 @@ _NEEDS: dict[Pass, list[Pass]] = {
     match_patterns: [resolve_catalog],  # which removes pg_catalog from the names of functions and collations
     supply_functions: [resolve_catalog],
     expand_series: [resolve_catalog],
-    place_nulls: [bind_parameters],
-    divide_integers: _VALID,
-    cast_numerics: [divide_integers],  # which changes the types of their operands
+    read_json: [resolve_catalog],
+    # It asks whether DuckDB can plan the query, so it needs the passes for what DuckDB would refuse.
+    bin_times: [read_json, compare_rows, match_patterns, supply_functions, expand_series, cast_floats],
+    # DuckDB tells types only of a query that is valid for it. So a pass that calls Tree.types comes after this one.
+    contain_json: [bin_times],
+    divide_integers: [contain_json],
+    round_quotients: [divide_integers],  # which leaves the divisions that have fractions
+    cast_numerics: [round_quotients],  # which makes decimals of some of their operands
     type_constants: [cast_numerics],  # which decides the scale beside a constant
     subtract_instants: [type_constants],
+    place_nulls: [subtract_instants],  # it is the last, because the session keeps some of the nodes
 }
 _ORDER = list(TopologicalSorter(_NEEDS).static_order())
 

@@ -2,28 +2,33 @@
 
 import json
 from collections.abc import Iterator
-from itertools import islice, product
+from functools import cache
+from itertools import chain, islice, product
 from typing import Any
 
 import duckdb
 import pyarrow as pa
 
-from ..._errors import InvalidError
+from ..._connection import Description, Document
 from ..._pushdown import quote_name, quote_text
 from ..._sql import Engine
-from ..._statement import Statement
+from ..._sqlresult import Rows, rows_of
+from ..._sqltarget import CREATE_VIEW, target_of
+from ..._sqlview import with_column_names
+from ..._statement import Statement, split
 from ..._tree import type_name
 from ..._warnings import warn
 from ..worker.query import Query
+from . import orders
 from .catalog import Catalog
 from .constants import constant
 from .known import KnownTables
 from .names import renamed
 from .objects import TYPES, Objects
 from .origins import origins
-from .parameters import NUMBERED, Parameters, number_of
+from .parameters import Parameters, number_of
 from .rewrite import rewrite
-from .session import SETTING, Session
+from .session import SETTING, Session, notice_of
 from .tokens import respelled, with_values
 
 _HINT = "tidemark:postgres"  # package pgtypes reads it
@@ -46,21 +51,55 @@ class PostgresQuery(Query):
         self._settings: dict[str, str] = session["settings"]
         self._inferred: dict[str, str] | None = None
         self._arrays: set[str] = set()
+        self._decimals: set[str] = set()
         # These are of the last relation that was made.
         self._types: list[Any] = []
         self._columns: list[str] = []
         self._column_names: list[str] = []
         self._parameters: list[dict[str, Any]] = session["parameters"]
-        statement = respelled(Statement(text))
-        if any(statement.keyword(at) == "?" for at in range(len(statement.tokens))):
-            raise InvalidError(NUMBERED)
-        self._written = statement.text
+        self._written = respelled(Statement(text)).text
+        self._as_sent: str = session.get("written", "")
+        self._counting_text = ""
+        self._null_searches: list[str] = []
         super().__init__(engine, self._rewritten({}))
         self._numbers = list(map(number_of, self._names))
 
-    def run(self, values: pa.Table | None) -> tuple[pa.Schema, Iterator[pa.RecordBatch]]:
-        schema, batches = super().run(values)
+    def run(self, values: pa.Table | None) -> Rows:
+        schema, batches = self._run_counting_nulls(values) if self._counting_text else super().run(values)
         return self._as_in_postgres(schema), batches
+
+    def _run_counting_nulls(self, values: pa.Table | None) -> Rows:
+        """Gives the notice about DESC if an order meets a null, or if that cannot be found out."""
+        notice = notice_of(orders.DIFFERENCE)
+        counts = f"SELECT {orders.NEXT_VALUE}"
+        [(before,)] = self._cursor.execute(f"CREATE SEQUENCE IF NOT EXISTS {orders.SEQUENCE}; {counts}").fetchall()
+        try:
+            if any(self._relation(search, None).fetchall() for search in self._null_searches):
+                warn(notice)
+            schema, batches = rows_of(self._relation(self._counting_text, self._bound(values)))
+        except (duckdb.BinderException, duckdb.ParserException, duckdb.NotImplementedException):
+            rows = super().run(values)
+            warn(notice)
+            return rows
+
+        def watched() -> Iterator[pa.RecordBatch]:
+            """Checks before each batch, since a client may not fetch them all, and at the end."""
+            has_warned = False
+            for checks, batch in enumerate(chain(batches, [None]), 1):
+                if not has_warned and self._cursor.execute(counts).fetchall() != [(before + checks,)]:
+                    has_warned = True
+                    warn(notice)
+                if batch is not None:
+                    yield batch
+
+        return schema, watched()
+
+    def run_write(self, values: pa.Table | None) -> tuple[Document, Rows]:
+        request, rows = super().run_write(values)
+        if request["command"] == CREATE_VIEW and (sent := target_of(Statement(self._as_sent))):
+            settings = "".join(f"{each.text.strip()};\n" for each in split(request["query"])[:-1])
+            request["written"] = settings + with_column_names(sent.rest, sent.path[-1], sent.columns)
+        return request, rows
 
     def schema(self, values: pa.Table | None) -> pa.Schema:
         """The result has the types that it will have once the parameters have theirs."""
@@ -88,6 +127,7 @@ class PostgresQuery(Query):
             for setting in self._engine._settings:
                 cursor.execute(setting)
             self._inferred = _infer(cursor, self._text_for_duckdb(), self._names)
+            self._inferred |= dict.fromkeys(self._decimals.intersection(self._names), "DECIMAL")
             for name in self._arrays.intersection(self._names):
                 self._inferred[name] = self._inferred[name].removesuffix("[]") + "[]"
         return self._inferred
@@ -101,26 +141,27 @@ class PostgresQuery(Query):
             objects=self._objects,
             tables=self._tables_for_respelling(Statement(text)),
             planner=lambda query: self._cursor if self._objects.has_tables else engine.without_rows(query),
-            required_columns=self._required_columns,
+            described=cache(self._described),
         )
         text = rewrite(text, session)
         self._arrays |= session.arrays
+        self._decimals |= session.decimals
         self._column_names = session.column_names
         if not self._objects.has_tables:  # tools write those statements, and their users could do nothing about a notice
+            self._counting_text = session.counting_text
+            self._null_searches = session.null_searches
             for notice in sorted(session.notices):
                 warn(notice)
         return text
 
-    def _required_columns(self, name: str) -> set[str]:
-        """Of tables that have one name in several databases, returns the columns that have no nulls in any."""
-        found = []
-        tables = self._engine.tables_named({name.lower()})
-        for each in tables.names:
-            if each.rpartition(".")[2].lower() == name.lower():
-                table = (tables.opened.get(each) or self._engine._open_table(each))[0]
-                required = [*table.primary_key, *(field.name for field in table.schema if not field.nullable)]
-                found.append(set(map(str.lower, required)))
-        return set.intersection(*found) if found else set()
+    def _described(self) -> dict[str, Description]:
+        if self._objects.has_tables:  # a tool's query of the catalog must not wait for that
+            return {}
+        names = {name.lower() for _, name in Statement(self._written).names()}
+        tables = self._engine.tables_named(names)
+        named = (each for each in tables.names if each.rpartition(".")[2].lower() in names)
+        opened = (tables.opened.get(each) or self._engine._open_table(each) for each in named)
+        return {table.name: table for table, _ in opened}
 
     def _relation(self, text: str, parameters: dict[str, Any] | None) -> duckdb.DuckDBPyRelation:
         relation = self._catalog_relation(text) if self._objects.has_tables and not parameters else None

@@ -1,20 +1,25 @@
 """Rewrites a statement of a client of PostgreSQL, in DuckDB's syntax tree. One that needs no change keeps its text."""
 
 import re
+from contextlib import suppress
 from functools import cache
 
+from ..._errors import InvalidError
+from ..._node import Node
 from ..._sqlnames import in_duckdb_terms
 from ..._sqltarget import CREATE, CREATE_VIEW, DELETE, VIEW_COMMANDS, target_of
 from ..._sqlview import with_quoted_at
 from ..._statement import _PIVOTS, Statement
-from ..._syntax import parse
+from ..._syntax import parse, unparse
 from ..._tree import Tree, is_writable, sql_of
+from . import orders
 from .dialect import needs_objects
 from .functions import unsupported
 from .names import result_names
+from .parameters import NUMBERED
 from .passes import run_passes
 from .session import Session
-from .tokens import with_values
+from .tokens import STAND_INS, with_tight_arrows, with_values
 
 
 def rewrite(text: str, session: Session) -> str:
@@ -41,6 +46,8 @@ def rewrite(text: str, session: Session) -> str:
         if bound != text:
             return rewrite(bound, session)
     if "statements" not in document:
+        if STAND_INS["?"] in text and document["error_type"] == "parser":
+            raise InvalidError(f"{NUMBERED}, and ? is an operator of JSON: {document['error_message']}")
         is_pivot = document["error_type"] == "not implemented" and not _PIVOTS.isdisjoint(statement.words)
         if is_pivot or document["error_type"] == "too deep":
             reason = "has a PIVOT without IN" if is_pivot else "is nested too deeply"
@@ -49,11 +56,12 @@ def rewrite(text: str, session: Session) -> str:
                 raise unsupported(f"the statement {reason}, so it cannot be given PostgreSQL's meaning")
             session.notices.add(f"the statement {reason}, so LIKE, numeric and all else may have DuckDB's meaning in it")
             if inner:
+                session.may_count_nulls = False
                 texts = {at: each and rewrite(each, session) for at, each in inner.items()}
                 session.column_names = []  # those were of a subquery
                 return f"{head} {statement.replaced(texts).text}".lstrip()
         return text
-    tree = Tree(statement, document, cache(lambda: session.planner(statement)))
+    tree = _tree_of(statement, document, session)
     session.column_names = [] if head else result_names(tree)
     session.names_are_stored = target is not None and (target.command in (CREATE, CREATE_VIEW) or target.by_name)
     run_passes(tree, session)
@@ -61,12 +69,37 @@ def rewrite(text: str, session: Session) -> str:
         session.notices.add(
             "the types in this statement are not known, so its numbers and times may have DuckDB's meaning"
         )
-    if not tree.is_changed:
-        return text
+    if tree.is_changed:
+        text = _text_of(tree, head, is_delete)
+    if session.open_orders and not session.objects.has_tables:  # a query of the catalog gets no notice
+        with suppress(InvalidError):  # DuckDB 1 cannot write every join again
+            if session.may_count_nulls and not head and orders.count_nulls(tree, session):
+                session.counting_text = tree.text() if tree.is_changed else text
+        if not session.counting_text:
+            session.follows(orders.DIFFERENCE)
+    return text
+
+
+def _tree_of(statement: Statement, document: Node, session: Session) -> Tree:
+    """Parses a statement again if it has JSON's arrows. That counts as a change only if they get other operands."""
+    planner = cache(lambda: session.planner(statement))
+    tight = with_tight_arrows(statement)
+    if tight is statement or not (reparsed := parse(tight.text, is_verbose=True)).query:
+        return Tree(statement, document, planner)
+    tree = Tree(tight, reparsed, planner)
+    for arrow in "->", "->>":
+        for node in tree.calls(STAND_INS[arrow]):
+            tree.restore(node, f"$1 {arrow} $2", *node.arguments)
+            session.arrows.add(id(node))
+    tree.is_changed = unparse(reparsed) != unparse(document)
+    return tree
+
+
+def _text_of(tree: Tree, head: str, is_delete: bool) -> str:
     if is_delete:
         return f"{head} {sql_of(tree.query.where)}"
     changed = tree.text()
-    if statement.keyword(0) == "values" and (
+    if tree.statement.keyword(0) == "values" and (
         rows := re.fullmatch(r"(?s)SELECT \* FROM \((.*)\) AS valueslist", changed)
     ):
         changed = rows[1]  # so that parameters still get the types of the columns that they are inserted into

@@ -5,11 +5,19 @@ from dataclasses import dataclass, field
 
 import duckdb
 
+from ..._connection import Description
+from ..._lineage import Lineage
+from ..._node import Node
 from ..._statement import Statement
+from ..._tree import Tree
 from .objects import Objects
 from .parameters import Parameters
 
 SETTING = "postgres_semantics"
+
+
+def notice_of(difference: str) -> str:
+    return f"{difference}. For PostgreSQL's meaning, SET {SETTING} = on"
 
 
 @dataclass
@@ -22,14 +30,25 @@ class Session:
     objects: Objects
     tables: list[str]
     planner: Callable[[Statement], duckdb.DuckDBPyConnection]  # returns a cursor in which a query can be planned
-    required_columns: Callable[[str], set[str]]  # of a table without its schema, in lower case: those without nulls
+    described: Callable[[], dict[str, Description]]  # returns the tables that the statement may read, by full name
     names_are_stored: bool = False  # those of the result's columns, as by CREATE TABLE AS
     notices: set[str] = field(default_factory=set)
     arrays: set[str] = field(default_factory=set)  # the parameters in ANY or ALL, which now stand for one element
+    decimals: set[str] = field(default_factory=set)  # the parameters of exact quotients, for which DuckDB would infer text
     column_names: list[str] = field(default_factory=list)  # of its result, for `names.renamed`
+    arrows: set[int] = field(default_factory=set)  # the ids of the nodes for JSON's ->, which look like lambdas
+    # These are for the orders that would place a null otherwise than PostgreSQL.
+    open_orders: list[Node] = field(default_factory=list)
+    may_count_nulls: bool = True  # not in a part of a statement
+    counting_text: str = ""  # the query, changed to count their nulls
+    null_searches: list[str] = field(default_factory=list)  # queries that have a row if one of the others meets a null
+
+    def lineage(self, tree: Tree) -> Lineage:
+        columns = {name: table.schema.names for name, table in self.described().items()}
+        return Lineage(tree, columns, self.objects.catalog.path)
 
     def follows(self, difference: str) -> bool:
         """Reports whether PostgreSQL's meaning is wanted, and leaves a notice if not."""
         if not self.follows_postgres:
-            self.notices.add(f"{difference}. For PostgreSQL's meaning, SET {SETTING} = on")
+            self.notices.add(notice_of(difference))
         return self.follows_postgres

@@ -1,13 +1,22 @@
 """The changes to a statement that cannot be made in its syntax tree. All others are in passes.py."""
 
-from collections.abc import Callable
+import re
+from collections.abc import Callable, Iterator
 
+from ..._errors import InvalidError
 from ..._statement import Statement
 from .dialect import SCHEMAS, reads_catalog
+from .parameters import NUMBERED
+
+STAND_INS = {"#>>": "@~>>", "#>": "@~>", "?|": "@~|", "?&": "@~&", "?": "@~@", "->>": "~>>", "->": "~>"}
+"""DuckDB's parser refuses JSON's operators, or binds them too loosely. It gives unknown ones the precedence that PostgreSQL does."""
+
+_TAKES_LAMBDA = re.compile(r"((list|array)_)?(transform|apply|filter|reduce)|columns")
 
 
 def respelled(statement: Statement) -> Statement:
     """Changes what DuckDB's parser refuses or loses."""
+    statement = _with_stand_ins(statement, _operators(statement, "#>>", "#>", "?|", "?&", "?"))
     if not reads_catalog(statement):
         return statement
     texts: dict[int, str] = {}
@@ -21,6 +30,49 @@ def respelled(statement: Statement) -> Statement:
         elif (earlier, before, word, after) == ("operator", "(", "pg_catalog", "."):  # and loses this operator
             texts |= dict.fromkeys([*range(at - 2, at + 2), statement.closing(at - 1)], " ")
     return statement.replaced(texts)
+
+
+def with_tight_arrows(statement: Statement) -> Statement:
+    """Gives -> and ->> their stand-ins, so that `a -> 'b' IS NULL` tests the field."""
+    arrows = _operators(statement, "->>", "->")
+    return _with_stand_ins(statement, ((at, each) for at, each in arrows if each == "->>" or not _is_lambda(statement, at)))
+
+
+def _operators(statement: Statement, *operators: str) -> Iterator[tuple[int, str]]:
+    """Yields the index of each use's first character, and the first of the operators that fits there."""
+    for at, token in enumerate(statement.tokens):
+        if at and statement.text.startswith(operators, token.start) and statement.text[token.start - 1] != "<":  # as in <->
+            yield at, next(each for each in operators if statement.text.startswith(each, token.start))
+
+
+def _with_stand_ins(statement: Statement, operators: Iterator[tuple[int, str]]) -> Statement:
+    texts: dict[int, str] = {}
+    for at, operator in operators:
+        before = statement.keyword(at - 1)
+        if operator == "?" and not (statement.tokens[at - 1].is_name or before in (")", "]") or before.endswith("'")):
+            raise InvalidError(NUMBERED)
+        texts |= dict.fromkeys(range(at, at + len(operator)), "") | {at: f" {STAND_INS[operator]} "}
+    return statement.replaced(texts)
+
+
+def _is_lambda(statement: Statement, arrow: int) -> bool:
+    """Reports whether an arrow follows the parameters that begin an argument of a function such as list_transform."""
+    start = _opening(statement, arrow - 1) if statement.keyword(arrow - 1) == ")" else arrow - 1
+    call = _opening(statement, start) - 1
+    if call < 0 or not _TAKES_LAMBDA.fullmatch(statement.words[call]):
+        return False
+    may_be_first = statement.words[call] == "columns" or statement.keyword(call - 1) == "."
+    return statement.keyword(start - 1) == "," or (may_be_first and start == call + 2)
+
+
+def _opening(statement: Statement, within: int) -> int:
+    """Returns the index of the last parenthesis that is open before a token, or 0."""
+    depth = 0
+    for at in reversed(range(within)):
+        depth += {")": 1, "(": -1}.get(statement.keyword(at), 0)
+        if depth < 0:
+            return at
+    return 0
 
 
 def with_values(statement: Statement, value: Callable[[str], str | None]) -> Statement:

@@ -7,6 +7,7 @@ import re
 from collections.abc import Callable, Mapping
 from typing import Any
 
+from ..._lineage import alias_of
 from ..._node import Node, walk
 from .check import is_unnest, walk_own
 from .shape import Table
@@ -116,7 +117,7 @@ class _Finder:
             wanted = None
         outer = set(paths)
         for item in reversed(items):  # each may refer to those before it
-            alias = _alias(item)
+            alias = alias_of(item)
             has_star = any(star.relation_name.lower() in ("", alias) for star in stars)
             is_whole_row = any(path[-1] == alias for path in paths) and alias not in self._known_columns(item)
             names = named | {path[0] for path in paths} | (wanted or set() if has_star else set())
@@ -158,7 +159,7 @@ class _Finder:
 
     def _has(self, item: Node, path: _Path) -> bool:
         """Reports whether a reference is to a column that an item of FROM has."""
-        is_qualified = len(path) == 2 and path[0] == _alias(item)
+        is_qualified = len(path) == 2 and path[0] == alias_of(item)
         return (len(path) == 1 or is_qualified) and path[-1] in self._known_columns(item)
 
     def _known_columns(self, item: Node) -> set[str]:
@@ -177,10 +178,6 @@ class _Finder:
             elif _is_plain_star(each) and not any(_names_in(each)):
                 names.update(*map(self._known_columns, node.from_table.joined()[0]))
         return names
-
-
-def _alias(item: Node) -> str:
-    return (item.alias or item.table_name or "unnamed_subquery").lower()
 
 
 def _is_plain_star(item: Node) -> bool:

@@ -2,7 +2,7 @@
 
 import sys
 from collections import Counter
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import asdict, dataclass, field, replace
 from difflib import get_close_matches
@@ -15,9 +15,11 @@ from ..._errors import InvalidError, NotFoundError
 from ..._node import Node, walk
 from ..._pushdown import quote_name
 from ..._sqlnames import INTERNAL, in_duckdb_terms
+from ..._sqltexttypes import TextComparisons, text_types
 from ..._sqlview import KEPT_SETTINGS, with_quoted_at
 from ..._statement import Statement, split
 from ..._syntax import parse, tokenize
+from ..._warnings import warn
 from ..._withclause import inlined
 from .add import Totals, plan_totals
 from .check import check_deterministic, function_of
@@ -25,6 +27,7 @@ from .columns import confined_columns, used_columns
 from .fields import path_of, whole_structs
 from .joins import Join, plan_joins, scans_of_joins, why_scanned
 from .shape import Column, Relation, Shape, Table, UnsupportedError, is_further, sql_of
+from .sources import lineage_of, origins_of, without_hidden, without_unnamed
 from .sql import INTEGERS, PARTS, Session, listed, unused_name
 
 ADD, APPEND, RECOMPUTE, FULL = "add", "append", "recompute", "full"
@@ -32,7 +35,7 @@ ADD, APPEND, RECOMPUTE, FULL = "add", "append", "recompute", "full"
 _TEXTS = ("VARCHAR", "JSON", "UUID")
 _FLOATS = ("FLOAT", "DOUBLE")
 _NEWER_FIELDS = ("joins", "only_adds", "settings")
-_UNITS = {"second", "minute", "hour", "day", "week", "month", "quarter", "year"}
+_UNITS = {"microseconds", "second", "minute", "hour", "day", "week", "month", "quarter", "year"}
 
 
 @dataclass
@@ -125,7 +128,7 @@ class Planner:
         statement = in_duckdb_terms(with_quoted_at(statements[-1]), names)
         trees = inlined(_tree_of(statement))
         found = [self._name_of(node) for node in walk(trees) if node.type == "BASE_TABLE"]
-        self._tables = {name: describe(name) for name in dict.fromkeys(found)}
+        self._tables = {name: without_unnamed(describe(name), statement) for name in dict.fromkeys(found)}
         if not self._tables:
             raise InvalidError("a view reads at least one table")
         if len({name.lower().removeprefix("default.").removeprefix("main.") for name in self._tables}) < len(
@@ -135,6 +138,8 @@ class Planner:
         schemas = [table.schema for table in self._tables.values()]
         self._notes = check_deterministic(trees, {name.lower() for schema in schemas for name in schema.names})
         check_constants(statement, schemas, None)
+        statement = without_hidden(statement, self._tables)
+        trees = inlined(_tree_of(statement))
         columns = {name: list(table.schema.names) for name, table in self._tables.items()}
         result, types = self._result(statement.text, columns)
         repeated = [name for name, count in Counter(map(str.lower, result)).items() if count > 1]
@@ -182,8 +187,8 @@ class Planner:
             raise InvalidError(f"{wanted[0]} could be {' or '.join(exact)}")
         return exact[0]
 
-    def plan(self, primary_key: list[str], null_keys: bool) -> tuple[Document, pa.Schema]:
-        """Returns the server's document of the plan, and the columns of the view."""
+    def plan(self, primary_key: list[str], null_keys: bool, union_plans: Sequence[str] = ()) -> tuple[Document, pa.Schema]:
+        """Returns the server's document of the plan, and the columns of the view. union_plans are those that UNION ALL may have."""
         program = self._program
         shape = Shape(self._tables, self._name_of)
         result = shape.query(self._query)
@@ -199,19 +204,28 @@ class Planner:
         chosen = [self._column(name) for name in primary_key]
         is_own_key = bool(chosen) and set(chosen) != set(unique or ())
         program.main = shape.reads[0].table if shape.reads else ""
-        reason = self._choose(shape, result, chosen if is_own_key else [])
-        if program.kind == ADD and self._tables[program.main].expires:  # so no null will change its keys later
+        if shape.has_union and not shape.obstacle:
+            reason = self._choose_for_union(shape, result, () if is_own_key or shape.links else union_plans)
+        else:
+            reason = self._choose(shape, result, chosen if is_own_key else [])
+        if program.kind == ADD and any(table.expires for table in self._tables.values()):  # so no null will change its keys later
             null_keys = True
         rows = program.totals.merge if program.totals else program.query
         columns = list(self._session.cursor.sql(rows).columns)
         bucket_key = [] if program.kind == APPEND else self._set_key(chosen or unique, null_keys, columns)
         schema, _ = self._session.stream(program.with_key(rows))
         if own := schema.names[len(program.names) :]:
-            self._notes.append(f"The view has further columns for its key and its rounds: {', '.join(own)}.")
+            self._notes.append(f"The view has hidden columns for its key and its rounds: {', '.join(own)}.")
         self._note_retention()
+        lineage = lineage_of(Statement(program.query), self._tables)
+        types = text_types({name: table.text_types for name, table in self._tables.items()})
+        for message in TextComparisons(lineage, types, {}).warnings():
+            warn(message)
+            self._notes.append(f"The {message}.")
         scans = self._note_scans()
         document = {"kind": program.kind, "reason": reason, "scans": scans, "sources": list(self._tables)}
         document |= {"key": program.key, "bucket_key": bucket_key, "notes": self._notes, "columns": program.columns}
+        document["lineage"] = {"origins": origins_of(lineage, program.names, program.types)}
         if self._knows_columns:
             document["confined"] = confined_columns(self._query, self._tables, self._name_of, program.names, unique)
         return document | {"program": program.document()}, schema
@@ -260,6 +274,19 @@ class Planner:
             return f"new rows of {program.main} only add to its {added}, and a change of a joined table corrects them"
         scope = " and ".join(each.column for each in program.scope)
         return f"{no_totals}a change affects only the rows with the same {scope}"
+
+    def _choose_for_union(self, shape: Shape, result: Relation, allowed: Sequence[str]) -> str:
+        program = self._program
+        is_row_by_row = not shape.reads[0].divisions
+        if is_row_by_row and APPEND in allowed:
+            program.kind = APPEND
+            return "each row of the result comes from one row of a log"
+        if result.columns and ADD in allowed:
+            with suppress(UnsupportedError):
+                program.totals = self._totals(shape, result)
+                program.kind = ADD
+                return "its totals can be adjusted by the changed rows"
+        return "it combines several queries, and needs a join, a key or more than their totals"
 
     def _totals(self, shape: Shape, result: Relation) -> Totals:
         program = self._program
@@ -332,6 +359,13 @@ class Planner:
                 self._notes.append(f"When rows of {name} expire, the view is computed again without them.")
 
 
+def review(program: Program, tables: Mapping[str, Table]) -> Document:
+    """Returns the lineage that a plan of a release before 0.8.0 lacks. The tables have the columns that it reads."""
+    statement = Statement(program.query)
+    origins = origins_of(lineage_of(statement, tables), program.names, program.types)
+    return {"origins": origins, "reads_hidden": without_hidden(statement, tables) is not statement}
+
+
 def with_current_averages(session: Session, program: Program, tables: Mapping[str, Table]) -> Program:
     """Release 0.6.0 divided a float copy of each sum, which rounds twice. Its totals suit the present division too."""
     totals = program.totals
@@ -398,10 +432,10 @@ def _bucketed(origin: Node) -> Node | None:
         kind = origin["type_expr"]["type_name"] if "type_expr" in origin else origin["cast_type"]["id"]
         return origin.child if kind.lower() == "date" else None
     given = origin.arguments if function_of(origin) else []
-    if len(given) != 2:
+    if len(given) < 2:
         return None
     is_cut = function_of(origin) in ("date_trunc", "datetrunc") and (given[0].text or "").lower() in _UNITS
-    return given[1] if is_cut or function_of(origin) == "time_bucket" else None
+    return (_bucketed(given[1]) or given[1]) if is_cut or function_of(origin) == "time_bucket" else None
 
 
 def _placeholder(kind: str) -> str | None:

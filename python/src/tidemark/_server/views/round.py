@@ -173,9 +173,16 @@ class Round:
         for name, source in self._sources.items():
             self._session.bind(name, source.rows())
 
+    def _bind_new_rows(self) -> None:
+        """Without joins, several sources are the logs of a UNION ALL."""
+        if self._program.joins:
+            self._bind_with_joined(self._changes(self._program.main).after)
+            return
+        for name in self._sources:
+            self._session.bind(name, f"FROM {self._changes(name).after}")
+
     def _append(self) -> tuple[Document, Rows]:
-        session = self._session
-        session.bind(self._program.main, f"FROM {_Changes(session, self._sources[self._program.main]).after}")
+        self._bind_new_rows()
         return self._unwritten(self._store(f"FROM ({self._program.query}\n)"))
 
     def _unwritten(self, new: str) -> tuple[Document, Rows]:
@@ -233,7 +240,7 @@ class Round:
     def _add_rows(self) -> tuple[Document, Rows]:
         """Gives the view the result for the new rows of a log, and reads no older ones."""
         session, program = self._session, self._program
-        self._bind_with_joined(self._changes(program.main).after)
+        self._bind_new_rows()
         new = self._store(program.with_key(self._result()))
         if program.unique:  # which no row of the view may have yet
             current = self._look_up(f"SELECT {listed(program.key)} FROM {new}")
@@ -270,7 +277,7 @@ class Round:
         assert totals is not None
         main = self._sources[program.main]
         changes = self._changes(program.main)
-        self._bind_with_joined(changes.after)
+        self._bind_new_rows()
         parts = f"FROM {session.keep(totals.added)}"
         if main.key:
             session.bind(program.main, f"FROM {changes.before}")

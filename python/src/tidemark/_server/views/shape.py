@@ -6,16 +6,18 @@ parts. The equalities of joins link the tables into a tree, along which rounds f
 """
 
 import json
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
 import pyarrow as pa
 
+from ..._connection import Document
 from ..._node import Node, walk
 from ..._pushdown import quote_name
 from ..._sqlnames import INTERNAL
-from ..._syntax import parse, unparse
+from ..._syntax import is_variable, parse, unparse
+from ..._tree import expression as expression_of
 from .check import function_of, is_aggregate, is_unnest, walk_own
 
 _PLAIN_CLASSES = {"COLUMN_REF", "CONSTANT", "FUNCTION", "CAST", "TYPE", "OPERATOR", "COMPARISON", "CONJUNCTION"}
@@ -35,6 +37,8 @@ class Table:
     key: list[str]
     has_history: bool = True  # it can be read at earlier offsets
     expires: bool = False
+    hidden: Sequence[str] = ()
+    text_types: Document = field(default_factory=dict)
 
 
 @dataclass(eq=False)
@@ -105,7 +109,9 @@ class Relation:
         return meaning(rewritten(node, numbered))
 
     def origin(self, node: Node) -> Origin | None:
-        references = [each for each in walk(node) if each.kind == "COLUMN_REF"]
+        # Rounds compute an origin within TRY, which refuses error(). The query itself still fails on such a row.
+        node = rewritten(node, lambda each: expression_of("NULL") if function_of(each) == "error" else None)
+        references = _references(node)
         if not references or not all(map(_is_plain, walk(node))):
             return None
         expressions = {}
@@ -141,6 +147,8 @@ def rewritten(tree: Any, replacement: Callable[[Node], Node | None]) -> Any:
 
 def meaning(node: Node) -> str:
     def plain(tree: Any, ignored: set[str]) -> Any:
+        if isinstance(tree, Node) and tree.kind == "STAR":  # whose lists DuckDB keeps in no order
+            tree = tree.but(**{key: sorted(tree[key], key=str) for key in ("exclude_list", "qualified_exclude_list")})
         if isinstance(tree, dict):  # an inner alias can be the name of a struct's field
             return {key: plain(value, _NOT_MEANING - {"alias"}) for key, value in tree.items() if key not in ignored}
         return [plain(each, ignored) for each in tree] if isinstance(tree, list) else tree
@@ -175,13 +183,17 @@ def sql_of(expression: Node) -> str:
 
 
 def is_further(name: str) -> bool:
-    """Reports whether a name is like those of a view's further columns, such as _count. A star over two views repeats them."""
+    """Reports whether a name is like those that the server adds, such as _offset. A star over two tables may repeat them."""
     return name.startswith("_")
 
 
+def _references(tree: Any) -> list[Node]:
+    return [each for each in walk(tree) if each.kind == "COLUMN_REF" and not is_variable(each)]
+
+
 def _is_plain(node: Node) -> bool:
-    if function_of(node) == "error":  # which TRY refuses
-        return False
+    if node.kind == "LAMBDA":  # one of the package, or the field of some JSON
+        return is_variable(node["lhs"]) or node["expr"].text is not None
     return (node.kind or "CONSTANT") in _PLAIN_CLASSES and not is_aggregate(node) and not is_unnest(node)
 
 
@@ -221,10 +233,9 @@ class Select:
             return self
         if self.node.where or self.node.qualify:
             return self
-        for node in walk(self.items):
-            if not _is_plain(node) or ("column_names" in node and not self.source.column_of(node)):
-                return self
-        if not all(inner.source.find(node.column_names) for node in walk(inner.items) if "column_names" in node):
+        if not all(map(_is_plain, walk(self.items))) or not all(map(self.source.column_of, _references(self.items))):
+            return self
+        if not all(inner.source.find(node.column_names) for node in _references(inner.items)):
             return self  # an alias could mean another item here
 
         def item_of(node: Node) -> Node | None:
@@ -244,12 +255,15 @@ class Shape:
     reads: list[Read] = field(default_factory=list)  # that of the main table first
     links: list[Link] = field(default_factory=list)  # two for each join, one in each direction
     joins_groups: bool = False  # a joined subquery has divisions
+    has_union: bool = False  # of queries that take the rows of logs one by one
 
     def _block(self, reason: str) -> Relation:
         self.obstacle = self.obstacle or reason
         return Relation([], has_unknown_columns=True)
 
     def query(self, node: Node) -> Relation:
+        if node.type == "SET_OPERATION_NODE" and node["setop_all"] and node["setop_type"].startswith("UNION"):
+            return self._union(node)
         if node.type != "SELECT_NODE":
             return self._block("it combines several queries")
         source = self._from(node.from_table, node.where)
@@ -282,6 +296,16 @@ class Shape:
             key = columns if key is None else key
         return Relation(columns, key, is_multiplied or is_incomplete, source.reads, select.flattened())
 
+    def _union(self, node: Node) -> Relation:
+        """Takes a UNION ALL. Its columns have no origins, so only the plans add and append fit."""
+        parts = list(map(self.query, node.branches))
+        reads = [read for part in parts for read in part.reads]
+        if node.modifiers or any(read.divisions or self.tables[read.table].key for read in reads):
+            return self._block("it combines several queries, other than by UNION ALL of the rows of logs")
+        self.has_union = True
+        is_unknown = node["setop_type"] != "UNION" or parts[0].has_unknown_columns
+        return Relation([Column(each.name) for each in parts[0].columns], None, is_unknown, reads)
+
     def _check_expressions(self, nodes: list[Node]) -> None:
         classes = {node.kind for node in nodes}
         if "SUBQUERY" in classes:
@@ -297,7 +321,7 @@ class Shape:
                     return None
                 items.append(item)
                 continue
-            options = ("columns", "expr", "replace_list", "rename_list", "qualified_exclude_list")
+            options = ("columns", "expr", "replace_list", "rename_list")
             if any(item.get(option) for option in options):
                 return None
             table = item.relation_name.lower()
@@ -305,6 +329,8 @@ class Shape:
             chosen = [each for each in source.columns if (each.table.lower() == table if table else each.is_in_star)]
             if not chosen:  # the fields of a struct
                 return None
+            qualified = {(each["table"].lower(), each["column"].lower()) for each in item["qualified_exclude_list"]}
+            chosen = [each for each in chosen if (each.table.lower(), each.name.lower()) not in qualified]
             items += [reference_to(each.table, each.name) for each in chosen if each.name.lower() not in excluded]
         return items
 

@@ -15,7 +15,7 @@ from ..._sqlresult import Rows
 from ..._sqlscan import select_rows
 from ..._sqltables import full_name
 from ..._sqltypes import cut_nanoseconds, readable
-from .plan import Planner, Program
+from .plan import Planner, Program, review
 from .round import NO_ROWS, Round
 from .shape import Table
 from .sql import Session, listed
@@ -33,11 +33,13 @@ def answer(cursor: "duckdb.DuckDBPyConnection", database: Database, task: Docume
         names = list(map(full_name, database._sql_tables(None)))
         inherited = task.get("inherited_columns", {})
         planner = Planner(session, task["query"], names, lambda name: _describe(database, name, inherited.get(name)))
-        plan, schema = planner.plan(task.get("primary_key", []), task.get("null_keys", False))
+        plan, schema = planner.plan(task.get("primary_key", []), task.get("null_keys", False), task.get("union_plans", ()))
         if inherited:
             plan["program"][_INHERITS] = True
         return plan, (schema, iter(()))
     program = Program.of({name: value for name, value in task["program"].items() if name != _INHERITS})
+    if task["op"] == "review":
+        return review(program, {name: _describe(database, name, read) for name, read in program.columns.items()}), NO_ROWS
     view = _Input(session, database, task["view"], None)
     may_join = len(task["sources"]) > 1
     sources = {
@@ -59,9 +61,9 @@ def _describe(database: Database, name: str, columns: list[str] | None) -> Table
         raise InvalidError(f"table {name} has a decimal with more digits than DuckDB has")
     if columns is not None:
         schema = pa.schema(each for each in schema if each.name in columns or each.name in table.primary_key)
-    return Table(
-        schema, table.primary_key, not options.get("versioned_deletes"), has_retention and not table.primary_key
-    )
+    has_history = not options.get("versioned_deletes")
+    expires = has_retention and not table.primary_key
+    return Table(schema, table.primary_key, has_history, expires, table.hidden_columns, table.text_types)
 
 
 def _refuse_cut(reason: str) -> None:

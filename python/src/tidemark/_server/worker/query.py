@@ -10,6 +10,7 @@ from ..._connection import Document
 from ..._errors import InvalidError, NotFoundError
 from ..._pushdown import quote_text
 from ..._sql import Engine, _views
+from ..._sqlhidden import unnamed
 from ..._sqlnames import in_duckdb_terms, may_name_a_catalog
 from ..._sqlresult import Rows, check_types, rows_of, without_dictionaries
 from ..._sqltarget import DELETE
@@ -147,7 +148,9 @@ class Query:
         """Replaces the views of the server's tables for good, since DuckDB cannot show a plan that scans Arrow."""
         cursor = self._engine._cursor()
         for name in self._engine._attached:
-            cursor.register("tidemark:empty", readable(self._engine._open_table(name)[1]).schema.empty_table())
+            table, source = self._engine._open_table(name)
+            hidden = unnamed(table.hidden_columns, [Statement(self._text)])
+            cursor.register("tidemark:empty", readable(source).schema.empty_table().drop_columns(hidden))
             for view in _views(name):
                 cursor.execute(f'DROP VIEW IF EXISTS {view}; CREATE TABLE {view} AS FROM "tidemark:empty"')
         return cursor

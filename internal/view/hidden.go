@@ -1,0 +1,77 @@
+package view
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/meta"
+)
+
+// reviewInterval is how long a view waits after a review has failed.
+const reviewInterval = time.Minute
+
+// columnLineage says where the columns of a view come from. Plans have it from release 0.8.0 on, and older ones get it by a review.
+type columnLineage struct {
+	// Origins is [tableservice.FedColumns.Origins].
+	Origins map[string][]tableservice.Origin `json:"origins,omitempty"`
+	// ReadsHidden says that a * of the plan stands for hidden columns of another view too, and that the result depends on that.
+	ReadsHidden bool `json:"reads_hidden,omitempty"`
+}
+
+// fedColumns hides the columns that the query does not have.
+func (p *planned) fedColumns(t *tablecatalog.Table) (columns tableservice.FedColumns) {
+	if p.Lineage != nil {
+		columns.Origins = p.Lineage.Origins
+	}
+	var program struct {
+		Names []string `json:"names"`
+	}
+	if json.Unmarshal(p.Program, &program) != nil { // the next round reports that
+		return columns
+	}
+	for _, f := range t.Newest().Schema.Fields() {
+		if !slices.Contains(program.Names, f.Name) {
+			columns.Hidden = append(columns.Hidden, f.Name)
+		}
+	}
+	return columns
+}
+
+// starNote continues a sentence about the view with a name. It is "" unless a new plan would give another result.
+func (p *planned) starNote(name string) string {
+	if p.Lineage == nil || !p.Lineage.ReadsHidden {
+		return ""
+	}
+	return fmt.Sprintf("was built when * included the hidden columns of another view, such as _key, so it may differ from its query until you run 'tidemark view rebuild %s'", name)
+}
+
+// review adds the lineage to the plan of an earlier release. Another worker then replaces this one.
+// A failure must not stop the view, whose rounds report the same causes with their remedies.
+func (w *worker) review(ctx context.Context) {
+	if w.def.Planned.Lineage != nil || w.o.Meta.View().Level() < meta.LevelRelease080 || time.Now().Before(w.nextReview) {
+		return
+	}
+	t, err := w.o.Catalog.ByID(w.def.table)
+	if err != nil || t.Lifecycle.Phase != tablecatalog.Ordinary {
+		return
+	}
+	w.nextReview = time.Now().Add(reviewInterval)
+	d := *w.def
+	_, err = w.service.slots.run(ctx, 0, func(ctx context.Context, begin func()) error {
+		reviewing := task{Op: opReview, Program: d.Planned.Program, onBegin: begin}
+		return w.service.run(w.o.AsCreator(ctx, d.Creator), reviewing, &d.Planned.Lineage, &output{})
+	})
+	if err == nil {
+		change := d.store()
+		change.Expect(t)
+		err = w.o.Commit(ctx, change)
+	}
+	if err != nil && ctx.Err() == nil {
+		w.o.Log.Info("the plan of a view from an earlier release could not be checked yet", "view", t.Name, "error", err)
+	}
+}

@@ -1,0 +1,70 @@
+"""Keeps the hidden columns of other views out of a view's stars, and finds the origins of its columns."""
+
+from collections.abc import Mapping
+from dataclasses import asdict, replace
+
+import pyarrow as pa
+
+from ..._connection import Document
+from ..._lineage import Lineage, Stored
+from ..._sqlhidden import exclude_from_stars, unnamed
+from ..._statement import Statement
+from ..._syntax import parse
+from ..._tree import Tree
+from ..._withclause import inlined
+from .columns import used_columns
+from .shape import Table
+from .sql import listed
+
+
+def lineage_of(statement: Statement, tables: Mapping[str, Table]) -> Lineage:
+    tree = Tree(statement, parse(statement.text, is_verbose=True))
+    return Lineage(tree, {name: table.schema.names for name, table in tables.items()})
+
+
+def without_unnamed(table: Table, statement: Statement) -> Table:
+    """Leaves out the hidden columns that a query does not name, except those of the key, which rounds need."""
+    left_out = set(unnamed(table.hidden, [statement])) - set(table.key)
+    return replace(table, schema=pa.schema(each for each in table.schema if each.name not in left_out))
+
+
+def without_hidden(statement: Statement, tables: Mapping[str, Table]) -> Statement:
+    """Returns the same statement unless it would use hidden columns that the tables have, other than by their names.
+
+    The result needs nothing but DuckDB, so a node of an earlier release can run its rounds.
+    """
+    hidden = {name: [each for each in table.hidden if each in table.schema.names] for name, table in tables.items()}
+    if not any(hidden.values()):
+        return statement
+    lineage = lineage_of(statement, tables)
+    tree = lineage.tree
+    used = {name: list(table.schema.names) for name, table in tables.items()}
+    query, *others = inlined(tree.query)
+    if not others:
+        used = used_columns(query, {name: replace(table, key=[]) for name, table in tables.items()}, lineage.table_of)
+    exclude_from_stars(lineage, hidden)
+    for item in tree.nodes:
+        name = lineage.table_of(item)
+        left_out = unnamed(hidden.get(name, []), [statement])
+        if not left_out or set(left_out).isdisjoint(used[name]):
+            continue
+        table = item.but(alias="", column_name_alias=[])
+        item["alias"] = item.alias or item.table_name
+        tree.replace_table(item, f"(SELECT * EXCLUDE ({listed(left_out)}) FROM t)")
+        item.query["from_table"] = table
+        for reference in tree.nodes:  # a subquery has no database
+            if ".".join(reference.column_names[-3:-1]).lower() == name.lower():
+                reference["column_names"] = reference.column_names[-2:]
+    return Statement(tree.text()) if tree.is_changed else statement
+
+
+def origins_of(lineage: Lineage, names: list[str], types: list[str]) -> dict[str, list[Document]]:
+    """Returns for the text columns of a result the stored columns whose values they have unchanged."""
+    outputs = lineage.outputs(lineage.tree.query)
+    origins = {}
+    for at, (name, kind) in enumerate(zip(names, types, strict=True)):
+        own = outputs[at : at + 1] if len(outputs) == len(names) else [each for each in outputs if each.name == name.lower()]
+        stored = [each for output in own for each in lineage.origins(output.sources) if isinstance(each, Stored)]
+        if stored and kind.startswith("VARCHAR"):
+            origins[name] = list(map(asdict, dict.fromkeys(stored)))
+    return origins

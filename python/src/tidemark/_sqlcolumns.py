@@ -1,0 +1,46 @@
+"""Applies to a statement what the server tells of its tables' columns beyond their stored types."""
+
+from collections.abc import Callable, Sequence
+from typing import Any
+
+from ._connection import Description
+from ._lineage import Lineage
+from ._sqlhidden import exclude_from_stars, unnamed
+from ._sqlparameters import by_name
+from ._sqltexttypes import TextComparisons, named_warnings, text_types
+from ._sqlwarnings import may_read
+from ._statement import Statement
+from ._syntax import parse
+from ._tree import Tree
+from ._warnings import warn
+
+
+def for_columns(
+    text: str, statements: list[Statement], tables: Sequence[Description], parameters: Any, search_path: Callable[[], list[str]]
+) -> str:
+    """Warns of comparisons as text, and returns the text to run. statements has its own, and the definitions that it uses."""
+    types = text_types({table.name: table.text_types for table in tables})
+    types = {key: kind for key, kind in types.items() if any(may_read(each, key.column) for each in statements)}
+    hidden = {table.name: table.hidden_columns for table in tables}
+    if not types and all(unnamed(names, statements) == list(names) for names in hidden.values()):
+        return text
+    tree = _tree_of(Statement(text))
+    messages = named_warnings(types, statements) if tree is None or len(statements) > 1 else []
+    if tree is not None:
+        columns = {table.name: table.schema.names for table in tables}
+        lineage = Lineage(tree, columns, search_path())
+        messages += TextComparisons(lineage, types, by_name(parameters)).warnings()
+        exclude_from_stars(lineage, hidden)
+        if tree.is_changed:
+            text = text.removesuffix(tree.statement.text) + tree.text()
+    for message in dict.fromkeys(messages):
+        warn(message)
+    return text
+
+
+def _tree_of(statement: Statement) -> Tree | None:
+    """Takes a query, or a statement that ends with one."""
+    for query in statement, statement._final_query:
+        if query and statement.text.endswith(query.text) and (document := parse(query.text, is_verbose=True)).query:
+            return Tree(query, document)
+    return None

@@ -1,0 +1,147 @@
+"""Finds the captured columns that a query compares as text, where PostgreSQL would compare values of another type.
+
+The server's package texttype says how each type compares.
+"""
+
+import re
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, fields
+from typing import Any
+
+from ._connection import Document
+from ._lineage import Lineage, Source, Stored
+from ._node import Node
+from ._sqlwarnings import ORDERING, ordered_arguments
+from ._statement import Statement
+from ._tree import constant_text, is_untyped, type_of_cast
+
+_LIST_TESTS = ("contains", "has", "has_any", "has_all", "position", "remove", "intersect")
+_EQUATING = {"nullif", "@>", "<@", "&&", *(f"{prefix}_{name}" for prefix in ("list", "array") for name in _LIST_TESTS)}
+_GROUPING = {"mode", "histogram", "approx_count_distinct", "list_distinct", "array_distinct"}
+_MATCHING = re.compile(r"!?~~|(not_)?like_escape|regexp_.*|strpos|replace|split_part|translate")  # citext has its own
+_SAME_WITH_PADDING = re.compile(r"!?~~\*?|(not_)?i?like_escape|regexp_(matches|full_match)|r?trim|count|concat|array_length")
+_VALUE_TYPES = {"UUID", "INTERVAL"}  # beside which DuckDB converts a text, or fails
+
+
+@dataclass(frozen=True)
+class TextType:
+    column: str
+    name: str
+    advice: str
+    keeps_order: bool = False
+    keeps_equality: bool = False
+    spelling: str = ""
+    ignores_case: bool = False
+    padded: bool = False
+
+    def warning(self) -> str:
+        return (
+            f'column "{self.column}" has the type {self.name} in PostgreSQL, but is compared as text here, '
+            f"so the result may differ; in SQL, {self.advice}"
+        )
+
+
+def text_types(tables: Mapping[str, Mapping[str, Document]]) -> dict[Stored, TextType]:
+    """Takes the server's documents by table and column. A later server may add fields."""
+    known = {each.name for each in fields(TextType)}
+    return {
+        Stored(table, column): TextType(column, **{key: value for key, value in told.items() if key in known})
+        for table, columns in tables.items()
+        for column, told in columns.items()
+    }
+
+
+def named_warnings(types: Mapping[Stored, TextType], statements: Sequence[Statement]) -> list[str]:
+    """Is for statements without one tree, which may compare any column that they name."""
+    named = (each for each in types.values() if any(each.column.lower() in statement.words for statement in statements))
+    return [each.warning() for each in named if each.padded or not each.keeps_order]
+
+
+class TextComparisons:
+    def __init__(self, lineage: Lineage, types: Mapping[Stored, TextType], parameters: Mapping[str, Any]) -> None:
+        self._lineage = lineage
+        self._types = types
+        self._parameters = parameters
+
+    def warnings(self) -> list[str]:
+        found: set[TextType] = set()
+        for node in self._lineage.tree.nodes if self._types else ():
+            found.update(each for each in self._types_of(self._ordered(node)) if not each.keeps_order)
+            found.update(each for each in self._types_of(self._grouped(node)) if not each.keeps_equality)
+            for one, other in self._compared(node):
+                found.update(each for each in self._types_of(one) if not self._is_same_beside(each, other))
+            found.update(self._misread(node))
+        return sorted(each.warning() for each in found)
+
+    def _types_of(self, sources: Iterable[Source]) -> list[TextType]:
+        return [self._types[each] for each in self._lineage.origins(sources) if isinstance(each, Stored) and each in self._types]
+
+    def _columns(self, node: Node, name: str | None = None) -> list[Source]:
+        return [source for each in self._lineage.outputs(node) if name in (None, each.name) for source in each.sources]
+
+    def _ordered(self, node: Node) -> Iterator[Source]:
+        yield from (left for left, operator, _ in node.comparisons() if operator in ORDERING)
+        yield from ordered_arguments(node)
+        if "null_order" in node:
+            yield from self._lineage.sorted_by(node)
+        if node.subquery_type == "ANY" and "THAN" in node["comparison_type"]:
+            yield from [node.child, *self._columns(node.query)]
+
+    def _grouped(self, node: Node) -> Iterator[Source]:
+        """Yields what a node compares only with other values of the same expression."""
+        yield from node.partitions
+        for group in node.groups:
+            yield from self._lineage.keyed_by(group, node) if group.integer else [group]
+        if node.get("distinct") or node.function in _GROUPING:
+            yield from node.arguments
+        is_union_all = node.get("union_all") or (node.get("setop_all") and node["setop_type"].startswith("UNION"))
+        if node.groups_by_all or (node.branches and not is_union_all):
+            yield from self._columns(node)
+        for modifier in node.modifiers:
+            if modifier.type == "DISTINCT_MODIFIER":
+                keys = [each for key in modifier["distinct_on_targets"] for each in self._lineage.keyed_by(key, node)]
+                yield from keys or self._columns(node)
+
+    def _compared(self, node: Node) -> Iterator[tuple[Sequence[Source], Sequence[Source]]]:
+        """Yields the two sides of each comparison, in both orders."""
+        for left, _, right in node.comparisons():
+            yield [left], [right]
+        pairs: list[tuple[Sequence[Source], Sequence[Source]]] = []
+        if node.subquery_type == "ANY":
+            pairs = [([node.child], self._columns(node.query))]
+        elif node.function in _EQUATING:
+            pairs = [(node.arguments[:1], node.arguments[1:2])]
+        elif node.type == "JOIN":
+            names = self._lineage.shared_names(node)
+            pairs = [(self._columns(node.left, name), self._columns(node.right, name)) for name in names]
+        for one, other in pairs:
+            yield from [(one, other), (other, one)]
+
+    def _is_same_beside(self, kind: TextType, others: Sequence[Source]) -> bool:
+        return all(self._is_same(kind, other) for other in self._lineage.origins(others))
+
+    def _is_same(self, kind: TextType, other: Source) -> bool:
+        if isinstance(other, Stored):
+            has_same_type = other in self._types and self._types[other].name == kind.name
+            return kind.keeps_equality and (has_same_type or not kind.padded)
+        text = self._parameters.get(other.identifier.lower(), constant_text(other))
+        if isinstance(text, str):
+            return bool(kind.spelling and re.fullmatch(kind.spelling, text))
+        if text is None and is_untyped(other):
+            return True
+        if other.kind == "CAST" and type_of_cast(other)[0] in _VALUE_TYPES:
+            return True
+        return kind.keeps_equality and not kind.padded
+
+    def _misread(self, node: Node) -> Iterator[TextType]:
+        """Yields the types whose text a function or a cast takes otherwise than in PostgreSQL."""
+        if node.kind == "CAST":
+            is_json = type_of_cast(node)[0] == "JSON"  # as the operands of @> become, and some ranges look like arrays
+            yield from (each for each in self._types_of([node.child]) if each.padded or (is_json and "range" in each.name))
+        elif node.function and node.function not in _EQUATING and not self._lineage.passed(node):
+            for each in self._types_of(node.arguments):
+                sees_case = each.ignores_case and _MATCHING.fullmatch(node.function)
+                sees_padding = each.padded and not _SAME_WITH_PADDING.fullmatch(node.function)
+                is_range_bound = "range" in each.name and node.function in ("lower", "upper")
+                if sees_case or sees_padding or is_range_bound:
+                    yield each
