@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"sync/atomic"
 
 	"github.com/tidemark-io/tidemark/objstore"
@@ -50,10 +51,13 @@ func (s *followedState) end(row catalog.Stream) int64 {
 	return row.End
 }
 
-// isBehind reports whether a stream ends earlier than in another state.
-func (s *followedState) isBehind(other *followedState) bool {
+// lacksRecordsOf reports whether a stream ends earlier than in another state, or a later epoch has written its offsets again.
+func (s *followedState) lacksRecordsOf(other *followedState) bool {
 	for before := range other.view.Streams() {
-		if row, exists := s.view.Stream(before.ID); exists && s.end(row) < other.end(before) {
+		row, exists := s.view.Stream(before.ID)
+		end := other.end(before)
+		overwrites := func(e catalog.EpochStart) bool { return e.Epoch > before.Epoch && e.Start < end }
+		if exists && (s.end(row) < end || slices.ContainsFunc(row.Epochs, overwrites)) {
 			return true
 		}
 	}
@@ -146,7 +150,7 @@ func (f *Follower) show() bool {
 		return false
 	}
 	next := &followedState{view: f.tail.view, tails: maps.Clone(f.tail.records)}
-	if before := f.shown.Load(); before != nil && !f.tail.isShown && next.isBehind(before) {
+	if before := f.shown.Load(); before != nil && !f.tail.isShown && next.lacksRecordsOf(before) {
 		return false
 	}
 	f.tail.isShown = true

@@ -2,7 +2,9 @@ package tablet
 
 import (
 	"context"
+	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
@@ -30,6 +32,8 @@ func engineConfig(location string, given objstore.Store, memoryBytes int64) (c s
 		return c, invalid("a store needs a directory or a URL")
 	case location != "" && given != nil:
 		return c, invalid("the location must be empty if Objects is set")
+	case isMistypedURL(location):
+		return c, invalid("a URL needs two slashes after its scheme, and path.Join removes one")
 	case memoryBytes != 0 && memoryBytes < minMemoryBytes:
 		return c, invalid("MemoryBytes is %d, and must be 0 or at least %d", memoryBytes, minMemoryBytes)
 	}
@@ -45,6 +49,16 @@ func engineConfig(location string, given objstore.Store, memoryBytes int64) (c s
 		c.Store, err = filepath.Abs(location)
 	}
 	return c, err
+}
+
+// isMistypedURL keeps rows that are meant for a bucket off the local disk. A directory that has such a name already still opens.
+func isMistypedURL(location string) bool {
+	scheme, rest, _ := strings.Cut(location, ":/")
+	if !slices.Contains([]string{"s3", "gs", "azblob", "file"}, scheme) || rest == "" || rest[0] == '/' {
+		return false
+	}
+	_, err := os.Stat(location)
+	return err != nil
 }
 
 // openObjects opens the object store at a location, unless the caller has given one. Closing the result leaves that one open.

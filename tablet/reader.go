@@ -12,6 +12,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/tidemark-io/tidemark/internal/base/lifetime"
 	"github.com/tidemark-io/tidemark/internal/base/ratelog"
 	"github.com/tidemark-io/tidemark/internal/table/storecatalog"
@@ -27,7 +29,7 @@ const directoryPollInterval, bucketPollInterval = 250 * time.Millisecond, time.S
 
 // ReaderOptions configure [OpenReader]. The zero value is usable.
 type ReaderOptions struct {
-	// PollInterval is how often the reader looks for new rows of all tablets. A poll that finds none makes at most two listings. The
+	// PollInterval is how often the reader looks for new rows of all tablets. A poll that finds none usually makes two requests. The
 	// default is 250 ms for a directory, and 1 s for a cloud.
 	PollInterval time.Duration
 	// MemoryBytes, Objects and Logger are as in [Options].
@@ -56,7 +58,7 @@ type Reader struct {
 // of readers can run beside the writer and its successors. ctx bounds only this call. The caller closes the reader.
 //
 // A reader shows a row once it is durable, which may be before its append has returned. Every later writer has that row at the same
-// offset.
+// offset. A reader that finds the store damaged or rolled back stops, and its calls fail with [ErrCorrupt].
 //
 // A location without a store is an [ErrNotFound]. A store with [Options.Etcd] and that of a server are refused with [ErrInUse].
 func OpenReader(ctx context.Context, location string, o ReaderOptions) (*Reader, error) {
@@ -132,6 +134,7 @@ func (r *Reader) start(ctx context.Context, config streamhost.Config) error {
 func (r *Reader) keepPolling(interval time.Duration, logger *slog.Logger) {
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
+	warnings := rate.Sometimes{Interval: time.Minute}
 	for {
 		select {
 		case <-tick.C:
@@ -141,7 +144,7 @@ func (r *Reader) keepPolling(interval time.Duration, logger *slog.Logger) {
 		err := r.poll(r.life)
 		if err != nil && r.life.Err() == nil {
 			r.counters.failures.Add(1)
-			logger.Warn("looking for new rows failed; retrying", "error", err)
+			warnings.Do(func() { logger.Warn("looking for new rows failed; retrying", "error", err) })
 		}
 		r.mu.Lock()
 		r.failure = err
@@ -155,7 +158,11 @@ func (r *Reader) poll(ctx context.Context) error {
 	ctx, end := lifetime.Until(ctx, r.life.Done())
 	defer end()
 	defer r.wakeWatchers()
-	return r.streams.Poll(ctx)
+	err := classify(r.streams.Poll(ctx))
+	if errors.Is(err, ErrCorrupt) { // a later poll could succeed, and show other rows at the same offsets
+		r.stop(fmt.Errorf("the reader has stopped, because the store is damaged or was restored from a copy: %w", err))
+	}
+	return err
 }
 
 // pollFailure returns why the reader may be behind, or nil.

@@ -54,6 +54,45 @@ func TestAFollowerSeesTrimsNewColumnsAndTheEndOfItsTablet(t *testing.T) {
 	})
 }
 
+func TestAReaderStopsWhenItsStoreIsRestored(t *testing.T) {
+	for _, pollsMeanwhile := range []bool{false, true} {
+		inBucket(t, func(b bucket) {
+			p := b.open()
+			log := p.log("log", tripConfig, "Athens")
+			copied := map[string][]byte{}
+			for _, o := range must(objstore.ListAll(b.Context(), b.objects.List, "")) {
+				copied[o.Key] = must(b.objects.Get(b.Context(), o.Key))
+			}
+			appendCity(b.T, log, "Bergen")
+			p.close()
+			reader, _ := b.reader(tablet.ReaderOptions{PollInterval: time.Minute}, nil)
+			follower := b.follow(reader, "log")
+
+			for _, o := range must(objstore.ListAll(b.Context(), b.objects.List, "")) {
+				require.NoError(b, b.objects.Delete(b.Context(), o.Key))
+			}
+			for key, data := range copied {
+				require.NoError(b, b.objects.Put(b.Context(), key, data))
+			}
+			if pollsMeanwhile {
+				pass(2 * time.Minute)
+			}
+			b.open().log("log", tripConfig, "Cairo", "Delhi")
+			_, err := follower.WaitPast(b.Context(), 2, time.Hour)
+			require.ErrorIs(b, err, tablet.ErrCorrupt)
+			_, err = readCities(b.Context(), follower, 0)
+			require.ErrorIs(b, err, tablet.ErrCorrupt)
+		})
+	}
+}
+
+func TestAURLWithOneSlashIsNotTakenForADirectory(t *testing.T) {
+	t.Chdir(t.TempDir())
+	_, err := tablet.Open(t.Context(), "s3:/bucket/prefix", tablet.Options{})
+	require.ErrorIs(t, err, tablet.ErrInvalid)
+	require.NoDirExists(t, "s3:")
+}
+
 func TestAReaderNeedsAStoreAndCreatesNone(t *testing.T) {
 	missing := filepath.Join(t.TempDir(), "missing")
 	_, err := tablet.OpenReader(t.Context(), missing, tablet.ReaderOptions{})
