@@ -6,6 +6,8 @@ import (
 	"net/textproto"
 	"sync/atomic"
 	"time"
+
+	"github.com/tidemark-io/tidemark/internal/base/network"
 )
 
 // DefaultTimeout is the default of [Options.Timeout].
@@ -40,6 +42,10 @@ func (t timeout) attempt(ctx context.Context, bytes int) *attempt {
 		GetConn: func(string) {
 			sent.Store(false)
 			a.answer.Stop()
+		},
+		// Otherwise each idle connection to a machine that has vanished would cost a later call its timeout.
+		GotConn: func(got httptrace.GotConnInfo) {
+			network.DetectSilence(got.Conn, max(network.SilenceTimeout, time.Duration(t)*2/3))
 		},
 		WroteRequest: func(httptrace.WroteRequestInfo) {
 			sent.Store(true)

@@ -6,13 +6,14 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/tidemark-io/tidemark/internal/base/network"
 )
 
 const (
@@ -64,7 +65,7 @@ func connect(ctx context.Context, a Address, replication bool) (*pgconn.PgConn, 
 		config.Fallbacks = []*pgconn.FallbackConfig{{Host: a.Host, Port: a.Port}}
 	}
 	config.ConnectTimeout = connectTimeout
-	config.DialFunc = (&net.Dialer{KeepAlive: 15 * time.Second}).DialContext
+	config.DialFunc = network.Dial
 	config.MaxProtocolMessageBodyLen = maxMessageBytes
 	config.RuntimeParams = map[string]string{
 		"application_name": applicationName, "client_encoding": "UTF8", "search_path": "pg_catalog", "row_security": "off",

@@ -3,11 +3,13 @@ package clientauth
 import (
 	"net/http"
 	"net/url"
+
+	"github.com/tidemark-io/tidemark/internal/base/network"
 )
 
 // HTTP returns a client that logs in at the HTTP listener behind a URL, and nowhere else. The URL's scheme decides on TLS.
 func (s *Settings) HTTP(server *url.URL) *http.Client {
-	transport := &http.Transport{TLSClientConfig: s.tlsConfig()}
+	transport := &http.Transport{TLSClientConfig: s.tlsConfig(), DialContext: network.Dial}
 	if s.user == "" && s.token == nil {
 		return &http.Client{Transport: transport}
 	}

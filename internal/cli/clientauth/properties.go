@@ -22,6 +22,7 @@ import (
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
 
+	"github.com/tidemark-io/tidemark/internal/base/network"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/security/auth/certs"
 )
@@ -159,7 +160,7 @@ func (s *Settings) takeLogin(p propertySet) {
 		Scopes:       strings.Fields(cmp.Or(p.take("sasl.oauthbearer.scope"), jaas["scope"])),
 	}
 	s.grant = &grant
-	source := grant.TokenSource(context.WithValue(context.Background(), oauth2.HTTPClient, &http.Client{Timeout: tokenTimeout}))
+	source := grant.TokenSource(context.WithValue(context.Background(), oauth2.HTTPClient, &http.Client{Transport: network.Transport{}, Timeout: tokenTimeout}))
 	s.token = func() (string, error) {
 		token, err := source.Token()
 		if err != nil {

@@ -24,6 +24,21 @@ func (e *Etcd) ReplaceLeader(ctx context.Context, node int32) {
 	}
 }
 
+// Leader returns the node that leads etcd as far as this one's member knows, or -1. It may be called once [Etcd.Await] has succeeded.
+func (e *Etcd) Leader() int32 {
+	if e.member.etcd == nil {
+		return -1
+	}
+	server := e.member.etcd.Server
+	leader := server.Cluster().Member(server.Leader())
+	for _, v := range e.Voters {
+		if leader != nil && leader.Name == v.Name() {
+			return v.Node
+		}
+	}
+	return -1
+}
+
 const leaderPoll = 5 * time.Millisecond
 
 // replaceLeader gives Raft the message with which a leader hands over. That only skips the election timeout: the member still needs

@@ -53,7 +53,6 @@ func ForceQuorum(ctx context.Context, o Options, execute bool) (Survivor, error)
 	}
 	config := m.etcdConfig()
 	config.ForceNewCluster = true
-	config.ListenPeerUrls = nil
 	if m.etcd, err = embed.StartEtcd(config); err != nil {
 		return survivor, err
 	}

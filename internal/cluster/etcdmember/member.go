@@ -23,6 +23,7 @@ import (
 
 	"go.etcd.io/etcd/client/pkg/v3/transport"
 	"go.etcd.io/etcd/server/v3/embed"
+	"go.etcd.io/etcd/server/v3/etcdserver/api/etcdhttp"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3rpc"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/keepalive"
@@ -55,9 +56,10 @@ type member struct {
 	// clientAddress and peerAddress are IP:PORT to listen on.
 	clientAddress, peerAddress string
 
-	etcd    *embed.Etcd
-	clients *grpc.Server
-	served  chan error // receives the result of clients.Serve
+	etcd      *embed.Etcd
+	stopPeers func() // nil unless the peer port serves Raft
+	clients   *grpc.Server
+	served    chan error // receives the result of clients.Serve
 
 	corrupt chan error // receives if the running member's data is found to be corrupt
 
@@ -149,6 +151,9 @@ func (m *member) startOnce(ctx context.Context) error {
 	if err := begin(ctx); err != nil {
 		return err
 	}
+	if err := m.servePeers(); err != nil {
+		return err
+	}
 	if err := m.await(ctx, needsMajority, m.isReady); err != nil {
 		return err
 	}
@@ -168,6 +173,14 @@ func (m *member) startOnce(ctx context.Context) error {
 		return err
 	}
 	return m.await(ctx, "this node's new address is not recorded yet", m.updateAddress)
+}
+
+func (m *member) servePeers() (err error) {
+	// Nobody may join an only voter: with its settings and an empty disk, it would create a second cluster without asking.
+	if !m.isOnlyVoter() {
+		m.stopPeers, err = m.servePeerPort(etcdhttp.NewPeerHandler(m.etcd.GetLogger(), m.etcd.Server))
+	}
+	return err
 }
 
 func (m *member) tlsInfo() transport.TLSInfo {
@@ -221,8 +234,6 @@ func (m *member) awaitFailure(ctx context.Context) error {
 		return nil
 	case <-m.etcd.Server.StopNotify():
 		return errors.New("embedded etcd: this node's member has stopped; if the cluster removed it, it rejoins at the next start")
-	case err := <-m.etcd.Err():
-		return fmt.Errorf("embedded etcd: %w", err)
 	case err := <-m.corrupt:
 		return fmt.Errorf("embedded etcd: this node's member has stopped: %w; its next start sets the data aside and copies theirs", err)
 	case err := <-m.served:
@@ -237,14 +248,16 @@ func (m *member) stopEtcd() {
 	}
 	m.stopping.Store(true)
 	defer m.stopping.Store(false)
-	giveUp := time.AfterFunc(handoverTimeout, m.etcd.Server.HardStop)
+	// etcd would wait for seven seconds, which pass in full when the chosen successor is stopping too.
+	giveUp := time.AfterFunc(m.electionTimeout()/2, m.etcd.Server.HardStop)
 	defer giveUp.Stop()
 	m.etcd.Close()
 	m.etcd = nil
+	if m.stopPeers != nil {
+		m.stopPeers()
+		m.stopPeers = nil
+	}
 }
-
-// handoverTimeout replaces etcd's seven seconds, which pass in full when the chosen successor is stopping too.
-const handoverTimeout = 2 * time.Second
 
 func (m *member) close() {
 	if m.clients != nil {

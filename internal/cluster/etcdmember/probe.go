@@ -2,11 +2,9 @@ package etcdmember
 
 import (
 	"context"
-	"crypto/tls"
 	"encoding/json"
 	"fmt"
 	"io"
-	"log/slog"
 	"net/http"
 	"strconv"
 	"strings"
@@ -122,30 +120,11 @@ func (m *member) probe(ctx context.Context, v quorum.Voter) peer {
 
 // answerProbes serves the peer port until stop is called.
 func (m *member) answerProbes(answer probeAnswer) (stop func(), err error) {
-	config, err := m.serverTLS()
-	if err != nil {
-		return nil, err
-	}
-	config.NextProtos = nil
-	listener, err := tls.Listen("tcp", m.peerAddress, config)
-	if err != nil {
-		return nil, err
-	}
-	server := &http.Server{
-		ReadHeaderTimeout: handshakeTimeout,
-		ErrorLog:          slog.NewLogLogger(m.o.Log.Handler(), slog.LevelDebug),
-		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			w.WriteHeader(emptyStatus)
-			if r.URL.Path != probePath { // etcd's members still call the old one
-				return
-			}
-			_ = json.NewEncoder(w).Encode(answer) // the caller asks again
-		}),
-	}
-	var serving sync.WaitGroup
-	serving.Go(func() { _ = server.Serve(listener) }) // it ends with Close
-	return func() {
-		_ = server.Close() // nothing depends on an answer
-		serving.Wait()
-	}, nil
+	return m.servePeerPort(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.WriteHeader(emptyStatus)
+		if r.URL.Path != probePath { // etcd's members still call the old one
+			return
+		}
+		_ = json.NewEncoder(w).Encode(answer) // the caller asks again
+	}))
 }

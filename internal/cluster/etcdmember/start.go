@@ -28,11 +28,7 @@ func (m *member) etcdConfig() *embed.Config {
 	c.AdvertiseClientUrls = []url.URL{{Scheme: "https", Host: m.self.Address}}
 	c.InitialCluster = c.Name + "=" + m.self.PeerURL()
 	c.ListenClientUrls = nil // see serveClients
-	c.ListenPeerUrls = []url.URL{{Scheme: "https", Host: m.peerAddress}}
-	if m.isOnlyVoter() {
-		// Nobody may join: with these settings and an empty disk, the node would create a second cluster without asking.
-		c.ListenPeerUrls = nil
-	}
+	c.ListenPeerUrls = nil   // see servePeerPort
 	// etcd's check refuses changes for 5 s after a connection is made. Ours cannot cost a quorum: they add learners, promote
 	// running ones and remove dead members, and 'cluster remove' counts the votes itself.
 	c.StrictReconfigCheck = false

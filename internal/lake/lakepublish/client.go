@@ -18,6 +18,7 @@ import (
 	"golang.org/x/oauth2"
 	"golang.org/x/oauth2/clientcredentials"
 
+	"github.com/tidemark-io/tidemark/internal/base/network"
 	"github.com/tidemark-io/tidemark/internal/lake/lakeaws"
 )
 
@@ -65,7 +66,7 @@ func newClient(text string) (*client, error) {
 	u.User = nil
 	u.RawQuery = ""
 	u.Fragment = ""
-	c := &client{base: strings.TrimSuffix(u.String(), "/"), warehouse: query.Get("warehouse"), http: &http.Client{Timeout: callTimeout}}
+	c := &client{base: strings.TrimSuffix(u.String(), "/"), warehouse: query.Get("warehouse"), http: &http.Client{Transport: network.Transport{}, Timeout: callTimeout}}
 	c.location = strings.TrimSuffix(query.Get("location"), "/")
 	signs := query.Has("signing-region") || query.Has("signing-name")
 	hasLogin := user != nil || query.Has("token") || query.Has("scope") || query.Has("oauth2-server-uri")

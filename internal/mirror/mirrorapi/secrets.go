@@ -17,6 +17,8 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 	"golang.org/x/oauth2"
 	"golang.org/x/oauth2/clientcredentials"
+
+	"github.com/tidemark-io/tidemark/internal/base/network"
 )
 
 // Secrets say how a mirror connects to its source. They name no files, so every node can use them. No response has them.
@@ -131,7 +133,7 @@ const tokenTimeout = 10 * time.Second
 
 func (s *Secrets) bearer() sasl.Mechanism {
 	grant := clientcredentials.Config{TokenURL: s.TokenURL, ClientID: s.User, ClientSecret: s.Password, Scopes: s.Scopes}
-	tokens := grant.TokenSource(context.WithValue(context.Background(), oauth2.HTTPClient, &http.Client{Timeout: tokenTimeout}))
+	tokens := grant.TokenSource(context.WithValue(context.Background(), oauth2.HTTPClient, &http.Client{Transport: network.Transport{}, Timeout: tokenTimeout}))
 	return oauth.Oauth(func(context.Context) (oauth.Auth, error) {
 		token, err := tokens.Token()
 		if err != nil {

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidemark-io/tidemark/internal/base/network"
 	"github.com/tidemark-io/tidemark/internal/schema"
 	"github.com/tidemark-io/tidemark/internal/schema/compat"
 	"github.com/tidemark-io/tidemark/internal/schema/registry"
@@ -37,7 +38,7 @@ func (c *connection) openRegistry() (*sourceRegistry, error) {
 	if err != nil {
 		return nil, err
 	}
-	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: config, MaxIdleConnsPerHost: subjectsAtOnce}
+	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, DialContext: network.Dial, TLSClientConfig: config, MaxIdleConnsPerHost: subjectsAtOnce}
 	client := registryclient.New(address.String(), &http.Client{Transport: transport})
 	return &sourceRegistry{address: c.mirror.Spec.Registry, client: client, transport: transport}, nil
 }

@@ -15,6 +15,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/base/network"
 	"github.com/tidemark-io/tidemark/internal/schema"
 	"github.com/tidemark-io/tidemark/internal/schema/wire"
 )
@@ -35,7 +36,7 @@ type Client struct {
 // New returns a client of the registry at a URL. A user and password in it are sent as basic authentication. httpClient may be nil.
 func New(base string, httpClient *http.Client) *Client {
 	if httpClient == nil {
-		httpClient = http.DefaultClient
+		httpClient = &http.Client{Transport: network.Transport{}}
 	}
 	return &Client{base: strings.TrimRight(base, "/"), http: httpClient}
 }

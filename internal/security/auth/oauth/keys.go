@@ -19,6 +19,7 @@ import (
 
 	"github.com/go-jose/go-jose/v4"
 
+	"github.com/tidemark-io/tidemark/internal/base/network"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 )
 
@@ -203,7 +204,7 @@ func (s *keySet) open(ctx context.Context) (io.ReadCloser, error) {
 		return nil, err
 	}
 	req.Close = true
-	client := http.Client{CheckRedirect: func(next *http.Request, via []*http.Request) error {
+	client := http.Client{Transport: network.Transport{}, CheckRedirect: func(next *http.Request, via []*http.Request) error {
 		if next.URL.Scheme != "https" || len(via) > maxRedirects {
 			return http.ErrUseLastResponse
 		}
