@@ -245,3 +245,40 @@ func TestF41_TheOlderSnapshotInEtcdStandsInForADamagedOneIfAllEntriesSinceAreThe
 	require.ErrorContains(t, err, "snapshot 20: ")
 	require.ErrorContains(t, err, "and the older snapshot, 10, cannot replace it: log entry 14 is missing")
 }
+
+func TestLostClaimsThatEtcdStillHasAreReplacedWithoutAWait(t *testing.T) {
+	c := startCluster(t, 1, nil)
+	network := &cable{}
+	config := c.config("lapsed")
+	config.TTL = 3 * time.Second
+	config.DialOptions = network.options()
+	b, err := etcd.Open(t.Context(), config)
+	require.NoError(t, err)
+	admin := c.admin()
+	var claims []meta.Claim
+	for _, key := range []string{"retaken", "given-up", "taken-over"} {
+		claim, err := b.Claim(t.Context(), key, []byte("old"))
+		require.NoError(t, err)
+		claims = append(claims, claim)
+		stored, err := admin.Get(t.Context(), "/tidemark/lapsed/claim/"+key)
+		require.NoError(t, err)
+		_, err = admin.KeepAlive(t.Context(), clientv3.LeaseID(stored.Kvs[0].Lease)) // as elections would
+		require.NoError(t, err)
+	}
+	network.cut()
+	for _, claim := range claims {
+		<-claim.Lost()
+	}
+	_, err = admin.Put(t.Context(), "/tidemark/lapsed/claim/taken-over", "another's")
+	require.NoError(t, err)
+	network.mend()
+
+	_, err = b.Claim(t.Context(), "taken-over", []byte("new"))
+	require.ErrorIs(t, err, meta.ErrClaimed)
+	_, err = b.Claim(t.Context(), "retaken", []byte("new"))
+	require.NoError(t, err)
+	held, err := b.Claims(t.Context(), "")
+	require.NoError(t, err)
+	require.Equal(t, map[string][]byte{"retaken": []byte("new"), "taken-over": []byte("another's")}, held)
+	require.NoError(t, b.Close())
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"strings"
 	"sync"
 	"time"
@@ -17,8 +18,10 @@ import (
 
 // claims are the expiring keys that this backend holds.
 type claims struct {
-	mu      sync.Mutex
-	held    map[*claim]struct{}
+	mu   sync.Mutex
+	held map[*claim]struct{}
+	// lapsed has by key the leases that could not be renewed in time. etcd may still have them, since an election restarts all leases.
+	lapsed  map[string]clientv3.LeaseID
 	closed  bool
 	refresh sync.WaitGroup
 }
@@ -37,7 +40,7 @@ type claim struct {
 	proved time.Time // when the last refresh that succeeded was asked for
 }
 
-// Claim takes an expiring key, if nobody holds it.
+// Claim takes an expiring key, if nobody holds it. A key that this backend could not renew is taken again without a wait for its expiry.
 func (b *Backend) Claim(ctx context.Context, key string, value []byte) (meta.Claim, error) {
 	if err := b.usable(ctx); err != nil {
 		return nil, err
@@ -50,20 +53,54 @@ func (b *Backend) Claim(ctx context.Context, key string, value []byte) (meta.Cla
 		return nil, b.readFailed(ctx, err) // at worst a lease expires that nothing hangs on
 	}
 	name := b.keys.claim(key)
-	done, err := b.client.Txn(under).If(clientv3.Compare(clientv3.CreateRevision(name), "=", 0)).
-		Then(clientv3.OpPut(name, string(value), clientv3.WithLease(granted.ID))).Commit()
+	lapsed := b.claims.lapsedLeases()
+	put := clientv3.OpPut(name, string(value), clientv3.WithLease(granted.ID))
+	var replace []clientv3.Op
+	if lease, has := lapsed[key]; has {
+		isOwn := clientv3.Compare(clientv3.LeaseValue(name), "=", lease)
+		replace = append(replace, clientv3.OpTxn([]clientv3.Cmp{isOwn}, []clientv3.Op{put}, nil))
+	}
+	done, err := b.client.Txn(under).If(clientv3.Compare(clientv3.CreateRevision(name), "=", 0)).Then(put).Else(replace...).Commit()
 	if err != nil {
 		b.revoke(granted.ID) // the key, if it was written, goes with the lease
 		return nil, b.writeFailed(ctx, err)
 	}
-	if !done.Succeeded {
+	isReplaced := len(replace) > 0 && done.Responses[0].GetResponseTxn().GetSucceeded()
+	if !done.Succeeded && !isReplaced {
 		b.revoke(granted.ID)
 		return nil, fmt.Errorf("%w: %s", meta.ErrClaimed, key)
 	}
 	c := &claim{
 		b: b, key: key, lease: granted.ID, ttl: time.Duration(granted.TTL) * time.Second, lost: make(chan struct{}), proved: asked,
 	}
-	return c, b.claims.add(c)
+	if err := b.claims.add(c); err != nil {
+		return c, err
+	}
+	for _, lease := range lapsed { // so that nobody waits for the other keys that this backend has given up
+		_, _ = b.client.Revoke(under, lease) // it expires by itself
+		b.claims.forgetLapsed(lease)
+	}
+	return c, nil
+}
+
+func (cs *claims) lapsedLeases() map[string]clientv3.LeaseID {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	return maps.Clone(cs.lapsed)
+}
+
+func (cs *claims) forgetLapsed(lease clientv3.LeaseID) {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	maps.DeleteFunc(cs.lapsed, func(_ string, other clientv3.LeaseID) bool { return other == lease })
+}
+
+// lapse gives up a claim that was not renewed in time.
+func (cs *claims) lapse(c *claim) {
+	cs.mu.Lock()
+	cs.lapsed[c.key] = c.lease
+	cs.mu.Unlock()
+	cs.drop(c)
 }
 
 // add begins to refresh a claim.
@@ -75,6 +112,7 @@ func (cs *claims) add(c *claim) error {
 	}
 	if cs.held == nil {
 		cs.held = map[*claim]struct{}{}
+		cs.lapsed = map[string]clientv3.LeaseID{}
 	}
 	cs.held[c] = struct{}{}
 	var life context.Context
@@ -120,7 +158,7 @@ func (c *claim) keep(life context.Context) {
 	for pause := c.ttl / 4; backoff.Sleep(life, pause) == nil; {
 		route := c.b.route()
 		if !c.refresh(life, alive) {
-			c.b.claims.drop(c)
+			c.b.claims.lapse(c)
 			return
 		}
 		pause = c.ttl / 4

@@ -40,7 +40,7 @@ var (
 // reconnectSoon replaces gRPC's pauses of up to two minutes, for which a member that has restarted would stay unused.
 var reconnectSoon = grpc.WithConnectParams(grpc.ConnectParams{
 	Backoff:           grpcbackoff.Config{BaseDelay: retryAfter, Multiplier: 1.6, Jitter: 0.2, MaxDelay: time.Second},
-	MinConnectTimeout: 20 * time.Second, // gRPC's default
+	MinConnectTimeout: 5 * time.Second, // a longer attempt would send its packets ever more rarely
 })
 
 // Open opens the log, or makes it, and waits for etcd as long as ctx allows. What is made is durable when Open returns.
