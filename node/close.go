@@ -30,7 +30,9 @@ func (n *Node) close(ctx context.Context) error {
 	n.env.Metrics.Ready.Set(0)
 	var step atomic.Value
 	closed := make(chan error, 1)
-	go func() { closed <- n.closeAll(ctx, &step) }()
+	go func() {
+		closed <- n.cluster.Shutdown(func() error { return n.closeAll(ctx, &step) })
+	}()
 	err := waitFor(ctx, closed, &step)
 	n.env.Cancel()
 	n.fail(ErrClosed)

@@ -55,9 +55,13 @@ func (n *Node) prepareCluster(ctx context.Context) (err error) {
 		Config: c.Cluster, Env: n.env, Meta: n.meta, Member: n.member, Data: n.data, Catalog: n.catalog, Peers: n.peers,
 		Store: c.storeKind(), Rack: c.Rack, RefreshPolicy: n.refreshPolicy,
 		OfflineBuckets: func() int { return n.tablets.Unserved() }, Abilities: n.abilities,
+		SavedMetadata: func(ctx context.Context) (*meta.State, error) { return n.streams.SavedMetadata(ctx) },
 	})
 	if old, ok := errors.AsType[*meta.LevelError](err); ok && len(old.Behind) > 0 {
 		return &NotAloneError{Node: c.NodeID, Other: old.Behind[0].Node}
+	}
+	if err == nil {
+		n.undo("the membership of the cluster", n.cluster.Close)
 	}
 	return err
 }
@@ -76,6 +80,7 @@ func (n *Node) joinCluster(ctx context.Context) error {
 		return err
 	}
 	n.status.watchReplicas(n.cluster.Behind)
+	n.status.watchFence(n.cluster.FenceReason)
 	n.status.warn(n.cluster.Warnings)
 	n.status.watchHealth(n.streams.Health)
 	n.undo("the handover of leadership", n.cluster.Leave)

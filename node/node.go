@@ -294,7 +294,8 @@ func (n *Node) Addrs() Addrs {
 	return a
 }
 
-// Ready reports whether clients are served: from the return of [Open] to the beginning of [Node.Close].
+// Ready reports whether clients are served: from the return of [Open] to the beginning of [Node.Close], except while the other
+// nodes of its cluster have taken over its work.
 func (n *Node) Ready() bool { return n.status.Readiness().Ready }
 
 // ClusterID is the identity of the cluster that the node belongs to.

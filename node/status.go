@@ -29,6 +29,7 @@ type status struct {
 	begun  int
 	warns  []func() []string
 	behind func() (replicas int, sinceStart bool) // nil outside a cluster
+	fence  func() (reason string)                 // likewise
 
 	overview func() admin.Overview
 }
@@ -51,11 +52,19 @@ func (s *status) watchHealth(check func() error) {
 	s.check = check
 }
 
+// watchFence sets the source of the reason for which the node is fenced.
+func (s *status) watchFence(fence func() (reason string)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.fence = fence
+}
+
 // Readiness reports what the node is doing.
 func (s *status) Readiness() admin.Readiness {
 	s.mu.Lock()
 	r := admin.Readiness{Ready: s.ready, Phase: s.phase, Done: s.done, Total: s.total, Node: s.node}
 	failed, warns, behind := s.failed, s.warns, s.behind
+	fence, check := s.fence, s.check
 	r.Opening = s.longest()
 	if s.lease != nil {
 		r.Warnings = append(r.Warnings, "the lease in etcd is lost: "+s.lease.Error())
@@ -65,6 +74,16 @@ func (s *status) Readiness() admin.Readiness {
 		}
 	}
 	s.mu.Unlock()
+	if r.Ready && fence != nil {
+		if reason := fence(); reason != "" {
+			r.Ready, r.Phase = false, reason
+		}
+	}
+	if r.Ready && check != nil {
+		if err := check(); err != nil {
+			r.Ready, r.Phase = false, err.Error()
+		}
+	}
 	if failed != nil {
 		r.Failed = failed()
 	}

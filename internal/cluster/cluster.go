@@ -3,6 +3,7 @@
 //
 // Every node keeps an idle connection to every other. If one breaks and a new one is refused, the node has etcd elect a leader if
 // need be, revokes the peer's leases and fences it. A starting node does that for its predecessor.
+// Nodes also probe each other, and the controller fences one end of a link that stays silent.
 //
 // A node that fails to reach the object store gives up its buckets and the controller's lease only if another node has reached
 // the store since. Likewise, one whose disk hangs gives up its liveness key only if another's disk answers meanwhile.
@@ -91,6 +92,8 @@ type Options struct {
 	OfflineBuckets func() int
 	// Abilities returns what the node can run now. It is called from [Member.Join] on.
 	Abilities func() placement.Abilities
+	// SavedMetadata returns the newest metadata that can be had without etcd. It is called from [Member.Join] on.
+	SavedMetadata func(context.Context) (*meta.State, error)
 }
 
 // Member is a node's part in a cluster. Once [Member.Host] was called it is safe for concurrent use.
@@ -104,6 +107,7 @@ type Member struct {
 	disk       *diskMonitor
 	lease      *readlease.Lease
 	caughtUp   atomic.Bool // its replicas were all in sync at some time
+	isClosed   atomic.Bool // by [Member.Close]
 }
 
 var _ broker.Cluster = (*Member)(nil)
@@ -158,10 +162,12 @@ func (m *Member) Join(ctx context.Context, kafka []string, flight string) error 
 			BrokerEpoch: m.epoch, MaxLag: cmp.Or(o.ReplicaLagMax, DefaultReplicaLagMax),
 		})
 	})
-	o.Env.Go(m.watchIsolation)
+	o.Env.Go(func() { m.watchIsolation("another node", m.peerSaysFenced) })
+	o.Env.Go(func() { m.watchIsolation("the object store", m.storeSaysFenced) })
 	o.Env.Go(m.watchDisk)
 	if o.Meta.CanRevoke() {
-		o.Env.Go(m.watchPeers)
+		o.Env.Go(func() { m.watchPeers(isActive, m.watchExit) })
+		o.Env.Go(func() { m.watchPeers(placement.MayRun, m.probeLink) })
 	}
 	o.Env.Go(m.reportRegularly)
 	return m.reconciled.Sync(ctx)
@@ -177,7 +183,7 @@ func (m *Member) Leave(ctx context.Context) error {
 		return nil
 	}
 	m.recordStop(ctx)
-	if len(m.peers(m.o.Meta.View())) == 0 {
+	if m.isLast(m.o.Meta.View()) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, handoverTimeout)
@@ -197,6 +203,16 @@ func (m *Member) Leave(ctx context.Context) error {
 	case <-ctx.Done():
 	}
 	return nil
+}
+
+// isLast reports whether no other node is active or stopping.
+func (m *Member) isLast(view *meta.State) bool {
+	for b := range view.Brokers() {
+		if b.ID != m.o.Env.NodeID && b.Alive() {
+			return false
+		}
+	}
+	return true
 }
 
 // needed reports whether stopping now would make clients wait although other nodes could take over.

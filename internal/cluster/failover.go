@@ -25,10 +25,19 @@ var reconnectPolicy = backoff.Policy{Min: 5 * time.Millisecond, Max: time.Second
 type leaderReplacer interface {
 	// ReplaceLeader returns once a node that has exited does not lead etcd, or if this node can do nothing about it.
 	ReplaceLeader(ctx context.Context, node int32)
+	// Leader returns the node that leads etcd, or -1 if this node does not know.
+	Leader() int32
 }
 
-// watchPeers watches the process of every other active node, until the node's life ends. A stopping one closes its listeners on purpose.
-func (m *Member) watchPeers() {
+func (m *Member) etcdLeader() int32 {
+	if voters, embedded := m.o.Voters.(leaderReplacer); embedded {
+		return voters.Leader()
+	}
+	return -1
+}
+
+// watchPeers runs watch for the process of every other node, as long as that is wanted and the node's life lasts.
+func (m *Member) watchPeers(isWanted func(view *meta.State, node int32, epoch uint64) bool, watch func(context.Context, meta.Broker)) {
 	type process struct {
 		node  int32
 		epoch uint64
@@ -39,19 +48,19 @@ func (m *Member) watchPeers() {
 		changed := m.o.Meta.Changes()
 		view := m.o.Meta.View()
 		for p, cancel := range watched {
-			if !isActive(view, p.node, p.epoch) {
+			if !isWanted(view, p.node, p.epoch) {
 				cancel()
 				delete(watched, p)
 			}
 		}
 		for b := range view.Brokers() {
 			p := process{b.ID, b.Epoch}
-			if b.ID == m.o.Env.NodeID || b.State != meta.BrokerActive || watched[p] != nil {
+			if b.ID == m.o.Env.NodeID || !isWanted(view, b.ID, b.Epoch) || watched[p] != nil {
 				continue
 			}
 			ctx, cancel := context.WithCancel(life)
 			watched[p] = cancel
-			m.o.Env.Go(func() { m.watchPeer(ctx, b) })
+			m.o.Env.Go(func() { watch(ctx, b) })
 		}
 		select {
 		case <-changed:
@@ -65,7 +74,8 @@ func isActive(view *meta.State, node int32, epoch uint64) bool {
 	return known && b.Epoch == epoch && b.State == meta.BrokerActive
 }
 
-func (m *Member) watchPeer(ctx context.Context, b meta.Broker) {
+// watchExit is for active processes. A stopping one closes its listeners on purpose.
+func (m *Member) watchExit(ctx context.Context, b meta.Broker) {
 	hold := func(ctx context.Context) (meta.Live, error) { return m.holdConnection(ctx, b.ID) }
 	for {
 		process, err := awaitExit(ctx, hold)
@@ -124,7 +134,7 @@ func (m *Member) holdConnection(ctx context.Context, node int32) (meta.Live, err
 	return process, nil
 }
 
-// failOver fences a process that has exited. The controller is not asked: it may have been that process, and after an election
+// failOver fences a process that is gone. The controller is not asked: it may have been that process, and after an election
 // of etcd it gives every node time to renew its key.
 func (m *Member) failOver(ctx context.Context, b meta.Broker, process meta.Live) error {
 	ctx, cancel := context.WithTimeout(ctx, m.sessionTimeout())
@@ -151,7 +161,7 @@ func (m *Member) revoke(ctx context.Context, b meta.Broker, process meta.Live) e
 	if !gone {
 		return err
 	}
-	m.o.Env.Log.Warn("a node refuses connections; its lease is revoked", "node", b.ID)
+	m.o.Env.Log.Warn("a node is gone; its lease is revoked", "node", b.ID)
 	_, err = m.o.Meta.Propose(ctx, meta.SetBrokerState{Node: b.ID, Epoch: b.Epoch, State: meta.BrokerFenced}) // a rejection means that it has moved on
 	return err
 }

@@ -37,7 +37,7 @@ func (m *Member) reportRegularly() {
 	}
 }
 
-// report stores the node's position, offline buckets and abilities. What fails is tried again by the next call.
+// report stores the node's state, position, offline buckets and abilities. What fails is tried again by the next call.
 func (m *Member) report(ctx context.Context) {
 	if m.o.Member.Err() != nil || m.o.Member.Regaining() {
 		return
@@ -45,7 +45,8 @@ func (m *Member) report(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
 	view := m.o.Meta.View()
-	if err := errors.Join(m.keepPosition(ctx, view), m.reportOfflineBuckets(ctx, view), m.reportAbilities(ctx, view)); err != nil {
+	err := errors.Join(m.unfence(ctx, view), m.keepPosition(ctx, view), m.reportOfflineBuckets(ctx, view), m.reportAbilities(ctx, view))
+	if err != nil {
 		m.o.Env.Log.Debug("the node cannot update its state in the metadata", "error", err)
 	}
 }

@@ -14,7 +14,10 @@ import (
 // Status summarizes the metadata.
 func (m *Member) Status() clusterstatus.Status {
 	view := m.o.Meta.View()
-	s := clusterstatus.Status{Controller: m.ControllerID(), Stale: m.o.Member.Regaining()}
+	s := clusterstatus.Status{Controller: m.ControllerID(), Stale: m.o.Member.Regaining(), AnsweredBy: new(m.o.Env.NodeID)}
+	for _, link := range placement.BrokenLinks(view) {
+		s.BrokenLinks = append(s.BrokenLinks, clusterstatus.Link{From: link.From, To: link.To})
+	}
 	leaders, replicas, buckets := map[int32]int{}, map[int32]int{}, map[int32]int{}
 	count := func(n *int, is bool) {
 		if is {

@@ -118,7 +118,8 @@ func runNode(ctx context.Context, server config.Server, settings node.Config, ma
 		if stalled && errors.Is(err, context.DeadlineExceeded) { // the writes that hang could reach files which were opened again
 			return errors.Join(failure, err)
 		}
-		if errors.Is(err, context.DeadlineExceeded) && lacksQuorum(ctx, settings) {
+		gaveUp := errors.Is(err, cluster.ErrStopNotRecorded) && settings.Cluster.Voters != nil
+		if gaveUp || (errors.Is(err, context.DeadlineExceeded) && lacksQuorum(ctx, settings)) {
 			logger.Warn("etcd has no quorum, so the stop is not recorded; the next start recovers what was acknowledged", "error", err)
 			err = nil
 		}
@@ -130,7 +131,7 @@ func runNode(ctx context.Context, server config.Server, settings node.Config, ma
 	}
 }
 
-// lacksQuorum reports whether the embedded etcd has lost its quorum, as it has for the last nodes whenever a whole cluster stops.
+// lacksQuorum reports whether the embedded etcd has lost its quorum, as it has for the last of the nodes that stop one after another.
 func lacksQuorum(ctx context.Context, settings node.Config) bool {
 	if settings.Cluster.Voters == nil {
 		return false

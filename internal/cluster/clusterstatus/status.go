@@ -26,6 +26,25 @@ type Status struct {
 	OfflineBuckets  int    `json:"offline_buckets"`
 	// Stale is set while the answering node has no lease in etcd: the rest is what it knew before.
 	Stale bool `json:"stale"`
+	// AnsweredBy is nil before release 0.8.0.
+	AnsweredBy  *int32 `json:"answered_by,omitempty"`
+	BrokenLinks []Link `json:"broken_links,omitempty"`
+}
+
+// Link says that one running node gets no answer from another.
+type Link struct {
+	From int32 `json:"from"`
+	To   int32 `json:"to"`
+}
+
+// IsFromActiveNode reports whether the answering node has its lease in etcd, and is neither fenced nor stopping.
+func (s *Status) IsFromActiveNode() bool {
+	for _, n := range s.Nodes {
+		if s.AnsweredBy != nil && n.ID == *s.AnsweredBy && !n.Active() {
+			return false
+		}
+	}
+	return !s.Stale
 }
 
 // Node is a registered node and what it holds.
@@ -81,9 +100,9 @@ func (s *Status) StalledDisks() (nodes int) {
 }
 
 // Healthy reports whether everything is known to have a leader and all its replicas in sync, every node reaches the store and its
-// disk, and none is silent.
+// disk, and all reach each other.
 func (s *Status) Healthy() bool {
-	return !s.Stale && s.Offline+s.UnderReplicated+s.OfflineBuckets+s.WithoutStore()+s.SilentNodes()+s.StalledDisks() == 0
+	return !s.Stale && s.Offline+s.UnderReplicated+s.OfflineBuckets+s.WithoutStore()+s.SilentNodes()+s.StalledDisks()+len(s.BrokenLinks) == 0
 }
 
 // Fetch asks a server. The status is nil if the server is not part of a Tidemark cluster, or the client may not describe it.

@@ -5,6 +5,7 @@ package controller
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/service"
@@ -15,6 +16,9 @@ import (
 
 // Tick is how often liveness is checked.
 const Tick = 200 * time.Millisecond
+
+// ProbeInterval is how often each node probes the others. The reports about one fault arrive within this time.
+const ProbeInterval = 500 * time.Millisecond
 
 // stepTimeout bounds the calls to the metadata store of one step.
 const stepTimeout = 10 * time.Second
@@ -39,6 +43,8 @@ type controller struct {
 	brokersIndex      uint64
 	settled           *meta.State // the last state that needed nothing
 	buckets           placement.BucketPlanner
+	excluded          []int32 // for broken links
+	excludedSince     time.Time
 }
 
 // Run acts as the controller whenever this node holds the lease, until the node's life ends.
@@ -122,6 +128,7 @@ func (c *controller) checkLiveness(ctx context.Context) error {
 	if time.Since(c.disconnected) < c.o.SessionTimeout {
 		return nil
 	}
+	c.dropUnusable(view, live)
 	commands := placement.Liveness(view, live)
 	for _, command := range commands {
 		change := command.(meta.SetBrokerState)
@@ -129,4 +136,21 @@ func (c *controller) checkLiveness(ctx context.Context) error {
 	}
 	_, err = c.o.Meta.Propose(ctx, commands...)
 	return err
+}
+
+// dropUnusable removes from live the nodes that are to be fenced, or to stay so, although they have a liveness key.
+func (c *controller) dropUnusable(view *meta.State, live map[int32]meta.Live) {
+	if view.Level() < meta.LevelRelease080 { // from this level on, a node reports its links and unfences itself
+		return
+	}
+	if excluded := placement.Excluded(view, live); !slices.Equal(excluded, c.excluded) {
+		c.excluded = excluded
+		c.excludedSince = time.Now()
+	}
+	isSettled := time.Since(c.excludedSince) > ProbeInterval
+	for b := range view.Brokers() {
+		if b.State == meta.BrokerFenced || (isSettled && slices.Contains(c.excluded, b.ID)) {
+			delete(live, b.ID)
+		}
+	}
 }

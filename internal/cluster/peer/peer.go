@@ -9,11 +9,14 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tidemark-io/tidemark/internal/base/network"
+	"github.com/tidemark-io/tidemark/internal/placement"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/meta"
 )
@@ -36,6 +39,7 @@ type Client struct {
 	// Dial opens a connection to a listener of a node. It may be replaced before the first request.
 	Dial func(ctx context.Context, node int32, addr string) (net.Conn, error)
 
+	self      int32
 	view      func() *meta.State
 	formatter *kmsg.RequestFormatter
 
@@ -47,8 +51,9 @@ type Client struct {
 func New(self int32, view func() *meta.State) *Client {
 	return &Client{
 		Dial: func(ctx context.Context, _ int32, addr string) (net.Conn, error) {
-			return new(net.Dialer).DialContext(ctx, "tcp", addr)
+			return network.Dial(ctx, "tcp", addr)
 		},
+		self:      self,
 		view:      view,
 		formatter: kmsg.NewRequestFormatter(kmsg.FormatterClientID(fmt.Sprint(auth.NodeClientID, self))),
 		idle:      map[int32][]*Conn{},
@@ -92,7 +97,8 @@ func (r requestor) Request(ctx context.Context, req kmsg.Request) (kmsg.Response
 	return r.client.Request(ctx, r.node, req)
 }
 
-// whileAlive returns a context that ends once the node's current process is fenced: a node that hangs closes no connection.
+// whileAlive returns a context that ends once the node's current process is fenced, or this one for a broken link to it.
+// A node that hangs closes no connection.
 func (c *Client) whileAlive(ctx context.Context, node int32) (context.Context, context.CancelCauseFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	asked, _ := c.view().Broker(node)
@@ -100,6 +106,8 @@ func (c *Client) whileAlive(ctx context.Context, node int32) (context.Context, c
 		for ticks := time.Tick(aliveInterval); ctx.Err() == nil; {
 			if b, _ := c.view().Broker(node); !b.Alive() || b.Epoch != asked.Epoch {
 				cancel(ErrUnavailable)
+			} else if c.isCutOff(node) {
+				cancel(errCutOff)
 			}
 			select {
 			case <-ticks:
@@ -108,6 +116,16 @@ func (c *Client) whileAlive(ctx context.Context, node int32) (context.Context, c
 		}
 	})
 	return ctx, func(cause error) { slow.Stop(); cancel(cause) }
+}
+
+var errCutOff = fmt.Errorf("%w from this one, which is fenced; try another", ErrUnavailable)
+
+func (c *Client) isCutOff(node int32) bool {
+	view := c.view()
+	if own, _ := view.Broker(c.self); own.State != meta.BrokerFenced {
+		return false
+	}
+	return slices.ContainsFunc(placement.BrokenLinks(view), func(l placement.Link) bool { return l.From == c.self && l.To == node })
 }
 
 // DialWhileAlive is Dial for other protocols: the connection is closed once the node's current process is fenced.
@@ -137,7 +155,11 @@ var errFenced = errors.New("it does not answer, and the cluster goes on without 
 
 // explainFenced replaces the error of a connection that was closed because its node was fenced.
 func explainFenced(alive context.Context, err error) error {
-	if err != nil && errors.Is(context.Cause(alive), ErrUnavailable) {
+	switch cause := context.Cause(alive); {
+	case err == nil:
+	case errors.Is(cause, errCutOff):
+		return cause
+	case errors.Is(cause, ErrUnavailable):
 		return errFenced
 	}
 	return err
@@ -180,6 +202,12 @@ func (c *Client) Connect(ctx context.Context, node int32) (*Conn, error) {
 	if !ok || !b.Alive() {
 		return nil, fmt.Errorf("node %d: %w", node, ErrUnavailable)
 	}
+	return c.ConnectTo(ctx, b)
+}
+
+// ConnectTo is [Client.Connect] for a process that may be fenced.
+func (c *Client) ConnectTo(ctx context.Context, b meta.Broker) (*Conn, error) {
+	node := b.ID
 	ctx, cancel := context.WithTimeout(ctx, defaultTimeout)
 	defer cancel()
 	nc, err := c.Dial(ctx, node, b.Kafka[0])

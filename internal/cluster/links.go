@@ -1,0 +1,189 @@
+package cluster
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
+	"github.com/tidemark-io/tidemark/internal/cluster/controller"
+	"github.com/tidemark-io/tidemark/internal/cluster/peer"
+	"github.com/tidemark-io/tidemark/internal/placement"
+	"github.com/tidemark-io/tidemark/meta"
+)
+
+// Every node probes every other, and reports in the metadata one that has its liveness key but does not answer. The controller then
+// fences one of the two. That node keeps running and probing, and makes itself active again once the report is gone.
+const (
+	// A link must work for one timeout before it counts as repaired. That time doubles with each break, up to maxDoublings times,
+	// until the link has worked for forgetBreaksAfter.
+	maxDoublings      = 6
+	forgetBreaksAfter = 10 * time.Minute
+)
+
+// linkState judges a link by the results of its probes.
+type linkState struct {
+	timeout   time.Duration
+	isBroken  bool
+	breaks    int
+	failing   time.Time // since when every probe has failed, or zero
+	answering time.Time // since when every probe has succeeded, or zero
+}
+
+func (s *linkState) answered(now time.Time) {
+	s.failing = time.Time{}
+	if s.answering.IsZero() {
+		s.answering = now
+	}
+	worked := now.Sub(s.answering)
+	if s.isBroken && worked >= s.timeout<<min(s.breaks-1, maxDoublings) {
+		s.isBroken = false
+	}
+	if !s.isBroken && worked >= forgetBreaksAfter {
+		s.breaks = 0
+	}
+}
+
+// failed records a probe without an answer, and reports whether there has been none for the timeout.
+func (s *linkState) failed(began, now time.Time) bool {
+	s.answering = time.Time{}
+	if s.failing.IsZero() {
+		s.failing = began
+	}
+	return now.Sub(s.failing) >= s.timeout
+}
+
+func (s *linkState) markBroken() {
+	if !s.isBroken {
+		s.isBroken = true
+		s.breaks++
+	}
+}
+
+// linkProber probes one process of another node. It is for one goroutine.
+type linkProber struct {
+	member *Member
+	target meta.Broker
+	conn   *peer.Conn // nil if none is open
+	state  linkState
+	// ledEtcd says that the target led the embedded etcd when it last answered.
+	ledEtcd bool
+}
+
+// probeLink keeps the report about the link to a process current, until ctx ends.
+func (m *Member) probeLink(ctx context.Context, target meta.Broker) {
+	link := placement.Link{From: m.o.Env.NodeID, FromEpoch: m.epoch, To: target.ID, ToEpoch: target.Epoch}
+	p := &linkProber{member: m, target: target, state: linkState{timeout: max(m.sessionTimeout(), DefaultSessionTimeout)}}
+	defer p.disconnect()
+	for backoff.Sleep(ctx, controller.ProbeInterval) == nil {
+		wasBroken := p.state.isBroken
+		if err := p.step(ctx); p.state.isBroken && !wasBroken {
+			m.o.Env.Log.Warn("a node has its lease in etcd, but cannot be reached from here", "node", target.ID, "error", err)
+		}
+		if commands := link.Report(m.o.Meta.View(), p.state.isBroken); len(commands) > 0 {
+			reporting, cancel := context.WithTimeout(ctx, reportTimeout)
+			_, _ = m.o.Meta.Propose(reporting, commands...) // it is repeated after the next probe
+			cancel()
+		}
+	}
+}
+
+// step probes once, and returns the probe's error.
+func (p *linkProber) step(ctx context.Context) error {
+	began := time.Now()
+	hadEtcd := !p.member.disconnected()
+	err := p.ping(ctx)
+	if err == nil {
+		p.state.answered(time.Now())
+		p.ledEtcd = p.member.etcdLeader() == p.target.ID
+		return nil
+	}
+	p.disconnect()
+	if p.state.failed(began, time.Now()) && hadEtcd {
+		p.judgeSilence(ctx)
+	}
+	return err
+}
+
+func (p *linkProber) ping(ctx context.Context) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, p.state.timeout)
+	defer cancel()
+	if p.conn == nil {
+		if p.conn, err = p.member.o.Peers.ConnectTo(ctx, p.target); err != nil {
+			return err
+		}
+	}
+	_, err = p.conn.Request(ctx, kmsg.NewPtrApiVersionsRequest())
+	return err
+}
+
+func (p *linkProber) disconnect() {
+	if p.conn != nil {
+		p.conn.Close()
+		p.conn = nil
+	}
+}
+
+// judgeSilence finds out whether the target is dead, this node is cut off, or only the link between them is broken.
+func (p *linkProber) judgeSilence(ctx context.Context) {
+	m := p.member
+	ledEtcd := p.ledEtcd
+	p.ledEtcd = false
+	hasLease := !m.disconnected()
+	asking, cancel := context.WithTimeout(ctx, p.state.timeout/3)
+	defer cancel()
+	live, err := m.o.Meta.Live(asking)
+	if err != nil {
+		return
+	}
+	process, lives := live[p.target.ID]
+	leader := m.etcdLeader()
+	switch {
+	case !lives:
+		p.state.isBroken = false
+	case ledEtcd && leader >= 0 && leader != p.target.ID:
+		// A majority has lost it too. Its lease would have expired by now, had the election not restarted all leases.
+		_ = m.failOver(ctx, p.target, process) // otherwise the lease expires
+	case hasLease:
+		p.state.markBroken()
+	}
+}
+
+// unfence makes this process active again if it has its liveness key, and no broken link excludes it. The controller cannot decide
+// that: the key may be that of the node's next process, or of one that is about to find that its WAL was taken over.
+func (m *Member) unfence(ctx context.Context, view *meta.State) error {
+	self := m.o.Env.NodeID
+	if !m.isFenced(view) || view.Level() < meta.LevelRelease080 || m.disconnected() {
+		return nil
+	}
+	live, err := m.o.Meta.Live(ctx)
+	if _, lives := live[self]; !lives || slices.Contains(placement.Excluded(view, live), self) {
+		return err
+	}
+	m.o.Env.Log.Info("this node was fenced, and takes work again")
+	_, err = m.o.Meta.Do(ctx, meta.SetBrokerState{Node: self, Epoch: m.epoch, State: meta.BrokerActive})
+	return err
+}
+
+func (m *Member) isFenced(view *meta.State) bool {
+	b, known := view.Broker(m.o.Env.NodeID)
+	return known && b.Epoch == m.epoch && b.State == meta.BrokerFenced
+}
+
+// FenceReason says why the other nodes have this one's work, or is empty if they have not.
+func (m *Member) FenceReason() string {
+	view := m.o.Meta.View()
+	if !m.isFenced(view) {
+		return ""
+	}
+	reasons := []string{"fenced"}
+	for _, link := range placement.BrokenLinks(view) {
+		if link.Touches(m.o.Env.NodeID) {
+			reasons = append(reasons, link.String())
+		}
+	}
+	return strings.Join(reasons, "; ")
+}

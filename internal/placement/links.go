@@ -1,0 +1,129 @@
+package placement
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/tidemark-io/tidemark/meta"
+)
+
+const linkPrefix = "cluster/broken-links/"
+
+// Link is the way from one node's process to another's. The first stores it while it gets no answer from the second, from
+// [meta.LevelRelease080] on.
+type Link struct {
+	From int32 `json:"from"`
+	To   int32 `json:"to"`
+	// The broker epochs keep a report from counting against a later process.
+	FromEpoch uint64 `json:"from_epoch"`
+	ToEpoch   uint64 `json:"to_epoch"`
+}
+
+// String describes a broken link.
+func (l Link) String() string { return fmt.Sprintf("node %d cannot reach node %d", l.From, l.To) }
+
+// Touches reports whether a node is at either end.
+func (l Link) Touches(node int32) bool { return l.From == node || l.To == node }
+
+// Report returns the commands that store whether the link is broken, or none if view says so already.
+func (l Link) Report(view *meta.State, isBroken bool) []meta.Command {
+	key := fmt.Sprintf("%s%d/%d", linkPrefix, l.From, l.To)
+	stored, exists := view.Get(key)
+	value, _ := json.Marshal(l) // plain data
+	switch {
+	case !isBroken && exists:
+		return []meta.Command{meta.DeleteKv{Key: key}}
+	case isBroken && !slices.Equal(stored.Value, value) && view.Level() >= meta.LevelRelease080:
+		return []meta.Command{meta.PutKv{Key: key, Value: value}}
+	}
+	return nil
+}
+
+// MayRun reports whether a broker epoch is a node's current one, and its process has not begun to stop.
+func MayRun(view *meta.State, node int32, epoch uint64) bool {
+	b, known := view.Broker(node)
+	return known && b.Epoch == epoch && (b.State == meta.BrokerActive || b.State == meta.BrokerFenced)
+}
+
+// BrokenLinks returns the reported links between processes that [MayRun].
+func BrokenLinks(view *meta.State) (links []Link) {
+	for _, stored := range view.List(linkPrefix) {
+		var l Link
+		if json.Unmarshal(stored.Value, &l) == nil && MayRun(view, l.From, l.FromEpoch) && MayRun(view, l.To, l.ToEpoch) {
+			links = append(links, l)
+		}
+	}
+	return links
+}
+
+// Excluded returns live nodes without which all others reach each other, in order. They are to be fenced. If that would take more than
+// half of the live nodes, it returns only those that are fenced already.
+func Excluded(view *meta.State, live map[int32]meta.Live) (nodes []int32) {
+	links := slices.DeleteFunc(BrokenLinks(view), func(l Link) bool {
+		_, fromLives := live[l.From]
+		_, toLives := live[l.To]
+		return !fromLives || !toLives
+	})
+	for rest := slices.Clone(links); len(rest) > 0; {
+		node := worstConnected(view, rest)
+		nodes = append(nodes, node)
+		rest = slices.DeleteFunc(rest, func(l Link) bool { return l.Touches(node) })
+	}
+	for _, node := range slices.Clone(nodes) { // later choices may have made an earlier one unnecessary
+		others := without(nodes, node)
+		if !slices.ContainsFunc(links, func(l Link) bool { return !slices.ContainsFunc(others, l.Touches) }) {
+			nodes = others
+		}
+	}
+	if limit := len(live) / 2; len(nodes) > limit {
+		nodes = slices.DeleteFunc(nodes, func(node int32) bool { return active(view, node) })
+		nodes = nodes[:min(len(nodes), limit)]
+	}
+	slices.Sort(nodes)
+	return nodes
+}
+
+// worstConnected returns the node that has lost the most peers. Among equals it prefers one that is fenced, so that the choice stays,
+// then the one that most others cannot reach, which may be dead, and then the one that takes the fewest partitions offline.
+func worstConnected(view *meta.State, links []Link) int32 {
+	lostPeers, reports, fenced := map[int32]int{}, map[int32]int{}, map[int32]int{}
+	pairs := map[[2]int32]bool{}
+	for _, l := range links {
+		reports[l.To]++
+		pairs[[2]int32{min(l.From, l.To), max(l.From, l.To)}] = true
+	}
+	for pair := range pairs {
+		for _, node := range pair {
+			lostPeers[node]++
+			if !active(view, node) {
+				fenced[node] = 1
+			}
+		}
+	}
+	var sole map[int32]int // counted only for a tie, since that visits every partition
+	return slices.MaxFunc(slices.Collect(maps.Keys(lostPeers)), func(x, y int32) int {
+		if order := cmp.Or(lostPeers[x]-lostPeers[y], fenced[x]-fenced[y], reports[x]-reports[y]); order != 0 {
+			return order
+		}
+		if sole == nil {
+			sole = soleReplicas(view)
+		}
+		return cmp.Or(sole[y]-sole[x], cmp.Compare(x, y))
+	})
+}
+
+// soleReplicas counts for each node the partitions that have no other in-sync replica.
+func soleReplicas(view *meta.State) map[int32]int {
+	counts := map[int32]int{}
+	for t := range view.WritableTopics() {
+		for _, a := range t.Assignments() {
+			if len(a.InSync) == 1 {
+				counts[a.InSync[0]]++
+			}
+		}
+	}
+	return counts
+}
