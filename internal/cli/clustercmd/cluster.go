@@ -1,9 +1,11 @@
 package clustercmd
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -75,19 +77,20 @@ func New() *cobra.Command {
 		}
 		admin := kadm.NewClient(kc)
 		defer admin.Close()
-		m, err := admin.Metadata(c.Context())
+		source := chooseSource(c.Context(), kc)
+		m, err := metadataFrom(c.Context(), source)
 		if err != nil {
 			return fmt.Errorf("asking about the cluster: %w", err)
 		}
 		info := clusterOf(m)
-		status, _ := clusterstatus.Check(c.Context(), kc) // other servers may not know the request
+		status, _ := clusterstatus.Check(c.Context(), source) // other servers may not know the request
 		info.addHealth(status, m)
 		if status != nil {
-			if info.Etcd, err = clusterstatus.FetchQuorum(c.Context(), kc); err != nil {
+			if info.Etcd, err = clusterstatus.FetchQuorum(c.Context(), source); err != nil {
 				return fmt.Errorf("asking about etcd: %w", err)
 			}
 		}
-		info.addJobs(c.Context(), kc)
+		info.addJobs(c.Context(), source)
 		info.dropServedObjectPartitions(&session{Command: c, admin: admin})
 		if settings != "" {
 			if info.Config, err = clusterSettings(c.Context(), admin, info.Nodes, settings == "all"); err != nil {
@@ -124,6 +127,7 @@ func clusterOf(m kadm.Metadata) clusterInfo {
 		}
 		info.Nodes = append(info.Nodes, n)
 	}
+	slices.SortFunc(info.Nodes, func(a, b clusterNode) int { return cmp.Compare(a.ID, b.ID) })
 	return info
 }
 

@@ -58,6 +58,9 @@ func verdict(s *clusterstatus.Status, jobProblems ...string) string {
 	} else if s.Stale {
 		parts = []string{"the node that answered has lost its lease in etcd, so this may be out of date"}
 	}
+	for _, link := range s.BrokenLinks {
+		parts = append(parts, fmt.Sprintf("node %d cannot reach node %d", link.From, link.To))
+	}
 	add := func(n int, noun, state string) {
 		if n > 0 {
 			parts = append(parts, render.Plural(n, noun)+" "+state)
@@ -77,6 +80,9 @@ func verdict(s *clusterstatus.Status, jobProblems ...string) string {
 func (i clusterInfo) printHealth(out io.Writer) error {
 	const shown = 20
 	_, _ = fmt.Fprintln(out, render.Text(verdict(i.Health, i.JobProblems...)))
+	if by := i.Health.AnsweredBy; by != nil && (i.Health.Stale || i.Health.SilentNodes() > 0) {
+		_, _ = fmt.Fprintf(out, "as seen by node %d\n", *by)
+	}
 	t := render.NewTable(out, "NODE", "ADDRESS", "RACK", "LEADS", "REPLICAS", "BUCKETS", "STATE")
 	for _, n := range i.Health.Nodes {
 		if n.Drained {

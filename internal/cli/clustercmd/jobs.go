@@ -44,7 +44,7 @@ BEHIND is the time since its output was last known to be complete. A dash means 
 			return err
 		}
 		defer kc.Close()
-		list, err := listJobs(c.Context(), kc, *problemsOnly)
+		list, err := listJobs(c.Context(), chooseSource(c.Context(), kc), *problemsOnly)
 		if err != nil {
 			return err
 		}

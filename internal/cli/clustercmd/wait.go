@@ -62,14 +62,15 @@ func checkComplete(ctx context.Context, flags *kclient.Flags) error {
 		return err
 	}
 	defer client.Close()
-	status, err := clusterstatus.Check(ctx, client)
+	source := chooseSource(ctx, client)
+	status, err := clusterstatus.Check(ctx, source)
 	if err != nil {
 		return err
 	}
 	if status == nil {
 		return errNoCluster
 	}
-	quorum, err := clusterstatus.FetchQuorum(ctx, client)
+	quorum, err := clusterstatus.FetchQuorum(ctx, source)
 	if err != nil {
 		return err
 	}

@@ -96,6 +96,7 @@ func examine(ctx context.Context, server Server) []Finding {
 	all = append(all, examineSQL(ctx, server))
 	if s.MetaURL != "" {
 		all = append(all, examineEtcd(ctx, server.MetaStore))
+		all = append(all, examineLinks(ctx, server.MetaStore)...)
 	}
 	if s.Store != "" {
 		all = append(all, examineStore(ctx, s)...)

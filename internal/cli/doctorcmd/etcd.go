@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/datadir/metastore"
+	"github.com/tidemark-io/tidemark/internal/placement"
+	"github.com/tidemark-io/tidemark/meta"
 )
 
 const etcdTimeout = 5 * time.Second
@@ -23,4 +25,25 @@ func examineEtcd(ctx context.Context, store metastore.MetaStore) Finding {
 			"--auto-compaction-retention=1h; this warning ends with the first compaction")
 	}
 	return Okay(check, "it answers, and its history is compacted")
+}
+
+// examineLinks names the broken links that the nodes have reported. If the metadata cannot be opened, it finds nothing: the cluster
+// has not started yet, or [examineEtcd] says why.
+func examineLinks(ctx context.Context, store metastore.MetaStore) (findings []Finding) {
+	ctx, cancel := context.WithTimeout(ctx, etcdTimeout)
+	defer cancel()
+	backend, err := metastore.OpenCluster(ctx, store, "", true, 0)
+	if err != nil {
+		return nil
+	}
+	defer func() { _ = backend.Close() }() // it was only read
+	found, err := meta.Inspect(ctx, backend)
+	if err != nil {
+		return []Finding{warn("network", "the nodes' reports of broken links cannot be read: %v", err)}
+	}
+	for _, link := range placement.BrokenLinks(found.State) {
+		to, _ := found.State.Broker(link.To)
+		findings = append(findings, fail("network", "%s at %s: check the routes and firewalls between their machines", link, to.Kafka[0]))
+	}
+	return findings
 }

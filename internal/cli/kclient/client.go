@@ -79,7 +79,11 @@ func (f *Flags) Connect(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, erro
 	}
 	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
 	defer cancel()
-	if err := client.Ping(ctx); err != nil {
+	err = skipSilentSeeds(ctx, client, f.Servers)
+	if err == nil {
+		err = client.Ping(ctx)
+	}
+	if err != nil {
 		client.Close()
 		return nil, f.unreachable(err)
 	}

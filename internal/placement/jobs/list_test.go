@@ -200,11 +200,12 @@ func TestAListHasTheFailingMaintenanceOfANodeWithoutJobs(t *testing.T) {
 
 func TestAListSaysIfItMayBeIncomplete(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := startCluster(t, nil)
+		c := startCluster(t, map[string]Assignment{"totals": {Owner: 1}})
 		c.catchUpErr = errors.New("no quorum")
 		list, err := c.listers[1].List(t.Context(), true)
 		require.NoError(t, err)
 		require.True(t, list.Stale)
+		require.Equal(t, []string{`totals unknown null "node 1 cannot reach etcd, or etcd has no quorum"`}, c.list(t, false))
 
 		_, err = NewLister(1, c, nil).List(t.Context(), true)
 		require.ErrorIs(t, err, errStarting)
