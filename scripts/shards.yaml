@@ -175,6 +175,18 @@ shards:
         flags: -parallel 1
         env: INTEROP_KEYED_PARTITIONS=300
 
+  - name: cluster-network-nodes
+    about: the ledger while the packets of one node are dropped
+    needs: [namespaces]
+    steps:
+      - tests: ["interop/cluster/network_test.go:Rejoins"]
+
+  - name: cluster-network-links
+    about: the ledger while the packets of one link or of all links are dropped
+    needs: [namespaces]
+    steps:
+      - tests: ["interop/cluster/network_test.go:Link"]
+
   - name: cluster-tables
     about: reads, ingestions, rebuilds, lakes and the Python package while nodes fail
     steps:

@@ -41,6 +41,8 @@ type Options struct {
 	FlightProtocol string
 	// Postgres gives each node a listener for PostgreSQL clients.
 	Postgres bool
+	// Network gives each node a machine of its own. It needs Embedded, and excludes Store, Proxied and Postgres.
+	Network *Network
 }
 
 // Node is one process of a cluster.
@@ -149,10 +151,15 @@ func (c *Cluster) addNode(o Options, id int32, etcd string) (err error) {
 	} else {
 		args = append(args, "--meta-url", metaURL(etcd))
 	}
-	n.Server, err = server.NewTidemark(server.TidemarkOptions{
+	options := server.TidemarkOptions{
 		Dir: filepath.Join(o.Dir, fmt.Sprint("node", id)), Binary: o.Binary, Args: args,
 		FlightProtocol: o.FlightProtocol,
-	})
+	}
+	if o.Network != nil {
+		options.Namespace, options.Host = namespace(id), host(id)
+		options.Args = append(options.Args, "--insecure-listen")
+	}
+	n.Server, err = server.NewTidemark(options)
 	if err != nil {
 		return err
 	}

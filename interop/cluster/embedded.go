@@ -28,8 +28,12 @@ const behindProxy = "127.0.0.2"
 
 // prepareVoters gives each voter its ports and a certificate of its own.
 func (c *Cluster) prepareVoters(o Options) error {
+	nodes := []string{"127.0.0.1:10", "127.0.0.1:20", "127.0.0.1:30"} // the ports are not used
+	if o.Network != nil {
+		nodes = []string{host(1), host(2), host(3)}
+	}
 	files, err := clusterfiles.Init(clusterfiles.Options{
-		Dir: filepath.Join(o.Dir, "certificates"), Nodes: []string{"127.0.0.1:10", "127.0.0.1:20", "127.0.0.1:30"}, // the ports are not used
+		Dir: filepath.Join(o.Dir, "certificates"), Nodes: nodes,
 		Certificates: clusterfiles.Certificates{Now: time.Now(), Lifetime: 365 * 24 * time.Hour},
 	})
 	if err != nil {
@@ -39,6 +43,9 @@ func (c *Cluster) prepareVoters(o Options) error {
 		addr, err := server.FreeAddrs(2)
 		if err != nil {
 			return err
+		}
+		if o.Network != nil {
+			addr = fmt.Sprint(host(n.ID), ":", etcdPort)
 		}
 		dir := filepath.Dir(n.Settings)
 		cert := filepath.Join(dir, "etcd.pem")

@@ -32,8 +32,10 @@ var quickTimeouts = []string{"--broker.session.timeout.ms=2s", "--replica.lag.ti
 func startWorkload(t *testing.T) *workload { return startWorkloadWith(t, Options{Args: quickTimeouts}) }
 
 func startWorkloadWith(t *testing.T, o Options) *workload {
-	o.Store = true
-	o.Proxied = true
+	if o.Network == nil {
+		o.Store = true
+		o.Proxied = true
+	}
 	w := &workload{fixture: prepare(t, o).startAll()}
 	partitions := cmp.Or(os.Getenv("INTEROP_KEYED_PARTITIONS"), "3")
 	keyed := partitions != "3"

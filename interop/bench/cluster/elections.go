@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/tidemark-io/tidemark/interop/bench/driver"
+	"github.com/tidemark-io/tidemark/interop/cluster"
 )
 
 // diskLoad keeps the disk busy for the time of a measurement.
@@ -53,7 +54,7 @@ func countElectionsUnder(ctx context.Context, env driver.Env, load diskLoad) err
 		return err
 	}
 	defer func() { _ = os.RemoveAll(memory) }()
-	s, err := newSubject(ctx, env, "", true)
+	s, err := newSubject(ctx, env, "", cluster.Options{Embedded: true})
 	defer func() { _ = os.RemoveAll(filepath.Join(env.Dir, s.name)) }()
 	defer s.close()
 	if err != nil {

@@ -24,9 +24,9 @@ type subject struct {
 }
 
 // newSubject returns a cluster that is not started. Without a store's URL it uses a directory. The caller closes it, even after an error.
-func newSubject(ctx context.Context, env driver.Env, store string, embedded bool) (s *subject, err error) {
+func newSubject(ctx context.Context, env driver.Env, store string, o cluster.Options) (s *subject, err error) {
 	s = &subject{Cluster: &cluster.Cluster{}, name: "outside"}
-	if embedded {
+	if o.Embedded {
 		s.name = "embedded"
 	}
 	dir := filepath.Join(env.Dir, s.name)
@@ -34,9 +34,9 @@ func newSubject(ctx context.Context, env driver.Env, store string, embedded bool
 	if err := os.MkdirAll(objects, 0o700); err != nil {
 		return s, err
 	}
-	s.Cluster, err = cluster.New(ctx, cluster.Options{Install: env.Install, Binary: env.Binary, Dir: dir, Embedded: embedded, Args: []string{
-		"--store", cmp.Or(store, "file://"+objects), "--store.shared", "--leader.imbalance.check.interval.seconds=2",
-	}})
+	o.Install, o.Binary, o.Dir = env.Install, env.Binary, dir
+	o.Args = []string{"--store", cmp.Or(store, "file://"+objects), "--store.shared", "--leader.imbalance.check.interval.seconds=2"}
+	s.Cluster, err = cluster.New(ctx, o)
 	return s, err
 }
 

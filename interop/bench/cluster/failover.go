@@ -15,6 +15,7 @@ import (
 	"github.com/tidemark-io/tidemark/interop/bench/distantstore"
 	"github.com/tidemark-io/tidemark/interop/bench/driver"
 	"github.com/tidemark-io/tidemark/interop/bench/figure"
+	"github.com/tidemark-io/tidemark/interop/cluster"
 	"github.com/tidemark-io/tidemark/interop/server"
 )
 
@@ -82,7 +83,7 @@ func compareFailover(ctx context.Context, env driver.Env) error {
 func tidemarkFailover(ctx context.Context, env driver.Env, embedded bool) error {
 	store := distantstore.Start(*delay, *trace)
 	defer store.Close()
-	s, err := newSubject(ctx, env, store.StoreURL(), embedded)
+	s, err := newSubject(ctx, env, store.StoreURL(), cluster.Options{Embedded: embedded})
 	defer s.close()
 	if err != nil {
 		return err

@@ -1,6 +1,6 @@
 // Command cluster measures three Tidemark nodes beside three Apache Kafka nodes on this machine: the rate of acks=all
 // writes to three replicas. With -keyed it measures keyed records on many partitions, also beside the last release and a plain program.
-// With -etcd it measures how long writes pause when nodes are stopped or killed, or the elections of the embedded etcd
+// With -etcd it measures how long writes pause when nodes are stopped, killed or cut off, or the elections of the embedded etcd
 // under a busy disk.
 package main
 
@@ -31,10 +31,12 @@ var (
 	warmup     = flag.Duration("warmup", 20*time.Second, "load on Kafka before it is measured; its JIT needs about 100s")
 	batchBytes = flag.Int("batch", 16<<10, "largest batch in bytes; the default is the Java producer's")
 	withKafka  = flag.Bool("kafka", true, "measure Apache Kafka too")
-	etcdPart   = flag.String("etcd", "", "measure instead: failover, or elections under a busy disk")
+	etcdPart   = flag.String("etcd", "", "measure instead: failover, network faults, or elections under a busy disk")
 	rounds     = flag.Int("rounds", 3, "measurements of each row, or rounds of -etcd failover, each with five kills and restarts")
 	delay      = flag.Duration("delay", 40*time.Millisecond, "what the store of -etcd failover adds to each request")
 	outside    = flag.Bool("outside", false, "give the nodes of -etcd failover an outside etcd")
+	writePause = flag.Duration("pause", 20*time.Millisecond, "between two writes of -etcd, which leaves the processor to the nodes")
+	faults     = flag.String("faults", "", "a regular expression that selects the faults of -etcd network")
 	trace      = flag.Bool("trace", false, "log the faults, long writes and the store's requests of -etcd failover")
 )
 
@@ -64,10 +66,12 @@ func run(env driver.Env) error {
 		return compareWithKafka(ctx, env)
 	case "failover":
 		return compareFailover(ctx, env)
+	case "network":
+		return measureNetworkFaults(ctx, env)
 	case "elections":
 		return countElections(ctx, env)
 	}
-	return fmt.Errorf("-etcd is failover or elections, not %q", *etcdPart)
+	return fmt.Errorf("-etcd is failover, network or elections, not %q", *etcdPart)
 }
 
 func compareWithKafka(ctx context.Context, env driver.Env) error {

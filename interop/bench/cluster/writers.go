@@ -25,8 +25,8 @@ type writer struct {
 	close func()
 }
 
-func (s system) topicWriter(ctx context.Context, topic string) (writer, error) {
-	client, err := s.client(topic)
+func (s system) topicWriter(ctx context.Context, topic string, o ...kgo.Opt) (writer, error) {
+	client, err := s.client(topic, o...)
 	if err != nil {
 		return writer{}, err
 	}
@@ -71,12 +71,8 @@ func (s system) tableWriter(ctx context.Context) (writer, error) {
 	return writer{name: name, write: write, close: func() { _ = client.Close() }}, nil
 }
 
-const (
-	// leadTime is how long the writers run before a fault, so that there is a WAL to recover.
-	leadTime = time.Second
-	// writePause leaves the processor to the nodes.
-	writePause = 20 * time.Millisecond
-)
+// leadTime is how long the writers run before a fault, so that there is a WAL to recover.
+const leadTime = time.Second
 
 // longestWrites returns the longest write of each writer, from the start of a fault until after its end.
 func longestWrites(writers []writer, fault func() error) ([]time.Duration, error) {
@@ -90,7 +86,7 @@ func longestWrites(writers []writer, fault func() error) ([]time.Duration, error
 	var all errgroup.Group
 	for i, w := range writers {
 		all.Go(func() error {
-			for last := false; !last; time.Sleep(writePause) {
+			for last := false; !last; time.Sleep(*writePause) {
 				last = ended.Load()
 				began := time.Now()
 				if err := w.write(); err != nil {
