@@ -153,7 +153,7 @@ func (n *Node) serve(name string, run func() error, shutdown func(ctx context.Co
 		}
 	}()
 	n.undo(name, func(ctx context.Context) error {
-		grace, cancel := context.WithTimeout(ctx, graceTime)
+		grace, cancel := context.WithTimeout(ctx, n.cluster.Grace(graceTime))
 		defer cancel()
 		err := shutdown(grace)
 		<-ended

@@ -1,6 +1,8 @@
 package cluster
 
 import (
+	"syscall"
+	"errors"
 	"context"
 	"slices"
 	"strings"
@@ -102,7 +104,10 @@ func (p *linkProber) step(ctx context.Context) error {
 		return nil
 	}
 	p.disconnect()
-	if p.state.failed(began, time.Now()) && hadEtcd {
+	// A fenced node that restarts has a liveness key before it has listeners.
+	isRestarting := errors.Is(err, syscall.ECONNREFUSED) && !isActive(p.member.o.Meta.View(), p.target.ID, p.target.Epoch)
+	isSilent := p.state.failed(began, time.Now())
+	if isSilent && hadEtcd && !isRestarting {
 		p.judgeSilence(ctx)
 	}
 	return err

@@ -40,6 +40,21 @@ func (m *Member) Shutdown(closeNode func() error) error {
 	return nil
 }
 
+// Grace shortens the time that a closing listener gives its requests if most of them cannot end anyway, because the node is cut off or
+// the whole cluster is stopping. m may be nil.
+func (m *Member) Grace(usual time.Duration) time.Duration {
+	if m == nil || m.isClosed.Load() {
+		return usual
+	}
+	view := m.o.Meta.View()
+	own, _ := view.Broker(m.o.Env.NodeID)
+	allStop := own.State == meta.BrokerStopping && len(m.peers(view)) == 0
+	if allStop || m.disconnected() {
+		return usual / 10
+	}
+	return usual
+}
+
 // Close follows the node's last use of the metadata. With an embedded etcd it releases the node's leases, and waits briefly for the
 // other nodes that are stopping: when a whole cluster stops, they need this node's vote to record that.
 func (m *Member) Close(ctx context.Context) error {

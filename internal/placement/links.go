@@ -67,16 +67,10 @@ func Excluded(view *meta.State, live map[int32]meta.Live) (nodes []int32) {
 		_, toLives := live[l.To]
 		return !fromLives || !toLives
 	})
-	for rest := slices.Clone(links); len(rest) > 0; {
-		node := worstConnected(view, rest)
+	for len(links) > 0 {
+		node := worstConnected(view, links)
 		nodes = append(nodes, node)
-		rest = slices.DeleteFunc(rest, func(l Link) bool { return l.Touches(node) })
-	}
-	for _, node := range slices.Clone(nodes) { // later choices may have made an earlier one unnecessary
-		others := without(nodes, node)
-		if !slices.ContainsFunc(links, func(l Link) bool { return !slices.ContainsFunc(others, l.Touches) }) {
-			nodes = others
-		}
+		links = slices.DeleteFunc(links, func(l Link) bool { return l.Touches(node) })
 	}
 	if limit := len(live) / 2; len(nodes) > limit {
 		nodes = slices.DeleteFunc(nodes, func(node int32) bool { return active(view, node) })
@@ -86,8 +80,12 @@ func Excluded(view *meta.State, live map[int32]meta.Live) (nodes []int32) {
 	return nodes
 }
 
-// worstConnected returns the node that has lost the most peers. Among equals it prefers one that is fenced, so that the choice stays,
-// then the one that most others cannot reach, which may be dead, and then the one that takes the fewest partitions offline.
+// worstConnected returns the next node to exclude. It prefers, in this order, one that
+//   - is the only peer that another has lost, since excluding that other instead could not repair more links;
+//   - has lost more peers;
+//   - is fenced, so that the choice stays;
+//   - is reported by more nodes, since it may be dead;
+//   - takes fewer partitions offline.
 func worstConnected(view *meta.State, links []Link) int32 {
 	lostPeers, reports, fenced := map[int32]int{}, map[int32]int{}, map[int32]int{}
 	pairs := map[[2]int32]bool{}
@@ -103,9 +101,17 @@ func worstConnected(view *meta.State, links []Link) int32 {
 			}
 		}
 	}
+	onlyLoss := map[int32]int{}
+	for pair := range pairs {
+		for i, node := range pair {
+			if lostPeers[pair[1-i]] == 1 {
+				onlyLoss[node] = 1
+			}
+		}
+	}
 	var sole map[int32]int // counted only for a tie, since that visits every partition
 	return slices.MaxFunc(slices.Collect(maps.Keys(lostPeers)), func(x, y int32) int {
-		if order := cmp.Or(lostPeers[x]-lostPeers[y], fenced[x]-fenced[y], reports[x]-reports[y]); order != 0 {
+		if order := cmp.Or(onlyLoss[x]-onlyLoss[y], lostPeers[x]-lostPeers[y], fenced[x]-fenced[y], reports[x]-reports[y]); order != 0 {
 			return order
 		}
 		if sole == nil {

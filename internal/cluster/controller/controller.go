@@ -124,12 +124,16 @@ func (c *controller) checkLiveness(ctx context.Context) error {
 		c.disconnected = time.Now()
 		return err
 	}
+	commands := c.fenceExcluded(view, live)
 	// After an outage of the metadata store every node needs time to renew its key.
-	if time.Since(c.disconnected) < c.o.SessionTimeout {
-		return nil
+	if time.Since(c.disconnected) >= c.o.SessionTimeout {
+		for b := range view.Brokers() {
+			if b.State == meta.BrokerFenced && view.Level() >= meta.LevelRelease080 { // from this level on, a node ends its fence itself
+				delete(live, b.ID)
+			}
+		}
+		commands = append(commands, placement.Liveness(view, live)...)
 	}
-	c.dropUnusable(view, live)
-	commands := placement.Liveness(view, live)
 	for _, command := range commands {
 		change := command.(meta.SetBrokerState)
 		c.o.Env.Log.Info("a node changed its state", "node", change.Node, "state", change.State.String())
@@ -138,19 +142,19 @@ func (c *controller) checkLiveness(ctx context.Context) error {
 	return err
 }
 
-// dropUnusable removes from live the nodes that are to be fenced, or to stay so, although they have a liveness key.
-func (c *controller) dropUnusable(view *meta.State, live map[int32]meta.Live) {
-	if view.Level() < meta.LevelRelease080 { // from this level on, a node reports its links and unfences itself
-		return
-	}
+// fenceExcluded returns the commands that fence nodes for their broken links, once all reports have had time to arrive.
+func (c *controller) fenceExcluded(view *meta.State, live map[int32]meta.Live) (commands []meta.Command) {
 	if excluded := placement.Excluded(view, live); !slices.Equal(excluded, c.excluded) {
 		c.excluded = excluded
 		c.excludedSince = time.Now()
 	}
-	isSettled := time.Since(c.excludedSince) > ProbeInterval
-	for b := range view.Brokers() {
-		if b.State == meta.BrokerFenced || (isSettled && slices.Contains(c.excluded, b.ID)) {
-			delete(live, b.ID)
+	if time.Since(c.excludedSince) <= ProbeInterval {
+		return nil
+	}
+	for _, node := range c.excluded {
+		if b, _ := view.Broker(node); b.State == meta.BrokerActive {
+			commands = append(commands, meta.SetBrokerState{Node: node, Epoch: b.Epoch, State: meta.BrokerFenced})
 		}
 	}
+	return commands
 }

@@ -1,6 +1,7 @@
 package storecatalog
 
 import (
+	"slices"
 	"context"
 
 	"github.com/tidemark-io/tidemark/meta"
@@ -18,13 +19,7 @@ func Advance(ctx context.Context, store objstore.Store, cluster string, state *m
 	if err != nil {
 		return nil, err
 	}
-	for _, s := range l.chain(m.Generation) {
-		if s.to <= state.Index() {
-			continue
-		}
-		if state, err = replay(ctx, store, state, s); err != nil {
-			return nil, err
-		}
-	}
-	return state, nil
+	later := slices.DeleteFunc(l.chain(m.Generation), func(s segment) bool { return s.to <= state.Index() })
+	state, _, err = replayChain(ctx, store, state, later)
+	return state, err
 }
