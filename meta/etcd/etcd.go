@@ -127,7 +127,7 @@ const retryAfter = 100 * time.Millisecond
 
 // find reads the keys that identify a log. If there are none it creates the log, unless it must exist.
 func (b *Backend) find(ctx context.Context) (revision int64, err error) {
-	under, cancel := b.limit(ctx)
+	under, cancel := b.limit(clientv3.WithRequireLeader(ctx)) // no probes run yet, and a member without a leader would hold the request
 	defer cancel()
 	absent := clientv3.Compare(clientv3.CreateRevision(b.keys.format()), "=", 0)
 	var make []clientv3.Op

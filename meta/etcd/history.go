@@ -20,7 +20,7 @@ func Compacts(ctx context.Context, c Config) (bool, error) {
 	}
 	defer b.end()
 	defer func() { _ = b.client.Close() }() // nothing was written over it
-	under, cancel := b.limit(ctx)
+	under, cancel := b.limit(clientv3.WithRequireLeader(ctx)) // a member without a leader refuses, and the client asks another
 	defer cancel()
 	now, err := b.client.Get(under, b.keys.head())
 	if err != nil {

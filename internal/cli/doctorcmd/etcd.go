@@ -2,8 +2,10 @@ package doctorcmd
 
 import (
 	"context"
+	"errors"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/datadir/metastore"
 	"github.com/tidemark-io/tidemark/internal/placement"
 	"github.com/tidemark-io/tidemark/meta"
@@ -37,7 +39,12 @@ func examineLinks(ctx context.Context, store metastore.MetaStore) (findings []Fi
 		return nil
 	}
 	defer func() { _ = backend.Close() }() // it was only read
-	found, err := meta.Inspect(ctx, backend)
+	var found *meta.Inspection
+	isTemporary := func(err error) bool { return errors.Is(err, meta.ErrUnavailable) } // a broken link may cut off a member of etcd
+	err = backoff.Every(100*time.Millisecond).Retry(ctx, isTemporary, func() (err error) {
+		found, err = meta.Inspect(ctx, backend)
+		return err
+	})
 	if err != nil {
 		return []Finding{warn("network", "the nodes' reports of broken links cannot be read: %v", err)}
 	}
