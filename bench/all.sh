@@ -79,7 +79,7 @@ run_keyed() {
 	program ./bench/cluster -keyed floor,tidemark,release,kafka -warmup 100s
 	program ./bench/cluster -keyed tidemark-tls,release-tls,kafka-tls -partitions 300 -warmup 100s
 }
-run_network() { program ./bench/cluster -etcd network -rounds 2 -pause 250ms; } # needs root; its table in the manual is copied by hand
+run_network() { program ./bench/cluster -etcd network -rounds 2 -pause 250ms; } # needs root; its table in the manual is not generated
 run_elections() { program ./bench/cluster -etcd elections -duration 30s -batch 1000000; }
 run_transactions() { program ./bench transactions -servers tidemark,kafka-flush -warm 30s; }
 run_security() { program ./bench/security -mib 256 -rounds 3 -quota-time 5s; }
