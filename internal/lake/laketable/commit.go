@@ -97,9 +97,6 @@ func (t *Table) Commit(ctx context.Context, def Definition, changes []Change, po
 	}
 	m := &next.metadata
 	m.Snapshots = keptSnapshots(m.Snapshots, now, def, policy)
-	if len(def.PartitionBy) > 0 && len(m.offsets) > maxEarlierSummaryBuckets {
-		dropOffsets(m.Snapshots[:len(m.Snapshots)-1])
-	}
 	if c.rewrites {
 		m.Snapshots = m.Snapshots[len(m.Snapshots)-1:]
 		m.MetadataLog = nil

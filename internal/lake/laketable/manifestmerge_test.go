@@ -2,6 +2,7 @@ package laketable_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -10,7 +11,7 @@ import (
 	"github.com/tidemark-io/tidemark/objstore"
 )
 
-func TestARoundDoesNotWriteTheEntriesAndOffsetsOfFinishedPartitionsAgain(t *testing.T) {
+func TestARoundDoesNotWriteTheEntriesOfFinishedPartitionsAgain(t *testing.T) {
 	bytesOfRounds := func(finished int64) int64 {
 		f := newFixture(t, pairs)
 		f.def.PartitionBy = []laketable.PartitionField{{Column: "k"}}
@@ -18,10 +19,12 @@ func TestARoundDoesNotWriteTheEntriesAndOffsetsOfFinishedPartitionsAgain(t *test
 			b := laketable.Bucket{Partition: partition}
 			return f.write(b, f.batch(b, f.rows(fmt.Sprintf("[%d,1]", partition))))
 		}
-		storedBytes := func() (bytes int64) {
+		manifestBytes := func() (bytes int64) {
 			for object, err := range objstore.Objects(f.ctx, f.storage.Store.List, "") {
 				require.NoError(t, err)
-				bytes += object.Size
+				if strings.HasSuffix(object.Key, ".avro") {
+					bytes += object.Size
+				}
 			}
 			return bytes
 		}
@@ -30,7 +33,7 @@ func TestARoundDoesNotWriteTheEntriesAndOffsetsOfFinishedPartitionsAgain(t *test
 			changes = append(changes, write(partition))
 		}
 		f.commit(changes...)
-		before := storedBytes()
+		before := manifestBytes()
 		const rounds = 30
 		for range rounds {
 			f.commit(write(finished))
@@ -38,7 +41,7 @@ func TestARoundDoesNotWriteTheEntriesAndOffsetsOfFinishedPartitionsAgain(t *test
 		}
 		require.Len(t, f.engineLines(), int(finished)+1+rounds)
 		require.Len(t, f.engine().Offsets(f.engine().Current()), int(finished)+1)
-		return storedBytes() - before
+		return manifestBytes() - before
 	}
 	require.Less(t, bytesOfRounds(250), bytesOfRounds(1)*13/10)
 }

@@ -1,7 +1,6 @@
 package laketable
 
 import (
-	"maps"
 	"slices"
 	"strconv"
 )
@@ -9,19 +8,6 @@ import (
 // maxSummaryBuckets is the most offsets in a snapshot's summary, of which a metadata file has many. A table with more
 // buckets has its offsets only in its properties.
 const maxSummaryBuckets = 256
-
-// maxEarlierSummaryBuckets is that limit for the replaced snapshots of a partitioned table, which gets more buckets as it ages.
-const maxEarlierSummaryBuckets = 16
-
-// dropOffsets gives snapshots summaries without offsets. Earlier versions of the table share the old summaries.
-func dropOffsets(snapshots []snapshot) {
-	for i, s := range snapshots {
-		if _, has := s.Summary[offsetsProperty]; has {
-			snapshots[i].Summary = maps.Clone(s.Summary)
-			delete(snapshots[i].Summary, offsetsProperty)
-		}
-	}
-}
 
 // summary returns the summary of the new snapshot, with the names that Iceberg specifies.
 func (c *commit) summary() map[string]string {
