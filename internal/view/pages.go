@@ -61,35 +61,49 @@ func (c checkpoint) withPositions(convert func(position) position) checkpoint {
 
 // paged returns a position in its stored form, and adds its pages by their names.
 func (p position) paged(pages map[string][]byte) position {
+	add := func(content any) (name string) {
+		value := jobrecord.Encode(content)
+		sum := sha256.Sum256(value)
+		name = base64.RawURLEncoding.EncodeToString(sum[:12])
+		pages[name] = value
+		return name
+	}
+	var names []string
 	page := map[bucket]span{}
 	buckets := p.sorted()
 	for i, b := range buckets {
 		beginsGroup := i > 0 && b.partition/pagePartitions != buckets[i-1].partition/pagePartitions
 		if beginsGroup || len(page) == maxPageBuckets {
-			value := jobrecord.Encode(page)
-			sum := sha256.Sum256(value)
-			name := base64.RawURLEncoding.EncodeToString(sum[:12])
-			pages[name] = value
-			p.Pages = append(p.Pages, name)
+			names = append(names, add(page))
 			clear(page)
 		}
 		page[b] = p.Buckets[b]
 	}
 	p.Buckets = page
+	if len(names) > 0 {
+		p.Pages = add(names)
+	}
 	return p
 }
 
 // loadRecord returns a record with the buckets of its pages, and the version of its key, which is 0 if it is absent.
 func loadRecord[R record[R]](state *meta.State, key string) (r R, version uint64, err error) {
 	version, err = jobrecord.Read(state, key, &r)
-	r = r.withPositions(func(p position) position {
-		for _, name := range p.Pages {
-			found, pageErr := jobrecord.Read(state, pagePrefix(key)+name, &p.Buckets) // which adds to the map
-			if found == 0 {
-				err = cmp.Or(err, pageErr, fmt.Errorf("metadata key %s%s is missing", pagePrefix(key), name))
-			}
+	read := func(name string, content any) {
+		found, pageErr := jobrecord.Read(state, pagePrefix(key)+name, content)
+		if found == 0 {
+			err = cmp.Or(err, pageErr, fmt.Errorf("metadata key %s%s is missing", pagePrefix(key), name))
 		}
-		p.Pages = nil
+	}
+	r = r.withPositions(func(p position) position {
+		var names []string
+		if p.Pages != "" {
+			read(p.Pages, &names)
+		}
+		for _, name := range names {
+			read(name, &p.Buckets) // which adds to the map
+		}
+		p.Pages = ""
 		return p
 	})
 	return r, version, err

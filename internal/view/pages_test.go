@@ -52,7 +52,7 @@ func TestARoundStoresOnlyTheOffsetsNearThoseThatChanged(t *testing.T) {
 		require.NoError(t, err)
 		c.stored = loaded.stored
 		require.Equal(t, c, loaded)
-		require.LessOrEqual(t, len(deletePages(log.View(), key)), partitions/pagePartitions+4, "unused pages are deleted")
+		require.LessOrEqual(t, len(deletePages(log.View(), key)), partitions/pagePartitions+6, "unused pages are deleted")
 
 		c.Kept = []snapshot{{Inputs: c.Sources}}
 		buckets := maps.Clone(c.Sources["log"].Buckets)

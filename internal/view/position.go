@@ -19,8 +19,8 @@ type position struct {
 	Table   meta.TableID    `json:"table,omitempty"`
 	Columns columnHashes    `json:"columns,omitzero"`
 	Buckets map[bucket]span `json:"buckets,omitempty"`
-	// Pages names those with further buckets. Only the stored form has any.
-	Pages []string `json:"pages,omitempty"`
+	// Pages names the page that lists those with further buckets. Only the stored form has it.
+	Pages string `json:"pages,omitempty"`
 }
 
 type bucket struct {
