@@ -82,7 +82,7 @@ func (s *Host) Attach(ctx context.Context, node int32, owned *meta.State, values
 }
 
 // keepCatalog saves the catalog as soon as the store is in use, then whenever appends are about to need it, and periodically
-// on the holder of the metadata lease, which also renews it as often as small objects are compacted.
+// on the holder of the metadata lease, which also renews it up to as often as small objects are compacted.
 func (s *Host) keepCatalog(life context.Context) {
 	if !s.await(life, StoreInUse) {
 		return
@@ -91,6 +91,7 @@ func (s *Host) keepCatalog(life context.Context) {
 	defer tick.Stop()
 	renewal := time.NewTicker(s.renewalInterval())
 	defer renewal.Stop()
+	var schedule storecatalog.RenewalSchedule
 	for due := !s.exclusive; ; {
 		if due {
 			s.reportCatalog(life, failing.Upload, s.catalog.Save(life))
@@ -103,7 +104,11 @@ func (s *Host) keepCatalog(life context.Context) {
 		case <-renewal.C:
 			due = false
 			if s.log.Leads() {
-				s.reportCatalog(life, failing.Snapshot, s.catalog.Renew(life))
+				schedule.RunIfDue(s.log.View(), func() error {
+					err := s.catalog.Renew(life)
+					s.reportCatalog(life, failing.Snapshot, err)
+					return err
+				})
 			}
 		case <-life.Done():
 			return
