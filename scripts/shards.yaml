@@ -64,7 +64,7 @@ shards:
     about: the tests of make test, with every case of their sweeps
     steps:
       - tests: [./...]
-        except: [node/ext4_test.go]
+        except: [node/ext4_test.go, internal/testing/integration/age_test.go]
         flags: -p 4 -parallel 4
         nightly: >-
           RAPID_CHECKS=5000 LOG_FAULT_RUNS=5000 LOG_COMPACTION_RUNS=5000 STREAM_WAL_RUNS=100000 MIRROR_SEEDS=100 TIDEMARK_MOVE_ROUNDS=48
@@ -81,8 +81,14 @@ shards:
     about: the race detector on whole nodes and the commands
     steps:
       - tests: [node/..., cmd/..., internal/testing/integration]
-        except: [node/ext4_test.go]
+        except: [node/ext4_test.go, internal/testing/integration/age_test.go]
         <<: *race
+
+  - name: age
+    about: that a node with 1,095 daily partitions and 10,000 snapshots behind it costs what a young one does, and so does a view
+    steps:
+      - tests: [internal/testing/integration/age_test.go]
+      - tests: [interop/flights/age_test.go]
 
   - name: fuzz
     about: every fuzz target with new inputs
