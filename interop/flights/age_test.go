@@ -13,7 +13,7 @@ import (
 
 // A view needs a SQL worker, which cannot run on virtual time. So here a day is a new partition and a round.
 func TestADayOfAViewOverThreeYearsOfPartitionsStoresWhatAnEarlyOneDid(t *testing.T) {
-	const measuredDays = 8
+	const measuredDays = 32 // in which the checkpoint fills and stores one page
 	w := newWorkspace(t)
 	w.tidemark("", "table", "create", "events", "--schema=day int64, n int64", "--partition-by=day")
 	w.tidemark("", "view", "create", "total", "select sum(n) as n from events", "--interval=10ms")
@@ -37,9 +37,8 @@ func TestADayOfAViewOverThreeYearsOfPartitionsStoresWhatAnEarlyOneDid(t *testing
 	}
 
 	early := measure()
-	// Both measurements begin at the same place in a page of the checkpoint.
 	rows := []string{"day,n"}
-	for day < 1120 {
+	for day < 1095 {
 		day++
 		rows = append(rows, fmt.Sprint(day, ",1"))
 	}
