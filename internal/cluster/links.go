@@ -1,11 +1,11 @@
 package cluster
 
 import (
-	"syscall"
-	"errors"
 	"context"
+	"errors"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"

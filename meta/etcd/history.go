@@ -19,7 +19,7 @@ func Compacts(ctx context.Context, c Config) (bool, error) {
 		return false, err
 	}
 	defer b.end()
-	defer func() { _ = b.client.Close() }() // nothing was written over it
+	defer func() { _ = b.client.Close() }()                   // nothing was written over it
 	under, cancel := b.limit(clientv3.WithRequireLeader(ctx)) // a member without a leader refuses, and the client asks another
 	defer cancel()
 	now, err := b.client.Get(under, b.keys.head())

@@ -1,8 +1,8 @@
 package storecatalog
 
 import (
-	"slices"
 	"context"
+	"slices"
 
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/objstore"

@@ -1,11 +1,11 @@
 package main
 
 import (
-	"log"
 	"bufio"
 	"context"
 	"errors"
 	"fmt"
+	"log"
 	"os"
 	"path/filepath"
 	"strings"
