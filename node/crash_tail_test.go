@@ -14,6 +14,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/batch"
 	"github.com/tidemark-io/tidemark/internal/testing/sweep"
+	"github.com/tidemark-io/tidemark/node"
 	"github.com/tidemark-io/tidemark/node/nodetest"
 	"github.com/tidemark-io/tidemark/vfs"
 )
@@ -27,6 +28,7 @@ const (
 func TestF03_ATornLastBatchIsCutAndSaidAndNothingElseHappens(t *testing.T) {
 	sample := sweep.NewSample(t, 4)
 	m := machine(t)
+	m.Config = node.WithoutJournal(m.Config)
 	var log said
 	m.Config.Log = slog.New(slog.NewTextHandler(&log, nil))
 	m.Start()

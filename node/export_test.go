@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"math"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -18,6 +19,12 @@ func TakeStoppedOn(ctx context.Context, fs vfs.FS, name string, change bool, lef
 // same moment, which depends on scheduling.
 func WithJournal(c Config) Config {
 	c.journalFrom = 1
+	return c
+}
+
+// WithoutJournal is for tests that damage a log after a power cut, which the journal would sometimes repair.
+func WithoutJournal(c Config) Config {
+	c.journalFrom = math.MaxInt
 	return c
 }
 
