@@ -123,7 +123,7 @@ func replayNewest(ctx context.Context, store objstore.Store, l listing) (state *
 		if !errors.Is(err, ErrCorrupt) {
 			return state, damage, err
 		}
-		damage, err = errors.Join(damage, err), nil
+		damage = errors.Join(damage, err)
 		l = slices.DeleteFunc(slices.Clone(l), func(s segment) bool { return s.info.Key == failed.info.Key })
 	}
 }
