@@ -15,7 +15,7 @@ import (
 type Tablet struct {
 	store     *Store
 	table     *tablecatalog.Table
-	columns   arrowcast.Version // those of the table that the caller knows
+	columns   *arrowcast.Version // those that the caller knows; a pointer keeps the type comparable
 	log       *bucket.Tablet
 	retention bucket.Retention
 
