@@ -88,9 +88,6 @@ func (s *Service) plan(ctx context.Context, name string, d *definition) (*arrow.
 	planning := task{Op: opPlan, Query: d.Query, PrimaryKey: d.PrimaryKey, NullKeys: d.NullKeys, InheritedColumns: d.inheritedColumns}
 	if s.o.Meta.View().Level() >= meta.LevelRelease080 { // the rounds of earlier releases would read only the first log
 		planning.UnionPlans = []string{protocol.PlanAdd}
-		if !d.needsKey {
-			planning.UnionPlans = append(planning.UnionPlans, protocol.PlanAppend)
-		}
 	}
 	if err := s.run(ctx, planning, &d.Planned, &out); err != nil {
 		return nil, err
@@ -167,7 +164,7 @@ func (s *Service) prepare(ctx context.Context, spec protocol.ViewSpec, written s
 	}
 	d := &definition{
 		Query: spec.Query, Written: written, PrimaryKey: spec.PrimaryKey, IntervalMs: spec.IntervalMs,
-		Creator: s.o.Identities.Identify(auth.FromContext(ctx)), needsKey: spec.Buckets > 1,
+		Creator: s.o.Identities.Identify(auth.FromContext(ctx)),
 	}
 	schema, err := s.plan(ctx, name, d)
 	if err != nil {
@@ -305,7 +302,7 @@ func (s *Service) AlterAsWritten(ctx context.Context, body protocol.AlterView, w
 	d := &definition{
 		Query: cmp.Or(body.Query, old.Query), PrimaryKey: old.PrimaryKey, IntervalMs: cmp.Or(body.IntervalMs, old.IntervalMs),
 		Creator: old.Creator, NullKeys: old.NullKeys && keepsQuery, FormerSources: old.allSources(),
-		Written: written, needsKey: body.Buckets > 1 || (keepsQuery && t.Keyed()),
+		Written: written,
 	}
 	if d.Query == old.Query {
 		d.Written = cmp.Or(written, old.Written)

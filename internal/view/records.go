@@ -52,8 +52,6 @@ type definition struct {
 	table meta.TableID
 	// inheritedColumns, unless nil, asks for a plan that inherits from a view which reads these.
 	inheritedColumns map[string][]string
-	// needsKey keeps a UNION ALL of logs from becoming a log, which has one bucket and no changelog.
-	needsKey bool
 }
 
 type partitionID struct {

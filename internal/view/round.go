@@ -219,7 +219,7 @@ func (w *worker) rebuild(ctx context.Context, s situation, reason string, nullKe
 	}
 	d := &definition{
 		Query: w.def.Query, PrimaryKey: w.def.PrimaryKey, IntervalMs: w.def.IntervalMs, Creator: w.def.Creator, NullKeys: nullKeys,
-		FormerSources: w.def.FormerSources, Written: w.def.Written, needsKey: s.view.table.Keyed(),
+		FormerSources: w.def.FormerSources, Written: w.def.Written,
 	}
 	if inherits {
 		d.inheritFrom(w.def)

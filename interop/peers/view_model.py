@@ -45,7 +45,7 @@ def generate_query(r: random.Random, kind: str) -> str:
         "chain": "select region, count(*) as c, sum(n) as s from v_join group by region",
         "log_chain": "select tag, count(*) as c from v_flat group by tag",
         "union": f"select * from v_flat union all select id, g, n from events {where}",
-        "union_totals": "select g, sum(tag) as s from (select * from v_union union all select id, g, n from events) group by g",
+        "union_totals": "select g, sum(tag) as s from (select * from v_flat union all select id, g, n from events) group by g",
         "star": f"select * from v_{r.choice(['totals', 'having', 'with', 'union_totals'])}",
         "staged": "select * exclude (id) from v_rows",
         "distinct": "with staged as (select * from v_staged) select * from (select distinct * from staged)",
@@ -95,7 +95,7 @@ class Model:
     def create(self, kind: str) -> None:
         name, query = f"v_{kind}", generate_query(self.r, kind)
         self.views[name] = query
-        plan = self.db.views.create(name, query, wait=False, buckets=None if kind in ("flat", "union") else 3).plan
+        plan = self.db.views.create(name, query, wait=False, buckets=None if kind == "flat" else 3).plan
         print(f"{plan.kind}: {query}", file=sys.stderr)
 
     def check(self) -> None:

@@ -101,7 +101,7 @@ QUERIES = {
     * 2,
     "with a as (from {}) select a.id, b.n from a join a b on b.id = a.n": ("full",) * 2,
     "with recursive r as (select id from {} union select id + 1 from r where id < 15) from r": ("full",) * 2,
-    "select id, city from {0} union all select n, 'v' from s.visits union all select 1, city from {0}": ("full", "append"),
+    "select id, city from {0} union all select n, 'v' from s.visits union all select 1, city from {0}": ("full",) * 2,
     "select city, max(n) m, avg(n) a from (from {} union all from s.visits where n > 1) group by 1": ("full", "add"),
     "select distinct city from (from {} union all from s.visits)": ("full",) * 2,
     "select n from {} union all select count(*) from s.visits": ("full",) * 2,
@@ -180,7 +180,7 @@ class Rig:
 
     def _plan(self, null_keys: bool) -> None:
         planner = Planner(Session(self._database.cursor()), self.query, list(TABLES), TABLES.__getitem__)
-        self.plan, schema = planner.plan(self._primary_key, null_keys, ["add", "append"])
+        self.plan, schema = planner.plan(self._primary_key, null_keys, ["add"])
         self.program = Program.of(json.loads(json.dumps(self.plan["program"])))
         self.view = Model(schema, self.plan["key"])
         self._checkpoint: dict[str, int] = {}

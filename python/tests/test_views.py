@@ -61,14 +61,15 @@ class ViewTest(ServerTest):
                 self.assertEqual([",".join(map(str, row)) for row in self.db.sql(self.named(query)).fetchall()], lines)
                 self.assertEqual(self.run_command(f'sql "{query}" --format csv').split()[1:], lines)
 
-    def test_a_union_of_logs_is_a_log_unless_it_needs_buckets(self) -> None:
+    def test_a_union_of_logs_keeps_its_key_and_its_totals_are_incremental(self) -> None:
         self.orders()
         query = "select city, total from @.orders union all select 'all', total from @.orders"
-        self.assertEqual(self.create("@.log", query).plan.kind, "append")
-        self.assertEqual(self.create("@.keyed", query, buckets=2).plan.kind, "full")
-        self.assertEqual(self.db.views.rebuild(self.named("@.keyed")).plan.kind, "full")
+        totals = f"select city, sum(total) as total from ({query}) group by city"
+        self.assertEqual(self.create("@.keyed", query).plan.kind, "full")
+        self.assertEqual(self.create("@.totals", totals).plan.kind, "add")
         self.write((1, "Oslo", 5))
-        self.assertEqual(self.rows("@.log"), [("Oslo", 5), ("all", 5)])
+        self.assertEqual(self.rows("@.keyed"), [("Oslo", 5), ("all", 5)])
+        self.assertEqual(self.rows("@.totals"), [("Oslo", 5), ("all", 5)])
 
     def test_totals_follow_updates_and_deletes_and_only_rounds_write_them(self) -> None:
         self.orders(primary_key="id", buckets=3)

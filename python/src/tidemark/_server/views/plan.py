@@ -276,12 +276,9 @@ class Planner:
         return f"{no_totals}a change affects only the rows with the same {scope}"
 
     def _choose_for_union(self, shape: Shape, result: Relation, allowed: Sequence[str]) -> str:
+        """Never chooses append: programs read the changelog topic of such a view, and a log has none."""
         program = self._program
-        is_row_by_row = not shape.reads[0].divisions
-        if is_row_by_row and APPEND in allowed:
-            program.kind = APPEND
-            return "each row of the result comes from one row of a log"
-        if result.columns and ADD in allowed:
+        if shape.reads[0].divisions and result.columns and ADD in allowed:
             with suppress(UnsupportedError):
                 program.totals = self._totals(shape, result)
                 program.kind = ADD

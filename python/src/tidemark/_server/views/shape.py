@@ -297,7 +297,7 @@ class Shape:
         return Relation(columns, key, is_multiplied or is_incomplete, source.reads, select.flattened())
 
     def _union(self, node: Node) -> Relation:
-        """Takes a UNION ALL. Its columns have no origins, so only the plans add and append fit."""
+        """Takes a UNION ALL. Its columns have no origins, so the plan recompute does not fit."""
         parts = list(map(self.query, node.branches))
         reads = [read for part in parts for read in part.reads]
         if node.modifiers or any(read.divisions or self.tables[read.table].key for read in reads):
