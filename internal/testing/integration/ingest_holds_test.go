@@ -99,6 +99,7 @@ func TestIngest_RetentionByAgeWaitsForUnreadRecordsUpToASize(t *testing.T) {
 				require.Zero(t, r.logStart(held))
 
 				for id := 1; id <= 3; id++ {
+					<-time.After(poll) // records of one instant would share a segment, and waiting for retention may take no time
 					source.append(r, "held", id, incompressible(2*holdBytes))
 					r.awaitLogStart(held, int64(id))
 				}
