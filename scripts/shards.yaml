@@ -272,15 +272,15 @@ shards:
     steps:
       - tests: [interop/heavy/debezium_test.go]
 
-  - name: capture-scenes
-    about: captures of Debian's PostgreSQL through migrations, kills and restores
+  - name: capture-basics
+    about: a capture of Debian's PostgreSQL is copied, follows it, and shows whole transactions
     steps:
       - tests: [interop/capture/capture_test.go]
         except: ["interop/capture:ARealPostgreSQL"]
         flags: -parallel 3
 
   - name: capture-oldest
-    about: every scene on the oldest supported PostgreSQL
+    about: migrations, kills and restores on the oldest supported PostgreSQL
     needs: [micromamba]
     peers: [capture]
     steps:
@@ -289,7 +289,7 @@ shards:
         nightly: CAPTURE_ROUNDS=8
 
   - name: capture-newest
-    about: every scene on the newest PostgreSQL, with standbys and extensions
+    about: the same on the newest PostgreSQL, with extensions
     needs: [micromamba]
     peers: [capture]
     steps:

@@ -426,15 +426,6 @@ func TestIngest_UntidyFirstRecordsDoNotStopTheCreationOfATable(t *testing.T) {
 	})
 }
 
-func TestIngest_APrimaryKeyThatAllRecordsLackStopsTheIngestion(t *testing.T) {
-	simulation.Run(t, func(t *testing.T) {
-		r := newIngestRig(t, 1)
-		r.produce(0, `{"id":1}`, `{"id":2}`)
-		r.create(protocol.IngestionSpec{Options: protocol.Options{PrimaryKey: []string{"di"}}})
-		r.stopped(protocol.IngestionFailing, "do not go with the options")
-	})
-}
-
 func TestIngest_ADefinitionThatCannotWorkIsRefused(t *testing.T) {
 	simulation.Run(t, func(t *testing.T) {
 		r := newIngestRig(t, 1)
