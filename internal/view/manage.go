@@ -86,9 +86,7 @@ func (s *Service) plan(ctx context.Context, name string, d *definition) (*arrow.
 	}
 	var out output
 	planning := task{Op: opPlan, Query: d.Query, PrimaryKey: d.PrimaryKey, NullKeys: d.NullKeys, InheritedColumns: d.inheritedColumns}
-	if s.o.Meta.View().Level() >= meta.LevelRelease080 { // the rounds of earlier releases would read only the first log
-		planning.UnionPlans = []string{protocol.PlanAdd}
-	}
+	planning.AllowsUnions = s.o.Meta.View().Level() >= meta.LevelRelease080
 	if err := s.run(ctx, planning, &d.Planned, &out); err != nil {
 		return nil, err
 	}

@@ -25,8 +25,8 @@ type task struct {
 	NullKeys   bool     `json:"null_keys,omitempty"`
 	// InheritedColumns asks for the program of an heir. A star then stands for these columns of each source.
 	InheritedColumns map[string][]string `json:"inherited_columns,omitempty"`
-	// UnionPlans are those that a UNION ALL of logs may have, beside full.
-	UnionPlans []string `json:"union_plans,omitempty"`
+	// AllowsUnions lets a UNION ALL of logs be incremental. The rounds of releases before 0.8.0 would read only its first log.
+	AllowsUnions bool `json:"allows_unions,omitempty"`
 
 	// For opReview, whose document is a [columnLineage], only Program is set.
 	// For opRound and opVerify. The document of the former is an [outcome], and its rows have a last column that marks deletes.

@@ -101,8 +101,11 @@ QUERIES = {
     * 2,
     "with a as (from {}) select a.id, b.n from a join a b on b.id = a.n": ("full",) * 2,
     "with recursive r as (select id from {} union select id + 1 from r where id < 15) from r": ("full",) * 2,
-    "select id, city from {0} union all select n, 'v' from s.visits union all select 1, city from {0}": ("full",) * 2,
-    "select city, max(n) m, avg(n) a from (from {} union all from s.visits where n > 1) group by 1": ("full", "add"),
+    "select id, city from {0} union all select n, 'v' from s.visits union all select 1, city from {0}": ("full", "recompute"),
+    "select city, unnest(tags) t from (from {} union all by name select tags from s.visits)": ("full", "recompute"),
+    "select count(*) c from (from {} union all from s.visits)": ("full", "recompute"),
+    "select n, count(*) over () c from (from {} union all from s.visits)": ("full",) * 2,
+    "select city, max(n) m, avg(n) a from (from {} union all from s.visits where n > 1) group by 1": ("full", "recompute"),
     "select distinct city from (from {} union all from s.visits)": ("full",) * 2,
     "select n from {} union all select count(*) from s.visits": ("full",) * 2,
     "select id from {} union all select v.n from s.visits v join log using (id)": ("full",) * 2,
@@ -180,7 +183,7 @@ class Rig:
 
     def _plan(self, null_keys: bool) -> None:
         planner = Planner(Session(self._database.cursor()), self.query, list(TABLES), TABLES.__getitem__)
-        self.plan, schema = planner.plan(self._primary_key, null_keys, ["add"])
+        self.plan, schema = planner.plan(self._primary_key, null_keys, allows_unions=True)
         self.program = Program.of(json.loads(json.dumps(self.plan["program"])))
         self.view = Model(schema, self.plan["key"])
         self._checkpoint: dict[str, int] = {}
@@ -385,6 +388,21 @@ class ViewPlanTest(unittest.TestCase):
                     log.write(fact(id=0, shop=1))
                     self.assertRaisesRegex(InvalidError, "two rows", rig.run)
 
+    def test_a_union_of_logs_reads_only_their_new_rows(self) -> None:
+        for select, key in [("n", []), ("id, n", ["id"]), ("n, avg(id) a", [])]:
+            with self.subTest(select):
+                rig = Rig(f"select {select} from (from log union all from s.visits) {'group by 1' * ('avg' in select)}", key)
+                log, visits = rig.sources["default.log"], rig.sources["s.visits"]
+                rig.run()
+                log.searches = visits.searches = rig.view.searches = 0
+                for at in range(6):
+                    (log if at % 3 else visits).write(fact(id=at, n=at % 2))
+                    rig.run()
+                self.assertEqual((rig.shown(), log.searches, visits.searches, rig.view.searches), (rig.expected(), 0, 0, 0))
+                if key:
+                    log.write(fact(id=0))
+                    self.assertRaisesRegex(InvalidError, "two rows", rig.run)
+
     def test_a_name_of_a_with_clause_hides_a_table_where_sql_says_so(self) -> None:
         for query, sources in {
             "with log as (from s.orders) select id from log": ["s.orders"],
@@ -534,6 +552,8 @@ class ViewPlanTest(unittest.TestCase):
             ("select f, count(*) n from log group by f", ["_f", "_nulls"], False),
             ("select count(*) _key from log", ["_key2"], False),
             ("select city from log", [], False),
+            ("from log union all from s.visits", ["_key", "_copy"], False),
+            ("select distinct * from (select n from log union all select n from s.visits)", ["_key", "_copy"], True),
             ("select city from s.orders", ["_key", "_copy"], True),
         ]:
             with self.subTest(query):

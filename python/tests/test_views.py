@@ -61,15 +61,29 @@ class ViewTest(ServerTest):
                 self.assertEqual([",".join(map(str, row)) for row in self.db.sql(self.named(query)).fetchall()], lines)
                 self.assertEqual(self.run_command(f'sql "{query}" --format csv').split()[1:], lines)
 
-    def test_a_union_of_logs_keeps_its_key_and_its_totals_are_incremental(self) -> None:
-        self.orders()
+    def test_a_star_keeps_a_hidden_key_that_is_made_of_groups(self) -> None:
+        self.orders(retention="30d")
+        self.create("@.totals", TOTALS)
+        self.assertEqual(self.create("@.large", "select * from @.totals where total > 5").plan.key, ["_city", "_nulls"])
+        for rows in [(None, 7)], [("Oslo", 10), (None, 14)]:
+            self.write((1, "Oslo", 5), (2, None, 7))
+            self.assertEqual(self.rows("@.large"), rows)
+        self.assertIn("10", self.run_command("get @.large Oslo"))
+
+    def test_a_union_of_logs_is_incremental_and_has_the_key_and_rows_of_the_plan_full(self) -> None:
+        self.orders(retention="30d", buckets=1)
         query = "select city, total from @.orders union all select 'all', total from @.orders"
         totals = f"select city, sum(total) as total from ({query}) group by city"
-        self.assertEqual(self.create("@.keyed", query).plan.kind, "full")
-        self.assertEqual(self.create("@.totals", totals).plan.kind, "add")
-        self.write((1, "Oslo", 5))
-        self.assertEqual(self.rows("@.keyed"), [("Oslo", 5), ("all", 5)])
-        self.assertEqual(self.rows("@.totals"), [("Oslo", 5), ("all", 5)])
+        for name, text, key in ("@.keyed", query, ["_key", "_copy"]), ("@.totals", totals, ["city"]):
+            plan = self.create(name, text).plan
+            self.assertEqual((plan.kind, plan.scans, plan.key), ("recompute", False, key))
+        for copies in 1, 2:
+            self.write((1, "Oslo", 5))
+            self.assertEqual(self.rows("@.keyed"), [("Oslo", 5)] * copies + [("all", 5)] * copies)
+            self.assertEqual(self.rows("@.totals"), [("Oslo", 5 * copies), ("all", 5 * copies)])
+        self.trim(1)
+        for name in "@.keyed", "@.totals":
+            self.assertEqual(self.rows(name), [("Oslo", 5), ("all", 5)])
 
     def test_totals_follow_updates_and_deletes_and_only_rounds_write_them(self) -> None:
         self.orders(primary_key="id", buckets=3)

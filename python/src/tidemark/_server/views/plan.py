@@ -2,7 +2,7 @@
 
 import sys
 from collections import Counter
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import asdict, dataclass, field, replace
 from difflib import get_close_matches
@@ -67,6 +67,7 @@ class Program:
     totals: Totals | None = None
     joins: list[Join] = field(default_factory=list)
     # While no joined table changes, the new rows of the main one, a log, only add rows or totals to the view.
+    # Without joins, that holds for all sources, which are the logs of a UNION ALL.
     only_adds: bool = False
     settings: dict[str, str] = field(default_factory=dict)
 
@@ -138,6 +139,7 @@ class Planner:
         schemas = [table.schema for table in self._tables.values()]
         self._notes = check_deterministic(trees, {name.lower() for schema in schemas for name in schema.names})
         check_constants(statement, schemas, None)
+        self._query_with_hidden = trees[0]
         statement = without_hidden(statement, self._tables)
         trees = inlined(_tree_of(statement))
         columns = {name: list(table.schema.names) for name, table in self._tables.items()}
@@ -187,25 +189,20 @@ class Planner:
             raise InvalidError(f"{wanted[0]} could be {' or '.join(exact)}")
         return exact[0]
 
-    def plan(self, primary_key: list[str], null_keys: bool, union_plans: Sequence[str] = ()) -> tuple[Document, pa.Schema]:
-        """Returns the server's document of the plan, and the columns of the view. union_plans are those that UNION ALL may have."""
+    def plan(self, primary_key: list[str], null_keys: bool, allows_unions: bool = False) -> tuple[Document, pa.Schema]:
+        """Returns the server's document of the plan, and the columns of the view. Unless allows_unions, a union has the plan full."""
         program = self._program
         shape = Shape(self._tables, self._name_of)
-        result = shape.query(self._query)
-        is_known = len(result.columns) == len(program.names) and all(
-            column.name.lower() == name.lower() or column.name.startswith(INTERNAL)
-            for column, name in zip(result.columns, program.names, strict=True)
-        )
-        if not is_known:
-            result = Relation([])
-        for column, name in zip(result.columns, program.names, strict=False):
-            column.name = name
-        unique = None if result.key is None else [column.name for column in result.key]
+        result = self._analyse(shape)
+        if not primary_key and (groups := self._groups_behind_star(result)) is not None:
+            result.key = groups
+            null_keys = True
+        unique = _key_names(result)
         chosen = [self._column(name) for name in primary_key]
         is_own_key = bool(chosen) and set(chosen) != set(unique or ())
         program.main = shape.reads[0].table if shape.reads else ""
-        if shape.has_union and not shape.obstacle:
-            reason = self._choose_for_union(shape, result, () if is_own_key or shape.links else union_plans)
+        if shape.has_union and allows_unions:
+            reason = self._choose_for_union(chosen if is_own_key else unique)
         else:
             reason = self._choose(shape, result, chosen if is_own_key else [])
         if program.kind == ADD and any(table.expires for table in self._tables.values()):  # so no null will change its keys later
@@ -229,6 +226,36 @@ class Planner:
         if self._knows_columns:
             document["confined"] = confined_columns(self._query, self._tables, self._name_of, program.names, unique)
         return document | {"program": program.document()}, schema
+
+    def _analyse(self, shape: Shape) -> Relation:
+        """Returns the result with DuckDB's names for its columns. It has none if the shape does not know them all."""
+        names = self._program.names
+        result = shape.query(self._query)
+        is_known = len(result.columns) == len(names) and all(
+            column.name.lower() == name.lower() or column.name.startswith(INTERNAL)
+            for column, name in zip(result.columns, names, strict=True)
+        )
+        if not is_known:
+            return Relation([])
+        for column, name in zip(result.columns, names, strict=True):
+            column.name = name
+        return result
+
+    def _groups_behind_star(self, result: Relation) -> list[Column] | None:
+        """If a star repeats the rows of a view whose hidden key is made of its groups, returns those, so that lookups by them work."""
+        whole = Shape(self._tables, self._name_of).query(self._query_with_hidden)
+        if not whole.key or not result.columns:
+            return None
+        *copies, last = whole.key
+        if last.name != ("_nulls" if copies else "_key") or last.name in self._program.names or last.origin is None:
+            return None
+        shown = {column.name: column for column in result.columns}
+        by_copy = {
+            f"_{_whole_column(column.origin.expression)}": shown[column.name]
+            for column in whole.columns
+            if column.name in shown and column.origin and column.origin.read is last.origin.read
+        }
+        return [by_copy[each.name] for each in copies] if all(each.name in by_copy for each in copies) else None
 
     def _column(self, name: str) -> str:
         for column in self._program.names:
@@ -275,15 +302,27 @@ class Planner:
         scope = " and ".join(each.column for each in program.scope)
         return f"{no_totals}a change affects only the rows with the same {scope}"
 
-    def _choose_for_union(self, shape: Shape, result: Relation, allowed: Sequence[str]) -> str:
-        """Never chooses append: programs read the changelog topic of such a view, and a log has none."""
+    def _choose_for_union(self, unique: list[str] | None) -> str:
+        """Is `_choose` for a query with a UNION ALL, whose key is already chosen.
+
+        Programs rely on what the plan full gives such a view: its key, its changelog, and that expired rows leave it.
+        The plans append and add would change those.
+        """
         program = self._program
-        if shape.reads[0].divisions and result.columns and ADD in allowed:
+        shape = Shape(self._tables, self._name_of, enters_unions=True)
+        result = self._analyse(shape)
+        if shape.obstacle or shape.links:
+            return shape.obstacle or "it combines several queries, and has a join"
+        if shape.reads[0].divisions:
             with suppress(UnsupportedError):
-                program.totals = self._totals(shape, result)
-                program.kind = ADD
-                return "its totals can be adjusted by the changed rows"
-        return "it combines several queries, and needs a join, a key or more than their totals"
+                if unique is not None and unique == _key_names(result):
+                    program.totals = self._totals(shape, result)
+            if program.totals is None:
+                return "it combines several queries, and needs more than their rows or totals"
+        program.kind = RECOMPUTE
+        program.main = shape.reads[0].table
+        program.only_adds = True
+        return f"new rows of its logs only add to its {'totals' if program.totals else 'rows'}"
 
     def _totals(self, shape: Shape, result: Relation) -> Totals:
         program = self._program
@@ -339,7 +378,7 @@ class Planner:
             return program.kind == FULL
         main = self._tables[program.main]
         always, sometimes = scans_of_joins(self._tables, program.main, program.joins)
-        if not program.scope:
+        if program.joins and not program.scope:
             joined = " or ".join(dict.fromkeys(join.source for join in program.joins))
             sometimes = [f"A round in which {joined} has changed scans all sources, because any row may then change."]
         elif not program.only_adds and (main.key or not any(each.not_before for each in program.scope)):
@@ -402,6 +441,10 @@ def _tree_of(statement: Statement) -> Node:
             "a view has one SELECT whose columns do not depend on the rows; a PIVOT needs its values after IN"
         )
     return document.query
+
+
+def _key_names(result: Relation) -> list[str] | None:
+    return None if result.key is None else [column.name for column in result.key]
 
 
 def _scope_columns(shape: Shape, result: Relation, own_key: list[str]) -> list[Column]:

@@ -251,11 +251,12 @@ class Shape:
 
     tables: Mapping[str, Table]
     name_of: Callable[[Node], str]  # the full name of a table in FROM
+    enters_unions: bool = False  # otherwise every UNION ALL is an obstacle
     obstacle: str = ""
     reads: list[Read] = field(default_factory=list)  # that of the main table first
     links: list[Link] = field(default_factory=list)  # two for each join, one in each direction
     joins_groups: bool = False  # a joined subquery has divisions
-    has_union: bool = False  # of queries that take the rows of logs one by one
+    has_union: bool = False
 
     def _block(self, reason: str) -> Relation:
         self.obstacle = self.obstacle or reason
@@ -297,12 +298,14 @@ class Shape:
         return Relation(columns, key, is_multiplied or is_incomplete, source.reads, select.flattened())
 
     def _union(self, node: Node) -> Relation:
-        """Takes a UNION ALL. Its columns have no origins, so the plan recompute does not fit."""
+        """Takes a UNION ALL. Its columns have no origins, so no scope fits."""
+        self.has_union = True
+        if not self.enters_unions:
+            return self._block("it combines several queries")
         parts = list(map(self.query, node.branches))
         reads = [read for part in parts for read in part.reads]
         if node.modifiers or any(read.divisions or self.tables[read.table].key for read in reads):
             return self._block("it combines several queries, other than by UNION ALL of the rows of logs")
-        self.has_union = True
         is_unknown = node["setop_type"] != "UNION" or parts[0].has_unknown_columns
         return Relation([Column(each.name) for each in parts[0].columns], None, is_unknown, reads)
 

@@ -33,7 +33,7 @@ def answer(cursor: "duckdb.DuckDBPyConnection", database: Database, task: Docume
         names = list(map(full_name, database._sql_tables(None)))
         inherited = task.get("inherited_columns", {})
         planner = Planner(session, task["query"], names, lambda name: _describe(database, name, inherited.get(name)))
-        plan, schema = planner.plan(task.get("primary_key", []), task.get("null_keys", False), task.get("union_plans", ()))
+        plan, schema = planner.plan(task.get("primary_key", []), task.get("null_keys", False), task.get("allows_unions", False))
         if inherited:
             plan["program"][_INHERITS] = True
         return plan, (schema, iter(()))
