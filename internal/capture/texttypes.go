@@ -20,7 +20,7 @@ func (s *shape) textTypes() texttype.Columns {
 		if c.Type.Delimiter != stored.Delimiter { // the whole array is one text
 			name += "[]"
 		}
-		if t, differs := texttype.Of(name); differs {
+		if t, differs := texttype.Of(name, c.Collation); differs {
 			types[c.Name] = t
 		}
 	}

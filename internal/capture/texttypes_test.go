@@ -7,12 +7,14 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/capture/pgsource"
 	"github.com/tidemark-io/tidemark/internal/capture/pgvalue"
+	"github.com/tidemark-io/tidemark/internal/table/texttype"
 )
 
 func TestAFilterWarnsOnlyWhereTextComparesOtherwiseThanItsSource(t *testing.T) {
 	s := &shape{Source: &pgsource.Table{}, Stored: map[int16]pgvalue.Type{}}
-	for name, kind := range map[string]string{"title": "text", "urgency": "enum", "login": "citext", "country": "char(3)", "id": "uuid", "place": "geometry", "prices": "numeric"} {
+	for name, kind := range map[string]string{"title": "text", "urgency": "enum", "login": "citext", "country": "char(3)", "id": "uuid", "place": "geometry", "prices": "numeric", "city": "varchar", "tag": "text"} {
 		c := pgsource.Column{Number: int16(len(s.Stored) + 1), Name: name, TypeName: kind}
+		c.Collation = map[string]texttype.Collation{"city": {Locale: "en_US.UTF-8"}, "tag": {Locale: "und-u-ks-level2", IsNondeterministic: true}}[name]
 		if name == "prices" {
 			c.Type.Delimiter = ','
 		}
@@ -24,6 +26,7 @@ func TestAFilterWarnsOnlyWhereTextComparesOtherwiseThanItsSource(t *testing.T) {
 		"id > '00000000-0000-0000-0000-00000000000a' or login ilike 'a' or place is null":       0,
 		"'high' <= URGENCY": 1, "not urgency between 'a' and 'b'": 1, "login like 'a%' or login = 'a'": 1, "country = 'NO'": 1, "title = country": 1,
 		"id = '00000000-0000-0000-0000-00000000000A'": 1, "place = '' and list_contains(prices, '1')": 2,
+		"city = 'a' or city like 'a%' or city = title": 0, "city > 'a'": 1, "tag = 'a'": 1,
 	} {
 		require.Len(t, s.textTypes().InFilter(text), warnings, text)
 	}

@@ -158,7 +158,7 @@ func (s *Service) describe(ctx context.Context, t *tablecatalog.Table, d *defini
 	if s.outlives(d, c) {
 		v.Plan.Notes = append(slices.Clone(v.Plan.Notes), "The view has rows, or totals of rows, that its source no longer has.")
 	}
-	if note := d.Planned.starNote(t.Name); note != "" {
+	if note := d.starNote(t.Name, s.hiddenColumns); note != "" {
 		v.Plan.Notes = append(slices.Clone(v.Plan.Notes), "The view "+note+".")
 	}
 	if staged, next := s.successor(t); next != nil {

@@ -41,8 +41,10 @@ func (s *Service) Feeds(state *meta.State, t *tablecatalog.Table) []tableservice
 		}}
 	}
 	stored := s.storedProblem(state, t, d)
-	if note := d.Planned.starNote(t.Name); note != "" {
-		stored = append(stored, problemOf(t, note)...)
+	if note := d.starNote(t.Name, s.hiddenColumns); note != "" {
+		problem := problemOf(t, note)[0]
+		problem.DelaysNothing = true
+		stored = append(stored, problem)
 	}
 	owner := s.owner(state, t.ID)
 	problems := func(ctx context.Context) []tableservice.Problem {

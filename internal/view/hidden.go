@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"regexp"
 	"slices"
 	"time"
 
@@ -19,6 +20,8 @@ const reviewInterval = time.Minute
 type columnLineage struct {
 	// Origins is [tableservice.FedColumns.Origins].
 	Origins map[string][]tableservice.Origin `json:"origins,omitempty"`
+	// Quotients names the columns that are floats only because the query divides.
+	Quotients []string `json:"quotients,omitempty"`
 	// ReadsHidden says that a * of the plan stands for hidden columns of another view too, and that the result depends on that.
 	ReadsHidden bool `json:"reads_hidden,omitempty"`
 }
@@ -27,6 +30,7 @@ type columnLineage struct {
 func (p *planned) fedColumns(t *tablecatalog.Table) (columns tableservice.FedColumns) {
 	if p.Lineage != nil {
 		columns.Origins = p.Lineage.Origins
+		columns.Quotients = p.Lineage.Quotients
 	}
 	var program struct {
 		Names []string `json:"names"`
@@ -42,12 +46,40 @@ func (p *planned) fedColumns(t *tablecatalog.Table) (columns tableservice.FedCol
 	return columns
 }
 
-// starNote continues a sentence about the view with a name. It is "" unless a new plan would give another result.
-func (p *planned) starNote(name string) string {
-	if p.Lineage == nil || !p.Lineage.ReadsHidden {
+// usualStar finds the common ways to read all columns. Only a review can tell whether the result depends on them.
+var usualStar = regexp.MustCompile(`(?i)(\bselect|\bdistinct|[,.])\s*\*|\bnatural\b|\bcolumns\s*\(|(^|[(;])\s*from\b`)
+
+// starNote continues a sentence about the view with a name. It is "" unless a new plan would give another result, or may do so and
+// the view has had no review yet. hiddenOf returns the hidden columns of a source.
+func (d *definition) starNote(name string, hiddenOf func(source string) []string) string {
+	readsHidden := func(source string) bool {
+		return slices.ContainsFunc(hiddenOf(source), func(column string) bool { return slices.Contains(d.Planned.Columns[source], column) })
+	}
+	var mayDiffer bool
+	if d.Planned.Lineage != nil {
+		mayDiffer = d.Planned.Lineage.ReadsHidden
+	} else {
+		mayDiffer = usualStar.MatchString(d.Query) && slices.ContainsFunc(d.Planned.Sources, readsHidden)
+	}
+	if !mayDiffer {
 		return ""
 	}
 	return fmt.Sprintf("was built when * included the hidden columns of another view, such as _key, so it may differ from its query until you run 'tidemark view rebuild %s'", name)
+}
+
+// hiddenColumns returns nil unless a table is a view.
+func (s *Service) hiddenColumns(name string) []string {
+	t, d, err := s.lookUp(name)
+	if err != nil {
+		return nil
+	}
+	return d.Planned.fedColumns(t).Hidden
+}
+
+// awaitsReview reports whether a table is a view without a lineage. That of its readers depends on it.
+func (s *Service) awaitsReview(name string) bool {
+	_, d, err := s.lookUp(name)
+	return err == nil && d.Planned.Lineage == nil
 }
 
 // review adds the lineage to the plan of an earlier release. Another worker then replaces this one.
@@ -57,7 +89,7 @@ func (w *worker) review(ctx context.Context) {
 		return
 	}
 	t, err := w.o.Catalog.ByID(w.def.table)
-	if err != nil || t.Lifecycle.Phase != tablecatalog.Ordinary {
+	if err != nil || t.Lifecycle.Phase != tablecatalog.Ordinary || slices.ContainsFunc(w.def.Planned.Sources, w.service.awaitsReview) {
 		return
 	}
 	w.nextReview = time.Now().Add(reviewInterval)

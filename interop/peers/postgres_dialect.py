@@ -77,7 +77,7 @@ id = any('{1, 3}'), name <> all('{keep_a,"a,\"b"}'), n = any('{}'), n <> all('{7
 '{1.23456,NULL}'::numeric[], cast('{ a b , "", "NULL",\\}' as text[]), '\x4142'::bytea, '{"\\x00ff",a\\001}'::bytea[], '{}'::int[]
 doc #>> '{a,b,1}', doc#>array['a', 'b']::text[], doc #>> array[(id - 2 + abs(id - 2))::text], doc #> '{}', doc ->> '$os', doc -> '/p'
 doc ? 'a', doc::jsonb ? 'b', doc ?| array['x', 'on'], doc ?& '{a,on}', not doc ? name, jsonb_typeof(doc), jsonb_array_length(doc -> 'a' -> 'b')
-doc -> 'a' is not null, id > 0 and doc -> 'a' -> 'b' ->> -2 = 'x', '1.5' = doc ->> 1, not doc ->> 'on' like 't%'
+doc -> 'a' is not null, id > 0 and doc -> 'a' -> 'b' ->> -2 = 'x', '1.5' = doc ->> 1, doc::jsonb ->> 0, not doc ->> 'on' like 't%'
 doc @> '{"a": {"b": [{"c": null}, 1.0]}, "on": true}', doc @> '{"b": [1]}', doc @> '"a"', doc @> '["b"]', '[["b"], 1.50]'::jsonb <@ doc, doc @> '{}', array[id, 5] @> array[1::bigint]
 initcap('hELLO o''neil-x_y 1st ' || id), initcap(''), initcap(left(name, 4)), to_date('5 dec 2026', 'DD Mon YYYY'), to_date(to_char(day, 'yyyymmdd'), 'YYYYMMDD')
 to_timestamp('2026-07-01 3:04 PM', 'YYYY-MM-DD HH12:MI AM'), to_date('2026-3', 'YYYY-MM'), to_timestamp(unix), to_char(unix_ns::numeric * 100 + 1, '999999999999999999999')
@@ -125,6 +125,7 @@ MACROS += [f'select floor(({each})/2)*2 AS "time", count(*) from t group by 1' f
 # These need the setting, and without it get a notice.
 SETTLED = [
     "select 7 / 2",
+    "select array[n, 2]::text, cast(array[name] as varchar), array[total]::text, array[ended]::text, n::text from t order by id",
     "select round((total + 0.51) / 2, 2) from t order by id",
     "select id from (select id, row_number() over (order by n desc) as r from t) u where r = 1",
     "select array_agg(distinct n order by n desc), string_agg(distinct name, ',' order by name desc) from t",

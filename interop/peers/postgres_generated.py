@@ -8,10 +8,11 @@ import random
 import sys
 import unittest
 import warnings
+from pathlib import Path
 from typing import Any, ClassVar
 
 import psycopg
-from capture_rig import Postgres, Tidemark, hold_port, shared
+from capture_rig import Postgres, Tidemark, as_owner, hold_port, programs, shared
 from postgres_dialect import connect, rows
 
 SEED = int(os.environ.get("TEST_SEED") or "1")
@@ -33,7 +34,7 @@ TYPES = {
     "numeric": ["9.5", "20", "9.50"],
     "numeric(50, 0)": ["9", "10", "1e45"],
     "uuid": [UUID + "1", UUID.upper() + "2", UUID.replace("-", "") + "1"],
-    "jsonb": ['{"a":9}', '{"a": 10}', '{"a": 9.0}'],
+    "jsonb": ['{"a":9}', '{"a": 10}', '{"a": 9.0}', '"a"', '[1, "b"]'],
     "inet": ["9.0.0.1", "10.0.0.1", "9.0.0.1/32"],
     "cidr": ["9.0.0.0/8", "10/8"],
     "macaddr": ["08:00:2b:01:02:03", "0A-00-2B-01-02-03"],
@@ -46,6 +47,13 @@ TYPES = {
     "ltree": ["a.b", "a_b", "a"],
     "pg_lsn": ["9/0", "10/0"],
     "text": ["a", "B", "a "],
+    'text collate "C"': ["a", "B"],
+    'text collate "da-x-icu"': ["aa", "b"],
+    "text collate caseless": ["Ana", "ana", "Bo"],
+    "char(1)": ["a", "B"],
+    "text[]": ['{a,"b c",NULL,"null",""}', r'{B,"\"\\","{,}"}', "{}"],
+    "bool[]": ["{t}", "{f}"],
+    "json": ['"a"', "[1]", '{"a": 2}'],
     "varchar(5)": ["a", "B"],
     "bool": ["t", "no"],
     "int2": ["9", "10"],
@@ -84,6 +92,7 @@ OTHER_USES = [
 ]
 SCHEMA = """
 create extension citext; create extension ltree;
+create collation caseless (provider = icu, locale = 'und-u-ks-level2', deterministic = false);
 create type urgency as enum ('low', 'medium', 'high'); create domain priority as urgency; create type pair as (n int, t text);
 create table customers (id uuid primary key, name text, country char(2), email citext);
 insert into customers select md5(n::text)::uuid, 'name ' || n, (array['NO', 'SE', 'US'])[n % 3 + 1], n || '@a.example' from generate_series(0, 29) n;
@@ -91,6 +100,12 @@ create table orders (id int primary key, customer uuid, urgency urgency, day dat
 insert into orders select i, md5((i % 28)::text)::uuid, (enum_range(null::urgency))[i % 3 + 1], date '2026-01-01' + i % 90, i % 12 + 1,
     (i * 7919 % (10 ^ (i % 7 + 1))::int - 3) * 0.01, (i % 9 + 1) * 2.5, (i % 40 + 1) * 0.125, nullif(i % 5, 0) * 0.35 from generate_series(1, 2000) i;
 """
+# In these, @ is the database.
+VIEWS = {
+    "staged": "select * from @kinds",
+    "shares": "select id, amount / 2 as half, amount::float8 / 2 as inexact from @orders",
+    "share_totals": "select id % 700 as id, sum(half) as half from @shares group by 1",
+}
 # With the setting, these are never an error.
 EVERYDAY_MONEY = [
     "select round(amount / 2, 2), round(amount * 15 / 100, 2), round(amount / n, 2), round(amount / 12 * 3, 2), round(tip / n, 2) from orders order by id",
@@ -104,6 +119,11 @@ EVERYDAY_MONEY = [
     "select round(amount / n, 2) from orders group by amount / n order by 1",
     "select round(round(amount / n, 2) / 2, 2), round(coalesce(amount / nullif(n - 1, 0), 0), 2), round(id::numeric / '8', 2) from orders order by id",
 ]
+
+
+def with_english_collation(data: Path) -> None:
+    locale = ["--no-locale", "--locale-provider=icu", "--icu-locale=en-US"]
+    as_owner(programs() / "initdb", "-D", data, "-U", "postgres", "-E", "UTF8", *locale, "--no-sync", "-A", "trust")
 
 
 def arithmetic(r: random.Random, depth: int) -> str:
@@ -150,19 +170,25 @@ class Generated(unittest.TestCase):
 
     @classmethod
     def setUpClass(cls) -> None:
-        source = Postgres(shared)
+        source = Postgres(shared, make=with_english_collation)
         cls.theirs = connect(source.port)
         source.sql(SCHEMA + f"create table kinds (id int primary key, {', '.join(f'c{at} {kind}' for at, kind in enumerate(TYPES))})")
         for row in range(5):
             values = (f"'{each[row]}'" if row < len(each) else "null" for each in TYPES.values())
             source.sql(f"insert into kinds values ({row}, {', '.join(values)})")
-        source.sql("create view staged as select * from kinds")
+        r = random.Random(SEED)
+        words = ("".join(r.choices("aabbnzAB19 _-éñß", k=r.randint(1, 3))) for _ in range(3 * COUNT))
+        pairs = ", ".join(f"({at}, '{word}')" for at, word in enumerate(["Bo", "Ana Li", "Ana", *words]))
+        source.sql(f"create table words (id int primary key, word text); insert into words values {pairs}")
+        for name, query in VIEWS.items():
+            source.sql(f"create view {name} as {query.replace('@', '')}")
         cls.servers = {}
         for version, python in {"1": sys.executable, "2": os.path.join(os.environ["INTEROP_CACHE"], "venv", "bin", "python")}.items():
             port = hold_port(shared)
             server = Tidemark(shared, "--postgres-listen", f"127.0.0.1:{port}", "--sql-python", python)
             server.run("capture", "create", f"shop{version}", "--from", source.url("postgres"), "--tables", "public.*", "--wait")
-            server.db.views.create(f"shop{version}.staged", f"select * from shop{version}.kinds")
+            for name, query in VIEWS.items():
+                server.db.views.create(f"shop{version}.{name}", query.replace("@", f"shop{version}."))
             cls.servers[version] = server, port
 
     def outcomes(self, name: str, semantics: str, queries: list[str]) -> dict[str, list[str]]:
@@ -216,8 +242,48 @@ class Generated(unittest.TestCase):
         found = self.outcomes("types", "on", list(filter(self.is_valid, queries)))
         self.assertGreater(len(found[WARNED]), len(found[ERROR]), found[ERROR])
 
+    def test_the_text_of_an_array_is_postgresqls_or_has_a_warning(self) -> None:
+        uses = ["select @::text from kinds order by id", "select count(*) from staged where format('%s', @) like '{%'"]
+        queries = [use.replace("@", f"c{at}") for at, kind in enumerate(TYPES) if kind.endswith("[]") for use in uses]
+        self.assertCountEqual(self.outcomes("arrays", "off", queries)[WARNED], 2 * queries)
+        of_booleans = [use.replace("@", f"c{list(TYPES).index('bool[]')}") for use in uses]
+        found = self.outcomes("arrays", "on", queries)
+        self.assertCountEqual(found[WARNED] + found[NEEDLESS] + found[ERROR], 2 * of_booleans)
+
+    def test_a_scalar_is_its_own_first_element_in_jsonb_and_not_in_json(self) -> None:
+        uses = ["@ ->> 0", "@ -> -1", "@ ->> 1", "@ -> 'a' ->> 0", "@ -> 0 -> 0 ->> 0", "@ ->> (id % 3)", "@::jsonb ->> 0", "@::json ->> 0"]
+        columns = [f"c{list(TYPES).index(kind)}" for kind in ("json", "jsonb")]
+        queries = [f"select {use.replace('@', column)} from staged order by id" for column in columns for use in uses]
+        found = self.outcomes("scalars", "off", queries)
+        self.assertEqual(found[WARNED] + found[NEEDLESS] + found[ERROR], [])
+
+    def test_rounding_a_quotient_that_a_view_stores_has_a_warning(self) -> None:
+        rounding = [f"select round(half, 2) from {view} order by id" for view in ("shares", "share_totals")]
+        others = ["select floor(inexact), id::bigint from shares order by id", "select count(*) from shares where half > 1"]
+        for semantics in "on", "off":
+            found = self.outcomes("stored quotients", semantics, rounding + others)
+            self.assertEqual((found[WARNED], found[EQUAL]), (2 * rounding, 2 * others))
+
+    def test_collated_text_has_a_warning_only_if_its_values_may_sort_otherwise(self) -> None:
+        keys = ["word", "word", "lower(word)", "upper(word)::text", "word || 'x'", "coalesce(nullif(word, 'a'), 'B')"]
+        silent = 0
+        for first in range(0, 3 * COUNT, 3):  # with db.sql, since a worker would check its copy of the whole table
+            query = f"select id from @words where id between {first} and {first + 2} order by {keys[first // 3 % len(keys)]}, id"
+            with warnings.catch_warnings(record=True) as caught:
+                warnings.simplefilter("always")
+                got = self.servers["1"][0].db.sql(query.replace("@", "shop1.")).fetchall()
+            if not caught:
+                silent += 1
+                self.assertEqual(got, rows(self.theirs, query.replace("@", "")), query)
+        self.assertGreater(silent, 0)
+        same = ['select word from words order by word collate "C"', "select max(name), min(upper(name)) from customers"]
+        same += ["select count(distinct word) from words"]
+        different = ["select word from words order by 1", "select count(*) from customers where name > 'Z'"]
+        found = self.outcomes("collations", "on", same + different)
+        self.assertEqual((found[EQUAL], found[WARNED]), (2 * same, 2 * different))
+
     def is_valid(self, query: str) -> bool:
-        """PostgreSQL lacks some operators for a domain of an enum."""
+        """PostgreSQL lacks some operators for json, and for a domain of an enum."""
         try:
             rows(self.theirs, query)
         except psycopg.errors.UndefinedFunction:

@@ -358,7 +358,14 @@ class ViewPlanTest(unittest.TestCase):
             "select _key, count(*) from s.staged group by 1": False,
         }.items():
             program = Program("full", query, [], [], {}, {})
-            self.assertEqual(review(program, {"s.staged": TABLES["s.staged"]})["reads_hidden"], differs, query)
+            self.assertEqual(review(Session(duckdb.connect()), program, {"s.staged": TABLES["s.staged"]})["reads_hidden"], differs, query)
+
+    def test_the_plan_names_the_floats_that_are_quotients_of_exact_numbers(self) -> None:
+        columns = "avg(price) a, sum(price / 2) + 1 b, avg(f) c, avg(price::double) d, round(avg(price), 2) e, sum(f) g, sum(price) h"
+        for query in f"select city, {columns} from log group by 1", f"from (select {columns} from s.orders)":
+            rig = Rig(query)
+            self.assertEqual(rig.plan["lineage"]["quotients"], ["a", "b"])
+            self.assertEqual(review(Session(duckdb.connect()), rig.program, TABLES)["quotients"], ["a", "b"])
 
     def test_a_join_of_totals_is_recomputed_and_its_plan_names_the_scans(self) -> None:
         rig = Rig(SHOP_TOTALS)

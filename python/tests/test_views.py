@@ -62,7 +62,7 @@ class ViewTest(ServerTest):
                 self.assertEqual(self.run_command(f'sql "{query}" --format csv').split()[1:], lines)
 
     def test_a_star_keeps_a_hidden_key_that_is_made_of_groups(self) -> None:
-        self.orders(retention="30d")
+        self.orders(retention=dt.timedelta(days=400))
         self.create("@.totals", TOTALS)
         self.assertEqual(self.create("@.large", "select * from @.totals where total > 5").plan.key, ["_city", "_nulls"])
         for rows in [(None, 7)], [("Oslo", 10), (None, 14)]:
@@ -71,7 +71,7 @@ class ViewTest(ServerTest):
         self.assertIn("10", self.run_command("get @.large Oslo"))
 
     def test_a_union_of_logs_is_incremental_and_has_the_key_and_rows_of_the_plan_full(self) -> None:
-        self.orders(retention="30d", buckets=1)
+        self.orders(retention=dt.timedelta(days=400), buckets=1)
         query = "select city, total from @.orders union all select 'all', total from @.orders"
         totals = f"select city, sum(total) as total from ({query}) group by city"
         for name, text, key in ("@.keyed", query, ["_key", "_copy"]), ("@.totals", totals, ["city"]):

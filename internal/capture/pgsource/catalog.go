@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/tidemark-io/tidemark/internal/capture/pgvalue"
+	"github.com/tidemark-io/tidemark/internal/table/texttype"
 )
 
 // Relation is a table or a partition.
@@ -109,6 +110,8 @@ type Column struct {
 	Type pgvalue.Type `json:"type,omitzero"`
 	// TypeName names its type, or that of its elements, without domains and as package texttype takes it. Releases before 0.8.0 lack it.
 	TypeName string `json:"type_name,omitempty"`
+	// Collation is zero if its values sort by their bytes, or have no collation. Releases before 0.8.0 lack it.
+	Collation texttype.Collation `json:"collation,omitzero"`
 	// IsNumeric is set for the type numeric and its domains.
 	IsNumeric bool `json:"numeric,omitempty"`
 	// Base is set for a column of the key. It is its type without domains.
@@ -177,6 +180,7 @@ func (c *Conn) Catalog(ctx context.Context, publication string, choose func(*Lis
 }
 
 // catalogSQL is one statement, so that all of its result is of one moment. It takes no lock on the tables.
+// It reads locales through JSON, because their columns differ between versions. With musl, a database sorts by bytes in any locale.
 const catalogSQL = `WITH RECURSIVE
 publication AS (SELECT oid, xmin, pubviaroot, pubinsert AND pubupdate AND pubdelete AND pubtruncate AS complete, puballtables FROM pg_publication WHERE pubname = $1),
 entries AS (SELECT r.oid, r.prrelid, r.prqual IS NOT NULL AS filtered, r.prattrs::int2[] AS listed
@@ -224,6 +228,15 @@ used (oid) AS (
 		SELECT t.typbasetype UNION ALL SELECT t.typelem
 		UNION ALL SELECT atttypid FROM pg_attribute WHERE attrelid = t.typrelid AND attnum > 0
 		UNION ALL SELECT rngsubtype FROM pg_range WHERE t.oid IN (rngtypid, rngmultitypid)) parts (part) WHERE part <> 0),
+locales (oid, locale, rules, nondeterministic) AS (
+	SELECT oid, coalesce(j ->> 'colllocale', j ->> 'colliculocale', collcollate), j ->> 'collicurules', NOT collisdeterministic
+	FROM pg_collation c, to_jsonb(c) j WHERE collprovider IN ('c', 'i') AND oid IN (SELECT attcollation FROM pg_attribute WHERE attrelid = ANY ($2::oid[]))
+	UNION ALL SELECT '"default"'::regcollation::oid, coalesce(j ->> 'datlocale', j ->> 'daticulocale', datcollate), j ->> 'daticurules', false
+	FROM pg_database d, to_jsonb(d) j WHERE datname = current_database() AND 'a'::text < 'B'),
+collations AS MATERIALIZED (
+	SELECT oid, json_build_object('locale', concat(coalesce(nullif(locale, ''), 'und'), CASE WHEN rules <> '' THEN ' with rules' END),
+		'nondeterministic', nondeterministic) AS described
+	FROM locales WHERE locale !~ '^(C|POSIX)([.]|$)'),
 schemas AS (SELECT s.oid AS entry, s.pnnspid AS oid FROM pg_publication_namespace s JOIN publication p ON p.oid = s.pnpubid)
 SELECT json_build_object(
 'publication', (SELECT json_build_object('oid', p.oid::int8, 'complete', p.complete, 'via_root', p.pubviaroot,
@@ -253,6 +266,7 @@ SELECT json_build_object(
 	'key', k.key, 'deferrable', k.is_deferrable,
 	'columns', (SELECT json_agg(json_build_object('number', attnum, 'name', attname, 'type_oid', atttypid::int8, 'modifier', atttypmod,
 			'xmin', xmin::text::int8, 'generated', attgenerated <> '', 'missing', attname = ANY (missing.names),
+			'collation', (SELECT described FROM collations WHERE collations.oid = attcollation),
 			'denied', NOT has_column_privilege(c.oid, attnum, 'SELECT'), 'unlisted', attname = ANY (unlisted.names)) ORDER BY attnum)
 		FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped)) ORDER BY c.oid)
 	FROM parts p JOIN pg_class c ON c.oid = p.root JOIN pg_namespace n ON n.oid = c.relnamespace

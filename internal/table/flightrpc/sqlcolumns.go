@@ -12,7 +12,9 @@ import (
 type SQLColumns struct {
 	// Hidden are the columns that a view has beside those of its query. SQL shows them only where they are named.
 	Hidden []string `json:"hidden_columns,omitempty"`
-	// TextTypes has the text columns that have another type in the source of a capture.
+	// Quotients are the columns of a view that are floats only because its query divides. PostgreSQL would have decimals.
+	Quotients []string `json:"quotient_columns,omitempty"`
+	// TextTypes has the text columns that have another type or a collation in the source of a capture.
 	TextTypes texttype.Columns `json:"text_types,omitempty"`
 }
 

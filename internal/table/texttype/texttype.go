@@ -26,11 +26,26 @@ type Type struct {
 	// IgnoresCase says that the source's patterns do, and IsPadded that its functions do not see the spaces at the end.
 	IgnoresCase bool `json:"ignores_case,omitempty"`
 	IsPadded    bool `json:"padded,omitempty"`
+	// Locale is that of a collation which gives the values another order, even if KeepsOrder is set. IsAlphabetical says that it sorts
+	// digits and the letters from a to z one by one and in that order, so that many texts sort as their bytes do.
+	Locale         string `json:"locale,omitempty"`
+	IsAlphabetical bool   `json:"alphabetical,omitempty"`
 	// Advice says how to compare the values in SQL.
 	Advice string `json:"advice"`
 }
 
+// Collation describes one of PostgreSQL. The zero value compares bytes.
+type Collation struct {
+	Locale string `json:"locale"`
+	// IsNondeterministic says that different texts can be equal.
+	IsNondeterministic bool `json:"nondeterministic,omitempty"`
+}
+
+// alphabetical leaves out locales with options, and languages such as Czech and Danish, in which ch or aa is a letter.
+var alphabetical = regexp.MustCompile(`^(und|en|de|es|fr|it|nl|pt)([-_][A-Z]{2})?(\.[-\w]+)?$`)
+
 var known = map[string]Type{
+	"text":     {KeepsOrder: true, KeepsEquality: true, Spelling: `(?s).*`},
 	Enum:       {KeepsEquality: true, Spelling: `(?s).*`, Advice: "list the labels with IN, or rank them with CASE"},
 	"uuid":     {KeepsOrder: true, KeepsEquality: true, Spelling: `[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}`, Advice: "cast it to uuid"},
 	"citext":   {IgnoresCase: true, Advice: "compare lower() of it"},
@@ -47,9 +62,13 @@ var known = map[string]Type{
 	"money":    {KeepsEquality: true},
 }
 
-// Of takes a name of pg_type, [Enum], or char(N). It reports false for text, and for the types that PostgreSQL does not compare.
-func Of(name string) (_ Type, differs bool) {
-	if slices.Contains([]string{"", "text", "varchar", "name", "char", "json", "xml"}, name) {
+// Of takes a name of pg_type, [Enum], or char(N). It reports false for text that is compared by its bytes, and for the types that
+// PostgreSQL does not compare.
+func Of(name string, collation Collation) (_ Type, differs bool) {
+	if name == "varchar" || name == "name" {
+		name = "text"
+	}
+	if slices.Contains([]string{"", "char", "json", "xml"}, name) || (name == "text" && collation == Collation{}) {
 		return Type{}, false
 	}
 	t := known[name]
@@ -60,6 +79,13 @@ func Of(name string) (_ Type, differs bool) {
 		t.Spelling = "(?s).{" + strings.TrimSuffix(length, ")") + "}"
 	}
 	t.Name = name
+	switch {
+	case collation.IsNondeterministic:
+		t = Type{Name: name + " with a nondeterministic collation", IgnoresCase: true, IsPadded: t.IsPadded, Advice: "compare lower() of it, or add COLLATE"}
+	case t.KeepsOrder:
+		t.Locale = collation.Locale
+		t.IsAlphabetical = alphabetical.MatchString(t.Locale)
+	}
 	if t.Advice == "" {
 		t.Advice = "cast it to a type that compares as you need, or to text"
 	}
@@ -112,10 +138,16 @@ func (all Columns) InFilter(text string) []string {
 func (all Columns) Warnings(comparisons ...filter.Comparison) (warnings []string) {
 	for _, c := range comparisons {
 		t, found := all.find(c.Column)
-		if !found || all.isSame(t, c) {
+		var text string
+		switch {
+		case found && !all.isSame(t, c):
+			text = fmt.Sprintf("column %q has the type %s in PostgreSQL, but is compared as text here, so the result may differ; in SQL, %s", c.Column, t.Name, t.Advice)
+		case c.IsOrdering && t.Locale != "":
+			text = fmt.Sprintf(`column %q has the collation %s in PostgreSQL, but is ordered by its bytes here, so the result may differ; `+
+				`in SQL, add a language as in COLLATE en, or COLLATE "C" to accept that`, c.Column, t.Locale)
+		default:
 			continue
 		}
-		text := fmt.Sprintf("column %q has the type %s in PostgreSQL, but is compared as text here, so the result may differ; in SQL, %s", c.Column, t.Name, t.Advice)
 		if !slices.Contains(warnings, text) {
 			warnings = append(warnings, text)
 		}

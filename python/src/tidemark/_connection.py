@@ -82,7 +82,8 @@ class Description:
     predecessors: Sequence[Document] = ()  # the tables that rebuilds have replaced, the oldest first
     read_warnings: Sequence[Document] = ()  # each has a message, and a column if it is only for reads of that
     hidden_columns: Sequence[str] = ()  # those of a view that SQL shows only where they are named
-    text_types: Document = field(default_factory=dict)  # of the text columns that have another type in PostgreSQL
+    quotient_columns: Sequence[str] = ()  # those of a view that are floats only because its query divides
+    text_types: Document = field(default_factory=dict)  # of the text columns that have another type or a collation in PostgreSQL
 
     @property
     def identity(self) -> str:
@@ -304,6 +305,7 @@ class Connection:
             placements=table["buckets"],
             topic_id=table.get("topic_id", ""),
             hidden_columns=table.get("hidden_columns", ()),
+            quotient_columns=table.get("quotient_columns", ()),
             text_types=table.get("text_types", {}),
             predecessors=table.get("predecessors", ()),
             read_warnings=table.get("read_warnings", ()),

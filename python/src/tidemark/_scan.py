@@ -40,7 +40,7 @@ class Source:
     unselected: tuple[str, ...] = ()  # the columns that only that filter may still read
     widened: frozenset[str] = frozenset()  # stored in narrower types, to which the server would round a filter's values
     quiet: bool = False  # its reads give no warnings, since their statement does
-    inspect: Callable[[pa.RecordBatch], None] | None = None  # is shown each batch that DuckDB gets
+    inspectors: Sequence[Callable[[pa.RecordBatch], None]] = ()  # are shown each batch that DuckDB gets
 
 
 def names_of(columns: Sequence[str]) -> list[str]:

@@ -8,6 +8,7 @@ from collections import Counter
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from difflib import get_close_matches
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 import pyarrow as pa
@@ -19,6 +20,7 @@ from ._lake import Lakes
 from ._optional import is_instance
 from ._pushdown import quote_name, quote_text
 from ._scan import Source
+from ._sqlcollations import CollationCheck
 from ._sqlcolumns import for_columns
 from ._sqlhidden import unnamed
 from ._sqlnames import INTERNAL, ROW, create_information_schema, in_duckdb_terms, lists_tables, with_own_listings
@@ -196,14 +198,15 @@ class Engine:
         tables = self.tables_for(statement)
         text = _text_to_run(statement, tables.names)
         report_cut = _refuse_cut if for_delete else self._cut_reporter()
-        cursor, opened = self._prepare(statement, tables, frames, report_cut)
+        cursor, opened, collations = self._prepare(statement, tables, frames, report_cut)
         parameters = exact_parameters(cursor, parameters, report_cut)
         check_constants(statement, [source.schema for _, source in opened], parameters, self.reads_postgres)
         with self._lock:
             statements = _with_definitions(statement, self._definitions)
             has_path = any("search_path" in setting for setting in self._settings)
         described = [table for table, _ in opened]
-        text = for_columns(text, statements, described, parameters, lambda: _search_path(cursor) if has_path else [])
+        text = for_columns(text, statements, described, parameters, lambda: _search_path(cursor) if has_path else [], collations)
+        collations.check_unscanned(cursor)
         try:
             result = run_with_parameters(cursor, text, parameters)
         except sys.modules["duckdb"].CatalogException as error:
@@ -234,10 +237,10 @@ class Engine:
         frames: Mapping[str, Any],
         report_cut: Callable[[str], None],
         has_rows: bool = True,
-    ) -> tuple["duckdb.DuckDBPyConnection", list[tuple[Description, Source]]]:
+    ) -> tuple["duckdb.DuckDBPyConnection", list[tuple[Description, Source]], CollationCheck]:
         """Returns a cursor that has the settings, and all that a statement names directly or through views.
 
-        It also returns the tables among that.
+        It also returns the tables among that, and a check that sees their rows.
         """
         with self._lock:
             statements = _with_definitions(statement, self._definitions)
@@ -274,6 +277,7 @@ class Engine:
         for message in dict.fromkeys(messages):
             warn(message)
         ordered = ordered_names(statements) if read else {}
+        collations = CollationCheck()
         for name, (table, source) in opened.items():
             order = TextOrder(ordered if name in read else {}, table.schema)
             small = tables.small.get(name) if are_found and not reads_newest else None  # a copy has whole transactions
@@ -283,9 +287,9 @@ class Engine:
             sources.append((shown, kept and _without(kept, hidden)))
             if kept:
                 order.check_files(cursor, kept, kept)
+                collations.unscanned[table.name] = kept
                 continue
-            if order.unchecked:
-                source = replace(source, inspect=order.check)
+            source = replace(source, inspectors=(order.check, partial(collations.check_scanned, table.name)))
             is_repeated = repeats_all or uses[table.path[1].lower()] > 1
             restricted = {} if is_repeated else statement.restrictions()
             if at := offsets.get(table.name):
@@ -305,6 +309,7 @@ class Engine:
                 select = select_plan(cursor, registered, source, plan, report_cut)
                 plans.append(plan)
                 order.check_files(cursor, select, (table.name, table.id, plan.version))
+                collations.unscanned[table.name] = select
             cursor.execute(f"SET VARIABLE {quote_name(registered)} = ?", [_without(select, hidden)])
         self._lakes.hold(cursor, plans)
         with self._lock:
@@ -333,7 +338,7 @@ class Engine:
                 register_handle(cursor, name, frame._source, report_cut, may_join)
             else:
                 cursor.register(name, frame)
-        return cursor, list(opened.values())
+        return cursor, list(opened.values()), collations
 
     def _select_kept(self, cursor: "duckdb.DuckDBPyConnection", source: Source, small: Document | None) -> str | None:
         """Returns a query for a copy of a small table. Only the server's workers keep those, whose results end with their statement."""

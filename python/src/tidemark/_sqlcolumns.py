@@ -5,6 +5,7 @@ from typing import Any
 
 from ._connection import Description
 from ._lineage import Lineage
+from ._sqlcollations import CollationCheck, collated_keys
 from ._sqlhidden import exclude_from_stars, unnamed
 from ._sqlparameters import by_name
 from ._sqltexttypes import TextComparisons, named_warnings, text_types
@@ -16,7 +17,12 @@ from ._warnings import warn
 
 
 def for_columns(
-    text: str, statements: list[Statement], tables: Sequence[Description], parameters: Any, search_path: Callable[[], list[str]]
+    text: str,
+    statements: list[Statement],
+    tables: Sequence[Description],
+    parameters: Any,
+    search_path: Callable[[], list[str]],
+    collations: CollationCheck,
 ) -> str:
     """Warns of comparisons as text, and returns the text to run. statements has its own, and the definitions that it uses."""
     types = text_types({table.name: table.text_types for table in tables})
@@ -30,6 +36,9 @@ def for_columns(
         columns = {table.name: table.schema.names for table in tables}
         lineage = Lineage(tree, columns, search_path())
         messages += TextComparisons(lineage, types, by_name(parameters)).warnings()
+        keys = collated_keys(lineage, types)
+        messages += [key.warning for key in keys if not key.can_check]
+        collations.keys = [key for key in keys if key.warning not in messages]
         exclude_from_stars(lineage, hidden)
         if tree.is_changed:
             text = text.removesuffix(tree.statement.text) + tree.text()

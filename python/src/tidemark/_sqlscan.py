@@ -129,8 +129,8 @@ class _CountingTable(Table):
         return _DuckDBScan(scan, names.index(ROW) if ROW in names else None, self._check)
 
     def _check(self, batch: pa.RecordBatch) -> None:
-        if self._rows.inspect:
-            self._rows.inspect(batch)
+        for inspect in self._rows.inspectors:
+            inspect(batch)
         for name, values in zip(batch.schema.names, batch.columns, strict=True):
             if reason := cut_nanoseconds(values):
                 self._report_cut(f"the column {name} of {self.name} has nanoseconds, but {reason}")

@@ -11,7 +11,7 @@ from typing import Any
 from ._connection import Document
 from ._lineage import Lineage, Source, Stored
 from ._node import Node
-from ._sqlwarnings import ORDERING, ordered_arguments
+from ._sqlwarnings import ORDERING, ordered_arguments, ordered_names
 from ._statement import Statement
 from ._tree import constant_text, is_untyped, type_of_cast
 
@@ -33,11 +33,19 @@ class TextType:
     spelling: str = ""
     ignores_case: bool = False
     padded: bool = False
+    locale: str = ""
+    alphabetical: bool = False
 
     def warning(self) -> str:
         return (
             f'column "{self.column}" has the type {self.name} in PostgreSQL, but is compared as text here, '
             f"so the result may differ; in SQL, {self.advice}"
+        )
+
+    def collation_warning(self) -> str:
+        return (
+            f'column "{self.column}" has the collation {self.locale} in PostgreSQL, but is ordered by its bytes here, '
+            'so the result may differ; in SQL, add a language as in COLLATE en, or COLLATE "C" to accept that'
         )
 
 
@@ -53,8 +61,23 @@ def text_types(tables: Mapping[str, Mapping[str, Document]]) -> dict[Stored, Tex
 
 def named_warnings(types: Mapping[Stored, TextType], statements: Sequence[Statement]) -> list[str]:
     """Is for statements without one tree, which may compare any column that they name."""
-    named = (each for each in types.values() if any(each.column.lower() in statement.words for statement in statements))
-    return [each.warning() for each in named if each.padded or not each.keeps_order]
+    named = [each for each in types.values() if any(each.column.lower() in statement.words for statement in statements)]
+    ordered = {path[-1].lower() for path in ordered_names(list(statements))}
+    collated = [each.collation_warning() for each in named if each.locale and each.column.lower() in ordered]
+    return collated + [each.warning() for each in named if each.padded or not each.keeps_order]
+
+
+def range_operands(lineage: Lineage, node: Node) -> Iterator[Source]:
+    """Yields what a node compares with <, BETWEEN and their like."""
+    yield from (left for left, operator, _ in node.comparisons() if operator in ORDERING)
+    if node.subquery_type == "ANY" and "THAN" in node["comparison_type"]:
+        yield node.child
+        yield from (source for each in lineage.outputs(node.query) for source in each.sources)
+
+
+def sorted_values(lineage: Lineage, node: Node) -> Sequence[Source]:
+    """Returns what a node sorts, or takes the least or greatest of."""
+    return lineage.sorted_by(node) if "null_order" in node else ordered_arguments(node)
 
 
 class TextComparisons:
@@ -66,7 +89,8 @@ class TextComparisons:
     def warnings(self) -> list[str]:
         found: set[TextType] = set()
         for node in self._lineage.tree.nodes if self._types else ():
-            found.update(each for each in self._types_of(self._ordered(node)) if not each.keeps_order)
+            ordered = [*range_operands(self._lineage, node), *sorted_values(self._lineage, node)]
+            found.update(each for each in self._types_of(ordered) if not each.keeps_order)
             found.update(each for each in self._types_of(self._grouped(node)) if not each.keeps_equality)
             for one, other in self._compared(node):
                 found.update(each for each in self._types_of(one) if not self._is_same_beside(each, other))
@@ -78,14 +102,6 @@ class TextComparisons:
 
     def _columns(self, node: Node, name: str | None = None) -> list[Source]:
         return [source for each in self._lineage.outputs(node) if name in (None, each.name) for source in each.sources]
-
-    def _ordered(self, node: Node) -> Iterator[Source]:
-        yield from (left for left, operator, _ in node.comparisons() if operator in ORDERING)
-        yield from ordered_arguments(node)
-        if "null_order" in node:
-            yield from self._lineage.sorted_by(node)
-        if node.subquery_type == "ANY" and "THAN" in node["comparison_type"]:
-            yield from [node.child, *self._columns(node.query)]
 
     def _grouped(self, node: Node) -> Iterator[Source]:
         """Yields what a node compares only with other values of the same expression."""

@@ -6,6 +6,7 @@ from decimal import Decimal
 from typing import Any
 
 from ..._errors import InvalidError
+from ..._lineage import Lineage, Stored
 from ..._node import Node
 from ..._pushdown import quote_text
 from ..._syntax import VARIABLE
@@ -43,6 +44,36 @@ _FUNCTIONS = {
     "jsonb_typeof": _TYPE,
     "json_typeof": _TYPE,
 }
+_SCALAR_IN_ARRAY = steps(f"value := {_JSON}", "if(json_type(@value) NOT IN ('ARRAY', 'OBJECT'), json_array(@value), @value)")
+
+
+def index_scalars(tree: Tree, session: Session) -> None:
+    """PostgreSQL takes a scalar of jsonb, but not of json, as an array of one element."""
+    arrows = [(node, *_operands(node)) for node in tree.nodes if id(node) in session.arrows]
+    arrows = [(node, value, key) for node, value, key in arrows if constant_text(key) is None and key.integer in (None, "0", "-1")]
+    arrows = [(node, value, key) for node, value, key in arrows if _is_jsonb(session, session.lineage(tree), value)]
+    for node, value, key in arrows:
+        function = "json_extract_string" if node.function == "->>" else "json_extract"
+        session.arrows.remove(id(node))
+        tree.replace(node, f"{function}({_SCALAR_IN_ARRAY}, $2)", value, key)
+
+
+def _operands(operator: Node) -> list[Node]:
+    return [operator["lhs"], operator["expr"]] if operator.kind == "LAMBDA" else operator.arguments
+
+
+def _is_jsonb(session: Session, lineage: Lineage, value: Node) -> bool:
+    """Knows captured columns, casts and functions of that type, and their parts."""
+    origins = lineage.origins([value])
+    for origin in origins:  # which grows
+        if isinstance(origin, Stored):
+            if session.described()[origin.table].text_types.get(origin.column, {}).get("name") == "jsonb":
+                return True
+        elif lineage.tree.written_type(origin) == "jsonb" or origin.function.startswith("jsonb_"):
+            return True
+        elif id(origin) in session.arrows or origin.function == STAND_INS["#>"]:
+            origins += [each for each in lineage.origins(_operands(origin)[:1]) if each not in origins]
+    return False
 
 
 def read_json(tree: Tree, session: Session) -> None:
@@ -55,7 +86,7 @@ def read_json(tree: Tree, session: Session) -> None:
         elif node.function == "->>" and len(node.arguments) == 2:
             _field(tree, node, "json_extract_string", *node.arguments)
         elif id(node) in session.arrows:
-            _field(tree, node, "json_extract", node["lhs"], node["expr"])
+            _field(tree, node, "json_extract", *_operands(node))
 
 
 def _field(tree: Tree, node: Node, function: str, value: Node, key: Node) -> None:

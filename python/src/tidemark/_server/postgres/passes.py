@@ -7,14 +7,15 @@ from collections.abc import Callable
 from graphlib import TopologicalSorter
 
 from ..._tree import Tree
+from .arrays import print_arrays
 from .calls import bin_times, expand_series, match_patterns, subtract_instants, supply_functions
 from .dialect import resolve_catalog
-from .jsonb import contain_json, read_json
+from .jsonb import contain_json, index_scalars, read_json
 from .literals import read_arrays_and_bytes, type_constants
 from .names import name_columns
 from .numbers import cast_floats, cast_numerics, divide_integers
 from .orders import place_nulls
-from .quotients import round_quotients
+from .quotients import round_quotients, warn_of_stored_quotients
 from .rows import compare_rows
 from .session import Session
 
@@ -29,7 +30,8 @@ _NEEDS: dict[Pass, list[Pass]] = {
     name_columns: [],  # names come from the expressions as they were written
     bind_parameters: [name_columns],  # from here on, a parameter with a value is a constant
     read_arrays_and_bytes: [bind_parameters],
-    resolve_catalog: [read_arrays_and_bytes],  # which reads the types of casts as they were written
+    index_scalars: [bind_parameters],
+    resolve_catalog: [read_arrays_and_bytes, index_scalars],  # which read the types of casts as they were written
     cast_floats: [read_arrays_and_bytes],
     compare_rows: [read_arrays_and_bytes],  # which turns = ANY into IN
     match_patterns: [resolve_catalog],  # which removes pg_catalog from the names of functions and collations
@@ -40,7 +42,9 @@ _NEEDS: dict[Pass, list[Pass]] = {
     bin_times: [read_json, compare_rows, match_patterns, supply_functions, expand_series, cast_floats],
     # DuckDB tells types only of a query that is valid for it. So a pass that calls Tree.types comes after this one.
     contain_json: [bin_times],
-    divide_integers: [contain_json],
+    print_arrays: [contain_json],
+    warn_of_stored_quotients: [supply_functions],  # which makes a cast of to_char
+    divide_integers: [print_arrays, warn_of_stored_quotients],  # which need not look at the casts that are added from here on
     round_quotients: [divide_integers],  # which leaves the divisions that have fractions
     cast_numerics: [round_quotients],  # which makes decimals of some of their operands
     type_constants: [cast_numerics],  # which decides the scale beside a constant

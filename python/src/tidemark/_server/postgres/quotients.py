@@ -1,13 +1,13 @@
-"""The pass for quotients and averages of decimals that are rounded. As floats, half a cent could go either way."""
+"""The passes for quotients and averages of decimals that are rounded. As floats, half a cent could go either way."""
 
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from decimal import Decimal
 
-from ..._lineage import Lineage
 from ..._node import Node
 from ..._tree import TEXT, UNTYPED, Tree, sql_of, type_of_cast
+from ..formulas import OF_FLOATS, QUOTIENTS, Formula, is_quotient
 from . import decimals
 from .constants import exact_number
 from .numbers import DECIMAL, INTEGERS, WHOLE_NUMBERS, bare_casts
@@ -16,9 +16,6 @@ from .session import Session
 _DIFFERENCE = "a quotient or average of decimals is a float here, so it may be rounded the other way than in PostgreSQL"
 _BOUNDARIES = {"round": 0.5, "trunc": 0, "floor": 0, "ceil": 0, "ceiling": 0}
 _ROUNDING_TYPES = re.compile(r"DEC(IMAL)?|NUMERIC|(TINY|SMALL|BIG|HUGE)?INT(EGER|[248])?")
-_QUOTIENTS = ("/", "avg", "mean")
-_OF_FLOATS = {"power", "pow", "^", "**", "sqrt", "exp", "ln"}  # PostgreSQL has these for decimals too
-_ARITHMETIC = {"+", "-", "*", "%", "mod", "abs", "sum", *_QUOTIENTS, *_OF_FLOATS}
 _MAX_SCALE = 29  # which leaves nine digits before the point
 _MAX_RECIPROCAL_SCALE = 4
 
@@ -33,8 +30,31 @@ class _Exact:
 
 
 def round_quotients(tree: Tree, session: Session) -> None:
-    if tree.calls(*_QUOTIENTS):
+    if tree.calls(*QUOTIENTS):
         _Roundings(tree, session).apply()
+
+
+def warn_of_stored_quotients(tree: Tree, session: Session) -> None:
+    """A view has stored these as floats, so the setting cannot bring their digits back."""
+    bare = {id(node) for node, _ in bare_casts(tree, "numeric")}
+    values = [value for node in tree.nodes if (value := _rounded(node, bare)) and value.kind != "CONSTANT"]
+    if not values or not any(table.quotient_columns for table in session.described().values()):
+        return
+    lineage = session.lineage(tree)
+    for stored in (each for value in values for each in Formula(value, lineage, bare).columns):
+        if stored.column in session.described()[stored.table].quotient_columns:
+            session.notices.add(
+                f'column "{stored.column}" of {stored.table} is a quotient or average that is stored as a float, so it may be rounded '
+                "the other way than in PostgreSQL; round it in the view that divides"
+            )
+
+
+def _rounded(node: Node, bare: Collection[int]) -> Node | None:
+    """Returns the operand that a function or a cast rounds. bare has the ids of the casts to numeric without a precision."""
+    if node.function in _BOUNDARIES and node.arguments:
+        return node.arguments[0]
+    is_cast = node.kind == "CAST" and id(node) not in bare
+    return node.child if is_cast and _ROUNDING_TYPES.fullmatch("".join(type_of_cast(node))) else None
 
 
 class _Roundings:
@@ -48,29 +68,15 @@ class _Roundings:
         for node in self._tree.nodes:
             self._round(node)
 
-    def _rounded(self, node: Node) -> Node | None:
-        """Returns the operand that a function or a cast rounds."""
-        if node.function in _BOUNDARIES and node.arguments:
-            return node.arguments[0]
-        is_cast = node.kind == "CAST" and id(node) not in self._bare_casts
-        return node.child if is_cast and _ROUNDING_TYPES.fullmatch("".join(type_of_cast(node))) else None
-
-    def _operands(self, lineage: Lineage, node: Node) -> list[Node]:
-        if node.function in _ARITHMETIC:
-            return node.arguments
-        if id(node) in self._bare_casts:
-            return [node.child]
-        return [each for each in lineage.passed(node) if isinstance(each, Node)]
-
     def _round(self, rounding: Node) -> None:
-        value = self._rounded(rounding)
+        value = _rounded(rounding, self._bare_casts)
         if value is None or id(value) in self._done:
             return
         self._done.add(id(value))
         lineage = self._session.lineage(self._tree)
-        for inner in _Formula(value, lambda node: self._operands(lineage, node)).nodes:
+        for inner in Formula(value, lineage, self._bare_casts).nodes:
             self._round(inner)  # which decides its type
-        formula = _Formula(value, lambda node: self._operands(lineage, node))
+        formula = Formula(value, lineage, self._bare_casts)
         if not formula.quotients:
             return
         exact = self._measure(formula)
@@ -83,7 +89,7 @@ class _Roundings:
             self._check(rounding, exact.needs_floats)
         self._tree.find_nodes()
 
-    def _measure(self, formula: "_Formula") -> _Exact | None:
+    def _measure(self, formula: Formula) -> _Exact | None:
         """Returns None if the value is a float in PostgreSQL too."""
         type_of = self._tree.types(formula.terms)
         kinds = {id(term): type_of(term) for term in formula.terms}
@@ -108,7 +114,7 @@ class _Roundings:
     def _divide(self, node: Node) -> None:
         tree = self._tree
         operands = node.arguments
-        if node.function not in _QUOTIENTS:  # it was the copy of another
+        if node.function not in QUOTIENTS:  # it was the copy of another
             return
         for each in operands:
             if each.kind == "PARAMETER":
@@ -131,46 +137,17 @@ class _Roundings:
             scale = re.search(r", ?(\d+)\)\)$", sql_of(rounding)) if rounding.kind == "CAST" else None
             template = template.replace("$2", scale[1] if scale else "0")
         for each in self._tree.copies(rounding):
-            if operand := self._rounded(each):
+            if operand := _rounded(each, self._bare_casts):
                 self._done.add(id(operand))
                 self._tree.replace(operand, template, operand, *places)
-
-
-class _Formula:
-    """The expressions that a value is computed from, also in subqueries. In each list, a node comes after its operands."""
-
-    def __init__(self, value: Node, operands_of: Callable[[Node], list[Node]]) -> None:
-        self.nodes: list[Node] = []
-        self.steps: list[tuple[Node, list[Node]]] = []  # those that depend on a quotient, with their operands
-        divided: set[int] = set()
-        seen: set[int] = set()
-
-        def visit(node: Node) -> None:
-            seen.add(id(node))
-            operands = operands_of(node)
-            for each in operands:
-                if id(each) not in seen:
-                    visit(each)
-            self.nodes.append(node)
-            if _is_quotient(node) or not divided.isdisjoint(map(id, operands)):
-                divided.add(id(node))
-                self.steps.append((node, operands))
-
-        visit(value)
-        self.terms = [each for _, operands in self.steps for each in operands if id(each) not in divided]
-        self.quotients = list(filter(_is_quotient, self.nodes))
-
-
-def _is_quotient(node: Node) -> bool:
-    return node.function in _QUOTIENTS and len(node.arguments) == (2 if node.function == "/" else 1)
 
 
 def _combined(node: Node, operands: Sequence[_Exact]) -> _Exact:
     scales = [each.scale for each in operands]
     scale = sum(scales) if node.function == "*" else max(scales)
     divisions = max(each.divisions for each in operands)
-    needs_floats = node.function in _OF_FLOATS or any(each.needs_floats for each in operands)
-    if _is_quotient(node):
+    needs_floats = node.function in OF_FLOATS or any(each.needs_floats for each in operands)
+    if is_quotient(node):
         reciprocal = _reciprocal(node)
         scale = scales[0] + _scale_of(reciprocal) if reciprocal else decimals.SCALE
         divisions += 1

@@ -1,7 +1,5 @@
 """The pass for comparisons of rows, such as (a, b) < (1, 2)."""
 
-
-
 from ..._node import Node
 from ..._sqltypes import is_duckdb_1
 from ..._tree import Tree

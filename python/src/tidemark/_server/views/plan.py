@@ -14,6 +14,7 @@ from ..._constants import check_constants
 from ..._errors import InvalidError, NotFoundError
 from ..._node import Node, walk
 from ..._pushdown import quote_name
+from ..._sqlcollations import collated_keys
 from ..._sqlnames import INTERNAL, in_duckdb_terms
 from ..._sqltexttypes import TextComparisons, text_types
 from ..._sqlview import KEPT_SETTINGS, with_quoted_at
@@ -27,7 +28,7 @@ from .columns import confined_columns, used_columns
 from .fields import path_of, whole_structs
 from .joins import Join, plan_joins, scans_of_joins, why_scanned
 from .shape import Column, Relation, Shape, Table, UnsupportedError, is_further, sql_of
-from .sources import lineage_of, origins_of, without_hidden, without_unnamed
+from .sources import describe_columns, lineage_of, without_hidden, without_unnamed
 from .sql import INTEGERS, PARTS, Session, listed, unused_name
 
 ADD, APPEND, RECOMPUTE, FULL = "add", "append", "recompute", "full"
@@ -140,7 +141,7 @@ class Planner:
         self._notes = check_deterministic(trees, {name.lower() for schema in schemas for name in schema.names})
         check_constants(statement, schemas, None)
         self._query_with_hidden = trees[0]
-        statement = without_hidden(statement, self._tables)
+        statement = without_hidden(session, statement, self._tables)
         trees = inlined(_tree_of(statement))
         columns = {name: list(table.schema.names) for name, table in self._tables.items()}
         result, types = self._result(statement.text, columns)
@@ -207,6 +208,7 @@ class Planner:
             reason = self._choose(shape, result, chosen if is_own_key else [])
         if program.kind == ADD and any(table.expires for table in self._tables.values()):  # so no null will change its keys later
             null_keys = True
+        lineage = self._lineage()  # before the stream, which keeps the cursor busy
         rows = program.totals.merge if program.totals else program.query
         columns = list(self._session.cursor.sql(rows).columns)
         bucket_key = [] if program.kind == APPEND else self._set_key(chosen or unique, null_keys, columns)
@@ -214,18 +216,24 @@ class Planner:
         if own := schema.names[len(program.names) :]:
             self._notes.append(f"The view has hidden columns for its key and its rounds: {', '.join(own)}.")
         self._note_retention()
-        lineage = lineage_of(Statement(program.query), self._tables)
-        types = text_types({name: table.text_types for name, table in self._tables.items()})
-        for message in TextComparisons(lineage, types, {}).warnings():
-            warn(message)
-            self._notes.append(f"The {message}.")
         scans = self._note_scans()
         document = {"kind": program.kind, "reason": reason, "scans": scans, "sources": list(self._tables)}
         document |= {"key": program.key, "bucket_key": bucket_key, "notes": self._notes, "columns": program.columns}
-        document["lineage"] = {"origins": origins_of(lineage, program.names, program.types)}
+        document["lineage"] = lineage
         if self._knows_columns:
             document["confined"] = confined_columns(self._query, self._tables, self._name_of, program.names, unique)
         return document | {"program": program.document()}, schema
+
+    def _lineage(self) -> Document:
+        """Describes the columns of the result, and notes the captured ones that the query compares otherwise than their source."""
+        program = self._program
+        lineage = lineage_of(self._session, Statement(program.query), self._tables)
+        types = text_types({name: table.text_types for name, table in self._tables.items()})
+        collated = [key.warning for key in collated_keys(lineage, types)]  # whose later values cannot be checked
+        for message in dict.fromkeys([*TextComparisons(lineage, types, {}).warnings(), *collated]):
+            warn(message)
+            self._notes.append(f"The {message}.")
+        return describe_columns(lineage, self._tables, program.names, program.types)
 
     def _analyse(self, shape: Shape) -> Relation:
         """Returns the result with DuckDB's names for its columns. It has none if the shape does not know them all."""
@@ -395,11 +403,13 @@ class Planner:
                 self._notes.append(f"When rows of {name} expire, the view is computed again without them.")
 
 
-def review(program: Program, tables: Mapping[str, Table]) -> Document:
+def review(session: Session, program: Program, tables: Mapping[str, Table]) -> Document:
     """Returns the lineage that a plan of a release before 0.8.0 lacks. The tables have the columns that it reads."""
     statement = Statement(program.query)
-    origins = origins_of(lineage_of(statement, tables), program.names, program.types)
-    return {"origins": origins, "reads_hidden": without_hidden(statement, tables) is not statement}
+    for name, table in tables.items():
+        session.bind(name, f"FROM {session.load(table.schema.empty_table())}")
+    columns = describe_columns(lineage_of(session, statement, tables), tables, program.names, program.types)
+    return columns | {"reads_hidden": without_hidden(session, statement, tables) is not statement}
 
 
 def with_current_averages(session: Session, program: Program, tables: Mapping[str, Table]) -> Program:

@@ -39,6 +39,7 @@ class Table:
     expires: bool = False
     hidden: Sequence[str] = ()
     text_types: Document = field(default_factory=dict)
+    quotients: Sequence[str] = ()
 
 
 @dataclass(eq=False)

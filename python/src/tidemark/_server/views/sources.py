@@ -1,24 +1,27 @@
 """Keeps the hidden columns of other views out of a view's stars, and finds the origins of its columns."""
 
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import asdict, replace
 
 import pyarrow as pa
 
 from ..._connection import Document
-from ..._lineage import Lineage, Stored
+from ..._errors import InvalidError
+from ..._lineage import Lineage, Source, Stored
 from ..._sqlhidden import exclude_from_stars, unnamed
 from ..._statement import Statement
 from ..._syntax import parse
 from ..._tree import Tree
 from ..._withclause import inlined
+from ..formulas import Formula
 from .columns import used_columns
 from .shape import Table
-from .sql import listed
+from .sql import Session, listed
 
 
-def lineage_of(statement: Statement, tables: Mapping[str, Table]) -> Lineage:
-    tree = Tree(statement, parse(statement.text, is_verbose=True))
+def lineage_of(session: Session, statement: Statement, tables: Mapping[str, Table]) -> Lineage:
+    tree = Tree(statement, parse(statement.text, is_verbose=True), lambda: session.cursor)
     return Lineage(tree, {name: table.schema.names for name, table in tables.items()})
 
 
@@ -28,7 +31,7 @@ def without_unnamed(table: Table, statement: Statement) -> Table:
     return replace(table, schema=pa.schema(each for each in table.schema if each.name not in left_out))
 
 
-def without_hidden(statement: Statement, tables: Mapping[str, Table]) -> Statement:
+def without_hidden(session: Session, statement: Statement, tables: Mapping[str, Table]) -> Statement:
     """Returns the same statement unless it would use hidden columns that the tables have, other than by their names.
 
     The result needs nothing but DuckDB, so a node of an earlier release can run its rounds.
@@ -36,7 +39,7 @@ def without_hidden(statement: Statement, tables: Mapping[str, Table]) -> Stateme
     hidden = {name: [each for each in table.hidden if each in table.schema.names] for name, table in tables.items()}
     if not any(hidden.values()):
         return statement
-    lineage = lineage_of(statement, tables)
+    lineage = lineage_of(session, statement, tables)
     tree = lineage.tree
     used = {name: list(table.schema.names) for name, table in tables.items()}
     query, *others = inlined(tree.query)
@@ -58,13 +61,30 @@ def without_hidden(statement: Statement, tables: Mapping[str, Table]) -> Stateme
     return Statement(tree.text()) if tree.is_changed else statement
 
 
-def origins_of(lineage: Lineage, names: list[str], types: list[str]) -> dict[str, list[Document]]:
-    """Returns for the text columns of a result the stored columns whose values they have unchanged."""
+def describe_columns(lineage: Lineage, tables: Mapping[str, Table], names: list[str], types: list[str]) -> Document:
+    """Returns the server's lineage of a result: the stored columns that its text columns repeat, and which floats are quotients."""
     outputs = lineage.outputs(lineage.tree.query)
     origins = {}
+    quotients = []
     for at, (name, kind) in enumerate(zip(names, types, strict=True)):
         own = outputs[at : at + 1] if len(outputs) == len(names) else [each for each in outputs if each.name == name.lower()]
-        stored = [each for output in own for each in lineage.origins(output.sources) if isinstance(each, Stored)]
+        sources = [each for output in own for each in output.sources]
+        stored = [each for each in lineage.origins(sources) if isinstance(each, Stored)]
         if stored and kind.startswith("VARCHAR"):
             origins[name] = list(map(asdict, dict.fromkeys(stored)))
-    return origins
+        if kind == "DOUBLE" and any(_is_quotient(lineage, tables, each) for each in sources):
+            quotients.append(name)
+    return {"origins": origins, "quotients": quotients}
+
+
+def _is_quotient(lineage: Lineage, tables: Mapping[str, Table], value: Source) -> bool:
+    """Reports whether a float comes from dividing exact numbers, in this view or in one that it reads."""
+    if isinstance(value, Stored):
+        return value.column in tables[value.table].quotients
+    formula = Formula(value, lineage)
+    if any(_is_quotient(lineage, tables, each) for each in formula.columns):
+        return True
+    with suppress(InvalidError):  # DuckDB 1 cannot write every join again
+        if not {"FLOAT", "DOUBLE"}.isdisjoint(map(lineage.tree.types(formula.terms), formula.terms)):
+            return False
+    return bool(formula.quotients)

@@ -39,7 +39,7 @@ def answer(cursor: "duckdb.DuckDBPyConnection", database: Database, task: Docume
         return plan, (schema, iter(()))
     program = Program.of({name: value for name, value in task["program"].items() if name != _INHERITS})
     if task["op"] == "review":
-        return review(program, {name: _describe(database, name, read) for name, read in program.columns.items()}), NO_ROWS
+        return review(session, program, {name: _describe(database, name, read) for name, read in program.columns.items()}), NO_ROWS
     view = _Input(session, database, task["view"], None)
     may_join = len(task["sources"]) > 1
     sources = {
@@ -63,7 +63,7 @@ def _describe(database: Database, name: str, columns: list[str] | None) -> Table
         schema = pa.schema(each for each in schema if each.name in columns or each.name in table.primary_key)
     has_history = not options.get("versioned_deletes")
     expires = has_retention and not table.primary_key
-    return Table(schema, table.primary_key, has_history, expires, table.hidden_columns, table.text_types)
+    return Table(schema, table.primary_key, has_history, expires, table.hidden_columns, table.text_types, table.quotient_columns)
 
 
 def _refuse_cut(reason: str) -> None:

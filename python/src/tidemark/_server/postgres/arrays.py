@@ -1,0 +1,49 @@
+"""The pass for arrays that are cast to text."""
+
+import re
+
+import pyarrow as pa
+
+from ..._node import Node
+from ..._syntax import VARIABLE
+from ..._tree import Tree, type_of_cast
+from .functions import steps
+from .numbers import DECIMAL, WHOLE_NUMBERS
+from .session import Session
+
+_DIFFERENCE = "the text of an array is [1, 2] here, and {1,2} in PostgreSQL"
+_MAKES_LISTS = re.compile(r"(?i).*(array|list|split|_all|keys|values|range|series|quantile).*")
+_SAME_TEXT = {*WHOLE_NUMBERS, "VARCHAR", "UUID", "DATE", "TIME", "TIMESTAMP", "TIMESTAMP WITH TIME ZONE"}
+_ELEMENT = rf"""CASE WHEN {VARIABLE} IS NULL THEN 'NULL'
+    WHEN regexp_matches({VARIABLE}, '(?i)^(null)?$|[{{}},"\\\s\v]') THEN '"' || regexp_replace({VARIABLE}, '["\\]', '\\\0', 'g') || '"'
+    ELSE {VARIABLE} END"""
+_IN_BRACES = steps(
+    f"texts := list_transform(CAST($1 AS VARCHAR[]), lambda {VARIABLE}: {_ELEMENT})",
+    "if(len(@texts) = 0, '{}', '{' || list_aggregate(@texts, 'string_agg', ',') || '}')",
+)
+
+
+def print_arrays(tree: Tree, session: Session) -> None:
+    casts = list(filter(_is_cast_to_text, tree.nodes))
+    if not casts or session.objects.has_tables or not _may_have_lists(tree, session):
+        return
+    type_of = tree.types(node.child for node in casts)
+    for node, kind in [(node, type_of(node.child) or "") for node in casts]:
+        if not kind.endswith("[]"):
+            continue
+        element = kind.removesuffix("[]")
+        if element not in _SAME_TEXT and not DECIMAL.fullmatch(element):
+            session.notices.add(f"{_DIFFERENCE}; to choose its form, use array_to_string")
+        elif session.follows(_DIFFERENCE):
+            tree.replace(node, _IN_BRACES, node.child)
+
+
+def _is_cast_to_text(node: Node) -> bool:
+    return node.kind == "CAST" and node.child.kind != "CONSTANT" and "".join(type_of_cast(node)) in ("VARCHAR", "TEXT")
+
+
+def _may_have_lists(tree: Tree, session: Session) -> bool:
+    """Spares most statements the plan that tells the types."""
+    if "[" in tree.statement.words or any(_MAKES_LISTS.fullmatch(node.function or node.type) for node in tree.nodes):
+        return True
+    return any(pa.types.is_nested(column.type) for table in session.described().values() for column in table.schema)
