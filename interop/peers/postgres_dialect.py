@@ -74,7 +74,7 @@ date_bin('15 minutes', ended, '2001-01-01'), date_bin(interval '2 days', ended, 
 (select json_agg(n order by id desc) filter (where id > 1) from t), (select json_agg(n) from t where false)
 json_agg(json_build_object('a', n, 'b', name)) over (order by id), (select jsonb_agg(u order by id) from (select id, name from t) u)
 id = any('{1, 3}'), name <> all('{keep_a,"a,\"b"}'), n = any('{}'), n <> all('{7,NULL}'), id <> all(null), day = any('{2026-03-29}')
-'{1.23456,NULL}'::numeric[], cast('{ a b , "", "NULL",\\}' as text[]), '\x4142'::bytea, '{"\\x00ff",a\\001}'::bytea[], '{}'::int[]
+'{1.23456,NULL}'::numeric[], cast('{ a b , "", "NULL",\\}' as text[]), '\x4142'::bytea, '{"\\x00ff",a\\001}'::bytea[], '{}'::int[], array[n]::text::bigint[]
 doc #>> '{a,b,1}', doc#>array['a', 'b']::text[], doc #>> array[(id - 2 + abs(id - 2))::text], doc #> '{}', doc ->> '$os', doc -> '/p'
 doc ? 'a', doc::jsonb ? 'b', doc ?| array['x', 'on'], doc ?& '{a,on}', not doc ? name, jsonb_typeof(doc), jsonb_array_length(doc -> 'a' -> 'b')
 doc -> 'a' is not null, id > 0 and doc -> 'a' -> 'b' ->> -2 = 'x', '1.5' = doc ->> 1, doc::jsonb ->> 0, not doc ->> 'on' like 't%'

@@ -277,8 +277,8 @@ class Generated(unittest.TestCase):
                 self.assertEqual(got, rows(self.theirs, query.replace("@", "")), query)
         self.assertGreater(silent, 0)
         same = ['select word from words order by word collate "C"', "select max(name), min(upper(name)) from customers"]
-        same += ["select count(distinct word) from words"]
-        different = ["select word from words order by 1", "select count(*) from customers where name > 'Z'"]
+        same += ["select count(distinct word) from words", """select count(*) from words where word > 'a' collate "C" """]
+        different = ["select word from words order by 1", "select id from words order by initcap(word), id", "select count(*) from customers where name > 'Z'"]
         found = self.outcomes("collations", "on", same + different)
         self.assertEqual((found[EQUAL], found[WARNED]), (2 * same, 2 * different))
 

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 import pyarrow as pa
 
 from ._lineage import Lineage, Source, Stored
+from ._node import Node
 from ._pushdown import quote_name
 from ._sqltexttypes import TextType, range_operands, sorted_values
 from ._tree import is_untyped, type_of_cast
@@ -23,7 +24,10 @@ if TYPE_CHECKING:
 
 _MAX_VALUES = 4096  # distinct ones; an order of more gets the warning unchecked
 _CASES = {"lower": str.lower, "upper": str.upper}
-_TEXT_FUNCTIONS = re.compile(r"\|\||concat(_ws)?|[lr]?trim|[lr]pad|left|right|substr(ing)?|(regexp_)?replace|split_part|reverse|lower|upper")
+_TEXT_FUNCTIONS = re.compile(
+    r"\|\||concat(_ws)?|[lr]?trim|[lr]pad|left|right|substr(ing)?|(regexp_)?replace|split_part|reverse|lower|upper"
+    r"|string_agg|regexp_extract(_all)?|list_transform|list_aggregate"  # initcap consists of the last three
+)
 _PUNCTUATION = re.compile(r"[ -/:-@\[-`{-~]")
 
 _Change = Callable[[str], str]
@@ -83,7 +87,9 @@ def collated_keys(lineage: Lineage, types: Mapping[Stored, TextType]) -> list[Co
         values = sorted_values(lineage, node)
         groups = [[each] for each in values] if node.expression.kind == "STAR" else [values]  # ORDER BY ALL
         keys += [CollatedKey(lineage, types, each, can_check=True) for each in groups if each]
-        keys += [CollatedKey(lineage, types, [each], can_check=False) for each in range_operands(lineage, node)]
+        operands = list(range_operands(lineage, node))
+        if operands and not any(isinstance(each, Node) and each.kind == "COLLATE" for each in operands):
+            keys.append(CollatedKey(lineage, types, operands, can_check=False))
     return [key for key in keys if key.warning]
 
 

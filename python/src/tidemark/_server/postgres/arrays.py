@@ -24,7 +24,7 @@ _IN_BRACES = steps(
 
 
 def print_arrays(tree: Tree, session: Session) -> None:
-    casts = list(filter(_is_cast_to_text, tree.nodes))
+    casts = [node for node in tree.nodes if _is_cast_to_text(node) and not _reads_brackets(tree.parent(node))]
     if not casts or session.objects.has_tables or not _may_have_lists(tree, session):
         return
     type_of = tree.types(node.child for node in casts)
@@ -40,6 +40,11 @@ def print_arrays(tree: Tree, session: Session) -> None:
 
 def _is_cast_to_text(node: Node) -> bool:
     return node.kind == "CAST" and node.child.kind != "CONSTANT" and "".join(type_of_cast(node)) in ("VARCHAR", "TEXT")
+
+
+def _reads_brackets(node: Node) -> bool:
+    """Reports whether a cast makes an array of a text again, as in tags::text::int[]."""
+    return node.kind == "CAST" and "".join(type_of_cast(node)).endswith(("[]", "JSON"))
 
 
 def _may_have_lists(tree: Tree, session: Session) -> bool:
