@@ -37,6 +37,7 @@ func (n *Node) openStreams(ctx context.Context) (err error) {
 	c := n.config.streams()
 	if n.cluster != nil {
 		c.CheckStore, c.FailoverCheck = n.cluster.CheckStore, controller.Tick
+		c.SessionTimeout = n.config.Cluster.SessionTimeout
 	}
 	if n.streams, err = serverstore.OpenHost(ctx, n.env, n.meta, n.member, c); err != nil {
 		return err

@@ -1,42 +1,60 @@
 package streamhost
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"sync"
+	"sync/atomic"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/placement"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/objstore"
 	streamcatalog "github.com/tidemark-io/tidemark/stream/catalog"
 )
 
-// Every node of a cluster probes the object store, and reports in the metadata when it fails. The other nodes answer such a report
-// after their next successful probe. Without an answer the outage is everyone's and nothing moves: the metadata lease is also the
+// Every node of a cluster probes the object store, and reports in the metadata when it fails. The other nodes then probe at once, and
+// answer the report if they succeed. Without an answer the outage is everyone's and nothing moves: the metadata lease is also the
 // controller's, which disk topics need. With one, the node withdraws: it stops its engine and leaves the lease to others, which
 // take over its WAL and its buckets. It keeps serving disk topics throughout.
 const (
 	probeInterval = 2 * time.Second
+	// retryInterval replaces probeInterval until a probe succeeds. The probes overlap, so one slow request or dead connection is no outage.
+	retryInterval = 500 * time.Millisecond
 	probeTimeout  = 4 * time.Second
-	// withdrawAfter is how long a node fails alone before it withdraws. It outlasts the few seconds by which nodes differ in
-	// noticing that an outage began or ended. A failure is reported after half of it.
-	withdrawAfter = 10 * time.Second
+	// minOutage is the shortest outage for which a node withdraws. A longer session timeout replaces it.
+	minOutage = 3 * time.Second
+	// An outage is reported after two thirds of that time, and at the latest after maxReportDelay.
+	maxReportDelay = 5 * time.Second
+	// maxConfirmation outlasts the few seconds by which nodes differ in noticing that an outage has ended.
+	maxConfirmation = 10 * time.Second
+	// flappingWindow is how long after its return a node is slow to withdraw again.
+	flappingWindow = time.Minute
 	// leasePause is how long the lease is left to others. Every probe renews or ends the pause.
 	leasePause = time.Minute
 	// reportTimeout bounds the calls to the metadata store after one probe.
 	reportTimeout = 5 * time.Second
 )
 
-var errWithdrawn = errors.New("this node cannot reach the object store, and has left its buckets to other nodes")
+var (
+	errWithdrawn = errors.New("this node cannot reach the object store, and has left its buckets to other nodes")
+	errNoAnswer  = errors.New("it does not answer")
+)
 
 // accessMonitor is the state of [Host.monitorAccess].
 type accessMonitor struct {
-	host          *Host
-	withdrawAfter time.Duration
-	failing       time.Time // since when every probe has failed; zero if the last one succeeded
-	alone         time.Time // since when another node is known to succeed meanwhile
+	host                       *Host
+	reportAfter, withdrawAfter time.Duration
+	returned                   time.Time // when the last withdrawal ended
+}
+
+// outage is a series of probes without a success. Its times count retries, so a pause of the process adds nothing.
+type outage struct {
+	cause    error
+	length   time.Duration
+	answered time.Duration // the length from which another node is known to reach the store, or 0
 }
 
 // monitorAccess probes the store until life ends, once it is a cluster's and in use.
@@ -44,89 +62,128 @@ func (s *Host) monitorAccess(life context.Context) {
 	if !s.await(life, func(view *meta.State) bool { return view.Clustered() && StoreInUse(view) }) {
 		return
 	}
-	m := accessMonitor{host: s, withdrawAfter: cmp.Or(s.patience, withdrawAfter)}
-	tick := time.NewTicker(cmp.Or(s.ask, probeInterval))
-	defer tick.Stop()
-	for {
-		if err := m.step(life); err != nil && life.Err() == nil {
-			s.logger.Debug("the node cannot report its access to the object store", "error", err)
-		}
-		select {
-		case <-tick.C:
-		case <-life.Done():
+	timeout := max(s.sessionTimeout, minOutage)
+	m := accessMonitor{host: s, reportAfter: min(timeout*2/3, maxReportDelay), withdrawAfter: timeout}
+	for life.Err() == nil {
+		before := m.probeUntilReached(life)
+		if before == nil {
 			return
 		}
+		m.update(life, func(ctx context.Context) error { return m.reached(ctx, before) })
+		pause, cancel := context.WithTimeout(life, probeInterval)
+		s.await(pause, func(view *meta.State) bool { return view.Index() > before.Index() && m.owesAnswer(view) })
+		cancel()
 	}
 }
 
-// step probes once and acts on the result. What fails is repeated by the next step.
-func (m *accessMonitor) step(life context.Context) error {
+// probeUntilReached returns the state in which a successful probe began, or nil if life ends first.
+func (m *accessMonitor) probeUntilReached(life context.Context) *meta.State {
 	s := m.host
-	before := s.log.View()
-	began := time.Now()
-	cause := s.probe(life)
-	if life.Err() != nil {
-		return nil
+	var probes sync.WaitGroup
+	var before atomic.Pointer[meta.State]
+	var cause atomic.Pointer[error]
+	var running atomic.Int32
+	cause.Store(&errNoAnswer)
+	probing, stop := context.WithCancel(life)
+	defer stop()
+	probe := func() {
+		defer running.Add(-1)
+		view := s.log.View()
+		if err := s.probe(probing); err != nil {
+			cause.Store(&err)
+			return
+		}
+		before.Store(view)
+		stop()
 	}
+	for o := new(outage); probing.Err() == nil; o.length += retryInterval {
+		// Probes that must open the store take turns, so overlapping ones would each have too little time left.
+		if running.Load() == 0 || s.reached.Load() != nil {
+			running.Add(1)
+			probes.Go(probe)
+		}
+		if o.length >= m.reportAfter {
+			o.cause = *cause.Load()
+			m.update(life, func(ctx context.Context) error { return m.failed(ctx, o) })
+		}
+		_ = backoff.Sleep(probing, retryInterval) // the loop's condition checks
+	}
+	probes.Wait()
+	return before.Load()
+}
+
+// update acts on the result of a probe. What fails is repeated after the next one.
+func (m *accessMonitor) update(life context.Context, act func(context.Context) error) {
 	ctx, cancel := context.WithTimeout(life, reportTimeout)
 	defer cancel()
-	if cause == nil {
-		return m.reached(ctx, before)
+	if err := act(ctx); err != nil && life.Err() == nil {
+		m.host.logger.Debug("the node cannot report its access to the object store", "error", err)
 	}
-	if m.failing.IsZero() {
-		m.failing = began
+}
+
+// owesAnswer reports whether a node has reported a failure since this one last said that it reaches the store.
+func (m *accessMonitor) owesAnswer(view *meta.State) bool {
+	for node := range view.Nodes() {
+		other := placement.StoreReportOf(view, node.ID)
+		if other.Failing() && other.FailingSince >= m.report().ReachedAfter {
+			return true
+		}
 	}
-	if time.Since(m.failing) < m.withdrawAfter/2 {
-		return nil
+	return false
+}
+
+// confirmation returns how long the node must go on failing after another has answered its report. That is as long as the answer
+// took, because a late answer means that the store was slow or away for the other node too.
+func (m *accessMonitor) confirmation(o *outage) time.Duration {
+	if time.Since(m.returned) < flappingWindow {
+		return maxConfirmation
 	}
-	return m.failed(ctx, cause)
+	return min(o.answered-m.reportAfter, maxConfirmation)
 }
 
 // reached follows a successful probe that began in the state before.
 func (m *accessMonitor) reached(ctx context.Context, before *meta.State) error {
 	s := m.host
-	m.failing = time.Time{}
-	m.alone = time.Time{}
 	if s.accessProblem.get() != "" {
 		s.accessProblem.set("")
 		s.logger.Info("the object store can be reached again")
 	}
 	m.leaveLease(false, nil)
 	report := placement.StoreReport{ReachedAfter: m.report().ReachedAfter}
-	for node := range before.Nodes() {
-		other := placement.StoreReportOf(before, node.ID)
-		if other.Failing() && other.FailingSince >= report.ReachedAfter {
-			report.ReachedAfter = before.Index()
-		}
+	if m.owesAnswer(before) {
+		report.ReachedAfter = before.Index()
 	}
 	if err := m.reclaim(ctx, report); err != nil {
 		return err
 	}
-	s.withdrawal.end()
+	if s.withdrawal.active() {
+		m.returned = time.Now()
+		s.withdrawal.end()
+	}
 	return nil
 }
 
 // failed follows a probe of a store that has been failing for a while.
-func (m *accessMonitor) failed(ctx context.Context, cause error) error {
+func (m *accessMonitor) failed(ctx context.Context, o *outage) error {
 	s := m.host
 	if s.accessProblem.get() == "" {
-		s.logger.Warn("the object store cannot be reached", "error", cause)
+		s.logger.Warn("the object store cannot be reached", "error", o.cause)
 	}
-	s.accessProblem.set(fmt.Sprintf("this node cannot reach the object store: %v", cause))
+	s.accessProblem.set(fmt.Sprintf("this node cannot reach the object store: %v", o.cause))
 	report := m.report()
 	if !report.Failing() {
 		report = placement.StoreReport{FailingSince: s.log.View().Index()}
 	}
 	alone := m.othersReach(ctx, report.FailingSince)
 	if !alone {
-		m.alone = time.Time{}
-	} else if m.alone.IsZero() {
-		m.alone = time.Now()
+		o.answered = 0
+	} else if o.answered == 0 {
+		o.answered = o.length
 	}
-	if alone && time.Since(m.alone) >= m.withdrawAfter {
+	if alone && o.length >= max(m.withdrawAfter, o.answered+m.confirmation(o)) {
 		report.Withdrawn = true
 	}
-	m.leaveLease(alone && report.Withdrawn, cause)
+	m.leaveLease(alone && report.Withdrawn, o)
 	if !report.Withdrawn {
 		return m.publish(ctx, report)
 	}
@@ -169,13 +226,13 @@ func (m *accessMonitor) othersReach(ctx context.Context, index uint64) bool {
 }
 
 // leaveLease keeps this node from holding the metadata lease, or lets it again.
-func (m *accessMonitor) leaveLease(leave bool, cause error) {
+func (m *accessMonitor) leaveLease(leave bool, o *outage) {
 	s := m.host
 	if leave {
 		held := s.log.Leads()
 		s.log.Resign(leasePause)
 		if tell := s.tell().LeaseLeft; held && tell != nil {
-			tell(LeaseLeftEvent{Err: cause, Failing: time.Since(m.failing), Pause: leasePause})
+			tell(LeaseLeftEvent{Err: o.cause, Failing: o.length, Pause: leasePause})
 		}
 	} else if s.failsAlone.Load() {
 		s.log.Candidate()
@@ -208,7 +265,7 @@ func (m *accessMonitor) publish(ctx context.Context, report placement.StoreRepor
 
 // probe asks for the object by which the cluster knows its store. It waits for the store to be opened, but not for an engine to start.
 func (s *Host) probe(life context.Context) error {
-	ctx, cancel := context.WithTimeout(life, cmp.Or(s.askTime, probeTimeout))
+	ctx, cancel := context.WithTimeout(life, probeTimeout)
 	defer cancel()
 	if store := s.reached.Load(); store != nil {
 		return s.checkMark(ctx, *store)

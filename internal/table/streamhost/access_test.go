@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/placement"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/meta/metatest"
@@ -118,7 +119,9 @@ func TestANodeThatAloneCannotReachTheStoreIsTakenOverWithoutBeingFenced(t *testi
 					n := nodes[cut]
 					old := n.engine
 					n.way.SetInjector(faultstore.Always(fault))
-					pass(45 * time.Second)
+					pass(probeInterval + minOutage)
+					require.True(t, n.report().Withdrawn)
+					pass(40 * time.Second)
 					require.True(t, n.report().Withdrawn)
 					require.Error(t, n.Health())
 					require.Error(t, old.Err(), "its waiting appends must fail")
@@ -145,6 +148,50 @@ func TestANodeThatAloneCannotReachTheStoreIsTakenOverWithoutBeingFenced(t *testi
 			})
 		}
 	}
+}
+
+func TestShortOutagesAndSlowAnswersMoveNothing(t *testing.T) {
+	slow := faultstore.Fault{Hook: func(ctx context.Context) { _ = backoff.Sleep(ctx, probeTimeout-retryInterval) }}
+	inCluster(t, meta.NewestLevel, func(t *testing.T, nodes []clusterNode) {
+		for _, fault := range outages {
+			for shift := range time.Duration(8) {
+				nodes[0].way.SetInjector(faultstore.Always(fault))
+				pass(minOutage - retryInterval - time.Millisecond)
+				nodes[0].way.SetInjector(nil)
+				pass(probeInterval + shift*probeInterval/8)
+			}
+		}
+		for _, n := range nodes {
+			n.way.SetInjector(faultstore.Always(slow))
+		}
+		pass(5 * time.Minute)
+		for _, n := range nodes {
+			n.way.SetInjector(nil)
+			require.Empty(t, n.left)
+			row, _ := n.log.View().Stream(n.written)
+			require.True(t, row.Opened)
+		}
+	})
+}
+
+func TestANodeThatHasJustReturnedIsSlowToWithdrawAgain(t *testing.T) {
+	inCluster(t, meta.NewestLevel, func(t *testing.T, nodes []clusterNode) {
+		n := nodes[1]
+		withdrawsIn := func(length time.Duration) bool {
+			n.way.SetInjector(faultstore.Always(outages["it says nothing"]))
+			pass(length)
+			hasWithdrawn := n.report().Withdrawn
+			n.way.SetInjector(nil)
+			pass(retryInterval)
+			require.False(t, n.report().Failing())
+			return hasWithdrawn
+		}
+		require.True(t, withdrawsIn(probeInterval+minOutage))
+		require.False(t, withdrawsIn(maxConfirmation))
+		require.True(t, withdrawsIn(probeInterval+minOutage+maxConfirmation))
+		pass(flappingWindow)
+		require.True(t, withdrawsIn(probeInterval+minOutage))
+	})
 }
 
 func TestAWithdrawnNodeTakesTheLeaseAgainWhenNoOtherCanDoBetter(t *testing.T) {

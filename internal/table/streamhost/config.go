@@ -126,6 +126,8 @@ type Config struct {
 	// In a cluster: what may refuse the first use of the store, and how often dead nodes are looked for.
 	CheckStore    func() error
 	FailoverCheck time.Duration
+	// SessionTimeout is how long a node of a cluster keeps its buckets while only it cannot reach the store. It counts as at least 3 s.
+	SessionTimeout time.Duration
 }
 
 // UnsyncedBudget is how many bytes of the memory limit are for records that no sync covers yet.

@@ -78,7 +78,8 @@ func Open(ctx context.Context, log *meta.Log, member *meta.Member, c Config, o O
 	s := newStreams(log, member, streamOptions{
 		url: PublicURL(c.Store), fail: o.Fail, logger: o.Log, failures: o.Failures, exclusive: o.Exclusive, probed: o.Probed,
 		open: o.OpenStore, check: c.CheckStore, look: c.FailoverCheck, config: settings, storeCalls: c.Streams.StoreInflight,
-		uploadParts: o.UploadParts, observe: o.Observe,
+		sessionTimeout: c.SessionTimeout,
+		uploadParts:    o.UploadParts, observe: o.Observe,
 	})
 	if o.ProbeNow {
 		if err := s.reachStore(ctx); err != nil {

@@ -90,8 +90,8 @@ type streamOptions struct {
 	look time.Duration
 	// clean is how often it checks what is left of the logs of nodes that do not come back; 0 is [cleanLogs].
 	clean time.Duration
-	// ask, askTime and patience replace [probeInterval], [probeTimeout] and [withdrawAfter] unless they are 0.
-	ask, askTime, patience time.Duration
+	// sessionTimeout is [Config.SessionTimeout].
+	sessionTimeout time.Duration
 }
 
 func newStreams(log *meta.Log, member *meta.Member, o streamOptions) *Host {
