@@ -155,15 +155,16 @@ func (cs *claims) wait() { cs.refresh.Wait() }
 func (c *claim) keep(life context.Context) {
 	defer c.end()
 	alive := &keepAlive{client: c.b.client, route: c.b.route, lease: c.lease}
-	for pause := c.ttl / 4; backoff.Sleep(life, pause) == nil; {
+	// The pauses count from each request, as the lease does. After a slow answer there is no time left for a whole one.
+	for due := c.Proved().Add(c.ttl / 4); backoff.Sleep(life, time.Until(due)) == nil; {
+		due = time.Now().Add(c.ttl / 4)
 		route := c.b.route()
 		if !c.refresh(life, alive) {
 			c.b.claims.lapse(c)
 			return
 		}
-		pause = c.ttl / 4
 		if route.Err() != nil { // the renewal may have been cut short, and another member can take it now
-			pause = 0
+			due = time.Now()
 		}
 	}
 }
