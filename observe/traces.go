@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"net/http/httptrace"
 	"net/url"
 	"strings"
 	"time"
@@ -15,6 +16,8 @@ import (
 	"go.opentelemetry.io/otel/sdk/resource"
 	sdk "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/trace"
+
+	"github.com/tidemark-io/tidemark/internal/base/network"
 )
 
 // TraceOptions configure [NewTraces].
@@ -141,7 +144,9 @@ func (e *countedExporter) connect(receiver string) (err error) {
 
 // ExportSpans implements the SDK's SpanExporter.
 func (e *countedExporter) ExportSpans(ctx context.Context, spans []sdk.ReadOnlySpan) error {
-	ctx, cancel := context.WithCancel(ctx)
+	// HTTP/2 would otherwise keep its connection to a receiver that has vanished.
+	detectSilence := func(got httptrace.GotConnInfo) { network.DetectSilence(got.Conn, network.SilenceTimeout) }
+	ctx, cancel := context.WithCancel(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: detectSilence}))
 	defer cancel()
 	defer context.AfterFunc(e.life, cancel)()
 	err := e.SpanExporter.ExportSpans(ctx, spans)

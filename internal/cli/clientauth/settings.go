@@ -23,6 +23,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 
+	"github.com/tidemark-io/tidemark/internal/base/kgohook"
+	"github.com/tidemark-io/tidemark/internal/base/network"
 	"github.com/tidemark-io/tidemark/internal/security/auth/certs"
 	"github.com/tidemark-io/tidemark/internal/security/auth/sasl"
 )
@@ -99,15 +101,21 @@ func (s *Settings) tlsConfig() *tls.Config {
 }
 
 // Dial connects as a client with the options of [Settings.Kafka] does.
-func (s *Settings) Dial(ctx context.Context, network, address string) (net.Conn, error) {
+func (s *Settings) Dial(ctx context.Context, transport, address string) (net.Conn, error) {
+	dial := new(net.Dialer).DialContext
 	if s.TLS {
-		return (&tls.Dialer{Config: s.tlsConfig()}).DialContext(ctx, network, address)
+		dial = (&tls.Dialer{Config: s.tlsConfig()}).DialContext
 	}
-	return (&net.Dialer{}).DialContext(ctx, network, address)
+	conn, err := dial(ctx, transport, address)
+	if err == nil {
+		network.DetectSilence(conn, network.SilenceTimeout)
+	}
+	return conn, err
 }
 
 // Kafka returns the options of a Kafka client.
 func (s *Settings) Kafka() (opts []kgo.Opt) {
+	opts = append(opts, kgohook.DetectSilence())
 	if s.TLS {
 		opts = append(opts, kgo.DialTLSConfig(s.tlsConfig()))
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tidemark-io/tidemark/internal/base/kgohook"
 	"github.com/tidemark-io/tidemark/internal/mirror/mirrorapi"
 	"github.com/tidemark-io/tidemark/internal/mirror/mirrorstate"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
@@ -65,6 +66,6 @@ func newSourceClient(spec mirrorapi.Spec, secrets *mirrorapi.Secrets) (*kgo.Clie
 	return kgo.NewClient(append(opts,
 		kgo.SeedBrokers(spec.Servers...), kgo.ClientID("tidemark-mirror"), kgo.DisableClientMetrics(),
 		kgo.DialTimeout(clientTimeout), kgo.RetryTimeout(clientTimeout/2), kgo.MetadataMinAge(metadataMinAge),
-		kgo.BrokerMaxReadBytes(256<<20),
+		kgo.BrokerMaxReadBytes(256<<20), kgohook.DetectSilence(),
 	)...)
 }

@@ -23,10 +23,13 @@ _LOOPBACK = re.compile(r"(localhost|127(\.\d+){3}|\[::1\]):\d+")
 
 # Streams have no deadline, so pings find a peer that is gone.
 _CHANNEL_OPTIONS = {
-    "grpc.keepalive_time_ms": 20_000,
-    "grpc.keepalive_timeout_ms": 20_000,
+    "grpc.keepalive_time_ms": 10_000,
+    "grpc.keepalive_timeout_ms": 10_000,
+    "grpc.http2.ping_timeout_ms": 10_000,
     "grpc.http2.max_pings_without_data": 0,
     "grpc.initial_reconnect_backoff_ms": 100,
+    # Despite its name, this is the timeout of an attempt to connect. A longer one sends its packets ever more rarely.
+    "grpc.min_reconnect_backoff_ms": 10_000,
     "grpc.max_reconnect_backoff_ms": 1000,
 }
 # pyarrow cannot cancel most calls, so only a ping ends one that waits for a hung node. Where there is another node, the ping
@@ -177,7 +180,7 @@ class Connection:
     def _probe(self, address: str) -> None:
         """Raises UnavailableError if one of several nodes is not responsive.
 
-        A hung node accepts a connection and never completes it, for which a call would wait 20 s.
+        A hung node accepts a connection and never completes it, for which a call would wait 10 s.
         """
         if len(self._nodes) == 1 or time.monotonic() - self._answered.get(address, -math.inf) < _SILENCE_SECONDS:
             return
