@@ -49,6 +49,7 @@ func (n *Node) closeAll(ctx context.Context, step *atomic.Value) error {
 	var errs []error
 	for _, c := range slices.Backward(n.closers) {
 		step.Store(c.name)
+		n.log.Debug("closing", "step", c.name)
 		if err := c.close(ctx); err != nil {
 			errs = append(errs, fmt.Errorf("node: closing %s: %w", c.name, err))
 		}

@@ -108,6 +108,8 @@ type Member struct {
 	lease      *readlease.Lease
 	caughtUp   atomic.Bool // its replicas were all in sync at some time
 	isClosed   atomic.Bool // by [Member.Close]
+
+	flightReached sync.Map // by node id, the Flight address at which it last answered
 }
 
 var _ broker.Cluster = (*Member)(nil)
@@ -182,14 +184,15 @@ func (m *Member) Leave(ctx context.Context) error {
 	if m.o.Member.Err() != nil || m.disconnected() {
 		return nil
 	}
-	m.recordStop(ctx)
 	if m.isLast(m.o.Meta.View()) {
+		m.recordStop(ctx)
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, handoverTimeout)
 	defer cancel()
 	m.lease.End()
 	_, err := m.o.Meta.Do(ctx, meta.SetBrokerState{Node: m.o.Env.NodeID, Epoch: m.epoch, State: meta.BrokerStopping})
+	m.recordStop(ctx) // not earlier, or nodes that stop at the same time would hand their work to this one meanwhile
 	for view := m.o.Meta.View(); err == nil && m.needed(view); {
 		view, err = m.o.Meta.WaitApplied(ctx, view.Index()+1)
 	}
@@ -198,6 +201,9 @@ func (m *Member) Leave(ctx context.Context) error {
 		return nil
 	}
 	m.o.Meta.Resign(time.Hour)
+	if len(m.peers(m.o.Meta.View())) == 0 { // there are no new leaders to tell clients of
+		return nil
+	}
 	select {
 	case <-time.After(lingerTime):
 	case <-ctx.Done():

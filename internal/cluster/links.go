@@ -70,6 +70,7 @@ type linkProber struct {
 	member *Member
 	target meta.Broker
 	conn   *peer.Conn // nil if none is open
+	flight flightProbe
 	state  linkState
 	// ledEtcd says that the target led the embedded etcd when it last answered.
 	ledEtcd bool
@@ -79,6 +80,7 @@ type linkProber struct {
 func (m *Member) probeLink(ctx context.Context, target meta.Broker) {
 	link := placement.Link{From: m.o.Env.NodeID, FromEpoch: m.epoch, To: target.ID, ToEpoch: target.Epoch}
 	p := &linkProber{member: m, target: target, state: linkState{timeout: max(m.sessionTimeout(), DefaultSessionTimeout)}}
+	p.flight = flightProbe{member: m, target: target}
 	defer p.disconnect()
 	for backoff.Sleep(ctx, controller.ProbeInterval) == nil {
 		wasBroken := p.state.isBroken
@@ -121,11 +123,14 @@ func (p *linkProber) ping(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	_, err = p.conn.Request(ctx, kmsg.NewPtrApiVersionsRequest())
-	return err
+	if _, err := p.conn.Request(ctx, kmsg.NewPtrApiVersionsRequest()); err != nil {
+		return err
+	}
+	return p.flight.ping(ctx)
 }
 
 func (p *linkProber) disconnect() {
+	p.flight.disconnect()
 	if p.conn != nil {
 		p.conn.Close()
 		p.conn = nil

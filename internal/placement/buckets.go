@@ -62,6 +62,17 @@ func (p *BucketPlanner) Plan(view *meta.State, drained []int32) (commands []meta
 	return commands
 }
 
+// OwnerIsStarting reports whether a stopped node that still has buckets runs a new process, which has not registered yet.
+func OwnerIsStarting(view *meta.State, live map[int32]meta.Live) bool {
+	for _, bucket := range AllBuckets(view) {
+		_, lives := live[bucket.Node]
+		if b, known := view.Broker(bucket.Node); known && lives && b.State == meta.BrokerStopped {
+			return true
+		}
+	}
+	return false
+}
+
 // samePlacement reports whether two states have the same brokers, topics and moves, and the same buckets on the same nodes.
 func samePlacement(earlier, view *meta.State) bool {
 	for range view.ChangedTopics(earlier) {

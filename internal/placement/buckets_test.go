@@ -15,7 +15,7 @@ import (
 	"github.com/tidemark-io/tidemark/meta"
 )
 
-func TestBucketsLeaveANodeThatHasWithdrawnFromTheStoreEvenForADrainedOne(t *testing.T) {
+func twoNodesWithFourBuckets(t *testing.T) *metadata {
 	m := newMetadata(2, 1)
 	fieldID := arrow.MetadataFrom(map[string]string{"PARQUET:field_id": "1"})
 	schema := arrow.NewSchema([]arrow.Field{{Name: "id", Type: arrow.PrimitiveTypes.Int64, Metadata: fieldID}}, nil)
@@ -25,6 +25,24 @@ func TestBucketsLeaveANodeThatHasWithdrawnFromTheStoreEvenForADrainedOne(t *test
 	) {
 		require.NoError(t, r.Err())
 	}
+	return m
+}
+
+func TestOnlyAStoppedOwnerWithANewProcessIsStarting(t *testing.T) {
+	m := twoNodesWithFourBuckets(t)
+	m.apply(placement.Buckets(m.State, nil)...)
+	both := map[int32]meta.Live{1: {}, 2: {}}
+	require.False(t, placement.OwnerIsStarting(m.State, both))
+	second, _ := m.Broker(2)
+	m.apply(meta.SetBrokerState{Node: 2, Epoch: second.Epoch, State: meta.BrokerStopped})
+	require.True(t, placement.OwnerIsStarting(m.State, both))
+	require.False(t, placement.OwnerIsStarting(m.State, map[int32]meta.Live{1: {}}))
+	m.apply(placement.Buckets(m.State, nil)...)
+	require.False(t, placement.OwnerIsStarting(m.State, both), "it has no buckets any more")
+}
+
+func TestBucketsLeaveANodeThatHasWithdrawnFromTheStoreEvenForADrainedOne(t *testing.T) {
+	m := twoNodesWithFourBuckets(t)
 	owners := func(report placement.StoreReport, drained ...int32) map[int32]int {
 		m.apply(report.Command(2))
 		m.apply(placement.Buckets(m.State, drained)...)

@@ -5,6 +5,7 @@ package controller
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
@@ -22,6 +23,10 @@ const ProbeInterval = 500 * time.Millisecond
 
 // stepTimeout bounds the calls to the metadata store of one step.
 const stepTimeout = 10 * time.Second
+
+// startWait is how long a node that has just started leaves buckets with nodes that are still starting. When a whole cluster starts,
+// the first node would otherwise restore every bucket, and hand most of them back at once.
+const startWait = 3 * time.Second
 
 // Options are the dependencies and settings of the controller.
 type Options struct {
@@ -45,11 +50,13 @@ type controller struct {
 	buckets           placement.BucketPlanner
 	excluded          []int32 // for broken links
 	excludedSince     time.Time
+	began             time.Time
+	live              map[int32]meta.Live // at the last check
 }
 
 // Run acts as the controller whenever this node holds the lease, until the node's life ends.
 func Run(o Options) {
-	c := &controller{o: o, balanced: time.Now()}
+	c := &controller{o: o, balanced: time.Now(), began: time.Now()}
 	for tick := time.Tick(Tick); o.Env.Life.Err() == nil; {
 		changed := o.Meta.Changes()
 		if err := c.step(time.Now()); err != nil && o.Env.Life.Err() == nil {
@@ -99,7 +106,12 @@ func (c *controller) step(now time.Time) error {
 		return nil
 	}
 	final := !policy.AwaitReplicas && !c.o.Catalog.Outdated(view)
-	commands := append(placement.Plan(view, policy), c.buckets.Plan(view, policy.Drained)...)
+	commands := placement.Plan(view, policy)
+	if now.Sub(c.began) < startWait && placement.OwnerIsStarting(view, c.live) {
+		final = false
+	} else {
+		commands = append(commands, c.buckets.Plan(view, policy.Drained)...)
+	}
 	commands = append(commands, placement.MovingBuckets(view)...)
 	if len(commands) == 0 && final {
 		c.settled = view
@@ -124,6 +136,7 @@ func (c *controller) checkLiveness(ctx context.Context) error {
 		c.disconnected = time.Now()
 		return err
 	}
+	c.live = maps.Clone(live)
 	commands := c.fenceExcluded(view, live)
 	// After an outage of the metadata store every node needs time to renew its key.
 	if time.Since(c.disconnected) >= c.o.SessionTimeout {

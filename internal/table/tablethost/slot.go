@@ -121,7 +121,8 @@ func (h *Host) close(id meta.BucketID, b *Bucket) {
 	_, idle := h.idle[id] // stopIfIdle has stored what is needed
 	h.mu.Unlock()
 	if b.KV != nil {
-		if exists && healthy && !idle {
+		skipsSnapshot := idle || (b.KV.IsCheapToReplay() && isClusterStopping(h.o.Meta.View()))
+		if exists && healthy && !skipsSnapshot {
 			ctx, cancel := context.WithTimeout(h.life, finalSnapshotTimeout)
 			semaphore := h.snapshots
 			if b.KV.IsCheapToReplay() { // it mostly waits for the store, and so do the bucket's writers
