@@ -79,6 +79,7 @@ run_keyed() {
 	program ./bench/cluster -keyed floor,tidemark,release,kafka -warmup 100s
 	program ./bench/cluster -keyed tidemark-tls,release-tls,kafka-tls -partitions 300 -warmup 100s
 }
+run_coordinator() { program ./bench/cluster -etcd group -pause 250ms; } # needs root
 run_network() { program ./bench/cluster -etcd network -rounds 2 -pause 250ms; } # needs root; its table in the manual is not generated
 run_elections() { program ./bench/cluster -etcd elections -duration 30s -batch 1000000; }
 run_transactions() { program ./bench transactions -servers tidemark,kafka-flush -warm 30s; }

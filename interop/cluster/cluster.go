@@ -156,7 +156,7 @@ func (c *Cluster) addNode(o Options, id int32, etcd string) (err error) {
 		FlightProtocol: o.FlightProtocol,
 	}
 	if o.Network != nil {
-		options.Namespace, options.Host = namespace(id), host(id)
+		options.Machine = o.Network.Machine(id)
 		options.Args = append(options.Args, "--insecure-listen")
 	}
 	n.Server, err = server.NewTidemark(options)

@@ -10,6 +10,8 @@ import (
 	"os/exec"
 	"strings"
 	"syscall"
+
+	"github.com/tidemark-io/tidemark/interop/server"
 )
 
 // outerVariable holds the network namespace of the process that called [Isolated].
@@ -20,8 +22,10 @@ const ClientMachine = 9
 
 // The ports on a [Network] by which packets are dropped.
 const (
-	etcdPort  = 2379 // and the next
-	storePort = 9000
+	etcdPort   = 2379 // and the next
+	storePort  = 9000
+	kafkaPort  = 9092
+	flightPort = 9123
 )
 
 func ownNamespace() string {
@@ -84,6 +88,11 @@ func NewNetwork() (*Network, error) {
 		}
 	}
 	return &Network{}, nil
+}
+
+// Machine returns where a node runs.
+func (*Network) Machine(node int32) server.Machine {
+	return server.Machine{Namespace: namespace(node), Host: host(node)}
 }
 
 // ServeStore serves a handler of S3's requests until the process ends, and returns the nodes' --store.

@@ -95,9 +95,10 @@ func TestANodeWithoutEtcdOrTheStoreLeavesAndRejoins(t *testing.T) {
 
 func TestOneBrokenLinkCostsOneNodeAndIsNamed(t *testing.T) {
 	onNetwork(t, func(w networkWorkload) {
-		for _, n := range w.Nodes { // with and without etcd's leader at one end
+		for i, fault := range []Fault{OneLink, OneLink, OneLink, OneFlightLink} {
+			n := w.Nodes[i%len(w.Nodes)] // with and without etcd's leader at one end
 			second, third := w.others(n)[0], w.others(n)[1]
-			w.must(w.network.Cut(OneLink, n.ID))
+			w.must(w.network.Cut(fault, n.ID))
 			_, err := third.Await(w.ctx, func(s *clusterstatus.Status) bool { return len(s.BrokenLinks) == 2 })
 			w.must(err)
 			ready := w.awaitService(2)
@@ -111,7 +112,7 @@ func TestOneBrokenLinkCostsOneNodeAndIsNamed(t *testing.T) {
 			require.Contains(t, string(findings), link)
 
 			require.True(t, slices.Equal(ready, w.awaitService(2)), "the same node stays out")
-			w.repair(OneLink)
+			w.repair(fault)
 		}
 	})
 }

@@ -29,11 +29,17 @@ var (
 	OneLink = Fault{Name: "one link breaks", rules: func(node, second, _ int32) []string {
 		return between(node, second)
 	}}
+	OneFlightLink = Fault{Name: "one link breaks for Flight only", rules: func(node, second, _ int32) []string {
+		return onPorts(between(node, second), flightPort)
+	}}
 	WithoutEtcd = Fault{Name: "a node loses etcd", rules: func(node, second, third int32) []string {
 		return onPorts(between(node, second, third), etcdPort, etcdPort+1)
 	}}
 	WithoutStore = Fault{Name: "a node loses the store", rules: func(node, _, _ int32) []string {
 		return onPorts(between(node, ClientMachine), storePort)
+	}}
+	WithoutClients = Fault{Name: "the clients lose all nodes", rules: func(node, second, third int32) []string {
+		return onPorts(between(ClientMachine, node, second, third), kafkaPort, flightPort)
 	}}
 	AllLinks = Fault{Name: "all links break", rules: func(node, second, third int32) []string {
 		return slices.Concat(between(node, second, third), between(second, third))

@@ -17,7 +17,7 @@ def table_writer(servers: str) -> Callable[[], object]:
     return lambda: db.write("rows", rows)
 
 
-def group_member(servers: str) -> Callable[[], object]:
+def group_member(servers: str, has_defaults: bool) -> Callable[[], object]:
     """Returns a step that produces a record to each partition, and receives them as a member of a group."""
     settings = {
         "bootstrap.servers": servers,
@@ -27,6 +27,8 @@ def group_member(servers: str) -> Callable[[], object]:
         "log_level": 0,
     }
     producer = confluent_kafka.Producer({**settings, "enable.idempotence": True})
+    if has_defaults:
+        settings = {"bootstrap.servers": servers, "log_level": 0}
     consumer = confluent_kafka.Consumer({**settings, "group.id": "pauses", "auto.offset.reset": "earliest"})
     consumer.subscribe(["group"])
     steps = 0
@@ -48,7 +50,8 @@ def group_member(servers: str) -> Callable[[], object]:
 
 
 def main() -> None:
-    step = {"python": table_writer, "librdkafka": group_member}[sys.argv[1]](sys.argv[2])
+    kind, servers = sys.argv[1:]
+    step = table_writer(servers) if kind == "python" else group_member(servers, kind == "librdkafka-defaults")
     for _ in sys.stdin:
         step()
         print("done", flush=True)

@@ -23,7 +23,8 @@ type KafkaOptions struct {
 	// Listeners are further listeners, in the form of the setting of that name.
 	Listeners string
 
-	voter string // the controller's address in a static quorum; empty for a single node
+	voter   string // the controller's address in a static quorum; empty for a single node
+	machine Machine
 }
 
 // clusterID is the id of every cluster that is formatted here; nothing depends on its value.
@@ -55,6 +56,9 @@ func NewKafka(in Install, o KafkaOptions) (*Server, error) {
 		return nil, fmt.Errorf("kafka: %w", err)
 	}
 	controller = cmp.Or(o.voter, controller)
+	if o.machine.Host != "" {
+		addr = o.machine.Host + ":9092"
+	}
 	data := filepath.Join(o.Dir, "data")
 	settings := map[string]string{
 		"process.roles":                                    "broker,controller",
@@ -103,6 +107,6 @@ func NewKafka(in Install, o KafkaOptions) (*Server, error) {
 	}
 	return &Server{
 		name: "kafka", addr: addr, dataDir: data, ask: namesItself(addr),
-		command: func() *exec.Cmd { return in.java(jvm, "kafka.Kafka", []string{config}) },
+		command: func() *exec.Cmd { return o.machine.command(in.java(jvm, "kafka.Kafka", []string{config})) },
 	}, nil
 }

@@ -18,6 +18,22 @@ func StartKafkaCluster(ctx context.Context, in Install, dir string, size int) (n
 	return startKafkaCluster(ctx, in, dir, size, func(int, *KafkaOptions) {})
 }
 
+// StartKafkaClusterOn is [StartKafkaCluster] with a small JVM on each machine, and with groups that survive the loss of one.
+func StartKafkaClusterOn(ctx context.Context, in Install, dir string, machines ...Machine) ([]*Server, error) {
+	const controllerPort = ":9093"
+	var voters []string
+	for i, m := range machines {
+		voters = append(voters, fmt.Sprint(i+1, "@", m.Host, controllerPort))
+	}
+	return startKafkaCluster(ctx, in, dir, len(machines), func(i int, o *KafkaOptions) {
+		o.Heap = ""
+		o.machine = machines[i]
+		o.voter = machines[i].Host + controllerPort
+		o.Settings["controller.quorum.voters"] = strings.Join(voters, ",")
+		o.Settings["offsets.topic.replication.factor"] = fmt.Sprint(len(machines))
+	})
+}
+
 // StartKafkaClusterWithTLS is [StartKafkaCluster] with a further listener on each node, which has TLS and which the replicas use too.
 // It returns the addresses of those, and what their clients need.
 func StartKafkaClusterWithTLS(ctx context.Context, in Install, dir string, size int) (nodes []*Server, addrs []string, _ *tls.Config, err error) {

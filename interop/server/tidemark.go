@@ -28,8 +28,7 @@ type TidemarkOptions struct {
 	Addr string
 	// WorkDir is the working directory of the process; the default is the caller's.
 	WorkDir string
-	// Namespace is a network namespace of `ip netns` to run in, and Host its address, at which the server then has the default ports.
-	Namespace, Host string
+	Machine Machine
 }
 
 // BuildTidemark builds the program of the tree around this module into dir and returns its path. If INTEROP_BINARY names
@@ -64,8 +63,8 @@ func NewTidemark(o TidemarkOptions) (*Server, error) {
 	if err != nil {
 		return nil, fmt.Errorf("tidemark: %w", err)
 	}
-	if o.Host != "" {
-		addr, web, flight = o.Host+":9092", o.Host+":9180", o.Host+":9123"
+	if host := o.Machine.Host; host != "" {
+		addr, web, flight = host+":9092", host+":9180", host+":9123"
 	}
 	// The ports are chosen here, not by the server, so that a restart uses the same addresses.
 	args := append([]string{"serve", "--data-dir", o.Dir, "--kafka-listen", addr, "--http-listen", web, "--flight-listen", o.FlightProtocol + flight}, o.Args...)
@@ -82,9 +81,7 @@ func NewTidemark(o TidemarkOptions) (*Server, error) {
 			script := fmt.Sprintf(`ulimit -n %d && exec "$@"`, o.OpenFiles)
 			command = exec.Command("sh", append([]string{"-c", script, "sh", s.binary}, args...)...)
 		}
-		if o.Namespace != "" {
-			command = exec.Command("nsenter", append([]string{"--net=/run/netns/" + o.Namespace}, command.Args...)...)
-		}
+		command = o.Machine.command(command)
 		command.Dir = o.WorkDir
 		command.Env = withoutSettings(os.Environ())
 		return command

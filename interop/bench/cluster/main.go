@@ -31,7 +31,7 @@ var (
 	warmup     = flag.Duration("warmup", 20*time.Second, "load on Kafka before it is measured; its JIT needs about 100s")
 	batchBytes = flag.Int("batch", 16<<10, "largest batch in bytes; the default is the Java producer's")
 	withKafka  = flag.Bool("kafka", true, "measure Apache Kafka too")
-	etcdPart   = flag.String("etcd", "", "measure instead: failover, network faults, or elections under a busy disk")
+	etcdPart   = flag.String("etcd", "", "measure instead: failover, network faults, a group whose coordinator vanishes, or elections under a busy disk")
 	rounds     = flag.Int("rounds", 3, "measurements of each row, or rounds of -etcd failover, each with five kills and restarts")
 	delay      = flag.Duration("delay", 40*time.Millisecond, "what the store of -etcd failover adds to each request")
 	outside    = flag.Bool("outside", false, "give the nodes of -etcd failover an outside etcd")
@@ -67,11 +67,13 @@ func run(env driver.Env) error {
 	case "failover":
 		return compareFailover(ctx, env)
 	case "network":
-		return measureNetworkFaults(ctx, env)
+		return onNetwork(ctx, env, measureNetworkFaults)
+	case "group":
+		return onNetwork(ctx, env, compareGroups)
 	case "elections":
 		return countElections(ctx, env)
 	}
-	return fmt.Errorf("-etcd is failover, network or elections, not %q", *etcdPart)
+	return fmt.Errorf("-etcd is failover, network, group or elections, not %q", *etcdPart)
 }
 
 func compareWithKafka(ctx context.Context, env driver.Env) error {

@@ -20,7 +20,7 @@ import (
 const (
 	// cutTime is how long a fault lasts at least. It goes on until every client is served again.
 	cutTime = 15 * time.Second
-	// outageTime is how long all links are broken.
+	// outageTime is how long all links are broken, or those of the clients.
 	outageTime = 30 * time.Second
 )
 
@@ -31,19 +31,23 @@ type networkBench struct {
 	clients []writer
 }
 
-// measureNetworkFaults runs this program again in namespaces of its own, which needs root.
-func measureNetworkFaults(ctx context.Context, env driver.Env) error {
+// onNetwork runs this program again in namespaces of its own, which needs root, and calls measure there.
+func onNetwork(ctx context.Context, env driver.Env, measure func(context.Context, driver.Env, *cluster.Network) error) error {
 	if !cluster.IsIsolated() {
 		child := cluster.Isolated(ctx, os.Args[1:]...)
 		child.Env = append(child.Env, "INTEROP_BINARY="+env.Binary)
 		child.Stdout, child.Stderr = os.Stdout, os.Stderr
 		return child.Run()
 	}
-	selected, err := regexp.Compile(*faults)
+	network, err := cluster.NewNetwork()
 	if err != nil {
 		return err
 	}
-	network, err := cluster.NewNetwork()
+	return measure(ctx, env, network)
+}
+
+func measureNetworkFaults(ctx context.Context, env driver.Env, network *cluster.Network) error {
+	selected, err := regexp.Compile(*faults)
 	if err != nil {
 		return err
 	}
@@ -80,7 +84,8 @@ func measureNetworkFaults(ctx context.Context, env driver.Env) error {
 // runRound cuts off etcd's leader in the first of three rounds, and a follower in the others.
 func (b *networkBench) runRound(ctx context.Context, selected *regexp.Regexp, round int32) error {
 	for _, fault := range []cluster.Fault{
-		cluster.Vanished, cluster.WithoutPeers, cluster.CannotSend, cluster.CannotReceive, cluster.OneLink, cluster.WithoutEtcd, cluster.WithoutStore,
+		cluster.Vanished, cluster.WithoutPeers, cluster.CannotSend, cluster.CannotReceive, cluster.OneLink, cluster.OneFlightLink,
+		cluster.WithoutEtcd, cluster.WithoutStore,
 	} {
 		if !selected.MatchString(fault.Name) {
 			continue
@@ -103,6 +108,7 @@ func (b *networkBench) runRound(ctx context.Context, selected *regexp.Regexp, ro
 		run       func() error
 	}{
 		{cluster.AllLinks.Name, outageTime, func() error { return errors.Join(b.cut(cluster.AllLinks, 1, outageTime), b.heal(ctx)) }},
+		{cluster.WithoutClients.Name, outageTime, func() error { return errors.Join(b.cut(cluster.WithoutClients, 1, outageTime), b.heal(ctx)) }},
 		{"all are stopped", 0, func() error { return b.stopAll(ctx) }},
 		{"all are killed", 0, func() error { return b.killAll(ctx) }},
 	} {
