@@ -16,10 +16,12 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/schema"
 	"github.com/tidemark-io/tidemark/internal/schema/decode"
+	"github.com/tidemark-io/tidemark/internal/schema/protomessage"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
@@ -277,6 +279,9 @@ func (s *Service) checkSubject(ctx context.Context, d *definition) error {
 	format := string(decode.FormatOf(latest))
 	if d.Format != "" && d.Format != protocol.FormatDebezium && d.Format != format {
 		return invalid("subject %.300q has the format %s, not %s", d.Subject, format, d.Format)
+	}
+	if guess := protomessage.DescribeGuess(latest.Protobuf); guess != "" {
+		warning.Add(ctx, "%s", guess)
 	}
 	return nil
 }

@@ -97,15 +97,15 @@ func customFormat(code string) (format cellFormat) {
 
 var escapeCell = strings.NewReplacer(`\`, `\\`, "\t", `\t`, "\n", `\n`, "\r", `\r`)
 
-// text returns a cell as a field of the dialect escapesSheet.
-func (f cellFormats) text(c cell) string {
+// text returns a cell as a field of the dialect escapesSheet, and whether it is a time that has lost digits.
+func (f cellFormats) text(c cell) (_ string, isRounded bool) {
 	raw := c.value
 	if c.kind == "b" {
-		return strconv.FormatBool(raw == "1" || raw == "true")
+		return strconv.FormatBool(raw == "1" || raw == "true"), false
 	}
 	number, err := strconv.ParseFloat(raw, 64)
 	if (c.kind != "" && c.kind != "n") || err != nil || math.IsNaN(number) || math.IsInf(number, 0) {
-		return escapeCell.Replace(raw)
+		return escapeCell.Replace(raw), false
 	}
 	var format cellFormat
 	if c.style >= 0 && c.style < len(f.byStyle) {
@@ -114,23 +114,29 @@ func (f cellFormats) text(c cell) string {
 	const endOfDates = 2_958_466 // 10000-01-01
 	switch size := math.Abs(number); {
 	case format.elapsed && size < endOfDates, format.clock && !format.date && number >= 0 && number < 1:
-		return elapsedText(number)
+		return elapsedText(number), hasMicroseconds(number)
 	case (format.date || format.clock) && size < endOfDates:
-		return f.dateText(number, format.clock)
+		return f.dateText(number, format.clock), hasMicroseconds(number)
 	case strings.Trim(raw, "-0123456789") == "": // it may have more digits than a float64
 		if number >= 0 {
 			raw = strings.Repeat("0", max(0, format.digits-len(raw))) + raw
 		}
-		return raw
+		return raw, false
 	case size >= 1e15 || (size != 0 && size < 1e-6):
 		raw = strconv.FormatFloat(number, 'e', -1, 64)
 	default:
 		raw = strconv.FormatFloat(number, 'f', -1, 64)
 	}
-	return numberMark + raw
+	return numberMark + raw, false
 }
 
 const millisPerDay = 24 * 60 * 60 * 1000 // spreadsheets resolve no finer time
+
+// hasMicroseconds reports whether a time is further from a whole millisecond than a spreadsheet's 15 digits explain.
+func hasMicroseconds(days float64) bool {
+	millis := math.Abs(days) * millisPerDay
+	return math.Abs(millis-math.Round(millis)) > max(millis*5e-15, 0.0005)
+}
 
 func elapsedText(days float64) string {
 	millis, sign := int64(math.Round(math.Abs(days)*millisPerDay)), ""

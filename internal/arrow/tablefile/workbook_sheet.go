@@ -202,7 +202,7 @@ func (b *workbook) writeSheet(ctx context.Context, s sheet, out *bufio.Writer, n
 	defer func() { err = errors.Join(err, part.Close()) }()
 	scanner := cellScanner{stream: newXMLStream(part), strings: b.strings}
 	var written int // rows
-	var uncomputed string
+	var uncomputed, rounded string
 	var values []string
 	for ctx.Err() == nil {
 		err := scanner.next()
@@ -222,7 +222,11 @@ func (b *workbook) writeSheet(ctx context.Context, s sheet, out *bufio.Writer, n
 		for i, c := range scanner.cells {
 			values = append(values, "")
 			if c.value != "" {
-				values[i] = b.formats.text(c)
+				text, isRounded := b.formats.text(c)
+				if isRounded && rounded == "" {
+					rounded = cellName(i+1, scanner.row)
+				}
+				values[i] = text
 				filled = i + 1
 			} else if c.formula && c.kind != "str" && uncomputed == "" {
 				uncomputed = cellName(i+1, scanner.row)
@@ -239,6 +243,9 @@ func (b *workbook) writeSheet(ctx context.Context, s sheet, out *bufio.Writer, n
 	}
 	if uncomputed != "" {
 		note(fmt.Sprintf("formulas without a stored result, as in cell %s, are null; a spreadsheet program computes them when it saves the file", uncomputed))
+	}
+	if rounded != "" {
+		note(fmt.Sprintf("times with finer digits, as in cell %s, are rounded to the millisecond", rounded))
 	}
 	if scanner.merged != "" {
 		note(fmt.Sprintf("of merged cells such as %q, only the first has the value and the others are null", scanner.merged))

@@ -65,6 +65,20 @@ func TestAComputedAmountFitsADecimalColumn(t *testing.T) {
 	require.Equal(t, "a,b\n3.30,3.3000000000000003\n", out)
 }
 
+func TestATimeThatLosesMicrosecondsIsNoted(t *testing.T) {
+	for days, isNoted := range map[float64]bool{46085.5 + 0.0004/86400: true, 46085.3333333333: false, 46085.5 + 0.001/86400: false} {
+		data := workbookOf(t, [][]any{{"at"}, {days}}, func(f *excelize.File) {
+			style, err := f.NewStyle(&excelize.Style{NumFmt: 22})
+			require.NoError(t, err)
+			require.NoError(t, f.SetCellStyle("Sheet1", "A2", "A2", style))
+		})
+		var notes string
+		_, _, err := convert(t, data, "", "csv", Options{Note: func(s string) { notes += s }})
+		require.NoError(t, err)
+		require.Equal(t, isNoted, strings.Contains(notes, "cell A2, are rounded"), days)
+	}
+}
+
 func TestASheetIsChosenAndWhatIsLeftOutIsReported(t *testing.T) {
 	data := workbookOf(t, nil, func(f *excelize.File) {
 		for _, name := range []string{"Hidden", "March", "April"} {

@@ -18,6 +18,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/schema"
 	"github.com/tidemark-io/tidemark/internal/schema/decode"
 	"github.com/tidemark-io/tidemark/internal/schema/encode"
+	"github.com/tidemark-io/tidemark/internal/schema/protomessage"
 )
 
 // schemaFlags are the flags by which produce and consume use a schema registry.
@@ -147,6 +148,18 @@ func (f *schemaFlags) decoding(c *cobra.Command, client *kclient.Flags, exact bo
 	source, err := f.source(client)
 	if err != nil {
 		return nil, err
+	}
+	for _, subject := range []string{f.keySubject, f.subject} {
+		if subject == "" {
+			continue
+		}
+		latest, err := source.Latest(c.Context(), subject)
+		if err != nil { // the first record that needs it reports that
+			continue
+		}
+		if guess := protomessage.DescribeGuess(latest.Protobuf); guess != "" {
+			cli.Warnf(c, "%s", guess)
+		}
 	}
 	d := &recordDecoder{
 		c: c, asked: asked,

@@ -16,16 +16,34 @@ func Main(file protoreflect.FileDescriptor) (protoreflect.MessageDescriptor, err
 	if messages.Len() == 0 {
 		return nil, errors.New("the schema has no message")
 	}
+	if roots := unused(messages); len(roots) > 0 {
+		return roots[0], nil
+	}
+	return messages.Get(0), nil
+}
+
+// DescribeGuess returns a warning if [Main] has several messages to choose from, and otherwise "". file may be nil.
+func DescribeGuess(file protoreflect.FileDescriptor) string {
+	if file == nil || file.Messages().Len() < 2 || len(unused(file.Messages())) == 1 {
+		return ""
+	}
+	chosen, _ := Main(file) // it has messages
+	return fmt.Sprintf("the schema has several messages, and records without Confluent's prefix are read as %s; "+
+		"for another, use a subject whose schema begins with it", chosen.FullName())
+}
+
+// unused returns the messages that no other one uses as a field.
+func unused(messages protoreflect.MessageDescriptors) (roots []protoreflect.MessageDescriptor) {
 	used := map[protoreflect.FullName]bool{}
 	for i := range messages.Len() {
 		markUsed(used, messages.Get(i), messages.Get(i))
 	}
 	for i := range messages.Len() {
 		if !used[messages.Get(i).FullName()] {
-			return messages.Get(i), nil
+			roots = append(roots, messages.Get(i))
 		}
 	}
-	return messages.Get(0), nil
+	return roots
 }
 
 func markUsed(used map[protoreflect.FullName]bool, top, message protoreflect.MessageDescriptor) {

@@ -258,7 +258,8 @@ func (p *plan) notes(old protocol.Options, refill *Refill) (notes []string) {
 		notes = append(notes, "The rows that are left out stay in the old table until that expires, or 'tidemark table purge' erases it.")
 	}
 	if len(old.PrimaryKey) > 0 && refill == nil {
-		notes = append(notes, "The new changelog begins with the current rows. Earlier updates and deletes are only in the old table, and expire with it.")
+		notes = append(notes, "The new changelog begins with the current rows. Earlier updates and deletes are only in the old table, and expire with it. "+
+			"A row may get a later time, as when the changelog no longer has its last change.")
 	}
 	if len(old.PrimaryKey) > 0 && !p.keepsRecordKeys && !refill.isOfView() {
 		notes = append(notes, "The records of the changelog get other keys, and no deletes for the former ones. "+
