@@ -103,10 +103,14 @@ type sentBatch struct {
 
 // NewWriter returns a writer for an existing table, in its current schema. ctx bounds the writer's whole life.
 func (c *Client) NewWriter(ctx context.Context, name string, options WriterOptions) (*Writer, error) {
-	table, err := c.DescribeTable(ctx, name)
+	described, err := c.described(ctx, protocol.ActionDescribeTable, protocol.Named{Name: name})
 	if err != nil {
 		return nil, err
 	}
+	if options.Delete {
+		flightrpc.Report(ctx, described.DeleteWarnings)
+	}
+	table := described.Table
 	codec, err := arrowbatch.ParseCodec(cmp.Or(options.Compression, table.Options.Compression, "zstd"))
 	switch {
 	case err != nil:

@@ -59,7 +59,10 @@ func describeTable(s *tableservice.Service) func(context.Context, protocol.Named
 		if err != nil {
 			return flightrpc.DescribedTable{}, err
 		}
-		return flightrpc.DescribedTable{Table: t, SQLColumns: s.Feeds.SQLColumns(t.Name), ReadWarnings: s.Feeds.ReadWarnings(ctx, t.Name)}, nil
+		return flightrpc.DescribedTable{
+			Table: t, SQLColumns: s.Feeds.SQLColumns(t.Name),
+			ReadWarnings: s.Feeds.ReadWarnings(ctx, t.Name), DeleteWarnings: s.Feeds.DeleteWarnings(ctx, t.Name),
+		}, nil
 	}
 }
 

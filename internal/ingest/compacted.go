@@ -1,6 +1,7 @@
 package ingest
 
 import (
+	"github.com/tidemark-io/tidemark/internal/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/placement/objectstate"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -13,6 +14,18 @@ func (s *Service) mergesCompacted(d *definition, options protocol.Options) bool 
 	}
 	config, err := s.o.TopicConfig(topic.Name, objectstate.Settings(topic))
 	return err == nil && config.CleanupPolicy.Compacts()
+}
+
+// noteGap adds a caveat if compaction has overtaken the reader. What it had removed before the start was never to be read.
+func (r *reader) noteGap(b protocol.Batch) {
+	if b.GapMs == 0 || !r.input.isCompacted() {
+		return
+	}
+	r.worker.tracker.update(func(p *progress) {
+		if b.GapMs > max(p.StartedMs, r.worker.def.CreatedMs) {
+			p.addCaveats(convert.Compacted)
+		}
+	})
 }
 
 // compactionWarning is empty for most definitions.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/tidemark-io/tidemark/internal/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/ingest/replay"
@@ -77,6 +78,8 @@ type definition struct {
 
 	// Resolved needs meta.LevelRelease080. It is replaced, never changed in place.
 	Resolved *resolution `json:"resolved,omitempty"`
+	// KnowsEdits means that its table was first filled at that level, and so remembers every edit.
+	KnowsEdits bool `json:"knows_edits,omitempty"`
 }
 
 type obstacle struct {
@@ -134,6 +137,11 @@ type progress struct {
 	DecimalTexts [][]string `json:"decimal_texts,omitempty"`
 	// Flattened means that the latest Debezium event with a row had no envelope. It is only a hint, which earlier releases drop.
 	Flattened bool `json:"flattened,omitempty"`
+	// StartedMs is when the source began, and RepartitionedMs the first timestamp in the latest partition that the topic has gained
+	// since. Both are in ms since 1970, or 0. Earlier releases drop them, and Caveats too.
+	StartedMs       int64        `json:"started_ms,omitempty"`
+	RepartitionedMs int64        `json:"repartitioned_ms,omitempty"`
+	Caveats         caveatCounts `json:"caveats,omitempty"`
 	// Failure says why the definition of the version Failed makes no progress.
 	Failure string `json:"failure,omitempty"`
 	Failed  uint64 `json:"failed,omitempty"`
@@ -176,8 +184,16 @@ func (p *progress) start(partition int32) int64 {
 	return 0
 }
 
+func (p *progress) startPositions() (start []position) {
+	for _, offset := range p.Starts {
+		start = append(start, position{Next: offset})
+	}
+	return start
+}
+
 // markStarts makes the positions the beginning of a source.
-func (p *progress) markStarts() {
+func (p *progress) markStarts(now time.Time) {
+	p.StartedMs = now.UnixMilli()
 	p.Starts = make([]int64, len(p.Positions))
 	for partition, at := range p.Positions {
 		p.Starts[partition] = at.Next

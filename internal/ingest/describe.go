@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -118,7 +119,8 @@ func (s *Service) describe(ctx context.Context, d *definition) (*protocol.Ingest
 	if d.Topics != "" {
 		return result, s.describeMembers(ctx, d, result)
 	}
-	result.Warning = cmp.Or(result.Warning, s.collisionWarning(ctx, d), s.compactionWarning(d), s.textWarning(d, p), flattenedWarningOf(p))
+	caveats := strings.Join(d.describeCaveats(p.Caveats), "; ")
+	result.Warning = cmp.Or(result.Warning, s.collisionWarning(ctx, d), caveats, s.compactionWarning(d), s.textWarning(d, p), flattenedWarningOf(p))
 	if !auth.Allowed(ctx, auth.Read, auth.Topic(d.Topic)) { // reasons quote records
 		result.LastError = ""
 		if result.Reason != "" {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -35,4 +36,13 @@ func (s *Service) noteSharedRows(ctx context.Context, d *definition) error {
 		return nil
 	}
 	return err
+}
+
+// warnOfEarlierEdits warns whoever rebuilds an ingestion that has run under a release whose tables remembered no removal of rows.
+func (s *Service) warnOfEarlierEdits(ctx context.Context, d *definition) {
+	t := s.tableOf(d)
+	if d.KnowsEdits || t == nil || (t.Keyed() && !t.Partitioned) {
+		return
+	}
+	warning.Add(ctx, "rows that were trimmed from table %q or dropped with a partition before release 0.8.0 come back as the topic has them", t.Name)
 }

@@ -29,6 +29,8 @@ type eventHistory struct {
 	shared     sharedByPartition
 	// comparesPartitions means that a key's events can come from several partitions.
 	comparesPartitions bool
+	// repartitionedMs is that of the progress.
+	repartitionedMs int64
 }
 
 // rowState is what the checks need to know of a key's row.
@@ -79,7 +81,7 @@ func (r *run) checkEvents(ctx context.Context, table *tablecatalog.Table, record
 		return func() {}, nil
 	}
 	c.encodeKeys()
-	if c.comparesPartitions() || c.ordersDeletes() {
+	if c.remembersKeys() {
 		c.findOutdated()
 	}
 	if err := c.load(ctx); err != nil {
@@ -111,9 +113,13 @@ func (c *eventCheck) comparesPartitions() bool {
 	return c.run.history.comparesPartitions && len(c.table.Options.Aggregates) == 0
 }
 
+func (c *eventCheck) remembersKeys() bool {
+	return c.comparesPartitions() || c.ordersDeletes() || c.comparesFlattened()
+}
+
 func (c *eventCheck) isNeeded() bool {
 	hasNewErrors := c.run.history.rejections != nil && len(c.batch.Failures) > 0
-	return c.comparesPartitions() || c.ordersDeletes() || hasNewErrors || len(c.shared) > 0 || slices.ContainsFunc(c.batch.Index, c.dependsOnRow)
+	return c.remembersKeys() || hasNewErrors || len(c.shared) > 0 || slices.ContainsFunc(c.batch.Index, c.dependsOnRow)
 }
 
 func (c *eventCheck) hasPlaceholder(index int32) bool { return len(c.batch.Lacks(index)) > 0 }
@@ -137,9 +143,11 @@ func (c *eventCheck) encodeKeys() {
 
 var errOvertaken = errors.New("a newer change of its key came first, in another partition, and has kept a large value that this one may have changed")
 
-// findOutdated skips the events that come after a newer change of their key.
+// findOutdated skips the events that come after a newer change of their key, and adds a caveat where it cannot be sure of a row.
 func (c *eventCheck) findOutdated() {
 	history := &c.run.history
+	comparesFlattened := c.comparesFlattened()
+	lost := map[uint64]bool{}
 	for row, index := range c.batch.Index {
 		if row > 0 && c.batch.Index[row-1] == index {
 			continue
@@ -150,6 +158,9 @@ func (c *eventCheck) findOutdated() {
 		last, known := c.recent[key]
 		if !known {
 			last, known = history.recent.get(key)
+		}
+		if !known && record.Timestamp >= 0 && record.Timestamp < min(history.repartitionedMs, history.recent.forgottenMs) {
+			c.batch.AddCaveat(convert.LateEvent)
 		}
 		switch {
 		case known && last.outdates(change):
@@ -166,7 +177,20 @@ func (c *eventCheck) findOutdated() {
 		case record.Value == nil: // a tombstone has the order of its delete
 			change.order = last.order
 		}
+		switch {
+		case !comparesFlattened || c.skipped[index] || c.failures[index] != nil:
+		case !c.batch.Deleted[index]:
+			change.row = c.batch.Events[index].Fingerprint()
+			change.replaced = last.row
+			change.knowsReplaced = known
+			delete(lost, key)
+		case c.deletesReplacedRow(last, index):
+			lost[key] = true
+		}
 		c.recent[key] = change
+	}
+	if len(lost) > 0 {
+		c.batch.AddCaveat(convert.DeferredKey)
 	}
 }
 

@@ -50,7 +50,7 @@ func (s *Service) Feeds(view *meta.State, t *tablecatalog.Table) (feeds []tables
 		f := &feed{service: s, def: d, table: t, hasOwner: s.o.Owner(view, d.Name) != supervisor.NoOwner, pausedMirror: pausedMirror(view, d)}
 		f.index = view.Index()
 		f.saved = progressWithProblems(view, d)
-		feeds = append(feeds, tableservice.Feed{Sources: x.sourceTables(d), Problems: f.problems, Lag: f.lag})
+		feeds = append(feeds, tableservice.Feed{Sources: x.sourceTables(d), Problems: f.problems, DeleteProblems: f.deleteProblems, Lag: f.lag})
 		all = append(all, f)
 	}
 	if hasRest(t) && !s.o.Catalog.IsView(t.ID) { // a view has the warnings of its sources
@@ -59,12 +59,12 @@ func (s *Service) Feeds(view *meta.State, t *tablecatalog.Table) (feeds []tables
 	return feeds
 }
 
-// progressWithProblems returns the saved progress only if it has a failure, errors, missed records or values in the rest. A pattern
+// progressWithProblems returns the saved progress only if it has a failure, errors, caveats, missed records or values in the rest. A pattern
 // can have thousands of members, and decoding each progress would slow reads.
 func progressWithProblems(view *meta.State, d *definition) (p progress) {
 	stored, _ := view.Get(d.progressKey())
 	has := func(text string) bool { return bytes.Contains(stored.Value, []byte(text)) }
-	if has(`"failure"`) || has(`"rest_paths"`) || !has(`"errors":0`) || !has(`"missed":0`) {
+	if has(`"failure"`) || has(`"caveats"`) || has(`"rest_paths"`) || !has(`"errors":0`) || !has(`"missed":0`) {
 		p, _ = loadProgress(view, d) // its worker reports the error
 	}
 	return p
@@ -96,18 +96,30 @@ func (f *feed) lag(ctx context.Context) jobapi.Lag {
 
 func (f *feed) problems(context.Context) []tableservice.Problem {
 	problems := f.delays()
-	if message := f.def.describeUnresolved(f.counts()); message != "" {
+	for _, message := range f.def.describeDifferences(f.counts()) {
 		problems = append(problems, tableservice.Problem{Message: message, MayKnow: f.isVisible, DelaysNothing: true})
 	}
 	return problems
 }
 
-// counts may be zero if there are no errors and no missed records.
-func (f *feed) counts() protocol.IngestionCounts {
+// deleteProblems is needed because the delete of a key without a row leaves nothing in the changelog for a replay to find.
+func (f *feed) deleteProblems() []tableservice.Problem {
+	counts, _ := f.counts()
+	if rejected, _ := f.def.unresolved(counts); rejected == 0 || f.def.Refills != "" {
+		return nil
+	}
+	message := fmt.Sprintf("table %q lacks records that ingestion %q could not store; if a key that you delete has no row yet, "+
+		"a replay still stores its record, so delete that from the errors table too", f.table.Name, f.def.Name)
+	return []tableservice.Problem{{Message: message, MayKnow: f.isVisible}}
+}
+
+// counts may be zero if there are no errors, missed records or caveats.
+func (f *feed) counts() (protocol.IngestionCounts, caveatCounts) {
 	if w := f.service.trackingWorker(f.def); w != nil {
 		return w.tracker.counts()
 	}
-	return f.latestSaved().IngestionCounts
+	saved := f.latestSaved()
+	return saved.IngestionCounts, saved.Caveats
 }
 
 // latestSaved is [progressWithProblems] as of now. A worker may have saved and ended since the feed was made.

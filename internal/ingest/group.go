@@ -183,6 +183,11 @@ func (f *follower) advance(records []convert.Record, b *convert.Batch) {
 	f.worker.tracker.update(func(p *progress) {
 		for i := range records {
 			record := &records[i]
+			beginsRun := i == 0 || records[i-1].Partition != record.Partition
+			if beginsRun && f.merged && int(record.Partition) >= len(p.Starts) && p.position(record.Partition).Next == 0 {
+				p.RepartitionedMs = record.Timestamp
+				f.run.history.repartitionedMs = record.Timestamp
+			}
 			if i+1 == len(records) || records[i+1].Partition != record.Partition {
 				*p.at(record.Partition) = position{Next: record.Offset + 1, Last: record.Offset, Sum: checksum(record)}
 				f.run.history.shared.mark(record.Partition, p.at(record.Partition))
@@ -193,7 +198,8 @@ func (f *follower) advance(records []convert.Record, b *convert.Batch) {
 		p.Skipped += b.Skipped
 		p.Unmatched += b.Unmatched
 		p.noteMigrations(records, b)
-		p.noteFlattened(b)
+		p.noteFlattened(records, b)
+		p.addCaveats(b.Caveats...)
 		if f.def.Format == protocol.FormatDebezium && len(b.Index) > 0 {
 			p.DecimalTexts = f.numbers.Find(p.DecimalTexts, b.Rows)
 		}

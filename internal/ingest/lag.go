@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/tidemark-io/tidemark/internal/placement/jobapi"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
@@ -84,7 +85,7 @@ func (s *Service) measure(ctx context.Context, d *definition) (status jobapi.Sta
 		return status
 	}
 	lag, reason := b.after(p)
-	status.Reason = cmp.Or(reason, d.describeUnresolved(p.IngestionCounts))
+	status.Reason = cmp.Or(reason, strings.Join(d.describeDifferences(p.IngestionCounts, p.Caveats), "; "))
 	if b.mirrorErr == nil && slices.Min(b.acknowledged) >= 0 {
 		status.Records = &lag
 	}

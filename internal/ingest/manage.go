@@ -34,7 +34,12 @@ func (s *Service) Create(ctx context.Context, body protocol.CreateIngestion) (*p
 	if err := create(ctx, d, body.From); err != nil {
 		return nil, err
 	}
-	return s.describe(ctx, d)
+	created, err := s.describe(ctx, d)
+	if err == nil && created.Warning == "" && d.Topics == "" {
+		p, _ := s.progressOf(d) // describe has read it
+		created.Warning = s.firstFlattenedWarning(ctx, *d, p.startPositions())
+	}
+	return created, err
 }
 
 func (s *Service) newDefinition(ctx context.Context, body protocol.CreateIngestion) (*definition, error) {
@@ -70,6 +75,7 @@ func (s *Service) create(ctx context.Context, d *definition, from protocol.Place
 		s.warnOfUnorderedDeletes(ctx, *d, topic, start)
 	}
 	d.YieldsKeys = true
+	d.KnowsEdits = s.o.Catalog.NotesEdits()
 	s.o.Audit(ctx, "create ingestion", d.Name, d.auditDetail())
 	return s.startAt(ctx, d, topic, start)
 }
@@ -111,7 +117,7 @@ func (s *Service) startAt(ctx context.Context, d *definition, topic *meta.Topic,
 	previous := *d
 	*d = definition{
 		Record: d.Record, IngestionSpec: d.IngestionSpec, Creator: d.Creator, CreatedMs: d.CreatedMs, Parent: d.Parent,
-		TopicID: topic.ID, YieldsKeys: d.YieldsKeys, ErrorsBase: d.ErrorsBase,
+		TopicID: topic.ID, YieldsKeys: d.YieldsKeys, ErrorsBase: d.ErrorsBase, KnowsEdits: d.KnowsEdits,
 	}
 	if t, err := s.o.Catalog.Table(d.Table); err == nil {
 		d.bindToExisting(t)
@@ -136,7 +142,7 @@ func (s *Service) storeWithSource(ctx context.Context, d *definition, start []po
 	}
 	d.Source = rand.Uint64()
 	first := progress{Positions: start}
-	first.markStarts()
+	first.markStarts(s.o.Now())
 	return s.storeWithKey(ctx, d, d.progressKey(), jobrecord.Encode(first))
 }
 

@@ -161,6 +161,7 @@ func (m *merger) readStretch(ctx context.Context, r *reader, s *stretch) error {
 	ticket := protocol.Scan{Op: protocol.OpScan, MaxBytes: m.readBytes[r.partition]}
 	ticket.Offset = new(r.next)
 	err := r.input.scan(ctx, r.partition, ticket, func(rows arrow.RecordBatch, b tableservice.Batch) (bool, error) {
+		r.noteGap(b.Info)
 		s.records = rowscan.AppendRecords(s.records, rows)
 		s.next = max(s.next, b.Info.LastOffset+1)
 		s.bytes += int64(b.Size())

@@ -13,6 +13,8 @@ const recentKeysKept = 16 << 10
 // may deliver the older one later. Such a record is recognised here.
 type recentKeys struct {
 	young, old map[uint64]lastChange
+	// forgottenMs is the latest known timestamp of a stored change that they no longer have.
+	forgottenMs int64
 }
 
 type lastChange struct {
@@ -28,6 +30,11 @@ type lastChange struct {
 	// These are set only with versioned deletes. skipsTombstone means that the key's latest record is a delete that may have left
 	// the row, which its tombstone must then do too.
 	deletes, isSnapshot, skipsTombstone bool
+
+	// These are set only for flattened events that are rewritten. row is zero after a delete, and replaced is the row before it, if
+	// knowsReplaced is set.
+	row, replaced convert.Fingerprint
+	knowsReplaced bool
 }
 
 func (k *recentKeys) get(key uint64) (lastChange, bool) {
@@ -41,6 +48,9 @@ func (k *recentKeys) get(key uint64) (lastChange, bool) {
 func (k *recentKeys) add(changes map[uint64]lastChange) {
 	for key, change := range changes {
 		if k.young == nil || len(k.young) >= recentKeysKept {
+			for _, forgotten := range k.old {
+				k.forgottenMs = max(k.forgottenMs, forgotten.timeMs)
+			}
 			k.old = k.young
 			k.young = map[uint64]lastChange{}
 		}

@@ -43,7 +43,8 @@ func (s *Service) Check(ctx context.Context, body protocol.CreateIngestion) (res
 	}
 	s.warnOfUnorderedDeletes(ctx, *d, topic, start)
 	result, err = s.preview(ctx, *d, topic, start)
-	result.Warning = cmp.Or(result.Warning, s.compactionWarning(d))
+	d.TopicID = topic.ID
+	result.Warning = cmp.Or(result.Warning, s.compactionWarning(d), s.firstFlattenedWarning(ctx, *d, start))
 	return result, err
 }
 

@@ -125,6 +125,7 @@ func (r *reader) scan(ctx context.Context, ticket protocol.Scan) (caughtUp bool,
 	err = r.input.scan(ctx, r.partition, ticket, func(rows arrow.RecordBatch, b tableservice.Batch) (more bool, err error) {
 		r.worker.job.Report(part, nil)
 		r.worker.tracker.sawEnd(r.partition, b.Info.HighWatermark)
+		r.noteGap(b.Info)
 		caughtUp, err = r.take(ctx, rows, b)
 		return caughtUp, err
 	})

@@ -91,6 +91,9 @@ func (s *Service) planRebuild(ctx context.Context, body protocol.RebuildIngestio
 			return nil, err
 		}
 	}
+	if !body.AllowLoss {
+		s.warnOfEarlierEdits(ctx, d)
+	}
 	return plan, s.checkRefill(ctx, &next, plan.check)
 }
 

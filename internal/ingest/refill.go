@@ -162,7 +162,7 @@ func (s *Service) BeginRefill(ctx context.Context, refill rebuild.Refill, staged
 	d := &definition{
 		IngestionSpec: r.settings.After, Creator: r.current.Creator, CreatedMs: r.current.CreatedMs,
 		TopicID: r.current.TopicID, Source: rand.Uint64(), YieldsKeys: r.current.YieldsKeys, ErrorsBase: r.current.ErrorsBase,
-		AbsentSchemas: r.current.AbsentSchemas, Truncation: r.settings.Truncation, Refills: r.current.Name,
+		AbsentSchemas: r.current.AbsentSchemas, Truncation: r.settings.Truncation, Refills: r.current.Name, KnowsEdits: s.o.Catalog.NotesEdits(),
 	}
 	d.Name = refillPrefix + d.Refills
 	d.bindTo(staged)
@@ -172,7 +172,7 @@ func (s *Service) BeginRefill(ctx context.Context, refill rebuild.Refill, staged
 		d.Truncation.Run = d.Source
 	}
 	first := progress{Positions: r.settings.Start}
-	first.markStarts()
+	first.markStarts(s.o.Now())
 	change := tablejob.Replace(d.key(), 0, d)
 	change.Expect(staged)
 	change.Command.Put = append(change.Command.Put, jobrecord.Put(d.progressKey(), first))

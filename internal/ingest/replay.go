@@ -195,5 +195,6 @@ func (p replayer) Store(ctx context.Context, c replay.Converted, veto func(int32
 		written = append(written, result.sent.to)
 	}
 	commit()
+	p.run.worker.tracker.update(func(stored *progress) { stored.addCaveats(c.Batch.Caveats...) })
 	return written, nil
 }

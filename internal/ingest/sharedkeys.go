@@ -2,6 +2,7 @@ package ingest
 
 import (
 	"maps"
+	"slices"
 
 	"github.com/tidemark-io/tidemark/internal/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/ingest/reason"
@@ -162,4 +163,28 @@ func (c *eventCheck) leavesSharedKey(key string, index int32, deletes bool) bool
 	}
 	c.skipped[index] = true
 	return true
+}
+
+// comparesFlattened reports whether flattened deletes are compared with the rows that they remove.
+func (c *eventCheck) comparesFlattened() bool {
+	if len(c.table.Options.Aggregates) > 0 || c.run.def.isReplaying() || c.batch.HasDocuments() {
+		return false
+	}
+	at := slices.IndexFunc(c.batch.Index, func(index int32) bool { return c.batch.Events[index].IsRewritten() })
+	return at >= 0 && convert.MayDeferKeys(c.records[c.batch.Index[at]])
+}
+
+// deletesReplacedRow reports whether a flattened delete seems to mean the row that its key's last event has replaced. That event was
+// then an insert under a deferred constraint. PostgreSQL takes no such key as the replica identity, so the delete usually has all values.
+func (c *eventCheck) deletesReplacedRow(last lastChange, index int32) bool {
+	deleted := c.batch.Events[index].Fingerprint()
+	_, isFiltered := slices.BinarySearch(c.batch.Filtered, index)
+	hasOnlyKey := int(deleted.Values) <= len(c.table.Options.PrimaryKey)
+	switch {
+	case isFiltered, hasOnlyKey, last.row.Values == 0, deleted == last.row:
+		return false
+	case last.knowsReplaced:
+		return deleted == last.replaced
+	}
+	return deleted.Values >= last.row.Values // fewer may be the defaults of their columns
 }

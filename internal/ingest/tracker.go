@@ -55,10 +55,10 @@ func (t *tracker) rest() ([]convert.Misfits, []protocol.RestPath) {
 	return t.progress.Misfits, t.progress.RestPaths
 }
 
-func (t *tracker) counts() protocol.IngestionCounts {
+func (t *tracker) counts() (protocol.IngestionCounts, caveatCounts) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.progress.IngestionCounts
+	return t.progress.IngestionCounts, t.progress.Caveats
 }
 
 func (t *tracker) position(partition int32) position {

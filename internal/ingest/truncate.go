@@ -155,7 +155,7 @@ func (f *follower) progressAfter(ctx context.Context, t *truncation) (progress, 
 			*p.at(partition) = position{Next: next}
 		}
 	}
-	p.markStarts()
+	p.markStarts(f.o.Now())
 	return p, nil
 }
 
@@ -182,11 +182,11 @@ func (f *follower) firstNewer(ctx context.Context, converter *convert.Converter,
 	return first, err
 }
 
-// firstChange returns the index of the first record that writes or deletes a row, or the number of records.
+// firstChange returns the index of the first record that writes or deletes a row or gives a caveat, or the number of records.
 func firstChange(ctx context.Context, converter *convert.Converter, records []convert.Record) (int, error) {
 	for i := range records {
 		changes, err := converter.Decode(ctx, records[i:i+1], nil)
-		if err != nil || len(changes.Rows)+len(changes.Deletes) > 0 {
+		if err != nil || len(changes.Rows)+len(changes.Deletes) > 0 || changes.ContradictsTruncation {
 			return i, err
 		}
 	}

@@ -22,13 +22,14 @@ const missedSuffix = "were deleted from the topic before they were read"
 // recountTimeout keeps a large or unavailable table from holding up a new start.
 const recountTimeout = 10 * time.Second
 
-// resolution is the part of a progress's errors and missed records that reads do not warn of. A count is negative if the definition
+// resolution is the part of a progress's errors, missed records and caveats that reads do not warn of. A count is negative if the definition
 // has inherited unresolved records.
 type resolution struct {
 	Errors int64 `json:"errors,omitempty"`
 	Missed int64 `json:"missed,omitempty"`
 	// AcceptedBelow has for each partition the offset below which a user has accepted all errors.
-	AcceptedBelow []int64 `json:"accepted_below,omitempty"`
+	AcceptedBelow []int64      `json:"accepted_below,omitempty"`
+	Caveats       caveatCounts `json:"caveats,omitempty"`
 }
 
 func (s *Service) storesResolutions() bool { return s.o.Meta.View().Level() >= meta.LevelRelease080 }
@@ -47,6 +48,14 @@ func (d *definition) resolved() resolution {
 func (d *definition) unresolved(counts protocol.IngestionCounts) (rejected, missed int64) {
 	r := d.resolved()
 	return max(counts.Errors-r.Errors, 0), max(counts.Missed-r.Missed, 0)
+}
+
+// describeDifferences returns the warnings that [Service.Accept] ends.
+func (d *definition) describeDifferences(counts protocol.IngestionCounts, caveats caveatCounts) (messages []string) {
+	if message := d.describeUnresolved(counts); message != "" {
+		messages = append(messages, message)
+	}
+	return append(messages, d.describeCaveats(caveats)...)
 }
 
 // describeUnresolved is empty if there is nothing to warn of.
@@ -74,20 +83,20 @@ func recordsText(count int64) string {
 	return fmt.Sprint(count, " records")
 }
 
-// Accept ends the warning about the records that an ingestion has rejected or missed so far. They stay in the errors table.
+// Accept ends the warnings about an ingestion's caveats, and the records that it has rejected or missed so far. Those stay in the errors table.
 func (s *Service) Accept(ctx context.Context, body protocol.Named) (*protocol.Ingestion, error) {
 	return s.changeAndDescribe(ctx, body.Name, "accept errors of ingestion", func(d *definition) error {
 		if !s.storesResolutions() {
 			return fmt.Errorf("%w: accepting records needs every node of the cluster to run release 0.8.0 or later", meta.LevelTooLow)
 		}
 		p, err := s.progressOf(d)
-		if rejected, missed := d.unresolved(p.IngestionCounts); err != nil || rejected+missed == 0 {
+		if err != nil || len(d.describeDifferences(p.IngestionCounts, p.Caveats)) == 0 {
 			return err
 		}
 		if w := s.trackingWorker(d); w != nil { // counts that a crash lowered would hide later errors
 			w.save(ctx)
 		}
-		d.Resolved = &resolution{Errors: p.Errors, Missed: p.Missed, AcceptedBelow: nextOffsets(p.Positions)}
+		d.Resolved = &resolution{Errors: p.Errors, Missed: p.Missed, AcceptedBelow: nextOffsets(p.Positions), Caveats: d.acceptedCaveats(p.Caveats)}
 		return s.store(ctx, d)
 	})
 }
@@ -132,7 +141,7 @@ func (w *worker) resolvedAfter(ctx context.Context, state replay.State) (*resolu
 func (s *Service) detachUnresolved(d *definition) {
 	if p, err := s.progressOf(d); err == nil && s.storesResolutions() {
 		rejected, missed := d.unresolved(p.IngestionCounts)
-		d.Resolved = &resolution{Errors: -rejected, Missed: -missed, AcceptedBelow: d.resolved().AcceptedBelow}
+		d.Resolved = &resolution{Errors: -rejected, Missed: -missed, AcceptedBelow: d.resolved().AcceptedBelow, Caveats: d.detachedCaveats(p.Caveats)}
 	}
 }
 
@@ -142,7 +151,7 @@ func (s *Service) inheritUnresolved(ctx context.Context, d, previous *definition
 		return
 	}
 	rejected, missed := previous.unresolved(protocol.IngestionCounts{})
-	d.Resolved = &resolution{Missed: -missed}
+	d.Resolved = &resolution{Missed: -missed, Caveats: previous.Resolved.Caveats}
 	if accepted := previous.Resolved.AcceptedBelow; previous.TopicID == d.TopicID {
 		d.Resolved.AcceptedBelow = slices.Clone(accepted)
 		for partition := range min(len(accepted), len(start)) {

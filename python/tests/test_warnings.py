@@ -24,6 +24,15 @@ class WarningsTest(ServerTest):
         self.assertEqual([f"warning: {message}" for message in here], printed)
         return here
 
+    def test_a_delete_warns_while_a_replay_could_undo_it(self) -> None:
+        name = self.name
+        shell(f"""tidemark topic create {name}; printf '{{"id": 1, "n": 1}}\\n{{"id": 2, "n": 1000}}' | tidemark produce {name}
+            tidemark ingest create {name} --schema 'n int8' --strict --primary-key id --wait""")
+        self.assertIn("a replay still stores", self.caught(lambda: self.db.delete(name, 2))[0])
+        self.assertIn("a replay still stores", shell(f"tidemark delete {name} 2 2>&1"))
+        shell(f"tidemark ingest accept {name}")
+        self.assertEqual(self.caught(lambda: self.db.delete(name, 2)), [])
+
     def test_a_view_tells_of_the_jobs_that_feed_it(self) -> None:
         name, view = self.name, self.name + "_v"
         shell(f"""tidemark topic create {name}; echo '{{"id": "1", "amount": 1.25}}' | tidemark produce {name}

@@ -206,6 +206,9 @@ type Batch struct {
 	SourceRanges []SourceRange `json:"source_ranges,omitempty"`
 	// DeletedMs has the time of each row's delete in ms since 1970, for [Scan.Deleted]. Servers before 0.7.0 leave it out.
 	DeletedMs []int64 `json:"deleted_ms,omitempty"`
+	// GapMs is set if records are missing among these offsets of a topic, as after compaction. It is the latest timestamp of a Kafka batch
+	// that has such a gap or follows one, in ms since 1970. Servers before 0.8.0 leave it out.
+	GapMs int64 `json:"gap_ms,omitempty"`
 }
 
 // SourceRange is the offsets from First to Last of a partition.

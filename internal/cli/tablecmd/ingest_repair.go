@@ -43,7 +43,8 @@ func newIngestAccept(server *fclient.Flags) *cobra.Command {
 	c := &cobra.Command{
 		Use: "accept NAME...", Short: "End the warning about the records that a table lacks", Args: cli.AtLeastOne("NAME"),
 		Long: "Accept that the table lacks the records that the ingestion has rejected or missed so far, so that reads no longer warn of them.\n" +
-			"They stay in the errors table, and 'ingest replay' can still store them. A later error begins a new warning.",
+			"They stay in the errors table, and 'ingest replay' can still store them. A later error begins a new warning.\n" +
+			"The command also ends the warnings that the table may differ from its source.",
 		Example: "  tidemark ingest accept orders",
 	}
 	return asChange(server, c, "accepted", (*tableclient.Client).AcceptIngestion)

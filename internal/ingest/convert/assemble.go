@@ -40,6 +40,8 @@ type Batch struct {
 	Skipped int64
 	// Unmatched counts the deletes that were found to have no row.
 	Unmatched int64
+	// Caveats says why the rows may differ from the source's.
+	Caveats []Caveat
 
 	primaryKey []string
 }
@@ -128,6 +130,9 @@ func (c *Converter) Assemble(ctx context.Context, records []Record, changes *Cha
 		}
 	}
 	b.Rows, b.Index, b.Failures = all.Rows, all.Index, a.failures
+	if err == nil {
+		c.findCaveats(changes, b)
+	}
 	return b, err
 }
 

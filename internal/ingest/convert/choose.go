@@ -57,6 +57,7 @@ func (c *Converter) decodeChosen(ctx context.Context, records []Record, table *a
 	changes.Tombstones = slices.DeleteFunc(changes.Tombstones, func(index int32) bool { return texts.removed[index] })
 	changes.Failures = append(changes.Failures, texts.failures...)
 	changes.Filtered = texts.filtered
+	changes.excludesFromAllKeys = c.reshaping.excludesFromAllKeys
 	return changes, c.filterRows(ctx, records, table, changes)
 }
 

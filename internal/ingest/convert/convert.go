@@ -62,12 +62,16 @@ type Changes struct {
 	Filtered []int32
 	// Events has an element for each record if the format is Debezium's.
 	Events []Event
+	// ContradictsTruncation means that an event's time and log position put it on different sides of [Converter.SkipBefore].
+	ContradictsTruncation bool
 
 	types logicalTypes
 	// deleteVersion is the version column if Debezium's deletes compete by it, and otherwise empty.
 	deleteVersion string
 	// cut has the records in which a time has lost digits.
 	cut []int32
+	// excludesFromAllKeys is that of the [reshaping].
+	excludesFromAllKeys bool
 	// empty counts the records that are arrays without objects.
 	empty int64
 	// enveloped means that Debezium's events are not flattened, so that a delete precedes each tombstone.

@@ -66,14 +66,21 @@ func (r *eventReader) fail(index int32, err error) {
 func (r *eventReader) classify(index int32) []string {
 	c := r.changes
 	e := &c.Events[index]
-	skipBefore := r.converter.skipBefore
 	r.converter.sawEnvelope = true
+	isTruncated := false
+	if truncation := r.converter.skipBefore; truncation != (Order{}) {
+		order := e.Order()
+		isTruncated = order.Before(truncation)
+		if !e.IsSnapshot() && order.contradicts(truncation) { // a snapshot's time is that of its reading
+			c.ContradictsTruncation = true
+		}
+	}
 	switch {
 	case e.op == "":
 		r.fail(index, errNoOp)
 	case e.op == opTruncate:
 		c.Truncates = append(c.Truncates, Truncate{index, e.Order()})
-	case skipBefore != Order{} && e.Order().Before(skipBefore):
+	case isTruncated:
 		e.Voided = true
 	case e.op == opDelete && e.before.isRow():
 		e.HasVersion = e.hasRealVersion(c.deleteVersion)
@@ -154,6 +161,9 @@ func cutEnvelope(text []byte) (Event, eventKind) {
 	case !complete:
 		return Event{}, malformed
 	case !isEnvelope(hasOp, e.before.text != nil || e.after.text != nil, isObject(e.source.text), hasOthers, hasDeleted):
+		if hasDeleted {
+			return Event{rewritten: eventPart{text: text}}, flattened
+		}
 		return Event{}, flattened
 	}
 	return e, enveloped
@@ -167,6 +177,7 @@ func (r *eventReader) addJSON(ctx context.Context, all *groups, index int32, sch
 		r.fail(index, errNoObject)
 		return nil
 	case flattened:
+		r.changes.Events[index].rewritten = e.rewritten
 		r.addRow(all, index, schema, text, "")
 		return nil
 	}

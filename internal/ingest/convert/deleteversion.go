@@ -1,8 +1,8 @@
 package convert
 
 import (
+	"bytes"
 	"slices"
-	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
@@ -17,9 +17,17 @@ func (e *Event) hasRealVersion(column string) bool {
 	if column == "" || e.Order().Position > 0 {
 		return false
 	}
-	value := strings.Trim(e.before.field(column), `"`)
-	isZero := strings.Trim(value, "0.") == "" || strings.HasPrefix(value, "1970-01-01")
-	return !isZero && value != "null" && value != array.NullValueStr
+	return !isNullOrZero([]byte(e.before.field(column)))
+}
+
+// isNullOrZero reports whether the text of a value is null or zero, which a connector sends for one that it lacks.
+func isNullOrZero(value []byte) bool {
+	value = bytes.Trim(value, `"`)
+	switch string(value) {
+	case "null", array.NullValueStr, "false", "[]", "{}", "AA==":
+		return true
+	}
+	return len(bytes.Trim(value, "0.")) == 0 || bytes.HasPrefix(value, []byte("1970-01-01"))
 }
 
 // versionOf returns the version column if any of some records is a delete that has it, and otherwise "".

@@ -39,6 +39,8 @@ type Event struct {
 
 	op                    string // empty if the event is flattened
 	before, after, source eventPart
+	// rewritten is the row of a flattened event that has the field __deleted.
+	rewritten eventPart
 	// schemaless means that after is JSON without a schema.
 	schemaless bool
 	// changesKey means that before has another primary key than after.

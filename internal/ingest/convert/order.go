@@ -30,6 +30,19 @@ func (o Order) PrecedesInLog(other Order) bool {
 	return o.Position > 0 && o.TimeMs <= other.TimeMs && cmp.Or(cmp.Compare(o.File, other.File), cmp.Compare(o.Position, other.Position)) < 0
 }
 
+// maxClockStepMs tells a clock that was set back from a restore of the database, after which positions begin again.
+const maxClockStepMs = 60 * 60 * 1000
+
+// contradicts reports whether the times of two events give another order than their log positions, as when a clock is set back.
+func (o Order) contradicts(other Order) bool {
+	inLog := cmp.Or(cmp.Compare(o.File, other.File), cmp.Compare(o.Position, other.Position))
+	laterMs := o.TimeMs - other.TimeMs
+	if o.Position == 0 || other.Position == 0 {
+		return false
+	}
+	return (inLog > 0 && laterMs < 0) || (inLog < 0 && laterMs > 0 && laterMs <= maxClockStepMs)
+}
+
 // set takes one member of an event's source. A value that is no number counts as absent.
 func (o *Order) set(name string, text func() string) {
 	var to *int64

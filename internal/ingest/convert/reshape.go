@@ -16,6 +16,8 @@ import (
 type reshaping struct {
 	excluded exclusions
 	copies   []copiedField
+	// excludesFromAllKeys is set once rows had a type for which [exclusions.namesKeyOfMap] holds.
+	excludesFromAllKeys bool
 }
 
 // copiedField is a column that has the value of another field.

@@ -50,6 +50,7 @@ func (r *reshaping) events(events arrow.RecordBatch) (arrow.RecordBatch, error) 
 
 // fields reshapes a struct that stands for rows, and is no slice of another.
 func (r *reshaping) fields(original arrow.ArrayData) (arrow.ArrayData, error) {
+	r.excludesFromAllKeys = r.excludesFromAllKeys || r.excluded.namesKeyOfMap(original.DataType())
 	kept, err := r.excluded.fromStruct(original)
 	if err != nil {
 		return nil, err
@@ -150,6 +151,26 @@ func (e exclusions) fromMap(maps *array.Map) (arrow.ArrayData, error) {
 	buffers := []*memory.Buffer{data.Buffers()[0], memory.NewBufferBytes(arrow.Int32Traits.CastToBytes(offsets))}
 	shorter := array.NewData(data.DataType(), data.Len(), buffers, data.Children(), data.NullN(), data.Offset())
 	return withChild(shorter, 0, withChild(entries.Data(), 1, items)), nil
+}
+
+// namesKeyOfMap reports whether a path leads through one key of a map, for which [exclusions.fromMap] leaves out more than it says.
+func (e exclusions) namesKeyOfMap(t arrow.DataType) bool {
+	if len(e) == 0 {
+		return false
+	}
+	switch t := t.(type) {
+	case *arrow.StructType:
+		return slices.ContainsFunc(t.Fields(), func(f arrow.Field) bool {
+			within, excluded := e.field(f.Name)
+			return !excluded && within.namesKeyOfMap(f.Type)
+		})
+	case *arrow.ListType:
+		return e.namesKeyOfMap(t.Elem())
+	case *arrow.MapType:
+		namesKey := func(path []step) bool { return len(path) > 1 && !path[0].wildcard }
+		return slices.ContainsFunc(e, namesKey) || e.everyField().namesKeyOfMap(t.ItemType())
+	}
+	return false
 }
 
 func keyText(maps *array.Map, entry int64) string {

@@ -32,7 +32,7 @@ func KeyText(rows arrow.RecordBatch, columns []string, row int) string {
 }
 
 // SourceKeys returns nil unless a batch has Debezium events whose key is another than the primary key that the definition names.
-// Errors are those of [Converter.Decode].
+// It gives the batch a caveat if the table lacks a field of that key. Errors are those of [Converter.Decode].
 func (c *Converter) SourceKeys(ctx context.Context, records []Record, changes *Changes, b *Batch, primaryKey []string) (*SourceKeys, error) {
 	if !c.debezium() || len(c.spec.Options.PrimaryKey) == 0 || len(b.Index) == 0 || slices.Equal(c.sourceKey(primaryKey), []string{includedPrefix + "key"}) {
 		return nil, nil
@@ -46,6 +46,9 @@ func (c *Converter) SourceKeys(ctx context.Context, records []Record, changes *C
 	}
 	table := b.Rows.Schema()
 	keys := &SourceKeys{Columns: slices.DeleteFunc(slices.Clone(fields), func(name string) bool { return !table.HasField(name) })}
+	if slices.ContainsFunc(fields, func(name string) bool { return !table.HasField(name) && !c.copiesToKey(name, primaryKey) }) {
+		b.AddCaveat(UncheckedKey)
+	}
 	if len(keys.Columns) == 0 {
 		return nil, nil
 	}
@@ -75,6 +78,13 @@ func (c *Converter) SourceKeys(ctx context.Context, records []Record, changes *C
 		keys.MayMove = append(keys.MayMove, canMove && mayMove)
 	}
 	return keys, nil
+}
+
+// copiesToKey reports whether a top-level field is in the primary key under another name.
+func (c *Converter) copiesToKey(field string, primaryKey []string) bool {
+	return slices.ContainsFunc(c.reshaping.copies, func(copied copiedField) bool {
+		return slices.Equal(copied.path, []string{field}) && slices.Contains(primaryKey, copied.name)
+	})
 }
 
 // commonKeyFields returns [ErrSplit] unless the keys of some records all have the same fields.

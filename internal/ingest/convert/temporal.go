@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"math/big"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -132,6 +133,27 @@ func withInfinities(t arrow.DataType, n int64) int64 {
 		}
 	}
 	return n
+}
+
+// hasRawInfinity reports whether a column that takes no null has one of Debezium's counts for infinity.
+func hasRawInfinity(rows arrow.RecordBatch) bool {
+	for i, column := range rows.Columns() {
+		if rows.Schema().Field(i).Nullable {
+			continue
+		}
+		isRaw := func(n int64) bool { return withInfinities(column.DataType(), n) != n }
+		found := false
+		switch values := column.(type) {
+		case *array.Date32:
+			found = slices.ContainsFunc(values.Date32Values(), func(n arrow.Date32) bool { return isRaw(int64(n)) })
+		case *array.Timestamp:
+			found = slices.ContainsFunc(values.TimestampValues(), func(n arrow.Timestamp) bool { return isRaw(int64(n)) })
+		}
+		if found {
+			return true
+		}
+	}
+	return false
 }
 
 // appendText appends a value in ISO 8601, or an infinity.

@@ -57,11 +57,12 @@ func ReportFrom(ctx context.Context, document []byte) {
 	}
 }
 
-// DescribedTable is the result of describe_table. A client that plans its own reads learns their warnings here, at no further call.
+// DescribedTable is the result of describe_table. A client that plans its own reads and deletes learns their warnings here, at no further call.
 type DescribedTable struct {
 	*protocol.Table
 	SQLColumns
-	ReadWarnings ReadWarnings `json:"read_warnings,omitempty"`
+	ReadWarnings   ReadWarnings `json:"read_warnings,omitempty"`
+	DeleteWarnings []string     `json:"delete_warnings,omitempty"`
 }
 
 // ReadWarning is for every read of a table, or only for those of a column if that is set.

@@ -27,6 +27,8 @@ type Feed struct {
 	Affects func(source, column string) []string
 	// Problems runs for every read of the table, so it must be cheap while there are none.
 	Problems func(context.Context) []Problem
+	// DeleteProblems says why the job may undo a client's delete. It may be nil, and must be as cheap as Problems.
+	DeleteProblems func() []Problem
 	// Lag measures what the job has yet to store, without the lag of its sources. It may call other nodes.
 	Lag func(context.Context) jobapi.Lag
 	// Columns is set by views and captures.
@@ -213,6 +215,27 @@ func (s *Feeds) Warn(ctx context.Context, name string, columns []string, where s
 		messages = append(all.For(columns, predicate.Columns()), messages...)
 	}
 	warning.AddAll(ctx, messages)
+}
+
+// DeleteWarnings returns those for a delete of keys from a table that the caller has described, and may write to.
+func (s *Feeds) DeleteWarnings(ctx context.Context, name string) (warnings []string) {
+	t, err := s.catalog.Table(name)
+	if err != nil || !t.Keyed() {
+		return nil
+	}
+	own := s.chain(t)[0]
+	for _, feed := range own.feeds {
+		if feed.DeleteProblems == nil {
+			continue
+		}
+		for _, p := range feed.DeleteProblems() {
+			warnings = append(warnings, s.explain(ctx, own.path, p))
+		}
+	}
+	if len(warnings) > 0 && !s.access.May(ctx, auth.Write, t.Name) {
+		return nil
+	}
+	return warnings
 }
 
 // changelogWarnings is [flightrpc.ChangelogWarnings] for a bucket's table, which is nil for a topic.

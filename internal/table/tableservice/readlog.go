@@ -41,6 +41,7 @@ func (sc *scanner) read(ctx context.Context, to int64) error {
 		return err
 	}
 	info := protocol.Batch{BaseOffset: sc.next, LastOffset: read.Next - 1, CommitTimestamp: valueOr(read.CommitTimestamp, -1), Changes: read.Changes}
+	info.GapMs = read.GapMs
 	sc.next = read.Next
 	sc.sender.count(read.Counted)
 	if read.Rows == nil {

@@ -89,5 +89,7 @@ type ReadResult struct {
 	Changes []byte
 	// CommitTimestamp, if known, is that of the last of the Rows, in ms since 1970.
 	CommitTimestamp *int64
-	Next            int64
+	// GapMs is that of [protocol.Batch].
+	GapMs int64
+	Next  int64
 }

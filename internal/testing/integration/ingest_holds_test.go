@@ -145,6 +145,7 @@ func TestIngest_AnIngestionOfAChangelogMissesNothingThroughARebuild(t *testing.T
 		i := r.caughtUp()
 		require.Zero(t, i.Missed)
 		require.EqualValues(t, 3, i.Records)
+		require.Empty(t, r.warnings())
 		r.awaitLogStart(held, 3)
 	})
 }
@@ -182,6 +183,7 @@ func TestIngest_CompactionWaitsForUnreadRecords(t *testing.T) {
 				r.resume(protocol.ResumeIngestion{})
 				r.caughtUp()
 				require.Equal(t, []string{fmt.Sprintf(`{"n":%d}`, total)}, r.read("rows", "n"))
+				require.Empty(t, r.warnings())
 				require.Eventually(t, func() bool { return len(r.read("kafka.held", "offset")) < total }, patience, poll)
 				_, err = r.startRebuild(protocol.RebuildIngestion{}, `{}`)
 				require.ErrorContains(t, err, "the topic is compacted")

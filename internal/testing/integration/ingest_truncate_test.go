@@ -125,6 +125,7 @@ func truncateAtRandom(t *testing.T, spec protocol.IngestionSpec) {
 			r.CutPower(nodetest.Cut{Seed: uint64(round), Keep: 0.5})
 			r.start()
 			require.Zero(t, r.caughtUp().Errors)
+			require.Empty(t, r.warnings())
 			var want []string
 			for _, id := range slices.Sorted(maps.Keys(counts)) {
 				want = append(want, fmt.Sprintf(`{"id":%d,"n":%d}`, id, counts[id]))

@@ -109,30 +109,31 @@ func (l topicLog) WaitPast(ctx context.Context, offset int64, timeout time.Durat
 }
 
 func (l topicLog) Read(ctx context.Context, r tableservice.ReadRequest) (tableservice.ReadResult, error) {
-	rows, next, err := l.read(ctx, r.From, r.To, r.MaxBytes)
-	if rows != nil && rows.NumRows() > r.MaxRows { // offsets have gaps, so a limit gives no end offset beforehand
-		next = rows.Column(offsetColumn).(*array.Int64).Value(int(r.MaxRows))
-		rows = rows.NewSlice(0, r.MaxRows)
+	result, err := l.read(ctx, r.From, r.To, r.MaxBytes)
+	if rows := result.Rows; rows != nil && rows.NumRows() > r.MaxRows { // offsets have gaps, so a limit gives no end offset beforehand
+		result.Next = rows.Column(offsetColumn).(*array.Int64).Value(int(r.MaxRows))
+		result.Rows = rows.NewSlice(0, r.MaxRows)
 	}
-	return tableservice.ReadResult{Rows: rows, Next: next}, err
+	return result, err
 }
 
-func (l topicLog) read(ctx context.Context, from, to int64, maxBytes int) (arrow.RecordBatch, int64, error) {
+func (l topicLog) read(ctx context.Context, from, to int64, maxBytes int) (tableservice.ReadResult, error) {
+	nothing := tableservice.ReadResult{Next: from}
 	end, err := l.end()
 	if err != nil {
-		return nil, from, err
+		return nothing, err
 	}
 	read, err := l.log.ReadContext(ctx, from, partition.ReadCommitted, min(maxBytes, maxFetchBytes), true)
 	if err != nil {
-		return nil, from, translate(err)
+		return nothing, translate(err)
 	}
 	data, err := read.Records.AppendTo(nil)
 	read.Records.Release()
 	if err != nil {
-		return nil, from, translate(err)
+		return nothing, translate(err)
 	}
 	if len(data) == 0 { // compaction left nothing up to the end
-		return nil, max(from, min(to, end)), nil
+		return tableservice.ReadResult{Next: max(from, min(to, end))}, nil
 	}
 	rows := rowBuilder{RecordBuilder: array.NewRecordBuilder(memory.DefaultAllocator, schema), partition: l.log.Index(), next: from, to: to}
 	rows.reserve(data)
@@ -146,22 +147,22 @@ func (l topicLog) read(ctx context.Context, from, to int64, maxBytes int) (arrow
 			err = rows.addBatch(ctx, b, aborts.hides(b.Header()))
 		}
 		if err != nil && ctx.Err() != nil {
-			return nil, from, ctx.Err()
+			return nothing, ctx.Err()
 		}
 		if _, oversized := tableservice.OversizedAt(err); oversized {
 			if rows.bytes > 0 { // the next read fails
 				break
 			}
-			return nil, from, fmt.Errorf("%s: %w: read it with a Kafka client", l.log, err)
+			return nothing, fmt.Errorf("%s: %w: read it with a Kafka client", l.log, err)
 		}
 		if err != nil {
-			return nil, from, corrupt(fmt.Errorf("%s at offset %d: %w", l.log, rows.next, err))
+			return nothing, corrupt(fmt.Errorf("%s at offset %d: %w", l.log, rows.next, err))
 		}
 	}
 	if rows.bytes == 0 {
-		return nil, rows.next, nil
+		return tableservice.ReadResult{Next: rows.next}, nil
 	}
-	return rows.NewRecordBatch(), rows.next, nil
+	return tableservice.ReadResult{Rows: rows.NewRecordBatch(), Next: rows.next, GapMs: rows.gapMs}, nil
 }
 
 // aborts has, for each producer, the first offsets of its aborted transactions that have not ended yet, in order.
@@ -195,6 +196,7 @@ type rowBuilder struct {
 	partition int32
 	next, to  int64
 	bytes     int
+	gapMs     int64 // see [protocol.Batch]
 }
 
 // reserve allocates for the records that some batches declare, as growing the columns would copy them several times.
@@ -212,6 +214,9 @@ func (r *rowBuilder) reserve(batches []byte) {
 }
 
 func (r *rowBuilder) addBatch(ctx context.Context, b batch.Batch, hidden bool) error {
+	if h := b.Header(); h.BaseOffset > r.next || int64(h.Count) < b.NextOffset()-h.BaseOffset {
+		r.gapMs = max(r.gapMs, h.MaxTimestamp)
+	}
 	if hidden {
 		r.next = min(b.NextOffset(), r.to)
 		return nil

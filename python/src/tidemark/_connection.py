@@ -84,6 +84,7 @@ class Description:
     topic_id: str
     predecessors: Sequence[Document] = ()  # the tables that rebuilds have replaced, the oldest first
     read_warnings: Sequence[Document] = ()  # each has a message, and a column if it is only for reads of that
+    delete_warnings: Sequence[str] = ()
     hidden_columns: Sequence[str] = ()  # those of a view that SQL shows only where they are named
     quotient_columns: Sequence[str] = ()  # those of a view that are floats only because its query divides
     text_types: Document = field(default_factory=dict)  # of the text columns that have another type or a collation in PostgreSQL
@@ -312,4 +313,5 @@ class Connection:
             text_types=table.get("text_types", {}),
             predecessors=table.get("predecessors", ()),
             read_warnings=table.get("read_warnings", ()),
+            delete_warnings=table.get("delete_warnings", ()),
         )

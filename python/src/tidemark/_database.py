@@ -210,6 +210,8 @@ class Database:
     def delete(self, name: str, keys: Any) -> int:
         """Deletes by primary key: one value or tuple, a list of them, or a frame. Returns the number of keys."""
         table = self._keyed(name)
+        for message in table.delete_warnings:
+            warn(message)
         progress = Progress(f"deleting from {table.name}", None, self._progress)
         return Writer(self._connection, self._writers, True, progress).write(table, _key_reader(table, keys))
 
