@@ -15,9 +15,12 @@ const (
 	// smallFileBytes is the least size at which a compaction ends a file. Larger files are left alone.
 	smallFileBytes = 8 << 20
 	// A merge takes at least minMergeFiles, and its result is mergeGrowth times its largest input. So a row is rewritten once if flushes
-	// have 512 KiB, and at most five times if they have 1 KiB.
+	// have 512 KiB, and about five times if they have 1 KiB.
 	minMergeFiles, mergeGrowth = 16, 8
 	maxMergeBytes              = minMergeFiles * smallFileBytes
+	// Some of maxSmallNeighbours files are merged even if they grow less. With flushes of unequal sizes, tiny files would otherwise stay
+	// between the larger ones, and each costs a new leader a request.
+	maxSmallNeighbours = 20
 	// manyFiles are merged even if that rewrites much else.
 	manyFiles = 128
 )
@@ -44,11 +47,9 @@ func (t *Tablet) mergeSmallFiles(ctx context.Context) error {
 		return t.fail(err)
 	}
 	var merged uint64
-	for files := bottomFiles(levels); len(files) > 0 && merged < maxMergeBytes; {
-		run, count := mergeableRun(files)
-		files = files[max(count, 1):]
-		if count == 0 {
-			continue
+	for _, run := range runsToMerge(bottomFiles(levels)) {
+		if merged >= maxMergeBytes {
+			break
 		}
 		if run.inLastLevel { // which Pebble rewrites only together with a file above it
 			if err := t.ingestAgain(run.first, run.last); err != nil {
@@ -105,6 +106,51 @@ func (r fileRange) union(other fileRange) fileRange {
 	return r
 }
 
+// runsToMerge returns the neighbours that are to become one file each.
+func runsToMerge(files []bottomFile) (runs []fileRange) {
+	for _, find := range []func([]bottomFile) (fileRange, int){mergeableRun, bestRunOfTooMany} {
+		for rest := files; len(rest) > 0; {
+			run, count := find(rest)
+			if count > 0 {
+				runs = append(runs, run)
+			}
+			rest = rest[max(count, 1):]
+		}
+		if len(runs) > 0 {
+			break
+		}
+	}
+	return runs
+}
+
+// isCheap reports whether a merge of neighbours with so many bytes rewrites little besides them.
+func isCheap(files []bottomFile, size uint64) bool {
+	return files[len(files)-1].linkedTo-files[0].linkedFrom <= 2*size
+}
+
+// bestRunOfTooMany looks at the first maxSmallNeighbours files. If all are small, it returns the run among them whose merge grows its
+// largest file by the highest factor, and the number of files up to its end. Otherwise that number is 0.
+func bestRunOfTooMany(files []bottomFile) (best fileRange, count int) {
+	isLarge := func(f bottomFile) bool { return f.bytes >= smallFileBytes }
+	if len(files) < maxSmallNeighbours || slices.ContainsFunc(files[:maxSmallNeighbours], isLarge) {
+		return fileRange{}, 0
+	}
+	bestGrowth := 2.0 // the least that is worth a merge
+	for from := range maxSmallNeighbours {
+		run := fileRange{first: files[from].first}
+		var largest uint64
+		for to := from; to < maxSmallNeighbours; to++ {
+			run = run.union(files[to].fileRange)
+			largest = max(largest, files[to].bytes)
+			growth := float64(run.bytes) / float64(largest)
+			if growth > bestGrowth && isCheap(files[from:to+1], run.bytes) {
+				best, count, bestGrowth = run, to+1, growth
+			}
+		}
+	}
+	return best, count
+}
+
 // mergeableRun returns the longest prefix of files that is worth merging, and its length, which is 0 if there is none.
 func mergeableRun(files []bottomFile) (run fileRange, count int) {
 	prefix := fileRange{first: files[0].first}
@@ -118,8 +164,7 @@ func mergeableRun(files []bottomFile) (run fileRange, count int) {
 		if i+1 < minMergeFiles || prefix.bytes < mergeGrowth*largest {
 			continue
 		}
-		isCheap := f.linkedTo-files[0].linkedFrom <= 2*prefix.bytes
-		if isCheap || i+1 >= manyFiles || prefix.bytes > maxMergeBytes-smallFileBytes {
+		if isCheap(files[:i+1], prefix.bytes) || i+1 >= manyFiles || prefix.bytes > maxMergeBytes-smallFileBytes {
 			run, count = prefix, i+1
 		}
 	}

@@ -59,7 +59,7 @@ func TestFilesThatDoNotOverlapAreMergedAndRarelyRewritten(t *testing.T) {
 				}
 				writes := float64(tableBytes(slices.Collect(maps.Values(written)))) / float64(steps*rowBytes)
 				t.Logf("%d snapshots: at most %d files; a row was uploaded %.1f times", steps, most, writes)
-				require.Less(t, most, 5*minMergeFiles)
+				require.Less(t, most, 2*maxSmallNeighbours)
 				require.Less(t, writes, 5.0)
 				var want []string
 				for _, key := range slices.Sorted(maps.Keys(model)) {
@@ -69,6 +69,21 @@ func TestFilesThatDoNotOverlapAreMergedAndRarelyRewritten(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestTinyFilesDoNotStayBetweenLargerOnes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, random := newRig(t, "", protocol.Options{}), rand.New(rand.NewPCG(sweep.Seed(t), 1))
+		for step := range 100 {
+			size := 10
+			if step%12 == 0 {
+				size = 100 << 10
+			}
+			r.upsert("k n s", fmt.Sprintf("[%d,null,%q]", step, randomText(random, size)))
+			require.NoError(t, r.Snapshot(t.Context()))
+			require.Less(t, len(r.tableObjects()), maxSmallNeighbours)
+		}
+	})
 }
 
 // addFiles writes each key from first to before end to a file of its own, in the last level.
