@@ -160,7 +160,7 @@ func (e *Env) pebbleOptions(fail func(error)) *pebble.Options {
 	o := &pebble.Options{
 		FS: e.fs, Cache: e.cache, FileCache: e.files, Logger: pebbleLogger{e.log},
 		DisableWAL:          true,                                                // the changelog is the write-ahead log
-		MaxManifestFileSize: 64 << 10,                                            // it is in memory
+		MaxManifestFileSize: 4 << 10,                                             // each checkpoint copies and replays it; Pebble allows more with many files
 		MemTableSize:        memtableBytes, MemTableStopWritesThreshold: 1 << 16, // see Tablet.flushIfFull
 		L0StopWritesThreshold: math.MaxInt32,                // likewise
 		FormatMajorVersion:    pebble.FormatVirtualSSTables, // snapshots are stored in it, so it does not follow the library
