@@ -77,14 +77,10 @@ func TestEverySaveCanBeLoadedAndTheCatalogStaysSmall(t *testing.T) {
 }
 
 func TestALargeSnapshotIsSavedLessOften(t *testing.T) {
-	n := newTestNode(t, metatest.NewMemory("c"), mem.New())
-	n.put("key", 1)
-	index := n.log.View().Index()
 	continues := func(snapshotBytes int64, segments int) bool {
 		chain := make(listing, 1+segments)
 		chain[0].info.Size = snapshotBytes
-		chain[segments].to = index - 1
-		return n.entriesAfter(t.Context(), chain, index) != nil
+		return !chain.isFull()
 	}
 	require.False(t, continues(1000, maxSegments))
 	require.True(t, continues(1<<20, maxSegments))

@@ -214,31 +214,28 @@ func (k *Keeper) save(ctx context.Context, store objstore.Store, asSnapshot bool
 		return err
 	}
 	chain := l.chain(m.Generation)
-	if asSnapshot {
-		chain = nil
-	}
-	if len(chain) > 0 && chain.newest().to >= state.Index() {
+	isSaved := len(chain) > 0 && chain.newest().to >= state.Index()
+	if isSaved && !asSnapshot {
 		k.saved.Store(state)
 		return nil
 	}
-	m.Store = k.o.URL
-	marked, err := k.o.Log.Do(ctx, m.put())
-	if err != nil {
-		return err
+	asSnapshot = asSnapshot || chain.isFull()
+	var entries [][]byte
+	if !isSaved && (!asSnapshot || isLarge(state)) {
+		entries = k.entriesAfter(ctx, chain, state)
 	}
-	next := segment{position: position{m.Generation, marked.Version}, to: state.Index()}
-	items := k.entriesAfter(ctx, chain, state.Index())
-	if items != nil {
-		next.from = chain.newest().to + 1
-	} else {
-		items = [][]byte{state.EncodeSnapshot()}
+	var next segment
+	if entries != nil {
+		next, err = k.putSegment(ctx, store, m, segment{from: state.Index() + 1 - uint64(len(entries)), to: state.Index()}, entries...)
+		if err != nil {
+			return err
+		}
 	}
-	data, err := encodeObject(next.name(), items...)
-	if err != nil {
-		return err
-	}
-	if err := store.Put(ctx, clusterPrefix(k.o.Log.ClusterID())+next.name(), data); err != nil {
-		return err
+	if entries == nil || asSnapshot {
+		next, err = k.putSegment(ctx, store, m, segment{to: state.Index()}, state.EncodeSnapshot())
+		if err != nil {
+			return err
+		}
 	}
 	obsolete := l.obsolete()
 	if k.o.Exclusive {
@@ -254,15 +251,35 @@ func (k *Keeper) save(ctx context.Context, store objstore.Store, asSnapshot bool
 	return nil
 }
 
-// segmentLimit returns how many segments may follow a snapshot of a stored size.
-func segmentLimit(snapshotBytes int64) int {
-	return int(min(max(snapshotBytes/bytesPerSegment, maxSegments), maxLargeSegments))
+// putSegment advances the marker, and stores a segment at the marker's new position.
+func (k *Keeper) putSegment(ctx context.Context, store objstore.Store, m marker, s segment, items ...[]byte) (segment, error) {
+	m.Store = k.o.URL
+	marked, err := k.o.Log.Do(ctx, m.put())
+	if err != nil {
+		return s, err
+	}
+	s.position = position{m.Generation, marked.Version}
+	data, err := encodeObject(s.name(), items...)
+	if err != nil {
+		return s, err
+	}
+	return s, store.Put(ctx, clusterPrefix(k.o.Log.ClusterID())+s.name(), data)
 }
 
-// entriesAfter returns the entries that continue a chain up to an index, or nil if a snapshot is to be saved instead.
-func (k *Keeper) entriesAfter(ctx context.Context, chain listing, to uint64) [][]byte {
-	if len(chain) == 0 || len(chain) > segmentLimit(chain[0].info.Size) || to-chain.newest().to > maxEntries {
+// isFull reports whether a chain has as many segments as the size of its snapshot allows.
+func (l listing) isFull() bool {
+	return len(l) > 0 && int64(len(l)) > min(max(l[0].info.Size/bytesPerSegment, maxSegments), maxLargeSegments)
+}
+
+// entriesAfter returns the entries that continue a chain up to a state, or nil if a snapshot is to be saved instead. Those of large
+// metadata begin one segment earlier.
+func (k *Keeper) entriesAfter(ctx context.Context, chain listing, state *meta.State) [][]byte {
+	to := state.Index()
+	if len(chain) == 0 || to-chain.newest().to > maxEntries {
 		return nil
+	}
+	if isLarge(state) && len(chain) > 1 {
+		chain = chain[:len(chain)-1]
 	}
 	budget := max(chain[0].info.Size, minEntryBytes)
 	for _, s := range chain[1:] {

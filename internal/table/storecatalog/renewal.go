@@ -1,16 +1,52 @@
 package storecatalog
 
-import "github.com/tidemark-io/tidemark/meta"
+import (
+	"context"
+	"slices"
+
+	"github.com/tidemark-io/tidemark/meta"
+)
+
+// A snapshot erases removed values, and bounds the changes that a damaged object can cost. Large metadata gets fewer snapshots, and
+// saves every change twice instead: a segment repeats the entries of the one before, and a snapshot follows a segment that ends at
+// the same index.
 
 const (
 	// manyStreams is the number from which a snapshot is much larger than the changes between two renewals.
 	manyStreams = 500
-	// maxSkippedRenewals bounds the changes that a damaged object can cost, and how long replaced progress stays.
+	// maxSkippedRenewals bounds how long replaced progress stays.
 	maxSkippedRenewals = 5
 )
 
 // progressPrefixes begin the metadata keys that every write or round replaces.
 var progressPrefixes = []string{markerKey, "mink/writers/", "lake/tables/", "sources/", "ingestion-times/", "cluster/position/"}
+
+func isLarge(state *meta.State) bool { return state.StreamCount() >= manyStreams }
+
+// IsRedundant reports whether the catalog is seen to lose no change with any one object but its newest. That is not so after a save
+// by an earlier release, or one whose entries had left the log. It costs a listing.
+func (k *Keeper) IsRedundant(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, saveTimeout)
+	defer cancel()
+	store, err := k.o.Store(ctx)
+	if err != nil {
+		return false
+	}
+	l, err := list(ctx, store, k.o.Log.ClusterID())
+	if err != nil {
+		return false
+	}
+	newest := l.newest()
+	chain := l.chain(newest.Generation)
+	for _, lost := range chain {
+		rest := slices.DeleteFunc(slices.Clone(l), func(s segment) bool { return s.position == lost.position })
+		isExempt := lost.position == newest.position && !lost.isSnapshot()
+		if !isExempt && rest.chain(newest.Generation).newest().to < newest.to {
+			return false
+		}
+	}
+	return len(chain) > 0
+}
 
 // RenewalSchedule decides which periodic calls of [Keeper.Renew] are worth a snapshot. The zero value is ready, for one goroutine.
 type RenewalSchedule struct {
@@ -19,13 +55,14 @@ type RenewalSchedule struct {
 	skipped int
 }
 
-// RunIfDue is called once in each period. Large metadata skips some periods in which nothing was removed from it.
-func (s *RenewalSchedule) RunIfDue(state *meta.State, renew func() error) {
-	if s.seen == nil || state.StreamCount() < manyStreams || hasRemovals(s.seen, state) {
+// RunIfDue is called once in each period. Large metadata skips some periods in which nothing was removed from it, if the
+// catalog is redundant.
+func (s *RenewalSchedule) RunIfDue(state *meta.State, isRedundant func() bool, renew func() error) {
+	if s.seen == nil || !isLarge(state) || hasRemovals(s.seen, state) {
 		s.owed = 2
 	}
 	s.seen = state
-	if s.owed == 0 && s.skipped < maxSkippedRenewals {
+	if s.owed == 0 && s.skipped < maxSkippedRenewals && isRedundant() {
 		s.skipped++
 		return
 	}

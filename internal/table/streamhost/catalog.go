@@ -104,7 +104,8 @@ func (s *Host) keepCatalog(life context.Context) {
 		case <-renewal.C:
 			due = false
 			if s.log.Leads() {
-				schedule.RunIfDue(s.log.View(), func() error {
+				isRedundant := func() bool { return s.catalog.IsRedundant(life) }
+				schedule.RunIfDue(s.log.View(), isRedundant, func() error {
 					err := s.catalog.Renew(life)
 					s.reportCatalog(life, failing.Snapshot, err)
 					return err
