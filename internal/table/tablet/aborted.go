@@ -9,12 +9,14 @@ import (
 	"sort"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/tidemark-io/tidemark/internal/kafka/index"
 	"github.com/tidemark-io/tidemark/objstore"
 )
 
 const (
-	// maxInlineAborts is how many aborted transactions a writer snapshot lists itself. Beyond that, all go to one object.
+	// maxInlineAborts is how many aborted transactions a writer snapshot lists itself. Beyond that, they go to objects.
 	maxInlineAborts = 64
 	spillTimeout    = 5 * time.Minute
 )
@@ -66,33 +68,71 @@ type spill struct {
 	// Only the transactions whose markers are in [From, To) still count.
 	From int64 `json:"from"`
 	To   int64 `json:"to"`
+	// Earlier, from level 9, has the transactions before From.
+	Earlier *spill `json:"earlier,omitempty"`
 
 	leaderEpoch int32 // that wrote it; -1 if it was loaded
 }
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
+// from returns a copy without the transactions whose markers are below an offset, or nil if none is left. s may be nil.
+func (s *spill) from(offset int64) *spill {
+	if s == nil || s.To <= offset {
+		return nil
+	}
+	kept := *s
+	kept.From = max(s.From, offset)
+	kept.Earlier = s.Earlier.from(offset)
+	return &kept
+}
+
+// rest returns the transactions that come after those of s, which may be nil.
+func (s *spill) rest(all AbortedTxns) AbortedTxns {
+	if s == nil {
+		return all
+	}
+	return all.from(s.To)
+}
+
+// parts returns s and the earlier objects, oldest first. s may be nil.
+func (s *spill) parts() []*spill {
+	if s == nil {
+		return nil
+	}
+	return append(s.Earlier.parts(), s)
+}
+
+// worthKeeping returns the objects that a new one does not replace. Each had over twice as many transactions as the next, so
+// both their number and the copies of a transaction grow only with the logarithm of the total.
+func (s *spill) worthKeeping(all AbortedTxns) *spill {
+	for s != nil && len(all.from(s.From)) <= 3*len(s.rest(all)) {
+		s = s.Earlier
+	}
+	return s
+}
+
 // spillAborted fills in the aborted transactions of a snapshot, after writing a new object if too many are not in the current
-// one. A leader never names the object of another, which that one may still delete.
+// ones. A leader never names the object of another, which that one may still delete.
 func (t *Tablet) spillAborted(ctx context.Context, s *snapshot) error {
 	all := s.Kafka.aborted
-	inline := all
-	switch old := t.spilled; {
-	case len(all) <= maxInlineAborts:
-	case old != nil && old.leaderEpoch == t.o.LeaderEpoch && len(all.from(old.To)) <= maxInlineAborts:
-		kept := *old
-		kept.From = all[0].LastOffset
-		s.Kafka.Spill = &kept
-		inline = all.from(old.To)
-	default:
-		data := make([]byte, len(all)*index.TxnEntrySize)
-		for i, txn := range all {
+	if len(all) > maxInlineAborts && t.spilled != nil && t.spilled.leaderEpoch == t.o.LeaderEpoch {
+		s.Kafka.Spill = t.spilled.from(all[0].LastOffset)
+	}
+	if len(s.Kafka.Spill.rest(all)) > maxInlineAborts {
+		var earlier *spill
+		if t.o.MaySplitAborted != nil && t.o.MaySplitAborted() {
+			earlier = s.Kafka.Spill.worthKeeping(all)
+		}
+		written := earlier.rest(all)
+		data := make([]byte, len(written)*index.TxnEntrySize)
+		for i, txn := range written {
 			index.PutAbortedTxn(data[i*index.TxnEntrySize:], txn)
 		}
 		s.Kafka.Spill = &spill{
-			Name: s.spillName(), CRC: crc32.Checksum(data, castagnoli), From: all[0].LastOffset, To: s.Offset, leaderEpoch: t.o.LeaderEpoch,
+			Name: s.spillName(), CRC: crc32.Checksum(data, castagnoli), From: written[0].LastOffset, To: s.Offset, Earlier: earlier,
+			leaderEpoch: t.o.LeaderEpoch,
 		}
-		inline = nil
 		err := t.withObjects(ctx, func(ctx context.Context, objects objstore.Store) error {
 			return objects.Put(ctx, t.o.ObjectPrefix+s.spillName(), data)
 		})
@@ -100,7 +140,7 @@ func (t *Tablet) spillAborted(ctx context.Context, s *snapshot) error {
 			return err
 		}
 	}
-	for _, txn := range inline {
+	for _, txn := range s.Kafka.Spill.rest(all) {
 		s.Kafka.Aborted = append(s.Kafka.Aborted, [4]int64{txn.ProducerID, txn.FirstOffset, txn.LastOffset, txn.LastStableOffset})
 	}
 	return nil
@@ -111,11 +151,11 @@ func (s snapshot) spillName() string {
 	return fmt.Sprintf("aborted-%010d-%010d", s.LeaderEpoch, s.Revision)
 }
 
-// deleteSpills removes the objects that came before a stored snapshot, unless it names the same one as the last.
+// deleteSpills removes the earlier objects that a stored snapshot does not name, unless it names the same ones as the last.
 func (t *Tablet) deleteSpills(ctx context.Context, s snapshot) error {
-	old, current := t.spilled, s.Kafka.Spill
-	t.spilled = current
-	if (old == nil && current == nil) || (old != nil && current != nil && old.Name == current.Name) {
+	old, current := t.spilled.parts(), s.Kafka.Spill.parts()
+	t.spilled = s.Kafka.Spill
+	if slices.EqualFunc(old, current, func(a, b *spill) bool { return a.Name == b.Name }) {
 		return nil
 	}
 	return t.withObjects(ctx, func(ctx context.Context, objects objstore.Store) error {
@@ -125,7 +165,8 @@ func (t *Tablet) deleteSpills(ctx context.Context, s snapshot) error {
 		}
 		var keys []string
 		for _, object := range listed {
-			if object.Key < t.o.ObjectPrefix+s.spillName() {
+			isNamed := slices.ContainsFunc(current, func(part *spill) bool { return t.o.ObjectPrefix+part.Name == object.Key })
+			if !isNamed && object.Key < t.o.ObjectPrefix+s.spillName() {
 				keys = append(keys, object.Key)
 			}
 		}
@@ -135,6 +176,21 @@ func (t *Tablet) deleteSpills(ctx context.Context, s snapshot) error {
 
 // errUnavailable marks a failure to read an object that says nothing about its content.
 var errUnavailable = errors.New("the object store is unavailable")
+
+// loadSpills reads an object and the earlier ones at once.
+func (t *Tablet) loadSpills(ctx context.Context, s *spill) (AbortedTxns, error) {
+	parts := s.parts()
+	loaded := make([]AbortedTxns, len(parts))
+	var group errgroup.Group
+	for i, part := range parts {
+		group.Go(func() (err error) {
+			loaded[i], err = t.loadSpill(ctx, part)
+			return err
+		})
+	}
+	err := group.Wait()
+	return slices.Concat(loaded...), err
+}
 
 func (t *Tablet) loadSpill(ctx context.Context, s *spill) (aborted AbortedTxns, _ error) {
 	var data []byte

@@ -67,7 +67,7 @@ func (t *Tablet) loadKafka(ctx context.Context, saved *savedKafka) error {
 	}
 	if saved.Spill != nil {
 		var err error
-		if k.aborted, err = t.loadSpill(ctx, saved.Spill); err != nil {
+		if k.aborted, err = t.loadSpills(ctx, saved.Spill); err != nil {
 			return err
 		}
 		t.spilled = saved.Spill

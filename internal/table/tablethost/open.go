@@ -73,7 +73,8 @@ func (h *Host) logOptions(
 		Engine: engine, Stream: streamID,
 		Store: tablecatalog.Snapshots{Log: h.o.Meta}, SnapshotKey: id.WriterSnapshotKey(), Changelog: table.Keyed(),
 		Objects: h.o.Streams.Bucket, ObjectPrefix: h.snapshotPrefix(streamID),
-		WriterTTL: h.o.WriterTTL, Now: h.o.Now, Counters: &h.counters, SnapshotRate: h.snapshotRate,
+		MaySplitAborted: func() bool { return h.o.Meta.View().Level() >= meta.LevelRelease080 },
+		WriterTTL:       h.o.WriterTTL, Now: h.o.Now, Counters: &h.counters, SnapshotRate: h.snapshotRate,
 		BackgroundCodec: func() arrowbatch.Codec { return h.backgroundCodec(id.Table) },
 		Sealed:          func() bool { return h.sealed(id.Table) },
 		SourceExists: func(id uint64) bool {

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -227,6 +228,44 @@ func TestLongListsOfAbortsStayOutOfTheMetadata(t *testing.T) {
 	f.crash()
 	require.NoError(t, f.tablet.FinishCompaction(t.Context(), tablet.Compaction{CleanBelow: f.tablet.LogEnd() - 2}))
 	require.Empty(t, spills())
+}
+
+func TestASnapshotRarelyWritesOldAbortedTransactionsAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const steps, abortsOfStep, entryBytes = 54, 70, 34
+		f, sequence := newFixture(t), int32(0)
+		f.storage.Options.MaySplitAborted = func() bool { return true }
+		f.crash()
+		stored := func() []objstore.Info {
+			listed, err := objstore.ListAll(t.Context(), f.storage.Objects.List, f.storage.Options.ObjectPrefix)
+			require.NoError(t, err)
+			return listed
+		}
+		var written int64
+		for range steps {
+			for range abortsOfStep {
+				_, err := f.log.Append(t.Context(), buildBatch(t, transactional(1, sequence), batch.Record{}), partition.AppendOptions{ProduceVersion: -1})
+				require.NoError(t, err)
+				_, err = f.log.AppendMarker(t.Context(), partition.Marker{ProducerID: 1}, f.tablet.LeaderEpoch())
+				require.NoError(t, err)
+				sequence++
+			}
+			require.NoError(t, f.tablet.Snapshot(t.Context()))
+			objects := stored()
+			require.LessOrEqual(t, len(objects), 5)
+			written += objects[len(objects)-1].Size
+		}
+		require.Less(t, written, int64(6*steps*abortsOfStep*entryBytes))
+
+		before := stored()
+		require.Greater(t, len(before), 2)
+		forgotten := before[0].Size/entryBytes + 3
+		want := f.tablet.Aborted()[forgotten:]
+		require.NoError(t, f.tablet.FinishCompaction(t.Context(), tablet.Compaction{CleanBelow: want[0].FirstOffset}))
+		require.Equal(t, before[1:], stored())
+		f.crash()
+		require.Equal(t, want, f.tablet.Aborted())
+	})
 }
 
 func TestCopiedBatchesKeepOffsetsGapsAndTransactions(t *testing.T) {
