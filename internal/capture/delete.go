@@ -53,7 +53,8 @@ func (s *Service) removal(d *definition) (*tablecatalog.Change, error) {
 		return nil, err
 	}
 	source, lease := saved.sourceKeys()
-	keys := jobrecord.Deletes(d.key(), progressKey(name), excludedKey(name), requestsKey(name), statusKey(name), offsetsKey(name), source, lease)
+	keys := jobrecord.Deletes(d.key(), progressKey(name), excludedKey(name), requestsKey(name), statusKey(name), source, lease)
+	keys = append(keys, jobrecord.Deletes(offsetKeys(view, name)...)...)
 	return &tablecatalog.Change{Command: meta.ChangeTables{
 		ExpectKeys: []meta.ExpectedKey{{Key: d.key(), Version: d.Version}, {Key: progressKey(name), Version: version}},
 		Delete:     append(keys, tableKeys(view, name)...),

@@ -1,7 +1,6 @@
 package capture
 
 import (
-	"bytes"
 	"context"
 	"log/slog"
 	"maps"
@@ -22,8 +21,6 @@ import (
 
 // ownerTimeout is how long a query waits for the owner of a capture, before it takes the saved offsets.
 const ownerTimeout = 2 * time.Second
-
-func offsetsKey(name string) string { return "capture-offsets/" + name }
 
 // commitOffsets has the end of each table's buckets after one commit of the source. It is not changed once it is shared.
 type commitOffsets map[meta.TableID][]int64
@@ -135,10 +132,7 @@ func (o *offsetTracker) save(view *meta.State, command *meta.ChangeTables) {
 		return
 	}
 	o.latest.set(o.def.Slot, reached{offsets: offsets, isComplete: o.completeTables()}) // a repair can end without a round
-	saved, _ := view.Get(offsetsKey(o.def.Name))
-	if now := jobrecord.Encode(offsets); !bytes.Equal(now, saved.Value) {
-		command.Put = append(command.Put, meta.PutKv{Key: offsetsKey(o.def.Name), Value: now})
-	}
+	saveOffsets(view, o.def.Name, offsets, command)
 }
 
 // Offsets implements [tableservice.CaptureOffsetsFunc].
@@ -197,8 +191,8 @@ func (s *Service) addOffsets(name string, tables []*tablecatalog.Table, result *
 	if err != nil {
 		return err
 	}
-	var saved commitOffsets
-	if _, err := jobrecord.Read(view, offsetsKey(name), &saved); err != nil {
+	saved, err := loadOffsets(view, name)
+	if err != nil {
 		return err
 	}
 	own := s.latest.get(d.Slot)
