@@ -87,6 +87,7 @@ func (n *Node) openTables(context.Context) error {
 	n.undo("the reconciler of buckets", n.reconciler.Add("buckets", n.tablets.Reconcile).Stop)
 	n.undo("the reconciler of dropped buckets", n.reconciler.Add("dropped buckets", n.tablets.DestroyDropped).Stop)
 	n.status.warn(n.tablets.Warnings)
+	n.status.warn(n.tables.Warnings)
 	observe.Tables(n.history.Tap(n.env.Reg), n.tablets.State)
 	observe.TableUsage(n.env.Reg, n.tablets.TotalUsage)
 	return nil

@@ -63,6 +63,19 @@ func (c *Catalog) PartitionsLeft(t *Table) int {
 	return max((c.MaxBuckets()-1)/int(t.Buckets)+1-t.PartitionCount(), 0)
 }
 
+// Warnings returns what readiness should report: the tables that will soon get no more partitions. Anybody may read it, so it has no names.
+func (c *Catalog) Warnings() (warnings []string) {
+	limit := c.MaxBuckets()
+	for t := range c.log.View().Tables() {
+		if buckets := t.PartitionCount() * int(t.Buckets); buckets >= limit*4/5 {
+			warnings = append(warnings, fmt.Sprintf(
+				"a table has %d buckets in %d partitions, and gets no new partition from %d buckets on: drop some partitions, or set a retention",
+				buckets, t.PartitionCount(), limit))
+		}
+	}
+	return warnings
+}
+
 // EnsurePartition returns the partition with a key, and creates it if needed.
 func (c *Catalog) EnsurePartition(ctx context.Context, id meta.TableID, key string) (meta.PartitionID, error) {
 	partitions, err := c.EnsurePartitions(ctx, id, []string{key})
