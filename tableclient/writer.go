@@ -27,6 +27,9 @@ const (
 	maxInFlightBytes = 64 << 20
 	maxStreams       = 512
 	epochShift       = 48 // a writer id has its epoch above this bit
+	// streamIdleTime is how long a stream must be unused to be ended when another is needed. Otherwise a writer that runs for months
+	// would keep those of finished partitions, which also take memory on the server.
+	streamIdleTime = 5 * time.Minute
 )
 
 var errWriterClosed = errors.New("the writer is closed")
@@ -64,7 +67,8 @@ type Writer struct {
 	buckets   map[routing.Target]*bucketWriter
 	gathered  gathered
 	streams   int
-	bytes     int // in flight
+	sweptAt   time.Time // when idle streams were last ended
+	bytes     int       // in flight
 	rows      atomic.Int64
 	err       error
 	hasWarned bool
@@ -84,6 +88,7 @@ type bucketWriter struct {
 	sent     int   // how many of inFlight the stream has been sent
 	sequence int32 // of inFlight[0]
 	epoch    int64
+	isUsed   bool // since Writer.sweptAt
 	// abandoned is set if the server may still read batches of this epoch from a broken stream.
 	abandoned bool
 	// uncertain is how many of inFlight the bucket may have stored without an answer.
@@ -306,6 +311,10 @@ func (w *Writer) codecFor(m arrowbatch.Message) arrowbatch.Codec {
 }
 
 func (w *Writer) send(b *bucketWriter, m arrowbatch.Message, info protocol.PutBatch) error {
+	if b.stream == nil {
+		w.finishIdleStreams()
+	}
+	b.isUsed = true
 	m, err := m.Recompress(w.codecFor(m))
 	switch {
 	case err != nil:
@@ -527,6 +536,21 @@ func (w *Writer) finishStreams() error {
 	}
 	w.streams = 0
 	return err
+}
+
+func (w *Writer) finishIdleStreams() {
+	if time.Since(w.sweptAt) < streamIdleTime {
+		return
+	}
+	for _, b := range w.buckets {
+		if b.stream != nil && !b.isUsed && len(b.inFlight) == 0 {
+			b.stream.Finish()
+			b.stream = nil
+			w.streams--
+		}
+		b.isUsed = false
+	}
+	w.sweptAt = time.Now()
 }
 
 // Close flushes and releases the writer. It may be repeated.

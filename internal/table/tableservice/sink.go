@@ -25,10 +25,15 @@ type sink struct {
 	placed meta.Bucket // when the sink was opened
 	local  *tablethost.Bucket
 	remote PeerWriter
+	isUsed bool // since Writer.sweptAt
 }
 
 // staleAfter is how long a writer trusts that a partition exists before it forwards rows. Its leader may not know of a drop yet.
 const staleAfter = 200 * time.Millisecond
+
+// sinkIdleTime is how long a sink must be unused to be closed when another is needed. Otherwise a stream that lasts for months would
+// keep the tablets of finished partitions in memory.
+const sinkIdleTime = 5 * time.Minute
 
 // durable waits for a submitted batch. Those of a sink must be called in order.
 type durable func() (protocol.Appended, error)
@@ -41,12 +46,15 @@ func (w *Writer) sink(ctx context.Context, target routing.Target) (*sink, error)
 			w.caughtUpAt = time.Now()
 		}
 		if placed, exists := w.writes.meta.View().Bucket(bucketID(s.bucket)); exists && placed == s.placed {
+			s.isUsed = true
 			return s, nil
 		}
 		if err := w.acks.drain(); err != nil {
 			return nil, err
 		}
 		s.close(false)
+	} else if err := w.closeIdleSinks(); err != nil {
+		return nil, err
 	}
 	wait, cancel := context.WithTimeout(ctx, CallTimeout)
 	defer cancel()
@@ -55,7 +63,7 @@ func (w *Writer) sink(ctx context.Context, target routing.Target) (*sink, error)
 		return nil, err
 	}
 	id := meta.BucketID{Table: w.table.ID, Partition: partition, Bucket: target.Bucket}
-	s := &sink{writer: w, bucket: WireBucket(id)}
+	s := &sink{writer: w, bucket: WireBucket(id), isUsed: true}
 	w.sinks[target] = s
 	return s, w.writes.nodes.atLeader(wait, s.bucket, func(peer Peer) (err error) {
 		s.placed, _ = w.writes.meta.View().Bucket(id)
@@ -76,6 +84,25 @@ func (w *Writer) sink(ctx context.Context, target routing.Target) (*sink, error)
 		}, w.binding.columns.Schema)
 		return err
 	})
+}
+
+func (w *Writer) closeIdleSinks() error {
+	if time.Since(w.sweptAt) < sinkIdleTime {
+		return nil
+	}
+	for target, s := range w.sinks {
+		if s.isUsed {
+			s.isUsed = false
+			continue
+		}
+		if err := w.acks.drain(); err != nil {
+			return err
+		}
+		s.close(true)
+		delete(w.sinks, target)
+	}
+	w.sweptAt = time.Now()
+	return nil
 }
 
 // hold keeps the local tablet open until it is released. If that was closed meanwhile, the sink moves to its successor

@@ -81,6 +81,7 @@ type Writer struct {
 	kept           []*tablethost.Bucket // held until the current batch is routed
 	gathered       gathered
 	caughtUpAt     time.Time
+	sweptAt        time.Time    // when idle sinks were last closed
 	unacknowledged atomic.Int32 // batches of a write to one bucket
 	overlapped     bool         // a batch with a source was not stored
 	hasWarned      bool         // of numbers that the table compares as text
