@@ -329,3 +329,22 @@ class LakeTest(ServerTest):
             self.assertIsNone(cache.read(files[0], 2, 4))
             cache.expect(1, files)
             self.assertEqual([cache.read(files[n], 8, 10) for n in (0, 1, 0)], [b"89", b"ij", b"IJ"])
+
+    def test_the_columns_that_a_query_reads_of_larger_files_are_fetched_ahead_and_kept(self) -> None:
+        content = random.Random(1).randbytes(3 << 20)
+        files = [File(1, (2 << 20) + n * 9001, str(n)) for n in range(30)]
+        ranges = [(f, f.size * column // 10 + n, f.size * (column + 1) // 10 - n) for n, f in enumerate(files) for column in (2, 7)]
+        fetched = []
+
+        def fetch(connection: Connection, file: File, start: int, end: int, timeout: float) -> bytes:
+            fetched.append((file, start, end))
+            return content[start:end]
+
+        cache = FileCache(self.db._connection, capacity=64 << 20)
+        with mock.patch("tidemark._lakecache.fetch_range", fetch):
+            for _ in range(2):
+                cache.expect(1, files)
+                for file, start, end in ranges:
+                    self.assertEqual(cache.read(file, start, end), content[start:end])
+        self.assertEqual(set(fetched) & set(ranges), set(ranges[:4]), "only these were fetched on demand")
+        self.assertEqual(len(fetched), len(ranges))

@@ -61,6 +61,7 @@ class Lakes:
         if root.execute("FROM duckdb_settings() WHERE name = 'cache_local_files'").fetchall():
             root.execute("SET GLOBAL cache_local_files = true")
             root.execute(f"SET GLOBAL external_file_cache_local_max_block_size = {_BLOCK_BYTES}")
+            self.cache.predicts_columns = False  # it reads those blocks ahead by itself
         root.execute("SET GLOBAL parquet_metadata_cache = true")
         self._is_registered = True
 
