@@ -111,3 +111,26 @@ func TestALongRetentionIsNotCutShortByManySnapshots(t *testing.T) {
 	f.pass(140*time.Hour, time.Hour, true)
 	require.Equal(t, fmt.Sprintf("[1,%d]", began.Add(2*time.Hour).Unix()), f.asOf(began.Add(2*time.Hour)))
 }
+
+func TestTheMetadataFileFollowsWhatIsRetainedAndNotTheAge(t *testing.T) {
+	const retainedDays = 10
+	f := newFixture(t, pairs)
+	f.def.PartitionBy = []laketable.PartitionField{{Column: "k"}}
+	f.def.History = 3 * 24 * time.Hour
+	day := int64(100)
+	sizeAfter := func(days int) int {
+		for range days {
+			day++
+			f.now = f.now.Add(24 * time.Hour)
+			f.append(laketable.Bucket{Partition: day}, f.rows(fmt.Sprintf("[%d,1]", day)))
+			drops, err := f.maintenance(laketable.Compact, func(b laketable.Bucket) (int64, bool) { return 0, b.Partition > day-retainedDays })
+			require.NoError(t, err)
+			f.commit(drops...)
+		}
+		_, text, err := laketable.ReadMetadata(f.ctx, f.storage, f.table.Pointer())
+		require.NoError(t, err)
+		return len(text)
+	}
+	early := sizeAfter(2 * retainedDays)
+	require.InEpsilon(t, early, sizeAfter(10*retainedDays), 0.02)
+}

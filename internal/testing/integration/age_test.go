@@ -181,6 +181,7 @@ type ageFigures struct {
 	Day map[string]float64
 	// HeapBefore and Heap are the live bytes at that day's beginning and end.
 	HeapBefore, Heap float64
+	Goroutines       float64
 	StartRequests    float64
 	Stored           storedFigures
 }
@@ -197,6 +198,7 @@ func (n *ageingNode) measure() ageFigures {
 		f.Day[metric] += n.total(metric)
 	}
 	f.Heap = liveHeap()
+	f.Goroutines = n.total("go_goroutines")
 	awaitJobs(n.ctx, n.t, n.kafka, jobapi.Request{ProblemsOnly: true}, "")
 	f.StartRequests = n.restart(func() {
 		n.Stop()
@@ -216,9 +218,10 @@ func TestAge_ADayOfAnOldNodeCostsWhatAnEarlyOneDid(t *testing.T) {
 		for day := range days {
 			n.skipDay(snapshotsOfDay)
 			switch day % 200 {
-			case 10:
+			case 2:
+				t.Logf("day %d: %.0f bytes of live heap", n.day, liveHeap())
 				n.restart(n.Stop)
-			case 30:
+			case 6:
 				n.restart(func() { n.CutPower(nodetest.Cut{Keep: 1}) })
 			}
 		}
@@ -229,14 +232,14 @@ func TestAge_ADayOfAnOldNodeCostsWhatAnEarlyOneDid(t *testing.T) {
 		for metric := range early.Day {
 			assert.LessOrEqual(t, late.Day[metric], allowed*early.Day[metric], metric)
 		}
+		assert.LessOrEqual(t, late.StartRequests, allowed*early.StartRequests, "requests of a start")
+		assert.LessOrEqual(t, late.Goroutines, allowed*early.Goroutines, "goroutines")
 		assert.LessOrEqual(t, late.Stored.LargestValue, allowed*early.Stored.LargestValue, late.Stored.LargestKey)
 
 		// What is kept may grow with the partitions and rows that are retained.
 		partitions := float64(2 * days)
 		rowBytes := float64(n.rows["log"]+n.rows["lake"]+n.rows["rising"]) * (ageValueBytes + 16)
-		assert.LessOrEqual(t, late.Stored.KeyedFiles, 80.0, "small files of each size wait until a merge is worth it")
-		// A simulated node keeps no local copies of those files, so a start reads each one's index and then all of it.
-		assert.LessOrEqual(t, late.StartRequests, allowed*early.StartRequests+2*late.Stored.KeyedFiles, "requests of a start")
+		assert.LessOrEqual(t, late.Stored.KeyedFiles, 40.0, "files of keyed tables")
 		assert.LessOrEqual(t, late.Stored.Objects, allowed*early.Stored.Objects+partitions, "objects")
 		assert.LessOrEqual(t, late.Stored.Bytes, allowed*(early.Stored.Bytes+rowBytes), "bytes in the store")
 		assert.LessOrEqual(t, late.Stored.MetadataBytes, allowed*early.Stored.MetadataBytes+partitions*1024, "bytes of metadata")
