@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -62,17 +63,31 @@ func TestAHealthyClusterRaisesNoAlertAndFillsEveryPanel(t *testing.T) {
 	require.Empty(t, p.fired(p.started))
 }
 
-func TestAStalledIngestionAFailingLakeAndASilentStoreRaiseTheirAlerts(t *testing.T) {
+// requireFailingRetention accepts an alert that is still pending, because its rule waits for ten minutes.
+func requireFailingRetention(t *testing.T, k *kubernetes, p *prometheus) {
+	p.awaitResult(`ALERTS{alertname="TidemarkJobFails", kind="retention"}`)
+	failing := p.query(`tidemark_jobs{kind="retention", state="failing"} > 0`)
+	require.NotEmpty(t, failing)
+	pod := filepath.Join(k.kubelet.scripts, failing[0].Metric["instance"])
+	for command, want := range map[string]string{"jobs": `retention +\S*keyed .*failing`, "doctor": `background work keeps failing .*retention`} {
+		output, err := try(t.Context(), "", pod, "/tidemark", command) // which may exit with 1 for what it finds
+		assert.Regexp(t, want, fmt.Sprint(output, err))
+	}
+}
+
+func TestAStalledIngestionFailingBackgroundWorkAndASilentStoreRaiseTheirAlerts(t *testing.T) {
 	k, p, l := startMonitored(t)
 	k.tidemark("", "topic", "create", "visits", "--partitions=1")
 	k.tidemark(`{"n": 1}`+"\n", "produce", "visits")
 	k.tidemark("", "ingest", "create", "visits", "--format=json", "--on-error=pause", "--wait")
 	k.tidemark("no JSON\n", "produce", "visits")
-	k.store.denyParquet.Store(true)
+	k.store.denyFiles.Store(true)
+	k.tidemark("k\n1\n", "write", "keyed", "--create", "--primary-key=k", "--retention=10s")
 	p.awaitAlert("TidemarkIngestionStalled", `ingestion="visits"`)
 	p.awaitAlert("TidemarkLakeFails", `table=~".*orders"`)
 	assert.ElementsMatch(t, []string{"TidemarkIngestionStalled", "TidemarkLakeFails"}, p.fired(p.started))
-	k.store.denyParquet.Store(false)
+	requireFailingRetention(t, k, p)
+	k.store.denyFiles.Store(false)
 	k.tidemark("", "ingest", "resume", "visits", "--skip")
 	p.awaitResult(`vector(1) unless on () ALERTS{alertname=~"Tidemark(IngestionStalled|LakeFails)"}`)
 

@@ -22,8 +22,8 @@ type store struct {
 	url string
 	// silent leaves every request without an answer.
 	silent atomic.Bool
-	// denyParquet refuses to store the data files of lakes.
-	denyParquet atomic.Bool
+	// denyFiles refuses to store the data files of lakes, and the snapshots of primary-key tables.
+	denyFiles atomic.Bool
 }
 
 // startStore also puts the keys into the environment, where the manual's commands take them from.
@@ -40,11 +40,12 @@ func startStore(t *testing.T) *store {
 	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: seaweed.Addr()})
 	proxy.ErrorLog = log.New(io.Discard, "", 0)
 	front := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		isFile := strings.HasSuffix(r.URL.Path, ".parquet") || strings.HasSuffix(r.URL.Path, ".sst")
 		switch {
 		case s.silent.Load():
 			_, _ = io.Copy(io.Discard, r.Body) // only then does the server notice that the client has gone
 			<-r.Context().Done()
-		case s.denyParquet.Load() && r.Method != http.MethodGet && strings.HasSuffix(r.URL.Path, ".parquet"):
+		case s.denyFiles.Load() && r.Method != http.MethodGet && isFile:
 			http.Error(w, "<Error><Code>AccessDenied</Code></Error>", http.StatusForbidden)
 		default:
 			proxy.ServeHTTP(w, r)
