@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/node/nodetest"
 	"github.com/tidemark-io/tidemark/objstore"
@@ -70,11 +71,12 @@ func measureStored(t *testing.T, m *nodetest.Machine) (f storedFigures) {
 	return f
 }
 
-// sampleHeapFinely prepares [liveHeap]. It affects the whole process, so it is for simulations.
-func sampleHeapFinely() { runtime.MemProfileRate = 64 << 10 }
+// sampleHeapFinely prepares [liveHeap]. It affects the whole process, so it is for simulations. A short run has a
+// smaller heap, and needs more samples for the same precision.
+func sampleHeapFinely() { runtime.MemProfileRate = sweep.Count(8<<10, 64<<10) }
 
-// liveHeap estimates the bytes in use from the heap profile. It leaves out the disks that are simulated in memory, and Pebble's block
-// cache, which fills up to its fixed share of the memory.
+// liveHeap estimates the bytes in use from the heap profile. It leaves out the disks that are simulated in memory, Pebble's block
+// cache, which fills up to its fixed share of the memory, and the shared zstd codecs, which are allocated at their first use.
 func liveHeap() (bytes float64) {
 	for range 3 { // pools and the profile lag by two collections
 		runtime.GC()
@@ -99,7 +101,7 @@ func isLeftOut(stack []uintptr) bool {
 	frames := runtime.CallersFrames(stack)
 	for {
 		frame, more := frames.Next()
-		for _, name := range []string{"/memfs.", "/metatest.", "vfs.(*memFile)", "pebble/v2/internal/cache."} {
+		for _, name := range []string{"/memfs.", "/metatest.", "vfs.(*memFile)", "pebble/v2/internal/cache.", "compress/zstd."} {
 			if strings.Contains(frame.Function, name) {
 				return true
 			}
