@@ -108,8 +108,8 @@ func TestOneBrokenLinkCostsOneNodeAndIsNamed(t *testing.T) {
 			require.Contains(t, w.cli("", "cluster"), link)
 			args := append([]string{"doctor", "--data-dir", t.TempDir(), "--node.id", fmt.Sprint(third.ID)}, w.voterFlags(third.ID)...)
 			findings, err := exec.CommandContext(w.ctx, program, args...).CombinedOutput()
-			require.Error(t, err)
 			require.Contains(t, string(findings), link)
+			require.Error(t, err)
 
 			require.True(t, slices.Equal(ready, w.awaitService(2)), "the same node stays out")
 			w.repair(fault)

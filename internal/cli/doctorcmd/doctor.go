@@ -95,8 +95,11 @@ func examine(ctx context.Context, server Server) []Finding {
 	all = append(all, examineKafka(ctx, server.Kafka)...)
 	all = append(all, examineSQL(ctx, server))
 	if s.MetaURL != "" {
-		all = append(all, examineEtcd(ctx, server.MetaStore))
-		all = append(all, examineLinks(ctx, server.MetaStore)...)
+		etcd := examineEtcd(ctx, server.MetaStore)
+		all = append(all, etcd)
+		if etcd.Status != StatusFail {
+			all = append(all, examineLinks(ctx, server.MetaStore)...)
+		}
 	}
 	if s.Store != "" {
 		all = append(all, examineStore(ctx, s)...)

@@ -11,7 +11,11 @@ import (
 	"github.com/tidemark-io/tidemark/meta"
 )
 
-const etcdTimeout = 5 * time.Second
+const (
+	etcdTimeout = 5 * time.Second
+	// metadataTimeout allows for reading the whole metadata log.
+	metadataTimeout = time.Minute
+)
 
 // examineEtcd checks that etcd answers, and that its history does not grow until its quota is full.
 func examineEtcd(ctx context.Context, store metastore.MetaStore) Finding {
@@ -29,14 +33,17 @@ func examineEtcd(ctx context.Context, store metastore.MetaStore) Finding {
 	return Okay(check, "it answers, and its history is compacted")
 }
 
-// examineLinks names the broken links that the nodes have reported. If the metadata cannot be opened, it finds nothing: the cluster
-// has not started yet, or [examineEtcd] says why.
+// examineLinks names the broken links that the nodes have reported. It is for an etcd that answers.
 func examineLinks(ctx context.Context, store metastore.MetaStore) (findings []Finding) {
-	ctx, cancel := context.WithTimeout(ctx, etcdTimeout)
+	const unreadable = "the nodes' reports of broken links cannot be read: %v"
+	ctx, cancel := context.WithTimeout(ctx, metadataTimeout)
 	defer cancel()
 	backend, err := metastore.OpenCluster(ctx, store, "", true, 0)
-	if err != nil {
+	if _, isNew := errors.AsType[*meta.MissingError](err); isNew {
 		return nil
+	}
+	if err != nil {
+		return []Finding{warn("network", unreadable, err)}
 	}
 	defer func() { _ = backend.Close() }() // it was only read
 	var found *meta.Inspection
@@ -46,11 +53,15 @@ func examineLinks(ctx context.Context, store metastore.MetaStore) (findings []Fi
 		return err
 	})
 	if err != nil {
-		return []Finding{warn("network", "the nodes' reports of broken links cannot be read: %v", err)}
+		return []Finding{warn("network", unreadable, err)}
 	}
 	for _, link := range placement.BrokenLinks(found.State) {
 		to, _ := found.State.Broker(link.To)
-		findings = append(findings, fail("network", "%s at %s: check the routes and firewalls between their machines", link, to.Kafka[0]))
+		addresses := to.Kafka[0]
+		if to.Flight != "" {
+			addresses += " or " + to.Flight
+		}
+		findings = append(findings, fail("network", "%s at %s: check the routes and firewalls between their machines", link, addresses))
 	}
 	return findings
 }
