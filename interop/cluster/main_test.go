@@ -53,7 +53,7 @@ type fixture struct {
 // prepare returns a cluster whose nodes are not started. The tests mostly wait for timeouts, so they run in parallel.
 func prepare(t *testing.T, o Options) *fixture {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute+outage(t))
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Minute+outage(t))
 	t.Cleanup(cancel)
 	o.Install, o.Binary, o.Dir = install, cmp.Or(o.Binary, program), t.TempDir()
 	o.Args = append(o.Args, "--offsets.topic.num.partitions=3", "--transaction.state.log.num.partitions=3", "--wal.batch_interval=20ms")

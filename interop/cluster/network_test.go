@@ -65,8 +65,9 @@ func (w networkWorkload) awaitService(count int) (ready []*Node) {
 
 func (w networkWorkload) repair(fault Fault) {
 	w.must(w.network.Heal())
-	w.recovered(fault.Name)
+	w.must(w.AwaitHealthy(w.ctx))
 	w.awaitService(3)
+	w.t.Logf("%s: %s", time.Now().Format(time.TimeOnly), fault.Name)
 }
 
 // cutOff checks that a node leaves while a fault lasts, and rejoins by itself.
