@@ -124,7 +124,12 @@ func (s *Host) Engine(ctx context.Context) (*stream.Engine, error) {
 	if s.engine != nil && s.engine.Err() == nil {
 		return s.engine, nil
 	}
-	if s.engine, err = s.withdrawal.start(ctx, s.start); err != nil {
+	s.engine, err = s.withdrawal.start(ctx, s.start)
+	// An upload that the store refuses ends the engine, and each start tries it again.
+	if _, isUpload := errors.AsType[*stream.UploadError](err); isUpload || err == nil {
+		s.failures.Report(failing.Task{Kind: failing.Upload, Part: "recovered rows of the WAL"}, time.Minute, err)
+	}
+	if err != nil {
 		return nil, fmt.Errorf("node: starting the stream engine: %w", err)
 	}
 	s.watch()

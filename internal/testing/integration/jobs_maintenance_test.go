@@ -16,6 +16,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch/arrowtest"
 	"github.com/tidemark-io/tidemark/internal/placement/jobapi"
 	"github.com/tidemark-io/tidemark/internal/testing/simulation"
+	"github.com/tidemark-io/tidemark/node"
 	"github.com/tidemark-io/tidemark/tableclient"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 	"github.com/tidemark-io/tidemark/vfs"
@@ -74,6 +75,25 @@ func TestJobs_MaintenanceThatKeepsFailingShowsInTheListTheMetricAndReadiness(t *
 			})
 		})
 	}
+}
+
+func TestJobs_AnUploadThatIsDeniedShowsAlthoughItEndsTheEngine(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		r := newIngestRig(t, 1, func(c *node.Config) { c.TopicDefaults = map[string]string{"tidemark.storage": "object"} })
+		r.Stop()
+		isUpload := func(op faultfs.Op) bool {
+			return op.Kind == faultfs.OpLink && strings.Contains(op.String(), "/DEFAULT/")
+		}
+		disk := faultfs.New(r.FS, faultfs.When(isUpload, faultfs.Always(faultfs.Fault{Err: syscall.EACCES})))
+		r.Wrap = func(vfs.FS) vfs.FS { return disk }
+		r.start()
+		r.produce(0, "a")
+		<-time.After(15 * time.Minute)
+		awaitJobs(r.ctx, t, r.kafka, jobapi.Request{ProblemsOnly: true}, `(?s:.*)upload node-1 failing - recovered rows .*permission denied(?s:.*)`)
+		disk.SetInjector(nil)
+		r.produce(0, "b")
+		require.NotContains(t, r.readiness(), "upload")
+	})
 }
 
 // readiness returns what `tidemark doctor` reads.
