@@ -241,7 +241,8 @@ groups:
           runbook: docs/when-it-breaks/troubleshooting.md#the-disk-is-full
 
       - alert: TidemarkPartitionsWithoutLeader
-        expr: max by (job) (tidemark_cluster_partitions_offline + tidemark_cluster_buckets_offline) > 0
+        # A single node has only the last of these metrics.
+        expr: max by (job) (tidemark_cluster_partitions_offline + tidemark_cluster_buckets_offline or tidemark_tablet_offline_buckets) > 0
         for: 1m
         labels: {severity: page}
         annotations:
