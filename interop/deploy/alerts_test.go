@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -66,12 +67,19 @@ func TestAHealthyClusterRaisesNoAlertAndFillsEveryPanel(t *testing.T) {
 // requireFailingRetention accepts an alert that is still pending, because its rule waits for ten minutes.
 func requireFailingRetention(t *testing.T, k *kubernetes, p *prometheus) {
 	p.awaitResult(`ALERTS{alertname="TidemarkJobFails", kind="retention"}`)
-	failing := p.query(`tidemark_jobs{kind="retention", state="failing"} > 0`)
-	require.NotEmpty(t, failing)
-	pod := filepath.Join(k.kubelet.scripts, failing[0].Metric["instance"])
 	for command, want := range map[string]string{"jobs": `retention +\S*keyed .*failing`, "doctor": `background work keeps failing .*retention`} {
-		output, err := try(t.Context(), "", pod, "/tidemark", command) // which may exit with 1 for what it finds
-		assert.Regexp(t, want, fmt.Sprint(output, err))
+		await(t, 5*time.Minute, func() error { // the bucket may move to another node
+			failing := p.query(`tidemark_jobs{kind="retention", state="failing"} > 0`)
+			if len(failing) == 0 {
+				return errors.New("no node has a failing retention")
+			}
+			pod := filepath.Join(k.kubelet.scripts, failing[0].Metric["instance"])
+			output, _ := try(t.Context(), "", pod, "/tidemark", command) // which may exit with 1 for what it finds
+			if !regexp.MustCompile(want).MatchString(output) {
+				return fmt.Errorf("%s says:\n%s", command, output)
+			}
+			return nil
+		})
 	}
 }
 
