@@ -136,7 +136,9 @@ func (t *Tables) write(id int64, w *tableWriter, log, sums *tableclient.Writer) 
 		w.rows.Store(min(log.Acknowledged(), sums.Acknowledged()))
 	}
 	err = errors.Join(log.Close(), sums.Close())
-	w.rows.Store(n)
+	if err == nil { // otherwise the last rows were never acknowledged
+		w.rows.Store(n)
+	}
 	return err
 }
 
