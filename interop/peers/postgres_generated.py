@@ -257,6 +257,15 @@ class Generated(unittest.TestCase):
         found = self.outcomes("scalars", "off", queries)
         self.assertEqual(found[WARNED] + found[NEEDLESS] + found[ERROR], [])
 
+    def test_a_part_of_jsonb_has_a_warning_unless_it_is_read_as_text(self) -> None:
+        different = ["@ -> 'a' > '9'", "@ #> '{a}' > '9'", """@::jsonb = '{"a":10}'::jsonb""", "right((@ || '[1]'::jsonb)::text, 3) = '[1]'"]
+        same = ["@ ->> 'a' = '10'", """@ -> 1 = '"b"' """, "@ -> 'a' is null", "@ ? 'a'", """@ @> '{"a": 9}'""", "jsonb_typeof(@ -> 'a') = 'number'"]
+        column = f"c{list(TYPES).index('jsonb')}"
+        for uses, outcome in (different, WARNED), (same, EQUAL):
+            queries = [f"select id from kinds where {use.replace('@', column, 1)} order by id" for use in uses]
+            found = self.outcomes("parts of jsonb", "on", queries)
+            self.assertEqual(found[outcome], 2 * queries, found)
+
     def test_rounding_a_quotient_that_a_view_stores_has_a_warning(self) -> None:
         rounding = [f"select round(half, 2) from {view} order by id" for view in ("shares", "share_totals")]
         others = ["select floor(inexact), id::bigint from shares order by id", "select count(*) from shares where half > 1"]

@@ -52,7 +52,7 @@ var known = map[string]Type{
 	"bpchar":   {IsPadded: true, Advice: "compare rtrim() of it"},
 	"interval": {Advice: "cast it to interval"},
 	"numeric":  {Advice: "cast it to a decimal type"},
-	"jsonb":    {Advice: "compare its fields"},
+	"jsonb":    {Spelling: `"[A-Za-z0-9_ -]*"|true|false`, Advice: "read its fields with ->>"},
 	"inet":     {KeepsEquality: true, Spelling: `((0|[1-9][0-9]*)\.){3}(0|[1-9][0-9]*)`},
 	"macaddr":  {KeepsOrder: true, KeepsEquality: true, Spelling: `[0-9a-f]{2}(:[0-9a-f]{2}){5}`},
 	"bit":      {KeepsOrder: true, KeepsEquality: true, Spelling: `[01]*`},

@@ -80,6 +80,14 @@ def sorted_values(lineage: Lineage, node: Node) -> Sequence[Source]:
     return lineage.sorted_by(node) if "null_order" in node else ordered_arguments(node)
 
 
+def _json_operands(node: Node) -> list[Node]:
+    if node.kind == "LAMBDA":  # as DuckDB parses ->
+        return [node["lhs"]]
+    if node.kind == "CAST" and type_of_cast(node)[0] in ("JSON", "JSONB"):
+        return [node.child]
+    return node.arguments[:1] if node.function in ("->", "json_extract") else []
+
+
 class TextComparisons:
     def __init__(self, lineage: Lineage, types: Mapping[Stored, TextType], parameters: Mapping[str, Any]) -> None:
         self._lineage = lineage
@@ -98,7 +106,19 @@ class TextComparisons:
         return sorted(each.warning() for each in found)
 
     def _types_of(self, sources: Iterable[Source]) -> list[TextType]:
-        return [self._types[each] for each in self._lineage.origins(sources) if isinstance(each, Stored) and each in self._types]
+        origins = self._lineage.origins(sources)
+        return self._stored_types(origins) + [each for each in self._stored_types(self._documents(origins)) if each.name == "jsonb"]
+
+    def _stored_types(self, origins: Iterable[Source]) -> list[TextType]:
+        return [self._types[each] for each in origins if isinstance(each, Stored) and each in self._types]
+
+    def _documents(self, origins: Sequence[Source]) -> list[Source]:
+        """Returns what values of JSON were taken from. A part of jsonb is jsonb too, unless it is read as text."""
+        found = list(origins)
+        for origin in found:  # which grows
+            if isinstance(origin, Node):
+                found += [each for each in self._lineage.origins(_json_operands(origin)) if each not in found]
+        return found[len(origins) :]
 
     def _columns(self, node: Node, name: str | None = None) -> list[Source]:
         return [source for each in self._lineage.outputs(node) if name in (None, each.name) for source in each.sources]
@@ -159,5 +179,6 @@ class TextComparisons:
                 sees_case = each.ignores_case and _MATCHING.fullmatch(node.function)
                 sees_padding = each.padded and not _SAME_WITH_PADDING.fullmatch(node.function)
                 is_range_bound = "range" in each.name and node.function in ("lower", "upper")
-                if sees_case or sees_padding or is_range_bound:
+                merges_json = each.name == "jsonb" and node.function == "||"
+                if sees_case or sees_padding or is_range_bound or merges_json:
                     yield each

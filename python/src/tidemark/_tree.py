@@ -316,7 +316,10 @@ def verb_of(cast: Node) -> str:
 def type_of_cast(cast: Node) -> tuple[str, str]:
     """Returns the name of the type or of its elements in upper case, and the brackets of its lists."""
     element, dimensions = _element_type(cast)
-    return str(element.get("type_name") or element["id"]).upper(), "[]" * dimensions
+    name = element.get("type_name") or element["id"]
+    if name == "UNBOUND":  # DuckDB 1 resolves JSON and unknown names later
+        name = element["type_info"].get("name", name)
+    return str(name).upper(), "[]" * dimensions
 
 
 def _element_type(cast: Node) -> tuple[Node, int]:
