@@ -112,7 +112,7 @@ func (s *Service) describe(ctx context.Context, d *definition) (*protocol.Ingest
 	}
 	describeState(result, d, p)
 	rejected, missed := d.unresolved(p.IngestionCounts)
-	result.Unresolved = rejected + missed
+	result.Unresolved = rejected + missed + d.resolved().Unreplayable
 	if d.Replay != nil {
 		result.Replay = d.Replay.Describe()
 	}

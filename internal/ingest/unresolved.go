@@ -27,6 +27,8 @@ const recountTimeout = 10 * time.Second
 type resolution struct {
 	Errors int64 `json:"errors,omitempty"`
 	Missed int64 `json:"missed,omitempty"`
+	// Unreplayable counts the unresolved errors from before a new start that no replay takes, as when their topic is gone.
+	Unreplayable int64 `json:"unreplayable,omitempty"`
 	// AcceptedBelow has for each partition the offset below which a user has accepted all errors.
 	AcceptedBelow []int64      `json:"accepted_below,omitempty"`
 	Caveats       caveatCounts `json:"caveats,omitempty"`
@@ -61,13 +63,18 @@ func (d *definition) describeDifferences(counts protocol.IngestionCounts, caveat
 // describeUnresolved is empty if there is nothing to warn of.
 func (d *definition) describeUnresolved(counts protocol.IngestionCounts) string {
 	rejected, missed := d.unresolved(counts)
-	if rejected+missed == 0 || d.Refills != "" {
+	unreplayable := d.resolved().Unreplayable
+	if rejected+missed+unreplayable == 0 || d.Refills != "" {
 		return ""
 	}
 	var records, commands []string
 	if rejected > 0 {
 		records = append(records, fmt.Sprintf("%s that ingestion %q could not store", recordsText(rejected), d.Name))
 		commands = append(commands, fmt.Sprintf("'tidemark ingest replay %s' tries again", d.Name))
+	}
+	if unreplayable > 0 {
+		const format = "%s that ingestion %q left in its errors table before a new start, and cannot replay"
+		records = append(records, fmt.Sprintf(format, recordsText(unreplayable), d.Name))
 	}
 	if missed > 0 {
 		records = append(records, fmt.Sprintf("%s that the topic had deleted before ingestion %q got there", recordsText(missed), d.Name))
@@ -141,7 +148,11 @@ func (w *worker) resolvedAfter(ctx context.Context, state replay.State) (*resolu
 func (s *Service) detachUnresolved(d *definition) {
 	if p, err := s.progressOf(d); err == nil && s.storesResolutions() {
 		rejected, missed := d.unresolved(p.IngestionCounts)
-		d.Resolved = &resolution{Errors: -rejected, Missed: -missed, AcceptedBelow: d.resolved().AcceptedBelow, Caveats: d.detachedCaveats(p.Caveats)}
+		r := d.resolved()
+		r.Errors = -rejected
+		r.Missed = -missed
+		r.Caveats = d.detachedCaveats(p.Caveats)
+		d.Resolved = &r
 	}
 }
 
@@ -151,7 +162,7 @@ func (s *Service) inheritUnresolved(ctx context.Context, d, previous *definition
 		return
 	}
 	rejected, missed := previous.unresolved(protocol.IngestionCounts{})
-	d.Resolved = &resolution{Missed: -missed, Caveats: previous.Resolved.Caveats}
+	d.Resolved = &resolution{Missed: -missed, Unreplayable: previous.Resolved.Unreplayable, Caveats: previous.Resolved.Caveats}
 	if accepted := previous.Resolved.AcceptedBelow; previous.TopicID == d.TopicID {
 		d.Resolved.AcceptedBelow = slices.Clone(accepted)
 		for partition := range min(len(accepted), len(start)) {
@@ -160,8 +171,11 @@ func (s *Service) inheritUnresolved(ctx context.Context, d, previous *definition
 	}
 	ctx, cancel := context.WithTimeout(ctx, recountTimeout)
 	defer cancel()
-	if left, err := s.countUnresolved(ctx, d, d.FormerRuns...); err == nil && len(d.FormerRuns) > 0 {
-		rejected = left
+	replayable, err := s.countUnresolved(ctx, d, d.FormerRuns...)
+	if len(d.FormerRuns) == 0 || len(previous.Lost) > 0 { // otherwise the ingestion reads the others again
+		d.Resolved.Unreplayable += max(rejected-replayable, 0)
+	} else if err != nil {
+		replayable = rejected
 	}
-	d.Resolved.Errors = -rejected
+	d.Resolved.Errors = -replayable
 }
