@@ -193,8 +193,9 @@ func TestF7_AStoreThatIsDownForFiveMinutesOnlyDelays(t *testing.T) {
 		require.Equal(c, "open open open open open", acked(acks))
 		require.EqualValues(c, 5, s.Next(), "the sixth waits for room and has no offset")
 		p.wal.SetInjector(nil)
-		require.NoError(c, <-waited)
+		c.pass(4 * time.Second)
 		require.Equal(c, "acked acked acked acked acked", acked(acks))
+		require.NoError(c, <-waited)
 		require.Equal(c, append(named(s, 0, 5), string(make([]byte, 200))), c.rows(s))
 		// Three were on their way; what came while they were went into one more, and the sixth record into the last.
 		require.Equal(c, []string{"1/0", "1/1", "1/2", "1/3", "1/4"}, c.walKeys(5))
