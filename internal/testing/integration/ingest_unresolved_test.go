@@ -69,22 +69,31 @@ func TestIngest_UnresolvedRecordsOutliveANewStartAndAreCountedOnce(t *testing.T)
 	})
 }
 
-func TestIngest_OnlyAcceptingEndsTheWarningAboutErrorsOfADeletedTopic(t *testing.T) {
-	simulation.Run(t, func(t *testing.T) {
-		r := newIngestRig(t, 1)
-		r.produce(0, `{"n":1}`, "garbage")
-		r.create(protocol.IngestionSpec{})
-		r.caughtUp()
-		r.must(r.admin.DeleteTopic(r.ctx, "t"))
-		r.must(r.admin.CreateTopic(r.ctx, 1, 1, nil, "t"))
-		r.stopped(protocol.IngestionFailing, "was deleted")
-		for range 2 {
-			r.resume(protocol.ResumeIngestion{From: &protocol.Place{}})
-			r.replay()
-			require.Regexp(t, "lacks 1 record .* cannot replay", r.warnings())
-			require.EqualValues(t, 1, r.caughtUp().Unresolved)
-		}
-		r.must(r.tables.AcceptIngestion(r.ctx, "i"))
-		require.Empty(t, r.warnings())
-	})
+func TestIngest_OnlyAcceptingEndsTheWarningAboutErrorsThatTheTopicNoLongerHas(t *testing.T) {
+	for failure, cause := range map[string]func(*ingestRig){
+		"lost records": (*ingestRig).loseRecords,
+		"was deleted": func(r *ingestRig) {
+			r.must(r.admin.DeleteTopic(r.ctx, "t"))
+			r.must(r.admin.CreateTopic(r.ctx, 1, 1, nil, "t"))
+		},
+	} {
+		t.Run(failure, func(t *testing.T) {
+			simulation.Run(t, func(t *testing.T) {
+				r := newIngestRig(t, 1)
+				r.produce(0, `{"n":1}`, "garbage")
+				r.create(protocol.IngestionSpec{})
+				r.caughtUp()
+				cause(r)
+				r.stopped(protocol.IngestionFailing, failure)
+				for range 2 {
+					r.resume(protocol.ResumeIngestion{From: &protocol.Place{}})
+					r.replay()
+					require.Regexp(t, "lacks 1 record .* cannot replay", r.warnings())
+					require.EqualValues(t, 1, r.caughtUp().Unresolved)
+				}
+				r.must(r.tables.AcceptIngestion(r.ctx, "i"))
+				require.Empty(t, r.warnings())
+			})
+		})
+	}
 }
