@@ -99,7 +99,7 @@ with --versioned-deletes.`,
 		}
 		return server.WithTable(c, args[0], func(ctx context.Context, client *tableclient.Client, table *protocol.Table) error {
 			if *path == "" {
-				return deleteKey(c, client, table, args[1:])
+				return deleteKey(ctx, c, client, table, args[1:])
 			}
 			if err := needKey(table); err != nil {
 				return err
@@ -124,7 +124,7 @@ with --versioned-deletes.`,
 	return c
 }
 
-func deleteKey(c *cobra.Command, client *tableclient.Client, table *protocol.Table, values []string) error {
+func deleteKey(ctx context.Context, c *cobra.Command, client *tableclient.Client, table *protocol.Table, values []string) error {
 	key, err := parseKey(c, table, values, len(table.Options.PrimaryKey))
 	if err != nil {
 		return err
@@ -133,7 +133,7 @@ func deleteKey(c *cobra.Command, client *tableclient.Client, table *protocol.Tab
 	if rows, err := client.Lookup(c.Context(), table.Name, key); err == nil && rows.NumRows() == 0 { // deleting needs no right to read
 		outcome = "there was no row with the key"
 	}
-	w, err := client.NewWriter(c.Context(), table.Name, tableclient.WriterOptions{Delete: true})
+	w, err := client.NewWriter(ctx, table.Name, tableclient.WriterOptions{Delete: true})
 	if err != nil {
 		return err
 	}
