@@ -348,6 +348,7 @@ shards:
     about: views through kills of three nodes and a recovery, and over captures and Nexmark
     steps:
       - tests: [interop/cluster/view_test.go, interop/capture/view_test.go]
+        nightly: VIEW_STEPS=12
 
   - name: views-tpcds
     about: the queries of TPC-DS as views, on the oldest and the newest DuckDB

@@ -3,7 +3,9 @@ package cluster
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"fmt"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -13,12 +15,15 @@ import (
 	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 )
 
+// VIEW_STEPS sets the number of steps. Every second one kills a node, and the first five make each change of a trimmed log.
 func TestGeneratedViewsEqualTheirQueriesThroughKills(t *testing.T) {
 	args := []string{"--store", "file://" + t.TempDir(), "--store.shared", "--sql-python", install.Path("venv", "bin", "python")}
 	f := prepare(t, Options{Args: append(args, quickTimeouts...)}).startAll()
+	f.ctx = t.Context() // SQL workers have a low priority, so on a busy machine the script outlasts the usual deadline
+	steps := cmp.Or(os.Getenv("VIEW_STEPS"), "6")
 	seed := fmt.Sprint(sweep.Seed(t))
 	var stderr bytes.Buffer
-	script := install.Python("view_model.py", seed, "12", strings.Join(f.Addrs(), ","), f.Nodes[0].FlightAddr(), f.Nodes[1].FlightAddr(), f.Nodes[2].FlightAddr())
+	script := install.Python("view_model.py", seed, steps, strings.Join(f.Addrs(), ","), f.Nodes[0].FlightAddr(), f.Nodes[1].FlightAddr(), f.Nodes[2].FlightAddr())
 	script.Env = append(script.Environ(), "PYTHONPATH="+filepath.Join(install.Root(), "python", "src"), "PYTHONDONTWRITEBYTECODE=1")
 	script.Stderr = &stderr
 	answers, err := script.StdinPipe()
