@@ -172,6 +172,7 @@ func (n *ageingNode) restart(stop func()) (requests float64) {
 	n.start()
 	n.writeEverywhere(ageRowsOfWrite)
 	n.must(n.tables.SyncTable(n.ctx, "lake"))
+	<-time.After(100 * time.Millisecond) // for the downloads of snapshots, which go on in the background
 	return n.total(requestsMetric)
 }
 
