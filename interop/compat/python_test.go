@@ -2,6 +2,8 @@ package compat
 
 import (
 	"bytes"
+	"errors"
+	"io/fs"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -36,6 +38,7 @@ func testPythonPackage(t *testing.T, released version) {
 	t.Cleanup(restarts.Close)
 	dir := t.TempDir()
 	require.NoError(t, os.CopyFS(dir, os.DirFS(filepath.Join(released.tree, "python", "tests"))))
+	correctExpectations(t, dir)
 	tests := exec.CommandContext(t.Context(), sqlPython(t), append([]string{"-m", "unittest"}, modulesWithServer(t, dir)...)...)
 	tests.Dir = dir
 	tests.Env = append(clientEnvironment(s), "RESTART_URL="+restarts.URL, "PYTHONPATH="+filepath.Join(released.tree, "python", "src"),
@@ -43,6 +46,18 @@ func testPythonPackage(t *testing.T, released version) {
 	tests.Env = append(tests.Env, postgres...)
 	out, err := tests.CombinedOutput()
 	require.NoError(t, err, "%s", out)
+}
+
+// correctExpectations changes the one assertion of a result that was wrong: the * of a view of views had their hidden columns.
+func correctExpectations(t *testing.T, dir string) {
+	file := filepath.Join(dir, "test_views.py")
+	source, err := os.ReadFile(file)
+	if errors.Is(err, fs.ErrNotExist) { // the release had no views
+		return
+	}
+	require.NoError(t, err)
+	source = bytes.Replace(source, []byte(`"a", "b", "_count", "_count_1"), [(5, 5, 1, 1)]`), []byte(`"a", "b"), [(5, 5)]`), 1)
+	require.NoError(t, os.WriteFile(file, source, 0o600))
 }
 
 // modulesWithServer leaves out the files of tests that run only the release's own code, since no change here can fail them.
