@@ -17,6 +17,8 @@ var (
 	localLink   = regexp.MustCompile(`\]\(([\w./-]*)(?:#([\w-]+))?\)`)
 	heading     = regexp.MustCompile(`(?m)^#+ (.*)`)
 	namedAnchor = regexp.MustCompile(`<a id="([\w-]+)">`)
+	testLink    = regexp.MustCompile("\\[`([Tt]est\\w+)`\\]\\(([\\w./-]+)\\)")
+	testName    = regexp.MustCompile(`\b(?:Test[A-Z]|test_)\w+`)
 	punctuation = regexp.MustCompile(`[^\w -]`)
 )
 
@@ -77,6 +79,19 @@ func TestLinksThatReleasesGiveOutResolve(t *testing.T) {
 		page, anchor, _ := strings.Cut(link, "#")
 		checkLink(t, releasedLinks, page, anchor)
 	}
+}
+
+func TestTheGuaranteesNameTestsThatExist(t *testing.T) {
+	const page = "docs/reference/guarantees.md"
+	text := readFile(t, page)
+	links := testLink.FindAllStringSubmatch(text, -1)
+	require.NotEmpty(t, links)
+	for _, m := range links {
+		name, file := m[1], filepath.Join(filepath.Dir(page), m[2])
+		definition := regexp.MustCompile(`(?m)^(?:func| *def) ` + name + `\(`)
+		assert.True(t, definition.MatchString(readFile(t, file)), "%s names %s, which %s lacks", page, name, file)
+	}
+	assert.Empty(t, testName.FindAllString(testLink.ReplaceAllString(text, ""), -1), "link each test to its file")
 }
 
 // The site's navigation is made from the index, so this also keeps that complete.
