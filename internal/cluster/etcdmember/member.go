@@ -213,6 +213,7 @@ func (m *member) serveClients() error {
 		return err
 	}
 	m.clients = v3rpc.Server(m.etcd.Server, config, m.guardLocalReads,
+		grpc.WaitForHandlers(true), // they use the member and its database, which are closed after this server
 		grpc.ConnectionTimeout(handshakeTimeout),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: embed.DefaultGRPCKeepAliveMinTime}))
 	m.served = make(chan error, 1)
