@@ -80,8 +80,9 @@ func invalid(format string, args ...any) error {
 
 // explain is classify for a call on an open store. Once the store has stopped, that is the reason for whatever fails.
 func (s *Store) explain(err error) error {
-	if err != nil && s.life.Err() != nil {
-		return cmp.Or(context.Cause(s.ownership), context.Cause(s.life))
+	if err == nil {
+		return nil
 	}
-	return classify(err)
+	// The contexts below ownership end one after another, so a call can have been cancelled before life has ended.
+	return cmp.Or(context.Cause(s.ownership), context.Cause(s.life), classify(err))
 }
