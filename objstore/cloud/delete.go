@@ -153,6 +153,8 @@ func (d *deletion) deleteBatch(batch []int) {
 		for _, i := range batch {
 			d.deleteOne(i)
 		}
+	case errors.Is(err, errSlowBatch):
+		d.deleteUntilFailure(batch)
 	case errors.As(err, &unsent):
 		for _, key := range keys {
 			own := *unsent
@@ -185,6 +187,24 @@ func (d *deletion) deleteBatch(batch []int) {
 	}
 }
 
+// deleteUntilFailure deletes keys one by one. The first failure counts for the rest too, so a silent store costs one timeout.
+func (d *deletion) deleteUntilFailure(batch []int) {
+	var failure *objstore.Error
+	for _, i := range batch {
+		if failure == nil {
+			d.deleteOne(i)
+			failure = d.failed[i]
+			continue
+		}
+		own := *failure
+		own.Key = d.keys[i]
+		d.failed[i] = &own
+	}
+}
+
+// errSlowBatch is a request for many keys that has timed out. On an overloaded store every repeat of it would do so too.
+var errSlowBatch = errors.New("the store is too slow to delete many keys in one request")
+
 // errNoBatch is a store that does not take many keys in one request, or not from this caller.
 var errNoBatch = errors.New("the store deletes one key a request")
 
@@ -214,6 +234,8 @@ func (d *deletion) sendBatch(keys []string) ([]types.Error, error) {
 	status, code := answer(err)
 	switch class := classOf(err); {
 	case d.ctx.Err() != nil:
+	case call.Err() != nil:
+		return nil, errSlowBatch
 	case class == objstore.ErrDenied: // may be about this request only
 		return nil, errNoBatch
 	case class != nil:

@@ -15,6 +15,7 @@ import (
 	"gocloud.dev/gcp"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/objstore/cloud"
 )
@@ -53,6 +54,27 @@ func TestEveryCallThatGetsNoAnswerFailsForARetry(t *testing.T) {
 		require.True(t, objstore.Retriable(err), "call %d: %v", i, err)
 		require.NotErrorIs(t, err, context.Canceled)
 	}
+}
+
+func TestAStoreThatIsTooSlowForADeleteOfManyGetsOneKeyAtATime(t *testing.T) {
+	s := behind(t, cloud.Options{Timeout: 250 * time.Millisecond}, func(_ http.ResponseWriter, r *http.Request) bool {
+		if r.Method != http.MethodPost {
+			return false
+		}
+		_, _ = io.Copy(io.Discard, r.Body)
+		<-r.Context().Done()
+		return true
+	})
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	retry := func(call func() error) error {
+		return backoff.Every(time.Millisecond).Retry(ctx, objstore.Retriable, call)
+	}
+	keys := manyKeys()
+	last := keys[len(keys)-1]
+	require.NoError(t, retry(func() error { return s.Put(ctx, last, nil) }))
+	require.NoError(t, retry(func() error { return s.Delete(ctx, keys...) }))
+	require.ErrorIs(t, retry(func() error { _, err := s.Head(ctx, last); return err }), objstore.ErrNotFound)
 }
 
 func TestAnExpiredTokenIsRetriable(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/stream/internal/format"
 )
 
@@ -235,14 +236,21 @@ func (t *Trimmer) deleteCovered(ctx context.Context) bool {
 	t.mu.Lock()
 	windows, persisted := t.mu.ledger.deletable(), t.mu.ledger.persisted
 	t.mu.Unlock()
-	if len(windows) == 0 {
-		return true
+	all := true
+	for part := range slices.Chunk(windows, objstore.MaxPage) { // so that a retry repeats only the parts that failed
+		if !t.deleteWindows(ctx, part, persisted) {
+			all = false
+		}
 	}
+	return all
+}
+
+func (t *Trimmer) deleteWindows(ctx context.Context, windows []int64, persisted int64) bool {
 	keys := make([]string, len(windows))
 	for i, window := range windows {
 		keys[i] = t.Writer.key(window)
 	}
-	if err := DeleteAll(ctx, t.Writer.store, keys); err != nil { // deleting a missing object again costs nothing
+	if err := t.Writer.store.Delete(ctx, keys...); err != nil { // deleting a missing object again costs nothing
 		if t.events.DeleteFailed != nil && ctx.Err() == nil {
 			t.events.DeleteFailed(FailedEvent{err})
 		}
