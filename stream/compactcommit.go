@@ -42,7 +42,7 @@ func (c *compactor) settle(ctx context.Context, written []catalog.ObjectID, comm
 			}
 			return err
 		}
-		if err := backoff.Sleep(ctx, pace.RetryDelay(try)); err != nil {
+		if err := backoff.Sleep(ctx, pace.DelayAfter(try, err)); err != nil {
 			return err
 		}
 	}

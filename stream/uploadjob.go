@@ -212,7 +212,7 @@ func (u *uploader) untilKnown(ctx context.Context, step string, call func() erro
 		if err == nil || ctx.Err() != nil || !isUnknown(err) || errors.Is(err, catalog.ErrStopped) {
 			return err
 		}
-		delay := pace.RetryDelay(try)
+		delay := pace.DelayAfter(try, err)
 		u.events.uploadRetried(UploadRetriedEvent{Step: step, Try: try + 1, Delay: delay, Err: err})
 		if err := backoff.Sleep(ctx, delay); err != nil {
 			return err

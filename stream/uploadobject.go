@@ -31,7 +31,7 @@ func (u *uploader) writeObject(ctx context.Context, b *cache.Block, plan objectP
 		if isDefinitive(err) || !objstore.Retriable(err) && try+1 >= uploadTries {
 			return written, &UploadError{Key: key, Tries: try + 1, Err: err}
 		}
-		delay := pace.RetryDelay(try)
+		delay := pace.DelayAfter(try, err)
 		u.events.uploadRetried(UploadRetriedEvent{Step: "write", Key: key, Try: try + 1, Delay: delay, Err: err})
 		if err := backoff.Sleep(ctx, delay); err != nil {
 			return written, err

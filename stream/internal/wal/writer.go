@@ -289,10 +289,7 @@ func epochIn(key string, object []byte) int64 {
 
 // waitToRetry waits before the next try; false if the log has ended.
 func (w *Writer) waitToRetry(key string, try int, err error) bool {
-	delay := pace.RetryDelay(try)
-	if !errors.Is(err, objstore.ErrThrottled) { // appends wait, so they must resume soon after an outage of any length
-		delay = pace.RetryDelay(min(try, 1))
-	}
+	delay := pace.DelayAfter(try, err)
 	if w.hooks.Retried != nil && w.ctx.Err() == nil {
 		w.hooks.Retried(PutRetriedEvent{Key: key, Try: try + 1, Delay: delay, Err: err})
 	}
