@@ -59,6 +59,13 @@ func TestThePostgreSQLListenerSendsWhatARealPostgreSQLSends(t *testing.T) {
 	run(t, python("", "postgres_beside.py"))
 }
 
+func TestInsertAndCopyStoreWhatARealPostgreSQLStores(t *testing.T) {
+	t.Parallel()
+	c := install.Python("postgres_writes.py") // which has SQLAlchemy and psycopg2
+	c.Env = python("", "").Env
+	run(t, c)
+}
+
 func TestSQLOfPostgreSQLsClientsMeansWhatItDoesInARealPostgreSQL(t *testing.T) {
 	t.Parallel()
 	run(t, python("", "postgres_dialect.py"))

@@ -31,32 +31,49 @@ func Unescape(token string) (string, error) {
 	return text, nil
 }
 
-// appendEscape takes the text after a backslash. For an invalid escape it appends a zero byte.
-func appendEscape(value []byte, text string) (_ []byte, rest string) {
-	if code, length := leadingNumber(text, 8, 3); length > 0 {
-		return append(value, byte(code)), text[length:]
+// Unquote returns the value of a [Quoted], or of a [String] that does not begin with E.
+func Unquote(token string) string {
+	if token[0] == '$' {
+		tag := strings.IndexByte(token[1:], '$') + 2
+		return token[tag : len(token)-tag]
 	}
+	quote := token[:1]
+	return strings.ReplaceAll(token[1:len(token)-1], quote+quote, quote)
+}
+
+// EscapedByte takes the text after a backslash, which is not empty. It returns the byte that its start stands for, and the length of that.
+func EscapedByte(text string) (_ byte, length int) {
 	switch text[0] {
+	case '0', '1', '2', '3', '4', '5', '6', '7':
+		code, length := leadingNumber(text, 8, 3)
+		return byte(code), length
 	case 'x':
 		if code, length := leadingNumber(text[1:], 16, 2); length > 0 {
-			return append(value, byte(code)), text[1+length:]
+			return byte(code), 1 + length
 		}
-	case 'u', 'U':
-		r, rest := codePoint(text)
-		if utf16.IsSurrogate(r) && (strings.HasPrefix(rest, `\u`) || strings.HasPrefix(rest, `\U`)) {
-			low, after := codePoint(rest[1:])
-			if pair := utf16.DecodeRune(r, low); pair != utf8.RuneError {
-				r, rest = pair, after
-			}
-		}
-		if !utf8.ValidRune(r) {
-			r = 0
-		}
-		return utf8.AppendRune(value, r), rest
 	case 'b', 'f', 'n', 'r', 't':
-		return append(value, "\b\f\n\r\t"[strings.IndexByte("bfnrt", text[0])]), text[1:]
+		return "\b\f\n\r\t"[strings.IndexByte("bfnrt", text[0])], 1
 	}
-	return append(value, text[0]), text[1:]
+	return text[0], 1
+}
+
+// appendEscape takes the text after a backslash. For an invalid escape it appends a zero byte.
+func appendEscape(value []byte, text string) (_ []byte, rest string) {
+	if text[0] != 'u' && text[0] != 'U' {
+		c, length := EscapedByte(text)
+		return append(value, c), text[length:]
+	}
+	r, rest := codePoint(text)
+	if utf16.IsSurrogate(r) && (strings.HasPrefix(rest, `\u`) || strings.HasPrefix(rest, `\U`)) {
+		low, after := codePoint(rest[1:])
+		if pair := utf16.DecodeRune(r, low); pair != utf8.RuneError {
+			r, rest = pair, after
+		}
+	}
+	if !utf8.ValidRune(r) {
+		r = 0
+	}
+	return utf8.AppendRune(value, r), rest
 }
 
 // codePoint reads uXXXX or UXXXXXXXX. It returns 0 if digits are missing.

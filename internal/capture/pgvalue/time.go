@@ -41,7 +41,11 @@ func parseDays(text []byte, isBC bool) (int64, error) {
 	if isBC {
 		year = 1 - year
 	}
-	return time.Date(year, time.Month(month), day, 0, 0, 0, 0, time.UTC).Unix() / secondsPerDay, nil
+	midnight := time.Date(year, time.Month(month), day, 0, 0, 0, 0, time.UTC)
+	if day > 28 && midnight.Day() != day { // the month is shorter
+		return 0, errMalformed
+	}
+	return midnight.Unix() / secondsPerDay, nil
 }
 
 // parseTime refuses 24:00:00, which Arrow's time does not have.

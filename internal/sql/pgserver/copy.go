@@ -17,13 +17,16 @@ import (
 type copyFormat struct {
 	name                     string // text, csv or binary
 	hasHeader, quotesAll     bool
+	matchesHeader            bool
 	delimiter, quote, escape byte
 	null                     string
 
 	value []byte // a buffer
 }
 
-// copyOut runs COPY, after its first word.
+var errCopyFile = errorf("0A000", `COPY takes only FROM STDIN and TO STDOUT; for a file, use psql's \copy`)
+
+// copyOut runs COPY TO, after its first word.
 func (c *session) copyOut(t tokens, p *portal) (tag string, _ error) {
 	query, options, err := parseCopy(t)
 	if err != nil {
@@ -114,7 +117,7 @@ func parseCopy(t tokens) (query, options tokens, err error) {
 		query = slices.Concat(keyword("SELECT"), spaced(columns), keyword("FROM"), spaced(table))
 	}
 	if err == nil && !t.take("to", "stdout") {
-		err = errorf("0A000", `COPY can only send rows TO STDOUT, as psql's \copy does; load files with "tidemark write"`)
+		err = errCopyFile
 	}
 	return query, t, err
 }
@@ -139,6 +142,7 @@ func parseCopyFormat(t tokens) (*copyFormat, error) {
 			f.name = t.next().value()
 		case t.take("header"):
 			f.hasHeader = true
+			f.matchesHeader = t.take("match")
 			if value := t.at(0).value(); boolean.MatchString(value) {
 				f.hasHeader = isOn.MatchString(t.next().value())
 			}
@@ -161,7 +165,7 @@ func parseCopyFormat(t tokens) (*copyFormat, error) {
 // complete checks the options, and takes those that are texts.
 func (f *copyFormat) complete(texts map[string]string) error {
 	if encoding, ok := texts["encoding"]; ok && !knownSettings["client_encoding"].accepted.MatchString(strings.ToLower(encoding)) {
-		return errorf("0A000", "COPY writes only UTF8")
+		return errorf("0A000", "the only encoding of COPY is UTF8")
 	}
 	option := func(name, otherwise string) string {
 		if text, ok := texts[name]; ok {

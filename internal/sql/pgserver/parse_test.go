@@ -46,6 +46,8 @@ func TestOnlyAQueryWithoutTablesMayHaveTheExtraWorker(t *testing.T) {
 func FuzzStatements(f *testing.F) {
 	for _, seed := range []string{
 		`copy (select $1) to stdout with (format csv, null E'\t')`, "declare c binary cursor for select $$;$$; -- x", `/* /* */ */ "a""b"::x[]`,
+		"create table s.t (a numeric(9, 2)[] not null, primary key (a)); alter table t add b time with time zone; drop schema a, b cascade",
+		`insert into t (a, b) values (-1.5::int, array['a', null]), ($1, date E'\x41'); copy t (a) from stdin csv header`,
 	} {
 		f.Add(seed)
 	}
@@ -58,7 +60,9 @@ func FuzzStatements(f *testing.F) {
 			require.Len(t, again, 1)
 			require.Len(t, again[0], len(each))
 			_, _ = parseDeclaration(each[1:])
-			_, _ = parseDrop(each[1:])
+			if each.isCopyFrom() {
+				_, _ = parseCopyFrom(each[1:])
+			}
 			_, _ = parseCancellation(each)
 			readsNoTable(each)
 			if _, options, err := parseCopy(each[1:]); err == nil {

@@ -126,43 +126,6 @@ func (c *session) describeQuery(ctx context.Context, st *statement) (*arrow.Sche
 	return d.Result, nil
 }
 
-// write runs a statement that changes a table, and returns its tag.
-func (c *session) write(p *portal) (tag string, _ error) {
-	if err := c.checkWrite(); err != nil {
-		return "", err
-	}
-	st := p.statement
-	if t := st.tokens; t.take("drop", "table") {
-		on := c.newCall()
-		defer on.cancel(nil)
-		if err := c.work(on, func() error { return c.dropTables(on.ctx, t) }); err != nil {
-			return "", err
-		}
-		c.tx.writes++
-		return "DROP TABLE", nil
-	}
-	if st.hasUntypedParameters() { // it must not be tried twice
-		if _, err := c.describe(st); err != nil {
-			return "", err
-		}
-	}
-	r := &rows{call: c.newCall()}
-	defer r.close()
-	r.call.ctx = sqlserver.WithWrites(r.call.ctx)
-	err := c.work(r.call, func() error {
-		err := c.startInWorker(r, st.tokens, st.parameters, p.values)
-		r.readAhead()
-		return err
-	})
-	if err != nil {
-		return "", err // not the cause of a cancellation alone, since this says what was stored
-	}
-	count := r.batches[0].Column(0).(*array.Int64).Value(0)
-	c.tx.writes++
-	c.tx.rows += count
-	return sqlserver.CommandTag(sqlserver.CommandOf(r.schema), count), nil
-}
-
 // ownResult returns that of SHOW for a setting, and of the queries with which pools test and reset a connection. It is nil for others.
 func (c *session) ownResult(t tokens) (arrow.RecordBatch, error) {
 	if len(t) == 4 && t.begins("select", "pg_advisory_unlock_all", "(", ")") { // there are no such locks

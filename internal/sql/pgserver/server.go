@@ -2,7 +2,7 @@
 // session, such as SET and FETCH, and passes other statements to package sqlserver. A connection has one goroutine.
 //
 // A query runs as a coroutine of its connection, so the client sets its pace. A selection by the whole primary key keeps a lookup
-// of the table service open, and needs no worker. Nor do DROP TABLE, and pg_cancel_backend with a constant.
+// of the table service open, and needs no worker. Nor do the statements of [sqlwrite.Parse], COPY FROM, and pg_cancel_backend with a constant.
 //
 // The worker's part is _server/postgres in the Python package. It creates just those tables and functions of PostgreSQL's catalog
 // that a statement names. It keeps their rows while the server, which checks all rights each time, gives the same hash for the

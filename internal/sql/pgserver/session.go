@@ -38,6 +38,8 @@ type session struct {
 	statementBytes int
 	portals        map[string]*portal
 	portalsOpened  int64
+	// isOutOfStep ends the session after the current error, since the next message cannot be found or answered.
+	isOutOfStep bool
 }
 
 func newSession(s *Server, nc net.Conn) *session {
@@ -84,7 +86,7 @@ func (c *session) serve() error {
 				err = c.handle(message)
 			}
 		}
-		if errors.Is(err, auth.ErrSessionEnded) {
+		if errors.Is(err, auth.ErrSessionEnded) || c.isOutOfStep {
 			return toSQLError(err)
 		}
 		if c.life.Err() != nil || c.wire.err != nil {
@@ -178,7 +180,7 @@ func (c *session) handle(message pgproto3.FrontendMessage) error {
 		}
 		c.wire.send(&pgproto3.CloseComplete{})
 		return nil
-	case *pgproto3.CopyData, *pgproto3.CopyDone, *pgproto3.CopyFail: // of a COPY FROM that was refused
+	case *pgproto3.CopyData, *pgproto3.CopyDone, *pgproto3.CopyFail: // of a COPY FROM that has failed
 		return nil
 	}
 	return errorf("0A000", "the message %T is not supported", message)
@@ -234,7 +236,10 @@ func (c *session) bind(m *pgproto3.Bind) error {
 			len(m.Parameters), len(m.ParameterFormatCodes), len(st.parameters))
 	}
 	values := make([]pgtypes.Value, len(m.Parameters))
-	size := 0
+	size, limit := 0, maxBoundBytes
+	if st.direct != nil && m.DestinationPortal == "" { // a session can keep many portals that have names
+		limit = maxMessageBytes
+	}
 	for i, data := range m.Parameters {
 		binary := isBinary(m.ParameterFormatCodes, i)
 		if binary && st.parameters[i] == 0 && data != nil {
@@ -247,8 +252,8 @@ func (c *session) bind(m *pgproto3.Bind) error {
 		}
 		values[i].IsInferred = st.isInferred[i]
 		size += len(values[i].Text)
-		if size > maxBoundBytes {
-			return errTooLong
+		if size > limit {
+			return errorf("54000", "the values of the parameters have more than %d bytes", limit)
 		}
 	}
 	if _, err := c.openPortal(m.DestinationPortal, st, values, slices.Clone(m.ResultFormatCodes)); err != nil {

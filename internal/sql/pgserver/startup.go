@@ -20,7 +20,7 @@ const (
 	loginTimeout = 10 * time.Second
 	// maxLoginBytes bounds a password or token, and maxMessageBytes any later message.
 	maxLoginBytes   = 64 << 10
-	maxMessageBytes = 2 << 20
+	maxMessageBytes = 16 << 20
 )
 
 // start negotiates TLS, logs the client in and applies its settings.

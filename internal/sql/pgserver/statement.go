@@ -14,6 +14,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/sql/pgtypes"
+	"github.com/tidemark-io/tidemark/internal/sql/sqlwrite"
 )
 
 // maxStatementBytes bounds the memory of a session's prepared statements.
@@ -30,7 +31,8 @@ type statement struct {
 	isInferred []bool
 	// announced has the columns that the client was last told of, or is nil.
 	announced []announcedColumn
-	lookup    *selection // kept if it is one by key
+	lookup    *selection       // kept if it is one by key
+	direct    *sqlwrite.Direct // set if it writes without a worker
 	bytes     int
 }
 
@@ -55,6 +57,12 @@ func newStatement(t tokens, declared []uint32) (*statement, error) {
 			st.parameters[n], _ = castAt(t[i+1:])
 		}
 	}
+	if t.writes() {
+		st.direct = sqlwrite.Parse(t.written(), true)
+	}
+	if t.isLong() {
+		st.parameters = append(st.parameters, make([]uint32, max(st.direct.Parameters-len(st.parameters), 0))...)
+	}
 	for _, oid := range st.parameters {
 		st.isInferred = append(st.isInferred, oid == 0)
 	}
@@ -74,7 +82,7 @@ func (t token) number() int {
 // writes reports whether a statement may change a table.
 func (t tokens) writes() bool {
 	return t.begins("insert") || t.begins("delete") || t.begins("create") || t.begins("refresh", "materialized") ||
-		t.begins("drop", "materialized") || t.begins("drop", "table")
+		t.begins("drop", "materialized") || t.begins("drop", "table") || t.begins("drop", "schema") || t.begins("alter", "table") || t.isCopyFrom()
 }
 
 func (st *statement) writes() bool { return st.tokens.writes() }
@@ -189,7 +197,7 @@ func (c *session) describeIn(ctx context.Context, st *statement) (schema *arrow.
 			_, err = c.describeQuery(ctx, &statement{tokens: d.query, parameters: st.parameters})
 		}
 	case st.writes() && st.hasUntypedParameters():
-		_, err = c.describeQuery(ctx, st)
+		err = c.describeWrite(ctx, st)
 	case st.hasRows():
 		schema, err = c.describeQuery(ctx, st)
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/base/sqllex"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlquery"
+	"github.com/tidemark-io/tidemark/internal/sql/sqlwrite"
 )
 
 const (
@@ -15,6 +16,8 @@ const (
 	stringToken    = sqllex.String
 	numberToken    = sqllex.Number
 	parameterToken = sqllex.Parameter
+	// longToken has the whole text of an INSERT of constants that is too long for a worker. Its tokens would take 40 times the memory.
+	longToken = sqllex.Unclosed
 )
 
 type token struct {
@@ -42,15 +45,11 @@ func (t token) value() string {
 		return strings.ToLower(t.text)
 	case t.kind != quotedToken && t.kind != stringToken:
 		return t.text
-	case t.text[0] == '$':
-		tag := strings.IndexByte(t.text[1:], '$') + 2
-		return t.text[tag : len(t.text)-tag]
 	case t.hasEscapes():
 		value, _ := sqllex.Unescape(t.text) // split has checked it
 		return value
 	}
-	quote := t.text[:1]
-	return strings.ReplaceAll(t.text[1:len(t.text)-1], quote+quote, quote)
+	return sqllex.Unquote(t.text)
 }
 
 func quoteName(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }
@@ -65,6 +64,8 @@ func (t tokens) at(i int) token {
 	}
 	return t[i]
 }
+
+func (t tokens) isLong() bool { return t.at(1).kind == longToken }
 
 // begins reports whether the first tokens are these keywords or symbols.
 func (t tokens) begins(texts ...string) bool {
@@ -108,6 +109,9 @@ func (t tokens) unexpected() error {
 }
 
 func (t tokens) written() string {
+	if t.isLong() {
+		return t[1].text
+	}
 	var text strings.Builder
 	for _, each := range t {
 		text.WriteString(each.gap)
@@ -135,6 +139,9 @@ func split(text string) (statements []tokens, _ error) {
 	if err := sqlquery.CheckText(text); err != nil {
 		if !utf8.ValidString(text) {
 			return nil, errorf("22021", "%v", err)
+		}
+		if sqlwrite.Parse(text, true) != nil {
+			return []tokens{{{kind: wordToken, text: "insert"}, {kind: longToken, text: text}}}, nil
 		}
 		return nil, errorf("54000", "%v", err)
 	}

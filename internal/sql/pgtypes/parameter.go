@@ -141,6 +141,16 @@ func isInteger(oid uint32) bool {
 	return oid == pgtype.Int2OID || oid == pgtype.Int4OID || oid == pgtype.Int8OID
 }
 
+// ParseBytes reads a value for a column of bytes or UUIDs.
+func ParseBytes(field arrow.Field, text string) (_ []byte, isValid bool) {
+	if scalarOID(field) == pgtype.UUIDOID {
+		return parseUUID(text)
+	}
+	value, err := parseBytea(text)
+	fixed, isFixed := field.Type.(*arrow.FixedSizeBinaryType)
+	return value, err == nil && (!isFixed || fixed.ByteWidth == len(value))
+}
+
 // parseBytea reads the hex format, or the older one with octal escapes.
 func parseBytea(text string) (value []byte, err error) {
 	malformed := errorf("22P02", "invalid input syntax for type bytea")
@@ -199,18 +209,11 @@ func (v Value) AppendTo(builder array.Builder, field arrow.Field) bool {
 	}
 	oid := scalarOID(field)
 	if b, ok := builder.(interface{ Append([]byte) }); ok {
-		value, isValid := parseUUID(v.Text)
-		if oid != pgtype.UUIDOID {
-			var err error
-			value, err = parseBytea(v.Text)
-			isValid = err == nil
+		value, isValid := ParseBytes(field, v.Text)
+		if isValid {
+			b.Append(value)
 		}
-		fixed, isFixed := field.Type.(*arrow.FixedSizeBinaryType)
-		if !isValid || (isFixed && fixed.ByteWidth != len(value)) {
-			return false
-		}
-		b.Append(value)
-		return true
+		return isValid
 	}
 	if t, ok := field.Type.(*arrow.TimestampType); ok && arrowtext.HasOffset(v.Text) != (t.TimeZone != "") {
 		return false

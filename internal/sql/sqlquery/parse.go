@@ -72,7 +72,7 @@ type Statement struct {
 // CheckText refuses text that is not UTF-8, or longer than [filter.MaxBytes].
 func CheckText(text string) error {
 	if len(text) > filter.MaxBytes {
-		return invalid("it has %d bytes, the limit is %d", len(text), filter.MaxBytes)
+		return invalid("it has %d bytes, the limit is %d; only a single INSERT whose VALUES are all constants may be longer", len(text), filter.MaxBytes)
 	}
 	if !utf8.ValidString(text) {
 		return invalid("it is not UTF-8")

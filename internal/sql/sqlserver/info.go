@@ -102,14 +102,14 @@ func sqlInfo(version string, hasWorkers bool) map[flightsql.SqlInfo]any {
 		flightsql.SqlInfoFlightSqlServerSql, flightsql.SqlInfoFlightSqlServerBulkIngestion, flightsql.SqlInfoCatalogAtStart,
 		flightsql.SqlInfoSupportsColumnAliasing, flightsql.SqlInfoSupportsTableCorrelationNames, flightsql.SqlInfoNullPlusNullIsNull,
 		flightsql.SqlInfoSupportsLikeEscapeClause, flightsql.SqlInfoSupportsNonNullableColumns, flightsql.SqlInfoCorrelatedSubqueriesSupported,
-		flightsql.SqlInfoSupportsExpressionsInOrderBy, flightsql.SqlInfoSupportsOrderByUnrelated,
+		flightsql.SqlInfoSupportsExpressionsInOrderBy, flightsql.SqlInfoSupportsOrderByUnrelated, flightsql.SqlInfoDDLSchema, flightsql.SqlInfoDDLTable,
 	} {
 		info[yes] = true
 	}
 	for _, no := range []flightsql.SqlInfo{
 		flightsql.SqlInfoFlightSqlServerReadOnly, flightsql.SqlInfoFlightSqlServerSubstrait, flightsql.SqlInfoFlightSqlServerCancel,
-		flightsql.SqlInfoFlightSqlServerIngestTransactionsSupported, flightsql.SqlInfoDDLCatalog, flightsql.SqlInfoDDLSchema,
-		flightsql.SqlInfoDDLTable, flightsql.SqlInfoAllTablesAreASelectable, flightsql.SqlInfoTransactionsSupported,
+		flightsql.SqlInfoFlightSqlServerIngestTransactionsSupported, flightsql.SqlInfoDDLCatalog,
+		flightsql.SqlInfoAllTablesAreASelectable, flightsql.SqlInfoTransactionsSupported,
 		flightsql.SqlInfoBatchUpdatesSupported, flightsql.SqlInfoSavePointsSupported, flightsql.SqlInfoNamedParametersSupported,
 		flightsql.SqlInfoStoredProceduresSupported, flightsql.SqlInfoSelectForUpdateSupported,
 		flightsql.SqlInfoSupportsDifferentTableCorrelationNames, flightsql.SqlInfoSupportsIntegrityEnhancementFacility,

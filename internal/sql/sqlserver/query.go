@@ -37,6 +37,9 @@ func (s *Server) Run(ctx context.Context, query string, out Output) error {
 }
 
 func (s *Server) run(ctx context.Context, h handle, out Output) error {
+	if d := s.parseDirect(h.Query, h.Parameters); d != nil {
+		return s.runDirect(ctx, d, h.Query, out)
+	}
 	st, beyond, err := s.analyze(ctx, h)
 	if err != nil {
 		return err

@@ -144,6 +144,9 @@ func (st *statement) bind(h handle) (err error) {
 
 // describe returns the schemas of a statement in the caller's types. toRun requires the values of its parameters.
 func (s *Server) describe(ctx context.Context, h handle, toRun bool) (d sqlpool.Description, _ error) {
+	if direct := s.parseDirect(h.Query, h.Parameters); direct != nil {
+		return sqlpool.Description{Result: resultOfWrite(direct.Command), Parameters: arrow.NewSchema(nil, nil)}, nil
+	}
 	st, beyond, err := s.analyze(ctx, h)
 	if err != nil {
 		return d, err

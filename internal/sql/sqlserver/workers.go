@@ -20,8 +20,15 @@ var errWorkersOff = sqlpool.ErrOff
 // hasNoWorker reports whether a statement failed before it began, because workers are off or cannot start.
 func hasNoWorker(err error) bool {
 	_, cannotStart := errors.AsType[*sqlpool.StartError](err)
-	return cannotStart || errors.Is(err, errWorkersOff)
+	_, isExplained := errors.AsType[noWorkerError](err)
+	return cannotStart || isExplained || errors.Is(err, errWorkersOff)
 }
+
+// noWorkerError tells a user why a statement needs a worker, and why there is none.
+type noWorkerError struct{ err error }
+
+func (e noWorkerError) Error() string { return e.err.Error() }
+func (e noWorkerError) Unwrap() error { return e.err }
 
 // needsWorker says why the server does not answer a statement by itself.
 type needsWorker struct {
@@ -38,9 +45,9 @@ func (n *needsWorker) refusal(err error) error {
 	case n.isFinal:
 		return n.reason
 	case errors.Is(err, errWorkersOff):
-		return invalid("%.400v. Other SQL is off on this server: start it with --sql, or use db.sql in the Python package", n.reason)
+		return noWorkerError{invalid("%.400v. Other SQL is off on this server: start it with --sql, or use db.sql in the Python package", n.reason)}
 	}
-	return invalid("%.400v. %v", n.reason, err)
+	return noWorkerError{invalid("%.400v. %v", n.reason, err)}
 }
 
 func (s *Server) describeInWorker(ctx context.Context, h handle) (sqlpool.Description, error) {

@@ -44,12 +44,12 @@ func CommandTag(command string, rows int64) string {
 	switch command {
 	case sqlwrite.Insert:
 		return fmt.Sprint("INSERT 0 ", rows)
-	case sqlwrite.Delete:
-		return fmt.Sprint("DELETE ", rows)
-	case sqlwrite.RefreshView, sqlwrite.DropView:
-		return command
+	case sqlwrite.Delete, "COPY":
+		return fmt.Sprint(command, " ", rows)
+	case sqlwrite.CreateTable, sqlwrite.CreateView:
+		return fmt.Sprint("SELECT ", rows)
 	}
-	return fmt.Sprint("SELECT ", rows)
+	return command
 }
 
 // EnableWrites gives the server what stores the rows of statements, and the quotas that those of workers count against, which may
@@ -69,16 +69,23 @@ func (s *Server) OpenWrite(ctx context.Context, r sqlwrite.Request, schema *arro
 
 // Execute runs a statement that writes, with or without [WithWrites], and returns the number of its rows. It refuses a query.
 func (s *Server) Execute(ctx context.Context, statement sqlpool.Statement) (rows int64, _ error) {
+	if d := s.parseDirect(statement.Query, statement.Parameters); d != nil {
+		return s.executeDirect(ctx, d, statement.Query)
+	}
+	rows, err := s.executeInWorker(ctx, statement)
+	return rows, (&needsWorker{reason: invalid(sqlquery.Supported)}).refusal(err)
+}
+
+func (s *Server) executeInWorker(ctx context.Context, statement sqlpool.Statement) (rows int64, _ error) {
 	if err := sqlquery.CheckText(statement.Query); err != nil {
 		return 0, classified(err)
 	}
-	var done *written
-	err := errWorkersOff
-	if s.workers != nil {
-		done, err = s.runOrWrite(ctx, statement, noQuery{})
+	if s.workers == nil {
+		return 0, errWorkersOff
 	}
+	done, err := s.runOrWrite(ctx, statement, noQuery{})
 	if err != nil {
-		return 0, (&needsWorker{reason: invalid(sqlquery.Supported)}).refusal(err)
+		return 0, err
 	}
 	return done.Rows, nil
 }
@@ -143,27 +150,31 @@ func (w *workerOutput) Send(rows arrow.RecordBatch) error {
 	if w.request == nil {
 		return w.query.Send(rows)
 	}
-	if err := auth.Recheck(w.ctx); err != nil {
-		return err
-	}
-	if err := w.throttle(rows); err != nil {
+	if err := w.server.admit(w.ctx, clientID(w.ctx), rows); err != nil {
 		return err
 	}
 	return w.write.Add(rows)
 }
 
-// throttle counts rows as if the caller had sent them.
-func (w *workerOutput) throttle(rows arrow.RecordBatch) error {
-	client := quota.Client{User: auth.FromContext(w.ctx).UserName()}
-	if ids := metadata.ValueFromIncomingContext(w.ctx, "client-id"); len(ids) > 0 {
-		client.ID = ids[len(ids)-1]
+func clientID(ctx context.Context) string {
+	if ids := metadata.ValueFromIncomingContext(ctx, "client-id"); len(ids) > 0 {
+		return ids[len(ids)-1]
 	}
+	return ""
+}
+
+// admit checks that the caller still may write, and counts rows against its quota as if it had sent them.
+func (s *Server) admit(ctx context.Context, clientID string, rows arrow.RecordBatch) error {
+	if err := auth.Recheck(ctx); err != nil {
+		return err
+	}
+	client := quota.Client{User: auth.FromContext(ctx).UserName(), ID: clientID}
 	var size uint64
 	for _, column := range rows.Columns() {
 		size += column.Data().SizeInBytes()
 	}
-	if pause := w.server.quotas.Charge(quota.Produce, client, float64(size)); pause > 0 {
-		return backoff.Sleep(w.ctx, pause)
+	if pause := s.quotas.Charge(quota.Produce, client, float64(size)); pause > 0 {
+		return backoff.Sleep(ctx, pause)
 	}
 	return nil
 }

@@ -94,11 +94,10 @@ func (c *creation) Finish(cause error) (int64, error) {
 	}
 	isDropped := c.drop()
 	_, isRejected := errors.AsType[*meta.Rejection](err)
-	isTaken := errors.Is(err, tablecatalog.ErrExists)
 	switch {
-	case isTaken && c.request.IfNotExists:
+	case isTaken(err) && c.request.IfNotExists:
 		return 0, nil
-	case isTaken || isRejected || isDropped:
+	case isTaken(err) || isRejected || isDropped:
 		return 0, failure(err, notCreated, false)
 	}
 	return 0, failure(err, "The table may have been created; if so, it has all its rows", true)

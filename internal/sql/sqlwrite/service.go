@@ -1,7 +1,8 @@
 // Package sqlwrite stores what INSERT, DELETE and CREATE TABLE AS have computed. DuckDB runs their queries, in a worker or in the
 // Python package, and neither is trusted: each statement is checked here, with the rights of the session in its context.
+// The statements that have no query need no worker: see [Parse] and [Service.Copy].
 //
-// A new table is filled under another name and then renamed, and a DELETE on a log is a rebuild. A listener must allow writing
+// The table of CREATE TABLE AS is filled under another name and then renamed, and a DELETE on a log is a rebuild. A listener must allow writing
 // for each call.
 package sqlwrite
 
@@ -9,7 +10,6 @@ import (
 	"context"
 	"log/slog"
 	"math/rand/v2"
-	"strings"
 	"sync/atomic"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -152,17 +152,4 @@ func (s *Service) target(ctx context.Context, r Request) (*tablecatalog.Table, e
 		err = invalid("capture %q keeps table %q equal to its source; change the rows there", capture, t.Name)
 	}
 	return t, err
-}
-
-func invalid(format string, args ...any) error {
-	return tableservice.Errorf(tableservice.Invalid, format, args...)
-}
-
-// failure adds to an error what was stored. It cuts the error's text, so that the protocols' limits leave the outcome whole.
-func failure(cause error, outcome string, mayHaveStored bool) error {
-	kind := tableservice.KindOf(cause)
-	if mayHaveStored && (kind == tableservice.Unavailable || kind == tableservice.NotLeader) { // which clients would repeat
-		kind = tableservice.Aborted
-	}
-	return tableservice.Errorf(kind, "%.700s. %s", strings.TrimRight(tableservice.Message(cause), ". \n"), outcome)
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -16,6 +17,7 @@ type Views interface {
 	CreateAsWritten(ctx context.Context, spec protocol.ViewSpec, written string) (*protocol.View, error)
 	AlterAsWritten(ctx context.Context, body protocol.AlterView, written string) (*protocol.View, error)
 	Await(context.Context, protocol.Named) (*protocol.View, error)
+	Readers(*tablecatalog.Table) ([]string, error)
 	Delete(context.Context, protocol.Named) (struct{}, error)
 	DeleteWithReaders(context.Context, protocol.Named) (struct{}, error)
 }

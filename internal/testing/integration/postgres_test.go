@@ -225,7 +225,7 @@ func TestPostgres_CursorsAndCopyGiveEachRowOnce(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, want, got.String())
 	}
-	_, err := f.db.PgConn().CopyFrom(f.ctx, strings.NewReader("5\te\n"), "copy t from stdin")
+	_, err := f.db.PgConn().CopyFrom(f.ctx, strings.NewReader("5\te\n"), "copy t from stdin binary")
 	require.Equal(t, "0A000", sqlState(err))
 
 	answers := f.exchange(

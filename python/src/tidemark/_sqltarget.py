@@ -10,8 +10,8 @@ CREATE_VIEW, REFRESH_VIEW, DROP_VIEW = (f"{verb} MATERIALIZED VIEW" for verb in 
 VIEW_COMMANDS = (CREATE_VIEW, REFRESH_VIEW, DROP_VIEW)
 
 _CREATE_FORM = (
-    "only CREATE TABLE [IF NOT EXISTS] name AS query makes a table of the server. "
-    "For types, keys and other options, use `tidemark table create`, db.create_table or db.write"
+    "write CREATE TABLE [IF NOT EXISTS] name AS query. CREATE TABLE with columns must be the only statement of its call, "
+    "and db.sql does not take it: use db.create_table or db.write"
 )
 
 

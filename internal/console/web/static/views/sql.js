@@ -65,6 +65,7 @@ const outcomes = { INSERT: "Inserted", DELETE: "Deleted", "CREATE TABLE AS": "St
 
 /** @param {API.Result} result @param {string} statement @param {number} ms @param {(format: string) => unknown} download */
 function resultView(result, statement, ms, download) {
+  if (result.command && !outcomes[result.command]) return h("p", "soft", `${result.command} succeeded · ${duration(ms)}`);
   if (result.command) return h("p", "soft", `${outcomes[result.command]} ${plural(Number(result.rows[0][0]), "row")} · ${duration(ms)}`);
   const { columns, rows, more, shortened } = result, chart = resultChart(result, statement);
   const showChart = (/** @type {boolean} */ shown) => {

@@ -22,7 +22,7 @@ _CHANGES = {"insert", "update", "delete", "merge", "truncate", "create", "alter"
 _CHANGES |= {"set", "reset", "use", "begin", "start", "commit", "rollback"}
 _NO_QUERY = (
     "the last statement must be a query, INSERT, DELETE or CREATE TABLE AS; settings, views and temporary tables "
-    "last for one call. To update a row, insert it again; to drop or alter a table, use `tidemark table`. "
+    "last for one call. To update a row, insert it again; send DROP TABLE or ALTER TABLE by itself. "
     "A view that lasts is made by CREATE MATERIALIZED VIEW, and changed by `tidemark view alter`"
 )
 # What a parameter may be if only its type tells which function is called, the likeliest first.

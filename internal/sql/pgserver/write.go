@@ -1,0 +1,95 @@
+package pgserver
+
+import (
+	"context"
+
+	"github.com/apache/arrow-go/v18/arrow/array"
+
+	"github.com/tidemark-io/tidemark/internal/sql/sqlserver"
+	"github.com/tidemark-io/tidemark/internal/sql/sqlwrite"
+)
+
+// write runs a statement that changes a table, and returns its tag.
+func (c *session) write(p *portal) (tag string, err error) {
+	if err := c.checkWrite(); err != nil {
+		return "", err
+	}
+	var command string
+	var count int64
+	switch st := p.statement; {
+	case st.verb == "copy":
+		command = "COPY"
+		count, err = c.copyIn(st.tokens[1:])
+	case st.direct != nil:
+		command = st.direct.Command
+		count, err = c.writeDirectly(p)
+	default:
+		command, count, err = c.writeInWorker(p)
+	}
+	if err != nil {
+		return "", err // not the cause of a cancellation alone, since this says what was stored
+	}
+	c.tx.writes++
+	c.tx.rows += count
+	return sqlserver.CommandTag(command, count), nil
+}
+
+func (c *session) writeSession(ctx context.Context) sqlwrite.Session {
+	session := c.server.o.SQL.NewSession(c.settings.values["application_name"])
+	session.SearchPath = c.existingSchemas(ctx)
+	session.Zone = c.settings.zone
+	session.Notice = c.notice
+	return session
+}
+
+func (c *session) writeDirectly(p *portal) (count int64, _ error) {
+	on := c.newCall()
+	defer on.cancel(nil)
+	err := c.work(on, func() (err error) {
+		session := c.writeSession(on.ctx)
+		session.Parameters = p.values
+		count, err = c.server.o.SQL.Writes().Run(on.ctx, p.statement.direct, session)
+		return err
+	})
+	if p.statement.tokens.isLong() {
+		return count, err
+	}
+	err = sqlserver.OrInWorker(err, func() (err error) {
+		_, count, err = c.writeInWorker(p)
+		return err
+	})
+	return count, err
+}
+
+func (c *session) writeInWorker(p *portal) (command string, count int64, _ error) {
+	st := p.statement
+	if st.hasUntypedParameters() { // it must not be tried twice
+		if _, err := c.describe(st); err != nil {
+			return "", 0, err
+		}
+	}
+	r := &rows{call: c.newCall()}
+	defer r.close()
+	r.call.ctx = sqlserver.WithWrites(r.call.ctx)
+	err := c.work(r.call, func() error {
+		err := c.startInWorker(r, st.tokens, st.parameters, p.values)
+		r.readAhead()
+		return err
+	})
+	if err != nil {
+		return "", 0, err
+	}
+	return sqlserver.CommandOf(r.schema), r.batches[0].Column(0).(*array.Int64).Value(0), nil
+}
+
+// describeWrite sets the types of the parameters that have none.
+func (c *session) describeWrite(ctx context.Context, st *statement) error {
+	inWorker := func() error {
+		_, err := c.describeQuery(ctx, st)
+		return err
+	}
+	if st.direct == nil {
+		return inWorker()
+	}
+	return sqlserver.OrInWorker(c.server.o.SQL.Writes().TypeParameters(ctx, st.direct, c.writeSession(ctx), st.parameters), inWorker)
+}

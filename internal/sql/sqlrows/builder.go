@@ -1,0 +1,118 @@
+// Package sqlrows makes rows of the texts that INSERT and COPY FROM have for values. A text gets the meaning that it has in
+// PostgreSQL, or is refused. Only floats are rounded. Errors about the input are of type [*pgtypes.Error].
+package sqlrows
+
+import (
+	"bytes"
+	"fmt"
+	"time"
+	"unicode/utf8"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/jackc/pgx/v5/pgtype"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowtext"
+	"github.com/tidemark-io/tidemark/internal/arrow/rowcodec"
+	"github.com/tidemark-io/tidemark/internal/sql/pgtypes"
+)
+
+// MaxBytes bounds an INSERT of constants, and a row of COPY.
+const MaxBytes = 16 << 20
+
+const (
+	batchBytes  = 2 << 20
+	rowOverhead = 24 // the bytes of a slice
+)
+
+// Builder collects rows. After an error it must not be used again.
+type Builder struct {
+	columns  []arrow.Field
+	schema   *arrow.Schema
+	parsers  []Parser
+	rowBytes int // the least that a row takes in memory
+
+	cells []byte
+	rows  [][]byte // parts of cells, or of its earlier arrays
+}
+
+// NewBuilder takes the arguments of [NewParser].
+func NewBuilder(columns []arrow.Field, zone *time.Location) *Builder {
+	b := &Builder{columns: columns, rowBytes: rowOverhead}
+	fields := make([]arrow.Field, len(columns))
+	for i, column := range columns {
+		fields[i] = arrow.Field{Name: column.Name, Type: column.Type, Nullable: column.Nullable}
+		b.parsers = append(b.parsers, NewParser(column, zone))
+		b.rowBytes += rowcodec.NullBytes(column.Type)
+	}
+	b.schema = arrow.NewSchema(fields, nil)
+	return b
+}
+
+// Schema returns that of the batches.
+func (b *Builder) Schema() *arrow.Schema { return b.schema }
+
+// Append takes a text in UTF-8 for each column, or nil for a null. It keeps none of them.
+func (b *Builder) Append(texts [][]byte) (err error) {
+	if len(texts) != len(b.columns) {
+		return errorf("22P04", "expected %d values, but found %d", len(b.columns), len(texts))
+	}
+	cells := b.cells
+	for i, text := range texts {
+		switch {
+		case text != nil:
+			if cells, err = b.parsers[i](cells, text); err != nil {
+				return errorf("22P02", "the value %s does not fit column %q, %s", arrowtext.Quote(string(text)), b.columns[i].Name, describe(b.columns[i]))
+			}
+		case b.columns[i].Nullable:
+			cells = rowcodec.AppendCell(cells, nil)
+		default:
+			return errorf("23502", "column %q is NOT NULL, but its value is null", b.columns[i].Name)
+		}
+	}
+	b.rows = append(b.rows, cells[len(b.cells):])
+	b.cells = cells
+	return nil
+}
+
+// Size estimates the bytes of the collected rows.
+func (b *Builder) Size() int { return len(b.cells) + len(b.rows)*b.rowBytes }
+
+// IsFull reports whether the collected rows are enough for a batch.
+func (b *Builder) IsFull() bool { return b.Size() >= batchBytes }
+
+// Take removes the collected rows.
+func (b *Builder) Take() arrow.RecordBatch {
+	batch := rowcodec.Decode(b.schema, b.rows)
+	b.cells = b.cells[:0]
+	b.rows = b.rows[:0]
+	return batch
+}
+
+var examples = map[uint32]string{
+	pgtype.DateOID: "2026-12-31", pgtype.TimeOID: "23:59:00", pgtype.TimestampOID: "2026-12-31 23:59:00",
+	pgtype.TimestamptzOID: "2026-12-31 23:59:00+01", pgtype.IntervalOID: "2 days 01:30:00", pgtype.ByteaOID: `\x00ff`,
+}
+
+func describe(column arrow.Field) string {
+	oid := pgtypes.Of(column).OID
+	switch {
+	case oid == pgtype.UUIDOID:
+		return "which has the type uuid"
+	case oid == pgtype.JSONOID && rowcodec.IsText(column.Type):
+		return "which has the type json"
+	case examples[oid] != "":
+		return fmt.Sprintf("which has the type %s and takes values such as %s", arrowtext.FormatType(column.Type), examples[oid])
+	}
+	return "which has the type " + arrowtext.FormatType(column.Type)
+}
+
+func checkEncoding(text []byte) error {
+	if !utf8.Valid(text) || bytes.IndexByte(text, 0) >= 0 {
+		return errorf("22021", "the text is not UTF-8, or has a zero byte")
+	}
+	return nil
+}
+
+func errorf(code, format string, args ...any) error {
+	return &pgtypes.Error{Code: code, Message: fmt.Sprintf(format, args...)}
+}

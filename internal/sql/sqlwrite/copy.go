@@ -1,0 +1,80 @@
+package sqlwrite
+
+import (
+	"context"
+	"errors"
+	"io"
+	"strings"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/tidemark-io/tidemark/internal/base/warning"
+	"github.com/tidemark-io/tidemark/internal/sql/sqlrows"
+)
+
+// Copy is a COPY FROM of a client of PostgreSQL.
+type Copy struct {
+	// Into is the statement's text for the table and its columns.
+	Into   string
+	Format sqlrows.Format
+	// HasHeader skips the first row. With MatchesHeader, that must have the names of the columns.
+	HasHeader, MatchesHeader bool
+	// Begin returns the data. It is called once the statement has been checked.
+	Begin func(columns int) io.Reader
+}
+
+// Copy stores rows in batches as they arrive, and returns their number once they are durable. Its error says how many were stored.
+func (s *Service) Copy(ctx context.Context, c Copy, session Session) (rows int64, _ error) {
+	p := newParser(c.Into, true)
+	into := p.destination()
+	p.end()
+	if p.err != nil {
+		return 0, p.err
+	}
+	t, columns, err := into.find(ctx, s, session)
+	if err != nil {
+		return 0, err
+	}
+	builder := sqlrows.NewBuilder(columns, session.Zone)
+	write, err := s.Open(ctx, Request{Command: Insert, Table: t.Name, TableID: uint64(t.ID)}, builder.Schema())
+	if err != nil {
+		return 0, err
+	}
+	reader := sqlrows.NewReader(c.Begin(len(columns)), c.Format, len(columns))
+	for isHeader := c.HasHeader; ; isHeader = false {
+		texts, err := reader.Next()
+		switch {
+		case errors.Is(err, io.EOF):
+			return write.Finish(session.add(ctx, write, builder.Take()))
+		case err != nil:
+		case isHeader:
+			err = c.checkHeader(ctx, texts, columns)
+		default:
+			err = builder.Append(texts)
+		}
+		if err == nil && builder.IsFull() {
+			err = session.add(ctx, write, builder.Take())
+		}
+		if err != nil {
+			return write.Finish(located(err, "line", reader.Line()))
+		}
+	}
+}
+
+// checkHeader also warns of columns in another order, which PostgreSQL silently fills by their position.
+func (c Copy) checkHeader(ctx context.Context, names [][]byte, columns []arrow.Field) error {
+	for i, column := range columns {
+		var found string
+		if i < len(names) {
+			found = string(names[i])
+		}
+		if c.MatchesHeader && found != column.Name {
+			return invalidAs("22P04", "the header has %.100q in the place of column %q", found, column.Name)
+		}
+		if !strings.EqualFold(found, column.Name) && hasColumn(columns, found) {
+			warning.Add(ctx, "the header has %q in the place of column %q, but COPY goes by position; name the columns after the table", found, column.Name)
+			break
+		}
+	}
+	return nil
+}

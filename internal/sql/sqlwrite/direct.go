@@ -1,0 +1,134 @@
+package sqlwrite
+
+import (
+	"context"
+	"fmt"
+	"time"
+	"unicode/utf8"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/tidemark-io/tidemark/internal/sql/pgtypes"
+	"github.com/tidemark-io/tidemark/internal/sql/sqlquery"
+	"github.com/tidemark-io/tidemark/internal/sql/sqlrows"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+)
+
+// Session has what a statement depends on besides its text and its caller's rights.
+type Session struct {
+	// SearchPath has the databases that are searched before the default one. The first gets new tables.
+	SearchPath []string
+	// Zone is that of the times without an offset.
+	Zone *time.Location
+	// Parameters are the values of $1, $2 and so on.
+	Parameters []pgtypes.Value
+	// Notice, unless it is nil, is told what IF EXISTS or IF NOT EXISTS has skipped.
+	Notice func(string)
+	// Admit returns when some rows may be stored.
+	Admit func(context.Context, arrow.RecordBatch) error
+}
+
+func (s Session) skip(format string, args ...any) {
+	if s.Notice != nil {
+		s.Notice(fmt.Sprintf(format, args...) + ", skipping")
+	}
+}
+
+// Direct is a statement that needs no worker: a definition of tables or schemas, or an INSERT of constants. It can run many times.
+type Direct struct {
+	// Command is its first words, such as CREATE TABLE.
+	Command string
+	// Parameters is the highest number of one.
+	Parameters int
+
+	// One of these is set.
+	insertion  *insertion
+	definition definition
+	err        error
+}
+
+type definition interface {
+	run(context.Context, *Service, Session) error
+}
+
+// Parse returns nil for a text that is not one such statement. The mistakes of a definition are reported when it runs.
+func Parse(text string, isPostgres bool) *Direct {
+	if len(text) > sqlrows.MaxBytes || !utf8.ValidString(text) {
+		return nil
+	}
+	p := newParser(text, isPostgres)
+	if p.take("insert", "into") {
+		return parseInsertion(&p)
+	}
+	if !p.is("create", "alter", "drop") || sqlquery.CheckText(text) != nil || hasQueryOrSuccessor(p) {
+		return nil
+	}
+	var d Direct
+	switch {
+	case p.take("create", "table"):
+		d = Direct{Command: "CREATE TABLE", definition: parseTableCreation(&p)}
+	case p.take("alter", "table"):
+		d = Direct{Command: "ALTER TABLE", definition: parseAlteration(&p)}
+	case p.take("drop", "table"):
+		d = Direct{Command: "DROP TABLE", definition: parseTableDrop(&p)}
+	case p.take("create", "schema"):
+		d = Direct{Command: "CREATE SCHEMA", definition: parseSchemaCreation(&p)}
+	case p.take("drop", "schema"):
+		d = Direct{Command: "DROP SCHEMA", definition: parseSchemaDrop(&p)}
+	case p.take("create", "index"):
+		d = Direct{Command: "CREATE INDEX", definition: parseIndex(&p)}
+	case p.take("create", "unique", "index"):
+		return &Direct{Command: "CREATE INDEX", err: notEnforced("UNIQUE", "an index")}
+	default:
+		return nil
+	}
+	p.end()
+	d.err = p.err
+	return &d
+}
+
+// hasQueryOrSuccessor reports whether a statement is a CREATE … AS, or another follows it.
+func hasQueryOrSuccessor(p parser) bool {
+	creates := p.is("create")
+	for depth := 0; p.text != ""; p.next() {
+		switch {
+		case p.is("("):
+			depth++
+		case p.is(")"):
+			depth--
+		case p.is("as") && creates && depth == 0:
+			return true
+		case p.is(";"):
+			p.end()
+			return p.err != nil
+		}
+	}
+	return false
+}
+
+// DeclinedError says that nothing was stored, and that a worker should try the statement: DuckDB reads more kinds of values and names.
+type DeclinedError struct {
+	// Reason is the error if there is no worker.
+	Reason error
+}
+
+func (e *DeclinedError) Error() string { return e.Reason.Error() }
+
+// Unwrap returns the reason.
+func (e *DeclinedError) Unwrap() error { return e.Reason }
+
+// Run returns the number of a statement's rows once the change is durable. Its error says what was changed, or is a [*DeclinedError].
+func (s *Service) Run(ctx context.Context, d *Direct, session Session) (rows int64, _ error) {
+	switch {
+	case d.err != nil:
+		return 0, d.err
+	case d.insertion != nil:
+		return d.insertion.run(ctx, s, session)
+	}
+	ctx, cancel := context.WithTimeout(ctx, definitionTimeout)
+	defer cancel()
+	return 0, d.definition.run(ctx, s, session)
+}
+
+// definitionTimeout leaves time to drop a schema with thousands of tables.
+const definitionTimeout = 4 * tableservice.CallTimeout

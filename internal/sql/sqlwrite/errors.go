@@ -1,0 +1,52 @@
+package sqlwrite
+
+import (
+	"errors"
+	"strings"
+
+	"github.com/tidemark-io/tidemark/internal/sql/pgtypes"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+)
+
+// codedError has a SQLSTATE for PostgreSQL's clients, beside the kind that the other listeners report.
+type codedError struct {
+	code string
+	err  error
+}
+
+func (e codedError) Error() string { return e.err.Error() }
+
+func (e codedError) Unwrap() []error {
+	return []error{e.err, &pgtypes.Error{Code: e.code, Message: e.Error()}}
+}
+
+func invalid(format string, args ...any) error {
+	return tableservice.Errorf(tableservice.Invalid, format, args...)
+}
+
+func invalidAs(code, format string, args ...any) error {
+	return codedError{code: code, err: invalid(format, args...)}
+}
+
+func unsupported(format string, args ...any) error { return invalidAs("0A000", format, args...) }
+
+// located adds a place, such as a line, to an error about the input.
+func located(err error, place string, number int64) error {
+	if coded, ok := errors.AsType[*pgtypes.Error](err); ok {
+		return invalidAs(coded.Code, "%s %d: %v", place, number, err)
+	}
+	return err
+}
+
+// failure adds to an error what was stored. It cuts the error's text, so that the protocols' limits leave the outcome whole.
+func failure(cause error, outcome string, mayHaveStored bool) error {
+	kind := tableservice.KindOf(cause)
+	if mayHaveStored && (kind == tableservice.Unavailable || kind == tableservice.NotLeader) { // which clients would repeat
+		kind = tableservice.Aborted
+	}
+	err := tableservice.Errorf(kind, "%.700s. %s", strings.TrimRight(tableservice.Message(cause), ". \n"), outcome)
+	if coded, ok := errors.AsType[*pgtypes.Error](cause); ok {
+		return codedError{code: coded.Code, err: err}
+	}
+	return err
+}

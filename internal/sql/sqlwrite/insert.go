@@ -1,0 +1,247 @@
+package sqlwrite
+
+import (
+	"cmp"
+	"context"
+	"iter"
+	"strings"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowtext"
+	"github.com/tidemark-io/tidemark/internal/arrow/filter"
+	"github.com/tidemark-io/tidemark/internal/arrow/rowcodec"
+	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/sql/pgtypes"
+	"github.com/tidemark-io/tidemark/internal/sql/sqlrows"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+)
+
+// maxInsertedBytes bounds the rows of an INSERT in memory. They can be far larger than its text, which may repeat a parameter.
+const maxInsertedBytes = 8 * sqlrows.MaxBytes
+
+// destination is the table of an INSERT or COPY, with the columns if the statement names them.
+type destination struct {
+	table   tableName
+	columns []name
+}
+
+func (p *parser) destination() destination {
+	d := destination{table: p.tableName()}
+	if p.is("(") {
+		d.columns = p.names()
+	}
+	return d
+}
+
+// find returns the table, and the columns with their extension types marked.
+func (d destination) find(ctx context.Context, s *Service, session Session) (*tablecatalog.Table, []arrow.Field, error) {
+	t, err := s.find(ctx, session, d.table)
+	if err != nil {
+		return nil, nil, err
+	}
+	columns := arrowcast.WithExtensions(t.Newest().Schema).Fields()
+	if d.columns != nil {
+		columns, err = selectColumns(columns, d.columns)
+	}
+	return t, columns, err
+}
+
+// insertion is an INSERT whose VALUES are constants.
+type insertion struct {
+	into   destination
+	values parser // at the first row
+}
+
+// parseInsertion returns nil for any other INSERT.
+func parseInsertion(p *parser) *Direct {
+	i := &insertion{into: p.destination()}
+	p.expect("values")
+	i.values = *p
+	d := &Direct{Command: Insert, insertion: i}
+	for row := range p.rows() {
+		for _, c := range row {
+			d.Parameters = max(d.Parameters, c.parameter)
+		}
+	}
+	p.end()
+	if p.err != nil {
+		return nil
+	}
+	return d
+}
+
+// rows reads those of VALUES. Each is valid until the next.
+func (p *parser) rows() iter.Seq[[]constant] {
+	return func(yield func([]constant) bool) {
+		var row []constant
+		for hasMore := true; hasMore; {
+			p.expect("(")
+			row = append(row[:0], p.constant())
+			for len(row) < maxItems && p.take(",") {
+				row = append(row, p.constant())
+			}
+			p.expect(")")
+			hasMore = yield(row) && p.take(",")
+		}
+	}
+}
+
+func (i *insertion) fitsWorker() bool { return len(i.values.rest) <= filter.MaxBytes }
+
+// decline leaves a statement to a worker, unless that cannot help.
+func (i *insertion) decline(err error) error {
+	if i.fitsWorker() && (isMissing(err) || tableservice.KindOf(err) == tableservice.Invalid) {
+		return &DeclinedError{Reason: err}
+	}
+	return err
+}
+
+// run converts all rows before it stores the first.
+func (i *insertion) run(ctx context.Context, s *Service, session Session) (int64, error) {
+	t, columns, err := i.into.find(ctx, s, session)
+	if err != nil {
+		return 0, i.decline(err)
+	}
+	if err := s.authorize(ctx, t.Name, auth.Write); err != nil {
+		return 0, err
+	}
+	batches, err := i.convert(columns, session)
+	if err != nil {
+		return 0, i.decline(failure(err, "No row was stored", false))
+	}
+	write, err := s.Open(ctx, Request{Command: Insert, Table: t.Name, TableID: uint64(t.ID)}, batches[0].Schema())
+	if err != nil {
+		return 0, err
+	}
+	for _, batch := range batches {
+		if err := session.add(ctx, write, batch); err != nil {
+			return write.Finish(err)
+		}
+	}
+	return write.Finish(nil)
+}
+
+func (s Session) add(ctx context.Context, write Statement, rows arrow.RecordBatch) error {
+	if err := s.Admit(ctx, rows); err != nil {
+		return err
+	}
+	return write.Add(rows)
+}
+
+// convert returns at least one batch.
+func (i *insertion) convert(columns []arrow.Field, session Session) (batches []arrow.RecordBatch, _ error) {
+	p := i.values
+	builder := sqlrows.NewBuilder(columns, session.Zone)
+	binder := binder{columns: columns, parameters: session.Parameters, isPostgres: p.isPostgres, assignments: map[typedColumn]assignment{}}
+	var number int64
+	size := 0
+	for row := range p.rows() {
+		number++
+		texts, err := binder.bind(row)
+		if err == nil {
+			err = builder.Append(texts)
+		}
+		if err != nil {
+			return nil, located(err, "row", number)
+		}
+		if size+builder.Size() > maxInsertedBytes {
+			return nil, invalidAs("54000", "the rows take more than %d bytes; insert fewer at once", maxInsertedBytes)
+		}
+		if builder.IsFull() {
+			size += builder.Size()
+			batches = append(batches, builder.Take())
+		}
+	}
+	return append(batches, builder.Take()), nil
+}
+
+// binder turns rows of constants into the texts for their columns.
+type binder struct {
+	columns     []arrow.Field
+	parameters  []pgtypes.Value
+	isPostgres  bool
+	assignments map[typedColumn]assignment
+	texts       [][]byte
+}
+
+type typedColumn struct {
+	column int
+	from   sqlType
+}
+
+// bind returns texts that are valid until the next call.
+func (b *binder) bind(row []constant) ([][]byte, error) {
+	if len(row) != len(b.columns) {
+		return nil, invalidAs("42601", "expected %d values, but found %d", len(b.columns), len(row))
+	}
+	b.texts = b.texts[:0]
+	size := 0
+	for column, c := range row {
+		if c.parameter > 0 {
+			value := b.parameters[c.parameter-1]
+			c = constant{text: value.Text, isNull: value.IsNull, own: typeOfOID(value.OID), cast: c.cast}
+		}
+		size += len(c.text)
+		if size > sqlrows.MaxBytes {
+			return nil, invalidAs("54000", "it has more than %d bytes", sqlrows.MaxBytes)
+		}
+		text := b.textOf(c, column)
+		if text == nil && !c.isNull {
+			return nil, invalidAs("42804", "the %.50s %s does not fit column %q, which has the type %s",
+				cmp.Or(c.cast.name, c.own.name, "value"), arrowtext.Quote(c.text), b.columns[column].Name, arrowtext.FormatType(b.columns[column].Type))
+		}
+		b.texts = append(b.texts, text)
+	}
+	return b.texts, nil
+}
+
+// textOf returns nil for a null, and for a value that only DuckDB can convert.
+func (b *binder) textOf(c constant, column int) []byte {
+	hasEscapesOfDuckDB := !b.isPostgres && !rowcodec.IsText(b.columns[column].Type) && strings.Contains(c.text, `\`)
+	if c.isNull || hasEscapesOfDuckDB {
+		return nil
+	}
+	text := []byte(c.text)
+	for _, from := range []sqlType{c.own, c.cast} {
+		if from.name == "" || text == nil {
+			continue
+		}
+		key := typedColumn{column: column, from: from}
+		assign := b.assignments[key]
+		if assign == nil {
+			assign = newAssignment(from, b.columns[column], b.isPostgres)
+			b.assignments[key] = assign
+		}
+		text = assign(text)
+	}
+	return text
+}
+
+// TypeParameters gives each parameter whose OID is 0 the type of its cast or column. Its error may be a [*DeclinedError].
+func (s *Service) TypeParameters(ctx context.Context, d *Direct, session Session, oids []uint32) error {
+	i := d.insertion
+	if i == nil {
+		return d.err
+	}
+	_, columns, err := i.into.find(ctx, s, session)
+	if err != nil {
+		return i.decline(err)
+	}
+	p := i.values
+	for row := range p.rows() {
+		for column, c := range row[:min(len(row), len(columns))] {
+			if c.parameter == 0 || oids[c.parameter-1] != 0 {
+				continue
+			}
+			field, err := c.cast.field("")
+			if err != nil {
+				field = columns[column]
+			}
+			oids[c.parameter-1] = pgtypes.Of(field).OID
+		}
+	}
+	return nil
+}

@@ -1,0 +1,151 @@
+package sqlwrite
+
+import (
+	"strings"
+
+	"github.com/tidemark-io/tidemark/internal/base/sqllex"
+)
+
+// parser reads a statement token by token, and keeps no list of them, since an INSERT can have millions. A copy keeps its position.
+// After the first error it is at the end, so callers need to check only once.
+type parser struct {
+	kind sqllex.Kind
+	text string // of the current token; empty at the end
+	rest string
+	// isPostgres puts the names without quotes into lower case.
+	isPostgres bool
+	err        error
+}
+
+func newParser(text string, isPostgres bool) parser {
+	p := parser{rest: text, isPostgres: isPostgres}
+	p.next()
+	return p
+}
+
+// next returns the current token, and moves past it.
+func (p *parser) next() string {
+	taken := p.text
+	p.kind = sqllex.Space
+	for p.kind == sqllex.Space && p.rest != "" {
+		var length int
+		p.kind, length = sqllex.Statement.First(p.rest)
+		p.text = p.rest[:length]
+		p.rest = p.rest[length:]
+	}
+	switch p.kind {
+	case sqllex.Space:
+		p.text = ""
+	case sqllex.Unclosed:
+		p.unexpected()
+	}
+	return taken
+}
+
+// is reports whether the current token is one of some keywords or symbols.
+func (p *parser) is(texts ...string) bool {
+	for _, text := range texts {
+		if len(p.text) == len(text) && strings.EqualFold(p.text, text) {
+			return true
+		}
+	}
+	return false
+}
+
+// take moves past a series of keywords or symbols, if it comes next.
+func (p *parser) take(texts ...string) bool {
+	if !p.is(texts[0]) {
+		return false
+	}
+	start := *p
+	for _, text := range texts {
+		if !p.is(text) {
+			*p = start
+			return false
+		}
+		p.next()
+	}
+	return true
+}
+
+func (p *parser) expect(texts ...string) {
+	if !p.take(texts...) {
+		p.unexpected()
+	}
+}
+
+func (p *parser) fail(err error) {
+	if p.err == nil {
+		*p = parser{kind: sqllex.Space, err: err}
+	}
+}
+
+func (p *parser) unexpected() {
+	if p.text == "" {
+		p.fail(invalidAs("42601", "syntax error at end of input"))
+	} else {
+		p.fail(invalidAs("42601", "syntax error at or near %.50q", p.text))
+	}
+}
+
+// end expects the end of the text.
+func (p *parser) end() {
+	for p.is(";") {
+		p.next()
+	}
+	if p.text != "" {
+		p.unexpected()
+	}
+}
+
+// maxItems bounds the columns or tables that a statement names.
+const maxItems = 10_000
+
+// list reads one item or more, with a separator between them.
+func list[T any](p *parser, separator string, item func() T) []T {
+	items := []T{item()}
+	for len(items) < maxItems && p.take(separator) {
+		items = append(items, item())
+	}
+	return items
+}
+
+func (p *parser) name() name {
+	switch {
+	case p.kind == sqllex.Quoted && p.text != `""`:
+		return name{text: sqllex.Unquote(p.next()), isQuoted: true}
+	case p.kind == sqllex.Word && p.isPostgres:
+		return name{text: strings.ToLower(p.next())}
+	case p.kind == sqllex.Word:
+		return name{text: p.next()}
+	}
+	p.unexpected()
+	return name{}
+}
+
+// names reads a list in parentheses.
+func (p *parser) names() []name {
+	p.expect("(")
+	names := list(p, ",", p.name)
+	p.expect(")")
+	return names
+}
+
+// path reads a name of at most some parts, which may follow that of the catalog.
+func (p *parser) path(parts int) []name {
+	path := list(p, ".", p.name)
+	if len(path) == parts+1 && path[0].matches("tidemark") {
+		path = path[1:]
+	}
+	if len(path) > parts {
+		p.fail(invalidAs("42601", "a table is named table, schema.table or tidemark.schema.table"))
+	}
+	return path
+}
+
+func (p *parser) tableName() tableName { return p.path(2) }
+
+func (p *parser) schemaName() name { return p.path(1)[0] }
+
+// cascade reads the optional last word of a DROP.
+func (p *parser) cascade() bool { return !p.take("restrict") && p.take("cascade") }
