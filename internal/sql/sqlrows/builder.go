@@ -19,6 +19,9 @@ import (
 // MaxBytes bounds an INSERT of constants, and a row of COPY.
 const MaxBytes = 16 << 20
 
+// NotNullViolation is the SQLSTATE of a null in a column that takes none.
+const NotNullViolation = "23502"
+
 const (
 	batchBytes  = 2 << 20
 	rowOverhead = 24 // the bytes of a slice
@@ -54,7 +57,7 @@ func (b *Builder) Schema() *arrow.Schema { return b.schema }
 // Append takes a text in UTF-8 for each column, or nil for a null. It keeps none of them.
 func (b *Builder) Append(texts [][]byte) (err error) {
 	if len(texts) != len(b.columns) {
-		return errorf("22P04", "expected %d values, but found %d", len(b.columns), len(texts))
+		return wrongCount(texts, len(b.columns))
 	}
 	cells := b.cells
 	for i, text := range texts {
@@ -66,12 +69,22 @@ func (b *Builder) Append(texts [][]byte) (err error) {
 		case b.columns[i].Nullable:
 			cells = rowcodec.AppendCell(cells, nil)
 		default:
-			return errorf("23502", "column %q is NOT NULL, but its value is null", b.columns[i].Name)
+			return errorf(NotNullViolation, "column %q is NOT NULL, but its value is null", b.columns[i].Name)
 		}
 	}
 	b.rows = append(b.rows, cells[len(b.cells):])
 	b.cells = cells
 	return nil
+}
+
+func wrongCount(texts [][]byte, columns int) error {
+	switch {
+	case len(texts) != 1:
+		return errorf("22P04", "expected %d values, but found %d", columns, len(texts))
+	case len(bytes.TrimSpace(texts[0])) == 0:
+		return errorf("22P04", "expected %d values, but the line is empty", columns)
+	}
+	return errorf("22P04", "expected %d values, but %s has no delimiter; check the options FORMAT and DELIMITER", columns, arrowtext.Quote(string(texts[0])))
 }
 
 // Size estimates the bytes of the collected rows.

@@ -3,6 +3,7 @@ package sqlwrite
 import (
 	"cmp"
 	"context"
+	"errors"
 	"iter"
 	"strings"
 
@@ -93,6 +94,9 @@ func (i *insertion) fitsWorker() bool { return len(i.values.rest) <= filter.MaxB
 
 // decline leaves a statement to a worker, unless that cannot help.
 func (i *insertion) decline(err error) error {
+	if coded, ok := errors.AsType[codedError](err); ok && coded.code == sqlrows.NotNullViolation {
+		return err
+	}
 	if i.fitsWorker() && (isMissing(err) || tableservice.KindOf(err) == tableservice.Invalid) {
 		return &DeclinedError{Reason: err}
 	}
@@ -106,6 +110,9 @@ func (i *insertion) run(ctx context.Context, s *Service, session Session) (int64
 		return 0, i.decline(err)
 	}
 	if err := s.authorize(ctx, t.Name, auth.Write); err != nil {
+		return 0, err
+	}
+	if err := s.checkWritable(t); err != nil {
 		return 0, err
 	}
 	batches, err := i.convert(columns, session)

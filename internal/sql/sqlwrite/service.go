@@ -141,15 +141,19 @@ func (s *Service) target(ctx context.Context, r Request) (*tablecatalog.Table, e
 	if uint64(t.ID) != r.TableID {
 		return nil, tableservice.Errorf(tableservice.Aborted, "table %q was replaced while the statement began; nothing was changed, so run it again", t.Name)
 	}
+	return t, s.checkWritable(t)
+}
+
+func (s *Service) checkWritable(t *tablecatalog.Table) error {
 	if t.Lifecycle.Owner != "" {
-		return nil, invalid("table %q is read-only; write to %q", t.Name, t.Lifecycle.Owner)
+		return invalid("table %q is read-only; write to %q", t.Name, t.Lifecycle.Owner)
 	}
 	if s.o.Catalog.IsView(t.ID) {
-		return nil, invalid("table %q is a view, so its query decides its rows; change those of its sources", t.Name)
+		return invalid("table %q is a view, so its query decides its rows; change those of its sources", t.Name)
 	}
 	capture, err := s.o.CaptureOf(t)
 	if err == nil && capture != "" {
 		err = invalid("capture %q keeps table %q equal to its source; change the rows there", capture, t.Name)
 	}
-	return t, err
+	return err
 }

@@ -81,7 +81,8 @@ func TestPostgres_AFailedCopyNamesItsLineAndWhatItStored(t *testing.T) {
 	f.expect("create table notes (id int not null, note text)", "[]", "copy notes from 'notes.csv'", "0A000")
 	for data, want := range map[string]string{
 		"id,note\n1,\"a\nb\"\nx,c\n": `line 4: the value "x" does not fit column "id"`,
-		"id,note\n1\n":               "line 2: expected 2 values",
+		"id,note\n1\n":               "line 2: expected 2 values, .* DELIMITER",
+		"id,note\n1,a\n\n":           "line 3: .* the line is empty",
 		"id,note\n,a\n":              "line 2: .* NOT NULL",
 		"id,note\n1,\"a\n2,b\n":      "line 2: a quote is not closed",
 		"id,note\n1,\xe9\n":          "line 2: .* UTF-8",
