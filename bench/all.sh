@@ -39,7 +39,7 @@ run_ingest() { python_bench venv ingest_bench.py 1000000 10 throughput,latency; 
 run_capture() { python_bench venv-lake capture_bench.py rates latency; }
 run_views() { python_bench venv view_bench.py view flink; }
 run_sql() { peer_bench PostgresListener; }
-run_load() { python_bench venv postgres_load_bench.py 1000000 3; }
+run_load() { python_bench venv postgres_load_bench.py 500000 3; }
 run_tpch() { python_bench venv small_bench.py tpch; }
 
 # The rest are tools, whose figures are not published.

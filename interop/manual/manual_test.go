@@ -52,6 +52,7 @@ var pages = map[string]string{
 	"tables/iceberg.md":                 "venv-lake",
 	"tables/ingest-errors.md":           "venv",
 	"tables/ingest.md":                  "venv",
+	"tables/sql-tables.md":              "venv",
 	"tables/views.md":                   "venv",
 	"topics/consumer-groups.md":         "venv",
 	"topics/object-topics.md":           "venv",
