@@ -21,7 +21,7 @@ type secretStatus struct{}
 
 func (secretStatus) Health() error { return errors.New("secret-0 failed") }
 func (secretStatus) Readiness() Readiness {
-	return Readiness{Failed: []string{"secret-0"}, Warnings: []string{"secret"}}
+	return Readiness{Failed: []string{"secret-0"}, Warnings: []string{"secret", "retention fails"}, PublicWarnings: []string{"retention fails"}}
 }
 func (secretStatus) Overview() Overview { return Overview{} }
 
@@ -51,6 +51,7 @@ func TestEveryRouteRefusesAnonymousAndRightlessCallers(t *testing.T) {
 	}
 	require.Equal(t, []string{"GET /healthz", "GET /readyz", "GET /insync"}, open)
 	require.Equal(t, []string{"GET /{$}"}, withoutRights)
+	require.Regexp(t, "retention fails.*has problems", call("GET /readyz", "").Body.String())
 
 	f.Allow(auth.Describe, auth.Cluster())
 	require.Equal(t, http.StatusOK, call("GET /status", alice).Code)

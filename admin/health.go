@@ -3,6 +3,7 @@ package admin
 import (
 	"encoding/json"
 	"net/http"
+	"slices"
 )
 
 // healthAnswer is the body of /healthz.
@@ -41,7 +42,7 @@ func probe(status Status, behind func(Readiness) bool) http.Handler {
 			readiness.Ready, readiness.Phase = false, "replicas are catching up"
 		}
 		if !seesDetails(r) {
-			readiness.Opening, readiness.Failed, readiness.Warnings = nil, nil, nil
+			readiness = withoutDetails(readiness)
 		}
 		code := http.StatusOK
 		if !readiness.Ready {
@@ -49,6 +50,17 @@ func probe(status Status, behind func(Readiness) bool) http.Handler {
 		}
 		answer(w, code, readiness)
 	})
+}
+
+// withoutDetails still says that there are problems, so that a node which has some does not look healthy.
+func withoutDetails(r Readiness) Readiness {
+	hasOthers := len(r.Failed) > 0 || len(r.Warnings) > len(r.PublicWarnings)
+	r.Opening, r.Failed = nil, nil
+	r.Warnings = slices.Clone(r.PublicWarnings)
+	if hasOthers {
+		r.Warnings = append(r.Warnings, "the node has problems that /readyz names only to a user with Describe on the cluster")
+	}
+	return r
 }
 
 // answer writes a JSON body. A reader that has gone away is not an error.

@@ -45,6 +45,8 @@ type Readiness struct {
 	// Warnings are sentences about what clients are refused although the node is ready, such as a disk that is nearly
 	// full.
 	Warnings []string `json:"warnings,omitempty"`
+	// PublicWarnings are those of Warnings that name no topic, file or error, so a caller without rights sees them too.
+	PublicWarnings []string `json:"-"`
 }
 
 // Options configure a [Server].

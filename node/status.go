@@ -28,6 +28,7 @@ type status struct {
 	opens  map[string]int  // when the opening of each partition began
 	begun  int
 	warns  []func() []string
+	public func() []string                        // warnings; nil before there are any
 	behind func() (replicas int, sinceStart bool) // nil outside a cluster
 	fence  func() (reason string)                 // likewise
 
@@ -64,7 +65,7 @@ func (s *status) Readiness() admin.Readiness {
 	s.mu.Lock()
 	r := admin.Readiness{Ready: s.ready, Phase: s.phase, Done: s.done, Total: s.total, Node: s.node}
 	failed, warns, behind := s.failed, s.warns, s.behind
-	fence, check := s.fence, s.check
+	fence, check, public := s.fence, s.check, s.public
 	r.Opening = s.longest()
 	if s.lease != nil {
 		r.Warnings = append(r.Warnings, "the lease in etcd is lost: "+s.lease.Error())
@@ -89,6 +90,10 @@ func (s *status) Readiness() admin.Readiness {
 	}
 	if behind != nil {
 		r.ReplicasBehind, r.CatchingUp = behind()
+	}
+	if public != nil {
+		r.PublicWarnings = public()
+		r.Warnings = append(r.Warnings, r.PublicWarnings...)
 	}
 	for _, warn := range warns {
 		r.Warnings = append(r.Warnings, warn()...)
@@ -130,6 +135,13 @@ func (s *status) warn(warnings func() []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.warns = append(s.warns, warnings)
+}
+
+// warnAnyone sets the source of the warnings that need no login.
+func (s *status) warnAnyone(warnings func() []string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.public = warnings
 }
 
 // Enter begins a phase with a number of steps.

@@ -411,11 +411,19 @@ shards:
         except: [interop/deploy/alerts_test.go]
 
   - name: deploy-alerts
-    about: the alerts and the dashboard in Prometheus
+    about: the dashboard, and the alerts for nodes and the quorum, in Prometheus
     needs: [micromamba, namespaces]
     peers: [deploy]
     steps:
       - tests: [interop/deploy/alerts_test.go]
+        except: ["interop/deploy:AStalledIngestion"]
+
+  - name: deploy-job-alerts
+    about: the alerts for jobs, background work and the store
+    needs: [micromamba, namespaces]
+    peers: [deploy]
+    steps:
+      - tests: ["interop/deploy:AStalledIngestion"]
 
   - name: tools
     about: the files of a release, and the tests of the benchmarks and of the test servers
