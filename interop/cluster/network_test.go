@@ -70,11 +70,21 @@ func (w networkWorkload) repair(fault Fault) {
 	w.t.Logf("%s: %s", time.Now().Format(time.TimeOnly), fault.Name)
 }
 
+func (w networkWorkload) doctor(n *Node) (string, error) {
+	args := append([]string{"doctor", "--data-dir", w.t.TempDir(), "--node.id", fmt.Sprint(n.ID)}, w.voterFlags(n.ID)...)
+	findings, err := exec.CommandContext(w.ctx, program, args...).CombinedOutput()
+	return string(findings), err
+}
+
 // cutOff checks that a node leaves while a fault lasts, and rejoins by itself.
 func (w networkWorkload) cutOff(fault Fault, n *Node) {
 	w.must(w.network.Cut(fault, n.ID))
 	require.False(w.t, slices.Contains(w.awaitService(2), n), "%s, and it stays ready", fault.Name)
 	require.NotContains(w.t, w.cli("", "cluster"), "healthy")
+	if fault.Name == Vanished.Name {
+		findings, _ := w.doctor(w.others(n)[0]) // it may exit with 1 for what it finds
+		require.Contains(w.t, findings, "its member at "+host(n.ID))
+	}
 	w.repair(fault)
 }
 
@@ -107,9 +117,8 @@ func TestOneBrokenLinkCostsOneNodeAndIsNamed(t *testing.T) {
 
 			link := fmt.Sprintf("node %d cannot reach node %d", n.ID, second.ID)
 			require.Contains(t, w.cli("", "cluster"), link)
-			args := append([]string{"doctor", "--data-dir", t.TempDir(), "--node.id", fmt.Sprint(third.ID)}, w.voterFlags(third.ID)...)
-			findings, err := exec.CommandContext(w.ctx, program, args...).CombinedOutput()
-			require.Contains(t, string(findings), link)
+			findings, err := w.doctor(third)
+			require.Contains(t, findings, link)
 			require.Error(t, err)
 
 			require.True(t, slices.Equal(ready, w.awaitService(2)), "the same node stays out")

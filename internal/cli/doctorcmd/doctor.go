@@ -97,6 +97,7 @@ func examine(ctx context.Context, server Server) []Finding {
 	if s.MetaURL != "" {
 		etcd := examineEtcd(ctx, server.MetaStore)
 		all = append(all, etcd)
+		all = append(all, examineMembers(ctx, server.MetaStore)...)
 		if etcd.Status != StatusFail {
 			all = append(all, examineLinks(ctx, server.MetaStore)...)
 		}

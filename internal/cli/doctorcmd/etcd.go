@@ -3,12 +3,14 @@ package doctorcmd
 import (
 	"context"
 	"errors"
+	"sync"
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/datadir/metastore"
 	"github.com/tidemark-io/tidemark/internal/placement"
 	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/meta/etcd"
 )
 
 const (
@@ -31,6 +33,30 @@ func examineEtcd(ctx context.Context, store metastore.MetaStore) Finding {
 			"--auto-compaction-retention=1h; this warning ends with the first compaction")
 	}
 	return Okay(check, "it answers, and its history is compacted")
+}
+
+// examineMembers names the members of etcd that are frozen, down or cut off from the majority.
+func examineMembers(ctx context.Context, store metastore.MetaStore) (findings []Finding) {
+	config, err := metastore.EtcdConfig(store)
+	if err != nil || len(config.Endpoints) == 1 { // examineEtcd says all
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, etcdTimeout)
+	defer cancel()
+	errs := make([]error, len(config.Endpoints))
+	var asking sync.WaitGroup
+	for i, endpoint := range config.Endpoints {
+		one := config
+		one.Endpoints = []string{endpoint}
+		asking.Go(func() { _, errs[i] = etcd.Compacts(ctx, one) })
+	}
+	asking.Wait()
+	for i, err := range errs {
+		if err != nil {
+			findings = append(findings, warn("etcd", "its member at %s does not answer, or has no leader: %v", config.Endpoints[i], err))
+		}
+	}
+	return findings
 }
 
 // examineLinks names the broken links that the nodes have reported. It is for an etcd that answers.

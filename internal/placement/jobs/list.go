@@ -142,7 +142,8 @@ func (l *Lister) List(ctx context.Context, problemsOnly bool) (*jobapi.List, err
 			status.Reason = fmt.Sprintf("node %d cannot reach the object store", job.assignment.Owner)
 			d.MayRead = true // this reason quotes no records
 		}
-		if list.Stale && !job.assignment.Idle { // what a worker reports then follows from the outage, and the job may have moved
+		isFinished := job.assignment.Idle || d.Unlisted || d.Status.State == jobapi.Done
+		if list.Stale && !isFinished { // what a worker reports then follows from the outage, and the job may have moved
 			status = jobapi.Status{State: jobapi.Unknown, Reason: fmt.Sprintf("node %d cannot reach etcd, or etcd has no quorum", l.node)}
 		}
 		isProblem := status.State.IsProblem()
