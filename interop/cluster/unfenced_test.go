@@ -55,8 +55,10 @@ func TestLedgerFailsWhenFencingIsSwitchedOff(t *testing.T) {
 	n.Listener.Cut("tidemark-node-")
 	f.must(book.WaitAcks(f.ctx, book.Acks()+50))
 	f.must(load.Stop(f.ctx))
+	f.must(n.Kill()) // or its successor could still copy the records between the end of the cut and its takeover
 	f.awaitFailover(n)
 	f.heal()
+	f.must(n.Launch())
 	f.must(f.AwaitHealthy(f.ctx))
 	report, err := book.Verify(f.ctx, f.options()...)
 	f.must(err)
