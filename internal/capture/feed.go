@@ -47,7 +47,21 @@ func (s *Service) Feeds(view *meta.State, t *tablecatalog.Table) []tableservice.
 	}
 	var columns tableservice.FedColumns
 	columns.TextTypes = state.live().Shape.textTypes()
+	columns.Hidden = state.live().Shape.addedKeyColumns()
 	return []tableservice.Feed{{Problems: func(context.Context) []tableservice.Problem { return problems }, Lag: lag, Columns: columns}}
+}
+
+// addedKeyColumns names the columns that the capture adds to tell rows apart. The source's * does not have them.
+func (s *shape) addedKeyColumns() (names []string) {
+	if s == nil {
+		return nil
+	}
+	for _, c := range s.Source.Columns {
+		if c.Number < 0 {
+			names = append(names, c.Name)
+		}
+	}
+	return names
 }
 
 func problemsOf(c *protocol.Capture, t protocol.CapturedTable) (problems []tableservice.Problem) {

@@ -22,7 +22,7 @@ type columnLineage struct {
 	Origins map[string][]tableservice.Origin `json:"origins,omitempty"`
 	// Quotients names the columns that are floats only because the query divides.
 	Quotients []string `json:"quotients,omitempty"`
-	// ReadsHidden says that a * of the plan stands for hidden columns of another view too, and that the result depends on that.
+	// ReadsHidden says that a * of the plan stands for hidden columns of a source too, and that the result depends on that.
 	ReadsHidden bool `json:"reads_hidden,omitempty"`
 }
 
@@ -64,16 +64,22 @@ func (d *definition) starNote(name string, hiddenOf func(source string) []string
 	if !mayDiffer {
 		return ""
 	}
-	return fmt.Sprintf("was built when * included the hidden columns of another view, such as _key, so it may differ from its query until you run 'tidemark view rebuild %s'", name)
+	return fmt.Sprintf("was built when * included the hidden columns of a source, such as _key, so it may differ from its query until you run 'tidemark view rebuild %s'", name)
 }
 
-// hiddenColumns returns nil unless a table is a view.
-func (s *Service) hiddenColumns(name string) []string {
-	t, d, err := s.lookUp(name)
+// hiddenColumns returns nil unless a table is a view or is captured.
+func (s *Service) hiddenColumns(name string) (hidden []string) {
+	if t, d, err := s.lookUp(name); err == nil {
+		return d.Planned.fedColumns(t).Hidden
+	}
+	t, err := s.o.Catalog.Table(name)
 	if err != nil {
 		return nil
 	}
-	return d.Planned.fedColumns(t).Hidden
+	for _, feed := range s.o.Captures.Feeds(s.o.Meta.View(), t) {
+		hidden = append(hidden, feed.Columns.Hidden...)
+	}
+	return hidden
 }
 
 // awaitsReview reports whether a table is a view without a lineage. That of its readers depends on it.

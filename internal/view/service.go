@@ -31,6 +31,8 @@ type Options struct {
 type Captures interface {
 	// FillerOf returns the name of the one that fills a table, or "".
 	FillerOf(*tablecatalog.Table) (string, error)
+	// Feeds is a [tableservice.Feeder].
+	Feeds(*meta.State, *tablecatalog.Table) []tableservice.Feed
 	// Offsets is a [tableservice.CaptureOffsetsFunc].
 	Offsets(ctx context.Context, tables []*tablecatalog.Table, isForwarded bool) (tableservice.CaptureOffsets, error)
 }

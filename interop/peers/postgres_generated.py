@@ -99,10 +99,13 @@ insert into customers select md5(n::text)::uuid, 'name ' || n, (array['NO', 'SE'
 create table orders (id int primary key, customer uuid, urgency urgency, day date, n int, amount numeric(12, 2), rate numeric(4, 1), fee numeric, tip numeric(6, 2));
 insert into orders select i, md5((i % 28)::text)::uuid, (enum_range(null::urgency))[i % 3 + 1], date '2026-01-01' + i % 90, i % 12 + 1,
     (i * 7919 % (10 ^ (i % 7 + 1))::int - 3) * 0.01, (i % 9 + 1) * 2.5, (i % 40 + 1) * 0.125, nullif(i % 5, 0) * 0.35 from generate_series(1, 2000) i;
+create table payments (amount numeric(12, 2)); alter table payments replica identity full; insert into payments values (2.01), (2.01), (5);
 """
 # In these, @ is the database.
 VIEWS = {
     "staged": "select * from @kinds",
+    "paid": "select * from @payments",
+    "paid_once": "select distinct * from @payments",
     "shares": "select id, amount / 2 as half, amount::float8 / 2 as inexact from @orders",
     "share_totals": "select id % 700 as id, sum(half) as half from @shares group by 1",
 }
@@ -272,6 +275,19 @@ class Generated(unittest.TestCase):
         for semantics in "on", "off":
             found = self.outcomes("stored quotients", semantics, rounding + others)
             self.assertEqual((found[WARNED], found[EQUAL]), (2 * rounding, 2 * others))
+
+    def test_comparing_a_quotient_of_decimals_has_a_warning(self) -> None:
+        count = "select count(*) from payments where "
+        different = [count + each for each in ("amount / 3 = 0.67", "0.67 <= amount / 3", "amount / 3 in (0.67, 1)")]
+        same = [count + each for each in ("amount::float8 / 3 = 0.67", "amount = 3 * 0.67", "amount >= (select avg(amount) from payments where amount < 3)")]
+        for semantics, exact in ("on", [count + "round(amount / 3, 2) = 0.67"]), ("off", []):
+            found = self.outcomes("compared quotients", semantics, different + same + exact)
+            self.assertEqual((found[WARNED], found[EQUAL]), (2 * different, 2 * (same + exact)))
+
+    def test_the_star_of_a_table_without_a_key_has_only_its_sources_columns(self) -> None:
+        queries = [f"select {star} from {table} order by 1" for table in ("payments", "paid", "paid_once") for star in ("*", "distinct *")]
+        found = self.outcomes("stars", "off", queries)
+        self.assertEqual(found[EQUAL], 2 * queries, found)
 
     def test_collated_text_has_a_warning_only_if_its_values_may_sort_otherwise(self) -> None:
         keys = ["word", "word", "lower(word)", "upper(word)::text", "word || 'x'", "coalesce(nullif(word, 'a'), 'B')"]

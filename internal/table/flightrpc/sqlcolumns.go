@@ -10,7 +10,8 @@ import (
 
 // SQLColumns is what SQL must know of a table's columns beyond their stored types.
 type SQLColumns struct {
-	// Hidden are the columns that a view has beside those of its query. SQL shows them only where they are named.
+	// Hidden are the columns that a view has beside those of its query, or a captured table for its key.
+	// SQL shows them only where they are named.
 	Hidden []string `json:"hidden_columns,omitempty"`
 	// Quotients are the columns of a view that are floats only because its query divides. PostgreSQL would have decimals.
 	Quotients []string `json:"quotient_columns,omitempty"`

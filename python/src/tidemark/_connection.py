@@ -85,7 +85,7 @@ class Description:
     predecessors: Sequence[Document] = ()  # the tables that rebuilds have replaced, the oldest first
     read_warnings: Sequence[Document] = ()  # each has a message, and a column if it is only for reads of that
     delete_warnings: Sequence[str] = ()
-    hidden_columns: Sequence[str] = ()  # those of a view that SQL shows only where they are named
+    hidden_columns: Sequence[str] = ()  # those of a view or a capture that SQL shows only where they are named
     quotient_columns: Sequence[str] = ()  # those of a view that are floats only because its query divides
     text_types: Document = field(default_factory=dict)  # of the text columns that have another type or a collation in PostgreSQL
 

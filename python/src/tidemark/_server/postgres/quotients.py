@@ -1,4 +1,4 @@
-"""The passes for quotients and averages of decimals that are rounded. As floats, half a cent could go either way."""
+"""The passes for quotients and averages of decimals that are rounded or compared. As floats, half a cent could go either way."""
 
 import re
 from collections.abc import Collection, Sequence
@@ -14,6 +14,10 @@ from .numbers import DECIMAL, INTEGERS, WHOLE_NUMBERS, bare_casts
 from .session import Session
 
 _DIFFERENCE = "a quotient or average of decimals is a float here, so it may be rounded the other way than in PostgreSQL"
+_COMPARED = (
+    "a quotient of decimals is a float here, so it may compare as larger or smaller than a number that it equals in PostgreSQL; "
+    "round it, or multiply the other side"
+)
 _BOUNDARIES = {"round": 0.5, "trunc": 0, "floor": 0, "ceil": 0, "ceiling": 0}
 _ROUNDING_TYPES = re.compile(r"DEC(IMAL)?|NUMERIC|(TINY|SMALL|BIG|HUGE)?INT(EGER|[248])?")
 _MAX_SCALE = 29  # which leaves nine digits before the point
@@ -65,8 +69,24 @@ class _Roundings:
         self._done: set[int] = set()
 
     def apply(self) -> None:
+        if self._tree.calls("/") and self._compares_quotient():
+            self._session.notices.add(_COMPARED)
         for node in self._tree.nodes:
             self._round(node)
+
+    def _compares_quotient(self) -> bool:
+        """An average alone does not count: it is the nearest float, so it equals the float of an equal decimal."""
+        values = {id(value): value for node in self._tree.nodes for value, _, _ in node.comparisons() if value.kind != "CONSTANT"}
+        if not values:
+            return False
+        lineage = self._session.lineage(self._tree)
+        for value in values.values():
+            formula = Formula(value, lineage, self._bare_casts)
+            divides = any(node.function == "/" for node in formula.quotients)
+            exact = self._measure(formula) if divides else None
+            if exact and exact.divisions:
+                return True
+        return False
 
     def _round(self, rounding: Node) -> None:
         value = _rounded(rounding, self._bare_casts)
