@@ -23,7 +23,7 @@ program() { (cd interop && go run "$@"); }
 # python_bench VENV SCRIPT [ARGUMENT...] runs a benchmark whose client is a script of interop/peers.
 python_bench() { program ./bench python "$@"; }
 
-published=(keys planes views large fluss sql tpch topics flusher ingest replicas failover starts distant capture)
+published=(keys planes views large fluss sql dashboard tpch topics flusher ingest replicas failover starts distant capture)
 
 run_topics() { program ./bench -parts=throughput,endtoend -servers=tidemark,kafka,kafka-flush -scenarios=quiet -phase=2s -sustain=6s -warm=50s; }
 run_flusher() { program ./bench flusher -servers tidemark,kafka,kafka-flush -partitions 1000 -rounds 3 -phase 3s -warm 15s; }
@@ -40,6 +40,7 @@ run_capture() { python_bench venv-lake capture_bench.py rates latency; }
 run_views() { python_bench venv view_bench.py view flink; }
 run_sql() { peer_bench PostgresListener; }
 run_load() { python_bench venv postgres_load_bench.py 500000 3; }
+run_dashboard() { python_bench venv small_bench.py dashboard; }
 run_tpch() { python_bench venv small_bench.py tpch; }
 
 # The rest are tools, whose figures are not published.
@@ -65,7 +66,7 @@ run_oldpartitions() { (cd interop && package_bench ./lake OldPartitions 1x -time
 run_puts() { package_bench ./objstore/dir LargeObjects 50x; }
 run_disk() { package_bench ./partition BesideTheDisk 8x; }
 run_scale() { python_bench venv-lake scale_bench.py; }
-run_small() { python_bench venv small_bench.py; }
+run_small() { python_bench venv small_bench.py query tables tpch; }
 run_rebuild() { (cd interop && package_bench ./flights Rebuild 1x -timeout 1h); }
 run_lake() {
 	package_bench ./internal/lake/laketable . 1x

@@ -1,16 +1,18 @@
 """Measures the CPU time of small statements, alone and beside many tables, in this tree and in the last release. It needs Linux and psql.
 
-Usage: go run ./bench python venv small_bench.py [query] [tables] [tpch]
+Usage: go run ./bench python venv small_bench.py [dashboard] [query] [tables] [tpch]
 $SCALE_TABLES replaces the 10,000 tables, and $SCALE_DIR keeps them in a directory for the next run.
 """
 
 import json
 import os
+import re
 import resource
 import shutil
 import statistics
 import subprocess
 import sys
+import time
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
@@ -29,6 +31,8 @@ HERE = Path(__file__).parent
 RELEASE = ask("last_release")
 # The program and the Python package of each.
 TREES = {"this tree": (PROGRAM, HERE.parents[1]), RELEASE["Version"]: (RELEASE["Binary"], Path(RELEASE["Tree"]))}
+COUNTERS = {"requests to workers": "sql_requests_total", "cache hits": "sql_cache_hits_total"}
+SETTLE_SECONDS = 0.1
 numbers = count(1000)
 
 
@@ -111,6 +115,75 @@ def query() -> None:
         compare("a write of one row, and the same", servers, write_and_query, 10, 5)
 
 
+def counters(server: Server) -> list[float]:
+    text = server.get("/metrics")
+    return [sum(map(float, re.findall(rf"(?m)^tidemark_{name}(?:{{.*}})? (\S+)$", text))) for name in COUNTERS.values()]
+
+
+def moved_bytes(server: Server) -> int:
+    """Counts what the server has read and written, on sockets, pipes and files."""
+    return sum(map(int, re.findall(r"[rw]char: (\d+)", Path(f"/proc/{server.pid}/io").read_text())))
+
+
+def query_costs(server: Server, text: str, times: int, changes: bool) -> dict[str, float]:
+    """Returns the means for a query, without the time of the change before it. {} stands for a new number each time."""
+    counted = counters(server)
+    cpu = seconds = moved = 0.0
+    for _ in range(times if changes else 1):
+        if changes:
+            server.db.write("totals", {"id": [0], "carrier": ["c0"], "total": [float(next(numbers))]})
+        time.sleep(SETTLE_SECONDS)
+        moved -= moved_bytes(server)
+        before, began = tree_cpu_seconds(server.pid), time.perf_counter()
+        for _ in range(1 if changes else times):
+            assert len(server.session.execute(text.format(next(numbers)).encode(), prepare=False).fetchall()) == 10
+        seconds += time.perf_counter() - began
+        time.sleep(SETTLE_SECONDS)  # a worker prepares its next database after it has answered
+        cpu += tree_cpu_seconds(server.pid) - before
+        moved += moved_bytes(server)
+    totals = {"CPU ms": 1000 * cpu, "ms": 1000 * seconds, "bytes": moved}
+    totals |= {unit: now - then for unit, now, then in zip(COUNTERS, counters(server), counted, strict=True)}
+    return {unit: total / times for unit, total in totals.items()}
+
+
+def dashboard() -> None:
+    """Each query returns ten rows of a primary-key table of 100."""
+    plain = "select id, total from totals limit 10"
+    top = "select id, total from totals order by total desc limit 10"
+    groups = "select carrier, sum(total) from totals group by 1"
+    quiet = "group by after a quiet minute and a change"
+    cases = {
+        "plain": (plain, 100, False),
+        "plain after a change": (plain, 10, True),
+        "top ten": (top, 100, False),
+        "top ten after a change": (top, 10, True),
+        "repeated group by": (groups, 100, False),
+        "new group by": (groups + " limit {}", 30, False),
+        "group by after a change": (groups, 10, True),
+        quiet: (groups, 1, True),
+    }
+    rows = {"id": range(100), "carrier": [f"c{n % 10}" for n in range(100)], "total": [n * 37 % 100 / 4 for n in range(100)]}
+    with ExitStack() as stack:
+        servers = {"this tree": Server(stack, PROGRAM), "last release": Server(stack, RELEASE["Binary"])}
+        for server in servers.values():
+            server.db.write("totals", rows, primary_key="id")
+        print(f"\n| this tree / {RELEASE['Version']} | CPU ms | ms | bytes |", *(f"{unit} |" for unit in COUNTERS))
+        print("|---|" + "---:|" * (3 + len(COUNTERS)))
+        for title, (text, times, changes) in cases.items():
+            samples: dict[str, dict[str, list[float]]] = {}
+            for server in servers.values():
+                query_costs(server, text, 3, changes)
+            for _ in range(3):
+                if title == quiet:
+                    time.sleep(60)
+                for system, server in servers.items():
+                    for unit, value in query_costs(server, text, times, changes).items():
+                        figure(f"{title}, {unit}", system, value)
+                        samples.setdefault(unit, {}).setdefault(system, []).append(value)
+            cells = (" / ".join(f"{statistics.median(values):,.2f}" for values in each.values()) for each in samples.values())
+            print(f"| {title} |", *(f"{cell} |" for cell in cells), flush=True)
+
+
 def tables() -> None:
     with ExitStack() as stack:
         kept = Path(os.environ.get("SCALE_DIR") or scratch(stack) / "data")
@@ -159,6 +232,6 @@ def tpch() -> None:
 
 
 if __name__ == "__main__":
-    steps = {"query": query, "tables": tables, "tpch": tpch}
+    steps = {"dashboard": dashboard, "query": query, "tables": tables, "tpch": tpch}
     for name in sys.argv[1:] or steps:
         steps[name]()
