@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/base/memplan"
 	"github.com/tidemark-io/tidemark/internal/flightserver"
 	"github.com/tidemark-io/tidemark/internal/placement"
 	"github.com/tidemark-io/tidemark/internal/security/grpcauth"
@@ -113,7 +114,9 @@ func (n *Node) openSQLWorkers(finished func(call, code string, took time.Duratio
 	pool := sqlpool.New(sqlpool.Options{
 		Python: c.Python, Workers: c.Workers, Memory: c.Memory, TotalMemory: c.TotalMemory, Timeout: c.Timeout, Log: n.log,
 		Finished: observe.SQLRequests(n.env.Reg), Forward: n.forwardSQL(false),
+		CacheBytes: n.memory.Bytes(memplan.SQLResults), AreUnchanged: n.tableService.Plans.AreUnchanged,
 	})
+	observe.SQLCache(n.env.Reg, func() observe.SQLCacheState { return observe.SQLCacheState(pool.CacheStats()) })
 	observe.SQLWorkers(n.env.Reg, func() observe.SQLState { return observe.SQLState(pool.Stats()) })
 	n.tableService.Purges.ConnectWorkers(pool.RetireWorkers)
 	catalog := flightserver.NewAction("Get the tables of PostgreSQL's catalog: {known}", pgserver.CatalogTables(n.tableService))

@@ -80,6 +80,7 @@ func Reference() []Metric {
 	HTTP(l)
 	SQLRequests(l)
 	SQLWorkers(l, nil)
+	SQLCache(l, nil)
 	Postgres(l, nil)
 	Ingestions(l, func() []IngestionState { return nil })
 	Captures(l, func() []CaptureState { return nil })

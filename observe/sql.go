@@ -31,3 +31,13 @@ func SQLWorkers(registry prometheus.Registerer, stats func() SQLState) {
 	f.gaugeFunc("waiting_requests", "Statements waiting for a worker.", func() float64 { return float64(stats().Waiting) })
 	f.counterFunc("worker_starts_total", "Workers started.", func() float64 { return float64(stats().Started) })
 }
+
+// SQLCacheState has the number of requests that the cache of results has answered, and its size.
+type SQLCacheState struct{ Hits, Bytes int64 }
+
+// SQLCache registers the metrics of that cache. stats is called at every scrape.
+func SQLCache(registry prometheus.Registerer, stats func() SQLCacheState) {
+	f := factory{registry, "sql"}
+	f.counterFunc("cache_hits_total", "Statements described or answered from the cache of results.", func() float64 { return float64(stats().Hits) })
+	f.gaugeFunc("cache_bytes", "Size of the cached results.", func() float64 { return float64(stats().Bytes) })
+}

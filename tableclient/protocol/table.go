@@ -194,6 +194,9 @@ type BucketState struct {
 	// an ingestion, capture, view or rebuild. Both are 0 if none are known, for other buckets, and from servers before 0.7.0.
 	ClientFrom int64 `json:"client_from,omitempty"`
 	ClientTo   int64 `json:"client_to,omitempty"`
+	// Unapplied is how many of the changes below HighWatermark the current rows of a primary-key bucket do not show yet. Those are
+	// not acknowledged. It is 0 for other buckets, and from servers before 0.8.0.
+	Unapplied int64 `json:"unapplied,omitempty"`
 }
 
 // Alteration changes a table. Its column changes make one schema version, in the order drop, rename, widen, add.

@@ -55,6 +55,7 @@ var (
 	LakeManifests    = fixed(Share{divisor: 128, unlimited: 64 * mib})                            // statistics of lakes' files
 	Statistics       = fixed(Share{divisor: 128, unlimited: 32 * mib})                            // statistics for filters
 	IdleBuffers      = fixed(Share{divisor: 128, most: 32 * mib, unlimited: 32 * mib})            // buffers kept for the next Flight writes
+	SQLResults       = fixed(Share{divisor: 256, most: 16 * mib, unlimited: 16 * mib})            // cached results of queries
 )
 
 // The pool is poolEighths/8 of the limit: what Requests and Unsynced can take together, since they do not wait for it.

@@ -86,6 +86,10 @@ func fakeWorker() {
 			reply(replyWarning, []byte("before"))
 			replyText("rows")
 			reply(replyWarning, []byte("after"))
+		case "cacheable":
+			reply(replyWarning, []byte("a warning"))
+			replyText("rows")
+			reply(replyCacheable, []byte(`{"names": ["t"], "fingerprint": "first"}`))
 		case "environment":
 			replyText(strings.Join(os.Environ(), " "))
 		case "socket":

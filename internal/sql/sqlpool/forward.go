@@ -62,11 +62,7 @@ func (p *Pool) forward(ctx context.Context, r request, handle replyFunc) error {
 			return unexpected(0)
 		}
 		payload, kind := reply[:len(reply)-1], reply[len(reply)-1]
-		if kind == replyWarning {
-			warning.Add(ctx, "%s", payload)
-			return nil
-		}
-		return handle(kind, payload)
+		return deliver(ctx, kind, payload, handle)
 	})
 	if err != nil && ctx.Err() != nil {
 		return context.Cause(ctx)

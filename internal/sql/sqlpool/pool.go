@@ -9,8 +9,12 @@
 //
 // A plain query finds its tables with one call, find_tables, which also gives a version for each table of up to 32,768 rows. The
 // worker copies such a table into DuckDB if it stays unchanged, and queries it on one thread. Copies take at most 1/32 of the
-// worker's memory, and end with the shared database, after ten idle seconds at the latest. A purge ends the workers, a busy one
+// worker's memory, and end with the shared database, after two idle minutes at the latest. A purge ends the workers, a busy one
 // after its statement.
+//
+// find_tables also gives a fingerprint of the tables. If a result depends on nothing else, the worker says so, and the pool caches its
+// replies. The pool repeats them for the same user and request if it finds the same fingerprint again, so no node has to tell another
+// of a change. A forwarded statement is cached by the node that runs it.
 package sqlpool
 
 import (
@@ -60,6 +64,9 @@ type Options struct {
 	TotalMemory int64
 	// Timeout bounds a statement, including its wait for a worker and the sending of its result.
 	Timeout time.Duration
+	// CacheBytes bounds the cached results. Unless it is 0, AreUnchanged must be set.
+	CacheBytes   int64
+	AreUnchanged UnchangedFunc
 	// Finished is told how each request ended: ok, error, canceled, timeout or memory. It may be nil.
 	Finished func(outcome string, took time.Duration)
 	Log      *slog.Logger
@@ -114,6 +121,7 @@ type Pool struct {
 	slots    chan struct{} // has an element for each running request
 	extra    chan struct{} // likewise for the one beyond those
 	listener *listener
+	cache    *resultCache
 	// stalled yields the function that ends a statement whose caller has taken no rows for stallTime.
 	stalled   chan func(cause error)
 	stallTime time.Duration
@@ -138,7 +146,7 @@ func New(o Options) *Pool {
 	o.Log = ratelog.New(o.Log)
 	p := &Pool{
 		o: o, slots: make(chan struct{}, o.Workers), extra: make(chan struct{}, 1), listener: newListener(),
-		stalled: make(chan func(error)), stallTime: stallTime,
+		stalled: make(chan func(error)), stallTime: stallTime, cache: &resultCache{maxBytes: o.CacheBytes, areUnchanged: o.AreUnchanged},
 	}
 	p.life, p.stop = context.WithCancelCause(context.Background())
 	return p
@@ -156,8 +164,9 @@ func (p *Pool) Close() {
 }
 
 // RetireWorkers ends the workers that have run statements, and so may have copies of tables. It returns once the idle ones have
-// exited. A busy one ends with its request.
+// exited. A busy one ends with its request. It also erases the cached results.
 func (p *Pool) RetireWorkers() {
+	p.cache.erase()
 	p.mu.Lock()
 	for _, w := range p.alive {
 		w.isRetired = w.hasRunStatements.Load()
@@ -203,12 +212,15 @@ func (p *Pool) Describe(ctx context.Context, s Statement) (Description, error) {
 	return describe(p.exchanger(ctx), s)
 }
 
-// exchangeHere has a worker of this pool answer a request.
-func (p *Pool) exchangeHere(ctx context.Context, r request, handle replyFunc) error {
+// askWorker has a worker of this pool answer a request, and records its replies.
+func (p *Pool) askWorker(ctx context.Context, r request, replies *recording, handle replyFunc) error {
 	return p.use(ctx, r.Statement, func(w *worker, end func(error)) error {
 		return w.exchange(r, func(kind byte, payload []byte) error {
+			if err := replies.add(kind, payload); err != nil || kind == replyCacheable {
+				return err
+			}
 			defer p.yieldIfStalled(end)()
-			return handle(kind, payload)
+			return deliver(ctx, kind, payload, handle)
 		})
 	})
 }
@@ -257,12 +269,16 @@ func (p *Pool) use(ctx context.Context, s Statement, request func(w *worker, end
 	})
 }
 
+func userOf(ctx context.Context) string {
+	if session := auth.FromContext(ctx); session != nil {
+		return session.Actor()
+	}
+	return ""
+}
+
 // acquire returns an idle or new worker of a caller that has a slot.
 func (p *Pool) acquire(ctx context.Context) (*worker, error) {
-	var user string
-	if session := auth.FromContext(ctx); session != nil {
-		user = session.Actor()
-	}
+	user := userOf(ctx)
 	own, surplus := p.takeIdle(user)
 	if own != nil {
 		return own, nil

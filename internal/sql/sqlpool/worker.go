@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
-	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 )
 
@@ -24,6 +23,7 @@ const (
 	replyBatch      = 'B'
 	replyWrite      = 'W' // what a statement does with its rows, as JSON; it comes first, and alone unless the request may write
 	replyWarning    = 'N' // text for the caller, before any other reply
+	replyCacheable  = 'C' // dependencies as JSON, after a result that may be cached
 	replyError      = 'E' // a failure as JSON
 	replyDone       = 'D'
 )
@@ -37,7 +37,7 @@ type request struct {
 	MayWrite bool `json:"may_write,omitempty"`
 }
 
-// replyFunc takes a reply other than a warning or the last one. Its error ends the request.
+// replyFunc takes a reply other than the last one. Its error ends the request.
 type replyFunc func(kind byte, payload []byte) error
 
 // exchangeFunc has a worker of this or another node answer a request.
@@ -152,7 +152,7 @@ func describe(exchange exchangeFunc, s Statement) (d Description, _ error) {
 	return d, err
 }
 
-// exchange sends a request, and passes its Arrow replies to handle.
+// exchange sends a request, and passes all replies but the last to handle.
 func (w *worker) exchange(r request, handle replyFunc) error {
 	if err := json.NewEncoder(w.requests).Encode(r); err != nil {
 		return w.lost()
@@ -163,11 +163,6 @@ func (w *worker) exchange(r request, handle replyFunc) error {
 			return err
 		}
 		switch kind {
-		case replyWarning:
-			if caller := w.caller.Load(); caller != nil {
-				warning.Add(*caller, "%s", payload)
-			}
-			continue
 		case replyDone:
 			w.reusable.Store(true)
 			return nil

@@ -70,6 +70,13 @@ func (s *Scan) Count(ctx context.Context) (int64, error) {
 	return rows, nil
 }
 
+// Applied returns the first offset of the changelog that reads do not reflect.
+func (t *Tablet) Applied() int64 {
+	t.applying.Lock()
+	defer t.applying.Unlock()
+	return t.applied
+}
+
 // CountSubmitted returns the number of rows once the writes that were submitted so far have been applied.
 func (t *Tablet) CountSubmitted(ctx context.Context) (int64, error) {
 	t.writing.Lock()

@@ -42,6 +42,20 @@ func (t *Table) Version(id int16) (arrowcast.Version, error) {
 	return t.Versions[id], nil
 }
 
+// Revision changes with the table's name, options and partitions, and does not return to an earlier value when they do.
+func (t *Table) Revision() string {
+	var partitions []meta.PartitionID
+	var next meta.PartitionID
+	for p := range t.Partitions() {
+		partitions = append(partitions, p.ID)
+		next = max(next, p.ID+1)
+	}
+	for t.PartitionDropped(next) {
+		next++
+	}
+	return fmt.Sprint(t.optionsVersion, partitions, next)
+}
+
 // Keyed reports whether the table has a primary key.
 func (t *Table) Keyed() bool { return t.Kind == meta.PrimaryKeyTable }
 

@@ -78,6 +78,9 @@ func (s *Buckets) stateWithUsage(b protocol.Bucket, source Source) protocol.Buck
 	state := source.State()
 	if b.Topic == "" {
 		state.LiveBytes, state.StoredBytes = s.tablets.Usage(bucketID(b), state.Bytes)
+		if open, _ := s.tablets.Peek(bucketID(b)); open != nil && open.KV != nil {
+			state.Unapplied = max(state.HighWatermark-open.KV.Applied(), 0)
+		}
 	}
 	return state
 }

@@ -36,7 +36,7 @@ func places() []place {
 		{"the search of _rest for dropped columns", (*purge).searchRest},
 		{"the removal of empty partitions and dropped lakes", (*purge).purgeUnused},
 		{"the ingestions to catch up and forget their last errors", (*purge).eraseIngestionErrors},
-		{"the nodes", (*purge).eraseOnAllNodes}, // WALs, replaced objects, local files, statistics, SQL workers and the recovery catalog
+		{"the nodes", (*purge).eraseOnAllNodes}, // WALs, replaced objects, local files, statistics, SQL workers, their results and the recovery catalog
 		{"the deletion of interrupted uploads", (*purge).eraseUploads},
 		{"the deletion of what rebuilds have kept", (*purge).eraseRebuildObjects}, // conditions and findings
 		{"the metadata to erase its history", (*purge).eraseInMetadata},
@@ -63,8 +63,8 @@ type JobPlaces struct {
 // ConnectJobs must be called before the service takes calls.
 func (s *Purges) ConnectJobs(jobs JobPlaces) { s.jobs = jobs }
 
-// ConnectWorkers gives a purge the function that ends this node's SQL workers, which keep small tables. Call it before the service
-// takes calls.
+// ConnectWorkers gives a purge the function that ends this node's SQL workers, which keep small tables, and erases their cached
+// results. Call it before the service takes calls.
 func (s *Purges) ConnectWorkers(retire func()) { s.retireWorkers = retire }
 
 // EraseRowsCommand returns the command that deletes the rows of a primary-key table that match a filter, and purges it.

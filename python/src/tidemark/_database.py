@@ -264,6 +264,7 @@ class Database:
             opened={name: self._for_sql(self._connection.description_of(table)) for name, table in described.items()},
             captured=found.get("captured", {}) | {"result_warnings": found.get("result_warnings", ())},
             small={name: table["small"] for name, table in described.items() if "small" in table},
+            fingerprint=found.get("fingerprint"),
         )
 
     def create_database(self, name: str) -> None:

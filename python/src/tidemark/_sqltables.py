@@ -29,6 +29,8 @@ class Tables:
     """The result of the action capture_offsets for those."""
     small: dict[str, Document] = field(default_factory=dict)
     """The versions of those that are small, and that the caller may read."""
+    fingerprint: str | None = None
+    """Changes with the rows, columns and warnings of the tables that were asked for."""
 
     def may_be_read(self, name: str) -> bool:
         return self.asked is None or name.split(".", 1)[-1].lower() in self.asked

@@ -11,6 +11,7 @@ import threading
 import warnings
 from collections.abc import Iterator
 from contextlib import suppress
+from dataclasses import replace
 from typing import Any, BinaryIO
 
 import duckdb
@@ -32,9 +33,10 @@ from ..postgres.query import PostgresQuery
 from .engines import Engines, WorkerEngine, plain_tables
 from .kept import MAX_ROWS
 from .query import Query
+from .repeatable import is_repeatable
 
 _RETRY_SECONDS = 20.0
-_SHARING_SECONDS = 10.0  # without a statement, after which the memory of the shared database is freed
+_SHARING_SECONDS = 120.0  # without a statement, after which the memory of the shared database is freed
 _INTERPRETER_BYTES = 128 << 20
 _KEPT_SHARE = 32  # the part of a worker's memory that copies of tables may take, and files of lakes as much again
 _OLDEST = ((duckdb, (1, 5)), (pa, (21, 0)))
@@ -125,6 +127,7 @@ class Worker:
         found = self._found
         if found is not None and (found.asked is None or names.issubset(found.asked)):
             return found
+        self._found = found and replace(found, fingerprint=None)  # which does not cover the other names
         return self._database._find_tables(names, check)
 
     def _plain_tables(self, request: dict[str, Any], attached: list[str]) -> Tables | None:
@@ -182,6 +185,9 @@ class Worker:
             self._send_rows(*query.run(values))
         if request.get("describe") and values is None:
             self._send(b"P", query.parameters().serialize())
+        found = self._found
+        if found and found.asked and found.fingerprint and is_repeatable(Statement(query._text)):
+            self._send(b"C", encode({"names": sorted(found.asked), "fingerprint": found.fingerprint}))
 
     def _answer_view(self, task: dict[str, Any]) -> None:
         """The tasks of views share a database, since their rows are in temporary tables that go with the cursor.
