@@ -99,7 +99,7 @@ func (c *session) describeQuery(ctx context.Context, st *statement) (*arrow.Sche
 	if err != nil {
 		return nil, err
 	}
-	if s != nil {
+	if s != nil && (!s.IsOrdered() || !st.hasUntypedParameters()) { // a worker may infer other types
 		for i, n := range s.numbers {
 			st.parameters[n] = cmp.Or(st.parameters[n], pgtypes.Of(s.Parameters().Field(i)).OID)
 		}

@@ -111,6 +111,9 @@ func (c *session) startSelection(r *rows, st *statement, values []pgtypes.Value)
 	if row == nil {
 		return false, nil
 	}
+	if s.IsOrdered() {
+		return c.startOrdered(r, s, row), nil
+	}
 	if !s.IsLookup() || slices.ContainsFunc(values, func(v pgtypes.Value) bool { return v.IsNull }) {
 		produce := s.Bind(row)
 		if produce == nil {
@@ -129,6 +132,22 @@ func (c *session) startSelection(r *rows, st *statement, values []pgtypes.Value)
 		return c.startSelection(r, st, values)
 	}
 	return false, err
+}
+
+// startOrdered reports false if the query needs a worker.
+func (c *session) startOrdered(r *rows, s *selection, parameters arrow.RecordBatch) (isAnswered bool) {
+	if c.settings.values["whole_transactions"] != "on" {
+		return false
+	}
+	nulls := sqlserver.NullsLastWithWarning
+	if c.settings.values[postgresSemantics] == "on" {
+		nulls = sqlserver.NullsFirst
+	}
+	sorted := s.Sort(r.call.ctx, parameters, nulls)
+	if sorted != nil {
+		r.hold(sorted)
+	}
+	return sorted != nil
 }
 
 // qualify returns a statement in which the table at an index has its schema, if that is not the default one. A worker

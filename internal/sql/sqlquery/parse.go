@@ -24,14 +24,27 @@ const Supported = "The server itself runs only SELECT columns | count(*) FROM ta
 // ErrInvalid is wrapped by every error of this package that does not wrap [filter.ErrInvalid].
 var ErrInvalid = errors.New("invalid query")
 
+// ErrOrder refuses an ORDER BY or OFFSET that needs a worker.
+var ErrOrder = invalid("%s, and simple cases of ORDER BY on small tables", Supported)
+
 func invalid(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", ErrInvalid, fmt.Sprintf(format, args...))
 }
 
 type selectSyntax struct {
-	Items []itemSyntax `parser:"'SELECT' @@ (',' @@)*"`
-	From  *fromSyntax  `parser:"('FROM' @@)?"`
-	Limit string       `parser:"('LIMIT' @Number)? ';'?"`
+	Items  []itemSyntax `parser:"'SELECT' @@ (',' @@)*"`
+	From   *fromSyntax  `parser:"('FROM' @@)?"`
+	Order  []keySyntax  `parser:"('ORDER' 'BY' @@ (',' @@)*)?"`
+	Limit  string       `parser:"('LIMIT' @Number)?"`
+	Offset string       `parser:"('OFFSET' @Number)? ';'?"`
+}
+
+type keySyntax struct {
+	Position     string   `parser:"( @Number"`
+	Path         []string `parser:"| (?! 'ALL' | 'NULL' | 'TRUE' | 'FALSE' | 'NOT') @(Ident | Quoted) ('.' @(Ident | Quoted))* )"`
+	IsDescending bool     `parser:"('ASC' | @'DESC')?"`
+	NullsFirst   bool     `parser:"('NULLS' ( @'FIRST'"`
+	NullsLast    bool     `parser:"| @'LAST' ))?"`
 }
 
 type itemSyntax struct {
@@ -62,10 +75,13 @@ type Statement struct {
 	// Where and Limit are nil if the statement has none.
 	Where *filter.Expr
 	Limit *int64
+	// Offset is 0 unless the statement has ORDER BY.
+	Offset int64
 	// Hidden has the columns that * leaves out. The caller sets it before [Statement.Project].
 	Hidden []string
 
 	items      []itemSyntax
+	order      []keySyntax
 	qualifiers []string // by which columns may name their table
 }
 
@@ -92,13 +108,19 @@ func Parse(text string) (*Statement, error) {
 	if err := checkTokens(text); err != nil {
 		return nil, err
 	}
-	s := &Statement{items: syntax.Items}
+	s := &Statement{items: syntax.Items, order: syntax.Order}
 	if syntax.Limit != "" {
 		limit, err := strconv.ParseInt(syntax.Limit, 10, 64)
 		if err != nil || limit < 0 {
 			return nil, invalid("LIMIT takes a whole number, not %.40s", syntax.Limit)
 		}
 		s.Limit = &limit
+	}
+	if syntax.Offset != "" {
+		s.Offset, err = strconv.ParseInt(syntax.Offset, 10, 64)
+		if err != nil || s.Offset < 0 || !s.IsOrdered() {
+			return nil, ErrOrder
+		}
 	}
 	if syntax.From != nil {
 		s.setSource(syntax.From)

@@ -129,6 +129,16 @@ func (s *Statement) columns(path []string, table *arrow.Schema) ([]arrow.Field, 
 	return similar, nil
 }
 
+// Retype gives a result of columns alone the types, nullability and metadata that those have in another schema.
+func (p *Projection) Retype(read *arrow.Schema) {
+	fields := make([]arrow.Field, len(p.outputs))
+	for i, o := range p.outputs {
+		fields[i] = read.Field(read.FieldIndices(o.column)[0])
+		fields[i].Name = p.Schema.Field(i).Name
+	}
+	p.Schema = arrow.NewSchema(fields, nil)
+}
+
 // Apply returns the result for rows that have [Projection.Columns].
 func (p *Projection) Apply(rows arrow.RecordBatch) arrow.RecordBatch {
 	columns := make([]arrow.Array, len(p.outputs))

@@ -2,6 +2,7 @@ package sqlquery
 
 import (
 	"errors"
+	"math"
 	"strings"
 	"testing"
 
@@ -54,9 +55,9 @@ func TestStatementsNameTheirTableColumnsAndFilter(t *testing.T) {
 
 func TestOtherSQLIsRefusedWithWhatIsSupported(t *testing.T) {
 	for _, text := range []string{
-		"", "select", "select distinct id from t", "select id from t order by id", "select id from t group by id", "select max(id) from t",
+		"", "select", "select distinct id from t", "select id from t order by all", "select id from t group by id", "select max(id) from t",
 		"select id, count(*) from t", "select * from t join u using (id)", "select * from t, u", "select * from (select 1) x",
-		"select id + 1 from t", "select * from t limit 1 offset 1", "select * from t where id = 1 order by id", "select * from t where",
+		"select id + 1 from t", "select * from t limit 1 offset 1", "select * from t where id = 1 order by id + 1", "select * from t where",
 		"select * from t where lower(name) = 'a'", "select * from t where id in (select 1)", "select * from t union select * from u",
 		"insert into t values (1)", "delete from t", "select * from t; select * from u", "with x as (select 1) select * from x",
 	} {
@@ -68,7 +69,7 @@ func TestOtherSQLIsRefusedWithWhatIsSupported(t *testing.T) {
 func TestMistakesAreNamed(t *testing.T) {
 	for text, want := range map[string]string{
 		"select nam from t":                                     `no column "nam"; it has id, Name`,
-		"select id\nfrom t order by 1":                          `unexpected "order" at line 2, column 8`,
+		"select id\nfrom t group by 1":                          `unexpected "group" at line 2, column 8`,
 		"select * from t where id = 1 && id = 2":                `"&"`,
 		"select * from t where lower(name) = 'a'":               "the only function is now()",
 		"select user.id from t":                                 "select whole columns",
@@ -97,7 +98,37 @@ func TestAProjectionRepeatsColumnsAndConstants(t *testing.T) {
 	require.True(t, array.RecordEqual(rows(p.Schema, `[{"id": 1, "c": 7, "again": 1}, {"c": 7}]`), got), got)
 }
 
+func TestSortKeysPreferTheNamesOfTheResultAndDoubtfulOnesAreRefused(t *testing.T) {
+	for text, want := range map[string][]SortKey{
+		"select name as id from t order by ID desc, t.id nulls first": {{Column: "Name", IsDescending: true}, {Column: "id", NullsFirst: true}},
+		"select id, name from t order by 2 asc nulls last, count":     {{Column: "Name", NullsLast: true}, {Column: "count"}},
+		"select id from t order by 0":                                 nil,
+		"select id from t order by 2":                                 nil,
+		"select id from t order by 1.0":                               nil,
+		"select id from t order by user.id":                           nil,
+		"select id, name as ID from t order by id":                    nil,
+		"select count(*) from t order by 1":                           nil,
+	} {
+		s, p, err := project(text)
+		require.NoError(t, err, text)
+		keys, err := s.SortKeys(columns, p)
+		require.Equal(t, want, keys, text)
+		require.Equal(t, want == nil, errors.Is(err, ErrInvalid), text)
+	}
+}
+
+func TestNaNSortsAboveInfinityAndTiesKeepTheirOrder(t *testing.T) {
+	b := array.NewRecordBuilder(memory.DefaultAllocator, arrowtest.Schema("x float64"))
+	b.Field(0).AppendNull()
+	b.Field(0).(*array.Float64Builder).AppendValues([]float64{math.NaN(), 0, math.Inf(1), math.Copysign(0, -1), -1}, nil)
+	rows := b.NewRecordBatch()
+	require.Equal(t, []int32{5, 2, 4, 3, 1, 0}, Sort(rows, []SortKey{{Column: "x"}}))
+	require.Equal(t, []int32{1, 3, 2, 4, 5, 0}, Sort(rows, []SortKey{{Column: "x", IsDescending: true}}))
+	require.Equal(t, []int32{0, 1, 3, 2, 4, 5}, Sort(rows, []SortKey{{Column: "x", IsDescending: true, NullsFirst: true}}))
+}
+
 func FuzzParse(f *testing.F) {
+	f.Add("select id, name n from t order by 1 desc nulls first, n, t.count limit 5 offset 2")
 	f.Add(`select a.id as "x", 1, a.* from tidemark.db.t a where a.id in (1, ?) limit 5;`)
 	f.Add("select count(*) from t")
 	f.Fuzz(func(t *testing.T, text string) {
@@ -108,5 +139,8 @@ func FuzzParse(f *testing.F) {
 		}
 		require.Len(t, p.outputs, p.Schema.NumFields())
 		s.Filter(columns)
+		if _, err := s.SortKeys(columns, p); err != nil {
+			require.ErrorIs(t, err, ErrInvalid)
+		}
 	})
 }

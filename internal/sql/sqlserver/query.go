@@ -45,6 +45,9 @@ func (s *Server) run(ctx context.Context, h handle, out Output) error {
 		return err
 	}
 	if beyond != nil {
+		if rows := beyond.ordered.resultFor(ctx, h); rows != nil {
+			return sendAsWorker(ctx, rows, out)
+		}
 		err := s.runInWorker(ctx, h, out)
 		if st == nil || !hasNoWorker(err) {
 			return beyond.refusal(err)

@@ -20,6 +20,7 @@ import (
 type Selection struct {
 	server    *Server
 	statement *statement
+	ordered   *ordered // nil without ORDER BY
 	// These mark their extension types, such as UUID.
 	result, parameters *arrow.Schema
 
@@ -31,7 +32,11 @@ type Selection struct {
 // Select returns nil, and no error, for a statement that needs a worker.
 func (s *Server) Select(ctx context.Context, query string) (*Selection, error) {
 	st, beyond, err := s.analyze(ctx, handle{Query: query})
-	if err != nil || beyond != nil || st.Table == "" {
+	var order *ordered
+	if beyond != nil && beyond.ordered != nil {
+		order = beyond.ordered
+		st = order.statement
+	} else if err != nil || beyond != nil || st.Table == "" {
 		return nil, err
 	}
 	parameters := slices.Clone(st.parameters)
@@ -41,10 +46,10 @@ func (s *Server) Select(ctx context.Context, query string) (*Selection, error) {
 		}
 	}
 	selection := &Selection{
-		server: s, statement: st, authorized: ctx,
+		server: s, statement: st, ordered: order, authorized: ctx,
 		result: announced(ctx, st.projection.Schema), parameters: announced(ctx, arrow.NewSchema(parameters, nil)),
 	}
-	if !st.isByEquality() {
+	if order != nil || !st.isByEquality() {
 		return selection, nil
 	}
 	t, err := s.tables.Catalog.DescribeTable(ctx, protocol.Named{Name: st.Table})
@@ -116,16 +121,40 @@ func (s *Selection) Find(ctx context.Context, key arrow.RecordBatch) (arrow.Reco
 	return s.statement.projection.Apply(found.Rows), nil
 }
 
+// IsOrdered reports whether the statement has ORDER BY. Then [Selection.Sort] takes the place of [Selection.Bind].
+func (s *Selection) IsOrdered() bool { return s.ordered != nil }
+
+// Sort returns the result for a row of [Selection.Parameters], or nil if those values or the table's rows need a worker.
+func (s *Selection) Sort(ctx context.Context, values arrow.RecordBatch, nulls DescendingNulls) arrow.RecordBatch {
+	where, ok := s.statement.withValues(values)
+	if !ok {
+		return nil
+	}
+	return s.ordered.result(ctx, where, nulls)
+}
+
+// withValues returns the filter, if there is one, for a row of parameters. It reports false if those need a worker.
+func (st *statement) withValues(values arrow.RecordBatch) (_ *filter.Expr, ok bool) {
+	if st.where == nil {
+		return nil, true
+	}
+	bound, err := st.where.Bind(values, 0)
+	if err != nil || st.MayDifferInDuckDB(st.table, bound) {
+		return nil, false
+	}
+	return bound, true
+}
+
 // Bind returns the function that sends the result for a row of [Selection.Parameters], or nil if those values need a worker.
 func (s *Selection) Bind(values arrow.RecordBatch) func(context.Context, Output) error {
 	st := s.statement
+	where, ok := st.withValues(values)
+	if !ok {
+		return nil
+	}
 	var selection protocol.Selection
-	if st.where != nil {
-		bound, err := st.where.Bind(values, 0)
-		if err != nil || st.MayDifferInDuckDB(st.table, bound) {
-			return nil
-		}
-		selection.Filter = bound.String()
+	if where != nil {
+		selection.Filter = where.String()
 	}
 	return func(ctx context.Context, out Output) error {
 		if st.projection.Counts {

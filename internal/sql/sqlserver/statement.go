@@ -76,6 +76,14 @@ func (s *Server) analyze(ctx context.Context, h handle) (*statement, *needsWorke
 	if err != nil {
 		return nil, &needsWorker{reason: err}, nil
 	}
+	if parsed.IsOrdered() {
+		return nil, &needsWorker{reason: sqlquery.ErrOrder, ordered: s.orderedOf(ctx, parsed)}, nil
+	}
+	return s.check(ctx, parsed, h)
+}
+
+// check is the part of [Server.analyze] that needs the table. It ignores ORDER BY.
+func (s *Server) check(ctx context.Context, parsed *sqlquery.Statement, h handle) (_ *statement, _ *needsWorker, err error) {
 	st := &statement{Statement: parsed, table: arrow.NewSchema(nil, nil)}
 	if parsed.Table != "" {
 		st.table, err = s.schemaOf(ctx, parsed.Table)
@@ -152,6 +160,9 @@ func (s *Server) describe(ctx context.Context, h handle, toRun bool) (d sqlpool.
 		return d, err
 	}
 	if beyond != nil {
+		if rows := beyond.ordered.resultFor(ctx, h); rows != nil { // only the rows tell whether a worker would warn
+			return sqlpool.Description{Result: clientTypes(ctx, rows.Schema()), Parameters: arrow.NewSchema(nil, nil)}, nil
+		}
 		d, err := s.describeInWorker(ctx, h)
 		if st == nil || !hasNoWorker(err) {
 			return d, beyond.refusal(err)
@@ -273,6 +284,7 @@ func (*Server) ClosePreparedStatement(context.Context, flightsql.ActionClosePrep
 type Binder struct {
 	handle    handle
 	statement *statement // nil if only a worker can answer it
+	ordered   *ordered   // may be set in its place
 	rows      int64
 }
 
@@ -282,14 +294,18 @@ func (s *Server) Bind(ctx context.Context, prepared []byte) (*Binder, error) {
 	if err != nil {
 		return nil, err
 	}
-	st, _, err := s.analyze(ctx, h)
+	st, beyond, err := s.analyze(ctx, h)
 	if err != nil {
 		return nil, err
 	}
 	if st != nil && st.where == nil {
 		return nil, invalid("the query has no parameters")
 	}
-	return &Binder{handle: handle{Query: h.Query}, statement: st}, nil
+	binder := &Binder{handle: handle{Query: h.Query}, statement: st}
+	if beyond != nil {
+		binder.ordered = beyond.ordered
+	}
+	return binder, nil
 }
 
 // Add takes a batch of values, with a column for each parameter. All batches together may have one row.
@@ -301,6 +317,7 @@ func (b *Binder) Add(values arrow.RecordBatch) error {
 	case b.rows > 1:
 		return invalid("a query takes one row of parameters; for several values, use IN (?, ?)")
 	case b.statement == nil:
+		b.handle.Bound = b.ordered.boundFilter(values)
 		return b.keep(values)
 	}
 	st := b.statement

@@ -35,6 +35,8 @@ type needsWorker struct {
 	reason error // nil if it could
 	// isFinal makes the reason the whole error if there is no worker.
 	isFinal bool
+	// ordered is set if the server may still answer, depending on the rows.
+	ordered *ordered
 }
 
 // refusal adds the reason to an error which says that there is no worker.
