@@ -20,11 +20,15 @@ import (
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-// The registers are the keys of the table "keyed", the number of rows of the table "log", and the end of each of its buckets.
+// The registers are the keys of the table "keyed", the number of rows of the table "log", the end of each of its buckets, and the
+// greatest value of the table "quiet", which changes so seldom that its queries are cached.
 const (
 	registerKeys = 6
 	logRows      = "the number of rows"
+	quietValue   = "the greatest value"
 )
+
+const cachedQuery = "cached query"
 
 func keyRegister(key int64) string { return fmt.Sprint("key ", key) }
 
@@ -70,7 +74,9 @@ func (r *nodeReader) reads() map[string]registerRead {
 		"count":             r.count,
 		"offsets":           r.offsets,
 		"scan of a bucket":  r.scanBuckets,
-		"Flight SQL":        r.flightSQL,
+		"Flight SQL":        func(ctx context.Context) (map[string]int64, error) { return r.flightSQL(ctx, "") },
+		"ordered selection": func(ctx context.Context) (map[string]int64, error) { return r.flightSQL(ctx, " order by v desc") },
+		cachedQuery:         r.cachedQuery,
 		"PostgreSQL lookup": r.postgresLookup,
 		"SQL over HTTP":     r.httpSQL,
 	}
@@ -158,13 +164,23 @@ func eachBatch(stream flight.DataStreamReader, visit func(arrow.RecordBatch)) er
 	return rows.Err()
 }
 
-func (r *nodeReader) flightSQL(ctx context.Context) (map[string]int64, error) {
-	stream, err := r.flight.Query(ctx, "select * from keyed", false)
+func (r *nodeReader) flightSQL(ctx context.Context, order string) (map[string]int64, error) {
+	stream, err := r.flight.Query(ctx, "select * from keyed"+order, false)
 	if err != nil {
 		return nil, err
 	}
 	values := noKeys()
 	err = eachBatch(stream, func(rows arrow.RecordBatch) { addKeys(values, rows) })
+	return values, err
+}
+
+func (r *nodeReader) cachedQuery(ctx context.Context) (map[string]int64, error) {
+	stream, err := r.flight.Query(ctx, "select coalesce(max(v), 0) from quiet", false)
+	if err != nil {
+		return nil, err
+	}
+	values := map[string]int64{}
+	err = eachBatch(stream, func(rows arrow.RecordBatch) { values[quietValue] = rows.Column(0).(*array.Int64).Value(0) })
 	return values, err
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"regexp"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -27,22 +28,25 @@ const (
 	readPace   = 300 * time.Millisecond
 )
 
-// readLoad writes to two tables, reads them on every node in every way, and keeps the history.
+// readLoad writes to three tables, reads them on every node in every way, and keeps the history.
 type readLoad struct {
 	*fixture
 	history *history
 	meta    *meta.Log
-	writes  atomic.Int64 // acknowledged by both tables
+	writes  atomic.Int64 // acknowledged by all their tables
 	readers []string
 	errors  sync.Map // the last of each reader
 	// stop lets the writer finish its write, so that the history has no write of unknown outcome.
 	stop func()
 }
 
+var cacheHits = regexp.MustCompile(`(?m)^tidemark_sql_cache_hits_total .*$`)
+
 func randomKey() int64 { return rand.Int64N(registerKeys) }
 
 func startReadLoad(t *testing.T, binary string) *readLoad {
-	args := append([]string{"--store", "file://" + t.TempDir(), "--store.shared", "--sql=false"}, quickTimeouts...)
+	python := install.Path("venv", "bin", "python")
+	args := append([]string{"--store", "file://" + t.TempDir(), "--store.shared", "--sql-python", python, "--sql-workers=1"}, quickTimeouts...)
 	l := &readLoad{fixture: prepare(t, Options{Binary: binary, Proxied: true, Postgres: true, Args: args}).startAll(), history: newHistory()}
 	l.openMeta()
 	client, err := tableclient.Dial(strings.Join([]string{l.Nodes[0].FlightAddr(), l.Nodes[1].FlightAddr(), l.Nodes[2].FlightAddr()}, ","))
@@ -50,6 +54,8 @@ func startReadLoad(t *testing.T, binary string) *readLoad {
 	t.Cleanup(func() { _ = client.Close() })
 	schema := int64Rows([]string{"k", "part", "v"}, 0, 0, 0).Schema()
 	_, err = client.CreateTable(l.ctx, "keyed", schema, protocol.Options{Buckets: 3, PrimaryKey: []string{"k", "part"}, BucketKey: []string{"k"}})
+	l.must(err)
+	_, err = client.CreateTable(l.ctx, "quiet", schema, protocol.Options{Buckets: 3, PrimaryKey: []string{"v"}})
 	l.must(err)
 	log, err := client.CreateTable(l.ctx, "log", schema, protocol.Options{Buckets: 3, BucketKey: []string{"v"}})
 	l.must(err)
@@ -96,6 +102,10 @@ func (l *readLoad) write(running context.Context, client *tableclient.Client) er
 	if err != nil {
 		return err
 	}
+	quiet, err := client.NewWriter(l.ctx, "quiet", tableclient.WriterOptions{})
+	if err != nil {
+		return err
+	}
 	for pace := time.Tick(writePace); running.Err() == nil; <-pace {
 		n := l.writes.Load() + 1
 		store := func(w *tableclient.Writer) error {
@@ -114,6 +124,13 @@ func (l *readLoad) write(running context.Context, client *tableclient.Client) er
 			return err
 		}
 		l.history.add("", called, map[string]int64{logRows: n, endRegister(appended.Bucket): appended.LastOffset + 1})
+		if n%(2*registerKeys) == 0 { // once in each call of progress
+			called = time.Now()
+			if err := store(quiet); err != nil {
+				return err
+			}
+			l.history.add("", called, map[string]int64{quietValue: n})
+		}
 		l.writes.Store(n)
 	}
 	return nil
@@ -121,7 +138,7 @@ func (l *readLoad) write(running context.Context, client *tableclient.Client) er
 
 func (l *readLoad) read(running context.Context, name string, read registerRead) {
 	interval := readPace
-	if strings.Contains(name, "lookup") {
+	if strings.Contains(name, "lookup") || strings.HasPrefix(name, cachedQuery) {
 		interval = lookupPace
 	}
 	for pace := time.Tick(interval); running.Err() == nil; <-pace {
@@ -147,7 +164,7 @@ func (l *readLoad) progress() {
 	l.eventually("writes are acknowledged", func() bool { return l.writes.Load() >= want })
 }
 
-// recovered waits until the cluster is whole, and every reader has answers again.
+// recovered waits until the cluster is whole, every reader has answers again, and every node gives some from its cache.
 func (l *readLoad) recovered(from string) {
 	l.t.Helper()
 	l.must(l.AwaitHealthy(l.ctx))
@@ -160,6 +177,10 @@ func (l *readLoad) recovered(from string) {
 			assert.Greater(c, now[name], before[name], "%s: %v", name, last)
 		}
 	}, time.Minute, 100*time.Millisecond)
+	for _, n := range l.Nodes {
+		hits := cacheHits.FindString(l.metrics(n))
+		l.eventually("a query is answered from the cache", func() bool { return cacheHits.FindString(l.metrics(n)) != hits })
+	}
 	l.t.Logf("%s: %s", time.Now().Format("15:04:05.0"), from)
 }
 

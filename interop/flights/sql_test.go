@@ -24,6 +24,7 @@ func TestWithoutWorkersSimpleStatementsRunAndOthersSayWhatToDo(t *testing.T) {
 		write.Stdin = strings.NewReader("n\n1\n2\n")
 		w.run(write)
 		require.Equal(t, "n\n2\n", string(w.run(exec.Command(binary, "sql", "select n from numbers where n > 1", "--format", "csv"))))
+		require.Equal(t, "n\n2\n1\n", string(w.run(exec.Command(binary, "sql", "select n from numbers order by n desc", "--format", "csv"))))
 		doubtful := exec.Command(binary, "sql", "select n from numbers where n in (2, '3')", "--format", "csv")
 		require.Equal(t, "n\n2\n", string(w.run(doubtful)))
 		out, err := exec.Command(binary, "sql", "select max(n) from numbers", "--flight", w.FlightAddr()).CombinedOutput()

@@ -21,3 +21,13 @@ func TestRandomStatementsGiveDuckDBsAnswersThroughEveryPath(t *testing.T) {
 		w.run(install.LakePython("sql_differential.py", seed, count, "8", w.HTTPAddr(), "command", "console", "psycopg-binary"))
 	})
 }
+
+func TestOrderedSelectionsAndCachedResultsEqualThoseOfAWorker(t *testing.T) {
+	seed, count := fmt.Sprint(sweep.Seed(t)), cmp.Or(os.Getenv("SQL_COUNT"), "100")
+	for _, environment := range []string{"venv", "venv-lake"} {
+		t.Run(environment, func(t *testing.T) {
+			w := newWorkspace(t, sqlPython(environment)...)
+			w.run(install.Python("test_sql_without_worker.py", w.HTTPAddr(), seed, count))
+		})
+	}
+}

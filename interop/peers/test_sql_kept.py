@@ -47,10 +47,11 @@ class KeptTest(unittest.TestCase):
         return str(greatest) in statistics
 
     def assert_rows(self, expected: list[Any], table: str = "") -> None:
-        """Checks the first answer after a change, and then that of the new copy."""
+        """Checks the first answer after a change, and then that of the new copy and that of the cache of results."""
         table = table or self.name
         self.assertEqual(self.rows(f"select * from {table} order by n + 0"), expected)
         self.assertTrue(self.is_kept(table))
+        self.assertEqual(self.rows(f"select * from {table} order by n, random()"), expected)
         self.assertEqual(self.rows(f"select * from {table} order by n + 0"), expected)
 
     def test_every_change_of_a_primary_key_table_shows_at_once(self) -> None:
@@ -100,9 +101,12 @@ class KeptTest(unittest.TestCase):
             name = f"{self.name}_{right}"
             self.db.write(name, {"n": [701]})
             self.assertTrue(self.is_kept(name))
+            cached, ordered = f"select max(n) from {name}", f"select n from {name} order by n"
+            self.assertEqual(self.rows(cached), self.rows(ordered))
             command("acl", "deny", "alice", right, "--table", name)
-            with self.assertRaisesRegex(psycopg.Error, refusal):
-                self.rows(f"select max(a.n) from {name} a, {name} b")
+            for query in f"select max(a.n) from {name} a, {name} b", cached, ordered:
+                with self.assertRaisesRegex(psycopg.Error, refusal):
+                    self.rows(query)
 
     def test_no_other_name_leads_to_a_copy(self) -> None:
         self.db.write(f"main.{self.name}", {"n": [701]})

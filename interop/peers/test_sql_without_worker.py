@@ -1,0 +1,257 @@
+"""The ordered selections and cached results with which the server spares a query its worker.
+
+Arguments: the server's HTTP address, a seed, and the number of generated selections.
+"""
+
+import os
+import random
+import re
+import sys
+import unittest
+import urllib.request
+import uuid
+from collections.abc import Callable
+from functools import partial
+from typing import Any
+
+import adbc_driver_flightsql.dbapi as adbc
+import psycopg
+import pyarrow as pa
+import tidemark
+from sql_tables import COMMON, RARE, random_rows, sync
+
+HTTP, SEED, COUNT = sys.argv[1:4]
+del sys.argv[1:4]
+
+COLUMNS = COMMON | RARE | {"Long_Word": COMMON["word"].cast(pa.large_string())}
+NEED_WORKER = {"pair", "uid", "clock_ms", "numbers", "counts", "place", "zoned_ns", "clock_s", "clock_ns", "day64", "half", "document", "span"}
+NEED_WORKER |= {name for name in COLUMNS if name.startswith("took_")}
+FILTERS: list[tuple[str, tuple[Any, ...]]] = [
+    *[("", ())] * 8,
+    ("where id < 0", ()),
+    ("where id between 20 and 23", ()),
+    ("where int32 is not null and flag", ()),
+    ("where real_number > 1.5", ()),
+    ("where single = 0.1 or price <= 1.5", ()),
+    ("where word in ('a', 'é')", ()),
+    ("where zoned_us >= '2026-09-21 14:13:20' and born < '2026-09-22'", ()),
+    ("where int64 > ?", (1,)),
+    ("where word = ? or id < ?", ("a", 30)),
+]
+
+
+def metric(pattern: str) -> float:
+    with urllib.request.urlopen(f"http://{HTTP}/metrics") as response:
+        return sum(map(float, re.findall(rf"(?m)^tidemark_sql_(?:{pattern})\S* (\S+)$", response.read().decode())))
+
+
+def quoted(name: str) -> str:
+    return '"' + name.replace('"', '""') + '"'
+
+
+class Case(unittest.TestCase):
+    def setUp(self) -> None:
+        self.db = self.enterContext(tidemark.connect())
+        self.flight = self.enterContext(adbc.connect("grpc://" + os.environ["TIDEMARK_FLIGHT"], autocommit=True))
+        self.name = "t" + uuid.uuid4().hex[:12]
+        self.notices: list[str | None] = []
+        self.connect()
+
+    def connect(self) -> None:
+        self.session = self.enterContext(psycopg.connect(autocommit=True, prepare_threshold=None))
+        self.session.add_notice_handler(lambda notice: self.notices.append(notice.message_primary))
+
+    def rows(self, query: str, *values: Any) -> list[Any]:
+        self.notices.clear()
+        return self.session.execute(query.encode(), values or None).fetchall()
+
+
+class OrderTest(Case):
+    """DuckDB 1 turns -0.0 into 0.0 in some sorts, so those count as equal."""
+
+    def by_postgres(self, query: str, values: tuple[Any, ...]) -> Any:
+        self.notices.clear()
+        result = self.session.execute(query.replace("?", "%s").encode(), values or None).pgresult
+        assert result is not None
+        fields = range(result.nfields)
+        cells = [result.get_value(row, at) for row in range(result.ntuples) for at in fields]
+        columns = [(result.fname(at), result.ftype(at), result.fmod(at)) for at in fields]
+        return columns, [b"0" if cell == b"-0" else cell for cell in cells], set(self.notices)
+
+    def by_flight(self, query: str, values: tuple[Any, ...]) -> Any:
+        with self.flight.cursor() as cursor:
+            cursor.execute(query, values or None)
+            table = cursor.fetch_arrow_table()
+        texts = [column.combine_chunks().to_string(window=1000) for column in table.columns]
+        return table.schema.to_string(), [re.sub(r"-0(?![.\d])", "0", text) for text in texts]
+
+    def compare(self, ask: Callable[[str, tuple[Any, ...]], Any], query: str, values: tuple[Any, ...] = ()) -> bool:
+        """Reports whether the server answered. It does not parse SELECT ALL, which therefore goes to a worker."""
+        before = metric("requests_total|cache_hits_total")
+        try:
+            answer = ask(query, values)
+        except (psycopg.Error, adbc.Error) as error:
+            self.assertIn("DuckDB 1 keeps only the microseconds", str(error), query)
+            return False
+        to_prepare = 1 if values and ask == self.by_flight else 0
+        if metric("requests_total|cache_hits_total") > before + to_prepare:
+            return False
+        self.assertEqual(answer, ask(query.replace("select", "select all"), values), f"{query} with seed {SEED}")
+        return True
+
+    def test_generated_selections_have_the_rows_names_types_and_warnings_of_a_worker(self) -> None:
+        r = random.Random(SEED)
+        tables = {"log": {}, "keyed": {"primary_key": "id"}, "lake": {"lake": True}}
+        for kind, options in tables.items():
+            for first in 0, 30:
+                rows = random_rows(r, list(range(first, first + 30)), COMMON if kind == "lake" else COLUMNS)
+                self.db.write(self.name + kind, rows, buckets=2, **options)
+        sync(self.name + "lake")
+        for number in range(int(COUNT)):
+            column = list(COLUMNS)[number % len(COLUMNS)]
+            others = r.sample(sorted(COMMON.keys() - NEED_WORKER - {column}), 2)
+            alias = r.choice(["", "Renamed", others[1]])  # the last hides a column
+            items = [quoted(column.upper()) + (alias and f" as {quoted(alias)}"), "t.id"]
+            keys = [r.choice(["1", quoted(alias or column), "t." + quoted(column)]), *[quoted(others[0])] * r.randrange(2), "id"]
+            order = [key + r.choice(["", " asc", " desc", " DESC"]) + r.choice(["", "", " nulls first", " nulls last"]) for key in keys]
+            where, values = r.choice(FILTERS)
+            table = self.name + r.choice(list(tables) if column in COMMON else ["log", "keyed"])
+            window = r.choice(["", "", "limit 10", "limit 30 offset 7", "offset 3", "limit 1 offset 99"])
+            query = f"select {', '.join(items)} from {table} t {where} order by {', '.join(order)} {window}"
+            with self.subTest(query):
+                self.assertEqual(self.compare(self.by_flight, query, values), column not in NEED_WORKER)
+                for semantics in "on", "off":
+                    zone = "UTC" if "'" in where else r.choice(["UTC", "America/Chicago"])
+                    self.session.execute(f"set postgres_semantics = {semantics}; set timezone = '{zone}'".encode())
+                    self.assertEqual(self.compare(self.by_postgres, query, values), column not in NEED_WORKER)
+
+    def test_a_view_is_sorted_without_its_hidden_columns(self) -> None:
+        self.db.write(self.name, {"city": ["a", "b", "a", None], "n": [1, 5, 2, 4]})
+        self.session.execute(f"create materialized view {self.name}v as select city, sum(n) total from {self.name} group by 1".encode())
+        self.session.execute(f"refresh materialized view {self.name}v".encode())
+        query = f"select * from {self.name}v order by total desc limit 2"
+        self.assertEqual(self.rows(query), [("b", 5), (None, 4)])
+        self.assertTrue(self.compare(self.by_postgres, query))
+        self.assertTrue(self.compare(self.by_flight, query))
+        self.session.execute("set whole_transactions = off")
+        self.assertFalse(self.compare(self.by_postgres, query))
+        self.session.execute(f"drop materialized view {self.name}v".encode())
+
+    def test_large_tables_and_numbers_in_text_go_to_a_worker(self) -> None:
+        tables = {"rows": range(8193), "bytes": ["x" * (1 << 20)] * 5, "numbers": ["9", "10"]}
+        for kind, values in tables.items():
+            self.db.write(self.name + kind, {"n": values})
+            self.assertFalse(self.compare(self.by_postgres, f"select n from {self.name}{kind} order by n limit 1"), kind)
+        self.assertIn("is compared as text", str(self.notices))
+
+    def test_a_table_with_many_changes_of_few_rows_is_small(self) -> None:
+        for n in range(3):
+            self.db.write(self.name, {"id": range(3000), "n": [n] * 3000}, primary_key="id")
+        self.assertTrue(self.compare(self.by_postgres, f"select * from {self.name} order by id desc limit 3"))
+
+
+class CacheTest(Case):
+    def is_hit(self, ask: Callable[[], Any], expected: Any) -> bool:
+        before = metric("cache_hits_total")
+        self.assertEqual(ask(), expected)
+        return metric("cache_hits_total") > before
+
+    def assert_cached(self, query: str, expected: Any, *values: Any) -> None:
+        """The first read of a closed bucket opens it, which changes its version."""
+        hits = [self.is_hit(partial(self.rows, query, *values), [(expected,)]) for _ in range(3)]
+        self.assertTrue(hits[-1], query)
+
+    def test_a_join_follows_a_small_table_and_a_large_one_with_a_lake(self) -> None:
+        self.db.write(self.name, {"n": range(40_000)}, lake=True, buckets=20)
+        sync(self.name)
+        self.db.write(self.name + "b", {"n": [1]})
+        query = f"with b as (from {self.name}b) select count(*) from {self.name} join b using (n)"
+        self.assert_cached(query, 1)
+        self.db.write(self.name, {"n": [1]})
+        self.assert_cached(query, 2)
+        self.db.write(self.name + "b", {"n": [1]})
+        self.assert_cached(query, 4)
+        self.db.rename_table(self.name + "b", self.name + "c")
+        self.assertRaisesRegex(psycopg.Error, "does not exist", self.rows, query)
+
+    def test_parameters_settings_and_the_search_path_have_their_own_results(self) -> None:
+        self.db.write(self.name, {"n": [3], "seen": pa.array([0], pa.timestamp("us", "UTC"))})
+        self.db.create_database(self.name + "db")
+        for value in 1, 2:
+            self.assert_cached(f"select n + %s from {self.name}", 3 + value, value)
+        for zone, hour in ("UTC", 0), ("Asia/Tokyo", 9):
+            self.session.execute(f"set timezone = '{zone}'".encode())
+            self.assert_cached(f"select hour(seen) from {self.name}", hour)
+        query = f"select n / 2 from {self.name}"
+        self.assert_cached(query, 1.5)
+        self.assertIn("postgres_semantics", str(self.notices))
+        self.session.execute(f"set postgres_semantics = on; set search_path = {self.name}db, public".encode())
+        self.assert_cached(query, 1)
+        self.assertEqual(self.notices, [])
+        self.db.write(f"{self.name}db.{self.name}", {"n": [10]})
+        self.assert_cached(query, 5)
+
+    def test_connections_share_results_and_a_driver_needs_no_worker_to_prepare(self) -> None:
+        self.db.write(self.name, {"n": [3]})
+        query = f"select max(n) from {self.name}"
+        self.assert_cached(query, 3)
+        self.connect()
+        self.assertTrue(self.is_hit(partial(self.rows, query), [(3,)]))
+        for _ in range(2):
+            before = metric("requests_total")
+            with self.flight.cursor() as cursor:
+                cursor.execute(query)
+                self.assertEqual(cursor.fetchall(), [(3,)])
+        self.assertEqual(metric("requests_total"), before)
+
+    def test_a_view_has_its_current_rows_and_warnings(self) -> None:
+        self.db.write(self.name, {"n": [3]})
+        view = self.name + "v"
+        self.session.execute(f"create materialized view {view} as select sum(n) total from {self.name}".encode())
+        query = f"select max(total) from {view}"
+        for total in 4, 5:
+            self.db.write(self.name, {"n": [1]})
+            self.session.execute(f"refresh materialized view {view}".encode())
+            self.assert_cached(query, total)
+        self.db.views.pause(view)
+        self.assert_cached(query, 5)
+        self.assertIn("paused", str(self.notices))
+        self.db.views.resume(view)
+        self.assert_cached(query, 5)
+        self.assertEqual(self.notices, [])
+        self.session.execute(f"drop materialized view {view}".encode())
+
+    def test_nothing_is_kept_that_depends_on_time_chance_or_the_session(self) -> None:
+        self.db.write(self.name, {"n": [3], "seen": pa.array([0], pa.timestamp("us"))})
+        values = ["now()", "current_date", "CURRENT_TIMESTAMP", "localtime", "today()", "age(seen)", "seen.age()", "ago(interval 1 day)"]
+        values += ["random()", "pg_catalog.random()", "uuid()", "(select random())", "list_transform([n], lambda x: random())"]
+        values += ["reservoir_quantile(n, 0.5)", "'12:00'::timetz", "'12:00'::time with time zone"]
+        values += ["current_user", "pg_backend_pid()", "current_setting('timezone')", "(select count(*) from pg_class)"]
+        values += ["(select count(*) from information_schema.tables)", "(select count(*) from duckdb_tables())"]
+        queries = [f"select ({value})::text from {self.name}" for value in values]
+        queries += [f"select max(n) from {self.name} {sample}" for sample in ("using sample 1", "tablesample 50 percent")]
+        queries += [f"select repeat('x', n * 400000) from {self.name}", "select 1 + 1"]
+        for query in queries:
+            with self.subTest(query):
+                before = metric("cache_bytes")
+                self.rows(query)
+                self.assertEqual(metric("cache_bytes"), before)
+
+    def test_a_repeated_write_is_stored_each_time(self) -> None:
+        for name in self.name, self.name + "b":
+            self.db.write(name, {"n": [1]})
+        for _ in range(3):
+            self.session.execute(f"insert into {self.name}b select n from {self.name}".encode())
+        self.assert_cached(f"select sum(n) from {self.name}b", 4)
+
+    def test_a_purge_erases_the_results(self) -> None:
+        self.db.write(self.name, {"n": [1, 2]}, primary_key="n")
+        self.assert_cached(f"select max(n) from {self.name}", 2)
+        self.db.delete(self.name, 2)
+        self.assertGreater(metric("cache_bytes"), 0)
+        self.db._connection.action("purge_table", name=self.name)
+        self.assertEqual(metric("cache_bytes"), 0)
+
+
+if __name__ == "__main__":
+    unittest.main()
