@@ -101,7 +101,7 @@ class OrderTest(Case):
 
     def test_generated_selections_have_the_rows_names_types_and_warnings_of_a_worker(self) -> None:
         r = random.Random(SEED)
-        tables = {"log": {}, "keyed": {"primary_key": "id"}, "lake": {"lake": True}}
+        tables: dict[str, dict[str, Any]] = {"log": {}, "keyed": {"primary_key": "id"}, "lake": {"lake": True}}
         for kind, options in tables.items():
             for first in 0, 30:
                 rows = random_rows(r, list(range(first, first + 30)), COMMON if kind == "lake" else COLUMNS)
