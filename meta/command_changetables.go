@@ -1,7 +1,7 @@
 package meta
 
 // ChangeTables makes several changes of tables and key-value pairs, all of them or none. They apply in the order of the fields.
-// It needs [LevelRebuild].
+// Only keys with the [PlainViewPrefix] are deleted first. It needs [LevelRebuild].
 //
 // Result: the id of the last created table in ID. It is rejected as [ConfigConflict] if an expectation does not hold, as
 // [TableExists] if a new name is taken, and otherwise as the first rejected part would be.
@@ -107,6 +107,7 @@ func (c ChangeTables) apply(t *transition) Result {
 		return r
 	}
 	trial := &transition{next: t.next}
+	trial.freePlainViewNames(c.Delete)
 	if r := applyEach(trial, c.Drop); r.Code != OK {
 		return r
 	}
@@ -165,8 +166,8 @@ func (t *transition) renameTables(names []TableName) Result {
 		t.next.tableNames = treeRemove(t.next.tableNames, table.Name)
 	}
 	for _, n := range names {
-		if _, taken := treeGet(t.next.tableNames, n.Name); taken {
-			return reject(TableExists, "table %q exists", n.Name)
+		if r := t.next.checkTableName(n.Name); r.Code != OK {
+			return r
 		}
 		table, _ := t.findTable(n.ID)
 		renamed := *table

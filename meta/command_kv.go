@@ -140,7 +140,7 @@ func (t *transition) checkPut(key string, value []byte) Result {
 	}
 	root, is := bucketOfKey(key)
 	if !is {
-		return Result{}
+		return t.next.checkPlainViewKey(key)
 	}
 	if id, is := parseWriterSnapshotKey(root); is {
 		if _, lives := t.next.Bucket(id); lives {

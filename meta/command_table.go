@@ -81,8 +81,8 @@ func (c AddSchema) encode(w *writer) {
 }
 
 func (c CreateTable) apply(t *transition) Result {
-	if _, taken := treeGet(t.next.tableNames, c.Name); taken {
-		return reject(TableExists, "table %q exists", c.Name)
+	if r := t.next.checkTableName(c.Name); r.Code != OK {
+		return r
 	}
 	schema, r := c.check()
 	if r.Code != OK {

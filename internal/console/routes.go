@@ -78,6 +78,7 @@ var routes = []route{
 	{"DELETE", "capture", onCluster(auth.Alter), 0, (*request).deleteCapture},
 
 	{"GET", "views", filtered, 0, (*request).listViews},
+	{"GET", "plain-views", filtered, 0, (*request).listPlainViews},
 	{"GET", "view", on(tableResource, auth.Describe), 0, (*request).getView},
 	{"POST", "view", on(tableResource, auth.Write), 0, (*request).createView},
 	{"POST", "view/check", on(tableResource, auth.Write), 0, (*request).checkView},

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/uuidtypes"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -126,6 +127,10 @@ func (r *request) getView() (any, error)    { return r.node.Views.Describe(r.ctx
 func (r *request) pauseView() (any, error)  { return withoutBody(r, r.node.Views.Pause) }
 func (r *request) deleteView() (any, error) { return withConfirmation(r, r.node.Views.Delete) }
 func (r *request) verifyView() (any, error) { return withoutBody(r, r.node.Views.Verify) }
+
+func (r *request) listPlainViews() (any, error) {
+	return r.node.Tables.Catalog.ListPlainViews(r.ctx, tableservice.ListPlainViews{})
+}
 
 func (r *request) checkView() (any, error) {
 	var body protocol.ViewSpec

@@ -100,6 +100,8 @@ func tableActions(s *tableservice.Service) map[string]Action {
 		flightrpc.ActionDescribeTables: NewAction("Describe a page of the tables: {database, after}", s.Catalog.DescribeTables),
 		tableservice.ActionFindTables:  NewAction("Find and describe the tables of a query: {names, check, small_rows}", s.Plans.FindTables),
 
+		tableservice.ActionListPlainViews: NewAction("List the plain views, with their queries: {names}", s.Catalog.ListPlainViews),
+
 		protocol.ActionCreatePartitions: NewAction("Create the partitions that do not exist: {name, keys}", s.DDL.CreatePartitions),
 
 		protocol.ActionSyncTable:    NewAction("Wait until a table's Iceberg copy has all rows so far: {name}", s.Lakes.SyncTable),

@@ -17,7 +17,7 @@ import (
 // workerActions are those that db.sql needs. They change no table.
 var workerActions = []string{
 	protocol.ActionListTables, protocol.ActionDescribeTable, protocol.ActionCountRows, protocol.ActionPlanFiles, protocol.ActionHoldFiles,
-	protocol.ActionCaptureOffsets, tableservice.ActionFindTables,
+	protocol.ActionCaptureOffsets, tableservice.ActionFindTables, tableservice.ActionListPlainViews,
 }
 
 var errNotForWorkers = status.Error(codes.PermissionDenied, "a SQL worker may only read tables")

@@ -71,6 +71,9 @@ func (w *waiter) check(ctx context.Context) (isDone bool, _ error) {
 	if d == nil {
 		return false, nil
 	}
+	if s.replacedSource(d) != "" { // its worker is about to build it anew
+		return false, w.checkRunning(ctx, d)
+	}
 	if d.table != w.table || w.isOutdated(d) {
 		if err := w.setTargets(ctx, d); err != nil {
 			return false, err
@@ -83,7 +86,7 @@ func (w *waiter) check(ctx context.Context) (isDone bool, _ error) {
 	case s.hasReached(d, c, w.targets):
 		return d.table == t.ID, nil
 	case d.Paused:
-		return false, tableservice.Errorf(tableservice.Precondition, "%s is paused", s.mention(ctx, w.name))
+		return false, w.checkRunning(ctx, d)
 	}
 	r, err := loadRequest(s.o.Meta.View(), d.table)
 	if err == nil && r.isOpen(c) { // the sources must serve it, however long their intervals are
@@ -128,9 +131,12 @@ func (w *waiter) setTargets(ctx context.Context, d *definition) (err error) {
 	return err
 }
 
-// checkRunning wakes the view's worker, and fails if an attempt of that has failed since.
+// checkRunning wakes the view's worker, and fails if the view is paused or an attempt has failed since.
 func (w *waiter) checkRunning(ctx context.Context, d *definition) error {
 	s := w.service
+	if d.Paused {
+		return tableservice.Errorf(tableservice.Precondition, "%s is paused", s.mention(ctx, w.name))
+	}
 	owner := s.owner(s.o.Meta.View(), d.table)
 	failures, err := s.ask(ctx, owner, FailuresRequest{Wake: d.table})
 	if err != nil {

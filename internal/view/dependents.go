@@ -62,29 +62,44 @@ func (s *Service) mention(ctx context.Context, name string) string {
 }
 
 // CheckUnused implements [tableservice.Views].
-func (s *Service) CheckUnused(ctx context.Context, t *tablecatalog.Table) error {
-	views, err := s.dependents(t)
+func (s *Service) CheckUnused(ctx context.Context, name string) error {
+	views, err := s.materializedReaders(name)
 	if err != nil || len(views) == 0 {
 		return err
 	}
-	return tableservice.Errorf(tableservice.Precondition, "%s reads table %q; delete that view first, or give it another query", s.mention(ctx, views[0].name), t.Name)
+	kind := "table"
+	if s.o.Catalog.PlainViews()[name] != nil {
+		kind = "view"
+	}
+	return tableservice.Errorf(tableservice.Precondition, "%s reads %s %q; delete that view first, or give it another query", s.mention(ctx, views[0].name), kind, name)
 }
 
 // Readers implements [tableservice.Views].
-func (s *Service) Readers(t *tablecatalog.Table) (names []string, _ error) {
+func (s *Service) Readers(name string) (names []string, _ error) {
 	all, err := s.viewsWith(func(*definition) bool { return true })
-	seen := map[string]bool{t.Name: true}
+	readersOf := map[string][]string{}
+	for _, v := range all {
+		for _, source := range s.namesReadBy(v.def) {
+			readersOf[source] = append(readersOf[source], v.name)
+		}
+	}
+	for _, v := range s.o.Catalog.PlainViews() {
+		for _, source := range v.Sources {
+			readersOf[source] = append(readersOf[source], v.Name)
+		}
+	}
+	seen := map[string]bool{name: true}
 	var visit func(source string)
 	visit = func(source string) {
-		for _, v := range all {
-			if !seen[v.name] && slices.Contains(v.def.Planned.Sources, source) {
-				seen[v.name] = true
-				visit(v.name)
-				names = append(names, v.name)
+		for _, reader := range readersOf[source] {
+			if !seen[reader] {
+				seen[reader] = true
+				visit(reader)
+				names = append(names, reader)
 			}
 		}
 	}
-	visit(t.Name)
+	visit(name)
 	return names, err
 }
 

@@ -13,6 +13,11 @@
 // totals behind, so a user's drop of a partition is first noted in the definition. Errors can quote rows, so they stay in the
 // owner's memory. SQL reads a view at its checkpoint, which also has the offsets that its source views had read.
 //
+// # Plain views
+//
+// A plain view is only a stored query. The planner puts it in the place of its name, so rounds know only tables. A plan records a
+// hash of each such query, and a worker that finds another starts a rebuild. Replacing a plain view is thus one change of the metadata.
+//
 // # Plans
 //
 // The planner is _server/views in the Python package. It reads DuckDB's syntax tree with the queries of WITH put in place, and

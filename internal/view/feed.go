@@ -87,6 +87,9 @@ func (s *Service) storedProblem(state *meta.State, t *tablecatalog.Table, d *def
 	if err != nil || !c.IsFilled {
 		return problemOf(t, "is still being filled, so it lacks rows")
 	}
+	if s.replacedSource(d) != "" {
+		return problemOf(t, "reads a view that was replaced, and is out of date until it is built anew")
+	}
 	if !t.Lifecycle.Phase.IsRebuilding() {
 		return nil
 	}

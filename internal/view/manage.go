@@ -49,6 +49,8 @@ func (s *Service) find(ctx context.Context, name string, operations ...auth.Oper
 func (s *Service) lookUp(name string) (*tablecatalog.Table, *definition, error) {
 	t, err := s.o.Catalog.Table(name)
 	switch {
+	case err != nil && s.o.Catalog.PlainViews()[name] != nil:
+		return nil, nil, invalid("%q is a plain view, not a materialized one; use CREATE OR REPLACE VIEW or DROP VIEW in SQL", name)
 	case errors.Is(err, tablecatalog.ErrNotFound):
 		return nil, nil, fmt.Errorf("view %q %w", name, tablecatalog.ErrNotFound)
 	case err != nil:
@@ -86,6 +88,7 @@ func (s *Service) plan(ctx context.Context, name string, d *definition) (*arrow.
 	}
 	var out output
 	planning := task{Op: opPlan, Query: d.Query, PrimaryKey: d.PrimaryKey, NullKeys: d.NullKeys, InheritedColumns: d.inheritedColumns}
+	planning.ProposedView = d.proposedView
 	planning.AllowsUnions = s.o.Meta.View().Level() >= meta.LevelRelease080
 	if err := s.run(ctx, planning, &d.Planned, &out); err != nil {
 		return nil, err
@@ -272,11 +275,15 @@ func (s *Service) Resume(ctx context.Context, body protocol.ResumeView) (*protoc
 // Alter changes a view. Unless only the interval changes, the caller needs the rights of a creator. One who gives a query becomes the
 // creator. A view that is already being built beside it is dropped.
 func (s *Service) Alter(ctx context.Context, body protocol.AlterView) (*protocol.View, error) {
-	return s.AlterAsWritten(ctx, body, "")
+	return s.alter(ctx, body, "", s.replace)
 }
 
-// AlterAsWritten is [Service.Alter] with a [protocol.View.Written].
+// AlterAsWritten is [Service.Alter] for a query, with its [protocol.View.Written]. A view whose meaning stays the same is not built anew.
 func (s *Service) AlterAsWritten(ctx context.Context, body protocol.AlterView, written string) (*protocol.View, error) {
+	return s.alter(ctx, body, written, s.replaceIfChanged)
+}
+
+func (s *Service) alter(ctx context.Context, body protocol.AlterView, written string, replace replaceFunc) (*protocol.View, error) {
 	if body.Query == "" && body.PrimaryKey == nil && body.Buckets == 0 && !body.Rebuild {
 		return s.alterInterval(ctx, body)
 	}
@@ -290,7 +297,7 @@ func (s *Service) AlterAsWritten(ctx context.Context, body protocol.AlterView, w
 	}
 	outlives := s.outlives(old, c)
 	isRepeated := body.Query == old.Query && !body.AllowLoss // as by a script that deploys every view again
-	keepsQuery := (body.Query == "" || isRepeated) && body.PrimaryKey == nil
+	keepsQuery := (body.Query == "" || isRepeated) && body.PrimaryKey == nil && s.replacedSource(old) == ""
 	inherits := outlives && keepsQuery && !body.Rebuild
 	if outlives && !inherits && !body.AllowLoss {
 		return nil, tableservice.Errorf(tableservice.Precondition,
@@ -318,7 +325,7 @@ func (s *Service) AlterAsWritten(ctx context.Context, body protocol.AlterView, w
 	if err != nil {
 		return nil, err
 	}
-	if inherits && d.Planned.Kind != old.Planned.Kind {
+	if inherits && !d.canInherit(old) {
 		return nil, invalid("view %q needs another plan first; see 'tidemark view describe %[1]s --wait'", t.Name)
 	}
 	buckets, err := bucketsFor(d, body.Buckets)
@@ -331,7 +338,7 @@ func (s *Service) AlterAsWritten(ctx context.Context, body protocol.AlterView, w
 	}
 	if !body.DryRun {
 		s.o.Audit(ctx, "alter view", t.Name, "")
-		if err := s.replace(ctx, t, d, schema, buckets); err != nil {
+		if err := replace(ctx, t, d, schema, buckets); err != nil {
 			return nil, err
 		}
 	}

@@ -52,6 +52,8 @@ type definition struct {
 	table meta.TableID
 	// inheritedColumns, unless nil, asks for a plan that inherits from a view which reads these.
 	inheritedColumns map[string][]string
+	// proposedView, unless nil, asks for a plan in which it stands for the stored plain view of its name.
+	proposedView *tablecatalog.PlainView
 }
 
 type partitionID struct {
@@ -83,6 +85,8 @@ type planned struct {
 	Confined map[string]map[string][]string `json:"confined,omitempty"`
 	// Lineage is nil until a plan of an earlier release has been reviewed.
 	Lineage *columnLineage `json:"lineage,omitempty"`
+	// PlainViews has the hash of each plain view whose query is part of the program. Sources has their tables.
+	PlainViews map[string]string `json:"plain_views,omitempty"`
 	// Program belongs to the SQL workers.
 	Program json.RawMessage `json:"program"`
 }

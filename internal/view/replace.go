@@ -3,6 +3,7 @@ package view
 import (
 	"context"
 	"encoding/json"
+	"reflect"
 	"slices"
 	"time"
 
@@ -12,11 +13,72 @@ import (
 	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/table/rebuild"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // keepOld is the least that a rebuild allows. The query can give the old rows again.
 const keepOld = 5 * time.Minute
+
+// replaceTries bounds the attempts to replace a view whose own worker is starting or finishing a rebuild.
+const replaceTries = 4
+
+type replaceFunc func(ctx context.Context, t *tablecatalog.Table, d *definition, schema *arrow.Schema, buckets int32) error
+
+// replaceIfChanged is [Service.replace], except that it keeps the rows of a view which has the same meaning already. A deployment
+// replaces a view just after its sources, so the view's worker may be rebuilding it at the same time.
+func (s *Service) replaceIfChanged(ctx context.Context, t *tablecatalog.Table, d *definition, schema *arrow.Schema, buckets int32) error {
+	for try := 1; ; try++ {
+		current, old, err := s.lookUp(t.Name)
+		if err != nil {
+			return err
+		}
+		if d.hasMeaningOf(old) {
+			err = s.keep(ctx, current, old, d)
+		} else {
+			err = s.replace(ctx, current, d, schema, buckets)
+		}
+		if err == nil || try == replaceTries {
+			return err
+		}
+		if kind := tableservice.KindOf(err); kind != tableservice.Exists && kind != tableservice.Aborted {
+			return err
+		}
+	}
+}
+
+// keep resumes a view, gives it the creator and the text of a definition with the same meaning, and ends a rebuild that has others.
+func (s *Service) keep(ctx context.Context, t *tablecatalog.Table, old, d *definition) error {
+	isSame := func(other *definition) bool {
+		return d.hasMeaningOf(other) && d.Written == other.Written && reflect.DeepEqual(d.Creator, other.Creator)
+	}
+	if _, next := s.successor(t); next == nil || !isSame(next) {
+		if err := s.o.Rebuilds.Abandon(ctx, t.ID, "the view keeps its definition"); err != nil {
+			return err
+		}
+	}
+	if isSame(old) && !old.Paused {
+		return nil
+	}
+	old.Paused = false
+	old.Creator = d.Creator
+	old.Written = d.Written
+	return s.o.Commit(ctx, old.store())
+}
+
+// hasMeaningOf compares the plans too, since a * or a plain view in the same query may now stand for something else.
+func (d *definition) hasMeaningOf(other *definition) bool {
+	var own, others struct {
+		Query   string                       `json:"query"`
+		Names   []string                     `json:"names"`
+		Types   []string                     `json:"types"`
+		Layouts map[string]map[string]string `json:"layouts"`
+	}
+	if json.Unmarshal(d.Planned.Program, &own) != nil || json.Unmarshal(other.Planned.Program, &others) != nil {
+		return false
+	}
+	return d.Query == other.Query && d.canInherit(other) && reflect.DeepEqual(own, others)
+}
 
 // replace starts the rebuild that gives a view a planned definition, in place of any that is running. If buckets is 0, their number stays.
 func (s *Service) replace(ctx context.Context, t *tablecatalog.Table, d *definition, schema *arrow.Schema, buckets int32) error {

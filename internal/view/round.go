@@ -219,7 +219,7 @@ func (w *worker) rebuild(ctx context.Context, s situation, reason string, nullKe
 	}
 	d := &definition{
 		Query: w.def.Query, PrimaryKey: w.def.PrimaryKey, IntervalMs: w.def.IntervalMs, Creator: w.def.Creator, NullKeys: nullKeys,
-		FormerSources: w.def.FormerSources, Written: w.def.Written,
+		FormerSources: w.def.allSources(), Written: w.def.Written,
 	}
 	if inherits {
 		d.inheritFrom(w.def)
@@ -231,7 +231,7 @@ func (w *worker) rebuild(ctx context.Context, s situation, reason string, nullKe
 	if err != nil {
 		return withRemedy(err, name, s)
 	}
-	if inherits && d.Planned.Kind != w.def.Planned.Kind {
+	if inherits && !d.canInherit(w.def) {
 		return lossError(name, reason)
 	}
 	if len(d.Planned.Key) == 0 {

@@ -27,6 +27,8 @@ type task struct {
 	InheritedColumns map[string][]string `json:"inherited_columns,omitempty"`
 	// AllowsUnions lets a UNION ALL of logs be incremental. The rounds of releases before 0.8.0 would read only its first log.
 	AllowsUnions bool `json:"allows_unions,omitempty"`
+	// ProposedView stands for the stored plain view of its name.
+	ProposedView *tablecatalog.PlainView `json:"proposed_view,omitempty"`
 
 	// For opReview, whose document is a [columnLineage], only Program is set.
 	// For opRound and opVerify. The document of the former is an [outcome], and its rows have a last column that marks deletes.

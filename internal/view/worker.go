@@ -147,6 +147,9 @@ func (w *worker) removeKeys(ctx context.Context) error {
 
 // attempt runs a round if one is due.
 func (w *worker) attempt(ctx context.Context, p *pace, mayClaim bool) error {
+	if source := w.service.replacedSource(w.def); source != "" {
+		return w.followReplacement(ctx, source)
+	}
 	s, isReady, err := w.look(ctx)
 	if err != nil {
 		return err

@@ -75,6 +75,7 @@ declare namespace API {
   /** The schema registry's documents. */
   interface Reference { name: string; subject: string; version: number }
   interface Schema { subject: string; version: number; id: number; guid: string; schemaType: "AVRO" | "PROTOBUF" | "JSON"; schema: string; references?: Reference[] }
+  interface PlainView { name: string; written: string; sources: string[] | null }
   interface ViewPlan { kind: string; reason: string; scans: boolean; sources: string[]; key?: string[]; notes?: string[] }
   interface View { name: string; query: string; written?: string; plan: ViewPlan; state: string; reason?: string; node: number; lag?: number; round_ms?: number; next?: View }
   interface ViewVerification { rows: number; missing: number; extra: number; examples?: string[]; unchecked?: string }
@@ -158,6 +159,7 @@ declare namespace API {
     "POST capture/verify": Capture;
     "PATCH capture": Capture;
     "DELETE capture": { left?: CaptureProblem[] };
+    "GET plain-views": { views: PlainView[] };
     "GET views": { views: View[] };
     "GET view": View;
     "POST view": View;

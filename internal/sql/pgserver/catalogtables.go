@@ -37,7 +37,8 @@ type catalogTable struct {
 	Columns []catalogColumn `json:"columns"`
 	Key     []string        `json:"key,omitempty"`
 	// Query is set for a view.
-	Query string `json:"query,omitempty"`
+	Query       string `json:"query,omitempty"`
+	IsPlainView bool   `json:"is_plain_view,omitempty"`
 	// Privileges are those of the caller, by PostgreSQL's names.
 	Privileges []string `json:"privileges"`
 }
@@ -112,6 +113,9 @@ func catalogVersion(databases []string, tables []visibleTable) string {
 			text = binary.AppendUvarint(text, number)
 		}
 		text = append(append(text, t.Name...), t.Query...)
+		if t.Plain != nil {
+			text = binary.AppendUvarint(text, t.Plain.Version)
+		}
 		hash.Write(text)
 	}
 	return fmt.Sprintf("%x", hash.Sum(nil))
@@ -123,7 +127,7 @@ func (v visibleTable) converted(feeds *tableservice.Feeds) catalogTable {
 	if t.Query != "" {
 		columns = feeds.SQLColumns(t.Name)
 	}
-	table := catalogTable{Key: columns.ShownKey(t.Key), Query: t.Query, Privileges: []string{}}
+	table := catalogTable{Key: columns.ShownKey(t.Key), Query: t.Query, IsPlainView: t.Plain != nil, Privileges: []string{}}
 	table.Schema, table.Name = protocol.SplitName(t.Name)
 	for i, privilege := range privileges {
 		if v.granted&(1<<i) != 0 {

@@ -13,20 +13,21 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlquery"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-const tableType = "TABLE"
+const tableType, viewType = "TABLE", "VIEW"
 
-// askedTableType returns the name under which a request asks for tables, or "" if it asks only for other types. Tools do not
+// askedTableType returns the name under which a request asks for a type, or "" if it asks only for other types. Tools do not
 // look the name up: Grafana asks for "BASE TABLE" and "table", Power BI for "BASE TABLE".
-func askedTableType(types []string) string {
+func askedTableType(types []string, kind string) string {
 	if len(types) == 0 {
-		return tableType
+		return kind
 	}
 	for _, name := range types {
-		if strings.EqualFold(name, tableType) || strings.EqualFold(name, "BASE TABLE") {
+		if strings.EqualFold(name, kind) || strings.EqualFold(name, "BASE "+kind) {
 			return name
 		}
 	}
@@ -73,10 +74,13 @@ func (*Server) GetFlightInfoTableTypes(_ context.Context, d descriptor) (*flight
 	return listingInfo(d, schema_ref.TableTypes)
 }
 
-// DoGetTableTypes implements [flightsql.Server].
-func (*Server) DoGetTableTypes(context.Context) (*arrow.Schema, chunks, error) {
+// DoGetTableTypes lists the types that the caller's tables can have.
+func (s *Server) DoGetTableTypes(ctx context.Context) (*arrow.Schema, chunks, error) {
 	l := newListing(schema_ref.TableTypes)
 	l.add(tableType)
+	if len(s.tables.Catalog.PlainViewNames(ctx, "")) > 0 {
+		l.add(viewType)
+	}
 	return l.result()
 }
 
@@ -120,34 +124,49 @@ func (*Server) GetFlightInfoTables(_ context.Context, request flightsql.GetTable
 	return listingInfo(d, tablesSchema(request))
 }
 
-// DoGetTables lists the tables and topics that the caller may describe.
+// DoGetTables lists the tables, plain views and topics that the caller may describe.
 func (s *Server) DoGetTables(ctx context.Context, request flightsql.GetTables) (*arrow.Schema, chunks, error) {
 	l := newListing(tablesSchema(request))
-	kind := askedTableType(request.GetTableTypes())
-	if kind == "" {
-		return l.result()
-	}
 	names, err := s.tableNames(ctx, request)
 	if err != nil {
 		return nil, nil, err
 	}
 	for _, name := range names {
 		database, table := protocol.SplitName(name)
+		kind := askedTableType(request.GetTableTypes(), tableType)
+		view := s.tables.Catalog.PlainView(ctx, name)
+		if view != nil {
+			kind = askedTableType(request.GetTableTypes(), viewType)
+		}
+		if kind == "" {
+			continue
+		}
 		if !request.GetIncludeSchema() {
 			l.add(sqlquery.Catalog, database, table, kind)
 			continue
 		}
-		schema, err := s.schemaOf(ctx, name)
+		schema, err := s.shownSchema(ctx, name, view)
 		if isNotFound(err) { // dropped meanwhile
 			continue
 		}
 		if err != nil {
 			return nil, nil, err
 		}
-		schema = s.tables.Feeds.SQLColumns(name).Shown(schema)
 		l.add(sqlquery.Catalog, database, table, kind, arrowbatch.EncodeSchema(withSQLTypes(announced(ctx, clientTypes(ctx, schema)))))
 	}
 	return l.result()
+}
+
+// shownSchema returns the columns of a plain view, or if that is nil, those of the table with a name that are not hidden.
+func (s *Server) shownSchema(ctx context.Context, name string, view *tablecatalog.PlainView) (*arrow.Schema, error) {
+	if view != nil {
+		return view.Schema.Schema, nil
+	}
+	schema, err := s.schemaOf(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	return s.tables.Feeds.SQLColumns(name).Shown(schema), nil
 }
 
 func (s *Server) tableNames(ctx context.Context, request flightsql.GetTables) (names []string, _ error) {
@@ -164,6 +183,7 @@ func (s *Server) tableNames(ctx context.Context, request flightsql.GetTables) (n
 		if err != nil && !isNotFound(err) {
 			return nil, err
 		}
+		listed.Names = append(listed.Names, s.tables.Catalog.PlainViewNames(ctx, database)...)
 		for _, name := range slices.Sorted(slices.Values(listed.Names)) {
 			if _, table := protocol.SplitName(name); matches(table) && !slices.Contains(listed.SourceDropped, name) {
 				names = append(names, name)

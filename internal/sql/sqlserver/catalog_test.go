@@ -33,11 +33,11 @@ func TestWithoutWorkersToolsAreNotOfferedWholeSQL(t *testing.T) {
 }
 
 func TestTablesAreListedUnderTheTypeThatAToolAsksFor(t *testing.T) {
-	require.Equal(t, "TABLE", askedTableType(nil))
-	require.Equal(t, "TABLE", askedTableType([]string{"VIEW", "TABLE"}))
-	require.Equal(t, "BASE TABLE", askedTableType([]string{"BASE TABLE", "table"}))
-	require.Equal(t, "table", askedTableType([]string{"table"}))
-	require.Empty(t, askedTableType([]string{"VIEW", "SYSTEM TABLE"}))
+	require.Equal(t, "TABLE", askedTableType(nil, tableType))
+	require.Equal(t, "TABLE", askedTableType([]string{"VIEW", "TABLE"}, tableType))
+	require.Equal(t, "BASE TABLE", askedTableType([]string{"BASE TABLE", "table"}, tableType))
+	require.Equal(t, "table", askedTableType([]string{"table"}, tableType))
+	require.Empty(t, askedTableType([]string{"VIEW", "SYSTEM TABLE"}, tableType))
 }
 
 type typeRequest struct{ code *int32 }

@@ -71,6 +71,8 @@ func Parse(text string, isPostgres bool) *Direct {
 		d = Direct{Command: "ALTER TABLE", definition: parseAlteration(&p)}
 	case p.take("drop", "table"):
 		d = Direct{Command: "DROP TABLE", definition: parseTableDrop(&p)}
+	case p.take("drop", "view"):
+		d = Direct{Command: "DROP VIEW", definition: plainViewDrop(parseTableDrop(&p))}
 	case p.take("create", "schema"):
 		d = Direct{Command: "CREATE SCHEMA", definition: parseSchemaCreation(&p)}
 	case p.take("drop", "schema"):

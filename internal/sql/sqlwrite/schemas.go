@@ -69,7 +69,7 @@ func (d schemaDrop) run(ctx context.Context, s *Service, session Session) error 
 		if err := auth.Authorize(ctx, auth.Delete, auth.Topic(database+".")); err != nil {
 			return err
 		}
-		own := s.o.Catalog.Names(database)
+		own := slices.Concat(s.o.Catalog.PlainViewNames(database), s.o.Catalog.Names(database))
 		switch {
 		case !exists && d.ifExists:
 			session.skip("schema %.100q does not exist", database)
@@ -97,11 +97,7 @@ func (d schemaDrop) run(ctx context.Context, s *Service, session Session) error 
 
 // checkCascade asks for the rights to drop a table and the views that read it. It names none, since the caller may not see them.
 func (s *Service) checkCascade(ctx context.Context, table string) error {
-	t, err := s.o.Catalog.Table(table)
-	if err != nil {
-		return err
-	}
-	readers, err := s.o.Views.Readers(t)
+	readers, err := s.o.Views.Readers(table)
 	if slices.ContainsFunc(append(readers, table), func(each string) bool { return !s.o.Tables.Access.May(ctx, auth.Delete, each) }) {
 		return tableservice.Errorf(tableservice.Denied, "CASCADE would drop a table or view that you may not delete; nothing was dropped")
 	}

@@ -8,6 +8,7 @@ package sqlwrite
 
 import (
 	"context"
+	"encoding/json"
 	"log/slog"
 	"math/rand/v2"
 	"sync/atomic"
@@ -49,6 +50,9 @@ type Request struct {
 	Query string `json:"query,omitempty"`
 	// Written is that query as a client of PostgreSQL sent it.
 	Written string `json:"written,omitempty"`
+	// Sources and ViewColumns are those of the [tablecatalog.PlainView] that CREATE VIEW stores.
+	Sources     []string        `json:"sources,omitempty"`
+	ViewColumns json.RawMessage `json:"view_columns,omitempty"`
 	// Where is the filter of a DELETE on a log table, whose one row has the values of the parameters. On a primary-key table
 	// the rows are the keys.
 	Where string `json:"where,omitempty"`
@@ -94,6 +98,9 @@ func (s *Service) Open(ctx context.Context, r Request, schema *arrow.Schema) (St
 	}
 	if r.Command == CreateView || r.Command == RefreshView || r.Command == DropView {
 		return &viewCommand{service: s, ctx: ctx, request: r}, nil
+	}
+	if r.Command == CreatePlainView {
+		return &plainViewCreation{views: s.o.Views, ctx: ctx, request: r, schema: schema}, nil
 	}
 	if err := s.authorize(ctx, r.Table, auth.Write); err != nil {
 		return nil, err

@@ -68,15 +68,20 @@ func (s *Service) find(ctx context.Context, session Session, table tableName) (*
 	if tablecatalog.IsTopic(full) {
 		return nil, invalidAs("42809", "%q is a topic, which SQL only reads; see 'tidemark topic'", full)
 	}
+	if s.o.Tables.Catalog.PlainView(ctx, full) != nil {
+		return nil, invalidAs("42809", "%q is a plain view, which has no rows of its own; use CREATE OR REPLACE VIEW or DROP VIEW", full)
+	}
 	return s.table(ctx, full)
 }
 
-// alteration is ALTER TABLE, which renames the table or adds columns.
+// alteration is ALTER TABLE, which renames or replaces the table, or adds columns.
 type alteration struct {
 	table    tableName
 	ifExists bool
 	newName  name
 	added    columnList
+	// replacement is the table or view after REPLACE WITH.
+	replacement tableName
 	// mayExist tells of each added column whether it has IF NOT EXISTS.
 	mayExist []bool
 }
@@ -87,6 +92,10 @@ func parseAlteration(p *parser) (a alteration) {
 	a.table = p.tableName()
 	if p.take("rename", "to") {
 		a.newName = p.name()
+		return a
+	}
+	if !a.ifExists && p.take("replace", "with") {
+		a.replacement = p.tableName()
 		return a
 	}
 	a.mayExist = list(p, ",", func() bool {
@@ -110,6 +119,9 @@ func parseAlteration(p *parser) (a alteration) {
 }
 
 func (a alteration) run(ctx context.Context, s *Service, session Session) error {
+	if a.replacement != nil {
+		return a.replace(ctx, s, session)
+	}
 	t, err := s.find(ctx, session, a.table)
 	switch {
 	case a.ifExists && isMissing(err):
@@ -127,6 +139,19 @@ func (a alteration) run(ctx context.Context, s *Service, session Session) error 
 	}
 	_, err = s.o.Tables.DDL.RenameTable(ctx, protocol.RenameTable{Named: protocol.Named{Name: t.Name}, To: to, TableID: uint64(t.ID)})
 	return err
+}
+
+// replace takes the first name as CREATE TABLE does, since nothing need have it.
+func (a alteration) replace(ctx context.Context, s *Service, session Session) error {
+	database, _, err := s.resolveSchema(ctx, a.table.schemas(session)[0])
+	if err != nil {
+		return err
+	}
+	replacement, err := s.resolve(ctx, session, a.replacement)
+	if err != nil {
+		return err
+	}
+	return s.o.Views.ReplaceRelation(ctx, s.newName(ctx, database, a.table.table()), replacement)
 }
 
 func (a alteration) addColumns(ctx context.Context, s *Service, session Session, t *tablecatalog.Table) error {

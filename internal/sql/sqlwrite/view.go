@@ -16,8 +16,10 @@ import (
 type Views interface {
 	CreateAsWritten(ctx context.Context, spec protocol.ViewSpec, written string) (*protocol.View, error)
 	AlterAsWritten(ctx context.Context, body protocol.AlterView, written string) (*protocol.View, error)
+	CreatePlain(ctx context.Context, view tablecatalog.PlainView, mayReplace bool) error
+	ReplaceRelation(ctx context.Context, name, with string) error
 	Await(context.Context, protocol.Named) (*protocol.View, error)
-	Readers(*tablecatalog.Table) ([]string, error)
+	Readers(name string) ([]string, error)
 	Delete(context.Context, protocol.Named) (struct{}, error)
 	DeleteWithReaders(context.Context, protocol.Named) (struct{}, error)
 }
@@ -56,8 +58,12 @@ func (c *viewCommand) Finish(cause error) (int64, error) {
 
 // await warns as a read does, since a view that has caught up with its sources is out of date if they are.
 func (c *viewCommand) await(named protocol.Named) error {
-	if _, err := c.service.o.Views.Await(c.ctx, named); err != nil {
+	view, err := c.service.o.Views.Await(c.ctx, named)
+	if err != nil {
 		return err
+	}
+	if c.request.Replace && view.Query != c.request.Query {
+		return tableservice.Errorf(tableservice.Aborted, "the replacement of view %q was cancelled, or another one came between; run it again", named.Name)
 	}
 	c.service.o.Tables.Feeds.Warn(c.ctx, named.Name, nil, "")
 	return nil

@@ -26,6 +26,9 @@ func definitionsDiffer(earlier, view *meta.State) bool {
 	for range view.ChangedKeys(earlier, optionsPrefix) {
 		return true
 	}
+	for range view.ChangedKeys(earlier, meta.PlainViewPrefix) {
+		return true
+	}
 	for id := range view.ChangedTables(earlier) {
 		before, existed := earlier.TableByID(id)
 		after, exists := view.TableByID(id)

@@ -1,10 +1,11 @@
 // Package tablecatalog keeps databases, tables and their schemas in the metadata log.
 //
-// A table is a [meta.Table] named "database.table" whose options are a JSON document with "v":1. Two kinds of
+// A table is a [meta.Table] named "database.table" whose options are a JSON document with "v":1. Three kinds of
 // key-value pairs complete it:
 //
 //	tables/databases/NAME   a database, which also exists while it has a table
 //	tables/options/ID       the document that replaces a table's options once they were altered
+//	tables/plain-views/NAME a [PlainView]
 package tablecatalog
 
 import (
@@ -50,12 +51,15 @@ type Catalog struct {
 
 	mu     sync.Mutex
 	tables map[meta.TableID]*Table
+	// plainViews is replaced, never changed.
+	plainViews     map[string]*PlainView
+	plainViewsAsOf *meta.State
 }
 
 // New returns the catalog of a metadata log. prepare runs before a table is created, and raises the log to
 // [meta.LevelTables].
 func New(log *meta.Log, prepare func(context.Context) error) *Catalog {
-	return &Catalog{log: log, prepare: prepare, tables: map[meta.TableID]*Table{}}
+	return &Catalog{log: log, prepare: prepare, tables: map[meta.TableID]*Table{}, plainViews: map[string]*PlainView{}, plainViewsAsOf: meta.Empty()}
 }
 
 // IsTopic reports whether a table name is in the database of Kafka topics.
@@ -126,7 +130,7 @@ func (c *Catalog) DropDatabase(ctx context.Context, name string) error {
 		return err
 	case name == protocol.DefaultDatabase || name == protocol.KafkaDatabase:
 		return invalid("database %q cannot be dropped", name)
-	case len(c.Names(name)) > 0:
+	case len(c.Names(name)) > 0 || len(c.PlainViewNames(name)) > 0:
 		return invalid("database %q is not empty", name)
 	}
 	_, err := c.log.Do(ctx, meta.DeleteKv{Key: databasePrefix + name})
@@ -172,6 +176,9 @@ func (c *Catalog) CheckCreate(name string, schema *arrow.Schema, options protoco
 
 func (c *Catalog) planCreate(name string, schema *arrow.Schema, options protocol.Options) (command meta.CreateTable, proposed *Table, err error) {
 	if err := CheckName(name); err != nil {
+		return command, nil, err
+	}
+	if err := c.checkNoPlainView(name); err != nil {
 		return command, nil, err
 	}
 	if schema == nil {
@@ -225,6 +232,9 @@ func (c *Catalog) CreateUnfinished(ctx context.Context, name, owner string, sche
 		return nil, err
 	}
 	if err := c.CheckRebuilds(); err != nil {
+		return nil, err
+	}
+	if err := c.checkNoPlainView(owner); err != nil {
 		return nil, err
 	}
 	command.Options = encodeOptions(proposed.Options, Lifecycle{Owner: owner})

@@ -215,6 +215,18 @@ func (c *Catalog) separateChangelog(change *Change, t *Table, name string, renam
 	}
 }
 
+// TakeName adds to a change that a table gets a name which the change frees. The old tables of its own rebuilds are dropped.
+func (c *Catalog) TakeName(change *Change, t *Table, name string, predecessors []protocol.Predecessor) {
+	lifecycle := t.Lifecycle
+	lifecycle.Renames++
+	lifecycle.Predecessors = predecessors
+	change.Set(t, name, lifecycle)
+	c.separateChangelog(change, t, name, lifecycle.Renames)
+	for _, owned := range c.Owned(t) {
+		change.Drop(owned)
+	}
+}
+
 // Rename gives tables other names at once, and creates their databases if needed. The tables that they own stay theirs.
 func (c *Catalog) Rename(ctx context.Context, names map[*Table]string) error {
 	if err := c.CheckRebuilds(); err != nil {
@@ -223,6 +235,9 @@ func (c *Catalog) Rename(ctx context.Context, names map[*Table]string) error {
 	var change Change
 	for t, name := range names {
 		if err := CheckName(name); err != nil {
+			return err
+		}
+		if err := c.checkNoPlainView(name); err != nil {
 			return err
 		}
 		name = protocol.FullName(name)

@@ -82,6 +82,9 @@ func (c *Catalog) Table(name string) (*Table, error) {
 		return nil, errTopic
 	}
 	t, ok := c.log.View().Table(protocol.FullName(name))
+	if !ok && c.PlainViews()[protocol.FullName(name)] != nil {
+		return nil, fmt.Errorf("table %q %w; that is a plain view, which only SQL can read or drop", protocol.FullName(name), ErrNotFound)
+	}
 	if !ok {
 		return nil, fmt.Errorf("table %.300q %w", protocol.FullName(name), ErrNotFound)
 	}

@@ -39,7 +39,7 @@ func (s *Catalog) VisibleDatabases(ctx context.Context, names []string) []string
 }
 
 func (s *Catalog) maySee(ctx context.Context, database string) bool {
-	if mayDescribeDatabase(ctx, database) {
+	if mayDescribeDatabase(ctx, database) || len(s.PlainViewNames(ctx, database)) > 0 {
 		return true
 	}
 	return slices.ContainsFunc(s.allNames(database), func(name string) bool { return s.access.May(ctx, auth.Describe, name) })
@@ -63,10 +63,14 @@ func (s *Catalog) describable(ctx context.Context, names []string) []string {
 	return slices.DeleteFunc(names, func(name string) bool { return !s.access.May(ctx, auth.Describe, name) })
 }
 
-// Namesakes is [tablecatalog.Catalog.Namesakes] among the tables that the caller may describe.
+// Namesakes is [tablecatalog.Catalog.Namesakes] among the tables and plain views that the caller may describe.
 func (s *Catalog) Namesakes(ctx context.Context, lowerCase ...string) []string {
 	s.access.catchUp(ctx)
-	return s.describable(ctx, s.catalog.Namesakes(lowerCase...))
+	names := s.describable(ctx, s.catalog.Namesakes(lowerCase...))
+	for _, v := range s.plainViews(ctx, lowerCase) {
+		names = append(names, v.Name)
+	}
+	return names
 }
 
 // ListTables returns the tables that the caller may describe.

@@ -3,6 +3,7 @@ package tableservice
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -70,31 +71,33 @@ func (s *DDL) DropTable(ctx context.Context, body protocol.Named) error {
 	if err != nil {
 		return err
 	}
-	if err := s.checkUnused(ctx, t); err != nil {
+	if err := s.checkUnused(ctx, t.Name); err != nil {
 		return err
 	}
 	s.access.audit(ctx, "drop table", t.Name, "")
 	return s.catalog.Drop(ctx, t)
 }
 
-// DropWithViews drops a table and every view that reads it, also through other views. That is not atomic, so all rights are checked first.
+// DropWithViews drops a table or plain view, and every view that reads it, also through other views. That is not atomic, so all rights are checked first.
 func (s *DDL) DropWithViews(ctx context.Context, body protocol.Named) error {
-	t, err := s.access.table(ctx, protocol.ActionDropTable, body.Name)
-	if err != nil {
+	source := protocol.FullName(body.Name)
+	_, err := s.access.table(ctx, protocol.ActionDropTable, source)
+	isPlainView := errors.Is(err, tablecatalog.ErrNotFound) && s.catalog.PlainViews()[source] != nil
+	if err != nil && !isPlainView {
 		return err
 	}
 	var names []string
 	if s.views != nil {
-		if names, err = s.views.Readers(t); err != nil {
+		if names, err = s.views.Readers(source); err != nil {
 			return err
 		}
 	}
 	if slices.ContainsFunc(names, func(name string) bool { return !s.access.May(ctx, auth.Delete, name) }) {
-		return Errorf(Denied, "a view that you may not delete reads %q; nothing was dropped", t.Name)
+		return Errorf(Denied, "a view that you may not delete reads %q; nothing was dropped", source)
 	}
-	names = append(names, t.Name)
+	names = append(names, source)
 	for i, name := range names {
-		err := s.DropTable(ctx, protocol.Named{Name: name})
+		err := s.dropRelation(ctx, name)
 		if err != nil && i > 0 {
 			return Errorf(Aborted, "%s. Dropped before that: %s", Message(err), strings.Join(names[:i], ", "))
 		}
@@ -133,7 +136,7 @@ func (s *DDL) CheckRemoval(ctx context.Context, body protocol.CheckRemoval) (res
 		err = checkNotRebuilding(t)
 	}
 	if err == nil && action == protocol.ActionDropTable {
-		err = s.checkUnused(ctx, t)
+		err = s.checkUnused(ctx, t.Name)
 	}
 	if err != nil || action == protocol.ActionDropPartition {
 		return result, err
@@ -145,11 +148,15 @@ func (s *DDL) CheckRemoval(ctx context.Context, body protocol.CheckRemoval) (res
 	return result, nil
 }
 
-func (s *DDL) checkUnused(ctx context.Context, t *tablecatalog.Table) error {
+func (s *DDL) checkUnused(ctx context.Context, name string) error {
 	if s.views == nil {
 		return nil
 	}
-	return s.views.CheckUnused(ctx, t)
+	if err := s.views.CheckUnused(ctx, name); err != nil {
+		return err
+	}
+	s.warnOfPlainViews(ctx, name)
+	return nil
 }
 
 // CreatePartition creates a partition unless it exists, and returns its first bucket.
@@ -260,7 +267,7 @@ func (s *DDL) tableToRename(ctx context.Context, name, to string, id uint64) (*t
 		return nil, Errorf(Aborted, "the name %q has gone to another table, perhaps by an earlier try of this call", t.Name)
 	}
 	if err == nil {
-		err = s.checkUnused(ctx, t)
+		err = s.checkUnused(ctx, t.Name)
 	}
 	if err == nil && s.checkRename != nil {
 		err = s.checkRename(ctx, t)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/table/flightrpc"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -32,9 +33,11 @@ type FoundTables struct {
 	// one has just been dropped, or this node may lack changes of the metadata.
 	Described []FoundTable    `json:"described,omitempty"`
 	Captured  *CaptureOffsets `json:"captured,omitempty"`
-	// Fingerprint is the same only while the names stand for the same tables, with the same columns, rows and warnings. It is empty
+	// Fingerprint is the same only while the names stand for the same views and tables, with the same columns, rows and warnings. It is empty
 	// if that cannot be known, or the caller may not read them all.
 	Fingerprint string `json:"fingerprint,omitempty"`
+	// PlainViews has those that match [FindTables.Names]. The names of their sources count as asked for too.
+	PlainViews []*tablecatalog.PlainView `json:"plain_views,omitempty"`
 }
 
 // FoundTable is the result of describe_table, with the version of a small table that the caller may read.
@@ -48,8 +51,13 @@ type FoundTable struct {
 // FindTables saves a query the list of all tables, and a call for each of its own.
 func (s *Plans) FindTables(ctx context.Context, body FindTables) (FoundTables, error) {
 	isCurrent := s.access.catchUp(ctx)
+	views, err := s.listing.currentPlainViews(ctx, append([]string{}, body.Names...), isCurrent)
+	if err != nil {
+		return FoundTables{}, err
+	}
+	body.Names = withSourceNames(body.Names, views)
 	matching := slices.DeleteFunc(s.listing.describable(ctx, s.catalog.Namesakes(body.Names...)), s.listing.IsSourceDropped)
-	found := FoundTables{Names: append([]string{}, matching...)}
+	found := FoundTables{Names: append([]string{}, matching...), PlainViews: views}
 	for _, name := range body.Check {
 		_, err := s.catalog.Table(name)
 		if err == nil && s.access.May(ctx, auth.Describe, name) && !s.listing.IsSourceDropped(name) {

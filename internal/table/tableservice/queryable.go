@@ -2,6 +2,7 @@ package tableservice
 
 import (
 	"context"
+	"maps"
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -12,7 +13,7 @@ import (
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-// QueryableTable is a table or topic that SQL shows. It is shared and must not be changed.
+// QueryableTable is a table, plain view or topic that SQL shows. It is shared and must not be changed.
 type QueryableTable struct {
 	Name string
 	// ID and SchemaID determine Schema and Key. They are 0 for a topic, whose columns are always the same.
@@ -22,6 +23,8 @@ type QueryableTable struct {
 	Key      []string
 	// Query is that of a view, or empty.
 	Query string
+	// Plain is nil unless it is a plain view, which has no ID.
+	Plain *tablecatalog.PlainView
 
 	resources []auth.Resource
 	err       error // why it cannot be described
@@ -40,7 +43,7 @@ type queryableList struct {
 	tables []QueryableTable
 }
 
-// Queryable returns the tables and then the topics that the caller may describe, without tables whose source was dropped.
+// Queryable returns the tables, plain views and topics that the caller may describe, without tables whose source was dropped.
 func (s *Catalog) Queryable(ctx context.Context) ([]*QueryableTable, error) {
 	s.access.catchUp(ctx)
 	view := s.meta.View()
@@ -87,6 +90,11 @@ func (s *Catalog) listQueryable(view *meta.State) *queryableList {
 		add(QueryableTable{
 			Name: t.Name, ID: t.ID, SchemaID: newest.ID, Schema: newest.Schema, Key: t.Options.PrimaryKey, Query: s.ViewQuery(t.ID),
 		}, t.RightsNames())
+	}
+	plain := s.catalog.PlainViews()
+	for _, name := range slices.Sorted(maps.Keys(plain)) {
+		v := plain[name]
+		add(QueryableTable{Name: name, Schema: v.Schema.Schema, Query: v.Written, Plain: v}, []string{name})
 	}
 	for _, name := range s.allNames(protocol.KafkaDatabase) { // many, since each primary-key table has one for its changelog
 		t := QueryableTable{Name: name}

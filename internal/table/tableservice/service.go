@@ -77,10 +77,10 @@ type Options struct {
 
 // Views are the jobs that keep tables equal to queries over other tables.
 type Views interface {
-	// CheckUnused fails if a view reads the table.
-	CheckUnused(context.Context, *tablecatalog.Table) error
-	// Readers returns the names of the views that read the table, also through other views. Each comes before its sources.
-	Readers(*tablecatalog.Table) ([]string, error)
+	// CheckUnused fails if a materialized view reads the table or plain view with a name.
+	CheckUnused(ctx context.Context, name string) error
+	// Readers returns the names of the views of both kinds that read a name, also through other views. Each comes before its sources.
+	Readers(name string) ([]string, error)
 	// Query returns that of the view with an id, or "" if the table is no view.
 	Query(meta.TableID) string
 	// Purge brings the views that read a table up to date, and purges them. It returns a sentence for each that may keep deleted rows.

@@ -129,6 +129,9 @@ func (s *Plans) fingerprint(found FoundTables) string {
 		return ""
 	}
 	var parts []any
+	for _, v := range found.PlainViews {
+		parts = append(parts, v.Name, v.Version)
+	}
 	for _, t := range found.Described {
 		if t.version == nil || t.version.isApplying {
 			return ""

@@ -541,10 +541,15 @@ async function stuckPipeline() {
   await page.locator(".facts div", { hasText: /^Records\s*300$/ }).waitFor(); // the lag is 300 before the table exists
   await send("POST", ["view", { name: "metres" }], { query: "select item, sum(metres) as metres from fed group by all" });
   await send("POST", ["ingestion/pause", { name: "feed" }], {});
+  await send("POST", ["sql", {}], { statement: "create view longest as select max(metres) from fed" });
   await visit("views");
+  assert.deepEqual(await cells("Plain views", 1), ["default.longest"]);
+  await page.getByText("Show the query").click();
+  await see("select max(metres) from fed");
   await see("The ingestion feed is paused");
   assert.deepEqual(await role("group", "What feeds what").locator("title").allTextContents(), ["default.metres", "orders", "feed", "default.fed"]);
   await look("views-stuck");
+  await send("POST", ["sql", {}], { statement: "drop view longest" });
   await send("DELETE", ["view", { name: "metres", confirm: "metres" }]);
   await send("DELETE", ["ingestion", { name: "feed", confirm: "feed" }]);
 }

@@ -24,6 +24,7 @@ from ._follow import Follower
 from ._frames import gather, to_reader
 from ._lake import Lakes
 from ._options import check_options, encode_create_options, encode_options
+from ._plainviews import PlainViews, views_of
 from ._progress import Progress, is_interactive
 from ._rebuild import Rebuild, RebuildCheck
 from ._scan import Source, names_of
@@ -109,7 +110,9 @@ class Database:
     def __init__(self, connection: Connection, progress: bool) -> None:
         self._connection = connection
         self._progress = progress
-        self._engine = Engine(self._sql_tables, self._find_tables, self._open, Lakes(connection), store=partial(store, connection))
+        self._engine = Engine(
+            self._sql_tables, self._plain_views, self._find_tables, self._open, Lakes(connection), store=partial(store, connection)
+        )
         self._writers = WriterPool(connection)
 
     def close(self) -> None:
@@ -249,6 +252,17 @@ class Database:
         dropped = set(listed.get("source_dropped", ()))
         return [name.removeprefix("default.") for name in listed["names"] if name not in dropped]
 
+    def _plain_views(self, names: set[str] | None) -> PlainViews:
+        """Returns those with some names in lower case and without a database, and the views that they read. None asks for all."""
+        if names is not None and not names:
+            return {}
+        try:
+            return views_of(self._connection.action("list_plain_views", names=names and sorted(names))["views"])
+        except InvalidError as error:
+            if "unknown action" in str(error):  # a server before release 0.8.0
+                return {}
+            raise
+
     def _find_tables(self, names: set[str], check: list[str], small_rows: int | None = None) -> Tables:
         try:
             found = self._connection.action("find_tables", quiet=True, names=sorted(names), check=check, small_rows=small_rows)
@@ -257,9 +271,11 @@ class Database:
                 return Tables(self._sql_tables(None))
             raise
         described = {table["name"].removeprefix("default."): table for table in found.get("described", ())}
+        views = views_of(found.get("plain_views", ()))
         return Tables(
             names=[name.removeprefix("default.") for name in found["names"]],
-            asked=names,
+            asked=names | {source.partition(".")[2].lower() for view in views.values() for source in view.sources},
+            views=views,
             checked=set(check),
             opened={name: self._for_sql(self._connection.description_of(table)) for name, table in described.items()},
             captured=found.get("captured", {}) | {"result_warnings": found.get("result_warnings", ())},

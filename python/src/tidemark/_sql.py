@@ -6,6 +6,7 @@ import threading
 import warnings
 from collections import Counter
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from dataclasses import replace
 from difflib import get_close_matches
 from functools import partial
@@ -15,9 +16,10 @@ import pyarrow as pa
 
 from ._connection import Description, Document
 from ._constants import check_constants
-from ._errors import InvalidError
+from ._errors import Error, InvalidError
 from ._lake import Lakes
 from ._optional import is_instance
+from ._plainviews import PlainView, PlainViews, named_views, with_sources
 from ._pushdown import quote_name, quote_text
 from ._scan import Source
 from ._sqlcollations import CollationCheck
@@ -28,7 +30,7 @@ from ._sqlparameters import exact_parameters, run_with_parameters
 from ._sqlresult import Rows
 from ._sqlscan import register_handle, select_counted, select_nulls, select_plan, select_rows
 from ._sqltables import Tables, full_name, plain_names
-from ._sqltarget import CREATE, CREATE_VIEW, DELETE, VIEW_COMMANDS, resolve, target_of
+from ._sqltarget import CREATE, CREATE_PLAIN_VIEW, CREATE_VIEW, DELETE, VIEW_COMMANDS, resolve, target_of
 from ._sqltypes import cut_nanoseconds, is_duckdb_1
 from ._sqlview import standalone_query, with_column_names
 from ._sqlwarnings import TextOrder, ordered_names, reads, server_warnings
@@ -83,6 +85,7 @@ class Engine:
     def __init__(
         self,
         list_tables: Callable[[str | None], list[str]],
+        list_views: Callable[[set[str] | None], PlainViews],
         find_tables: Callable[[set[str], list[str]], Tables],
         open_table: Callable[[str], tuple[Description, Source]],
         lakes: Lakes,
@@ -98,11 +101,13 @@ class Engine:
         self._can_warn = can_warn
         self._lakes = lakes
         self._list_tables = list_tables
+        self._list_views = list_views
         self._find_tables = find_tables
         self._open_table = open_table
         self._lock = threading.Lock()  # for the fields below; concurrent changes of DuckDB's catalog conflict too
         self._root: duckdb.DuckDBPyConnection | None = None
         self._attached: set[str] = set()  # the tables that have views
+        self._attached_views: set[str] = set()  # the server's plain views that DuckDB has
         # By registered name, the table that its views were made for, and the query for its copy if they read that.
         self._current: dict[str, tuple[str, pa.Schema, str | None]] = {}
         self._definitions: dict[str, Statement] = {}  # of the user's views and macros, by their names in lower case
@@ -123,7 +128,7 @@ class Engine:
     def find_write(self, statement: Statement, frames: Mapping[str, Any]) -> Write | None:
         """Returns None unless a statement writes to a table of the server. It runs nothing."""
         target = target_of(statement)
-        if target is None:
+        if target is None or target.command == CREATE_PLAIN_VIEW:  # which only a worker stores
             return None
         with self._lock:
             cursor = self._cursor()
@@ -135,7 +140,8 @@ class Engine:
         if not is_view:
             cursor.extract_statements(in_duckdb_terms(statement, tables).text)  # which raises errors of syntax
         search_path = _search_path(cursor)
-        name, exists = resolve(target, list(map(full_name, tables)), search_path)
+        views = self._list_views({part.lower() for part in target.path[-1:]})  # one may hide a table later in the search path
+        name, exists = resolve(target, [*map(full_name, tables), *views], search_path)
         if target.command == CREATE_VIEW:
             query = with_column_names(target.rest, target.path[-1], target.columns)
             target.rest = standalone_query(query, cursor, search_path, {*definitions, *map(str.lower, frames)})
@@ -149,6 +155,8 @@ class Engine:
 
         def reads_table(query: str) -> bool:
             named = _with_definitions(Statement(query), definitions)
+            if any(name in view.sources for view in self._views_for(named).values()):
+                return True
             return name in handles or any(each.computes_names() or _mentions(each.text, name.partition(".")[2]) for each in named)
 
         return Write(target, name, None if target.command == CREATE or is_view else self._open_table(name)[0], reads_table)
@@ -156,9 +164,49 @@ class Engine:
     def tables_for(self, statement: Statement) -> Tables:
         """Lists all of the caller's tables only if a statement may read some that it does not name."""
         with self._lock:
-            uses_definitions = len(_with_definitions(statement, self._definitions)) > 1
-        names = None if uses_definitions else plain_names(statement)
-        return Tables(self._list_tables(None)) if names is None else self.tables_named(names)
+            statements = _with_definitions(statement, self._definitions)
+        names = None if len(statements) > 1 else plain_names(statement)
+        return Tables(self._list_tables(None), views=self._views_for(statements)) if names is None else self.tables_named(names)
+
+    def _views_for(self, statements: list[Statement]) -> PlainViews:
+        """Asks for the plain views that some statements may read or list, and for those that DuckDB has."""
+        if any(each.computes_names() or lists_tables(each) or "show" in each.words for each in statements):
+            return self._list_views(None)
+        with self._lock:
+            names = {name.partition(".")[2].lower() for name in self._attached_views}
+        return self._list_views(names | {name.lower() for each in statements for _, name in each.names()})
+
+    def _views_read(self, statements: list[Statement], tables: Tables, frames: Mapping[str, Any]) -> dict[str, PlainView]:
+        """Returns each after its sources. A view or frame of this connection hides one of the default database."""
+        if not tables.views:
+            return {}
+        with self._lock:
+            own = {f"default.{name.lower()}" for name in [*self._definitions, *frames]}
+        known = set(map(full_name, tables.names))
+        search_path = self.search_path()
+        named = [name for each in statements for name in named_views(each, tables.views, known, search_path) if name.lower() not in own]
+        if named and statements[0].words[:2] in (["drop", "view"], ["alter", "view"]):
+            raise InvalidError(f"{named[0]} is a view of the server; change it with a statement of its own, in `tidemark sql` or psql")
+        if any(source.startswith("kafka.") for view in tables.views.values() for source in view.sources):
+            known.update(self.topics())
+        return with_sources(named, tables.views, known)
+
+    def topics(self) -> list[str]:
+        """Returns their full names, also in the form that decodes records."""
+        return [topic + form for topic in self._list_tables("kafka") for form in ("", "@typed")]
+
+    def describe(self, name: str, tables: Tables) -> Description:
+        """Takes the full name of a table, a topic or a plain view."""
+        if name in tables.views:
+            return tables.views[name].description()
+        return (tables.opened.get(name.removeprefix("default.")) or self._open_table(name))[0]
+
+    def search_path(self) -> list[str]:
+        with self._lock:
+            for setting in self._settings:
+                if "search_path" in setting.partition("=")[0]:
+                    return _search_path(self._cursor().execute(setting))
+        return []
 
     def tables_named(self, names: set[str]) -> Tables:
         """Takes names in lower case and without a database. It also checks the tables that have views."""
@@ -196,16 +244,16 @@ class Engine:
         if statement.keyword(0) in _TRANSACTION_WORDS:
             self._has_begun = _TRANSACTION_WORDS[statement.keyword(0)]
         tables = self.tables_for(statement)
-        text = _text_to_run(statement, tables.names)
+        text = _text_to_run(statement, tables.names_with_views)
         report_cut = _refuse_cut if for_delete else self._cut_reporter()
-        cursor, opened, collations = self._prepare(statement, tables, frames, report_cut)
+        cursor, opened, collations, views = self._prepare(statement, tables, frames, report_cut)
         parameters = exact_parameters(cursor, parameters, report_cut)
         check_constants(statement, [source.schema for _, source in opened], parameters, self.reads_postgres)
         with self._lock:
             statements = _with_definitions(statement, self._definitions)
-            has_path = any("search_path" in setting for setting in self._settings)
+        statements += [view.statement for view in views.values()]
         described = [table for table, _ in opened]
-        text = for_columns(text, statements, described, parameters, lambda: _search_path(cursor) if has_path else [], collations)
+        text = for_columns(text, statements, described, parameters, self.search_path, collations, views)
         collations.check_unscanned(cursor)
         try:
             result = run_with_parameters(cursor, text, parameters)
@@ -237,23 +285,27 @@ class Engine:
         frames: Mapping[str, Any],
         report_cut: Callable[[str], None],
         has_rows: bool = True,
-    ) -> tuple["duckdb.DuckDBPyConnection", list[tuple[Description, Source]], CollationCheck]:
+    ) -> tuple["duckdb.DuckDBPyConnection", list[tuple[Description, Source]], CollationCheck, PlainViews]:
         """Returns a cursor that has the settings, and all that a statement names directly or through views.
 
-        It also returns the tables among that, and a check that sees their rows.
+        It also returns the tables among that, a check that sees their rows, and the plain views.
         """
         with self._lock:
             statements = _with_definitions(statement, self._definitions)
+        views = self._views_read(statements, tables, frames)
+        statements += [view.statement for view in views.values()]
+        with self._lock:
             text = "\n".join([*(each.text for each in statements), *self._settings])
             frames = {name: frame for name, frame in self._frames.items() if _mentions(text, name)} | dict(frames)
             uses = sum((each.uses() for each in statements), Counter[str]())
             repeats_all = any(uses[name] > 1 for name in self._definitions)
             reads_newest = _NEWEST_ROWS in map(str.lower, self._settings)
+        repeats_all = repeats_all or any(uses[name.partition(".")[2].lower()] > 1 for name in views)
         computes_names = any(each.computes_names() for each in statements)
         repeats_all = repeats_all or computes_names or any(each.repeats_a_subquery() for each in statements)
         names = list(tables.names)
         if _mentions(text, "kafka"):
-            names += [topic + form for topic in self._list_tables("kafka") for form in ("", "@typed")]
+            names += self.topics()
         names = list(filter(tables.may_be_read, names))
         mentioned = [name for name in names if all(_mentions(text, part) for part in name.split(".", 1))]
         needs_all = computes_names or any(map(lists_tables, statements))
@@ -313,6 +365,7 @@ class Engine:
             cursor.execute(f"SET VARIABLE {quote_name(registered)} = ?", [_without(select, hidden)])
         self._lakes.hold(cursor, plans)
         with self._lock:
+            self._detach_views(cursor, tables)
             # The view of a copy needs no call to the server, so it must go if the statement could reach it unchecked.
             unchecked = {name for name, _, kept in self._current.values() if kept and tables.may_be_read(name)}
             unchecked -= {source.name for source, _ in sources}
@@ -321,7 +374,7 @@ class Engine:
                 self._current.pop(_registered(dropped), None)
                 for view in _views(dropped):
                     cursor.execute(f"DROP VIEW IF EXISTS {view}")
-            for database in {name.split(".", 1)[0] for name in tables.names if "." in name}:
+            for database in {name.split(".", 1)[0] for name in tables.names_with_views if "." in name}:
                 if _mentions(text, database):
                     cursor.execute(f"CREATE SCHEMA IF NOT EXISTS memory.{quote_name(database)}")
             for source, kept in sources:
@@ -329,6 +382,10 @@ class Engine:
                     _attach(cursor, source, kept)
                 self._current[_registered(source.name)] = (source.name, source.schema, kept)
                 self._attached.add(source.name)
+            for plain in views.values():
+                self._attach_view(cursor, plain)
+            if needs_all:
+                self._attach_listed_views(cursor, tables, set(views))
             if "information_schema" in statement.words:
                 create_information_schema(cursor)
             for setting in self._settings:
@@ -338,7 +395,38 @@ class Engine:
                 register_handle(cursor, name, frame._source, report_cut, may_join)
             else:
                 cursor.register(name, frame)
-        return cursor, list(opened.values()), collations
+        return cursor, list(opened.values()), collations, views
+
+    def _attach_view(self, cursor: "duckdb.DuckDBPyConnection", view: PlainView) -> None:
+        """Needs the lock. It makes the view again for each statement, since its query or the types of its sources may have changed."""
+        cursor.execute(f"CREATE SCHEMA IF NOT EXISTS memory.{quote_name(view.name.split('.', 1)[0])}")
+        self._attached_views.add(view.name)
+        try:
+            for name in self._names_of_view(view.name):
+                cursor.execute(f"CREATE OR REPLACE VIEW {name} AS {view.statement.text}")
+        except sys.modules["duckdb"].BinderException as error:
+            reason = str(error).partition("\n\nLINE ")[0]
+            raise InvalidError(f"view {view.name} no longer fits its sources; replace it. {reason}") from None
+
+    def _attach_listed_views(self, cursor: "duckdb.DuckDBPyConnection", tables: Tables, done: set[str]) -> None:
+        """Needs the lock. DuckDB cannot list a view that it cannot plan, so such a one is left out."""
+        for name in tables.views:
+            with suppress(Error, sys.modules["duckdb"].Error):
+                for view in with_sources([name], tables.views, self._attached).values():
+                    if view.name not in done:
+                        done.add(view.name)
+                        self._attach_view(cursor, view)
+
+    def _detach_views(self, cursor: "duckdb.DuckDBPyConnection", tables: Tables) -> None:
+        """Needs the lock. Drops the plain views that a statement could reach, and that the server no longer shows."""
+        for dropped in filter(tables.may_be_read, self._attached_views - tables.views.keys()):
+            self._attached_views.remove(dropped)
+            for name in self._names_of_view(dropped):
+                cursor.execute(f"DROP VIEW IF EXISTS {name}")
+
+    def _names_of_view(self, name: str) -> list[str]:
+        """Leaves the name without a database to a view of this connection."""
+        return _views(name)[:1] if name.partition(".")[2].lower() in self._definitions else _views(name)
 
     def _select_kept(self, cursor: "duckdb.DuckDBPyConnection", source: Source, small: Document | None) -> str | None:
         """Returns a query for a copy of a small table. Only the server's workers keep those, whose results end with their statement."""

@@ -1,10 +1,13 @@
 """Applies to a statement what the server tells of its tables' columns beyond their stored types."""
 
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from typing import Any
 
 from ._connection import Description
+from ._errors import InvalidError
 from ._lineage import Lineage
+from ._plainviews import PlainViews, expanded
 from ._sqlcollations import CollationCheck, collated_keys
 from ._sqlhidden import exclude_from_stars, unnamed
 from ._sqlparameters import by_name
@@ -23,15 +26,22 @@ def for_columns(
     parameters: Any,
     search_path: Callable[[], list[str]],
     collations: CollationCheck,
+    views: PlainViews,
 ) -> str:
-    """Warns of comparisons as text, and returns the text to run. statements has its own, and the definitions that it uses."""
+    """Warns of comparisons as text, and returns the text to run. statements has its own, and the definitions and views that it uses."""
     types = text_types({table.name: table.text_types for table in tables})
     types = {key: kind for key, kind in types.items() if any(may_read(each, key.column) for each in statements)}
     hidden = {table.name: table.hidden_columns for table in tables}
     if not types and all(unnamed(names, statements) == list(names) for names in hidden.values()):
         return text
     tree = _tree_of(Statement(text))
-    messages = named_warnings(types, statements) if tree is None or len(statements) > 1 else []
+    original = tree.statement.text if tree else ""
+    unseen = len(statements) - 1  # whose queries are not in the tree
+    if tree is not None and views:
+        with suppress(InvalidError):  # too large, or DuckDB 1 cannot write a join again
+            tree = _tree_of(expanded(tree.statement, views, hidden, search_path()))
+            unseen -= len(views)
+    messages = named_warnings(types, statements) if tree is None or unseen else []
     if tree is not None:
         columns = {table.name: table.schema.names for table in tables}
         lineage = Lineage(tree, columns, search_path())
@@ -41,7 +51,7 @@ def for_columns(
         collations.keys = [key for key in keys if key.warning not in messages]
         exclude_from_stars(lineage, hidden)
         if tree.is_changed:
-            text = text.removesuffix(tree.statement.text) + tree.text()
+            text = text.removesuffix(original) + tree.text()
     for message in dict.fromkeys(messages):
         warn(message)
     return text

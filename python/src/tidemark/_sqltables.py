@@ -5,12 +5,12 @@ from dataclasses import dataclass, field
 
 from ._connection import Description, Document
 from ._node import Node
+from ._plainviews import QUERY_NODES, PlainViews
 from ._scan import Source
 from ._sqlnames import lists_tables
 from ._statement import Statement
 
 _PLAIN_SOURCES = {"range", "generate_series", "unnest"}
-_QUERY_NODES = ("SELECT_NODE", "SET_OPERATION_NODE", "CTE_NODE", "RECURSIVE_CTE_NODE")
 _DUCKDB_VIEWS = ("duckdb_", "pg_", "pragma_", "sqlite_")
 
 
@@ -23,6 +23,8 @@ class Tables:
     """The names, in lower case and without a database, for which all tables are listed. None stands for all names."""
     checked: Collection[str] = ()
     """Further full names, which are listed if they exist."""
+    views: PlainViews = field(default_factory=dict)
+    """The plain views that the statement may read, also through others."""
     opened: dict[str, tuple[Description, Source]] = field(default_factory=dict)
     """Has the tables that were asked for, unless they are many."""
     captured: Document = field(default_factory=dict)
@@ -34,6 +36,10 @@ class Tables:
 
     def may_be_read(self, name: str) -> bool:
         return self.asked is None or name.split(".", 1)[-1].lower() in self.asked
+
+    @property
+    def names_with_views(self) -> list[str]:
+        return [*self.names, *(name.removeprefix("default.") for name in self.views)]
 
     def missing(self, full_names: Collection[str]) -> set[str]:
         """Returns those of some tables that are known to be dropped or hidden."""
@@ -67,5 +73,5 @@ def _is_plain(node: Node) -> bool:
         case "FUNCTION":
             return node.function != "json_serialize_plan"  # which binds a query of its own
         case str(kind) if kind.endswith("_NODE"):  # DuckDB 2 can have a write in a WITH clause
-            return kind in _QUERY_NODES
+            return kind in QUERY_NODES
     return node.type != "SHOW_REF"

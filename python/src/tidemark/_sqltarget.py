@@ -8,6 +8,7 @@ from ._statement import Statement
 INSERT, DELETE, CREATE = "INSERT", "DELETE", "CREATE TABLE AS"
 CREATE_VIEW, REFRESH_VIEW, DROP_VIEW = (f"{verb} MATERIALIZED VIEW" for verb in ("CREATE", "REFRESH", "DROP"))
 VIEW_COMMANDS = (CREATE_VIEW, REFRESH_VIEW, DROP_VIEW)
+CREATE_PLAIN_VIEW = "CREATE VIEW"
 
 _CREATE_FORM = (
     "write CREATE TABLE [IF NOT EXISTS] name AS query. CREATE TABLE with columns must be the only statement of its call, "
@@ -74,6 +75,8 @@ class _Reader:
 def target_of(statement: Statement) -> Target | None:
     """Returns None for a statement that cannot write to a table of the server. It does not check the syntax."""
     reader = _Reader(statement)
+    if reader.take("create", "view") or reader.take("create", "or", "replace", "view"):
+        return _plain_view(reader, replaces=statement.keyword(1) == "or")
     if reader.take("create", "or", "replace", "materialized", "view"):
         return _view(reader, Target(CREATE_VIEW, replaces=True))
     for command in VIEW_COMMANDS:
@@ -155,17 +158,28 @@ def _view(reader: _Reader, target: Target) -> Target:
     return target
 
 
+def _plain_view(reader: _Reader, replaces: bool) -> Target:
+    """Raises nothing, since DuckDB has more forms for the views of one connection."""
+    target = Target(CREATE_PLAIN_VIEW, replaces=replaces, if_not_exists=not replaces and reader.take("if", "not", "exists"))
+    target.path = reader.names(".")
+    target.columns = reader.columns()
+    target.rest = reader.statement.rest(reader.at) if reader.take("as") else ""
+    if not target.rest or not target.path:
+        target.refusal = "write CREATE [OR REPLACE] VIEW [IF NOT EXISTS] name [(columns)] AS query"
+    return target
+
+
 def resolve(target: Target, tables: list[str], search_path: list[str]) -> tuple[str, bool]:
     """Returns the full name that a query would read under the target's name, and whether that table exists."""
     path = target.path
     if len(path) == 3 and path[0].lower() in ("tidemark", "memory"):
         path = path[1:]
-    if len(path) not in (1, 2) and target.command in (CREATE, *VIEW_COMMANDS):
+    if len(path) not in (1, 2) and target.command in (CREATE, *VIEW_COMMANDS, CREATE_PLAIN_VIEW):
         raise InvalidError("a table is named table, database.table or tidemark.database.table")
     if len(path) not in (1, 2):
         return "", False
     databases = path[:-1] or [*search_path, "default"]
-    if target.command in (CREATE, CREATE_VIEW):
+    if target.command in (CREATE, CREATE_VIEW, CREATE_PLAIN_VIEW):
         databases = databases[:1]
     if databases[0].lower() == "kafka":
         raise InvalidError("SQL cannot write to a topic; produce to it")

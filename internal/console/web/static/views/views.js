@@ -6,6 +6,7 @@ import { actionButton, confirmDelete, offer, pauseButton, stateBadge, toneOf } f
 import { go, href, link } from "../lib/view.js";
 import { button, dialog, facts, field, heading, notice, snippet } from "../lib/widgets.js";
 import { pipelines } from "./pipelines.js";
+import { plainViews } from "./plainviews.js";
 
 /** @param {API.ViewPlan} plan */
 const explain = (plan) => [
@@ -62,9 +63,10 @@ export async function views(view) {
     fill(picture, views.length === 0 ? snippet(example) : pipelines(views, ingestions, captures));
     list.show(views);
   };
-  await refresh();
+  const [plain] = await Promise.all([plainViews(view), refresh()]);
+  const filter = (/** @type {string} */ text) => [list, plain].forEach((each) => each.filter(text));
   view.every(3000, refresh);
-  return [heading("Views", view.filter("Filter views", list.filter), button("Create view", createView, "primary")), list.element, picture];
+  return [heading("Views", view.filter("Filter views", filter), button("Create view", createView, "primary")), list.element, picture, plain.element];
 }
 
 /** @param {import("../lib/view.js").View} view */

@@ -55,9 +55,11 @@ class Relation:
 
     @property
     def kind(self) -> str:
-        """Returns PostgreSQL's letter for an index, a materialized view or a table."""
+        """Returns PostgreSQL's letter for an index, a plain view, a materialized view or a table."""
         if self.is_index:
             return "i"
+        if self.table.get("is_plain_view"):
+            return "v"
         return "m" if "query" in self.table else "r"
 
     @property
@@ -201,7 +203,7 @@ class Catalog:
                 "oid": each.oid,
                 "relname": each.name,
                 "relnamespace": self.schemas[each.schema],
-                "relam": _BTREE if each.is_index else _HEAP,
+                "relam": {"i": _BTREE, "v": 0}.get(each.kind, _HEAP),
                 "relhasindex": "key" in each.table and not each.is_index,
                 "relkind": each.kind,
                 "relnatts": len(each.columns),
@@ -291,13 +293,18 @@ class Catalog:
                 names = {"schemaname": each.schema, "matviewname": each.name, "matviewowner": self.user}
                 yield names | {"hasindexes": "key" in each.table, "definition": each.table["query"]}
 
+    def _pg_views(self) -> Iterator[Row]:
+        for each in self.tables:
+            if each.kind == "v":
+                yield {"schemaname": each.schema, "viewname": each.name, "viewowner": self.user, "definition": each.table.get("query")}
+
     def _pg_indexes(self) -> Iterator[Row]:
         for each in self.indexes:
             names = {"schemaname": each.schema, "tablename": each.table["name"], "indexname": each.name}
             yield names | {"indexdef": self.index_definition(each)}
 
     def _pg_stat_user_tables(self) -> Iterator[Row]:
-        return ({"relid": each.oid, "schemaname": each.schema, "relname": each.name} for each in self.tables)
+        return ({"relid": each.oid, "schemaname": each.schema, "relname": each.name} for each in self.tables if each.kind != "v")
 
     _pg_statio_all_tables = _pg_stat_user_tables
 
@@ -311,7 +318,14 @@ class Catalog:
         return ({"schema_name": name, "schema_owner": self.user} for name in self.schemas)
 
     def _information_schema_tables(self) -> Iterator[Row]:
-        return map(_table_names, self.tables)
+        for each in self.tables:
+            kind, is_insertable = ("VIEW", "NO") if each.kind == "v" else ("BASE TABLE", "YES")
+            yield _table_names(each) | {"table_type": kind, "is_insertable_into": is_insertable}
+
+    def _information_schema_views(self) -> Iterator[Row]:
+        abilities = ["updatable", "insertable_into", "trigger_updatable", "trigger_deletable", "trigger_insertable_into"]
+        common = {"check_option": "NONE", **{f"is_{each}": "NO" for each in abilities}}
+        return (_table_names(each) | common | {"view_definition": each.table.get("query")} for each in self.tables if each.kind == "v")
 
     def _information_schema_columns(self) -> Iterator[Row]:
         for each in self.tables:

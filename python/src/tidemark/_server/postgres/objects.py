@@ -169,7 +169,7 @@ _LOOKUPS: dict[str, tuple[str, str, Callable[[Catalog], dict[Any, Any]]]] = {
         "text",
         lambda c: {c.constraint_oid(i): f"PRIMARY KEY ({c.key_columns(i)})" for i in c.indexes},
     ),
-    "queries": ("oid", "text", lambda c: {r.oid: r.table["query"] for r in c.tables if r.kind == "m"}),
+    "queries": ("oid", "text", lambda c: {r.oid: r.table["query"] for r in c.tables if "query" in r.table}),
     "privileges": ("oid", "text[]", lambda c: {r.oid: r.table["privileges"] for r in c.relations}),
 }
 # The relations and lookups that grow with the tables, and that Catalog.kept may keep.

@@ -13,11 +13,13 @@ from ..._connection import Description, Document
 from ..._pushdown import quote_name, quote_text
 from ..._sql import Engine
 from ..._sqlresult import Rows, rows_of
-from ..._sqltarget import CREATE_VIEW, target_of
+from ..._sqltables import full_name
+from ..._sqltarget import CREATE_PLAIN_VIEW, CREATE_VIEW, target_of
 from ..._sqlview import with_column_names
 from ..._statement import Statement, split
 from ..._tree import type_name
 from ..._warnings import warn
+from ..worker.plainviews import POSTGRES_TYPE
 from ..worker.query import Query
 from . import orders
 from .catalog import Catalog
@@ -31,7 +33,6 @@ from .rewrite import rewrite
 from .session import SETTING, Session, notice_of
 from .tokens import respelled, with_values
 
-_HINT = "tidemark:postgres"  # package pgtypes reads it
 _VARIABLES = {"cut_nanoseconds": False, "whole_transactions": True}  # which the engine reads, with their defaults
 _MAX_PLANS = 64
 _LIKELY_TYPES = ("VARCHAR", "DECIMAL", "INTERVAL", "TIMESTAMPTZ", "BIGINT")
@@ -96,7 +97,7 @@ class PostgresQuery(Query):
 
     def run_write(self, values: pa.Table | None) -> tuple[Document, Rows]:
         request, rows = super().run_write(values)
-        if request["command"] == CREATE_VIEW and (sent := target_of(Statement(self._as_sent))):
+        if request["command"] in (CREATE_VIEW, CREATE_PLAIN_VIEW) and (sent := target_of(Statement(self._as_sent))):
             settings = "".join(f"{each.text.strip()};\n" for each in split(request["query"])[:-1])
             request["written"] = settings + with_column_names(sent.rest, sent.path[-1], sent.columns)
         return request, rows
@@ -159,9 +160,8 @@ class PostgresQuery(Query):
             return {}
         names = {name.lower() for _, name in Statement(self._written).names()}
         tables = self._engine.tables_named(names)
-        named = (each for each in tables.names if each.rpartition(".")[2].lower() in names)
-        opened = (tables.opened.get(each) or self._engine._open_table(each) for each in named)
-        return {table.name: table for table, _ in opened}
+        named = (each for each in tables.names_with_views if each.rpartition(".")[2].lower() in names)
+        return {name: self._engine.describe(name, tables) for name in map(full_name, named)}
 
     def _relation(self, text: str, parameters: dict[str, Any] | None) -> duckdb.DuckDBPyRelation:
         relation = self._catalog_relation(text) if self._objects.has_tables and not parameters else None
@@ -200,7 +200,7 @@ class PostgresQuery(Query):
             hint = "oid"
         elif self._objects.has_tables and name.startswith("ENUM('', ','"):
             hint = "char"
-        return field.with_metadata({_HINT: hint}) if hint else field
+        return field.with_metadata({POSTGRES_TYPE: hint}) if hint else field
 
 
 def _settings(session: dict[str, Any], cursor: duckdb.DuckDBPyConnection) -> list[str]:

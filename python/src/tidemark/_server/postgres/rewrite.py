@@ -7,7 +7,7 @@ from functools import cache
 from ..._errors import InvalidError
 from ..._node import Node
 from ..._sqlnames import in_duckdb_terms
-from ..._sqltarget import CREATE, CREATE_VIEW, DELETE, VIEW_COMMANDS, target_of
+from ..._sqltarget import CREATE, CREATE_PLAIN_VIEW, CREATE_VIEW, DELETE, target_of
 from ..._sqlview import with_quoted_at
 from ..._statement import _PIVOTS, Statement
 from ..._syntax import parse, unparse
@@ -37,7 +37,7 @@ def rewrite(text: str, session: Session) -> str:
     head = text.removesuffix(query)
     is_delete = target is not None and target.command == DELETE
     statement = Statement(f"SELECT 1 {head.lstrip()[len(DELETE) :]} ({query}\n)" if is_delete else query)
-    if target and target.command in VIEW_COMMANDS:
+    if target and target.command in (CREATE_VIEW, CREATE_PLAIN_VIEW):
         statement = with_quoted_at(statement)
     statement = _with_plain_spaces(in_duckdb_terms(statement, session.tables, has_own_catalog=True))
     document = parse(statement.text, is_verbose=True)
@@ -63,7 +63,7 @@ def rewrite(text: str, session: Session) -> str:
         return text
     tree = _tree_of(statement, document, session)
     session.column_names = [] if head else result_names(tree)
-    session.names_are_stored = target is not None and (target.command in (CREATE, CREATE_VIEW) or target.by_name)
+    session.names_are_stored = target is not None and (target.command in (CREATE, CREATE_VIEW, CREATE_PLAIN_VIEW) or target.by_name)
     run_passes(tree, session)
     if tree.lacks_types:
         session.notices.add(

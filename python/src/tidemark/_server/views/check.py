@@ -8,6 +8,7 @@ from typing import Any
 
 from ..._errors import InvalidError
 from ..._node import Node, walk
+from ..._plainviews import TABLE_FUNCTIONS
 from ..._syntax import _parser, _parser_lock, tokenize
 
 # DuckDB's catalog does not tell these from the functions that depend only on the time zone, which a view keeps.
@@ -19,7 +20,6 @@ _APPROXIMATE = {"approx_quantile", "approx_top_k", "reservoir_quantile"}
 _ORDERED = {"first", "last", "any_value", "arbitrary", "list", "array_agg", "string_agg", "group_concat", "listagg"}
 _POSITIONAL = {"row_number", "ntile", "lag", "lead", "first_value", "last_value", "nth_value"}
 _TIED = {"mode", "min_by", "max_by", "argmin", "argmax", "arg_min", "arg_max", "arg_min_null", "arg_max_null"}
-_TABLE_FUNCTIONS = ("unnest", "range", "generate_series", "json_each", "json_tree")
 _TIES_NOTE = (
     "Where rows tie in an order, any of them may be chosen, and verify may choose another. End each order with a key."
 )
@@ -102,9 +102,9 @@ def check_deterministic(trees: list[Node], columns: set[str]) -> list[str]:
             raise InvalidError("the query of a view has no parameters")
         if node.type == "SHOW_REF":
             raise InvalidError("a view reads rows, not DESCRIBE, SHOW or SUMMARIZE")
-        if node.type == "TABLE_FUNCTION" and function_of(node.call) not in _TABLE_FUNCTIONS:
+        if node.type == "TABLE_FUNCTION" and function_of(node.call) not in TABLE_FUNCTIONS:
             raise InvalidError(
-                f"a view reads tables and {', '.join(_TABLE_FUNCTIONS)}, not {function_of(node.call)}"
+                f"a view reads tables and {', '.join(TABLE_FUNCTIONS)}, not {function_of(node.call)}"
             )
         if node.ref_type == "POSITIONAL":
             raise InvalidError("the rows of a table have no order, so a view cannot use POSITIONAL JOIN")

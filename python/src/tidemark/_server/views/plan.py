@@ -13,6 +13,7 @@ from ..._connection import Document
 from ..._constants import check_constants
 from ..._errors import InvalidError, NotFoundError
 from ..._node import Node, walk
+from ..._plainviews import PlainViews, expanded, named_views, with_sources
 from ..._pushdown import quote_name
 from ..._sqlcollations import collated_keys
 from ..._sqlnames import INTERNAL, in_duckdb_terms
@@ -118,7 +119,7 @@ def layout_of(schema: pa.Schema, key: list[str], has_history: bool) -> dict[str,
 class Planner:
     """Plans one query. Making it checks the query, and finds its sources."""
 
-    def __init__(self, session: Session, text: str, names: list[str], describe: Callable[[str], Table]) -> None:
+    def __init__(self, session: Session, text: str, names: list[str], describe: Callable[[str], Table], views: PlainViews | None = None) -> None:
         """names are the full ones of all tables."""
         self._session = session
         self._names = names
@@ -127,7 +128,12 @@ class Planner:
             raise InvalidError("a view has one query")
         settings = dict(map(_setting_of, statements[:-1]))
         session.configure(settings)
-        statement = in_duckdb_terms(with_quoted_at(statements[-1]), names)
+        statement = in_duckdb_terms(with_quoted_at(statements[-1]), [*names, *(views or ())])
+        self._views: PlainViews = {}
+        if views and _tree_of(statement):
+            topics = [source for view in views.values() for source in view.sources if source.startswith("kafka.")]  # refused below
+            self._views = with_sources(named_views(statement, views, names, ()), views, {*names, *topics})
+            statement = expanded(statement, self._views, names)
         trees = inlined(_tree_of(statement))
         found = [self._name_of(node) for node in walk(trees) if node.type == "BASE_TABLE"]
         self._tables = {name: without_unnamed(describe(name), statement) for name in dict.fromkeys(found)}
@@ -220,6 +226,7 @@ class Planner:
         document = {"kind": program.kind, "reason": reason, "scans": scans, "sources": list(self._tables)}
         document |= {"key": program.key, "bucket_key": bucket_key, "notes": self._notes, "columns": program.columns}
         document["lineage"] = lineage
+        document["plain_views"] = {name: view.document["hash"] for name, view in self._views.items()}
         if self._knows_columns:
             document["confined"] = confined_columns(self._query, self._tables, self._name_of, program.names, unique)
         return document | {"program": program.document()}, schema

@@ -10,11 +10,13 @@ from pyarrow import flight
 from ..._connection import Document, encode
 from ..._database import Database
 from ..._errors import InvalidError
+from ..._plainviews import PlainViews, views_of
 from ..._scan import fetch, select
 from ..._sqlresult import Rows
 from ..._sqlscan import select_rows
 from ..._sqltables import full_name
 from ..._sqltypes import cut_nanoseconds, readable
+from ..._syntax import tokenize
 from .plan import Planner, Program, review
 from .round import NO_ROWS, Round
 from .shape import Table
@@ -32,7 +34,8 @@ def answer(cursor: "duckdb.DuckDBPyConnection", database: Database, task: Docume
     if task["op"] == "plan":
         names = list(map(full_name, database._sql_tables(None)))
         inherited = task.get("inherited_columns", {})
-        planner = Planner(session, task["query"], names, lambda name: _describe(database, name, inherited.get(name)))
+        views = _plain_views(database, task)
+        planner = Planner(session, task["query"], names, lambda name: _describe(database, name, inherited.get(name)), views)
         plan, schema = planner.plan(task.get("primary_key", []), task.get("null_keys", False), task.get("allows_unions", False))
         if inherited:
             plan["program"][_INHERITS] = True
@@ -49,6 +52,14 @@ def answer(cursor: "duckdb.DuckDBPyConnection", database: Database, task: Docume
     if "former" in task:
         return computed.inherit(_Input(session, database, task["former"], None))
     return (computed.verify(), NO_ROWS) if task["op"] == "verify" else computed.run(task.get("is_full", False))
+
+
+def _plain_views(database: Database, task: Document) -> PlainViews:
+    """Returns those that the query of a plan may read."""
+    proposed = views_of([task["proposed_view"]] if "proposed_view" in task else [])
+    names = {token.text.lower() for token in tokenize(task["query"]) if token.is_name}
+    names |= {source.partition(".")[2].lower() for view in proposed.values() for source in view.sources}
+    return {**database._plain_views(names), **proposed}
 
 
 def _describe(database: Database, name: str, columns: list[str] | None) -> Table:

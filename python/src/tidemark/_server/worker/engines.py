@@ -119,6 +119,8 @@ def plain_tables(text: str, find: Callable[[set[str]], Tables]) -> Tables | None
     if names is None:
         return None
     tables = find(names)
-    known = {table.rpartition(".")[2].lower() for table in tables.names}
+    if any("kafka" in view.document["query"].lower() for view in tables.views.values()):
+        return None
+    known = {table.rpartition(".")[2].lower() for table in tables.names_with_views}
     known |= {name for node in statements[0].nodes for name, _, _ in node.named_queries}
     return tables if names <= known else None  # DuckDB takes an unknown name for the path of a file

@@ -17,13 +17,14 @@ from ..._sqltarget import DELETE
 from ..._sqltypes import readable
 from ..._statement import Statement, split
 from ..._tree import scalar_type_name
+from .plainviews import PlainViewWrite
 
 _CHANGES = {"insert", "update", "delete", "merge", "truncate", "create", "alter", "drop"}
 _CHANGES |= {"set", "reset", "use", "begin", "start", "commit", "rollback"}
 _NO_QUERY = (
     "the last statement must be a query, INSERT, DELETE or CREATE TABLE AS; settings, views and temporary tables "
     "last for one call. To update a row, insert it again; send DROP TABLE or ALTER TABLE by itself. "
-    "A view that lasts is made by CREATE MATERIALIZED VIEW, and changed by `tidemark view alter`"
+    "A view that lasts is made or changed by CREATE OR REPLACE [MATERIALIZED] VIEW, as the last statement"
 )
 # What a parameter may be if only its type tells which function is called, the likeliest first.
 _LIKELY_TYPES = ("TIMESTAMP", "DOUBLE", "BIGINT", "VARCHAR", "INTERVAL")
@@ -39,7 +40,7 @@ class Query:
             raise InvalidError(_NO_QUERY)
         for statement in statements[:-1]:
             engine.query(statement.text, None, {})
-        self.write = engine.find_write(statements[-1], {})
+        self.write = PlainViewWrite.of(engine, statements[-1]) or engine.find_write(statements[-1], {})
         verb = statements[-1].keyword(0)
         if self.write is None and verb in ("insert", "delete"):
             raise NotFoundError("the table to write to does not exist. SHOW TABLES lists the tables")
@@ -142,7 +143,7 @@ class Query:
         return in_duckdb_terms(statement, self._tables_for_respelling(statement)).text
 
     def _tables_for_respelling(self, statement: Statement) -> list[str]:
-        return self._engine.tables_for(statement).names if may_name_a_catalog(statement) else []
+        return self._engine.tables_for(statement).names_with_views if may_name_a_catalog(statement) else []
 
     def _with_empty_tables(self) -> duckdb.DuckDBPyConnection:
         """Replaces the views of the server's tables for good, since DuckDB cannot show a plan that scans Arrow."""

@@ -146,6 +146,7 @@ class Worker:
     def _new_engine(self, **settings: str) -> WorkerEngine:
         engine = WorkerEngine(
             self._list_tables,
+            self._database._plain_views,
             self._find_tables,
             self._database._open,
             self._lakes,
@@ -187,7 +188,8 @@ class Worker:
             self._send(b"P", query.parameters().serialize())
         found = self._found
         if found and found.asked and found.fingerprint and is_repeatable(Statement(query._text)):
-            self._send(b"C", encode({"names": sorted(found.asked), "fingerprint": found.fingerprint}))
+            if all(is_repeatable(Statement(view.document["query"])) for view in found.views.values()):
+                self._send(b"C", encode({"names": sorted(found.asked), "fingerprint": found.fingerprint}))
 
     def _answer_view(self, task: dict[str, Any]) -> None:
         """The tasks of views share a database, since their rows are in temporary tables that go with the cursor.

@@ -1,0 +1,153 @@
+package view
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tablejob"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// relation is what a name stands for: a plain view, a table, a table with the definition of a materialized view, or nothing.
+type relation struct {
+	plain *tablecatalog.PlainView
+	table *tablecatalog.Table
+	def   *definition
+}
+
+func (s *Service) relation(name string) (r relation, err error) {
+	r.table, err = s.o.Catalog.Table(name)
+	if errors.Is(err, tablecatalog.ErrNotFound) {
+		return relation{plain: s.o.Catalog.PlainViews()[name]}, nil
+	}
+	if err == nil && s.o.Catalog.IsView(r.table.ID) {
+		r.def, err = loadDefinition(s.o.Meta.View(), r.table.ID)
+	}
+	return r, err
+}
+
+// ReplaceRelation drops the table or view with a full name, if there is one, and gives that name to another, in one step. It needs the
+// rights of a drop and a rename. It returns once the materialized views that read the name have caught up, and warns of those that cannot.
+func (s *Service) ReplaceRelation(ctx context.Context, name, with string) error {
+	if err := auth.AuthorizeCreate(ctx, name); err != nil {
+		return err
+	}
+	if err := s.o.Authorize(ctx, name, auth.Write, auth.Delete); err != nil {
+		return err
+	}
+	if err := s.o.Authorize(ctx, with, auth.Read, auth.Delete); err != nil {
+		return err
+	}
+	if name == with {
+		return invalid("%q cannot replace itself", name)
+	}
+	if err := s.prepareName(ctx, name); err != nil {
+		return err
+	}
+	var readers []dependent
+	err := s.o.Update(ctx, "replace table", func() (edit tablejob.Edit, err error) {
+		old, err := s.replaceable(name)
+		if err != nil {
+			return edit, err
+		}
+		next, err := s.replacement(ctx, with)
+		if err != nil {
+			return edit, err
+		}
+		if readers, err = s.affectedReaders(ctx, name, old, next); err != nil {
+			return edit, err
+		}
+		if len(readers) > 0 && old.table != nil && next.table != nil && next.table.ID < old.table.ID { // rounds take the higher id for the later state
+			return edit, invalid("a materialized view reads %q, so only a table that was created later can replace it; copy %q first", name, with)
+		}
+		return tablejob.Edit{Name: name, Detail: "with " + with, Store: func() error { return s.commitReplacement(ctx, name, old, next) }}, nil
+	})
+	if err != nil {
+		return err
+	}
+	s.awaitReaders(ctx, readers)
+	return nil
+}
+
+// replaceable refuses a table that a job other than its own view depends on.
+func (s *Service) replaceable(name string) (relation, error) {
+	r, err := s.relation(name)
+	switch {
+	case err != nil || r.table == nil:
+		return r, err
+	case r.table.Lifecycle.Owner != "":
+		return r, invalid("table %q belongs to a rebuild of %q", name, r.table.Lifecycle.Owner)
+	case r.def == nil && r.table.Lifecycle.Phase.IsRebuilding():
+		return r, rebuildingError(name)
+	case r.def == nil && s.o.Tables.Feeds.IsFed(r.table):
+		return r, invalid("an ingestion or a capture fills table %q, so it must keep its name", name)
+	}
+	return r, nil
+}
+
+func (s *Service) replacement(ctx context.Context, name string) (relation, error) {
+	r, err := s.replaceable(name)
+	switch {
+	case err != nil:
+		return r, err
+	case r.table == nil && r.plain == nil:
+		return r, fmt.Errorf("table or view %.300q %w", name, tablecatalog.ErrNotFound)
+	case r.table != nil && r.table.Lifecycle.Phase.IsRebuilding():
+		return r, rebuildingError(name)
+	}
+	return r, s.CheckUnused(ctx, name)
+}
+
+func rebuildingError(name string) error {
+	return tableservice.Errorf(tableservice.Precondition, "table %q is being rebuilt; wait for that, or cancel it", name)
+}
+
+func (s *Service) commitReplacement(ctx context.Context, name string, old, next relation) error {
+	if old.table != nil && old.table.Lifecycle.Phase.IsRebuilding() {
+		if err := s.o.Rebuilds.Abandon(ctx, old.table.ID, "the view was replaced"); err != nil {
+			return err
+		}
+		return tablejob.Conflict("the view was being built anew")
+	}
+	change, predecessors := s.freeName(old, next)
+	if next.plain != nil {
+		renamed := *next.plain
+		renamed.Name = name
+		change.DropPlainView(next.plain)
+		if err := change.PutPlainView(renamed, old.plain); err != nil {
+			return err
+		}
+		return s.o.Commit(ctx, change)
+	}
+	s.o.Catalog.TakeName(change, next.table, name, predecessors)
+	if old.def != nil && next.def != nil { // a purge of those sources must reach the retired table
+		next.def.FormerSources = slices.Concat(next.def.FormerSources, old.def.allSources())
+		stored := next.def.store().Command
+		change.Command.ExpectKeys = append(change.Command.ExpectKeys, stored.ExpectKeys...)
+		change.Command.Put = append(change.Command.Put, stored.Put...)
+	}
+	return s.o.Commit(ctx, change)
+}
+
+// freeName keeps an old table for the queries that are reading it, provided that a purge can find it through its successor.
+func (s *Service) freeName(old, next relation) (*tablecatalog.Change, []protocol.Predecessor) {
+	change := &tablecatalog.Change{}
+	switch {
+	case old.plain != nil:
+		change.DropPlainView(old.plain)
+	case old.table == nil:
+	case next.def != nil, next.table != nil && old.def == nil:
+		return s.o.Rebuilds.Retire(old.table, keepOld)
+	default:
+		change.Expect(old.table)
+		for _, dropped := range append(s.o.Catalog.Owned(old.table), old.table) {
+			change.Drop(dropped)
+		}
+	}
+	return change, nil
+}
