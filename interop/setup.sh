@@ -200,6 +200,8 @@ peer_postgres() {
 	compgen -G '/usr/lib/*/libodbc.so.2' >/dev/null || install_debian libodbc2
 }
 
+peer_dbt() { install_python venv-dbt requirements-dbt.txt; }
+
 peer_superset() { install_python venv-superset requirements-superset.txt; }
 
 peer_schemathesis() { install_python venv-schemathesis requirements-schemathesis.txt; }

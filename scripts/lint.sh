@@ -48,10 +48,11 @@ lint_python() {
 		python3 -m venv "$venv"
 		"$venv/bin/pip" install --quiet --disable-pip-version-check "ruff==$ruff" "mypy==$mypy"
 	fi
-	mapfile -t files < <(sources py | grep -v '^python/' | grep -vxFf "$older")
+	mapfile -t files < <(sources py | grep -v '^python/\|^dbt-tidemark/' | grep -vxFf "$older")
 	"$venv/bin/ruff" check --no-cache "${files[@]}"
 	"$venv/bin/mypy" --cache-dir "$tools/mypy" --ignore-missing-imports --explicit-package-bases "${files[@]}"
-	"$venv/bin/ruff" check --no-cache python
+	"$venv/bin/ruff" check --no-cache python dbt-tidemark
+	(cd dbt-tidemark && "$venv/bin/mypy" --cache-dir "$tools/mypy-dbt" --ignore-missing-imports --explicit-package-bases src tests)
 	(cd python && "$venv/bin/mypy" --cache-dir "$tools/mypy-package" src tests)
 }
 

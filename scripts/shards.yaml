@@ -339,6 +339,12 @@ shards:
     steps:
       - tests: [interop/heavy/jdbc_test.go, interop/heavy/postgres_test.go]
 
+  - name: sql-dbt
+    about: plain views, the adapter for dbt, and its tutorial
+    peers: [dbt]
+    steps:
+      - tests: [interop/flights/plainview_test.go, interop/manual/dbt_test.go]
+
   - name: views-plans
     about: every plan of a view beside DuckDB, changes of its sources, and rights
     steps:
@@ -372,6 +378,7 @@ shards:
     about: the README and the manual's examples
     steps:
       - tests: [interop/manual, interop/docsteps]
+        except: [interop/manual/dbt_test.go]
 
   - name: soak
     about: memory, metadata and the store level off under constant writes

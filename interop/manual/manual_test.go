@@ -53,6 +53,7 @@ var pages = map[string]string{
 	"tables/ingest-errors.md":           "venv",
 	"tables/ingest.md":                  "venv",
 	"tables/sql-tables.md":              "venv",
+	"tables/plain-views.md":             "venv",
 	"tables/views.md":                   "venv",
 	"topics/consumer-groups.md":         "venv",
 	"topics/object-topics.md":           "venv",

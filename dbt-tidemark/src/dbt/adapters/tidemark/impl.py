@@ -1,0 +1,119 @@
+"""Builds models and seeds. What replaces an existing one is built under another name first, and then takes its name in one step."""
+
+import hashlib
+import secrets
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
+from typing import Any
+
+from dbt.adapters.base import BaseRelation, available
+from dbt.adapters.contracts.connection import AdapterResponse
+from dbt.adapters.postgres import PostgresAdapter
+from dbt_common.exceptions import DbtDatabaseError, DbtRuntimeError
+
+from .connections import TidemarkConnectionManager
+
+_INSERT_CHARACTERS = 100_000  # of the values in one statement
+
+
+class TidemarkAdapter(PostgresAdapter):
+    ConnectionManager = TidemarkConnectionManager
+
+    def _link_cached_relations(self, manifest: Any) -> None:
+        """The catalog has no dependencies, and no materialization drops the readers of its model."""
+
+    @available
+    def build_model(self, target: BaseRelation, sql: str, full_refresh: bool, keeps_equal: bool) -> AdapterResponse:
+        """With keeps_equal, a table stays if the new one has the same rows."""
+        existing = self._existing(target)
+        if existing is None:
+            return self._create(target, sql)
+        if existing.is_materialized_view and target.is_materialized_view and not full_refresh:
+            return self.execute(f"create or replace materialized view {target} as {sql}")[0]  # which keeps an unchanged one
+        with self._replacing(target, keeps_equal and not full_refresh) as staged:
+            return self._create(staged, sql)
+
+    @available
+    def build_seed(self, target: BaseRelation, columns: list[str], rows: Sequence[Sequence[Any]], full_refresh: bool) -> AdapterResponse:
+        """columns has the name and the type of each, in SQL."""
+        with self._replacing(target, keeps_equal=not full_refresh) as staged:
+            self.execute(f"create table {staged} ({', '.join(columns)})")
+            placeholders = f"({', '.join(['%s'] * len(columns))})"
+            for batch in _batches(rows):
+                values = [value for row in batch for value in row]
+                self.add_query(f"insert into {staged} values {', '.join([placeholders] * len(batch))}", bindings=values, abridge_sql_log=True)
+        return AdapterResponse(_message=f"INSERT {len(rows)}", code="INSERT", rows_affected=len(rows))
+
+    @available
+    def feeds_materialized_view(self, unique_id: str, nodes: Mapping[str, Any]) -> bool:
+        """Reports whether a materialized view of the project reads a model, directly or through models that store no rows."""
+        pending = [node for node in nodes.values() if node["config"].get("materialized") == "materialized_view"]
+        read = set()
+        while pending:
+            for parent in pending.pop()["depends_on"]["nodes"]:
+                if parent not in read and parent in nodes and nodes[parent]["config"].get("materialized") in ("view", "ephemeral"):
+                    pending.append(nodes[parent])
+                read.add(parent)
+        return unique_id in read
+
+    def _existing(self, target: BaseRelation) -> BaseRelation | None:
+        return self.get_relation(target.database, target.schema, target.identifier)
+
+    def _create(self, relation: BaseRelation, sql: str) -> AdapterResponse:
+        try:
+            return self.execute(f"create {_kind(relation)} {relation} as {sql}")[0]
+        except DbtDatabaseError as error:
+            reason, was_created, _ = error.msg.partition(". The view was created")
+            if not was_created:
+                raise
+            self._drop(relation)  # it has failed on a row, and its readers would find it empty
+            raise DbtDatabaseError(reason.partition("\nThe view goes on")[0]) from error
+
+    def _drop(self, relation: BaseRelation) -> None:
+        self.execute(f"drop {_kind(relation)} if exists {relation}")
+
+    @contextmanager
+    def _replacing(self, target: BaseRelation, keeps_equal: bool) -> Iterator[BaseRelation]:
+        """Yields the name to build under. It is random, so that two runs at once cannot publish each other's unfinished work."""
+        prefix = f"{target.identifier[:40]}__dbt_{hashlib.sha256(target.identifier.encode()).hexdigest()[:8]}"
+        for relation in self.list_relations(target.database, target.schema):
+            if relation.identifier[:-8] == prefix:  # an interrupted run has left it
+                self._drop(relation)
+        staged = target.incorporate(path={"identifier": prefix + secrets.token_hex(4)})
+        existing = self._existing(target)
+        try:
+            yield staged
+            if keeps_equal and existing is not None and existing.is_table and self._are_equal(target, staged):
+                self._drop(staged)  # a replacement would make the materialized views that read the table start again
+            else:
+                self.execute(f"alter table {target} replace with {staged}")
+        except DbtRuntimeError:
+            with suppress(DbtRuntimeError):  # the next run drops it
+                self._drop(staged)
+            raise
+
+    def _are_equal(self, first: BaseRelation, second: BaseRelation) -> bool:
+        """Compares the columns, and a sum of the rows' hashes, which needs no memory for the rows."""
+        summary = "select count(*), min(typeof(dbt_row)), sum(md5_number_lower(to_json(dbt_row)::text))::text from {} dbt_row"
+        _, summaries = self.execute(f"{summary.format(first)} union {summary.format(second)}", fetch=True)
+        if len(summaries) > 1:
+            return False
+        return summaries[0][0] > 0 or self.get_columns_in_relation(first) == self.get_columns_in_relation(second)
+
+
+def _kind(relation: BaseRelation) -> str:
+    return str(relation.type).replace("_", " ")
+
+
+def _batches(rows: Sequence[Sequence[Any]]) -> Iterator[list[Sequence[Any]]]:
+    batch = []
+    characters = 0
+    for row in rows:
+        batch.append(row)
+        characters += sum(len(str(value)) + 4 for value in row)
+        if characters >= _INSERT_CHARACTERS:
+            yield batch
+            batch = []
+            characters = 0
+    if batch:
+        yield batch

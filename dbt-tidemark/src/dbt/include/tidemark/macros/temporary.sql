@@ -1,0 +1,9 @@
+{# A session has no temporary tables. Unit tests need one, and drop it themselves, so they get an ordinary table. #}
+
+{% macro tidemark__make_temp_relation(base_relation, suffix) %}
+  {{ return(postgres__make_relation_with_suffix(base_relation, suffix, dstring=true)) }}
+{% endmacro %}
+
+{% macro tidemark__create_table_as(temporary, relation, sql) %}
+  create table {{ relation }} as {{ sql }}
+{% endmacro %}

@@ -1,0 +1,2 @@
+select id as order_id, customer_id, status, total
+from {{ source('shop', 'orders') }}
