@@ -237,6 +237,32 @@ class CacheTest(Case):
                 self.rows(query)
                 self.assertEqual(metric("cache_bytes"), before)
 
+    def test_a_plain_view_is_cached_only_as_its_current_query_allows(self) -> None:
+        name = self.name
+        self.db.write(name, {"n": [3]})
+        query = f"select n from {name}outer order by n"
+        for added in 1, 2:
+            for view in "outer", "inner":
+                self.session.execute(f"drop view if exists {name}{view}".encode())
+            self.session.execute(f"create view {name}inner as select max(n) + {added} as n from {name}".encode())
+            self.session.execute(f"create view {name}outer as select n from {name}inner".encode())
+            self.assert_cached(query, 3 + added)
+        self.db.write(name, {"n": [7]})
+        self.assert_cached(query, 9)
+        self.session.execute(f"create or replace view {name}inner as select min(n) as n from {name} where year(now()) > 2000".encode())
+        for _ in range(3):
+            self.assertFalse(self.is_hit(partial(self.rows, query), [(3,)]))
+
+    def test_a_new_plain_view_hides_a_table_that_is_later_in_the_search_path(self) -> None:
+        name = self.name
+        self.db.write(name, {"n": [3]})
+        self.db.create_database(name + "db")
+        self.session.execute(f"set search_path = {name}db, public".encode())
+        self.assert_cached(f"select max(n) from {name}", 3)
+        self.session.execute(f"create view {name}db.{name} as select 4 as n".encode())
+        for query in f"select max(n) from {name}", f"select n from {name} order by n":
+            self.assertEqual(self.rows(query), [(4,)], query)
+
     def test_a_repeated_write_is_stored_each_time(self) -> None:
         for name in self.name, self.name + "b":
             self.db.write(name, {"n": [1]})
