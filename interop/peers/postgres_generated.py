@@ -286,6 +286,7 @@ class Generated(unittest.TestCase):
 
     def test_the_star_of_a_table_without_a_key_has_only_its_sources_columns(self) -> None:
         queries = [f"select {star} from {table} order by 1" for table in ("payments", "paid", "paid_once") for star in ("*", "distinct *")]
+        queries.append("select column_name from information_schema.columns where table_name = 'payments'")
         found = self.outcomes("stars", "off", queries)
         self.assertEqual(found[EQUAL], 2 * queries, found)
 

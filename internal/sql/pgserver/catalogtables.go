@@ -124,7 +124,7 @@ func catalogVersion(databases []string, tables []visibleTable) string {
 func (v visibleTable) converted(feeds *tableservice.Feeds) catalogTable {
 	t := v.table
 	var columns flightrpc.SQLColumns
-	if t.Query != "" {
+	if t.Query != "" || len(t.Key) > 0 { // a view, or perhaps a captured table
 		columns = feeds.SQLColumns(t.Name)
 	}
 	table := catalogTable{Key: columns.ShownKey(t.Key), Query: t.Query, IsPlainView: t.Plain != nil, Privileges: []string{}}
