@@ -9,7 +9,8 @@ import warnings
 from contextlib import ExitStack, suppress
 
 import tidemark
-from capture_rig import Scene, repeating, until
+from capture_rig import Scene, hold_port, repeating, until
+from postgres_dialect import connect
 
 BANK = """
 create table accounts (id int primary key, balance int); insert into accounts select generate_series(1, 50), 0;
@@ -21,7 +22,8 @@ create table history (id serial primary key, amount int)
 class Transactions(Scene):
     def setUp(self) -> None:
         super().setUp()
-        self.use_own_tidemark("--sql-python", sys.executable)
+        self.port = hold_port(self.stack)
+        self.use_own_tidemark("--sql-python", sys.executable, "--postgres-listen", f"127.0.0.1:{self.port}")
 
     def scalar(self, query: str) -> int:
         lines = self.server.run("sql", query, "--format", "csv").splitlines()
@@ -116,6 +118,10 @@ class Transactions(Scene):
         self.assertIn(self.scalar(f"select count(*) from {name}"), (1, rows + 1))
         self.assertIn(self.db.sql(f"select max(id) from {name}").fetchall(), ([(0,)], [(rows,)]))
         self.assertEqual(self.scalar(f"set variable whole_transactions = false; select count(*) from {name}"), stored)
+        session = connect(self.port, "-c whole_transactions=off")
+        self.assertEqual(session.execute(f"select count(*) from {name}".encode()).fetchall(), [(stored,)])
+        whole = connect(self.port).execute(f"select id from {name} order by id desc limit 1".encode()).fetchall()
+        self.assertIn(whole, ([(0,)], [(rows,)]))
         self.db.captures.resume(self.name)
         self.wait()
         self.assertEqual(self.scalar(f"select count(*) from {name}"), rows + 1)

@@ -134,7 +134,7 @@ class OrderTest(Case):
         self.assertTrue(self.compare(self.by_postgres, query))
         self.assertTrue(self.compare(self.by_flight, query))
         self.session.execute("set whole_transactions = off")
-        self.assertFalse(self.compare(self.by_postgres, query))
+        self.assertTrue(self.compare(self.by_postgres, query))
         self.session.execute(f"drop materialized view {self.name}v".encode())
 
     def test_large_tables_and_numbers_in_text_go_to_a_worker(self) -> None:

@@ -111,6 +111,9 @@ func (c *session) startSelection(r *rows, st *statement, values []pgtypes.Value)
 	if row == nil {
 		return false, nil
 	}
+	if c.settings.values["whole_transactions"] != "on" {
+		r.call.ctx = sqlserver.WithNewestRows(r.call.ctx)
+	}
 	if s.IsOrdered() {
 		return c.startOrdered(r, s, row), nil
 	}
@@ -136,9 +139,6 @@ func (c *session) startSelection(r *rows, st *statement, values []pgtypes.Value)
 
 // startOrdered reports false if the query needs a worker.
 func (c *session) startOrdered(r *rows, s *selection, parameters arrow.RecordBatch) (isAnswered bool) {
-	if c.settings.values["whole_transactions"] != "on" {
-		return false
-	}
 	nulls := sqlserver.NullsLastWithWarning
 	if c.settings.values[postgresSemantics] == "on" {
 		nulls = sqlserver.NullsFirst

@@ -66,8 +66,18 @@ func (s *Server) run(ctx context.Context, h handle, out Output) error {
 	return s.sendRows(ctx, st, selection, out)
 }
 
+type newestRowsKey struct{}
+
+// WithNewestRows lets the selections of a context see a part of a capture's transaction, or of a view's round.
+func WithNewestRows(ctx context.Context) context.Context {
+	return context.WithValue(ctx, newestRowsKey{}, true)
+}
+
 // atWholeTransactions makes the selection of a captured table end at a commit of its source.
 func (s *Server) atWholeTransactions(ctx context.Context, table string, selection protocol.Selection) (protocol.Selection, error) {
+	if ctx.Value(newestRowsKey{}) != nil {
+		return selection, nil
+	}
 	captured, err := s.tables.Plans.CaptureOffsets(ctx, protocol.OnTables{Names: []string{table}})
 	selection.At = captured.Tables[protocol.FullName(table)]
 	return selection, err
