@@ -102,7 +102,9 @@ func (r *request) getOverview() (any, error) {
 	if r.console.history.SampleTraffic(time.Now()) && r.node.Lags != nil { // in a cluster, listing the groups samples their lags
 		r.console.sampleLags(r.ctx, r.node)
 	}
+	tables, views := r.node.Tables.Catalog.CountTables(r.ctx)
 	return object{
+		"tables": tables, "views": views,
 		"cluster": o.Cluster, "started": o.Started.UnixMilli(), "now": time.Now().UnixMilli(), "disk": o.Disk, "problems": problems,
 		"topics": topics, "partitions": partitions, "offline": len(offline), "under_replicated": len(underReplicated),
 		"nodes":   sorted(slices.Collect(maps.Values(nodes)), func(n *nodeSummary) int32 { return n.ID }),

@@ -129,7 +129,12 @@ func (r *request) deleteView() (any, error) { return withConfirmation(r, r.node.
 func (r *request) verifyView() (any, error) { return withoutBody(r, r.node.Views.Verify) }
 
 func (r *request) listPlainViews() (any, error) {
-	return r.node.Tables.Catalog.ListPlainViews(r.ctx, tableservice.ListPlainViews{})
+	listed, err := r.node.Tables.Catalog.ListPlainViews(r.ctx, tableservice.ListPlainViews{})
+	if err != nil {
+		return nil, err
+	}
+	readers, err := r.node.Views.PlainSources(r.ctx)
+	return object{"views": listed.Views, "read_by": readers}, err
 }
 
 func (r *request) checkView() (any, error) {

@@ -140,6 +140,13 @@ func TestEveryFlowOfTheConsole(t *testing.T) {
 		"http://"+full.HTTPAddr())
 }
 
+func TestTheConsoleShowsAProjectOfAHundredModels(t *testing.T) {
+	r := newConsoleRig(t)
+	s := r.start("--http-listen", "SASL_PLAINTEXT://127.0.0.1:0", "--bootstrap-user", "admin:"+password, "--super.users", "User:admin",
+		"--sql-python", r.install.Path("venv", "bin", "python"))
+	r.browser("project", regexp.MustCompile(`http://127\.0\.0\.1:\d+`).FindString(s.Output()), "", password)
+}
+
 // BenchmarkConsole times views in Chromium with 5,000 partitions and 500 groups, and compares the idle CPU use of servers with
 // and without the console, in percent of a core. CONSOLE_TOPICS sets the number of groups, and of topics of ten partitions.
 func BenchmarkConsole(b *testing.B) {

@@ -9,6 +9,7 @@ declare namespace API {
   interface Lag { time: number; lag: number }
   interface Overview {
     cluster: string; started: number; now: number; disk: { free: number; total: number }; problems: Problem[]; nodes: Node[];
+    tables: number; views: number;
     topics: number; partitions: number; offline: number; under_replicated: number; traffic: Traffic[]; lag: Lag[];
   }
 
@@ -159,7 +160,7 @@ declare namespace API {
     "POST capture/verify": Capture;
     "PATCH capture": Capture;
     "DELETE capture": { left?: CaptureProblem[] };
-    "GET plain-views": { views: PlainView[] };
+    "GET plain-views": { views: PlainView[]; read_by: Record<string, string[]> };
     "GET views": { views: View[] };
     "GET view": View;
     "POST view": View;

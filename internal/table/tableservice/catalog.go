@@ -88,6 +88,21 @@ func (s *Catalog) ListTables(ctx context.Context, body protocol.ListTables) (_ p
 	return listed, err
 }
 
+// CountTables counts the tables, and the views of both kinds, that the caller may describe, without the copies that rebuilds keep.
+// It does not wait for newer metadata, so it also answers on a node that is cut off.
+func (s *Catalog) CountTables(ctx context.Context) (tables, views int) {
+	for _, name := range s.describable(ctx, s.catalog.Names("")) {
+		switch t, err := s.catalog.Table(name); {
+		case err != nil, t.Lifecycle.Owner != "":
+		case s.catalog.IsView(t.ID):
+			views++
+		default:
+			tables++
+		}
+	}
+	return tables, views + len(s.PlainViewNames(ctx, ""))
+}
+
 // IsSourceDropped reports whether a table is one of [protocol.Names.SourceDropped]. It checks no rights.
 func (s *Catalog) IsSourceDropped(name string) bool {
 	return s.isSourceDropped != nil && s.isSourceDropped(s.meta.View(), protocol.FullName(name))

@@ -299,8 +299,10 @@ func TestConsole_EveryCallObeysACLs(t *testing.T) {
 		case "GET ingestion", "POST ingestion/pause", "POST ingestion/resume", "POST ingestion/replay", "PATCH ingestion", "DELETE ingestion",
 			"POST ingestion/rebuild", "POST ingestion/rebuild/check":
 			guest.expect(404, route+"?name=secret&confirm=secret", `{}`)
-		case "GET views", "GET plain-views": // this node has no SQL workers to plan one
+		case "GET views": // this node has no SQL workers to plan one
 			require.JSONEq(t, `{"views":[]}`, guest.expect(200, route, ""))
+		case "GET plain-views":
+			require.JSONEq(t, `{"views":[], "read_by": {}}`, guest.expect(200, route, ""))
 		case "POST token":
 			guest.expect(403, route+"?name=other", `{"write":["secret"]}`)
 		case "DELETE token":

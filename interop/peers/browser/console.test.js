@@ -547,7 +547,7 @@ async function stuckPipeline() {
   await page.getByText("Show the query").click();
   await see("select max(metres) from fed");
   await see("The ingestion feed is paused");
-  assert.deepEqual(await role("group", "What feeds what").locator("title").allTextContents(), ["default.metres", "orders", "feed", "default.fed"]);
+  assert.deepEqual(await role("group", "What feeds what").locator("title").allTextContents(), ["default.metres", "default.longest", "orders", "feed", "default.fed"]);
   await look("views-stuck");
   await send("POST", ["sql", {}], { statement: "drop view longest" });
   await send("DELETE", ["view", { name: "metres", confirm: "metres" }]);
@@ -605,6 +605,43 @@ const scenarios = {
     await click("Delete capture");
     await type(`Type ${name} to confirm`, name);
     await submit("Delete");
+  },
+
+  /** Has 100 models: ten tables, each with a chain of ten views. In the first chain, the fifth is materialized. */
+  async project() {
+    await signIn("admin");
+    await page.setViewportSize({ width: 1366, height: 768 });
+    const model = (chain, step) => (step < 0 ? `raw.source_${chain}` : `analytics.chain_${chain}_model_${step}`);
+    const models = (chain, last) => Array.from({ length: last + 2 }, (_, at) => model(chain, at - 1)).sort();
+    for (let chain = 0; chain < 10; chain++) {
+      for (let step = -1; step < 10; step++) {
+        const kind = chain === 0 && step === 4 ? "materialized view" : "view", name = model(chain, step);
+        const statement = step < 0 ? `create table ${name} (n int)` : `create ${kind} ${name} as select n from ${model(chain, step - 1)}`;
+        const answer = await page.request.post(`${url}/api/v1/sql`, { data: { statement } });
+        assert.ok(answer.ok(), await answer.text());
+      }
+    }
+    await visit("");
+    for (const hasText of [/^Tables\s*10$/, /^Views\s*100$/]) await page.locator(".facts div", { hasText }).waitFor();
+    await look("project-overview");
+    const menu = role("navigation", "Sections");
+    assert.ok(await menu.evaluate((nav) => nav.scrollWidth <= nav.clientWidth), "a section is hidden");
+    assert.ok(await menu.evaluate((nav) => nav.parentElement.clientHeight < 1.2 * nav.clientHeight), "the header wraps");
+
+    const boxes = async () => (await page.locator(".flow title").allTextContents()).sort();
+    await follow("Views");
+    assert.equal((await boxes()).length, 110);
+    await look("project");
+    await type("Filter views", "absent");
+    assert.deepEqual(await boxes(), []);
+    await type("Filter views", "chain_0_model_4");
+    assert.deepEqual(await boxes(), models(0, 5), "the next model matches by its source");
+    await look("project-filtered");
+    await follow("Sources and readers");
+    assert.deepEqual(await boxes(), models(0, 9));
+    assert.equal(await page.locator(".flow path").count(), 10);
+    await page.waitForFunction(() => document.querySelector(".flow [aria-current=true]").getBoundingClientRect().right < innerWidth);
+    await look("project-lineage");
   },
 
   async flows() {

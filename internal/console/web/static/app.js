@@ -10,6 +10,7 @@ import { group, groups } from "./views/groups.js";
 import { ingestion, ingestions } from "./views/ingestions.js";
 import { mirrors } from "./views/mirrors.js";
 import { overview } from "./views/overview.js";
+import { lineage } from "./views/pipelines.js";
 import { record } from "./views/records.js";
 import { schemas, subject as subjectPage } from "./views/schemas.js";
 import { sql } from "./views/sql.js";
@@ -32,7 +33,7 @@ const sections = [
   { label: "Schemas", pages: { schemas, subject: subjectPage } },
   { label: "Ingestions", pages: { ingestions, ingestion } },
   { label: "Captures", pages: { captures, capture }, needsCluster: true },
-  { label: "Views", pages: { views, view: viewPage } },
+  { label: "Views", pages: { views, view: viewPage, lineage } },
   { label: "Groups", pages: { groups, group } },
   { label: "Transactions", pages: { transactions } },
   { label: "Mirrors", pages: { mirrors }, needsCluster: true },
@@ -70,7 +71,8 @@ async function render(url, signal) {
   if (url.pathname === "/" && !me.describe_cluster) url.pathname = "/topics";
   const view = new View(url, me, signal);
   const section = sections.find((s) => Object.hasOwn(s.pages, view.page));
-  fill(identity, [me.user, `node ${me.node}`, me.version].filter(Boolean).join(" · "));
+  identity.title = [me.user, `node ${me.node}`, me.version].filter(Boolean).join(" · "); // a narrow window cuts the text
+  fill(identity, identity.title);
   fill(menu, sections.filter((s) => me.describe_cluster || !s.needsCluster).map((s) =>
     h("a", { href: href(Object.keys(s.pages)[0]), ariaCurrent: s === section ? "page" : null }, s.label)));
   document.title = [view.name, section?.label, "Tidemark"].filter(Boolean).join(" · ");

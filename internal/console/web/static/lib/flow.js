@@ -1,15 +1,21 @@
 import { svg } from "./chart.js";
 import { visible } from "./format.js";
 
-/** @typedef {{id: string, label: string, detail: string, href: string, tone?: string, sources: string[]}} Box */
+/** @typedef {{id: string, label: string, detail: string, href: string, tone?: string, isChosen?: boolean, sources: string[]}} Box */
 
-const WIDTH = 190, HEIGHT = 44, ACROSS = 250, DOWN = 58, MAX_LETTERS = 24;
+const WIDTH = 210, HEIGHT = 44, ACROSS = 250, DOWN = 58, MAX_LETTERS = 24;
 
 /** @param {string} tag @param {Record<string, string | number>} attributes @param {...(Node | string)} children */
 function shape(tag, attributes, ...children) {
   const element = svg(tag, Object.fromEntries(Object.entries(attributes).map(([name, value]) => [name, String(value)])));
   element.append(...children);
   return element;
+}
+
+/** Leaves out the database first, which many names share. @param {string} label */
+function shortened(label) {
+  const name = label.length > MAX_LETTERS ? label.replace(/^[^.]*\./, "…") : label;
+  return name.length > MAX_LETTERS ? `${name.slice(0, MAX_LETTERS - 1)}…` : name;
 }
 
 /** Draws each box to the right of its sources, with a line from each of them. @param {string} title @param {Box[]} boxes */
@@ -41,10 +47,10 @@ export function flow(title, boxes) {
       const start = from.y + HEIGHT / 2, end = to.y + HEIGHT / 2, bend = to.x - (ACROSS - WIDTH) / 2;
       picture.prepend(shape("path", { d: `M${from.x + WIDTH} ${start} C${bend} ${start} ${bend} ${end} ${to.x} ${end} m-6 -4 l6 4 l-6 4` }));
     }
-    const label = visible(box.label), shown = label.length > MAX_LETTERS ? `${label.slice(0, MAX_LETTERS - 1)}…` : label;
-    picture.append(shape("a", { href: box.href, class: box.tone ?? "" }, shape("title", {}, label),
+    const label = visible(box.label);
+    picture.append(shape("a", { href: box.href, class: box.tone ?? "", "aria-current": String(box.isChosen ?? false) }, shape("title", {}, label),
       shape("rect", { x: to.x, y: to.y, width: WIDTH, height: HEIGHT, rx: 6 }),
-      shape("text", { x: to.x + 10, y: to.y + 18 }, shown), shape("text", { class: "detail", x: to.x + 10, y: to.y + 35 }, box.detail)));
+      shape("text", { x: to.x + 10, y: to.y + 18 }, shortened(label)), shape("text", { class: "detail", x: to.x + 10, y: to.y + 35 }, box.detail)));
   }
   return picture;
 }

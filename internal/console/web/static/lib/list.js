@@ -59,6 +59,11 @@ export class List {
   /** @param {T} row */
   #matches = (row) => !this.#text || this.columns.some((c) => c.className !== "number" && String(c.value?.(row) ?? "").toLowerCase().includes(this.#text));
 
+  /** The rows that pass the filter, also those that are not drawn yet. */
+  get matching() {
+    return this.rows.filter(this.#matches);
+  }
+
   /** @param {Column<T>} column @param {number} i */
   #header = ({ title, note, value, className = "" }, i) => {
     const sort = () => {
@@ -72,7 +77,7 @@ export class List {
   };
 
   #draw() {
-    const rows = this.rows.filter(this.#matches);
+    const rows = this.matching;
     const key = this.columns[this.#sorted]?.value;
     if (key) rows.sort((a, b) => this.#direction * (Number(key(a)) - Number(key(b)) || collator.compare(String(key(a)), String(key(b)))));
     const body = rows.slice(0, this.limit).map((row) => h("tr", {}, this.columns.map(({ cell, value, className = "" }) => {

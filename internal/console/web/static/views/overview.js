@@ -39,11 +39,13 @@ export async function overview(view) {
     fill(behind, worst.length > 0 && [h("h2", {}, "Groups furthest behind"), lagging.show(worst)]);
   }).catch(() => view.warn(behind, ["The groups are unavailable."]));
   await view.watch("GET overview", (o) => {
-    welcome.hidden = o.topics > 0;
+    welcome.hidden = o.topics + o.tables > 0;
     fill(state, o.problems.length ? badge(o.problems[0].severity, "Needs attention") : badge("good", "Healthy"));
     fill(problems, o.problems.map((p) => notice(p.severity, p.text)));
     fill(figures, facts({
       "Nodes": o.nodes.length,
+      "Tables": count(o.tables),
+      "Views": count(o.views),
       "Topics": count(o.topics),
       "Partitions": count(o.partitions),
       "Under-replicated": h("span", o.under_replicated ? "warning" : "", count(o.under_replicated)),

@@ -5,8 +5,8 @@ import { List, numeric } from "../lib/list.js";
 import { actionButton, confirmDelete, offer, pauseButton, stateBadge, toneOf } from "../lib/manage.js";
 import { go, href, link } from "../lib/view.js";
 import { button, dialog, facts, field, heading, notice, snippet } from "../lib/widgets.js";
-import { pipelines } from "./pipelines.js";
-import { plainViews } from "./plainviews.js";
+import { Graph, lineageLink, loadPipelines } from "./pipelines.js";
+import { plainViewList } from "./plainviews.js";
 
 /** @param {API.ViewPlan} plan */
 const explain = (plan) => [
@@ -53,20 +53,27 @@ export async function views(view) {
     { title: "Plan", value: (v) => v.plan.kind },
     numeric("Lag", (v) => v.lag ?? -1),
     { title: "Sources", value: (v) => v.plan.sources.join(", ") },
+    { title: "Graph", cell: lineageLink },
   ]);
-  const picture = h("div", "stack");
-  const example = `tidemark view create sales "select city, sum(total) as total from orders group by city"`;
+  const plain = plainViewList(), graph = new Graph(), example = h("div", "stack");
+  const draw = () => graph.showWithSources([...list.matching, ...plain.matching].map((v) => v.name));
   const refresh = async () => {
-    const [{ views }, { ingestions }, { captures }] = await Promise.all([
-      view.load("GET views"), view.load("GET ingestions"), view.session.describe_cluster ? view.load("GET captures") : { captures: [] },
-    ]);
-    fill(picture, views.length === 0 ? snippet(example) : pipelines(views, ingestions, captures));
+    const { views, plainViews, steps } = await loadPipelines(view);
+    fill(example, views.length === 0 && snippet(`tidemark view create sales "select city, sum(total) as total from orders group by city"`));
     list.show(views);
+    if (JSON.stringify(plainViews) !== JSON.stringify(plain.rows)) plain.show(plainViews); // drawing them closes their queries
+    graph.steps = steps;
+    draw();
   };
-  const [plain] = await Promise.all([plainViews(view), refresh()]);
-  const filter = (/** @type {string} */ text) => [list, plain].forEach((each) => each.filter(text));
+  const filter = view.filter("Filter views", (text) => {
+    list.filter(text);
+    plain.filter(text);
+    draw();
+  });
+  await refresh();
   view.every(3000, refresh);
-  return [heading("Views", view.filter("Filter views", filter), button("Create view", createView, "primary")), list.element, picture, plain.element];
+  const title = heading("Views", filter, button("Create view", createView, "primary"));
+  return [title, graph.element, list.element, example, h("h2", {}, "Plain views"), plain.element];
 }
 
 /** @param {import("../lib/view.js").View} view */
@@ -83,7 +90,7 @@ export async function viewPage(view) {
       facts({
         State: stateBadge(v.state), Lag: v.lag === undefined ? "unknown" : count(v.lag), Rows: link("table", v.name),
         Sources: h("span", "row", v.plan.sources.map((source) => link("table", source))), Key: visible((v.plan.key ?? ["none"]).join(", ")),
-        "Last round": v.round_ms ? time(v.round_ms) : "–", Node: offset(v.node),
+        "Last round": v.round_ms ? time(v.round_ms) : "–", Node: offset(v.node), Graph: lineageLink(v),
       }),
       v.reason && notice(v.state === "running" ? "warning" : toneOf(v.state), v.reason),
       v.next && notice(v.next.reason ? "error" : "warning", `A new view is being built beside this one. ${v.next.reason ?? ""}`),
