@@ -61,6 +61,7 @@ func settle(b *testing.B, s tableServer) time.Duration {
 
 // measure runs a step. The CPU time includes the background work that follows it.
 func (f *tableFigures) measure(b *testing.B, s tableServer, step tableStep) {
+	earlier := storeTraffic(b, s)
 	before := settle(b, s)
 	began := time.Now()
 	sum := s.run(step)
@@ -73,6 +74,10 @@ func (f *tableFigures) measure(b *testing.B, s tableServer, step tableStep) {
 	rows := float64(step.rows)
 	f.add(s, step.operation+", CPU µs", cpu.Seconds()*1e6/rows)
 	f.add(s, step.operation+", thousand/s", rows/elapsed.Seconds()/1000)
+	if traffic := storeTraffic(b, s); traffic != nil {
+		f.add(s, step.operation+", bytes to the store", (traffic["sent_bytes"]-earlier["sent_bytes"])/rows)
+		f.add(s, step.operation+", requests for a million", (traffic["requests"]-earlier["requests"])*1e6/rows)
+	}
 }
 
 // storedMiB is the disk space of the files below dir.

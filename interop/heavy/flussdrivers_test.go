@@ -32,6 +32,7 @@ import (
 type tableServer struct {
 	name, dir string
 	pid       int
+	httpAddr  string // empty for a peer
 	// run returns the sum of the customers that the step has read.
 	run func(tableStep) int64
 }
@@ -156,7 +157,7 @@ func driveTidemark(b *testing.B, s *server.Server) tableServer {
 	client, err := tableclient.Dial(s.FlightAddr())
 	require.NoError(b, err)
 	b.Cleanup(func() { _ = client.Close() })
-	return tableServer{name: "Tidemark", dir: s.DataDir(), pid: s.PID(), run: func(step tableStep) (sum int64) {
+	return tableServer{name: "Tidemark", dir: s.DataDir(), pid: s.PID(), httpAddr: s.HTTPAddr(), run: func(step tableStep) (sum int64) {
 		switch step.operation {
 		case "create":
 			var options protocol.Options
@@ -196,7 +197,7 @@ func drivePlainFlight(b *testing.B, s *server.Server) tableServer {
 	require.NoError(b, err)
 	b.Cleanup(func() { _ = client.Close() })
 	own := driveTidemark(b, s)
-	return tableServer{name: "Tidemark, plain DoPut", dir: own.dir, pid: own.pid, run: func(step tableStep) int64 {
+	return tableServer{name: "Tidemark, plain DoPut", dir: own.dir, pid: own.pid, httpAddr: own.httpAddr, run: func(step tableStep) int64 {
 		if step.operation != "append" {
 			return own.run(step)
 		}

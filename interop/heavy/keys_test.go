@@ -4,6 +4,10 @@ package heavy
 
 import (
 	"fmt"
+	"io"
+	"net/http"
+	"regexp"
+	"strconv"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -12,6 +16,29 @@ import (
 	"github.com/tidemark-io/tidemark/interop/harness"
 	"github.com/tidemark-io/tidemark/interop/server"
 )
+
+var storeMetric = regexp.MustCompile(`(?m)^tidemark_objstore_(requests|sent_bytes)_total\S* (\S+)$`)
+
+// storeTraffic returns the "requests" and "sent_bytes" of a server to its object store so far, and none for a peer.
+func storeTraffic(b *testing.B, s tableServer) map[string]float64 {
+	if s.httpAddr == "" {
+		return nil
+	}
+	request, err := http.NewRequestWithContext(b.Context(), http.MethodGet, "http://"+s.httpAddr+"/metrics", nil)
+	require.NoError(b, err)
+	response, err := http.DefaultClient.Do(request)
+	require.NoError(b, err)
+	defer func() { _ = response.Body.Close() }()
+	page, err := io.ReadAll(response.Body)
+	require.NoError(b, err)
+	sums := map[string]float64{}
+	for _, match := range storeMetric.FindAllStringSubmatch(string(page), -1) {
+		value, err := strconv.ParseFloat(match[2], 64)
+		require.NoError(b, err)
+		sums[match[1]] += value
+	}
+	return sums
+}
 
 // insertAndUse inserts some keys in random order, and then updates and looks up so many random ones.
 func (f *tableFigures) insertAndUse(b *testing.B, s tableServer, keys, uses int64) {
@@ -22,7 +49,8 @@ func (f *tableFigures) insertAndUse(b *testing.B, s tableServer, keys, uses int6
 }
 
 // BenchmarkKeys prints the server's CPU time for the rows of [BenchmarkFluss] in a primary-key table: with few keys, with ten times as
-// many, and with more than its caches hold. Each case has a new server, of this tree and of the last release.
+// many, with more than their share of a memory limit holds, and with ten times the limit.
+// Each case has a new server, of this tree and of the last release.
 // Run it on Linux with -benchtime 1x.
 func BenchmarkKeys(b *testing.B) {
 	release, err := driver.Env{Install: install}.Program(true)
@@ -36,6 +64,8 @@ func BenchmarkKeys(b *testing.B) {
 		{name: "tenth", keys: 200_000, uses: 200_000},
 		{name: "all", keys: 2_000_000, uses: 2_000_000},
 		{name: "1GiB", keys: 2_000_000, uses: 500_000, args: []string{"--memory-limit", "1GiB"}},
+		{name: "3million", keys: 3_000_000, uses: 1_000_000, args: []string{"--memory-limit", "1GiB"}},
+		{name: wideTable, args: []string{"--memory-limit", fmt.Sprintf("%dMiB", smallLimitMiB)}},
 	} {
 		f := &tableFigures{sums: map[tableStep]int64{}}
 		for _, build := range builds {
@@ -46,6 +76,10 @@ func BenchmarkKeys(b *testing.B) {
 				b.Cleanup(func() { require.NoError(b, process.Kill()) })
 				s, keys := driveTidemark(b, process), scaled(c.keys)
 				s.name = fmt.Sprintf("%s, %s", c.name, build[0])
+				if c.name == wideTable {
+					f.largeKeyedTable(b, s)
+					return
+				}
 				f.insertAndUse(b, s, keys, scaled(c.uses))
 				f.measure(b, s, tableStep{operation: "scan", table: "keyed", rows: keys})
 				f.add(s, "stored MiB", storedMiB(b, s.dir))

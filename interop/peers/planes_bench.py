@@ -5,6 +5,8 @@ Usage: go run ./bench python venv planes_bench.py [COPIES [ROUNDS]]
 
 import importlib.metadata
 import io
+import random
+import re
 import statistics
 import sys
 import zipfile
@@ -16,7 +18,7 @@ from pathlib import Path
 import pyarrow as pa
 import pyarrow.csv
 import pyarrow.parquet
-from bench_rig import Tidemark, ask, cpu_seconds, figure, timed
+from bench_rig import Tidemark, ask, cpu_seconds, figure, memory_mib, timed
 from capture_rig import scratch, until
 from pyarrow import flight
 
@@ -42,19 +44,42 @@ def scan(client: flight.FlightClient, headers: list[tuple[bytes, bytes]], keep: 
     return [chunk.data for endpoint in endpoints for chunk in client.do_get(endpoint.ticket, options) if keep]
 
 
+def store_total(server: Tidemark, name: str) -> float:
+    return sum(map(float, re.findall(rf"^tidemark_objstore_{name}_total\S* (\S+)", server.get("/metrics"), re.MULTILINE)))
+
+
+def put(stack: ExitStack, server: Tidemark, name: str, table: pa.Table, copies: int) -> dict[str, float]:
+    """Writes a new table without compression, and returns what a row has cost once it is uploaded."""
+    rows = copies * len(table)
+    server.db.create_table(name, table.schema)
+    sent, requests = store_total(server, "sent_bytes"), store_total(server, "requests")
+    before = cpu_seconds(server.pid)
+    client = stack.enter_context(flight.connect(f"grpc://{server.flight}"))
+    writer, _ = client.do_put(flight.FlightDescriptor.for_path(name), table.schema)
+    with writer:
+        for _ in range(copies):
+            writer.write_table(table, max_chunksize=BATCH_ROWS)
+    until("the server has uploaded the rows", server.is_quiet)
+    return {
+        "plain DoPut with its upload, ns in the server": (cpu_seconds(server.pid) - before) / rows * 1e9,
+        "bytes sent to the store": (store_total(server, "sent_bytes") - sent) / rows,
+        "requests to the store, for a million": (store_total(server, "requests") - requests) / rows * 1e6,
+    }
+
+
+def random_integers(rows: int) -> pa.Table:
+    """Returns rows of 128 bytes that do not compress."""
+    buffers = {f"c{i}": pa.py_buffer(random.Random(i).randbytes(8 * rows)) for i in range(16)}
+    return pa.table({name: pa.Array.from_buffers(pa.int64(), rows, [None, values]) for name, values in buffers.items()})
+
+
 def measure(stack: ExitStack, flights: pa.Table, copies: int, released: bool) -> dict[str, float]:
     rows = copies * len(flights)
     directory = scratch(stack)
     args = ("--store", f"file://{directory}/store", "--upload.interval", "1s")
     server = Tidemark(stack, *args, data=directory / "data", released=released)
-    server.db.create_table("flights", flights.schema)
-    before = cpu_seconds(server.pid)
-    writer, _ = stack.enter_context(flight.connect(f"grpc://{server.flight}")).do_put(DESCRIPTOR, flights.schema)
-    with writer:
-        for _ in range(copies):
-            writer.write_table(flights, max_chunksize=BATCH_ROWS)
-    until("the server has uploaded the rows", server.is_quiet)
-    figures = {"plain DoPut with its upload, ns in the server": (cpu_seconds(server.pid) - before) / rows * 1e9}
+    figures = put(stack, server, "flights", flights, copies)
+    figures["peak MiB of the whole write"] = memory_mib("Peak", server.pid)
     ask("stop", pid=server.pid)
     figures["bytes in the store"] = sum(file.stat().st_size for file in (directory / "store").rglob("*") if file.is_file()) / rows
 
@@ -66,6 +91,8 @@ def measure(stack: ExitStack, flights: pa.Table, copies: int, released: bool) ->
         figures[f"scan by {name}, ns in server and client"] = timed(server.pid, partial(scan, client, headers))[2] / rows * 1e9
         figures[f"scan by {name}, bytes on the network"] = (loopback_bytes() - sent) / rows
         assert pa.Table.from_batches(scan(client, headers, keep=True)).equals(pa.concat_tables([flights] * copies)), "the rows differ"
+    for name, value in put(stack, server, "random", random_integers(len(flights)), copies).items():
+        figures[f"random integers: {name}"] = value
     return figures
 
 
