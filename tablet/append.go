@@ -127,7 +127,7 @@ func (t *Tablet) encode(rows arrow.RecordBatch, o AppendOptions) (arrowbatch.Bat
 		return nil, kindError{ErrInvalid, err}
 	}
 	defer converted.Release()
-	batch, err := assemble(header, converted, changes)
+	batch, err := t.assemble(header, converted, changes)
 	if err != nil {
 		return nil, kindError{ErrInvalid, err}
 	}
@@ -136,7 +136,7 @@ func (t *Tablet) encode(rows arrow.RecordBatch, o AppendOptions) (arrowbatch.Bat
 
 // assemble refuses what a read would refuse: arrow-go's builders accept, for example, text that is not UTF-8. It checks the caller's
 // buffers, since those of the batch are not aligned and would be copied.
-func assemble(header arrowbatch.Header, rows arrow.RecordBatch, changes []byte) (arrowbatch.Batch, error) {
+func (t *Tablet) assemble(header arrowbatch.Header, rows arrow.RecordBatch, changes []byte) (arrowbatch.Batch, error) {
 	message, err := arrowbatch.NewMessage(rows, arrowbatch.None)
 	if err != nil {
 		return nil, err
@@ -144,7 +144,7 @@ func assemble(header arrowbatch.Header, rows arrow.RecordBatch, changes []byte) 
 	if _, err := message.Decode(rows.Schema()); err != nil {
 		return nil, err
 	}
-	return arrowbatch.Assemble(header, message, changes)
+	return arrowbatch.Assemble(header, t.log.CompressLarge(message, header.SchemaID), changes)
 }
 
 func (t *Tablet) encodeChanges(changes []Change, rows int64) ([]byte, error) {

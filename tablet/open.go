@@ -32,7 +32,8 @@ type Config struct {
 	// never null; the tablet does not compare their values. For an existing tablet it is nil or the same as before.
 	PrimaryKey []string
 	// Retention trims the rows that were appended longer ago, and RetentionBytes those beyond about so many bytes of newer rows. They
-	// are applied while the tablet is open and when it closes, and are not stored. Zero is no limit.
+	// are applied while the tablet is open and when it closes, and are not stored. Zero is no limit. An append of 64 KiB or
+	// more counts with its compressed size.
 	Retention      time.Duration
 	RetentionBytes int64
 }

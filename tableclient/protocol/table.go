@@ -61,7 +61,7 @@ type Options struct {
 	RetentionMs    int64 `json:"retention_ms,omitempty"`
 	RetentionBytes int64 `json:"retention_bytes,omitempty"`
 	// Compression is "none", "lz4" or "zstd". If empty, a batch is stored with the codec that it was sent with, and a
-	// large one that was sent uncompressed gets zstd in the background.
+	// large one that was sent uncompressed is compressed by the server.
 	Compression string `json:"compression,omitempty"`
 	// AddColumns lets a write add the columns and struct fields that the table lacks, and give a type to those of type null.
 	AddColumns bool `json:"add_columns,omitempty"`

@@ -174,7 +174,11 @@ func (t *Tablet) writeWithin(ctx context.Context, w Write, entries []entry, entr
 		return t.o.Log.Skip(w.WriterID, w.Sequence), nil
 	}
 	header, rows := arrowbatch.Header{SchemaID: m.stored.newest.ID, WriterID: w.WriterID, Sequence: w.Sequence}, m.stored.decode()
-	batch, err := arrowbatch.Encode(header, rows, m.changes, w.Codec)
+	message, err := arrowbatch.NewMessage(rows, w.Codec)
+	if err != nil {
+		return nil, err
+	}
+	batch, err := arrowbatch.Assemble(header, t.o.Log.CompressLarge(message, header.SchemaID), m.changes)
 	if errors.Is(err, arrowbatch.ErrTooLarge) && w.Codec != arrowbatch.Zstd {
 		batch, err = arrowbatch.Encode(header, rows, m.changes, arrowbatch.Zstd)
 	}

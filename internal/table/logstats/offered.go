@@ -31,8 +31,11 @@ type offeredBatch struct {
 }
 
 // Offer summarises a batch that was just appended from its uncompressed message, and keeps no reference to either. newest is the
-// table's newest schema; a batch of another is left to the background work.
+// table's newest schema; a batch of another is left to the background work, as is one that was stored uncompressed.
 func (c *Cache) Offer(bucket meta.BucketID, b arrowbatch.Batch, plain arrowbatch.Message, newest arrowcast.Version) {
+	if stored, err := b.Message(); err != nil || stored.Codec == arrowbatch.None {
+		return
+	}
 	h, fields := b.Header(), zoneFields(newest)
 	count := ((h.End()-1)/ZoneRows - h.BaseOffset/ZoneRows + 1) * int64(len(fields))
 	limit := min(maxOfferedBytes, c.o.MemoryBytes/2)

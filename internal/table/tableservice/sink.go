@@ -222,6 +222,7 @@ func (s *sink) append(ctx context.Context, info protocol.PutBatch, c compression
 		if err != nil {
 			return nil, err
 		}
+		m = s.local.Log.CompressLarge(m, header.SchemaID)
 		if batches[i], err = arrowbatch.Assemble(header, m, nil); err != nil {
 			return nil, err
 		}
@@ -234,7 +235,7 @@ func (s *sink) append(ctx context.Context, info protocol.PutBatch, c compression
 		return nil, s.writer.writes.nodes.redirect(s.bucket, err)
 	}
 	s.writer.overlapped = pending.Batches[0].Overlap != nil
-	if s.writer.writes.statistics != nil && c.received.Codec != arrowbatch.None && c.codec != arrowbatch.None && !pending.Batches[0].Duplicate {
+	if s.writer.writes.statistics != nil && !pending.Batches[0].Duplicate {
 		for i, m := range messages {
 			s.writer.writes.statistics.Offer(bucketID(s.bucket), batches[i], m, s.writer.table.Newest())
 		}

@@ -281,7 +281,7 @@ func (w *Writer) compressionOf(batch Input) compression {
 }
 
 // isMostlyNull reports whether compression would save nearly all of a batch, since a null takes as much space as a value. Jobs
-// otherwise leave compression to the upload, so that the write-ahead log and the cache would hold all those nulls.
+// otherwise leave compression to the tablet, so that all those nulls would be sent to other nodes and readers.
 func isMostlyNull(rows arrow.RecordBatch) bool {
 	const minRows, cellsPerValue = 64, 8
 	if rows.NumRows() < minRows {

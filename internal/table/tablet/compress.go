@@ -1,25 +1,67 @@
 package tablet
 
-import "github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
+import (
+	"github.com/apache/arrow-go/v18/arrow"
 
-// compress is the [stream.Rewrite] of a tablet. It keeps a batch that would shrink by less than an eighth, since every read
-// would pay for decompressing it.
-func (t *Tablet) compress(payload []byte) []byte {
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
+)
+
+const (
+	// largeMessageBytes is the size from which rows are compressed before the write-ahead log. Smaller batches wait for their upload,
+	// which spares their writers and tail readers the delay.
+	largeMessageBytes = 64 << 10
+	// Rows stay uncompressed unless they shrink by one part in savingFraction, since every read pays for decompressing them.
+	savingFraction = 8
+)
+
+// CompressLarge returns the message to put into a batch for this tablet: m itself, unless that is uncompressed, large and shrinks.
+// Writers must call it, since the upload compresses only small batches. A message that is too large for a batch stays so.
+func (t *Tablet) CompressLarge(m arrowbatch.Message, schemaID int16) arrowbatch.Message {
+	size := m.Size()
+	if size < largeMessageBytes || size > arrowbatch.MaxBytes {
+		return m
+	}
+	codec, schema := t.codecFor(m, schemaID)
+	saving := size / savingFraction
+	if codec == arrowbatch.None || !m.MaySave(schema, codec, saving/2) { // half, since it is an estimate
+		return m
+	}
+	compressed, err := m.Compress(schema, codec)
+	if err != nil || compressed.Size() > size-saving {
+		return m
+	}
+	return compressed
+}
+
+// compressSmall is the [stream.Rewrite] of a tablet. A large batch that is still uncompressed has already failed to shrink.
+func (t *Tablet) compressSmall(payload []byte) []byte {
 	if len(payload) < arrowbatch.MinCompressedBytes {
 		return nil
 	}
 	b := arrowbatch.Batch(payload)
-	if m, err := b.Message(); err != nil || m.Codec != arrowbatch.None {
+	m, err := b.Message()
+	if err != nil || m.Size() >= largeMessageBytes {
 		return nil
 	}
-	codec := t.o.BackgroundCodec()
-	schema := t.o.Schema(b.Header().SchemaID)
-	if codec == arrowbatch.None || schema == nil {
+	codec, schema := t.codecFor(m, b.Header().SchemaID)
+	if codec == arrowbatch.None {
 		return nil
 	}
 	compressed, err := b.Compress(schema, codec)
-	if err != nil || len(compressed) > len(b)-len(b)/8 {
+	if err != nil || len(compressed) > len(b)-len(b)/savingFraction {
 		return nil
 	}
 	return compressed
+}
+
+// codecFor returns [arrowbatch.None] for a message that is to stay as it is.
+func (t *Tablet) codecFor(m arrowbatch.Message, schemaID int16) (arrowbatch.Codec, *arrow.Schema) {
+	if m.Codec != arrowbatch.None || t.o.BackgroundCodec == nil {
+		return arrowbatch.None, nil
+	}
+	schema := t.o.Schema(schemaID)
+	if schema == nil {
+		return arrowbatch.None, nil
+	}
+	return t.o.BackgroundCodec(), schema
 }

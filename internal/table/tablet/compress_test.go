@@ -37,7 +37,9 @@ func alwaysZstd() arrowbatch.Codec { return arrowbatch.Zstd }
 
 // appendRows returns the batch as the tablet has stamped it.
 func (r *rig) appendRows(rows arrow.RecordBatch, h arrowbatch.Header, changes []byte, source *arrowbatch.Source) arrowbatch.Batch {
-	b, err := arrowbatch.Encode(h, rows, changes, arrowbatch.None)
+	m, err := arrowbatch.NewMessage(rows, arrowbatch.None)
+	require.NoError(r.t, err)
+	b, err := arrowbatch.Assemble(h, r.CompressLarge(m, h.SchemaID), changes)
 	require.NoError(r.t, err)
 	b, err = b.WithSource(source)
 	require.NoError(r.t, err)
@@ -141,5 +143,44 @@ func TestBackgroundCompressionKeepsChangesAndSourcesAndSkipsWhatDoesNotShrink(t 
 		<-time.After(5 * time.Minute)
 		r.crash()
 		require.Equal(r.t, []arrowbatch.Codec{arrowbatch.Zstd, arrowbatch.None, arrowbatch.None}, r.codecsOf(written))
+	})
+}
+
+func TestALargeBatchIsCompressedBeforeTheWALAndSurvivesACrash(t *testing.T) {
+	for _, codec := range []arrowbatch.Codec{arrowbatch.None, arrowbatch.Zstd, arrowbatch.Planes} {
+		runCompressing(t, func() arrowbatch.Codec { return codec }, true, func(r *rig) {
+			rows := arrowtest.Rows(r.t, schema, strings.Repeat(fmt.Sprintf(`[1,"%s"]`, strings.Repeat("a", 40_000)), 2))
+			h, changes := arrowbatch.Header{WriterID: 7}, []byte{arrowbatch.Insert, arrowbatch.Delete}
+			r.appendRows(rows, h, changes, nil)
+			written, err := arrowbatch.Encode(h, rows, changes, arrowbatch.None)
+			require.NoError(r.t, err)
+			written.Stamp(0, r.Clock.Load(), r.Options.LeaderEpoch)
+			require.Equal(r.t, codec != arrowbatch.None, r.Size() < 1000)
+			r.crash()
+			r.appendRows(rows, h, changes, nil) // a retry
+			require.Equal(r.t, []arrowbatch.Codec{codec}, r.codecsOf([]arrowbatch.Batch{written}))
+		})
+	}
+}
+
+func TestALargeBatchThatDoesNotShrinkIsNotTriedAgainAtItsUpload(t *testing.T) {
+	var attempts atomic.Int64
+	counting := func() arrowbatch.Codec {
+		attempts.Add(1)
+		return arrowbatch.Zstd
+	}
+	runCompressing(t, counting, false, func(r *rig) {
+		text, random := make([]byte, 100_000), rand.New(rand.NewPCG(1, 2))
+		for i := range text {
+			text[i] = byte(random.IntN(128))
+		}
+		noise := array.NewRecordBuilder(memory.DefaultAllocator, schema)
+		noise.Field(0).(*array.Int64Builder).Append(1)
+		noise.Field(1).(*array.StringBuilder).Append(string(text))
+		written := r.appendRows(noise.NewRecordBatch(), arrowbatch.Header{WriterID: -1, Sequence: -1}, nil, nil)
+		<-time.After(5 * time.Minute)
+		r.crash()
+		require.Equal(r.t, []arrowbatch.Codec{arrowbatch.None}, r.codecsOf([]arrowbatch.Batch{written}))
+		require.EqualValues(r.t, 1, attempts.Load())
 	})
 }

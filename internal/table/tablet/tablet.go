@@ -7,7 +7,8 @@
 //
 // # Compression
 //
-// A tablet compresses raw batches during their upload, through its stream's rewrite hook, if that saves an eighth. The log cache
+// A tablet compresses a raw batch once, if that saves an eighth. [Tablet.CompressLarge] does so before a large one is appended, unless
+// samples of it do not shrink. A small one is compressed during its upload, through the stream's rewrite hook. The log cache then
 // keeps the uncompressed form, so a batch's offsets are fixed, but not its length or CRC.
 //
 // Unless a table names a codec, what the node compresses gets byte planes. Those are not Arrow IPC, so a reader gets
@@ -62,8 +63,8 @@ type Options struct {
 	Changelog bool
 	// NeverSkips promises that [Tablet.Skip] is not called, so that a changelog checks sequences as strictly as any other log.
 	NeverSkips bool
-	// BackgroundCodec returns the compression that uncompressed batches get on their way from the write-ahead log to a data
-	// object. It may be nil for none.
+	// BackgroundCodec returns the compression that uncompressed batches get: large ones in CompressLarge, and others on their way
+	// from the write-ahead log to a data object. It may be nil for none.
 	BackgroundCodec func() arrowbatch.Codec
 	// WriterTTL defaults to [DefaultWriterTTL], Now to the system clock.
 	WriterTTL time.Duration
@@ -129,7 +130,7 @@ func Open(ctx context.Context, o Options) (*Tablet, error) {
 		return nil, errors.Join(err, s.Close(ctx))
 	}
 	if o.BackgroundCodec != nil {
-		s.SetRewrite(t.compress)
+		s.SetRewrite(t.compressSmall)
 	}
 	return t, nil
 }

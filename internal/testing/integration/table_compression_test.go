@@ -58,6 +58,8 @@ func (f *tableFixture) tripCodecsWith(ctx context.Context, bucket protocol.Bucke
 func TestTable_WritersCompressLargeBatchesUnlessTheyOrTheTableSayOtherwise(t *testing.T) {
 	const none, lz4, zstd = arrowbatch.None, arrowbatch.LZ4, arrowbatch.Zstd
 	f := startTables(t)
+	// Such a reader gets uncompressed what the server has compressed, which tells it from what the writer has.
+	onLoopback := metadata.AppendToOutgoingContext(f.ctx, protocol.AcceptCompressionHeader, "zstd", protocol.LoopbackHeader, "true")
 	for i, c := range []struct {
 		table, writer string
 		want          []arrowbatch.Codec
@@ -69,7 +71,7 @@ func TestTable_WritersCompressLargeBatchesUnlessTheyOrTheTableSayOtherwise(t *te
 		{"lz4", "zstd", []arrowbatch.Codec{lz4, lz4}},
 		{"", "none", []arrowbatch.Codec{none, none}},
 	} {
-		require.Equal(t, c.want, f.tripCodecs(f.writeTrips(fmt.Sprint("t", i), c.table, c.writer)), c)
+		require.Equal(t, c.want, f.tripCodecsWith(onLoopback, f.writeTrips(fmt.Sprint("t", i), c.table, c.writer)), c)
 	}
 }
 
@@ -119,5 +121,21 @@ func TestTable_BytePlanesAreSentUncompressedOnLoopbackUnlessTheTableHasACodec(t 
 		require.NoError(t, err)
 		require.Equal(t, []arrowbatch.Codec{arrowbatch.None, want}, f.tripCodecsWith(onLoopback, bucket), name)
 		require.Equal(t, []arrowbatch.Codec{arrowbatch.None, want}, f.tripCodecsWith(f.ctx, bucket), name)
+	}
+}
+
+func TestTable_LargePlainWritesAreCompressedBeforeTheyAreAcknowledged(t *testing.T) {
+	f := startTables(t)
+	for kind, key := range map[string][]string{"log": nil, "keyed": {"id"}} {
+		appended := func(compression string) int64 {
+			name := kind + compression
+			table, err := f.CreateTable(f.ctx, name, sampledata.TripSchema, protocol.Options{PrimaryKey: key, Compression: compression})
+			require.NoError(t, err)
+			w, err := f.NewWriter(f.ctx, name, tableclient.WriterOptions{Compression: "none"})
+			require.NoError(t, err)
+			require.NoError(t, errors.Join(w.Write(sampledata.Trips(0, 2000)), w.Close()))
+			return f.scannedBytes(table.Buckets[0].Bucket) // from the log cache, which has what the WAL has
+		}
+		require.Less(t, appended(""), appended("none")/2, kind)
 	}
 }
