@@ -111,6 +111,9 @@ func (n *Node) openSQLWorkers(finished func(call, code string, took time.Duratio
 		n.log.Info("SQL beyond simple selections is off; --sql turns it on")
 		return nil
 	}
+	if n.config.MemoryLimit >= c.TotalMemory { // the workers then count on up to half of the total being unused
+		n.memory.Withhold(c.TotalMemory / 2)
+	}
 	pool := sqlpool.New(sqlpool.Options{
 		Python: c.Python, Workers: c.Workers, Memory: c.Memory, TotalMemory: c.TotalMemory, Timeout: c.Timeout, Log: n.log,
 		Finished: observe.SQLRequests(n.env.Reg), Forward: n.forwardSQL(false),

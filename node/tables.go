@@ -74,6 +74,7 @@ func (n *Node) openTables(context.Context) error {
 		NodeID: c.NodeID, NodeEpoch: n.member.Epoch, Meta: n.meta, Catalog: n.tables, Streams: n.streams, Standalone: !n.clustered,
 		Memory: n.memory, WriterTTL: c.Tables.WriterTTL, Now: c.Now, Log: n.log, Failures: n.env.Failures,
 		PurgeInterval: n.streams.CompactInterval(), Lake: n.lakes, RenewCatalog: n.streams.RenewCatalog, Hold: n.holds().OfChangelog,
+		KVOpenFiles: c.MaxOpenFiles / 8, // by default, half of the descriptors that logs' caches and connections leave
 	}
 	if lease := n.cluster.ReadLease(); lease != nil {
 		n.tables.AnnounceWith(lease.Announce)

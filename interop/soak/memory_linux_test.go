@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"regexp"
+	"slices"
 	"strconv"
 	"sync/atomic"
 	"testing"
@@ -34,11 +35,48 @@ const (
 	rowsPerBatch = 19_000
 )
 
-// MEMORY_ROUNDS=20 makes it write ten times as much.
+const borrowedBytes = "tidemark_tablet_kv_borrowed_bytes"
+
+func startLimited(t *testing.T) *soak {
+	return start(t, []string{fmt.Sprint("--memory-limit=", memoryLimit), "--log-level=warn"})
+}
+
 func TestEverythingAtOnceStaysWithinAContainer(t *testing.T) {
+	everythingAtOnce(t, startLimited(t))
+}
+
+func TestKeysReturnBorrowedMemoryWhenTopicsAndScansBegin(t *testing.T) {
+	const batchRows, maxBatches = 2000, 1000
+	s := startLimited(t)
+	_, err := s.tables.CreateTable(s.ctx, "cached", schema, protocol.Options{PrimaryKey: []string{"id"}})
+	require.NoError(t, err)
+	payloads := slices.Repeat([]string{payload()}, batchRows) // so that the changelog leaves its caches idle
+	var borrowed float64
+	for batch := 0; borrowed < memoryLimit/4; batch += 10 {
+		require.Less(t, batch, maxBatches, "only %.0f bytes were borrowed", borrowed)
+		require.NoError(t, s.writeLarge("cached", batch, 10, payloads))
+		borrowed = s.metrics()[borrowedBytes]
+	}
+
+	// The scans also keep the table open, so that only the pressure can make it return memory.
+	var (
+		done  atomic.Bool
+		scans errgroup.Group
+	)
+	scans.Go(func() error { return s.queryUntil(s.ctx, "cached", &done) })
+	everythingAtOnce(t, s)
+	left := s.metrics()[borrowedBytes]
+	done.Store(true)
+	require.NoError(t, scans.Wait())
+	t.Logf("borrowed: %.0f MiB before, %.0f after", borrowed/(1<<20), left/(1<<20))
+	require.Less(t, left, borrowed)
+	require.NotContains(t, s.server.Output(), "too much for its memory limit")
+}
+
+// everythingAtOnce writes and reads topics and tables, and checks the peak of memory. MEMORY_ROUNDS=20 makes it write ten times as much.
+func everythingAtOnce(t *testing.T, s *soak) {
 	rounds, err := strconv.Atoi(cmp.Or(os.Getenv("MEMORY_ROUNDS"), "2"))
 	require.NoError(t, err, "MEMORY_ROUNDS")
-	s := start(t, []string{fmt.Sprint("--memory-limit=", memoryLimit), "--log-level=warn"})
 	lake := protocol.Options{Buckets: 2, Lake: true, LakeFreshnessMs: lakeFreshnessMs}
 	keyed := lake
 	keyed.PrimaryKey = []string{"id"}

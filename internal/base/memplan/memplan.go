@@ -1,11 +1,12 @@
 // Package memplan divides the memory limit of a node. Every use that grows with the limit has its share here, and nowhere else.
 //
 // Caches and buffers that fill up by themselves have shares of their own. Calls in progress draw on one pool, so that each
-// kind can have much while the others are idle. A test checks the sum.
+// kind can have much while the others are idle. A test checks the sum. Memory that is not in use can be lent: see [Plan.Loan].
 package memplan
 
 import (
 	"cmp"
+	"sync/atomic"
 
 	"github.com/tidemark-io/tidemark/internal/base/budget"
 )
@@ -88,8 +89,9 @@ var OpenBuckets = Share{divisor: 4, unlimited: gib}
 
 // Plan is the memory of one node. The zero value has no limit.
 type Plan struct {
-	limit int64
-	pool  *budget.Pool
+	limit    int64
+	pool     *budget.Pool
+	withheld *atomic.Int64 // see Withhold
 }
 
 // New returns the plan for a memory limit in bytes, which is 0 if there is none.
@@ -97,7 +99,7 @@ func New(limit int64) Plan {
 	if limit <= 0 {
 		return Plan{}
 	}
-	return Plan{limit: limit, pool: budget.NewPool(poolBytes(limit))}
+	return Plan{limit: limit, pool: budget.NewPool(poolBytes(limit)), withheld: new(atomic.Int64)}
 }
 
 func poolBytes(limit int64) int64 { return limit / 8 * poolEighths }

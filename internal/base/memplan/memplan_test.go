@@ -23,3 +23,16 @@ func TestAShareKeepsItsBounds(t *testing.T) {
 		require.Equal(t, want, s.Of(limit), "limit %d", limit)
 	}
 }
+
+func TestALoanIsWhatTheProcessAndItsWorkersLeave(t *testing.T) {
+	plan := New(800)
+	for needed, want := range map[int64]int64{0: 300, 428: 100, 528: 0, 900: 0} {
+		require.Equal(t, want, plan.Loan(needed), "%d bytes are needed", needed)
+	}
+	copied := plan
+	plan.Withhold(400)
+	require.EqualValues(t, 64, copied.Loan(200))
+
+	New(0).Withhold(400)
+	require.Zero(t, New(0).Loan(0))
+}

@@ -15,6 +15,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/budget"
 	"github.com/tidemark-io/tidemark/internal/base/filefilter"
 	"github.com/tidemark-io/tidemark/internal/base/memplan"
+	"github.com/tidemark-io/tidemark/internal/base/memwatch"
 	"github.com/tidemark-io/tidemark/internal/base/scratchfs"
 )
 
@@ -30,7 +31,7 @@ const (
 	// compaction rewrites the base level.
 	compactionDepth = 4
 	maxSublevels    = 12 // of level 0, at which writes wait for compactions; Pebble's default
-	maxOpenFiles    = 512
+	minOpenFiles    = 512
 	smallWriteBytes = 128 << 10 // of changes; a tablet merges one write at a time
 
 	// The bytes of all downloads in flight. With 40 ms a request, two thirds of the most read 1.6 GB/s.
@@ -40,11 +41,13 @@ const (
 // Counters accumulate what KV tablets have done.
 type Counters struct {
 	WrittenRows, LookedUpKeys, Snapshots, UploadedBytes, RestoredBytes, ReplayedRows atomic.Int64
+	// BorrowedBytes is what the row cache held beyond its share at the last garbage collection.
+	BorrowedBytes atomic.Int64
 }
 
 // Env is the directory and the memory that a node's KV tablets share. An eighth of the memory is for prewrite buffers, and
 // three eighths for the row cache. The other half is Pebble's block cache, which gives up what buffers, key filters and downloads take. Buffers
-// take at most three quarters of it, or minBufferBytes each if that is more, and filters a quarter.
+// take at most three quarters of it, or minBufferBytes each if that is more, and filters a quarter. The row cache also borrows idle memory.
 type Env struct {
 	fs       vfs.FS
 	dir      string
@@ -56,6 +59,9 @@ type Env struct {
 	rows     *rowCache
 	prewrite *budget.Budget
 	merging  *Workspace
+
+	plan          memplan.Plan
+	stopBorrowing func()
 
 	compactionSlots chan struct{}
 	// The bytes of downloads in flight: those for which a read or a small tablet waits, and the others.
@@ -79,9 +85,9 @@ type Env struct {
 }
 
 // NewEnv returns an environment with the plan's shares for primary-key buckets. Of the files in dir, only the copies of snapshots
-// stay. An empty dir keeps the files in memory, for tests.
-func NewEnv(dir string, plan memplan.Plan, counters *Counters, log *slog.Logger) (*Env, error) {
-	e := &Env{fs: scratchfs.New(vfs.Default), dir: dir, log: log, counters: counters, tablets: map[*Tablet]struct{}{}}
+// stay. An empty dir keeps the files in memory, for tests. Reads keep openFiles open, or minOpenFiles if that is more.
+func NewEnv(dir string, plan memplan.Plan, openFiles int, counters *Counters, log *slog.Logger) (*Env, error) {
+	e := &Env{fs: scratchfs.New(vfs.Default), dir: dir, plan: plan, log: log, counters: counters, tablets: map[*Tablet]struct{}{}}
 	if dir == "" {
 		e.fs, e.dir = scratchfs.New(vfs.NewMem()), "kv"
 	} else if abs, err := filepath.Abs(dir); err == nil {
@@ -97,17 +103,19 @@ func NewEnv(dir string, plan memplan.Plan, counters *Counters, log *slog.Logger)
 	e.freeBufferBytes = e.allBufferBytes
 	e.maxBufferBytes, e.minIngestBytes = maxBufferBytes, minIngestBytes
 	e.merging = NewWorkspace(plan.NewBudget(memplan.KeyedWrites), smallWriteBytes)
-	e.cache, e.files = pebble.NewCache(memory/2), pebble.NewFileCache(4, maxOpenFiles)
+	e.cache, e.files = pebble.NewCache(memory/2), pebble.NewFileCache(4, max(openFiles, minOpenFiles))
 	e.minBlockBytes = blockBytesPerProcessor * int64(runtime.GOMAXPROCS(0))
 	inFlight := min(max(memory/4, minDownloadBytes), maxDownloadBytes)
 	e.urgentReads, e.bulkReads = budget.New(inFlight/3), budget.New(inFlight*2/3)
 	e.minBackgroundBytes = minBackgroundBytes
 	e.compactionSlots = make(chan struct{}, max(2, runtime.GOMAXPROCS(0)/2))
+	e.stopBorrowing = memwatch.AfterCollections(e.borrowIdleMemory)
 	return e, nil
 }
 
 // Close releases the caches and leaves the copies of snapshots. All tablets must be closed.
 func (e *Env) Close() error {
+	e.stopBorrowing()
 	e.files.Unref()
 	e.cache.Unref()
 	e.kept.close()
@@ -129,6 +137,7 @@ func (e *Env) unregister(t *Tablet) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	delete(e.tablets, t)
+	t.cached.close()
 	e.freeBufferBytes += t.bufferBytes * buffersPerTablet
 	e.buffered.Add(-t.active.bytes() - t.frozen.bytes())
 	e.filterBytes.Add(-t.filter.Load().bytes())
@@ -173,8 +182,9 @@ func (e *Env) pebbleOptions(fail func(error)) *pebble.Options {
 	// A read that misses the caches allocates and decompresses a block, so this takes half the time of 16 KiB. Smaller blocks gain
 	// little more, and slow down scans.
 	o.Levels[0].BlockSize = 4 << 10
-	o.Levels[0].BlockRestartInterval = 8   // a seek scans the keys between two restart points
-	o.Levels[0].IndexBlockSize = 256 << 10 // one level of index for most files
+	o.Levels[0].BlockRestartInterval = 8 // a seek scans the keys between two restart points
+	// The indexes of a large table do not fit the cache, so a read must need only a small part of one.
+	o.Levels[0].IndexBlockSize = 2 << 10
 	o.L0CompactionThreshold = 2 * compactionDepth
 	o.TargetFileSizes[0] = 8 << 20
 	return o

@@ -3,6 +3,7 @@ package kvtablet
 import (
 	"bytes"
 	"encoding/binary"
+	"math"
 	"sync/atomic"
 )
 
@@ -50,7 +51,37 @@ type slot struct {
 func newGeneration(memory int, allocated *atomic.Int64) generation {
 	data := memory / 5 * 4
 	pages := data/maxPageBytes + 1
-	return generation{pageBytes: data / pages, maxPages: pages, maxSlots: max(memory/5/slotBytes, minSlots), allocated: allocated}
+	g := generation{pageBytes: max(data/pages, 1), allocated: allocated}
+	g.resize(memory)
+	return g
+}
+
+// resize takes at least the memory that the generation began with. If it holds more, it frees its oldest pages and their rows.
+func (g *generation) resize(memory int) {
+	g.maxPages = min(memory/5*4/g.pageBytes, math.MaxUint16)
+	g.maxSlots = max(memory/5/slotBytes, minSlots)
+	if len(g.pages) <= g.maxPages && len(g.slots) <= g.maxSlots {
+		return
+	}
+	dropped := g.excessPages()
+	g.usedPages -= dropped
+	g.allocated.Add(int64((g.usedPages - len(g.pages)) * g.pageBytes))
+	g.pages = append([][]byte(nil), g.pages[dropped:][:g.usedPages]...)
+	g.rehash(len(g.slots), dropped)
+}
+
+// excessPages returns how many of the oldest pages must go for the other rows to fit maxPages and maxSlots.
+func (g *generation) excessPages() (pages int) {
+	rowsOf := make([]int, g.usedPages)
+	for _, s := range g.slots {
+		if s.hash != 0 {
+			rowsOf[s.page]++
+		}
+	}
+	for rows := g.usedSlots; rows > g.maxSlots*3/4 || g.usedPages-pages > g.maxPages; pages++ {
+		rows -= rowsOf[pages]
+	}
+	return pages
 }
 
 func (g *generation) firstSlot(hash uint32) int {
@@ -117,7 +148,7 @@ func (g *generation) fitsLastPage(size int) bool {
 
 func (g *generation) add(hash uint32, key, value []byte) {
 	if g.usedSlots >= len(g.slots)*3/4 {
-		g.growSlots()
+		g.rehash(max(len(g.slots)*3/2, minSlots), 0)
 	}
 	if !g.fitsLastPage(cachedHeaderBytes + len(key) + len(value)) {
 		g.startPage()
@@ -135,13 +166,17 @@ func (g *generation) add(hash uint32, key, value []byte) {
 	g.pages[last] = append(append(page, key...), value...)
 }
 
-func (g *generation) growSlots() {
+// rehash moves the rows to a table of up to so many slots, except for those of the first pages, which were dropped.
+func (g *generation) rehash(slots, droppedPages int) {
 	before := g.slots
-	g.slots = make([]slot, min(max(len(before)*3/2, minSlots), g.maxSlots))
+	g.slots = make([]slot, min(slots, g.maxSlots))
 	g.allocated.Add(int64(len(g.slots)-len(before)) * slotBytes)
+	g.usedSlots = 0
 	for _, s := range before {
-		if s.hash != 0 {
+		if s.hash != 0 && int(s.page) >= droppedPages {
+			s.page -= uint16(droppedPages)
 			*g.slotOf(s.hash) = s
+			g.usedSlots++
 		}
 	}
 }

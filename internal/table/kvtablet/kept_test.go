@@ -25,7 +25,7 @@ func tableFiles(t *testing.T, dir string) []string {
 func (r *rig) restart(dir string) (downloaded int64, err error) {
 	require.NoError(r.t, r.Close())
 	r.options.Env.kept.close() // its process has ended
-	env, err := NewEnv(dir, memplan.New(512<<20), &r.counters, slog.New(slog.DiscardHandler))
+	env, err := NewEnv(dir, memplan.New(512<<20), 0, &r.counters, slog.New(slog.DiscardHandler))
 	require.NoError(r.t, err)
 	r.t.Cleanup(func() {
 		r.close()

@@ -14,12 +14,16 @@ const (
 	maxCachedRow = 4 << 10 // bytes with the key; a larger row fills a block of Pebble's cache anyway
 	// prefetchKeys is how many keys are served under one lock. Their rows stay in the processor's first cache meanwhile.
 	prefetchKeys = 64
+	// The size changes in steps of one part in resizeSteps of the share, since shrinking rebuilds the hash tables.
+	resizeSteps = 4
 )
 
 // rowCache holds recently flushed and read values of all tablets. A hit takes two memory accesses, where Pebble searches
 // each level. It holds no pointer for each row, which the garbage collector would have to follow, grows only as
 // it is filled, and overwrites values in place.
 type rowCache struct {
+	share     int64        // bytes that it may hold without borrowing
+	openBytes atomic.Int64 // the sum of the open views' bytes
 	views     atomic.Uint64
 	allocated atomic.Int64 // bytes
 	shards    [cacheShards]cacheShard
@@ -32,8 +36,8 @@ type cacheShard struct {
 }
 
 func newRowCache(memory int64) *rowCache {
-	c := &rowCache{}
-	empty := newGeneration(int(min(memory/cacheShards/2, 1<<30)), &c.allocated)
+	c := &rowCache{share: memory}
+	empty := newGeneration(generationBytes(memory), &c.allocated)
 	for i := range c.shards {
 		c.shards[i].young = empty
 		c.shards[i].old = empty
@@ -41,16 +45,34 @@ func newRowCache(memory int64) *rowCache {
 	return c
 }
 
+func generationBytes(cacheBytes int64) int { return int(min(cacheBytes/cacheShards/2, 1<<30)) }
+
+// resize sets the bytes that the cache may hold, which are at least its share, and frees what it has beyond them.
+func (c *rowCache) resize(memory int64) {
+	memory -= (memory - c.share) % (c.share/resizeSteps + 1)
+	for i := range c.shards {
+		s := &c.shards[i]
+		s.mu.Lock()
+		s.young.resize(generationBytes(memory))
+		s.old.resize(generationBytes(memory))
+		s.mu.Unlock()
+	}
+}
+
 // cacheView is the part of a cache that belongs to one opening of a tablet. Its rows age out once that is closed.
 type cacheView struct {
 	cache  *rowCache
 	seed   maphash.Seed
 	prefix []byte
+	bytes  *atomic.Int64 // of the rows that it has added and not removed, evicted ones included
 }
 
 func (c *rowCache) newView() cacheView {
-	return cacheView{c, maphash.MakeSeed(), binary.AppendUvarint(nil, c.views.Add(1))}
+	return cacheView{c, maphash.MakeSeed(), binary.AppendUvarint(nil, c.views.Add(1)), new(atomic.Int64)}
 }
+
+// close keeps the cache from borrowing memory for the view's rows.
+func (v cacheView) close() { v.cache.openBytes.Add(-v.bytes.Swap(0)) }
 
 // hashedKey stands for the key of an entry. Its hash is not 0.
 type hashedKey struct {
@@ -113,9 +135,12 @@ func (v cacheView) resolve(entries []entry, indices []int32, memory *arena, limi
 
 // store replaces what the cache has for the keys of entries.
 func (v cacheView) store(entries []entry) {
+	var grown int64
 	v.visit(entries, allIndices(entries), func(shard *cacheShard, k hashedKey, key []byte) {
-		shard.put(k.hash, key, entries[k.index].value)
+		grown += int64(shard.put(k.hash, key, entries[k.index].value))
 	})
+	v.bytes.Add(grown)
+	v.cache.openBytes.Add(grown)
 }
 
 func allIndices(entries []entry) []int32 {
@@ -126,23 +151,27 @@ func allIndices(entries []entry) []int32 {
 	return all
 }
 
-func (s *cacheShard) put(hash uint32, key, value []byte) {
+// put returns the bytes of the row that it has added, less those of the row that it has removed.
+func (s *cacheShard) put(hash uint32, key, value []byte) (grown int) {
+	overhead := slotBytes + cachedHeaderBytes + len(key)
 	if row := s.find(hash, key); row != nil {
-		if len(value) <= row.space() {
+		if value != nil && len(value) <= row.space() {
 			row.setValue(value)
-			return
+			return 0
 		}
 		row.setValue(nil)
+		grown -= overhead + row.space()
 	}
 	size := cachedHeaderBytes + len(key) + len(value)
 	if value == nil || size > min(maxCachedRow, s.young.pageBytes) {
-		return
+		return grown
 	}
 	if !s.young.fits(size) {
 		s.young, s.old = s.old, s.young
 		s.young.reset()
 	}
 	s.young.add(hash, key, value)
+	return grown + overhead + len(value)
 }
 
 // find returns nil unless the shard has a value for the key.

@@ -34,7 +34,11 @@ func TestTheRowCacheReturnsOnlyNewestValuesAndStaysWithinItsMemory(t *testing.T)
 		models[tablet][string(key)] = value
 	}
 	require.Greater(t, hits, 20_000)
-	used := 0
+	require.LessOrEqual(t, heldBytes(t, cache), memory)
+}
+
+// heldBytes also checks the cache's own count.
+func heldBytes(t *testing.T, cache *rowCache) (used int) {
 	for i := range cache.shards {
 		s := &cache.shards[i]
 		for _, g := range []*generation{&s.young, &s.old} {
@@ -45,7 +49,7 @@ func TestTheRowCacheReturnsOnlyNewestValuesAndStaysWithinItsMemory(t *testing.T)
 		}
 	}
 	require.EqualValues(t, used, cache.allocated.Load())
-	require.LessOrEqual(t, used, memory)
+	return used
 }
 
 func TestKeysWithOneHashNeverGetAnOlderOrForeignValue(t *testing.T) {

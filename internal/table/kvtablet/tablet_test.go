@@ -42,7 +42,7 @@ type rig struct {
 
 func newRig(t testing.TB, dir string, table protocol.Options) *rig {
 	r := &rig{t: t, fixture: tablettest.New(t, version.Schema)}
-	env, err := NewEnv(dir, memplan.Plan{}, &r.counters, slog.New(slog.DiscardHandler))
+	env, err := NewEnv(dir, memplan.Plan{}, 0, &r.counters, slog.New(slog.DiscardHandler))
 	require.NoError(t, err)
 	r.fixture.Options.Changelog, table.PrimaryKey = true, []string{"k"}
 	r.options = Options{

@@ -71,10 +71,11 @@ type Options struct {
 	Standalone bool
 	// Announce returns once no other node answers reads without the metadata that this one has. It may be nil.
 	Announce func()
-	// KVDir and Memory are passed to [kvtablet.NewEnv] when the first primary-key bucket opens.
-	KVDir     string
-	Memory    memplan.Plan
-	WriterTTL time.Duration
+	// KVDir, KVOpenFiles and Memory are passed to [kvtablet.NewEnv] when the first primary-key bucket opens.
+	KVDir       string
+	KVOpenFiles int
+	Memory      memplan.Plan
+	WriterTTL   time.Duration
 	// PurgeInterval is the time between two calls of [kvtablet.Tablet.Purge]; 0 is the interval of snapshots.
 	PurgeInterval time.Duration
 	Now           func() time.Time

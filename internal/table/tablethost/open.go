@@ -176,7 +176,7 @@ func (h *Host) openKV(ctx context.Context, o kvtablet.Options) (_ *kvtablet.Tabl
 	h.mu.Lock()
 	o.Tablets += h.expectedKeyed(view)
 	if h.kv == nil {
-		h.kv, err = kvtablet.NewEnv(h.o.KVDir, h.o.Memory, &h.kvCounters, h.o.Log)
+		h.kv, err = kvtablet.NewEnv(h.o.KVDir, h.o.Memory, h.o.KVOpenFiles, &h.kvCounters, h.o.Log)
 	}
 	o.Env, o.Now = h.kv, h.o.Now
 	h.mu.Unlock()

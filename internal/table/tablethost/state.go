@@ -16,6 +16,7 @@ func (h *Host) State() observe.TableState {
 		ReadBytes: log.ReadBytes.Load(), ReplayedBytes: log.ReplayedBytes.Load(), Probes: log.Probes.Load(), TrimmedRows: log.TrimmedRows.Load(),
 		MergedRows: kv.WrittenRows.Load(), LookedUpKeys: kv.LookedUpKeys.Load(), Snapshots: kv.Snapshots.Load(),
 		UploadedBytes: kv.UploadedBytes.Load(), RestoredBytes: kv.RestoredBytes.Load(), ReplayedChanges: kv.ReplayedRows.Load(),
+		BorrowedBytes: kv.BorrowedBytes.Load(),
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
