@@ -343,7 +343,7 @@ shards:
     about: plain views, the adapter for dbt, and its tutorial
     peers: [dbt]
     steps:
-      - tests: [interop/flights/plainview_test.go, interop/manual/dbt_test.go]
+      - tests: [interop/flights/plainview_test.go, interop/cluster/plainview_test.go, interop/manual/dbt_test.go]
 
   - name: views-plans
     about: every plan of a view beside DuckDB, changes of its sources, and rights

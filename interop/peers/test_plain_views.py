@@ -77,6 +77,7 @@ class PlainViewTest(unittest.TestCase):
             for query in ["select sum(total) from @.outermost", "select sum(total) from orders"] * 3:  # which the server may cache
                 self.assertEqual(self.sql(query), [(expected,)])
             self.assertEqual(self.db.sql(self.named("select sum(total) from @.outermost")).fetchall(), [(expected,)])
+            self.assertEqual(self.command("sql", "select sum(total) as n from @.outermost").split(), ["n", str(expected)])
 
         self.sql("create view @_a.other as select 1; set search_path = @_a, @")
         self.sql("create view @.outermost as select total from @.orders")
