@@ -187,8 +187,9 @@ class Worker:
         if request.get("describe") and values is None:
             self._send(b"P", query.parameters().serialize())
         found = self._found
-        if found and found.asked and found.fingerprint and is_repeatable(Statement(query._text)):
-            if all(is_repeatable(Statement(view.document["query"])) for view in found.views.values()):
+        if found and found.asked and found.fingerprint:
+            texts = [query._text, *(view.document["query"] for view in found.views.values())]
+            if all(is_repeatable(Statement(text)) for text in texts):
                 self._send(b"C", encode({"names": sorted(found.asked), "fingerprint": found.fingerprint}))
 
     def _answer_view(self, task: dict[str, Any]) -> None:
