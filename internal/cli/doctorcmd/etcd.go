@@ -3,14 +3,12 @@ package doctorcmd
 import (
 	"context"
 	"errors"
-	"sync"
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/datadir/metastore"
 	"github.com/tidemark-io/tidemark/internal/placement"
 	"github.com/tidemark-io/tidemark/meta"
-	"github.com/tidemark-io/tidemark/meta/etcd"
 )
 
 const (
@@ -37,24 +35,10 @@ func examineEtcd(ctx context.Context, store metastore.MetaStore) Finding {
 
 // examineMembers names the members of etcd that are frozen, down or cut off from the majority.
 func examineMembers(ctx context.Context, store metastore.MetaStore) (findings []Finding) {
-	config, err := metastore.EtcdConfig(store)
-	if err != nil || len(config.Endpoints) == 1 { // examineEtcd says all
-		return nil
-	}
 	ctx, cancel := context.WithTimeout(ctx, etcdTimeout)
 	defer cancel()
-	errs := make([]error, len(config.Endpoints))
-	var asking sync.WaitGroup
-	for i, endpoint := range config.Endpoints {
-		one := config
-		one.Endpoints = []string{endpoint}
-		asking.Go(func() { _, errs[i] = etcd.Compacts(ctx, one) })
-	}
-	asking.Wait()
-	for i, err := range errs {
-		if err != nil {
-			findings = append(findings, warn("etcd", "its member at %s does not answer, or has no leader: %v", config.Endpoints[i], err))
-		}
+	for _, err := range metastore.CheckMembers(ctx, store) {
+		findings = append(findings, warn("etcd", "%v", err))
 	}
 	return findings
 }
