@@ -17,6 +17,7 @@ var (
 	localLink   = regexp.MustCompile(`\]\(([\w./-]*)(?:#([\w-]+))?\)`)
 	heading     = regexp.MustCompile(`(?m)^#+ (.*)`)
 	namedAnchor = regexp.MustCompile(`<a id="([\w-]+)">`)
+	forwarding  = regexp.MustCompile(`\n\nThis page (is at \[|only forwards )`)
 	testLink    = regexp.MustCompile("\\[`([Tt]est\\w+)`\\]\\(([\\w./-]+)\\)")
 	testName    = regexp.MustCompile(`\b(?:Test[A-Z]|test_)\w+`)
 	punctuation = regexp.MustCompile(`[^\w -]`)
@@ -55,10 +56,10 @@ func groupsInIndex(t *testing.T) map[string]string {
 	return groups
 }
 
-// forwards reports whether a page only leads the links of releases on to a page in a group's folder.
+// forwards reports whether a page only leads the links of releases on to other pages.
 func forwards(t *testing.T, page string) bool {
 	released := strings.Contains(readFile(t, releasedLinks), page+"#")
-	return released && strings.Contains(readFile(t, page), "\n\nThis page is at [")
+	return released && forwarding.MatchString(readFile(t, page))
 }
 
 func TestLinksBetweenPagesResolve(t *testing.T) {
