@@ -9,6 +9,7 @@ import pyarrow as pa
 from ..._connection import Document
 from ..._errors import InvalidError
 from ..._lineage import Lineage, Source, Stored
+from ..._node import Node
 from ..._sqlhidden import exclude_from_stars, unnamed
 from ..._statement import Statement
 from ..._syntax import parse
@@ -41,24 +42,62 @@ def without_hidden(session: Session, statement: Statement, tables: Mapping[str, 
         return statement
     lineage = lineage_of(session, statement, tables)
     tree = lineage.tree
-    used = {name: list(table.schema.names) for name, table in tables.items()}
-    query, *others = inlined(tree.query)
-    if not others:
-        used = used_columns(query, {name: replace(table, key=[]) for name, table in tables.items()}, lineage.table_of)
+    used = _columns_read(lineage, tables)
     exclude_from_stars(lineage, hidden)
     for item in tree.nodes:
         name = lineage.table_of(item)
         left_out = unnamed(hidden.get(name, []), [statement])
         if not left_out or set(left_out).isdisjoint(used[name]):
             continue
-        table = item.but(alias="", column_name_alias=[])
-        item["alias"] = item.alias or item.table_name
-        tree.replace_table(item, f"(SELECT * EXCLUDE ({listed(left_out)}) FROM t)")
-        item.query["from_table"] = table
-        for reference in tree.nodes:  # a subquery has no database
-            if ".".join(reference.column_names[-3:-1]).lower() == name.lower():
-                reference["column_names"] = reference.column_names[-2:]
+        _select_from(tree, item, name, f"* EXCLUDE ({listed(left_out)})")
     return Statement(tree.text()) if tree.is_changed else statement
+
+
+def without_later_columns(tree: Tree, tables: Mapping[str, Table]) -> None:
+    """Limits each table to the columns that a plain view uses, if one that is added later could change the view's rows."""
+    tables = {name: without_unnamed(table, tree.statement) for name, table in tables.items()}
+    lineage = Lineage(tree, {name: table.schema.names for name, table in tables.items()})
+    if not _depends_on_absent_columns(lineage):
+        return
+    used = _columns_read(lineage, tables)
+    exclude_from_stars(lineage, {name: [each for each in table.hidden if each in used[name]] for name, table in tables.items()})
+    for item in tree.nodes:
+        if name := lineage.table_of(item):
+            _select_from(tree, item, name, listed(used[name]))
+
+
+def _depends_on_absent_columns(lineage: Lineage) -> bool:
+    """Finds a natural join, a star whose rows are compared, and a subquery that names an outer column without its table."""
+    tree = lineage.tree
+    has_star = any(node.kind == "STAR" for node in tree.nodes)
+    for node in tree.nodes:
+        is_union_all = node.get("setop_all") and "UNION" in node["setop_type"]
+        compares_rows = node.type == "DISTINCT_MODIFIER" or node.groups_by_all or (node.branches and not is_union_all)
+        if node.ref_type == "NATURAL" or (has_star and compares_rows):
+            return True
+        if len(node.column_names) == 1 and any(outer.kind == "SUBQUERY" for outer in tree.ancestors(node)):
+            own = lineage.outputs(tree.query_of(node).from_table)
+            if node.column not in [each.name for each in own]:
+                return True
+    return False
+
+
+def _columns_read(lineage: Lineage, tables: Mapping[str, Table]) -> dict[str, list[str]]:
+    query, *recursive = inlined(lineage.tree.query)
+    if recursive:
+        return {name: list(table.schema.names) for name, table in tables.items()}
+    return used_columns(query, {name: replace(table, key=[]) for name, table in tables.items()}, lineage.table_of)
+
+
+def _select_from(tree: Tree, item: Node, name: str, columns: str) -> None:
+    """Puts a subquery in the place of the table with a full name."""
+    table = item.but(alias="", column_name_alias=[])
+    item["alias"] = item.alias or item.table_name
+    tree.replace_table(item, f"(SELECT {columns} FROM t)")
+    item.query["from_table"] = table
+    for reference in tree.nodes:  # a subquery has no database
+        if ".".join(reference.column_names[-3:-1]).lower() == name.lower():
+            reference["column_names"] = reference.column_names[-2:]
 
 
 def describe_columns(lineage: Lineage, tables: Mapping[str, Table], names: list[str], types: list[str]) -> Document:

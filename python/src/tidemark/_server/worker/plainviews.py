@@ -21,6 +21,7 @@ from ..._sqlview import with_column_names, with_quoted_at
 from ..._statement import Statement
 from ..._syntax import parse
 from ..._tree import Tree, expands
+from ..._warnings import warn
 
 POSTGRES_TYPE = "tidemark:postgres"
 """Is the key of a field's metadata that package pgtypes reads."""
@@ -66,6 +67,8 @@ class PlainViewWrite:
         tree = query_tree(in_duckdb_terms(statement, tables.names_with_views, has_own_catalog=True))
         sources = self._qualify(tree, tables)
         query = tree.text() if tree.is_changed else tree.statement.text
+        run(query, None)  # whose errors quote the query as it was written
+        query = self._with_present_columns(Statement(query), sources, tables)
         relation = run(query, None)
         names, types = relation.columns, list(map(str, relation.types))
         if len(set(map(str.lower, names))) < len(names):
@@ -94,6 +97,19 @@ class PlainViewWrite:
             sources.add(name)
         with_sources(sources & tables.views.keys(), tables.views, known, depth=1)  # which refuses too long a chain
         return sorted(sources)
+
+    def _with_present_columns(self, query: Statement, sources: list[str], tables: Tables) -> str:
+        from ..views.shape import Table  # most workers never need these
+        from ..views.sources import without_later_columns
+
+        read = {name: self._engine.describe(name, tables) for name in sources}
+        tree = query_tree(query)
+        without_later_columns(tree, {name: Table(each.schema, [], hidden=each.hidden_columns) for name, each in read.items()})
+        try:
+            return tree.text() if tree.is_changed else query.text
+        except InvalidError:  # DuckDB 1 cannot write some joins again
+            warn("a column that is added to a source of this view can change its rows; name each column with its table")
+            return query.text
 
     def _describe_columns(self, query: Statement, sources: list[str], tables: Tables, names: list[str], types: list[str]) -> Document:
         """Returns what the rules for PostgreSQL's meaning must know of the columns when a statement reads the view."""
