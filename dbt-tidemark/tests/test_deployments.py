@@ -99,7 +99,7 @@ class TestDeployments:
             change("staged", "view", "select id, price * 2 as doubled from {{ ref('copied') }}")
             change("total", LIVE, "select sum(doubled) as total from {{ ref('staged') }}")
             _, log = run_dbt_and_capture(["run"])
-            assert "keeps its earlier rows for now" in log
+            assert "may keep its earlier rows for now" in log
             change("staged", LIVE, "select id, price * 2 as doubled from {{ ref('copied') }}")
             run_dbt(["run"])
             before = table_ids(project, "total")

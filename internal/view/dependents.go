@@ -112,6 +112,22 @@ func (s *Service) Query(id meta.TableID) string {
 	return cmp.Or(d.Written, d.Query)
 }
 
+// lostSources returns a view's former sources and some others, with the sources of the views among them, but none that it still
+// reads. A purge of any of them then reaches the view, even after the views in between have been dropped or replaced.
+func (s *Service) lostSources(d *definition, others []string) (reached []string) {
+	for pending := slices.Concat(d.FormerSources, others); len(pending) > 0; pending = pending[1:] {
+		name := pending[0]
+		if slices.Contains(reached, name) || slices.Contains(d.Planned.Sources, name) {
+			continue
+		}
+		reached = append(reached, name)
+		if _, source, err := s.lookUp(name); err == nil {
+			pending = append(pending, source.allSources()...)
+		}
+	}
+	return reached
+}
+
 // purgingKey is that of a context's value with the names of the tables whose purges wait for the present one. Through former
 // sources, views can form a cycle.
 type purgingKey struct{}

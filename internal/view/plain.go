@@ -156,7 +156,7 @@ func (s *Service) awaitReaders(ctx context.Context, readers []dependent) {
 	defer cancel()
 	for _, reader := range readers {
 		if err := s.await(ctx, reader.name, 0); err != nil {
-			message := fmt.Sprintf("%s keeps its earlier rows for now: %s", s.mention(ctx, reader.name), tableservice.Message(err))
+			message := fmt.Sprintf("%s may keep its earlier rows for now: %s", s.mention(ctx, reader.name), tableservice.Message(err))
 			warning.AddAll(ctx, []string{message})
 		}
 	}

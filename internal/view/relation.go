@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
@@ -65,7 +64,7 @@ func (s *Service) ReplaceRelation(ctx context.Context, name, with string) error 
 		if len(readers) > 0 && old.table != nil && next.table != nil && next.table.ID < old.table.ID { // rounds take the higher id for the later state
 			return edit, invalid("a materialized view reads %q, so only a table that was created later can replace it; copy %q first", name, with)
 		}
-		return tablejob.Edit{Name: name, Detail: "with " + with, Store: func() error { return s.commitReplacement(ctx, name, old, next) }}, nil
+		return tablejob.Edit{Name: name, Detail: "with " + with, Store: func() error { return s.commitReplacement(ctx, name, old, next, readers) }}, nil
 	})
 	if err != nil {
 		return err
@@ -107,7 +106,7 @@ func rebuildingError(name string) error {
 	return tableservice.Errorf(tableservice.Precondition, "table %q is being rebuilt; wait for that, or cancel it", name)
 }
 
-func (s *Service) commitReplacement(ctx context.Context, name string, old, next relation) error {
+func (s *Service) commitReplacement(ctx context.Context, name string, old, next relation, readers []dependent) error {
 	if old.table != nil && old.table.Lifecycle.Phase.IsRebuilding() {
 		if err := s.o.Rebuilds.Abandon(ctx, old.table.ID, "the view was replaced"); err != nil {
 			return err
@@ -115,6 +114,15 @@ func (s *Service) commitReplacement(ctx context.Context, name string, old, next 
 		return tablejob.Conflict("the view was being built anew")
 	}
 	change, predecessors := s.freeName(old, next)
+	switch {
+	case old.def == nil:
+	case next.def != nil: // which owns the retired table, and passes a purge on to the readers
+		s.addFormerSources(change, next.def, old.def)
+	default:
+		for _, reader := range readers {
+			s.addFormerSources(change, reader.def, old.def)
+		}
+	}
 	if next.plain != nil {
 		renamed := *next.plain
 		renamed.Name = name
@@ -125,13 +133,15 @@ func (s *Service) commitReplacement(ctx context.Context, name string, old, next 
 		return s.o.Commit(ctx, change)
 	}
 	s.o.Catalog.TakeName(change, next.table, name, predecessors)
-	if old.def != nil && next.def != nil { // a purge of those sources must reach the retired table
-		next.def.FormerSources = slices.Concat(next.def.FormerSources, old.def.allSources())
-		stored := next.def.store().Command
-		change.Command.ExpectKeys = append(change.Command.ExpectKeys, stored.ExpectKeys...)
-		change.Command.Put = append(change.Command.Put, stored.Put...)
-	}
 	return s.o.Commit(ctx, change)
+}
+
+// addFormerSources adds to a change that a purge of a replaced view's sources reaches another view.
+func (s *Service) addFormerSources(change *tablecatalog.Change, d, replaced *definition) {
+	d.FormerSources = s.lostSources(d, replaced.allSources())
+	stored := d.store().Command
+	change.Command.ExpectKeys = append(change.Command.ExpectKeys, stored.ExpectKeys...)
+	change.Command.Put = append(change.Command.Put, stored.Put...)
 }
 
 // freeName keeps an old table for the queries that are reading it, provided that a purge can find it through its successor.

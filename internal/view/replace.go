@@ -82,19 +82,16 @@ func (d *definition) hasMeaningOf(other *definition) bool {
 
 // replace starts the rebuild that gives a view a planned definition, in place of any that is running. If buckets is 0, their number stays.
 func (s *Service) replace(ctx context.Context, t *tablecatalog.Table, d *definition, schema *arrow.Schema, buckets int32) error {
+	d.FormerSources = s.lostSources(d, nil)
 	shape := reshape(t, schema, d.Planned)
 	shape.Buckets = buckets
 	body := protocol.RebuildTable{Named: protocol.Named{Name: t.Name}, Reshape: shape, KeepOldMs: keepOld.Milliseconds()}
 	refill := &rebuild.Refill{By: rebuild.View, Settings: jobrecord.Encode(d), Filters: true}
+	start := s.o.Rebuilds.StartRefill
 	if t.Lifecycle.Phase.IsRebuilding() {
-		if _, err := s.o.Rebuilds.CheckRefill(ctx, body, refill); err != nil {
-			return err
-		}
-		if err := s.o.Rebuilds.Abandon(ctx, t.ID, "the view has got another definition"); err != nil {
-			return err
-		}
+		start = s.o.Rebuilds.RestartRefill
 	}
-	_, err := s.o.Rebuilds.StartRefill(ctx, body, refill)
+	_, err := start(ctx, body, refill)
 	return err
 }
 

@@ -182,7 +182,7 @@ class PlainViewTest(unittest.TestCase):
         self.assert_totals(24, 2)
         self.db.views.pause(self.named("@.totals"))
         self.sql("create or replace view @.staged as select city, total * 3 as total from @.orders")
-        self.assertIn("keeps its earlier rows", self.notices[-1])
+        self.assertIn("may keep its earlier rows", self.notices[-1])
         self.db.views.resume(self.named("@.totals"))
         self.sql("refresh materialized view @.totals")
         self.assert_totals(36, 3)
@@ -220,7 +220,7 @@ class PlainViewTest(unittest.TestCase):
         self.assertEqual(self.notices, [])
         self.refused("alter table @.staged replace with @.next", "does not exist")
         self.sql("create view @.next as select city from @.orders; alter table @.staged replace with @.next")
-        self.assertIn("keeps its earlier rows", self.notices[-1])
+        self.assertIn("may keep its earlier rows", self.notices[-1])
         self.assert_totals(120, 10)
         self.assertIn("out of date", self.notices[-1])
 
@@ -244,6 +244,39 @@ class PlainViewTest(unittest.TestCase):
             reading.result()
         self.command("table", "purge", "@.t", "--execute")
         self.assertEqual(self.sql("select tablename from pg_tables where schemaname = '@' order by 1"), [("orders",), ("t",)])
+
+    def test_a_column_that_is_added_later_changes_no_row(self) -> None:
+        self.sql("create table @.other as select 1 as id, 6 as n")
+        queries = [
+            "select distinct id, n from @.orders natural join @.other",
+            "select id from @.orders where exists (select 1 from @.other where total = 5)",
+            "select count(*) from (select distinct * from @.other)",
+            "with o as (select * from @.other) select * from o union select * from @.other",
+            "select distinct id from (select * exclude (n) from @.other) o join @.orders x (id) using (id)",
+        ]
+        expected = list(map(self.sql, queries))
+        for at, query in enumerate(queries):
+            self.sql(f"create view @.v{at} as {query}")
+        self.sql("alter table @.other add total int; insert into @.other values (1, 6, 9)")
+        self.assertEqual([self.sql(f"select * from @.v{at}") for at in range(len(queries))], expected)
+
+    def test_a_materialized_view_with_a_null_group_is_replaced(self) -> None:
+        for factor in 1, 2, 3:
+            query = f"select nullif(city, 'Oslo') as city, sum(total * {factor}) as total from @.orders group by 1"
+            self.sql(f"create or replace materialized view @.totals as {query}")
+            self.assert_totals(12 * factor, factor)
+
+    def test_a_purge_reaches_the_readers_of_views_that_are_gone(self) -> None:
+        for name in "replaced", "dropped":
+            self.sql(f"create materialized view @.{name} as from @.orders; create materialized view @.of_{name} as from @.{name}")
+        self.sql("create table @.next (id bigint primary key, city text, total bigint); alter table @.replaced replace with @.next")
+        self.sql("create or replace materialized view @.of_dropped as from @.replaced; drop materialized view @.dropped")
+        self.sql("delete from @.orders where city = 'Oslo'")
+        self.assertIn("purged", self.command("table", "purge", "@.orders", "--execute"))
+        names = [name for name in self.db.tables() if name.startswith(self.schema)]
+        self.assertEqual(len(names), 4, names)
+        for name in names:
+            self.assertNotIn("Oslo", self.command("read", name, "--changes"), name)
 
     def test_generated_chains_equal_duckdbs_views(self) -> None:
         chooser = random.Random(os.environ.get("TEST_SEED", "1"))

@@ -71,8 +71,32 @@ func (s *Service) tryStart(ctx context.Context, body protocol.RebuildTable, refi
 	if stopped, err := loadRecord(s.o.Meta.View(), old.ID); err == nil {
 		r.Version = stopped.Version
 	}
+	return s.commitStart(ctx, old, r, &tablecatalog.Change{})
+}
+
+// RestartRefill is [Service.StartRefill] in place of a view's running rebuild, if there is one. It is one change of the metadata, so
+// nobody finds the view without a rebuild in between. A concurrent change is a [meta.ConfigConflict].
+func (s *Service) RestartRefill(ctx context.Context, body protocol.RebuildTable, refill *Refill) (*protocol.Rebuild, error) {
+	old, r, err := s.prepare(ctx, body, refill)
+	if err != nil {
+		return nil, err
+	}
+	running, err := loadRecord(s.o.Meta.View(), old.ID)
+	if err != nil || !running.isRunning() || !running.Refill.isOfView() {
+		return s.StartRefill(ctx, body, refill)
+	}
+	r.Version = running.Version
 	var staging tablecatalog.Change
-	p, err := s.stage(&staging, r, old)
+	staging.Command.Delete = []meta.DeleteKv{{Key: running.statusKey()}}
+	if staged := s.stagedOf(running); staged != nil {
+		staging.Drop(staged)
+	}
+	return s.commitStart(ctx, old, r, &staging)
+}
+
+// commitStart stores a rebuild's first record and its staged table, with the drops and deletes that staging already has.
+func (s *Service) commitStart(ctx context.Context, old *tablecatalog.Table, r *record, staging *tablecatalog.Change) (*protocol.Rebuild, error) {
+	p, err := s.stage(staging, r, old)
 	if err != nil {
 		return nil, err
 	}
@@ -83,6 +107,8 @@ func (s *Service) tryStart(ctx context.Context, body protocol.RebuildTable, refi
 	notes = append(notes, p.textNotes(old.Newest().Schema)...)
 	r.Notes = append(p.notes(old.Options, r.Refill), notes...)
 	change := r.edited(func(*record) {})
+	change.Command.Drop = staging.Command.Drop
+	change.Command.Delete = staging.Command.Delete
 	change.Command.Create = staging.Command.Create
 	change.Command.Put = append(change.Command.Put, jobrecord.Put(r.statusKey(), status{}))
 	change.SetPhase(old, tablecatalog.Copying)
