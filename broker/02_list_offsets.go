@@ -90,11 +90,11 @@ func (c *call) listOffsets(req *kmsg.ListOffsetsRequest) (answer, error) {
 				err = errDuplicatePartition
 			}
 			seen[key] = true
-			list := func() { out.Partitions[j] = c.listOffset(ctx, t, rp, iso, err) }
-			if rp.Timestamp >= 0 || rp.Timestamp == partition.MaxTimestamp {
-				searches.start(list)
+			isSearch := rp.Timestamp >= 0 || rp.Timestamp == partition.MaxTimestamp
+			if err == nil && isSearch {
+				searches.start(func() { out.Partitions[j] = c.listOffset(ctx, t, rp, iso, nil) })
 			} else {
-				list()
+				out.Partitions[j] = c.listOffset(ctx, t, rp, iso, err)
 			}
 		}
 	}
