@@ -71,11 +71,34 @@ shards:
           TIDEMARK_TEST_KILLS=50 TIDEMARK_TEST_TAKEOVERS=20 TIDEMARK_TEST_LIVES=12
 
   - name: race-packages
-    about: the race detector on the packages that run no whole node
+    about: the race detector on the packages that the next three shards leave
     steps:
       - tests: [./...]
-        except: [node/..., cmd/..., internal/testing/integration]
+        except:
+          - node/...
+          - cmd/...
+          - internal/testing/integration
+          - internal/testing/house # which only reads the repository
+          - internal/lake/...
+          - internal/table/...
+          - kafkalog/...
+          - objstore/...
+          - partition/...
+          - stream/...
+          - tablet/...
         <<: &race {race: true, flags: -p 3 -count $RUNS, env: TEST_WHOLE= RAPID_CHECKS=30 RUNS=1, nightly: TEST_WHOLE=1 RAPID_CHECKS=100 RUNS=3}
+
+  - name: race-tables
+    about: the race detector on the packages of tables and lakes
+    steps:
+      - tests: [internal/lake/..., internal/table/...]
+        <<: *race
+
+  - name: race-storage
+    about: the race detector on the logs, the stream engine and the object stores
+    steps:
+      - tests: [kafkalog/..., objstore/..., partition/..., stream/..., tablet/...]
+        <<: *race
 
   - name: race-nodes
     about: the race detector on whole nodes and the commands
