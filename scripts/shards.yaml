@@ -422,6 +422,10 @@ shards:
       - tests: [interop/cluster/upgrade_test.go]
         flags: -parallel 1
         nightly: COMPAT_RELEASES=all
+
+  - name: compat-partitions
+    about: a rolling upgrade with 300 keyed partitions
+    steps:
       - tests: [interop/cluster/upgrade_test.go]
         flags: -parallel 1 -skip /outside
         env: INTEROP_KEYED_PARTITIONS=300
