@@ -48,15 +48,21 @@ func testPythonPackage(t *testing.T, released version) {
 	require.NoError(t, err, "%s", out)
 }
 
-// correctExpectations changes the one assertion of a result that was wrong: the * of a view of views had their hidden columns.
+// correctExpectations changes the two tests that cannot pass as they were released.
 func correctExpectations(t *testing.T, dir string) {
-	file := filepath.Join(dir, "test_views.py")
+	// A wrong result: the * of a view of views had their hidden columns.
+	replaceInTest(t, filepath.Join(dir, "test_views.py"), `"a", "b", "_count", "_count_1"), [(5, 5, 1, 1)]`, `"a", "b"), [(5, 5)]`)
+	// This one tells from a bucket's size how rows were sent, which holds only for batches below 64 KiB.
+	replaceInTest(t, filepath.Join(dir, "test_write.py"), `["some text" * 20] * 1000`, `["some text" * 20] * 300`)
+}
+
+func replaceInTest(t *testing.T, file, text, replacement string) {
 	source, err := os.ReadFile(file)
-	if errors.Is(err, fs.ErrNotExist) { // the release had no views
+	if errors.Is(err, fs.ErrNotExist) { // the release is older than that test
 		return
 	}
 	require.NoError(t, err)
-	source = bytes.Replace(source, []byte(`"a", "b", "_count", "_count_1"), [(5, 5, 1, 1)]`), []byte(`"a", "b"), [(5, 5)]`), 1)
+	source = bytes.Replace(source, []byte(text), []byte(replacement), 1)
 	require.NoError(t, os.WriteFile(file, source, 0o600))
 }
 

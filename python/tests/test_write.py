@@ -67,7 +67,7 @@ class WriteTest(ServerTest):
             self.db.write(self.name, {"other": [1]})
 
     def test_large_batches_are_compressed_unless_that_is_turned_off(self) -> None:
-        rows = pa.table({"s": ["some text" * 20] * 1000})
+        rows = pa.table({"s": ["some text" * 20] * 300})  # below 64 KiB, a bucket's size tells how they were sent
         plain = tidemark.connect(self.db._connection.uri, compression="none")
         self.addCleanup(plain.close)
         sizes = []
