@@ -227,7 +227,7 @@ func (l *Log) place(c *Config, now int64, b *staged) error {
 			return &ArgumentError{Argument: "base offset", Value: h.BaseOffset, Reason: "leaves no room for the batch"}
 		}
 		if l.contiguous && h.BaseOffset > end {
-			if err := l.allowGaps(h.BaseOffset, gapHeadroom); err != nil {
+			if err := l.allowGapBefore(h.BaseOffset); err != nil {
 				return err
 			}
 		}

@@ -43,6 +43,9 @@ func (l *Log) rollLocked(base int64) error {
 	if err := l.dropEarlySnapshot(base); err != nil {
 		return err
 	}
+	if err := l.syncIfGapsAllowed(old, base); err != nil {
+		return err
+	}
 	// A crash must not lose the active segment's name and keep that of the next one. Mostly the flush of the roll before
 	// has seen to that.
 	if err := l.syncNames(); err != nil {
