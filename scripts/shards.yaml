@@ -117,7 +117,7 @@ shards:
     about: every fuzz target with new inputs
     steps:
       - command: scripts/fuzz.sh $FUZZTIME
-        env: FUZZTIME=2s
+        env: FUZZTIME=5000x # a count, since Go can report the end of a time limit as a failure
         nightly: FUZZTIME=2m
 
   - name: durability-kills
