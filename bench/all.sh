@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs the published benchmarks, and writes their tables and charts into README.md and docs/, as bench/tables.tmpl lays them out. That
-# takes about an hour. It refuses to write them unless all are of one commit, and the machine was otherwise idle. With the same DIR, it
-# repeats only those that failed, were disturbed or are missing.
+# takes about 90 minutes, and needs root for the network namespaces. It refuses to write them unless all are of one commit, and the
+# machine was otherwise idle. With the same DIR, it repeats only those that failed, were disturbed or are missing.
 #
 # With names, it runs those benchmarks or tools, and changes no page. The output of each is in DIR/NAME.txt.
 #
@@ -22,8 +22,15 @@ peer_bench() { (cd interop && package_bench ./heavy "$1" 1x -tags disable_grpc_m
 program() { (cd interop && go run "$@"); }
 # python_bench VENV SCRIPT [ARGUMENT...] runs a benchmark whose client is a script of interop/peers.
 python_bench() { program ./bench python "$@"; }
+# as_figures repeats each metric of Go's benchmarks as a line of interop/bench/figure, which the main module cannot import.
+as_figures() {
+	awk -v OFS='\t' '{ print } /^Benchmark/ { sub(/-[0-9]+$/, "", $1); for (i = 3; i < NF; i += 2) print "figure", $1, $(i + 1), $i }'
+}
 
-published=(keys planes views large fluss sql dashboard tpch topics flusher ingest replicas failover starts distant capture)
+published=(
+	keys planes views large fluss sql load dashboard tpch topics flusher ingest replicas failover starts distant capture coldreads restore
+	network coordinator
+)
 
 run_topics() { program ./bench -parts=throughput,endtoend -servers=tidemark,kafka,kafka-flush -scenarios=quiet -phase=2s -sustain=6s -warm=50s; }
 run_flusher() { program ./bench flusher -servers tidemark,kafka,kafka-flush -partitions 1000 -rounds 3 -phase 3s -warm 15s; }
@@ -42,12 +49,15 @@ run_sql() { peer_bench PostgresListener; }
 run_load() { python_bench venv postgres_load_bench.py 500000 3; }
 run_dashboard() { python_bench venv small_bench.py dashboard; }
 run_tpch() { python_bench venv small_bench.py tpch; }
+run_coldreads() { program ./bench/coldreads; }
+run_restore() { package_bench ./internal/table/kvtablet Failover 5x -timeout 1h | as_figures; }
+run_network() { program ./bench/cluster -etcd network -rounds 2 -pause 250ms; }
+run_coordinator() { program ./bench/cluster -etcd group -pause 250ms; }
 
 # The rest are tools, whose figures are not published.
 run_background() { program ./bench -parts=endtoend,cleaner -servers=tidemark,kafka -sustain=10s -rounds=5 -warm=40s; }
 run_direct() { program ./bench -parts=throughput -servers=tidemark,tidemark-direct -phase=4s -rounds=5; }
 run_cold() { program ./bench -parts=cold -servers=tidemark,kafka; }
-run_coldreads() { program ./bench/coldreads; }
 run_groups() { program ./bench groups -settle 5s -idle 5s; }
 run_profile() { INTEROP_BINARY="" program ./bench profile -phase 4s -warm 5s; } # builds a binary with symbols
 run_library() { (cd interop && package_bench ./library LargeAppends 2x && package_bench ./library IdleAppend 25x); }
@@ -58,7 +68,6 @@ run_tables() {
 	integration_bench OneLookup 20000x
 	package_bench ./internal/table/tablet Requests 1024x
 }
-run_restore() { package_bench ./internal/table/kvtablet Failover 5x -timeout 1h; }
 run_partitions() { integration_bench 'Partitioned|SmallWrites' 1x; }
 run_flights() { (cd interop && TPCH_SCALE=0.1 package_bench ./flights 'IntoPyarrow|Memory|SQL' 1x); }
 run_sorted() { (cd interop && package_bench ./lake SortedLake 1x); }
@@ -81,8 +90,6 @@ run_keyed() {
 	program ./bench/cluster -keyed floor,tidemark,release,kafka -warmup 100s
 	program ./bench/cluster -keyed tidemark-tls,release-tls,kafka-tls -partitions 300 -warmup 100s
 }
-run_coordinator() { program ./bench/cluster -etcd group -pause 250ms; } # needs root
-run_network() { program ./bench/cluster -etcd network -rounds 2 -pause 250ms; } # needs root; its table in the manual is not generated
 run_elections() { program ./bench/cluster -etcd elections -duration 30s -batch 1000000; }
 run_transactions() { program ./bench transactions -servers tidemark,kafka-flush -warm 30s; }
 run_security() { program ./bench/security -mib 256 -rounds 3 -quota-time 5s; }

@@ -63,7 +63,6 @@ func BenchmarkKeys(b *testing.B) {
 	}{
 		{name: "tenth", keys: 200_000, uses: 200_000},
 		{name: "all", keys: 2_000_000, uses: 2_000_000},
-		{name: "1GiB", keys: 2_000_000, uses: 500_000, args: []string{"--memory-limit", "1GiB"}},
 		{name: "3million", keys: 3_000_000, uses: 1_000_000, args: []string{"--memory-limit", "1GiB"}},
 		{name: wideTable, args: []string{"--memory-limit", fmt.Sprintf("%dMiB", smallLimitMiB)}},
 	} {

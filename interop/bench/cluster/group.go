@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/tidemark-io/tidemark/interop/bench/driver"
+	"github.com/tidemark-io/tidemark/interop/bench/figure"
 	"github.com/tidemark-io/tidemark/interop/cluster"
 	"github.com/tidemark-io/tidemark/interop/server"
 )
@@ -63,6 +64,7 @@ func (s system) measureGroup(ctx context.Context, env driver.Env, network *clust
 	if err := errors.Join(err, network.Heal()); err != nil {
 		return err
 	}
+	figure.Add("stall, s", name, longest[0].Seconds())
 	fmt.Printf("%s | %.0f s\n", name, longest[0].Seconds())
 	return nil
 }

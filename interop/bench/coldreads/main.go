@@ -22,6 +22,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/interop/bench/distantstore"
 	"github.com/tidemark-io/tidemark/interop/bench/driver"
+	"github.com/tidemark-io/tidemark/interop/bench/figure"
 	"github.com/tidemark-io/tidemark/interop/server"
 	"github.com/tidemark-io/tidemark/tableclient"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -67,7 +68,7 @@ func run(env driver.Env) error {
 		return err
 	}
 	fmt.Printf("| store with %v a request | first, s | GETs | again, s | GETs again |\n|---|---|---|---|---|\n", *delay)
-	if err := measureAll(env, ""); err != nil || !*withRelease {
+	if err := measureAll(env, "this tree"); err != nil || !*withRelease {
 		return err
 	}
 	released, err := env.Program(true)
@@ -75,21 +76,21 @@ func run(env driver.Env) error {
 		return err
 	}
 	env.Binary = released
-	return measureAll(env, ", last release")
+	return measureAll(env, "last release")
 }
 
-func measureAll(env driver.Env, suffix string) error {
+func measureAll(env driver.Env, build string) error {
 	for _, s := range scenarios {
-		cells, err := measure(env, s)
+		cells, err := measure(env, s, build)
 		if err != nil {
-			return fmt.Errorf("%s: %w", s.title+suffix, err)
+			return fmt.Errorf("%s, %s: %w", s.title, build, err)
 		}
-		fmt.Printf("| %s | %s |\n", s.title+suffix, strings.Join(cells, " | "))
+		fmt.Printf("| %s, %s | %s |\n", s.title, build, strings.Join(cells, " | "))
 	}
 	return nil
 }
 
-func measure(env driver.Env, s scenario) (cells []string, err error) {
+func measure(env driver.Env, s scenario, build string) (cells []string, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute)
 	defer cancel()
 	store := distantstore.Start(*delay, false)
@@ -113,16 +114,21 @@ func measure(env driver.Env, s scenario) (cells []string, err error) {
 		return nil, err
 	}
 	time.Sleep(settleTime)
-	for range 2 {
+	for _, read := range []string{"first", "again"} {
 		before := store.Since(distantstore.Requests{})
 		began := time.Now()
 		err := s.read(ctx, node)
-		seconds := fmt.Sprintf("%.2f", time.Since(began).Seconds())
+		elapsed := time.Since(began).Seconds()
+		gets := store.Since(before).Gets
+		seconds := fmt.Sprintf("%.2f", elapsed)
 		if err != nil {
 			log.Printf("%s: %v", s.title, err)
 			seconds = "fails after " + seconds
+		} else {
+			figure.Add(s.title, build+", "+read+", s", elapsed)
+			figure.Add(s.title, build+", "+read+", GETs", float64(gets))
 		}
-		cells = append(cells, seconds, fmt.Sprint(store.Since(before).Gets))
+		cells = append(cells, seconds, fmt.Sprint(gets))
 	}
 	return cells, nil
 }
