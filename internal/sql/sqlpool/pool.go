@@ -245,9 +245,8 @@ func (p *Pool) use(ctx context.Context, s Statement, request func(w *worker, end
 	if err != nil {
 		return err
 	}
-	w, err := p.acquire(ctx)
+	w, err := p.acquire(ctx, slot)
 	if err != nil {
-		p.freeSlot(slot)
 		return err
 	}
 	// The slot is freed here too, because a caller that reads nothing can block the request for ever.
@@ -276,8 +275,8 @@ func userOf(ctx context.Context) string {
 	return ""
 }
 
-// acquire returns an idle or new worker of a caller that has a slot.
-func (p *Pool) acquire(ctx context.Context) (*worker, error) {
+// acquire returns an idle or new worker of a caller that has a slot. If it fails, the caller no longer has the slot.
+func (p *Pool) acquire(ctx context.Context, slot chan struct{}) (*worker, error) {
 	user := userOf(ctx)
 	own, surplus := p.takeIdle(user)
 	if own != nil {
@@ -286,9 +285,30 @@ func (p *Pool) acquire(ctx context.Context) (*worker, error) {
 	if surplus != nil {
 		surplus.kill()
 	}
-	w, err := p.start(ctx, user)
-	p.noteStart(ctx, err)
-	return w, err
+	ready := make(chan *worker)
+	failed := make(chan error, 1)
+	p.running.Go(func() {
+		w, err := p.startWithGrace(ctx, user)
+		if err != nil {
+			p.freeSlot(slot)
+			failed <- err
+			return
+		}
+		select {
+		case ready <- w:
+		case <-ctx.Done():
+			w.reusable.Store(true)
+			p.release(w, slot)
+		}
+	})
+	select {
+	case w := <-ready:
+		return w, nil
+	case err := <-failed:
+		return nil, err
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
 }
 
 // takeSlot returns the channel that has the slot.

@@ -161,6 +161,28 @@ func TestAWorkerIsKilledWhenItsCallerGoesAndTheNextStatementWaitsForThat(t *test
 	require.NoError(t, <-next)
 }
 
+func TestAWorkerWhoseCallerGoesDuringItsStartServesTheNextStatement(t *testing.T) {
+	slow := filepath.Join(t.TempDir(), "python")
+	script := "#!/bin/sh\necho start >>$0.starts\nuntil [ -e $0.go ]; do sleep 0.01; done\nexec '" + os.Args[0] + "' -c\n"
+	require.NoError(t, os.WriteFile(slow, []byte(script), 0o755))
+	starts := func() int {
+		lines, _ := os.ReadFile(slow + ".starts") // missing before the first
+		return strings.Count(string(lines), "start")
+	}
+	f := newFixture(t, Options{Python: slow, Workers: 1})
+	ctx, cancel := context.WithCancel(f.as("alice"))
+	ended := make(chan error)
+	go func() { ended <- f.Run(ctx, Statement{Query: "pid"}, nil) }()
+	f.eventually(func() bool { return starts() == 1 })
+	cancel()
+	require.ErrorIs(t, <-ended, context.Canceled)
+
+	require.NoError(t, os.WriteFile(slow+".go", nil, 0o644))
+	f.ask("alice", "pid")
+	require.Equal(t, 1, starts())
+	require.Equal(t, Stats{Idle: 1, Started: 1}, f.Stats())
+}
+
 func TestOnlyAStatementThatReadsNoTableGetsAWorkerWhileAllAreBusy(t *testing.T) {
 	f := newFixture(t, Options{Workers: 1})
 	f.hang(f.as("alice"))

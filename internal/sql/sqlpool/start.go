@@ -124,6 +124,19 @@ func (p *Pool) probe(ctx context.Context, name, script string) (found interprete
 	return found, nil
 }
 
+// startGrace is how long a worker may go on starting after its caller has gone. If it were killed at once, a client whose timeout is
+// shorter than a start would never get an answer, however often it tried.
+const startGrace = 30 * time.Second
+
+func (p *Pool) startWithGrace(caller context.Context, user string) (*worker, error) {
+	ctx, cancel := context.WithCancel(p.life)
+	defer cancel()
+	defer context.AfterFunc(caller, func() { time.AfterFunc(startGrace, cancel) })()
+	w, err := p.start(ctx, user)
+	p.noteStart(ctx, err)
+	return w, err
+}
+
 // start returns a worker that is connected, confined and ready for a request.
 func (p *Pool) start(ctx context.Context, user string) (*worker, error) {
 	modules, err := sources()
