@@ -216,11 +216,16 @@ shards:
     steps:
       - tests: ["interop/cluster/network_test.go:Link"]
 
+  - name: cluster-reads
+    about: that reads are linearizable on every node, also from the cache of results
+    steps:
+      - tests: [interop/cluster/reads_test.go]
+        flags: -parallel 1
+
   - name: cluster-tables
-    about: reads, ingestions, rebuilds, lakes and the Python package while nodes fail
+    about: ingestions, rebuilds, lakes and the Python package while nodes fail
     steps:
       - tests:
-          - interop/cluster/reads_test.go
           - interop/cluster/ingest_test.go
           - interop/cluster/rebuild_test.go
           - interop/cluster/lake_test.go

@@ -33,6 +33,9 @@ import (
 
 const rebuiltColumns = "id int32, zone int32, n int64"
 
+// rebuiltPace leaves CPU time for the rebuilds: each write is up to three PUTs to a store on the same cores.
+const rebuiltPace = 200 * time.Millisecond
+
 // rebuiltTable is the model of one table. With a primary key it sums n, so that a write which is lost or stored twice shows.
 type rebuiltTable struct {
 	name    string
@@ -87,7 +90,7 @@ func (m *rebuiltTable) write(ctx context.Context, f *fixture, client *tableclien
 			err = errors.Join(upserts.Flush(), deletes.Write(key), deletes.Flush())
 		}
 		m.steps.Add(1)
-		time.Sleep(50 * time.Millisecond) // paces the load
+		time.Sleep(rebuiltPace)
 	}
 	if err != nil {
 		return err
@@ -104,7 +107,7 @@ func (m *rebuiltTable) produce(ctx context.Context, f *fixture, producer *kgo.Cl
 		}
 		err = producer.ProduceSync(f.ctx, records...).FirstErr()
 		m.steps.Add(1)
-		time.Sleep(50 * time.Millisecond) // paces the load
+		time.Sleep(rebuiltPace)
 	}
 	return err
 }
