@@ -60,15 +60,23 @@ ci:
       env: COMPAT_RELEASES=none
 
 shards:
-  - name: sweeps
-    about: the tests of make test, with every case of their sweeps
+  - name: sweeps-packages
+    about: the tests of make test with every case of their sweeps, except those of the next shard
     steps:
       - tests: [./...]
-        except: [node/ext4_test.go, internal/testing/integration/age_test.go]
+        except: [node/..., cmd/..., internal/testing/integration]
         flags: -p 4 -parallel 4
-        nightly: >-
+        nightly: &long-sweeps >-
           RAPID_CHECKS=5000 LOG_FAULT_RUNS=5000 LOG_COMPACTION_RUNS=5000 STREAM_WAL_RUNS=100000 MIRROR_SEEDS=100 TIDEMARK_MOVE_ROUNDS=48
           TIDEMARK_TEST_KILLS=50 TIDEMARK_TEST_TAKEOVERS=20 TIDEMARK_TEST_LIVES=12
+
+  - name: sweeps-nodes
+    about: the same for whole nodes and the commands
+    steps:
+      - tests: [node/..., cmd/..., internal/testing/integration]
+        except: [node/ext4_test.go, internal/testing/integration/age_test.go]
+        flags: -p 4 -parallel 4
+        nightly: *long-sweeps
 
   - name: race-packages
     about: the race detector on the packages that the next three shards leave
@@ -220,7 +228,9 @@ shards:
     about: that reads are linearizable on every node, also from the cache of results
     steps:
       - tests: [interop/cluster/reads_test.go]
-        flags: -parallel 1
+        flags: -parallel 1 -count $RUNS
+        env: RUNS=1
+        nightly: RUNS=4
 
   - name: cluster-tables
     about: ingestions, rebuilds, lakes and the Python package while nodes fail

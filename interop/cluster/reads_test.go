@@ -197,7 +197,7 @@ func (l *readLoad) suspect(n *Node) {
 	l.must(err)
 }
 
-// runFaults has each node in turn lose its buckets while it holds their rows. The quick form has each of the first three faults once.
+// runFaults has each node in turn lose its buckets while it holds their rows. Twelve rounds give each fault to each node.
 func (l *readLoad) runFaults(rounds int) {
 	faults := []struct {
 		name  string
@@ -235,7 +235,7 @@ func (l *readLoad) runFaults(rounds int) {
 
 func TestReadsOnEveryNodeAreLinearizableThroughFreezesCutsAndWrongSuspicions(t *testing.T) {
 	l := startReadLoad(t, "")
-	l.runFaults(24)
+	l.runFaults(12)
 	require.Empty(t, l.history.violations())
 }
 
