@@ -5,4 +5,6 @@
 if grep -qF testing/synctest.Test "$1"; then
 	export GOMAXPROCS=1
 fi
+# By default each process waits a second at its exit, and every simulated test is a process.
+export GORACE="atexit_sleep_ms=0 ${GORACE:-}"
 exec "$@"
