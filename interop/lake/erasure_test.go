@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/interop/server"
 )
 
@@ -159,7 +160,7 @@ func (e *erasure) purge(table string) {
 }
 
 func TestAMarkerThatIsErasedAsTheManualSaysIsLeftNowhere(t *testing.T) {
-	for seed := range uint64(10) {
+	for seed := range sweep.Seeds(t, 4) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			e := &erasure{t: t, random: rand.New(rand.NewPCG(seed, 0))}
 			for range 12 {
