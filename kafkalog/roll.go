@@ -9,7 +9,8 @@ import (
 
 // Roll seals the active segment and starts an empty one at the log end. It does nothing and returns false if the active
 // segment is empty. The sealed segment becomes durable in the background; [Log.Sync] waits for that. It may block until
-// earlier rolls of the process were flushed. Errors are those of an append.
+// earlier rolls of the process were flushed. With [Options].Contiguous, a segment that may end before an offset gap is
+// synced first. Errors are those of an append.
 func (l *Log) Roll() (bool, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
