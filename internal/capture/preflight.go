@@ -70,7 +70,7 @@ func (c *connections) checkServers(ctx context.Context) (pgsource.Server, []prot
 func serverWarnings(s pgsource.Server) (warnings []string) {
 	if !s.BoundsWAL {
 		warnings = append(warnings, "the source keeps WAL without limit while the capture is stopped; bound that with "+
-			"ALTER SYSTEM SET max_slot_wal_keep_size = '10GB'; SELECT pg_reload_conf();")
+			"ALTER SYSTEM SET max_slot_wal_keep_size = '10GB', and then run SELECT pg_reload_conf()")
 	}
 	if s.Encoding == "SQL_ASCII" {
 		warnings = append(warnings, "the database's encoding is SQL_ASCII; a text that is not UTF-8 stops the whole capture")

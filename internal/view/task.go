@@ -117,7 +117,7 @@ func (s *Service) run(ctx context.Context, t task, document any, out *output) er
 		return invalid("views need SQL, which is off on node %d; start it with 'tidemark serve --sql'", s.o.NodeID)
 	}
 	if _, cannotStart := errors.AsType[*sqlpool.StartError](err); cannotStart {
-		return invalid("views need SQL on node %d. %v", s.o.NodeID, err)
+		return invalid("views need a SQL worker on node %d. %v", s.o.NodeID, err)
 	}
 	return err
 }

@@ -31,7 +31,7 @@ func (e *StartError) Error() string {
 	if e.isChosen {
 		advice = fmt.Sprintf("Run `%s -m pip install --upgrade duckdb pyarrow fsspec`, or run `tidemark sql install` and leave out --sql-python", e.Python)
 	}
-	return fmt.Sprintf("Other SQL needs Python 3.11 or later with DuckDB on the server, but %s %.300s. %s", e.Python, e.Reason, advice)
+	return fmt.Sprintf("SQL workers need Python 3.11 or later with DuckDB on the server, but %s %.300s. %s", e.Python, e.Reason, advice)
 }
 
 func timeoutError(limit time.Duration) error {

@@ -49,7 +49,7 @@ func (n *needsWorker) refusal(err error) error {
 	case errors.Is(err, errWorkersOff):
 		return noWorkerError{invalid("%.400v. Other SQL is off on this server: start it with --sql, or use db.sql in the Python package", n.reason)}
 	}
-	return noWorkerError{invalid("%.400v. %v", n.reason, err)}
+	return noWorkerError{invalid("%.400v. Other SQL needs a worker. %v", n.reason, err)}
 }
 
 func (s *Server) describeInWorker(ctx context.Context, h handle) (sqlpool.Description, error) {
