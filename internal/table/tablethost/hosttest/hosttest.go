@@ -133,6 +133,7 @@ func (n *Node) Jump(d time.Duration) { n.clock.Add(d.Milliseconds()) }
 
 // Pass moves the clock, runs the host's timers for as long, and waits until it has nothing to do.
 func (n *Node) Pass(d time.Duration) {
+	synctest.Wait() // or a check in progress could apply a retention that was just replaced to the new time
 	n.Jump(d)
 	require.NoError(n.t, backoff.Sleep(n.t.Context(), d))
 	synctest.Wait()
