@@ -87,6 +87,7 @@ shards:
           - cmd/...
           - internal/testing/integration
           - internal/testing/house # which only reads the repository
+          - internal/cloudstore
           - internal/lake/...
           - internal/table/...
           - kafkalog/...
@@ -105,7 +106,7 @@ shards:
   - name: race-storage
     about: the race detector on the logs, the stream engine and the object stores
     steps:
-      - tests: [kafkalog/..., objstore/..., partition/..., stream/..., tablet/...]
+      - tests: [internal/cloudstore, kafkalog/..., objstore/..., partition/..., stream/..., tablet/...]
         <<: *race
 
   - name: race-nodes

@@ -13,6 +13,7 @@
 //
 // A program that uses only directories links no cloud SDK, etcd or gRPC. To use those, import
 //
+//	_ "github.com/tidemark-io/tidemark/tablet/s3"    // s3://
 //	_ "github.com/tidemark-io/tidemark/tablet/cloud" // s3://, gs:// and azblob://
 //	_ "github.com/tidemark-io/tidemark/tablet/etcd"  // Options.Etcd
 //

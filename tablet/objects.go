@@ -74,7 +74,7 @@ func openObjects(ctx context.Context, location string, given objstore.Store, isR
 	case isLocal:
 		return dir.Open(vfs.OS(), path)
 	case driver.OpenCloud == nil:
-		return nil, invalid(`to use a URL, import _ "github.com/tidemark-io/tidemark/tablet/cloud"`)
+		return nil, invalid(`to use a URL, import _ "github.com/tidemark-io/tidemark/tablet/cloud", or tablet/s3 for S3 alone`)
 	}
 	return driver.OpenCloud(ctx, location)
 }

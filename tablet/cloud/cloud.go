@@ -2,19 +2,11 @@
 //
 //	import _ "github.com/tidemark-io/tidemark/tablet/cloud"
 //
+// A program that needs only S3 is smaller with [github.com/tidemark-io/tidemark/tablet/s3].
 // [github.com/tidemark-io/tidemark/objstore/cloud] describes the URLs, and where credentials are found.
 package cloud
 
 import (
-	"context"
-
-	"github.com/tidemark-io/tidemark/objstore"
-	"github.com/tidemark-io/tidemark/objstore/cloud"
-	"github.com/tidemark-io/tidemark/tablet/internal/driver"
+	_ "github.com/tidemark-io/tidemark/objstore/cloud" // adds GCS and Azure to the opener that tablet/s3 registers
+	_ "github.com/tidemark-io/tidemark/tablet/s3"
 )
-
-func init() {
-	driver.OpenCloud = func(ctx context.Context, url string) (objstore.Store, error) {
-		return cloud.Open(ctx, url, cloud.Options{})
-	}
-}

@@ -19,9 +19,10 @@ var allowedImports = map[string][]string{
 	"logdir":      {"vfs"},
 	"kafkalog":    {"batch", "internal/kafka", "vfs"},
 
-	"objstore":     nil,
-	"objstore/dir": {"objstore", "vfs"},
-	"stream":       {"objstore"},
+	"objstore":       nil,
+	"objstore/cloud": {"objstore", "internal/cloudstore"},
+	"objstore/dir":   {"objstore", "vfs"},
+	"stream":         {"objstore"},
 
 	"meta":          {"stream/catalog"},
 	"meta/embedded": {"meta", "vfs"},
@@ -74,6 +75,8 @@ var allowedImporters = map[string][]string{
 	"meta/embedded":  {"node", "internal/datadir/metastore", "internal/offline"},
 	"meta/etcd":      {"node", "tablet/etcd", "internal/datadir/metastore", "internal/offline"},
 	"objstore/cloud": {"internal/table/serverstore", "tablet/cloud", "internal/cli/doctorcmd"},
+
+	"internal/cloudstore": {"objstore/cloud", "tablet/s3"},
 
 	"internal/cluster/etcdmember": {"internal/cli/etcdcmd"}, // it links etcd's server
 }
@@ -155,4 +158,12 @@ func TestPublicPackagesReachOnlyTheirModules(t *testing.T) {
 func isStandard(path string) bool {
 	first, _, _ := strings.Cut(path, "/")
 	return !strings.Contains(first, ".")
+}
+
+func TestAProgramForS3LinksNoOtherCloudsClient(t *testing.T) {
+	packages := listPackages(t)
+	i := slices.Index(packageNames(t), "tablet/s3")
+	for _, dep := range packages[i].Deps {
+		require.False(t, under(dep, "github.com/Azure", "github.com/AzureAD", "cloud.google.com/go/storage"), dep)
+	}
 }

@@ -58,7 +58,7 @@ func TestPureRoomsCallNeitherTheClockNorTheOperatingSystem(t *testing.T) {
 }
 
 // needsABucket holds the one test that may skip, since it runs only against a bucket that its user names.
-const needsABucket = "objstore/cloud/environment_test.go"
+const needsABucket = "internal/cloudstore/environment_test.go"
 
 func TestNoTestSleepsOrSkips(t *testing.T) {
 	for _, room := range packageNames(t) {

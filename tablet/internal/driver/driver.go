@@ -11,7 +11,7 @@ import (
 // Etcd is [tablet.Etcd].
 type Etcd struct{ URL, CACert, Cert, Key, User string }
 
-// These are nil unless the packages tablet/cloud and tablet/etcd have set them, which they do before main runs.
+// These are nil unless the packages tablet/s3 and tablet/etcd have set them, which they do before main runs.
 var (
 	OpenCloud func(ctx context.Context, url string) (objstore.Store, error)
 	// OpenEtcd gives a log that it creates the id newCluster.

@@ -1,0 +1,156 @@
+package cloudstore_test
+
+import (
+	"context"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"runtime"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"gocloud.dev/blob/gcsblob"
+	"gocloud.dev/gcp"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
+	"github.com/tidemark-io/tidemark/objstore"
+	"github.com/tidemark-io/tidemark/objstore/cloud"
+)
+
+// behind opens a fake S3 behind a handler that may answer in its place.
+func behind(t *testing.T, o cloud.Options, handled func(http.ResponseWriter, *http.Request) bool) *cloud.Store {
+	f := newFakeS3(t)
+	front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if !handled(w, r) {
+			f.serve(w, r)
+		}
+	}))
+	t.Cleanup(front.Close)
+	s, err := cloud.Open(t.Context(), "s3://b?endpoint="+front.URL, o)
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = s.Close() })
+	return s
+}
+
+func TestEveryCallThatGetsNoAnswerFailsForARetry(t *testing.T) {
+	s := behind(t, cloud.Options{Timeout: 20 * time.Millisecond}, func(w http.ResponseWriter, r *http.Request) bool {
+		_, _ = io.Copy(io.Discard, r.Body)
+		if r.URL.Path == "/b/half" {
+			w.Header().Set("Content-Length", "10")
+			w.(http.Flusher).Flush()
+		}
+		<-r.Context().Done()
+		return true
+	})
+	ctx, failure := t.Context(), func(_ any, err error) error { return err }
+	for i, err := range []error{
+		s.Put(ctx, "k", nil), s.PutIfAbsent(ctx, "k", make([]byte, 8<<20)), failure(s.Get(ctx, "k")), failure(s.Get(ctx, "half")),
+		s.ReadRange(ctx, "half", make([]byte, 10), 0), failure(s.Head(ctx, "k")), failure(s.List(ctx, objstore.ListRequest{})),
+		failure(s.Create(ctx, "k")), s.Delete(ctx, "k"), s.Delete(ctx, manyKeys()...),
+	} {
+		require.True(t, objstore.Retriable(err), "call %d: %v", i, err)
+		require.NotErrorIs(t, err, context.Canceled)
+	}
+}
+
+func TestAStoreThatIsTooSlowForADeleteOfManyGetsOneKeyAtATime(t *testing.T) {
+	s := behind(t, cloud.Options{Timeout: 250 * time.Millisecond}, func(_ http.ResponseWriter, r *http.Request) bool {
+		if r.Method != http.MethodPost {
+			return false
+		}
+		_, _ = io.Copy(io.Discard, r.Body)
+		<-r.Context().Done()
+		return true
+	})
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	retry := func(call func() error) error {
+		return backoff.Every(time.Millisecond).Retry(ctx, objstore.Retriable, call)
+	}
+	keys := manyKeys()
+	last := keys[len(keys)-1]
+	require.NoError(t, retry(func() error { return s.Put(ctx, last, nil) }))
+	require.NoError(t, retry(func() error { return s.Delete(ctx, keys...) }))
+	require.ErrorIs(t, retry(func() error { _, err := s.Head(ctx, last); return err }), objstore.ErrNotFound)
+}
+
+func TestAnExpiredTokenIsRetriable(t *testing.T) {
+	s := behind(t, cloud.Options{}, func(w http.ResponseWriter, _ *http.Request) bool {
+		fail(w, http.StatusBadRequest, "ExpiredToken")
+		return true
+	})
+	require.ErrorIs(t, s.PutIfAbsent(t.Context(), "k", nil), objstore.ErrTransient)
+	_, err := s.Head(t.Context(), "k")
+	require.ErrorIs(t, err, objstore.ErrTransient)
+}
+
+func TestBurstsOfPutsReuseTheirConnections(t *testing.T) {
+	const burst = 50
+	var mu sync.Mutex
+	peers, arrived, full := map[string]bool{}, 0, make(chan struct{})
+	s := behind(t, cloud.Options{}, func(_ http.ResponseWriter, r *http.Request) bool {
+		mu.Lock()
+		peers[r.RemoteAddr] = true
+		all := full
+		arrived++
+		if arrived%burst == 0 {
+			close(full)
+			full = make(chan struct{})
+		}
+		mu.Unlock()
+		<-all
+		return false
+	})
+	for range 10 {
+		var puts errgroup.Group
+		for range burst {
+			puts.Go(func() error { return s.Put(t.Context(), "k", []byte("v")) })
+		}
+		require.NoError(t, puts.Wait())
+	}
+	mu.Lock()
+	defer mu.Unlock()
+	require.Less(t, len(peers), 4*burst)
+}
+
+func TestTheProbePassesWhereAKeyTakesOneWriteASecond(t *testing.T) {
+	var written sync.Map
+	s := behind(t, cloud.Options{}, func(w http.ResponseWriter, r *http.Request) bool {
+		multipart := r.URL.Query().Has("uploadId")
+		if (r.Method == http.MethodPut && !multipart) || (r.Method == http.MethodPost && multipart) {
+			if first, again := written.LoadOrStore(r.URL.Path, time.Now()); again && time.Since(first.(time.Time)) < time.Second {
+				fail(w, http.StatusTooManyRequests, "TooManyRequests")
+				return true
+			}
+		}
+		return false
+	})
+	require.NoError(t, objstore.Probe(t.Context(), s))
+}
+
+func TestDirectoryBucketsAreRefusedWithTheReason(t *testing.T) {
+	_, err := cloud.Open(t.Context(), "s3://b--use1-az4--x-s3?endpoint="+newFakeS3(t).URL, cloud.Options{})
+	require.ErrorContains(t, err, "S3 Express directory buckets are not supported")
+}
+
+func TestASmallPutToGCSAllocatesLittle(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, _ = io.Copy(io.Discard, r.Body)
+		_, _ = io.WriteString(w, `{"name":"k","crc32c":"4waSgw=="}`)
+	}))
+	defer server.Close()
+	t.Setenv("STORAGE_EMULATOR_HOST", server.Listener.Addr().String())
+	t.Setenv("GCE_METADATA_HOST", server.Listener.Addr().String())
+	bucket, err := gcsblob.OpenBucket(t.Context(), &gcp.HTTPClient{Client: *server.Client()}, "b", nil)
+	require.NoError(t, err)
+	s := newStore(t, bucket)
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	require.NoError(t, s.PutIfAbsent(t.Context(), "k", []byte("123456789")))
+	runtime.ReadMemStats(&after)
+	require.Less(t, after.TotalAlloc-before.TotalAlloc, uint64(4<<20))
+	require.NoError(t, s.Close())
+}

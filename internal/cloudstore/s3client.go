@@ -1,0 +1,58 @@
+package cloudstore
+
+import (
+	"net/http"
+	"net/url"
+	"os"
+	"strconv"
+	"strings"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
+	"github.com/aws/aws-sdk-go-v2/service/s3"
+)
+
+// idleConnections covers the most calls that a server makes at once by default. The library keeps 10, so that every burst would
+// connect anew.
+const idleConnections = 1100
+
+// configure replaces, in place, the client that gocloud.dev made and has not used yet. It keeps more connections, and has the
+// options of the URL that gocloud.dev checks but drops when it assumes a role.
+func configure(client *s3.Client, query url.Values, sockets *connections) {
+	*client = *s3.New(client.Options(), func(o *s3.Options) {
+		if buildable, ok := o.HTTPClient.(*awshttp.BuildableClient); ok {
+			o.HTTPClient = buildable.WithTransportOptions(func(t *http.Transport) {
+				t.MaxIdleConns, t.MaxIdleConnsPerHost = idleConnections, idleConnections
+				t.DialContext = sockets.track(t.DialContext)
+			})
+		}
+		if n, _ := strconv.Atoi(os.Getenv("AWS_MAX_ATTEMPTS")); n > 0 { // ignored by gocloud.dev's retryer
+			o.RetryMaxAttempts = n
+		}
+		if on, _ := strconv.ParseBool(query.Get("fips")); on {
+			o.EndpointOptions.UseFIPSEndpoint = aws.FIPSEndpointStateEnabled
+		}
+		if on, _ := strconv.ParseBool(query.Get("dualstack")); on {
+			o.EndpointOptions.UseDualStackEndpoint = aws.DualStackEndpointStateEnabled
+		}
+		switch strings.ToLower(query.Get("request_checksum_calculation")) {
+		case "when_required":
+			o.RequestChecksumCalculation = aws.RequestChecksumCalculationWhenRequired
+		case "when_supported":
+			o.RequestChecksumCalculation = aws.RequestChecksumCalculationWhenSupported
+		}
+		switch strings.ToLower(query.Get("response_checksum_validation")) {
+		case "when_required":
+			o.ResponseChecksumValidation = aws.ResponseChecksumValidationWhenRequired
+		case "when_supported":
+			o.ResponseChecksumValidation = aws.ResponseChecksumValidationWhenSupported
+		}
+	})
+}
+
+// refreshCredentials makes the next request fetch credentials, which the store found expired before our clock did.
+func (b *s3Bucket) refreshCredentials() {
+	if cache, ok := b.client.Options().Credentials.(*aws.CredentialsCache); ok {
+		cache.Invalidate()
+	}
+}
