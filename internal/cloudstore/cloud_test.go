@@ -5,10 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"net/http"
 	"net/http/httptest"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -19,6 +17,7 @@ import (
 	"gocloud.dev/blob"
 	"gocloud.dev/blob/memblob"
 
+	"github.com/tidemark-io/tidemark/internal/testing/fakes3"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/objstore/cloud"
 	"github.com/tidemark-io/tidemark/objstore/objstoretest"
@@ -45,7 +44,7 @@ func TestS3PassesTheSuite(t *testing.T) {
 func TestAPrefixOfABucketPassesTheSuite(t *testing.T) {
 	objstoretest.Run(t, func(t *testing.T) objstoretest.Opener {
 		f := newFakeS3(t)
-		return func(t *testing.T) objstore.Store { return open(t, "s3://b/some/where/?endpoint="+f.URL) }
+		return func(t *testing.T) objstore.Store { return open(t, "s3://b/some/where/?endpoint="+f.Endpoint()) }
 	})
 }
 
@@ -79,7 +78,7 @@ func TestErrorsNameTheCallAndTheirClass(t *testing.T) {
 		{503, "SlowDown", objstore.ErrThrottled},
 		{501, "NotImplemented", nil},
 	} {
-		f.setRefuse(func(*http.Request) (int, string) { return c.status, c.code })
+		f.Refuse(func(*http.Request) (int, string) { return c.status, c.code })
 		err := s.PutIfAbsent(t.Context(), "k", []byte("x"))
 		var e *objstore.Error
 		require.ErrorAs(t, err, &e)
@@ -87,7 +86,7 @@ func TestErrorsNameTheCallAndTheirClass(t *testing.T) {
 			Op: objstore.OpPutIfAbsent, Store: "s3://b", Key: "k", Class: c.class, Err: e.Err,
 		}, *e, "%d %s: %v", c.status, c.code, err)
 	}
-	f.Close() // nobody answers
+	f.Refuse(func(*http.Request) (int, string) { panic(http.ErrAbortHandler) }) // nobody answers
 	require.ErrorIs(t, s.Put(t.Context(), "k", nil), objstore.ErrTransient)
 }
 
@@ -95,27 +94,27 @@ func TestALonePutIfAbsentIsOneRequest(t *testing.T) {
 	f := newFakeS3(t)
 	s := open(t, f.url())
 	defer s.Close()
-	f.takeRequests()
+	f.TakeRequests()
 	require.NoError(t, s.PutIfAbsent(t.Context(), "wal/0", make([]byte, 8<<20)))
-	require.Equal(t, []string{"PUT wal/0"}, f.takeRequests())
+	require.Equal(t, []string{"PUT wal/0"}, f.TakeRequests())
 	require.NoError(t, s.ReadRange(t.Context(), "wal/0", make([]byte, 48), 0))
-	require.Equal(t, []string{"GET wal/0"}, f.takeRequests())
+	require.Equal(t, []string{"GET wal/0"}, f.TakeRequests())
 }
 
 // TestALargePutIfAbsentIsOneRequestToo: not every store has the condition for an upload in parts, and the log of streams, whose
 // records may have 64 MiB, rests on it.
 func TestALargePutIfAbsentIsOneRequestToo(t *testing.T) {
 	f := newFakeS3(t)
-	f.mu.unconditional = func() (int, string) { return 0, "" }
+	f.Refuse(unconditional(0, ""))
 	s := open(t, f.url())
 	defer s.Close()
-	f.takeRequests()
+	f.TakeRequests()
 	large := make([]byte, 40<<20)
 	require.NoError(t, s.PutIfAbsent(t.Context(), "k", large))
 	large[0] = 1
 	require.ErrorIs(t, s.PutIfAbsent(t.Context(), "k", large), objstore.ErrExists)
 	require.NoError(t, s.Put(t.Context(), "other", large))
-	require.Equal(t, []string{"PUT k", "PUT k", "HEAD k", "PUT other"}, f.takeRequests())
+	require.Equal(t, []string{"PUT k", "PUT k", "HEAD k", "PUT other"}, f.TakeRequests())
 	first := []byte{9}
 	require.NoError(t, s.ReadRange(t.Context(), "k", first, 0))
 	require.Equal(t, []byte{0}, first)
@@ -138,7 +137,7 @@ func TestF45_AnUploadInPartsIsFinishedOnlyIfTheKeyIsFree(t *testing.T) {
 	require.NoError(t, err)
 	defer s.Close()
 	require.NoError(t, sendLarge(t, s, func() {}))
-	tried := strings.Join(f.takeRequests(), "\n")
+	tried := strings.Join(f.TakeRequests(), "\n")
 	require.Contains(t, tried, "PUT tidemark-probe/")
 	require.NotContains(t, tried, "HEAD")
 	require.NoError(t, s.Delete(t.Context(), "k"))
@@ -147,11 +146,9 @@ func TestF45_AnUploadInPartsIsFinishedOnlyIfTheKeyIsFree(t *testing.T) {
 	got, err := s.Get(t.Context(), "k")
 	require.NoError(t, err)
 	require.Equal(t, "another's", string(got))
-	require.NotContains(t, strings.Join(f.takeRequests(), "\n"), "tidemark-probe", "what was found out is remembered")
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	require.Equal(t, 0, len(f.mu.uploads), "the parts of the refused upload are removed")
-	require.Equal(t, []string{"k"}, slices.Collect(maps.Keys(f.mu.objects)), "and so is what it was tried out with")
+	require.NotContains(t, strings.Join(f.TakeRequests(), "\n"), "tidemark-probe", "what was found out is remembered")
+	require.Equal(t, 0, f.Uploads(), "the parts of the refused upload are removed")
+	require.Equal(t, []string{"k"}, f.Keys(), "and so is what it was tried out with")
 }
 
 // TestF25_AnUploadThatIsGivenUpLeavesNoParts: nobody sees them, and whoever owns the bucket pays for them.
@@ -159,11 +156,6 @@ func TestF25_AnUploadThatIsGivenUpLeavesNoParts(t *testing.T) {
 	f := newFakeS3(t)
 	s := open(t, f.url())
 	defer s.Close()
-	left := func() int {
-		f.mu.Lock()
-		defer f.mu.Unlock()
-		return len(f.mu.uploads)
-	}
 	ctx, cancel := context.WithCancel(t.Context())
 	for _, end := range []func(objstore.Upload) error{
 		objstore.Upload.Abort,
@@ -173,32 +165,32 @@ func TestF25_AnUploadThatIsGivenUpLeavesNoParts(t *testing.T) {
 		require.NoError(t, err)
 		_, err = up.Write(make([]byte, 40<<20))
 		require.NoError(t, err)
-		require.Equal(t, 1, left())
+		require.Equal(t, 1, f.Uploads())
 		if err := end(up); err != nil {
 			require.ErrorIs(t, err, context.Canceled)
 		}
-		require.Equal(t, 0, left())
+		require.Equal(t, 0, f.Uploads())
 	}
 }
 
 func TestF45_AStoreWithoutTheConditionIsToldOfAndAskedRightBefore(t *testing.T) {
-	for name, answer := range map[string]func() (int, string){
-		"ignores it":         func() (int, string) { return 0, "" },
-		"does not know it":   func() (int, string) { return 501, "NotImplemented" },
-		"calls it malformed": func() (int, string) { return 400, "InvalidArgument" },
+	for name, answer := range map[string]fakes3.Refusal{
+		"ignores it":         unconditional(0, ""),
+		"does not know it":   unconditional(501, "NotImplemented"),
+		"calls it malformed": unconditional(400, "InvalidArgument"),
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newFakeS3(t)
-			f.mu.unconditional = answer
+			f.Refuse(answer)
 			told := 0
 			s, err := cloud.Open(t.Context(), f.url(), cloud.Options{Replaces: func() { told++ }})
 			require.NoError(t, err)
 			defer s.Close()
 			require.NoError(t, objstore.Probe(t.Context(), s))
 			require.Equal(t, 1, told)
-			f.takeRequests()
+			f.TakeRequests()
 			require.NoError(t, sendLarge(t, s, func() {}))
-			requests := f.takeRequests()
+			requests := f.TakeRequests()
 			require.Contains(t, requests, "HEAD k")
 			require.ErrorIs(t, sendLarge(t, s, func() {}), objstore.ErrExists)
 			require.NoError(t, s.Delete(t.Context(), "k"))
@@ -211,10 +203,8 @@ func TestF45_AStoreWithoutTheConditionIsToldOfAndAskedRightBefore(t *testing.T) 
 			require.NoError(t, err)
 			require.Equal(t, "another's", string(got))
 			require.Equal(t, 1, told)
-			f.mu.Lock()
-			defer f.mu.Unlock()
-			require.Equal(t, 0, len(f.mu.uploads), "no parts are left")
-			require.Equal(t, []string{"k"}, slices.Collect(maps.Keys(f.mu.objects)))
+			require.Equal(t, 0, f.Uploads(), "no parts are left")
+			require.Equal(t, []string{"k"}, f.Keys())
 		})
 	}
 }
@@ -225,9 +215,9 @@ func TestF45_AStoreThatForgetsTheUploadThatItRefusedHasTheCondition(t *testing.T
 	s, err := cloud.Open(t.Context(), f.url(), cloud.Options{Replaces: func() { t.Error("it does not") }})
 	require.NoError(t, err)
 	defer s.Close()
-	f.setRefuse(func(r *http.Request) (int, string) {
+	f.Refuse(func(r *http.Request) (int, string) {
 		if r.Method == http.MethodDelete && r.URL.Query().Has("uploadId") {
-			delete(f.mu.uploads, r.URL.Query().Get("uploadId"))
+			f.ForgetUploads()
 			return 404, "NoSuchUpload"
 		}
 		return 0, ""
@@ -247,7 +237,7 @@ func TestF60_AnUploadThatWaitsForTheFirstOnesTrialEndsWithItsContext(t *testing.
 		}
 		select {
 		case <-silent:
-			f.serve(w, r)
+			f.ServeHTTP(w, r)
 		case <-r.Context().Done():
 		}
 	}))
@@ -289,7 +279,7 @@ func TestF60_ACreateEndsSoonAfterItsContextWhileTheStoreDoesNotAnswer(t *testing
 				<-silent
 				return
 			}
-			f.serve(w, r)
+			f.ServeHTTP(w, r)
 		}))
 		s, err := cloud.Open(t.Context(), "s3://b?endpoint="+front.URL, cloud.Options{})
 		require.NoError(t, err)
@@ -315,21 +305,21 @@ func TestF60_ACreateEndsSoonAfterItsContextWhileTheStoreDoesNotAnswer(t *testing
 // TestF45_WhatFitsIntoOneRequestHasTheConditionOfAPut: where that of an upload in parts is not known it is not needed.
 func TestF45_WhatFitsIntoOneRequestHasTheConditionOfAPut(t *testing.T) {
 	f := newFakeS3(t)
-	f.mu.unconditional = func() (int, string) { return 0, "" }
+	f.Refuse(unconditional(0, ""))
 	s := open(t, f.url())
 	defer s.Close()
 	up, err := s.Create(t.Context(), "k")
 	require.NoError(t, err)
 	_, err = up.Write([]byte("ours"))
 	require.NoError(t, err)
-	f.setRefuse(func(r *http.Request) (int, string) {
+	f.Refuse(func(r *http.Request) (int, string) {
 		if r.Method == http.MethodPut && r.URL.Path == "/b/k" { // another's comes right before it
-			f.mu.objects["k"] = []byte("another's")
+			f.SetObject("k", []byte("another's"))
 		}
 		return 0, ""
 	})
 	require.ErrorIs(t, up.Finish(), objstore.ErrExists)
-	f.setRefuse(nil)
+	f.Refuse(nil)
 	got, err := s.Get(t.Context(), "k")
 	require.NoError(t, err)
 	require.Equal(t, "another's", string(got))
@@ -354,7 +344,7 @@ func TestF61_EachPartHasTheChecksumThatItsUploadWasBegunWith(t *testing.T) {
 				r.Header.Del(name)
 			}
 		}
-		f.serve(w, r)
+		f.ServeHTTP(w, r)
 	}))
 	defer front.Close()
 	s, err := cloud.Open(t.Context(), "s3://b?endpoint="+front.URL+"&request_checksum_calculation=when_supported", cloud.Options{})
@@ -373,7 +363,7 @@ func TestF45_WhatCouldNotBeTriedOutIsTriedAgain(t *testing.T) {
 	defer s.Close()
 	for n := range 6 { // put, begin, part, finish, abort, delete
 		left := n
-		f.setRefuse(func(*http.Request) (int, string) {
+		f.Refuse(func(*http.Request) (int, string) {
 			if left--; left < 0 {
 				return 500, "InternalError"
 			}
@@ -382,7 +372,7 @@ func TestF45_WhatCouldNotBeTriedOutIsTriedAgain(t *testing.T) {
 		_, err = s.Create(t.Context(), "k")
 		require.ErrorIs(t, err, objstore.ErrTransient, n)
 	}
-	f.setRefuse(nil)
+	f.Refuse(nil)
 	require.NoError(t, sendLarge(t, s, func() {}))
 }
 
@@ -399,7 +389,7 @@ func TestAnUploadIsOneRequestUpToAPartAndThenOneForEach(t *testing.T) {
 		for i := range content {
 			content[i] = byte(i / 1000)
 		}
-		f.takeRequests()
+		f.TakeRequests()
 		up, err := s.Create(t.Context(), "k")
 		require.NoError(t, err)
 		for left := content; len(left) > 0; {
@@ -409,7 +399,7 @@ func TestAnUploadIsOneRequestUpToAPartAndThenOneForEach(t *testing.T) {
 			left = left[n:]
 		}
 		require.NoError(t, up.Finish())
-		sent := f.takeRequests()
+		sent := f.TakeRequests()
 		want := []string{"PUT k"}
 		if parts > 0 {
 			want = []string{"POST k uploads"}
@@ -442,7 +432,7 @@ func TestAnUploadThatFailsLeavesNoParts(t *testing.T) {
 	defer s.Close()
 	giveUp(t, s)
 	for _, refused := range []string{"a part", "the end", "nothing"} {
-		f.setRefuse(func(r *http.Request) (int, string) {
+		f.Refuse(func(r *http.Request) (int, string) {
 			part, end := r.URL.Query().Get("partNumber") == "2", r.Method == http.MethodPost && r.URL.Query().Has("uploadId")
 			if refused == "a part" && part || refused == "the end" && end {
 				return http.StatusForbidden, "AccessDenied"
@@ -464,9 +454,7 @@ func TestAnUploadThatFailsLeavesNoParts(t *testing.T) {
 		}
 		_, err = s.Head(t.Context(), "k")
 		require.ErrorIs(t, err, objstore.ErrNotFound)
-		f.mu.Lock()
-		require.Empty(t, f.mu.uploads, refused)
-		f.mu.Unlock()
+		require.Zero(t, f.Uploads(), refused)
 	}
 }
 
@@ -477,7 +465,10 @@ func TestS3IsToldHowToEncrypt(t *testing.T) {
 	defer s.Close()
 	type request struct{ method, encryption, key string }
 	var got []request
-	f.setRefuse(func(r *http.Request) (int, string) {
+	var mu sync.Mutex
+	f.Refuse(func(r *http.Request) (int, string) {
+		mu.Lock()
+		defer mu.Unlock()
 		h := r.Header
 		got = append(got, request{
 			r.Method, h.Get("X-Amz-Server-Side-Encryption"), h.Get("X-Amz-Server-Side-Encryption-Aws-Kms-Key-Id"),
@@ -490,8 +481,8 @@ func TestS3IsToldHowToEncrypt(t *testing.T) {
 	_, err = up.Write(make([]byte, cloud.MinPartBytes+1))
 	require.NoError(t, err)
 	require.NoError(t, up.Abort())
-	f.mu.Lock()
-	defer f.mu.Unlock()
+	mu.Lock()
+	defer mu.Unlock()
 	require.Subset(t, got, []request{{"PUT", "aws:kms", "key"}, {"POST", "aws:kms", "key"}})
 }
 
@@ -515,9 +506,9 @@ func TestF58_AnUploadThatTheStoreForgotFailsOnceAndBeginsAgain(t *testing.T) {
 	s, err := cloud.Open(t.Context(), f.url(), cloud.Options{PartBytes: cloud.MinPartBytes})
 	require.NoError(t, err)
 	defer s.Close()
-	f.setRefuse(func(r *http.Request) (int, string) {
+	f.Refuse(func(r *http.Request) (int, string) {
 		if r.URL.Query().Get("partNumber") == "2" {
-			clear(f.mu.uploads)
+			f.ForgetUploads()
 		}
 		return 0, ""
 	})
@@ -536,7 +527,7 @@ func TestF58_AnUploadThatTheStoreForgotFailsOnceAndBeginsAgain(t *testing.T) {
 	require.ErrorIs(t, err, objstore.ErrTransient)
 	_, err = s.Head(t.Context(), "large")
 	require.ErrorIs(t, err, objstore.ErrNotFound)
-	f.setRefuse(nil)
+	f.Refuse(nil)
 	require.NoError(t, send())
 	info, err := s.Head(t.Context(), "large")
 	require.NoError(t, err)
@@ -546,8 +537,7 @@ func TestF58_AnUploadThatTheStoreForgotFailsOnceAndBeginsAgain(t *testing.T) {
 // TestF69_DeletesThatFailForSomeKeys: with many keys in a request, and with one.
 func TestF69_DeletesThatFailForSomeKeys(t *testing.T) {
 	for _, oneByOne := range []bool{false, true} {
-		f := newFakeS3(t)
-		f.mu.oneByOne = oneByOne
+		f := newFakeS3With(t, fakes3.Options{NoBatchDelete: oneByOne})
 		s := open(t, f.url())
 		defer s.Close()
 		var keys []string
@@ -555,7 +545,7 @@ func TestF69_DeletesThatFailForSomeKeys(t *testing.T) {
 			keys = append(keys, fmt.Sprintf("k%02d", i))
 			require.NoError(t, s.Put(t.Context(), keys[i], nil))
 		}
-		f.setRefuse(func(r *http.Request) (int, string) {
+		f.Refuse(func(r *http.Request) (int, string) {
 			switch {
 			case strings.HasSuffix(r.URL.Path, "7"):
 				return 403, "AccessDenied"
@@ -585,14 +575,14 @@ func TestF69_DeletesThatFailForSomeKeys(t *testing.T) {
 			{"k27", objstore.ErrDenied}, {"k37", objstore.ErrDenied}, {"k07", objstore.ErrDenied},
 		}, failures, "in the order in which they were asked for")
 		require.False(t, objstore.Retriable(err))
-		require.Len(t, f.mu.objects, 7, "k06 was refused as one that is not there")
+		require.Len(t, f.Keys(), 7, "k06 was refused as one that is not there")
 	}
 }
 
 func TestManyKeysAreDeletedInOneRequest(t *testing.T) {
 	for _, path := range []string{"", "/some/where"} {
 		f := newFakeS3(t)
-		s := open(t, "s3://b"+path+"?endpoint="+f.URL)
+		s := open(t, "s3://b"+path+"?endpoint="+f.Endpoint())
 		defer s.Close()
 		var keys []string
 		for i := range 2500 {
@@ -605,14 +595,14 @@ func TestManyKeysAreDeletedInOneRequest(t *testing.T) {
 		for _, key := range odd {
 			require.NoError(t, s.Put(t.Context(), key, nil))
 		}
-		f.takeRequests()
+		f.TakeRequests()
 		require.NoError(t, s.Delete(t.Context(), append(keys, odd...)...))
-		requests := f.takeRequests()
+		requests := f.TakeRequests()
 		require.Len(t, requests, 3+2*2, "and two for each of those")
 		require.Equal(t, 3, strings.Count(strings.Join(requests, "\n"), "POST  delete"), "%q", requests)
-		require.Len(t, f.mu.objects, 1)
+		require.Len(t, f.Keys(), 1)
 		require.NoError(t, s.Delete(t.Context(), "kept"))
-		require.Equal(t, []string{"DELETE " + strings.TrimPrefix(path+"/kept", "/")}, f.takeRequests())
+		require.Equal(t, []string{"DELETE " + strings.TrimPrefix(path+"/kept", "/")}, f.TakeRequests())
 	}
 }
 
@@ -626,8 +616,7 @@ func manyKeys() []string {
 }
 
 func TestAStoreThatDoesNotKnowTheDeleteOfManyIsAskedOnce(t *testing.T) {
-	f := newFakeS3(t)
-	f.mu.oneByOne = true
+	f := newFakeS3With(t, fakes3.Options{NoBatchDelete: true})
 	s := open(t, f.url())
 	defer s.Close()
 	keys := manyKeys()
@@ -636,9 +625,9 @@ func TestAStoreThatDoesNotKnowTheDeleteOfManyIsAskedOnce(t *testing.T) {
 			require.NoError(t, s.Put(t.Context(), key, nil))
 		}
 		require.NoError(t, s.Delete(t.Context(), keys...))
-		require.Empty(t, f.mu.objects)
+		require.Empty(t, f.Keys())
 	}
-	require.Equal(t, 1, strings.Count(strings.Join(f.takeRequests(), "\n"), "POST  delete"))
+	require.Equal(t, 1, strings.Count(strings.Join(f.TakeRequests(), "\n"), "POST  delete"))
 }
 
 // TestADeleteOfManyThatFailsAsAWhole names every key with the class of the failure; one that is denied is tried key by key.
@@ -648,7 +637,7 @@ func TestADeleteOfManyThatFailsAsAWhole(t *testing.T) {
 		s := open(t, f.url())
 		defer s.Close()
 		require.NoError(t, s.Put(t.Context(), "a", nil))
-		f.setRefuse(func(r *http.Request) (int, string) {
+		f.Refuse(func(r *http.Request) (int, string) {
 			if r.Method != http.MethodPost {
 				return 0, ""
 			}
@@ -657,7 +646,7 @@ func TestADeleteOfManyThatFailsAsAWhole(t *testing.T) {
 		err := s.Delete(t.Context(), append(manyKeys(), "a")...)
 		if want == nil {
 			require.NoError(t, err)
-			require.Empty(t, f.mu.objects)
+			require.Empty(t, f.Keys())
 			continue
 		}
 		require.ErrorIs(t, err, want)
@@ -671,17 +660,16 @@ func TestADeleteOfManyThatFailsAsAWhole(t *testing.T) {
 // TestF69_ARefusalThatNamesNoKeyOfTheRequestIsOneOfAllKeys: which of them are still there cannot be told.
 func TestF69_ARefusalThatNamesNoKeyOfTheRequestIsOneOfAllKeys(t *testing.T) {
 	for _, name := range []string{"", "another"} {
-		f := newFakeS3(t)
-		s := open(t, f.url())
-		defer s.Close()
 		keys := manyKeys()
-		f.mu.refused = func(key string) string {
+		f := newFakeS3With(t, fakes3.Options{RefusedKey: func(key string) string {
 			if key == keys[3] {
 				return name
 			}
 			return key
-		}
-		f.setRefuse(func(r *http.Request) (int, string) {
+		}})
+		s := open(t, f.url())
+		defer s.Close()
+		f.Refuse(func(r *http.Request) (int, string) {
 			switch strings.TrimPrefix(r.URL.Path, "/b/") {
 			case keys[3]:
 				return 500, "InternalError"
@@ -717,7 +705,7 @@ func TestADeleteOfManyThatIsRefusedForNowIsNotRemembered(t *testing.T) {
 		f := newFakeS3(t)
 		s := open(t, f.url())
 		defer s.Close()
-		f.setRefuse(func(r *http.Request) (int, string) {
+		f.Refuse(func(r *http.Request) (int, string) {
 			if r.Method != http.MethodPost {
 				return 0, ""
 			}
@@ -730,7 +718,7 @@ func TestADeleteOfManyThatIsRefusedForNowIsNotRemembered(t *testing.T) {
 				require.NoError(t, err)
 			}
 		}
-		require.Equal(t, want.again, strings.Count(strings.Join(f.takeRequests(), "\n"), "POST  delete"), code)
+		require.Equal(t, want.again, strings.Count(strings.Join(f.TakeRequests(), "\n"), "POST  delete"), code)
 	}
 }
 
@@ -775,7 +763,7 @@ func TestAContextEndsARequestThatHangs(t *testing.T) {
 	s := open(t, f.url())
 	defer s.Close()
 	ctx, cancel := context.WithCancel(t.Context())
-	f.setRefuse(func(r *http.Request) (int, string) {
+	f.Refuse(func(r *http.Request) (int, string) {
 		cancel()
 		<-r.Context().Done()
 		return 500, "InternalError"

@@ -20,7 +20,7 @@ func TestAResponseThatIsCutOffAfterItsStatusIsTransient(t *testing.T) {
 	var quarters atomic.Int64 // of a body that arrive
 	cutting := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		whole := httptest.NewRecorder()
-		f.serve(whole, r)
+		f.ServeHTTP(whole, r)
 		w.WriteHeader(whole.Code)
 		if whole.Body.Len() == 0 {
 			return
@@ -50,7 +50,7 @@ func TestAResponseThatIsCutOffAfterItsStatusIsTransient(t *testing.T) {
 
 func TestCloseEndsTheConnectionsToS3(t *testing.T) {
 	var open atomic.Int64
-	server := httptest.NewUnstartedServer(http.HandlerFunc(newFakeS3(t).serve))
+	server := httptest.NewUnstartedServer(http.HandlerFunc(newFakeS3(t).ServeHTTP))
 	server.Config.ConnState = func(_ net.Conn, state http.ConnState) {
 		switch state {
 		case http.StateNew:

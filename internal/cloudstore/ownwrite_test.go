@@ -27,7 +27,7 @@ func repeating(serve http.HandlerFunc) http.HandlerFunc {
 }
 
 func TestAConditionalWriteWhoseReplyWasLostSucceeds(t *testing.T) {
-	s3 := httptest.NewServer(repeating(newFakeS3(t).serve))
+	s3 := httptest.NewServer(repeating(newFakeS3(t).ServeHTTP))
 	defer s3.Close()
 	onS3, err := cloud.Open(t.Context(), "s3://b/prefix?endpoint="+s3.URL, cloud.Options{PartBytes: cloud.MinPartBytes})
 	require.NoError(t, err)

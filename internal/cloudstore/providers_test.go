@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
+	"github.com/tidemark-io/tidemark/internal/testing/fakes3"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/objstore/cloud"
 )
@@ -25,7 +26,7 @@ func behind(t *testing.T, o cloud.Options, handled func(http.ResponseWriter, *ht
 	f := newFakeS3(t)
 	front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !handled(w, r) {
-			f.serve(w, r)
+			f.ServeHTTP(w, r)
 		}
 	}))
 	t.Cleanup(front.Close)
@@ -79,7 +80,7 @@ func TestAStoreThatIsTooSlowForADeleteOfManyGetsOneKeyAtATime(t *testing.T) {
 
 func TestAnExpiredTokenIsRetriable(t *testing.T) {
 	s := behind(t, cloud.Options{}, func(w http.ResponseWriter, _ *http.Request) bool {
-		fail(w, http.StatusBadRequest, "ExpiredToken")
+		fakes3.WriteError(w, http.StatusBadRequest, "ExpiredToken")
 		return true
 	})
 	require.ErrorIs(t, s.PutIfAbsent(t.Context(), "k", nil), objstore.ErrTransient)
@@ -122,7 +123,7 @@ func TestTheProbePassesWhereAKeyTakesOneWriteASecond(t *testing.T) {
 		multipart := r.URL.Query().Has("uploadId")
 		if (r.Method == http.MethodPut && !multipart) || (r.Method == http.MethodPost && multipart) {
 			if first, again := written.LoadOrStore(r.URL.Path, time.Now()); again && time.Since(first.(time.Time)) < time.Second {
-				fail(w, http.StatusTooManyRequests, "TooManyRequests")
+				fakes3.WriteError(w, http.StatusTooManyRequests, "TooManyRequests")
 				return true
 			}
 		}
@@ -132,7 +133,7 @@ func TestTheProbePassesWhereAKeyTakesOneWriteASecond(t *testing.T) {
 }
 
 func TestDirectoryBucketsAreRefusedWithTheReason(t *testing.T) {
-	_, err := cloud.Open(t.Context(), "s3://b--use1-az4--x-s3?endpoint="+newFakeS3(t).URL, cloud.Options{})
+	_, err := cloud.Open(t.Context(), "s3://b--use1-az4--x-s3?endpoint="+newFakeS3(t).Endpoint(), cloud.Options{})
 	require.ErrorContains(t, err, "S3 Express directory buckets are not supported")
 }
 

@@ -1,6 +1,8 @@
 package cloudstore
 
 import (
+	"context"
+	"net"
 	"net/http"
 	"net/url"
 	"os"
@@ -10,6 +12,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
+
+	"github.com/tidemark-io/tidemark/internal/base/network"
 )
 
 // idleConnections covers the most calls that a server makes at once by default. The library keeps 10, so that every burst would
@@ -23,7 +27,7 @@ func configure(client *s3.Client, query url.Values, sockets *connections) {
 		if buildable, ok := o.HTTPClient.(*awshttp.BuildableClient); ok {
 			o.HTTPClient = buildable.WithTransportOptions(func(t *http.Transport) {
 				t.MaxIdleConns, t.MaxIdleConnsPerHost = idleConnections, idleConnections
-				t.DialContext = sockets.track(t.DialContext)
+				t.DialContext = sockets.track(dial)
 			})
 		}
 		if n, _ := strconv.Atoi(os.Getenv("AWS_MAX_ATTEMPTS")); n > 0 { // ignored by gocloud.dev's retryer
@@ -48,6 +52,13 @@ func configure(client *s3.Client, query url.Values, sockets *connections) {
 			o.ResponseChecksumValidation = aws.ResponseChecksumValidationWhenSupported
 		}
 	})
+}
+
+// dial has a deadline of its own, because a dial can outlast its request.
+func dial(ctx context.Context, kind, address string) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, awshttp.DefaultDialConnectTimeout)
+	defer cancel()
+	return network.Dial(ctx, kind, address)
 }
 
 // refreshCredentials makes the next request fetch credentials, which the store found expired before our clock did.
