@@ -87,10 +87,10 @@ func (r endedEpochs) remove(ctx context.Context, node catalog.Node, prefix WALPr
 	if err != nil {
 		return again, err
 	}
-	counts := map[int64]int{} // of objects, by epoch
+	hasRecords := map[int64]bool{} // by epoch
 	for _, o := range listed {
-		if key, err := prefix.Parse(o.Key); err == nil {
-			counts[key.Epoch]++
+		if key, err := prefix.Parse(o.Key); err == nil && o.Size != wal.FenceSize {
+			hasRecords[key.Epoch] = true
 		}
 	}
 	ended := map[int64]*endedEpoch{}
@@ -106,8 +106,8 @@ func (r endedEpochs) remove(ctx context.Context, node catalog.Node, prefix WALPr
 			ended[key.Epoch] = epoch
 			order = append(order, epoch)
 		}
-		// Each crash leaves such an object for a week, so it is not read. If it is no fence, it still has no records.
-		if counts[key.Epoch] == 1 && o.Size == wal.FenceSize {
+		// Each takeover leaves such objects for a week, so they are not read. If one is no fence, it still has no records.
+		if !hasRecords[key.Epoch] {
 			epoch.fences = append(epoch.fences, endedObject{o, key.Start})
 			continue
 		}

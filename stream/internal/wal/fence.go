@@ -21,7 +21,7 @@ import (
 //	epoch      ... | trim | own | own | own | FENCE | own, dead
 //	windows          w0 ------------> x-W     x
 //
-// It never deletes an object of the writer. Any number may run at once, for the same epoch and for different
+// It deletes nothing. Any number may run at once, for the same epoch and for different
 // ones that follow it; they meet at the fence. A writer that still runs is first stopped further on, see fenceahead.go.
 //
 // # What a missing object means
@@ -87,7 +87,6 @@ func (t *Takeover) End(ctx context.Context) (Run, error) {
 		var gap *WALGapError
 		switch {
 		case err == nil:
-			t.removeFencesAhead(ctx, run.To)
 			return run, nil
 		case errors.Is(err, ErrVanished) || errors.Is(err, errWindowTaken):
 			placed, err := t.fenceAhead(ctx)

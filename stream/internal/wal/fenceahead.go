@@ -13,7 +13,14 @@ import (
 // read. A takeover therefore first stops such a writer with a fence at a window that it has not reached. The distance doubles until
 // the PUT succeeds, so the number of round trips grows with the logarithm of the writer's rate.
 //
-// That fence only bounds the log. The log still ends at the fence in its first free window, and nothing else is relied on for safety.
+// The log still ends at the fence in its first free window. A takeover must not delete its other fences, because it cannot know
+// whether one of them ends the log for another takeover:
+//
+//  1. A puts a fence ahead of the writer, and is then delayed.
+//  2. B finds that fence in the first free window, ends the log there, and deletes the recovered objects below it.
+//  3. A lists the log again, finds a hole where those objects were, and takes that for the end.
+//
+// If A now deleted its fence ahead, the writer could store that window, and acknowledge records that B has not recovered.
 
 // errWindowTaken says that the writer has stored the window that was to be fenced.
 var errWindowTaken = errors.New("the WAL's writer is still running")
@@ -23,15 +30,15 @@ const maxDistance = 1 << 20
 
 // fencesAhead is what a takeover remembers of a running writer between its attempts.
 type fencesAhead struct {
-	newest   int64   // the highest window that is known to have an object
-	distance int64   // of the last attempt from newest, in windows
-	placed   []int64 // the windows of the fences, in rising order
+	newest   int64 // the highest window that is known to have an object
+	distance int64 // of the last attempt from newest, in windows
+	placed   int64 // the window of the last fence that was put ahead, or 0
 }
 
 // fenceAhead puts a fence beyond the newest known object. It reports false if that object is such a fence already.
 func (t *Takeover) fenceAhead(ctx context.Context) (placed bool, err error) {
 	a := &t.ahead
-	if len(a.placed) > 0 && a.placed[len(a.placed)-1] >= a.newest {
+	if a.placed > 0 && a.placed >= a.newest {
 		return false, nil
 	}
 	for a.distance < maxDistance {
@@ -45,21 +52,8 @@ func (t *Takeover) fenceAhead(ctx context.Context) (placed bool, err error) {
 		if err != nil {
 			return false, err
 		}
-		a.placed = append(a.placed, window)
+		a.placed = window
 		return true, nil
 	}
 	return false, fmt.Errorf("%w: no fence within %d windows has stopped it", errWindowTaken, maxDistance)
-}
-
-// removeFencesAhead deletes the fences of fenceAhead, except one at the window where the log has ended. Any that it fails to delete
-// are harmless, and expire like other fences.
-func (t *Takeover) removeFencesAhead(ctx context.Context, end int64) {
-	var keys []string
-	for _, window := range t.ahead.placed {
-		if window != end {
-			keys = append(keys, t.key(window))
-		}
-	}
-	_ = DeleteAll(ctx, t.Store, keys)
-	t.ahead = fencesAhead{}
 }

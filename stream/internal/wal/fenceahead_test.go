@@ -76,9 +76,12 @@ func TestATakeoverEndsHoweverFastTheWriterIs(t *testing.T) {
 					<-time.After(12*testRoundTrip + time.Microsecond)
 
 					began := time.Now()
-					takeover := Takeover{Store: distantStore(base), Prefix: testPrefix, Ended: 12, By: 13}
+					link := faultstore.New(distantStore(base), nil)
+					deletes := link.Trace(func(op faultstore.Op) bool { return op.Kind == objstore.OpDelete })
+					takeover := Takeover{Store: link, Prefix: testPrefix, Ended: 12, By: 13}
 					run, err := takeover.End(ctx)
 					require.NoError(t, err)
+					require.Empty(t, deletes.String(), "another takeover may rely on any of its fences")
 					t.Logf("%d round trips", time.Since(began)/testRoundTrip)
 
 					writing.Wait()
@@ -90,7 +93,6 @@ func TestATakeoverEndsHoweverFastTheWriterIs(t *testing.T) {
 					require.Equal(t, run.To, again.To)
 					if !barriers {
 						require.Len(t, run.Objects, int(run.To/format.Window))
-						require.Len(t, second.seen.Fences, 1)
 					}
 				})
 			})
