@@ -56,7 +56,7 @@ ci:
         - interop/capture:IsCopiedAndThenFollows
         - interop/cluster:AKilledNodeIsReplaced
         - interop/cluster/python_test.go
-      except: [interop/compat/api_test.go]
+      except: [interop/compat/api_test.go, interop/compat/dbt_test.go]
       env: COMPAT_RELEASES=none
 
 shards:
@@ -429,7 +429,15 @@ shards:
     about: the last release is built and run, and at night every release
     steps:
       - tests: [interop/compat]
+        except: [interop/compat/dbt_test.go]
         flags: -parallel 4
+        nightly: COMPAT_RELEASES=all
+
+  - name: compat-dbt
+    about: the last release's adapter for dbt, and the models that it has built
+    peers: [dbt]
+    steps:
+      - tests: [interop/compat/dbt_test.go]
         nightly: COMPAT_RELEASES=all
 
   - name: compat-upgrade

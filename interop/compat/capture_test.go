@@ -111,6 +111,9 @@ func testCaptures(t *testing.T, u *upgrade) {
 		source.sql(sourceChanges(2))
 	}
 	source.sql(sourceChanges(3))
+	if u.released.isAtLeast("0.8.0") {
+		require.NotEmpty(t, keysWithPrefix(storedMetadata(t, s), "capture-offsets/following/"), "its offsets are in pages")
+	}
 
 	current.start(t, s)
 	if !u.releaseRuns() {

@@ -108,13 +108,17 @@ func (v version) run(t *testing.T, program string, args ...string) string {
 	return string(out)
 }
 
-// build compiles a program in testdata against the version's libraries.
-func (v version) build(t *testing.T, name string) string {
+// build compiles a program in testdata against the version's libraries. It consists of main.go and the other files.
+func (v version) build(t *testing.T, name string, others ...string) string {
 	t.Helper()
-	source, err := filepath.Abs(filepath.Join("testdata", name, "main.go"))
+	dir, err := filepath.Abs(filepath.Join("testdata", name))
 	require.NoError(t, err)
 	program := filepath.Join(t.TempDir(), name)
-	v.run(t, "go", "build", "-ldflags", "-s -w", "-o", program, source)
+	args := []string{"build", "-ldflags", "-s -w", "-o", program, filepath.Join(dir, "main.go")}
+	for _, file := range others {
+		args = append(args, filepath.Join(dir, file))
+	}
+	v.run(t, "go", args...)
 	return program
 }
 

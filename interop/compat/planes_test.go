@@ -101,7 +101,7 @@ func TestAReleaseReadsBytePlanesThroughTheServerAndRefusesAStoreThatIsTooNew(t *
 		require.Equal(t, written, released.script(t, s, "", planesReads))
 		u.stop(s)
 
-		if released.name != "0.6.0" { // later ones know the format
+		if released.level(t) == storedMetadata(t, s).Level() { // it knows every format
 			return
 		}
 		store, empty := "file://"+u.path("store"), filepath.Join(t.TempDir(), "data")

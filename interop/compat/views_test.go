@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -16,7 +15,6 @@ import (
 	"github.com/tidemark-io/tidemark/internal/datadir/metastore"
 	"github.com/tidemark-io/tidemark/interop/server"
 	"github.com/tidemark-io/tidemark/meta"
-	"github.com/tidemark-io/tidemark/meta/embedded"
 	"github.com/tidemark-io/tidemark/tableclient"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -221,18 +219,14 @@ func awaitNewRequest(t *testing.T, s *server.Server, before *meta.State) {
 
 // restoreCheckpoints takes back the last step of a round, since no kill can be timed to fall just before it.
 func restoreCheckpoints(t *testing.T, s *server.Server, before *meta.State) {
-	backend, err := embedded.Open(filepath.Join(s.DataDir(), metastore.File), embedded.Options{MustExist: true})
-	require.NoError(t, err)
-	defer func() { require.NoError(t, backend.Close()) }()
-	log, err := meta.Open(deadline(t), backend, meta.Options{})
-	require.NoError(t, err)
-	defer func() { require.NoError(t, log.Close()) }()
-	for key := range log.View().List("views/") {
-		checkpoint, exists := before.Get(key)
-		require.True(t, exists, key)
-		_, err := log.Do(deadline(t), meta.PutKv{Key: key, Value: checkpoint.Value})
-		require.NoError(t, err)
-	}
+	withMetadata(t, s, func(log *meta.Log) {
+		for key := range log.View().List("views/") {
+			checkpoint, exists := before.Get(key)
+			require.True(t, exists, key)
+			_, err := log.Do(deadline(t), meta.PutKv{Key: key, Value: checkpoint.Value})
+			require.NoError(t, err)
+		}
+	})
 }
 
 func (u *upgrade) requireViewsGoOn(s *server.Server) {

@@ -5,6 +5,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"iter"
 	"log"
 	"os"
 	"path/filepath"
@@ -28,12 +29,19 @@ var (
 	laterSchema = arrow.NewSchema(fields, nil)
 )
 
+// follow is set by reader.go, which compiles only from release 0.8.0 on.
+var follow func(ctx context.Context, location string)
+
 func main() {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	defer cancel()
 	// A store keeps its location, and a recording is opened elsewhere, years after it was written.
 	check(os.Chdir(filepath.Dir(os.Args[1])))
 	location := "/proc/self/cwd/" + filepath.Base(os.Args[1])
+	if os.Args[2] == "follow" {
+		follow(ctx, location)
+		return
+	}
 	store := must(tablet.Open(ctx, location, tablet.Options{WriterTTL: 36500 * 24 * time.Hour}))
 	s := session{ctx: ctx, store: store, tablets: map[string]*tablet.Tablet{}, writerFile: os.Args[1] + ".writer"}
 	steps := map[string]func(){
@@ -100,22 +108,32 @@ func (s session) retry() {
 
 func (s session) print() {
 	for _, name := range s.store.Names() {
-		t := s.open(name, tablet.Config{})
-		offsets := t.Offsets()
-		fmt.Println(name, offsets.LogStart, offsets.HighWatermark, offsets.LogEnd)
-		for _, field := range t.Schema().Fields() {
-			fmt.Println(field.Name, field.Type, field.Nullable)
-		}
-		for batch, err := range t.Read(s.ctx, offsets.LogStart, tablet.End, tablet.ReadOptions{}) {
-			check(err)
-			fmt.Println("committed", batch.Committed.UnixMilli())
-			for row := range int(batch.Rows.NumRows()) {
-				line := []any{batch.Offset + int64(row), batch.Change(row)}
-				for _, column := range batch.Rows.Columns() {
-					line = append(line, column.ValueStr(row))
-				}
-				fmt.Println(line...)
+		printTablet(s.ctx, name, s.open(name, tablet.Config{}))
+	}
+}
+
+// readable is a tablet or its follower.
+type readable interface {
+	Offsets() tablet.Offsets
+	Schema() *arrow.Schema
+	Read(ctx context.Context, from, to int64, o tablet.ReadOptions) iter.Seq2[tablet.Batch, error]
+}
+
+func printTablet(ctx context.Context, name string, t readable) {
+	offsets := t.Offsets()
+	fmt.Println(name, offsets.LogStart, offsets.HighWatermark, offsets.LogEnd)
+	for _, field := range t.Schema().Fields() {
+		fmt.Println(field.Name, field.Type, field.Nullable)
+	}
+	for batch, err := range t.Read(ctx, offsets.LogStart, tablet.End, tablet.ReadOptions{}) {
+		check(err)
+		fmt.Println("committed", batch.Committed.UnixMilli())
+		for row := range int(batch.Rows.NumRows()) {
+			line := []any{batch.Offset + int64(row), batch.Change(row)}
+			for _, column := range batch.Rows.Columns() {
+				line = append(line, column.ValueStr(row))
 			}
+			fmt.Println(line...)
 		}
 	}
 }

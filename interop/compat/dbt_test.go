@@ -1,0 +1,89 @@
+//go:build peers
+
+package compat
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark-io/tidemark/interop/server"
+)
+
+// dbt runs the programs of dbt's installation, with a version's adapter, in a copy of a directory.
+type dbt struct {
+	t           *testing.T
+	python, dir string
+	env         []string
+}
+
+func (v version) installDbt(t *testing.T, source string, env []string) dbt {
+	install, err := server.Installed()
+	require.NoError(t, err)
+	site := t.TempDir()
+	d := dbt{t: t, python: install.Path("venv-dbt", "bin", "python"), dir: t.TempDir()}
+	d.env = slices.Concat(env, []string{"PYTHONPATH=" + site, "DO_NOT_TRACK=1", "DBT_SEND_ANONYMOUS_USAGE_STATS=false", "DBT_VERSION_CHECK=false"})
+	require.FileExists(t, d.python, "run interop/setup.sh peers dbt")
+	require.NoError(t, os.CopyFS(d.dir, os.DirFS(source)))
+	d.run("pip", "install", "--disable-pip-version-check", "--no-index", "--no-deps", "--no-build-isolation", "--target", site, filepath.Join(v.tree, "dbt-tidemark"))
+	return d
+}
+
+func (d dbt) run(module string, args ...string) {
+	d.t.Helper()
+	c := exec.CommandContext(d.t.Context(), d.python, slices.Concat([]string{"-m", module}, args)...)
+	c.Dir, c.Env = d.dir, d.env
+	out, err := c.CombinedOutput()
+	require.NoError(d.t, err, "%s", out)
+}
+
+func TestAReleasedDbtAdapterPassesItsOwnTestsAgainstThisServer(t *testing.T) {
+	eachBuilt(t, "0.8.0", func(t *testing.T, released version) {
+		listener, postgres, err := server.PostgresListener()
+		require.NoError(t, err)
+		s := current.serve(t, t.TempDir(), append(listener, "--sql-python", sqlPython(t))...)
+		tests := released.installDbt(t, filepath.Join(released.tree, "dbt-tidemark", "tests"), append(clientEnvironment(s), postgres...))
+		tests.run("pytest", "--quiet", "--disable-warnings", "--show-capture=stdout", "--basetemp", t.TempDir())
+	})
+}
+
+func TestTheModelsOfAReleasedDbtAdapterStayLiveAndAreNotBuiltAnew(t *testing.T) {
+	const total = `tidemark view describe marts.total --wait >&2; tidemark sql 'select * from marts.total' --format csv`
+	eachBuilt(t, "0.8.0", func(t *testing.T, released version) {
+		u := newUpgrade(t, released, stopped)
+		listener, postgres, err := server.PostgresListener()
+		require.NoError(t, err)
+		s := u.newServer(append(listener, "--sql-python", sqlPython(t))...)
+		build := func(adapter version) {
+			adapter.installDbt(t, filepath.Join("testdata", "dbt"), append(clientEnvironment(s), postgres...)).run("dbt.cli.main", "build")
+		}
+		tableIDs := func() (ids []any) { // a model that is built anew gets another
+			client := dial(t, s)
+			for _, name := range []string{"marts.prices", "marts.copied", "marts.total"} {
+				table, err := client.DescribeTable(deadline(t), name)
+				require.NoError(t, err)
+				ids = append(ids, table.ID)
+			}
+			return ids
+		}
+		released.start(t, s)
+		released.script(t, s, "", `printf 'id,item\n1,oar\n2,rope\n' | tidemark write shop.orders --create --primary-key id --buckets 1`)
+		build(released)
+		require.Equal(t, "total\n12\n", released.script(t, s, "", total))
+		ids := tableIDs()
+		u.stop(s)
+
+		current.start(t, s)
+		released.script(t, s, "", `printf 'id,item\n3,oar\n' | tidemark write shop.orders`)
+		require.Equal(t, "total\n17\n", released.script(t, s, "", total))
+		for _, adapter := range []version{released, current} {
+			build(adapter)
+			require.Equal(t, ids, tableIDs())
+		}
+		u.stopAndCheck(s)
+	})
+}

@@ -1,0 +1,1 @@
+{{ config(materialized='table') }} select * from {{ ref('prices') }}
