@@ -138,6 +138,9 @@ func (t *transition) checkPut(key string, value []byte) Result {
 	if r := checkPair(key, value); r.Code != OK || t.next.level < LevelTables {
 		return r
 	}
+	if key == WALStoreKey && t.next.level >= LevelRelease090 {
+		return t.next.checkWALsAreClosed()
+	}
 	root, is := bucketOfKey(key)
 	if !is {
 		return t.next.checkPlainViewKey(key)

@@ -49,11 +49,14 @@ const (
 	// LevelRelease080 admits the formats of release 0.8.0. It is raised like LevelRecovery.
 	LevelRelease080 Level = 9
 
+	// LevelRelease090 admits the formats of release 0.9.0, such as [WALStoreKey]. It is raised like LevelRecovery.
+	LevelRelease090 Level = 10
+
 	// supportedLevel is the highest that this build understands. A log that is above it is refused.
-	supportedLevel = LevelRelease080
+	supportedLevel = LevelRelease090
 
 	// NewestLevel is the highest that a node outside a cluster uses.
-	NewestLevel = LevelRelease080
+	NewestLevel = LevelRelease090
 )
 
 // NodeLevel is what a node announced about itself.

@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 )
@@ -51,9 +52,14 @@ const ProbePrefix = "tidemark-probe/"
 //
 // A probe that succeeds also removes what was left under [ProbePrefix] more than a day ago, by processes or stores that
 // died in the middle of something. It looks at one page of a listing, and does not fail if that fails.
-func Probe(ctx context.Context, s Store) error {
+func Probe(ctx context.Context, s Store) error { return runProbe(ctx, s, false) }
+
+// ProbeWAL is [Probe] for a store that holds only write-ahead logs, whose listings need no order.
+func ProbeWAL(ctx context.Context, s Store) error { return runProbe(ctx, s, true) }
+
+func runProbe(ctx context.Context, s Store, inAnyOrder bool) error {
 	folder := ProbePrefix + rand.Text() + "/"
-	p := &probe{ctx: ctx, store: s, folder: folder, key: folder + "object", nested: folder + "folder/object"}
+	p := &probe{ctx: ctx, store: s, folder: folder, key: folder + "object", nested: folder + "folder/object", inAnyOrder: inAnyOrder}
 	err := p.run()
 	if err != nil {
 		// What was put may be there; the first error is the one that matters. A store that does not answer is not waited for.
@@ -81,6 +87,8 @@ type probe struct {
 	// nested is put after key and listed before it, and makes a store with folders show one.
 	nested string
 	put    time.Time // when the object was put, by the clock of the store
+
+	inAnyOrder bool // listings may be
 }
 
 // removeLeft removes what is old under ProbePrefix. Ages are by the clock of the store, which also said when the probe's own object
@@ -188,6 +196,9 @@ func (p *probe) list() error {
 	listed, err := p.listFolder(1)
 	if err != nil {
 		return err
+	}
+	if p.inAnyOrder {
+		slices.SortFunc(listed, func(a, b Info) int { return strings.Compare(a.Key, b.Key) })
 	}
 	want := []Info{{Key: p.nested, Size: int64(len("tidemark-third"))}, {Key: p.key, Size: int64(len("tidemark-first"))}}
 	if describe(listed) != describe(want) {

@@ -66,7 +66,8 @@ type Store interface {
 
 	// List returns a page of the objects whose key begins with Prefix, in the order of the keys' bytes, except that a
 	// store with folders may put the slash before every other byte. A key that exists during the whole listing is on
-	// exactly one page; one that appears or disappears meanwhile may or may not be.
+	// exactly one page; one that appears or disappears meanwhile may or may not be. A store that holds only
+	// write-ahead logs may list in any order; see [ProbeWAL].
 	List(ctx context.Context, request ListRequest) (Page, error)
 
 	// Delete removes objects. A key without an object counts as removed; no keys is not an error. It tries every key:

@@ -148,20 +148,15 @@ func (c *cleaner) deleteAllNow(ctx context.Context) error {
 // acknowledged, the objects of damaged logs, and duplicates. Damaged data objects, which cannot be rewritten, come last.
 func (e *Engine) leftByErase(ctx context.Context) (keys []string, err error) {
 	o := e.options
-	if _, err := (endedEpochs{o.WAL, o.Config.WALFenceRetention}).remove(ctx, e.node, e.prefix); err != nil {
+	if _, err := e.removeEndedEpochs(ctx, e.node, e.prefix); err != nil {
 		return nil, err
 	}
-	for _, prefix := range []string{e.prefix.String(), SalvagedPrefix} {
-		for object, err := range objstore.Objects(ctx, o.WAL.List, prefix) {
-			if err != nil {
-				return nil, err
-			}
-			key, err := e.prefix.Parse(object.Key)
-			current := err == nil && key.Epoch >= e.node.Epoch
-			if !current && object.Size > wal.EmptiedSize {
-				keys = append(keys, object.Key)
-			}
+	for _, store := range o.logStores() {
+		left, err := e.leftOfLogs(ctx, store)
+		if err != nil {
+			return nil, err
 		}
+		keys = append(keys, left...)
 	}
 	v := o.Catalog.View()
 	for _, d := range v.Destroyed(math.MaxInt32) {
@@ -171,6 +166,23 @@ func (e *Engine) leftByErase(ctx context.Context) (keys []string, err error) {
 	}
 	for _, id := range e.compact.damaged.current() {
 		keys = append(keys, DataKey(o.Namespace, id))
+	}
+	return keys, nil
+}
+
+// leftOfLogs returns the keys of a store's objects of earlier and of damaged logs that may hold records.
+func (e *Engine) leftOfLogs(ctx context.Context, store objstore.Store) (keys []string, err error) {
+	for _, prefix := range []string{e.prefix.String(), SalvagedPrefix} {
+		for object, err := range objstore.Objects(ctx, store.List, prefix) {
+			if err != nil {
+				return nil, err
+			}
+			key, err := e.prefix.Parse(object.Key)
+			current := err == nil && key.Epoch >= e.node.Epoch
+			if !current && object.Size > wal.EmptiedSize {
+				keys = append(keys, object.Key)
+			}
+		}
 	}
 	return keys, nil
 }

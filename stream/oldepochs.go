@@ -51,7 +51,7 @@ func CleanLog(ctx context.Context, o CleanLogOptions) (again time.Time, err erro
 func (e *Engine) removeOldEpochs(ctx context.Context, node catalog.Node, prefix WALPrefix) {
 	interval := time.Second
 	for isFirst := true; ; isFirst = false {
-		young, err := endedEpochs{e.options.WAL, e.options.Config.WALFenceRetention}.remove(ctx, node, prefix)
+		young, err := e.removeEndedEpochs(ctx, node, prefix)
 		if isFirst && node == e.node {
 			close(e.oldEpochsTried)
 		}
@@ -72,6 +72,20 @@ func (e *Engine) removeOldEpochs(ctx context.Context, node catalog.Node, prefix 
 			return
 		}
 	}
+}
+
+// removeEndedEpochs is [endedEpochs.remove] for every store that may have logs.
+func (e *Engine) removeEndedEpochs(ctx context.Context, node catalog.Node, prefix WALPrefix) (again time.Time, err error) {
+	for _, store := range e.options.logStores() {
+		due, err := endedEpochs{store, e.options.Config.WALFenceRetention}.remove(ctx, node, prefix)
+		if err != nil {
+			return again, err
+		}
+		if due.After(again) {
+			again = due
+		}
+	}
+	return again, nil
 }
 
 // endedEpochs removes what older epochs of nodes left.

@@ -34,6 +34,9 @@ type Options struct {
 	// WAL is where the write-ahead log lies, Data where data objects lie. Both may be the same store. WAL must keep
 	// put-if-absent, see [objstore.Probe].
 	WAL, Data objstore.Store
+	// SeparateWAL says that WAL is another store than Data, and may be lost without it; see [Stream.EnsureInDataStore]. The engine
+	// then also removes from Data what the logs of earlier epochs have left there.
+	SeparateWAL bool
 	// Namespace is a part of the data objects' keys; empty is "DEFAULT".
 	Namespace string
 	// Proof returns the latest time at which it was certain that no newer epoch of the node existed: when the newest
@@ -265,4 +268,12 @@ func (c Config) walLimits() wal.Limits {
 		MaxPutAge:       c.WALMaxPutAge,
 		IdleBytes:       c.CacheWALSize / 4,
 	}
+}
+
+// logStores returns the stores that may have objects of a node's earlier logs.
+func (o Options) logStores() []objstore.Store {
+	if o.SeparateWAL {
+		return []objstore.Store{o.WAL, o.Data}
+	}
+	return []objstore.Store{o.WAL}
 }

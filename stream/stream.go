@@ -155,6 +155,15 @@ func (s *Stream) Trim(ctx context.Context, start int64) error {
 	return nil
 }
 
+// EnsureInDataStore returns when the records that were acknowledged before the call would survive the loss of the WAL's store. With
+// [Options.SeparateWAL] that may take an upload; otherwise it does nothing. Call it before storing something that is derived from them.
+func (s *Stream) EnsureInDataStore(ctx context.Context) error {
+	if !s.engine.options.SeparateWAL || s.Confirm() <= s.committedEnd() {
+		return nil
+	}
+	return s.engine.Upload(ctx)
+}
+
 // committedEnd returns the offset behind the last row that objects hold.
 func (s *Stream) committedEnd() int64 {
 	row, _ := s.engine.options.Catalog.View().Stream(s.id)

@@ -9,6 +9,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/table/storecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/streamhost"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	bucket "github.com/tidemark-io/tidemark/internal/table/tablet"
 	"github.com/tidemark-io/tidemark/meta"
@@ -54,6 +55,7 @@ var kinds = []struct {
 	{ErrOffsetOutOfRange, []error{bucket.ErrOffsetOutOfRange}},
 	{ErrCorrupt, []error{bucket.ErrDataLoss, stream.ErrCorrupt, storecatalog.ErrCorrupt}},
 	{ErrInvalid, []error{bucket.ErrInvalid, bucket.ErrInvalidTimestamp, tablecatalog.ErrInvalid, arrowcast.ErrMismatch, arrowbatch.ErrTooLarge}},
+	{ErrInvalid, []error{streamhost.ErrWALStore}},
 }
 
 // kindError has the text of its cause, and also matches an exported error.

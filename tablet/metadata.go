@@ -52,7 +52,8 @@ func notOursError(objects objstore.Store) error {
 }
 
 // claimStore fences the saves of a store's former owner. It does not probe a store that the library has used before.
-func claimStore(ctx context.Context, objects objstore.Store) (c claim, err error) {
+// admit may refuse the store first.
+func claimStore(ctx context.Context, objects objstore.Store, admit func(context.Context, storecatalog.Survey) error) (c claim, err error) {
 	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
 	defer cancel()
 	retrying := stream.Retrying(objects)
@@ -82,6 +83,9 @@ func claimStore(ctx context.Context, objects objstore.Store) (c claim, err error
 		c.cluster = clusters[0]
 	default:
 		return c, notOursError(objects)
+	}
+	if err := admit(ctx, survey); err != nil {
+		return c, err
 	}
 	c.asked = time.Now()
 	c.generation, err = storecatalog.Claim(ctx, objects, survey)

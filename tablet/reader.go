@@ -32,15 +32,17 @@ type ReaderOptions struct {
 	// PollInterval is how often the reader looks for new rows of all tablets. A poll that finds none usually makes two requests. The
 	// default is 250 ms for a directory, and 1 s for a cloud.
 	PollInterval time.Duration
-	// MemoryBytes, Objects and Logger are as in [Options].
+	// MemoryBytes, Objects, Logger and WAL are as in [Options].
 	MemoryBytes int64
 	Objects     objstore.Store
 	Logger      *slog.Logger
+	WAL         WALStore
 }
 
 // Reader is a store that is open only for reading, while any other process may write to it.
 type Reader struct {
 	objects  objstore.Store
+	wal      readerWAL
 	streams  *stream.Follower
 	state    atomic.Pointer[meta.State] // at least as new as what streams shows
 	counters counters
@@ -79,8 +81,12 @@ func OpenReader(ctx context.Context, location string, o ReaderOptions) (*Reader,
 	}
 	r := &Reader{watchers: map[*func()]bool{}}
 	r.objects = r.counters.observe(objects)
-	if err := r.start(ctx, config); err != nil {
-		return nil, openError(config, errors.Join(err, objects.Close()))
+	err = r.openWAL(ctx, o.WAL, &config)
+	if err == nil {
+		err = r.start(ctx, config)
+	}
+	if err != nil {
+		return nil, openError(config, errors.Join(err, r.objects.Close()))
 	}
 	r.life, r.stop = context.WithCancelCause(context.Background())
 	logger := ratelog.New(cmp.Or(o.Logger, slog.Default()))
@@ -119,6 +125,9 @@ func (r *Reader) start(ctx context.Context, config streamhost.Config) error {
 		}
 		if !mayUse(state, streamhost.Library) {
 			return nil, errNotFollowable
+		}
+		if err := r.wal.check(ctx, state); err != nil {
+			return nil, err
 		}
 		r.state.Store(state)
 		return state.View(), nil

@@ -46,6 +46,8 @@ type Options struct {
 	// Objects replaces the location, which must then be empty. The caller closes it after the store. It gets the defaults of a
 	// directory if its String is an absolute path or begins with mem:, and otherwise those of a cloud.
 	Objects objstore.Store
+	// WAL gives the write-ahead log a store of its own. The default of PutInterval is then that of this store.
+	WAL WALStore
 }
 
 // Etcd locates shared metadata. It needs the package tablet/etcd.
@@ -104,6 +106,9 @@ func Open(ctx context.Context, location string, o Options) (*Store, error) {
 	case o.WriterTTL < 0:
 		return nil, invalid("WriterTTL is %v", o.WriterTTL)
 	}
+	if err := config.CheckStores(); err != nil {
+		return nil, invalid("%v", err)
+	}
 	config.Streams.WALBatchInterval = o.PutInterval
 	objects, err := openObjects(ctx, config.Store, o.Objects, false)
 	if err != nil {
@@ -111,13 +116,16 @@ func Open(ctx context.Context, location string, o Options) (*Store, error) {
 	}
 	opening := opener{options: o, config: config, counters: &counters{}}
 	opening.objects = opening.counters.observe(objects)
+	if err := opening.openWAL(ctx); err != nil {
+		return nil, openError(config, errors.Join(err, opening.objects.Close()))
+	}
 	open := opening.withEtcd
 	if o.Etcd == (Etcd{}) {
 		open = opening.takeOver
 	}
 	s, err := open(ctx)
 	if err != nil {
-		return nil, openError(config, errors.Join(err, objects.Close()))
+		return nil, openError(config, errors.Join(err, opening.objects.Close()))
 	}
 	return s, nil
 }
@@ -131,11 +139,15 @@ type opener struct {
 	options  Options
 	config   streamhost.Config
 	objects  objstore.Store
+	wal      objstore.Store // nil if the WAL is in objects
 	counters *counters
 }
 
 func (o opener) withEtcd(ctx context.Context) (*Store, error) {
 	if err := streamhost.Probe(ctx, o.objects); err != nil {
+		return nil, err
+	}
+	if err := streamhost.AdmitWALStore(ctx, o.objects, o.wal); err != nil {
 		return nil, err
 	}
 	m, err := joinEtcd(ctx, o.options.Etcd, stream.Retrying(o.objects))
@@ -151,7 +163,7 @@ func (o opener) takeOver(ctx context.Context) (*Store, error) {
 	const attempts = 4
 	retrying := stream.Retrying(o.objects)
 	for attempt := 1; ; attempt++ {
-		c, err := claimStore(ctx, o.objects)
+		c, err := claimStore(ctx, o.objects, o.admitWAL)
 		if err != nil {
 			return nil, err
 		}
@@ -189,6 +201,7 @@ func (o opener) run(ctx context.Context, m *metadata) (_ *Store, err error) {
 	s.streams, err = streamhost.Open(ctx, m.log, m.member, o.config, streamhost.Options{
 		OpenStore: func(context.Context) (objstore.Store, error) { return borrowed{o.objects}, nil },
 		Fail:      s.stopFenced, Observe: s.observe, Exclusive: m.generation != 0, Probed: true, Log: s.failures,
+		OpenWALStore: o.lendWAL(),
 	})
 	if err != nil {
 		return nil, errors.Join(err, m.close())

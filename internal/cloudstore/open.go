@@ -69,10 +69,6 @@ func Open(ctx context.Context, rawURL string, o Options) (*Store, error) {
 	if u.User != nil {
 		return nil, fmt.Errorf("open object store %s: credentials do not belong into the URL", name)
 	}
-	if u.Scheme == "s3" && strings.HasSuffix(u.Host, "--x-s3") {
-		return nil, fmt.Errorf("open object store %s: S3 Express directory buckets are not supported, because their listings are "+
-			"unordered; use a general purpose bucket", name)
-	}
 	prefix, err := pathPrefix(u)
 	if err != nil {
 		return nil, fmt.Errorf("open object store %s: %w", name, err)
@@ -95,6 +91,7 @@ func Open(ctx context.Context, rawURL string, o Options) (*Store, error) {
 	}
 	query := provider.Query()
 	s.checksums = u.Scheme == "s3" && query.Get("request_checksum_calculation") != "when_required"
+	s.isDirectoryBucket = u.Scheme == "s3" && strings.HasSuffix(u.Host, "--x-s3")
 	if isS3 {
 		configure(client, query, &s.sockets)
 		s.s3 = newS3Bucket(client, u.Host, prefix, query, s.part, s.checksums)

@@ -2,6 +2,7 @@ package cloudstore_test
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -132,9 +133,35 @@ func TestTheProbePassesWhereAKeyTakesOneWriteASecond(t *testing.T) {
 	require.NoError(t, objstore.Probe(t.Context(), s))
 }
 
-func TestDirectoryBucketsAreRefusedWithTheReason(t *testing.T) {
-	_, err := cloud.Open(t.Context(), "s3://b--use1-az4--x-s3?endpoint="+newFakeS3(t).Endpoint(), cloud.Options{})
-	require.ErrorContains(t, err, "S3 Express directory buckets are not supported")
+func TestADirectoryBucketHasWhatAWALNeeds(t *testing.T) {
+	t.Setenv("AWS_ACCESS_KEY_ID", "id")
+	t.Setenv("AWS_SECRET_ACCESS_KEY", "secret")
+	const name = "b--use1-az4--x-s3"
+	f := fakes3.New(fakes3.Options{Bucket: name, Directory: true}).Start(t)
+	for _, checksums := range []string{"when_required", "when_supported"} { // the latter as without an endpoint
+		ctx := t.Context()
+		s, err := cloud.Open(ctx, "s3://"+name+"/"+checksums+"?request_checksum_calculation="+checksums+"&endpoint="+f.Endpoint(), cloud.Options{})
+		require.NoError(t, err)
+		defer s.Close()
+		require.NoError(t, objstore.ProbeWAL(ctx, s))
+		var want []string
+		for i := range 20 {
+			want = append(want, fmt.Sprintf("wal/1%02d", i))
+			require.NoError(t, s.PutIfAbsent(ctx, want[i], nil))
+		}
+		require.NoError(t, s.Put(ctx, "wal/200", nil))
+		inPages := func(ctx context.Context, r objstore.ListRequest) (objstore.Page, error) {
+			r.Limit = 3
+			return s.List(ctx, r)
+		}
+		var keys []string
+		for o, err := range objstore.Objects(ctx, inPages, "wal/1") {
+			require.NoError(t, err)
+			keys = append(keys, o.Key)
+		}
+		require.ElementsMatch(t, want, keys)
+		require.NotEqual(t, want, keys, "the mock lists in no order")
+	}
 }
 
 func TestASmallPutToGCSAllocatesLittle(t *testing.T) {

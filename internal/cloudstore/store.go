@@ -34,6 +34,8 @@ type Store struct {
 	replaces func()
 	// hasFolders is set once a listing has shown a folder, as that of [objstore.Probe] does in a hierarchical namespace.
 	hasFolders atomic.Bool
+	// isDirectoryBucket says that listings have no order, and take only prefixes that end in a slash.
+	isDirectoryBucket bool
 	// sockets are those to S3. The clients of the other providers share theirs with the whole process.
 	sockets connections
 
@@ -275,9 +277,13 @@ func (s *Store) List(ctx context.Context, request objstore.ListRequest) (objstor
 	if request.Token != "" {
 		token = []byte(request.Token)
 	}
+	prefix := request.Prefix
+	if s.isDirectoryBucket {
+		prefix = prefix[:strings.LastIndexByte(prefix, '/')+1]
+	}
 	call := s.timeout.attempt(ctx, 0)
 	defer call.end()
-	objects, next, err := s.bucket.ListPage(call, token, limit, &blob.ListOptions{Prefix: request.Prefix, BeforeList: others.BeforeList})
+	objects, next, err := s.bucket.ListPage(call, token, limit, &blob.ListOptions{Prefix: prefix, BeforeList: others.BeforeList})
 	if err != nil {
 		return objstore.Page{}, s.fail(ctx, objstore.OpList, request.Prefix, err)
 	}
@@ -287,7 +293,7 @@ func (s *Store) List(ctx context.Context, request objstore.ListRequest) (objstor
 			s.hasFolders.Store(true)
 			continue
 		}
-		if isFileSystemRemnant(o.Key) {
+		if isFileSystemRemnant(o.Key) || !strings.HasPrefix(o.Key, request.Prefix) {
 			continue
 		}
 		page.Objects = append(page.Objects, objstore.Info{Key: o.Key, Size: o.Size, Modified: o.ModTime})

@@ -34,6 +34,8 @@
 // every upload checks its key immediately before it is finished. An object created between that check and the end,
 // which is as long as the last part takes, is then replaced.
 //
+// A directory bucket (S3 Express One Zone), whose name ends in --x-s3, lists in no order. So it can hold only write-ahead logs.
+//
 // # Google Cloud Storage and Azure
 //
 // Credentials come from GOOGLE_APPLICATION_CREDENTIALS or the machine's account, and from AZURE_STORAGE_ACCOUNT with

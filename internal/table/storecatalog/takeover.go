@@ -46,6 +46,11 @@ func look(ctx context.Context, store objstore.Store, prefix string) (s Survey, e
 // Clusters returns the ids of the clusters that have a catalog, in order.
 func (s Survey) Clusters() []string { return clustersOf(s.objects) }
 
+// Has reports whether an object was listed.
+func (s Survey) Has(key string) bool {
+	return slices.ContainsFunc(s.objects, func(o objstore.Info) bool { return o.Key == key })
+}
+
 func claimKey(generation uint64) string { return fmt.Sprintf("%s%020d", claimPrefix, generation) }
 
 // RefusesTakenKeys reports whether a claimed store is seen to have put-if-absent, on which all fencing relies. Its objects may have been

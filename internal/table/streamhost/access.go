@@ -98,7 +98,7 @@ func (m *accessMonitor) probeUntilReached(life context.Context) *meta.State {
 	}
 	for o := new(outage); probing.Err() == nil; o.length += retryInterval {
 		// Probes that must open the store take turns, so overlapping ones would each have too little time left.
-		if running.Load() == 0 || s.reached.Load() != nil {
+		if running.Load() == 0 || s.areStoresOpen() {
 			running.Add(1)
 			probes.Go(probe)
 		}
@@ -110,6 +110,10 @@ func (m *accessMonitor) probeUntilReached(life context.Context) *meta.State {
 	}
 	probes.Wait()
 	return before.Load()
+}
+
+func (s *Host) areStoresOpen() bool {
+	return s.reached.Load() != nil && (s.openWAL == nil || s.walStore() != nil)
 }
 
 // update acts on the result of a probe. What fails is repeated after the next one.
@@ -263,10 +267,16 @@ func (m *accessMonitor) publish(ctx context.Context, report placement.StoreRepor
 	return err
 }
 
-// probe asks for the object by which the cluster knows its store. It waits for the store to be opened, but not for an engine to start.
+// probe asks for the objects by which the cluster knows its stores. It waits for a store to be opened, but not for an engine to start.
 func (s *Host) probe(life context.Context) error {
 	ctx, cancel := context.WithTimeout(life, probeTimeout)
 	defer cancel()
+	if err := s.reachWAL(ctx); err != nil {
+		return err
+	}
+	if err := s.checkAttachable(); err != nil {
+		return err
+	}
 	if store := s.reached.Load(); store != nil {
 		return s.checkMark(ctx, *store)
 	}

@@ -152,6 +152,7 @@ func (s *Host) saveLast(ctx context.Context) {
 type engineCatalog struct {
 	streamcatalog.Catalog
 	host *Host
+	wal  walPlace
 }
 
 // requireForAppend makes the next write to a log wait for the catalog, and starts the save. Openings do not wait themselves,
@@ -167,16 +168,26 @@ func (c engineCatalog) requireForAppend() {
 	}
 }
 
-// RegisterNode implements [streamcatalog.Catalog].
+// RegisterNode implements [streamcatalog.Catalog]. The recovery of the node's WAL follows it.
 func (c engineCatalog) RegisterNode(ctx context.Context, r streamcatalog.Registration) (int64, error) {
+	if err := c.wal.checkMark(ctx); err != nil {
+		return 0, err
+	}
 	defer c.requireForAppend()
-	return c.Catalog.RegisterNode(ctx, r)
+	epoch, err := c.Catalog.RegisterNode(ctx, r)
+	if err != nil {
+		return 0, err
+	}
+	return epoch, c.wal.checkCurrent(c.host.log.View())
 }
 
 // OpenWAL implements [streamcatalog.Catalog].
 func (c engineCatalog) OpenWAL(ctx context.Context, n streamcatalog.Node, start int64) error {
 	defer c.requireForAppend()
-	return c.Catalog.OpenWAL(ctx, n, start)
+	if err := c.Catalog.OpenWAL(ctx, n, start); err != nil {
+		return err
+	}
+	return c.wal.checkCurrent(c.host.log.View())
 }
 
 // OpenStream implements [streamcatalog.Catalog].

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"net/url"
 	"strings"
 	"time"
 
@@ -18,7 +19,7 @@ type StreamConfig struct {
 	StoreInflight int
 
 	WALBatchBytes    int64         // [wal.batch_bytes] of one object of the log; 8 MiB, at most a quarter of CacheWALSize
-	WALBatchInterval time.Duration // [wal.batch_interval] between two of them; 250 ms, 5 ms if the store is local; negative is none
+	WALBatchInterval time.Duration // [wal.batch_interval] between two of them; 250 ms, 5 ms if its store is local; negative is none
 	WALMaxUnflushed  int64         // [wal.max_unflushed] bytes not acknowledged; 1 GiB, 256 MiB with a memory limit below 4 GiB
 	WALInflight      int           // [wal.inflight] objects of the log in flight, 1 to 64; 50
 	WALReadahead     int64         // [wal.readahead] bytes read ahead of a dead node's log; 100 MiB, or what the memory limit leaves
@@ -54,13 +55,23 @@ func (c Config) CheckStreams() error {
 
 // EngineConfig are the settings of this node's stream engine.
 func (c Config) EngineConfig() (stream.Config, error) {
+	kind := kindOfStore(cmp.Or(c.WALStore, c.Store))
 	if c.EngineMemory > 0 {
-		made := c.Streams.config(c.EngineMemory, c.EngineMemory, kindOfStore(c.Store))
-		return made, c.Streams.check(made)
+		made := c.Streams.config(c.EngineMemory, c.EngineMemory, kind)
+		return made, errors.Join(c.CheckStores(), c.Streams.check(made))
 	}
 	budgets := c.memoryBudgets()
-	made := c.Streams.config(c.MemoryLimit, budgets.streams, kindOfStore(c.Store))
-	return made, errors.Join(c.Streams.check(made), c.Streams.checkMemory(made, c.MemoryLimit, budgets))
+	made := c.Streams.config(c.MemoryLimit, budgets.streams, kind)
+	return made, errors.Join(c.CheckStores(), c.Streams.check(made), c.Streams.checkMemory(made, c.MemoryLimit, budgets))
+}
+
+// CheckStores refuses a data store whose listings have no order.
+func (c Config) CheckStores() error {
+	if u, err := url.Parse(c.Store); err == nil && u.Scheme == "s3" && strings.HasSuffix(u.Host, "--x-s3") {
+		return fmt.Errorf("%s is a directory bucket, whose listings have no order: it can be the WAL store, "+
+			"but the data needs a general purpose bucket", u.Host)
+	}
+	return nil
 }
 
 // check finds values that are invalid, by themselves or together.
@@ -117,6 +128,7 @@ func (s StreamConfig) checkMemory(made stream.Config, limit int64, b budgets) er
 type Config struct {
 	FS             vfs.FS
 	DataDir, Store string
+	WALStore       string // empty if the WAL is in Store
 	Streams        StreamConfig
 
 	MemoryLimit, QueuedMaxRequestBytes, MaxUnsyncedBytes int64

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/stream"
 	streamcatalog "github.com/tidemark-io/tidemark/stream/catalog"
 )
@@ -48,12 +49,23 @@ func (s *Host) cleanLeft(life context.Context, left *leftLogs) {
 // cleanLog removes what is left of a dead node's log. It returns when more of it will be old enough, or the zero time for
 // never.
 func (s *Host) cleanLog(life context.Context, id streamcatalog.NodeID) (again time.Time, err error) {
-	store, err := s.Bucket(life)
-	if err == nil {
-		again, err = stream.CleanLog(life, stream.CleanLogOptions{
+	data, err := s.Bucket(life)
+	stores := []objstore.Store{data} // it may have had the WAL earlier
+	if wal := s.walStore(); wal != nil {
+		stores = append(stores, guardedStore{Store: objstore.Limited(wal, s.calls, s.calls), host: s})
+	}
+	for _, store := range stores {
+		if err != nil {
+			break
+		}
+		var due time.Time
+		due, err = stream.CleanLog(life, stream.CleanLogOptions{
 			Catalog: meta.NewCatalog(s.log), WAL: store, Cluster: s.log.ClusterID(), Node: id,
 			FenceRetention: s.config.WALFenceRetention,
 		})
+		if due.After(again) {
+			again = due
+		}
 	}
 	if tell := s.tell().Engine.WALDeleteFailed; err != nil && tell != nil && life.Err() == nil {
 		tell(stream.FailedEvent{Err: fmt.Errorf("what is left of the log of node %d: %w", id, err)})

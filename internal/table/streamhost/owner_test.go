@@ -59,7 +59,7 @@ func TestAClusterThatSharesAStoreAlreadyWarnsAndKeepsTheOthersObjects(t *testing
 
 	key := stream.DataKey(stream.DefaultNamespace, 0)
 	require.NoError(t, e.Clean(t.Context()))
-	require.NoError(t, n.options().Data.Delete(t.Context(), key), "as after a failed upload")
+	require.NoError(t, n.options(n.placeOf(WALRecord{})).Data.Delete(t.Context(), key), "as after a failed upload")
 	_, err = open().Head(t.Context(), key)
 	require.NoError(t, err)
 }

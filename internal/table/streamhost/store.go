@@ -51,6 +51,8 @@ const DefaultUploadParts = 24
 type Options struct {
 	// OpenStore opens the store that [Config] names.
 	OpenStore func(context.Context) (objstore.Store, error)
+	// OpenWALStore opens its WAL store. It is nil if there is none.
+	OpenWALStore func(context.Context) (objstore.Store, error)
 	// UploadParts replaces [DefaultUploadParts] unless it is 0.
 	UploadParts int
 	// Fail reports that the process must stop using the store, and does not block. Log takes warnings. Both may be nil.
@@ -62,7 +64,7 @@ type Options struct {
 	Observe func(state func() State) Events
 	// Exclusive is [storecatalog.Options.Exclusive].
 	Exclusive bool
-	// Probed says that the store is known to have every required feature.
+	// Probed says that the stores are known to have every required feature.
 	Probed bool
 	// ProbeNow opens and probes the store at once: a server should not find out hours later that it cannot write there. One that
 	// does not answer is tried again in the background, since topics on disk do not need it.
@@ -71,16 +73,15 @@ type Options struct {
 
 // Open makes what starts a stream engine when the first stream is asked for or it is needed otherwise.
 func Open(ctx context.Context, log *meta.Log, member *meta.Member, c Config, o Options) (*Host, error) {
-	settings, err := c.EngineConfig()
+	s, err := newHost(log, member, c, o)
 	if err != nil {
 		return nil, err
 	}
-	s := newStreams(log, member, streamOptions{
-		url: PublicURL(c.Store), fail: o.Fail, logger: o.Log, failures: o.Failures, exclusive: o.Exclusive, probed: o.Probed,
-		open: o.OpenStore, check: c.CheckStore, look: c.FailoverCheck, config: settings, storeCalls: c.Streams.StoreInflight,
-		sessionTimeout: c.SessionTimeout,
-		uploadParts:    o.UploadParts, observe: o.Observe,
-	})
+	if o.OpenWALStore == nil { // the refusal of a store that needs one costs no request
+		if err := s.reachWAL(ctx); err != nil {
+			return nil, err
+		}
+	}
 	if o.ProbeNow {
 		if err := s.reachStore(ctx); err != nil {
 			return nil, errors.Join(err, s.Close(ctx))
@@ -89,6 +90,21 @@ func Open(ctx context.Context, log *meta.Log, member *meta.Member, c Config, o O
 	log.AfterPropose(s.saveProposed)
 	s.watch()
 	return s, nil
+}
+
+// newHost returns a host that runs nothing in the background.
+func newHost(log *meta.Log, member *meta.Member, c Config, o Options) (*Host, error) {
+	settings, err := c.EngineConfig()
+	if err != nil {
+		return nil, err
+	}
+	return newStreams(log, member, streamOptions{
+		url: PublicURL(c.Store), fail: o.Fail, logger: o.Log, failures: o.Failures, exclusive: o.Exclusive, probed: o.Probed,
+		open: o.OpenStore, check: c.CheckStore, look: c.FailoverCheck, config: settings, storeCalls: c.Streams.StoreInflight,
+		sessionTimeout: c.SessionTimeout,
+		uploadParts:    o.UploadParts, observe: o.Observe,
+		openWAL: o.OpenWALStore, walURL: PublicURL(c.WALStore),
+	}), nil
 }
 
 // Warnings says why the object store cannot be used, for the readiness report.
@@ -110,7 +126,7 @@ func (s *Host) Warnings() (warnings []string) {
 func (s *Host) reachStore(ctx context.Context) error {
 	soon, cancel := context.WithTimeout(ctx, startTime)
 	defer cancel()
-	err := s.reach(soon)
+	err := s.reachBoth(soon)
 	if _, foreign := errors.AsType[*ForeignStoreError](err); foreign { // a new cluster was refused by CheckUnowned
 		s.storeProblem.set(err.Error())
 		s.logger.Warn("only topics on disk are served", "error", err)
@@ -125,11 +141,19 @@ func (s *Host) reachStore(ctx context.Context) error {
 	return nil
 }
 
+// reachBoth reaches the data store and the WAL store.
+func (s *Host) reachBoth(ctx context.Context) error {
+	if err := s.reach(ctx); err != nil {
+		return err
+	}
+	return s.reachWAL(ctx)
+}
+
 // keepReaching tries to reach the store until that succeeds or life ends. What it lacks, if it answers, is told as what is wrong
 // with it.
 func (s *Host) keepReaching(life context.Context) {
 	for {
-		err := s.reach(life)
+		err := s.reachBoth(life)
 		switch {
 		case life.Err() != nil:
 			return
@@ -149,7 +173,15 @@ func (s *Host) keepReaching(life context.Context) {
 
 // Probe returns a [*StoreError] unless a store has every required feature. It waits up to 30 s for one that does not answer.
 func Probe(ctx context.Context, store objstore.Store) error {
-	if err := probeStore(ctx, store, storeTime); err != nil {
+	if err := probeStore(ctx, store, objstore.Probe, storeTime); err != nil {
+		return &StoreError{Store: store.String(), Err: err}
+	}
+	return nil
+}
+
+// ProbeWAL is [Probe] for a store that holds only WALs.
+func ProbeWAL(ctx context.Context, store objstore.Store) error {
+	if err := probeStore(ctx, store, objstore.ProbeWAL, storeTime); err != nil {
 		return &StoreError{Store: store.String(), Err: err}
 	}
 	return nil
@@ -157,12 +189,12 @@ func Probe(ctx context.Context, store objstore.Store) error {
 
 // probeStore probes a store for every required feature, and retries for as long as patience while the failure may be
 // temporary.
-func probeStore(ctx context.Context, store objstore.Store, patience time.Duration) error {
+func probeStore(ctx context.Context, store objstore.Store, probe func(context.Context, objstore.Store) error, patience time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	var failed error
 	return backoff.Every(probeAgain).Retry(ctx, objstore.Retriable, func() error {
-		err := objstore.Probe(ctx, store)
+		err := probe(ctx, store)
 		if err != nil && ctx.Err() != nil { // an error that was cut short says less than the one before it
 			return cmp.Or(failed, err)
 		}

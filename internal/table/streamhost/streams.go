@@ -40,6 +40,9 @@ type Host struct {
 	closed bool
 
 	reached atomic.Pointer[objstore.Store] // is store, for who does not have the turn; nil: it is not open
+	// reachedWAL is the WAL store; nil if there is none, or it is not open. Only the holder of the token sets it.
+	reachedWAL atomic.Pointer[objstore.Store]
+
 	telling sync.Once
 	events  Events // those of observe; ask tell
 	loops   loops
@@ -61,12 +64,12 @@ type Host struct {
 
 // streamOptions configure the engine.
 type streamOptions struct {
-	// open opens the bucket. The engine's log and its data are in the same one.
-	open func(ctx context.Context) (objstore.Store, error)
+	// open opens the data store, and openWAL the WAL store. openWAL is nil if there is none.
+	open, openWAL func(ctx context.Context) (objstore.Store, error)
 	// check may refuse the first use of the bucket. It may be nil.
 	check func() error
-	// url names the bucket in the metadata, without secrets. It may be empty.
-	url string
+	// url and walURL name those stores in the metadata, without secrets. They may be empty.
+	url, walURL string
 	// exclusive is [storecatalog.Options.Exclusive].
 	exclusive bool
 	// probed is [Options.Probed].
@@ -222,6 +225,14 @@ func (s *Host) start(ctx context.Context) (*stream.Engine, error) {
 	if err := s.avoidSharedIDs(ctx); err != nil {
 		return nil, err
 	}
+	place, err := s.placeWAL(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return s.openEngine(ctx, place)
+}
+
+func (s *Host) openEngine(ctx context.Context, place walPlace) (*stream.Engine, error) {
 	if s.begun == s.member.Epoch() {
 		if _, err := s.member.Renew(ctx); err != nil {
 			return nil, err
@@ -229,7 +240,7 @@ func (s *Host) start(ctx context.Context) (*stream.Engine, error) {
 	}
 	s.tell()
 	s.begun = s.member.Epoch()
-	return stream.Open(ctx, s.options())
+	return stream.Open(ctx, s.options(place))
 }
 
 // watch begins to look for what there is to do although nobody asks for a stream, unless that has begun. It waits for nothing.
@@ -317,14 +328,14 @@ func (s *Host) state() State {
 
 // options connect an engine to metadata: the catalog; the node's registration, which the engine repeats and which keeps
 // its epoch; the proof of that epoch; and the lease.
-func (s *Host) options() stream.Options {
+func (s *Host) options(place walPlace) stream.Options {
 	return stream.Options{
-		Catalog: engineCatalog{meta.NewCatalog(s.log), s}, Node: streamcatalog.NodeID(s.member.Node()), Cluster: s.log.ClusterID(),
+		Catalog: engineCatalog{meta.NewCatalog(s.log), s, place}, Node: streamcatalog.NodeID(s.member.Node()), Cluster: s.log.ClusterID(),
 		Incarnation: s.member.Incarnation(), Registered: s.begun, Slots: 1, Proof: s.member.Proved,
-		WAL:   guardedStore{objstore.Limited(s.store, s.logPuts, s.calls), s, s.catalog.SaveForAppend},
+		WAL:   guardedStore{objstore.Limited(place.store, s.logPuts, s.calls), s, s.catalog.SaveForAppend},
 		Data:  guardedStore{objstore.Limited(s.store, s.calls, s.calls), s, s.catalog.Save},
 		Leads: s.log.Leads, Adopts: func(id streamcatalog.NodeID) bool { return s.member.Buried(int32(id)) },
-		Events: s.tell().Engine, Config: s.config,
+		Events: s.tell().Engine, Config: s.config, SeparateWAL: place.record.IsSeparate(),
 	}
 }
 
@@ -354,6 +365,9 @@ func (s *Host) Close(ctx context.Context) error {
 	s.saveLast(ctx)
 	if s.store != nil {
 		errs = append(errs, s.store.Close())
+	}
+	if wal := s.reachedWAL.Swap(nil); wal != nil {
+		errs = append(errs, (*wal).Close())
 	}
 	s.engine, s.store = nil, nil
 	s.reached.Store(nil)

@@ -182,7 +182,7 @@ func TestAppendsDoNotWaitBehindAThousandReadsOfTheBucket(t *testing.T) {
 	n := newStreamNode(t, storage, func() objstore.Store { return bucket })
 	e, err := n.Engine(t.Context())
 	require.NoError(t, err)
-	data, calls := n.options().Data, objstore.DefaultCalls()
+	data, calls := n.options(n.placeOf(WALRecord{})).Data, objstore.DefaultCalls()
 	var reads sync.WaitGroup
 	for range 1000 + calls {
 		reads.Go(func() { _, _ = data.Get(t.Context(), "bulk") })

@@ -302,3 +302,15 @@ func DeleteSnapshot(ctx context.Context, store Store, key string) error {
 	}
 	return nil
 }
+
+// DeleteSnapshotAfter is [DeleteSnapshot] if the snapshot was taken after the end of its log, as when a WAL store was lost.
+func DeleteSnapshotAfter(ctx context.Context, store Store, key string, end int64) error {
+	value, version := store.Get(key)
+	if version == 0 {
+		return nil
+	}
+	if s, err := decodeSnapshot(value); err != nil || s.Offset <= end { // an open reports a damaged one
+		return nil
+	}
+	return DeleteSnapshot(ctx, store, key)
+}

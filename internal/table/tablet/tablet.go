@@ -227,3 +227,8 @@ func (t *Tablet) RefuseAppends() {
 	defer t.mu.Unlock()
 	t.closed = true
 }
+
+// EnsureInDataStore is [stream.Stream.EnsureInDataStore].
+func (t *Tablet) EnsureInDataStore(ctx context.Context) error {
+	return translate(t.stream.EnsureInDataStore(ctx))
+}

@@ -1,0 +1,197 @@
+package streamhost
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/tidemark-io/tidemark/logdir"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/objstore"
+	"github.com/tidemark-io/tidemark/stream"
+	streamcatalog "github.com/tidemark-io/tidemark/stream/catalog"
+)
+
+// walPlace is where an engine writes its WAL and recovers those of other nodes.
+type walPlace struct {
+	record WALRecord
+	store  objstore.Store
+	// isLost says that store is an empty substitute for the record's.
+	isLost bool
+}
+
+// checkMark fails if the WAL store has been emptied or replaced, which a recovery would take for a WAL without rows.
+func (p walPlace) checkMark(ctx context.Context) error {
+	if !p.record.IsSeparate() || p.isLost {
+		return nil
+	}
+	return p.record.Check(ctx, p.store)
+}
+
+var errWALMoved = errors.New("the write-ahead logs have been moved to another store")
+
+// checkCurrent fails unless a view has the place's record. The record cannot change while a WAL is open. So a check after the command
+// that opens a WAL, or that begins its recovery, holds until that WAL is closed.
+func (p walPlace) checkCurrent(view *meta.State) error {
+	record, err := WALRecordOf(view)
+	if err == nil && record != p.record {
+		return errWALMoved
+	}
+	return err
+}
+
+// placeOf returns the open store that a record stands for. The caller holds the token.
+func (s *Host) placeOf(record WALRecord) walPlace {
+	if record.IsSeparate() {
+		return walPlace{record: record, store: s.walStore()}
+	}
+	return walPlace{record: record, store: s.store}
+}
+
+// walStore returns nil unless a WAL store is configured and open.
+func (s *Host) walStore() objstore.Store {
+	if store := s.reachedWAL.Load(); store != nil {
+		return *store
+	}
+	return nil
+}
+
+// openWALStore opens and probes the WAL store, if one is configured. The caller holds the token.
+func (s *Host) openWALStore(ctx context.Context) error {
+	if s.openWAL == nil || s.walStore() != nil {
+		return nil
+	}
+	store, err := s.openWAL(ctx)
+	if err != nil {
+		return &StoreError{Err: err}
+	}
+	if !s.probed {
+		if err := ProbeWAL(ctx, store); err != nil {
+			return errors.Join(err, store.Close())
+		}
+	}
+	s.reachedWAL.Store(&store)
+	return nil
+}
+
+// reachWAL is [Host.reach] for the WAL store. It may also return a [*WALStoreError].
+func (s *Host) reachWAL(ctx context.Context) error {
+	if s.openWAL != nil && s.walStore() == nil {
+		done, err := s.take(ctx)
+		if err != nil {
+			return err
+		}
+		defer done()
+		if err := s.openWALStore(ctx); err != nil {
+			return err
+		}
+	}
+	record, err := WALRecordOf(s.log.View())
+	if err != nil || !record.IsSeparate() {
+		return err
+	}
+	return record.Check(ctx, s.walStore())
+}
+
+// checkAttachable fails while other nodes keep this one from attaching its WAL store, and so from running an engine.
+func (s *Host) checkAttachable() error {
+	view := s.log.View()
+	record, err := WALRecordOf(view)
+	if err != nil || record.IsSeparate() || s.openWAL == nil {
+		return err
+	}
+	for node := range view.Nodes() {
+		if node.WALEpoch >= 0 && node.ID != s.member.Node() {
+			return fmt.Errorf("the WAL store %s cannot be used while node %d has its write-ahead log in the data store: "+
+				"stop all nodes, and start them with the same WAL store", s.walURL, node.ID)
+		}
+	}
+	return nil
+}
+
+// placeWAL returns where the next engine has its WAL. It attaches a configured WAL store that the record does not name yet. The
+// caller holds the token.
+func (s *Host) placeWAL(ctx context.Context) (walPlace, error) {
+	if err := s.openWALStore(ctx); err != nil {
+		return walPlace{}, err
+	}
+	record, err := WALRecordOf(s.log.View())
+	if err == nil && !record.IsSeparate() && s.openWAL != nil {
+		record, err = s.attachWAL(ctx, record)
+	}
+	if err != nil {
+		return walPlace{}, err
+	}
+	if record.IsSeparate() && s.openWAL == nil {
+		return walPlace{}, &WALStoreError{Record: record}
+	}
+	return s.placeOf(record), s.saveWALRecord(ctx, record)
+}
+
+// attachWAL moves the WALs from the data store to the WAL store. It returns the new record, which may be another node's.
+func (s *Host) attachWAL(ctx context.Context, former WALRecord) (WALRecord, error) {
+	if shared := s.shared.Load(); shared != nil {
+		return former, fmt.Errorf("a WAL store cannot be attached, because %s", shared.warning)
+	}
+	if err := s.member.Upgrade(ctx); err != nil { // earlier releases ignore the record, and refuse the level
+		return former, fmt.Errorf("a WAL store needs release 0.9.0 on every node: %w", err)
+	}
+	if err := s.closeWALs(ctx, s.placeOf(former), s.deadLogs()); err != nil {
+		return former, err
+	}
+	if err := s.checkAttachable(); err != nil {
+		return former, err
+	}
+	next := WALRecord{Mark: logdir.NewUUID().Hex(), Store: s.walURL}
+	if err := stream.Retrying(s.walStore()).Put(ctx, walMarkPrefix+next.Mark, nil); err != nil {
+		return former, err
+	}
+	record, err := s.changeWALRecord(ctx, former, next)
+	if err == nil && !record.IsSeparate() {
+		err = errWALMoved
+	}
+	return record, err
+}
+
+// closeWALs fences and recovers this node's WAL and those of some others, and leaves them closed.
+func (s *Host) closeWALs(ctx context.Context, place walPlace, others []streamcatalog.NodeID) error {
+	if len(others) == 0 && s.logOf(streamcatalog.NodeID(s.member.Node())) < 0 {
+		return nil
+	}
+	engine, err := s.openEngine(ctx, place)
+	if err != nil {
+		return err
+	}
+	for _, id := range others {
+		if err := engine.Failover(ctx, id); err != nil {
+			return errors.Join(err, engine.Close(ctx))
+		}
+	}
+	return engine.Close(ctx)
+}
+
+// changeWALRecord replaces a record unless another process has, and returns the current one. It fails while a WAL is open.
+func (s *Host) changeWALRecord(ctx context.Context, former, next WALRecord) (WALRecord, error) {
+	view := s.log.View()
+	if current, err := WALRecordOf(view); err != nil || current != former {
+		return current, err
+	}
+	pair, _ := view.Get(meta.WALStoreKey)
+	next.Change = former.Change + 1
+	result, err := s.log.Do(ctx, meta.CasKv{Key: meta.WALStoreKey, Expected: pair.Version, Value: next.encode()})
+	if err != nil {
+		return former, err
+	}
+	return decodeWALRecord(meta.WALStoreKey, result.Value)
+}
+
+// saveWALRecord makes the data store show a record of the metadata: first in the catalog, and then as a copy.
+func (s *Host) saveWALRecord(ctx context.Context, record WALRecord) error {
+	if record.Change == 0 {
+		return nil
+	}
+	if err := s.catalog.Save(ctx); err != nil {
+		return err
+	}
+	return record.putCopy(ctx, stream.Retrying(s.store))
+}
