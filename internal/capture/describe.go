@@ -15,6 +15,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/placement/jobs"
 	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/table/tablejob"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -152,7 +153,7 @@ func (s *Service) summary(view *meta.State, d *definition) (*protocol.Capture, e
 		c.State = protocol.CapturePaused
 	case c.Node == supervisor.NoOwner: // the status is that of its last owner
 		c.State = protocol.CaptureFailing
-		c.Reason = "no active node has a Flight listener"
+		c.Reason = tablejob.NoOwnerReason
 	case reported.Failure != "" && reported.Requested < asked.Count: // a client that waits must not get a failure from before its call
 		c.Reason = "trying again after: " + reported.Failure
 	case reported.Failure != "":

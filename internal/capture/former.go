@@ -12,7 +12,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/arrow/rowcodec"
 	"github.com/tidemark-io/tidemark/internal/capture/pgvalue"
-	"github.com/tidemark-io/tidemark/internal/ingest/rowscan"
+	"github.com/tidemark-io/tidemark/internal/table/rowscan"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"

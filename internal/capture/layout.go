@@ -11,7 +11,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/arrow/rowcodec"
 	"github.com/tidemark-io/tidemark/internal/capture/pgsource"
-	"github.com/tidemark-io/tidemark/internal/ingest/softdelete"
+	"github.com/tidemark-io/tidemark/internal/table/softdelete"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/capture/pgsource"
 	"github.com/tidemark-io/tidemark/internal/capture/pgvalue"
-	"github.com/tidemark-io/tidemark/internal/ingest/softdelete"
+	"github.com/tidemark-io/tidemark/internal/table/softdelete"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 

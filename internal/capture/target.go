@@ -10,11 +10,12 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/arrow/rowcodec"
-	"github.com/tidemark-io/tidemark/internal/ingest/softdelete"
 	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
 	"github.com/tidemark-io/tidemark/internal/table/kvtablet"
 	"github.com/tidemark-io/tidemark/internal/table/routing"
+	"github.com/tidemark-io/tidemark/internal/table/softdelete"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tablejob"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -65,9 +66,8 @@ func concurrently(log *slog.Logger, n int, f func(i int) error) error {
 func (t *target) readPositions(ctx context.Context) ([]arrowbatch.SourceRange, error) {
 	stored := make([]arrowbatch.SourceRange, t.table.Buckets)
 	err := concurrently(t.log, len(stored), func(bucket int) error {
-		barrier := tableservice.SourcedBatch{
-			Rows: rowcodec.Decode(t.schema, [][]byte{{}}), Changes: []byte{arrowbatch.UpdateBefore}, Source: t.sourceOf(arrowbatch.SourceRange{Last: -1}),
-		}
+		barrier := tablejob.Barrier(t.schema)
+		barrier.Source = t.sourceOf(arrowbatch.SourceRange{Last: -1})
 		overlap, err := t.tables.Writes.AppendSourced(ctx, t.table, routing.Target{Bucket: int32(bucket)}, []tableservice.SourcedBatch{barrier})
 		stored[bucket].Last = -1
 		if overlap != nil {

@@ -124,14 +124,7 @@ func (w *worker) setStreaming(isStreaming bool) {
 		w.job.Report(streamPart, nil)
 	}
 	if w.isStreaming.Swap(isStreaming) != isStreaming {
-		w.notify()
-	}
-}
-
-func (w *worker) notify() {
-	select {
-	case w.changed <- struct{}{}:
-	default:
+		supervisor.Wake(w.changed)
 	}
 }
 
@@ -218,7 +211,7 @@ func (w *worker) watchSource(ctx context.Context) error {
 		}
 		w.slot.Store(&slotReport{retainedBytes: measured.retainedBytes, warnings: slices.Concat(warnings, measured.warnings)})
 		w.job.Report("slot", nil)
-		w.notify()
+		supervisor.Wake(w.changed)
 		if !w.job.Wait(ctx, keyInterval, nil) {
 			return nil
 		}

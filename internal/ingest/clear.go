@@ -7,13 +7,14 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/tidemark-io/tidemark/internal/ingest/convert"
-	"github.com/tidemark-io/tidemark/internal/ingest/rowscan"
-	"github.com/tidemark-io/tidemark/internal/ingest/softdelete"
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/table/routing"
+	"github.com/tidemark-io/tidemark/internal/table/rowscan"
+	"github.com/tidemark-io/tidemark/internal/table/softdelete"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tablejob"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -94,7 +95,7 @@ func (c clearer) clearBuckets(ctx context.Context) error {
 // clearBucket stops once the bucket has a row of the new source: another node has cleared it and gone on.
 func (c clearer) clearBucket(ctx context.Context, table *tablecatalog.Table, bucket protocol.Bucket, to routing.Target) error {
 	// After a write that changes nothing, the scan sees every row that the old source will ever store.
-	overlap, err := c.run.appendFirst(ctx, table, to, c.run.def.Source, []tableservice.SourcedBatch{barrier(table)})
+	overlap, err := c.run.appendFirst(ctx, table, to, c.run.def.Source, []tableservice.SourcedBatch{tablejob.Barrier(table.Newest().Schema)})
 	if err != nil || overlap != nil {
 		return err
 	}
@@ -111,7 +112,7 @@ func (c clearer) clearBucket(ctx context.Context, table *tablecatalog.Table, buc
 func (c clearer) deleteKeys(ctx context.Context, table *tablecatalog.Table, to routing.Target, keys arrow.RecordBatch, step int64) (bool, error) {
 	var batches []tableservice.SourcedBatch
 	for from := int64(0); from < keys.NumRows(); from += step {
-		b := tableservice.SourcedBatch{Rows: convert.Pad(keys.NewSlice(from, min(from+step, keys.NumRows())), table.Newest().Schema)}
+		b := tableservice.SourcedBatch{Rows: arrowcast.Pad(keys.NewSlice(from, min(from+step, keys.NumRows())), table.Newest().Schema)}
 		if c.run.def.SoftDeletes {
 			b.Rows = softdelete.MarkAll(b.Rows, cmp.Or(c.run.def.Truncation.TimeMs, c.run.o.Now().UnixMilli()))
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tablejob"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -161,7 +162,7 @@ func describeState(result *protocol.Ingestion, d *definition, p progress) {
 		result.State = protocol.IngestionPaused
 	case result.Node == supervisor.NoOwner:
 		result.State = protocol.IngestionFailing
-		result.Reason = noOwnerReason
+		result.Reason = tablejob.NoOwnerReason
 	case isFailing && p.Rebuilding:
 		result.Warning = p.Failure
 	case isFailing:

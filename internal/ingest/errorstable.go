@@ -10,6 +10,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/ingest/reason"
 	"github.com/tidemark-io/tidemark/internal/ingest/replay"
+	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 )
@@ -74,7 +75,7 @@ func (w *worker) reject(ctx context.Context, records []convert.Record, failures 
 			}
 			record = replay.WithoutContent(record.Partition, record.Offset)
 		}
-		why := reason.Reason{Code: reason.CodeOf(cause), Text: shorten(tableservice.Message(cause))}
+		why := reason.Reason{Code: reason.CodeOf(cause), Text: supervisor.Shorten(tableservice.Message(cause))}
 		if !replay.HasContent(&record) {
 			why.Code = reason.NoContent
 		}

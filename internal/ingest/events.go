@@ -14,8 +14,8 @@ import (
 	"github.com/tidemark-io/tidemark/internal/arrow/rowcodec"
 	"github.com/tidemark-io/tidemark/internal/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/ingest/reason"
-	"github.com/tidemark-io/tidemark/internal/ingest/softdelete"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/table/softdelete"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )

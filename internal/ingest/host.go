@@ -9,11 +9,10 @@ import (
 	"github.com/tidemark-io/tidemark/internal/placement/jobs"
 	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/table/tablejob"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/observe"
 )
-
-const noOwnerReason = "no active node has a Flight listener"
 
 // Jobs returns the ingestions as jobs.
 func (s *Service) Jobs() jobs.Source { return s.workers }
@@ -87,7 +86,7 @@ func (s *Service) describeJob(ctx context.Context, view *meta.State, name string
 	case d.Paused:
 		job.Status.State = jobapi.Paused
 	case s.o.Owner(view, name) == supervisor.NoOwner:
-		job.Status = jobs.Failing(noOwnerReason)
+		job.Status = jobs.Failing(tablejob.NoOwnerReason)
 	}
 	return job, nil
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/ingest/convert"
-	"github.com/tidemark-io/tidemark/internal/ingest/rowscan"
+	"github.com/tidemark-io/tidemark/internal/table/rowscan"
 	"github.com/tidemark-io/tidemark/internal/table/tablejob"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/meta"
@@ -56,7 +56,7 @@ func (in input) records(ctx context.Context, partition int32, from, to int64, vi
 	for from < to {
 		ticket := protocol.Scan{Op: protocol.OpScan, Selection: protocol.Selection{Offset: new(from), To: &to}, MaxBytes: -1}
 		err := in.scan(ctx, partition, ticket, func(rows arrow.RecordBatch, _ tableservice.Batch) (bool, error) {
-			return visit(rowscan.AppendRecords(nil, rows))
+			return visit(convert.AppendRecords(nil, rows))
 		})
 		offset, oversized := tableservice.OversizedAt(err)
 		if !oversized || offset < from {

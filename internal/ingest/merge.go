@@ -12,7 +12,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tidemark-io/tidemark/internal/ingest/convert"
-	"github.com/tidemark-io/tidemark/internal/ingest/rowscan"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -162,7 +161,7 @@ func (m *merger) readStretch(ctx context.Context, r *reader, s *stretch) error {
 	ticket.Offset = new(r.next)
 	err := r.input.scan(ctx, r.partition, ticket, func(rows arrow.RecordBatch, b tableservice.Batch) (bool, error) {
 		r.noteGap(b.Info)
-		s.records = rowscan.AppendRecords(s.records, rows)
+		s.records = convert.AppendRecords(s.records, rows)
 		s.next = max(s.next, b.Info.LastOffset+1)
 		s.bytes += int64(b.Size())
 		s.hasMore = s.next < b.Info.HighWatermark

@@ -3,6 +3,8 @@ package ingest
 import (
 	"context"
 	"time"
+
+	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
 )
 
 const (
@@ -64,10 +66,7 @@ func (p *pace) gather(ctx context.Context, first chunk, queue <-chan chunk, maxB
 func (s *Service) expedite(definitions ...*definition) {
 	for _, d := range definitions {
 		if w, found := s.workers.Get(d.Name); found {
-			select {
-			case w.awaited <- struct{}{}:
-			default:
-			}
+			supervisor.Wake(w.awaited)
 		}
 	}
 }

@@ -9,9 +9,10 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowtext"
 	"github.com/tidemark-io/tidemark/internal/ingest/convert"
-	"github.com/tidemark-io/tidemark/internal/ingest/softdelete"
+	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/table/rebuild"
+	"github.com/tidemark-io/tidemark/internal/table/softdelete"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -153,7 +154,7 @@ func (d *dryRun) try(ctx context.Context, record convert.Record, columns []strin
 	result := decoded{isStored: true, isDelete: b.Deleted != nil && b.Deleted[0], values: map[string]string{}}
 	for at, f := range b.Rows.Schema().Fields() {
 		if slices.Contains(columns, f.Name) && !arrowtext.IsNull(b.Rows.Column(at), 0) {
-			result.values[f.Name] = shorten(string(arrowtext.AppendJSON(nil, b.Rows.Column(at), 0)))
+			result.values[f.Name] = supervisor.Shorten(string(arrowtext.AppendJSON(nil, b.Rows.Column(at), 0)))
 		}
 	}
 	return result

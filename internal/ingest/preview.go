@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/ingest/convert"
+	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -71,7 +72,7 @@ func (s *Service) preview(ctx context.Context, d definition, topic *meta.Topic, 
 		}
 	}
 	if err != nil {
-		result.Warning = shorten(fmt.Sprint("the first records were not checked: ", err))
+		result.Warning = supervisor.Shorten(fmt.Sprint("the first records were not checked: ", err))
 	}
 	if first == nil {
 		return result, nil

@@ -16,6 +16,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/ingest/reason"
 	"github.com/tidemark-io/tidemark/internal/ingest/replay"
 	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
+	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
 	"github.com/tidemark-io/tidemark/internal/table/rebuild"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tablejob"
@@ -248,7 +249,7 @@ func (s *Service) checkNewErrors(ctx context.Context, r refilling, seen rebuild.
 	stop := &rebuild.StopError{Reason: misfitsReason(len(failed))}
 	err = errorsTable.Reasons(ctx, r.next.runID(), func(at replay.Position, why reason.Reason) {
 		if failed[at] && len(stop.Findings) < maxRefillFindings {
-			stop.Findings = append(stop.Findings, shorten(fmt.Sprintf("partition %d, offset %d: %s", at.Partition, at.Offset, why.Text)))
+			stop.Findings = append(stop.Findings, supervisor.Shorten(fmt.Sprintf("partition %d, offset %d: %s", at.Partition, at.Offset, why.Text)))
 		}
 	})
 	if err != nil {

@@ -8,7 +8,6 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/ingest/replay"
-	"github.com/tidemark-io/tidemark/internal/ingest/rowscan"
 	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
 )
 
@@ -51,7 +50,7 @@ func recordsOf(chunks []chunk) []convert.Record {
 	for _, c := range chunks {
 		records = append(records, c.merged...)
 		if c.rows != nil {
-			records = rowscan.AppendRecords(records, c.rows)
+			records = convert.AppendRecords(records, c.rows)
 		}
 	}
 	return records
@@ -149,7 +148,7 @@ func (f *follower) reportGap(ctx context.Context, c chunk) {
 }
 
 func explain(record *convert.Record, err error) string {
-	return shorten(fmt.Sprintf("partition %d, offset %d: %v", record.Partition, record.Offset, err))
+	return supervisor.Shorten(fmt.Sprintf("partition %d, offset %d: %v", record.Partition, record.Offset, err))
 }
 
 // beginRound waits while a rebuild pauses the writes to the table. The next pause waits for the call of end.

@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/tidemark-io/tidemark/internal/ingest/convert"
-	"github.com/tidemark-io/tidemark/internal/ingest/softdelete"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/table/softdelete"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )

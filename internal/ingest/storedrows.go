@@ -4,13 +4,11 @@ import (
 	"context"
 	"slices"
 
-	"github.com/apache/arrow-go/v18/arrow"
-	"github.com/apache/arrow-go/v18/arrow/array"
-
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/table/routing"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tablejob"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 )
 
@@ -47,7 +45,7 @@ func (r *run) bucketPositions(ctx context.Context, table *tablecatalog.Table, to
 	if _, exists := table.FindPartition(to.Partition); !exists {
 		return next, nil
 	}
-	overlap, err := r.appendFirst(ctx, table, to, r.source, []tableservice.SourcedBatch{barrier(table)})
+	overlap, err := r.appendFirst(ctx, table, to, r.source, []tableservice.SourcedBatch{tablejob.Barrier(table.Newest().Schema)})
 	if err != nil {
 		return nil, err
 	}
@@ -58,12 +56,6 @@ func (r *run) bucketPositions(ctx context.Context, table *tablecatalog.Table, to
 	}
 	r.positions[to] = next
 	return next, nil
-}
-
-// barrier returns a write that changes nothing.
-func barrier(table *tablecatalog.Table) tableservice.SourcedBatch {
-	noColumns := array.NewRecordBatch(arrow.NewSchema(nil, nil), nil, 1)
-	return tableservice.SourcedBatch{Rows: convert.Pad(noColumns, table.Newest().Schema), Changes: []byte{arrowbatch.UpdateBefore}}
 }
 
 // appendFirst stores batches that move no position, unless the bucket has positions of a source. It then returns those.

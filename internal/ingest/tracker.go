@@ -4,6 +4,7 @@ import (
 	"sync"
 
 	"github.com/tidemark-io/tidemark/internal/ingest/convert"
+	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -23,10 +24,7 @@ type tracker struct {
 func newTracker() *tracker { return &tracker{touched: make(chan struct{}, 1), ends: map[int32]int64{}} }
 
 func (t *tracker) touch() {
-	select {
-	case t.touched <- struct{}{}:
-	default:
-	}
+	supervisor.Wake(t.touched)
 }
 
 // load sets the stored progress, without the failure of an earlier worker.

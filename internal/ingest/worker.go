@@ -4,10 +4,8 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -151,8 +149,6 @@ func (w *worker) report() (p progress, loaded bool) {
 	}
 	return p, loaded
 }
-
-func shorten(text string) string { return strings.ToValidUTF8(fmt.Sprintf("%.1000s", text), "\uFFFD") }
 
 // keepSaving saves the progress while it changes. An idle ingestion sleeps, since waking up is all that it would cost.
 func (w *worker) keepSaving(ctx context.Context) {

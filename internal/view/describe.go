@@ -61,10 +61,7 @@ func (s *Service) Failures(ctx context.Context, body FailuresRequest) (Failures,
 			}
 		}
 		if w.def.table == body.Wake {
-			select {
-			case w.wake <- struct{}{}:
-			default:
-			}
+			supervisor.Wake(w.wake)
 		}
 	}
 	return result, nil

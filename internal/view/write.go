@@ -8,7 +8,6 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
-	"github.com/apache/arrow-go/v18/arrow/memory"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
@@ -17,6 +16,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
 	"github.com/tidemark-io/tidemark/internal/table/routing"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tablejob"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/meta"
 )
@@ -47,9 +47,9 @@ func (w *worker) claim(ctx context.Context, t *tablecatalog.Table, c checkpoint)
 		return err
 	}
 	if t.Keyed() {
-		barrier := tableservice.SourcedBatch{
-			Rows: emptyRow(t), Changes: []byte{arrowbatch.UpdateBefore}, Source: arrowbatch.Source{ID: c.Source}, OfView: true,
-		}
+		barrier := tablejob.Barrier(t.Newest().Schema)
+		barrier.Source.ID = c.Source
+		barrier.OfView = true
 		batches := map[int32][]tableservice.SourcedBatch{}
 		for number := range t.Buckets {
 			batches[number] = []tableservice.SourcedBatch{barrier}
@@ -63,16 +63,6 @@ func (w *worker) claim(ctx context.Context, t *tablecatalog.Table, c checkpoint)
 	}
 	w.claimed = c.Source
 	return nil
-}
-
-// emptyRow returns a row that has only a key.
-func emptyRow(t *tablecatalog.Table) arrow.RecordBatch {
-	schema := t.Newest().Schema
-	builder := array.NewRecordBuilder(memory.DefaultAllocator, arrowcast.Subset(schema, arrow.NewSchema(nil, nil), t.Options.PrimaryKey...))
-	for _, column := range builder.Fields() {
-		column.AppendEmptyValue()
-	}
-	return arrowcast.Pad(builder.NewRecordBatch(), schema)
 }
 
 // append returns once the batches of each bucket are durable.

@@ -9,12 +9,11 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/apache/arrow-go/v18/arrow/bitutil"
-	"github.com/apache/arrow-go/v18/arrow/memory"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/arrow/rowcodec"
-	"github.com/tidemark-io/tidemark/internal/ingest/softdelete"
+	"github.com/tidemark-io/tidemark/internal/table/softdelete"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -233,27 +232,8 @@ func (a *assembly) addKeys(part Part) {
 		if err != nil {
 			return nil, err
 		}
-		return Pad(keys, a.table), nil
+		return arrowcast.Pad(keys, a.table), nil
 	}))
-}
-
-// Pad returns rows of a table that have the given keys. The other columns are null, or zero if they take no null.
-func Pad(keys arrow.RecordBatch, table *arrow.Schema) arrow.RecordBatch {
-	columns := make([]arrow.Array, table.NumFields())
-	for i, f := range table.Fields() {
-		columns[i] = column(keys, f.Name)
-		if columns[i] != nil {
-			continue
-		}
-		b := array.NewBuilder(memory.DefaultAllocator, f.Type)
-		if f.Nullable {
-			b.AppendNulls(int(keys.NumRows()))
-		} else {
-			b.AppendEmptyValues(int(keys.NumRows()))
-		}
-		columns[i] = b.NewArray()
-	}
-	return array.NewRecordBatch(table, columns, keys.NumRows())
 }
 
 // inOrder joins the parts in the order of their records.

@@ -52,7 +52,7 @@ func (a *assembly) addKeysWithVersions(part Part, changes *Changes) {
 		rows, err = converter.Convert(rows)
 	}
 	if err == nil {
-		part.Rows = Pad(rows, a.table)
+		part.Rows = arrowcast.Pad(rows, a.table)
 		a.add([]Part{part}, nil)
 		return
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/apache/arrow-go/v18/arrow/memory"
 
-	"github.com/tidemark-io/tidemark/internal/ingest/softdelete"
 	"github.com/tidemark-io/tidemark/internal/schema/decode"
+	"github.com/tidemark-io/tidemark/internal/table/softdelete"
 )
 
 // recordTypes has the types of a record's parts, which are those of the table kafka.TOPIC.

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidemark-io/tidemark/internal/ingest/softdelete"
 	"github.com/tidemark-io/tidemark/internal/schema/decode"
+	"github.com/tidemark-io/tidemark/internal/table/softdelete"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 

@@ -10,9 +10,9 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/arrow/rowcodec"
-	"github.com/tidemark-io/tidemark/internal/ingest/rowscan"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/table/routing"
+	"github.com/tidemark-io/tidemark/internal/table/rowscan"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"

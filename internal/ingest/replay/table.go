@@ -14,8 +14,8 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/ingest/reason"
-	"github.com/tidemark-io/tidemark/internal/ingest/rowscan"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/table/rowscan"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/meta"
@@ -277,7 +277,7 @@ func (e ErrorsTable) rows(ctx context.Context, run uint64, selection protocol.Se
 	return e.Scan(ctx, run, selection, func(batch arrow.RecordBatch) error {
 		reasons := reasonsOf(batch)
 		rows := make([]Row, len(reasons))
-		for i, record := range rowscan.AppendRecords(nil, batch) {
+		for i, record := range convert.AppendRecords(nil, batch) {
 			rows[i] = Row{Record: record, Reason: reasons[i]}
 			if !HasContent(&record) {
 				rows[i].Reason.Code = reason.NoContent

@@ -48,7 +48,7 @@ func (h *Host) reconcileCleaner(view *meta.State) error {
 		return &cleaner{host: h, job: job, wake: make(chan struct{}, 1), emptied: map[string]bool{}}, nil
 	})
 	for _, c := range h.cleaners.Workers() {
-		signal(c.wake)
+		supervisor.Wake(c.wake)
 	}
 	return err
 }

@@ -330,10 +330,3 @@ func (h *Host) waitForCalls(ctx context.Context) error {
 		return context.Cause(ctx)
 	}
 }
-
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}

@@ -178,7 +178,7 @@ func (o *owner) forgetFailures(t *meta.Table) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.altered = true
-	signal(o.wake)
+	supervisor.Wake(o.wake)
 }
 
 // highWatermarks sets the ends of some buckets.

@@ -4,6 +4,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
 	"github.com/tidemark-io/tidemark/meta"
 )
 
@@ -151,7 +152,7 @@ func (o *owner) noteChange() {
 
 // rouse starts a round now, or after the one under way. It does not block.
 func (o *owner) rouse() {
-	signal(o.wake)
+	supervisor.Wake(o.wake)
 	o.job.Resume()
 }
 

@@ -120,10 +120,7 @@ func (c *Copier) assignment() map[Partition]*status {
 }
 
 func (c *Copier) refresh() {
-	select {
-	case c.wake <- struct{}{}:
-	default:
-	}
+	supervisor.Wake(c.wake)
 }
 
 // Run copies until ctx ends, and returns nil when nothing more is appended.

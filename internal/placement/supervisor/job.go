@@ -147,6 +147,14 @@ func (j *Job) Wait(ctx context.Context, d time.Duration, wake <-chan struct{}) b
 	return ctx.Err() == nil
 }
 
+// Wake ends the present or the next [Job.Wait] on a channel, which must have a buffer of one. It never blocks.
+func Wake(wake chan<- struct{}) {
+	select {
+	case wake <- struct{}{}:
+	default:
+	}
+}
+
 // Report records an error of a part, or its success if err is nil. It logs each new error text and the recovery. Report nil for a
 // part that no longer exists, too.
 func (j *Job) Report(part string, err error) {
@@ -226,7 +234,7 @@ func Summarize(failures []Failure) string {
 	if len(failures) == 0 {
 		return ""
 	}
-	text := shorten(failures[0].Error())
+	text := Shorten(failures[0].Error())
 	if failures[0].Part == Whole || len(failures) == 1 {
 		return text
 	}
@@ -234,10 +242,11 @@ func Summarize(failures []Failure) string {
 	for _, f := range failures[1:] {
 		others = append(others, f.Part)
 	}
-	return text + " (also failing: " + shorten(strings.Join(others, ", ")) + ")"
+	return text + " (also failing: " + Shorten(strings.Join(others, ", ")) + ")"
 }
 
-func shorten(text string) string { return strings.ToValidUTF8(fmt.Sprintf("%.1000s", text), "\uFFFD") }
+// Shorten cuts a text to the 1,000 characters that a reason may have, and makes it valid UTF-8.
+func Shorten(text string) string { return strings.ToValidUTF8(fmt.Sprintf("%.1000s", text), "\uFFFD") }
 
 // Guard calls f, and turns a panic into an error after logging its stack. Background work decodes users' data, and libraries
 // such as arrow-go panic on input that they do not expect. Every goroutine that a worker starts needs Guard or [Job.Try].

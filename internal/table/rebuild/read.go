@@ -9,6 +9,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/tidemark-io/tidemark/internal/table/rowscan"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/meta"
@@ -87,27 +88,9 @@ type visitor func(rows arrow.RecordBatch, info protocol.Batch) error
 
 // scan reads a bucket at whichever node leads it.
 func (s *Service) scan(ctx context.Context, ticket protocol.Scan, visit visitor) error {
-	ctx, cancel := context.WithCancel(ctx) // ends a relayed scan that is left early
-	defer cancel()
-	return s.o.Tables.Scans.Scan(ctx, ticket, &output{visit: visit})
-}
-
-type output struct {
-	visit  visitor
-	schema *arrow.Schema
-}
-
-func (o *output) Begin(schema *arrow.Schema) error {
-	o.schema = schema
-	return nil
-}
-
-func (o *output) Send(b tableservice.Batch) error {
-	rows, err := b.DecodeTrusted(o.schema)
-	if err != nil {
-		return err
-	}
-	return o.visit(rows, b.Info)
+	return rowscan.Bucket(ctx, s.o.Tables, ticket, nil, func(rows arrow.RecordBatch, b tableservice.Batch) (bool, error) {
+		return true, visit(rows, b.Info)
+	})
 }
 
 // isGone reports whether an error says that retention has removed a bucket's partition.

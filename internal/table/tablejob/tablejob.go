@@ -43,6 +43,9 @@ type Env struct {
 	Log     *slog.Logger
 }
 
+// NoOwnerReason tells a user why [Env.Owner] finds no node.
+const NoOwnerReason = "no active node has a Flight listener"
+
 // Owner returns the node that runs the job with a name, or [supervisor.NoOwner].
 func (e *Env) Owner(view *meta.State, name string) int32 {
 	return supervisor.Owner(view, e.NodeID, supervisor.IngestionRank(name))

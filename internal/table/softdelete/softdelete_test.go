@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
-	"github.com/tidemark-io/tidemark/internal/ingest/softdelete"
+	"github.com/tidemark-io/tidemark/internal/table/softdelete"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
