@@ -126,14 +126,14 @@ func (r *request) listViews() (any, error)  { return r.node.Views.List(r.ctx, st
 func (r *request) getView() (any, error)    { return r.node.Views.Describe(r.ctx, r.named()) }
 func (r *request) pauseView() (any, error)  { return withoutBody(r, r.node.Views.Pause) }
 func (r *request) deleteView() (any, error) { return withConfirmation(r, r.node.Views.Delete) }
-func (r *request) verifyView() (any, error) { return withoutBody(r, r.node.Views.Verify) }
+func (r *request) verifyView() (any, error) { return withoutBody(r, r.node.Views.Verifier.Verify) }
 
 func (r *request) listPlainViews() (any, error) {
 	listed, err := r.node.Tables.Catalog.ListPlainViews(r.ctx, tableservice.ListPlainViews{})
 	if err != nil {
 		return nil, err
 	}
-	readers, err := r.node.Views.PlainSources(r.ctx)
+	readers, err := r.node.Views.Dependents.PlainSources(r.ctx)
 	return object{"views": listed.Views, "read_by": readers}, err
 }
 

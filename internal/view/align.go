@@ -50,7 +50,7 @@ func requestsTo(state *meta.State, name string) (requests []*request, _ error) {
 
 // lineage finds the tables that a view reaches by several ways. Those of one capture count as one table.
 type lineage struct {
-	service *Service
+	o *Options
 	// bases has for each table and view the tables without a query that it reads, or else itself.
 	bases map[string][]string
 	// groups has the capture or the name of each such table, and shared those groups that two sources of one view reach.
@@ -59,11 +59,11 @@ type lineage struct {
 }
 
 // sharedTables returns the readers of a request for a view, and the names of its tables. There are none if its sources are unrelated.
-func (s *Service) sharedTables(d *definition) (readers map[string][]string, tables []string, _ error) {
+func (ds *definitions) sharedTables(d *definition) (readers map[string][]string, tables []string, _ error) {
 	if len(d.Planned.Sources) < 2 {
 		return nil, nil, nil
 	}
-	l := lineage{service: s, bases: map[string][]string{}, groups: map[string]string{}, shared: map[string]bool{}}
+	l := lineage{o: ds.o, bases: map[string][]string{}, groups: map[string]string{}, shared: map[string]bool{}}
 	all, hasShared, err := l.visitSources(d)
 	if err != nil || !hasShared {
 		return nil, nil, err
@@ -108,20 +108,19 @@ func (l *lineage) visit(name string) error {
 		return nil
 	}
 	l.bases[name] = nil // which ends a cycle
-	o := &l.service.o
-	t, err := o.Catalog.Table(name)
+	t, err := l.o.Catalog.Table(name)
 	if err != nil {
 		return err
 	}
-	if o.Catalog.IsView(t.ID) {
-		d, err := loadDefinition(o.Meta.View(), t.ID)
+	if l.o.Catalog.IsView(t.ID) {
+		d, err := loadDefinition(l.o.Meta.View(), t.ID)
 		if err != nil {
 			return err
 		}
 		l.bases[name], _, err = l.visitSources(d)
 		return err
 	}
-	capture, err := o.Captures.FillerOf(t)
+	capture, err := l.o.Captures.FillerOf(t)
 	l.bases[name] = []string{name}
 	l.groups[name] = "table " + name
 	if capture != "" {
@@ -132,7 +131,7 @@ func (l *lineage) visit(name string) error {
 
 // presentRequest returns one for the rows that the shared tables of a view have now, and those tables. It is nil if there are none.
 func (w *worker) presentRequest(ctx context.Context, c checkpoint) (*request, map[string]observed, error) {
-	readers, names, err := w.service.sharedTables(w.def)
+	readers, names, err := w.definitions.sharedTables(w.def)
 	if err != nil || len(names) == 0 {
 		return nil, nil, err
 	}
@@ -142,11 +141,11 @@ func (w *worker) presentRequest(ctx context.Context, c checkpoint) (*request, ma
 		if err != nil {
 			return nil, nil, err
 		}
-		if tables[name], err = w.service.observe(ctx, t); err != nil {
+		if tables[name], err = w.observer.observe(ctx, t); err != nil {
 			return nil, nil, err
 		}
 	}
-	if err := w.service.endAtCommits(ctx, tables, c.published().Inputs); err != nil {
+	if err := w.observer.endAtCommits(ctx, tables, c.published().Inputs); err != nil {
 		return nil, nil, err
 	}
 	r := &request{Tables: moment{}, Readers: readers, Rounds: c.Rounds, Ms: w.o.Now().UnixMilli(), requester: w.def.table}

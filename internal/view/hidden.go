@@ -68,23 +68,23 @@ func (d *definition) starNote(name string, hiddenOf func(source string) []string
 }
 
 // hiddenColumns returns nil unless a table is a view or is captured.
-func (s *Service) hiddenColumns(name string) (hidden []string) {
-	if t, d, err := s.lookUp(name); err == nil {
+func (ds *definitions) hiddenColumns(name string) (hidden []string) {
+	if t, d, err := ds.lookUp(name); err == nil {
 		return d.Planned.fedColumns(t).Hidden
 	}
-	t, err := s.o.Catalog.Table(name)
+	t, err := ds.o.Catalog.Table(name)
 	if err != nil {
 		return nil
 	}
-	for _, feed := range s.o.Captures.Feeds(s.o.Meta.View(), t) {
+	for _, feed := range ds.o.Captures.Feeds(ds.o.Meta.View(), t) {
 		hidden = append(hidden, feed.Columns.Hidden...)
 	}
 	return hidden
 }
 
 // awaitsReview reports whether a table is a view without a lineage. That of its readers depends on it.
-func (s *Service) awaitsReview(name string) bool {
-	_, d, err := s.lookUp(name)
+func (ds *definitions) awaitsReview(name string) bool {
+	_, d, err := ds.lookUp(name)
 	return err == nil && d.Planned.Lineage == nil
 }
 
@@ -95,14 +95,14 @@ func (w *worker) review(ctx context.Context) {
 		return
 	}
 	t, err := w.o.Catalog.ByID(w.def.table)
-	if err != nil || t.Lifecycle.Phase != tablecatalog.Ordinary || slices.ContainsFunc(w.def.Planned.Sources, w.service.awaitsReview) {
+	if err != nil || t.Lifecycle.Phase != tablecatalog.Ordinary || slices.ContainsFunc(w.def.Planned.Sources, w.definitions.awaitsReview) {
 		return
 	}
 	w.nextReview = time.Now().Add(reviewInterval)
 	d := *w.def
-	_, err = w.service.slots.run(ctx, 0, func(ctx context.Context, begin func()) error {
+	_, err = w.sql.slots.run(ctx, 0, func(ctx context.Context, begin func()) error {
 		reviewing := task{Op: opReview, Program: d.Planned.Program, onBegin: begin}
-		return w.service.run(w.o.AsCreator(ctx, d.Creator), reviewing, &d.Planned.Lineage, &output{})
+		return w.sql.run(w.o.AsCreator(ctx, d.Creator), reviewing, &d.Planned.Lineage, &output{})
 	})
 	if err == nil {
 		change := d.store()

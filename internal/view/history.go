@@ -45,7 +45,7 @@ func isHeir(t *tablecatalog.Table, d *definition) bool {
 
 // inherit runs a round of an heir, unless it has all rows.
 func (w *worker) inherit(ctx context.Context, s situation, p *pace) error {
-	former, d, err := w.service.lookUp(s.view.table.Lifecycle.Owner)
+	former, d, err := w.definitions.lookUp(s.view.table.Lifecycle.Owner)
 	if err != nil {
 		return err
 	}
@@ -53,13 +53,13 @@ func (w *worker) inherit(ctx context.Context, s situation, p *pace) error {
 	if err != nil {
 		return err
 	}
-	rows, err := w.service.observe(ctx, former)
+	rows, err := w.observer.observe(ctx, former)
 	if err != nil {
 		return err
 	}
 	next := s.inheritance(former, rows.endingAt(c.View))
 	if !next.isPartial {
-		next.next.Sources = w.service.withColumnsOf(w.def, d, c.Sources)
+		next.next.Sources = w.observer.withColumnsOf(w.def, d, c.Sources)
 		next.next.Upstream = c.Upstream
 		next.next.Repairs = c.Repairs
 		next.next.Skips = c.Skips
@@ -87,10 +87,10 @@ func (s situation) inheritance(former *tablecatalog.Table, to position) step {
 }
 
 // withColumnsOf returns the positions of an old definition, with the hashes of the columns that another one reads.
-func (s *Service) withColumnsOf(d, old *definition, sources moment) moment {
+func (ob *observer) withColumnsOf(d, old *definition, sources moment) moment {
 	sources = maps.Clone(sources)
 	for name, p := range sources {
-		t, err := s.o.Catalog.ByID(p.Table)
+		t, err := ob.o.Catalog.ByID(p.Table)
 		if err != nil { // the next round reports that
 			continue
 		}
@@ -113,7 +113,7 @@ func (w *worker) followRebuilds(ctx context.Context, s *situation) error {
 			if err != nil || copied == nil || !keepsColumns(copied.Shape, columns) || !keepsValues(old, columns, was.Columns) {
 				break // the step finds that the view cannot go on
 			}
-			rest, err := w.service.observe(ctx, old)
+			rest, err := w.observer.observe(ctx, old)
 			if err != nil {
 				return err
 			}

@@ -37,7 +37,7 @@ func (w *worker) awaitRows(ctx context.Context, workedAt time.Time, open []posit
 			return
 		}
 		now := w.o.Now()
-		if !w.service.hasSameEnds(ctx, open) {
+		if !w.observer.hasSameEnds(ctx, open) {
 			return
 		}
 		select {
@@ -50,12 +50,12 @@ func (w *worker) awaitRows(ctx context.Context, workedAt time.Time, open []posit
 }
 
 // hasSameEnds is also false after an error, which the next attempt then reports.
-func (s *Service) hasSameEnds(ctx context.Context, positions []position) bool {
+func (ob *observer) hasSameEnds(ctx context.Context, positions []position) bool {
 	ctx, cancel := context.WithTimeout(ctx, tableservice.CallTimeout)
 	defer cancel()
 	for _, p := range positions {
 		for b, known := range p.Buckets {
-			end, err := s.o.Tables.Buckets.HighWatermark(ctx, p.id(b))
+			end, err := ob.o.Tables.Buckets.HighWatermark(ctx, p.id(b))
 			if err != nil || end != known.End {
 				return false
 			}

@@ -10,9 +10,9 @@ import (
 
 // PlainSources returns the plain views that each materialized view reads, also through other plain views. It has only names that
 // the caller may describe.
-func (s *Service) PlainSources(ctx context.Context) (map[string][]string, error) {
-	isHidden := func(name string) bool { return !s.o.Tables.Access.May(ctx, auth.Describe, name) }
-	readers, err := s.viewsWith(func(d *definition) bool { return len(d.Planned.PlainViews) > 0 })
+func (dp *Dependents) PlainSources(ctx context.Context) (map[string][]string, error) {
+	isHidden := func(name string) bool { return !dp.o.Tables.Access.May(ctx, auth.Describe, name) }
+	readers, err := dp.definitions.viewsWith(func(d *definition) bool { return len(d.Planned.PlainViews) > 0 })
 	sources := map[string][]string{}
 	for _, reader := range readers {
 		if !isHidden(reader.name) {

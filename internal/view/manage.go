@@ -3,13 +3,8 @@ package view
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"slices"
-	"strings"
 	"time"
-
-	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/base/warning"
@@ -30,105 +25,9 @@ const (
 	maxDepth = 32
 )
 
-func (s *Service) mayReadSources(ctx context.Context, d *definition) bool {
-	return !slices.ContainsFunc(d.Planned.Sources, func(name string) bool { return !s.o.Tables.Access.May(ctx, auth.Read, name) })
-}
-
-// find authorizes operations on a view before it looks the name up.
-func (s *Service) find(ctx context.Context, name string, operations ...auth.Operation) (*tablecatalog.Table, *definition, error) {
-	name = protocol.FullName(name)
-	if err := s.o.Authorize(ctx, name, operations...); err != nil {
-		return nil, nil, err
-	}
-	if err := s.o.CatchUp(ctx); err != nil {
-		return nil, nil, err
-	}
-	return s.lookUp(name)
-}
-
-func (s *Service) lookUp(name string) (*tablecatalog.Table, *definition, error) {
-	t, err := s.o.Catalog.Table(name)
-	switch {
-	case err != nil && s.o.Catalog.PlainViews()[name] != nil:
-		return nil, nil, invalid("%q is a plain view, not a materialized one; use CREATE OR REPLACE VIEW or DROP VIEW in SQL", name)
-	case errors.Is(err, tablecatalog.ErrNotFound):
-		return nil, nil, fmt.Errorf("view %q %w", name, tablecatalog.ErrNotFound)
-	case err != nil:
-		return nil, nil, err
-	case t.Lifecycle.Owner != "":
-		return nil, nil, invalid("table %q belongs to a rebuild of %q", name, t.Lifecycle.Owner)
-	}
-	d, err := loadDefinition(s.o.Meta.View(), t.ID)
-	if errors.Is(err, tablecatalog.ErrNotFound) {
-		if now, _ := s.o.Meta.View().Table(name); now == nil || now.ID != t.ID { // it has just been replaced
-			return s.lookUp(name)
-		}
-		return nil, nil, invalid("table %q is no view", name)
-	}
-	return t, d, err
-}
-
-// plan completes a definition, with the rights of the session in ctx, and returns the view's columns.
-func (s *Service) plan(ctx context.Context, name string, d *definition) (*arrow.Schema, error) {
-	if d.Written == d.Query || len(d.Written) > maxRewrittenBytes {
-		d.Written = ""
-	}
-	limit := maxQueryBytes
-	if d.Written != "" {
-		limit = maxRewrittenBytes
-	}
-	switch {
-	case strings.TrimSpace(d.Query) == "":
-		return nil, invalid("a view needs a query")
-	case len(d.Query) > limit:
-		return nil, invalid("the query has %d bytes, the limit is %d", len(d.Query), limit)
-	}
-	if err := checkInterval(d.IntervalMs); err != nil {
-		return nil, err
-	}
-	var out output
-	planning := task{Op: opPlan, Query: d.Query, PrimaryKey: d.PrimaryKey, NullKeys: d.NullKeys, InheritedColumns: d.inheritedColumns}
-	planning.ProposedView = d.proposedView
-	planning.AllowsUnions = s.o.Meta.View().Level() >= meta.LevelRelease080
-	if err := s.run(ctx, planning, &d.Planned, &out); err != nil {
-		return nil, err
-	}
-	for _, source := range d.Planned.Sources {
-		if err := s.o.Authorize(ctx, source, auth.Read); err != nil {
-			return nil, err
-		}
-		t, err := s.o.Catalog.Table(source)
-		if err != nil {
-			return nil, err
-		}
-		if t.Lifecycle.Owner != "" {
-			return nil, invalid("table %q belongs to a rebuild; read %q", source, t.Lifecycle.Owner)
-		}
-	}
-	return out.schema, s.checkChain(name, d, 1)
-}
-
 func checkInterval(ms int64) error {
 	if ms < 0 || ms > maxInterval.Milliseconds() {
 		return invalid("the interval of a view is positive, and at most a year")
-	}
-	return nil
-}
-
-// checkChain refuses a definition that reads the view with a name, directly or not.
-func (s *Service) checkChain(name string, d *definition, depth int) error {
-	if depth > maxDepth {
-		return invalid("a chain of views has at most %d", maxDepth)
-	}
-	for _, source := range d.Planned.Sources {
-		if source == name {
-			return invalid("view %q cannot read itself, also not through other views", name)
-		}
-		if _, upstream, err := s.lookUp(source); err == nil {
-			if err := s.checkChain(name, upstream, depth+1); err != nil {
-				return err
-			}
-		}
 	}
 	return nil
 }
@@ -167,7 +66,7 @@ func (s *Service) prepare(ctx context.Context, spec protocol.ViewSpec, written s
 		Query: spec.Query, Written: written, PrimaryKey: spec.PrimaryKey, IntervalMs: spec.IntervalMs,
 		Creator: s.o.Identities.Identify(auth.FromContext(ctx)),
 	}
-	schema, err := s.plan(ctx, name, d)
+	schema, err := s.sql.plan(ctx, name, d)
 	if err != nil {
 		return nil, table, err
 	}
@@ -230,7 +129,7 @@ func (s *Service) CreateAsWritten(ctx context.Context, spec protocol.ViewSpec, w
 	}
 	created := d.describe(table.Name, t.Options)
 	created.State = protocol.ViewFilling
-	created.Node = s.owner(s.o.Meta.View(), t.ID)
+	created.Node = s.Host.owner(s.o.Meta.View(), t.ID)
 	return created, nil
 }
 
@@ -239,7 +138,7 @@ func (s *Service) edit(ctx context.Context, action, name string, change func(*de
 	var t *tablecatalog.Table
 	var d *definition
 	err := s.o.Update(ctx, action, func() (edit tablejob.Edit, err error) {
-		if t, d, err = s.find(ctx, name, auth.Alter); err != nil {
+		if t, d, err = s.definitions.find(ctx, name, auth.Alter); err != nil {
 			return edit, err
 		}
 		if t.Lifecycle.Phase.IsRebuilding() {
@@ -275,19 +174,19 @@ func (s *Service) Resume(ctx context.Context, body protocol.ResumeView) (*protoc
 // Alter changes a view. Unless only the interval changes, the caller needs the rights of a creator. One who gives a query becomes the
 // creator. A view that is already being built beside it is dropped.
 func (s *Service) Alter(ctx context.Context, body protocol.AlterView) (*protocol.View, error) {
-	return s.alter(ctx, body, "", s.replace)
+	return s.alter(ctx, body, "", s.Refills.replace)
 }
 
 // AlterAsWritten is [Service.Alter] for a query, with its [protocol.View.Written]. A view whose meaning stays the same is not built anew.
 func (s *Service) AlterAsWritten(ctx context.Context, body protocol.AlterView, written string) (*protocol.View, error) {
-	return s.alter(ctx, body, written, s.replaceIfChanged)
+	return s.alter(ctx, body, written, s.Refills.replaceIfChanged)
 }
 
 func (s *Service) alter(ctx context.Context, body protocol.AlterView, written string, replace replaceFunc) (*protocol.View, error) {
 	if body.Query == "" && body.PrimaryKey == nil && body.Buckets == 0 && !body.Rebuild {
 		return s.alterInterval(ctx, body)
 	}
-	t, old, err := s.find(ctx, body.Name, auth.Alter, auth.Write, auth.Read)
+	t, old, err := s.definitions.find(ctx, body.Name, auth.Alter, auth.Write, auth.Read)
 	if err != nil {
 		return nil, err
 	}
@@ -295,9 +194,9 @@ func (s *Service) alter(ctx context.Context, body protocol.AlterView, written st
 	if err != nil {
 		return nil, err
 	}
-	outlives := s.outlives(old, c)
+	outlives := s.observer.outlives(old, c)
 	isRepeated := body.Query == old.Query && !body.AllowLoss // as by a script that deploys every view again
-	keepsQuery := (body.Query == "" || isRepeated) && body.PrimaryKey == nil && s.replacedSource(old) == ""
+	keepsQuery := (body.Query == "" || isRepeated) && body.PrimaryKey == nil && s.definitions.replacedSource(old) == ""
 	inherits := outlives && keepsQuery && !body.Rebuild
 	if outlives && !inherits && !body.AllowLoss {
 		return nil, tableservice.Errorf(tableservice.Precondition,
@@ -321,7 +220,7 @@ func (s *Service) alter(ctx context.Context, body protocol.AlterView, written st
 	if inherits {
 		d.inheritFrom(old)
 	}
-	schema, err := s.plan(ctx, t.Name, d)
+	schema, err := s.sql.plan(ctx, t.Name, d)
 	if err != nil {
 		return nil, err
 	}
@@ -332,7 +231,7 @@ func (s *Service) alter(ctx context.Context, body protocol.AlterView, written st
 	if err != nil {
 		return nil, err
 	}
-	notes, err := s.changedColumnNotes(ctx, t, arrowcast.PlainSchema(schema))
+	notes, err := s.Refills.changedColumnNotes(ctx, t, arrowcast.PlainSchema(schema))
 	if err != nil {
 		return nil, err
 	}
@@ -361,7 +260,7 @@ func (s *Service) alterInterval(ctx context.Context, body protocol.AlterView) (*
 	if !body.DryRun {
 		return s.edit(ctx, "alter view", body.Name, func(d *definition) { d.IntervalMs = body.IntervalMs })
 	}
-	t, d, err := s.find(ctx, body.Name, auth.Alter)
+	t, d, err := s.definitions.find(ctx, body.Name, auth.Alter)
 	if err != nil {
 		return nil, err
 	}
@@ -370,7 +269,7 @@ func (s *Service) alterInterval(ctx context.Context, body protocol.AlterView) (*
 
 // Delete drops the table of a view, whose worker then removes the rest.
 func (s *Service) Delete(ctx context.Context, body protocol.Named) (struct{}, error) {
-	if _, _, err := s.find(ctx, body.Name, auth.Delete); err != nil {
+	if _, _, err := s.definitions.find(ctx, body.Name, auth.Delete); err != nil {
 		return struct{}{}, err
 	}
 	return struct{}{}, s.o.Tables.DDL.DropTable(ctx, body)
@@ -378,8 +277,23 @@ func (s *Service) Delete(ctx context.Context, body protocol.Named) (struct{}, er
 
 // DeleteWithReaders is [Service.Delete] for the view and all views that read it.
 func (s *Service) DeleteWithReaders(ctx context.Context, body protocol.Named) (struct{}, error) {
-	if _, _, err := s.find(ctx, body.Name, auth.Delete); err != nil {
+	if _, _, err := s.definitions.find(ctx, body.Name, auth.Delete); err != nil {
 		return struct{}{}, err
 	}
 	return struct{}{}, s.o.Tables.DDL.DropWithViews(ctx, body)
+}
+
+// Await returns once a view has everything that was written to its sources before the call, and a view that is being built beside it
+// has replaced it. It fails if the view is paused or stopped before that.
+func (s *Service) Await(ctx context.Context, body protocol.Named) (*protocol.View, error) {
+	ctx, cancel := s.o.Tables.Nodes.UntilStopped(ctx)
+	defer cancel()
+	t, _, err := s.definitions.find(ctx, body.Name, auth.Describe)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.waits.await(ctx, t.Name, 0); err != nil {
+		return nil, err
+	}
+	return s.Describe(ctx, body)
 }

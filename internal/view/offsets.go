@@ -11,14 +11,14 @@ import (
 )
 
 // Offsets implements [tableservice.CaptureOffsetsFunc]. To those of the captures, it adds where views ended after their last rounds.
-func (s *Service) Offsets(ctx context.Context, tables []*tablecatalog.Table, isForwarded bool) (tableservice.CaptureOffsets, error) {
-	result, err := s.o.Captures.Offsets(ctx, tables, isForwarded)
-	views := slices.DeleteFunc(slices.Clone(tables), func(t *tablecatalog.Table) bool { return !s.o.Catalog.IsView(t.ID) })
+func (rd *Reads) Offsets(ctx context.Context, tables []*tablecatalog.Table, isForwarded bool) (tableservice.CaptureOffsets, error) {
+	result, err := rd.o.Captures.Offsets(ctx, tables, isForwarded)
+	views := slices.DeleteFunc(slices.Clone(tables), func(t *tablecatalog.Table) bool { return !rd.o.Catalog.IsView(t.ID) })
 	if err != nil || len(views) == 0 {
 		return result, err
 	}
-	s.o.TryCatchUp(ctx) // the caller may have awaited a round through another node
-	state := s.o.Meta.View()
+	rd.o.TryCatchUp(ctx) // the caller may have awaited a round through another node
+	state := rd.o.Meta.View()
 	for _, t := range views {
 		c, err := loadCheckpoint(state, t.ID)
 		if err != nil {

@@ -3,7 +3,6 @@ package view
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/tidemark-io/tidemark/internal/base/warning"
@@ -17,7 +16,7 @@ const maxPlainSources = 1000
 
 // CreatePlain stores a plain view, which needs the right Create on its name, and Alter to replace one. A replacement is refused
 // unless the materialized views that read it can be built anew, and returns once they are.
-func (s *Service) CreatePlain(ctx context.Context, v tablecatalog.PlainView, mayReplace bool) error {
+func (rl *Relations) CreatePlain(ctx context.Context, v tablecatalog.PlainView, mayReplace bool) error {
 	if size := max(len(v.Query), len(v.Written)); size > maxRewrittenBytes {
 		return invalid("the query has %d bytes, the limit is %d", size, maxRewrittenBytes)
 	}
@@ -27,13 +26,13 @@ func (s *Service) CreatePlain(ctx context.Context, v tablecatalog.PlainView, may
 	if err := auth.AuthorizeCreate(ctx, v.Name); err != nil {
 		return err
 	}
-	if err := s.prepareName(ctx, v.Name); err != nil {
+	if err := rl.prepareName(ctx, v.Name); err != nil {
 		return err
 	}
 	v.Hash = tablecatalog.HashQuery(v.Query)
 	var readers []dependent
-	err := s.o.Update(ctx, "create plain view", func() (edit tablejob.Edit, err error) {
-		old, err := s.relation(v.Name)
+	err := rl.o.Update(ctx, "create plain view", func() (edit tablejob.Edit, err error) {
+		old, err := rl.relation(v.Name)
 		switch {
 		case err != nil:
 			return edit, err
@@ -42,104 +41,81 @@ func (s *Service) CreatePlain(ctx context.Context, v tablecatalog.PlainView, may
 		case old.plain != nil && !mayReplace:
 			return edit, fmt.Errorf("view %q %w", v.Name, tablecatalog.ErrExists)
 		case old.plain != nil:
-			if err := s.o.Authorize(ctx, v.Name, auth.Alter); err != nil {
+			if err := rl.o.Authorize(ctx, v.Name, auth.Alter); err != nil {
 				return edit, err
 			}
 		}
-		if readers, err = s.affectedReaders(ctx, v.Name, old, relation{plain: &v}); err != nil {
+		if readers, err = rl.affectedReaders(ctx, v.Name, old, relation{plain: &v}); err != nil {
 			return edit, err
 		}
 		for _, reader := range readers {
-			if err := s.checkFollows(ctx, reader, &v); err != nil {
+			if err := rl.checkFollows(ctx, reader, &v); err != nil {
 				return edit, err
 			}
 		}
 		var change tablecatalog.Change
 		err = change.PutPlainView(v, old.plain)
-		return tablejob.Edit{Name: v.Name, Store: func() error { return s.o.Commit(ctx, &change) }}, err
+		return tablejob.Edit{Name: v.Name, Store: func() error { return rl.o.Commit(ctx, &change) }}, err
 	})
 	if err != nil {
 		return err
 	}
-	s.awaitReaders(ctx, readers)
+	rl.waits.awaitReaders(ctx, readers)
 	return nil
 }
 
-func (s *Service) prepareName(ctx context.Context, name string) error {
+func (rl *Relations) prepareName(ctx context.Context, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, tableservice.CallTimeout)
 	defer cancel()
-	if err := s.o.CatchUp(ctx); err != nil {
+	if err := rl.o.CatchUp(ctx); err != nil {
 		return err
 	}
-	return s.o.Catalog.PreparePlainView(ctx, name)
-}
-
-// throughPlainViews returns some names, and all that the plain views among them read, directly or through other plain views.
-func (s *Service) throughPlainViews(names []string) []string {
-	views := s.o.Catalog.PlainViews()
-	reached := slices.Clone(names)
-	isExpanded := map[string]bool{}
-	for i := 0; i < len(reached); i++ {
-		if v := views[reached[i]]; v != nil && !isExpanded[v.Name] {
-			isExpanded[v.Name] = true
-			reached = append(reached, v.Sources...)
-		}
-	}
-	return reached
-}
-
-// namesReadBy returns the tables and plain views that a materialized view reads, or will read once it is built anew.
-func (s *Service) namesReadBy(d *definition) []string {
-	return s.throughPlainViews(slices.AppendSeq(slices.Clone(d.Planned.Sources), maps.Keys(d.Planned.PlainViews)))
-}
-
-func (s *Service) materializedReaders(name string) ([]dependent, error) {
-	return s.viewsWith(func(d *definition) bool { return slices.Contains(s.namesReadBy(d), name) })
+	return rl.o.Catalog.PreparePlainView(ctx, name)
 }
 
 // affectedReaders returns the materialized views whose rows change if a name goes from one relation to another. They run with the
 // rights of their creators, so a caller who changes their queries needs the rights that altering them would.
-func (s *Service) affectedReaders(ctx context.Context, name string, old, next relation) ([]dependent, error) {
+func (rl *Relations) affectedReaders(ctx context.Context, name string, old, next relation) ([]dependent, error) {
 	var sources []string
 	switch {
 	case next.plain != nil && old.plain != nil && next.plain.Hash == old.plain.Hash && slices.Equal(next.plain.Sources, old.plain.Sources):
 		return nil, nil
 	case next.plain != nil:
-		sources = s.throughPlainViews(next.plain.Sources)
+		sources = rl.definitions.throughPlainViews(next.plain.Sources)
 	case next.def != nil:
-		sources = s.namesReadBy(next.def)
+		sources = rl.definitions.namesReadBy(next.def)
 	}
-	downstream, err := s.Readers(name)
+	downstream, err := rl.dependents.Readers(name)
 	if err != nil {
 		return nil, err
 	}
 	if slices.ContainsFunc(sources, func(source string) bool { return source == name || slices.Contains(downstream, source) }) {
 		return nil, invalid("view %q cannot read itself, also not through other views", name)
 	}
-	readers, err := s.materializedReaders(name)
+	readers, err := rl.definitions.materializedReaders(name)
 	if err != nil || next.plain == nil {
 		return readers, err
 	}
-	access := s.o.Tables.Access
+	access := rl.o.Tables.Access
 	readsSources := !slices.ContainsFunc(sources, func(source string) bool { return !access.May(ctx, auth.Read, source) })
 	for _, reader := range readers {
-		if !readsSources || !access.May(ctx, auth.Alter, reader.name) || !s.mayReadSources(ctx, reader.def) {
+		if !readsSources || !access.May(ctx, auth.Alter, reader.name) || !rl.definitions.mayReadSources(ctx, reader.def) {
 			return nil, tableservice.Errorf(tableservice.Denied,
-				"%s reads %q and would be built anew, which needs the right Alter on it, and Read on its old and new sources", s.mention(ctx, reader.name), name)
+				"%s reads %q and would be built anew, which needs the right Alter on it, and Read on its old and new sources", rl.definitions.mention(ctx, reader.name), name)
 		}
 	}
 	return readers, nil
 }
 
 // checkFollows fails unless a materialized view can be built anew with another query for a plain view.
-func (s *Service) checkFollows(ctx context.Context, reader dependent, v *tablecatalog.PlainView) error {
+func (rl *Relations) checkFollows(ctx context.Context, reader dependent, v *tablecatalog.PlainView) error {
 	if reader.def.Planned.PlainViews[v.Name] == v.Hash { // a replacement is being undone
 		return nil
 	}
 	reason := "it would lose what it made of rows that have expired"
-	if !s.outlives(reader.def, reader.checkpoint) {
+	if !rl.observer.outlives(reader.def, reader.checkpoint) {
 		trial := &definition{Query: reader.def.Query, Written: reader.def.Written, PrimaryKey: reader.def.PrimaryKey, proposedView: v}
-		_, err := s.plan(warning.Ignore(ctx), reader.name, trial)
+		_, err := rl.sql.plan(warning.Ignore(ctx), reader.name, trial)
 		if err == nil || tableservice.KindOf(err) != tableservice.Invalid {
 			return err
 		}
@@ -150,35 +126,7 @@ func (s *Service) checkFollows(ctx context.Context, reader dependent, v *tableca
 		v.Name, reader.name, reason)
 }
 
-// awaitReaders lets the next statement find their new rows. Their workers go on without it, so a failure is only a warning.
-func (s *Service) awaitReaders(ctx context.Context, readers []dependent) {
-	ctx, cancel := s.o.Tables.Nodes.UntilStopped(ctx)
-	defer cancel()
-	for _, reader := range readers {
-		if err := s.await(ctx, reader.name, 0); err != nil {
-			message := fmt.Sprintf("%s may keep its earlier rows for now: %s", s.mention(ctx, reader.name), tableservice.Message(err))
-			warning.AddAll(ctx, []string{message})
-		}
-	}
-}
-
-// replacedSource returns a name that no longer stands for the query, or for a table, as it did when a view was planned, or "".
-func (s *Service) replacedSource(d *definition) string {
-	views := s.o.Catalog.PlainViews()
-	for _, name := range slices.Sorted(maps.Keys(d.Planned.PlainViews)) {
-		if v := views[name]; v == nil || v.Hash != d.Planned.PlainViews[name] {
-			return name
-		}
-	}
-	for _, name := range d.Planned.Sources {
-		if views[name] != nil {
-			return name
-		}
-	}
-	return ""
-}
-
-// followReplacement builds the view anew for a [Service.replacedSource].
+// followReplacement builds the view anew for a [definitions.replacedSource].
 func (w *worker) followReplacement(ctx context.Context, source string) (err error) {
 	s := situation{def: w.def}
 	if s.view.table, err = w.o.Catalog.ByID(w.def.table); err != nil {
@@ -188,7 +136,7 @@ func (w *worker) followReplacement(ctx context.Context, source string) (err erro
 		return err
 	}
 	reason := fmt.Sprintf("its source %q was replaced", source)
-	if s.view.table.Lifecycle.Phase == tablecatalog.Ordinary && w.service.outlives(w.def, s.last) {
+	if s.view.table.Lifecycle.Phase == tablecatalog.Ordinary && w.observer.outlives(w.def, s.last) {
 		return lossError(w.name(s), reason)
 	}
 	return w.rebuild(ctx, s, reason, w.def.NullKeys)

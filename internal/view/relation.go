@@ -12,6 +12,16 @@ import (
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
+// Relations creates plain views, and gives the name of a table or view to another.
+type Relations struct {
+	o           *Options
+	definitions *definitions
+	observer    *observer
+	sql         *sqlWorkers
+	waits       *waits
+	dependents  *Dependents
+}
+
 // relation is what a name stands for: a plain view, a table, a table with the definition of a materialized view, or nothing.
 type relation struct {
 	plain *tablecatalog.PlainView
@@ -19,63 +29,63 @@ type relation struct {
 	def   *definition
 }
 
-func (s *Service) relation(name string) (r relation, err error) {
-	r.table, err = s.o.Catalog.Table(name)
+func (rl *Relations) relation(name string) (r relation, err error) {
+	r.table, err = rl.o.Catalog.Table(name)
 	if errors.Is(err, tablecatalog.ErrNotFound) {
-		return relation{plain: s.o.Catalog.PlainViews()[name]}, nil
+		return relation{plain: rl.o.Catalog.PlainViews()[name]}, nil
 	}
-	if err == nil && s.o.Catalog.IsView(r.table.ID) {
-		r.def, err = loadDefinition(s.o.Meta.View(), r.table.ID)
+	if err == nil && rl.o.Catalog.IsView(r.table.ID) {
+		r.def, err = loadDefinition(rl.o.Meta.View(), r.table.ID)
 	}
 	return r, err
 }
 
 // ReplaceRelation drops the table or view with a full name, if there is one, and gives that name to another, in one step. It needs the
 // rights of a drop and a rename. It returns once the materialized views that read the name have caught up, and warns of those that cannot.
-func (s *Service) ReplaceRelation(ctx context.Context, name, with string) error {
+func (rl *Relations) ReplaceRelation(ctx context.Context, name, with string) error {
 	if err := auth.AuthorizeCreate(ctx, name); err != nil {
 		return err
 	}
-	if err := s.o.Authorize(ctx, name, auth.Write, auth.Delete); err != nil {
+	if err := rl.o.Authorize(ctx, name, auth.Write, auth.Delete); err != nil {
 		return err
 	}
-	if err := s.o.Authorize(ctx, with, auth.Read, auth.Delete); err != nil {
+	if err := rl.o.Authorize(ctx, with, auth.Read, auth.Delete); err != nil {
 		return err
 	}
 	if name == with {
 		return invalid("%q cannot replace itself", name)
 	}
-	if err := s.prepareName(ctx, name); err != nil {
+	if err := rl.prepareName(ctx, name); err != nil {
 		return err
 	}
 	var readers []dependent
-	err := s.o.Update(ctx, "replace table", func() (edit tablejob.Edit, err error) {
-		old, err := s.replaceable(name)
+	err := rl.o.Update(ctx, "replace table", func() (edit tablejob.Edit, err error) {
+		old, err := rl.replaceable(name)
 		if err != nil {
 			return edit, err
 		}
-		next, err := s.replacement(ctx, with)
+		next, err := rl.replacement(ctx, with)
 		if err != nil {
 			return edit, err
 		}
-		if readers, err = s.affectedReaders(ctx, name, old, next); err != nil {
+		if readers, err = rl.affectedReaders(ctx, name, old, next); err != nil {
 			return edit, err
 		}
 		if len(readers) > 0 && old.table != nil && next.table != nil && next.table.ID < old.table.ID { // rounds take the higher id for the later state
 			return edit, invalid("a materialized view reads %q, so only a table that was created later can replace it; copy %q first", name, with)
 		}
-		return tablejob.Edit{Name: name, Detail: "with " + with, Store: func() error { return s.commitReplacement(ctx, name, old, next, readers) }}, nil
+		return tablejob.Edit{Name: name, Detail: "with " + with, Store: func() error { return rl.commitReplacement(ctx, name, old, next, readers) }}, nil
 	})
 	if err != nil {
 		return err
 	}
-	s.awaitReaders(ctx, readers)
+	rl.waits.awaitReaders(ctx, readers)
 	return nil
 }
 
 // replaceable refuses a table that a job other than its own view depends on.
-func (s *Service) replaceable(name string) (relation, error) {
-	r, err := s.relation(name)
+func (rl *Relations) replaceable(name string) (relation, error) {
+	r, err := rl.relation(name)
 	switch {
 	case err != nil || r.table == nil:
 		return r, err
@@ -83,14 +93,14 @@ func (s *Service) replaceable(name string) (relation, error) {
 		return r, invalid("table %q belongs to a rebuild of %q", name, r.table.Lifecycle.Owner)
 	case r.def == nil && r.table.Lifecycle.Phase.IsRebuilding():
 		return r, rebuildingError(name)
-	case r.def == nil && s.o.Tables.Feeds.IsFed(r.table):
+	case r.def == nil && rl.o.Tables.Feeds.IsFed(r.table):
 		return r, invalid("an ingestion or a capture fills table %q, so it must keep its name", name)
 	}
 	return r, nil
 }
 
-func (s *Service) replacement(ctx context.Context, name string) (relation, error) {
-	r, err := s.replaceable(name)
+func (rl *Relations) replacement(ctx context.Context, name string) (relation, error) {
+	r, err := rl.replaceable(name)
 	switch {
 	case err != nil:
 		return r, err
@@ -99,28 +109,28 @@ func (s *Service) replacement(ctx context.Context, name string) (relation, error
 	case r.table != nil && r.table.Lifecycle.Phase.IsRebuilding():
 		return r, rebuildingError(name)
 	}
-	return r, s.CheckUnused(ctx, name)
+	return r, rl.dependents.CheckUnused(ctx, name)
 }
 
 func rebuildingError(name string) error {
 	return tableservice.Errorf(tableservice.Precondition, "table %q is being rebuilt; wait for that, or cancel it", name)
 }
 
-func (s *Service) commitReplacement(ctx context.Context, name string, old, next relation, readers []dependent) error {
+func (rl *Relations) commitReplacement(ctx context.Context, name string, old, next relation, readers []dependent) error {
 	if old.table != nil && old.table.Lifecycle.Phase.IsRebuilding() {
-		if err := s.o.Rebuilds.Abandon(ctx, old.table.ID, "the view was replaced"); err != nil {
+		if err := rl.o.Rebuilds.Abandon(ctx, old.table.ID, "the view was replaced"); err != nil {
 			return err
 		}
 		return tablejob.Conflict("the view was being built anew")
 	}
-	change, predecessors := s.freeName(old, next)
+	change, predecessors := rl.freeName(old, next)
 	switch {
 	case old.def == nil:
 	case next.def != nil: // which owns the retired table, and passes a purge on to the readers
-		s.addFormerSources(change, next.def, old.def)
+		rl.addFormerSources(change, next.def, old.def)
 	default:
 		for _, reader := range readers {
-			s.addFormerSources(change, reader.def, old.def)
+			rl.addFormerSources(change, reader.def, old.def)
 		}
 	}
 	if next.plain != nil {
@@ -130,32 +140,32 @@ func (s *Service) commitReplacement(ctx context.Context, name string, old, next 
 		if err := change.PutPlainView(renamed, old.plain); err != nil {
 			return err
 		}
-		return s.o.Commit(ctx, change)
+		return rl.o.Commit(ctx, change)
 	}
-	s.o.Catalog.TakeName(change, next.table, name, predecessors)
-	return s.o.Commit(ctx, change)
+	rl.o.Catalog.TakeName(change, next.table, name, predecessors)
+	return rl.o.Commit(ctx, change)
 }
 
 // addFormerSources adds to a change that a purge of a replaced view's sources reaches another view.
-func (s *Service) addFormerSources(change *tablecatalog.Change, d, replaced *definition) {
-	d.FormerSources = s.lostSources(d, replaced.allSources())
+func (rl *Relations) addFormerSources(change *tablecatalog.Change, d, replaced *definition) {
+	d.FormerSources = rl.definitions.lostSources(d, replaced.allSources())
 	stored := d.store().Command
 	change.Command.ExpectKeys = append(change.Command.ExpectKeys, stored.ExpectKeys...)
 	change.Command.Put = append(change.Command.Put, stored.Put...)
 }
 
 // freeName keeps an old table for the queries that are reading it, provided that a purge can find it through its successor.
-func (s *Service) freeName(old, next relation) (*tablecatalog.Change, []protocol.Predecessor) {
+func (rl *Relations) freeName(old, next relation) (*tablecatalog.Change, []protocol.Predecessor) {
 	change := &tablecatalog.Change{}
 	switch {
 	case old.plain != nil:
 		change.DropPlainView(old.plain)
 	case old.table == nil:
 	case next.def != nil, next.table != nil && old.def == nil:
-		return s.o.Rebuilds.Retire(old.table, keepOld)
+		return rl.o.Rebuilds.Retire(old.table, keepOld)
 	default:
 		change.Expect(old.table)
-		for _, dropped := range append(s.o.Catalog.Owned(old.table), old.table) {
+		for _, dropped := range append(rl.o.Catalog.Owned(old.table), old.table) {
 			change.Drop(dropped)
 		}
 	}

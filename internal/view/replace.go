@@ -3,6 +3,8 @@ package view
 import (
 	"context"
 	"encoding/json"
+	"errors"
+	"fmt"
 	"reflect"
 	"slices"
 	"time"
@@ -23,20 +25,28 @@ const keepOld = 5 * time.Minute
 // replaceTries bounds the attempts to replace a view whose own worker is starting or finishing a rebuild.
 const replaceTries = 4
 
+// Refills builds views anew, and checks the rebuilds of the tables that they read. It implements [rebuild.Filler].
+type Refills struct {
+	rebuild.NoHandOver
+	o           *Options
+	definitions *definitions
+	observer    *observer
+}
+
 type replaceFunc func(ctx context.Context, t *tablecatalog.Table, d *definition, schema *arrow.Schema, buckets int32) error
 
-// replaceIfChanged is [Service.replace], except that it keeps the rows of a view which has the same meaning already. A deployment
+// replaceIfChanged is [Refills.replace], except that it keeps the rows of a view which has the same meaning already. A deployment
 // replaces a view just after its sources, so the view's worker may be rebuilding it at the same time.
-func (s *Service) replaceIfChanged(ctx context.Context, t *tablecatalog.Table, d *definition, schema *arrow.Schema, buckets int32) error {
+func (rf *Refills) replaceIfChanged(ctx context.Context, t *tablecatalog.Table, d *definition, schema *arrow.Schema, buckets int32) error {
 	for try := 1; ; try++ {
-		current, old, err := s.lookUp(t.Name)
+		current, old, err := rf.definitions.lookUp(t.Name)
 		if err != nil {
 			return err
 		}
 		if d.hasMeaningOf(old) {
-			err = s.keep(ctx, current, old, d)
+			err = rf.keep(ctx, current, old, d)
 		} else {
-			err = s.replace(ctx, current, d, schema, buckets)
+			err = rf.replace(ctx, current, d, schema, buckets)
 		}
 		if err == nil || try == replaceTries {
 			return err
@@ -48,12 +58,12 @@ func (s *Service) replaceIfChanged(ctx context.Context, t *tablecatalog.Table, d
 }
 
 // keep resumes a view, gives it the creator and the text of a definition with the same meaning, and ends a rebuild that has others.
-func (s *Service) keep(ctx context.Context, t *tablecatalog.Table, old, d *definition) error {
+func (rf *Refills) keep(ctx context.Context, t *tablecatalog.Table, old, d *definition) error {
 	isSame := func(other *definition) bool {
 		return d.hasMeaningOf(other) && d.Written == other.Written && reflect.DeepEqual(d.Creator, other.Creator)
 	}
-	if _, next := s.successor(t); next == nil || !isSame(next) {
-		if err := s.o.Rebuilds.Abandon(ctx, t.ID, "the view keeps its definition"); err != nil {
+	if _, next := rf.definitions.successor(t); next == nil || !isSame(next) {
+		if err := rf.o.Rebuilds.Abandon(ctx, t.ID, "the view keeps its definition"); err != nil {
 			return err
 		}
 	}
@@ -63,7 +73,7 @@ func (s *Service) keep(ctx context.Context, t *tablecatalog.Table, old, d *defin
 	old.Paused = false
 	old.Creator = d.Creator
 	old.Written = d.Written
-	return s.o.Commit(ctx, old.store())
+	return rf.o.Commit(ctx, old.store())
 }
 
 // hasMeaningOf compares the plans too, since a * or a plain view in the same query may now stand for something else.
@@ -81,15 +91,15 @@ func (d *definition) hasMeaningOf(other *definition) bool {
 }
 
 // replace starts the rebuild that gives a view a planned definition, in place of any that is running. If buckets is 0, their number stays.
-func (s *Service) replace(ctx context.Context, t *tablecatalog.Table, d *definition, schema *arrow.Schema, buckets int32) error {
-	d.FormerSources = s.lostSources(d, nil)
+func (rf *Refills) replace(ctx context.Context, t *tablecatalog.Table, d *definition, schema *arrow.Schema, buckets int32) error {
+	d.FormerSources = rf.definitions.lostSources(d, nil)
 	shape := reshape(t, schema, d.Planned)
 	shape.Buckets = buckets
 	body := protocol.RebuildTable{Named: protocol.Named{Name: t.Name}, Reshape: shape, KeepOldMs: keepOld.Milliseconds()}
 	refill := &rebuild.Refill{By: rebuild.View, Settings: jobrecord.Encode(d), Filters: true}
-	start := s.o.Rebuilds.StartRefill
+	start := rf.o.Rebuilds.StartRefill
 	if t.Lifecycle.Phase.IsRebuilding() {
-		start = s.o.Rebuilds.RestartRefill
+		start = rf.o.Rebuilds.RestartRefill
 	}
 	_, err := start(ctx, body, refill)
 	return err
@@ -124,20 +134,82 @@ func reshape(t *tablecatalog.Table, schema *arrow.Schema, p planned) protocol.Re
 }
 
 // BeginRefill implements [rebuild.Filler]. The staged table becomes a view of its own, which goes on after the swap.
-func (s *Service) BeginRefill(ctx context.Context, refill rebuild.Refill, staged *tablecatalog.Table) error {
+func (rf *Refills) BeginRefill(ctx context.Context, refill rebuild.Refill, staged *tablecatalog.Table) error {
 	d := &definition{table: staged.ID}
 	if err := json.Unmarshal(refill.Settings, d); err != nil {
 		return err
 	}
-	return s.o.Commit(ctx, d.store())
+	return rf.o.Commit(ctx, d.store())
 }
 
 // RefillProgress implements [rebuild.Filler].
-func (s *Service) RefillProgress(_ rebuild.Refill, staged *tablecatalog.Table, _ rebuild.SourceEnds) (rebuild.RefillProgress, error) {
-	c, err := loadCheckpoint(s.o.Meta.View(), staged.ID)
-	p := rebuild.RefillProgress{NeedsBegin: !s.o.Catalog.IsView(staged.ID), Done: c.View.since(position{})}
+func (rf *Refills) RefillProgress(_ rebuild.Refill, staged *tablecatalog.Table, _ rebuild.SourceEnds) (rebuild.RefillProgress, error) {
+	c, err := loadCheckpoint(rf.o.Meta.View(), staged.ID)
+	p := rebuild.RefillProgress{NeedsBegin: !rf.o.Catalog.IsView(staged.ID), Done: c.View.since(position{})}
 	if !c.IsFilled {
 		p.Behind = 1
 	}
 	return p, err
+}
+
+// CheckPlan implements [rebuild.Filler].
+func (rf *Refills) CheckPlan(ctx context.Context, plan rebuild.Plan) (notes []string, err error) {
+	notes, err = rf.changedColumnNotes(ctx, plan.Table, plan.Schema)
+	if err != nil || plan.IsInPlace {
+		return notes, err
+	}
+	isOwn := plan.Refill != nil && plan.Refill.By == rebuild.View
+	if rf.o.Catalog.IsView(plan.Table.ID) && !isOwn {
+		return nil, invalid("table %q is a view, so its query decides its rows and columns; use 'tidemark view alter'", plan.Table.Name)
+	}
+	views, err := rf.definitions.dependents(plan.Table)
+	for _, v := range views {
+		columns := v.def.Planned.Columns[plan.Table.Name]
+		effect := "is then computed again from all rows"
+		if rf.observer.outlives(v.def, v.checkpoint) {
+			if err := rf.saveOutlives(ctx, v); err != nil {
+				return nil, err
+			}
+			effect = "then stops, since computing it again would lose what it made of rows that have expired"
+			if plan.MakesCopy() && keepsColumns(plan.Shape, columns) {
+				effect = "keeps what it has made of the rows so far, and goes on with the new ones"
+			}
+		}
+		notes = append(notes, fmt.Sprintf("The table is read by %s, which %s.", rf.definitions.mention(ctx, v.name), effect))
+	}
+	return notes, err
+}
+
+// changedColumnNotes has a sentence for each view that may stop if a table gets another schema.
+func (rf *Refills) changedColumnNotes(ctx context.Context, t *tablecatalog.Table, schema *arrow.Schema) (notes []string, err error) {
+	const format = "A column that %s reads is dropped, renamed or given another type, so the view stops unless its query still works."
+	views, err := rf.definitions.dependents(t)
+	for _, v := range views {
+		if changesColumns(t.Newest().Schema, schema, v.def.Planned.Columns[t.Name]) {
+			notes = append(notes, fmt.Sprintf(format, rf.definitions.mention(ctx, v.name)))
+		}
+	}
+	return notes, err
+}
+
+// changesColumns reports whether a later schema lacks one of some columns, or gives it another type.
+func changesColumns(before, after *arrow.Schema, columns []string) bool {
+	return slices.ContainsFunc(before.Fields(), func(old arrow.Field) bool {
+		at := after.FieldIndices(old.Name)
+		return slices.Contains(columns, old.Name) && (len(at) == 0 || !arrow.TypeEqual(old.Type, after.Field(at[0]).Type))
+	})
+}
+
+// saveOutlives is for a view that may have no round before its source is replaced, and could then no longer tell.
+func (rf *Refills) saveOutlives(ctx context.Context, v dependent) error {
+	c := v.checkpoint
+	if c.Outlives {
+		return nil
+	}
+	c.Outlives = true
+	err := saveRecord(ctx, rf.o.Meta, checkpointKey(v.def.table), c.stored, c)
+	if errors.Is(err, errOtherOwner) { // the view is running, and notes the loss itself
+		return nil
+	}
+	return err
 }

@@ -159,9 +159,9 @@ func (w *worker) compute(ctx context.Context, s situation, next step, out *write
 		from = nil
 	}
 	t.View = new(inputOf(s.view.table, from, s.view.position, nil))
-	took, err = w.service.slots.run(ctx, w.expected, func(ctx context.Context, begin func()) error {
+	took, err = w.sql.slots.run(ctx, w.expected, func(ctx context.Context, begin func()) error {
 		t.onBegin = begin
-		return w.service.run(w.o.AsCreator(ctx, w.def.Creator), t, &result, out.output(ctx))
+		return w.sql.run(w.o.AsCreator(ctx, w.def.Creator), t, &result, out.output(ctx))
 	})
 	return result, took, err
 }
@@ -224,7 +224,7 @@ func (w *worker) rebuild(ctx context.Context, s situation, reason string, nullKe
 	if inherits {
 		d.inheritFrom(w.def)
 	}
-	schema, err := w.service.plan(w.o.AsCreator(ctx, w.def.Creator), name, d)
+	schema, err := w.sql.plan(w.o.AsCreator(ctx, w.def.Creator), name, d)
 	if tableservice.KindOf(err) == tableservice.Invalid {
 		return invalid("it must be planned again, because %s, and needs another query from %s: %s", reason, alterCommand(name, s.last), tableservice.Message(err))
 	}
@@ -241,7 +241,7 @@ func (w *worker) rebuild(ctx context.Context, s situation, reason string, nullKe
 	// Ending the rebuild of a staged view stops this worker.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), tableservice.CallTimeout)
 	defer cancel()
-	err = w.service.replace(auth.WithoutSession(w.o.AsCreator(ctx, w.def.Creator)), t, d, schema, buckets)
+	err = w.refills.replace(auth.WithoutSession(w.o.AsCreator(ctx, w.def.Creator)), t, d, schema, buckets)
 	if errors.Is(err, meta.ConfigConflict) {
 		return errOtherOwner
 	}

@@ -5,13 +5,16 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
+	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlpool"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -102,11 +105,20 @@ func (o *output) Send(rows arrow.RecordBatch) error {
 	return o.send(rows)
 }
 
+// sqlWorkers gives tasks to the node's SQL workers. [Service.ConnectSQL] sets pool and slots.
+type sqlWorkers struct {
+	o           *Options
+	definitions *definitions
+
+	pool  *sqlpool.Pool // nil if SQL workers are off
+	slots *slots
+}
+
 // run has a SQL worker do a task with the rights of the session in ctx, and decodes its document.
-func (s *Service) run(ctx context.Context, t task, document any, out *output) error {
+func (sw *sqlWorkers) run(ctx context.Context, t task, document any, out *output) error {
 	err := sqlpool.ErrOff
-	if s.sql != nil {
-		err = s.sql.RunOrWrite(ctx, sqlpool.Statement{View: jobrecord.Encode(t), OnBegin: t.onBegin}, out, func(text []byte) error {
+	if sw.pool != nil {
+		err = sw.pool.RunOrWrite(ctx, sqlpool.Statement{View: jobrecord.Encode(t), OnBegin: t.onBegin}, out, func(text []byte) error {
 			if err := json.Unmarshal(text, document); err != nil {
 				return fmt.Errorf("the SQL worker sent an invalid answer: %w", err)
 			}
@@ -114,10 +126,50 @@ func (s *Service) run(ctx context.Context, t task, document any, out *output) er
 		})
 	}
 	if errors.Is(err, sqlpool.ErrOff) {
-		return invalid("views need SQL, which is off on node %d; start it with 'tidemark serve --sql'", s.o.NodeID)
+		return invalid("views need SQL, which is off on node %d; start it with 'tidemark serve --sql'", sw.o.NodeID)
 	}
 	if _, cannotStart := errors.AsType[*sqlpool.StartError](err); cannotStart {
-		return invalid("views need a SQL worker on node %d. %v", s.o.NodeID, err)
+		return invalid("views need a SQL worker on node %d. %v", sw.o.NodeID, err)
 	}
 	return err
+}
+
+// plan completes a definition, with the rights of the session in ctx, and returns the view's columns.
+func (sw *sqlWorkers) plan(ctx context.Context, name string, d *definition) (*arrow.Schema, error) {
+	if d.Written == d.Query || len(d.Written) > maxRewrittenBytes {
+		d.Written = ""
+	}
+	limit := maxQueryBytes
+	if d.Written != "" {
+		limit = maxRewrittenBytes
+	}
+	switch {
+	case strings.TrimSpace(d.Query) == "":
+		return nil, invalid("a view needs a query")
+	case len(d.Query) > limit:
+		return nil, invalid("the query has %d bytes, the limit is %d", len(d.Query), limit)
+	}
+	if err := checkInterval(d.IntervalMs); err != nil {
+		return nil, err
+	}
+	var out output
+	planning := task{Op: opPlan, Query: d.Query, PrimaryKey: d.PrimaryKey, NullKeys: d.NullKeys, InheritedColumns: d.inheritedColumns}
+	planning.ProposedView = d.proposedView
+	planning.AllowsUnions = sw.o.Meta.View().Level() >= meta.LevelRelease080
+	if err := sw.run(ctx, planning, &d.Planned, &out); err != nil {
+		return nil, err
+	}
+	for _, source := range d.Planned.Sources {
+		if err := sw.o.Authorize(ctx, source, auth.Read); err != nil {
+			return nil, err
+		}
+		t, err := sw.o.Catalog.Table(source)
+		if err != nil {
+			return nil, err
+		}
+		if t.Lifecycle.Owner != "" {
+			return nil, invalid("table %q belongs to a rebuild; read %q", source, t.Lifecycle.Owner)
+		}
+	}
+	return out.schema, sw.definitions.checkChain(name, d, 1)
 }

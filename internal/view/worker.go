@@ -29,13 +29,18 @@ const (
 
 // worker runs the rounds of one version of a definition.
 type worker struct {
-	service *Service
-	o       *Options // the service's
-	def     *definition
-	job     *supervisor.Job
+	o           *Options
+	definitions *definitions
+	observer    *observer
+	sql         *sqlWorkers
+	refills     *Refills
+	attempts    *atomic.Int64 // the host's
+
+	def *definition
+	job *supervisor.Job
 	// wake makes the worker look for changes before its interval or backoff has passed.
 	wake chan struct{}
-	// lastAttempt is the number, among Service.attempts, of the last one that has ended.
+	// lastAttempt is the number, among attempts, of the last one that has ended.
 	lastAttempt atomic.Int64
 
 	// Used only by Run.
@@ -91,7 +96,7 @@ func (w *worker) Run(ctx context.Context) error {
 		if !p.hasMore {
 			w.pacedMs = w.o.Now().UnixMilli()
 		}
-		w.attemptNumber = w.service.attempts.Add(1)
+		w.attemptNumber = w.attempts.Add(1)
 		p = pace{observedIn: w.attemptNumber}
 		err := w.job.Try(ctx, supervisor.Whole, func(ctx context.Context) error { return w.explainCreator(w.attempt(ctx, &p, true)) })
 		w.lastAttempt.Store(max(w.lastAttempt.Load(), p.observedIn))
@@ -147,7 +152,7 @@ func (w *worker) removeKeys(ctx context.Context) error {
 
 // attempt runs a round if one is due.
 func (w *worker) attempt(ctx context.Context, p *pace, mayClaim bool) error {
-	if source := w.service.replacedSource(w.def); source != "" {
+	if source := w.definitions.replacedSource(w.def); source != "" {
 		return w.followReplacement(ctx, source)
 	}
 	s, isReady, err := w.look(ctx)
@@ -173,7 +178,7 @@ func (w *worker) attempt(ctx context.Context, p *pace, mayClaim bool) error {
 	var served *request
 	var next step
 	if !inherits {
-		if err := w.service.endAtCommits(ctx, s.sources, s.last.Sources); err != nil {
+		if err := w.observer.endAtCommits(ctx, s.sources, s.last.Sources); err != nil {
 			return err
 		}
 		if s.sources, served, err = w.align(ctx, s); err != nil {
@@ -210,7 +215,7 @@ func (w *worker) attempt(ctx context.Context, p *pace, mayClaim bool) error {
 func (w *worker) isHandingOver(s situation) bool {
 	t := s.view.table
 	if t.Lifecycle.Phase.IsRebuilding() {
-		_, successor := w.service.successor(t)
+		_, successor := w.definitions.successor(t)
 		return successor != nil && successor.inherits()
 	}
 	return s.last.IsFilled && isHeir(t, w.def)
@@ -246,13 +251,13 @@ func (w *worker) look(ctx context.Context) (s situation, isReady bool, err error
 		return s, false, err
 	}
 	s.unseen = w.o.Now().Sub(time.UnixMilli(max(s.last.RoundMs, w.completeAt.UnixMilli())))
-	if s.view, err = w.service.observe(ctx, t); err != nil {
+	if s.view, err = w.observer.observe(ctx, t); err != nil {
 		return s, false, err
 	}
-	if s.sources, isReady, err = w.service.observeSources(ctx, w.def); err != nil {
+	if s.sources, isReady, err = w.observer.observeSources(ctx, w.def); err != nil {
 		return s, false, err
 	}
-	s.last.Outlives = w.service.outlives(w.def, s.last)
+	s.last.Outlives = w.observer.outlives(w.def, s.last)
 	if err := w.followRebuilds(ctx, &s); err != nil {
 		return s, false, err
 	}

@@ -15,10 +15,10 @@ const CreatePlainView = "CREATE VIEW"
 
 // plainViewCreation has no rows, and acts at its end like a [viewCommand].
 type plainViewCreation struct {
-	views   Views
-	ctx     context.Context
-	request Request
-	schema  *arrow.Schema
+	relations Relations
+	ctx       context.Context
+	request   Request
+	schema    *arrow.Schema
 }
 
 func (*plainViewCreation) Add(arrow.RecordBatch) error { return nil }
@@ -31,7 +31,7 @@ func (c *plainViewCreation) Finish(cause error) (int64, error) {
 	view := tablecatalog.PlainView{
 		Name: r.Table, Query: r.Query, Written: r.Written, Sources: r.Sources, Schema: protocol.Schema{Schema: c.schema}, Columns: r.ViewColumns,
 	}
-	err := c.views.CreatePlain(c.ctx, view, r.Replace)
+	err := c.relations.CreatePlain(c.ctx, view, r.Replace)
 	if r.IfNotExists && isTaken(err) {
 		return 0, nil
 	}

@@ -97,7 +97,7 @@ func (d schemaDrop) run(ctx context.Context, s *Service, session Session) error 
 
 // checkCascade asks for the rights to drop a table and the views that read it. It names none, since the caller may not see them.
 func (s *Service) checkCascade(ctx context.Context, table string) error {
-	readers, err := s.o.Views.Readers(table)
+	readers, err := s.o.Readers(table)
 	if slices.ContainsFunc(append(readers, table), func(each string) bool { return !s.o.Tables.Access.May(ctx, auth.Delete, each) }) {
 		return tableservice.Errorf(tableservice.Denied, "CASCADE would drop a table or view that you may not delete; nothing was dropped")
 	}

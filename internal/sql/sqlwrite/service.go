@@ -67,7 +67,10 @@ type Options struct {
 	// CaptureOf returns the name of the capture that fills a table, or "".
 	CaptureOf func(*tablecatalog.Table) (string, error)
 	Views     Views
-	Log       *slog.Logger
+	Relations Relations
+	// Readers is [tableservice.Views.Readers].
+	Readers func(name string) ([]string, error)
+	Log     *slog.Logger
 }
 
 // Service is safe for concurrent use. [tableservice.KindOf] classifies its errors.
@@ -100,7 +103,7 @@ func (s *Service) Open(ctx context.Context, r Request, schema *arrow.Schema) (St
 		return &viewCommand{service: s, ctx: ctx, request: r}, nil
 	}
 	if r.Command == CreatePlainView {
-		return &plainViewCreation{views: s.o.Views, ctx: ctx, request: r, schema: schema}, nil
+		return &plainViewCreation{relations: s.o.Relations, ctx: ctx, request: r, schema: schema}, nil
 	}
 	if err := s.authorize(ctx, r.Table, auth.Write); err != nil {
 		return nil, err

@@ -151,7 +151,7 @@ func (a alteration) replace(ctx context.Context, s *Service, session Session) er
 	if err != nil {
 		return err
 	}
-	return s.o.Views.ReplaceRelation(ctx, s.newName(ctx, database, a.table.table()), replacement)
+	return s.o.Relations.ReplaceRelation(ctx, s.newName(ctx, database, a.table.table()), replacement)
 }
 
 func (a alteration) addColumns(ctx context.Context, s *Service, session Session, t *tablecatalog.Table) error {

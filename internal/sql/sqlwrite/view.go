@@ -16,12 +16,15 @@ import (
 type Views interface {
 	CreateAsWritten(ctx context.Context, spec protocol.ViewSpec, written string) (*protocol.View, error)
 	AlterAsWritten(ctx context.Context, body protocol.AlterView, written string) (*protocol.View, error)
-	CreatePlain(ctx context.Context, view tablecatalog.PlainView, mayReplace bool) error
-	ReplaceRelation(ctx context.Context, name, with string) error
 	Await(context.Context, protocol.Named) (*protocol.View, error)
-	Readers(name string) ([]string, error)
 	Delete(context.Context, protocol.Named) (struct{}, error)
 	DeleteWithReaders(context.Context, protocol.Named) (struct{}, error)
+}
+
+// Relations creates plain views and replaces tables and views. It checks the caller's rights itself.
+type Relations interface {
+	CreatePlain(ctx context.Context, view tablecatalog.PlainView, mayReplace bool) error
+	ReplaceRelation(ctx context.Context, name, with string) error
 }
 
 // viewCommand has no rows. It acts at its end, when its worker is free to plan the view and to run its rounds.
