@@ -37,7 +37,7 @@ func (n *Node) openTokens(actions map[string]flightserver.Action) {
 	n.undo("the usage of tokens", usage.Close)
 	countsRepeats := func(name string) bool {
 		topic, exists := n.meta.View().Topic(name)
-		return exists && n.ingestions.CountsRepeats(topic.ID)
+		return exists && n.ingestions.Waits.CountsRepeats(topic.ID)
 	}
 	s := &tokens.Service{Security: n.security, Propagate: n.propagate, Log: n.log, Usage: usage, CountsRepeats: countsRepeats}
 	n.tokens = s

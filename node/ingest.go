@@ -15,9 +15,9 @@ import (
 // openIngestion runs this node's ingestions in the background, and adds the Flight actions that manage them.
 func (n *Node) openIngestion(actions map[string]flightserver.Action) {
 	s := n.ingestions
-	n.undo("the searches of _rest", s.StopSearches)
-	n.runJobs("ingestions", s.Jobs().Reconcile, s.Jobs().Close)
-	observe.Ingestions(n.env.Reg, s.States)
+	n.undo("the searches of _rest", s.Reads.Close)
+	n.runJobs("ingestions", s.Host.Jobs().Reconcile, s.Host.Jobs().Close)
+	observe.Ingestions(n.env.Reg, s.Host.States)
 	maps.Copy(actions, map[string]flightserver.Action{
 		protocol.ActionCreateIngestion:       flightserver.NewAction("Start to fill a table from a topic: {name, topic, table, format, from, ...}", s.Create),
 		protocol.ActionCheckIngestion:        flightserver.NewAction("Make the checks of create_ingestion: {name, topic, table, format, from, ...}", s.Check),
@@ -28,8 +28,8 @@ func (n *Node) openIngestion(actions map[string]flightserver.Action) {
 		protocol.ActionAlterIngestion:        flightserver.NewAction("Change an ingestion's settings: {name, set}", s.Alter),
 		protocol.ActionReplayIngestion:       flightserver.NewAction("Move the records that now fit from the errors table into the table: {name}", s.Replay),
 		protocol.ActionAcceptIngestion:       flightserver.NewAction("End the warning about the records that the table lacks so far: {name}", s.Accept),
-		protocol.ActionRebuildIngestion:      flightserver.NewAction("Start to decode a topic again into a new table: {name, set, allow_loss, ...}", s.Rebuild),
-		protocol.ActionCheckIngestionRebuild: flightserver.NewAction("Make the first checks of rebuild_ingestion: {name, set, allow_loss, ...}", s.CheckRebuild),
+		protocol.ActionRebuildIngestion:      flightserver.NewAction("Start to decode a topic again into a new table: {name, set, allow_loss, ...}", s.Refills.Rebuild),
+		protocol.ActionCheckIngestionRebuild: flightserver.NewAction("Make the first checks of rebuild_ingestion: {name, set, allow_loss, ...}", s.Refills.CheckRebuild),
 		protocol.ActionDeleteIngestion:       flightserver.NewAction("Delete an ingestion: {name}", s.Delete),
 	})
 }

@@ -39,18 +39,18 @@ func (n *Node) newTableJobs() {
 		Env: env, Rebuilds: n.rebuilds, Schemas: n.schemas.Restricted(registryapi.Sees), MemoryBytes: n.memory.Bytes(memplan.Ingestion),
 		TopicConfig: n.catalog.Resolve, DialKafka: n.mirrors.local.Dial, SaveCatalog: n.streams.SaveCatalog, MirrorLag: n.mirrors.host.TopicLag,
 	})
-	n.rebuilds.Connect(map[rebuild.Kind]rebuild.Filler{rebuild.Capture: n.captures, rebuild.View: n.views.Refills, rebuild.Ingestion: n.ingestions})
+	n.rebuilds.Connect(map[rebuild.Kind]rebuild.Filler{rebuild.Capture: n.captures, rebuild.View: n.views.Refills, rebuild.Ingestion: n.ingestions.Refills})
 	n.tableService.DDL.CheckRenamesWith(n.captures.CheckRename)
 	n.tableService.Purges.ConnectJobs(tableservice.JobPlaces{
-		EraseRebuilds: n.rebuilds.Erase, EraseIngestionErrors: n.ingestions.EraseLastErrors,
-		Copies: []tableservice.CopyFinder{n.ingestions.Copies, n.captures.Copies},
+		EraseRebuilds: n.rebuilds.Erase, EraseIngestionErrors: n.ingestions.Purges.EraseLastErrors,
+		Copies: []tableservice.CopyFinder{n.ingestions.Purges.Copies, n.captures.Copies},
 	})
 	n.tableService.DDL.CheckAlterationsWith(n.rebuilds.CheckAlteration)
-	n.tableService.DDL.BeforeColumnRemoval(n.ingestions.AwaitSavedProgress)
+	n.tableService.DDL.BeforeColumnRemoval(n.ingestions.Waits.AwaitSavedProgress)
 	n.tableService.Plans.GetCaptureOffsetsWith(n.views.Reads.Offsets)
 	n.tableService.ConnectViews(n.views.Dependents)
 	n.tableService.DDL.BeforePartitionDrop(n.views.Dependents.BeforePartitionDrop)
-	n.tableService.Feeds.Connect(n.ingestions.Feeds, n.captures.Feeds, n.views.Reads.Feeds)
+	n.tableService.Feeds.Connect(n.ingestions.Reads.Feeds, n.captures.Feeds, n.views.Reads.Feeds)
 }
 
 // runJobs keeps the workers of a kind of job in step with the metadata, until the node closes.
@@ -70,7 +70,7 @@ func (n *Node) listJobs(context.Context) error {
 	tables := jobs.Tables{Offline: n.tablets.Offline, LacksStore: n.streams.IsUnreachable, RightsNames: rightsNames, Upstream: n.tableService.Feeds.Upstream}
 	tables.Maintenance = n.env.Failures
 	n.status.warnAnyone(n.env.Failures.Warnings)
-	n.jobs.Open(tables, n.ingestions.Jobs(), n.captures.Jobs(), n.views.Host.Jobs(), n.rebuilds.Jobs(), n.mirrors.host.Jobs(), n.moves.Jobs(), n.lakes.Jobs())
+	n.jobs.Open(tables, n.ingestions.Host.Jobs(), n.captures.Jobs(), n.views.Host.Jobs(), n.rebuilds.Jobs(), n.mirrors.host.Jobs(), n.moves.Jobs(), n.lakes.Jobs())
 	observe.Jobs(n.env.Reg, n.jobs.Count)
 	return nil
 }

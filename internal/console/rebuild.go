@@ -90,7 +90,7 @@ func (r *request) rebuildIngestion() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return r.node.Ingestions.Rebuild(r.ctx, body)
+	return r.node.Ingestions.Refills.Rebuild(r.ctx, body)
 }
 
 // cancelRebuild takes the id of the table that the page showed, so that it cannot end the rebuild of a successor.
@@ -115,7 +115,7 @@ func (r *request) checkIngestionRebuild() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return checkAnswer(r.node.Ingestions.CheckRebuild(r.ctx, body))
+	return checkAnswer(r.node.Ingestions.Refills.CheckRebuild(r.ctx, body))
 }
 
 func checkAnswer(check *protocol.RebuildCheck, err error) (any, error) {

@@ -53,7 +53,7 @@ func (r *request) postEvents() error {
 func (r *request) checkReadable(d delivery) error {
 	formats := []string{d.ingestion.Format}
 	if topic, isPending := r.server.findTopic(d.ingestion.Topic); topic != nil && !isPending {
-		formats = r.o.Ingestions.Formats(topic.ID)
+		formats = r.o.Ingestions.Waits.Formats(topic.ID)
 	}
 	readsJSON := func(format string) bool { return format != protocol.FormatOTLP }
 	switch {
@@ -153,17 +153,17 @@ func (r *request) storeEvents(d delivery, wait bool) (none ingest.Outcome, _ err
 
 // checkIngested returns an error unless new records of a topic will become rows.
 func (r *request) checkIngested(topic *broker.Topic) error {
-	if len(r.o.Ingestions.Formats(topic.ID)) == 0 {
+	if len(r.o.Ingestions.Waits.Formats(topic.ID)) == 0 {
 		ctx, cancel := context.WithTimeout(r.ctx, createTimeout)
 		defer cancel()
 		if err := r.o.Meta.CatchUp(ctx); err != nil { // another node may have just created one
 			return err
 		}
 	}
-	if len(r.o.Ingestions.Formats(topic.ID)) == 0 {
+	if len(r.o.Ingestions.Waits.Formats(topic.ID)) == 0 {
 		return refusal(http.StatusConflict, "no ingestion reads topic %q; run 'tidemark ingest create %[1]s', resume one that fails, or leave out wait", topic.Name)
 	}
-	return r.o.Ingestions.CheckRunning(topic.ID)
+	return r.o.Ingestions.Waits.CheckRunning(topic.ID)
 }
 
 // awaitRows fails with a status that senders do not retry, since the events are stored.
@@ -175,7 +175,7 @@ func (r *request) awaitRows(topic *broker.Topic, stored []produce.Span, records 
 	ctx, cancel := context.WithTimeout(r.ctx, waitTimeout)
 	defer cancel()
 	now := time.Now().UnixMilli()
-	outcome, err := r.o.Ingestions.Await(ctx, topic.ID, spans, func(index int) convert.Record {
+	outcome, err := r.o.Ingestions.Waits.Await(ctx, topic.ID, spans, func(index int) convert.Record {
 		sent := records[index]
 		return convert.Record{Timestamp: now, Key: sent.Key, Value: sent.Value, Headers: sent.Headers}
 	})

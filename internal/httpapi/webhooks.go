@@ -69,7 +69,7 @@ func (r *request) postWebhook() error {
 	if err != nil {
 		return err
 	}
-	if r.o.Ingestions.CountsRepeats(opened.ID) { // the log can at least find the early retries
+	if r.o.Ingestions.Waits.CountsRepeats(opened.ID) { // the log can at least find the early retries
 		id := sha256.Sum256([]byte("webhook " + scope.Sender + " " + event.ID))
 		d.id = id[:]
 	}

@@ -28,44 +28,50 @@ const seeDescribe = "'tidemark ingest describe' has the details"
 
 var awaitPolicy = backoff.Policy{Min: 2 * time.Millisecond, Max: 50 * time.Millisecond}
 
+// Waits waits until ingestions have stored records, on whichever node they run.
+type Waits struct {
+	o            *Options
+	definitions  *definitions
+	errorsTables *errorsTables
+	progresses   *progresses
+	host         *Host
+}
+
 // awaited returns the ingestion of a topic that has the topic's name, or else all of them.
-func (s *Service) awaited(topic meta.TopicID) []*definition {
-	all := slices.DeleteFunc(slices.Clone(s.index().byTopic[topic]), func(d *definition) bool { return d.Refills != "" })
+func (ws *Waits) awaited(topic meta.TopicID) []*definition {
+	all := slices.DeleteFunc(slices.Clone(ws.definitions.index().byTopic[topic]), func(d *definition) bool { return d.Refills != "" })
 	if at := slices.IndexFunc(all, func(d *definition) bool { return d.Name == d.Topic }); at >= 0 {
 		return all[at : at+1]
 	}
 	return all
 }
 
-// Formats returns the format of each ingestion that [Service.Await] would wait for. It needs no rights.
-func (s *Service) Formats(topic meta.TopicID) (formats []string) {
-	for _, d := range s.awaited(topic) {
+// Formats returns the format of each ingestion that [Waits.Await] would wait for. It needs no rights.
+func (ws *Waits) Formats(topic meta.TopicID) (formats []string) {
+	for _, d := range ws.awaited(topic) {
 		formats = append(formats, d.Format)
 	}
 	return formats
 }
 
-// CountsRepeats reports whether a record that a topic gets again would count twice in a table that [Service.Await] waits for. It
+// CountsRepeats reports whether a record that a topic gets again would count twice in a table that [Waits.Await] waits for. It
 // needs no rights.
-func (s *Service) CountsRepeats(topic meta.TopicID) bool {
-	return slices.ContainsFunc(s.awaited(topic), func(d *definition) bool {
-		options := d.Options
-		if t := s.tableOf(d); t != nil {
-			options = t.Options
-		}
+func (ws *Waits) CountsRepeats(topic meta.TopicID) bool {
+	return slices.ContainsFunc(ws.awaited(topic), func(d *definition) bool {
+		options := d.optionsIn(ws.definitions.tableOf(d))
 		return len(options.PrimaryKey) == 0 || slices.Contains(slices.Collect(maps.Values(options.Aggregates)), "sum")
 	})
 }
 
-// CheckRunning returns an error of the kind Unavailable if [Service.Await] would wait for an ingestion that is paused or failing. It
+// CheckRunning returns an error of the kind Unavailable if [Waits.Await] would wait for an ingestion that is paused or failing. It
 // needs no rights.
-func (s *Service) CheckRunning(topic meta.TopicID) error {
-	for _, d := range s.awaited(topic) {
-		if err := s.checkNotStopped(d); err != nil {
+func (ws *Waits) CheckRunning(topic meta.TopicID) error {
+	for _, d := range ws.awaited(topic) {
+		if err := ws.checkNotStopped(d); err != nil {
 			return err
 		}
-		p, err := s.progressOf(d)
-		if (err == nil && p.isFailing(d)) || s.o.Owner(s.o.Meta.View(), d.Name) == supervisor.NoOwner {
+		p, err := ws.progresses.of(d)
+		if (err == nil && p.isFailing(d)) || ws.o.Owner(ws.o.Meta.View(), d.Name) == supervisor.NoOwner {
 			return tableservice.Errorf(tableservice.Unavailable, "the ingestion of the topic is failing; %s", seeDescribe)
 		}
 	}
@@ -73,13 +79,13 @@ func (s *Service) CheckRunning(topic meta.TopicID) error {
 }
 
 // checkNotStopped fails if only a user can start an ingestion again.
-func (s *Service) checkNotStopped(d *definition) error {
+func (ws *Waits) checkNotStopped(d *definition) error {
 	switch {
 	case d.Paused:
 		return tableservice.Errorf(tableservice.Unavailable, "the ingestion of the topic is paused")
 	case len(d.Lost) > 0: // its positions are those of the lost records
 		return tableservice.Errorf(tableservice.Unavailable, "the ingestion of the topic is failing, since the topic has lost records; %s", seeDescribe)
-	case d.TableID != 0 && s.tableOf(d) == nil:
+	case d.TableID != 0 && ws.definitions.tableOf(d) == nil:
 		return tableservice.Errorf(tableservice.Unavailable, "the ingestion of the topic is failing, since its table was dropped; %s", seeDescribe)
 	}
 	return nil
@@ -92,24 +98,24 @@ func (p *progress) isFailing(d *definition) bool {
 // Await waits until the ingestion that is named after a topic, or else each of its ingestions, has stored some committed records.
 // contentOf returns the one at an index of [Outcome]. It needs no rights. Where another node runs an ingestion, it waits for the
 // saved progress.
-func (s *Service) Await(ctx context.Context, topic meta.TopicID, spans []Span, contentOf func(index int) convert.Record) (Outcome, error) {
+func (ws *Waits) Await(ctx context.Context, topic meta.TopicID, spans []Span, contentOf func(index int) convert.Record) (Outcome, error) {
 	var definitions []*definition
-	err := s.o.Await(ctx, awaitPolicy, func() (bool, error) {
-		definitions = s.awaited(topic)
+	err := ws.o.Await(ctx, awaitPolicy, func() (bool, error) {
+		definitions = ws.awaited(topic)
 		if len(definitions) == 0 {
 			return false, errors.New("the ingestion of the topic was deleted")
 		}
 		for i, d := range definitions {
-			if !s.hasStored(ctx, d, spans) {
-				s.expedite(definitions[i:]...)
-				return false, s.checkNotStopped(d)
+			if !ws.hasStored(ctx, d, spans) {
+				ws.host.expedite(definitions[i:]...)
+				return false, ws.checkNotStopped(d)
 			}
 		}
 		return true, nil
 	})
 	switch {
 	case err == nil:
-		return s.outcomeOf(ctx, definitions, spans, contentOf)
+		return ws.outcomeOf(ctx, definitions, spans, contentOf)
 	case errors.Is(err, context.Cause(ctx)):
 		return Outcome{}, errors.New("the ingestion of the topic is behind or failing; " + seeDescribe)
 	}
@@ -118,8 +124,8 @@ func (s *Service) Await(ctx context.Context, topic meta.TopicID, spans []Span, c
 
 // hasStored does not trust the positions of a failing ingestion, nor one beyond its partition's end: a restored topic may have other
 // records at those offsets, and the worker takes a moment to notice that.
-func (s *Service) hasStored(ctx context.Context, d *definition, spans []Span) bool {
-	p, err := s.progressOf(d)
+func (ws *Waits) hasStored(ctx context.Context, d *definition, spans []Span) bool {
+	p, err := ws.progresses.of(d)
 	if err != nil || p.isFailing(d) || len(d.Lost) > 0 {
 		return false
 	}
@@ -127,7 +133,7 @@ func (s *Service) hasStored(ctx context.Context, d *definition, spans []Span) bo
 		return false
 	}
 	return !slices.ContainsFunc(spans, func(span Span) bool {
-		state, err := s.o.Tables.Buckets.BucketState(auth.WithoutSession(ctx), protocol.Bucket{Topic: d.Topic, Bucket: span.Partition})
+		state, err := ws.o.Tables.Buckets.BucketState(auth.WithoutSession(ctx), protocol.Bucket{Topic: d.Topic, Bucket: span.Partition})
 		return err != nil || state.HighWatermark < p.position(span.Partition).Next
 	})
 }
@@ -138,25 +144,25 @@ const catchUpTimeout = 10 * time.Second
 // AwaitSavedProgress waits until the running ingestions into a table have saved a progress past the records that their topics have now.
 // A restart reads the records after that again, and would add a column for them that is about to be dropped. It gives up after
 // catchUpTimeout, which can at worst bring that column back, as any later record with the field does.
-func (s *Service) AwaitSavedProgress(ctx context.Context, t *tablecatalog.Table) {
+func (ws *Waits) AwaitSavedProgress(ctx context.Context, t *tablecatalog.Table) {
 	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
-	for name, d := range s.index().byName {
+	for name, d := range ws.definitions.index().byName {
 		if d.TableID != t.ID {
 			continue
 		}
 		var ends []int64
 		for try := 0; ; try++ {
-			d = s.index().byName[name]
+			d = ws.definitions.index().byName[name]
 			if d == nil || d.Paused || len(d.Lost) > 0 {
 				break
 			}
 			if len(ends) == 0 || slices.Min(ends) < 0 {
-				ends = s.backlogOf(ctx, d).committed
+				ends = ws.progresses.backlogOf(ctx, d).committed
 			}
-			s.expedite(d)
-			s.SaveProgress(ctx, t.ID)
-			if s.hasSaved(d, ends) {
+			ws.host.expedite(d)
+			ws.host.saveProgress(ctx, t.ID)
+			if ws.hasSaved(d, ends) {
 				break
 			}
 			if backoff.Sleep(ctx, awaitPolicy.Delay(try)) != nil {
@@ -167,8 +173,8 @@ func (s *Service) AwaitSavedProgress(ctx context.Context, t *tablecatalog.Table)
 }
 
 // hasSaved takes the ends of all partitions, which are negative if unknown.
-func (s *Service) hasSaved(d *definition, ends []int64) bool {
-	p, err := loadProgress(s.o.Meta.View(), d)
+func (ws *Waits) hasSaved(d *definition, ends []int64) bool {
+	p, err := loadProgress(ws.o.Meta.View(), d)
 	for partition, end := range ends {
 		if end < 0 || p.position(int32(partition)).Next < end {
 			return false

@@ -55,7 +55,7 @@ func (s *Service) skip(d *definition) error {
 		d.Obstacle.Skip = true
 		return nil
 	}
-	p, err := s.progressOf(d)
+	p, err := s.progresses.of(d)
 	switch {
 	case err != nil:
 		return err
@@ -68,7 +68,7 @@ func (s *Service) skip(d *definition) error {
 		return nil
 	}
 	d.AbsentSchemas = append(d.AbsentSchemas, p.Blocked.Schema)
-	return s.requireWidening("skipping a schema")
+	return s.checker.requireWidening("skipping a schema")
 }
 
 // schemas returns the registry as the worker's records see it.

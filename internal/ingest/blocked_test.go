@@ -44,7 +44,7 @@ func TestARecordWaitsForItsSchemaOnlyWhileAMirrorMayCopyIt(t *testing.T) {
 			topic := mirrorstate.Topic{Record: mirrorstate.Record{Name: "t"}, Mirror: "m", State: c.state}
 			require.NoError(t, topic.Save(t.Context(), log))
 			d := &definition{IngestionSpec: protocol.IngestionSpec{Topic: "t"}, AbsentSchemas: c.absent}
-			w := newWorker(New(Options{Env: tablejob.Env{Meta: log}, Schemas: emptyRegistry{}}), d, supervisor.NewJob(supervisor.Options{}))
+			w := New(Options{Env: tablejob.Env{Meta: log}, Schemas: emptyRegistry{}}).Host.newWorker(d, supervisor.NewJob(supervisor.Options{}))
 
 			changes, err := convert.New(d.IngestionSpec, w.schemas(), 1<<20).Decode(t.Context(), []convert.Record{{Value: []byte{0, 0, 0, 0, 7, 2}}}, nil)
 			if c.waits {
@@ -61,6 +61,6 @@ func TestARecordWaitsForItsSchemaOnlyWhileAMirrorMayCopyIt(t *testing.T) {
 func TestWhatAnOlderNodeWouldDropIsRefusedUntilTheClusterIsUpgraded(t *testing.T) {
 	s := New(Options{Env: tablejob.Env{Meta: registrytest.Log(t, meta.LevelTopics)}})
 	for _, spec := range []protocol.IngestionSpec{{Topics: ".*"}, {KeyColumns: []string{"id"}}, {Format: protocol.FormatRaw}, {Epoch: "ms"}} {
-		require.ErrorIs(t, s.checkLevel(&definition{IngestionSpec: spec}), meta.LevelTooLow)
+		require.ErrorIs(t, s.checker.checkLevel(&definition{IngestionSpec: spec}), meta.LevelTooLow)
 	}
 }

@@ -78,23 +78,70 @@ var earlierSettings = []string{"name", "topic", "table", "format", "subject", "i
 // rebuildSettings are those that release 0.5.0 has added.
 var rebuildSettings = []string{"exclude", "columns", "where", "soft_deletes", "shared_keys"}
 
+// checker compares definitions with the tables, schemas and records that there are. It changes nothing.
+type checker struct {
+	o            *Options
+	definitions  *definitions
+	errorsTables *errorsTables
+}
+
+func (ck *checker) checkNew(ctx context.Context, d *definition) error {
+	return cmp.Or(d.authorize(ctx), ck.definitions.checkAbsent(d))
+}
+
+// checkSettings compares a new definition with the tables, schemas and other ingestions that there are.
+func (ck *checker) checkSettings(ctx context.Context, d *definition) error {
+	if err := ck.checkTables(ctx, d); err != nil {
+		return err
+	}
+	return cmp.Or(ck.checkEpoch(d), ck.checkSubject(ctx, d), ck.checkChoices(d), ck.checkOptions(d), ck.definitions.checkCollisions(ctx, d, ck.definitions.otherTopics(d)))
+}
+
+// checkAltered checks what has changed as for a new definition. The table may have moved away from the rest since.
+func (ck *checker) checkAltered(ctx context.Context, d *definition, changes map[string]json.RawMessage) error {
+	changed := *d
+	if changes["schema"] == nil {
+		changed.Schema = protocol.Schema{}
+	}
+	if changes["options"] == nil {
+		changed.Options = protocol.Options{}
+	}
+	if err := cmp.Or(ck.checkLevel(d), ck.checkEpoch(d)); err != nil {
+		return err
+	}
+	if changes["strict"] != nil && !d.Strict { // it would be set again in silence
+		if err := ck.requireWidening("giving up the strict rules"); err != nil {
+			return err
+		}
+	}
+	if d.TableID == 0 || changes["format"] != nil {
+		if err := ck.checkOptions(d); err != nil {
+			return err
+		}
+	}
+	if err := ck.checkSubject(ctx, d); err != nil || d.Topics != "" {
+		return err
+	}
+	return cmp.Or(ck.checkTables(ctx, &changed), ck.checkChoices(d))
+}
+
 // checkLevel refuses settings that some node may not understand.
-func (s *Service) checkLevel(d *definition) error {
-	if what := d.newestSetting(); what != "" && s.o.Meta.View().Level() < meta.LevelRebuild {
+func (ck *checker) checkLevel(d *definition) error {
+	if what := d.newestSetting(); what != "" && ck.o.Meta.View().Level() < meta.LevelRebuild {
 		return fmt.Errorf("%w: %s needs every node of the cluster to run release 0.5.0 or later", meta.LevelTooLow, what)
 	}
-	if d.Format == protocol.FormatOTLP && s.o.Meta.View().Level() < meta.LevelRelease060 {
+	if d.Format == protocol.FormatOTLP && ck.o.Meta.View().Level() < meta.LevelRelease060 {
 		return fmt.Errorf("%w: the format otlp needs every node of the cluster to run release 0.6.0 or later", meta.LevelTooLow)
 	}
 	if d.Format == protocol.FormatRaw {
-		return s.requireWidening("the format raw")
+		return ck.requireWidening("the format raw")
 	}
 	for _, name := range slices.Sorted(maps.Keys(settingsOf(d.IngestionSpec))) {
 		if !slices.Contains(earlierSettings, name) {
-			return s.requireWidening("the setting " + name)
+			return ck.requireWidening("the setting " + name)
 		}
 	}
-	return s.o.Catalog.CheckLakeLevel(d.Options)
+	return ck.o.Catalog.CheckLakeLevel(d.Options)
 }
 
 // newestSetting names a setting of the definition that needs meta.LevelRebuild, or is empty.
@@ -111,8 +158,8 @@ func (d *definition) newestSetting() string {
 	return ""
 }
 
-func (s *Service) requireWidening(what string) error {
-	if s.o.Meta.View().Level() < meta.LevelRelease040 {
+func (ck *checker) requireWidening(what string) error {
+	if ck.o.Meta.View().Level() < meta.LevelRelease040 {
 		return fmt.Errorf("%w: %s needs every node of the cluster to run release 0.4.0 or later", meta.LevelTooLow, what)
 	}
 	return nil
@@ -134,8 +181,8 @@ func (d *definition) checkCreator(ctx context.Context) error {
 }
 
 // checkTables reports now what would stop the ingestion later.
-func (s *Service) checkTables(ctx context.Context, d *definition) error {
-	t, err := s.o.Catalog.Table(d.Table)
+func (ck *checker) checkTables(ctx context.Context, d *definition) error {
+	t, err := ck.o.Catalog.Table(d.Table)
 	if errors.Is(err, tablecatalog.ErrNotFound) {
 		err = auth.AuthorizeCreate(ctx, d.Table)
 	} else if err == nil {
@@ -144,11 +191,11 @@ func (s *Service) checkTables(ctx context.Context, d *definition) error {
 	if err != nil || d.OnError != protocol.OnErrorTable {
 		return err
 	}
-	errorsTable := s.errorsTable(d)
+	errorsTable := ck.errorsTables.nameOf(d)
 	if err := auth.Authorize(ctx, auth.Write, auth.Topic(errorsTable)); err != nil {
 		return err
 	}
-	t, err = s.o.Catalog.Table(errorsTable)
+	t, err = ck.o.Catalog.Table(errorsTable)
 	if err != nil {
 		return auth.AuthorizeCreate(ctx, errorsTable)
 	}
@@ -156,14 +203,10 @@ func (s *Service) checkTables(ctx context.Context, d *definition) error {
 }
 
 // checkOptions refuses options with which no records can create the table, and aggregates over a topic of change events.
-func (s *Service) checkOptions(d *definition) error {
-	options := d.Options
-	t := s.tableOf(d)
-	if t != nil {
-		options = t.Options
-	}
-	hasChanges := d.Format == protocol.FormatDebezium || (d.Format == "" && s.index().isChangelog(d.Topic))
-	if hasChanges && len(options.Aggregates) > 0 {
+func (ck *checker) checkOptions(d *definition) error {
+	t := ck.definitions.tableOf(d)
+	hasChanges := d.Format == protocol.FormatDebezium || (d.Format == "" && ck.definitions.index().isChangelog(d.Topic))
+	if hasChanges && len(d.optionsIn(t).Aggregates) > 0 {
 		return invalid("%v", convert.ErrAggregatedChanges)
 	}
 	if t != nil {
@@ -180,8 +223,8 @@ func (s *Service) checkOptions(d *definition) error {
 }
 
 // checkChoices refuses exclusions, a filter and soft deletes that do not go with the table.
-func (s *Service) checkChoices(d *definition) error {
-	t := s.tableOf(d)
+func (ck *checker) checkChoices(d *definition) error {
+	t := ck.definitions.tableOf(d)
 	if t != nil {
 		if err := convert.CheckTable(d.IngestionSpec, t.Newest().Schema, t.Options); err != nil {
 			return invalid("%v", err)
@@ -198,8 +241,8 @@ func (d *definition) checkEpoch(columns *arrow.Schema) error {
 	return nil
 }
 
-func (s *Service) checkEpoch(d *definition) error {
-	if t, err := s.o.Catalog.Table(d.Table); err == nil {
+func (ck *checker) checkEpoch(d *definition) error {
+	if t, err := ck.o.Catalog.Table(d.Table); err == nil {
 		return d.checkEpoch(t.Newest().Schema)
 	}
 	return d.checkEpoch(d.Schema.Schema)
@@ -258,7 +301,7 @@ func changeHint(isFixed bool) string {
 }
 
 // checkSubject requires the subject, if there is one, to exist and have the format, and the right to read its topic.
-func (s *Service) checkSubject(ctx context.Context, d *definition) error {
+func (ck *checker) checkSubject(ctx context.Context, d *definition) error {
 	if d.Subject == "" {
 		return nil
 	}
@@ -269,7 +312,7 @@ func (s *Service) checkSubject(ctx context.Context, d *definition) error {
 	if err := auth.Authorize(ctx, auth.Describe, auth.Topic(topic)); err != nil {
 		return err
 	}
-	latest, err := s.o.Schemas.Latest(ctx, d.Subject)
+	latest, err := ck.o.Schemas.Latest(ctx, d.Subject)
 	if errors.Is(err, schema.ErrNotFound) {
 		return fmt.Errorf("subject %.300q %w", d.Subject, tablecatalog.ErrNotFound)
 	}

@@ -7,12 +7,12 @@ import (
 )
 
 // mergesCompacted reports whether a table's rows depend on earlier records of a key, which compaction removes from the topic.
-func (s *Service) mergesCompacted(d *definition, options protocol.Options) bool {
-	topic, exists := s.o.Meta.View().Topic(d.Topic)
+func (ck *checker) mergesCompacted(d *definition, options protocol.Options) bool {
+	topic, exists := ck.o.Meta.View().Topic(d.Topic)
 	if !exists || (len(options.Aggregates) == 0 && options.Merge != protocol.MergeFirst) {
 		return false
 	}
-	config, err := s.o.TopicConfig(topic.Name, objectstate.Settings(topic))
+	config, err := ck.o.TopicConfig(topic.Name, objectstate.Settings(topic))
 	return err == nil && config.CleanupPolicy.Compacts()
 }
 
@@ -29,12 +29,9 @@ func (r *reader) noteGap(b protocol.Batch) {
 }
 
 // compactionWarning is empty for most definitions.
-func (s *Service) compactionWarning(d *definition) string {
-	options := d.Options
-	if t := s.tableOf(d); t != nil {
-		options = t.Options
-	}
-	if !s.mergesCompacted(d, options) {
+func (ck *checker) compactionWarning(d *definition) string {
+	options := d.optionsIn(ck.definitions.tableOf(d))
+	if !ck.mergesCompacted(d, options) {
 		return ""
 	}
 	return "the topic is compacted, so the rows lack the records that it had lost before the ingestion began, " +

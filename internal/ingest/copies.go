@@ -19,35 +19,43 @@ import (
 	"github.com/tidemark-io/tidemark/meta"
 )
 
+// Purges finds and erases the copies that ingestions have of a table's rows.
+type Purges struct {
+	o            *Options
+	definitions  *definitions
+	errorsTables *errorsTables
+	waits        *Waits
+}
+
 // EraseLastErrors removes the last error, which may quote a record, from the progress of the ingestions that fill a table or write
-// their errors to it. It first lets those that fill it catch up, so that [Service.Copies] knows how far they have read.
-func (s *Service) EraseLastErrors(ctx context.Context, t *tablecatalog.Table) error {
-	s.AwaitSavedProgress(ctx, t)
-	x := s.index()
+// their errors to it. It first lets those that fill it catch up, so that [Purges.Copies] knows how far they have read.
+func (pg *Purges) EraseLastErrors(ctx context.Context, t *tablecatalog.Table) error {
+	pg.waits.AwaitSavedProgress(ctx, t)
+	x := pg.definitions.index()
 	for _, d := range slices.Concat(x.byTableID[t.ID], x.byErrors[withoutErrorsNumber(t.Name)]) {
-		if err := s.eraseLastError(ctx, d); err != nil {
+		if err := pg.eraseLastError(ctx, d); err != nil {
 			return fmt.Errorf("ingestion %q: %w", d.Name, err)
 		}
 	}
 	return nil
 }
 
-func (s *Service) eraseLastError(ctx context.Context, d *definition) error {
+func (pg *Purges) eraseLastError(ctx context.Context, d *definition) error {
 	for {
 		var p progress
-		version, err := jobrecord.Read(s.o.Meta.View(), d.progressKey(), &p)
+		version, err := jobrecord.Read(pg.o.Meta.View(), d.progressKey(), &p)
 		if err != nil || p.LastError == "" {
 			return err
 		}
 		p.LastError = ""
-		if _, err := jobrecord.Swap(ctx, s.o.Meta, d.progressKey(), version, p, meta.ConfigConflict); !errors.Is(err, meta.ConfigConflict) {
+		if _, err := jobrecord.Swap(ctx, pg.o.Meta, d.progressKey(), version, p, meta.ConfigConflict); !errors.Is(err, meta.ConfigConflict) {
 			return err
 		}
 	}
 }
 
 // Copies is a [tableservice.CopyFinder]. It names only what the caller may describe.
-func (s *Service) Copies(ctx context.Context, t *tablecatalog.Table) (copies []tableservice.Copy, err error) {
+func (pg *Purges) Copies(ctx context.Context, t *tablecatalog.Table) (copies []tableservice.Copy, err error) {
 	add := func(about string, c tableservice.Copy) {
 		if !auth.Allowed(ctx, auth.Describe, auth.Topic(about)) {
 			c = tableservice.Copy{What: "a topic or table that you may not describe has copies of the rows"}
@@ -59,12 +67,12 @@ func (s *Service) Copies(ctx context.Context, t *tablecatalog.Table) (copies []t
 	if t.Keyed() && t.Newest().Schema.HasField(softdelete.Column) {
 		add(t.Name, tableservice.Copy{What: "soft deletes keep the rows that the source has deleted", Command: tableservice.EraseRowsCommand(t, softdelete.Column+" is not null")})
 	}
-	x := s.index()
+	x := pg.definitions.index()
 	errorsTables := map[string]bool{t.Name + "_errors": true} // which outlives its ingestion
 	for _, d := range x.byTableID[t.ID] {
-		errorsTables[s.errorsTable(d)] = true
+		errorsTables[pg.errorsTables.nameOf(d)] = true
 		if topic, exists := x.view.TopicByID(d.TopicID); exists {
-			c, err := s.copyInTopic(x.view, d, topic)
+			c, err := pg.copyInTopic(x.view, d, topic)
 			if err != nil {
 				return nil, err
 			}
@@ -78,7 +86,7 @@ func (s *Service) Copies(ctx context.Context, t *tablecatalog.Table) (copies []t
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(errorsTables)) {
-		if errs, err := s.o.Catalog.Table(name); err == nil && checkErrorsTable(errs) == nil {
+		if errs, err := pg.o.Catalog.Table(name); err == nil && checkErrorsTable(errs) == nil {
 			add(name, tableservice.Copy{
 				What:    fmt.Sprintf("table %s has the records that did not fit, so replace TEXT with a value of those to erase", name),
 				Command: tableservice.EraseRowsCommand(errs, "value like '%TEXT%'"),
@@ -97,12 +105,12 @@ func (s *Service) Copies(ctx context.Context, t *tablecatalog.Table) (copies []t
 }
 
 // copyInTopic gives a command that spares the records which the ingestion has not stored.
-func (s *Service) copyInTopic(view *meta.State, d *definition, topic *meta.Topic) (tableservice.Copy, error) {
+func (pg *Purges) copyInTopic(view *meta.State, d *definition, topic *meta.Topic) (tableservice.Copy, error) {
 	what := fmt.Sprintf("topic %s may have the records that the rows were made of", topic.Name)
 	if storage, _ := topic.Config("tidemark.storage"); storage == "changelog" {
 		return tableservice.Copy{What: what + ", so delete the rows of that table too", Command: cmdline.Join("tidemark", "table", "purge", topic.Name, "--execute")}, nil
 	}
-	config, err := s.o.TopicConfig(topic.Name, objectstate.Settings(topic))
+	config, err := pg.o.TopicConfig(topic.Name, objectstate.Settings(topic))
 	if err != nil {
 		return tableservice.Copy{}, err
 	}

@@ -105,6 +105,14 @@ func (d *definition) bindToExisting(t *tablecatalog.Table) {
 	d.InheritsRest = hasRest(t)
 }
 
+// optionsIn returns the options of a definition's table, or those that it would be created with if that is nil.
+func (d *definition) optionsIn(t *tablecatalog.Table) protocol.Options {
+	if t == nil {
+		return d.Options
+	}
+	return t.Options
+}
+
 func (d *definition) restartHint() string {
 	return fmt.Sprintf("'tidemark ingest resume %s --from PLACE' starts again", d.Name)
 }

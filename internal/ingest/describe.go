@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -28,40 +27,10 @@ const (
 	shownRestPaths  = 5
 )
 
-// find is findKnown for a change.
-func (s *Service) find(ctx context.Context, name string) (*definition, error) {
-	if err := s.o.CatchUp(ctx); err != nil {
-		return nil, err
-	}
-	return s.findKnown(ctx, name)
-}
-
-// findKnown returns a definition whose topic and table the caller may describe. Any other is not found.
-func (s *Service) findKnown(ctx context.Context, name string) (*definition, error) {
-	d, err := loadDefinition(s.o.Meta.View(), name)
-	if err != nil {
-		return nil, err
-	}
-	if !s.isVisible(ctx, d) {
-		return nil, fmt.Errorf("ingestion %.200q %w", name, tablecatalog.ErrNotFound)
-	}
-	return d, nil
-}
-
-func (s *Service) isVisible(ctx context.Context, d *definition) bool {
-	if auth.FromContext(ctx).TokenScope() != nil { // it has no right on a topic, even one that is named as its table is
-		return false
-	}
-	if d.Topics != "" {
-		return s.isCreator(ctx, d) || auth.Allowed(ctx, auth.Alter, auth.Cluster())
-	}
-	return auth.Allowed(ctx, auth.Describe, auth.Topic(d.Topic)) && auth.Allowed(ctx, auth.Describe, auth.Topic(d.Table))
-}
-
 // Describe returns the definition, state and progress of an ingestion.
 func (s *Service) Describe(ctx context.Context, body protocol.Named) (*protocol.Ingestion, error) {
 	s.o.TryCatchUp(ctx)
-	d, err := s.findKnown(ctx, body.Name)
+	d, err := s.definitions.findKnown(ctx, body.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -82,7 +51,7 @@ func (s *Service) describeAll(ctx context.Context, names []string) ([]protocol.I
 	calls.SetLimit(concurrentCalls)
 	for i, name := range names {
 		calls.Go(func() error {
-			d, err := s.findKnown(ctx, name)
+			d, err := s.definitions.findKnown(ctx, name)
 			if err == nil {
 				found[i], err = s.describe(ctx, d)
 			}
@@ -103,13 +72,13 @@ func (s *Service) describeAll(ctx context.Context, names []string) ([]protocol.I
 }
 
 func (s *Service) describe(ctx context.Context, d *definition) (*protocol.Ingestion, error) {
-	p, err := s.progressOf(d)
+	p, err := s.progresses.of(d)
 	if err != nil {
 		return nil, err
 	}
 	result := &protocol.Ingestion{
 		IngestionSpec: d.IngestionSpec, Creator: d.Creator.Principal, CreatedMs: d.CreatedMs, Node: s.o.Owner(s.o.Meta.View(), d.Name),
-		State: protocol.IngestionRunning, ErrorsTable: s.errorsTable(d), IngestionCounts: p.IngestionCounts, Partitions: []protocol.IngestionPartition{},
+		State: protocol.IngestionRunning, ErrorsTable: s.errorsTables.nameOf(d), IngestionCounts: p.IngestionCounts, Partitions: []protocol.IngestionPartition{},
 	}
 	describeState(result, d, p)
 	rejected, missed := d.unresolved(p.IngestionCounts)
@@ -121,7 +90,7 @@ func (s *Service) describe(ctx context.Context, d *definition) (*protocol.Ingest
 		return result, s.describeMembers(ctx, d, result)
 	}
 	caveats := strings.Join(d.describeCaveats(p.Caveats), "; ")
-	result.Warning = cmp.Or(result.Warning, s.collisionWarning(ctx, d), caveats, s.compactionWarning(d), s.textWarning(d, p), flattenedWarningOf(p))
+	result.Warning = cmp.Or(result.Warning, s.definitions.collisionWarning(ctx, d), caveats, s.checker.compactionWarning(d), s.checker.textWarning(d, p), flattenedWarningOf(p))
 	if !auth.Allowed(ctx, auth.Read, auth.Topic(d.Topic)) { // reasons quote records
 		result.LastError = ""
 		if result.Reason != "" {
@@ -133,8 +102,8 @@ func (s *Service) describe(ctx context.Context, d *definition) (*protocol.Ingest
 		result.Misfits = s.describeMisfits(d, p)
 		result.Migrations = s.describeMigrations(d, p)
 	}
-	upstream := s.o.Tables.Feeds.Upstream(ctx, s.index().sourceTables(d))
-	b := s.wholeBacklogOf(ctx, d)
+	upstream := s.o.Tables.Feeds.Upstream(ctx, s.definitions.index().sourceTables(d))
+	b := s.progresses.wholeBacklogOf(ctx, d)
 	for partition, end := range b.committed {
 		next := p.position(int32(partition)).Next
 		result.Partitions = append(result.Partitions, protocol.IngestionPartition{Partition: int32(partition), Offset: next, End: end})

@@ -74,19 +74,19 @@ type dryRun struct {
 }
 
 // findMisfits adds to a check the records that the ingestion has stored, and that do not fit the planned table.
-func (s *Service) findMisfits(ctx context.Context, plan *refillPlan) error {
-	stored, err := s.progressOf(plan.current)
+func (rf *Refills) findMisfits(ctx context.Context, plan *refillPlan) error {
+	stored, err := rf.progresses.of(plan.current)
 	if err != nil {
 		return err
 	}
 	seen := rebuild.SourceEnds{}
-	if err := s.o.Rebuilds.ReadSourceEnds(ctx, plan.current.TableID, seen); err != nil {
+	if err := rf.o.Rebuilds.ReadSourceEnds(ctx, plan.current.TableID, seen); err != nil {
 		return err
 	}
 	stored.raiseTo(seen[plan.current.Source])
-	d := s.newDryRun(plan)
+	d := rf.newDryRun(plan)
 	for _, run := range plan.current.errorRuns() {
-		err := s.errorsTableOf(plan.current).Positions(ctx, run, func(at replay.Position, _ reason.Code) { d.rejected[at] = true })
+		err := rf.errorsTables.of(plan.current).Positions(ctx, run, func(at replay.Position, _ reason.Code) { d.rejected[at] = true })
 		if err != nil {
 			return err
 		}
@@ -107,11 +107,11 @@ func (s *Service) findMisfits(ctx context.Context, plan *refillPlan) error {
 	return nil
 }
 
-func (s *Service) newDryRun(plan *refillPlan) *dryRun {
+func (rf *Refills) newDryRun(plan *refillPlan) *dryRun {
 	table := draftTable(plan.next.Table, plan.check)
 	def := *plan.next
 	def.adoptShape(table, plan.request.Rename)
-	r := newRun(&worker{service: s, o: &s.o, def: &def}, &draft{current: table}, 0)
+	r := newRun(rf.checker.dryWorker(&def), &draft{current: table}, 0)
 	return &dryRun{run: r, rejected: map[replay.Position]bool{}}
 }
 

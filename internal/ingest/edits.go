@@ -12,26 +12,26 @@ import (
 )
 
 // noteEarlierRows makes a table remember that it had rows before a definition began, unless those are the ingestion's own.
-func (s *Service) noteEarlierRows(ctx context.Context, d *definition) error {
-	t := s.tableOf(d)
+func (ds *definitions) noteEarlierRows(ctx context.Context, d *definition) error {
+	t := ds.tableOf(d)
 	if t == nil || t.Lifecycle.Edit != "" || len(d.FormerSources) > 0 {
 		return nil
 	}
 	counting, cancel := context.WithTimeout(auth.WithoutSession(ctx), recountTimeout)
 	defer cancel()
-	if counted, err := s.o.Tables.Plans.Count(counting, t.Name, protocol.Selection{}); err == nil && counted.Rows == 0 {
+	if counted, err := ds.o.Tables.Plans.Count(counting, t.Name, protocol.Selection{}); err == nil && counted.Rows == 0 {
 		return nil
 	}
-	return s.o.Catalog.NoteEdit(ctx, t.ID, tablecatalog.OtherSource)
+	return ds.o.Catalog.NoteEdit(ctx, t.ID, tablecatalog.OtherSource)
 }
 
 // noteSharedRows makes a table that other ingestions go on filling remember a definition that is about to be removed.
-func (s *Service) noteSharedRows(ctx context.Context, d *definition) error {
+func (ds *definitions) noteSharedRows(ctx context.Context, d *definition) error {
 	isOther := func(other *definition) bool { return other.Name != d.Name && other.Refills == "" }
-	if !slices.ContainsFunc(s.index().byTable[d.Table], isOther) {
+	if !slices.ContainsFunc(ds.index().byTable[d.Table], isOther) {
 		return nil
 	}
-	err := s.o.Catalog.NoteEdit(ctx, d.TableID, tablecatalog.OtherSource)
+	err := ds.o.Catalog.NoteEdit(ctx, d.TableID, tablecatalog.OtherSource)
 	if errors.Is(err, tablecatalog.ErrNotFound) {
 		return nil
 	}
@@ -39,8 +39,8 @@ func (s *Service) noteSharedRows(ctx context.Context, d *definition) error {
 }
 
 // warnOfEarlierEdits warns whoever rebuilds an ingestion that has run under a release whose tables remembered no removal of rows.
-func (s *Service) warnOfEarlierEdits(ctx context.Context, d *definition) {
-	t := s.tableOf(d)
+func (ck *checker) warnOfEarlierEdits(ctx context.Context, d *definition) {
+	t := ck.definitions.tableOf(d)
 	if d.KnowsEdits || t == nil || (t.Keyed() && !t.Partitioned) {
 		return
 	}

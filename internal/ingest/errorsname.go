@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidemark-io/tidemark/internal/ingest/replay"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/meta"
@@ -35,27 +36,38 @@ func withoutErrorsNumber(name string) string {
 	return name
 }
 
-// errorsTable returns the name of a definition's errors table, or the one that it would get now. A source may have both job and
+// errorsTables names and opens the errors tables of ingestions.
+type errorsTables struct {
+	o           *Options
+	definitions *definitions
+}
+
+// nameOf returns the name of a definition's errors table, or the one that it would get now. A source may have both job and
 // job_errors, so the name is the first that is an errors table, or else the first that neither a table nor an ingestion has taken.
 // Ask at each use: the table is renamed when an ingestion needs its name.
-func (s *Service) errorsTable(d *definition) string {
-	if s.o.Meta.View().Level() < meta.LevelRebuild { // older nodes know no other
+func (et *errorsTables) nameOf(d *definition) string {
+	if et.o.Meta.View().Level() < meta.LevelRebuild { // older nodes know no other
 		return d.errorsBase()
 	}
-	filled := s.index().byTable
+	filled := et.definitions.index().byTable
 	for _, name := range errorsNames(d.errorsBase()) {
-		if t, err := s.o.Catalog.Table(name); err == nil && checkErrorsTable(t) == nil && len(filled[name]) == 0 {
+		if t, err := et.o.Catalog.Table(name); err == nil && checkErrorsTable(t) == nil && len(filled[name]) == 0 {
 			return name
 		}
 	}
-	return cmp.Or(s.freeErrorsName(d.errorsBase()), d.errorsBase())
+	return cmp.Or(et.freeErrorsName(d.errorsBase()), d.errorsBase())
+}
+
+func (et *errorsTables) of(d *definition) replay.ErrorsTable {
+	name := func() string { return et.nameOf(d) }
+	return replay.ErrorsTable{Meta: et.o.Meta, Catalog: et.o.Catalog, Tables: et.o.Tables, Name: name, Topic: d.Topic, Ingestion: cmp.Or(d.Refills, d.Name)}
 }
 
 // freeErrorsName returns "" if all names are taken.
-func (s *Service) freeErrorsName(base string) string {
-	filled := s.index().byTable
+func (et *errorsTables) freeErrorsName(base string) string {
+	filled := et.definitions.index().byTable
 	for _, name := range errorsNames(base) {
-		if _, err := s.o.Catalog.Table(name); err != nil && len(filled[name]) == 0 {
+		if _, err := et.o.Catalog.Table(name); err != nil && len(filled[name]) == 0 {
 			return name
 		}
 	}
@@ -64,27 +76,27 @@ func (s *Service) freeErrorsName(base string) string {
 
 // freeTableName renames the errors table that has the name of a new member's table, if other members of its pattern write to it. For
 // any other definition that is left to a person, since readers know the errors table by its name.
-func (s *Service) freeTableName(ctx context.Context, d *definition) error {
-	t := s.tableOf(d)
-	free, err := s.planFreeName(ctx, d)
+func (et *errorsTables) freeTableName(ctx context.Context, d *definition) error {
+	t := et.definitions.tableOf(d)
+	free, err := et.planFreeName(ctx, d)
 	if err != nil || free == "" || t == nil {
 		return err
 	}
-	s.o.Audit(ctx, "rename errors table to "+free, d.Name, d.auditDetail())
-	return s.o.Catalog.Rename(ctx, map[*tablecatalog.Table]string{t: free})
+	et.o.Audit(ctx, "rename errors table to "+free, d.Name, d.auditDetail())
+	return et.o.Catalog.Rename(ctx, map[*tablecatalog.Table]string{t: free})
 }
 
-// planFreeName returns the name that [Service.freeTableName] gives the errors table, or "".
-func (s *Service) planFreeName(ctx context.Context, d *definition) (string, error) {
-	x := s.index()
+// planFreeName returns the name that [errorsTables.freeTableName] gives the errors table, or "".
+func (et *errorsTables) planFreeName(ctx context.Context, d *definition) (string, error) {
+	x := et.definitions.index()
 	base := withoutErrorsNumber(d.Table)
 	owners := x.byErrors[base]
-	t := s.tableOf(d)
+	t := et.definitions.tableOf(d)
 	if t == nil || len(owners) == 0 || len(x.byTable[d.Table]) > 0 || checkErrorsTable(t) != nil {
 		return "", nil
 	}
-	free := s.freeErrorsName(base)
-	if free == "" || s.o.Meta.View().Level() < meta.LevelRebuild {
+	free := et.freeErrorsName(base)
+	if free == "" || et.o.Meta.View().Level() < meta.LevelRebuild {
 		return "", invalid("table %q is the errors table of another ingestion", d.Table)
 	}
 	isForeign := func(owner *definition) bool {

@@ -1,7 +1,6 @@
 package ingest
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,12 +20,7 @@ const maxRejectedBytes = arrowbatch.MaxBytes - 64<<10
 // errRejectedBefore keeps a record that fits now out of the table, or a replay would store it a second time.
 var errRejectedBefore = errors.New("it did not fit when it was first read")
 
-func (w *worker) errorsTable() replay.ErrorsTable { return w.service.errorsTableOf(w.def) }
-
-func (s *Service) errorsTableOf(d *definition) replay.ErrorsTable {
-	name := func() string { return s.errorsTable(d) }
-	return replay.ErrorsTable{Meta: s.o.Meta, Catalog: s.o.Catalog, Tables: s.o.Tables, Name: name, Topic: d.Topic, Ingestion: cmp.Or(d.Refills, d.Name)}
-}
+func (w *worker) errorsTable() replay.ErrorsTable { return w.errorsTables.of(w.def) }
 
 func checkErrorsTable(t *tablecatalog.Table) error {
 	if !replay.IsErrorsTable(t) {

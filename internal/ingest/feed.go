@@ -22,11 +22,20 @@ import (
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
+// Reads tells those who read a table what its ingestions have not stored.
+type Reads struct {
+	o           *Options
+	definitions *definitions
+	progresses  *progresses
+	host        *Host
+	searches    *restSearches
+}
+
 // feed tells the readers of a table about one of its ingestions.
 type feed struct {
-	service *Service
-	def     *definition
-	table   *tablecatalog.Table
+	reads *Reads
+	def   *definition
+	table *tablecatalog.Table
 	// These are as the metadata has them at index.
 	index        uint64
 	saved        progress
@@ -42,19 +51,25 @@ type explainedMisfits struct {
 	byColumn map[int32]int64
 }
 
+// Close ends the searches of the column _rest that reads have started, and waits for them.
+func (rd *Reads) Close(context.Context) error {
+	rd.searches.close()
+	return nil
+}
+
 // Feeds implements [tableservice.Feeder].
-func (s *Service) Feeds(view *meta.State, t *tablecatalog.Table) (feeds []tableservice.Feed) {
-	x := s.index()
+func (rd *Reads) Feeds(view *meta.State, t *tablecatalog.Table) (feeds []tableservice.Feed) {
+	x := rd.definitions.index()
 	var all []*feed
 	for _, d := range x.byTable[t.Name] {
-		f := &feed{service: s, def: d, table: t, hasOwner: s.o.Owner(view, d.Name) != supervisor.NoOwner, pausedMirror: pausedMirror(view, d)}
+		f := &feed{reads: rd, def: d, table: t, hasOwner: rd.o.Owner(view, d.Name) != supervisor.NoOwner, pausedMirror: pausedMirror(view, d)}
 		f.index = view.Index()
 		f.saved = progressWithProblems(view, d)
 		feeds = append(feeds, tableservice.Feed{Sources: x.sourceTables(d), Problems: f.problems, DeleteProblems: f.deleteProblems, Lag: f.lag})
 		all = append(all, f)
 	}
-	if hasRest(t) && !s.o.Catalog.IsView(t.ID) { // a view has the warnings of its sources
-		feeds = append(feeds, s.restFeed(t, all))
+	if hasRest(t) && !rd.o.Catalog.IsView(t.ID) { // a view has the warnings of its sources
+		feeds = append(feeds, rd.searches.feed(t, all))
 	}
 	return feeds
 }
@@ -91,7 +106,7 @@ func pausedMirror(view *meta.State, d *definition) string {
 }
 
 func (f *feed) lag(ctx context.Context) jobapi.Lag {
-	return f.service.measure(ctx, f.def).Lag
+	return f.reads.progresses.measure(ctx, f.def).Lag
 }
 
 func (f *feed) problems(context.Context) []tableservice.Problem {
@@ -115,7 +130,7 @@ func (f *feed) deleteProblems() []tableservice.Problem {
 
 // counts may be zero if there are no errors, missed records or caveats.
 func (f *feed) counts() (protocol.IngestionCounts, caveatCounts) {
-	if w := f.service.trackingWorker(f.def); w != nil {
+	if w := f.reads.progresses.trackingWorker(f.def); w != nil {
 		return w.tracker.counts()
 	}
 	saved := f.latestSaved()
@@ -124,7 +139,7 @@ func (f *feed) counts() (protocol.IngestionCounts, caveatCounts) {
 
 // latestSaved is [progressWithProblems] as of now. A worker may have saved and ended since the feed was made.
 func (f *feed) latestSaved() progress {
-	if view := f.service.o.Meta.View(); view.Index() != f.index {
+	if view := f.reads.o.Meta.View(); view.Index() != f.index {
 		return progressWithProblems(view, f.def)
 	}
 	return f.saved
@@ -133,8 +148,8 @@ func (f *feed) latestSaved() progress {
 // delays says why the table gets no new rows.
 func (f *feed) delays() []tableservice.Problem {
 	d := f.def
-	isFailing := f.saved.Failure != "" && f.saved.Failed == d.Version && !f.saved.Rebuilding
-	if w, found := f.service.workers.Get(d.Name); found && w.def.Version == d.Version {
+	isFailing := f.saved.isFailing(d)
+	if w, found := f.reads.host.workers.Get(d.Name); found && w.def.Version == d.Version {
 		isFailing = slices.ContainsFunc(w.job.Failures(), func(f supervisor.Failure) bool { return !errors.Is(f.Err, errRebuilding) })
 	}
 	const format = "table %q may be out of date, because %s %q is %s; see 'tidemark %s describe %[3]s'"
@@ -152,7 +167,7 @@ func (f *feed) delays() []tableservice.Problem {
 	return []tableservice.Problem{p}
 }
 
-func (f *feed) isVisible(ctx context.Context) bool { return f.service.isVisible(ctx, f.def) }
+func (f *feed) isVisible(ctx context.Context) bool { return f.reads.definitions.isVisible(ctx, f.def) }
 
 func mayDescribeCluster(ctx context.Context) bool {
 	return auth.Allowed(ctx, auth.Describe, auth.Cluster())
@@ -163,7 +178,7 @@ func mayDescribeCluster(ctx context.Context) bool {
 func (f *feed) misfits() (byColumn map[int32]int64, wroteRest bool) {
 	var misfits []convert.Misfits
 	var paths []protocol.RestPath
-	if w := f.service.trackingWorker(f.def); w != nil {
+	if w := f.reads.progresses.trackingWorker(f.def); w != nil {
 		misfits, paths = w.tracker.rest()
 	} else {
 		saved := f.latestSaved()
@@ -197,8 +212,8 @@ func columnOf(t *tablecatalog.Table, m convert.MisfitField) (id int32, found boo
 }
 
 // textWarning names the columns of a definition's table that keep or compare numbers as text.
-func (s *Service) textWarning(d *definition, p progress) string {
-	t := s.tableOf(d)
+func (ck *checker) textWarning(d *definition, p progress) string {
+	t := ck.definitions.tableOf(d)
 	if t == nil {
 		return ""
 	}

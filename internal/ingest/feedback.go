@@ -51,16 +51,16 @@ func (x definitionIndex) derivesFrom(topic string, tables writtenTables) bool {
 }
 
 // checkFeedback refuses a definition that would read its own rows.
-func (s *Service) checkFeedback(d *definition) error {
-	if s.index().derivesFrom(d.Topic, tablesOf(d)) {
+func (ds *definitions) checkFeedback(d *definition) error {
+	if ds.index().derivesFrom(d.Topic, tablesOf(d)) {
 		return invalid("topic %q is a changelog that shows what is written to table %q, so the ingestion would read its own rows again and again", d.Topic, d.Table)
 	}
 	return nil
 }
 
 // withoutFeedback leaves out the members that would read what a pattern's members write, whether those exist already or are new.
-func (s *Service) withoutFeedback(pattern *definition, members []*definition) []*definition {
-	x := s.index()
+func (ds *definitions) withoutFeedback(pattern *definition, members []*definition) []*definition {
+	x := ds.index()
 	if !slices.ContainsFunc(members, func(m *definition) bool { return x.isChangelog(m.Topic) }) {
 		return members
 	}

@@ -36,19 +36,19 @@ func (d *definition) hasLostName(view *meta.State) bool {
 }
 
 // followTable returns a definition for the table's new name or its successor, or nil if there is none.
-func (s *Service) followTable(d *definition) *definition {
-	if !d.hasLostName(s.o.Meta.View()) {
+func (ds *definitions) followTable(d *definition) *definition {
+	if !d.hasLostName(ds.o.Meta.View()) {
 		return nil
 	}
 	following := *d
-	if t, err := s.o.Catalog.ByID(d.TableID); err == nil {
+	if t, err := ds.o.Catalog.ByID(d.TableID); err == nil {
 		if t.Lifecycle.Phase != tablecatalog.Retired {
 			following.setTableName(t.Name)
 			return &following
 		}
 		following.setTableName(t.Lifecycle.Owner)
 	}
-	successor, err := s.o.Catalog.Table(following.Table)
+	successor, err := ds.o.Catalog.Table(following.Table)
 	if err != nil {
 		return nil
 	}
@@ -111,17 +111,13 @@ func (d *definition) adoptShape(t *tablecatalog.Table, renames routing.Renames) 
 }
 
 // SaveProgress implements [rebuild.Filler].
-func (s *Service) SaveProgress(ctx context.Context, table meta.TableID) {
-	for _, w := range s.workers.Workers() {
-		if w.def.TableID == table {
-			w.save(ctx)
-		}
-	}
+func (rf *Refills) SaveProgress(ctx context.Context, table meta.TableID) {
+	rf.host.saveProgress(ctx, table)
 }
 
 // CheckSettled implements [rebuild.Filler].
-func (s *Service) CheckSettled(table meta.TableID, stored []arrowbatch.Source) error {
-	view := s.o.Meta.View()
+func (rf *Refills) CheckSettled(table meta.TableID, stored []arrowbatch.Source) error {
+	view := rf.o.Meta.View()
 	for _, name := range jobrecord.Names(view, definitionPrefix) {
 		d, err := loadDefinition(view, name)
 		if err != nil || d.TableID != table {
@@ -134,7 +130,7 @@ func (s *Service) CheckSettled(table meta.TableID, stored []arrowbatch.Source) e
 		if err != nil {
 			return err
 		}
-		if !p.covers(d.Source, stored) && !s.repeatsAfterSwap(d, p) {
+		if !p.covers(d.Source, stored) && !rf.repeatsAfterSwap(d, p) {
 			return tableservice.Errorf(tableservice.Aborted,
 				"the swap waits until ingestion %q has stored all of the records that it has begun with; if it is paused, resume it", name)
 		}
@@ -145,8 +141,8 @@ func (s *Service) CheckSettled(table meta.TableID, stored []arrowbatch.Source) e
 // repeatsAfterSwap reports whether an ingestion is held up until the swap, and may then apply records a second time. After a crash,
 // merged partitions can put a record that needs the rebuild before some that are stored, so that the progress never passes those.
 // Changes that are applied again in their order give the same rows.
-func (s *Service) repeatsAfterSwap(d *definition, p progress) bool {
-	t, err := s.o.Catalog.ByID(d.TableID)
+func (rf *Refills) repeatsAfterSwap(d *definition, p progress) bool {
+	t, err := rf.o.Catalog.ByID(d.TableID)
 	isHeldUp := p.Failed == d.Version && (p.Rebuilding || p.Blocked != nil)
 	return err == nil && isHeldUp && d.Format == protocol.FormatDebezium && len(t.Options.Aggregates) == 0
 }

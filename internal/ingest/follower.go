@@ -26,7 +26,7 @@ const (
 type follower struct {
 	run    *run
 	worker *worker
-	o      *Options    // the service's
+	o      *Options
 	def    *definition // the worker's
 	log    *slog.Logger
 

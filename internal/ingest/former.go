@@ -54,61 +54,61 @@ func loadRetired(view *meta.State, key string) (d *definition, found bool) {
 }
 
 // mayHaveErrors reports whether a definition's topic and errors table exist.
-func (s *Service) mayHaveErrors(d *definition) bool {
-	_, hasTopic := s.o.Meta.View().TopicByID(d.TopicID)
-	_, err := s.o.Catalog.Table(s.errorsTable(d))
+func (et *errorsTables) mayHaveErrors(d *definition) bool {
+	_, hasTopic := et.o.Meta.View().TopicByID(d.TopicID)
+	_, err := et.o.Catalog.Table(et.nameOf(d))
 	return hasTopic && err == nil
 }
 
 // retire removes a definition, and keeps a copy for the next ingestion of its topic into its table, which can then replay its
 // errors. It also removes the copies that nobody can use any more.
-func (s *Service) retire(ctx context.Context, d *definition) error {
-	s.detachUnresolved(d)
-	if err := s.remove(ctx, d); err != nil {
+func (st *starter) retire(ctx context.Context, d *definition) error {
+	st.detachUnresolved(d)
+	if err := st.definitions.remove(ctx, d); err != nil {
 		return err
 	}
-	view := s.o.Meta.View()
-	if view.Level() < meta.LevelRebuild || !s.mayHaveErrors(d) {
+	view := st.o.Meta.View()
+	if view.Level() < meta.LevelRebuild || !st.errorsTables.mayHaveErrors(d) {
 		return nil
 	}
 	var commands []meta.Command
 	for key := range view.List(retiredPrefix) {
-		if retired, found := loadRetired(view, key); found && !s.mayHaveErrors(retired) {
+		if retired, found := loadRetired(view, key); found && !st.errorsTables.mayHaveErrors(retired) {
 			commands = append(commands, meta.DeleteKv{Key: key})
 		}
 	}
 	commands = append(commands, jobrecord.Put(d.retiredKey(), d))
-	_, err := s.o.Meta.Propose(ctx, commands...)
+	_, err := st.o.Meta.Propose(ctx, commands...)
 	return err
 }
 
 // succeed lets a definition that starts at some positions inherit from its previous version, or from a deleted one if it is new.
 // It returns the metadata keys that are obsolete once the definition is stored.
-func (s *Service) succeed(ctx context.Context, d, previous *definition, start []position) (obsolete []string) {
-	view := s.o.Meta.View()
+func (st *starter) succeed(ctx context.Context, d, previous *definition, start []position) (obsolete []string) {
+	view := st.o.Meta.View()
 	if previous.Version != 0 {
 		if view.Level() >= meta.LevelRelease040 {
 			d.inherit(previous, start)
 		}
-		s.detachUnresolved(previous)
-		s.inheritUnresolved(ctx, d, previous, start)
+		st.detachUnresolved(previous)
+		st.inheritUnresolved(ctx, d, previous, start)
 		return previous.sourceKeys()
 	}
 	retired, found := loadRetired(view, d.retiredKey())
 	if !found {
 		return nil
 	}
-	if s.isCopyOf(d.TableID, retired.TableID) { // it was rebuilt while there was no ingestion to follow it
+	if st.isCopyOf(d.TableID, retired.TableID) { // it was rebuilt while there was no ingestion to follow it
 		retired.TableID = d.TableID
 	}
 	d.inherit(retired, start)
-	s.inheritUnresolved(ctx, d, retired, start)
+	st.inheritUnresolved(ctx, d, retired, start)
 	return []string{d.retiredKey()}
 }
 
 // isCopyOf reports whether rebuilds have copied the rows of an earlier table into one.
-func (s *Service) isCopyOf(id, earlier meta.TableID) bool {
-	t, err := s.o.Catalog.ByID(id)
+func (st *starter) isCopyOf(id, earlier meta.TableID) bool {
+	t, err := st.o.Catalog.ByID(id)
 	if err != nil {
 		return false
 	}

@@ -3,7 +3,11 @@ package ingest
 import (
 	"context"
 	"slices"
+	"time"
 
+	"golang.org/x/sync/semaphore"
+
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/placement/jobapi"
 	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/placement/jobs"
@@ -14,31 +18,60 @@ import (
 	"github.com/tidemark-io/tidemark/observe"
 )
 
-// Jobs returns the ingestions as jobs.
-func (s *Service) Jobs() jobs.Source { return s.workers }
+// transientTime is how long a failure that says nothing about the ingestion, such as a change of leader, lasts before it is reported.
+const transientTime = 10 * time.Second
 
-func (s *Service) assign(view *meta.State) (map[string]jobs.Assignment, error) {
+// Host runs the ingestions of one node.
+type Host struct {
+	o            *Options
+	definitions  *definitions
+	errorsTables *errorsTables
+	progresses   *progresses
+	starter      *starter
+
+	// memory bounds the records that the workers hold.
+	memory  *semaphore.Weighted
+	workers *jobs.Runner[string, *worker]
+}
+
+func (h *Host) newRunner() *jobs.Runner[string, *worker] {
+	return jobs.NewRunner(h.o.NodeID, supervisor.Options{
+		Clock:        supervisor.Clock{Now: h.o.Now},
+		Log:          h.o.Log,
+		Backoff:      backoff.Policy{Min: 50 * time.Millisecond, Max: 3 * time.Second},
+		Transient:    tablejob.IsTransient,
+		TransientFor: transientTime,
+	}, jobs.Kind[string, *worker]{
+		Name: "ingestion", Assign: h.assign, AssignChanged: h.assignChanged, Start: h.start,
+		Describe: h.describeJob, Observe: (*worker).status, Measure: h.measureJob,
+	})
+}
+
+// Jobs returns the ingestions as jobs.
+func (h *Host) Jobs() jobs.Source { return h.workers }
+
+func (h *Host) assign(view *meta.State) (map[string]jobs.Assignment, error) {
 	assigned := map[string]jobs.Assignment{}
 	for _, name := range jobrecord.Names(view, definitionPrefix) {
-		assigned[name] = s.assignment(view, name)
+		assigned[name] = h.assignment(view, name)
 	}
 	return assigned, nil
 }
 
 // assignChanged returns the ingestions whose definitions have changed, and those whose tables were created, renamed or dropped.
-func (s *Service) assignChanged(earlier, view *meta.State) (map[string]jobs.Assignment, error) {
+func (h *Host) assignChanged(earlier, view *meta.State) (map[string]jobs.Assignment, error) {
 	assigned := map[string]jobs.Assignment{}
 	for _, name := range jobrecord.ChangedNames(earlier, view, definitionPrefix) {
-		assigned[name] = s.assignment(view, name)
+		assigned[name] = h.assignment(view, name)
 	}
 	for id := range view.ChangedTables(earlier) {
 		before, after := tableName(earlier, id), tableName(view, id)
 		if before == after {
 			continue
 		}
-		x := s.index() // if it is newer than view, the next call has the definitions that differ
+		x := h.definitions.index() // if it is newer than view, the next call has the definitions that differ
 		for _, d := range slices.Concat(x.byTableID[id], x.byTable[before], x.byTable[after]) {
-			assigned[d.Name] = s.assignment(view, d.Name)
+			assigned[d.Name] = h.assignment(view, d.Name)
 		}
 	}
 	return assigned, nil
@@ -53,39 +86,39 @@ func tableName(view *meta.State, id meta.TableID) string {
 }
 
 // assignment is Idle for an ingestion that does not exist.
-func (s *Service) assignment(view *meta.State, name string) jobs.Assignment {
+func (h *Host) assignment(view *meta.State, name string) jobs.Assignment {
 	stored, exists := view.Get(definitionPrefix + name)
 	version := stored.Version
-	if w, found := s.workers.Get(name); found && version == w.def.Version && (w.def.hasLostName(view) || w.def.isAbandoned(view)) {
+	if w, found := h.workers.Get(name); found && version == w.def.Version && (w.def.hasLostName(view) || w.def.isAbandoned(view)) {
 		version = ^version // a new worker deals with that
 	}
-	return jobs.Assignment{Version: version, Owner: s.o.Owner(view, name), Idle: !exists}
+	return jobs.Assignment{Version: version, Owner: h.o.Owner(view, name), Idle: !exists}
 }
 
-func (s *Service) start(view *meta.State, name string, job *supervisor.Job) (*worker, error) {
+func (h *Host) start(view *meta.State, name string, job *supervisor.Job) (*worker, error) {
 	d, err := loadDefinition(view, name)
 	if err != nil {
 		return nil, err
 	}
-	return newWorker(s, d, job), nil
+	return h.newWorker(d, job), nil
 }
 
 // describeJob calls an ingestion failing that a record has paused, since nobody has asked for that pause.
-func (s *Service) describeJob(ctx context.Context, view *meta.State, name string) (jobs.Description, error) {
+func (h *Host) describeJob(ctx context.Context, view *meta.State, name string) (jobs.Description, error) {
 	d, err := loadDefinition(view, name)
 	if err != nil {
 		return jobs.Description{}, err
 	}
-	job := jobs.Description{Name: name, MayDescribe: s.isVisible(ctx, d), MayRead: d.Topics != "" || auth.Allowed(ctx, auth.Read, auth.Topic(d.Topic))}
+	job := jobs.Description{Name: name, MayDescribe: h.definitions.isVisible(ctx, d), MayRead: d.Topics != "" || auth.Allowed(ctx, auth.Read, auth.Topic(d.Topic))}
 	job.Topic = d.Topic
-	job.Sources = s.index().sourceTables(d)
+	job.Sources = h.definitions.index().sourceTables(d)
 	switch {
 	case d.Paused && d.isReplaying(): // a replay goes on during a pause
 	case d.Paused && d.Obstacle != nil:
 		job.Status = jobs.Failing("paused by a record: %s", d.Obstacle.Reason)
 	case d.Paused:
 		job.Status.State = jobapi.Paused
-	case s.o.Owner(view, name) == supervisor.NoOwner:
+	case h.o.Owner(view, name) == supervisor.NoOwner:
 		job.Status = jobs.Failing(tablejob.NoOwnerReason)
 	}
 	return job, nil
@@ -102,13 +135,13 @@ func (w *worker) status() jobapi.Status {
 	return jobs.Failing("%s", p.Failure)
 }
 
-func (s *Service) measureJob(ctx context.Context, w *worker) jobapi.Status {
-	return s.measure(ctx, w.def)
+func (h *Host) measureJob(ctx context.Context, w *worker) jobapi.Status {
+	return h.progresses.measure(ctx, w.def)
 }
 
 // States describes the ingestions that this node runs, without I/O.
-func (s *Service) States() (states []observe.IngestionState) {
-	for _, w := range s.workers.Workers() {
+func (h *Host) States() (states []observe.IngestionState) {
+	for _, w := range h.workers.Workers() {
 		p, loaded := w.report()
 		if !loaded {
 			continue
@@ -121,20 +154,20 @@ func (s *Service) States() (states []observe.IngestionState) {
 	return states
 }
 
-// trackingWorker returns the worker whose progress may be ahead of the saved one, or nil. Just after a change of the definition, such
-// as a pause, that is still the worker of the previous version.
-func (s *Service) trackingWorker(d *definition) *worker {
-	if w, found := s.tracking.Load(d.Name); found && w.(*worker).def.Source == d.Source {
-		return w.(*worker)
+// expedite makes those of the ingestions that run on this node store their next rounds without waiting for more records.
+func (h *Host) expedite(definitions ...*definition) {
+	for _, d := range definitions {
+		if w, found := h.workers.Get(d.Name); found {
+			supervisor.Wake(w.awaited)
+		}
 	}
-	return nil
 }
 
-// progressOf returns the newest progress that this node knows.
-func (s *Service) progressOf(d *definition) (progress, error) {
-	if w := s.trackingWorker(d); w != nil {
-		p, _ := w.report()
-		return p, nil
+// saveProgress stores the progress of this node's ingestions into a table.
+func (h *Host) saveProgress(ctx context.Context, table meta.TableID) {
+	for _, w := range h.workers.Workers() {
+		if w.def.TableID == table {
+			w.save(ctx)
+		}
 	}
-	return loadProgress(s.o.Meta.View(), d)
 }

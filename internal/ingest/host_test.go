@@ -27,7 +27,7 @@ func TestOnlyTheIngestionsThatAChangeTouchesAreAssignedAgain(t *testing.T) {
 			_, err := log.Do(t.Context(), c)
 			require.NoError(t, err)
 		}
-		assigned, err := s.assignChanged(earlier, log.View())
+		assigned, err := s.Host.assignChanged(earlier, log.View())
 		require.NoError(t, err)
 		earlier = log.View()
 		return assigned
@@ -59,11 +59,11 @@ func TestUnsavedProgressStaysVisibleWhileAWorkerIsReplaced(t *testing.T) {
 		_, err := log.Do(t.Context(), jobrecord.Put(d.progressKey(), progress{}))
 		require.NoError(t, err)
 		var w *worker
-		require.NoError(t, s.workers.Supervisor.Reconcile(map[string]uint64{d.Name: d.Version}, func(_ string, job *supervisor.Job) (*worker, error) {
-			w = newWorker(s, d, job)
+		require.NoError(t, s.Host.workers.Supervisor.Reconcile(map[string]uint64{d.Name: d.Version}, func(_ string, job *supervisor.Job) (*worker, error) {
+			w = s.Host.newWorker(d, job)
 			return w, nil
 		}))
-		stop := func() { require.NoError(t, s.workers.Close(t.Context())) }
+		stop := func() { require.NoError(t, s.Host.workers.Close(t.Context())) }
 		defer stop()
 		synctest.Wait()
 		paths := []protocol.RestPath{{Path: "amount", Values: 1}}
@@ -71,18 +71,18 @@ func TestUnsavedProgressStaysVisibleWhileAWorkerIsReplaced(t *testing.T) {
 
 		changed := *d
 		changed.Version++
-		read := &feed{service: s, def: &changed, index: log.View().Index()}
+		read := &feed{reads: s.Reads, def: &changed, index: log.View().Index()}
 		expect := func(when string) {
 			_, wroteRest := read.misfits()
 			require.True(t, wroteRest, when)
-			p, err := s.progressOf(&changed)
+			p, err := s.progresses.of(&changed)
 			require.NoError(t, err)
 			require.Equal(t, paths, p.RestPaths, when)
 		}
 		expect("before the worker of the previous version has saved")
 		restarted := changed
 		restarted.Source++
-		require.Nil(t, s.trackingWorker(&restarted), "a start at another place has a progress of its own")
+		require.Nil(t, s.progresses.trackingWorker(&restarted), "a start at another place has a progress of its own")
 		stop()
 		expect("after its last save, for a read that began before")
 	})

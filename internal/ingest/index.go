@@ -25,9 +25,6 @@ type indexCache struct {
 	latest definitionIndex
 }
 
-// index describes the metadata as this node knows it now.
-func (s *Service) index() definitionIndex { return s.indexes.of(s.o.Meta) }
-
 func (c *indexCache) of(log *meta.Log) definitionIndex {
 	c.mu.Lock()
 	defer c.mu.Unlock()

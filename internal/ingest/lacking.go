@@ -35,6 +35,7 @@ var errAllFound = errors.New("all columns were found")
 // restSearches finds the columns that lack values which are in the column _rest. Only the rows can tell, since they outlive their
 // ingestion, expire, and may be older than a column. An ingestion's misfits count until a search has seen their rows.
 type restSearches struct {
+	o       *Options
 	life    context.Context
 	stop    context.CancelFunc
 	running sync.WaitGroup
@@ -66,18 +67,16 @@ type restSearch struct {
 	wasQuick bool
 }
 
-func newRestSearches() *restSearches {
+func newRestSearches(o *Options) *restSearches {
 	life, stop := context.WithCancel(context.Background())
-	return &restSearches{life: life, stop: stop, byTable: map[meta.TableID]*restSearch{}}
+	return &restSearches{o: o, life: life, stop: stop, byTable: map[meta.TableID]*restSearch{}}
 }
 
-// StopSearches ends the searches that the reads of tables have started, and waits for them.
-func (s *Service) StopSearches(context.Context) error {
-	s.searches.mu.Lock()
-	s.searches.stop()
-	s.searches.mu.Unlock()
-	s.searches.running.Wait()
-	return nil
+func (rs *restSearches) close() {
+	rs.mu.Lock()
+	rs.stop()
+	rs.mu.Unlock()
+	rs.running.Wait()
 }
 
 func hasRest(t *tablecatalog.Table) bool {
@@ -85,13 +84,13 @@ func hasRest(t *tablecatalog.Table) bool {
 	return found && fields[0].Type.ID() == arrow.STRING
 }
 
-// restFeed has the problems of a table's columns. feeds are all its ingestions.
-func (s *Service) restFeed(t *tablecatalog.Table, feeds []*feed) tableservice.Feed {
+// feed has the problems of a table's columns. feeds are all its ingestions.
+func (rs *restSearches) feed(t *tablecatalog.Table, feeds []*feed) tableservice.Feed {
 	return tableservice.Feed{
 		Lag: func(context.Context) jobapi.Lag { return jobapi.Lag{Records: new(int64(0))} },
 		Problems: func(ctx context.Context) (problems []tableservice.Problem) {
 			newest := t.Newest()
-			for _, id := range s.lackingColumns(ctx, t, feeds) {
+			for _, id := range rs.lackingColumns(ctx, t, feeds) {
 				if at := slices.Index(newest.Fields, id); at >= 0 {
 					column := newest.Schema.Field(at).Name
 					message := fmt.Sprintf("column %q of table %q lacks values that did not fit its type; they are in the column _rest", column, t.Name)
@@ -103,7 +102,7 @@ func (s *Service) restFeed(t *tablecatalog.Table, feeds []*feed) tableservice.Fe
 	}
 }
 
-func (s *Service) lackingColumns(ctx context.Context, t *tablecatalog.Table, feeds []*feed) []int32 {
+func (rs *restSearches) lackingColumns(ctx context.Context, t *tablecatalog.Table, feeds []*feed) []int32 {
 	basis := restBasis{versions: len(t.Versions)}
 	mayHaveRest := len(feeds) == 0
 	misfits := map[int32]int64{}
@@ -122,7 +121,7 @@ func (s *Service) lackingColumns(ctx context.Context, t *tablecatalog.Table, fee
 	if !mayHaveRest {
 		return nil
 	}
-	search, done, began := s.searchIfDue(t, basis, misfits)
+	search, done, began := rs.searchIfDue(t, basis, misfits)
 	if done != nil {
 		ctx, cancel := context.WithDeadline(ctx, began.Add(searchWait))
 		defer cancel()
@@ -131,8 +130,8 @@ func (s *Service) lackingColumns(ctx context.Context, t *tablecatalog.Table, fee
 		case <-ctx.Done():
 		}
 	}
-	s.searches.mu.Lock()
-	defer s.searches.mu.Unlock()
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
 	return search.suspects(t, misfits)
 }
 
@@ -150,20 +149,19 @@ func (r *restSearch) suspects(t *tablecatalog.Table, misfits map[int32]int64) []
 }
 
 // searchIfDue returns a table's state, and the end and start of a running search that reads should wait for.
-func (s *Service) searchIfDue(t *tablecatalog.Table, basis restBasis, misfits map[int32]int64) (_ *restSearch, done <-chan struct{}, began time.Time) {
-	all := s.searches
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	r := all.byTable[t.ID]
+func (rs *restSearches) searchIfDue(t *tablecatalog.Table, basis restBasis, misfits map[int32]int64) (_ *restSearch, done <-chan struct{}, began time.Time) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	r := rs.byTable[t.ID]
 	if r == nil {
-		view := s.o.Meta.View()
-		maps.DeleteFunc(all.byTable, func(id meta.TableID, _ *restSearch) bool { return tableName(view, id) == "" })
+		view := rs.o.Meta.View()
+		maps.DeleteFunc(rs.byTable, func(id meta.TableID, _ *restSearch) bool { return tableName(view, id) == "" })
 		r = &restSearch{}
-		all.byTable[t.ID] = r
+		rs.byTable[t.ID] = r
 	}
 	isNew := r.basis != basis
 	isPausing := time.Now().Before(r.notBefore) && (!isNew || !r.wasQuick)
-	if r.done == nil && !isPausing && all.life.Err() == nil {
+	if r.done == nil && !isPausing && rs.life.Err() == nil {
 		wanted := t.Newest().Fields
 		if !isNew {
 			wanted = r.suspects(t, misfits)
@@ -172,7 +170,7 @@ func (s *Service) searchIfDue(t *tablecatalog.Table, basis restBasis, misfits ma
 			r.began = time.Now()
 			r.done = make(chan struct{})
 			counts := maps.Clone(misfits)
-			all.running.Go(func() { s.runSearch(r, t, wanted, basis, counts) })
+			rs.running.Go(func() { rs.runSearch(r, t, wanted, basis, counts) })
 		}
 	}
 	if !isNew {
@@ -181,20 +179,20 @@ func (s *Service) searchIfDue(t *tablecatalog.Table, basis restBasis, misfits ma
 	return r, r.done, r.began
 }
 
-func (s *Service) runSearch(r *restSearch, t *tablecatalog.Table, wanted []int32, basis restBasis, misfits map[int32]int64) {
+func (rs *restSearches) runSearch(r *restSearch, t *tablecatalog.Table, wanted []int32, basis restBasis, misfits map[int32]int64) {
 	var found []int32
-	err := supervisor.Guard(s.o.Log, func() (err error) {
-		found, err = s.searchRest(t, wanted)
+	err := supervisor.Guard(rs.o.Log, func() (err error) {
+		found, err = rs.searchRest(t, wanted)
 		return err
 	})
-	s.searches.mu.Lock()
-	defer s.searches.mu.Unlock()
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
 	if err == nil {
 		r.basis = basis
 		r.misfits = misfits
 		r.lacking = found
 	} else {
-		s.o.Log.Debug("the column _rest was not searched", "table", t.Name, "error", err)
+		rs.o.Log.Debug("the column _rest was not searched", "table", t.Name, "error", err)
 	}
 	took := time.Since(r.began)
 	r.notBefore = time.Now().Add(max(searchInterval, searchPauseFactor*took))
@@ -204,11 +202,11 @@ func (s *Service) runSearch(r *restSearch, t *tablecatalog.Table, wanted []int32
 }
 
 // searchRest returns the columns that lack values. It ends early once it has found all that are wanted.
-func (s *Service) searchRest(t *tablecatalog.Table, wanted []int32) (found []int32, err error) {
-	ctx, cancel := context.WithTimeout(s.searches.life, searchTimeout)
+func (rs *restSearches) searchRest(t *tablecatalog.Table, wanted []int32) (found []int32, err error) {
+	ctx, cancel := context.WithTimeout(rs.life, searchTimeout)
 	defer cancel()
 	const allRows = int64(1) << 53 // a scan without a limit ends after some bytes
-	plan, err := s.o.Tables.Plans.Plan(ctx, t.Name, protocol.Selection{Filter: decode.RestColumn + " is not null", Limit: new(allRows)})
+	plan, err := rs.o.Tables.Plans.Plan(ctx, t.Name, protocol.Selection{Filter: decode.RestColumn + " is not null", Limit: new(allRows)})
 	if err != nil {
 		return nil, err
 	}
@@ -218,7 +216,7 @@ func (s *Service) searchRest(t *tablecatalog.Table, wanted []int32) (found []int
 		text, _ := changes.Apply(rest)
 		return text
 	}
-	err = s.o.Tables.Scans.Read(ctx, plan, func(rows arrow.RecordBatch, _ protocol.Batch) error {
+	err = rs.o.Tables.Scans.Read(ctx, plan, func(rows arrow.RecordBatch, _ protocol.Batch) error {
 		for name := range convert.LackingColumns(rows, withPresentNames) {
 			if at := newest.Schema.FieldIndices(name); len(at) > 0 && !slices.Contains(found, newest.Fields[at[0]]) {
 				found = append(found, newest.Fields[at[0]])

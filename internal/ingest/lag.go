@@ -6,11 +6,43 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/tidemark-io/tidemark/internal/placement/jobapi"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
+
+// progresses knows how far ingestions have read, and how far they have to go.
+type progresses struct {
+	o *Options
+	// tracking maps the name of an ingestion to the *worker that has loaded its progress and has yet to save it for the last time.
+	tracking sync.Map
+}
+
+// track makes a worker's progress the newest of its ingestion, until stop is called.
+func (ps *progresses) track(w *worker) (stop func()) {
+	ps.tracking.Store(w.def.Name, w)
+	return func() { ps.tracking.Delete(w.def.Name) }
+}
+
+// trackingWorker returns the worker whose progress may be ahead of the saved one, or nil. Just after a change of the definition, such
+// as a pause, that is still the worker of the previous version.
+func (ps *progresses) trackingWorker(d *definition) *worker {
+	if w, found := ps.tracking.Load(d.Name); found && w.(*worker).def.Source == d.Source {
+		return w.(*worker)
+	}
+	return nil
+}
+
+// of returns the newest progress that this node knows.
+func (ps *progresses) of(d *definition) (progress, error) {
+	if w := ps.trackingWorker(d); w != nil {
+		p, _ := w.report()
+		return p, nil
+	}
+	return loadProgress(ps.o.Meta.View(), d)
+}
 
 // backlog is where the partitions of a topic end. An end is -1 if its partition does not answer. The same goes for one that has
 // lost records, whose end says nothing about what is left to store.
@@ -22,8 +54,8 @@ type backlog struct {
 	mirrorErr  error
 }
 
-func (s *Service) backlogOf(ctx context.Context, d *definition) backlog {
-	topic, exists := s.o.Meta.View().TopicByID(d.TopicID)
+func (ps *progresses) backlogOf(ctx context.Context, d *definition) backlog {
+	topic, exists := ps.o.Meta.View().TopicByID(d.TopicID)
 	if !exists {
 		return backlog{}
 	}
@@ -35,11 +67,11 @@ func (s *Service) backlogOf(ctx context.Context, d *definition) backlog {
 		if d.Lost[bucket.Bucket] != "" {
 			return nil
 		}
-		held, err := s.o.Tables.Buckets.HeldEnd(ctx, bucket) // first, so that a transaction which ends meanwhile holds up nothing
+		held, err := ps.o.Tables.Buckets.HeldEnd(ctx, bucket) // first, so that a transaction which ends meanwhile holds up nothing
 		if err != nil {
 			return err
 		}
-		state, err := s.o.Tables.Buckets.BucketState(ctx, bucket)
+		state, err := ps.o.Tables.Buckets.BucketState(ctx, bucket)
 		if err == nil {
 			b.committed[bucket.Bucket] = state.HighWatermark
 			b.acknowledged[bucket.Bucket] = max(held, state.HighWatermark)
@@ -50,9 +82,9 @@ func (s *Service) backlogOf(ctx context.Context, d *definition) backlog {
 }
 
 // wholeBacklogOf also asks the topic's mirror. It does that first, so that records which are copied meanwhile are not missed.
-func (s *Service) wholeBacklogOf(ctx context.Context, d *definition) backlog {
-	unmirrored, err := s.o.MirrorLag(auth.WithoutSession(ctx), d.TopicID, d.Topic)
-	b := s.backlogOf(ctx, d)
+func (ps *progresses) wholeBacklogOf(ctx context.Context, d *definition) backlog {
+	unmirrored, err := ps.o.MirrorLag(auth.WithoutSession(ctx), d.TopicID, d.Topic)
+	b := ps.backlogOf(ctx, d)
 	b.unmirrored = unmirrored
 	b.mirrorErr = err
 	return b
@@ -78,9 +110,9 @@ func (b backlog) after(p progress) (lag int64, reason string) {
 }
 
 // measure asks the leaders of the topic's partitions. A pattern has no topic: its members are jobs of their own.
-func (s *Service) measure(ctx context.Context, d *definition) (status jobapi.Status) {
-	b := s.wholeBacklogOf(ctx, d)
-	p, err := s.progressOf(d)
+func (ps *progresses) measure(ctx context.Context, d *definition) (status jobapi.Status) {
+	b := ps.wholeBacklogOf(ctx, d)
+	p, err := ps.of(d)
 	if err != nil || len(b.acknowledged) == 0 {
 		return status
 	}

@@ -87,7 +87,7 @@ func (in input) lose(ctx context.Context, partition int32, finding string) error
 		maps.Copy(changed.Lost, w.def.Lost)
 		ctx, cancel := context.WithTimeout(ctx, saveTimeout)
 		defer cancel()
-		if err := w.service.store(ctx, &changed); err != nil {
+		if err := w.definitions.store(ctx, &changed); err != nil {
 			w.log.Debug("the loss of records was not saved", "partition", partition, "error", err)
 		}
 	}

@@ -32,12 +32,9 @@ func flattenedWarningOf(p progress) string {
 
 // warnOfUnorderedDeletes warns the creator of a definition with versioned deletes, unless its first records have log positions.
 // topic is nil for a pattern.
-func (s *Service) warnOfUnorderedDeletes(ctx context.Context, d definition, topic *meta.Topic, start []position) {
-	options := d.Options
-	if t := s.tableOf(&d); t != nil {
-		options = t.Options
-	}
-	if !options.VersionedDeletes || (topic != nil && s.hasLogPositions(ctx, d, topic, start)) {
+func (ck *checker) warnOfUnorderedDeletes(ctx context.Context, d definition, topic *meta.Topic, start []position) {
+	options := d.optionsIn(ck.definitions.tableOf(&d))
+	if !options.VersionedDeletes || (topic != nil && ck.hasLogPositions(ctx, d, topic, start)) {
 		return
 	}
 	warning.Add(ctx, "with --versioned-deletes, a delete needs a Debezium envelope with a log position or the row's version. Any other, such as "+
@@ -46,38 +43,38 @@ func (s *Service) warnOfUnorderedDeletes(ctx context.Context, d definition, topi
 }
 
 // hasLogPositions is false if the first records cannot be read.
-func (s *Service) hasLogPositions(ctx context.Context, d definition, topic *meta.Topic, start []position) bool {
+func (ck *checker) hasLogPositions(ctx context.Context, d definition, topic *meta.Topic, start []position) bool {
 	d.TopicID = topic.ID
-	_, e := s.firstEvent(ctx, d, start)
+	_, e := ck.firstEvent(ctx, d, start)
 	return e.Order().Position > 0
 }
 
 // firstFlattenedWarning is [flattenedWarningOf] for a definition that may not have stored a row yet.
-func (s *Service) firstFlattenedWarning(ctx context.Context, d definition, start []position) string {
+func (ck *checker) firstFlattenedWarning(ctx context.Context, d definition, start []position) string {
 	if d.Format == "" && len(d.Options.PrimaryKey) == 0 { // flattened events are not detected
 		return ""
 	}
-	if record, e := s.firstEvent(ctx, d, start); e.IsFlattened() && convert.MayDeferKeys(record) {
+	if record, e := ck.firstEvent(ctx, d, start); e.IsFlattened() && convert.MayDeferKeys(record) {
 		return flattenedWarning
 	}
 	return ""
 }
 
 // firstEvent returns the first record with a value. The event is zero if that cannot be read, or is not taken for Debezium's.
-func (s *Service) firstEvent(ctx context.Context, d definition, start []position) (record convert.Record, e convert.Event) {
+func (ck *checker) firstEvent(ctx context.Context, d definition, start []position) (record convert.Record, e convert.Event) {
 	if d.Format != "" && d.Format != protocol.FormatDebezium {
 		return record, e
 	}
 	ctx, cancel := context.WithTimeout(ctx, previewTimeout)
 	defer cancel()
-	w := &worker{service: s, o: &s.o, def: &d}
+	w := ck.dryWorker(&d)
 	records, err := input{worker: w}.first(ctx, start)
 	at := slices.IndexFunc(records, func(r convert.Record) bool { return r.Value != nil })
 	if err != nil || at < 0 {
 		return record, e
 	}
 	spec := protocol.IngestionSpec{Format: protocol.FormatDebezium, Subject: d.Subject, Options: d.Options}
-	c := convert.New(spec, s.o.Schemas, readReservation)
+	c := convert.New(spec, ck.o.Schemas, readReservation)
 	if isDetected, _ := c.IsDebezium(ctx, records, true); !isDetected && d.Format == "" { // the ingestion reports an error
 		return record, e
 	}

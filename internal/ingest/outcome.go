@@ -25,16 +25,16 @@ type Outcome struct {
 	RestPaths []protocol.RestPath
 }
 
-func (s *Service) outcomeOf(ctx context.Context, definitions []*definition, spans []Span, contentOf func(index int) convert.Record) (Outcome, error) {
+func (ws *Waits) outcomeOf(ctx context.Context, definitions []*definition, spans []Span, contentOf func(index int) convert.Record) (Outcome, error) {
 	all := Outcome{Rejected: map[int]bool{}}
 	for _, d := range definitions {
-		if err := s.findRejected(ctx, d, spans, all.Rejected); err != nil {
+		if err := ws.findRejected(ctx, d, spans, all.Rejected); err != nil {
 			return all, err
 		}
 	}
 	for _, d := range definitions {
 		own := Outcome{Rejected: all.Rejected}
-		if err := s.findRest(ctx, d, spans, contentOf, &own); err != nil {
+		if err := ws.findRest(ctx, d, spans, contentOf, &own); err != nil {
 			return all, err
 		}
 		if own.WithRest > all.WithRest {
@@ -44,13 +44,13 @@ func (s *Service) outcomeOf(ctx context.Context, definitions []*definition, span
 	return all, nil
 }
 
-func (s *Service) findRejected(ctx context.Context, d *definition, spans []Span, rejected map[int]bool) error {
-	if p, err := s.progressOf(d); err == nil && p.Errors == 0 {
+func (ws *Waits) findRejected(ctx context.Context, d *definition, spans []Span, rejected map[int]bool) error {
+	if p, err := ws.progresses.of(d); err == nil && p.Errors == 0 {
 		return nil
 	}
 	before := 0
 	for _, span := range spans {
-		offsets, err := s.errorsTableOf(d).OffsetsFrom(ctx, d.runID(), replay.Position{Partition: span.Partition, Offset: span.First})
+		offsets, err := ws.errorsTables.of(d).OffsetsFrom(ctx, d.runID(), replay.Position{Partition: span.Partition, Offset: span.First})
 		if err != nil {
 			return err
 		}
@@ -66,12 +66,12 @@ func (s *Service) findRejected(ctx context.Context, d *definition, spans []Span,
 
 // findRest decodes the records again for the columns that the table has now. A stored row does not name its record, and the
 // ingestion may run on another node.
-func (s *Service) findRest(ctx context.Context, d *definition, spans []Span, contentOf func(index int) convert.Record, o *Outcome) error {
-	table := s.tableOf(d)
+func (ws *Waits) findRest(ctx context.Context, d *definition, spans []Span, contentOf func(index int) convert.Record, o *Outcome) error {
+	table := ws.definitions.tableOf(d)
 	if table == nil || !table.Newest().Schema.HasField(decode.RestColumn) {
 		return nil
 	}
-	c := convert.New(d.IngestionSpec, s.o.Schemas, outcomeBytes)
+	c := convert.New(d.IngestionSpec, ws.o.Schemas, outcomeBytes)
 	c.SetTableOptions(table.Options)
 	var records []convert.Record
 	index := -1

@@ -3,8 +3,6 @@ package ingest
 import (
 	"context"
 	"time"
-
-	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
 )
 
 const (
@@ -60,13 +58,4 @@ func (p *pace) gather(ctx context.Context, first chunk, queue <-chan chunk, maxB
 	}
 	p.due = p.due.Add(roundInterval)
 	return chunks, false
-}
-
-// expedite makes those of the ingestions that run on this node store their next rounds without waiting for more records.
-func (s *Service) expedite(definitions ...*definition) {
-	for _, d := range definitions {
-		if w, found := s.workers.Get(d.Name); found {
-			supervisor.Wake(w.awaited)
-		}
-	}
 }

@@ -95,13 +95,13 @@ func (d *definition) checkPattern() error {
 
 // matches returns a new member for each topic that matches and that the caller may describe, whether it has one or not. The
 // changelogs of the pattern's own tables do not match.
-func (s *Service) matches(ctx context.Context, d *definition) ([]*definition, error) {
+func (ds *definitions) matches(ctx context.Context, d *definition) ([]*definition, error) {
 	pattern, err := d.compilePattern()
 	if err != nil {
 		return nil, err
 	}
 	var members []*definition
-	for topic := range s.o.Meta.View().Topics() {
+	for topic := range ds.o.Meta.View().Topics() {
 		match := pattern.FindStringSubmatchIndex(topic.Name)
 		if match == nil || topicview.InternalTopic(topic.Name) || !auth.Allowed(ctx, auth.Describe, auth.Topic(topic.Name)) {
 			continue
@@ -115,17 +115,17 @@ func (s *Service) matches(ctx context.Context, d *definition) ([]*definition, er
 		member.Table = withOneDot(string(pattern.ExpandString(nil, d.Table, topic.Name, match)))
 		members = append(members, member)
 	}
-	return s.withoutFeedback(d, members), nil
+	return ds.withoutFeedback(d, members), nil
 }
 
 // wouldReturn reports whether a definition is a member that its pattern would create again.
-func (s *Service) wouldReturn(d *definition) bool {
-	x := s.index()
+func (ds *definitions) wouldReturn(d *definition) bool {
+	x := ds.index()
 	if _, exists := x.view.Topic(d.Topic); !exists || d.Parent == nil || d.isOrphan(x.view) {
 		return false
 	}
 	pattern := x.byName[d.Parent.Name]
-	return pattern == nil || len(s.withoutFeedback(pattern, []*definition{d})) > 0
+	return pattern == nil || len(ds.withoutFeedback(pattern, []*definition{d})) > 0
 }
 
 // withOneDot makes a table's name of a topic's, in which only the first dot can separate a database. Two topics cannot differ
@@ -138,16 +138,12 @@ func withOneDot(name string) string {
 	return database + "." + strings.ReplaceAll(table, ".", "_")
 }
 
-func (s *Service) isCreator(ctx context.Context, d *definition) bool {
-	return s.o.Identities.Identify(auth.FromContext(ctx)).Principal == d.Creator.Principal
-}
-
 // checkNewPattern returns the members that a new pattern would have now.
-func (s *Service) checkNewPattern(ctx context.Context, d *definition, from protocol.Place) ([]*definition, error) {
+func (st *starter) checkNewPattern(ctx context.Context, d *definition, from protocol.Place) ([]*definition, error) {
 	if from.Offset != nil || from.Offsets != nil {
 		return nil, invalid("an offset belongs to one topic, and does not go with a pattern")
 	}
-	members, err := s.matches(ctx, d)
+	members, err := st.definitions.matches(ctx, d)
 	if err != nil {
 		return nil, err
 	}
@@ -158,15 +154,15 @@ func (s *Service) checkNewPattern(ctx context.Context, d *definition, from proto
 	if err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(checkPlace(from), s.checkAbsent(d), s.checkOptions(d), s.checkSubject(ctx, d), s.checkGroup(ctx, from.Group, members)); err != nil {
+	if err := cmp.Or(checkPlace(from), st.definitions.checkAbsent(d), st.checker.checkOptions(d), st.checker.checkSubject(ctx, d), st.checkGroup(ctx, from.Group, members)); err != nil {
 		return nil, err
 	}
-	return members, s.checkMemberCollisions(ctx, members)
+	return members, st.definitions.checkMemberCollisions(ctx, members)
 }
 
 // createPattern stores a pattern and the members that can be created now. Its worker reports the others, and keeps trying.
-func (s *Service) createPattern(ctx context.Context, d *definition, from protocol.Place) error {
-	members, err := s.checkNewPattern(ctx, d, from)
+func (st *starter) createPattern(ctx context.Context, d *definition, from protocol.Place) error {
+	members, err := st.checkNewPattern(ctx, d, from)
 	if err != nil {
 		return err
 	}
@@ -176,21 +172,21 @@ func (s *Service) createPattern(ctx context.Context, d *definition, from protoco
 			d.Pattern.Existing = append(d.Pattern.Existing, member.TopicID)
 		}
 	}
-	s.o.Audit(ctx, "create ingestion", d.Name, d.auditDetail())
-	if err := s.storeWithSource(ctx, d, nil); err != nil {
+	st.o.Audit(ctx, "create ingestion", d.Name, d.auditDetail())
+	if err := st.storeWithSource(ctx, d, nil); err != nil {
 		return err
 	}
 	// Now, so that a place such as the end is not later than the answer.
-	_, err = s.addMembers(ctx, d, nil)
+	_, err = st.addMembers(ctx, d, nil)
 	return err
 }
 
 // checkGroup refuses a group, unless it is "", that has read none of a pattern's topics. Its name is then probably wrong.
-func (s *Service) checkGroup(ctx context.Context, group string, members []*definition) error {
+func (st *starter) checkGroup(ctx context.Context, group string, members []*definition) error {
 	if group == "" {
 		return nil
 	}
-	committed, err := s.committedOffsets(ctx, group)
+	committed, err := st.committedOffsets(ctx, group)
 	if err == nil && !slices.ContainsFunc(members, func(m *definition) bool { return len(committed[m.Topic]) > 0 }) {
 		return invalid("group %.300q has committed no offset for a topic that matches", group)
 	}
@@ -199,15 +195,15 @@ func (s *Service) checkGroup(ctx context.Context, group string, members []*defin
 
 // addMembers creates the members that a pattern lacks, except for the topics that job, which may be nil, says to back off from.
 // It returns the result for each topic that still has none.
-func (s *Service) addMembers(ctx context.Context, d *definition, job *supervisor.Job) (missing map[string]error, err error) {
-	members, err := s.matches(ctx, d)
+func (st *starter) addMembers(ctx context.Context, d *definition, job *supervisor.Job) (missing map[string]error, err error) {
+	members, err := st.definitions.matches(ctx, d)
 	if err != nil {
 		return nil, err
 	}
 	missing = map[string]error{}
 	for _, member := range members {
 		part := "topic " + member.Topic
-		if s.checkAbsent(member) != nil {
+		if st.definitions.checkAbsent(member) != nil {
 			continue
 		}
 		if job != nil && job.Backoff(part) > 0 {
@@ -218,12 +214,12 @@ func (s *Service) addMembers(ctx context.Context, d *definition, job *supervisor
 		if slices.Contains(d.Pattern.Existing, member.TopicID) {
 			from = d.Pattern.From
 		}
-		member.CreatedMs = s.o.Now().UnixMilli()
+		member.CreatedMs = st.o.Now().UnixMilli()
 		err := member.check()
 		if err == nil {
-			err = s.create(ctx, member, from)
+			err = st.create(ctx, member, from)
 		}
-		if err != nil && s.checkAbsent(member) == nil {
+		if err != nil && st.definitions.checkAbsent(member) == nil {
 			missing[part] = err
 		}
 	}
@@ -237,7 +233,7 @@ func (w *worker) followTopics(ctx context.Context) error {
 	if err := w.def.checkCreator(ctx); err != nil {
 		return err
 	}
-	missing, err := w.service.addMembers(ctx, w.def, w.job)
+	missing, err := w.starter.addMembers(ctx, w.def, w.job)
 	if err != nil || ctx.Err() != nil {
 		return err
 	}
@@ -261,9 +257,9 @@ func (s *Service) describeMembers(ctx context.Context, d *definition, result *pr
 		return err
 	}
 	result.ErrorsTable = ""
-	matching, err := s.matches(auth.NewContext(ctx, s.o.Identities.SessionOf(d.Creator)), d)
+	matching, err := s.definitions.matches(auth.NewContext(ctx, s.o.Identities.SessionOf(d.Creator)), d)
 	for _, m := range matching {
-		if s.checkAbsent(m) == nil {
+		if s.definitions.checkAbsent(m) == nil {
 			result.Pending = append(result.Pending, m.Topic)
 		}
 	}

@@ -30,16 +30,16 @@ func checkPlace(place protocol.Place) error {
 }
 
 // resolve returns the positions at which a definition starts at a place.
-func (s *Service) resolve(ctx context.Context, d *definition, topic *meta.Topic, place protocol.Place) ([]position, error) {
+func (st *starter) resolve(ctx context.Context, d *definition, topic *meta.Topic, place protocol.Place) ([]position, error) {
 	if err := checkPlace(place); err != nil {
 		return nil, err
 	}
 	var known map[int32]position
 	var err error
 	if place.Offsets != nil {
-		known, err = s.unnamedPositions(d, topic, *place.Offsets)
+		known, err = st.unnamedPositions(d, topic, *place.Offsets)
 	} else if place.Group != "" {
-		known, err = s.groupPositions(ctx, d, place.Group)
+		known, err = st.groupPositions(ctx, d, place.Group)
 	}
 	if err != nil {
 		return nil, err
@@ -48,7 +48,7 @@ func (s *Service) resolve(ctx context.Context, d *definition, topic *meta.Topic,
 	err = eachPartition(topic, func(b protocol.Bucket) (err error) {
 		at, isKnown := known[b.Bucket]
 		if !isKnown {
-			at.Next, err = s.offsetAt(ctx, b, place)
+			at.Next, err = st.offsetAt(ctx, b, place)
 		}
 		positions[b.Bucket] = at
 		return err
@@ -56,15 +56,15 @@ func (s *Service) resolve(ctx context.Context, d *definition, topic *meta.Topic,
 	return positions, err
 }
 
-func (s *Service) offsetAt(ctx context.Context, b protocol.Bucket, place protocol.Place) (int64, error) {
-	state, err := s.o.Tables.Buckets.BucketState(ctx, b)
+func (st *starter) offsetAt(ctx context.Context, b protocol.Bucket, place protocol.Place) (int64, error) {
+	state, err := st.o.Tables.Buckets.BucketState(ctx, b)
 	if err != nil {
 		return 0, err
 	}
 	offset := state.LogStart
 	switch {
 	case place.Timestamp != nil:
-		return s.o.Tables.Buckets.OffsetForTimestamp(ctx, b, *place.Timestamp)
+		return st.o.Tables.Buckets.OffsetForTimestamp(ctx, b, *place.Timestamp)
 	case place.BeforeEnd != nil:
 		offset = max(offset, state.HighWatermark-*place.BeforeEnd)
 	case place.Offset != nil:
@@ -80,7 +80,7 @@ func (s *Service) offsetAt(ctx context.Context, b protocol.Bucket, place protoco
 
 // unnamedPositions returns where the partitions go on that offsets do not name. A guess would store records twice or never, so
 // each must have a position that still holds.
-func (s *Service) unnamedPositions(d *definition, topic *meta.Topic, offsets protocol.PartitionOffsets) (map[int32]position, error) {
+func (st *starter) unnamedPositions(d *definition, topic *meta.Topic, offsets protocol.PartitionOffsets) (map[int32]position, error) {
 	for partition := range offsets {
 		if partition < 0 || partition >= topic.Partitions() {
 			return nil, invalid("topic %q has no partition %d", topic.Name, partition)
@@ -90,7 +90,7 @@ func (s *Service) unnamedPositions(d *definition, topic *meta.Topic, offsets pro
 	var current progress
 	if continues {
 		var err error
-		current, err = s.progressOf(d)
+		current, err = st.progresses.of(d)
 		if err != nil {
 			return nil, err
 		}
@@ -110,8 +110,8 @@ func (s *Service) unnamedPositions(d *definition, topic *meta.Topic, offsets pro
 
 // groupPositions returns what a group has committed for a definition's topic. An offset that retention has passed is kept, so
 // that the records which nobody has read are reported as missed.
-func (s *Service) groupPositions(ctx context.Context, d *definition, group string) (map[int32]position, error) {
-	committed, err := s.committedOffsets(ctx, group)
+func (st *starter) groupPositions(ctx context.Context, d *definition, group string) (map[int32]position, error) {
+	committed, err := st.committedOffsets(ctx, group)
 	if err != nil {
 		return nil, err
 	}
@@ -129,14 +129,14 @@ func (s *Service) groupPositions(ctx context.Context, d *definition, group strin
 }
 
 // committedOffsets asks a group's coordinator, which waits for the offsets of open transactions.
-func (s *Service) committedOffsets(ctx context.Context, group string) (kadm.OffsetResponses, error) {
+func (st *starter) committedOffsets(ctx context.Context, group string) (kadm.OffsetResponses, error) {
 	if err := auth.Authorize(ctx, auth.Describe, auth.Group(group)); err != nil {
 		return nil, err
 	}
 	client, err := kgo.NewClient(
 		kgo.SeedBrokers("127.0.0.1:1"), // never dialled: it is no node's address, so it stands for this node
 		kgo.ClientID(auth.NodeClientID+"ingest"), kgo.DisableClientMetrics(),
-		kgo.Dialer(func(ctx context.Context, _, address string) (net.Conn, error) { return s.o.DialKafka(ctx, address) }),
+		kgo.Dialer(func(ctx context.Context, _, address string) (net.Conn, error) { return st.o.DialKafka(ctx, address) }),
 	)
 	if err != nil {
 		return nil, err

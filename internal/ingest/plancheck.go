@@ -24,18 +24,18 @@ const (
 )
 
 // CheckPlan implements [rebuild.Filler]. A refill has its own checks, since it decodes the whole topic.
-func (s *Service) CheckPlan(ctx context.Context, plan rebuild.Plan) (notes []string, err error) {
+func (rf *Refills) CheckPlan(ctx context.Context, plan rebuild.Plan) (notes []string, err error) {
 	if plan.Refill != nil {
 		return retypingNotes(plan)
 	}
-	for _, d := range s.index().byTable[plan.Table.Name] {
+	for _, d := range rf.definitions.index().byTable[plan.Table.Name] {
 		if d.Refills != "" {
 			if plan.IsInPlace && plan.Table.Lifecycle.Phase.IsRebuilding() {
 				notes = append(notes, fmt.Sprintf("Ingestion %q is being rebuilt, and its new table does not get this change. Repeat it after the swap.", d.Refills))
 			}
 			continue
 		}
-		more, err := s.checkPlanOf(ctx, cmp.Or(s.followTable(d), d), plan)
+		more, err := rf.checkPlanOf(ctx, cmp.Or(rf.definitions.followTable(d), d), plan)
 		if tableservice.KindOf(err) == tableservice.Invalid {
 			return nil, invalid("ingestion %q fills the table, and could not go on: %s", d.Name, tableservice.Message(err))
 		}
@@ -47,7 +47,7 @@ func (s *Service) CheckPlan(ctx context.Context, plan rebuild.Plan) (notes []str
 	return notes, nil
 }
 
-func (s *Service) checkPlanOf(ctx context.Context, d *definition, plan rebuild.Plan) (notes []string, err error) {
+func (rf *Refills) checkPlanOf(ctx context.Context, d *definition, plan rebuild.Plan) (notes []string, err error) {
 	planned := &protocol.RebuildCheck{Schema: protocol.Schema{Schema: plan.Schema}, Options: plan.Options}
 	draft := draftTable(d.Table, planned)
 	if err := convert.CheckTable(d.IngestionSpec, plan.Schema, plan.Options); err != nil {
@@ -62,7 +62,7 @@ func (s *Service) checkPlanOf(ctx context.Context, d *definition, plan rebuild.P
 	if d.TableID != plan.Table.ID {
 		return nil, nil
 	}
-	trials, err := s.tryNewest(auth.WithoutSession(ctx), d, plan, planned)
+	trials, err := rf.tryNewest(auth.WithoutSession(ctx), d, plan, planned)
 	if err != nil {
 		return nil, err
 	}
@@ -107,14 +107,14 @@ type decoded struct {
 }
 
 // tryNewest returns the trials of the newest records, of which the newest is first.
-func (s *Service) tryNewest(ctx context.Context, d *definition, plan rebuild.Plan, planned *protocol.RebuildCheck) ([]*trial, error) {
-	topic, exists := s.o.Meta.View().TopicByID(d.TopicID)
+func (rf *Refills) tryNewest(ctx context.Context, d *definition, plan rebuild.Plan, planned *protocol.RebuildCheck) ([]*trial, error) {
+	topic, exists := rf.o.Meta.View().TopicByID(d.TopicID)
 	if !exists {
 		return nil, nil
 	}
 	current := &protocol.RebuildCheck{Schema: protocol.Schema{Schema: plan.Table.Newest().Schema}, Options: plan.Table.Options}
-	before := s.newDryRun(&refillPlan{next: d, check: current})
-	after := s.newDryRun(&refillPlan{next: d, check: planned, request: protocol.RebuildTable{Reshape: plan.Shape}})
+	before := rf.newDryRun(&refillPlan{next: d, check: current})
+	after := rf.newDryRun(&refillPlan{next: d, check: planned, request: protocol.RebuildTable{Reshape: plan.Shape}})
 	columns := slices.Concat(plan.Shape.Drop, slices.Collect(maps.Keys(plan.Shape.Rename)), slices.Collect(maps.Values(plan.Shape.Rename)))
 	var trials []*trial
 	for partition := range min(int32(topic.Partitions()), trialPartitions) {

@@ -1,7 +1,6 @@
 package ingest
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -16,50 +15,22 @@ import (
 // previewTimeout keeps a partition without a leader from holding up the creation of an ingestion.
 const previewTimeout = 3 * time.Second
 
-// Check fails as [Service.Create] would, and changes nothing.
-func (s *Service) Check(ctx context.Context, body protocol.CreateIngestion) (result protocol.IngestionCheck, err error) {
-	d, err := s.newDefinition(ctx, body)
-	if err != nil {
-		return result, err
-	}
-	if d.Topics != "" {
-		members, err := s.checkNewPattern(ctx, d, body.From)
-		for _, member := range members {
-			result.Topics = append(result.Topics, member.Topic)
-		}
-		return result, cmp.Or(err, s.checkLevel(d))
-	}
-	if err := s.checkNew(ctx, d); err != nil {
-		return result, err
-	}
-	if _, err := s.planFreeName(ctx, d); err != nil {
-		return result, err
-	}
-	if err := cmp.Or(s.checkSettings(ctx, d), s.checkLevel(d)); err != nil {
-		return result, err
-	}
-	topic, start, err := s.findStart(ctx, d, body.From)
-	if err != nil {
-		return result, err
-	}
-	s.warnOfUnorderedDeletes(ctx, *d, topic, start)
-	result, err = s.preview(ctx, *d, topic, start)
-	d.TopicID = topic.ID
-	result.Warning = cmp.Or(result.Warning, s.compactionWarning(d), s.firstFlattenedWarning(ctx, *d, start))
-	return result, err
+// dryWorker returns a worker that reads and decodes the records of a definition. It must not run or store anything.
+func (ck *checker) dryWorker(d *definition) *worker {
+	return &worker{o: ck.o, definitions: ck.definitions, errorsTables: ck.errorsTables, def: d}
 }
 
 // preview finds the table that the first records of a new definition would create. It fails only if their types do not go with its
 // options: a column that they lack may still come, and what keeps them from being read is for the ingestion to report.
-func (s *Service) preview(ctx context.Context, d definition, topic *meta.Topic, start []position) (result protocol.IngestionCheck, err error) {
-	if s.tableOf(&d) != nil {
+func (ck *checker) preview(ctx context.Context, d definition, topic *meta.Topic, start []position) (result protocol.IngestionCheck, err error) {
+	if ck.definitions.tableOf(&d) != nil {
 		return result, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, previewTimeout)
 	defer cancel()
 	d.TopicID = topic.ID
-	s.applyLevel(&d)
-	w := &worker{service: s, o: &s.o, def: &d}
+	ck.definitions.applyLevel(&d)
+	w := ck.dryWorker(&d)
 	records, err := input{worker: w}.first(ctx, start)
 	var first *firstTable
 	for err == nil && first == nil && len(records) > 0 {

@@ -21,18 +21,18 @@ import (
 
 // Rebuild starts to decode an ingestion's topic again into a new table, with new settings. The caller needs the rights to alter the
 // ingestion and to rebuild its table.
-func (s *Service) Rebuild(ctx context.Context, body protocol.RebuildIngestion) (*protocol.Rebuild, error) {
-	plan, err := s.planRebuild(ctx, body)
+func (rf *Refills) Rebuild(ctx context.Context, body protocol.RebuildIngestion) (*protocol.Rebuild, error) {
+	plan, err := rf.planRebuild(ctx, body)
 	if err != nil {
 		return nil, err
 	}
-	return s.o.Rebuilds.StartRefill(ctx, plan.request, plan.refill)
+	return rf.o.Rebuilds.StartRefill(ctx, plan.request, plan.refill)
 }
 
-// CheckRebuild says whether [Service.Rebuild] would stop for edits, rows that merge or records that no longer fit. It reads the table and
+// CheckRebuild says whether [Refills.Rebuild] would stop for edits, rows that merge or records that no longer fit. It reads the table and
 // the topic, and changes nothing.
-func (s *Service) CheckRebuild(ctx context.Context, body protocol.RebuildIngestion) (*protocol.RebuildCheck, error) {
-	plan, err := s.planRebuild(ctx, body)
+func (rf *Refills) CheckRebuild(ctx context.Context, body protocol.RebuildIngestion) (*protocol.RebuildCheck, error) {
+	plan, err := rf.planRebuild(ctx, body)
 	if err != nil {
 		return nil, err
 	}
@@ -40,10 +40,10 @@ func (s *Service) CheckRebuild(ctx context.Context, body protocol.RebuildIngesti
 		return plan.check, nil
 	}
 	if !plan.refill.Filters {
-		err = s.o.Rebuilds.FindRefillMerges(ctx, plan.request, plan.check)
+		err = rf.o.Rebuilds.FindRefillMerges(ctx, plan.request, plan.check)
 	}
 	if err == nil && plan.check.Reason == "" {
-		err = s.findMisfits(ctx, plan)
+		err = rf.findMisfits(ctx, plan)
 	}
 	return plan.check, err
 }
@@ -57,13 +57,13 @@ type refillPlan struct {
 	check         *protocol.RebuildCheck
 }
 
-func (s *Service) planRebuild(ctx context.Context, body protocol.RebuildIngestion) (*refillPlan, error) {
-	d, err := s.find(ctx, body.Name)
+func (rf *Refills) planRebuild(ctx context.Context, body protocol.RebuildIngestion) (*refillPlan, error) {
+	d, err := rf.definitions.find(ctx, body.Name)
 	if err != nil {
 		return nil, err
 	}
-	d = cmp.Or(s.followTable(d), d) // its worker may not have stored that yet
-	if err := s.checkRebuildable(ctx, d, body.AllowLoss); err != nil {
+	d = cmp.Or(rf.definitions.followTable(d), d) // its worker may not have stored that yet
+	if err := rf.checkRebuildable(ctx, d, body.AllowLoss); err != nil {
 		return nil, err
 	}
 	next := *d
@@ -72,7 +72,7 @@ func (s *Service) planRebuild(ctx context.Context, body protocol.RebuildIngestio
 	if err := next.setForRebuild(body.Set, &plan.request.Reshape); err != nil {
 		return nil, err
 	}
-	if plan.start, err = s.refillStart(ctx, d, body.AllowLoss); err != nil {
+	if plan.start, err = rf.refillStart(ctx, d, body.AllowLoss); err != nil {
 		return nil, err
 	}
 	settings := refillSettings{
@@ -83,28 +83,28 @@ func (s *Service) planRebuild(ctx context.Context, body protocol.RebuildIngestio
 		Filters:       (next.Where != "" && next.Where != d.Where) || (d.SoftDeletes && !next.SoftDeletes) || body.Keep != "",
 		ChoosesFields: choosesOtherFields(d.IngestionSpec, next.IngestionSpec),
 	}
-	if plan.check, err = s.o.Rebuilds.CheckRefill(ctx, plan.request, plan.refill); err != nil {
+	if plan.check, err = rf.o.Rebuilds.CheckRefill(ctx, plan.request, plan.refill); err != nil {
 		return nil, err
 	}
 	if d.SoftDeletes && next.SoftDeletes && !body.AllowLoss {
-		if err := s.checkNoTruncatedRows(ctx, d); err != nil {
+		if err := rf.checkNoTruncatedRows(ctx, d); err != nil {
 			return nil, err
 		}
 	}
 	if !body.AllowLoss {
-		s.warnOfEarlierEdits(ctx, d)
+		rf.checker.warnOfEarlierEdits(ctx, d)
 	}
-	return plan, s.checkRefill(ctx, &next, plan.check)
+	return plan, rf.checkRefill(ctx, &next, plan.check)
 }
 
 // checkNoTruncatedRows fails if a table has soft-deleted rows from before its latest truncation, which is where a refill begins.
-func (s *Service) checkNoTruncatedRows(ctx context.Context, d *definition) error {
-	t, err := s.o.Catalog.ByID(d.TableID)
+func (rf *Refills) checkNoTruncatedRows(ctx context.Context, d *definition) error {
+	t, err := rf.o.Catalog.ByID(d.TableID)
 	if err != nil || d.Truncation == nil || !t.Newest().Schema.HasField(softdelete.Column) {
 		return err
 	}
 	truncated := time.UnixMilli(d.Truncation.TimeMs).UTC().Format("2006-01-02 15:04:05.000")
-	counted, err := s.o.Tables.Plans.Count(ctx, d.Table, protocol.Selection{Filter: fmt.Sprintf("%s <= '%s'", softdelete.Column, truncated)})
+	counted, err := rf.o.Tables.Plans.Count(ctx, d.Table, protocol.Selection{Filter: fmt.Sprintf("%s <= '%s'", softdelete.Column, truncated)})
 	if err != nil || counted.Rows == 0 {
 		return err
 	}
@@ -121,26 +121,26 @@ func choosesOtherFields(before, after protocol.IngestionSpec) bool {
 		before.Format != after.Format || before.Subject != after.Subject || !slices.Equal(before.KeyColumns, after.KeyColumns)
 }
 
-func (s *Service) checkRebuildable(ctx context.Context, d *definition, allowLoss bool) error {
+func (rf *Refills) checkRebuildable(ctx context.Context, d *definition, allowLoss bool) error {
 	if d.Topics != "" {
 		return invalid("a rebuild is for the ingestion of one topic, such as %s", memberName(d.Name, "TOPIC"))
 	}
 	if err := cmp.Or(d.authorize(ctx), d.checkNoRefill()); err != nil {
 		return err
 	}
-	t, err := s.o.Catalog.Table(d.Table)
+	t, err := rf.o.Catalog.Table(d.Table)
 	switch {
 	case d.TableID == 0:
 		return invalid("ingestion %q has no table yet, so 'tidemark ingest alter' is enough", d.Name)
 	case err != nil || t.ID != d.TableID:
 		return tableservice.Errorf(tableservice.Precondition, "table %q is not the one that the ingestion has filled; %s", d.Table, d.restartHint())
-	case !allowLoss && s.mergesCompacted(d, t.Options):
+	case !allowLoss && rf.checker.mergesCompacted(d, t.Options):
 		return tableservice.Errorf(tableservice.Precondition,
 			"the topic is compacted, so it may lack records that the table has merged; %s", rebuild.AllowLossHint)
 	case d.pendingRestart() != nil:
 		return tableservice.Errorf(tableservice.Aborted, "ingestion %q is applying a truncation; try again", d.Name)
 	}
-	for _, other := range s.index().byTable[d.Table] {
+	for _, other := range rf.definitions.index().byTable[d.Table] {
 		if other.Name != d.Name && other.Refills == "" && !allowLoss {
 			return tableservice.Errorf(tableservice.Precondition, "another ingestion fills table %q too; %s", d.Table, rebuild.AllowLossHint)
 		}
@@ -196,24 +196,24 @@ func joinSchemas(first, second protocol.Schema) protocol.Schema {
 }
 
 // checkRefill checks a definition against the table that its rebuild would make.
-func (s *Service) checkRefill(ctx context.Context, d *definition, planned *protocol.RebuildCheck) error {
+func (rf *Refills) checkRefill(ctx context.Context, d *definition, planned *protocol.RebuildCheck) error {
 	t := draftTable(d.Table, planned)
 	if err := convert.CheckTable(d.IngestionSpec, planned.Schema.Schema, planned.Options); err != nil {
 		return invalid("%v", err)
 	}
-	return cmp.Or(d.checkKeyed(t), d.checkSoftDeletes(t), d.checkEpoch(planned.Schema.Schema), s.checkSubject(ctx, d))
+	return cmp.Or(d.checkKeyed(t), d.checkSoftDeletes(t), d.checkEpoch(planned.Schema.Schema), rf.checker.checkSubject(ctx, d))
 }
 
 // refillStart returns where the records begin that the table was made of. It fails if the topic no longer has them.
-func (s *Service) refillStart(ctx context.Context, d *definition, allowLoss bool) ([]position, error) {
-	topic, exists := s.o.Meta.View().TopicByID(d.TopicID)
+func (rf *Refills) refillStart(ctx context.Context, d *definition, allowLoss bool) ([]position, error) {
+	topic, exists := rf.o.Meta.View().TopicByID(d.TopicID)
 	if !exists {
 		return nil, tableservice.Errorf(tableservice.Precondition, "topic %q was deleted; 'tidemark table rebuild' needs no topic", d.Topic)
 	}
 	if len(d.Lost) > 0 && !allowLoss {
 		return nil, tableservice.Errorf(tableservice.Precondition, "%s", d.describeLoss())
 	}
-	p, err := s.progressOf(d)
+	p, err := rf.progresses.of(d)
 	if err != nil {
 		return nil, err
 	}
@@ -222,7 +222,7 @@ func (s *Service) refillStart(ctx context.Context, d *definition, allowLoss bool
 	}
 	start := make([]position, topic.Partitions())
 	err = eachPartition(topic, func(b protocol.Bucket) error {
-		state, err := s.o.Tables.Buckets.BucketState(ctx, b)
+		state, err := rf.o.Tables.Buckets.BucketState(ctx, b)
 		if err != nil {
 			return fmt.Errorf("partition %d: %w", b.Bucket, err)
 		}

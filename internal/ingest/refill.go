@@ -35,6 +35,17 @@ const (
 	maxRefillFindings  = 10
 )
 
+// Refills rebuilds the tables of ingestions from their topics, and keeps ingestions going through other rebuilds. It implements
+// [rebuild.Filler].
+type Refills struct {
+	o            *Options
+	definitions  *definitions
+	errorsTables *errorsTables
+	progresses   *progresses
+	checker      *checker
+	host         *Host
+}
+
 // refillSettings is stored with the rebuild.
 type refillSettings struct {
 	// Before are the ingestion's settings when the rebuild began, and After those of the refill.
@@ -52,11 +63,11 @@ type refilling struct {
 	current, next *definition
 }
 
-func (s *Service) loadRefilling(refill rebuild.Refill) (r refilling, err error) {
+func (rf *Refills) loadRefilling(refill rebuild.Refill) (r refilling, err error) {
 	if err := json.Unmarshal(refill.Settings, &r.settings); err != nil {
 		return r, err
 	}
-	view := s.o.Meta.View()
+	view := rf.o.Meta.View()
 	r.current, err = loadDefinition(view, refill.Job)
 	switch {
 	case errors.Is(err, tablecatalog.ErrNotFound):
@@ -93,8 +104,8 @@ func retypingNotes(plan rebuild.Plan) ([]string, error) {
 }
 
 // RefillProgress implements [rebuild.Filler].
-func (s *Service) RefillProgress(refill rebuild.Refill, staged *tablecatalog.Table, seen rebuild.SourceEnds) (rebuild.RefillProgress, error) {
-	r, err := s.loadRefilling(refill)
+func (rf *Refills) RefillProgress(refill rebuild.Refill, staged *tablecatalog.Table, seen rebuild.SourceEnds) (rebuild.RefillProgress, error) {
+	r, err := rf.loadRefilling(refill)
 	if err != nil {
 		return rebuild.RefillProgress{}, err
 	}
@@ -105,11 +116,11 @@ func (s *Service) RefillProgress(refill rebuild.Refill, staged *tablecatalog.Tab
 	case r.next == nil || r.next.TableID != staged.ID: // the latter is that of an earlier rebuild, which is removing itself
 		return result, nil
 	}
-	current, err := s.progressOf(r.current)
+	current, err := rf.progresses.of(r.current)
 	if err != nil {
 		return result, err
 	}
-	got, err := s.progressOf(r.next)
+	got, err := rf.progresses.of(r.next)
 	if err != nil {
 		return result, err
 	}
@@ -149,10 +160,10 @@ func (p *progress) raiseTo(ends map[int32]int64) {
 
 // BeginRefill implements [rebuild.Filler]. It stores the second definition only while the table is staged. Afterwards it would store
 // each record twice.
-func (s *Service) BeginRefill(ctx context.Context, refill rebuild.Refill, staged *tablecatalog.Table) error {
-	r, err := s.loadRefilling(refill)
+func (rf *Refills) BeginRefill(ctx context.Context, refill rebuild.Refill, staged *tablecatalog.Table) error {
+	r, err := rf.loadRefilling(refill)
 	if err == nil {
-		staged, err = s.o.Catalog.ByID(staged.ID)
+		staged, err = rf.o.Catalog.ByID(staged.ID)
 	}
 	if err != nil {
 		return err
@@ -163,26 +174,26 @@ func (s *Service) BeginRefill(ctx context.Context, refill rebuild.Refill, staged
 	d := &definition{
 		IngestionSpec: r.settings.After, Creator: r.current.Creator, CreatedMs: r.current.CreatedMs,
 		TopicID: r.current.TopicID, Source: rand.Uint64(), YieldsKeys: r.current.YieldsKeys, ErrorsBase: r.current.ErrorsBase,
-		AbsentSchemas: r.current.AbsentSchemas, Truncation: r.settings.Truncation, Refills: r.current.Name, KnowsEdits: s.o.Catalog.NotesEdits(),
+		AbsentSchemas: r.current.AbsentSchemas, Truncation: r.settings.Truncation, Refills: r.current.Name, KnowsEdits: rf.o.Catalog.NotesEdits(),
 	}
 	d.Name = refillPrefix + d.Refills
 	d.bindTo(staged)
 	d.adoptShape(staged, r.settings.Renamed)
-	s.applyLevel(d)
+	rf.definitions.applyLevel(d)
 	if d.Truncation != nil {
 		d.Truncation.Run = d.Source
 	}
 	first := progress{Positions: r.settings.Start}
-	first.markStarts(s.o.Now())
+	first.markStarts(rf.o.Now())
 	change := tablejob.Replace(d.key(), 0, d)
 	change.Expect(staged)
 	change.Command.Put = append(change.Command.Put, jobrecord.Put(d.progressKey(), first))
-	return s.o.Commit(ctx, change)
+	return rf.o.Commit(ctx, change)
 }
 
 // HandOver implements [rebuild.Filler].
-func (s *Service) HandOver(ctx context.Context, refill rebuild.Refill, staged *tablecatalog.Table, seen rebuild.SourceEnds, swap *tablecatalog.Change) error {
-	r, err := s.loadRefilling(refill)
+func (rf *Refills) HandOver(ctx context.Context, refill rebuild.Refill, staged *tablecatalog.Table, seen rebuild.SourceEnds, swap *tablecatalog.Change) error {
+	r, err := rf.loadRefilling(refill)
 	switch {
 	case err != nil:
 		return err
@@ -192,11 +203,11 @@ func (s *Service) HandOver(ctx context.Context, refill rebuild.Refill, staged *t
 		return tableservice.Errorf(tableservice.Aborted, "the swap waits until ingestion %q has finished its replay", r.current.Name)
 	}
 	if !refill.AllowLoss {
-		if err := s.checkNewErrors(ctx, r, seen); err != nil {
+		if err := rf.checkNewErrors(ctx, r, seen); err != nil {
 			return err
 		}
 	}
-	s.SaveProgress(ctx, staged.ID) // the successor has another name, so it does not wait for the last save of the refill
+	rf.host.saveProgress(ctx, staged.ID) // the successor has another name, so it does not wait for the last save of the refill
 	successor := *r.next
 	successor.Name = r.current.Name
 	successor.Parent = r.current.Parent
@@ -222,13 +233,13 @@ func (d *definition) errorRuns() []uint64 {
 }
 
 // checkNewErrors stops a rebuild if records that the old table has do not fit the new one, or if one should pause the ingestion.
-func (s *Service) checkNewErrors(ctx context.Context, r refilling, seen rebuild.SourceEnds) error {
-	stored, err := s.progressOf(r.current)
+func (rf *Refills) checkNewErrors(ctx context.Context, r refilling, seen rebuild.SourceEnds) error {
+	stored, err := rf.progresses.of(r.current)
 	if err != nil {
 		return err
 	}
 	stored.raiseTo(seen[r.current.Source])
-	errorsTable := s.errorsTableOf(r.current)
+	errorsTable := rf.errorsTables.of(r.current)
 	failed := map[replay.Position]bool{}
 	err = errorsTable.Positions(ctx, r.next.runID(), func(at replay.Position, code reason.Code) {
 		if code == reason.BlockedByDelete { // which earlier releases dropped; the count of rows shows if the old table has it
@@ -292,5 +303,5 @@ func (w *worker) removeReplacedErrors(ctx context.Context) error {
 	}
 	changed := *w.def
 	changed.ReplacedRuns = nil
-	return w.service.store(ctx, &changed)
+	return w.definitions.store(ctx, &changed)
 }

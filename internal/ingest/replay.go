@@ -22,23 +22,23 @@ func (s *Service) Replay(ctx context.Context, body protocol.Named) (*protocol.In
 		if d.Topics != "" || d.isReplaying() {
 			return nil
 		}
-		if err := s.requireWidening("a replay"); err != nil {
+		if err := s.checker.requireWidening("a replay"); err != nil {
 			return err
 		}
-		if t, err := s.o.Catalog.Table(s.errorsTable(d)); err == nil && t.Buckets > 1 {
+		if t, err := s.o.Catalog.Table(s.errorsTables.nameOf(d)); err == nil && t.Buckets > 1 {
 			return invalid("table %q has several buckets, so its records cannot be read in their order", t.Name)
 		}
-		if t := s.tableOf(d); t != nil && t.Keyed() && t.Partitioned && t.Lifecycle.Edit != "" {
+		if t := s.definitions.tableOf(d); t != nil && t.Keyed() && t.Partitioned && t.Lifecycle.Edit != "" {
 			warning.Add(ctx, "if a partition of table %q was dropped, the replay stores its records all the same", t.Name)
 		}
 		// Only records below the saved progress are replayed, and a crash must not make those fewer than the caller has seen.
-		if w := s.trackingWorker(d); w != nil {
+		if w := s.progresses.trackingWorker(d); w != nil {
 			w.save(ctx)
 		}
 		previous := d.Replay
 		d.FormerSources = lastOf(d.ownSources(), maxFormerSources)
 		d.Replay = replay.Begin(previous, d.runID(), rand.Uint64(), s.o.Meta.View().Level())
-		err := s.storeWithKey(ctx, d, tablecatalog.SourceKey(d.Replay.Run), jobrecord.Encode(progress{}))
+		err := s.definitions.storeWithKey(ctx, d, tablecatalog.SourceKey(d.Replay.Run), jobrecord.Encode(progress{}))
 		if err != nil || previous == nil {
 			return err
 		}

@@ -26,7 +26,7 @@ const (
 // [replayer] or a [clearer]. A [dryRun] has one that writes nothing.
 type run struct {
 	worker *worker
-	o      *Options    // the service's
+	o      *Options
 	def    *definition // the worker's
 	log    *slog.Logger
 	input  input
@@ -59,7 +59,7 @@ func newRun(w *worker, to target, source uint64) *run {
 	if w.def.TableID == 0 {
 		share = min(share, sampleBytes)
 	}
-	r.budget = budget{share: semaphore.NewWeighted(share), node: w.service.memory}
+	r.budget = budget{share: semaphore.NewWeighted(share), node: w.memory}
 	r.converter = r.newConverter(w.def.Truncation)
 	return r
 }
@@ -94,7 +94,7 @@ func (r *run) redefine(ctx context.Context, change func(*definition)) error {
 	r.worker.job.Restarting(supervisor.Whole, errRedefined)
 	changed := *r.def
 	change(&changed)
-	err := r.worker.service.store(ctx, &changed)
+	err := r.worker.definitions.store(ctx, &changed)
 	if err != nil && !errors.Is(err, errChanged) {
 		return err
 	}

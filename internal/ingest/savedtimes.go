@@ -143,7 +143,7 @@ func (w *worker) extendSavedTimes(ctx context.Context, p progress) error {
 	times.add(stored, now.UnixMilli())
 	times.compact()
 	w.timesDue = now.Add(times.saveInterval(table, now))
-	saved := times.toSaved(table, now, w.service.index().savedMarksOfEach())
+	saved := times.toSaved(table, now, w.definitions.index().savedMarksOfEach())
 	_, err = jobrecord.Swap(ctx, w.o.Meta, timesKey(w.def.Source), version, saved, errChanged)
 	if _, exists := w.o.Meta.View().Get(w.def.progressKey()); err == nil && !exists { // it was deleted meanwhile
 		return jobrecord.Remove(ctx, w.o.Meta, timesKey(w.def.Source))
@@ -153,15 +153,15 @@ func (w *worker) extendSavedTimes(ctx context.Context, p progress) error {
 
 // timesObserver saves the times of the ingestions that fill a table, when a rebuild copies it.
 type timesObserver struct {
-	service  *Service
+	refills  *Refills
 	table    *tablecatalog.Table
 	bySource map[uint64]*storedTimes
 }
 
 // ObserveCopy implements [rebuild.Filler].
-func (s *Service) ObserveCopy(table *tablecatalog.Table) rebuild.Observer {
-	o := &timesObserver{service: s, table: table, bySource: map[uint64]*storedTimes{}}
-	filling := s.index().byTableID[table.ID]
+func (rf *Refills) ObserveCopy(table *tablecatalog.Table) rebuild.Observer {
+	o := &timesObserver{refills: rf, table: table, bySource: map[uint64]*storedTimes{}}
+	filling := rf.definitions.index().byTableID[table.ID]
 	for _, d := range filling {
 		o.bySource[d.Source] = newStoredTimes(maxTimeMarks / len(filling))
 	}
@@ -178,7 +178,7 @@ func (o *timesObserver) Observe(batch protocol.Batch) {
 }
 
 func (o *timesObserver) Finish(swap *tablecatalog.Change) error {
-	x := o.service.index()
+	x := o.refills.definitions.index()
 	limit := min(x.savedMarksOfEach(), maxSavedMarks/len(o.bySource))
 	bytes := 0
 	for _, d := range x.byTableID[o.table.ID] {
@@ -191,7 +191,7 @@ func (o *timesObserver) Finish(swap *tablecatalog.Change) error {
 			return err
 		}
 		times.prepend(saved)
-		put := jobrecord.Put(timesKey(d.Source), times.toSaved(o.table, o.service.o.Now(), limit))
+		put := jobrecord.Put(timesKey(d.Source), times.toSaved(o.table, o.refills.o.Now(), limit))
 		bytes += len(put.Key) + len(put.Value)
 		if bytes <= maxSavedBytes {
 			swap.Command.Put = append(swap.Command.Put, put)

@@ -3,14 +3,9 @@ package ingest
 import (
 	"context"
 	"net"
-	"sync"
-	"time"
 
 	"golang.org/x/sync/semaphore"
 
-	"github.com/tidemark-io/tidemark/internal/base/backoff"
-	"github.com/tidemark-io/tidemark/internal/placement/jobs"
-	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
 	"github.com/tidemark-io/tidemark/internal/schema"
 	"github.com/tidemark-io/tidemark/internal/table/rebuild"
 	"github.com/tidemark-io/tidemark/internal/table/tablejob"
@@ -35,34 +30,37 @@ type Options struct {
 	MemoryBytes int64
 }
 
-// Service manages the ingestions of a cluster and runs those of one node. It is safe for concurrent use. The caller's session
-// comes from the context, and tableservice.KindOf classifies errors.
+// Service creates, changes and describes the ingestions of a cluster, and holds the other parts. All are safe for concurrent use.
+// The caller's session comes from the context, and tableservice.KindOf classifies errors.
 type Service struct {
-	o        Options
-	memory   *semaphore.Weighted
-	workers  *jobs.Runner[string, *worker]
-	indexes  indexCache
-	searches *restSearches
-	// tracking maps the name of an ingestion to the *worker that has loaded its progress and has yet to save it for the last time.
-	tracking sync.Map
+	Host    *Host
+	Waits   *Waits
+	Reads   *Reads
+	Refills *Refills
+	Purges  *Purges
+
+	o            *Options
+	definitions  *definitions
+	errorsTables *errorsTables
+	progresses   *progresses
+	checker      *checker
+	starter      *starter
 }
 
-// transientTime is how long a failure that says nothing about the ingestion, such as a change of leader, lasts before it is reported.
-const transientTime = 10 * time.Second
-
-// New returns a service that runs nothing until [Service.Jobs] are reconciled.
-func New(o Options) *Service {
+// New returns a service that runs nothing until [Host.Jobs] are reconciled. Each part calls only those that are made before it.
+func New(options Options) *Service {
+	o := &options
 	o.MemoryBytes = max(o.MemoryBytes, 4*readReservation)
-	s := &Service{o: o, memory: semaphore.NewWeighted(o.MemoryBytes), searches: newRestSearches()}
-	s.workers = jobs.NewRunner(o.NodeID, supervisor.Options{
-		Clock:        supervisor.Clock{Now: o.Now},
-		Log:          o.Log,
-		Backoff:      backoff.Policy{Min: 50 * time.Millisecond, Max: 3 * time.Second},
-		Transient:    tablejob.IsTransient,
-		TransientFor: transientTime,
-	}, jobs.Kind[string, *worker]{
-		Name: "ingestion", Assign: s.assign, AssignChanged: s.assignChanged, Start: s.start,
-		Describe: s.describeJob, Observe: (*worker).status, Measure: s.measureJob,
-	})
+	s := &Service{o: o, definitions: &definitions{o: o}, progresses: &progresses{o: o}}
+	s.errorsTables = &errorsTables{o: o, definitions: s.definitions}
+	s.checker = &checker{o: o, definitions: s.definitions, errorsTables: s.errorsTables}
+	s.starter = &starter{o: o, definitions: s.definitions, errorsTables: s.errorsTables, progresses: s.progresses, checker: s.checker}
+	s.Host = &Host{o: o, definitions: s.definitions, errorsTables: s.errorsTables, progresses: s.progresses, starter: s.starter}
+	s.Host.memory = semaphore.NewWeighted(o.MemoryBytes)
+	s.Host.workers = s.Host.newRunner()
+	s.Waits = &Waits{o: o, definitions: s.definitions, errorsTables: s.errorsTables, progresses: s.progresses, host: s.Host}
+	s.Reads = &Reads{o: o, definitions: s.definitions, progresses: s.progresses, host: s.Host, searches: newRestSearches(o)}
+	s.Refills = &Refills{o: o, definitions: s.definitions, errorsTables: s.errorsTables, progresses: s.progresses, checker: s.checker, host: s.Host}
+	s.Purges = &Purges{o: o, definitions: s.definitions, errorsTables: s.errorsTables, waits: s.Waits}
 	return s
 }

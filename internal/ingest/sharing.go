@@ -18,8 +18,8 @@ import (
 // has the topic or a person has said that they may.
 
 // otherTopics returns the definitions that fill a definition's table from other topics.
-func (s *Service) otherTopics(d *definition) []*definition {
-	return slices.DeleteFunc(slices.Clone(s.index().byTable[d.Table]), func(other *definition) bool { return other.Topic == d.Topic || other.Refills != "" })
+func (ds *definitions) otherTopics(d *definition) []*definition {
+	return slices.DeleteFunc(slices.Clone(ds.index().byTable[d.Table]), func(other *definition) bool { return other.Topic == d.Topic || other.Refills != "" })
 }
 
 func (d *definition) includesTopic() bool { return slices.Contains(d.Include, convert.PartTopic) }
@@ -27,10 +27,7 @@ func (d *definition) includesTopic() bool { return slices.Contains(d.Include, co
 // collidesWith reports whether the rows of two definitions with one table and different topics may replace each other unasked.
 // The table is nil if it does not exist yet. One with aggregates is meant to merge rows.
 func (d *definition) collidesWith(other *definition, t *tablecatalog.Table) bool {
-	options := d.Options
-	if t != nil {
-		options = t.Options
-	}
+	options := d.optionsIn(t)
 	switch {
 	case d.SharedKeys || other.SharedKeys || len(options.Aggregates) > 0:
 		return false
@@ -41,8 +38,8 @@ func (d *definition) collidesWith(other *definition, t *tablecatalog.Table) bool
 }
 
 // checkCollisions refuses a definition that collides with one of some others.
-func (s *Service) checkCollisions(ctx context.Context, d *definition, others []*definition) error {
-	t := s.tableOf(d)
+func (ds *definitions) checkCollisions(ctx context.Context, d *definition, others []*definition) error {
+	t := ds.tableOf(d)
 	at := slices.IndexFunc(others, func(other *definition) bool { return d.collidesWith(other, t) })
 	if at < 0 {
 		return nil
@@ -56,10 +53,10 @@ func (s *Service) checkCollisions(ctx context.Context, d *definition, others []*
 }
 
 // checkMemberCollisions is checkCollisions for the members of a new pattern.
-func (s *Service) checkMemberCollisions(ctx context.Context, members []*definition) error {
+func (ds *definitions) checkMemberCollisions(ctx context.Context, members []*definition) error {
 	first := map[string][]*definition{}
 	for _, m := range members {
-		if err := s.checkCollisions(ctx, m, first[m.Table]); err != nil {
+		if err := ds.checkCollisions(ctx, m, first[m.Table]); err != nil {
 			return err
 		}
 		first[m.Table] = []*definition{m}
@@ -68,12 +65,12 @@ func (s *Service) checkMemberCollisions(ctx context.Context, members []*definiti
 }
 
 // collisionWarning is for the definitions that release 0.4.0 has let collide, which go on. It is empty for all others.
-func (s *Service) collisionWarning(ctx context.Context, d *definition) string {
+func (ds *definitions) collisionWarning(ctx context.Context, d *definition) string {
 	if d.YieldsKeys {
 		return ""
 	}
-	others := slices.DeleteFunc(s.otherTopics(d), func(other *definition) bool { return other.YieldsKeys })
-	if err := s.checkCollisions(ctx, d, others); err != nil {
+	others := slices.DeleteFunc(ds.otherTopics(d), func(other *definition) bool { return other.YieldsKeys })
+	if err := ds.checkCollisions(ctx, d, others); err != nil {
 		return err.Error()
 	}
 	return ""
@@ -81,12 +78,12 @@ func (s *Service) collisionWarning(ctx context.Context, d *definition) string {
 
 // truncatedRows returns the filter for the rows that a truncation in a definition's topic deletes. It fails if they cannot be told
 // from those of other topics.
-func (s *Service) truncatedRows(d *definition) (string, error) {
-	t := s.tableOf(d)
+func (ds *definitions) truncatedRows(d *definition) (string, error) {
+	t := ds.tableOf(d)
 	if t == nil {
 		return "", nil
 	}
-	others := s.otherTopics(d)
+	others := ds.otherTopics(d)
 	hasTopic := d.includesTopic() && t.Newest().Schema.HasField(convert.TopicColumn)
 	own := fmt.Sprintf(`"%s" = '%s'`, convert.TopicColumn, strings.ReplaceAll(d.Topic, "'", "''"))
 	var terms []string
@@ -106,18 +103,6 @@ func (s *Service) truncatedRows(d *definition) (string, error) {
 	return strings.Join(terms, " AND "), nil
 }
 
-// tableOf returns nil if a definition's table does not exist. That of a refill has another name than the definition says.
-func (s *Service) tableOf(d *definition) *tablecatalog.Table {
-	if t, err := s.o.Catalog.ByID(d.TableID); err == nil && d.TableID != 0 {
-		return t
-	}
-	t, err := s.o.Catalog.Table(d.Table)
-	if err != nil {
-		return nil
-	}
-	return t
-}
-
 // checkEarlierTopics stops the later of two definitions that collide. That may show only once the table exists, as its key can come
 // from the records.
 func (w *worker) checkEarlierTopics(ctx context.Context) error {
@@ -125,9 +110,8 @@ func (w *worker) checkEarlierTopics(ctx context.Context) error {
 	if !d.YieldsKeys || d.TableID == 0 {
 		return nil
 	}
-	s := w.service
 	isLater := func(other *definition) bool {
 		return other.YieldsKeys && cmp.Or(cmp.Compare(other.CreatedMs, d.CreatedMs), cmp.Compare(other.Name, d.Name)) > 0
 	}
-	return s.checkCollisions(ctx, d, slices.DeleteFunc(s.otherTopics(d), isLater))
+	return w.definitions.checkCollisions(ctx, d, slices.DeleteFunc(w.definitions.otherTopics(d), isLater))
 }

@@ -65,7 +65,7 @@ func (r *run) loadStoredTimes(ctx context.Context) (*storedTimes, error) {
 		return nil, err
 	}
 	times := newStoredTimes(maxTimeMarks)
-	if times.read, err = r.worker.service.progressOf(current); err != nil {
+	if times.read, err = r.worker.progresses.of(current); err != nil {
 		return nil, err
 	}
 	err = r.o.Rebuilds.EachBatch(auth.WithoutSession(ctx), old, func(b protocol.Batch) {
@@ -83,7 +83,7 @@ func (r *run) loadStoredTimes(ctx context.Context) (*storedTimes, error) {
 	times.prepend(saved)
 	// The new table's log loses the old rows as soon as its lake has them.
 	change := tablejob.Expect(r.def.key(), r.def.Version)
-	change.Command.Put = []meta.PutKv{jobrecord.Put(timesKey(r.def.Source), times.toSaved(old, r.o.Now(), r.worker.service.index().savedMarksOfEach()))}
+	change.Command.Put = []meta.PutKv{jobrecord.Put(timesKey(r.def.Source), times.toSaved(old, r.o.Now(), r.worker.definitions.index().savedMarksOfEach()))}
 	return times, r.o.Commit(ctx, change)
 }
 

@@ -105,7 +105,7 @@ func (f *follower) planTruncation(ctx context.Context, record *convert.Record, e
 			return failing(err), nil
 		}
 	}
-	t.Filter, err = f.worker.service.truncatedRows(f.def)
+	t.Filter, err = f.worker.definitions.truncatedRows(f.def)
 	if err != nil {
 		return failing(err), nil
 	}

@@ -34,7 +34,9 @@ type resolution struct {
 	Caveats       caveatCounts `json:"caveats,omitempty"`
 }
 
-func (s *Service) storesResolutions() bool { return s.o.Meta.View().Level() >= meta.LevelRelease080 }
+func (et *errorsTables) storesResolutions() bool {
+	return et.o.Meta.View().Level() >= meta.LevelRelease080
+}
 
 func (d *definition) resolved() resolution {
 	switch {
@@ -93,18 +95,18 @@ func recordsText(count int64) string {
 // Accept ends the warnings about an ingestion's caveats, and the records that it has rejected or missed so far. Those stay in the errors table.
 func (s *Service) Accept(ctx context.Context, body protocol.Named) (*protocol.Ingestion, error) {
 	return s.changeAndDescribe(ctx, body.Name, "accept errors of ingestion", func(d *definition) error {
-		if !s.storesResolutions() {
+		if !s.errorsTables.storesResolutions() {
 			return fmt.Errorf("%w: accepting records needs every node of the cluster to run release 0.8.0 or later", meta.LevelTooLow)
 		}
-		p, err := s.progressOf(d)
+		p, err := s.progresses.of(d)
 		if err != nil || len(d.describeDifferences(p.IngestionCounts, p.Caveats)) == 0 {
 			return err
 		}
-		if w := s.trackingWorker(d); w != nil { // counts that a crash lowered would hide later errors
+		if w := s.progresses.trackingWorker(d); w != nil { // counts that a crash lowered would hide later errors
 			w.save(ctx)
 		}
 		d.Resolved = &resolution{Errors: p.Errors, Missed: p.Missed, AcceptedBelow: nextOffsets(p.Positions), Caveats: d.acceptedCaveats(p.Caveats)}
-		return s.store(ctx, d)
+		return s.definitions.store(ctx, d)
 	})
 }
 
@@ -117,10 +119,10 @@ func nextOffsets(positions []position) []int64 {
 }
 
 // countUnresolved reads how many errors of some runs are unresolved. Those that the ingestion reads again are counted then.
-func (s *Service) countUnresolved(ctx context.Context, d *definition, runs ...replay.FormerRun) (count int64, err error) {
+func (et *errorsTables) countUnresolved(ctx context.Context, d *definition, runs ...replay.FormerRun) (count int64, err error) {
 	accepted := d.resolved().AcceptedBelow
 	for _, run := range runs {
-		err := s.errorsTableOf(d).Reasons(ctx, run.Run, func(at replay.Position, why reason.Reason) {
+		err := et.of(d).Reasons(ctx, run.Run, func(at replay.Position, why reason.Reason) {
 			if at.IsBelow(run.Below) && !at.IsBelow(accepted) && !why.Code.IsSuperseded() && !strings.HasSuffix(why.Text, missedSuffix) {
 				count++
 			}
@@ -134,19 +136,19 @@ func (s *Service) countUnresolved(ctx context.Context, d *definition, runs ...re
 
 // resolvedAfter returns the definition's resolution after a step of its replay.
 func (w *worker) resolvedAfter(ctx context.Context, state replay.State) (*resolution, error) {
-	if !state.Done || !w.service.storesResolutions() {
+	if !state.Done || !w.errorsTables.storesResolutions() {
 		return w.def.Resolved, nil
 	}
 	p, _ := w.tracker.snapshot()
-	left, err := w.service.countUnresolved(ctx, w.def, replay.FormerRun{Run: state.Run, Below: nextOffsets(p.Positions)})
+	left, err := w.errorsTables.countUnresolved(ctx, w.def, replay.FormerRun{Run: state.Run, Below: nextOffsets(p.Positions)})
 	r := w.def.resolved()
 	r.Errors = p.Errors - left
 	return &r, err
 }
 
 // detachUnresolved makes a definition keep its unresolved records without its progress, which is about to be removed.
-func (s *Service) detachUnresolved(d *definition) {
-	if p, err := s.progressOf(d); err == nil && s.storesResolutions() {
+func (st *starter) detachUnresolved(d *definition) {
+	if p, err := st.progresses.of(d); err == nil && st.errorsTables.storesResolutions() {
 		rejected, missed := d.unresolved(p.IngestionCounts)
 		r := d.resolved()
 		r.Errors = -rejected
@@ -157,7 +159,7 @@ func (s *Service) detachUnresolved(d *definition) {
 }
 
 // inheritUnresolved takes a detached definition, after which d starts at some positions.
-func (s *Service) inheritUnresolved(ctx context.Context, d, previous *definition, start []position) {
+func (st *starter) inheritUnresolved(ctx context.Context, d, previous *definition, start []position) {
 	if previous.Resolved == nil || (previous.TableID != 0 && previous.TableID != d.TableID) {
 		return
 	}
@@ -171,7 +173,7 @@ func (s *Service) inheritUnresolved(ctx context.Context, d, previous *definition
 	}
 	ctx, cancel := context.WithTimeout(ctx, recountTimeout)
 	defer cancel()
-	replayable, err := s.countUnresolved(ctx, d, d.FormerRuns...)
+	replayable, err := st.errorsTables.countUnresolved(ctx, d, d.FormerRuns...)
 	if len(d.FormerRuns) == 0 || len(previous.Lost) > 0 { // otherwise the ingestion reads the others again
 		d.Resolved.Unreplayable += max(rejected-replayable, 0)
 	} else if err != nil {

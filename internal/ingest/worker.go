@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
 	"github.com/tidemark-io/tidemark/meta"
@@ -25,8 +27,13 @@ const (
 
 // worker runs one version of a definition.
 type worker struct {
-	service *Service
-	o       *Options    // the service's
+	o            *Options
+	definitions  *definitions
+	errorsTables *errorsTables
+	progresses   *progresses
+	starter      *starter            // for the members of a pattern
+	memory       *semaphore.Weighted // the host's
+
 	def     *definition // never changed: a new version gets a new worker
 	job     *supervisor.Job
 	log     *slog.Logger
@@ -46,9 +53,11 @@ type worker struct {
 	saving sync.Mutex // taken before the locks of tracker and job
 }
 
-func newWorker(s *Service, d *definition, job *supervisor.Job) *worker {
-	w := &worker{service: s, o: &s.o, def: d, job: job, log: job.Label("ingestion", d.Name), tracker: newTracker()}
-	w.awaited = make(chan struct{}, 1)
+func (h *Host) newWorker(d *definition, job *supervisor.Job) *worker {
+	w := &worker{
+		o: h.o, definitions: h.definitions, errorsTables: h.errorsTables, progresses: h.progresses, starter: h.starter, memory: h.memory,
+		def: d, job: job, log: job.Label("ingestion", d.Name), tracker: newTracker(), awaited: make(chan struct{}, 1),
+	}
 	for partition, finding := range d.Lost {
 		w.lost.Store(partition, finding)
 	}
@@ -58,7 +67,7 @@ func newWorker(s *Service, d *definition, job *supervisor.Job) *worker {
 // Run begins after the worker of the previous version has saved its progress.
 func (w *worker) Run(ctx context.Context) error {
 	if w.def.isOrphan(w.o.Meta.View()) {
-		return w.service.remove(ctx, w.def)
+		return w.definitions.remove(ctx, w.def)
 	}
 	if w.def.isAbandoned(w.o.Meta.View()) {
 		return w.removeRefill(ctx)
@@ -66,17 +75,17 @@ func (w *worker) Run(ctx context.Context) error {
 	if len(w.def.ReplacedRuns) > 0 {
 		return w.removeReplacedErrors(ctx)
 	}
-	if following := w.service.followTable(w.def); following != nil {
+	if following := w.definitions.followTable(w.def); following != nil {
 		w.job.Restarting(supervisor.Whole, errRedefined)
-		return w.service.store(ctx, following)
+		return w.definitions.store(ctx, following)
 	}
 	stored, err := loadProgress(w.o.Meta.View(), w.def)
 	if err != nil {
 		return err
 	}
 	w.tracker.load(stored)
-	w.service.tracking.Store(w.def.Name, w)
-	defer w.service.tracking.Delete(w.def.Name)
+	stopTracking := w.progresses.track(w)
+	defer stopTracking()
 	w.saveTimes(ctx)
 	var tasks sync.WaitGroup
 	tasks.Go(func() { w.keepSaving(ctx) })
@@ -192,7 +201,7 @@ func (w *worker) save(ctx context.Context) (isSettled bool) {
 }
 
 func (w *worker) measureEnds(ctx context.Context) error {
-	b := w.service.backlogOf(ctx, w.def)
+	b := w.progresses.backlogOf(ctx, w.def)
 	for partition, end := range b.committed {
 		w.tracker.sawEnd(int32(partition), end)
 	}
