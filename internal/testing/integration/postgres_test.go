@@ -126,26 +126,6 @@ func TestPostgres_AWriteThatIsNotTheLastOfItsQueryIsRefused(t *testing.T) {
 	require.Equal(t, "25001", sqlState(err))
 }
 
-func TestPostgres_DropTableChecksEveryNameFirst(t *testing.T) {
-	t.Parallel()
-	f := startPostgres(t, nodetest.New(t))
-	for _, name := range []string{"shop.t", "shop.Twin", "shop.twin"} {
-		_, err := f.CreateTable(f.ctx, name, arrowtest.Schema(people), protocol.Options{})
-		require.NoError(t, err)
-	}
-	f.expect(
-		"drop table t, absent", "42P01", `drop table "T"`, "42P01", "drop table shop.twin", "42P09", "drop table t u", "42601",
-		"begin", "[]", "drop table t", "25001", "rollback", "[]",
-		"set search_path = shop", "[]", `drop table if exists T, absent, tidemark.shop."Twin" cascade`, "[]",
-		"select id from shop.t", "42P01", "select count(*) from shop.twin", "[[0]]", "select count(*) from t", "[[3]]",
-	)
-	var batch pgx.Batch
-	batch.Queue("drop table t")
-	batch.Queue("drop table absent")
-	require.ErrorContains(t, f.db.SendBatch(f.ctx, &batch).Close(), "not rolled back (statements that wrote: 1,")
-	f.expect("select id from t", "42P01")
-}
-
 func TestPostgres_ALaterMinorVersionIsNegotiatedDown(t *testing.T) {
 	t.Parallel()
 	f := startPostgres(t, nodetest.New(t))

@@ -1,0 +1,124 @@
+package sqlwrite
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/jackc/pgx/v5/pgtype"
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark-io/tidemark/internal/sql/pgtypes"
+)
+
+const refused = "(refused)"
+
+// inserted returns what PostgreSQL's clients read back of a constant in a column of a type, in a session two hours east of UTC.
+func inserted(t *testing.T, columnType, constant string, isPostgres bool, parameters ...pgtypes.Value) string {
+	columns := Parse("create table t (a "+columnType+")", true).definition.(tableCreation).columns.fields
+	d := Parse("insert into t values ("+constant+")", isPostgres)
+	require.NotNil(t, d, constant)
+	zone, err := time.LoadLocation("Etc/GMT-2")
+	require.NoError(t, err)
+	batches, err := d.insertion.convert(columns, Session{Zone: zone, Parameters: parameters})
+	if err != nil {
+		return refused
+	}
+	return printed(t, columns[0], batches[0].Column(0))
+}
+
+func printed(t *testing.T, column arrow.Field, values arrow.Array) string {
+	if values.IsNull(0) {
+		return "NULL"
+	}
+	encoder := pgtypes.NewEncoder(column, values, pgtypes.Format{Zone: time.UTC})
+	text, err := encoder.Append([]byte{}, 0)
+	require.NoError(t, err)
+	return string(text)
+}
+
+// A constant that is refused here goes to a worker, which may round or cast it.
+func TestAConstantIsStoredExactlyOrRefused(t *testing.T) {
+	for _, c := range []struct{ column, constant, want string }{
+		{"int", "-7", "-7"},
+		{"int", "7.00", "7"},
+		{"int", "' 7 '", "7"},
+		{"int", "null", "NULL"},
+		{"int", "7.5", refused},
+		{"int", "2147483648", refused},
+		{"int", "true", refused},
+		{"bigint", "70000::smallint", refused},
+		{"real", "0.5", "0.5"},
+		{"real", "16777217", refused},
+		{"double precision", "16777217", "16777217"},
+		{"double precision", "-0.0", "0"},
+		{"double precision", "'1e-400'", refused},
+		{"numeric(5, 2)", "1.5", "1.50"},
+		{"numeric(5, 2)", "1.505", refused},
+		{"numeric(5, 2)", "1000", refused},
+		{"numeric(5, 2)", "1.55::numeric(3, 1)", refused},
+		{"text", "'it''s'", "it's"},
+		{"text", `E'a\tb'`, "a\tb"},
+		{"text", "$q$'$$'$q$", "'$$'"},
+		{"text", "''", ""},
+		{"text", "1.50", "1.50"},
+		{"text", "TRUE", "true"},
+		{"text", "007", refused},
+		{"text", "1e3", refused},
+		{"text", "1.5::numeric(5, 2)", refused},
+		{"bool", "'yes'", "t"},
+		{"bool", "1", refused},
+		{"bytea", `'\x00ff'`, `\x00ff`},
+		{"json", `'{"a": 1}'`, `{"a": 1}`},
+		{"json", "'{'", refused},
+		{"date", "date '2026-12-31'", "2026-12-31"},
+		{"date", "'12/31/2026'", refused},
+		{"date", "'2026-02-30'", refused},
+		{"timestamp", "date '2026-12-31'", "2026-12-31 00:00:00"},
+		{"timestamp", "timestamptz '2026-12-31 12:00:00+01'", refused},
+		{"timestamp(0)", "'2026-12-31 12:00:00.5'", refused},
+		{"timestamptz", "'2026-12-31 12:00:00'", "2026-12-31 10:00:00+00"},
+		{"timestamptz", "'2026-12-31 12:00:00+01'", "2026-12-31 11:00:00+00"},
+		{"timestamptz", "timestamp '2026-12-31 12:00:00+01'", refused},
+		{"interval", "'1 year 2 days 01:30:00'", "1 year 2 days 01:30:00"},
+		{"interval", "'1.5 days'", refused},
+		{"int[]", "array[1, null, -3]", "{1,NULL,-3}"},
+		{"int[]", "'{{1},{2}}'", refused},
+		{"text[]", `array['a"b', 'NULL', '']`, `{"a\"b","NULL",""}`},
+		{"text[]", "array[1]", refused},
+	} {
+		require.Equal(t, c.want, inserted(t, c.column, c.constant, true), "%s in %s", c.constant, c.column)
+	}
+}
+
+func TestConstantsThatDuckDBReadsDifferentlyAreLeftToIt(t *testing.T) {
+	for _, c := range []struct{ column, constant string }{{"bytea", `'\x00ff'`}, {"double", "0.1::float"}} {
+		require.NotEqual(t, refused, inserted(t, c.column, c.constant, true), c.constant)
+		require.Equal(t, refused, inserted(t, c.column, c.constant, false), c.constant)
+	}
+}
+
+func TestAParameterIsConvertedFromItsOwnType(t *testing.T) {
+	for _, c := range []struct {
+		column string
+		value  pgtypes.Value
+		want   string
+	}{
+		{"int", pgtypes.Value{Text: "7"}, "7"},
+		{"int", pgtypes.Value{OID: pgtype.Int8OID, IsNull: true}, "NULL"},
+		{"int", pgtypes.Value{OID: pgtype.Float8OID, Text: "7"}, "7"},
+		{"bigint", pgtypes.Value{OID: pgtype.Float8OID, Text: "9007199254740993"}, refused},
+		{"int", pgtypes.Value{OID: pgtype.BoolOID, Text: "1"}, refused},
+		{"bigint[]", pgtypes.Value{OID: pgtype.Int2ArrayOID, Text: "{1,2}"}, "{1,2}"},
+	} {
+		require.Equal(t, c.want, inserted(t, c.column, "$1", true, c.value), "%+v in %s", c.value, c.column)
+	}
+}
+
+func TestARepeatedParameterCannotMakeRowsOfAnySize(t *testing.T) {
+	columns := []arrow.Field{{Name: "a", Type: arrow.BinaryTypes.String}, {Name: "b", Type: arrow.BinaryTypes.String}}
+	large := pgtypes.Value{Text: strings.Repeat("x", 9<<20)}
+	_, err := Parse("insert into t values ($1, $1)", true).insertion.convert(columns, Session{Parameters: []pgtypes.Value{large}})
+	require.Equal(t, "54000", codeOf(err))
+}
