@@ -94,7 +94,8 @@ func (ck *checker) checkSettings(ctx context.Context, d *definition) error {
 	if err := ck.checkTables(ctx, d); err != nil {
 		return err
 	}
-	return cmp.Or(ck.checkEpoch(d), ck.checkSubject(ctx, d), ck.checkChoices(d), ck.checkOptions(d), ck.definitions.checkCollisions(ctx, d, ck.definitions.otherTopics(d)))
+	others := ck.definitions.otherTopics(d)
+	return cmp.Or(ck.checkEpoch(d), ck.checkSubject(ctx, d), ck.checkChoices(d), ck.checkOptions(d), ck.definitions.checkCollisions(ctx, d, others))
 }
 
 // checkAltered checks what has changed as for a new definition. The table may have moved away from the rest since.

@@ -90,7 +90,8 @@ func (s *Service) describe(ctx context.Context, d *definition) (*protocol.Ingest
 		return result, s.describeMembers(ctx, d, result)
 	}
 	caveats := strings.Join(d.describeCaveats(p.Caveats), "; ")
-	result.Warning = cmp.Or(result.Warning, s.definitions.collisionWarning(ctx, d), caveats, s.checker.compactionWarning(d), s.checker.textWarning(d, p), flattenedWarningOf(p))
+	result.Warning = cmp.Or(result.Warning, s.definitions.collisionWarning(ctx, d), caveats,
+		s.checker.compactionWarning(d), s.checker.textWarning(d, p), flattenedWarningOf(p))
 	if !auth.Allowed(ctx, auth.Read, auth.Topic(d.Topic)) { // reasons quote records
 		result.LastError = ""
 		if result.Reason != "" {

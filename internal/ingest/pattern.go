@@ -154,7 +154,9 @@ func (st *starter) checkNewPattern(ctx context.Context, d *definition, from prot
 	if err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(checkPlace(from), st.definitions.checkAbsent(d), st.checker.checkOptions(d), st.checker.checkSubject(ctx, d), st.checkGroup(ctx, from.Group, members)); err != nil {
+	err = cmp.Or(checkPlace(from), st.definitions.checkAbsent(d),
+		st.checker.checkOptions(d), st.checker.checkSubject(ctx, d), st.checkGroup(ctx, from.Group, members))
+	if err != nil {
 		return nil, err
 	}
 	return members, st.definitions.checkMemberCollisions(ctx, members)

@@ -31,7 +31,8 @@ func (dp *Dependents) CheckUnused(ctx context.Context, name string) error {
 	if dp.o.Catalog.PlainViews()[name] != nil {
 		kind = "view"
 	}
-	return tableservice.Errorf(tableservice.Precondition, "%s reads %s %q; delete that view first, or give it another query", dp.definitions.mention(ctx, views[0].name), kind, name)
+	return tableservice.Errorf(tableservice.Precondition, "%s reads %s %q; delete that view first, or give it another query",
+		dp.definitions.mention(ctx, views[0].name), kind, name)
 }
 
 // Readers implements [tableservice.Views].
