@@ -10,7 +10,8 @@ import (
 var (
 	// ErrExists is a put-if-absent, or an upload at its end, whose key is taken.
 	ErrExists = errors.New("object exists")
-	// ErrNotFound is a key without an object. A missing bucket is ErrDenied: waiting does not make it appear.
+	// ErrNotFound is a key without an object, as the store itself says in answer to a read. An answer that a gateway may have given
+	// in its place is ErrTransient. A missing bucket is ErrDenied: waiting does not make it appear.
 	ErrNotFound = errors.New("object not found")
 	// ErrThrottled is a store that asks its callers to slow down: retry later and less often.
 	ErrThrottled = errors.New("object store is throttling")

@@ -20,7 +20,7 @@
 //
 // Every error of a store matches, with errors.Is, at most one of [ErrExists], [ErrNotFound], [ErrThrottled],
 // [ErrTransient], [ErrDenied], [ErrInvalid], or the context's error when the context ended the call. An error that
-// matches none of them is final: the store is closed or broken. It is an [*Error], which names the call, the store and
+// matches none of them says that the store is closed or broken, and is final after two more tries. It is an [*Error], which names the call, the store and
 // the key; those of [Store.Delete] are in a [*DeleteError].
 //
 // After ErrTransient, ErrThrottled or a context error a call that changes the store has an unknown outcome: what it

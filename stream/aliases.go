@@ -1,8 +1,8 @@
 package stream
 
 import (
+	"github.com/tidemark-io/tidemark/internal/storeretry"
 	"github.com/tidemark-io/tidemark/stream/internal/cache"
-	"github.com/tidemark-io/tidemark/stream/internal/pace"
 	"github.com/tidemark-io/tidemark/stream/internal/wal"
 )
 
@@ -24,7 +24,7 @@ type WALDeletedEvent = wal.WALDeletedEvent
 type FailedEvent = wal.FailedEvent
 
 // StoreRetriedEvent describes a call of a store that failed temporarily and will be retried.
-type StoreRetriedEvent = pace.StoreRetriedEvent
+type StoreRetriedEvent = storeretry.StoreRetriedEvent
 
 // DiscontinuityError is a record that does not begin where its stream ended in the log cache (LC-2). It is a defect of
 // the engine, which accepts no appends after it.

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
+	"github.com/tidemark-io/tidemark/internal/storeretry"
 	"github.com/tidemark-io/tidemark/stream/catalog"
 	"github.com/tidemark-io/tidemark/stream/internal/pace"
 )
@@ -42,7 +43,7 @@ func (c *compactor) settle(ctx context.Context, written []catalog.ObjectID, comm
 			}
 			return err
 		}
-		if err := backoff.Sleep(ctx, pace.DelayAfter(try, err)); err != nil {
+		if err := backoff.Sleep(ctx, storeretry.Delay(try, err)); err != nil {
 			return err
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/storeretry"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/stream/catalog"
 	"github.com/tidemark-io/tidemark/stream/internal/pace"
@@ -97,7 +98,7 @@ type compactor struct {
 }
 
 func newCompactor(o compactorOptions) *compactor {
-	o.data = pace.NewPatientStore(o.data, pace.CompactPatience(), o.events.CompactionRetried)
+	o.data = storeretry.Wrap(o.data, storeretry.Background, o.events.CompactionRetried)
 	return &compactor{
 		compactorOptions: o, config: o.cfg.compaction(), throttle: pace.NewThrottle(o.cfg.CompactBandwidth), plan: planCompaction,
 		setTurn: newTurn(), objectTurn: newTurn(), withoutDead: map[catalog.ObjectID]int64{},

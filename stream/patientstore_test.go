@@ -11,11 +11,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/internal/storeretry"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/objstore/faultstore"
 	"github.com/tidemark-io/tidemark/objstore/mem"
 	"github.com/tidemark-io/tidemark/stream/catalog"
-	"github.com/tidemark-io/tidemark/stream/internal/pace"
 )
 
 // failEvery fails every k-th call that matches, counted from the first.
@@ -143,7 +143,7 @@ func TestAReadGivesAStoreThatIsGoneUpInTheEnd(t *testing.T) {
 		before := r.store.Calls()
 		_, err := r.read(t.Context(), 1, 0, 100, all, false)
 		require.ErrorIs(t, err, objstore.ErrTransient)
-		require.Equal(t, before+pace.ReadPatience().Tries, r.store.Calls())
+		require.Equal(t, before+storeretry.Foreground, r.store.Calls())
 	})
 }
 
@@ -155,7 +155,7 @@ func TestAThrottledStoreIsLeftAloneByAll(t *testing.T) {
 		allowance := faultstore.NewAllowance(0)
 		faulty := faultstore.New(bucket, allowance.Inject)
 		var until time.Time
-		s := pace.NewPatientStore(faulty, pace.ReadPatience(), func(e StoreRetriedEvent) { until = time.Now().Add(e.Delay) })
+		s := storeretry.Wrap(faulty, storeretry.Foreground, func(e StoreRetriedEvent) { until = time.Now().Add(e.Delay) })
 		var all sync.WaitGroup
 		get := func() {
 			_, err := s.Get(t.Context(), "k")
@@ -186,7 +186,7 @@ func TestCompactionMakesCallsAgain(t *testing.T) {
 			}
 			var retried atomic.Int64
 			c := d.compactor()
-			c.data.(*pace.PatientStore).Retried = func(StoreRetriedEvent) { retried.Add(1) }
+			c.data.(*storeretry.Store).Retried = func(StoreRetriedEvent) { retried.Add(1) }
 			d.store.SetInjector(failEvery(k, single, objstore.ErrTransient))
 			d.catalog.inject(func(n int) (error, bool) {
 				if n%k == 0 {

@@ -8,11 +8,11 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/budget"
+	"github.com/tidemark-io/tidemark/internal/storeretry"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/stream/catalog"
 	"github.com/tidemark-io/tidemark/stream/internal/cache"
 	"github.com/tidemark-io/tidemark/stream/internal/format"
-	"github.com/tidemark-io/tidemark/stream/internal/pace"
 )
 
 var (
@@ -78,7 +78,7 @@ type objectReader struct {
 
 func newObjectReader(options readerOptions) *objectReader {
 	ctx, cancel := context.WithCancel(context.Background())
-	options.data = pace.NewPatientStore(options.data, pace.ReadPatience(), options.retried)
+	options.data = storeretry.Wrap(options.data, storeretry.Foreground, options.retried)
 	o := &objectReader{
 		readerOptions: options, cancel: cancel, readers: newReaderPool(), demand: budget.New(options.cfg.CacheBlockSize),
 		small: format.IndexTail,

@@ -393,7 +393,7 @@ func TestForceEndsWithItsContextAndTheUploadGoesOn(t *testing.T) {
 	runUpload(t, nil, func(t *testing.T, u *uploadTest) {
 		u.store.SetInjector(faultstore.When(faultstore.Writes, faultstore.FailNth(0, objstore.ErrTransient)))
 		u.records.add(1, 1, 10)
-		ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 		defer cancel()
 		require.ErrorIs(t, u.force(ctx), context.DeadlineExceeded)
 		<-time.After(time.Minute)

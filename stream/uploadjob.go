@@ -8,6 +8,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/base/parallel"
+	"github.com/tidemark-io/tidemark/internal/storeretry"
 	"github.com/tidemark-io/tidemark/stream/catalog"
 	"github.com/tidemark-io/tidemark/stream/internal/cache"
 	"github.com/tidemark-io/tidemark/stream/internal/pace"
@@ -212,7 +213,7 @@ func (u *uploader) untilKnown(ctx context.Context, step string, call func() erro
 		if err == nil || ctx.Err() != nil || !isUnknown(err) || errors.Is(err, catalog.ErrStopped) {
 			return err
 		}
-		delay := pace.DelayAfter(try, err)
+		delay := storeretry.Delay(try, err)
 		u.events.uploadRetried(UploadRetriedEvent{Step: step, Try: try + 1, Delay: delay, Err: err})
 		if err := backoff.Sleep(ctx, delay); err != nil {
 			return err

@@ -5,12 +5,12 @@ import (
 	"context"
 	"errors"
 	"io"
+	"time"
 
-	"github.com/tidemark-io/tidemark/internal/base/backoff"
+	"github.com/tidemark-io/tidemark/internal/storeretry"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/stream/internal/cache"
 	"github.com/tidemark-io/tidemark/stream/internal/format"
-	"github.com/tidemark-io/tidemark/stream/internal/pace"
 )
 
 // writeObject stores one object of a block. After a temporary failure it is written again from the beginning, under the
@@ -23,20 +23,23 @@ func (u *uploader) writeObject(ctx context.Context, b *cache.Block, plan objectP
 		return writtenObject{}, ctx.Err()
 	}
 	key := DataKey(u.namespace, plan.id)
-	for try := 0; ; try++ {
-		written, err := u.writeOnce(ctx, key, b, plan)
-		if err == nil || ctx.Err() != nil {
-			return written, err
-		}
-		if isDefinitive(err) || !objstore.Retriable(err) && try+1 >= uploadTries {
-			return written, &UploadError{Key: key, Tries: try + 1, Err: err}
-		}
-		delay := pace.DelayAfter(try, err)
-		u.events.uploadRetried(UploadRetriedEvent{Step: "write", Key: key, Try: try + 1, Delay: delay, Err: err})
-		if err := backoff.Sleep(ctx, delay); err != nil {
-			return written, err
-		}
+	var written writtenObject
+	tries := 0
+	policy := storeretry.Policy{
+		Also: func(err error) bool { return !isDefinitive(err) && tries < uploadTries },
+		Retried: func(try int, delay time.Duration, err error) {
+			u.events.uploadRetried(UploadRetriedEvent{Step: "write", Key: key, Try: try, Delay: delay, Err: err})
+		},
 	}
+	err := policy.Do(ctx, func() (err error) {
+		tries++
+		written, err = u.writeOnce(ctx, key, b, plan)
+		return err
+	})
+	if err != nil && ctx.Err() == nil {
+		return written, &UploadError{Key: key, Tries: tries, Err: err}
+	}
+	return written, err
 }
 
 // isDefinitive reports whether a store will never accept what it refused (3.5), or has something else there.

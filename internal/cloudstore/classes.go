@@ -3,7 +3,10 @@ package cloudstore
 import (
 	"context"
 	"errors"
+	"net"
 	"net/http"
+	"slices"
+	"strings"
 
 	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
 	"github.com/aws/smithy-go"
@@ -12,10 +15,28 @@ import (
 	"github.com/tidemark-io/tidemark/objstore"
 )
 
-// classOf determines the class of a provider's error: from the provider's error code, then the HTTP status, then
-// gocloud.dev's code. What failed before there was a response (connections, names, time-outs) is transient. Any other
-// response, such as 400 or 501, has no class: a retry would get the same.
-func classOf(err error) error {
+// classOf determines the class of a provider's error in a call. Only the store's own code says that an object is absent or that access is
+// denied: a gateway answers with any status while its store is away. A class that makes no sense for the call is taken as such an answer too.
+func classOf(op objstore.Op, err error) error {
+	class := classOfAnswer(err)
+	var callsWithClass []objstore.Op
+	switch class {
+	case objstore.ErrNotFound:
+		callsWithClass = []objstore.Op{objstore.OpGet, objstore.OpReadRange, objstore.OpHead, objstore.OpDelete}
+	case objstore.ErrExists:
+		callsWithClass = []objstore.Op{objstore.OpPutIfAbsent, objstore.OpWrite, objstore.OpFinish}
+	default:
+		return class
+	}
+	if !slices.Contains(callsWithClass, op) {
+		return objstore.ErrTransient
+	}
+	return class
+}
+
+// classOfAnswer goes by the provider's error code, then the HTTP status, then gocloud.dev's code. What failed before there was a
+// response (connections, names, time-outs) is transient. A response with an unknown code, such as one of status 400, has no class.
+func classOfAnswer(err error) error {
 	if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
 		return objstore.ErrTransient // a time-out inside the library: the caller's own context has not ended
 	}
@@ -27,7 +48,11 @@ func classOf(err error) error {
 		return class
 	}
 	if status != 0 {
-		return byStatus(status)
+		return byStatus(status, code != "")
+	}
+	// gocloud.dev reports an Azure host name that does not resolve as a missing object, and finds that by the error's text.
+	if _, isOfNetwork := errors.AsType[*net.OpError](err); isOfNetwork || strings.Contains(err.Error(), "no such host") {
+		return objstore.ErrTransient
 	}
 	switch gcerrors.Code(err) {
 	case gcerrors.NotFound:
@@ -54,6 +79,9 @@ func answer(err error) (status int, code string) {
 	}
 	var aws *awshttp.ResponseError
 	if errors.As(err, &aws) {
+		if isMadeUp(aws.HTTPStatusCode(), code) {
+			code = ""
+		}
 		return aws.HTTPStatusCode(), code
 	}
 	if status, code := others.Answer(err); status != 0 {
@@ -62,12 +90,20 @@ func answer(err error) (status int, code string) {
 	return 0, code
 }
 
+// isMadeUp reports whether a code is what the AWS SDK puts in the place of a missing one: the name of the status. A few of S3's own codes
+// are such names too, but their status says the same.
+func isMadeUp(status int, code string) bool {
+	return code == "UnknownError" || code == strings.ReplaceAll(http.StatusText(status), " ", "")
+}
+
 // byCode knows the words that say more than the status.
 func byCode(code string) (class error, known bool) {
 	if isExpired(code) {
 		return objstore.ErrTransient, true
 	}
 	switch code {
+	case "NoSuchKey", "BlobNotFound", "notFound":
+		return objstore.ErrNotFound, true
 	case "NoSuchBucket", "ContainerNotFound", "AccountIsDisabled": // 404, but waiting does not help
 		return objstore.ErrDenied, true
 	case "BlobAlreadyExists": // 409
@@ -82,25 +118,26 @@ func byCode(code string) (class error, known bool) {
 	return nil, false
 }
 
-func byStatus(status int) error {
+func byStatus(status int, hasCode bool) error {
 	switch status {
-	case http.StatusNotFound:
-		return objstore.ErrNotFound
 	case http.StatusPreconditionFailed:
 		return objstore.ErrExists
-	case http.StatusUnauthorized, http.StatusForbidden, http.StatusMovedPermanently:
+	case http.StatusUnauthorized, http.StatusMovedPermanently:
 		return objstore.ErrDenied
 	case http.StatusTooManyRequests, http.StatusServiceUnavailable:
 		return objstore.ErrThrottled
 	case http.StatusRequestedRangeNotSatisfiable:
 		return objstore.ErrInvalid
-	case http.StatusConflict, http.StatusRequestTimeout:
+	case http.StatusNotFound, http.StatusConflict, http.StatusRequestTimeout:
 		return objstore.ErrTransient
-	case http.StatusNotImplemented, http.StatusHTTPVersionNotSupported:
+	case http.StatusNotImplemented, http.StatusMethodNotAllowed, http.StatusHTTPVersionNotSupported:
 		return nil
 	}
-	if status >= 500 || status/100 == 2 { // a success fails if its body is cut off, or reports a late error
+	if !hasCode || status >= 500 || status/100 == 2 { // a success fails if its body is cut off, or reports a late error
 		return objstore.ErrTransient
+	}
+	if status == http.StatusForbidden {
+		return objstore.ErrDenied
 	}
 	return nil
 }

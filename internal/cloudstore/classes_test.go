@@ -40,6 +40,12 @@ func TestAnswersHaveTheirClass(t *testing.T) {
 		class error // nil for final
 	}{
 		{awsAnswer(404, "NoSuchKey"), objstore.ErrNotFound},
+		{awsAnswer(404, "NotFound"), objstore.ErrTransient},
+		{awsAnswer(403, "Forbidden"), objstore.ErrTransient},
+		{awsAnswer(400, "BadRequest"), objstore.ErrTransient},
+		{azureAnswer(404, ""), objstore.ErrTransient},
+		{&googleapi.Error{Code: 404, Body: "page not found"}, objstore.ErrTransient},
+		{&googleapi.Error{Code: 404, Message: "The specified bucket does not exist."}, objstore.ErrDenied},
 		{awsAnswer(404, "NoSuchBucket"), objstore.ErrDenied},
 		{awsAnswer(404, "NoSuchUpload"), objstore.ErrTransient},
 		{awsAnswer(403, "AccessDenied"), objstore.ErrDenied},
@@ -79,6 +85,6 @@ func TestAnswersHaveTheirClass(t *testing.T) {
 		{&net.OpError{Op: "dial", Err: errors.New("connection refused")}, objstore.ErrTransient},
 		{context.DeadlineExceeded, objstore.ErrTransient}, // of the library's own
 	} {
-		require.Equal(t, c.class, classOf(fmt.Errorf("wrapped: %w", c.err)), "%v", c.err)
+		require.Equal(t, c.class, classOfAnswer(fmt.Errorf("wrapped: %w", c.err)), "%v", c.err)
 	}
 }

@@ -13,6 +13,10 @@ import (
 // DefaultTimeout is the default of [Options.Timeout].
 const DefaultTimeout = 15 * time.Second
 
+// MaxLibraryDelay bounds the pauses between the retries of the providers' libraries. Theirs grow to many seconds, in which the end of an
+// outage would go unnoticed.
+const MaxLibraryDelay = time.Second
+
 // slowestRate is the rate, in bytes a second, that a transfer must reach. It is low because up to 64 WAL objects share a link.
 const slowestRate = 64 << 10
 

@@ -115,7 +115,11 @@ func (d *deletion) deleteOne(i int) {
 	defer call.end()
 	err := d.store.sendDelete(call, key)
 	d.removed[i] = err == nil
-	if err == nil || classOf(err) == objstore.ErrNotFound || isFolderInUse(err) {
+	if err == nil || isFolderInUse(err) {
+		return
+	}
+	err = d.store.confirmed(d.ctx, objstore.OpDelete, key, err)
+	if classOf(objstore.OpDelete, err) == objstore.ErrNotFound {
 		return
 	}
 	d.failed[i] = d.store.fail(d.ctx, objstore.OpDelete, key, err)
@@ -153,7 +157,7 @@ func (d *deletion) deleteBatch(batch []int) {
 		for _, i := range batch {
 			d.deleteOne(i)
 		}
-	case errors.Is(err, errSlowBatch):
+	case errors.Is(err, errBatchFailed):
 		d.deleteUntilFailure(batch)
 	case errors.As(err, &unsent):
 		for _, key := range keys {
@@ -202,8 +206,8 @@ func (d *deletion) deleteUntilFailure(batch []int) {
 	}
 }
 
-// errSlowBatch is a request for many keys that has timed out. On an overloaded store every repeat of it would do so too.
-var errSlowBatch = errors.New("the store is too slow to delete many keys in one request")
+// errBatchFailed is a request for many keys that has timed out, or that a gateway has refused. Every repeat of it may do so too.
+var errBatchFailed = errors.New("the request that deletes many keys did not get through")
 
 // errNoBatch is a store that does not take many keys in one request, or not from this caller.
 var errNoBatch = errors.New("the store deletes one key a request")
@@ -232,12 +236,14 @@ func (d *deletion) sendBatch(keys []string) ([]types.Error, error) {
 		return out.Errors, nil
 	}
 	status, code := answer(err)
-	switch class := classOf(err); {
+	switch class := classOfAnswer(err); {
 	case d.ctx.Err() != nil:
 	case call.Err() != nil:
-		return nil, errSlowBatch
-	case class == objstore.ErrDenied: // may be about this request only
+		return nil, errBatchFailed
+	case class == objstore.ErrDenied, class == objstore.ErrNotFound: // may be about this request only, or about one of its keys
 		return nil, errNoBatch
+	case code == "" && status/100 == 4 && class == objstore.ErrTransient: // a gateway may pass on the other requests
+		return nil, errBatchFailed
 	case class != nil:
 	case isUnknownRequest(status, code):
 		b.unknown.Store(true)

@@ -79,6 +79,7 @@ func Open(ctx context.Context, rawURL string, o Options) (*Store, error) {
 	if err != nil { // it repeats the URL
 		return nil, fmt.Errorf("open object store %s: %s", name, strings.ReplaceAll(err.Error(), provider.String(), name))
 	}
+	others.LimitDelays(bucket.As)
 	var client *s3.Client
 	isS3 := bucket.As(&client)
 	if prefix != "" {

@@ -26,7 +26,7 @@ func (id writeID) metadata() map[string]string {
 // hasWritten reports whether a write that ended with an error has in fact made the object. It is false if the store cannot tell.
 func (s *Store) hasWritten(ctx context.Context, key string, id writeID, failure error) bool {
 	_, code := answer(failure)
-	repeated := classOf(failure) == objstore.ErrExists || code == "NoSuchUpload" // S3 forgets an upload that is complete
+	repeated := classOfAnswer(failure) == objstore.ErrExists || code == "NoSuchUpload" // S3 forgets an upload that is complete
 	if id == "" || !repeated || ctx.Err() != nil {
 		return false
 	}

@@ -127,7 +127,7 @@ func (b *s3Bucket) tryToReplace(ctx context.Context) (kept bool, err error) {
 		after, cancel := tidying(ctx)
 		defer cancel()
 		_, left := b.client.DeleteObject(after, &s3.DeleteObjectInput{Bucket: &b.bucket, Key: name})
-		if err == nil && left != nil && classOf(left) != objstore.ErrThrottled { // a later probe removes it
+		if err == nil && left != nil && classOfAnswer(left) != objstore.ErrThrottled { // a later probe removes it
 			err = left
 		}
 	}()
@@ -155,7 +155,7 @@ func (b *s3Bucket) tryToReplace(ctx context.Context) (kept bool, err error) {
 	if _, code := answer(left); code == "NoSuchUpload" {
 		left = nil // some stores forget an upload when they refuse its end
 	}
-	switch class := classOf(err); {
+	switch class := classOfAnswer(err); {
 	case ctx.Err() != nil:
 		return false, err
 	case class == objstore.ErrExists:

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/aws/retry"
 	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
@@ -30,6 +31,7 @@ func configure(client *s3.Client, query url.Values, sockets *connections) {
 				t.DialContext = sockets.track(dial)
 			})
 		}
+		o.Retryer = retry.AddWithMaxBackoffDelay(o.Retryer, MaxLibraryDelay)
 		if n, _ := strconv.Atoi(os.Getenv("AWS_MAX_ATTEMPTS")); n > 0 { // ignored by gocloud.dev's retryer
 			o.RetryMaxAttempts = n
 		}

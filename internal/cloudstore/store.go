@@ -90,12 +90,11 @@ func (s *Store) fail(ctx context.Context, op objstore.Op, key string, err error)
 		}
 		return e
 	}
-	e.Class = classOf(err)
-	switch status, code := answer(err); {
+	e.Class = classOf(op, err)
+	switch _, code := answer(err); {
 	case errors.Is(err, context.Canceled): // by a deadline of ours, which must not look like the end of the caller's context
 		e.Err = errors.New("no answer in time")
-	case s.s3 != nil && (isExpired(code) || status == http.StatusBadRequest && code == "BadRequest"): // the answer to HEAD has no code
-		e.Class = objstore.ErrTransient
+	case s.s3 != nil && isExpired(code):
 		s.s3.refreshCredentials()
 		return e
 	}
@@ -164,7 +163,7 @@ func (s *Store) Get(ctx context.Context, key string) ([]byte, error) {
 	defer call.end()
 	data, err := s.get(call, key)
 	if err != nil {
-		return nil, s.fail(ctx, objstore.OpGet, key, err)
+		return nil, s.fail(ctx, objstore.OpGet, key, s.confirmed(ctx, objstore.OpGet, key, err))
 	}
 	return data, nil
 }
@@ -219,7 +218,7 @@ func (s *Store) ReadRange(ctx context.Context, key string, p []byte, off int64) 
 	case errors.Is(err, objstore.ErrInvalid):
 		return invalid(err)
 	case err != nil:
-		return s.fail(ctx, objstore.OpReadRange, key, err)
+		return s.fail(ctx, objstore.OpReadRange, key, s.confirmed(ctx, objstore.OpReadRange, key, err))
 	}
 	return nil
 }
@@ -250,16 +249,11 @@ func (s *Store) Head(ctx context.Context, key string) (objstore.Info, error) {
 	if err := s.begin(ctx, objstore.OpHead, key); err != nil {
 		return objstore.Info{}, err
 	}
-	call := s.timeout.attempt(ctx, 0)
-	defer call.end()
-	a, err := s.bucket.Attributes(call, key)
-	if err == nil && others.DescribesFolder(a.As) {
-		err = errFolder
-	}
+	info, err := s.head(ctx, key)
 	if err != nil {
 		return objstore.Info{}, s.fail(ctx, objstore.OpHead, key, err)
 	}
-	return objstore.Info{Key: key, Size: a.Size, Modified: a.ModTime}, nil
+	return info, nil
 }
 
 // List implements [objstore.Store]. Its tokens are the provider's.

@@ -113,13 +113,11 @@ func (u *upload) look() error {
 	if !u.looks {
 		return nil
 	}
-	call := u.store.timeout.attempt(u.ctx, 0)
-	defer call.end()
-	_, err := u.store.bucket.Attributes(call, u.key)
+	_, err := u.store.head(u.ctx, u.key)
 	switch {
 	case err == nil:
 		return &objstore.Error{Op: objstore.OpFinish, Store: u.store.name, Key: u.key, Class: objstore.ErrExists}
-	case u.ctx.Err() == nil && classOf(err) == objstore.ErrNotFound:
+	case u.ctx.Err() == nil && classOf(objstore.OpHead, err) == objstore.ErrNotFound:
 		return nil
 	}
 	return u.store.fail(u.ctx, objstore.OpFinish, u.key, err)

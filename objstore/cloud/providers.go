@@ -2,11 +2,14 @@ package cloud
 
 import (
 	"errors"
+	"net/http"
 	"strings"
 
+	"cloud.google.com/go/storage"
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
 	azureblob "github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/blob"
 	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/container"
+	"github.com/googleapis/gax-go/v2"
 	_ "gocloud.dev/blob/azureblob" // azblob://
 	_ "gocloud.dev/blob/gcsblob"   // gs://
 	"google.golang.org/api/googleapi"
@@ -25,13 +28,36 @@ func (gcsAndAzure) Answer(err error) (status int, code string) {
 		return azure.StatusCode, azure.ErrorCode
 	}
 	var google *googleapi.Error
-	if errors.As(err, &google) {
-		if len(google.Errors) > 0 {
-			code = google.Errors[0].Reason
-		}
-		return google.Code, code
+	switch {
+	case errors.As(err, &google):
+		return google.Code, googleCode(google, errors.Is(err, storage.ErrBucketNotExist))
+	case errors.Is(err, storage.ErrObjectNotExist): // all that a read keeps of any answer with this status
+		return http.StatusNotFound, ""
 	}
 	return 0, ""
+}
+
+// googleCode returns the reason in an answer. Only an answer in Google's format has a message. Its reason is the same for a missing
+// object and a missing bucket.
+func googleCode(answer *googleapi.Error, isAboutBucket bool) string {
+	isMissing := answer.Code == http.StatusNotFound && answer.Message != ""
+	switch {
+	case isMissing && (isAboutBucket || strings.Contains(answer.Message, "bucket does not exist")):
+		return "NoSuchBucket"
+	case isMissing:
+		return "notFound"
+	case len(answer.Errors) > 0:
+		return answer.Errors[0].Reason
+	}
+	return ""
+}
+
+// LimitDelays cannot change Azure's client, which makes three retries within about 10 s.
+func (gcsAndAzure) LimitDelays(as func(any) bool) {
+	var client *storage.Client
+	if as(&client) {
+		client.SetRetry(storage.WithBackoff(gax.Backoff{Max: cloudstore.MaxLibraryDelay}))
+	}
 }
 
 // BeforeList asks Azure for metadata. Its library has no other way to tell folders in a listing.

@@ -55,7 +55,10 @@ func (s *Store) unlink(ctx context.Context, key string) *objstore.Error {
 	if err == nil {
 		err = s.fs.Remove(s.file(key))
 	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if errors.Is(err, fs.ErrNotExist) {
+		err = s.checkPresent()
+	}
+	if err != nil {
 		return s.fail(objstore.OpDelete, key, err)
 	}
 	return nil

@@ -225,7 +225,23 @@ func (s *Store) syncDir(dir string) error {
 
 // fail wraps an error with the call and finds its class.
 func (s *Store) fail(op objstore.Op, key string, err error) *objstore.Error {
-	return &objstore.Error{Op: op, Store: s.String(), Key: key, Class: classOf(err), Err: err}
+	class := classOf(err)
+	if class == objstore.ErrNotFound && (op.Class() != objstore.ClassRead || s.checkPresent() != nil) {
+		class = objstore.ErrTransient
+	}
+	return &objstore.Error{Op: op, Store: s.String(), Key: key, Class: class, Err: err}
+}
+
+// checkPresent fails if the store's directory is gone, as when its file system is unmounted. A missing file then says nothing about
+// its object.
+func (s *Store) checkPresent() error {
+	if s.isReadOnly {
+		return nil
+	}
+	if _, err := s.fs.Stat(path.Join(s.root, putsDir)); err != nil {
+		return fmt.Errorf("the store's directory was removed or unmounted: %w", err)
+	}
+	return nil
 }
 
 // classOf determines the class of a file system's error. An unknown one counts as a passing fault of the device: a caller

@@ -125,6 +125,9 @@ func (s *Store) List(ctx context.Context, request objstore.ListRequest) (objstor
 	if err := l.walk(top); err != nil && !errors.Is(err, errPageFull) {
 		return objstore.Page{}, s.fail(objstore.OpList, request.Prefix, err)
 	}
+	if err := s.checkPresent(); err != nil {
+		return objstore.Page{}, s.fail(objstore.OpList, request.Prefix, err)
+	}
 	return l.page, nil
 }
 

@@ -147,7 +147,7 @@ func (t *Tablet) putObject(ctx context.Context, name string, data []byte) (file,
 	defer cancel()
 	f := file{Dir: t.newObjectDir(), Name: name, Size: int64(len(data)), CRC: crc32.Checksum(data, castagnoli)}
 	t.o.Env.counters.UploadedBytes.Add(f.Size)
-	err := retry(ctx, func() error { return t.o.Objects.PutIfAbsent(ctx, t.objectKey(f), data) })
+	err := retrying(t.o.Objects).PutIfAbsent(ctx, t.objectKey(f), data)
 	if errors.Is(err, objstore.ErrExists) {
 		return f, nil // the key is random, so this is an earlier try whose reply was lost
 	}

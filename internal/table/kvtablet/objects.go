@@ -9,8 +9,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/base/uploadsource"
+	"github.com/tidemark-io/tidemark/internal/storeretry"
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
 	"github.com/tidemark-io/tidemark/objstore"
 )
@@ -18,7 +18,6 @@ import (
 const (
 	transferTimeout  = 10 * time.Minute // per file
 	transferBytes    = 2 << 20
-	transferTries    = 8
 	firstReadTimeout = 10 * time.Second
 
 	concurrentUploads, concurrentChecks = 4, 16 // files of one snapshot
@@ -26,23 +25,18 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-var transferBackoff = backoff.Policy{Min: 50 * time.Millisecond, Max: 5 * time.Second}
+// transferPolicy repeats the steps of a transfer that are more than a plain call of the store.
+var transferPolicy = storeretry.Policy{Tries: storeretry.Foreground}
 
-// retry repeats one request of a transfer while the store fails temporarily.
-func retry(ctx context.Context, request func() error) error {
-	failures := 0
-	again := func(err error) bool {
-		failures++
-		return objstore.Retriable(err) && failures < transferTries
-	}
-	return transferBackoff.Retry(ctx, again, request)
+func retrying(objects objstore.Store) objstore.Store {
+	return storeretry.Wrap(objects, transferPolicy.Tries, nil)
 }
 
 // upload stores a local file and fills in its size and checksum. An empty file needs no object.
 func (t *Tablet) upload(ctx context.Context, dir string, f *file) error {
 	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()
-	return retry(ctx, func() error { return t.uploadOnce(ctx, dir, f) })
+	return transferPolicy.Do(ctx, func() error { return t.uploadOnce(ctx, dir, f) })
 }
 
 func (t *Tablet) uploadOnce(ctx context.Context, dir string, f *file) error {
@@ -82,7 +76,7 @@ func readRange(ctx context.Context, objects objstore.Store, key string, p []byte
 	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()
 	timeout := firstReadTimeout
-	err := retry(ctx, func() error {
+	err := transferPolicy.Do(ctx, func() error {
 		attempt, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
 		err := objects.ReadRange(attempt, key, p, offset)
@@ -133,6 +127,7 @@ func DeleteSnapshots(ctx context.Context, objects objstore.Store, prefix string)
 func deleteObjects(ctx context.Context, objects objstore.Store, prefix string, keep func(key string) bool) error {
 	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()
+	objects = retrying(objects)
 	for page, err := range objstore.Pages(ctx, objects.List, prefix) {
 		if err != nil {
 			return err

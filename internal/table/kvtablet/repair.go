@@ -90,11 +90,7 @@ func verifyFile(ctx context.Context, o VerifyOptions, f file) (problem string, _
 	}
 	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()
-	var info objstore.Info
-	err := retry(ctx, func() (err error) {
-		info, err = o.Objects.Head(ctx, f.key(o.Prefix))
-		return err
-	})
+	info, err := retrying(o.Objects).Head(ctx, f.key(o.Prefix))
 	switch {
 	case errors.Is(err, objstore.ErrNotFound):
 		return "it is missing", nil

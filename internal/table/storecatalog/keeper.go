@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tidemark-io/tidemark/internal/base/backoff"
+	"github.com/tidemark-io/tidemark/internal/storeretry"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/objstore"
 )
@@ -15,7 +15,6 @@ import (
 const (
 	// saveTimeout bounds a save with its retries.
 	saveTimeout = 30 * time.Second
-	retryPause  = 200 * time.Millisecond
 
 	// A snapshot replaces the entries when there are maxSegments objects of them, when they are larger than both the last
 	// snapshot and minEntryBytes, or when more than maxEntries are unsaved. So a catalog is at most two such chains.
@@ -94,10 +93,10 @@ func (k *Keeper) saveUpTo(ctx context.Context, want *meta.State) error {
 
 // retryTemporary repeats a step of a save while it fails temporarily.
 func retryTemporary(ctx context.Context, step func() error) error {
-	temporary := func(err error) bool {
-		return objstore.Retriable(err) || errors.Is(err, meta.ErrUnavailable) || errors.Is(err, meta.ErrOutcomeUnknown)
-	}
-	if err := backoff.Every(retryPause).Retry(ctx, temporary, step); err != nil {
+	policy := storeretry.Policy{Also: func(err error) bool {
+		return errors.Is(err, meta.ErrUnavailable) || errors.Is(err, meta.ErrOutcomeUnknown)
+	}}
+	if err := policy.Do(ctx, step); err != nil {
 		return fmt.Errorf("saving the catalog in the object store: %w", err)
 	}
 	return nil

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/tidemark-io/tidemark/internal/base/backoff"
+	"github.com/tidemark-io/tidemark/internal/storeretry"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/objstore"
 )
@@ -75,7 +75,7 @@ func Claim(ctx context.Context, store objstore.Store, before Survey) (generation
 	for _, cluster := range before.Clusters() { // a recovery begins a generation without a claim
 		generation = max(generation, segmentsOf(before.objects, cluster).newest().Generation)
 	}
-	err = backoff.Every(retryPause).Retry(ctx, objstore.Retriable, func() error {
+	err = storeretry.Policy{}.Do(ctx, func() error {
 		generation++
 		return store.PutIfAbsent(ctx, claimKey(generation), nil)
 	})

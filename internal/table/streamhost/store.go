@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/base/failing"
+	"github.com/tidemark-io/tidemark/internal/storeretry"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/objstore"
 )
@@ -193,7 +194,7 @@ func probeStore(ctx context.Context, store objstore.Store, probe func(context.Co
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	var failed error
-	return backoff.Every(probeAgain).Retry(ctx, objstore.Retriable, func() error {
+	return storeretry.Policy{}.Do(ctx, func() error {
 		err := probe(ctx, store)
 		if err != nil && ctx.Err() != nil { // an error that was cut short says less than the one before it
 			return cmp.Or(failed, err)
@@ -202,6 +203,3 @@ func probeStore(ctx context.Context, store objstore.Store, probe func(context.Co
 		return err
 	})
 }
-
-// probeAgain is the pause between two probes.
-const probeAgain = time.Second

@@ -5,11 +5,10 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/tidemark-io/tidemark/internal/base/backoff"
+	"github.com/tidemark-io/tidemark/internal/storeretry"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
 	"github.com/tidemark-io/tidemark/meta"
-	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/objstore/mem"
 	streamcatalog "github.com/tidemark-io/tidemark/stream/catalog"
 )
@@ -76,7 +75,7 @@ func (s *Host) detachWAL(ctx context.Context, d Detachment) error {
 func (s *Host) awaitWAL(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, storeTime)
 	defer cancel()
-	return backoff.Every(probeAgain).Retry(ctx, objstore.Retriable, func() error { return s.reachWAL(ctx) })
+	return storeretry.Policy{}.Do(ctx, func() error { return s.reachWAL(ctx) })
 }
 
 func (s *Host) othersWithOpenWALs() (nodes []streamcatalog.NodeID) {

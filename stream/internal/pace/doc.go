@@ -1,2 +1,2 @@
-// Package pace spaces calls to a store: backoff, retries and a bandwidth limit.
+// Package pace spaces calls to a store: retries that also cover the catalog, and a bandwidth limit.
 package pace

@@ -27,18 +27,3 @@ func TestAThrottleSharesItsRateAndSavesASecond(t *testing.T) {
 	cancel()
 	require.ErrorIs(t, NewThrottle(1).Wait(ctx, 10), context.Canceled)
 }
-
-// TestTheDelaysBetweenTwoTries are those of 3.5: from a second to a minute, and up to a second more at random.
-func TestTheDelaysBetweenTwoTries(t *testing.T) {
-	for try, least := range []time.Duration{1, 2, 4, 8, 16, 32, 60, 60, 60} {
-		seen := map[time.Duration]bool{}
-		for range 50 {
-			d := RetryDelay(try)
-			require.GreaterOrEqual(t, d, least*time.Second)
-			require.Less(t, d, (least+1)*time.Second)
-			seen[d] = true
-		}
-		require.Greater(t, len(seen), 10, "they differ")
-	}
-	require.Less(t, RetryDelay(1_000_000), 61*time.Second)
-}

@@ -8,12 +8,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/base/bufpool"
+	"github.com/tidemark-io/tidemark/internal/storeretry"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/stream/catalog"
 	"github.com/tidemark-io/tidemark/stream/internal/format"
-	"github.com/tidemark-io/tidemark/stream/internal/pace"
 )
 
 // Writer writes one epoch's WAL: it runs the uploads that a walQueue decides on, and acknowledges in order.
@@ -35,6 +34,7 @@ type Writer struct {
 	mu struct {
 		sync.Mutex
 		queue      *walQueue
+		retried    map[*Group]retriedPut
 		acks       []walAck
 		delivering bool
 		idle       chan struct{} // closed and replaced whenever nothing is in flight any more
@@ -69,6 +69,7 @@ func NewWriter(
 	}
 	w.ctx, w.cancel = context.WithCancel(context.Background())
 	w.mu.queue = newWALQueue(limits, start)
+	w.mu.retried = map[*Group]retriedPut{}
 	w.mu.idle = make(chan struct{})
 	w.all.Go(w.keepDeadlines)
 	return w
@@ -224,59 +225,49 @@ func (w *Writer) upload(g *Group) {
 	key := w.key(g.Window)
 	header := format.WALHeader{Start: g.Window, Node: w.prefix.Node, Epoch: w.epoch, Trim: g.trim}
 	object := format.EncodePooledWALObject(w.pool, header, g.object())
-	for try := 0; ; try++ {
-		err := w.put(key, object)
-		switch {
-		case err == nil:
-			if try == 0 { // a request that failed may still be under way
-				w.pool.Put(object)
+	isRetry := false
+	policy := storeretry.Policy{
+		Also: func(err error) bool { return errors.Is(err, objstore.ErrNotFound) }, // the object that took the key is gone
+		Retried: func(try int, delay time.Duration, err error) {
+			isRetry = true
+			w.noteRetry(g, PutRetriedEvent{Key: key, Try: try, Delay: delay, Err: err})
+		},
+	}
+	// The age is checked before each try, which a store that retried by itself would not do.
+	err := policy.Do(w.ctx, func() error {
+		if isRetry {
+			if err := w.mu.queue.checkAge(g, time.Now()); err != nil { // reads only fields that never change
+				return err
 			}
-			w.finish(g)
-			return
-		case errors.Is(err, errPutAgain):
-		default:
-			w.Fail(err)
-			return
 		}
-		if !w.waitToRetry(key, try, err) {
-			return // fail or close has notified the callers
+		return w.put(key, object)
+	})
+	_, isFenced := errors.AsType[*WALFencedError](err)
+	switch {
+	case err == nil:
+		if !isRetry { // a request that failed may still be under way
+			w.pool.Put(object)
 		}
-		if err := w.mu.queue.checkAge(g, time.Now()); err != nil { // reads only fields that never change
-			w.Fail(fmt.Errorf("%w: %w", ErrWALFailed, err))
-			return
-		}
+		w.finish(g)
+	case isFenced:
+		w.Fail(err)
+	case w.ctx.Err() != nil: // fail or close has notified the callers
+	default:
+		w.Fail(fmt.Errorf("%w: %w", ErrWALFailed, err))
 	}
 }
 
-// errPutAgain says that the outcome of a put is not known.
-var errPutAgain = errors.New("try the put again")
-
-// put is one try: nil if the object is stored, errPutAgain if that is not known, otherwise the end of the log.
+// put is one try. An object that has the key already is that of an earlier try, or another writer's.
 func (w *Writer) put(key string, object []byte) error {
 	err := w.store.PutIfAbsent(w.ctx, key, object)
-	switch {
-	case err == nil:
-		return nil
-	case errors.Is(err, objstore.ErrExists):
-		return w.compare(key, object)
-	case objstore.Retriable(err) || w.ctx.Err() != nil:
-		return fmt.Errorf("%w: %w", errPutAgain, err)
+	if !errors.Is(err, objstore.ErrExists) {
+		return err
 	}
-	return fmt.Errorf("%w: %w", ErrWALFailed, err)
-}
-
-// compare reads the object that took the key: an earlier try of this group, or another writer's.
-func (w *Writer) compare(key string, object []byte) error {
 	found, err := w.store.Get(w.ctx, key)
-	switch {
-	case err == nil && bytes.Equal(found, object):
-		return nil
-	case err == nil:
+	if err == nil && !bytes.Equal(found, object) {
 		return &WALFencedError{Key: key, ByEpoch: epochIn(key, found)}
-	case objstore.Retriable(err) || errors.Is(err, objstore.ErrNotFound) || w.ctx.Err() != nil:
-		return fmt.Errorf("%w: %w", errPutAgain, err)
 	}
-	return fmt.Errorf("%w: %w", ErrWALFailed, err)
+	return err
 }
 
 func epochIn(key string, object []byte) int64 {
@@ -287,18 +278,41 @@ func epochIn(key string, object []byte) int64 {
 	return h.Epoch
 }
 
-// waitToRetry waits before the next try; false if the log has ended.
-func (w *Writer) waitToRetry(key string, try int, err error) bool {
-	delay := pace.DelayAfter(try, err)
-	if w.hooks.Retried != nil && w.ctx.Err() == nil {
-		w.hooks.Retried(PutRetriedEvent{Key: key, Try: try + 1, Delay: delay, Err: err})
+// retriedPut describes a group that is not stored after at least one try.
+type retriedPut struct {
+	since time.Time // the first failure
+	cause error     // the last one
+}
+
+func (w *Writer) noteRetry(g *Group, e PutRetriedEvent) {
+	w.mu.Lock()
+	since := time.Now()
+	if earlier, isKnown := w.mu.retried[g]; isKnown {
+		since = earlier.since
 	}
-	return backoff.Sleep(w.ctx, delay) == nil
+	w.mu.retried[g] = retriedPut{since: since, cause: e.Err}
+	w.mu.Unlock()
+	if w.hooks.Retried != nil {
+		w.hooks.Retried(e)
+	}
+}
+
+// Stalled returns the last error of a PUT that has been failing for at least d and is still being repeated, or nil.
+func (w *Writer) Stalled(d time.Duration) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, put := range w.mu.retried {
+		if w.ctx.Err() == nil && time.Since(put.since) >= d {
+			return put.cause
+		}
+	}
+	return nil
 }
 
 // finish records that a group is stored, and acknowledges what that completes.
 func (w *Writer) finish(g *Group) {
 	w.mu.Lock()
+	delete(w.mu.retried, g)
 	if w.mu.failed != nil {
 		w.mu.Unlock()
 		return // its records have failed
