@@ -1,6 +1,9 @@
 package kafkalog
 
-import "math"
+import (
+	"cmp"
+	"math"
+)
 
 // Policy is a set of clean-up policies, Kafka's cleanup.policy. The zero value is the empty policy: only segments below
 // the log start are deleted.
@@ -19,8 +22,12 @@ func (p Policy) Has(q Policy) bool { return p&q == q }
 // Config is what may be changed on a live log with [Log.SetConfig]. Each operation reads one snapshot of it. Names in
 // brackets are Kafka's. Times are milliseconds, sizes are bytes.
 //
-// Start from [DefaultConfig] and change individual fields: unless the whole Config is zero, a zero field means 0, such
-// as a retention of 0 ms, or producers that are forgotten when the log is reopened.
+// Start from [DefaultConfig] or [Log.ConfigSnapshot], and change individual fields: a field that is set to 0 then means 0, such as a
+// retention of 0 ms. The zero Config is the same as DefaultConfig.
+//
+// In any other literal, a limit that is omitted or 0 is no limit. That holds for RetentionMs, RetentionBytes, SegmentBytes, SegmentMs,
+// MaxCompactionLagMs and ProducerExpirationMs. SegmentIndexBytes and DeleteRetentionMs get their defaults. The other fields mean 0: without
+// a Policy nothing expires, and every append is flushed unless both FlushMessages and FlushMs are set.
 type Config struct {
 	// SegmentBytes [segment.bytes] is the maximum size of a segment, up to 2^31-1. A single larger batch is accepted,
 	// alone in its segment.
@@ -91,6 +98,9 @@ type Config struct {
 	StartCheckpointMs int64
 	// ProducerExpirationMs [producer.id.expiration.ms] is the age above which a producer in a snapshot is not loaded.
 	ProducerExpirationMs int64
+
+	// isComplete tells a 0 that was set on the defaults from a field that a literal has omitted.
+	isComplete bool
 }
 
 // DefaultConfig returns Kafka's defaults: segments of 1 GiB or 7 days, 7 days of retention, no fsync unless asked.
@@ -113,6 +123,7 @@ func DefaultConfig() Config {
 		FlushMs:              math.MaxInt64,
 		StartCheckpointMs:    60_000,
 		ProducerExpirationMs: 24 * 3600 * 1000,
+		isComplete:           true,
 	}
 }
 
@@ -124,10 +135,27 @@ func (c Config) normalised() Config {
 	if c == (Config{}) {
 		c = DefaultConfig()
 	}
+	if !c.isComplete {
+		c = c.withoutOmittedLimits()
+	}
 	if c.SegmentBytes <= 0 || c.SegmentBytes > maxSegmentFile {
 		c.SegmentBytes = maxSegmentFile
 	}
 	c.SegmentIndexBytes = max(c.SegmentIndexBytes, 24)
+	return c
+}
+
+// withoutOmittedLimits completes a literal. It leaves the limits on flushing, because raising those would make appends less durable.
+func (c Config) withoutOmittedLimits() Config {
+	c.RetentionMs = cmp.Or(c.RetentionMs, -1)
+	c.RetentionBytes = cmp.Or(c.RetentionBytes, -1)
+	for _, limit := range []*int64{&c.SegmentMs, &c.MaxCompactionLagMs, &c.ProducerExpirationMs} {
+		*limit = cmp.Or(*limit, math.MaxInt64)
+	}
+	defaults := DefaultConfig()
+	c.SegmentIndexBytes = cmp.Or(c.SegmentIndexBytes, defaults.SegmentIndexBytes)
+	c.DeleteRetentionMs = cmp.Or(c.DeleteRetentionMs, defaults.DeleteRetentionMs) // it is written into batches, for good
+	c.isComplete = true
 	return c
 }
 
