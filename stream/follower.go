@@ -83,8 +83,8 @@ func (v shownViews) View() catalog.View { return v.follower.shown.Load().view }
 
 func (v shownViews) Wait(context.Context, uint64) (catalog.View, error) { return v.View(), nil }
 
-// Poll reads what has changed. If nothing has, it costs one listing and one call of load. It retries temporary failures for as long
-// as ctx allows. After an error the follower shows at least the records that it showed before.
+// Poll reads what has changed. If nothing has, it costs one call of load and one or two small requests, however long the WAL is. It retries
+// temporary failures for as long as ctx allows. After an error the follower shows at least the records that it showed before.
 func (f *Follower) Poll(ctx context.Context) (err error) {
 	if err := f.turn.take(ctx); err != nil {
 		return err
@@ -109,16 +109,16 @@ func (f *Follower) Poll(ctx context.Context) (err error) {
 	return err
 }
 
-// pollOnce lists the WAL before it loads the view. So the view has the streams of all listed records, and the commits of all records
-// whose objects are gone. And if it still names that WAL, no fence had been deleted by the time of the listing.
+// pollOnce looks for the WAL's objects before it loads the view. So the view has the streams of all their records, and the commits of all
+// records whose objects are gone. And if it still names that WAL, no fence had been deleted by the time of the look.
 func (f *Follower) pollOnce(ctx context.Context) (err error) {
 	epoch := int64(-1)
 	if f.tail != nil {
 		epoch = f.tail.node.WALEpoch
 	}
-	var listed []objstore.Info
+	var found walLook
 	if epoch >= 0 {
-		listed, err = wal.ListAll(ctx, f.store, f.prefix.Epoch(epoch))
+		found, err = f.tail.look(ctx)
 		if err != nil {
 			return err
 		}
@@ -141,7 +141,10 @@ func (f *Follower) pollOnce(ctx context.Context) (err error) {
 	case node.WALEpoch != epoch:
 		return fmt.Errorf("%w: the node has begun another log", wal.ErrVanished)
 	}
-	return f.tail.extend(ctx, listed)
+	if err := f.tail.extend(ctx, found.objects); err != nil {
+		return err
+	}
+	return f.tail.checkEnd(ctx, found)
 }
 
 // show publishes what was read. It reports false while a new tail has not caught up with the former one.
@@ -217,7 +220,7 @@ func (f *Follower) fetch(ctx context.Context, state *followedState, id catalog.S
 	case r.Start < row.End:
 		fetched.Records, err = f.objects.read(ctx, id, r.Start, min(r.End, row.End), r.MaxBytes, r.Fast)
 	default:
-		fetched.Records, err = readTail(ctx, f.store, state.tails[id], r)
+		fetched.Records, err = readTail(ctx, f.store, f.objects.demand, state.tails[id], r)
 	}
 	return fetched, err
 }

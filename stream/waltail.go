@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sort"
 	"sync/atomic"
 
+	"github.com/tidemark-io/tidemark/internal/base/budget"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/stream/catalog"
 	"github.com/tidemark-io/tidemark/stream/internal/format"
@@ -28,7 +30,9 @@ type walTail struct {
 	view    catalog.View
 	next    int64                             // the first window that is neither read nor known to be committed
 	records map[catalog.StreamID][]tailRecord // each continues its stream in the view; only appended to or replaced
-	handled []objstore.Info                   // the last listing that has nothing more to read
+	handled []objstore.Info                   // the last look that has nothing more to read
+	length  int                               // how many objects the last listing had
+	isEnded bool                              // the last look ended at a fence in the next window
 	isShown bool                              // the follower has published it
 
 	cached      []*tailObject // oldest first
@@ -90,7 +94,7 @@ func (t *walTail) evict() {
 	}
 }
 
-// extend reads the objects that continue the log, from a listing that was made before the view was loaded. The error is
+// extend reads the objects that continue the log, of those that were found before the view was loaded. The error is
 // [wal.ErrVanished] if one has been deleted or replaced since.
 func (t *walTail) extend(ctx context.Context, listed []objstore.Info) error {
 	isSame := func(a, b objstore.Info) bool { return a.Key == b.Key && a.Size == b.Size }
@@ -105,9 +109,11 @@ func (t *walTail) extend(ctx context.Context, listed []objstore.Info) error {
 	for id, records := range t.records {
 		replay.expected[id] = records[len(records)-1].end
 	}
+	t.isEnded = false
 	for some := range slices.Chunk(run, wal.HeaderReaders) {
 		err := wal.ReadAhead(ctx, t.store, some, t.config.WALReadahead, func(o wal.Object, data []byte) error { return t.add(replay, o, data) })
 		if errors.Is(err, errAtFence) {
+			t.isEnded = true
 			break
 		}
 		if err != nil {
@@ -122,35 +128,46 @@ func (t *walTail) extend(ctx context.Context, listed []objstore.Info) error {
 // committed, if any of them could be missing or hold a stale fence.
 func (t *walTail) findRun(ctx context.Context, listed []objstore.Info) ([]wal.Object, error) {
 	byWindow := map[int64]wal.Object{}
-	newest := int64(-1) // of the objects that cannot be fences
 	for _, o := range listed {
 		key, err := t.prefix.Parse(o.Key)
 		if err != nil {
 			return nil, err
 		}
 		byWindow[key.Start] = wal.Object{Key: o.Key, Size: o.Size}
-		if o.Size != wal.FenceSize {
-			newest = max(newest, key.Start)
-		}
 	}
+	if err := t.skipTrimmed(ctx, byWindow); err != nil {
+		return nil, err
+	}
+	var run []wal.Object
+	for window := t.next; byWindow[window].Key != ""; window += Window {
+		run = append(run, byWindow[window])
+	}
+	return run, nil
+}
+
+// skipTrimmed moves past the trim offset of the writer's newest object, if a window before that object is missing or could hold a fence.
+// A fence's trim offset does not count: it may have replaced a deleted object, and be newer than the view.
+func (t *walTail) skipTrimmed(ctx context.Context, byWindow map[int64]wal.Object) error {
 	doubtful := t.next
 	for byWindow[doubtful].Size > wal.FenceSize {
 		doubtful += Window
 	}
-	if doubtful < newest {
-		takeover := wal.Takeover{Store: t.store, Prefix: t.prefix}
-		o, err := takeover.ReadHeader(ctx, byWindow[newest].Key, byWindow[newest].Size)
-		if err != nil {
-			return nil, err
+	takeover := wal.Takeover{Store: t.store, Prefix: t.prefix}
+	for _, window := range slices.Backward(slices.Sorted(maps.Keys(byWindow))) {
+		if window <= doubtful {
+			break
 		}
-		survey := wal.Survey{Trim: o.Header.Trim}
-		t.next = survey.First(t.next)
+		o, err := takeover.ReadHeader(ctx, byWindow[window].Key, byWindow[window].Size)
+		if err != nil {
+			return err
+		}
+		if o.Header.Epoch == t.node.WALEpoch {
+			survey := wal.Survey{Trim: o.Header.Trim}
+			t.next = survey.First(t.next)
+			break
+		}
 	}
-	var run []wal.Object
-	for window := t.next; window <= newest && byWindow[window].Key != ""; window += Window {
-		run = append(run, byWindow[window])
-	}
-	return run, nil
+	return nil
 }
 
 // add takes the object of the next window.
@@ -200,8 +217,8 @@ func checkListedSize(o wal.Object, data []byte) error {
 	return nil
 }
 
-// readTail returns the records of a request that begins in a stream's tail. It fetches evicted objects again.
-func readTail(ctx context.Context, store objstore.Store, tail []tailRecord, r FetchRequest) ([]Record, error) {
+// readTail returns the records of a request that begins in a stream's tail. It fetches evicted objects again, within a budget of bytes.
+func readTail(ctx context.Context, store objstore.Store, demand *budget.Budget, tail []tailRecord, r FetchRequest) ([]Record, error) {
 	var wanted []tailRecord
 	var evicted []wal.Object
 	data := map[string][]byte{}
@@ -226,6 +243,13 @@ func readTail(ctx context.Context, store objstore.Store, tail []tailRecord, r Fe
 	}
 	if r.Fast && len(evicted) > 0 {
 		return nil, ErrWouldBlock
+	}
+	if len(evicted) > 0 {
+		share := demand.Share(int64(r.MaxBytes) - fetchLeft)
+		if err := demand.Acquire(ctx, share); err != nil {
+			return nil, err
+		}
+		defer demand.Release(share)
 	}
 	err := wal.ReadAhead(ctx, store, evicted, int64(r.MaxBytes), func(o wal.Object, fetched []byte) error {
 		data[o.Key] = fetched
