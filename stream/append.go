@@ -66,13 +66,14 @@ func (s *Stream) Submit(a *Admission, count int32, payload []byte) (*Ack, error)
 	if !a.take(cost) {
 		return nil, fmt.Errorf("%w: a record that costs %d bytes, at most %d are admitted", ErrOverCapacity, cost, a.left)
 	}
-	ack := &Ack{stream: s, record: record, done: make(chan struct{})}
-	if err := s.engine.wal.Submit(record, ack.settle); err != nil {
+	ack := &Ack{base: record.Base, end: record.End(), done: make(chan struct{})}
+	settle := func(offset int64, err error) { s.settle(ack, record, offset, err) }
+	if err := s.engine.wal.Submit(record, settle); err != nil {
 		a.left += cost
 		return nil, err
 	}
 	s.mu.next = record.End()
-	s.mu.pending = append(s.mu.pending, ack)
+	s.mu.pending = append(s.mu.pending, record)
 	return ack, nil
 }
 
@@ -108,7 +109,7 @@ func (s *Stream) Barrier() (*Ack, error) {
 	if s.mu.refused != nil {
 		return nil, s.mu.refused
 	}
-	ack := &Ack{stream: s, record: Record{Base: s.mu.next}, done: make(chan struct{})}
+	ack := &Ack{base: s.mu.next, end: s.mu.next, done: make(chan struct{})}
 	err := s.engine.trimmer.Barrier(func(_ int64, err error) {
 		if err != nil {
 			s.engine.fail(err)
@@ -126,19 +127,18 @@ func (s *Stream) Barrier() (*Ack, error) {
 // then wait for Config.WALBlockedInterval instead of Config.WALBatchInterval. It never blocks.
 func (s *Stream) Expedite() { s.engine.wal.Expedite(s.id) }
 
-// Ack is the handle of a submitted record.
+// Ack is the handle of a submitted record. It does not keep the payload in memory.
 type Ack struct {
-	stream *Stream
-	record Record
-	done   chan struct{}
-	err    error // set before done is closed
+	base, end int64
+	done      chan struct{}
+	err       error // set before done is closed
 }
 
 // Base is the offset of the record's first row, End the one behind its last.
-func (a *Ack) Base() int64 { return a.record.Base }
+func (a *Ack) Base() int64 { return a.base }
 
 // End is the offset behind the record's last row.
-func (a *Ack) End() int64 { return a.record.End() }
+func (a *Ack) End() int64 { return a.end }
 
 // Done is closed when the record is durable, or when the engine has failed and the outcome is unknown.
 func (a *Ack) Done() <-chan struct{} { return a.done }
@@ -159,28 +159,28 @@ func (a *Ack) Wait(ctx context.Context) error {
 
 // settle is called by the WAL, in the order of submission over all streams. The steps are in the order of WAL-7, so that a
 // caller that has its answer can read its rows.
-func (a *Ack) settle(offset int64, err error) {
-	e := a.stream.engine
+func (s *Stream) settle(a *Ack, record Record, offset int64, err error) {
+	e := s.engine
 	if err == nil {
-		if broken := e.cache.Put(a.record, offset); broken != nil {
+		if broken := e.cache.Put(record, offset); broken != nil {
 			e.fail(fmt.Errorf("%w: %w", ErrEngineFailed, broken))
 		}
 	} else {
 		e.fail(err)
 		a.err = e.Err()
 	}
-	a.stream.settled(a, err == nil)
+	s.settled(a, err == nil)
 	close(a.done)
-	e.gate.leave(cache.RecordCost(a.record))
+	e.gate.leave(cache.RecordCost(record))
 }
 
 // settled removes the oldest record in flight, moves the confirm offset and wakes the watchers.
 func (s *Stream) settled(a *Ack, durable bool) {
 	s.mu.Lock()
-	s.mu.pending[0] = nil
+	s.mu.pending[0] = Record{}
 	s.mu.pending = s.mu.pending[1:]
 	if durable {
-		s.mu.confirm = a.record.End()
+		s.mu.confirm = a.end
 	}
 	if len(s.mu.pending) == 0 {
 		s.mu.pending = nil

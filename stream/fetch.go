@@ -3,7 +3,6 @@ package stream
 import (
 	"context"
 	"errors"
-	"slices"
 	"sort"
 )
 
@@ -75,7 +74,7 @@ func (f Fetched) bound(b Bound) int64 {
 }
 
 // beginFetch reads the offsets and, for a read up to the log end, the records in flight.
-func (s *Stream) beginFetch(r FetchRequest) (f Fetched, pending []*Ack, err error) {
+func (s *Stream) beginFetch(r FetchRequest) (f Fetched, pending []Record, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.mu.refused != nil {
@@ -86,7 +85,7 @@ func (s *Stream) beginFetch(r FetchRequest) (f Fetched, pending []*Ack, err erro
 		return f, nil, &OffsetRangeError{Stream: s.id, Want: r.Start, Low: f.Start, High: f.bound(r.Bound)}
 	}
 	if r.Bound == Appended && r.End > f.Confirm {
-		pending = slices.Clone(s.mu.pending)
+		pending = appendPending(nil, s.mu.pending, r.Start, r.End, r.MaxBytes)
 	}
 	s.mu.reads++
 	return f, pending, nil
@@ -119,10 +118,9 @@ func (s *Stream) fetchFailed(r FetchRequest, err error) error {
 
 // appendPending appends records that are in flight, from the one that holds an offset to the last one that begins below
 // end, while they fit.
-func appendPending(records []Record, pending []*Ack, from, end int64, left int) []Record {
-	first := sort.Search(len(pending), func(i int) bool { return pending[i].record.End() > from })
-	for _, ack := range pending[first:] {
-		record := ack.record
+func appendPending(records []Record, pending []Record, from, end int64, left int) []Record {
+	first := sort.Search(len(pending), func(i int) bool { return pending[i].End() > from })
+	for _, record := range pending[first:] {
 		left -= len(record.Payload)
 		if record.Base >= end || left < 0 && len(records) > 0 {
 			break

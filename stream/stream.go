@@ -37,7 +37,7 @@ type Stream struct {
 		refused              error // why nothing is appended any more; nil while the stream is open
 		closed               bool  // released in the catalog
 		start, confirm, next int64
-		pending              []*Ack        // submitted and not acknowledged, in order
+		pending              []Record      // submitted and not acknowledged, in order
 		reads                int           // running ones
 		changed              chan struct{} // closed and replaced when pending or reads become empty
 		watchers             []*watcher    // never changed in place

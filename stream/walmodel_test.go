@@ -145,7 +145,7 @@ type walActor struct {
 	paused  bool
 	dead    bool
 	proof   time.Time
-	acks    []*Ack
+	acks    []submittedRow
 	busy    sync.WaitGroup
 }
 
@@ -422,10 +422,11 @@ func (w *walWorld) append() {
 			return
 		}
 		w.rows++
-		ack, err := s.Submit(admission, 1, fmt.Appendf(nil, "%d of %d", w.rows, s.ID()))
+		row := fmt.Sprintf("%d of %d", w.rows, s.ID())
+		ack, err := s.Submit(admission, 1, []byte(row))
 		admission.Release()
 		if err == nil {
-			a.acks = append(a.acks, ack)
+			a.acks = append(a.acks, submittedRow{ack, s.ID(), row})
 		}
 	}
 }
@@ -607,7 +608,7 @@ func (w *walWorld) letAllGo() {
 // note gathers what a process acknowledged.
 func (w *walWorld) note(a *walActor) {
 	synctest.Wait()
-	var open []*Ack
+	var open []submittedRow
 	for _, ack := range a.acks {
 		select {
 		case <-ack.Done():
@@ -621,10 +622,16 @@ func (w *walWorld) note(a *walActor) {
 	a.acks = open
 }
 
-func (w *walWorld) noteAck(ack *Ack) {
-	row := string(ack.record.Payload)
+type submittedRow struct {
+	*Ack
+	stream catalog.StreamID
+	row    string
+}
+
+func (w *walWorld) noteAck(ack submittedRow) {
+	row := ack.row
 	for other, base := range w.acknowledged {
-		if base == ack.Base() && strings.HasSuffix(other, fmt.Sprintf(" of %d", ack.record.Stream)) {
+		if base == ack.Base() && strings.HasSuffix(other, fmt.Sprintf(" of %d", ack.stream)) {
 			w.violate("offset %d was acknowledged twice: %q and %q", base, other, row)
 		}
 	}
