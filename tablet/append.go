@@ -1,7 +1,9 @@
 package tablet
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -42,7 +44,8 @@ type AppendOptions struct {
 	Writer   WriterID
 	Sequence int32
 	// At, unless nil, is the offset that the first row must get, which is [Offsets.LogEnd]. Otherwise the append fails with
-	// [ErrUnexpectedOffset]. A writer's retry is recognised first.
+	// [ErrUnexpectedOffset]. A writer's retry is recognised first. Only durable rows are a reason for that error: if the offset belongs to
+	// an append in flight, such as an earlier attempt that has timed out, the call first waits until that is durable.
 	At *int64
 }
 
@@ -66,25 +69,60 @@ func (t *Tablet) Append(ctx context.Context, rows arrow.RecordBatch, o AppendOpt
 }
 
 // Submit assigns offsets to rows, in the order of the calls, and does not wait until they are durable. So one goroutine can have many
-// appends in flight. It waits only while 128 MiB, or up to a sixth of [Options.MemoryBytes], are not yet rewritten for reading.
-// The rows are copied; the caller keeps and releases them.
+// appends in flight. It waits only while 128 MiB, or up to an eighth of [Options.MemoryBytes], are not yet rewritten for reading, and
+// before it refuses [AppendOptions.At]. The rows are copied; the caller keeps and releases them.
 //
 // Columns are matched by name. Missing ones are null, and numbers and times are converted where no value changes. A batch is stored whole
 // or not at all. It needs a row, and may take 32 MiB.
 // After an error, such as [ErrInvalid] or [ErrOutOfOrderSequence], nothing was appended.
 func (t *Tablet) Submit(ctx context.Context, rows arrow.RecordBatch, o AppendOptions) (*Pending, error) {
+	if rows == nil {
+		return nil, errNoRows
+	}
+	var size int64
+	for _, column := range rows.Columns() {
+		size += int64(column.Data().SizeInBytes())
+	}
+	return t.submitRows(ctx, size, o, func() arrow.RecordBatch { return rows })
+}
+
+var errNoRows = invalid("an append needs rows")
+
+// submitRows submits rows of about so many bytes. It asks for them once there is memory to copy them.
+func (t *Tablet) submitRows(ctx context.Context, size int64, o AppendOptions, rows func() arrow.RecordBatch) (*Pending, error) {
 	if err := t.store.checkWriter(ctx, o.Writer); err != nil {
 		return nil, t.store.explain(err)
 	}
-	batch, err := t.encode(rows, o)
-	if err != nil {
-		return nil, classify(err)
+	return t.submit(ctx, size, o.At, func() ([]arrowbatch.Batch, error) {
+		batch, err := t.encode(rows(), o)
+		return []arrowbatch.Batch{batch}, err
+	})
+}
+
+// submit appends the batches that encode returns, which are made from about size bytes.
+func (t *Tablet) submit(ctx context.Context, size int64, at *int64, encode func() ([]arrowbatch.Batch, error)) (*Pending, error) {
+	pending, err := t.encodeAndSubmit(ctx, size, at, encode)
+	if refusal, isRefused := errors.AsType[*bucket.OffsetError](err); isRefused {
+		err = cmp.Or(t.log.Confirm(ctx, refusal), err)
 	}
-	pending, err := t.log.SubmitAt(ctx, o.At, batch)
 	if err != nil {
 		return nil, t.store.explain(err)
 	}
 	return &Pending{tablet: t, pending: pending}, nil
+}
+
+// encodeAndSubmit accounts for the memory of batches until the stream engine does.
+func (t *Tablet) encodeAndSubmit(ctx context.Context, size int64, at *int64, encode func() ([]arrowbatch.Batch, error)) (*bucket.Pending, error) {
+	release, err := t.store.memory.forAppend(ctx, size)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+	batches, err := encode()
+	if err != nil {
+		return nil, err
+	}
+	return t.log.SubmitAt(ctx, at, batches...)
 }
 
 // checkWriter refuses an id that [Store.NewWriterID] could still return, since its later owner's appends would count as retries.
@@ -106,8 +144,8 @@ func (t *Tablet) encode(rows arrow.RecordBatch, o AppendOptions) (arrowbatch.Bat
 	version := t.table.Newest()
 	header := arrowbatch.Header{SchemaID: version.ID, WriterID: -1, Sequence: -1}
 	switch {
-	case rows == nil || rows.NumRows() == 0:
-		return nil, invalid("an append needs rows")
+	case rows.NumRows() == 0:
+		return nil, errNoRows
 	case o.Sequence < 0 || (o.Writer == 0 && o.Sequence != 0):
 		return nil, invalid("a sequence number needs a writer, and cannot be negative")
 	case o.Writer != 0:
@@ -183,6 +221,9 @@ func (p *Pending) Wait(ctx context.Context) (Appended, error) {
 	if err := p.pending.Wait(ctx); err != nil {
 		return Appended{}, p.tablet.store.explain(err)
 	}
-	outcome := p.pending.Batches[0]
-	return Appended{First: outcome.First, Last: outcome.Last, Committed: time.UnixMilli(outcome.Timestamp), Duplicate: outcome.Duplicate}, nil
+	return appendedOf(p.pending.Batches[0]), nil
+}
+
+func appendedOf(outcome bucket.Appended) Appended {
+	return Appended{First: outcome.First, Last: outcome.Last, Committed: time.UnixMilli(outcome.Timestamp), Duplicate: outcome.Duplicate}
 }

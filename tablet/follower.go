@@ -97,11 +97,20 @@ func (f *Follower) explain(err error) error {
 	return cmp.Or(f.err(), classify(err))
 }
 
-// Schema returns the columns that a read returns now. It gains those that a writer adds.
-func (f *Follower) Schema() *arrow.Schema {
-	table, _ := f.currentTable() // a destroyed tablet keeps its last one
-	return cmp.Or(table, f.table.Load()).Newest().Schema
+// lastTable returns the tablet's definition, also once it is destroyed.
+func (f *Follower) lastTable() *tablecatalog.Table {
+	table, _ := f.currentTable() // nil if it is destroyed
+	return cmp.Or(table, f.table.Load())
 }
+
+// ID is [Tablet.ID].
+func (f *Follower) ID() string { return idOf(f.reader.cluster, f.table.Load()) }
+
+// Schema returns the columns that a read returns now. It gains those that a writer adds.
+func (f *Follower) Schema() *arrow.Schema { return f.lastTable().Newest().Schema }
+
+// Schemas is [Tablet.Schemas]. It has the schemas of all batches that were read before the call.
+func (f *Follower) Schemas() []*arrow.Schema { return schemasOf(f.lastTable()) }
 
 // Offsets returns the offsets as of the last poll, and does no I/O. LogEnd is the high watermark, which never decreases.
 func (f *Follower) Offsets() Offsets {
@@ -130,7 +139,7 @@ func (f *Follower) read(ctx context.Context, from, to int64, o ReadOptions, yiel
 	if err != nil {
 		return err
 	}
-	return scanner{log: f.log, table: table, columns: table.Newest()}.read(ctx, from, to, o, yield)
+	return scanner{log: f.log, table: table, columns: table.Newest(), memory: f.reader.memory}.read(ctx, from, to, o, yield)
 }
 
 // WaitPast is [Tablet.WaitPast]. If the timeout passes while the reader's polls are failing, it returns their error. The reader goes on

@@ -22,9 +22,6 @@ func init() {
 	storecatalog.InitCodec()
 }
 
-// Of a memory budget, fixedMemoryBytes are for the buffers of reads, codecs and compaction that have no setting.
-const minMemoryBytes, fixedMemoryBytes = 64 << 20, 32 << 20
-
 // engineConfig checks the arguments that [Open] and [OpenReader] share. The Store of the result is a URL or an absolute path.
 func engineConfig(location string, given objstore.Store, memoryBytes int64) (c streamhost.Config, err error) {
 	switch {
@@ -37,7 +34,7 @@ func engineConfig(location string, given objstore.Store, memoryBytes int64) (c s
 	case memoryBytes != 0 && memoryBytes < minMemoryBytes:
 		return c, invalid("MemoryBytes is %d, and must be 0 or at least %d", memoryBytes, minMemoryBytes)
 	}
-	c = streamhost.Config{Store: location, EngineMemory: max(memoryBytes-fixedMemoryBytes, 0)}
+	c = streamhost.Config{Store: location, EngineMemory: engineBytes(memoryBytes), EnginePartBytes: partBytes(memoryBytes)}
 	if given != nil {
 		c.Store = given.String()
 	}
@@ -62,11 +59,11 @@ func isMistypedURL(location string) bool {
 }
 
 // openObjects opens the object store at a location, unless the caller has given one. Closing the result leaves that one open.
-func openObjects(ctx context.Context, location string, given objstore.Store, isReadOnly bool) (objstore.Store, error) {
+func openObjects(ctx context.Context, location string, given objstore.Store, isReadOnly bool, memoryBytes int64) (objstore.Store, error) {
 	path, isLocal, err := streamhost.LocalPath(location)
 	switch {
 	case given != nil:
-		return borrowed{given}, nil
+		return limitUploads(borrowed{given}, memoryBytes), nil
 	case err != nil:
 		return nil, err
 	case isLocal && isReadOnly:
@@ -76,7 +73,11 @@ func openObjects(ctx context.Context, location string, given objstore.Store, isR
 	case driver.OpenCloud == nil:
 		return nil, invalid(`to use a URL, import _ "github.com/tidemark-io/tidemark/tablet/cloud", or tablet/s3 for S3 alone`)
 	}
-	return driver.OpenCloud(ctx, location)
+	objects, err := driver.OpenCloud(ctx, location, partBytes(memoryBytes))
+	if err != nil {
+		return nil, err
+	}
+	return limitUploads(objects, memoryBytes), nil
 }
 
 // borrowed is a store that somebody else closes.

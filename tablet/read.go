@@ -2,6 +2,7 @@ package tablet
 
 import (
 	"context"
+	"errors"
 	"iter"
 	"math"
 	"time"
@@ -16,9 +17,6 @@ import (
 
 // End, as the end of a range, reads all that the isolation allows.
 const End int64 = math.MaxInt64
-
-// readBytes is how much of a range is fetched at once.
-const readBytes = 8 << 20
 
 // Isolation is the bound of a read.
 type Isolation uint8
@@ -36,6 +34,9 @@ type ReadOptions struct {
 	// Columns selects columns by name, in this order. The others are not decompressed.
 	Columns   []string
 	Isolation Isolation
+	// Encoded returns each batch in [Batch.Encoded] instead of as Rows. Such a batch is whole, so the first may begin before the range, even
+	// with trimmed rows, and the last may end after it. Without Columns it has the columns of its [Header.SchemaID].
+	Encoded bool
 }
 
 // Batch is the rows of one append that lie in the range of a read.
@@ -46,12 +47,22 @@ type Batch struct {
 	Rows arrow.RecordBatch
 	// Committed is [Appended.Committed].
 	Committed time.Time
+	// Header is that of the whole append, also if Rows is only a part of it.
+	Header Header
+	// Encoded replaces Rows with [ReadOptions.Encoded], and belongs to the caller. It has the format that [Tablet.AppendEncoded] takes,
+	// without compression. If the batch was appended so, and no Columns are selected, it has the same CRC and the same bytes from there on.
+	Encoded []byte
 
 	changes []byte
 }
 
 // Next returns the offset after the last row.
-func (b Batch) Next() int64 { return b.Offset + b.Rows.NumRows() }
+func (b Batch) Next() int64 {
+	if b.Rows == nil {
+		return b.Offset + int64(b.Header.RecordCount)
+	}
+	return b.Offset + b.Rows.NumRows()
+}
 
 // Change returns the change type of the row at an index of Rows.
 func (b Batch) Change(row int) Change {
@@ -67,7 +78,7 @@ func (b Batch) Change(row int) Change {
 // a damaged batch, or [ErrInvalid].
 func (t *Tablet) Read(ctx context.Context, from, to int64, o ReadOptions) iter.Seq2[Batch, error] {
 	return func(yield func(Batch, error) bool) {
-		s := scanner{log: t.log, table: t.table, columns: *t.columns}
+		s := scanner{log: t.log, table: t.table, columns: *t.columns, memory: t.store.memory}
 		if err := s.read(ctx, from, to, o, yield); err != nil {
 			yield(Batch{}, t.store.explain(err))
 		}
@@ -79,6 +90,7 @@ type scanner struct {
 	log     *bucket.Tablet
 	table   *tablecatalog.Table
 	columns arrowcast.Version // of a read that selects none
+	memory  *callMemory
 }
 
 func (s scanner) read(ctx context.Context, from, to int64, o ReadOptions, yield func(Batch, error) bool) (err error) {
@@ -89,7 +101,7 @@ func (s scanner) read(ctx context.Context, from, to int64, o ReadOptions, yield 
 			return err
 		}
 	}
-	request := bucket.ReadRequest{From: from, MaxBytes: readBytes}
+	request := bucket.ReadRequest{From: from}
 	bound := s.log.HighWatermark()
 	switch o.Isolation {
 	case HighWatermark:
@@ -100,28 +112,53 @@ func (s scanner) read(ctx context.Context, from, to int64, o ReadOptions, yield 
 		return invalid("there is no isolation %d", o.Isolation)
 	}
 	request.To = min(to, max(bound, from))
+	present := func(stored arrowbatch.Batch) (Batch, error) {
+		if o.Encoded && len(o.Columns) == 0 {
+			return encodedBatch(stored)
+		}
+		batch, err := s.decode(stored, wanted)
+		switch {
+		case err != nil:
+			return Batch{}, err
+		case o.Encoded:
+			return projectedBatch(stored, batch.Rows)
+		}
+		return batch.within(from, request.To)
+	}
 	for {
-		result, err := s.log.Read(ctx, request)
-		if err != nil {
+		next, wantsMore, err := s.readStep(ctx, request, present, yield)
+		if err != nil || !wantsMore || next >= request.To {
 			return err
 		}
-		for _, stored := range result.Batches {
-			batch, err := s.decode(stored, wanted)
-			if err == nil {
-				batch, err = batch.within(from, request.To)
-			}
-			if err != nil {
-				return kindError{ErrCorrupt, err}
-			}
-			if !yield(batch, nil) {
-				return nil
-			}
-		}
-		if result.Next >= request.To {
-			return nil
-		}
-		request.From = result.Next
+		request.From = next
 	}
+}
+
+// readStep fetches as many batches as there is memory for, and yields them. It returns the offset after them.
+func (s scanner) readStep(
+	ctx context.Context, request bucket.ReadRequest, present func(arrowbatch.Batch) (Batch, error), yield func(Batch, error) bool,
+) (next int64, wantsMore bool, _ error) {
+	request.MaxBytes = s.memory.takeForRead()
+	defer s.memory.returnFromRead(request.MaxBytes)
+	result, err := s.log.Read(ctx, request)
+	if err != nil {
+		return 0, false, err
+	}
+	s.memory.detach(result.Batches)
+	for i, stored := range result.Batches {
+		result.Batches[i] = nil
+		batch, err := present(stored)
+		if errors.Is(err, arrowbatch.ErrTooLarge) {
+			return 0, false, err
+		}
+		if err != nil {
+			return 0, false, kindError{ErrCorrupt, err}
+		}
+		if !yield(batch, nil) {
+			return 0, false, nil
+		}
+	}
+	return result.Next, true, nil
 }
 
 // decode returns the wanted columns of a batch. Those that were added after it are null.
@@ -147,7 +184,15 @@ func (s scanner) decode(stored arrowbatch.Batch, wanted arrowcast.Version) (Batc
 	if rows, err = arrowcast.ByID(shared, wanted).Convert(rows); err != nil {
 		return Batch{}, err
 	}
-	return Batch{Offset: header.BaseOffset, Rows: rows, Committed: time.UnixMilli(header.Timestamp), changes: stored.Changes()}, nil
+	batch := batchOf(stored)
+	batch.Rows = rows
+	return batch, nil
+}
+
+// batchOf returns a batch without its rows.
+func batchOf(stored arrowbatch.Batch) Batch {
+	h := headerOf(stored)
+	return Batch{Offset: h.BaseOffset, Committed: time.UnixMilli(h.CommitTimestamp), Header: h, changes: stored.Changes()}
 }
 
 // within returns the rows at the offsets [from, to). A part of a batch is copied, since arrow-go's IPC writer reads past the end of

@@ -45,6 +45,8 @@ type Reader struct {
 	wal      readerWAL
 	streams  *stream.Follower
 	state    atomic.Pointer[meta.State] // at least as new as what streams shows
+	cluster  string
+	memory   *callMemory
 	counters counters
 
 	life   context.Context
@@ -75,11 +77,11 @@ func OpenReader(ctx context.Context, location string, o ReaderOptions) (*Reader,
 	case o.PollInterval == 0:
 		o.PollInterval = bucketPollInterval
 	}
-	objects, err := openObjects(ctx, config.Store, o.Objects, true)
+	objects, err := openObjects(ctx, config.Store, o.Objects, true, o.MemoryBytes)
 	if err != nil {
 		return nil, openError(config, err)
 	}
-	r := &Reader{watchers: map[*func()]bool{}}
+	r := &Reader{memory: newCallMemory(o.MemoryBytes), watchers: map[*func()]bool{}}
 	r.objects = r.counters.observe(objects)
 	err = r.openWAL(ctx, o.WAL, &config)
 	if err == nil {
@@ -117,6 +119,7 @@ func (r *Reader) start(ctx context.Context, config streamhost.Config) error {
 	case len(clusters) > 1 || survey.Generation == 0:
 		return errNotFollowable
 	}
+	r.cluster = clusters[0]
 	saved := &storecatalog.Follower{Store: retrying, Cluster: clusters[0]}
 	load := func(ctx context.Context) (catalog.View, error) {
 		state, err := saved.Load(ctx)

@@ -5,9 +5,11 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow/array"
@@ -269,4 +271,100 @@ func TestWhatReadersShowStaysThroughCrashesAndTakeovers(t *testing.T) {
 			}
 		})
 	}
+}
+
+// longWAL opens a tablet, and appends more objects to the WAL than a reader lists.
+func longWAL(b bucket, objects int) (process, *tablet.Tablet) {
+	link := faultstore.New(b.objects, nil)
+	p := process{Store: must(tablet.Open(b.Context(), "", tablet.Options{Objects: link, Logger: discard, PutInterval: -1})), b: b, link: link}
+	b.Cleanup(p.kill)
+	return p, p.log("log", tripConfig, slices.Repeat([]string{"Athens"}, objects)...)
+}
+
+func isWALListing(op faultstore.Op) bool {
+	return op.Kind == objstore.OpList && strings.Contains(op.Key, "/wal/")
+}
+
+func TestAPollOfALongWALCostsOnlyItsNewObjects(t *testing.T) {
+	inBucket(t, func(b bucket) {
+		p, log := longWAL(b, 200)
+		reader, link := b.reader(tablet.ReaderOptions{PollInterval: time.Second}, nil)
+		follower := b.follow(reader, "log")
+		listings := link.Trace(isWALListing)
+		requireIdlePolls(b, reader, 2)
+		for _, appends := range []int64{1, 5, 100} {
+			for range appends {
+				appendCity(b.T, log, "Bergen")
+				require.NoError(b, log.Trim(b.Context(), 0)) // which writes an object without rows
+			}
+			before := reader.Stats().Requests
+			pass(time.Second)
+			synctest.Wait()
+			require.Equal(b, log.Offsets(), follower.Offsets())
+			require.Less(b, reader.Stats().Requests-before, 4*appends+70)
+		}
+		require.Empty(b, listings.String())
+
+		isDelete := func(op faultstore.Op) bool { return op.Kind == objstore.OpDelete }
+		p.link.SetInjector(faultstore.When(isDelete, faultstore.FailFrom(0, objstore.ErrDenied)))
+		pass(3 * time.Minute)
+		listings = link.Trace(isWALListing)
+		requireIdlePolls(b, reader, 3)
+		require.Empty(b, listings.String(), "although the WAL is committed and cannot be deleted")
+	})
+}
+
+func TestAReaderOfALongWALGetsPastDeletedObjects(t *testing.T) {
+	for _, hasSeenTheCommit := range []bool{false, true} {
+		inBucket(t, func(b bucket) {
+			p, log := longWAL(b, 200)
+			isDelete := func(op faultstore.Op) bool { return op.Kind == objstore.OpDelete && strings.Contains(op.Key, "/wal/") }
+			reader, _ := b.reader(tablet.ReaderOptions{PollInterval: time.Hour}, nil)
+			follower := b.follow(reader, "log")
+			poll := func() { must(follower.OffsetForTimestamp(b.Context(), time.Now())) }
+			p.link.SetInjector(faultstore.When(isDelete, faultstore.FailFrom(0, objstore.ErrDenied)))
+			pass(3 * time.Minute)
+			if hasSeenTheCommit {
+				poll()
+			}
+			p.link.SetInjector(nil)
+			for range 5 {
+				_, err := log.Append(b.Context(), trip("Refused"), tablet.AppendOptions{At: new(int64(1000))}) // which writes no rows
+				require.ErrorIs(b, err, tablet.ErrUnexpectedOffset)
+			}
+			appendCity(b.T, log, "Bergen")
+			pass(15 * time.Second)
+			poll()
+			require.EqualValues(b, 201, follower.Offsets().HighWatermark)
+		})
+	}
+}
+
+func TestAReaderOfALongWALStopsAtAFence(t *testing.T) {
+	inBucket(t, func(b bucket) {
+		p, log := longWAL(b, 200)
+		reader, _ := b.reader(tablet.ReaderOptions{PollInterval: time.Second}, nil)
+		follower := b.follow(reader, "log")
+		filler := noise(9 << 20) // fills an object, which is then sent without waiting for the one before
+		other := p.log("other", tablet.Config{Schema: filler.Schema()})
+		must(other.Append(b.Context(), noise(1), tablet.AppendOptions{}))
+		p.link.SetInjector(faultstore.When(isWALPut, faultstore.Always(delay(time.Hour))))
+		must(other.Submit(b.Context(), noise(1), tablet.AppendOptions{}))
+		pass(time.Second)
+		p.link.SetInjector(nil)
+		must(log.Submit(b.Context(), trip("Lost"), tablet.AppendOptions{}))
+		must(other.Submit(b.Context(), filler, tablet.AppendOptions{}))
+		requireIdlePolls(b, reader, 2)
+		require.NotEmpty(b, b.keysWith("Lost"))
+
+		isData := func(op faultstore.Op) bool { return strings.Contains(op.Key, "/DEFAULT/") }
+		_, err := b.tryOpen(b.Context(), faultstore.New(b.objects, faultstore.When(isData, faultstore.FailFrom(0, objstore.ErrDenied))))
+		require.ErrorIs(b, err, objstore.ErrDenied, "after it has put its fence into the hole")
+		requireIdlePolls(b, reader, 2)
+		require.EqualValues(b, 200, follower.Offsets().HighWatermark)
+
+		b.open().log("log", tripConfig, "Cairo")
+		pass(2 * time.Second)
+		require.Equal(b, []string{"Cairo"}, b.cities(follower)[200:])
+	})
 }

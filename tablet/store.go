@@ -40,8 +40,9 @@ type Options struct {
 	WriterTTL time.Duration
 	// Logger gets the failures of background work, which is retried. The default is [slog.Default].
 	Logger *slog.Logger
-	// MemoryBytes is about the most that caches, appends in flight and compaction keep on the heap together, if each append is much
-	// smaller. It is at least 64 MiB. With 0 the caches grow to about 300 MiB, and uploads and compaction can take as much again.
+	// MemoryBytes is about the most that the store keeps on the heap, for any number of callers, if each append is much smaller. That
+	// includes caches, appends in flight, reads in progress, uploads and compaction, but not the batches that a read has yielded. It is
+	// at least 64 MiB. With 0 the caches grow to about 300 MiB, uploads and compaction can take as much again, and each read 8 MiB.
 	MemoryBytes int64
 	// Objects replaces the location, which must then be empty. The caller closes it after the store. It gets the defaults of a
 	// directory if its String is an absolute path or begins with mem:, and otherwise those of a cloud.
@@ -66,6 +67,7 @@ type Store struct {
 	streams      *streamhost.Host
 	tables       *tablecatalog.Catalog
 	snapshotRate *rate.Limiter
+	memory       *callMemory
 	counters     *counters
 	failures     *slog.Logger // counts its warnings
 
@@ -91,8 +93,8 @@ type Store struct {
 	retained map[meta.TableID]time.Time // when the retention was applied, if that was recently
 }
 
-// Open opens the store at a location, and creates it if need be. That is the path of a directory, or with the package tablet/cloud the URL
-// of an existing bucket, such as s3://BUCKET/PREFIX?region=eu-central-1. ctx bounds only this call. The caller closes the store.
+// Open opens the store at a location, and creates it if need be. That is the path of a directory, or with the package tablet/s3 or tablet/cloud
+// the URL of an existing bucket, such as s3://BUCKET/PREFIX?region=eu-central-1. ctx bounds only this call. The caller closes the store.
 //
 // Without [Options.Etcd], whoever had the store open gets [ErrFenced] from its next append, and within a minute from all calls. That
 // can also happen if Open fails. Of several calls at once, one gets the store, and the others get ErrFenced from Open or afterwards.
@@ -110,7 +112,7 @@ func Open(ctx context.Context, location string, o Options) (*Store, error) {
 		return nil, invalid("%v", err)
 	}
 	config.Streams.WALBatchInterval = o.PutInterval
-	objects, err := openObjects(ctx, config.Store, o.Objects, false)
+	objects, err := openObjects(ctx, config.Store, o.Objects, false, o.MemoryBytes)
 	if err != nil {
 		return nil, openError(config, err)
 	}
@@ -190,6 +192,7 @@ func (o opener) takeOver(ctx context.Context) (*Store, error) {
 func (o opener) run(ctx context.Context, m *metadata) (_ *Store, err error) {
 	s := &Store{
 		options: o.options, objects: o.objects, counters: o.counters, metadata: m, snapshotRate: bucket.NewSnapshotRate(),
+		memory:     newCallMemory(o.options.MemoryBytes),
 		catchUpNow: make(chan struct{}), caughtUp: make(chan struct{}), closed: make(chan struct{}),
 		tablets: map[string]*Tablet{}, releases: map[string]*release{}, retained: map[meta.TableID]time.Time{},
 	}

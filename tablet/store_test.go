@@ -16,6 +16,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/apache/arrow-go/v18/arrow/memory"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/testing/sweep"
@@ -132,6 +133,30 @@ func TestAnAppendAtAnotherOffsetIsRefusedUnlessItIsARetry(t *testing.T) {
 	})
 }
 
+func TestAtIsRefusedOnlyBecauseOfDurableRows(t *testing.T) {
+	inBucket(t, func(b bucket) {
+		p := b.open()
+		log := p.log("log", tripConfig, "Athens")
+		appendAt := func(at int64) error {
+			ctx, cancel := context.WithTimeout(b.Context(), 2*time.Second)
+			defer cancel()
+			_, err := log.Append(ctx, trip("Bergen"), tablet.AppendOptions{At: &at})
+			return err
+		}
+		p.link.SetInjector(faultstore.When(isWALPut, faultstore.Always(delay(5*time.Second))))
+		require.ErrorIs(b, appendAt(1), context.DeadlineExceeded)
+		require.ErrorIs(b, appendAt(1), context.DeadlineExceeded, "while the first attempt is in flight")
+		require.ErrorIs(b, appendAt(0), tablet.ErrUnexpectedOffset)
+		pass(2 * time.Second)
+		require.ErrorIs(b, appendAt(1), tablet.ErrUnexpectedOffset)
+		p.link.SetInjector(nil)
+		pass(time.Minute / 4)
+
+		require.Equal(b, ownersCities, b.cities(b.open().log("log", tripConfig, "Cairo")))
+		require.ErrorIs(b, appendAt(3), tablet.ErrFenced, "the log does end there")
+	})
+}
+
 func TestThePreviousVersionOfAProgramSeesItsOwnColumns(t *testing.T) {
 	inBucket(t, func(b bucket) {
 		before := b.open().log("log", tripConfig, "Athens").Schema()
@@ -226,5 +251,60 @@ func TestTheHeapStaysWithinTheMemoryBudget(t *testing.T) {
 		require.NoError(t, errors.Join(store.Maintain(t.Context()), store.Close(t.Context()), slow.Close()))
 		t.Logf("the live heap grew by %d MiB", peak>>20)
 		require.Less(t, peak, int64(budget))
+	})
+}
+
+func TestTheMemoryBudgetHoldsForManyCallers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const budget, callers, valueBytes = 64 << 20, 400, 256 << 10
+		files := faultstore.New(must(dir.Open(vfs.OS(), t.TempDir())), nil)
+		large, small := noise(valueBytes), noise(4<<10)
+		before := liveHeap()
+		requireWithinBudget := func(what string) {
+			t.Helper()
+			grown := liveHeap() - before
+			t.Logf("%s: %d MiB", what, grown>>20)
+			assert.Less(t, grown, int64(budget), what)
+		}
+		store := must(tablet.Open(t.Context(), "", tablet.Options{Objects: files, MemoryBytes: budget, Logger: discard}))
+		log := must(store.Tablet(t.Context(), "log", tablet.Config{Schema: large.Schema()}))
+
+		files.SetInjector(faultstore.Always(delay(time.Second)))
+		var running sync.WaitGroup
+		pending := make([]*tablet.Pending, callers)
+		for i := range callers {
+			running.Go(func() {
+				must(log.Submit(t.Context(), small, tablet.AppendOptions{}))
+				pending[i] = must(log.Submit(t.Context(), large, tablet.AppendOptions{}))
+				must(log.Submit(t.Context(), small, tablet.AppendOptions{}))
+			})
+		}
+		requireWithinBudget("appends that wait")
+		files.SetInjector(nil)
+		running.Wait()
+		must(log.Append(t.Context(), small, tablet.AppendOptions{}))
+		requireWithinBudget("appends that nobody has waited for")
+		runtime.KeepAlive(pending)
+
+		var starts []int64 // of small batches, so that what the readers are given counts little
+		for batch, err := range log.Read(t.Context(), 0, tablet.End, tablet.ReadOptions{}) {
+			if len(must(must(batch, err).Bytes())[0]) < valueBytes && batch.Offset%4 == 0 {
+				starts = append(starts, batch.Offset)
+			}
+		}
+		resume := make(chan struct{})
+		for _, from := range starts {
+			running.Go(func() {
+				for _, err := range log.Read(t.Context(), from, tablet.End, tablet.ReadOptions{}) {
+					assert.NoError(t, err)
+					<-resume
+					break
+				}
+			})
+		}
+		requireWithinBudget("reads whose callers are busy")
+		close(resume)
+		running.Wait()
+		require.NoError(t, errors.Join(store.Close(t.Context()), files.Close()))
 	})
 }

@@ -2,6 +2,7 @@ package tablet
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -25,6 +26,25 @@ type Tablet struct {
 
 // Schema returns the columns that reads return.
 func (t *Tablet) Schema() *arrow.Schema { return t.columns.Schema }
+
+// Schemas returns every version of the schema. The index is [Header.SchemaID], and each version adds columns to the one before.
+func (t *Tablet) Schemas() []*arrow.Schema { return schemasOf(t.table) }
+
+func schemasOf(table *tablecatalog.Table) (schemas []*arrow.Schema) {
+	for _, version := range table.Versions {
+		schemas = append(schemas, version.Schema)
+	}
+	return schemas
+}
+
+// ID identifies the tablet among those of all stores, for as long as it exists. A tablet that is destroyed and made again has another
+// ID, and its offsets begin at 0 again. So save the ID with an offset, and compare it before you continue there. Its form may vary.
+func (t *Tablet) ID() string { return idOf(t.store.metadata.log.ClusterID(), t.table) }
+
+// idOf includes the time of creation, because a store that is restored from a copy gives out the numbers of tables again.
+func idOf(cluster string, table *tablecatalog.Table) string {
+	return fmt.Sprintf("%s-%d-%d", cluster, table.ID, table.CreatedMs)
+}
 
 // schemaOf returns a version of the schema, or nil.
 func (t *Tablet) schemaOf(id int16) *arrow.Schema {

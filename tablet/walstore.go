@@ -39,7 +39,7 @@ func (w WALStore) open(ctx context.Context, c *streamhost.Config, isReadOnly boo
 		return nil, invalid("the WAL store is the data store")
 	}
 	c.WALStore = own.Store
-	return openObjects(ctx, own.Store, w.Objects, isReadOnly)
+	return openObjects(ctx, own.Store, w.Objects, isReadOnly, 0) // it gets no uploads in parts
 }
 
 // storePair is a data store that closes the WAL store with it.
@@ -144,7 +144,7 @@ func DetachWAL(ctx context.Context, location string, o Options, isLost bool) (en
 		return nil, err
 	}
 	opening := opener{options: o, config: config, counters: &counters{}}
-	opening.objects, err = openObjects(ctx, config.Store, o.Objects, false)
+	opening.objects, err = openObjects(ctx, config.Store, o.Objects, false, o.MemoryBytes)
 	if err != nil {
 		return nil, openError(config, err)
 	}

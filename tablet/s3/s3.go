@@ -14,7 +14,7 @@ import (
 )
 
 func init() {
-	driver.OpenCloud = func(ctx context.Context, url string) (objstore.Store, error) {
-		return cloudstore.Open(ctx, url, cloudstore.Options{})
+	driver.OpenCloud = func(ctx context.Context, url string, partBytes int) (objstore.Store, error) {
+		return cloudstore.Open(ctx, url, cloudstore.Options{PartBytes: partBytes})
 	}
 }

@@ -139,6 +139,10 @@ func Assemble(h Header, m Message, changes []byte) (Batch, error) {
 }
 
 func join(header, changes []byte, m Message) (Batch, error) {
+	return joinWithin(MaxBytes, header, changes, m)
+}
+
+func joinWithin(limit int, header, changes []byte, m Message) (Batch, error) {
 	parts := [][]byte{header, changes}
 	if m.Rows > 0 {
 		metadata, body := m.storedForm()
@@ -148,8 +152,8 @@ func join(header, changes []byte, m Message) (Batch, error) {
 	for _, part := range parts {
 		size += len(part)
 	}
-	if size > MaxBytes {
-		return nil, fmt.Errorf("%w: %d rows take %d bytes, the limit is %d", ErrTooLarge, m.Rows, size, MaxBytes)
+	if size > limit {
+		return nil, fmt.Errorf("%w: %d rows take %d bytes, the limit is %d", ErrTooLarge, m.Rows, size, limit)
 	}
 	b := bytes.Join(parts, nil)
 	le.PutUint32(b[lengthAt:], uint32(size-magicAt))

@@ -58,6 +58,7 @@ func (c Config) EngineConfig() (stream.Config, error) {
 	kind := kindOfStore(cmp.Or(c.WALStore, c.Store))
 	if c.EngineMemory > 0 {
 		made := c.Streams.config(c.EngineMemory, c.EngineMemory, kind)
+		made.ObjectPartSize = cmp.Or(c.EnginePartBytes, made.ObjectPartSize)
 		return made, errors.Join(c.CheckStores(), c.Streams.check(made))
 	}
 	budgets := c.memoryBudgets()
@@ -134,6 +135,8 @@ type Config struct {
 	MemoryLimit, QueuedMaxRequestBytes, MaxUnsyncedBytes int64
 	// EngineMemory, in bytes, replaces those three in a program that has only streams.
 	EngineMemory int64
+	// EnginePartBytes goes with EngineMemory. It is the size from which an object is uploaded in parts; 0 is the default.
+	EnginePartBytes int
 
 	// In a cluster: what may refuse the first use of the store, and how often dead nodes are looked for.
 	CheckStore    func() error

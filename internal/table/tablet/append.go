@@ -68,8 +68,8 @@ func (t *Tablet) Submit(ctx context.Context, batches ...arrowbatch.Batch) (*Pend
 	return t.SubmitAt(ctx, nil, batches...)
 }
 
-// SubmitAt is [Tablet.Submit], but fails with [ErrUnexpectedOffset] if the first batch is new and would get another offset than the
-// expected one. Nil expects any.
+// SubmitAt is [Tablet.Submit], but fails with an [*OffsetError] unless each new batch gets the expected offset plus the rows of the batches
+// before it. Nil expects any.
 func (t *Tablet) SubmitAt(ctx context.Context, expected *int64, batches ...arrowbatch.Batch) (*Pending, error) {
 	if len(batches) == 0 {
 		return nil, fmt.Errorf("%w: no batches", ErrInvalid)
@@ -93,8 +93,8 @@ func (t *Tablet) SubmitAt(ctx context.Context, expected *int64, batches ...arrow
 	if err != nil {
 		return nil, err
 	}
-	if expected != nil && !outcomes[0].Duplicate && outcomes[0].First != *expected {
-		return nil, fmt.Errorf("%w: the log ends at %d, not at %d", ErrUnexpectedOffset, outcomes[0].First, *expected)
+	if err := checkOffsets(expected, batches, outcomes); err != nil {
+		return nil, err
 	}
 	var last *stream.Ack
 	for i, b := range batches {

@@ -33,6 +33,23 @@ func (t *Tablet) CompressLarge(m arrowbatch.Message, schemaID int16) arrowbatch.
 	return compressed
 }
 
+// CompressLargeBatch is [Tablet.CompressLarge] for a verified batch that a writer has encoded.
+func (t *Tablet) CompressLargeBatch(b arrowbatch.Batch) arrowbatch.Batch {
+	m, err := b.Message()
+	if err != nil || !b.IsReproducible(m) {
+		return b
+	}
+	compressed := t.CompressLarge(m, b.Header().SchemaID)
+	if compressed.Codec == m.Codec {
+		return b
+	}
+	assembled, err := arrowbatch.Assemble(b.Header(), compressed, b.Changes())
+	if err != nil {
+		return b
+	}
+	return assembled
+}
+
 // compressSmall is the [stream.Rewrite] of a tablet. A large batch that is still uncompressed has already failed to shrink.
 func (t *Tablet) compressSmall(payload []byte) []byte {
 	if len(payload) < arrowbatch.MinCompressedBytes {
@@ -44,7 +61,7 @@ func (t *Tablet) compressSmall(payload []byte) []byte {
 		return nil
 	}
 	codec, schema := t.codecFor(m, b.Header().SchemaID)
-	if codec == arrowbatch.None {
+	if codec == arrowbatch.None || !b.IsReproducible(m) {
 		return nil
 	}
 	compressed, err := b.Compress(schema, codec)

@@ -9,7 +9,8 @@
 //
 // A tablet compresses a raw batch once, if that saves an eighth. [Tablet.CompressLarge] does so before a large one is appended, unless
 // samples of it do not shrink. A small one is compressed during its upload, through the stream's rewrite hook. The log cache then
-// keeps the uncompressed form, so a batch's offsets are fixed, but not its length or CRC.
+// keeps the uncompressed form, so a batch's offsets are fixed, but not its length or CRC. A batch that another encoder has laid out
+// is not compressed, because its bytes could not be restored.
 //
 // Unless a table names a codec, what the node compresses gets byte planes. Those are not Arrow IPC, so a reader gets
 // them as zstd or uncompressed. A batch that is mostly nulls gets zstd instead, which can be sent as it is; a job

@@ -13,7 +13,7 @@ type Etcd struct{ URL, CACert, Cert, Key, User string }
 
 // These are nil unless the packages tablet/s3 and tablet/etcd have set them, which they do before main runs.
 var (
-	OpenCloud func(ctx context.Context, url string) (objstore.Store, error)
+	OpenCloud func(ctx context.Context, url string, partBytes int) (objstore.Store, error)
 	// OpenEtcd gives a log that it creates the id newCluster.
 	OpenEtcd func(ctx context.Context, e Etcd, newCluster string) (meta.Backend, error)
 )
