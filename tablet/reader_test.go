@@ -105,8 +105,10 @@ func TestAReaderNeedsAStoreAndCreatesNone(t *testing.T) {
 func requireIdlePolls(b bucket, reader *tablet.Reader, requestsEach int64) {
 	b.Helper()
 	pass(5 * time.Second)
+	synctest.Wait() // for a poll at the same instant
 	before := reader.Stats().Requests
 	pass(10 * time.Second)
+	synctest.Wait()
 	require.Equal(b, 10*requestsEach, reader.Stats().Requests-before)
 }
 
@@ -291,6 +293,7 @@ func TestAPollOfALongWALCostsOnlyItsNewObjects(t *testing.T) {
 		reader, link := b.reader(tablet.ReaderOptions{PollInterval: time.Second}, nil)
 		follower := b.follow(reader, "log")
 		listings := link.Trace(isWALListing)
+		pass(15 * time.Second) // for the writer's next save of the catalog
 		requireIdlePolls(b, reader, 2)
 		for _, appends := range []int64{1, 5, 100} {
 			for range appends {
