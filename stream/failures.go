@@ -53,7 +53,7 @@ type EpochTakenError struct {
 }
 
 func (e *EpochTakenError) Error() string {
-	return fmt.Sprintf("node epoch %d is taken: object %q exists; the metadata is older than the write-ahead log", e.Epoch, e.Key)
+	return fmt.Sprintf("epoch %d is taken: object %q exists; the metadata is older than the write-ahead log", e.Epoch, e.Key)
 }
 
 // RecoverError is a record of a log that does not continue the previous one of its stream (WAL-29). [Open] refuses

@@ -139,7 +139,7 @@ func (f *Follower) pollOnce(ctx context.Context) (err error) {
 	case node.WALEpoch < 0:
 		return nil
 	case node.WALEpoch != epoch:
-		return fmt.Errorf("%w: the node has begun another log", wal.ErrVanished)
+		return fmt.Errorf("%w: the writer has begun another log", wal.ErrVanished)
 	}
 	if err := f.tail.extend(ctx, found.objects); err != nil {
 		return err

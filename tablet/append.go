@@ -91,7 +91,7 @@ var errNoRows = invalid("an append needs rows")
 // submitRows submits rows of about so many bytes. It asks for them once there is memory to copy them.
 func (t *Tablet) submitRows(ctx context.Context, size int64, o AppendOptions, rows func() arrow.RecordBatch) (*Pending, error) {
 	if err := t.store.checkWriter(ctx, o.Writer); err != nil {
-		return nil, t.store.explain(err)
+		return nil, t.store.explain(ctx, err)
 	}
 	return t.submit(ctx, size, o.At, func() ([]arrowbatch.Batch, error) {
 		batch, err := t.encode(rows(), o)
@@ -106,7 +106,7 @@ func (t *Tablet) submit(ctx context.Context, size int64, at *int64, encode func(
 		err = cmp.Or(t.log.Confirm(ctx, refusal), err)
 	}
 	if err != nil {
-		return nil, t.store.explain(err)
+		return nil, t.store.explain(ctx, err)
 	}
 	return &Pending{tablet: t, pending: pending}, nil
 }
@@ -219,7 +219,7 @@ func (p *Pending) Wait(ctx context.Context) (Appended, error) {
 		p.tablet.log.Expedite()
 	}
 	if err := p.pending.Wait(ctx); err != nil {
-		return Appended{}, p.tablet.store.explain(err)
+		return Appended{}, p.tablet.store.explain(ctx, err)
 	}
 	return appendedOf(p.pending.Batches[0]), nil
 }

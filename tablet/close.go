@@ -19,7 +19,9 @@ func (s *Store) Close(ctx context.Context) error {
 	s.stop(fmt.Errorf("the store is %w", ErrClosed))
 	s.mu.Unlock()
 	if s.isClosing.CompareAndSwap(false, true) {
-		s.closeErr = classify(errors.Join(s.close(ctx), s.objects.Close()))
+		err := classify(s.close(ctx))
+		s.noticeTakeover(ctx, err)
+		s.closeErr = errors.Join(err, classify(s.objects.Close()))
 		close(s.closed)
 	}
 	if err := awaitDone(ctx, s.closed); err != nil {

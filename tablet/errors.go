@@ -81,10 +81,12 @@ func invalid(format string, args ...any) error {
 }
 
 // explain is classify for a call on an open store. Once the store has stopped, that is the reason for whatever fails.
-func (s *Store) explain(err error) error {
+func (s *Store) explain(ctx context.Context, err error) error {
 	if err == nil {
 		return nil
 	}
+	err = classify(err)
+	s.noticeTakeover(ctx, err)
 	// The contexts below ownership end one after another, so a call can have been cancelled before life has ended.
-	return cmp.Or(context.Cause(s.ownership), context.Cause(s.life), classify(err))
+	return cmp.Or(context.Cause(s.ownership), context.Cause(s.life), err)
 }

@@ -28,7 +28,7 @@ func (s *Store) Maintain(ctx context.Context) error {
 		return err
 	}
 	defer leave()
-	return s.explain(s.maintainNow(ctx))
+	return s.explain(ctx, s.maintainNow(ctx))
 }
 
 func (s *Store) maintainNow(ctx context.Context) error {

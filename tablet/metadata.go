@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
@@ -45,6 +46,7 @@ type claim struct {
 	cluster    string
 	generation uint64
 	asked      time.Time
+	segments   *sync.Map // the objects of the catalog that were read before the claim, for a [rememberingStore]
 }
 
 func notOursError(objects objstore.Store) error {
@@ -52,7 +54,7 @@ func notOursError(objects objstore.Store) error {
 }
 
 // claimStore fences the saves of a store's former owner. It does not probe a store that the library has used before.
-// admit may refuse the store first.
+// It first refuses a catalog that this process could not use, and what admit refuses.
 func claimStore(ctx context.Context, objects objstore.Store, admit func(context.Context, storecatalog.Survey) error) (c claim, err error) {
 	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
 	defer cancel()
@@ -84,6 +86,10 @@ func claimStore(ctx context.Context, objects objstore.Store, admit func(context.
 	default:
 		return c, notOursError(objects)
 	}
+	c.segments = &sync.Map{}
+	if err := checkCatalog(ctx, rememberingStore{retrying, c.segments}, c.cluster, survey); err != nil {
+		return c, err
+	}
 	if err := admit(ctx, survey); err != nil {
 		return c, err
 	}
@@ -96,7 +102,7 @@ func claimStore(ctx context.Context, objects objstore.Store, admit func(context.
 func takeOverCatalog(ctx context.Context, objects objstore.Store, c claim) (*metadata, error) {
 	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
 	defer cancel()
-	state, err := storecatalog.TakeOver(ctx, objects, c.cluster, c.generation)
+	state, err := storecatalog.TakeOver(ctx, rememberingStore{objects, c.segments}, c.cluster, c.generation)
 	if err != nil {
 		return nil, err
 	}

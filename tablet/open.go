@@ -66,7 +66,7 @@ func (s *Store) Tablet(ctx context.Context, name string, c Config) (*Tablet, err
 	defer s.mu.Unlock()
 	if err != nil {
 		delete(s.tablets, name)
-		return nil, s.explain(err)
+		return nil, s.explain(ctx, err)
 	}
 	s.tablets[name] = t
 	return t, nil

@@ -80,7 +80,7 @@ func (t *Tablet) Read(ctx context.Context, from, to int64, o ReadOptions) iter.S
 	return func(yield func(Batch, error) bool) {
 		s := scanner{log: t.log, table: t.table, columns: *t.columns, memory: t.store.memory}
 		if err := s.read(ctx, from, to, o, yield); err != nil {
-			yield(Batch{}, t.store.explain(err))
+			yield(Batch{}, t.store.explain(ctx, err))
 		}
 	}
 }

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow/array"
@@ -105,10 +104,8 @@ func TestAReaderNeedsAStoreAndCreatesNone(t *testing.T) {
 func requireIdlePolls(b bucket, reader *tablet.Reader, requestsEach int64) {
 	b.Helper()
 	pass(5 * time.Second)
-	synctest.Wait() // for a poll at the same instant
 	before := reader.Stats().Requests
 	pass(10 * time.Second)
-	synctest.Wait()
 	require.Equal(b, 10*requestsEach, reader.Stats().Requests-before)
 }
 
@@ -302,7 +299,6 @@ func TestAPollOfALongWALCostsOnlyItsNewObjects(t *testing.T) {
 			}
 			before := reader.Stats().Requests
 			pass(time.Second)
-			synctest.Wait()
 			require.Equal(b, log.Offsets(), follower.Offsets())
 			require.Less(b, reader.Stats().Requests-before, 4*appends+70)
 		}

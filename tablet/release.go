@@ -47,7 +47,7 @@ func (t *Tablet) end(ctx context.Context, destroys bool) error {
 	if err == nil {
 		err = t.store.await(ctx, r)
 	}
-	return t.store.explain(err)
+	return t.store.explain(ctx, err)
 }
 
 // beginRelease starts the tablet's release, unless it has one.

@@ -97,8 +97,9 @@ type Store struct {
 // the URL of an existing bucket, such as s3://BUCKET/PREFIX?region=eu-central-1. ctx bounds only this call. The caller closes the store.
 //
 // Without [Options.Etcd], whoever had the store open gets [ErrFenced] from its next append, and within a minute from all calls. That
-// can also happen if Open fails. Of several calls at once, one gets the store, and the others get ErrFenced from Open or afterwards.
-// The store of a server is refused with [ErrInUse].
+// can also happen if Open fails, but not if it refuses a store that is damaged or that a later version has written. The first Open by a
+// later version upgrades the store, which cannot be undone. Of several calls at once, one gets the store, and the others get ErrFenced from
+// Open or afterwards. The store of a server is refused with [ErrInUse].
 func Open(ctx context.Context, location string, o Options) (*Store, error) {
 	o.Logger = ratelog.New(cmp.Or(o.Logger, slog.Default()))
 	config, err := engineConfig(location, o.Objects, o.MemoryBytes)
@@ -181,7 +182,7 @@ func (o opener) takeOver(ctx context.Context) (*Store, error) {
 			return nil, overtaken
 		}
 		_, isMarked := errors.AsType[*streamhost.ForeignStoreError](err)
-		mayPass := isMarked || errors.Is(err, storecatalog.ErrCorrupt) || errors.Is(err, objstore.ErrNotFound)
+		mayPass := isMarked || mayBeRaceWithSave(err)
 		if !mayPass || attempt == attempts || backoff.Sleep(ctx, 100*time.Millisecond) != nil {
 			return nil, err
 		}
@@ -232,33 +233,7 @@ func (s *Store) start(ctx context.Context) error {
 	if err == nil {
 		err = s.streams.SaveCatalog(ctx)
 	}
-	return s.explain(err)
-}
-
-func (s *Store) stopFenced(cause error) {
-	switch {
-	case s.metadata.generation == 0:
-		s.fence(fmt.Errorf("%w: this process has lost its tablets, as after a long pause, and must open the store again: %w", ErrFenced, cause))
-	case storecatalog.IsStale(cause): // the causes have advice for a server
-		s.fence(fmt.Errorf("%w: the store has objects that it lacks", storecatalog.ErrCorrupt))
-	default:
-		s.fence(fmt.Errorf("%w: %w", ErrFenced, storecatalog.ErrTakenOver))
-	}
-}
-
-// watchOwnership stops the store when another process has taken its place.
-func (s *Store) watchOwnership() {
-	if s.metadata.generation != 0 {
-		if err := s.metadata.watchClaim(s.life, s.objects); err != nil {
-			s.stopFenced(err)
-		}
-		return
-	}
-	select {
-	case <-s.life.Done():
-	case <-s.metadata.member.Lost():
-		s.stopFenced(s.metadata.member.Err())
-	}
+	return s.explain(ctx, err)
 }
 
 // Names returns the names of the store's tablets in order, whether they are open or not.
@@ -285,7 +260,7 @@ func (s *Store) NewWriterID(ctx context.Context) (WriterID, error) {
 		err = s.streams.SaveCatalog(ctx)
 	}
 	if err != nil {
-		return 0, s.explain(err)
+		return 0, s.explain(ctx, err)
 	}
 	return WriterID(block.ID + 1), nil // the first of a block may be 0
 }

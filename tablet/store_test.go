@@ -308,3 +308,29 @@ func TestTheMemoryBudgetHoldsForManyCallers(t *testing.T) {
 		require.NoError(t, errors.Join(store.Close(t.Context()), files.Close()))
 	})
 }
+
+// partCounter notes for each upload in parts whether a driver would get a second buffer.
+type partCounter struct {
+	objstore.Store
+	getsSpare []bool
+}
+
+func (s *partCounter) Create(ctx context.Context, key string) (objstore.Upload, error) {
+	release, isGranted := objstore.SparePart(ctx)
+	if isGranted {
+		release()
+	}
+	s.getsSpare = append(s.getsSpare, isGranted)
+	return s.Store.Create(ctx, key)
+}
+
+func TestASmallMemoryBudgetUploadsOneSmallPartAtATime(t *testing.T) {
+	inBucket(t, func(b bucket) {
+		objects, row := &partCounter{Store: b.objects}, noise(6<<20)
+		store := must(tablet.Open(b.Context(), "", tablet.Options{Objects: objects, MemoryBytes: 64 << 20}))
+		objects.getsSpare = nil // of the probe
+		must(must(store.Tablet(b.Context(), "log", tablet.Config{Schema: row.Schema()})).Append(b.Context(), row, tablet.AppendOptions{}))
+		require.NoError(b, store.Close(b.Context()))
+		require.Equal(b, []bool{false}, objects.getsSpare)
+	})
+}

@@ -71,14 +71,14 @@ func (t *Tablet) Offsets() Offsets {
 // when ctx ends, or the tablet is closed.
 func (t *Tablet) WaitPast(ctx context.Context, offset int64, timeout time.Duration) (highWatermark int64, err error) {
 	highWatermark, err = t.log.WaitPast(ctx, offset, timeout)
-	return highWatermark, t.store.explain(err)
+	return highWatermark, t.store.explain(ctx, err)
 }
 
 // OffsetForTimestamp returns the first offset that was committed in or after the millisecond of a time, or the high watermark if there is
 // none. A time in the future is an [ErrInvalid]. It reads about log2 of the number of batches.
 func (t *Tablet) OffsetForTimestamp(ctx context.Context, at time.Time) (int64, error) {
 	offset, err := t.log.OffsetForTimestamp(ctx, at.UnixMilli())
-	return offset, t.store.explain(err)
+	return offset, t.store.explain(ctx, err)
 }
 
 // Trim durably removes the rows below an offset. They leave the object store in the background, usually within an hour, or with
@@ -89,5 +89,5 @@ func (t *Tablet) Trim(ctx context.Context, offset int64) error {
 	if err == nil { // the retention may have been first, and does not wait for the catalog
 		err = t.store.streams.SaveCatalog(ctx)
 	}
-	return t.store.explain(err)
+	return t.store.explain(ctx, err)
 }

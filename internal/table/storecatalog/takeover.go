@@ -105,16 +105,9 @@ func TakeOver(ctx context.Context, store objstore.Store, cluster string, generat
 	if s.Generation != generation {
 		return nil, ErrTakenOver
 	}
-	loaded, err := segmentsOf(s.objects, cluster).load(ctx, store, cluster, nil)
+	state, err := s.Read(ctx, store, cluster)
 	if err != nil {
 		return nil, err
-	}
-	if loaded.Damage != nil {
-		return nil, loaded.Damage
-	}
-	state := loaded.State
-	if state == nil {
-		state = meta.Empty()
 	}
 	m, err := markerOf(state)
 	if err != nil {
@@ -125,6 +118,21 @@ func TakeOver(ctx context.Context, store objstore.Store, cluster string, generat
 	}
 	m.Generation = generation
 	return Apply(state, m.put())
+}
+
+// Read returns the state of a cluster's surveyed catalog, or the empty one if it has none. It changes nothing, so before a [Claim] it
+// tells whether this build can read the catalog. While another process saves, [ErrCorrupt] and [objstore.ErrNotFound] may pass.
+func (s Survey) Read(ctx context.Context, store objstore.Store, cluster string) (*meta.State, error) {
+	loaded, err := segmentsOf(s.objects, cluster).load(ctx, store, cluster, nil)
+	switch {
+	case err != nil:
+		return nil, err
+	case loaded.Damage != nil:
+		return nil, loaded.Damage
+	case loaded.State == nil:
+		return meta.Empty(), nil
+	}
+	return loaded.State, nil
 }
 
 // confirmExclusive follows the PUT of an exclusive keeper, and fails if that save does not count. It returns the keys that are

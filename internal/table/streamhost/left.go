@@ -68,7 +68,7 @@ func (s *Host) cleanLog(life context.Context, id streamcatalog.NodeID) (again ti
 		}
 	}
 	if tell := s.tell().Engine.WALDeleteFailed; err != nil && tell != nil && life.Err() == nil {
-		tell(stream.FailedEvent{Err: fmt.Errorf("what is left of the log of node %d: %w", id, err)})
+		tell(stream.FailedEvent{Err: fmt.Errorf("deleting what is left of write-ahead log %d: %w", id, err)})
 	}
 	return again, err
 }

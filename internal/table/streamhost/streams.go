@@ -133,7 +133,7 @@ func (s *Host) Engine(ctx context.Context) (*stream.Engine, error) {
 		s.failures.Report(failing.Task{Kind: failing.Upload, Part: "recovered rows of the WAL"}, time.Minute, err)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("node: starting the stream engine: %w", err)
+		return nil, fmt.Errorf("starting the stream engine: %w", err)
 	}
 	s.watch()
 	return s.engine, nil

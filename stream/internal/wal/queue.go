@@ -254,7 +254,7 @@ func countItems(groups []*Group) int {
 func (q *walQueue) checkAge(g *Group, now time.Time) error {
 	age := max(now.Sub(g.proof), now.Round(0).Sub(g.proof.Round(0)))
 	if age > q.limits.MaxPutAge {
-		return fmt.Errorf("the node's epoch was last known to be current %v ago, at most %v are allowed", age, q.limits.MaxPutAge)
+		return fmt.Errorf("the writer's epoch was last known to be current %v ago, at most %v are allowed", age, q.limits.MaxPutAge)
 	}
 	return nil
 }
