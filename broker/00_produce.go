@@ -44,6 +44,7 @@ import (
 // one, or an old format; UNSUPPORTED_COMPRESSION_TYPE; INVALID_REQUIRED_ACKS; INVALID_TOPIC_EXCEPTION for an internal topic;
 // NOT_LEADER_OR_FOLLOWER, KAFKA_STORAGE_ERROR; what the transaction coordinator finds (produce_verify.go);
 // INVALID_RECORD for a record that does not fit its subject (produce_schemas.go);
+// the error of the producer's previous batch, if that will be retried (produce_pipeline.go);
 // and what the log's checks find: INVALID_RECORD, MESSAGE_TOO_LARGE, CORRUPT_MESSAGE, INVALID_TIMESTAMP,
 // RECORD_LIST_TOO_LARGE, OUT_OF_ORDER_SEQUENCE_NUMBER, INVALID_PRODUCER_EPOCH; REQUEST_TIMED_OUT.
 func produceAPI() api {
@@ -159,6 +160,8 @@ func (p *producing) prepare() *produceAnswer {
 		deadline:    p.deadline,
 		via:         p.conn.info.Via,
 		details:     p.details,
+		pipeline:    &p.conn.pipeline,
+		keys:        make([]pipelineKey, n),
 		appends:     make([]*partition.Append, n),
 		partitions:  make([]kmsg.ProduceResponseTopicPartition, n),
 	}
@@ -223,7 +226,7 @@ func (p *appender) run(a *produceAnswer) {
 		for j := range rt.Partitions {
 			rp := &rt.Partitions[j]
 			if p.of == 1 || home(rt, rp, p.of) == p.this {
-				a.partitions[n], a.appends[n] = p.appendOne(p.found[i].topic, rp, p.found[i].unknown)
+				p.appendInOrder(a, n, p.found[i], rt, rp)
 			}
 			n++
 		}
@@ -241,8 +244,22 @@ func home(t *kmsg.ProduceRequestTopic, p *kmsg.ProduceRequestTopicPartition, of 
 	return int(spread * mix >> 16 % uint32(of))
 }
 
-// appendOne appends one batch, unless err says that it was already refused.
-func (p *appender) appendOne(t *Topic, req *kmsg.ProduceRequestTopicPartition, err error,
+// appendInOrder appends the nth batch of the request, and tells the connection's [pipeline] if its producer is idempotent.
+func (p *appender) appendInOrder(a *produceAnswer, n int, found foundTopic, rt *kmsg.ProduceRequestTopic, rp *kmsg.ProduceRequestTopicPartition) {
+	h, err := batch.ParseHeader(rp.Records)
+	if err != nil || !h.HasProducer() || p.req.Acks == 0 { // without acks, a failure closes the connection
+		a.partitions[n], a.appends[n] = p.appendOne(found.topic, rp, found.unknown, nil)
+		return
+	}
+	key := newPipelineKey(rt, rp.Partition, &h)
+	checkOrder := func() error { return a.pipeline.check(key, &h, p.version) }
+	a.partitions[n], a.appends[n] = p.appendOne(found.topic, rp, found.unknown, checkOrder)
+	a.pipeline.record(key, &h, a.appends[n], a.partitions[n].ErrorCode)
+	a.keys[n] = key
+}
+
+// appendOne appends one batch, unless err says that it was already refused, or checkOrder, which may be nil, refuses it.
+func (p *appender) appendOne(t *Topic, req *kmsg.ProduceRequestTopicPartition, err error, checkOrder func() error,
 ) (kmsg.ProduceResponseTopicPartition, *partition.Append) {
 	out := kmsg.NewProduceResponseTopicPartition()
 	out.Partition = req.Partition
@@ -252,6 +269,9 @@ func (p *appender) appendOne(t *Topic, req *kmsg.ProduceRequestTopicPartition, e
 	v, transactional := p.verified[req]
 	if log, err = p.logOf(t, req, cmp.Or(err, v.err)); err == nil {
 		err = p.checkSchemas(t, req.Records)
+	}
+	if err == nil && checkOrder != nil {
+		err = checkOrder()
 	}
 	if err == nil {
 		done, err = log.Append(&p.ctx, req.Records, partition.AppendOptions{

@@ -51,6 +51,8 @@ type conn struct {
 	follower     bool
 	rackLookedUp bool // the follower's rack is from the metadata
 
+	pipeline pipeline
+
 	queue   chan *outgoing // closed by the reader
 	written chan struct{}  // has a value after the writer has finished an answer
 	weight  atomic.Int64   // bytes of answers in the queue

@@ -21,7 +21,7 @@ func (s *Server) Produce(ctx context.Context, t *Topic, partition int32, records
 	c.version = inProcessProduceVersion
 	p := appender{producing: &producing{call: c, req: &kmsg.ProduceRequest{Acks: -1}}, ctx: lateContext{parent: ctx, deadline: deadline}}
 	defer p.ctx.release()
-	out, appended := p.appendOne(t, &kmsg.ProduceRequestTopicPartition{Partition: partition, Records: records}, nil)
+	out, appended := p.appendOne(t, &kmsg.ProduceRequestTopicPartition{Partition: partition, Records: records}, nil, nil)
 	p.wakeups.Send()
 	if appended == nil {
 		return out

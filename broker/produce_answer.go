@@ -17,12 +17,14 @@ type produceAnswer struct {
 	resp        kmsg.ProduceResponse
 	partitions  []kmsg.ProduceResponseTopicPartition // of all topics; resp has slices of it
 	appends     []*partition.Append                  // one for each of partitions; nil where it failed
+	keys        []pipelineKey                        // one for each of partitions
+	pipeline    *pipeline
 	details     *details
 }
 
 const (
 	producedTopicSize     = int(unsafe.Sizeof(kmsg.ProduceResponseTopic{}))
-	producedPartitionSize = int(unsafe.Sizeof(kmsg.ProduceResponseTopicPartition{})) + 8
+	producedPartitionSize = int(unsafe.Sizeof(kmsg.ProduceResponseTopicPartition{})+unsafe.Sizeof(pipelineKey{})) + 8
 	recordErrorSize       = 128 // with its text
 )
 
@@ -44,6 +46,9 @@ func (a *produceAnswer) write(w *answerWriter) error {
 				return w.ctx.Err()
 			}
 			failAfterAppend(&a.partitions[i], err, a.resp.Version)
+		}
+		if a.keys[i] != (pipelineKey{}) {
+			a.pipeline.answered(a.keys[i], done, a.partitions[i].ErrorCode)
 		}
 	}
 	a.nameNewLeaders(w.server)

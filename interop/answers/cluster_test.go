@@ -63,17 +63,29 @@ func TestClusterAnswersDifferFromKafkasOnlyAsDocumented(t *testing.T) {
 	}
 }
 
-func startKafkaCluster(t *testing.T) (addrs []string) {
-	nodes, err := server.StartKafkaCluster(harness.Limited(t, 10*time.Minute), harness.Install, t.TempDir(), 3)
+func addrsOf(nodes []*server.Server) (addrs []string) {
 	for _, n := range nodes {
-		t.Cleanup(func() { _ = n.Kill() })
 		addrs = append(addrs, n.Addr())
 	}
-	require.NoError(t, err)
 	return addrs
 }
 
+func startKafkaCluster(t *testing.T) []string { return addrsOf(startKafkaNodes(t)) }
+
+func startKafkaNodes(t *testing.T) []*server.Server {
+	nodes, err := server.StartKafkaCluster(harness.Limited(t, 10*time.Minute), harness.Install, t.TempDir(), 3)
+	for _, n := range nodes {
+		t.Cleanup(func() { _ = n.Kill() })
+	}
+	require.NoError(t, err)
+	return nodes
+}
+
 func startTidemarkCluster(t *testing.T, storage string, args ...string) []string {
+	return addrsOf(startTidemarkNodes(t, storage, args...))
+}
+
+func startTidemarkNodes(t *testing.T, storage string, args ...string) (nodes []*server.Server) {
 	ctx := harness.Limited(t, 3*time.Minute)
 	c, err := cluster.New(ctx, cluster.Options{Install: harness.Install, Binary: harness.Maker.Binary(), Dir: t.TempDir(), Args: append(args,
 		"--store", "file://"+t.TempDir(), "--store.shared", fmt.Sprint("--diskless=", storage == "object"),
@@ -85,7 +97,10 @@ func startTidemarkCluster(t *testing.T, storage string, args ...string) []string
 	t.Cleanup(c.Close)
 	require.NoError(t, err)
 	require.NoError(t, c.Start(ctx, c.Nodes...))
-	return c.Addrs()
+	for _, n := range c.Nodes {
+		nodes = append(nodes, n.Server)
+	}
+	return nodes
 }
 
 // comparison sends requests to a cluster of the nodes 1 to 3. It records Kafka's answers, and holds Tidemark's against the record.
