@@ -305,6 +305,9 @@ func (m *Member) Extend(ctx context.Context, tag uint32, value []byte) []byte {
 	case tag == clusterstatus.Tag && string(value) == clusterstatus.CheckNodes:
 		encoded, _ := json.Marshal(m.checkedStatus(ctx)) // plain data
 		return encoded
+	case tag == clusterstatus.Tag && string(value) == clusterstatus.CatchUp:
+		encoded, _ := json.Marshal(m.currentStatus(ctx)) // plain data
+		return encoded
 	case tag == clusterstatus.Tag:
 		encoded, _ := json.Marshal(m.Status()) // plain data
 		return encoded

@@ -40,6 +40,7 @@ func (m *Member) Status() clusterstatus.Status {
 		}
 	}
 	s.Offline = leaders[-1]
+	s.SharingRacks = placement.SharingRacks(view)
 	withoutStore := map[int32]bool{}
 	for b := range view.Brokers() {
 		withoutStore[b.ID] = b.Alive() && placement.StoreReportOf(view, b.ID).Failing()
@@ -71,6 +72,16 @@ func (m *Member) Status() clusterstatus.Status {
 
 // answerTimeout is how long a node may take to answer before it is reported as silent.
 const answerTimeout = 3 * time.Second
+
+// currentStatus is [Member.Status] after this node has read the metadata log to its end.
+func (m *Member) currentStatus(ctx context.Context) clusterstatus.Status {
+	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
+	defer cancel()
+	err := m.o.Meta.CatchUp(ctx)
+	s := m.Status()
+	s.Stale = s.Stale || err != nil
+	return s
+}
 
 // checkedStatus is [Member.Status] with the active nodes marked that do not answer, or whose disks do not.
 func (m *Member) checkedStatus(ctx context.Context) clusterstatus.Status {

@@ -144,11 +144,11 @@ func TestReplicasThatMayHaveLostTheirTailElectTheLongestOfAll(t *testing.T) {
 }
 
 func TestRebalanceEvensOutNodesAndKeepsRacksApart(t *testing.T) {
-	racks := map[int32]string{1: "a", 2: "b", 3: "a", 4: "b"}
+	racks := placement.Racks{Of: map[int32]string{1: "a", 2: "b", 3: "a", 4: "b"}, Usable: []int32{1, 2, 3, 4}}
 	next := placement.Rebalance(racks, slices.Repeat([][]int32{placement.Extend(racks, []int32{1}, 2)}, 20))
 	leaders, replicas := map[int32]int{}, map[int32]int{}
 	for _, list := range next {
-		require.NotEqual(t, racks[list[0]], racks[list[1]])
+		require.NotEqual(t, racks.Of[list[0]], racks.Of[list[1]])
 		leaders[list[0]]++
 		replicas[list[0]]++
 		replicas[list[1]]++

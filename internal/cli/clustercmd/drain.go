@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -55,8 +54,7 @@ func (s *session) setDrained(node int32, op kadm.IncrementalOp) error {
 }
 
 func (s *session) drain(n clusterstatus.Node) error {
-	others := s.usableRacks()
-	delete(others, n.ID)
+	others := slices.DeleteFunc(s.racks().Usable, func(id int32) bool { return id == n.ID })
 	if len(others) == 0 {
 		return fmt.Errorf("no other node can take over from node %d", n.ID)
 	}
@@ -69,9 +67,8 @@ func (s *session) drain(n clusterstatus.Node) error {
 	}
 	staying := 0
 	for _, p := range partitions {
-		free := maps.Clone(others)
-		maps.DeleteFunc(free, func(id int32, _ string) bool { return slices.Contains(p.Replicas, id) })
-		if len(free) == 0 && slices.Contains(p.Replicas, n.ID) {
+		canMove := slices.ContainsFunc(others, func(id int32) bool { return !slices.Contains(p.Replicas, id) })
+		if !canMove && slices.Contains(p.Replicas, n.ID) {
 			staying++
 		}
 	}

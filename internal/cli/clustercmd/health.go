@@ -53,7 +53,7 @@ type degraded struct {
 
 func verdict(s *clusterstatus.Status, jobProblems ...string) string {
 	var parts []string
-	if s.Healthy() && len(jobProblems) == 0 {
+	if s.Healthy() && s.SharingRacks == 0 && len(jobProblems) == 0 {
 		parts = []string{"healthy"}
 	} else if s.Stale {
 		parts = []string{"the node that answered has lost its lease in etcd, so this may be out of date"}
@@ -73,6 +73,7 @@ func verdict(s *clusterstatus.Status, jobProblems ...string) string {
 	add(s.OfflineBuckets, "bucket", "offline")
 	add(s.UnderReplicated, "partition", "under-replicated")
 	add(s.UnderMinInSync, "partition", "below min.insync.replicas")
+	add(s.SharingRacks, "partition", "not spread over the racks")
 	add(s.Reassigning, "partition", "moving")
 	return strings.Join(append(parts, jobProblems...), ", ")
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/cli/kclient"
 	"github.com/tidemark-io/tidemark/internal/cluster/clusterstatus"
+	"github.com/tidemark-io/tidemark/internal/placement"
 	"github.com/tidemark-io/tidemark/topicconfig"
 )
 
@@ -43,7 +44,7 @@ func inCluster(flags *kclient.Flags, run func(s *session, args []string) error) 
 var errNoCluster = errors.New("the server is not part of a Tidemark cluster (it has neither etcd-voters nor meta-url), or you may not describe the cluster")
 
 func (s *session) refresh() (err error) {
-	if s.status, err = clusterstatus.Fetch(s.Context(), s.client); err == nil && s.status == nil {
+	if s.status, err = clusterstatus.Current(s.Context(), s.client); err == nil && s.status == nil {
 		return errNoCluster
 	}
 	return err
@@ -117,13 +118,14 @@ func (s *session) partitionsByStorage(topics ...string) (map[topicconfig.Storage
 	return partitions, nil
 }
 
-// usableRacks returns the racks of the nodes that may receive replicas.
-func (s *session) usableRacks() map[int32]string {
-	racks := map[int32]string{}
+func (s *session) racks() placement.Racks {
+	racks := placement.Racks{Of: map[int32]string{}}
 	for _, n := range s.status.Nodes {
+		racks.Of[n.ID] = n.Rack
 		if n.Active() && !n.Drained {
-			racks[n.ID] = n.Rack
+			racks.Usable = append(racks.Usable, n.ID)
 		}
 	}
+	slices.Sort(racks.Usable)
 	return racks
 }

@@ -43,7 +43,7 @@ func examineMembers(ctx context.Context, store metastore.MetaStore) (findings []
 	return findings
 }
 
-// examineLinks names the broken links that the nodes have reported. It is for an etcd that answers.
+// examineLinks names the broken links that the nodes have reported, and adds [examineRacks]. It is for an etcd that answers.
 func examineLinks(ctx context.Context, store metastore.MetaStore) (findings []Finding) {
 	const unreadable = "the nodes' reports of broken links cannot be read: %v"
 	ctx, cancel := context.WithTimeout(ctx, metadataTimeout)
@@ -73,5 +73,5 @@ func examineLinks(ctx context.Context, store metastore.MetaStore) (findings []Fi
 		}
 		findings = append(findings, fail("network", "%s at %s: check the routes and firewalls between their machines", link, addresses))
 	}
-	return findings
+	return append(findings, examineRacks(found.State)...)
 }

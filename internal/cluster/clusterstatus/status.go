@@ -29,6 +29,8 @@ type Status struct {
 	// AnsweredBy is nil before release 0.8.0.
 	AnsweredBy  *int32 `json:"answered_by,omitempty"`
 	BrokenLinks []Link `json:"broken_links,omitempty"`
+	// SharingRacks counts the partitions with replicas in one rack that a rebalance would spread. They do not affect [Status.Healthy].
+	SharingRacks int `json:"partitions_sharing_racks"`
 }
 
 // Link says that one running node gets no answer from another.
@@ -117,6 +119,15 @@ const CheckNodes = "check"
 // dead node only after the failover, and that can be late while etcd holds elections.
 func Check(ctx context.Context, server kmsg.Requestor) (*Status, error) {
 	return fetch(ctx, server, CheckNodes)
+}
+
+// CatchUp is the value of [Tag] in the request of [Current].
+const CatchUp = "current"
+
+// Current is like [Fetch], but the status shows every change that was made before the call, through any node, or else is Stale.
+// Servers before release 0.9.0 answer as for Fetch.
+func Current(ctx context.Context, server kmsg.Requestor) (*Status, error) {
+	return fetch(ctx, server, CatchUp)
 }
 
 func fetch(ctx context.Context, server kmsg.Requestor, option string) (status *Status, err error) {
