@@ -335,7 +335,8 @@ func (p *producing) fail(out *kmsg.ProduceResponseTopicPartition, t *Topic, err 
 			})
 		}
 	}
-	if out.ErrorCode == codeNotLeaderOrFollower && t != nil {
+	// A node never names itself. If librdkafka is sent to another node and straight back, it can stay at the other one.
+	if out.ErrorCode == codeNotLeaderOrFollower && t != nil && t.Partitions[out.Partition].Leader != p.server.backend.NodeID() {
 		leader := t.Partitions[out.Partition]
 		out.CurrentLeader.LeaderID, out.CurrentLeader.LeaderEpoch = leader.Leader, leader.LeaderEpoch
 	}

@@ -208,19 +208,22 @@ func TestProduceNamesTheLeader(t *testing.T) {
 	r := newRig(t)
 	topic := r.topic("t", 1, nil)
 	r.backend.setPartition("t", 0, Partition{Leader: testNode + 1, LeaderEpoch: 4})
+	r.backend.others = []Node{{ID: testNode + 1, Host: "other.example", Port: 9092, Rack: "r2"}}
 	c := r.dial()
-	got := c.produce(topic, 0, records("x"))
+	resp := do[*kmsg.ProduceResponse](c, produceTo(13, topic, 0, -1, records("x")))
+	got := resp.Topics[0].Partitions[0]
 	require.Equal(t, codeNotLeaderOrFollower, got.ErrorCode)
 	require.Equal(t, kmsg.ProduceResponseTopicPartitionCurrentLeader{LeaderID: testNode + 1, LeaderEpoch: 4}, got.CurrentLeader)
+	require.Equal(t, []kmsg.ProduceResponseBroker{
+		{NodeID: testNode + 1, Host: "other.example", Port: 9092, Rack: kmsg.StringPtr("r2")},
+	}, resp.Brokers)
 
 	// A log that was fenced under a node that the metadata still call the leader.
 	r.backend.setPartition("t", 0, Partition{Leader: testNode, LeaderEpoch: 5})
 	r.log(topic, 0).Fence()
-	resp := do[*kmsg.ProduceResponse](c, produceTo(13, topic, 0, -1, records("x")))
+	resp = do[*kmsg.ProduceResponse](c, produceTo(13, topic, 0, -1, records("x")))
 	require.Equal(t, codeNotLeaderOrFollower, resp.Topics[0].Partitions[0].ErrorCode)
-	require.Equal(t, []kmsg.ProduceResponseBroker{
-		{NodeID: testNode, Host: "pipe.example", Port: 9092, Rack: kmsg.StringPtr("r1")},
-	}, resp.Brokers)
+	require.Empty(t, resp.Brokers, "the node has named itself")
 }
 
 func TestProducerSequences(t *testing.T) {

@@ -31,6 +31,7 @@ type testBackend struct {
 	env        *kafkalog.Env
 	flusher    *partition.Flusher
 	maintainer *partition.Maintainer
+	others     []Node // set before the first connection
 
 	mu        sync.Mutex
 	topics    map[TopicID]*Topic
@@ -81,7 +82,7 @@ func (b *testBackend) Nodes(via Via) []Node {
 	if tcp, ok := via.Listener.(*net.TCPAddr); ok {
 		n.Host, n.Port, n.Rack = tcp.IP.String(), int32(tcp.Port), via.Local.String()
 	}
-	return []Node{n}
+	return append([]Node{n}, b.others...)
 }
 
 // testTopics is a view of the topics at one moment.

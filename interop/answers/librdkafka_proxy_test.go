@@ -106,9 +106,9 @@ func (r heldRequest) pass(t *testing.T) []byte {
 	return <-r.answers
 }
 
-// end gives the client these answers, and then the end of the connection.
-func (r heldRequest) end(t *testing.T, answers ...[]byte) {
-	_, err := r.client.Write(bytes.Join(answers, nil))
+// end gives the client an answer, and then the end of the connection.
+func (r heldRequest) end(t *testing.T, answer []byte) {
+	_, err := r.client.Write(answer)
 	require.NoError(t, err)
 	require.NoError(t, r.client.(*net.TCPConn).CloseWrite())
 }

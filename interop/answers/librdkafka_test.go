@@ -193,11 +193,12 @@ func (s *producerScene) hold(records ...string) (requests []heldRequest) {
 func (s *producerScene) refuseWhileMoving() {
 	requests := s.hold("0 a1", "0 a2", "1 b1")
 	s.move(0, 2)
-	first := requests[0].pass(s.T)
+	_, err := requests[0].client.Write(requests[0].pass(s.T))
+	require.NoError(s, err)
 	s.move(0, 1)
 	second := requests[1].pass(s.T)
 	requests[2].pass(s.T)
-	requests[0].end(s.T, first, second)
+	requests[0].end(s.T, second)
 }
 
 // failRecord sends a record that is too large. b1 is stored, and its answer is lost.
