@@ -139,30 +139,23 @@ func (t *Tablet) checkEncoded(b arrowbatch.Batch) error {
 	return err
 }
 
-// maxReservedWriters bounds the ids that one append skips, since each block of them takes a command.
-const maxReservedWriters = 1 << 24
+// maxForeignWriter bounds the writer ids of other stores, so that a wrong one cannot use up the 48 bits of this store's.
+const maxForeignWriter = 1 << 47
 
 // reserveWriters durably keeps [Store.NewWriterID] from returning the ids up to one, whose later owner's appends would count as retries.
 func (s *Store) reserveWriters(ctx context.Context, highest int64) error {
 	if highest < 0 || uint64(highest) < s.streams.SavedCatalog().NextProducerID() {
 		return nil
 	}
+	if highest > maxForeignWriter {
+		return invalid("the writer id %d is neither from this store nor at most %d", highest, int64(maxForeignWriter))
+	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	log, member := s.metadata.log, s.metadata.member
-	for {
-		missing := highest - int64(log.View().NextProducerID())
-		if missing < 0 {
-			return s.streams.SaveCatalog(ctx)
-		}
-		if missing >= maxReservedWriters {
-			return invalid("the writer id %d is more than %d above those of this store", highest, maxReservedWriters)
-		}
-		count := uint32(min(missing+1, meta.MaxProducerIDBlock))
-		if _, err := log.Do(ctx, meta.AllocateProducerIDs{Node: member.Node(), NodeEpoch: member.Epoch(), Count: count}); err != nil {
-			return err
-		}
+	if _, err := s.metadata.log.Do(ctx, meta.RaiseProducerIDs{Next: uint64(highest) + 1}); err != nil {
+		return err
 	}
+	return s.streams.SaveCatalog(ctx)
 }
 
 // encodedBatch returns a stored batch for [ReadOptions.Encoded].

@@ -101,3 +101,23 @@ func ExampleTablet_WaitPast() {
 	// -U 8
 	// +U 9
 }
+
+func ExampleTablet_AppendEncoded() {
+	ctx := context.Background()
+	dir := must(os.MkdirTemp("", "tablets"))
+	defer func() { _ = os.RemoveAll(dir) }()
+	store := must(tablet.Open(ctx, dir, tablet.Options{}))
+	defer func() { _ = store.Close(ctx) }()
+	source := must(store.Tablet(ctx, "trips", tablet.Config{Schema: tripSchema}))
+	must(source.Append(ctx, trips(`[{"city": "Bergen", "fare": 12.5}, {"city": "Osaka", "fare": 8}]`), tablet.AppendOptions{}))
+
+	// The copy continues at the end of the target, so it stores each row once however often it is interrupted.
+	target := must(store.Tablet(ctx, "copy", tablet.Config{Schema: source.Schema()}))
+	for batch, err := range source.Read(ctx, target.Offsets().LogEnd, tablet.End, tablet.ReadOptions{Encoded: true}) {
+		batch = must(batch, err)
+		appended := must(target.AppendEncoded(ctx, &batch.Offset, batch.Encoded))
+		fmt.Println("copied", batch.Header.RecordCount, "rows to offset", appended[0].First)
+	}
+	// Output:
+	// copied 2 rows to offset 0
+}
