@@ -83,7 +83,11 @@ func TestLinksThatReleasesGiveOutResolve(t *testing.T) {
 }
 
 func TestTheGuaranteesNameTestsThatExist(t *testing.T) {
-	const page = "docs/reference/guarantees.md"
+	requireLinkedTests(t, "docs/reference/guarantees.md")
+	requireLinkedTests(t, "docs/developing/tablet-contract.md")
+}
+
+func requireLinkedTests(t *testing.T, page string) {
 	text := readFile(t, page)
 	links := testLink.FindAllStringSubmatch(text, -1)
 	require.NotEmpty(t, links)
