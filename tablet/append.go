@@ -93,14 +93,17 @@ func (t *Tablet) submitRows(ctx context.Context, size int64, o AppendOptions, ro
 	if err := t.store.checkWriter(ctx, o.Writer); err != nil {
 		return nil, t.store.explain(ctx, err)
 	}
-	return t.submit(ctx, size, o.At, func() ([]arrowbatch.Batch, error) {
+	return t.submit(ctx, size, bucket.Expectation{First: o.At}, func() ([]arrowbatch.Batch, error) {
 		batch, err := t.encode(rows(), o)
 		return []arrowbatch.Batch{batch}, err
 	})
 }
 
-// submit appends the batches that encode returns, which are made from about size bytes.
-func (t *Tablet) submit(ctx context.Context, size int64, at *int64, encode func() ([]arrowbatch.Batch, error)) (*Pending, error) {
+// encoder returns the batches of an append.
+type encoder func() ([]arrowbatch.Batch, error)
+
+// submit appends batches that are made from about size bytes.
+func (t *Tablet) submit(ctx context.Context, size int64, at bucket.Expectation, encode encoder) (*Pending, error) {
 	pending, err := t.encodeAndSubmit(ctx, size, at, encode)
 	if refusal, isRefused := errors.AsType[*bucket.OffsetError](err); isRefused {
 		err = cmp.Or(t.log.Confirm(ctx, refusal), err)
@@ -112,7 +115,7 @@ func (t *Tablet) submit(ctx context.Context, size int64, at *int64, encode func(
 }
 
 // encodeAndSubmit accounts for the memory of batches until the stream engine does.
-func (t *Tablet) encodeAndSubmit(ctx context.Context, size int64, at *int64, encode func() ([]arrowbatch.Batch, error)) (*bucket.Pending, error) {
+func (t *Tablet) encodeAndSubmit(ctx context.Context, size int64, at bucket.Expectation, encode encoder) (*bucket.Pending, error) {
 	release, err := t.store.memory.forAppend(ctx, size)
 	if err != nil {
 		return nil, err

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	bucket "github.com/tidemark-io/tidemark/internal/table/tablet"
 	"github.com/tidemark-io/tidemark/meta"
 )
 
@@ -64,14 +65,17 @@ func headerOf(b arrowbatch.Batch) Header {
 // five batches in it. A writer id may be from another store; [Store.NewWriterID] does not return it afterwards. Two writers of one tablet
 // must not have the same id.
 //
-// at is [AppendOptions.At] for the first batch, and the others are expected right after it. If one batch is refused, as with [ErrInvalid]
-// or [ErrOutOfOrderSequence], none is appended. After an error as of [Pending.Wait], the batches up to any one of them may be stored.
+// at is [AppendOptions.At] for the first batch, and the others are expected right after it. With at, a batch counts as a retry only if its
+// original has the expected offset, and is an [ErrOutOfOrderSequence] otherwise.
+//
+// If one batch is refused, none is appended. After an error as of [Pending.Wait], the batches up to any one of them may be stored.
 func (t *Tablet) AppendEncoded(ctx context.Context, at *int64, batches ...[]byte) ([]Appended, error) {
 	var size int64
 	for _, b := range batches {
 		size += int64(len(b))
 	}
-	pending, err := t.submit(ctx, size, at, func() ([]arrowbatch.Batch, error) { return t.accept(ctx, batches) })
+	expected := bucket.Expectation{First: at, ChecksRetries: true}
+	pending, err := t.submit(ctx, size, expected, func() ([]arrowbatch.Batch, error) { return t.accept(ctx, batches) })
 	if err == nil {
 		_, err = pending.Wait(ctx)
 	}

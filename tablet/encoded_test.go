@@ -124,6 +124,10 @@ func TestEncodedBatchesKeepTheirCRCAndGetOffsetTimeAndEpoch(t *testing.T) {
 		require.Equal(b, tablet.Appended{First: 3, Last: 1002, Committed: at, Duplicate: true}, again[0])
 		require.EqualValues(b, 11003, again[1].First)
 		require.True(b, again[2].Duplicate)
+
+		require.True(b, must(log.AppendEncoded(b.Context(), new(int64(3)), given[1]))[0].Duplicate)
+		_, err := log.AppendEncoded(b.Context(), new(int64(11004)), given[1])
+		require.ErrorIs(b, err, tablet.ErrOutOfOrderSequence, "it is meant as a new batch")
 	})
 }
 

@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"os/exec"
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -293,8 +294,16 @@ func TestProcessesShareAStoreThroughEtcd(t *testing.T) {
 	require.True(t, p.log(second, "mine", tablet.Config{}).append(options, 1).Duplicate)
 
 	h := &history{p: p, etcd: shared.Etcd.URL, next: map[int64]int32{}}
+	paused := h.start()
+	paused.awaitAcks(t, 50)
+	require.NoError(t, paused.command.Process.Signal(syscall.SIGSTOP))
 	killed := h.start()
 	killed.awaitAcks(t, 50)
+	require.NoError(t, paused.command.Process.Signal(syscall.SIGCONT))
+	paused.awaitEnd()
+	report := strings.Split(strings.TrimSpace(paused.stderr.String()), "\n")
+	require.Contains(t, report[len(report)-1], "fenced: this process has lost its tablets")
+	require.NotContains(t, report[len(report)-1], "node")
 	killed.kill()
 	h.finish(second)
 	require.ErrorIs(t, <-inUse, tablet.ErrInUse)

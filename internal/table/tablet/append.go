@@ -65,12 +65,11 @@ func (p *Pending) Wait(ctx context.Context) error {
 // refused batch refuses the call. The tablet stamps the batches in place and keeps them: the caller must not change or
 // submit them again.
 func (t *Tablet) Submit(ctx context.Context, batches ...arrowbatch.Batch) (*Pending, error) {
-	return t.SubmitAt(ctx, nil, batches...)
+	return t.SubmitAt(ctx, Expectation{}, batches...)
 }
 
-// SubmitAt is [Tablet.Submit], but fails with an [*OffsetError] unless each new batch gets the expected offset plus the rows of the batches
-// before it. Nil expects any.
-func (t *Tablet) SubmitAt(ctx context.Context, expected *int64, batches ...arrowbatch.Batch) (*Pending, error) {
+// SubmitAt is [Tablet.Submit], but fails with an [*OffsetError] if a new batch would get another offset than the expected one.
+func (t *Tablet) SubmitAt(ctx context.Context, expected Expectation, batches ...arrowbatch.Batch) (*Pending, error) {
 	if len(batches) == 0 {
 		return nil, fmt.Errorf("%w: no batches", ErrInvalid)
 	}
@@ -93,7 +92,7 @@ func (t *Tablet) SubmitAt(ctx context.Context, expected *int64, batches ...arrow
 	if err != nil {
 		return nil, err
 	}
-	if err := checkOffsets(expected, batches, outcomes); err != nil {
+	if err := expected.check(batches, outcomes); err != nil {
 		return nil, err
 	}
 	var last *stream.Ack

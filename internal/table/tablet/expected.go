@@ -18,14 +18,27 @@ func (e *OffsetError) Error() string {
 // Is matches [ErrUnexpectedOffset].
 func (e *OffsetError) Is(target error) bool { return target == ErrUnexpectedOffset }
 
-func checkOffsets(first *int64, batches []arrowbatch.Batch, outcomes []Appended) error {
-	if first == nil {
+// Expectation says which offsets the batches of an append must get. The zero value accepts any.
+type Expectation struct {
+	// First, unless nil, is the offset of the first batch. The others are expected right after it.
+	First *int64
+	// ChecksRetries also expects the original of a retry there. Otherwise only new batches are checked.
+	ChecksRetries bool
+}
+
+func (e Expectation) check(batches []arrowbatch.Batch, outcomes []Appended) error {
+	if e.First == nil {
 		return nil
 	}
-	expected := *first
+	expected := *e.First
 	for i, outcome := range outcomes {
-		if !outcome.Duplicate && outcome.First != expected {
+		switch {
+		case outcome.First == expected:
+		case !outcome.Duplicate:
 			return &OffsetError{Expected: expected, End: outcome.First}
+		case e.ChecksRetries:
+			return fmt.Errorf("%w: the batch for offset %d has the writer and sequence number of the one at %d",
+				ErrOutOfOrderSequence, expected, outcome.First)
 		}
 		expected += int64(batches[i].Header().Rows)
 	}
