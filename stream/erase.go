@@ -152,7 +152,7 @@ func (e *Engine) leftByErase(ctx context.Context) (keys []string, err error) {
 		return nil, err
 	}
 	for _, store := range o.logStores() {
-		left, err := e.leftOfLogs(ctx, store)
+		left, err := e.leftOfLogs(ctx, Retrying(store))
 		if err != nil {
 			return nil, err
 		}
@@ -179,7 +179,14 @@ func (e *Engine) leftOfLogs(ctx context.Context, store objstore.Store) (keys []s
 			}
 			key, err := e.prefix.Parse(object.Key)
 			current := err == nil && key.Epoch >= e.node.Epoch
-			if !current && object.Size > wal.EmptiedSize {
+			isLeft := !current && object.Size > wal.EmptiedSize
+			if current && key.Epoch == e.node.Epoch && object.Size > wal.EmptiedSize {
+				isLeft, err = e.deleteAgain(ctx, store, object.Key, key.Start)
+				if err != nil {
+					return nil, err
+				}
+			}
+			if isLeft {
 				keys = append(keys, object.Key)
 			}
 		}

@@ -57,3 +57,36 @@ func TestPurgeAndEraseLeaveNoTrimmedRecordInTheStore(t *testing.T) {
 		})
 	}
 }
+
+func TestEraseDeletesAWALObjectWhosePutArrivedAgainAfterItsDeletion(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, store := t.Context(), mem.New()
+		engine, err := stream.Open(ctx, stream.Options{
+			Catalog: catalogtest.NewMemory(time.Now), Node: 1, Cluster: "c", WAL: store, Data: store, Proof: time.Now,
+		})
+		require.NoError(t, err)
+		defer func() { require.NoError(t, engine.Close(ctx)) }()
+		id, err := engine.CreateStreams(ctx, 1)
+		require.NoError(t, err)
+		s, err := engine.OpenStream(ctx, id, 1)
+		require.NoError(t, err)
+		for range 2 {
+			_, err := s.Append(ctx, 1, make([]byte, 1000))
+			require.NoError(t, err)
+		}
+		logged, err := objstore.ListAll(ctx, store.List, stream.WALPrefix{Cluster: "c", Node: 1}.String())
+		require.NoError(t, err)
+		late := logged[len(logged)-1].Key
+		data, err := store.Get(ctx, late)
+		require.NoError(t, err)
+		_, err = engine.Erase(ctx)
+		require.NoError(t, err)
+
+		require.NoError(t, store.PutIfAbsent(ctx, late, data))
+		left, err := engine.Erase(ctx)
+		require.NoError(t, err)
+		require.Empty(t, left)
+		_, err = store.Head(ctx, late)
+		require.ErrorIs(t, err, objstore.ErrNotFound)
+	})
+}

@@ -4,6 +4,9 @@ import (
 	"context"
 	"errors"
 	"math"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/stream/catalog"
@@ -69,16 +72,17 @@ func (c *checker) referred(ctx context.Context, v catalog.View) (map[catalog.Obj
 	for s := range v.StreamSets() {
 		known[s.Object] = true
 	}
+	var composites []catalog.ObjectID
 	for s := range v.Streams() {
 		for _, o := range v.StreamObjects(s.ID) {
 			known[o.Object] = true
-			if !o.Attributes.IsComposite() {
-				continue
-			}
-			if err := c.addLinked(ctx, known, o.Object); err != nil {
-				return nil, err
+			if o.Attributes.IsComposite() {
+				composites = append(composites, o.Object)
 			}
 		}
+	}
+	if err := c.addLinked(ctx, known, composites...); err != nil {
+		return nil, err
 	}
 	for _, d := range v.Destroyed(math.MaxInt32) {
 		known[d.Object] = true
@@ -96,13 +100,23 @@ func (c *checker) referred(ctx context.Context, v catalog.View) (map[catalog.Obj
 	return known, nil
 }
 
-// addLinked adds the components of a composite.
-func (c *checker) addLinked(ctx context.Context, known map[catalog.ObjectID]bool, id catalog.ObjectID) error {
-	layout, err := format.LoadComposite(ctx, c.Data, DataKey(c.Namespace, id), id)
-	for _, component := range layout.Components {
-		known[component.Object] = true
+// addLinked adds the components of composites.
+func (c *checker) addLinked(ctx context.Context, known map[catalog.ObjectID]bool, composites ...catalog.ObjectID) error {
+	var mu sync.Mutex
+	reads, ctx := errgroup.WithContext(ctx)
+	reads.SetLimit(cleanReaders)
+	for _, id := range composites {
+		reads.Go(func() error {
+			layout, err := format.LoadComposite(ctx, c.Data, DataKey(c.Namespace, id), id)
+			mu.Lock()
+			defer mu.Unlock()
+			for _, component := range layout.Components {
+				known[component.Object] = true
+			}
+			return err
+		})
 	}
-	return err
+	return reads.Wait()
 }
 
 // reportStuck reports a composite that cannot be deleted because what it links is not known.

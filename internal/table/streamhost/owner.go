@@ -89,6 +89,9 @@ type sharing struct {
 	doubtful map[streamcatalog.ObjectID]bool
 }
 
+// IsShared reports whether another cluster is known to use the store too. It does no I/O.
+func (s *Host) IsShared() bool { return s.shared.Load() != nil }
+
 // noteSharing stops the deletion of objects that this cluster may not have written.
 func (s *Host) noteSharing(store objstore.Store, others []string) {
 	if len(others) == 0 {

@@ -32,6 +32,8 @@ type Lake interface {
 	// DeleteDropped deletes the files of all dropped lakes now, and EraseLocalFiles the keys that this node has indexed.
 	DeleteDropped(ctx context.Context) error
 	EraseLocalFiles() error
+	// Unreferenced returns the keys of the files of lakes that no table had in an earlier state, or has now.
+	Unreferenced(ctx context.Context, earlier *meta.State) ([]string, error)
 	// WriteBucket does a task of the owner for a bucket that this node leads.
 	WriteBucket(ctx context.Context, id meta.BucketID, task json.RawMessage) (json.RawMessage, error)
 	// CheckRows returns an error for values that a lake cannot hold.

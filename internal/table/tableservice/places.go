@@ -39,6 +39,7 @@ func places() []place {
 		{"the nodes", (*purge).eraseOnAllNodes}, // WALs, replaced objects, local files, statistics, SQL workers, their results and the recovery catalog
 		{"the deletion of interrupted uploads", (*purge).eraseUploads},
 		{"the deletion of what rebuilds have kept", (*purge).eraseRebuildObjects}, // conditions and findings
+		{"the listing of the object store", (*purge).checkListing},
 		{"the metadata to erase its history", (*purge).eraseInMetadata},
 		{"the list of copies that jobs have", (*purge).nameCopies}, // topics, errors tables, sources and the states of jobs
 	}

@@ -52,6 +52,7 @@ const (
 type Streams interface {
 	Engine(ctx context.Context) (*stream.Engine, error)
 	Bucket(ctx context.Context) (objstore.Store, error)
+	IsShared() bool
 }
 
 // Options configure [New].

@@ -24,6 +24,17 @@ func (t *Trimmer) HoldsUpTo(offset int64) bool {
 	})
 }
 
+// HasDeleted reports whether the object of a window of this epoch was acknowledged and has been deleted.
+func (t *Trimmer) HasDeleted(window int64) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	objects := t.mu.ledger.objects // the first and the newest are never deleted
+	if len(objects) == 0 || window < objects[0].window || window > objects[len(objects)-1].window {
+		return false
+	}
+	return !slices.ContainsFunc(objects, func(o walStored) bool { return o.window == window })
+}
+
 // Objects returns how many acknowledged objects have not been deleted.
 func (t *Trimmer) Objects() int {
 	t.mu.Lock()

@@ -54,6 +54,8 @@ type streams struct {
 	objects *faultstore.Store
 }
 
+func (streams) IsShared() bool { return false }
+
 func (s streams) Engine(context.Context) (*stream.Engine, error) { return s.engine, nil }
 func (s streams) Bucket(context.Context) (objstore.Store, error) { return s.objects, nil }
 
