@@ -204,13 +204,17 @@ groups:
 
       - alert: TidemarkObjectStoreUnreachable
         # Calls fail, time out or hang, and none succeeds. "for" exceeds the range, so that one cancelled call on an idle node is no alert.
-        # An upload can be created and aborted without a request.
+        # An upload can be created and aborted without a request. The last part is for one kind of call, which a node then tests all the time.
         expr: |
           (
             sum by (job, instance) (rate(tidemark_objstore_requests_total{result=~"cancelled|throttled|transient|denied|failed"}[2m])) > 0
             or sum by (job, instance) (tidemark_stream_store_calls) > 0
           )
           unless sum by (job, instance) (rate(tidemark_objstore_requests_total{result=~"ok|exists|not_found", call!~"create|abort"}[2m])) > 0
+          or sum by (job, instance) (
+            sum by (job, instance, call) (rate(tidemark_objstore_requests_total{result=~"cancelled|throttled|transient|denied|failed", call=~"put|get|list"}[2m])) > 0
+            unless sum by (job, instance, call) (rate(tidemark_objstore_requests_total{result=~"ok|exists|not_found"}[2m])) > 0
+          )
         for: 3m
         labels: {severity: page}
         annotations:

@@ -64,6 +64,7 @@ func (m *Member) Status() clusterstatus.Status {
 		s.Nodes = append(s.Nodes, clusterstatus.Node{
 			ID: b.ID, State: b.State.String(), Drained: slices.Contains(drained, b.ID), Rack: b.Rack, Kafka: b.Kafka[0], Flight: b.Flight,
 			Leaders: leaders[b.ID], Replicas: replicas[b.ID], Buckets: buckets[b.ID], StoreUnreachable: withoutStore[b.ID],
+			StoreSlow:   b.Alive() && !withoutStore[b.ID] && placement.StoreReportOf(view, b.ID).Slow(),
 			DiskStalled: b.ID == m.o.Env.NodeID && m.disk.stalled.Load(),
 		})
 	}

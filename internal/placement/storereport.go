@@ -15,6 +15,11 @@ type StoreReport struct {
 	// ReachedAfter is a metadata index that the node had applied before it reached the store. If it is above another node's
 	// FailingSince, the outage is that node's alone.
 	ReachedAfter uint64 `json:"reached_after,omitempty"`
+	// ProbeMs is about how long the node takes to write, read and list. It is 0 in the answer of a release before 0.9.0, which shows only
+	// that the store answers a HEAD.
+	ProbeMs int64 `json:"probe_ms,omitempty"`
+	// SlowSince is the metadata index at which the node found the store slow, or 0. Other nodes answer it as they do FailingSince.
+	SlowSince uint64 `json:"slow_since,omitempty"`
 	// Withdrawn says that the node has stopped its stream engine, and wants no work that needs the store. The lease holder then
 	// takes over its WAL of the epoch WALEpoch, and no later one. Nodes withdraw only from [meta.LevelRelease040] on.
 	Withdrawn bool  `json:"withdrawn,omitempty"`
@@ -23,6 +28,9 @@ type StoreReport struct {
 
 // Failing reports whether the node cannot reach the store.
 func (r StoreReport) Failing() bool { return r.FailingSince > 0 }
+
+// Slow reports whether the node finds the store slow.
+func (r StoreReport) Slow() bool { return r.SlowSince > 0 }
 
 func storeReportKey(node int32) string { return "cluster/store/" + strconv.Itoa(int(node)) }
 

@@ -69,6 +69,7 @@ func verdict(s *clusterstatus.Status, jobProblems ...string) string {
 	add(s.SilentNodes(), "node", "not answering")
 	add(s.StalledDisks(), "disk", "not answering")
 	add(s.WithoutStore(), "node", "cannot reach the object store")
+	add(s.WithSlowStore(), "node", "with a slow object store")
 	add(s.Offline, "partition", "offline")
 	add(s.OfflineBuckets, "bucket", "offline")
 	add(s.UnderReplicated, "partition", "under-replicated")
@@ -97,6 +98,9 @@ func (i clusterInfo) printHealth(out io.Writer) error {
 		}
 		if n.StoreUnreachable {
 			n.State += ", no object store"
+		}
+		if n.StoreSlow {
+			n.State += ", slow object store"
 		}
 		if n.ID == i.Health.Controller {
 			n.State += ", controller"

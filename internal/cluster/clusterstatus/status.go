@@ -62,6 +62,8 @@ type Node struct {
 	Buckets  int    `json:"buckets"`
 	// StoreUnreachable is set while a running node cannot reach the object store.
 	StoreUnreachable bool `json:"store_unreachable"`
+	// StoreSlow is set while a running node reaches the object store, but small requests take a second or more.
+	StoreSlow bool `json:"store_slow"`
 	// Silent is set by [Check] on an active node that does not answer the node which reports.
 	Silent bool `json:"silent"`
 	// DiskStalled is set on a node whose disk does not answer: on the one that reports, and by [Check] on the others.
@@ -75,6 +77,16 @@ func (n Node) Active() bool { return n.State == "active" }
 func (s *Status) WithoutStore() (nodes int) {
 	for _, n := range s.Nodes {
 		if n.StoreUnreachable {
+			nodes++
+		}
+	}
+	return nodes
+}
+
+// WithSlowStore counts the running nodes that find the object store slow.
+func (s *Status) WithSlowStore() (nodes int) {
+	for _, n := range s.Nodes {
+		if n.StoreSlow {
 			nodes++
 		}
 	}
@@ -104,7 +116,7 @@ func (s *Status) StalledDisks() (nodes int) {
 // Healthy reports whether everything is known to have a leader and all its replicas in sync, every node reaches the store and its
 // disk, and all reach each other.
 func (s *Status) Healthy() bool {
-	return !s.Stale && s.Offline+s.UnderReplicated+s.OfflineBuckets+s.WithoutStore()+s.SilentNodes()+s.StalledDisks()+len(s.BrokenLinks) == 0
+	return !s.Stale && s.Offline+s.UnderReplicated+s.OfflineBuckets+s.WithoutStore()+s.WithSlowStore()+s.SilentNodes()+s.StalledDisks()+len(s.BrokenLinks) == 0
 }
 
 // Fetch asks a server. The status is nil if the server is not part of a Tidemark cluster, or the client may not describe it.

@@ -29,7 +29,7 @@ func OpenHost(ctx context.Context, env *service.Env, log *meta.Log, member *meta
 			"replace one of a copy of it that uses the same bucket", "store", c.Store)
 	}
 	return streamhost.Open(ctx, log, member, c, streamhost.Options{
-		UploadParts: parts, Fail: env.Fail, Log: env.Log, Failures: env.Failures, ProbeNow: c.Store != "",
+		UploadParts: parts, Fail: env.Fail, Log: env.Log, Failures: env.Failures, ProbeNow: c.Store != "", MonitorAlone: true,
 		OpenStore: func(ctx context.Context) (objstore.Store, error) {
 			store, err := openStore(ctx, c, cloud.Options{PartBytes: partBytes, Replaces: warnOfReplacing})
 			if err != nil {

@@ -19,6 +19,9 @@ import (
 // answer the report if they succeed. Without an answer the outage is everyone's and nothing moves: the metadata lease is also the
 // controller's, which disk topics need. With one, the node withdraws: it stops its engine and leaves the lease to others, which
 // take over its WAL and its buckets. It keeps serving disk topics throughout.
+//
+// A probe usually only asks for the stores' marks. It also writes, reads and lists while one of the node's calls has raised a doubt, and
+// whenever it answers a report or ends one. A slow node reports that too, and fails its probes once another has answered many times faster.
 const (
 	probeInterval = 2 * time.Second
 	// retryInterval replaces probeInterval until a probe succeeds. The probes overlap, so one slow request or dead connection is no outage.
@@ -48,6 +51,7 @@ type accessMonitor struct {
 	host                       *Host
 	reportAfter, withdrawAfter time.Duration
 	returned                   time.Time // when the last withdrawal ended
+	slowSince                  time.Time // the first of a series of slow probes, or zero
 }
 
 // outage is a series of probes without a success. Its times count retries, so a pause of the process adds nothing.
@@ -57,30 +61,35 @@ type outage struct {
 	answered time.Duration // the length from which another node is known to reach the store, or 0
 }
 
-// monitorAccess probes the store until life ends, once it is a cluster's and in use.
+// monitorAccess probes the store until life ends, once it is in use.
 func (s *Host) monitorAccess(life context.Context) {
-	if !s.await(life, func(view *meta.State) bool { return view.Clustered() && StoreInUse(view) }) {
+	if !s.await(life, func(view *meta.State) bool { return (view.Clustered() || s.monitorAlone) && StoreInUse(view) }) {
 		return
 	}
 	timeout := max(s.sessionTimeout, minOutage)
 	m := accessMonitor{host: s, reportAfter: min(timeout*2/3, maxReportDelay), withdrawAfter: timeout}
 	for life.Err() == nil {
-		before := m.probeUntilReached(life)
-		if before == nil {
+		if !s.log.View().Clustered() && !s.isInDoubt() { // nobody else needs to know that an idle node reaches the store
+			_ = backoff.Sleep(life, probeInterval) // the loop's condition checks
+			continue
+		}
+		probe := m.probeUntilReached(life)
+		if probe == nil {
 			return
 		}
-		m.update(life, func(ctx context.Context) error { return m.reached(ctx, before) })
+		m.update(life, func(ctx context.Context) error { return m.reached(ctx, *probe) })
+		s.deleteTestObjects(life)
 		pause, cancel := context.WithTimeout(life, probeInterval)
-		s.await(pause, func(view *meta.State) bool { return view.Index() > before.Index() && m.owesAnswer(view) })
+		s.await(pause, func(view *meta.State) bool { return view.Index() > probe.before.Index() && m.owesAnswer(view) })
 		cancel()
 	}
 }
 
-// probeUntilReached returns the state in which a successful probe began, or nil if life ends first.
-func (m *accessMonitor) probeUntilReached(life context.Context) *meta.State {
+// probeUntilReached returns a successful probe, or nil if life ends first.
+func (m *accessMonitor) probeUntilReached(life context.Context) *probeResult {
 	s := m.host
 	var probes sync.WaitGroup
-	var before atomic.Pointer[meta.State]
+	var passed atomic.Pointer[probeResult]
 	var cause atomic.Pointer[error]
 	var running atomic.Int32
 	cause.Store(&errNoAnswer)
@@ -88,12 +97,12 @@ func (m *accessMonitor) probeUntilReached(life context.Context) *meta.State {
 	defer stop()
 	probe := func() {
 		defer running.Add(-1)
-		view := s.log.View()
-		if err := s.probe(probing); err != nil {
+		result, err := m.probe(probing)
+		if err != nil {
 			cause.Store(&err)
 			return
 		}
-		before.Store(view)
+		passed.Store(&result)
 		stop()
 	}
 	for o := new(outage); probing.Err() == nil; o.length += retryInterval {
@@ -109,7 +118,7 @@ func (m *accessMonitor) probeUntilReached(life context.Context) *meta.State {
 		_ = backoff.Sleep(probing, retryInterval) // the loop's condition checks
 	}
 	probes.Wait()
-	return before.Load()
+	return passed.Load()
 }
 
 func (s *Host) areStoresOpen() bool {
@@ -125,11 +134,11 @@ func (m *accessMonitor) update(life context.Context, act func(context.Context) e
 	}
 }
 
-// owesAnswer reports whether a node has reported a failure since this one last said that it reaches the store.
+// owesAnswer reports whether a node has reported a failure or slowness since this one last said that it reaches the store.
 func (m *accessMonitor) owesAnswer(view *meta.State) bool {
 	for node := range view.Nodes() {
 		other := placement.StoreReportOf(view, node.ID)
-		if other.Failing() && other.FailingSince >= m.report().ReachedAfter {
+		if since := max(other.FailingSince, other.SlowSince); since > 0 && since >= m.report().ReachedAfter {
 			return true
 		}
 	}
@@ -145,19 +154,19 @@ func (m *accessMonitor) confirmation(o *outage) time.Duration {
 	return min(o.answered-m.reportAfter, maxConfirmation)
 }
 
-// reached follows a successful probe that began in the state before.
-func (m *accessMonitor) reached(ctx context.Context, before *meta.State) error {
+// reached follows a successful probe.
+func (m *accessMonitor) reached(ctx context.Context, probe probeResult) error {
 	s := m.host
 	if s.accessProblem.get() != "" {
 		s.accessProblem.set("")
 		s.logger.Info("the object store can be reached again")
 	}
-	m.leaveLease(false, nil)
-	report := placement.StoreReport{ReachedAfter: m.report().ReachedAfter}
-	if m.owesAnswer(before) {
-		report.ReachedAfter = before.Index()
+	isSlow := m.noteSpeed(probe.took)
+	if !probe.before.Clustered() {
+		return nil
 	}
-	if err := m.reclaim(ctx, report); err != nil {
+	m.leaveLease(false, nil)
+	if err := m.reclaim(ctx, m.reportAfterProbe(probe, isSlow)); err != nil {
 		return err
 	}
 	if s.withdrawal.active() {
@@ -174,11 +183,14 @@ func (m *accessMonitor) failed(ctx context.Context, o *outage) error {
 		s.logger.Warn("the object store cannot be reached", "error", o.cause)
 	}
 	s.accessProblem.set(fmt.Sprintf("this node cannot reach the object store: %v", o.cause))
+	if !s.log.View().Clustered() {
+		return nil
+	}
 	report := m.report()
 	if !report.Failing() {
-		report = placement.StoreReport{FailingSince: s.log.View().Index()}
+		report = placement.StoreReport{FailingSince: s.log.View().Index(), SlowSince: report.SlowSince}
 	}
-	alone := m.othersReach(ctx, report.FailingSince)
+	alone := m.othersReach(ctx, report.FailingSince, o.cause)
 	if !alone {
 		o.answered = 0
 	} else if o.answered == 0 {
@@ -214,19 +226,18 @@ func (m *accessMonitor) reclaim(ctx context.Context, report placement.StoreRepor
 	return m.host.member.Reclaim(ctx)
 }
 
-// othersReach reports whether a live node has reached the store after a metadata index, and not failed since.
-func (m *accessMonitor) othersReach(ctx context.Context, index uint64) bool {
-	view := m.host.log.View()
-	if view.Level() < meta.LevelRelease040 { // an older controller would not act on a withdrawal
+// othersReach reports whether a live node has done what failed here after a metadata index, and has not failed since.
+func (m *accessMonitor) othersReach(ctx context.Context, index uint64, cause error) bool {
+	if errors.Is(cause, errWALStalled) { // this node's probes pass too, so those of the others prove nothing
 		return false
 	}
-	live, _ := m.host.log.Live(ctx) // after an error nobody is known to be there
-	for node := range live {
-		if placement.StoreReportOf(view, node).ReachedAfter > index {
-			return true
-		}
+	_, needsFullProbe := errors.AsType[*testError](cause)
+	if m.host.log.View().Level() < meta.LevelRelease040 { // an older controller would not act on a withdrawal
+		return false
 	}
-	return false
+	return m.anyLiveReport(ctx, func(other placement.StoreReport) bool {
+		return other.ReachedAfter > index && (other.ProbeMs > 0 || !needsFullProbe)
+	})
 }
 
 // leaveLease keeps this node from holding the metadata lease, or lets it again.
@@ -267,10 +278,8 @@ func (m *accessMonitor) publish(ctx context.Context, report placement.StoreRepor
 	return err
 }
 
-// probe asks for the objects by which the cluster knows its stores. It waits for a store to be opened, but not for an engine to start.
-func (s *Host) probe(life context.Context) error {
-	ctx, cancel := context.WithTimeout(life, probeTimeout)
-	defer cancel()
+// checkMarks asks for the objects by which the cluster knows its stores. It waits for a store to be opened, but not for an engine to start.
+func (s *Host) checkMarks(ctx context.Context) error {
 	if err := s.reachWAL(ctx); err != nil {
 		return err
 	}

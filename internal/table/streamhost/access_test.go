@@ -64,6 +64,7 @@ func inCluster(t *testing.T, level meta.Level, test func(*testing.T, []clusterNo
 				}
 			}()
 		}
+		synctest.Wait() // for the first probes, which a fault would otherwise meet or miss by chance
 		test(t, nodes)
 	})
 }

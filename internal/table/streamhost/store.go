@@ -70,6 +70,8 @@ type Options struct {
 	// ProbeNow opens and probes the store at once: a server should not find out hours later that it cannot write there. One that
 	// does not answer is tried again in the background, since topics on disk do not need it.
 	ProbeNow bool
+	// MonitorAlone makes a node without a cluster probe its stores after a call has failed or was slow, for [Host.Warnings].
+	MonitorAlone bool
 }
 
 // Open makes what starts a stream engine when the first stream is asked for or it is needed otherwise.
@@ -102,8 +104,8 @@ func newHost(log *meta.Log, member *meta.Member, c Config, o Options) (*Host, er
 	return newStreams(log, member, streamOptions{
 		url: PublicURL(c.Store), fail: o.Fail, logger: o.Log, failures: o.Failures, exclusive: o.Exclusive, probed: o.Probed,
 		open: o.OpenStore, check: c.CheckStore, look: c.FailoverCheck, config: settings, storeCalls: c.Streams.StoreInflight,
-		sessionTimeout: c.SessionTimeout,
-		uploadParts:    o.UploadParts, observe: o.Observe,
+		sessionTimeout: c.SessionTimeout, monitorAlone: o.MonitorAlone,
+		uploadParts: o.UploadParts, observe: o.Observe,
 		openWAL: o.OpenWALStore, walURL: PublicURL(c.WALStore),
 	}), nil
 }
@@ -113,6 +115,8 @@ func (s *Host) Warnings() (warnings []string) {
 	if problem := s.storeProblem.get(); problem != "" {
 		warnings = append(warnings, problem+"; streams wait for it")
 	} else if problem := s.accessProblem.get(); problem != "" {
+		warnings = append(warnings, problem)
+	} else if problem := s.speedProblem.get(); problem != "" {
 		warnings = append(warnings, problem)
 	} else if problem := s.catalogProblem.get(); problem != "" {
 		warnings = append(warnings, problem)

@@ -49,8 +49,12 @@ type Host struct {
 
 	// storeProblem is why the object store could not be reached so far; empty: it was, or there is none.
 	storeProblem atomicText
-	// accessProblem is why the probes of a cluster's node fail, or empty.
+	// accessProblem is why the probes fail, or empty.
 	accessProblem atomicText
+	// speedProblem says how slow the probes are, or is empty.
+	speedProblem atomicText
+	// dataHealth and walHealth watch the calls of store and of reachedWAL.
+	dataHealth, walHealth storeHealth
 	// failsAlone is set while the node leaves the lease to others, because only it cannot reach the store.
 	failsAlone atomic.Bool
 	withdrawal withdrawal
@@ -72,6 +76,8 @@ type streamOptions struct {
 	url, walURL string
 	// exclusive is [storecatalog.Options.Exclusive].
 	exclusive bool
+	// monitorAlone is [Options.MonitorAlone].
+	monitorAlone bool
 	// probed is [Options.Probed].
 	probed bool
 	// fail stops the node, and logger takes warnings. Both may be nil.
@@ -202,6 +208,7 @@ func (s *Host) openStore(ctx context.Context) error {
 			return errors.Join(err, store.Close())
 		}
 	}
+	store = s.dataHealth.watch(store)
 	s.store = store
 	s.reached.Store(&store)
 	return nil

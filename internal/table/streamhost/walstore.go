@@ -70,6 +70,7 @@ func (s *Host) openWALStore(ctx context.Context) error {
 			return errors.Join(err, store.Close())
 		}
 	}
+	store = s.walHealth.watch(store)
 	s.reachedWAL.Store(&store)
 	return nil
 }

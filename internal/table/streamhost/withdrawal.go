@@ -3,6 +3,7 @@ package streamhost
 import (
 	"context"
 	"sync"
+	"time"
 
 	"github.com/tidemark-io/tidemark/stream"
 )
@@ -67,6 +68,17 @@ func (w *withdrawal) active() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.withdrawn
+}
+
+// stalled is [stream.Engine.Stalled] of the newest engine.
+func (w *withdrawal) stalled(d time.Duration) error {
+	w.mu.Lock()
+	engine := w.engine
+	w.mu.Unlock()
+	if engine == nil {
+		return nil
+	}
+	return engine.Stalled(d)
 }
 
 // abandon stops an engine as a crash would. What it has acknowledged is in its WAL.

@@ -1,6 +1,7 @@
 package ledger
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/apache/arrow-go/v18/arrow/memory"
 	"golang.org/x/sync/errgroup"
+	"google.golang.org/grpc"
 
 	"github.com/tidemark-io/tidemark/tableclient"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -27,6 +29,9 @@ type TableOptions struct {
 	Writers int
 	// Lake gives both tables a lake with frequent rounds, and lets rows leave the log as soon as it has them.
 	Lake bool
+	// Pace is the pause between a writer's batches. The default is 5 ms.
+	Pace time.Duration
+	Dial []grpc.DialOption
 }
 
 // Tables is a load of retrying writers and the record of what they were told. Each appends numbered rows to a log table
@@ -63,7 +68,7 @@ var tableSchema = arrow.NewSchema([]arrow.Field{
 // StartTables creates the tables and starts the load, which runs until Finish or Stop.
 func StartTables(ctx context.Context, o TableOptions) (_ *Tables, err error) {
 	t := &Tables{options: o, followed: map[int32][]tableRow{}}
-	if t.client, err = tableclient.Dial(strings.Join(o.Addrs, ",")); err != nil {
+	if t.client, err = tableclient.Dial(strings.Join(o.Addrs, ","), o.Dial...); err != nil {
 		return nil, err
 	}
 	t.ctx, t.cancel = context.WithCancelCause(context.Background())
@@ -124,7 +129,7 @@ func (t *Tables) hasFollowed(rows int64) error {
 
 func (t *Tables) write(id int64, w *tableWriter, log, sums *tableclient.Writer) (err error) {
 	b, n := array.NewRecordBuilder(memory.DefaultAllocator, tableSchema), int64(0)
-	for pace := time.Tick(5 * time.Millisecond); err == nil && !t.stopping.Load(); <-pace {
+	for pace := time.Tick(cmp.Or(t.options.Pace, 5*time.Millisecond)); err == nil && !t.stopping.Load(); <-pace {
 		for range tableBatchRows {
 			n++
 			for c, value := range []int64{id, t.key(n), n} {
