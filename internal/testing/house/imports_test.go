@@ -22,7 +22,7 @@ var allowedImports = map[string][]string{
 	"objstore":       nil,
 	"objstore/cloud": {"objstore", "internal/cloudstore"},
 	"objstore/dir":   {"objstore", "vfs"},
-	"stream":         {"objstore"},
+	"stream":         {"objstore", "internal/storeretry"},
 
 	"meta":          {"stream/catalog"},
 	"meta/embedded": {"meta", "vfs"},
@@ -32,7 +32,7 @@ var allowedImports = map[string][]string{
 	"internal/table/tablet":               {"internal/arrow/arrowbatch", "batch", "internal/kafka", "objstore", "stream"},
 	"internal/table/kvtablet": {
 		"internal/arrow/arrowbatch", "internal/arrow/arrowcast", "internal/arrow/filter", "internal/arrow/rowcodec", "internal/table/tablet",
-		"objstore", "tableclient/protocol",
+		"internal/storeretry", "objstore", "tableclient/protocol",
 	},
 	"internal/table/flightlimit": {"internal/table/flightrpc", "tableclient/protocol"},
 	"tableclient":                {"internal/arrow/arrowbatch", "internal/arrow/arrowcast", "internal/arrow/filter", "internal/table/flightrpc", "internal/table/routing", "internal/table/textnumbers"},

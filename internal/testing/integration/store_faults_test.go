@@ -58,7 +58,7 @@ func runLoadedCluster(t *testing.T, test func(*loadedCluster)) {
 		defer c.load.Stop()
 		c.requireWritesWithin(5 * time.Second)
 		test(c)
-		time.Sleep(10 * time.Second)
+		<-time.After(10 * time.Second)
 		require.True(t, c.status().Healthy())
 		require.NoError(t, c.load.Finish(ctx))
 	})
@@ -100,7 +100,7 @@ func TestStoreFaults_TheLedgerSurvivesAGatewaysAnswers(t *testing.T) {
 	runLoadedCluster(t, func(c *loadedCluster) {
 		for _, status := range []int{404, 400, 403, 502} {
 			c.refuseAll(fakes3.Gateway(status))
-			time.Sleep(6 * time.Second)
+			<-time.After(6 * time.Second)
 			c.refuseAll(nil)
 			c.requireWritesWithin(5 * time.Second)
 		}
@@ -111,7 +111,7 @@ func TestStoreFaults_WritesResumeSoonAfterALongThrottlingOfAllNodes(t *testing.T
 	runLoadedCluster(t, func(c *loadedCluster) {
 		before := c.status()
 		c.refuseAll(fakes3.Failing(http.StatusServiceUnavailable, "SlowDown", http.MethodPut))
-		time.Sleep(95 * time.Second)
+		<-time.After(95 * time.Second)
 		during := c.status()
 		for i, n := range during.Nodes {
 			require.True(c, n.StoreUnreachable)
@@ -134,7 +134,7 @@ func TestStoreFaults_TheLedgerGoesOnWithoutANodeThatFailsOneMethodOrIsSlow(t *te
 			runLoadedCluster(t, func(c *loadedCluster) {
 				require.Positive(c, c.status().Nodes[2].Buckets)
 				begin(c.endpoints[2])
-				time.Sleep(30 * time.Second)
+				<-time.After(30 * time.Second)
 				s := c.status()
 				require.False(c, s.Healthy())
 				require.True(c, s.Nodes[2].StoreUnreachable)
@@ -165,13 +165,13 @@ func TestStoreFaults_ASingleNodeWarnsWhileItsWritesFail(t *testing.T) {
 		store.Refuse(fakes3.Failing(500, "InternalError", http.MethodPut))
 		written := make(chan error, 1)
 		go func() { written <- put() }()
-		time.Sleep(10 * time.Second)
+		<-time.After(10 * time.Second)
 		status, report := readiness(t, f.machine)
 		require.Equal(t, http.StatusOK, status)
 		require.Contains(t, report, "its writes fail")
 		store.Refuse(nil)
 		require.NoError(t, <-written)
-		time.Sleep(2 * time.Second)
+		<-time.After(2 * time.Second)
 		_, report = readiness(t, f.machine)
 		require.NotContains(t, report, "object store")
 	})
@@ -184,7 +184,7 @@ func TestStoreFaults_APurgeNamesWhatTheStoreHasKeptOfADroppedTable(t *testing.T)
 		const schema = "k int64, name string"
 		f.create(schema, protocol.Options{PrimaryKey: []string{"k"}, Buckets: 1, Lake: true, LakeFreshnessMs: 1000})
 		require.NoError(t, putBatches(f.ctx, f.plain, pathDescriptor("t"), "", f.rows(schema, `[1,"MARKER41"]`)))
-		time.Sleep(5 * time.Second)
+		<-time.After(5 * time.Second)
 		purge := func(table string) []string {
 			result, err := f.PurgeTable(f.ctx, table)
 			require.NoError(t, err)
@@ -192,7 +192,7 @@ func TestStoreFaults_APurgeNamesWhatTheStoreHasKeptOfADroppedTable(t *testing.T)
 		}
 		require.Empty(t, purge("t"))
 		require.NoError(t, putBatches(f.ctx, f.plain, pathDescriptor("t"), "", f.rows(schema, `[2,"later"]`)))
-		time.Sleep(2 * time.Minute) // for its upload
+		<-time.After(2 * time.Minute) // for its upload
 		kept := map[string][]byte{}
 		for _, key := range store.Keys() {
 			if strings.HasPrefix(key, "kv/") || strings.HasPrefix(key, "lake/") || strings.Contains(key, "/DEFAULT/") {
@@ -208,7 +208,7 @@ func TestStoreFaults_APurgeNamesWhatTheStoreHasKeptOfADroppedTable(t *testing.T)
 			return bytes.Contains(data, []byte("MARKER41"))
 		}))
 
-		time.Sleep(15 * time.Minute) // until the dropped lake is forgotten too
+		<-time.After(15 * time.Minute) // until the dropped lake is forgotten too
 		for key, data := range kept {
 			store.SetObject(key, data)
 		}
