@@ -2,17 +2,22 @@ package streamhost
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/meta/metatest"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/objstore/faultstore"
+	"github.com/tidemark-io/tidemark/objstore/mem"
+	"github.com/tidemark-io/tidemark/stream"
 )
 
 var (
@@ -163,5 +168,41 @@ func TestAHealthyClustersProbesWriteNothing(t *testing.T) {
 			pass(time.Minute)
 			require.Empty(t, trace.String())
 		}
+	})
+}
+
+func TestOneAnswerOfNoClassDoesNotEndTheEngine(t *testing.T) {
+	inCluster(t, meta.NewestLevel, func(t *testing.T, nodes []clusterNode) {
+		n := nodes[1]
+		isWALPut := func(op faultstore.Op) bool { return op.Kind == objstore.OpPutIfAbsent }
+		n.way.SetInjector(faultstore.When(isWALPut, faultstore.FailNth(0, errors.New("400 Unheard"))))
+		write(t, n.engine)
+		require.NoError(t, n.engine.Err())
+	})
+}
+
+func TestTheWALStoreHasAHealthOfItsOwn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, err := meta.Open(t.Context(), metatest.NewMemory("c").Join(), meta.Options{})
+		require.NoError(t, err)
+		m, err := meta.Join(t.Context(), l, meta.MemberOptions{Announce: true})
+		require.NoError(t, err)
+		n := clusterNode{way: faultstore.New(mem.New(), nil)}
+		n.streamNode = &streamNode{log: l, Host: newStreams(l, m, streamOptions{
+			open:    func(context.Context) (objstore.Store, error) { return mem.New(), nil },
+			openWAL: func(context.Context) (objstore.Store, error) { return n.way, nil },
+			config:  stream.DefaultConfig(), monitorAlone: true,
+		})}
+		defer n.stop(t)
+		engine, err := n.Engine(t.Context())
+		require.NoError(t, err)
+		n.fail(writeCalls, outages["it is away"])
+		go write(t, engine)
+		pass(10 * time.Second)
+		require.Contains(t, n.Warnings()[0], "its writes fail")
+		require.False(t, n.dataHealth.isInDoubt())
+		n.way.SetInjector(nil)
+		pass(5 * time.Second)
+		require.Empty(t, n.Warnings())
 	})
 }
