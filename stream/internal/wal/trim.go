@@ -36,13 +36,15 @@ type walStored struct {
 	// lastAcked is the offset of the data record that was acknowledged last, which need not be the last one in the object:
 	// frames are sorted, acknowledgements are not (WAL-4, WAL-7).
 	lastAcked int64
+	// at is when it was known to be stored.
+	at time.Time
 }
 
 func newWALLedger() *walLedger { return &walLedger{first: -1, trim: -1, persisted: -1} }
 
 // stored records that an object is acknowledged. It reports whether more objects may be deleted now.
-func (l *walLedger) stored(g *Group) (covers bool) {
-	o := walStored{window: g.Window, lastData: -1, lastAcked: -1}
+func (l *walLedger) stored(g *Group, now time.Time) (covers bool) {
+	o := walStored{window: g.Window, lastData: -1, lastAcked: -1, at: now}
 	for _, item := range g.Items {
 		o.last = max(o.last, item.offset)
 		if !item.record.IsSentinel() {
@@ -76,9 +78,14 @@ func (l *walLedger) committed(offset int64) (trim int64, moved bool) {
 }
 
 // skipEmpty moves the trim offset over the objects that follow it and hold only sentinels, and returns it.
-func (l *walLedger) skipEmpty() int64 {
+//
+// It stops at an object that was stored after the last proof of the node's epoch, since a takeover may have begun before that. A
+// listing can miss an object that is created or deleted while it runs. If a writer went on replacing its newest object, both listings
+// of a takeover could miss all of them, and the takeover would put its fence at a window that the writer has already passed. A commit
+// needs no such check, since the catalog refuses it once a takeover has begun.
+func (l *walLedger) skipEmpty(proof time.Time) int64 {
 	for _, o := range l.objects {
-		if o.lastData > l.trim {
+		if o.lastData > l.trim || o.at.After(proof) {
 			break
 		}
 		if o.lastData < 0 {
@@ -138,7 +145,7 @@ func NewTrimmer(events TrimEvents, persist time.Duration, failed func(error)) *T
 // Stored is called by the writer for each stored group.
 func (t *Trimmer) Stored(g *Group) {
 	t.mu.Lock()
-	covers := t.mu.ledger.stored(g)
+	covers := t.mu.ledger.stored(g, time.Now())
 	t.mu.Unlock()
 	if covers { // for each group it would scan the whole log, while callers wait for their answers
 		t.tell()
@@ -157,10 +164,11 @@ func (t *Trimmer) Committed(offset int64) {
 }
 
 // Barrier submits a sentinel, as [Writer.Submit] does a record. No commit ever covers an object that holds only sentinels,
-// so each barrier trims those before it.
+// so each barrier trims those before it that it may.
 func (t *Trimmer) Barrier(acked func(offset int64, err error)) error {
+	proof := t.Writer.hooks.Proof()
 	t.mu.Lock()
-	trim := t.mu.ledger.skipEmpty()
+	trim := t.mu.ledger.skipEmpty(proof)
 	t.mu.Unlock()
 	t.Writer.trim(trim)
 	return t.Writer.Submit(format.Sentinel(), acked)
