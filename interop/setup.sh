@@ -200,6 +200,8 @@ peer_postgres() {
 	compgen -G '/usr/lib/*/libodbc.so.2' >/dev/null || install_debian libodbc2
 }
 
+peer_spin() { command -v spin >/dev/null || install_debian spin; }
+
 peer_dbt() { install_python venv-dbt requirements-dbt.txt; }
 
 peer_superset() { install_python venv-superset requirements-superset.txt; }

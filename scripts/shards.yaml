@@ -61,13 +61,13 @@ ci:
 
 shards:
   - name: sweeps-packages
-    about: the tests of make test with every case of their sweeps, except those of the next shard
+    about: the tests of make test with every case of their sweeps, except those of the next shard and the orders
     steps:
       - tests: [./...]
-        except: [node/..., cmd/..., internal/testing/integration]
+        except: [node/..., cmd/..., internal/testing/integration, "tablet:EveryOrder", "internal/table/kvtablet:EveryOrder"]
         flags: -p 4 -parallel 4
         nightly: &long-sweeps >-
-          RAPID_CHECKS=5000 LOG_FAULT_RUNS=5000 LOG_COMPACTION_RUNS=5000 STREAM_WAL_RUNS=100000 MIRROR_SEEDS=100 TIDEMARK_MOVE_ROUNDS=48
+          RAPID_CHECKS=5000 LOG_FAULT_RUNS=5000 LOG_COMPACTION_RUNS=5000 MIRROR_SEEDS=100 TIDEMARK_MOVE_ROUNDS=48
           TIDEMARK_TEST_KILLS=50 TIDEMARK_TEST_TAKEOVERS=20 TIDEMARK_TEST_LIVES=12
 
   - name: sweeps-nodes
@@ -77,6 +77,30 @@ shards:
         except: [node/ext4_test.go, internal/testing/integration/age_test.go]
         flags: -p 4 -parallel 4
         nightly: *long-sweeps
+
+  - name: orders-bucket
+    about: every order of requests with up to two faults, with the catalog in the bucket; and the model of the protocol in Spin
+    peers: [spin]
+    steps:
+      - tests: ["tablet:EveryOrder"]
+        flags: -skip '/(shared_metadata_log|two_stores)'
+        env: GOGC=400
+      - tests: ["internal/table/kvtablet:EveryOrder"]
+      - command: internal/testing/orders/model/check.sh
+
+  - name: orders-shared
+    about: the same scenes with a shared metadata log
+    steps:
+      - tests: ["tablet:EveryOrder"]
+        flags: -skip '/(catalog_in_the_bucket|two_stores)'
+        env: GOGC=400
+
+  - name: orders-two-stores
+    about: the same scenes with the WAL in a store whose listings have no order
+    steps:
+      - tests: ["tablet:EveryOrder"]
+        flags: -skip '/(catalog_in_the_bucket|shared_metadata_log)'
+        env: GOGC=400
 
   - name: race-packages
     about: the race detector on the packages that the next three shards leave

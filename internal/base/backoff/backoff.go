@@ -4,6 +4,7 @@ package backoff
 import (
 	"context"
 	"math/rand/v2"
+	"sync/atomic"
 	"time"
 )
 
@@ -19,10 +20,19 @@ func (p Policy) Delay(try int) time.Duration {
 	}
 	d = min(d, p.Max)
 	jitter := min(d/4, time.Second)
-	if jitter <= 0 {
+	if jitter <= 0 || jitterless.Load() > 0 {
 		return d
 	}
 	return d + rand.N(jitter)
+}
+
+// jitterless counts the calls of [WithoutJitter] that are in force.
+var jitterless atomic.Int32
+
+// WithoutJitter makes all delays in the process exact until restore is called. It is for tests that must repeat an order of events.
+func WithoutJitter() (restore func()) {
+	jitterless.Add(1)
+	return func() { jitterless.Add(-1) }
 }
 
 // Sleep waits for d. If ctx ends first, it returns ctx.Err().

@@ -1,0 +1,126 @@
+package orders
+
+import (
+	"bytes"
+	"context"
+	"sync"
+	"time"
+
+	"github.com/tidemark-io/tidemark/meta"
+)
+
+// ChangeMetadata makes a request of a process that changes shared metadata. The error of a fault is [meta.ErrOutcomeUnknown]. After
+// any error, apply may still run later.
+func (w *World) ChangeMetadata(ctx context.Context, process string, apply func() error) error {
+	return w.call(ctx, &request{process: process, operation: "metadata", isWrite: true, unavailable: meta.ErrOutcomeUnknown, apply: apply})
+}
+
+// Backend is the connection of a process to a shared metadata log. Its appends are requests of the world.
+type Backend struct {
+	meta.Backend
+	world   *World
+	process string
+	notify  chan struct{}
+	closed  chan struct{}
+	closing sync.Once
+
+	mu        sync.Mutex
+	claims    []meta.Claim
+	expiredAt time.Time // zero until Expire
+}
+
+// Backend returns the connection of a process to a metadata log in memory.
+func (w *World) Backend(process string, base meta.Backend) *Backend {
+	b := &Backend{Backend: base, world: w, process: process, notify: make(chan struct{}, 1), closed: make(chan struct{})}
+	go b.forwardNotifications()
+	return b
+}
+
+// Expire takes the process's liveness key and lease away, as after a pause. The process is not told, and is no longer notified of
+// new entries. It can still read and append them.
+func (b *Backend) Expire() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.expiredAt.IsZero() {
+		b.expiredAt = time.Now()
+	}
+	for _, c := range b.claims {
+		c.Release()
+	}
+	b.claims = nil
+}
+
+func (b *Backend) expiry() time.Time {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.expiredAt
+}
+
+func (b *Backend) forwardNotifications() {
+	for {
+		select {
+		case <-b.Backend.Notify():
+		case <-b.closed:
+			return
+		}
+		if !b.expiry().IsZero() {
+			return
+		}
+		select {
+		case b.notify <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// Notify implements [meta.Backend].
+func (b *Backend) Notify() <-chan struct{} { return b.notify }
+
+// Append implements [meta.Backend].
+func (b *Backend) Append(ctx context.Context, index uint64, entry []byte) error {
+	entry = bytes.Clone(entry)
+	return b.world.ChangeMetadata(ctx, b.process, func() error { return b.Backend.Append(context.Background(), index, entry) })
+}
+
+// Claim implements [meta.Backend]. It fails after [Backend.Expire].
+func (b *Backend) Claim(ctx context.Context, key string, value []byte) (meta.Claim, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if !b.expiredAt.IsZero() {
+		return nil, meta.ErrUnavailable
+	}
+	base, err := b.Backend.Claim(ctx, key, value)
+	if err != nil {
+		return nil, err
+	}
+	b.claims = append(b.claims, base)
+	return &claim{base: base, backend: b, lost: make(chan struct{})}, nil
+}
+
+// Close implements [meta.Backend].
+func (b *Backend) Close() error {
+	b.closing.Do(func() { close(b.closed) })
+	return b.Backend.Close()
+}
+
+// claim is a key whose holder does not learn that it has expired.
+type claim struct {
+	base      meta.Claim
+	backend   *Backend
+	lost      chan struct{}
+	releasing sync.Once
+}
+
+func (c *claim) Lost() <-chan struct{} { return c.lost }
+
+func (c *claim) Proved() time.Time {
+	if at := c.backend.expiry(); !at.IsZero() {
+		return at
+	}
+	return time.Now()
+}
+
+func (c *claim) Release() {
+	c.base.Release()
+	c.releasing.Do(func() { close(c.lost) })
+}
