@@ -23,7 +23,7 @@ import (
 // Options.ConnectionsMaxIdle.
 //
 // A follower (v15 and later) reads up to the log end, and its offset acknowledges what lies below. A consumer that names its
-// rack is sent to an in-sync replica there.
+// rack is sent to an in-sync replica there, which for an object topic is a [Relay].
 //
 //	v5   log start offset
 //	v7   fetch sessions; error of the whole response
@@ -70,6 +70,7 @@ func (c *call) fetch(req *kmsg.FetchRequest) (answer, error) {
 		correlation: c.correlation,
 		via:         c.conn.info.Via,
 		details:     c.details,
+		redirects:   &c.conn.redirects,
 		isolation:   iso,
 		maxBytes:    int64(min(max(req.MaxBytes, 0), c.server.options.FetchMaxBytes)),
 		deadline:    c.arrived.Add(maxWait),
@@ -164,6 +165,7 @@ type fetchItem struct {
 
 	followerStart int64  // log start of a follower
 	preferred     *int32 // the replica that the consumer should read from instead
+	relayed       bool   // log is of the [Relay]
 
 	cached *sessionPartition // nil without a session
 
@@ -214,7 +216,8 @@ type fetchAnswer struct {
 	follower       bool   // the request has a replica id
 	replica        bool   // it is from another node of the cluster, and reads up to the log end
 	rack           string // of a consumer in a cluster
-	overQuota      bool   // no records are returned
+	redirects      *redirects
+	overQuota      bool // no records are returned
 	throttleMillis int32
 
 	code        int16 // of the whole response

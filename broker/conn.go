@@ -51,7 +51,8 @@ type conn struct {
 	follower     bool
 	rackLookedUp bool // the follower's rack is from the metadata
 
-	pipeline pipeline
+	pipeline  pipeline
+	redirects redirects
 
 	queue   chan *outgoing // closed by the reader
 	written chan struct{}  // has a value after the writer has finished an answer

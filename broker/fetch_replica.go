@@ -52,18 +52,21 @@ func (f *fetchAnswer) preferRack(s *Server, items []fetchItem) {
 		}
 	}
 	topics, self := s.backend.Topics(), s.backend.NodeID()
+	var relayed []*fetchItem
 	for i := range items {
 		it := &items[i]
 		id, p, err := findPartition(topics, it.topic, it.index)
 		if err != nil || slices.Contains(near, p.Leader) {
 			continue
 		}
-		if t, _ := topics.ByID(id.Topic); !t.Config.Storage.OnDisk() { // only its leader can be read
-			continue
-		}
+		t, _ := topics.ByID(id.Topic)
 		nearest := slices.IndexFunc(p.InSync, func(node int32) bool { return slices.Contains(near, node) })
 		switch {
 		case nearest < 0:
+		case !t.Config.Storage.OnDisk():
+			if f.routeToRelay(s, t, it, p.InSync[nearest]) {
+				relayed = append(relayed, it)
+			}
 		case it.err == nil && holdsOffset(it, it.log):
 			it.preferred = &p.InSync[nearest]
 		case errors.Is(it.err, ErrNotLeader) && p.InSync[nearest] == self:
@@ -72,6 +75,7 @@ func (f *fetchAnswer) preferRack(s *Server, items []fetchItem) {
 			}
 		}
 	}
+	openRelayed(s, topics, relayed)
 }
 
 // holdsOffset reports whether a log can serve a fetch without an error. Only the leader may tell a consumer to reset its offset.
@@ -90,7 +94,11 @@ func (f *fetchAnswer) readLog(ctx context.Context, it *fetchItem, maxBytes int, 
 	if it.preferred != nil {
 		maxBytes, minOne = 0, false
 	}
-	return it.log.ReadContext(ctx, it.offset, f.isolation, maxBytes, minOne)
+	r, err := it.log.ReadContext(ctx, it.offset, f.isolation, maxBytes, minOne)
+	if it.relayed && errors.Is(err, partition.ErrOffsetOutOfRange) {
+		err = ErrNotLeader // only the leader may tell a consumer to reset its offset
+	}
+	return r, err
 }
 
 // followerIsStale reports whether a follower has yet to learn a high watermark or log start.

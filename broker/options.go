@@ -45,6 +45,9 @@ type Options struct {
 	// SlowProducers returns the producers of a topic that their small batches hold up on this node. It may be nil.
 	SlowProducers func(topic string) []producerapi.Slow
 
+	// Relay serves consumers the object topics that other nodes lead. If it is nil, only leaders serve them.
+	Relay Relay
+
 	// Policy stores users, ACLs and quotas. If it is nil, there are none.
 	Policy Policy
 

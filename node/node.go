@@ -39,6 +39,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/table/tablethost"
 	"github.com/tidemark-io/tidemark/internal/topic/hosting"
 	"github.com/tidemark-io/tidemark/internal/topic/objecttopic"
+	"github.com/tidemark-io/tidemark/internal/topic/relay"
 	"github.com/tidemark-io/tidemark/internal/topic/smallbatch"
 	"github.com/tidemark-io/tidemark/internal/topic/tier"
 	"github.com/tidemark-io/tidemark/internal/topic/topicadmin"
@@ -93,6 +94,7 @@ type Node struct {
 	mirrors      mirrors
 	moves        *topicmove.Host
 	history      *history.History
+	relay        *relay.Relay
 	smallBatches *smallbatch.Watch
 	shown        shown
 	groupDetail  observe.DetailVar // of the metrics

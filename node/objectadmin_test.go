@@ -9,7 +9,6 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/broker"
@@ -117,24 +116,6 @@ func TestAnAssignedObjectPartitionFollowsItsListAndIsServedWithoutIt(t *testing.
 	require.Zero(t, released.Topics[0].Partitions[0].ErrorCode)
 	expect(3, []int32{3, 1}, 3, 1)
 	require.Len(t, u.consumer("t").poll(5), 5)
-}
-
-func TestAConsumerInTheRackOfAnotherReplicaReadsAnObjectTopicFromItsLeader(t *testing.T) {
-	machines := nodetest.Storage("object").NewCluster(t, 2)
-	for i, m := range machines {
-		m.Config.Rack = []string{"a", "b"}[i]
-		m.Start()
-	}
-	u := newTopicUser(t, machines[1].Addr())
-	_, err := u.admin.CreateTopic(u.ctx, 1, 2, nil, "t")
-	require.NoError(t, err)
-	u.produce("t", 0, "x")
-	for _, m := range machines {
-		require.Equal(t, []string{"x"}, newTopicUser(t, m.Addr(), kgo.ConsumeTopics("t"), kgo.Rack(m.Config.Rack)).poll(1))
-	}
-	byDefault, err := u.admin.CreateTopic(u.ctx, 1, -1, nil, "local")
-	require.NoError(t, err)
-	require.EqualValues(t, 1, byDefault.ReplicationFactor)
 }
 
 func TestOneDisklessNodeKeepsEveryTopicOfItsClusterOffTheDisks(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/memplan"
 	"github.com/tidemark-io/tidemark/internal/mirror/mirrorstate"
 	"github.com/tidemark-io/tidemark/internal/topic/objecttopic"
+	"github.com/tidemark-io/tidemark/internal/topic/relay"
 	"github.com/tidemark-io/tidemark/meta"
 )
 
@@ -19,6 +20,12 @@ func (n *Node) openObjectTopics(context.Context) error {
 	})
 	n.undo("object topics", n.objectTopics.Close)
 	n.partitions.Attach(n.objectTopics)
+	n.relay = relay.New(relay.Options{
+		Env: n.env, View: n.meta.View, Topics: backend{n: n}.Topics, Leader: n.objectTopics, Peer: n.peers.At, Engine: n.streams.Engine,
+		CacheBytes: n.memory.Bytes(memplan.ZoneReads),
+	})
+	n.memory.Pool().Count(n.relay.Bytes)
+	n.undo("the relay of object topics", n.relay.Close)
 	return nil
 }
 

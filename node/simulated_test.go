@@ -28,12 +28,14 @@ func startSimulated(t *testing.T, disk vfs.FS, c node.Config) *simulatedNode {
 }
 
 // startSimulatedNodes starts nodes that share a disk, each with its own data directory. More than one need c.Cluster.Enabled.
+// If c has a rack, each node's id is appended to it.
 func startSimulatedNodes(t *testing.T, disk vfs.FS, c node.Config, count int) (nodes []*simulatedNode) {
 	metadata := metatest.NewMemory("simulated")
 	c.FS = disk
 	c.SQL.Disabled = true // or a cluster's nodes would look for DuckDB again and again as the clock jumps
 	c.Streams.WALBatchInterval, c.Streams.WALBlockedInterval = 250*time.Millisecond, 50*time.Millisecond
 	c.Kafka = []node.Listener{{Listen: "127.0.0.1:0"}}
+	rack := c.Rack
 	for i := range count {
 		var err error
 		if c.Cluster.Enabled {
@@ -43,6 +45,9 @@ func startSimulatedNodes(t *testing.T, disk vfs.FS, c node.Config, count int) (n
 		}
 		require.NoError(t, err)
 		c.NodeID = int32(i + 1)
+		if rack != "" {
+			c.Rack = fmt.Sprint(rack, c.NodeID)
+		}
 		c.DataDir = fmt.Sprint("data", c.NodeID)
 		n := &simulatedNode{t: t}
 		n.Node, err = node.Open(t.Context(), c)

@@ -1,6 +1,7 @@
 package node_test
 
 import (
+	"fmt"
 	"path"
 	"slices"
 	"testing"
@@ -20,6 +21,7 @@ func startOnOneStore(t *testing.T, size int) ([]*nodetest.Machine, *topicUser) {
 	nodetest.ShareStore(machines)
 	var addrs []string
 	for _, m := range machines {
+		m.Config.Rack = fmt.Sprint("zone-", m.Config.NodeID)
 		m.Config.TierInterval = 20 * time.Millisecond
 		m.Start()
 		addrs = append(addrs, m.Addr())
@@ -94,7 +96,7 @@ func TestAnObjectTopicMovesBetweenNodesAndLosesNothing(t *testing.T) {
 	}
 	ledBy(3)
 	l, seeds := ledger.New("t"), kgo.SeedBrokers(machines[2].Addr())
-	load, err := ledger.StartLoad(l, ledger.LoadOptions{Client: []kgo.Opt{seeds}, Readers: 1})
+	load, err := ledger.StartLoad(l, ledger.LoadOptions{Client: []kgo.Opt{seeds, kgo.Rack("zone-3")}, Readers: 1})
 	require.NoError(t, err)
 	defer load.Close()
 	for _, step := range []func(){
@@ -107,7 +109,7 @@ func TestAnObjectTopicMovesBetweenNodesAndLosesNothing(t *testing.T) {
 		require.NoError(t, l.WaitAcks(u.ctx, l.Acks()+500))
 	}
 	require.NoError(t, load.Stop(u.ctx))
-	report, err := l.Verify(u.ctx, seeds)
+	report, err := l.Verify(u.ctx, seeds, kgo.Rack("zone-1"))
 	require.NoError(t, err)
 	require.NoError(t, report.Err())
 }

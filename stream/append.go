@@ -162,6 +162,7 @@ func (a *Ack) Wait(ctx context.Context) error {
 func (s *Stream) settle(a *Ack, record Record, offset int64, err error) {
 	e := s.engine
 	if err == nil {
+		e.walIndex.add(e.node, record, offset) // before an upload can take it
 		if broken := e.cache.Put(record, offset); broken != nil {
 			e.fail(fmt.Errorf("%w: %w", ErrEngineFailed, broken))
 		}

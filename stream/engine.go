@@ -31,6 +31,7 @@ type Engine struct {
 	wal      *wal.Writer
 	trimmer  *wal.Trimmer
 	cache    *cache.LogCache
+	walIndex walIndex
 	uploader *uploader
 	reader   *objectReader
 	compact  *compactor
@@ -182,7 +183,10 @@ func (e *Engine) DeleteStream(ctx context.Context, id catalog.StreamID, epoch in
 }
 
 // committed is called by the uploader for each block, in order, once it is committed.
-func (e *Engine) committed(b *cache.Block) { e.trimmer.Committed(b.LastOffset) }
+func (e *Engine) committed(b *cache.Block) {
+	e.walIndex.forget(b)
+	e.trimmer.Committed(b.LastOffset)
+}
 
 // gone is called by the uploader for streams that no longer exist although records of theirs were acknowledged: they have
 // been deleted (F-45). If one is still open here, its calls are refused.

@@ -7,11 +7,15 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/placement/objectstate"
 	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/topicconfig"
 )
 
-// ObjectReplicas chooses the nodes that the partitions of an object topic list as their replicas. Only the leader serves a
-// partition. The others hold nothing, and count as in sync while they run, because any running node can take over without a loss.
+// ObjectReplicas chooses the nodes that the partitions of an object topic list as their replicas. Those beside the leader hold
+// nothing, and count as in sync while they run, because any running node can take over without a loss.
 type ObjectReplicas struct {
+	// Relayed says that every replica serves consumers, and not only the leader. Set it before the first list.
+	Relayed bool
+
 	view    *meta.State
 	drained []int32
 	others  map[int32][]int32 // by leader
@@ -48,25 +52,55 @@ func (o *ObjectReplicas) List(leader int32, assigned []int32, factor int) (repli
 	return replicas, nil
 }
 
-// othersOf returns all nodes in the order in which they fill a list. Those in the leader's rack come early, since consumers that
-// assign partitions by rack take every replica for a place to read.
+// othersOf returns all nodes in the order in which they fill a list. Consumers take every replica for a place to read. So a
+// relayed topic lists one node of each rack first, and any other topic those in the leader's rack.
 func (o *ObjectReplicas) othersOf(leader int32) []int32 {
 	if nodes, known := o.others[leader]; known {
 		return nodes
 	}
 	leading, _ := o.view.Broker(leader)
 	brokers := slices.Collect(o.view.Brokers())
+	byRack := func(a, b meta.Broker) int { return falseFirst(a.Rack != leading.Rack, b.Rack != leading.Rack) }
+	if o.Relayed {
+		turns := o.turnsInRacks(brokers, leading)
+		byRack = func(a, b meta.Broker) int { return cmp.Compare(turns[a.ID], turns[b.ID]) }
+	}
 	slices.SortStableFunc(brokers, func(a, b meta.Broker) int {
 		return cmp.Or(
 			falseFirst(slices.Contains(o.drained, a.ID), slices.Contains(o.drained, b.ID)),
 			falseFirst(a.State != meta.BrokerActive, b.State != meta.BrokerActive),
-			falseFirst(a.Rack != leading.Rack, b.Rack != leading.Rack),
+			byRack(a, b),
 			falseFirst(a.ID < leader, b.ID < leader))
 	})
 	for _, b := range brokers {
 		o.others[leader] = append(o.others[leader], b.ID)
 	}
 	return o.others[leader]
+}
+
+// turnsInRacks numbers the usable nodes of each rack. The nth node of the leader's rack begins with the nth of every other, so the
+// nodes of a rack share the work, and each WAL object has one reader in it.
+func (o *ObjectReplicas) turnsInRacks(brokers []meta.Broker, leading meta.Broker) map[int32]int {
+	racks := map[string][]int32{}
+	for _, b := range brokers {
+		if b.State == meta.BrokerActive && !slices.Contains(o.drained, b.ID) {
+			racks[b.Rack] = append(racks[b.Rack], b.ID)
+		}
+	}
+	first, _ := slices.BinarySearch(racks[leading.Rack], leading.ID)
+	turns := map[int32]int{}
+	for _, nodes := range racks {
+		for turn := range nodes {
+			turns[nodes[(first+turn)%len(nodes)]] = turn
+		}
+	}
+	return turns
+}
+
+// IsRelayed reports whether the other replicas of a topic read its records from the store for their consumers. A compacted topic
+// stays with its leader, which alone knows which of its objects belong together with its aborted transactions.
+func IsRelayed(view *meta.State, c topicconfig.Config) bool {
+	return view.Level() >= meta.LevelRelease090 && c.Storage == topicconfig.StorageObject && !c.CleanupPolicy.Compacts()
 }
 
 func falseFirst(a, b bool) int {
@@ -79,9 +113,9 @@ func falseFirst(a, b bool) int {
 	return 1
 }
 
-// DefaultObjectFactor returns the replication factor of an object topic whose creator named none. Where nodes have racks, it is no
-// more than fits into each rack, so that the replicas name only the rack in which a partition can be read.
-func DefaultObjectFactor(view *meta.State, serverDefault int16) int16 {
+// DefaultObjectFactor returns the replication factor of an object topic whose creator named none. The replicas are to name
+// exactly the racks in which a partition can be read: all for a relayed topic, and otherwise the leader's.
+func DefaultObjectFactor(view *meta.State, serverDefault int16, relayed bool) int16 {
 	sizes := map[string]int{}
 	for b := range view.Brokers() {
 		if b.Rack != "" {
@@ -89,6 +123,9 @@ func DefaultObjectFactor(view *meta.State, serverDefault int16) int16 {
 		}
 	}
 	factor := int(serverDefault)
+	if relayed {
+		return int16(max(factor, len(sizes)))
+	}
 	for _, size := range sizes {
 		factor = min(factor, size)
 	}

@@ -35,11 +35,25 @@ func TestAnObjectPartitionListsItsFactorOfNodesWithThoseOfTheLeadersRackFirst(t 
 }
 
 func TestTheDefaultFactorOfObjectTopicsFitsIntoEveryRack(t *testing.T) {
-	require.EqualValues(t, 1, placement.DefaultObjectFactor(newMetadata(5, 3).State, 3))
+	require.EqualValues(t, 1, placement.DefaultObjectFactor(newMetadata(5, 3).State, 3, false))
 	m := newMetadata(6, 3)
-	require.EqualValues(t, 2, placement.DefaultObjectFactor(m.State, 3))
+	require.EqualValues(t, 2, placement.DefaultObjectFactor(m.State, 3, false))
 	for id := int32(1); id <= 6; id++ {
 		m.register(id, "")
 	}
-	require.EqualValues(t, 3, placement.DefaultObjectFactor(m.State, 3))
+	require.EqualValues(t, 3, placement.DefaultObjectFactor(m.State, 3, false))
+}
+
+func TestARelayedTopicListsANodeOfEveryRackFirst(t *testing.T) {
+	m := newMetadata(6, 3)
+	for i, rack := range []string{"a", "a", "b", "b", "c", "c"} {
+		m.register(int32(i+1), rack)
+	}
+	choice := placement.NewObjectReplicas(m.State, nil)
+	choice.Relayed = true
+	for leader, want := range map[int32][]int32{1: {1, 3, 5, 2}, 2: {2, 4, 6, 3}, 4: {4, 6, 2, 5}} {
+		replicas, _ := choice.List(leader, nil, 4)
+		require.Equal(t, want, replicas)
+	}
+	require.EqualValues(t, 3, placement.DefaultObjectFactor(m.State, 1, true))
 }

@@ -64,20 +64,21 @@ const poolEighths = 3
 
 // The most that each kind of call may take of the pool.
 var (
-	Requests      = Share{divisor: 4, most: gib}                             // Kafka requests (queued.max.request.bytes)
-	Unsynced      = Share{divisor: 8, most: 256 * mib, unlimited: 256 * mib} // records waiting for an fsync
-	LakeRounds    = Share{divisor: 8, unlimited: 512 * mib}                  // rounds of lakes
-	LakeReads     = Share{divisor: 4, unlimited: gib}                        // reads of rows that have left the log for the lake
-	LakeFiles     = Share{divisor: 8, unlimited: 512 * mib}                  // lists of lakes' files, 0.6 KiB each; those in use may exceed it
-	Rebuilds      = Share{divisor: 16, unlimited: 128 * mib}                 // rows in rebuilds, of which two run at once
-	SchemaParsing = Share{divisor: 6, least: 32 * mib}                       // parsing new schemas; half as much again keeps parsed ones
-	KeyedWrites   = Share{divisor: 16, unlimited: 256 * mib}                 // large writes to primary-key buckets
-	Lookups       = Share{divisor: 16, unlimited: 256 * mib, copies: 2}      // large lookups; forwarded ones
-	HTTPBodies    = Share{divisor: 8, unlimited: 512 * mib}                  // bodies of events sent over HTTP, and their records
-	Decoding      = Share{divisor: 16, unlimited: 256 * mib}                 // decoding large Flight batches
-	LargeBatches  = Share{divisor: 16, unlimited: 256 * mib, copies: 2}      // receiving Flight batches above 4 MiB; forwarded ones
-	SmallBatches  = Share{divisor: 32, unlimited: 128 * mib, copies: 4}      // the same for smaller batches, and for undoing gRPC compression
-	Documents     = Share{divisor: 64, unlimited: 64 * mib, copies: 2}       // other Flight messages above 16 KiB; undoing their compression
+	Requests      = Share{divisor: 4, most: gib}                              // Kafka requests (queued.max.request.bytes)
+	Unsynced      = Share{divisor: 8, most: 256 * mib, unlimited: 256 * mib}  // records waiting for an fsync
+	ZoneReads     = Share{divisor: 32, most: 256 * mib, unlimited: 256 * mib} // records of object topics that other zones lead
+	LakeRounds    = Share{divisor: 8, unlimited: 512 * mib}                   // rounds of lakes
+	LakeReads     = Share{divisor: 4, unlimited: gib}                         // reads of rows that have left the log for the lake
+	LakeFiles     = Share{divisor: 8, unlimited: 512 * mib}                   // lists of lakes' files, 0.6 KiB each; those in use may exceed it
+	Rebuilds      = Share{divisor: 16, unlimited: 128 * mib}                  // rows in rebuilds, of which two run at once
+	SchemaParsing = Share{divisor: 6, least: 32 * mib}                        // parsing new schemas; half as much again keeps parsed ones
+	KeyedWrites   = Share{divisor: 16, unlimited: 256 * mib}                  // large writes to primary-key buckets
+	Lookups       = Share{divisor: 16, unlimited: 256 * mib, copies: 2}       // large lookups; forwarded ones
+	HTTPBodies    = Share{divisor: 8, unlimited: 512 * mib}                   // bodies of events sent over HTTP, and their records
+	Decoding      = Share{divisor: 16, unlimited: 256 * mib}                  // decoding large Flight batches
+	LargeBatches  = Share{divisor: 16, unlimited: 256 * mib, copies: 2}       // receiving Flight batches above 4 MiB; forwarded ones
+	SmallBatches  = Share{divisor: 32, unlimited: 128 * mib, copies: 4}       // the same for smaller batches, and for undoing gRPC compression
+	Documents     = Share{divisor: 64, unlimited: 64 * mib, copies: 2}        // other Flight messages above 16 KiB; undoing their compression
 )
 
 // FlightWindow is what each Flight call may hold of a message that waits. It is in no sum, since calls are not counted.

@@ -151,6 +151,13 @@ func Prefetch[V any](c *Cache, r Request[V]) (value V, ok bool) {
 	return value, false
 }
 
+// Retained returns the bytes of the values that were used and are kept.
+func (c *Cache) Retained() int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.used.Cost()
+}
+
 // Has reports whether a key is cached or being loaded.
 func (c *Cache) Has(key any) bool {
 	c.mu.Lock()

@@ -79,6 +79,15 @@ func (t *Tablet) Read(ctx context.Context, r ReadRequest) (ReadResult, error) {
 	return result, nil
 }
 
+// Locate returns where another node finds the durable batches that hold [from, to); see [stream.Stream.Locate]. The tablet must
+// not be from [Follow].
+func (t *Tablet) Locate(from, to int64, maxBytes int) (stream.Location, error) {
+	if err := t.Err(); err != nil {
+		return stream.Location{}, err
+	}
+	return t.stream.Locate(from, min(to, t.HighWatermark()), maxBytes)
+}
+
 func (t *Tablet) load(record stream.Record, projection func(int16) []int) (arrowbatch.Batch, error) {
 	b := arrowbatch.Batch(record.Payload)
 	if err := t.verified.check(record.Base, b); err != nil {

@@ -47,7 +47,8 @@ func (h *Host) PlanTopic(t broker.CreateTopic) (broker.CreateTopic, error) {
 		return t, errTooManyBuckets
 	}
 	if t.DefaultReplicas {
-		t.Replicas = placement.DefaultObjectFactor(view, t.Replicas)
+		config, _ := h.o.Catalog.Resolve(t.Name, t.Overrides) // invalid settings are refused later
+		t.Replicas = placement.DefaultObjectFactor(view, t.Replicas, placement.IsRelayed(view, config))
 	}
 	return t, nil
 }

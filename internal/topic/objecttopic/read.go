@@ -116,13 +116,20 @@ func (b *backend) request(r readRange) readcache.Request[*converted] {
 }
 
 func (b *backend) convert(ctx context.Context, r readRange, fast bool) (*converted, error) {
-	out := &converted{readRange: r, fast: fast}
 	read, err := b.tablet.Read(ctx, tablet.ReadRequest{From: r.from, To: r.to, MaxBytes: r.maxBytes, Fast: fast})
 	if err != nil {
-		return out, err
+		return &converted{}, err
 	}
+	out, err := b.convertAll(ctx, r, read.Batches)
+	out.fast = fast
+	return out, err
+}
+
+// convertAll uses only the backend's format. Its result is never nil.
+func (b *backend) convertAll(ctx context.Context, r readRange, batches []arrowbatch.Batch) (out *converted, err error) {
+	out = &converted{readRange: r}
 	size := 0
-	for _, stored := range read.Batches {
+	for _, stored := range batches {
 		size += len(stored)
 	}
 	out.batches = make([]byte, 0, size)
@@ -130,7 +137,7 @@ func (b *backend) convert(ctx context.Context, r readRange, fast bool) (*convert
 	defer builderPool.Put(builder)
 	var last arrowbatch.Header
 	next := r.from // of the last Kafka batch
-	for _, stored := range read.Batches {
+	for _, stored := range batches {
 		if len(out.batches) >= r.maxBytes {
 			break
 		}

@@ -37,6 +37,7 @@ func InternalTopic(name string) bool {
 // translated is a topic and what it was translated from.
 type translated struct {
 	brokers uint64
+	level   meta.Level
 	from    *meta.Topic
 	under   *broker.NodeConfigs
 	buckets bucketSource
@@ -127,7 +128,8 @@ func (c *Catalog) Topic(s *meta.State, t *meta.Topic) *broker.Topic {
 	c.mu.RLock()
 	known := c.known[t.ID]
 	c.mu.RUnlock()
-	if known.from == t && known.under == under && known.brokers == s.BrokersIndex() && known.buckets == bucketSourceOf(s, known.to) {
+	isSameCluster := known.brokers == s.BrokersIndex() && known.level == s.Level()
+	if known.from == t && known.under == under && isSameCluster && known.buckets == bucketSourceOf(s, known.to) {
 		return known.to
 	}
 	to := c.translate(s, t)
@@ -140,7 +142,7 @@ func (c *Catalog) Topic(s *meta.State, t *meta.Topic) *broker.Topic {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.known[t.ID] = translated{from: t, under: under, brokers: s.BrokersIndex(), buckets: bucketSourceOf(s, to), to: to}
+	c.known[t.ID] = translated{from: t, under: under, brokers: s.BrokersIndex(), level: s.Level(), buckets: bucketSourceOf(s, to), to: to}
 	if len(c.known) > 2*s.TopicCount()+minKnown {
 		maps.DeleteFunc(c.known, func(id meta.TopicID, _ translated) bool {
 			_, there := s.TopicByID(id)

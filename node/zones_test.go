@@ -1,0 +1,287 @@
+package node_test
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tidemark-io/tidemark/internal/base/network"
+	"github.com/tidemark-io/tidemark/internal/testing/simulation"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
+	"github.com/tidemark-io/tidemark/node"
+	"github.com/tidemark-io/tidemark/vfs"
+	"github.com/tidemark-io/tidemark/vfs/memfs"
+)
+
+// zones is a simulated cluster whose node N is in the rack zone-N. It counts the bytes on all connections between two zones.
+type zones struct {
+	t       *testing.T
+	nodes   []*simulatedNode
+	u       *topicUser // in no zone
+	disk    *walDisk
+	dial    func(ctx context.Context, network, address string) (net.Conn, error)
+	crossed atomic.Int64
+}
+
+// walDisk counts the reads of WAL objects, and can refuse them.
+type walDisk struct {
+	vfs.FS
+	reads   atomic.Int64
+	refuses atomic.Bool
+}
+
+func (d *walDisk) Open(name string, mode vfs.Mode) (vfs.File, error) {
+	if mode == vfs.ReadOnly && strings.Contains(name, "/wal/") {
+		d.reads.Add(1)
+		if d.refuses.Load() {
+			return nil, fmt.Errorf("%s is out of reach", name)
+		}
+	}
+	return d.FS.Open(name, mode)
+}
+
+type countedConn struct {
+	net.Conn
+	bytes *atomic.Int64
+}
+
+func (c countedConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	c.bytes.Add(int64(n))
+	return n, err
+}
+
+func (c countedConn) Write(b []byte) (int, error) {
+	n, err := c.Conn.Write(b)
+	c.bytes.Add(int64(n))
+	return n, err
+}
+
+func startZones(t *testing.T, c node.Config) *zones {
+	z := &zones{t: t, disk: &walDisk{FS: memfs.New()}, dial: network.Dial}
+	network.Dial = z.dialCounted // for the nodes
+	c.Rack, c.Store, c.DefaultReplicationFactor = "zone-", storeName, 3
+	c.Cluster.Enabled, c.Cluster.SharedStore = true, true
+	z.nodes = startSimulatedNodes(t, z.disk, c, 3)
+	time.Sleep(5 * time.Second) // until each knows the others
+	z.u = z.nodes[0].user(kgo.Dialer(z.dial))
+	return z
+}
+
+func (z *zones) dialCounted(ctx context.Context, network, address string) (net.Conn, error) {
+	conn, err := z.dial(ctx, network, address)
+	if err != nil {
+		return nil, err
+	}
+	return countedConn{conn, &z.crossed}, nil
+}
+
+// userIn returns a client on a machine in the zone of a node.
+func (z *zones) userIn(id int32, options ...kgo.Opt) *topicUser {
+	local := z.nodes[id-1]
+	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
+		if address == local.Addrs().Kafka.String() {
+			return z.dial(ctx, network, address)
+		}
+		return z.dialCounted(ctx, network, address)
+	}
+	return local.user(append([]kgo.Opt{kgo.Dialer(dial), kgo.Rack(fmt.Sprint("zone-", id))}, options...)...)
+}
+
+// writeSteadily writes one record of 20 kB to each partition every 100 ms.
+func (z *zones) writeSteadily(u *topicUser, topic string, partitions int32, rounds int) {
+	round := 0
+	every(100*time.Millisecond, time.Duration(rounds)*100*time.Millisecond, func() {
+		for p := range partitions {
+			value := fmt.Appendf(nil, "%d/%05d%20000s", p, round, "")
+			u.client.Produce(u.ctx, &kgo.Record{Topic: topic, Partition: p, Value: value}, func(_ *kgo.Record, err error) {
+				if err != nil {
+					z.t.Error(err)
+				}
+			})
+		}
+		round++
+	})
+	require.NoError(z.t, u.client.Flush(u.ctx))
+}
+
+// expectSteady reads what writeSteadily has written.
+func (z *zones) expectSteady(u *topicUser, partitions int32, rounds int) {
+	next := map[int32]int{}
+	for left := int(partitions) * rounds; left > 0; {
+		ctx, cancel := context.WithTimeout(u.ctx, time.Minute)
+		fetches := u.client.PollFetches(ctx)
+		cancel()
+		if err := fetches.Err(); err != nil {
+			z.t.Errorf("%d records are missing: %v", left, err)
+			return
+		}
+		fetches.EachRecord(func(r *kgo.Record) {
+			if got, want := strings.TrimSpace(string(r.Value)), fmt.Sprintf("%d/%05d", r.Partition, next[r.Partition]); got != want {
+				z.t.Errorf("got %s, want %s", got, want)
+			}
+			next[r.Partition]++
+			left--
+		})
+	}
+}
+
+func TestConsumersOfAnObjectTopicReadInTheirZonesAndShareTheirGETs(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		const partitions, rounds, bytes = 6, 100, 6 * 100 * 20_000
+		var c node.Config
+		c.Streams.UploadInterval = 3 * time.Second
+		z := startZones(t, c)
+		require.NoError(t, z.u.create("t", partitions, objectStorage))
+		var consumers sync.WaitGroup
+		for _, zone := range []int32{1, 1, 2, 3} {
+			u := z.userIn(zone, kgo.ConsumeTopics("t"))
+			consumers.Go(func() { z.expectSteady(u, partitions, rounds) })
+		}
+		time.Sleep(5 * time.Second)
+		z.crossed.Store(0)
+		z.disk.reads.Store(0)
+		z.writeSteadily(z.u, "t", partitions, rounds)
+		consumers.Wait()
+		t.Logf("at the end of the log, %d of %d bytes crossed, with %d GETs of the WAL", z.crossed.Load(), 4*bytes, z.disk.reads.Load())
+		require.Less(t, z.crossed.Load(), int64(4*bytes/100))
+		require.Positive(t, z.disk.reads.Load())
+		require.LessOrEqual(t, z.disk.reads.Load(), int64(3*2*45), "each node gets the other two's four objects a second")
+
+		time.Sleep(5 * time.Minute)
+		z.crossed.Store(0)
+		z.expectSteady(z.userIn(2, kgo.ConsumeTopics("t")), partitions, rounds)
+		require.Less(t, z.crossed.Load(), int64(bytes/100), "from data objects")
+	})
+}
+
+func TestARelayWithoutTheStoreGetsTheRecordsFromTheLeader(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		z := startZones(t, node.Config{})
+		require.NoError(t, z.u.create("t", 3, objectStorage))
+		z.disk.refuses.Store(true)
+		z.writeSteadily(z.u, "t", 3, 20)
+		z.expectSteady(z.userIn(1, kgo.ConsumeTopics("t")), 3, 20)
+		require.Positive(t, z.disk.reads.Load())
+	})
+}
+
+// fetch asks one node for partition 0, as a consumer in the zone of another, or in none for 0.
+func (z *zones) fetch(from, zone int32, topic kadm.TopicDetail, offset int64, isolation int8, maxBytes int32) kmsg.FetchResponseTopicPartition {
+	p := kmsg.NewFetchRequestTopicPartition()
+	p.FetchOffset, p.PartitionMaxBytes = offset, maxBytes
+	req := kmsg.NewPtrFetchRequest()
+	req.IsolationLevel, req.MinBytes, req.MaxWaitMillis, req.SessionEpoch = isolation, 1, 100, -1
+	req.Topics = []kmsg.FetchRequestTopic{{Topic: topic.Topic, TopicID: topic.ID, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
+	if zone > 0 {
+		req.Rack = fmt.Sprint("zone-", zone)
+	}
+	resp, err := req.RequestWith(z.u.ctx, z.u.client.Broker(int(from)))
+	require.NoError(z.t, err)
+	return resp.Topics[0].Partitions[0]
+}
+
+// createOne creates an object topic with one partition, and returns it with its leader and another node.
+func (z *zones) createOne(name string, settings ...string) (topic kadm.TopicDetail, leader, other int32) {
+	require.NoError(z.t, z.u.create(name, 1, append(settings, objectStorage)...))
+	time.Sleep(time.Second)
+	topics, err := z.u.admin.ListTopics(z.u.ctx, name)
+	require.NoError(z.t, err)
+	leader = topics[name].Partitions[0].Leader
+	return topics[name], leader, leader%3 + 1
+}
+
+func TestARelayShowsWhatItsLeaderShows(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		random := rand.New(rand.NewPCG(sweep.Seed(t), 0))
+		var c node.Config
+		c.Streams.UploadInterval = 5 * time.Second
+		z := startZones(t, c)
+		topic, leader, relay := z.createOne("t")
+		writers := []*topicUser{z.userIn(1, kgo.TransactionalID("a")), z.userIn(2, kgo.TransactionalID("b"))}
+		isOpen := make([]bool, len(writers))
+		compared, aborts := 0, 0
+		for step := range 80 {
+			switch w := random.IntN(len(writers)); {
+			case step%30 == 29:
+				ends, err := z.u.admin.ListEndOffsets(z.u.ctx, "t")
+				require.NoError(t, err)
+				_, err = z.u.admin.DeleteRecords(z.u.ctx, kadm.OffsetsList{{Topic: "t", At: ends["t"][0].Offset / 2}}.Offsets())
+				require.NoError(t, err)
+			case isOpen[w] && random.IntN(2) == 0:
+				require.NoError(t, writers[w].client.EndTransaction(z.u.ctx, random.IntN(2) == 0))
+				isOpen[w] = false
+			default:
+				if !isOpen[w] {
+					require.NoError(t, writers[w].client.BeginTransaction())
+					isOpen[w] = true
+				}
+				writers[w].produce("t", 0, fmt.Sprint(step))
+			}
+			time.Sleep(300 * time.Millisecond)
+			for range 4 {
+				offset, isolation, maxBytes := random.Int64N(int64(step+3)), int8(random.IntN(2)), []int32{1, 1 << 20}[random.IntN(2)]
+				want, got := z.fetch(leader, 0, topic, offset, isolation, maxBytes), z.fetch(relay, relay, topic, offset, isolation, maxBytes)
+				if want.ErrorCode != 0 {
+					require.Equal(t, kerr.NotLeaderForPartition.Code, got.ErrorCode, "only the leader resets an offset")
+					continue
+				}
+				require.Zero(t, got.ErrorCode)
+				require.Equal(t, len(want.RecordBatches) > 0, len(got.RecordBatches) > 0)
+				if n := min(len(want.RecordBatches), len(got.RecordBatches)); n < max(len(want.RecordBatches), len(got.RecordBatches)) {
+					require.Equal(t, want.RecordBatches[:n], got.RecordBatches[:n], "one has stopped at the end of an object")
+					continue
+				}
+				require.Equal(t, want, got)
+				compared += len(got.RecordBatches)
+				aborts += len(got.AbortedTransactions)
+			}
+		}
+		require.Positive(t, compared)
+		require.Positive(t, aborts)
+	})
+}
+
+func TestARelayHoldsBackRecordsThatAreNotDue(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		z := startZones(t, node.Config{})
+		_, _, relay := z.createOne("t", "delivery.mode=scheduled")
+		due := time.Now().Add(time.Minute)
+		require.NoError(t, z.u.client.ProduceSync(z.u.ctx, &kgo.Record{Topic: "t", Value: []byte("later"), Timestamp: due}).FirstErr())
+		require.Equal(t, []string{"later"}, z.userIn(relay, kgo.ConsumeTopics("t")).poll(1))
+		require.WithinRange(t, time.Now(), due.Add(-time.Millisecond), due.Add(3*time.Second))
+	})
+}
+
+func TestTheLeaderKeepsTheConsumersThatNoRelayCanServe(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		z := startZones(t, node.Config{})
+		topic, leader, relay := z.createOne("t")
+		require.ElementsMatch(t, []int32{1, 2, 3}, topic.Partitions[0].Replicas)
+		z.u.produce("t", 0, "a", "b")
+		var named []int32
+		for _, offset := range []int64{0, 0, 0, 1} {
+			named = append(named, z.fetch(leader, relay, topic, offset, 0, 1).PreferredReadReplica)
+		}
+		require.Equal(t, []int32{relay, relay, -1, relay}, named, "a consumer that comes back twice gets its records")
+
+		require.NoError(t, z.u.alter("t", "cleanup.policy=compact"))
+		time.Sleep(time.Second)
+		require.NotEmpty(t, z.fetch(leader, relay, topic, 0, 0, 1).RecordBatches)
+		require.Equal(t, kerr.NotLeaderForPartition.Code, z.fetch(relay, relay, topic, 0, 0, 1).ErrorCode)
+		compacted, leader, _ := z.createOne("c", "cleanup.policy=compact")
+		require.Equal(t, []int32{leader}, compacted.Partitions[0].Replicas, "it lists only the zone that serves it")
+	})
+}
