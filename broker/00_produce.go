@@ -93,12 +93,7 @@ func (c *call) produce() (answer, error) {
 		}
 		return nil, nil
 	}
-	if p.blocksProducer() {
-		a.expedite()
-		p.reportBlocked(a)
-	} else if p.req.TransactionID != nil { // a transaction cannot end before its records are acknowledged
-		a.expedite()
-	}
+	p.pace(a)
 	return a, nil
 }
 

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"errors"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -76,7 +77,9 @@ func (c *call) offsetCommit(req *kmsg.OffsetCommitRequest) (answer, error) {
 		return c.reply(resp), nil // nothing to commit
 	}
 	c.auditCommit(commit)
+	c.paceCommit(commit, topics)
 	return laterAs(c, commit, func(a *coordinator.CommitAnswer) kmsg.Response {
+		c.conn.window.answered(time.Now())
 		for i, code := range open {
 			switch {
 			case c.version < 9 && errors.Is(a.Err, coordinator.ErrGroupNotFound):
@@ -89,6 +92,18 @@ func (c *call) offsetCommit(req *kmsg.OffsetCommitRequest) (answer, error) {
 		}
 		return resp
 	}), nil
+}
+
+// paceCommit marks a commit that fills the connection's [window], and reports its consumer if it waits for an object store.
+func (c *call) paceCommit(commit *coordinator.Commit, topics Topics) {
+	f := c.conn.window.sent(c.arrived)
+	commit.Blocked = f.isFull
+	if !f.isFull || !f.isSlow {
+		return
+	}
+	if offsets, ok := topics.ByName("__consumer_offsets"); ok && !offsets.Config.Storage.OnDisk() {
+		c.server.events.ConsumerBlocked(ConsumerBlocked{Remote: c.conn.info.Remote, ClientID: c.clientID, Group: commit.Group})
+	}
 }
 
 func committedOffset(t *Topic, rp kmsg.OffsetCommitRequestTopicPartition, version int16) coordinator.CommittedOffset {

@@ -68,6 +68,10 @@ func (c *call) describeCluster(req *kmsg.DescribeClusterRequest) (answer, error)
 		if tag == RelayTag && c.server.options.Relay != nil && c.allowed(auth.ClusterAction, auth.Cluster()) {
 			resp.UnknownTags.Set(tag, c.server.options.Relay.Answer(c.conn.reading, value))
 		}
+		if tag == producerapi.ConsumersTag && c.server.options.SlowConsumers != nil && c.allowed(auth.Describe, auth.Group(string(value))) {
+			encoded, _ := json.Marshal(c.server.options.SlowConsumers(string(value))) // plain data
+			resp.UnknownTags.Set(tag, encoded)
+		}
 		if tag == producerapi.Tag && c.server.options.SlowProducers != nil && c.allowed(auth.Read, auth.Topic(string(value))) {
 			encoded, _ := json.Marshal(c.server.options.SlowProducers(string(value))) // plain data
 			resp.UnknownTags.Set(tag, encoded)

@@ -53,6 +53,7 @@ type conn struct {
 
 	pipeline  pipeline
 	redirects redirects
+	window    window
 
 	queue   chan *outgoing // closed by the reader
 	written chan struct{}  // has a value after the writer has finished an answer

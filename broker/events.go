@@ -37,6 +37,9 @@ type Events struct {
 
 	// ProducerBlocked is called for a request to an object topic after which its producer can send no more until it has an answer.
 	ProducerBlocked func(ProducerBlocked)
+
+	// ConsumerBlocked is called for a commit of offsets to the object store for whose answer its consumer waits.
+	ConsumerBlocked func(ConsumerBlocked)
 }
 
 // Connection identifies a connection in events.
@@ -140,6 +143,14 @@ type ProducerBlocked struct {
 	ClientID     string
 	Topic        string // that of the largest batch
 	LargestBatch int    // bytes, among the request's batches for object topics
+	Requests     int    // that are unanswered, including this one
+}
+
+// ConsumerBlocked describes a commit whose consumer waits for the answer.
+type ConsumerBlocked struct {
+	Remote   net.Addr
+	ClientID string
+	Group    string
 }
 
 func (e Events) withDefaults() Events {
@@ -151,6 +162,7 @@ func (e Events) withDefaults() Events {
 	setHook(&e.Panicked)
 	setHook(&e.AdminAction)
 	setHook(&e.ProducerBlocked)
+	setHook(&e.ConsumerBlocked)
 	if e.AcceptFailed == nil {
 		e.AcceptFailed = func(net.Addr, error) {}
 	}

@@ -45,6 +45,9 @@ type Options struct {
 	// SlowProducers returns the producers of a topic that their small batches hold up on this node. It may be nil.
 	SlowProducers func(topic string) []producerapi.Slow
 
+	// SlowConsumers returns the consumers of a group that their commits hold up on this node. It may be nil.
+	SlowConsumers func(group string) []producerapi.SlowConsumer
+
 	// Relay serves consumers the object topics that other nodes lead. If it is nil, only leaders serve them.
 	Relay Relay
 

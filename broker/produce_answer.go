@@ -20,6 +20,7 @@ type produceAnswer struct {
 	keys        []pipelineKey                        // one for each of partitions
 	pipeline    *pipeline
 	details     *details
+	window      *window // may be nil
 }
 
 const (
@@ -50,6 +51,9 @@ func (a *produceAnswer) write(w *answerWriter) error {
 		if a.keys[i] != (pipelineKey{}) {
 			a.pipeline.answered(a.keys[i], done, a.partitions[i].ErrorCode)
 		}
+	}
+	if a.window != nil {
+		a.window.answered(time.Now())
 	}
 	a.nameNewLeaders(w.server)
 	a.addEndpoints(w.server)

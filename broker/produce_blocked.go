@@ -11,14 +11,18 @@ import (
 // idempotentWindow is how many requests an idempotent producer may have in flight.
 const idempotentWindow = 5
 
-// blocksProducer reports whether the connection's next request has to wait for an answer: the producer's window is full,
-// or the queue of answers is. The window of a producer that is not idempotent is unknown.
-func (p *producing) blocksProducer() bool {
-	unanswered := int(p.conn.waiting.Load()) + 1
-	if unanswered < idempotentWindow {
-		return false
+// pace expedites the request's appends if it fills the connection's [window]. What the protocol says of the window need not be learned.
+func (p *producing) pace(a *produceAnswer) {
+	a.window = &p.conn.window
+	f := a.window.sent(p.arrived)
+	isAtLimit := f.unanswered >= p.server.options.QueuedMaxRequests ||
+		(f.unanswered >= idempotentWindow && slices.ContainsFunc(p.req.Topics, hasProducerID))
+	if isAtLimit || f.isFull || p.req.TransactionID != nil { // a transaction cannot end before its records are acknowledged
+		a.expedite()
 	}
-	return unanswered >= p.server.options.QueuedMaxRequests || slices.ContainsFunc(p.req.Topics, hasProducerID)
+	if isAtLimit || (f.isFull && f.isSlow) {
+		p.reportBlocked(a, f.unanswered)
+	}
 }
 
 func hasProducerID(t kmsg.ProduceRequestTopic) bool {
@@ -39,8 +43,8 @@ func (a *produceAnswer) expedite() {
 }
 
 // reportBlocked emits [ProducerBlocked] if the request appended to an object topic.
-func (p *producing) reportBlocked(a *produceAnswer) {
-	e := ProducerBlocked{Remote: p.conn.info.Remote, ClientID: p.clientID}
+func (p *producing) reportBlocked(a *produceAnswer, unanswered int) {
+	e := ProducerBlocked{Remote: p.conn.info.Remote, ClientID: p.clientID, Requests: unanswered}
 	n := 0
 	for i, t := range p.req.Topics {
 		for _, sent := range t.Partitions {

@@ -115,6 +115,9 @@ type Commit struct {
 	RetentionMs int64
 
 	Offsets []CommittedOffset
+
+	// Blocked says that the consumer can do nothing until it has the answer. It changes only how soon the offsets are written.
+	Blocked bool
 }
 
 // CommittedOffset is one offset of a [Commit].

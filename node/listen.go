@@ -87,6 +87,7 @@ func (n *Node) openBroker(ctx context.Context) error {
 		Moves:                       n.moves.Handle,
 		PlanTopic:                   n.objectTopics.PlanTopic,
 		SlowProducers:               n.smallBatches.Topic,
+		SlowConsumers:               n.smallBatches.Group,
 		Relay:                       n.relay,
 		Quotas:                      n.security.Quotas(),
 		Events:                      n.kafka.warnOfLoopback(n.env.Traces.Broker(events), n.log),

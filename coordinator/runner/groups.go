@@ -66,8 +66,8 @@ func (m *groupMachine) Handle(now int64, t coordinator.Ticket, r Request) {
 	switch r := r.(type) {
 	case groupRequest:
 		// Most offset commits block no consumer, and they are so frequent that every write would be expedited.
-		_, commit := r.request.(*coordinator.Commit)
-		m.apply(m.groups.Handle(now, t, r.request), r.transaction, !commit)
+		commit, isCommit := r.request.(*coordinator.Commit)
+		m.apply(m.groups.Handle(now, t, r.request), r.transaction, !isCommit || commit.Blocked)
 	case markerRequest:
 		m.shard.Reply(coordinator.Reply{To: t, Answer: &coordinator.Done{Err: m.endTransaction(EndMarker(r))}})
 		m.shard.Expedite()

@@ -11,10 +11,12 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/kclient"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
+	"github.com/tidemark-io/tidemark/internal/topic/producerapi"
 )
 
 // describedGroup is what `group describe` prints of one group.
@@ -26,6 +28,8 @@ type describedGroup struct {
 	Coordinator int32    `json:"coordinator"`
 	Members     []member `json:"members"`
 	Lag         groupLag `json:"lag"`
+
+	SlowConsumers []producerapi.SlowConsumer `json:"slow_consumers,omitempty"`
 }
 
 func newGroupDescribe(client *kclient.Flags) *cobra.Command {
@@ -68,7 +72,7 @@ func newGroupDescribe(client *kclient.Flags) *cobra.Command {
 			}
 			rows = append(rows, describedGroup{
 				Name: g.Group, State: g.State, Protocol: g.ProtocolType, Assignor: g.Protocol,
-				Coordinator: g.Coordinator.NodeID, Members: members, Lag: lag,
+				Coordinator: g.Coordinator.NodeID, Members: members, Lag: lag, SlowConsumers: slowConsumers(c.Context(), kc, g),
 			})
 		}
 		if asJSON {
@@ -85,6 +89,13 @@ func newGroupDescribe(client *kclient.Flags) *cobra.Command {
 		return nil
 	}
 	return c
+}
+
+func slowConsumers(ctx context.Context, kc *kgo.Client, g kadm.DescribedGroup) []producerapi.SlowConsumer {
+	ctx, cancel := context.WithTimeout(ctx, slowProducersTimeout)
+	defer cancel()
+	slow, _ := producerapi.FetchConsumers(ctx, kc.Broker(int(g.Coordinator.NodeID)), g.Group) // it has just described the group
+	return slow
 }
 
 // shareMembers returns the members of a share group with their partitions, which DescribeGroups does not carry.
@@ -104,6 +115,9 @@ func shareMembers(ctx context.Context, admin *kadm.Client, group string) ([]memb
 func (g describedGroup) print(c *cobra.Command) error {
 	out := c.OutOrStdout()
 	fmt.Fprintf(out, "coordinator %d  protocol %s  assignor %s\n", g.Coordinator, render.Dash(g.Protocol), render.Dash(g.Assignor))
+	for _, slow := range g.SlowConsumers {
+		cli.Warnf(c, "group %s: %s", g.Name, slow)
+	}
 	if err := g.Lag.print(c); err != nil || len(g.Members) == 0 {
 		return err
 	}

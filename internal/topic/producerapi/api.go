@@ -23,6 +23,9 @@ const Tag = 0x544d40
 // Advice is what helps a slow producer.
 const Advice = "set batch.size=1000000 and linger.ms=100 in the producer"
 
+// SerialAdvice is what helps one that waits for the answer to each request.
+const SerialAdvice = "send more records before waiting for their acknowledgements, and " + Advice
+
 // Slow is a producer that keeps waiting for the object store with all its requests in flight, and small batches in them.
 type Slow struct {
 	ClientID   string `json:"client_id"`

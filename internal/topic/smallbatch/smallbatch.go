@@ -1,4 +1,5 @@
-// Package smallbatch names the producers that an object topic holds up because their requests in flight carry little.
+// Package smallbatch names the clients that the object store holds up because their requests in flight carry little: producers with
+// small batches, and consumers that wait for each commit.
 package smallbatch
 
 import (
@@ -35,9 +36,24 @@ const (
 type Client struct {
 	ID, Host, Topic string
 	BatchBytes      int // the largest batch of its last blocked request
+	// IsSerial says that it waits for the answer to each request.
+	IsSerial bool
 }
 
-type key struct{ id, host string }
+// Advice returns what helps the producer.
+func (c Client) Advice() string {
+	if c.IsSerial {
+		return producerapi.SerialAdvice
+	}
+	return producerapi.Advice
+}
+
+// key is a producer, or a consumer in a group.
+type key struct {
+	id, host   string
+	isConsumer bool
+	group      string
+}
 
 type state struct {
 	client     Client
@@ -62,38 +78,65 @@ func New(log *slog.Logger) *Watch {
 	return &Watch{log: ratelog.New(log), clients: map[key]*state{}}
 }
 
-// Events returns next, with blocked producers also reported to the watch.
+// Events returns next, with blocked clients also reported to the watch.
 func (w *Watch) Events(next broker.Events) broker.Events {
-	forward := next.ProducerBlocked
+	forwardProducer, forwardConsumer := next.ProducerBlocked, next.ConsumerBlocked
 	next.ProducerBlocked = func(e broker.ProducerBlocked) {
-		if forward != nil {
-			forward(e)
+		if forwardProducer != nil {
+			forwardProducer(e)
 		}
-		if c, log := w.count(e, time.Now()); log {
-			w.log.Warn("a producer waits for the object store with all its requests in flight, and its batches are small",
-				"client", c.ID, "host", c.Host, "topic", c.Topic, "batch_bytes", c.BatchBytes, "advice", producerapi.Advice)
+		w.producerBlocked(e)
+	}
+	next.ConsumerBlocked = func(e broker.ConsumerBlocked) {
+		if forwardConsumer != nil {
+			forwardConsumer(e)
 		}
+		w.consumerBlocked(e)
 	}
 	return next
 }
 
-func (w *Watch) count(e broker.ProducerBlocked, now time.Time) (c Client, log bool) {
-	if e.LargestBatch >= smallBytes || e.LargestBatch < trickleBytes {
-		return Client{}, false
-	}
-	host, _, _ := net.SplitHostPort(e.Remote.String())
-	id := strings.Clone(e.ClientID[:min(len(e.ClientID), maxIDBytes)])
+func keyOf(id string, remote net.Addr) key {
+	host, _, _ := net.SplitHostPort(remote.String())
+	return key{id: shortened(id), host: host}
+}
 
+func shortened(name string) string { return strings.Clone(name[:min(len(name), maxIDBytes)]) }
+
+func (w *Watch) producerBlocked(e broker.ProducerBlocked) {
+	isSerial := e.Requests == 1 // its batches are small because it waits, however much it has to send
+	if e.LargestBatch >= smallBytes || (e.LargestBatch < trickleBytes && !isSerial) {
+		return
+	}
+	k := keyOf(e.ClientID, e.Remote)
+	c := Client{ID: k.id, Host: k.host, Topic: e.Topic, BatchBytes: e.LargestBatch, IsSerial: isSerial}
+	if w.count(k, c, time.Now()) {
+		w.log.Warn("a producer waits for the object store with all its requests in flight, and its batches are small",
+			"client", c.ID, "host", c.Host, "topic", c.Topic, "batch_bytes", c.BatchBytes, "advice", c.Advice())
+	}
+}
+
+func (w *Watch) consumerBlocked(e broker.ConsumerBlocked) {
+	k := keyOf(e.ClientID, e.Remote)
+	k.isConsumer, k.group = true, shortened(e.Group)
+	if w.count(k, Client{ID: k.id, Host: k.host}, time.Now()) {
+		w.log.Warn("a consumer waits for the object store with each commit of its offsets",
+			"client", k.id, "host", k.host, "group", k.group, "advice", producerapi.CommitAdvice)
+	}
+}
+
+// count notes that a client was blocked, and reports whether to log it.
+func (w *Watch) count(k key, c Client, now time.Time) (log bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.sweep(now)
-	s := w.clients[key{id, host}]
+	s := w.clients[k]
 	if s == nil {
 		if len(w.clients) == maxClients {
-			return Client{}, false
+			return false
 		}
 		s = &state{topics: map[string]time.Time{}}
-		w.clients[key{id, host}] = s
+		w.clients[k] = s
 	}
 	if now.Sub(s.since) > period {
 		s.since = now
@@ -101,19 +144,19 @@ func (w *Watch) count(e broker.ProducerBlocked, now time.Time) (c Client, log bo
 		maps.DeleteFunc(s.topics, func(_ string, at time.Time) bool { return now.Sub(at) > period })
 	}
 	s.count++
-	if _, known := s.topics[e.Topic]; known || len(s.topics) < maxTopics {
-		s.topics[e.Topic] = now
+	if _, known := s.topics[c.Topic]; known || len(s.topics) < maxTopics {
+		s.topics[c.Topic] = now
 	}
-	s.client = Client{ID: id, Host: host, Topic: e.Topic, BatchBytes: e.LargestBatch}
+	s.client = c
 	if s.count < namedAfter {
-		return Client{}, false
+		return false
 	}
 	s.namedUntil = now.Add(period)
 	if now.Sub(s.logged) < logInterval {
-		return Client{}, false
+		return false
 	}
 	s.logged = now
-	return s.client, true
+	return true
 }
 
 // sweep forgets the clients that have not been blocked for a while.
@@ -129,14 +172,14 @@ func (w *Watch) sweep(now time.Time) {
 	}
 }
 
-// Clients returns those that were held up within the last minute, sorted by id and host.
+// Clients returns the producers that were held up within the last minute, sorted by id and host.
 func (w *Watch) Clients() []Client {
 	now := time.Now()
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	var named []Client
-	for _, s := range w.clients {
-		if now.Before(s.namedUntil) {
+	for k, s := range w.clients {
+		if !k.isConsumer && now.Before(s.namedUntil) {
 			named = append(named, s.client)
 		}
 	}
@@ -150,11 +193,28 @@ func (w *Watch) Topic(name string) []producerapi.Slow {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	var slow []producerapi.Slow
-	for _, s := range w.clients {
-		if now.Before(s.namedUntil) && now.Sub(s.topics[name]) < period {
+	for k, s := range w.clients {
+		if !k.isConsumer && now.Before(s.namedUntil) && now.Sub(s.topics[name]) < period {
 			c := s.client
-			slow = append(slow, producerapi.Slow{ClientID: c.ID, Host: c.Host, BatchBytes: c.BatchBytes, Advice: producerapi.Advice})
+			slow = append(slow, producerapi.Slow{ClientID: c.ID, Host: c.Host, BatchBytes: c.BatchBytes, Advice: c.Advice()})
 		}
 	}
+	return slow
+}
+
+// Group returns the consumers of a group that were held up within the last minute, sorted by id and host.
+func (w *Watch) Group(name string) []producerapi.SlowConsumer {
+	now, name := time.Now(), shortened(name)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	var slow []producerapi.SlowConsumer
+	for k, s := range w.clients {
+		if k.isConsumer && k.group == name && now.Before(s.namedUntil) {
+			slow = append(slow, producerapi.SlowConsumer{ClientID: k.id, Host: k.host, Advice: producerapi.CommitAdvice})
+		}
+	}
+	slices.SortFunc(slow, func(a, b producerapi.SlowConsumer) int {
+		return cmp.Or(cmp.Compare(a.ClientID, b.ClientID), cmp.Compare(a.Host, b.Host))
+	})
 	return slow
 }
