@@ -87,6 +87,7 @@ func (c *call) produce() (answer, error) {
 		unlawful: c.transactionDenied(req),
 	}
 	a, failed := p.appendAll()
+	p.reportTraffic()
 	if req.Acks == 0 {
 		if failed != nil {
 			return nil, &hangUp{ClosedFailedProduce, failed}

@@ -94,6 +94,8 @@ func (c *call) fetch(req *kmsg.FetchRequest) (answer, error) {
 		f.acknowledge(req.ReplicaState.ID, uint64(req.ReplicaState.Epoch))
 	}
 	c.conn.learnRack(req)
+	f.traffic = c.trafficOf(f.trafficKind())
+	f.traffic.NamesRack = req.Rack != ""
 	return f, nil
 }
 
@@ -217,6 +219,7 @@ type fetchAnswer struct {
 	replica        bool   // it is from another node of the cluster, and reads up to the log end
 	rack           string // of a consumer in a cluster
 	redirects      *redirects
+	traffic        Traffic
 	overQuota      bool // no records are returned
 	throttleMillis int32
 
@@ -271,6 +274,7 @@ func (f *fetchAnswer) write(w *answerWriter) error {
 		size += f.items[i].found.size
 	}
 	w.throttle.fetched(size)
+	f.reportTraffic(w.server)
 	f.throttleMillis = w.throttle.millis()
 	return f.send(w)
 }

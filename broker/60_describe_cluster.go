@@ -11,6 +11,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/topic/moveapi"
 	"github.com/tidemark-io/tidemark/internal/topic/producerapi"
+	"github.com/tidemark-io/tidemark/internal/topic/trafficapi"
 )
 
 // # DescribeCluster (60): versions 0-2
@@ -67,6 +68,9 @@ func (c *call) describeCluster(req *kmsg.DescribeClusterRequest) (answer, error)
 		}
 		if tag == RelayTag && c.server.options.Relay != nil && c.allowed(auth.ClusterAction, auth.Cluster()) {
 			resp.UnknownTags.Set(tag, c.server.options.Relay.Answer(c.conn.reading, value))
+		}
+		if tag == trafficapi.Tag && c.server.options.ZoneTraffic != nil && c.allowed(auth.Describe, auth.Cluster()) {
+			resp.UnknownTags.Set(tag, c.zoneTraffic())
 		}
 		if tag == producerapi.ConsumersTag && c.server.options.SlowConsumers != nil && c.allowed(auth.Describe, auth.Group(string(value))) {
 			encoded, _ := json.Marshal(c.server.options.SlowConsumers(string(value))) // plain data

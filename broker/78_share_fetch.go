@@ -47,6 +47,7 @@ type shareFetchAnswer struct {
 	partitions []assignor.Partition
 	fetch      sharefetch.Fetch
 	deadline   time.Time
+	traffic    Traffic
 }
 
 func checkShareFetch(req *kmsg.ShareFetchRequest) error {
@@ -69,6 +70,7 @@ func (c *call) shareFetch(req *kmsg.ShareFetchRequest) (answer, error) {
 		MaxRecords: int64(req.MaxRecords), Exact: req.ShareAcquireMode == 1,
 		MaxBytes: int64(min(req.MaxBytes, c.server.options.FetchMaxBytes, maxShareFetchBytes)),
 	}}
+	f.traffic = c.trafficOf(TrafficShare)
 	err := checkShareFetch(req)
 	if err == nil {
 		f.shareCall, err = c.beginShare(f.group, known(req.MemberID), req.ShareSessionEpoch)
@@ -130,6 +132,7 @@ func (f *shareFetchAnswer) write(w *answerWriter) error {
 		return w.ctx.Err()
 	}
 	w.throttle.fetched(int64(len(f.fetch.Buffer)))
+	f.reportTraffic(w.server)
 	return f.send(w, f.response(), len(f.fetch.Buffer)+f.weight())
 }
 

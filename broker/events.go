@@ -38,6 +38,9 @@ type Events struct {
 	// ProducerBlocked is called for a request to an object topic after which its producer can send no more until it has an answer.
 	ProducerBlocked func(ProducerBlocked)
 
+	// Traffic is called for the records of each topic in a Produce request, and in the answer to a fetch.
+	Traffic func(Traffic)
+
 	// ConsumerBlocked is called for a commit of offsets to the object store for whose answer its consumer waits.
 	ConsumerBlocked func(ConsumerBlocked)
 }
@@ -163,6 +166,7 @@ func (e Events) withDefaults() Events {
 	setHook(&e.AdminAction)
 	setHook(&e.ProducerBlocked)
 	setHook(&e.ConsumerBlocked)
+	setHook(&e.Traffic)
 	if e.AcceptFailed == nil {
 		e.AcceptFailed = func(net.Addr, error) {}
 	}

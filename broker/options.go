@@ -6,6 +6,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/security/quota"
 	"github.com/tidemark-io/tidemark/internal/topic/producerapi"
+	"github.com/tidemark-io/tidemark/internal/topic/trafficapi"
 )
 
 // Options are the settings of a [Server]. Zero values take the defaults; where a default is Kafka's, the field names
@@ -47,6 +48,9 @@ type Options struct {
 
 	// SlowConsumers returns the consumers of a group that their commits hold up on this node. It may be nil.
 	SlowConsumers func(group string) []producerapi.SlowConsumer
+
+	// ZoneTraffic returns the records that cross between this node's zone and others. It may be nil.
+	ZoneTraffic func(Topics, []Node) []trafficapi.Flow
 
 	// Relay serves consumers the object topics that other nodes lead. If it is nil, only leaders serve them.
 	Relay Relay

@@ -18,6 +18,8 @@ import (
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/topic/schemacheck"
 	"github.com/tidemark-io/tidemark/internal/topic/smallbatch"
+	"github.com/tidemark-io/tidemark/internal/topic/trafficapi"
+	"github.com/tidemark-io/tidemark/internal/topic/zonetraffic"
 	"github.com/tidemark-io/tidemark/observe"
 )
 
@@ -70,6 +72,11 @@ func (n *Node) openBroker(ctx context.Context) error {
 	events = observe.Zones(n.env.Reg, c.Rack, events)
 	n.smallBatches = smallbatch.New(n.log)
 	events = n.smallBatches.Events(events)
+	var zoneTraffic func(broker.Topics, []broker.Node) []trafficapi.Flow
+	if c.Rack != "" {
+		meter := zonetraffic.New(c.Rack)
+		events.Traffic, zoneTraffic = meter.Count, meter.Flows
+	}
 	n.jobs = jobs.NewLister(c.NodeID, n.meta, n.peers.At)
 	server, err := broker.New(broker.Options{
 		Backend:                     backend{n, n.topics},
@@ -88,6 +95,7 @@ func (n *Node) openBroker(ctx context.Context) error {
 		PlanTopic:                   n.objectTopics.PlanTopic,
 		SlowProducers:               n.smallBatches.Topic,
 		SlowConsumers:               n.smallBatches.Group,
+		ZoneTraffic:                 zoneTraffic,
 		Relay:                       n.relay,
 		Quotas:                      n.security.Quotas(),
 		Events:                      n.kafka.warnOfLoopback(n.env.Traces.Broker(events), n.log),

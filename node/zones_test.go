@@ -20,6 +20,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/network"
 	"github.com/tidemark-io/tidemark/internal/testing/simulation"
 	"github.com/tidemark-io/tidemark/internal/testing/sweep"
+	"github.com/tidemark-io/tidemark/internal/topic/trafficapi"
 	"github.com/tidemark-io/tidemark/node"
 	"github.com/tidemark-io/tidemark/vfs"
 	"github.com/tidemark-io/tidemark/vfs/memfs"
@@ -283,5 +284,43 @@ func TestTheLeaderKeepsTheConsumersThatNoRelayCanServe(t *testing.T) {
 		require.Equal(t, kerr.NotLeaderForPartition.Code, z.fetch(relay, relay, topic, 0, 0, 1).ErrorCode)
 		compacted, leader, _ := z.createOne("c", "cleanup.policy=compact")
 		require.Equal(t, []int32{leader}, compacted.Partitions[0].Replicas, "it lists only the zone that serves it")
+	})
+}
+
+func TestTheTrafficThatCrossesIsListedWithItsRemedy(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		z := startZones(t, node.Config{})
+		require.NoError(t, z.u.create("disk", 3))
+		require.NoError(t, z.u.create("t", 3, objectStorage))
+		time.Sleep(time.Second)
+		z.writeSteadily(z.userIn(1, kgo.ClientID("keyed,rack=zone-1")), "t", 3, 10)
+		z.writeSteadily(z.userIn(1, kgo.ClientID("nameless")), "disk", 3, 10)
+		z.expectSteady(z.userIn(2, kgo.ClientID("tuned"), kgo.ConsumeTopics("t")), 3, 10)
+		z.expectSteady(z.userIn(2, kgo.ClientID("untuned"), kgo.ConsumeTopics("t"), kgo.Rack("")), 3, 10)
+		time.Sleep(time.Minute)
+		flows, err := trafficapi.Fetch(z.u.ctx, z.u.client)
+		require.NoError(t, err)
+		rates, remedies := map[string]float64{}, map[string]string{}
+		for _, f := range flows {
+			name := f.Topic + " " + f.Client
+			if f.Kind == "replicate" {
+				name = f.Topic + " replicas"
+			}
+			rates[name] += f.BytesPerSecond
+			remedies[name] = f.Remedy
+		}
+		require.Len(t, rates, 4, "%v", rates)
+		whole := rates["t untuned"]
+		require.InEpsilon(t, 3*10*20_000/70.0, whole, 0.15)
+		require.InEpsilon(t, whole*2/3, rates["t keyed,rack=zone-1"], 0.05)
+		require.InEpsilon(t, whole*2, rates["disk replicas"], 0.05)
+		require.Contains(t, remedies["t untuned"], "client.rack")
+		require.Contains(t, remedies["disk nameless"], "rack=ZONE")
+		require.Contains(t, remedies["disk replicas"], "topic move disk --to object")
+
+		time.Sleep(10 * time.Minute)
+		flows, err = trafficapi.Fetch(z.u.ctx, z.u.client)
+		require.NoError(t, err)
+		require.Empty(t, flows)
 	})
 }

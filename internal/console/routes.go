@@ -28,6 +28,7 @@ const (
 var routes = []route{
 	{"GET", "session", filtered, 0, (*request).getSession},
 	{"GET", "overview", onCluster(auth.Describe), usesKafka, (*request).getOverview},
+	{"GET", "zone-traffic", onCluster(auth.Describe), usesKafka, (*request).listZoneTraffic},
 
 	{"GET", "topics", filtered, usesKafka, (*request).listTopics},
 	{"GET", "topic", on(auth.Topic, auth.Describe), usesKafka, (*request).getTopic},

@@ -60,6 +60,7 @@ func New() *cobra.Command {
 	}
 	client := kclient.AddFlags(c)
 	c.AddCommand(newClusterAlter(client), newDrain(client), newRebalance(client), newElect(client), newRemove(client), newWait(client))
+	c.AddCommand(newTraffic(client))
 	c.AddCommand(newInit(), newAdd(), newRenew(), newReplaceAuthority())
 	kclient.AddShowSettingsFlag(c, &settings)
 	output := cli.AddOutputFlag(c)

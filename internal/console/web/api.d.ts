@@ -21,6 +21,7 @@ declare namespace API {
     partition: number; leader: number; replicas: number[]; in_sync: number[]; start: number; end: number; bytes: number; tiered_bytes: number;
   }
   interface SlowProducer { client_id: string; host: string; batch_bytes: number; advice: string }
+  interface Flow { topic: string; client_id: string; traffic: string; zone: string; bytes_per_second: number; cost_per_month: number; remedy: string }
   interface Setting { name: string; value: string; source: "topic" | "server" | "default"; destructive: boolean }
   type Bytes = { data: string; hex?: boolean; size: number; truncated?: boolean; schema_id?: number; format?: string; error?: string } | null;
   interface KafkaRecord {
@@ -104,6 +105,7 @@ declare namespace API {
   interface Answers {
     "GET session": Session;
     "GET overview": Overview;
+    "GET zone-traffic": { flows: Flow[]; complete: boolean };
     "GET topics": { topics: Topic[] };
     "GET topic": { topic: Topic; partitions: Partition[]; slow_producers: SlowProducer[]; may: { write: boolean; configure: boolean; alter: boolean; delete: boolean } };
     "POST topic": { name: string; partitions: number };

@@ -21,6 +21,27 @@ function charts({ now, traffic, lag }, scope) {
     lagChart("Consumer lag", now, lag));
 }
 
+/** Returns the section on traffic between zones, which is empty while there is none. @param {View} view */
+function zoneTraffic(view) {
+  const section = h("div", "stack");
+  /** @type {List<API.Flow>} */
+  const list = new List("Traffic between zones", "No records cross.", [
+    { title: "Topic", value: (f) => f.topic || "(others)" },
+    { title: "Client", value: (f) => f.client_id || "–" },
+    { title: "Traffic", value: (f) => f.traffic },
+    { title: "Client's zone", value: (f) => f.zone || "unknown, so only some cross" },
+    numeric("Rate", (f) => Math.round(f.bytes_per_second), (bytes) => `${size(bytes)}/s`),
+    numeric("A month at $0.02 a GiB", (f) => f.cost_per_month, (dollars) => `$${dollars.toFixed(2)}`),
+    { title: "Remedy", value: (f) => f.remedy || "–" },
+  ], 10);
+  view.watch("GET zone-traffic", ({ flows, complete }) => {
+    fill(section, flows.length > 0 && [
+      h("h2", {}, "Traffic between zones"), !complete && notice("warning", "The traffic of some nodes is unknown."), list.show(flows),
+    ]);
+  }).catch(() => view.warn(section, ["The traffic between zones is unavailable."]));
+  return section;
+}
+
 /** @param {View} view */
 export async function overview(view) {
   const state = h("span"), problems = h("div", "stack"), figures = h("div", "stack"), behind = h("div", "stack");
@@ -55,5 +76,5 @@ export async function overview(view) {
     }), charts(o, o.nodes.length > 1 ? ` of node ${view.session.node}` : ""));
     nodes.show(o.nodes);
   });
-  return [heading("Overview", state), problems, welcome, figures, h("h2", {}, "Nodes"), nodes.element, behind];
+  return [heading("Overview", state), problems, welcome, figures, h("h2", {}, "Nodes"), nodes.element, zoneTraffic(view), behind];
 }
