@@ -76,7 +76,7 @@ func startZones(t *testing.T, c node.Config) *zones {
 	c.Rack, c.Store, c.DefaultReplicationFactor = "zone-", storeName, 3
 	c.Cluster.Enabled, c.Cluster.SharedStore = true, true
 	z.nodes = startSimulatedNodes(t, z.disk, c, 3)
-	time.Sleep(5 * time.Second) // until each knows the others
+	<-time.After(5 * time.Second) // until each knows the others
 	z.u = z.nodes[0].user(kgo.Dialer(z.dial))
 	return z
 }
@@ -151,7 +151,7 @@ func TestConsumersOfAnObjectTopicReadInTheirZonesAndShareTheirGETs(t *testing.T)
 			u := z.userIn(zone, kgo.ConsumeTopics("t"))
 			consumers.Go(func() { z.expectSteady(u, partitions, rounds) })
 		}
-		time.Sleep(5 * time.Second)
+		<-time.After(5 * time.Second)
 		z.crossed.Store(0)
 		z.disk.reads.Store(0)
 		z.writeSteadily(z.u, "t", partitions, rounds)
@@ -161,7 +161,7 @@ func TestConsumersOfAnObjectTopicReadInTheirZonesAndShareTheirGETs(t *testing.T)
 		require.Positive(t, z.disk.reads.Load())
 		require.LessOrEqual(t, z.disk.reads.Load(), int64(3*2*45), "each node gets the other two's four objects a second")
 
-		time.Sleep(5 * time.Minute)
+		<-time.After(5 * time.Minute)
 		z.crossed.Store(0)
 		z.expectSteady(z.userIn(2, kgo.ConsumeTopics("t")), partitions, rounds)
 		require.Less(t, z.crossed.Load(), int64(bytes/100), "from data objects")
@@ -197,7 +197,7 @@ func (z *zones) fetch(from, zone int32, topic kadm.TopicDetail, offset int64, is
 // createOne creates an object topic with one partition, and returns it with its leader and another node.
 func (z *zones) createOne(name string, settings ...string) (topic kadm.TopicDetail, leader, other int32) {
 	require.NoError(z.t, z.u.create(name, 1, append(settings, objectStorage)...))
-	time.Sleep(time.Second)
+	<-time.After(time.Second)
 	topics, err := z.u.admin.ListTopics(z.u.ctx, name)
 	require.NoError(z.t, err)
 	leader = topics[name].Partitions[0].Leader
@@ -231,7 +231,7 @@ func TestARelayShowsWhatItsLeaderShows(t *testing.T) {
 				}
 				writers[w].produce("t", 0, fmt.Sprint(step))
 			}
-			time.Sleep(300 * time.Millisecond)
+			<-time.After(300 * time.Millisecond)
 			for range 4 {
 				offset, isolation, maxBytes := random.Int64N(int64(step+3)), int8(random.IntN(2)), []int32{1, 1 << 20}[random.IntN(2)]
 				want, got := z.fetch(leader, 0, topic, offset, isolation, maxBytes), z.fetch(relay, relay, topic, offset, isolation, maxBytes)
@@ -279,7 +279,7 @@ func TestTheLeaderKeepsTheConsumersThatNoRelayCanServe(t *testing.T) {
 		require.Equal(t, []int32{relay, relay, -1, relay}, named, "a consumer that comes back twice gets its records")
 
 		require.NoError(t, z.u.alter("t", "cleanup.policy=compact"))
-		time.Sleep(time.Second)
+		<-time.After(time.Second)
 		require.NotEmpty(t, z.fetch(leader, relay, topic, 0, 0, 1).RecordBatches)
 		require.Equal(t, kerr.NotLeaderForPartition.Code, z.fetch(relay, relay, topic, 0, 0, 1).ErrorCode)
 		compacted, leader, _ := z.createOne("c", "cleanup.policy=compact")
@@ -292,12 +292,12 @@ func TestTheTrafficThatCrossesIsListedWithItsRemedy(t *testing.T) {
 		z := startZones(t, node.Config{})
 		require.NoError(t, z.u.create("disk", 3))
 		require.NoError(t, z.u.create("t", 3, objectStorage))
-		time.Sleep(time.Second)
+		<-time.After(time.Second)
 		z.writeSteadily(z.userIn(1, kgo.ClientID("keyed,rack=zone-1")), "t", 3, 10)
 		z.writeSteadily(z.userIn(1, kgo.ClientID("nameless")), "disk", 3, 10)
 		z.expectSteady(z.userIn(2, kgo.ClientID("tuned"), kgo.ConsumeTopics("t")), 3, 10)
 		z.expectSteady(z.userIn(2, kgo.ClientID("untuned"), kgo.ConsumeTopics("t"), kgo.Rack("")), 3, 10)
-		time.Sleep(time.Minute)
+		<-time.After(time.Minute)
 		flows, err := trafficapi.Fetch(z.u.ctx, z.u.client)
 		require.NoError(t, err)
 		rates, remedies := map[string]float64{}, map[string]string{}
@@ -318,7 +318,7 @@ func TestTheTrafficThatCrossesIsListedWithItsRemedy(t *testing.T) {
 		require.Contains(t, remedies["disk nameless"], "rack=ZONE")
 		require.Contains(t, remedies["disk replicas"], "topic move disk --to object")
 
-		time.Sleep(10 * time.Minute)
+		<-time.After(10 * time.Minute)
 		flows, err = trafficapi.Fetch(z.u.ctx, z.u.client)
 		require.NoError(t, err)
 		require.Empty(t, flows)

@@ -43,7 +43,7 @@ var allowedImports = map[string][]string{
 	"internal/group/lag":           {"batch"},
 	"internal/group/txn":           {"coordinator"},
 	"internal/placement/isr":       nil,
-	"internal/placement":           {"internal/placement/isr", "meta"},
+	"internal/placement":           {"internal/placement/isr", "meta", "topicconfig"},
 
 	"internal/placement/jobapi":    {"internal/kafka/tagcall"},
 	"internal/placement/jobrecord": {"meta"},
@@ -60,7 +60,7 @@ var allowedImports = map[string][]string{
 	"internal/topic/tier": {"batch", "internal/base/readcache", "kafkalog", "meta", "objstore", "partition", "topicconfig", "vfs"},
 	"admin":               {"internal/security/auth", "internal/security/pending"},
 	"broker": {
-		"internal/mirror/mirrorapi", "internal/placement/jobapi", "internal/topic/moveapi", "internal/topic/producerapi",
+		"internal/mirror/mirrorapi", "internal/placement/jobapi", "internal/topic/moveapi", "internal/topic/producerapi", "internal/topic/trafficapi",
 		"batch", "coordinator", "internal/group/assignor", "internal/security/auth", "internal/group/consumergroup",
 		"internal/placement/isr", "internal/security/pending", "internal/security/quota", "internal/group/share", "internal/group/txn", "partition", "topicconfig",
 	},
