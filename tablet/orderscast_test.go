@@ -82,6 +82,7 @@ func (d deployment) play(scene func(*cast)) orders.Scene {
 		if d.sharesLog {
 			c.Exempt(storecatalog.Prefix) // which is then only a backup
 			c.Prepare("B joins", c.b.open)
+			c.Prepare("both finish the work of their start", func(ctx context.Context) { _ = backoff.Sleep(ctx, 6*time.Second) })
 		}
 		scene(c)
 		c.finish()
@@ -98,6 +99,7 @@ func inTurn(works ...func(context.Context)) func(context.Context) {
 
 // finish lets every process append once more. Then a new process must be able to write, and must find all that was promised.
 func (c *cast) finish() {
+	c.Afterwards("A", "appends", c.a.append)
 	c.Settle()
 	for _, p := range []*actor{c.c, c.b, c.a} {
 		c.Prepare(p.name+" appends, and reads if it is the owner", p.checkIfOwner)

@@ -27,6 +27,7 @@ type Backend struct {
 	mu        sync.Mutex
 	claims    []meta.Claim
 	expiredAt time.Time // zero until Expire
+	reachable uint64    // after Expire, the last entry that the process can read
 }
 
 // Backend returns the connection of a process to a metadata log in memory.
@@ -36,18 +37,46 @@ func (w *World) Backend(process string, base meta.Backend) *Backend {
 	return b
 }
 
-// Expire takes the process's liveness key and lease away, as after a pause. The process is not told, and is no longer notified of
-// new entries. It can still read and append them.
+// Expire takes the process's liveness key and lease away, as after a pause. The process learns as little as it can: it is not
+// told, and its reads of later entries fail until it has tried to append one.
 func (b *Backend) Expire() {
+	if !b.expiry().IsZero() {
+		return
+	}
+	b.revealEntries()
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.expiredAt.IsZero() {
-		b.expiredAt = time.Now()
-	}
+	b.expiredAt = time.Now()
 	for _, c := range b.claims {
 		c.Release()
 	}
 	b.claims = nil
+}
+
+func (b *Backend) revealEntries() {
+	head, _ := b.Backend.Head(context.Background()) // a closed backend fails every read anyway
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.reachable = head
+}
+
+// Head implements [meta.Backend].
+func (b *Backend) Head(ctx context.Context) (uint64, error) {
+	head, err := b.Backend.Head(ctx)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if !b.expiredAt.IsZero() && head > b.reachable {
+		return 0, meta.ErrUnavailable
+	}
+	return head, err
+}
+
+// Read implements [meta.Backend].
+func (b *Backend) Read(ctx context.Context, from uint64, limit int) ([][]byte, error) {
+	if _, err := b.Head(ctx); err != nil {
+		return nil, err
+	}
+	return b.Backend.Read(ctx, from, limit)
 }
 
 func (b *Backend) expiry() time.Time {
@@ -79,6 +108,7 @@ func (b *Backend) Notify() <-chan struct{} { return b.notify }
 // Append implements [meta.Backend].
 func (b *Backend) Append(ctx context.Context, index uint64, entry []byte) error {
 	entry = bytes.Clone(entry)
+	defer b.revealEntries()
 	return b.world.ChangeMetadata(ctx, b.process, func() error { return b.Backend.Append(context.Background(), index, entry) })
 }
 

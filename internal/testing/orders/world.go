@@ -14,7 +14,10 @@ import (
 const (
 	// stepPatience is how long a step may wait for timers, such as a retry or a lease, before the next step begins beside it.
 	stepPatience = 20 * time.Second
-	// heldPatience replaces it while a request of the step's process is held.
+	// resumePatience replaces it when a held request has gone on. It allows for a retry, and is too short for the checks by which a
+	// former owner would notice a takeover.
+	resumePatience = 2 * time.Second
+	// heldPatience replaces both while a request of the step's process is held.
 	heldPatience = 10 * time.Millisecond
 	// stepTimeout ends the context of a step.
 	stepTimeout = 2 * time.Minute
@@ -80,7 +83,7 @@ func (w *World) StepWithoutFaults(process, title string, work func(context.Conte
 func (w *World) step(process, title string, work func(context.Context)) {
 	w.steps = append(w.steps, process)
 	w.Logf("step %d: %s %s", len(w.steps), process, title)
-	w.await(process, w.start(process, work))
+	w.await(process, w.start(process, work), stepPatience)
 	w.hasFaults = true
 	defer func() { w.hasFaults = false }()
 	for {
@@ -91,11 +94,17 @@ func (w *World) step(process, title string, work func(context.Context)) {
 		r := w.held[i]
 		w.held = slices.Delete(w.held, i, i+1)
 		w.release(r)
-		w.await(r.process, w.lastSteps[r.process])
+		w.await(r.process, w.lastSteps[r.process], resumePatience)
 	}
 }
 
-// Settle waits until all steps have ended. No request is held after the last step.
+// Afterwards runs work of a process without faults, as soon as the last step is over. No request is held for it.
+func (w *World) Afterwards(process, title string, work func(context.Context)) {
+	w.Logf("%s %s", process, title)
+	w.await(process, w.start(process, work), stepPatience)
+}
+
+// Settle waits until the work of all processes has ended.
 func (w *World) Settle() {
 	for process, done := range w.lastSteps {
 		if !w.serveUntil(done, func() time.Duration { return 2 * stepTimeout }) {
@@ -157,13 +166,13 @@ func (w *World) signal() {
 }
 
 // await serves requests until the steps of a process have ended or are blocked.
-func (w *World) await(process string, done chan struct{}) {
+func (w *World) await(process string, done chan struct{}, patience time.Duration) {
 	w.serveUntil(done, func() time.Duration {
 		isWaiting := func(r *request) bool { return r.process == process && r.fault.Kind != LateEffect }
 		if slices.ContainsFunc(w.held, isWaiting) {
 			return heldPatience
 		}
-		return stepPatience
+		return patience
 	})
 }
 
