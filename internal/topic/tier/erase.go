@@ -80,7 +80,7 @@ func (r *replica) copyFrom(ctx context.Context, old segment, start int64) (segme
 		}
 		s.bytes = int64(len(data)) + old.bytes - chunks[0].limit()
 	}
-	s.key = r.manager.objectPrefix(r.key) + s.name()
+	s = r.withKey(s)
 	copied := &index{version: indexVersion, aborted: x.aborted, epochs: x.epochs, snapshot: x.snapshot}
 	return r.put(ctx, s, copied, func() ([]byte, chunk, error) {
 		data, err := read(chunks[len(copied.chunks)])

@@ -13,9 +13,10 @@ import (
 
 // An object has the key
 //
-//	tiered/CLUSTER/TOPIC-ID/PARTITION/BASE_END_EPOCH_TIMESTAMP_BYTES.segment
+//	tiered/CLUSTER/TOPIC-ID/PARTITION/BASE_END_EPOCH_TIMESTAMP_BYTES_VERSION.segment
 //
-// and holds BYTES bytes of record batches, exactly as in a .log file, followed by its index. Numbers are big-endian.
+// VERSION is that of the partition's checkpoint at the upload. Below metadata level 10 it is left out, with its underscore.
+// The object holds BYTES bytes of record batches, exactly as in a .log file, followed by its index. Numbers are big-endian.
 //
 //	"TMTS" | version u32 = 2 | chunks u32 | aborted u32 | epochs u32 | snapshot bytes u32
 //	per chunk:    end offset i64 | position i64 | max timestamp i64 | bytes u32 | CRC-32 (IEEE) u32
@@ -48,18 +49,24 @@ type segment struct {
 	maxTimestamp int64
 	bytes        int64 // of the batches
 	indexBytes   int64
+	version      uint64 // of the checkpoint at the upload, or 0
 }
 
 func (s segment) name() string {
-	return fmt.Sprintf("%020d_%020d_%d_%d_%d.segment", s.base, s.end, s.epoch, s.maxTimestamp, s.bytes)
+	name := fmt.Sprintf("%020d_%020d_%d_%d_%d", s.base, s.end, s.epoch, s.maxTimestamp, s.bytes)
+	if s.version != 0 {
+		name += fmt.Sprint("_", s.version)
+	}
+	return name + ".segment"
 }
 
 // parseSegment reports false for an object that is not a segment.
 func parseSegment(o objstore.Info) (segment, bool) {
 	s, name := segment{key: o.Key}, path.Base(o.Key)
-	_, err := fmt.Sscanf(name, "%d_%d_%d_%d_%d.segment", &s.base, &s.end, &s.epoch, &s.maxTimestamp, &s.bytes)
+	// The version may be missing. Any other difference shows in the comparison of the names.
+	_, _ = fmt.Sscanf(name, "%d_%d_%d_%d_%d_%d", &s.base, &s.end, &s.epoch, &s.maxTimestamp, &s.bytes, &s.version)
 	s.indexBytes = o.Size - s.bytes
-	return s, err == nil && s.name() == name && s.base >= 0 && s.base < s.end && s.bytes >= 0 &&
+	return s, s.name() == name && s.base >= 0 && s.base < s.end && s.bytes >= 0 &&
 		s.indexBytes > 0 && s.indexBytes <= maxIndexBytes
 }
 

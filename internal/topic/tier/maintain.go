@@ -334,31 +334,30 @@ func (r *replica) disable(ctx context.Context) error {
 	if err := r.log.Segments().AbandonTier(); err != nil || !r.leadsIn(view) {
 		return err
 	}
-	saved, exists := view.Get(r.key)
-	if !exists {
-		return nil
-	}
-	// A deposed leader has not heard that tiering was enabled again, and must not delete its successor's objects.
-	if _, err := r.swap(ctx, saved.Version, saved.Value); err != nil {
-		return err
-	}
-	return r.manager.purge(ctx, r.key)
+	return r.manager.purge(ctx, view, r.key)
 }
 
-// purge deletes a partition's objects and then its checkpoint. An upload that ends later writes the checkpoint again,
-// which brings another purge.
-func (m *Manager) purge(ctx context.Context, key string) error {
-	kv, ok := m.o.Meta.View().Get(key)
-	if !ok {
+// purge deletes a partition's objects and then its checkpoint, given a view in which it is deleted or not tiered. An upload that
+// ends later writes the checkpoint again, which brings another purge.
+//
+// This node may sleep at any step, while another finishes the purge, tiering is turned on again, and new objects are uploaded. That
+// needs a new checkpoint. So if the view's checkpoint is still there after the listing, none of the listed objects is such a one.
+func (m *Manager) purge(ctx context.Context, view *meta.State, key string) error {
+	saved, exists := view.Get(key)
+	if !exists {
 		return nil
 	}
 	objects, err := m.list(ctx, key)
 	if err != nil {
 		return err
 	}
+	confirmed, err := m.propose(ctx, meta.CasKv{Key: key, Expected: saved.Version, Value: saved.Value})
+	if err != nil || !confirmed.Swapped {
+		return err // the next round starts from the other checkpoint
+	}
 	if err := m.deleteObjects(ctx, objects); err != nil {
 		return err
 	}
-	_, err = m.propose(ctx, meta.DeleteKvIfMatches{Key: key, Value: kv.Value})
+	_, err = m.propose(ctx, meta.DeleteKvIfMatches{Key: key, Value: saved.Value})
 	return err
 }

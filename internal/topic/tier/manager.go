@@ -170,7 +170,7 @@ func (m *Manager) Maintain(ctx context.Context) (more bool) {
 		if !purges || !topicDeleted(view, key) {
 			continue
 		}
-		if err := m.purge(ctx, key); err != nil && ctx.Err() == nil {
+		if err := m.purge(ctx, view, key); err != nil && ctx.Err() == nil {
 			m.report(failing.Task{Kind: failing.GarbageCollection, Part: key}, err)
 			break
 		}

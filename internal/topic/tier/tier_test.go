@@ -76,14 +76,16 @@ type host struct {
 
 // run gives a test a leader whose topic keeps almost nothing on disk.
 func run(t *testing.T, test func(*testing.T, *host)) {
-	synctest.Test(t, func(t *testing.T) {
-		c := &cluster{t: t, store: faultstore.New(mem.New(), nil), state: meta.Empty(), settings: map[string]string{
-			"remote.storage.enable": "true", "local.retention.bytes": "1", "retention.ms": "-1",
-		}}
-		_, err := c.Do(t.Context(), meta.CreateTopic{Name: "t", ID: topicID, Partitions: 1})
-		require.NoError(t, err)
-		test(t, c.newHost())
-	})
+	synctest.Test(t, func(t *testing.T) { test(t, newCluster(t).newHost()) })
+}
+
+func newCluster(t *testing.T) *cluster {
+	c := &cluster{t: t, store: faultstore.New(mem.New(), nil), state: meta.Empty(), settings: map[string]string{
+		"remote.storage.enable": "true", "local.retention.bytes": "1", "retention.ms": "-1",
+	}}
+	_, err := c.Do(t.Context(), meta.CreateTopic{Name: "t", ID: topicID, Partitions: 1})
+	require.NoError(t, err)
+	return c
 }
 
 func (c *cluster) newHost() *host {
@@ -539,7 +541,11 @@ func TestFormatsAreStable(t *testing.T) {
 	const key = "p/00000000000000000008_00000000000000000019_-1_3_70.segment"
 	s, ok := parseSegment(objstore.Info{Key: key, Size: 100})
 	require.True(t, ok)
-	require.Equal(t, segment{key, 8, 19, -1, 3, 70, 30}, s)
+	require.Equal(t, segment{key, 8, 19, -1, 3, 70, 30, 0}, s)
+	const versioned = "p/00000000000000000008_00000000000000000019_-1_3_70_41.segment"
+	s, ok = parseSegment(objstore.Info{Key: versioned, Size: 100})
+	require.True(t, ok)
+	require.Equal(t, segment{versioned, 8, 19, -1, 3, 70, 30, 41}, s)
 }
 
 func FuzzDecodeIndex(f *testing.F) {

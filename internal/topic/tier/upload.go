@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/batch"
 	"github.com/tidemark-io/tidemark/kafkalog"
+	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/vfs"
 )
@@ -92,6 +93,18 @@ func (r *replica) put(ctx context.Context, s segment, x *index, next func() ([]b
 	return s, err
 }
 
+// withKey names a new object. When tiering is turned off and on again, the local segments are uploaded again. The checkpoint's
+// version gives them new keys, since a delete of the former ones may still be under way.
+func (r *replica) withKey(s segment) segment {
+	view := r.manager.o.Meta.View()
+	if view.Level() >= meta.LevelRelease090 {
+		saved, _ := view.Get(r.key)
+		s.version = saved.Version
+	}
+	s.key = r.manager.objectPrefix(r.key) + s.name()
+	return s
+}
+
 // describe returns the object for a local segment, and its index without the chunks.
 func (r *replica) describe(local kafkalog.SegmentExport, from int64) (segment, *index, error) {
 	files := r.log.Segments()
@@ -105,7 +118,7 @@ func (r *replica) describe(local kafkalog.SegmentExport, from int64) (segment, *
 	}
 	s.bytes = all.Len()
 	all.Release()
-	s.key = r.manager.objectPrefix(r.key) + s.name()
+	s = r.withKey(s)
 	x := &index{version: indexVersion, epochs: files.EpochsInRange(files.LogStart(), s.end)}
 	if x.aborted, err = files.AbortedInRange(from, s.end); err == nil && local.SnapshotPath != "" {
 		x.snapshot, err = vfs.ReadFile(r.manager.o.FS, local.SnapshotPath)
