@@ -45,11 +45,9 @@ byte acknowledged;
 bool isListing[4];
 byte changed[4];
 
-hidden byte i;
-
-inline noteChange(w) {
-	changed[2] = (isListing[2] -> changed[2] | BIT(w) : 0);
-	changed[3] = (isListing[3] -> changed[3] | BIT(w) : 0)
+inline noteChange(n) {
+	changed[2] = (isListing[2] -> changed[2] | BIT(n) : 0);
+	changed[3] = (isListing[3] -> changed[3] | BIT(n) : 0)
 }
 
 inline create(w, trimmed) {
@@ -95,7 +93,7 @@ inline save(by, object, isEnded) {
 inline put(w) {
 	create(w, sealedTrim[w]);
 	withRows = withRows | (sealedRows & BIT(w));
-	stored = stored | BIT(w)
+	stored = (w < done -> stored : stored | BIT(w))
 }
 
 active proctype writer() {
@@ -123,6 +121,7 @@ end:	do
 	:: d_step { done < sealed && HAS(stored, done) -> /* acknowledgements are in order */
 		acknowledged = acknowledged | (sealedRows & BIT(done));
 		persisted = sealedTrim[done];
+		stored = stored & ~BIT(done);
 		done++
 	}
 	:: d_step { commitTo == 0 && done > 0 && HAS(sealedRows, done - 1) ->
@@ -146,37 +145,43 @@ end:	do
 	od
 }
 
-/* A listing has every object that was there all the time, and any of the others. */
-inline list() {
-	isListing[generation] = true;
-	atomic {
-		seen = 0;
-		seenTrim = 0;
-		for (i : 0 .. WINDOWS - 1) {
-			if
-			:: HAS(present, i) ->
-				seen = seen | BIT(i);
-				seenTrim = (carried[i] > seenTrim -> carried[i] : seenTrim)
-			:: !HAS(present, i) || HAS(changed[generation], i)
-			fi
-		}
-		seenFences = seen & fences;
-		seen = seen & ~fences;
-		isListing[generation] = false;
-		changed[generation] = 0
+/*
+ * Ends a listing, which has every object that was there all the time, and any of the others. It sets seenTrim, and free to the first
+ * window after that trim without an object of the writer.
+ */
+inline endListing(free) {
+	seen = 0;
+	seenTrim = 0;
+	for (w : 0 .. WINDOWS - 1) {
+		if
+		:: HAS(present, w) ->
+			seen = seen | (BIT(w) & ~fences);
+			seenTrim = (carried[w] > seenTrim -> carried[w] : seenTrim)
+		:: !HAS(present, w) || HAS(changed[generation], w)
+		fi
 	}
+	free = seenTrim;
+	do
+	:: HAS(seen, free) -> free++
+	:: else -> break
+	od;
+	isListing[generation] = false;
+	changed[generation] = 0;
+	seen = 0;
+	w = 0
 }
 
-inline putFence(w) {
-	create(w, seenTrim);
-	fences = fences | BIT(w)
+inline putFence(at) {
+	create(at, seenTrim);
+	fences = fences | BIT(at)
 }
 
 active [2] proctype contender() {
 	byte generation, loaded;
-	byte seen, seenFences, seenTrim; /* of the last listing; seen has the writer's objects */
-	byte last;                       /* the window of the fence that ends the log */
-	byte ahead, rows, w;
+	byte seen, seenTrim, seenEnd;
+	byte last;  /* the window of the fence that ends the log */
+	byte ahead; /* that of its fence ahead of the writer, or 0 */
+	byte rows, w;
 
 	/* The contenders are alike, so the first claims first. */
 end0:	d_step { claimed == _pid -> claimed++; generation = claimed }
@@ -190,36 +195,42 @@ end1:	atomic {
 		fi
 	}
 
-again:	list();
+again:	atomic {
+		isListing[generation] = true;
+		seenTrim = 0;
+		seenEnd = 0;
+		last = 0
+	}
+	atomic { endListing(last) }
 	atomic {
-		last = seenTrim;
-		do
-		:: HAS(seen, last) -> last++
-		:: else -> break
-		od;
 		if
-		:: HAS(seenFences | fences, last)
-		:: !HAS(seenFences | present, last) -> putFence(last)
+		:: HAS(fences, last)
+		:: !HAS(present, last) -> putFence(last)
 		:: else -> goto fenceAhead
-		fi
+		fi;
+		seenEnd = last
 	}
 #ifndef NO_SECOND_LISTING
-	list();
+	atomic {
+		isListing[generation] = true;
+		seenTrim = 0
+	}
+	atomic {
+		endListing(seenEnd);
+		if
+		:: seenTrim > last || seenEnd < last -> goto again /* the writer has passed the fence, or an object has vanished */
+		:: else -> seenEnd = 0
+		fi
+	}
 #endif
 	atomic {
-		if
-		:: seenTrim > last -> goto again /* the fence is at a window that the writer has passed */
-		:: else
-		fi;
 		for (w : seenTrim .. last - 1) {
 			if
-			:: HAS(seen, w) && HAS(present & ~fences, w) -> rows = rows | (withRows & BIT(w))
+			:: HAS(present & ~fences, w) -> rows = rows | (withRows & BIT(w))
 			:: else -> w = 0; goto again
 			fi
 		}
 		w = 0;
-		seen = 0;
-		seenFences = 0;
 		seenTrim = 0
 	}
 #ifdef DELETE_FENCE_AHEAD
@@ -254,13 +265,11 @@ end2:	CONFIRMED(generation);
 fenceAhead:
 	atomic {
 		if
-		:: ahead == 0 ->
-			select (w : last + 1 .. WINDOWS - 1);
-			if
-			:: !HAS(present, w) -> putFence(w); ahead = w
-			:: else
-			fi;
-			w = 0
+		:: !HAS(present, last + 1) ->
+			putFence(last + 1);
+#ifdef DELETE_FENCE_AHEAD
+			ahead = last + 1
+#endif
 		:: else
 		fi;
 		goto again
