@@ -14,6 +14,7 @@ import (
 	bucket "github.com/tidemark-io/tidemark/internal/table/tablet"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/stream"
+	"github.com/tidemark-io/tidemark/stream/catalog"
 )
 
 // Errors to match with [errors.Is].
@@ -66,6 +67,7 @@ func (e kindError) Unwrap() []error { return []error{e.kind, e.cause} }
 
 // classify makes an error match the exported one of its kind, if there is one.
 func classify(err error) error {
+	err = reword(err)
 	for _, kind := range kinds {
 		for _, cause := range kind.causes {
 			if errors.Is(err, cause) {
@@ -74,6 +76,30 @@ func classify(err error) error {
 		}
 	}
 	return err
+}
+
+// rewordedError matches its cause, whose text is meant for the operator of a server.
+type rewordedError struct {
+	text  string
+	cause error
+}
+
+func (e rewordedError) Error() string { return e.text }
+func (e rewordedError) Unwrap() error { return e.cause }
+
+// reword replaces the text of the metadata's refusals, which name the nodes of a cluster.
+func reword(err error) error {
+	if _, isLevel := errors.AsType[*meta.LevelError](err); isLevel {
+		return rewordedError{"this change needs every process that has the store open to run this version of Tidemark", err}
+	}
+	if isOfFormerEpoch(err) {
+		return rewordedError{"the write-ahead log was restarted during the call, which can be repeated", err}
+	}
+	return err
+}
+
+func isOfFormerEpoch(err error) bool {
+	return errors.Is(err, meta.NodeEpochMismatch) || errors.Is(err, catalog.ErrNodeEpochMismatch)
 }
 
 func invalid(format string, args ...any) error {

@@ -8,23 +8,12 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/table/storecatalog"
-	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/stream"
-	"github.com/tidemark-io/tidemark/stream/catalog"
 )
 
 // takeoverCheckTimeout bounds by how much asking whether the store was taken over delays an error.
 const takeoverCheckTimeout = 5 * time.Second
-
-// rewordedError matches its cause, whose text is meant for the operator of a server.
-type rewordedError struct {
-	text  string
-	cause error
-}
-
-func (e rewordedError) Error() string { return e.text }
-func (e rewordedError) Unwrap() error { return e.cause }
 
 // stopFenced stops a store whose metadata or WAL another process has taken.
 func (s *Store) stopFenced(cause error) {
@@ -67,7 +56,7 @@ func (s *Store) noticeTakeover(ctx context.Context, err error) {
 		if slices.ContainsFunc(takeoverSymptoms, matches) && s.isTakenOver(ctx) {
 			s.stopFenced(storecatalog.ErrTakenOver)
 		}
-	case matches(meta.NodeEpochMismatch) || matches(catalog.ErrNodeEpochMismatch):
+	case isOfFormerEpoch(err):
 		// The epoch also changes when this process restarts its stream engine. The member finds out which it was.
 		select {
 		case <-s.metadata.member.Lost():
