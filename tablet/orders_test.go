@@ -113,6 +113,19 @@ func TestEveryOrderOfAReaderDuringATakeover(t *testing.T) {
 	})
 }
 
+func TestEveryOrderOfAReaderThatProbes(t *testing.T) {
+	explore(t, []deployment{catalogInBucket}, func(c *cast) {
+		c.reader.probes = true
+		c.Prepare("R reads", c.reader.read)
+		c.StepWithoutFaults("A", "appends three rows at once", c.a.appendThree)
+		c.Step("R", "reads", c.reader.read)
+		c.StepWithoutFaults("A", "uploads, retries and appends", inTurn(c.a.maintain, c.a.retryThrice, c.a.append))
+		c.Step("R", "reads", c.reader.read)
+		c.StepWithoutFaults("B", "takes over", c.b.takeOver)
+		c.StepWithoutFaults("R", "reads", c.reader.read)
+	})
+}
+
 func TestEveryOrderOfDestroyAndANewTabletOfThatName(t *testing.T) {
 	explore(t, writerDeployments, func(c *cast) {
 		c.Step("A", "destroys the tablet and makes another", inTurn(c.a.destroy, c.a.openTablet, c.a.append))

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -332,11 +333,23 @@ func (p *actor) check(ctx context.Context) {
 	p.cast.history.check(p.name, identityOf(p.log.Schema()), start, rows)
 }
 
+// longListings repeats an object in the listings of a WAL. A WAL that is really so long would have too many orders.
+type longListings struct{ objstore.Store }
+
+func (s longListings) List(ctx context.Context, request objstore.ListRequest) (objstore.Page, error) {
+	page, err := s.Store.List(ctx, request)
+	if strings.Contains(request.Prefix, "/wal/") && len(page.Objects) > 0 {
+		page.Objects = append(slices.Repeat(page.Objects[:1], 200), page.Objects...)
+	}
+	return page, err
+}
+
 // readingActor is the process R, which polls only when it is told to.
 type readingActor struct {
 	cast   *cast
 	reader *tablet.Reader
 	end    int64 // of what it has shown
+	probes bool  // it takes every WAL for a long one
 }
 
 func (r *readingActor) read(ctx context.Context) {
@@ -351,6 +364,9 @@ func (r *readingActor) read(ctx context.Context) {
 func (r *readingActor) tryRead(ctx context.Context) error {
 	if r.reader == nil {
 		options := tablet.ReaderOptions{Objects: r.cast.store("R"), WAL: r.cast.walStore("R"), Logger: discard, PollInterval: time.Hour}
+		if r.probes {
+			options.Objects = longListings{options.Objects}
+		}
 		reader, err := tablet.OpenReader(ctx, "", options)
 		if err != nil {
 			return err

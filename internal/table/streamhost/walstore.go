@@ -103,8 +103,8 @@ func (s *Host) checkAttachable() error {
 	}
 	for node := range view.Nodes() {
 		if node.WALEpoch >= 0 && node.ID != s.member.Node() {
-			return fmt.Errorf("the WAL store %s cannot be used while node %d has its write-ahead log in the data store: "+
-				"stop all nodes, and start them with the same WAL store", s.walURL, node.ID)
+			return fmt.Errorf("the WAL store %s cannot be used while the process with the id %d has its write-ahead log in the data store: "+
+				"stop all processes that use the store, and start them with the same WAL store", s.walURL, node.ID)
 		}
 	}
 	return nil
