@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import threading
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -120,6 +121,21 @@ class TestDeployments:
         assert table_ids(project, *names) == before
         left = project.run_sql("select table_name from information_schema.tables where table_schema = '{schema}'", fetch="all")
         assert [name for (name,) in left if "__dbt" in name or name == "added"] == []
+
+
+class TestStagedNames:
+    LONG = "salaries_" * 8
+
+    @pytest.fixture(scope="class")
+    def models(self) -> dict[str, str]:
+        return {f"{self.LONG}.sql": model("table", "select 1 as id"), f"{'x' * 99}.sql": model("table", "select 1 as id")}
+
+    def test_a_copy_has_the_whole_name_of_its_model_and_so_its_rights(self, project: Any) -> None:
+        run_dbt(["run", "--select", self.LONG])
+        _, log = run_dbt_and_capture(["--debug", "run", "--select", self.LONG])
+        assert re.search(f'replace with .*"{self.LONG}__dbt_[0-9a-f]{{16}}"', log)
+        (result,) = run_dbt(["run", "--exclude", self.LONG], expect_pass=False)
+        assert "is longer than 98 characters" in result.message
 
 
 class TestSeeds:

@@ -98,9 +98,11 @@ func (s *Session) isExempt() bool { return s.Authorizer == nil || s.Authorizer.I
 
 // Allowed reports whether the session may do something. It logs nothing, which suits the filtering of lists.
 func (s *Session) Allowed(op Operation, r Resource) bool {
-	switch {
-	case s == nil:
+	if s == nil {
 		return true
+	}
+	r = r.governing()
+	switch {
 	case s.Scope != nil && !s.Scope.permits(op, r):
 		return false
 	case s.isExempt():

@@ -4,20 +4,31 @@ import hashlib
 import secrets
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
+from dataclasses import dataclass
 from typing import Any
 
 from dbt.adapters.base import BaseRelation, available
 from dbt.adapters.contracts.connection import AdapterResponse
 from dbt.adapters.postgres import PostgresAdapter
+from dbt.adapters.postgres.relation import PostgresRelation
 from dbt_common.exceptions import DbtDatabaseError, DbtRuntimeError
 
 from .connections import TidemarkConnectionManager
 
 _INSERT_CHARACTERS = 100_000  # of the values in one statement
+_MAX_NAME = 120  # the server's limit
+_RANDOM_DIGITS = 8
+
+
+@dataclass(frozen=True, eq=False, repr=False)
+class TidemarkRelation(PostgresRelation):
+    def relation_max_name_length(self) -> int:
+        return _MAX_NAME
 
 
 class TidemarkAdapter(PostgresAdapter):
     ConnectionManager = TidemarkConnectionManager
+    Relation = TidemarkRelation
 
     def _link_cached_relations(self, manifest: Any) -> None:
         """The catalog has no dependencies, and no materialization drops the readers of its model."""
@@ -25,6 +36,7 @@ class TidemarkAdapter(PostgresAdapter):
     @available
     def build_model(self, target: BaseRelation, sql: str, full_refresh: bool, keeps_equal: bool) -> AdapterResponse:
         """With keeps_equal, a table stays if the new one has the same rows."""
+        self.staged_relation(target)  # refuses a name that is too long for the next run
         existing = self._existing(target)
         if existing is None:
             return self._create(target, sql)
@@ -56,6 +68,17 @@ class TidemarkAdapter(PostgresAdapter):
                 read.add(parent)
         return unique_id in read
 
+    @available
+    def staged_relation(self, target: BaseRelation) -> BaseRelation:
+        """Returns a new name for a copy. The server gives NAME__dbt_ with 16 hexadecimal digits the rights of NAME.
+
+        It is random, so that two runs at once cannot publish each other's unfinished work.
+        """
+        suffix = _staged_mark(target) + secrets.token_hex(_RANDOM_DIGITS // 2)
+        if len(target.identifier + suffix) > _MAX_NAME:
+            raise DbtRuntimeError(f"the name {target.identifier} is longer than {_MAX_NAME - len(suffix)} characters")
+        return target.incorporate(path={"identifier": target.identifier + suffix})
+
     def _existing(self, target: BaseRelation) -> BaseRelation | None:
         return self.get_relation(target.database, target.schema, target.identifier)
 
@@ -74,12 +97,13 @@ class TidemarkAdapter(PostgresAdapter):
 
     @contextmanager
     def _replacing(self, target: BaseRelation, keeps_equal: bool) -> Iterator[BaseRelation]:
-        """Yields the name to build under. It is random, so that two runs at once cannot publish each other's unfinished work."""
-        prefix = f"{target.identifier[:40]}__dbt_{hashlib.sha256(target.identifier.encode()).hexdigest()[:8]}"
+        """Yields the name to build under."""
+        stems = [target.identifier, target.identifier[:40]]  # release 0.8.0 cut the name
+        prefixes = [stem + _staged_mark(target) for stem in stems]
         for relation in self.list_relations(target.database, target.schema):
-            if relation.identifier[:-8] == prefix:  # an interrupted run has left it
+            if relation.identifier[:-_RANDOM_DIGITS] in prefixes:  # an interrupted run has left it
                 self._drop(relation)
-        staged = target.incorporate(path={"identifier": prefix + secrets.token_hex(4)})
+        staged = self.staged_relation(target)
         existing = self._existing(target)
         try:
             yield staged
@@ -99,6 +123,10 @@ class TidemarkAdapter(PostgresAdapter):
         if len(summaries) > 1:
             return False
         return summaries[0][0] > 0 or self.get_columns_in_relation(first) == self.get_columns_in_relation(second)
+
+
+def _staged_mark(target: BaseRelation) -> str:
+    return f"__dbt_{hashlib.sha256(target.identifier.encode()).hexdigest()[:8]}"
 
 
 def _kind(relation: BaseRelation) -> str:
