@@ -4,6 +4,7 @@ import (
 	"maps"
 
 	"github.com/tidemark-io/tidemark/internal/flightserver"
+	"github.com/tidemark-io/tidemark/internal/view"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -24,5 +25,7 @@ func (n *Node) openViews(actions map[string]flightserver.Action) {
 		protocol.ActionVerifyView:   flightserver.NewAction("Compare a view with its query: {name}", s.Verifier.Verify),
 		protocol.ActionDeleteView:   flightserver.NewAction("Delete a view and its rows: {name}", s.Delete),
 		protocol.ActionViewFailures: flightserver.NewAction("Tell another node why this node's views fail: {wake}", s.Host.Failures),
+
+		view.ActionTranslatePlainViews: flightserver.NewAction("Get plain views for the present types of their sources: {names}", s.Relations.TranslatePlain),
 	})
 }

@@ -1,7 +1,6 @@
 package view
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -70,7 +69,7 @@ func (dp *Dependents) Query(id meta.TableID) string {
 	if err != nil { // 'view describe' reports an unreadable definition
 		return ""
 	}
-	return cmp.Or(d.Written, d.Query)
+	return d.text()
 }
 
 // purgingKey is that of a context's value with the names of the tables whose purges wait for the present one. Through former

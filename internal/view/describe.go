@@ -84,7 +84,7 @@ func (s *Service) describe(ctx context.Context, t *tablecatalog.Table, d *defini
 	if s.observer.outlives(d, c) {
 		v.Plan.Notes = append(slices.Clone(v.Plan.Notes), "The view has rows, or totals of rows, that its source no longer has.")
 	}
-	if note := d.starNote(t.Name, s.definitions.hiddenColumns); note != "" {
+	for _, note := range d.caveats(t.Name, s.definitions.hiddenColumns) {
 		v.Plan.Notes = append(slices.Clone(v.Plan.Notes), "The view "+note+".")
 	}
 	if staged, next := s.definitions.successor(t); next != nil {

@@ -33,7 +33,7 @@ func (rd *Reads) Feeds(state *meta.State, t *tablecatalog.Table) []tableservice.
 		}}
 	}
 	stored := rd.storedProblem(state, t, d)
-	if note := d.starNote(t.Name, rd.definitions.hiddenColumns); note != "" {
+	for _, note := range d.caveats(t.Name, rd.definitions.hiddenColumns) {
 		problem := problemOf(t, note)[0]
 		problem.DelaysNothing = true
 		stored = append(stored, problem)

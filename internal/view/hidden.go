@@ -24,6 +24,16 @@ type columnLineage struct {
 	Quotients []string `json:"quotients,omitempty"`
 	// ReadsHidden says that a * of the plan stands for hidden columns of a source too, and that the result depends on that.
 	ReadsHidden bool `json:"reads_hidden,omitempty"`
+	// Retyped is [flightrpc.SQLColumns.Retyped].
+	Retyped []string `json:"retyped,omitempty"`
+	// Caveats say why the view may differ from its written query. Each continues a sentence about the view.
+	Caveats []string `json:"caveats,omitempty"`
+	// IsCompared says that the last two were looked for, as they are from release 0.9.0 on.
+	IsCompared bool `json:"compared,omitempty"`
+}
+
+func (d *definition) needsReview() bool {
+	return d.Planned.Lineage == nil || !d.Planned.Lineage.IsCompared
 }
 
 // fedColumns hides the columns that the query does not have.
@@ -31,6 +41,7 @@ func (p *planned) fedColumns(t *tablecatalog.Table) (columns tableservice.FedCol
 	if p.Lineage != nil {
 		columns.Origins = p.Lineage.Origins
 		columns.Quotients = p.Lineage.Quotients
+		columns.Retyped = p.Lineage.Retyped
 	}
 	var program struct {
 		Names []string `json:"names"`
@@ -82,16 +93,16 @@ func (ds *definitions) hiddenColumns(name string) (hidden []string) {
 	return hidden
 }
 
-// awaitsReview reports whether a table is a view without a lineage. That of its readers depends on it.
+// awaitsReview reports whether a table is a view without a complete lineage. That of its readers depends on it.
 func (ds *definitions) awaitsReview(name string) bool {
 	_, d, err := ds.lookUp(name)
-	return err == nil && d.Planned.Lineage == nil
+	return err == nil && d.needsReview()
 }
 
 // review adds the lineage to the plan of an earlier release. Another worker then replaces this one.
 // A failure must not stop the view, whose rounds report the same causes with their remedies.
 func (w *worker) review(ctx context.Context) {
-	if w.def.Planned.Lineage != nil || w.o.Meta.View().Level() < meta.LevelRelease080 || time.Now().Before(w.nextReview) {
+	if !w.def.needsReview() || w.o.Meta.View().Level() < meta.LevelRelease080 || time.Now().Before(w.nextReview) {
 		return
 	}
 	t, err := w.o.Catalog.ByID(w.def.table)
@@ -100,8 +111,9 @@ func (w *worker) review(ctx context.Context) {
 	}
 	w.nextReview = time.Now().Add(reviewInterval)
 	d := *w.def
+	d.Planned.Lineage = nil // the worker's must not change
 	_, err = w.sql.slots.run(ctx, 0, func(ctx context.Context, begin func()) error {
-		reviewing := task{Op: opReview, Program: d.Planned.Program, onBegin: begin}
+		reviewing := d.withText(task{Op: opReview, Program: d.Planned.Program, onBegin: begin})
 		return w.sql.run(w.o.AsCreator(ctx, d.Creator), reviewing, &d.Planned.Lineage, &output{})
 	})
 	if err == nil {

@@ -35,7 +35,7 @@ func (d *definition) inheritFrom(old *definition) {
 
 // canInherit reports whether the rows of an earlier view with the same query have the meaning that a new plan gives them.
 func (d *definition) canInherit(old *definition) bool {
-	return d.Planned.Kind == old.Planned.Kind && maps.Equal(d.Planned.PlainViews, old.Planned.PlainViews)
+	return !d.Planned.IsUnlikeFormer && d.Planned.Kind == old.Planned.Kind && maps.Equal(d.Planned.PlainViews, old.Planned.PlainViews)
 }
 
 // isHeir reports whether a view inherits, and has not replaced the other yet.

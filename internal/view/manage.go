@@ -3,6 +3,7 @@ package view
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"time"
 
@@ -44,7 +45,7 @@ func bucketsFor(d *definition, wanted int32) (int32, error) {
 }
 
 // prepare checks a new view, and returns its definition and its table.
-func (s *Service) prepare(ctx context.Context, spec protocol.ViewSpec, written string) (*definition, protocol.CreateTable, error) {
+func (s *Service) prepare(ctx context.Context, spec protocol.ViewSpec, written string, dialect json.RawMessage) (*definition, protocol.CreateTable, error) {
 	name := protocol.FullName(spec.Name)
 	table := protocol.CreateTable{Named: protocol.Named{Name: name}}
 	if err := auth.AuthorizeCreate(ctx, name); err != nil {
@@ -62,10 +63,8 @@ func (s *Service) prepare(ctx context.Context, spec protocol.ViewSpec, written s
 	if _, exists := s.o.Meta.View().Table(name); exists {
 		return nil, table, fmt.Errorf("table %q %w", name, tablecatalog.ErrExists)
 	}
-	d := &definition{
-		Query: spec.Query, Written: written, PrimaryKey: spec.PrimaryKey, IntervalMs: spec.IntervalMs,
-		Creator: s.o.Identities.Identify(auth.FromContext(ctx)),
-	}
+	d := &definition{Query: spec.Query, PrimaryKey: spec.PrimaryKey, IntervalMs: spec.IntervalMs, Creator: s.o.Identities.Identify(auth.FromContext(ctx))}
+	d.setText(written, dialect)
 	schema, err := s.sql.plan(ctx, name, d)
 	if err != nil {
 		return nil, table, err
@@ -81,7 +80,7 @@ func (s *Service) prepare(ctx context.Context, spec protocol.ViewSpec, written s
 
 // Check makes the checks of [Service.Create], and returns the plan.
 func (s *Service) Check(ctx context.Context, spec protocol.ViewSpec) (*protocol.View, error) {
-	d, table, err := s.prepare(ctx, spec, "")
+	d, table, err := s.prepare(ctx, spec, "", nil)
 	if err != nil {
 		return nil, err
 	}
@@ -91,12 +90,12 @@ func (s *Service) Check(ctx context.Context, spec protocol.ViewSpec) (*protocol.
 // Create creates a view. It needs the rights to create, write and read its table, and to read its sources. Rounds have the rights that
 // the caller has at their time.
 func (s *Service) Create(ctx context.Context, spec protocol.ViewSpec) (*protocol.View, error) {
-	return s.CreateAsWritten(ctx, spec, "")
+	return s.CreateAsWritten(ctx, spec, "", nil)
 }
 
-// CreateAsWritten is [Service.Create] with a [protocol.View.Written].
-func (s *Service) CreateAsWritten(ctx context.Context, spec protocol.ViewSpec, written string) (*protocol.View, error) {
-	d, table, err := s.prepare(ctx, spec, written)
+// CreateAsWritten is [Service.Create] with a [protocol.View.Written], and the settings that a SQL worker has translated it with.
+func (s *Service) CreateAsWritten(ctx context.Context, spec protocol.ViewSpec, written string, dialect json.RawMessage) (*protocol.View, error) {
+	d, table, err := s.prepare(ctx, spec, written, dialect)
 	if err != nil {
 		return nil, err
 	}
@@ -174,15 +173,15 @@ func (s *Service) Resume(ctx context.Context, body protocol.ResumeView) (*protoc
 // Alter changes a view. Unless only the interval changes, the caller needs the rights of a creator. One who gives a query becomes the
 // creator. A view that is already being built beside it is dropped.
 func (s *Service) Alter(ctx context.Context, body protocol.AlterView) (*protocol.View, error) {
-	return s.alter(ctx, body, "", s.Refills.replace)
+	return s.alter(ctx, body, "", nil, s.Refills.replace)
 }
 
 // AlterAsWritten is [Service.Alter] for a query, with its [protocol.View.Written]. A view whose meaning stays the same is not built anew.
-func (s *Service) AlterAsWritten(ctx context.Context, body protocol.AlterView, written string) (*protocol.View, error) {
-	return s.alter(ctx, body, written, s.Refills.replaceIfChanged)
+func (s *Service) AlterAsWritten(ctx context.Context, body protocol.AlterView, written string, dialect json.RawMessage) (*protocol.View, error) {
+	return s.alter(ctx, body, written, dialect, s.Refills.replaceIfChanged)
 }
 
-func (s *Service) alter(ctx context.Context, body protocol.AlterView, written string, replace replaceFunc) (*protocol.View, error) {
+func (s *Service) alter(ctx context.Context, body protocol.AlterView, written string, dialect json.RawMessage, replace replaceFunc) (*protocol.View, error) {
 	if body.Query == "" && body.PrimaryKey == nil && body.Buckets == 0 && !body.Rebuild {
 		return s.alterInterval(ctx, body)
 	}
@@ -195,21 +194,23 @@ func (s *Service) alter(ctx context.Context, body protocol.AlterView, written st
 		return nil, err
 	}
 	outlives := s.observer.outlives(old, c)
+	if written == old.text() && dialect != nil { // the plan translates it again if the stored query no longer fits
+		body.Query = old.Query
+	}
 	isRepeated := body.Query == old.Query && !body.AllowLoss // as by a script that deploys every view again
 	keepsQuery := (body.Query == "" || isRepeated) && body.PrimaryKey == nil && s.definitions.replacedSource(old) == ""
 	inherits := outlives && keepsQuery && !body.Rebuild
 	if outlives && !inherits && !body.AllowLoss {
-		return nil, tableservice.Errorf(tableservice.Precondition,
-			"view %q has rows, or totals of rows, that its source no longer has, and a new one would lack them; "+
-				"to accept that, give --allow-loss to 'tidemark view alter' or 'tidemark view rebuild'", t.Name)
+		return nil, refuseLoss(t.Name)
 	}
 	d := &definition{
 		Query: cmp.Or(body.Query, old.Query), PrimaryKey: old.PrimaryKey, IntervalMs: cmp.Or(body.IntervalMs, old.IntervalMs),
 		Creator: old.Creator, NullKeys: old.NullKeys && keepsQuery, FormerSources: old.allSources(),
-		Written: written,
 	}
-	if d.Query == old.Query {
-		d.Written = cmp.Or(written, old.Written)
+	d.setText(written, dialect)
+	if d.Query == old.Query && written == "" {
+		d.Written = old.Written
+		d.Dialect = old.Dialect
 	}
 	if body.Query != "" {
 		d.Creator = s.o.Identities.Identify(auth.FromContext(ctx))
@@ -224,7 +225,14 @@ func (s *Service) alter(ctx context.Context, body protocol.AlterView, written st
 	if err != nil {
 		return nil, err
 	}
-	if inherits && !d.canInherit(old) {
+	switch {
+	case d.Planned.IsUnlikeFormer && old.Dialect == nil && written != "": // a deployment after the upgrade must go on working
+		warning.AddAll(ctx, []string{fmt.Sprintf("view %q keeps the meaning that an earlier release gave its query, since a new one would "+
+			"lack what it made of rows that have expired; to accept that, drop it and create it again", t.Name)})
+		return s.alter(ctx, body, "", nil, replace)
+	case d.Planned.IsUnlikeFormer:
+		return nil, refuseLoss(t.Name)
+	case inherits && !d.canInherit(old):
 		return nil, invalid("view %q needs another plan first; see 'tidemark view describe %[1]s --wait'", t.Name)
 	}
 	buckets, err := bucketsFor(d, body.Buckets)
@@ -248,6 +256,12 @@ func (s *Service) alter(ctx context.Context, body protocol.AlterView, written st
 	}
 	result.Next = d.describe(t.Name, protocol.Options{Buckets: cmp.Or(buckets, t.Buckets), Lake: t.Options.Lake})
 	return result, nil
+}
+
+func refuseLoss(name string) error {
+	return tableservice.Errorf(tableservice.Precondition,
+		"view %q has rows, or totals of rows, that its source no longer has, and a new one would lack them; "+
+			"to accept that, give --allow-loss to 'tidemark view alter' or 'tidemark view rebuild'", name)
 }
 
 func (s *Service) alterInterval(ctx context.Context, body protocol.AlterView) (*protocol.View, error) {

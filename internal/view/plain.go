@@ -45,16 +45,20 @@ func (rl *Relations) CreatePlain(ctx context.Context, v tablecatalog.PlainView, 
 				return edit, err
 			}
 		}
-		if readers, err = rl.affectedReaders(ctx, v.Name, old, relation{plain: &v}); err != nil {
+		next, err := rl.deployedAgain(ctx, old.plain, &v)
+		if err != nil {
+			return edit, err
+		}
+		if readers, err = rl.affectedReaders(ctx, v.Name, old, relation{plain: next}); err != nil {
 			return edit, err
 		}
 		for _, reader := range readers {
-			if err := rl.checkFollows(ctx, reader, &v); err != nil {
+			if err := rl.checkFollows(ctx, reader, next); err != nil {
 				return edit, err
 			}
 		}
 		var change tablecatalog.Change
-		err = change.PutPlainView(v, old.plain)
+		err = change.PutPlainView(*next, old.plain)
 		return tablejob.Edit{Name: v.Name, Store: func() error { return rl.o.Commit(ctx, &change) }}, err
 	})
 	if err != nil {
@@ -114,7 +118,7 @@ func (rl *Relations) checkFollows(ctx context.Context, reader dependent, v *tabl
 	}
 	reason := "it would lose what it made of rows that have expired"
 	if !rl.observer.outlives(reader.def, reader.checkpoint) {
-		trial := &definition{Query: reader.def.Query, Written: reader.def.Written, PrimaryKey: reader.def.PrimaryKey, proposedView: v}
+		trial := &definition{Query: reader.def.Query, Written: reader.def.Written, Dialect: reader.def.Dialect, PrimaryKey: reader.def.PrimaryKey, proposedView: v}
 		_, err := rl.sql.plan(warning.Ignore(ctx), reader.name, trial)
 		if err == nil || tableservice.KindOf(err) != tableservice.Invalid {
 			return err

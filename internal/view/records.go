@@ -37,6 +37,9 @@ type definition struct {
 	Planned    planned           `json:"planned"`
 	// Written is [protocol.View.Written].
 	Written string `json:"written,omitempty"`
+	// Dialect belongs to the SQL workers, and has the settings with which the written query is translated. It is nil if a release
+	// before 0.9.0 has stored the definition.
+	Dialect json.RawMessage `json:"dialect,omitempty"`
 	// FormerSources are those of earlier definitions. Their rows may still be in the replaced table, and in the views that read this one.
 	FormerSources []string `json:"former_sources,omitempty"`
 	// NullKeys makes the plan take a key that allows null in the columns which tell rows apart.
@@ -87,6 +90,8 @@ type planned struct {
 	Lineage *columnLineage `json:"lineage,omitempty"`
 	// PlainViews has the hash of each plain view whose query is part of the program. Sources has their tables.
 	PlainViews map[string]string `json:"plain_views,omitempty"`
+	// IsUnlikeFormer says that the plan was asked to inherit, but that the query's new translation computes the rows otherwise.
+	IsUnlikeFormer bool `json:"unlike_former,omitempty"`
 	// Program belongs to the SQL workers.
 	Program json.RawMessage `json:"program"`
 }

@@ -1,6 +1,7 @@
 package view
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -60,7 +61,8 @@ func (rf *Refills) replaceIfChanged(ctx context.Context, t *tablecatalog.Table, 
 // keep resumes a view, gives it the creator and the text of a definition with the same meaning, and ends a rebuild that has others.
 func (rf *Refills) keep(ctx context.Context, t *tablecatalog.Table, old, d *definition) error {
 	isSame := func(other *definition) bool {
-		return d.hasMeaningOf(other) && d.Written == other.Written && reflect.DeepEqual(d.Creator, other.Creator)
+		hasText := d.Written == other.Written && bytes.Equal(d.Dialect, other.Dialect) && reflect.DeepEqual(d.Planned.Lineage, other.Planned.Lineage)
+		return d.hasMeaningOf(other) && hasText && reflect.DeepEqual(d.Creator, other.Creator)
 	}
 	if _, next := rf.definitions.successor(t); next == nil || !isSame(next) {
 		if err := rf.o.Rebuilds.Abandon(ctx, t.ID, "the view keeps its definition"); err != nil {
@@ -73,6 +75,8 @@ func (rf *Refills) keep(ctx context.Context, t *tablecatalog.Table, old, d *defi
 	old.Paused = false
 	old.Creator = d.Creator
 	old.Written = d.Written
+	old.Dialect = d.Dialect
+	old.Planned.Lineage = d.Planned.Lineage
 	return rf.o.Commit(ctx, old.store())
 }
 

@@ -219,7 +219,7 @@ func (w *worker) rebuild(ctx context.Context, s situation, reason string, nullKe
 	}
 	d := &definition{
 		Query: w.def.Query, PrimaryKey: w.def.PrimaryKey, IntervalMs: w.def.IntervalMs, Creator: w.def.Creator, NullKeys: nullKeys,
-		FormerSources: w.def.allSources(), Written: w.def.Written,
+		FormerSources: w.def.allSources(), Written: w.def.Written, Dialect: w.def.Dialect,
 	}
 	if inherits {
 		d.inheritFrom(w.def)

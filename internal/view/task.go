@@ -9,6 +9,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlpool"
@@ -22,18 +23,25 @@ import (
 type task struct {
 	Op string `json:"op"`
 
-	// For opPlan, whose document is a [planned], and whose schema is the view's.
-	Query      string   `json:"query,omitempty"`
+	// For opPlan, opReview and opVerify; see [definition.withText].
+	Query   string          `json:"query,omitempty"`
+	Written string          `json:"written,omitempty"`
+	Dialect json.RawMessage `json:"dialect,omitempty"`
+
+	// For opTranslate, whose document is a [tableservice.PlainViews].
+	Names []string `json:"names,omitempty"`
+
+	// For opPlan, whose document is a [planned] with the query and the dialect to store, and whose schema is the view's.
 	PrimaryKey []string `json:"primary_key,omitempty"`
 	NullKeys   bool     `json:"null_keys,omitempty"`
-	// InheritedColumns asks for the program of an heir. A star then stands for these columns of each source.
+	// InheritedColumns asks for the program of an heir, and Program is then the former view's. A star then stands for these columns of each source.
 	InheritedColumns map[string][]string `json:"inherited_columns,omitempty"`
 	// AllowsUnions lets a UNION ALL of logs be incremental. The rounds of releases before 0.8.0 would read only its first log.
 	AllowsUnions bool `json:"allows_unions,omitempty"`
 	// ProposedView stands for the stored plain view of its name.
 	ProposedView *tablecatalog.PlainView `json:"proposed_view,omitempty"`
 
-	// For opReview, whose document is a [columnLineage], only Program is set.
+	// For opReview, whose document is a [columnLineage], Program is set too.
 	// For opRound and opVerify. The document of the former is an [outcome], and its rows have a last column that marks deletes.
 	Program json.RawMessage  `json:"program,omitempty"`
 	IsFull  bool             `json:"is_full,omitempty"`
@@ -45,7 +53,7 @@ type task struct {
 	onBegin func() // see [sqlpool.Statement.OnBegin]
 }
 
-const opPlan, opRound, opVerify, opReview = "plan", "round", "verify", "review"
+const opPlan, opRound, opVerify, opReview, opTranslate = "plan", "round", "verify", "review", "translate"
 
 // input is a table that a task reads.
 type input struct {
@@ -136,9 +144,12 @@ func (sw *sqlWorkers) run(ctx context.Context, t task, document any, out *output
 
 // plan completes a definition, with the rights of the session in ctx, and returns the view's columns.
 func (sw *sqlWorkers) plan(ctx context.Context, name string, d *definition) (*arrow.Schema, error) {
-	if d.Written == d.Query || len(d.Written) > maxRewrittenBytes {
+	if len(d.Written) > maxRewrittenBytes {
+		warning.AddAll(ctx, []string{"the text of the query is too long to be kept, so replace the view if a source gets other types"})
 		d.Written = ""
+		d.Dialect = nil
 	}
+	d.setTranslation(d.Query)
 	limit := maxQueryBytes
 	if d.Written != "" {
 		limit = maxRewrittenBytes
@@ -153,11 +164,31 @@ func (sw *sqlWorkers) plan(ctx context.Context, name string, d *definition) (*ar
 		return nil, err
 	}
 	var out output
-	planning := task{Op: opPlan, Query: d.Query, PrimaryKey: d.PrimaryKey, NullKeys: d.NullKeys, InheritedColumns: d.inheritedColumns}
+	planning := d.withText(task{Op: opPlan, PrimaryKey: d.PrimaryKey, NullKeys: d.NullKeys, InheritedColumns: d.inheritedColumns})
 	planning.ProposedView = d.proposedView
 	planning.AllowsUnions = sw.o.Meta.View().Level() >= meta.LevelRelease080
-	if err := sw.run(ctx, planning, &d.Planned, &out); err != nil {
+	if d.inheritedColumns != nil {
+		_, former, err := sw.definitions.lookUp(name)
+		if err != nil {
+			return nil, err
+		}
+		planning.Program = former.Planned.Program
+	}
+	var answer struct {
+		planned
+		Query   string          `json:"query"`
+		Dialect json.RawMessage `json:"dialect"`
+	}
+	if err := sw.run(ctx, planning, &answer, &out); err != nil {
 		return nil, err
+	}
+	if len(answer.Query) > maxRewrittenBytes {
+		return nil, invalid("the query has %d bytes with PostgreSQL's meaning, the limit is %d", len(answer.Query), maxRewrittenBytes)
+	}
+	d.Planned = answer.planned
+	d.setTranslation(answer.Query)
+	if d.Dialect != nil {
+		d.Dialect = answer.Dialect
 	}
 	for _, source := range d.Planned.Sources {
 		if err := sw.o.Authorize(ctx, source, auth.Read); err != nil {

@@ -110,6 +110,9 @@ func (v *Verifier) verifyUpstream(ctx context.Context, reader string, own *defin
 // compare verifies one view at a checkpoint, with the rights of the session in ctx.
 func (v *Verifier) compare(ctx context.Context, t *tablecatalog.Table, d *definition, c checkpoint) (_ *protocol.ViewVerification, err error) {
 	request := task{Op: opVerify, Program: d.Planned.Program, View: new(inputOf(t, nil, c.View, nil)), Sources: map[string]input{}}
+	if v.definitions.replacedSource(d) == "" { // otherwise the text may read other tables than the last round has
+		request = d.withText(request)
+	}
 	sources := map[string]*tablecatalog.Table{}
 	for name, p := range c.Sources {
 		if sources[name], err = v.o.Catalog.ByID(p.Table); err != nil {

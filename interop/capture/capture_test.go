@@ -76,6 +76,11 @@ func TestGeneratedQueriesAnswerAsARealPostgreSQLDoesOrWarn(t *testing.T) {
 	run(t, python("", "postgres_generated.py"))
 }
 
+func TestQueriesThatAreCutIntoViewsAndTablesAnswerAsARealPostgreSQLDoesOrWarn(t *testing.T) {
+	t.Parallel()
+	run(t, python("", "postgres_split.py"))
+}
+
 func TestSQLSeesWholeTransactionsOfTheSource(t *testing.T) {
 	t.Parallel()
 	run(t, python("", "capture_transactions.py"))

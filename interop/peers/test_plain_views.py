@@ -7,6 +7,7 @@ import threading
 import unittest
 import uuid
 from concurrent.futures import ThreadPoolExecutor
+from decimal import Decimal
 from typing import Any
 
 import duckdb
@@ -71,6 +72,60 @@ class PlainViewTest(unittest.TestCase):
         self.sql("reset all")
         self.sql("create table @.wider as select *, 1 as more from @.orders; alter table @.orders replace with @.wider")
         self.assertEqual(self.sql("select * from @.halves where id = 2"), [(2, "Bergen", 7, 3)])
+
+    def test_views_follow_their_text_when_a_column_becomes_a_decimal(self) -> None:
+        self.sql("set postgres_semantics = on; create table @.t (id int primary key, amount int); insert into @.t values (1, 10), (2, 5)")
+        totals = "select sum(amount) as total, sum(amount) / 2 as half from @.each"
+        self.sql(f"create view @.each as select *, amount::numeric as exact from @.t; create view @.plain as {totals}")
+        self.sql(f"create materialized view @.kept as {totals}; create materialized view @.mean as select sum(amount) / count(*) as m from @.t")
+        self.assertEqual(self.sql("select * from @.plain"), [(15, 7)])
+        self.command("table", "alter", "@.t", "--widen", "amount decimal(12, 2)")
+        self.sql("insert into @.t values (3, 0.49); refresh materialized view @.kept; set postgres_semantics = off")
+        for view in "plain", "kept":
+            self.assertEqual(self.sql(f"select * from @.{view}"), [(Decimal("15.49"), Decimal("7.745"))])
+        self.assertEqual(self.db.sql(self.named("select exact from @.each where id = 3")).fetchall(), [(Decimal("0.49"),)])
+        self.assertIn("equals its query", self.command("view", "verify", "@.kept"))
+        self.assertEqual(self.notices, [])
+
+        self.sql("refresh materialized view @.mean")
+        self.assertRegex(self.notices.pop(), "has followed a change of its sources.*is stored as a float")
+        before = self.table_id("@.mean")
+        self.sql("set postgres_semantics = on; create or replace materialized view @.mean as select sum(amount) / count(*) as m from @.t")
+        self.notices.clear()
+        self.sql("select * from @.mean")
+        self.assertEqual((self.notices, self.table_id("@.mean")), ([], before))
+
+    def test_totals_of_expired_rows_follow_a_wider_type_or_stop_their_view(self) -> None:
+        self.sql("set postgres_semantics = on; create table @.log (a int, b int); insert into @.log values (5, 100)")
+        totals = "create or replace materialized view @.totals as select sum(a) as a, sum(b) + 1 as b from @.log"
+        self.sql(f"{totals}; create materialized view @.halves as select sum(a / 2) as a from @.log")
+        self.command("table", "trim", "@.log", "--before", "end", "--execute")
+        for kind in "int64", "decimal(24, 2)":
+            self.command("table", "alter", "@.log", "--widen", f"a {kind}")
+            self.sql("insert into @.log values (3, 10); refresh materialized view @.totals")
+            if kind == "int64":
+                self.assertEqual(self.sql("refresh materialized view @.halves; select a from @.halves"), [(3,)])
+        self.assertEqual(self.sql(f"{totals}; select *, (select count(*) from @.log) from @.totals"), [(11, 121, 2)])
+        self.refused("refresh materialized view @.halves", "allow-loss")
+
+    def test_deploying_the_same_text_again_loses_no_totals_of_expired_rows(self) -> None:
+        self.sql("set postgres_semantics = on; create table @.log (a int); insert into @.log values (5)")
+        query = "select sum(a) as a from @.log"
+        self.sql(f"create view @.staged as {query}; create materialized view @.total as select * from @.staged")
+        self.command("table", "trim", "@.log", "--before", "end", "--execute")
+        self.command("table", "alter", "@.log", "--widen", "a decimal(12, 2)")
+        for statement in f"create or replace view @.staged as {query}", f"create view @.next as {query}; alter table @.staged replace with @.next":
+            self.sql(statement)
+            self.assertIn("keeps the meaning", self.notices.pop())
+        self.sql("insert into @.log values (0.25); refresh materialized view @.total")
+        self.assertEqual(self.sql("select * from @.total, @.staged"), [(Decimal("5.25"), Decimal("0.25"))])
+
+    def test_a_readers_settings_change_no_view_in_silence(self) -> None:
+        self.sql("create table @.t as select timestamptz '2026-03-28 12:00Z' as a, timestamptz '2026-03-29 12:00Z' as b")
+        self.sql("set timezone = 'UTC'; create view @.took as select epoch(b - a) as seconds from @.t; set timezone = 'Europe/Berlin'")
+        self.assertEqual(self.sql("select * from @.took"), [(86400,)])
+        with self.assertWarnsRegex(tidemark.ResultWarning, "other rows with your integer_division"):
+            self.db.sql(self.named("set integer_division = true; from @.took"))
 
     def test_a_replaced_view_never_gives_its_earlier_answer(self) -> None:
         def check(expected: int) -> None:

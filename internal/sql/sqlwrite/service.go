@@ -50,6 +50,8 @@ type Request struct {
 	Query string `json:"query,omitempty"`
 	// Written is that query as a client of PostgreSQL sent it.
 	Written string `json:"written,omitempty"`
+	// Dialect has the settings with which Written was translated. It belongs to the SQL workers.
+	Dialect json.RawMessage `json:"dialect,omitempty"`
 	// Sources and ViewColumns are those of the [tablecatalog.PlainView] that CREATE VIEW stores.
 	Sources     []string        `json:"sources,omitempty"`
 	ViewColumns json.RawMessage `json:"view_columns,omitempty"`

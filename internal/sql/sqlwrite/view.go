@@ -1,7 +1,9 @@
 package sqlwrite
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -14,8 +16,8 @@ import (
 
 // Views manages the views, and checks the caller's rights itself.
 type Views interface {
-	CreateAsWritten(ctx context.Context, spec protocol.ViewSpec, written string) (*protocol.View, error)
-	AlterAsWritten(ctx context.Context, body protocol.AlterView, written string) (*protocol.View, error)
+	CreateAsWritten(ctx context.Context, spec protocol.ViewSpec, written string, dialect json.RawMessage) (*protocol.View, error)
+	AlterAsWritten(ctx context.Context, body protocol.AlterView, written string, dialect json.RawMessage) (*protocol.View, error)
 	Await(context.Context, protocol.Named) (*protocol.View, error)
 	Delete(context.Context, protocol.Named) (struct{}, error)
 	DeleteWithReaders(context.Context, protocol.Named) (struct{}, error)
@@ -65,7 +67,8 @@ func (c *viewCommand) await(named protocol.Named) error {
 	if err != nil {
 		return err
 	}
-	if c.request.Replace && view.Query != c.request.Query {
+	hasText := view.Query == c.request.Query || cmp.Or(view.Written, view.Query) == c.request.Written // which may have another translation
+	if c.request.Replace && !hasText {
 		return tableservice.Errorf(tableservice.Aborted, "the replacement of view %q was cancelled, or another one came between; run it again", named.Name)
 	}
 	c.service.o.Tables.Feeds.Warn(c.ctx, named.Name, nil, "")
@@ -75,7 +78,7 @@ func (c *viewCommand) await(named protocol.Named) error {
 // create returns once the view is filled, so that the next statement finds its rows.
 func (c *viewCommand) create(named protocol.Named) (int64, error) {
 	o := c.service.o
-	_, err := o.Views.CreateAsWritten(c.ctx, protocol.ViewSpec{Name: named.Name, Query: c.request.Query}, c.request.Written)
+	_, err := o.Views.CreateAsWritten(c.ctx, protocol.ViewSpec{Name: named.Name, Query: c.request.Query}, c.request.Written, c.request.Dialect)
 	exists := tableservice.KindOf(err) == tableservice.Exists
 	if exists && c.request.IfNotExists {
 		return 0, nil
@@ -83,7 +86,7 @@ func (c *viewCommand) create(named protocol.Named) (int64, error) {
 	outcome := "The view was created"
 	if exists && c.request.Replace {
 		outcome = "The former view stays until the new one is filled"
-		_, err = o.Views.AlterAsWritten(c.ctx, protocol.AlterView{Named: named, Query: c.request.Query}, c.request.Written)
+		_, err = o.Views.AlterAsWritten(c.ctx, protocol.AlterView{Named: named, Query: c.request.Query}, c.request.Written, c.request.Dialect)
 	}
 	if err != nil {
 		return 0, err

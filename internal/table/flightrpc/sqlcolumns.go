@@ -15,6 +15,8 @@ type SQLColumns struct {
 	Hidden []string `json:"hidden_columns,omitempty"`
 	// Quotients are the columns of a view that are floats only because its query divides. PostgreSQL would have decimals.
 	Quotients []string `json:"quotient_columns,omitempty"`
+	// Retyped are the columns of a view from before release 0.9.0 that would now get PostgreSQL's kind of number, which is another.
+	Retyped []string `json:"retyped_columns,omitempty"`
 	// TextTypes has the text columns that have another type or a collation in the source of a capture.
 	TextTypes texttype.Columns `json:"text_types,omitempty"`
 }

@@ -215,9 +215,9 @@ func TestAccess_EveryFlightCallRefusesAnonymousAndRightlessClients(t *testing.T)
 	// An ingestion whose topic or table the caller may not describe is not found, which the console's tests check.
 	require.ElementsMatch(t, []string{
 		protocol.ActionListDatabases, protocol.ActionListTables, protocol.ActionListIngestions, protocol.ActionListViews,
-		"list_nodes",                                         // as Kafka's Metadata does
-		protocol.ActionCaptureOffsets,                        // for no table; see below
-		"describe_tables", "find_tables", "list_plain_views", // they leave out what the caller may not describe
+		"list_nodes",                                                                  // as Kafka's Metadata does
+		protocol.ActionCaptureOffsets,                                                 // for no table; see below
+		"describe_tables", "find_tables", "list_plain_views", "translate_plain_views", // they leave out what the caller may not describe
 		protocol.ActionRebuildIngestion, protocol.ActionCheckIngestionRebuild,
 		protocol.ActionDescribeIngestion, protocol.ActionPauseIngestion, protocol.ActionResumeIngestion, protocol.ActionDeleteIngestion,
 		protocol.ActionAlterIngestion, protocol.ActionReplayIngestion, protocol.ActionAcceptIngestion,

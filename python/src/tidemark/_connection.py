@@ -87,6 +87,8 @@ class Description:
     delete_warnings: Sequence[str] = ()
     hidden_columns: Sequence[str] = ()  # those of a view or a capture that SQL shows only where they are named
     quotient_columns: Sequence[str] = ()  # those of a view that are floats only because its query divides
+    retyped_columns: Sequence[str] = ()  # those of an earlier release's view that a new one would give another kind of number
+    duckdb_types: Document = field(default_factory=dict)  # of the columns of a plain view, since Arrow does not tell all apart
     text_types: Document = field(default_factory=dict)  # of the text columns that have another type or a collation in PostgreSQL
 
     @property
@@ -309,6 +311,7 @@ class Connection:
             placements=table["buckets"],
             topic_id=table.get("topic_id", ""),
             hidden_columns=table.get("hidden_columns", ()),
+            retyped_columns=table.get("retyped_columns", ()),
             quotient_columns=table.get("quotient_columns", ()),
             text_types=table.get("text_types", {}),
             predecessors=table.get("predecessors", ()),

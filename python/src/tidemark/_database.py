@@ -19,7 +19,7 @@ from ._capture import Captures
 from ._columns import convert, from_values, without_float16
 from ._connection import Connection, Description, Document, command, encode_schema
 from ._draft import check_first_rows
-from ._errors import AlreadyExistsError, InvalidError, NotFoundError, UnavailableError
+from ._errors import AbortedError, AlreadyExistsError, InvalidError, NotFoundError, UnavailableError
 from ._follow import Follower
 from ._frames import gather, to_reader
 from ._lake import Lakes
@@ -111,7 +111,13 @@ class Database:
         self._connection = connection
         self._progress = progress
         self._engine = Engine(
-            self._sql_tables, self._plain_views, self._find_tables, self._open, Lakes(connection), store=partial(store, connection)
+            self._sql_tables,
+            self._plain_views,
+            self._find_tables,
+            self._open,
+            self._translated_views,
+            Lakes(connection),
+            store=partial(store, connection),
         )
         self._writers = WriterPool(connection)
 
@@ -262,6 +268,21 @@ class Database:
             if "unknown action" in str(error):  # a server before release 0.8.0
                 return {}
             raise
+
+    def _translated_views(self, views: PlainViews, _: object) -> PlainViews:
+        """Has a SQL worker of the server translate some plain views for the present types of their sources."""
+        try:
+            current = views_of(self._connection.action("translate_plain_views", names=list(views))["views"])
+        except InvalidError as error:
+            if "unknown action" in str(error):  # a server before release 0.9.0
+                return views
+            if "views need" not in str(error):
+                raise
+            warn(f"the views {', '.join(views)} could not be checked against their written queries: {error}")
+            return views
+        if any(name not in current or current[name].sources != view.sources for name, view in views.items()):
+            raise AbortedError("a view was replaced while the statement began; run it again")
+        return {name: current[name] for name in views}
 
     def _find_tables(self, names: set[str], check: list[str], small_rows: int | None = None) -> Tables:
         try:

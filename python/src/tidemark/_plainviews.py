@@ -1,5 +1,7 @@
 """The server's plain views, which are stored queries: finds those that a statement reads, and puts them in the place of their names."""
 
+import hashlib
+import json
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import lru_cache
@@ -39,9 +41,23 @@ class PlainView:
     def statement(self) -> Statement:
         return _checked(self.name, self.document["query"], tuple(self.sources))
 
+    @property
+    def columns(self) -> Document:
+        """What a SQL worker has found when it translated the view; see `translated` in the server's code."""
+        return self.document.get("columns") or {}
+
+    @property
+    def caveats(self) -> list[str]:
+        """Each continues a sentence about the view."""
+        return list(self.columns.get("caveats", ()))
+
+    def fits(self, sources: Mapping[str, Description]) -> bool:
+        """Reports whether the view was translated for the types of some sources. Releases before 0.9.0 did not record those."""
+        return "digest" in self.columns and self.columns["digest"] == types_digest(sources, self.columns["read"])
+
     def description(self) -> Description:
-        """Describes the columns as they were when the view was stored."""
-        columns = self.document.get("columns", {})
+        """Describes the columns as they were when the view was translated."""
+        columns = self.columns
         return Description(
             name=self.name,
             id=0,
@@ -51,12 +67,31 @@ class PlainView:
             placements=[],
             topic_id="",
             quotient_columns=columns.get("quotients", ()),
+            retyped_columns=columns.get("retyped", ()),
+            duckdb_types=columns.get("types", {}),
             text_types=columns.get("text_types", {}),
         )
 
 
 PlainViews = Mapping[str, PlainView]
 """By their full names."""
+
+
+def types_digest(sources: Mapping[str, Description], columns: Mapping[str, Sequence[str]]) -> str:
+    """Stands for all that a translation may depend on in some columns of each source."""
+    facts = []
+    for name, source in sorted(sources.items()):
+        wanted = set(columns[name])
+        for each in (each for each in source.schema if each.name in wanted):
+            marks = [each.name in names for names in (source.hidden_columns, source.quotient_columns, source.retyped_columns)]
+            kinds = [source.duckdb_types.get(each.name) or str(each.type), source.text_types.get(each.name)]
+            facts.append([name, each.name, kinds, marks])
+    return hashlib.sha256(json.dumps(facts, sort_keys=True).encode()).hexdigest()[:32]
+
+
+def misfit(name: str, error: Exception) -> InvalidError:
+    reason = str(error).partition("\n\nLINE ")[0]
+    return InvalidError(f"view {name} no longer fits its sources; replace it. {reason}")
 
 
 def views_of(documents: Iterable[Document]) -> dict[str, PlainView]:

@@ -9,7 +9,7 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from difflib import get_close_matches
-from functools import partial
+from functools import cache, partial
 from typing import TYPE_CHECKING, Any
 
 import pyarrow as pa
@@ -19,7 +19,7 @@ from ._constants import check_constants
 from ._errors import Error, InvalidError
 from ._lake import Lakes
 from ._optional import is_instance
-from ._plainviews import PlainView, PlainViews, named_views, with_sources
+from ._plainviews import PlainView, PlainViews, misfit, named_views, with_sources
 from ._pushdown import quote_name, quote_text
 from ._scan import Source
 from ._sqlcollations import CollationCheck
@@ -32,7 +32,7 @@ from ._sqlscan import register_handle, select_counted, select_nulls, select_plan
 from ._sqltables import Tables, full_name, plain_names
 from ._sqltarget import CREATE, CREATE_PLAIN_VIEW, CREATE_VIEW, DELETE, VIEW_COMMANDS, resolve, target_of
 from ._sqltypes import cut_nanoseconds, is_duckdb_1
-from ._sqlview import standalone_query, with_column_names
+from ._sqlview import changed_settings, standalone_query, with_column_names
 from ._sqlwarnings import TextOrder, ordered_names, reads, server_warnings
 from ._sqlwrite import Write
 from ._statement import Statement, split
@@ -46,6 +46,8 @@ _CUT_ACCEPTED = """set variable "cut_nanoseconds" = 'true'::boolean"""  # as _se
 _NEWEST_ROWS = """set variable "whole_transactions" = 'false'::boolean"""
 _TRANSACTION_WORDS = {"begin": True, "start": True, "commit": False, "end": False, "rollback": False, "abort": False}
 _MISSING_TABLE = re.compile(r"Table with name (.*?) does not exist")
+
+_Opener = Callable[[str], tuple[Description, Source]]  # takes a name without the default database
 
 
 def _mentions(query: str, name: str) -> bool:
@@ -88,6 +90,7 @@ class Engine:
         list_views: Callable[[set[str] | None], PlainViews],
         find_tables: Callable[[set[str], list[str]], Tables],
         open_table: Callable[[str], tuple[Description, Source]],
+        translate_views: Callable[[PlainViews, Callable[[str], Description]], PlainViews],
         lakes: Lakes,
         can_warn: bool = True,
         store: Callable[[Document, Rows], int] | None = None,
@@ -95,6 +98,7 @@ class Engine:
         """Unless the user would see a warning, a value that DuckDB cannot hold is an error.
 
         find_tables takes the names to ask for and to check. store carries out a statement that writes, and returns the number of its rows.
+        translate_views takes plain views, each after its sources, and what describes a table. It returns them for the present types.
         """
         self.reads_postgres = False  # the statements come from a client of PostgreSQL
         self._store = store
@@ -104,6 +108,7 @@ class Engine:
         self._list_views = list_views
         self._find_tables = find_tables
         self._open_table = open_table
+        self._translate_views = translate_views
         self._lock = threading.Lock()  # for the fields below; concurrent changes of DuckDB's catalog conflict too
         self._root: duckdb.DuckDBPyConnection | None = None
         self._attached: set[str] = set()  # the tables that have views
@@ -197,9 +202,39 @@ class Engine:
 
     def describe(self, name: str, tables: Tables) -> Description:
         """Takes the full name of a table, a topic or a plain view."""
-        if name in tables.views:
-            return tables.views[name].description()
-        return (tables.opened.get(name.removeprefix("default.")) or self._open_table(name))[0]
+        opener = self._opener(tables)
+        if name not in tables.views:
+            return opener(name.removeprefix("default."))[0]
+        with suppress(Error):  # only a statement that reads the view must fail
+            known = {source for view in tables.views.values() for source in view.sources}
+            return self._current_views(with_sources([name], tables.views, known), opener)[name].description()
+        return tables.views[name].description()
+
+    def _opener(self, tables: Tables) -> _Opener:
+        """Opens each table once, so that a statement reads it with the types for which its views were translated."""
+        return cache(lambda name: tables.opened.get(name) or self._open_table(name))
+
+    def _current_views(self, views: PlainViews, opener: _Opener) -> PlainViews:
+        """Takes a result of `with_sources`."""
+
+        def describe(name: str) -> Description:
+            return views[name].description() if name in views else opener(name.removeprefix("default."))[0]
+
+        if all(view.fits({name: describe(name) for name in view.sources}) for view in views.values()):
+            return views
+        return self._translate_views(views, describe)
+
+    def _warn_of_views(self, cursor: "duckdb.DuckDBPyConnection", views: PlainViews) -> None:
+        """The cursor has the reader's settings. A client of PostgreSQL can change only the time zone."""
+        of_postgres = [name for name, view in views.items() if view.columns.get("dialect")]
+        if of_postgres and not self.reads_postgres and (settings := changed_settings(cursor)):
+            warn(f"view {of_postgres[0]} was written in PostgreSQL's dialect, and may give other rows with your {' and '.join(settings)}")
+        has_zone = self.reads_postgres and any("TimeZone" in setting for setting in self._settings)
+        for name, view in views.items():
+            for caveat in view.caveats:
+                warn(f"view {name} {caveat}. Run its CREATE OR REPLACE VIEW again")
+            if has_zone and view.columns.get("assumes_utc"):
+                warn(f"view {name} was stored by an earlier release, and outside UTC subtracts times otherwise than PostgreSQL; replace it")
 
     def search_path(self) -> list[str]:
         with self._lock:
@@ -292,7 +327,8 @@ class Engine:
         """
         with self._lock:
             statements = _with_definitions(statement, self._definitions)
-        views = self._views_read(statements, tables, frames)
+        opener = self._opener(tables)
+        views = self._current_views(self._views_read(statements, tables, frames), opener)
         statements += [view.statement for view in views.values()]
         with self._lock:
             text = "\n".join([*(each.text for each in statements), *self._settings])
@@ -316,7 +352,7 @@ class Engine:
         is_counted = len(statements) == 1 and statement.is_bare_count()  # by the server, without reading a file
         sources: list[tuple[Source, str | None]] = []  # each with the query for its copy
         plans = []
-        opened = {name: tables.opened.get(name) or self._open_table(name) for name in _without_namesakes(listed, statements)}
+        opened = {name: opener(name) for name in _without_namesakes(listed, statements)}
         are_found = opened.keys() <= tables.opened.keys()  # by one call, so their offsets belong together
         captured: Document = {}
         if has_rows and not reads_newest:
@@ -364,6 +400,7 @@ class Engine:
                 collations.unscanned[table.name] = select
             cursor.execute(f"SET VARIABLE {quote_name(registered)} = ?", [_without(select, hidden)])
         self._lakes.hold(cursor, plans)
+        others = self._listed_views(tables, listed, opener if computes_names else None) if needs_all else {}
         with self._lock:
             self._detach_views(cursor, tables)
             # The view of a copy needs no call to the server, so it must go if the statement could reach it unchecked.
@@ -384,12 +421,14 @@ class Engine:
                 self._attached.add(source.name)
             for plain in views.values():
                 self._attach_view(cursor, plain)
-            if needs_all:
-                self._attach_listed_views(cursor, tables, set(views))
+            for plain in (view for name, view in others.items() if name not in views):
+                with suppress(Error, sys.modules["duckdb"].Error):  # DuckDB cannot list a view that it cannot plan
+                    self._attach_view(cursor, plain)
             if "information_schema" in statement.words:
                 create_information_schema(cursor)
             for setting in self._settings:
                 cursor.execute(setting)
+        self._warn_of_views(cursor, views)
         for name, frame in frames.items():
             if isinstance(frame, Table):
                 register_handle(cursor, name, frame._source, report_cut, may_join)
@@ -405,17 +444,17 @@ class Engine:
             for name in self._names_of_view(view.name):
                 cursor.execute(f"CREATE OR REPLACE VIEW {name} AS {view.statement.text}")
         except sys.modules["duckdb"].BinderException as error:
-            reason = str(error).partition("\n\nLINE ")[0]
-            raise InvalidError(f"view {view.name} no longer fits its sources; replace it. {reason}") from None
+            raise misfit(view.name, error) from None
 
-    def _attach_listed_views(self, cursor: "duckdb.DuckDBPyConnection", tables: Tables, done: set[str]) -> None:
-        """Needs the lock. DuckDB cannot list a view that it cannot plan, so such a one is left out."""
+    def _listed_views(self, tables: Tables, listed: list[str], opener: _Opener | None) -> PlainViews:
+        """Returns those whose sources exist, each after its own. Without an opener they are only listed, and need not be current."""
+        found: dict[str, PlainView] = {}
+        known = set(map(full_name, listed))
         for name in tables.views:
-            with suppress(Error, sys.modules["duckdb"].Error):
-                for view in with_sources([name], tables.views, self._attached).values():
-                    if view.name not in done:
-                        done.add(view.name)
-                        self._attach_view(cursor, view)
+            with suppress(Error):
+                views = with_sources([name], tables.views, known)
+                found |= self._current_views(views, opener) if opener else views
+        return found
 
     def _detach_views(self, cursor: "duckdb.DuckDBPyConnection", tables: Tables) -> None:
         """Needs the lock. Drops the plain views that a statement could reach, and that the server no longer shows."""

@@ -8,6 +8,7 @@ from dataclasses import replace
 import pyarrow as pa
 import pyarrow.compute as pc
 
+from ._columns import without_float16
 from ._expression import Call, Column, Node, conjunction_without
 from ._pushdown import quote_name, quote_text
 from ._scan import Source
@@ -37,6 +38,11 @@ def readable(source: Source) -> Source:
     """Returns a source with types that DuckDB reads, and without the columns that have no such type."""
     fields = [readable_field(field) for field in source.schema if not _has(field.type, _is_too_wide)]
     return replace(source, schema=pa.schema(fields, source.schema.metadata))
+
+
+def readable_schema(schema: pa.Schema) -> pa.Schema:
+    """Returns the columns that SQL shows of a table. One that is too wide is a float, as in `select_list`."""
+    return pa.schema(each.with_type(pa.float64()) if _has(each.type, _is_too_wide) else readable_field(without_float16(each)) for each in schema)
 
 
 def select_list(schema: pa.Schema) -> list[str] | None:

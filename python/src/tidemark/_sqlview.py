@@ -1,6 +1,7 @@
 """Makes the query of CREATE MATERIALIZED VIEW mean to the server what it means in its session, or refuses it."""
 
 from collections.abc import Collection
+from functools import cache
 from typing import TYPE_CHECKING
 
 from ._errors import InvalidError
@@ -34,6 +35,19 @@ _REFUSED_SETTINGS = (
     "scalar_subquery_error_on_multiple_rows",
 )
 _SETTINGS = "SELECT name, value FROM duckdb_settings() WHERE list_contains(string_split($1, ' '), name)"
+_OF_MEANING = ("integer_division", "default_order", "default_null_order", "default_collation")  # which PostgreSQL does not have
+_THEIR_VALUES = "SELECT " + ", ".join(f"current_setting('{name}')" for name in _OF_MEANING)
+
+
+def changed_settings(cursor: "duckdb.DuckDBPyConnection") -> list[str]:
+    """Returns those that would change what a query in PostgreSQL's dialect means."""
+    values = zip(_OF_MEANING, cursor.execute(_THEIR_VALUES).fetchall()[0], _usual_values(), strict=False)
+    return [name for name, value, usual in values if value != usual]
+
+
+@cache
+def _usual_values() -> tuple[object, ...]:
+    return tuple(evaluate(f"{_THEIR_VALUES} WHERE $1 = ''", "")[0])
 
 
 def with_quoted_at(statement: Statement) -> Statement:

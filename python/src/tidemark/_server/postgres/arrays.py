@@ -8,7 +8,7 @@ from ..._node import Node
 from ..._syntax import VARIABLE
 from ..._tree import Tree, type_of_cast
 from .functions import steps
-from .numbers import DECIMAL, WHOLE_NUMBERS
+from .numbers import DECIMAL, WHOLE_NUMBERS, is_cast_to_text
 from .session import Session
 
 _DIFFERENCE = "the text of an array is [1, 2] here, and {1,2} in PostgreSQL"
@@ -24,7 +24,7 @@ _IN_BRACES = steps(
 
 
 def print_arrays(tree: Tree, session: Session) -> None:
-    casts = [node for node in tree.nodes if _is_cast_to_text(node) and not _reads_brackets(tree.parent(node))]
+    casts = [node for node in tree.nodes if is_cast_to_text(node) and not _reads_brackets(tree.parent(node))]
     if not casts or session.objects.has_tables or not _may_have_lists(tree, session):
         return
     type_of = tree.types(node.child for node in casts)
@@ -36,10 +36,6 @@ def print_arrays(tree: Tree, session: Session) -> None:
             session.notices.add(f"{_DIFFERENCE}; to choose its form, use array_to_string")
         elif session.follows(_DIFFERENCE):
             tree.replace(node, _IN_BRACES, node.child)
-
-
-def _is_cast_to_text(node: Node) -> bool:
-    return node.kind == "CAST" and node.child.kind != "CONSTANT" and "".join(type_of_cast(node)) in ("VARCHAR", "TEXT")
 
 
 def _reads_brackets(node: Node) -> bool:

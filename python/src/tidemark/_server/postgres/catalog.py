@@ -71,7 +71,7 @@ class Relation:
 class Catalog:
     """An OID is a hash of a name, so it is the same for every statement, user and node, unless two collide."""
 
-    def __init__(self, session: Row, cursor: duckdb.DuckDBPyConnection, known: KnownTables) -> None:
+    def __init__(self, session: Row, cursor: duckdb.DuckDBPyConnection, known: KnownTables | None) -> None:
         self.session = session
         self.user: str = session["user"]
         self.path: list[str] = session["schemas"]
@@ -88,7 +88,7 @@ class Catalog:
 
     @cached_property
     def _known(self) -> KnownTables:
-        assert self._told  # which refuses a statement that the server has not taken for one on the catalog
+        assert self._told and self._last_known  # which refuses a statement that the server has not taken for one on the catalog
         self._last_known.refresh((self.user, self.path))
         return self._last_known
 

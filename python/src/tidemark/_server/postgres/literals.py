@@ -2,7 +2,10 @@
 
 import re
 
+import pyarrow as pa
+
 from ..._constants import _decimals
+from ..._lineage import Stored
 from ..._node import Node
 from ..._sqltypes import MAX_DIGITS, is_duckdb_1
 from ..._tree import TEXT, UNTYPED, Tree, is_untyped, type_of_cast
@@ -48,13 +51,51 @@ def _in_array(tree: Tree, session: Session, node: Node) -> None:
 
 def type_constants(tree: Tree, session: Session) -> None:
     """The columns of VALUES and UNION come first, since they give other expressions their types."""
-    _constants(tree, [column for node in tree.nodes for column in _columns_of(node)])
-    _constants(tree, list(map(_peers, tree.nodes)))
+    columns = [column for node in tree.nodes for column in _columns_of(node)]
+    _constants(tree, [group for group in columns if _may_lose(*group)])
+    groups = list(map(_peers, tree.nodes))
+    _constants(tree, [group for group in groups if _may_lose(*group)])
+    merged = [(peers, True) for peers, is_merged in columns + groups if is_merged and sum(each.kind != "CONSTANT" for each in peers) > 1]
+    unions = [node for node in tree.nodes if node.type == "SET_OPERATION_NODE"]
+    if (merged or unions) and _may_have_several_scales(tree, session):
+        for _ in merged:  # a value that has got more decimals may be merged again
+            tree.find_nodes()
+            if not _constants(tree, merged):
+                break
+        _warn_of_rounded_stars(tree, session, unions)
 
 
-def _constants(tree: Tree, groups: list[_Peers]) -> None:
-    """DuckDB gives a constant in quotes, as an untyped parameter is, the type beside it, and drops what does not fit."""
-    groups = [group for group in groups if _may_lose(*group)]
+def _may_have_several_scales(tree: Tree, session: Session) -> bool:
+    """Spares most statements the plan that tells the types. An exact quotient has more decimals than the amounts beside it."""
+    columns = (column.type for table in session.described().values() for column in table.schema)
+    has_quotient = session.follows_postgres and session.stores_result and "/" in tree.statement.words
+    return has_quotient or len({kind.scale for kind in columns if pa.types.is_decimal(kind)}) > 1
+
+
+def _warn_of_rounded_stars(tree: Tree, session: Session, unions: list[Node]) -> None:
+    """A column that a * stands for cannot get a cast."""
+    tree.find_nodes()
+    lineage = session.lineage(tree)
+    outputs = [output for node in unions if len(_rows_of(node)) < len(node.branches) for output in lineage.outputs(node)]
+    type_of = tree.types(each for output in outputs for each in output.sources if isinstance(each, Node) and each.kind != "CONSTANT")
+    for output in outputs:
+        sizes = []
+        for each in output.sources:
+            if isinstance(each, Stored):
+                kind = session.described()[each.table].schema.field(each.column).type
+                sizes += [(kind.precision, kind.scale)] if pa.types.is_decimal(kind) else []
+            elif each.kind != "CONSTANT" and (match := DECIMAL.fullmatch(type_of(each) or "")):
+                sizes.append((int(match[1]), int(match[2])))
+        if sizes and max(digits - scale for digits, scale in sizes) + max(scale for _, scale in sizes) > MAX_DIGITS:
+            session.notices.add(f'the queries of a UNION give "{output.name}" different decimals, so some are rounded; name the columns in place of *')
+
+
+def _constants(tree: Tree, groups: list[_Peers]) -> bool:
+    """DuckDB gives a constant in quotes, as an untyped parameter is, the type beside it, and drops what does not fit.
+
+    Reports whether a decimal has got another scale.
+    """
+    has_cast = False
     type_of = tree.types(peer for peers, _ in groups for peer in peers)
     for peers, is_merged in groups:
         kinds = [type_of(peer) or "" for peer in peers]
@@ -73,6 +114,8 @@ def _constants(tree: Tree, groups: list[_Peers]) -> None:
             if is_merged and is_exact and match and whole_digits + max(scales) > MAX_DIGITS:
                 # DuckDB would keep all digits before the point, and round the others' decimals.
                 tree.replace(peer, f"CAST($1 AS DECIMAL({MAX_DIGITS}, {max(scales)}))", peer)
+                has_cast = True
+    return has_cast
 
 
 def _instant(tree: Tree, node: Node, instant: re.Match[str], beside: set[str]) -> None:

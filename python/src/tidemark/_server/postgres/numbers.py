@@ -1,19 +1,22 @@
-"""The passes for the types of numbers, and for the division of integers."""
+"""The passes for the types of numbers, and for their text."""
 
 import re
 
+import pyarrow as pa
+
 from ..._node import Node
 from ..._sqltypes import MAX_DIGITS
-from ..._tree import TEXT, UNTYPED, Tree, is_untyped, type_of_cast, verb_of
+from ..._tree import TEXT, Tree, is_untyped, type_of_cast, verb_of
 from .constants import exact_number
 from .session import Session
 
 # The listener calls these smallint or integer, and the next bigint. The others are numeric, which has no integer division.
-_SMALL_INTEGERS = {"TINYINT", "SMALLINT", "INTEGER", "UTINYINT", "USMALLINT"}
-INTEGERS = {*_SMALL_INTEGERS, "UINTEGER", "BIGINT"}
+SMALL_INTEGERS = {"TINYINT", "SMALLINT", "INTEGER", "UTINYINT", "USMALLINT"}
+INTEGERS = {*SMALL_INTEGERS, "UINTEGER", "BIGINT"}
 WHOLE_NUMBERS = {*INTEGERS, "UBIGINT", "HUGEINT"}
 DECIMAL = re.compile(r"DECIMAL\((\d+), ?(\d+)\)")
 _NUMERIC_SCALE = 18  # of a float or text that is cast to numeric
+_MAKES_FLOATS = re.compile(r"date_part|extract|float[48]?|double|real|floor|ceil(ing)?|round|trunc|sign|pow(er)?|percentile_cont")
 
 
 def bare_casts(tree: Tree, name: str) -> list[tuple[Node, str]]:
@@ -63,41 +66,27 @@ def _as_numeric(given: str, is_rounded: bool) -> str:
     return f"CASE WHEN {is_cut} THEN error({reason}) ELSE {cast} END"
 
 
-def divide_integers(tree: Tree, session: Session) -> None:
-    divisions = [node for node in tree.calls("/") if len(node.arguments) == 2]
-    if not divisions:
+def print_floats(tree: Tree, session: Session) -> None:
+    """DuckDB writes the float 2026 as 2026.0. It matters because date_part gives floats, of which queries make labels and keys."""
+    if not session.follows_postgres or session.objects.has_tables:
         return
-    integers = INTEGERS
-    sums = [node for node in tree.calls("sum") if len(node.arguments) == 1]
-    type_of = tree.types(node.arguments[0] for node in sums)
-    small_sums = [node for node in sums if type_of(node.arguments[0]) in _SMALL_INTEGERS]
-    if session.follows_postgres:  # these get PostgreSQL's types, which decide how they are divided
-        for node in small_sums:
-            tree.replace(node, "CAST($1 AS BIGINT)", node)
-        for node in tree.calls("date_part"):
-            tree.replace(node, "CAST($1 AS DOUBLE)", node)
-    elif small_sums:
-        integers = integers | {"HUGEINT"}
+    values = [node.child for node in tree.nodes if is_cast_to_text(node)]
+    values += [each for node in tree.calls("||", "concat", "concat_ws") for each in node.arguments if each.kind not in ("CONSTANT", "STAR")]
+    if not values or not _may_have_floats(tree, session):
+        return
+    type_of = tree.types(values)
+    for value in {id(each): each for each in values if type_of(each) in ("FLOAT", "DOUBLE")}.values():
+        tree.replace(value, r"regexp_replace(CAST($1 AS VARCHAR), '\.0$', '')", value)
 
-    def is_integer(operand: Node) -> bool:
-        kind = type_of(operand)
-        if kind == TEXT:
-            return (operand.text or "").strip().lstrip("+-").isdigit()
-        if session.follows_postgres:
-            return kind in integers or kind in (None, UNTYPED)  # // also divides floats
-        return kind in integers or id(operand) in session.parameters.whole_numbers
 
-    while divisions:  # a quotient that has become an integer may be divided again
-        type_of = tree.types(operand for node in divisions for operand in node.arguments)
-        found = [node for node in divisions if all(map(is_integer, node.arguments))]
-        if not found or not session.follows(
-            "/ of two integers keeps the fraction here, and drops it in PostgreSQL"
-        ):
-            return
-        for node in found:
-            left, right = node.arguments
-            for one, other in (left, right), (right, left):
-                if one.kind == "PARAMETER" and type_of(other) in integers:  # DuckDB would not infer that
-                    tree.replace(one, "CAST($1 AS BIGINT)", one)
-            tree.replace(node, "$1 // $2", left, right)
-        divisions = [node for node in divisions if node.function == "/"]
+def is_cast_to_text(node: Node) -> bool:
+    return node.kind == "CAST" and node.child.kind != "CONSTANT" and "".join(type_of_cast(node)) in ("VARCHAR", "TEXT")
+
+
+def _may_have_floats(tree: Tree, session: Session) -> bool:
+    """Spares most statements the plan that tells the types."""
+    words = set(tree.statement.words)
+    if any(map(_MAKES_FLOATS.fullmatch, words)):
+        return True
+    columns = (column for table in session.described().values() for column in table.schema)
+    return any(pa.types.is_floating(column.type) and column.name.lower() in words for column in columns)

@@ -10,12 +10,13 @@ from ..._tree import Tree
 from .arrays import print_arrays
 from .calls import bin_times, expand_series, match_patterns, subtract_instants, supply_functions
 from .dialect import resolve_catalog
+from .integers import divide_integers
 from .jsonb import contain_json, index_scalars, read_json
 from .literals import read_arrays_and_bytes, type_constants
 from .names import name_columns
-from .numbers import cast_floats, cast_numerics, divide_integers
+from .numbers import cast_floats, cast_numerics, print_floats
 from .orders import place_nulls
-from .quotients import round_quotients, warn_of_stored_quotients
+from .quotients import round_quotients, store_quotients, warn_of_retyped_columns, warn_of_stored_quotients
 from .rows import compare_rows
 from .session import Session
 
@@ -44,10 +45,14 @@ _NEEDS: dict[Pass, list[Pass]] = {
     contain_json: [bin_times],
     print_arrays: [contain_json],
     warn_of_stored_quotients: [supply_functions],  # which makes a cast of to_char
-    divide_integers: [print_arrays, warn_of_stored_quotients],  # which need not look at the casts that are added from here on
-    round_quotients: [divide_integers],  # which leaves the divisions that have fractions
+    warn_of_retyped_columns: [bind_parameters],
+    # These need not look at the casts that are added from here on.
+    divide_integers: [print_arrays, warn_of_stored_quotients, warn_of_retyped_columns],
+    print_floats: [divide_integers],  # which makes floats of some integers
+    round_quotients: [print_floats],  # from here on, the divisions have fractions, and some casts to text are not the user's
     cast_numerics: [round_quotients],  # which makes decimals of some of their operands
-    type_constants: [cast_numerics],  # which decides the scale beside a constant
+    store_quotients: [cast_numerics],  # which makes decimals of floats and text
+    type_constants: [store_quotients],  # which decides the scale beside a constant
     subtract_instants: [type_constants],
     place_nulls: [subtract_instants],  # it is the last, because the session keeps some of the nodes
 }

@@ -19,7 +19,7 @@ from ..._sqlview import with_column_names
 from ..._statement import Statement, split
 from ..._tree import type_name
 from ..._warnings import warn
-from ..worker.plainviews import POSTGRES_TYPE
+from ..worker.plainviews import POSTGRES_TYPE, PlainViewWrite
 from ..worker.query import Query
 from . import orders
 from .catalog import Catalog
@@ -96,10 +96,21 @@ class PostgresQuery(Query):
         return schema, watched()
 
     def run_write(self, values: pa.Table | None) -> tuple[Document, Rows]:
+        sent = target_of(Statement(self._as_sent))
+        if sent is None or sent.command not in (CREATE_VIEW, CREATE_PLAIN_VIEW):
+            return super().run_write(values)
+        written = with_column_names(sent.rest, sent.path[-1], sent.columns)
+        dialect: Document | None = {SETTING: self._settings[SETTING] == "on", "search_path": self._objects.catalog.path}
+        if self._parameters:  # the text lacks their values, so it cannot be translated again
+            dialect = None
+        if isinstance(self.write, PlainViewWrite):
+            self.write.written = written
+            self.write.dialect = dialect
+            return super().run_write(values)
         request, rows = super().run_write(values)
-        if request["command"] in (CREATE_VIEW, CREATE_PLAIN_VIEW) and (sent := target_of(Statement(self._as_sent))):
-            settings = "".join(f"{each.text.strip()};\n" for each in split(request["query"])[:-1])
-            request["written"] = settings + with_column_names(sent.rest, sent.path[-1], sent.columns)
+        request["written"] = "".join(f"{each.text.strip()};\n" for each in split(request["query"])[:-1]) + written
+        if dialect:
+            request["dialect"] = dialect | {"search_path": []}  # which a materialized view refuses to depend on
         return request, rows
 
     def schema(self, values: pa.Table | None) -> pa.Schema:

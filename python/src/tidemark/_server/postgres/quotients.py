@@ -1,4 +1,4 @@
-"""The passes for quotients and averages of decimals that are rounded or compared. As floats, half a cent could go either way."""
+"""The passes for quotients and averages of decimals that are rounded, compared or stored. As floats, half a cent could go either way."""
 
 import re
 from collections.abc import Collection, Sequence
@@ -11,17 +11,22 @@ from ..formulas import OF_FLOATS, QUOTIENTS, Formula, is_quotient
 from . import decimals
 from .constants import exact_number
 from .numbers import DECIMAL, INTEGERS, WHOLE_NUMBERS, bare_casts
-from .session import Session
+from .session import SETTING, Session
 
 _DIFFERENCE = "a quotient or average of decimals is a float here, so it may be rounded the other way than in PostgreSQL"
 _COMPARED = (
     "a quotient of decimals is a float here, so it may compare as larger or smaller than a number that it equals in PostgreSQL; "
     "round it, or multiply the other side"
 )
+_STORED = (
+    "{} is stored as a float, where PostgreSQL has an exact numeric; round it, or cast it to numeric(P, S), or to float8 if a float will do"
+)
+_STATISTICS = ("stddev", "stddev_pop", "stddev_samp", "variance", "var_pop", "var_samp")
 _BOUNDARIES = {"round": 0.5, "trunc": 0, "floor": 0, "ceil": 0, "ceiling": 0}
 _ROUNDING_TYPES = re.compile(r"DEC(IMAL)?|NUMERIC|(TINY|SMALL|BIG|HUGE)?INT(EGER|[248])?")
 _MAX_SCALE = 29  # which leaves nine digits before the point
 _MAX_RECIPROCAL_SCALE = 4
+_MAX_STORED_RECIPROCAL_SCALE = 9  # any other quotient has 24 decimals, which leave a later product few digits
 
 
 @dataclass(frozen=True)
@@ -36,6 +41,32 @@ class _Exact:
 def round_quotients(tree: Tree, session: Session) -> None:
     if tree.calls(*QUOTIENTS):
         _Roundings(tree, session).apply()
+
+
+def store_quotients(tree: Tree, session: Session) -> None:
+    if session.stores_result and tree.calls(*QUOTIENTS, *OF_FLOATS, *_STATISTICS):
+        for name in _Roundings(tree, session).store():
+            session.notices.add(_STORED.format(f'column "{name}"' if name else "a column"))
+
+
+def warn_of_retyped_columns(tree: Tree, session: Session) -> None:
+    """An integer matters once it is divided, and a float in any sum or comparison."""
+    if not session.follows_postgres:
+        return
+    divided = [each for node in tree.calls("/") for each in node.arguments]
+    computed = [each for node in tree.calls("+", "-", "*", "sum") for each in node.arguments]
+    computed += [value for node in tree.nodes for value, _, _ in node.comparisons()]
+    if not (divided or computed) or not any(table.retyped_columns for table in session.described().values()):
+        return
+    lineage = session.lineage(tree)
+    for values in divided, computed:
+        for stored in (each for value in values for each in Formula(value, lineage).columns):
+            table = session.described()[stored.table]
+            if stored.column in table.retyped_columns and (values is divided or stored.column in table.quotient_columns):
+                session.notices.add(
+                    f'column "{stored.column}" of {stored.table} has another kind of number than in PostgreSQL, because an earlier '
+                    f"release has stored the view that computes it; replace that view with {SETTING} on"
+                )
 
 
 def warn_of_stored_quotients(tree: Tree, session: Session) -> None:
@@ -69,10 +100,57 @@ class _Roundings:
         self._done: set[int] = set()
 
     def apply(self) -> None:
+        if self._session.stores_result:
+            self.store()
         if self._tree.calls("/") and self._compares_quotient():
             self._session.notices.add(_COMPARED)
         for node in self._tree.nodes:
             self._round(node)
+
+    def store(self) -> list[str]:
+        """Makes the columns of the result exact that divide only by constants. Returns those that remain floats, unlike in PostgreSQL."""
+        floats = []
+        for output in self._session.lineage(self._tree).outputs(self._tree.query):
+            kept = [self._store(value) for value in output.sources if isinstance(value, Node)]
+            if not all(kept):
+                floats.append(output.name)
+        return floats
+
+    def _store(self, value: Node) -> bool:
+        """Reports whether a value then has PostgreSQL's kind of number."""
+        formula = self._formula(value)
+        if self._has_exact_function(formula):
+            return False
+        exact = self._measure(formula, _MAX_STORED_RECIPROCAL_SCALE) if formula.quotients else None
+        if exact is None or not exact.divisions:
+            return True
+        if not self._session.follows_postgres or exact.needs_floats:
+            return False
+        if not all(node.function == "/" and _is_constant(node.arguments[1]) for node in formula.quotients):
+            return False
+        for node in formula.quotients:
+            for each in self._tree.copies(node):
+                self._divide(each, _MAX_STORED_RECIPROCAL_SCALE)
+        self._tree.find_nodes()
+        return True
+
+    def _has_exact_function(self, formula: Formula) -> bool:
+        """Finds a power or a variance that is a numeric in PostgreSQL. DuckDB has those only for floats."""
+        calls = [node for node in formula.nodes if node.function in (*OF_FLOATS, *_STATISTICS)]
+        type_of = self._tree.types(each for node in calls for each in node.arguments)
+        for node in calls:
+            kinds = {type_of(each) or "" for each in node.arguments}
+            has_numeric = node.function in _STATISTICS or any(map(DECIMAL.fullmatch, kinds))
+            if has_numeric and kinds.isdisjoint({"FLOAT", "DOUBLE"}):
+                return True
+        return False
+
+    def _formula(self, value: Node) -> Formula:
+        """First makes the roundings within a value exact, which decides their types."""
+        lineage = self._session.lineage(self._tree)
+        for inner in Formula(value, lineage, self._bare_casts).nodes:
+            self._round(inner)
+        return Formula(value, lineage, self._bare_casts)
 
     def _compares_quotient(self) -> bool:
         """An average alone does not count: it is the nearest float, so it equals the float of an equal decimal."""
@@ -93,10 +171,7 @@ class _Roundings:
         if value is None or id(value) in self._done:
             return
         self._done.add(id(value))
-        lineage = self._session.lineage(self._tree)
-        for inner in Formula(value, lineage, self._bare_casts).nodes:
-            self._round(inner)  # which decides its type
-        formula = Formula(value, lineage, self._bare_casts)
+        formula = self._formula(value)
         if not formula.quotients:
             return
         exact = self._measure(formula)
@@ -109,7 +184,7 @@ class _Roundings:
             self._check(rounding, exact.needs_floats)
         self._tree.find_nodes()
 
-    def _measure(self, formula: Formula) -> _Exact | None:
+    def _measure(self, formula: Formula, reciprocal_scale: int = _MAX_RECIPROCAL_SCALE) -> _Exact | None:
         """Returns None if the value is a float in PostgreSQL too."""
         type_of = self._tree.types(formula.terms)
         kinds = {id(term): type_of(term) for term in formula.terms}
@@ -128,10 +203,11 @@ class _Roundings:
             # Without the setting, integers have a notice of their own.
             is_of_integers = node.function == "/" and all(kinds.get(id(each)) in INTEGERS for each in operands)
             recursive = _Exact(0, needs_floats=True)
-            found[id(node)] = _Exact(0) if is_of_integers else _combined(node, [found.get(id(each), recursive) for each in operands])
+            measured = [found.get(id(each), recursive) for each in operands]
+            found[id(node)] = _Exact(0) if is_of_integers else _combined(node, measured, reciprocal_scale)
         return found[id(formula.nodes[-1])]
 
-    def _divide(self, node: Node) -> None:
+    def _divide(self, node: Node, reciprocal_scale: int = _MAX_RECIPROCAL_SCALE) -> None:
         tree = self._tree
         operands = node.arguments
         if node.function not in QUOTIENTS:  # it was the copy of another
@@ -141,7 +217,7 @@ class _Roundings:
                 self._session.decimals.add(each.identifier)
             elif exact := exact_number(each.text or ""):
                 tree.replace(each, exact)
-        if reciprocal := _reciprocal(node):  # which is much faster, and needs fewer decimals
+        if reciprocal := _reciprocal(node, reciprocal_scale):  # which is much faster, and needs fewer decimals
             tree.replace(node, f"$1 * CAST('{reciprocal}' AS DECIMAL(38, {_scale_of(reciprocal)}))", operands[0])
             return
         if node.function != "/":
@@ -162,20 +238,28 @@ class _Roundings:
                 self._tree.replace(operand, template, operand, *places)
 
 
-def _combined(node: Node, operands: Sequence[_Exact]) -> _Exact:
+def _combined(node: Node, operands: Sequence[_Exact], reciprocal_scale: int) -> _Exact:
     scales = [each.scale for each in operands]
     scale = sum(scales) if node.function == "*" else max(scales)
     divisions = max(each.divisions for each in operands)
     needs_floats = node.function in OF_FLOATS or any(each.needs_floats for each in operands)
     if is_quotient(node):
-        reciprocal = _reciprocal(node)
+        reciprocal = _reciprocal(node, reciprocal_scale)
         scale = scales[0] + _scale_of(reciprocal) if reciprocal else decimals.SCALE
         divisions += 1
         needs_floats |= node.function == "/" and scales[1] >= decimals.SCALE  # the dividend would overflow
     return _Exact(scale, divisions, needs_floats or scale > _MAX_SCALE)
 
 
-def _reciprocal(division: Node) -> str:
+def _is_constant(node: Node) -> bool:
+    if node.kind == "CAST":
+        return _is_constant(node.child)
+    if node.function in ("+", "-", "*", "nullif"):
+        return all(map(_is_constant, node.arguments))
+    return node.kind == "CONSTANT"
+
+
+def _reciprocal(division: Node, max_scale: int) -> str:
     """Returns that of a constant divisor such as 2 or 100, if it has few decimals."""
     divisor = division.arguments[-1]
     if division.function != "/" or not (divisor.integer or divisor.is_fraction):
@@ -184,7 +268,7 @@ def _reciprocal(division: Node) -> str:
     if not re.fullmatch(r"[\d.]{1,12}", digits) or not Decimal(digits):
         return ""
     reciprocal = f"{1 / Decimal(digits):f}"
-    return reciprocal if _scale_of(reciprocal) <= _MAX_RECIPROCAL_SCALE else ""
+    return reciprocal if _scale_of(reciprocal) <= max_scale else ""
 
 
 def _scale_of(number: str) -> int:

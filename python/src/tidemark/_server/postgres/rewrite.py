@@ -63,7 +63,9 @@ def rewrite(text: str, session: Session) -> str:
         return text
     tree = _tree_of(statement, document, session)
     session.column_names = [] if head else result_names(tree)
-    session.names_are_stored = target is not None and (target.command in (CREATE, CREATE_VIEW, CREATE_PLAIN_VIEW) or target.by_name)
+    creates = target is not None and target.command in (CREATE, CREATE_VIEW, CREATE_PLAIN_VIEW)
+    session.names_are_stored = creates or (target is not None and target.by_name)
+    session.stores_result = creates and not session.keeps_result_types
     run_passes(tree, session)
     if tree.lacks_types:
         session.notices.add(

@@ -32,6 +32,8 @@ class Session:
     planner: Callable[[Statement], duckdb.DuckDBPyConnection]  # returns a cursor in which a query can be planned
     described: Callable[[], dict[str, Description]]  # returns the tables that the statement may read, by full name
     names_are_stored: bool = False  # those of the result's columns, as by CREATE TABLE AS
+    stores_result: bool = False  # so a later statement reads its columns, and depends on their types
+    keeps_result_types: bool = False  # even then, as releases before 0.9.0 did
     notices: set[str] = field(default_factory=set)
     arrays: set[str] = field(default_factory=set)  # the parameters in ANY or ALL, which now stand for one element
     decimals: set[str] = field(default_factory=set)  # the parameters of exact quotients, for which DuckDB would infer text

@@ -9,7 +9,9 @@ from typing import Any
 from ..._errors import InvalidError
 from ..._node import Node, walk
 from ..._plainviews import TABLE_FUNCTIONS
-from ..._syntax import _parser, _parser_lock, tokenize
+from ..._statement import Statement
+from ..._syntax import _parser, _parser_lock, parse, tokenize
+from ..._tree import Tree, expression
 
 # DuckDB's catalog does not tell these from the functions that depend only on the time zone, which a view keeps.
 _UNSTABLE = {"now", "today", "in_search_path", "getvariable", "getenv", "version", "session_user", "user"}
@@ -17,7 +19,8 @@ _UNSTABLE_PREFIXES = ("current_", "get_current_", "transaction_", "txid_")
 _CLOCK_COLUMNS = {"current_date", "current_time", "current_timestamp", "localtime", "localtimestamp"}
 _SESSION_COLUMNS = {"current_catalog", "current_schema"}
 _APPROXIMATE = {"approx_quantile", "approx_top_k", "reservoir_quantile"}
-_ORDERED = {"first", "last", "any_value", "arbitrary", "list", "array_agg", "string_agg", "group_concat", "listagg"}
+_JOINING_TEXTS = {"string_agg", "group_concat", "listagg"}
+_ORDERED = {"first", "last", "any_value", "arbitrary", "list", "array_agg", *_JOINING_TEXTS}
 _POSITIONAL = {"row_number", "ntile", "lag", "lead", "first_value", "last_value", "nth_value"}
 _TIED = {"mode", "min_by", "max_by", "argmin", "argmax", "arg_min", "arg_max", "arg_min_null", "arg_max_null"}
 _TIES_NOTE = (
@@ -87,6 +90,20 @@ def walk_own(tree: Any) -> Iterator[Node]:
             pending += reversed(value.values()) if value is tree or "cte_map" not in value else ()
         elif isinstance(value, list):
             pending += reversed(value)
+
+
+def with_ordered_texts(statement: Statement) -> Statement:
+    """Makes each string_agg without an order sort its values. Returns the same statement if it has none."""
+    if _JOINING_TEXTS.isdisjoint(statement.words) or not (document := parse(statement.text, is_verbose=True)).query:
+        return statement
+    tree = Tree(statement, document)
+    for node in tree.calls(*_JOINING_TEXTS):
+        if node.kind == "FUNCTION" and node.arguments and not (node.get("order_bys") or Node()).orders:
+            value = node.arguments[0]
+            key = "CAST($1 AS VARCHAR)" if value.kind == "CONSTANT" else "$1"
+            tree.will_change(node)
+            node["order_bys"] = expression(f"string_agg('' ORDER BY {key})", value)["order_bys"]
+    return Statement(tree.text()) if tree.is_changed else statement
 
 
 def check_deterministic(trees: list[Node], columns: set[str]) -> list[str]:

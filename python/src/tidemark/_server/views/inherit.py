@@ -6,15 +6,34 @@ import pyarrow as pa
 
 from ..._pushdown import quote_name
 from .plan import ADD, Program
+from .shape import query_of
 from .sql import Session
+from .translation import is_equivalent
 
 
 class InconvertibleError(Exception):
     """Says why the rows would not be those of the new plan."""
 
 
+def former_columns(former: Program, program: Program) -> dict[str, str] | None:
+    """Returns None if a new translation of a query cannot take the former one's rows, because it computes them otherwise.
+
+    If only the expressions around its totals differ, other columns may hold those. The result then has the former name of each.
+    """
+    if is_equivalent(former.query, program.query):
+        return {}
+    if not former.totals or not program.totals or not is_equivalent(former.totals.added, program.totals.added):
+        return None
+    old, new = ([each.child.column_names[0] for each in query_of(f"SELECT {totals.stored}").select_list] for totals in (former.totals, program.totals))
+    return dict(zip(new, old, strict=True))
+
+
 def converted(session: Session, program: Program, rows: str, schema: pa.Schema) -> str:
     """Returns a query for the rows of a table, with those columns of a schema that are not derived for the key."""
+    if program.former_columns:  # the other columns are computed from these
+        renamed = (f"{quote_name(old)} AS {quote_name(new)}" for new, old in program.former_columns.items())
+        rows = f"(SELECT {', '.join(renamed)} FROM {rows})"
+        schema = pa.schema(map(schema.field, program.former_columns))
     names = session.cursor.sql(f"FROM {rows}").columns
     former = dict(zip(names, session.types(f"FROM {rows}"), strict=True))
     wanted = dict(zip(schema.names, session.types(f"FROM {session.load(schema.empty_table())}"), strict=True))

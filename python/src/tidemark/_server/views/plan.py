@@ -24,7 +24,7 @@ from ..._syntax import parse, tokenize
 from ..._warnings import warn
 from ..._withclause import inlined
 from .add import Totals, plan_totals
-from .check import check_deterministic, function_of
+from .check import check_deterministic, function_of, with_ordered_texts
 from .columns import confined_columns, used_columns
 from .fields import path_of, whole_structs
 from .joins import Join, plan_joins, scans_of_joins, why_scanned
@@ -36,7 +36,7 @@ ADD, APPEND, RECOMPUTE, FULL = "add", "append", "recompute", "full"
 
 _TEXTS = ("VARCHAR", "JSON", "UUID")
 _FLOATS = ("FLOAT", "DOUBLE")
-_NEWER_FIELDS = ("joins", "only_adds", "settings")
+_NEWER_FIELDS = ("joins", "only_adds", "settings", "former_columns")
 _UNITS = {"microseconds", "second", "minute", "hour", "day", "week", "month", "quarter", "year"}
 
 
@@ -72,6 +72,7 @@ class Program:
     # Without joins, that holds for all sources, which are the logs of a UNION ALL.
     only_adds: bool = False
     settings: dict[str, str] = field(default_factory=dict)
+    former_columns: dict[str, str] = field(default_factory=dict)  # see the function of that name
 
     @staticmethod
     def of(document: Document) -> "Program":
@@ -134,6 +135,7 @@ class Planner:
             topics = [source for view in views.values() for source in view.sources if source.startswith("kafka.")]  # refused below
             self._views = with_sources(named_views(statement, views, names, ()), views, {*names, *topics})
             statement = expanded(statement, self._views, names)
+        unordered, statement = statement, with_ordered_texts(statement)
         trees = inlined(_tree_of(statement))
         found = [self._name_of(node) for node in walk(trees) if node.type == "BASE_TABLE"]
         self._tables = {name: without_unnamed(describe(name), statement) for name in dict.fromkeys(found)}
@@ -145,6 +147,8 @@ class Planner:
             raise InvalidError(f"DuckDB cannot tell the tables {', '.join(self._tables)} apart")
         schemas = [table.schema for table in self._tables.values()]
         self._notes = check_deterministic(trees, {name.lower() for schema in schemas for name in schema.names})
+        if statement is not unordered:
+            self._notes.append("A string_agg without ORDER BY sorts its values, since the rows of a table have no order.")
         check_constants(statement, schemas, None)
         self._query_with_hidden = trees[0]
         statement = without_hidden(session, statement, self._tables)
@@ -170,6 +174,11 @@ class Planner:
         self._result(statement.text, columns)
         layouts = {name: layout_of(read[name], table.key, table.has_history) for name, table in self._tables.items()}
         self._program = Program(FULL, statement.text, result, types, columns, layouts, whole, settings=settings)
+
+    @property
+    def query(self) -> str:
+        """The one that rounds run, with the queries of plain views in the place of their names."""
+        return self._program.query
 
     def _schemas(self, columns: dict[str, list[str]]) -> dict[str, pa.Schema]:
         return {name: pa.schema(map(table.schema.field, columns[name])) for name, table in self._tables.items()}

@@ -40,6 +40,7 @@ class Table:
     hidden: Sequence[str] = ()
     text_types: Document = field(default_factory=dict)
     quotients: Sequence[str] = ()
+    retyped: Sequence[str] = ()
 
 
 @dataclass(eq=False)

@@ -101,10 +101,15 @@ def _select_from(tree: Tree, item: Node, name: str, columns: str) -> None:
 
 
 def describe_columns(lineage: Lineage, tables: Mapping[str, Table], names: list[str], types: list[str]) -> Document:
-    """Returns the server's lineage of a result: the stored columns that its text columns repeat, and which floats are quotients."""
+    """Returns the server's lineage of a result.
+
+    It has the stored columns that its text columns repeat, the floats that are quotients, and the numbers made of retyped columns.
+    """
     outputs = lineage.outputs(lineage.tree.query)
     origins = {}
     quotients = []
+    retyped = []
+    has_retyped = any(table.retyped for table in tables.values())
     for at, (name, kind) in enumerate(zip(names, types, strict=True)):
         own = outputs[at : at + 1] if len(outputs) == len(names) else [each for each in outputs if each.name == name.lower()]
         sources = [each for output in own for each in output.sources]
@@ -113,7 +118,14 @@ def describe_columns(lineage: Lineage, tables: Mapping[str, Table], names: list[
             origins[name] = list(map(asdict, dict.fromkeys(stored)))
         if kind == "DOUBLE" and any(_is_quotient(lineage, tables, each) for each in sources):
             quotients.append(name)
-    return {"origins": origins, "quotients": quotients}
+        if has_retyped and any(_is_retyped(lineage, tables, each) for each in sources):
+            retyped.append(name)
+    return {"origins": origins, "quotients": quotients, "retyped": retyped}
+
+
+def _is_retyped(lineage: Lineage, tables: Mapping[str, Table], value: Source) -> bool:
+    columns = [value] if isinstance(value, Stored) else Formula(value, lineage).columns
+    return any(each.column in tables[each.table].retyped for each in columns)
 
 
 def _is_quotient(lineage: Lineage, tables: Mapping[str, Table], value: Source) -> bool:

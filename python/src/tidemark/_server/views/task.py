@@ -1,26 +1,33 @@
 """Does the server's tasks for views in a SQL worker. Package view of the server describes them."""
 
+from collections.abc import Callable
 from dataclasses import replace
+from functools import cache
 from typing import TYPE_CHECKING
 
 import pyarrow as pa
 import pyarrow.compute as pc
 from pyarrow import flight
 
-from ..._connection import Document, encode
+from ..._connection import Description, Document, encode
 from ..._database import Database
-from ..._errors import InvalidError
-from ..._plainviews import PlainViews, views_of
-from ..._scan import fetch, select
+from ..._errors import InvalidError, NotFoundError
+from ..._plainviews import PlainViews, views_of, with_sources
+from ..._scan import Source, fetch, select
 from ..._sqlresult import Rows
 from ..._sqlscan import select_rows
 from ..._sqltables import full_name
 from ..._sqltypes import cut_nanoseconds, readable
 from ..._syntax import tokenize
+from ..._warnings import warn
+from .inherit import former_columns
+from .plain import current_views
 from .plan import Planner, Program, review
 from .round import NO_ROWS, Round
 from .shape import Table
 from .sql import Session, listed
+from .translation import is_equivalent
+from .written import Meaning, meaning_of
 
 if TYPE_CHECKING:
     import duckdb
@@ -28,21 +35,24 @@ if TYPE_CHECKING:
 # The server reads this field of a program.
 _INHERITS = "inherits"
 
+_Opener = Callable[[str], tuple[Description, Source]]
+
 
 def answer(cursor: "duckdb.DuckDBPyConnection", database: Database, task: Document) -> tuple[Document, Rows]:
     session = Session(cursor)
+    opened = cache(database._open)  # a query must be planned with the types for which it was translated
+    if task["op"] == "translate":
+        return {"views": [view.document for view in _translated(database, task["names"]).values()]}, NO_ROWS
     if task["op"] == "plan":
-        names = list(map(full_name, database._sql_tables(None)))
-        inherited = task.get("inherited_columns", {})
-        views = _plain_views(database, task)
-        planner = Planner(session, task["query"], names, lambda name: _describe(database, name, inherited.get(name)), views)
-        plan, schema = planner.plan(task.get("primary_key", []), task.get("null_keys", False), task.get("allows_unions", False))
-        if inherited:
-            plan["program"][_INHERITS] = True
+        plan, schema = _plan(session, database, opened, task)
         return plan, (schema, iter(()))
-    program = Program.of({name: value for name, value in task["program"].items() if name != _INHERITS})
+    program = _program(task["program"])
     if task["op"] == "review":
-        return review(session, program, {name: _describe(database, name, read) for name, read in program.columns.items()}), NO_ROWS
+        tables = {name: _describe(opened, name, read) for name, read in program.columns.items()}
+        meaning = _meaning(database, opened, task, _table_names(database))
+        return meaning.completed(review(session, program, tables)), NO_ROWS
+    if task["op"] == "verify" and "query" in task:
+        program = _as_written(session, database, opened, task, program)
     view = _Input(session, database, task["view"], None)
     may_join = len(task["sources"]) > 1
     sources = {
@@ -54,17 +64,58 @@ def answer(cursor: "duckdb.DuckDBPyConnection", database: Database, task: Docume
     return (computed.verify(), NO_ROWS) if task["op"] == "verify" else computed.run(task.get("is_full", False))
 
 
-def _plain_views(database: Database, task: Document) -> PlainViews:
-    """Returns those that the query of a plan may read."""
+def _program(document: Document) -> Program:
+    return Program.of({name: value for name, value in document.items() if name != _INHERITS})
+
+
+def _table_names(database: Database) -> list[str]:
+    return list(map(full_name, database._sql_tables(None)))
+
+
+def _translated(database: Database, names: list[str]) -> PlainViews:
+    views = database._plain_views({name.partition(".")[2].lower() for name in names})
+    sources = {source for view in views.values() for source in view.sources}
+    return current_views(with_sources(filter(views.__contains__, names), views, sources), database._connection.describe)
+
+
+def _meaning(database: Database, opened: _Opener, task: Document, tables: list[str]) -> Meaning:
     proposed = views_of([task["proposed_view"]] if "proposed_view" in task else [])
     names = {token.text.lower() for token in tokenize(task["query"]) if token.is_name}
     names |= {source.partition(".")[2].lower() for view in proposed.values() for source in view.sources}
-    return {**database._plain_views(names), **proposed}
+    return meaning_of(task, tables, {**database._plain_views(names), **proposed}, lambda name: opened(name)[0])
 
 
-def _describe(database: Database, name: str, columns: list[str] | None) -> Table:
+def _plan(session: Session, database: Database, opened: _Opener, task: Document) -> tuple[Document, pa.Schema]:
+    names = _table_names(database)
+    inherited = task.get("inherited_columns", {})
+    meaning = _meaning(database, opened, task, names)
+    planner = Planner(session, meaning.translation.query, names, lambda name: _describe(opened, name, inherited.get(name)), meaning.views)
+    plan, schema = planner.plan(task.get("primary_key", []), task.get("null_keys", False), task.get("allows_unions", False))
+    plan |= {"query": meaning.translation.query, "dialect": meaning.translation.dialect, "lineage": meaning.completed(plan["lineage"])}
+    if inherited:
+        renamed = former_columns(_program(task["program"]), Program.of(plan["program"]))
+        plan["unlike_former"] = renamed is None
+        plan["program"] |= {_INHERITS: True, "former_columns": renamed} if renamed else {_INHERITS: True}
+    return plan, schema
+
+
+def _as_written(session: Session, database: Database, opened: _Opener, task: Document, program: Program) -> Program:
+    """Returns the program with the query that the view's text stands for now."""
+    names = _table_names(database)
+    meaning = _meaning(database, opened, task, names)
+    if meaning.differs:
+        raise InvalidError(f"the view {meaning.translation.caveats[0]}. Run the CREATE OR REPLACE statement of that view again")
+    try:
+        planner = Planner(session, meaning.translation.query, names, lambda name: _describe(opened, name, program.columns.get(name)), meaning.views)
+    except NotFoundError:
+        warn("the view was compared only with its plan, since you may not describe a plain view that it reads")
+        return program
+    return program if is_equivalent(planner.query, program.query) else replace(program, query=planner.query)
+
+
+def _describe(opened: _Opener, name: str, columns: list[str] | None) -> Table:
     """columns, unless None, are the only ones that the plan may read."""
-    table, source = database._open(name)
+    table, source = opened(name)
     options = table.options
     has_retention = options.get("retention_ms", 0) > 0 or options.get("retention_bytes", 0) > 0
     schema = readable(source).schema
@@ -74,7 +125,9 @@ def _describe(database: Database, name: str, columns: list[str] | None) -> Table
         schema = pa.schema(each for each in schema if each.name in columns or each.name in table.primary_key)
     has_history = not options.get("versioned_deletes")
     expires = has_retention and not table.primary_key
-    return Table(schema, table.primary_key, has_history, expires, table.hidden_columns, table.text_types, table.quotient_columns)
+    return Table(
+        schema, table.primary_key, has_history, expires, table.hidden_columns, table.text_types, table.quotient_columns, table.retyped_columns
+    )
 
 
 def _refuse_cut(reason: str) -> None:

@@ -1,27 +1,20 @@
 """Prepares CREATE VIEW for the server. In db.sql, a view belongs to its connection."""
 
-from functools import cache
 from typing import Any
 
 import pyarrow as pa
 
 from ..._connection import Document
-from ..._errors import InvalidError, NotFoundError
-from ..._lineage import Lineage
-from ..._node import Node
-from ..._plainviews import query_tree, resolved, with_sources
-from ..._pushdown import quote_name
+from ..._errors import InvalidError
+from ..._plainviews import PlainView, with_sources
 from ..._sql import Engine
 from ..._sqlfilter import Run
-from ..._sqlnames import INTERNAL, in_duckdb_terms
+from ..._sqlnames import INTERNAL
 from ..._sqlresult import Rows, rows_of
-from ..._sqltables import Tables, full_name
+from ..._sqltables import full_name
 from ..._sqltarget import CREATE_PLAIN_VIEW, Target, resolve, target_of
 from ..._sqlview import with_column_names, with_quoted_at
 from ..._statement import Statement
-from ..._syntax import parse
-from ..._tree import Tree, expands
-from ..._warnings import warn
 
 POSTGRES_TYPE = "tidemark:postgres"
 """Is the key of a field's metadata that package pgtypes reads."""
@@ -42,6 +35,9 @@ class PlainViewWrite:
         self.command = target.command
         self._engine = engine
         self._target = target
+        # A client of PostgreSQL has sent another text than the target has.
+        self.written = ""
+        self.dialect: Document | None = {}
 
     @staticmethod
     def of(engine: Engine, statement: Statement) -> "PlainViewWrite | None":
@@ -53,84 +49,36 @@ class PlainViewWrite:
         engine, target = self._engine, self._target
         names = [*map(full_name, engine._list_tables(None)), *engine._list_views({target.path[-1].lower()})]
         name, _ = resolve(target, names, engine.search_path())
-        definition, schema = self._define(run)
+        definition, schema = self._define(name, run)
         request = {"command": self.command, "table": name, "replace": target.replaces, "if_not_exists": target.if_not_exists}
         return request | definition, (schema, iter(()))
 
-    def _define(self, run: Run) -> tuple[Document, pa.Schema]:
-        target = self._target
-        written = with_column_names(target.rest, target.path[-1], target.columns).strip()
-        statement = with_quoted_at(Statement(written))
+    def _define(self, name: str, run: Run) -> tuple[Document, pa.Schema]:
+        from ..views import plain  # most workers never need it
+
+        engine, target = self._engine, self._target
+        query = with_column_names(target.rest, target.path[-1], target.columns).strip()
+        written = (self.written or query).strip()
+        statement = with_quoted_at(Statement(query))
         if f"{INTERNAL}pg_catalog" in statement.words:
             raise InvalidError(_NO_CATALOG)
-        tables = self._engine.tables_named({name.lower() for _, name in statement.names()})
-        tree = query_tree(in_duckdb_terms(statement, tables.names_with_views, has_own_catalog=True))
-        sources = self._qualify(tree, tables)
-        query = tree.text() if tree.is_changed else tree.statement.text
+        tables = engine.tables_named({name.lower() for _, name in statement.names()})
+        known = {*map(full_name, tables.names), *tables.views, *engine.topics()}
+        query, sources = plain.qualified(query, known, engine.search_path())
+        with_sources(tables.views.keys() & sources, tables.views, known, depth=1)  # which refuses too long a chain
         run(query, None)  # whose errors quote the query as it was written
-        query = self._with_present_columns(Statement(query), sources, tables)
+        read = {source: engine.describe(source, tables) for source in sources}
+        query = plain.with_present_columns(query, read)
         relation = run(query, None)
-        names, types = relation.columns, list(map(str, relation.types))
+        names = relation.columns
         if len(set(map(str.lower, names))) < len(names):
             raise InvalidError(f"the columns ({', '.join(names)}) need different names; give them others with AS")
-        schema = pa.schema(map(_with_postgres_type, rows_of(relation.limit(0))[0], types))
-        columns = self._describe_columns(Statement(query), sources, tables, names, types)
-        if _has_star(tree.query):  # the view keeps these columns, as the catalogs list them
-            query = f"SELECT {', '.join(map(quote_name, names))} FROM ({query}\n)"
-        return {"query": query, "written": written, "sources": sources, "view_columns": columns}, schema
-
-    def _qualify(self, tree: Tree, tables: Tables) -> list[str]:
-        """Gives each source its full name, so that no reader's search path changes the view, and returns those names."""
-        search_path = self._engine.search_path()
-        known = {*map(full_name, tables.names), *tables.views, *self._engine.topics()}
-        lineage = Lineage(tree, {})
-        sources = set()
-        for item in tree.nodes:
-            if item.type != "BASE_TABLE" or lineage._named_query(item):
-                continue
-            name = resolved(item.schema_name, item.table_name, known, search_path)
-            if name is None or item["catalog_name"].lower() not in ("", "memory"):
-                spelt = ".".join(filter(None, [item.schema_name, item.table_name]))
-                raise NotFoundError(f"table {spelt} does not exist; a view reads the server's tables, topics and views")
-            if name != f"{item.schema_name}.{item.table_name}" or item["catalog_name"] not in ("", "memory"):
-                tree.rename(item, "memory", *name.split(".", 1))
-            sources.add(name)
-        with_sources(sources & tables.views.keys(), tables.views, known, depth=1)  # which refuses too long a chain
-        return sorted(sources)
-
-    def _with_present_columns(self, query: Statement, sources: list[str], tables: Tables) -> str:
-        from ..views.shape import Table  # most workers never need these
-        from ..views.sources import without_later_columns
-
-        read = {name: self._engine.describe(name, tables) for name in sources}
-        tree = query_tree(query)
-        without_later_columns(tree, {name: Table(each.schema, [], hidden=each.hidden_columns) for name, each in read.items()})
-        try:
-            return tree.text() if tree.is_changed else query.text
-        except InvalidError:  # DuckDB 1 cannot write some joins again
-            warn("a column that is added to a source of this view can change its rows; name each column with its table")
-            return query.text
-
-    def _describe_columns(self, query: Statement, sources: list[str], tables: Tables, names: list[str], types: list[str]) -> Document:
-        """Returns what the rules for PostgreSQL's meaning must know of the columns when a statement reads the view."""
-        from ..views.shape import Table  # most workers never need these
-        from ..views.sources import describe_columns
-
-        read = {name: self._engine.describe(name, tables) for name in sources}
-        tree = Tree(query, parse(query.text, is_verbose=True), cache(lambda: self._engine.without_rows(query)))
-        lineage = Lineage(tree, {name: each.schema.names for name, each in read.items()})
-        shapes = {name: Table(each.schema, [], quotients=each.quotient_columns) for name, each in read.items()}
-        described = describe_columns(lineage, shapes, names, types)
-        text_types = {}
-        for name, origins in described["origins"].items():
-            for origin in origins:
-                if kind := read[origin["table"]].text_types.get(origin["column"]):
-                    text_types[name] = kind
-        return {"quotients": described["quotients"], "text_types": text_types}
-
-
-def _has_star(query: Node) -> bool:
-    return any(map(expands, query.select_list)) or any(map(_has_star, query.branches))
+        document: Document = {"name": name, "query": plain.with_fixed_star(query, names), "written": written, "sources": sources}
+        document |= {"schema": plain.encoded(rows_of(relation.limit(0))[0]), "columns": {"dialect": self.dialect}}
+        # The session has translated the query for its own time zone, and perhaps before a source changed.
+        view = plain.translated(PlainView(document), read)
+        schema = pa.schema(map(_with_postgres_type, view.description().schema, view.columns["types"].values()))
+        return {"query": view.document["query"], "written": written, "sources": sources, "view_columns": view.columns}, schema
 
 
 def _with_postgres_type(field: pa.Field, kind: str) -> pa.Field:

@@ -9,7 +9,7 @@ import struct
 import sys
 import threading
 import warnings
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from dataclasses import replace
 from typing import Any, BinaryIO
@@ -19,9 +19,10 @@ import pyarrow as pa
 from pyarrow import flight
 
 from ... import _errors
-from ..._connection import Connection, encode
+from ..._connection import Connection, Description, encode
 from ..._database import Database
 from ..._lake import Lakes
+from ..._plainviews import PlainViews
 from ..._sql import Engine
 from ..._sqltables import Tables
 from ..._statement import Statement
@@ -149,6 +150,7 @@ class Worker:
             self._database._plain_views,
             self._find_tables,
             self._database._open,
+            _current_views,
             self._lakes,
             can_warn=False,
             kept_bytes=self._memory // _KEPT_SHARE,
@@ -235,6 +237,12 @@ class Worker:
         self._replies.write(kind + struct.pack("<Q", len(payload)))
         self._replies.write(payload)
         self._replies.flush()
+
+
+def _current_views(views: PlainViews, describe: Callable[[str], Description]) -> PlainViews:
+    from ..views.plain import current_views  # most workers never need it
+
+    return current_views(views, describe)
 
 
 def _read_requests(requests: "queue.SimpleQueue[bytes]") -> None:

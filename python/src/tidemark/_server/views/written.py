@@ -1,0 +1,50 @@
+"""Finds what the written query of a materialized view, and those of its plain views, mean for the present sources."""
+
+from collections.abc import Callable, Collection
+from dataclasses import dataclass
+
+from ..._connection import Description, Document
+from ..._plainviews import PlainViews, named_views, resolved, with_sources
+from ..._sqlnames import in_duckdb_terms
+from ..._sqlview import with_quoted_at
+from ..._statement import Statement
+from ..._syntax import parse
+from .plain import current_views
+from .translation import DIFFERS, Translation, split_settings, translator
+
+
+@dataclass
+class Meaning:
+    translation: Translation  # whose query has the view's settings
+    views: PlainViews  # that the query may read
+
+    @property
+    def differs(self) -> bool:
+        """Whether this view or a plain one has the query of an earlier release, which does not fit its text."""
+        return any(caveat.endswith(DIFFERS) for caveat in self.translation.caveats)
+
+    def completed(self, lineage: Document) -> Document:
+        """Adds to the server's lineage of the view's columns."""
+        retyped = sorted({*lineage["retyped"], *self.translation.retyped})
+        return lineage | {"retyped": retyped, "caveats": self.translation.caveats, "compared": True}
+
+
+def meaning_of(task: Document, tables: Collection[str], views: PlainViews, describe: Callable[[str], Description]) -> Meaning:
+    """Takes a task with a view's query, written text and dialect. It leaves the refusal of a query to the planner."""
+    dialect = task.get("dialect")
+    settings, stored = split_settings(task["query"])
+    statement = in_duckdb_terms(with_quoted_at(Statement(stored)), [*tables, *views])
+    if not parse(statement.text, is_verbose=True).query:
+        return Meaning(Translation(task["query"], dialect), views)
+    topics = [source for view in views.values() for source in view.sources if source.startswith("kafka.")]
+    read = current_views(with_sources(named_views(statement, views, tables, ()), views, {*tables, *topics}), describe)
+    translation = Translation(stored, dialect)
+    if dialect != {}:
+        _, written = split_settings(task.get("written") or task["query"])
+        names = filter(None, (resolved(schema, name, {*tables, *read}, ()) for schema, name in statement.names()))
+        sources = {name: read[name].description() if name in read else describe(name) for name in names}
+        with translator(sources, written) as own:
+            translation = own.current(written, stored, dialect, is_utc="timezone" not in settings.lower())
+    translation.query = task["query"] if translation.query == stored else settings + translation.query
+    translation.caveats += [f"reads view {name}, which {caveat}" for name, view in read.items() for caveat in view.caveats]
+    return Meaning(translation, {**views, **read})
