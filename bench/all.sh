@@ -37,7 +37,7 @@ run_flusher() { program ./bench flusher -servers tidemark,kafka,kafka-flush -par
 run_starts() { program ./bench -parts=starts -servers=tidemark,kafka; }
 run_replicas() { program ./bench/cluster -warmup 100s -duration 3s; }
 run_failover() { program ./bench/cluster -etcd failover -rounds 1; }
-run_distant() { program ./bench/distant -run '(5,000/s|unthrottled|franz-go, 5,000/s.*250ms)$'; }
+run_distant() { program ./bench/distant -run '(5,000/s|unthrottled|franz-go, 5,000/s.*250ms|WAL store.*)$'; }
 run_fluss() { peer_bench 'Fluss/^(fluss|synced|tidemark)$'; }
 run_large() { peer_bench Fluss/large; }
 run_keys() { peer_bench Keys; }

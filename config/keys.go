@@ -95,7 +95,10 @@ func serverKeys() []key {
 			"Where PostgreSQL clients connect, or off; the default is secured or off as flight-listen is, and skipped if it is taken."),
 		addressKey("http-listen", func(s *Server) *string { return &s.HTTPListen }, "127.0.0.1:9180", true,
 			"Where health, metrics and the console are served, or off."),
-		storeKey(),
+		storeKey("store", "The object store of streams, a bucket or a directory, as a URL; tested at the start. By default "+
+			"a directory under data-dir, created with the first stream.", func(s *Server) *string { return &s.Store }),
+		storeKey("wal-store", "A faster object store for the write-ahead log alone, as a URL; rows are only as durable as it is until "+
+			"their upload. By default the log is in store.", func(s *Server) *string { return &s.WALStore }),
 		boolKey("insecure-listen", func(s *Server) *bool { return &s.InsecureListen }, false,
 			"Allow listeners that other machines can reach although clients are not authenticated."),
 		choiceKey("log-level", func(s *Server) *string { return &s.LogLevel }, "info",
@@ -256,16 +259,15 @@ func textKey(name string, kind Kind, field func(*Server) *string, def, doc strin
 }
 
 // storeKey is a URL that may hold secrets.
-func storeKey() key {
-	k := newKey("store", URL, "The object store of streams, a bucket or a directory, as a URL; tested at the start. By default "+
-		"a directory under data-dir, created with the first stream.",
+func storeKey(name, doc string, field func(*Server) *string) key {
+	k := newKey(name, URL, doc,
 		func(s *Server, text string) error {
-			s.Store = text
+			*field(s) = text
 			if text != "" && !strings.Contains(text, "://") {
 				return errors.New("expected a URL, such as s3://bucket or file:///path")
 			}
 			return nil
-		}, func(s *Server) string { return hideInURL(s.Store) }, "")
+		}, func(s *Server) string { return hideInURL(*field(s)) }, "")
 	k.secret = true
 	return k
 }

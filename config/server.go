@@ -33,6 +33,7 @@ type Server struct {
 	Diskless                    bool          // diskless
 
 	Store          string            // store, a URL; "": a directory under DataDir. It may hold secrets
+	WALStore       string            // wal-store, a URL; "": the WAL is in Store. It may hold secrets
 	TopicDefaults  map[string]string // topic-default, name to value, not checked here
 	TopicPatterns  []TopicPattern    // topic-patterns, in the order of the file, not checked here
 	InsecureListen bool              // insecure-listen

@@ -160,6 +160,10 @@ type Config struct {
 	// which is created with the first stream.
 	Store string
 
+	// WALStore is a store for the write-ahead log alone, named like Store; it may also be a directory bucket of S3. Rows are only as
+	// durable as it is until their upload. Once it has been used, a start without it is refused. Empty keeps the log in Store.
+	WALStore string
+
 	// Diskless says that DataDir may be lost at any time. New topics are then object topics, every node of the cluster refuses to
 	// create one on disk, and this node does not start while there is one. It needs a cluster and a shared Store.
 	Diskless bool
@@ -284,7 +288,7 @@ func (c Config) validate() error {
 	if err := errors.Join(c.CheckSecurity(), c.checkConsole(), c.checkOrigins(), c.SQL.check(), c.checkLakeCatalog()); err != nil {
 		wrong = append(wrong, err)
 	}
-	if err := errors.Join(c.CheckStreams(), c.CheckDiskless()); err != nil {
+	if err := errors.Join(c.CheckStreams(), c.CheckDiskless(), c.checkWALStore()); err != nil {
 		wrong = append(wrong, err)
 	}
 	if _, err := topicconfig.Parse(c.TopicDefaults); err != nil {
@@ -357,9 +361,24 @@ const DefaultMaxPartitions = 10_000
 // that do not fit into MemoryLimit beside everything else.
 func (c Config) CheckStreams() error { return c.streams().CheckStreams() }
 
+// checkWALStore refuses a WAL store that no other node could recover from.
+func (c Config) checkWALStore() error {
+	mayHavePeers := c.Cluster.Enabled || c.MetaStore.URL != ""
+	switch {
+	case c.WALStore == "":
+		return nil
+	case streamhost.PublicURL(c.WALStore) == streamhost.PublicURL(c.Store):
+		return errors.New("wal-store is the same as store: leave it out")
+	case mayHavePeers && streamhost.IsLocalStore(c.WALStore) && !c.Cluster.SharedStore:
+		return errors.New("wal-store is a directory, and a node takes over from another by reading its write-ahead log: " +
+			"use a bucket, or add store.shared if it is the same directory on every node")
+	}
+	return nil
+}
+
 func (c Config) streams() streamhost.Config {
 	return streamhost.Config{
-		FS: c.FS, DataDir: c.DataDir, Store: c.Store, Streams: c.Streams,
+		FS: c.FS, DataDir: c.DataDir, Store: c.Store, WALStore: c.WALStore, Streams: c.Streams,
 		MemoryLimit: c.MemoryLimit, QueuedMaxRequestBytes: c.QueuedMaxRequestBytes, MaxUnsyncedBytes: c.MaxUnsyncedBytes,
 	}
 }

@@ -23,7 +23,7 @@ func (c Config) CheckDiskless() error {
 	if !c.Cluster.Enabled && c.MetaStore.URL == "" {
 		wrong = append(wrong, errors.New("diskless needs meta-url: without it the metadata is in the data directory"))
 	}
-	if c.storeKind() != meta.StoreShared || c.storeIsInDataDir() {
+	if c.storeKind() != meta.StoreShared || c.isInDataDir(c.Store) || (c.WALStore != "" && c.isInDataDir(c.WALStore)) {
 		wrong = append(wrong, errors.New("diskless needs a store that outlives the node: a bucket, or with store.shared a directory outside data-dir"))
 	}
 	check := func(source string, settings map[string]string) {
@@ -40,8 +40,7 @@ func (c Config) CheckDiskless() error {
 	return errors.Join(wrong...)
 }
 
-func (c Config) storeIsInDataDir() bool {
-	store := c.Store
+func (c Config) isInDataDir(store string) bool {
 	if u, err := url.Parse(store); err == nil && u.Scheme == "file" {
 		store = u.Path
 	} else if strings.Contains(store, "://") {

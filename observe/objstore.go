@@ -41,3 +41,18 @@ func ObjectStore(registry prometheus.Registerer, log *slog.Logger) objstore.Even
 		}
 	}}
 }
+
+// WALStore observes the requests to a store that holds only the write-ahead log. [ObjectStore] counts them too.
+func WALStore(registry prometheus.Registerer) objstore.Events {
+	f := factory{registry, "objstore"}
+	var (
+		requests = f.counters("wal_requests_total", "Those of the calls that went to the WAL store, by class, call and result.", "class", "call", "result")
+		took     = f.histograms("wal_request_duration_seconds", "Time of a call to the WAL store, by call.", storeBuckets, "call")
+		sent     = f.counter("wal_sent_bytes_total", "Bytes of objects sent to the WAL store.")
+	)
+	return objstore.Events{Called: func(e objstore.CalledEvent) {
+		requests.WithLabelValues(string(e.Op.Class()), string(e.Op), objstore.Outcome(e.Err)).Inc()
+		took.WithLabelValues(string(e.Op)).Observe(e.Took.Seconds())
+		sent.Add(float64(e.Sent))
+	}}
+}

@@ -72,6 +72,7 @@ func Reference() []Metric {
 	Streams(l, quiet)
 	StreamsHeld(l, func() StreamState { return StreamState{} })
 	ObjectStore(l, quiet)
+	WALStore(l)
 	Tables(l, func() TableState { return TableState{} })
 	TableUsage(l, nil)
 	Lakes(l, nil)

@@ -155,10 +155,10 @@ func (s *Stream) Trim(ctx context.Context, start int64) error {
 	return nil
 }
 
-// EnsureInDataStore returns when the records that were acknowledged before the call would survive the loss of the WAL's store. With
+// EnsureInDataStore returns when the acknowledged records below an offset would survive the loss of the WAL's store. With
 // [Options.SeparateWAL] that may take an upload; otherwise it does nothing. Call it before storing something that is derived from them.
-func (s *Stream) EnsureInDataStore(ctx context.Context) error {
-	if !s.engine.options.SeparateWAL || s.Confirm() <= s.committedEnd() {
+func (s *Stream) EnsureInDataStore(ctx context.Context, end int64) error {
+	if !s.engine.options.SeparateWAL || min(end, s.Confirm()) <= s.committedEnd() {
 		return nil
 	}
 	return s.engine.Upload(ctx)

@@ -198,3 +198,16 @@ func TestADirectoryBucketCannotBeTheDataStore(t *testing.T) {
 	require.ErrorIs(t, err, tablet.ErrInvalid)
 	require.ErrorContains(t, err, "directory bucket")
 }
+
+func TestATabletOpensWhoseSnapshotOfWritersCoversLostRows(t *testing.T) {
+	inBucket(t, func(b bucket) {
+		owner := b.openWith(mem.New())
+		log := owner.log("log", tripConfig, "Athens")
+		pass(9*time.Minute + 55*time.Second)
+		appendCity(b.T, log, "Bergen")
+		pass(40 * time.Second) // the snapshot is due, and the upload is not
+		owner.kill()
+		require.Equal(b, map[string]int64{"log": 1}, must(tablet.DetachWAL(b.Context(), "", b.with(nil, nil), true)))
+		require.Equal(b, []string{"Athens", "Cairo"}, b.cities(b.open().log("log", tripConfig, "Cairo")))
+	})
+}

@@ -98,6 +98,8 @@ type RestoreOptions struct {
 	// Store is the URL of the cluster's object store, from which an older backup catches up, whatever SkipProducerIDs says. If
 	// it is empty, the store in the data directory or the one that the backup names is used. No server may use the store.
 	Store string
+	// WALStore is the URL of the cluster's WAL store. A cluster that has one is refused without it.
+	WALStore string
 	// LeaveOut continues without objects of the store that are damaged.
 	LeaveOut bool
 }

@@ -51,7 +51,8 @@ type RecoverPlan struct {
 	// EmptyStore is the store that was named, if it is missing or holds no cluster's data.
 	EmptyStore string `json:"empty_store,omitempty"`
 
-	identity string // the cluster's id by the directory; empty if it has none
+	identity  string // the cluster's id by the directory; empty if it has none
+	recovered *meta.State
 }
 
 // RecoveredTopic is a topic as found in its directories.
@@ -108,6 +109,8 @@ type RecoverOptions struct {
 	Execute bool
 	// Store is the URL of the cluster's object store; empty for the one in the data directory, or none.
 	Store string
+	// WALStore is the URL of the cluster's WAL store. A cluster that has one is refused without it.
+	WALStore string
 	// NodeID is the node id to use for a directory that does not record one.
 	NodeID int32
 	// LeaveOut rebuilds streams without objects and logs that are damaged or ambiguous. The plan says which.
@@ -120,6 +123,8 @@ type RecoverOptions struct {
 	MetaStore metastore.MetaStore
 	// ClusterID chooses among clusters that share the store. It may be empty.
 	ClusterID string
+
+	isWALLost bool // the WALs then count as empty
 }
 
 // RecoverMeta rebuilds a lost metadata log, in the data directory or in etcd. If the object store has a catalog, everything in
@@ -178,6 +183,7 @@ func RecoverMeta(ctx context.Context, name string, o RecoverOptions) (*RecoverPl
 		plan.Replaced = replacedFile(name, old)
 	}
 	state, err := d.recoverState(ctx, r, o, plan, known)
+	plan.recovered = state
 	if err != nil || !o.Execute {
 		return plan, err
 	}
@@ -237,7 +243,7 @@ func (d *dataDir) recoverState(
 	if err != nil || streams.isEmpty() {
 		return state, err
 	}
-	return streams.execute(ctx, o.Store, plan.ClusterID, state, scratchFile(d.Path))
+	return streams.execute(ctx, o, plan.ClusterID, state, scratchFile(d.Path))
 }
 
 func nothingToRecover(dataDir, store string) error {

@@ -149,7 +149,7 @@ const lookTime = 15 * time.Second
 func (d *dataDir) openBackupsStore(ctx context.Context, b meta.Backup, o RestoreOptions) (*storeRecovery, error) {
 	implied := storecatalog.StoreOf(b.State)
 	named := o.Store != "" || implied == ""
-	options := RecoverOptions{Store: storeURL(cmp.Or(o.Store, implied), d.Path), NodeID: d.Node, LeaveOut: o.LeaveOut}
+	options := RecoverOptions{Store: storeURL(cmp.Or(o.Store, implied), d.Path), WALStore: o.WALStore, NodeID: d.Node, LeaveOut: o.LeaveOut}
 	for n := range b.State.Nodes() {
 		options.NodeID = n.ID
 	}
@@ -160,7 +160,7 @@ func (d *dataDir) openBackupsStore(ctx context.Context, b meta.Backup, o Restore
 		defer cancel()
 	}
 	r, err := openStore(ctx, options, b.ClusterID)
-	if err != nil && !optional {
+	if (err != nil && !optional) || errors.Is(err, streamhost.ErrWALStore) {
 		return nil, err
 	}
 	if r != nil {

@@ -76,6 +76,7 @@ const replacedKept = 7 * 24 * time.Hour
 // streamRecovery rebuilds the streams of a bucket.
 type streamRecovery struct {
 	store  objstore.Store
+	wal    objstore.Store // may be the same store
 	node   int32
 	now    time.Time
 	made   *stream.Rebuilt
@@ -94,9 +95,13 @@ func (plan *RecoverPlan) recoverStreams(ctx context.Context, o RecoverOptions, n
 	if err != nil {
 		return nil, err
 	}
-	r := &streamRecovery{store: store, node: plan.NodeID, now: now}
+	wal, err := openWAL(ctx, store, o, serverstore.ReadObjects)
+	if err != nil {
+		return nil, errors.Join(err, store.Close())
+	}
+	r := &streamRecovery{store: store, wal: wal, node: plan.NodeID, now: now}
 	err = r.look(ctx, plan, o)
-	return r, errors.Join(err, store.Close())
+	return r, errors.Join(err, wal.Close(), store.Close())
 }
 
 // look reads the bucket, and adds what it holds to the plan.
@@ -119,7 +124,7 @@ func (r *streamRecovery) look(ctx context.Context, plan *RecoverPlan, o RecoverO
 
 func (r *streamRecovery) options(cluster string, o RecoverOptions) stream.RebuildOptions {
 	return stream.RebuildOptions{
-		WAL: r.store, Data: r.store, Cluster: cluster, Node: streamcatalog.NodeID(r.node), LeaveOut: o.LeaveOut,
+		WAL: r.wal, Data: r.store, Cluster: cluster, Node: streamcatalog.NodeID(r.node), LeaveOut: o.LeaveOut,
 		Progress: o.ObjectProgress,
 	}
 }
@@ -161,14 +166,19 @@ func (r *streamRecovery) add(s *meta.State) (*meta.State, error) {
 
 // execute opens the bucket for writing, and finishes the recovery.
 func (r *streamRecovery) execute(
-	ctx context.Context, url, cluster string, s *meta.State, scratch string,
+	ctx context.Context, o RecoverOptions, cluster string, s *meta.State, scratch string,
 ) (*meta.State, error) {
-	store, err := serverstore.WriteObjects(ctx, url)
+	store, err := serverstore.WriteObjects(ctx, o.Store)
 	if err != nil {
 		return nil, err
 	}
+	wal, err := openWAL(ctx, store, o, serverstore.WriteObjects)
+	if err != nil {
+		return nil, errors.Join(err, store.Close())
+	}
+	r.wal = wal
 	done, err := r.finish(ctx, store, cluster, s, scratch)
-	return done, errors.Join(err, store.Close())
+	return done, errors.Join(err, wal.Close(), store.Close())
 }
 
 // finish writes what has to be written to the bucket: parts of objects are copied, and records that only logs hold are
@@ -180,7 +190,7 @@ func (r *streamRecovery) finish(
 	ctx context.Context, store objstore.Store, cluster string, s *meta.State, scratch string,
 ) (*meta.State, error) {
 	o := r.options(cluster, RecoverOptions{})
-	o.WAL, o.Data = store, store
+	o.Data = store
 	if err := r.made.Write(ctx, o); err != nil {
 		return nil, err
 	}
@@ -192,7 +202,7 @@ func (r *streamRecovery) finish(
 		return nil, err
 	}
 	for f, err := range stream.Check(ctx, stream.CheckOptions{
-		Catalog: s, WAL: store, Data: store, Cluster: cluster,
+		Catalog: s, WAL: r.wal, Data: store, Cluster: cluster,
 	}) {
 		if err == nil && f.Severity == stream.Damage {
 			err = fmt.Errorf("the result does not agree with the bucket: %s", f)
@@ -224,7 +234,7 @@ func (r *streamRecovery) drain(
 	if !needed {
 		return s, nil
 	}
-	if err := objstore.Probe(ctx, store); err != nil {
+	if err := objstore.ProbeWAL(ctx, r.wal); err != nil {
 		return nil, err
 	}
 	if err := os.Remove(scratch); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -255,7 +265,7 @@ func (r *streamRecovery) drainAll(
 	ctx context.Context, store objstore.Store, log *meta.Log, cluster string, others []streamcatalog.NodeID,
 ) error {
 	engine, err := stream.Open(ctx, stream.Options{
-		Catalog: meta.NewCatalog(log), Node: streamcatalog.NodeID(r.node), Cluster: cluster, Slots: 1, WAL: store, Data: store,
+		Catalog: meta.NewCatalog(log), Node: streamcatalog.NodeID(r.node), Cluster: cluster, Slots: 1, WAL: r.wal, Data: store,
 		Proof: time.Now, Config: stream.DefaultConfig(), Events: r.events,
 		Leads: func() bool { return false }, // nothing is removed
 	})

@@ -197,7 +197,7 @@ func TestACrashInTheMiddleOfARecoveryCostsNothing(t *testing.T) {
 	for writes := 0; ; writes++ {
 		require.Less(t, writes, 100)
 		store := faultstore.New(base, nil)
-		r := &streamRecovery{store: store, node: 1, now: time.Now()}
+		r := &streamRecovery{store: store, wal: store, node: 1, now: time.Now()}
 		require.NoError(t, r.look(t.Context(), &RecoverPlan{}, RecoverOptions{}))
 		state, err := (&RecoverPlan{NodeID: 1}).state(time.Now().UnixMilli())
 		require.NoError(t, err)

@@ -20,6 +20,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/topic/tier"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/objstore"
+	"github.com/tidemark-io/tidemark/objstore/mem"
 	"github.com/tidemark-io/tidemark/stream"
 	"github.com/tidemark-io/tidemark/vfs"
 )
@@ -38,6 +39,8 @@ type RecoveredCatalog struct {
 type storeRecovery struct {
 	o       RecoverOptions // with the store's URL
 	store   objstore.Store
+	wal     objstore.Store       // may be the same store
+	record  streamhost.WALRecord // the store's copy
 	cluster string
 	owners  []string
 	named   bool // by the operator, so that it may be written
@@ -75,12 +78,33 @@ func openStore(ctx context.Context, o RecoverOptions, cluster string) (*storeRec
 	if err := r.chooseCluster(ctx); err != nil {
 		return nil, errors.Join(err, store.Close())
 	}
+	r.record, err = streamhost.ReadWALRecord(ctx, store)
+	if err == nil {
+		r.wal, err = openWAL(ctx, store, o, serverstore.ReadObjects)
+	}
+	if err != nil {
+		return nil, errors.Join(err, store.Close())
+	}
 	return r, nil
+}
+
+// openWAL is [serverstore.OpenWAL], unless the operator has accepted the loss of that store.
+func openWAL(ctx context.Context, data objstore.Store, o RecoverOptions, open serverstore.Opener) (objstore.Store, error) {
+	if o.isWALLost {
+		return mem.New(), nil
+	}
+	return serverstore.OpenWAL(ctx, data, o.WALStore, open)
+}
+
+// lacksWALRecord reports whether the WALs have been moved after a state.
+func (r *storeRecovery) lacksWALRecord(state *meta.State) bool {
+	known, _ := streamhost.WALRecordOf(state) // a start reports a damaged one
+	return known.Change < r.record.Change
 }
 
 func (r *storeRecovery) close() {
 	if r != nil {
-		_ = r.store.Close() // it was only read
+		_ = errors.Join(r.wal.Close(), r.store.Close()) // they were only read
 	}
 }
 
@@ -196,13 +220,14 @@ func (r *storeRecovery) complete(ctx context.Context, state *meta.State) (*meta.
 	if !r.named {
 		return nil, errStoreNotNamed
 	}
-	r.streams = &streamRecovery{store: r.store, node: r.o.NodeID, now: time.Now()}
+	r.streams = &streamRecovery{store: r.store, wal: r.wal, node: r.o.NodeID, now: time.Now()}
 	return state, r.streams.look(ctx, &RecoverPlan{identity: r.cluster}, r.o)
 }
 
 // compare reports whether the store has objects that are newer than a state, and the first that the state needs in vain.
 func (r *storeRecovery) compare(ctx context.Context, state *meta.State) (newer bool, damage, err error) {
-	for f, err := range stream.Check(ctx, stream.CheckOptions{Catalog: state, WAL: r.store, Data: r.store, Cluster: r.cluster}) {
+	newer = r.lacksWALRecord(state)
+	for f, err := range stream.Check(ctx, stream.CheckOptions{Catalog: state, WAL: r.wal, Data: r.store, Cluster: r.cluster}) {
 		switch {
 		case err != nil:
 			return false, nil, err
@@ -242,10 +267,17 @@ func (r *storeRecovery) execute(ctx context.Context, state *meta.State, dataDir 
 		return state, nil
 	}
 	state, err := storecatalog.Apply(state, r.succeed...)
-	if err != nil || r.streams == nil {
+	if err == nil && r.streams != nil {
+		state, err = r.rebuildStreams(ctx, state, dataDir)
+	}
+	if err != nil || !r.lacksWALRecord(state) {
 		return state, err
 	}
-	state, err = r.streams.execute(ctx, r.o.Store, r.cluster, state, scratchFile(dataDir))
+	return storecatalog.Apply(state, streamhost.ResetWALRecord(r.record))
+}
+
+func (r *storeRecovery) rebuildStreams(ctx context.Context, state *meta.State, dataDir string) (*meta.State, error) {
+	state, err := r.streams.execute(ctx, r.o, r.cluster, state, scratchFile(dataDir))
 	if err != nil {
 		return nil, err
 	}

@@ -51,11 +51,11 @@ func (f *fixture) loseAllButTheStore() {
 }
 
 // followManual runs the block of the manual that recovers a single node (0) or a cluster (1).
-func (f *fixture) followManual(block int, dataDir string) {
+func (f *fixture) followManual(block int, dataDir string, env ...string) {
 	blocks, err := docsteps.Blocks(filepath.Join(install.Root(), "docs", "when-it-breaks", "recovery.md"), "## The node is gone, the bucket is not")
 	f.must(err)
 	require.Len(f.t, blocks, 2)
-	_, err = docsteps.Run(f.ctx, blocks[block], program, "STORE="+f.StoreURL, "DATA_DIR="+dataDir, "META_URL="+f.MetaURL)
+	_, err = docsteps.Run(f.ctx, blocks[block], program, append(env, "STORE="+f.StoreURL, "DATA_DIR="+dataDir, "META_URL="+f.MetaURL)...)
 	f.must(err)
 }
 

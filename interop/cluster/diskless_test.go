@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"math/rand/v2"
 	"os"
+	"os/exec"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,12 +18,20 @@ import (
 
 // INTEROP_WIPES sets the number of rounds. The first empties every data directory, the others those of a random set of nodes. At the
 // end etcd is lost too, and recovered from the store.
-func TestAClusterWithoutDisksLosesNothingWhenAnyOfThemAreWiped(t *testing.T) {
+func TestAClusterWithoutDisksLosesNothingWhenAnyOfThemAreWiped(t *testing.T) { wipeDisks(t, "") }
+
+func TestAClusterWithoutDisksLosesNothingWithAWALStoreEither(t *testing.T) {
+	wal := t.TempDir()
+	wipeDisks(t, "file://"+wal)
+	require.DirExists(t, filepath.Join(wal, "tidemark-wal-mark"))
+}
+
+func wipeDisks(t *testing.T, walStore string) {
 	rounds, err := strconv.Atoi(cmp.Or(os.Getenv("INTEROP_WIPES"), "2"))
 	require.NoError(t, err)
 	store := "file://" + t.TempDir()
 	f := prepare(t, Options{Args: slices.Concat(busyStore, quickTimeouts, []string{
-		"--store", store, "--store.shared", "--log.cleaner.backoff.ms=500", "--diskless",
+		"--store", store, "--wal-store=" + walStore, "--store.shared", "--log.cleaner.backoff.ms=500", "--diskless",
 		"--topic-default", "segment.ms=100", "--topic-default", "min.cleanable.dirty.ratio=0.01", "--topic-default", "delete.retention.ms=5000",
 	})}).startAll()
 	f.cli("", "topic", "create", "plain", "txn", "--partitions=3")
@@ -66,9 +76,20 @@ func TestAClusterWithoutDisksLosesNothingWhenAnyOfThemAreWiped(t *testing.T) {
 	}
 	f.StoreURL = store
 	f.loseAllButTheStore()
-	f.followManual(1, f.Nodes[0].DataDir())
+	f.followManual(1, f.Nodes[0].DataDir(), "TIDEMARK_WAL_STORE="+walStore)
 	f.must(f.Start(f.ctx, f.Nodes...))
 	progress()
+	if walStore != "" { // the nodes attach it again
+		for _, n := range f.Nodes {
+			f.must(n.Kill())
+		}
+		detach := exec.CommandContext(f.ctx, program, "wal", "detach", "--execute", "--store", store, "--wal-store", walStore, "--meta-url", f.MetaURL)
+		output, err := detach.CombinedOutput()
+		require.NoError(t, err, "%s", output)
+		require.Contains(t, string(output), "no row is lost")
+		f.must(f.Start(f.ctx, f.Nodes...))
+		progress()
+	}
 	require.Empty(t, txns.Finish(f.ctx))
 	f.must(load.Stop(f.ctx))
 	report, err := book.Verify(f.ctx, f.options()...)

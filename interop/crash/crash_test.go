@@ -81,7 +81,7 @@ func TestEveryAcknowledgedRecordSurvivesKill9UnderLoad(t *testing.T) {
 }
 
 // start starts the server under test with an empty topic and stops it at the end of the test.
-func start(t *testing.T) *server.Server {
+func start(t *testing.T, args ...string) *server.Server {
 	t.Helper()
 	install, err := server.Located()
 	require.NoError(t, err)
@@ -96,7 +96,7 @@ func start(t *testing.T) *server.Server {
 	})
 	maker, err := server.UnderTest(install, dir)
 	require.NoError(t, err)
-	s, err := maker.New(dir)
+	s, err := maker.New(dir, args...)
 	require.NoError(t, err)
 	t.Cleanup(func() {
 		if t.Failed() {

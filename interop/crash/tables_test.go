@@ -2,6 +2,7 @@ package crash
 
 import (
 	"math/rand/v2"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -10,8 +11,16 @@ import (
 	"github.com/tidemark-io/tidemark/internal/testing/ledger"
 )
 
-func TestTableWritersRetryThroughKill9(t *testing.T) {
-	s := start(t)
+func TestTableWritersRetryThroughKill9(t *testing.T) { retryThroughKill9(t) }
+
+func TestTableWritersRetryThroughKill9WithAWALStore(t *testing.T) {
+	wal := t.TempDir()
+	retryThroughKill9(t, "--wal-store", "file://"+wal)
+	require.DirExists(t, filepath.Join(wal, "tidemark-wal-mark"))
+}
+
+func retryThroughKill9(t *testing.T, args ...string) {
+	s := start(t, args...)
 	load, err := ledger.StartTables(limited(t), ledger.TableOptions{Addrs: []string{s.FlightAddr()}, Table: "crash", Buckets: 3, Writers: 3})
 	require.NoError(t, err)
 	defer load.Stop()

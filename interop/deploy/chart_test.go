@@ -216,11 +216,12 @@ func TestTheAPIServerAcceptsEveryVariant(t *testing.T) {
 
 func TestTheChartRefusesValuesThatCannotWork(t *testing.T) {
 	for values, want := range map[string]string{
-		"replica=5":         "replica",
-		"etcd.voters=2":     "voters",
-		"replicas=2":        "etcd.voters is more than replicas",
-		"diskless=true":     "diskless needs a store",
-		"settings.store=s3": "settings has store",
+		"replica=5":          "replica",
+		"etcd.voters=2":      "voters",
+		"replicas=2":         "etcd.voters is more than replicas",
+		"diskless=true":      "diskless needs a store",
+		"walStore=s3://fast": "walStore needs a store",
+		"settings.store=s3":  "settings has store",
 		"tls.enabled=false,external.domain=a.example": "needs tls.enabled",
 		"tls.issuerRef.name=ours":                     "needs tls.source=cert-manager",
 		"tls.secretName=one,tls.extraNames={a}":       "have no effect",

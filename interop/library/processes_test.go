@@ -30,6 +30,7 @@ const (
 	childLocation, childEtcd = "LIBRARY_CHILD_LOCATION", "LIBRARY_CHILD_ETCD"
 	// childPolls makes the child a reader with that interval.
 	childPolls = "LIBRARY_CHILD_POLLS"
+	childWAL   = "LIBRARY_CHILD_WAL"
 	// inFlight is how many appends a writer has without an answer, which is all that a tablet remembers.
 	inFlight = 5
 )
@@ -43,7 +44,7 @@ func runChild(location, etcd string) error {
 	if interval, err := time.ParseDuration(os.Getenv(childPolls)); err == nil {
 		return runReader(ctx, location, interval)
 	}
-	store, err := tablet.Open(ctx, location, tablet.Options{Etcd: tablet.Etcd{URL: etcd}, PutInterval: 5 * time.Millisecond})
+	store, err := tablet.Open(ctx, location, tablet.Options{Etcd: tablet.Etcd{URL: etcd}, PutInterval: 5 * time.Millisecond, WAL: walOfChild()})
 	if err != nil {
 		return err
 	}
@@ -59,6 +60,8 @@ func runChild(location, etcd string) error {
 	group.Go(func() error { return changeMetadataForEver(ctx, store) })
 	return group.Wait()
 }
+
+func walOfChild() tablet.WALStore { return tablet.WALStore{Location: os.Getenv(childWAL)} }
 
 func appendForEver(ctx context.Context, store *tablet.Store, log *tablet.Tablet) error {
 	writer, err := store.NewWriterID(ctx)
@@ -86,7 +89,7 @@ func appendForEver(ctx context.Context, store *tablet.Store, log *tablet.Tablet)
 }
 
 func runReader(ctx context.Context, location string, interval time.Duration) error {
-	reader, err := tablet.OpenReader(ctx, location, tablet.ReaderOptions{PollInterval: interval})
+	reader, err := tablet.OpenReader(ctx, location, tablet.ReaderOptions{PollInterval: interval, WAL: walOfChild()})
 	if err != nil {
 		return err
 	}
@@ -138,6 +141,7 @@ func changeMetadataForEver(ctx context.Context, store *tablet.Store) error {
 type history struct {
 	p    place
 	etcd string
+	wal  string // the location of the WAL store, if there is one
 
 	mu     sync.Mutex
 	ledger ledger.Tablet
@@ -160,7 +164,7 @@ func (h *history) startReader(interval string) *child {
 
 func (h *history) startChild(ackWord string, env ...string) *child {
 	c := &child{command: exec.CommandContext(h.p.ctx, os.Args[0]), acks: make(chan struct{}, 1<<20)}
-	c.command.Env = append(os.Environ(), childLocation+"="+h.p.location, childEtcd+"="+h.etcd)
+	c.command.Env = append(os.Environ(), childLocation+"="+h.p.location, childEtcd+"="+h.etcd, childWAL+"="+h.wal)
 	c.command.Env = append(c.command.Env, env...)
 	c.command.Stderr = &c.stderr
 	stdout, err := c.command.StdoutPipe()
@@ -241,34 +245,44 @@ func (h *history) finish(store *tablet.Store, readers ...*child) {
 }
 
 func TestProcessesThatAreKilledPausedOrOvertakenLoseNothingAcknowledged(t *testing.T) {
-	everywhere(t, func(p place) {
-		h := &history{p: p, next: map[int64]int32{}}
-		owner := h.start()
-		owner.awaitAcks(p, 1)
-		readers := []*child{h.startReader("100ms"), h.startReader("1s")}
-		for round := range 90 {
-			owner.awaitAcks(p, 10+rand.IntN(60))
-			former := owner
-			switch round % 3 {
-			case 0:
-				former.kill()
-			case 1:
-				require.NoError(p, former.command.Process.Signal(syscall.SIGSTOP))
-			}
-			owner = h.start()
-			owner.awaitAcks(p, 1)
-			if round%3 != 0 {
-				_ = former.command.Process.Signal(syscall.SIGCONT) // it may have ended
-				former.awaitEnd()
-				require.Contains(p, former.stderr.String(), "fenced")
-			}
+	everywhere(t, func(p place) { replaceOwners(p, "", 90) })
+}
+
+func TestProcessesWithAWALStoreLoseNothingAcknowledged(t *testing.T) {
+	everywhere(t, func(p place) { replaceOwners(p, newPlace(p.TB, p.isS3).location, 15) })
+}
+
+func replaceOwners(p place, wal string, rounds int) {
+	h := &history{p: p, wal: wal, next: map[int64]int32{}}
+	owner := h.start()
+	owner.awaitAcks(p, 1)
+	readers := []*child{h.startReader("100ms"), h.startReader("1s")}
+	for round := range rounds {
+		owner.awaitAcks(p, 10+rand.IntN(60))
+		former := owner
+		switch round % 3 {
+		case 0:
+			former.kill()
+		case 1:
+			require.NoError(p, former.command.Process.Signal(syscall.SIGSTOP))
 		}
-		owner.kill()
-		store := p.open(tablet.Options{PutInterval: -1})
-		h.finish(store, readers...)
-		require.NoError(p, store.Close(p.ctx))
-		require.Contains(p, p.tidemark("check", "--deep", "--store", p.location), "damage 0")
-	})
+		owner = h.start()
+		owner.awaitAcks(p, 1)
+		if round%3 != 0 {
+			_ = former.command.Process.Signal(syscall.SIGCONT) // it may have ended
+			former.awaitEnd()
+			require.Contains(p, former.stderr.String(), "fenced")
+		}
+	}
+	owner.kill()
+	store := p.open(tablet.Options{PutInterval: -1, WAL: tablet.WALStore{Location: wal}})
+	h.finish(store, readers...)
+	require.NoError(p, store.Close(p.ctx))
+	require.Contains(p, p.tidemark("check", "--deep", "--store", p.location, "--wal-store", wal), "damage 0")
+	if wal != "" {
+		require.Contains(p, p.tidemark("wal", "detach", "--execute", "--store", p.location, "--wal-store", wal), "no row is lost")
+		require.NotZero(p, p.log(p.open(tablet.Options{}), "ledger", tablet.Config{}).Offsets().HighWatermark)
+	}
 }
 
 func TestProcessesShareAStoreThroughEtcd(t *testing.T) {

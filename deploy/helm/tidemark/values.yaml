@@ -9,6 +9,9 @@ replicas: 3
 # The bucket of tables, object topics and tiered topics, such as s3://my-bucket. Without one there are only disk topics.
 store: ""
 
+# A faster bucket for the write-ahead log alone, such as s3://my-wal--use1-az4--x-s3. Without one the log is in the store.
+walStore: ""
+
 # An optional Secret whose keys become the nodes' environment: AWS_ACCESS_KEY_ID and the like, or secret TIDEMARK_* settings.
 # The default is NAME-store.
 envSecret: ""

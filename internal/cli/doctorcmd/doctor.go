@@ -52,6 +52,7 @@ answers and compacts its history; that a SQL worker starts. Nothing is changed; 
 
 With --store, it also tries everything that the server assumes of that object store, times it, reads the bucket's settings for
 versioning, soft delete and lifecycle, and estimates the monthly cost. It writes 12 MiB under tidemark-probe/, and deletes them.
+With --wal-store, it tries that store too, and compares it with the one that the data store has recorded.
 
 The exit code is 1 if a check fails; warnings do not change it.`,
 		Example: `  tidemark doctor
@@ -105,6 +106,7 @@ func examine(ctx context.Context, server Server) []Finding {
 	if s.Store != "" {
 		all = append(all, examineStore(ctx, s)...)
 	}
+	all = append(all, examineWALStore(ctx, s)...)
 	if s.HTTPListen != "" {
 		all = append(all, examineHTTP(ctx, s))
 	}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/config"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
+	"github.com/tidemark-io/tidemark/internal/table/streamhost"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/objstore/cloud"
 	"github.com/tidemark-io/tidemark/objstore/dir"
@@ -38,26 +39,45 @@ type storeTrial struct {
 	folder string
 	// replaces is set if the store ignores the condition of a multipart upload.
 	replaces atomic.Bool
+	// isForWAL leaves out what only data needs.
+	isForWAL bool
+	// isBucket is set once a bucket has been found usable.
+	isBucket bool
+}
+
+func newStoreTrial(isForWAL bool) *storeTrial {
+	return &storeTrial{folder: objstore.ProbePrefix + rand.Text() + "/", isForWAL: isForWAL}
 }
 
 // examineStore tries everything that the server assumes of its object store.
 func examineStore(ctx context.Context, s config.Server) []Finding {
-	trial := &storeTrial{folder: objstore.ProbePrefix + rand.Text() + "/"}
-	if path := strings.TrimPrefix(s.Store, "file://"); !strings.Contains(path, "://") {
-		return trial.runInDirectory(ctx, path)
+	trial := newStoreTrial(false)
+	findings := trial.runAt(ctx, s.Store)
+	if trial.isBucket {
+		findings = append(findings, estimateCost(s))
 	}
-	bucket, err := cloud.Open(ctx, s.Store, cloud.Options{PartBytes: cloud.MinPartBytes, Replaces: func() { trial.replaces.Store(true) }})
+	return findings
+}
+
+func (t *storeTrial) runAt(ctx context.Context, storeURL string) []Finding {
+	if path := strings.TrimPrefix(storeURL, "file://"); !strings.Contains(path, "://") {
+		return t.runInDirectory(ctx, path)
+	}
+	bucket, err := cloud.Open(ctx, storeURL, cloud.Options{PartBytes: cloud.MinPartBytes, Replaces: func() { t.replaces.Store(true) }})
 	if err != nil {
 		return []Finding{fail("store", "%v", err)}
 	}
 	defer func() { _ = bucket.Close() }()
-	trial.store = bucket
-	findings, usable := trial.run(ctx)
+	t.store = bucket
+	findings, usable := t.run(ctx)
 	if !usable {
 		return findings
 	}
-	findings = append(findings, examineBucketRules(ctx, bucket, s.Store, trial.folder)...)
-	return append(findings, estimateCost(s))
+	t.isBucket = true
+	if streamhost.IsDirectoryBucket(storeURL) { // it has no versioning to ask for
+		return append(findings, warn("store lifecycle", "not checked in a directory bucket: no rule may expire its objects"))
+	}
+	return append(findings, examineBucketRules(ctx, bucket, storeURL, t.folder)...)
 }
 
 // runInDirectory uses a store of its own within the directory, so that it leaves no folders that belong to another user than the server.
@@ -87,7 +107,11 @@ func (t *storeTrial) run(ctx context.Context) (findings []Finding, usable bool) 
 		return []Finding{first}, false
 	}
 	findings = append(findings, first)
-	for _, check := range []func(context.Context) Finding{t.raceWriters, t.uploadInParts, t.timeRequests} {
+	checks := []func(context.Context) Finding{t.raceWriters, t.uploadInParts, t.timeRequests}
+	if t.isForWAL {
+		checks = []func(context.Context) Finding{t.raceWriters, t.timeRequests}
+	}
+	for _, check := range checks {
 		findings = append(findings, within(ctx, storeTimeout, check))
 	}
 	return append(findings, within(context.WithoutCancel(ctx), cleanupTimeout, t.deleteAll)), true
@@ -101,9 +125,13 @@ func within(ctx context.Context, timeout time.Duration, check func(context.Conte
 
 func (t *storeTrial) probe(ctx context.Context) Finding {
 	const check = "store"
-	err := objstore.Probe(ctx, t.store)
+	probe, listings := objstore.Probe, "exact, ordered listings"
+	if t.isForWAL {
+		probe, listings = objstore.ProbeWAL, "exact listings"
+	}
+	err := probe(ctx, t.store)
 	if objstore.Retriable(err) && ctx.Err() == nil { // the server would try again too
-		err = objstore.Probe(ctx, t.store)
+		err = probe(ctx, t.store)
 	}
 	if probed, ok := errors.AsType[*objstore.ProbeError](err); ok {
 		cause := render.Text(probed.Err.Error())
@@ -115,7 +143,7 @@ func (t *storeTrial) probe(ctx context.Context) Finding {
 		}
 		return fail(check, "the test of %s failed: %s", probed.Feature, cause)
 	}
-	return Okay(check, "it has conditional writes, range reads and exact, ordered listings")
+	return Okay(check, "it has conditional writes, range reads and %s", listings)
 }
 
 // raceWriters checks what fencing relies on: of concurrent conditional writes to one key, one wins.

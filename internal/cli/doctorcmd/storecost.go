@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/config"
+	"github.com/tidemark-io/tidemark/internal/table/streamhost"
 	"github.com/tidemark-io/tidemark/stream"
 )
 
@@ -19,6 +20,10 @@ const (
 
 // estimateCost prices the PUTs of the WAL, which are most of a node's requests, with the intervals that it is configured with.
 func estimateCost(s config.Server) Finding {
+	if s.WALStore != "" && (streamhost.IsLocalStore(s.WALStore) || streamhost.IsDirectoryBucket(s.WALStore)) {
+		return Okay("store cost", "at S3's list prices, a month of one node: $%d idle and $%.0f for each TiB stored, without the WAL store",
+			idleNodePerMonth, pricePerTiBMonth)
+	}
 	defaults := stream.DefaultConfig()
 	steady, blocked := defaults.WALBatchInterval, defaults.WALBlockedInterval
 	if s.WALBatchInterval >= 0 {

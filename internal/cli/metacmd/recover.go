@@ -48,8 +48,9 @@ Without --execute nothing changes: the command shows what would be rebuilt.`,
 	output := cli.AddOutputFlag(c)
 	c.Flags().StringVar(&o.ClusterID, "cluster-id", "", "the cluster to recover, if several share the store")
 	cli.NameValue(c.Flags(), "cluster-id", "ID")
-	settings := addMetaFlags(c, "store", "node.id")
+	settings := addMetaFlags(c, "store", "wal-store", "node.id")
 	settings.Say(c, "store", "the cluster's object store, as a URL; the default is the one in the data directory")
+	settings.Say(c, "wal-store", "the cluster's WAL store, if it has one, as a URL")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		asJSON, err := output.JSON(c)
 		if err != nil {
@@ -62,6 +63,7 @@ Without --execute nothing changes: the command shows what would be rebuilt.`,
 		logs := &recoverBar{w: c.ErrOrStderr(), what: "reading logs"}
 		objects := &recoverBar{w: c.ErrOrStderr(), what: "reading objects"}
 		o.Store, o.NodeID, o.Progress, o.ObjectProgress = loaded.Server.Store, loaded.Server.NodeID, logs.set, objects.set
+		o.WALStore = loaded.Server.WALStore
 		o.MetaStore = serverconf.MetaStore(loaded.Server)
 		plan, err := node.RecoverMeta(c.Context(), loaded.Server.DataDir, o)
 		logs.finish()

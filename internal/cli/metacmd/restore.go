@@ -47,8 +47,9 @@ the logs in the data directory show to have begun since.`,
 	cli.NameValue(c.Flags(), "skip-producer-ids", "N")
 	output := cli.AddOutputFlag(c)
 	c.Flags().BoolVar(&o.LeaveOut, "leave-out-damaged", false, "catch up without the objects of the store that are damaged")
-	settings := addMetaFlags(c, "store")
+	settings := addMetaFlags(c, "store", "wal-store")
 	settings.Say(c, "store", "the object store to catch up from, as a URL")
+	settings.Say(c, "wal-store", "the cluster's WAL store, if it has one, as a URL")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		asJSON, err := output.JSON(c)
 		if err != nil {
@@ -62,7 +63,7 @@ the logs in the data directory show to have begun since.`,
 		if err != nil {
 			return err
 		}
-		o.Store = server.Store
+		o.Store, o.WALStore = server.Store, server.WALStore
 		plan, err := node.RestoreMeta(c.Context(), target, b, o)
 		if errors.Is(err, fs.ErrExist) {
 			return fmt.Errorf("%s exists already, and restore replaces nothing: move it away first", target)

@@ -17,6 +17,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli/serverconf"
 	"github.com/tidemark-io/tidemark/internal/lake/lakehost"
 	"github.com/tidemark-io/tidemark/internal/offline"
+	"github.com/tidemark-io/tidemark/internal/table/serverstore"
 	"github.com/tidemark-io/tidemark/internal/table/tablethost"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/node"
@@ -46,8 +47,9 @@ Nothing is written. The exit code is 1 if anything is damaged; unused objects do
 	}
 	c.Flags().BoolVar(&deep, "deep", false, "read and verify every record")
 	output := cli.AddOutputFlag(c)
-	settings := serverconf.AddSettingFlags(c, "store", "data-dir", "meta-url", "meta-cacert", "meta-cert", "meta-key", "meta-user")
+	settings := serverconf.AddSettingFlags(c, "store", "wal-store", "data-dir", "meta-url", "meta-cacert", "meta-cert", "meta-key", "meta-user")
 	settings.Say(c, "store", "the bucket to check, as a URL; it is only read")
+	settings.Say(c, "wal-store", "the cluster's WAL store, if it has one, as a URL")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		asJSON, err := output.JSON(c)
 		if err != nil {
@@ -68,7 +70,7 @@ Nothing is written. The exit code is 1 if anything is damaged; unused objects do
 			return fmt.Errorf("%w: the bucket cannot be checked against damaged metadata; 'tidemark meta check' shows the details",
 				found.Findings[0])
 		}
-		return checkStore(c, server.Store, source, found, deep, asJSON)
+		return checkStore(c, server.Store, server.WALStore, source, found, deep, asJSON)
 	}
 	return c
 }
@@ -84,18 +86,23 @@ func inspectMetadata(c *cobra.Command, source node.MetaSource, url string) (*met
 }
 
 // checkStore prints findings as they come, and then a summary.
-func checkStore(c *cobra.Command, url string, source node.MetaSource, found *meta.Inspection, deep, asJSON bool) error {
+func checkStore(c *cobra.Command, url, walURL string, source node.MetaSource, found *meta.Inspection, deep, asJSON bool) error {
 	store, err := node.ReadObjects(c.Context(), url)
 	if err != nil {
 		return err
 	}
 	defer store.Close()
+	wal, err := serverstore.OpenWAL(c.Context(), store, walURL, serverstore.ReadObjects)
+	if err != nil {
+		return err
+	}
+	defer wal.Close()
 	report := storeReport{c: c, asJSON: asJSON, sum: storeSummary{
 		Type: "summary", Store: store.String(), Log: found.Where, ClusterID: found.ClusterID,
 		Streams: found.State.StreamCount(), Deep: deep,
 	}}
 	findings := stream.Check(c.Context(), stream.CheckOptions{
-		Catalog: found.State, WAL: store, Data: store, Cluster: found.ClusterID, Deep: deep,
+		Catalog: found.State, WAL: wal, Data: store, Cluster: found.ClusterID, Deep: deep,
 	})
 	view := func(context.Context) (*meta.State, error) {
 		if source.URL == "" { // no server is using it

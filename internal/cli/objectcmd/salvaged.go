@@ -51,6 +51,7 @@ URL is a directory, s3://BUCKET, gs://BUCKET or azblob://CONTAINER, followed by 
 			return err
 		}
 		defer store.Close()
+		noteWALStore(c, store)
 		logs, err := stream.SalvagedLogs(c.Context(), store)
 		if err != nil {
 			return err

@@ -9,6 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tidemark-io/tidemark/internal/cli"
+	"github.com/tidemark-io/tidemark/internal/cli/render"
+	"github.com/tidemark-io/tidemark/internal/table/streamhost"
 	"github.com/tidemark-io/tidemark/node"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/stream"
@@ -18,14 +20,14 @@ import (
 func NewWAL() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "wal",
-		Short: "Print the write-ahead logs of a bucket, and drop what was kept of damaged ones",
+		Short: "Print the write-ahead logs of a bucket, give up a WAL store, and drop what was kept of damaged logs",
 		Example: `  tidemark wal dump ./bucket
   tidemark wal dump 's3://bucket?region=eu-central-1' --node 5
   tidemark wal drop-salvaged 's3://bucket?region=eu-central-1'`,
 		Args: cli.NoArguments,
 		RunE: func(c *cobra.Command, _ []string) error { return c.Help() },
 	}
-	c.AddCommand(newWALDump(), newWALDropSalvaged())
+	c.AddCommand(newWALDump(), newWALDetach(), newWALDropSalvaged())
 	return c
 }
 
@@ -39,7 +41,8 @@ fences and every frame, whether Tidemark or another implementation of the format
 headers are checked against keys; damage is shown where it is, and the exit code is then 1. Nothing is written, so the
 command is safe on the bucket of a running server; objects that the server removes meanwhile are listed as gone.
 
-URL is a directory, s3://BUCKET, gs://BUCKET or azblob://CONTAINER, followed by /PREFIX if the logs are below one.`,
+URL is a directory, s3://BUCKET, gs://BUCKET or azblob://CONTAINER, followed by /PREFIX if the logs are below one. If the logs
+have a store of their own, give that one's URL.`,
 		Example: `  tidemark wal dump ./bucket
   tidemark wal dump 's3://bucket?region=eu-central-1' --node 5 --epoch 12 --output json`,
 		Args: cli.Exactly("URL"),
@@ -58,6 +61,7 @@ URL is a directory, s3://BUCKET, gs://BUCKET or azblob://CONTAINER, followed by 
 			return err
 		}
 		defer store.Close()
+		noteWALStore(c, store)
 		found, err := findWALObjects(c.Context(), store, only)
 		if err != nil {
 			return err
@@ -75,6 +79,14 @@ URL is a directory, s3://BUCKET, gs://BUCKET or azblob://CONTAINER, followed by 
 		})
 	}
 	return c
+}
+
+// noteWALStore says so if a store has its write-ahead logs in another.
+func noteWALStore(c *cobra.Command, store objstore.Store) {
+	if record, _ := streamhost.ReadWALRecord(c.Context(), store); record.IsSeparate() { // the command meets an error itself
+		fmt.Fprintf(c.ErrOrStderr(), "note: the write-ahead logs of %s are now in the WAL store %s; run the command on that\n",
+			store, render.Text(record.Store))
+	}
 }
 
 // walSelection says which logs are requested; -1, or an empty cluster, means all.

@@ -158,8 +158,10 @@ func (f *Flags) Load(c *cobra.Command) (*config.Loaded, error) {
 // noteDirectories names the directories that an offline command may write to.
 func noteDirectories(c *cobra.Command, s config.Server) {
 	ownership.Note(c.Context(), s.DataDir, EtcdDir(s))
-	if store, err := url.Parse(s.Store); err == nil && store.Scheme == "file" && store.Host == "" {
-		ownership.Note(c.Context(), store.Path)
+	for _, storeURL := range []string{s.Store, s.WALStore} {
+		if store, err := url.Parse(storeURL); err == nil && store.Scheme == "file" && store.Host == "" {
+			ownership.Note(c.Context(), store.Path)
+		}
 	}
 }
 

@@ -32,6 +32,7 @@ func NodeSettings(s config.Server, l Limits) node.Config {
 		Cluster:                  clusterSettings(s),
 		Rack:                     s.Rack,
 		Store:                    s.Store,
+		WALStore:                 s.WALStore,
 		Diskless:                 s.Diskless,
 		Streams:                  streamSettings(s),
 		Tables:                   tableSettings(s),

@@ -71,6 +71,9 @@ func (h *Host) WriteBucket(ctx context.Context, id meta.BucketID, request json.R
 	}
 	defer w.bucket.Release()
 	if t.FetchBytes > 0 {
+		if err := w.bucket.Log.EnsureInDataStore(ctx, t.End); err != nil {
+			return nil, err
+		}
 		reply, err := fetchChanges(ctx, w.bucket.Log, t)
 		if err != nil {
 			return nil, err
@@ -90,6 +93,9 @@ func (h *Host) WriteBucket(ctx context.Context, id meta.BucketID, request json.R
 			return err
 		})
 	})
+	if err == nil && change != nil { // a lake that got ahead of its log would skip the rows that get those offsets next
+		err = w.bucket.Log.EnsureInDataStore(ctx, change.To)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -127,7 +127,7 @@ func (t *Tablet) replaceManifest(ctx context.Context, next manifest) error {
 // updateManifest changes the stored manifest, unless a later leader has claimed it. It may call change several times.
 func (t *Tablet) updateManifest(ctx context.Context, change func(stored *manifest) error) error {
 	// A snapshot cannot be taken back, and the changelog before it may be trimmed. So it must not have changes that the log can lose.
-	if err := t.o.Log.EnsureInDataStore(ctx); err != nil {
+	if err := t.o.Log.EnsureInDataStore(ctx, t.o.Log.HighWatermark()); err != nil {
 		return err
 	}
 	for {

@@ -28,8 +28,20 @@ func OpenHost(ctx context.Context, env *service.Env, log *meta.Log, member *meta
 		env.Log.Warn("the object store ignores If-None-Match when an upload in parts is finished: a data object of this cluster could "+
 			"replace one of a copy of it that uses the same bucket", "store", c.Store)
 	}
+	var openWAL func(context.Context) (objstore.Store, error)
+	if c.WALStore != "" {
+		walEvents := observe.WALStore(env.Reg)
+		openWAL = func(ctx context.Context) (objstore.Store, error) {
+			store, err := openStore(ctx, streamhost.Config{FS: c.FS, Store: c.WALStore}, cloud.Options{PartBytes: cloud.MinPartBytes})
+			if err != nil {
+				return nil, err
+			}
+			return objstore.Observed(objstore.Observed(store, walEvents), events()), nil
+		}
+	}
 	return streamhost.Open(ctx, log, member, c, streamhost.Options{
-		UploadParts: parts, Fail: env.Fail, Log: env.Log, Failures: env.Failures, ProbeNow: c.Store != "", MonitorAlone: true,
+		UploadParts: parts, Fail: env.Fail, Log: env.Log, Failures: env.Failures, ProbeNow: c.Store != "" || c.WALStore != "",
+		OpenWALStore: openWAL, MonitorAlone: true,
 		OpenStore: func(ctx context.Context) (objstore.Store, error) {
 			store, err := openStore(ctx, c, cloud.Options{PartBytes: partBytes, Replaces: warnOfReplacing})
 			if err != nil {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"net/url"
 	"strings"
 	"time"
 
@@ -68,9 +67,9 @@ func (c Config) EngineConfig() (stream.Config, error) {
 
 // CheckStores refuses a data store whose listings have no order.
 func (c Config) CheckStores() error {
-	if u, err := url.Parse(c.Store); err == nil && u.Scheme == "s3" && strings.HasSuffix(u.Host, "--x-s3") {
+	if IsDirectoryBucket(c.Store) {
 		return fmt.Errorf("%s is a directory bucket, whose listings have no order: it can be the WAL store, "+
-			"but the data needs a general purpose bucket", u.Host)
+			"but the data needs a general purpose bucket", PublicURL(c.Store))
 	}
 	return nil
 }

@@ -44,3 +44,9 @@ func LocalPath(storeURL string) (path string, local bool, err error) {
 	}
 	return rest, true, nil
 }
+
+// IsDirectoryBucket reports whether a URL names a directory bucket of S3, whose listings have no order.
+func IsDirectoryBucket(storeURL string) bool {
+	u, err := url.Parse(storeURL)
+	return err == nil && u.Scheme == "s3" && strings.HasSuffix(u.Host, "--x-s3")
+}

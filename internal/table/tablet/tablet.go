@@ -230,6 +230,6 @@ func (t *Tablet) RefuseAppends() {
 }
 
 // EnsureInDataStore is [stream.Stream.EnsureInDataStore].
-func (t *Tablet) EnsureInDataStore(ctx context.Context) error {
-	return translate(t.stream.EnsureInDataStore(ctx))
+func (t *Tablet) EnsureInDataStore(ctx context.Context, end int64) error {
+	return translate(t.stream.EnsureInDataStore(ctx, end))
 }

@@ -62,7 +62,13 @@ func (w *window) cells(title string) string {
 func (b *bench) measureWriter(ctx context.Context, w writer, args ...string) (string, error) {
 	s := startStore()
 	defer s.Close()
-	node, err := b.startNode(ctx, s, args...)
+	counted, flags := s, args
+	if w.hasWALStore {
+		counted = distantstore.Start(*walDelay, *trace)
+		defer counted.Close()
+		flags = append([]string{"--wal-store", counted.StoreURL()}, args...)
+	}
+	node, err := b.startNode(ctx, s, flags...)
 	if err != nil {
 		return "", err
 	}
@@ -76,7 +82,7 @@ func (b *bench) measureWriter(ctx context.Context, w writer, args ...string) (st
 	if err != nil {
 		return "", err
 	}
-	measured := &window{store: s}
+	measured := &window{store: counted}
 	both, ctx := errgroup.WithContext(ctx)
 	writing, stop := context.WithCancel(ctx)
 	defer stop()

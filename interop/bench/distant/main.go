@@ -31,6 +31,7 @@ const (
 
 var (
 	delay      = flag.Duration("delay", 40*time.Millisecond, "what the store adds to each request")
+	walDelay   = flag.Duration("wal-delay", 5*time.Millisecond, "what a WAL store adds to each request")
 	duration   = flag.Duration("duration", 3*time.Second, "length of each measurement of a writer")
 	scanBytes  = flag.Int("scan", 512<<20, "bytes of a cold scan, and of a measurement of CPU time")
 	beforeKill = flag.Duration("before-kill", 15*time.Second, "how long the leader takes writes before it is killed")
@@ -95,6 +96,13 @@ func (b *bench) rows() (rows []row) {
 		for _, interval := range w.intervals {
 			rows = append(rows, row{w.title + ", `wal.blocked_interval` " + interval, func(ctx context.Context) (string, error) {
 				return b.measureWriter(ctx, w, "--wal.blocked_interval", interval)
+			}})
+		}
+		for _, interval := range w.walIntervals {
+			fast := w
+			fast.title, fast.hasWALStore = w.title+", WAL store", true
+			rows = append(rows, row{fast.title + ", `wal.batch_interval` " + interval, func(ctx context.Context) (string, error) {
+				return b.measureWriter(ctx, fast, "--wal.batch_interval", interval)
 			}})
 		}
 	}

@@ -21,6 +21,9 @@ type writer struct {
 	table      bool     // it writes to a table, not to a topic
 	partitions int32    // of the topic; 0 is 1
 	intervals  []string // values of wal.blocked_interval to measure beside the default
+
+	walIntervals []string // values of wal.batch_interval to measure with a WAL store
+	hasWALStore  bool     // whose requests are then the ones that count
 }
 
 type writeFunc func(ctx context.Context, node *server.Server) error
@@ -31,13 +34,14 @@ func (b *bench) writers() []writer {
 	const largeBatches = "batch.size=1000000"
 	off := []string{"250ms"} // as long as wal.batch_interval
 	return []writer{
-		{title: "franz-go, 5,000/s", write: franz(pacedRate), intervals: []string{"125ms", "250ms"}},
+		{title: "franz-go, 5,000/s", write: franz(pacedRate), intervals: []string{"125ms", "250ms"}, walIntervals: []string{"10ms", "5ms"}},
 		{title: "franz-go, unthrottled", write: franz(unthrottled), intervals: off},
 		{title: "franz-go, unthrottled, 6 partitions", write: franz(unthrottled), partitions: 6},
 		{title: "franz-go with a buffer of 100 MB, unthrottled, 12 partitions", write: franz(unthrottled, kgo.MaxBufferedRecords(bufferedRecords)), partitions: 12},
 		{title: "librdkafka, 5,000/s", write: b.python("librdkafka", pacedRate), intervals: off},
 		{title: "librdkafka, unthrottled", write: b.python("librdkafka", unthrottled)},
 		{title: "Java, 5,000/s", write: b.java(pacedRate), intervals: off},
+		{title: "Java, unthrottled", write: b.java(unthrottled), walIntervals: []string{"5ms", "1ms"}},
 		{title: "Java, 5,000/s, 6 partitions", write: b.java(pacedRate), partitions: 6},
 		{title: "Java, unthrottled, 6 partitions", write: b.java(unthrottled), partitions: 6},
 		{title: "Java with `" + largeBatches + "`, 5,000/s", write: b.java(pacedRate, "--command-property", largeBatches)},

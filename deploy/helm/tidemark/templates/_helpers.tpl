@@ -45,6 +45,9 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- with .Values.store }}
 {{- $_ := set $own "store" . }}
 {{- end }}
+{{- with .Values.walStore }}
+{{- $_ := set $own "wal-store" . }}
+{{- end }}
 {{- if .Values.diskless }}
 {{- $_ := set $own "diskless" true }}
 {{- end }}

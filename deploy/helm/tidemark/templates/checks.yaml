@@ -3,6 +3,9 @@
 {{- if or (gt (len .Release.Name) 45) (not (regexMatch "^[a-z][a-z0-9-]*$" .Release.Name)) }}
 {{- fail "the release's name becomes a host name: use at most 45 letters, digits and dashes, beginning with a letter" }}
 {{- end }}
+{{- if and $v.walStore (not $v.store) }}
+{{- fail "walStore needs a store" }}
+{{- end }}
 {{- if and $v.diskless (not $v.store) }}
 {{- fail "diskless needs a store" }}
 {{- end }}
@@ -24,7 +27,7 @@
 {{- if and $v.maintenance $v.etcd.url }}
 {{- fail "maintenance runs only the embedded etcd; with an outside one, scale the StatefulSet to 0" }}
 {{- end }}
-{{- $managed := list "node.id" "data-dir" "store" "diskless" "broker.rack" "bootstrap-user" "insecure-listen" "listen-host" "tls-cert" "tls-key" }}
+{{- $managed := list "node.id" "data-dir" "store" "wal-store" "diskless" "broker.rack" "bootstrap-user" "insecure-listen" "listen-host" "tls-cert" "tls-key" }}
 {{- $managed = concat $managed (list "kafka-listen" "kafka-advertise" "flight-listen" "flight-advertise" "postgres-listen" "http-listen") }}
 {{- $managed = concat $managed (list "etcd-voters" "etcd-dir" "meta-url" "meta-cacert" "meta-cert" "meta-key") }}
 {{- range $managed }}

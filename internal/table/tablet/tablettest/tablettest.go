@@ -27,6 +27,8 @@ type Fixture struct {
 	// Options are those of the next Open.
 	Options tablet.Options
 	Objects *faultstore.Store
+	// WAL, unless nil, is the WAL store of the next Start.
+	WAL     objstore.Store
 	Catalog catalog.Catalog
 	// Clock is the tablet's time in ms since 1970.
 	Clock atomic.Int64
@@ -63,6 +65,9 @@ func New(t testing.TB, schemas ...*arrow.Schema) *Fixture {
 // previous engine and recovers its write-ahead log, as after a crash.
 func (f *Fixture) Start(node catalog.NodeID) {
 	o := stream.Options{Catalog: f.Catalog, Node: node, Cluster: "test", WAL: f.Objects, Data: f.Objects, Proof: time.Now, Config: stream.DefaultConfig()}
+	if f.WAL != nil {
+		o.WAL, o.SeparateWAL = f.WAL, true
+	}
 	o.Config.WALBatchInterval, o.Config.WALBlockedInterval = time.Millisecond, 0
 	_, _ = rand.Read(o.Incarnation[:])
 	engine, err := stream.Open(f.t.Context(), o)
