@@ -3,15 +3,20 @@ package compat
 import (
 	"bufio"
 	"bytes"
+	"errors"
+	"fmt"
 	"io"
 	"os/exec"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark-io/tidemark/meta"
 )
 
-// The release closes one store, and leaves the other as a kill does. Readers of both versions follow them through the upgrade.
+// The release closes one store, and leaves the other as a kill does. A reader that was upgraded first follows them through the
+// upgrade. The release's reader does too, or else fails: it must not go on showing the old rows.
 func TestReleasedStoresOfTheTabletLibraryOpenWhole(t *testing.T) {
 	program := current.build(t, "tablets", "reader.go")
 	endings := []string{"close", "exit"}
@@ -30,19 +35,25 @@ func TestReleasedStoresOfTheTabletLibraryOpenWhole(t *testing.T) {
 				require.Contains(t, u.noted(ending), want)
 			}
 			current.run(t, current.binary, "check", "--deep", "--store", "file://"+store)
-			readers := []*reader{startReader(t, program, store)}
+			upgraded := startReader(t, program, store)
+			upgraded.requireRows(u.noted(ending))
+			var earlier *reader
 			if u.releaseRuns() && u.released.isAtLeast("0.8.0") {
-				readers = append(readers, startReader(t, u.released.build(t, "tablets", "reader.go"), store))
-			}
-			for _, r := range readers {
-				require.Equal(t, u.noted(ending), r.print(), ending)
+				earlier = startReader(t, u.released.build(t, "tablets", "reader.go"), store)
+				earlier.requireRows(u.noted(ending))
 			}
 			require.Equal(t, u.noted(ending), current.run(t, program, store, "print", "close"), ending)
 			require.Equal(t, "0 true\n600 true\n602 false\n604 false\n", current.run(t, program, store, "retry", "close"), ending)
 			extended := current.run(t, program, store, "print", "close")
 			require.Contains(t, extended, "rides 10 606 606")
-			for _, r := range readers {
-				require.Equal(t, extended, r.print(), ending)
+			upgraded.requireRows(extended)
+			switch {
+			case earlier == nil:
+			case u.released.level(t) == meta.NewestLevel:
+				earlier.requireRows(extended)
+			default:
+				_, err := earlier.print()
+				require.ErrorContains(t, err, "written by a newer version")
 			}
 			current.run(t, current.binary, "check", "--deep", "--store", "file://"+store)
 		}
@@ -55,12 +66,12 @@ type reader struct {
 	process *exec.Cmd
 	in      io.Writer
 	out     *bufio.Reader
-	errors  bytes.Buffer
+	stderr  bytes.Buffer
 }
 
 func startReader(t *testing.T, program, store string) *reader {
 	r := &reader{t: t, process: exec.CommandContext(t.Context(), program, store, "follow")}
-	r.process.Stderr = &r.errors
+	r.process.Stderr = &r.stderr
 	var err error
 	r.in, err = r.process.StdinPipe()
 	require.NoError(t, err)
@@ -72,13 +83,20 @@ func startReader(t *testing.T, program, store string) *reader {
 	return r
 }
 
-// print returns all rows that the store has now.
-func (r *reader) print() string {
+// print returns all rows that the store has now, or the errors with which the process has ended.
+func (r *reader) print() (string, error) {
 	_, _ = io.WriteString(r.in, "\n") // if the process has ended, the read fails too
 	text, err := r.out.ReadString(0)
 	if err != nil {
-		require.NoError(r.t, r.process.Wait(), "%s", &r.errors)
+		exit := r.process.Wait()
+		return "", fmt.Errorf("%w: %s", errors.Join(err, exit), &r.stderr)
 	}
+	return strings.TrimSuffix(text, "\x00"), nil
+}
+
+func (r *reader) requireRows(want string) {
+	r.t.Helper()
+	rows, err := r.print()
 	require.NoError(r.t, err)
-	return strings.TrimSuffix(text, "\x00")
+	require.Equal(r.t, want, rows)
 }
