@@ -47,11 +47,11 @@ func BenchmarkBesidePebble(b *testing.B) {
 	const keys = 1_000_000
 	r := newRig(b, b.TempDir(), protocol.Options{})
 	r.load(keys)
-	require.NoError(b, r.flush(b.Context()))
+	require.NoError(b, r.rows.flush(b.Context()))
 	dir := b.TempDir() + "/bare"
-	require.NoError(b, r.db.Checkpoint(dir))
+	require.NoError(b, r.db.pebble.Checkpoint(dir))
 	options := r.o.Env.pebbleOptions(func(err error) { b.Error(err) })
-	options.MemTableSize = uint64(r.bufferBytes)
+	options.MemTableSize = uint64(r.rows.bufferBytes)
 	db, err := pebble.Open(dir, options)
 	require.NoError(b, err)
 	defer func() { require.NoError(b, db.Close()) }()
@@ -65,7 +65,7 @@ func BenchmarkBesidePebble(b *testing.B) {
 		for _, w := range writes {
 			each(w)
 		}
-		require.NoError(b, r.await(b.Context(), r.prewrite.drained()))
+		require.NoError(b, r.life.await(b.Context(), r.changelog.prewrite.drained()))
 		return float64(b.N*benchRows) / time.Since(began).Seconds()
 	}
 	bare := func(write bool) float64 {
@@ -107,11 +107,11 @@ func BenchmarkRandomUpdates(b *testing.B) {
 			r.options.Tablets = tablets
 			require.NoError(b, r.reopen())
 			r.load(keys)
-			before := r.db.Metrics()
+			before := r.db.pebble.Metrics()
 			for b.Loop() {
 				r.submit(benchWrite(func(int64) int64 { return rand.Int64N(keys) }))
 			}
-			after := r.db.Metrics()
+			after := r.db.pebble.Metrics()
 			flushed := after.Levels[0].TableBytesFlushed - before.Levels[0].TableBytesFlushed
 			flushed += after.Total().TableBytesIngested - before.Total().TableBytesIngested
 			compacted := after.Total().TableBytesCompacted - before.Total().TableBytesCompacted
@@ -133,7 +133,7 @@ func BenchmarkRecovery(b *testing.B) {
 			r.close()
 			for b.Loop() {
 				require.NoError(b, r.reopen())
-				require.NoError(b, r.awaitDownload(b.Context()))
+				require.NoError(b, r.local.awaitDownload(b.Context()))
 				b.StopTimer()
 				r.close()
 				b.StartTimer()
@@ -168,7 +168,7 @@ func BenchmarkFailover(b *testing.B) {
 				lookup += time.Since(began)
 				r.upsert("k n", fmt.Sprintf("[%d,-1]", rand.Int64N(keys)))
 				upsert += time.Since(began)
-				require.NoError(b, r.awaitDownload(b.Context()))
+				require.NoError(b, r.local.awaitDownload(b.Context()))
 				download += time.Since(began)
 				r.close()
 			}
@@ -183,12 +183,12 @@ func BenchmarkFailover(b *testing.B) {
 func (r *rig) loadWide(keys int64) {
 	load := func(w Write) {
 		each := func(_ context.Context, use func(arrow.RecordBatch) error) error { return use(w.Rows) }
-		require.NoError(r.t, r.Tablet.load(r.t.Context(), &Copy{Each: each}))
+		require.NoError(r.t, r.rows.load(r.t.Context(), &Copy{Each: each}))
 	}
 	for first := int64(0); first < keys; first += benchRows {
 		load(wideWrite(first, first+benchRows, 1, 0))
 	}
-	require.NoError(r.t, r.flush(r.t.Context()))
+	require.NoError(r.t, r.rows.flush(r.t.Context()))
 	step := keys / benchRows
 	for first := range step / 10 {
 		load(wideWrite(first, keys, step, 1))

@@ -28,7 +28,7 @@ func (r *rig) withTinyBuffers() *rig {
 }
 
 // rebuildFilterSoon makes the next flush do that.
-func (r *rig) rebuildFilterSoon() { r.emptyReads.Store(1 << 40) }
+func (r *rig) rebuildFilterSoon() { r.rows.emptyReads.Store(1 << 40) }
 
 func (r *rig) lookup(columns, keys string) []string {
 	found, err := r.Lookup(r.batch(columns, keys).Rows, MaxResultBytes)
@@ -160,7 +160,7 @@ func TestAllReadsAgreeWithAMapWhileRowsMoveFromBuffersToFiles(t *testing.T) {
 		want := slices.Sorted(maps.Values(model))
 		switch random.IntN(24) {
 		case 0:
-			ingested += int(r.db.Metrics().Ingest.Count)
+			ingested += int(r.db.pebble.Metrics().Ingest.Count)
 			scans = nil
 			require.NoError(t, r.reopen())
 		case 1:
@@ -191,7 +191,7 @@ func TestAllReadsAgreeWithAMapWhileRowsMoveFromBuffersToFiles(t *testing.T) {
 		if random.IntN(2) == 0 { // so that some rows are first sorted by a flush
 			require.Equal(t, want, r.lookup("k", allPrefixes), "step %d", step)
 		}
-		if f := r.filter.Load(); f != nil && f.complete.Load() {
+		if f := r.rows.filter.Load(); f != nil && f.complete.Load() {
 			filtered++
 		}
 	}
@@ -265,7 +265,7 @@ func TestOpenScansKeepTheirRowsButNotAFlushedBuffer(t *testing.T) {
 			scans = append(scans, s)
 		}
 		require.NoError(t, r.submit(r.deletion("1")).Wait(t.Context()))
-		require.NoError(t, r.compactAll(t.Context()))
+		require.NoError(t, r.rows.compactAll(t.Context()))
 		for n, s := range scans {
 			require.Empty(t, s.source.buffered)
 			require.Equal(t, []string{fmt.Sprintf("[1,%d,null]", n)}, r.drain(s))
@@ -278,7 +278,7 @@ func TestSmallFlushesOfAscendingKeysStayWhereCompactionsMergeThem(t *testing.T) 
 	r := newRig(t, "", protocol.Options{})
 	for k := range 3 {
 		r.upsert("k", fmt.Sprintf("[%d]", k))
-		require.NoError(t, r.flush(t.Context()))
+		require.NoError(t, r.rows.flush(t.Context()))
 	}
-	require.EqualValues(t, 3, r.db.Metrics().Levels[0].TablesCount)
+	require.EqualValues(t, 3, r.db.pebble.Metrics().Levels[0].TablesCount)
 }

@@ -24,9 +24,9 @@ func TestATabletOpensAndClosesWhileItsCompactionWaitsForASlot(t *testing.T) {
 		require.NoError(t, r.Trim(t.Context(), r.o.Log.HighWatermark()))
 	}
 	require.NoError(t, r.reopen())
-	require.EqualValues(t, 6, r.db.Metrics().Levels[0].Sublevels)
+	require.EqualValues(t, 6, r.db.pebble.Metrics().Levels[0].Sublevels)
 	<-slots
-	require.Eventually(t, func() bool { return r.db.Metrics().Levels[0].Sublevels == 0 }, time.Minute, time.Millisecond)
+	require.Eventually(t, func() bool { return r.db.pebble.Metrics().Levels[0].Sublevels == 0 }, time.Minute, time.Millisecond)
 }
 
 func TestWritesGoOnWhenEachFileOverlapsOnlyTheOneBefore(t *testing.T) {
@@ -40,6 +40,6 @@ func TestWritesGoOnWhenEachFileOverlapsOnlyTheOneBefore(t *testing.T) {
 			w := r.batch("k s", fmt.Sprintf(`[%d,"updated"] [%d,%q]`, k, k+1, strings.Repeat("x", 256<<10)))
 			require.NoError(t, r.submit(w).Wait(ctx))
 		}
-		require.LessOrEqual(t, int(r.db.Metrics().Levels[0].Sublevels), maxSublevels+1)
+		require.LessOrEqual(t, int(r.db.pebble.Metrics().Levels[0].Sublevels), maxSublevels+1)
 	})
 }

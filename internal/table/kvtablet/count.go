@@ -50,7 +50,7 @@ func rowsIn(value []byte) int64 {
 // recovered without that number. Call it instead of Restrict and Next.
 func (s *Scan) Count(ctx context.Context) (int64, error) {
 	if known := s.count.rows(); known != nil {
-		return *known, s.tablet.Err()
+		return *known, s.store.life.Err()
 	}
 	const step = 1 << 16 // so that the tablet can close in between
 	var rows int64
@@ -71,18 +71,11 @@ func (s *Scan) Count(ctx context.Context) (int64, error) {
 }
 
 // Applied returns the first offset of the changelog that reads do not reflect.
-func (t *Tablet) Applied() int64 {
-	t.applying.Lock()
-	defer t.applying.Unlock()
-	return t.applied
-}
+func (t *Tablet) Applied() int64 { return t.rows.position().offset }
 
 // CountSubmitted returns the number of rows once the writes that were submitted so far have been applied.
 func (t *Tablet) CountSubmitted(ctx context.Context) (int64, error) {
-	t.writing.Lock()
-	applied := t.prewrite.drained()
-	t.writing.Unlock()
-	if err := t.await(ctx, applied); err != nil {
+	if err := t.changelog.awaitSubmitted(ctx); err != nil {
 		return 0, err
 	}
 	scan, err := t.Scan()

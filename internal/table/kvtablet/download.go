@@ -37,7 +37,8 @@ var chunkBuffers = sync.Pool{New: func() any { return new([chunkBytes]byte) }}
 
 // download fills the local table files of a snapshot, and reads each chunk from the store once. The first error ends all of it.
 type download struct {
-	tablet    *Tablet
+	o         *Options
+	local     *localFiles
 	files     []*pendingFile
 	byPath    map[string]*pendingFile
 	ctx       context.Context // its cause is the first error
@@ -90,11 +91,11 @@ func (f *pendingFile) requestedLocked(chunk int64) chan struct{} {
 }
 
 // newDownload starts nothing. The caller must close it.
-func newDownload(ctx context.Context, t *Tablet, files []*pendingFile) *download {
-	d := &download{tablet: t, files: files, byPath: map[string]*pendingFile{}, done: make(chan struct{})}
+func newDownload(ctx context.Context, local *localFiles, files []*pendingFile) *download {
+	d := &download{o: local.o, local: local, files: files, byPath: map[string]*pendingFile{}, done: make(chan struct{})}
 	d.ctx, d.fail = context.WithCancelCause(ctx)
 	for _, f := range files {
-		d.byPath[t.localPath(f.file)] = f
+		d.byPath[local.localPath(f.file)] = f
 	}
 	return d
 }
@@ -109,9 +110,9 @@ func (d *download) close() {
 // the next open can tell whether rows are lost.
 func (d *download) failTablet(err error) error {
 	if err == nil || objstore.Retriable(err) || errors.Is(err, context.DeadlineExceeded) {
-		return d.tablet.fail(err)
+		return d.local.life.fail(err)
 	}
-	return d.tablet.fail(fmt.Errorf("%w: %s", errUnusableFile, err.Error()))
+	return d.local.life.fail(fmt.Errorf("%w: %s", errUnusableFile, err.Error()))
 }
 
 // run returns when all files are verified. It begins with the newest, which are in the upper levels and so serve most reads.
@@ -125,7 +126,7 @@ func (d *download) run(memory *budget.Budget) error {
 		group.Go(func() error { return d.awaitFile(f, memory) })
 	}
 	_ = group.Wait() // d.ctx has the error
-	d.tablet.o.Env.fitBlockCache()
+	d.o.Env.fitBlockCache()
 	if err := context.Cause(d.ctx); err != nil {
 		return err
 	}
@@ -152,27 +153,26 @@ func (d *download) awaitFile(f *pendingFile, memory *budget.Budget) error {
 
 // finish verifies a file that has all its chunks.
 func (d *download) finish(f *pendingFile) error {
-	t := d.tablet
 	if f.isKept {
-		if err := t.verifyKept(d.ctx, f.file); err != nil {
+		if err := d.local.verifyKept(d.ctx, f.file); err != nil {
 			return err
 		}
 	} else {
-		sum, err := checksumFrom(t.o.Env.fs, t.localPath(f.file), 0)
+		sum, err := checksumFrom(d.o.Env.fs, d.local.localPath(f.file), 0)
 		if err != nil {
 			return err
 		}
 		if sum != f.CRC {
-			return wrongChecksum(t.objectKey(f.file), sum, f.CRC)
+			return wrongChecksum(d.o.objectKey(f.file), sum, f.CRC)
 		}
-		t.keep(t.dir, f.file)
+		d.local.keep(d.local.dir, f.file)
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	defer close(f.verified)
 	f.chunks = nil
 	if f.removed {
-		return t.o.Env.fs.Remove(t.localPath(f.file))
+		return d.o.Env.fs.Remove(d.local.localPath(f.file))
 	}
 	return nil
 }
@@ -236,7 +236,7 @@ func (d *download) request(f *pendingFile, from, to int64, memory *budget.Budget
 
 // shareOf returns what a request for so many bytes takes of a budget.
 func (d *download) shareOf(memory *budget.Budget, bytes int64) int64 {
-	if memory == d.tablet.o.Env.bulkReads && time.Now().Before(d.slowUntil) {
+	if memory == d.o.Env.bulkReads && time.Now().Before(d.slowUntil) {
 		return max(bytes, memory.Capacity()/slowStartRequests)
 	}
 	return max(bytes, minRequestBytes)
@@ -244,8 +244,7 @@ func (d *download) shareOf(memory *budget.Budget, bytes int64) int64 {
 
 // fetch copies one chunk from the store to the local file.
 func (d *download) fetch(f file, start, end int64) error {
-	t := d.tablet
-	t.o.Env.fitBlockCache()
+	d.o.Env.fitBlockCache()
 	var data []byte
 	if end-start == chunkBytes {
 		buffer := chunkBuffers.Get().(*[chunkBytes]byte)
@@ -254,16 +253,16 @@ func (d *download) fetch(f file, start, end int64) error {
 	} else {
 		data = make([]byte, end-start)
 	}
-	if err := readRange(d.ctx, t.o.Objects, t.objectKey(f), data, start); err != nil {
+	if err := readRange(d.ctx, d.o.Objects, d.o.objectKey(f), data, start); err != nil {
 		return err
 	}
-	t.o.Env.counters.RestoredBytes.Add(end - start)
+	d.o.Env.counters.RestoredBytes.Add(end - start)
 	if end == f.Size && f.TailCRC != 0 {
 		if sum := crc32.Checksum(data, castagnoli); sum != f.TailCRC {
-			return wrongChecksum(t.objectKey(f), sum, f.TailCRC)
+			return wrongChecksum(d.o.objectKey(f), sum, f.TailCRC)
 		}
 	}
-	local, err := t.o.Env.fs.OpenReadWrite(t.localPath(f), vfs.WriteCategoryUnspecified)
+	local, err := d.o.Env.fs.OpenReadWrite(d.local.localPath(f), vfs.WriteCategoryUnspecified)
 	if err != nil {
 		return err
 	}

@@ -89,7 +89,7 @@ func runWide(t *testing.T, keys int64, test func(*testing.T, *wideRig)) {
 
 func (r *wideRig) set(first, end, step, n int64) {
 	require.NoError(r.t, r.submit(wideWrite(first, end, step, n)).Wait(r.t.Context()))
-	require.NoError(r.t, r.flush(r.t.Context()))
+	require.NoError(r.t, r.rows.flush(r.t.Context()))
 	for k := first; k < end; k += step {
 		r.model[k] = n
 	}
@@ -142,7 +142,7 @@ func (r *wideRig) checkScan() error {
 }
 
 func (r *wideRig) largeFile() file {
-	return r.files[slices.IndexFunc(r.files, func(f file) bool { return f.Size > chunkBytes })]
+	return r.snapshots.files[slices.IndexFunc(r.snapshots.files, func(f file) bool { return f.Size > chunkBytes })]
 }
 
 func TestTheFirstAnswersNeedAsFewRequestsOnALargeTableAsOnASmallOne(t *testing.T) {
@@ -169,9 +169,9 @@ func TestTheFirstAnswersNeedAsFewRequestsOnALargeTableAsOnASmallOne(t *testing.T
 			r.store.SetInjector(distant)
 			began = time.Now()
 			gate.Open()
-			require.NoError(t, r.awaitDownload(t.Context()))
+			require.NoError(t, r.local.awaitDownload(t.Context()))
 			require.LessOrEqual(t, time.Since(began), 2*requestTime)
-			require.Equal(t, totalBytes(r.files), r.counters.RestoredBytes.Load(), "no byte is read twice")
+			require.Equal(t, totalBytes(r.snapshots.files), r.counters.RestoredBytes.Load(), "no byte is read twice")
 			r.store.SetInjector(faultstore.Always(faultstore.Fault{Err: objstore.ErrTransient}))
 			require.NoError(t, r.checkScan())
 		})
@@ -181,7 +181,7 @@ func TestTheFirstAnswersNeedAsFewRequestsOnALargeTableAsOnASmallOne(t *testing.T
 func TestReadsOfADamagedFileAreRightOrFailAndTheNextOpenFindsTheDamage(t *testing.T) {
 	runWide(t, 4000, func(t *testing.T, r *wideRig) {
 		require.NoError(t, r.Trim(t.Context(), r.options.Log.HighWatermark()))
-		random, key := rand.New(rand.NewPCG(sweep.Seed(t), 3)), r.objectKey(r.largeFile())
+		random, key := rand.New(rand.NewPCG(sweep.Seed(t), 3)), r.o.objectKey(r.largeFile())
 		sound, err := r.store.Get(t.Context(), key)
 		require.NoError(t, err)
 		for round := range sweep.Count(8, 200) {
@@ -215,7 +215,7 @@ func TestReadsOfADamagedFileAreRightOrFailAndTheNextOpenFindsTheDamage(t *testin
 
 func TestTheChangelogIsNotTrimmedBeforeTheSnapshotIsVerified(t *testing.T) {
 	runWide(t, 4000, func(t *testing.T, r *wideRig) {
-		key := r.objectKey(r.largeFile())
+		key := r.o.objectKey(r.largeFile())
 		data, err := r.store.Get(t.Context(), key)
 		require.NoError(t, err)
 		data[0] ^= 1
@@ -237,7 +237,7 @@ func TestReadsDuringADownloadOutlastFailedAndHungRequestsButNotAnOutage(t *testi
 		r.store.SetInjector(func(op faultstore.Op) faultstore.Fault { return faults[op.Index%len(faults)] })
 		require.NoError(t, r.checkScan())
 
-		for _, read := range []func() error{r.checkScan, func() error { return r.checkLookup(1050) }, func() error { return r.compactAll(t.Context()) }} {
+		for _, read := range []func() error{r.checkScan, func() error { return r.checkLookup(1050) }, func() error { return r.rows.compactAll(t.Context()) }} {
 			r.store.SetInjector(nil)
 			require.NoError(t, r.reopen(), "an outage is no reason to wait for all files")
 			synctest.Wait()
@@ -273,7 +273,7 @@ func TestSnapshotsDuringADownloadAreWholeAndAPurgeWaitsForIt(t *testing.T) {
 			require.NoError(t, r.Snapshot(t.Context()))
 			require.Empty(t, r.verify())
 		}
-		require.NoError(t, r.compactAll(t.Context()))
+		require.NoError(t, r.rows.compactAll(t.Context()))
 		require.NoError(t, r.Snapshot(t.Context()))
 		require.Subset(t, r.tableObjects(), restored)
 
@@ -287,9 +287,9 @@ func TestSnapshotsDuringADownloadAreWholeAndAPurgeWaitsForIt(t *testing.T) {
 		resume()
 		require.NoError(t, <-erased)
 		r.requireOnlyTheSnapshotIsStored()
-		for _, f := range r.download.files {
-			require.NoFileExists(t, r.localPath(f.file))
-			require.NoFileExists(t, r.keptPath(f.file))
+		for _, f := range r.local.download.files {
+			require.NoFileExists(t, r.local.localPath(f.file))
+			require.NoFileExists(t, r.local.keptPath(f.file))
 		}
 		require.NoError(t, r.reopen())
 		require.NoError(t, r.checkScan())
@@ -329,7 +329,7 @@ func TestKeptFilesAreVerifiedWhenAReadNeedsThem(t *testing.T) {
 		require.NoError(t, r.checkScan())
 		require.Less(t, r.counters.RestoredBytes.Load(), int64(16<<10))
 
-		kept, err := vfs.Default.OpenReadWrite(r.keptPath(r.largeFile()), vfs.WriteCategoryUnspecified)
+		kept, err := vfs.Default.OpenReadWrite(r.local.keptPath(r.largeFile()), vfs.WriteCategoryUnspecified)
 		require.NoError(t, err)
 		_, err = kept.WriteAt(make([]byte, 4096), 0)
 		require.NoError(t, err)
@@ -373,7 +373,7 @@ func TestADiskThatFillsDuringADownloadKeepsTheTabletFromOpeningAgain(t *testing.
 		isFull.Store(true)
 		r.store.SetInjector(distant)
 		require.NoError(t, r.reopen())
-		require.ErrorIs(t, r.awaitDownload(t.Context()), tablet.ErrFailed)
+		require.ErrorIs(t, r.local.awaitDownload(t.Context()), tablet.ErrFailed)
 		require.ErrorIs(t, r.reopen(), syscall.ENOSPC)
 		isFull.Store(false)
 		require.NoError(t, r.reopen())

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 
+	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
@@ -57,7 +58,7 @@ func (r pendingReader) ReadAt(p []byte, offset int64) (int, error) {
 
 // awaitReadable returns when Pebble may read a file from an offset to before another. Its error has failed the tablet.
 func (d *download) awaitReadable(f *pendingFile, from, to int64) error {
-	memory := d.tablet.o.Env.urgentReads
+	memory := d.o.Env.urgentReads
 	switch {
 	case isClosed(f.verified):
 		return nil
@@ -67,19 +68,18 @@ func (d *download) awaitReadable(f *pendingFile, from, to int64) error {
 	return d.failTablet(d.awaitChunks(f, from, to, memory))
 }
 
-// start runs the download in the background. The tablet's database must be open.
-func (d *download) start() error {
-	t := d.tablet
-	levels, err := t.db.SSTables()
+// start runs the download in the background. It takes the database on its files.
+func (d *download) start(db *pebble.DB) error {
+	levels, err := db.SSTables()
 	if err != nil {
 		return err
 	}
 	for _, table := range slices.Concat(levels...) {
-		if f := d.byPath[t.localPath(file{Name: table.BackingSSTNum.String() + ".sst"})]; f != nil {
+		if f := d.byPath[d.local.localPath(file{Name: table.BackingSSTNum.String() + ".sst"})]; f != nil {
 			f.keys = fileRange{first: table.Smallest.UserKey, last: table.Largest.UserKey}
 		}
 	}
-	d.running.Go(func() { _ = d.failTablet(d.run(t.o.Env.bulkReads)) })
+	d.running.Go(func() { _ = d.failTablet(d.run(d.o.Env.bulkReads)) })
 	return nil
 }
 

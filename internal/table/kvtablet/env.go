@@ -80,14 +80,14 @@ type Env struct {
 	reserved      reservation
 
 	mu              sync.Mutex
-	freeBufferBytes int64                // that no tablet may fill
-	tablets         map[*Tablet]struct{} // that are open
+	freeBufferBytes int64                  // that no tablet may fill
+	tablets         map[*rowStore]struct{} // of the tablets that are open
 }
 
 // NewEnv returns an environment with the plan's shares for primary-key buckets. Of the files in dir, only the copies of snapshots
 // stay. An empty dir keeps the files in memory, for tests. Reads keep openFiles open, or minOpenFiles if that is more.
 func NewEnv(dir string, plan memplan.Plan, openFiles int, counters *Counters, log *slog.Logger) (*Env, error) {
-	e := &Env{fs: scratchfs.New(vfs.Default), dir: dir, plan: plan, log: log, counters: counters, tablets: map[*Tablet]struct{}{}}
+	e := &Env{fs: scratchfs.New(vfs.Default), dir: dir, plan: plan, log: log, counters: counters, tablets: map[*rowStore]struct{}{}}
 	if dir == "" {
 		e.fs, e.dir = scratchfs.New(vfs.NewMem()), "kv"
 	} else if abs, err := filepath.Abs(dir); err == nil {
@@ -123,25 +123,24 @@ func (e *Env) Close() error {
 }
 
 // register adds one of so many tablets, and returns the size of its buffers. Half of the memory is left for later ones.
-func (e *Env) register(t *Tablet, tablets int) int64 {
+func (e *Env) register(r *rowStore, tablets int) int64 {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.tablets[t] = struct{}{}
+	e.tablets[r] = struct{}{}
 	size := min(e.allBufferBytes/int64(max(tablets, 1)), e.freeBufferBytes) / 2 / buffersPerTablet
 	size = min(max(size, minBufferBytes), e.maxBufferBytes)
 	e.freeBufferBytes -= size * buffersPerTablet
 	return size
 }
 
-func (e *Env) unregister(t *Tablet) {
+func (e *Env) unregister(r *rowStore) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	delete(e.tablets, t)
-	t.cached.close()
-	e.freeBufferBytes += t.bufferBytes * buffersPerTablet
-	e.buffered.Add(-t.active.bytes() - t.frozen.bytes())
-	e.filterBytes.Add(-t.filter.Load().bytes())
-	e.snapshotBytes.Add(-t.snapshotBytes.Load())
+	delete(e.tablets, r)
+	r.cached.close()
+	e.freeBufferBytes += r.bufferBytes * buffersPerTablet
+	e.buffered.Add(-r.active.bytes() - r.frozen.bytes())
+	e.filterBytes.Add(-r.filter.Load().bytes())
 }
 
 // openPebble opens a database that reports its background errors to fail, and the end of each compaction to compacted.
@@ -170,7 +169,7 @@ func (e *Env) pebbleOptions(fail func(error)) *pebble.Options {
 		FS: e.fs, Cache: e.cache, FileCache: e.files, Logger: pebbleLogger{e.log},
 		DisableWAL:          true,                                                // the changelog is the write-ahead log
 		MaxManifestFileSize: 4 << 10,                                             // each checkpoint copies and replays it; Pebble allows more with many files
-		MemTableSize:        memtableBytes, MemTableStopWritesThreshold: 1 << 16, // see Tablet.flushIfFull
+		MemTableSize:        memtableBytes, MemTableStopWritesThreshold: 1 << 16, // see rowStore.flushIfFull
 		L0StopWritesThreshold: math.MaxInt32,                // likewise
 		FormatMajorVersion:    pebble.FormatVirtualSSTables, // snapshots are stored in it, so it does not follow the library
 		EventListener: &pebble.EventListener{

@@ -5,17 +5,12 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"time"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
-	"github.com/tidemark-io/tidemark/internal/base/backoff"
 )
 
-const (
-	// rewriteKeys is how many keys are examined while writes wait.
-	rewriteKeys = 1024
-	deletePoll  = 10 * time.Millisecond
-)
+// rewriteKeys is how many keys are examined while writes wait.
+const rewriteKeys = 1024
 
 // Tombstones describes the keys that versioned deletes keep.
 type Tombstones struct {
@@ -27,12 +22,16 @@ type Tombstones struct {
 // Erase is [Tablet.Purge], and also removes the values of dropped columns and expired tombstones, from the local files too. The
 // changelog must have been trimmed. It returns the tombstones that have to stay.
 func (t *Tablet) Erase(ctx context.Context) (kept Tombstones, err error) {
-	if err := t.awaitDownload(ctx); err != nil {
+	if err := t.local.awaitDownload(ctx); err != nil {
 		return kept, err
 	}
-	err = t.save(ctx, func(ctx context.Context) (err error) {
-		t.swept = false // so that Purge lists the objects
-		kept, err = t.rewriteOutdated(ctx)
+	err = t.snapshots.save(ctx, func(ctx context.Context) error {
+		t.snapshots.forgetSweep()
+		pass, err := t.rows.rewriteOutdated(ctx)
+		if pass.hasChanged { // also if it has failed later
+			t.snapshots.forgetPurge()
+		}
+		kept = pass.kept
 		return err
 	})
 	if err != nil {
@@ -41,7 +40,7 @@ func (t *Tablet) Erase(ctx context.Context) (kept Tombstones, err error) {
 	if err := t.Purge(ctx); err != nil {
 		return kept, err
 	}
-	return kept, t.save(ctx, t.awaitFileDeletions)
+	return kept, t.snapshots.save(ctx, t.db.awaitFileDeletions)
 }
 
 // HasDroppedColumns reports whether a schema version has a column or field that the newest lacks.
@@ -52,67 +51,68 @@ func HasDroppedColumns(versions []arrowcast.Version) bool {
 
 // rewrite is one pass over all keys that changes no visible row.
 type rewrite struct {
-	next []byte // the key to go on from; empty at first
-	done bool
-	kept Tombstones
+	next       []byte // the key to go on from; empty at first
+	done       bool
+	hasChanged bool // a stored value
+	kept       Tombstones
 }
 
 // rewriteOutdated stores the rows that have a dropped column in the newest schema, and deletes the expired tombstones.
-func (t *Tablet) rewriteOutdated(ctx context.Context) (Tombstones, error) {
-	if !t.o.Table.VersionedDeletes && !HasDroppedColumns(t.o.Versions()) {
-		return Tombstones{}, nil
+func (r *rowStore) rewriteOutdated(ctx context.Context) (rewrite, error) {
+	if !r.o.Table.VersionedDeletes && !HasDroppedColumns(r.o.Versions()) {
+		return rewrite{}, nil
 	}
-	var r rewrite
-	for !r.done {
-		if err := cmp.Or(ctx.Err(), t.rewriteSome(&r)); err != nil {
-			return r.kept, err
+	var pass rewrite
+	for !pass.done {
+		if err := cmp.Or(ctx.Err(), r.rewriteSome(&pass)); err != nil {
+			return pass, err
 		}
-		if _, full := t.activeBuffer(); full {
-			if err := t.flush(ctx); err != nil {
-				return r.kept, err
+		if _, full := r.activeBuffer(); full {
+			if err := r.flush(ctx); err != nil {
+				return pass, err
 			}
 		}
 	}
-	return r.kept, nil
+	return pass, nil
 }
 
 // rewriteSome holds up the applier, so that no key changes between its read and its write.
-func (t *Tablet) rewriteSome(r *rewrite) error {
-	t.applying.Lock()
-	defer t.applying.Unlock()
+func (r *rowStore) rewriteSome(pass *rewrite) error {
+	r.applying.Lock()
+	defer r.applying.Unlock()
 	var changed []entry
-	err := t.iterateFrom(t.currentRows(), func() {}, func(it *iterator) (err error) {
-		changed, err = t.collectOutdated(it, r)
+	err := r.iterateFrom(r.currentRows(), func() {}, func(it *iterator) (err error) {
+		changed, err = r.collectOutdated(it, pass)
 		return err
 	})
 	if err != nil || len(changed) == 0 {
 		return err
 	}
 	// No change of the changelog stands for the old values, so they count as replaced by the first.
-	t.unpurged = 0
-	t.manifest.Purged = 0
-	for s := range t.scans {
-		t.scans[s] = 0
+	r.unpurged = 0
+	pass.hasChanged = true
+	for s := range r.scans {
+		r.scans[s] = 0
 	}
-	t.addToBuffer(changed, hashKeys(changed))
+	r.addToBuffer(changed, hashKeys(changed))
 	return nil
 }
 
-func (t *Tablet) collectOutdated(it *iterator, r *rewrite) (changed []entry, _ error) {
-	rows := newRowSet(t.o.Versions())
+func (r *rowStore) collectOutdated(it *iterator, pass *rewrite) (changed []entry, _ error) {
+	rows := newRowSet(r.o.Versions())
 	outdated := make([]bool, len(rows.versions))
 	for i, v := range rows.versions {
 		outdated[i] = !rows.newest.Has(v)
 	}
-	nowMs := t.o.Now().UnixMilli()
-	ok := it.SeekGE(r.next)
+	nowMs := r.o.Now().UnixMilli()
+	ok := it.SeekGE(pass.next)
 	for n := 0; ok && n < rewriteKeys && rows.size < scanBytes; n++ {
 		switch value := it.Value(); {
-		case isTombstone(value) && deletedAt(value)+t.o.Table.DeleteRetentionMs < nowMs:
+		case isTombstone(value) && deletedAt(value)+r.o.Table.DeleteRetentionMs < nowMs:
 			changed = append(changed, entry{key: rows.copy(it.Key())})
 		case isTombstone(value):
-			r.kept.Count++
-			r.kept.ExpireMs = max(r.kept.ExpireMs, deletedAt(value)+t.o.Table.DeleteRetentionMs)
+			pass.kept.Count++
+			pass.kept.ExpireMs = max(pass.kept.ExpireMs, deletedAt(value)+r.o.Table.DeleteRetentionMs)
 		case outdated[schemaIDOf(value)]:
 			value, err := rows.upgrade(rows.values.plain(value))
 			if err != nil {
@@ -122,23 +122,11 @@ func (t *Tablet) collectOutdated(it *iterator, r *rewrite) (changed []entry, _ e
 		}
 		ok = it.Next()
 	}
-	r.done = !ok
+	pass.done = !ok
 	if ok {
-		r.next = bytes.Clone(it.Key())
+		pass.next = bytes.Clone(it.Key())
 	}
 	return changed, nil
-}
-
-// awaitFileDeletions waits until Pebble has removed the files that compactions have replaced, which it does in the background.
-func (t *Tablet) awaitFileDeletions(ctx context.Context) error {
-	for {
-		if tables := t.db.Metrics().Table; tables.ObsoleteCount == 0 && tables.ZombieCount == 0 {
-			return nil
-		}
-		if err := backoff.Sleep(ctx, deletePoll); err != nil {
-			return err
-		}
-	}
 }
 
 // DiscardUnused removes the local copies of the snapshots of all tablets that are not open, which otherwise stay for [KeepTime].

@@ -120,13 +120,13 @@ func decodeDelta(base, delta []byte) ([]byte, error) {
 }
 
 // storeList writes a list of files to one new object, and returns the base for the list after it.
-func (t *Tablet) storeList(ctx context.Context, files []file) (*fileList, listBase, error) {
+func (s *snapshotStore) storeList(ctx context.Context, files []file) (*fileList, listBase, error) {
 	text, err := encodeList(files)
 	if err != nil {
 		return nil, listBase{}, err
 	}
 	list := &fileList{Bytes: totalBytes(files)}
-	base, before := t.listBase, t.manifest.List
+	base, before := s.listBase, s.manifest.List
 	if before != nil && before.Base == base.object && len(base.text)+len(text) < maxDeltaListBytes {
 		delta, err := encodeDelta(base.text, text)
 		if err != nil {
@@ -134,20 +134,20 @@ func (t *Tablet) storeList(ctx context.Context, files []file) (*fileList, listBa
 		}
 		if spent := before.DeltaBytes + int64(len(delta)); spent < int64(len(text)) {
 			list.Base, list.DeltaBytes = base.object, spent
-			list.Delta, err = t.putObject(ctx, deltaName, delta)
+			list.Delta, err = s.putObject(ctx, deltaName, delta)
 			return list, base, err
 		}
 	}
-	list.Base, err = t.putObject(ctx, baseName, text)
+	list.Base, err = s.putObject(ctx, baseName, text)
 	return list, newListBase(list.Base, text), err
 }
 
-func (t *Tablet) putObject(ctx context.Context, name string, data []byte) (file, error) {
+func (s *snapshotStore) putObject(ctx context.Context, name string, data []byte) (file, error) {
 	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()
-	f := file{Dir: t.newObjectDir(), Name: name, Size: int64(len(data)), CRC: crc32.Checksum(data, castagnoli)}
-	t.o.Env.counters.UploadedBytes.Add(f.Size)
-	err := retrying(t.o.Objects).PutIfAbsent(ctx, t.objectKey(f), data)
+	f := file{Dir: s.newObjectDir(), Name: name, Size: int64(len(data)), CRC: crc32.Checksum(data, castagnoli)}
+	s.o.Env.counters.UploadedBytes.Add(f.Size)
+	err := retrying(s.o.Objects).PutIfAbsent(ctx, s.o.objectKey(f), data)
 	if errors.Is(err, objstore.ErrExists) {
 		return f, nil // the key is random, so this is an earlier try whose reply was lost
 	}

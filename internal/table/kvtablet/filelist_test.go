@@ -55,7 +55,7 @@ func (r *rig) requireOnlyTheSnapshotIsStored() {
 	for _, object := range objects {
 		keys = append(keys, object.Key)
 	}
-	require.Equal(r.t, slices.Sorted(maps.Keys(r.snapshotObjects())), keys)
+	require.Equal(r.t, slices.Sorted(maps.Keys(r.snapshots.snapshotObjects())), keys)
 	require.Empty(r.t, r.verify())
 }
 
@@ -65,7 +65,7 @@ func (r *rig) withDelta() *rig {
 	require.NoError(r.t, r.FinalSnapshot(r.t.Context())) // no later snapshot merges files either
 	r.addFiles(150, 151)
 	require.NoError(r.t, r.Trim(r.t.Context(), r.options.Log.HighWatermark()))
-	require.Len(r.t, r.manifest.List.objects(), 2)
+	require.Len(r.t, r.snapshots.manifest.List.objects(), 2)
 	return r
 }
 
@@ -93,7 +93,7 @@ func TestABucketWhoseManifestIsFullHealsAfterTheUpgrade(t *testing.T) {
 		require.NoError(t, r.Trim(t.Context(), r.options.Log.HighWatermark()))
 		require.Len(t, r.tableObjects(), 1)
 		r.requireOnlyTheSnapshotIsStored()
-		require.Equal(t, totalBytes(r.files), DescribeSnapshot(metadata, "manifest").Bytes)
+		require.Equal(t, totalBytes(r.snapshots.files), DescribeSnapshot(metadata, "manifest").Bytes)
 		require.NoError(t, r.reopen())
 		require.Equal(t, want, r.current())
 	})
@@ -118,7 +118,7 @@ func TestASnapshotOfManyFilesWritesLittleMoreThanWhatChanged(t *testing.T) {
 				require.Equal(t, listings, store.Count(objstore.OpList))
 			}
 		}
-		t.Logf("%d files: the list has %d bytes, its tenth delta %d", files, r.manifest.List.Base.Size, r.manifest.List.Delta.Size)
+		t.Logf("%d files: the list has %d bytes, its tenth delta %d", files, r.snapshots.manifest.List.Base.Size, r.snapshots.manifest.List.Delta.Size)
 		r.requireOnlyTheSnapshotIsStored()
 	})
 }
@@ -147,7 +147,7 @@ func TestSnapshotsSurviveFailedRequestsAndLostReplies(t *testing.T) {
 				require.NoError(t, r.Purge(t.Context()))
 			}
 			require.Empty(t, r.verify())
-			bases[r.manifest.List.Base] = true
+			bases[r.snapshots.manifest.List.Base] = true
 			if random.IntN(8) == 0 {
 				want := r.current()
 				require.NoError(t, r.reopen())
@@ -161,12 +161,12 @@ func TestPurgeErasesAKeyFromTheBaseOfTheList(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, "", protocol.Options{})
 		r.upsert("k", "["+secretKey+"]")
-		require.NoError(t, r.flush(t.Context()))
+		require.NoError(t, r.rows.flush(t.Context()))
 		r.withDelta()
-		require.Contains(t, string(r.listBase.text), "ECRET!!")
+		require.Contains(t, string(r.snapshots.listBase.text), "ECRET!!")
 		require.NoError(t, r.submit(r.deletion(secretKey)).Wait(t.Context()))
 		r.trimAndPurge()
-		require.Zero(t, r.manifest.List.Delta)
+		require.Zero(t, r.snapshots.manifest.List.Delta)
 		require.False(t, r.snapshotHolds("ECRET!!"))
 	})
 }
@@ -175,18 +175,18 @@ func TestADamagedListIsNamedAndItsRepairAlsoReplacesTheFilesThatItHid(t *testing
 	for object := range 2 {
 		synctest.Test(t, func(t *testing.T) {
 			r := newRig(t, "", protocol.Options{}).withDelta()
-			want, f := r.current(), r.manifest.List.objects()[object]
-			require.NoError(t, r.options.Objects.Put(t.Context(), r.objectKey(f), make([]byte, f.Size)))
+			want, f := r.current(), r.snapshots.manifest.List.objects()[object]
+			require.NoError(t, r.options.Objects.Put(t.Context(), r.o.objectKey(f), make([]byte, f.Size)))
 			require.NoError(t, r.options.Objects.Delete(t.Context(), r.tableObjects()[0]))
 			damage := r.verify()
-			require.Equal(t, []Damage{{Key: r.objectKey(f), Problem: "its checksum differs from that in its manifest"}}, damage)
+			require.Equal(t, []Damage{{Key: r.o.objectKey(f), Problem: "its checksum differs from that in its manifest"}}, damage)
 			require.NoError(t, r.RewriteSnapshot(t.Context(), damage))
 			r.requireOnlyTheSnapshotIsStored()
 			require.NoError(t, r.reopen())
 			require.Equal(t, want, r.current())
 
 			tables := r.tableObjects()
-			require.NoError(t, r.options.Objects.Delete(t.Context(), r.objectKey(r.manifest.List.Base)))
+			require.NoError(t, r.options.Objects.Delete(t.Context(), r.o.objectKey(r.snapshots.manifest.List.Base)))
 			require.ErrorIs(t, r.reopen(), tablet.ErrDataLoss)
 			require.Equal(t, tables, r.tableObjects())
 		})

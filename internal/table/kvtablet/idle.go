@@ -29,15 +29,7 @@ func (t *Tablet) PrepareIdle(ctx context.Context) error {
 	if t.ReplayBytes() == 0 || !t.IsCheapToReplay() || rows == 0 { // only a snapshot shows that a partition can be removed
 		return t.Snapshot(ctx)
 	}
-	return t.save(ctx, func(ctx context.Context) error {
-		counted := countAt{Offset: scan.Offset, Rows: rows}
-		if t.manifest.Counted == counted {
-			return nil
-		}
-		// The stored one, since a snapshot that has failed may have replaced it.
-		return t.updateManifest(ctx, func(stored *manifest) error {
-			stored.Counted = counted
-			return nil
-		})
+	return t.snapshots.save(ctx, func(ctx context.Context) error {
+		return t.snapshots.addLaterCount(ctx, countAt{Offset: scan.Offset, Rows: rows})
 	})
 }

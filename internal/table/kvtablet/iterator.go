@@ -72,16 +72,16 @@ func (c *bufferCursor) pickLeast() {
 	}
 }
 
-// rowSource is the rows of one moment. Tablet.applying guards it.
+// rowSource is the rows of one moment. rowStore.applying guards it.
 type rowSource struct {
 	// files has all rows that are older than the buffered ones, and may have some of those too.
 	files    pebble.Reader
 	buffered []bufferView // newest first
 }
 
-// currentRows needs t.applying, and its result is valid as long as that is held.
-func (t *Tablet) currentRows() rowSource {
-	return rowSource{files: t.db, buffered: t.frozen.appendView(t.active.appendView(nil))}
+// currentRows needs r.applying, and its result is valid as long as that is held.
+func (r *rowStore) currentRows() rowSource {
+	return rowSource{files: r.db.pebble, buffered: r.frozen.appendView(r.active.appendView(nil))}
 }
 
 // iterator reads the stored values of a [rowSource] in the order of their keys. Its methods are those of Pebble's.
@@ -92,25 +92,25 @@ type iterator struct {
 	order int
 }
 
-// iterate calls f with an iterator, whose errors fail the tablet. It calls source under t.applying.
-func (t *Tablet) iterate(source func() rowSource, f func(*iterator) error) error {
-	t.applying.RLock()
-	return t.iterateFrom(source(), t.applying.RUnlock, f)
+// iterate calls f with an iterator, whose errors fail the tablet. It calls source under r.applying.
+func (r *rowStore) iterate(source func() rowSource, f func(*iterator) error) error {
+	r.applying.RLock()
+	return r.iterateFrom(source(), r.applying.RUnlock, f)
 }
 
-// iterateFrom is iterate for a caller that holds t.applying. It calls pinned, before f, once it no longer needs that.
-func (t *Tablet) iterateFrom(source rowSource, pinned func(), f func(*iterator) error) error {
+// iterateFrom is iterate for a caller that holds r.applying. It calls pinned, before f, once it no longer needs that.
+func (r *rowStore) iterateFrom(source rowSource, pinned func(), f func(*iterator) error) error {
 	files, err := source.files.NewIter(nil)
 	pinned()
 	if err != nil {
-		return t.fail(err)
+		return r.life.fail(err)
 	}
 	it := &iterator{files: files}
 	for _, v := range source.buffered {
 		it.buffered.include(v, 0)
 	}
 	err = f(it)
-	return cmp.Or(t.fail(files.Close()), t.downloadErr(), err)
+	return cmp.Or(r.life.fail(files.Close()), r.local.downloadErr(), err)
 }
 
 func (it *iterator) First() bool { return it.SeekGE(nil) }

@@ -118,34 +118,34 @@ func (f file) isTable() bool { return strings.HasSuffix(f.Name, ".sst") }
 func (f file) keptName() string { return path.Base(f.Dir) + "-" + path.Base(f.Name) }
 
 // keep links a table file in dir. Without the link, the next open only downloads more.
-func (t *Tablet) keep(dir string, f file) {
-	if fs := t.o.Env.fs; f.isTable() {
-		_ = fs.Link(fs.PathJoin(dir, fs.PathBase(f.Name)), t.keptPath(f))
+func (l *localFiles) keep(dir string, f file) {
+	if fs := l.o.Env.fs; f.isTable() {
+		_ = fs.Link(fs.PathJoin(dir, fs.PathBase(f.Name)), l.keptPath(f))
 	}
 }
 
-// pruneKept removes the kept files that the manifest does not list.
-func (t *Tablet) pruneKept() error {
+// pruneKept removes the kept files that are not among those of the snapshot.
+func (l *localFiles) pruneKept(files []file) error {
 	listed := map[string]bool{}
-	for _, f := range t.files {
+	for _, f := range files {
 		listed[f.keptName()] = true
 	}
-	return removeExcept(t.o.Env.fs, t.keptDir, listed)
+	return removeExcept(l.o.Env.fs, l.keptDir, listed)
 }
 
-func (t *Tablet) keptPath(f file) string { return t.o.Env.fs.PathJoin(t.keptDir, f.keptName()) }
+func (l *localFiles) keptPath(f file) string { return l.o.Env.fs.PathJoin(l.keptDir, f.keptName()) }
 
 // linkKept links a kept file of the right size into the database's directory, and reports whether it could.
-func (t *Tablet) linkKept(f file) bool {
-	fs := t.o.Env.fs
-	info, err := fs.Stat(t.keptPath(f))
+func (l *localFiles) linkKept(f file) bool {
+	fs := l.o.Env.fs
+	info, err := fs.Stat(l.keptPath(f))
 	if err != nil {
 		return false
 	}
-	if info.Size() == f.Size && fs.Link(t.keptPath(f), t.localPath(f)) == nil {
+	if info.Size() == f.Size && fs.Link(l.keptPath(f), l.localPath(f)) == nil {
 		return true
 	}
-	_ = fs.Remove(t.keptPath(f)) // otherwise the next open downloads it again
+	_ = fs.Remove(l.keptPath(f)) // otherwise the next open downloads it again
 	return false
 }
 
@@ -153,16 +153,16 @@ var errStaleCopy = errors.New("the local copy or its object differs from the sna
 
 // verifyKept returns an errStaleCopy, and no longer keeps the file, unless a linked copy is intact. Its object must still exist, since
 // later snapshots will refer to it. Other errors are the store's.
-func (t *Tablet) verifyKept(ctx context.Context, f file) error {
-	problem, err := verifyFile(ctx, VerifyOptions{Objects: t.o.Objects, Prefix: t.o.Prefix}, f)
+func (l *localFiles) verifyKept(ctx context.Context, f file) error {
+	problem, err := verifyFile(ctx, VerifyOptions{Objects: l.o.Objects, Prefix: l.o.Prefix}, f)
 	if err != nil {
 		return err
 	}
-	if problem == "" && hasContent(t.o.Env.fs, t.localPath(f), f) {
+	if problem == "" && hasContent(l.o.Env.fs, l.localPath(f), f) {
 		return nil
 	}
-	_ = t.o.Env.fs.Remove(t.keptPath(f)) // a snapshot may have pruned it
-	return fmt.Errorf("%s: %w", t.objectKey(f), errStaleCopy)
+	_ = l.o.Env.fs.Remove(l.keptPath(f)) // a snapshot may have pruned it
+	return fmt.Errorf("%s: %w", l.o.objectKey(f), errStaleCopy)
 }
 
 func hasContent(fs vfs.FS, name string, f file) bool {

@@ -37,7 +37,7 @@ func (r *rig) restart(dir string) (downloaded int64, err error) {
 		return 0, err
 	}
 	downloaded = r.counters.RestoredBytes.Load()
-	for _, f := range r.files {
+	for _, f := range r.snapshots.files {
 		if !f.isTable() {
 			downloaded -= f.Size
 		}
@@ -128,14 +128,14 @@ func TestSnapshotsAreDueByTheReplayOfOneTabletOrOfAll(t *testing.T) {
 	require.Zero(t, r.ReplayBytes())
 
 	due := func(mib ...int64) bool {
-		env := &Env{tablets: map[*Tablet]struct{}{}}
-		var last *Tablet
+		env := &Env{tablets: map[*rowStore]struct{}{}}
+		var last *rowStore
 		for _, n := range mib {
-			last = &Tablet{o: Options{Env: env}}
+			last = &rowStore{o: &Options{Env: env}}
 			last.unsaved.Store(n << 20)
 			env.tablets[last] = struct{}{}
 		}
-		return last.SnapshotDue()
+		return last.replayTooLong()
 	}
 	require.False(t, due(63, 63))
 	require.True(t, due(64))

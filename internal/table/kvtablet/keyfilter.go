@@ -77,15 +77,15 @@ func (f *keyFilter) bytes() int64 {
 
 // rebuildFilterIfDue starts to build a filter once the reads that found nothing have cost as much as that will. This one rule covers
 // a tablet that was just opened, one that has outgrown its filter, and deleted keys. Only a flush calls it, after its last write.
-func (t *Tablet) rebuildFilterIfDue() error {
-	if t.isDownloading() { // the flush would wait for a request to each file
+func (r *rowStore) rebuildFilterIfDue() error {
+	if r.local.isDownloading() { // the flush would wait for a request to each file
 		return nil
 	}
-	old, reads := t.filter.Load(), t.emptyReads.Load()
-	if reads < minEmptyReads || (old != nil && !old.complete.Load()) || reads < t.db.Metrics().Total().TablesSize/scannedBytesPerRead {
+	old, reads := r.filter.Load(), r.emptyReads.Load()
+	if reads < minEmptyReads || (old != nil && !old.complete.Load()) || reads < r.db.pebble.Metrics().Total().TablesSize/scannedBytesPerRead {
 		return nil
 	}
-	levels, err := t.db.SSTables(pebble.WithProperties())
+	levels, err := r.db.pebble.SSTables(pebble.WithProperties())
 	if err != nil {
 		return err
 	}
@@ -93,29 +93,29 @@ func (t *Tablet) rebuildFilterIfDue() error {
 	for _, table := range slices.Concat(levels...) {
 		keys += int64(table.Properties.NumEntries)
 	}
-	t.emptyReads.Store(0)
-	words := t.o.Env.resizeFilter(old.bytes(), keys, keys*filterBytesPerKey) / filterWordBytes
+	r.emptyReads.Store(0)
+	words := r.o.Env.resizeFilter(old.bytes(), keys, keys*filterBytesPerKey) / filterWordBytes
 	if words == 0 {
-		t.filter.Store(nil)
+		r.filter.Store(nil)
 		return nil
 	}
 	f := &keyFilter{words: make([]atomic.Uint64, words)}
-	t.filter.Store(f)
-	t.background.Go(func() { _ = t.fail(t.completeFilter(f)) })
+	r.filter.Store(f)
+	r.background.Go(func() { _ = r.life.fail(r.completeFilter(f)) })
 	return nil
 }
 
 // completeFilter adds the keys of the files.
-func (t *Tablet) completeFilter(f *keyFilter) error {
+func (r *rowStore) completeFilter(f *keyFilter) error {
 	var (
 		next   []byte
 		hashes []uint64
 	)
 	for more := true; more; {
-		if t.life.Err() != nil {
+		if r.life.ctx.Err() != nil {
 			return nil
 		}
-		err := t.iterate(func() rowSource { return rowSource{files: t.db} }, func(it *iterator) error {
+		err := r.iterate(func() rowSource { return rowSource{files: r.db.pebble} }, func(it *iterator) error {
 			more = it.SeekGE(next)
 			for hashes = hashes[:0]; more && len(hashes) < filterStepKeys; more = it.Next() {
 				hashes = append(hashes, hashKey(it.Key()))
@@ -130,7 +130,7 @@ func (t *Tablet) completeFilter(f *keyFilter) error {
 			return err
 		}
 	}
-	t.emptyReads.Store(0)
+	r.emptyReads.Store(0)
 	f.complete.Store(true)
 	return nil
 }

@@ -15,12 +15,12 @@ import (
 
 // writeKeys upserts benchRows keys from the first on, and flushes them. It returns the changes, and the reads that found nothing.
 func (r *rig) writeKeys(first int64) (changes, emptyReads int64) {
-	before := r.emptyReads.Load()
+	before := r.rows.emptyReads.Load()
 	p := r.submit(benchWrite(func(i int64) int64 { return first + i }))
-	emptyReads = r.emptyReads.Load() - before
+	emptyReads = r.rows.emptyReads.Load() - before
 	require.NoError(r.t, p.Wait(r.t.Context()))
-	require.NoError(r.t, r.flush(r.t.Context()))
-	r.background.Wait()
+	require.NoError(r.t, r.rows.flush(r.t.Context()))
+	r.rows.background.Wait()
 	return p.Last - p.First + 1, emptyReads
 }
 
@@ -30,7 +30,7 @@ func TestAFilterSavesTheReadsOfNewKeysAsTheyGrowAndAfterOpening(t *testing.T) {
 	r.options.Env.rows = newRowCache(0)
 	require.NoError(t, r.reopen())
 	r.writeKeys(0)
-	first := r.filter.Load().bytes()
+	first := r.rows.filter.Load().bytes()
 	var emptyReads int64
 	for i := range int64(batches - 1) {
 		changes, reads := r.writeKeys((i + 1) * benchRows)
@@ -38,7 +38,7 @@ func TestAFilterSavesTheReadsOfNewKeysAsTheyGrowAndAfterOpening(t *testing.T) {
 		emptyReads += reads
 	}
 	require.Less(t, emptyReads, int64(batches*benchRows/10))
-	require.Greater(t, r.filter.Load().bytes(), first)
+	require.Greater(t, r.rows.filter.Load().bytes(), first)
 
 	require.NoError(t, r.Snapshot(t.Context()))
 	require.NoError(t, r.reopen())
@@ -56,8 +56,8 @@ func TestAFilterSavesTheReadsOfNewKeysAsTheyGrowAndAfterOpening(t *testing.T) {
 func TestAFilterIsNotConsultedUntilItIsComplete(t *testing.T) {
 	r := newRig(t, "", protocol.Options{})
 	r.upsert("k n", `[1,1]`)
-	require.NoError(t, r.flush(t.Context()))
-	r.filter.Store(&keyFilter{words: make([]atomic.Uint64, 1)})
+	require.NoError(t, r.rows.flush(t.Context()))
+	r.rows.filter.Store(&keyFilter{words: make([]atomic.Uint64, 1)})
 	require.Equal(t, []string{`[1,1,null]`}, r.lookup("k", `[1]`))
 }
 
@@ -66,12 +66,12 @@ func TestFiltersStayWithinTheirMemory(t *testing.T) {
 	env := r.options.Env
 	env.maxFilterBytes = 2 * benchRows
 	r.writeKeys(0)
-	require.Equal(t, env.maxFilterBytes, r.filter.Load().bytes())
+	require.Equal(t, env.maxFilterBytes, r.rows.filter.Load().bytes())
 	require.Equal(t, env.maxFilterBytes, env.filterBytes.Load())
 	r.writeKeys(benchRows)
 	r.rebuildFilterSoon()
 	r.writeKeys(2 * benchRows)
-	require.Nil(t, r.filter.Load())
+	require.Nil(t, r.rows.filter.Load())
 	require.Zero(t, env.filterBytes.Load())
 	changes, _ := r.writeKeys(0)
 	require.EqualValues(t, 2*benchRows, changes)
@@ -94,11 +94,11 @@ func TestAFlushThatFailsAtAnyStepStopsTheTabletAndLosesNoKey(t *testing.T) {
 		require.NoError(t, r.reopen())
 		r.upsert("k n", `[1,1]`)
 		r.rebuildFilterSoon()
-		require.NoError(t, r.flush(t.Context()))
-		r.background.Wait()
+		require.NoError(t, r.rows.flush(t.Context()))
+		r.rows.background.Wait()
 		r.upsert("k n", `[2,1]`)
 		stepsLeft.Store(steps)
-		err := r.flush(t.Context())
+		err := r.rows.flush(t.Context())
 		failed = err != nil
 		if failed || steps == 0 {
 			require.ErrorIs(t, err, syscall.EIO)

@@ -79,69 +79,71 @@ func (f file) hasObject() bool { return f.Size > 0 && !f.isInList() }
 
 func (f file) key(prefix string) string { return prefix + f.Dir + "/" + f.Name }
 
-func (t *Tablet) objectKey(f file) string { return f.key(t.o.Prefix) }
+func (o *Options) objectKey(f file) string { return f.key(o.Prefix) }
 
 func epochDir(epoch int32) string { return fmt.Sprintf("%010d/", epoch) }
 
 // newObjectDir returns a value for [file.Dir] that no object has yet.
-func (t *Tablet) newObjectDir() string { return epochDir(t.o.Log.LeaderEpoch()) + rand.Text()[:10] }
+func (s *snapshotStore) newObjectDir() string {
+	return epochDir(s.o.Log.LeaderEpoch()) + rand.Text()[:10]
+}
 
-func (t *Tablet) mayStoreList() bool { return t.o.MayStoreList == nil || t.o.MayStoreList() }
+func (s *snapshotStore) mayStoreList() bool { return s.o.MayStoreList == nil || s.o.MayStoreList() }
 
 // claimManifest loads the manifest and fences earlier leaders, whose next snapshot would delete files that it lists.
-func (t *Tablet) claimManifest(ctx context.Context) (err error) {
-	if t.o.ReadOnly {
-		t.manifest, _, err = t.storedManifest()
+func (s *snapshotStore) claimManifest(ctx context.Context) (err error) {
+	if s.o.ReadOnly {
+		s.manifest, _, err = s.storedManifest()
 		return err
 	}
-	return t.updateManifest(ctx, func(m *manifest) (err error) {
-		if len(m.Files) > maxInlineFiles && t.mayStoreList() { // the value may be too full even for a longer epoch
-			m.List, _, err = t.storeList(ctx, m.Files)
+	return s.updateManifest(ctx, func(m *manifest) (err error) {
+		if len(m.Files) > maxInlineFiles && s.mayStoreList() { // the value may be too full even for a longer epoch
+			m.List, _, err = s.storeList(ctx, m.Files)
 			m.Files = nil
 		}
 		return err
 	})
 }
 
-func (t *Tablet) storedManifest() (m manifest, version uint64, err error) {
+func (s *snapshotStore) storedManifest() (m manifest, version uint64, err error) {
 	m.Version = inlineVersion
-	text, version := t.o.Store.Get(t.o.ManifestKey)
+	text, version := s.o.Store.Get(s.o.ManifestKey)
 	if version != 0 {
 		if err := json.Unmarshal(text, &m); err != nil {
-			return m, 0, fmt.Errorf("%w: snapshot %s: %w", tablet.ErrDataLoss, t.o.ManifestKey, err)
+			return m, 0, fmt.Errorf("%w: snapshot %s: %w", tablet.ErrDataLoss, s.o.ManifestKey, err)
 		}
 	}
 	if m.Version != inlineVersion && m.Version != listVersion {
-		return m, 0, fmt.Errorf("snapshot %s has version %d, this build reads up to %d", t.o.ManifestKey, m.Version, listVersion)
+		return m, 0, fmt.Errorf("snapshot %s has version %d, this build reads up to %d", s.o.ManifestKey, m.Version, listVersion)
 	}
 	return m, version, nil
 }
 
-func (t *Tablet) replaceManifest(ctx context.Context, next manifest) error {
-	return t.updateManifest(ctx, func(m *manifest) error {
+func (s *snapshotStore) replaceManifest(ctx context.Context, next manifest) error {
+	return s.updateManifest(ctx, func(m *manifest) error {
 		*m = next
 		return nil
 	})
 }
 
 // updateManifest changes the stored manifest, unless a later leader has claimed it. It may call change several times.
-func (t *Tablet) updateManifest(ctx context.Context, change func(stored *manifest) error) error {
+func (s *snapshotStore) updateManifest(ctx context.Context, change func(stored *manifest) error) error {
 	// A snapshot cannot be taken back, and the changelog before it may be trimmed. So it must not have changes that the log can lose.
-	if err := t.o.Log.EnsureInDataStore(ctx, t.o.Log.HighWatermark()); err != nil {
+	if err := s.o.Log.EnsureInDataStore(ctx, s.o.Log.HighWatermark()); err != nil {
 		return err
 	}
 	for {
-		m, version, err := t.storedManifest()
+		m, version, err := s.storedManifest()
 		if err != nil {
 			return err
 		}
-		if m.LeaderEpoch > t.o.Log.LeaderEpoch() {
-			return t.fail(fmt.Errorf("fenced by leader epoch %d", m.LeaderEpoch))
+		if m.LeaderEpoch > s.o.Log.LeaderEpoch() {
+			return s.life.fail(fmt.Errorf("fenced by leader epoch %d", m.LeaderEpoch))
 		}
 		if err := change(&m); err != nil {
 			return err
 		}
-		m.Version, m.LeaderEpoch = inlineVersion, t.o.Log.LeaderEpoch()
+		m.Version, m.LeaderEpoch = inlineVersion, s.o.Log.LeaderEpoch()
 		if m.List != nil {
 			m.Version = listVersion
 		}
@@ -149,11 +151,11 @@ func (t *Tablet) updateManifest(ctx context.Context, change func(stored *manifes
 		if err != nil {
 			return err
 		}
-		if version, err = t.o.Store.Swap(ctx, t.o.ManifestKey, version, text); err != nil {
+		if version, err = s.o.Store.Swap(ctx, s.o.ManifestKey, version, text); err != nil {
 			return err
 		}
 		if version != 0 {
-			t.manifest = m
+			s.manifest = m
 			return nil
 		}
 	}

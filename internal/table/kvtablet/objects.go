@@ -6,8 +6,12 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"path"
 	"path/filepath"
 	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/tidemark-io/tidemark/internal/base/uploadsource"
 	"github.com/tidemark-io/tidemark/internal/storeretry"
@@ -33,18 +37,18 @@ func retrying(objects objstore.Store) objstore.Store {
 }
 
 // upload stores a local file and fills in its size and checksum. An empty file needs no object.
-func (t *Tablet) upload(ctx context.Context, dir string, f *file) error {
+func (s *snapshotStore) upload(ctx context.Context, dir string, f *file) error {
 	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()
-	return transferPolicy.Do(ctx, func() error { return t.uploadOnce(ctx, dir, f) })
+	return transferPolicy.Do(ctx, func() error { return s.uploadOnce(ctx, dir, f) })
 }
 
-func (t *Tablet) uploadOnce(ctx context.Context, dir string, f *file) error {
-	name := t.o.Env.fs.PathJoin(dir, f.Name)
+func (s *snapshotStore) uploadOnce(ctx context.Context, dir string, f *file) error {
+	name := s.o.Env.fs.PathJoin(dir, f.Name)
 	if f.isTable() && filepath.IsAbs(name) { // the others are in memory
-		ctx = uploadsource.With(ctx, t.objectKey(*f), name)
+		ctx = uploadsource.With(ctx, s.o.objectKey(*f), name)
 	}
-	local, err := t.o.Env.fs.Open(name)
+	local, err := s.o.Env.fs.Open(name)
 	if err != nil {
 		return err
 	}
@@ -52,7 +56,7 @@ func (t *Tablet) uploadOnce(ctx context.Context, dir string, f *file) error {
 	if info, err := local.Stat(); err != nil || info.Size() == 0 {
 		return err
 	}
-	object, err := t.o.Objects.Create(ctx, t.objectKey(*f))
+	object, err := s.o.Objects.Create(ctx, s.o.objectKey(*f))
 	if err != nil {
 		return err
 	}
@@ -62,7 +66,7 @@ func (t *Tablet) uploadOnce(ctx context.Context, dir string, f *file) error {
 		return err
 	}
 	f.CRC = sum.Sum32()
-	t.o.Env.counters.UploadedBytes.Add(f.Size)
+	s.o.Env.counters.UploadedBytes.Add(f.Size)
 	err = object.Finish()
 	if errors.Is(err, objstore.ErrExists) {
 		return nil // the key is random, so this is an earlier try whose reply was lost
@@ -143,4 +147,75 @@ func deleteObjects(ctx context.Context, objects objstore.Store, prefix string, k
 		}
 	}
 	return nil
+}
+
+// uploadCheckpoint returns the files of a new checkpoint. For a [fileList], it uploads only table files, and reads the others.
+func (s *snapshotStore) uploadCheckpoint(ctx context.Context, forList bool) (files []file, err error) {
+	fs, objectDir := s.o.Env.fs, s.newObjectDir()
+	attempt := path.Base(objectDir)
+	scratch, dir := fs.PathJoin(s.local.dir, "copy-"+attempt), fs.PathJoin(s.local.dir, "checkpoint-"+attempt)
+	defer func() { err = errors.Join(err, fs.RemoveAll(scratch), fs.RemoveAll(dir)) }()
+	isComplete := !s.local.isDownloading()
+	if err := s.db.checkpoint(ctx, scratch, dir); err != nil {
+		return nil, err
+	}
+	names, err := fs.List(dir)
+	if err != nil {
+		return nil, err
+	}
+	for _, f := range s.files {
+		s.uploaded[f.Name] = f
+	}
+	files = make([]file, len(names))
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(concurrentUploads)
+	for i, name := range names {
+		if f := s.uploaded[name]; f.isTable() {
+			files[i] = f
+			continue
+		}
+		group.Go(func() (err error) {
+			f := file{Dir: objectDir, Name: name}
+			if forList && !f.isTable() {
+				files[i], err = readSmallFile(fs, dir, name)
+				return err
+			}
+			if err := s.upload(ctx, dir, &f); err != nil {
+				return err
+			}
+			s.local.keep(dir, f)
+			files[i] = f
+			return nil
+		})
+	}
+	err = group.Wait()
+	for _, f := range files {
+		if f.isTable() {
+			s.uploaded[f.Name] = f
+		}
+	}
+	if err != nil || !forList {
+		return files, err
+	}
+	for i, f := range files {
+		// Files of earlier releases get their checksum here too.
+		if f.isTable() && f.Size > chunkBytes && f.TailCRC == 0 && (isComplete || f.Dir == objectDir) {
+			files[i].TailCRC, err = checksumFrom(fs, fs.PathJoin(dir, f.Name), f.Size-chunkBytes)
+			if err != nil {
+				return nil, err
+			}
+		}
+	}
+	return files, nil
+}
+
+// readSmallFile returns a file with its content, for a [fileList].
+func readSmallFile(fs vfs.FS, dir, name string) (file, error) {
+	local, err := fs.Open(fs.PathJoin(dir, name))
+	if err != nil {
+		return file{}, err
+	}
+	content, err := io.ReadAll(local)
+	f := file{Name: name, Size: int64(len(content)), CRC: crc32.Checksum(content, castagnoli), content: string(content)}
+	return f, errors.Join(err, local.Close())
 }

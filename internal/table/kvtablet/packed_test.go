@@ -21,7 +21,7 @@ func TestRowsArePackedOnlyOnceAllNodesCanReadThem(t *testing.T) {
 		require.NoError(t, r.Trim(t.Context(), r.options.Log.HighWatermark()))
 		require.NoError(t, r.reopen())
 		var stored []bool
-		require.NoError(t, r.iterate(r.currentRows, func(it *iterator) error {
+		require.NoError(t, r.rows.iterate(r.rows.currentRows, func(it *iterator) error {
 			for ok := it.First(); ok; ok = it.Next() {
 				stored = append(stored, isPacked(it.Value()))
 			}

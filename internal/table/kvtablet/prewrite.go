@@ -1,10 +1,6 @@
 package kvtablet
 
-import (
-	"context"
-	"sync"
-	"time"
-)
+import "sync"
 
 // entry is the stored value of a key, which may be a tombstone, or nil if it has none.
 type entry struct{ key, value []byte }
@@ -99,69 +95,4 @@ func (p *prewrite) resolve(entries []entry) (missing []int32) {
 		}
 	}
 	return missing
-}
-
-// applyDurable applies updates as the high watermark passes them.
-func (t *Tablet) applyDurable() {
-	for t.life.Err() == nil {
-		u := t.prewrite.oldest()
-		if u == nil {
-			select {
-			case <-t.prewrite.wake:
-			case <-t.life.Done():
-			}
-			continue
-		}
-		hw, err := t.o.Log.WaitPast(t.life, u.end-1, time.Hour)
-		if err != nil {
-			t.stop(err)
-		} else if hw >= u.end && t.apply(u) == nil {
-			t.finish(u)
-		}
-	}
-}
-
-func (t *Tablet) finish(u *update) {
-	t.prewrite.pop()
-	t.o.Env.prewrite.Release(u.held)
-	close(u.done)
-}
-
-func (t *Tablet) apply(u *update) error {
-	entries, err := t.expiredTombstones(u)
-	if err != nil {
-		return err
-	}
-	if len(entries) == 0 {
-		entries = u.entries
-	} else {
-		entries = append(entries, u.entries...) // last, so that they override
-	}
-	p := packers.Get().(*packer)
-	if t.o.MayPack == nil || t.o.MayPack() {
-		entries = p.pack(entries)
-	}
-	hashes := hashKeys(entries)
-	t.applying.Lock()
-	t.addToBuffer(entries, hashes)
-	t.applied, t.unpurged, t.count = u.end, min(t.unpurged, u.replacing), t.count.after(u)
-	t.appliedCost += u.replayCost
-	t.unsaved.Add(u.replayCost)
-	t.applying.Unlock()
-	p.release()
-	return t.flushIfFull()
-}
-
-// await waits for a channel that may be nil, or until the tablet stops serving reads.
-func (t *Tablet) await(ctx context.Context, drained <-chan struct{}) error {
-	if drained == nil {
-		return nil
-	}
-	select {
-	case <-drained:
-	case <-t.life.Done():
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-	return nil
 }

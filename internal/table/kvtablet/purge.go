@@ -3,7 +3,6 @@ package kvtablet
 import (
 	"bytes"
 	"context"
-	"errors"
 	"math"
 	"slices"
 
@@ -12,7 +11,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 )
 
-// purged is the value of Tablet.unpurged while the buffers and files hold no replaced row.
+// purged is the value of rowStore.unpurged while the buffers and files hold no replaced row.
 const purged = math.MaxInt64
 
 // firstReplacing returns the offset of the first change of a batch that deletes or overwrites a row, or purged.
@@ -30,45 +29,39 @@ func firstReplacing(base int64, changes []byte) int64 {
 // until the changelog has been trimmed past such a change: under retention it rewrites files about once per retention
 // period. Rows that an open scan can still read are left to a later call.
 func (t *Tablet) Purge(ctx context.Context) error {
-	return t.save(ctx, func(ctx context.Context) error {
+	return t.snapshots.save(ctx, func(ctx context.Context) error {
 		start := t.o.Log.LogStart()
-		t.applying.Lock()
-		due := t.unpurged < start
-		t.applying.Unlock()
-		if due {
-			if err := t.dropReplaced(ctx); err != nil {
+		if t.rows.oldestUnpurged() < start {
+			if err := t.local.awaitDownload(ctx); err != nil {
+				return err
+			}
+			t.snapshots.forgetListBase()
+			t.snapshots.forgetSweep()
+			if err := t.rows.dropReplaced(ctx); err != nil {
 				return err
 			}
 		}
-		t.applying.Lock()
-		improved := t.manifest.Purged < min(t.unpurged, start)
-		t.applying.Unlock()
-		if improved {
+		if t.snapshots.manifest.Purged < min(t.rows.oldestUnpurged(), start) {
 			return t.snapshot(ctx)
 		}
-		return t.sweep(ctx)
+		return t.snapshots.sweep(ctx)
 	})
 }
 
-// dropReplaced rewrites the files that hold replaced rows or tombstones.
-func (t *Tablet) dropReplaced(ctx context.Context) error {
-	if err := t.awaitDownload(ctx); err != nil {
-		return err
+// dropReplaced rewrites the files that hold replaced rows or tombstones. The download must have ended.
+func (r *rowStore) dropReplaced(ctx context.Context) error {
+	r.applying.Lock()
+	before := r.unpurged
+	r.unpurged = purged
+	for _, offset := range r.scans {
+		r.unpurged = min(r.unpurged, offset)
 	}
-	t.listBase = listBase{} // it has the first and last keys of earlier files
-	t.swept = false         // a former leader may have finished an upload since the last listing
-	t.applying.Lock()
-	before := t.unpurged
-	t.unpurged = purged
-	for _, offset := range t.scans {
-		t.unpurged = min(t.unpurged, offset)
-	}
-	t.applying.Unlock()
-	done, err := t.compactTombstones(ctx)
+	r.applying.Unlock()
+	done, err := r.compactTombstones(ctx)
 	if !done {
-		t.applying.Lock()
-		t.unpurged = min(t.unpurged, before)
-		t.applying.Unlock()
+		r.applying.Lock()
+		r.unpurged = min(r.unpurged, before)
+		r.applying.Unlock()
 	}
 	return err
 }
@@ -79,15 +72,15 @@ func (t *Tablet) dropReplaced(ctx context.Context) error {
 // Pebble moves a file down without rewriting it if nothing overlaps it, and never rewrites the last level on request.
 // Writing one of the file's keys again makes the next compaction merge it. For a deleted key that writes a new tombstone, which
 // stays if a scan is older, or if Pebble has rewritten the file by itself meanwhile. So the files with those keys are checked again.
-func (t *Tablet) compactTombstones(ctx context.Context) (done bool, err error) {
+func (r *rowStore) compactTombstones(ctx context.Context) (done bool, err error) {
 	var deletedAgain [][]byte
 	for first := true; ; first = false {
-		if err := t.compactAll(ctx); err != nil {
+		if err := r.compactAll(ctx); err != nil {
 			return false, err
 		}
-		levels, err := t.db.SSTables(pebble.WithProperties())
+		levels, err := r.db.pebble.SSTables(pebble.WithProperties())
 		if err != nil {
-			return false, t.fail(err)
+			return false, r.life.fail(err)
 		}
 		var keys [][]byte
 		for _, table := range levels[len(levels)-1] {
@@ -101,11 +94,11 @@ func (t *Tablet) compactTombstones(ctx context.Context) (done bool, err error) {
 		if len(keys) == 0 {
 			return true, nil
 		}
-		if !first && t.hasScans() {
+		if !first && r.hasScans() {
 			return false, nil
 		}
 		for _, key := range keys {
-			isDeleted, err := t.rewriteKey(key)
+			isDeleted, err := r.rewriteKey(key)
 			if err != nil {
 				return false, err
 			}
@@ -116,36 +109,34 @@ func (t *Tablet) compactTombstones(ctx context.Context) (done bool, err error) {
 	}
 }
 
-func (t *Tablet) hasScans() bool {
-	t.applying.RLock()
-	defer t.applying.RUnlock()
-	return len(t.scans) > 0
+func (r *rowStore) hasScans() bool {
+	r.applying.RLock()
+	defer r.applying.RUnlock()
+	return len(r.scans) > 0
 }
 
 // Shrink merges all files into the last level if rows were replaced and the other levels have a fifth of the bytes. It is for a
 // tablet that is no longer written, where Pebble starts no more compactions. A snapshot may be due afterwards.
 func (t *Tablet) Shrink(ctx context.Context) error {
-	return t.save(ctx, func(ctx context.Context) error {
-		t.applying.RLock()
-		replaced := t.unpurged != purged
-		t.applying.RUnlock()
-		metrics := t.db.Metrics()
+	return t.snapshots.save(ctx, func(ctx context.Context) error {
+		replaced := t.rows.oldestUnpurged() != purged
+		metrics := t.db.pebble.Metrics()
 		all := metrics.Total().TablesSize
-		if !replaced || t.isDownloading() || !worthFreeing(all-metrics.Levels[len(metrics.Levels)-1].TablesSize, all) {
+		if !replaced || t.local.isDownloading() || !worthFreeing(all-metrics.Levels[len(metrics.Levels)-1].TablesSize, all) {
 			return nil
 		}
-		return t.compactAll(ctx)
+		return t.rows.compactAll(ctx)
 	})
 }
 
 // compactAll moves everything that has been applied to the last level.
-func (t *Tablet) compactAll(ctx context.Context) error {
-	if err := t.flush(ctx); err != nil {
+func (r *rowStore) compactAll(ctx context.Context) error {
+	if err := r.flush(ctx); err != nil {
 		return err
 	}
-	levels, err := t.db.SSTables()
+	levels, err := r.db.pebble.SSTables()
 	if err != nil {
-		return t.fail(err)
+		return r.life.fail(err)
 	}
 	var end []byte
 	for _, level := range levels {
@@ -159,24 +150,15 @@ func (t *Tablet) compactAll(ctx context.Context) error {
 		return nil
 	}
 	// Split into several compactions, so that other tablets get the shared slots in between.
-	return t.compact(ctx, []byte{}, end, true)
-}
-
-// compact is [pebble.DB.Compact]. Any error but the end of ctx fails the tablet.
-func (t *Tablet) compact(ctx context.Context, first, last []byte, split bool) error {
-	err := t.db.Compact(ctx, first, last, split)
-	if err != nil && ctx.Err() != nil {
-		return ctx.Err()
-	}
-	return t.fail(err)
+	return r.db.compact(ctx, []byte{}, end, true)
 }
 
 // rewriteKey writes the current state of a key again.
-func (t *Tablet) rewriteKey(key []byte) (isDeleted bool, err error) {
-	t.applying.Lock()
-	defer t.applying.Unlock()
+func (r *rowStore) rewriteKey(key []byte) (isDeleted bool, err error) {
+	r.applying.Lock()
+	defer r.applying.Unlock()
 	again := []entry{{key: key}}
-	err = t.iterateFrom(t.currentRows(), func() {}, func(it *iterator) error {
+	err = r.iterateFrom(r.currentRows(), func() {}, func(it *iterator) error {
 		if it.SeekGE(key) && bytes.Equal(it.Key(), key) {
 			again[0].value = bytes.Clone(it.Value())
 		}
@@ -185,34 +167,6 @@ func (t *Tablet) rewriteKey(key []byte) (isDeleted bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	t.addToBuffer(again, hashKeys(again))
+	r.addToBuffer(again, hashKeys(again))
 	return again[0].value == nil, nil
-}
-
-// checkpoint writes a checkpoint of the database to dir, by way of scratch. Pebble's manifest lists the first and last key
-// of files that are long gone, deleted keys among them. A database starts a new manifest with its first flush, so the
-// checkpoint is taken of a copy that has just been opened.
-func (t *Tablet) checkpoint(ctx context.Context, scratch, dir string) (err error) {
-	if err := t.db.Checkpoint(scratch); err != nil {
-		return err
-	}
-	ctx, fail := context.WithCancelCause(ctx)
-	defer fail(nil)
-	o := t.o.Env.pebbleOptions(fail)
-	o.DisableAutomaticCompactions, o.DisableTableStats = true, true
-	copied, err := pebble.Open(scratch, o)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, copied.Close()) }()
-	flushed, err := copied.AsyncFlush()
-	if err != nil {
-		return err
-	}
-	select {
-	case <-flushed:
-		return copied.Checkpoint(dir)
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
 }

@@ -131,7 +131,7 @@ func TestPurgeErasesADeletedKeyThatALaterScanKeptInATombstone(t *testing.T) {
 	scan, err := r.Scan()
 	require.NoError(t, err)
 	r.trimAndPurge()
-	require.Less(t, r.manifest.Purged, r.options.Log.LogStart(), "the purge is not called complete")
+	require.Less(t, r.snapshots.manifest.Purged, r.options.Log.LogStart(), "the purge is not called complete")
 
 	require.Len(t, r.drain(scan), 30)
 	require.NoError(t, r.Purge(t.Context()))
@@ -157,8 +157,8 @@ func TestATabletThatWaitsForCompactionsCanBeClosed(t *testing.T) {
 		_, err := r.options.Log.WaitPast(t.Context(), r.options.Log.LogEnd()-1, 1<<40)
 		require.NoError(t, err)
 		synctest.Wait()
-		require.NotNil(t, r.prewrite.oldest(), "writes wait")
-		require.LessOrEqual(t, int(r.db.Metrics().Levels[0].Sublevels), maxSublevels+2)
+		require.NotNil(t, r.changelog.prewrite.oldest(), "writes wait")
+		require.LessOrEqual(t, int(r.db.pebble.Metrics().Levels[0].Sublevels), maxSublevels+2)
 		r.close()
 	})
 }

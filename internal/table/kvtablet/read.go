@@ -22,7 +22,7 @@ type Rows struct {
 
 // seekAll reads the values of the entries at the given indices, copies them to memory, and closes the iterator. It stops once memory
 // exceeds limit.
-func (t *Tablet) seekAll(it *pebble.Iterator, entries []entry, indices []int32, memory *arena, limit int) error {
+func (r *rowStore) seekAll(it *pebble.Iterator, entries []entry, indices []int32, memory *arena, limit int) error {
 	var (
 		values unpacker
 		empty  int64
@@ -37,37 +37,37 @@ func (t *Tablet) seekAll(it *pebble.Iterator, entries []entry, indices []int32, 
 			empty++
 		}
 	}
-	t.emptyReads.Add(empty)
+	r.emptyReads.Add(empty)
 	return it.Close()
 }
 
 // readStored reads the values of the entries at the given indices as of one offset, each from the fastest place that has it. It
 // returns the indices that it has read from Pebble, and the buffer that was active.
-func (t *Tablet) readStored(entries []entry, indices []int32, limit int) (fromFiles []int32, active *buffer, err error) {
+func (r *rowStore) readStored(entries []entry, indices []int32, limit int) (fromFiles []int32, active *buffer, err error) {
 	var (
 		memory arena
 		files  *pebble.Iterator
 	)
 	hashes := hashKeys(entries)
-	t.applying.RLock()
-	active = t.active
+	r.applying.RLock()
+	active = r.active
 	indices = active.resolve(entries, hashes, indices, &memory, limit)
-	indices = t.frozen.resolve(entries, hashes, indices, &memory, limit)
+	indices = r.frozen.resolve(entries, hashes, indices, &memory, limit)
 	// No flush can write one of the remaining keys before the lock is released.
-	indices = t.filter.Load().dropAbsent(hashes, indices)
-	indices = t.cached.resolve(entries, indices, &memory, limit)
+	indices = r.filter.Load().dropAbsent(hashes, indices)
+	indices = r.cached.resolve(entries, indices, &memory, limit)
 	if len(indices) > 0 {
-		files, err = t.db.NewIter(&pebble.IterOptions{UseL6Filters: true, OnlyReadGuaranteedDurable: true})
+		files, err = r.db.pebble.NewIter(&pebble.IterOptions{UseL6Filters: true, OnlyReadGuaranteedDurable: true})
 	}
-	t.applying.RUnlock()
+	r.applying.RUnlock()
 	if files != nil {
-		if t.isDownloading() {
-			t.download.prefetch(entries, indices)
+		if r.local.isDownloading() {
+			r.local.download.prefetch(entries, indices)
 		}
-		err = cmp.Or(t.seekAll(files, entries, indices, &memory, limit), t.downloadErr())
+		err = cmp.Or(r.seekAll(files, entries, indices, &memory, limit), r.local.downloadErr())
 	}
 	if err != nil {
-		return nil, nil, t.fail(err)
+		return nil, nil, r.life.fail(err)
 	}
 	if memory.size > limit {
 		return nil, nil, ErrResultTooLarge
@@ -76,19 +76,19 @@ func (t *Tablet) readStored(entries []entry, indices []int32, limit int) (fromFi
 }
 
 // get reads the values of all entries as of one offset.
-func (t *Tablet) get(entries []entry, limit int) error {
-	fromFiles, active, err := t.readStored(entries, allIndices(entries), limit)
+func (r *rowStore) get(entries []entry, limit int) error {
+	fromFiles, active, err := r.readStored(entries, allIndices(entries), limit)
 	if len(fromFiles) > 0 {
-		t.cacheRead(entries, fromFiles, active)
+		r.cacheRead(entries, fromFiles, active)
 	}
 	return err
 }
 
 // cacheRead caches the entries at the given indices, unless a flush that may have newer values has begun since they were read.
-func (t *Tablet) cacheRead(entries []entry, indices []int32, active *buffer) {
-	t.applying.RLock()
-	defer t.applying.RUnlock()
-	if t.active != active {
+func (r *rowStore) cacheRead(entries []entry, indices []int32, active *buffer) {
+	r.applying.RLock()
+	defer r.applying.RUnlock()
+	if r.active != active {
 		return
 	}
 	read := make([]entry, 0, len(indices))
@@ -99,19 +99,19 @@ func (t *Tablet) cacheRead(entries []entry, indices []int32, active *buffer) {
 	}
 	p := packers.Get().(*packer)
 	defer p.release()
-	t.cached.store(p.pack(read))
-	t.o.Env.fitBlockCache()
+	r.cached.store(p.pack(read))
+	r.o.Env.fitBlockCache()
 }
 
 // Lookup returns the durable rows that match keys, in the keys' order. keys has the first columns of the primary key,
 // or all, with the table's types and no nulls. More than limit bytes of rows are an [ErrResultTooLarge].
 func (t *Tablet) Lookup(keys arrow.RecordBatch, limit int) (Rows, error) {
 	var found *rowSet
-	err := t.use(func() (err error) {
+	err := t.life.use(func() (err error) {
 		if int(keys.NumCols()) == len(t.o.Table.PrimaryKey) {
-			found, err = t.lookupKeys(keys, limit)
+			found, err = t.rows.lookupKeys(keys, limit)
 		} else {
-			found, err = t.lookupPrefixes(keys, limit)
+			found, err = t.rows.lookupPrefixes(keys, limit)
 		}
 		return err
 	})
@@ -122,12 +122,12 @@ func (t *Tablet) Lookup(keys arrow.RecordBatch, limit int) (Rows, error) {
 	return Rows{found.decode(), found.newest}, nil
 }
 
-func (t *Tablet) lookupKeys(keys arrow.RecordBatch, limit int) (*rowSet, error) {
-	entries, entryOf := distinctKeys(keys, t.o.Table.PrimaryKey)
-	if err := t.get(entries, limit); err != nil {
+func (r *rowStore) lookupKeys(keys arrow.RecordBatch, limit int) (*rowSet, error) {
+	entries, entryOf := distinctKeys(keys, r.o.Table.PrimaryKey)
+	if err := r.get(entries, limit); err != nil {
 		return nil, err
 	}
-	found := newRowSet(t.o.Versions())
+	found := newRowSet(r.o.Versions())
 	found.rows = make([][]byte, 0, len(entryOf))
 	for _, at := range entryOf {
 		if value := entries[at].value; value != nil && !isTombstone(value) {
@@ -145,10 +145,10 @@ func (t *Tablet) lookupKeys(keys arrow.RecordBatch, limit int) (*rowSet, error) 
 	return found, nil
 }
 
-func (t *Tablet) lookupPrefixes(keys arrow.RecordBatch, limit int) (found *rowSet, err error) {
-	encoder := rowcodec.NewKeys(keys, t.o.Table.PrimaryKey[:keys.NumCols()])
-	err = t.iterate(t.currentRows, func(it *iterator) error {
-		found = newRowSet(t.o.Versions())
+func (r *rowStore) lookupPrefixes(keys arrow.RecordBatch, limit int) (found *rowSet, err error) {
+	encoder := rowcodec.NewKeys(keys, r.o.Table.PrimaryKey[:keys.NumCols()])
+	err = r.iterate(r.currentRows, func(it *iterator) error {
+		found = newRowSet(r.o.Versions())
 		for row := 0; row < int(keys.NumRows()) && it.Error() == nil; row++ {
 			prefix := encoder.Append(nil, row)
 			for ok := it.SeekGE(prefix); ok && bytes.HasPrefix(it.Key(), prefix); ok = it.Next() {
@@ -170,7 +170,7 @@ type Scan struct {
 	// Offset is the first change that the rows do not reflect.
 	Offset int64
 
-	tablet   *Tablet
+	store    *rowStore
 	versions []arrowcast.Version
 	source   *rowSource // with a snapshot of Pebble; a flush replaces it by an equal one
 	count    rowCount
@@ -180,16 +180,28 @@ type Scan struct {
 
 // Scan starts a scan, which the caller must close.
 func (t *Tablet) Scan() (s *Scan, err error) {
-	err = t.use(func() error {
-		t.applying.Lock()
-		defer t.applying.Unlock()
-		source := t.currentRows()
-		source.files = t.db.NewSnapshot()
-		s = &Scan{Offset: t.applied, tablet: t, count: t.count, versions: t.o.Versions(), source: &source, ranges: []filter.KeyRange{{}}}
-		t.scans[s] = s.Offset
+	err = t.life.use(func() error {
+		s = t.rows.startScan()
 		return nil
 	})
 	return s, err
+}
+
+func (r *rowStore) startScan() *Scan {
+	r.applying.Lock()
+	defer r.applying.Unlock()
+	source := r.currentRows()
+	source.files = r.db.pebble.NewSnapshot()
+	s := &Scan{Offset: r.applied, store: r, count: r.count, versions: r.o.Versions(), source: &source, ranges: []filter.KeyRange{{}}}
+	r.scans[s] = s.Offset
+	return s
+}
+
+func (r *rowStore) endScan(s *Scan) error {
+	r.applying.Lock()
+	defer r.applying.Unlock()
+	delete(r.scans, s)
+	return r.life.fail(s.source.files.Close())
 }
 
 // Restrict makes the scan read only some ascending, disjoint ranges of keys, and takes the slice. Call it before Next.
@@ -197,9 +209,8 @@ func (s *Scan) Restrict(ranges []filter.KeyRange) { s.ranges = ranges }
 
 // each passes the next stored keys and values to add for as long as more reports true.
 func (s *Scan) each(more func() bool, add func(key, value []byte) error) error {
-	t := s.tablet
-	return t.use(func() error {
-		return t.iterate(func() rowSource { return *s.source }, func(it *iterator) error {
+	return s.store.life.use(func() error {
+		return s.store.iterate(func() rowSource { return *s.source }, func(it *iterator) error {
 			for ; len(s.ranges) > 0 && it.Error() == nil; s.ranges = s.ranges[1:] {
 				r := &s.ranges[0]
 				for ok := it.SeekGE(r.From); ok && (r.To == nil || bytes.Compare(it.Key(), r.To) < 0); ok = it.Next() {
@@ -246,11 +257,5 @@ func (s *Scan) NextEncoded(limit int64) (*EncodedRows, error) {
 
 // Close ends the scan. Call it once.
 func (s *Scan) Close() {
-	t := s.tablet
-	_ = t.use(func() error { // a tablet that has stopped closes its scans itself
-		t.applying.Lock()
-		defer t.applying.Unlock()
-		delete(t.scans, s)
-		return t.fail(s.source.files.Close())
-	})
+	_ = s.store.life.use(func() error { return s.store.endScan(s) }) // a tablet that has stopped closes its scans itself
 }

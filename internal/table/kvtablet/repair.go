@@ -111,43 +111,40 @@ func verifyFile(ctx context.Context, o VerifyOptions, f file) (problem string, _
 // CanRewriteSnapshot reports whether the local files are sound where the snapshot is damaged. With a store in a directory they are
 // not, since both are the same files.
 func (t *Tablet) CanRewriteSnapshot(ctx context.Context, damage []Damage) bool {
-	return t.save(ctx, func(ctx context.Context) error { return t.checkLocalFiles(ctx, damage) }) == nil
+	return t.snapshots.save(ctx, func(ctx context.Context) error { return t.snapshots.checkLocalFiles(ctx, damage) }) == nil
 }
 
 // RewriteSnapshot takes a snapshot that uses none of the damaged objects. It returns a [tablet.ErrDataLoss], and changes nothing,
 // if a local file is damaged too.
 func (t *Tablet) RewriteSnapshot(ctx context.Context, damage []Damage) error {
-	return t.save(ctx, func(ctx context.Context) error {
-		if err := t.checkLocalFiles(ctx, damage); err != nil {
+	return t.snapshots.save(ctx, func(ctx context.Context) error {
+		if err := t.snapshots.checkLocalFiles(ctx, damage); err != nil {
 			return err
 		}
-		t.unsettled = true
-		t.files = slices.DeleteFunc(slices.Clone(t.files), func(f file) bool { return t.isDamaged(f, damage) })
-		t.listBase = listBase{}
-		clear(t.uploaded)
+		t.snapshots.forgetDamaged(damage)
 		return t.snapshot(ctx)
 	})
 }
 
 // isDamaged is true for every file if their list is damaged, since [Verify] could then check none.
-func (t *Tablet) isDamaged(f file, damage []Damage) bool {
-	key := t.objectKey(f)
+func (s *snapshotStore) isDamaged(f file, damage []Damage) bool {
+	key := s.o.objectKey(f)
 	return slices.ContainsFunc(damage, func(d Damage) bool { return d.Key == key || isListKey(d.Key) })
 }
 
-// checkLocalFiles needs t.saving.
-func (t *Tablet) checkLocalFiles(ctx context.Context, damage []Damage) error {
-	if err := t.awaitDownload(ctx); err != nil {
+// checkLocalFiles returns a [tablet.ErrDataLoss] if the local copy of a damaged object is damaged too.
+func (s *snapshotStore) checkLocalFiles(ctx context.Context, damage []Damage) error {
+	if err := s.local.awaitDownload(ctx); err != nil {
 		return err
 	}
-	fs := t.o.Env.fs
-	for _, f := range t.files {
-		name := t.localPath(f)
-		if !f.isTable() || !t.isDamaged(f, damage) || hasContent(fs, name, f) {
+	fs := s.o.Env.fs
+	for _, f := range s.files {
+		name := s.local.localPath(f)
+		if !f.isTable() || !s.isDamaged(f, damage) || hasContent(fs, name, f) {
 			continue
 		}
 		if _, err := fs.Stat(name); err == nil { // otherwise a compaction has replaced it
-			return fmt.Errorf("%w: the local copy of %s is damaged too", tablet.ErrDataLoss, t.objectKey(f))
+			return fmt.Errorf("%w: the local copy of %s is damaged too", tablet.ErrDataLoss, s.o.objectKey(f))
 		}
 	}
 	return nil
@@ -164,16 +161,16 @@ type Copy struct {
 }
 
 // load fills an empty database with the rows of a copy.
-func (t *Tablet) load(ctx context.Context, c *Copy) error {
+func (r *rowStore) load(ctx context.Context, c *Copy) error {
 	return c.Each(ctx, func(rows arrow.RecordBatch) error {
 		rowBytes := int64(BatchBytes(rows))/max(rows.NumRows(), 1) + entryOverhead
-		step := max(min(t.bufferBytes/2, replayBytes)/rowBytes, 1)
+		step := max(min(r.bufferBytes/2, replayBytes)/rowBytes, 1)
 		for from := int64(0); from < rows.NumRows(); from += step {
 			part := rows.NewSlice(from, min(from+step, rows.NumRows()))
 			inserts := slices.Repeat([]byte{arrowbatch.Insert}, int(part.NumRows()))
-			u := t.updateOfRows(part, inserts, arrowbatch.Header{SchemaID: c.SchemaID})
+			u := r.o.updateOfRows(part, inserts, arrowbatch.Header{SchemaID: c.SchemaID})
 			u.end = c.Offset
-			if err := t.apply(u); err != nil {
+			if err := r.apply(u); err != nil {
 				return err
 			}
 		}

@@ -22,24 +22,24 @@ func replayCost(changes arrow.RecordBatch) int64 {
 }
 
 // ReplayBytes estimates the work of the next open on the changelog, as bytes of wide rows that would take as long.
-func (t *Tablet) ReplayBytes() int64 { return t.unsaved.Load() }
+func (t *Tablet) ReplayBytes() int64 { return t.rows.unsaved.Load() }
 
 // SnapshotDue reports whether a snapshot would shorten a long replay, or free much space. That can change with each write, and when
 // [Tablet.FilesReplaced] delivers.
-func (t *Tablet) SnapshotDue() bool { return t.replayTooLong() || t.snapshotTooLarge() }
+func (t *Tablet) SnapshotDue() bool { return t.rows.replayTooLong() || t.snapshotTooLarge() }
 
 // FilesReplaced delivers a value to one receiver after a compaction.
-func (t *Tablet) FilesReplaced() <-chan struct{} { return t.filesReplaced }
+func (t *Tablet) FilesReplaced() <-chan struct{} { return t.db.filesReplaced }
 
 // snapshotTooLarge reports whether compactions have made the files a fifth smaller than the snapshot, which keeps the replaced ones.
 func (t *Tablet) snapshotTooLarge() bool {
-	stored := t.snapshotBytes.Load()
+	stored := t.snapshots.snapshotBytes.Load()
 	if stored < minFreedBytes {
 		return false
 	}
 	var live int64
-	err := t.use(func() error {
-		live = t.db.Metrics().Total().TablesSize
+	err := t.life.use(func() error {
+		live = t.db.pebble.Metrics().Total().TablesSize
 		return nil
 	})
 	return err == nil && worthFreeing(stored-live, stored)
@@ -47,17 +47,17 @@ func (t *Tablet) snapshotTooLarge() bool {
 
 // replayTooLong reports whether the replay after a crash would take too long: that of this tablet, or that of all in its
 // environment, of which this one has at least an average share.
-func (t *Tablet) replayTooLong() bool {
-	own := t.ReplayBytes()
+func (r *rowStore) replayTooLong() bool {
+	own := r.unsaved.Load()
 	if own < minReplayBytes || own >= maxReplayBytes {
 		return own >= maxReplayBytes
 	}
-	e := t.o.Env
+	e := r.o.Env
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	var total, tablets int64
 	for other := range e.tablets {
-		if n := other.ReplayBytes(); n >= minReplayBytes {
+		if n := other.unsaved.Load(); n >= minReplayBytes {
 			total += n
 			tablets++
 		}

@@ -13,7 +13,7 @@ import (
 // Pebble has no checksum for a file's footer, so the whole last chunk is checked before Pebble reads any of it.
 func TestNoRowIsReadFromAFileWhoseLastChunkIsDamaged(t *testing.T) {
 	runWide(t, 4000, func(t *testing.T, r *wideRig) {
-		key := r.objectKey(r.largeFile())
+		key := r.o.objectKey(r.largeFile())
 		data, err := r.store.Get(t.Context(), key)
 		require.NoError(t, err)
 		data[len(data)-chunkBytes/2] ^= 1 // in a block that the lookup does not need
@@ -33,8 +33,8 @@ func TestAReadThatBeginsWithAChunkDoesNotFetchTheOneBefore(t *testing.T) {
 		r.pauseDownloads()
 		require.NoError(t, r.reopen())
 		synctest.Wait()
-		f := r.download.byPath[r.localPath(r.largeFile())]
-		require.NoError(t, r.download.awaitReadable(f, f.Size-chunkBytes, f.Size))
+		f := r.local.download.byPath[r.local.localPath(r.largeFile())]
+		require.NoError(t, r.local.download.awaitReadable(f, f.Size-chunkBytes, f.Size))
 		require.NotNil(t, f.requested(0))
 		require.Nil(t, f.requested(1))
 	})

@@ -100,7 +100,7 @@ func TestLookupsSeeWholeWritesWhetherOrNotTheirRowsAreCached(t *testing.T) {
 	writer.Go(func() {
 		for n := range last {
 			write(n + 1)
-			r.cached.store([]entry{{key: []byte("\x80\x00\x00\x00\x00\x00\x00\x03")}}) // evicts row 3, which a lookup caches again
+			r.rows.cached.store([]entry{{key: []byte("\x80\x00\x00\x00\x00\x00\x00\x03")}}) // evicts row 3, which a lookup caches again
 		}
 	})
 	for seen := int64(0); seen < last; {
@@ -118,12 +118,12 @@ func TestARowThatWasReadBeforeAWriteIsNotCachedAfterIt(t *testing.T) {
 	r.upsert("k n", `[1,1]`)
 	key := r.batch("k", `[1]`).Rows
 	read, _ := distinctKeys(key, []string{"k"})
-	require.NoError(t, r.flush(t.Context()))
-	_, active, err := r.readStored(read, []int32{0}, MaxResultBytes)
+	require.NoError(t, r.rows.flush(t.Context()))
+	_, active, err := r.rows.readStored(read, []int32{0}, MaxResultBytes)
 	require.NoError(t, err)
 	r.upsert("k n", `[1,2]`)
-	require.NoError(t, r.flush(t.Context()))
-	r.cacheRead(read, []int32{0}, active)
+	require.NoError(t, r.rows.flush(t.Context()))
+	r.rows.cacheRead(read, []int32{0}, active)
 	found, err := r.Lookup(key, MaxResultBytes)
 	require.NoError(t, err)
 	require.Equal(t, []int64{2}, found.Column(1).(*array.Int64).Values())

@@ -40,11 +40,11 @@ type bottomFile struct {
 }
 
 // mergeSmallFiles merges neighbouring small files. It stops after about maxMergeBytes, so that a backlog delays no snapshot for long.
-// It needs t.saving.
-func (t *Tablet) mergeSmallFiles(ctx context.Context) error {
-	levels, err := t.db.SSTables()
+// Call it within [snapshotStore.save].
+func (d *database) mergeSmallFiles(ctx context.Context) error {
+	levels, err := d.pebble.SSTables()
 	if err != nil {
-		return t.fail(err)
+		return d.life.fail(err)
 	}
 	var merged uint64
 	for _, run := range runsToMerge(bottomFiles(levels)) {
@@ -52,11 +52,11 @@ func (t *Tablet) mergeSmallFiles(ctx context.Context) error {
 			break
 		}
 		if run.inLastLevel { // which Pebble rewrites only together with a file above it
-			if err := t.ingestAgain(run.first, run.last); err != nil {
-				return t.fail(err)
+			if err := d.ingestAgain(run.first, run.last); err != nil {
+				return d.life.fail(err)
 			}
 		}
-		if err := t.compact(ctx, run.first, run.last, false); err != nil {
+		if err := d.compact(ctx, run.first, run.last, false); err != nil {
 			return err
 		}
 		merged += run.bytes
@@ -172,15 +172,15 @@ func mergeableRun(files []bottomFile) (run fileRange, count int) {
 }
 
 // ingestAgain adds a file that repeats what Pebble has for some ascending keys. It changes no row.
-func (t *Tablet) ingestAgain(keys ...[]byte) error {
-	t.addingFiles.Lock()
-	defer t.addingFiles.Unlock()
-	if err := t.Err(); err != nil { // a flush that has failed may have left rows in the memtable
+func (d *database) ingestAgain(keys ...[]byte) error {
+	d.addingFiles.Lock()
+	defer d.addingFiles.Unlock()
+	if err := d.life.Err(); err != nil { // a flush that has failed may have left rows in the memtable
 		return err
 	}
-	return t.ingest(func(write func(entry) error) error {
+	return d.ingest(func(write func(entry) error) error {
 		for _, key := range keys {
-			value, closer, err := t.db.Get(key)
+			value, closer, err := d.pebble.Get(key)
 			if errors.Is(err, pebble.ErrNotFound) {
 				err = write(entry{key: key})
 			} else if err == nil {

@@ -50,7 +50,7 @@ func TestFilesThatDoNotOverlapAreMergedAndRarelyRewritten(t *testing.T) {
 					r.upsert("k n s", model[key])
 					require.NoError(t, r.Trim(t.Context(), r.options.Log.HighWatermark()))
 					most = max(most, len(r.tableObjects()))
-					for _, f := range r.files {
+					for _, f := range r.snapshots.files {
 						written[f.key("")] = f
 					}
 					if step%50 == 49 {
@@ -91,7 +91,7 @@ func (r *rig) addFiles(first, end int) {
 	r.options.Env.minIngestBytes = 0
 	for k := first; k < end; k++ {
 		r.upsert("k", fmt.Sprintf("[%d]", k))
-		require.NoError(r.t, r.flush(r.t.Context()))
+		require.NoError(r.t, r.rows.flush(r.t.Context()))
 	}
 }
 
@@ -102,7 +102,7 @@ func TestAMergeKeepsLaterChangesOfItsFirstAndLastKeyAndOpenScans(t *testing.T) {
 	scan, err := r.Scan()
 	require.NoError(t, err)
 	require.NoError(t, r.submit(r.deletion("0")).Wait(t.Context()))
-	require.NoError(t, r.flush(t.Context()))
+	require.NoError(t, r.rows.flush(t.Context()))
 	r.upsert("k n", "[19,1]")
 	after := r.current()
 
@@ -118,7 +118,7 @@ func TestOnlyManySmallFilesAreWorthRewritingALargeOneThatAnUpdateLinksToThem(t *
 		r := newRig(t, "", protocol.Options{})
 		r.options.Env.minIngestBytes = 0
 		require.NoError(t, r.submit(wideWrite(-1000, 0, 1, 0)).Wait(t.Context()))
-		require.NoError(t, r.flush(t.Context()))
+		require.NoError(t, r.rows.flush(t.Context()))
 		r.addFiles(0, 20)
 		r.upsert("k n", "[-500,1] [20,1]")
 		require.NoError(t, r.Snapshot(t.Context()))

@@ -39,15 +39,15 @@ func TestShrinkingFreesOverwrittenRowsInTheStore(t *testing.T) {
 		r.load(keys)
 		require.NoError(t, r.Snapshot(t.Context()))
 	}
-	before := tableBytes(r.files)
+	before := tableBytes(r.snapshots.files)
 	require.False(t, r.SnapshotDue())
 	require.NoError(t, r.Shrink(t.Context()))
 	<-r.FilesReplaced()
 	require.True(t, r.SnapshotDue())
 	require.NoError(t, r.SnapshotFlushed(t.Context()))
 	require.False(t, r.SnapshotDue())
-	require.Less(t, tableBytes(r.files), before*6/10)
-	require.EqualValues(t, keys, *r.manifest.Rows)
+	require.Less(t, tableBytes(r.snapshots.files), before*6/10)
+	require.EqualValues(t, keys, *r.snapshots.manifest.Rows)
 	r.close()
 	require.Zero(t, r.options.Env.snapshotBytes.Load())
 }
@@ -55,24 +55,24 @@ func TestShrinkingFreesOverwrittenRowsInTheStore(t *testing.T) {
 func TestADueSnapshotLeavesTheBufferToTheReplayUnlessThatIsLong(t *testing.T) {
 	r := newRig(t, "", protocol.Options{})
 	r.upsert("k n", `[1,1] [2,1]`)
-	require.NoError(t, r.flush(t.Context()))
+	require.NoError(t, r.rows.flush(t.Context()))
 	flushed := r.ReplayBytes()
 	r.upsert("k n", `[2,2] [3,2]`)
 	rest := r.ReplayBytes() - flushed
 	for range 2 {
 		require.NoError(t, r.SnapshotFlushed(t.Context()))
-		require.EqualValues(t, 2, r.manifest.Offset)
+		require.EqualValues(t, 2, r.snapshots.manifest.Offset)
 		require.Equal(t, rest, r.ReplayBytes())
 	}
 	require.NoError(t, r.reopen())
 	require.Equal(t, `[1,1,null] [2,2,null] [3,2,null]`, r.current())
-	require.EqualValues(t, 3, *r.count.rows())
+	require.EqualValues(t, 3, *r.rows.count.rows())
 
-	require.NoError(t, r.flush(t.Context()))
+	require.NoError(t, r.rows.flush(t.Context()))
 	r.upsert("k n", `[4,3]`)
-	r.appliedCost += maxReplayBytes
-	r.unsaved.Add(maxReplayBytes)
+	r.rows.appliedCost += maxReplayBytes
+	r.rows.unsaved.Add(maxReplayBytes)
 	require.NoError(t, r.SnapshotFlushed(t.Context()))
-	require.Equal(t, r.options.Log.HighWatermark(), r.manifest.Offset)
+	require.Equal(t, r.options.Log.HighWatermark(), r.snapshots.manifest.Offset)
 	require.Zero(t, r.ReplayBytes())
 }

@@ -2,7 +2,6 @@ package kvtablet
 
 import (
 	"bytes"
-	"slices"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/filter"
 )
@@ -10,7 +9,7 @@ import (
 // Split divides the rest of a scan into consecutive parts, about one for each file, which different goroutines may read. Read
 // the parts instead of the scan, and close only the scan.
 func (s *Scan) Split() ([]*Scan, error) {
-	bounds, err := s.tablet.firstKeysOfFiles()
+	bounds, err := s.store.db.firstKeysOfFiles()
 	if err != nil {
 		return nil, err
 	}
@@ -21,19 +20,6 @@ func (s *Scan) Split() ([]*Scan, error) {
 		parts = append(parts, &part)
 	}
 	return parts, nil
-}
-
-// firstKeysOfFiles returns ascending keys.
-func (t *Tablet) firstKeysOfFiles() (keys [][]byte, err error) {
-	err = t.use(func() error {
-		levels, err := t.db.SSTables()
-		for _, file := range slices.Concat(levels...) {
-			keys = append(keys, bytes.Clone(file.Smallest.UserKey))
-		}
-		return t.fail(err)
-	})
-	slices.SortFunc(keys, bytes.Compare)
-	return keys, err
 }
 
 // splitRanges groups ascending, disjoint ranges so that no group spans one of some ascending keys. No group is empty.

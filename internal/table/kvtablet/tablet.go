@@ -18,12 +18,8 @@ package kvtablet
 import (
 	"context"
 	"errors"
-	"fmt"
-	"sync"
 	"sync/atomic"
 	"time"
-
-	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
@@ -63,63 +59,39 @@ type Options struct {
 
 // Tablet is an open KV tablet. It is safe for concurrent use.
 //
-// Its locks are taken in this order:
+// It is made of parts, each of which uses only those that are listed before it. Its own methods are the steps that span several parts.
+// The locks are taken in this order:
 //
-//  1. writing (one write at a time) or saving (one snapshot or purge at a time), never both;
-//  2. using, shared, which keeps Pebble open; only Close takes it exclusively;
-//  3. addingFiles;
-//  4. one of applying (the buffers, the count and their offset change together), the prewrite buffer's, or the changelog's;
+//  1. changelog.writing (one write at a time) or snapshotStore.saving (one snapshot or purge at a time), never both;
+//  2. lifetime.using, shared, which keeps Pebble open; only Close takes it exclusively;
+//  3. database.addingFiles;
+//  4. one of rowStore.applying (the buffers, the count and their offset change together), the prewrite buffer's, or the log's;
 //  5. a buffer's sorting, a shard of the row cache, a pending file's, or the block cache's reservation.
 type Tablet struct {
-	o           Options
-	dir         string
-	keptDir     string
-	bufferBytes int64           // at which the active buffer is flushed
-	life        context.Context // its cause is the tablet's error
-	stop        context.CancelCauseFunc
-	applier     sync.WaitGroup
-	background  sync.WaitGroup // a flush, and the building of a filter
-	download    *download      // nil if Open has waited for all files
+	o *Options
 
-	using sync.RWMutex // held for reading while db is used
-	db    *pebble.DB   // nil once closed
+	life      *lifetime
+	local     *localFiles
+	db        *database
+	rows      *rowStore
+	changelog *changelog
+	snapshots *snapshotStore
 
-	writing  sync.Mutex
-	prewrite prewrite
-
-	applying    sync.RWMutex
-	applied     int64 // the buffers and Pebble have exactly the changelog below it
-	active      *buffer
-	frozen      *buffer         // that is being flushed, or nil
-	count       rowCount        // at applied
-	scans       map[*Scan]int64 // the offset of the oldest change whose replaced row each keeps
-	unpurged    int64           // offset of the oldest change whose replaced row the buffers or files may hold, or purged
-	appliedCost int64           // the replayCost of all that was applied
-	unsaved     atomic.Int64    // the replayCost of what was applied since the last snapshot
-	flushed     <-chan struct{} // of the buffer that was frozen last, or nil
-	flushPoint  savePoint       // what the files have then
-
-	// These agree with Pebble for all keys that no buffer has.
-	cached cacheView
-	filter atomic.Pointer[keyFilter] // may hold nil
-
-	emptyReads atomic.Int64 // of keys that Pebble lacked, since the filter was built
-
-	compacted, filesReplaced chan struct{} // hold a token after a compaction has ended, for the applier and the host
-	snapshotBytes            atomic.Int64  // of the manifest's table files
-
-	sweepFrom []byte // the next key to check for an expired tombstone; only the applier uses it
-
-	addingFiles sync.Mutex  // held to write to Pebble
 	handingOver atomic.Bool // see FinalSnapshot
+}
 
-	saving    sync.Mutex
-	manifest  manifest
-	files     []file // of the snapshot
-	listBase  listBase
-	uploaded  map[string]file // by name; a snapshot that follows a failed one does not upload them again
-	unsettled bool            // the stored manifest may list other files than manifest, so none may be deleted
-	swept     bool            // the store holds no files but the manifest's
+// newTablet takes the tablet's share of its environment, which Close gives back.
+func newTablet(o *Options) *Tablet {
+	e, life := o.Env, newLifetime(o.Log)
+	local := &localFiles{o: o, life: life, dir: e.fs.PathJoin(e.dir, o.Name), keptDir: e.kept.claim(o.Name)}
+	db := &database{o: o, life: life, local: local, compacted: make(chan struct{}, 1), filesReplaced: make(chan struct{}, 1)}
+	rows := &rowStore{o: o, life: life, local: local, db: db, active: newBuffer(), scans: map[*Scan]int64{}, cached: e.rows.newView()}
+	rows.bufferBytes = e.register(rows, o.Tablets)
+	return &Tablet{
+		o: o, life: life, local: local, db: db, rows: rows,
+		changelog: &changelog{o: o, life: life, rows: rows, prewrite: prewrite{wake: make(chan struct{}, 1)}},
+		snapshots: &snapshotStore{o: o, life: life, local: local, db: db, uploaded: map[string]file{}},
+	}
 }
 
 // Open recovers the tablet. A snapshot that is missing or corrupt is an error only if the changelog was trimmed, and
@@ -129,14 +101,8 @@ func Open(ctx context.Context, o Options) (*Tablet, error) {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	t := &Tablet{o: o, dir: o.Env.fs.PathJoin(o.Env.dir, o.Name), scans: map[*Scan]int64{}}
-	t.bufferBytes, t.keptDir, t.cached = o.Env.register(t, o.Tablets), o.Env.kept.claim(o.Name), o.Env.rows.newView()
-	t.active = newBuffer()
-	t.life, t.stop = context.WithCancelCause(context.Background())
-	t.prewrite.wake, t.compacted = make(chan struct{}, 1), make(chan struct{}, 1)
-	t.filesReplaced = make(chan struct{}, 1)
-	t.uploaded = map[string]file{}
-	detach := context.AfterFunc(ctx, func() { t.stop(ctx.Err()) }) // a replay may be waiting for the download
+	t := newTablet(&o)
+	detach := context.AfterFunc(ctx, func() { t.life.stop(ctx.Err()) }) // a replay may be waiting for the download
 	err := t.recover(ctx)
 	if !detach() {
 		err = ctx.Err()
@@ -144,66 +110,32 @@ func Open(ctx context.Context, o Options) (*Tablet, error) {
 	if err != nil {
 		return nil, errors.Join(err, t.Close())
 	}
-	t.applier.Go(t.applyDurable)
+	t.changelog.applier.Go(t.changelog.applyDurable)
 	return t, nil
 }
 
 // Done is closed when the tablet has failed or is closed.
-func (t *Tablet) Done() <-chan struct{} { return t.life.Done() }
+func (t *Tablet) Done() <-chan struct{} { return t.life.ctx.Done() }
 
 // Err returns nil while the tablet and its changelog are open.
-func (t *Tablet) Err() error {
-	if t.life.Err() != nil {
-		return context.Cause(t.life)
-	}
-	return t.o.Log.Err()
-}
-
-// fail stops the tablet after an error of the local store, which the next open rebuilds.
-func (t *Tablet) fail(err error) error {
-	if err == nil {
-		return nil
-	}
-	t.stop(fmt.Errorf("%w: %w", tablet.ErrFailed, err))
-	return t.Err()
-}
-
-// use runs f while the database is open.
-func (t *Tablet) use(f func() error) error {
-	t.using.RLock()
-	defer t.using.RUnlock()
-	if err := t.Err(); err != nil {
-		return err
-	}
-	return f()
-}
+func (t *Tablet) Err() error { return t.life.Err() }
 
 // Close ends scans and removes the local files, except the copy of the snapshot: see [Tablet.Discard]. It takes no snapshot
 // and leaves the changelog open. Call it once.
-func (t *Tablet) Close() (err error) {
-	t.stop(tablet.ErrClosed)
-	t.applier.Wait()
-	t.using.Lock()
-	defer t.using.Unlock()
-	t.background.Wait()
-	for u := t.prewrite.oldest(); u != nil; u = t.prewrite.oldest() {
-		t.finish(u)
-	}
-	for s := range t.scans {
-		err = errors.Join(err, s.source.files.Close())
-		*s.source = rowSource{}
-	}
-	if t.db != nil {
-		err = errors.Join(err, t.db.Close())
-	}
-	if t.download != nil {
-		t.download.close()
+func (t *Tablet) Close() error {
+	t.life.stop(tablet.ErrClosed)
+	t.changelog.applier.Wait()
+	t.life.using.Lock()
+	defer t.life.using.Unlock()
+	t.rows.background.Wait()
+	t.changelog.dropPending()
+	err := errors.Join(t.rows.closeScans(), t.db.close())
+	if t.local.download != nil {
+		t.local.download.close()
 		t.noteSuspect()
 	}
-	t.o.Env.unregister(t)
-	t.db, t.scans = nil, nil
-	t.active, t.frozen = nil, nil
-	t.filter.Store(nil)
+	t.rows.release()
+	t.o.Env.snapshotBytes.Add(-t.snapshots.snapshotBytes.Load())
 	t.o.Env.kept.release(t.o.Name)
-	return errors.Join(err, t.o.Env.fs.RemoveAll(t.dir))
+	return errors.Join(err, t.o.Env.fs.RemoveAll(t.local.dir))
 }

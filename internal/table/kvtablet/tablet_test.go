@@ -270,7 +270,7 @@ func TestSumsMatchAMapThroughRetriesCrashesAndFailover(t *testing.T) {
 		case 4:
 			require.NoError(t, r.Trim(t.Context(), offset))
 		case 5:
-			require.NoError(t, r.flush(t.Context()))
+			require.NoError(t, r.rows.flush(t.Context()))
 		case 6:
 			require.NoError(t, r.SnapshotFlushed(t.Context()))
 		}

@@ -72,7 +72,7 @@ func (s *Scan) OnlyDeleted() { s.deleted = true }
 
 // addDeleted adds the row of a tombstone that has not expired, and passes over any other value.
 func (s *Scan) addDeleted(to *EncodedRows, key, value []byte) error {
-	o := &s.tablet.o
+	o := s.store.o
 	if !isTombstone(value) || deletedAt(value) < o.Now().UnixMilli()-o.Table.DeleteRetentionMs {
 		return nil
 	}
@@ -99,8 +99,8 @@ func (s *Scan) addDeleted(to *EncodedRows, key, value []byte) error {
 
 // expiredTombstones returns deletes for the expired tombstones among the next keys. Only the applier calls it, so no key gets a row
 // before they are applied.
-func (t *Tablet) expiredTombstones(u *update) (deletes []entry, err error) {
-	if !t.o.Table.VersionedDeletes || u.keepsExpired {
+func (r *rowStore) expiredTombstones(u *update) (deletes []entry, err error) {
+	if !r.o.Table.VersionedDeletes || u.keepsExpired {
 		return nil, nil
 	}
 	budget := 0
@@ -112,12 +112,12 @@ func (t *Tablet) expiredTombstones(u *update) (deletes []entry, err error) {
 	if budget == 0 {
 		return nil, nil
 	}
-	if t.sweepFrom == nil {
-		t.sweepFrom = t.randomKey()
+	if r.sweepFrom == nil {
+		r.sweepFrom = r.db.randomKey()
 	}
-	expiry := t.o.Now().UnixMilli() - t.o.Table.DeleteRetentionMs
-	err = t.iterate(t.currentRows, func(it *iterator) error {
-		ok := it.SeekGE(t.sweepFrom)
+	expiry := r.o.Now().UnixMilli() - r.o.Table.DeleteRetentionMs
+	err = r.iterate(r.currentRows, func(it *iterator) error {
+		ok := it.SeekGE(r.sweepFrom)
 		if !ok && it.Error() == nil {
 			ok = it.First()
 		}
@@ -126,9 +126,9 @@ func (t *Tablet) expiredTombstones(u *update) (deletes []entry, err error) {
 				deletes = append(deletes, entry{key: bytes.Clone(it.Key())})
 			}
 		}
-		t.sweepFrom = []byte{}
+		r.sweepFrom = []byte{}
 		if ok {
-			t.sweepFrom = bytes.Clone(it.Key())
+			r.sweepFrom = bytes.Clone(it.Key())
 		}
 		return nil
 	})
@@ -137,20 +137,20 @@ func (t *Tablet) expiredTombstones(u *update) (deletes []entry, err error) {
 
 // onlyTombstones reports whether a bucket has no rows and, if so, when its last tombstone expires. No later delete may come
 // to sweep such a bucket, so its host removes it as a whole.
-func (t *Tablet) onlyTombstones(it *iterator) (empty bool, expireMs int64) {
+func (r *rowStore) onlyTombstones(it *iterator) (empty bool, expireMs int64) {
 	for ok := it.First(); ok; ok = it.Next() {
 		value := it.Value()
 		if !isTombstone(value) {
 			return false, 0
 		}
-		expireMs = max(expireMs, deletedAt(value)+t.o.Table.DeleteRetentionMs)
+		expireMs = max(expireMs, deletedAt(value)+r.o.Table.DeleteRetentionMs)
 	}
 	return true, expireMs
 }
 
 // randomKey is where the sweep begins, so that it reaches the last keys of a tablet that is reopened often.
-func (t *Tablet) randomKey() []byte {
-	levels, _ := t.db.SSTables() // without them it begins at the first key
+func (d *database) randomKey() []byte {
+	levels, _ := d.pebble.SSTables() // without them it begins at the first key
 	files := slices.Concat(levels...)
 	if len(files) == 0 {
 		return []byte{}

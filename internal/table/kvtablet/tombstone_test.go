@@ -84,7 +84,7 @@ func TestTombstonesExpireAndTheirNumberStaysBounded(t *testing.T) {
 		hours.Add(2)
 	}
 	stored := 0
-	require.NoError(t, r.iterate(r.currentRows, func(it *iterator) error {
+	require.NoError(t, r.rows.iterate(r.rows.currentRows, func(it *iterator) error {
 		for ok := it.First(); ok; ok = it.Next() {
 			stored++
 		}

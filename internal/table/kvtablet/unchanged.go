@@ -24,19 +24,19 @@ type keyChange struct{ upserted, deleted bool }
 
 // withoutChanged returns a write that ignores the rows whose keys have changed so far, and whose condition begins after those changes.
 // entries and entryOf are those of distinctKeys.
-func (t *Tablet) withoutChanged(ctx context.Context, w Write, entries []entry, entryOf []int32) (Write, error) {
+func (c *changelog) withoutChanged(ctx context.Context, w Write, entries []entry, entryOf []int32) (Write, error) {
 	if w.Unchanged == nil {
 		return w, nil
 	}
 	rest := *w.Unchanged
 	changed := make([]keyChange, len(entries))
-	for end := t.o.Log.LogEnd(); rest.Since != end; {
-		read, err := t.o.Log.Read(ctx, tablet.ReadRequest{From: rest.Since, To: end, MaxBytes: replayBytes, Isolation: tablet.LogEnd})
+	for end := c.o.Log.LogEnd(); rest.Since != end; {
+		read, err := c.o.Log.Read(ctx, tablet.ReadRequest{From: rest.Since, To: end, MaxBytes: replayBytes, Isolation: tablet.LogEnd})
 		if err != nil {
 			return w, err
 		}
 		for _, b := range read.Batches {
-			if err := t.markChanged(b, w, entries, changed); err != nil {
+			if err := c.markChanged(b, w, entries, changed); err != nil {
 				return w, fmt.Errorf("%w: changelog at offset %d: %w", tablet.ErrDataLoss, b.Header().BaseOffset, err)
 			}
 		}
@@ -56,15 +56,15 @@ func (t *Tablet) withoutChanged(ctx context.Context, w Write, entries []entry, e
 }
 
 // markChanged sets changed for each of the entries whose key a batch of the changelog changes, unless it is of the write's source.
-func (t *Tablet) markChanged(b arrowbatch.Batch, w Write, entries []entry, changed []keyChange) error {
+func (c *changelog) markChanged(b arrowbatch.Batch, w Write, entries []entry, changed []keyChange) error {
 	if source := b.Source(); source != nil && w.Source != nil && source.ID == w.Source.ID {
 		return nil
 	}
-	rows, err := t.decode(b)
+	rows, err := c.o.decode(b)
 	if err != nil {
 		return err
 	}
-	keys := rowcodec.NewKeys(rows, t.o.Table.PrimaryKey)
+	keys := rowcodec.NewKeys(rows, c.o.Table.PrimaryKey)
 	var key []byte
 	for row, change := range b.Changes() {
 		key = keys.Append(key[:0], row)

@@ -44,7 +44,7 @@ type Pending struct {
 	// Appended has the offsets of its changes. Last is below First if there are none.
 	tablet.Appended
 
-	tablet  *Tablet
+	life    *lifetime
 	log     *tablet.Pending
 	applied <-chan struct{}
 }
@@ -54,34 +54,38 @@ func (p *Pending) Wait(ctx context.Context) error {
 	if err := p.log.Wait(ctx); err != nil {
 		return err
 	}
-	return p.tablet.await(ctx, p.applied)
+	return p.life.await(ctx, p.applied)
 }
 
 // Submit merges a write and appends its changes. A retried write is recognised first and changes nothing. After an
 // error nothing of the write is stored; [arrowbatch.ErrTooLarge] means that its changes do not fit one batch.
-func (t *Tablet) Submit(ctx context.Context, w Write) (p *Pending, err error) {
-	entries, entryOf := distinctKeys(w.Rows, t.o.Table.PrimaryKey)
+func (t *Tablet) Submit(ctx context.Context, w Write) (*Pending, error) {
+	return t.changelog.submit(ctx, w)
+}
+
+func (c *changelog) submit(ctx context.Context, w Write) (p *Pending, err error) {
+	entries, entryOf := distinctKeys(w.Rows, c.o.Table.PrimaryKey)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(t.life, cancel)()
-	w, err = t.withoutChanged(ctx, w, entries, entryOf) // most of it, while other writes go on
+	defer context.AfterFunc(c.life.ctx, cancel)()
+	w, err = c.withoutChanged(ctx, w, entries, entryOf) // most of it, while other writes go on
 	if err != nil {
-		return nil, cmp.Or(t.Err(), err)
+		return nil, cmp.Or(c.life.Err(), err)
 	}
-	t.writing.Lock()
-	defer t.writing.Unlock()
-	err = t.use(func() error {
-		log, err := t.o.Log.Duplicate(w.WriterID, w.Sequence)
+	c.writing.Lock()
+	defer c.writing.Unlock()
+	err = c.life.use(func() error {
+		log, err := c.o.Log.Duplicate(w.WriterID, w.Sequence)
 		if log == nil && err == nil {
-			log, err = t.o.Log.Overlap(w.Source)
+			log, err = c.o.Log.Overlap(w.Source)
 		}
 		if log == nil && err == nil {
-			log, err = t.write(ctx, w, entries, entryOf)
+			log, err = c.write(ctx, w, entries, entryOf)
 		}
 		if err != nil {
-			return cmp.Or(t.Err(), err)
+			return cmp.Or(c.life.Err(), err)
 		}
-		p = &Pending{log.Batches[0], t, log, t.prewrite.drained()}
+		p = &Pending{log.Batches[0], c.life, log, c.prewrite.drained()}
 		return nil
 	})
 	return p, err
@@ -113,17 +117,17 @@ func distinctKeys(rows arrow.RecordBatch, columns []string) (entries []entry, en
 	return entries, entryOf
 }
 
-func (t *Tablet) write(ctx context.Context, w Write, entries []entry, entryOf []int32) (pending *tablet.Pending, err error) {
-	if err := t.o.Log.CheckUnsealed(); err != nil { // also a write that changes nothing here may change the table's successor
+func (c *changelog) write(ctx context.Context, w Write, entries []entry, entryOf []int32) (pending *tablet.Pending, err error) {
+	if err := c.o.Log.CheckUnsealed(); err != nil { // also a write that changes nothing here may change the table's successor
 		return nil, err
 	}
-	w, err = t.withoutChanged(ctx, w, entries, entryOf)
+	w, err = c.withoutChanged(ctx, w, entries, entryOf)
 	if err != nil {
 		return nil, err
 	}
 	// An update logs two rows, and cells take a little more than Arrow values.
-	release, err := t.o.Env.merging.Run(ctx, 3*BatchBytes(w.Rows), func(limit int) (err error) {
-		if pending, err = t.writeWithin(ctx, w, entries, entryOf, limit); err != nil {
+	release, err := c.o.Env.merging.Run(ctx, 3*BatchBytes(w.Rows), func(limit int) (err error) {
+		if pending, err = c.writeWithin(ctx, w, entries, entryOf, limit); err != nil {
 			for i := range entries { // the next attempt must not take merged values for stored ones
 				entries[i].value = nil
 			}
@@ -136,12 +140,12 @@ func (t *Tablet) write(ctx context.Context, w Write, entries []entry, entryOf []
 	return pending, err
 }
 
-func (t *Tablet) writeWithin(ctx context.Context, w Write, entries []entry, entryOf []int32, limit int) (*tablet.Pending, error) {
+func (c *changelog) writeWithin(ctx context.Context, w Write, entries []entry, entryOf []int32, limit int) (*tablet.Pending, error) {
 	// The prewrite buffer comes first: a key that has left it has been applied.
-	if _, _, err := t.readStored(entries, t.prewrite.resolve(entries), limit); err != nil {
+	if _, _, err := c.rows.readStored(entries, c.prewrite.resolve(entries), limit); err != nil {
 		return nil, err
 	}
-	m, err := newMerger(t.o.Table, t.o.Versions(), w, limit)
+	m, err := newMerger(c.o.Table, c.o.Versions(), w, limit)
 	if err != nil {
 		return nil, err
 	}
@@ -149,10 +153,10 @@ func (t *Tablet) writeWithin(ctx context.Context, w Write, entries []entry, entr
 	blocked := newBlockedUpserts(w.Source, entryOf)
 	if retracts {
 		merge = m.retract
-	} else if t.o.Table.VersionedDeletes {
-		ms := deleteTimeOf(w.Source, t.o.Now().UnixMilli())
-		versionAt := m.stored.newest.Schema.FieldIndices(t.o.Table.VersionColumn)[0]
-		merge = (&versionedDeletes{merger: m, versionAt: versionAt, deletedMs: ms, expiry: ms - t.o.Table.DeleteRetentionMs, blocked: blocked}).merge
+	} else if c.o.Table.VersionedDeletes {
+		ms := deleteTimeOf(w.Source, c.o.Now().UnixMilli())
+		versionAt := m.stored.newest.Schema.FieldIndices(c.o.Table.VersionColumn)[0]
+		merge = (&versionedDeletes{merger: m, versionAt: versionAt, deletedMs: ms, expiry: ms - c.o.Table.DeleteRetentionMs, blocked: blocked}).merge
 	}
 	changed, added := make([]bool, len(entries)), int64(0)
 	for row, at := range entryOf {
@@ -165,20 +169,20 @@ func (t *Tablet) writeWithin(ctx context.Context, w Write, entries []entry, entr
 		changed[at] = changed[at] || len(m.changes) > before
 	}
 	if overlap := blocked.overlap(); overlap != nil {
-		refused := t.o.Log.Skip(w.WriterID, w.Sequence)
+		refused := c.o.Log.Skip(w.WriterID, w.Sequence)
 		refused.Batches[0].Overlap = overlap
 		return refused, nil
 	}
-	t.o.Env.counters.WrittenRows.Add(int64(len(entryOf)))
+	c.o.Env.counters.WrittenRows.Add(int64(len(entryOf)))
 	if len(m.changes) == 0 {
-		return t.o.Log.Skip(w.WriterID, w.Sequence), nil
+		return c.o.Log.Skip(w.WriterID, w.Sequence), nil
 	}
 	header, rows := arrowbatch.Header{SchemaID: m.stored.newest.ID, WriterID: w.WriterID, Sequence: w.Sequence}, m.stored.decode()
 	message, err := arrowbatch.NewMessage(rows, w.Codec)
 	if err != nil {
 		return nil, err
 	}
-	batch, err := arrowbatch.Assemble(header, t.o.Log.CompressLarge(message, header.SchemaID), m.changes)
+	batch, err := arrowbatch.Assemble(header, c.o.Log.CompressLarge(message, header.SchemaID), m.changes)
 	if errors.Is(err, arrowbatch.ErrTooLarge) && w.Codec != arrowbatch.Zstd {
 		batch, err = arrowbatch.Encode(header, rows, m.changes, arrowbatch.Zstd)
 	}
@@ -194,19 +198,19 @@ func (t *Tablet) writeWithin(ctx context.Context, w Write, entries []entry, entr
 			kept = append(kept, e)
 		}
 	}
-	u, memory := newUpdate(kept), t.o.Env.prewrite
+	u, memory := newUpdate(kept), c.o.Env.prewrite
 	u.added, u.replayCost = added, replayCost(rows)
 	u.keepsExpired = hasDeleteTime(w.Source)
 	u.held = memory.Share(int64(max(u.bytes, m.stored.size) + entryOverhead*len(entries)))
 	if err := memory.Acquire(ctx, u.held); err != nil {
 		return nil, err
 	}
-	pending, err := t.o.Log.Submit(ctx, batch)
+	pending, err := c.o.Log.Submit(ctx, batch)
 	if err != nil {
 		memory.Release(u.held)
 		return nil, err
 	}
 	u.end, u.replacing = pending.Batches[0].Last+1, firstReplacing(pending.Batches[0].First, m.changes)
-	t.prewrite.push(u)
+	c.prewrite.push(u)
 	return pending, nil
 }
