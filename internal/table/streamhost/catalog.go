@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/failing"
@@ -212,10 +213,17 @@ func (c engineCatalog) Commit(ctx context.Context, n streamcatalog.Node, commit 
 	return saved(ctx, c.Catalog.Commit(ctx, n, commit), c.host.catalog.Save)
 }
 
+// mayMeanApplied are the refusals from which the engine can conclude that an earlier try was applied, or that nothing is left to do. The
+// repeat of a commit gets the last three if one of its streams has been deleted since.
+var mayMeanApplied = []error{
+	streamcatalog.ErrRedundant, streamcatalog.ErrObjectNotPrepared, streamcatalog.ErrObjectIDInUse, streamcatalog.ErrStreamNotExist,
+}
+
 // saved returns the outcome of a command once the catalog has it. A failed save makes the outcome unknown: the engine would
 // take any other error for a rejection, and delete the objects that it has committed.
 func saved(ctx context.Context, outcome error, save func(context.Context) error) error {
-	if outcome != nil && !errors.Is(outcome, streamcatalog.ErrRedundant) {
+	matches := func(refusal error) bool { return errors.Is(outcome, refusal) }
+	if outcome != nil && !slices.ContainsFunc(mayMeanApplied, matches) {
 		return outcome
 	}
 	if err := save(ctx); err != nil {
