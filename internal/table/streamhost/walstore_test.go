@@ -112,7 +112,7 @@ func TestAClusterAttachesAWALStoreOnceEveryWALInTheDataStoreIsRecovered(t *testi
 		before[0].kill(c.T, before[0].way)
 		first := c.start(0, true)
 		_, err := first.Engine(c.Context())
-		require.ErrorContains(c, err, "while node 1 has its write-ahead log in the data store")
+		require.ErrorContains(c, err, "while the process with the id 1 has its write-ahead log in the data store")
 		_, err = first.log.Do(c.Context(), ResetWALRecord(WALRecord{}))
 		require.ErrorIs(c, err, meta.StreamNotClosed, "the metadata refuses it too")
 
