@@ -78,29 +78,35 @@ shards:
         flags: -p 4 -parallel 4
         nightly: *long-sweeps
 
+  # With one processor, a schedule takes half the time, and its goroutines run in a more repeatable order.
   - name: orders-bucket
-    about: every order of requests with up to two faults, with the catalog in the bucket; and the model of the protocol in Spin
-    peers: [spin]
+    about: every order of requests with up to two faults, with the catalog in the bucket
     steps:
       - tests: ["tablet:EveryOrder"]
-        flags: -skip '/(shared_metadata_log|two_stores)'
+        flags: -cpu 1 -skip '/(shared_metadata_log|two_stores)'
         env: GOGC=400
-      - tests: ["internal/table/kvtablet:EveryOrder"]
-      - command: internal/testing/orders/model/check.sh
 
   - name: orders-shared
     about: the same scenes with a shared metadata log
     steps:
       - tests: ["tablet:EveryOrder"]
-        flags: -skip '/(catalog_in_the_bucket|two_stores)'
+        flags: -cpu 1 -skip '/(catalog_in_the_bucket|two_stores)'
         env: GOGC=400
 
   - name: orders-two-stores
     about: the same scenes with the WAL in a store whose listings have no order
     steps:
       - tests: ["tablet:EveryOrder"]
-        flags: -skip '/(catalog_in_the_bucket|shared_metadata_log)'
+        flags: -cpu 1 -skip '/(catalog_in_the_bucket|shared_metadata_log)'
         env: GOGC=400
+
+  - name: orders-model
+    about: the model of the protocol in Spin, and every order of a primary-key bucket's snapshot and download
+    peers: [spin]
+    steps:
+      - command: internal/testing/orders/model/check.sh
+      - tests: ["internal/table/kvtablet:EveryOrder"]
+        flags: -cpu 1
 
   - name: race-packages
     about: the race detector on the packages that the next three shards leave

@@ -1,11 +1,13 @@
 package tablet_test
 
 import (
+	"context"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/testing/orders"
+	"github.com/tidemark-io/tidemark/tablet"
 )
 
 // The scenes of the test of orders. Each begins with the owner A, and ends with the checks of [cast.finish].
@@ -131,6 +133,19 @@ func TestEveryOrderOfDestroyAndANewTabletOfThatName(t *testing.T) {
 		c.Step("A", "destroys the tablet and makes another", inTurn(c.a.destroy, c.a.openTablet, c.a.append))
 		c.Step("B", "takes over", c.b.takeOver)
 		c.StepWithoutFaults("B", "maintains the store", c.b.maintain)
+	})
+}
+
+func TestEveryOrderOfAnUploadAndTheDestructionOfOneOfItsTablets(t *testing.T) {
+	explore(t, []deployment{catalogInBucket}, func(c *cast) {
+		var other *tablet.Tablet
+		c.Prepare("A appends to another tablet", func(ctx context.Context) {
+			other = must(c.a.store.Tablet(ctx, "other", tripConfig))
+			must(other.Append(ctx, trip("Athens"), tablet.AppendOptions{}))
+		})
+		c.Step("A", "uploads the rows of both", c.a.reopenTablet)
+		c.Step("A's second goroutine", "destroys the other tablet", func(ctx context.Context) { _ = other.Destroy(ctx) })
+		c.StepWithoutFaults("B", "takes over", c.b.takeOver)
 	})
 }
 
