@@ -27,8 +27,8 @@ type DetachOptions struct {
 	LeaveOut bool
 	// NodeID is that of a data directory which does not record one.
 	NodeID int32
-	// DetachLibrary does the work for a store that package tablet has written without etcd. wal is nil if it is lost.
-	DetachLibrary func(ctx context.Context, data, wal objstore.Store) error
+	// DetachLibrary does the work for a store that package tablet has written without etcd. wal may be nil.
+	DetachLibrary func(ctx context.Context, data, wal objstore.Store, isLost bool) error
 }
 
 // DetachPlan is what [DetachWAL] does, or would do.
@@ -72,9 +72,15 @@ func DetachWAL(ctx context.Context, source MetaSource, o DetachOptions) (*Detach
 	if err != nil {
 		return nil, err
 	}
-	if known.IsSeparate() && !record.IsSeparate() { // its attachment was cut short, so it has no rows
+	// Without a copy of the record, the WAL store had no rows. But a process may be attaching it, so it too is needed unless it is lost.
+	isAttaching := known.IsSeparate() && !record.IsSeparate()
+	if isAttaching {
+		if o.WALStore == "" && !o.IsLost {
+			return nil, &streamhost.WALStoreError{Record: known}
+		}
 		plan.WALStore = known.Store
 	}
+	o.IsLost = plan.IsLost || (isAttaching && o.IsLost)
 	if plan.IsLost {
 		plan.Ends = logEnds(state)
 	}
@@ -87,7 +93,7 @@ func DetachWAL(ctx context.Context, source MetaSource, o DetachOptions) (*Detach
 	}
 	defer func() { _ = data.Close() }() // every write was durable when it returned
 	var wal objstore.Store
-	if record.IsSeparate() && !plan.IsLost {
+	if (record.IsSeparate() || isAttaching) && !o.IsLost {
 		wal, err = serverstore.WriteObjects(ctx, o.WALStore)
 		if err != nil {
 			return nil, err
@@ -95,7 +101,7 @@ func DetachWAL(ctx context.Context, source MetaSource, o DetachOptions) (*Detach
 		defer func() { _ = wal.Close() }()
 	}
 	if isLibrary {
-		return plan, o.DetachLibrary(ctx, data, wal)
+		return plan, o.DetachLibrary(ctx, data, wal, o.IsLost)
 	}
 	return plan, source.detachWAL(ctx, o, data, wal)
 }
@@ -174,7 +180,7 @@ func logEnds(state *meta.State) (ends []LogEnd) {
 	return ends
 }
 
-// detachWAL joins the metadata log in the place of one of its nodes. wal is nil if it is lost, or has no rows.
+// detachWAL joins the metadata log in the place of one of its nodes. wal is nil if it is lost, or none is attached.
 func (s MetaSource) detachWAL(ctx context.Context, o DetachOptions, data, wal objstore.Store) (err error) {
 	if err := s.awaitStopped(ctx); err != nil {
 		return err
@@ -208,7 +214,7 @@ func (s MetaSource) detachWAL(ctx context.Context, o DetachOptions, data, wal ob
 		options.OpenWALStore = func(context.Context) (objstore.Store, error) { return wal, nil }
 	}
 	return streamhost.DetachWAL(ctx, log, member, streamhost.Config{Store: o.Store, WALStore: o.WALStore}, options, streamhost.Detachment{
-		IsLost: wal == nil,
+		IsLost: o.IsLost,
 		Repair: func(ctx context.Context) error { return view.RestartAfterLoss(ctx, log) },
 	})
 }

@@ -73,9 +73,9 @@ It also works on a store that the Go package tablet has written. Without --execu
 	return c
 }
 
-func detachLibrary(ctx context.Context, data, wal objstore.Store) error {
+func detachLibrary(ctx context.Context, data, wal objstore.Store, isLost bool) error {
 	o := tablet.Options{Objects: data, WAL: tablet.WALStore{Objects: wal}, Logger: slog.New(slog.DiscardHandler)}
-	_, err := tablet.DetachWAL(ctx, "", o, wal == nil)
+	_, err := tablet.DetachWAL(ctx, "", o, isLost)
 	return err
 }
 
