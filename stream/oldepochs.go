@@ -3,7 +3,6 @@ package stream
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"slices"
 	"time"
@@ -133,7 +132,9 @@ func (r endedEpochs) remove(ctx context.Context, node catalog.Node, prefix WALPr
 	at := now // the time in stores that have no fences
 	own, fences, young := r.removable(order, at)
 	if len(fences) > 0 {
-		stored, err := r.storeTime(ctx)
+		// A fence must be old by the store's clock too: a machine whose clock is days ahead would remove it while the writer that
+		// it keeps out is still running.
+		stored, err := objstore.Now(ctx, r.store)
 		if err != nil {
 			return again, err
 		}
@@ -176,25 +177,6 @@ func (r endedEpochs) removable(epochs []*endedEpoch, at time.Time) (own, fences 
 	}
 	return own, fences, young
 }
-
-// storeTime returns the time on the clock of the store, which dates objects. A fence must be old by that clock too: a
-// machine whose clock is days ahead would remove it while the writer that it keeps out is still running.
-func (r endedEpochs) storeTime(ctx context.Context) (now time.Time, err error) {
-	key := objstore.ProbePrefix + rand.Text() + "-clock"
-	if err := r.store.Put(ctx, key, nil); err != nil {
-		return now, err
-	}
-	info, err := r.store.Head(ctx, key)
-	if left := r.store.Delete(ctx, key); left != nil {
-		late, cancel := context.WithTimeout(context.WithoutCancel(ctx), lateDelete)
-		defer cancel()
-		err = errors.Join(err, left, r.store.Delete(late, key))
-	}
-	return info.Modified, err
-}
-
-// lateDelete is how long the deletion of an unneeded object may take after its context has ended.
-const lateDelete = time.Second
 
 // endedEpoch is what an older epoch of a node left.
 type endedEpoch struct {
