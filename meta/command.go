@@ -13,6 +13,7 @@ package meta
 //   - clusters: [RegisterBroker], [SetBrokerState], [UnregisterBroker], [PlacePartitions], [ChangePartitions]
 //   - ids and pairs: [AllocateProducerIDs], [RaiseProducerIDs], [PutKv], [PutKvIfAbsent], [DeleteKv], [DeleteKvIfMatches],
 //     [CasKv]
+//   - the clock: [RewindClock]
 //
 // Their fields must not change while they are proposed.
 type Command interface {
@@ -50,6 +51,7 @@ const (
 	numCloseWAL            = 23
 	numRaiseObjectIDs      = 24
 	numReleasePrepared     = 25
+	numRewindClock         = 26
 	numCreateTable         = 30
 	numDropTable           = 31
 	numAddSchema           = 32
@@ -120,6 +122,8 @@ func decodeCommand(r *reader) Command {
 		return decodeRaiseLevel(r)
 	case numRaiseProducerIDs:
 		return RaiseProducerIDs{Next: r.u64()}
+	case numRewindClock:
+		return RewindClock{}
 	default:
 		return decodeClusterCommand(r, number)
 	}

@@ -10,7 +10,7 @@
 //
 // # Rules
 //
-// Applying is pure: no clock, no I/O, no randomness. Time comes with the entry, and the state's clock never goes back.
+// Applying is pure: no clock, no I/O, no randomness. Time comes with the entry, and only [RewindClock] sets the state's clock back.
 // A command that cannot be carried out is rejected: it changes nothing, its [Result] has a [Code], and the rest of the
 // entry is applied. Equal histories give equal snapshot bytes on every node.
 //
@@ -49,7 +49,7 @@
 //	 19         DeleteKvIfMatches
 //	 20         AllocateProducerIDs
 //	 21         CasKv
-//	 22 -  29   OpenWAL 22, CloseWAL 23, RaiseObjectIDs 24, ReleasePrepared 25
+//	 22 -  29   OpenWAL 22, CloseWAL 23, RaiseObjectIDs 24, ReleasePrepared 25, RewindClock 26
 //	 30 -  45   CreateTable 30, DropTable 31, AddSchema 32, CreatePartition 33, DropPartition 34, AddBuckets 35,
 //	            LeadBucket 38, RegisterCoordinator 43, DropEmptyPartition 44, ChangeTables 45
 //	 46 -  48   consumer group offsets

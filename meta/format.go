@@ -79,6 +79,7 @@ type Entry struct {
 // PlaceStream 18    stream                          TransferStream 15  stream, from i32, to i32
 // RaiseObjectIDs 24 next u64                        CompleteTransfer 16  stream, epoch
 // ReleasePrepared 25  list of object
+// RewindClock 26      nothing
 //
 // A bucket is drawn in snapshot_tables.go.
 //

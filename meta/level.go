@@ -120,6 +120,8 @@ func levelOf(c Command) Level {
 		return LevelRelease040
 	case numChangeTables, numReleasePrepared:
 		return LevelRebuild
+	case numRewindClock:
+		return LevelRelease090
 	}
 	return LevelTopics
 }

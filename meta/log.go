@@ -15,6 +15,10 @@ import (
 type Options struct {
 	// Now is the clock that stamps entries. The default is time.Now.
 	Now func() time.Time
+	// KnowsTime reports whether Now is known to be right. While it is not, its time does not enter the log. The default is always.
+	KnowsTime func() bool
+	// Monotonic measures by how much the log's clock advances meanwhile. The default is time.Now.
+	Monotonic func() time.Time
 	// Events receive notifications.
 	Events Events
 	// Node is the id under which entries are proposed.
@@ -31,6 +35,12 @@ type Options struct {
 func (o Options) withDefaults() Options {
 	if o.Now == nil {
 		o.Now = time.Now
+	}
+	if o.KnowsTime == nil {
+		o.KnowsTime = func() bool { return true }
+	}
+	if o.Monotonic == nil {
+		o.Monotonic = time.Now
 	}
 	if o.FirstNonce == 0 {
 		var b [8]byte

@@ -72,6 +72,10 @@ type proposer struct {
 	nonce uint64 // of the next entry
 	epoch int64  // our node's epoch, once an entry of ours registered it
 
+	// While the time is not known: since when the log's clock is continued, and from which value.
+	continuedAt time.Time
+	continuedMs int64
+
 	queue    []*request // taken, with commands left, oldest first
 	inflight *group
 
@@ -298,7 +302,7 @@ func (p *proposer) refuse(g *group, err error) {
 
 // frame returns a group's entry as bytes and as decoded from them: what cannot be read back is never appended.
 func (p *proposer) frame(g *group) ([]byte, Entry, error) {
-	e := Entry{Node: p.log.o.Node, NodeEpoch: g.epoch, Nonce: g.nonce, NowMs: p.log.o.Now().UnixMilli()}
+	e := Entry{Node: p.log.o.Node, NodeEpoch: g.epoch, Nonce: g.nonce, NowMs: p.stamp()}
 	data := e.frame(g.commands)
 	e, err := DecodeEntry(data)
 	if err != nil {

@@ -95,7 +95,7 @@ type KV struct {
 // Index is the index of the last entry that is applied; 0 is the empty log.
 func (s *State) Index() uint64 { return s.index }
 
-// ClockMs is the log's own clock, in ms since 1970: the latest time that any entry carried. It never goes back.
+// ClockMs is the log's own clock, in ms since 1970: the latest time that any entry carried. Only [RewindClock] sets it back.
 func (s *State) ClockMs() int64 { return s.clockMs }
 
 // NextProducerID is the first producer id that was never assigned to a node.

@@ -8,7 +8,8 @@ type View interface {
 	// Index orders views: a change gives a higher one.
 	Index() uint64
 
-	// ClockMs is the time of the newest change, in ms since the Unix epoch. It never goes back.
+	// ClockMs is the time of the newest change, in ms since the Unix epoch. It goes back only to correct a clock that
+	// was ahead, and then the times of objects go back with it.
 	ClockMs() int64
 
 	// Node describes a registered node.
