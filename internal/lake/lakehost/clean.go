@@ -124,7 +124,7 @@ func (h *Host) tryRetire(ctx context.Context, id meta.TableID) error {
 
 // delete empties a retired lake at once, and for the last time after lateUploads.
 func (c *cleaner) delete(ctx context.Context, d lakestate.Dropped) error {
-	last := c.host.o.Now().Sub(time.UnixMilli(d.DroppedMs)) >= lateUploads
+	last := c.host.o.Now().Sub(time.UnixMilli(d.DroppedMs)).Abs() >= lateUploads // the clock may have been ahead
 	if c.emptied[d.Prefix] && !last {
 		return nil
 	}

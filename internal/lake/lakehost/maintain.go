@@ -8,6 +8,8 @@ import (
 	"github.com/tidemark-io/tidemark/internal/lake/lakestate"
 	"github.com/tidemark-io/tidemark/internal/lake/laketable"
 	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tablet"
 	"github.com/tidemark-io/tidemark/internal/table/tablethost"
 	"github.com/tidemark-io/tidemark/meta"
 )
@@ -141,8 +143,10 @@ func (r *round) applyRetention(ctx context.Context) bucketErrors {
 func (r *round) expire(ctx context.Context, definition laketable.Definition, id meta.BucketID, extent tablethost.Extent) (err error) {
 	options := r.table.Options
 	var start int64
-	if options.RetentionMs > 0 {
-		start, _, err = r.lake.OffsetForTime(ctx, definition, bucketOf(id), r.host.o.Now().UnixMilli()-options.RetentionMs)
+	if options.RetentionMs > 0 && !r.host.o.Policy.IsExpiryPaused() {
+		nowMs := r.host.o.Now().UnixMilli()
+		start, _, err = r.lake.OffsetForTime(ctx, definition, bucketOf(id), nowMs-options.RetentionMs)
+		start = max(start, tablet.StoredOffsetOlderThan(tablecatalog.Snapshots{Log: r.host.o.Meta}, id.WriterSnapshotKey(), options.RetentionMs, nowMs))
 	}
 	if options.RetentionBytes > 0 {
 		start = max(start, r.lake.OffsetForBytes(bucketOf(id), options.RetentionBytes))

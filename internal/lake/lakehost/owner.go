@@ -45,6 +45,7 @@ type owner struct {
 	sweptPrefix string
 	rewrite     *laketable.Rewrite // nil unless one is unfinished
 	relisting   relisting
+	aheadSince  time.Time // since when the lake's times lie in the future, on the monotonic clock; zero if they do not
 	copying     *bucketParts
 	maintaining *bucketParts
 

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -54,6 +55,9 @@ type rig struct {
 	node  *hosttest.Node
 	store *faultstore.Store // of the lakes alone
 	host  *Host
+	// clockLead puts the clock of the lakes ahead. They remove nothing by age while isClockInDoubt.
+	clockLead      atomic.Int64
+	isClockInDoubt atomic.Bool
 }
 
 // resetZstd keeps arrow-go from using the channels of one bubble in the next: it makes its shared decoder outside of any, and
@@ -90,8 +94,9 @@ func (r *rig) newHost() *Host {
 		NodeID: hosttest.NodeID, Meta: r.node.Meta, Catalog: r.node.Catalog, Standalone: true, Memory: 64 << 20, ReadBytes: 1,
 		Store:    func(context.Context) (objstore.Store, error) { return r.store, nil },
 		Location: func() (string, error) { return "s3://bucket/", nil },
-		Policy:   laketable.Policy{SnapshotRetention: freshness, Grace: freshness, SortedFileBytes: 4 << 10},
-		Now:      time.Now, Log: slog.New(slog.NewTextHandler(r.Output(), nil)),
+		Policy:   laketable.Policy{SnapshotRetention: freshness, Grace: freshness, SortedFileBytes: 4 << 10, MayExpire: func() bool { return !r.isClockInDoubt.Load() }},
+		Now:      func() time.Time { return time.Now().Add(time.Duration(r.clockLead.Load())) },
+		Log:      slog.New(slog.NewTextHandler(r.Output(), nil)),
 	})
 }
 

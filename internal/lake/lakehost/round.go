@@ -149,7 +149,7 @@ func (r *round) commit(ctx context.Context, changes []laketable.Change, complete
 	definition.Incomplete = definition.Incomplete || r.state.Backfilling
 	var next *laketable.Table
 	err := r.host.committing(ctx, func() (err error) {
-		next, err = r.lake.Commit(ctx, definition, changes, r.host.o.Policy)
+		next, err = r.lake.Commit(ctx, definition, changes, r.commitPolicy())
 		return err
 	})
 	endsBackfill := r.state.Backfilling && !complete.IsZero()
@@ -181,4 +181,18 @@ func (r *round) publish(ctx context.Context, next *laketable.Table, complete tim
 	defer r.owner.mu.Unlock()
 	r.owner.commits++
 	return nil
+}
+
+// commitPolicy returns the host's policy, and notes for how long the lake has been ahead of the clock.
+func (r *round) commitPolicy() laketable.Policy {
+	policy := r.host.o.Policy
+	switch {
+	case !r.lake.IsAhead(policy):
+		r.owner.aheadSince = time.Time{}
+	case r.owner.aheadSince.IsZero():
+		r.owner.aheadSince = time.Now()
+	default:
+		policy.AheadFor = time.Since(r.owner.aheadSince)
+	}
+	return policy
 }

@@ -72,6 +72,9 @@ func (r *round) quietTime(began time.Time) (_ time.Duration, isQuiet bool) {
 	if !r.isMaintained || r.owner.rewrite != nil || r.owner.failure() != nil || !r.hasAllRows() {
 		return 0, false
 	}
+	if policy := r.host.o.Policy; policy.IsExpiryPaused() || r.lake.IsAhead(policy) { // nothing would wake it when that ends
+		return 0, false
+	}
 	if r.table.Options.RetentionMs > 0 {
 		if expiring, failed := r.evicted(); len(expiring)+len(failed) > 0 {
 			return 0, false

@@ -59,7 +59,7 @@ type commit struct {
 // without any I/O. A bucket has at most one change, which was made from t; otherwise the error is [ErrStale].
 func (t *Table) Commit(ctx context.Context, def Definition, changes []Change, policy Policy) (*Table, error) {
 	policy = policy.withDefaults()
-	now := max(policy.Now().UnixMilli(), t.metadata.LastUpdatedMs+1)
+	now, setsBack := t.commitTime(policy)
 	changes = slices.DeleteFunc(slices.Clone(changes), Change.Empty)
 	needsSnapshot := len(changes) > 0 || t.moved() || t.pointer == "" || t.metadata.CurrentSchemaID != int(def.newest().ID)
 	needsSnapshot = needsSnapshot || (def.Incomplete && len(t.metadata.Snapshots) > 1)
@@ -67,7 +67,7 @@ func (t *Table) Commit(ctx context.Context, def Definition, changes []Change, po
 	isCheckpoint := !needsSnapshot && !t.emptied && t.NeedsCheckpoint(def, policy)
 	needsSnapshot = needsSnapshot || isCheckpoint || t.emptied || t.recallsRemovedFiles(now, policy)
 	order := def.primitiveColumns(def.SortBy)
-	if !needsSnapshot && !expires && t.metadata.DefaultSortOrderID == order.id && !t.needsRevision() && !t.edited {
+	if !needsSnapshot && !expires && !setsBack && t.metadata.DefaultSortOrderID == order.id && !t.needsRevision() && !t.edited {
 		return t, nil
 	}
 	next := &Table{storage: t.storage, version: t.version + 1, metadata: t.metadata.clone(), manifests: t.manifests, files: t.files, latest: true}
@@ -102,6 +102,9 @@ func (t *Table) Commit(ctx context.Context, def Definition, changes []Change, po
 		m.MetadataLog = nil
 	} else if t.pointer != "" {
 		m.MetadataLog = append(m.MetadataLog, metadataLogEntry{t.MetadataURL(), t.metadata.LastUpdatedMs})
+	}
+	if setsBack {
+		m.setBack()
 	}
 	var err error
 	if next.json, err = m.encode(); err != nil {

@@ -22,6 +22,9 @@ func keptSnapshots(snapshots []snapshot, nowMs int64, def Definition, policy Pol
 	if len(snapshots) == 0 {
 		return nil
 	}
+	if policy.IsExpiryPaused() {
+		nowMs = snapshots[0].TimestampMs // when none was old
+	}
 	snapshots = snapshots[currentAt(snapshots, nowMs-max(def.History, policy.SnapshotRetention).Milliseconds()):]
 	thinned := func(i int) bool {
 		newer := len(snapshots) - 1 - i

@@ -28,6 +28,10 @@ type Policy struct {
 	SortedFileBytes int64
 	// Now is the clock.
 	Now func() time.Time
+	// MayExpire reports whether the clock can be trusted. While it cannot, nothing is removed for its age. The default is always.
+	MayExpire func() bool
+	// AheadFor is for how long the caller has seen [Table.IsAhead].
+	AheadFor time.Duration
 }
 
 func (p Policy) withDefaults() Policy {
@@ -41,3 +45,6 @@ func (p Policy) withDefaults() Policy {
 	}
 	return p
 }
+
+// IsExpiryPaused reports whether [Policy].MayExpire says no.
+func (p Policy) IsExpiryPaused() bool { return p.MayExpire != nil && !p.MayExpire() }

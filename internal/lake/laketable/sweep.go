@@ -67,7 +67,7 @@ func (s *Sweeper) Next(t *Table, policy Policy) (due time.Time, hasWork bool) {
 func (s *Sweeper) Sweep(ctx context.Context, t *Table, policy Policy) (deleted int, err error) {
 	policy = policy.withDefaults()
 	now := policy.Now()
-	if due, hasWork := s.Next(t, policy); !hasWork || now.Before(due) {
+	if due, hasWork := s.Next(t, policy); !hasWork || now.Before(due) || policy.IsExpiryPaused() {
 		return 0, s.unreadable
 	}
 	garbage, unreadable, err := s.garbage(ctx, t, now, now.Add(-policy.SnapshotRetention))

@@ -210,7 +210,10 @@ func (t *Tablet) clock() int64 { return max(t.maxTimestamp, t.o.Now().UnixMilli(
 // record accounts for a batch that is in the log.
 func (t *Tablet) record(b arrowbatch.Batch) error {
 	h := b.Header()
-	t.maxTimestamp = max(t.maxTimestamp, h.Timestamp)
+	if h.Timestamp > t.maxTimestamp { // so a clock has reached the former one
+		t.maxTimestamp = h.Timestamp
+		t.sightings = nil
+	}
 	if h.BaseOffset == 0 {
 		t.oldest.timestamp = h.Timestamp
 	}

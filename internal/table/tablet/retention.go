@@ -98,6 +98,11 @@ func (t *Tablet) RetentionOffset(ctx context.Context, r Retention) (int64, error
 	if r.Bytes > 0 {
 		keep = max(keep, min(hw, t.sizes.keeping(r.Bytes)))
 	}
+	now := t.o.Now()
+	t.noteEndLocked(now)
+	if cutoffMs := now.Add(-r.Age).UnixMilli(); r.Age > 0 && r.SinceMs < cutoffMs {
+		keep = max(keep, min(hw, t.sightings.offsetBefore(cutoffMs)))
+	}
 	oldest := t.oldest
 	t.mu.Unlock()
 	if r.Age <= 0 || keep == hw {
@@ -113,7 +118,7 @@ func (t *Tablet) RetentionOffset(ctx context.Context, r Retention) (int64, error
 		t.oldest = oldest
 		t.mu.Unlock()
 	}
-	if now := t.o.Now(); r.HasExpired(oldest.timestamp, now) {
+	if r.HasExpired(oldest.timestamp, now) {
 		return t.searchTimestamp(ctx, now.Add(-r.Age).UnixMilli(), t.LogStart(), t.HighWatermark())
 	}
 	return keep, nil

@@ -47,6 +47,7 @@ type snapshot struct {
 	Sizes        sizes         `json:"sizes,omitempty"`
 	Trimmed      trimmed       `json:"trimmed,omitzero"`
 	Unsourced    Span          `json:"unsourced,omitzero"`
+	Sightings    sightings     `json:"sightings,omitempty"`
 	Kafka        *savedKafka   `json:"kafka,omitempty"`
 	// Revision tells apart a leader's snapshots with Kafka state, which may differ at one offset.
 	Revision int64 `json:"revision,omitempty"`
@@ -142,6 +143,7 @@ func (t *Tablet) loadSnapshot(ctx context.Context) error {
 		t.sizes.trim(t.LogStart())
 	}
 	t.unsourced = s.Unsourced
+	t.sightings, t.savedSightings = s.Sightings, s.Sightings
 	t.oldest.timestamp = s.MinTimestamp
 	t.trimmed = s.trimmedAt(t.LogStart())
 	t.savedTrimmed = t.trimmed
@@ -183,6 +185,7 @@ func (t *Tablet) snapshotIf(ctx context.Context, isNeeded func() bool) error {
 	t.mu.Lock()
 	t.saved = s.Sizes.end()
 	t.savedTrimmed = s.Trimmed
+	t.savedSightings = s.Sightings
 	if s.Kafka != nil {
 		t.kafka.savedEdits = s.Kafka.edits
 	}
@@ -213,9 +216,11 @@ func (t *Tablet) unsaved() bool {
 func (t *Tablet) capture() (snapshot, *Pending) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	now := t.o.Now()
+	t.noteEndLocked(now)
 	s := snapshot{
 		Version: snapshotVersion, Offset: t.LogEnd(), MaxTimestamp: t.maxTimestamp, LeaderEpoch: t.o.LeaderEpoch, Sizes: slices.Clone(t.sizes),
-		MinTimestamp: t.oldest.timestamp, Sources: t.saveSourcesLocked(), Trimmed: t.trimmed, Unsourced: t.unsourced,
+		MinTimestamp: t.oldest.timestamp, Sources: t.saveSourcesLocked(), Trimmed: t.trimmed, Unsourced: t.unsourced, Sightings: t.sightings,
 	}
 	if t.kafka != nil {
 		t.revision++
@@ -223,8 +228,9 @@ func (t *Tablet) capture() (snapshot, *Pending) {
 		s.Revision = t.revision
 		s.Kafka = t.saveKafkaLocked()
 	}
+	expiredBelow := t.sightings.offsetBefore(now.Add(-t.o.WriterTTL).UnixMilli())
 	for id, w := range t.writers {
-		if t.expired(w, t.maxTimestamp) {
+		if t.expired(w, t.maxTimestamp) || w.newest().base < expiredBelow {
 			delete(t.writers, id)
 			continue
 		}

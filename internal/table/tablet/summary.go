@@ -11,6 +11,8 @@ type Summary struct {
 	TrimmedUntil int64
 	// Unsourced has the latest consecutive batches without a source. They may be trimmed, or not yet durable.
 	Unsourced Span
+
+	firstSeenMs int64 // see [Summary.OldestMs]
 }
 
 // OffsetForTimestamp is [Tablet.OffsetForTimestamp], and returns false for a time that only the batches can resolve.
@@ -28,6 +30,7 @@ func (t *Tablet) Summary() Summary {
 	defer t.mu.Unlock()
 	s.MinTimestamp, s.MaxTimestamp = t.oldest.timestamp, t.maxTimestamp
 	s.Unsourced = t.unsourced
+	s.firstSeenMs = t.sightings.firstSeen(s.LogStart)
 	return s
 }
 
@@ -48,6 +51,7 @@ func StoredSummary(store Store, key string, start, end int64) (Summary, bool) {
 	if start == end {
 		return summary, true
 	}
+	summary.firstSeenMs = s.Sightings.firstSeen(start)
 	s.Sizes.trim(start)
 	summary.Bytes = s.Sizes.end().Bytes - s.Sizes[0].Bytes
 	summary.MinTimestamp, summary.MaxTimestamp = s.MinTimestamp, s.MaxTimestamp

@@ -106,6 +106,9 @@ type Tablet struct {
 	savedTrimmed trimmed   // what the last snapshot tells of it
 	turn         time.Time // from when a paced snapshot may be taken; zero if none is reserved
 
+	// sightings are never changed in place. savedSightings are those of the last snapshot.
+	sightings, savedSightings sightings
+
 	storedBytes atomic.Int64 // of the stored snapshot
 
 	saving *semaphore.Weighted
@@ -204,7 +207,7 @@ func (t *Tablet) Close(ctx context.Context) error {
 	t.RefuseAppends()
 	var err error
 	if t.Err() == nil {
-		err = t.snapshotIf(ctx, func() bool { return t.unsaved() || t.hasUnsavedTrim() })
+		err = t.snapshotIf(ctx, func() bool { return t.unsaved() || t.hasUnsavedTrim() || t.hasUnsavedSightings() })
 	}
 	return errors.Join(err, translate(t.stream.Close(ctx)))
 }

@@ -162,7 +162,8 @@ func (h *Host) lakeNeeds(ctx context.Context, id meta.BucketID) (end int64, hold
 // waitsForLake reports whether heldForLake would keep all of a closed bucket's changelog.
 func (h *Host) waitsForLake(ctx context.Context, id meta.BucketID, s tablet.Summary) bool {
 	end, hold := h.lakeNeeds(ctx, id)
-	return hold > 0 && end == s.LogStart && h.o.Now().Sub(time.UnixMilli(s.MinTimestamp)) < hold
+	now := h.o.Now()
+	return hold > 0 && end == s.LogStart && now.Sub(time.UnixMilli(s.OldestMs(now))) < hold
 }
 
 // hasCopiedRows reports whether a closed bucket's log has rows that evictCopied would trim, or that its extent has left behind.
@@ -170,7 +171,7 @@ func (h *Host) hasCopiedRows(ctx context.Context, id meta.BucketID, s tablet.Sum
 	if e, err := ExtentOf(h.o.Meta.View(), id); err == nil && e.Start > s.LogStart {
 		return true
 	}
-	if r.CopyAge <= 0 || h.o.Lake == nil || s.MinTimestamp >= h.o.Now().Add(-r.CopyAge).UnixMilli() {
+	if now := h.o.Now(); r.CopyAge <= 0 || h.o.Lake == nil || s.OldestMs(now) >= now.Add(-r.CopyAge).UnixMilli() {
 		return false
 	}
 	end, err := h.o.Lake.End(ctx, id) // the lake's rounds report the error

@@ -164,7 +164,8 @@ func (h *Host) needsVisit(ctx context.Context, id meta.BucketID, r tablet.Retent
 		}
 		h.mu.Unlock()
 	}
-	expired := r.HasExpired(known.MinTimestamp, h.o.Now())
+	now := h.o.Now()
+	expired := r.HasExpired(known.OldestMs(now), now)
 	expired = expired && !h.hold(id).Keeps(known.LogStart+1, known.Bytes)
 	if expired && h.waitsForLake(ctx, id, known.Summary) {
 		return false
