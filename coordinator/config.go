@@ -30,6 +30,9 @@ type Config struct {
 	RetentionMs int64 // offsets.retention.minutes, 7 days
 	SweepMs     int64 // offsets.retention.check.interval.ms, 600000
 
+	// MayExpire reports whether the clock can be trusted. No offset expires while it cannot. If it is nil, the clock always can.
+	MayExpire func() bool
+
 	MetadataMaxBytes int // offset.metadata.max.bytes, 4096
 
 	// Topics is what groups of the consumer protocol are assigned from. If it is nil, only classic groups can be created.

@@ -108,6 +108,7 @@ func (g *group) expired() func(topic string, o *stored) bool {
 		return now-since >= retention
 	}
 	switch {
+	case g.shard.config.MayExpire != nil && !g.shard.config.MayExpire():
 	case g.consumer != nil:
 		return func(topic string, o *stored) bool {
 			return !g.consumer.Subscribed(topic) && over(o, max(o.lastCommitMs(), g.consumer.EmptySince()))

@@ -25,7 +25,7 @@ func (n *Node) Close(ctx context.Context) error {
 }
 
 func (n *Node) close(ctx context.Context) error {
-	began := n.config.Now()
+	began := n.clock.Machine()
 	n.status.Enter("closing", len(n.closers))
 	n.env.Metrics.Ready.Set(0)
 	var step atomic.Value
@@ -40,7 +40,7 @@ func (n *Node) close(ctx context.Context) error {
 		n.log.Error("not closed cleanly", "error", err)
 		return err
 	}
-	n.log.Info("closed", "took", n.config.Now().Sub(began))
+	n.log.Info("closed", "took", n.clock.Machine().Sub(began))
 	return nil
 }
 

@@ -143,7 +143,7 @@ type Config struct {
 	// FS is the file system that DataDir is on; nil is the real one.
 	FS vfs.FS
 
-	// Now is the clock; nil is time.Now.
+	// Now is the machine's clock; nil is time.Now. While it differs from the object store's and the other nodes', the node goes by theirs.
 	Now func() time.Time
 
 	// Meta is the store of the metadata log; the node does not close it. Nil is what MetaStore names.

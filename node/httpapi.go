@@ -32,7 +32,7 @@ func (c Config) checkOrigins() error {
 
 // openTokens adds the Flight actions that manage API tokens.
 func (n *Node) openTokens(actions map[string]flightserver.Action) {
-	usage := tokens.StartTracker(n.meta, n.security.Policy().Tokens, n.log)
+	usage := tokens.StartTracker(n.meta, n.security.Policy().Tokens, n.config.Now, n.log)
 	n.security.ObserveTokens(usage.Note)
 	n.undo("the usage of tokens", usage.Close)
 	countsRepeats := func(name string) bool {
@@ -65,12 +65,13 @@ func (n *Node) openDataAPI(context.Context) error {
 	topics := backend{n: n}.Topics
 	life, end := context.WithCancel(context.Background())
 	buffers := bufpool.New(n.memory.Bytes(memplan.IdleBuffers) / 4) // bodies are smaller than Flight's batches
+	producer := produce.New(produce.Options{Life: life, NodeID: c.NodeID, Topics: topics, Broker: n.broker, Buffers: buffers, Peer: n.peers.At, Now: c.Now})
 	server := httpapi.New(httpapi.Options{
 		Life: life, Meta: n.meta, Topics: topics, CreateTopic: n.broker.CreateTopic, Ingestions: n.ingestions, Tables: n.tableService,
-		Producer:      produce.New(produce.Options{Life: life, NodeID: c.NodeID, Topics: topics, Broker: n.broker, Buffers: buffers, Peer: n.peers.At}),
+		Producer:      producer,
 		CreatesTopics: !c.DisableAutoCreateTopics, CreatesTables: !c.Tables.DisableAutoCreate, LocalSQL: n.sql, RemoteSQL: n.remoteSQL,
 		Quotas: n.security.Quotas(), Memory: n.memory.NewBudget(memplan.HTTPBodies), Buffers: buffers, Finished: observe.HTTP(n.env.Reg),
-		Refused: n.security.NoteRefusal,
+		Refused: n.security.NoteRefusal, Now: c.Now,
 	})
 	n.dataAPI.Serve(server)
 	n.undo("the HTTP routes for events and reads", func(ctx context.Context) error {

@@ -6,7 +6,6 @@ import (
 	"maps"
 
 	"github.com/tidemark-io/tidemark/internal/flightserver"
-	"github.com/tidemark-io/tidemark/internal/ingest"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/observe"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -47,9 +46,6 @@ func (n *Node) openRebuilds(actions map[string]flightserver.Action) {
 		protocol.ActionDrainWrites:     flightserver.NewAction("Wait for this node's writes before another node's swap: {table}", s.DrainWrites),
 	})
 }
-
-// holds keeps retention and compaction from the records that ingestions have not stored.
-func (n *Node) holds() *ingest.Holds { return ingest.NewHolds(n.meta, n.config.IngestHoldBytes) }
 
 func (n *Node) prepareIngestion(ctx context.Context) error {
 	if err := n.prepareTables(ctx); err != nil {

@@ -31,6 +31,7 @@ func (n *Node) newTableJobs() {
 	}
 	n.rebuilds = rebuild.New(rebuild.Options{
 		Env: env, MemoryBytes: n.memory.Bytes(memplan.Rebuilds), Pool: n.memory.Pool(), Store: n.streams.RetryingBucket, SortDir: sortDir,
+		MayExpire: n.clock.MayExpire,
 	})
 	n.captures = capture.New(capture.Options{Env: env, Rebuilds: n.rebuilds, Keys: n.sealingKeys(), SortDir: sortDir})
 	n.views = view.New(view.Options{Env: env, Rebuilds: n.rebuilds, Captures: n.captures})

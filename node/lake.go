@@ -21,7 +21,7 @@ func (n *Node) openLakes() {
 		Memory:   n.memory.Bytes(memplan.LakeRounds), Pool: n.memory.Pool(), IndexBytes: n.memory.Bytes(memplan.LakeIndex), Now: c.Now, Log: n.log,
 		ReadBytes: n.memory.Bytes(memplan.LakeReads), ManifestBytes: n.memory.Bytes(memplan.LakeManifests),
 		FileListBytes: n.memory.Bytes(memplan.LakeFiles),
-		Policy:        laketable.Policy{SnapshotRetention: c.Tables.LakeSnapshotRetention, Grace: c.Streams.GCGrace},
+		Policy:        laketable.Policy{SnapshotRetention: c.Tables.LakeSnapshotRetention, Grace: c.Streams.GCGrace, MayExpire: n.clock.MayExpire},
 	}
 	options.Published = c.Tables.LakeCatalog != ""
 	if datadir.OnHost(c.FS, c.DataDir) {

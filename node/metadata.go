@@ -96,7 +96,7 @@ func (n *Node) openMetaLog(ctx context.Context) (meta.Backend, error) {
 		return nil, err
 	}
 	n.meta, err = meta.Open(ctx, backend, meta.Options{
-		Now: n.config.Now, Node: n.config.NodeID, Events: n.metaEvents(),
+		Now: n.config.Now, KnowsTime: n.clock.IsKnown, Node: n.config.NodeID, Events: n.metaEvents(),
 	})
 	if err != nil {
 		return nil, err

@@ -8,10 +8,12 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tidemark-io/tidemark/admin"
 	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/internal/base/clock"
 	"github.com/tidemark-io/tidemark/internal/base/memplan"
 	"github.com/tidemark-io/tidemark/internal/base/service"
 	"github.com/tidemark-io/tidemark/internal/capture"
@@ -57,6 +59,7 @@ type Node struct {
 	log    *slog.Logger
 	env    *service.Env
 	status *status
+	clock  *clock.Clock // config.Now is its Now
 	began  time.Time
 	memory memplan.Plan
 
@@ -116,6 +119,9 @@ type Node struct {
 	flightAdvertised string
 	postgresAddr     net.Addr
 	objectTopics     *objecttopic.Host
+
+	// clockedStreams is streams for the clock, which an engine may check before that field is set.
+	clockedStreams atomic.Pointer[streamhost.Host]
 
 	closers []closer // in the order of opening
 
@@ -178,7 +184,9 @@ func newNode(c Config) *Node {
 	}
 	n.began, n.status.overview = c.Now(), n.overview
 	n.groupDetail.Set(observe.GroupDetail(c.GroupMetrics))
-	n.env.Now, n.env.Fail = c.Now, n.fail
+	n.clock = clock.New(c.Now, n.otherClocks)
+	n.config.Now = n.clock.Now
+	n.env.Clock, n.env.Now, n.env.Fail = n.clock, n.clock.Now, n.fail
 	n.env.Metrics.PartitionsLimit.Set(float64(max(c.MaxPartitions, 0)))
 	n.failure.done = make(chan struct{})
 	n.closing.done = make(chan struct{})
@@ -198,7 +206,7 @@ func (n *Node) open(ctx context.Context) error {
 	}
 	n.status.serve()
 	n.env.Metrics.Ready.Set(1)
-	n.log.Info("ready", "took", n.config.Now().Sub(n.began), "kafka", n.kafka, "http", n.httpAddr,
+	n.log.Info("ready", "took", n.clock.Machine().Sub(n.began), "kafka", n.kafka, "http", n.httpAddr,
 		"cluster", n.clusterID, "node", n.config.NodeID)
 	return nil
 }
@@ -215,6 +223,7 @@ func (n *Node) openAll(ctx context.Context) error {
 		{"opening the metadata log", n.openMeta},
 		{"loading users and ACLs", n.startSecurity},
 		{"opening the object store", n.openStreams},
+		{"comparing clocks", n.startClock},
 		{"opening the schema registry", n.openSchemas},
 		{"opening tables", n.openTables},
 		{"opening tiered storage", n.openTier},

@@ -14,7 +14,7 @@ import (
 // known so far.
 func (n *Node) overview() admin.Overview {
 	o := admin.Overview{
-		Version: n.config.Version, Node: n.config.NodeID, Started: n.began, Now: n.config.Now(),
+		Version: n.config.Version, Node: n.config.NodeID, Started: n.began, Now: n.clock.Machine(),
 		Healthy: n.status.Health() == nil, Readiness: n.status.Readiness(),
 		Listeners: []admin.Listener{}, Groups: []admin.Group{}, Topics: []admin.Topic{},
 	}

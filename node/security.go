@@ -44,7 +44,7 @@ func (n *Node) openSecurity(context.Context) (err error) {
 	c := n.config
 	expiry := func() time.Time { return certs.FirstExpiry(n.security.CertificateExpiry(), c.MetaStore.Cert) }
 	n.security, err = security.New(security.Options{
-		Config: c.Security, Listeners: c.protocols(), NodeID: c.NodeID, Log: n.log,
+		Config: c.Security, Listeners: c.protocols(), NodeID: c.NodeID, Log: n.log, Now: c.Now,
 		Events:         observe.Security(n.env.Reg, n.log, expiry),
 		PlaintextPeers: auth.ProtocolOf(c.Kafka[0].Listen) == auth.Plaintext,
 	})

@@ -7,6 +7,7 @@ import (
 	"path"
 	"slices"
 
+	"github.com/tidemark-io/tidemark/internal/base/clock"
 	"github.com/tidemark-io/tidemark/logdir"
 	"github.com/tidemark-io/tidemark/meta"
 )
@@ -43,6 +44,7 @@ func OpenStore(ctx context.Context, c Config) (*Store, error) {
 
 func (s *Store) open(ctx context.Context) error {
 	n := s.n
+	n.clock = clock.Unchecked(n.clock.Machine) // neither the object store nor other nodes are opened
 	if err := n.lockData(ctx); err != nil {
 		return err
 	}

@@ -67,6 +67,7 @@ func Reference() []Metric {
 	FetchSessions(l, func() broker.FetchSessions { return broker.FetchSessions{} })
 	_, _ = NewTraces(l, quiet, TraceOptions{}) // without an endpoint nothing fails
 	Shares(l)
+	Clock(l, func() ClockState { return ClockState{} })
 	Security(l, quiet, time.Now)
 	Meta(l, quiet)
 	Streams(l, quiet)

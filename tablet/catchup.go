@@ -26,14 +26,14 @@ func (s *Store) compactedKey() string { return fmt.Sprint(compactedPrefix, s.met
 func (s *Store) isCompactionOverdue() bool {
 	pair, _ := s.metadata.log.View().Get(s.compactedKey())
 	ms, err := strconv.ParseInt(string(pair.Value), 10, 64)
-	return err != nil || time.Since(time.UnixMilli(ms)).Abs() >= s.streams.CompactInterval()
+	return err != nil || s.clock.Now().Sub(time.UnixMilli(ms)).Abs() >= s.streams.CompactInterval()
 }
 
 func (s *Store) recordCompaction(ctx context.Context) error {
 	if s.metadata.log.View().Level() < meta.LevelRelease080 {
 		return nil
 	}
-	_, err := s.metadata.log.Do(ctx, meta.PutKv{Key: s.compactedKey(), Value: strconv.AppendInt(nil, time.Now().UnixMilli(), 10)})
+	_, err := s.metadata.log.Do(ctx, meta.PutKv{Key: s.compactedKey(), Value: strconv.AppendInt(nil, s.clock.Now().UnixMilli(), 10)})
 	return err
 }
 

@@ -20,6 +20,8 @@ const maintenanceTimeout = time.Hour
 // of all tablets, and deletes the rows that were trimmed or destroyed before the call from the object store. Reads and appends go on
 // meanwhile. After an error it can be repeated, and keeps its progress.
 //
+// While the machine's clock differs from a bucket's, no row is removed for its age, and [Options.Logger] gets a warning.
+//
 // A batch stays whole while any of its rows is kept. An interrupted upload can leave a copy of rows for a day, and appends that a crash
 // has cut off stay for a week. With [Options.Etcd], each running process maintains what it has written.
 func (s *Store) Maintain(ctx context.Context) error {
@@ -99,7 +101,16 @@ func (t *Tablet) maintain(ctx context.Context) (err error) {
 func (t *Tablet) exceedsRetention() bool {
 	summary := t.log.Summary()
 	isTooLarge := t.retention.Bytes > 0 && summary.Bytes > t.retention.Bytes
-	return isTooLarge || t.retention.HasExpired(summary.MinTimestamp, time.Now())
+	now := t.store.clock.Now()
+	return isTooLarge || t.retentionInForce().HasExpired(summary.OldestMs(now), now)
+}
+
+// retentionInForce has no age while the clock is in doubt.
+func (t *Tablet) retentionInForce() bucket.Retention {
+	if t.store.clock.MayExpire() {
+		return t.retention
+	}
+	return bucket.Retention{Bytes: t.retention.Bytes}
 }
 
 func (t *Tablet) isRetentionDue() bool {
@@ -111,7 +122,7 @@ func (t *Tablet) isRetentionDue() bool {
 }
 
 func (t *Tablet) retain(ctx context.Context) error {
-	err := t.log.Retain(ctx, t.retention)
+	err := t.log.Retain(ctx, t.retentionInForce())
 	if ctx.Err() == nil {
 		t.store.mu.Lock()
 		defer t.store.mu.Unlock()

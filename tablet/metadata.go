@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
+	"github.com/tidemark-io/tidemark/internal/base/clock"
 	"github.com/tidemark-io/tidemark/internal/table/storecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/streamhost"
 	"github.com/tidemark-io/tidemark/logdir"
@@ -37,6 +38,7 @@ type metadata struct {
 	backend meta.Backend
 	log     *meta.Log
 	member  *meta.Member
+	clock   *clock.Clock
 	// generation is the process's claim of the catalog, or 0 with etcd.
 	generation uint64
 }
@@ -99,7 +101,7 @@ func claimStore(ctx context.Context, objects objstore.Store, admit func(context.
 }
 
 // takeOverCatalog makes this process the only owner of a store, with the metadata from its catalog.
-func takeOverCatalog(ctx context.Context, objects objstore.Store, c claim) (*metadata, error) {
+func takeOverCatalog(ctx context.Context, objects objstore.Store, c claim, agreed *clock.Clock) (*metadata, error) {
 	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
 	defer cancel()
 	state, err := storecatalog.TakeOver(ctx, rememberingStore{objects, c.segments}, c.cluster, c.generation)
@@ -109,7 +111,7 @@ func takeOverCatalog(ctx context.Context, objects objstore.Store, c claim) (*met
 	if !mayUse(state, streamhost.Library) {
 		return nil, notOursError(objects)
 	}
-	m := &metadata{backend: newMemoryBackend(c.cluster, state, c.asked), generation: c.generation}
+	m := &metadata{backend: newMemoryBackend(c.cluster, state, c.asked), clock: agreed, generation: c.generation}
 	return m, m.join(ctx, onlyNode, streamhost.Library)
 }
 
@@ -140,7 +142,7 @@ func (m *metadata) watchClaim(ctx context.Context, objects objstore.Store) error
 }
 
 // joinEtcd registers this process in a log that several share, under the lowest node id that no living one has.
-func joinEtcd(ctx context.Context, e Etcd, objects objstore.Store) (*metadata, error) {
+func joinEtcd(ctx context.Context, e Etcd, objects objstore.Store, agreed *clock.Clock) (*metadata, error) {
 	if driver.OpenEtcd == nil {
 		return nil, invalid(`to use etcd, import _ "github.com/tidemark-io/tidemark/tablet/etcd"`)
 	}
@@ -150,7 +152,7 @@ func joinEtcd(ctx context.Context, e Etcd, objects objstore.Store) (*metadata, e
 	if err != nil {
 		return nil, err
 	}
-	m := &metadata{backend: backend}
+	m := &metadata{backend: backend, clock: agreed}
 	for {
 		node, err := m.freeNode(ctx, objects)
 		if err == nil {
@@ -189,7 +191,7 @@ func (m *metadata) freeNode(ctx context.Context, objects objstore.Store) (node i
 
 // join opens the log and registers the process in it. After an error only the backend is open.
 func (m *metadata) join(ctx context.Context, node int32, build string) (err error) {
-	m.log, err = meta.Open(ctx, m.backend, meta.Options{Node: node})
+	m.log, err = meta.Open(ctx, m.backend, meta.Options{Node: node, Now: m.clock.Now, KnowsTime: m.clock.IsKnown})
 	if err != nil {
 		return err
 	}

@@ -256,7 +256,7 @@ func (s *Store) lead(ctx context.Context, engine *stream.Engine, t *Tablet, id m
 	return bucket.Open(ctx, bucket.Options{
 		Engine: engine, Stream: streamID, LeaderEpoch: int32(epoch), Schema: t.schemaOf,
 		Store: tablecatalog.Snapshots{Log: log}, SnapshotKey: id.WriterSnapshotKey(), SnapshotRate: s.snapshotRate,
-		Changelog: t.table.Keyed(), NeverSkips: true, WriterTTL: s.options.WriterTTL,
+		Changelog: t.table.Keyed(), NeverSkips: true, WriterTTL: s.options.WriterTTL, Now: s.clock.Now,
 		BackgroundCodec: s.tables.DefaultCodec,
 	})
 }

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
+	"github.com/tidemark-io/tidemark/internal/base/clock"
 	"github.com/tidemark-io/tidemark/internal/base/lifetime"
 	"github.com/tidemark-io/tidemark/internal/base/ratelog"
 	"github.com/tidemark-io/tidemark/internal/table/storecatalog"
@@ -63,6 +64,7 @@ type Etcd struct {
 type Store struct {
 	options      Options
 	objects      objstore.Store
+	clock        *clock.Clock
 	metadata     *metadata
 	streams      *streamhost.Host
 	tables       *tablecatalog.Catalog
@@ -122,11 +124,14 @@ func Open(ctx context.Context, location string, o Options) (*Store, error) {
 	if err := opening.openWAL(ctx); err != nil {
 		return nil, openError(config, errors.Join(err, opening.objects.Close()))
 	}
+	opening.clock = newClock(config.Store, opening.objects)
+	stopChecking := checkInBackground(ctx, opening.clock)
 	open := opening.withEtcd
 	if o.Etcd == (Etcd{}) {
 		open = opening.takeOver
 	}
 	s, err := open(ctx)
+	stopChecking()
 	if err != nil {
 		return nil, openError(config, errors.Join(err, opening.objects.Close()))
 	}
@@ -143,6 +148,7 @@ type opener struct {
 	config   streamhost.Config
 	objects  objstore.Store
 	wal      objstore.Store // nil if the WAL is in objects
+	clock    *clock.Clock
 	counters *counters
 }
 
@@ -153,7 +159,7 @@ func (o opener) withEtcd(ctx context.Context) (*Store, error) {
 	if err := streamhost.AdmitWALStore(ctx, o.objects, o.wal); err != nil {
 		return nil, err
 	}
-	m, err := joinEtcd(ctx, o.options.Etcd, stream.Retrying(o.objects))
+	m, err := joinEtcd(ctx, o.options.Etcd, stream.Retrying(o.objects), o.clock)
 	if err != nil {
 		return nil, err
 	}
@@ -171,7 +177,7 @@ func (o opener) takeOver(ctx context.Context) (*Store, error) {
 			return nil, err
 		}
 		var s *Store
-		m, err := takeOverCatalog(ctx, retrying, c)
+		m, err := takeOverCatalog(ctx, retrying, c, o.clock)
 		if err == nil {
 			s, err = o.run(ctx, m)
 		}
@@ -192,7 +198,7 @@ func (o opener) takeOver(ctx context.Context) (*Store, error) {
 // run starts a store. After an error the metadata is closed, and the objects are not.
 func (o opener) run(ctx context.Context, m *metadata) (_ *Store, err error) {
 	s := &Store{
-		options: o.options, objects: o.objects, counters: o.counters, metadata: m, snapshotRate: bucket.NewSnapshotRate(),
+		options: o.options, objects: o.objects, clock: o.clock, counters: o.counters, metadata: m, snapshotRate: bucket.NewSnapshotRate(),
 		memory:     newCallMemory(o.options.MemoryBytes),
 		catchUpNow: make(chan struct{}), caughtUp: make(chan struct{}), closed: make(chan struct{}),
 		tablets: map[string]*Tablet{}, releases: map[string]*release{}, retained: map[meta.TableID]time.Time{},
@@ -205,7 +211,7 @@ func (o opener) run(ctx context.Context, m *metadata) (_ *Store, err error) {
 	s.streams, err = streamhost.Open(ctx, m.log, m.member, o.config, streamhost.Options{
 		OpenStore: func(context.Context) (objstore.Store, error) { return borrowed{o.objects}, nil },
 		Fail:      s.stopFenced, Observe: s.observe, Exclusive: m.generation != 0, Probed: true, Log: s.failures,
-		OpenWALStore: o.lendWAL(),
+		OpenWALStore: o.lendWAL(), Clock: s.clock,
 	})
 	if err != nil {
 		return nil, errors.Join(err, m.close())
@@ -217,6 +223,7 @@ func (o opener) run(ctx context.Context, m *metadata) (_ *Store, err error) {
 		return nil, err
 	}
 	s.calls.Go(s.maintain)
+	s.calls.Go(func() { s.watchClock(streamhost.IsLocalStore(o.config.Store)) })
 	s.workers.Go(s.catchUp)
 	context.AfterFunc(s.ownership, s.abandon) // which ends the calls that wait
 	return s, nil
@@ -229,6 +236,9 @@ func (s *Store) start(ctx context.Context) error {
 	err := s.metadata.upgrade(ctx)
 	if err == nil {
 		_, err = s.streams.Engine(ctx)
+	}
+	if err == nil {
+		err = s.rewindClock(ctx)
 	}
 	if err == nil {
 		err = s.streams.SaveCatalog(ctx)

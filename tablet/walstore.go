@@ -159,6 +159,7 @@ func DetachWAL(ctx context.Context, location string, o Options, isLost bool) (en
 }
 
 func (o opener) detachWAL(ctx context.Context, isLost bool) (map[string]int64, error) {
+	o.clock = newClock(o.config.Store, o.objects) // which is never checked, so the machine's time stays out of the metadata
 	m, err := o.joinExisting(ctx, isLost)
 	if err != nil {
 		return nil, err
@@ -190,7 +191,7 @@ func (o opener) joinExisting(ctx context.Context, isWALLost bool) (*metadata, er
 		return nil, fmt.Errorf("the store was %w", ErrNotFound)
 	}
 	if o.options.Etcd != (Etcd{}) {
-		return joinEtcd(ctx, o.options.Etcd, retrying)
+		return joinEtcd(ctx, o.options.Etcd, retrying, o.clock)
 	}
 	admit := o.admitWAL
 	if isWALLost {
@@ -200,5 +201,5 @@ func (o opener) joinExisting(ctx context.Context, isWALLost bool) (*metadata, er
 	if err != nil {
 		return nil, err
 	}
-	return takeOverCatalog(ctx, retrying, c)
+	return takeOverCatalog(ctx, retrying, c, o.clock)
 }

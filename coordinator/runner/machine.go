@@ -62,7 +62,7 @@ func (s *Shard) Append(records []KeyValue) error {
 func (s *Shard) Write(write func(ctx context.Context, ms int64) (Pending, error)) error {
 	ctx, cancel := context.WithTimeout(s.life, s.pool.options.AppendTimeout)
 	defer cancel()
-	return s.track(write(ctx, s.pool.options.Now().UnixMilli()))
+	return s.track(write(ctx, s.pool.options.wallMs()))
 }
 
 func (s *Shard) track(pending Pending, err error) error {

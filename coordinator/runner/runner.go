@@ -43,6 +43,8 @@ type Options struct {
 	// Now is the clock; nil is time.Now. It must run at the speed of real time, as timers do. Sessions follow its
 	// monotonic reading, if it has one, so that setting the clock ends none.
 	Now func() time.Time
+	// Wall is the clock whose time records carry, and by which offsets expire; nil is Now. It may step, and needs no monotonic reading.
+	Wall func() time.Time
 
 	Events Events
 }
@@ -190,3 +192,11 @@ func (r *Runner) TopicsDeleted() { r.pool.Broadcast(groupRequest{request: &coord
 // Close ends all shards. Parked requests are answered with coordinator.ErrNotAvailable; appended records are waited for
 // until ctx ends. When it returns no goroutine of the runner is left.
 func (r *Runner) Close(ctx context.Context) error { return r.pool.Close(ctx) }
+
+// wallMs returns the time for a record, in ms since 1970.
+func (o Options) wallMs() int64 {
+	if o.Wall != nil {
+		return o.Wall().UnixMilli()
+	}
+	return o.Now().UnixMilli()
+}

@@ -166,6 +166,9 @@ func (s *Shard) guarded() (err error) {
 func (s *Shard) nowMs() int64 {
 	wall := s.pool.options.Now()
 	even := s.pool.began.UnixMilli() + wall.Sub(s.pool.began).Milliseconds()
+	if s.pool.options.Wall != nil {
+		wall = s.pool.options.Wall()
+	}
 	s.skew = wall.UnixMilli() - even
 	return even
 }
@@ -317,7 +320,7 @@ func (s *Shard) appendPairs(pairs iter.Seq2[KeyValue, error], large func(context
 	var last Pending
 	var batch []KeyValue
 	size := batchOverhead
-	now := func() int64 { return s.pool.options.Now().UnixMilli() }
+	now := func() int64 { return s.pool.options.wallMs() }
 	note := func(p Pending, err error, bytes int) error {
 		if err == nil && p != nil {
 			s.appended += int64(bytes)

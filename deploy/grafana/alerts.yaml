@@ -318,6 +318,31 @@ groups:
           summary: "the Iceberg copy of {{ $labels.table }} is behind; 'tidemark table describe' says why"
           runbook: docs/running-it/monitoring.md#a-lake-fails-or-is-behind
 
+      - alert: TidemarkClockIsWrong
+        # A node that starts without the others waits ten minutes for them.
+        expr: tidemark_clock_trusted == 0
+        for: 15m
+        labels: {severity: page}
+        annotations:
+          summary: "the clock of {{ $labels.instance }} differs from the others, so it removes nothing by age and its disk may fill"
+          runbook: docs/running-it/clocks.md#a-nodes-clock-is-wrong
+
+      - alert: TidemarkStoreClockIsWrong
+        expr: max by (job) (abs(tidemark_clock_store_offset_seconds)) > 0
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "the object store's clock differs from the nodes' by {{ $value | humanizeDuration }}"
+          runbook: docs/running-it/clocks.md#the-stores-clock-is-wrong
+
+      - alert: TidemarkMetadataClockIsAhead
+        expr: max by (job) (tidemark_clock_metadata_offset_seconds) > 0
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "the metadata's clock is ahead by {{ $value | humanizeDuration }}, so unused objects are not deleted"
+          runbook: docs/running-it/clocks.md#after-a-clock-was-ahead
+
       - alert: TidemarkTieringFails
         expr: rate(tidemark_tier_failures_total[10m]) > 0
         for: 30m

@@ -316,6 +316,8 @@ func (m *Member) Extend(ctx context.Context, tag uint32, value []byte) []byte {
 		return encoded
 	case tag == announceTag:
 		return m.confirm(ctx, value)
+	case tag == clockTag:
+		return m.tellTime()
 	case tag == diskTag:
 		encoded, _ := json.Marshal(m.disk.state()) // plain data
 		return encoded

@@ -174,7 +174,7 @@ func (r *request) awaitRows(topic *broker.Topic, stored []produce.Span, records 
 	}
 	ctx, cancel := context.WithTimeout(r.ctx, waitTimeout)
 	defer cancel()
-	now := time.Now().UnixMilli()
+	now := r.o.Now().UnixMilli()
 	outcome, err := r.o.Ingestions.Waits.Await(ctx, topic.ID, spans, func(index int) convert.Record {
 		sent := records[index]
 		return convert.Record{Timestamp: now, Key: sent.Key, Value: sent.Value, Headers: sent.Headers}

@@ -49,6 +49,7 @@ type Options struct {
 	Producer    *produce.Producer
 	Ingestions  *ingest.Service
 	Tables      *tableservice.Service
+	Now         func() time.Time
 	// CreatesTopics and CreatesTables let a first event create them.
 	CreatesTopics, CreatesTables bool
 	// LocalSQL answers callers on this machine, and RemoteSQL the others.

@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"errors"
 	"net/http"
-	"time"
 	"unicode/utf8"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -46,7 +45,7 @@ func (r *request) postWebhook() error {
 	if err != nil {
 		return err
 	}
-	event, err := webhook.Verify(scope.Sender, scope.Secrets, r.http.Header, body, time.Now())
+	event, err := webhook.Verify(scope.Sender, scope.Secrets, r.http.Header, body, r.o.Now())
 	if errors.Is(err, webhook.ErrSignature) {
 		return refusal(http.StatusForbidden, "%v", err)
 	}

@@ -129,9 +129,17 @@ func (s *Service) tokenSession(secret string, host netip.Addr) (*auth.Session, e
 	return session, s.CheckToken(t)
 }
 
+// Now returns the time by which API tokens expire.
+func (s *Service) Now() time.Time {
+	if s.options.Now == nil {
+		return time.Now()
+	}
+	return s.options.Now()
+}
+
 // CheckToken says why a stored token no longer works, or returns nil.
 func (s *Service) CheckToken(t *policy.Token) error {
-	if t.ExpiresMs != 0 && time.Now().UnixMilli() >= t.ExpiresMs {
+	if t.ExpiresMs != 0 && s.Now().UnixMilli() >= t.ExpiresMs {
 		return errTokenExpired
 	}
 	if t.Account == nil {

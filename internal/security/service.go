@@ -36,6 +36,8 @@ type Options struct {
 	NodeID    int32
 	Log       *slog.Logger
 	Events    Events
+	// Now is the clock of API tokens. Nil is the machine's.
+	Now func() time.Time
 
 	// PlaintextPeers allows plaintext connections to other nodes where one of the two has no secured listener. It lets a cluster
 	// turn security on one node at a time.

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/base/clock"
 	"github.com/tidemark-io/tidemark/internal/base/failing"
 	"github.com/tidemark-io/tidemark/internal/base/lifetime"
 	"github.com/tidemark-io/tidemark/observe"
@@ -21,6 +22,8 @@ type Env struct {
 	Reg     *observe.Registry
 	Metrics observe.Node
 	Traces  *observe.Traces // may be nil; its methods accept that
+	// Clock is where Now comes from. It says whether data may be removed by age.
+	Clock *clock.Clock
 	// Life ends when clients are gone and the logs are about to be closed.
 	Life context.Context
 	// Fail reports that the node cannot continue. It does not block.
@@ -35,6 +38,7 @@ type Env struct {
 // NewEnv returns an environment with its own metrics registry and the real clock. Its Fail only logs.
 func NewEnv(nodeID int32, log *slog.Logger, version string) *Env {
 	e := &Env{NodeID: nodeID, Log: log, Now: time.Now, Reg: observe.NewRegistry(), Failures: &failing.Tracker{}}
+	e.Clock = clock.Unchecked(func() time.Time { return e.Now() })
 	e.Metrics = observe.NewNode(e.Reg, version)
 	e.Fail = func(err error) { log.Error("the node cannot continue", "error", err) }
 	e.Life, e.end = context.WithCancelCause(context.Background())

@@ -98,6 +98,7 @@ func Open(o Options) *Host {
 		MaxSize:          c.MaxSize,
 		RetentionMs:      c.OffsetsRetention.Milliseconds(),
 		SweepMs:          c.OffsetsRetentionCheck.Milliseconds(),
+		MayExpire:        o.Env.Clock.MayExpire,
 		MetadataMaxBytes: c.OffsetMetadataMax,
 	}
 	options.Open = func(index int32) (runner.Log, error) {

@@ -147,7 +147,8 @@ func (t *Topic) RunnerOptions() runner.Options {
 		Open:       func(index int32) (runner.Log, error) { return t.Open(index) },
 		Compacted:  true,
 		Loaders:    loaders,
-		Now:        t.Env.Now,
+		Now:        t.Env.Clock.Machine,
+		Wall:       t.Env.Now,
 		Events: runner.Events{
 			Loaded: func(e runner.Loaded) {
 				log.Info(t.Coordinator+" loaded", "partition", e.Partition, "ids", e.Groups, "records", e.Records, "bytes", e.Bytes, "took", e.Took)

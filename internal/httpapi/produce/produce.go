@@ -97,6 +97,8 @@ type Options struct {
 	Topics  func() broker.Topics
 	Broker  *broker.Server
 	Buffers *bufpool.Pool
+	// Now dates records.
+	Now func() time.Time
 	// Peer sends requests to another node, with the rights of this one.
 	Peer func(node int32) kmsg.Requestor
 }
@@ -195,7 +197,7 @@ type pendingBatch struct {
 }
 
 // encode makes 62 bits of an id the batch's producer id and epoch. The result is in buffer, which has room for it.
-func (b *pendingBatch) encode(buffer []byte) (batch.Batch, error) {
+func (b *pendingBatch) encode(buffer []byte, nowMs int64) (batch.Batch, error) {
 	options := batch.BuilderOptions{LeaderEpoch: -1}
 	if b.id != nil {
 		options.HasProducer = true
@@ -204,9 +206,8 @@ func (b *pendingBatch) encode(buffer []byte) (batch.Batch, error) {
 	}
 	builder := builders.Get().(*batch.Builder)
 	builder.Reset(options)
-	now := time.Now().UnixMilli()
 	for _, r := range b.records {
-		builder.Add(now, r.Key, r.Value, r.Headers...)
+		builder.Add(nowMs, r.Key, r.Value, r.Headers...)
 	}
 	encoded, err := builder.AppendTo(buffer[:0])
 	if b.size <= batchBytes {
@@ -222,7 +223,7 @@ func (p *Producer) send(ctx context.Context, b pendingBatch) (int64, error) {
 	deadline := time.Now().Add(batchTimeout)
 	for try := 0; ; try++ {
 		buffer := p.o.Buffers.Get(batchOverhead + b.size)
-		encoded, err := b.encode(buffer)
+		encoded, err := b.encode(buffer, p.o.Now().UnixMilli())
 		if err != nil {
 			return 0, err
 		}

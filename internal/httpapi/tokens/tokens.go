@@ -59,7 +59,7 @@ func (s *Service) Create(ctx context.Context, body protocol.CreateToken) (protoc
 	if session.TokenScope() != nil {
 		return protocol.Token{}, tableservice.Errorf(tableservice.Denied, "a token cannot create tokens")
 	}
-	t, err := newToken(body)
+	t, err := newToken(body, s.Security.Now())
 	if err != nil {
 		return protocol.Token{}, err
 	}
@@ -102,8 +102,8 @@ func (s *Service) Create(ctx context.Context, body protocol.CreateToken) (protoc
 }
 
 // newToken checks a request by itself. The names of the result are those of ACLs.
-func newToken(body protocol.CreateToken) (policy.Token, error) {
-	t := policy.Token{Name: body.Name, Write: body.Write, Webhook: body.Webhook, CreatedMs: time.Now().UnixMilli()}
+func newToken(body protocol.CreateToken, now time.Time) (policy.Token, error) {
+	t := policy.Token{Name: body.Name, Write: body.Write, Webhook: body.Webhook, CreatedMs: now.UnixMilli()}
 	switch {
 	case !namePattern().MatchString(body.Name):
 		return t, invalid("a token's name has 1 to 249 ASCII letters, digits, dots, _ and -, unlike %.200q", body.Name)

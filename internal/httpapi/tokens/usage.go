@@ -53,6 +53,7 @@ func (u usage) with(other usage) usage {
 type Tracker struct {
 	meta   *meta.Log
 	tokens func() map[policy.TokenHash]*policy.Token
+	now    func() time.Time
 	stop   context.CancelFunc
 	saving sync.WaitGroup
 
@@ -62,9 +63,9 @@ type Tracker struct {
 }
 
 // StartTracker returns a tracker that saves to the metadata until it is closed.
-func StartTracker(metadata *meta.Log, tokens func() map[policy.TokenHash]*policy.Token, log *slog.Logger) *Tracker {
+func StartTracker(metadata *meta.Log, tokens func() map[policy.TokenHash]*policy.Token, now func() time.Time, log *slog.Logger) *Tracker {
 	ctx, stop := context.WithCancel(context.Background())
-	t := &Tracker{meta: metadata, tokens: tokens, stop: stop, local: map[string]usage{}}
+	t := &Tracker{meta: metadata, tokens: tokens, now: now, stop: stop, local: map[string]usage{}}
 	t.saving.Go(func() {
 		ticker := time.NewTicker(saveInterval)
 		defer ticker.Stop()
@@ -90,7 +91,7 @@ func (t *Tracker) Close(context.Context) error {
 
 // Note records that a token was accepted or, unless the reason is empty, that a request with it was refused.
 func (t *Tracker) Note(name, reason string) {
-	now := time.Now().UnixMilli()
+	now := t.now().UnixMilli()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	u := t.local[name]

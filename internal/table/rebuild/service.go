@@ -26,6 +26,8 @@ const concurrentRebuilds = 2
 // Options configure [New].
 type Options struct {
 	tablejob.Env
+	// MayExpire reports whether the clock can be trusted to drop a replaced table. Nil is always.
+	MayExpire func() bool
 	// Store opens the object store.
 	Store func(context.Context) (objstore.Store, error)
 	// MemoryBytes bounds the rows that the rebuilds of this node hold. They draw on Pool, which may be nil.

@@ -79,6 +79,9 @@ func (w *worker) removePositions(ctx context.Context) error {
 func (w *worker) expire(ctx context.Context, old *tablecatalog.Table) error {
 	for {
 		left := time.UnixMilli(w.record.ExpiresMs).Sub(w.o.Now())
+		if w.o.MayExpire != nil && !w.o.MayExpire() {
+			left = time.Minute
+		}
 		if left <= 0 {
 			break
 		}

@@ -112,7 +112,7 @@ func (s *Host) noteSharing(store objstore.Store, others []string) {
 // mayExpire reports whether expired reservations of object ids may become garbage. In a shared store they stay reserved.
 func (s *Host) mayExpire(ctx context.Context) (bool, error) {
 	view := s.log.View()
-	soon := max(view.ClockMs(), time.Now().UnixMilli()) + time.Minute.Milliseconds()
+	soon := max(view.ClockMs(), s.clock.Now().UnixMilli()) + time.Minute.Milliseconds()
 	due := false
 	for _, deadlineMs := range view.Prepared() {
 		due = due || deadlineMs <= soon

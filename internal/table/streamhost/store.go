@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
+	"github.com/tidemark-io/tidemark/internal/base/clock"
 	"github.com/tidemark-io/tidemark/internal/base/failing"
 	"github.com/tidemark-io/tidemark/internal/storeretry"
 	"github.com/tidemark-io/tidemark/meta"
@@ -63,6 +64,8 @@ type Options struct {
 	Failures *failing.Tracker
 	// Observe is called once, before the first engine starts, with a function that may be called at any time. It may be nil.
 	Observe func(state func() State) Events
+	// Clock is checked before an engine starts, so that no batch gets the time of a wrong clock. Nil is the machine's, unchecked.
+	Clock *clock.Clock
 	// Exclusive is [storecatalog.Options.Exclusive].
 	Exclusive bool
 	// Probed says that the stores are known to have every required feature.
@@ -105,7 +108,7 @@ func newHost(log *meta.Log, member *meta.Member, c Config, o Options) (*Host, er
 		url: PublicURL(c.Store), fail: o.Fail, logger: o.Log, failures: o.Failures, exclusive: o.Exclusive, probed: o.Probed,
 		open: o.OpenStore, check: c.CheckStore, look: c.FailoverCheck, config: settings, storeCalls: c.Streams.StoreInflight,
 		sessionTimeout: c.SessionTimeout, monitorAlone: o.MonitorAlone,
-		uploadParts: o.UploadParts, observe: o.Observe,
+		uploadParts: o.UploadParts, observe: o.Observe, clock: o.Clock,
 		openWAL: o.OpenWALStore, walURL: PublicURL(c.WALStore),
 	}), nil
 }

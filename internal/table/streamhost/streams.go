@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/base/clock"
 	"github.com/tidemark-io/tidemark/internal/base/failing"
 	"github.com/tidemark-io/tidemark/internal/base/lifetime"
 	"github.com/tidemark-io/tidemark/internal/table/storecatalog"
@@ -85,6 +86,8 @@ type streamOptions struct {
 	logger *slog.Logger
 	// failures is [Options.Failures].
 	failures *failing.Tracker
+	// clock is [Options.Clock].
+	clock *clock.Clock
 	// config has the settings; the zero value is [stream.DefaultConfig].
 	config stream.Config
 	// storeCalls is how many calls of the bucket may be in flight, beside the puts of the log, which config bounds; 0 is
@@ -112,6 +115,9 @@ func newStreams(log *meta.Log, member *meta.Member, o streamOptions) *Host {
 	}
 	if s.logger == nil {
 		s.logger = slog.New(slog.DiscardHandler)
+	}
+	if s.clock == nil {
+		s.clock = clock.Unchecked(time.Now)
 	}
 	if s.fail == nil {
 		s.fail = func(error) {}
@@ -229,6 +235,7 @@ func (s *Host) start(ctx context.Context) (*stream.Engine, error) {
 	if err := s.markBucket(ctx); err != nil {
 		return nil, err
 	}
+	s.clock.Check(ctx)
 	if err := s.avoidSharedIDs(ctx); err != nil {
 		return nil, err
 	}

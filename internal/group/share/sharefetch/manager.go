@@ -36,8 +36,9 @@ type Coordinator interface {
 // Options configure a [Manager].
 type Options struct {
 	Coordinator Coordinator
-	Now         func() time.Time
-	Log         *slog.Logger
+	// Now says which records are due. Locks end by the monotonic reading of Machine.
+	Now, Machine func() time.Time
+	Log          *slog.Logger
 	// Exhausted is told how many records were given up at the delivery limit.
 	Exhausted func(records int64)
 }
@@ -65,7 +66,7 @@ type queueKey struct {
 
 // New returns a manager, which the caller closes.
 func New(o Options) *Manager {
-	m := &Manager{o: o, began: o.Now(), sessions: map[sessionKey]*Session{}, queues: map[queueKey]*queue{}}
+	m := &Manager{o: o, began: o.Machine(), sessions: map[sessionKey]*Session{}, queues: map[queueKey]*queue{}}
 	m.life, m.end = context.WithCancel(context.Background())
 	return m
 }
@@ -81,7 +82,7 @@ func (m *Manager) Close(context.Context) error {
 }
 
 // now is the clock of locks, which a step of the wall clock does not move.
-func (m *Manager) now() int64 { return max(m.o.Now().Sub(m.began).Milliseconds(), 0) }
+func (m *Manager) now() int64 { return max(m.o.Machine().Sub(m.began).Milliseconds(), 0) }
 
 // attach returns the queue of a group on a log, and starts it if there is none. The caller detaches from it.
 func (m *Manager) attach(key queueKey, log *partition.Log, settings Settings) (*queue, *Commit) {

@@ -16,7 +16,7 @@ import (
 const maxSessions = 2000
 
 func openSession(t *testing.T) (*sharefetch.Manager, *sharefetch.Session) {
-	m := sharefetch.New(sharefetch.Options{Now: time.Now})
+	m := sharefetch.New(sharefetch.Options{Now: time.Now, Machine: time.Now})
 	t.Cleanup(func() { require.NoError(t, m.Close(context.Background())) })
 	s, err := m.Open(t.Context(), "g", "first")
 	require.NoError(t, err)
