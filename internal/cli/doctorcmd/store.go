@@ -73,7 +73,9 @@ func (t *storeTrial) runAt(ctx context.Context, storeURL string) []Finding {
 	if !usable {
 		return findings
 	}
-	findings = append(findings, within(ctx, storeTimeout, t.compareClocks))
+	if !t.isForWAL { // the server goes by the data store's clock
+		findings = append(findings, within(ctx, storeTimeout, t.compareClocks))
+	}
 	t.isBucket = true
 	if streamhost.IsDirectoryBucket(storeURL) { // it has no versioning to ask for
 		return append(findings, warn("store lifecycle", "not checked in a directory bucket: no rule may expire its objects"))
