@@ -1,4 +1,4 @@
-package objectcmd
+package offline_test
 
 import (
 	"context"
@@ -36,7 +36,8 @@ func (s twoStores) detach(o offline.DetachOptions, afterPlan func()) error {
 	o.Execute, o.Store = true, s.data
 	o.DetachLibrary = func(ctx context.Context, data, wal objstore.Store, isLost bool) error {
 		afterPlan()
-		return detachLibrary(ctx, data, wal, isLost)
+		_, err := tablet.DetachWAL(ctx, "", tablet.Options{Objects: data, WAL: tablet.WALStore{Objects: wal}}, isLost)
+		return err
 	}
 	_, err := offline.DetachWAL(s.Context(), offline.MetaSource{DataDir: s.TempDir()}, o)
 	return err
