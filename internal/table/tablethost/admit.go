@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/memplan"
+	"github.com/tidemark-io/tidemark/meta"
 )
 
 // The primary-key buckets that open on demand are bounded by their share of the memory. Above it, those that were used least recently
@@ -21,17 +22,17 @@ const (
 	crowdedInterval = 10 * time.Minute
 )
 
-func (h *Host) maxOpenKeyed() int {
-	return max(int(h.o.Memory.Bytes(memplan.KeyedBuckets)/openKeyedBytes), minOpenKeyed)
+func (o *Options) maxOpenKeyed() int {
+	return max(int(o.Memory.Bytes(memplan.KeyedBuckets)/openKeyedBytes), minOpenKeyed)
 }
 
 // admit waits until there is memory for one more primary-key bucket. If callers hold all the open ones it does not wait, since they
-// may be waiting for this one. [Host.discharge] gives the place back.
-func (h *Host) admit(ctx context.Context, s *slot) error {
-	return limited(ctx, h.admitting, func(ctx context.Context) error {
-		for !h.tryAdmit(s) {
+// may be waiting for this one. [slotTable.discharge] gives the place back.
+func (st *slotTable) admit(ctx context.Context, s *slot) error {
+	return limited(ctx, st.admitting, func(ctx context.Context) error {
+		for !st.tryAdmit(s) {
 			select {
-			case <-h.discharged:
+			case <-st.discharged:
 			case <-time.After(admitPoll):
 			case <-ctx.Done():
 				return ctx.Err()
@@ -41,33 +42,33 @@ func (h *Host) admit(ctx context.Context, s *slot) error {
 	})
 }
 
-func (h *Host) tryAdmit(s *slot) bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	limit := h.maxOpenKeyed()
-	full := len(h.admitted) >= limit+limit/2
-	if len(h.admitted) >= limit && h.evictOldest(len(h.admitted)+1-limit, full) && full {
-		h.warnCrowded()
+func (st *slotTable) tryAdmit(s *slot) bool {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	limit := st.o.maxOpenKeyed()
+	full := len(st.admitted) >= limit+limit/2
+	if len(st.admitted) >= limit && st.evictOldest(len(st.admitted)+1-limit, full) && full {
+		st.warnCrowded()
 		return false
 	}
-	h.admitted[s] = true
+	st.admitted[s] = true
 	return true
 }
 
-// warnCrowded says, now and then, that writes wait for memory. The caller holds h.mu.
-func (h *Host) warnCrowded() {
-	if time.Since(h.crowdedAt) < crowdedInterval {
+// warnCrowded says, now and then, that writes wait for memory. The caller holds st.mu.
+func (st *slotTable) warnCrowded() {
+	if time.Since(st.crowdedAt) < crowdedInterval {
 		return
 	}
-	h.crowdedAt = time.Now()
-	h.o.Log.Warn("more primary-key buckets are written than fit in memory, so writes wait while others close; if this goes on, raise memory-limit",
-		"open buckets", len(h.admitted))
+	st.crowdedAt = time.Now()
+	st.o.Log.Warn("more primary-key buckets are written than fit in memory, so writes wait while others close; if this goes on, raise memory-limit",
+		"open buckets", len(st.admitted))
 }
 
-// evictOldest tells so many buckets to close, at once if urgent. It reports whether any is not held. The caller holds h.mu.
-func (h *Host) evictOldest(count int, urgent bool) bool {
+// evictOldest tells so many buckets to close, at once if urgent. It reports whether any is not held. The caller holds st.mu.
+func (st *slotTable) evictOldest(count int, urgent bool) bool {
 	var unheld []*slot
-	for s := range h.admitted {
+	for s := range st.admitted {
 		if s.holders == 0 {
 			unheld = append(unheld, s)
 		}
@@ -81,16 +82,16 @@ func (h *Host) evictOldest(count int, urgent bool) bool {
 	return len(unheld) > 0
 }
 
-func (h *Host) discharge(s *slot) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	delete(h.admitted, s)
-	signal(h.discharged)
+func (st *slotTable) discharge(s *slot) {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	delete(st.admitted, s)
+	signal(st.discharged)
 }
 
 func (s *slot) evicting() bool { return !s.evicted.IsZero() && !s.evicted.Before(s.used) }
 
-// evict tells a bucket to close early, unless it is used again. The caller holds Host.mu.
+// evict tells a bucket to close early, unless it is used again. The caller holds slotTable.mu.
 func (s *slot) evict(urgent bool) {
 	if s.evicting() && (s.urgent || !urgent) {
 		return
@@ -101,8 +102,33 @@ func (s *slot) evict(urgent bool) {
 }
 
 // isUrgent reports whether others wait for a bucket to close.
-func (h *Host) isUrgent(s *slot) bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
+func (st *slotTable) isUrgent(s *slot) bool {
+	st.mu.Lock()
+	defer st.mu.Unlock()
 	return s.evicting() && s.urgent
+}
+
+// expectedKeyed returns how many primary-key buckets will soon share the memory: those that run, and the others of their tables
+// without partitions.
+func (st *slotTable) expectedKeyed(view *meta.State) (count int) {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	counted := map[meta.TableID]bool{}
+	for id := range st.byID {
+		t, exists := view.TableByID(id.Table)
+		switch {
+		case !exists || t.Kind != meta.PrimaryKeyTable || counted[t.ID]:
+		case t.Partitioned:
+			count++
+		default:
+			counted[t.ID] = true
+			whole, _ := t.Partition(meta.NoPartition)
+			for _, b := range whole.Buckets() {
+				if st.o.leader(b) == st.o.NodeID {
+					count++
+				}
+			}
+		}
+	}
+	return count
 }

@@ -20,8 +20,8 @@ func Damaged(view *meta.State, id meta.BucketID) bool {
 }
 
 // recordDamage stores what an attempt to open a bucket means for [Damaged].
-func (h *Host) recordDamage(ctx context.Context, id meta.BucketID, openErr error) {
-	view := h.o.Meta.View()
+func (rn *runner) recordDamage(ctx context.Context, id meta.BucketID, openErr error) {
+	view := rn.o.Meta.View()
 	marked := Damaged(view, id)
 	isLoss := errors.Is(openErr, tablet.ErrDataLoss) || errors.Is(openErr, objstore.ErrNotFound)
 	var change meta.Command
@@ -33,5 +33,5 @@ func (h *Host) recordDamage(ctx context.Context, id meta.BucketID, openErr error
 	default:
 		return
 	}
-	_, _ = h.o.Meta.Do(ctx, change) // fails only once the bucket is closing or dropped, and the next attempt repeats it
+	_, _ = rn.o.Meta.Do(ctx, change) // fails only once the bucket is closing or dropped, and the next attempt repeats it
 }

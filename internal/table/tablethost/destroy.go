@@ -22,10 +22,6 @@ func snapshotPrefix(cluster string, id catalog.StreamID) string {
 	return fmt.Sprintf("kv/%s/%d/", cluster, id)
 }
 
-func (h *Host) snapshotPrefix(id catalog.StreamID) string {
-	return snapshotPrefix(h.o.Meta.ClusterID(), id)
-}
-
 // DestroyDropped deletes what is left of the dropped buckets whose streams are closed. In a cluster the holder of the
 // metadata lease does it. Call it after every change of the metadata, and again after an error.
 func (h *Host) DestroyDropped(ctx context.Context, view *meta.State) error {
@@ -62,7 +58,7 @@ func (h *Host) destroy(ctx context.Context, d meta.DroppedBucket) error {
 		if err != nil {
 			return err
 		}
-		if err := kvtablet.DeleteSnapshots(ctx, objects, h.snapshotPrefix(d.Stream)); err != nil {
+		if err := kvtablet.DeleteSnapshots(ctx, objects, snapshotPrefix(h.o.Meta.ClusterID(), d.Stream)); err != nil {
 			return err
 		}
 	}

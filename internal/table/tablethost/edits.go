@@ -9,7 +9,7 @@ import (
 )
 
 // noteClientWrites makes a primary-key table remember that clients have written to partitions, before some commands remove them.
-func (h *Host) noteClientWrites(ctx context.Context, view *meta.State, table *meta.Table, removals []meta.Command) error {
+func (ss *storedState) noteClientWrites(ctx context.Context, view *meta.State, table *meta.Table, removals []meta.Command) error {
 	if table.Kind != meta.PrimaryKeyTable {
 		return nil
 	}
@@ -19,9 +19,9 @@ func (h *Host) noteClientWrites(ctx context.Context, view *meta.State, table *me
 			s, _ := view.Stream(b.Stream)
 			id := meta.BucketID{Table: table.ID, Partition: p.ID, Bucket: n}
 			// The trim that emptied the log has saved its snapshot.
-			final, _ := tablet.StoredFinal(tablecatalog.Snapshots{Log: h.o.Meta}, id.WriterSnapshotKey(), s.End)
+			final, _ := tablet.StoredFinal(tablecatalog.Snapshots{Log: ss.o.Meta}, id.WriterSnapshotKey(), s.End)
 			if final.UnsourcedEnd > 0 {
-				return h.o.Catalog.NoteEdit(ctx, table.ID, tablecatalog.Written)
+				return ss.o.Catalog.NoteEdit(ctx, table.ID, tablecatalog.Written)
 			}
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"time"
 
@@ -35,7 +34,7 @@ func (h *Host) Erase(ctx context.Context, table meta.TableID) (left []string, er
 	if len(keys) > 0 {
 		left = append(left, fmt.Sprintf("objects that are damaged, or that a crash or recovery has set aside, may hold rows of any table: %d, the first is %s", len(keys), keys[0]))
 	}
-	if err := cmp.Or(h.closeStaleReaders(ctx, table), h.eraseLocalFiles()); err != nil {
+	if err := cmp.Or(h.readers.closeStaleReaders(ctx, table), h.local.eraseLocalFiles()); err != nil {
 		return nil, err
 	}
 	if h.o.RenewCatalog != nil && (h.o.Standalone || h.o.Meta.Leads()) {
@@ -69,19 +68,6 @@ func (h *Host) awaitDestroyed(ctx context.Context) bool {
 	}
 }
 
-// eraseLocalFiles removes the files of the primary-key buckets that are not open here, as after a move or a restart.
-func (h *Host) eraseLocalFiles() error {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	switch {
-	case h.kv != nil:
-		return h.kv.DiscardUnused()
-	case h.o.KVDir != "":
-		return os.RemoveAll(h.o.KVDir)
-	}
-	return nil
-}
-
 // RemoveEmptyPartitions drops the partitions of a table whose rows have all been deleted, since a partition's key has values of
 // those rows. [Host.Purge] has closed their buckets. It returns sentences about those that it had to leave.
 func (h *Host) RemoveEmptyPartitions(ctx context.Context, id meta.TableID) (removed int, left []string, err error) {
@@ -92,11 +78,11 @@ func (h *Host) RemoveEmptyPartitions(ctx context.Context, id meta.TableID) (remo
 	}
 	var commands []meta.Command
 	for p := range table.Partitions() {
-		if appended := h.emptiedRows(view, table, p); appended > 0 {
+		if appended := h.stored.emptiedRows(view, table, p); appended > 0 {
 			commands = append(commands, meta.DropEmptyPartition{Table: id, Partition: p.ID, Appended: appended})
 		}
 	}
-	if err := h.noteClientWrites(ctx, view, table, commands); err != nil {
+	if err := h.stored.noteClientWrites(ctx, view, table, commands); err != nil {
 		return 0, nil, err
 	}
 	for some := range slices.Chunk(commands, removalsPerCall) {

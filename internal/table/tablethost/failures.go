@@ -28,16 +28,16 @@ func (s maintenanceStep) taskOf(id meta.BucketID) failing.Task {
 }
 
 // track reports the outcome of a step, unless the bucket is being closed, and returns it.
-func (h *Host) track(ctx context.Context, id meta.BucketID, step maintenanceStep, err error) error {
+func (rn *runner) track(ctx context.Context, id meta.BucketID, step maintenanceStep, err error) error {
 	if !errors.Is(ctx.Err(), context.Canceled) {
-		h.o.Failures.Report(step.taskOf(id), max(maintenanceTimeout, h.purgeInterval()), err)
+		rn.o.Failures.Report(step.taskOf(id), max(maintenanceTimeout, rn.o.purgeInterval()), err)
 	}
 	return err
 }
 
 // forgetFailures is for a bucket that has moved or was dropped.
-func (h *Host) forgetFailures(id meta.BucketID) {
+func (o *Options) forgetFailures(id meta.BucketID) {
 	for _, step := range []maintenanceStep{snapshotWriters, snapshotRows, shrinkRows, eraseRows, applyRetention} {
-		h.o.Failures.Report(step.taskOf(id), 0, nil)
+		o.Failures.Report(step.taskOf(id), 0, nil)
 	}
 }

@@ -13,13 +13,9 @@ package tablethost
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"sync"
-	"sync/atomic"
 	"time"
-
-	"golang.org/x/time/rate"
 
 	"github.com/tidemark-io/tidemark/internal/base/failing"
 	"github.com/tidemark-io/tidemark/internal/base/lifetime"
@@ -86,70 +82,74 @@ type Options struct {
 }
 
 // Host is safe for concurrent use.
+//
+// It is made of parts, each of which uses only those that are listed before it. The one exception is that slots starts a runner's
+// goroutine for each bucket. The locks are taken in this order: that of reconciler, of readers, and of slots. That of local is held alone.
 type Host struct {
-	counters              tablet.Counters
-	kvCounters            kvtablet.Counters
-	o                     Options
-	life                  context.Context // ends when Close gives up or the metadata log stops
-	abort                 context.CancelFunc
-	running               sync.WaitGroup
-	opens, snapshots      chan struct{}
-	snapshotRate          *rate.Limiter
-	stopSweep             context.CancelFunc
-	wakeSweep             chan struct{}
-	admitting, discharged chan struct{} // the turn of one bucket that waits for memory, and its signal
-	readersMade           atomic.Int64
-	engine                atomic.Pointer[stream.Engine] // the last that a sweep has seen
+	o *Options
 
-	mu      sync.Mutex
-	slots   map[meta.BucketID]*slot
-	idle    map[meta.BucketID]idleBucket    // closed buckets that this node leads, as far as they have rows
-	awaited map[meta.BucketID]chan struct{} // closed when the bucket's slot opens, fails or ends, or the bucket is no longer led
-	closed  bool
-	kv      *kvtablet.Env
+	stored     *storedState
+	retainer   *retainer
+	local      *localFiles
+	slots      *slotTable
+	opener     *opener
+	runner     *runner
+	readers    *readerTable
+	reconciler *reconciler
+	sweeper    *sweeper
 
-	reconciled *meta.State                       // nil before the first call of Reconcile
-	retentions map[meta.TableID]tablet.Retention // of all tables in reconciled
-	unswept    map[meta.TableID]bool             // the tables whose sweeps are to start again, or to end
-	crowdedAt  time.Time                         // when the log last said that open buckets lack memory
-
-	// fallbacks has a copy of the rows of each bucket that is being repaired.
-	fallbacks map[meta.BucketID]*kvtablet.Copy
-
-	admitted       map[*slot]bool            // the primary-key buckets that open on demand and take memory
-	readers        map[meta.BucketID]*reader // that later calls may use
-	runningReaders map[*reader]bool          // also those that have been dropped
+	abort     context.CancelFunc // ends the life of all parts, when Close gives up
+	stopSweep context.CancelFunc
+	sweeping  sync.WaitGroup
 }
 
 // New returns a host without tablets. Call [Host.Reconcile] after every change of the metadata, and [Host.Close] at the end.
-func New(o Options) *Host {
-	h := &Host{
-		o: o, slots: map[meta.BucketID]*slot{}, retentions: map[meta.TableID]tablet.Retention{}, unswept: map[meta.TableID]bool{},
-		opens: make(chan struct{}, concurrentOpens), snapshots: make(chan struct{}, concurrentSnapshots),
-		snapshotRate: tablet.NewSnapshotRate(),
-		idle:         map[meta.BucketID]idleBucket{}, awaited: map[meta.BucketID]chan struct{}{}, wakeSweep: make(chan struct{}, 1),
-		admitting: make(chan struct{}, 1), discharged: make(chan struct{}, 1), admitted: map[*slot]bool{},
-		readers: map[meta.BucketID]*reader{}, runningReaders: map[*reader]bool{}, fallbacks: map[meta.BucketID]*kvtablet.Copy{},
+func New(options Options) *Host {
+	o := &options
+	life, abort := lifetime.Until(context.Background(), o.Meta.Done())
+	h := &Host{o: o, abort: abort, stored: &storedState{o: o}, retainer: &retainer{o: o}, local: &localFiles{o: o}}
+	h.slots = newSlotTable(life, o, h.stored, func(ctx context.Context, s *slot) { h.runner.run(ctx, s) })
+	h.opener = &opener{
+		o: o, life: life, local: h.local, slots: h.slots,
+		opens: make(chan struct{}, concurrentOpens), snapshotRate: tablet.NewSnapshotRate(),
 	}
-	h.life, h.abort = lifetime.Until(context.Background(), o.Meta.Done())
+	h.runner = &runner{
+		o: o, life: life, stored: h.stored, retainer: h.retainer, slots: h.slots, opener: h.opener,
+		snapshots: make(chan struct{}, concurrentSnapshots),
+	}
+	h.readers = &readerTable{
+		o: o, life: life, stored: h.stored, slots: h.slots, opener: h.opener,
+		byID: map[meta.BucketID]*reader{}, runningReaders: map[*reader]bool{},
+	}
+	h.reconciler = &reconciler{
+		o: o, retainer: h.retainer, slots: h.slots, readers: h.readers,
+		wakeSweep: make(chan struct{}, 1), retentions: map[meta.TableID]tablet.Retention{}, unswept: map[meta.TableID]bool{},
+	}
+	h.sweeper = &sweeper{
+		o: o, stored: h.stored, retainer: h.retainer, slots: h.slots, reconciler: h.reconciler,
+		tables: map[meta.TableID]*tableSweep{}, began: time.Now(),
+	}
 	var sweeping context.Context
-	sweeping, h.stopSweep = context.WithCancel(h.life)
-	h.running.Go(func() { h.sweep(sweeping) })
-	h.running.Go(func() { h.removeUnusedFiles(sweeping) })
+	sweeping, h.stopSweep = context.WithCancel(life)
+	h.sweeping.Go(func() { h.sweeper.sweep(sweeping) })
+	h.sweeping.Go(func() { h.local.removeUnusedFiles(sweeping) })
 	return h
 }
 
 // Leader returns the node that leads a bucket, or -1.
-func (h *Host) Leader(b meta.Bucket) int32 {
-	if h.o.Standalone {
-		return h.o.NodeID
+func (h *Host) Leader(b meta.Bucket) int32 { return h.o.leader(b) }
+
+// leader is [Host.Leader].
+func (o *Options) leader(b meta.Bucket) int32 {
+	if o.Standalone {
+		return o.NodeID
 	}
 	return b.Node
 }
 
-func (h *Host) leads(view *meta.State, id meta.BucketID) bool {
+func (o *Options) leads(view *meta.State, id meta.BucketID) bool {
 	b, ok := view.Bucket(id)
-	return ok && h.Leader(b) == h.o.NodeID
+	return ok && o.leader(b) == o.NodeID
 }
 
 // superseded reports whether the leader epoch was raised since a bucket, which may be nil, was opened.
@@ -164,10 +164,12 @@ type Bucket struct {
 	// KV is nil for a log table.
 	KV *kvtablet.Tablet
 
-	host *Host
-	// Either slot or reader is set.
-	slot   *slot
-	reader *reader
+	// These are set unless the bucket is a read-only copy.
+	slot     *slot
+	slots    *slotTable
+	retainer *retainer
+
+	releaseCopy func() // nil unless it is one
 }
 
 // Err returns nil while the bucket is open.
@@ -183,60 +185,14 @@ func (b *Bucket) Trim(ctx context.Context, offset int64) error {
 	if b.KV != nil {
 		return b.KV.Trim(ctx, offset)
 	}
-	return b.host.trimLog(ctx, b.slot.id, b.Log, offset)
+	return b.retainer.trimLog(ctx, b.slot.id, b.Log, offset)
 }
 
 // Bucket returns a bucket that this node leads, and opens it if it is idle. It waits up to 30 s for one that has no leader
 // or is being opened; an open one is returned even if ctx has ended. A bucket that does not exist is a
 // [tablecatalog.ErrNotFound]. The bucket stays open, unless it fails or moves, until the caller calls [Bucket.Release].
 func (h *Host) Bucket(ctx context.Context, id meta.BucketID) (*Bucket, error) {
-	var timeout <-chan time.Time
-	for {
-		h.mu.Lock()
-		changed, view := h.o.Meta.Changes(), h.o.Meta.View()
-		b, exists := view.Bucket(id)
-		var state slotState
-		if s := h.use(view, id); s != nil {
-			state = s.slotState
-			changed = h.await(id) // thousands may wait, so not for every change of the metadata
-		}
-		closed := h.closed
-		h.mu.Unlock()
-		switch leader := h.Leader(b); {
-		case !exists:
-			return nil, fmt.Errorf("bucket %s %w", id, tablecatalog.ErrNotFound)
-		case leader >= 0 && leader != h.o.NodeID:
-			return nil, ErrNotLeader
-		case closed:
-			return nil, tablet.ErrClosed
-		case state.open != nil && state.open.Err() == nil && !superseded(view, id, state.open) && state.open.Hold():
-			return state.open, nil
-		case state.err != nil:
-			return nil, fmt.Errorf("%w: opening %s: %w", ErrUnavailable, id, state.err)
-		case timeout == nil:
-			timeout = time.After(openWait)
-		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		case <-timeout:
-			return nil, fmt.Errorf("%w: %s %w", ErrUnavailable, id, errNotOpenYet)
-		}
-	}
-}
-
-// use starts a bucket that this node leads, and counts as its use. It returns nil for any other. The caller holds h.mu.
-func (h *Host) use(view *meta.State, id meta.BucketID) *slot {
-	if !h.leads(view, id) {
-		return nil
-	}
-	h.ensure(id)
-	s := h.slots[id]
-	if s != nil {
-		s.used = time.Now()
-	}
-	return s
+	return h.slots.bucket(ctx, id)
 }
 
 // Tablet is [Host.Bucket] for callers that need only the log, and do not hold it: one that opens on demand is closed
@@ -255,21 +211,10 @@ func (h *Host) Close(ctx context.Context) error {
 	defer h.abort()
 	defer context.AfterFunc(ctx, h.abort)()
 	h.stopSweep()
-	h.mu.Lock()
-	h.closed = true
-	for _, s := range h.slots {
-		s.stop()
-	}
-	for id := range h.awaited {
-		h.wakeAwaiting(id)
-	}
-	for r := range h.runningReaders {
-		r.stop()
-	}
-	h.mu.Unlock()
-	h.running.Wait()
-	if h.kv != nil {
-		return h.kv.Close()
-	}
-	return nil
+	h.slots.stopAll()
+	h.readers.stopAll()
+	h.sweeping.Wait()
+	h.slots.running.Wait()
+	h.readers.running.Wait()
+	return h.local.close()
 }

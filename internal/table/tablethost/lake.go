@@ -80,10 +80,10 @@ func RaiseExtent(ctx context.Context, log *meta.Log, id meta.BucketID, to Extent
 }
 
 // trimLog deletes the rows of a log table below an offset, also those that are only in the lake.
-func (h *Host) trimLog(ctx context.Context, id meta.BucketID, log *tablet.Tablet, offset int64) error {
-	_, hasExtent := h.o.Meta.View().Get(extentKey(id))
-	if offset <= log.HighWatermark() && (hasExtent || h.retention(id.Table).CopyAge > 0) {
-		if err := RaiseExtent(ctx, h.o.Meta, id, Extent{Start: offset}); err != nil {
+func (rt *retainer) trimLog(ctx context.Context, id meta.BucketID, log *tablet.Tablet, offset int64) error {
+	_, hasExtent := rt.o.Meta.View().Get(extentKey(id))
+	if offset <= log.HighWatermark() && (hasExtent || rt.retention(id.Table).CopyAge > 0) {
+		if err := RaiseExtent(ctx, rt.o.Meta, id, Extent{Start: offset}); err != nil {
 			return err
 		}
 	}
@@ -91,15 +91,15 @@ func (h *Host) trimLog(ctx context.Context, id meta.BucketID, log *tablet.Tablet
 }
 
 // evictCopied trims the log of rows that the lake has and that are older than the log retention.
-func (h *Host) evictCopied(ctx context.Context, id meta.BucketID, log *tablet.Tablet, r tablet.Retention) error {
-	if r.CopyAge <= 0 || h.o.Lake == nil {
+func (rt *retainer) evictCopied(ctx context.Context, id meta.BucketID, log *tablet.Tablet, r tablet.Retention) error {
+	if r.CopyAge <= 0 || rt.o.Lake == nil {
 		return nil
 	}
 	offset, err := log.RetentionOffset(ctx, tablet.Retention{Age: r.CopyAge})
 	if err != nil || offset <= log.LogStart() {
 		return err
 	}
-	end, err := h.o.Lake.End(ctx, id)
+	end, err := rt.o.Lake.End(ctx, id)
 	if err != nil || end <= log.LogStart() {
 		return err
 	}
@@ -107,20 +107,20 @@ func (h *Host) evictCopied(ctx context.Context, id meta.BucketID, log *tablet.Ta
 	if err != nil || offset <= log.LogStart() {
 		return err
 	}
-	return h.evictTo(ctx, id, log, offset)
+	return rt.evictTo(ctx, id, log, offset)
 }
 
 // evictTo trims the log to an offset, if the lake has the rows below it.
-func (h *Host) evictTo(ctx context.Context, id meta.BucketID, log *tablet.Tablet, offset int64) error {
-	end, err := h.o.Lake.End(ctx, id)
+func (rt *retainer) evictTo(ctx context.Context, id meta.BucketID, log *tablet.Tablet, offset int64) error {
+	end, err := rt.o.Lake.End(ctx, id)
 	if err != nil || end < offset {
 		return err
 	}
-	if err := RaiseExtent(ctx, h.o.Meta, id, Extent{Evicted: offset}); err != nil {
+	if err := RaiseExtent(ctx, rt.o.Meta, id, Extent{Evicted: offset}); err != nil {
 		return err
 	}
 	// A lake is marked as dropped before the extents are checked, so either this sees the mark or the lake is kept.
-	end, err = h.o.Lake.End(ctx, id)
+	end, err = rt.o.Lake.End(ctx, id)
 	if err != nil || end < offset {
 		return err
 	}
@@ -132,8 +132,8 @@ const changelogHold = 10 * time.Minute
 
 // heldForLake lowers the offset to which retention trims a changelog, so that the lake's next round finds its changes. It would
 // otherwise write the whole bucket again. A lake whose rounds fail holds nothing for longer than changelogHold.
-func (h *Host) heldForLake(ctx context.Context, id meta.BucketID, log *tablet.Tablet, offset int64) (int64, error) {
-	end, hold := h.lakeNeeds(ctx, id)
+func (rt *retainer) heldForLake(ctx context.Context, id meta.BucketID, log *tablet.Tablet, offset int64) (int64, error) {
+	end, hold := rt.lakeNeeds(ctx, id)
 	if hold == 0 || end >= offset || end < log.LogStart() {
 		return offset, nil
 	}
@@ -146,12 +146,12 @@ func (h *Host) heldForLake(ctx context.Context, id meta.BucketID, log *tablet.Ta
 
 // lakeNeeds returns the offset of a changelog that the lake has reached, and how long later changes wait for it. That is 0 if they
 // do not: the first round of a bucket writes its current rows anyway.
-func (h *Host) lakeNeeds(ctx context.Context, id meta.BucketID) (end int64, hold time.Duration) {
-	t, err := h.o.Catalog.ByID(id.Table)
-	if err != nil || !t.Keyed() || !t.Options.Lake || h.o.Lake == nil {
+func (rt *retainer) lakeNeeds(ctx context.Context, id meta.BucketID) (end int64, hold time.Duration) {
+	t, err := rt.o.Catalog.ByID(id.Table)
+	if err != nil || !t.Keyed() || !t.Options.Lake || rt.o.Lake == nil {
 		return 0, 0
 	}
-	end, err = h.o.Lake.End(ctx, id) // the lake's rounds report the error
+	end, err = rt.o.Lake.End(ctx, id) // the lake's rounds report the error
 	if err != nil || end == 0 {
 		return 0, 0
 	}
@@ -160,20 +160,20 @@ func (h *Host) lakeNeeds(ctx context.Context, id meta.BucketID) (end int64, hold
 }
 
 // waitsForLake reports whether heldForLake would keep all of a closed bucket's changelog.
-func (h *Host) waitsForLake(ctx context.Context, id meta.BucketID, s tablet.Summary) bool {
-	end, hold := h.lakeNeeds(ctx, id)
-	now := h.o.Now()
+func (rt *retainer) waitsForLake(ctx context.Context, id meta.BucketID, s tablet.Summary) bool {
+	end, hold := rt.lakeNeeds(ctx, id)
+	now := rt.o.Now()
 	return hold > 0 && end == s.LogStart && now.Sub(time.UnixMilli(s.OldestMs(now))) < hold
 }
 
 // hasCopiedRows reports whether a closed bucket's log has rows that evictCopied would trim, or that its extent has left behind.
-func (h *Host) hasCopiedRows(ctx context.Context, id meta.BucketID, s tablet.Summary, r tablet.Retention) bool {
-	if e, err := ExtentOf(h.o.Meta.View(), id); err == nil && e.Start > s.LogStart {
+func (rt *retainer) hasCopiedRows(ctx context.Context, id meta.BucketID, s tablet.Summary, r tablet.Retention) bool {
+	if e, err := ExtentOf(rt.o.Meta.View(), id); err == nil && e.Start > s.LogStart {
 		return true
 	}
-	if now := h.o.Now(); r.CopyAge <= 0 || h.o.Lake == nil || s.OldestMs(now) >= now.Add(-r.CopyAge).UnixMilli() {
+	if now := rt.o.Now(); r.CopyAge <= 0 || rt.o.Lake == nil || s.OldestMs(now) >= now.Add(-r.CopyAge).UnixMilli() {
 		return false
 	}
-	end, err := h.o.Lake.End(ctx, id) // the lake's rounds report the error
+	end, err := rt.o.Lake.End(ctx, id) // the lake's rounds report the error
 	return err == nil && end > s.LogStart
 }

@@ -2,44 +2,63 @@ package tablethost
 
 import (
 	"context"
-	"fmt"
 	"os"
+	"sync"
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/table/kvtablet"
-	"github.com/tidemark-io/tidemark/meta"
-	"github.com/tidemark-io/tidemark/stream/catalog"
 )
 
-// discardUnwanted frees the local files of a closed bucket that was dropped or is idle. Those of one that has moved or
-// failed, or whose node is stopping, may soon save a download.
-func (h *Host) discardUnwanted(id meta.BucketID, closed *kvtablet.Tablet) error {
-	_, exists := h.o.Meta.View().Bucket(id)
-	h.mu.Lock()
-	_, idle := h.idle[id]
-	h.mu.Unlock()
-	if exists && !idle {
-		return nil
-	}
-	return closed.Discard()
+// localFiles is the directory and the memory that the node's primary-key buckets share.
+type localFiles struct {
+	o          *Options
+	kvCounters kvtablet.Counters
+
+	mu sync.Mutex
+	kv *kvtablet.Env // nil until the first of them opens
 }
 
-// hasLargeLocalCopy reports whether opening a bucket now saves a long download later, when its local files are gone.
-func (h *Host) hasLargeLocalCopy(id meta.BucketID, stream catalog.StreamID) bool {
-	return h.o.KVDir != "" && h.snapshotSize(id) >= largeBytes && kvtablet.HasLocalCopy(h.o.KVDir, fmt.Sprint(stream))
+func (l *localFiles) env() (_ *kvtablet.Env, err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.kv == nil {
+		l.kv, err = kvtablet.NewEnv(l.o.KVDir, l.o.Memory, l.o.KVOpenFiles, &l.kvCounters, l.o.Log)
+	}
+	return l.kv, err
+}
+
+// close needs all buckets to be closed.
+func (l *localFiles) close() error {
+	if l.kv == nil {
+		return nil
+	}
+	return l.kv.Close()
 }
 
 // removeUnusedFiles frees the local files of an earlier process if no primary-key bucket opens in this one.
-func (h *Host) removeUnusedFiles(ctx context.Context) {
-	if h.o.KVDir == "" || backoff.Sleep(ctx, kvtablet.KeepTime) != nil {
+func (l *localFiles) removeUnusedFiles(ctx context.Context) {
+	if l.o.KVDir == "" || backoff.Sleep(ctx, kvtablet.KeepTime) != nil {
 		return
 	}
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.kv != nil {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.kv != nil {
 		return
 	}
-	if err := os.RemoveAll(h.o.KVDir); err != nil {
-		h.o.Log.Warn("unused files of primary-key tables were not removed", "error", err)
+	if err := os.RemoveAll(l.o.KVDir); err != nil {
+		l.o.Log.Warn("unused files of primary-key tables were not removed", "error", err)
 	}
+}
+
+// eraseLocalFiles removes the files of the primary-key buckets that are not open here, as after a move or a restart.
+func (l *localFiles) eraseLocalFiles() error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	switch {
+	case l.kv != nil:
+		return l.kv.DiscardUnused()
+	case l.o.KVDir != "":
+		return os.RemoveAll(l.o.KVDir)
+	}
+	return nil
 }

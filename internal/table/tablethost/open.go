@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/apache/arrow-go/v18/arrow"
+	"golang.org/x/time/rate"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
@@ -18,67 +19,79 @@ import (
 	"github.com/tidemark-io/tidemark/stream/catalog"
 )
 
-func (h *Host) open(ctx context.Context, s *slot) (*Bucket, error) {
+// opener makes the tablets of a bucket, once its stream is free.
+type opener struct {
+	o     *Options
+	life  context.Context
+	local *localFiles
+	slots *slotTable
+
+	counters     tablet.Counters
+	snapshotRate *rate.Limiter
+	opens        chan struct{} // a semaphore
+}
+
+func (op *opener) open(ctx context.Context, s *slot) (*Bucket, error) {
 	id := s.id
-	table, err := h.o.Catalog.ByID(id.Table)
+	table, err := op.o.Catalog.ByID(id.Table)
 	if err != nil {
 		return nil, err
 	}
-	engine, err := h.o.Streams.Engine(ctx) // which closes the streams of this node's previous engine
+	engine, err := op.o.Streams.Engine(ctx) // which closes the streams of this node's previous engine
 	if err != nil {
 		return nil, err
 	}
-	if table.Keyed() && h.o.Meta.View().OpensOnDemand(id.Table) {
-		if err := h.admit(ctx, s); err != nil {
+	if table.Keyed() && op.o.Meta.View().OpensOnDemand(id.Table) {
+		if err := op.slots.admit(ctx, s); err != nil {
 			return nil, err
 		}
 	}
-	placed, err := h.acquire(ctx, id)
+	placed, err := op.acquire(ctx, id)
 	if err != nil {
 		return nil, err
 	}
-	b, versions := &Bucket{}, h.versions(table)
-	err = limited(ctx, h.opens, func(ctx context.Context) error {
-		o := h.logOptions(engine, id, placed.Stream, table, versions)
+	b, versions := &Bucket{}, op.versions(table)
+	err = limited(ctx, op.opens, func(ctx context.Context) error {
+		o := op.logOptions(engine, id, placed.Stream, table, versions)
 		o.LeaderEpoch = int32(placed.LeaderEpoch)
 		// Not under ctx: cancelling halfway could leave the stream open with no tablet to close it.
-		b.Log, err = tablet.Open(h.life, o)
+		b.Log, err = tablet.Open(op.life, o)
 		if err != nil || !table.Keyed() {
 			return err
 		}
-		keyed := h.kvOptions(id, placed.Stream, table, versions, b.Log)
-		fallback, isRepair := h.fallback(id)
+		keyed := op.kvOptions(id, placed.Stream, table, versions, b.Log)
+		fallback, isRepair := op.slots.fallback(id)
 		keyed.Fallback = fallback
-		keyed.VerifyFirst = isRepair || Damaged(h.o.Meta.View(), id) // an open that succeeds clears that mark
-		b.KV, err = h.openKV(ctx, keyed)
+		keyed.VerifyFirst = isRepair || Damaged(op.o.Meta.View(), id) // an open that succeeds clears that mark
+		b.KV, err = op.openKV(ctx, keyed)
 		if errors.Is(err, tablet.ErrDataLoss) {
 			err = fmt.Errorf("%w; see 'tidemark table repair %s'", err, table.Name)
 		}
 		if err != nil {
-			return errors.Join(err, b.Log.Close(h.life))
+			return errors.Join(err, b.Log.Close(op.life))
 		}
 		return nil
 	})
 	// Before the bucket takes a write, every node must know that it is open here. Kafka's readers have no such promise.
-	if err == nil && h.o.Announce != nil && !tablecatalog.IsTopic(table.Name) {
-		h.o.Announce()
+	if err == nil && op.o.Announce != nil && !tablecatalog.IsTopic(table.Name) {
+		op.o.Announce()
 	}
 	return b, err
 }
 
-func (h *Host) logOptions(
+func (op *opener) logOptions(
 	engine *stream.Engine, id meta.BucketID, streamID catalog.StreamID, table *tablecatalog.Table, versions func() []arrowcast.Version,
 ) tablet.Options {
 	return tablet.Options{
 		Engine: engine, Stream: streamID,
-		Store: tablecatalog.Snapshots{Log: h.o.Meta}, SnapshotKey: id.WriterSnapshotKey(), Changelog: table.Keyed(),
-		Objects: h.o.Streams.Bucket, ObjectPrefix: h.snapshotPrefix(streamID),
-		MaySplitAborted: func() bool { return h.o.Meta.View().Level() >= meta.LevelRelease080 },
-		WriterTTL:       h.o.WriterTTL, Now: h.o.Now, Counters: &h.counters, SnapshotRate: h.snapshotRate,
-		BackgroundCodec: func() arrowbatch.Codec { return h.backgroundCodec(id.Table) },
-		Sealed:          func() bool { return h.sealed(id.Table) },
+		Store: tablecatalog.Snapshots{Log: op.o.Meta}, SnapshotKey: id.WriterSnapshotKey(), Changelog: table.Keyed(),
+		Objects: op.o.Streams.Bucket, ObjectPrefix: snapshotPrefix(op.o.Meta.ClusterID(), streamID),
+		MaySplitAborted: func() bool { return op.o.Meta.View().Level() >= meta.LevelRelease080 },
+		WriterTTL:       op.o.WriterTTL, Now: op.o.Now, Counters: &op.counters, SnapshotRate: op.snapshotRate,
+		BackgroundCodec: func() arrowbatch.Codec { return op.backgroundCodec(id.Table) },
+		Sealed:          func() bool { return op.sealed(id.Table) },
 		SourceExists: func(id uint64) bool {
-			_, exists := h.o.Meta.View().Get(tablecatalog.SourceKey(id))
+			_, exists := op.o.Meta.View().Get(tablecatalog.SourceKey(id))
 			return exists
 		},
 		Schema: func(id int16) *arrow.Schema {
@@ -90,29 +103,29 @@ func (h *Host) logOptions(
 	}
 }
 
-func (h *Host) kvOptions(
+func (op *opener) kvOptions(
 	id meta.BucketID, streamID catalog.StreamID, table *tablecatalog.Table, versions func() []arrowcast.Version, log *tablet.Tablet,
 ) kvtablet.Options {
 	return kvtablet.Options{
 		Name: fmt.Sprint(streamID), Log: log, Table: table.Options, Versions: versions,
-		Prefix: h.snapshotPrefix(streamID), Store: tablecatalog.Snapshots{Log: h.o.Meta}, ManifestKey: manifestKey(id),
-		MayPack:      func() bool { return h.o.Meta.View().Level() >= meta.LevelRebuild },
-		MayStoreList: func() bool { return h.o.Meta.View().Level() >= meta.LevelRelease080 },
+		Prefix: snapshotPrefix(op.o.Meta.ClusterID(), streamID), Store: tablecatalog.Snapshots{Log: op.o.Meta}, ManifestKey: manifestKey(id),
+		MayPack:      func() bool { return op.o.Meta.View().Level() >= meta.LevelRebuild },
+		MayStoreList: func() bool { return op.o.Meta.View().Level() >= meta.LevelRelease080 },
 	}
 }
 
 // acquire waits until the previous leader has closed the stream, or its node was taken over, and returns the bucket with a
 // leader epoch that was never opened.
-func (h *Host) acquire(ctx context.Context, id meta.BucketID) (meta.Bucket, error) {
+func (op *opener) acquire(ctx context.Context, id meta.BucketID) (meta.Bucket, error) {
 	for {
-		changed, view := h.o.Meta.Changes(), h.o.Meta.View()
+		changed, view := op.o.Meta.Changes(), op.o.Meta.View()
 		b, _ := view.Bucket(id)
 		s, _ := view.Stream(b.Stream)
 		switch {
-		case !h.leads(view, id):
+		case !op.o.leads(view, id):
 			return b, ErrNotLeader
-		case s.Opened && int32(s.Node) == h.o.NodeID:
-			if err := h.release(ctx, s); err != nil {
+		case s.Opened && int32(s.Node) == op.o.NodeID:
+			if err := op.release(ctx, s); err != nil {
 				return b, err
 			}
 		case s.Opened:
@@ -121,10 +134,10 @@ func (h *Host) acquire(ctx context.Context, id meta.BucketID) (meta.Bucket, erro
 			case <-ctx.Done():
 				return b, ctx.Err()
 			}
-		case b.Node == h.o.NodeID && b.LeaderEpoch > s.Epoch:
+		case b.Node == op.o.NodeID && b.LeaderEpoch > s.Epoch:
 			return b, nil
 		default:
-			_, err := meta.NewTables(h.o.Meta).LeadBucket(ctx, h.o.NodeID, h.o.NodeEpoch(), id, view.Coordinator().Epoch)
+			_, err := meta.NewTables(op.o.Meta).LeadBucket(ctx, op.o.NodeID, op.o.NodeEpoch(), id, view.Coordinator().Epoch)
 			if err != nil && !errors.Is(err, meta.CoordinatorFenced) { // a coordinator registered meanwhile
 				return b, err
 			}
@@ -133,8 +146,8 @@ func (h *Host) acquire(ctx context.Context, id meta.BucketID) (meta.Bucket, erro
 }
 
 // release closes a stream that an earlier attempt left open on this node.
-func (h *Host) release(ctx context.Context, s catalog.Stream) error {
-	engine, err := h.o.Streams.Engine(ctx)
+func (op *opener) release(ctx context.Context, s catalog.Stream) error {
+	engine, err := op.o.Streams.Engine(ctx)
 	if err != nil {
 		return err
 	}
@@ -143,68 +156,39 @@ func (h *Host) release(ctx context.Context, s catalog.Stream) error {
 
 // backgroundCodec returns the compression for what a table's writers sent uncompressed. Object topics get none, because every
 // fetch would have to undo it.
-func (h *Host) backgroundCodec(id meta.TableID) arrowbatch.Codec {
-	table, err := h.o.Catalog.ByID(id)
+func (op *opener) backgroundCodec(id meta.TableID) arrowbatch.Codec {
+	table, err := op.o.Catalog.ByID(id)
 	if err != nil || tablecatalog.IsTopic(table.Name) {
 		return arrowbatch.None
 	}
 	if table.Options.Compression == "" {
-		return h.o.Catalog.DefaultCodec()
+		return op.o.Catalog.DefaultCodec()
 	}
 	codec, _ := arrowbatch.ParseCodec(table.Options.Compression) // an unknown one is None
 	return codec
 }
 
 // versions returns a function for a table's current schema versions. It keeps working after the table was dropped.
-func (h *Host) versions(table *tablecatalog.Table) func() []arrowcast.Version {
+func (op *opener) versions(table *tablecatalog.Table) func() []arrowcast.Version {
 	var mu sync.Mutex
 	return func() []arrowcast.Version {
 		mu.Lock()
 		defer mu.Unlock()
-		if current, err := h.o.Catalog.ByID(table.ID); err == nil {
+		if current, err := op.o.Catalog.ByID(table.ID); err == nil {
 			table = current
 		}
 		return table.Versions
 	}
 }
 
-func (h *Host) openKV(ctx context.Context, o kvtablet.Options) (_ *kvtablet.Tablet, err error) {
-	if o.Objects, err = h.o.Streams.Bucket(ctx); err != nil {
+func (op *opener) openKV(ctx context.Context, o kvtablet.Options) (_ *kvtablet.Tablet, err error) {
+	if o.Objects, err = op.o.Streams.Bucket(ctx); err != nil {
 		return nil, err
 	}
-	view := h.o.Meta.View()
-	h.mu.Lock()
-	o.Tablets += h.expectedKeyed(view)
-	if h.kv == nil {
-		h.kv, err = kvtablet.NewEnv(h.o.KVDir, h.o.Memory, h.o.KVOpenFiles, &h.kvCounters, h.o.Log)
-	}
-	o.Env, o.Now = h.kv, h.o.Now
-	h.mu.Unlock()
-	if err != nil {
+	o.Tablets += op.slots.expectedKeyed(op.o.Meta.View())
+	o.Now = op.o.Now
+	if o.Env, err = op.local.env(); err != nil {
 		return nil, err
 	}
 	return kvtablet.Open(ctx, o)
-}
-
-// expectedKeyed returns how many primary-key buckets will soon share the memory: those that run, and the others of their tables
-// without partitions. The caller holds h.mu.
-func (h *Host) expectedKeyed(view *meta.State) (count int) {
-	counted := map[meta.TableID]bool{}
-	for id := range h.slots {
-		t, exists := view.TableByID(id.Table)
-		switch {
-		case !exists || t.Kind != meta.PrimaryKeyTable || counted[t.ID]:
-		case t.Partitioned:
-			count++
-		default:
-			counted[t.ID] = true
-			whole, _ := t.Partition(meta.NoPartition)
-			for _, b := range whole.Buckets() {
-				if h.Leader(b) == h.o.NodeID {
-					count++
-				}
-			}
-		}
-	}
-	return count
 }

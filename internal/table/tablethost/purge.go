@@ -21,7 +21,7 @@ const closeWait = 10 * time.Second
 // It returns sentences about what it had to leave.
 func (h *Host) Purge(ctx context.Context, id meta.BucketID, changelogEnd int64) (left []string, err error) {
 	table, err := h.o.Catalog.ByID(id.Table)
-	if err != nil || h.hasNothingToPurge(table, id, changelogEnd) {
+	if err != nil || h.stored.hasNothingToPurge(table, id, changelogEnd) {
 		return nil, err
 	}
 	b, err := h.Bucket(ctx, id)
@@ -32,7 +32,7 @@ func (h *Host) Purge(ctx context.Context, id meta.BucketID, changelogEnd int64) 
 	b.Release()
 	isEmpty := b.Log.LogStart() == b.Log.LogEnd() && (b.KV == nil || h.HasNoRows(id, b.Log.LogEnd()))
 	if err == nil && isEmpty && table.Partitioned && h.o.Meta.View().OpensOnDemand(id.Table) {
-		h.closeSoon(ctx, b.slot) // for RemoveEmptyPartitions
+		h.slots.closeSoon(ctx, b.slot) // for RemoveEmptyPartitions
 	}
 	return left, err
 }
@@ -63,12 +63,12 @@ func (h *Host) purgeOpen(ctx context.Context, table *tablecatalog.Table, b *Buck
 }
 
 // hasNothingToPurge saves opening most idle buckets.
-func (h *Host) hasNothingToPurge(table *tablecatalog.Table, id meta.BucketID, changelogEnd int64) bool {
-	view := h.o.Meta.View()
+func (ss *storedState) hasNothingToPurge(table *tablecatalog.Table, id meta.BucketID, changelogEnd int64) bool {
+	view := ss.o.Meta.View()
 	placed, exists := view.Bucket(id)
 	s, _ := view.Stream(placed.Stream)
 	extent, err := ExtentOf(view, id)
-	if !exists || err != nil || s.Opened || h.awaitsErasure(view, id) || max(changelogEnd, extent.Start) > s.Start {
+	if !exists || err != nil || s.Opened || ss.awaitsErasure(view, id) || max(changelogEnd, extent.Start) > s.Start {
 		return false
 	}
 	if s.End > 0 && (table.Options.VersionedDeletes || kvtablet.HasDroppedColumns(table.Versions)) {
@@ -78,10 +78,10 @@ func (h *Host) hasNothingToPurge(table *tablecatalog.Table, id meta.BucketID, ch
 }
 
 // closeSoon closes a bucket that opens on demand, unless it is used for longer than closeWait.
-func (h *Host) closeSoon(ctx context.Context, s *slot) {
-	h.mu.Lock()
+func (st *slotTable) closeSoon(ctx context.Context, s *slot) {
+	st.mu.Lock()
 	s.evict(true)
-	h.mu.Unlock()
+	st.mu.Unlock()
 	select {
 	case <-s.done:
 	case <-time.After(closeWait):
@@ -94,7 +94,7 @@ func (h *Host) purgeCurrentRows(ctx context.Context, id meta.BucketID, b *Bucket
 		return nil, err
 	}
 	var tombstones kvtablet.Tombstones
-	err = limited(ctx, h.snapshots, func(ctx context.Context) (err error) {
+	err = limited(ctx, h.runner.snapshots, func(ctx context.Context) (err error) {
 		tombstones, err = b.KV.Erase(ctx)
 		return err
 	})
@@ -137,8 +137,8 @@ func (h *Host) purgeFirstBatch(ctx context.Context, id meta.BucketID, b *Bucket)
 	if batch.BaseOffset >= extent.Start {
 		return nil, nil
 	}
-	if h.o.Lake != nil && h.retention(id.Table).CopyAge > 0 {
-		if err := h.evictTo(ctx, id, b.Log, batch.End()); err != nil {
+	if h.o.Lake != nil && h.retainer.retention(id.Table).CopyAge > 0 {
+		if err := h.retainer.evictTo(ctx, id, b.Log, batch.End()); err != nil {
 			return nil, err
 		}
 	}

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
@@ -25,16 +27,33 @@ type reader struct {
 	bucket *Bucket        // nil if it could not be made
 	engine *stream.Engine // through which bucket reads
 
-	// Guarded by Host.mu. A reader that is not in Host.readers is stopped by its last holder.
+	// Guarded by readerTable.mu. A reader that is not in readerTable.byID is stopped by its last holder.
 	holders int
 	used    time.Time
+}
+
+// readerTable makes the readers of idle buckets, and ends those that are unused or outdated.
+type readerTable struct {
+	o      *Options
+	life   context.Context
+	stored *storedState
+	slots  *slotTable
+	opener *opener
+
+	running     sync.WaitGroup
+	readersMade atomic.Int64
+
+	mu             sync.Mutex
+	byID           map[meta.BucketID]*reader // that later calls may use
+	runningReaders map[*reader]bool          // also those that have been dropped
+	closed         bool
 }
 
 // Reader is [Host.Bucket] for a caller that only reads. It does not open an idle bucket, but returns a read-only copy, which must not
 // be written, trimmed, waited on or held again.
 func (h *Host) Reader(ctx context.Context, id meta.BucketID) (*Bucket, error) {
 	if h.o.Meta.View().OpensOnDemand(id.Table) {
-		b, err := h.readIdle(ctx, id)
+		b, err := h.readers.readIdle(ctx, id)
 		if b != nil || err != nil {
 			return b, err
 		}
@@ -43,11 +62,11 @@ func (h *Host) Reader(ctx context.Context, id meta.BucketID) (*Bucket, error) {
 }
 
 // readIdle returns nil if the bucket is not idle on this node, or must be opened to be read. Its error is the context's.
-func (h *Host) readIdle(ctx context.Context, id meta.BucketID) (*Bucket, error) {
-	if err := h.awaitClosed(ctx, id); err != nil {
+func (rs *readerTable) readIdle(ctx context.Context, id meta.BucketID) (*Bucket, error) {
+	if err := rs.slots.awaitClosed(ctx, id); err != nil {
 		return nil, err
 	}
-	r := h.holdReader(id)
+	r := rs.holdReader(id)
 	if r == nil {
 		return nil, nil
 	}
@@ -58,49 +77,33 @@ func (h *Host) readIdle(ctx context.Context, id meta.BucketID) (*Bucket, error) 
 		}
 	case <-ctx.Done():
 	}
-	h.releaseReader(r)
+	rs.releaseReader(r)
 	return nil, ctx.Err()
 }
 
-// awaitClosed waits for a bucket that is being closed as idle, which [Host.Bucket] would open again.
-func (h *Host) awaitClosed(ctx context.Context, id meta.BucketID) error {
-	h.mu.Lock()
-	_, stopped := h.idle[id]
-	s := h.slots[id]
-	h.mu.Unlock()
-	if !stopped || s == nil {
-		return nil
-	}
-	select {
-	case <-s.done:
-	case <-time.After(openWait):
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-	return nil
-}
-
 // holdReader returns a bucket's reader, which may not be ready yet, or nil unless the bucket is idle on this node.
-func (h *Host) holdReader(id meta.BucketID) *reader {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	view := h.o.Meta.View()
+func (rs *readerTable) holdReader(id meta.BucketID) *reader {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	// The slot comes before the metadata. One that starts in between takes no write until this node's metadata has its stream as open.
+	_, _, running := rs.slots.lookUp(id)
+	view := rs.o.Meta.View()
 	current := streamOf(view, id)
-	if h.closed || h.slots[id] != nil || current.opened || !h.leads(view, id) {
+	if rs.closed || running != nil || current.opened || !rs.o.leads(view, id) {
 		return nil
 	}
-	r := h.readers[id]
+	r := rs.byID[id]
 	if r != nil && (r.stream != current || r.hasFailed()) {
-		h.dropReader(r)
+		rs.dropReader(r)
 		r = nil
 	}
 	if r == nil {
-		h.makeRoomForReader()
-		ctx, stop := context.WithCancel(h.life)
+		rs.makeRoomForReader()
+		ctx, stop := context.WithCancel(rs.life)
 		r = &reader{id: id, stream: current, stop: stop, ready: make(chan struct{}), done: make(chan struct{})}
-		h.readers[id] = r
-		h.runningReaders[r] = true
-		h.running.Go(func() { h.runReader(ctx, r) })
+		rs.byID[id] = r
+		rs.runningReaders[r] = true
+		rs.running.Go(func() { rs.runReader(ctx, r) })
 	}
 	r.holders++
 	return r
@@ -132,35 +135,35 @@ func streamOf(view *meta.State, id meta.BucketID) streamState {
 }
 
 // runReader owns a reader's tablets until ctx ends.
-func (h *Host) runReader(ctx context.Context, r *reader) {
-	defer h.endReader(r)
-	err := limited(ctx, h.opens, func(ctx context.Context) (err error) {
-		r.bucket, err = h.openReader(ctx, r)
+func (rs *readerTable) runReader(ctx context.Context, r *reader) {
+	defer rs.endReader(r)
+	err := limited(ctx, rs.opener.opens, func(ctx context.Context) (err error) {
+		r.bucket, err = rs.openReader(ctx, r)
 		return err
 	})
 	close(r.ready)
 	if err != nil {
-		h.o.Log.Debug("an idle bucket must be opened to be read", "bucket", r.id, "error", err)
+		rs.o.Log.Debug("an idle bucket must be opened to be read", "bucket", r.id, "error", err)
 		return
 	}
-	mib := h.snapshotSize(r.id) >> 20
+	mib := rs.stored.snapshotSize(r.id) >> 20
 	limit := idleTime + time.Duration(mib)*idleTimePerMiB
 	for wait := limit; backoff.Sleep(ctx, wait) == nil; {
-		wait = h.dropIfUnused(r, limit)
+		wait = rs.dropIfUnused(r, limit)
 	}
 	if kv := r.bucket.KV; kv != nil {
 		if err := errors.Join(kv.Close(), kv.Discard()); err != nil {
-			h.o.Log.Warn("local files of a bucket that was read were not removed", "bucket", r.id, "error", err)
+			rs.o.Log.Warn("local files of a bucket that was read were not removed", "bucket", r.id, "error", err)
 		}
 	}
 }
 
-func (h *Host) endReader(r *reader) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.dropReader(r)
+func (rs *readerTable) endReader(r *reader) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	rs.dropReader(r)
 	r.stop()
-	delete(h.runningReaders, r)
+	delete(rs.runningReaders, r)
 	close(r.done)
 }
 
@@ -173,65 +176,57 @@ var (
 	errSlowCopy         = errors.New("a read-only copy would download the whole snapshot before its first answer")
 )
 
-func (h *Host) openReader(ctx context.Context, r *reader) (*Bucket, error) {
-	table, err := h.o.Catalog.ByID(r.id.Table)
+func (rs *readerTable) openReader(ctx context.Context, r *reader) (*Bucket, error) {
+	table, err := rs.o.Catalog.ByID(r.id.Table)
 	if err != nil {
 		return nil, err
 	}
-	r.engine, err = h.o.Streams.Engine(ctx)
+	r.engine, err = rs.o.Streams.Engine(ctx)
 	if err != nil {
 		return nil, err
 	}
-	summary, _, ok := h.Idle(r.id)
+	summary, _, ok := rs.slots.describeIdle(r.id)
 	if !ok { // every reader would replay its log, whereas opening it once renews its snapshots
 		return nil, errNotClosedCleanly
 	}
-	if table.Keyed() && !table.Partitioned && h.loadBytes(r.id, summary) >= largeBytes {
+	if table.Keyed() && !table.Partitioned && rs.stored.loadBytes(r.id, summary) >= largeBytes {
 		return nil, errLarge
 	}
-	if table.Keyed() && h.snapshotSize(r.id) >= maxReaderBytes {
+	if table.Keyed() && rs.stored.snapshotSize(r.id) >= maxReaderBytes {
 		return nil, errSlowCopy
 	}
-	versions := h.versions(table)
-	b := &Bucket{host: h, reader: r}
-	b.Log, err = tablet.ReadClosed(ctx, h.logOptions(r.engine, r.id, r.stream.id, table, versions))
+	versions := rs.opener.versions(table)
+	b := &Bucket{releaseCopy: func() { rs.releaseReader(r) }}
+	b.Log, err = tablet.ReadClosed(ctx, rs.opener.logOptions(r.engine, r.id, r.stream.id, table, versions))
 	if err != nil {
 		return nil, err
 	}
 	if table.Keyed() {
-		o := h.kvOptions(r.id, r.stream.id, table, versions, b.Log)
+		o := rs.opener.kvOptions(r.id, r.stream.id, table, versions, b.Log)
 		o.ReadOnly = true
-		o.Name = fmt.Sprintf("%s-reader-%d", o.Name, h.readersMade.Add(1))
+		o.Name = fmt.Sprintf("%s-reader-%d", o.Name, rs.readersMade.Add(1))
 		o.Tablets = math.MaxInt16 // for the smallest memtable
-		if b.KV, err = h.openKV(ctx, o); err != nil {
+		if b.KV, err = rs.opener.openKV(ctx, o); err != nil {
 			return nil, err
 		}
 	}
 	return b, nil
 }
 
-// loadBytes estimates what is read to restore the current rows of a closed bucket.
-func (h *Host) loadBytes(id meta.BucketID, log tablet.Summary) int64 {
-	if _, counted := h.StoredRows(id, log.HighWatermark); counted { // so the snapshot lacks few changes
-		return h.snapshotSize(id)
-	}
-	return h.snapshotSize(id) + log.Bytes
-}
-
 // ClosedLog returns a read-only copy of the log of an idle bucket that this node leads, in the bucket's leader epoch. It does not
 // wait, and returns nil if the bucket is not idle or must be opened to be read. The copy is not closed; it is valid for as long as
 // isCurrent returns true.
 func (h *Host) ClosedLog(id meta.BucketID) (log *tablet.Tablet, isCurrent func() bool) {
-	view, engine := h.o.Meta.View(), h.engine.Load()
+	view, engine := h.o.Meta.View(), h.sweeper.engine.Load()
 	placed, _ := view.Bucket(id)
 	closed := streamOf(view, id)
 	table, err := h.o.Catalog.ByID(id.Table)
-	if _, _, idle := h.Idle(id); err != nil || engine == nil || !idle || closed.opened || !h.leads(view, id) {
+	if _, _, idle := h.Idle(id); err != nil || engine == nil || !idle || closed.opened || !h.o.leads(view, id) {
 		return nil, nil
 	}
-	o := h.logOptions(engine, id, closed.id, table, h.versions(table))
+	o := h.opener.logOptions(engine, id, closed.id, table, h.opener.versions(table))
 	o.LeaderEpoch = int32(max(placed.LeaderEpoch, 0))
-	log, err = tablet.ReadClosed(h.life, o) // reads no batch, since the bucket was closed cleanly
+	log, err = tablet.ReadClosed(h.opener.life, o) // reads no batch, since the bucket was closed cleanly
 	if err != nil {
 		return nil, nil
 	}
@@ -242,34 +237,34 @@ func (h *Host) ClosedLog(id meta.BucketID) (log *tablet.Tablet, isCurrent func()
 	}
 }
 
-func (h *Host) releaseReader(r *reader) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
+func (rs *readerTable) releaseReader(r *reader) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
 	r.holders--
 	r.used = time.Now()
-	if r.holders == 0 && h.readers[r.id] != r {
+	if r.holders == 0 && rs.byID[r.id] != r {
 		r.stop()
 	}
 }
 
 // dropIfUnused drops a reader that has not been used for some time. Otherwise it returns when to ask again.
-func (h *Host) dropIfUnused(r *reader, limit time.Duration) time.Duration {
-	h.mu.Lock()
-	defer h.mu.Unlock()
+func (rs *readerTable) dropIfUnused(r *reader, limit time.Duration) time.Duration {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
 	if left := limit - time.Since(r.used); r.holders == 0 && left > 0 {
 		return left
 	}
 	if r.holders == 0 {
-		h.dropReader(r)
+		rs.dropReader(r)
 	}
 	return limit
 }
 
-// makeRoomForReader drops the reader that was used least recently, if there are too many. The caller holds h.mu.
-func (h *Host) makeRoomForReader() {
-	for len(h.readers) >= h.maxOpenKeyed()/readersFraction {
+// makeRoomForReader drops the reader that was used least recently, if there are too many. The caller holds rs.mu.
+func (rs *readerTable) makeRoomForReader() {
+	for len(rs.byID) >= rs.o.maxOpenKeyed()/readersFraction {
 		var oldest *reader
-		for _, r := range h.readers {
+		for _, r := range rs.byID {
 			if r.holders == 0 && (oldest == nil || r.used.Before(oldest.used)) {
 				oldest = r
 			}
@@ -277,16 +272,16 @@ func (h *Host) makeRoomForReader() {
 		if oldest == nil {
 			return
 		}
-		h.dropReader(oldest)
+		rs.dropReader(oldest)
 	}
 }
 
-// dropReader keeps later calls from using a reader. The caller holds h.mu.
-func (h *Host) dropReader(r *reader) {
-	if h.readers[r.id] != r {
+// dropReader keeps later calls from using a reader. The caller holds rs.mu.
+func (rs *readerTable) dropReader(r *reader) {
+	if rs.byID[r.id] != r {
 		return
 	}
-	delete(h.readers, r.id)
+	delete(rs.byID, r.id)
 	if r.holders == 0 {
 		r.stop()
 	}
@@ -294,18 +289,18 @@ func (h *Host) dropReader(r *reader) {
 
 // closeStaleReaders ends the readers of dropped buckets, and those of a table whose bucket has changed, and waits until their files are
 // gone. Their scans fail.
-func (h *Host) closeStaleReaders(ctx context.Context, table meta.TableID) error {
+func (rs *readerTable) closeStaleReaders(ctx context.Context, table meta.TableID) error {
 	var stale []*reader
-	h.mu.Lock()
-	view := h.o.Meta.View()
-	for r := range h.runningReaders {
+	rs.mu.Lock()
+	view := rs.o.Meta.View()
+	for r := range rs.runningReaders {
 		if current := streamOf(view, r.id); !current.exists || (r.id.Table == table && current != r.stream) {
-			h.dropReader(r)
+			rs.dropReader(r)
 			r.stop()
 			stale = append(stale, r)
 		}
 	}
-	h.mu.Unlock()
+	rs.mu.Unlock()
 	for _, r := range stale {
 		select {
 		case <-r.done:
@@ -314,4 +309,26 @@ func (h *Host) closeStaleReaders(ctx context.Context, table meta.TableID) error 
 		}
 	}
 	return nil
+}
+
+// dropOutdated drops the readers of those among some buckets that have moved or been opened since.
+func (rs *readerTable) dropOutdated(changed map[meta.BucketID]bool) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	view := rs.o.Meta.View() // no reader is of a newer one
+	for id := range changed {
+		if r := rs.byID[id]; r != nil && (!rs.o.leads(view, id) || r.stream != streamOf(view, id)) {
+			rs.dropReader(r)
+		}
+	}
+}
+
+// stopAll stops the readers, and lets no other start.
+func (rs *readerTable) stopAll() {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	rs.closed = true
+	for r := range rs.runningReaders {
+		r.stop()
+	}
 }

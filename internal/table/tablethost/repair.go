@@ -32,7 +32,7 @@ type SnapshotRepair struct {
 // of its rows, the error is a [tablet.ErrDataLoss], and the snapshot stays as it is.
 func (h *Host) RepairSnapshot(ctx context.Context, id meta.BucketID, o RepairOptions) (r SnapshotRepair, err error) {
 	view := h.o.Meta.View()
-	if !h.leads(view, id) {
+	if !h.o.leads(view, id) {
 		return r, ErrNotLeader
 	}
 	objects, err := h.o.Streams.Bucket(ctx)
@@ -62,13 +62,13 @@ func (h *Host) RepairSnapshot(ctx context.Context, id meta.BucketID, o RepairOpt
 	if hasLocalFiles {
 		b, err = h.Bucket(ctx, id)
 	} else {
-		b, err = h.reopen(ctx, id, fallback)
+		b, err = h.slots.reopen(ctx, id, fallback)
 	}
 	if err != nil {
 		return r, err
 	}
 	defer b.Release()
-	return r, limited(ctx, h.snapshots, func(ctx context.Context) error { return b.KV.RewriteSnapshot(ctx, r.Damage) })
+	return r, limited(ctx, h.runner.snapshots, func(ctx context.Context) error { return b.KV.RewriteSnapshot(ctx, r.Damage) })
 }
 
 // copyFrom returns the lake's rows if a changelog with this start has all later changes. Reading them ends with ctx.
@@ -95,21 +95,21 @@ func copyFrom(ctx context.Context, o RepairOptions, logStart int64) (*kvtablet.C
 }
 
 // reopen closes a bucket, or ends its attempts to open, and opens it with a fallback, which may be nil. The caller releases it.
-func (h *Host) reopen(ctx context.Context, id meta.BucketID, fallback *kvtablet.Copy) (*Bucket, error) {
-	h.mu.Lock()
-	_, running := h.fallbacks[id]
-	s := h.slots[id]
+func (st *slotTable) reopen(ctx context.Context, id meta.BucketID, fallback *kvtablet.Copy) (*Bucket, error) {
+	st.mu.Lock()
+	_, running := st.fallbacks[id]
+	s := st.byID[id]
 	if !running {
-		h.fallbacks[id] = fallback
+		st.fallbacks[id] = fallback
 	}
-	h.mu.Unlock()
+	st.mu.Unlock()
 	if running {
 		return nil, fmt.Errorf("%w: another repair is restoring %s", ErrUnavailable, id)
 	}
 	defer func() {
-		h.mu.Lock()
-		defer h.mu.Unlock()
-		delete(h.fallbacks, id)
+		st.mu.Lock()
+		defer st.mu.Unlock()
+		delete(st.fallbacks, id)
 	}()
 	if s != nil {
 		s.stop()
@@ -120,16 +120,16 @@ func (h *Host) reopen(ctx context.Context, id meta.BucketID, fallback *kvtablet.
 		}
 	}
 	for {
-		b, err := h.Bucket(ctx, id)
+		b, err := st.bucket(ctx, id)
 		if !errors.Is(err, errNotOpenYet) {
 			return b, err
 		}
 	}
 }
 
-func (h *Host) fallback(id meta.BucketID) (rows *kvtablet.Copy, isRepair bool) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	rows, isRepair = h.fallbacks[id]
+func (st *slotTable) fallback(id meta.BucketID) (rows *kvtablet.Copy, isRepair bool) {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	rows, isRepair = st.fallbacks[id]
 	return rows, isRepair
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/tidemark-io/tidemark/meta"
 )
 
-func (h *Host) sealed(id meta.TableID) bool {
-	t, err := h.o.Catalog.ByID(id)
+func (op *opener) sealed(id meta.TableID) bool {
+	t, err := op.o.Catalog.ByID(id)
 	return err == nil && t.Lifecycle.Phase.IsSealed()
 }
 

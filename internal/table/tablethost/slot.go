@@ -2,10 +2,13 @@ package tablethost
 
 import (
 	"context"
-	"errors"
+	"fmt"
+	"sync"
 	"time"
 
-	"github.com/tidemark-io/tidemark/internal/base/backoff"
+	"github.com/tidemark-io/tidemark/internal/table/kvtablet"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tablet"
 	"github.com/tidemark-io/tidemark/meta"
 )
 
@@ -25,7 +28,7 @@ type slot struct {
 	// recurring is set if callers have needed the bucket again soon after it was closed.
 	recurring bool
 
-	// Guarded by Host.mu.
+	// Guarded by slotTable.mu.
 	slotState
 	opening time.Time // when the running attempt to open began, or zero
 	holders int
@@ -48,106 +51,161 @@ func signal(c chan<- struct{}) {
 	}
 }
 
-// ensure starts a bucket's goroutine unless it runs. The caller holds h.mu.
-func (h *Host) ensure(id meta.BucketID) {
-	if h.slots[id] != nil || h.closed || h.life.Err() != nil {
+// slotTable knows which of the node's buckets are open or idle, who holds them, and who waits for them.
+type slotTable struct {
+	o      *Options
+	life   context.Context
+	stored *storedState
+	run    func(context.Context, *slot) // the goroutine of a slot
+
+	running               sync.WaitGroup
+	admitting, discharged chan struct{} // the turn of one bucket that waits for memory, and its signal
+
+	mu        sync.Mutex
+	byID      map[meta.BucketID]*slot
+	idle      map[meta.BucketID]idleBucket     // closed buckets that this node leads, as far as they have rows
+	awaited   map[meta.BucketID]chan struct{}  // closed when the bucket's slot opens, fails or ends, or the bucket is no longer led
+	fallbacks map[meta.BucketID]*kvtablet.Copy // a copy of the rows of each bucket that is being repaired
+	admitted  map[*slot]bool                   // the primary-key buckets that open on demand and take memory
+	crowdedAt time.Time                        // when the log last said that open buckets lack memory
+	closed    bool
+}
+
+func newSlotTable(life context.Context, o *Options, stored *storedState, run func(context.Context, *slot)) *slotTable {
+	return &slotTable{
+		o: o, life: life, stored: stored, run: run, admitting: make(chan struct{}, 1), discharged: make(chan struct{}, 1),
+		byID: map[meta.BucketID]*slot{}, idle: map[meta.BucketID]idleBucket{}, awaited: map[meta.BucketID]chan struct{}{},
+		fallbacks: map[meta.BucketID]*kvtablet.Copy{}, admitted: map[*slot]bool{},
+	}
+}
+
+// ensure starts a bucket's goroutine unless it runs. The caller holds st.mu.
+func (st *slotTable) ensure(id meta.BucketID) {
+	if st.byID[id] != nil || st.closed || st.life.Err() != nil {
 		return
 	}
-	ctx, stop := context.WithCancel(h.life)
+	ctx, stop := context.WithCancel(st.life)
 	s := &slot{id: id, stop: stop, wake: make(chan struct{}, 1), hurry: make(chan struct{}, 1), done: make(chan struct{})}
-	s.recurring = id.Partition == meta.NoPartition && time.Since(h.idle[id].unusedAt) < recurringIdleTime
-	h.slots[id] = s
-	delete(h.idle, id)
-	h.running.Go(func() {
-		h.run(ctx, s)
-		h.mu.Lock()
-		defer h.mu.Unlock()
-		delete(h.slots, id)
+	s.recurring = id.Partition == meta.NoPartition && time.Since(st.idle[id].unusedAt) < recurringIdleTime
+	st.byID[id] = s
+	delete(st.idle, id)
+	st.running.Go(func() {
+		st.run(ctx, s)
+		st.mu.Lock()
+		defer st.mu.Unlock()
+		delete(st.byID, id)
 		close(s.done)
-		h.wakeAwaiting(id)
-		if view := h.o.Meta.View(); h.leads(view, id) && !view.OpensOnDemand(id.Table) { // it came back while it was closing
-			h.ensure(id)
+		st.wakeAwaiting(id)
+		if view := st.o.Meta.View(); st.o.leads(view, id) && !view.OpensOnDemand(id.Table) { // it came back while it was closing
+			st.ensure(id)
 		}
 	})
 }
 
-func (h *Host) publish(s *slot, state slotState) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
+func (st *slotTable) publish(s *slot, state slotState) {
+	st.mu.Lock()
+	defer st.mu.Unlock()
 	s.slotState = state
 	s.opening = time.Time{}
-	h.wakeAwaiting(s.id)
+	st.wakeAwaiting(s.id)
 }
 
-func (h *Host) run(ctx context.Context, s *slot) {
-	for failures := 0; ctx.Err() == nil; failures++ {
-		h.mu.Lock()
-		s.opening = time.Now()
-		h.mu.Unlock()
-		b, err := h.open(ctx, s)
-		h.recordDamage(ctx, s.id, err)
-		if err == nil {
-			opened := time.Now()
-			b.host, b.slot = h, s
-			h.publish(s, slotState{open: b})
-			if superseded(h.o.Meta.View(), s.id, b) { // too early for Reconcile to see it
-				s.stop()
-			}
-			err = h.maintain(ctx, s, b)
-			h.publish(s, slotState{})
-			h.close(s.id, b)
-			if time.Since(opened) > maxBackoff {
-				failures = 0
-			}
-		} else if ctx.Err() == nil {
-			h.publish(s, slotState{err: err})
+// bucket is [Host.Bucket].
+func (st *slotTable) bucket(ctx context.Context, id meta.BucketID) (*Bucket, error) {
+	var timeout <-chan time.Time
+	for {
+		st.mu.Lock()
+		changed, view := st.o.Meta.Changes(), st.o.Meta.View()
+		b, exists := view.Bucket(id)
+		var state slotState
+		if s := st.use(view, id); s != nil {
+			state = s.slotState
+			changed = st.await(id) // thousands may wait, so not for every change of the metadata
 		}
-		h.discharge(s)
-		if !h.leads(h.o.Meta.View(), s.id) {
-			s.stop()
+		closed := st.closed
+		st.mu.Unlock()
+		switch leader := st.o.leader(b); {
+		case !exists:
+			return nil, fmt.Errorf("bucket %s %w", id, tablecatalog.ErrNotFound)
+		case leader >= 0 && leader != st.o.NodeID:
+			return nil, ErrNotLeader
+		case closed:
+			return nil, tablet.ErrClosed
+		case state.open != nil && state.open.Err() == nil && !superseded(view, id, state.open) && state.open.Hold():
+			return state.open, nil
+		case state.err != nil:
+			return nil, fmt.Errorf("%w: opening %s: %w", ErrUnavailable, id, state.err)
+		case timeout == nil:
+			timeout = time.After(openWait)
 		}
-		if ctx.Err() == nil {
-			h.o.Log.Warn("bucket is offline; opening it again", "bucket", s.id, "error", err)
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		case <-timeout:
+			return nil, fmt.Errorf("%w: %s %w", ErrUnavailable, id, errNotOpenYet)
 		}
-		_ = backoff.Sleep(ctx, backoff.Policy{Min: minBackoff, Max: maxBackoff}.Delay(failures))
 	}
 }
 
-func (h *Host) close(id meta.BucketID, b *Bucket) {
-	var err error
-	_, exists := h.o.Meta.View().Bucket(id)
-	healthy := b.Err() == nil
-	h.mu.Lock()
-	_, idle := h.idle[id] // stopIfIdle has stored what is needed
-	h.mu.Unlock()
-	if b.KV != nil {
-		skipsSnapshot := idle || (b.KV.IsCheapToReplay() && isClusterStopping(h.o.Meta.View()))
-		if exists && healthy && !skipsSnapshot {
-			ctx, cancel := context.WithTimeout(h.life, finalSnapshotTimeout)
-			semaphore := h.snapshots
-			if b.KV.IsCheapToReplay() { // it mostly waits for the store, and so do the bucket's writers
-				semaphore = h.opens
-			}
-			err = limited(ctx, semaphore, b.KV.FinalSnapshot)
-			if ctx.Err() != nil {
-				err = nil // expected with many buckets
-			}
-			cancel()
-		}
-		err = errors.Join(err, b.KV.Close(), h.discardUnwanted(id, b.KV))
+// use starts a bucket that this node leads, and counts as its use. It returns nil for any other. The caller holds st.mu.
+func (st *slotTable) use(view *meta.State, id meta.BucketID) *slot {
+	if !st.o.leads(view, id) {
+		return nil
 	}
-	if err = errors.Join(err, b.Log.Close(h.life)); err != nil && exists && healthy {
-		h.o.Log.Warn("bucket was not closed cleanly; its next open replays more of the log", "bucket", id, "error", err)
+	st.ensure(id)
+	s := st.byID[id]
+	if s != nil {
+		s.used = time.Now()
+	}
+	return s
+}
+
+// peek is [Host.Peek].
+func (st *slotTable) peek(id meta.BucketID) (*Bucket, <-chan struct{}) {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	if s := st.byID[id]; s != nil && s.open != nil && s.open.Err() == nil && !superseded(st.o.Meta.View(), id, s.open) {
+		return s.open, nil
+	}
+	if changed := st.o.Meta.Changes(); !st.o.leads(st.o.Meta.View(), id) {
+		return nil, changed
+	}
+	return nil, st.await(id)
+}
+
+// await returns a channel that is closed when the slot of a bucket that this node leads opens, fails or ends, or the node no longer
+// leads it. The caller holds st.mu.
+func (st *slotTable) await(id meta.BucketID) <-chan struct{} {
+	if st.awaited[id] == nil {
+		st.awaited[id] = make(chan struct{})
+	}
+	return st.awaited[id]
+}
+
+// wakeAwaiting closes the channel of [slotTable.await]. The caller holds st.mu.
+func (st *slotTable) wakeAwaiting(id meta.BucketID) {
+	if c := st.awaited[id]; c != nil {
+		close(c)
+		delete(st.awaited, id)
 	}
 }
 
-// limited runs f while it holds a place in a semaphore.
-func limited(ctx context.Context, semaphore chan struct{}, f func(context.Context) error) error {
-	select {
-	case semaphore <- struct{}{}:
-		defer func() { <-semaphore }()
-		return f(ctx)
-	case <-ctx.Done():
-		return ctx.Err()
+func (st *slotTable) noteOpening(s *slot) {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	s.opening = time.Now()
+}
+
+// stopAll stops the slots, and lets no other start.
+func (st *slotTable) stopAll() {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	st.closed = true
+	for _, s := range st.byID {
+		s.stop()
+	}
+	for id := range st.awaited {
+		st.wakeAwaiting(id)
 	}
 }

@@ -10,7 +10,7 @@ import (
 
 // State returns the values of the metrics.
 func (h *Host) State() observe.TableState {
-	log, kv := &h.counters, &h.kvCounters
+	log, kv := &h.opener.counters, &h.local.kvCounters
 	state := observe.TableState{
 		AppendedRows: log.AppendedRows.Load(), AppendedBytes: log.AppendedBytes.Load(), Duplicates: log.Duplicates.Load(),
 		ReadBytes: log.ReadBytes.Load(), ReplayedBytes: log.ReplayedBytes.Load(), Probes: log.Probes.Load(), TrimmedRows: log.TrimmedRows.Load(),
@@ -18,9 +18,15 @@ func (h *Host) State() observe.TableState {
 		UploadedBytes: kv.UploadedBytes.Load(), RestoredBytes: kv.RestoredBytes.Load(), ReplayedChanges: kv.ReplayedRows.Load(),
 		BorrowedBytes: kv.BorrowedBytes.Load(),
 	}
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	for _, s := range h.slots {
+	h.slots.addState(&state)
+	return state
+}
+
+// addState adds the numbers of buckets and their bytes.
+func (st *slotTable) addState(state *observe.TableState) {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	for _, s := range st.byID {
 		switch {
 		case s.open != nil:
 			state.OpenBuckets++
@@ -31,10 +37,9 @@ func (h *Host) State() observe.TableState {
 			state.OpeningBuckets++
 		}
 	}
-	for _, b := range h.idle {
+	for _, b := range st.idle {
 		state.Bytes += b.Bytes
 	}
-	return state
 }
 
 // slowOpen is how long a bucket may take to open before it counts as unserved.
@@ -42,10 +47,13 @@ const slowOpen = 5 * time.Second
 
 // Unserved returns how many of the buckets that this node leads have failed to open, or are slow to open although a caller
 // needs them, for example while the node recovers its write-ahead log.
-func (h *Host) Unserved() (buckets int) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	for _, s := range h.slots {
+func (h *Host) Unserved() (buckets int) { return h.slots.unserved() }
+
+// unserved is [Host.Unserved].
+func (st *slotTable) unserved() (buckets int) {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	for _, s := range st.byID {
 		slow := !s.opening.IsZero() && time.Since(s.opening) > slowOpen
 		if s.err != nil || (slow && !s.used.IsZero()) {
 			buckets++
@@ -55,11 +63,14 @@ func (h *Host) Unserved() (buckets int) {
 }
 
 // Offline returns for each table why one of the buckets that this node leads has failed to open.
-func (h *Host) Offline() map[meta.TableID]string {
-	h.mu.Lock()
-	defer h.mu.Unlock()
+func (h *Host) Offline() map[meta.TableID]string { return h.slots.offline() }
+
+// offline is [Host.Offline].
+func (st *slotTable) offline() map[meta.TableID]string {
+	st.mu.Lock()
+	defer st.mu.Unlock()
 	reasons := map[meta.TableID]string{}
-	for id, s := range h.slots {
+	for id, s := range st.byID {
 		if s.open == nil && s.err != nil {
 			reasons[id.Table] = max(reasons[id.Table], fmt.Sprintf("bucket %d is offline: %v", id.Bucket, s.err)) // the same at each call
 		}

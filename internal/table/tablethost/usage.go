@@ -9,7 +9,7 @@ import (
 // Usage returns the bytes of a bucket whose log retains logBytes. live is that log and the snapshot of current rows.
 // stored adds the trimmed rows that objects still hold, but not replaced objects that await their deletion.
 func (h *Host) Usage(id meta.BucketID, logBytes int64) (live, stored int64) {
-	objects, snapshot := h.objectBytes(h.o.Meta.View(), id)
+	objects, snapshot := h.stored.objectBytes(h.o.Meta.View(), id)
 	return usage(logBytes, objects, snapshot)
 }
 
@@ -23,7 +23,7 @@ func (h *Host) TotalUsage() (live, stored int64) {
 				if h.Leader(b) != h.o.NodeID {
 					continue
 				}
-				log, snapshot := h.objectBytes(view, meta.BucketID{Table: t.ID, Partition: p.ID, Bucket: n})
+				log, snapshot := h.stored.objectBytes(view, meta.BucketID{Table: t.ID, Partition: p.ID, Bucket: n})
 				objects += log
 				snapshots += snapshot
 			}
@@ -38,10 +38,10 @@ func usage(logBytes, objects, snapshot int64) (live, stored int64) {
 }
 
 // objectBytes returns what metadata lists of a bucket's log and of its snapshot.
-func (h *Host) objectBytes(view *meta.State, id meta.BucketID) (log, snapshot int64) {
+func (ss *storedState) objectBytes(view *meta.State, id meta.BucketID) (log, snapshot int64) {
 	b, exists := view.Bucket(id)
 	if !exists {
 		return 0, 0
 	}
-	return view.StreamBytes(b.Stream), kvtablet.DescribeSnapshot(tablecatalog.Snapshots{Log: h.o.Meta}, manifestKey(id)).Bytes
+	return view.StreamBytes(b.Stream), kvtablet.DescribeSnapshot(tablecatalog.Snapshots{Log: ss.o.Meta}, manifestKey(id)).Bytes
 }
