@@ -87,16 +87,15 @@ func startTidemarkCluster(t *testing.T, storage string, args ...string) []string
 
 func startTidemarkNodes(t *testing.T, storage string, args ...string) (nodes []*server.Server) {
 	ctx := harness.Limited(t, 3*time.Minute)
-	c, err := cluster.New(ctx, cluster.Options{Install: harness.Install, Binary: harness.Maker.Binary(), Dir: t.TempDir(), Args: append(args,
+	c, err := cluster.Start(ctx, cluster.Options{Install: harness.Install, Binary: harness.Maker.Binary(), Dir: t.TempDir(), Args: append(args,
 		"--store", "file://"+t.TempDir(), "--store.shared", fmt.Sprint("--diskless=", storage == "object"),
 		"--offsets.topic.num.partitions=3", "--transaction.state.log.num.partitions=3",
 		"--broker.session.timeout.ms=30s", "--replica.lag.time.max.ms=30s", "--auto.leader.rebalance.enable=false",
 		"--topic-default=file.delete.delay.ms=0",                                          // as Kafka is started
 		"--producer.id.expiration.check.interval.ms=1h", "--log.initial.task.delay.ms=1h", // the records' timestamps are old
 	)})
-	t.Cleanup(c.Close)
 	require.NoError(t, err)
-	require.NoError(t, c.Start(ctx, c.Nodes...))
+	t.Cleanup(c.Close)
 	for _, n := range c.Nodes {
 		nodes = append(nodes, n.Server)
 	}

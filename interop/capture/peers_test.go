@@ -75,13 +75,12 @@ func runRandom(t *testing.T, postgres, seed, rounds string) {
 	files := t.TempDir() // the script searches all of them
 	store := filepath.Join(files, "store")
 	require.NoError(t, os.Mkdir(store, 0o700))
-	c, err := cluster.New(ctx, cluster.Options{
+	c, err := cluster.Start(ctx, cluster.Options{
 		Install: install, Binary: binary, Dir: files,
 		Args: []string{"--store", "file://" + store, "--store.shared", "--wal.batch_interval=20ms", "--broker.session.timeout.ms=2s"},
 	})
-	t.Cleanup(c.Close) // also after an error
 	require.NoError(t, err)
-	require.NoError(t, c.Start(ctx, c.Nodes...))
+	t.Cleanup(c.Close)
 	var flights []string
 	for _, n := range c.Nodes {
 		flights = append(flights, n.FlightAddr())

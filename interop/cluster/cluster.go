@@ -63,6 +63,19 @@ type Cluster struct {
 	closers           []func()
 }
 
+// Start returns a cluster that is running and healthy, which the caller closes. After an error nothing is left running.
+func Start(ctx context.Context, o Options) (*Cluster, error) {
+	c, err := New(ctx, o)
+	if err == nil {
+		err = c.Start(ctx, c.Nodes...)
+	}
+	if err != nil {
+		c.Close()
+		return nil, err
+	}
+	return c, nil
+}
+
 // New starts etcd and the store, and prepares the nodes. The caller closes the cluster, even after an error.
 func New(ctx context.Context, o Options) (*Cluster, error) {
 	c := &Cluster{}

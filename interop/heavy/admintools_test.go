@@ -29,13 +29,12 @@ const declaredTopics = `topics:
 func TestAdminToolsTakeAClusterWithoutDisksForKafka(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
-	c, err := cluster.New(ctx, cluster.Options{Install: install, Binary: binary, Dir: t.TempDir(), Args: []string{
+	c, err := cluster.Start(ctx, cluster.Options{Install: install, Binary: binary, Dir: t.TempDir(), Args: []string{
 		"--store", "file://" + t.TempDir(), "--store.shared", "--diskless", "--wal.batch_interval=500ms",
 		"--offsets.topic.num.partitions=3", "--broker.session.timeout.ms=30s",
 	}})
-	t.Cleanup(c.Close)
 	require.NoError(t, err)
-	require.NoError(t, c.Start(ctx, c.Nodes...))
+	t.Cleanup(c.Close)
 	addr := c.Addrs()[0]
 	client, err := kgo.NewClient(kgo.SeedBrokers(addr), kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	require.NoError(t, err)

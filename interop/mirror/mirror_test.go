@@ -62,13 +62,12 @@ func start(t *testing.T) *move {
 	require.NoError(t, m.kafka.Start(ctx))
 	t.Cleanup(func() { _ = m.kafka.Kill() })
 
-	m.cluster, err = cluster.New(ctx, cluster.Options{Install: install, Binary: m.binary, Dir: t.TempDir(), Args: []string{
+	m.cluster, err = cluster.Start(ctx, cluster.Options{Install: install, Binary: m.binary, Dir: t.TempDir(), Args: []string{
 		"--mirror-secret", "the same on every node", "--default.replication.factor", "3", "--group.initial.rebalance.delay.ms", "0",
 		"--offsets.topic.num.partitions", "1",
 	}})
-	t.Cleanup(m.cluster.Close)
 	require.NoError(t, err)
-	require.NoError(t, m.cluster.Start(ctx, m.cluster.Nodes...))
+	t.Cleanup(m.cluster.Close)
 	t.Cleanup(func() {
 		for _, n := range m.cluster.Nodes {
 			assert.NotContains(t, n.Output(), password)

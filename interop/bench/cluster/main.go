@@ -99,15 +99,11 @@ func compareWithKafka(ctx context.Context, env driver.Env) error {
 }
 
 func tidemark(ctx context.Context, env driver.Env) (result, error) {
-	c, err := cluster.New(ctx, cluster.Options{Install: env.Install, Binary: env.Binary, Dir: env.Dir, Embedded: true})
+	c, err := cluster.Start(ctx, cluster.Options{Install: env.Install, Binary: env.Binary, Dir: env.Dir, Embedded: true})
 	if err != nil {
-		c.Close() // what did start
 		return result{}, err
 	}
 	defer c.Close()
-	if err := c.Start(ctx, c.Nodes...); err != nil {
-		return result{}, err
-	}
 	s := system{c.Nodes[0].Server, c.Nodes[1].Server, c.Nodes[2].Server}
 	return s.measure(ctx, "tidemark", 0, map[string]*string{"tidemark.flush": new("os")}, nil)
 }

@@ -128,14 +128,7 @@ func (b *bench) startCluster(ctx context.Context, s *distantstore.Store, args ..
 	if err != nil {
 		return nil, err
 	}
-	c, err := cluster.New(ctx, cluster.Options{Install: b.env.Install, Binary: b.env.Binary, Dir: dir, Args: append([]string{"--store", s.StoreURL()}, args...)})
-	if err == nil {
-		err = c.Start(ctx, c.Nodes...)
-	}
-	if err != nil {
-		c.Close() // what it had started
-	}
-	return c, err
+	return cluster.Start(ctx, cluster.Options{Install: b.env.Install, Binary: b.env.Binary, Dir: dir, Args: append([]string{"--store", s.StoreURL()}, args...)})
 }
 
 // createTopic returns once the object topic has taken a record, which has no value.

@@ -38,18 +38,14 @@ func run(storage string) error {
 		return err
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
-	c, err := cluster.New(ctx, cluster.Options{
+	c, err := cluster.Start(ctx, cluster.Options{
 		Install: in, Binary: filepath.Join(in.Root(), "bin", "tidemark"), Dir: dir, Store: true, Racks: true, Embedded: true,
 		Args: []string{"--topic-default", "tidemark.storage=" + storage, fmt.Sprint("--diskless=", storage == "object")},
 	})
 	if err != nil {
-		c.Close() // what did start
 		return err
 	}
 	defer c.Close()
-	if err := c.Start(ctx, c.Nodes...); err != nil {
-		return err
-	}
 	for _, n := range c.Nodes {
 		fmt.Printf("node %d  pid %d  kafka %s  flight %s  http://%s\n", n.ID, n.PID(), n.Addr(), n.FlightAddr(), n.HTTPAddr())
 	}
