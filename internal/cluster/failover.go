@@ -142,12 +142,8 @@ func (m *Member) failOver(ctx context.Context, b meta.Broker, process meta.Live)
 	if voters, embedded := m.o.Voters.(leaderReplacer); embedded {
 		voters.ReplaceLeader(ctx, b.ID)
 	}
-	for try := 0; ; try++ {
-		err := m.revoke(ctx, b, process)
-		if err == nil || backoff.Sleep(ctx, reconnectPolicy.Delay(try)) != nil {
-			return err
-		}
-	}
+	anyError := func(error) bool { return true }
+	return reconnectPolicy.Retry(ctx, anyError, func() error { return m.revoke(ctx, b, process) })
 }
 
 func (m *Member) revoke(ctx context.Context, b meta.Broker, process meta.Live) error {
