@@ -16,6 +16,7 @@ import (
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/objstore/faultstore"
 	"github.com/tidemark-io/tidemark/tablet"
+	"github.com/tidemark-io/tidemark/tablet/internal/driver"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -104,6 +105,9 @@ func TestMetadataOutlivesItsSnapshotsInMemory(t *testing.T) {
 }
 
 func TestAnOpenThatCannotSucceedFailsAtOnce(t *testing.T) {
+	standIn := driver.OpenEtcd // of the test of orders
+	driver.OpenEtcd = nil
+	defer func() { driver.OpenEtcd = standIn }()
 	file := filepath.Join(t.TempDir(), "file")
 	require.NoError(t, os.WriteFile(file, nil, 0o600))
 	for want, open := range map[string]struct {
