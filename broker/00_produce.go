@@ -82,19 +82,29 @@ func (c *call) produce() (answer, error) {
 	p := &producing{
 		call:     c,
 		req:      req,
-		topics:   c.server.backend.Topics(),
 		deadline: c.arrived.Add(timeout),
-		unlawful: c.transactionDenied(req),
 	}
-	a, failed := p.appendAll()
+	if err := p.loadStaged(); err != nil {
+		return nil, err
+	}
+	p.topics = c.server.backend.Topics()
+	p.unlawful = c.transactionDenied(req)
+	a := p.prepare()
+	if err := p.route(); err != nil {
+		return nil, err
+	}
+	failed := p.appendAll(a)
 	p.reportTraffic()
+	blocked := req.Acks != 0 && p.pace(a)
+	if err := p.sendForwarded(a, blocked); err != nil {
+		return nil, err
+	}
 	if req.Acks == 0 {
 		if failed != nil {
 			return nil, &hangUp{ClosedFailedProduce, failed}
 		}
 		return nil, nil
 	}
-	p.pace(a)
 	return a, nil
 }
 
@@ -107,6 +117,10 @@ type producing struct {
 	unlawful bool      // a transactional batch has no transactional id that the client may use
 	found    []foundTopic
 	verified map[*kmsg.ProduceRequestTopicPartition]verification // of transactional batches
+
+	forwarded map[*kmsg.ProduceRequestTopicPartition]int32 // the batches that go to other nodes
+	// Of a request that another node has forwarded.
+	isFromProxy, isBlockedAtProxy bool
 }
 
 // foundTopic is what the metadata says of a topic of the request.
@@ -117,8 +131,7 @@ type foundTopic struct {
 
 // appendAll appends every batch: those of a partition in the order of the request, those of different partitions side by
 // side if there are many. The error is one of a partition that failed.
-func (p *producing) appendAll() (*produceAnswer, error) {
-	a := p.prepare()
+func (p *producing) appendAll(a *produceAnswer) error {
 	p.verifyTransaction()
 	all := make([]appender, appenders(len(a.partitions)))
 	for i := range all {
@@ -126,7 +139,7 @@ func (p *producing) appendAll() (*produceAnswer, error) {
 	}
 	if len(all) == 1 {
 		all[0].run(a)
-		return a, all[0].failed
+		return all[0].failed
 	}
 	var running sync.WaitGroup
 	for i := range all {
@@ -142,7 +155,7 @@ func (p *producing) appendAll() (*produceAnswer, error) {
 			failed = all[i].failed
 		}
 	}
-	return a, failed
+	return failed
 }
 
 // prepare looks the topics up and makes the answer, without what the appends will say.
@@ -221,7 +234,8 @@ func (p *appender) run(a *produceAnswer) {
 		rt := &p.req.Topics[i]
 		for j := range rt.Partitions {
 			rp := &rt.Partitions[j]
-			if p.of == 1 || home(rt, rp, p.of) == p.this {
+			_, isForwarded := p.forwarded[rp]
+			if !isForwarded && (p.of == 1 || home(rt, rp, p.of) == p.this) {
 				p.appendInOrder(a, n, p.found[i], rt, rp)
 			}
 			n++

@@ -89,6 +89,9 @@ func (c *call) fetch(req *kmsg.FetchRequest) (answer, error) {
 	if c.server.options.Cluster != nil {
 		f.replica, f.rack = req.ReplicaState.ID >= 0, strings.Clone(req.Rack)
 	}
+	if !f.follower {
+		f.zoned = c.zoned()
+	}
 	f.prepare(c.server, f.items)
 	if f.replica {
 		f.acknowledge(req.ReplicaState.ID, uint64(req.ReplicaState.Epoch))
@@ -107,6 +110,7 @@ func (f *fetchAnswer) prepare(s *Server, items []fetchItem) {
 	f.resolve(s, items)
 	f.authorize(items)
 	f.routeReplicas(s, items)
+	f.serveAsProxy(s, items)
 }
 
 // resolve finds the logs. Names that alias the request are replaced by copies.
@@ -219,6 +223,7 @@ type fetchAnswer struct {
 	replica        bool   // it is from another node of the cluster, and reads up to the log end
 	rack           string // of a consumer in a cluster
 	redirects      *redirects
+	zoned          zonedClient
 	traffic        Traffic
 	overQuota      bool // no records are returned
 	throttleMillis int32

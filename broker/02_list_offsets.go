@@ -73,6 +73,7 @@ func (c *call) listOffsets(req *kmsg.ListOffsetsRequest) (answer, error) {
 	}
 	ctx, cancel := context.WithTimeout(c.conn.reading, timeout)
 	defer cancel()
+	c.proxied = c.zoned()
 	var searches timeSearches
 	searches.group.SetLimit(searchesAtOnce)
 	seen := make(map[topicPartition]bool)
@@ -156,6 +157,9 @@ func (c *call) findOffset(ctx context.Context, t *Topic, req kmsg.ListOffsetsReq
 ) (partition.ListedOffset, error) {
 	if !timestampIsKnown(req.Timestamp, c.version) {
 		return partition.ListedOffset{}, errUnsupportedTime
+	}
+	if c.proxied.isProxiedHere(t, req.Partition) {
+		return c.findOffsetAtLeader(ctx, t, req, iso)
 	}
 	log, err := c.server.lead(t, req.Partition)
 	if err != nil {

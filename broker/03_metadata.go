@@ -97,6 +97,7 @@ func (c *call) metadata(req *kmsg.MetadataRequest) (answer, error) {
 		}
 		defer release()
 		c.describeAsked(req, resp)
+		c.nameProxies(resp)
 	}
 	return c.reply(resp), nil
 }

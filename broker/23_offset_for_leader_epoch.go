@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"context"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/internal/security/auth"
@@ -32,6 +34,9 @@ func offsetForLeaderEpochAPI() api {
 
 func (c *call) offsetForLeaderEpoch(req *kmsg.OffsetForLeaderEpochRequest) (answer, error) {
 	topics := c.server.backend.Topics()
+	c.proxied = c.zoned()
+	ctx, cancel := context.WithTimeout(c.conn.reading, remoteLookupTimeout)
+	defer cancel()
 	resp := kmsg.NewPtrOffsetForLeaderEpochResponse()
 	resp.Topics = make([]kmsg.OffsetForLeaderEpochResponseTopic, len(req.Topics))
 	for i, rt := range req.Topics {
@@ -43,7 +48,9 @@ func (c *call) offsetForLeaderEpoch(req *kmsg.OffsetForLeaderEpochRequest) (answ
 			p := &out.Partitions[j]
 			p.Partition, p.LeaderEpoch, p.EndOffset = rp.Partition, -1, -1
 			err := lookup
-			if err == nil {
+			if err == nil && c.proxied.isProxiedHere(t, rp.Partition) {
+				p.LeaderEpoch, p.EndOffset, err = c.endOfEpochAtLeader(ctx, t, rp)
+			} else if err == nil {
 				p.LeaderEpoch, p.EndOffset, err = c.endOfEpoch(t, rp)
 			}
 			p.ErrorCode = codeByTopic(err, false)

@@ -3,6 +3,7 @@ package broker
 import (
 	"encoding/json"
 	"fmt"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -65,6 +66,9 @@ func (c *call) describeCluster(req *kmsg.DescribeClusterRequest) (answer, error)
 		}
 		if tag == jobapi.Tag && c.server.options.Jobs != nil {
 			resp.UnknownTags.Set(tag, c.jobRequest(value))
+		}
+		if tag == directTag && c.allowed(auth.ClusterAction, auth.Cluster()) {
+			c.server.direct.add(string(value), time.Now())
 		}
 		if tag == RelayTag && c.server.options.Relay != nil && c.allowed(auth.ClusterAction, auth.Cluster()) {
 			resp.UnknownTags.Set(tag, c.server.options.Relay.Answer(c.conn.reading, value))

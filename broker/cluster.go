@@ -93,7 +93,7 @@ func clusterConfigOf(name string) (nodeConfig, bool) {
 			return err
 		}}, true
 	}
-	return nodeConfig{}, false
+	return zoneConfigOf(name)
 }
 
 func parseNodeIDs(value string) (ids []int32, err error) {

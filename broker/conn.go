@@ -55,6 +55,8 @@ type conn struct {
 	redirects redirects
 	window    window
 
+	forwarding forwarding // the reader's
+
 	queue   chan *outgoing // closed by the reader
 	written chan struct{}  // has a value after the writer has finished an answer
 	weight  atomic.Int64   // bytes of answers in the queue
@@ -117,6 +119,7 @@ func (c *conn) serve() ConnectionClosed {
 	}
 	c.login.stopTimeout()
 	c.stopReading()
+	c.forwarding.close()
 	close(c.queue)
 	writer.Wait()
 	c.hangUp()

@@ -78,6 +78,9 @@ const (
 	ClosedWriteError    CloseReason = "write error"
 	ClosedShutdown      CloseReason = "shutdown"
 
+	// ClosedLeaderChanged makes a producer send again, in order, what this node has forwarded to a leader.
+	ClosedLeaderChanged CloseReason = "a leader of forwarded batches changed or failed"
+
 	ClosedUnauthenticated CloseReason = "authentication failed"
 )
 

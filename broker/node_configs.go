@@ -118,6 +118,9 @@ func (c *call) tryAlterNode(ctx context.Context, ch *configChange, validateOnly 
 	if _, set := settings[DrainedNodes]; set && (!all || c.server.options.Cluster == nil) {
 		return &codedError{codeInvalidRequest, DrainedNodes + " can be set only in a cluster, as a default of all nodes"}
 	}
+	if err := c.server.checkZoneConfigs(settings, all); err != nil {
+		return err
+	}
 	if maps.Equal(had.Settings, settings) {
 		return nil
 	}

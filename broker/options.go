@@ -55,6 +55,9 @@ type Options struct {
 	// Relay serves consumers the object topics that other nodes lead. If it is nil, only leaders serve them.
 	Relay Relay
 
+	// Forwarder carries batches to other nodes for [ZoneWrites]. It is nil on a node without peers, and needs Relay.
+	Forwarder Forwarder
+
 	// Policy stores users, ACLs and quotas. If it is nil, there are none.
 	Policy Policy
 
@@ -179,6 +182,7 @@ func (o Options) validate() error {
 		text string
 	}{
 		{o.Backend != nil, "Backend is not set"},
+		{o.Forwarder == nil || o.Relay != nil, "Forwarder is set without Relay"},
 		{o.SocketRequestMaxBytes > 0, "SocketRequestMaxBytes is negative"},
 		{o.QueuedMaxRequestBytes >= 2*int64(o.SocketRequestMaxBytes), "QueuedMaxRequestBytes is less than twice SocketRequestMaxBytes"},
 		{o.QueuedMaxRequests >= 16 && o.QueuedMaxRequests <= 64, "QueuedMaxRequests is not in [16, 64]"},

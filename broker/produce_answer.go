@@ -21,6 +21,9 @@ type produceAnswer struct {
 	pipeline    *pipeline
 	details     *details
 	window      *window // may be nil
+
+	forwarded    []*forwardedPart
+	hidesLeaders bool
 }
 
 const (
@@ -52,10 +55,16 @@ func (a *produceAnswer) write(w *answerWriter) error {
 			a.pipeline.answered(a.keys[i], done, a.partitions[i].ErrorCode)
 		}
 	}
+	if err := a.awaitForwarded(w.ctx); err != nil {
+		return err
+	}
 	if a.window != nil {
 		a.window.answered(time.Now())
 	}
 	a.nameNewLeaders(w.server)
+	if a.hidesLeaders {
+		a.hideLeaders()
+	}
 	a.addEndpoints(w.server)
 	a.resp.ThrottleMillis = w.throttle.millis()
 	a.details.answers(&a.resp)

@@ -12,17 +12,21 @@ import (
 const idempotentWindow = 5
 
 // pace expedites the request's appends if it fills the connection's [window]. What the protocol says of the window need not be learned.
-func (p *producing) pace(a *produceAnswer) {
+func (p *producing) pace(a *produceAnswer) (blocked bool) {
 	a.window = &p.conn.window
 	f := a.window.sent(p.arrived)
 	isAtLimit := f.unanswered >= p.server.options.QueuedMaxRequests ||
 		(f.unanswered >= idempotentWindow && slices.ContainsFunc(p.req.Topics, hasProducerID))
-	if isAtLimit || f.isFull || p.req.TransactionID != nil { // a transaction cannot end before its records are acknowledged
-		a.expedite()
-	}
-	if isAtLimit || (f.isFull && f.isSlow) {
+	blocked = isAtLimit || f.isFull || p.req.TransactionID != nil // a transaction cannot end before its records are acknowledged
+	if p.isFromProxy {                                            // which has seen all the producer's requests
+		blocked = p.isBlockedAtProxy
+	} else if isAtLimit || (f.isFull && f.isSlow) {
 		p.reportBlocked(a, f.unanswered)
 	}
+	if blocked {
+		a.expedite()
+	}
+	return blocked
 }
 
 func hasProducerID(t kmsg.ProduceRequestTopic) bool {
@@ -47,8 +51,9 @@ func (p *producing) reportBlocked(a *produceAnswer, unanswered int) {
 	e := ProducerBlocked{Remote: p.conn.info.Remote, ClientID: p.clientID, Requests: unanswered}
 	n := 0
 	for i, t := range p.req.Topics {
-		for _, sent := range t.Partitions {
-			waitsForStore := a.appends[n] != nil && !p.found[i].topic.Config.Storage.OnDisk()
+		for j, sent := range t.Partitions {
+			_, isForwarded := p.forwarded[&t.Partitions[j]]
+			waitsForStore := isForwarded || (a.appends[n] != nil && !p.found[i].topic.Config.Storage.OnDisk())
 			if waitsForStore && len(sent.Records) > e.LargestBatch {
 				e.Topic = p.found[i].topic.Name
 				e.LargestBatch = len(sent.Records)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
@@ -32,6 +33,9 @@ type Server struct {
 	control  budgets        // of all others
 	login    budgets        // of clients that have not authenticated
 	answers  *budget.Budget // bytes of answers under construction that may be much larger than their requests
+
+	zones  atomic.Pointer[zoneSettings]
+	direct directClients
 
 	produceRequests sync.Pool // of *kmsg.ProduceRequest
 

@@ -53,7 +53,9 @@ func (p *producing) reportTraffic() {
 		}
 		var bytes int64
 		for _, sent := range p.req.Topics[i].Partitions {
-			bytes += int64(len(sent.Records))
+			if !p.isFromProxy || tagged(&sent.UnknownTags, StagedTag) == nil {
+				bytes += int64(len(sent.Records))
+			}
 		}
 		traffic.report(p.server, found.topic.Name, bytes)
 	}

@@ -96,6 +96,7 @@ func (n *Node) openBroker(ctx context.Context) error {
 		SlowProducers:               n.smallBatches.Topic,
 		SlowConsumers:               n.smallBatches.Group,
 		ZoneTraffic:                 zoneTraffic,
+		Forwarder:                   n.openForwarder(),
 		Relay:                       n.relay,
 		Quotas:                      n.security.Quotas(),
 		Events:                      n.kafka.warnOfLoopback(n.env.Traces.Broker(events), n.log),

@@ -8,6 +8,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/mirror/mirrorstate"
 	"github.com/tidemark-io/tidemark/internal/topic/objecttopic"
 	"github.com/tidemark-io/tidemark/internal/topic/relay"
+	"github.com/tidemark-io/tidemark/internal/topic/staging"
 	"github.com/tidemark-io/tidemark/meta"
 )
 
@@ -27,6 +28,21 @@ func (n *Node) openObjectTopics(context.Context) error {
 	n.memory.Pool().Count(n.relay.Bytes)
 	n.undo("the relay of object topics", n.relay.Close)
 	return nil
+}
+
+// openForwarder returns nil on a node without peers.
+func (n *Node) openForwarder() broker.Forwarder {
+	if n.cluster == nil {
+		return nil
+	}
+	f := staging.New(staging.Options{
+		Node: n.config.NodeID, Rack: n.config.Rack, Cluster: n.clusterID, Log: n.log, View: n.meta.View,
+		IsOn: func() bool { return n.catalog.NodeConfigs().All.Settings[broker.ZoneWrites] != "" },
+		Peer: n.peers.At, Dial: n.peers.DialKafka, Store: n.streams.RetryingBucket, MemoryBytes: n.memory.Bytes(memplan.ZoneWrites),
+	})
+	n.memory.Pool().Count(f.Bytes)
+	n.undo("the forwarding of batches", f.Close)
+	return f
 }
 
 func (n *Node) prepareObjectTopics(ctx context.Context) error {

@@ -281,6 +281,8 @@ shards:
           - interop/cluster/franzgo_test.go
           - interop/cluster/zones_test.go
           - interop/cluster/move_test.go
+      - tests: [interop/cluster/zonebytes_test.go, interop/cluster/zonefaults_test.go]
+        flags: -parallel 1
       - tests: [interop/cluster/diskless_test.go]
         flags: -count $RUNS
         env: RUNS=1

@@ -11,7 +11,8 @@ import (
 type Proxy struct {
 	listener net.Listener
 	changed  *sync.Cond
-	cut      []byte // nil: nothing is cut
+	cut      []byte           // nil: nothing is cut
+	carried  map[string]int64 // bytes in both directions, by the first bytes of their connections
 }
 
 func newProxy() (*Proxy, error) {
@@ -20,7 +21,7 @@ func newProxy() (*Proxy, error) {
 }
 
 func proxyOn(l net.Listener) *Proxy {
-	return &Proxy{listener: l, changed: sync.NewCond(new(sync.Mutex))}
+	return &Proxy{listener: l, changed: sync.NewCond(new(sync.Mutex)), carried: map[string]int64{}}
 }
 
 func (p *Proxy) addr() string { return p.listener.Addr().String() }
@@ -30,6 +31,18 @@ func (p *Proxy) Cut(text string) { p.set(append([]byte{}, text...)) }
 
 // Heal lets stalled connections continue, with the data that was held.
 func (p *Proxy) Heal() { p.set(nil) }
+
+// Bytes returns what the connections whose first bytes match have carried, in both directions.
+func (p *Proxy) Bytes(match func(first string) bool) (sum int64) {
+	p.changed.L.Lock()
+	defer p.changed.L.Unlock()
+	for first, n := range p.carried {
+		if match(first) {
+			sum += n
+		}
+	}
+	return sum
+}
 
 func (p *Proxy) set(cut []byte) {
 	p.changed.L.Lock()
@@ -76,6 +89,7 @@ func (p *Proxy) copy(to net.Conn, from io.Reader, first []byte) {
 		for p.cut != nil && bytes.Contains(first, p.cut) {
 			p.changed.Wait()
 		}
+		p.carried[string(first)] += int64(n)
 		p.changed.L.Unlock()
 		if _, err := to.Write(buf[:n]); err != nil || readErr != nil {
 			return

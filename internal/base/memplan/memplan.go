@@ -67,6 +67,7 @@ var (
 	Requests      = Share{divisor: 4, most: gib}                              // Kafka requests (queued.max.request.bytes)
 	Unsynced      = Share{divisor: 8, most: 256 * mib, unlimited: 256 * mib}  // records waiting for an fsync
 	ZoneReads     = Share{divisor: 32, most: 256 * mib, unlimited: 256 * mib} // records of object topics that other zones lead
+	ZoneWrites    = Share{divisor: 16, most: 512 * mib, unlimited: 512 * mib} // batches on their way from or to other zones
 	LakeRounds    = Share{divisor: 8, unlimited: 512 * mib}                   // rounds of lakes
 	LakeReads     = Share{divisor: 4, unlimited: gib}                         // reads of rows that have left the log for the lake
 	LakeFiles     = Share{divisor: 8, unlimited: 512 * mib}                   // lists of lakes' files, 0.6 KiB each; those in use may exceed it

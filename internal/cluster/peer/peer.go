@@ -144,6 +144,15 @@ func (c *Client) DialWhileAlive(ctx context.Context, node int32, addr string) (n
 	return watchedConn{Conn: nc, alive: alive, end: end}, nil
 }
 
+// DialKafka is [Client.DialWhileAlive] for the Kafka listener of a live node, for a caller that has several requests in flight.
+func (c *Client) DialKafka(ctx context.Context, node int32) (net.Conn, error) {
+	b, ok := c.view().Broker(node)
+	if !ok || !b.Alive() {
+		return nil, fmt.Errorf("node %d: %w", node, ErrUnavailable)
+	}
+	return c.DialWhileAlive(ctx, node, b.Kafka[0])
+}
+
 // watchedConn stops watching its node when it is closed.
 type watchedConn struct {
 	net.Conn

@@ -18,7 +18,8 @@ import (
 // TxnOptions describe a transactional load.
 type TxnOptions struct {
 	Addrs      []string
-	Topic      string // must exist, and have no other writers
+	Client     []kgo.Opt // further options of every client
+	Topic      string    // must exist, and have no other writers
 	Partitions int32
 	Writers    int // odd ones use transaction version 1, even ones version 2
 	// Compacted, if set, is a compacted topic with as many partitions. Each transaction updates or deletes one key in all of them.
@@ -107,6 +108,7 @@ func (t *Transactions) name(writer int) string {
 }
 
 func (t *Transactions) client(opts ...kgo.Opt) (*kgo.Client, error) {
+	opts = append(opts, t.options.Client...)
 	return kgo.NewClient(append(opts, kgo.SeedBrokers(t.options.Addrs...), kgo.MetadataMinAge(txnPoll),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 2 * txnPoll }))...)
 }

@@ -1,0 +1,305 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/internal/security/auth"
+)
+
+// A proxy (zone_leaders.go) checks a producer's rights and quotas, and forwards its batches. It orders nothing and acknowledges
+// nothing: each answer is the leader's. Two rules make it as safe as a connection from the client to the leader:
+//
+//   - Each connection of a client has its own [Upstream] to each leader, which keeps the order and never sends anything twice.
+//     When that fails, the client's connection is closed.
+//   - The client's connection is also closed before it would pass a partition's batches to a second node. Otherwise a batch that the
+//     former leader refuses could be overtaken by the next one, at a new leader that does not know the producer and so accepts it.
+
+// Forwarder carries the requests of a proxy to leaders. All methods are safe for concurrent use.
+type Forwarder interface {
+	// IsReady reports whether every node of the cluster can take part.
+	IsReady() bool
+	// Others returns the other live nodes, and Peer a way to send single requests to one.
+	Others() []int32
+	Peer(node int32) kmsg.Requestor
+	// Connect returns a new upstream without waiting. The caller closes it.
+	Connect(leader int32) Upstream
+	// Load returns a copy of the staged batch at a place that an upstream has put into [StagedTag].
+	Load(ctx context.Context, place []byte) ([]byte, error)
+}
+
+// Upstream is an ordered connection to a leader, for one goroutine. After its first failure it sends nothing more.
+type Upstream interface {
+	// Send queues a request, whose batches it copies and which it owns. It may wait for memory. The channel yields the leader's
+	// response, or nil if the outcome is unknown. A request that is still queued when ctx ends, or at its deadline, fails the upstream.
+	Send(ctx context.Context, f Forward) (<-chan *kmsg.ProduceResponse, error)
+	// IsIdle reports whether all requests were answered so long ago that the leader may have closed the connection.
+	IsIdle() bool
+	// Close ends the upstream after the queued requests. It does not wait.
+	Close()
+}
+
+// Forward is a request for an [Upstream].
+type Forward struct {
+	Request  *kmsg.ProduceRequest
+	Deadline time.Time
+	// Blocked says that the producer can send no more until it has the answer.
+	Blocked bool
+	// Unanswered says that the producer wants no answer. The request then outlives ctx, and a refusal fails the upstream.
+	Unanswered bool
+}
+
+const (
+	// StagedTag is the tagged field of a partition in Produce that has the place of its batch in the object store. It needs ClusterAction.
+	StagedTag = 0x544d62
+	// forwardedTag marks a Produce request of a proxy. Its value is 1 if the producer is blocked, and otherwise 0.
+	forwardedTag = 0x544d63
+	// firstTaggedProduce is the first version with tagged fields.
+	firstTaggedProduce = 9
+)
+
+var (
+	errLeaderMoved = errors.New("a partition that was written through this node has another leader")
+	errNoAnswer    = errors.New("the leader has not answered a forwarded request")
+)
+
+// forwarding is what a connection's reader keeps as a proxy.
+type forwarding struct {
+	upstreams map[int32]Upstream
+	leaders   map[PartitionID]int32 // the node that got the connection's batches, which may be this one
+}
+
+func (f *forwarding) upstream(forwarder Forwarder, leader int32) Upstream {
+	u := f.upstreams[leader]
+	if u != nil && !u.IsIdle() {
+		return u
+	}
+	if u != nil {
+		u.Close()
+	}
+	if f.upstreams == nil {
+		f.upstreams = map[int32]Upstream{}
+	}
+	f.upstreams[leader] = forwarder.Connect(leader)
+	return f.upstreams[leader]
+}
+
+func (f *forwarding) close() {
+	for _, u := range f.upstreams {
+		u.Close()
+	}
+}
+
+// route decides which batches of the request are forwarded, before any is appended.
+func (p *producing) route() error {
+	p.proxied = p.zoned()
+	state, self := &p.conn.forwarding, p.server.backend.NodeID()
+	isValid := !p.unlawful && p.req.Acks >= -1 && p.req.Acks <= 1
+	if !isValid || (p.proxied.zone == "" && state.leaders == nil) {
+		return nil
+	}
+	if state.leaders == nil {
+		state.leaders = map[PartitionID]int32{}
+	}
+	for i, found := range p.found {
+		if found.unknown != nil || found.topic.Config.Storage.OnDisk() {
+			continue
+		}
+		for j := range p.req.Topics[i].Partitions {
+			rp := &p.req.Topics[i].Partitions[j]
+			if checkPartition(found.topic, rp.Partition, nil) != nil {
+				continue
+			}
+			id, leader := PartitionID{found.topic.ID, rp.Partition}, found.topic.Partitions[rp.Partition].Leader
+			isForwarded := p.proxied.isProxiedHere(found.topic, rp.Partition) && checkRecords(rp.Records, p.version) == nil
+			if leader != self && !isForwarded {
+				continue // it is refused here
+			}
+			if former, known := state.leaders[id]; known && former != leader {
+				return &hangUp{ClosedLeaderChanged, errLeaderMoved}
+			}
+			state.leaders[id] = leader
+			if isForwarded {
+				p.forward(rp, leader)
+			}
+		}
+	}
+	return nil
+}
+
+func (p *producing) forward(rp *kmsg.ProduceRequestTopicPartition, leader int32) {
+	if p.forwarded == nil {
+		p.forwarded = map[*kmsg.ProduceRequestTopicPartition]int32{}
+	}
+	p.forwarded[rp] = leader
+}
+
+// forwardedPart is the batches of a request that went to one leader.
+type forwardedPart struct {
+	request  *kmsg.ProduceRequest
+	places   []int // in [produceAnswer.partitions], in the order of the request
+	response <-chan *kmsg.ProduceResponse
+}
+
+// sendForwarded hands the batches that [producing.route] chose to the upstreams.
+func (p *producing) sendForwarded(a *produceAnswer, blocked bool) error {
+	a.hidesLeaders = len(p.proxied.near) > 0
+	if p.forwarded == nil {
+		return nil
+	}
+	for leader, part := range p.divide(a, blocked) {
+		var err error
+		part.response, err = p.conn.forwarding.upstream(p.server.options.Forwarder, leader).Send(p.conn.ctx, Forward{
+			Request: part.request, Deadline: p.deadline, Blocked: blocked, Unanswered: p.req.Acks == 0,
+		})
+		if err != nil {
+			return &hangUp{ClosedLeaderChanged, fmt.Errorf("forwarding to node %d: %w", leader, err)}
+		}
+		part.request = nil
+		a.forwarded = append(a.forwarded, part)
+	}
+	return nil
+}
+
+// divide makes a request for each leader. The connection's [pipeline] refuses a batch whose predecessor was refused here.
+func (p *producing) divide(a *produceAnswer, blocked bool) map[int32]*forwardedPart {
+	parts := map[int32]*forwardedPart{}
+	n := -1
+	for i := range p.req.Topics {
+		rt := &p.req.Topics[i]
+		for j := range rt.Partitions {
+			n++
+			rp := &rt.Partitions[j]
+			leader, isForwarded := p.forwarded[rp]
+			if !isForwarded || !p.admitForwarded(a, n, rt, rp) {
+				continue
+			}
+			if parts[leader] == nil {
+				parts[leader] = &forwardedPart{request: p.requestForLeader(blocked)}
+			}
+			part, t := parts[leader], p.found[i].topic
+			part.places = append(part.places, n)
+			if topics := part.request.Topics; len(topics) == 0 || topics[len(topics)-1].TopicID != t.ID {
+				part.request.Topics = append(topics, kmsg.ProduceRequestTopic{Topic: t.Name, TopicID: t.ID})
+			}
+			last := &part.request.Topics[len(part.request.Topics)-1]
+			last.Partitions = append(last.Partitions, kmsg.ProduceRequestTopicPartition{Partition: rp.Partition, Records: rp.Records})
+		}
+	}
+	return parts
+}
+
+// admitForwarded reports whether the nth batch of the request may go on, and otherwise answers it.
+func (p *producing) admitForwarded(a *produceAnswer, n int, rt *kmsg.ProduceRequestTopic, rp *kmsg.ProduceRequestTopicPartition) bool {
+	out := &a.partitions[n]
+	*out = kmsg.NewProduceResponseTopicPartition()
+	out.Partition = rp.Partition
+	h, err := batch.ParseHeader(rp.Records)
+	if err != nil || !h.HasProducer() || p.req.Acks == 0 {
+		return true
+	}
+	key := newPipelineKey(rt, rp.Partition, &h)
+	if err = a.pipeline.check(key, &h, p.version); err != nil {
+		failAfterAppend(out, err, p.version)
+	}
+	a.pipeline.record(key, &h, nil, out.ErrorCode)
+	return err == nil
+}
+
+// requestForLeader keeps the client's version where it can, since that says how transactions work.
+func (p *producing) requestForLeader(blocked bool) *kmsg.ProduceRequest {
+	req := kmsg.NewPtrProduceRequest()
+	req.Version, req.Acks = max(p.version, firstTaggedProduce), -1
+	if p.req.TransactionID != nil {
+		req.TransactionID = new(strings.Clone(*p.req.TransactionID)) // the original aliases the frame
+	}
+	flag := byte(0)
+	if blocked {
+		flag = 1
+	}
+	req.UnknownTags.Set(forwardedTag, []byte{flag})
+	return req
+}
+
+// awaitForwarded fills in the leaders' answers. An error closes the connection, after which the client retries in order.
+func (a *produceAnswer) awaitForwarded(ctx context.Context) error {
+	for _, part := range a.forwarded {
+		var resp *kmsg.ProduceResponse
+		select {
+		case resp = <-part.response:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+		var answers []kmsg.ProduceResponseTopicPartition
+		if resp != nil {
+			for _, t := range resp.Topics {
+				answers = append(answers, t.Partitions...)
+			}
+		}
+		if len(answers) != len(part.places) {
+			return &hangUp{ClosedLeaderChanged, errNoAnswer}
+		}
+		for i, n := range part.places {
+			a.partitions[n] = answers[i]
+			a.partitions[n].ErrorCode = retriable(answers[i].ErrorCode, a.resp.Version <= 3)
+		}
+	}
+	return nil
+}
+
+// hideLeaders removes the hints that would send a producer past its proxies. It asks Metadata instead.
+func (a *produceAnswer) hideLeaders() {
+	for i := range a.partitions {
+		a.partitions[i].CurrentLeader.LeaderID, a.partitions[i].CurrentLeader.LeaderEpoch = -1, -1
+	}
+}
+
+// tagged returns the value of a tagged field, or nil.
+func tagged(tags *kmsg.Tags, wanted uint32) (found []byte) {
+	tags.Each(func(tag uint32, value []byte) {
+		if tag == wanted {
+			found = value
+		}
+	})
+	return found
+}
+
+// loadStaged is the leader's side: it gives the request of a proxy its batches from the store. From there on it is an ordinary one.
+// A failure closes the connection, so that no later batch overtakes these.
+func (p *producing) loadStaged() error {
+	flag := tagged(&p.req.UnknownTags, forwardedTag)
+	if len(flag) != 1 {
+		return nil
+	}
+	if p.server.options.Forwarder == nil || !p.allowed(auth.ClusterAction, auth.Cluster()) {
+		return errors.New("only a node of the cluster may forward a request")
+	}
+	p.isFromProxy, p.isBlockedAtProxy = true, flag[0] == 1
+	ctx, cancel := context.WithDeadline(p.conn.reading, p.deadline)
+	defer cancel()
+	left := int(p.server.options.SocketRequestMaxBytes)
+	for i := range p.req.Topics {
+		for j := range p.req.Topics[i].Partitions {
+			rp := &p.req.Topics[i].Partitions[j]
+			place := tagged(&rp.UnknownTags, StagedTag)
+			if place == nil {
+				continue
+			}
+			var err error
+			if rp.Records, err = p.server.options.Forwarder.Load(ctx, place); err != nil {
+				return &hangUp{ClosedFailedProduce, fmt.Errorf("reading a staged batch: %w", err)}
+			}
+			left -= len(rp.Records)
+			if left < 0 {
+				return errors.New("the staged batches of a request are larger than socket.request.max.bytes")
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,193 @@
+package node_test
+
+import (
+	"fmt"
+	"path"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/internal/testing/ledger"
+	"github.com/tidemark-io/tidemark/internal/testing/simulation"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
+	"github.com/tidemark-io/tidemark/internal/topic/staging"
+	"github.com/tidemark-io/tidemark/node"
+	"github.com/tidemark-io/tidemark/node/nodetest"
+	"github.com/tidemark-io/tidemark/vfs"
+)
+
+func (u *topicUser) setForCluster(name, value string) error {
+	results, err := u.admin.AlterBrokerConfigs(u.ctx, []kadm.AlterConfig{{Name: name, Value: &value}})
+	require.NoError(u.t, err)
+	return results[0].Err
+}
+
+func startZonesWithWrites(t *testing.T, partitions int32) *zones {
+	z := startZones(t, node.Config{})
+	require.NoError(t, z.u.create("t", partitions, objectStorage))
+	require.NoError(t, z.u.setForCluster(broker.ZoneWrites, "t, other"))
+	<-time.After(time.Second)
+	return z
+}
+
+// proxied returns a client that names its zone only in its id.
+func (z *zones) proxied(zone int32, options ...kgo.Opt) *topicUser {
+	return z.userIn(zone, append(options, kgo.Rack(""), kgo.ClientID(fmt.Sprint("app,rack=zone-", zone)))...)
+}
+
+func (z *zones) stagedDir() string {
+	cluster, err := z.u.admin.BrokerMetadata(z.u.ctx)
+	require.NoError(z.t, err)
+	return path.Join(storeName, staging.Prefix, cluster.Cluster)
+}
+
+func (z *zones) staged() (names []string) {
+	entries, _ := z.disk.List(z.stagedDir())
+	for _, e := range entries {
+		if e.Name()[0] != '.' {
+			names = append(names, e.Name())
+		}
+	}
+	return names
+}
+
+// leaders returns the nodes that a client is told lead the partitions of t.
+func (u *topicUser) leaders() map[int32]bool {
+	req := kmsg.NewPtrMetadataRequest()
+	req.Topics = []kmsg.MetadataRequestTopic{{Topic: new("t")}}
+	resp, err := req.RequestWith(u.ctx, u.client)
+	require.NoError(u.t, err)
+	leaders := map[int32]bool{}
+	for _, p := range resp.Topics[0].Partitions {
+		leaders[p.Leader] = true
+	}
+	return leaders
+}
+
+func TestAProducersRecordsReachTheirLeadersThroughTheStore(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		const partitions, rounds = 15, 40
+		z := startZonesWithWrites(t, partitions)
+		u := z.proxied(1, kgo.ProducerLinger(200*time.Millisecond))
+		require.Equal(t, map[int32]bool{1: true}, u.leaders())
+		require.Len(t, z.u.leaders(), 3, "a client without a zone")
+		require.NoError(t, z.u.create("other", partitions, objectStorage))
+		z.writeSteadily(u, "other", partitions, 5) // the first bytes cross, until the node has seen their rate
+		z.crossed.Store(0)
+		z.writeSteadily(u, "t", partitions, rounds)
+		t.Logf("%d of %d bytes crossed", z.crossed.Load(), partitions*rounds*20_000)
+		require.Less(t, z.crossed.Load(), int64(partitions*rounds*20_000/100))
+
+		z.crossed.Store(0)
+		z.expectSteady(z.proxied(1, kgo.ConsumeTopics("t")), partitions, rounds)
+		require.Less(t, z.crossed.Load(), int64(partitions*rounds*20_000/100), "the same client id also reads in its zone")
+		require.Len(t, u.leaders(), 1)
+
+		<-time.After(6 * time.Second)
+		require.Empty(t, z.staged())
+		require.NoError(t, vfs.WriteFileAtomic(z.disk, z.stagedDir()+"/0000000000000001-1", []byte("left by a crash")))
+		require.Len(t, z.staged(), 1)
+		<-time.After(21 * time.Minute)
+		require.Empty(t, z.staged())
+	})
+}
+
+func TestSmallWritesThroughAProxyAreNotStagedAndKeepTheirOrder(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		z := startZonesWithWrites(t, 3)
+		var want []string
+		for i, options := range [][]kgo.Opt{
+			{}, {kgo.TransactionalID("a")}, {kgo.DisableIdempotentWrite(), kgo.RequiredAcks(kgo.NoAck())},
+		} {
+			u := z.proxied(2, options...)
+			if i == 1 {
+				require.NoError(t, u.client.BeginTransaction())
+			}
+			values := []string{fmt.Sprint(i, "a"), fmt.Sprint(i, "b")}
+			for p := range int32(3) {
+				u.produce("t", p, values...)
+			}
+			if i == 1 {
+				require.NoError(t, u.client.EndTransaction(u.ctx, kgo.TryCommit))
+			}
+			want = append(want, values...)
+			require.Empty(t, z.staged())
+		}
+		for p := range int32(3) {
+			from := map[string]map[int32]kgo.Offset{"t": {p: kgo.NewOffset().AtStart()}}
+			require.Equal(t, want, z.userIn(3, kgo.ConsumePartitions(from), kgo.FetchIsolationLevel(kgo.ReadCommitted())).poll(len(want)))
+		}
+	})
+}
+
+func TestAClientThatNeedsTheRealLeadersIsToldThem(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		z := startZonesWithWrites(t, 3)
+		u := z.proxied(1)
+		var below kadm.Offsets
+		for p := range int32(3) {
+			u.produce("t", p, "a", "b")
+			below.AddOffset("t", p, 1, -1)
+		}
+		deleted, err := u.admin.DeleteRecords(u.ctx, below)
+		require.NoError(t, err)
+		require.NoError(t, deleted.Error())
+		require.Len(t, u.leaders(), 3)
+		<-time.After(11 * time.Minute)
+		require.Len(t, u.leaders(), 1)
+
+		zero := kgo.NewOffset().At(0)
+		outOfRange := z.proxied(1, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{"t": {0: zero, 1: zero, 2: zero}}))
+		require.Equal(t, []string{"b", "b", "b"}, outOfRange.poll(3))
+	})
+}
+
+func TestAnAddressGivesAClientItsZone(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		z := startZonesWithWrites(t, 3)
+		require.ErrorIs(t, z.u.setForCluster(broker.ZoneNetworks, "127.0.0.1=zone-2"), kerr.InvalidRequest)
+		require.NoError(t, z.u.setForCluster(broker.ZoneNetworks, "10.0.0.0/8=zone-1,127.0.0.0/8=zone-2"))
+		<-time.After(time.Second)
+		require.Equal(t, map[int32]bool{2: true}, z.u.leaders())
+		require.Equal(t, map[int32]bool{3: true}, z.proxied(3).leaders(), "the client id comes first")
+		require.Len(t, z.userIn(1, kgo.ClientID("adminclient-1")).leaders(), 3)
+		require.NoError(t, z.u.setForCluster(broker.ZoneWrites, "other"))
+		<-time.After(time.Second)
+		require.Len(t, z.u.leaders(), 3)
+	})
+}
+
+func TestWritesThroughAProxySurviveTheLossOfTheLeaderAndOfTheProxy(t *testing.T) {
+	sweep.OnlyWhole(t)
+	machines, u := startOnOneStore(t, 3)
+	_, err := u.admin.CreateTopic(u.ctx, 3, 3, map[string]*string{"tidemark.storage": new("object")}, "t")
+	require.NoError(t, err)
+	require.NoError(t, u.setForCluster(broker.ZoneWrites, "*"))
+	client := []kgo.Opt{kgo.SeedBrokers(machines[2].Addr()), kgo.ClientID("app,rack=zone-2")}
+	l := ledger.New("t")
+	load, err := ledger.StartLoad(l, ledger.LoadOptions{Client: client, Readers: 1, Buffered: 16, Writers: []ledger.Writer{
+		{Idempotent: true, Keyed: true}, {LeaderAck: true}, {Idempotent: true, MinBytes: 50_000, MaxBytes: 100_000},
+	}})
+	require.NoError(t, err)
+	defer load.Close()
+	for _, step := range []func(){
+		func() {},
+		func() { machines[0].CutPower(nodetest.Cut{}) },
+		func() { machines[0].Start() },
+		func() { machines[1].CutPower(nodetest.Cut{}) },
+		func() { machines[1].Start() },
+	} {
+		step()
+		require.NoError(t, l.WaitAcks(u.ctx, l.Acks()+300))
+	}
+	require.NoError(t, load.Stop(u.ctx))
+	report, err := l.Verify(u.ctx, client...)
+	require.NoError(t, err)
+	require.NoError(t, report.Err())
+}
