@@ -51,8 +51,8 @@ func openRelayed(s *Server, topics Topics, items []*fetchItem) {
 	}
 }
 
-// maxRedirects is how often a connection is sent away from one offset.
-const maxRedirects = 2
+// maxRedirects is how often a connection is sent away from one offset. A consumer also comes back after each rebalance.
+const maxRedirects = 5
 
 // redirects remembers where a connection's consumer was when the leader last sent it to a relay. A consumer that keeps coming back
 // without progress cannot use the relay, and gets the records at that offset from the leader. The zero value is ready.

@@ -273,10 +273,10 @@ func TestTheLeaderKeepsTheConsumersThatNoRelayCanServe(t *testing.T) {
 		require.ElementsMatch(t, []int32{1, 2, 3}, topic.Partitions[0].Replicas)
 		z.u.produce("t", 0, "a", "b")
 		var named []int32
-		for _, offset := range []int64{0, 0, 0, 1} {
+		for _, offset := range []int64{0, 0, 0, 0, 0, 0, 1} {
 			named = append(named, z.fetch(leader, relay, topic, offset, 0, 1).PreferredReadReplica)
 		}
-		require.Equal(t, []int32{relay, relay, -1, relay}, named, "a consumer that comes back twice gets its records")
+		require.Equal(t, []int32{relay, relay, relay, relay, relay, -1, relay}, named, "a consumer that keeps coming back gets its records")
 
 		require.NoError(t, z.u.alter("t", "cleanup.policy=compact"))
 		<-time.After(time.Second)

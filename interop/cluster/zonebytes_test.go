@@ -96,7 +96,9 @@ func TestUnderAHundredthOfAnObjectTopicsBytesCrossBetweenZones(t *testing.T) {
 	require.Contains(t, f.get("http://"+f.Nodes[0].HTTPAddr()+"/api/v1/zone-traffic"), "writer,rack=zone-1")
 	for client := range clients {
 		for _, mode := range []string{"produce", "assign", "1", "2", "3", "4"} {
-			assert.Less(t, percent(client, client, mode), 1.0, "%s %s", client, mode)
+			if !assert.Less(t, percent(client, client, mode), 1.0, "%s %s", client, mode) {
+				t.Log(f.cli("", "cluster", "traffic"))
+			}
 		}
 	}
 }

@@ -33,7 +33,7 @@ import (
 )
 
 // openTimeout is how long a fetch waits for a leader's first answer about a partition.
-const openTimeout = time.Second
+const openTimeout = callTimeout
 
 // Leader has the partitions that this node leads. [objecttopic.Host] implements it.
 type Leader interface {
