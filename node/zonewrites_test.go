@@ -72,13 +72,13 @@ func (u *topicUser) leaders() map[int32]bool {
 
 func TestAProducersRecordsReachTheirLeadersThroughTheStore(t *testing.T) {
 	simulation.Run(t, func(t *testing.T) {
-		const partitions, rounds = 15, 40
+		const partitions, rounds = 30, 20
 		z := startZonesWithWrites(t, partitions)
 		u := z.proxied(1, kgo.ProducerLinger(200*time.Millisecond))
 		require.Equal(t, map[int32]bool{1: true}, u.leaders())
 		require.Len(t, z.u.leaders(), 3, "a client without a zone")
 		require.NoError(t, z.u.create("other", partitions, objectStorage))
-		z.writeSteadily(u, "other", partitions, 5) // the first bytes cross, until the node has seen their rate
+		z.writeSteadily(u, "other", partitions, 8) // the first bytes cross, until the node has seen their rate
 		z.crossed.Store(0)
 		z.writeSteadily(u, "t", partitions, rounds)
 		t.Logf("%d of %d bytes crossed", z.crossed.Load(), partitions*rounds*20_000)
@@ -91,6 +91,7 @@ func TestAProducersRecordsReachTheirLeadersThroughTheStore(t *testing.T) {
 
 		<-time.After(6 * time.Second)
 		require.Empty(t, z.staged())
+		require.NoError(t, z.disk.MkdirAll(z.stagedDir()))
 		require.NoError(t, vfs.WriteFileAtomic(z.disk, z.stagedDir()+"/0000000000000001-1", []byte("left by a crash")))
 		require.Len(t, z.staged(), 1)
 		<-time.After(21 * time.Minute)
