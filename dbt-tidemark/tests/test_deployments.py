@@ -138,6 +138,16 @@ class TestStagedNames:
         assert "is longer than 98 characters" in result.message
 
 
+class TestMacros:
+    @pytest.fixture(scope="class")
+    def models(self) -> dict[str, str]:
+        return {"later.sql": model("view", """select ({{ dbt.dateadd('day', 2, "'2026-01-31'") }})::date::text as day""")}
+
+    def test_dateadd_takes_a_date_in_quotes(self, project: Any) -> None:
+        run_dbt(["run"])
+        assert project.run_sql("select day from {schema}.later", fetch="one") == ("2026-02-02",)
+
+
 class TestSeeds:
     @pytest.fixture(scope="class")
     def seeds(self) -> dict[str, str]:

@@ -52,6 +52,8 @@ ROWS = pa.table({name: values for name, (_, values) in COLUMNS.items()})
 # These have PostgreSQL's values for each row, whatever the setting is, and get no notice.
 SAME = r"""
 name like 'keep\_%', name not like 'keep\_%', name ilike 'KEEP\_%', name not ilike '%\\b\%_É', name like pattern
+array_length((select regexp_matches(name, 'KEEP', 'i')), 1), array_length((select regexp_matches(name, '(k)(?:e+)[(p](\()?', '')), 1)
+(select regexp_matches(name, 'p(_)?(.)'))[1], (select regexp_matches(name, '%.É'))[1], (select regexp_matches(name, 'KEEP', 'ic'))[1]
 name like 'keep' || '\_' || '%', name like 'keep\_%' escape '', name like 'keep!_%' escape '!', name ~~ 'keep\_%'::text
 name similar to 'keep%', name not similar to '(keep|x)\_[a-c]+', name similar to 'keep.a', (name similar to 'a%_')
 'é' || name ~ 'eep', name !~ 'b$', name ~* 'KEEP', name !~* '^K', (name ~ '%.É'), not name ~ 'X', name operator(pg_catalog.~) 'p_'

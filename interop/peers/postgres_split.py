@@ -35,6 +35,7 @@ FIRST_VALUES = [
 VALUES = [
     "@", "@", "@ / 100", "@ / 60", "@ / 2", "@::numeric / 100", "@ / 4.0", "@ + #", "@ * 3 - #", "@ / (g + 2)", "@::numeric", "abs(@)",
     "round(@::numeric / 7, 2)", "floor(@ / 3)", "coalesce(nullif(@, 3), #)", "case when g > 1 then @ else # end", "greatest(@, #)", "sign(@)",
+    "(@ / (g + 2))::numeric", "@ - 0.005",
 ]
 TOTALS = ["sum(@)", "sum(@)", "sum(@) / count(*)", "max(@)", "count(*)", "avg(@)", "round(avg(@)::numeric, 2)", "sum(@) / 100", "sum(@ / 2)"]
 KINDS = {20: "integer", 21: "integer", 23: "integer", 700: "float", 701: "float", 1700: "numeric"}

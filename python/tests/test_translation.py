@@ -84,6 +84,15 @@ class StoredTypes(unittest.TestCase):
         query = "select amount / 100 as a, amount::numeric / 3 as b, n / 100.0 as c, n::text::numeric / (2 * 4) as d from s.t where n = 3"
         self.assertEqual(run(query)[1:], ([tuple(map(Decimal, ["1.1", "36.6666666666666667", "0.03", "0.375"]))], []))
 
+    def test_a_quotient_that_is_cast_to_numeric_is_exact(self) -> None:
+        self.assertEqual(run("select (amount / n)::numeric as x from s.t where n = 3")[1:], ([(Decimal("36.6666666666666667"),)], []))
+
+    def test_a_join_in_parentheses_is_not_refused(self) -> None:
+        query = "select sum(a.n) as x, max(date_part('year', a.ended)) || '' as y from s.t a left join (s.t b join s.t c on b.n = c.n) on a.n = b.n"
+        types, found, notices = run(query)
+        self.assertEqual(found, [(7, "2026")])
+        self.assertTrue(types[0] == "BIGINT" or "keep DuckDB's types" in notices[0])
+
     def test_an_exact_quotient_keeps_its_decimals_beside_a_sum(self) -> None:
         query = "select coalesce(case when max(n) > 9 then sum(amount) else sum(amount) / 1000 end, sum(amount)) as x from s.t"
         self.assertEqual(run(query)[1:], ([(Decimal("0.335"),)], []))
@@ -123,6 +132,13 @@ class ChangedSources(unittest.TestCase):
         wider = Description("s.t", 1, {}, rows(MONEY).schema.append(pa.field("exact", pa.string())), 0, [], "")
         schema = plain.current_views(views, lambda _: wider)[outer.name].description().schema
         self.assertEqual((schema.names, schema.field("exact").type), (outer.description().schema.names, MONEY))
+
+    def test_a_plain_view_counts_the_rows_of_a_source_with_other_columns(self) -> None:
+        query = "select count(*) as n from s.t"
+        document = {"name": "s.v", "query": query, "written": query, "sources": ["s.t"], "schema": plain.encoded(pa.schema({"n": pa.int64()}))}
+        view = plain.translated(PlainView(document | {"columns": {"dialect": ON}}), sources(MONEY))
+        other = Description("s.t", 2, {}, pa.schema({"other": pa.string()}), 0, [], "")
+        self.assertEqual(plain.current_views({"s.v": view}, lambda _: other)["s.v"].statement.text, query)
 
     def test_totals_of_expired_rows_go_to_the_right_columns_or_nowhere(self) -> None:
         query = "select sum(amount) as total, sum(n) + 1 as more from s.t"

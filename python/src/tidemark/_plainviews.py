@@ -6,6 +6,8 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import lru_cache
 
+import pyarrow as pa
+
 from ._connection import Description, Document, _decode_schema
 from ._errors import InvalidError, NotFoundError
 from ._lineage import Lineage
@@ -77,12 +79,17 @@ PlainViews = Mapping[str, PlainView]
 """By their full names."""
 
 
+def columns_among(schema: pa.Schema, names: Sequence[str]) -> pa.Schema:
+    """Returns the columns that a source had when a view was stored. If none is left, the view can still count the rows."""
+    wanted = set(map(str.lower, names))
+    return pa.schema([each for each in schema if each.name.lower() in wanted] or schema)
+
+
 def types_digest(sources: Mapping[str, Description], columns: Mapping[str, Sequence[str]]) -> str:
     """Stands for all that a translation may depend on in some columns of each source."""
     facts = []
     for name, source in sorted(sources.items()):
-        wanted = set(columns[name])
-        for each in (each for each in source.schema if each.name in wanted):
+        for each in columns_among(source.schema, columns[name]):
             marks = [each.name in names for names in (source.hidden_columns, source.quotient_columns, source.retyped_columns)]
             kinds = [source.duckdb_types.get(each.name) or str(each.type), source.text_types.get(each.name)]
             facts.append([name, each.name, kinds, marks])

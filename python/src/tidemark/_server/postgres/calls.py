@@ -33,6 +33,24 @@ def match_patterns(tree: Tree, session: Session) -> None:
             flags = "si" if ignores_case else "s"
             negation = "NOT " if node.function.startswith("!") else ""
             tree.replace(node, f"{negation}regexp_matches($1, $2, '{flags}')", *operands)
+        elif len(operands) in (2, 3) and _is_read_as_array(tree, node):
+            given = constant_text(operands[2]) if operands[2:] else ""
+            if given is None:
+                raise unsupported("the flags of regexp_matches must be a constant")
+            _with_constant(tree, node, "regexp_matches", operands[1], partial(functions.first_match, flags=given))
+
+
+def _is_read_as_array(tree: Tree, call: Node) -> bool:
+    """Finds (SELECT regexp_matches(...)) where only an array can be. DuckDB's function gives a boolean, on which programs rely elsewhere."""
+    query = tree.parent(call)
+    if call.function != "regexp_matches" or query.from_table.type != "EMPTY" or not any(item is call for item in query.select_list):
+        return False
+    subquery = tree.parent(query)
+    if subquery.subquery_type != "SCALAR":
+        return False
+    user = tree.parent(subquery)
+    takes_array = user.type in ("ARRAY_EXTRACT", "ARRAY_SLICE") or user.function in ("array_length", "array_to_string", "unnest")
+    return takes_array and user.arguments[0] is subquery
 
 
 def supply_functions(tree: Tree, session: Session) -> None:

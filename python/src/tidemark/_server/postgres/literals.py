@@ -57,12 +57,14 @@ def type_constants(tree: Tree, session: Session) -> None:
     _constants(tree, [group for group in groups if _may_lose(*group)])
     merged = [(peers, True) for peers, is_merged in columns + groups if is_merged and sum(each.kind != "CONSTANT" for each in peers) > 1]
     unions = [node for node in tree.nodes if node.type == "SET_OPERATION_NODE"]
-    if (merged or unions) and _may_have_several_scales(tree, session):
+    if (merged or unions) and session.can_change and _may_have_several_scales(tree, session):
+        lacks_types = tree.lacks_types  # most of these values are no numbers, so unknown types deserve no notice
         for _ in merged:  # a value that has got more decimals may be merged again
             tree.find_nodes()
             if not _constants(tree, merged):
                 break
         _warn_of_rounded_stars(tree, session, unions)
+        tree.lacks_types = lacks_types
 
 
 def _may_have_several_scales(tree: Tree, session: Session) -> bool:

@@ -68,7 +68,7 @@ def _as_numeric(given: str, is_rounded: bool) -> str:
 
 def print_floats(tree: Tree, session: Session) -> None:
     """DuckDB writes the float 2026 as 2026.0. It matters because date_part gives floats, of which queries make labels and keys."""
-    if not session.follows_postgres or session.objects.has_tables:
+    if not session.follows_postgres or session.objects.has_tables or not session.can_change:
         return
     values = [node.child for node in tree.nodes if is_cast_to_text(node)]
     values += [each for node in tree.calls("||", "concat", "concat_ws") for each in node.arguments if each.kind not in ("CONSTANT", "STAR")]

@@ -19,7 +19,7 @@ _COMPARED = (
     "round it, or multiply the other side"
 )
 _STORED = (
-    "{} is stored as a float, where PostgreSQL has an exact numeric; round it, or cast it to numeric(P, S), or to float8 if a float will do"
+    "{} is stored as a float, where PostgreSQL has an exact numeric; round it, or cast it to numeric, or to float8 if a float will do"
 )
 _STATISTICS = ("stddev", "stddev_pop", "stddev_samp", "variance", "var_pop", "var_samp")
 _BOUNDARIES = {"round": 0.5, "trunc": 0, "floor": 0, "ceil": 0, "ceiling": 0}
@@ -108,7 +108,10 @@ class _Roundings:
             self._round(node)
 
     def store(self) -> list[str]:
-        """Makes the columns of the result exact that divide only by constants. Returns those that remain floats, unlike in PostgreSQL."""
+        """Makes the columns of the result exact that divide only by constants, or that are cast to numeric.
+
+        Returns the names of those that remain floats, unlike in PostgreSQL.
+        """
         floats = []
         for output in self._session.lineage(self._tree).outputs(self._tree.query):
             kept = [self._store(value) for value in output.sources if isinstance(value, Node)]
@@ -126,7 +129,8 @@ class _Roundings:
             return True
         if not self._session.follows_postgres or exact.needs_floats:
             return False
-        if not all(node.function == "/" and _is_constant(node.arguments[1]) for node in formula.quotients):
+        is_cast = exact.divisions == 1 and any(id(node) in self._bare_casts for node, _ in formula.steps)  # as in (a / b)::numeric
+        if not is_cast and not all(node.function == "/" and _is_constant(node.arguments[1]) for node in formula.quotients):
             return False
         for node in formula.quotients:
             for each in self._tree.copies(node):

@@ -65,7 +65,10 @@ def rewrite(text: str, session: Session) -> str:
     session.column_names = [] if head else result_names(tree)
     creates = target is not None and target.command in (CREATE, CREATE_VIEW, CREATE_PLAIN_VIEW)
     session.names_are_stored = creates or (target is not None and target.by_name)
-    session.stores_result = creates and not session.keeps_result_types
+    session.can_change = is_writable(document) or _can_write(tree)
+    session.stores_result = creates and session.can_change and not session.keeps_result_types
+    if creates and session.follows_postgres and not session.can_change:
+        session.notices.add("the numbers of this query keep DuckDB's types, because it has a join in parentheses; write that as a subquery")
     run_passes(tree, session)
     if tree.lacks_types:
         session.notices.add(
@@ -95,6 +98,14 @@ def _tree_of(statement: Statement, document: Node, session: Session) -> Tree:
             session.arrows.add(id(node))
     tree.is_changed = unparse(reparsed) != unparse(document)
     return tree
+
+
+def _can_write(tree: Tree) -> bool:
+    try:
+        tree.text()
+    except InvalidError:
+        return False
+    return True
 
 
 def _text_of(tree: Tree, head: str, is_delete: bool) -> str:

@@ -34,6 +34,7 @@ class Session:
     names_are_stored: bool = False  # those of the result's columns, as by CREATE TABLE AS
     stores_result: bool = False  # so a later statement reads its columns, and depends on their types
     keeps_result_types: bool = False  # even then, as releases before 0.9.0 did
+    can_change: bool = True  # DuckDB 1 cannot write every join again; the passes that correct only rare cases then do nothing
     notices: set[str] = field(default_factory=set)
     arrays: set[str] = field(default_factory=set)  # the parameters in ANY or ALL, which now stand for one element
     decimals: set[str] = field(default_factory=set)  # the parameters of exact quotients, for which DuckDB would infer text

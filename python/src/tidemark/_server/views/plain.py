@@ -13,7 +13,7 @@ from ..._connection import Description, Document
 from ..._errors import InvalidError, NotFoundError
 from ..._lineage import Lineage
 from ..._node import Node
-from ..._plainviews import PlainView, PlainViews, misfit, query_tree, resolved, types_digest
+from ..._plainviews import PlainView, PlainViews, columns_among, misfit, query_tree, resolved, types_digest
 from ..._pushdown import quote_name
 from ..._sqlnames import in_duckdb_terms
 from ..._sqlresult import rows_of
@@ -100,7 +100,7 @@ def translated(view: PlainView, sources: Sources) -> PlainView:
     written = view.document["written"] or stored
     names = view.description().schema.names
     read = view.columns.get("read") or {name: source.schema.names for name, source in sources.items()}
-    sources = {name: replace(each, schema=pa.schema(f for f in each.schema if f.name in read[name])) for name, each in sources.items()}
+    sources = {name: replace(each, schema=columns_among(each.schema, read[name])) for name, each in sources.items()}
     try:
         with translator(sources, written) as own:
             translation = own.current(written, stored, view.columns.get("dialect"), is_utc=False)
@@ -112,7 +112,7 @@ def translated(view: PlainView, sources: Sources) -> PlainView:
             schema, _ = rows_of(own.session.cursor.sql(query).limit(0))
             tables = {name: Table(each.schema, [], quotients=each.quotient_columns, retyped=each.retyped_columns) for name, each in sources.items()}
             described = describe_columns(lineage_of(own.session, Statement(query), tables), tables, schema.names, types)
-    except duckdb.BinderException as error:
+    except duckdb.Error as error:
         raise misfit(view.name, error) from None
     columns: Document = {
         "dialect": translation.dialect,
