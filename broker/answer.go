@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"net"
+	"slices"
 	"syscall"
 	"time"
 
@@ -124,11 +125,21 @@ type progressWriter struct {
 	timeout time.Duration
 }
 
-func (p *progressWriter) Write(b []byte) (int, error) {
-	if err := p.nc.SetWriteDeadline(time.Now().Add(p.timeout)); err != nil {
-		return 0, err
+// progressBytes is how much a client must take within the timeout. A write to TLS cannot be continued after its deadline.
+const progressBytes = 256 << 10
+
+func (p *progressWriter) Write(b []byte) (written int, err error) {
+	for part := range slices.Chunk(b, progressBytes) {
+		if err := p.nc.SetWriteDeadline(time.Now().Add(p.timeout)); err != nil {
+			return written, err
+		}
+		n, err := p.nc.Write(part)
+		written += n
+		if err != nil {
+			return written, err
+		}
 	}
-	return p.nc.Write(b)
+	return written, nil
 }
 
 // progressConn is a progressWriter over a socket, which it exposes for sendfile.

@@ -14,8 +14,8 @@ const SilenceTimeout = 10 * time.Second
 // DetectSilence makes a TCP or TLS connection fail once its peer's machine has acknowledged nothing for about the timeout. By default
 // it lasts for a quarter of an hour, and stays unusable for up to two minutes after the network has returned.
 //
-// A peer that is slow to answer is not affected, but one that leaves its receive buffer full for the timeout is. So this does not suit
-// connections to consumers. Outside Linux, only a connection without unacknowledged data fails.
+// A slow link is not affected, nor is a peer that reads slowly or not at all. Outside Linux, only a connection without unacknowledged
+// data fails. The caller must close the connection.
 func DetectSilence(conn net.Conn, timeout time.Duration) {
 	if secured, isTLS := conn.(*tls.Conn); isTLS {
 		conn = secured.NetConn()
@@ -27,7 +27,7 @@ func DetectSilence(conn net.Conn, timeout time.Duration) {
 	// Where a kernel refuses these options, the connection works with its defaults.
 	const probes = 5
 	_ = socket.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: timeout / 2, Interval: timeout / 2 / probes, Count: probes})
-	setUserTimeout(socket, timeout)
+	limitRetransmissions(socket, timeout)
 }
 
 // Transport is [http.DefaultTransport] with [DetectSilence] and [SilenceTimeout]. A timeout of requests is not enough,

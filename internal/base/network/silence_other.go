@@ -7,4 +7,4 @@ import (
 	"time"
 )
 
-func setUserTimeout(*net.TCPConn, time.Duration) {}
+func limitRetransmissions(*net.TCPConn, time.Duration) {}

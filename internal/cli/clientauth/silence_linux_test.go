@@ -13,13 +13,14 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/network"
 )
 
-func userTimeout(t *testing.T, conn net.Conn) time.Duration {
+// silenceTimeout returns the timeout of [network.DetectSilence], half of which passes before the first keepalive probe.
+func silenceTimeout(t *testing.T, conn net.Conn) time.Duration {
 	raw, err := conn.(*net.TCPConn).SyscallConn()
 	require.NoError(t, err)
-	var millis int
-	require.NoError(t, raw.Control(func(fd uintptr) { millis, err = unix.GetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT) }))
+	var seconds int
+	require.NoError(t, raw.Control(func(fd uintptr) { seconds, err = unix.GetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_KEEPIDLE) }))
 	require.NoError(t, err)
-	return time.Duration(millis) * time.Millisecond
+	return 2 * time.Duration(seconds) * time.Second
 }
 
 type connectHook chan net.Conn
@@ -38,7 +39,7 @@ func TestConnectionsOfCommandsNoticeLostPackets(t *testing.T) {
 	var s Settings
 	conn, err := s.Dial(t.Context(), "tcp", listener.Addr().String())
 	require.NoError(t, err)
-	require.Equal(t, network.SilenceTimeout, userTimeout(t, conn))
+	require.Equal(t, network.SilenceTimeout, silenceTimeout(t, conn))
 	require.NoError(t, conn.Close())
 
 	connected := make(connectHook, 1)
@@ -48,5 +49,5 @@ func TestConnectionsOfCommandsNoticeLostPackets(t *testing.T) {
 	require.NoError(t, err)
 	defer client.Close()
 	client.ForceMetadataRefresh()
-	require.Equal(t, network.SilenceTimeout, userTimeout(t, <-connected))
+	require.Equal(t, network.SilenceTimeout, silenceTimeout(t, <-connected))
 }

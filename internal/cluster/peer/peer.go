@@ -22,7 +22,7 @@ import (
 )
 
 const (
-	// defaultTimeout bounds a request whose context has no earlier deadline.
+	// defaultTimeout bounds the wait for a connection, the sending of a request, and each pause in its response.
 	defaultTimeout = 30 * time.Second
 	maxIdle        = 16 // connections per node
 	maxIdleTime    = 30 * time.Second
@@ -291,7 +291,7 @@ func (c *Conn) exchange(req kmsg.Request) (kmsg.Response, error) {
 			c.buf = append(make([]byte, 0, max(have+more, min(2*cap(c.buf), readChunk))), c.buf...)
 		}
 		c.buf = c.buf[:have+more]
-		if _, err := io.ReadFull(c.nc, c.buf[have:]); err != nil {
+		if _, err := io.ReadFull(steadyReader{c.nc}, c.buf[have:]); err != nil {
 			return nil, err
 		}
 	}
@@ -303,6 +303,16 @@ func (c *Conn) exchange(req kmsg.Request) (kmsg.Response, error) {
 		body = body[1:]
 	}
 	return resp, resp.ReadFrom(body)
+}
+
+// steadyReader moves the deadline with each read, so that a large response can cross a slow link.
+type steadyReader struct{ nc net.Conn }
+
+func (r steadyReader) Read(p []byte) (int, error) {
+	if err := r.nc.SetReadDeadline(time.Now().Add(defaultTimeout)); err != nil {
+		return 0, err
+	}
+	return r.nc.Read(p)
 }
 
 // AwaitClose returns when the node closes the connection, or ctx ends. No request may follow.

@@ -5,10 +5,13 @@ import (
 	"net"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/cluster/peer"
 	"github.com/tidemark-io/tidemark/meta"
 )
@@ -48,4 +51,27 @@ func TestARequestToAHangingNodeEndsWhenTheNodeIsFenced(t *testing.T) {
 	_, err := clientOfHangingNode(t).Request(t.Context(), 2, kmsg.NewPtrMetadataRequest())
 	require.ErrorIs(t, err, peer.ErrUnavailable)
 	require.ErrorContains(t, err, "Metadata request")
+}
+
+func TestAResponseMayTakeLongWhileItsBytesArrive(t *testing.T) {
+	for pause, arrives := range map[time.Duration]bool{20 * time.Second: true, 40 * time.Second: false} {
+		synctest.Test(t, func(t *testing.T) {
+			client, server := net.Pipe()
+			c := peer.New(1, meta.Empty)
+			c.Dial = func(context.Context, int32, string) (net.Conn, error) { return client, nil }
+			conn, err := c.ConnectTo(t.Context(), meta.Broker{ID: 2, Kafka: []string{"unused:1"}})
+			require.NoError(t, err)
+			defer conn.Close()
+			go func() {
+				_, _ = server.Read(make([]byte, 1000))
+				body := kmsg.NewPtrApiVersionsResponse().AppendTo(nil)
+				_, _ = server.Write([]byte{0, 0, 0, byte(4 + len(body)), 0, 0, 0, 1})
+				for i := 0; i < len(body) && backoff.Sleep(t.Context(), pause) == nil; i++ {
+					_, _ = server.Write(body[i : i+1])
+				}
+			}()
+			_, err = conn.Request(t.Context(), kmsg.NewPtrApiVersionsRequest())
+			require.Equal(t, arrives, err == nil, err)
+		})
+	}
 }
