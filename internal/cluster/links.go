@@ -11,7 +11,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
-	"github.com/tidemark-io/tidemark/internal/cluster/controller"
 	"github.com/tidemark-io/tidemark/internal/cluster/peer"
 	"github.com/tidemark-io/tidemark/internal/placement"
 	"github.com/tidemark-io/tidemark/meta"
@@ -24,6 +23,11 @@ const (
 	// until the link has worked for forgetBreaksAfter.
 	maxDoublings      = 6
 	forgetBreaksAfter = 10 * time.Minute
+
+	// On a slow link a probe may also take roundTripsAllowed times as long as the recent ones, as TCP needs for a lost packet.
+	// That adds at most maxExtraTimeouts to the timeout.
+	roundTripsAllowed = 6
+	maxExtraTimeouts  = 4
 )
 
 // linkState judges a link by the results of its probes.
@@ -31,12 +35,33 @@ type linkState struct {
 	timeout   time.Duration
 	isBroken  bool
 	breaks    int
-	failing   time.Time // since when every probe has failed, or zero
-	answering time.Time // since when every probe has succeeded, or zero
+	failing   time.Time     // since when every probe has failed, or zero
+	answering time.Time     // since when every probe has succeeded, or zero
+	slowest   time.Duration // of the recent answers
+	// lackedLease says that the target had no lease in etcd during the failed probes.
+	lackedLease bool
+}
+
+// allowance is how long the link may be silent.
+func (s *linkState) allowance() time.Duration {
+	return s.timeout + min(roundTripsAllowed*s.slowest, maxExtraTimeouts*s.timeout)
+}
+
+// timed gives one exchange of a probe its time, and notes how much it needed.
+func (s *linkState) timed(ctx context.Context, exchange func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, s.allowance())
+	defer cancel()
+	began := time.Now()
+	if err := exchange(ctx); err != nil {
+		return err
+	}
+	s.slowest = max(time.Since(began), s.slowest-s.slowest/16)
+	return nil
 }
 
 func (s *linkState) answered(now time.Time) {
 	s.failing = time.Time{}
+	s.lackedLease = false
 	if s.answering.IsZero() {
 		s.answering = now
 	}
@@ -49,17 +74,25 @@ func (s *linkState) answered(now time.Time) {
 	}
 }
 
-// failed records a probe without an answer, and reports whether there has been none for the timeout.
+// failed records a probe without an answer, and reports whether there has been none for too long.
 func (s *linkState) failed(began, now time.Time) bool {
 	s.answering = time.Time{}
 	if s.failing.IsZero() {
 		s.failing = began
 	}
-	return now.Sub(s.failing) >= s.timeout
+	return now.Sub(s.failing) >= s.allowance()
 }
 
+// markBroken is for a silent link whose ends both have their leases.
+//
+// A node that was cut off loses its lease, and takes it again when the network heals. A probe that began before can fail after that.
+// So the link gets another timeout first, in which a probe of a healed link succeeds.
 func (s *linkState) markBroken() {
-	if !s.isBroken {
+	switch {
+	case s.lackedLease:
+		s.lackedLease = false
+		s.failing = time.Time{}
+	case !s.isBroken:
 		s.isBroken = true
 		s.breaks++
 	}
@@ -82,7 +115,7 @@ func (m *Member) probeLink(ctx context.Context, target meta.Broker) {
 	p := &linkProber{member: m, target: target, state: linkState{timeout: max(m.sessionTimeout(), DefaultSessionTimeout)}}
 	p.flight = flightProbe{member: m, target: target}
 	defer p.disconnect()
-	for backoff.Sleep(ctx, controller.ProbeInterval) == nil {
+	for backoff.Sleep(ctx, p.interval()) == nil {
 		wasBroken := p.state.isBroken
 		if err := p.step(ctx); p.state.isBroken && !wasBroken {
 			m.o.Env.Log.Warn("a node has its lease in etcd, but cannot be reached from here", "node", target.ID, "error", err)
@@ -93,6 +126,14 @@ func (m *Member) probeLink(ctx context.Context, target meta.Broker) {
 			cancel()
 		}
 	}
+}
+
+// interval is short for the leader of the embedded etcd, which only the voters know: its silence can end its lease early.
+func (p *linkProber) interval() time.Duration {
+	if p.ledEtcd {
+		return placement.MinProbeInterval
+	}
+	return placement.ProbeInterval(p.member.o.Meta.View())
 }
 
 // step probes once, and returns the probe's error.
@@ -109,24 +150,35 @@ func (p *linkProber) step(ctx context.Context) error {
 	// A fenced node that restarts has a liveness key before it has listeners.
 	isRestarting := errors.Is(err, syscall.ECONNREFUSED) && !isActive(p.member.o.Meta.View(), p.target.ID, p.target.Epoch)
 	isSilent := p.state.failed(began, time.Now())
-	if isSilent && hadEtcd && !isRestarting {
+	if !hadEtcd { // this node may be the one that is cut off, so these failures say nothing of the link once it is back
+		p.state.failing = time.Time{}
+	} else if isSilent && !isRestarting {
 		p.judgeSilence(ctx)
 	}
 	return err
 }
 
-func (p *linkProber) ping(ctx context.Context) (err error) {
-	ctx, cancel := context.WithTimeout(ctx, p.state.timeout)
-	defer cancel()
+// ping times each exchange by itself, or a link that is too slow for all of them together could never be reopened.
+func (p *linkProber) ping(ctx context.Context) error {
 	if p.conn == nil {
-		if p.conn, err = p.member.o.Peers.ConnectTo(ctx, p.target); err != nil {
+		if err := p.state.timed(ctx, p.connect); err != nil {
 			return err
 		}
 	}
-	if _, err := p.conn.Request(ctx, kmsg.NewPtrApiVersionsRequest()); err != nil {
+	if err := p.state.timed(ctx, p.askVersions); err != nil {
 		return err
 	}
-	return p.flight.ping(ctx)
+	return p.state.timed(ctx, p.flight.ping)
+}
+
+func (p *linkProber) connect(ctx context.Context) (err error) {
+	p.conn, err = p.member.o.Peers.ConnectTo(ctx, p.target)
+	return err
+}
+
+func (p *linkProber) askVersions(ctx context.Context) error {
+	_, err := p.conn.Request(ctx, kmsg.NewPtrApiVersionsRequest())
+	return err
 }
 
 func (p *linkProber) disconnect() {
@@ -154,6 +206,7 @@ func (p *linkProber) judgeSilence(ctx context.Context) {
 	switch {
 	case !lives:
 		p.state.isBroken = false
+		p.state.lackedLease = true
 	case ledEtcd && leader >= 0 && leader != p.target.ID:
 		// A majority has lost it too. Its lease would have expired by now, had the election not restarted all leases.
 		_ = m.failOver(ctx, p.target, process) // otherwise the lease expires

@@ -6,11 +6,28 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/tidemark-io/tidemark/meta"
 )
 
 const linkPrefix = "cluster/broken-links/"
+
+// MinProbeInterval is the [ProbeInterval] of a small cluster.
+const MinProbeInterval = 500 * time.Millisecond
+
+// ProbeInterval is how often each node probes each other one. It grows beyond nine nodes, so that no node sends more than 16 probes
+// a second. The reports about one fault arrive within this time.
+func ProbeInterval(view *meta.State) time.Duration {
+	const perPeer = time.Second / 16
+	peers := -1
+	for b := range view.Brokers() {
+		if MayRun(view, b.ID, b.Epoch) {
+			peers++
+		}
+	}
+	return max(MinProbeInterval, time.Duration(peers)*perPeer)
+}
 
 // Link is the way from one node's process to another's. The first stores it while it gets no answer from the second, from
 // [meta.LevelRelease080] on.
@@ -67,8 +84,11 @@ func Excluded(view *meta.State, live map[int32]meta.Live) (nodes []int32) {
 		_, toLives := live[l.To]
 		return !fromLives || !toLives
 	})
+	// The links between two racks heal one by one. Fencing an active node might cover the last of them with fewer nodes, but they
+	// are about to heal too. So an active node is chosen only while some link has no fenced end.
+	onlyFenced := !slices.ContainsFunc(links, func(l Link) bool { return active(view, l.From) && active(view, l.To) })
 	for len(links) > 0 {
-		node := worstConnected(view, links)
+		node := worstConnected(view, links, onlyFenced)
 		nodes = append(nodes, node)
 		links = slices.DeleteFunc(links, func(l Link) bool { return l.Touches(node) })
 	}
@@ -86,7 +106,7 @@ func Excluded(view *meta.State, live map[int32]meta.Live) (nodes []int32) {
 //   - is fenced, so that the choice stays;
 //   - is reported by more nodes, since it may be dead;
 //   - takes fewer partitions offline.
-func worstConnected(view *meta.State, links []Link) int32 {
+func worstConnected(view *meta.State, links []Link, onlyFenced bool) int32 {
 	lostPeers, reports, fenced := map[int32]int{}, map[int32]int{}, map[int32]int{}
 	pairs := map[[2]int32]bool{}
 	for _, l := range links {
@@ -109,8 +129,12 @@ func worstConnected(view *meta.State, links []Link) int32 {
 			}
 		}
 	}
+	candidates := lostPeers
+	if onlyFenced {
+		candidates = fenced
+	}
 	var sole map[int32]int // counted only for a tie, since that visits every partition
-	return slices.MaxFunc(slices.Collect(maps.Keys(lostPeers)), func(x, y int32) int {
+	return slices.MaxFunc(slices.Collect(maps.Keys(candidates)), func(x, y int32) int {
 		if order := cmp.Or(onlyLoss[x]-onlyLoss[y], lostPeers[x]-lostPeers[y], fenced[x]-fenced[y], reports[x]-reports[y]); order != 0 {
 			return order
 		}

@@ -91,3 +91,44 @@ func TestExclusionsAmongFiveNodesAreStableAndLeaveAConnectedMajority(t *testing.
 		require.Equal(t, excluded, m.excluded(), links)
 	}
 }
+
+func TestLinksThatHealInAnyOrderFenceNoFurtherNode(t *testing.T) {
+	cut := newLinkedNodes(7)
+	var pairs [][2]int32
+	for _, x := range []int32{1, 2, 3} {
+		for _, y := range []int32{4, 5} {
+			pairs = append(pairs, [2]int32{x, y})
+			cut.reportLink(x, y, true)
+		}
+	}
+	fenced := cut.excluded()
+	require.Equal(t, []int32{4, 5}, fenced)
+	for _, node := range fenced {
+		cut.setState(node, meta.BrokerFenced)
+	}
+	for healed := range 1 << len(pairs) {
+		m := &metadata{cut.State}
+		for i, pair := range pairs {
+			m.reportLink(pair[0], pair[1], healed&(1<<i) == 0)
+		}
+		require.Subset(t, fenced, m.excluded(), placement.BrokenLinks(m.State))
+	}
+}
+
+func TestANodeThatLosesASecondPeerTakesThePlaceOfTheFirst(t *testing.T) {
+	m := newLinkedNodes(5)
+	m.reportLink(1, 2, true)
+	m.setState(2, meta.BrokerFenced)
+	m.reportLink(1, 3, true)
+	require.Equal(t, []int32{1}, m.excluded())
+	m.setState(1, meta.BrokerFenced)
+	require.Equal(t, []int32{1}, m.excluded())
+}
+
+func TestTheProbesOfANodeAreBounded(t *testing.T) {
+	require.Equal(t, placement.MinProbeInterval, placement.ProbeInterval(newLinkedNodes(9).State))
+	for _, nodes := range []int32{1, 3, 10, 50} {
+		perSecond := float64(nodes-1) / placement.ProbeInterval(newLinkedNodes(nodes).State).Seconds()
+		require.LessOrEqual(t, perSecond, 16.0)
+	}
+}

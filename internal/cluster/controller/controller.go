@@ -18,9 +18,6 @@ import (
 // Tick is how often liveness is checked.
 const Tick = 200 * time.Millisecond
 
-// ProbeInterval is how often each node probes the others. The reports about one fault arrive within this time.
-const ProbeInterval = 500 * time.Millisecond
-
 // stepTimeout bounds the calls to the metadata store of one step.
 const stepTimeout = 10 * time.Second
 
@@ -161,7 +158,7 @@ func (c *controller) fenceExcluded(view *meta.State, live map[int32]meta.Live) (
 		c.excluded = excluded
 		c.excludedSince = time.Now()
 	}
-	if time.Since(c.excludedSince) <= ProbeInterval {
+	if time.Since(c.excludedSince) <= placement.ProbeInterval(view) {
 		return nil
 	}
 	for _, node := range c.excluded {
