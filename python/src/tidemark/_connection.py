@@ -3,6 +3,7 @@
 import base64
 import json
 import math
+import random
 import re
 import threading
 import time
@@ -15,17 +16,19 @@ from pyarrow import flight
 
 from ._errors import Error, UnavailableError, translated
 from ._warnings import warn_of
+from ._watchdog import Reader, Watchdog, WatchedReader
 
 T = TypeVar("T")
 Document = dict[str, Any]
 
 _LOOPBACK = re.compile(r"(localhost|127(\.\d+){3}|\[::1\]):\d+")
 
-# Streams have no deadline, so pings find a peer that is gone.
+# Streams have no deadline, so pings find a peer that is gone: gRPC has TCP give up on one after keepalive_timeout_ms. The answer
+# to a ping may take much longer, since it waits behind the data on a slow link, and gRPC counts no other bytes in its place.
 _CHANNEL_OPTIONS = {
     "grpc.keepalive_time_ms": 10_000,
     "grpc.keepalive_timeout_ms": 10_000,
-    "grpc.http2.ping_timeout_ms": 10_000,
+    "grpc.http2.ping_timeout_ms": 600_000,
     "grpc.http2.max_pings_without_data": 0,
     "grpc.initial_reconnect_backoff_ms": 100,
     # Despite its name, this is the timeout of an attempt to connect. A longer one sends its packets ever more rarely.
@@ -35,8 +38,13 @@ _CHANNEL_OPTIONS = {
 # pyarrow cannot cancel most calls, so only a ping ends one that waits for a hung node. Where there is another node, the ping
 # waits as long as a cluster does by default. A server accepts at most one ping a second.
 _SILENCE_SECONDS = 3
-_CLUSTER_OPTIONS = {"grpc.keepalive_time_ms": 1100, "grpc.http2.ping_timeout_ms": _SILENCE_SECONDS * 1000}
+_CLUSTER_PING_MS = 1100
+# A ping that times out may only have waited behind a write. So the next connection to that node waits twice as long, for a while.
+_MAX_SILENCE_SECONDS = 96
+_SLOW_LINK_SECONDS = 600
 _PROBE_SECONDS = 1.0
+_UNPROBED_AFTER_SECONDS = 10  # a leader that fails its probes for so long is slow, or the cluster would have replaced it
+_MAX_WITNESSES = 3
 CALL_SECONDS = 120.0
 # Flight hands out misaligned buffers, of which pyarrow's filters warn: https://github.com/apache/arrow/issues/32276
 _ALIGNED = pa.ipc.IpcReadOptions(ensure_alignment=pa.ipc.Alignment.DataTypeSpecific)
@@ -156,13 +164,18 @@ class Connection:
         self._authorization = authorization
         self._lock = threading.Lock()
         self._nodes = list(addresses)  # the one that answered last comes first
-        self._clients: dict[str, flight.FlightClient] = {}
+        self._clients: dict[str, tuple[int | None, flight.FlightClient]] = {}  # each with its ping timeout in a cluster
+        self._read_clients: dict[str, flight.FlightClient] = {}  # for the streams of a cluster
+        self._slow: dict[str, tuple[int, float]] = {}  # a longer ping timeout, and until when it applies
+        self._unanswered: dict[str, float] = {}  # since when a leader has failed its probes
+        self._watchdog = Watchdog(self._is_down)
         self._answered: dict[str, float] = {}  # when each node last did, unless it has failed since
 
     def close(self) -> None:
         # A client closes its socket when its last stream is gone. Closing it under a running call is not safe.
         with self._lock:
             self._clients.clear()
+            self._read_clients.clear()
 
     def options(self, timeout: float | None = CALL_SECONDS, compression: str = "none") -> flight.FlightCallOptions:
         headers = [(b"authorization", self._authorization().encode())] if self._authorization else []
@@ -172,13 +185,25 @@ class Connection:
         writing = pa.ipc.IpcWriteOptions(compression=None if compression == "none" else compression)
         return flight.FlightCallOptions(timeout=timeout, headers=headers, write_options=writing, read_options=_ALIGNED)
 
+    def _connect(self, address: str, silence_seconds: int | None) -> flight.FlightClient:
+        options = dict(_CHANNEL_OPTIONS)
+        if silence_seconds:
+            options |= {"grpc.keepalive_time_ms": _CLUSTER_PING_MS, "grpc.http2.ping_timeout_ms": silence_seconds * 1000}
+        return flight.FlightClient(f"{self._scheme}://{address}", generic_options=list(options.items()), **self._tls)
+
+    def _silence_seconds(self, address: str) -> int | None:
+        """Returns how long a node of a cluster may take to answer a ping, or None for a lone server."""
+        if len(self._nodes) == 1:
+            return None
+        seconds, until = self._slow.get(address, (0, -math.inf))
+        return seconds if time.monotonic() < until else _SILENCE_SECONDS
+
     def client(self, address: str) -> flight.FlightClient:
         with self._lock:
-            if address not in self._clients:
-                uri = f"{self._scheme}://{address}"
-                options = _CHANNEL_OPTIONS | (_CLUSTER_OPTIONS if len(self._nodes) > 1 else {})
-                self._clients[address] = flight.FlightClient(uri, generic_options=list(options.items()), **self._tls)
-            return self._clients[address]
+            seconds = self._silence_seconds(address)
+            if address not in self._clients or self._clients[address][0] != seconds:  # running calls keep their client
+                self._clients[address] = (seconds, self._connect(address, seconds))
+            return self._clients[address][1]
 
     def _probe(self, address: str) -> None:
         """Raises UnavailableError if one of several nodes is not responsive.
@@ -196,23 +221,77 @@ class Connection:
             pass  # a refusal is an answer
         self._answered[address] = time.monotonic()
 
-    def _call(self, address: str, call: Callable[[flight.FlightClient], T]) -> T:
+    def _answers(self, address: str) -> bool:
+        try:
+            self._probe(address)
+        except UnavailableError:
+            return False
+        return True
+
+    def _call(self, address: str, call: Callable[[str], T]) -> T:
+        seconds = self._silence_seconds(address)
         try:
             with translated():
-                result = call(self.client(address))
-        except UnavailableError:
+                result = call(address)
+        except UnavailableError as error:
             self._answered.pop(address, None)
+            if seconds and "ping timeout" in str(error):
+                self._slow[address] = (min(2 * seconds, _MAX_SILENCE_SECONDS), time.monotonic() + _SLOW_LINK_SECONDS)
             raise
         self._answered[address] = time.monotonic()
+        self._unanswered.pop(address, None)
         return result
 
     def on_node(self, address: str, call: Callable[[flight.FlightClient], T]) -> T:
-        """Makes one attempt at a node."""
-        self._probe(address)
-        return self._call(address, call)
+        """Makes one attempt at the node that the cluster names as a leader."""
+        try:
+            self._probe(address)
+        except UnavailableError:
+            if time.monotonic() - self._unanswered.setdefault(address, time.monotonic()) < _UNPROBED_AFTER_SECONDS:
+                raise
+        return self._call(address, lambda address: call(self.client(address)))
 
-    def on_any_node(self, call: Callable[[flight.FlightClient], T], preferred: Sequence[str] = ()) -> T:
+    def on_any_node(self, call: Callable[[flight.FlightClient], T]) -> T:
         """Tries each responsive node once, until one is available."""
+        return self._at_any_address(lambda address: call(self.client(address)))
+
+    def read(self, ticket: flight.Ticket, preferred: Sequence[str] = ()) -> Reader:
+        """Starts a DoGet without a deadline on any node.
+
+        Not every read can be resumed, so no early ping may end one. In a cluster, it ends when the others have given up its node.
+        """
+        options = self.options(timeout=None)
+
+        def start(address: str) -> Reader:
+            if len(self._nodes) == 1:
+                return self.client(address).do_get(ticket, options)
+            with self._lock:
+                if address not in self._read_clients:
+                    self._read_clients[address] = self._connect(address, None)
+                client = self._read_clients[address]
+            return WatchedReader(lambda: client.do_get(ticket, options), self._watchdog, address)
+
+        return self._at_any_address(start, preferred)
+
+    def _is_down(self, address: str) -> bool:
+        """Asks other nodes whether the cluster has given one up. Without an answer it has not."""
+        with self._lock:
+            others = [node for node in self._nodes if node != address]
+        for witness in random.sample(others, min(len(others), _MAX_WITNESSES)):
+            try:
+                with translated():
+                    results = list(self.client(witness).do_action(flight.Action("list_nodes", b"{}"), self.options(_PROBE_SECONDS)))
+            except Error:
+                continue
+            nodes = json.loads(results[0].body.to_pybytes())
+            if not nodes["down"] or any(node.get("address") == address for node in nodes["live"]):
+                return False
+            self._answered.pop(address, None)
+            is_named = any(node.get("address") == address for node in nodes["down"])
+            return is_named or not self._answers(address)  # the address may be another name of any node
+        return False
+
+    def _at_any_address(self, call: Callable[[str], T], preferred: Sequence[str] = ()) -> T:
         for address in self._responsive(preferred):
             try:
                 result = self._call(address, call)
@@ -231,12 +310,9 @@ class Connection:
             addresses = list(dict.fromkeys([*preferred, *self._nodes]))
         found = False
         for address in addresses:
-            try:
-                self._probe(address)
-            except UnavailableError:
-                continue
-            found = True
-            yield address
+            if self._answers(address):
+                found = True
+                yield address
         if not found:
             yield from addresses
 
@@ -297,8 +373,6 @@ class Connection:
         leaders = {placement["leader"].get("address") for placement in table["buckets"]}
         with self._lock:
             learned = [address for address in leaders if address and address not in self._nodes]
-            if learned and len(self._nodes) == 1:
-                self._clients.clear()  # for the options of a cluster; running calls keep their client
             self._nodes += learned
         schema = _decode_schema(table["schemas"][-1])
         schema_id = len(table["schemas"]) - 1

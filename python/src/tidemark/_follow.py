@@ -23,6 +23,7 @@ from ._errors import (
     UnavailableError,
     translated,
 )
+from ._watchdog import Reader
 
 _DISCOVER_SECONDS = 1.0
 _POLL_SECONDS = 0.1
@@ -159,7 +160,7 @@ class _Tails:
         self._connection = connection
         self._table = table
         self._selection = selection
-        self._readers: dict[str, flight.FlightStreamReader] = {}
+        self._readers: dict[str, Reader] = {}
         self._threads: dict[str, threading.Thread] = {}  # by bucket
         self._newest: dict[tuple[str, int], threading.Thread] = {}  # by partition key and bucket number
 
@@ -235,10 +236,10 @@ class _Tails:
                     raise AbortedError(f"the read of current rows was interrupted; follow again: {error}") from None
                 backoff.wait(error)
 
-    def _open(self, **fields: object) -> flight.FlightStreamReader:
+    def _open(self, **fields: object) -> Reader:
         fixed = {"op": "tail", "schema_id": self._table.schema_id, "forward": True, "max_bytes": -1}
         ticket = flight.Ticket(encode({**fixed, **self._selection, **fields}))
-        return self._connection.on_any_node(lambda client: client.do_get(ticket, self._connection.options(None)))
+        return self._connection.read(ticket)
 
     def _deliver(self, delivery: _Delivery | Exception) -> bool:
         while not self.stopped.is_set():
@@ -250,7 +251,7 @@ class _Tails:
         return False
 
 
-def _with_offsets(reader: flight.FlightStreamReader) -> Iterator[tuple[pa.RecordBatch, int]]:
+def _with_offsets(reader: Reader) -> Iterator[tuple[pa.RecordBatch, int]]:
     """Yields the batches of a tail, each with the offset after it.
 
     Current rows are held back by one batch, so that the last gets the offset of the empty batch that ends them.

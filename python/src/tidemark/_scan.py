@@ -17,6 +17,7 @@ from ._errors import AbortedError, InvalidError, UnavailableError, translated
 from ._progress import Progress
 from ._pushdown import Pushdown, both, translate
 from ._warnings import warn_of
+from ._watchdog import Reader
 
 _OPEN_STREAMS = 4  # the server fills those that are not read yet, as far as flow control lets it
 # Small endpoints mostly wait for the object store, so more of them are open.
@@ -228,9 +229,8 @@ class _Stream:
             return False
         return not self._position or json.loads(self._position.to_pybytes()).get("last_offset", 0) < _SMALL_OFFSETS
 
-    def _open(self) -> flight.FlightStreamReader:
-        options = self._connection.options(timeout=None)
-        return self._connection.on_any_node(lambda client: client.do_get(self._ticket, options), self._addresses)
+    def _open(self) -> Reader:
+        return self._connection.read(self._ticket, self._addresses)
 
     def _next(self) -> pa.RecordBatch | None:
         with translated():
