@@ -24,6 +24,8 @@ func remedy(t broker.Traffic, topics broker.Topics, nodes []broker.Node) string 
 		return "see that node's log: it cannot read the store, or the records are compacted"
 	case t.Kind == broker.TrafficShare:
 		return "none: share groups read from the leader"
+	case t.Kind == broker.TrafficConsume && strings.HasPrefix(t.ClientID, auth.NodeClientID):
+		return "none: a node reads these from the leader, for a job or to measure a group's lag"
 	case t.Kind == broker.TrafficConsume && !t.NamesRack:
 		return "set client.rack in the consumer"
 	case t.Kind == broker.TrafficProduce && strings.HasPrefix(t.ClientID, auth.NodeClientID):
