@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/testing/orders"
+	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/tablet"
 )
 
@@ -146,6 +147,30 @@ func TestEveryOrderOfAnUploadAndTheDestructionOfOneOfItsTablets(t *testing.T) {
 		c.Step("A", "uploads the rows of both", c.a.reopenTablet)
 		c.Step("A's second goroutine", "destroys the other tablet", func(ctx context.Context) { _ = other.Destroy(ctx) })
 		c.StepWithoutFaults("B", "takes over", c.b.takeOver)
+	})
+}
+
+func TestEveryOrderOfAttachingAWALStoreBesideARunningWriter(t *testing.T) {
+	explore(t, []deployment{{name: twoStores.name, hasWALStore: true, withoutWALStore: "AC"}}, func(c *cast) {
+		c.Exempt(objstore.ProbePrefix)
+		twoContenders(c)
+	})
+}
+
+func TestEveryOrderOfDetachingAWALStoreBesideARunningWriter(t *testing.T) {
+	explore(t, []deployment{{name: twoStores.name, hasWALStore: true, withoutWALStore: "BD"}}, func(c *cast) {
+		detach := func(ctx context.Context) {
+			_, err := tablet.DetachWAL(ctx, "", tablet.Options{Objects: c.store("E"), WAL: c.walStore("E"), Logger: discard}, false)
+			c.Logf("  E: DetachWAL: %v", err)
+		}
+		c.Exempt(objstore.ProbePrefix)
+		c.Step("E", "detaches the WAL store", detach)
+		c.StepWithoutFaults("A", "appends", c.a.append)
+		c.StepWithoutFaults("B", "takes over", c.b.takeOver)
+		c.Step("C", "takes over, and attaches it again", c.c.takeOver)
+		c.Afterwards("A", "appends", c.a.append)
+		c.Settle()
+		c.Prepare("E detaches it once more", detach)
 	})
 }
 

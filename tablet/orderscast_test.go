@@ -30,6 +30,8 @@ type deployment struct {
 	sharesLog     bool
 	hasWALStore   bool
 	overwritesWAL bool
+	// withoutWALStore has the names of the processes that do not get it all the same.
+	withoutWALStore string
 }
 
 var (
@@ -126,7 +128,7 @@ func (c *cast) store(process string) objstore.Store {
 }
 
 func (c *cast) walStore(process string) tablet.WALStore {
-	if !c.deployment.hasWALStore {
+	if !c.deployment.hasWALStore || strings.Contains(c.deployment.withoutWALStore, process) {
 		return tablet.WALStore{}
 	}
 	return tablet.WALStore{Objects: c.DirectoryBucket(process, c.walBucket.Open())}
