@@ -255,6 +255,12 @@ shards:
     steps:
       - tests: ["interop/cluster/network_test.go:Link"]
 
+  - name: cluster-network-racks
+    about: the ledger on seven nodes in three racks, while a rack is lost and while two racks cannot reach each other
+    needs: [namespaces]
+    steps:
+      - tests: [interop/cluster/racks_test.go]
+
   - name: cluster-reads
     about: that reads are linearizable on every node, also from the cache of results
     steps:

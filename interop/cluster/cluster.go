@@ -1,4 +1,4 @@
-// Package cluster runs three Tidemark processes on loopback with a real etcd and SeaweedFS, for tests, benchmarks and
+// Package cluster runs several Tidemark processes on loopback with a real etcd and SeaweedFS, for tests, benchmarks and
 // `make cluster`.
 package cluster
 
@@ -19,6 +19,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cluster/clusterstatus"
 	"github.com/tidemark-io/tidemark/interop/etcdserver"
 	"github.com/tidemark-io/tidemark/interop/server"
+	"github.com/tidemark-io/tidemark/meta/etcd"
 )
 
 // Options configure a [Cluster].
@@ -35,7 +36,9 @@ type Options struct {
 	// Embedded runs etcd inside the nodes instead. MetaURL is then empty, and [Cluster.PartitionVoters] replaces a node's Etcd proxy.
 	Embedded bool
 	Args     []string // further flags of every node
-	// Racks puts node N into the rack zone-N.
+	// Size is the number of nodes, by default three. The first three are the voters of an embedded etcd.
+	Size int32
+	// Racks puts the nodes into the racks zone-1 to zone-3 in turn.
 	Racks bool
 	// FlightProtocol is that of [server.TidemarkOptions].
 	FlightProtocol string
@@ -54,12 +57,13 @@ type Node struct {
 	Listener, Flight, Etcd, Store *Proxy
 }
 
-// Cluster is three nodes and the services that they need. Its methods are for one goroutine.
+// Cluster is nodes and the services that they need. Its methods are for one goroutine.
 type Cluster struct {
 	Nodes             []*Node
 	Store             *server.Server // nil without Options.Store
 	MetaURL, StoreURL string
 	voters            []*voter
+	credentials       []etcd.Credentials // of each node, for the embedded etcd
 	closers           []func()
 }
 
@@ -79,6 +83,7 @@ func Start(ctx context.Context, o Options) (*Cluster, error) {
 // New starts etcd and the store, and prepares the nodes. The caller closes the cluster, even after an error.
 func New(ctx context.Context, o Options) (*Cluster, error) {
 	c := &Cluster{}
+	o.Size = cmp.Or(o.Size, 3)
 	members := strings.Join(o.Etcd, ",")
 	switch {
 	case o.Embedded:
@@ -101,7 +106,7 @@ func New(ctx context.Context, o Options) (*Cluster, error) {
 			return c, err
 		}
 	}
-	for id := int32(1); id <= 3; id++ {
+	for id := int32(1); id <= o.Size; id++ {
 		if err := c.addNode(o, id, members); err != nil {
 			return c, err
 		}
@@ -136,7 +141,7 @@ func (c *Cluster) addNode(o Options, id int32, etcd string) (err error) {
 		args = append(args, "--postgres-listen", n.PostgresAddr)
 	}
 	if o.Racks {
-		args = append(args, "--broker.rack", fmt.Sprint("zone-", id))
+		args = append(args, "--broker.rack", fmt.Sprint("zone-", (id-1)%3+1))
 	}
 	if o.Proxied {
 		for _, p := range []**Proxy{&n.Listener, &n.Flight, &n.Etcd, &n.Store} {

@@ -28,9 +28,13 @@ const behindProxy = "127.0.0.2"
 
 // prepareVoters gives each voter its ports and a certificate of its own.
 func (c *Cluster) prepareVoters(o Options) error {
-	nodes := []string{"127.0.0.1:10", "127.0.0.1:20", "127.0.0.1:30"} // the ports are not used
-	if o.Network != nil {
-		nodes = []string{host(1), host(2), host(3)}
+	var nodes []string
+	for id := int32(1); id <= o.Size; id++ {
+		address := fmt.Sprint("127.0.0.1:", 10*id) // the port is not used
+		if o.Network != nil {
+			address = host(id)
+		}
+		nodes = append(nodes, address)
 	}
 	files, err := clusterfiles.Init(clusterfiles.Options{
 		Dir: filepath.Join(o.Dir, "certificates"), Nodes: nodes,
@@ -40,6 +44,13 @@ func (c *Cluster) prepareVoters(o Options) error {
 		return err
 	}
 	for _, n := range files.Nodes {
+		dir := filepath.Dir(n.Settings)
+		cert := filepath.Join(dir, "etcd.pem")
+		credentials := etcd.Credentials{CACert: filepath.Join(dir, "etcd-ca.pem"), Cert: cert, Key: cert}
+		c.credentials = append(c.credentials, credentials)
+		if n.ID > 3 {
+			continue
+		}
 		addr, err := server.FreeAddrs(2)
 		if err != nil {
 			return err
@@ -47,12 +58,7 @@ func (c *Cluster) prepareVoters(o Options) error {
 		if o.Network != nil {
 			addr = fmt.Sprint(host(n.ID), ":", etcdPort)
 		}
-		dir := filepath.Dir(n.Settings)
-		cert := filepath.Join(dir, "etcd.pem")
-		c.voters = append(c.voters, &voter{
-			Voter:       quorum.Voter{Node: n.ID, Address: addr},
-			credentials: etcd.Credentials{CACert: filepath.Join(dir, "etcd-ca.pem"), Cert: cert, Key: cert},
-		})
+		c.voters = append(c.voters, &voter{Voter: quorum.Voter{Node: n.ID, Address: addr}, credentials: credentials})
 	}
 	if !o.Proxied {
 		return nil
@@ -60,18 +66,18 @@ func (c *Cluster) prepareVoters(o Options) error {
 	return c.proxyVoters()
 }
 
-// voterFlags returns the flags that make a node a voter.
+// voterFlags returns the flags with which a node uses the embedded etcd, and votes if it is one of the first three.
 func (c *Cluster) voterFlags(id int32) []string {
 	var all []string
 	for _, v := range c.voters {
 		all = append(all, fmt.Sprint(v.Node, "=", v.Address))
 	}
-	v := c.voters[id-1]
+	own := c.credentials[id-1]
 	flags := []string{
 		"--etcd-voters", strings.Join(all, ","),
-		"--meta-cacert", v.credentials.CACert, "--meta-cert", v.credentials.Cert, "--meta-key", v.credentials.Key,
+		"--meta-cacert", own.CACert, "--meta-cert", own.Cert, "--meta-key", own.Key,
 	}
-	if len(v.proxies) > 0 {
+	if len(c.voters[0].proxies) > 0 {
 		flags = append(flags, "--listen-host", behindProxy)
 	}
 	return flags

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -47,7 +48,7 @@ func IsIsolated() bool {
 	return outer != "" && outer != ownNamespace()
 }
 
-// Network is four machines, each a network namespace, and a router between them that can drop packets without telling the sender.
+// Network is machines for nodes and one for clients, each a network namespace, and a router between them that can drop packets without telling the sender.
 // Unlike behind a [Proxy], TCP then backs off. The network ends with the process.
 type Network struct {
 	rules []string // that drop packets
@@ -57,8 +58,8 @@ func host(machine int32) string { return fmt.Sprintf("10.77.%d.1", machine) }
 
 func namespace(machine int32) string { return fmt.Sprint("machine", machine) }
 
-// NewNetwork may be called once in a process that [IsIsolated].
-func NewNetwork() (*Network, error) {
+// NewNetwork may be called once in a process that [IsIsolated], for up to eight nodes.
+func NewNetwork(nodes int32) (*Network, error) {
 	if !IsIsolated() {
 		return nil, errors.New("the process has no network namespace of its own")
 	}
@@ -66,7 +67,11 @@ func NewNetwork() (*Network, error) {
 		return nil, err
 	}
 	commands := []string{"netns add router", "netns exec router sysctl -w net.ipv4.ip_forward=1"}
-	for _, machine := range []int32{1, 2, 3, ClientMachine} {
+	machines := []int32{ClientMachine}
+	for id := range nodes {
+		machines = append(machines, id+1)
+	}
+	for _, machine := range machines {
 		name := namespace(machine)
 		create := "netns add " + name
 		if machine == ClientMachine {
@@ -108,15 +113,31 @@ func (*Network) ServeStore(store http.Handler, bucket string) (string, error) {
 // Cut begins a fault around a node, which lasts until [Network.Heal].
 func (n *Network) Cut(fault Fault, node int32) error {
 	n.rules = fault.rules(node, node%3+1, (node+1)%3+1)
-	return n.changeRules("add")
+	return changeRules("add", n.rules)
+}
+
+// CutBetween drops the packets between two sets of machines, until [Network.Heal] or [Network.HealLink].
+func (n *Network) CutBetween(some, others []int32) error {
+	n.rules = nil
+	for _, machine := range some {
+		n.rules = append(n.rules, between(machine, others...)...)
+	}
+	return changeRules("add", n.rules)
+}
+
+// HealLink ends a part of [Network.CutBetween].
+func (n *Network) HealLink(machine, other int32) error {
+	healed := between(machine, other)
+	n.rules = slices.DeleteFunc(n.rules, func(rule string) bool { return slices.Contains(healed, rule) })
+	return changeRules("delete", healed)
 }
 
 // Heal lets all packets pass again.
-func (n *Network) Heal() error { return n.changeRules("delete") }
+func (n *Network) Heal() error { return changeRules("delete", n.rules) }
 
-func (n *Network) changeRules(verb string) error {
+func changeRules(verb string, rules []string) error {
 	var batch strings.Builder
-	for _, rule := range n.rules {
+	for _, rule := range rules {
 		fmt.Fprintf(&batch, "rule %s %s blackhole\n", verb, rule)
 	}
 	command := exec.Command("ip", "-n", "router", "-batch", "-")

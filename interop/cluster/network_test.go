@@ -22,7 +22,9 @@ type networkWorkload struct {
 }
 
 // onNetwork runs a test in a process with its own namespaces, and then checks that nothing acknowledged is lost.
-func onNetwork(t *testing.T, test func(networkWorkload)) {
+func onNetwork(t *testing.T, test func(networkWorkload)) { onNetworkWith(t, Options{Size: 3}, test) }
+
+func onNetworkWith(t *testing.T, o Options, test func(networkWorkload)) {
 	if !IsIsolated() {
 		child := Isolated(t.Context(), "-test.run=^"+t.Name()+"$", "-test.v")
 		child.Env = append(child.Env, "INTEROP_BINARY="+program)
@@ -32,14 +34,17 @@ func onNetwork(t *testing.T, test func(networkWorkload)) {
 		require.Contains(t, string(out), "--- PASS: "+t.Name())
 		return
 	}
-	network, err := NewNetwork()
+	network, err := NewNetwork(o.Size)
 	require.NoError(t, err)
 	require.NoError(t, distantstore.AdmitNodes(t.TempDir()))
 	store := distantstore.Start(20*time.Millisecond, false)
 	t.Cleanup(store.Close)
 	url, err := network.ServeStore(store, distantstore.Bucket)
 	require.NoError(t, err)
-	w := startWorkloadWith(t, Options{Network: network, Embedded: true, Args: []string{"--store", url, "--leader.imbalance.check.interval.seconds=2"}})
+	o.Network = network
+	o.Embedded = true
+	o.Args = append(o.Args, "--store", url, "--leader.imbalance.check.interval.seconds=2")
+	w := startWorkloadWith(t, o)
 	test(networkWorkload{workload: w, network: network})
 	w.verify()
 }

@@ -39,7 +39,7 @@ func onNetwork(ctx context.Context, env driver.Env, measure func(context.Context
 		child.Stdout, child.Stderr = os.Stdout, os.Stderr
 		return child.Run()
 	}
-	network, err := cluster.NewNetwork()
+	network, err := cluster.NewNetwork(3)
 	if err != nil {
 		return err
 	}
