@@ -10,7 +10,14 @@ usage: confluent_directed.py SERVER TOPIC [SETTING=VALUE...]
 
 import sys
 
-from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition
+from confluent_kafka import (
+    Consumer,
+    KafkaError,
+    KafkaException,
+    Message,
+    Producer,
+    TopicPartition,
+)
 
 LIMIT_SECONDS = 60
 OFFSETS_TIMEOUT_SECONDS = 2
