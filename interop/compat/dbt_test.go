@@ -63,7 +63,7 @@ func TestTheModelsOfAReleasedDbtAdapterStayLiveAndAreNotBuiltAnew(t *testing.T) 
 		}
 		tableIDs := func() (ids []any) { // a model that is built anew gets another
 			client := dial(t, s)
-			for _, name := range []string{"marts.prices", "marts.copied", "marts.total"} {
+			for _, name := range []string{"marts.prices", "marts.copied", "marts.counted"} {
 				table, err := client.DescribeTable(deadline(t), name)
 				require.NoError(t, err)
 				ids = append(ids, table.ID)
@@ -83,6 +83,8 @@ func TestTheModelsOfAReleasedDbtAdapterStayLiveAndAreNotBuiltAnew(t *testing.T) 
 		for _, adapter := range []version{released, current} {
 			build(adapter)
 			require.Equal(t, ids, tableIDs())
+			// The exception is a model whose column gets PostgreSQL's type. A sum of integers was a numeric, which divides otherwise.
+			require.Equal(t, "total,type\n17,BIGINT\n", released.script(t, s, "", `tidemark sql 'select total, typeof(total) as type from marts.total' --format csv`))
 		}
 		u.stopAndCheck(s)
 	})

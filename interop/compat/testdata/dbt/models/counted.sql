@@ -1,0 +1,1 @@
+{{ config(materialized='materialized_view') }} select count(*) as n from {{ ref('priced') }}
