@@ -45,7 +45,7 @@ def open_consumer(servers: str, topic: str, mode: str, zone: str) -> Consumer:
 def consume(servers: str, topic: str, records: int, mode: str) -> None:
     members = 1 if mode == "assign" else int(mode)
     consumers = [open_consumer(servers, topic, mode, f"zone-{i % 3 + 1}") for i in range(members)]
-    seen: set[tuple[int, int]] = set()
+    seen: set[bytes | None] = set()
     while len(seen) < records:
         for consumer in consumers:
             for message in consumer.consume(1000, 0.05):
