@@ -1,6 +1,7 @@
 package offline
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -168,12 +169,18 @@ func (s MetaSource) stateToDetach(ctx context.Context, o DetachOptions, plan *De
 	return found.State, false, nil
 }
 
+// logEnds names the table of a topic as users read it, by the topic's name and not by its id.
 func logEnds(state *meta.State) (ends []LogEnd) {
+	topicNames := map[string]string{}
+	for topic := range state.Topics() {
+		topicNames[meta.TopicTableName(topic.ID)] = "kafka." + topic.Name
+	}
 	for table := range state.Tables() {
+		name := cmp.Or(topicNames[table.Name], table.Name)
 		for partition := range table.Partitions() {
 			for number, bucket := range partition.Buckets() {
 				log, _ := state.Stream(bucket.Stream)
-				ends = append(ends, LogEnd{Table: table.Name, Partition: partition.Key, Bucket: number, End: log.End, WasOpen: log.Opened})
+				ends = append(ends, LogEnd{Table: name, Partition: partition.Key, Bucket: number, End: log.End, WasOpen: log.Opened})
 			}
 		}
 	}

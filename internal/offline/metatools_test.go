@@ -3,8 +3,10 @@ package offline
 import (
 	"testing"
 
+	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/table/storecatalog"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/topicconfig"
@@ -21,4 +23,15 @@ func TestOnlyPartitionsOnDiskAreMissingWithoutADirectory(t *testing.T) {
 	missing, _, _ := d.compare(state)
 	require.Equal(t, []string{"disk-0"}, missing)
 	require.NoError(t, d.Root.Close())
+}
+
+func TestTheEndsAfterALostWALNameATopicByItsName(t *testing.T) {
+	fieldID := arrow.MetadataFrom(map[string]string{"PARQUET:field_id": "1"})
+	schema := arrowbatch.EncodeSchema(arrow.NewSchema([]arrow.Field{{Name: "id", Type: arrow.PrimitiveTypes.Int64, Metadata: fieldID}}, nil))
+	state, err := storecatalog.Apply(meta.Empty(),
+		meta.CreateTopic{ID: meta.TopicID{1}, Name: "clicks", Partitions: 1, Configs: map[string]string{topicconfig.StorageName: "object"}},
+		meta.CreateTable{Name: meta.TopicTableName(meta.TopicID{1}), Buckets: 1, Options: []byte("{}"), Schema: schema},
+		meta.CreateTable{Name: "db.t", Buckets: 1, Options: []byte("{}"), Schema: schema})
+	require.NoError(t, err)
+	require.ElementsMatch(t, []LogEnd{{Table: "kafka.clicks"}, {Table: "db.t"}}, logEnds(state))
 }
