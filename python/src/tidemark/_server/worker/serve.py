@@ -9,7 +9,7 @@ import struct
 import sys
 import threading
 import warnings
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from typing import Any, BinaryIO
@@ -60,6 +60,11 @@ class _NodeConnection(Connection):
 
     def client(self, address: str) -> flight.FlightClient:
         return self._client
+
+    def read(self, ticket: flight.Ticket, preferred: Sequence[str] = ()) -> flight.FlightStreamReader:
+        """Reads in a cluster get no clients of their own, since the sandbox forbids their sockets."""
+        options = self.options(timeout=None)
+        return self.on_any_node(lambda client: client.do_get(ticket, options))
 
     def _probe(self, address: str) -> None:
         """Every address leads to the same node."""
