@@ -115,6 +115,9 @@ func (m *accessMonitor) probeUntilReached(life context.Context) *probeResult {
 			o.cause = *cause.Load()
 			m.update(life, func(ctx context.Context) error { return m.failed(ctx, o) })
 		}
+		if errors.Is(o.cause, ErrWALStore) {
+			m.update(life, func(ctx context.Context) error { return s.closeWithoutWALStore(ctx, life) })
+		}
 		_ = backoff.Sleep(probing, retryInterval) // the loop's condition checks
 	}
 	probes.Wait()

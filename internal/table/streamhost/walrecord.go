@@ -108,12 +108,13 @@ type WALStoreError struct {
 }
 
 func (e *WALStoreError) Error() string {
-	const advice = "; if that is lost for good, run 'tidemark wal detach --lost'"
+	const advice = "; if that store is lost for good, run 'tidemark wal detach --lost'"
 	switch {
 	case !e.Record.IsSeparate():
 		return fmt.Sprintf("the write-ahead log is in the data store, and not in the WAL store %s", e.Given)
 	case e.Given == "":
-		return fmt.Sprintf("the write-ahead log is in the WAL store %s, which was not given%s", e.Record.Store, advice)
+		return fmt.Sprintf("the write-ahead log is in the WAL store %s, which was not given: add --wal-store, or Options.WAL in the library%s",
+			e.Record.Store, advice)
 	}
 	return fmt.Sprintf("the write-ahead log is in the WAL store %s, and %s is empty or another store: it lacks the object %s%s",
 		e.Record.Store, e.Given, walMarkPrefix+e.Record.Mark, advice)

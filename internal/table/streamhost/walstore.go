@@ -94,6 +94,27 @@ func (s *Host) reachWAL(ctx context.Context) error {
 	return record.Check(ctx, s.walStore())
 }
 
+// closeWithoutWALStore closes a running engine whose WAL store has been emptied. No recovery reads that store any more, so its writes
+// would be acknowledged in vain. The engine's memory has the only copy of some rows, so it is closed only once an upload has worked.
+// ctx bounds the wait for that upload, and life the closing.
+func (s *Host) closeWithoutWALStore(ctx, life context.Context) error {
+	done, err := s.take(ctx)
+	if err != nil {
+		return err
+	}
+	defer done()
+	if s.engine == nil || s.engine.Err() != nil {
+		return nil
+	}
+	if err := s.engine.Upload(ctx); err != nil {
+		return err
+	}
+	s.logger.Error("the WAL store has been emptied or replaced: this node has uploaded its rows, and refuses writes")
+	closing, cancel := context.WithTimeout(life, storeTime)
+	defer cancel()
+	return s.engine.Close(closing)
+}
+
 // checkAttachable fails while other nodes keep this one from attaching its WAL store, and so from running an engine.
 func (s *Host) checkAttachable() error {
 	view := s.log.View()

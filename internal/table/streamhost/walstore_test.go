@@ -106,6 +106,21 @@ func TestAnEmptiedWALStoreIsNotTakenForAnEmptyWAL(t *testing.T) {
 	})
 }
 
+func TestANodeWhoseWALStoreIsEmptiedUploadsItsRowsAndTakesNoMore(t *testing.T) {
+	withTwoStores(t, func(c twoStores) {
+		n := c.run(0, true)
+		running := c.engine(n)
+		for o := range objstore.Objects(c.Context(), n.way.List, "") {
+			require.NoError(c, n.way.Delete(c.Context(), o.Key))
+		}
+		pass(10 * time.Second)
+		require.Error(c, running.Err())
+		require.EqualValues(c, 3, n.uploaded(n.written))
+		_, err := n.Engine(c.Context())
+		require.ErrorIs(c, err, ErrWALStore)
+	})
+}
+
 func TestAClusterAttachesAWALStoreOnceEveryWALInTheDataStoreIsRecovered(t *testing.T) {
 	withTwoStores(t, func(c twoStores) {
 		before := []clusterNode{c.run(0, false), c.run(1, false), c.run(2, false)}
