@@ -3,6 +3,7 @@ package node_test
 import (
 	"fmt"
 	"path"
+	"strings"
 	"testing"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tidemark-io/tidemark/batch"
 	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/testing/ledger"
 	"github.com/tidemark-io/tidemark/internal/testing/simulation"
@@ -124,6 +126,65 @@ func TestSmallWritesThroughAProxyAreNotStagedAndKeepTheirOrder(t *testing.T) {
 			from := map[string]map[int32]kgo.Offset{"t": {p: kgo.NewOffset().AtStart()}}
 			require.Equal(t, want, z.userIn(3, kgo.ConsumePartitions(from), kgo.FetchIsolationLevel(kgo.ReadCommitted())).poll(len(want)))
 		}
+	})
+}
+
+// produceRequest has one batch of one record for partition 0.
+func produceRequest(t *testing.T, topic kadm.TopicDetail, producer int64, sequence int32, value string) *kmsg.ProduceRequest {
+	builder := batch.NewBuilder(batch.BuilderOptions{HasProducer: true, ProducerID: producer, BaseSequence: sequence})
+	builder.Add(time.Now().UnixMilli(), nil, []byte(value))
+	records, err := builder.AppendTo(nil)
+	require.NoError(t, err)
+	req := kmsg.NewPtrProduceRequest()
+	req.Acks, req.TimeoutMillis = -1, 10_000
+	req.Topics = []kmsg.ProduceRequestTopic{{Topic: topic.Topic, TopicID: topic.ID, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: records}}}}
+	return req
+}
+
+// produceAt sends a request once, and returns the error of its batch or of the connection.
+func (u *topicUser) produceAt(node int32, req *kmsg.ProduceRequest) error {
+	resp, err := req.RequestWith(u.ctx, u.client.Broker(int(node)))
+	if err != nil {
+		return err
+	}
+	return kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode)
+}
+
+// stagedValue is large enough to be staged by itself.
+var stagedValue = strings.Repeat(" ", 400_000)
+
+func TestAProducersLaterBatchesDoNotOvertakeItsFirstOnAnotherPath(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		z := startZones(t, node.Config{})
+		topic, leader, proxy := z.createOne("t")
+		require.NoError(t, z.u.setForCluster(broker.ZoneWrites, "t"))
+		<-time.After(time.Second)
+		otherProxy := proxy%3 + 1
+		send := func(to int32, producer int64, sequence int32, padding string) error {
+			return z.proxied(to).produceAt(to, produceRequest(t, topic, producer, sequence, fmt.Sprint(producer, "/", sequence, padding)))
+		}
+
+		// As Java's producer does when Metadata names the leader while the proxy is still gathering the first batch.
+		first := make(chan error, 1)
+		go func() { first <- send(proxy, 1, 0, stagedValue) }()
+		<-time.After(20 * time.Millisecond)
+		require.ErrorIs(t, send(leader, 1, 1, ""), kerr.NotLeaderForPartition)
+		require.NoError(t, <-first)
+		require.NoError(t, send(leader, 1, 1, ""))
+
+		// The first batch was lost with its proxy.
+		require.ErrorIs(t, send(otherProxy, 2, 1, ""), kerr.NotLeaderForPartition)
+		require.ErrorIs(t, send(leader, 2, 2, ""), kerr.NotLeaderForPartition)
+		for sequence := range int32(3) {
+			require.NoError(t, send(otherProxy, 2, sequence, ""))
+		}
+
+		// The partition has forgotten the producer.
+		require.ErrorIs(t, send(proxy, 3, 7, ""), kerr.NotLeaderForPartition)
+		require.NoError(t, send(proxy, 3, 7, ""))
+
+		stored := z.userIn(leader, kgo.ConsumeTopics("t")).poll(6)
+		require.Equal(t, []string{"1/0", "1/1", "2/0", "2/1", "2/2", "3/7"}, strings.Fields(strings.Join(stored, " ")))
 	})
 }
 

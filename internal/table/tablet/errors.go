@@ -21,6 +21,8 @@ var (
 	ErrWriterFenced     = errors.New("writer is fenced")
 	ErrOffsetOutOfRange = errors.New("offset out of range")
 	ErrInvalidTimestamp = errors.New("timestamp is in the future")
+	// ErrUnknownProducer refuses a Kafka batch under [KafkaOptions.FromStart].
+	ErrUnknownProducer = errors.New("the first batch of a producer does not have sequence 0")
 	// ErrBeforeCeiling refuses a Kafka batch under [KafkaOptions.Monotonic].
 	ErrBeforeCeiling = errors.New("batch is due before a record that is already scheduled")
 	// ErrSealed refuses a new batch while Options.Sealed says so. A retry of a stored batch is still acknowledged.

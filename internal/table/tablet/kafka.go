@@ -94,6 +94,8 @@ type KafkaOptions struct {
 	// Verify refuses a batch that would open a transaction unless Guard is from [Tablet.StartVerification] and still valid.
 	Verify bool
 	Guard  uint64
+	// FromStart refuses a data batch with [ErrUnknownProducer] if its sequence is above 0 and the tablet does not know its producer.
+	FromStart bool
 	// EpochBumped says that a marker's producer epoch is above that of its transaction.
 	EpochBumped bool
 	// Monotonic refuses a data batch whose records are all older than a stored one with [ErrBeforeCeiling].
@@ -248,6 +250,9 @@ func (k *kafkaState) check(b batch.Batch, o KafkaOptions) (first producer.Batch,
 	first, duplicate, err = k.producers.Check(&h, o.Origin)
 	if o.Verify && !duplicate {
 		err = cmp.Or(k.producers.CheckVerified(&h, o.Guard), err)
+	}
+	if err == nil && o.FromStart && h.BaseSequence > 0 && k.producers.Producers[h.ProducerID] == nil {
+		err = ErrUnknownProducer
 	}
 	return first, duplicate, err
 }

@@ -72,13 +72,20 @@ func (b *backend) Append(ctx context.Context, records batch.Batch, o partition.A
 func (b *backend) submitKafka(ctx context.Context, records batch.Batch, o partition.AppendOptions) (*tablet.Pending, error) {
 	c := b.log.Config()
 	options := tablet.KafkaOptions{
-		Verify: o.Verify, Guard: uint64(o.Guard), EpochBumped: o.EpochBumped(), MinCeiling: b.ceiling,
+		Verify: o.Verify, Guard: uint64(o.Guard), EpochBumped: o.EpochBumped(), MinCeiling: b.ceiling, FromStart: !o.Coordinator,
 		Monotonic: c.DeliveryMode == topicconfig.DeliveryScheduled && c.DeliveryScheduleMonotonic,
 	}
 	if o.Coordinator {
 		options.Origin = producer.Coordinator
 	}
 	pending, err := b.tablet.SubmitKafka(ctx, records, options)
+	if errors.Is(err, tablet.ErrUnknownProducer) {
+		if b.hasProxies != nil && b.hasProxies() && !b.refused.isRetry(records.Header()) {
+			return nil, errMayOvertake
+		}
+		options.FromStart = false
+		pending, err = b.tablet.SubmitKafka(ctx, records, options)
+	}
 	switch {
 	case errors.Is(err, arrowbatch.ErrTooLarge):
 		return nil, invalid(batch.TooLarge, err)

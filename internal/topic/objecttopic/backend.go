@@ -53,6 +53,7 @@ type backend struct {
 	continued  *continued            // may be nil
 	stream     func() catalog.Stream // as metadata has it now
 	level      func() meta.Level
+	hasProxies func() bool             // see [mayHaveProxies]; may be nil
 	mirror     func() partition.Mirror // may be nil
 	cache      *readcache.Cache
 	now        func() time.Time
@@ -62,6 +63,7 @@ type backend struct {
 	appending    *semaphore.Weighted // orders ceilings as the tablet orders batches
 	ceiling      int64               // of the Arrow batches; the tablet keeps that of Kafka batches
 	ceilingKnown bool
+	refused      refusedBatches // guarded by appending
 
 	delivery  delivery
 	cleaning  cleaning

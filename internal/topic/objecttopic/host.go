@@ -201,6 +201,7 @@ func (h *Host) attachLocked(view *meta.State, t *broker.Topic, index int32, forC
 		return s
 	}}
 	b.level = func() meta.Level { return h.o.Meta.View().Level() }
+	b.hasProxies = func() bool { return mayHaveProxies(h.o.Meta.View()) }
 	if t.Config.Storage == topicconfig.StorageChangelog {
 		table, err := h.o.Tables.ByID(id.Table)
 		if err != nil { // it was dropped meanwhile
