@@ -56,6 +56,10 @@ func fetchAPI() api {
 	}
 }
 
+// probeTag is the tagged field with which package lag marks a Fetch. Even a first batch is then left out if it exceeds the byte
+// limits, unless the topic is compacted.
+const probeTag = 0x544d64
+
 // noEpoch and the -1 of offsets stand for "unknown" on the wire.
 const noEpoch int32 = -1
 
@@ -75,6 +79,7 @@ func (c *call) fetch(req *kmsg.FetchRequest) (answer, error) {
 		maxBytes:    int64(min(max(req.MaxBytes, 0), c.server.options.FetchMaxBytes)),
 		deadline:    c.arrived.Add(maxWait),
 		mayWait:     maxWait > 0,
+		isProbe:     tagged(&req.UnknownTags, probeTag) != nil,
 	}
 	f.minBytes = min(int64(req.MinBytes), f.maxBytes)
 	if c.version < 7 {
@@ -217,6 +222,7 @@ type fetchAnswer struct {
 	minBytes    int64
 	deadline    time.Time
 	mayWait     bool
+	isProbe     bool // see [probeTag]
 
 	client         *auth.Session
 	follower       bool   // the request has a replica id

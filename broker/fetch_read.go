@@ -41,6 +41,9 @@ func (f *fetchAnswer) read(ctx context.Context, it *fetchItem, maxBytes int, min
 	if diverging.epoch >= 0 {
 		maxBytes, minOne = 0, false
 	}
+	if f.isProbe && !it.log.Config().CleanupPolicy.Compacts() {
+		minOne = false
+	}
 	r, err := f.readLog(ctx, it, maxBytes, minOne)
 	if diverging.epoch >= 0 && codeOf(err) == codeOffsetOutOfRange {
 		err = nil // the client truncates to where it diverged
@@ -184,7 +187,7 @@ func (f *fetchAnswer) enough() bool {
 			return true
 		}
 	}
-	return false
+	return f.isProbe && !f.loading() // a probe may never get a byte
 }
 
 func (f *fetchAnswer) bound(r *fetched) int64 {

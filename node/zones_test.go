@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/internal/base/network"
+	"github.com/tidemark-io/tidemark/internal/group/lag"
 	"github.com/tidemark-io/tidemark/internal/testing/simulation"
 	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/internal/topic/trafficapi"
@@ -36,11 +37,12 @@ type zones struct {
 	crossed atomic.Int64
 }
 
-// walDisk counts the reads of WAL objects, and can refuse them.
+// walDisk counts the reads of WAL objects, and can refuse them. It also counts the accesses to staged objects.
 type walDisk struct {
 	vfs.FS
 	reads   atomic.Int64
 	refuses atomic.Bool
+	staged  atomic.Int64
 }
 
 func (d *walDisk) Open(name string, mode vfs.Mode) (vfs.File, error) {
@@ -49,6 +51,9 @@ func (d *walDisk) Open(name string, mode vfs.Mode) (vfs.File, error) {
 		if d.refuses.Load() {
 			return nil, fmt.Errorf("%s is out of reach", name)
 		}
+	}
+	if strings.Contains(name, "/staged/") {
+		d.staged.Add(1)
 	}
 	return d.FS.Open(name, mode)
 }
@@ -70,14 +75,14 @@ func (c countedConn) Write(b []byte) (int, error) {
 	return n, err
 }
 
-func startZones(t *testing.T, c node.Config) *zones {
+func startZones(t *testing.T, c node.Config, login ...kgo.Opt) *zones {
 	z := &zones{t: t, disk: &walDisk{FS: memfs.New()}, dial: network.Dial}
 	network.Dial = z.dialCounted // for the nodes
 	c.Rack, c.Store, c.DefaultReplicationFactor = "zone-", storeName, 3
 	c.Cluster.Enabled, c.Cluster.SharedStore = true, true
 	z.nodes = startSimulatedNodes(t, z.disk, c, 3)
 	<-time.After(5 * time.Second) // until each knows the others
-	z.u = z.nodes[0].user(kgo.Dialer(z.dial))
+	z.u = z.nodes[0].user(append(login, kgo.Dialer(z.dial))...)
 	return z
 }
 
@@ -168,6 +173,32 @@ func TestConsumersOfAnObjectTopicReadInTheirZonesAndShareTheirGETs(t *testing.T)
 	})
 }
 
+func TestMeasuringALagCarriesNoLargeBatchBetweenZones(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		var c node.Config
+		c.Streams.UploadInterval = 3 * time.Second
+		z := startZones(t, c)
+		topic, _, other := z.createOne("t")
+		writer := z.nodes[0].user(kgo.Dialer(z.dial), kgo.TransactionalID("a"))
+		require.NoError(t, writer.client.BeginTransaction())
+		writer.produce("t", 0, stagedValue)
+		require.NoError(t, writer.client.EndTransaction(writer.ctx, kgo.TryCommit))
+		read := lag.ClientReader(z.userIn(other).client, kadm.TopicDetails{"t": topic})
+		for _, age := range []time.Duration{time.Second, 20 * time.Second} { // before and after the upload
+			<-time.After(age)
+			z.crossed.Store(0)
+			began := time.Now()
+			atRecord := &lag.Position{Partition: lag.Partition{Topic: "t"}, Committed: 0, End: 2}
+			atMarker := &lag.Position{Partition: lag.Partition{Topic: "t"}, Committed: 1, End: 2}
+			lag.Measure(z.u.ctx, []*lag.Position{atRecord, atMarker}, read)
+			require.EqualValues(t, 2, atRecord.Lag)
+			require.Zero(t, atMarker.Lag)
+			require.Less(t, z.crossed.Load(), int64(len(stagedValue)))
+			require.Less(t, time.Since(began), 100*time.Millisecond, "it does not wait for more records")
+		}
+	})
+}
+
 func TestARelayWithoutTheStoreGetsTheRecordsFromTheLeader(t *testing.T) {
 	simulation.Run(t, func(t *testing.T) {
 		z := startZones(t, node.Config{})
@@ -181,6 +212,10 @@ func TestARelayWithoutTheStoreGetsTheRecordsFromTheLeader(t *testing.T) {
 
 // fetch asks one node for partition 0, as a consumer in the zone of another, or in none for 0.
 func (z *zones) fetch(from, zone int32, topic kadm.TopicDetail, offset int64, isolation int8, maxBytes int32) kmsg.FetchResponseTopicPartition {
+	return z.u.fetchIn(from, zone, topic, offset, isolation, maxBytes).Topics[0].Partitions[0]
+}
+
+func (u *topicUser) fetchIn(from, zone int32, topic kadm.TopicDetail, offset int64, isolation int8, maxBytes int32) *kmsg.FetchResponse {
 	p := kmsg.NewFetchRequestTopicPartition()
 	p.FetchOffset, p.PartitionMaxBytes = offset, maxBytes
 	req := kmsg.NewPtrFetchRequest()
@@ -189,9 +224,9 @@ func (z *zones) fetch(from, zone int32, topic kadm.TopicDetail, offset int64, is
 	if zone > 0 {
 		req.Rack = fmt.Sprint("zone-", zone)
 	}
-	resp, err := req.RequestWith(z.u.ctx, z.u.client.Broker(int(from)))
-	require.NoError(z.t, err)
-	return resp.Topics[0].Partitions[0]
+	resp, err := req.RequestWith(u.ctx, u.client.Broker(int(from)))
+	require.NoError(u.t, err)
+	return resp
 }
 
 // createOne creates an object topic with one partition, and returns it with its leader and another node.

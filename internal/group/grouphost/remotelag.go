@@ -12,7 +12,7 @@ import (
 // remoteLags asks the leader of partitions how far commits are behind. What it does not answer stays unknown.
 func (h *Host) remoteLags(ctx context.Context, leader int32, commits []*commit) {
 	send := func(ctx context.Context, req *kmsg.FetchRequest) (kmsg.Response, error) {
-		req.Version = 6
+		req.Version = 12 // the only one with both tagged fields and names of topics
 		return h.config.Request(ctx, leader, req)
 	}
 	starts, ends := h.remoteOffsets(ctx, leader, commits, partition.Earliest), h.remoteOffsets(ctx, leader, commits, partition.Latest)
