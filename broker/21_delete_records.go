@@ -51,6 +51,9 @@ func (c *call) deleteRecords(req *kmsg.DeleteRecordsRequest) (answer, error) {
 		if err == nil && t.Internal {
 			err = errInternalTopic
 		}
+		if err == nil {
+			c.zoned().needLeadersOf(t)
+		}
 		asked := lastOfEach(rt.Partitions)
 		out := &resp.Topics[i]
 		out.Topic = rt.Topic

@@ -39,6 +39,7 @@ func (c *call) writeTxnMarkers(req *kmsg.WriteTxnMarkersRequest) (answer, error)
 	if denied != nil || c.server.options.Transactions == nil {
 		return c.reply(errorResponse(req, cmp.Or(denied, coordinator.ErrNotAvailable))), nil
 	}
+	c.zoned().goDirect()
 	ctx, cancel := context.WithTimeout(c.conn.ctx, markerTimeout)
 	defer cancel()
 	resp := kmsg.NewPtrWriteTxnMarkersResponse()

@@ -67,8 +67,8 @@ func (c *call) describeCluster(req *kmsg.DescribeClusterRequest) (answer, error)
 		if tag == jobapi.Tag && c.server.options.Jobs != nil {
 			resp.UnknownTags.Set(tag, c.jobRequest(value))
 		}
-		if tag == directTag && c.allowed(auth.ClusterAction, auth.Cluster()) {
-			c.server.direct.add(string(value), time.Now())
+		if tag == directTag && len(value) == len(directKey{}) && c.allowed(auth.ClusterAction, auth.Cluster()) {
+			c.server.direct.add(directKey(value), time.Now())
 		}
 		if tag == RelayTag && c.server.options.Relay != nil && c.allowed(auth.ClusterAction, auth.Cluster()) {
 			resp.UnknownTags.Set(tag, c.server.options.Relay.Answer(c.conn.reading, value))

@@ -40,6 +40,9 @@ func (c *call) describeProducers(req *kmsg.DescribeProducersRequest) (answer, er
 		if err := checkTopicName(rt.Topic); err != nil {
 			lookup = err
 		}
+		if lookup == nil {
+			c.zoned().needLeadersOf(t)
+		}
 		out := &resp.Topics[i]
 		out.Topic = rt.Topic
 		out.Partitions = make([]kmsg.DescribeProducersResponseTopicPartition, len(rt.Partitions))

@@ -240,9 +240,6 @@ func (c *conn) execute(call *call, size int, decoded *budget.Budget) (*outgoing,
 		ConnectionID: c.info.ID, API: call.api.name, Key: call.key, Version: call.version, ClientID: call.clientID, BytesIn: size,
 	}}
 	err = c.guard(&out.done, func() (err error) {
-		if needsRealLeaders(call.key) {
-			call.zoned().goDirect()
-		}
 		out.answer, err = call.api.handle(call)
 		return err
 	})

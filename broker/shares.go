@@ -50,6 +50,7 @@ type shareItem struct {
 const maxShareID = 1<<15 - 1
 
 func (c *call) beginShare(group, member string, epoch int32) (s *shareCall, err error) {
+	c.proxied = c.zoned()
 	s = &shareCall{call: c, byID: map[assignor.Partition]*shareItem{}}
 	switch shares := c.server.options.Shares; {
 	case shares == nil:
@@ -79,6 +80,7 @@ func (s *shareCall) logOf(topics Topics, id assignor.Partition) (*partition.Log,
 	if err != nil {
 		return nil, err
 	}
+	s.proxied.needLeadersOf(t)
 	return s.server.lead(t, id.Index)
 }
 

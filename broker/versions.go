@@ -118,7 +118,7 @@ type call struct {
 
 	session  *auth.Session // nil on a listener without access control
 	throttle *throttle     // nil if no quota applies
-	proxied  zonedClient   // set by the handlers that pass requests on to leaders
+	proxied  zonedClient   // set by the handlers that a proxy treats differently
 }
 
 // decoding wraps a handler of decoded requests. Strings of the request are copies; byte slices alias the body.

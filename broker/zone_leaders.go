@@ -3,7 +3,9 @@ package broker
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -26,10 +28,11 @@ import (
 
 // zonedClient is the sender of a request as [ZoneWrites] sees it. Its zero value has no zone.
 type zonedClient struct {
-	server   *Server
-	settings *zoneSettings
-	id, zone string
-	near     []int32 // the live nodes of the zone; nil unless writes in the zone are on
+	server    *Server
+	settings  *zoneSettings
+	principal string // empty without a login
+	id, zone  string
+	near      []int32 // the live nodes of the zone; nil unless writes in the zone are on
 }
 
 // zoned also gives the connection its zone, if only its address has one. Nodes and admin tools always see the real leaders.
@@ -48,6 +51,9 @@ func (c *call) zoned() zonedClient {
 		return zonedClient{}
 	}
 	z := zonedClient{server: c.server, settings: settings, id: c.clientID, zone: zone}
+	if c.session != nil {
+		z.principal = c.session.Principal
+	}
 	if len(settings.topics) == 0 {
 		return z
 	}
@@ -171,27 +177,31 @@ const (
 	announceInterval = 5 * time.Second
 	announceTimeout  = time.Second
 	maxDirectClients = 10_000
-	maxDirectKey     = 300 // bytes
 )
 
-// needsRealLeaders reports whether an API goes to leaders and no proxy answers it, or belongs to a client that will send one.
-func needsRealLeaders(key int16) bool {
-	switch kmsg.Key(key) {
-	case kmsg.DeleteRecords, kmsg.WriteTxnMarkers, kmsg.DescribeProducers, kmsg.ShareGroupHeartbeat, kmsg.ShareFetch:
-		return true
-	}
-	return false
+// directKey names a client that needs the real leaders.
+type directKey [sha256.Size]byte
+
+// key has the principal, since a client can choose any id. It leaves the address out, since the nodes may see different ones.
+func (z zonedClient) key() directKey {
+	return sha256.Sum256(fmt.Appendf(nil, "%q %q %q", z.principal, z.zone, z.id))
 }
 
-// key leaves the client's address out, since the nodes may see different ones.
-func (z zonedClient) key() string {
-	key := z.zone + "/" + z.id
-	return key[:min(len(key), maxDirectKey)]
+// needLeadersOf is [zonedClient.goDirect] for a request that only a topic's leaders answer. The caller has authorized it.
+func (z zonedClient) needLeadersOf(t *Topic) {
+	if z.hasProxies(t) {
+		z.goDirect()
+	}
 }
 
 // goDirect has all nodes tell the client the real leaders. A node that misses it names a proxy again, which repeats this.
+// It sends a request to every node, so call it only for a request that is authorized.
 func (z zonedClient) goDirect() {
-	if len(z.near) == 0 || !z.server.direct.add(z.key(), time.Now()) {
+	if len(z.near) == 0 {
+		return
+	}
+	key := z.key()
+	if !z.server.direct.add(key, time.Now()) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), announceTimeout)
@@ -200,7 +210,7 @@ func (z zonedClient) goDirect() {
 	for _, node := range z.server.options.Forwarder.Others() {
 		announcing.Go(func() {
 			req := kmsg.NewPtrDescribeClusterRequest()
-			req.UnknownTags.Set(directTag, []byte(z.key()))
+			req.UnknownTags.Set(directTag, key[:])
 			_, _ = req.RequestWith(ctx, z.server.options.Forwarder.Peer(node))
 		})
 	}
@@ -210,25 +220,25 @@ func (z zonedClient) goDirect() {
 // directClients are those that are told the real leaders. The zero value is ready, and safe for concurrent use.
 type directClients struct {
 	mu    sync.Mutex
-	since map[string]time.Time
+	since map[directKey]time.Time
 }
 
-func (d *directClients) has(key string, now time.Time) bool {
+func (d *directClients) has(key directKey, now time.Time) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return now.Sub(d.since[key]) < directTime
 }
 
 // add reports whether the client is to be announced.
-func (d *directClients) add(key string, now time.Time) bool {
+func (d *directClients) add(key directKey, now time.Time) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if now.Sub(d.since[key]) < announceInterval {
 		return false
 	}
 	if d.since == nil || len(d.since) >= maxDirectClients { // those that still need it are added again
-		d.since = map[string]time.Time{}
+		d.since = map[directKey]time.Time{}
 	}
-	d.since[strings.Clone(key[:min(len(key), maxDirectKey)])] = now
+	d.since[key] = now
 	return true
 }

@@ -35,6 +35,9 @@ func startSimulatedNodes(t *testing.T, disk vfs.FS, c node.Config, count int) (n
 	c.SQL.Disabled = true // or a cluster's nodes would look for DuckDB again and again as the clock jumps
 	c.Streams.WALBatchInterval, c.Streams.WALBlockedInterval = 250*time.Millisecond, 50*time.Millisecond
 	c.Kafka = []node.Listener{{Listen: "127.0.0.1:0"}}
+	if c.Security.BootstrapUser != "" {
+		c.Kafka[0].Listen = "SASL_PLAINTEXT://127.0.0.1:0"
+	}
 	rack := c.Rack
 	for i := range count {
 		var err error
