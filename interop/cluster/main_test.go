@@ -45,7 +45,7 @@ func TestMain(m *testing.M) {
 
 type fixture struct {
 	*Cluster
-	t     *testing.T
+	t     testing.TB
 	ctx   context.Context
 	admin *kadm.Client
 }
@@ -53,6 +53,10 @@ type fixture struct {
 // prepare returns a cluster whose nodes are not started. The tests mostly wait for timeouts, so they run in parallel.
 func prepare(t *testing.T, o Options) *fixture {
 	t.Parallel()
+	return newFixture(t, o)
+}
+
+func newFixture(t testing.TB, o Options) *fixture {
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Minute+outage(t))
 	t.Cleanup(cancel)
 	o.Install, o.Binary, o.Dir = install, cmp.Or(o.Binary, program), t.TempDir()
@@ -157,7 +161,7 @@ func (f *fixture) get(url string) string {
 }
 
 // outage is by how much INTEROP_OUTAGE, such as 6m, prolongs the outage of the store.
-func outage(t *testing.T) time.Duration {
+func outage(t testing.TB) time.Duration {
 	d, err := time.ParseDuration(cmp.Or(os.Getenv("INTEROP_OUTAGE"), "0s"))
 	require.NoError(t, err)
 	return d

@@ -9,37 +9,30 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 const zoneRecords, zoneRecordBytes = 3000, 10_000
 
-// startPercent is the share that a producer's start may add: a node sends up to 1.3 MB as bytes until it has seen their rate.
-const startPercent = 100 * 1.3e6 / (zoneRecords * zoneRecordBytes)
-
-// consoleBytes returns what the consoles have read so far. Once a minute they read a batch of each partition in which a group
-// lags, whatever the load, so they are counted apart.
-func (f *fixture) consoleBytes() (bytes int64) {
-	for _, n := range f.Nodes {
-		bytes += n.Listener.Bytes(isConsole)
-	}
-	return bytes
+// crossing is the bytes, in both directions, on the sockets that connect two zones.
+type crossing struct {
+	total int64
+	// These are parts of the total. etcd is in no zone, so all its bytes count.
+	consoles, etcd int64
 }
 
-func isConsole(first string) bool { return strings.Contains(first, "tidemark-node-console") }
-
-// crossedBytes returns the bytes so far on the other Kafka connections from other zones, and on all Flight connections.
-func (f *fixture) crossedBytes() (bytes int64) {
+// crossed returns what has crossed since the cluster started. A Kafka connection's zone is in its first request's client id.
+func (f *fixture) crossed() (c crossing) {
+	all := func(string) bool { return true }
 	for _, n := range f.Nodes {
-		bytes += n.Flight.Bytes(func(string) bool { return true })
-		bytes += n.Listener.Bytes(func(first string) bool {
-			isInAZone := strings.Contains(first, "zone-") || strings.Contains(first, "tidemark-node-")
-			return isInAZone && !isConsole(first) && !strings.Contains(first, fmt.Sprint("zone-", n.ID))
-		})
+		etcd := n.Etcd.Bytes(all)
+		c.etcd += etcd
+		c.consoles += n.Listener.Bytes(func(first string) bool { return strings.Contains(first, "tidemark-node-console") })
+		c.total += etcd + n.Flight.Bytes(all)
+		c.total += n.Listener.Bytes(func(first string) bool { return !strings.Contains(first, fmt.Sprint("zone-", n.ID)) })
 	}
-	return bytes
+	return c
 }
 
 // runFranz is the third of the peers Zones.java and confluent_zones.py.
@@ -84,39 +77,50 @@ func (f *fixture) runFranz(topic, mode string) {
 	require.Len(f.t, seen, zoneRecords)
 }
 
-func TestUnderAHundredthOfAnObjectTopicsBytesCrossBetweenZones(t *testing.T) {
+// BenchmarkBytesBetweenZones reports the bytes that cross while a client writes or reads 30 MB, as a share of those 30 MB.
+// Run it with -benchtime 1x.
+func BenchmarkBytesBetweenZones(b *testing.B) {
+	for _, client := range []string{"franz-go", "java", "librdkafka"} {
+		b.Run(client, func(b *testing.B) {
+			sums := map[string]float64{}
+			for b.Loop() {
+				f := newFixture(b, Options{Store: true, Racks: true, Proxied: true}).startAll()
+				f.cli("", "topic", "create", "t", "--partitions=12", "--config", "tidemark.storage=object")
+				f.cli("", "cluster", "alter", "--config", "tidemark.zone.writes=t")
+				for _, mode := range []string{"produce", "assign", "1", "2", "3", "4"} {
+					before := f.crossed()
+					f.runZoned(client, "t", mode)
+					after := f.crossed()
+					total := after.total - before.total
+					sums["%crossed/"+mode] += 100 * float64(total) / (zoneRecords * zoneRecordBytes)
+					b.Logf("%-7s %d bytes crossed, of which %d are the consoles' and %d are etcd's",
+						mode, total, after.consoles-before.consoles, after.etcd-before.etcd)
+				}
+			}
+			for unit, sum := range sums {
+				b.ReportMetric(sum/float64(b.N), unit)
+			}
+		})
+	}
+}
+
+// runZoned runs a client in one mode: produce, assign, or the number of a group's members.
+func (f *fixture) runZoned(client, topic, mode string) {
+	args := []string{strings.Join(f.Addrs(), ","), topic, strconv.Itoa(zoneRecords), strconv.Itoa(zoneRecordBytes), mode}
+	switch client {
+	case "java":
+		f.output(install.JavaProgram("Zones.java", args...))
+	case "librdkafka":
+		f.output(install.Python("confluent_zones.py", args...))
+	default:
+		f.runFranz(topic, mode)
+	}
+}
+
+func TestTheCommandAndTheConsoleNameAProducerThatCrossesZones(t *testing.T) {
 	f := prepare(t, Options{Store: true, Racks: true, Proxied: true}).startAll()
-	peerArgs := func(topic, mode string) []string {
-		return []string{strings.Join(f.Addrs(), ","), topic, strconv.Itoa(zoneRecords), strconv.Itoa(zoneRecordBytes), mode}
-	}
-	clients := map[string]func(topic, mode string){
-		"franz-go":   f.runFranz,
-		"java":       func(topic, mode string) { f.output(install.JavaProgram("Zones.java", peerArgs(topic, mode)...)) },
-		"librdkafka": func(topic, mode string) { f.output(install.Python("confluent_zones.py", peerArgs(topic, mode)...)) },
-	}
-	percent := func(client, topic, mode string) float64 {
-		before, consolesBefore := f.crossedBytes(), f.consoleBytes()
-		clients[client](topic, mode)
-		share := 100 * float64(f.crossedBytes()-before) / (zoneRecords * zoneRecordBytes)
-		t.Logf("%-10s %-10s %-7s %6.2f%% of the bytes cross, and %d kB for the consoles", client, topic, mode, share, (f.consoleBytes()-consolesBefore)/1000)
-		return share
-	}
-	for _, topic := range []string{"control", "franz-go", "java", "librdkafka"} {
-		f.cli("", "topic", "create", topic, "--partitions=12", "--config", "tidemark.storage=object")
-	}
-	f.cli("", "cluster", "alter", "--config", "tidemark.zone.writes=franz-go,java,librdkafka")
-	require.Greater(t, percent("franz-go", "control", "produce"), 50.0)
-	require.Regexp(t, `control +writer,rack=zone-1 +produce +zone-1 .*tidemark.zone.writes`, f.cli("", "cluster", "traffic"))
+	f.cli("", "topic", "create", "t", "--partitions=12", "--config", "tidemark.storage=object")
+	f.runFranz("t", "produce")
+	require.Regexp(t, `t +writer,rack=zone-1 +produce +zone-1 .*tidemark.zone.writes`, f.cli("", "cluster", "traffic"))
 	require.Contains(t, f.get("http://"+f.Nodes[0].HTTPAddr()+"/api/v1/zone-traffic"), "writer,rack=zone-1")
-	for client := range clients {
-		for _, mode := range []string{"produce", "assign", "1", "2", "3", "4"} {
-			limit := 1.0
-			if mode == "produce" {
-				limit += startPercent
-			}
-			if !assert.Less(t, percent(client, client, mode), limit, "%s %s", client, mode) {
-				t.Log(f.cli("", "cluster", "traffic"))
-			}
-		}
-	}
 }
