@@ -97,8 +97,13 @@ shards:
     about: the same scenes with the WAL in a store whose listings have no order
     steps:
       - tests: ["tablet:EveryOrder"]
+        except: &large-scenes ["tablet:DuringMaintenance", "tablet:EveryOrderOfAttaching", "tablet:EveryOrderOfDetaching"]
         flags: -cpu 1 -skip '/(catalog_in_the_bucket|shared_metadata_log)'
         env: GOGC=400
+      - tests: *large-scenes
+        flags: -cpu 1 -skip '/(catalog_in_the_bucket|shared_metadata_log)'
+        env: GOGC=400 TEST_FAULTS=1
+        nightly: TEST_FAULTS=2
 
   - name: orders-model
     about: the model of the protocol in Spin, and every order of a primary-key bucket's snapshot and download
