@@ -20,6 +20,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/internal/topic/zonetraffic"
 	"github.com/tidemark-io/tidemark/kafkalog"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/partition"
@@ -128,7 +129,9 @@ func TestEveryEventOfEveryRoomIsObserved(t *testing.T) {
 	r := newRig()
 	fire(t, KafkaLogs(r.registry, r.log, &Topics{}))
 	fire(t, Partitions(r.registry, r.log, NewTopics(r.registry, nothing)))
-	fire(t, Broker(r.registry, r.log))
+	brokerEvents := Broker(r.registry, r.log)
+	brokerEvents.Traffic = zonetraffic.New("a").Count // as on a node with a rack
+	fire(t, brokerEvents)
 	fire(t, Meta(r.registry, r.log))
 	streams := Streams(r.registry, r.log)
 	fire(t, streams.Engine)
