@@ -43,7 +43,7 @@ var pages = map[string]string{
 	"reference/console-api.md":          "venv",
 	"reference/duckdb.md":               "venv",
 	"reference/formats.md":              "venv",
-	"running-it/object-store.md":        "venv",
+	"running-it/erasure.md":             "venv",
 	"tables/debezium.md":                "venv",
 	"tables/files.md":                   "venv",
 	"tables/filters.md":                 "venv",
