@@ -20,6 +20,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/internal/topic/smallbatch"
 	"github.com/tidemark-io/tidemark/internal/topic/zonetraffic"
 	"github.com/tidemark-io/tidemark/kafkalog"
 	"github.com/tidemark-io/tidemark/meta"
@@ -130,6 +131,8 @@ func TestEveryEventOfEveryRoomIsObserved(t *testing.T) {
 	fire(t, KafkaLogs(r.registry, r.log, &Topics{}))
 	fire(t, Partitions(r.registry, r.log, NewTopics(r.registry, nothing)))
 	brokerEvents := Broker(r.registry, r.log)
+	blocked := smallbatch.New(r.log).Events(brokerEvents).ConsumerBlocked
+	brokerEvents.ConsumerBlocked = func(broker.ConsumerBlocked) { blocked(broker.ConsumerBlocked{Remote: &net.TCPAddr{}}) }
 	brokerEvents.Traffic = zonetraffic.New("a").Count // as on a node with a rack
 	fire(t, brokerEvents)
 	fire(t, Meta(r.registry, r.log))
