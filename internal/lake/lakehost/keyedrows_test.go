@@ -53,9 +53,8 @@ func (r *rig) harmSnapshot(harm string) string {
 	objects, err := objstore.ListAll(r.ctx, r.node.Objects().List, "kv/")
 	require.NoError(r, err)
 	at := slices.IndexFunc(objects, func(o objstore.Info) bool { return strings.HasSuffix(o.Key, ".sst") })
-	ofStreams := *r
-	ofStreams.store = r.node.Objects()
-	harms[harm](&ofStreams, objects[at].Key)
+	ofStreams := &rig{Service: r.Service, T: r.T, ctx: r.ctx, node: r.node, store: r.node.Objects(), host: r.host}
+	harms[harm](ofStreams, objects[at].Key)
 	return objects[at].Key
 }
 
