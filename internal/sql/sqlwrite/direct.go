@@ -63,6 +63,9 @@ func Parse(text string, isPostgres bool) *Direct {
 	if !p.is("create", "alter", "drop") || sqlquery.CheckText(text) != nil || hasQueryOrSuccessor(p) {
 		return nil
 	}
+	if d := parseAppend(p); d != nil {
+		return d
+	}
 	var d Direct
 	switch {
 	case p.take("create", "table"):
@@ -126,6 +129,9 @@ func (s *Service) Run(ctx context.Context, d *Direct, session Session) (rows int
 		return 0, d.err
 	case d.insertion != nil:
 		return d.insertion.run(ctx, s, session)
+	}
+	if a, isAppend := d.definition.(tableAppend); isAppend { // which takes as long as its rows need
+		return 0, a.run(ctx, s, session)
 	}
 	ctx, cancel := context.WithTimeout(ctx, definitionTimeout)
 	defer cancel()

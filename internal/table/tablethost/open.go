@@ -90,10 +90,7 @@ func (op *opener) logOptions(
 		WriterTTL:       op.o.WriterTTL, Now: op.o.Now, Counters: &op.counters, SnapshotRate: op.snapshotRate,
 		BackgroundCodec: func() arrowbatch.Codec { return op.backgroundCodec(id.Table) },
 		Sealed:          func() bool { return op.sealed(id.Table) },
-		SourceExists: func(id uint64) bool {
-			_, exists := op.o.Meta.View().Get(tablecatalog.SourceKey(id))
-			return exists
-		},
+		SourceExists:    func(id uint64) bool { return tablecatalog.SourceExists(op.o.Meta.View(), id) },
 		Schema: func(id int16) *arrow.Schema {
 			if all := versions(); int(id) < len(all) {
 				return all[id].Schema
