@@ -20,7 +20,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 )
 
-// maxInsertedBytes bounds the rows of an INSERT in memory. They can be far larger than its text, which may repeat a parameter.
+// maxInsertedBytes bounds the rows of an INSERT. They can be far larger than its text, which may repeat a parameter.
 const maxInsertedBytes = 8 * sqlrows.MaxBytes
 
 // destination is the table of an INSERT or COPY, with the columns if the statement names them.
@@ -103,7 +103,7 @@ func (i *insertion) decline(err error) error {
 	return err
 }
 
-// run converts all rows before it stores the first.
+// run checks all rows before it stores the first. It holds one batch at a time, so it converts the rows twice if they fill several.
 func (i *insertion) run(ctx context.Context, s *Service, session Session) (int64, error) {
 	t, columns, err := i.into.find(ctx, s, session)
 	if err != nil {
@@ -115,20 +115,26 @@ func (i *insertion) run(ctx context.Context, s *Service, session Session) (int64
 	if err := s.checkWritable(t); err != nil {
 		return 0, err
 	}
-	batches, err := i.convert(columns, session)
+	hasSeveral := false
+	last, err := i.convert(columns, session, func(arrow.RecordBatch) error {
+		hasSeveral = true
+		return context.Cause(ctx)
+	})
 	if err != nil {
 		return 0, i.decline(failure(err, "No row was stored", false))
 	}
-	write, err := s.Open(ctx, Request{Command: Insert, Table: t.Name, TableID: uint64(t.ID)}, batches[0].Schema())
+	write, err := s.Open(ctx, Request{Command: Insert, Table: t.Name, TableID: uint64(t.ID)}, last.Schema())
 	if err != nil {
 		return 0, err
 	}
-	for _, batch := range batches {
-		if err := session.add(ctx, write, batch); err != nil {
+	add := func(rows arrow.RecordBatch) error { return session.add(ctx, write, rows) }
+	if hasSeveral {
+		last, err = i.convert(columns, session, add)
+		if err != nil {
 			return write.Finish(err)
 		}
 	}
-	return write.Finish(nil)
+	return write.Finish(add(last))
 }
 
 func (s Session) add(ctx context.Context, write Statement, rows arrow.RecordBatch) error {
@@ -138,8 +144,8 @@ func (s Session) add(ctx context.Context, write Statement, rows arrow.RecordBatc
 	return write.Add(rows)
 }
 
-// convert returns at least one batch.
-func (i *insertion) convert(columns []arrow.Field, session Session) (batches []arrow.RecordBatch, _ error) {
+// convert passes each full batch to take, and returns the remaining rows, which may be none.
+func (i *insertion) convert(columns []arrow.Field, session Session, take func(arrow.RecordBatch) error) (arrow.RecordBatch, error) {
 	p := i.values
 	builder := sqlrows.NewBuilder(columns, session.Zone)
 	binder := binder{columns: columns, parameters: session.Parameters, isPostgres: p.isPostgres, assignments: map[typedColumn]assignment{}}
@@ -159,10 +165,12 @@ func (i *insertion) convert(columns []arrow.Field, session Session) (batches []a
 		}
 		if builder.IsFull() {
 			size += builder.Size()
-			batches = append(batches, builder.Take())
+			if err := take(builder.Take()); err != nil {
+				return nil, err
+			}
 		}
 	}
-	return append(batches, builder.Take()), nil
+	return builder.Take(), nil
 }
 
 // binder turns rows of constants into the texts for their columns.
