@@ -231,6 +231,11 @@ func (t *Table) Partitions() iter.Seq[*Partition] {
 	}
 }
 
+// NewestPartitions yields the partitions in the reverse order of their ids.
+func (t *Table) NewestPartitions() iter.Seq[*Partition] {
+	return func(yield func(*Partition) bool) { nodeWalkBack(t.partitions.root, yield) }
+}
+
 // PartitionCount is how many partitions there are; 1 for a table without.
 func (t *Table) PartitionCount() int { return treeLen(t.partitions) }
 

@@ -163,6 +163,10 @@ func nodeWalk[K cmp.Ordered, V any](n *treeNode[K, V], yield func(K, V) bool) bo
 	return n == nil || nodeWalk(n.left, yield) && yield(n.key, n.value) && nodeWalk(n.right, yield)
 }
 
+func nodeWalkBack[K cmp.Ordered, V any](n *treeNode[K, V], yield func(V) bool) bool {
+	return n == nil || (nodeWalkBack(n.right, yield) && yield(n.value) && nodeWalkBack(n.left, yield))
+}
+
 func nodeFrom[K cmp.Ordered, V any](n *treeNode[K, V], start K, yield func(K, V) bool) bool {
 	if n == nil {
 		return true

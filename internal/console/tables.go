@@ -11,6 +11,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowtext"
 	"github.com/tidemark-io/tidemark/internal/arrow/uuidtypes"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/table/flightrpc"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -22,11 +23,12 @@ func (r *request) listTables() (any, error) {
 	listed, err := r.node.Tables.Catalog.ListTables(r.ctx, protocol.ListTables{})
 	tables := []object{}
 	for _, name := range listed.Names {
-		t, err := r.describeTable(name)
+		t, err := r.node.Tables.Catalog.Describe(r.ctx, flightrpc.DescribeTable{Named: protocol.Named{Name: name}, MaxBuckets: 1})
 		r.tolerate("tables", err)
 		if err == nil {
 			tables = append(tables, object{
-				"name": t.Name, "columns": t.Schema().NumFields(), "buckets": len(t.Buckets), "options": t.Options, "created": t.CreatedMs,
+				"name": t.Name, "columns": t.Schema().NumFields(), "buckets": len(t.Buckets) + t.OmittedBuckets,
+				"options": t.Options, "created": t.CreatedMs,
 			})
 		}
 	}
@@ -105,18 +107,11 @@ func (r *request) getBuckets() (any, error) {
 	ctx, cancel := context.WithTimeout(r.ctx, 5*time.Second)
 	defer cancel()
 	buckets := bucketsOf(t)
-	var group errgroup.Group
-	group.SetLimit(16)
-	for i, p := range t.Buckets {
-		group.Go(func() error {
-			state, err := r.node.Tables.Buckets.BucketState(ctx, p.Bucket)
-			if err == nil {
-				buckets[i].BucketState = &state
-			}
-			return err
-		})
+	states, err := r.node.Tables.Buckets.States(ctx, flightrpc.BucketsOf(t.Buckets))
+	r.tolerate("buckets", err)
+	for i, state := range states {
+		buckets[i].BucketState = state
 	}
-	r.tolerate("buckets", group.Wait())
 	return object{"buckets": buckets}, nil
 }
 

@@ -53,16 +53,16 @@ func withoutResult[Body any](run func(context.Context, Body) error) func(context
 	return func(ctx context.Context, body Body) (empty, error) { return empty{}, run(ctx, body) }
 }
 
-func describeTable(s *tableservice.Service) func(context.Context, protocol.Named) (flightrpc.DescribedTable, error) {
-	return func(ctx context.Context, body protocol.Named) (flightrpc.DescribedTable, error) {
-		t, err := s.Catalog.DescribeTable(ctx, body)
+func describeTable(s *tableservice.Service) func(context.Context, flightrpc.DescribeTable) (flightrpc.DescribedTable, error) {
+	return func(ctx context.Context, body flightrpc.DescribeTable) (flightrpc.DescribedTable, error) {
+		t, err := s.Catalog.Describe(ctx, body)
 		if err != nil {
 			return flightrpc.DescribedTable{}, err
 		}
-		return flightrpc.DescribedTable{
-			Table: t, SQLColumns: s.Feeds.SQLColumns(t.Name),
-			ReadWarnings: s.Feeds.ReadWarnings(ctx, t.Name), DeleteWarnings: s.Feeds.DeleteWarnings(ctx, t.Name),
-		}, nil
+		t.SQLColumns = s.Feeds.SQLColumns(t.Name)
+		t.ReadWarnings = s.Feeds.ReadWarnings(ctx, t.Name)
+		t.DeleteWarnings = s.Feeds.DeleteWarnings(ctx, t.Name)
+		return t, nil
 	}
 }
 
@@ -86,7 +86,7 @@ func tableActions(s *tableservice.Service) map[string]Action {
 		protocol.ActionDropDatabase:    NewAction("Drop an empty database: {name}", withoutResult(s.DDL.DropDatabase)),
 		protocol.ActionCreateTable:     NewAction("Create a table: {name, schema, options}", s.DDL.CreateTable),
 		protocol.ActionListTables:      NewAction("List tables: {database}", s.Catalog.ListTables),
-		protocol.ActionDescribeTable:   NewAction("Get a table's options, schemas and buckets: {name}", describeTable(s)),
+		protocol.ActionDescribeTable:   NewAction("Get a table's options, schemas and buckets: {name, max_buckets}", describeTable(s)),
 		protocol.ActionAlterTable:      NewAction("Change a table: {name, add, drop, rename, widen, buckets, retention_ms, retention_bytes, compression, add_columns, lake, lake_freshness_ms, log_retention_ms, lake_history_ms, lake_stale_reads, lake_portable_types, sort_by, bloom_filter}", s.DDL.AlterForClient),
 		protocol.ActionAddColumns:      NewAction("Add the columns that a write needs, if the table allows it: {name, schema}", s.DDL.AddColumns),
 		protocol.ActionDropTable:       NewAction("Drop a table: {name}", withoutResult(s.DDL.DropTable)),
@@ -98,11 +98,13 @@ func tableActions(s *tableservice.Service) map[string]Action {
 		flightrpc.ActionListNodes: NewAction("List the nodes of a cluster that are live, and those that are down: {}", withoutBody(listNodes(s))),
 
 		flightrpc.ActionDescribeTables: NewAction("Describe a page of the tables: {database, after}", s.Catalog.DescribeTables),
-		tableservice.ActionFindTables:  NewAction("Find and describe the tables of a query: {names, check, small_rows}", s.Plans.FindTables),
+		tableservice.ActionFindTables:  NewAction("Find and describe the tables of a query: {names, check, small_rows, max_buckets}", s.Plans.FindTables),
 
 		tableservice.ActionListPlainViews: NewAction("List the plain views, with their queries: {names}", s.Catalog.ListPlainViews),
 
 		protocol.ActionCreatePartitions: NewAction("Create the partitions that do not exist: {name, keys}", s.DDL.CreatePartitions),
+		flightrpc.ActionFindPartitions:  NewAction("Get the buckets of the partitions that exist: {table, keys}", s.Catalog.FindPartitions),
+		flightrpc.ActionDescribeBuckets: NewAction("Get the offsets and sizes of buckets, from any node: {buckets}", s.Buckets.DescribeBuckets),
 
 		protocol.ActionSyncTable:    NewAction("Wait until a table's Iceberg copy has all rows so far: {name}", s.Lakes.SyncTable),
 		protocol.ActionDescribeLake: NewAction("Get the lag, size and last error of a table's Iceberg copy: {name}", s.Lakes.DescribeLake),

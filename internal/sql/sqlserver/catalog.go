@@ -205,7 +205,7 @@ func (*Server) GetFlightInfoPrimaryKeys(_ context.Context, _ flightsql.TableRef,
 // DoGetPrimaryKeys implements [flightsql.Server]. An unknown table has none.
 func (s *Server) DoGetPrimaryKeys(ctx context.Context, ref flightsql.TableRef) (*arrow.Schema, chunks, error) {
 	l := newListing(schema_ref.PrimaryKeys)
-	t, err := s.tables.Catalog.DescribeTable(ctx, protocol.Named{Name: tableName(ref.DBSchema, ref.Table)})
+	t, err := s.tables.Catalog.Definition(ctx, protocol.Named{Name: tableName(ref.DBSchema, ref.Table)})
 	if isNotFound(err) || !isOurs(ref.Catalog) {
 		return l.result()
 	}

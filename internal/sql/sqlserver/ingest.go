@@ -39,7 +39,7 @@ func (s *Server) DraftOf(ctx context.Context, command *flightpb.CommandStatement
 		return nil, nil
 	}
 	named := protocol.Named{Name: tableName(command.Schema, command.Table)}
-	if _, err := s.tables.Catalog.DescribeTable(ctx, named); !isNotFound(err) {
+	if _, err := s.tables.Catalog.Definition(ctx, named); !isNotFound(err) {
 		return nil, err
 	}
 	return s.tables.Writes.OpenDraft(ctx, protocol.CreateTable{Named: named, Schema: protocol.Schema{Schema: schema}}, schema)
@@ -50,7 +50,7 @@ func (s *Server) prepareTable(ctx context.Context, name string, schema *arrow.Sc
 	defer cancel()
 	definition := protocol.CreateTable{Named: protocol.Named{Name: name}, Schema: protocol.Schema{Schema: schema}}
 	appends := mode.GetIfExists() == flightsql.TableDefinitionOptionsTableExistsOptionAppend
-	_, err := s.tables.Catalog.DescribeTable(ctx, definition.Named)
+	_, err := s.tables.Catalog.Definition(ctx, definition.Named)
 	switch {
 	case isNotFound(err) && mode.GetIfNotExist() == flightsql.TableDefinitionOptionsTableNotExistOptionCreate:
 		_, err = s.tables.DDL.CreateTable(ctx, definition)

@@ -52,7 +52,7 @@ func (s *Server) Select(ctx context.Context, query string) (*Selection, error) {
 	if order != nil || !st.isByEquality() {
 		return selection, nil
 	}
-	t, err := s.tables.Catalog.DescribeTable(ctx, protocol.Named{Name: st.Table})
+	t, err := s.tables.Catalog.Definition(ctx, protocol.Named{Name: st.Table})
 	if err != nil {
 		return nil, err
 	}

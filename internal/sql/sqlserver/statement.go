@@ -57,7 +57,7 @@ type statement struct {
 }
 
 func (s *Server) schemaOf(ctx context.Context, name string) (*arrow.Schema, error) {
-	t, err := s.tables.Catalog.DescribeTable(ctx, protocol.Named{Name: name})
+	t, err := s.tables.Catalog.Definition(ctx, protocol.Named{Name: name})
 	if err != nil {
 		return nil, err
 	}

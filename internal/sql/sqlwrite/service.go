@@ -138,7 +138,7 @@ func (s *Service) authorize(ctx context.Context, table string, operations ...aut
 
 // table returns the table with a name as all nodes know it.
 func (s *Service) table(ctx context.Context, name string) (*tablecatalog.Table, error) {
-	if _, err := s.o.Tables.Catalog.DescribeTable(ctx, protocol.Named{Name: name}); err != nil {
+	if _, err := s.o.Tables.Catalog.Definition(ctx, protocol.Named{Name: name}); err != nil {
 		return nil, err
 	}
 	return s.o.Catalog.Table(name)

@@ -63,6 +63,8 @@ type DescribedTable struct {
 	SQLColumns
 	ReadWarnings   ReadWarnings `json:"read_warnings,omitempty"`
 	DeleteWarnings []string     `json:"delete_warnings,omitempty"`
+	// OmittedBuckets counts those that [DescribeTable.MaxBuckets] has left out.
+	OmittedBuckets int `json:"omitted_buckets,omitempty"`
 }
 
 // ReadWarning is for every read of a table, or only for those of a column if that is set.

@@ -110,13 +110,51 @@ func (s *Catalog) IsSourceDropped(name string) bool {
 
 // DescribeTable returns the options, schemas and buckets of a table or topic.
 func (s *Catalog) DescribeTable(ctx context.Context, body protocol.Named) (*protocol.Table, error) {
-	if err := s.access.authorize(ctx, protocol.ActionDescribeTable, body.Name); err != nil {
+	described, err := s.Describe(ctx, flightrpc.DescribeTable{Named: body})
+	return described.Table, err
+}
+
+// Definition is [Catalog.DescribeTable] for a caller that needs no buckets, and whose cost must not grow with the partitions.
+func (s *Catalog) Definition(ctx context.Context, body protocol.Named) (*protocol.Table, error) {
+	described, err := s.Describe(ctx, flightrpc.DescribeTable{Named: body, MaxBuckets: 1})
+	if err != nil {
 		return nil, err
+	}
+	described.Buckets = nil
+	return described.Table, nil
+}
+
+// Describe is [Catalog.DescribeTable] with a bound on the buckets. The result has no warnings and no SQL columns.
+func (s *Catalog) Describe(ctx context.Context, body flightrpc.DescribeTable) (flightrpc.DescribedTable, error) {
+	if err := s.access.authorize(ctx, protocol.ActionDescribeTable, body.Name); err != nil {
+		return flightrpc.DescribedTable{}, err
 	}
 	if err := s.access.catchUpToRead(ctx, body.Name); err != nil {
-		return nil, err
+		return flightrpc.DescribedTable{}, err
 	}
-	return s.describe(body.Name)
+	t, omitted, err := s.describeNewest(body.Name, body.MaxBuckets)
+	return flightrpc.DescribedTable{Table: t, OmittedBuckets: omitted}, err
+}
+
+// FindPartitions returns the buckets of the partitions with some keys. It creates none.
+func (s *Catalog) FindPartitions(ctx context.Context, body flightrpc.FindPartitions) (flightrpc.FoundPartitions, error) {
+	found := flightrpc.FoundPartitions{Buckets: []protocol.Placement{}}
+	if err := s.access.catchUpToRead(ctx, ""); err != nil {
+		return found, err
+	}
+	t, err := s.access.tableByID(ctx, protocol.ActionDescribeTable, body.Table)
+	if err != nil {
+		return found, err
+	}
+	if len(body.Keys) > protocol.MaxPartitionKeys {
+		return found, invalid("%d keys, the limit is %d", len(body.Keys), protocol.MaxPartitionKeys)
+	}
+	for _, key := range slices.Compact(slices.Sorted(slices.Values(body.Keys))) {
+		if p, exists := t.PartitionOf(key); exists {
+			found.Buckets = s.appendPlacements(found.Buckets, t.ID, p)
+		}
+	}
+	return found, nil
 }
 
 // maxPageParts bounds the columns of all schemas and the buckets in a page of descriptions, which then has a few megabytes.
@@ -155,39 +193,67 @@ func (s *Catalog) DescribeTables(ctx context.Context, body flightrpc.DescribeTab
 
 // describe returns a table or topic.
 func (s *Catalog) describe(name string) (*protocol.Table, error) {
-	d := &protocol.Table{Name: protocol.FullName(name), Buckets: []protocol.Placement{}}
-	if _, topic := protocol.SplitName(name); tablecatalog.IsTopic(name) {
-		leaders, err := s.nodes.topicLeaders(topic)
-		if err != nil {
-			return nil, err
-		}
-		topic, columns, err := s.topics.Describe(s.nodes.life, topic)
-		if err != nil {
-			return nil, err
-		}
-		d.TopicID = s.topics.ID(topic)
-		d.Schemas, d.Options.Buckets = []protocol.Schema{{Schema: columns}}, int32(len(leaders))
-		for i, leader := range leaders {
-			d.Buckets = append(d.Buckets, protocol.Placement{Bucket: protocol.Bucket{Topic: topic, Bucket: int32(i)}, Leader: s.nodes.relative(s.nodes.node(leader))})
-		}
-		return d, nil
+	t, _, err := s.describeNewest(name, 0)
+	return t, err
+}
+
+// describeNewest applies [flightrpc.DescribeTable.MaxBuckets], and also returns how many buckets it has left out.
+func (s *Catalog) describeNewest(name string, maxBuckets int) (d *protocol.Table, omitted int, err error) {
+	if maxBuckets < 0 {
+		return nil, 0, invalid("max_buckets cannot be negative")
+	}
+	if tablecatalog.IsTopic(name) {
+		d, err = s.describeTopic(name)
+		return d, 0, err
 	}
 	t, err := s.catalog.Table(name)
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
-	d.ID, d.CreatedMs, d.Options = uint64(t.ID), t.CreatedMs, t.Options
-	d.Predecessors = t.Lifecycle.Predecessors
+	d = &protocol.Table{
+		Name: protocol.FullName(name), ID: uint64(t.ID), CreatedMs: t.CreatedMs, Options: t.Options, Predecessors: t.Lifecycle.Predecessors,
+	}
 	for _, v := range t.Versions {
 		d.Schemas = append(d.Schemas, protocol.Schema{Schema: v.Schema})
 	}
-	for p := range t.Partitions() {
-		for n, b := range p.Buckets() {
-			d.Buckets = append(d.Buckets, protocol.Placement{
-				Bucket: WireBucket(meta.BucketID{Table: t.ID, Partition: p.ID, Bucket: n}), PartitionKey: p.Key,
-				Leader: s.nodes.relative(s.nodes.node(s.tablets.Leader(b))),
-			})
+	var newest []*meta.Partition
+	for p := range t.NewestPartitions() {
+		newest = append(newest, p)
+		if maxBuckets > 0 && (len(newest)+1)*int(t.Buckets) > maxBuckets {
+			break
 		}
+	}
+	d.Buckets = make([]protocol.Placement, 0, len(newest)*int(t.Buckets))
+	for _, p := range slices.Backward(newest) {
+		d.Buckets = s.appendPlacements(d.Buckets, t.ID, p)
+	}
+	return d, (t.PartitionCount() - len(newest)) * int(t.Buckets), nil
+}
+
+func (s *Catalog) appendPlacements(placements []protocol.Placement, table meta.TableID, p *meta.Partition) []protocol.Placement {
+	for n, b := range p.Buckets() {
+		placements = append(placements, protocol.Placement{
+			Bucket: WireBucket(meta.BucketID{Table: table, Partition: p.ID, Bucket: n}), PartitionKey: p.Key,
+			Leader: s.nodes.relative(s.nodes.node(s.tablets.Leader(b))),
+		})
+	}
+	return placements
+}
+
+func (s *Catalog) describeTopic(name string) (*protocol.Table, error) {
+	_, topic := protocol.SplitName(name)
+	leaders, err := s.nodes.topicLeaders(topic)
+	if err != nil {
+		return nil, err
+	}
+	topic, columns, err := s.topics.Describe(s.nodes.life, topic)
+	if err != nil {
+		return nil, err
+	}
+	d := &protocol.Table{Name: protocol.FullName(name), TopicID: s.topics.ID(topic), Buckets: []protocol.Placement{}}
+	d.Schemas, d.Options.Buckets = []protocol.Schema{{Schema: columns}}, int32(len(leaders))
+	for i, leader := range leaders {
+		d.Buckets = append(d.Buckets, protocol.Placement{Bucket: protocol.Bucket{Topic: topic, Bucket: int32(i)}, Leader: s.nodes.relative(s.nodes.node(leader))})
 	}
 	return d, nil
 }

@@ -24,6 +24,8 @@ type FindTables struct {
 	Check []string `json:"check,omitempty"`
 	// SmallRows, unless it is 0, asks for the fingerprint, and for the version of each table that has at most so many rows.
 	SmallRows int64 `json:"small_rows,omitempty"`
+	// MaxBuckets is [flightrpc.DescribeTable.MaxBuckets]. A table that is not described whole has no version.
+	MaxBuckets int `json:"max_buckets,omitempty"`
 }
 
 // FoundTables has only tables that the caller may describe, and no captured table whose source was dropped.
@@ -68,31 +70,36 @@ func (s *Plans) FindTables(ctx context.Context, body FindTables) (FoundTables, e
 	found.Names = slices.Compact(found.Names)
 	if isCurrent && len(matching) <= maxDescribed {
 		// The caller gets an error from describe_table or capture_offsets, if it concerns a table that the query reads.
-		found.Described, found.Captured, _ = s.describeForQuery(ctx, matching, body.SmallRows)
+		found.Described, found.Captured, _ = s.describeForQuery(ctx, matching, body)
 		found.Fingerprint = s.fingerprint(found)
 	}
 	return found, nil
 }
 
-func (s *Plans) describeForQuery(ctx context.Context, names []string, smallRows int64) ([]FoundTable, *CaptureOffsets, error) {
+func (s *Plans) describeForQuery(ctx context.Context, names []string, body FindTables) ([]FoundTable, *CaptureOffsets, error) {
 	described := make([]FoundTable, len(names))
 	for i, name := range names {
-		t, err := s.listing.describe(name)
+		t, omitted, err := s.listing.describeNewest(name, body.MaxBuckets)
 		if err != nil {
 			return nil, nil, err
 		}
-		described[i].DescribedTable = flightrpc.DescribedTable{Table: t, SQLColumns: s.feeds.SQLColumns(name), ReadWarnings: s.feeds.ReadWarnings(ctx, name)}
+		described[i].DescribedTable = flightrpc.DescribedTable{
+			Table: t, OmittedBuckets: omitted, SQLColumns: s.feeds.SQLColumns(name), ReadWarnings: s.feeds.ReadWarnings(ctx, name),
+		}
 	}
 	captured, err := s.CaptureOffsets(ctx, protocol.OnTables{Names: names})
 	if err != nil {
 		return nil, nil, err
 	}
-	if smallRows > 0 && s.readsAtOffsets() {
+	if body.SmallRows > 0 && s.readsAtOffsets() {
 		ctx, cancel := context.WithTimeout(ctx, versionTimeout)
 		defer cancel()
 		for i, t := range described {
+			if t.OmittedBuckets > 0 {
+				continue
+			}
 			described[i].version = s.versionOf(ctx, t.Table, captured.Tables[t.Name])
-			if described[i].version.isSmall(smallRows) {
+			if described[i].version.isSmall(body.SmallRows) {
 				described[i].Small = described[i].version
 			}
 		}

@@ -144,7 +144,7 @@ func (s *Plans) fingerprint(found FoundTables) string {
 // AreUnchanged reports whether [Plans.FindTables] still gives the caller a fingerprint for some names. If so, it has authorized
 // the read of their tables.
 func (s *Plans) AreUnchanged(ctx context.Context, names []string, fingerprint string) bool {
-	found, err := s.FindTables(warning.Ignore(ctx), FindTables{Names: names, SmallRows: 1})
+	found, err := s.FindTables(warning.Ignore(ctx), FindTables{Names: names, SmallRows: 1, MaxBuckets: maxVersionBuckets})
 	if err != nil || fingerprint == "" || found.Fingerprint != fingerprint {
 		return false
 	}
