@@ -2,7 +2,6 @@ package tableclient
 
 import (
 	"context"
-	"strings"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -54,7 +53,7 @@ func (c *Client) DescribeTable(ctx context.Context, name string) (*protocol.Tabl
 func (c *Client) DescribeTables(ctx context.Context, database string) (tables []*protocol.Table, _ error) {
 	for request := (flightrpc.DescribeTables{Database: database}); ; {
 		page, err := actionResult[flightrpc.DescribedTables](ctx, c, flightrpc.ActionDescribeTables, request)
-		if status.Code(err) == codes.InvalidArgument && strings.Contains(err.Error(), "unknown action") { // a server before 0.7.0
+		if isUnknown(err, "action") { // a server before 0.7.0
 			return c.describeEach(ctx, database)
 		}
 		if err != nil {

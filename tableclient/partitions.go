@@ -25,6 +25,63 @@ func (w *Writer) createPartition(target routing.Target) (bucket protocol.Bucket,
 	return bucket, err
 }
 
+// preparePartitions finds or creates the unknown buckets of up to [protocol.MaxPartitionKeys] groups. It looks first, because a
+// creation names the table, and another one may have that name by now.
+func (w *Writer) preparePartitions(groups []routing.Group) error {
+	if w.isPartial && !w.replaced {
+		existing, isAll, err := w.findPartitions(w.unknownKeys(groups))
+		if err != nil && !w.wasReplaced(err) {
+			return err
+		}
+		w.addBuckets(existing)
+		w.isPartial = !isAll
+	}
+	w.createPartitions(groups)
+	return nil
+}
+
+// unknownKeys returns the partitions of the groups whose bucket the writer does not know, each once.
+func (w *Writer) unknownKeys(groups []routing.Group) (keys []string) {
+	for _, g := range groups {
+		if w.buckets[g.Target] == nil {
+			keys = append(keys, g.Partition)
+		}
+	}
+	slices.Sort(keys)
+	return slices.Compact(keys)
+}
+
+// findPartitions is [Client.findPartitions] for any number of keys, with retries.
+func (w *Writer) findPartitions(keys []string) (existing []protocol.Placement, isAll bool, _ error) {
+	for page := range slices.Chunk(keys, protocol.MaxPartitionKeys) {
+		var found []protocol.Placement
+		err := retry(w.ctx, w.options.RetryTimeout, func() (err error) {
+			found, isAll, err = w.client.findPartitions(w.ctx, w.table, page)
+			return err
+		})
+		if err != nil || isAll {
+			return found, isAll, err
+		}
+		existing = append(existing, found...)
+	}
+	return existing, false, nil
+}
+
+// currentBuckets returns at least the buckets that some partitions have now. It fails if another table has the name of the writer's.
+func (w *Writer) currentBuckets(keys []string) ([]protocol.Placement, error) {
+	table, err := w.describe()
+	switch {
+	case err != nil:
+		return nil, err
+	case table.ID != w.table.ID:
+		return nil, errOtherTable(w.table, table.Table)
+	case table.OmittedBuckets == 0:
+		return table.Buckets, nil
+	}
+	existing, _, err := w.findPartitions(keys)
+	return existing, err
+}
+
 // createPartitions adds the unknown buckets of groups with one call. If that fails, as on a server before release 0.3.0, they are
 // left to [Writer.createPartition].
 func (w *Writer) createPartitions(groups []routing.Group) {
@@ -80,11 +137,11 @@ func (w *Writer) replaceBucket(b *bucketWriter, cause error) (exists bool, err e
 }
 
 func (w *Writer) findPartition(target routing.Target) (_ protocol.Bucket, exists bool, err error) {
-	table, err := w.client.describeAgain(w.ctx, w.table)
+	existing, err := w.currentBuckets([]string{target.Partition})
 	if err != nil {
 		return protocol.Bucket{}, false, err
 	}
-	for _, p := range table.Buckets {
+	for _, p := range existing {
 		if p.PartitionKey == target.Partition && p.Bucket.Bucket == target.Bucket {
 			return p.Bucket, true, nil
 		}

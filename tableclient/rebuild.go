@@ -63,7 +63,7 @@ func (c *Client) RenameTable(ctx context.Context, name, to string) (*protocol.Ta
 // SwapTables is [Client.RenameTable] for two tables that exchange their names in one step. It must not be repeated blindly after an
 // error, since a second call undoes the first.
 func (c *Client) SwapTables(ctx context.Context, name, other string) error {
-	table, err := c.DescribeTable(ctx, name)
+	table, err := c.DescribeTableBriefly(ctx, name)
 	if err != nil {
 		return err
 	}

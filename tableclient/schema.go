@@ -31,7 +31,7 @@ func (w *Writer) refreshSchema(input *arrow.Schema) error {
 	}
 	input = w.renames.Schema(input)
 	return retry(w.ctx, w.options.RetryTimeout, func() error {
-		table, err := w.client.DescribeTable(w.ctx, w.table.Name)
+		table, err := w.client.DescribeTableBriefly(w.ctx, w.table.Name)
 		if err == nil && table.ID == w.table.ID && table.Options.AddColumns && !w.options.Delete {
 			if path := arrowcast.Removed(w.table.Schema(), table.Schema(), input.Fields()...); path != "" {
 				return plain(status.Errorf(codes.Aborted, "column %q was renamed or dropped since this write began", path))
@@ -55,7 +55,7 @@ func (s *scanner) pinSchema(ctx context.Context, ticket *protocol.Scan) bool {
 	if ticket.SchemaID != nil || (len(ticket.Columns) == 0 && ticket.Filter == "") {
 		return false
 	}
-	table, err := s.client.DescribeTable(ctx, s.table.Name)
+	table, err := s.client.DescribeTableBriefly(ctx, s.table.Name)
 	if err != nil || table.ID != s.table.ID {
 		return false
 	}

@@ -35,9 +35,9 @@ func errOtherTable(known, now *protocol.Table) error {
 	return plain(status.Errorf(codes.NotFound, "table %s was dropped and created again, or another table was given its name", known.Name))
 }
 
-func (w *Writer) describe() (table *protocol.Table, err error) {
+func (w *Writer) describe() (table flightrpc.DescribedTable, err error) {
 	err = retry(w.ctx, w.options.RetryTimeout, func() (err error) {
-		table, err = w.client.DescribeTable(w.ctx, w.table.Name)
+		table, err = w.client.describeBriefly(w.ctx, w.table.Name)
 		return err
 	})
 	return table, err
@@ -54,16 +54,17 @@ func (w *Writer) isReplaced() bool {
 	return w.replaced
 }
 
+// wasReplaced reports whether a rebuild is the cause of a failure.
+func (w *Writer) wasReplaced(failure error) bool {
+	return (status.Code(failure) == codes.NotFound || IsReplaced(failure)) && w.isReplaced()
+}
+
 // keepForSuccessor returns nil if a bucket's failure means that its batches belong in the table that has replaced its own.
 func (w *Writer) keepForSuccessor(b *bucketWriter, failure error) error {
-	isGone := status.Code(failure) == codes.NotFound
-	if !isGone && !IsReplaced(failure) {
+	if !w.wasReplaced(failure) {
 		return failure
 	}
-	if !w.isReplaced() {
-		return failure
-	}
-	if isGone && b.uncertain > 0 {
+	if status.Code(failure) == codes.NotFound && b.uncertain > 0 {
 		return plain(status.Errorf(codes.NotFound,
 			"table %s was rebuilt, and the old table is gone: rows that were not acknowledged may or may not be stored", w.table.Name))
 	}
@@ -139,13 +140,14 @@ func (w *Writer) bindToSuccessor() (routing.Renames, error) {
 	}
 	renames, follows := routing.RenamesSince(table.Predecessors, w.table.ID)
 	if !follows {
-		return nil, errOtherTable(w.table, table)
+		return nil, errOtherTable(w.table, table.Table)
 	}
-	w.table = table
+	w.table = table.Table
+	w.isPartial = table.OmittedBuckets > 0
 	w.router = routing.New(table.Options)
 	w.renames = w.renames.Then(renames)
 	w.buckets = map[routing.Target]*bucketWriter{}
-	w.addBuckets(table)
+	w.addBuckets(table.Buckets)
 	w.input = nil
 	w.bytes = 0
 	w.replaced = false

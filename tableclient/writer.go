@@ -72,6 +72,7 @@ type Writer struct {
 	rows      atomic.Int64
 	err       error
 	hasWarned bool
+	isPartial bool // buckets may lack partitions that are older than the writer
 
 	// replaced is set from when the writer learns that a rebuild has replaced its table until it has moved to the new one.
 	replaced bool
@@ -108,7 +109,7 @@ type sentBatch struct {
 
 // NewWriter returns a writer for an existing table, in its current schema. ctx bounds the writer's whole life.
 func (c *Client) NewWriter(ctx context.Context, name string, options WriterOptions) (*Writer, error) {
-	described, err := c.described(ctx, protocol.ActionDescribeTable, protocol.Named{Name: name})
+	described, err := c.describeBriefly(ctx, name)
 	if err != nil {
 		return nil, err
 	}
@@ -132,14 +133,14 @@ func (c *Client) NewWriter(ctx context.Context, name string, options WriterOptio
 	options.RetryTimeout = cmp.Or(options.RetryTimeout, DefaultRetryTimeout)
 	w := &Writer{
 		client: c, ctx: ctx, options: options, table: table, id: writer.ID, codec: codec,
-		router: routing.New(table.Options), buckets: map[routing.Target]*bucketWriter{},
+		router: routing.New(table.Options), buckets: map[routing.Target]*bucketWriter{}, isPartial: described.OmittedBuckets > 0,
 	}
-	w.addBuckets(table)
+	w.addBuckets(table.Buckets)
 	return w, nil
 }
 
-func (w *Writer) addBuckets(table *protocol.Table) {
-	for _, p := range table.Buckets {
+func (w *Writer) addBuckets(placements []protocol.Placement) {
+	for _, p := range placements {
 		if target := (routing.Target{Partition: p.PartitionKey, Bucket: p.Bucket.Bucket}); w.buckets[target] == nil {
 			w.buckets[target] = &bucketWriter{target: target, bucket: p.Bucket}
 		}
@@ -238,7 +239,9 @@ func (w *Writer) route(rows arrow.RecordBatch, marks *rowMarks) error {
 	}
 	for i, group := range groups {
 		if i%protocol.MaxPartitionKeys == 0 {
-			w.createPartitions(groups[i:min(i+protocol.MaxPartitionKeys, len(groups))])
+			if err := w.preparePartitions(groups[i:min(i+protocol.MaxPartitionKeys, len(groups))]); err != nil {
+				return err
+			}
 		}
 		b, err := w.bucket(group.Target)
 		if err != nil {
@@ -266,17 +269,14 @@ func (w *Writer) inExistingPartitions(groups []routing.Group, marks *rowMarks) (
 	if !slices.ContainsFunc(groups, unknown) {
 		return groups, nil
 	}
-	table, err := w.describe()
+	existing, err := w.currentBuckets(w.unknownKeys(groups))
 	if err != nil {
-		return nil, err
-	}
-	if table.ID != w.table.ID {
-		if w.isReplaced() { // the new table may have these keys
+		if w.wasReplaced(err) { // the new table may have these keys
 			return groups, nil
 		}
-		return nil, errOtherTable(w.table, table)
+		return nil, err
 	}
-	w.addBuckets(table)
+	w.addBuckets(existing)
 	for _, g := range groups {
 		if unknown(g) {
 			w.rows.Add(g.Rows.NumRows())

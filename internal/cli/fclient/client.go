@@ -130,10 +130,24 @@ func (f *Flags) With(c *cobra.Command, do func(context.Context, *tableclient.Cli
 	}), client)
 }
 
+// TableFunc is the work of a command on a table.
+type TableFunc func(context.Context, *tableclient.Client, *protocol.Table) error
+
 // WithTable is With for a command on an existing table.
-func (f *Flags) WithTable(c *cobra.Command, name string, do func(context.Context, *tableclient.Client, *protocol.Table) error) error {
+func (f *Flags) WithTable(c *cobra.Command, name string, do TableFunc) error {
+	return f.withTable(c, name, (*tableclient.Client).DescribeTable, do)
+}
+
+// WithBriefTable is WithTable for a command that does not need all of the table's buckets.
+func (f *Flags) WithBriefTable(c *cobra.Command, name string, do TableFunc) error {
+	return f.withTable(c, name, (*tableclient.Client).DescribeTableBriefly, do)
+}
+
+func (f *Flags) withTable(
+	c *cobra.Command, name string, describe func(*tableclient.Client, context.Context, string) (*protocol.Table, error), do TableFunc,
+) error {
 	return f.With(c, func(ctx context.Context, client *tableclient.Client) error {
-		table, err := client.DescribeTable(ctx, name)
+		table, err := describe(client, ctx, name)
 		if err != nil {
 			return err
 		}

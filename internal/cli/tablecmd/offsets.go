@@ -8,6 +8,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/fclient"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
+	"github.com/tidemark-io/tidemark/internal/table/flightrpc"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -28,13 +29,13 @@ func describeBuckets(ctx context.Context, c fclient.Call, choice *fclient.Bucket
 	if err != nil {
 		return nil, err
 	}
+	states, err := c.Client.DescribeBuckets(ctx, flightrpc.BucketsOf(chosen))
+	if err != nil {
+		return nil, err
+	}
 	rows := make([]bucketRow, len(chosen))
 	for i, p := range chosen {
-		state, err := c.Client.DescribeBucket(ctx, p.Bucket)
-		if err != nil {
-			return nil, err
-		}
-		rows[i] = bucketRow{p.Bucket, p.PartitionKey, p.Bucket.Bucket, p.Leader.ID, state}
+		rows[i] = bucketRow{p.Bucket, p.PartitionKey, p.Bucket.Bucket, p.Leader.ID, states[i]}
 	}
 	return rows, nil
 }

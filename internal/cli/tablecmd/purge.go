@@ -35,7 +35,7 @@ the table, such as an ingestion's topic, and the command that removes it.`,
 	var timeout time.Duration
 	cli.DurationVar(c.Flags(), &timeout, "timeout", 24*time.Hour, "give up after this long")
 	return server.Connected(c, func(ctx context.Context, c fclient.Call) error {
-		table, err := c.Client.DescribeTable(ctx, c.Args[0])
+		table, err := c.Client.DescribeTableBriefly(ctx, c.Args[0])
 		if status.Code(err) == codes.NotFound {
 			return fmt.Errorf("%s. If it was dropped, purge any other table: that also erases what dropped tables have left. "+
 				"Also purge each materialized view that once read it",

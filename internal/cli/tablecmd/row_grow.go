@@ -37,7 +37,7 @@ func (w *writing) refresh(ctx context.Context, table *protocol.Table) bool {
 	if w.dryRun {
 		return false
 	}
-	current, err := w.client.DescribeTable(ctx, table.Name)
+	current, err := w.client.DescribeTableBriefly(ctx, table.Name)
 	if err != nil || current.ID != table.ID || current.Schema().Equal(table.Schema()) { // the row's own error says more
 		return false
 	}

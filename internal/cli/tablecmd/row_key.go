@@ -52,7 +52,7 @@ with them. The exit code is 1 if there is no such row. Put -- before a value tha
 		if err := output.check(c); err != nil {
 			return err
 		}
-		return server.WithTable(c, args[0], func(ctx context.Context, client *tableclient.Client, table *protocol.Table) error {
+		return server.WithBriefTable(c, args[0], func(ctx context.Context, client *tableclient.Client, table *protocol.Table) error {
 			key, err := parseKey(c, table, args[1:], 1)
 			if err != nil {
 				return err
@@ -97,7 +97,7 @@ with --versioned-deletes.`,
 		if (*path == "") == (len(args) == 1) {
 			return cli.Usagef(c, "give either a KEY or --keys FILE; 'tidemark table drop' deletes a whole table")
 		}
-		return server.WithTable(c, args[0], func(ctx context.Context, client *tableclient.Client, table *protocol.Table) error {
+		return server.WithBriefTable(c, args[0], func(ctx context.Context, client *tableclient.Client, table *protocol.Table) error {
 			if *path == "" {
 				return deleteKey(ctx, c, client, table, args[1:])
 			}

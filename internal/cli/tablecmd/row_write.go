@@ -111,7 +111,7 @@ func (w *writing) prepare(ctx context.Context, name string, paths []string, decl
 		return nil, cli.Usagef(w.Command, "the table comes before the file, as in 'tidemark write TABLE %s'", cmdline.Quote(name))
 	}
 	w.fromFiles = len(paths) > 0 && !slices.ContainsFunc(paths, mayPause)
-	table, err := w.client.DescribeTable(ctx, name)
+	table, err := w.client.DescribeTableBriefly(ctx, name)
 	switch {
 	case err == nil:
 		if err := w.definition.Check(table, declared); err != nil {
@@ -177,7 +177,7 @@ func (w *writing) createMissing(ctx context.Context, planned *protocol.Table) er
 	w.missing = false
 	table, err := w.definition.Create(ctx, w.client, planned.Name, planned.Schema())
 	if status.Code(err) == codes.AlreadyExists { // by another writer
-		if table, err = w.client.DescribeTable(ctx, planned.Name); err != nil {
+		if table, err = w.client.DescribeTableBriefly(ctx, planned.Name); err != nil {
 			return err
 		}
 		declared, _ := w.definition.Schema(w.Command) // it was parsed before

@@ -203,6 +203,7 @@ func TestAccess_EveryFlightCallRefusesAnonymousAndRightlessClients(t *testing.T)
 		var got []codes.Code
 		for _, body := range []string{
 			`{}`, `{"name":"secret"}`, `{"database":"kafka"}`, `{"bucket":` + table + `}`, `{"bucket":` + topic + `}`, ingestion, `{"name":"secret","rebuild":true}`,
+			`{"buckets":[` + table + `]}`, `{"buckets":[` + topic + `],"forwarded":true}`, fmt.Sprintf(`{"table":%d}`, s.table.ID),
 		} {
 			answers, err := call(alice, conn, "DoAction", &flight.Action{Type: action.Type, Body: []byte(body)})
 			require.NotContains(t, answers, "secret")
