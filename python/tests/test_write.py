@@ -246,6 +246,45 @@ class WriteTest(ServerTest):
         self.assertEqual([call.args for call in action.call_args_list].count(("init_writer",)), 3)
         self.assertEqual(self.rows("n"), [{"n": n} for n in range(10)])
 
+    def actions_of(self, work, unknown=()) -> list[tuple[str, int]]:
+        """Returns each action and the size of its result. Those that are named, or have a field that is, fail as on release 0.8.0."""
+        calls = []
+        action_once = self.db._connection.action_once
+
+        def record(action, /, **body):
+            if action in unknown:
+                raise tidemark.InvalidError(f'unknown action "{action}"')
+            for name in body.keys() & unknown:
+                raise tidemark.InvalidError(f'bad JSON document: json: unknown field "{name}"')
+            result = action_once(action, **body)
+            calls.append((action, len(str(result))))
+            return result
+
+        with mock.patch.object(self.db._connection, "action_once", record):
+            work()
+        return calls
+
+    def test_a_write_asks_for_no_more_as_partitions_accumulate(self) -> None:
+        def write_and_delete() -> None:
+            self.db.write(self.name, {"day": [0, 1]})
+            self.db.delete(self.name, [1, -1])
+
+        self.db.write(self.name, {"day": list(range(70))}, primary_key="day", partition_by="day")
+        early = self.actions_of(write_and_delete)
+        created = [name for name, _ in self.actions_of(lambda: self.db.write(self.name, {"day": list(range(70, 140))}))]
+        self.assertEqual([name for name in created if name.startswith("create")], ["create_partitions"])
+        late = self.actions_of(write_and_delete)
+        self.assertEqual([name for name, _ in late], [name for name, _ in early])
+        self.assertLess(sum(size for _, size in late), 1.1 * sum(size for _, size in early))
+        self.assertEqual(len(self.db._connection.describe_whole(self.name).placements), 140)
+
+        for day, unknown in (2, {"find_partitions"}), (3, {"find_partitions", "max_buckets"}):
+            self.actions_of(lambda day=day: self.db.delete(self.name, day), unknown)
+        self.assertEqual([row["day"] for row in self.rows("day")], [0, *range(4, 140)])
+        self.db._connection._describes_whole_until = 0
+        with self.db.follow(self.name, timeout=60) as follower:
+            self.assertTrue(any(0 in batch["day"].to_pylist() for batch in follower))
+
     def test_a_batch_that_the_server_takes_for_a_repetition_is_reported(self) -> None:
         self.db.write(self.name, {"n": [1]})
         self.db._writers._idle[0].resume.clear()

@@ -241,6 +241,8 @@ class Database:
         """
         selection = {"columns": None if columns is None else names_of(columns), "filter": where}
         table = self._describe(name)
+        if table.omitted_buckets:
+            table = self._connection.describe_whole(name)
         _warn_of_read(table, selection["columns"])
         return Follower(self._connection, table, selection, start, timeout)
 
@@ -286,7 +288,7 @@ class Database:
 
     def _find_tables(self, names: set[str], check: list[str], small_rows: int | None = None) -> Tables:
         try:
-            found = self._connection.action("find_tables", quiet=True, names=sorted(names), check=check, small_rows=small_rows)
+            found = self._connection.brief_action("find_tables", quiet=True, names=sorted(names), check=check, small_rows=small_rows)
         except InvalidError as error:
             if "unknown action" in str(error):  # a server before release 0.7.0
                 return Tables(self._sql_tables(None))

@@ -48,7 +48,7 @@ def _replaced(table: Description) -> ReplacedError:
 
 
 def _describe_again(connection: Connection, known: Description) -> Description:
-    table = connection.describe(known.name)
+    table = connection.describe_whole(known.name)
     if table.renames_since(known.id) is not None:
         raise _replaced(table)
     if table.identity != known.identity:

@@ -152,7 +152,7 @@ def _partition_columns(table: Description) -> set[str]:
 
 def _has_small_partitions(table: Description, files: list[Document]) -> bool:
     """Reports whether reading a partition over Flight costs less than the footers of all files, which DuckDB opens."""
-    partitions = len({placement.get("partition_key") for placement in table.placements})
+    partitions = (len(table.placements) + table.omitted_buckets) // table.options["buckets"]
     rows = sum(file["rows"] for file in files)
     return len(files) > _FEW_FILES and rows < partitions * len(files) * _ROWS_PER_FOOTER
 

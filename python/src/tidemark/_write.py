@@ -7,7 +7,7 @@ import random
 import re
 import threading
 from collections import deque
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -33,6 +33,7 @@ _SAMPLE_ROWS = 256
 _ROUTE_ROWS = 1 << 20
 _WINDOW = 5  # the batches that the server recognises in a retry
 _CONCURRENT_BUCKETS = 16
+_MAX_KEYS = 256  # of the partitions that one call finds or creates
 _EPOCH = 1 << 48  # added to a writer id, it fences the batches sent before
 _MAX_SEQUENCES = 100_000  # of one writer id
 _CHANGE = "_change"
@@ -49,6 +50,7 @@ class _Bucket:
     writer_id: int
     id: Document | None = None  # None until its partition is known to exist
     leader: str | None = None
+    has_leader: bool = False  # whether leader was looked up; it stays None for a lone server
     sequence: int = 0  # of the first pending batch
     sent: int = 0  # the sequence after the last that this write has sent
     pending: deque[pa.RecordBatch] = field(default_factory=deque)
@@ -130,13 +132,51 @@ class Writer:
         self._table = table
         self._turn = random.randrange(table.options["buckets"])
         self._buckets: dict[_Target, _Bucket] = {}
-        for placement in table.placements:
+        self._is_partial = table.omitted_buckets > 0  # whether partitions that are older than the write may be unknown
+        self._add_placements(table.placements)
+
+    def _add_placements(self, placements: list[Document]) -> None:
+        for placement in placements:
             target = (placement.get("partition_key", ""), placement["bucket"]["bucket"])
-            self._add_bucket(target, placement["bucket"], placement["leader"].get("address"))
+            if target not in self._buckets:
+                self._add_bucket(target, placement["bucket"], placement["leader"].get("address"))
 
     def _add_bucket(self, target: _Target, id: Document | None, leader: str | None) -> None:
         writer_id, sequence = self._identity.resume.get((self._table.id, target), (self._identity.id, 0))
-        self._buckets[target] = _Bucket(target, writer_id, id, leader, sequence)
+        self._buckets[target] = _Bucket(target, writer_id, id, leader, has_leader=id is not None, sequence=sequence)
+
+    def _find_partitions(self, targets: Iterable[_Target]) -> None:
+        """Adds the buckets of those partitions that exist, and that the description has left out."""
+        keys = sorted({target[0] for target in targets if target not in self._buckets})
+        for start in range(0, len(keys), _MAX_KEYS):
+            if not self._is_partial:
+                return
+            try:
+                found = self._connection.action("find_partitions", table=self._table.id, keys=keys[start : start + _MAX_KEYS])["buckets"]
+            except InvalidError as error:
+                if "unknown action" not in str(error):  # as a node before release 0.9.0 says, during an upgrade
+                    raise
+                whole = self._connection.describe_whole(self._table.name)
+                if whole.id != self._table.id:
+                    raise NotFoundError(f"table {self._table.name} was dropped and created again") from None
+                found = whole.placements
+                self._is_partial = False
+            self._connection.learn_leaders(found)
+            self._add_placements(found)
+
+    def _create_partitions(self, buckets: list[_Bucket]) -> None:
+        """Creates the missing partitions of some buckets with one call. If that is refused, each bucket tries by itself."""
+        missing = [bucket for bucket in buckets if bucket.id is None]
+        if len(missing) < 2:
+            return
+        keys = list(dict.fromkeys(bucket.target[0] for bucket in missing))
+        with suppress(InvalidError, NotFoundError):
+            firsts = dict(zip(keys, self._connection.action("create_partitions", name=self._table.name, keys=keys)["buckets"], strict=True))
+            for bucket in missing:
+                first = firsts[bucket.target[0]]
+                if first["table"] == self._table.id:
+                    bucket.id = {**first, "bucket": bucket.target[1]}
+                    bucket.has_leader = False
 
     def write(self, table: Description, reader: pa.RecordBatchReader) -> int:
         """Returns the number of rows once all are durable."""
@@ -214,7 +254,7 @@ class Writer:
         """Returns False, with nothing sent, if the server may have routed the rows for a table's successor."""
         try:
             self._enqueue(rows)
-        except InvalidError:
+        except (InvalidError, NotFoundError):
             if self._is_replaced():
                 return False
             raise
@@ -231,7 +271,9 @@ class Writer:
                 raise InvalidError(f"column {_CHANGE!r} has {unknown.pop()!r} instead of +I, -U, +U or -D")
         is_replaced = cache(self._is_replaced)
         parts = rows.combine_chunks().to_batches(max_chunksize=_ROUTE_ROWS)
-        for target, batch in chain.from_iterable(map(self._route, parts)):
+        routed = list(chain.from_iterable(map(self._route, parts)))
+        self._find_partitions(target for target, _ in routed)
+        for target, batch in routed:
             if target not in self._buckets:
                 if self._delete and not self._table.options.get("versioned_deletes") and not is_replaced():
                     self._acknowledge(batch.num_rows)  # a partition that does not exist has none of the keys
@@ -266,8 +308,18 @@ class Writer:
             self._progress.add(rows)
 
     def _flush_all(self, pool: ThreadPoolExecutor) -> None:
+        """Creates partitions a few hundred at a time, so that rows which the table refuses leave few empty ones."""
+        waiting = [bucket for bucket in self._buckets.values() if bucket.pending]
+        for start in range(0, len(waiting), _MAX_KEYS):
+            if self._stopped.is_set():
+                return
+            page = waiting[start : start + _MAX_KEYS]
+            self._create_partitions(page)
+            self._flush_each(pool, page)
+
+    def _flush_each(self, pool: ThreadPoolExecutor, buckets: list[_Bucket]) -> None:
         flushes = []
-        for bucket in [bucket for bucket in self._buckets.values() if bucket.pending]:
+        for bucket in buckets:
             try:
                 flushes.append(pool.submit(self._flush, bucket))
             except RuntimeError as error:
@@ -330,8 +382,9 @@ class Writer:
                 raise NotFoundError(f"table {self._table.name} was dropped and created again")
             bucket.id = {**first, "bucket": bucket.target[1]}
             find_leader = True
-        if find_leader:
+        if find_leader or not bucket.has_leader:
             bucket.leader = connection.action_once("find_leader", bucket=bucket.id).get("address")
+            bucket.has_leader = True
         if bucket.leader:
             connection.on_node(bucket.leader, lambda client: self._send(client, bucket))
         else:
