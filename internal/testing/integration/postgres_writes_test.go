@@ -49,6 +49,18 @@ func TestSQL_AnInsertOfConstantsNeedsNoWorkerAndMayBeLong(t *testing.T) {
 	f.expect(long+"(1 + 1, '')", "54000", "select count(*) from notes", "[[2002]]", "select id from notes where note = 'bound'", "[[3]]")
 }
 
+func TestSQL_AnInsertOfSeveralBatchesStoresAllRowsOrNone(t *testing.T) {
+	t.Parallel()
+	f := startPostgres(t, nodetest.New(t))
+	require.Equal(t, "[]", queryText(f.ctx, f.db, "create table notes (id real not null, note text)"))
+	note := strings.Repeat("x", 1<<20)
+	insert := "insert into notes values (1, $1), (2, $1), (3, $1), (4, $1), "
+	_, err := f.db.Exec(f.ctx, insert+"(null, $1)", note)
+	require.Regexp(t, "row 5: .* No row was stored", err)
+	require.Equal(t, "[]", queryText(f.ctx, f.db, insert+"(5, $1)", note))
+	f.expect("select id from notes order by id", "[[1] [2] [3] [4] [5]]")
+}
+
 func TestPostgres_CopyTakesItsDataInAnyMessagesAndSurvivesAFailure(t *testing.T) {
 	t.Parallel()
 	f := startPostgres(t, nodetest.New(t))
