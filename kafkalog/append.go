@@ -43,7 +43,7 @@ type AppendOptions struct {
 //
 // The producer check and the write are one atomic step. A duplicate returns the offsets of the first copy. Nothing is
 // durable before [Log.Sync], unless the [Config] asks for it; then the call blocks on the device. It may also block
-// when it starts a new segment.
+// when it starts a new segment, and where [Log.Roll] would sync, while the device is behind the appends.
 //
 // Errors to match: [ErrOutOfOrderSequence], [ErrInvalidProducerEpoch], [ErrInvalidTransactionState],
 // [ErrCoordinatorFenced], [ErrInvalidBatch], [ErrFenced], [ErrClosed], [ErrStorage]. After an error nothing was

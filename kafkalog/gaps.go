@@ -1,7 +1,10 @@
 package kafkalog
 
 // Where gaps are allowed, recovery cannot tell a segment that lost its last batches from one that ends before a gap. So there a
-// segment must be durable before the next one exists. The two functions below see to that. The caller of each holds l.mu.
+// segment must be durable before the next one exists. The functions below see to that. The caller of each holds l.mu.
+
+// writeBackBytes is the step in which a segment goes to the device if its roll will have to sync it.
+const writeBackBytes = 2 << 20
 
 // allowGapBefore prepares an append at an offset above the log end.
 func (l *Log) allowGapBefore(offset int64) error {
@@ -16,11 +19,15 @@ func (l *Log) allowGapBefore(offset int64) error {
 	return l.allowGaps(offset, gapHeadroom)
 }
 
+// allowsGapBelow reports whether recovery would accept a gap before a segment with the given base offset.
+func (l *Log) allowsGapBelow(base int64) bool {
+	allowedAnywhere := l.GapsBelow() == 0 && l.config.Load().Policy.Has(PolicyCompact) // see Options.Contiguous
+	return l.contiguous && (allowedAnywhere || base <= l.GapsBelow())
+}
+
 // syncIfGapsAllowed prepares a roll to a segment with the given base offset.
 func (l *Log) syncIfGapsAllowed(active *segment, base int64) error {
-	allowedAnywhere := l.GapsBelow() == 0 && l.config.Load().Policy.Has(PolicyCompact) // see Options.Contiguous
-	allowed := allowedAnywhere || base <= l.GapsBelow()
-	if !l.contiguous || !allowed {
+	if !l.allowsGapBelow(base) {
 		return nil
 	}
 	err := active.syncRecords()
@@ -28,4 +35,27 @@ func (l *Log) syncIfGapsAllowed(active *segment, base int64) error {
 		l.fail(err)
 	}
 	return err
+}
+
+// dueForWriteBack returns the steps of the active segment that an append of so many bytes at a position completes. They are empty
+// if a roll would not sync the segment, or if a sync has covered a part of them.
+func (l *Log) dueForWriteBack(active *segment, position, bytes int64) (from, to int64) {
+	from = position / writeBackBytes * writeBackBytes
+	to = (position + bytes) / writeBackBytes * writeBackBytes
+	if from == to || active.syncedSize() > from || !l.allowsGapBelow(l.end.Load()) {
+		return 0, 0
+	}
+	return from, to
+}
+
+// writeBackAppended leaves little for the sync of a roll, which holds up the writer. It waits only while the device's queue is full.
+// The system may report lost bytes to this call and to no later sync, so a failure fails the log.
+func (l *Log) writeBackAppended(active *segment, bytes int64) {
+	from, to := l.dueForWriteBack(active, active.size.Load()-bytes, bytes)
+	if from == to {
+		return
+	}
+	if err := active.file.WriteBack(from, to-from); err != nil {
+		l.fail(err)
+	}
 }

@@ -410,6 +410,7 @@ func (l *Log) commitStaged(c *Config) error {
 	l.producers.state.SetEnd(st.end)
 	l.producers.Unlock()
 	l.end.Store(st.end)
+	l.writeBackAppended(active, st.bytes)
 	return nil
 }
 

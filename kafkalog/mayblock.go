@@ -21,7 +21,7 @@ func (l *Log) ReadMayBlock(offset int64) bool {
 }
 
 // AppendMayBlock reports whether an append of the given number of bytes, whose newest record has the given timestamp,
-// may have to wait for the device: because it would start or set up a segment, or because of a flush policy, preallocation,
+// may have to wait for the device: because it would start, set up or write back a segment, or because of a flush policy, preallocation,
 // direct I/O or stamps. It errs on the side of true, and concurrent appends may make a false result stale.
 func (l *Log) AppendMayBlock(bytes int, maxTimestamp int64) bool {
 	c := l.config.Load()
@@ -47,7 +47,11 @@ func (l *Log) appendMayBlock(c *Config, h batch.Header) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	h.BaseOffset = l.end.Load()
-	if l.mu.stamps.source != nil || l.mu.frontier > h.BaseOffset || l.unsettled() || l.view.Load().active().writeMayBlock(c, h.Size()) {
+	active := l.view.Load().active()
+	if l.mu.stamps.source != nil || l.mu.frontier > h.BaseOffset || l.unsettled() || active.writeMayBlock(c, h.Size()) {
+		return true
+	}
+	if from, to := l.dueForWriteBack(active, active.size.Load(), int64(h.Size())); from < to {
 		return true
 	}
 	l.beginStage()
