@@ -110,6 +110,10 @@ func (p peer) Scan(ctx context.Context, ticket protocol.Scan) (tableservice.Peer
 	return peerScan{stream, arrowcast.PlainSchema(announced.Schema())}, nil
 }
 
+func (p peer) ReadFile(ctx context.Context, ticket protocol.ReadFile, data []byte) error {
+	return fromStatus(p.conn.ReadFile(ctx, ticket, data))
+}
+
 type peerScan struct {
 	stream flight.DataStreamReader
 	schema *arrow.Schema

@@ -41,10 +41,10 @@ const (
 	reportTimeout = 5 * time.Second
 )
 
-var (
-	errWithdrawn = errors.New("this node cannot reach the object store, and has left its buckets to other nodes")
-	errNoAnswer  = errors.New("it does not answer")
-)
+// ErrWithdrawn is the error of work that needs the store on a node that has withdrawn. Another node can do it.
+var ErrWithdrawn = errors.New("this node cannot reach the object store, and has left its buckets to other nodes")
+
+var errNoAnswer = errors.New("it does not answer")
 
 // accessMonitor is the state of [Host.monitorAccess].
 type accessMonitor struct {
@@ -264,7 +264,7 @@ func (s *Host) IsUnreachable() bool { return s.storeProblem.get() != "" || s.acc
 // Health returns an error while the node has withdrawn and other nodes reach the store. An outage of all is no fault of this one.
 func (s *Host) Health() error {
 	if s.failsAlone.Load() {
-		return errWithdrawn
+		return ErrWithdrawn
 	}
 	return nil
 }

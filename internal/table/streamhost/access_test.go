@@ -127,7 +127,7 @@ func TestANodeThatAloneCannotReachTheStoreIsTakenOverWithoutBeingFenced(t *testi
 					require.Error(t, n.Health())
 					require.Error(t, old.Err(), "its waiting appends must fail")
 					_, err := n.Engine(t.Context())
-					require.ErrorIs(t, err, errWithdrawn)
+					require.ErrorIs(t, err, ErrWithdrawn)
 					require.False(t, n.log.Leads())
 					require.Len(t, n.left, 1-cut)
 					row, _ := n.log.View().Stream(n.written)

@@ -291,13 +291,18 @@ func (s *Host) Bucket(ctx context.Context) (objstore.Store, error) {
 	return guardedStore{Store: objstore.LimitedUploads(s.store, s.calls, s.parts), host: s}, nil
 }
 
-// RetryingBucket is [Host.Bucket] for a user that does not repeat failed calls itself; see [stream.Retrying].
+// RetryingBucket is [Host.Bucket] for a user that does not repeat failed calls itself; see [stream.Retrying]. While the node has
+// withdrawn, it and the reads of its store fail with [ErrWithdrawn].
 func (s *Host) RetryingBucket(ctx context.Context) (objstore.Store, error) {
-	store, err := s.Bucket(ctx)
+	var store objstore.Store
+	err := s.withdrawal.unlessActive(ctx, func(ctx context.Context) (err error) {
+		store, err = s.Bucket(ctx)
+		return err
+	})
 	if err != nil {
 		return nil, err
 	}
-	return stream.Retrying(store), nil
+	return abortingStore{Store: stream.Retrying(store), withdrawal: &s.withdrawal}, nil
 }
 
 // isNeeded reports whether an engine should run here that does not: because the log of an earlier process or engine of this node

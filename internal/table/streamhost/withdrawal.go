@@ -2,6 +2,7 @@ package streamhost
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
@@ -13,21 +14,42 @@ import (
 type withdrawal struct {
 	mu        sync.Mutex
 	withdrawn bool
-	engine    *stream.Engine          // the newest one
-	abort     context.CancelCauseFunc // ends the newest start
+	engine    *stream.Engine                              // the newest one
+	calls     map[context.Context]context.CancelCauseFunc // see unlessActive
+}
+
+// unlessActive runs a call unless the node has withdrawn, and cancels it if the node does so meanwhile. Then it returns [ErrWithdrawn].
+func (w *withdrawal) unlessActive(ctx context.Context, call func(context.Context) error) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	w.mu.Lock()
+	if w.calls == nil {
+		w.calls = map[context.Context]context.CancelCauseFunc{}
+	}
+	w.calls[ctx] = cancel
+	w.mu.Unlock()
+	defer func() {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		delete(w.calls, ctx)
+	}()
+	if w.active() {
+		return ErrWithdrawn
+	}
+	err := call(ctx)
+	if err != nil && errors.Is(context.Cause(ctx), ErrWithdrawn) {
+		return ErrWithdrawn
+	}
+	return err
 }
 
 // start calls open unless the node has withdrawn, and cancels it if the node does so meanwhile. Calls must not overlap.
 func (w *withdrawal) start(ctx context.Context, open func(context.Context) (*stream.Engine, error)) (*stream.Engine, error) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	w.mu.Lock()
-	w.abort = cancel
-	w.mu.Unlock()
-	if w.active() {
-		return nil, errWithdrawn
-	}
-	engine, err := open(ctx)
+	var engine *stream.Engine
+	err := w.unlessActive(ctx, func(ctx context.Context) (err error) {
+		engine, err = open(ctx)
+		return err
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -36,7 +58,7 @@ func (w *withdrawal) start(ctx context.Context, open func(context.Context) (*str
 	w.mu.Unlock()
 	if w.active() {
 		abandon(engine)
-		return nil, errWithdrawn
+		return nil, ErrWithdrawn
 	}
 	return engine, nil
 }
@@ -48,8 +70,8 @@ func (w *withdrawal) begin() bool {
 	first := !w.withdrawn
 	w.withdrawn = true
 	engine := w.engine
-	if w.abort != nil {
-		w.abort(errWithdrawn)
+	for _, cancel := range w.calls {
+		cancel(ErrWithdrawn)
 	}
 	w.mu.Unlock()
 	if first && engine != nil {

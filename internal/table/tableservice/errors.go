@@ -10,6 +10,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/arrow/filter"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/table/streamhost"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
 	"github.com/tidemark-io/tidemark/internal/table/tablethost"
@@ -80,7 +81,7 @@ var kinds = []struct {
 }{
 	{DataLoss, []error{tablet.ErrDataLoss}},
 	{Unavailable, []error{
-		tablet.ErrClosed, tablet.ErrFailed, tablethost.ErrNotLeader, tablethost.ErrUnavailable,
+		tablet.ErrClosed, tablet.ErrFailed, tablethost.ErrNotLeader, tablethost.ErrUnavailable, streamhost.ErrWithdrawn,
 		meta.ErrUnavailable, meta.ErrClosed, meta.NodeEpochMismatch, objstore.ErrTransient, objstore.ErrThrottled,
 	}},
 	{NotFound, []error{tablecatalog.ErrNotFound, meta.TableNotExist, meta.PartitionNotExist}},

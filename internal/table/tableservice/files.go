@@ -219,8 +219,11 @@ func (s *Lakes) ReadFile(ctx context.Context, ticket protocol.ReadFile, out Outp
 		return err
 	}
 	for done := int64(0); done < ticket.Length; done += readBytes {
-		part := make([]byte, min(ticket.Length-done, readBytes))
-		if err := s.lake.ReadFile(ctx, t.ID, ticket.File, part, ticket.Offset+done); err != nil {
+		next := ticket
+		next.Offset += done
+		next.Length = min(ticket.Length-done, readBytes)
+		part, err := s.readRange(ctx, next)
+		if err != nil {
 			return err
 		}
 		message, err := oneValue(part)

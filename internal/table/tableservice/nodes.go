@@ -40,6 +40,8 @@ type Peer interface {
 	Action(ctx context.Context, name string, body, result any) error
 	// Scan returns once the node has accepted the ticket. The scan ends with ctx.
 	Scan(ctx context.Context, ticket protocol.Scan) (PeerScan, error)
+	// ReadFile fills p, which has the ticket's length.
+	ReadFile(ctx context.Context, ticket protocol.ReadFile, p []byte) error
 	// Lookup fails with kvtablet.ErrResultTooLarge if the rows exceed maxBytes.
 	Lookup(ctx context.Context, b protocol.Bucket, keys arrow.RecordBatch, maxBytes int) (arrow.RecordBatch, error)
 	// OpenWriter starts a write to one bucket, which ends with ctx.
