@@ -6,7 +6,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/offline"
+	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/vfs"
 )
 
@@ -33,3 +35,17 @@ func (n *Node) StreamCount() int { return n.meta.View().StreamCount() }
 
 // Metrics returns what /metrics shows.
 func (n *Node) Metrics() prometheus.Gatherer { return n.env.Reg }
+
+// AppendUnchecked stores a batch in a bucket's log without the validation of its values.
+func (n *Node) AppendUnchecked(ctx context.Context, id meta.BucketID, b arrowbatch.Batch) error {
+	bucket, err := n.tablets.Bucket(ctx, id)
+	if err != nil {
+		return err
+	}
+	defer bucket.Release()
+	pending, err := bucket.Log.Submit(ctx, b)
+	if err != nil {
+		return err
+	}
+	return pending.Wait(ctx)
+}

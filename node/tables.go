@@ -160,6 +160,7 @@ func (n *Node) openTableService() {
 		options.CheckSpace = n.partitions.CheckSpace
 	}
 	options.Statistics = logstats.Options{MemoryBytes: n.memory.Bytes(memplan.Statistics), DiskBytes: statisticsDiskBytes, Log: n.log}
+	options.Statistics.Failures = n.env.Failures
 	if datadir.OnHost(c.FS, c.DataDir) {
 		options.Statistics.Dir = filepath.Join(c.DataDir, datadir.StatisticsDir)
 	}

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tidemark-io/tidemark/internal/ingest/convert"
+	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -80,7 +81,7 @@ func (m *merger) eachReader(ctx context.Context, limit int, f func(context.Conte
 	calls.SetLimit(limit)
 	for _, r := range m.readers {
 		calls.Go(func() error {
-			if err := f(ctx, r); err != nil {
+			if err := supervisor.Guard(r.worker.log, func() error { return f(ctx, r) }); err != nil {
 				return fmt.Errorf("%s: %w", readingPart(r.partition), err)
 			}
 			return nil

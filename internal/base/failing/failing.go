@@ -1,4 +1,5 @@
 // Package failing tracks a node's background work that keeps failing. The list of jobs, its metric and readiness all show what it has.
+// [Guard] makes a panic such a failure.
 package failing
 
 import (
@@ -28,10 +29,13 @@ const (
 	Compaction        Kind = "compaction"
 	Retention         Kind = "retention"
 	GarbageCollection Kind = "gc"
+	Statistics        Kind = "statistics"
 )
 
 // Kinds returns all kinds.
-func Kinds() []Kind { return []Kind{Snapshot, Upload, Compaction, Retention, GarbageCollection} }
+func Kinds() []Kind {
+	return []Kind{Snapshot, Upload, Compaction, Retention, GarbageCollection, Statistics}
+}
 
 // Task is a piece of work that succeeds or fails by itself. Without a table and a topic, it belongs to the whole node.
 type Task struct {

@@ -3,11 +3,13 @@ package lakehost
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"math"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/base/failing"
 	"github.com/tidemark-io/tidemark/internal/lake/lakestate"
 	"github.com/tidemark-io/tidemark/internal/lake/laketable"
 	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
@@ -93,6 +95,9 @@ func (h *Host) WriteBucket(ctx context.Context, id meta.BucketID, request json.R
 			return err
 		})
 	})
+	if errors.Is(err, failing.ErrPanic) {
+		return nil, fmt.Errorf("a batch before offset %d may be malformed: %w", w.next, err)
+	}
 	if err == nil && change != nil { // a lake that got ahead of its log would skip the rows that get those offsets next
 		err = w.bucket.Log.EnsureInDataStore(ctx, change.To)
 	}

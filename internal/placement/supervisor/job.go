@@ -5,12 +5,13 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/tidemark-io/tidemark/internal/base/failing"
 )
 
 // Whole is the part under which a failure is reported that stops all of a job.
@@ -248,15 +249,5 @@ func Summarize(failures []Failure) string {
 // Shorten cuts a text to the 1,000 characters that a reason may have, and makes it valid UTF-8.
 func Shorten(text string) string { return strings.ToValidUTF8(fmt.Sprintf("%.1000s", text), "\uFFFD") }
 
-// Guard calls f, and turns a panic into an error after logging its stack. Background work decodes users' data, and libraries
-// such as arrow-go panic on input that they do not expect. Every goroutine that a worker starts needs Guard or [Job.Try].
-func Guard(log *slog.Logger, f func() error) (err error) {
-	defer func() {
-		cause := recover()
-		if cause != nil {
-			log.Error("panic in background work", "panic", cause, "stack", string(debug.Stack()))
-			err = fmt.Errorf("internal error: %v", cause)
-		}
-	}()
-	return f()
-}
+// Guard is [failing.Guard]. Every goroutine that a worker starts needs it, or [Job.Try].
+func Guard(log *slog.Logger, f func() error) error { return failing.Guard(log, f) }

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/base/failing"
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
 )
 
@@ -71,7 +72,11 @@ func (c *changelog) replay(ctx context.Context) error {
 			return err
 		}
 		for _, b := range read.Batches {
-			u, err := c.o.updateOf(b)
+			var u *update
+			err := failing.Guard(c.o.Env.log, func() (err error) {
+				u, err = c.o.updateOf(b)
+				return err
+			})
 			if err != nil {
 				return fmt.Errorf("%w: changelog at offset %d: %w", tablet.ErrDataLoss, b.Header().BaseOffset, err)
 			}

@@ -12,6 +12,7 @@ import (
 	"sync"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/base/failing"
 	"github.com/tidemark-io/tidemark/internal/base/lru"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
@@ -42,6 +43,8 @@ type Options struct {
 	Dir                    string
 	MemoryBytes, DiskBytes int64
 	Log                    *slog.Logger
+	// Failures, which may be nil, is told of batches that cannot be decoded.
+	Failures *failing.Tracker
 }
 
 // Cache is safe for concurrent use.
@@ -54,6 +57,8 @@ type Cache struct {
 	abort    context.CancelFunc
 	running  sync.WaitGroup
 	offered  offered
+
+	malformed map[meta.BucketID]malformed // only for the cache's goroutine
 
 	mu    sync.Mutex               // guards the pages' contents too
 	pages lru.Cache[pageID, *page] // with their bytes
@@ -91,6 +96,7 @@ func (p *page) lastOffset() int64 { return (p.id.number*pageZones+int64(len(p.zo
 // New starts a cache, which the caller must close before the logs.
 func New(logs Logs, o Options) *Cache {
 	c := &Cache{o: o, logs: logs, wake: make(chan struct{}, 1), closing: make(chan struct{}), erasures: make(chan erasure)}
+	c.malformed = map[meta.BucketID]malformed{}
 	var ctx context.Context
 	ctx, c.abort = context.WithCancel(context.Background())
 	c.running.Go(func() { c.run(ctx) })

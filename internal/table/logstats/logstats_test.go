@@ -1,6 +1,7 @@
 package logstats
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"log/slog"
@@ -18,6 +19,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch/arrowtest"
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/arrow/filter"
+	"github.com/tidemark-io/tidemark/internal/base/failing"
 	"github.com/tidemark-io/tidemark/internal/base/poison"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/meta"
@@ -251,5 +253,30 @@ func TestMemoryAndDiskAreBounded(t *testing.T) {
 		files, err := filepath.Glob(filepath.Join(dir, "*"))
 		require.NoError(t, err)
 		require.Len(t, files, 3)
+	})
+}
+
+func TestAMalformedBatchCostsOnlyItsZonesAndIsReadOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := threeZones(t, 10)
+		plain, err := l.batches[2].Recompress(arrowbatch.None)
+		require.NoError(t, err)
+		copy(plain[bytes.Index(plain, []byte{16, 0, 0, 0, 24, 0, 0, 0, 32, 0, 0, 0}):], []byte{0, 0, 0, 64}) // an offset of a text
+		l.batches[2] = plain
+		var logged bytes.Buffer
+		failures := new(failing.Tracker)
+		c := New(l, Options{MemoryBytes: 2000, Log: slog.New(slog.NewTextHandler(&logged, nil)), Failures: failures})
+		defer c.Close()
+		for range 2 {
+			c.Summarize(bucket, 0, l.end)
+			require.Equal(t, "13", needed(t, c, l, "n = 99"))
+		}
+		require.Equal(t, 1, strings.Count(logged.String(), "gets no statistics"))
+
+		<-time.After(saveInterval + time.Second)
+		require.Len(t, failures.List(), 1)
+		l.start.Store(2 * ZoneRows)
+		<-time.After(saveInterval)
+		require.Empty(t, failures.List())
 	})
 }

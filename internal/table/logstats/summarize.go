@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/base/failing"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/meta"
 )
@@ -125,6 +126,7 @@ func (c *Cache) run(ctx context.Context) {
 			return
 		case <-saves.C:
 			c.offered.clear()
+			c.reportMalformed()
 			c.saveAll()
 		case request := <-c.erasures:
 			request.done <- c.erase(request.table)
@@ -173,7 +175,8 @@ func (c *Cache) summarizeMissing(ctx context.Context, j job) error {
 	first := max(j.from, (start+ZoneRows-1)/ZoneRows) // of the zones that are missing
 	for zone := first; zone < j.to; zone++ {
 		known, err := c.zone(ctx, j.bucket, zone, new(int64))
-		if err == nil && known != nil {
+		isDone := known != nil || c.malformed[j.bucket].has(zone)
+		if err == nil && isDone {
 			err = c.summarize(ctx, j.bucket, first*ZoneRows, zone*ZoneRows)
 			first = zone + 1
 		}
@@ -184,7 +187,7 @@ func (c *Cache) summarizeMissing(ctx context.Context, j job) error {
 	return c.summarize(ctx, j.bucket, first*ZoneRows, j.to*ZoneRows)
 }
 
-// summarize makes the zones of the offsets [next, to).
+// summarize makes the zones of the offsets [next, to), except those of malformed batches.
 func (c *Cache) summarize(ctx context.Context, bucket meta.BucketID, next, to int64) error {
 	if next >= to {
 		return nil
@@ -227,7 +230,14 @@ func (c *Cache) summarize(ctx context.Context, bucket meta.BucketID, next, to in
 			return err
 		}
 		for _, b := range batches {
-			if err := addBatch(b); err != nil {
+			err := failing.Guard(c.o.Log, func() error { return addBatch(b) })
+			if isMalformed(err) {
+				c.noteMalformed(bucket, b.Header(), err)
+				builder = newZoneBuilder(newest)
+				next = zoneEnd(b.Header().End() - 1)
+				break
+			}
+			if err != nil {
 				return err
 			}
 		}

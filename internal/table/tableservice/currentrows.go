@@ -165,9 +165,11 @@ func (sc *scanner) sendWithReadAhead(ctx context.Context, parts []*kvtablet.Scan
 	}
 	ahead := readAhead{scanner: sc, parts: rest}
 	wait := parallel.TryGo(func() { ahead.run(ctx) })
-	err = sc.sendPart(ctx, parts[0])
-	ahead.stop.Store(true)
-	wait()
+	err = func() error {
+		defer wait() // also after a panic, since the scan is closed next
+		defer ahead.stop.Store(true)
+		return sc.sendPart(ctx, parts[0])
+	}()
 	if err != nil {
 		return nil, err
 	}

@@ -4,13 +4,16 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
+	"log/slog"
 	"sync/atomic"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/base/failing"
 	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tablethost"
@@ -49,6 +52,7 @@ type Scans struct {
 	tablets      *tablethost.Host
 	topics       Topics // may be nil
 	now          func() time.Time
+	log          *slog.Logger
 	scansAhead   atomic.Int64 // that may hold rows which they have decoded ahead
 	undoBytes    atomic.Int64 // of the keys that reads at offsets hold
 	maxUndoBytes int64
@@ -98,16 +102,23 @@ func (s *Scans) Scan(ctx context.Context, ticket protocol.Scan, out Output) (err
 	} else {
 		err = open(nil)
 	}
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
-	case upstream != nil:
-		return relay(upstream, out)
 	}
-	if ticket.Op == protocol.OpTail && sc.table != nil && sc.table.Keyed() && sc.table.Partitioned {
-		return sc.tailChangelog(ctx, out)
+	// out is guarded too, since it may be the first to decode a batch.
+	err = failing.Guard(s.log, func() error {
+		if upstream != nil {
+			return relay(upstream, out)
+		}
+		if ticket.Op == protocol.OpTail && sc.table != nil && sc.table.Keyed() && sc.table.Partitioned {
+			return sc.tailChangelog(ctx, out)
+		}
+		return s.nodes.redirect(ticket.Bucket, sc.run(ctx, out))
+	})
+	if errors.Is(err, failing.ErrPanic) {
+		return fmt.Errorf("a batch of bucket %s may be malformed: %w", ticket.Bucket, err)
 	}
-	return s.nodes.redirect(ticket.Bucket, sc.run(ctx, out))
+	return err
 }
 
 func relay(from PeerScan, to Output) error {

@@ -129,7 +129,7 @@ func New(o Options) *Service {
 	s.Followers = &Followers{access: access, nodes: nodes, tablets: o.Tablets, lastConsumed: o.LastConsumed, byBucket: map[meta.BucketID]map[*follower]bool{}}
 	s.Scans = &Scans{
 		access: access, nodes: nodes, buckets: s.Buckets, followers: s.Followers,
-		catalog: o.Catalog, tablets: o.Tablets, topics: o.Topics, now: o.Now, maxUndoBytes: o.LookupBytes,
+		catalog: o.Catalog, tablets: o.Tablets, topics: o.Topics, now: o.Now, maxUndoBytes: o.LookupBytes, log: o.Log,
 	}
 	s.Plans = &Plans{
 		access: access, nodes: nodes, listing: s.Catalog, buckets: s.Buckets, scans: s.Scans, meta: o.Meta, catalog: o.Catalog, tablets: o.Tablets, now: o.Now,

@@ -4,6 +4,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/base/failing"
 )
 
 const (
@@ -64,7 +65,11 @@ func (t *Tablet) compressSmall(payload []byte) []byte {
 	if codec == arrowbatch.None || !b.IsReproducible(m) {
 		return nil
 	}
-	compressed, err := b.Compress(schema, codec)
+	var compressed arrowbatch.Batch
+	err = failing.Guard(nil, func() (err error) { // the upload has the batches of all tables, and stores this one as it is
+		compressed, err = b.Compress(schema, codec)
+		return err
+	})
 	if err != nil || len(compressed) > len(b)-len(b)/savingFraction {
 		return nil
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/base/failing"
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
 )
 
@@ -21,7 +22,7 @@ var errTrimmedBatchesFirst = errors.New("the first object begins with trimmed ba
 
 // eraseDroppedColumns rewrites the batches of a log table's bucket that have a dropped column. Offsets and commit times stay.
 // purgeTrimmed removes the trimmed batches from the bucket's objects.
-func eraseDroppedColumns(ctx context.Context, log *tablet.Tablet, versions []arrowcast.Version, purgeTrimmed func() error) error {
+func (h *Host) eraseDroppedColumns(ctx context.Context, log *tablet.Tablet, versions []arrowcast.Version, purgeTrimmed func() error) error {
 	end, err := endOfDroppedColumns(ctx, log, versions)
 	if err != nil || end == 0 {
 		return err
@@ -31,7 +32,7 @@ func eraseDroppedColumns(ctx context.Context, log *tablet.Tablet, versions []arr
 			if from != b.Header().BaseOffset { // the batch would have to cover their offsets, which only a Kafka batch can
 				return nil, errTrimmedBatchesFirst
 			}
-			return withoutDroppedColumns(b, versions)
+			return h.withoutDroppedColumns(b, versions)
 		})
 		if !errors.Is(err, errTrimmedBatchesFirst) {
 			return err
@@ -71,14 +72,18 @@ func endOfDroppedColumns(ctx context.Context, log *tablet.Tablet, versions []arr
 }
 
 // withoutDroppedColumns converts a batch to the first later version that has no dropped column.
-func withoutDroppedColumns(b arrowbatch.Batch, versions []arrowcast.Version) (arrowbatch.Batch, error) {
+func (h *Host) withoutDroppedColumns(b arrowbatch.Batch, versions []arrowcast.Version) (arrowbatch.Batch, error) {
 	if !hasDroppedColumn(b, versions) {
 		return b, nil
 	}
 	header := b.Header()
 	later := versions[header.SchemaID:]
 	target := later[slices.IndexFunc(later, versions[len(versions)-1].Has)]
-	converted, err := convertBatch(b, later[0], target)
+	var converted arrowbatch.Batch
+	err := failing.Guard(h.o.Log, func() (err error) {
+		converted, err = convertBatch(b, later[0], target)
+		return err
+	})
 	if err != nil {
 		return nil, fmt.Errorf("rewriting offsets %d to %d without their dropped columns: %w", header.BaseOffset, header.End()-1, err)
 	}

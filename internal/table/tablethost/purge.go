@@ -57,7 +57,7 @@ func (h *Host) purgeOpen(ctx context.Context, table *tablecatalog.Table, b *Buck
 		return nil, err
 	}
 	if b.KV == nil && kvtablet.HasDroppedColumns(table.Versions) {
-		err = eraseDroppedColumns(ctx, b.Log, table.Versions, purgeTrimmed)
+		err = h.eraseDroppedColumns(ctx, b.Log, table.Versions, purgeTrimmed)
 	}
 	return left, err
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/batch"
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/base/failing"
 	"github.com/tidemark-io/tidemark/internal/base/readcache"
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
 	"github.com/tidemark-io/tidemark/internal/topic/inflate"
@@ -196,7 +197,7 @@ func (b *backend) convertBatch(ctx context.Context, builder *batch.Builder, stor
 		defer inflate.Release()
 		builder = batch.NewBuilder(batch.BuilderOptions{}) // its buffers grow too large for the pool
 	}
-	if err := b.format.build(builder, stored); err != nil {
+	if err := failing.Guard(nil, func() error { return b.format.build(builder, stored) }); err != nil { // the caller reports it
 		return nil, err
 	}
 	return builder.AppendTo(dst)
