@@ -14,7 +14,7 @@ var commandVerbs = []string{
 	"begin", "start", "commit", "end", "rollback", "abort", "savepoint", "release", "set", "reset", "discard", "deallocate", "unlisten",
 	"declare", "move", "close", "copy",
 	"prepare", "execute", "listen", "notify", "lock", "do", "vacuum", "analyze", "grant", "revoke", "comment", "use",
-	"update", "merge", "truncate", "alter", "drop",
+	"update", "merge", "alter", "drop",
 }
 
 func (st *statement) hasRows() bool {

@@ -19,6 +19,8 @@ type sqlError struct {
 	code    string
 	message string
 	routine string // of PostgreSQL, by which drivers recognize an error
+	// hasOutcome is set if the message says which of the transaction's writes stay.
+	hasOutcome bool
 }
 
 func (e *sqlError) Error() string { return e.message }
@@ -107,7 +109,7 @@ func withOutcome(e *sqlError, outcome string) *sqlError {
 }
 
 func (c *session) sendError(severity string, e *sqlError) {
-	if c.tx.writes > 0 {
+	if c.tx.writes > 0 && !e.hasOutcome {
 		e = withOutcome(e, c.tx.keptWrites())
 		e.message = strings.Replace(e.message, ". No row was ", ". No row of this statement was ", 1)
 		e.routine = "" // or a driver would send the batch again

@@ -190,40 +190,47 @@ func (c *session) handle(message pgproto3.FrontendMessage) error {
 func (c *session) query(text string) error {
 	c.activity.run(shownQuery(text))
 	c.closeStatement("")
-	statements, err := split(text)
+	count, statements, err := splitQuery(text)
 	if err != nil {
 		return err
 	}
-	if len(statements) == 0 {
-		statements = []tokens{nil}
-	}
-	if slices.ContainsFunc(statements[:len(statements)-1], tokens.writes) {
-		return errorf("25001", "a statement that writes must be the last of its query, since it cannot be rolled back; send each by itself")
-	}
-	for _, t := range statements {
-		if len(statements) > 1 {
-			c.tx.kind = max(c.tx.kind, implicitBlock)
-		}
-		st, err := newStatement(t, nil)
+	for t, err := range statements {
 		if err != nil {
 			return err
 		}
-		if len(st.parameters) > 0 {
-			return errorf("42P02", "there is no parameter $%d", len(st.parameters))
+		if count > 1 {
+			c.tx.kind = max(c.tx.kind, implicitBlock)
 		}
-		p, err := c.openPortal("", st, nil, nil)
-		if err == nil {
-			err = c.describePortal(p, false)
-		}
-		if err == nil {
-			err = c.execute(p, 0)
-		}
-		if err != nil {
+		if err := c.runStatement(t); err != nil {
 			return err
 		}
 	}
 	c.closePortal("")
 	return nil
+}
+
+func (c *session) runStatement(t tokens) error {
+	if c.life.Err() != nil {
+		return errDisconnected
+	}
+	st, err := newStatement(t, nil)
+	if err != nil {
+		return err
+	}
+	if len(st.parameters) > 0 {
+		return errorf("42P02", "there is no parameter $%d", len(st.parameters))
+	}
+	p, err := c.openPortal("", st, nil, nil)
+	if err != nil {
+		return err
+	}
+	if err := c.describePortal(p, false); err != nil {
+		return err
+	}
+	if err := c.execute(p, 0); err != nil || len(c.wire.out) < flushBytes {
+		return err
+	}
+	return c.wire.flush()
 }
 
 func (c *session) bind(m *pgproto3.Bind) error {

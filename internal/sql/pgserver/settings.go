@@ -58,6 +58,7 @@ var knownSettings = map[string]setting{
 	"standard_conforming_strings":   {initial: "on", accepted: isOn, reportedAs: "standard_conforming_strings"},
 	"timezone":                      {initial: "UTC", accepted: anything, reportedAs: "TimeZone"},
 
+	autocommitWrites:                      {initial: "off", accepted: boolean},
 	"bytea_output":                        {initial: "hex", accepted: oneOf("hex")},
 	"client_min_messages":                 {initial: "notice", accepted: oneOf("debug[1-5]?|log|info|notice|warning|error")},
 	"cut_nanoseconds":                     {initial: "off", accepted: boolean},
@@ -80,7 +81,8 @@ var knownSettings = map[string]setting{
 
 const (
 	readCommitted = "read committed"
-	// Workers read postgresSemantics, cut_nanoseconds and whole_transactions, which are the only settings that PostgreSQL lacks.
+	// PostgreSQL lacks these two settings, and cut_nanoseconds and whole_transactions. Workers read all but the first.
+	autocommitWrites  = "autocommit_writes"
 	postgresSemantics = "postgres_semantics"
 	// These bound the settings with a dot in their name, which are the client's own.
 	maxSettings     = 256

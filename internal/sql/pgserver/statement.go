@@ -82,7 +82,8 @@ func (t token) number() int {
 // writes reports whether a statement may change a table.
 func (t tokens) writes() bool {
 	return t.begins("insert") || t.begins("delete") || t.begins("create") || t.begins("refresh", "materialized") || t.begins("drop", "view") ||
-		t.begins("drop", "materialized") || t.begins("drop", "table") || t.begins("drop", "schema") || t.begins("alter", "table") || t.isCopyFrom()
+		t.begins("drop", "materialized") || t.begins("drop", "table") || t.begins("drop", "schema") || t.begins("alter", "table") ||
+		t.begins("truncate") || t.isCopyFrom()
 }
 
 func (st *statement) writes() bool { return st.tokens.writes() }

@@ -1,6 +1,8 @@
 package pgserver
 
 import (
+	"iter"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -134,6 +136,62 @@ func (t tokens) String() string {
 	return strings.TrimLeft(text.String(), " \n")
 }
 
+// splitQuery is [split] for a simple query, whose statements may together be longer than a single one. So it makes the tokens of one
+// at a time. An empty query has one empty statement.
+func splitQuery(text string) (count int, _ iter.Seq2[tokens, error], _ error) {
+	for _, err := range statementTexts(text) {
+		if err != nil {
+			return 0, nil, err
+		}
+		count++
+	}
+	return count, func(yield func(tokens, error) bool) {
+		if count == 0 {
+			yield(nil, nil)
+		}
+		for each := range statementTexts(text) {
+			statements, err := split(each)
+			if !yield(slices.Concat(statements...), err) {
+				return
+			}
+		}
+	}, nil
+}
+
+// statementTexts divides a text at its semicolons. It leaves out the parts that have only space, unless there is no semicolon.
+func statementTexts(text string) iter.Seq2[string, error] {
+	return func(yield func(string, error) bool) {
+		if !strings.Contains(strings.TrimRight(text, "; \n"), ";") {
+			yield(text, nil)
+			return
+		}
+		start, isEmpty := 0, true
+		for at := 0; at < len(text); {
+			kind, length := sqllex.Statement.First(text[at:])
+			switch {
+			case kind == sqllex.Unclosed:
+				yield("", errUnclosed(text[at:]))
+				return
+			case text[at] == ';':
+				if !isEmpty && !yield(text[start:at], nil) {
+					return
+				}
+				start, isEmpty = at+1, true
+			case kind != sqllex.Space:
+				isEmpty = false
+			}
+			at += length
+		}
+		if !isEmpty {
+			yield(text[start:], nil)
+		}
+	}
+}
+
+func errUnclosed(text string) error {
+	return errorf("42601", "unterminated quotes or comment at %.50q", text)
+}
+
 // split returns the statements of a text that are not empty, without their semicolons.
 func split(text string) (statements []tokens, _ error) {
 	if err := sqlquery.CheckText(text); err != nil {
@@ -153,7 +211,7 @@ func split(text string) (statements []tokens, _ error) {
 			continue
 		}
 		if kind == sqllex.Unclosed {
-			return nil, errorf("42601", "unterminated quotes or comment at %.50q", text[gap:])
+			return nil, errUnclosed(text[gap:])
 		}
 		next := token{kind: kind, text: text[gap : gap+length], gap: text[:gap]}
 		if next.hasEscapes() {

@@ -16,6 +16,8 @@ type transaction struct {
 	savepoints []savepoint
 	// writes counts the statements that have changed tables, and rows what they have stored or deleted.
 	writes, rows int64
+	// failedWrites counts the statements that have failed, but may have changed tables.
+	failedWrites int64
 }
 
 type transactionKind uint8
@@ -30,12 +32,13 @@ type savepoint struct {
 	name                string
 	settings, committed *settings
 	portals             int64 // how many the session had opened
+	changes             int64 // of the transaction until then
 }
 
 const maxSavepoints = 1000
 
 func (c *session) savepoint(name string) savepoint {
-	return savepoint{name: name, settings: c.settings, committed: c.tx.committed, portals: c.portalsOpened}
+	return savepoint{name: name, settings: c.settings, committed: c.tx.committed, portals: c.portalsOpened, changes: c.tx.changes()}
 }
 
 func (c *session) restore(s savepoint) {
@@ -62,7 +65,22 @@ func (c *session) endTransaction(commits bool) {
 
 // keptWrites tells what a rollback does not undo, although it would in PostgreSQL.
 func (tx *transaction) keptWrites() string {
-	return fmt.Sprintf("The earlier statements of this batch are not rolled back (statements that wrote: %d, rows: %d)", tx.writes, tx.rows)
+	return fmt.Sprintf("The earlier statements of this batch or transaction are not rolled back (statements that wrote: %d, rows: %d)", tx.writes, tx.rows)
+}
+
+// changes counts the statements that a rollback would have to undo.
+func (tx *transaction) changes() int64 { return tx.writes + tx.failedWrites }
+
+// notRolledBack returns the error of a rollback to a savepoint, or nil if nothing was written since.
+func (tx *transaction) notRolledBack(to savepoint) error {
+	if tx.changes() == to.changes {
+		return nil
+	}
+	stays := fmt.Sprintf("statements that wrote: %d, rows: %d", tx.writes, tx.rows)
+	if tx.failedWrites > 0 {
+		stays += "; also what a failed statement has stored, as its error says"
+	}
+	return &sqlError{code: "0A000", message: "writes cannot be rolled back, so all of this transaction stay (" + stays + ")", hasOutcome: true}
 }
 
 // fail reports an error, and rolls back unless the client must do that.
@@ -133,8 +151,9 @@ func (c *session) finish(t tokens, commits bool) (tag string, _ error) {
 	if !commits || c.tx.hasFailed {
 		tag = "ROLLBACK"
 	}
-	if tag == "ROLLBACK" && c.tx.writes > 0 {
-		c.warn("01000", c.tx.keptWrites())
+	if err := c.tx.notRolledBack(c.tx.savepoints[0]); err != nil && tag == "ROLLBACK" {
+		c.endTransaction(false) // so that the client can go on
+		return "", err
 	}
 	readOnly := c.settings.values["transaction_read_only"]
 	c.endTransaction(tag == "COMMIT")
@@ -174,6 +193,9 @@ func (c *session) leaveSavepoint(t tokens, rollsBack bool) error {
 		if i == 0 || s.name != t[0].value() {
 			continue
 		}
+		if err := b.notRolledBack(s); err != nil && rollsBack {
+			return err
+		}
 		b.savepoints = b.savepoints[:i]
 		if rollsBack {
 			b.savepoints = append(b.savepoints, s)
@@ -195,8 +217,9 @@ func (c *session) checkBlock(st *statement) error {
 
 // checkWrite refuses a statement that changes a table, if a client could expect to roll it back.
 func (c *session) checkWrite() error {
-	if c.tx.kind == explicitBlock {
-		return errorf("25001", "a statement that writes cannot run inside a transaction block, since it cannot be rolled back; use autocommit")
+	if c.tx.kind == explicitBlock && c.settings.values[autocommitWrites] != "on" {
+		return errorf("25001", "a statement that writes cannot run inside a transaction block, since it cannot be rolled back; use autocommit, "+
+			"or let each write take effect at once with SET %s = on, or with the connection option -c %[1]s=on", autocommitWrites)
 	}
 	if c.settings.values["default_transaction_read_only"] == "on" || c.settings.values["transaction_read_only"] == "on" {
 		return errorf("25006", "cannot write in a read-only session")

@@ -27,6 +27,9 @@ func (c *session) write(p *portal) (tag string, err error) {
 		command, count, err = c.writeInWorker(p)
 	}
 	if err != nil {
+		if sqlwrite.MayHaveChanged(err) {
+			c.tx.failedWrites++
+		}
 		return "", err // not the cause of a cancellation alone, since this says what was stored
 	}
 	c.tx.writes++

@@ -2,24 +2,16 @@ package sqlwrite
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/filter"
-	"github.com/tidemark-io/tidemark/internal/base/backoff"
-	"github.com/tidemark-io/tidemark/internal/base/warning"
-	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
-	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-const (
-	notDeleted  = "No row was deleted"
-	rebuildPoll = 50 * time.Millisecond
-)
+const notDeleted = "No row was deleted"
 
 // logDeletion rebuilds a log table without the rows that match a filter.
 type logDeletion struct {
@@ -30,7 +22,7 @@ type logDeletion struct {
 }
 
 func (s *Service) openLogDeletion(ctx context.Context, t *tablecatalog.Table, where string) (Statement, error) {
-	if err := s.authorize(ctx, t.Name, auth.Read, auth.Alter); err != nil { // as a rebuild does, also if no row matches
+	if err := s.authorizeRebuild(ctx, t); err != nil {
 		return nil, err
 	}
 	parsed, err := filter.Parse(where)
@@ -63,17 +55,8 @@ func (d *logDeletion) Finish(cause error) (int64, error) {
 	if matching == 0 {
 		return 0, nil
 	}
-	ctx, cancel := detached(d.ctx)
-	defer cancel()
-	request := protocol.RebuildTable{Named: protocol.Named{Name: d.table.Name}, Reshape: protocol.Reshape{Where: d.where.Complement().String()}}
-	started, err := d.service.o.Rebuilds.Start(ctx, request)
-	if kind := tableservice.KindOf(err); err != nil && (kind == tableservice.Unavailable || kind == tableservice.TimedOut) {
-		return 0, d.unknown(err)
-	}
-	if err != nil {
-		return 0, failure(err, notDeleted, false)
-	}
-	return d.await(started)
+	shape := protocol.Reshape{Where: d.where.Complement().String()}
+	return tableRebuild{service: d.service, table: d.table, command: Delete, shape: shape, unchanged: notDeleted}.run(d.ctx)
 }
 
 // count returns the number of rows that match now, if those are the rows that DuckDB would select.
@@ -87,46 +70,4 @@ func (d *logDeletion) count() (int64, error) {
 	}
 	counted, err := d.service.o.Tables.Plans.Count(d.ctx, d.table.Name, protocol.Selection{Filter: d.where.String()})
 	return counted.Rows, err
-}
-
-// await returns the number of rows that a rebuild has left out. It cancels the rebuild if the caller goes.
-func (d *logDeletion) await(state *protocol.Rebuild) (int64, error) {
-	rebuilds := d.service.o.Rebuilds
-	named := protocol.OnRebuild{Named: protocol.Named{Name: d.table.Name}, TableID: state.TableID}
-	waiting, stop := d.service.o.Tables.Nodes.UntilStopped(d.ctx)
-	defer stop()
-	startedMs := state.StartedMs
-	for state.State == protocol.RebuildRunning {
-		err := backoff.Sleep(waiting, rebuildPoll)
-		if err == nil {
-			state, err = rebuilds.Describe(waiting, named)
-		}
-		if err != nil {
-			return 0, d.cancel(named, err)
-		}
-		if state.StartedMs != startedMs { // which can follow only one that did not swap
-			return 0, failure(tableservice.Errorf(tableservice.Aborted, "the rebuild has stopped, and another has begun"), notDeleted, false)
-		}
-	}
-	if state.State != protocol.RebuildDone {
-		return 0, failure(tableservice.Errorf(tableservice.Aborted, "the rebuild has stopped: %s", state.Reason), notDeleted, false)
-	}
-	if d.table.Options.Lake {
-		warning.Add(d.ctx, "DELETE has rebuilt table %q, so its lake's history has ended: engines find a new Iceberg table under that name, "+
-			"without the earlier snapshots", d.table.Name)
-	}
-	return state.LeftOut, nil
-}
-
-func (d *logDeletion) cancel(named protocol.OnRebuild, cause error) error {
-	ctx, cancel := detached(d.ctx)
-	defer cancel()
-	if _, err := d.service.o.Rebuilds.Cancel(ctx, named); err != nil {
-		return d.unknown(cause)
-	}
-	return failure(cause, notDeleted, false)
-}
-
-func (d *logDeletion) unknown(cause error) error {
-	return failure(cause, fmt.Sprintf("A rebuild may still delete all the rows, or has; see 'tidemark table rebuild %s --status'", d.table.Name), true)
 }

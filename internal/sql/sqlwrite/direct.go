@@ -34,12 +34,15 @@ func (s Session) skip(format string, args ...any) {
 	}
 }
 
-// Direct is a statement that needs no worker: a definition of tables or schemas, or an INSERT of constants. It can run many times.
+// Direct is a statement that needs no worker: a definition of tables or schemas, a TRUNCATE, or an INSERT of constants. It can run many times.
 type Direct struct {
 	// Command is its first words, such as CREATE TABLE.
 	Command string
 	// Parameters is the highest number of one.
 	Parameters int
+
+	// rebuilds lets a definition take as long as its caller waits.
+	rebuilds bool
 
 	// One of these is set.
 	insertion  *insertion
@@ -60,7 +63,7 @@ func Parse(text string, isPostgres bool) *Direct {
 	if p.take("insert", "into") {
 		return parseInsertion(&p)
 	}
-	if !p.is("create", "alter", "drop") || sqlquery.CheckText(text) != nil || hasQueryOrSuccessor(p) {
+	if !p.is("create", "alter", "drop", "truncate") || sqlquery.CheckText(text) != nil || hasQueryOrSuccessor(p) {
 		return nil
 	}
 	if d := parseAppend(p); d != nil {
@@ -74,6 +77,8 @@ func Parse(text string, isPostgres bool) *Direct {
 		d = Direct{Command: "ALTER TABLE", definition: parseAlteration(&p)}
 	case p.take("drop", "table"):
 		d = Direct{Command: "DROP TABLE", definition: parseTableDrop(&p)}
+	case p.take("truncate"):
+		d = Direct{Command: "TRUNCATE TABLE", definition: parseTruncation(&p), rebuilds: true}
 	case p.take("drop", "view"):
 		d = Direct{Command: "DROP VIEW", definition: plainViewDrop(parseTableDrop(&p))}
 	case p.take("create", "schema"):
@@ -129,6 +134,8 @@ func (s *Service) Run(ctx context.Context, d *Direct, session Session) (rows int
 		return 0, d.err
 	case d.insertion != nil:
 		return d.insertion.run(ctx, s, session)
+	case d.rebuilds:
+		return 0, d.definition.run(ctx, s, session)
 	}
 	if a, isAppend := d.definition.(tableAppend); isAppend { // which takes as long as its rows need
 		return 0, a.run(ctx, s, session)

@@ -57,20 +57,21 @@ func dropEach(ctx context.Context, names []string, drop func(context.Context, pr
 	for i, each := range names {
 		err := drop(ctx, protocol.Named{Name: each})
 		if err != nil && !isMissing(err) {
-			return afterDropping(names[:i], err)
+			return afterChanging("Dropped", names[:i], err)
 		}
 	}
 	return nil
 }
 
-func afterDropping(dropped []string, err error) error {
+// afterChanging adds to an error which tables a statement had changed by then.
+func afterChanging(verb string, changed []string, err error) error {
 	const maxNames = 10
-	if err == nil || len(dropped) == 0 {
+	if err == nil || len(changed) == 0 {
 		return err
 	}
-	outcome := "Dropped before that: " + strings.Join(dropped[:min(len(dropped), maxNames)], ", ")
-	if len(dropped) > maxNames {
-		outcome += fmt.Sprintf(" and %d more", len(dropped)-maxNames)
+	outcome := verb + " before that: " + strings.Join(changed[:min(len(changed), maxNames)], ", ")
+	if len(changed) > maxNames {
+		outcome += fmt.Sprintf(" and %d more", len(changed)-maxNames)
 	}
 	return failure(err, outcome, true)
 }

@@ -46,7 +46,22 @@ func failure(cause error, outcome string, mayHaveStored bool) error {
 	}
 	err := tableservice.Errorf(kind, "%.700s. %s", strings.TrimRight(tableservice.Message(cause), ". \n"), outcome)
 	if coded, ok := errors.AsType[*pgtypes.Error](cause); ok {
-		return codedError{code: coded.Code, err: err}
+		err = codedError{code: coded.Code, err: err}
+	}
+	if mayHaveStored {
+		return partialError{err: err}
 	}
 	return err
+}
+
+type partialError struct{ err error }
+
+func (e partialError) Error() string { return e.err.Error() }
+
+func (e partialError) Unwrap() error { return e.err }
+
+// MayHaveChanged reports whether a statement that has failed may have made a part of its change, or all of it.
+func MayHaveChanged(err error) bool {
+	_, isPartial := errors.AsType[partialError](err)
+	return isPartial
 }

@@ -92,7 +92,7 @@ func (d schemaDrop) run(ctx context.Context, s *Service, session Session) error 
 	if err := dropEach(ctx, tables, s.o.Tables.DDL.DropWithViews); err != nil {
 		return err
 	}
-	return afterDropping(tables, dropEach(ctx, databases, s.o.Tables.DDL.DropDatabase))
+	return afterChanging("Dropped", tables, dropEach(ctx, databases, s.o.Tables.DDL.DropDatabase))
 }
 
 // checkCascade asks for the rights to drop a table and the views that read it. It names none, since the caller may not see them.

@@ -119,13 +119,6 @@ func TestPostgres_APreparedLookupFollowsItsTable(t *testing.T) {
 	require.Equal(t, "[]", find())
 }
 
-func TestPostgres_AWriteThatIsNotTheLastOfItsQueryIsRefused(t *testing.T) {
-	t.Parallel()
-	f := startPostgres(t, nodetest.New(t))
-	_, err := f.db.Exec(f.ctx, "insert into t values (4, 'd'); select 1")
-	require.Equal(t, "25001", sqlState(err))
-}
-
 func TestPostgres_ALaterMinorVersionIsNegotiatedDown(t *testing.T) {
 	t.Parallel()
 	f := startPostgres(t, nodetest.New(t))

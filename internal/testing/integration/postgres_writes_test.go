@@ -34,6 +34,53 @@ func TestPostgres_DefinitionsFollowTheSessionAndFailWithTheirSQLState(t *testing
 	f.expect("select id from t", "42P01")
 }
 
+func TestPostgres_AQueryRunsItsWritesInOrderAndSaysWhichStay(t *testing.T) {
+	t.Parallel()
+	f := startPostgres(t, nodetest.New(t))
+	long := "insert into notes values " + strings.Repeat("('"+strings.Repeat(";", 300)+"'), ", 1000) + "('last');"
+	_, err := f.db.Exec(f.ctx, "create table notes (note text);; -- a comment;\n"+long+long+"select 1")
+	require.NoError(t, err)
+	_, err = f.db.Exec(f.ctx, "insert into notes values ('a'); drop table absent; drop table notes")
+	require.ErrorContains(t, err, "not rolled back (statements that wrote: 1, rows: 1)")
+	_, err = f.db.Exec(f.ctx, "drop table notes; select 'open")
+	require.Equal(t, "42601", sqlState(err))
+	f.expect("select count(*) from notes", "[[2003]]")
+}
+
+func TestPostgres_WritesInATransactionNeedTheOptionAndCannotBeRolledBack(t *testing.T) {
+	t.Parallel()
+	f := startPostgres(t, nodetest.New(t))
+	_, err := f.db.Exec(f.ctx, "begin; create table notes (n int); commit")
+	require.ErrorContains(t, err, "SET autocommit_writes = on")
+	f.expect(
+		"rollback", "[]", "set autocommit_writes = on", "[]",
+		"begin", "[]", "create table notes (n int)", "[]", "insert into notes values (1)", "[]", "commit", "[]",
+		"begin read only", "[]", "truncate notes", "25006", "rollback", "[]",
+		"begin", "[]", "insert into notes values (2)", "[]", "savepoint s", "[]", "rollback to s", "[]",
+		"insert into notes values (3)", "[]", "rollback to s", "0A000", "commit", "0A000",
+		"begin", "[]", "insert into notes values (4), (5)", "[]",
+	)
+	_, err = f.db.Exec(f.ctx, "rollback")
+	require.ErrorContains(t, err, "stay (statements that wrote: 1, rows: 2) (SQLSTATE")
+	require.EqualValues(t, 'I', f.db.PgConn().TxStatus())
+	f.expect("select count(*) from notes", "[[5]]", "begin", "[]")
+
+	_, err = f.db.PgConn().CopyFrom(f.ctx, strings.NewReader(strings.Repeat("6\n", 100_000)+"bad\n"), "copy notes from stdin")
+	require.ErrorContains(t, err, "Rows stored before that")
+	f.expect("rollback", "0A000")
+}
+
+func TestPostgres_TruncateEmptiesTablesAndKeepsTheirKeys(t *testing.T) {
+	t.Parallel()
+	f := startPostgres(t, nodetest.New(t))
+	f.expect(
+		"create table notes (n int)", "[]", "truncate notes", "[]", "insert into notes values (1), (null)", "[]",
+		"truncate notes, absent", "42P01", "select count(*) from notes", "[[2]]",
+		"truncate table only notes, t, notes restart identity", "[]", "select count(*) from notes", "[[0]]", "select count(*) from t", "[[0]]",
+		"insert into t values (1, 'a'), (1, 'b')", "[]", "select name from t", "[[b]]",
+	)
+}
+
 func TestSQL_AnInsertOfConstantsNeedsNoWorkerAndMayBeLong(t *testing.T) {
 	t.Parallel()
 	f := startPostgres(t, nodetest.New(t))
@@ -93,11 +140,12 @@ func TestAccess_StatementsThatDefineAndFillTablesNeedTheRightsOfTheirOperations(
 	for _, statement := range []string{
 		"create schema other", "drop schema if exists other", "drop schema shop cascade", "create table if not exists shop.b (n int)",
 		"alter table shop.a add m int", "alter table shop.a rename to c", "alter table if exists shop.absent add m int",
-		"insert into shop.a values (1)", "insert into shop.b (absent) values (1)", "copy shop.a from stdin",
+		"insert into shop.a values (1)", "insert into shop.b (absent) values (1)", "copy shop.a from stdin", "truncate shop.a",
 	} {
 		require.Equal(t, "42501", queryText(s.ctx, alice, statement), statement)
 	}
 	s.allow(kadm.OpWrite, "shop.a")
 	require.Equal(t, "[]", queryText(s.ctx, alice, "insert into shop.a values (2)"))
+	require.Equal(t, "42501", queryText(s.ctx, alice, "truncate shop.a"))
 	require.Equal(t, "[[2]]", queryText(s.ctx, admin, "select * from shop.a"))
 }

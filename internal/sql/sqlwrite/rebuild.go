@@ -1,0 +1,97 @@
+package sqlwrite
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
+	"github.com/tidemark-io/tidemark/internal/base/warning"
+	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+const rebuildPoll = 50 * time.Millisecond
+
+// tableRebuild is a rebuild that a statement waits for.
+type tableRebuild struct {
+	service *Service
+	table   *tablecatalog.Table
+	command string
+	shape   protocol.Reshape
+	// keepOld is how long the old table stays. Zero is the default.
+	keepOld time.Duration
+	// unchanged is the sentence that ends an error if the table is as it was.
+	unchanged string
+}
+
+// authorizeRebuild asks for the rights of a rebuild. A statement needs them also if it finds nothing to change.
+func (s *Service) authorizeRebuild(ctx context.Context, t *tablecatalog.Table) error {
+	if err := s.authorize(ctx, t.Name, auth.Write, auth.Read, auth.Alter); err != nil {
+		return err
+	}
+	return s.checkWritable(t)
+}
+
+// run returns the number of rows that the rebuild has left out. It cancels the rebuild if the caller goes.
+func (r tableRebuild) run(ctx context.Context) (leftOut int64, _ error) {
+	starting, cancel := detached(ctx)
+	defer cancel()
+	request := protocol.RebuildTable{Named: protocol.Named{Name: r.table.Name}, Reshape: r.shape, KeepOldMs: r.keepOld.Milliseconds()}
+	started, err := r.service.o.Rebuilds.Start(starting, request)
+	if kind := tableservice.KindOf(err); err != nil && (kind == tableservice.Unavailable || kind == tableservice.TimedOut) {
+		return 0, r.unknown(err)
+	}
+	if err != nil {
+		return 0, failure(err, r.unchanged, false)
+	}
+	return r.await(ctx, started)
+}
+
+func (r tableRebuild) await(ctx context.Context, state *protocol.Rebuild) (int64, error) {
+	named := protocol.OnRebuild{Named: protocol.Named{Name: r.table.Name}, TableID: state.TableID}
+	waiting, stop := r.service.o.Tables.Nodes.UntilStopped(ctx)
+	defer stop()
+	startedMs := state.StartedMs
+	for state.State == protocol.RebuildRunning {
+		err := backoff.Sleep(waiting, rebuildPoll)
+		if err == nil {
+			state, err = r.service.o.Rebuilds.Describe(waiting, named)
+		}
+		if err != nil {
+			return 0, r.cancel(ctx, named, err)
+		}
+		if state.StartedMs != startedMs { // which can follow only one that did not swap
+			return 0, failure(tableservice.Errorf(tableservice.Aborted, "the rebuild has stopped, and another has begun"), r.unchanged, false)
+		}
+	}
+	if state.State != protocol.RebuildDone {
+		return 0, failure(whyStopped(state), r.unchanged, false)
+	}
+	if r.table.Options.Lake {
+		warning.Add(ctx, "%s has rebuilt table %q, so its lake's history has ended: engines find a new Iceberg table under that name, "+
+			"without the earlier snapshots", r.command, r.table.Name)
+	}
+	return state.LeftOut, nil
+}
+
+func whyStopped(state *protocol.Rebuild) error {
+	return tableservice.Errorf(tableservice.Aborted, "the rebuild has stopped: %s",
+		strings.Join(append([]string{state.Reason}, state.Findings[:min(len(state.Findings), 1)]...), ": "))
+}
+
+func (r tableRebuild) cancel(ctx context.Context, named protocol.OnRebuild, cause error) error {
+	ctx, cancel := detached(ctx)
+	defer cancel()
+	if _, err := r.service.o.Rebuilds.Cancel(ctx, named); err != nil {
+		return r.unknown(cause)
+	}
+	return failure(cause, r.unchanged, false)
+}
+
+func (r tableRebuild) unknown(cause error) error {
+	return failure(cause, fmt.Sprintf("A rebuild may still make the whole change, or has; see 'tidemark table rebuild %s --status'", r.table.Name), true)
+}
