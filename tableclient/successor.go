@@ -156,6 +156,9 @@ func (w *Writer) bindToSuccessor() (routing.Renames, error) {
 
 // match converts to and from text only after a rebuild, which may have given a column that type.
 func (w *Writer) match(input, to *arrow.Schema) (*arrowcast.Converter, error) {
+	if err := arrowcast.CheckDefaults(input, to); err != nil {
+		return nil, err
+	}
 	if w.renames != nil {
 		return arrowcast.Retype(input, to)
 	}

@@ -13,8 +13,8 @@ import (
 var commandVerbs = []string{
 	"begin", "start", "commit", "end", "rollback", "abort", "savepoint", "release", "set", "reset", "discard", "deallocate", "unlisten",
 	"declare", "move", "close", "copy",
-	"prepare", "execute", "listen", "notify", "lock", "do", "vacuum", "analyze", "grant", "revoke", "comment", "use",
-	"update", "merge", "alter", "drop",
+	"prepare", "execute", "listen", "notify", "lock", "do", "vacuum", "analyze", "use",
+	"update", "merge", "grant", "revoke", "comment", "alter", "drop",
 }
 
 func (st *statement) hasRows() bool {

@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"github.com/tidemark-io/tidemark/internal/sql/pgtypes"
+	"github.com/tidemark-io/tidemark/internal/sql/sqlrows"
 )
 
 // copyFormat has the options of a COPY.
@@ -52,7 +53,7 @@ func (c *session) copyOut(t tokens, p *portal) (tag string, _ error) {
 	if f.name == "binary" {
 		response = pgproto3.CopyOutResponse{OverallFormat: 1, ColumnFormatCodes: slices.Repeat([]uint16{1}, columns)}
 		// Drivers expect the header in the message of the first row.
-		signature := "PGCOPY\n\xff\r\n\x00" + "\x00\x00\x00\x00" + "\x00\x00\x00\x00"
+		signature := sqlrows.BinarySignature + "\x00\x00\x00\x00" + "\x00\x00\x00\x00"
 		trailer = []byte(signature + "\xff\xff")
 		write = func(dst []byte, columns []pgtypes.Encoder, row int) ([]byte, error) {
 			start := len(dst) + 1

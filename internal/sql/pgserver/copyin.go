@@ -29,13 +29,11 @@ func parseCopyFrom(t tokens) (request sqlwrite.Copy, _ error) {
 	switch {
 	case err != nil:
 		return request, err
-	case f.name == "binary":
-		return request, errorf("0A000", "COPY FROM takes the formats text and csv, but not binary")
 	case f.quotesAll:
 		return request, errorf("0A000", "FORCE_QUOTE applies only to COPY TO")
 	}
 	format := sqlrows.Format{IsCSV: f.name == "csv", Delimiter: f.delimiter, Quote: f.quote, Escape: f.escape, Null: f.null}
-	return sqlwrite.Copy{Into: t[:from].String(), Format: format, HasHeader: f.hasHeader, MatchesHeader: f.matchesHeader}, nil
+	return sqlwrite.Copy{Into: t[:from].String(), Format: format, IsBinary: f.name == "binary", HasHeader: f.hasHeader, MatchesHeader: f.matchesHeader}, nil
 }
 
 // copyIn runs COPY FROM. After an error, the session skips the data that the client still sends.
@@ -47,7 +45,11 @@ func (c *session) copyIn(t tokens) (count int64, _ error) {
 	on := c.newCall()
 	defer on.cancel(nil)
 	request.Begin = func(columns int) io.Reader {
-		c.wire.send(&pgproto3.CopyInResponse{ColumnFormatCodes: make([]uint16, columns)})
+		var format byte
+		if request.IsBinary {
+			format = pgproto3.BinaryFormat
+		}
+		c.wire.send(&pgproto3.CopyInResponse{OverallFormat: format, ColumnFormatCodes: slices.Repeat([]uint16{uint16(format)}, columns)})
 		return &copyInput{session: c, ctx: on.ctx, err: c.wire.flush()}
 	}
 	err = c.work(on, func() (err error) {

@@ -29,10 +29,15 @@ func (c *session) startQuery(st *statement, values []pgtypes.Value) (*rows, erro
 
 func (c *session) answer(r *rows, st *statement, values []pgtypes.Value) error {
 	if batch, err := c.ownResult(st.tokens); batch != nil || err != nil {
-		if err == nil {
-			r.hold(batch)
+		if err != nil {
+			return err
 		}
-		return err
+		r.hold(batch)
+		if st.tokens.at(3).is("setval") {
+			c.warn("01000", "setval has no effect, since the server keeps no sequences")
+		}
+		changes, err := settingChanges(st.tokens, values)
+		return cmp.Or(err, c.changeAll(changes))
 	}
 	if q, err := parseCancellation(st.tokens); err != nil {
 		return err
@@ -60,10 +65,19 @@ func (c *session) answer(r *rows, st *statement, values []pgtypes.Value) error {
 			err = c.startInWorker(r, st.tokens, st.parameters, values)
 		}
 	}
-	for i := 0; i < len(changes) && err == nil; i++ {
-		err = c.change(changes[i].name, changes[i].value, changes[i].isLocal)
+	if err != nil {
+		return err
 	}
-	return err
+	return c.changeAll(changes)
+}
+
+func (c *session) changeAll(changes []settingChange) error {
+	for _, each := range changes {
+		if err := c.change(each.name, each.value, each.isLocal); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (c *session) startInWorker(r *rows, t tokens, types []uint32, values []pgtypes.Value) error {
@@ -126,8 +140,11 @@ func (c *session) describeQuery(ctx context.Context, st *statement) (*arrow.Sche
 	return d.Result, nil
 }
 
-// ownResult returns that of SHOW for a setting, and of the queries with which pools test and reset a connection. It is nil for others.
+// ownResult returns that of SHOW for a setting, and of the queries of dumps and of connection pools. It is nil for others.
 func (c *session) ownResult(t tokens) (arrow.RecordBatch, error) {
+	if batch := dumpResult(t); batch != nil {
+		return batch, nil
+	}
 	if len(t) == 4 && t.begins("select", "pg_advisory_unlock_all", "(", ")") { // there are no such locks
 		return textBatch([]string{t[1].value()}, []string{""}), nil
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/sql/pgtypes"
+	"github.com/tidemark-io/tidemark/internal/sql/sqlwrite"
 )
 
 // session is one connection. Other goroutines use only identity, key, cancelRunning and activity.
@@ -33,6 +34,7 @@ type session struct {
 	initial  *settings // as RESET leaves them
 	reported *settings // what the client was told of them
 	tx       transaction
+	types    sqlwrite.UserTypes
 
 	statements     map[string]*statement
 	statementBytes int

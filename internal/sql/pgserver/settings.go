@@ -76,7 +76,16 @@ var knownSettings = map[string]setting{
 	"statement_timeout":                   {initial: "0", accepted: anything},
 	"transaction_isolation":               {initial: readCommitted, accepted: levels},
 	"transaction_read_only":               {initial: "off", accepted: boolean},
+	"transaction_timeout":                 {initial: "0", accepted: oneOf("0")},
 	"whole_transactions":                  {initial: "on", accepted: boolean},
+
+	// A dump sets these. They are about functions, policies, XML and storage, which the server does not have.
+	"check_function_bodies":       {initial: "on", accepted: boolean},
+	"default_table_access_method": {initial: "heap", accepted: oneOf("heap")},
+	"default_tablespace":          {accepted: oneOf("")},
+	"default_with_oids":           {initial: "off", accepted: oneOf("off|false")},
+	"row_security":                {initial: "on", accepted: boolean},
+	"xmloption":                   {initial: "content", accepted: oneOf("content")},
 }
 
 const (

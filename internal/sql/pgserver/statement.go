@@ -57,7 +57,7 @@ func newStatement(t tokens, declared []uint32) (*statement, error) {
 			st.parameters[n], _ = castAt(t[i+1:])
 		}
 	}
-	if t.writes() {
+	if t.writes() || slices.Contains([]string{"alter", "drop", "comment", "grant", "revoke"}, st.verb) {
 		st.direct = sqlwrite.Parse(t.written(), true)
 	}
 	if t.isLong() {
@@ -86,7 +86,7 @@ func (t tokens) writes() bool {
 		t.begins("truncate") || t.isCopyFrom()
 }
 
-func (st *statement) writes() bool { return st.tokens.writes() }
+func (st *statement) writes() bool { return st.direct != nil || st.tokens.writes() }
 
 // tablesMayName reports whether a column of the result may have its name from a table, and not from the statement, as with a *.
 // A name that is an expression may change with the values of the parameters.

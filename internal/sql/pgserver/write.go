@@ -41,6 +41,7 @@ func (c *session) writeSession(ctx context.Context) sqlwrite.Session {
 	session := c.server.o.SQL.NewSession(c.settings.values["application_name"])
 	session.SearchPath = c.existingSchemas(ctx)
 	session.Zone = c.settings.zone
+	session.Types = &c.types
 	session.Notice = c.notice
 	return session
 }
@@ -75,7 +76,7 @@ func (c *session) writeInWorker(p *portal) (command string, count int64, _ error
 	defer r.close()
 	r.call.ctx = sqlserver.WithWrites(r.call.ctx)
 	err := c.work(r.call, func() error {
-		err := c.startInWorker(r, st.tokens, st.parameters, p.values)
+		err := c.startInWorker(r, c.withoutDataClause(st.tokens), st.parameters, p.values)
 		r.readAhead()
 		return err
 	})

@@ -3,8 +3,10 @@ package pgtypes
 import (
 	"encoding/binary"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -63,6 +65,10 @@ func fromBinary(b Base, data []byte) (string, error) {
 		return "", fmt.Errorf("it has %d bytes", len(data))
 	}
 	switch b.OID {
+	case pgtype.NumericOID:
+		if err := checkNumeric(data); err != nil {
+			return "", err
+		}
 	case pgtype.Int2OID:
 		return strconv.Itoa(int(int16(binary.BigEndian.Uint16(data)))), nil
 	case pgtype.Int4OID:
@@ -89,6 +95,30 @@ func fromBinary(b Base, data []byte) (string, error) {
 	encoded, err := types.Encode(b.OID, pgtype.TextFormatCode, value, nil)
 	return string(encoded), err
 }
+
+// checkNumeric refuses what the library would misread, or would take a second to expand: an exponent far beyond those of floats.
+func checkNumeric(data []byte) error {
+	const headerBytes, maxWeight, base = 8, 256, 10_000
+	if len(data) < headerBytes {
+		return fmt.Errorf("it has %d bytes", len(data))
+	}
+	field := func(at int) int { return int(binary.BigEndian.Uint16(data[2*at:])) }
+	digits, weight, sign, scale := field(0), int(int16(field(1))), field(2), field(3)
+	if len(data) != headerBytes+2*digits || !slices.Contains([]int{0, 0x4000, 0xc000, 0xd000, 0xf000}, sign) {
+		return errNumeric
+	}
+	if digits > 0 && (weight > maxWeight || weight < -maxWeight || scale > 4*maxWeight) {
+		return errors.New("it is too large, or has too many decimals")
+	}
+	for i := range digits {
+		if field(headerBytes/2+i) >= base {
+			return errNumeric
+		}
+	}
+	return nil
+}
+
+var errNumeric = errors.New("its length, its sign or a digit is invalid")
 
 // arrayFromBinary reads an array of one dimension. Unlike the library, it allocates nothing for elements that are only announced.
 func arrayFromBinary(b Base, data []byte) (string, error) {
@@ -124,6 +154,9 @@ func arrayFromBinary(b Base, data []byte) (string, error) {
 		}
 		text = appendElement(text, []byte(element))
 		data = data[size:]
+	}
+	if len(data) > 0 {
+		return "", fmt.Errorf("%d bytes follow its last element", len(data))
 	}
 	return string(append(text, '}')), nil
 }

@@ -1,4 +1,4 @@
-// Package sqlrows makes rows of the texts that INSERT and COPY FROM have for values. A text gets the meaning that it has in
+// Package sqlrows makes rows of the values of INSERT and COPY FROM, which are texts or in the binary format. Each gets the meaning that it has in
 // PostgreSQL, or is refused. Only floats are rounded. Errors about the input are of type [*pgtypes.Error].
 package sqlrows
 
@@ -32,7 +32,8 @@ type Builder struct {
 	columns  []arrow.Field
 	schema   *arrow.Schema
 	parsers  []Parser
-	rowBytes int // the least that a row takes in memory
+	rowBytes int  // the least that a row takes in memory
+	isBinary bool // its parsers explain their own errors
 
 	cells []byte
 	rows  [][]byte // parts of cells, or of its earlier arrays
@@ -40,11 +41,22 @@ type Builder struct {
 
 // NewBuilder takes the arguments of [NewParser].
 func NewBuilder(columns []arrow.Field, zone *time.Location) *Builder {
+	return newBuilder(columns, zone, NewParser)
+}
+
+// NewBinaryBuilder is [NewBuilder] for the values of a [BinaryReader], in place of texts.
+func NewBinaryBuilder(columns []arrow.Field, zone *time.Location) *Builder {
+	b := newBuilder(columns, zone, newBinaryParser)
+	b.isBinary = true
+	return b
+}
+
+func newBuilder(columns []arrow.Field, zone *time.Location, newParser func(arrow.Field, *time.Location) Parser) *Builder {
 	b := &Builder{columns: columns, rowBytes: rowOverhead}
 	fields := make([]arrow.Field, len(columns))
 	for i, column := range columns {
 		fields[i] = arrow.Field{Name: column.Name, Type: column.Type, Nullable: column.Nullable}
-		b.parsers = append(b.parsers, NewParser(column, zone))
+		b.parsers = append(b.parsers, newParser(column, zone))
 		b.rowBytes += rowcodec.NullBytes(column.Type)
 	}
 	b.schema = arrow.NewSchema(fields, nil)
@@ -63,8 +75,12 @@ func (b *Builder) Append(texts [][]byte) (err error) {
 	for i, text := range texts {
 		switch {
 		case text != nil:
-			if cells, err = b.parsers[i](cells, text); err != nil {
-				return errorf("22P02", "the value %s does not fit column %q, %s", arrowtext.Quote(string(text)), b.columns[i].Name, describe(b.columns[i]))
+			cells, err = b.parsers[i](cells, text)
+			if err != nil && b.isBinary {
+				return err
+			}
+			if err != nil {
+				return misfit(b.columns[i], text)
 			}
 		case b.columns[i].Nullable:
 			cells = rowcodec.AppendCell(cells, nil)
@@ -75,6 +91,10 @@ func (b *Builder) Append(texts [][]byte) (err error) {
 	b.rows = append(b.rows, cells[len(b.cells):])
 	b.cells = cells
 	return nil
+}
+
+func misfit(column arrow.Field, text []byte) error {
+	return errorf("22P02", "the value %s does not fit column %q, %s", arrowtext.Quote(string(text)), column.Name, describe(column))
 }
 
 func wrongCount(texts [][]byte, columns int) error {

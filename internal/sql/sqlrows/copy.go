@@ -44,8 +44,8 @@ func NewReader(input io.Reader, format Format, columns int) *Reader {
 	return r
 }
 
-// Line returns the number of the line on which the last row, or the one that failed, begins. The first is 1.
-func (r *Reader) Line() int64 { return r.firstLine }
+// Place names the line on which the last row, or the one that failed, begins. The first is 1.
+func (r *Reader) Place() (unit string, number int64) { return "line", r.firstLine }
 
 // Next returns the texts of a row, with nil for a null, or [io.EOF] at the end of the input. They are valid until the next call.
 func (r *Reader) Next() ([][]byte, error) {

@@ -46,7 +46,7 @@ func parseAppend(p parser) *Direct {
 	}
 	a.source = p.tableName()
 	p.end()
-	return &Direct{Command: "ALTER TABLE", definition: a, err: p.err}
+	return &Direct{Command: "ALTER TABLE", definition: a, movesRows: true, err: p.err}
 }
 
 func (a tableAppend) run(ctx context.Context, s *Service, session Session) error {

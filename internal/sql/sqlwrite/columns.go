@@ -1,28 +1,32 @@
 package sqlwrite
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/base/warning"
 )
 
 // columnList has the columns and constraints of CREATE TABLE or ALTER TABLE.
 type columnList struct {
-	fields   []arrow.Field
-	key      []name
-	warnings []string
+	columns []columnDefinition
+	key     []name
+	// unenforced has the kinds of the constraints that tables do not have, such as CHECK.
+	unenforced []string
 }
 
-// otherClauses has the constraints and defaults that tables do not have, by their first word.
-var otherClauses = map[string]string{
-	"unique": "UNIQUE", "check": "CHECK", "foreign": "FOREIGN KEY", "references": "REFERENCES", "default": "DEFAULT", "generated": "GENERATED",
-	"as": "GENERATED", "collate": "COLLATE", "deferrable": "DEFERRABLE", "exclude": "EXCLUDE", "like": "LIKE",
-}
-
-func notEnforced(clause, of string) error {
-	return unsupported("%s of %s is not supported; tables have no defaults, and enforce only NOT NULL and PRIMARY KEY", clause, of)
+// columnDefinition is that of a column or a domain.
+type columnDefinition struct {
+	name       string
+	declared   sqlType
+	isNotNull  bool
+	hasDefault bool
+	isComputed bool
 }
 
 // parseItem reads a column, or a constraint of the table.
@@ -30,46 +34,85 @@ func (l *columnList) parseItem(p *parser) {
 	ahead := *p
 	isExclusion := ahead.take("exclude") && ahead.is("using", "(") // the word is not reserved
 	if !isExclusion && !p.is("constraint", "primary", "unique", "check", "foreign", "like") {
-		l.parseColumn(p)
+		l.parseColumn(p, p.name())
 		return
 	}
-	of := "the table"
 	if p.take("constraint") {
-		of = fmt.Sprintf("constraint %.100q", p.name().text)
+		p.name()
 	}
-	p.refuseOtherClause(of)
-	p.expect("primary", "key")
-	l.setKey(p, p.names())
-	p.refuseOtherClause(of)
+	switch {
+	case p.take("primary", "key"):
+		l.setKey(p, p.names())
+		p.skipConstraintOptions()
+	case p.is("unique", "check", "exclude", "foreign"):
+		l.leaveOut(strings.Replace(strings.ToUpper(p.text), "FOREIGN", "FOREIGN KEY", 1))
+		p.skipExpression()
+	case p.is("like"):
+		p.fail(unsupported("LIKE is not supported in CREATE TABLE; list the columns"))
+	default:
+		p.unexpected()
+	}
 }
 
-func (l *columnList) parseColumn(p *parser) {
-	column := p.name()
-	declared := p.sqlType()
-	field, err := declared.field(column.text)
-	if err != nil {
-		p.fail(err)
+// parseColumn reads what follows the name of a column.
+func (l *columnList) parseColumn(p *parser, column name) {
+	if slices.ContainsFunc(l.columns, func(other columnDefinition) bool { return strings.EqualFold(other.name, column.text) }) {
+		p.fail(invalidAs("42701", "column %.100q is named twice", column.text))
 	}
-	if hasColumn(l.fields, field.Name) {
-		p.fail(invalidAs("42701", "column %.100q is named twice", field.Name))
-	}
-	if declared.isUnboundedNumeric() {
-		l.warnings = append(l.warnings, fmt.Sprintf("column %.100q has no precision, so its type is numeric(%d, %d)", field.Name, maxPrecision, defaultScale))
-	}
+	c := columnDefinition{name: column.text, declared: p.sqlType()}
 	for {
 		switch {
-		case p.take("constraint"):
+		case p.take("constraint"), p.take("compression"), p.take("storage"):
 			p.name()
 		case p.take("not", "null"):
-			field.Nullable = false
+			c.isNotNull = true
+		case p.take("null"):
 		case p.take("primary", "key"):
 			l.setKey(p, []name{column})
-		case p.take("null"), p.take("default", "null"):
+		case p.take("default"):
+			c.hasDefault = p.defaultValue()
+		case p.takeIdentity():
+			c.hasDefault = true
+			c.isNotNull = true
+		case p.take("generated", "always", "as"):
+			c.isComputed = true
+			p.skipParentheses()
+			p.takeOneOf("stored", "virtual")
+		case l.takeUnenforced(p):
 		default:
-			p.refuseOtherClause(fmt.Sprintf("column %.100q", field.Name))
-			l.fields = append(l.fields, field)
+			l.columns = append(l.columns, c)
 			return
 		}
+		p.skipConstraintOptions()
+	}
+}
+
+// takeUnenforced moves past a constraint of a column that tables do not have, if one comes next.
+func (l *columnList) takeUnenforced(p *parser) bool {
+	switch {
+	case p.take("unique"):
+		l.leaveOut("UNIQUE")
+	case p.take("check"):
+		l.leaveOut("CHECK")
+		p.skipParentheses()
+	case p.take("collate"):
+		l.leaveOut("COLLATE")
+		p.path(2)
+	case p.take("references"):
+		l.leaveOut("FOREIGN KEY")
+		p.tableName()
+		if p.is("(") {
+			p.names()
+		}
+	default:
+		return false
+	}
+	return true
+}
+
+func (l *columnList) leaveOut(constraint string) {
+	if !slices.Contains(l.unenforced, constraint) {
+		l.unenforced = append(l.unenforced, constraint)
 	}
 }
 
@@ -80,9 +123,101 @@ func (l *columnList) setKey(p *parser, key []name) {
 	l.key = key
 }
 
-func (p *parser) refuseOtherClause(of string) {
-	if clause, found := otherClauses[strings.ToLower(p.text)]; found {
-		p.fail(notEnforced(clause, of))
+// defaultValue moves past the expression after DEFAULT, and reports whether it is other than null.
+func (p *parser) defaultValue() bool {
+	isNull := p.take("null")
+	if !isNull && (p.text == "" || p.is(",", ")")) {
+		p.unexpected()
+	}
+	p.skipExpression("constraint", "not", "null", "primary", "unique", "check", "references", "collate", "generated")
+	return !isNull
+}
+
+func (p *parser) takeIdentity() bool {
+	found := p.take("generated", "always", "as", "identity") || p.take("generated", "by", "default", "as", "identity")
+	if found && p.is("(") {
+		p.skipParentheses()
+	}
+	return found
+}
+
+// skipConstraintOptions moves past what says when and how a constraint is checked, or how its index is stored.
+func (p *parser) skipConstraintOptions() {
+	for {
+		switch {
+		case p.take("deferrable"), p.take("not", "deferrable"), p.take("no", "inherit"), p.take("nulls", "distinct"), p.take("nulls", "not", "distinct"):
+		case p.take("initially"), p.take("match"), p.take("using", "index", "tablespace"):
+			p.name()
+		case p.take("include"), p.take("with"):
+			p.skipParentheses()
+		case p.take("on", "delete"), p.take("on", "update"):
+			p.takeOneOf("no", "set")
+			p.name()
+		default:
+			return
+		}
+	}
+}
+
+// A caveat says how some columns differ from their definitions. Its warning ends with their names.
+type caveat string
+
+const (
+	withoutLength    caveat = "a length is not enforced"
+	withoutPadding   caveat = "char(n) becomes text, so its length is not enforced, no spaces are added, and those at the end count in comparisons"
+	withoutPrecision caveat = "a numeric without a precision becomes numeric(38, 9)"
+	withoutRounding  caveat = "times keep their microseconds instead of being rounded"
+	asText           caveat = "a type that tables lack is stored, compared and sorted as text"
+	withoutDefault   caveat = "defaults and sequences are not applied, so every write must give the value"
+	leftOut          caveat = "a generated column is left out of the table"
+)
+
+var caveats = []caveat{leftOut, asText, withoutDefault, withoutPrecision, withoutPadding, withoutLength, withoutRounding}
+
+// fields returns the columns that a table gets, and the warnings for what it does not get.
+func (l columnList) fields(session Session) (fields []arrow.Field, warnings []string, _ error) {
+	affected := map[caveat][]string{}
+	for _, c := range l.columns {
+		if c.isComputed {
+			affected[leftOut] = append(affected[leftOut], c.name)
+			continue
+		}
+		c = session.withBaseType(c)
+		field, difference, err := c.declared.column(c.name)
+		if err != nil {
+			return nil, nil, err
+		}
+		affected[difference] = append(affected[difference], c.name)
+		field.Nullable = !c.isNotNull
+		if c.hasDefault {
+			field = arrowcast.WithDefault(field, true)
+			affected[withoutDefault] = append(affected[withoutDefault], c.name)
+		}
+		fields = append(fields, field)
+	}
+	for _, each := range caveats {
+		if columns := affected[each]; columns != nil {
+			warnings = append(warnings, each.of(columns...))
+		}
+	}
+	return fields, append(warnings, l.constraintWarnings()...), nil
+}
+
+func (c caveat) of(columns ...string) string {
+	return fmt.Sprintf("%s: %s", c, strings.Join(columns, ", "))
+}
+
+func (l columnList) constraintWarnings() []string {
+	if l.unenforced == nil {
+		return nil
+	}
+	return []string{"only NOT NULL and PRIMARY KEY are kept, not " + strings.Join(l.unenforced, " or ")}
+}
+
+// warnOf begins each warning with a table's name, since a script's warnings are read without its statements.
+func warnOf(ctx context.Context, table string, warnings []string) {
+	for _, text := range warnings {
+		warning.Add(ctx, "%s: %s", table, text)
 	}
 }
 

@@ -33,6 +33,9 @@ func (p *parser) constant() constant {
 	return p.scalar()
 }
 
+// bitLiteral is the type of B'101'. It is not that of a cast to bit, which cuts its value.
+const bitLiteral = "bit string"
+
 var elementEscapes = strings.NewReplacer(`\`, `\\`, `"`, `\"`)
 
 // array reads literals of one type after ARRAY[, and writes them in braces.
@@ -74,6 +77,13 @@ func (p *parser) scalar() (c constant) {
 		}
 		p.next()
 		c.parameter = int(n)
+	case p.isPostgres && p.is("n") && strings.HasPrefix(p.rest, "'"): // a char(n), whose spaces at the end PostgreSQL drops
+		p.next()
+		c.text = strings.TrimRight(p.quotedText(), " ")
+	case p.isPostgres && p.is("b") && strings.HasPrefix(p.rest, "'"): // a column of bits is text
+		p.next()
+		c.text = p.quotedText()
+		c.own.name = bitLiteral
 	case p.take("null"):
 		c.isNull = true
 	case p.is("true", "false"):
@@ -129,6 +139,8 @@ func newAssignment(from sqlType, column arrow.Field, isPostgres bool) assignment
 	source, err := from.field("")
 	isText := !from.isArray && (from.name == "text" || from.name == "varchar")
 	switch {
+	case from.name == bitLiteral && rowcodec.IsText(column.Type):
+		return unchanged
 	case err != nil, from.name == "float" && !isPostgres: // DuckDB's float has 32 bits
 		return declined
 	case isText, arrow.TypeEqual(source.Type, column.Type) && pgtypes.Of(source) == pgtypes.Of(column):

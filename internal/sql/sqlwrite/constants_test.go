@@ -16,7 +16,8 @@ const refused = "(refused)"
 
 // inserted returns what PostgreSQL's clients read back of a constant in a column of a type, in a session two hours east of UTC.
 func inserted(t *testing.T, columnType, constant string, isPostgres bool, parameters ...pgtypes.Value) string {
-	columns := Parse("create table t (a "+columnType+")", true).definition.(tableCreation).columns.fields
+	column, _ := defineColumn(t, Session{}, columnType)
+	columns := []arrow.Field{column}
 	d := Parse("insert into t values ("+constant+")", isPostgres)
 	require.NotNil(t, d, constant)
 	zone, err := time.LoadLocation("Etc/GMT-2")

@@ -15,8 +15,10 @@ import (
 // Copy is a COPY FROM of a client of PostgreSQL.
 type Copy struct {
 	// Into is the statement's text for the table and its columns.
-	Into   string
-	Format sqlrows.Format
+	Into string
+	// Format applies unless IsBinary is set.
+	Format   sqlrows.Format
+	IsBinary bool
 	// HasHeader skips the first row. With MatchesHeader, that must have the names of the columns.
 	HasHeader, MatchesHeader bool
 	// Begin returns the data. It is called once the statement has been checked.
@@ -35,12 +37,16 @@ func (s *Service) Copy(ctx context.Context, c Copy, session Session) (rows int64
 	if err != nil {
 		return 0, err
 	}
-	builder := sqlrows.NewBuilder(columns, session.Zone)
+	newBuilder := sqlrows.NewBuilder
+	if c.IsBinary {
+		newBuilder = sqlrows.NewBinaryBuilder
+	}
+	builder := newBuilder(columns, session.Zone)
 	write, err := s.Open(ctx, Request{Command: Insert, Table: t.Name, TableID: uint64(t.ID)}, builder.Schema())
 	if err != nil {
 		return 0, err
 	}
-	reader := sqlrows.NewReader(c.Begin(len(columns)), c.Format, len(columns))
+	reader := c.newReader(len(columns))
 	for isHeader := c.HasHeader; ; isHeader = false {
 		texts, err := reader.Next()
 		switch {
@@ -56,9 +62,22 @@ func (s *Service) Copy(ctx context.Context, c Copy, session Session) (rows int64
 			err = session.add(ctx, write, builder.Take())
 		}
 		if err != nil {
-			return write.Finish(located(err, "line", reader.Line()))
+			unit, number := reader.Place()
+			return write.Finish(located(err, unit, number))
 		}
 	}
+}
+
+type rowReader interface {
+	Next() ([][]byte, error)
+	Place() (unit string, number int64)
+}
+
+func (c Copy) newReader(columns int) rowReader {
+	if c.IsBinary {
+		return sqlrows.NewBinaryReader(c.Begin(columns), columns)
+	}
+	return sqlrows.NewReader(c.Begin(columns), c.Format, columns)
 }
 
 // checkHeader also warns of columns in another order, which PostgreSQL silently fills by their position.

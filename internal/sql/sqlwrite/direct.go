@@ -22,6 +22,8 @@ type Session struct {
 	Zone *time.Location
 	// Parameters are the values of $1, $2 and so on.
 	Parameters []pgtypes.Value
+	// Types are those that the connection has declared. Only a client of PostgreSQL needs them.
+	Types *UserTypes
 	// Notice, unless it is nil, is told what IF EXISTS or IF NOT EXISTS has skipped.
 	Notice func(string)
 	// Admit returns when some rows may be stored.
@@ -41,8 +43,8 @@ type Direct struct {
 	// Parameters is the highest number of one.
 	Parameters int
 
-	// rebuilds lets a definition take as long as its caller waits.
-	rebuilds bool
+	// movesRows lets a definition take as long as its caller waits.
+	movesRows bool
 
 	// One of these is set.
 	insertion  *insertion
@@ -63,7 +65,8 @@ func Parse(text string, isPostgres bool) *Direct {
 	if p.take("insert", "into") {
 		return parseInsertion(&p)
 	}
-	if !p.is("create", "alter", "drop", "truncate") || sqlquery.CheckText(text) != nil || hasQueryOrSuccessor(p) {
+	isDefinition := p.is("create", "alter", "drop", "truncate") || (isPostgres && p.is("comment", "grant", "revoke"))
+	if !isDefinition || sqlquery.CheckText(text) != nil || hasQueryOrSuccessor(p) {
 		return nil
 	}
 	if d := parseAppend(p); d != nil {
@@ -71,14 +74,15 @@ func Parse(text string, isPostgres bool) *Direct {
 	}
 	var d Direct
 	switch {
-	case p.take("create", "table"):
+	case p.take("create", "table"), p.take("create", "unlogged", "table"):
 		d = Direct{Command: "CREATE TABLE", definition: parseTableCreation(&p)}
 	case p.take("alter", "table"):
-		d = Direct{Command: "ALTER TABLE", definition: parseAlteration(&p)}
+		a := parseAlteration(&p)
+		d = Direct{Command: "ALTER TABLE", definition: a, movesRows: a.added.key != nil}
 	case p.take("drop", "table"):
 		d = Direct{Command: "DROP TABLE", definition: parseTableDrop(&p)}
 	case p.take("truncate"):
-		d = Direct{Command: "TRUNCATE TABLE", definition: parseTruncation(&p), rebuilds: true}
+		d = Direct{Command: "TRUNCATE TABLE", definition: parseTruncation(&p), movesRows: true}
 	case p.take("drop", "view"):
 		d = Direct{Command: "DROP VIEW", definition: plainViewDrop(parseTableDrop(&p))}
 	case p.take("create", "schema"):
@@ -86,9 +90,15 @@ func Parse(text string, isPostgres bool) *Direct {
 	case p.take("drop", "schema"):
 		d = Direct{Command: "DROP SCHEMA", definition: parseSchemaDrop(&p)}
 	case p.take("create", "index"):
-		d = Direct{Command: "CREATE INDEX", definition: parseIndex(&p)}
+		d = Direct{Command: "CREATE INDEX", definition: parseIndex(&p, false)}
 	case p.take("create", "unique", "index"):
-		return &Direct{Command: "CREATE INDEX", err: notEnforced("UNIQUE", "an index")}
+		d = Direct{Command: "CREATE INDEX", definition: parseIndex(&p, true)}
+	case isPostgres && p.take("create", "domain"):
+		d = Direct{Command: "CREATE DOMAIN", definition: parseDomain(&p)}
+	case isPostgres && p.take("create", "type"):
+		d = Direct{Command: "CREATE TYPE", definition: parseType(&p)}
+	case isPostgres:
+		return parseSkipped(p)
 	default:
 		return nil
 	}
@@ -97,9 +107,12 @@ func Parse(text string, isPostgres bool) *Direct {
 	return &d
 }
 
-// hasQueryOrSuccessor reports whether a statement is a CREATE … AS, or another follows it.
+// hasQueryOrSuccessor reports whether a statement creates a table or view AS a query, or another follows it.
 func hasQueryOrSuccessor(p parser) bool {
-	creates := p.is("create")
+	creates := p.take("create")
+	p.take("or", "replace")
+	p.take("unlogged")
+	creates = creates && p.is("table", "view", "materialized")
 	for depth := 0; p.text != ""; p.next() {
 		switch {
 		case p.is("("):
@@ -134,11 +147,8 @@ func (s *Service) Run(ctx context.Context, d *Direct, session Session) (rows int
 		return 0, d.err
 	case d.insertion != nil:
 		return d.insertion.run(ctx, s, session)
-	case d.rebuilds:
+	case d.movesRows:
 		return 0, d.definition.run(ctx, s, session)
-	}
-	if a, isAppend := d.definition.(tableAppend); isAppend { // which takes as long as its rows need
-		return 0, a.run(ctx, s, session)
 	}
 	ctx, cancel := context.WithTimeout(ctx, definitionTimeout)
 	defer cancel()

@@ -59,6 +59,7 @@ type insertion struct {
 // parseInsertion returns nil for any other INSERT.
 func parseInsertion(p *parser) *Direct {
 	i := &insertion{into: p.destination()}
+	p.take("overriding", "system", "value") // which is all that a table does with an identity
 	p.expect("values")
 	i.values = *p
 	d := &Direct{Command: Insert, insertion: i}

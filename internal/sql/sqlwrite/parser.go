@@ -68,6 +68,52 @@ func (p *parser) take(texts ...string) bool {
 	return true
 }
 
+// takeOneOf moves past the current token, if it is one of some keywords.
+func (p *parser) takeOneOf(texts ...string) {
+	if p.is(texts...) {
+		p.next()
+	}
+}
+
+// has reports whether a series of keywords comes anywhere in the rest.
+func (p *parser) has(texts ...string) bool {
+	for ahead := *p; ahead.text != ""; ahead.next() {
+		if ahead.take(texts...) {
+			return true
+		}
+	}
+	return false
+}
+
+// skipExpression moves to the next comma, closing parenthesis or keyword of ends that is not nested, or to the end of the statement.
+func (p *parser) skipExpression(ends ...string) {
+	for depth := 0; p.text != "" && !p.is(";"); p.next() {
+		switch {
+		case depth == 0 && (p.is(",", ")") || p.is(ends...)):
+			return
+		case p.is("(", "[", "case"):
+			depth++
+		case p.is(")", "]", "end"):
+			depth--
+		}
+	}
+}
+
+func (p *parser) skipParentheses() {
+	p.expect("(")
+	p.skipExpression()
+	for p.take(",") {
+		p.skipExpression()
+	}
+	p.expect(")")
+}
+
+func (p *parser) skipRest() {
+	for p.text != "" {
+		p.next()
+	}
+}
+
 func (p *parser) expect(texts ...string) {
 	if !p.take(texts...) {
 		p.unexpected()

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowtext"
@@ -22,17 +23,23 @@ func codeOf(err error) string {
 
 func TestDefinitionsAndInsertsOfConstantsNeedNoWorker(t *testing.T) {
 	for text, command := range map[string]string{
-		"create table t (a int);;":                         "CREATE TABLE",
-		"/* a /* nested */ comment */ DROP -- x\n TABLE t": "DROP TABLE",
-		"create table t (exclude int, \"as\" text)":        "CREATE TABLE",
-		"alter table if exists only t rename to u":         "ALTER TABLE",
-		"alter table t replace with tidemark.s.u":          "ALTER TABLE",
-		"drop view if exists a, s.b restrict":              "DROP VIEW",
-		"create schema if not exists tidemark.s":           "CREATE SCHEMA",
-		"drop schema a, b cascade":                         "DROP SCHEMA",
-		"create index if not exists i on t (a, b)":         "CREATE INDEX",
-		"insert into t (a, b) values (1, 'x'), (-2, null)": "INSERT",
-		"insert into t values (date '2026-01-02', $$;$$)":  "INSERT",
+		"create table t (a int);;":                                  "CREATE TABLE",
+		"/* a /* nested */ comment */ DROP -- x\n TABLE t":          "DROP TABLE",
+		"create table t (exclude int, \"as\" text)":                 "CREATE TABLE",
+		"alter table if exists only t rename to u":                  "ALTER TABLE",
+		"alter table t replace with tidemark.s.u":                   "ALTER TABLE",
+		"drop view if exists a, s.b restrict":                       "DROP VIEW",
+		"create schema if not exists tidemark.s":                    "CREATE SCHEMA",
+		"drop schema a, b cascade":                                  "DROP SCHEMA",
+		"create index if not exists i on t (a, b)":                  "CREATE INDEX",
+		"truncate table only a, b continue identity":                "TRUNCATE TABLE",
+		"create sequence s as integer start with 1":                 "CREATE SEQUENCE",
+		"create function f() returns int as $$ a; $$":               "CREATE FUNCTION",
+		"alter schema s owner to ana":                               "ALTER SCHEMA",
+		"comment on table t is 'a'":                                 "COMMENT",
+		"insert into t overriding system value values (B'1', N'a')": "INSERT",
+		"insert into t (a, b) values (1, 'x'), (-2, null)":          "INSERT",
+		"insert into t values (date '2026-01-02', $$;$$)":           "INSERT",
 	} {
 		d := Parse(text, true)
 		require.NotNil(t, d, text)
@@ -73,29 +80,20 @@ func TestMistakesInADefinitionAreNamed(t *testing.T) {
 		{"drop table other.s.t", "42601", "tidemark.schema.table"},
 		{"create table u (a int, A int)", "42701", "named twice"},
 		{"create table u (a int primary key, b int primary key)", "42P16", "PRIMARY KEY (a, b)"},
-		{"create table u (a money)", "42704", "money"},
-		{"create table u (a numeric(39))", "42704", "numeric"},
-		{"create table u (a numeric(2, 3))", "42704", "numeric"},
-		{"create table u (a timestamp(2))", "42704", "timestamp"},
-		{"create table u (a time with time zone)", "42704", "timetz"},
-		{"create table u (a uuid[])", "42704", "uuid"},
-		{"create table u (a int default 0)", "0A000", `DEFAULT of column "a"`},
-		{"create table u (a int not null unique)", "0A000", "UNIQUE"},
-		{"create table u (a int references t)", "0A000", "REFERENCES"},
-		{"create table u (a int generated always as (1))", "0A000", "GENERATED"},
-		{"create table u (a int, constraint c check (a > 0))", "0A000", `CHECK of constraint "c"`},
-		{"create table u (a int, foreign key (a) references t)", "0A000", "FOREIGN KEY"},
-		{"create table u (a int, exclude using gist (a with =))", "0A000", "EXCLUDE"},
-		{"create table u (a character varying(5))", "0A000", "varchar(5)"},
-		{"create table u (a char)", "0A000", "char(1)"},
-		{"create table u (a bigserial)", "0A000", "bigserial"},
-		{"create table u (a int) partition by range (a)", "0A000", "PARTITION"},
-		{"create unique index on t (name)", "0A000", "UNIQUE"},
-		{"create index on t (lower(name))", "0A000", "no indexes"},
+		{"create table u (a int default)", "42601", `at or near ")"`},
+		{"create table u (a int check (a > (0))", "42601", "at end of input"},
+		{"create table u (a int, primary key (a) b int)", "42601", `at or near "b"`},
+		{"create table u (like t)", "0A000", "LIKE"},
+		{"create table u (a int) inherits (t)", "0A000", "INHERITS"},
 		{"create schema s authorization ana", "0A000", "AUTHORIZATION"},
-		{"alter table t add a int not null", "0A000", "NOT NULL"},
-		{"alter table t add primary key (name)", "0A000", "PRIMARY KEY"},
+		{"alter table t add a int primary key", "0A000", "another statement"},
 		{"alter table t drop name", "0A000", "tidemark table alter"},
+		{"alter table t enable row level security", "0A000", "tidemark table alter"},
+		{"alter table only t attach partition u default", "0A000", "--load-via-partition-root"},
+		{"revoke select on t from ana", "0A000", "tidemark acl"},
+		{"alter default privileges revoke all on tables from ana", "0A000", "tidemark acl"},
+		{"create policy p on t using (false)", "0A000", "tidemark acl"},
+		{"create function f() returns void begin atomic select 1", "0A000", "BEGIN ATOMIC"},
 	} {
 		err := Parse(c.text, true).err
 		require.ErrorContains(t, err, c.message, c.text)
@@ -111,11 +109,62 @@ func TestTheTypesOfSQLBecomeThoseOfArrow(t *testing.T) {
 		"text": "string", "character varying": "string", "bytea": "binary", "int[]": "list<int32>",
 		"date": "date", "time(6)": "time(us)", "timestamp(0) without time zone": "timestamp(s)", "timestamp(9) with time zone": "timestamp(ns, UTC)",
 	} {
-		d := Parse(fmt.Sprintf("create table t (a %s)", declared), true)
-		require.NoError(t, d.err, declared)
-		columns := d.definition.(tableCreation).columns
-		require.Equal(t, want, arrowtext.FormatType(columns.fields[0].Type), declared)
-		require.Equal(t, declared == "numeric", len(columns.warnings) > 0, declared)
+		field, warnings := defineColumn(t, Session{}, declared)
+		require.Equal(t, want, arrowtext.FormatType(field.Type), declared)
+		require.Equal(t, declared == "numeric", warnings != "", declared)
+	}
+}
+
+func defineColumn(t *testing.T, session Session, definition string) (_ arrow.Field, warnings string) {
+	t.Helper()
+	d := Parse(fmt.Sprintf("create table t (a %s, z int)", definition), true)
+	require.NoError(t, d.err, definition)
+	columns := d.definition.(tableCreation).columns
+	fields, texts, err := columns.fields(session)
+	require.NoError(t, err, definition)
+	require.Equal(t, "z", fields[len(fields)-1].Name, definition)
+	return fields[0], strings.Join(texts, "\n")
+}
+
+func TestWhatAColumnDoesNotKeepGetsAWarning(t *testing.T) {
+	session := Session{SearchPath: []string{"s"}, Types: &UserTypes{}}
+	for _, text := range []string{
+		`create type s."Mood" as enum ('a', 'b')`, "create domain year as int not null check (value > 0)", "create domain s.years s.year[] default '{}'",
+	} {
+		_, err := (&Service{}).Run(t.Context(), Parse(text, true), session)
+		require.NoError(t, err, text)
+	}
+	for _, c := range []struct{ definition, stored, warning string }{
+		{"character varying(5)[]", "list<string>", "length is not enforced: a"},
+		{"char", "string", "no spaces are added"},
+		{"timestamp(2) with time zone", "timestamp(us, UTC)", "microseconds"},
+		{"time(0)", "time(us)", "microseconds"},
+		{"numeric(78, 0)", "string", "as text: a"},
+		{"numeric(5, -2)", "string", "as text"},
+		{"time with time zone", "string", "as text"},
+		{"bit varying(3)", "string", "as text"},
+		{"uuid[]", "list<string>", "as text"},
+		{"box[]", "string", "as text"},
+		{"public.geometry(Point, 4326)", "string", "as text"},
+		{`"Mood"[]`, "list<string>", "as text"},
+		{"s.year", "int32 not null", "^$"},
+		{"years", "list<int32>", "defaults"},
+		{"bigserial", "int64 not null", "defaults and sequences are not applied.*: a"},
+		{"int generated by default as identity (start with 5)", "int32 not null", "defaults"},
+		{"int[] default array[1, 2]::int[] not null", "list<int32> not null", "defaults"},
+		{"int default case when 1 is not null then 2 end", "int32", "defaults"},
+		{"text default null::character varying", "string", "^$"},
+		{"int constraint f references s.u (id) on delete set null on update no action deferrable not null", "int32 not null", "not FOREIGN KEY$"},
+		{`text collate pg_catalog."C" unique, constraint c check (a in ('x', ')')), exclude using gist (a with =)`, "string", "COLLATE or UNIQUE or CHECK or EXCLUDE"},
+		{"text generated always as (z::text) stored", "int32", "left out of the table: a"},
+	} {
+		field, warnings := defineColumn(t, session, c.definition)
+		stored := arrowtext.FormatType(field.Type)
+		if !field.Nullable {
+			stored += " not null"
+		}
+		require.Equal(t, c.stored, stored, c.definition)
+		require.Regexp(t, c.warning, warnings, c.definition)
 	}
 }
 
@@ -123,6 +172,8 @@ func FuzzParse(f *testing.F) {
 	f.Add("create table if not exists s.t (a numeric(5, 2) not null, b text[], constraint k primary key (a))")
 	f.Add(`insert into t (a, "b") values (-1.5e3::real, E'\n'), ($2, array['a', null]::text[])`)
 	f.Add("alter table t add column if not exists a int, add b timestamp with time zone")
+	f.Add("alter table only t alter a set default case when b then f(1, 2) end, add constraint k foreign key (a) references u, owner to o")
+	f.Add("create domain d as varchar(3)[] default '{}' check (value <> '')")
 	f.Fuzz(func(t *testing.T, text string) {
 		if d := Parse(text, !strings.HasSuffix(text, " ")); d != nil && d.err != nil {
 			require.NotEmpty(t, codeOf(d.err))

@@ -9,6 +9,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/table/rebuild"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -79,8 +80,14 @@ func (r tableRebuild) await(ctx context.Context, state *protocol.Rebuild) (int64
 }
 
 func whyStopped(state *protocol.Rebuild) error {
-	return tableservice.Errorf(tableservice.Aborted, "the rebuild has stopped: %s",
-		strings.Join(append([]string{state.Reason}, state.Findings[:min(len(state.Findings), 1)]...), ": "))
+	var example string
+	if len(state.Findings) > 0 {
+		example = ": " + state.Findings[0]
+	}
+	if strings.Contains(state.Reason, rebuild.MergeFault) {
+		return invalidAs("23505", "rows have the same key%s", example)
+	}
+	return tableservice.Errorf(tableservice.Aborted, "the rebuild has stopped: %s%s", state.Reason, example)
 }
 
 func (r tableRebuild) cancel(ctx context.Context, named protocol.OnRebuild, cause error) error {

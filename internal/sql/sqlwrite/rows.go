@@ -35,6 +35,9 @@ func (s *Service) openRows(ctx context.Context, t *tablecatalog.Table, schema *a
 
 func (s *Service) newRowWrite(ctx context.Context, t *tablecatalog.Table, schema *arrow.Schema, deletes bool) (_ *rowWrite, err error) {
 	w := &rowWrite{ctx: ctx, table: t, deletes: deletes}
+	if err := arrowcast.CheckDefaults(schema, t.Newest().Schema); err != nil && !deletes {
+		return nil, err
+	}
 	// SQL writes most constants as text or decimals, whatever their column is.
 	w.converter, err = arrowcast.Retype(schema, routing.WriteSchema(t.Options, t.Newest().Schema, schema))
 	if err != nil {

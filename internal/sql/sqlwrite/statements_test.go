@@ -112,11 +112,37 @@ func TestStatementsDefineAndFillTables(t *testing.T) {
 			"alter table stock add x int", "not found",
 			"alter table if exists stock add x int", ok,
 			"create index on goods (n)", ok,
-			"create index on goods (m)", "42703",
+			"create unique index on absent (n)", "not found",
+			"create table u (a strng)", "42704",
+			"alter table goods add m int not null", "0A000",
+			"alter table goods add m int default 0", "0A000",
+			"alter table goods add primary key (n)", "42P16",
 		)
 		require.Equal(t, []string{"shop.goods"}, r.tables())
 		require.Equal(t, []string{`["a",1,6,null]`}, r.rows("shop.goods"))
 	})
+}
+
+func TestADefaultNeverBecomesANull(t *testing.T) {
+	for name, key := range map[string]string{"log": "", "keyed": "primary key"} {
+		t.Run(name, func(t *testing.T) {
+			withTables(t, func(t *testing.T, r *rig) {
+				r.expect(
+					"create table t (id int "+key+", a int default 7, b uuid)", ok,
+					"insert into t (id, b) values (1, null)", "invalid",
+					"insert into t (id, a) values (2, null)", ok,
+					"alter table only t alter column b set default gen_random_uuid(), alter id add generated always as identity", ok,
+					"insert into t (id, a) values (3, 1)", "invalid",
+					"alter table t alter a drop default", ok,
+					"insert into t (id, b) values (4, null)", ok,
+				)
+				put := protocol.Put{Op: protocol.OpAppendTable, Path: []string{"t"}}
+				_, err := r.service.o.Tables.Writes.OpenWriter(r.ctx, put, arrowtest.Schema("id int32"), tableservice.WriterOptions{})
+				require.ErrorContains(t, err, `column "b" is missing, and its default is not applied`)
+				require.Equal(t, []string{"[2,null,null]", "[4,null,null]"}, r.rows("t"))
+			})
+		})
+	}
 }
 
 func TestADropChecksEveryNameFirst(t *testing.T) {

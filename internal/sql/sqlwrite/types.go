@@ -2,21 +2,22 @@ package sqlwrite
 
 import (
 	"cmp"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/tidemark-io/tidemark/internal/base/sqllex"
 	"github.com/tidemark-io/tidemark/internal/sql/pgtypes"
 )
 
 // sqlType is a type as a statement names it. The zero value is none.
 type sqlType struct {
-	name             string // PostgreSQL's short one, if it has the type
+	name             string // PostgreSQL's short one if it has the type, and otherwise as written, with its schema
 	modifiers        int    // how many of precision and scale are given
 	precision, scale int32
 	isArray          bool
+	hasFields        bool // an interval is cut to some, as in DAY TO HOUR
 }
 
 // A numeric without a precision gets these.
@@ -24,7 +25,7 @@ const maxPrecision, defaultScale = 38, 9
 
 var typeAliases = map[string]string{
 	"smallint": "int2", "int": "int4", "integer": "int4", "bigint": "int8", "real": "float4", "double": "float8", "decimal": "numeric",
-	"boolean": "bool", "string": "text", "character": "char", "blob": "bytea", "datetime": "timestamp",
+	"boolean": "bool", "string": "text", "character": "char", "bpchar": "char", "blob": "bytea", "datetime": "timestamp",
 }
 
 var plainTypes = map[string]arrow.DataType{
@@ -44,13 +45,28 @@ var unitsByDigits = map[int32]arrow.TimeUnit{0: arrow.Second, 3: arrow.Milliseco
 
 func (p *parser) sqlType() sqlType {
 	p.take("pg_catalog", ".")
-	word := strings.ToLower(p.name().text)
+	written := p.name()
+	word := strings.ToLower(written.text)
 	t := sqlType{name: cmp.Or(typeAliases[word], word)}
-	if word == "double" {
+	switch {
+	case p.take("."):
+		t.name = written.text + "." + p.name().text
+	case written.isQuoted && word != written.text:
+		t.name = written.text
+	case word == "double":
 		p.take("precision")
-	}
-	if t.name == "char" && p.take("varying") {
+	case t.name == "char" && p.take("varying"):
 		t.name = "varchar"
+	case word == "bit":
+		p.take("varying")
+	case word == "interval":
+		for p.is("year", "month", "day", "hour", "minute", "second", "to") {
+			t.hasFields = true
+			p.next()
+		}
+	}
+	if t.isOnlyText() && p.is("(") { // its modifiers may be words
+		p.skipParentheses()
 	}
 	if p.take("(") {
 		t.modifiers = 1
@@ -69,11 +85,10 @@ func (p *parser) sqlType() sqlType {
 }
 
 func (p *parser) modifier(of sqlType) int32 {
-	n, err := strconv.ParseInt(p.text, 10, 32)
-	if p.kind != sqllex.Number || err != nil {
+	n, err := strconv.ParseInt(p.number(), 10, 32)
+	if err != nil {
 		p.fail(of.unknown())
 	}
-	p.next()
 	return int32(n)
 }
 
@@ -93,16 +108,53 @@ func typeOfOID(oid uint32) sqlType {
 
 func (t sqlType) isUnboundedNumeric() bool { return t.name == "numeric" && t.modifiers == 0 }
 
-// field returns a nullable column of the type.
+// textTypes are those of PostgreSQL and its common extensions that tables lack.
+var textTypes = []string{
+	otherType, "money", "inet", "cidr", "macaddr", "macaddr8", "xml", "tsvector", "tsquery", "bit", "varbit", "timetz", "name", "pg_lsn", "jsonpath",
+	"regclass", "regtype", "point", "line", "lseg", "box", "path", "polygon", "circle", "int4range", "int8range", "numrange", "daterange", "tsrange",
+	"tstzrange", "int4multirange", "int8multirange", "nummultirange", "datemultirange", "tsmultirange", "tstzmultirange", "citext", "hstore", "ltree",
+}
+
+// isOnlyText takes any name with a schema for a type of PostgreSQL. An unknown one without is more likely a mistake.
+func (t sqlType) isOnlyText() bool {
+	return strings.Contains(t.name, ".") || slices.Contains(textTypes, t.name)
+}
+
+// column is [sqlType.field], but takes the nearest type that holds the values if tables lack this one.
+func (t sqlType) column(column string) (arrow.Field, caveat, error) {
+	exact, err := t.field(column)
+	nearest := sqlType{name: "text", isArray: t.isArray}
+	var difference caveat
+	switch {
+	case t.isUnboundedNumeric():
+		return exact, withoutPrecision, err
+	case err == nil:
+		return exact, "", nil
+	case t.name == "oid":
+		nearest.name = "int8"
+	case t.name == "varchar":
+		difference = withoutLength
+	case t.name == "char":
+		difference = withoutPadding
+	case slices.Contains([]string{"time", "timestamp", "timestamptz", "interval"}, t.name) && t.modifiers < 2 && t.precision <= 6:
+		nearest.name = t.name
+		difference = withoutRounding
+	case t.isOnlyText(), t.name == "numeric", extensionNames[t.name] != "" && t.modifiers == 0:
+		nearest.isArray = t.isArray && t.name != "box" // whose arrays have another delimiter
+		difference = asText
+	default:
+		return exact, "", err
+	}
+	field, err := nearest.field(column)
+	return field, difference, err
+}
+
+// field returns a nullable column of exactly the type.
 func (t sqlType) field(column string) (arrow.Field, error) {
 	field := arrow.Field{Name: column, Type: t.element(), Nullable: true}
 	extension, isExtension := extensionNames[t.name]
 	switch {
-	case t.name == "char", t.name == "varchar" && t.modifiers > 0:
-		return field, unsupported("the length in %s(%d) of column %.100q would not be enforced; use text", t.name, max(t.precision, 1), column)
-	case strings.Contains(t.name, "serial"):
-		return field, unsupported("the default that %.50s gives column %.100q would not be applied; use bigint, and give the values", t.name, column)
-	case field.Type == nil, isExtension && t.isArray:
+	case field.Type == nil, isExtension && t.isArray, t.hasFields:
 		return field, t.unknown()
 	case isExtension:
 		field.Metadata = arrow.NewMetadata([]string{"ARROW:extension:name", "ARROW:extension:metadata"}, []string{extension, ""})
@@ -121,7 +173,7 @@ func (t sqlType) element() arrow.DataType {
 	switch {
 	case t.modifiers == 0:
 		return plain
-	case t.name == "numeric" && t.precision >= max(t.scale, 1) && t.precision <= maxPrecision:
+	case t.name == "numeric" && t.scale >= 0 && t.precision >= max(t.scale, 1) && t.precision <= maxPrecision:
 		return &arrow.Decimal128Type{Precision: t.precision, Scale: t.scale}
 	case t.modifiers > 1:
 		return nil

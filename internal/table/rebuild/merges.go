@@ -15,8 +15,9 @@ import (
 )
 
 const (
-	mergeFault  = "rows have the same new primary key, and would merge"
-	mergeReason = mergeFault + "; --keep first or --keep last chooses among them"
+	// MergeFault is in the reason of a rebuild that has stopped because keys repeat.
+	MergeFault  = "rows have the same new primary key, and would merge"
+	mergeReason = MergeFault + "; --keep first or --keep last chooses among them"
 )
 
 // newKey is the new primary key of one row.
@@ -72,7 +73,7 @@ func (s *Service) findRefillMerges(ctx context.Context, t *tablecatalog.Table, p
 	if !stops || stop.Reason != mergeReason {
 		return nil
 	}
-	stop.Reason = mergeFault + "; --allow-loss merges them"
+	stop.Reason = MergeFault + "; --allow-loss merges them"
 	return stop
 }
 

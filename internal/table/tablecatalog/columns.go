@@ -171,7 +171,7 @@ func (t *Table) rename(root *field, names map[string]string) error {
 	return nil
 }
 
-// widen changes either the type of a column or field, or whether it is nullable: a wider type never removes a constraint.
+// widen changes either the type of a column or field, or whether it is nullable and has a default: a wider type never removes a constraint.
 func (t *Table) widen(root *field, to arrow.Field) error {
 	_, f, err := t.findAlterable(root, to.Name, true)
 	if err != nil {
@@ -179,6 +179,9 @@ func (t *Table) widen(root *field, to arrow.Field) error {
 	}
 	if current, _ := f.build(0); arrow.TypeEqual(current.Type, to.Type) {
 		f.Nullable = to.Nullable
+		if hasDefault, isMarked := arrowcast.HasDefault(to); isMarked {
+			f.Field = arrowcast.WithDefault(f.Field, hasDefault)
+		}
 		return nil
 	}
 	if rowcodec.IsText(to.Type) && !rowcodec.IsText(f.Type) && t.usedByMergeRule(to.Name) {

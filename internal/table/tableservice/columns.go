@@ -33,6 +33,9 @@ func (w *Writer) matchColumns(ctx context.Context, input *arrow.Schema) (err err
 	if err != nil {
 		return err
 	}
+	if err := arrowcast.CheckDefaults(input, version.Schema); err != nil && !w.command.Delete {
+		return err
+	}
 	w.binding, err = w.bind(input, version)
 	return err
 }

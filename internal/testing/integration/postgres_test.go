@@ -199,7 +199,7 @@ func TestPostgres_CursorsAndCopyGiveEachRowOnce(t *testing.T) {
 		require.Equal(t, want, got.String())
 	}
 	_, err := f.db.PgConn().CopyFrom(f.ctx, strings.NewReader("5\te\n"), "copy t from stdin binary")
-	require.Equal(t, "0A000", sqlState(err))
+	require.Equal(t, "22P04", sqlState(err))
 
 	answers := f.exchange(
 		&pgproto3.Parse{Query: "select id from t"}, &pgproto3.Bind{}, &pgproto3.Execute{MaxRows: 3}, &pgproto3.Execute{MaxRows: 3},

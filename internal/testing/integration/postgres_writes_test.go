@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 	"testing/iotest"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgproto3"
@@ -23,7 +24,7 @@ func TestPostgres_DefinitionsFollowTheSessionAndFailWithTheirSQLState(t *testing
 		"create schema Shop", "[]", "create schema shop", "42P06", "set search_path = shop", "[]",
 		"create table stock (n bigint)", "[]", "create table stock (a int)", "42P07", "create table kafka.x (a int)", "42000",
 		"alter table stock rename to goods", "[]", "drop table stock", "42P01", "create index on goods (n)", "[]",
-		"create table u (a int default 0)", "0A000", "select count(*) from shop.goods", "[[0]]",
+		"create table u (like goods)", "0A000", "select count(*) from shop.goods", "[[0]]",
 		"begin", "[]", "drop table goods", "25001", "rollback", "[]", "begin", "[]", "drop schema shop cascade", "25001", "rollback", "[]",
 		"drop schema shop cascade", "[]", "select n from goods", "42P01",
 	)
@@ -79,6 +80,43 @@ func TestPostgres_TruncateEmptiesTablesAndKeepsTheirKeys(t *testing.T) {
 		"truncate table only notes, t, notes restart identity", "[]", "select count(*) from notes", "[[0]]", "select count(*) from t", "[[0]]",
 		"insert into t values (1, 'a'), (1, 'b')", "[]", "select name from t", "[[b]]",
 	)
+}
+
+func TestPostgres_ADumpLoadsWithItsKeysUnlessTheyRepeat(t *testing.T) {
+	t.Parallel()
+	f := startPostgres(t, nodetest.New(t))
+	_, err := f.db.Exec(f.ctx, `
+		SET check_function_bodies = false;
+		SELECT pg_catalog.set_config('search_path', '', false);
+		CREATE TABLE public.city (id integer NOT NULL, name character varying(40) DEFAULT ''::character varying);
+		CREATE SEQUENCE public.city_id_seq AS integer;
+		ALTER TABLE public.city_id_seq OWNER TO postgres;
+		INSERT INTO public.city VALUES (1, 'Oslo'), (2, 'Oslo');
+		SELECT pg_catalog.setval('public.city_id_seq', 2, true);`)
+	require.NoError(t, err)
+	_, err = f.db.Exec(f.ctx, "alter table public.city add primary key (name)")
+	require.Regexp(t, `"Oslo".* has all its rows, and no primary key \(SQLSTATE 23505`, err)
+	f.expect(
+		"alter table only public.city add constraint city_pkey primary key (id)", "[]", "insert into public.city values (2, 'Bergen')", "[]",
+		"insert into public.city (id) values (3)", "42000", "select name from public.city order by id", "[[Oslo] [Bergen]]", "show search_path", "[[]]",
+	)
+}
+
+func TestPostgres_PgxCopiesRowsInTheBinaryFormat(t *testing.T) {
+	t.Parallel()
+	f := startPostgres(t, nodetest.New(t))
+	f.expect("create table fares (id int, price numeric(9, 2), at timestamptz, stops text[], note jsonb)", "[]")
+	load := func(rows ...[]any) error {
+		_, err := f.db.CopyFrom(f.ctx, pgx.Identifier{"fares"}, []string{"id", "price", "at", "stops", "note"}, pgx.CopyFromRows(rows))
+		return err
+	}
+	at := time.Date(1969, 7, 20, 20, 17, 40, 5000, time.UTC)
+	require.NoError(t, load([]any{-1, 19.9, at, []string{"a,b", ""}, map[string]int{"a": 1}}, []any{2, nil, nil, nil, nil}))
+	require.Regexp(t, `row 1: the value "1.005" does not fit column "price".* No row was stored`, load([]any{3, 1.005, nil, nil, nil}))
+	var printed strings.Builder
+	_, err := f.db.PgConn().CopyTo(f.ctx, &printed, "copy fares to stdout")
+	require.NoError(t, err)
+	require.Equal(t, "-1\t19.90\t1969-07-20 20:17:40.000005+00\t{\"a,b\",\"\"}\t{\"a\":1}\n2\t\\N\t\\N\t\\N\t\\N\n", printed.String())
 }
 
 func TestSQL_AnInsertOfConstantsNeedsNoWorkerAndMayBeLong(t *testing.T) {
@@ -141,6 +179,7 @@ func TestAccess_StatementsThatDefineAndFillTablesNeedTheRightsOfTheirOperations(
 		"create schema other", "drop schema if exists other", "drop schema shop cascade", "create table if not exists shop.b (n int)",
 		"alter table shop.a add m int", "alter table shop.a rename to c", "alter table if exists shop.absent add m int",
 		"insert into shop.a values (1)", "insert into shop.b (absent) values (1)", "copy shop.a from stdin", "truncate shop.a",
+		"alter table shop.a add primary key (n)", "alter table shop.a alter n set default 1",
 	} {
 		require.Equal(t, "42501", queryText(s.ctx, alice, statement), statement)
 	}

@@ -1,0 +1,228 @@
+package sqlwrite
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/base/warning"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// alteration is ALTER TABLE, which renames or replaces the table, changes its columns, or gives it a primary key.
+type alteration struct {
+	table    tableName
+	ifExists bool
+	newName  name
+	// replacement is the table or view after REPLACE WITH.
+	replacement tableName
+	added       columnList
+	// mayExist names the added columns that have IF NOT EXISTS.
+	mayExist []string
+	defaults []defaultChange
+	// skipped has the warnings for the actions that have no effect.
+	skipped []string
+}
+
+type defaultChange struct {
+	column     name
+	hasDefault bool
+}
+
+func parseAlteration(p *parser) (a alteration) {
+	a.ifExists = p.take("if", "exists")
+	p.take("only")
+	a.table = p.tableName()
+	if p.take("rename", "to") {
+		a.newName = p.name()
+		return a
+	}
+	if !a.ifExists && p.take("replace", "with") {
+		a.replacement = p.tableName()
+		return a
+	}
+	list(p, ",", func() struct{} {
+		a.parseAction(p)
+		return struct{}{}
+	})
+	if a.added.key != nil && a.changesColumns() {
+		p.fail(unsupported("ADD PRIMARY KEY rebuilds the table, so change its columns in another statement"))
+	}
+	return a
+}
+
+func (a *alteration) changesColumns() bool { return a.added.columns != nil || a.defaults != nil }
+
+var errAlteration = unsupported("ALTER TABLE can rename a table, and add columns or a primary key; 'tidemark table alter' makes other changes")
+
+func (a *alteration) parseAction(p *parser) {
+	switch {
+	case p.take("add"):
+		p.take("column")
+		if p.take("if", "not", "exists") {
+			column := p.name()
+			a.mayExist = append(a.mayExist, column.text)
+			a.added.parseColumn(p, column)
+		} else {
+			a.added.parseItem(p)
+		}
+	case p.take("alter"):
+		p.take("column")
+		a.parseColumnAction(p, p.name())
+	case p.take("owner", "to"):
+		a.skip(p, noOwners)
+	case p.take("drop", "constraint"):
+		a.skip(p, "DROP CONSTRAINT has no effect: a table keeps its primary key, and has no other named constraints")
+	case p.take("replica", "identity"), p.take("cluster", "on"), p.take("enable", "trigger"), p.take("disable", "trigger"):
+		a.skip(p, noStorageOptions)
+	case p.take("attach", "partition"):
+		p.fail(unsupported("a partition stays a table of its own, so its rows are not in this one; pg_dump --load-via-partition-root puts them here"))
+	default:
+		p.fail(errAlteration)
+	}
+}
+
+func (a *alteration) parseColumnAction(p *parser, column name) {
+	switch {
+	case p.take("set", "default"):
+		a.defaults = append(a.defaults, defaultChange{column: column, hasDefault: p.defaultValue()})
+	case p.take("drop", "default"):
+		a.defaults = append(a.defaults, defaultChange{column: column})
+	case p.take("add") && p.takeIdentity():
+		a.defaults = append(a.defaults, defaultChange{column: column, hasDefault: true})
+	case p.take("set", "statistics"), p.take("set", "storage"), p.take("set", "compression"):
+		a.skip(p, noStorageOptions)
+	default:
+		p.fail(errAlteration)
+	}
+}
+
+func (a *alteration) skip(p *parser, text string) {
+	a.skipped = append(a.skipped, text)
+	p.skipExpression()
+}
+
+func (a alteration) run(ctx context.Context, s *Service, session Session) error {
+	if a.replacement != nil {
+		return a.replace(ctx, s, session)
+	}
+	warning.AddAll(ctx, a.skipped)
+	if a.newName.text == "" && a.added.key == nil && a.added.unenforced == nil && !a.changesColumns() {
+		return nil // pg_dump also names sequences and views here
+	}
+	t, err := s.find(ctx, session, a.table)
+	switch {
+	case a.ifExists && isMissing(err):
+		session.skip("relation %.100q does not exist", a.table.table().text)
+		return nil
+	case err != nil:
+		return err
+	case a.newName.text != "":
+		return a.rename(ctx, s, t)
+	case a.added.key != nil:
+		return a.addKey(ctx, s, t)
+	}
+	return a.changeColumns(ctx, s, session, t)
+}
+
+func (a alteration) rename(ctx context.Context, s *Service, t *tablecatalog.Table) error {
+	database, _ := protocol.SplitName(t.Name)
+	to := s.newName(ctx, database, a.newName)
+	if to == t.Name { // only the case changes
+		to = database + "." + a.newName.text
+	}
+	_, err := s.o.Tables.DDL.RenameTable(ctx, protocol.RenameTable{Named: protocol.Named{Name: t.Name}, To: to, TableID: uint64(t.ID)})
+	return err
+}
+
+// replace takes the first name as CREATE TABLE does, since nothing need have it.
+func (a alteration) replace(ctx context.Context, s *Service, session Session) error {
+	database, _, err := s.resolveSchema(ctx, a.table.schemas(session)[0])
+	if err != nil {
+		return err
+	}
+	replacement, err := s.resolve(ctx, session, a.replacement)
+	if err != nil {
+		return err
+	}
+	return s.o.Relations.ReplaceRelation(ctx, s.newName(ctx, database, a.table.table()), replacement)
+}
+
+// keepUnkeyed is the least that a rebuild allows. The old table has no row that the new one lacks.
+const keepUnkeyed = 5 * time.Minute
+
+func (a alteration) addKey(ctx context.Context, s *Service, t *tablecatalog.Table) error {
+	if err := s.authorizeRebuild(ctx, t); err != nil {
+		return err
+	}
+	if t.Keyed() {
+		return invalidAs("42P16", "table %q has a primary key; 'tidemark table rebuild' changes it", t.Name)
+	}
+	key, err := selectColumns(t.Newest().Schema.Fields(), a.added.key)
+	if err != nil {
+		return err
+	}
+	keying := tableRebuild{service: s, table: t, command: "ADD PRIMARY KEY", keepOld: keepUnkeyed}
+	keying.shape.PrimaryKey = arrowcast.Names(arrow.NewSchema(key, nil))
+	keying.unchanged = "Table " + t.Name + " has all its rows, and no primary key"
+	if _, err := keying.run(ctx); err != nil {
+		return err
+	}
+	warnOf(ctx, t.Name, a.added.constraintWarnings())
+	return nil
+}
+
+func (a alteration) changeColumns(ctx context.Context, s *Service, session Session, t *tablecatalog.Table) error {
+	added, warnings, err := a.newColumns(session, t)
+	if err != nil {
+		return err
+	}
+	body := protocol.AlterTable{Named: protocol.Named{Name: t.Name}}
+	if added != nil {
+		body.Add.Schema = arrow.NewSchema(added, nil)
+	}
+	var marked []arrow.Field
+	for _, change := range a.defaults {
+		found, err := selectColumns(t.Newest().Schema.Fields(), []name{change.column})
+		if err != nil {
+			return err
+		}
+		column := found[0]
+		if change.hasDefault {
+			warnings = append(warnings, withoutDefault.of(column.Name))
+		}
+		// A column of the key cannot be altered, and no write can leave it out.
+		if had, _ := arrowcast.HasDefault(column); had != change.hasDefault && !slices.Contains(t.Options.PrimaryKey, column.Name) {
+			marked = append(marked, arrowcast.WithDefault(column, change.hasDefault))
+			body.Widen.Schema = arrow.NewSchema(marked, nil)
+		}
+	}
+	if added != nil || marked != nil {
+		if _, err := s.o.Tables.DDL.AlterForClient(ctx, body); err != nil {
+			return err
+		}
+	}
+	warnOf(ctx, t.Name, warnings)
+	return nil
+}
+
+func (a alteration) newColumns(session Session, t *tablecatalog.Table) (_ []arrow.Field, warnings []string, _ error) {
+	missing := columnList{unenforced: a.added.unenforced}
+	for _, c := range a.added.columns {
+		switch whole := session.withBaseType(c); {
+		case hasColumn(t.Newest().Schema.Fields(), c.name) && slices.Contains(a.mayExist, c.name):
+			session.skip("column %.100q already exists", c.name)
+		case hasColumn(t.Newest().Schema.Fields(), c.name):
+			return nil, nil, invalidAs("42701", "column %.100q of table %q already exists", c.name, t.Name)
+		case whole.isNotNull, whole.hasDefault, whole.isComputed:
+			return nil, nil, unsupported("the new column %.100q cannot be NOT NULL, have a default or be generated, since it is null in the rows that exist", c.name)
+		default:
+			missing.columns = append(missing.columns, c)
+		}
+	}
+	return missing.fields(session)
+}
