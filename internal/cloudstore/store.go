@@ -267,6 +267,9 @@ func (s *Store) List(ctx context.Context, request objstore.ListRequest) (objstor
 	if err := s.usable(ctx, objstore.OpList, request.Prefix); err != nil {
 		return objstore.Page{}, err
 	}
+	if isHidden(request.Prefix) { // no object has such a key, and MinIO refuses some of these prefixes
+		return objstore.Page{}, nil
+	}
 	token := blob.FirstPageToken
 	if request.Token != "" {
 		token = []byte(request.Token)
@@ -298,8 +301,11 @@ func (s *Store) List(ctx context.Context, request objstore.ListRequest) (objstor
 // isFileSystemRemnant reports whether a key is what copying a directory store leaves beside the objects: a hidden file, or a
 // placeholder of a directory. No object has such a key.
 func isFileSystemRemnant(key string) bool {
-	return strings.HasPrefix(key, ".") || strings.Contains(key, "/.") || key == "" || strings.HasSuffix(key, "/")
+	return isHidden(key) || key == "" || strings.HasSuffix(key, "/")
 }
+
+// isHidden reports whether an element of a key or prefix begins with a dot.
+func isHidden(key string) bool { return strings.HasPrefix(key, ".") || strings.Contains(key, "/.") }
 
 // Close implements [objstore.Store].
 func (s *Store) Close() error {
