@@ -187,6 +187,8 @@ peer_mirrormaker() { install_pom mirrormaker; }
 
 peer_seaweedfs() { build_seaweedfs seaweedfs-pinned; }
 
+peer_minio() { install_conda minio minio-server=2025.01.20.14.49.07; }
+
 peer_jdbc() { install_jar flight-jdbc org.apache.arrow:flight-sql-jdbc-driver:18.3.0; }
 
 peer_postgres() {

@@ -225,6 +225,18 @@ shards:
       - tests: [interop/twoprocess]
         nightly: TIDEMARK_TEST_TAKEOVERS=20
 
+  - name: store-minio
+    about: the tests of a store, a cluster's ledger and a recovery on a second S3 server
+    needs: [micromamba]
+    peers: [minio]
+    steps:
+      - tests: [interop/s3]
+        env: INTEROP_S3=minio
+      - tests: [interop/twoprocess]
+        env: INTEROP_S3=minio
+      - tests: ["interop/cluster:TestKillsLoseNothingAcknowledged", "interop/cluster:TheNodeIsGoneTheBucketIsNot"]
+        env: INTEROP_S3=minio
+
   - name: library
     about: the package tablet from another module
     steps:

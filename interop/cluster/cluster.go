@@ -117,7 +117,7 @@ func New(ctx context.Context, o Options) (*Cluster, error) {
 func metaURL(addr string) string { return "etcd://" + addr + "/local" }
 
 func (c *Cluster) startStore(ctx context.Context, o Options) error {
-	store, err := server.NewSeaweed(o.Install, o.Dir)
+	store, err := server.NewS3(o.Install, o.Dir)
 	if err != nil {
 		return err
 	}

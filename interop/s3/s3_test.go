@@ -40,7 +40,7 @@ const conformanceTests = "PassesTheSuite|TheDoctor|ChecksumHeaders/the_suite"
 
 func run(m *testing.M) (code int, err error) {
 	flag.Parse()
-	if !server.PinnedSeaweed() {
+	if !server.PinnedSeaweed() && !server.UsesMinIO() {
 		if err := flag.Set("test.skip", conformanceTests); err != nil {
 			return 0, err
 		}
@@ -54,7 +54,7 @@ func run(m *testing.M) (code int, err error) {
 		return 0, err
 	}
 	defer os.RemoveAll(dir)
-	s, err := server.NewSeaweed(in, dir)
+	s, err := server.NewS3(in, dir)
 	if err != nil {
 		return 0, err
 	}

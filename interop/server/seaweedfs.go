@@ -27,7 +27,12 @@ type SeaweedUser struct {
 }
 
 // SeaweedAdmin may create buckets, explicitly or by writing to them.
-func SeaweedAdmin() SeaweedUser { return SeaweedUser{"tidemark-admin", "tidemark-admin-secret"} }
+func SeaweedAdmin() SeaweedUser {
+	if UsesMinIO() { // whose only user has all rights
+		return SeaweedClient()
+	}
+	return SeaweedUser{"tidemark-admin", "tidemark-admin-secret"}
+}
 
 // SeaweedClient may use existing buckets, as a server should be allowed to.
 func SeaweedClient() SeaweedUser { return SeaweedUser{"tidemark", "tidemark-secret"} }

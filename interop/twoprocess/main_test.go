@@ -47,7 +47,7 @@ func run(m *testing.M) (code int, err error) {
 	}
 	defer metadata.Close()
 	shared.etcd = metadata.Addr()
-	s3, err := server.NewSeaweed(in, dir)
+	s3, err := server.NewS3(in, dir)
 	if err != nil {
 		return 0, err
 	}
