@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/base/inorder"
@@ -251,14 +252,22 @@ func (s *scanner) receive(ctx context.Context, conn *flightrpc.Conn, ticket *pro
 		if err := json.Unmarshal(data.AppMetadata, &c.batch); err != nil {
 			return err
 		}
-		if c.rows, err = flightrpc.Rows(data, schema); err != nil {
+		m, err := arrowbatch.ParseMessageOrPlanes(data.DataHeader, data.DataBody)
+		if err != nil {
 			return err
+		}
+		if c.rows, err = m.DecodeTrusted(schema); err != nil {
+			return err
+		}
+		size := int64(len(data.DataBody))
+		if m.Codec == arrowbatch.Planes { // whose own size would let reads get far ahead of the caller
+			size = m.DecodedSize()
 		}
 		inSnapshot = c.batch.Snapshot
 		if !inSnapshot {
 			ticket.Offset, ticket.Timestamp, ticket.Snapshot = new(c.batch.LastOffset+1), nil, false
 		}
-		if err := emit(c, cost.Of(c.batch, int64(len(data.DataBody)))); err != nil {
+		if err := emit(c, cost.Of(c.batch, size)); err != nil {
 			return err
 		}
 		*delivered = *delivered || c.rows.NumRows() > 0

@@ -47,11 +47,14 @@ func (s *service) scan(stream grpc.ServerStream, text []byte) error {
 		return err
 	}
 	ctx, warnings := warning.Collect(stream.Context())
-	ctx = tableservice.WithRemoteReader(ctx, tableservice.RemoteReader{
-		AcceptsZstd:  slices.Contains(metadata.ValueFromIncomingContext(ctx, protocol.AcceptCompressionHeader), "zstd"),
-		IsOnLoopback: slices.Contains(metadata.ValueFromIncomingContext(ctx, protocol.LoopbackHeader), "true"),
-	})
-	return s.o.Tables.Scans.Scan(ctx, ticket, output{stream: stream, buffers: s.buffers, warnings: warnings})
+	accepted := metadata.ValueFromIncomingContext(ctx, protocol.AcceptCompressionHeader)
+	reader := tableservice.RemoteReader{
+		AcceptsZstd:   slices.Contains(accepted, "zstd"),
+		AcceptsPlanes: slices.Contains(accepted, "planes"),
+		IsOnLoopback:  slices.Contains(metadata.ValueFromIncomingContext(ctx, protocol.LoopbackHeader), "true"),
+	}
+	out := output{stream: stream, buffers: s.buffers, warnings: warnings, sendsPlanes: reader.AcceptsPlanes}
+	return s.o.Tables.Scans.Scan(tableservice.WithRemoteReader(ctx, reader), ticket, out)
 }
 
 // output sends a scan to a client.
@@ -59,6 +62,8 @@ type output struct {
 	stream   grpc.ServerStream
 	buffers  *bufpool.Pool // may be nil
 	warnings *warning.List // may be nil
+	// Without sendsPlanes, byte planes are sent uncompressed.
+	sendsPlanes bool
 }
 
 func (o output) Begin(schema *arrow.Schema) error {
@@ -70,7 +75,7 @@ func (o output) Send(b tableservice.Batch) error {
 	if o.warnings != nil {
 		info = flightrpc.WithWarnings(info, o.warnings.Take())
 	}
-	if b.Codec != arrowbatch.Planes {
+	if b.Codec != arrowbatch.Planes || o.sendsPlanes {
 		return o.stream.SendMsg(flightrpc.BatchFrame(b.Message, info))
 	}
 	space := o.buffers.Get(b.DecompressSpace())

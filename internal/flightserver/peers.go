@@ -129,7 +129,7 @@ func (s peerScan) Next() (b tableservice.Batch, err error) {
 	if err := json.Unmarshal(data.AppMetadata, &b.Info); err != nil {
 		return b, err
 	}
-	b.Message, err = arrowbatch.ParseMessage(data.DataHeader, data.DataBody)
+	b.Message, err = arrowbatch.ParseMessageOrPlanes(data.DataHeader, data.DataBody)
 	return b, err
 }
 

@@ -39,11 +39,11 @@ const (
 )
 
 // AcceptCompressionHeader, with the value "zstd", asks that compressed batches stay compressed. Without it, those of a table that has no
-// compression setting are never sent with zstd.
+// compression setting are never sent with zstd. A second such header with the value "planes" also asks for byte planes as they are stored.
 const AcceptCompressionHeader = "tidemark-accept-compression"
 
 // LoopbackHeader, with the value "true", says that bytes cost the reader less than the server's time. Batches that are stored as
-// byte planes are then sent uncompressed, unless their table has a compression.
+// byte planes are then sent uncompressed, unless their table has a compression or the reader accepts them.
 const LoopbackHeader = "tidemark-loopback"
 
 // MaxMessageBytes is the size of the largest Flight message.

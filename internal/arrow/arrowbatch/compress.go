@@ -26,8 +26,8 @@ const (
 	None Codec = iota
 	LZ4
 	Zstd
-	// Planes splits integers into byte planes before zstd. It is only for stored batches, from meta.LevelRelease070 on. No Arrow
-	// library reads it, and [ParseMessage] refuses it.
+	// Planes splits integers into byte planes before zstd. Batches are stored so from meta.LevelRelease070 on. No Arrow
+	// library reads it, so it is sent only to a peer that has said that it can, and [ParseMessage] refuses it.
 	Planes
 )
 

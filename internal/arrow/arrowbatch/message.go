@@ -82,10 +82,16 @@ func (p *bodyParts) buffer(offset, length int64) []byte {
 // ParseMessage checks that the buffers of a message lie inside its body, which they alias, and that they decompress
 // to at most [MaxDecodedBytes].
 func ParseMessage(metadata, body []byte) (m Message, err error) {
-	err = m.parseContiguous(metadata, body)
+	m, err = ParseMessageOrPlanes(metadata, body)
 	if m.Codec == Planes {
 		return Message{}, corrupt("unknown compression %d", codecNumbers[Planes])
 	}
+	return m, err
+}
+
+// ParseMessageOrPlanes is [ParseMessage] that also takes the codec [Planes]. The caller must not pass that on to an Arrow library.
+func ParseMessageOrPlanes(metadata, body []byte) (m Message, err error) {
+	err = m.parseContiguous(metadata, body)
 	return m, err
 }
 

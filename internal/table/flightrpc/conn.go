@@ -174,8 +174,8 @@ func (c *Conn) StreamAction(ctx context.Context, name string, body any, receive 
 	}
 }
 
-// Scan starts a scan or tail, which ends with ctx.
+// Scan starts a scan or tail, which ends with ctx. Its batches may have byte planes.
 func (c *Conn) Scan(ctx context.Context, ticket protocol.Scan) (flight.DataStreamReader, error) {
-	ctx = metadata.AppendToOutgoingContext(ctx, protocol.AcceptCompressionHeader, "zstd")
+	ctx = metadata.AppendToOutgoingContext(ctx, protocol.AcceptCompressionHeader, "zstd", protocol.AcceptCompressionHeader, "planes")
 	return c.flight.DoGet(c.withIndex(ctx), &flight.Ticket{Ticket: JSON(ticket)})
 }

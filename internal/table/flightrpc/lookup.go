@@ -115,7 +115,7 @@ func PlainSchema(data *flight.FlightData) (*arrow.Schema, error) {
 
 // Rows decodes a batch from a Tidemark server, which validated the values when they were written.
 func Rows(data *flight.FlightData, schema *arrow.Schema) (arrow.RecordBatch, error) {
-	m, err := arrowbatch.ParseMessage(data.DataHeader, data.DataBody)
+	m, err := arrowbatch.ParseMessageOrPlanes(data.DataHeader, data.DataBody)
 	if err != nil {
 		return nil, err
 	}

@@ -9,17 +9,19 @@ import (
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
 )
 
-// RemoteReader describes a reader outside this process. A table's own compression takes precedence over it.
+// RemoteReader describes a reader outside this process.
 type RemoteReader struct {
-	// AcceptsZstd is needed because zstd is optional in Arrow.
+	// AcceptsZstd is needed because zstd is optional in Arrow. A table's own compression takes precedence over it.
 	AcceptsZstd bool
+	// AcceptsPlanes means that the reader takes every batch as it is stored.
+	AcceptsPlanes bool
 	// IsOnLoopback means that compressing a batch would cost more than sending its bytes.
 	IsOnLoopback bool
 }
 
 type remoteReaderKey struct{}
 
-// WithRemoteReader makes the scans under ctx compress their batches for a reader. They leave [arrowbatch.Planes] only on batches
+// WithRemoteReader makes the scans under ctx compress their batches for a reader. They also leave [arrowbatch.Planes] on batches
 // that the reader is to get uncompressed, since the listener decodes those into its own buffers.
 func WithRemoteReader(ctx context.Context, reader RemoteReader) context.Context {
 	return context.WithValue(ctx, remoteReaderKey{}, reader)
@@ -28,7 +30,7 @@ func WithRemoteReader(ctx context.Context, reader RemoteReader) context.Context 
 // readableOutput returns the output for a scan of t, which is nil for a topic.
 func readableOutput(ctx context.Context, t *tablecatalog.Table, out Output) Output {
 	reader, isRemote := ctx.Value(remoteReaderKey{}).(RemoteReader)
-	if !isRemote || t == nil {
+	if !isRemote || t == nil || reader.AcceptsPlanes {
 		return out
 	}
 	chosen, _ := arrowbatch.ParseCodec(t.Options.Compression) // the catalog has checked it

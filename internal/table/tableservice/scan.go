@@ -28,7 +28,7 @@ const (
 )
 
 // Batch is encoded rows and their place in the log. Its buffers are shared and must not be changed. They may have the codec
-// [arrowbatch.Planes], which must not leave the node.
+// [arrowbatch.Planes], which only a reader that accepts it may be sent.
 type Batch struct {
 	arrowbatch.Message
 	Info protocol.Batch

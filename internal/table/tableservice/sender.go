@@ -175,7 +175,7 @@ func (s *sender) send(m arrowbatch.Message, info protocol.Batch) error {
 	return s.flush()
 }
 
-// encodedSize returns about how many bytes a reader is sent.
+// encodedSize returns about how many bytes a reader is sent. Byte planes count uncompressed, as most readers get them.
 func encodedSize(m arrowbatch.Message) int {
 	size := len(m.Metadata())
 	if m.Codec == arrowbatch.Planes {
