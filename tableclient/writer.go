@@ -37,7 +37,7 @@ var errWriterClosed = errors.New("the writer is closed")
 // WriterOptions configure [Client.NewWriter].
 type WriterOptions struct {
 	// Compression is "none", "lz4" or "zstd". It defaults to the table's, and if that has none set, to zstd for batches of
-	// 4 KiB or more. A table's own setting decides how rows are stored.
+	// 4 KiB or more, or to byte planes if the table has that option. A table's own setting decides how rows are stored.
 	Compression string
 	// Delete removes the written keys from a primary-key table. Keys of a partition that does not exist count as
 	// acknowledged, without a call of OnAck, unless the table has versioned deletes.
@@ -125,6 +125,9 @@ func (c *Client) NewWriter(ctx context.Context, name string, options WriterOptio
 		return nil, invalid(table.Name + " is a topic: write to it with a Kafka producer")
 	case options.Delete && len(table.Options.PrimaryKey) == 0:
 		return nil, invalid("table " + table.Name + " has no primary key")
+	}
+	if table.Options.BytePlanes && options.Compression == "" {
+		codec = arrowbatch.Planes
 	}
 	var writer protocol.Writer
 	if _, err := c.action(ctx, protocol.ActionInitWriter, struct{}{}, &writer); err != nil {
@@ -315,7 +318,7 @@ func (w *Writer) send(b *bucketWriter, m arrowbatch.Message, info protocol.PutBa
 		w.finishIdleStreams()
 	}
 	b.isUsed = true
-	m, err := m.Recompress(w.codecFor(m))
+	m, err := m.Compress(w.converter.Schema(), w.codecFor(m))
 	switch {
 	case err != nil:
 	case b.stream == nil && w.streams >= maxStreams:

@@ -87,7 +87,7 @@ func tableActions(s *tableservice.Service) map[string]Action {
 		protocol.ActionCreateTable:     NewAction("Create a table: {name, schema, options}", s.DDL.CreateTable),
 		protocol.ActionListTables:      NewAction("List tables: {database}", s.Catalog.ListTables),
 		protocol.ActionDescribeTable:   NewAction("Get a table's options, schemas and buckets: {name, max_buckets}", describeTable(s)),
-		protocol.ActionAlterTable:      NewAction("Change a table: {name, add, drop, rename, widen, buckets, retention_ms, retention_bytes, compression, add_columns, lake, lake_freshness_ms, log_retention_ms, lake_history_ms, lake_stale_reads, lake_portable_types, sort_by, bloom_filter}", s.DDL.AlterForClient),
+		protocol.ActionAlterTable:      NewAction("Change a table: {name, add, drop, rename, widen, buckets, retention_ms, retention_bytes, compression, byte_planes, add_columns, lake, lake_freshness_ms, log_retention_ms, lake_history_ms, lake_stale_reads, lake_portable_types, sort_by, bloom_filter}", s.DDL.AlterForClient),
 		protocol.ActionAddColumns:      NewAction("Add the columns that a write needs, if the table allows it: {name, schema}", s.DDL.AddColumns),
 		protocol.ActionDropTable:       NewAction("Drop a table: {name}", withoutResult(s.DDL.DropTable)),
 		protocol.ActionCheckRemoval:    NewAction("Make the checks of drop_table, drop_partition or purge_table: {name, action}", s.DDL.CheckRemoval),

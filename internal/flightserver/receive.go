@@ -190,13 +190,13 @@ func (in *inbox) decode(ctx context.Context, data message, handle func(input) er
 	if len(data.DataHeader) == 0 {
 		return invalid("a message without a record batch")
 	}
-	m, err := arrowbatch.ParseMessage(data.DataHeader, data.DataBody)
+	m, err := arrowbatch.ParseMessageOrPlanes(data.DataHeader, data.DataBody)
 	if err != nil {
 		return err
 	}
 	// Only large expansions wait, so that two nodes that forward batches to each other cannot deadlock.
-	if size := m.DecodedSize(); size > int64(len(data.DataBody))+routing.BatchBytes {
-		share := in.service.decoding.Share(size)
+	if m.DecodedSize() > int64(len(data.DataBody))+routing.BatchBytes {
+		share := in.service.decoding.Share(m.DecompressMemory())
 		wait, cancel := context.WithTimeoutCause(ctx, flightrpc.CallTimeout/2, errNoMemory)
 		defer cancel()
 		if err := in.service.decoding.Acquire(wait, share); err != nil {

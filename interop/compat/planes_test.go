@@ -87,6 +87,25 @@ func TestReleasedBytePlanesGiveTheSameRows(t *testing.T) {
 	})
 }
 
+func TestAReleaseWritesAndReadsATableWithTheOptionBytePlanes(t *testing.T) {
+	const write = `{ echo id; seq 5000; } | tidemark write log`
+	const read = `tidemark read log --format csv | awk '{ sum += $1 } END { print NR - 1, sum }'`
+	eachBuilt(t, "0.6.0", func(t *testing.T, released version) {
+		u := newUpgrade(t, released, stopped)
+		s := u.newServer()
+		current.start(t, s)
+		current.script(t, s, "", "tidemark table create log --schema 'id int64' --byte-planes")
+		for _, client := range []version{released, current} {
+			client.script(t, s, "", write)
+		}
+		for _, client := range []version{released, current} {
+			require.Contains(t, client.script(t, s, "", read), "10000 25005000")
+		}
+		u.stopAndCheck(s)
+		require.Equal(t, []string{"log"}, kindsWithPlanes(t, u.path("store")))
+	})
+}
+
 func TestAReleaseReadsBytePlanesThroughTheServerAndRefusesAStoreThatIsTooNew(t *testing.T) {
 	eachBuilt(t, "0.6.0", func(t *testing.T, released version) {
 		u := newUpgrade(t, released, stopped)

@@ -63,6 +63,9 @@ type Options struct {
 	// Compression is "none", "lz4" or "zstd". If empty, a batch is stored with the codec that it was sent with, and a
 	// large one that was sent uncompressed is compressed by the server.
 	Compression string `json:"compression,omitempty"`
+	// BytePlanes makes the Go client write byte planes, which take about half the space of zstd. The server must convert them for
+	// other clients, at a cost in CPU. It does not go with Compression.
+	BytePlanes bool `json:"byte_planes,omitempty"`
 	// AddColumns lets a write add the columns and struct fields that the table lacks, and give a type to those of type null.
 	AddColumns bool `json:"add_columns,omitempty"`
 
@@ -215,6 +218,7 @@ type Alteration struct {
 	RetentionMs    *int64  `json:"retention_ms,omitempty"`
 	RetentionBytes *int64  `json:"retention_bytes,omitempty"`
 	Compression    *string `json:"compression,omitempty"`
+	BytePlanes     *bool   `json:"byte_planes,omitempty"`
 	AddColumns     *bool   `json:"add_columns,omitempty"`
 
 	Lake            *bool  `json:"lake,omitempty"`
@@ -232,7 +236,7 @@ type Alteration struct {
 
 // ChangesOptions reports whether the alteration sets an option other than the number of buckets.
 func (a Alteration) ChangesOptions() bool {
-	return a.RetentionMs != nil || a.RetentionBytes != nil || a.Compression != nil || a.AddColumns != nil ||
+	return a.RetentionMs != nil || a.RetentionBytes != nil || a.Compression != nil || a.BytePlanes != nil || a.AddColumns != nil ||
 		a.Lake != nil || a.LakeFreshnessMs != nil || a.LogRetentionMs != nil || a.LakeHistoryMs != nil || a.LakeStaleReads != nil ||
 		a.LakePortableTypes != nil || a.SortBy != nil || a.BloomFilter != nil
 }

@@ -62,7 +62,7 @@ func TestColumnsWithoutValuesAreDecompressedOnce(t *testing.T) {
 
 		plain, received, err := m.Decompress(make([]byte, m.DecompressSpace()))
 		require.NoError(t, err)
-		again, err := received.Compress(plain, codec)
+		again, err := received.Compress(plain, rows.Schema(), codec)
 		require.NoError(t, err)
 		require.Equal(t, m.Body(), again.Body())
 	}

@@ -3,11 +3,14 @@ package arrowbatch_test
 import (
 	"bytes"
 	"encoding/binary"
+	"fmt"
 	"hash/crc32"
 	"math/rand/v2"
+	"strings"
 	"testing"
 
 	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/apache/arrow-go/v18/arrow/ipc"
 	"github.com/stretchr/testify/require"
 
@@ -94,7 +97,20 @@ func seedStreams(f testing.TB) (streams []messageParts) {
 		require.NoError(f, w.Write(rows))
 		streams = append(streams, p)
 	}
-	return streams
+	return append(streams, planesStream(f))
+}
+
+// planesStream has enough rows for both methods of byte planes, in values and in offsets.
+func planesStream(f testing.TB) messageParts {
+	var values strings.Builder
+	for i := range 40 {
+		fmt.Fprintf(&values, `[%d,%d,"%s"] `, 1000*i, i*37%11, "é"[:i%2*2])
+	}
+	rows := arrowtest.Rows(f, arrowtest.Schema("a int64, b int32, c string"), values.String())
+	m, err := arrowbatch.NewMessage(rows, arrowbatch.Planes)
+	require.NoError(f, err)
+	require.Less(f, int64(m.Size()), m.DecodedSize()/2)
+	return messageParts{arrowbatch.SchemaMetadata(rows.Schema()), nil, m.Metadata(), bytes.Join(m.Body(), nil), nil, nil}
 }
 
 func FuzzStream(f *testing.F) {
@@ -128,7 +144,11 @@ func checkStream(t *testing.T, schema, metadata1, body1, metadata2, body2 []byte
 		return
 	}
 	for _, message := range [][2][]byte{{metadata1, body1}, {metadata2, body2}} {
-		m, err := arrowbatch.ParseMessage(message[0], message[1])
+		m, err := arrowbatch.ParseMessageOrPlanes(message[0], message[1])
+		if err != nil {
+			return
+		}
+		m, received, err := m.Decompress(bytes.Repeat([]byte{0xAA}, m.DecompressSpace()))
 		if err != nil {
 			return
 		}
@@ -142,6 +162,20 @@ func checkStream(t *testing.T, schema, metadata1, body1, metadata2, body2 []byte
 		}
 		if rows, err = converter.Convert(rows); err == nil {
 			requireUsable(t, rows)
+			requireStoredAsValidated(t, rows, received)
 		}
 	}
+}
+
+// requireStoredAsValidated checks that the compressed bytes of a client, which are stored as they came, give the rows that were validated.
+func requireStoredAsValidated(t *testing.T, rows arrow.RecordBatch, received arrowbatch.Received) {
+	plain, err := arrowbatch.NewMessage(rows, arrowbatch.None)
+	if received.Codec == arrowbatch.None || err != nil {
+		return
+	}
+	stored, err := received.Compress(plain, rows.Schema(), received.Codec)
+	require.NoError(t, err)
+	decoded, err := stored.Decode(rows.Schema())
+	require.NoError(t, err)
+	require.True(t, array.RecordApproxEqual(rows, decoded, array.WithNaNsEqual(true), array.WithAbsTolerance(0)))
 }

@@ -3,6 +3,8 @@ package arrowbatch
 import (
 	"slices"
 	"unsafe"
+
+	"github.com/apache/arrow-go/v18/arrow"
 )
 
 // maxPadding is how much longer than its values a writer may leave a buffer.
@@ -30,6 +32,15 @@ func (m Message) DecompressSpace() (n int) {
 	return n
 }
 
+// DecompressMemory returns about how many bytes [Message.Decompress] has in use at most, its space included. Byte planes are
+// decompressed into a buffer of their own before they are joined.
+func (m Message) DecompressMemory() int64 {
+	if m.Codec == Planes {
+		return 2 * m.DecodedSize()
+	}
+	return m.DecodedSize()
+}
+
 // Decompress returns the message without compression, and its former buffers. Both alias m and space, which has
 // [Message.DecompressSpace] bytes of any content.
 func (m Message) Decompress(space []byte) (Message, Received, error) {
@@ -44,7 +55,7 @@ func (m Message) Decompress(space []byte) (Message, Received, error) {
 	plain, err := m.recompress(None, nil, spaces)
 	received := Received{Codec: m.Codec}
 	// LZ4 is encoded anew, because our decoder accepts sequences of frames that Arrow's C++ library refuses.
-	if err != nil || m.Codec != Zstd {
+	if err != nil || m.Codec == LZ4 {
 		return plain, received, err
 	}
 	received.buffers = make(map[*byte]receivedBuffer, len(m.buffers))
@@ -70,15 +81,20 @@ func (r Received) former(raw []byte) receivedBuffer {
 	return found
 }
 
-// Compress is [Message.Recompress], except that a buffer which came from [Message.Decompress] gets its former bytes back.
-func (r Received) Compress(m Message, codec Codec) (Message, error) {
+// Compress is [Message.Compress], except that a buffer which came from [Message.Decompress] gets its former bytes back.
+func (r Received) Compress(m Message, schema *arrow.Schema, codec Codec) (_ Message, err error) {
 	if m.Codec != None || codec != r.Codec || r.buffers == nil {
-		return m.Recompress(codec)
+		return m.Compress(schema, codec)
+	}
+	contents := make([]integers, len(m.buffers))
+	if codec == Planes {
+		if contents, err = m.integersOf(schema); err != nil {
+			return Message{}, err
+		}
 	}
 	buffers := make([][]byte, len(m.buffers))
 	for i, b := range m.buffers {
-		var err error
-		if buffers[i], err = r.compress(b); err != nil {
+		if buffers[i], err = r.compress(b, contents[i]); err != nil {
 			return Message{}, err
 		}
 	}
@@ -86,11 +102,11 @@ func (r Received) Compress(m Message, codec Codec) (Message, error) {
 	return m, nil
 }
 
-func (r Received) compress(raw []byte) ([]byte, error) {
+func (r Received) compress(raw []byte, content integers) ([]byte, error) {
 	former := r.former(raw)
 	switch {
 	case former.compressed == nil:
-		return r.Codec.compress(raw, integers{})
+		return r.Codec.compress(raw, content)
 	case len(former.compressed) > 8+former.decodedSize: // the writer found that it does not compress
 		return append(le.AppendUint64(make([]byte, 0, 8+len(raw)), storedRaw), raw...), nil
 	}

@@ -50,7 +50,7 @@ func receiveForeign(t *testing.T, rows arrow.RecordBatch, extra int) (Message, a
 func compressChecked(t *testing.T, received Received, rows arrow.RecordBatch, codec Codec) Message {
 	m, err := NewMessage(rows, None)
 	require.NoError(t, err)
-	m, err = received.Compress(m, codec)
+	m, err = received.Compress(m, rows.Schema(), codec)
 	require.NoError(t, err)
 	require.Equal(t, codec, m.Codec)
 	decoded, err := m.Decode(rows.Schema())
@@ -80,4 +80,20 @@ func TestBuffersThatGrewAreStoredRaw(t *testing.T) {
 	_, rows, received := receiveForeign(t, numberedRows(100), 10_000)
 	stored := compressChecked(t, received, rows, Zstd)
 	require.Less(t, int64(stored.Size()), stored.DecodedSize()+100)
+}
+
+func TestReceivedPlanesAreKeptAndChangedColumnsGetTheirOwn(t *testing.T) {
+	original := numberedRows(5001)
+	sent, err := NewMessage(original, Planes)
+	require.NoError(t, err)
+	plain, received, err := sent.Decompress(make([]byte, sent.DecompressSpace()))
+	require.NoError(t, err)
+	rows, err := plain.Decode(original.Schema())
+	require.NoError(t, err)
+	mixed := array.NewRecordBatch(rows.Schema(), []arrow.Array{original.Column(0), rows.Column(1)}, rows.NumRows())
+	stored := compressChecked(t, received, mixed, Planes)
+	require.Equal(t, sent.buffers, stored.buffers)
+	require.NotSame(t, &sent.buffers[1][0], &stored.buffers[1][0])
+	require.Same(t, &sent.buffers[3][0], &stored.buffers[3][0])
+	compressChecked(t, received, rows, Zstd)
 }

@@ -44,6 +44,7 @@ and partitions, see 'tidemark table rebuild'.
 	flags.Int32Var(&change.Buckets, "buckets", 0, "raise the number of buckets to `N`, if the table has no bucket key")
 	addColumns := flags.Bool("add-columns", false, addColumnsDoc+"; --add-columns=false ends that")
 	addStorageFlags(flags, &age, &bytes, &compression)
+	bytePlanes := flags.Bool("byte-planes", false, bytePlanesDoc+"; --byte-planes=false ends that")
 	var lake lakeFlags
 	lake.add(flags, "; --lake=false ends that")
 	for flag, value := range map[string]string{"add": "COLUMNS", "widen": "COLUMNS", "drop": "COLUMN,...", "rename": "OLD=NEW"} {
@@ -64,6 +65,9 @@ and partitions, see 'tidemark table rebuild'.
 		}
 		if flags.Changed("compression") {
 			change.Compression = &compression
+		}
+		if flags.Changed("byte-planes") {
+			change.BytePlanes = bytePlanes
 		}
 		if flags.Changed("add-columns") {
 			change.AddColumns = addColumns

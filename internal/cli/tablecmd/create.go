@@ -25,6 +25,8 @@ list<T>, map<K, V> and struct<COLUMNS>.`
 
 const addColumnsDoc = "let writes add the columns and struct fields that the table lacks"
 
+const bytePlanesDoc = "let the commands and the Go client write rows in about half the space; reading those from Python costs more CPU"
+
 // Definition holds the flags that define a new table.
 type Definition struct {
 	// Flags are those of the command that belong to the definition.
@@ -54,6 +56,7 @@ func AddDefinition(c *cobra.Command, schemaDoc string) *Definition {
 	flags.Lookup("aggregate").DefValue = ""
 	flags.BoolVar(&o.AddColumns, "add-columns", false, addColumnsDoc)
 	addStorageFlags(flags, &d.retention, &o.RetentionBytes, &o.Compression)
+	flags.BoolVar(&o.BytePlanes, "byte-planes", false, bytePlanesDoc)
 	d.lake.add(flags, "")
 	for flag, value := range map[string]string{
 		"schema": "COLUMNS", "bucket-key": "COLUMN,...", "partition-by": "COLUMN,...", "primary-key": "COLUMN,...",

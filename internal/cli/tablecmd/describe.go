@@ -69,7 +69,7 @@ func settings(o protocol.Options) []setting {
 		{"primary-key", strings.Join(o.PrimaryKey, ",")}, {"merge", cmp.Or(o.Merge, merge)}, {"version-column", o.VersionColumn},
 		{"versioned-deletes", versionedDeletes}, {"delete-retention", deleteRetention},
 		{"aggregate", strings.Join(aggregates, ",")}, {"retention", age}, {"retention-bytes", size}, {"compression", o.Compression},
-		{"add-columns", addColumns},
+		{"byte-planes", formatSwitch(o.BytePlanes)}, {"add-columns", addColumns},
 	}, lakeSettings(o)...)
 }
 

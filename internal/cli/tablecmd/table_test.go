@@ -51,6 +51,7 @@ func TestAnExistingTableIsRefusedOnlyIfItContradictsAFlagThatWasGiven(t *testing
 		"--retention=0":          "--retention",
 		"--retention-bytes=1MiB": "--retention-bytes",
 		"--compression=lz4":      "--compression",
+		"--byte-planes":          "--byte-planes",
 		"--lake":                 "--lake",
 		"--lake-freshness=1h":    "--lake-freshness",
 		"--log-retention=1h":     "--log-retention",

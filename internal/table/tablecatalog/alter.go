@@ -36,6 +36,7 @@ func (c *Catalog) Alter(ctx context.Context, t *Table, a protocol.Alteration, ch
 	options.RetentionMs = *cmp.Or(a.RetentionMs, &options.RetentionMs)
 	options.RetentionBytes = *cmp.Or(a.RetentionBytes, &options.RetentionBytes)
 	options.Compression = *cmp.Or(a.Compression, &options.Compression)
+	options.BytePlanes = *cmp.Or(a.BytePlanes, &options.BytePlanes)
 	options.AddColumns = *cmp.Or(a.AddColumns, &options.AddColumns)
 	switch options, err = resolveOptions(options, next.Schema); {
 	case err != nil:
@@ -56,6 +57,9 @@ func (c *Catalog) Alter(ctx context.Context, t *Table, a protocol.Alteration, ch
 		if err := c.CheckWidening(); err != nil {
 			return nil, err
 		}
+	}
+	if err := c.checkBytePlanes(options); err != nil {
+		return nil, err
 	}
 	if err := c.checkLake(t, t.proposed(next, options)); err != nil {
 		return nil, err

@@ -1,8 +1,11 @@
 package tablecatalog
 
 import (
+	"fmt"
+
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // DefaultCodec returns how a node compresses the batches of a table that has no option compression.
@@ -11,4 +14,12 @@ func (c *Catalog) DefaultCodec() arrowbatch.Codec {
 		return arrowbatch.Zstd
 	}
 	return arrowbatch.Planes
+}
+
+// checkBytePlanes refuses the option while a node may refuse batches with byte planes. Writers and nodes that see it send them unasked.
+func (c *Catalog) checkBytePlanes(o protocol.Options) error {
+	if o.BytePlanes && c.log.View().Level() < meta.LevelRelease090 {
+		return fmt.Errorf("%w: the option byte_planes needs every node of the cluster to run release 0.9.0 or later", meta.LevelTooLow)
+	}
+	return nil
 }

@@ -65,6 +65,9 @@ func resolveOptions(o protocol.Options, schema *arrow.Schema) (protocol.Options,
 	if _, err := arrowbatch.ParseCodec(o.Compression); err != nil {
 		return o, invalid("%v", err)
 	}
+	if o.BytePlanes && o.Compression != "" {
+		return o, invalid("a table cannot have both byte planes and the compression %s", o.Compression)
+	}
 	o.RetentionMs = min(max(o.RetentionMs, 0), math.MaxInt64/int64(time.Millisecond))
 	o.RetentionBytes = max(o.RetentionBytes, 0)
 	o, err := resolveLake(o)

@@ -61,6 +61,8 @@ func TestOnlyWhatTheNodeCompressesByDefaultGetsBytePlanesOnceTheLevelAllows(t *t
 	}{
 		"uncompressed":           {protocol.Options{}, none, planes},
 		"zstd":                   {protocol.Options{}, zstd, zstd},
+		"byte planes":            {protocol.Options{}, planes, zstd},
+		"changelog of planes":    {protocol.Options{PrimaryKey: key}, planes, planes},
 		"lz4":                    {protocol.Options{}, lz4, lz4},
 		"split among buckets":    {protocol.Options{Buckets: 2, BucketKey: []string{"n"}}, zstd, planes},
 		"changelog":              {protocol.Options{PrimaryKey: key}, none, planes},
@@ -87,6 +89,21 @@ func TestOnlyWhatTheNodeCompressesByDefaultGetsBytePlanesOnceTheLevelAllows(t *t
 				require.ElementsMatch(t, rows, strings.Fields(r.read(protocol.Selection{})), name)
 			})
 		}
+	}
+}
+
+func TestATableWithBytePlanesStoresBatchesAsTheyAreSent(t *testing.T) {
+	rows := numberedRows(0, 1000)
+	for _, sent := range []arrowbatch.Codec{arrowbatch.LZ4, arrowbatch.Zstd, arrowbatch.Planes} {
+		synctest.Test(t, func(t *testing.T) {
+			r := &rig{node: hosttest.Start(t, meta.LevelRelease090), t: t, ctx: t.Context()}
+			r.startService()
+			_, err := r.node.Catalog.Create(r.ctx, "t", dayAndN, protocol.Options{BytePlanes: true})
+			require.NoError(t, err)
+			r.writeAs(sent, strings.Join(rows, " "))
+			require.Equal(t, sent, r.storedCodec())
+			require.ElementsMatch(t, rows, strings.Fields(r.read(protocol.Selection{})), sent)
+		})
 	}
 }
 

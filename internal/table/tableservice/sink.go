@@ -165,7 +165,7 @@ func (w *Writer) submitTo(ctx context.Context, target routing.Target, submit fun
 // submitMessage takes a part of a routed batch.
 func (s *sink) submitMessage(ctx context.Context, m arrowbatch.Message, c compression) (durable, error) {
 	if s.remote != nil {
-		m, err := c.forPeer(m)
+		m, err := c.forPeer(m, s.writer.binding.columns.Schema)
 		if err != nil {
 			return nil, err
 		}

@@ -253,28 +253,38 @@ type compression struct {
 	// codec is for rows that go to another node or keep their received bytes, and anew for those that are compressed here to be stored.
 	codec, anew arrowbatch.Codec
 	received    arrowbatch.Received
+	// peersTakePlanes lets other nodes be sent rows as they are to be stored.
+	peersTakePlanes bool
 }
 
-func (c compression) forPeer(m arrowbatch.Message) (arrowbatch.Message, error) {
-	return c.received.Compress(m, c.codec)
+func (c compression) forPeer(m arrowbatch.Message, schema *arrow.Schema) (arrowbatch.Message, error) {
+	if c.peersTakePlanes {
+		return c.forLog(m, schema)
+	}
+	return c.received.Compress(m, schema, c.codec)
 }
 
 func (c compression) forLog(m arrowbatch.Message, schema *arrow.Schema) (arrowbatch.Message, error) {
 	if c.received.Spares(m) {
-		return c.received.Compress(m, c.codec)
+		return c.received.Compress(m, schema, c.codec)
 	}
 	return m.Compress(schema, c.anew)
 }
 
 func (w *Writer) compressionOf(batch Input) compression {
-	c := compression{codec: batch.Received.Codec, anew: batch.Received.Codec, received: batch.Received}
+	sent, takesPlanes := batch.Received.Codec, w.table.Options.BytePlanes
+	if sent == arrowbatch.Planes && !takesPlanes { // only the option shows that every node and the metadata level allow them
+		sent = arrowbatch.Zstd
+	}
+	c := compression{codec: sent, anew: sent, received: batch.Received, peersTakePlanes: takesPlanes}
+	usesZstd := sent == arrowbatch.Zstd || sent == arrowbatch.Planes
 	chosen, err := arrowbatch.ParseCodec(w.table.Options.Compression)
 	switch {
 	case err == nil && w.table.Options.Compression != "":
 		c.codec, c.anew = chosen, chosen
-	case (batch.Source != "" || c.codec == arrowbatch.Zstd) && isMostlyNull(batch.Rows):
+	case (batch.Source != "" || usesZstd) && isMostlyNull(batch.Rows):
 		c.codec, c.anew = arrowbatch.Zstd, arrowbatch.Zstd // with byte planes, readers would be sent all those nulls
-	case c.codec == arrowbatch.Zstd:
+	case usesZstd:
 		c.anew = w.writes.catalog.DefaultCodec()
 	}
 	return c

@@ -1,16 +1,22 @@
 package integration
 
 import (
+	"bytes"
 	"context"
+	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"slices"
+	"strings"
 	"testing"
 
+	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/apache/arrow-go/v18/arrow/flight"
 	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
@@ -35,7 +41,7 @@ func (f *tableFixture) tripCodecs(bucket protocol.Bucket) []arrowbatch.Codec {
 }
 
 func (f *tableFixture) tripCodecsWith(ctx context.Context, bucket protocol.Bucket) (codecs []arrowbatch.Codec) {
-	ticket := fmt.Sprintf(`{"op":"scan","bucket":{"table":%d,"bucket":0}}`, bucket.Table)
+	ticket := fmt.Sprintf(`{"op":"scan","forward":true,"bucket":{"table":%d,"bucket":0}}`, bucket.Table)
 	stream, err := f.plain.DoGet(ctx, &flight.Ticket{Ticket: []byte(ticket)})
 	require.NoError(f.t, err)
 	_, err = stream.Recv() // the schema
@@ -46,7 +52,7 @@ func (f *tableFixture) tripCodecsWith(ctx context.Context, bucket protocol.Bucke
 			return codecs
 		}
 		require.NoError(f.t, err)
-		m, err := arrowbatch.ParseMessage(data.DataHeader, data.DataBody)
+		m, err := arrowbatch.ParseMessageOrPlanes(data.DataHeader, data.DataBody)
 		require.NoError(f.t, err)
 		rows, err := m.Decode(sampledata.TripSchema)
 		require.NoError(f.t, err)
@@ -76,20 +82,20 @@ func TestTable_WritersCompressLargeBatchesUnlessTheyOrTheTableSayOtherwise(t *te
 }
 
 // scannedBytes returns the stored size of a bucket's batches.
-func (f *tableFixture) scannedBytes(bucket protocol.Bucket) (bytes int64) {
+func (f *tableFixture) scannedBytes(bucket protocol.Bucket) (size int64) {
 	ticket := fmt.Sprintf(`{"op":"scan","explain":true,"bucket":{"table":%d,"bucket":0}}`, bucket.Table)
 	stream, err := f.plain.DoGet(f.ctx, &flight.Ticket{Ticket: []byte(ticket)})
 	require.NoError(f.t, err)
 	for {
 		data, err := stream.Recv()
 		if errors.Is(err, io.EOF) {
-			return bytes
+			return size
 		}
 		require.NoError(f.t, err)
 		var info protocol.Batch
 		if len(data.AppMetadata) > 0 {
 			require.NoError(f.t, json.Unmarshal(data.AppMetadata, &info))
-			bytes += info.Counted.BytesRead
+			size += info.Counted.BytesRead
 		}
 	}
 }
@@ -138,4 +144,83 @@ func TestTable_LargePlainWritesAreCompressedBeforeTheyAreAcknowledged(t *testing
 		}
 		require.Less(t, appended(""), appended("none")/2, kind)
 	}
+}
+
+func TestTable_AnyNodeTakesBytePlanesAndSendsEachReaderWhatItAccepts(t *testing.T) {
+	const none, zstd, planes = arrowbatch.None, arrowbatch.Zstd, arrowbatch.Planes
+	nodes := startTableCluster(t)
+	first := nodes[0]
+	var table *protocol.Table
+	require.Eventually(t, func() bool { // the level rises after the nodes have started
+		var err error
+		table, err = first.CreateTable(first.ctx, "trips", sampledata.TripSchema, protocol.Options{BytePlanes: true})
+		return err == nil
+	}, testTimeout, poll)
+	w, err := first.NewWriter(first.ctx, "trips", tableclient.WriterOptions{})
+	require.NoError(t, err)
+	require.NoError(t, errors.Join(w.Write(sampledata.Trips(0, 500)), w.Close()))
+	for i, f := range nodes {
+		m, err := arrowbatch.NewMessage(sampledata.Trips(int64(i+1)*500, 500), planes)
+		require.NoError(t, err)
+		require.NoError(t, f.putMessage("trips", sampledata.TripSchema, m.Metadata(), bytes.Join(m.Body(), nil)))
+	}
+	for _, f := range nodes {
+		ctx := f.ctx
+		for _, reader := range []struct {
+			alsoAccepts string
+			want        arrowbatch.Codec
+		}{{"lz4", none}, {"zstd", zstd}, {"planes", planes}} {
+			ctx = metadata.AppendToOutgoingContext(ctx, protocol.AcceptCompressionHeader, reader.alsoAccepts)
+			require.Equal(t, slices.Repeat([]arrowbatch.Codec{reader.want}, 4), f.tripCodecsWith(ctx, table.Buckets[0].Bucket))
+		}
+	}
+	reader, err := first.Read(first.ctx, "trips", tableclient.ReadOptions{})
+	require.NoError(t, err)
+	next := int64(0)
+	for ; reader.Next(); next += reader.RecordBatch().NumRows() {
+		require.True(t, array.RecordEqual(sampledata.Trips(next, reader.RecordBatch().NumRows()), reader.RecordBatch()))
+	}
+	require.NoError(t, errors.Join(reader.Err(), reader.Close()))
+	require.EqualValues(t, 2000, next)
+}
+
+// putMessage writes one encoded batch, and returns when it is acknowledged.
+func (f *tableFixture) putMessage(table string, schema *arrow.Schema, header, body []byte) error {
+	stream, err := f.plain.DoPut(f.ctx)
+	require.NoError(f.t, err)
+	_ = stream.Send(&flight.FlightData{FlightDescriptor: pathDescriptor(table), DataHeader: arrowbatch.SchemaMetadata(schema)})
+	_ = stream.Send(&flight.FlightData{DataHeader: header, DataBody: body}) // Recv has the reason
+	for err = stream.CloseSend(); err == nil; {
+		_, err = stream.Recv()
+	}
+	if errors.Is(err, io.EOF) {
+		return nil
+	}
+	return err
+}
+
+func TestTable_BadBytePlanesAreRefusedAndStoreNothing(t *testing.T) {
+	f := startTables(t)
+	schema := f.create("s string", protocol.Options{BytePlanes: true}).Schema()
+	encode := func(change func(offsets []int32, text []byte)) (header, body []byte) {
+		rows := f.rows("s string", strings.Repeat(`["text"] `, 100))
+		buffers := rows.Column(0).Data().Buffers()
+		change(arrow.GetData[int32](buffers[1].Bytes()), buffers[2].Bytes())
+		m, err := arrowbatch.NewMessage(rows, arrowbatch.Planes)
+		require.NoError(t, err)
+		return m.Metadata(), bytes.Join(m.Body(), nil)
+	}
+	for _, change := range []func([]int32, []byte){
+		func(offsets []int32, _ []byte) { offsets[50] = 40_000 },
+		func(_ []int32, text []byte) { text[9] = 0xFF },
+	} {
+		header, body := encode(change)
+		requireStatus(t, f.putMessage("t", schema, header, body), codes.InvalidArgument, "corrupt batch")
+	}
+	for size, want := range map[uint64]string{1 << 40: "too large", 100: "decompressing buffer 1", 4000: "decompressing buffer 1"} {
+		header, body := encode(func([]int32, []byte) {})
+		binary.LittleEndian.PutUint64(body, size) // of the offsets
+		requireStatus(t, f.putMessage("t", schema, header, body), codes.InvalidArgument, want)
+	}
+	require.Empty(t, f.all())
 }

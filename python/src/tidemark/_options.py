@@ -10,7 +10,7 @@ from ._errors import InvalidError
 _COLUMN_LISTS = {"primary_key", "bucket_key", "partition_by", "sort_by", "bloom_filter"}
 _CREATE_OPTIONS = {
     *_COLUMN_LISTS,
-    *("buckets", "retention_ms", "retention_bytes", "compression", "add_columns"),
+    *("buckets", "retention_ms", "retention_bytes", "compression", "byte_planes", "add_columns"),
     *("lake", "lake_freshness_ms", "log_retention_ms", "lake_history_ms", "lake_stale_reads", "lake_portable_types"),
     *("merge", "version_column", "versioned_deletes", "delete_retention_ms", "aggregates"),
 }
