@@ -68,6 +68,7 @@ run_tables() {
 	integration_bench OneLookup 20000x
 	package_bench ./internal/table/tablet Requests 1024x
 }
+run_appends() { peer_bench Appends; }
 run_partitions() { integration_bench 'Partitioned|SmallWrites' 1x; }
 run_flights() { (cd interop && TPCH_SCALE=0.1 package_bench ./flights 'IntoPyarrow|Memory|SQL' 1x); }
 run_sorted() { (cd interop && package_bench ./lake SortedLake 1x); }
