@@ -70,6 +70,7 @@ run_tables() {
 }
 run_appends() { peer_bench Appends; }
 run_partitions() { integration_bench 'Partitioned|SmallWrites' 1x; }
+run_aged() { python_bench venv aged_bench.py && package_bench ./tablet ShortPrograms 1x; }
 run_flights() { (cd interop && TPCH_SCALE=0.1 package_bench ./flights 'IntoPyarrow|Memory|SQL' 1x); }
 run_sorted() { (cd interop && package_bench ./lake SortedLake 1x); }
 run_oldpartitions() { (cd interop && package_bench ./lake OldPartitions 1x -timeout 1h); }
