@@ -113,6 +113,7 @@ func observeWAL(f factory, log *slog.Logger, e *stream.Events) {
 		riders        = f.histogram("wal_object_records", "Records that one log object acknowledged.", countBuckets)
 		bytes         = f.counter("appended_bytes_total", "Bytes of records that were acknowledged, as the log frames them.")
 		retries       = f.counter("wal_put_retries_total", "Puts of log objects that were retried because their outcome was unknown.")
+		hedges        = f.counters("wal_put_hedges_total", "Slow puts of log objects that were sent a second time, by outcome: won if the second request succeeded first, or lost.", "outcome")
 		deleted       = f.counter("wal_objects_deleted_total", "Log objects that were deleted because other objects hold their records.")
 		deletesFailed = f.counter("wal_delete_failures_total", "Times that log objects could not be deleted. It is retried.")
 	)
@@ -128,6 +129,14 @@ func observeWAL(f factory, log *slog.Logger, e *stream.Events) {
 			log.Warn("a log object of streams could not be stored; it is retried, and appends wait", "key", r.Key, "try", r.Try,
 				"delay", r.Delay, "error", r.Err, "others", others)
 		}
+	}
+	won, lost := hedges.WithLabelValues("won"), hedges.WithLabelValues("lost")
+	e.PutHedged = func(hasWon bool) {
+		if hasWon {
+			won.Inc()
+			return
+		}
+		lost.Inc()
 	}
 	e.WALDeleted = func(d stream.WALDeletedEvent) {
 		deleted.Add(float64(len(d.Keys)))

@@ -31,7 +31,9 @@ func TestF58_RetriesOfUploadsAreCountedAndToldNowAndThen(t *testing.T) {
 	}
 	e.UploadRetried(stream.UploadRetriedEvent{Step: "commit", Try: 1, Err: errDisk})
 	e.PutRetried(stream.PutRetriedEvent{Key: "wal/1", Try: 1, Delay: time.Second, Err: errDisk})
+	e.PutHedged(true)
 	require.Equal(t, map[string]float64{
+		`tidemark_stream_wal_put_hedges_total{outcome="won"}`: 1,
 		`tidemark_stream_upload_retries_total{step="write"}`:  3,
 		`tidemark_stream_upload_retries_total{step="commit"}`: 1,
 		`tidemark_stream_wal_put_retries_total`:               1,

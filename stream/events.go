@@ -18,6 +18,8 @@ type Events struct {
 	Acknowledged func(AcknowledgedEvent)
 	// PutRetried reports that the outcome of a PUT of the WAL is unknown, and that it will be retried.
 	PutRetried func(PutRetriedEvent)
+	// PutHedged reports that the second request for a slow PUT of the WAL has ended, and whether it was the first to succeed.
+	PutHedged func(hasWon bool)
 	// WALDeleted reports WAL objects that were covered and have been deleted.
 	WALDeleted func(WALDeletedEvent)
 	// WALDeleteFailed reports that WAL objects could not be deleted; this is retried.

@@ -137,7 +137,7 @@ func (e *Engine) run(start int64) {
 	e.cache = cache.NewLogCache(o.Config.logCache(), func() { e.gate.recheck() })
 	e.gate = newGate(o.Config.WALMaxUnflushed, o.Config.CacheWALSize, e.cache.MakeRoom, func() { e.uploader.kick() })
 	e.trimmer = wal.NewTrimmer(wal.TrimEvents{Deleted: o.Events.WALDeleted, DeleteFailed: o.Events.WALDeleteFailed}, o.Config.WALTrimPersist, e.fail)
-	hooks := wal.Hooks{Proof: o.Proof, Stored: e.stored, Retried: o.Events.PutRetried}
+	hooks := wal.Hooks{Proof: o.Proof, Stored: e.stored, Retried: o.Events.PutRetried, Hedged: o.Events.PutHedged}
 	e.wal = wal.NewWriter(o.WAL, e.prefix, e.node.Epoch, start, o.Config.walLimits(), hooks)
 	e.trimmer.Writer = e.wal
 	uploads := e.uploaderOptions(e.node)

@@ -66,6 +66,9 @@ type Config struct {
 	// WALBlockedInterval replaces WALBatchInterval, if it is shorter, for an object that a blocked writer waits for; see
 	// [Stream.Expedite]. So it bounds how many objects that are not full are written in a second.
 	WALBlockedInterval time.Duration
+	// WALHedgeAfter is the least time after which a PUT of the WAL that is slower than most recent ones is sent a second time.
+	// The first request to succeed counts. At most a tenth of the PUTs are hedged in this way, and with 0, the default, none.
+	WALHedgeAfter time.Duration
 	// WALMaxUnflushed bounds the records that are not acknowledged, by what they cost in memory: some 100 bytes more than
 	// their payload. CacheWALSize bounds them too, together with the log cache.
 	WALMaxUnflushed int64
@@ -233,6 +236,8 @@ func (c Config) check() error {
 		return fmt.Errorf("%w: WALBatchInterval is %v, want 0 or more", ErrInvalidOptions, c.WALBatchInterval)
 	case c.WALBlockedInterval < 0:
 		return fmt.Errorf("%w: WALBlockedInterval is %v, want 0 or more", ErrInvalidOptions, c.WALBlockedInterval)
+	case c.WALHedgeAfter < 0:
+		return fmt.Errorf("%w: WALHedgeAfter is %v, want 0 or more", ErrInvalidOptions, c.WALHedgeAfter)
 	case c.WALInflight < 1 || c.WALInflight > wal.MaxInflight:
 		return fmt.Errorf("%w: WALInflight is %d, want 1 to %d", ErrInvalidOptions, c.WALInflight, wal.MaxInflight)
 	case c.WALFenceRetention < 10*c.WALMaxPutAge:
@@ -267,6 +272,7 @@ func (c Config) walLimits() wal.Limits {
 		Inflight:        int64(c.WALInflight),
 		MaxPutAge:       c.WALMaxPutAge,
 		IdleBytes:       c.CacheWALSize / 4,
+		HedgeAfter:      c.WALHedgeAfter,
 	}
 }
 

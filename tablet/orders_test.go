@@ -159,18 +159,14 @@ func TestEveryOrderOfAttachingAWALStoreBesideARunningWriter(t *testing.T) {
 
 func TestEveryOrderOfDetachingAWALStoreBesideARunningWriter(t *testing.T) {
 	explore(t, []deployment{{name: twoStores.name, hasWALStore: true, withoutWALStore: "BD"}}, func(c *cast) {
-		detach := func(ctx context.Context) {
-			_, err := tablet.DetachWAL(ctx, "", tablet.Options{Objects: c.store("E"), WAL: c.walStore("E"), Logger: discard}, false)
-			c.Logf("  E: DetachWAL: %v", err)
-		}
 		c.Exempt(objstore.ProbePrefix)
-		c.Step("E", "detaches the WAL store", detach)
+		c.Step("E", "detaches the WAL store", c.detach)
 		c.StepWithoutFaults("A", "appends", c.a.append)
 		c.StepWithoutFaults("B", "takes over", c.b.takeOver)
 		c.Step("C", "takes over, and attaches it again", c.c.takeOver)
 		c.Afterwards("A", "appends", c.a.append)
 		c.Settle()
-		c.Prepare("E detaches it once more", detach)
+		c.Prepare("E detaches it once more", c.detach)
 	})
 }
 

@@ -30,6 +30,7 @@ type deployment struct {
 	sharesLog     bool
 	hasWALStore   bool
 	overwritesWAL bool
+	hedges        bool // A has a [slowStore]
 	// withoutWALStore has the names of the processes that do not get it all the same.
 	withoutWALStore string
 }
@@ -61,6 +62,7 @@ type cast struct {
 	walBucket  *mem.Bucket
 	metadata   *metatest.Memory
 	history    *history
+	hedged     hedgedPut
 
 	a, b, c *actor
 	reader  *readingActor
@@ -134,6 +136,11 @@ func (c *cast) walStore(process string) tablet.WALStore {
 	return tablet.WALStore{Objects: c.DirectoryBucket(process, c.walBucket.Open())}
 }
 
+func (c *cast) detach(ctx context.Context) {
+	_, err := tablet.DetachWAL(ctx, "", tablet.Options{Objects: c.store("E"), WAL: c.walStore("E"), Logger: discard}, false)
+	c.Logf("  E: DetachWAL: %v", err)
+}
+
 type overwritingStore struct{ objstore.Store }
 
 func (s overwritingStore) PutIfAbsent(ctx context.Context, key string, data []byte) error {
@@ -165,6 +172,9 @@ func (p *actor) note(call string, err error) bool {
 func (p *actor) open(ctx context.Context) {
 	c := p.cast
 	options := tablet.Options{Objects: c.store(p.name), WAL: c.walStore(p.name), Logger: discard, PutInterval: time.Millisecond}
+	if c.deployment.hedges && p == c.a {
+		c.slowDown(&options)
+	}
 	if c.deployment.sharesLog {
 		backend := c.Backend(p.name, c.metadata.Join())
 		c.mu.Lock()

@@ -30,6 +30,7 @@ func TestWhatIsSetOfStreamsIsWhatTheEngineGets(t *testing.T) {
 		want.CompactCache, want.CompactBandwidth = 17*mib, 18*mib
 		want.GCInterval, want.GCGrace = 20*time.Second, 21*time.Minute
 		want.WALBlockedInterval = want.WALBatchInterval
+		want.WALHedgeAfter = 20 * time.Millisecond
 		want.ReadaheadMax = 5 * mib // a quarter of the block cache
 		require.Equal(t, want, c, "limit %d", limit)
 	}
@@ -39,6 +40,7 @@ func TestWhatIsSetOfStreamsIsWhatTheEngineGets(t *testing.T) {
 	c, err = Config{Streams: StreamConfig{CompactBandwidth: -1}}.EngineConfig()
 	require.NoError(t, err)
 	require.Zero(t, c.CompactBandwidth)
+	require.Zero(t, c.WALHedgeAfter, "a directory is not hedged")
 }
 
 func TestASetBatchIntervalAlsoHoldsForBlockedWriters(t *testing.T) {

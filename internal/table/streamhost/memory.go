@@ -67,6 +67,8 @@ func (s StreamConfig) config(limit, share int64, kind storeKind) stream.Config {
 	c := stream.DefaultConfig()
 	if kind == localStore {
 		c.WALBatchInterval = 5 * time.Millisecond
+	} else { // on a disk, a second write would only wait behind the first
+		c.WALHedgeAfter = 20 * time.Millisecond
 	}
 	if limit > 0 && limit < muchMemory {
 		c.WALMaxUnflushed = 256 * mebibyte

@@ -25,8 +25,10 @@ type Limits struct {
 	Inflight int64
 	// MaxPutAge bounds how old the proof of the node's epoch may be when a group is acknowledged.
 	MaxPutAge time.Duration
-	// IdleBytes bounds the buffers that are kept for the next objects.
+	// IdleBytes bounds the buffers that are kept for the next objects, and separately those of hedged PUTs.
 	IdleBytes int64
+	// HedgeAfter is the least time after which a slow PUT is sent a second time; with 0 none is.
+	HedgeAfter time.Duration
 }
 
 // walItem is a record in flight. Its position in the log is known once its group is sealed.

@@ -254,6 +254,9 @@ func (t *Trimmer) deleteCovered(ctx context.Context) bool {
 }
 
 func (t *Trimmer) deleteWindows(ctx context.Context, windows []int64, persisted int64) bool {
+	if err := t.Writer.awaitHedged(ctx, windows[len(windows)-1]); err != nil {
+		return false
+	}
 	keys := make([]string, len(windows))
 	for i, window := range windows {
 		keys[i] = t.Writer.key(window)

@@ -1,15 +1,13 @@
 package wal
 
 import (
-	"bytes"
 	"context"
-	"errors"
 	"fmt"
+	"math"
 	"sync"
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/bufpool"
-	"github.com/tidemark-io/tidemark/internal/storeretry"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/stream/catalog"
 	"github.com/tidemark-io/tidemark/stream/internal/format"
@@ -17,7 +15,7 @@ import (
 
 // Writer writes one epoch's WAL: it runs the uploads that a walQueue decides on, and acknowledges in order.
 //
-// It has one goroutine for deadlines and one for each upload in flight; close waits for all. An acknowledgement runs in
+// It has one goroutine for deadlines and one for each request in flight; close waits for all. An acknowledgement runs in
 // one of them, without the lock, one at a time and in the order of submission.
 type Writer struct {
 	store  objstore.Store
@@ -35,6 +33,8 @@ type Writer struct {
 		sync.Mutex
 		queue      *walQueue
 		retried    map[*Group]retriedPut
+		hedges     hedgePolicy
+		hedged     map[int64]chan struct{} // by window; closed and removed when the object's requests have all ended
 		acks       []walAck
 		delivering bool
 		idle       chan struct{} // closed and replaced whenever nothing is in flight any more
@@ -52,6 +52,8 @@ type Hooks struct {
 	Stored func(g *Group)
 	// Retried reports a PUT that will be retried.
 	Retried func(e PutRetriedEvent)
+	// Hedged reports that the second request for a slow PUT has ended, and whether it was the first to succeed.
+	Hedged func(hasWon bool)
 }
 
 type walAck struct {
@@ -70,6 +72,8 @@ func NewWriter(
 	w.ctx, w.cancel = context.WithCancel(context.Background())
 	w.mu.queue = newWALQueue(limits, start)
 	w.mu.retried = map[*Group]retriedPut{}
+	w.mu.hedges = newHedgePolicy(limits)
+	w.mu.hedged = map[int64]chan struct{}{}
 	w.mu.idle = make(chan struct{})
 	w.all.Go(w.keepDeadlines)
 	return w
@@ -165,6 +169,9 @@ func (w *Writer) Close(ctx context.Context) error {
 	w.mu.closing = true
 	w.mu.Unlock()
 	err := w.flush(ctx)
+	if err == nil {
+		err = w.awaitHedged(ctx, math.MaxInt64) // the next epoch deletes the objects
+	}
 	if err != nil {
 		w.Fail(fmt.Errorf("%w: closed before it was flushed: %w", ErrWALFailed, err))
 	}
@@ -220,98 +227,10 @@ func (w *Writer) key(window int64) string {
 	return format.WindowKey(w.keys, window)
 }
 
-// upload stores a group, however often that takes, and handles the outcome (3.5).
-func (w *Writer) upload(g *Group) {
-	key := w.key(g.Window)
-	header := format.WALHeader{Start: g.Window, Node: w.prefix.Node, Epoch: w.epoch, Trim: g.trim}
-	object := format.EncodePooledWALObject(w.pool, header, g.object())
-	isRetry := false
-	policy := storeretry.Policy{
-		Also: func(err error) bool { return errors.Is(err, objstore.ErrNotFound) }, // the object that took the key is gone
-		Retried: func(try int, delay time.Duration, err error) {
-			isRetry = true
-			w.noteRetry(g, PutRetriedEvent{Key: key, Try: try, Delay: delay, Err: err})
-		},
-	}
-	// The age is checked before each try, which a store that retried by itself would not do.
-	err := policy.Do(w.ctx, func() error {
-		if isRetry {
-			if err := w.mu.queue.checkAge(g, time.Now()); err != nil { // reads only fields that never change
-				return err
-			}
-		}
-		return w.put(key, object)
-	})
-	_, isFenced := errors.AsType[*WALFencedError](err)
-	switch {
-	case err == nil:
-		if !isRetry { // a request that failed may still be under way
-			w.pool.Put(object)
-		}
-		w.finish(g)
-	case isFenced:
-		w.Fail(err)
-	case w.ctx.Err() != nil: // fail or close has notified the callers
-	default:
-		w.Fail(fmt.Errorf("%w: %w", ErrWALFailed, err))
-	}
-}
-
-// put is one try. An object that has the key already is that of an earlier try, or another writer's.
-func (w *Writer) put(key string, object []byte) error {
-	err := w.store.PutIfAbsent(w.ctx, key, object)
-	if !errors.Is(err, objstore.ErrExists) {
-		return err
-	}
-	found, err := w.store.Get(w.ctx, key)
-	if err == nil && !bytes.Equal(found, object) {
-		return &WALFencedError{Key: key, ByEpoch: epochIn(key, found)}
-	}
-	return err
-}
-
-func epochIn(key string, object []byte) int64 {
-	h, err := format.DecodeWALHeader(key, int64(len(object)), object)
-	if err != nil {
-		return -1
-	}
-	return h.Epoch
-}
-
-// retriedPut describes a group that is not stored after at least one try.
-type retriedPut struct {
-	since time.Time // the first failure
-	cause error     // the last one
-}
-
-func (w *Writer) noteRetry(g *Group, e PutRetriedEvent) {
+// finish records that a group is stored, by a request that took so long, and acknowledges what that completes.
+func (w *Writer) finish(g *Group, took time.Duration) {
 	w.mu.Lock()
-	since := time.Now()
-	if earlier, isKnown := w.mu.retried[g]; isKnown {
-		since = earlier.since
-	}
-	w.mu.retried[g] = retriedPut{since: since, cause: e.Err}
-	w.mu.Unlock()
-	if w.hooks.Retried != nil {
-		w.hooks.Retried(e)
-	}
-}
-
-// Stalled returns the last error of a PUT that has been failing for at least d and is still being repeated, or nil.
-func (w *Writer) Stalled(d time.Duration) error {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	for _, put := range w.mu.retried {
-		if w.ctx.Err() == nil && time.Since(put.since) >= d {
-			return put.cause
-		}
-	}
-	return nil
-}
-
-// finish records that a group is stored, and acknowledges what that completes.
-func (w *Writer) finish(g *Group) {
-	w.mu.Lock()
+	w.mu.hedges.stored(g.Size, took)
 	delete(w.mu.retried, g)
 	if w.mu.failed != nil {
 		w.mu.Unlock()
