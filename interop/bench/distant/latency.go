@@ -16,10 +16,14 @@ import (
 // warmup is how long a reader receives records before they count.
 const warmup = 1500 * time.Millisecond
 
+// tailDuration has one straggler's share of the PUTs, of which a blocked writer gets one each 50 ms.
+const tailDuration = distantstore.StragglerEvery * 50 * time.Millisecond
+
 // window collects the records that a reader receives in a measurement. It begins and ends with the arrival of a record, not
 // with a timer, so that it covers whole WAL objects.
 type window struct {
 	store        *distantstore.Store
+	length       time.Duration
 	first, began time.Time
 	took         time.Duration
 	requests     distantstore.Requests
@@ -38,7 +42,7 @@ func (w *window) add(sent time.Time) (more bool) {
 		w.began, w.requests = now, w.store.Since(distantstore.Requests{})
 	}
 	w.took = now.Sub(w.began)
-	if w.took >= *duration {
+	if w.took >= w.length {
 		w.requests = w.store.Since(w.requests)
 		return false
 	}
@@ -62,13 +66,24 @@ func (w *window) cells(title string) string {
 func (b *bench) measureWriter(ctx context.Context, w writer, args ...string) (string, error) {
 	s := startStore()
 	defer s.Close()
+	length := *duration
+	if w.hasTail {
+		s.AddTail()
+		length = tailDuration
+	}
 	counted, flags := s, args
 	if w.hasWALStore {
 		counted = distantstore.Start(*walDelay, *trace)
 		defer counted.Close()
 		flags = append([]string{"--wal-store", counted.StoreURL()}, args...)
 	}
-	node, err := b.startNode(ctx, s, flags...)
+	program, err := b.env.Program(w.isReleased)
+	if err != nil {
+		return "", err
+	}
+	chosen := *b
+	chosen.env.Binary = program
+	node, err := chosen.startNode(ctx, s, flags...)
 	if err != nil {
 		return "", err
 	}
@@ -82,7 +97,7 @@ func (b *bench) measureWriter(ctx context.Context, w writer, args ...string) (st
 	if err != nil {
 		return "", err
 	}
-	measured := &window{store: counted}
+	measured := &window{store: counted, length: length}
 	both, ctx := errgroup.WithContext(ctx)
 	writing, stop := context.WithCancel(ctx)
 	defer stop()

@@ -24,6 +24,9 @@ type writer struct {
 
 	walIntervals []string // values of wal.batch_interval to measure with a WAL store
 	hasWALStore  bool     // whose requests are then the ones that count
+
+	hasTail    bool // the store's PUTs have a long tail
+	isReleased bool // the server is the last release
 }
 
 type writeFunc func(ctx context.Context, node *server.Server) error
@@ -35,6 +38,8 @@ func (b *bench) writers() []writer {
 	off := []string{"250ms"} // as long as wal.batch_interval
 	return []writer{
 		{title: "franz-go, 5,000/s", write: franz(pacedRate), intervals: []string{"125ms", "250ms"}, walIntervals: []string{"10ms", "5ms"}},
+		{title: "franz-go, 5,000/s, long tail", write: franz(pacedRate), hasTail: true},
+		{title: "franz-go, 5,000/s, long tail, last release", write: franz(pacedRate), hasTail: true, isReleased: true},
 		{title: "franz-go, unthrottled", write: franz(unthrottled), intervals: off},
 		{title: "franz-go, unthrottled, 6 partitions", write: franz(unthrottled), partitions: 6},
 		{title: "franz-go with a buffer of 100 MB, unthrottled, 12 partitions", write: franz(unthrottled, kgo.MaxBufferedRecords(bufferedRecords)), partitions: 12},

@@ -27,6 +27,8 @@ const Bucket = "bench"
 type Store struct {
 	*httptest.Server
 	bucket     *fakes3.Server
+	delay      time.Duration
+	tail       *tail // may be nil
 	trace      bool
 	puts, gets atomic.Int64 // by price: POST and LIST count as PUT, HEAD as GET
 }
@@ -34,7 +36,7 @@ type Store struct {
 // Start serves HTTPS, as S3 does: over plain HTTP the AWS SDK hashes every body, which doubles a server's CPU time. With trace it
 // logs each request. The caller closes the store.
 func Start(delay time.Duration, trace bool) *Store {
-	s := &Store{bucket: fakes3.New(fakes3.Options{Bucket: Bucket}), trace: trace}
+	s := &Store{bucket: fakes3.New(fakes3.Options{Bucket: Bucket}), delay: delay, trace: trace}
 	s.bucket.SetDelay(delay)
 	s.Server = httptest.NewUnstartedServer(s)
 	s.Config.ErrorLog = log.New(io.Discard, "", 0) // of handshakes with killed nodes
@@ -81,5 +83,7 @@ func (s *Store) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case r.Method != http.MethodDelete:
 		s.puts.Add(1)
 	}
-	s.bucket.ServeHTTP(w, r)
+	if !s.serveWithTail(w, r) {
+		s.bucket.ServeHTTP(w, r)
+	}
 }
