@@ -37,7 +37,7 @@ run_flusher() { program ./bench flusher -servers tidemark,kafka,kafka-flush -par
 run_starts() { program ./bench -parts=starts -servers=tidemark,kafka; }
 run_replicas() { program ./bench/cluster -warmup 100s -duration 3s; }
 run_failover() { program ./bench/cluster -etcd failover -rounds 1; }
-run_distant() { program ./bench/distant -run '(5,000/s|unthrottled|franz-go, 5,000/s.*250ms|WAL store.*)$'; }
+run_distant() { program ./bench/distant -run '(5,000/s|unthrottled|franz-go, 5,000/s.*250ms|WAL store.*|long tail.*)$'; }
 run_fluss() { peer_bench 'Fluss/^(fluss|synced|tidemark)$'; }
 run_large() { peer_bench Fluss/large; }
 run_keys() { peer_bench Keys; }
@@ -75,6 +75,7 @@ run_flights() { (cd interop && TPCH_SCALE=0.1 package_bench ./flights 'IntoPyarr
 run_sorted() { (cd interop && package_bench ./lake SortedLake 1x); }
 run_oldpartitions() { (cd interop && package_bench ./lake OldPartitions 1x -timeout 1h); }
 run_puts() { package_bench ./objstore/dir LargeObjects 50x; }
+run_bulk() { python_bench venv bulk_bench.py; }
 run_disk() { package_bench ./partition BesideTheDisk 8x; }
 run_scale() { python_bench venv-lake scale_bench.py; }
 run_small() { python_bench venv small_bench.py query tables tpch; }

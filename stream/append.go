@@ -68,7 +68,7 @@ func (s *Stream) Submit(a *Admission, count int32, payload []byte) (*Ack, error)
 	}
 	ack := &Ack{base: record.Base, end: record.End(), done: make(chan struct{})}
 	settle := func(offset int64, err error) { s.settle(ack, record, offset, err) }
-	if err := s.engine.wal.Submit(record, settle); err != nil {
+	if err := s.engine.wal.SubmitLingering(record, a.linger, settle); err != nil {
 		a.left += cost
 		return nil, err
 	}

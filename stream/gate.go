@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"time"
 )
 
 // gate admits appends in the order in which they come: none overtakes another, however small it is (WAL-10). It bounds
@@ -146,9 +147,15 @@ func (g *gate) admitAndUnlock() {
 // Admission is room for appends that is reserved before their offsets are assigned, so that submitting them does not
 // wait (WAL-10). It is for one goroutine at a time.
 type Admission struct {
-	gate *gate
-	left int64
+	gate   *gate
+	left   int64
+	linger time.Duration
 }
+
+// Linger lets the records that are submitted with this admission wait up to d for another record, so that they share a WAL object.
+// It is for a writer that will send more without waiting for them. Config.WALMaxLinger bounds the whole wait. A record that may not
+// linger, a full object and [Stream.Expedite] end it.
+func (a *Admission) Linger(d time.Duration) { a.linger = d }
 
 // take transfers a part of the admission to a record.
 func (a *Admission) take(bytes int64) bool {

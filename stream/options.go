@@ -66,6 +66,9 @@ type Config struct {
 	// WALBlockedInterval replaces WALBatchInterval, if it is shorter, for an object that a blocked writer waits for; see
 	// [Stream.Expedite]. So it bounds how many objects that are not full are written in a second.
 	WALBlockedInterval time.Duration
+	// WALMaxLinger is how long a WAL object may wait for more records if all of its own allow that; see [Admission.Linger].
+	// With 0, the default, none waits.
+	WALMaxLinger time.Duration
 	// WALHedgeAfter is the least time after which a PUT of the WAL that is slower than most recent ones is sent a second time.
 	// The first request to succeed counts. At most a tenth of the PUTs are hedged in this way, and with 0, the default, none.
 	WALHedgeAfter time.Duration
@@ -236,6 +239,8 @@ func (c Config) check() error {
 		return fmt.Errorf("%w: WALBatchInterval is %v, want 0 or more", ErrInvalidOptions, c.WALBatchInterval)
 	case c.WALBlockedInterval < 0:
 		return fmt.Errorf("%w: WALBlockedInterval is %v, want 0 or more", ErrInvalidOptions, c.WALBlockedInterval)
+	case c.WALMaxLinger < 0:
+		return fmt.Errorf("%w: WALMaxLinger is %v, want 0 or more", ErrInvalidOptions, c.WALMaxLinger)
 	case c.WALHedgeAfter < 0:
 		return fmt.Errorf("%w: WALHedgeAfter is %v, want 0 or more", ErrInvalidOptions, c.WALHedgeAfter)
 	case c.WALInflight < 1 || c.WALInflight > wal.MaxInflight:
@@ -268,6 +273,7 @@ func (c Config) walLimits() wal.Limits {
 		BatchBytes:      c.WALBatchBytes,
 		BatchInterval:   c.WALBatchInterval,
 		BlockedInterval: c.WALBlockedInterval,
+		MaxLinger:       c.WALMaxLinger,
 		MaxUnflushed:    math.MaxInt64,
 		Inflight:        int64(c.WALInflight),
 		MaxPutAge:       c.WALMaxPutAge,

@@ -70,6 +70,9 @@ func (s StreamConfig) config(limit, share int64, kind storeKind) stream.Config {
 	} else { // on a disk, a second write would only wait behind the first
 		c.WALHedgeAfter = 20 * time.Millisecond
 	}
+	if kind == localStore && s.WALBatchInterval == 0 { // an interval that was chosen holds for bulk writers too
+		c.WALMaxLinger = 100 * time.Millisecond
+	}
 	if limit > 0 && limit < muchMemory {
 		c.WALMaxUnflushed = 256 * mebibyte
 	}

@@ -230,10 +230,11 @@ func (s *sink) append(ctx context.Context, info protocol.PutBatch, c compression
 			return nil, err
 		}
 	}
-	pending, err := s.local.Log.Submit(ctx, batches...)
+	pending, err := s.local.Log.SubmitLingering(ctx, s.writer.bulk.linger(), batches...)
 	if err != nil {
 		return nil, s.writer.writes.nodes.redirect(s.bucket, err)
 	}
+	s.writer.bulk.submitted(pending, time.Now())
 	s.writer.overlapped = pending.Batches[0].Overlap != nil
 	if s.writer.writes.statistics != nil && !pending.Batches[0].Duplicate {
 		for i, m := range messages {

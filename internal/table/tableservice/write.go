@@ -80,6 +80,7 @@ type Writer struct {
 	sinks          map[routing.Target]*sink
 	kept           []*tablethost.Bucket // held until the current batch is routed
 	gathered       gathered
+	bulk           bulkDetector
 	caughtUpAt     time.Time
 	sweptAt        time.Time    // when idle sinks were last closed
 	unacknowledged atomic.Int32 // batches of a write to one bucket
@@ -133,6 +134,9 @@ func (s *Writes) OpenWriter(ctx context.Context, command protocol.Put, schema *a
 	if command.Delete {
 		s.access.audit(ctx, "delete rows", w.table.Name, "")
 	}
+	if command.WriterID != nil {
+		w.bulk.maxLingering = idempotentWindow / 2 // so that the writer can go on while an object is stored
+	}
 	w.acks = startAcks(options.Failed)
 	return w, nil
 }
@@ -164,6 +168,7 @@ func (w *Writer) Write(ctx context.Context, batch Input) error {
 		w.hasWarned = len(warnings) > 0
 		warning.AddAll(ctx, warnings)
 	}
+	w.bulk.arrived(batch.Rows, time.Now())
 	if w.only != nil {
 		return w.appendBatch(ctx, batch)
 	}

@@ -3,6 +3,7 @@ package tablet
 import (
 	"context"
 	"fmt"
+	"time"
 	"weak"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
@@ -65,11 +66,20 @@ func (p *Pending) Wait(ctx context.Context) error {
 // refused batch refuses the call. The tablet stamps the batches in place and keeps them: the caller must not change or
 // submit them again.
 func (t *Tablet) Submit(ctx context.Context, batches ...arrowbatch.Batch) (*Pending, error) {
-	return t.SubmitAt(ctx, Expectation{}, batches...)
+	return t.submit(ctx, Expectation{}, 0, batches)
+}
+
+// SubmitLingering is [Tablet.Submit] for batches that may wait for the writer's next one; see [stream.Admission.Linger].
+func (t *Tablet) SubmitLingering(ctx context.Context, linger time.Duration, batches ...arrowbatch.Batch) (*Pending, error) {
+	return t.submit(ctx, Expectation{}, linger, batches)
 }
 
 // SubmitAt is [Tablet.Submit], but fails with an [*OffsetError] if a new batch would get another offset than the expected one.
 func (t *Tablet) SubmitAt(ctx context.Context, expected Expectation, batches ...arrowbatch.Batch) (*Pending, error) {
+	return t.submit(ctx, expected, 0, batches)
+}
+
+func (t *Tablet) submit(ctx context.Context, expected Expectation, linger time.Duration, batches []arrowbatch.Batch) (*Pending, error) {
 	if len(batches) == 0 {
 		return nil, fmt.Errorf("%w: no batches", ErrInvalid)
 	}
@@ -85,6 +95,7 @@ func (t *Tablet) SubmitAt(ctx context.Context, expected Expectation, batches ...
 		return nil, translate(err)
 	}
 	defer admission.Release()
+	admission.Linger(linger)
 
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -19,6 +19,8 @@ type Limits struct {
 	BatchInterval time.Duration
 	// BlockedInterval replaces BatchInterval, if it is shorter, for a group that a blocked writer waits for.
 	BlockedInterval time.Duration
+	// MaxLinger bounds how long a group waits for more records if all of its own may linger.
+	MaxLinger time.Duration
 	// MaxUnflushed bounds the bytes of frames that are not acknowledged.
 	MaxUnflushed int64
 	// Inflight is how many windows the log may run ahead of the first one that is not acknowledged; at most 64.
@@ -35,6 +37,7 @@ type Limits struct {
 type walItem struct {
 	record format.Record
 	offset int64
+	linger time.Duration // how long it may wait for the next record
 	// acked is called once, when the record is durable or its outcome is unknown for good.
 	acked func(offset int64, err error)
 }
@@ -51,6 +54,8 @@ type Group struct {
 	acked    int64 // below this window everything was acknowledged at the seal; -1 if nothing was
 	blocked  bool  // a writer can send no more until the group is acknowledged
 	uploaded bool
+	// lingerUntil is the time before which the group is not sealed, unless it is full or blocked; zero once a record may not linger.
+	lingerUntil time.Time
 }
 
 // records returns the group's records in the order of their frames (WAL-4).
@@ -121,7 +126,12 @@ func (q *walQueue) submit(item *walItem, now, proof time.Time) error {
 		q.seal(now, proof)
 	}
 	if q.open == nil {
-		q.open = &Group{First: now}
+		q.open = &Group{First: now, lingerUntil: now}
+	}
+	if item.linger == 0 || q.open.lingerUntil.IsZero() {
+		q.open.lingerUntil = time.Time{}
+	} else {
+		q.open.lingerUntil = now.Add(min(item.linger, q.limits.MaxLinger-now.Sub(q.open.First)))
 	}
 	q.open.Items = append(q.open.Items, item)
 	q.open.Size += size
@@ -145,6 +155,9 @@ func (q *walQueue) deadline() (time.Time, bool) {
 	due := q.lastSeal.Add(interval)
 	if !q.sealedOnce || due.Before(q.open.First) {
 		due = q.open.First
+	}
+	if !q.open.blocked && due.Before(q.open.lingerUntil) {
+		due = q.open.lingerUntil
 	}
 	if len(q.open.Items) < q.gather.expected && due.Before(q.gather.until) {
 		due = q.gather.until

@@ -83,6 +83,11 @@ func NewWriter(
 // with an error that matches [ErrWALFailed]. The payload must not change before that. [ErrOverCapacity],
 // [ErrRecordTooLarge] and the failure of the log are returned, and then acked is not called.
 func (w *Writer) Submit(r format.Record, acked func(offset int64, err error)) error {
+	return w.SubmitLingering(r, 0, acked)
+}
+
+// SubmitLingering is [Writer.Submit] for a record that may wait so long for the next one; see [Limits.MaxLinger].
+func (w *Writer) SubmitLingering(r format.Record, linger time.Duration, acked func(offset int64, err error)) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	switch {
@@ -92,7 +97,7 @@ func (w *Writer) Submit(r format.Record, acked func(offset int64, err error)) er
 		return ErrClosed
 	}
 	before, _ := w.mu.queue.deadline()
-	if err := w.mu.queue.submit(&walItem{record: r, acked: acked}, time.Now(), w.hooks.Proof()); err != nil {
+	if err := w.mu.queue.submit(&walItem{record: r, linger: linger, acked: acked}, time.Now(), w.hooks.Proof()); err != nil {
 		return err
 	}
 	w.startUploadsLocked()

@@ -73,6 +73,7 @@ func Start(t *testing.T, level meta.Level) *Node {
 	require.NoError(t, n.member.RaiseLevel(t.Context(), level))
 	config := stream.DefaultConfig()
 	config.WALBatchInterval, config.WALBlockedInterval = time.Millisecond, 0
+	config.WALMaxLinger = 100 * time.Millisecond
 	n.streams.engine, err = stream.Open(t.Context(), stream.Options{
 		Catalog: meta.NewCatalog(n.Meta), Node: NodeID, Cluster: "test", Incarnation: n.member.Incarnation(), Registered: n.member.Epoch(),
 		WAL: n.streams.objects, Data: n.streams.objects, Proof: time.Now, Config: config,

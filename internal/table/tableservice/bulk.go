@@ -1,0 +1,79 @@
+package tableservice
+
+import (
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/tidemark-io/tidemark/internal/table/tablet"
+)
+
+const (
+	// bulkBytes is the size in memory from which a batch is large. Smaller ones share WAL objects anyway.
+	bulkBytes = 64 << 10
+	// bulkLinger is how long a large batch waits for the writer's next one.
+	bulkLinger = 20 * time.Millisecond
+	// bulkPause is how long no batch waits after a writer has begun or resumed, and after a wait in vain. A writer that stops to
+	// wait for its acknowledgements therefore loses at most a twentieth of its time, and a short one nothing.
+	bulkPause = 20 * bulkLinger
+)
+
+// bulkDetector decides whether a writer's batch may wait for the next one, so that they share a WAL object. On a directory each
+// would otherwise get a synced file of its own.
+//
+// A batch waits only if the writer has sent one while an earlier one was not durable. A writer that awaits each acknowledgement
+// never does that.
+type bulkDetector struct {
+	// maxLingering is how many batches in a row may wait; 0 is any number.
+	maxLingering int
+
+	last        *tablet.Pending // the writer's newest append
+	submittedAt time.Time       // of that append
+	resumeAt    time.Time
+	isPipelined bool
+	lingering   int // batches in a row, up to the newest
+}
+
+// arrived decides about a batch.
+func (d *bulkDetector) arrived(rows arrow.RecordBatch, now time.Time) {
+	gap := now.Sub(d.submittedAt)
+	wasInVain := d.lingering > 0 && gap >= bulkLinger
+	switch {
+	case d.last == nil || gap >= bulkPause || wasInVain:
+		d.isPipelined = false
+		d.resumeAt = now.Add(bulkPause)
+	case !d.isPipelined:
+		select {
+		case <-d.last.Done():
+		default:
+			d.isPipelined = true
+		}
+	}
+	isAtLimit := d.maxLingering > 0 && d.lingering == d.maxLingering
+	if !d.isPipelined || isAtLimit || now.Before(d.resumeAt) || !isLarge(rows) {
+		d.lingering = 0
+		return
+	}
+	d.lingering++
+}
+
+func isLarge(rows arrow.RecordBatch) bool {
+	var size uint64
+	for _, column := range rows.Columns() {
+		size += column.Data().SizeInBytes()
+	}
+	return size >= bulkBytes
+}
+
+// linger returns how long the rows of the newest batch may wait.
+func (d *bulkDetector) linger() time.Duration {
+	if d.lingering == 0 {
+		return 0
+	}
+	return bulkLinger
+}
+
+func (d *bulkDetector) submitted(pending *tablet.Pending, now time.Time) {
+	d.last = pending
+	d.submittedAt = now
+}
