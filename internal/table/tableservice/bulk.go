@@ -13,9 +13,11 @@ const (
 	bulkBytes = 64 << 10
 	// bulkLinger is how long a large batch waits for the writer's next one.
 	bulkLinger = 20 * time.Millisecond
-	// bulkPause is how long no batch waits after a writer has begun or resumed, and after a wait in vain. A writer that stops to
-	// wait for its acknowledgements therefore loses at most a twentieth of its time, and a short one nothing.
+	// bulkPause is how long a writer must have been sending for each wait in vain. One that stops for its acknowledgements now
+	// and then therefore loses at most a twentieth of its time, and a short one nothing.
 	bulkPause = 20 * bulkLinger
+	// bulkSavedPauses is how many waits in vain a steady writer can save up, since it may only have been delayed.
+	bulkSavedPauses = 3
 )
 
 // bulkDetector decides whether a writer's batch may wait for the next one, so that they share a WAL object. On a directory each
@@ -29,7 +31,7 @@ type bulkDetector struct {
 
 	last        *tablet.Pending // the writer's newest append
 	submittedAt time.Time       // of that append
-	resumeAt    time.Time
+	resumeAt    time.Time       // no batch waits before it
 	isPipelined bool
 	lingering   int // batches in a row, up to the newest
 }
@@ -37,17 +39,18 @@ type bulkDetector struct {
 // arrived decides about a batch.
 func (d *bulkDetector) arrived(rows arrow.RecordBatch, now time.Time) {
 	gap := now.Sub(d.submittedAt)
-	wasInVain := d.lingering > 0 && gap >= bulkLinger
 	switch {
-	case d.last == nil || gap >= bulkPause || wasInVain:
+	case d.last == nil || gap >= bulkPause:
 		d.isPipelined = false
 		d.resumeAt = now.Add(bulkPause)
-	case !d.isPipelined:
-		select {
-		case <-d.last.Done():
-		default:
-			d.isPipelined = true
+	case !isDurable(d.last):
+		d.isPipelined = true
+	case d.lingering > 0 && gap >= bulkLinger: // the wait was in vain
+		d.isPipelined = false
+		if earliest := now.Add(-bulkSavedPauses * bulkPause); d.resumeAt.Before(earliest) {
+			d.resumeAt = earliest
 		}
+		d.resumeAt = d.resumeAt.Add(bulkPause)
 	}
 	isAtLimit := d.maxLingering > 0 && d.lingering == d.maxLingering
 	if !d.isPipelined || isAtLimit || now.Before(d.resumeAt) || !isLarge(rows) {
@@ -55,6 +58,15 @@ func (d *bulkDetector) arrived(rows arrow.RecordBatch, now time.Time) {
 		return
 	}
 	d.lingering++
+}
+
+func isDurable(p *tablet.Pending) bool {
+	select {
+	case <-p.Done():
+		return true
+	default:
+		return false
+	}
 }
 
 func isLarge(rows arrow.RecordBatch) bool {
