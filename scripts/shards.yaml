@@ -439,6 +439,12 @@ shards:
     steps:
       - tests: [interop/flights/plainview_test.go, interop/cluster/plainview_test.go, interop/manual/dbt_test.go]
 
+  - name: sql-dbt-incremental
+    about: dbt's incremental models, and runs that are cut off at each statement beside PostgreSQL
+    peers: [dbt]
+    steps:
+      - tests: [interop/manual/dbt_incremental_test.go]
+
   - name: views-plans
     about: every plan of a view beside DuckDB, changes of its sources, and rights
     steps:
@@ -472,7 +478,7 @@ shards:
     about: the README and the manual's examples
     steps:
       - tests: [interop/manual, interop/docsteps]
-        except: [interop/manual/dbt_test.go]
+        except: [interop/manual/dbt_test.go, interop/manual/dbt_incremental_test.go]
 
   - name: soak
     about: memory, metadata and the store level off under constant writes

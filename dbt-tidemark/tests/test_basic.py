@@ -1,13 +1,12 @@
-"""The basic tests of dbt-tests-adapter, without those of incremental models, snapshots and the catalog of a single relation."""
+"""The basic tests of dbt-tests-adapter, without those of snapshots and the catalog of a single relation."""
 
-import pytest
-from dbt.tests.adapter.basic import files
 from dbt.tests.adapter.basic.test_adapter_methods import BaseAdapterMethod
 from dbt.tests.adapter.basic.test_base import BaseSimpleMaterializations
 from dbt.tests.adapter.basic.test_docs_generate import BaseDocsGenerate, BaseDocsGenReferences
 from dbt.tests.adapter.basic.test_empty import BaseEmpty
 from dbt.tests.adapter.basic.test_ephemeral import BaseEphemeral
 from dbt.tests.adapter.basic.test_generic_tests import BaseGenericTests
+from dbt.tests.adapter.basic.test_incremental import BaseIncremental, BaseIncrementalNotSchemaChange
 from dbt.tests.adapter.basic.test_singular_tests import BaseSingularTests
 from dbt.tests.adapter.basic.test_singular_tests_ephemeral import BaseSingularTestsEphemeral
 from dbt.tests.adapter.basic.test_table_materialization import BaseTableMaterialization
@@ -15,16 +14,7 @@ from dbt.tests.adapter.basic.test_validate_connection import BaseValidateConnect
 
 
 class TestSimpleMaterializations(BaseSimpleMaterializations):
-    @pytest.fixture(scope="class")
-    def models(self) -> dict[str, str]:
-        """The last step makes a model incremental, and expects a table. Here it gets the materialization table."""
-        swappable = "{{ config(materialized=var('materialized_var', 'table').replace('incremental', 'table')) }}"
-        return {
-            "view_model.sql": files.base_view_sql,
-            "table_model.sql": files.base_table_sql,
-            "swappable.sql": swappable + files.model_base,
-            "schema.yml": files.schema_base_yml,
-        }
+    pass
 
 
 class TestAdapterMethod(BaseAdapterMethod):
@@ -48,6 +38,14 @@ class TestEphemeral(BaseEphemeral):
 
 
 class TestGenericTests(BaseGenericTests):
+    pass
+
+
+class TestIncremental(BaseIncremental):
+    pass
+
+
+class TestIncrementalNotSchemaChange(BaseIncrementalNotSchemaChange):
     pass
 
 

@@ -166,7 +166,10 @@ class TestRefusals:
     @pytest.fixture(scope="class")
     def models(self) -> dict[str, str]:
         return {
-            "growing.sql": model("incremental", "select 1 as id"),
+            "growing.sql": "{{ config(materialized='incremental', incremental_strategy='insert_overwrite') }} select 1 as id",
+            "filtered.sql": "{{ config(materialized='incremental', unique_key='id', incremental_predicates=['id > 1']) }} select 1 as id",
+            "batched.sql": "{{ config(materialized='incremental', incremental_strategy='microbatch', event_time='day', batch_size='year',"
+            " begin='2026-01-01') }} select current_date as day",
             "granted.sql": "{{ config(grants={'select': ['reader']}) }} select 1 as id",
             "indexed.sql": "{{ config(materialized='table', indexes=[{'columns': ['id']}]) }} select 7 / 2 as id",
         }
@@ -179,7 +182,9 @@ class TestRefusals:
     def test_what_is_not_offered_fails_with_advice(self, project: Any) -> None:
         results, log = run_dbt_and_capture(["build"], expect_pass=False)
         messages = {each.node.name: each.message for each in results}
-        assert "Use materialized='materialized_view'" in messages["growing"]
+        assert "Use 'append', 'delete+insert' or 'merge'" in messages["growing"]
+        assert "Remove `incremental_predicates`" in messages["filtered"]
+        assert "no incremental strategy 'microbatch'" in messages["batched"]
         assert "tidemark acl allow" in messages["granted"]
         assert "capture their tables" in messages["history"]
         assert "`indexes` has no effect" in log

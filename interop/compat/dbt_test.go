@@ -33,11 +33,15 @@ func (v version) installDbt(t *testing.T, source string, env []string) dbt {
 	return d
 }
 
-func (d dbt) run(module string, args ...string) {
-	d.t.Helper()
+func (d dbt) command(module string, args ...string) *exec.Cmd {
 	c := exec.CommandContext(d.t.Context(), d.python, slices.Concat([]string{"-m", module}, args)...)
 	c.Dir, c.Env = d.dir, d.env
-	out, err := c.CombinedOutput()
+	return c
+}
+
+func (d dbt) run(module string, args ...string) {
+	d.t.Helper()
+	out, err := d.command(module, args...).CombinedOutput()
 	require.NoError(d.t, err, "%s", out)
 }
 
@@ -87,5 +91,23 @@ func TestTheModelsOfAReleasedDbtAdapterStayLiveAndAreNotBuiltAnew(t *testing.T) 
 			require.Equal(t, "total,type\n17,BIGINT\n", released.script(t, s, "", `tidemark sql 'select total, typeof(total) as type from marts.total' --format csv`))
 		}
 		u.stopAndCheck(s)
+	})
+}
+
+func TestAnIncrementalModelFailsWithAdviceOnAServerThatIsTooOld(t *testing.T) {
+	eachBuilt(t, "0.8.0", func(t *testing.T, released version) {
+		if released.name != "0.8.0" {
+			t.Skip("later releases have incremental models")
+		}
+		listener, postgres, err := server.PostgresListener()
+		require.NoError(t, err)
+		s := released.serve(t, t.TempDir(), append(listener, "--sql-python", sqlPython(t))...)
+		project := current.installDbt(t, filepath.Join("testdata", "dbt"), append(clientEnvironment(s), postgres...))
+		model := []byte("{{ config(materialized='incremental') }} select 1 as id")
+		require.NoError(t, os.WriteFile(filepath.Join(project.dir, "models", "growing.sql"), model, 0o644))
+		out, err := project.command("dbt.cli.main", "build", "--select", "growing", "prices").CombinedOutput()
+		require.Error(t, err)
+		require.Contains(t, string(out), "Incremental models need a server of release 0.9.0 or later")
+		require.Contains(t, string(out), "PASS=1 WARN=0 ERROR=1")
 	})
 }

@@ -47,10 +47,15 @@ func TestTheDbtTutorialBuildsLiveModelsThatEqualPostgreSQLs(t *testing.T) {
 }
 
 func TestTheDbtAdapterPassesTheBasicTestsOfDbtAndItsOwn(t *testing.T) {
+	runAdapterTests(t, "--ignore=test_incremental.py")
+}
+
+// runAdapterTests runs the tests in dbt-tidemark that an argument of pytest selects.
+func runAdapterTests(t *testing.T, selection string) {
 	r, python := newDbtReader(t)
 	require.NoError(t, os.CopyFS(r.dir, os.DirFS(filepath.Join(r.root, "dbt-tidemark", "tests"))))
 	pytest := exec.CommandContext(t.Context(), python, "-m", "pytest", "--quiet", "--disable-warnings", "--show-capture=stdout",
-		"--ignore=tidemark-data", "--basetemp", t.TempDir())
+		"--ignore=tidemark-data", "--basetemp", t.TempDir(), selection)
 	pytest.Dir = r.dir
 	pytest.Env = r.env
 	out, err := pytest.CombinedOutput()

@@ -1,7 +1,5 @@
 """Builds models and seeds. What replaces an existing one is built under another name first, and then takes its name in one step."""
 
-import hashlib
-import secrets
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
@@ -11,27 +9,67 @@ from dbt.adapters.base import BaseRelation, available
 from dbt.adapters.contracts.connection import AdapterResponse
 from dbt.adapters.postgres import PostgresAdapter
 from dbt.adapters.postgres.relation import PostgresRelation
+from dbt.flags import get_flags
 from dbt_common.exceptions import DbtDatabaseError, DbtRuntimeError
 
-from .connections import TidemarkConnectionManager
+from . import claims, staging
+from .connections import TidemarkConnectionManager, logger
+from .incremental import IncrementalRun, Settings
 
 _INSERT_CHARACTERS = 100_000  # of the values in one statement
-_MAX_NAME = 120  # the server's limit
-_RANDOM_DIGITS = 8
 
 
 @dataclass(frozen=True, eq=False, repr=False)
 class TidemarkRelation(PostgresRelation):
     def relation_max_name_length(self) -> int:
-        return _MAX_NAME
+        return staging.MAX_NAME
 
 
 class TidemarkAdapter(PostgresAdapter):
     ConnectionManager = TidemarkConnectionManager
     Relation = TidemarkRelation
 
+    def __init__(self, *args: Any, **kwargs: Any) -> None:
+        super().__init__(*args, **kwargs)
+        self._incremental_runs: dict[str, IncrementalRun] = {}  # by the model's unique_id
+
     def _link_cached_relations(self, manifest: Any) -> None:
         """The catalog has no dependencies, and no materialization drops the readers of its model."""
+
+    def set_relations_cache(self, *args: Any, **kwargs: Any) -> None:
+        """Also finishes the incremental models that were cut off. A run may read one of them without selecting it."""
+        super().set_relations_cache(*args, **kwargs)
+        if not _builds_models():
+            return
+        for database, schema in list(self.cache.schemas):
+            for relation in self.cache.get_relations(database, schema):
+                try:
+                    if target := staging.committed_to(relation):
+                        claims.finish(self, target, relation)
+                except DbtDatabaseError as error:
+                    logger.warning(f"A run was cut off, and its rows in {relation} cannot be added to their model: {error.msg}")
+
+    @contextmanager
+    def connection_named(self, name: str, query_header_context: Any = None, should_release_connection: bool = True) -> Iterator[None]:
+        """dbt compiles and runs a model in this context. A macro may query the model while it is compiled, so the claim must come first."""
+        node = query_header_context
+        with super().connection_named(name, node, should_release_connection):
+            if getattr(node, "resource_type", None) != "model" or node.config.materialized != "incremental" or not _builds_models():
+                yield
+                return
+            settings = Settings(node.config)
+            claim = claims.Claim(self, self.Relation.create_from(self.config, node).incorporate(type="table"))
+            try:
+                claim.take_over()
+                self._incremental_runs[node.unique_id] = IncrementalRun(self, settings, claim)
+                yield
+            finally:
+                self._incremental_runs.pop(node.unique_id, None)
+                claim.release()
+
+    @available
+    def build_incremental(self, unique_id: str, sql: str, is_incremental: bool) -> AdapterResponse:
+        return self._incremental_runs[unique_id].build(sql, is_incremental)
 
     @available
     def build_model(self, target: BaseRelation, sql: str, full_refresh: bool, keeps_equal: bool) -> AdapterResponse:
@@ -70,21 +108,15 @@ class TidemarkAdapter(PostgresAdapter):
 
     @available
     def staged_relation(self, target: BaseRelation) -> BaseRelation:
-        """Returns a new name for a copy. The server gives NAME__dbt_ with 16 hexadecimal digits the rights of NAME.
-
-        It is random, so that two runs at once cannot publish each other's unfinished work.
-        """
-        suffix = _staged_mark(target) + secrets.token_hex(_RANDOM_DIGITS // 2)
-        if len(target.identifier + suffix) > _MAX_NAME:
-            raise DbtRuntimeError(f"the name {target.identifier} is longer than {_MAX_NAME - len(suffix)} characters")
-        return target.incorporate(path={"identifier": target.identifier + suffix})
+        """Returns a new name for a copy. Two runs at once get different ones, and so cannot publish each other's unfinished work."""
+        return staging.new_staged(target)
 
     def _existing(self, target: BaseRelation) -> BaseRelation | None:
         return self.get_relation(target.database, target.schema, target.identifier)
 
     def _create(self, relation: BaseRelation, sql: str) -> AdapterResponse:
         try:
-            return self.execute(f"create {_kind(relation)} {relation} as {sql}")[0]
+            return self.execute(f"create {staging.kind(relation)} {relation} as {sql}")[0]
         except DbtDatabaseError as error:
             reason, was_created, _ = error.msg.partition(". The view was created")
             if not was_created:
@@ -93,15 +125,13 @@ class TidemarkAdapter(PostgresAdapter):
             raise DbtDatabaseError(reason.partition("\nThe view goes on")[0]) from error
 
     def _drop(self, relation: BaseRelation) -> None:
-        self.execute(f"drop {_kind(relation)} if exists {relation}")
+        self.execute(staging.drop_statement(relation))
 
     @contextmanager
     def _replacing(self, target: BaseRelation, keeps_equal: bool) -> Iterator[BaseRelation]:
         """Yields the name to build under."""
-        stems = [target.identifier, target.identifier[:40]]  # release 0.8.0 cut the name
-        prefixes = [stem + _staged_mark(target) for stem in stems]
         for relation in self.list_relations(target.database, target.schema):
-            if relation.identifier[:-_RANDOM_DIGITS] in prefixes:  # an interrupted run has left it
+            if staging.is_staged(relation, target):  # an interrupted run has left it
                 self._drop(relation)
         staged = self.staged_relation(target)
         existing = self._existing(target)
@@ -125,12 +155,9 @@ class TidemarkAdapter(PostgresAdapter):
         return summaries[0][0] > 0 or self.get_columns_in_relation(first) == self.get_columns_in_relation(second)
 
 
-def _staged_mark(target: BaseRelation) -> str:
-    return f"__dbt_{hashlib.sha256(target.identifier.encode()).hexdigest()[:8]}"
-
-
-def _kind(relation: BaseRelation) -> str:
-    return str(relation.type).replace("_", " ")
+def _builds_models() -> bool:
+    """`dbt retry` has the name of the command that it repeats."""
+    return getattr(get_flags(), "WHICH", None) in ("run", "build")
 
 
 def _batches(rows: Sequence[Sequence[Any]]) -> Iterator[list[Sequence[Any]]]:

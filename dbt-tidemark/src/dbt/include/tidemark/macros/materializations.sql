@@ -15,9 +15,7 @@
 {% endmaterialization %}
 
 {% materialization incremental, adapter='tidemark' %}
-  {% do exceptions.raise_compiler_error(
-    "Tidemark has no incremental models. Use materialized='materialized_view', which the server keeps current,"
-    ~ " and remove the is_incremental() block. If the query uses now() or random(), use materialized='table'.") %}
+  {{ return(tidemark_build('table')) }}
 {% endmaterialization %}
 
 {% materialization snapshot, adapter='tidemark' %}
@@ -46,6 +44,9 @@
     {% do get_assert_columns_equivalent(sql) %}
   {% endif %}
   {% do write(sql) %}
+  {% if config.get('materialized') == 'incremental' %}
+    {{ return(adapter.build_incremental(model.unique_id, sql, is_incremental())) }}
+  {% endif %}
   {% set keeps_equal = relation.is_table and adapter.feeds_materialized_view(model.unique_id, graph.nodes) %}
   {{ return(adapter.build_model(relation, sql, should_full_refresh(), keeps_equal)) }}
 {% endmacro %}

@@ -1,0 +1,4 @@
+name: cutoff
+profile: cutoff
+models:
+  +materialized: incremental
