@@ -96,6 +96,9 @@ func TestAnAppendRefusesWhatItCouldNotRepeat(t *testing.T) {
 		r.expect(
 			"create table older (id int)", ok,
 			"create table t (id int)", ok,
+			"create table defaults (id int, n int default 1)", ok,
+			"create table narrower (id int)", ok,
+			"alter table defaults append from narrower", "invalid",
 			"create table keyed (id int primary key)", ok,
 			"create table wider (id int, n int)", ok,
 			"alter table t append from older", "invalid",
