@@ -11,6 +11,7 @@ import re
 import signal
 import sys
 import time
+from collections.abc import Callable
 from contextlib import closing, suppress
 from multiprocessing import Pipe
 
@@ -31,8 +32,8 @@ SUMMARIES = {
 WRITE = "^(create|alter|insert|drop) "
 chance = random.Random(int(os.environ["TEST_SEED"]))
 hours = itertools.count(step=5)
-manifests = {}
-observers = []  # which are called before each statement that dbt sends to Tidemark
+manifests: dict[str, object] = {}
+observers: list[Callable[[str], None]] = []  # which are called before each statement that dbt sends to Tidemark
 add_query = TidemarkConnectionManager.add_query
 
 
