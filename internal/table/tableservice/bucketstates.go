@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"sync"
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/tidemark-io/tidemark/internal/base/parallel"
 	"github.com/tidemark-io/tidemark/internal/table/flightrpc"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -85,12 +85,23 @@ func describeEach(
 ) ([]*protocol.BucketState, error) {
 	states := make([]*protocol.BucketState, len(buckets))
 	failures := make([]error, len(buckets))
-	ended := parallel.Each(ctx, len(buckets), stateCalls, func(i int) {
-		state, err := describe(ctx, buckets[i])
-		if err == nil {
-			states[i] = &state
-		}
-		failures[i] = err
-	})
-	return states, cmp.Or(cmp.Or(failures...), ended)
+	// A goroutine for each bucket would spend a third of its time on growing its stack.
+	var workers sync.WaitGroup
+	for first := range min(stateCalls, len(buckets)) {
+		workers.Go(func() {
+			for i := first; i < len(buckets); i += stateCalls {
+				if ctx.Err() != nil {
+					failures[i] = context.Cause(ctx)
+					return
+				}
+				state, err := describe(ctx, buckets[i])
+				if err == nil {
+					states[i] = &state
+				}
+				failures[i] = err
+			}
+		})
+	}
+	workers.Wait()
+	return states, cmp.Or(failures...)
 }
