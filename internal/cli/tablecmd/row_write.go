@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowtext"
 	"github.com/tidemark-io/tidemark/internal/arrow/tablefile"
 	"github.com/tidemark-io/tidemark/internal/base/cmdline"
@@ -222,6 +223,10 @@ func (w *writing) writeAll(ctx context.Context, table *protocol.Table) (err erro
 	for _, file := range w.inputs.files {
 		_, missing, err := w.target(table, file)
 		if err != nil {
+			return err
+		}
+		given := slices.DeleteFunc(table.Schema().Fields(), func(f arrow.Field) bool { return slices.Contains(missing, f.Name) })
+		if err := arrowcast.CheckDefaults(arrow.NewSchema(given, nil), table.Schema()); err != nil {
 			return err
 		}
 		if text := strings.Join(missing, ", "); !noted[text] && len(table.Options.PrimaryKey) == 0 {

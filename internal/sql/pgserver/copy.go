@@ -21,6 +21,8 @@ type copyFormat struct {
 	matchesHeader            bool
 	delimiter, quote, escape byte
 	null                     string
+	// forceNull and forceNotNull are lists of columns in parentheses, or empty.
+	forceNull, forceNotNull string
 
 	value []byte // a buffer
 }
@@ -36,6 +38,9 @@ func (c *session) copyOut(t tokens, p *portal) (tag string, _ error) {
 	f, err := parseCopyFormat(options)
 	if err != nil {
 		return "", err
+	}
+	if f.forceNull+f.forceNotNull != "" {
+		return "", errorf("0A000", "FORCE_NULL and FORCE_NOT_NULL apply only to COPY FROM")
 	}
 	st, err := innerQuery(query, p.statement)
 	if err != nil {
@@ -149,6 +154,10 @@ func parseCopyFormat(t tokens) (*copyFormat, error) {
 			}
 		case t.take("force_quote", "*"), t.take("force", "quote", "*"):
 			f.quotesAll = true
+		case t.begins("force_null", "("):
+			f.forceNull = columnsOfOption(&t)
+		case t.begins("force_not_null", "("):
+			f.forceNotNull = columnsOfOption(&t)
 		case t.begins("delimiter"), t.begins("null"), t.begins("quote"), t.begins("escape"), t.begins("encoding"):
 			name := t.next().value()
 			t.take("as")
@@ -161,6 +170,17 @@ func parseCopyFormat(t tokens) (*copyFormat, error) {
 		}
 	}
 	return f, f.complete(texts)
+}
+
+// columnsOfOption removes an option, and returns its list of columns.
+func columnsOfOption(t *tokens) string {
+	length := slices.IndexFunc(*t, func(each token) bool { return each.is(")") }) + 1
+	if length == 0 {
+		length = len(*t)
+	}
+	columns := (*t)[1:length]
+	*t = (*t)[length:]
+	return columns.String()
 }
 
 // complete checks the options, and takes those that are texts.
@@ -184,7 +204,7 @@ func (f *copyFormat) complete(texts map[string]string) error {
 		f.null = option("null", "")
 		reserved = "\r\n" + quote
 	case "text", "binary":
-		isForCSV := f.quotesAll || option("quote", "")+option("escape", "") != ""
+		isForCSV := f.quotesAll || option("quote", "")+option("escape", "")+f.forceNull+f.forceNotNull != ""
 		if isForCSV || (f.name == "binary" && (f.hasHeader || len(texts) > 0)) {
 			return errorf("0A000", "an option of COPY does not apply to the format %s", f.name)
 		}

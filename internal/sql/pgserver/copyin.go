@@ -33,7 +33,10 @@ func parseCopyFrom(t tokens) (request sqlwrite.Copy, _ error) {
 		return request, errorf("0A000", "FORCE_QUOTE applies only to COPY TO")
 	}
 	format := sqlrows.Format{IsCSV: f.name == "csv", Delimiter: f.delimiter, Quote: f.quote, Escape: f.escape, Null: f.null}
-	return sqlwrite.Copy{Into: t[:from].String(), Format: format, IsBinary: f.name == "binary", HasHeader: f.hasHeader, MatchesHeader: f.matchesHeader}, nil
+	return sqlwrite.Copy{
+		Into: t[:from].String(), Format: format, IsBinary: f.name == "binary", HasHeader: f.hasHeader, MatchesHeader: f.matchesHeader,
+		ForceNull: f.forceNull, ForceNotNull: f.forceNotNull,
+	}, nil
 }
 
 // copyIn runs COPY FROM. After an error, the session skips the data that the client still sends.

@@ -80,7 +80,8 @@ func (tx *transaction) notRolledBack(to savepoint) error {
 	if tx.failedWrites > 0 {
 		stays += "; also what a failed statement has stored, as its error says"
 	}
-	return &sqlError{code: "0A000", message: "writes cannot be rolled back, so all of this transaction stay (" + stays + ")", hasOutcome: true}
+	// After an error of most other classes, dlt would send the transaction again, and so store its rows twice.
+	return &sqlError{code: "42000", message: "writes cannot be rolled back, so those of this transaction stay (" + stays + ")", hasOutcome: true}
 }
 
 // fail reports an error, and rolls back unless the client must do that.

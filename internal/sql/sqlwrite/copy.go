@@ -1,9 +1,11 @@
 package sqlwrite
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -21,6 +23,9 @@ type Copy struct {
 	IsBinary bool
 	// HasHeader skips the first row. With MatchesHeader, that must have the names of the columns.
 	HasHeader, MatchesHeader bool
+	// ForceNull has the columns in which the format's text for a null is one also in quotes, and ForceNotNull those in which it is
+	// none without quotes. Each is empty, or the statement's list in parentheses.
+	ForceNull, ForceNotNull string
 	// Begin returns the data. It is called once the statement has been checked.
 	Begin func(columns int) io.Reader
 }
@@ -34,6 +39,10 @@ func (s *Service) Copy(ctx context.Context, c Copy, session Session) (rows int64
 		return 0, p.err
 	}
 	t, columns, err := into.find(ctx, s, session)
+	if err != nil {
+		return 0, err
+	}
+	forceNulls, err := c.nullRules(columns)
 	if err != nil {
 		return 0, err
 	}
@@ -56,6 +65,7 @@ func (s *Service) Copy(ctx context.Context, c Copy, session Session) (rows int64
 		case isHeader:
 			err = c.checkHeader(ctx, texts, columns)
 		default:
+			forceNulls(texts)
 			err = builder.Append(texts)
 		}
 		if err == nil && builder.IsFull() {
@@ -78,6 +88,43 @@ func (c Copy) newReader(columns int) rowReader {
 		return sqlrows.NewBinaryReader(c.Begin(columns), columns)
 	}
 	return sqlrows.NewReader(c.Begin(columns), c.Format, columns)
+}
+
+// nullRules returns a function that applies ForceNull and ForceNotNull to a row.
+func (c Copy) nullRules(columns []arrow.Field) (func(texts [][]byte), error) {
+	isForcedNull, err := listedColumns(c.ForceNull, columns)
+	if err != nil {
+		return nil, err
+	}
+	isNeverNull, err := listedColumns(c.ForceNotNull, columns)
+	null := []byte(c.Format.Null)
+	return func(texts [][]byte) {
+		for i, text := range texts {
+			if text == nil && isNeverNull[i] {
+				texts[i] = null
+			} else if isForcedNull[i] && bytes.Equal(text, null) {
+				texts[i] = nil
+			}
+		}
+	}, err
+}
+
+// listedColumns tells of each column whether a list names it.
+func listedColumns(list string, columns []arrow.Field) ([]bool, error) {
+	isListed := make([]bool, len(columns))
+	if list == "" {
+		return isListed, nil
+	}
+	p := newParser(list, true)
+	names := p.names()
+	if p.err != nil {
+		return nil, p.err
+	}
+	listed, err := selectColumns(columns, names)
+	for i, column := range columns {
+		isListed[i] = slices.ContainsFunc(listed, func(f arrow.Field) bool { return f.Name == column.Name })
+	}
+	return isListed, err
 }
 
 // checkHeader also warns of columns in another order, which PostgreSQL silently fills by their position.

@@ -106,7 +106,7 @@ func TestTheTypesOfSQLBecomeThoseOfArrow(t *testing.T) {
 		"smallint": "int16", "INTEGER": "int32", "pg_catalog.int8": "int64", "utinyint": "uint8", "boolean": "bool",
 		"real": "float32", "float": "float64", "float(24)": "float32", "float(25)": "float64", "double precision": "float64",
 		"numeric": "decimal(38, 9)", "decimal(5)": "decimal(5, 0)", "numeric(10, 2)": "decimal(10, 2)",
-		"text": "string", "character varying": "string", "bytea": "binary", "int[]": "list<int32>",
+		"text": "string", "character varying": "string", "bytea": "binary", "int[]": "list<int32>", "int8 ARRAY": "list<int64>",
 		"date": "date", "time(6)": "time(us)", "timestamp(0) without time zone": "timestamp(s)", "timestamp(9) with time zone": "timestamp(ns, UTC)",
 	} {
 		field, warnings := defineColumn(t, Session{}, declared)

@@ -80,7 +80,7 @@ func (p *parser) sqlType() sqlType {
 	if !p.take("without", "time", "zone") && p.take("with", "time", "zone") {
 		t.name += "tz"
 	}
-	t.isArray = p.take("[", "]")
+	t.isArray = p.take("[", "]") || p.take("array")
 	return t
 }
 

@@ -58,7 +58,7 @@ func TestPostgres_WritesInATransactionNeedTheOptionAndCannotBeRolledBack(t *test
 		"begin", "[]", "create table notes (n int)", "[]", "insert into notes values (1)", "[]", "commit", "[]",
 		"begin read only", "[]", "truncate notes", "25006", "rollback", "[]",
 		"begin", "[]", "insert into notes values (2)", "[]", "savepoint s", "[]", "rollback to s", "[]",
-		"insert into notes values (3)", "[]", "rollback to s", "0A000", "commit", "0A000",
+		"insert into notes values (3)", "[]", "rollback to s", "42000", "commit", "42000",
 		"begin", "[]", "insert into notes values (4), (5)", "[]",
 	)
 	_, err = f.db.Exec(f.ctx, "rollback")
@@ -68,7 +68,7 @@ func TestPostgres_WritesInATransactionNeedTheOptionAndCannotBeRolledBack(t *test
 
 	_, err = f.db.PgConn().CopyFrom(f.ctx, strings.NewReader(strings.Repeat("6\n", 100_000)+"bad\n"), "copy notes from stdin")
 	require.ErrorContains(t, err, "Rows stored before that")
-	f.expect("rollback", "0A000")
+	f.expect("rollback", "42000")
 }
 
 func TestPostgres_TruncateEmptiesTablesAndKeepsTheirKeys(t *testing.T) {
