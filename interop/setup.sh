@@ -202,6 +202,11 @@ peer_postgres() {
 	compgen -G '/usr/lib/*/libodbc.so.2' >/dev/null || install_debian libodbc2
 }
 
+peer_loaders() {
+	install_python venv-loaders requirements-loaders.txt
+	install_conda psql-newest postgresql=18
+}
+
 peer_spin() { command -v spin >/dev/null || install_debian spin; }
 
 peer_dbt() { install_python venv-dbt requirements-dbt.txt; }

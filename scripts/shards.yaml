@@ -433,6 +433,13 @@ shards:
     steps:
       - tests: [interop/heavy/jdbc_test.go, interop/heavy/postgres_test.go]
 
+  - name: sql-loaders
+    about: pg_dump, dlt, Sling and ADBC load the same rows as into a real PostgreSQL
+    needs: [micromamba]
+    peers: [loaders]
+    steps:
+      - tests: [interop/heavy/loaders_test.go]
+
   - name: sql-dbt
     about: plain views, the adapter for dbt, and its tutorial
     peers: [dbt]

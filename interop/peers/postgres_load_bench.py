@@ -1,7 +1,7 @@
 """Measures COPY FROM and INSERT of constants beside a real PostgreSQL, with and without a primary key.
 
 Usage: go run ./bench python venv postgres_load_bench.py ROWS ROUNDS
-psql sends the flights of postgres_bench.py: all of them by COPY, and a tenth in statements of 1,000 rows.
+psql sends the flights of postgres_bench.py: all of them by COPY in CSV and in binary, and a tenth in statements of 1,000 rows.
 """
 
 import statistics
@@ -26,12 +26,13 @@ def write_scripts(rows: pa.Table, directory: Path) -> dict[str, int]:
     """Returns the number of rows for the name of each script."""
     csv.write_csv(rows, directory / "flights.csv")
     (directory / "COPY").write_text(f"\\copy flights from '{directory}/flights.csv' csv header\n")
+    (directory / "binary COPY").write_text(f"\\copy flights from '{directory}/flights.bin' binary\n")
     inserted = rows.slice(0, rows.num_rows // 10)
     with open(directory / "INSERT", "w") as script:
         for batch in inserted.to_batches(1000):
             values = (", ".join("null" if value is None else repr(value) for value in row.values()) for row in batch.to_pylist())
             print(f"insert into flights values ({'), ('.join(values)});", file=script)
-    return {"COPY": rows.num_rows, "INSERT": inserted.num_rows}
+    return {"COPY": rows.num_rows, "binary COPY": rows.num_rows, "INSERT": inserted.num_rows}
 
 
 def main(count: int, rounds: int) -> None:
@@ -45,10 +46,13 @@ def main(count: int, rounds: int) -> None:
         def psql(url: str, *args: str) -> str:
             return subprocess.check_output([postgres.programs / "psql", "-XAtq", "-v", "ON_ERROR_STOP=1", url, *args], text=True)
 
+        columns = ", ".join(map(" ".join, COLUMNS.items()))
+        export = f"\\copy flights to '{directory}/flights.bin' binary"
+        psql(postgres.url("postgres"), "-c", f"create temp table flights (id int8, {columns})", "-f", str(directory / "COPY"), "-c", export)
         found = defaultdict(list)
         for _, command, table, system in product(range(rounds), counts, KEYS, systems):
             url, pid = systems[system]
-            psql(url, "-c", f"create table flights (id int8 {KEYS[table]}, {', '.join(map(' '.join, COLUMNS.items()))})")
+            psql(url, "-c", f"create table flights (id int8 {KEYS[table]}, {columns})")
             before, began = tree_cpu_seconds(pid), time.perf_counter()
             psql(url, "-f", str(directory / command))
             for unit, seconds in ("µs", time.perf_counter() - began), ("µs of CPU", tree_cpu_seconds(pid) - before):

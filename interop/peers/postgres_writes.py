@@ -12,6 +12,7 @@ import uuid
 from collections.abc import Callable
 from contextlib import closing
 from decimal import Decimal
+from itertools import product
 from typing import Any
 
 import pandas as pd
@@ -53,6 +54,20 @@ VALUES: dict[str, Callable[[random.Random], Any]] = {
 }
 COLUMNS = ", ".join(f"c{at} {kind}" for at, kind in enumerate(VALUES))
 FORMATS = ["", "(delimiter ';', null 'NULL')", "csv header", "(format csv, delimiter ';', quote '''', escape '\\', null 'a')"]
+EXTREMES = {
+    "timestamp": ["infinity", "-infinity", "4713-01-01 BC", "294246-12-31 23:59:59.999999", "1999-12-31 23:59:59.999999"],
+    "timestamp(0) with time zone": ["infinity", "-infinity", "1969-12-31 23:59:59Z"],
+    "date": ["infinity", "-infinity", "4713-01-01 BC", "5874897-12-31"],
+    "numeric(38, 9)": ["0", "-0.000000001", "10000", "9" * 29 + ".999999999"],
+    "numeric(38, 0)": ["1e37", "-" + "9" * 38],
+    "real": ["-0", "NaN", "1e-45", "3.4028235e38"],
+    "interval": ["-1 years -2 mons +3 days -04:05:06.000007", "1000000 hours"],
+    "jsonb": ['{"é": [1.50, null]}'],
+    "timestamptz[]": ['{"2026-01-02 03:04:05.000006+07",NULL,infinity}', "{}"],
+    "numeric(9, 2)[]": ["{1.50,-0.01}"],
+    "bytea[]": ['{"\\\\x00ff",""}'],
+    "uuid[]": ["{" + "0" * 32 + "}"],
+}
 
 NUMBERS = ["1", " 1 ", "+1", "007", "-0", "1.0", "1.000", "1,000", "1.5", ".5", "5.", "1e3", "1e-400", "1e400", "40000", "0.00001"]
 NUMBERS += ["", "NA", "NaN", "inf", "5%", "-", "1-", "1_0", "16777217"]
@@ -129,13 +144,40 @@ class Writes(Scene):
             with closing(psycopg2.connect(self.urls[0])) as quoter:
                 self.both("insert into t values " + ", ".join(quoter.cursor().mogrify(marks, row).decode() for row in rows))
             self.assert_same_rows()
-        for options in FORMATS:
+        for options in *FORMATS, "binary":
             with self.subTest(options):
                 data = b"".join(copy_out(self.theirs, "t", options))
                 self.recreate(COLUMNS)
                 for db in self.theirs, self.ours:
                     copy_in(db, f"copy t from stdin {options}", data, r.randrange(1, 9000))
                 self.assert_same_rows()
+
+    def test_extreme_values_are_the_same_in_text_and_binary(self) -> None:
+        self.start("--sql=false")
+        for (kind, values), options in product(EXTREMES.items(), ["", "binary"]):
+            with self.subTest(kind, options=options):
+                self.recreate(f"value {kind}")
+                self.both("set time zone 'UTC'")
+                self.theirs.execute(f"insert into t select unnest(%s::text[])::{kind}".encode(), [values])
+                copy_in(self.ours, f"copy t from stdin {options}", b"".join(copy_out(self.theirs, "t", options)))
+                self.assert_same_rows()
+
+    def test_a_binary_value_that_a_column_cannot_hold_is_refused(self) -> None:
+        self.start("--sql=false")
+        for kind, value in [
+            ("numeric(9, 2)", "1.005"), ("numeric(9, 2)", "'NaN'::numeric"), ("numeric(9, 2)", "1e131000"), ("time", "time '24:00'"),
+            ("timestamp", "timestamp '294276-01-01'"), ("timestamp(0)", "timestamp '2026-01-01 00:00:00.5'"), ("bigint", "1"),
+            ("int[]", "'[0:0]={1}'::int[]"), ("int[]", "'{{1},{2}}'::int[]"), ("int[]", "'{1.5}'::real[]"), ("text", "1"), ("json", "'{'::text"),
+        ]:
+            with self.subTest(kind, value=value), self.assertRaisesRegex(psycopg.DataError, "^row 1: .*No row was stored"):
+                self.recreate(f"value {kind}")
+                copy_in(self.ours, "copy t from stdin binary", b"".join(copy_out(self.theirs, f"(select {value})", "binary")))
+
+    def test_nulls_can_be_forced(self) -> None:
+        self.start("--sql=false")
+        self.recreate('a text, b text, "C" text, d text')
+        self.assertTrue(self.is_stored('copy t from stdin (format csv, force_null (b, d), force_not_null ("C", d))', ',,,\n"","","",""\n'))
+        self.assert_same_rows()
 
     def test_random_lines_are_divided_as_in_postgres_or_refused(self) -> None:
         self.start("--sql=false")
