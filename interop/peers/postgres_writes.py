@@ -56,7 +56,7 @@ COLUMNS = ", ".join(f"c{at} {kind}" for at, kind in enumerate(VALUES))
 FORMATS = ["", "(delimiter ';', null 'NULL')", "csv header", "(format csv, delimiter ';', quote '''', escape '\\', null 'a')"]
 EXTREMES = {
     "timestamp": ["infinity", "-infinity", "4713-01-01 BC", "294246-12-31 23:59:59.999999", "1999-12-31 23:59:59.999999"],
-    "timestamp(0) with time zone": ["infinity", "-infinity", "1969-12-31 23:59:59Z"],
+    "timestamp(0) with time zone": ["1969-12-31 23:59:59Z"],
     "date": ["infinity", "-infinity", "4713-01-01 BC", "5874897-12-31"],
     "numeric(38, 9)": ["0", "-0.000000001", "10000", "9" * 29 + ".999999999"],
     "numeric(38, 0)": ["1e37", "-" + "9" * 38],

@@ -74,14 +74,14 @@ func fixedBinaryParser(column arrow.Field, convert func(int64) (_ int64, fits bo
 }
 
 // sinceEpoch converts a count of days or microseconds since 2000 to one of units since 1970. PostgreSQL has infinity as the largest and
-// the smallest number, and a table as the largest and its negation.
+// the smallest number, and a table as the largest and its negation. As in text, a coarser unit takes none.
 func sinceEpoch(largest, epoch, perUnit int64) func(int64) (int64, bool) {
 	return func(count int64) (int64, bool) {
 		switch count {
 		case largest:
-			return largest, true
+			return largest, perUnit == 1
 		case -largest - 1:
-			return -largest, true
+			return -largest, perUnit == 1
 		}
 		return (count + epoch) / perUnit, count < largest-epoch && count%perUnit == 0
 	}

@@ -36,6 +36,7 @@ func TestDefinitionsAndInsertsOfConstantsNeedNoWorker(t *testing.T) {
 		"create sequence s as integer start with 1":                 "CREATE SEQUENCE",
 		"create function f() returns int as $$ a; $$":               "CREATE FUNCTION",
 		"alter schema s owner to ana":                               "ALTER SCHEMA",
+		"revoke usage on schema public from public":                 "REVOKE",
 		"comment on table t is 'a'":                                 "COMMENT",
 		"insert into t overriding system value values (B'1', N'a')": "INSERT",
 		"insert into t (a, b) values (1, 'x'), (-2, null)":          "INSERT",

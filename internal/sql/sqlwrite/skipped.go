@@ -39,6 +39,8 @@ func parseSkipped(p parser) *Direct {
 		return &Direct{Command: verb, definition: skipped("comments are not kept")}
 	case verb == "GRANT":
 		return &Direct{Command: verb, definition: skipped(noGrants)}
+	case verb == "REVOKE" && p.has("from", "public"): // which many dumps have for the schema public
+		return &Direct{Command: verb, definition: skipped("REVOKE has no effect; 'tidemark acl' manages rights")}
 	case verb == "REVOKE", object == "policy", object == "default" && p.has("revoke"): // whoever sends these relies on their effect
 		return &Direct{Command: verb, err: unsupported("SQL cannot take rights away; 'tidemark acl' manages them")}
 	case verb == "ALTER" && object == "default":
