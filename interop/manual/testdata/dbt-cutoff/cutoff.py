@@ -76,6 +76,10 @@ def compare(model):
     assert got == wanted, f"only in Tidemark: {set(got) - set(wanted)}, only in PostgreSQL: {set(wanted) - set(got)}, {len(got)} and {len(wanted)} rows"
 
 
+def leftovers():
+    return query("tidemark", "select tablename from pg_tables where schemaname = 'marts' and tablename ~ '__dbt_'")
+
+
 def restart_server():
     print("restart", flush=True)
     sys.stdin.readline()
@@ -162,6 +166,10 @@ def at_each_statement(interrupt, pattern, model, *args):
         add_events()
         interrupt(held, model)
         compare(model)
+        if leftovers():  # whose drop would shift the positions of the next run's statements
+            run("tidemark", "--select", model)
+            compare(model)
+        assert leftovers() == []
 
 
 def within_the_append(model):
@@ -210,8 +218,6 @@ def main(model, *ways):
     compare(model)
     query("tidemark", "refresh materialized view marts.live")  # which only waits for the server
     compare("live")
-    names = [name for (name,) in query("tidemark", "select tablename from pg_tables where schemaname = 'marts'")]
-    assert [name for name in names if "__dbt_" in name] == []
 
 
 if __name__ == "__main__":
