@@ -16,8 +16,9 @@ type transaction struct {
 	savepoints []savepoint
 	// writes counts the statements that have changed tables, and rows what they have stored or deleted.
 	writes, rows int64
-	// failedWrites counts the statements that have failed, but may have changed tables.
-	failedWrites int64
+	// blockWrites counts the statements after BEGIN that may have changed tables, and hasFailedWrite is set if one of those failed.
+	blockWrites    int64
+	hasFailedWrite bool
 }
 
 type transactionKind uint8
@@ -32,13 +33,13 @@ type savepoint struct {
 	name                string
 	settings, committed *settings
 	portals             int64 // how many the session had opened
-	changes             int64 // of the transaction until then
+	blockWrites         int64 // of the transaction until then
 }
 
 const maxSavepoints = 1000
 
 func (c *session) savepoint(name string) savepoint {
-	return savepoint{name: name, settings: c.settings, committed: c.tx.committed, portals: c.portalsOpened, changes: c.tx.changes()}
+	return savepoint{name: name, settings: c.settings, committed: c.tx.committed, portals: c.portalsOpened, blockWrites: c.tx.blockWrites}
 }
 
 func (c *session) restore(s savepoint) {
@@ -68,16 +69,22 @@ func (tx *transaction) keptWrites() string {
 	return fmt.Sprintf("The earlier statements of this batch or transaction are not rolled back (statements that wrote: %d, rows: %d)", tx.writes, tx.rows)
 }
 
-// changes counts the statements that a rollback would have to undo.
-func (tx *transaction) changes() int64 { return tx.writes + tx.failedWrites }
+// noteWrite records a statement that may have changed tables.
+func (tx *transaction) noteWrite(hasFailed bool) {
+	if tx.kind != explicitBlock {
+		return
+	}
+	tx.blockWrites++
+	tx.hasFailedWrite = tx.hasFailedWrite || hasFailed
+}
 
-// notRolledBack returns the error of a rollback to a savepoint, or nil if nothing was written since.
+// notRolledBack returns the error of a rollback to a savepoint, or nil if the block has written nothing since.
 func (tx *transaction) notRolledBack(to savepoint) error {
-	if tx.changes() == to.changes {
+	if tx.blockWrites == to.blockWrites {
 		return nil
 	}
 	stays := fmt.Sprintf("statements that wrote: %d, rows: %d", tx.writes, tx.rows)
-	if tx.failedWrites > 0 {
+	if tx.hasFailedWrite {
 		stays += "; also what a failed statement has stored, as its error says"
 	}
 	// After an error of most other classes, dlt would send the transaction again, and so store its rows twice.
@@ -155,6 +162,9 @@ func (c *session) finish(t tokens, commits bool) (tag string, _ error) {
 	if err := c.tx.notRolledBack(c.tx.savepoints[0]); err != nil && tag == "ROLLBACK" {
 		c.endTransaction(false) // so that the client can go on
 		return "", err
+	}
+	if tag == "ROLLBACK" && c.tx.writes > 0 { // before any BEGIN, where earlier releases only warn
+		c.warn("01000", c.tx.keptWrites())
 	}
 	readOnly := c.settings.values["transaction_read_only"]
 	c.endTransaction(tag == "COMMIT")

@@ -28,10 +28,11 @@ func (c *session) write(p *portal) (tag string, err error) {
 	}
 	if err != nil {
 		if sqlwrite.MayHaveChanged(err) {
-			c.tx.failedWrites++
+			c.tx.noteWrite(true)
 		}
 		return "", err // not the cause of a cancellation alone, since this says what was stored
 	}
+	c.tx.noteWrite(false)
 	c.tx.writes++
 	c.tx.rows += count
 	return sqlserver.CommandTag(command, count), nil

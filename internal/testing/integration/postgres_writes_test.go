@@ -33,6 +33,12 @@ func TestPostgres_DefinitionsFollowTheSessionAndFailWithTheirSQLState(t *testing
 	batch.Queue("drop table absent")
 	require.ErrorContains(t, f.db.SendBatch(f.ctx, &batch).Close(), "not rolled back (statements that wrote: 1,")
 	f.expect("select id from t", "42P01")
+
+	batch = pgx.Batch{}
+	batch.Queue("create table kept (n int)")
+	batch.Queue("rollback")
+	require.NoError(t, f.db.SendBatch(f.ctx, &batch).Close(), "a rollback without BEGIN only warns")
+	f.expect("select count(*) from kept", "[[0]]")
 }
 
 func TestPostgres_AQueryRunsItsWritesInOrderAndSaysWhichStay(t *testing.T) {
