@@ -9,6 +9,7 @@ import uuid
 from concurrent.futures import ThreadPoolExecutor
 from decimal import Decimal
 from typing import Any
+from unittest import mock
 
 import duckdb
 import psycopg
@@ -119,6 +120,20 @@ class PlainViewTest(unittest.TestCase):
             self.assertIn("keeps the meaning", self.notices.pop())
         self.sql("insert into @.log values (0.25); refresh materialized view @.total")
         self.assertEqual(self.sql("select * from @.total, @.staged"), [(Decimal("5.25"), Decimal("0.25"))])
+
+    def test_a_view_is_not_read_with_a_translation_for_later_types(self) -> None:
+        self.sql("set postgres_semantics = on; create table @.t (a numeric(9, 2)); create view @.halves as select a / 2 from @.t")
+        self.sql("create table @.next (a numeric(12, 2)); alter table @.t replace with @.next; create table @.next as select 9 as a")
+        action = self.db._connection.action
+
+        def after_a_replacement(name: str, /, **body: Any) -> Any:
+            if name == "translate_plain_views":
+                self.sql("alter table @.t replace with @.next")
+            return action(name, **body)
+
+        with mock.patch.object(self.db._connection, "action", after_a_replacement), self.assertRaisesRegex(tidemark.Error, "run it again"):
+            self.db.sql(self.named("from @.halves"))
+        self.assertEqual(self.db.sql(self.named("from @.halves")).fetchall(), [(4,)])
 
     def test_a_readers_settings_change_no_view_in_silence(self) -> None:
         self.sql("create table @.t as select timestamptz '2026-03-28 12:00Z' as a, timestamptz '2026-03-29 12:00Z' as b")

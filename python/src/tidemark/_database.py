@@ -271,8 +271,9 @@ class Database:
                 return {}
             raise
 
-    def _translated_views(self, views: PlainViews, _: object) -> PlainViews:
-        """Has a SQL worker of the server translate some plain views for the present types of their sources."""
+    def _translated_views(self, views: PlainViews, describe: Callable[[str], Description]) -> PlainViews:
+        """Has a SQL worker of the server translate some plain views. Their sources must still have the types that describe gives."""
+        schemas = {source: describe(source).schema for view in views.values() for source in view.sources if source not in views}
         try:
             current = views_of(self._connection.action("translate_plain_views", names=list(views))["views"])
         except InvalidError as error:
@@ -284,6 +285,9 @@ class Database:
             return views
         if any(name not in current or current[name].sources != view.sources for name, view in views.items()):
             raise AbortedError("a view was replaced while the statement began; run it again")
+        for source, schema in schemas.items():
+            if self._connection.describe(source).schema != schema:
+                raise AbortedError(f"the columns of {source} changed while the statement began; run it again")
         return {name: current[name] for name in views}
 
     def _find_tables(self, names: set[str], check: list[str], small_rows: int | None = None) -> Tables:
