@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch/arrowtest"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -110,5 +111,17 @@ func TestAnAppendRefusesWhatItCouldNotRepeat(t *testing.T) {
 			"alter table if exists absent append from absent", ok,
 			"alter table t append from wider now", "42601",
 		)
+	})
+}
+
+func TestAnAppendRefusesASourceThatARebuildHasMade(t *testing.T) {
+	withTables(t, func(t *testing.T, r *rig) {
+		r.expect("create table t (id int)", ok, "create table s (id int)", ok, appendStatement, ok)
+		source, err := r.node.Catalog.Table("default.s")
+		require.NoError(t, err)
+		var swap tablecatalog.Change
+		swap.Set(source, source.Name, tablecatalog.Lifecycle{StagedMs: 1})
+		require.NoError(t, r.node.Catalog.Commit(r.ctx, &swap))
+		r.expect(appendStatement, "invalid")
 	})
 }
