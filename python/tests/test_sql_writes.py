@@ -35,6 +35,14 @@ class SQLWriteTest(ServerTest):
         self.assertEqual(self.rows("create table @.empty as from @ where k > ?", [5]), [(0,)])
         self.assertEqual(self.tables(), [self.name, f"{self.name}.empty"])
 
+    def test_a_row_that_lacks_a_column_with_a_default_is_refused(self) -> None:
+        declared = pa.field("n", pa.int64(), metadata={"tidemark.has_default": "true"})
+        self.db.create_table(self.name, pa.schema([("id", pa.int64()), declared]))
+        with self.assertRaisesRegex(tidemark.InvalidError, "row 1 lacks 'n'"):
+            self.db.write(self.name, [{"id": 1, "n": 1}, {"id": 2}])
+        self.db.write(self.name, [{"id": 2, "n": None}])
+        self.assertEqual(self.rows("from @"), [(2, None)])
+
     def test_values_take_the_types_of_their_columns(self) -> None:
         key = uuid.uuid4()
         morning = dt.datetime(2026, 1, 31, 8)

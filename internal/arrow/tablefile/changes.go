@@ -9,6 +9,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/apache/arrow-go/v18/arrow/memory"
 
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowtext"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -20,6 +21,8 @@ type changeRules struct {
 	key     []bool // for each column of the target
 	names   []string
 	omitted map[string][]bool
+
+	hasDefault []bool // for each column of the target
 }
 
 func newChangeRules(target *arrow.Schema, key []string) *changeRules {
@@ -27,8 +30,10 @@ func newChangeRules(target *arrow.Schema, key []string) *changeRules {
 	if c.keyed {
 		c.column = slices.Index(c.names, protocol.ChangeColumn)
 	}
-	for _, name := range c.names {
-		c.key = append(c.key, slices.Contains(key, name))
+	for _, field := range target.Fields() {
+		c.key = append(c.key, slices.Contains(key, field.Name))
+		hasDefault, _ := arrowcast.HasDefault(field)
+		c.hasDefault = append(c.hasDefault, hasDefault)
 	}
 	return c
 }

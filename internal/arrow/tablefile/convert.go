@@ -82,7 +82,9 @@ func (f *textFile) read(target *arrow.Schema, emit func(arrow.RecordBatch) error
 			}
 		}
 		if f.layout == nil && !f.opts.Patch {
-			f.clearLacking(row, positions, values, line)
+			if err := f.clearLacking(row, positions, values, line); err != nil {
+				return err
+			}
 		}
 		for _, i := range exact {
 			if row[i].Kind == arrowtext.JSON {
@@ -116,12 +118,16 @@ func (f *textFile) read(target *arrow.Schema, emit func(arrow.RecordBatch) error
 }
 
 // clearLacking gives a row null for the keys that only other JSON objects have, and notes the first that may replace a stored value.
+// It refuses a null in place of a declared default.
 // positions has the place in the row of each of the file's columns. values lacks those that only later objects have.
-func (f *textFile) clearLacking(row []arrowtext.Value, positions []int, values []arrowtext.Value, line int64) {
+func (f *textFile) clearLacking(row []arrowtext.Value, positions []int, values []arrowtext.Value, line int64) error {
 	changes := f.in.changes
 	for i, at := range positions {
 		if at < 0 || (i < len(values) && values[i].Kind != arrowtext.Omitted) {
 			continue
+		}
+		if changes.hasDefault[at] && (!changes.keyed || changes.overwrites(row, at)) {
+			return fmt.Errorf("line %d lacks %q, and the default of that column is not applied; give its value, or null", line, changes.names[at])
 		}
 		row[at] = arrowtext.Value{}
 		if !f.hasNotedCleared && changes.overwrites(row, at) {
@@ -129,6 +135,7 @@ func (f *textFile) clearLacking(row []arrowtext.Value, positions []int, values [
 			f.opts.Note(fmt.Sprintf("line %d lacks %q, which other lines have, so its row gets null there; --patch keeps the stored value", line, changes.names[at]))
 		}
 	}
+	return nil
 }
 
 func (f *textFile) noteSkipped(rows rowSource) {

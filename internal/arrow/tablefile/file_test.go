@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/text/encoding/unicode"
 
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowtext"
 	"github.com/tidemark-io/tidemark/internal/arrow/tableexport"
 )
@@ -398,6 +399,21 @@ func FuzzAFileFitsItsInferredSchema(f *testing.F) {
 			require.ErrorContains(t, err, "occurs twice")
 		}
 	})
+}
+
+func TestAnObjectThatLacksAColumnWithADefaultIsRefused(t *testing.T) {
+	read := func(data string, key ...string) error {
+		fields := schemaOf(t, "id int64, n int64, _change string").Fields()
+		fields[1] = arrowcast.WithDefault(fields[1], true)
+		f, err := Open(t.Context(), "in", strings.NewReader(`{"id":1,"n":1}`+"\n"+data), Options{Declared: fields[:2], Key: key})
+		require.NoError(t, err)
+		defer func() { require.NoError(t, f.Close()) }()
+		return f.Read(arrow.NewSchema(fields, nil), func(arrow.RecordBatch) error { return nil })
+	}
+	require.ErrorContains(t, read(`{"id":2}`), `line 2 lacks "n"`)
+	require.ErrorContains(t, read(`{"id":2}`, "id"), `line 2 lacks "n"`)
+	require.NoError(t, read(`{"id":2,"n":null}`))
+	require.NoError(t, read(`{"id":2,"_change":"-D"}`, "id"))
 }
 
 func TestGuessedAndClearedValuesAreNoted(t *testing.T) {

@@ -21,7 +21,7 @@ from ._connection import Connection, Description, Document, command, encode_sche
 from ._draft import check_first_rows
 from ._errors import AbortedError, AlreadyExistsError, InvalidError, NotFoundError, UnavailableError
 from ._follow import Follower
-from ._frames import gather, to_reader
+from ._frames import check_defaults, gather, to_reader
 from ._lake import Lakes
 from ._options import check_options, encode_create_options, encode_options
 from ._plainviews import PlainViews, views_of
@@ -185,6 +185,8 @@ class Database:
         def takes_column(column: str) -> bool:
             return table is None or column in table.schema.names or table.options.get("add_columns", False)
 
+        if table is not None:
+            check_defaults(data, table.schema)
         reader, rows = to_reader(data, table and table.schema, takes_column, index)
         progress = Progress(f"writing {table.name if table else name}", rows, self._progress)
         writer = Writer(self._connection, self._writers, False, progress)
