@@ -133,6 +133,9 @@ func (p *plan) retype(fields []arrow.Field, shape protocol.Reshape) ([]arrow.Fie
 			continue
 		}
 		f.Nullable = f.Nullable && fields[at].Nullable
+		if hasDefault, _ := arrowcast.HasDefault(fields[at]); hasDefault {
+			f = arrowcast.WithDefault(f, true)
+		}
 		fields[at] = f
 	}
 	if indexOf(fields, "") >= 0 && slices.Contains(slices.Collect(maps.Values(shape.Rename)), "") {

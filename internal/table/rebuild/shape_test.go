@@ -21,3 +21,12 @@ func TestOnlyAColumnThatJoinsTheKeyStopsCountingAsInferred(t *testing.T) {
 	require.True(t, arrowcast.IsInferred(p.schema.Field(0), false))
 	require.False(t, arrowcast.IsInferred(p.schema.Field(1), false))
 }
+
+func TestAColumnWithAnotherTypeStillHasItsDefault(t *testing.T) {
+	fields := columns("id int64, n int64").Fields()
+	fields[1] = arrowcast.WithDefault(fields[1], true)
+	shape := protocol.Reshape{Types: columns("n string")}
+	p, err := newPlan(shape, arrow.NewSchema(fields, nil), keyedBy("id"))
+	require.NoError(t, err)
+	require.Error(t, arrowcast.CheckDefaults(columns("id int64").Schema, p.schema))
+}
