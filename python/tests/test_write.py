@@ -1,10 +1,11 @@
 import datetime as dt
+import functools
 import subprocess
 import sys
 import threading
 import types
 import warnings
-from collections.abc import Iterator
+from collections.abc import Callable, Collection, Iterator
 from decimal import Decimal
 from typing import Any
 from unittest import mock
@@ -168,7 +169,8 @@ class WriteTest(ServerTest):
 
         def lose_acknowledgements(writer: _write.Writer, client: Any, bucket: Any) -> None:
             if bucket.sequence == 1 and bucket.target == ("p=0", 0) and kills:
-                copy = _write._Bucket(bucket.target, bucket.writer_id, bucket.id, None, 1, bucket.pending.copy())
+                copy = _write._Bucket(bucket.target, bucket.writer_id, bucket.id, sequence=1)
+                copy.pending = bucket.pending.copy()
                 send(writer, client, copy)
                 kills.pop()()
             send(writer, client, bucket)
@@ -246,12 +248,12 @@ class WriteTest(ServerTest):
         self.assertEqual([call.args for call in action.call_args_list].count(("init_writer",)), 3)
         self.assertEqual(self.rows("n"), [{"n": n} for n in range(10)])
 
-    def actions_of(self, work, unknown=()) -> list[tuple[str, int]]:
+    def actions_of(self, work: Callable[[], object], unknown: Collection[str] = ()) -> list[tuple[str, int]]:
         """Returns each action and the size of its result. Those that are named, or have a field that is, fail as on release 0.8.0."""
         calls = []
         action_once = self.db._connection.action_once
 
-        def record(action, /, **body):
+        def record(action: str, /, **body: Any) -> Any:
             if action in unknown:
                 raise tidemark.InvalidError(f'unknown action "{action}"')
             for name in body.keys() & unknown:
@@ -279,7 +281,7 @@ class WriteTest(ServerTest):
         self.assertEqual(len(self.db._connection.describe_whole(self.name).placements), 140)
 
         for day, unknown in (2, {"find_partitions"}), (3, {"find_partitions", "max_buckets"}):
-            self.actions_of(lambda day=day: self.db.delete(self.name, day), unknown)
+            self.actions_of(functools.partial(self.db.delete, self.name, day), unknown)
         self.assertEqual([row["day"] for row in self.rows("day")], [0, *range(4, 140)])
         self.db._connection._describes_whole_until = 0
         with self.db.follow(self.name, timeout=60) as follower:
