@@ -25,18 +25,18 @@ func (w *Writer) createPartition(target routing.Target) (bucket protocol.Bucket,
 	return bucket, err
 }
 
-// preparePartitions finds or creates the unknown buckets of up to [protocol.MaxPartitionKeys] groups. It looks first, because a
-// creation names the table, and another one may have that name by now.
-func (w *Writer) preparePartitions(groups []routing.Group) error {
-	if w.isPartial && !w.replaced {
-		existing, isAll, err := w.findPartitions(w.unknownKeys(groups))
-		if err != nil && !w.wasReplaced(err) {
-			return err
-		}
-		w.addBuckets(existing)
-		w.isPartial = !isAll
+// addOldPartitions adds the buckets of groups whose partitions the table's description has left out. It goes by the table's id, and so
+// comes before any call that names the table, which may have another name by now.
+func (w *Writer) addOldPartitions(groups []routing.Group) error {
+	if !w.isPartial || w.replaced {
+		return nil
 	}
-	w.createPartitions(groups)
+	existing, isAll, err := w.findPartitions(w.unknownKeys(groups))
+	if err != nil && !w.wasReplaced(err) {
+		return err
+	}
+	w.addBuckets(existing)
+	w.isPartial = !isAll
 	return nil
 }
 

@@ -234,6 +234,9 @@ func (w *Writer) adopt(input *arrow.Schema) error {
 func (w *Writer) route(rows arrow.RecordBatch, marks *rowMarks) error {
 	groups, err := w.router.Route(marks.attach(rows))
 	w.gathered.buckets = int64(len(groups))
+	if err == nil {
+		err = w.addOldPartitions(groups)
+	}
 	if err == nil && (w.options.Delete || marks != nil) { // a delete creates no partition
 		groups, err = w.inExistingPartitions(groups, marks)
 	}
@@ -242,9 +245,7 @@ func (w *Writer) route(rows arrow.RecordBatch, marks *rowMarks) error {
 	}
 	for i, group := range groups {
 		if i%protocol.MaxPartitionKeys == 0 {
-			if err := w.preparePartitions(groups[i:min(i+protocol.MaxPartitionKeys, len(groups))]); err != nil {
-				return err
-			}
+			w.createPartitions(groups[i:min(i+protocol.MaxPartitionKeys, len(groups))])
 		}
 		b, err := w.bucket(group.Target)
 		if err != nil {

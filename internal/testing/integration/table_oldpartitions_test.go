@@ -121,7 +121,8 @@ func TestTable_AWriterFindsOldPartitionsAfterARenameOrARebuild(t *testing.T) {
 		w, deleter := f.writer(tableclient.WriterOptions{}), f.writer(tableclient.WriterOptions{Delete: true})
 		_, err := f.RenameTable(f.ctx, "t", "other")
 		require.NoError(t, err)
-		require.NoError(t, errors.Join(w.Write(f.rows(daySchema, "[0,1] [0,2]")), w.Flush()))
+		require.NoError(t, errors.Join(w.Write(f.rows(daySchema, "[0,1] [0,2] [3,1]")), w.Flush()))
+		require.NoError(t, errors.Join(deleter.Write(f.rows(daySchema, "[3,1]")), deleter.Flush()))
 		_, err = f.RenameTable(f.ctx, "other", "t")
 		require.NoError(t, err)
 
