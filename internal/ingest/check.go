@@ -187,7 +187,7 @@ func (ck *checker) checkTables(ctx context.Context, d *definition) error {
 	if errors.Is(err, tablecatalog.ErrNotFound) {
 		err = auth.AuthorizeCreate(ctx, d.Table)
 	} else if err == nil {
-		err = cmp.Or(d.checkUnused(t), d.checkKeyed(t))
+		err = cmp.Or(d.checkUnused(t), d.checkKeyed(t), checkNoDefaults(t))
 	}
 	if err != nil || d.OnError != protocol.OnErrorTable {
 		return err
@@ -263,6 +263,17 @@ func hasTimeColumn(schema *arrow.Schema) bool {
 func (d *definition) checkKeyed(t *tablecatalog.Table) error {
 	if d.Format == protocol.FormatDebezium && !t.Keyed() {
 		return invalid("table %q has no primary key, which Debezium's changes need; the format json stores the events as they are", t.Name)
+	}
+	return nil
+}
+
+// checkNoDefaults refuses a table with a declared default, since a field that a record lacks would silently become null.
+func checkNoDefaults(t *tablecatalog.Table) error {
+	for _, f := range t.Newest().Schema.Fields() {
+		if hasDefault, _ := arrowcast.HasDefault(f); hasDefault && f.Nullable {
+			return invalid("column %q of table %q has a default, which an ingestion does not apply; "+
+				"allow nulls with ALTER TABLE ... ALTER COLUMN ... DROP DEFAULT", f.Name, t.Name)
+		}
 	}
 	return nil
 }

@@ -138,6 +138,9 @@ func (r *run) withoutTable(changes *convert.Changes, reason error) plan {
 
 // fit changes the table so that it takes decoded rows, and plans to store them. Those that no change can make fit become failures.
 func (r *run) fit(ctx context.Context, table *tablecatalog.Table, records []convert.Record, changes *convert.Changes) (plan, error) {
+	if err := checkNoDefaults(table); err != nil {
+		return plan{}, tablejob.Lasting(err)
+	}
 	table, changes, err := r.widenForFailures(ctx, table, records, changes)
 	if err != nil {
 		return plan{}, err

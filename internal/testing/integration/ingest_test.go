@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -22,6 +23,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowtext"
 	"github.com/tidemark-io/tidemark/internal/testing/simulation"
 	"github.com/tidemark-io/tidemark/node"
@@ -247,6 +249,30 @@ func TestIngest_RecordsThatRetentionOvertookAreReported(t *testing.T) {
 		require.EqualValues(t, 2, r.caughtUp().Missed)
 		require.Equal(t, []string{`{"n":3}`}, r.read("rows"))
 		require.Contains(t, strings.Join(r.read("rows_errors", "reason"), " "), "offsets 0 to 1 were deleted")
+	})
+}
+
+func TestIngest_ADeclaredDefaultStopsItUntilThatIsDropped(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		r := newIngestRig(t, 1)
+		declareDefault := func(hasDefault bool) {
+			column := arrowcast.WithDefault(arrow.Field{Name: "n", Type: arrow.PrimitiveTypes.Int64, Nullable: true}, hasDefault)
+			widen := protocol.Schema{Schema: arrow.NewSchema([]arrow.Field{column}, nil)}
+			r.must(r.tables.AlterTable(r.ctx, "rows", protocol.Alteration{Widen: widen}))
+		}
+		r.produce(0, `{"n":1,"m":1}`)
+		r.create(protocol.IngestionSpec{})
+		r.caughtUp()
+
+		declareDefault(true)
+		r.produce(0, `{"m":2}`)
+		r.stopped(protocol.IngestionFailing, "DROP DEFAULT")
+		require.Len(t, r.read("rows"), 1)
+
+		declareDefault(false)
+		r.await(func(i *protocol.Ingestion) bool { return i.State != protocol.IngestionFailing })
+		r.caughtUp()
+		require.Len(t, r.read("rows"), 2)
 	})
 }
 
