@@ -79,5 +79,6 @@ func TestWhatTheConfigurationSaysOfABudgetIsTakenFromStreams(t *testing.T) {
 	require.Equal(t, budgets{requests: 256 * mebibyte, unsynced: 256 * mebibyte}, Config{}.memoryBudgets())
 	want := stream.DefaultConfig()
 	want.CacheWALSize, want.CacheBlockSize, want.ReadaheadMax = 128*mebibyte, 64*mebibyte, 16*mebibyte
+	want.WALHedgeAfter = 20 * time.Millisecond
 	require.Equal(t, want, StreamConfig{}.config(0, 0, cloudStore))
 }
