@@ -79,29 +79,64 @@ shards:
         nightly: *long-sweeps
 
   # With one processor, a schedule takes half the time, and its goroutines run in a more repeatable order.
-  - name: orders-bucket
-    about: every order of requests with up to two faults, with the catalog in the bucket
+  # A schedule takes up to 13 ms, so a shard has room for about 70,000.
+  - name: orders-bucket-takeovers
+    about: every order of requests with up to two faults, for contenders and a writer that retries, with the catalog in the bucket
     steps:
-      - tests: ["tablet:EveryOrder"]
-        flags: -cpu 1 -skip '/(shared_metadata_log|two_stores)'
-        env: GOGC=400
+      - tests: &takeovers ["tablet:EveryOrderOfTwoContenders", "tablet:EveryOrderOfATakeoverFromAWriter"]
+        <<: &in-bucket {flags: "-cpu 1 -skip '/(shared_metadata_log|two_stores)'", env: GOGC=400}
 
-  - name: orders-shared
-    about: the same scenes with a shared metadata log
+  - name: orders-bucket-maintenance
+    about: the same for uploads, trims, compactions and garbage collection
     steps:
-      - tests: ["tablet:EveryOrder"]
-        flags: -cpu 1 -skip '/(catalog_in_the_bucket|two_stores)'
-        env: GOGC=400
+      - tests: ["tablet:DuringMaintenance"]
+        <<: *in-bucket
 
-  - name: orders-two-stores
-    about: the same scenes with the WAL in a store whose listings have no order
+  - name: orders-bucket-others
+    about: the same for the other scenes
     steps:
       - tests: ["tablet:EveryOrder"]
-        except: &large-scenes ["tablet:DuringMaintenance", "tablet:EveryOrderOfAttaching", "tablet:EveryOrderOfDetaching"]
-        flags: -cpu 1 -skip '/(catalog_in_the_bucket|shared_metadata_log)'
-        env: GOGC=400
-      - tests: *large-scenes
-        flags: -cpu 1 -skip '/(catalog_in_the_bucket|shared_metadata_log)'
+        except: &not-others ["tablet:EveryOrderOfTwoContenders", "tablet:EveryOrderOfATakeoverFromAWriter", "tablet:DuringMaintenance"]
+        <<: *in-bucket
+
+  - name: orders-shared-takeovers
+    about: the scenes of contenders and a writer that retries, with a shared metadata log
+    steps:
+      - tests: *takeovers
+        <<: &shared-log {flags: "-cpu 1 -skip '/(catalog_in_the_bucket|two_stores)'", env: GOGC=400}
+
+  - name: orders-shared-maintenance
+    about: the scenes of maintenance, with a shared metadata log
+    steps:
+      - tests: ["tablet:DuringMaintenance"]
+        <<: *shared-log
+
+  - name: orders-shared-others
+    about: the other scenes, with a shared metadata log
+    steps:
+      - tests: ["tablet:EveryOrder"]
+        except: *not-others
+        <<: *shared-log
+
+  - name: orders-two-stores-takeovers
+    about: the scenes of contenders and a writer that retries, with the WAL in a store whose listings have no order
+    steps:
+      - tests: *takeovers
+        <<: &two-stores {flags: "-cpu 1 -skip '/(catalog_in_the_bucket|shared_metadata_log)'", env: GOGC=400}
+
+  - name: orders-two-stores-others
+    about: the other scenes with two stores
+    steps:
+      - tests: ["tablet:EveryOrder"]
+        except:
+          - tablet:EveryOrderOfTwoContenders
+          - tablet:EveryOrderOfATakeoverFromAWriter
+          - tablet:DuringMaintenance
+          - tablet:EveryOrderOfAttaching
+          - tablet:EveryOrderOfDetaching
+        <<: *two-stores
+      - tests: ["tablet:DuringMaintenance", "tablet:EveryOrderOfAttaching", "tablet:EveryOrderOfDetaching"]
+        <<: *two-stores
         env: GOGC=400 TEST_FAULTS=1
         nightly: TEST_FAULTS=2
 
