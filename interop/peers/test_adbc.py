@@ -69,7 +69,7 @@ class FlightSQLTest(unittest.TestCase):
 
     def test_mistakes_and_changes_are_refused_with_advice(self) -> None:
         with self.assertRaisesRegex(adbc.ProgrammingError, "must be a query"):
-            self.query("truncate {t}")
+            self.query("update {t} set id = 1")
         with self.assertRaisesRegex(adbc.ProgrammingError, "sent as an update"):
             self.cursor.executemany(f"select id from {self.name} where id = ?", [(1,), (2,)])
         with self.assertRaisesRegex(adbc.ProgrammingError, '"price"'):
