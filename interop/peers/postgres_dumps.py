@@ -180,7 +180,7 @@ class Dumps(Scene):
                 self.assertRaisesRegex(psycopg.Error, "its default is not applied", self.ours.execute, statement.format(given))
         self.assertRaises(psycopg.Error, self.ours.execute, "insert into item values (2, default, default, default)")
         self.assertIn("its default is not applied", self.server.run("write", "public.item", stdin="id\n2\n", code=1))
-        self.assertRaisesRegex(tidemark.Error, "its default is not applied", self.db.write, "public.item", [{"id": 2}])
+        self.assertRaisesRegex(tidemark.Error, "the default of that column is not applied", self.db.write, "public.item", [{"id": 2}])
         self.assertEqual(self.ours.execute("select id from item").fetchall(), [(1,)])
 
 
