@@ -102,7 +102,9 @@ func (s *Service) checkAppend(ctx context.Context, t, source *tablecatalog.Table
 		return tableservice.Errorf(tableservice.Precondition, "table %q is being rebuilt; wait for that, or cancel it", t.Name)
 	case source.Lifecycle.StagedMs > 0: // its rows had other offsets, under another id
 		return invalid("table %q was rebuilt, so it is unknown which of its rows %q has", source.Name, t.Name)
-	case t.ID >= source.ID: // a copy has the rows without their offsets
+	case t.ID == source.ID:
+		return invalid("table %q cannot be appended to itself; use INSERT with a query", t.Name)
+	case t.ID > source.ID: // a copy has the rows without their offsets
 		return invalid("table %q was created or rebuilt after %q, so it is unknown which of those rows it has", t.Name, source.Name)
 	}
 	return nil

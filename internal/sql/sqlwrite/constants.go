@@ -84,6 +84,8 @@ func (p *parser) scalar() (c constant) {
 		p.next()
 		c.text = p.quotedText()
 		c.own.name = bitLiteral
+	case p.is("default"):
+		p.fail(errDefaultValue)
 	case p.take("null"):
 		c.isNull = true
 	case p.is("true", "false"):

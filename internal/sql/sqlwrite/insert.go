@@ -56,10 +56,15 @@ type insertion struct {
 	values parser // at the first row
 }
 
+var errDefaultValue = unsupported("tables apply no defaults; give a value or NULL in place of DEFAULT")
+
 // parseInsertion returns nil for any other INSERT.
 func parseInsertion(p *parser) *Direct {
 	i := &insertion{into: p.destination()}
 	p.take("overriding", "system", "value") // which is all that a table does with an identity
+	if p.is("default") {
+		p.fail(errDefaultValue)
+	}
 	p.expect("values")
 	i.values = *p
 	d := &Direct{Command: Insert, insertion: i}
@@ -69,6 +74,9 @@ func parseInsertion(p *parser) *Direct {
 		}
 	}
 	p.end()
+	if errors.Is(p.err, errDefaultValue) { // which a worker would refuse too, without the reason
+		return &Direct{Command: Insert, err: p.err}
+	}
 	if p.err != nil {
 		return nil
 	}

@@ -53,7 +53,7 @@ func TestOtherStatementsAreLeftToAWorker(t *testing.T) {
 	for _, text := range []string{
 		"", "select 1", "delete from t", "create view v as select 1", "drop materialized view v",
 		"create table t as select 1", "create table t (a) as select 1", "drop table t; drop table u", "create table t (a text) -- \xff",
-		"insert into t select 1", "insert into t values (1 + 1)", "insert into t values (now())", "insert into t values (default)",
+		"insert into t select 1", "insert into t values (1 + 1)", "insert into t values (now())",
 		"insert into t values (1) returning a", "insert into t values (1); select 1", "insert into t values ('open",
 		"insert into t values (array[1, 'a'])", "insert into t values (array[$1])", "insert into t values ($0)", `insert into t values (E'\0')`,
 	} {

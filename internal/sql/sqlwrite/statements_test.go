@@ -130,6 +130,8 @@ func TestADefaultNeverBecomesANull(t *testing.T) {
 				r.expect(
 					"create table t (id int "+key+", a int default 7, b uuid)", ok,
 					"insert into t (id, b) values (1, null)", "invalid",
+					"insert into t values (1, default, null)", "0A000",
+					"insert into t default values", "0A000",
 					"insert into t (id, a) values (2, null)", ok,
 					"alter table only t alter column b set default gen_random_uuid(), alter id add generated always as identity", ok,
 					"insert into t (id, a) values (3, 1)", "invalid",
