@@ -149,13 +149,15 @@ class Dumps(Scene):
             insert into sale (city, total) values ('Oslo', 1.5), ('Oslo', 2), ('Rome', 3), (null, 4);
             create view northern as select id, total from sale where city in ('Oslo', 'Bergen');
             create materialized view totals as select city, sum(total) as total from sale group by city;
-            create index on totals (city)""")
+            create index on totals (city);
+            create view halves as select id / 2 as half from sale""")
+        self.url += "?options=-c%20postgres_semantics%3Don"
         for options in [], ["--clean"]:
             self.load(*options)
-            self.assert_same_rows("sale", "northern", "totals")
+            self.assert_same_rows("sale", "northern", "totals", "halves")
         for db in self.ours, self.theirs:
             db.execute("truncate sale; insert into sale values (9, 'Oslo', 5); refresh materialized view totals")
-        self.assert_same_rows("sale", "northern", "totals")
+        self.assert_same_rows("sale", "northern", "totals", "halves")
 
     def test_what_cannot_be_loaded_is_named_and_no_default_becomes_a_null(self) -> None:
         self.start()
