@@ -172,6 +172,7 @@ class WriteTest(ServerTest):
                 copy = _write._Bucket(bucket.target, bucket.writer_id, bucket.id, sequence=1)
                 copy.pending = bucket.pending.copy()
                 send(writer, client, copy)
+                bucket.sent = copy.sent
                 kills.pop()()
             send(writer, client, bucket)
 
