@@ -105,11 +105,20 @@ func (m *accessMonitor) probeUntilReached(life context.Context) *probeResult {
 		passed.Store(&result)
 		stop()
 	}
+	// A second probe helps if the first has met a dead connection. If the store is slow, it would only add to its load.
+	probeAgain := func() {
+		if s.answersQuickly(probing) {
+			running.Add(1)
+			probe()
+		}
+	}
 	for o := new(outage); probing.Err() == nil; o.length += retryInterval {
-		// Probes that must open the store take turns, so overlapping ones would each have too little time left.
-		if running.Load() == 0 || s.areStoresOpen() {
+		switch {
+		case running.Load() == 0:
 			running.Add(1)
 			probes.Go(probe)
+		case s.areStoresOpen(): // probes that must open the store take turns, so overlapping ones would each have too little time left
+			probes.Go(probeAgain)
 		}
 		if o.length >= m.reportAfter {
 			o.cause = *cause.Load()
@@ -122,6 +131,12 @@ func (m *accessMonitor) probeUntilReached(life context.Context) *probeResult {
 	}
 	probes.Wait()
 	return passed.Load()
+}
+
+func (s *Host) answersQuickly(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, slowCall)
+	defer cancel()
+	return s.checkMarks(ctx) == nil
 }
 
 func (s *Host) areStoresOpen() bool {

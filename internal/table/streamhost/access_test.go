@@ -3,6 +3,7 @@ package streamhost
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -173,6 +174,25 @@ func TestShortOutagesAndSlowAnswersMoveNothing(t *testing.T) {
 			require.True(t, row.Opened)
 		}
 	})
+}
+
+func TestProbesDoNotPileUpAtAnOverloadedStore(t *testing.T) {
+	for _, latency := range []time.Duration{probeTimeout - retryInterval, 2 * probeTimeout} {
+		inCluster(t, meta.NewestLevel, func(t *testing.T, nodes []clusterNode) {
+			var waiting atomic.Int32
+			for _, n := range nodes {
+				n.way.SetInjector(faultstore.Always(faultstore.Fault{Hook: func(ctx context.Context) {
+					waiting.Add(1)
+					defer waiting.Add(-1)
+					_ = backoff.Sleep(ctx, latency)
+				}}))
+			}
+			for range 120 {
+				pass(retryInterval)
+				require.LessOrEqual(t, int(waiting.Load()), 10*len(nodes))
+			}
+		})
+	}
 }
 
 func TestANodeThatHasJustReturnedIsSlowToWithdrawAgain(t *testing.T) {
