@@ -43,11 +43,14 @@ type walDisk struct {
 	reads   atomic.Int64
 	refuses atomic.Bool
 	staged  atomic.Int64
+	// latency is the time.Duration of a read of the WAL.
+	latency atomic.Int64
 }
 
 func (d *walDisk) Open(name string, mode vfs.Mode) (vfs.File, error) {
 	if mode == vfs.ReadOnly && strings.Contains(name, "/wal/") {
 		d.reads.Add(1)
+		<-time.After(time.Duration(d.latency.Load()))
 		if d.refuses.Load() {
 			return nil, fmt.Errorf("%s is out of reach", name)
 		}
@@ -170,6 +173,33 @@ func TestConsumersOfAnObjectTopicReadInTheirZonesAndShareTheirGETs(t *testing.T)
 		z.crossed.Store(0)
 		z.expectSteady(z.userIn(2, kgo.ConsumeTopics("t")), partitions, rounds)
 		require.Less(t, z.crossed.Load(), int64(bytes/100), "from data objects")
+	})
+}
+
+func TestAConsumerOutsideTheLeadersZoneWaitsOneGETLonger(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		const rounds, get = 50, 40 * time.Millisecond
+		z := startZones(t, node.Config{})
+		_, leader, other := z.createOne("t")
+		z.disk.latency.Store(int64(get))
+		var arrivals [2][]time.Time
+		var consumers sync.WaitGroup
+		for i, zone := range []int32{leader, other} {
+			u := z.userIn(zone, kgo.ConsumeTopics("t"))
+			consumers.Go(func() {
+				for len(arrivals[i]) < rounds && u.ctx.Err() == nil {
+					u.client.PollFetches(u.ctx).EachRecord(func(*kgo.Record) { arrivals[i] = append(arrivals[i], time.Now()) })
+				}
+			})
+		}
+		<-time.After(5 * time.Second)
+		z.writeSteadily(z.u, "t", 1, rounds)
+		consumers.Wait()
+		var longest time.Duration
+		for round := range rounds {
+			longest = max(longest, arrivals[1][round].Sub(arrivals[0][round]))
+		}
+		require.InDelta(t, get.Milliseconds(), longest.Milliseconds(), 5)
 	})
 }
 
