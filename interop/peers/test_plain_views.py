@@ -136,7 +136,7 @@ class PlainViewTest(unittest.TestCase):
         self.assertEqual(self.db.sql(self.named("from @.halves")).fetchall(), [(4,)])
 
     def test_a_readers_settings_change_no_view_in_silence(self) -> None:
-        self.sql("create table @.t as select timestamptz '2026-03-28 12:00Z' as a, timestamptz '2026-03-29 12:00Z' as b")
+        self.sql("create table @.t as select timestamptz '2026-03-28 12:00:00Z' as a, timestamptz '2026-03-29 12:00:00Z' as b")
         self.sql("set timezone = 'UTC'; create view @.took as select epoch(b - a) as seconds from @.t; set timezone = 'Europe/Berlin'")
         self.assertEqual(self.sql("select * from @.took"), [(86400,)])
         with self.assertWarnsRegex(tidemark.ResultWarning, "other rows with your integer_division"):
