@@ -106,6 +106,13 @@ func TestServeSaysWhyItCannotStart(t *testing.T) {
 	}
 }
 
+func TestTheAdviceForAWALStoreThatCannotBeUsedNamesItsFlag(t *testing.T) {
+	got := tidemark(t, "", "serve", "--data-dir", filepath.Join(t.TempDir(), "d"), "--kafka-listen", "127.0.0.1:0",
+		"--http-listen", "off", "--wal-store", "ftp://x")
+	require.Equal(t, ExitFailed, got.Code, got.Err)
+	require.Contains(t, got.Err, "correct --store or --wal-store")
+}
+
 func TestAStoreThatCannotBeUsedKeepsTheServerFromStarting(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "file")
 	require.NoError(t, os.WriteFile(file, nil, 0o600))

@@ -32,6 +32,8 @@ func ExplainStart(server config.Server, err error) error {
 	case errors.As(err, &exposed):
 		return fmt.Errorf("%s can be reached from other machines, and whoever reaches it can read and write everything; "+
 			"require a login with SASL_SSL://, listen on loopback, or confirm with --insecure-listen", exposed.Address)
+	case errors.As(err, &store) && server.WALStore != "":
+		return fmt.Errorf("%w; fix it, or correct --store or --wal-store (file:///DIR is a directory)", err)
 	case errors.As(err, &store): // before the addresses: it may be the bucket that cannot be reached
 		return fmt.Errorf("%w; fix it, name another with --store (file:///DIR is a directory), or leave --store out", err)
 	case errors.As(err, &wrong):
