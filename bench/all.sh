@@ -29,7 +29,7 @@ as_figures() {
 
 published=(
 	keys planes views large fluss sql load dashboard tpch topics flusher ingest replicas failover starts distant capture coldreads restore
-	network coordinator
+	network coordinator zones
 )
 
 run_topics() { program ./bench -parts=throughput,endtoend -servers=tidemark,kafka,kafka-flush -scenarios=quiet -phase=2s -sustain=6s -warm=50s; }
@@ -53,6 +53,7 @@ run_coldreads() { program ./bench/coldreads; }
 run_restore() { package_bench ./internal/table/kvtablet Failover 5x -timeout 1h | as_figures; }
 run_network() { program ./bench/cluster -etcd network -rounds 2 -pause 250ms; }
 run_coordinator() { program ./bench/cluster -etcd group -pause 250ms; }
+run_zones() { (cd interop && package_bench ./cluster BytesBetweenZones 1x) | as_figures; }
 
 # The rest are tools, whose figures are not published.
 run_background() { program ./bench -parts=endtoend,cleaner -servers=tidemark,kafka -sustain=10s -rounds=5 -warm=40s; }
