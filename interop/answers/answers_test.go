@@ -10,7 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -231,6 +233,9 @@ func TestAdminAnswersAreThoseOfKafkasBroker(t *testing.T) {
 	}
 	var got strings.Builder
 	for _, q := range adminQuestions() {
+		if !harness.Maker.IsTidemark() {
+			awaitEarlierChanges(t, kadm.NewClient(c))
+		}
 		answer, err := c.Broker(1).RetriableRequest(harness.Limited(t, time.Minute), q.req)
 		require.NoError(t, err, q.name)
 		text, err := json.Marshal(answer)
@@ -238,6 +243,25 @@ func TestAdminAnswersAreThoseOfKafkasBroker(t *testing.T) {
 		fmt.Fprintf(&got, "%s\n%s\n\n", q.name, sameEverywhere(string(text)))
 	}
 	compareWithKafkas(t, "answers.txt", got.String())
+}
+
+// awaitEarlierChanges returns when Kafka's broker has applied all that its controller has acknowledged. The broker applies changes in
+// order, and shows each before it acts on it. So this sets a quota and removes it again: the removal shows only after the rest is done.
+func awaitEarlierChanges(t *testing.T, admin *kadm.Client) {
+	ctx := harness.Limited(t, time.Minute)
+	name := kadm.StringPtr("marker")
+	for _, remove := range []bool{false, true} {
+		_, err := admin.AlterClientQuotas(ctx, []kadm.AlterClientQuotaEntry{{
+			Entity: kadm.ClientQuotaEntity{{Type: "client-id", Name: name}},
+			Ops:    []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: 1, Remove: remove}},
+		}})
+		require.NoError(t, err)
+		require.EventuallyWithT(t, func(c *assert.CollectT) {
+			quotas, err := admin.DescribeClientQuotas(ctx, true, []kadm.DescribeClientQuotaComponent{{Type: "client-id", MatchName: name}})
+			require.NoError(c, err)
+			require.Equal(c, remove, len(quotas) == 0)
+		}, time.Minute, 5*time.Millisecond)
+	}
 }
 
 // What differs from server to server, or is for people.
