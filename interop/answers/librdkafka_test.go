@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -231,6 +233,12 @@ func (s *producerScene) expect(delivered, stored string) {
 // another only when some connection opens or closes.
 func commitAfterTheCoordinatorWasDown(t *testing.T, nodes []*server.Server) {
 	s := newSceneTopic(t, nodes, "disk")
+	// Kafka creates the topic of offsets when it is first asked for a coordinator. If that outlasts librdkafka's retries, the first
+	// commit already waits for a connection to open or close.
+	require.Eventually(t, func() bool {
+		_, err := s.admin.FetchOffsets(s.ctx, "g")
+		return err == nil || errors.Is(err, kerr.GroupIDNotFound)
+	}, time.Minute, 100*time.Millisecond)
 	plain := startDirectedProducer(t, s.addrs, s.topic, "transactional.id=plain")
 	remedied := startDirectedProducer(t, s.addrs, s.topic, "transactional.id=remedied", "connections.max.idle.ms=5000")
 	producers := []*directedProducer{plain, remedied}
