@@ -85,8 +85,9 @@ def alter_columns(t: Table) -> None:
 def alter_options(t: Table) -> None:
     changes = {"lake": True, "sort_by": ["seen", "seq"], "bloom_filter": ["id"], "compression": "zstd"}
     with t.reshaping():
-        t.request("alter_table", **changes)
+        t.request("alter_table", **changes, byte_planes=False)  # which do not go with a compression
     t.options |= changes
+    t.options.pop("byte_planes", None)
 
 
 def migrate_values(t: Table) -> None:

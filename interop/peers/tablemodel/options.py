@@ -19,7 +19,8 @@ RULES: Group = {
 }
 LAKES: Group = {"no lake": {}, "lake": {"lake": True}}
 PARTITIONS: Group = {"no partitions": {}, "by region": {"partition_by": ["region"]}, "by day": {"partition_by": ["day(seen)"]}}
-CHOICES = [SOURCES, RULES, LAKES, PARTITIONS]  # a table has one of each
+ENCODINGS: Group = {"no compression": {}, "compression": {"compression": "lz4"}, "byte planes": {"byte_planes": True}}
+CHOICES = [SOURCES, RULES, LAKES, PARTITIONS, ENCODINGS]  # a table has one of each
 
 LAKE_SWITCHES: Group = {
     "freshness": {"lake_freshness_ms": 2000},
@@ -34,11 +35,10 @@ SWITCHES: Group = LAKE_SWITCHES | {
     "buckets": {"buckets": 2},
     "bucket key": {"bucket_key": ["id"]},
     "retention": {"retention_ms": 24 * HOUR_MS, "retention_bytes": 1 << 30},  # under which no row may go
-    "compression": {"compression": "lz4"},
     "add columns": {"add_columns": True},
     "soft deletes": {},  # a setting of the ingestion or capture
 }
-ALL: Group = SOURCES | RULES | LAKES | PARTITIONS | SWITCHES
+ALL: Group = SOURCES | RULES | LAKES | PARTITIONS | ENCODINGS | SWITCHES
 
 
 def is_valid(features: Features) -> bool:
