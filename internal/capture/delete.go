@@ -22,7 +22,7 @@ const (
 
 // Delete removes a capture, and then what it has made in the source. The tables stay.
 func (s *Service) Delete(ctx context.Context, body protocol.Named) (*protocol.DeletedCapture, error) {
-	d, err := s.update(ctx, body.Name, "delete capture", s.removal)
+	d, err := s.lifecycle.Delete(ctx, body.Name, s.remove)
 	if err != nil {
 		return nil, err
 	}
@@ -44,21 +44,21 @@ func (s *Service) Delete(ctx context.Context, body protocol.Named) (*protocol.De
 	return &protocol.DeletedCapture{Left: []protocol.CaptureProblem{left}}, nil
 }
 
-// removal deletes all keys of a capture at once, which also fences its session.
-func (s *Service) removal(d *definition) (*tablecatalog.Change, error) {
+// remove deletes all keys of a capture at once, which also fences its session.
+func (s *Service) remove(ctx context.Context, d *definition) error {
 	view, name := s.o.Meta.View(), d.Name
 	var saved progress
 	version, err := jobrecord.Read(view, progressKey(name), &saved)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	source, lease := saved.sourceKeys()
 	keys := jobrecord.Deletes(d.key(), progressKey(name), excludedKey(name), requestsKey(name), statusKey(name), source, lease)
 	keys = append(keys, jobrecord.Deletes(offsetKeys(view, name)...)...)
-	return &tablecatalog.Change{Command: meta.ChangeTables{
+	return s.o.Commit(ctx, &tablecatalog.Change{Command: meta.ChangeTables{
 		ExpectKeys: []meta.ExpectedKey{{Key: d.key(), Version: d.Version}, {Key: progressKey(name), Version: version}},
 		Delete:     append(keys, tableKeys(view, name)...),
-	}}, nil
+	}})
 }
 
 func tableKeys(view *meta.State, name string) (keys []meta.DeleteKv) {

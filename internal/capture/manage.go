@@ -12,6 +12,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/capture/pgsource"
 	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
+	"github.com/tidemark-io/tidemark/internal/placement/jobs"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/security/sealing"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
@@ -218,46 +219,40 @@ func refuseProblems(problems []protocol.CaptureProblem) error {
 	return tableservice.Errorf(tableservice.Precondition, "%s", strings.Join(lines, "\n"))
 }
 
-// update authorizes a user's action on a capture, and commits the change that prepare returns for its definition.
-func (s *Service) update(ctx context.Context, name, action string, prepare func(*definition) (*tablecatalog.Change, error)) (d *definition, err error) {
+func (s *Service) newLifecycle() *jobs.Lifecycle[*definition, *protocol.Capture] {
+	return &jobs.Lifecycle[*definition, *protocol.Capture]{
+		Kind: "capture", Find: s.findToChange, Store: s.store, Describe: s.describe,
+		Audit: func(ctx context.Context, action string, d *definition) { s.o.Audit(ctx, action, d.Name, d.From) },
+	}
+}
+
+func (s *Service) findToChange(ctx context.Context, name string) (*definition, error) {
 	if err := s.authorize(ctx, auth.Alter); err != nil {
 		return nil, err
 	}
-	err = s.o.Update(ctx, action, func() (edit tablejob.Edit, err error) {
-		if d, err = loadDefinition(s.o.Meta.View(), name); err != nil {
-			return edit, err
-		}
-		change, err := prepare(d)
-		return tablejob.Edit{Name: d.Name, Detail: d.From, Store: func() error { return s.o.Commit(ctx, change) }}, err
-	})
-	return d, err
+	return loadDefinition(s.o.Meta.View(), name)
 }
 
-// change stores the next generation of a definition, which starts a new worker. It may call apply several times.
-func (s *Service) change(ctx context.Context, name, action string, apply func(*definition) error) (*protocol.Capture, error) {
-	d, err := s.update(ctx, name, action, func(d *definition) (*tablecatalog.Change, error) {
-		err := apply(d)
-		d.Generation++
-		return tablejob.Replace(d.key(), d.Version, d), err
-	})
-	if err != nil {
-		return nil, err
-	}
-	return s.describe(ctx, d)
+// store saves the next generation of a definition, which starts a new worker.
+func (s *Service) store(ctx context.Context, d *definition) error {
+	d.Generation++
+	return s.o.Commit(ctx, tablejob.Replace(d.key(), d.Version, d))
+}
+
+// SetPaused implements [jobs.Definition].
+func (d *definition) SetPaused(isPaused bool) (mustStore bool) {
+	d.Paused = isPaused
+	return true
 }
 
 // Pause stops a capture until it is resumed.
 func (s *Service) Pause(ctx context.Context, body protocol.Named) (*protocol.Capture, error) {
-	return s.change(ctx, body.Name, "pause capture", func(d *definition) error {
-		d.Paused = true
-		return nil
-	})
+	return s.lifecycle.Pause(ctx, body.Name)
 }
 
 // Resume continues a capture, and tries its stopped tables again.
 func (s *Service) Resume(ctx context.Context, body protocol.ResumeCapture) (*protocol.Capture, error) {
-	return s.change(ctx, body.Name, "resume capture", func(d *definition) error {
-		d.Paused = false
+	return s.lifecycle.Resume(ctx, body.Name, func(d *definition) error {
 		if !body.AcceptNewSource {
 			return nil
 		}
@@ -281,7 +276,7 @@ func (s *Service) Alter(ctx context.Context, body protocol.AlterCapture) (*proto
 	var before definition
 	var selected selection
 	var warnings []string
-	altered, err := s.change(ctx, body.Name, "alter capture", func(d *definition) error {
+	altered, err := s.lifecycle.Alter(ctx, body.Name, func(d *definition) error {
 		before = *d
 		d.set(body)
 		password, unused, err := takePasted(&d.From, body.Password != nil)
@@ -378,42 +373,45 @@ func (s *Service) Verify(ctx context.Context, body protocol.VerifyCapture) (*pro
 	return s.request(ctx, body.Name, &verifyRequest{Tables: body.Tables, Repair: body.Repair})
 }
 
-func (s *Service) request(ctx context.Context, name string, verify *verifyRequest) (*protocol.Capture, error) {
-	for {
-		view := s.o.Meta.View()
-		d, err := loadDefinition(view, name)
-		if err != nil {
-			return nil, err
-		}
-		if d.Paused {
-			return nil, tableservice.Errorf(tableservice.Precondition, "capture %s is paused", name)
-		}
-		var asked requests
-		var saved progress
-		version, err := jobrecord.Read(view, requestsKey(name), &asked)
-		if err != nil {
-			return nil, err
-		}
-		if _, err := jobrecord.Read(view, progressKey(name), &saved); err != nil {
-			return nil, err
-		}
-		asked.Count = max(asked.Count, saved.Synced) + 1 // a recovery may have lost requests
-		asked.Verifications = slices.DeleteFunc(asked.Verifications, func(v verifyRequest) bool { return v.Request <= saved.Synced })
-		if verify != nil {
-			verify.Request = asked.Count
-			asked.Verifications = append(asked.Verifications, *verify)
-		}
-		_, err = jobrecord.Swap(ctx, s.o.Meta, requestsKey(name), version, asked, meta.ConfigConflict)
-		if errors.Is(err, meta.ConfigConflict) {
-			continue
-		}
-		if err != nil {
-			return nil, err
-		}
-		c, err := s.describe(ctx, d)
-		if err == nil {
-			c.Requested = asked.Count
-		}
-		return c, err
+func (s *Service) request(ctx context.Context, name string, verify *verifyRequest) (c *protocol.Capture, err error) {
+	err = jobrecord.RetryConflicts(func() error {
+		c, err = s.tryRequest(ctx, name, verify)
+		return err
+	})
+	return c, err
+}
+
+func (s *Service) tryRequest(ctx context.Context, name string, verify *verifyRequest) (*protocol.Capture, error) {
+	view := s.o.Meta.View()
+	d, err := loadDefinition(view, name)
+	if err != nil {
+		return nil, err
 	}
+	if d.Paused {
+		return nil, tableservice.Errorf(tableservice.Precondition, "capture %s is paused", name)
+	}
+	var asked requests
+	var saved progress
+	version, err := jobrecord.Read(view, requestsKey(name), &asked)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := jobrecord.Read(view, progressKey(name), &saved); err != nil {
+		return nil, err
+	}
+	asked.Count = max(asked.Count, saved.Synced) + 1 // a recovery may have lost requests
+	asked.Verifications = slices.DeleteFunc(asked.Verifications, func(v verifyRequest) bool { return v.Request <= saved.Synced })
+	if verify != nil {
+		verify.Request = asked.Count
+		asked.Verifications = append(asked.Verifications, *verify)
+	}
+	_, err = jobrecord.Swap(ctx, s.o.Meta, requestsKey(name), version, asked, meta.ConfigConflict)
+	if err != nil {
+		return nil, err
+	}
+	c, err := s.describe(ctx, d)
+	if err == nil {
+		c.Requested = asked.Count
+	}
+	return c, err
 }

@@ -32,6 +32,7 @@ type Service struct {
 	rebuild.NoHandOver
 	o            Options
 	workers      *jobs.Runner[string, *worker]
+	lifecycle    *jobs.Lifecycle[*definition, *protocol.Capture]
 	descriptions descriptionCache
 	latest       latestOffsets
 }
@@ -48,6 +49,7 @@ func New(o Options) *Service {
 		Transient:    isTransient,
 		TransientFor: transientTime,
 	}, jobs.Kind[string, *worker]{Name: "capture", AssignChanged: s.assignChanged, Start: s.start, Describe: s.describeJob})
+	s.lifecycle = s.newLifecycle()
 	return s
 }
 

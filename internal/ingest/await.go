@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/ingest/convert"
+	"github.com/tidemark-io/tidemark/internal/placement/jobs"
 	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
@@ -100,7 +101,7 @@ func (p *progress) isFailing(d *definition) bool {
 // saved progress.
 func (ws *Waits) Await(ctx context.Context, topic meta.TopicID, spans []Span, contentOf func(index int) convert.Record) (Outcome, error) {
 	var definitions []*definition
-	err := ws.o.Await(ctx, awaitPolicy, func() (bool, error) {
+	err := jobs.Await(ctx, ws.o.Meta, awaitPolicy, func() (bool, error) {
 		definitions = ws.awaited(topic)
 		if len(definitions) == 0 {
 			return false, errors.New("the ingestion of the topic was deleted")
@@ -152,22 +153,20 @@ func (ws *Waits) AwaitSavedProgress(ctx context.Context, t *tablecatalog.Table) 
 			continue
 		}
 		var ends []int64
-		for try := 0; ; try++ {
-			d = ws.definitions.index().byName[name]
+		err := jobs.Await(ctx, ws.o.Meta, awaitPolicy, func() (bool, error) {
+			d := ws.definitions.index().byName[name]
 			if d == nil || d.Paused || len(d.Lost) > 0 {
-				break
+				return true, nil
 			}
 			if len(ends) == 0 || slices.Min(ends) < 0 {
 				ends = ws.progresses.backlogOf(ctx, d).committed
 			}
 			ws.host.expedite(d)
 			ws.host.saveProgress(ctx, t.ID)
-			if ws.hasSaved(d, ends) {
-				break
-			}
-			if backoff.Sleep(ctx, awaitPolicy.Delay(try)) != nil {
-				return
-			}
+			return ws.hasSaved(d, ends), nil
+		})
+		if err != nil {
+			return
 		}
 	}
 }

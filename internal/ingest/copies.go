@@ -2,7 +2,6 @@ package ingest
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -41,17 +40,16 @@ func (pg *Purges) EraseLastErrors(ctx context.Context, t *tablecatalog.Table) er
 }
 
 func (pg *Purges) eraseLastError(ctx context.Context, d *definition) error {
-	for {
+	return jobrecord.RetryConflicts(func() error {
 		var p progress
 		version, err := jobrecord.Read(pg.o.Meta.View(), d.progressKey(), &p)
 		if err != nil || p.LastError == "" {
 			return err
 		}
 		p.LastError = ""
-		if _, err := jobrecord.Swap(ctx, pg.o.Meta, d.progressKey(), version, p, meta.ConfigConflict); !errors.Is(err, meta.ConfigConflict) {
-			return err
-		}
-	}
+		_, err = jobrecord.Swap(ctx, pg.o.Meta, d.progressKey(), version, p, errChanged)
+		return err
+	})
 }
 
 // Copies is a [tableservice.CopyFinder]. It names only what the caller may describe.

@@ -5,15 +5,14 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
 	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
+	"github.com/tidemark-io/tidemark/internal/placement/jobs"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
-	"github.com/tidemark-io/tidemark/internal/table/tablejob"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -102,90 +101,78 @@ func (s *Service) newDefinition(ctx context.Context, body protocol.CreateIngesti
 	return d, s.o.CatchUp(ctx)
 }
 
-// change applies an action of a user to a definition, and then to each member of a pattern, whatever becomes of the others.
-func (s *Service) change(ctx context.Context, name, action string, apply func(*definition) error) (d *definition, err error) {
-	err = s.o.Update(ctx, action, func() (edit tablejob.Edit, err error) {
-		if d, err = s.definitions.find(ctx, name); err != nil {
-			return edit, err
-		}
-		if d.Topics == "" { // whoever sees a pattern may change it
-			err = cmp.Or(d.authorize(ctx), d.checkNoRefill())
-		}
-		return tablejob.Edit{Name: d.Name, Detail: d.auditDetail(), Store: func() error { return apply(d) }}, err
-	})
-	if err != nil {
-		return nil, err
+func (s *Service) newLifecycle() *jobs.Lifecycle[*definition, *protocol.Ingestion] {
+	return &jobs.Lifecycle[*definition, *protocol.Ingestion]{
+		Kind: "ingestion", Find: s.definitions.findToChange, Store: s.definitions.store, Describe: s.describe,
+		Audit: func(ctx context.Context, action string, d *definition) {
+			s.o.Audit(ctx, action, d.Name, d.auditDetail())
+		},
+		Members: func(d *definition) []string { return d.members(s.o.Meta.View()) },
 	}
-	var failures []error
-	for _, member := range d.members(s.o.Meta.View()) {
-		_, err := s.change(ctx, member, action, apply)
-		if _, exists := s.o.Meta.View().Get(definitionPrefix + member); exists && err != nil {
-			failures = append(failures, fmt.Errorf("%s: %w", member, err))
-		}
-	}
-	return d, errors.Join(failures...)
 }
 
-func (s *Service) changeAndDescribe(ctx context.Context, name, action string, apply func(*definition) error) (*protocol.Ingestion, error) {
-	d, err := s.change(ctx, name, action, apply)
-	if err != nil {
-		return nil, err
+// SetPaused implements [jobs.Definition].
+func (d *definition) SetPaused(isPaused bool) (mustStore bool) {
+	switch {
+	case isPaused && d.Paused: // a record that has paused it can still be skipped
+		return false
+	case isPaused:
+		d.Obstacle = nil
+	case d.Obstacle != nil:
+		d.Obstacle.Reason = "" // which may quote the record
 	}
-	return s.describe(ctx, d)
+	d.Paused = isPaused
+	return true
 }
 
 // Pause stops an ingestion until it is resumed.
 func (s *Service) Pause(ctx context.Context, body protocol.Named) (*protocol.Ingestion, error) {
-	return s.changeAndDescribe(ctx, body.Name, "pause ingestion", func(d *definition) error {
-		if d.Paused {
-			return nil
-		}
-		d.Paused = true
-		d.Obstacle = nil
-		return s.definitions.store(ctx, d)
-	})
+	return s.lifecycle.Pause(ctx, body.Name)
 }
 
 // Resume continues an ingestion, or starts it again at a place.
 func (s *Service) Resume(ctx context.Context, body protocol.ResumeIngestion) (*protocol.Ingestion, error) {
-	return s.changeAndDescribe(ctx, body.Name, "resume ingestion", func(d *definition) error {
-		switch {
-		case body.Skip && body.From != nil:
-			return invalid("skip does not go with from")
-		case d.Topics != "" && (body.Skip || body.From != nil):
-			return invalid("skip and from apply to the ingestion of one topic, such as %s", memberName(d.Name, "TOPIC"))
-		case body.From != nil:
-			if err := d.checkNotRefilled(s.o.Meta.View()); err != nil {
-				return err
-			}
-			topic, start, err := s.starter.findStart(ctx, d, *body.From)
-			if err != nil {
-				return err
-			}
-			return s.starter.startAt(ctx, d, topic, start)
-		case body.Skip:
-			if err := s.skip(d); err != nil {
-				return err
-			}
+	if body.From != nil {
+		return s.restart(ctx, body)
+	}
+	return s.lifecycle.Resume(ctx, body.Name, func(d *definition) error {
+		if err := d.checkResume(body); err != nil || !body.Skip {
+			return err
 		}
-		if d.Obstacle != nil {
-			d.Obstacle.Reason = "" // which may quote the record
-		}
-		d.Paused = false
-		return s.definitions.store(ctx, d)
+		return s.skip(d)
 	})
+}
+
+func (s *Service) restart(ctx context.Context, body protocol.ResumeIngestion) (*protocol.Ingestion, error) {
+	return s.lifecycle.Do(ctx, "resume", body.Name, func(ctx context.Context, d *definition) error {
+		if err := cmp.Or(d.checkResume(body), d.checkNotRefilled(s.o.Meta.View())); err != nil {
+			return err
+		}
+		topic, start, err := s.starter.findStart(ctx, d, *body.From)
+		if err != nil {
+			return err
+		}
+		return s.starter.startAt(ctx, d, topic, start)
+	})
+}
+
+func (d *definition) checkResume(body protocol.ResumeIngestion) error {
+	switch {
+	case body.Skip && body.From != nil:
+		return invalid("skip does not go with from")
+	case d.Topics != "" && (body.Skip || body.From != nil):
+		return invalid("skip and from apply to the ingestion of one topic, such as %s", memberName(d.Name, "TOPIC"))
+	}
+	return nil
 }
 
 // Alter changes the settings of an ingestion. Its position and its creator stay.
 func (s *Service) Alter(ctx context.Context, body protocol.AlterIngestion) (*protocol.Ingestion, error) {
-	return s.changeAndDescribe(ctx, body.Name, "alter ingestion", func(d *definition) error {
+	return s.lifecycle.Alter(ctx, body.Name, func(d *definition) error {
 		if err := d.set(body.Set); err != nil {
 			return err
 		}
-		if err := s.checker.checkAltered(ctx, d, body.Set); err != nil {
-			return err
-		}
-		return s.definitions.store(ctx, d)
+		return s.checker.checkAltered(ctx, d, body.Set)
 	})
 }
 
@@ -217,7 +204,7 @@ func (d *definition) set(changes map[string]json.RawMessage) error {
 
 // Delete removes an ingestion. Buckets then refuse its batches, and forget its positions.
 func (s *Service) Delete(ctx context.Context, body protocol.Named) (struct{}, error) {
-	_, err := s.change(ctx, body.Name, "delete ingestion", func(d *definition) error {
+	_, err := s.lifecycle.Delete(ctx, body.Name, func(ctx context.Context, d *definition) error {
 		if s.definitions.wouldReturn(d) {
 			return invalid("ingestion %q would create it again and store all records twice; pause it instead", d.Parent.Name)
 		}

@@ -18,7 +18,7 @@ func (d *definition) isReplaying() bool { return d.Replay != nil && !d.Replay.Do
 
 // Replay begins to move the records that now fit from the errors table into the table, unless that is under way.
 func (s *Service) Replay(ctx context.Context, body protocol.Named) (*protocol.Ingestion, error) {
-	return s.changeAndDescribe(ctx, body.Name, "replay ingestion", func(d *definition) error {
+	return s.lifecycle.Do(ctx, "replay", body.Name, func(ctx context.Context, d *definition) error {
 		if d.Topics != "" || d.isReplaying() {
 			return nil
 		}

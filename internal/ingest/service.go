@@ -6,10 +6,12 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"github.com/tidemark-io/tidemark/internal/placement/jobs"
 	"github.com/tidemark-io/tidemark/internal/schema"
 	"github.com/tidemark-io/tidemark/internal/table/rebuild"
 	"github.com/tidemark-io/tidemark/internal/table/tablejob"
 	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
 	"github.com/tidemark-io/tidemark/topicconfig"
 )
 
@@ -45,6 +47,7 @@ type Service struct {
 	progresses   *progresses
 	checker      *checker
 	starter      *starter
+	lifecycle    *jobs.Lifecycle[*definition, *protocol.Ingestion]
 }
 
 // New returns a service that runs nothing until [Host.Jobs] are reconciled. Each part calls only those that are made before it.
@@ -62,5 +65,6 @@ func New(options Options) *Service {
 	s.Reads = &Reads{o: o, definitions: s.definitions, progresses: s.progresses, host: s.Host, searches: newRestSearches(o)}
 	s.Refills = &Refills{o: o, definitions: s.definitions, errorsTables: s.errorsTables, progresses: s.progresses, checker: s.checker, host: s.Host}
 	s.Purges = &Purges{o: o, definitions: s.definitions, errorsTables: s.errorsTables, waits: s.Waits}
+	s.lifecycle = s.newLifecycle()
 	return s
 }

@@ -22,12 +22,21 @@ type definitions struct {
 // index describes the metadata as this node knows it now.
 func (ds *definitions) index() definitionIndex { return ds.indexes.of(ds.o.Meta) }
 
-// find is findKnown for a change.
+// find is findKnown after catching up with the metadata.
 func (ds *definitions) find(ctx context.Context, name string) (*definition, error) {
 	if err := ds.o.CatchUp(ctx); err != nil {
 		return nil, err
 	}
 	return ds.findKnown(ctx, name)
+}
+
+// findToChange is find for a definition that the caller may change.
+func (ds *definitions) findToChange(ctx context.Context, name string) (*definition, error) {
+	d, err := ds.find(ctx, name)
+	if err != nil || d.Topics != "" { // whoever sees a pattern may change it
+		return d, err
+	}
+	return d, cmp.Or(d.authorize(ctx), d.checkNoRefill())
 }
 
 // findKnown returns a definition whose topic and table the caller may describe. Any other is not found.

@@ -94,7 +94,7 @@ func recordsText(count int64) string {
 
 // Accept ends the warnings about an ingestion's caveats, and the records that it has rejected or missed so far. Those stay in the errors table.
 func (s *Service) Accept(ctx context.Context, body protocol.Named) (*protocol.Ingestion, error) {
-	return s.changeAndDescribe(ctx, body.Name, "accept errors of ingestion", func(d *definition) error {
+	return s.lifecycle.Do(ctx, "accept errors of", body.Name, func(ctx context.Context, d *definition) error {
 		if !s.errorsTables.storesResolutions() {
 			return fmt.Errorf("%w: accepting records needs every node of the cluster to run release 0.8.0 or later", meta.LevelTooLow)
 		}

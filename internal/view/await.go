@@ -7,6 +7,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/base/warning"
+	"github.com/tidemark-io/tidemark/internal/placement/jobs"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/meta"
@@ -49,7 +50,7 @@ func (ws *waits) await(ctx context.Context, name string, depth int) error {
 		return err
 	}
 	w := &waiter{waits: ws, name: name, depth: depth}
-	return ws.o.Await(ctx, awaitPoll, func() (bool, error) { return w.check(ctx) })
+	return jobs.Await(ctx, ws.o.Meta, awaitPoll, func() (bool, error) { return w.check(ctx) })
 }
 
 func (w *waiter) check(ctx context.Context) (isDone bool, _ error) {

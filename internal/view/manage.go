@@ -9,9 +9,9 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/base/warning"
+	"github.com/tidemark-io/tidemark/internal/placement/jobs"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
-	"github.com/tidemark-io/tidemark/internal/table/tablejob"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -132,41 +132,55 @@ func (s *Service) CreateAsWritten(ctx context.Context, spec protocol.ViewSpec, w
 	return created, nil
 }
 
-// edit changes the definition of a view in place.
-func (s *Service) edit(ctx context.Context, action, name string, change func(*definition)) (*protocol.View, error) {
-	var t *tablecatalog.Table
-	var d *definition
-	err := s.o.Update(ctx, action, func() (edit tablejob.Edit, err error) {
-		if t, d, err = s.definitions.find(ctx, name, auth.Alter); err != nil {
-			return edit, err
-		}
-		if t.Lifecycle.Phase.IsRebuilding() {
-			return edit, tableservice.Errorf(tableservice.Precondition,
-				"view %q is being built anew; wait for that, or end it with 'tidemark table rebuild %[1]s --cancel'", t.Name)
-		}
-		change(d)
-		edited := d.store()
-		edited.Expect(t)
-		return tablejob.Edit{Name: t.Name, Store: func() error { return s.o.Commit(ctx, edited) }}, nil
-	})
-	if err != nil {
-		return nil, err
+// editedView is a definition that is changed in place, and its table as of the same time.
+type editedView struct {
+	table *tablecatalog.Table
+	def   *definition
+}
+
+// SetPaused implements [jobs.Definition].
+func (v editedView) SetPaused(isPaused bool) (mustStore bool) {
+	v.def.Paused = isPaused
+	return true
+}
+
+func (s *Service) newLifecycle() *jobs.Lifecycle[editedView, *protocol.View] {
+	return &jobs.Lifecycle[editedView, *protocol.View]{
+		Kind: "view", Find: s.findToChange, Store: s.store,
+		Audit: func(ctx context.Context, action string, v editedView) { s.o.Audit(ctx, action, v.table.Name, "") },
+		Describe: func(ctx context.Context, v editedView) (*protocol.View, error) {
+			return s.describe(ctx, v.table, v.def, nil)
+		},
 	}
-	return s.describe(ctx, t, d, nil)
+}
+
+func (s *Service) findToChange(ctx context.Context, name string) (editedView, error) {
+	t, d, err := s.definitions.find(ctx, name, auth.Alter)
+	if err == nil && t.Lifecycle.Phase.IsRebuilding() {
+		err = tableservice.Errorf(tableservice.Precondition,
+			"view %q is being built anew; wait for that, or end it with 'tidemark table rebuild %[1]s --cancel'", t.Name)
+	}
+	return editedView{table: t, def: d}, err
+}
+
+func (s *Service) store(ctx context.Context, v editedView) error {
+	change := v.def.store()
+	change.Expect(v.table) // a rebuild that has begun meanwhile would lack the change
+	return s.o.Commit(ctx, change)
 }
 
 // Pause stops a view's rounds. One that has begun to write may still finish.
 func (s *Service) Pause(ctx context.Context, body protocol.Named) (*protocol.View, error) {
-	return s.edit(ctx, "pause view", body.Name, func(d *definition) { d.Paused = true })
+	return s.lifecycle.Pause(ctx, body.Name)
 }
 
 // Resume continues a paused view, and makes a stopped one try again.
 func (s *Service) Resume(ctx context.Context, body protocol.ResumeView) (*protocol.View, error) {
-	return s.edit(ctx, "resume view", body.Name, func(d *definition) {
-		d.Paused = false
+	return s.lifecycle.Resume(ctx, body.Name, func(v editedView) error {
 		if body.SkipLost {
-			d.Skips++
+			v.def.Skips++
 		}
+		return nil
 	})
 }
 
@@ -272,7 +286,10 @@ func (s *Service) alterInterval(ctx context.Context, body protocol.AlterView) (*
 		return nil, err
 	}
 	if !body.DryRun {
-		return s.edit(ctx, "alter view", body.Name, func(d *definition) { d.IntervalMs = body.IntervalMs })
+		return s.lifecycle.Alter(ctx, body.Name, func(v editedView) error {
+			v.def.IntervalMs = body.IntervalMs
+			return nil
+		})
 	}
 	t, d, err := s.definitions.find(ctx, body.Name, auth.Alter)
 	if err != nil {

@@ -3,12 +3,14 @@ package view
 import (
 	"context"
 
+	"github.com/tidemark-io/tidemark/internal/placement/jobs"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlpool"
 	"github.com/tidemark-io/tidemark/internal/table/rebuild"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tablejob"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // Options configure [New].
@@ -43,6 +45,7 @@ type Service struct {
 	observer    *observer
 	sql         *sqlWorkers
 	waits       *waits
+	lifecycle   *jobs.Lifecycle[editedView, *protocol.View]
 	// unfinishedName names a table that a restart of this node drops.
 	unfinishedName func(name string) string
 }
@@ -61,6 +64,7 @@ func New(options Options) *Service {
 	s.Dependents = &Dependents{o: o, definitions: s.definitions, observer: s.observer, waits: s.waits}
 	s.Relations = &Relations{o: o, definitions: s.definitions, observer: s.observer, sql: s.sql, waits: s.waits, dependents: s.Dependents}
 	s.Verifier = &Verifier{o: o, definitions: s.definitions, observer: s.observer, sql: s.sql}
+	s.lifecycle = s.newLifecycle()
 	return s
 }
 

@@ -55,10 +55,11 @@ type Options struct {
 
 // Host is the mirrors of a node. It is safe for concurrent use.
 type Host struct {
-	options Options
-	metrics observe.MirrorCounters
-	workers *jobs.Runner[string, *worker]
-	reports singleflight.Group
+	options   Options
+	metrics   observe.MirrorCounters
+	workers   *jobs.Runner[string, *worker]
+	lifecycle *jobs.Lifecycle[*mirrorstate.Mirror, struct{}]
+	reports   singleflight.Group
 	// tidied is the state of the last pass as the manager, if that has succeeded.
 	tidied atomic.Pointer[meta.State]
 }
@@ -71,6 +72,10 @@ func New(o Options) *Host {
 	}, jobs.Kind[string, *worker]{
 		Name: "mirror", AssignChanged: h.assignChanged, Start: h.start, Describe: h.describeJob, Observe: h.observe, WorksWithoutStore: true,
 	})
+	h.lifecycle = &jobs.Lifecycle[*mirrorstate.Mirror, struct{}]{
+		Kind: "mirror", Find: h.find,
+		Store: func(ctx context.Context, m *mirrorstate.Mirror) error { return m.Save(ctx, o.Meta) },
+	}
 	h.metrics = observe.Mirrors(o.Env.Reg, h.states)
 	return h
 }

@@ -15,9 +15,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/mirror/mirrorapi"
 	"github.com/tidemark-io/tidemark/internal/mirror/mirrorfetch"
 	"github.com/tidemark-io/tidemark/internal/mirror/mirrorstate"
+	"github.com/tidemark-io/tidemark/internal/placement/jobs"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/partition"
 )
@@ -42,12 +44,9 @@ func (h *Host) Handle(ctx context.Context, req *mirrorapi.Request) (resp *mirror
 	case req.Action == mirrorapi.CountTables:
 		return &mirrorapi.Response{Tables: h.countTables()}, nil
 	}
-	m, err := mirrorstate.GetMirror(h.options.Meta.View(), req.Name)
+	m, err := h.find(ctx, req.Name)
 	if err != nil {
 		return nil, err
-	}
-	if m == nil {
-		return nil, fmt.Errorf("there is no mirror %q", req.Name)
 	}
 	resp = &mirrorapi.Response{}
 	switch req.Action {
@@ -59,28 +58,32 @@ func (h *Host) Handle(ctx context.Context, req *mirrorapi.Request) (resp *mirror
 	case mirrorapi.NodeSeal:
 		resp.Node, err = h.seal(ctx, m)
 	case mirrorapi.Pause:
-		m.Paused = true
-		err = m.Save(ctx, h.options.Meta)
+		_, err = h.lifecycle.Pause(ctx, req.Name)
 	case mirrorapi.Resume:
-		err = h.resume(ctx, m, req)
+		_, err = h.lifecycle.Resume(ctx, req.Name, func(m *mirrorstate.Mirror) error { return h.prepareResume(ctx, m, req) })
 	case mirrorapi.Alter:
-		resp.Warnings, err = h.alter(ctx, m, req)
+		resp.Warnings, err = h.alter(ctx, req)
 	case mirrorapi.Verify:
 		resp.Differences, resp.Warnings, err = h.verify(ctx, m, req.Topics)
 	case mirrorapi.Promote:
 		resp, err = h.promote(ctx, m, req)
 	case mirrorapi.Delete:
-		err = h.delete(ctx, m)
+		_, err = h.lifecycle.Delete(ctx, req.Name, h.delete)
 	default:
 		err = fmt.Errorf("unknown action %q", req.Action)
-	}
-	if err == nil && req.Action == mirrorapi.Alter && slices.Contains(req.Fields, mirrorapi.FieldUsers) {
-		resp.Warnings = append(resp.Warnings, h.warnOfPlaintext(m)...)
 	}
 	if err == nil && !req.ReadsOnly() && req.Action != mirrorapi.NodeSeal {
 		h.options.Propagate(ctx)
 	}
 	return resp, err
+}
+
+func (h *Host) find(_ context.Context, name string) (*mirrorstate.Mirror, error) {
+	m, err := mirrorstate.GetMirror(h.options.Meta.View(), name)
+	if err == nil && m == nil {
+		return nil, fmt.Errorf("there is no mirror %q", name)
+	}
+	return m, err
 }
 
 func (h *Host) checkSpec(spec mirrorapi.Spec) error {
@@ -171,20 +174,14 @@ func (h *Host) warnOfPlaintext(m *mirrorstate.Mirror) []string {
 func (h *Host) awaitTopics(ctx context.Context, names []string) (missing int) {
 	ctx, cancel := context.WithTimeout(ctx, creationWait)
 	defer cancel()
-	for view := h.options.Meta.View(); ; {
+	_ = jobs.Await(ctx, h.options.Meta, backoff.Every(creationWait), func() (bool, error) { // after a timeout, some are missing
 		names = slices.DeleteFunc(slices.Clone(names), func(name string) bool {
-			_, exists := view.Topic(name)
+			_, exists := h.options.Meta.View().Topic(name)
 			return exists
 		})
-		if len(names) == 0 {
-			return 0
-		}
-		next, err := h.options.Meta.WaitApplied(ctx, view.Index()+1)
-		if err != nil {
-			return len(names)
-		}
-		view = next
-	}
+		return len(names) == 0, nil
+	})
+	return len(names)
 }
 
 // setSource checks that the source answers, and puts its id and the secrets, which may be nil, into m.
@@ -277,17 +274,20 @@ func (h *Host) namedTopics(m *mirrorstate.Mirror, names []string) ([]*mirrorstat
 	return slices.DeleteFunc(all, func(t *mirrorstate.Topic) bool { return !slices.Contains(names, t.Name) }), nil
 }
 
-// alter stores a changed mirror. A paused one stays paused.
-func (h *Host) alter(ctx context.Context, m *mirrorstate.Mirror, req *mirrorapi.Request) (warnings []string, err error) {
-	copiedUsers := m.Spec.Users
-	err = h.changeSpec(ctx, m, req.Spec, req.Fields, req.Secrets)
-	if err == nil && !copiedUsers {
-		warnings, err = h.checkUsers(ctx, m)
-	}
-	if err != nil {
-		return nil, err
-	}
-	return warnings, m.Save(ctx, h.options.Meta)
+func (h *Host) alter(ctx context.Context, req *mirrorapi.Request) (warnings []string, err error) {
+	_, err = h.lifecycle.Alter(ctx, req.Name, func(m *mirrorstate.Mirror) error {
+		warnings = nil
+		copiedUsers := m.Spec.Users
+		err := h.changeSpec(ctx, m, req.Spec, req.Fields, req.Secrets)
+		if err == nil && !copiedUsers {
+			warnings, err = h.checkUsers(ctx, m)
+		}
+		if err == nil && slices.Contains(req.Fields, mirrorapi.FieldUsers) {
+			warnings = append(warnings, h.warnOfPlaintext(m)...)
+		}
+		return err
+	})
+	return warnings, err
 }
 
 // changeSpec gives m the named fields of spec, and the secrets unless they are nil. It contacts the source only if the way there
@@ -321,8 +321,8 @@ func (h *Host) changeSpec(ctx context.Context, m *mirrorstate.Mirror, spec mirro
 	return err
 }
 
-// resume also has the paused partitions compared with the source again.
-func (h *Host) resume(ctx context.Context, m *mirrorstate.Mirror, req *mirrorapi.Request) error {
+// prepareResume gives m the settings of a request, and has the paused partitions compared with the source again.
+func (h *Host) prepareResume(ctx context.Context, m *mirrorstate.Mirror, req *mirrorapi.Request) error {
 	spec := req.Spec
 	var fields []string
 	if spec.Servers != nil {
@@ -343,11 +343,7 @@ func (h *Host) resume(ctx context.Context, m *mirrorstate.Mirror, req *mirrorapi
 			return paused
 		}))
 	}
-	if err != nil {
-		return err
-	}
-	m.Paused = false
-	return m.Save(ctx, h.options.Meta)
+	return err
 }
 
 // delete removes a mirror and its credentials. It leaves topics, offsets, ACLs, users, quotas and schemas.

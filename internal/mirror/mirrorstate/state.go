@@ -19,7 +19,7 @@ const (
 )
 
 // ErrChanged says that a record was changed by somebody else since it was read.
-var ErrChanged = errors.New("the mirror was changed in the meantime; try again")
+var ErrChanged = jobrecord.Conflict(errors.New("the mirror was changed in the meantime; try again"))
 
 // Record is what all stored records have.
 type Record struct {
@@ -142,6 +142,12 @@ func MayHaveNewOrphans(earlier, view *meta.State) bool {
 	return len(ChangedMirrors(earlier, view)) > 0
 }
 
+// SetPaused implements jobs.Definition.
+func (m *Mirror) SetPaused(isPaused bool) (mustStore bool) {
+	m.Paused = isPaused
+	return true
+}
+
 // Save stores the mirror durably, unless that fails with [ErrChanged].
 func (m *Mirror) Save(ctx context.Context, log *meta.Log) error {
 	return jobrecord.Save(ctx, log, mirrorPrefix+m.Name, m, ErrChanged)
@@ -187,7 +193,7 @@ func (t *Topic) Delete(ctx context.Context, log *meta.Log) error {
 
 // UpdateTopic applies change to the newest record of the topic with this id, and stores it if change returns true.
 func UpdateTopic(ctx context.Context, log *meta.Log, name string, id meta.TopicID, change func(*Topic) bool) error {
-	for {
+	return jobrecord.RetryConflicts(func() error {
 		t, err := GetTopic(log.View(), name)
 		if err != nil || t == nil || t.ID != id {
 			return err
@@ -196,10 +202,8 @@ func UpdateTopic(ctx context.Context, log *meta.Log, name string, id meta.TopicI
 		if !changed {
 			return nil
 		}
-		if err := t.Save(ctx, log); !errors.Is(err, ErrChanged) {
-			return err
-		}
-	}
+		return t.Save(ctx, log)
+	})
 }
 
 // CheckWritable returns a [partition.MirroredError] if the topic is mirrored and not yet promoted.

@@ -1,8 +1,10 @@
-// Package jobs runs and lists the background jobs of all kinds.
+// Package jobs runs, lists and changes the background jobs of all kinds.
 //
 // A [Kind] says which jobs the metadata defines and which node runs each. From that, a [Runner] keeps this node's workers, and a
 // [Lister] lists the jobs of the whole cluster. A job's record combines its definition with the answers of the nodes that run it.
 // Records are made on request and never stored, so a job costs nothing here while nobody asks.
+//
+// A [Lifecycle] carries out what users ask of a job, and [Await] waits until one has caught up.
 package jobs
 
 import (

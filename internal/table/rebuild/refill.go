@@ -10,6 +10,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
+	"github.com/tidemark-io/tidemark/internal/placement/jobs"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/meta"
@@ -61,7 +62,7 @@ func (r *refiller) await(ctx context.Context, exact bool) (p RefillProgress, err
 		poll = ownedPoll
 	}
 	target := int64(-1)
-	err = a.o.Await(ctx, backoff.Policy{Min: poll, Max: poll}, func() (isDone bool, err error) {
+	err = jobs.Await(ctx, a.o.Meta, backoff.Every(poll), func() (isDone bool, err error) {
 		if a.service.stagedOf(a.record) == nil {
 			return false, fmt.Errorf("table %q %w", a.staged.Name, tablecatalog.ErrNotFound)
 		}

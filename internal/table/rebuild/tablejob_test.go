@@ -7,11 +7,9 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/schema/registry/registrytest"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
@@ -31,7 +29,7 @@ func TestAnUpdateIsPreparedAgainAfterEachConflictAndAuditedOnce(t *testing.T) {
 	env, lines := newEnv(t)
 	ctx := t.Context()
 	tries := 0
-	err := env.Update(ctx, "pause view", func() (tablejob.Edit, error) {
+	err := env.Update(ctx, "replace table", func() (tablejob.Edit, error) {
 		tries++
 		var count int
 		version, err := jobrecord.Read(env.Meta.View(), "job", &count)
@@ -50,7 +48,7 @@ func TestAnUpdateIsPreparedAgainAfterEachConflictAndAuditedOnce(t *testing.T) {
 	require.NoError(t, err)
 	stored, _ := env.Meta.View().Get("job")
 	require.Equal(t, "21", string(stored.Value))
-	require.Equal(t, 1, strings.Count(lines.String(), `msg="admin action" action="pause view" name=v user=`))
+	require.Equal(t, 1, strings.Count(lines.String(), `msg="admin action" action="replace table" name=v user=`))
 }
 
 func TestAnUpdateEndsAtAnyOtherErrorAndIsAuditedOnlyIfPrepared(t *testing.T) {
@@ -61,24 +59,6 @@ func TestAnUpdateEndsAtAnyOtherErrorAndIsAuditedOnlyIfPrepared(t *testing.T) {
 	require.Empty(t, lines.String())
 	require.ErrorIs(t, env.Update(t.Context(), "pause", func() (tablejob.Edit, error) { return edit, nil }), refused)
 	require.Contains(t, lines.String(), "action=pause name=i detail=d user=")
-}
-
-func TestAWaitEndsAtAChangeOfTheMetadataOrWithItsContext(t *testing.T) {
-	env, _ := newEnv(t)
-	never := backoff.Policy{Min: time.Hour, Max: time.Hour}
-	require.NoError(t, env.Await(t.Context(), never, func() (bool, error) {
-		if _, exists := env.Meta.View().Get("job"); exists {
-			return true, nil
-		}
-		_, err := env.Meta.Do(t.Context(), jobrecord.Put("job", 1))
-		return false, err
-	}))
-
-	stopped := errors.New("stopped")
-	ctx, cancel := context.WithCancelCause(t.Context())
-	cancel(stopped)
-	require.ErrorIs(t, env.Await(ctx, never, func() (bool, error) { return false, nil }), stopped)
-	require.NoError(t, env.Await(ctx, never, func() (bool, error) { return true, nil }))
 }
 
 func TestAnErrorIsTransientUnlessItNeedsAUser(t *testing.T) {

@@ -1,10 +1,9 @@
-// Package tablejob has the operations that ingestions, captures, views and rebuilds share: changing a job for a user, waiting for
-// one, and telling which failures pass by themselves. Package jobrecord stores their records, and package jobs runs and lists them.
+// Package tablejob has what ingestions, captures, views and rebuilds need of their node, and tells which of their failures pass by
+// themselves. Package jobrecord stores their records, and package jobs runs, lists and changes them.
 //
-// A user's change, such as a pause, is audited once and repeated after a conflict. It first catches up with the metadata, and
-// fails if it cannot, whereas describing an ingestion or a capture goes on with what the node knows. A failure is reported late
-// if it is known to be transient. Views and rebuilds adapt their next attempt to more causes, so they report at once only what
-// needs a user.
+// A user's change first catches up with the metadata, and fails if it cannot, whereas describing an ingestion or a capture goes on
+// with what the node knows. A failure is reported late if it is known to be transient. Views and rebuilds adapt their next attempt
+// to more causes, so they report at once only what needs a user.
 package tablejob
 
 import (
@@ -14,7 +13,6 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/auditlog"
-	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
 	"github.com/tidemark-io/tidemark/internal/security"
@@ -106,16 +104,12 @@ func (e *Env) Audit(ctx context.Context, action, name, detail string) {
 	auditlog.Write(e.Log, "admin action", append(fields, "user", auth.Initiator(ctx).UserName())...)
 }
 
-type conflictError struct{ error }
-
-func (c conflictError) Unwrap() error { return c.error }
-
-// Conflict returns an error of the kind Aborted for [jobrecord.Swap], after which [Env.Update] tries again.
+// Conflict returns a [jobrecord.Conflict] of the kind Aborted.
 func Conflict(text string) error {
-	return conflictError{tableservice.Errorf(tableservice.Aborted, "%s", text)}
+	return jobrecord.Conflict(tableservice.Errorf(tableservice.Aborted, "%s", text))
 }
 
-// Edit is a change of a job that is authorized, and not stored yet.
+// Edit is a change that is authorized, and not stored yet.
 type Edit struct {
 	// Name and Detail are those of the audit line.
 	Name, Detail string
@@ -123,39 +117,21 @@ type Edit struct {
 	Store func() error
 }
 
-// Update carries out a user's action, such as a pause. prepare checks the caller's rights and reads the job. If a worker or another
-// user changes the job before the edit is stored, it is prepared again. The action is audited once.
+// Update carries out a user's action on tables, such as their replacement. prepare checks the caller's rights and reads them. If a
+// worker or another user changes them before the edit is stored, it is prepared again. The action is audited once.
 func (e *Env) Update(ctx context.Context, action string, prepare func() (Edit, error)) error {
-	for isFirst := true; ; isFirst = false {
+	needsAudit := true
+	return jobrecord.RetryConflicts(func() error {
 		edit, err := prepare()
 		if err != nil {
 			return err
 		}
-		if isFirst {
+		if needsAudit {
 			e.Audit(ctx, action, edit.Name, edit.Detail)
+			needsAudit = false
 		}
-		err = edit.Store()
-		if _, isConflict := errors.AsType[conflictError](err); !isConflict && !errors.Is(err, meta.ConfigConflict) {
-			return err
-		}
-	}
-}
-
-// Await calls check until it is done or fails: after each change of the metadata, and otherwise at the intervals of poll. If ctx ends
-// first, it returns the cause.
-func (e *Env) Await(ctx context.Context, poll backoff.Policy, check func() (isDone bool, err error)) error {
-	for try := 0; ctx.Err() == nil || try == 0; try++ {
-		changed := e.Meta.Changes()
-		if isDone, err := check(); isDone || err != nil {
-			return err
-		}
-		select {
-		case <-changed:
-		case <-time.After(poll.Delay(try)):
-		case <-ctx.Done():
-		}
-	}
-	return context.Cause(ctx)
+		return edit.Store()
+	})
 }
 
 // IsTransient reports whether an error may pass without a user, as a change of leader does, or because the next attempt adapts to a
