@@ -153,20 +153,22 @@ func (ws *Waits) AwaitSavedProgress(ctx context.Context, t *tablecatalog.Table) 
 			continue
 		}
 		var ends []int64
-		err := jobs.Await(ctx, ws.o.Meta, awaitPolicy, func() (bool, error) {
-			d := ws.definitions.index().byName[name]
+		for try := 0; ; try++ {
+			d = ws.definitions.index().byName[name]
 			if d == nil || d.Paused || len(d.Lost) > 0 {
-				return true, nil
+				break
 			}
 			if len(ends) == 0 || slices.Min(ends) < 0 {
 				ends = ws.progresses.backlogOf(ctx, d).committed
 			}
 			ws.host.expedite(d)
 			ws.host.saveProgress(ctx, t.ID)
-			return ws.hasSaved(d, ends), nil
-		})
-		if err != nil {
-			return
+			if ws.hasSaved(d, ends) {
+				break
+			}
+			if backoff.Sleep(ctx, awaitPolicy.Delay(try)) != nil {
+				return
+			}
 		}
 	}
 }

@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"github.com/tidemark-io/tidemark/internal/base/warning"
+	"github.com/tidemark-io/tidemark/internal/placement/jobs"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
-	"github.com/tidemark-io/tidemark/internal/table/tablejob"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 )
 
@@ -31,7 +31,7 @@ func (rl *Relations) CreatePlain(ctx context.Context, v tablecatalog.PlainView, 
 	}
 	v.Hash = tablecatalog.HashQuery(v.Query)
 	var readers []dependent
-	err := rl.o.Update(ctx, "create plain view", func() (edit tablejob.Edit, err error) {
+	err := jobs.Update(func() (edit jobs.Edit, err error) {
 		old, err := rl.relation(v.Name)
 		switch {
 		case err != nil:
@@ -59,7 +59,9 @@ func (rl *Relations) CreatePlain(ctx context.Context, v tablecatalog.PlainView, 
 		}
 		var change tablecatalog.Change
 		err = change.PutPlainView(*next, old.plain)
-		return tablejob.Edit{Name: v.Name, Store: func() error { return rl.o.Commit(ctx, &change) }}, err
+		edit.Audit = func() { rl.o.Audit(ctx, "create plain view", v.Name, "") }
+		edit.Store = func() error { return rl.o.Commit(ctx, &change) }
+		return edit, err
 	})
 	if err != nil {
 		return err

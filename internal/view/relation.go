@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/tidemark-io/tidemark/internal/placement/jobs"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tablejob"
@@ -59,7 +60,7 @@ func (rl *Relations) ReplaceRelation(ctx context.Context, name, with string) err
 		return err
 	}
 	var readers []dependent
-	err := rl.o.Update(ctx, "replace table", func() (edit tablejob.Edit, err error) {
+	err := jobs.Update(func() (edit jobs.Edit, err error) {
 		old, err := rl.replaceable(name)
 		if err != nil {
 			return edit, err
@@ -77,7 +78,9 @@ func (rl *Relations) ReplaceRelation(ctx context.Context, name, with string) err
 		if len(readers) > 0 && old.table != nil && next.table != nil && next.table.ID < old.table.ID { // rounds take the higher id for the later state
 			return edit, invalid("a materialized view reads %q, so only a table that was created later can replace it; copy %q first", name, with)
 		}
-		return tablejob.Edit{Name: name, Detail: "with " + with, Store: func() error { return rl.commitReplacement(ctx, name, old, next, readers) }}, nil
+		edit.Audit = func() { rl.o.Audit(ctx, "replace table", name, "with "+with) }
+		edit.Store = func() error { return rl.commitReplacement(ctx, name, old, next, readers) }
+		return edit, nil
 	})
 	if err != nil {
 		return err

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-
-	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 )
 
 // Definition is a caller's own copy of what users have decided about a job.
@@ -17,9 +15,8 @@ type Definition interface {
 // Lifecycle pauses, resumes, changes and deletes the jobs of one kind. D is their definition, and S the state that a user gets back.
 // Its functions must be safe for concurrent use, and take the caller's session from the context.
 //
-// Every action finds the definition, edits that copy, is audited, and stores the result. If a worker or another user has changed
-// the job meanwhile, storing fails with a [jobrecord.Conflict]. The action then begins again, so it neither undoes that change nor
-// relies on checks of an earlier definition. It is audited only once.
+// Every action is an [Update]: it finds the definition, edits that copy, is audited, and stores the result. After a conflict it
+// begins again, so the functions that it was given may be called several times.
 type Lifecycle[D Definition, S any] struct {
 	// Kind is a singular noun, as in "ingestion".
 	Kind string
@@ -108,20 +105,16 @@ func (l *Lifecycle[D, S]) run(ctx context.Context, name string, a action[D]) (D,
 }
 
 func (l *Lifecycle[D, S]) runOne(ctx context.Context, name string, a action[D]) (d D, err error) {
-	needsAudit := l.Audit != nil
-	err = jobrecord.RetryConflicts(func() (err error) {
+	edit := Edit{Store: func() error { return a.store(ctx, d) }}
+	if l.Audit != nil {
+		edit.Audit = func() { l.Audit(ctx, a.verb+" "+l.Kind, d) }
+	}
+	err = Update(func() (Edit, error) {
 		d, err = l.Find(ctx, name)
-		if err == nil && a.edit != nil {
-			err = a.edit(d)
+		if err != nil || a.edit == nil {
+			return edit, err
 		}
-		if err != nil {
-			return err
-		}
-		if needsAudit {
-			l.Audit(ctx, a.verb+" "+l.Kind, d)
-			needsAudit = false
-		}
-		return a.store(ctx, d)
+		return edit, a.edit(d)
 	})
 	return d, err
 }

@@ -12,9 +12,9 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/arrow/filter"
 	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
+	"github.com/tidemark-io/tidemark/internal/placement/jobs"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
-	"github.com/tidemark-io/tidemark/internal/table/tablejob"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -255,7 +255,7 @@ func (s *Service) describe(ctx context.Context, table string, r *record) (*proto
 // Cancel ends a running rebuild, and leaves the table as it was.
 func (s *Service) Cancel(ctx context.Context, body protocol.OnRebuild) (*protocol.Rebuild, error) {
 	var r *record
-	err := s.o.Update(ctx, "cancel rebuild", func() (edit tablejob.Edit, err error) {
+	err := jobs.Update(func() (edit jobs.Edit, err error) {
 		t, err := s.table(ctx, body.Name, auth.Alter)
 		if err != nil {
 			return edit, err
@@ -266,7 +266,9 @@ func (s *Service) Cancel(ctx context.Context, body protocol.OnRebuild) (*protoco
 		if !r.isRunning() {
 			return edit, tableservice.Errorf(tableservice.Precondition, "the rebuild of table %q is %s already", t.Name, r.State)
 		}
-		return tablejob.Edit{Name: t.Name, Store: func() error { return s.stop(ctx, r, &StopError{Reason: Cancelled}) }}, nil
+		edit.Audit = func() { s.o.Audit(ctx, "cancel rebuild", t.Name, "") }
+		edit.Store = func() error { return s.stop(ctx, r, &StopError{Reason: Cancelled}) }
+		return edit, nil
 	})
 	if err != nil {
 		return nil, err

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
+	"github.com/tidemark-io/tidemark/internal/placement/jobs"
 	"github.com/tidemark-io/tidemark/internal/schema/registry/registrytest"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tablejob"
@@ -29,7 +30,7 @@ func TestAnUpdateIsPreparedAgainAfterEachConflictAndAuditedOnce(t *testing.T) {
 	env, lines := newEnv(t)
 	ctx := t.Context()
 	tries := 0
-	err := env.Update(ctx, "replace table", func() (tablejob.Edit, error) {
+	err := jobs.Update(func() (jobs.Edit, error) {
 		tries++
 		var count int
 		version, err := jobrecord.Read(env.Meta.View(), "job", &count)
@@ -37,7 +38,7 @@ func TestAnUpdateIsPreparedAgainAfterEachConflictAndAuditedOnce(t *testing.T) {
 		if tries < 3 { // another user is first
 			_, err = env.Meta.Do(ctx, jobrecord.Put("job", count+10))
 		}
-		return tablejob.Edit{Name: "v", Store: func() error {
+		return jobs.Edit{Audit: func() { env.Audit(ctx, "replace table", "v", "") }, Store: func() error {
 			if tries == 1 {
 				_, err := jobrecord.Swap(ctx, env.Meta, "job", version, count+1, tablejob.Conflict("changed"))
 				return err
@@ -54,10 +55,10 @@ func TestAnUpdateIsPreparedAgainAfterEachConflictAndAuditedOnce(t *testing.T) {
 func TestAnUpdateEndsAtAnyOtherErrorAndIsAuditedOnlyIfPrepared(t *testing.T) {
 	env, lines := newEnv(t)
 	refused := tableservice.Errorf(tableservice.Aborted, "a truncation is under way")
-	edit := tablejob.Edit{Name: "i", Detail: "d", Store: func() error { return refused }}
-	require.ErrorIs(t, env.Update(t.Context(), "pause", func() (tablejob.Edit, error) { return edit, refused }), refused)
+	edit := jobs.Edit{Audit: func() { env.Audit(t.Context(), "pause", "i", "d") }, Store: func() error { return refused }}
+	require.ErrorIs(t, jobs.Update(func() (jobs.Edit, error) { return edit, refused }), refused)
 	require.Empty(t, lines.String())
-	require.ErrorIs(t, env.Update(t.Context(), "pause", func() (tablejob.Edit, error) { return edit, nil }), refused)
+	require.ErrorIs(t, jobs.Update(func() (jobs.Edit, error) { return edit, nil }), refused)
 	require.Contains(t, lines.String(), "action=pause name=i detail=d user=")
 }
 

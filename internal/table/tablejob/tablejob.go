@@ -109,31 +109,6 @@ func Conflict(text string) error {
 	return jobrecord.Conflict(tableservice.Errorf(tableservice.Aborted, "%s", text))
 }
 
-// Edit is a change that is authorized, and not stored yet.
-type Edit struct {
-	// Name and Detail are those of the audit line.
-	Name, Detail string
-	// Store makes the change, on the condition that what was read for it is still current.
-	Store func() error
-}
-
-// Update carries out a user's action on tables, such as their replacement. prepare checks the caller's rights and reads them. If a
-// worker or another user changes them before the edit is stored, it is prepared again. The action is audited once.
-func (e *Env) Update(ctx context.Context, action string, prepare func() (Edit, error)) error {
-	needsAudit := true
-	return jobrecord.RetryConflicts(func() error {
-		edit, err := prepare()
-		if err != nil {
-			return err
-		}
-		if needsAudit {
-			e.Audit(ctx, action, edit.Name, edit.Detail)
-			needsAudit = false
-		}
-		return edit.Store()
-	})
-}
-
 // IsTransient reports whether an error may pass without a user, as a change of leader does, or because the next attempt adapts to a
 // source that was trimmed or replaced. A job reports such an error only once it has lasted, and any other at once.
 func IsTransient(err error) bool {
