@@ -17,6 +17,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/ingest/replay"
 	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
+	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/table/rebuild"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tablejob"
@@ -286,7 +287,7 @@ func (d *definition) checkNotRefilled(view *meta.State) error {
 
 // removeRefill removes an abandoned refill and its errors.
 func (w *worker) removeRefill(ctx context.Context) error {
-	if err := w.errorsTable().DeleteRun(ctx, w.def.runID()); err != nil {
+	if err := w.deleteErrors(ctx, w.def.runID()); err != nil {
 		return err
 	}
 	change := tablejob.Expect(w.def.key(), w.def.Version) // a later rebuild uses the same key
@@ -297,11 +298,17 @@ func (w *worker) removeRefill(ctx context.Context) error {
 // removeReplacedErrors deletes the errors of the definition that a refill has replaced, whose records the refill has decided anew.
 func (w *worker) removeReplacedErrors(ctx context.Context) error {
 	for _, run := range w.def.ReplacedRuns {
-		if err := w.errorsTable().DeleteRun(ctx, run); err != nil {
+		if err := w.deleteErrors(ctx, run); err != nil {
 			return err
 		}
 	}
 	changed := *w.def
 	changed.ReplacedRuns = nil
 	return w.definitions.store(ctx, &changed)
+}
+
+// deleteErrors removes the errors of a run, even if the creator has lost the right to. The audit log still names the creator.
+func (w *worker) deleteErrors(ctx context.Context, run uint64) error {
+	ctx = auth.WithoutSession(w.o.AsCreator(ctx, w.def.Creator))
+	return w.errorsTable().DeleteRun(ctx, run)
 }

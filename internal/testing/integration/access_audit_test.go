@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/apache/arrow-go/v18/arrow/flight"
 	"github.com/stretchr/testify/require"
@@ -63,6 +64,31 @@ func TestAccess_DestructiveActionsAreLoggedWithTheirUser(t *testing.T) {
 		require.Regexp(t, "action="+want+".* user=alice", log.text.String())
 	}
 	require.NotRegexp(t, "admin action.*forbidden", log.text.String())
+}
+
+func TestAccess_TheErrorsThatARebuildDeletesAreLoggedWithTheIngestionsCreator(t *testing.T) {
+	m, log := nodetest.New(t), &lockedText{}
+	m.Config.Log = slog.New(slog.NewTextHandler(log, nil))
+	s := newAccessRig(t, m)
+	conn := s.flight(0)
+	act := func(action, body string) string {
+		answer, err := call(s.as("admin"), conn, "DoAction", &flight.Action{Type: action, Body: []byte(body)})
+		require.NoError(t, err)
+		return answer
+	}
+	logged := func() string {
+		log.Lock()
+		defer log.Unlock()
+		return log.text.String()
+	}
+	require.NoError(t, s.kafka("admin").ProduceSync(s.ctx,
+		&kgo.Record{Topic: "secret", Value: []byte(`{"n":1}`)}, &kgo.Record{Topic: "secret", Value: []byte("no JSON")}).FirstErr())
+	act("create_ingestion", `{"name":"i","topic":"secret","table":"rows","format":"json"}`)
+	require.Eventually(t, func() bool { return strings.Contains(act("describe_ingestion", `{"name":"i"}`), `"errors":1`) }, patience, 10*time.Millisecond)
+
+	act("rebuild_ingestion", `{"name":"i"}`)
+	require.Eventually(t, func() bool { return strings.Contains(logged(), `"delete rows"`) }, patience, 10*time.Millisecond)
+	require.Regexp(t, `"delete rows" name=default.rows_errors .*user=admin`, logged())
 }
 
 func TestAccess_ListsOfUsersMarkSuperUsers(t *testing.T) {
