@@ -2,6 +2,7 @@ package view
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -16,15 +17,13 @@ import (
 	"github.com/tidemark-io/tidemark/internal/placement/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/table/rebuild"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
-	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/internal/table/tablejob"
+	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // keepOld is the least that a rebuild allows. The query can give the old rows again.
 const keepOld = 5 * time.Minute
-
-// replaceTries bounds the attempts to replace a view whose own worker is starting or finishing a rebuild.
-const replaceTries = 4
 
 // Refills builds views anew, and checks the rebuilds of the tables that they read. It implements [rebuild.Filler].
 type Refills struct {
@@ -34,28 +33,35 @@ type Refills struct {
 	observer    *observer
 }
 
-type replaceFunc func(ctx context.Context, t *tablecatalog.Table, d *definition, schema *arrow.Schema, buckets int32) error
+// replacement is a planned definition for a view.
+type replacement struct {
+	// table is that of the view.
+	table *tablecatalog.Table
+	// base is what def was made from: the view, or the one that is being built beside it.
+	base   editedView
+	def    *definition
+	schema *arrow.Schema
+	// buckets is 0 if their number stays.
+	buckets int32
+}
 
 // replaceIfChanged is [Refills.replace], except that it keeps the rows of a view which has the same meaning already. A deployment
 // replaces a view just after its sources, so the view's worker may be rebuilding it at the same time.
-func (rf *Refills) replaceIfChanged(ctx context.Context, t *tablecatalog.Table, d *definition, schema *arrow.Schema, buckets int32) error {
-	for try := 1; ; try++ {
-		current, old, err := rf.definitions.lookUp(t.Name)
-		if err != nil {
-			return err
-		}
-		if d.hasMeaningOf(old) {
-			err = rf.keep(ctx, current, old, d)
-		} else {
-			err = rf.replace(ctx, current, d, schema, buckets)
-		}
-		if err == nil || try == replaceTries {
-			return err
-		}
-		if kind := tableservice.KindOf(err); kind != tableservice.Exists && kind != tableservice.Aborted {
-			return err
-		}
+func (rf *Refills) replaceIfChanged(ctx context.Context, r replacement) error {
+	if !r.def.hasMeaningOf(r.base.def) {
+		return rf.replace(ctx, r)
 	}
+	err := rf.keep(ctx, r.table, r.base.def, r.def)
+	return cmp.Or(rf.checkNotSwapped(r.table), err)
+}
+
+// checkNotSwapped returns a [meta.ConfigConflict] if another table now has the name of one.
+func (rf *Refills) checkNotSwapped(t *tablecatalog.Table) error {
+	now, exists := rf.o.Meta.View().Table(t.Name)
+	if exists && now.ID != t.ID {
+		return meta.ConfigConflict
+	}
+	return nil
 }
 
 // keep resumes a view, gives it the creator and the text of a definition with the same meaning, and ends a rebuild that has others.
@@ -94,19 +100,20 @@ func (d *definition) hasMeaningOf(other *definition) bool {
 	return d.Query == other.Query && d.canInherit(other) && reflect.DeepEqual(own, others)
 }
 
-// replace starts the rebuild that gives a view a planned definition, in place of any that is running. If buckets is 0, their number stays.
-func (rf *Refills) replace(ctx context.Context, t *tablecatalog.Table, d *definition, schema *arrow.Schema, buckets int32) error {
-	d.FormerSources = rf.definitions.lostSources(d, nil)
-	shape := reshape(t, schema, d.Planned)
-	shape.Buckets = buckets
-	body := protocol.RebuildTable{Named: protocol.Named{Name: t.Name}, Reshape: shape, KeepOldMs: keepOld.Milliseconds()}
-	refill := &rebuild.Refill{By: rebuild.View, Settings: jobrecord.Encode(d), Filters: true}
-	start := rf.o.Rebuilds.StartRefill
-	if t.Lifecycle.Phase.IsRebuilding() {
-		start = rf.o.Rebuilds.RestartRefill
+// replace starts the rebuild that gives a view a planned definition, in place of any that is running. It fails with a
+// [meta.ConfigConflict] if the base has changed, or a rebuild has begun or ended, since the new definition would undo that.
+func (rf *Refills) replace(ctx context.Context, r replacement) error {
+	r.def.FormerSources = rf.definitions.lostSources(r.def, nil)
+	shape := reshape(r.table, r.schema, r.def.Planned)
+	shape.Buckets = r.buckets
+	body := protocol.RebuildTable{Named: protocol.Named{Name: r.table.Name}, Reshape: shape, KeepOldMs: keepOld.Milliseconds()}
+	refill := &rebuild.Refill{By: rebuild.View, Settings: jobrecord.Encode(r.def), Filters: true}
+	unchanged := tablejob.Expect(tablecatalog.ViewKey(r.base.table.ID), r.base.def.Version)
+	unchanged.Expect(r.base.table)
+	if _, err := rf.o.Rebuilds.RestartRefill(ctx, body, refill, *unchanged); err != nil {
+		return cmp.Or(rf.checkNotSwapped(r.table), err) // the shape may not fit the table that has the name now
 	}
-	_, err := start(ctx, body, refill)
-	return err
+	return nil
 }
 
 // reshape keeps the first columns as far as their names stay the same. If the key is among them, the changelog's records can keep theirs.

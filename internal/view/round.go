@@ -241,7 +241,8 @@ func (w *worker) rebuild(ctx context.Context, s situation, reason string, nullKe
 	// Ending the rebuild of a staged view stops this worker.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), tableservice.CallTimeout)
 	defer cancel()
-	err = w.refills.replace(auth.WithoutSession(w.o.AsCreator(ctx, w.def.Creator)), t, d, schema, buckets)
+	next := replacement{table: t, base: editedView{table: s.view.table, def: w.def}, def: d, schema: schema, buckets: buckets}
+	err = w.refills.replace(auth.WithoutSession(w.o.AsCreator(ctx, w.def.Creator)), next)
 	if errors.Is(err, meta.ConfigConflict) {
 		return errOtherOwner
 	}

@@ -3,6 +3,7 @@ package flights
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
 	"io"
 	"net/http"
 	"os/exec"
@@ -135,6 +136,49 @@ func TestEndlessViewsLeaveAWorkerForQueries(t *testing.T) {
 	require.Contains(t, w.tidemark("", "sql", "select max(n) // 2 from sizes"), "500000000000000")
 	w.tidemark("", append([]string{"view", "pause"}, views...)...)
 	awaitBusy("0")
+}
+
+func TestAChangeOfAViewIsRefusedIfItWouldUndoOneThatIsBeingBuilt(t *testing.T) {
+	const (
+		query   = "select n, count(*) as c from sizes group by n"
+		endless = "select n, sum(hash(n + i)) as c from range(1000000000000000) r(i), sizes group by n"
+	)
+	w := newWorkspace(t)
+	w.tidemark("n\n1\n", "write", "sizes", "--create")
+	w.tidemark("", "view", "create", "v", query, "--wait")
+	requireRefusal := func(setting string, args ...string) {
+		t.Helper()
+		out, err := exec.Command(binary, append(args, "--flight", w.FlightAddr())...).CombinedOutput()
+		require.Error(t, err)
+		require.Contains(t, string(out), "is being built with another "+setting)
+	}
+	w.tidemark("", "view", "alter", "v", endless, "--interval=7s", "--buckets=5")
+	requireRefusal("query", "view", "rebuild", "v")
+	requireRefusal("interval", "view", "alter", "v", query)
+	requireRefusal("number of buckets", "view", "alter", "v", query, "--interval=7s")
+	w.tidemark("", "view", "alter", "v", query, "--interval=1s", "--buckets=5")
+	v := w.awaitView("v")
+	require.Equal(t, query, v.Query)
+	require.EqualValues(t, 1000, v.IntervalMs)
+}
+
+func TestARebuildOfAViewKeepsAChangeThatIsMadeAtTheSameTime(t *testing.T) {
+	w := newWorkspace(t)
+	w.tidemark("n\n1\n", "write", "sizes", "--create")
+	w.tidemark("", "view", "create", "v", "select n, count(*) as c from sizes group by n", "--wait")
+	interval := w.awaitView("v").IntervalMs
+	for round := range int64(8) {
+		rebuild := exec.Command(binary, "view", "rebuild", "v", "--flight", w.FlightAddr())
+		require.NoError(t, rebuild.Start())
+		out, err := exec.Command(binary, "view", "alter", "v", fmt.Sprintf("--interval=%dms", 100+round), "--flight", w.FlightAddr()).CombinedOutput()
+		if err == nil {
+			interval = 100 + round
+		} else {
+			require.Contains(t, string(out), "is being built anew")
+		}
+		require.NoError(t, rebuild.Wait())
+		require.Equal(t, interval, w.awaitView("v").IntervalMs)
+	}
 }
 
 func TestAViewWhoseCreatorWasDeletedSaysHowToTakeItOver(t *testing.T) {

@@ -65,8 +65,7 @@ func (s *Service) tryStart(ctx context.Context, body protocol.RebuildTable, refi
 			// The answer may have been lost.
 			return s.describe(ctx, old.Name, running)
 		}
-		return nil, tableservice.Errorf(tableservice.Exists,
-			"table %q is being rebuilt; 'tidemark table rebuild %[1]s --status' shows how far that is, and --cancel ends it", old.Name)
+		return nil, runningError(old)
 	}
 	if stopped, err := loadRecord(s.o.Meta.View(), old.ID); err == nil {
 		r.Version = stopped.Version
@@ -75,26 +74,37 @@ func (s *Service) tryStart(ctx context.Context, body protocol.RebuildTable, refi
 }
 
 // RestartRefill is [Service.StartRefill] in place of a view's running rebuild, if there is one. It is one change of the metadata, so
-// nobody finds the view without a rebuild in between. A concurrent change is a [meta.ConfigConflict].
-func (s *Service) RestartRefill(ctx context.Context, body protocol.RebuildTable, refill *Refill) (*protocol.Rebuild, error) {
+// nobody finds the view without a rebuild in between. unchanged has only expectations, about what the caller has made the refill from.
+// A concurrent change is a [meta.ConfigConflict].
+func (s *Service) RestartRefill(ctx context.Context, body protocol.RebuildTable, refill *Refill, unchanged tablecatalog.Change) (*protocol.Rebuild, error) {
 	old, r, err := s.prepare(ctx, body, refill)
 	if err != nil {
 		return nil, err
 	}
-	running, err := loadRecord(s.o.Meta.View(), old.ID)
-	if err != nil || !running.isRunning() || !running.Refill.isOfView() {
-		return s.StartRefill(ctx, body, refill)
+	staging := &unchanged
+	former, err := loadRecord(s.o.Meta.View(), old.ID)
+	if err != nil {
+		return s.commitStart(ctx, old, r, staging)
 	}
-	r.Version = running.Version
-	var staging tablecatalog.Change
-	staging.Command.Delete = []meta.DeleteKv{{Key: running.statusKey()}}
-	if staged := s.stagedOf(running); staged != nil {
-		staging.Drop(staged)
+	r.Version = former.Version
+	if former.isRunning() {
+		if !former.Refill.isOfView() {
+			return nil, runningError(old)
+		}
+		staging.Command.Delete = []meta.DeleteKv{{Key: former.statusKey()}}
+		if staged := s.stagedOf(former); staged != nil {
+			staging.Drop(staged)
+		}
 	}
-	return s.commitStart(ctx, old, r, &staging)
+	return s.commitStart(ctx, old, r, staging)
 }
 
-// commitStart stores a rebuild's first record and its staged table, with the drops and deletes that staging already has.
+func runningError(t *tablecatalog.Table) error {
+	return tableservice.Errorf(tableservice.Exists,
+		"table %q is being rebuilt; 'tidemark table rebuild %[1]s --status' shows how far that is, and --cancel ends it", t.Name)
+}
+
+// commitStart stores a rebuild's first record and its staged table, with the expectations, drops and deletes that staging already has.
 func (s *Service) commitStart(ctx context.Context, old *tablecatalog.Table, r *record, staging *tablecatalog.Change) (*protocol.Rebuild, error) {
 	p, err := s.stage(staging, r, old)
 	if err != nil {
@@ -107,6 +117,8 @@ func (s *Service) commitStart(ctx context.Context, old *tablecatalog.Table, r *r
 	notes = append(notes, p.textNotes(old.Newest().Schema)...)
 	r.Notes = append(p.notes(old.Options, r.Refill), notes...)
 	change := r.edited(func(*record) {})
+	change.Command.ExpectTables = staging.Command.ExpectTables
+	change.Command.ExpectKeys = append(change.Command.ExpectKeys, staging.Command.ExpectKeys...)
 	change.Command.Drop = staging.Command.Drop
 	change.Command.Delete = staging.Command.Delete
 	change.Command.Create = staging.Command.Create
@@ -306,6 +318,15 @@ func (s *Service) Staged(table meta.TableID) *tablecatalog.Table {
 		return nil
 	}
 	return s.stagedOf(r)
+}
+
+// RunningRefill returns the refill that is running for the table with an id, and the shape that was asked for. Without one, it returns nil.
+func (s *Service) RunningRefill(table meta.TableID) (*Refill, protocol.Reshape) {
+	r, err := loadRecord(s.o.Meta.View(), table)
+	if err != nil || !r.isRunning() {
+		return nil, protocol.Reshape{}
+	}
+	return r.Refill, r.Shape
 }
 
 // WasCancelled reports whether a user has ended the latest rebuild of the table with an id.
