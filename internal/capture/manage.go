@@ -313,6 +313,7 @@ func (s *Service) Alter(ctx context.Context, body protocol.AlterCapture) (*proto
 }
 
 func (d *definition) set(body protocol.AlterCapture) {
+	body = body.Replacing(d.CaptureSpec)
 	d.From = *cmp.Or(body.From, &d.From)
 	d.CA = *cmp.Or(body.CA, &d.CA)
 	d.CopyRate = *cmp.Or(body.CopyRate, &d.CopyRate)

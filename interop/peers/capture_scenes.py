@@ -8,6 +8,7 @@ import shlex
 import sys
 import time
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 
 import pyarrow as pa
 from capture_rig import LARGE, TIMEOUT, Scene, repeating, until
@@ -580,6 +581,14 @@ class Exclusions(Scene):
         self.check()
         for name in self.db.tables(self.name):
             self.assertNotIn("SECRET", str(self.db.table(name, changes=True).to_arrow().to_pylist()), name)
+
+    def test_exclusions_that_are_added_at_the_same_time_all_apply(self) -> None:
+        secrets = [f"s{i}" for i in range(6)]
+        self.capture(PLAIN + "".join(f"; alter table t add {name} text" for name in secrets))
+        with ThreadPoolExecutor(len(secrets)) as pool:
+            list(pool.map(lambda name: self.server.run("capture", "alter", self.name, "--add", "--exclude", f"t.{name}"), secrets))
+        self.wait()
+        self.assertEqual(self.rows("t").column_names, ["id", "v"])
 
     def test_a_column_stays_out_of_whatever_table_gets_its_rows(self) -> None:
         self.capture(

@@ -1,5 +1,7 @@
 package protocol
 
+import "slices"
+
 // The actions on captures, which keep tables equal to those of a PostgreSQL database. Unless its body is described here, an
 // action takes [Named]. It returns a [Capture].
 const (
@@ -92,6 +94,26 @@ type AlterCapture struct {
 	CopyRate      *int64   `json:"copy_rate,omitempty"`
 	Columns       []string `json:"columns,omitzero"`
 	Types         []string `json:"types,omitzero"`
+	// Add puts the given patterns after those of each list, instead of replacing them.
+	Add bool `json:"add,omitempty"`
+}
+
+// Replacing returns an alteration without Add that has the same effect on a capture with the current settings.
+func (a AlterCapture) Replacing(current CaptureSpec) AlterCapture {
+	if !a.Add {
+		return a
+	}
+	a.Add = false
+	for list, set := range map[*[]string][]string{
+		&a.Tables: current.Tables, &a.ExcludeTables: current.ExcludeTables, &a.Exclude: current.Exclude,
+		&a.Columns: current.Columns, &a.Text: current.Text, &a.Types: current.Types,
+	} {
+		if *list != nil {
+			others := slices.DeleteFunc(append([]string{}, set...), func(pattern string) bool { return slices.Contains(*list, pattern) })
+			*list = append(others, *list...)
+		}
+	}
+	return a
 }
 
 // ResumeCapture is the body of resume_capture, which also tries stopped tables again.

@@ -70,3 +70,12 @@ func TestASchemaTravelsAsAnArrowMessage(t *testing.T) {
 	}
 	require.Error(t, json.Unmarshal([]byte(`"bm90IEFycm93"`), new(Schema)))
 }
+
+func TestAddedPatternsFollowThoseThatAreSet(t *testing.T) {
+	current := CaptureSpec{Tables: []string{"*"}, Text: []string{"b.x", "a.x"}}
+	body := AlterCapture{Text: []string{"b.x", "c.x"}}
+	require.Equal(t, body, body.Replacing(current))
+	body.Add = true
+	require.Equal(t, AlterCapture{Text: []string{"a.x", "b.x", "c.x"}}, body.Replacing(current))
+	require.Equal(t, []string{"b.x", "a.x"}, current.Text)
+}

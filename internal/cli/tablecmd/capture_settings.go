@@ -108,8 +108,8 @@ stopped ones are tried again. Another server, user, sslmode or authority needs t
 			return append([]string{}, patterns...)
 		}
 		body = protocol.AlterCapture{
-			Named: protocol.Named{Name: args[0]},
-			From:  given(changed("from"), &s.body.From), CopyRate: given(changed("copy-rate"), &s.body.CopyRate),
+			Named: protocol.Named{Name: args[0]}, Add: *adds,
+			From: given(changed("from"), &s.body.From), CopyRate: given(changed("copy-rate"), &s.body.CopyRate),
 			CA: given(changed("source-ca"), &s.body.CA), Password: given(changed("source-password-file"), &s.body.Password),
 			Tables: list("tables", s.body.Tables), ExcludeTables: list("exclude-tables", s.body.ExcludeTables),
 			Exclude: list("exclude", s.body.Exclude), Columns: list("columns", s.body.Columns), Text: list("text", s.body.Text), Types: list("type", s.body.Types),
@@ -118,13 +118,6 @@ stopped ones are tried again. Another server, user, sslmode or authority needs t
 	}
 	return server.Connected(c, func(ctx context.Context, c fclient.Call) error {
 		return c.Each("altered", func(string) (bool, error) {
-			if *adds {
-				current, err := c.Client.DescribeCapture(ctx, body.Name)
-				if err != nil {
-					return false, err
-				}
-				addToPatterns(&body, current.CaptureSpec)
-			}
 			altered, err := c.Client.AlterCapture(ctx, body)
 			if err != nil {
 				return false, err
@@ -135,19 +128,6 @@ stopped ones are tried again. Another server, user, sslmode or authority needs t
 			return true, nil
 		})
 	})
-}
-
-// addToPatterns puts the current patterns before those of each list that an alteration has.
-func addToPatterns(body *protocol.AlterCapture, current protocol.CaptureSpec) {
-	for list, set := range map[*[]string][]string{
-		&body.Tables: current.Tables, &body.ExcludeTables: current.ExcludeTables, &body.Exclude: current.Exclude,
-		&body.Columns: current.Columns, &body.Text: current.Text, &body.Types: current.Types,
-	} {
-		if *list != nil {
-			others := slices.DeleteFunc(slices.Clone(set), func(pattern string) bool { return slices.Contains(*list, pattern) })
-			*list = append(others, *list...)
-		}
-	}
 }
 
 func given[T any](isGiven bool, value *T) *T {

@@ -61,9 +61,3 @@ func TestWaitingForACaptureFailsIfItFollowsNoTableOrOneIsKnownToDiffer(t *testin
 	require.NoError(t, check(removed, verified(protocol.Verification{Done: true, Differing: 2, Repair: true})))
 	require.ErrorContains(t, check(verified(protocol.Verification{Done: true, Differing: 2})), "shop.orders")
 }
-
-func TestAddedPatternsFollowThoseThatAreSet(t *testing.T) {
-	body := protocol.AlterCapture{Text: []string{"b.x", "c.x"}}
-	addToPatterns(&body, protocol.CaptureSpec{Tables: []string{"*"}, Text: []string{"b.x", "a.x"}})
-	require.Equal(t, protocol.AlterCapture{Text: []string{"a.x", "b.x", "c.x"}}, body)
-}
