@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"reflect"
 	"slices"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
@@ -137,6 +138,8 @@ func (s *Service) checkUndoesNothing(t *tablecatalog.Table, old *definition, bod
 	switch {
 	case body.Query == "" && next.text() != old.text():
 		setting = "query"
+	case body.Query == "" && !reflect.DeepEqual(next.Creator, old.Creator):
+		setting = "creator"
 	case body.PrimaryKey == nil && !slices.Equal(next.PrimaryKey, old.PrimaryKey):
 		setting = "primary key"
 	case body.IntervalMs == 0 && next.IntervalMs != old.IntervalMs:

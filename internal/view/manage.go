@@ -141,6 +141,13 @@ func (v editedView) SetPaused(isPaused bool) (mustStore bool) {
 	return true
 }
 
+// change stores the definition, unless a rebuild has begun meanwhile, which would lack the edit.
+func (v editedView) change() *tablecatalog.Change {
+	change := v.def.store()
+	change.Expect(v.table)
+	return change
+}
+
 func (s *Service) newLifecycle() *jobs.Lifecycle[editedView, *protocol.View] {
 	return &jobs.Lifecycle[editedView, *protocol.View]{
 		Kind: "view", Find: s.findToChange, Store: s.store,
@@ -160,11 +167,7 @@ func (s *Service) findToChange(ctx context.Context, name string) (editedView, er
 	return editedView{table: t, def: d}, err
 }
 
-func (s *Service) store(ctx context.Context, v editedView) error {
-	change := v.def.store()
-	change.Expect(v.table) // a rebuild that has begun meanwhile would lack the change
-	return s.o.Commit(ctx, change)
-}
+func (s *Service) store(ctx context.Context, v editedView) error { return s.o.Commit(ctx, v.change()) }
 
 // Pause stops a view's rounds. One that has begun to write may still finish.
 func (s *Service) Pause(ctx context.Context, body protocol.Named) (*protocol.View, error) {

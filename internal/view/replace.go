@@ -71,8 +71,15 @@ func (rf *Refills) keep(ctx context.Context, t *tablecatalog.Table, old, d *defi
 		return d.hasMeaningOf(other) && hasText && reflect.DeepEqual(d.Creator, other.Creator)
 	}
 	if _, next := rf.definitions.successor(t); next == nil || !isSame(next) {
-		if err := rf.o.Rebuilds.Abandon(ctx, t.ID, "the view keeps its definition"); err != nil {
+		err := rf.o.Rebuilds.Abandon(ctx, t.ID, "the view keeps its definition")
+		if err != nil {
 			return err
+		}
+		if t, err = rf.o.Catalog.ByID(t.ID); err != nil {
+			return err
+		}
+		if t.Lifecycle.Phase.IsRebuilding() { // another has begun since
+			return meta.ConfigConflict
 		}
 	}
 	if isSame(old) && !old.Paused {
@@ -83,7 +90,7 @@ func (rf *Refills) keep(ctx context.Context, t *tablecatalog.Table, old, d *defi
 	old.Written = d.Written
 	old.Dialect = d.Dialect
 	old.Planned.Lineage = d.Planned.Lineage
-	return rf.o.Commit(ctx, old.store())
+	return rf.o.Commit(ctx, editedView{table: t, def: old}.change())
 }
 
 // hasMeaningOf compares the plans too, since a * or a plain view in the same query may now stand for something else.
