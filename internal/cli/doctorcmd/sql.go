@@ -2,6 +2,7 @@ package doctorcmd
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"time"
 
@@ -10,6 +11,8 @@ import (
 )
 
 const workerStartTime = 30 * time.Second
+
+var errSlowWorker = fmt.Errorf("no SQL worker has started within %v; the machine may be overloaded", workerStartTime)
 
 // examineSQL starts a SQL worker. One that does not start is a failure only if the settings ask for workers.
 func examineSQL(ctx context.Context, server Server) Finding {
@@ -21,9 +24,12 @@ func examineSQL(ctx context.Context, server Server) Finding {
 	case s.SQL.Enabled != "true" && takesRemoteSQL(s):
 		return warn(check, "off, because other machines can connect; views and most SQL need --sql on some node, and DuckDB from 'tidemark sql install'")
 	}
-	ctx, cancel := context.WithTimeout(ctx, workerStartTime)
+	ctx, cancel := context.WithTimeoutCause(ctx, workerStartTime, errSlowWorker)
 	defer cancel()
 	python, err := server.StartSQLWorker(ctx)
+	if err != nil && ctx.Err() != nil {
+		err = context.Cause(ctx) // the worker's own error only says that it was killed
+	}
 	switch {
 	case err == nil:
 		return Okay(check, "%s starts a worker with DuckDB", python)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 )
@@ -28,4 +29,17 @@ func TestWorkersThatCannotStartFailOnlyIfTheSettingsAskForThem(t *testing.T) {
 		require.Equal(t, c.status, found.Status, c)
 		require.Contains(t, found.Detail, c.detail)
 	}
+}
+
+func TestAWorkerThatStartsTooSlowlyIsNotReportedAsKilled(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server := Server{StartSQLWorker: func(ctx context.Context) (string, error) {
+			<-ctx.Done()
+			return "", errors.New("signal: killed")
+		}}
+		server.Settings.SQL.Enabled = "true"
+		found := examineSQL(t.Context(), server)
+		require.Equal(t, StatusFail, found.Status)
+		require.Contains(t, found.Detail, "no SQL worker has started within 30s")
+	})
 }
