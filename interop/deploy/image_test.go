@@ -147,7 +147,10 @@ func TestTheImageRunsTheFirstExampleAsItsUserWithAReadOnlyRoot(t *testing.T) {
 			require.NotContains(t, process.Output(), "level=ERROR")
 			_, shown, _ := strings.Cut(readFile(t, "docs/running-it/containers.md"), "```text\n")
 			shown, _, _ = strings.Cut(shown, "\n```")
-			require.True(t, docsteps.Shows(strings.Split(shown, "\n"), strings.Split(process.Output(), "\n")), process.Output())
+			// buildah copies stdout and stderr separately, so a line of the log can arrive between any two others.
+			isLog := func(line string) bool { return strings.HasPrefix(line, "time=") }
+			printed := slices.DeleteFunc(strings.Split(process.Output(), "\n"), isLog)
+			require.True(t, docsteps.Shows(strings.Split(shown, "\n"), printed), process.Output())
 		}
 	}
 	stop := start()
