@@ -39,6 +39,10 @@ func TestEveryOrderOfAPurgeAndTieringThatBeginsAgain(t *testing.T) {
 			w.Failf("the objects %v were uploaded, and the store has %v", uploaded, kept)
 			return
 		}
+		if !HasCheckpoint(h.View(), topicID) {
+			w.Failf("the objects %v have no checkpoint", uploaded)
+			return
+		}
 		if text := h.text(); text != "abcd" {
 			w.Failf("the log is %q", text)
 		}
