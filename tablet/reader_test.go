@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -85,6 +86,32 @@ func TestAReaderStopsWhenItsStoreIsRestored(t *testing.T) {
 			require.ErrorIs(b, err, tablet.ErrCorrupt)
 		})
 	}
+}
+
+func TestAReaderGoesOnAfterItsDiskWasUnmounted(t *testing.T) {
+	inBucket(t, func(b bucket) {
+		root := filepath.Join(b.TempDir(), "store")
+		write := func(city string) {
+			store := must(tablet.Open(b.Context(), root, tablet.Options{Logger: discard}))
+			appendCity(b.T, must(store.Tablet(b.Context(), "log", tripConfig)), city)
+			require.NoError(b, store.Close(b.Context()))
+		}
+		write("Athens")
+		reader := must(tablet.OpenReader(b.Context(), root, tablet.ReaderOptions{Logger: discard}))
+		defer func() { require.NoError(b, reader.Close()) }()
+		follower := b.follow(reader, "log")
+
+		require.NoError(b, os.Rename(root, root+"-away"))
+		_, err := follower.WaitPast(b.Context(), 1, 10*time.Minute)
+		require.ErrorContains(b, err, "unmounted")
+		require.NotErrorIs(b, err, tablet.ErrCorrupt)
+
+		require.NoError(b, os.Rename(root+"-away", root))
+		write("Bergen")
+		_, err = follower.WaitPast(b.Context(), 1, time.Hour)
+		require.NoError(b, err)
+		require.Equal(b, []string{"Athens", "Bergen"}, b.cities(follower))
+	})
 }
 
 func TestAURLWithOneSlashIsNotTakenForADirectory(t *testing.T) {

@@ -64,6 +64,7 @@ type Store struct {
 	next atomic.Uint64 // names the next unfinished object or pin
 
 	isReadOnly bool        // it has no slot
+	lacksPuts  bool        // it was opened read-only, and putsDir was missing then, as in a copy of a bucket
 	linkFailed atomic.Bool // the sync of a linked file has failed
 
 	incarnation string // distinguishes this holder of the slot from earlier ones
@@ -235,7 +236,7 @@ func (s *Store) fail(op objstore.Op, key string, err error) *objstore.Error {
 // checkPresent fails if the store's directory is gone, as when its file system is unmounted. A missing file then says nothing about
 // its object.
 func (s *Store) checkPresent() error {
-	if s.isReadOnly {
+	if s.lacksPuts {
 		return nil
 	}
 	if _, err := s.fs.Stat(path.Join(s.root, putsDir)); err != nil {

@@ -10,11 +10,13 @@ import (
 )
 
 // OpenReadOnly returns the store in a directory without changing anything there, so it needs no permission to write. A missing
-// directory is an empty store. Puts and deletes fail with an error that matches objstore.ErrDenied. What [Store.Get] returns
-// survives a power cut, even if another process's put of it has not returned yet.
+// directory is an empty store. If one that [Open] has used vanishes later, reads fail with objstore.ErrTransient until it is back.
+// Puts and deletes fail with an error that matches objstore.ErrDenied. What [Store.Get] returns survives a power cut, even if
+// another process's put of it has not returned yet.
 func OpenReadOnly(fsys vfs.FS, root string) *Store {
 	s := &Store{fs: fsys, root: path.Clean(root), isReadOnly: true}
 	s.mu.failed = fs.ErrPermission
+	s.lacksPuts = s.checkPresent() != nil
 	return s
 }
 
