@@ -249,10 +249,11 @@ func TestOnlyChangesOfTheStoresDataWaitForIt(t *testing.T) {
 		meta.CreateTopic{ID: meta.TopicID{1}, Name: "disk", Partitions: 1},
 		meta.CreateTopic{ID: meta.TopicID{2}, Name: "object", Partitions: 1, Configs: onStore})
 	require.NoError(t, err)
-	for _, c := range []meta.Command{meta.DropTable{}, meta.DeleteTopic{ID: meta.TopicID{2}}, meta.CasKv{Key: "tables/options/1"}} {
+	deleting := func(key string) meta.Command { return meta.ChangeTables{Delete: []meta.DeleteKv{{Key: key}}} }
+	for _, c := range []meta.Command{meta.DropTable{}, meta.DeleteTopic{ID: meta.TopicID{2}}, meta.CasKv{Key: "tables/options/1"}, deleting("captures/a")} {
 		require.True(t, MustSave(state, []meta.Command{c}), "%+v", c)
 	}
-	for _, c := range []meta.Command{meta.DeleteTopic{ID: meta.TopicID{1}}, meta.PutKv{Key: "security/users/a"}, marker{}.put()} {
+	for _, c := range []meta.Command{meta.DeleteTopic{ID: meta.TopicID{1}}, meta.PutKv{Key: "security/users/a"}, marker{}.put(), deleting("tiered/01/0")} {
 		require.False(t, MustSave(state, []meta.Command{c}), "%+v", c)
 	}
 }

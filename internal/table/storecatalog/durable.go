@@ -47,7 +47,7 @@ func mustSave(before *meta.State, command meta.Command) bool {
 	case meta.CreateTable:
 		return !strings.HasPrefix(c.Name, objectTopicTables)
 	case meta.ChangeTables:
-		return !isProgressOfView(c)
+		return !isProgressOfView(c) && !deletesTierCheckpoint(c)
 	case meta.MoveTopic, meta.DropTable, meta.AddSchema, meta.AddBuckets, meta.DropPartition: // a new partition is saved with its first row
 		return true
 	case meta.CreateTopic:
@@ -81,6 +81,12 @@ func isProgressOfView(c meta.ChangeTables) bool {
 	putsOthers := slices.ContainsFunc(c.Put, func(p meta.PutKv) bool { return !hasPrefix(p.Key, viewProgressPrefixes) })
 	deletesOthers := slices.ContainsFunc(c.Delete, func(d meta.DeleteKv) bool { return !hasPrefix(d.Key, viewProgressPrefixes) })
 	return len(c.Put) > 0 && !putsOthers && !deletesOthers && len(c.Drop)+len(c.Rename)+len(c.Create) == 0
+}
+
+// deletesTierCheckpoint reports a change that concerns only a disk topic. It is a ChangeTables in order to compare the key's version.
+func deletesTierCheckpoint(c meta.ChangeTables) bool {
+	others := len(c.Drop) + len(c.Rename) + len(c.Create) + len(c.Put)
+	return others == 0 && len(c.Delete) == 1 && strings.HasPrefix(c.Delete[0].Key, "tiered/")
 }
 
 func isObjectTopic(s *meta.State, id meta.TopicID) bool {
