@@ -2,9 +2,11 @@
 
 import math
 import uuid
+from decimal import Decimal
 from typing import Any
 
 import pyarrow as pa
+import pyarrow.compute as pc
 
 from ._errors import InvalidError
 from ._optional import is_instance
@@ -134,6 +136,48 @@ def _to_durations(intervals: pa.Array, kind: pa.DataType) -> pa.Array:
         raise ValueError("an interval has months")
     counts = [None if part is None else part.days * 86_400 * 10**9 + part.nanoseconds for part in parts]
     return pa.array(counts, pa.duration("ns")).cast(kind)
+
+
+def is_exact_cast(given: pa.Array, cast: pa.Array) -> bool:
+    """Reports whether a cast has kept all values. Even a safe one rounds numbers, and cuts times to dates.
+
+    It may leave out fields of a struct, as a read may leave out columns. It must not fill a missing field with nulls.
+    """
+    if pa.types.is_dictionary(given.type):
+        given = given.dictionary_decode()
+    if given.type == cast.type or given.null_count == len(given):
+        return True
+    if pa.types.is_struct(given.type) and pa.types.is_struct(cast.type):
+        given_fields = dict(zip(given.type.names, given.flatten(), strict=True))
+        cast_fields = zip(cast.type.names, cast.flatten(), strict=True)
+        return all(name in given_fields and is_exact_cast(given_fields[name], field) for name, field in cast_fields)
+    if pa.types.is_nested(given.type) and pa.types.is_nested(cast.type):
+        return is_exact_cast(_items(given), _items(cast))
+    if pa.types.is_string(given.type) or pa.types.is_large_string(given.type):
+        if not pa.types.is_floating(cast.type):  # such text is parsed exactly or not at all
+            return True
+        return all(map(_is_text_of_float, given.drop_null().to_pylist(), cast.drop_null().to_pylist()))
+    back = cast.cast(given.type, safe=False)
+    if pa.types.is_floating(given.type):  # NaN differs from itself
+        is_number = pc.invert(pc.is_nan(given))
+        return bool(back.filter(is_number).equals(given.filter(is_number)))
+    return bool(back.equals(given))
+
+
+def _is_text_of_float(text: str, value: float) -> bool:
+    """Reports whether they differ by less than one in the text's last digit. Programs print floats with more or fewer digits."""
+    number = Decimal(text)
+    exponent = number.as_tuple().exponent
+    if isinstance(exponent, str):  # NaN or an infinity
+        return True
+    return abs(number - Decimal(value)) < Decimal(1).scaleb(exponent)
+
+
+def _items(values: pa.Array) -> pa.Array:
+    """Returns the items of lists, or the entries of maps."""
+    if pa.types.is_map(values.type):
+        values = values.cast(pa.list_(values.type.field(0)))
+    return values.flatten()
 
 
 def without_float16(field: pa.Field) -> pa.Field:

@@ -427,7 +427,8 @@ class Database:
         schema = table.schema
         if selection.get("changes"):
             schema = schema.append(pa.field("_change", pa.string(), nullable=False))
-        return Source(self._connection, table.name, schema, None, selection, self._progress, bool(table.primary_key))
+        keyed = bool(table.primary_key)
+        return Source(self._connection, table.name, schema, None, selection, self._progress, keyed, described=schema)
 
     def _create_for(self, name: str, schema: pa.Schema, options: Document) -> Description:
         connection = self._connection

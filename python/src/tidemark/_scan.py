@@ -12,6 +12,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 from pyarrow import flight
 
+from ._columns import is_exact_cast
 from ._connection import Connection, Document, command
 from ._errors import AbortedError, InvalidError, UnavailableError, translated
 from ._progress import Progress
@@ -37,6 +38,7 @@ class Source:
     selection: Document  # further fields of the read command
     progress: bool
     keyed: bool
+    described: pa.Schema  # the table's own columns when the source was made
     local: pc.Expression | None = None  # a further filter, which the server cannot evaluate
     unselected: tuple[str, ...] = ()  # the columns that only that filter may still read
     widened: frozenset[str] = frozenset()  # stored in narrower types, to which the server would round a filter's values
@@ -166,19 +168,27 @@ class Scan:
         source = self._source
         if not source.widened:
             return batch
-        return batch.cast(
-            pa.schema(source.schema.field(f.name) if f.name in source.widened else f for f in batch.schema)
-        )
+        widened = pa.schema(source.schema.field(f.name) if f.name in source.widened else f for f in batch.schema)
+        return self._cast(batch, widened)
 
     def _conform(self, batch: pa.RecordBatch) -> pa.RecordBatch:
         """Gives a batch the schema that the caller was told, which the table may have left since."""
         batch = batch.select(self.projected_schema.names)
         if batch.schema.equals(self.projected_schema):
             return batch
+        return self._cast(batch, self.projected_schema)
+
+    def _cast(self, batch: pa.RecordBatch, schema: pa.Schema) -> pa.RecordBatch:
+        """Checks only the columns whose types have changed in the table. The source's own conversions lose nothing."""
+        described = {field.name: field.type for field in self._source.described}
         try:
-            return batch.cast(self.projected_schema)
-        except (pa.ArrowException, ValueError) as error:
+            cast = batch.cast(schema)
+            for name, given, result in zip(schema.names, batch.columns, cast.columns, strict=True):
+                if given.type != described.get(name) and not is_exact_cast(given, result):
+                    raise ValueError(f"the former type of {name} would change a value")
+        except (pa.ArrowException, ValueError, ArithmeticError) as error:
             raise AbortedError(f"the columns of {self._source.name} have changed; call db.table() again") from error
+        return cast
 
 
 @dataclass(frozen=True)
