@@ -96,11 +96,7 @@ func derivedName(name, role string, id meta.TableID) string {
 // table has the rights of its owner, whose name is the first. If that has been renamed, a retired one also needs those of the name that it had, since it may
 // hold columns and rows that the readers of the new name were never meant to see.
 func (c *Catalog) RightsNames(name string) []string {
-	stored, exists := c.log.View().Table(protocol.FullName(name))
-	if !exists {
-		return []string{name}
-	}
-	t, err := c.ByID(stored.ID)
+	t, err := c.byName(protocol.FullName(name))
 	if err != nil || t.Lifecycle.Owner == "" {
 		return []string{name}
 	}

@@ -1,6 +1,7 @@
 package tablecatalog
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -81,21 +82,36 @@ func (c *Catalog) Table(name string) (*Table, error) {
 	if IsTopic(name) {
 		return nil, errTopic
 	}
-	t, ok := c.log.View().Table(protocol.FullName(name))
-	if !ok && c.PlainViews()[protocol.FullName(name)] != nil {
+	t, err := c.byName(protocol.FullName(name))
+	if errors.Is(err, ErrNotFound) && c.PlainViews()[protocol.FullName(name)] != nil {
 		return nil, fmt.Errorf("table %q %w; that is a plain view, which only SQL can read or drop", protocol.FullName(name), ErrNotFound)
 	}
+	return t, err
+}
+
+// byName resolves a full name and loads its table from one state of the metadata. With two states, a rename or a
+// rebuild between them would return a table that no longer has the name.
+func (c *Catalog) byName(name string) (*Table, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	view := c.log.View()
+	stored, ok := view.Table(name)
 	if !ok {
-		return nil, fmt.Errorf("table %.300q %w", protocol.FullName(name), ErrNotFound)
+		return nil, fmt.Errorf("table %.300q %w", name, ErrNotFound)
 	}
-	return c.ByID(t.ID)
+	return c.load(view, stored.ID)
 }
 
 // ByID returns the table with an id, also one that stores an object topic.
 func (c *Catalog) ByID(id meta.TableID) (*Table, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	view := c.log.View()
+	return c.load(c.log.View(), id)
+}
+
+// load returns a table from the cache, or decodes it. The caller holds mu and took the view under it, so that the
+// cache is never newer than the view.
+func (c *Catalog) load(view *meta.State, id meta.TableID) (*Table, error) {
 	stored, ok := view.TableByID(id)
 	if !ok {
 		return nil, fmt.Errorf("table %d %w", id, ErrNotFound)
