@@ -16,6 +16,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/table/tablejob"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/internal/view"
+	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/observe"
 )
 
@@ -62,11 +63,11 @@ func (n *Node) runJobs(name string, follow reconcile.Func, closeWorkers func(con
 
 // listJobs gives the list of jobs its kinds, which are all open by now.
 func (n *Node) listJobs(context.Context) error {
-	rightsNames := func(name string) []string {
-		if tablecatalog.IsTopic(name) {
+	rightsNames := func(view *meta.State, t *meta.Table) []string {
+		if tablecatalog.IsTopic(t.Name) {
 			return nil
 		}
-		return n.tables.RightsNames(name)
+		return n.tables.RightsNamesAsOf(view, t)
 	}
 	tables := jobs.Tables{Offline: n.tablets.Offline, LacksStore: n.streams.IsUnreachable, RightsNames: rightsNames, Upstream: n.tableService.Feeds.Upstream}
 	tables.Maintenance = n.env.Failures

@@ -122,7 +122,7 @@ func (ds *definitions) viewsWith(matches func(*definition) bool) (found []depend
 			return nil, err
 		}
 		stored, _ := state.TableByID(id)
-		found = append(found, dependent{name: ds.o.Catalog.RightsNames(stored.Name)[0], def: d, checkpoint: c})
+		found = append(found, dependent{name: ds.o.Catalog.RightsNamesAsOf(state, stored)[0], def: d, checkpoint: c})
 	}
 	return found, nil
 }

@@ -122,7 +122,7 @@ func (s *Service) List(ctx context.Context, _ struct{}) (protocol.Views, error) 
 	state := s.o.Meta.View()
 	asked := answers{}
 	for id := range definedIDs(state) {
-		t, err := s.o.Catalog.ByID(id)
+		t, err := s.o.Catalog.AsOf(state, id)
 		if err != nil || t.Lifecycle.Owner != "" || !s.o.Tables.Access.May(ctx, auth.Describe, t.Name) {
 			continue
 		}

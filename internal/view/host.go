@@ -102,7 +102,7 @@ func (h *Host) describeJob(ctx context.Context, state *meta.State, id meta.Table
 	if !exists || hasEnded(state, id) {
 		return jobs.Description{Unlisted: true}, nil
 	}
-	name := h.o.Catalog.RightsNames(t.Name)[0]
+	name := h.o.Catalog.RightsNamesAsOf(state, t)[0]
 	job := jobs.OfTopics(ctx, t.Name, name)
 	job.Table = id
 	job.Sources = d.Planned.Sources

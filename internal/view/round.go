@@ -117,12 +117,13 @@ func (w *worker) explainCreator(failure error) error {
 		return nil
 	}
 	creator := w.o.Identities.SessionOf(w.def.Creator)
-	t, exists := w.o.Meta.View().TableByID(w.def.table)
+	state := w.o.Meta.View()
+	t, exists := state.TableByID(w.def.table)
 	if !exists || creator == nil || creator.Revoked() == nil {
 		return failure
 	}
 	return tableservice.Errorf(tableservice.Denied, "it runs with the rights of its creator %q, who was deleted. Create that user again, or take the view over "+
-		"with 'tidemark view alter %s QUERY', where QUERY is the one that it runs", creator.UserName(), w.o.Catalog.RightsNames(t.Name)[0])
+		"with 'tidemark view alter %s QUERY', where QUERY is the one that it runs", creator.UserName(), w.o.Catalog.RightsNamesAsOf(state, t)[0])
 }
 
 // checkColumns fails if a source lacks a column that the plan of the view with a name reads.

@@ -239,7 +239,7 @@ func (w *worker) serve(ctx context.Context, s situation, next step, r *request, 
 }
 
 // name returns the one that users know, also of a view that is being built beside another.
-func (w *worker) name(s situation) string { return w.o.Catalog.RightsNames(s.view.table.Name)[0] }
+func (w *worker) name(s situation) string { return s.view.table.RightsNames()[0] }
 
 func (w *worker) look(ctx context.Context) (s situation, isReady bool, err error) {
 	s = situation{def: w.def, sliceRows: w.sliceRows}

@@ -106,7 +106,7 @@ func (h *Host) lagRows(ctx context.Context, t *meta.Table) (lake *laketable.Tabl
 
 func (h *Host) describeJob(ctx context.Context, view *meta.State, id meta.TableID) (jobs.Description, error) {
 	t, _ := view.TableByID(id)
-	rightsNames := h.o.Catalog.RightsNames(t.Name)
+	rightsNames := h.o.Catalog.RightsNamesAsOf(view, t)
 	job := jobs.OfTopics(ctx, t.Name, rightsNames[0], rightsNames[1:]...)
 	job.MayRead = job.MayDescribe // as for [Host.Status]
 	job.Table = id

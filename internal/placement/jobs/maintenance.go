@@ -32,7 +32,7 @@ func (l *Lister) describeTask(ctx context.Context, view *meta.State, node int32,
 	if !exists {
 		return OfCluster(ctx, fmt.Sprint("node-", node))
 	}
-	names := l.opened.Load().tables.RightsNames(t.Name)
+	names := l.opened.Load().tables.RightsNames(view, t)
 	if len(names) == 0 {
 		return OfCluster(ctx, t.Name)
 	}

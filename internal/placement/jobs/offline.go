@@ -14,8 +14,8 @@ type Tables struct {
 	Offline func() map[meta.TableID]string
 	// LacksStore reports whether this node knows that it cannot reach the object store. Outside a cluster the metadata does not say.
 	LacksStore func() bool
-	// RightsNames returns the names whose ACLs apply to the table with a name, or none if it is no user's table.
-	RightsNames func(name string) []string
+	// RightsNames returns the names whose ACLs apply to a table in a state of the metadata, or none if it is no user's table.
+	RightsNames func(view *meta.State, t *meta.Table) []string
 	// Upstream returns the lag of the jobs that fill some tables, and a reason for the caller if one of them is held up.
 	Upstream func(ctx context.Context, names []string) jobapi.Status
 	// Maintenance has the failures of this node's work on tables and topics that is no job. It may be nil.
@@ -58,7 +58,7 @@ func (l *Lister) offlineTables(view *meta.State, outages map[meta.TableID]outage
 		if !exists {
 			continue
 		}
-		names := l.opened.Load().tables.RightsNames(t.Name)
+		names := l.opened.Load().tables.RightsNames(view, t)
 		if len(names) == 0 {
 			continue
 		}

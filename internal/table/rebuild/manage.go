@@ -36,7 +36,17 @@ func (s *Service) table(ctx context.Context, name string, operations ...auth.Ope
 	if err := s.o.CatchUp(ctx); err != nil {
 		return nil, err
 	}
-	return s.o.Catalog.Table(name)
+	t, err := s.o.Catalog.Table(name)
+	if err != nil {
+		return nil, err
+	}
+	// The first check may have come before this node knew the table, and so its owner.
+	for _, rightsName := range t.RightsNames() {
+		if err := s.o.Authorize(ctx, rightsName, operations...); err != nil {
+			return nil, err
+		}
+	}
+	return t, nil
 }
 
 // Start begins a rebuild from the table's own rows. It needs the rights to read, write and alter the table, and goes on without the caller.

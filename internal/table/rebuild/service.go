@@ -127,7 +127,7 @@ func (s *Service) describeJob(ctx context.Context, view *meta.State, id meta.Tab
 	name := r.Name
 	old, exists := view.TableByID(id)
 	if exists {
-		name = s.o.Catalog.RightsNames(old.Name)[0]
+		name = s.o.Catalog.RightsNamesAsOf(view, old)[0]
 	}
 	now, err := s.describe(ctx, name, r)
 	if err != nil {

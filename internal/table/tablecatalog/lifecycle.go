@@ -103,7 +103,17 @@ func (c *Catalog) RightsNames(name string) []string {
 	return t.RightsNames()
 }
 
-// RightsNames is [Catalog.RightsNames] for a table that exists.
+// RightsNamesAsOf is [Catalog.RightsNames] for a table in a state of the metadata.
+func (c *Catalog) RightsNamesAsOf(view *meta.State, stored *meta.Table) []string {
+	t, err := c.AsOf(view, stored.ID)
+	if err != nil {
+		return []string{stored.Name}
+	}
+	return t.RightsNames()
+}
+
+// RightsNames is [Catalog.RightsNames] for a table that has been looked up. Do not look its name up again: after a
+// swap, the name of a staged table no longer leads to its owner.
 func (t *Table) RightsNames() []string {
 	if t.Lifecycle.Owner == "" {
 		return []string{t.Name}

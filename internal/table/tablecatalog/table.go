@@ -109,6 +109,18 @@ func (c *Catalog) ByID(id meta.TableID) (*Table, error) {
 	return c.load(c.log.View(), id)
 }
 
+// AsOf returns the table with an id as it was in a state of the metadata. A listing needs it: with [Catalog.ByID], a
+// swap during the listing would show a name twice or not at all.
+func (c *Catalog) AsOf(view *meta.State, id meta.TableID) (*Table, error) {
+	stored, _ := view.TableByID(id)
+	altered, _ := view.Get(optionsKey(id))
+	current, err := c.ByID(id)
+	if err == nil && current.Table == stored && current.optionsVersion == altered.Version {
+		return current, nil
+	}
+	return Decode(view, id)
+}
+
 // load returns a table from the cache, or decodes it. The caller holds mu and took the view under it, so that the
 // cache is never newer than the view.
 func (c *Catalog) load(view *meta.State, id meta.TableID) (*Table, error) {

@@ -81,19 +81,36 @@ type Access struct {
 
 // authorize is called before a name is looked up, so that a refusal does not tell whether it exists.
 func (s *Access) authorize(ctx context.Context, call, name string) error {
+	if call == protocol.ActionCreateDatabase || call == protocol.ActionDropDatabase {
+		return authorizeNames(ctx, call, []string{name})
+	}
+	return authorizeNames(ctx, call, s.catalog.RightsNames(name))
+}
+
+// authorizeNames asks for the right of a call on each name.
+func authorizeNames(ctx context.Context, call string, rightsNames []string) error {
 	check, ok := access[call]
 	if !ok {
 		return invalid("unknown op %q", call)
 	}
-	if call == protocol.ActionCreateDatabase || call == protocol.ActionDropDatabase {
-		return check(ctx, name)
-	}
-	for _, rightsName := range s.catalog.RightsNames(name) {
-		if err := check(ctx, rightsName); err != nil {
+	for _, name := range rightsNames {
+		if err := check(ctx, name); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// authorizeRead authorizes a read by name, and then calls [Access.catchUpToRead]. It authorizes once more after that,
+// since this node may only then learn that the name is that of a table with its owner's rights.
+func (s *Access) authorizeRead(ctx context.Context, call, name string) error {
+	if err := s.authorize(ctx, call, name); err != nil {
+		return err
+	}
+	if err := s.catchUpToRead(ctx, name); err != nil {
+		return err
+	}
+	return s.authorize(ctx, call, name)
 }
 
 // authorizeFill asks for the rights to create a table and write to it.
@@ -216,7 +233,15 @@ func (s *Access) table(ctx context.Context, call, name string) (*tablecatalog.Ta
 		return nil, err
 	}
 	s.catchUp(ctx)
-	return s.catalog.Table(name)
+	t, err := s.catalog.Table(name)
+	if err != nil {
+		return nil, err
+	}
+	// The first check may have come before this node knew the table, and so its owner.
+	if err := authorizeNames(ctx, call, t.RightsNames()); err != nil {
+		return nil, err
+	}
+	return t, nil
 }
 
 // tableOf authorizes a call on a bucket and returns its table, which is nil for a topic.
@@ -242,7 +267,7 @@ func (s *Access) tableByID(ctx context.Context, call string, id uint64) (*tablec
 	if tablecatalog.IsTopic(t.Name) {
 		return nil, fmt.Errorf("table %d %w", id, tablecatalog.ErrNotFound)
 	}
-	if err = s.authorize(ctx, call, t.Name); err != nil && !s.May(ctx, auth.Describe, t.Name) {
+	if err = authorizeNames(ctx, call, t.RightsNames()); err != nil && !s.May(ctx, auth.Describe, t.Name) {
 		return nil, Errorf(Denied, "not authorized to use table %d", id) // ids are easy to guess, names are not
 	}
 	return t, err

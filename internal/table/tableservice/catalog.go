@@ -126,10 +126,7 @@ func (s *Catalog) Definition(ctx context.Context, body protocol.Named) (*protoco
 
 // Describe is [Catalog.DescribeTable] with a bound on the buckets. The result has no warnings and no SQL columns.
 func (s *Catalog) Describe(ctx context.Context, body flightrpc.DescribeTable) (flightrpc.DescribedTable, error) {
-	if err := s.access.authorize(ctx, protocol.ActionDescribeTable, body.Name); err != nil {
-		return flightrpc.DescribedTable{}, err
-	}
-	if err := s.access.catchUpToRead(ctx, body.Name); err != nil {
+	if err := s.access.authorizeRead(ctx, protocol.ActionDescribeTable, body.Name); err != nil {
 		return flightrpc.DescribedTable{}, err
 	}
 	t, omitted, err := s.describeNewest(body.Name, body.MaxBuckets)

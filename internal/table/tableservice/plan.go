@@ -64,10 +64,7 @@ func (p *Plan) KeepStoredBatches() {
 
 // Plan authorizes and checks a read. Its tickets read up to the high watermark that they find; see [Plans.Pin].
 func (s *Plans) Plan(ctx context.Context, name string, selection protocol.Selection) (*Plan, error) {
-	if err := s.access.authorize(ctx, protocol.OpRead, name); err != nil {
-		return nil, err
-	}
-	if err := s.access.catchUpToRead(ctx, name); err != nil {
+	if err := s.access.authorizeRead(ctx, protocol.OpRead, name); err != nil {
 		return nil, err
 	}
 	p, err := s.plan(s.nameAt(name, selection.At), selection)

@@ -81,7 +81,7 @@ func (s *Catalog) listQueryable(view *meta.State) *queryableList {
 		if tablecatalog.IsTopic(stored.Name) || s.IsSourceDropped(stored.Name) {
 			continue
 		}
-		t, err := s.catalog.ByID(stored.ID)
+		t, err := s.catalog.AsOf(view, stored.ID)
 		if err != nil {
 			add(QueryableTable{Name: stored.Name, err: err}, []string{stored.Name})
 			continue

@@ -43,7 +43,7 @@ var errAfterOverlap = Errorf(Aborted, "an earlier batch of this write overlapped
 // a batch that does not begin after the bucket's durable positions, and returns those. So it may be repeated. After an
 // error, the first few batches may be stored. A batch that is too large is of kind [Invalid].
 func (s *Writes) AppendSourced(ctx context.Context, t *tablecatalog.Table, to routing.Target, batches []SourcedBatch) (*arrowbatch.Source, error) {
-	if err := s.access.authorize(ctx, protocol.OpAppend, t.Name); err != nil {
+	if err := authorizeNames(ctx, protocol.OpAppend, t.RightsNames()); err != nil {
 		return nil, err
 	}
 	isForeign := len(batches) > 0 && !batches[0].OfView && t.Lifecycle.Phase != tablecatalog.Staged
