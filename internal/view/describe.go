@@ -130,6 +130,12 @@ func (s *Service) List(ctx context.Context, _ struct{}) (protocol.Views, error) 
 		if err != nil {
 			return result, err
 		}
+		if hasEnded(s.o.Meta.View(), id) { // while earlier views were measured; a rebuilt one may have its name
+			t, d, err = s.definitions.lookUp(t.Name)
+			if err != nil {
+				continue
+			}
+		}
 		v, err := s.describe(ctx, t, d, asked)
 		if err != nil {
 			return result, err

@@ -39,6 +39,9 @@ func (s *Plans) Count(ctx context.Context, name string, selection protocol.Selec
 	if err != nil {
 		return protocol.Counted{}, err
 	}
+	if err := s.access.authorize(ctx, protocol.OpScan, name); err != nil { // the plan has brought this node up to date
+		return protocol.Counted{}, err
+	}
 	if err := s.Pin(ctx, p); err != nil {
 		return protocol.Counted{}, err
 	}

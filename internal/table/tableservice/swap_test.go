@@ -72,7 +72,11 @@ func TestATableThatAppearsDuringACallHasTheRightsOfItsOwner(t *testing.T) {
 	for name, call := range calls {
 		t.Run(name, func(t *testing.T) {
 			run(t, protocol.Options{}, func(t *testing.T, r *rig) {
-				stranger := r.withRights(map[string][]auth.Operation{stagedName: {auth.Read, auth.Delete}})
+				rights := map[string][]auth.Operation{stagedName: {auth.Read, auth.Delete}}
+				if name == "count" {
+					rights["t"] = []auth.Operation{auth.Describe} // enough for its plan
+				}
+				stranger := r.withRights(rights)
 				authorizer := auth.FromContext(stranger).Authorizer
 				acls := authorizer.ACLs
 				stageOnce := sync.OnceFunc(r.stage)
