@@ -105,18 +105,21 @@ func (c faultyCall) run(b bucket, fault string, request int) (isReached bool) {
 type owner struct {
 	process
 	tablet *tablet.Tablet
+	// afterFirstRow is later than the commit of the first row, and not later than that of the second.
+	afterFirstRow time.Time
 }
 
 var ownersCities = []string{"Athens", "Bergen", "Cairo"}
 
 func newOwner(b bucket) *owner {
 	former := b.open()
-	for _, city := range ownersCities[:2] {
-		require.NoError(b, former.log("log", tripConfig, city).Close(b.Context()))
-	}
+	require.NoError(b, former.log("log", tripConfig, ownersCities[0]).Close(b.Context()))
+	time.Sleep(time.Millisecond)
+	afterFirstRow := time.Now()
+	require.NoError(b, former.log("log", tripConfig, ownersCities[1]).Close(b.Context()))
 	former.kill()
 	p := b.open()
-	return &owner{process: p, tablet: p.log("log", tripConfig, ownersCities[2])}
+	return &owner{process: p, tablet: p.log("log", tripConfig, ownersCities[2]), afterFirstRow: afterFirstRow}
 }
 
 // reopenIfFailed does what ErrFailed asks for.
@@ -169,19 +172,21 @@ func reading(b bucket, link *faultstore.Store, log readable) faultyCall {
 	}, check: func() { require.Equal(b, ownersCities, cities) }}
 }
 
-func searching(b bucket, link *faultstore.Store, search func(context.Context, time.Time) (int64, error)) faultyCall {
+func searching(o *owner, link *faultstore.Store, search func(context.Context, time.Time) (int64, error)) faultyCall {
 	var offset int64
 	return faultyCall{link: link, call: func(ctx context.Context) (err error) {
-		offset, err = search(ctx, time.Date(2000, 1, 1, 0, 0, 0, 1e6, time.UTC)) // just after virtual time has begun
+		offset, err = search(ctx, o.afterFirstRow)
 		return err
-	}, check: func() { require.EqualValues(b, 1, offset) }}
+	}, check: func() { require.EqualValues(o.b, 1, offset) }}
 }
 
 // reopenedOwner has no copy of its rows in memory.
 func reopenedOwner(b bucket) *owner {
-	newOwner(b).close()
-	p := b.open()
-	return &owner{process: p, tablet: p.log("log", tripConfig)}
+	o := newOwner(b)
+	o.close()
+	o.process = b.open()
+	o.tablet = o.log("log", tripConfig)
+	return o
 }
 
 var faultyCalls = map[string]func(bucket) faultyCall{
@@ -222,7 +227,7 @@ var faultyCalls = map[string]func(bucket) faultyCall{
 	},
 	"OffsetForTimestamp": func(b bucket) faultyCall {
 		o := reopenedOwner(b)
-		return searching(b, o.link, o.tablet.OffsetForTimestamp)
+		return searching(o, o.link, o.tablet.OffsetForTimestamp)
 	},
 	"Trim": func(b bucket) faultyCall {
 		o := newOwner(b)
@@ -321,9 +326,9 @@ var faultyCalls = map[string]func(bucket) faultyCall{
 		return reading(b, link, b.follow(reader, "log"))
 	},
 	"Follower.OffsetForTimestamp": func(b bucket) faultyCall {
-		newOwner(b)
+		o := newOwner(b)
 		reader, link := b.reader(tablet.ReaderOptions{}, nil)
-		return searching(b, link, b.follow(reader, "log").OffsetForTimestamp)
+		return searching(o, link, b.follow(reader, "log").OffsetForTimestamp)
 	},
 	"Follower.WaitPast": func(b bucket) faultyCall {
 		o := newOwner(b)
