@@ -6,6 +6,7 @@ from abc import ABC, abstractmethod
 from typing import TYPE_CHECKING, Any
 
 import pyarrow as pa
+import tidemark
 from capture_rig import TIMEOUT, await_recovery
 from confluent_kafka.admin import NewTopic
 from model import Change, Row
@@ -65,8 +66,13 @@ class Writer(Source):
 
     def send(self, changes: list[Change]) -> None:
         self.db.write(self.table.name, pa.Table.from_pylist([c.row for c in changes if not c.is_delete], self.schema()))
-        keys = [{name: c.row[name] for name in self.table.options["primary_key"]} for c in changes if c.is_delete]
-        if keys:
+        # A rebuild may be changing the primary key, so these have every column that it can have.
+        keys = [{name: c.row[name] for name in ("id", "region", "seen")} for c in changes if c.is_delete]
+        if not keys:
+            return
+        try:
+            self.db.delete(self.table.name, keys)
+        except tidemark.InvalidError:  # the swap came after the call had chosen the columns
             self.db.delete(self.table.name, keys)
 
     def wait(self) -> None:
