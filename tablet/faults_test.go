@@ -113,9 +113,10 @@ var ownersCities = []string{"Athens", "Bergen", "Cairo"}
 
 func newOwner(b bucket) *owner {
 	former := b.open()
-	require.NoError(b, former.log("log", tripConfig, ownersCities[0]).Close(b.Context()))
-	time.Sleep(time.Millisecond)
-	afterFirstRow := time.Now()
+	first := former.log("log", tripConfig)
+	afterFirstRow := time.Now().Add(time.Millisecond)
+	appendCity(b.T, first, ownersCities[0])
+	require.NoError(b, first.Close(b.Context()))
 	require.NoError(b, former.log("log", tripConfig, ownersCities[1]).Close(b.Context()))
 	former.kill()
 	p := b.open()
