@@ -66,14 +66,20 @@ class Writer(Source):
 
     def send(self, changes: list[Change]) -> None:
         self.db.write(self.table.name, pa.Table.from_pylist([c.row for c in changes if not c.is_delete], self.schema()))
-        # A rebuild may be changing the primary key, so these have every column that it can have.
-        keys = [{name: c.row[name] for name in ("id", "region", "seen")} for c in changes if c.is_delete]
-        if not keys:
+        deleted = [c.row for c in changes if c.is_delete]
+        if not deleted:
             return
+        key = self.table.options["primary_key"]
         try:
-            self.db.delete(self.table.name, keys)
-        except tidemark.InvalidError:  # the swap came after the call had chosen the columns
-            self.db.delete(self.table.name, keys)
+            self.delete(deleted, key)
+        except tidemark.InvalidError:
+            new_key = self.db.table(self.table.name).options["primary_key"]
+            if new_key == key:  # only a rebuild that has changed the key may cause a refusal
+                raise
+            self.delete(deleted, new_key)
+
+    def delete(self, rows: list[Row], key: list[str]) -> None:
+        self.db.delete(self.table.name, [{name: row[name] for name in key} for row in rows])
 
     def wait(self) -> None:
         pass
