@@ -148,6 +148,11 @@ shards:
       - tests: ["internal/table/kvtablet:EveryOrder"]
         flags: -cpu 1
 
+  - name: planted-replicas
+    about: that the tests notice mistakes which are planted in replication and transactions
+    steps:
+      - command: go run ./internal/testing/planted replicas/
+
   - name: race-packages
     about: the race detector on the packages that the next three shards leave
     steps:
