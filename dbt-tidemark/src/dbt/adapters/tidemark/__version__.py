@@ -1,1 +1,1 @@
-version = "0.9.0"
+version = "0.10.0"
