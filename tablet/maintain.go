@@ -156,7 +156,7 @@ func (s *Store) finishDestroying(ctx context.Context) error {
 			err = engine.DeleteStream(ctx, dropped.Stream, stored.Epoch)
 		}
 		if err == nil {
-			err = bucket.DeleteSnapshot(ctx, tablecatalog.Snapshots{Log: log}, dropped.WriterSnapshotKey())
+			err = bucket.DeleteBucketKeys(ctx, tablecatalog.Snapshots{Log: log}, dropped.WriterSnapshotKey())
 		}
 		if err != nil {
 			return err

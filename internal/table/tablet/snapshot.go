@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/klauspost/compress/zstd"
 
@@ -195,7 +196,7 @@ func (t *Tablet) snapshotIf(ctx context.Context, isNeeded func() bool) error {
 			return err
 		}
 	}
-	for _, key := range t.o.Store.Keys(t.o.SnapshotKey + "/") {
+	for _, key := range pieceKeys(t.o.Store, t.o.SnapshotKey) {
 		if key < s.piecePrefix(t.o.SnapshotKey) {
 			if err := t.o.Store.Delete(ctx, key); err != nil {
 				return err
@@ -295,21 +296,26 @@ func (t *Tablet) storePieces(ctx context.Context, s snapshot) ([]byte, error) {
 	return s.encode()
 }
 
-// DeleteSnapshot removes a writer snapshot and its pieces, if they exist.
-func DeleteSnapshot(ctx context.Context, store Store, key string) error {
+// pieceKeys returns the keys of the pieces of a bucket's snapshots. Other packages keep the bucket's state below the same key, under
+// names that begin with a letter.
+func pieceKeys(store Store, key string) []string {
+	return slices.DeleteFunc(store.Keys(key+"/"), func(found string) bool {
+		name := strings.TrimPrefix(found, key+"/")
+		return name == "" || name[0] < '0' || name[0] > '9'
+	})
+}
+
+// DeleteBucketKeys removes a writer snapshot and every key below it, also the lake's extent and the manifest of a primary-key bucket.
+// It is only for a bucket that was dropped.
+func DeleteBucketKeys(ctx context.Context, store Store, key string) error {
 	keys := store.Keys(key + "/")
 	if _, version := store.Get(key); version != 0 {
 		keys = append(keys, key)
 	}
-	for _, key := range keys {
-		if err := store.Delete(ctx, key); err != nil {
-			return err
-		}
-	}
-	return nil
+	return deleteKeys(ctx, store, keys)
 }
 
-// DeleteSnapshotAfter is [DeleteSnapshot] if the snapshot was taken after the end of its log, as when a WAL store was lost.
+// DeleteSnapshotAfter removes a writer snapshot and its pieces if it was taken after the end of its log, as when a WAL store was lost.
 func DeleteSnapshotAfter(ctx context.Context, store Store, key string, end int64) error {
 	value, version := store.Get(key)
 	if version == 0 {
@@ -318,5 +324,14 @@ func DeleteSnapshotAfter(ctx context.Context, store Store, key string, end int64
 	if s, err := decodeSnapshot(value); err != nil || s.Offset <= end { // an open reports a damaged one
 		return nil
 	}
-	return DeleteSnapshot(ctx, store, key)
+	return deleteKeys(ctx, store, append(pieceKeys(store, key), key))
+}
+
+func deleteKeys(ctx context.Context, store Store, keys []string) error {
+	for _, key := range keys {
+		if err := store.Delete(ctx, key); err != nil {
+			return err
+		}
+	}
+	return nil
 }

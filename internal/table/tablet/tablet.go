@@ -222,7 +222,7 @@ func (t *Tablet) Destroy(ctx context.Context) error {
 		return err
 	}
 	defer t.saving.Release(1)
-	return DeleteSnapshot(ctx, t.o.Store, t.o.SnapshotKey)
+	return DeleteBucketKeys(ctx, t.o.Store, t.o.SnapshotKey)
 }
 
 // RefuseAppends makes later appends fail with [ErrClosed].

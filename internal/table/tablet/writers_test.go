@@ -156,3 +156,20 @@ func TestALargeSnapshotIsStoredInPieces(t *testing.T) {
 		require.Equal(t, before, r.Writers())
 	})
 }
+
+func TestDiscardingASnapshotOfLostRowsKeepsTheOtherKeysOfTheBucket(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		store, key := r.Options.Store, r.Options.SnapshotKey
+		r.write(7, 0)
+		require.NoError(t, r.Snapshot(r.ctx))
+		others := []string{key + "/damaged", key + "/kv", key + "/lake", key + "1"}
+		for _, other := range append(others, key+"/0000000001-0000000000000000001/0") {
+			_, err := store.Swap(r.ctx, other, 0, []byte("1"))
+			require.NoError(t, err)
+		}
+		require.NoError(t, tablet.DeleteSnapshotAfter(r.ctx, store, key, r.LogEnd()))
+		require.Len(t, store.Keys(key), len(others)+2)
+		require.NoError(t, tablet.DeleteSnapshotAfter(r.ctx, store, key, r.LogEnd()-1))
+		require.ElementsMatch(t, others, store.Keys(key))
+	})
+}

@@ -62,5 +62,5 @@ func (h *Host) destroy(ctx context.Context, d meta.DroppedBucket) error {
 			return err
 		}
 	}
-	return tablet.DeleteSnapshot(ctx, tablecatalog.Snapshots{Log: h.o.Meta}, d.WriterSnapshotKey())
+	return tablet.DeleteBucketKeys(ctx, tablecatalog.Snapshots{Log: h.o.Meta}, d.WriterSnapshotKey())
 }
