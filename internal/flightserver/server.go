@@ -1,5 +1,5 @@
 // Package flightserver decodes Arrow Flight calls for the table service, and encodes its results and errors.
-// docs/tables/flight.md describes the protocol, and package protocol defines its documents.
+// docs/reference/flight-protocol.md describes the protocol, and package protocol defines its documents.
 //
 // An append allocates one large buffer: the stored batch. The log cache shares that with readers, so only the garbage collector
 // frees it. The other buffers on the way to and from the store come from package bufpool, and each has one owner:

@@ -41,6 +41,7 @@ var pages = map[string]string{
 	"metrics.md":                        "venv",
 	"operations.md":                     "venv",
 	"reference/console-api.md":          "venv",
+	"reference/debezium-events.md":      "venv",
 	"reference/duckdb.md":               "venv",
 	"reference/formats.md":              "venv",
 	"running-it/erasure.md":             "venv",

@@ -2,7 +2,7 @@
 // schema that a record names as Confluent's serializers do, with a subject's schema, or, for JSON, without one.
 //
 // The libraries parse schemas. Values go from the wire into Arrow buffers here, because the libraries decode only into Go values,
-// which takes several times as long. docs/topics/schemas.md lists the types.
+// which takes several times as long. docs/reference/registry.md lists the types.
 //
 // This is the one decoder behind ingestions, typed topics, "consume", the console and the broker's validation. It compiles a
 // schema into readers that append to the buffers, and truncates those if a record fails. JSON without a schema is decoded again
