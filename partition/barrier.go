@@ -58,7 +58,7 @@ func (l *Log) files() *kafkalog.Log {
 // pause waits for the pending syncs and starts none until resume is called. No append may join meanwhile.
 func (s *syncer) pause() (resume func()) {
 	for busy := true; busy; {
-		s.drain()
+		s.awaitIdle()
 		s.mu.Lock()
 		busy, s.mu.active = s.mu.active, true
 		s.mu.Unlock()

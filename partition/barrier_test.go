@@ -2,6 +2,7 @@ package partition
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -41,4 +42,31 @@ func TestARecreatedReplicaGetsNoRecordsOfTheRemovedOne(t *testing.T) {
 	d.cutPower(1)
 	require.Equal(t, []string{"0:first"}, values(t, d.open(0), ReadUncommitted))
 	require.NoError(t, d.stop())
+}
+
+func TestALogThatWasTruncatedOrResetIsStillCompactedAndSynced(t *testing.T) {
+	for name, cut := range map[string]func(*kafkalog.Log) error{
+		"truncated": func(files *kafkalog.Log) error { return files.TruncateTo(1) },
+		"reset":     func(files *kafkalog.Log) error { return files.ResetTo(100) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			d := journaledDisk(t, 1<<20)
+			l := d.open(0)
+			l.SetConfig(newSettingsOf(t, map[string]string{"cleanup.policy": "compact"}))
+			require.NoError(t, appendStamped(t, l, time.Now(), "cut"))
+			l.appending.Lock()
+			require.NoError(t, l.cutLocked(cut))
+			l.appending.Unlock()
+			require.NoError(t, appendStamped(t, l, time.Now(), "old"))
+			require.NoError(t, appendStamped(t, l, time.Now(), "new"))
+			_, err := l.files().Roll()
+			require.NoError(t, err)
+
+			done, err := l.Compact(t.Context(), kafkalog.CompactionOptions{})
+			require.NoError(t, err)
+			require.Less(t, done.BytesAfter, done.BytesBefore)
+			require.NoError(t, l.syncer.kick().wait(t.Context()), "flush.ms asks for a sync in this way")
+			require.NoError(t, d.stop())
+		})
+	}
 }

@@ -256,6 +256,13 @@ func (s *syncer) failure() error {
 func (s *syncer) drain() {
 	s.mu.Lock()
 	s.mu.closed = true
+	s.mu.Unlock()
+	s.awaitIdle()
+}
+
+// awaitIdle has the open round synced, and waits until the log is neither queued nor with a worker.
+func (s *syncer) awaitIdle() {
+	s.mu.Lock()
 	s.activateLocked()
 	if !s.mu.active {
 		s.mu.Unlock()
