@@ -19,3 +19,11 @@ func TestThePythonClientImportsNothingOfTheServer(t *testing.T) {
 		require.NotRegexp(t, `(?m)^\s*(from|import) .*\b_server\b`, string(source), module)
 	}
 }
+
+// A wheel can only have files that lie below its project.
+func TestEachPythonProjectHasTheLicence(t *testing.T) {
+	for _, project := range []string{"python", "dbt-tidemark"} {
+		require.Equal(t, readFile(t, "LICENSE"), readFile(t, project+"/LICENSE"))
+		require.Contains(t, readFile(t, project+"/pyproject.toml"), `license-files = ["LICENSE"]`)
+	}
+}
