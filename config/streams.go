@@ -19,7 +19,7 @@ func streamKeys() []key {
 		autoSizeKey("wal.batch_bytes", func(s *Server) *int64 { return &s.WALBatchBytes }, 4096,
 			"The largest object of the log of streams, at most 64MiB; -1 is 8MiB, at most a quarter of cache.wal_size."),
 		autoDurationKey("wal.batch_interval", func(s *Server) *time.Duration { return &s.WALBatchInterval },
-			"The shortest time between two objects of the log of streams that are not full: longer costs less and acknowledges later; -1 is 250ms, or 5ms if store is a directory."),
+			"The shortest time between two objects of the log of streams that are not full: longer costs less and acknowledges later; -1 is 250ms, or 5ms if the log is in a directory, which wal-store or else store names."),
 		autoDurationKey("wal.blocked_interval", func(s *Server) *time.Duration { return &s.WALBlockedInterval },
 			"Replaces a longer wal.batch_interval while a writer can send no more until it is acknowledged; -1 is 50ms, or wal.batch_interval if that is set."),
 		autoSizeKey("wal.max_unflushed", func(s *Server) *int64 { return &s.WALMaxUnflushed }, mib,

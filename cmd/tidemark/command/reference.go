@@ -9,6 +9,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/tidemark-io/tidemark/internal/cli"
+	"github.com/tidemark-io/tidemark/internal/cli/kclient"
+	"github.com/tidemark-io/tidemark/internal/cli/tablecmd"
 )
 
 func newReference() *cobra.Command {
@@ -36,6 +38,12 @@ TOPIC   PARTITIONS  ID
 orders  1           L-dGwV3ER823q-lw9D3LFQ
 ` + "```\n\n"
 
+// sharedParagraphs are in the help of several commands. The reference has each once, and links to it.
+var sharedParagraphs = []struct{ title, text string }{
+	{"PLACE", kclient.PlaceHelp},
+	{"COLUMNS", tablecmd.SchemaHelp},
+}
+
 // writeReference writes a page about every command that is not hidden.
 func writeReference(w io.Writer, root *cobra.Command) error {
 	var b strings.Builder
@@ -55,6 +63,9 @@ func writeReference(w io.Writer, root *cobra.Command) error {
 			}
 		}
 		b.WriteString("\n")
+	}
+	for _, p := range sharedParagraphs {
+		fmt.Fprintf(&b, "\n## %s\n\n%s\n", p.title, p.text)
 	}
 	shared := findSharedFlags(root)
 	writeSharedFlags(&b, shared)
@@ -76,6 +87,9 @@ func referTo(b *strings.Builder, c *cobra.Command, shared []flagSet) {
 	about := c.Long
 	if about == "" {
 		about = c.Short + "."
+	}
+	for _, p := range sharedParagraphs {
+		about = strings.Replace(about, p.text, fmt.Sprintf("See [%s](#%s).", p.title, strings.ToLower(p.title)), 1)
 	}
 	fmt.Fprintf(b, "%s\n", fenceLists(about))
 	if !groupsOthers(c) { // otherwise its commands have the same examples

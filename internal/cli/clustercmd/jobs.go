@@ -25,9 +25,12 @@ const jobsTimeout = 15 * time.Second
 func NewJobs() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "jobs",
-		Short: "List ingestions, captures, rebuilds, mirrors, moves and lakes, with their lag and why they fail",
-		Long: `List the background jobs of all nodes that you may describe. LAG counts the records or rows that a job has yet to store, and
-BEHIND is the time since its output was last known to be complete. A dash means that it was not measured.`,
+		Short: "List background jobs, with their lag and why they fail",
+		Long: `List the ingestions, captures, views, rebuilds, mirrors, moves and lakes of all nodes, as far as you may describe them.
+Tables with a bucket that cannot be opened are listed too, and so is maintenance that keeps failing, such as uploads or compaction.
+
+LAG counts the records or rows that a job has yet to store, and BEHIND is the time since its output was last known to be complete.
+A dash means that it was not measured.`,
 		Example: "  tidemark jobs\n  tidemark jobs --problems --output json",
 		Args:    cli.NoArguments,
 	}
