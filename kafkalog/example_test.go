@@ -77,6 +77,18 @@ func ExampleOpen() {
 	// Output: two chairs
 }
 
+func ExampleLog_SyncTo() {
+	env := kafkalog.NewEnv(kafkalog.EnvOptions{FS: memfs.New()})
+	defer env.Close()
+
+	orders := must(kafkalog.Open(env, "orders-0", kafkalog.Options{}))
+	records := batch.NewBuilder(batch.BuilderOptions{})
+	records.Add(time.Now().UnixMilli(), []byte("order-1"), []byte("two chairs"))
+	must(orders.Append(must(records.Build()), kafkalog.AppendOptions{}))
+	fmt.Println("durable below offset", must(orders.SyncTo()))
+	// Output: durable below offset 1
+}
+
 // Records can go from the file to a connection without being copied: WriteTo uses sendfile where both can.
 func ExampleLog_ReadRegions() {
 	env := kafkalog.NewEnv(kafkalog.EnvOptions{FS: memfs.New()})

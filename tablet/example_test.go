@@ -27,6 +27,12 @@ func must[T any](value T, err error) T {
 	return value
 }
 
+func check(err error) {
+	if err != nil {
+		log.Fatal(err)
+	}
+}
+
 func trips(json string) arrow.RecordBatch {
 	rows, _, err := array.RecordFromJSON(memory.DefaultAllocator, tripSchema, strings.NewReader(json))
 	return must(rows, err)
@@ -109,15 +115,47 @@ func ExampleTablet_AppendEncoded() {
 	store := must(tablet.Open(ctx, dir, tablet.Options{}))
 	defer func() { _ = store.Close(ctx) }()
 	source := must(store.Tablet(ctx, "trips", tablet.Config{Schema: tripSchema}))
+	must(source.Append(ctx, trips(`[{"city": "Lima", "fare": 3}]`), tablet.AppendOptions{}))
 	must(source.Append(ctx, trips(`[{"city": "Bergen", "fare": 12.5}, {"city": "Osaka", "fare": 8}]`), tablet.AppendOptions{}))
+	check(source.Trim(ctx, 2))
 
-	// The copy continues at the end of the target, so it stores each row once however often it is interrupted.
+	// A tablet begins at offset 0, so the copy's offsets are lower by that of the source's first batch. Save that number.
+	start, encoded := source.Offsets().LogStart, tablet.ReadOptions{Encoded: true}
+	shift := start
+	for batch, err := range source.Read(ctx, start, tablet.End, encoded) {
+		shift = must(batch, err).Offset
+		break
+	}
+
+	// The copy continues at the end of the target, so it stores each row once however often it runs.
 	target := must(store.Tablet(ctx, "copy", tablet.Config{Schema: source.Schema()}))
-	for batch, err := range source.Read(ctx, target.Offsets().LogEnd, tablet.End, tablet.ReadOptions{Encoded: true}) {
-		batch = must(batch, err)
-		appended := must(target.AppendEncoded(ctx, &batch.Offset, batch.Encoded))
-		fmt.Println("copied", batch.Header.RecordCount, "rows to offset", appended[0].First)
+	for range 2 {
+		from := max(start, target.Offsets().LogEnd+shift)
+		for batch, err := range source.Read(ctx, from, tablet.End, encoded) {
+			at := must(batch, err).Offset - shift
+			must(target.AppendEncoded(ctx, &at, batch.Encoded))
+		}
+		check(target.Trim(ctx, start-shift))
+	}
+
+	for batch, err := range target.Read(ctx, target.Offsets().LogStart, tablet.End, tablet.ReadOptions{}) {
+		fmt.Println(must(batch, err).Offset+shift, batch.Rows.Column(0))
 	}
 	// Output:
-	// copied 2 rows to offset 0
+	// 2 ["Osaka"]
+}
+
+func ExampleTablet_AppendBytes() {
+	ctx := context.Background()
+	dir := must(os.MkdirTemp("", "tablets"))
+	defer func() { _ = os.RemoveAll(dir) }()
+
+	store := must(tablet.Open(ctx, dir, tablet.Options{})) // or "s3://bucket", with package tablet/s3
+	events := must(store.Tablet(ctx, "events", tablet.Config{Schema: tablet.BytesSchema()}))
+	must(events.AppendBytes(ctx, tablet.AppendOptions{}, []byte("paid"))) // durable from here on
+	for batch, err := range events.Read(ctx, 0, tablet.End, tablet.ReadOptions{}) {
+		fmt.Printf("%s\n", must(must(batch, err).Bytes()))
+	}
+	check(store.Close(ctx))
+	// Output: [paid]
 }

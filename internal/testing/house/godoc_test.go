@@ -6,6 +6,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 	"testing"
@@ -39,6 +40,15 @@ func TestTheExampleInKafkalogsCommentIsOneThatRuns(t *testing.T) {
 	require.True(t, found)
 	example, _, _ = strings.Cut(example, "\t// Output:")
 	require.Contains(t, parseRoom(t, "kafkalog", false)["kafkalog/doc.go"].Doc.Text(), "\n\n"+example+"\n")
+}
+
+func TestTheGoInTheREADMEIsFromExamplesThatRun(t *testing.T) {
+	examples := readFile(t, "kafkalog/example_test.go") + readFile(t, "tablet/example_test.go")
+	blocks := regexp.MustCompile("(?s)```go\n(.*?)\n```").FindAllStringSubmatch(readFile(t, "README.md"), -1)
+	require.Len(t, blocks, 2)
+	for _, block := range blocks {
+		require.Contains(t, examples, "\t"+strings.ReplaceAll(block[1], "\n", "\n\t"))
+	}
 }
 
 // typesOf returns the types that a file declares, with their comments.
