@@ -10,12 +10,15 @@ MAKEFLAGS += --no-print-directory
 export CGO_ENABLED := 0
 export GOFLAGS := $(GOFLAGS) $(shell ./scripts/goflags.sh)
 
-.PHONY: build demo cluster cross release test race api scenes verify nightly results compat compat-record lint docs setup
+.PHONY: help build demo cluster cross release test race api scenes verify nightly results compat compat-record lint docs setup
 .PHONY: bench bench-kafka bench-flusher fuzz vulnerabilities clean
 
 build: ## bin/tidemark, static
 	@test -e bin/tidemark || echo 'Building bin/tidemark. With empty caches that takes three to eight minutes on two cores, and the compiler prints nothing meanwhile.'
 	$(GO) build -ldflags '$(LDFLAGS)' -o bin/tidemark ./cmd/tidemark
+
+help: ## this list
+	@awk -F ':.* ## ' '/^[a-z-]+:.* ## / { printf "  %-16s %s\n", $$1, $$2 }' Makefile
 
 demo: build ## writes and reads a topic and a table on a temporary server
 	./bin/tidemark demo
@@ -70,7 +73,7 @@ compat: ## every release's API, commands, routes, metrics and stored data still 
 compat-record: build setup ## writes interop/compat/testdata/VERSION anew for the last release, or for those in COMPAT_RELEASES
 	cd interop && COMPAT_RECORD=1 $(GO) test -count=1 -timeout 90m -parallel 8 -skip ExportedGoAPI ./compat/
 
-lint: ## formatting and vet; linters and type checkers on files newer than 58bf6dd
+lint: ## formatting and vet; linters and type checkers on the files that scripts/unlinted.txt does not list
 	cd interop/peers/older/go && GOWORK=off CGO_ENABLED=1 $(GO) vet ./...
 	./scripts/lint.sh
 
@@ -97,5 +100,5 @@ fuzz: ## every fuzz target for FUZZTIME each
 vulnerabilities: ## fails if the server calls code with a known vulnerability; reads Go's vulnerability database
 	$(GO) run golang.org/x/vuln/cmd/govulncheck@v1.10.0 -tags disable_grpc_modules,pebblegozstd ./...
 
-clean:
+clean: ## removes bin/ and dist/
 	rm -rf bin dist
