@@ -68,7 +68,7 @@ func (z *zones) measure(linger time.Duration) usage {
 	return usage{(after.crossed - before.crossed) / seconds, (after.puts - before.puts) / seconds, (after.gets - before.gets) / seconds}
 }
 
-// It prints the figures of docs/topics/storage.md.
+// It prints the figures of docs/topics/zones.md.
 func TestTheBillOfAHundredMegabytesASecond(t *testing.T) {
 	sweep.OnlyWhole(t)
 	const month, storedInS3 = 30 * 24 * 3600, 555 // seconds; dollars for three days of records
