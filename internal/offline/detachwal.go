@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"log/slog"
 
+	"github.com/tidemark-io/tidemark/internal/table/rebuild"
 	"github.com/tidemark-io/tidemark/internal/table/serverstore"
 	"github.com/tidemark-io/tidemark/internal/table/streamhost"
 	"github.com/tidemark-io/tidemark/internal/view"
@@ -222,7 +223,12 @@ func (s MetaSource) detachWAL(ctx context.Context, o DetachOptions, data, wal ob
 	}
 	return streamhost.DetachWAL(ctx, log, member, streamhost.Config{Store: o.Store, WALStore: o.WALStore}, options, streamhost.Detachment{
 		IsLost: o.IsLost,
-		Repair: func(ctx context.Context) error { return view.RestartAfterLoss(ctx, log) },
+		Repair: func(ctx context.Context) error {
+			if err := view.RestartAfterLoss(ctx, log); err != nil || !o.IsLost {
+				return err
+			}
+			return rebuild.RestartAfterLoss(ctx, log)
+		},
 	})
 }
 

@@ -148,6 +148,9 @@ func (rl *Relations) commitReplacement(ctx context.Context, name string, old, ne
 		}
 		return rl.o.Commit(ctx, change)
 	}
+	if err := rl.o.Tables.Buckets.EnsureInDataStore(ctx, next.table.ID); err != nil {
+		return err
+	}
 	rl.o.Catalog.TakeName(change, next.table, name, predecessors)
 	return rl.o.Commit(ctx, change)
 }

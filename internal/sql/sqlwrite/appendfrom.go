@@ -151,7 +151,11 @@ func (c logAppend) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return flush()
+	if err := flush(); err != nil {
+		return err
+	}
+	// The source may be dropped next. Or it stays, and must then not give the same offsets to other rows.
+	return c.tables.Buckets.EnsureInDataStore(ctx, c.table.ID, c.source.ID)
 }
 
 // write returns once rows with consecutive offsets are durable.

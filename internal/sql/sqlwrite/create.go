@@ -77,6 +77,9 @@ func (c *creation) Add(rows arrow.RecordBatch) error { return c.rows.Add(rows) }
 
 func (c *creation) Finish(cause error) (int64, error) {
 	err := c.rows.close(cause)
+	if err == nil { // the query's tables may be dropped next
+		err = c.service.o.Tables.Buckets.EnsureInDataStore(c.ctx, c.unfinished.ID)
+	}
 	if err == nil {
 		err = c.ctx.Err()
 	}

@@ -86,6 +86,9 @@ func (a *attempt) claim(ctx context.Context) (err error) {
 	if a.statusVersion == 0 { // the rebuild has ended
 		return errOtherOwner
 	}
+	if a.status.HasLostRows {
+		return errLostRows
+	}
 	if a.status.Attempt > 0 && !a.status.KeepsInOrder && a.record.Shape.Keep != "" && a.record.Refill == nil {
 		return errOlderRelease
 	}

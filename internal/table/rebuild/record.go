@@ -107,6 +107,8 @@ type status struct {
 	Waiting string `json:"waiting,omitempty"`
 	// KeepsInOrder is unset by an attempt of release 0.6.0, whose choice among rows with the same key a later release cannot continue.
 	KeepsInOrder bool `json:"keeps_in_order,omitempty"`
+	// HasLostRows is set by [RestartAfterLoss].
+	HasLostRows bool `json:"has_lost_rows,omitempty"`
 }
 
 // position says that the staged table has the effect of a bucket's log below Next.

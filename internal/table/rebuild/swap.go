@@ -64,6 +64,9 @@ func (a *attempt) swap(ctx context.Context) error {
 			return err
 		}
 	}
+	if err := a.upload(ctx); err != nil { // so that little is left for the pause
+		return err
+	}
 	limit := min(firstPause<<min(a.worker.pauses, 8), longestPause)
 	paused, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -108,12 +111,20 @@ func (a *attempt) swapInPause(ctx context.Context, began time.Time) error {
 	if err := a.syncLake(ctx); err != nil { // its one snapshot so far becomes the first that engines see
 		return err
 	}
+	if err := a.upload(ctx); err != nil {
+		return err
+	}
 	a.o.Catalog.HandOverChangelog(&swap, old, a.staged, sealed.topicEnds(a.record.Refill.isOfView() && !a.plan.keepsRecordKeys))
 	if err := a.commitSwap(ctx, old, sealed, &swap, began); err != nil {
 		return err
 	}
 	a.log.Info("the rebuild has swapped the tables", "old_table", a.record.oldName(), "paused", time.Since(began))
 	return nil
+}
+
+// upload keeps the loss of a WAL store from taking the copy of old rows, or the end of the old table, at which its readers go over to the new one.
+func (a *attempt) upload(ctx context.Context) error {
+	return a.o.Tables.Buckets.EnsureInDataStore(ctx, a.staged.ID, a.old.ID)
 }
 
 // setPhase returns the old table in its new phase. It fails if that is no longer the table which the attempt has followed.

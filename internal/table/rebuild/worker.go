@@ -154,7 +154,7 @@ func (w *worker) restart(ctx context.Context, cause error) error {
 	if staged := w.service.stagedOf(w.record); staged != nil {
 		change.Drop(staged)
 	}
-	if errors.Is(cause, errOlderRelease) {
+	if errors.Is(cause, errOlderRelease) || errors.Is(cause, errLostRows) {
 		change.Command.Put = append(change.Command.Put, jobrecord.Put(w.record.statusKey(), status{}))
 	}
 	if _, err := w.service.stage(change, w.record, old); err != nil {

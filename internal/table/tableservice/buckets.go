@@ -39,6 +39,8 @@ func (s *Buckets) ListOffsets(ctx context.Context, body protocol.ListOffsets) (r
 		result.Offset = log.State().LogStart
 	case spec.Kind == "latest" && spec.Timestamp == nil:
 		result.Offset = log.State().HighWatermark
+	case spec.Kind == uploadedKind && spec.Timestamp == nil && table != nil:
+		result.Offset, err = s.upload(ctx, body.Bucket)
 	case spec.Kind == heldEndKind && spec.Timestamp == nil:
 		if topic, ok := log.(Transactional); ok {
 			result.Offset = topic.HeldEnd()

@@ -226,6 +226,9 @@ func (c *cursor) complete(ctx context.Context) (done bool, err error) {
 	if !fenced || at.LeaderEpoch != c.leaderEpoch || c.tablet.HighWatermark() != at.LogEnd {
 		return false, nil
 	}
+	if err := c.tablet.EnsureInDataStore(ctx, at.LogEnd); err != nil { // the switch removes the log on disk
+		return false, err
+	}
 	if err := c.tablet.SetProducers(ctx, producers); err != nil {
 		return false, err
 	}
