@@ -4,6 +4,11 @@
 // and watches the catalog, since the slot is silent about many changes. Whenever a table may be wrong, as at first, it is
 // repaired while the stream goes on: chunks of the source's rows are compared with the table at markers in the stream.
 //
+// That one mechanism serves the first copy, changes of the schema, lost slots and verification. A marker is a message that the capture
+// writes into PostgreSQL's write-ahead log (WAL), and so receives in the stream at a known place.
+//
+// # Invariants
+//
 // Three rules make a change appear once:
 //
 //   - Changes are numbered in the order of the stream, and a bucket stores the number of its last one with the rows.
@@ -16,15 +21,28 @@
 // The slot is confirmed only up to the start of the anchor's commit, which is why PostgreSQL sends it again. The lease is a key
 // of the metadata that each batch names.
 //
+// # Locks
+//
 // One goroutine runs a session's loop and all its parts, so they need no locks: follower takes the stream's messages,
 // streamPosition numbers them, rounds writes them, catalogWatcher keeps the tableSet in step with the source, repairer reads
 // chunks, and progressStore saves under the lease. Only writes, reads of chunks and scans run in the background.
+// The exception is census.mu, under which one such read at a time uses the sorted rows of a table without a key. Two caches that
+// sessions share with callers, latestOffsets and descriptionCache, have a mutex each.
 //
 // # Repairs
 //
 // A repair reads a chunk of rows in a short transaction, and then emits a marker into PostgreSQL's WAL. Until the marker arrives,
 // the changes that the chunk's snapshot did not see are applied to the chunk too. At the marker, chunk and table are as of the
 // same commit, so the rows that differ are wrong. A second pass looks the table's keys up in the source, to find extra rows.
+//
+// For example, the table lacks the row k, whose value in the source is 1:
+//
+//  1. The repair reads a chunk, which has k=1.
+//  2. A transaction sets k=2, and commits. The repair then emits its marker.
+//  3. The stream brings k=2. That is stored in the table, and applied to the chunk too, since the chunk's snapshot did not see it.
+//  4. The stream brings the marker. Chunk and table both have k=2, so nothing is written.
+//
+// Written straight to the table, the chunk could have replaced 2 with the older 1.
 //
 // The stream omits large values that an update left alone, so a row that changes its key is stored under the new key before the
 // old one is deleted. Chunks go in physical order, in which an update may move a row past the reader. The stream has that row,

@@ -1,20 +1,3 @@
-// Package sqlpool runs SQL statements in child processes that have DuckDB and the embedded Python package.
-//
-// A worker serves one user, one statement at a time. It reads tables over one Unix socket, which it opens before its first
-// statement. The calls on that socket have the session of the running statement, so a worker holds no credentials.
-//
-// A worker learns what a statement reads from DuckDB's own tokens and syntax tree. Plain queries, which read only tables of the
-// server, share one DuckDB database and its cache of files, as long as the caller may describe all tables that it knows. Any
-// other statement gets a new database, which was made beforehand. The pool has one extra worker for queries that read no table.
-//
-// A plain query finds its tables with one call, find_tables, which also gives a version for each table of up to 32,768 rows. The
-// worker copies such a table into DuckDB if it stays unchanged, and queries it on one thread. Copies take at most 1/32 of the
-// worker's memory, and end with the shared database, after two idle minutes at the latest. A purge ends the workers, a busy one
-// after its statement.
-//
-// find_tables also gives a fingerprint of the tables. If a result depends on nothing else, the worker says so, and the pool caches its
-// replies. The pool repeats them for the same user and request if it finds the same fingerprint again, so no node has to tell another
-// of a change. A forwarded statement is cached by the node that runs it.
 package sqlpool
 
 import (

@@ -1,18 +1,3 @@
-// Package kvtablet keeps the current rows of one bucket of a primary-key table.
-//
-// The changelog, a log tablet, is the source of truth. A write merges its rows with the current ones, and appends the changes.
-// These wait in the prewrite buffer, which reads do not see, until they are durable. Then they are applied to the active buffer.
-// When that is full it is frozen, and flushed to Pebble as a sorted file. A key filter and the row cache save reads of the files.
-//
-// Local files are a cache: opening a tablet restores the newest snapshot, from the object store or from verified local copies, and
-// replays the changelog after it. A large snapshot is downloaded in the background, and meanwhile a read fetches the ranges that it needs.
-//
-// Scans and prefix lookups sort the buffer's new rows and merge them with the files. A flush is cut where open scans began, and
-// gives each a snapshot of Pebble instead, so a slow reader keeps no buffer in memory. A scan is split at Pebble's files, so that
-// a spare core can decode ahead.
-//
-// The key filter is built by a scan, once the reads that found nothing have cost as much as that scan will. Stored rows have
-// their integers packed, which saves as much as zstd would on numeric rows without tripling the cost of an uncached read.
 package kvtablet
 
 import (

@@ -1,21 +1,3 @@
-// Package readlease keeps the nodes of a cluster from answering reads of tables from outdated metadata.
-//
-// A node renews its lease by reading the metadata log to its end, and the lease lasts from the start of that read. So a node with a
-// lease lacks only recent changes. Whoever makes a change that would make other nodes' answers wrong calls [Lease.Announce] before it
-// acknowledges anything: each node then confirms that it has the change, or its lease is waited out.
-//
-// Clocks need not agree, but their rates must, within a tenth. A node's monotonic or wall clock must count the time for which it was
-// frozen or suspended.
-//
-// The lease ends by whichever of the two clocks has advanced more. A virtual machine that resumes with both stopped can answer
-// from the past for the rest of its lease, at most 450 ms. Writes never depend on the lease.
-//
-// A node has a lease only while the log shows it as active. The table service checks the lease before each lookup, plan and use
-// of a bucket. Without one, the call reads the log itself, or fails after 3 s. The lease of a node that was just fenced, rightly
-// or not, is waited out too; that time passes while its WAL is recovered.
-//
-// A bucket is announced after it opens and before it takes a write, which covers moves, idle buckets and new partitions. A drop,
-// rename, swap or schema change is announced before it returns, and by each node before it resolves a name to the changed table.
 package readlease
 
 import (

@@ -5,8 +5,14 @@
 // drained, the buckets are sealed, and the last rows are copied and counted. The old table stays sealed, so it can still tell a
 // writer which of its batches it has.
 //
-// One node runs a rebuild. Every step may be repeated, and every change of the metadata is conditional, so a crash or a second
-// owner only repeats work. Each attempt first ends a pause that an earlier one has left.
+// # Invariants
+//
+//   - The name always has a table with every acknowledged row: the old one until the swap, and the new one from then on.
+//   - The swap succeeds only if the old table has stayed sealed since its last rows were copied.
+//   - A value is never changed, and a row is left out only if the user has asked for that. Otherwise the rebuild stops.
+//   - Every step may be repeated, and every change of the metadata is conditional. So a crash or a second owner only repeats work.
+//
+// One node runs a rebuild, in attempts. Each takes a number above all earlier ones, and first ends a pause that an earlier one has left.
 //
 // # Phases
 //
@@ -21,8 +27,26 @@
 // back to an incomplete one. Package changelogmap lets the changelog topic go on after the swap. If a view gets other keys, each
 // partition of that topic continues after a gap of one offset for each old row, and a fetch there reads those rows as deletes.
 //
+// # Locks
+//
+// No lock in memory orders these steps. Nodes exclude each other by the phase and by conditional commands. The two mutexes of the
+// package guard what the concurrent copies of one attempt share: the set of touched keys, and the calls of observers.
+//
+// # Example: a writer during the swap
+//
+//  1. A writer sends batches 7 and 8 to a bucket of the old table. Batch 7 is stored, but its answer is lost.
+//  2. The table is sealed before batch 8 arrives, which is refused. The rebuild copies the rows up to the bucket's end, with batch 7.
+//  3. The swap exchanges the names.
+//  4. The writer sends both again. The old bucket knows batch 7, and acknowledges it. It answers batch 8 with table_replaced.
+//  5. The writer describes the table again, and sends batch 8 to the new one. Each row is there once.
+//
+// If the rebuild's node dies in step 2, the next attempt ends the pause, the old table takes batch 8, and the swap is tried again.
+//
 // # Refills
 //
 // Ingestions, captures and views are each a [Filler]. All three check the plan of any rebuild, and a client's changes of existing
 // columns. In a refill, one of them fills the staged table, and the rebuild only measures its progress.
+//
+// "ingest rebuild" stops if the table has changes that its topic lacks. Each bucket remembers whether a client has written to it, and
+// the table's options remember the other changes.
 package rebuild

@@ -1,20 +1,3 @@
-// Package tableservice is what can be done with tables, whatever the protocol: it resolves names and checks rights,
-// plans reads, scans, looks up keys and writes. It forwards work to the nodes that lead the buckets, and shows topics as
-// read-only tables. Requests and results are the plain structs of package protocol.
-//
-// The caller's session comes from the context; without one, everything is allowed. [KindOf] classifies errors.
-//
-// The service has a part for each kind of call, such as [Writes], [Scans] and [DDL], and each part owns its state. All of them
-// use two more: [Access] checks rights and finds the table, and [Nodes] finds a bucket's leader and calls it.
-//
-// A written zstd batch is decompressed once, for both validation and statistics. Columns that need no cast are stored as they
-// arrived.
-//
-// A primary-key bucket keeps no earlier rows. So a read at earlier offsets scans the current rows, and undoes the changelog
-// since: a key's first change tells whether it had a row, and which.
-//
-// Ingestions, captures and views tell [Feeds] which tables they fill and read. It follows these chains for a read's warnings and
-// a job's lag, and keeps them until the metadata changes, so a healthy read only looks at its jobs' state in memory.
 package tableservice
 
 import (

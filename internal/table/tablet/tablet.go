@@ -1,20 +1,3 @@
-// Package tablet implements the log of one bucket on a stream of the object store. A tablet assigns offsets,
-// deduplicates idempotent writers, serves range reads up to the high watermark, and resolves timestamps to offsets.
-//
-// An object topic's tablet stores Kafka batches unchanged, under the producer state of kafkalog. The retry of such a batch waits
-// only for its original. The tablet keeps aborted transactions in memory, and finds timestamps and the delivery watermark by a
-// rising timestamp ceiling in each batch.
-//
-// # Compression
-//
-// A tablet compresses a raw batch once, if that saves an eighth. [Tablet.CompressLarge] does so before a large one is appended, unless
-// samples of it do not shrink. A small one is compressed during its upload, through the stream's rewrite hook. The log cache then
-// keeps the uncompressed form, so a batch's offsets are fixed, but not its length or CRC. A batch that another encoder has laid out
-// is not compressed, because its bytes could not be restored.
-//
-// Unless a table names a codec, what the node compresses gets byte planes. Those are not Arrow IPC, so a reader gets
-// them as zstd or uncompressed. A batch that is mostly nulls gets zstd instead, which can be sent as it is; a job
-// compresses such a batch before it appends it. Rows that a node compresses to forward them get zstd too.
 package tablet
 
 import (

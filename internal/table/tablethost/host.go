@@ -1,13 +1,3 @@
-// Package tablethost runs the tablets of the buckets that this node leads. It opens them on demand, reopens them after a failure,
-// snapshots and trims them, closes those that are idle or move, and destroys those that are dropped. Partitions that retention has
-// emptied are removed. The buckets for which [meta.State.OpensOnDemand] is false are always open.
-//
-// An object topic's buckets stay open because a Kafka request cannot wait for one. A closed bucket's offsets, size and commit
-// times are in the metadata, so planning a read or checking retention opens nothing. Reads of a closed bucket, and of its
-// changelog topic, use a read-only copy, which changes no metadata and is dropped when the bucket's stream is next opened.
-//
-// A primary-key bucket waits for memory before it opens, and one with few changes closes without a snapshot. A partition is
-// removed only if all its streams are closed and empty, which rules out a race with an append.
 package tablethost
 
 import (

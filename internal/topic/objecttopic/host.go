@@ -1,8 +1,3 @@
-// Package objecttopic serves Kafka topics whose partitions are the buckets of a table: topics with
-// tidemark.storage=object, and the changelogs of primary-key tables.
-//
-// The tablet host opens, moves and destroys the buckets like those of any table. This package keeps topics and tables
-// paired in metadata, and gives each tablet the interface of a Kafka log.
 package objecttopic
 
 import (
