@@ -1,6 +1,23 @@
 package tier
 
-import "sort"
+import (
+	"sort"
+
+	"github.com/tidemark-io/tidemark/kafkalog"
+)
+
+// isOfHistory reports whether an object that ends within a log may have that log's records.
+//
+// All records of one leader epoch come from one log. So if this log has that epoch at or after the object's last offset, both are
+// equal up to that offset. Where the epoch begins does not matter, and releases before 0.10.0 could record that too late.
+func isOfHistory(files *kafkalog.Log, s segment) bool {
+	if _, isKnown := files.EpochForOffset(s.end - 1); !isKnown || s.epoch < 0 {
+		return true
+	}
+	epoch, end := files.EndOffsetForEpoch(s.epoch)
+	last, _ := files.EpochForOffset(end - 1)
+	return epoch == s.epoch && last == s.epoch && s.end <= end
+}
 
 // latestHistory returns the objects, which are sorted by base offset, without those that begin within an object of a later leader
 // epoch. Such an object repeats a part of the later one, or has records that an unclean election discarded. A log that has lost its

@@ -5,43 +5,30 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/kafkalog"
+	"github.com/tidemark-io/tidemark/partition"
+	"github.com/tidemark-io/tidemark/vfs"
 )
 
-func TestALogThatLostItsEpochsReadsOnlyTheLatestHistory(t *testing.T) {
-	for name, c := range map[string]struct{ discarded, latest, want string }{
-		"equal segments":         {"a|b|c|d", "B|C|D", "aBC"},
-		"shorter discarded ones": {"a|b|c|d|e", "BCD|E", "aBCD"},
-		"a longer discarded one": {"a|bcd|e|f", "B|C|D", "aBC"},
-		"staggered segments":     {"a|bc|de|f", "B|CD|EF|G", "aBCDEF"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			run(t, func(t *testing.T, old *host) {
-				old.write(c.discarded)
-				old.maintain()
-				unclean := old.newHost()
-				unclean.write("a|")
-				unclean.cutPower(1)
-				unclean.write(c.latest)
-				unclean.maintain()
+func TestAnEpochFileWithALateStartHidesNoObject(t *testing.T) {
+	run(t, func(t *testing.T, h *host) {
+		h.write("a|")
+		h.cutPower(1)
+		h.write("b|c|d")
+		h.maintain()
+		require.EqualValues(t, 3, h.offset(partition.EarliestLocal))
+		restartWith := func(epochs string) {
+			h.stop()
+			require.NoError(t, vfs.WriteFileAtomic(h.fs, "t-0/leader-epoch-checkpoint", []byte(epochs)))
+			h.start()
+		}
 
-				commands, err := RecoverCheckpoints(t.Context(), old.store, old.ClusterID(), old.View())
-				require.NoError(t, err)
-				require.Empty(t, commands)
-				start, end := Stored(old.View(), topicID, 0)
-				recovered := old.newHost()
-				require.NoError(t, recovered.log.Segments().ResetToTier(start, kafkalog.TierState{End: end}))
-				recovered.cutPower(1)
-				require.Equal(t, c.want, recovered.text())
+		restartWith("0\n2\n0 0\n1 3\n")
+		require.Equal(t, "abcd", h.text())
 
-				// A discarded object can outlive the one that replaced its first records.
-				for start := 1; start <= len(c.want); start++ {
-					_, err := recovered.log.Trim(int64(start))
-					require.NoError(t, err)
-					recovered.maintain()
-					require.Equal(t, c.want[start:], recovered.text())
-				}
-			})
-		})
-	}
+		h.epoch = 2
+		restartWith("0\n2\n0 0\n2 3\n")
+		_, err := h.log.Read(1, partition.ReadUncommitted, 200, true)
+		require.ErrorContains(t, err, "does not fit this replica's log")
+		require.NotContains(t, err.Error(), "delete")
+	})
 }

@@ -91,9 +91,7 @@ func (r *replica) newManifest(version uint64, objects []segment) *manifest {
 	covered := start
 	var possible []segment
 	for _, s := range objects {
-		// Two logs with the same epoch at an offset are equal up to that offset.
-		epoch, known := files.EpochForOffset(s.end - 1)
-		if s.end > covered && s.end <= logEnd && (!known || s.epoch < 0 || s.epoch == epoch) {
+		if s.end > covered && s.end <= logEnd && isOfHistory(files, s) {
 			possible = append(possible, s)
 		}
 	}

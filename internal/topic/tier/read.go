@@ -90,11 +90,23 @@ func (r *replica) listCovering(ctx context.Context, from, to int64) (*manifest, 
 		return nil, 0, err
 	}
 	if missing := f.reach(from); missing < to {
-		return nil, 0, fmt.Errorf("offset %d is neither on disk nor in the object store under %s: restore the object, "+
-			"or skip it with `tidemark topic delete-records`", missing, r.manager.objectPrefix(r.key))
+		return nil, 0, r.missingError(f, missing)
 	}
 	r.manifest.Store(f)
 	return f, int64(len(f.objects)) * 256, nil
+}
+
+// missingError explains why no object serves an offset. The records may be intact, so it does not advise deleting them.
+func (r *replica) missingError(f *manifest, offset int64) error {
+	const remedy = "let another replica lead, with `tidemark cluster elect` or by stopping this node"
+	for _, s := range f.objects {
+		if s.base <= offset && offset < s.end {
+			return fmt.Errorf("offset %d is in the object %s, but its leader epoch %d does not fit this replica's log: %s",
+				offset, s.key, s.epoch, remedy)
+		}
+	}
+	return fmt.Errorf("offset %d is neither on disk nor in the object store under %s: restore the object, or if another node "+
+		"has the records, %s", offset, r.manager.objectPrefix(r.key), remedy)
 }
 
 // Find implements [partition.Tier]. It usually reads one index and one chunk, and nothing if ts is newer than the tier.
