@@ -70,7 +70,7 @@ func (l *Log) cleanable(v *view, conf *Config, now, limit int64) (Cleanable, err
 		}
 		c.to = end
 	}
-	c.expired = c.CleanBytes > 0 && c.to >= c.from && state.lastHorizon > 0 && state.lastHorizon <= now
+	c.expired = c.CleanBytes > 0 && c.to >= c.from && state.lastHorizon > 0 && state.lastHorizon <= now && !l.cleaner.keepDeletions.Load()
 	c.Due = c.Due || c.expired || c.Ratio() > conf.MinCleanableRatio
 	return c, nil
 }

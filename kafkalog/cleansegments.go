@@ -67,6 +67,10 @@ func (c *segmentCleaner) run() error {
 		segments = segments[n:]
 	}
 	j.result.CleanBelow, j.lastHorizon = c.pass.End, c.pass.LastHorizon
+	j.removesDeletions = c.pass.ExpiredBelow > 0
+	if err := j.log.updateCompleteFrom(func(old int64) int64 { return max(old, c.pass.ExpiredBelow) }); err != nil {
+		return err
+	}
 	if err := j.log.allowGaps(segments[0].base, 0); err != nil {
 		return err
 	}

@@ -67,6 +67,8 @@ type CompactionJob struct {
 	replacements []*replacement
 	result       CompactionResult
 	lastHorizon  int64
+
+	removesDeletions bool
 }
 
 var (
@@ -146,6 +148,7 @@ func (j *CompactionJob) plan() (bool, error) {
 		From: c.from, To: c.to, Now: now, Horizon: addMs(now, j.config.DeleteRetentionMs),
 		MapBytes: cmp.Or(j.options.MapBytes, DefaultCompactionMapBytes),
 		Limits:   batch.Limits{MaxRecordBytes: j.config.MaxDecompressedRecord}, Producers: l.ProducerStateSnapshot(),
+		KeepDeletions: l.cleaner.keepDeletions.Load(),
 	}
 	j.rules.Aborted, err = l.AbortedInRange(0, c.to)
 	return true, err

@@ -34,6 +34,7 @@ type Log struct {
 	beyondRecords atomic.Bool
 
 	contiguous bool // see Options
+	replicated bool // likewise
 	delivery   delivery
 	compaction atomic.Pointer[CompactionJob] // set under mu
 	swaps      atomic.Int64                  // cleaned segments so far
@@ -43,6 +44,10 @@ type Log struct {
 		state      cleanerState
 		unsure     bool         // the file may differ
 		gapsBelow  atomic.Int64 // that of state, for readers, which do not take the lock
+
+		completeFrom       atomic.Int64 // changes under the lock
+		completeFromStored bool         // its file has that value
+		keepDeletions      atomic.Bool
 	}
 
 	// syncMu serialises what must not overlap an fsync that runs without mu: syncs, truncation, reset and close. It is

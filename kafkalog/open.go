@@ -41,6 +41,8 @@ type Options struct {
 	// to be flushed are records that a crash lost, and recovery keeps nothing behind them, neither in the same file nor in
 	// later segments. Without Contiguous every gap is kept, and so it is in a log with PolicyCompact that has recorded nothing.
 	Contiguous bool
+	// Replicated says that other logs are copied from this one. It then keeps [Log.CompleteFrom], in a file of its own.
+	Replicated bool
 	// LogStart is a log start that was published elsewhere, such as in Kafka's file for a whole data directory. The log
 	// start is raised to it. 0 or less is unknown.
 	LogStart int64
@@ -57,7 +59,7 @@ type Options struct {
 func Open(env *Env, dir string, o Options) (*Log, error) {
 	c := o.Config.normalised()
 	o.Config = c
-	l := &Log{env: env, dir: dir, contiguous: o.Contiguous}
+	l := &Log{env: env, dir: dir, contiguous: o.Contiguous, replicated: o.Replicated}
 	l.config.Store(&c)
 	l.mu.startOwed = -1
 	l.mu.hole = never
@@ -173,6 +175,9 @@ func (ld *loader) loadSegments() error {
 		return err
 	}
 	if err := ld.settleCleanerState(); err != nil {
+		return err
+	}
+	if err := ld.settleCompleteFrom(names); err != nil {
 		return err
 	}
 	return ld.install()

@@ -61,7 +61,7 @@ func (l *Log) beforeCut(offset int64) error {
 // if that fails.
 func (l *Log) afterCut() error {
 	l.rewindDelivery()
-	err := errors.Join(l.pruneStamps(), l.forgetGapsAboveEnd())
+	err := errors.Join(l.pruneStamps(), l.forgetGapsAboveEnd(), l.limitCompleteFrom(l.end.Load()))
 	if end := l.end.Load(); l.contiguous && l.mu.hole < end {
 		err = errors.Join(err, l.allowGaps(end, 0))
 	}

@@ -19,6 +19,8 @@ type Options struct {
 	Limits    batch.Limits
 	Aborted   []index.AbortedTxn // all that begin below To, in the order of their markers
 	Producers []producer.ProducerSnapshotEntry
+	// KeepDeletions keeps the tombstones and markers whose delete horizon has passed.
+	KeepDeletions bool
 }
 
 // Pass is the state of one compaction. It is for one goroutine.
@@ -27,6 +29,8 @@ type Pass struct {
 	End int64
 	// LastHorizon is when every tombstone and marker that was kept for its horizon may go, or 0.
 	LastHorizon int64
+	// ExpiredBelow is the offset after the last tombstone or marker that was removed because it had expired, or 0.
+	ExpiredBelow int64
 
 	o         Options
 	keys      *offsetMap
@@ -167,6 +171,7 @@ func (p *Pass) filterControl(b batch.Batch, h *batch.Header) (Filtered, error) {
 		delete(p.hasData, h.ProducerID)
 		return Filtered{Batch: b, Aborted: p.abortOf(h)}, nil
 	case p.expired(h):
+		p.ExpiredBelow = max(p.ExpiredBelow, h.NextOffset())
 		return Filtered{}, nil
 	case p.awaitHorizon(h):
 		return p.rebuild(b, h, true)
@@ -223,7 +228,10 @@ func (p *Pass) keeps(h *batch.Header, r *batch.RecordInfo) bool {
 	switch {
 	case r.Offset >= p.End:
 		return true
-	case r.Key == nil, r.ValueSize < 0 && p.expired(h):
+	case r.Key == nil:
+		return false
+	case r.ValueSize < 0 && p.expired(h):
+		p.ExpiredBelow = max(p.ExpiredBelow, r.Offset+1)
 		return false
 	case p.survivors != nil && r.Offset >= p.o.From:
 		return p.survivors.has(r.Offset - p.o.From)
@@ -232,7 +240,7 @@ func (p *Pass) keeps(h *batch.Header, r *batch.RecordInfo) bool {
 }
 
 func (p *Pass) expired(h *batch.Header) bool {
-	return h.Attributes.HasDeleteHorizon() && h.BaseTimestamp <= p.o.Now
+	return h.Attributes.HasDeleteHorizon() && h.BaseTimestamp <= p.o.Now && !p.o.KeepDeletions
 }
 
 // awaitHorizon notes that a batch is kept until its delete horizon, and reports whether it still has to get one.
