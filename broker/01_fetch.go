@@ -201,6 +201,7 @@ type fetched struct {
 	records       partition.Records
 	size          int64    // of records
 	diverging     epochEnd // epoch -1: not diverging
+	generation    uint64   // for a follower; see [partition.Read]
 	loading       bool     // records are on their way from an object store
 	namesLeader   bool     // include the leader, because the client has the wrong one
 }

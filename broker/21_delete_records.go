@@ -24,7 +24,7 @@ const trimsAtOnce = 4096
 //
 // Errors of a partition: UNKNOWN_TOPIC_OR_PARTITION, NOT_LEADER_OR_FOLLOWER, OFFSET_OUT_OF_RANGE below -1 and above the
 // high watermark, POLICY_VIOLATION when cleanup.policy is compact alone, INVALID_TOPIC_EXCEPTION for an internal topic,
-// KAFKA_STORAGE_ERROR. The timeout of the request bounds the wait for the in-sync followers.
+// KAFKA_STORAGE_ERROR. The timeout of the request bounds the wait for the in-sync followers and the metadata.
 func deleteRecordsAPI() api {
 	return api{
 		key: 21, name: "DeleteRecords", min: 0, max: 2, served: 0, flexible: 2,

@@ -204,14 +204,13 @@ func (f *fetchAnswer) encodePartitionTags(e *fetchFrame, it *fetchItem) {
 	r := &it.found
 	leader := r.namesLeader && f.version >= 16 && it.leader >= 0
 	diverging := r.diverging.epoch >= 0
-	switch {
-	case leader && diverging:
-		e.uvarint(2)
-	case leader || diverging:
-		e.uvarint(1)
-	default:
-		e.uvarint(0)
+	var count uint64
+	for _, isSet := range [...]bool{diverging, leader, r.generation != 0} {
+		if isSet {
+			count++
+		}
 	}
+	e.uvarint(count)
 	if diverging {
 		e.uvarint(0)
 		e.uvarint(4 + 8 + 1)
@@ -225,6 +224,11 @@ func (f *fetchAnswer) encodePartitionTags(e *fetchFrame, it *fetchItem) {
 		e.int32(it.leader)
 		e.int32(it.leaderEpoch)
 		e.noTags()
+	}
+	if r.generation != 0 {
+		e.uvarint(generationTag)
+		e.uvarint(8)
+		e.int64(int64(r.generation))
 	}
 }
 

@@ -73,6 +73,7 @@ func (f *fetchAnswer) read(ctx context.Context, it *fetchItem, maxBytes int, min
 		loading:       loading,
 		size:          size,
 		diverging:     diverging,
+		generation:    r.Generation,
 	}
 }
 

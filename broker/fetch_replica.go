@@ -2,9 +2,12 @@ package broker
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"slices"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/internal/placement/isr"
 	"github.com/tidemark-io/tidemark/partition"
@@ -13,6 +16,18 @@ import (
 // watermarkDelay is how long a follower's fetch waits for records once its high watermark is stale. Answering at once would
 // double the round trips of a busy partition.
 const watermarkDelay = 10 * time.Millisecond
+
+// generationTag is the tagged field of a partition in a follower's Fetch response that has [partition.Read].Generation, in 8 bytes.
+const generationTag = 0x544d68
+
+// GenerationOf returns the [partition.Read].Generation of a leader's response to a follower.
+func GenerationOf(p *kmsg.FetchResponseTopicPartition) uint64 {
+	value := tagged(&p.UnknownTags, generationTag)
+	if len(value) != 8 {
+		return 0
+	}
+	return binary.BigEndian.Uint64(value)
+}
 
 // routeReplicas adapts authorized items to replicated partitions.
 func (f *fetchAnswer) routeReplicas(s *Server, items []fetchItem) {

@@ -75,7 +75,8 @@ type Assignment struct {
 	Suspect []int32
 	// Target is what Replicas will be after the running reassignment, and Adding the replicas that it added.
 	Target, Adding []int32
-	// LogEnds are reported by the replicas while there is no leader.
+	// LogEnds are reported by the replicas while there is no leader. Entries with a negative Node are no reports: they hold offsets that
+	// a leader has left for its successors.
 	LogEnds []LogEnd
 }
 

@@ -31,6 +31,7 @@ func (l *Log) Cleanable() (kafkalog.Cleanable, error) {
 	if err := l.files().RollIfOverdue(l.now()); err != nil && l.unreadable() == nil {
 		l.upkeepFailed("roll for compaction", err) // the sealed segments can be compacted all the same
 	}
+	l.replica.protectCopies()
 	c, err := l.files().Cleanable(l.now(), l.compactionLimit())
 	return c, l.compactionError(err)
 }
@@ -53,6 +54,7 @@ func (l *Log) Compact(ctx context.Context, o kafkalog.CompactionOptions) (kafkal
 	defer l.scheduleUpkeep() // the replaced files wait for deletion
 
 	l.retain(l.now()) // or one pass after another would keep retention out
+	l.replica.protectCopies()
 	o.Now, o.LastStable = l.now(), l.compactionLimit()
 	job, err := l.files().PrepareCompaction(o)
 	if job == nil {
@@ -75,7 +77,9 @@ func (l *Log) runJob(ctx context.Context, job *kafkalog.CompactionJob) (kafkalog
 			return kafkalog.CompactionResult{}, err
 		}
 	}
+	installed := l.replica.beginInstall(job)
 	done, err := l.files().FinishCompaction(job)
+	installed()
 	if l.store.Failed() != nil {
 		l.syncer.kick() // its round reports the failure
 	}

@@ -96,7 +96,7 @@ func (r *Replica) AppendWith(w *Wakeups, at Position, records []byte, highWaterm
 	}
 	return r.change(at, func() error {
 		if len(items) > 0 {
-			if err := r.appendLocked(items); err != nil {
+			if err := r.appendLocked(items, highWatermark); err != nil {
 				return err
 			}
 		}
@@ -114,12 +114,19 @@ func (r *Replica) AppendWith(w *Wakeups, at Position, records []byte, highWaterm
 	})
 }
 
-func (r *Replica) appendLocked(items []kafkalog.GroupItem) (err error) {
+func (r *Replica) appendLocked(items []kafkalog.GroupItem, highWatermark int64) (err error) {
 	l := r.log
 	if base := items[0].At; base < l.store.LogEnd() { // the log was reset or truncated to an offset inside this batch
 		if err := r.cutLocked(func(files *kafkalog.Log) error { return files.TruncateTo(base) }); err != nil {
 			return err
 		}
+	}
+	if err := r.dropEmptyEpoch(); err != nil {
+		return err
+	}
+	// Gaps above the high watermark are not from compaction, but from the source of a mirror.
+	if err := l.files().RaiseCompleteFrom(min(incompleteBelow(items, l.store.LogEnd()), highWatermark)); err != nil {
+		return l.appendError(err)
 	}
 	l.files().AppendGroup(items)
 	var last *round
@@ -138,6 +145,21 @@ func (r *Replica) appendLocked(items []kafkalog.GroupItem) (err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.lastRound = last
+	return nil
+}
+
+// dropEmptyEpoch forgets a leader epoch in which this replica led and wrote nothing. The next record may continue the epoch before,
+// and would otherwise count as its first.
+func (r *Replica) dropEmptyEpoch() error {
+	files := r.log.files()
+	end := files.LogEnd()
+	latest, hasEpoch := files.LatestEpoch()
+	if last, isKnown := files.EpochForOffset(end - 1); !hasEpoch || (isKnown && last == latest) {
+		return nil
+	}
+	if err := files.TruncateTo(end); err != nil {
+		return r.log.appendError(err)
+	}
 	return nil
 }
 

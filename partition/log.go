@@ -148,6 +148,7 @@ func Open(o Options) (*Log, error) {
 		HighWatermark: o.HighWatermark,
 		LogStart:      o.LogStart,
 		Contiguous:    true,
+		Replicated:    o.Replica != nil,
 	})
 	if err == nil {
 		err = continueTier(under, o)
@@ -199,6 +200,10 @@ func newLog(o Options, under store, s *settings) *Log {
 	l.backend, l.store, l.tier = diskBackend{l}, under, o.Tier
 	if o.Replica != nil {
 		l.replica = &Replica{log: l, options: o.Replica, leaderHW: max(o.HighWatermark, under.LogStart())}
+		l.replica.generation.Store(newGeneration())
+		if files := l.files(); files != nil { // only committed records are compacted, and the checkpoint may be older
+			l.replica.leaderHW = max(l.replica.leaderHW, files.CompactedBelow())
+		}
 	}
 	l.syncer.flusher = o.Flusher
 	l.syncer.budget = budget.New(o.Flusher.options.MaxUnsyncedBytesPerLog)

@@ -134,6 +134,9 @@ type Read struct {
 	Aborted []AbortedTxn // in the order of their markers; nil unless the isolation is ReadCommitted
 	// NotDue is how many offsets before the isolation's limit a scheduled topic stops its readers.
 	NotDue int64
+	// Generation is for a follower, which passes it to [Replica.Continue]. It is 0 unless compaction may have removed a tombstone or a
+	// marker at or after the offset that was read.
+	Generation uint64
 }
 
 // Read returns whole batches from the one that holds the offset fetch on, as far as iso allows and up to about maxBytes.

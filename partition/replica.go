@@ -28,7 +28,7 @@ var (
 // ReplicaOptions make a log one replica of a partition. It opens as a follower.
 type ReplicaOptions struct {
 	Node int32
-	// CaughtUp is called when a follower may join the in-sync set. It must not block.
+	// CaughtUp is called when the leader has something to propose, as when a follower may join the in-sync set. It must not block.
 	CaughtUp func()
 	// Truncating, if set, is called before a follower removes the records from an offset on because its leader lacks them.
 	// committed says that some are below the high watermark. It may read files. After an error nothing is removed.
@@ -45,6 +45,10 @@ type Role struct {
 	Adding              int // how many of the replicas a reassignment is still adding
 	// Eligible are replicas outside InSync that have every committed record. While there are any, no new record is committed.
 	Eligible []int32
+	// Watermark is the high watermark that [Replica.ProposeWatermark] had stored, or nil. It is nil without eligible replicas.
+	Watermark *int64
+	// Deletion is what [Replica.ProposeDeletion] had stored, if anything.
+	Deletion Deletion
 }
 
 // Replica is the replication side of a [Log]. It is safe for concurrent use.
@@ -54,6 +58,8 @@ type Replica struct {
 	leads       atomic.Bool // changes under the log's appending lock
 	writeFailed atomic.Bool
 	newest      atomic.Pointer[batch.Batch] // see keepNewest
+	generation  atomic.Uint64               // of this log; see [Read].Generation
+	copying     atomic.Uint64               // the generation of the leader's log with which this one began, or 0
 
 	mu        sync.Mutex   // taken after the log's appending lock
 	local     int64        // offsets below it are durable here, by the topic's rule
@@ -62,6 +68,9 @@ type Replica struct {
 	commits   []*commit
 	leaderHW  int64  // as last fetched
 	lastRound *round // of the last fetched records
+
+	storedDeletion Deletion // as in the role
+	wantedDeletion int64    // the log start that the assignment must have, in this leader epoch
 }
 
 // commit is an append that waits for the high watermark.
@@ -108,8 +117,11 @@ func (r *Replica) SetRole(role Role) error {
 	if !leads || role.LeaderEpoch != l.epoch.Load() {
 		r.leads.Store(false)
 		r.dropNewest()
-		r.tracker, r.leaderHW = nil, 0
+		r.tracker, r.leaderHW, r.wantedDeletion = nil, 0, 0
 		r.abortLocked(ErrNotLeader)
+	}
+	if role.LeaderEpoch != l.epoch.Load() {
+		r.copying.Store(0)
 		l.epoch.Store(role.LeaderEpoch)
 	}
 	if !leads {
@@ -120,12 +132,18 @@ func (r *Replica) SetRole(role Role) error {
 		if err := l.store.AssignEpoch(role.LeaderEpoch, end); err != nil {
 			return l.storageError("write the leader epoch", err, true)
 		}
+		if err := r.repeatDeletion(role.Deletion); err != nil {
+			return err
+		}
 		r.tracker = isr.New(role.Leader, end, monotonic())
 	}
-	r.tracker.Update(role.Version, role.Replicas, role.InSync, role.Eligible)
+	r.tracker.Update(isr.Assignment{
+		Version: role.Version, Replicas: role.Replicas, InSync: role.InSync, Eligible: role.Eligible, Watermark: role.Watermark,
+	})
+	r.storedDeletion = role.Deletion
 	r.complete = len(role.Replicas) - role.Adding
 	r.advanceLocked()
-	if r.tracker.Held() {
+	if !r.enoughLocked() {
 		r.abortLocked(ErrNotEnoughReplicasAfterAppend)
 	}
 	r.leads.Store(true)
@@ -149,7 +167,7 @@ func (r *Replica) advanceLocked() (raised bool) {
 	if r.tracker == nil {
 		return raise(&r.log.hw, min(r.local, r.leaderHW))
 	}
-	if !raise(&r.log.hw, r.tracker.Committed(r.local)) {
+	if !raise(&r.log.hw, r.tracker.Committed(r.local, r.minInSyncLocked())) {
 		return false
 	}
 	var err error
@@ -166,8 +184,17 @@ func (r *Replica) advanceLocked() (raised bool) {
 	return true
 }
 
-func (r *Replica) enoughLocked() bool {
-	return r.tracker.Enough(min(int(r.log.settings.Load().config.MinInsyncReplicas), r.complete))
+func (r *Replica) minInSyncLocked() int {
+	return min(int(r.log.settings.Load().config.MinInsyncReplicas), r.complete)
+}
+
+func (r *Replica) enoughLocked() bool { return r.tracker.Enough(r.minInSyncLocked()) }
+
+// offsetsLocked must be called under the lock, so that a deletion of records either shows in them or waits for a follower that
+// joins.
+func (r *Replica) offsetsLocked() isr.Log {
+	l := r.log
+	return isr.Log{Start: l.store.LogStart(), HighWatermark: l.hw.Load(), End: l.store.LogEnd()}
 }
 
 // abort fails the appends that wait for other replicas. r may be nil, as in the two methods that follow.
@@ -208,7 +235,7 @@ func (r *Replica) replicate(a *Append, acks int16) *Append {
 		if err := r.log.syncer.failure(); err != nil {
 			r.abortLocked(err)
 		}
-		if r.tracker != nil && r.tracker.Held() {
+		if r.tracker != nil && !r.enoughLocked() {
 			r.abortLocked(ErrNotEnoughReplicasAfterAppend)
 		}
 	}
@@ -226,7 +253,7 @@ func (r *Replica) abortLocked(err error) {
 func (r *Replica) catchingUp() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.tracker != nil && r.log.hw.Load() < r.tracker.EpochStart()
+	return r.tracker != nil && !r.tracker.IsCurrent(r.log.hw.Load())
 }
 
 // Fetched records a follower's progress in a leader epoch. The caller has checked that its log does not diverge. The error
@@ -241,7 +268,7 @@ func (r *Replica) Fetched(leaderEpoch int32, f isr.Fetch) error {
 	start := r.tracker.LogStart(math.MaxInt64)
 	known := r.tracker.Fetched(f, l.store.LogEnd(), monotonic())
 	moved := r.advanceLocked() || start != r.tracker.LogStart(math.MaxInt64)
-	joins := r.tracker.CanJoin(f, l.hw.Load())
+	joins := r.tracker.CanJoin(f, r.offsetsLocked())
 	r.mu.Unlock()
 	if !known {
 		return ErrNotLeader
@@ -262,11 +289,32 @@ func (r *Replica) ProposeInSync(review isr.Review) []int32 {
 	if r.tracker == nil {
 		return nil
 	}
-	return r.tracker.Propose(review, r.log.hw.Load(), r.log.store.LogEnd())
+	return r.tracker.Propose(review, r.offsetsLocked())
 }
 
-// Read is [Log.ReadContext] for a follower: it reads up to the log end.
+// ProposeWatermark returns the high watermark that the leader must store in the successor of a version of the assignment, or nil.
+// It lets later leaders serve what is committed, although the eligible replicas are away and cannot confirm it.
+func (r *Replica) ProposeWatermark(version uint32) *int64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	watermark := r.log.hw.Load()
+	if r.tracker == nil || !r.tracker.ShouldStore(version, watermark) {
+		return nil
+	}
+	return new(watermark)
+}
+
+// Read is [Log.ReadContext] for a follower: it reads up to the log end, and sets [Read].Generation.
 func (r *Replica) Read(ctx context.Context, fetch int64, maxBytes int, minOne bool) (Read, error) {
+	generation := r.generation.Load()
+	read, err := r.read(ctx, fetch, maxBytes, minOne)
+	if err != nil {
+		return read, err
+	}
+	return r.withGeneration(read, fetch, generation), nil
+}
+
+func (r *Replica) read(ctx context.Context, fetch int64, maxBytes int, minOne bool) (Read, error) {
 	l := r.log
 	if !l.Leads() {
 		return Read{}, ErrNotLeader
@@ -287,28 +335,6 @@ func (r *Replica) Read(ctx context.Context, fetch int64, maxBytes int, minOne bo
 		return Read{Offsets: o}, err
 	}
 	return Read{Records: records, Offsets: o}, nil
-}
-
-// AwaitLogStart waits until every in-sync replica has deleted the records below offset, so that no election brings them
-// back. The error is [ErrNotLeader] or the context's.
-func (r *Replica) AwaitLogStart(ctx context.Context, offset int64) error {
-	w := NewWaker()
-	r.log.Watch(w)
-	defer r.log.Unwatch(w)
-	for r.log.Leads() {
-		r.mu.Lock()
-		done := r.tracker != nil && r.tracker.LogStart(offset) == offset
-		r.mu.Unlock()
-		if done {
-			return nil
-		}
-		select {
-		case <-w.C():
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		}
-	}
-	return ErrNotLeader
 }
 
 // WriteFailed reports whether the disk has refused a write since the last call, even if the log remains usable.

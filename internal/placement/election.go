@@ -27,8 +27,8 @@ func Successor(view *meta.State, a meta.Assignment, excluded ...int32) int32 {
 
 // WithLeader returns the assignment led by an electable node, or by -1.
 func WithLeader(a meta.Assignment, node int32) meta.Assignment {
-	a.Leader, a.LogEnds = node, nil
-	return a
+	a.Leader = node
+	return withoutEntries(a, isReport)
 }
 
 func elect(view *meta.State, t *meta.Topic, a meta.Assignment, p Policy) (next meta.Assignment, changed bool) {
@@ -132,8 +132,7 @@ func WithLogEnd(a meta.Assignment, end meta.LogEnd) (next meta.Assignment, chang
 	if a.Leader >= 0 || slices.Contains(a.LogEnds, end) {
 		return a, false
 	}
-	a.LogEnds = append(slices.DeleteFunc(slices.Clone(a.LogEnds), func(e meta.LogEnd) bool { return e.Node == end.Node }), end)
-	return a, true
+	return withEntry(a, end), true
 }
 
 // Loss is what a replica knows about records missing from its log.

@@ -26,8 +26,9 @@ func WithInSync(view *meta.State, a meta.Assignment, inSync []int32, minInSync i
 			suspect = append(suspect, node)
 		}
 	}
+	watermark := Watermark(a)
 	a.InSync, a.Eligible, a.Suspect, a.Verified = inSync, eligible, suspect, view.Index()
-	return a
+	return WithWatermark(a, watermark)
 }
 
 // WithoutEligible ends the eligibility of replicas if the in-sync set is large enough without a change, as it is after

@@ -109,7 +109,9 @@ func (s *simulation) learn(n *simNode) {
 		if s.noHold {
 			a.Eligible = nil
 		}
-		n.tracker.Update(a.Version, a.Replicas, a.InSync, a.Eligible)
+		n.tracker.Update(isr.Assignment{
+			Version: a.Version, Replicas: a.Replicas, InSync: a.InSync, Eligible: a.Eligible, Watermark: placement.Watermark(a),
+		})
 	}
 }
 
@@ -136,13 +138,14 @@ func (s *simulation) work(n *simNode) {
 	switch leader := n.view.Leader(a); {
 	case !slices.Contains(a.Replicas, n.id):
 	case n.tracker != nil:
-		for ; int64(n.hw) < n.tracker.Committed(int64(n.synced)); n.hw++ {
-			if !n.tracker.Held() || n.log[n.hw].epoch == n.epoch { // otherwise it was inherited, and is acknowledged to nobody
-				s.acked = append(s.acked, ack{record{n.epoch, n.log[n.hw].id}, n.hw})
-			}
+		for ; int64(n.hw) < n.tracker.Committed(int64(n.synced), placement.MinInSync(a, s.minInSync)); n.hw++ {
+			s.acked = append(s.acked, ack{record{n.epoch, n.log[n.hw].id}, n.hw})
 		}
-		if next := n.tracker.Propose(placement.Review(n.view, a, s.now, time.Second), int64(n.hw), int64(len(n.log))); next != nil {
+		log := isr.Log{HighWatermark: int64(n.hw), End: int64(len(n.log))}
+		if next := n.tracker.Propose(placement.Review(n.view, a, s.now, time.Second), log); next != nil {
 			s.propose(change(placement.WithInSync(n.view, a, next, s.minInSync)))
+		} else if n.tracker.ShouldStore(a.Version, log.HighWatermark) {
+			s.propose(change(placement.WithWatermark(a, &log.HighWatermark)))
 		}
 	case leader >= 0:
 		s.fetch(n, s.nodes[leader-1])
@@ -248,13 +251,16 @@ func (s *simulation) step() {
 	}
 }
 
-// check verifies that every leader has what was committed in its epoch or before.
+// check verifies that every leader has what was shown in its epoch or before, and names no lower end of the log.
 func (s *simulation) check() error {
 	for _, n := range s.nodes {
 		if n.process == nil || n.tracker == nil {
 			continue
 		}
 		for _, a := range s.acked {
+			if a.epoch < n.epoch && a.offset >= n.hw && n.tracker.IsCurrent(int64(n.hw)) {
+				return fmt.Errorf("node %d ends the log at %d in epoch %d, without %+v", n.id, n.hw, n.epoch, a)
+			}
 			if a.epoch <= n.epoch && (a.offset >= len(n.log) || n.log[a.offset].id != a.id) {
 				return fmt.Errorf("node %d leads epoch %d without %+v", n.id, n.epoch, a)
 			}

@@ -212,6 +212,9 @@ func (f *fetcher) apply(c *cursor, p *kmsg.FetchResponseTopicPartition, wakeups 
 		return replica.SkipTiered(ctx, c.at, p.LogStartOffset)
 	case p.ErrorCode != 0:
 		return kerr.ErrorForCode(p.ErrorCode)
+	case p.DivergingEpoch.Epoch >= 0 && p.LogStartOffset > 0 && p.DivergingEpoch.EndOffset <= p.LogStartOffset:
+		// The logs may diverge earlier than the leader can tell, and the records there must not leave a transaction open.
+		return replica.Reset(c.at, p.LogStartOffset)
 	case p.DivergingEpoch.Epoch >= 0:
 		end, err := replica.Truncate(c.at, p.DivergingEpoch.Epoch, p.DivergingEpoch.EndOffset)
 		if err == nil {
@@ -219,6 +222,15 @@ func (f *fetcher) apply(c *cursor, p *kmsg.FetchResponseTopicPartition, wakeups 
 			f.manager.o.Env.Log.Info("truncated records that the leader does not have", "partition", c.log.String(), "from", c.at.LogEnd, "to", end)
 		}
 		return err
+	}
+	emptied, err := replica.Continue(c.at, broker.GenerationOf(p), p.LogStartOffset)
+	if err != nil {
+		return err
+	}
+	if emptied {
+		f.manager.o.Env.Log.Info("a replica may have missed tombstones or markers that compaction has removed, and copies the log anew",
+			"partition", c.log.String(), "log_end", c.at.LogEnd, "leader_log_start", p.LogStartOffset)
+		return nil
 	}
 	return replica.AppendWith(wakeups, c.at, p.RecordBatches, p.HighWatermark, p.LogStartOffset)
 }

@@ -130,7 +130,10 @@ func (m *manager) review() error {
 func (m *manager) reviewInSync(view *meta.State, l *partition.Log, a meta.Assignment, minInSync int) (meta.Assignment, bool) {
 	inSync := l.Replica().ProposeInSync(placement.Review(view, a, time.Now(), m.o.MaxLag))
 	if inSync == nil {
-		return placement.WithoutEligible(a, minInSync)
+		if next, changed := placement.WithoutEligible(a, minInSync); changed {
+			return next, true
+		}
+		return withOffsets(a, l.Replica())
 	}
 	level := slog.LevelDebug
 	for _, node := range a.Replicas {
@@ -146,6 +149,19 @@ func (m *manager) reviewInSync(view *meta.State, l *partition.Log, a meta.Assign
 	}
 	m.o.Env.Log.Log(m.o.Env.Life, level, "changing the in-sync replicas", "partition", l.String(), "from", a.InSync, "to", inSync)
 	return placement.WithInSync(view, a, inSync, minInSync), true
+}
+
+// withOffsets adds to the assignment what the leader has to leave for its successors.
+func withOffsets(a meta.Assignment, leader *partition.Replica) (next meta.Assignment, changed bool) {
+	if watermark := leader.ProposeWatermark(a.Version); watermark != nil {
+		a = placement.WithWatermark(a, watermark)
+		changed = true
+	}
+	if d, isWanted := leader.ProposeDeletion(); isWanted {
+		a = placement.WithDeletion(a, d.Below, d.LeaderEpoch)
+		changed = true
+	}
+	return a, changed
 }
 
 // follow starts, updates and stops fetchers.

@@ -3,6 +3,7 @@ package replication
 import (
 	"context"
 	"encoding/binary"
+	"fmt"
 	"io"
 	"net"
 	"os"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/cluster/peer"
+	"github.com/tidemark-io/tidemark/internal/placement"
 	"github.com/tidemark-io/tidemark/internal/placement/isr"
 	"github.com/tidemark-io/tidemark/internal/topic/hosting/hostingtest"
 	"github.com/tidemark-io/tidemark/meta"
@@ -237,5 +239,60 @@ func TestAReplicaWithoutALeaderStopsFetchingAndReportsItsEnd(t *testing.T) {
 		_, err := r.conn.Read(make([]byte, 1))
 		require.Error(r, err)
 		require.NotErrorIs(r, err, os.ErrDeadlineExceeded)
+	})
+}
+
+func TestAFollowerCopiesAnewWhenItsLeaderNamesAnotherGeneration(t *testing.T) {
+	run(t, func(r *rig) {
+		r.Place(orders, 1, []int32{2, 1}, []int32{2}, nil)
+		replyIn := func(generation byte, offset int64) {
+			r.reply(func(p *answer) {
+				p.RecordBatches, p.HighWatermark, p.LogStartOffset = hostingtest.Batch(r.T, offset), 100, 0
+				p.UnknownTags.Set(0x544d68, []byte{7: generation})
+			})
+		}
+		r.next()
+		replyIn(1, 0)
+		require.Equal(r, map[int32]int64{0: 1}, offsets(r.next()))
+		replyIn(1, 1)
+		require.Equal(r, map[int32]int64{0: 2}, offsets(r.next()))
+		replyIn(2, 2)
+		require.Equal(r, map[int32]int64{0: 0}, offsets(r.next()))
+		entries, err := r.Disk.List(hostingtest.DataDir)
+		require.NoError(r, err)
+		require.NotContains(r, fmt.Sprint(entries), "stray", "the leader has the records, or has removed them on purpose")
+	})
+}
+
+func TestALoneLeaderStoresItsWatermarkAndADeletionThatAReplicaMisses(t *testing.T) {
+	run(t, func(r *rig) {
+		r.Place(orders, 1, []int32{1, 2}, []int32{1, 2}, map[string]string{"min.insync.replicas": "2"})
+		for range 3 {
+			_, err := r.log().Append(r.Context(), hostingtest.Batch(r.T, 0), partition.AppendOptions{Acks: 1})
+			require.NoError(r, err)
+		}
+		require.NoError(r, r.log().Replica().Fetched(0, isr.Fetch{Node: 2, BrokerEpoch: r.epochOf(2), Offset: 2}))
+		settle := func() {
+			r.Pass(2 * maxLag)
+			r.Apply()
+		}
+		settle()
+		settle()
+		require.Equal(r, new(int64(2)), placement.Watermark(r.Assignment(orders)))
+
+		_, err := r.log().DeleteRecords(1)
+		require.NoError(r, err)
+		awaited := make(chan error, 1)
+		go func() { awaited <- r.log().Replica().AwaitLogStart(r.Context(), 1) }()
+		settle()
+		require.NoError(r, <-awaited)
+
+		elected := placement.WithLeader(placement.WithInSync(r.Meta.View(), r.Assignment(orders), []int32{2}, 2), 2)
+		require.Equal(r, new(int64(2)), placement.Watermark(elected))
+		below, _ := placement.Deletion(elected)
+		require.EqualValues(r, 1, below)
+		require.Nil(r, placement.Watermark(placement.WithInSync(r.Meta.View(), elected, []int32{1, 2}, 2)))
+		elected.Verified++
+		require.Nil(r, placement.Watermark(elected), "an earlier release has changed the in-sync set")
 	})
 }

@@ -16,11 +16,23 @@ type Fetch struct {
 	LogStart int64
 }
 
+// Log is where the leader's own log stands.
+type Log struct{ Start, HighWatermark, End int64 }
+
+// Assignment is one version of what the metadata says about a partition.
+type Assignment struct {
+	Version                    uint32
+	Replicas, InSync, Eligible []int32
+	// Watermark is the high watermark at which commits stopped because replicas are eligible, or nil if it is unknown.
+	Watermark *int64
+}
+
 type follower struct {
 	Fetch
 	caughtUp  time.Time // it has everything that the leader had then
 	fetched   time.Time
-	leaderEnd int64 // when it fetched
+	moved     time.Time // its offset changed
+	leaderEnd int64     // when it fetched
 }
 
 // Tracker is the leader's state for one leader epoch. It is not safe for concurrent use.
@@ -30,7 +42,8 @@ type Tracker struct {
 	elected    time.Time
 	version    uint32
 	inSync     []int32
-	held       bool // replicas outside the in-sync set are eligible, and must stay complete
+	eligible   []int32
+	watermark  *int64 // see [Assignment]
 	// joining were proposed for the in-sync set. The proposal may commit at any time until the version changes, so they
 	// already hold back the high watermark.
 	joining   []int32
@@ -42,15 +55,15 @@ func New(self int32, logEnd int64, now time.Time) *Tracker {
 	return &Tracker{self: self, epochStart: logEnd, elected: now}
 }
 
-// Update applies a version of the partition's assignment. It keeps inSync.
-func (t *Tracker) Update(version uint32, replicas, inSync, eligible []int32) {
-	if version <= t.version {
+// Update applies a version of the partition's assignment. It keeps the slices.
+func (t *Tracker) Update(a Assignment) {
+	if a.Version <= t.version {
 		return
 	}
-	t.version, t.inSync, t.joining = version, inSync, nil
-	t.held = len(eligible) > 0
-	t.followers = slices.DeleteFunc(t.followers, func(f follower) bool { return !slices.Contains(replicas, f.Node) })
-	for _, node := range replicas {
+	t.version, t.inSync, t.joining = a.Version, a.InSync, nil
+	t.eligible, t.watermark = a.Eligible, a.Watermark
+	t.followers = slices.DeleteFunc(t.followers, func(f follower) bool { return !slices.Contains(a.Replicas, f.Node) })
+	for _, node := range a.Replicas {
 		if node != t.self && t.follower(node) == nil {
 			t.followers = append(t.followers, follower{Fetch: Fetch{Node: node, Offset: -1}, caughtUp: t.elected})
 		}
@@ -66,16 +79,25 @@ func (t *Tracker) follower(node int32) *follower {
 	return nil
 }
 
-// EpochStart is the log end at the election. The previous leader may have committed everything below it.
-func (t *Tracker) EpochStart() int64 { return t.epochStart }
+// IsCurrent reports whether a high watermark is at least that of every earlier leader. They may have committed everything below
+// the start of the epoch, unless one of them has stored where it stopped.
+func (t *Tracker) IsCurrent(highWatermark int64) bool {
+	if t.watermark != nil && highWatermark >= *t.watermark {
+		return true
+	}
+	return highWatermark >= t.epochStart
+}
 
-// Held reports whether no new record is committed, because eligible replicas would lack it.
-func (t *Tracker) Held() bool { return t.held }
+// ShouldStore reports whether the high watermark belongs into the successor of a version of the assignment: it is current, and
+// cannot rise while replicas are eligible.
+func (t *Tracker) ShouldStore(version uint32, highWatermark int64) bool {
+	return version == t.version && len(t.eligible) > 0 && t.watermark == nil && t.IsCurrent(highWatermark)
+}
 
 // Enough reports whether the in-sync set meets min.insync.replicas, which is capped at the number of replicas. It does not
 // while replicas are eligible, whatever the setting says on this node.
 func (t *Tracker) Enough(minInSync int) bool {
-	return !t.held && len(t.inSync) >= min(minInSync, len(t.followers)+1)
+	return len(t.eligible) == 0 && len(t.inSync) >= min(minInSync, len(t.followers)+1)
 }
 
 // Fetched records a follower's progress. It returns false if the sender is not a replica, or was replaced by a newer process.
@@ -90,6 +112,9 @@ func (t *Tracker) Fetched(fetch Fetch, logEnd int64, now time.Time) bool {
 	case fetch.Offset >= f.leaderEnd && f.fetched.After(f.caughtUp): // under steady writes no fetch is ever at the end
 		f.caughtUp = f.fetched
 	}
+	if fetch.Offset != f.Offset {
+		f.moved = now
+	}
 	f.Fetch, f.fetched, f.leaderEnd = fetch, now, logEnd
 	return true
 }
@@ -98,14 +123,23 @@ func (t *Tracker) counts(node int32) bool {
 	return slices.Contains(t.inSync, node) || slices.Contains(t.joining, node)
 }
 
-// Committed returns the offset below which every in-sync replica has the log, given the leader's own. It is -1 until all
-// have fetched. While [Tracker.Held] it is at most the start of the epoch, so that what the previous leader committed can be read.
-func (t *Tracker) Committed(local int64) int64 {
-	if t.held {
+// isCandidate reports whether a clean election may choose the node.
+func (t *Tracker) isCandidate(node int32) bool {
+	return t.counts(node) || slices.Contains(t.eligible, node)
+}
+
+// Committed returns the offset below which every replica that a clean election may choose has the log, given the leader's own.
+// It is -1 until all of them have fetched, unless the assignment has the watermark. Without [Tracker.Enough] replicas, no record
+// of this epoch is committed.
+func (t *Tracker) Committed(local int64, minInSync int) int64 {
+	if !t.Enough(minInSync) {
 		local = min(local, t.epochStart)
 	}
+	if t.watermark != nil {
+		return min(local, *t.watermark)
+	}
 	for i := range t.followers {
-		if f := &t.followers[i]; t.counts(f.Node) {
+		if f := &t.followers[i]; t.isCandidate(f.Node) {
 			local = min(local, f.Offset)
 		}
 	}
@@ -122,9 +156,33 @@ func (t *Tracker) LogStart(local int64) int64 {
 	return local
 }
 
-// CanJoin reports whether a follower outside the in-sync set has every committed record.
-func (t *Tracker) CanJoin(fetch Fetch, highWatermark int64) bool {
-	return !t.counts(fetch.Node) && fetch.Offset >= max(highWatermark, t.epochStart)
+// AllStartAt reports whether every follower, in sync or not, has deleted the records below an offset.
+func (t *Tracker) AllStartAt(offset int64) bool {
+	return !slices.ContainsFunc(t.followers, func(f follower) bool { return f.LogStart < offset })
+}
+
+// A follower counts as copying while it fetches and its log grows. Its log may stand still for longer, since one connection serves
+// its partitions in turn.
+const (
+	copyingFetchedWithin = 30 * time.Second
+	copyingGrewWithin    = 10 * time.Minute
+)
+
+// IsBeingCopied reports whether a follower that lacks committed records is making progress.
+func (t *Tracker) IsBeingCopied(highWatermark int64, now time.Time) bool {
+	return slices.ContainsFunc(t.followers, func(f follower) bool {
+		return f.Offset < highWatermark && now.Sub(f.fetched) <= copyingFetchedWithin && now.Sub(f.moved) <= copyingGrewWithin
+	})
+}
+
+// CanJoin reports whether a follower outside the in-sync set may enter it.
+func (t *Tracker) CanJoin(fetch Fetch, log Log) bool {
+	return !t.counts(fetch.Node) && t.couldLead(fetch, log)
+}
+
+// couldLead reports whether a follower has every committed record, and none that the leader has deleted.
+func (t *Tracker) couldLead(fetch Fetch, log Log) bool {
+	return fetch.Offset >= max(log.HighWatermark, t.epochStart) && fetch.LogStart >= log.Start
 }
 
 // Review is the metadata against which the in-sync set is checked.
@@ -139,7 +197,7 @@ type Review struct {
 }
 
 // Propose returns the in-sync set that the leader must store as the successor of r.Version, or nil if the stored one is right.
-func (t *Tracker) Propose(r Review, highWatermark, logEnd int64) []int32 {
+func (t *Tracker) Propose(r Review, log Log) []int32 {
 	if r.Version != t.version {
 		return nil
 	}
@@ -148,8 +206,8 @@ func (t *Tracker) Propose(r Review, highWatermark, logEnd int64) []int32 {
 		epoch, active := r.Broker(f.Node)
 		member := slices.Contains(t.inSync, f.Node)
 		trusted := member && epoch <= r.Verified
-		proven := f.BrokerEpoch == epoch && f.Offset >= max(highWatermark, t.epochStart)
-		timely := r.Now.Sub(f.caughtUp) <= r.MaxLag || (member && f.Offset >= logEnd)
+		proven := f.BrokerEpoch == epoch && t.couldLead(f.Fetch, log)
+		timely := r.Now.Sub(f.caughtUp) <= r.MaxLag || (member && f.Offset >= log.End)
 		keep := active && timely && (trusted || proven)
 		if keep {
 			next = append(next, f.Node)

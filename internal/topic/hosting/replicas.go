@@ -189,9 +189,10 @@ func (s *Set) applyReplicas(h *hosted, t *meta.Topic, want *broker.Topic) {
 		if s.config.Member.Err() != nil { // another process has this node's id
 			p.Leader = -1
 		}
+		below, epoch := placement.Deletion(a)
 		if err := l.Replica().SetRole(partition.Role{
 			Leader: p.Leader, LeaderEpoch: p.LeaderEpoch, Version: a.Version, Replicas: p.Replicas, InSync: p.InSync, Adding: len(a.Adding),
-			Eligible: a.Eligible,
+			Eligible: a.Eligible, Watermark: placement.Watermark(a), Deletion: partition.Deletion{Below: below, LeaderEpoch: epoch},
 		}); err != nil {
 			s.env.Log.Error("a replica cannot become the leader", "partition", l.String(), "error", err)
 		}

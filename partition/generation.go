@@ -1,0 +1,102 @@
+package partition
+
+import (
+	"math/rand/v2"
+
+	"github.com/tidemark-io/tidemark/kafkalog"
+)
+
+// Compaction removes a tombstone or a marker some time after the records that it affects. A follower that has such a record, and
+// fetches too late to get its tombstone or marker, would keep the record for good. So below [kafkalog.Log.CompleteFrom], a follower may
+// only continue a copy that it began from the start of the same log, and only while that log has removed no further one.
+//
+// A generation names a log between two such removals. It is a random number, so no other log or process has the same.
+
+// changing is the generation while a pass that removes tombstones or markers is being installed.
+const changing = 0
+
+func newGeneration() uint64 { return max(rand.Uint64(), 1) }
+
+// withGeneration completes a follower's read, which began in the given generation. It looks at the log after the read: a pass raises
+// CompleteFrom before it removes anything, so the read missed nothing at or above the present value.
+func (r *Replica) withGeneration(read Read, fetch int64, began uint64) Read {
+	l := r.log
+	// The follower needs a watermark above the gaps that it gets, and a pass may have ended since the offsets were read.
+	read.Offsets = l.Offsets()
+	if l.files() == nil || fetch >= l.files().CompleteFrom() {
+		return read
+	}
+	if began == changing || began != r.generation.Load() {
+		read.Records.Release()
+		return Read{Offsets: read.Offsets}
+	}
+	read.Generation = began
+	return read
+}
+
+// beginInstall announces a pass to the followers' reads, until done is called. r may be nil.
+func (r *Replica) beginInstall(job *kafkalog.CompactionJob) (done func()) {
+	if r == nil || !job.RemovesDeletions() {
+		return func() {}
+	}
+	r.generation.Store(changing)
+	return func() { r.generation.Store(newGeneration()) }
+}
+
+// protectCopies keeps the tombstones and markers while a follower copies the log, which would otherwise begin again after each pass.
+// A follower that has stopped does not count, so it cannot fill the disk. r may be nil.
+func (r *Replica) protectCopies() {
+	if r == nil {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	isCopied := r.tracker != nil && r.tracker.IsBeingCopied(r.log.hw.Load(), monotonic())
+	r.log.files().KeepDeletions(isCopied)
+}
+
+// Continue must precede the [Replica.Append] of a response that has a [Read].Generation. Unless the log is a copy of that generation,
+// it durably empties the log and restarts it at the leader's log start; the caller then drops the response. Errors are those of
+// [Replica.Append].
+//
+// The leader gives a generation only to a replica that lacks committed records, which no clean election relies on.
+func (r *Replica) Continue(at Position, generation uint64, logStart int64) (emptied bool, err error) {
+	if generation == 0 || generation == r.copying.Load() {
+		return false, nil
+	}
+	emptied = at.LogEnd > 0
+	return emptied, r.change(at, func() error {
+		if emptied {
+			if err := r.discardLocked(logStart); err != nil {
+				return err
+			}
+		}
+		r.copying.Store(generation)
+		return nil
+	})
+}
+
+// discardLocked empties a log whose committed records the leader has too, or has removed on purpose.
+func (r *Replica) discardLocked(logStart int64) error {
+	files := r.log.files()
+	if from := files.LocalLogStart(); r.options.Truncating != nil && from < files.LogEnd() {
+		if err := r.options.Truncating(files, from, false); err != nil {
+			return err
+		}
+	}
+	return r.cutLocked(func(files *kafkalog.Log) error { return files.ResetTo(logStart) })
+}
+
+// incompleteBelow returns the end of the last batch that lacks records or follows a gap, or 0. The log ends at next.
+//
+// A follower cannot tell what was removed there. It may have been a tombstone, a marker, or the first records of a leader epoch.
+func incompleteBelow(items []kafkalog.GroupItem, next int64) (below int64) {
+	for _, item := range items {
+		b := item.Batch
+		if b.NextOffset()-next != int64(b.Count()) {
+			below = b.NextOffset()
+		}
+		next = b.NextOffset()
+	}
+	return below
+}
