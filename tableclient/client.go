@@ -3,6 +3,8 @@
 //
 // Tables are named "table" or "database.table"; "kafka.TOPIC" reads a topic. Errors from the server carry a gRPC code,
 // which [status.Code] returns. Record batches that the client returns live on the Go heap, so releasing them is optional.
+//
+// A node that hangs closes no connection. So while a call waits, the client asks other nodes whether that one has been fenced.
 package tableclient
 
 import (

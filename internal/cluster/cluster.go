@@ -10,6 +10,12 @@
 //
 // A node registers at the end of its start. So among nodes that start a cluster together, a compare-and-swap chooses the one
 // whose store the others must match.
+//
+// A node without etcd learns that it was fenced from a peer, or from the store's copy of the metadata, and then closes and opens again. One
+// that is fenced for a broken link keeps running and probing, and only it can make itself active again.
+//
+// A controller that wakes from a pause does no harm. Its commands name versions and epochs, the objects that it deletes are never used
+// again, and its compaction is refused if an input is gone.
 package cluster
 
 import (

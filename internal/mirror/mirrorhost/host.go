@@ -4,6 +4,8 @@
 // The manager is the active node with the lowest id, and works in periodic passes. A promotion and "mirror verify" run a pass
 // without writing. Each mirrored topic has a record in the metadata, which package partition consults under its append lock to
 // decide who may write.
+//
+// A leader stamps its own leader epoch on the batches that it copies, so they replicate like produced ones. It resumes at the end of its log.
 package mirrorhost
 
 import (

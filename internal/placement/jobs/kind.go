@@ -5,6 +5,13 @@
 // Records are made on request and never stored, so a job costs nothing here while nobody asks.
 //
 // A [Lifecycle] carries out what users ask of a job, and [Await] waits until one has caught up.
+//
+// A new kind supplies its Kind, and for a Lifecycle how to find, store and remove its definition. Go clients wait with flightrpc.Await. To
+// fill its table again, a kind is a Filler of package rebuild. A view is a table, so deleting it drops that table, and a lake is an option
+// of its table. Lakes, rebuilds and moves cannot be paused.
+//
+// Snapshots, uploads, compaction, retention and garbage collection are not jobs. They report each outcome to the node's failing.Tracker,
+// and the list of jobs shows those that keep failing.
 package jobs
 
 import (
