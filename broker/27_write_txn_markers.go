@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -22,7 +24,7 @@ import (
 //	v2  transaction version
 //
 // Errors of a partition: UNKNOWN_TOPIC_OR_PARTITION, NOT_LEADER_OR_FOLLOWER, INVALID_PRODUCER_EPOCH,
-// TRANSACTION_COORDINATOR_FENCED, INVALID_REQUEST, KAFKA_STORAGE_ERROR, REQUEST_TIMED_OUT.
+// TRANSACTION_COORDINATOR_FENCED, INVALID_TXN_STATE, INVALID_REQUEST, KAFKA_STORAGE_ERROR, REQUEST_TIMED_OUT.
 func writeTxnMarkersAPI() api {
 	return api{
 		key: 27, name: "WriteTxnMarkers", min: 1, max: 2, served: 1, flexible: 1,
@@ -53,7 +55,7 @@ func (c *call) writeTxnMarkers(req *kmsg.WriteTxnMarkersRequest) (answer, error)
 		if !c.session.ExemptFromQuotas(c.clientID) { // not a coordinator
 			c.audit("end transaction", fmt.Sprint("producer ", m.ProducerID), fmt.Sprintf("commit=%t partitions=%v", m.Committed, partitions))
 		}
-		errs := c.server.options.Transactions.WriteMarkers(ctx, partition.Marker{
+		errs := c.writeMarkers(ctx, req, partition.Marker{
 			ProducerID: m.ProducerID, ProducerEpoch: m.ProducerEpoch, CoordinatorEpoch: m.CoordinatorEpoch,
 			Commit: m.Committed, EpochBumped: m.TransactionVersion >= 2,
 		}, partitions)
@@ -69,4 +71,21 @@ func (c *call) writeTxnMarkers(req *kmsg.WriteTxnMarkersRequest) (answer, error)
 		resp.Markers = append(resp.Markers, result)
 	}
 	return c.reply(resp), nil
+}
+
+// markerConfirmer is a [Transactions] that can ask a marker's coordinator whether the marker is late.
+type markerConfirmer interface {
+	ConfirmAndWriteMarkers(ctx context.Context, coordinator int32, m partition.Marker, partitions []txn.Partition) []error
+}
+
+// writeMarkers has a marker confirmed if neither its producer epoch nor its coordinator epoch would tell that it is late.
+func (c *call) writeMarkers(ctx context.Context, req *kmsg.WriteTxnMarkersRequest, m partition.Marker, partitions []txn.Partition) []error {
+	isFenced := m.EpochBumped
+	req.UnknownTags.Each(func(tag uint32, _ []byte) { isFenced = isFenced || tag == txn.FencedMarkersTag })
+	sender, err := strconv.ParseInt(strings.TrimPrefix(c.clientID, auth.NodeClientID), 10, 32)
+	isFromNode := err == nil && c.session.ExemptFromQuotas(c.clientID)
+	if confirmer, ok := c.server.options.Transactions.(markerConfirmer); ok && isFromNode && !isFenced {
+		return confirmer.ConfirmAndWriteMarkers(ctx, int32(sender), m, partitions)
+	}
+	return c.server.options.Transactions.WriteMarkers(ctx, m, partitions)
 }

@@ -39,7 +39,7 @@ func (n *Node) openGroups(context.Context) error {
 func (n *Node) openTransactions(context.Context) error {
 	n.txns = grouphost.OpenTxns(grouphost.TxnOptions{
 		TxnConfig: n.config.Transactions, Cluster: n.coordinatorCluster(), Groups: n.groups.Runner(), Offsets: n.groups.Topic(),
-		NewProducerID: n.producerIDs.Take, SyncMetadata: n.meta.CatchUp,
+		NewProducerID: n.producerIDs.Take, SyncMetadata: n.meta.CatchUp, RaiseLeaderEpoch: n.catalog.EpochRaiser(n.meta, n.config.NodeID),
 	})
 	n.undo("the transaction coordinator", n.txns.Close)
 	n.followLeadership("transaction shards", n.txns.Reconcile)

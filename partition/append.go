@@ -37,11 +37,14 @@ type AppendOptions struct {
 	// Wakeups, if set, delays the append's sync until the caller sends them.
 	Wakeups *Wakeups
 
-	epochBumped bool // of a marker
+	marker Marker // zero unless the batch is one
 }
 
 // EpochBumped tells a [Backend] that the batch is a marker of transaction version 2; see [Marker].
-func (o AppendOptions) EpochBumped() bool { return o.epochBumped }
+func (o AppendOptions) EpochBumped() bool { return o.marker.EpochBumped }
+
+// OpenedBelow gives a [Backend] the condition of a marker, or 0; see [Marker].
+func (o AppendOptions) OpenedBelow() int64 { return o.marker.OpenedBelow }
 
 // Append is the handle of records that are in the log but perhaps not yet durable. It does not change after
 // [Log.Append] has returned and may be shared.

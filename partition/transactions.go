@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/internal/kafka/producer"
 	"github.com/tidemark-io/tidemark/kafkalog"
 )
 
@@ -46,6 +47,10 @@ type Marker struct {
 	CoordinatorEpoch int32
 	Commit           bool
 	EpochBumped      bool // ProducerEpoch is above that of the transaction's records (transaction version 2)
+
+	// OpenedBelow, if positive, refuses the marker with [ErrInvalidTxnState] if the producer has an open transaction that began at or
+	// above this offset.
+	OpenedBelow int64
 }
 
 // AppendMarker ends a transaction while this node leads it in leaderEpoch. It is accepted when the disk
@@ -66,7 +71,7 @@ func (l *Log) AppendMarker(ctx context.Context, m Marker, leaderEpoch int32) (*A
 		ProducerID: m.ProducerID, ProducerEpoch: m.ProducerEpoch, Commit: m.Commit, CoordinatorEpoch: m.CoordinatorEpoch,
 		Timestamp: l.now().UnixMilli(),
 	})
-	return l.backend.Append(ctx, b, AppendOptions{Acks: -1, Coordinator: true, LeaderEpoch: leaderEpoch, epochBumped: m.EpochBumped})
+	return l.backend.Append(ctx, b, AppendOptions{Acks: -1, Coordinator: true, LeaderEpoch: leaderEpoch, marker: m})
 }
 
 // LeadsIn reports whether the log is open and this node leads it in the given epoch. It never waits.
@@ -74,11 +79,17 @@ func (l *Log) LeadsIn(epoch int32) bool { return l.Leads() && l.epoch.Load() == 
 
 // storeOptions translates the options of an append. The appending lock is held.
 func (l *Log) storeOptions(o AppendOptions) (kafkalog.AppendOptions, error) {
-	options := kafkalog.AppendOptions{LeaderEpoch: l.epoch.Load(), Verify: o.Verify, Guard: o.Guard, EpochBumped: o.epochBumped}
+	options := kafkalog.AppendOptions{LeaderEpoch: l.epoch.Load(), Verify: o.Verify, Guard: o.Guard, EpochBumped: o.EpochBumped()}
 	if o.Coordinator {
 		options.Origin = kafkalog.Coordinator
 		if o.LeaderEpoch != options.LeaderEpoch {
 			return options, ErrNotLeader
+		}
+	}
+	if m := o.marker; m.OpenedBelow > 0 && l.files() != nil {
+		first, _ := l.files().PendingTransactionStart(m.ProducerID)
+		if err := producer.CheckOpenedBelow(first, m.OpenedBelow); err != nil {
+			return options, err
 		}
 	}
 	return options, cmp.Or(l.refusal(), l.mirror().refusal(), l.moveRefusal(), l.replica.admit(o.Acks))

@@ -65,6 +65,9 @@ type EndMarker struct {
 	CoordinatorEpoch int32
 	Commit           bool
 	EpochBumped      bool // ProducerEpoch is above that of the transaction's records (transaction version 2)
+
+	// OpenedBelow, if positive, refuses the marker if the producer has an open transaction that began at or above this offset.
+	OpenedBelow int64
 }
 
 // ErrEnded says that a log accepts no more records: it was closed, deleted or given away, or its disk has failed. Its

@@ -40,6 +40,9 @@ type TxnOptions struct {
 
 	// SyncMetadata returns when Topics reflects every change that was committed before the call.
 	SyncMetadata func(context.Context) error
+
+	// RaiseLeaderEpoch proposes a new leader epoch for a partition, unless this node no longer leads it in the given one.
+	RaiseLeaderEpoch func(ctx context.Context, topic string, index, epoch int32) error
 }
 
 // TxnHost is a node's transaction coordinator. It is safe for concurrent use.
@@ -48,6 +51,9 @@ type TxnHost struct {
 	topic   *statetopic.Topic
 	shards  *runner.Pool
 	metrics observe.TransactionMetrics
+
+	unanswered unansweredMarkers
+	knownIDs   transactionalIDs
 }
 
 var _ broker.Transactions = (*TxnHost)(nil)

@@ -116,9 +116,14 @@ func (m *machine) complete(ctx context.Context, d txn.Decision, marker partition
 		h.options.Env.Log.Warn("transaction timed out and is aborted", "transactional_id", d.ID, "timeout_ms", d.State.TimeoutMs)
 	}
 	began := h.options.Env.Now()
-	if h.deliverMarkers(ctx, d.ID, marker, d.State.Partitions) == nil {
-		outcome.Inc()
-		h.metrics.MarkerSeconds.Observe(h.options.Env.Now().Sub(began).Seconds())
-		m.shard.Submit(&txn.MarkersWritten{ID: txn.ID(d.ID)})
+	if h.deliverMarkers(ctx, d.ID, marker, d.State.Partitions) != nil {
+		return
 	}
+	if h.unanswered.has(h.partitionOf(d.ID), marker.CoordinatorEpoch, d.ID) {
+		h.leaveEpoch(ctx, d.ID, marker.CoordinatorEpoch)
+		return
+	}
+	outcome.Inc()
+	h.metrics.MarkerSeconds.Observe(h.options.Env.Now().Sub(began).Seconds())
+	m.shard.Submit(&txn.MarkersWritten{ID: txn.ID(d.ID)})
 }

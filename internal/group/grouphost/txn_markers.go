@@ -31,7 +31,7 @@ func (h *TxnHost) deliverMarkers(ctx context.Context, id string, m partition.Mar
 	retry := backoff.Policy{Min: firstBackoff, Max: maxBackoff}
 	for attempt := 1; ctx.Err() == nil; attempt++ {
 		var cause error
-		partitions, cause = h.attemptMarkers(ctx, m, partitions)
+		partitions, cause = h.attemptMarkers(ctx, id, m, partitions)
 		if len(partitions) == 0 {
 			return nil
 		}
@@ -45,7 +45,8 @@ func (h *TxnHost) deliverMarkers(ctx context.Context, id string, m partition.Mar
 }
 
 // attemptMarkers sends the marker to all leaders at once. It returns the partitions to retry, and the error of one.
-func (h *TxnHost) attemptMarkers(ctx context.Context, m partition.Marker, partitions []txn.Partition) (failed []txn.Partition, cause error) {
+func (h *TxnHost) attemptMarkers(ctx context.Context, id string, m partition.Marker, partitions []txn.Partition,
+) (failed []txn.Partition, cause error) {
 	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
 	byLeader := map[int32][]txn.Partition{}
@@ -56,7 +57,7 @@ func (h *TxnHost) attemptMarkers(ctx context.Context, m partition.Marker, partit
 	var mu sync.Mutex
 	send := func(leader int32) {
 		partitions := byLeader[leader]
-		errs := h.sendMarkers(ctx, leader, m, partitions)
+		errs := h.sendMarkers(ctx, leader, id, m, partitions)
 		mu.Lock()
 		defer mu.Unlock()
 		for i, err := range errs {
@@ -77,12 +78,12 @@ func (h *TxnHost) attemptMarkers(ctx context.Context, m partition.Marker, partit
 	return failed, cause
 }
 
-func (h *TxnHost) sendMarkers(ctx context.Context, leader int32, m partition.Marker, partitions []txn.Partition) []error {
+func (h *TxnHost) sendMarkers(ctx context.Context, leader int32, id string, m partition.Marker, partitions []txn.Partition) []error {
 	switch {
 	case leader == h.options.Env.NodeID:
 		return h.WriteMarkers(ctx, m, partitions)
 	case leader >= 0:
-		return h.requestMarkers(ctx, leader, m, partitions)
+		return h.requestMarkers(ctx, leader, id, m, partitions)
 	}
 	// Only current metadata tells a deleted topic, which needs no marker, from one that this node has not heard of yet.
 	errs := slices.Repeat([]error{h.options.SyncMetadata(ctx)}, len(partitions))
@@ -94,7 +95,7 @@ func (h *TxnHost) sendMarkers(ctx context.Context, leader int32, m partition.Mar
 	return errs
 }
 
-func (h *TxnHost) requestMarkers(ctx context.Context, node int32, m partition.Marker, partitions []txn.Partition) []error {
+func (h *TxnHost) requestMarkers(ctx context.Context, node int32, id string, m partition.Marker, partitions []txn.Partition) []error {
 	marker := kmsg.WriteTxnMarkersRequestMarker{
 		ProducerID: m.ProducerID, ProducerEpoch: m.ProducerEpoch, Committed: m.Commit, CoordinatorEpoch: m.CoordinatorEpoch,
 	}
@@ -104,8 +105,13 @@ func (h *TxnHost) requestMarkers(ctx context.Context, node int32, m partition.Ma
 	txn.ByTopic(partitions, func(topic string, indexes []int32) {
 		marker.Topics = append(marker.Topics, kmsg.WriteTxnMarkersRequestMarkerTopic{Topic: topic, Partitions: indexes})
 	})
-	resp, err := h.options.Request(ctx, node, &kmsg.WriteTxnMarkersRequest{Version: 2, Markers: []kmsg.WriteTxnMarkersRequestMarker{marker}})
+	req := &kmsg.WriteTxnMarkersRequest{Version: 2, Markers: []kmsg.WriteTxnMarkersRequestMarker{marker}}
+	req.UnknownTags.Set(txn.FencedMarkersTag, nil)
+	resp, err := h.options.Request(ctx, node, req)
 	if err != nil {
+		if !m.EpochBumped { // a leader refuses the late copy of any other marker by its producer epoch
+			h.unanswered.add(h.partitionOf(id), m.CoordinatorEpoch, id)
+		}
 		return slices.Repeat([]error{err}, len(partitions))
 	}
 	var errs []error // nodes answer in the order of the request
@@ -122,12 +128,17 @@ func (h *TxnHost) requestMarkers(ctx context.Context, node int32, m partition.Ma
 	return errs
 }
 
-// WriteMarkers implements broker.Transactions. All markers are appended before any is waited for, so they share a sync.
+// WriteMarkers implements broker.Transactions.
 func (h *TxnHost) WriteMarkers(ctx context.Context, m partition.Marker, partitions []txn.Partition) []error {
+	return h.writeMarkers(ctx, slices.Repeat([]partition.Marker{m}, len(partitions)), partitions)
+}
+
+// writeMarkers takes a marker for each partition. All are appended before any is waited for, so they share a sync.
+func (h *TxnHost) writeMarkers(ctx context.Context, markers []partition.Marker, partitions []txn.Partition) []error {
 	errs := make([]error, len(partitions))
 	waits := make([]func(context.Context) error, len(partitions))
 	for i, p := range partitions {
-		waits[i], errs[i] = h.appendMarker(ctx, m, p)
+		waits[i], errs[i] = h.appendMarker(ctx, markers[i], p)
 	}
 	for i, wait := range waits {
 		if wait != nil {

@@ -59,7 +59,7 @@ func TestAMarkerIsRetriedUnlessItIsWrittenOrKnownToBeNeedless(t *testing.T) {
 				return markerAnswer(c.codes), c.network
 			}
 			partitions := []txn.Partition{{Topic: c.topic}}
-			failed, cause := h.attemptMarkers(t.Context(), partition.Marker{}, partitions)
+			failed, cause := h.attemptMarkers(t.Context(), "x", partition.Marker{EpochBumped: true}, partitions)
 			if c.retried == "" {
 				require.Empty(t, failed)
 			} else {

@@ -18,6 +18,10 @@ var (
 	ErrNotFound         = errors.New("the transactional id was not found")
 )
 
+// FencedMarkersTag is an empty tagged field of WriteTxnMarkers. Its sender completes no transaction in a coordinator epoch in which one
+// of that transaction's markers got no answer. Nodes before release 0.10.0 do, and send no such field.
+const FencedMarkersTag = 0x544d80
+
 // Request is a request about one transactional id. It belongs to the shard once submitted, and gets an [*Answer].
 type Request interface {
 	TransactionalID() string

@@ -103,6 +103,15 @@ func (p *State) CheckVerified(h *batch.Header, guard uint64) error {
 	return nil
 }
 
+// CheckOpenedBelow refuses a marker that is meant for a transaction that began below limit, if the open one began at first.
+// first is -1 without an open transaction. A limit of 0 is none.
+func CheckOpenedBelow(first, limit int64) error {
+	if limit > 0 && first >= limit {
+		return fmt.Errorf("%w: the marker may be older than the transaction at offset %d", logerr.ErrInvalidTransactionState, first)
+	}
+	return nil
+}
+
 // endVerification voids a producer's guard when one of its batches or markers is appended. The exception is the marker
 // that bumps the epoch to that of the guard: it ends the transaction before the one being verified.
 func (p *State) endVerification(h *batch.Header) {

@@ -98,6 +98,8 @@ type KafkaOptions struct {
 	FromStart bool
 	// EpochBumped says that a marker's producer epoch is above that of its transaction.
 	EpochBumped bool
+	// OpenedBelow is a marker's limit for [producer.CheckOpenedBelow].
+	OpenedBelow int64
 	// Monotonic refuses a data batch whose records are all older than a stored one with [ErrBeforeCeiling].
 	Monotonic bool
 	// MinCeiling is the ceiling of the Arrow batches before this one.
@@ -244,6 +246,11 @@ func (k *kafkaState) check(b batch.Batch, o KafkaOptions) (first producer.Batch,
 		control, found, err := b.Control()
 		if err != nil || !found || !control.EndsTransaction() || o.Origin == producer.Replication {
 			return first, false, err
+		}
+		if e := k.producers.Producers[h.ProducerID]; e != nil {
+			if err := producer.CheckOpenedBelow(e.TxnFirst, o.OpenedBelow); err != nil {
+				return first, false, err
+			}
 		}
 		return first, false, k.producers.CheckMarker(&h, control, o.EpochBumped)
 	}

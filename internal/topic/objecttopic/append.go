@@ -72,7 +72,8 @@ func (b *backend) Append(ctx context.Context, records batch.Batch, o partition.A
 func (b *backend) submitKafka(ctx context.Context, records batch.Batch, o partition.AppendOptions) (*tablet.Pending, error) {
 	c := b.log.Config()
 	options := tablet.KafkaOptions{
-		Verify: o.Verify, Guard: uint64(o.Guard), EpochBumped: o.EpochBumped(), MinCeiling: b.ceiling, FromStart: !o.Coordinator,
+		Verify: o.Verify, Guard: uint64(o.Guard), EpochBumped: o.EpochBumped(), OpenedBelow: o.OpenedBelow(),
+		MinCeiling: b.ceiling, FromStart: !o.Coordinator,
 		Monotonic: c.DeliveryMode == topicconfig.DeliveryScheduled && c.DeliveryScheduleMonotonic,
 	}
 	if o.Coordinator {

@@ -177,6 +177,8 @@ func TestATransactionBeginsOnlyWithAValidGuardAndEndsOnlyByItsCoordinator(t *tes
 	require.ErrorIs(t, err, partition.ErrCoordinatorFenced)
 	_, err = f.log.AppendMarker(t.Context(), partition.Marker{ProducerID: 1, CoordinatorEpoch: 5}, f.tablet.LeaderEpoch()-1)
 	require.ErrorIs(t, err, partition.ErrNotLeader)
+	_, err = f.log.AppendMarker(t.Context(), partition.Marker{ProducerID: 1, CoordinatorEpoch: 5, OpenedBelow: 1}, f.tablet.LeaderEpoch())
+	require.ErrorIs(t, err, partition.ErrInvalidTxnState, "the transaction began at offset 1")
 	require.EqualValues(t, 1, f.log.Offsets().LastStable)
 	require.False(t, f.log.Dense(0))
 }
