@@ -20,6 +20,9 @@ func (l *Log) armErasure(now time.Time) {
 		return
 	}
 	share := min(float64(l.store.Size())/erasureDelayBytes, 1)
+	if l.upkeep.erasureFailed.Load() { // failures that are far apart would not be listed as one that goes on
+		share = 0
+	}
 	at := l.maintainer.periodic(now.Add(time.Duration(share*float64(maxErasureDelay))), l.maintainer.options.RetentionInterval)
 	if l.arm(&l.upkeep.erasure, at) {
 		l.upkeep.armedStart.Store(start)
@@ -62,6 +65,7 @@ func (l *Log) erase(ctx context.Context) bool {
 		err = due.Delete()
 		files.RestoreDeletions(due, l.now())
 	}
+	l.upkeep.erasureFailed.Store(err != nil)
 	if err != nil && l.unreadable() == nil && ctx.Err() == nil {
 		l.upkeepFailed("erase deleted records", err)
 	}

@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"fmt"
 	"path"
+	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -70,6 +72,33 @@ func TestDeletedRecordsLeaveTheSegmentAndTheJournalWithinAnHour(t *testing.T) {
 			require.NoError(t, d.stop())
 		})
 	}
+}
+
+func TestAFailedErasureIsRepeatedAtTheNextCheckWhateverTheSizeOfTheLog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newDisk(t)
+		d.maintainer.Close()
+		d.maintainer = NewMaintainer(MaintainerOptions{RetentionInterval: time.Second})
+		var attempts atomic.Int64
+		d.faults.SetInjector(func(op faultfs.Op) faultfs.Fault {
+			if op.Kind != faultfs.OpCreate || !strings.HasSuffix(op.Name, ".log.cleaned") {
+				return faultfs.Fault{}
+			}
+			attempts.Add(1)
+			return faultfs.Fault{Err: syscall.EACCES}
+		})
+		l := d.open(0)
+		for range 16 { // which delay an erasure by 9 s
+			put(t, l, strings.Repeat("x", 512<<10))
+		}
+		_, err := l.DeleteRecords(15)
+		require.NoError(t, err)
+		<-time.After(time.Minute + time.Second/2) // between two checks
+		before := attempts.Load()
+		<-time.After(10 * time.Second)
+		require.EqualValues(t, 10, attempts.Load()-before)
+		require.NoError(t, d.stop())
+	})
 }
 
 func TestAnErasureKeepsAnAbortedTransactionAborted(t *testing.T) {

@@ -24,6 +24,8 @@ type upkeep struct {
 	settleEnd int64
 	// armedStart is the log start when the erasure was scheduled, and erasureStart that of the last one which has begun and not failed.
 	armedStart, erasureStart atomic.Int64
+	// erasureFailed says that the last erasure did.
+	erasureFailed atomic.Bool
 
 	mu        sync.Mutex
 	flush     time.Time // flush.ms

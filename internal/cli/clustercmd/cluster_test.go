@@ -15,7 +15,7 @@ import (
 )
 
 // run runs a command against a server that reports a status. With nil it is not a Tidemark cluster.
-func run(t *testing.T, status *clusterstatus.Status, args string) (string, error) {
+func run(t *testing.T, status *clusterstatus.Status, args string, jobs ...jobapi.Job) (string, error) {
 	server, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(4, "orders"))
 	require.NoError(t, err)
 	defer server.Close()
@@ -24,6 +24,10 @@ func run(t *testing.T, status *clusterstatus.Status, args string) (string, error
 		resp := req.ResponseKind().(*kmsg.DescribeClusterResponse)
 		encoded, err := json.Marshal(status)
 		resp.UnknownTags.Set(clusterstatus.Tag, encoded)
+		if len(jobs) > 0 {
+			encoded, err = json.Marshal(jobapi.Response{List: &jobapi.List{Jobs: jobs}})
+			resp.UnknownTags.Set(jobapi.Tag, encoded)
+		}
 		return resp, err, true
 	})
 	var out strings.Builder

@@ -13,6 +13,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/kclient"
 	"github.com/tidemark-io/tidemark/internal/cluster/clusterstatus"
+	"github.com/tidemark-io/tidemark/internal/placement/jobapi"
 )
 
 func newWait(flags *kclient.Flags) *cobra.Command {
@@ -37,10 +38,10 @@ after a first start, and between the steps of a rolling restart. It keeps trying
 		defer cancel()
 		reason := "no server has answered"
 		for ctx.Err() == nil {
-			err := checkComplete(ctx, flags)
+			outcome, err := checkComplete(ctx, flags)
 			switch {
 			case err == nil:
-				_, err := fmt.Fprintln(c.OutOrStdout(), "healthy")
+				_, err := fmt.Fprintln(c.OutOrStdout(), outcome)
 				return err
 			case errors.Is(err, errNoCluster):
 				return err
@@ -55,26 +56,38 @@ after a first start, and between the steps of a rolling restart. It keeps trying
 	return c
 }
 
-// checkComplete asks the cluster, and returns what it lacks.
-func checkComplete(ctx context.Context, flags *kclient.Flags) error {
+// checkComplete asks the cluster, and returns what it lacks as an error. Failing maintenance is only named in the outcome, because it
+// does not make a restart unsafe, and a restart may mend it.
+func checkComplete(ctx context.Context, flags *kclient.Flags) (outcome string, err error) {
 	client, err := flags.Connect(ctx)
 	if err != nil {
-		return err
+		return "", err
 	}
 	defer client.Close()
 	source := chooseSource(ctx, client)
 	status, err := clusterstatus.Check(ctx, source)
 	if err != nil {
-		return err
+		return "", err
 	}
 	if status == nil {
-		return errNoCluster
+		return "", errNoCluster
 	}
 	quorum, err := clusterstatus.FetchQuorum(ctx, source)
 	if err != nil {
-		return err
+		return "", err
 	}
-	return findMissing(status, quorum)
+	if err := findMissing(status, quorum); err != nil {
+		return "", err
+	}
+	list, err := listJobs(ctx, source, true)
+	switch {
+	case errors.Is(err, jobapi.ErrUnsupported):
+	case err != nil:
+		return "", err
+	case len(list.FailingMaintenance()) > 0:
+		return "all nodes run and are in sync, but maintenance keeps failing; 'tidemark jobs --problems' has the cause", nil
+	}
+	return "healthy", nil
 }
 
 // findMissing returns the first reason why no node should be stopped now. quorum is nil with an outside etcd.

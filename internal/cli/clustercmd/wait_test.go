@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/cluster/clusterstatus"
+	"github.com/tidemark-io/tidemark/internal/placement/jobapi"
 )
 
 func TestWaitEndsOnceEveryNodeThatIsNotDrainedRuns(t *testing.T) {
@@ -19,6 +20,16 @@ func TestWaitEndsOnceEveryNodeThatIsNotDrainedRuns(t *testing.T) {
 	require.Equal(t, "healthy\n", out)
 	_, err = run(t, nil, "wait")
 	require.ErrorIs(t, err, errNoCluster)
+}
+
+func TestFailingMaintenanceIsNotCalledHealthyAndHoldsUpNoRestart(t *testing.T) {
+	compaction := jobapi.Job{Kind: "compaction", Name: "prices", Node: 1, Status: jobapi.Status{State: jobapi.Failing}}
+	for _, command := range []string{"", "wait"} {
+		out, err := run(t, nodes("active", "active"), command, compaction)
+		require.NoError(t, err)
+		require.Contains(t, out, "failing")
+		require.NotContains(t, out, "healthy")
+	}
 }
 
 func TestWaitFailsAtOnceIfItsSettingsCannotBeRead(t *testing.T) {

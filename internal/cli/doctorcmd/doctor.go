@@ -48,7 +48,8 @@ func New(load func(*cobra.Command) (Server, error)) *cobra.Command {
 advertised addresses lead to this server; that the data directory can be written, that its journal is sound and nothing is
 in quarantine, on which file system it is and how fast that syncs; free space, descriptors, memory and the clock; that TLS
 certificates are valid and name the advertised hosts; that no listener is open beside one that needs a login; that etcd
-answers and compacts its history; that a SQL worker starts. Nothing is changed; a small file is written and removed again.
+answers and compacts its history; that a SQL worker starts; that no node's compaction or other maintenance keeps failing.
+Nothing is changed; a small file is written and removed again.
 
 With --store, it also tries everything that the server assumes of that object store, times it, reads the bucket's settings for
 versioning, soft delete and lifecycle, and estimates the monthly cost. It writes 12 MiB under tidemark-probe/, and deletes them.

@@ -35,6 +35,7 @@ func examineKafka(ctx context.Context, listeners []Listener) []Finding {
 		case asked == nil:
 		case first == nil:
 			first = asked
+			found = append(found, examineMaintenance(ctx, localAddress(l.Listen))...)
 		case asked.Cluster != first.Cluster || asked.Controller != first.Controller:
 			found = append(found, fail("kafka listener", "another server answers at %s: node %d of cluster %s instead of node %d of %s",
 				localAddress(l.Listen), asked.Controller, asked.Cluster, first.Controller, first.Cluster))

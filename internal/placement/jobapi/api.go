@@ -5,6 +5,7 @@ package jobapi
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -108,6 +109,16 @@ type List struct {
 	HiddenProblems int `json:"hidden_problems,omitempty"`
 	// Stale is set if the answering node could not confirm that its metadata is current, so that jobs may be missing.
 	Stale bool `json:"stale,omitempty"`
+}
+
+// FailingMaintenance returns the entries that stand for a node's compaction, erasure, uploads and the like.
+func (l *List) FailingMaintenance() (found []Job) {
+	for _, job := range l.Jobs {
+		if slices.Contains(failing.Kinds(), failing.Kind(job.Kind)) {
+			found = append(found, job)
+		}
+	}
+	return found
 }
 
 // Response is the answer to a [Request].

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch/arrowtest"
 	"github.com/tidemark-io/tidemark/internal/placement/jobapi"
@@ -93,6 +95,42 @@ func TestJobs_AnUploadThatIsDeniedShowsAlthoughItEndsTheEngine(t *testing.T) {
 		disk.SetInjector(nil)
 		r.produce(0, "b")
 		require.NotContains(t, r.readiness(), "upload")
+	})
+}
+
+func TestJobs_AFollowerThatCannotCompactOrEraseIsListedByTheOtherNodes(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		c := newCluster(t, 2)
+		for _, m := range c.machines {
+			m.Config.Cluster.SessionTimeout = time.Minute
+		}
+		isRewrite := func(op faultfs.Op) bool { return op.Kind == faultfs.OpCreate && strings.Contains(op.Name, ".cleaned") }
+		disk := faultfs.New(c.node(2).FS, faultfs.When(isRewrite, faultfs.Always(faultfs.Fault{Err: syscall.EACCES})))
+		c.node(2).Wrap = func(vfs.FS) vfs.FS { return disk }
+		c.start(1, 2)
+		c.create("prices", map[string]string{"cleanup.policy": "compact", "segment.ms": "1", "min.cleanable.dirty.ratio": "0"}, []int32{1, 2})
+		c.create("visits", nil, []int32{1, 2})
+		client := c.client()
+		for _, topic := range []string{"prices", "visits", "prices", "visits", "prices"} {
+			require.NoError(t, client.ProduceSync(c.ctx, &kgo.Record{Topic: topic, Key: []byte("k"), Value: []byte("v")}).FirstErr())
+			<-time.After(time.Second)
+		}
+		deleted, err := c.admin().DeleteRecords(c.ctx, kadm.Offsets{"visits": {0: {Topic: "visits", At: 1}}})
+		require.NoError(t, errors.Join(err, deleted.Error()))
+		problems := func() (found []string) {
+			resp, err := jobapi.Call(t.Context(), client.Broker(1), jobapi.Request{ProblemsOnly: true})
+			require.NoError(t, err)
+			for _, job := range resp.List.FailingMaintenance() {
+				require.Contains(t, job.Reason, "permission denied")
+				found = append(found, fmt.Sprint(job.Kind, " ", job.Name, " ", job.Node))
+			}
+			return found
+		}
+		<-time.After(16 * time.Minute)
+		require.Equal(t, []string{"compaction prices 2", "retention visits 2"}, problems())
+		disk.SetInjector(nil)
+		<-time.After(21 * time.Minute)
+		require.Empty(t, problems())
 	})
 }
 
