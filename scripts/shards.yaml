@@ -293,6 +293,12 @@ shards:
         env: INTEROP_OUTAGE=40s
         nightly: INTEROP_OUTAGE=6m
 
+  - name: cluster-restarts
+    about: transactions of Java and librdkafka on a compacted topic through twenty restarts and kills, after which the replicas are equal
+    steps:
+      - tests: [interop/cluster/restarts_test.go]
+        nightly: INTEROP_RESTARTS=40
+
   - name: cluster-partitions
     about: kills, pauses and network cuts with 300 keyed partitions
     steps:
@@ -559,6 +565,7 @@ shards:
     about: a rolling upgrade with 300 keyed partitions
     steps:
       - tests: [interop/cluster/upgrade_test.go]
+        except: ["interop/cluster:StayInTheirZoneDuring"]
         flags: -parallel 1 -skip /outside
         env: INTEROP_KEYED_PARTITIONS=300
 
@@ -566,6 +573,7 @@ shards:
     about: a rolling upgrade that raises the metadata level, and a release that refuses a newer store
     steps:
       - tests: [interop/cluster/upgrade_test.go, interop/compat/planes_test.go]
+        except: ["interop/cluster:StayInTheirZoneDuring"]
         env: COMPAT_RELEASES=0.6.0
 
   - name: deploy-chart

@@ -39,7 +39,7 @@ func (t *Transactions) readBack(ctx context.Context) (records []*kgo.Record, off
 		return nil, nil, err
 	}
 	defer c.Close()
-	offsets = make([]int64, t.options.Writers)
+	offsets = make([]int64, len(t.commits))
 	for w := range offsets {
 		if err := retry(ctx, func() (err error) { offsets[w], err = t.fence(ctx, c, t.name(w)); return err }); err != nil {
 			return nil, nil, fmt.Errorf("writer %d cannot be fenced: %w", w, err)

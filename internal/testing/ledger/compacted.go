@@ -17,6 +17,9 @@ const (
 	rereadEvery = time.Second
 )
 
+// ForeignKey is the key of records in the compacted topic that no check looks at.
+const ForeignKey = "foreign"
+
 // update is a transaction's record in the compacted topic. Some are tombstones, so a header names the transaction.
 func (t *Transactions) update(id ID) *kgo.Record {
 	r := &kgo.Record{
@@ -47,7 +50,7 @@ func (t *Transactions) readCompacted(ctx context.Context, visit func(*kgo.Record
 	defer c.Close()
 	for ctx.Err() == nil {
 		for r := range c.PollFetches(ctx).RecordsAll() {
-			if !visit(r) {
+			if string(r.Key) != ForeignKey && !visit(r) {
 				return nil
 			}
 		}

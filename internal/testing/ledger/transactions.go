@@ -24,6 +24,8 @@ type TxnOptions struct {
 	Writers    int // odd ones use transaction version 1, even ones version 2
 	// Compacted, if set, is a compacted topic with as many partitions. Each transaction updates or deletes one key in all of them.
 	Compacted string
+	// Peers are further writers, which use other clients. They get the numbers from Writers on.
+	Peers []TxnPeer
 }
 
 // Transactions is a load of transactional producers and the record of what they were told. Each transaction writes one
@@ -53,16 +55,20 @@ const txnPoll = 10 * time.Millisecond
 // StartTransactions starts the writers. They survive any failure of the servers until [Transactions.Stop].
 func StartTransactions(o TxnOptions) *Transactions {
 	ctx, stop := context.WithCancel(context.Background())
-	t := &Transactions{options: o, stop: stop, outcomes: map[ID]outcome{}, commits: make([]int, o.Writers)}
+	t := &Transactions{options: o, stop: stop, outcomes: map[ID]outcome{}, commits: make([]int, o.Writers+len(o.Peers))}
 	if o.Compacted != "" {
 		t.shown = map[shownUpdate]*kgo.Record{}
 		t.writers.Go(func() { t.watchCompacted(ctx) })
 	}
-	for w := range o.Writers {
+	for w := range t.commits {
+		write := t.write
+		if w >= o.Writers {
+			write = t.writeWithPeer
+		}
 		t.writers.Go(func() {
 			next := ID{Writer: w}
 			_ = retry(ctx, func() error { // until the load stops
-				err := t.write(ctx, &next)
+				err := write(ctx, &next)
 				t.mu.Lock()
 				defer t.mu.Unlock()
 				t.lastError = err
@@ -137,6 +143,34 @@ func (t *Transactions) transact(ctx context.Context, c *kgo.Client, id ID) error
 	if err := c.BeginTransaction(); err != nil {
 		return err
 	}
+	if err := c.ProduceSync(ctx, t.records(id)...).FirstErr(); err != nil {
+		return err
+	}
+	if err := t.commitOffset(ctx, c, id); err != nil {
+		return err
+	}
+	if isAborted(id) {
+		return c.EndTransaction(ctx, kgo.TryAbort)
+	}
+	return t.noteCommit(id, c.EndTransaction(ctx, kgo.TryCommit))
+}
+
+func isAborted(id ID) bool { return id.Seq%4 == 3 }
+
+// noteCommit records the answer to a commit, and returns it.
+func (t *Transactions) noteCommit(id ID, err error) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.outcomes[id] = inDoubt
+	if err == nil {
+		t.outcomes[id] = committed
+		t.commits[id.Writer]++
+	}
+	return err
+}
+
+// records returns all that a transaction writes.
+func (t *Transactions) records(id ID) []*kgo.Record {
 	records := make([]*kgo.Record, t.options.Partitions)
 	for p := range records {
 		records[p] = t.record(id)
@@ -147,24 +181,7 @@ func (t *Transactions) transact(ctx context.Context, c *kgo.Client, id ID) error
 			records = append(records, update)
 		}
 	}
-	if err := c.ProduceSync(ctx, records...).FirstErr(); err != nil {
-		return err
-	}
-	if err := t.commitOffset(ctx, c, id); err != nil {
-		return err
-	}
-	if id.Seq%4 == 3 {
-		return c.EndTransaction(ctx, kgo.TryAbort)
-	}
-	err := c.EndTransaction(ctx, kgo.TryCommit)
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.outcomes[id] = inDoubt
-	if err == nil {
-		t.outcomes[id] = committed
-		t.commits[id.Writer]++
-	}
-	return err
+	return records
 }
 
 func (t *Transactions) record(id ID) *kgo.Record { return newRecord(t.options.Topic, id, 16, 256) }
