@@ -158,6 +158,42 @@ func testRollingUpgrade(t *testing.T, from server.Release, embedded bool) {
 	w.verify()
 }
 
+// The client is in the zone of the first node. It writes and reads through that node, whichever releases it and the leaders run.
+func TestClientsStayInTheirZoneDuringARollingUpgrade(t *testing.T) {
+	releases, err := server.Releases(install)
+	require.NoError(t, err)
+	from := releases[len(releases)-1]
+	require.NoError(t, from.Build(install))
+	f := prepare(t, Options{Binary: from.Binary, Store: true, Racks: true, Proxied: true}).startAll()
+	order := []*Node{f.Nodes[1], f.Nodes[0], f.Nodes[2]}
+	topicAfter := func(n *Node) string { return fmt.Sprint("after-", n.ID) }
+	for _, n := range order {
+		f.cli("", "topic", "create", topicAfter(n), "--partitions=3", "--config", "tidemark.storage=object")
+	}
+	f.cli("", "cluster", "alter", "--config", "tidemark.zone.writes=*")
+	for _, n := range order {
+		f.must(n.Stop(f.ctx))
+		n.UseBinary(program)
+		f.must(f.Start(f.ctx, n))
+		f.cli("", "cluster", "elect", topicAfter(n))
+		f.eventually("every node leads a partition", func() bool {
+			metadata, _ := f.admin.Metadata(f.ctx, topicAfter(n))
+			leaders := map[int32]bool{}
+			for _, p := range metadata.Topics[topicAfter(n)].Partitions {
+				leaders[p.Leader] = true
+			}
+			return len(leaders) == len(f.Nodes) && !leaders[-1]
+		})
+		for _, mode := range []string{"produce", "assign"} {
+			before := f.crossed().total
+			f.runFranz(topicAfter(n), mode)
+			crossed := f.crossed().total - before
+			t.Logf("%s after the upgrade of node %d: %d bytes crossed", mode, n.ID, crossed)
+			require.Less(t, crossed, int64(zoneRecords*zoneRecordBytes/4), "each of the other leaders has a third")
+		}
+	}
+}
+
 // postWithIdempotencyKey sends the same request each time, until the node has stored it.
 func (f *fixture) postWithIdempotencyKey(n *Node, topic string) {
 	require.EventuallyWithT(f.t, func(c *assert.CollectT) {

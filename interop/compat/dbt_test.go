@@ -94,6 +94,41 @@ func TestTheModelsOfAReleasedDbtAdapterStayLiveAndAreNotBuiltAnew(t *testing.T) 
 	})
 }
 
+func TestTheIncrementalModelsOfAReleasedDbtAdapterGoOnUnderBothAdapters(t *testing.T) {
+	const query = " select * from shop.orders {% if is_incremental() %} where version > (select max(version) from {{ this }}) {% endif %}"
+	models := map[string]string{
+		"history.sql": "{{ config(materialized='incremental') }}" + query,
+		"latest.sql":  "{{ config(materialized='incremental', unique_key='id') }}" + query,
+	}
+	eachBuilt(t, "0.9.0", func(t *testing.T, released version) {
+		u := newUpgrade(t, released, killed)
+		listener, postgres, err := server.PostgresListener()
+		require.NoError(t, err)
+		s := u.newServer(append(listener, "--sql-python", sqlPython(t))...)
+		build := func(adapter version, row string) {
+			released.script(t, s, "", `printf 'id,version\n`+row+`\n' | tidemark write shop.orders`)
+			project := adapter.installDbt(t, filepath.Join("testdata", "dbt"), append(clientEnvironment(s), postgres...))
+			for name, model := range models {
+				require.NoError(t, os.WriteFile(filepath.Join(project.dir, "models", name), []byte(model), 0o644))
+			}
+			project.run("dbt.cli.main", "build", "--select", "history", "latest")
+		}
+		released.start(t, s)
+		released.script(t, s, "", "tidemark table create shop.orders --schema 'id int64, version int64' --primary-key id --buckets 1")
+		build(released, "1,1")
+		build(released, "2,2")
+		u.stop(s)
+
+		current.start(t, s)
+		build(released, "1,3")
+		build(current, "2,4")
+		// A model that was built anew would lack the earlier versions.
+		const read = "for model in history latest; do tidemark read marts.$model --format csv | sort | xargs; done"
+		require.Equal(t, "1,1 1,3 2,2 2,4 id,version\n1,3 2,4 id,version\n", released.script(t, s, "", read))
+		u.stopAndCheck(s)
+	})
+}
+
 func TestAnIncrementalModelFailsWithAdviceOnAServerThatIsTooOld(t *testing.T) {
 	eachBuilt(t, "0.8.0", func(t *testing.T, released version) {
 		if released.name != "0.8.0" {
