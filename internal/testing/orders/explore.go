@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
+	"github.com/tidemark-io/tidemark/internal/testing/simulation"
 	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 )
 
@@ -18,7 +19,7 @@ import (
 const maxSampledFaults = 6
 
 // Scene sets processes up, runs their steps, and checks the outcome. It runs in a bubble of package synctest, and must make the same
-// steps in every run.
+// steps in every run. In a simulation all runs share its bubble.
 type Scene func(*World)
 
 // Bound says which schedules of a scene are run.
@@ -42,6 +43,8 @@ type Report struct {
 	// Failures are those of the first run that had any, and Schedule is that run's.
 	Failures []string
 	Schedule Schedule
+
+	failed *World
 }
 
 // Explore fails a test if a schedule within a bound breaks a promise of the scene. If TEST_SCHEDULE is set, it runs that schedule
@@ -58,6 +61,9 @@ func Explore(t *testing.T, bound Bound, scene Scene) {
 	r := Search(t, bound, scene)
 	t.Logf("all %d schedules with up to %d faults, and %d samples; %d runs diverged", r.Enumerated, bound.Faults, r.Sampled, r.Diverged)
 	if len(r.Failures) > 0 {
+		if simulation.Active() { // whole nodes do not always repeat a run
+			t.Log(r.failed.formatTrace())
+		}
 		t.Fatalf("%s\nTEST_SCHEDULE=%s go test -run '^%s$' prints its requests", strings.Join(r.Failures, "\n"), r.Schedule, t.Name())
 	}
 }
@@ -69,11 +75,7 @@ func repeat(t *testing.T, text string, scene Scene) {
 	}
 	defer backoff.WithoutJitter()()
 	w := run(t, scene, schedule)
-	var trace strings.Builder
-	for _, line := range w.trace {
-		fmt.Fprintf(&trace, line.format+"\n", line.args...)
-	}
-	t.Log(trace.String())
+	t.Log(w.formatTrace())
 	if w.hasDiverged() {
 		t.Error("the scene did not make every request that the schedule names")
 	}
@@ -108,7 +110,7 @@ type outcome struct {
 	schedule Schedule
 	// next are the faults of the requests that followed the schedule's last.
 	next []Fault
-	// variants replace the last fault, if that was a late answer to a listing whose objects changed meanwhile.
+	// variants replace the last fault, if that was a late answer to a listing whose objects changed meanwhile, or can last longer.
 	variants []Schedule
 }
 
@@ -160,18 +162,22 @@ func (s *search) shorten() {
 	for i := len(s.report.Schedule) - 1; i >= 0; i-- {
 		shorter := slices.Delete(slices.Clone(s.report.Schedule), i, i+1)
 		if w := run(s.t, s.scene, shorter); len(w.failures) > 0 && !w.hasDiverged() {
-			s.report.Schedule = shorter
-			s.report.Failures = w.failures
+			s.noteFailure(w)
 		}
 	}
+}
+
+func (s *search) noteFailure(w *World) {
+	s.report.Failures = w.failures
+	s.report.Schedule = w.schedule
+	s.report.failed = w
 }
 
 func (s *search) try(schedule Schedule) outcome {
 	w := run(s.t, s.scene, schedule)
 	o := outcome{schedule: schedule}
 	if len(w.failures) > 0 {
-		s.report.Failures = w.failures
-		s.report.Schedule = schedule
+		s.noteFailure(w)
 	}
 	if w.hasDiverged() {
 		s.report.Diverged++
@@ -182,6 +188,9 @@ func (s *search) try(schedule Schedule) outcome {
 		earlier, last := schedule[:len(schedule)-1], schedule[len(schedule)-1]
 		i := slices.IndexFunc(w.named, func(r *request) bool { return r.name == last.Request })
 		later = w.named[i+1:]
+		if w.named[i].canLastLonger(len(w.steps)) {
+			o.variants = append(o.variants, earlier.with(Fault{Request: last.Request, Kind: last.Kind, Until: last.Until + 1}))
+		}
 		if last.Kind == LateAnswer && w.named[i].hasChanged {
 			for _, kind := range []Kind{Misses, Pages} {
 				o.variants = append(o.variants, earlier.with(Fault{Request: last.Request, Kind: kind, Until: last.Until}))
@@ -201,11 +210,16 @@ func run(t *testing.T, scene Scene, schedule Schedule) (w *World) {
 			fmt.Printf("%s has not ended with TEST_SCHEDULE=%s\n", t.Name(), schedule)
 		}
 	}()
-	synctest.Test(t, func(t *testing.T) {
+	play := func(t *testing.T) {
 		w = newWorld(t, schedule)
 		defer w.end()
 		scene(w)
-	})
+	}
+	if simulation.Active() {
+		play(t)
+	} else {
+		synctest.Test(t, play)
+	}
 	hasEnded = true
 	return w
 }

@@ -23,12 +23,17 @@ type request struct {
 	// listAgain is for a listing, and otherwise nil. It changes the result as a kind of fault says, and reports whether the objects
 	// have changed since apply.
 	listAgain func(Kind) (hasChanged bool)
+	// custom is nil unless the request was made by [World.Call].
+	custom *Request
 
 	name         string // empty if it cannot have a fault
 	step         int
 	othersResume []int // the steps until which requests of other processes were held when it was served
 	fault        Fault
-	hasChanged   bool // what listAgain has reported
+	hasChanged   bool   // what listAgain has reported
+	isFirst      bool   // of its process in its step
+	isMoot       bool   // what custom.IsMoot has reported
+	endFault     func() // what custom.Disrupt has returned
 	outcome      error
 	answer       chan error
 }
@@ -92,6 +97,8 @@ func (w *World) serve(r *request) {
 		r.reply(r.unavailable)
 	case LateAnswer, Misses, Pages:
 		w.apply(r)
+	case CutOff, Expire, PowerCut, Kill:
+		w.disrupt(r)
 	case Delay:
 	}
 	w.Logf("    %s: FAULT %s", r, r.fault)
@@ -106,6 +113,7 @@ func (w *World) name(r *request) {
 	w.counts[group]++
 	r.name = fmt.Sprintf("%s.%d", group, w.counts[group])
 	r.step = len(w.steps)
+	r.isFirst = !slices.ContainsFunc(w.named, func(other *request) bool { return other.step == r.step && other.process == r.process })
 	for _, other := range w.held {
 		if other.process != r.process {
 			r.othersResume = append(r.othersResume, other.fault.Until)
@@ -131,6 +139,11 @@ func (w *World) apply(r *request) {
 // release lets a held request go on.
 func (w *World) release(r *request) {
 	w.Logf("    %s goes on", r.name)
+	r.isMoot = r.custom != nil && r.fault.Kind == Delay && r.custom.IsMoot != nil && r.custom.IsMoot()
+	if r.endFault != nil {
+		r.endFault()
+		return
+	}
 	switch {
 	case r.fault.Kind == Delay || r.fault.Kind == LateEffect:
 		w.apply(r)
@@ -146,6 +159,9 @@ func (w *World) release(r *request) {
 // runs, or, if its caller has given up, for any later step. [Misses] and [Pages] are left out, because they differ from
 // [LateAnswer] only if the objects change.
 func (r *request) faults(steps []string) (all []Fault) {
+	if r.custom != nil {
+		return r.customFaults()
+	}
 	add := func(kind Kind, until int) { all = append(all, Fault{Request: r.name, Kind: kind, Until: until}) }
 	add(Fail, 0)
 	if r.applyPart != nil {

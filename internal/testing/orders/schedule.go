@@ -7,6 +7,8 @@
 // A [Schedule] is a list of faults, each of one request. Most hold the request, or its answer, until a later step has run. [Explore]
 // runs the scene without faults, then with each fault that a request of that run can have, then with each fault of each later
 // request of those runs, and so on up to a bound.
+//
+// Package nodes builds scenes of whole nodes on this one.
 package orders
 
 import (
@@ -36,6 +38,20 @@ const (
 	// Pages is a late answer to a listing whose first page is from its start, and whose second page is from its end.
 	Pages Kind = "pages"
 )
+
+// The kinds of fault that begin at a request, and affect its whole process until they end.
+const (
+	// CutOff holds all messages between the process and its peers.
+	CutOff Kind = "cut-off"
+	// Expire takes the process's liveness key away, and keeps it from the metadata.
+	Expire Kind = "expire"
+	// PowerCut stops the process during a sync, after everything that does not wait for the sync. What was not synced is lost.
+	PowerCut Kind = "power-cut"
+	// Kill is a [PowerCut] that loses nothing, as one just after the sync.
+	Kill Kind = "kill"
+)
+
+var allKinds = []Kind{Fail, Partial, Delay, LateAnswer, LateEffect, Misses, Pages, CutOff, Expire, PowerCut, Kill}
 
 // Fault is a deviation of one request from the order without faults.
 type Fault struct {
@@ -81,7 +97,7 @@ func ParseSchedule(text string) (s Schedule, err error) {
 		if hasUntil {
 			f.Until, err = strconv.Atoi(until)
 		}
-		if err != nil || !slices.Contains([]Kind{Fail, Partial, Delay, LateAnswer, LateEffect, Misses, Pages}, f.Kind) {
+		if err != nil || !slices.Contains(allKinds, f.Kind) {
 			return nil, fmt.Errorf("%q is not a fault such as B.list.3=late-answer@2", item)
 		}
 		s = append(s, f)

@@ -5,10 +5,12 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/tidemark-io/tidemark/internal/testing/simulation"
 )
 
 const (
@@ -128,6 +130,9 @@ func (w *World) Failf(format string, args ...any) {
 	w.failures = append(w.failures, fmt.Sprintf(format, args...))
 }
 
+// HasSchedule reports whether any request of this run is to have a fault.
+func (w *World) HasSchedule() bool { return len(w.schedule) > 0 }
+
 // traceLine is formatted only if the trace is printed.
 type traceLine struct {
 	format string
@@ -139,6 +144,14 @@ func (w *World) Logf(format string, args ...any) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.trace = append(w.trace, traceLine{format, args})
+}
+
+func (w *World) formatTrace() string {
+	var text strings.Builder
+	for _, line := range w.trace {
+		fmt.Fprintf(&text, line.format+"\n", line.args...)
+	}
+	return text.String()
 }
 
 // start returns a channel that is closed when the work has ended.
@@ -181,12 +194,14 @@ func (w *World) await(process string, done chan struct{}, patience time.Duration
 func (w *World) serveUntil(done chan struct{}, patience func() time.Duration) bool {
 	began := time.Now()
 	for {
-		synctest.Wait()
+		awaitBlocked()
 		w.admit()
 		if len(w.queue) > 0 {
 			next := w.queue[0]
 			w.queue = w.queue[1:]
-			time.Sleep(requestTime)
+			if !simulation.Active() { // no time can pass while a waiting request holds a mutex that another goroutine wants
+				time.Sleep(requestTime)
+			}
 			w.serve(next)
 			continue
 		}
@@ -227,7 +242,7 @@ func (w *World) admit() {
 
 // end lets every request go, and stops the processes.
 func (w *World) end() {
-	synctest.Wait()
+	awaitBlocked()
 	w.mu.Lock()
 	w.isOver = true
 	waiting := slices.Concat(w.held, w.queue, w.arrived)

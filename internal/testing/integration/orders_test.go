@@ -1,0 +1,165 @@
+package integration
+
+import (
+	"testing"
+	"time"
+
+	"github.com/tidemark-io/tidemark/internal/testing/orders/nodes"
+)
+
+func topicOnAll(kind nodes.TopicKind) []nodes.Topic {
+	return []nodes.Topic{{Name: "t", Replicas: []int32{1, 2, 3}, Kind: kind}}
+}
+
+func TestEveryOrderOfTwoElectionsInARow(t *testing.T) {
+	nodes.Explore(t, nodes.Scene{
+		Topics: topicOnAll(nodes.Compacted),
+		Before: []nodes.Action{nodes.Write("t")},
+		Steps:  []nodes.Action{nodes.Write("t"), nodes.Elect("t", 2), nodes.Elect("t", 3), nodes.WithoutFaults(nodes.Write("t"))},
+	})
+}
+
+func TestEveryOrderOfALoneLeaderThatRestarts(t *testing.T) {
+	nodes.Explore(t, nodes.Scene{
+		Topics: topicOnAll(nodes.Plain),
+		Before: []nodes.Action{nodes.Write("t"), nodes.Stop(2)},
+		Steps: []nodes.Action{
+			nodes.Write("t"), nodes.CutPower(3), nodes.Sequence(nodes.Stop(1), nodes.Start(1)),
+			nodes.WithoutFaults(nodes.Sequence(nodes.CutPower(1), nodes.Start(2, 3), nodes.Write("t"))),
+		},
+	})
+}
+
+func TestEveryOrderOfWritesUnderAlternatingLeaders(t *testing.T) {
+	nodes.Explore(t, nodes.Scene{
+		Topics: topicOnAll(nodes.Plain),
+		Before: []nodes.Action{nodes.Write("t")},
+		Steps:  []nodes.Action{nodes.Write("t"), nodes.Elect("t", 2), nodes.Write("t"), nodes.Elect("t", 1), nodes.Write("t")},
+	})
+}
+
+func TestEveryOrderOfADeletionBesideAFailover(t *testing.T) {
+	nodes.Explore(t, nodes.Scene{
+		Topics: []nodes.Topic{{Name: "t", Replicas: []int32{1, 2}}},
+		Before: []nodes.Action{nodes.Write("t"), nodes.Write("t"), nodes.Write("t")},
+		Steps: []nodes.Action{
+			nodes.DeleteRecords("t", 1), nodes.CutPower(2), nodes.Attempt(nodes.DeleteRecords("t", 2)), nodes.CutPower(1), nodes.Start(2),
+		},
+	})
+}
+
+func TestEveryOrderOfAReturnBelowTheLogStart(t *testing.T) {
+	nodes.Explore(t, nodes.Scene{
+		Topics: topicOnAll(nodes.Plain),
+		Before: []nodes.Action{nodes.Write("t"), nodes.Stop(2), nodes.Write("t"), nodes.Write("t")},
+		Steps:  []nodes.Action{nodes.DeleteRecords("t", 2), nodes.Start(2), nodes.WithoutFaults(nodes.Elect("t", 2))},
+	})
+}
+
+func TestEveryOrderOfAPowerCutOfAllNodes(t *testing.T) {
+	nodes.Explore(t, nodes.Scene{
+		Topics: topicOnAll(nodes.Plain),
+		Before: []nodes.Action{nodes.Write("t")},
+		Steps: []nodes.Action{
+			nodes.Write("t"), nodes.CutPower(1, 2, 3), nodes.Start(2), nodes.Start(3), nodes.WithoutFaults(nodes.Write("t")),
+		},
+	})
+}
+
+func TestEveryOrderOfAJoinBesideAWipedDisk(t *testing.T) {
+	nodes.Explore(t, nodes.Scene{
+		Topics: topicOnAll(nodes.Plain),
+		Before: []nodes.Action{nodes.Stop(2), nodes.Write("t")},
+		Steps:  []nodes.Action{nodes.Start(2), nodes.Write("t"), nodes.Wipe(2), nodes.CutPower(1), nodes.WithoutFaults(nodes.Write("t"))},
+	})
+}
+
+func TestEveryOrderOfAReturnToAReplicaThatCopiedACompactedLog(t *testing.T) {
+	nodes.Explore(t, nodes.Scene{
+		Topics: topicOnAll(nodes.Compacted),
+		Before: []nodes.Action{nodes.Put("t", "k")},
+		Steps: []nodes.Action{
+			nodes.Put("t", "k"), nodes.CutPower(1),
+			nodes.WithoutFaults(nodes.Sequence(nodes.Compact("t"), nodes.Compact("t"), nodes.Compact("t"))),
+			nodes.Wipe(3), nodes.WithoutFaults(nodes.Elect("t", 3)), nodes.Start(1),
+		},
+	})
+}
+
+func TestEveryOrderOfAReassignmentBesideAFailover(t *testing.T) {
+	nodes.Explore(t, nodes.Scene{
+		Topics: []nodes.Topic{{Name: "t", Replicas: []int32{1, 2}}},
+		Before: []nodes.Action{nodes.Write("t")},
+		Steps: []nodes.Action{
+			nodes.Write("t"), nodes.Reassign("t", 3, 2), nodes.Write("t"), nodes.CutPower(1), nodes.WithoutFaults(nodes.Write("t")),
+		},
+	})
+}
+
+func TestEveryOrderOfACommitBesideItsCoordinatorsFailover(t *testing.T) {
+	nodes.Explore(t, nodes.Scene{
+		Topics: []nodes.Topic{
+			{Name: nodes.Transactions, Replicas: []int32{1, 2, 3}, Kind: nodes.Internal},
+			{Name: "a", Replicas: []int32{2, 3}}, {Name: "b", Replicas: []int32{3, 2}},
+		},
+		Before: []nodes.Action{nodes.WriteInTransaction("a"), nodes.WriteInTransaction("b")},
+		Steps: []nodes.Action{
+			nodes.Commit(), nodes.CutPower(1), nodes.WriteInTransaction("b"),
+			nodes.WithoutFaults(nodes.WriteInTransaction("a")), nodes.WithoutFaults(nodes.Abort()),
+		},
+	})
+}
+
+func TestEveryOrderOfTwoTransactionsInOneEpoch(t *testing.T) {
+	nodes.Explore(t, nodes.Scene{
+		Topics: []nodes.Topic{{Name: nodes.Transactions, Replicas: []int32{1, 2}, Kind: nodes.Internal}, {Name: "t", Replicas: []int32{2, 3}}},
+		Before: []nodes.Action{nodes.WriteInTransaction("t")},
+		Steps: []nodes.Action{
+			nodes.Commit(), nodes.WriteInTransaction("t"), nodes.Abort(), nodes.WithoutFaults(nodes.WriteInTransaction("t")),
+			nodes.WithoutFaults(nodes.Commit()),
+		},
+	})
+}
+
+func TestEveryOrderOfAGroupsCommitBesideAnElection(t *testing.T) {
+	nodes.Explore(t, nodes.Scene{
+		Topics: []nodes.Topic{{Name: nodes.Offsets, Replicas: []int32{1, 2, 3}, Kind: nodes.Internal}, {Name: "t", Replicas: []int32{3}}},
+		Before: []nodes.Action{nodes.CommitOffset("t")},
+		Steps:  []nodes.Action{nodes.CommitOffset("t"), nodes.Elect(nodes.Offsets, 2), nodes.WithoutFaults(nodes.CommitOffset("t"))},
+	})
+}
+
+func TestEveryOrderOfAnAbsenceBeyondTheRetentionOfDeletes(t *testing.T) {
+	nodes.Explore(t, nodes.Scene{
+		Topics: append(topicOnAll(nodes.Compacted), nodes.Topic{Name: nodes.Transactions, Replicas: []int32{2, 3}, Kind: nodes.Internal}),
+		Before: []nodes.Action{nodes.Put("t", "k"), nodes.WriteInTransaction("t")},
+		Steps: []nodes.Action{
+			nodes.CutPower(1),
+			nodes.WithoutFaults(nodes.Sequence(nodes.Abort(), nodes.Delete("t", "k"), nodes.WriteInTransaction("t"), nodes.Commit())),
+			nodes.WithoutFaults(nodes.Sequence(nodes.Compact("t"), nodes.Compact("t"), nodes.Compact("t"), nodes.Compact("t"))),
+			nodes.Start(1), nodes.Elect("t", 1),
+		},
+	})
+}
+
+func TestEveryOrderOfAnUploadBesideAnElection(t *testing.T) {
+	upload := nodes.Wait(300 * time.Millisecond)
+	nodes.Explore(t, nodes.Scene{
+		Topics: topicOnAll(nodes.Tiered),
+		Before: []nodes.Action{nodes.Write("t"), upload},
+		Steps: []nodes.Action{
+			nodes.Write("t"), upload, nodes.Elect("t", 2), nodes.WithoutFaults(nodes.Elect("t", 3)),
+			nodes.WithoutFaults(nodes.Sequence(nodes.Write("t"), upload)),
+		},
+	})
+}
+
+func TestEveryOrderOfAMovesFenceBesideAnElection(t *testing.T) {
+	nodes.Explore(t, nodes.Scene{
+		Topics: topicOnAll(nodes.Movable),
+		Before: []nodes.Action{nodes.Write("t")},
+		Steps: []nodes.Action{
+			nodes.Write("t"), nodes.Move("t"), nodes.Attempt(nodes.Elect("t", 2)), nodes.WithoutFaults(nodes.Attempt(nodes.Write("t"))),
+		},
+	})
+}

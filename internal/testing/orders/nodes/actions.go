@@ -1,0 +1,276 @@
+package nodes
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/internal/placement/movestate"
+	"github.com/tidemark-io/tidemark/internal/testing/orders"
+	"github.com/tidemark-io/tidemark/internal/topic/moveapi"
+	"github.com/tidemark-io/tidemark/vfs/memfs"
+)
+
+// An action waits this long for its effect. If a fault holds that up, the next step begins beside it.
+const (
+	requestPatience  = 50 * time.Millisecond
+	failoverPatience = time.Second
+)
+
+// segmentTime is the segment.ms of compacted topics. A record with a later timestamp seals a segment, so no time has to pass.
+const segmentTime = time.Minute
+
+// Action is one thing that happens in a scene. Without faults it must succeed.
+type Action struct {
+	title       string
+	run         func(*cluster) (hasSucceeded bool)
+	mayFail     bool
+	hasNoFaults bool
+}
+
+func action(run func(*cluster) bool, format string, args ...any) Action {
+	return Action{title: fmt.Sprintf(format, args...), run: run}
+}
+
+// Attempt is an action that need not succeed.
+func Attempt(a Action) Action {
+	a.mayFail = true
+	return a
+}
+
+// WithoutFaults is an action whose own requests have no faults, which keeps a scene small.
+func WithoutFaults(a Action) Action {
+	a.hasNoFaults = true
+	return a
+}
+
+// Sequence makes one step of several actions.
+func Sequence(actions ...Action) Action {
+	var titles []string
+	for _, a := range actions {
+		titles = append(titles, a.title)
+	}
+	return action(func(c *cluster) bool {
+		for _, a := range actions {
+			c.perform(a)
+		}
+		return true
+	}, "%s", strings.Join(titles, ", "))
+}
+
+// Wait lets time pass.
+func Wait(d time.Duration) Action {
+	return action(func(c *cluster) bool {
+		c.sleep(d)
+		return true
+	}, "waits for %s", d)
+}
+
+// changeMachines returns an action that also waits until the cluster has reacted.
+func changeMachines(verb string, nodes []int32, change func(*machine)) Action {
+	return action(func(c *cluster) bool {
+		for _, id := range nodes {
+			change(c.machine(id))
+		}
+		return c.awaitFor(failoverPatience, c.isSettledLocked)
+	}, "%s %v", verb, nodes)
+}
+
+// Start starts the nodes that do not run.
+func Start(nodes ...int32) Action { return changeMachines("starts", nodes, (*machine).switchOn) }
+
+// Stop stops a node cleanly.
+func Stop(node int32) Action { return changeMachines("stops", []int32{node}, (*machine).stop) }
+
+// CutPower stops nodes at once. They lose what they have not synced.
+func CutPower(nodes ...int32) Action {
+	return changeMachines("cuts the power of", nodes, func(m *machine) { m.crash(orders.PowerCut) })
+}
+
+// Wipe restarts a node with an empty disk. A scene may do that once, since records are acknowledged with two copies.
+func Wipe(node int32) Action {
+	return changeMachines("wipes and restarts", []int32{node}, func(m *machine) {
+		m.crash(orders.PowerCut)
+		m.cluster.update(func() {
+			b, _ := m.cluster.view.Broker(m.id)
+			m.wipedEpoch = b.Epoch
+			m.disk = memfs.New()
+			m.isOn = true
+		})
+	})
+}
+
+func createTopics() Action {
+	return action(func(c *cluster) bool {
+		request := &kmsg.CreateTopicsRequest{Version: 4, TimeoutMillis: int32(requestTimeout.Milliseconds())}
+		for _, topic := range c.scene.Topics {
+			t := kmsg.CreateTopicsRequestTopic{Topic: topic.Name, NumPartitions: -1, ReplicationFactor: -1}
+			t.ReplicaAssignment = []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: topic.Replicas}}
+			for name, value := range topic.settings() {
+				t.Configs = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: name, Value: &value})
+			}
+			request.Topics = append(request.Topics, t)
+		}
+		response, err := request.RequestWith(c.life, c.at(3))
+		return err == nil && !slices.ContainsFunc(response.Topics, func(t kmsg.CreateTopicsResponseTopic) bool { return t.ErrorCode != 0 })
+	}, "creates the topics")
+}
+
+func (t Topic) settings() map[string]string {
+	millis := func(d time.Duration) string { return strconv.FormatInt(d.Milliseconds(), 10) }
+	switch t.Kind {
+	case Compacted:
+		return map[string]string{
+			"cleanup.policy": "compact", "min.cleanable.dirty.ratio": "0", "segment.ms": millis(segmentTime), "delete.retention.ms": millis(jobInterval),
+		}
+	case Tiered:
+		return map[string]string{"remote.storage.enable": "true", "local.retention.ms": millis(jobInterval), "retention.ms": "-1"}
+	case Internal:
+		return map[string]string{"cleanup.policy": "compact"}
+	default:
+		return nil
+	}
+}
+
+// Write offers each node a record with a key of its own.
+func Write(topic string) Action {
+	return action(func(c *cluster) bool { return c.write(topic, "", false) }, "writes to %s", topic)
+}
+
+// Put offers each node a new value of a key.
+func Put(topic, key string) Action {
+	return action(func(c *cluster) bool { return c.write(topic, key, false) }, "writes the key %s to %s", key, topic)
+}
+
+// Delete offers each node a tombstone. The scene must not write that key again.
+func Delete(topic, key string) Action {
+	return action(func(c *cluster) bool { return c.write(topic, key, true) }, "deletes the key %s from %s", key, topic)
+}
+
+func (c *cluster) write(topic, key string, isTombstone bool) bool {
+	h := c.history(topic)
+	return c.askAll(requestPatience, func(node client) error {
+		return node.produce(h, c.newRecord(h, key, isTombstone, nil), batch.BuilderOptions{})
+	})
+}
+
+// fillerKey is the key of the records that seal a segment.
+const fillerKey = "filler"
+
+// Compact seals the segments of a compacted topic, and gives the cleaner time for a pass and for delete.retention.ms.
+func Compact(topic string) Action {
+	return action(func(c *cluster) bool {
+		c.update(func() { c.ahead += 2 * segmentTime })
+		hasWritten := c.write(topic, fillerKey, false)
+		c.sleep(2 * jobInterval)
+		return hasWritten
+	}, "lets %s be compacted", topic)
+}
+
+// DeleteRecords asks each node to delete the records below an offset.
+func DeleteRecords(topic string, below int64) Action {
+	return action(func(c *cluster) bool {
+		h := c.history(topic)
+		c.update(func() { h.mayBeDeleted = max(h.mayBeDeleted, below) })
+		return c.askAll(requestPatience, func(node client) error {
+			request := &kmsg.DeleteRecordsRequest{Version: 1, TimeoutMillis: int32(requestTimeout.Milliseconds())}
+			request.Topics = []kmsg.DeleteRecordsRequestTopic{{Topic: topic, Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: below}}}}
+			response, err := request.RequestWith(c.life, node)
+			if err != nil {
+				return err
+			}
+			if err := kerr.ErrorForCode(response.Topics[0].Partitions[0].ErrorCode); err != nil {
+				return err
+			}
+			c.world.Logf("        node %d has deleted the records of %s below %d", node.node, topic, below)
+			c.update(func() { h.deleted = max(h.deleted, below) })
+			return nil
+		})
+	}, "deletes the records of %s below %d", topic, below)
+}
+
+// Elect makes a node the preferred replica of a topic, and asks it for an election.
+func Elect(topic string, node int32) Action {
+	return action(func(c *cluster) bool { return c.elect(topic, node) }, "elects %d for %s", node, topic)
+}
+
+func (c *cluster) elect(topic string, node int32) bool {
+	replicas := locked(c, func() []int32 { return c.assignmentLocked(topic).Replicas })
+	if !slices.Contains(replicas, node) {
+		return false
+	}
+	if replicas[0] != node {
+		others := slices.DeleteFunc(slices.Clone(replicas), func(id int32) bool { return id == node })
+		c.reassign(topic, append([]int32{node}, others...))
+	}
+	isPreferred := func() bool { return slices.Index(c.assignmentLocked(topic).Replicas, node) == 0 }
+	if !c.awaitFor(requestPatience, isPreferred) {
+		return false
+	}
+	c.sleep(time.Millisecond) // for the node to read that
+	request := &kmsg.ElectLeadersRequest{Version: 1, TimeoutMillis: int32(requestTimeout.Milliseconds())}
+	request.Topics = []kmsg.ElectLeadersRequestTopic{{Topic: topic, Partitions: []int32{0}}}
+	c.tell(node, request)
+	return c.awaitFor(requestPatience, func() bool { return c.leaderLocked(topic) == node })
+}
+
+// tell sends an administrator's request, whose effect shows in the metadata. The answer waits for nodes that are cut off.
+func (c *cluster) tell(node int32, request kmsg.Request) {
+	c.background(func() { _, _ = c.at(node).Request(c.life, request) })
+}
+
+// Reassign moves a topic to other replicas. The first of them gets the request.
+func Reassign(topic string, replicas ...int32) Action {
+	return action(func(c *cluster) bool {
+		c.reassign(topic, replicas)
+		return c.awaitFor(requestPatience, func() bool { return slices.Equal(c.assignmentLocked(topic).Replicas, replicas) })
+	}, "reassigns %s to %v", topic, replicas)
+}
+
+func (c *cluster) reassign(topic string, replicas []int32) {
+	request := &kmsg.AlterPartitionAssignmentsRequest{TimeoutMillis: int32(requestTimeout.Milliseconds())}
+	request.Topics = []kmsg.AlterPartitionAssignmentsRequestTopic{{
+		Topic: topic, Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Replicas: replicas}},
+	}}
+	c.tell(replicas[0], request)
+}
+
+// Move begins to move a topic to the object store, and waits for the fence that stops its appends.
+func Move(topic string) Action {
+	return action(func(c *cluster) bool {
+		c.background(func() { _, _ = moveapi.Call(c.life, c.at(3), moveapi.Request{Action: moveapi.Start, Topic: topic}) }) // the metadata shows it
+		return c.awaitFor(3*time.Second, func() bool {
+			t, _ := c.view.Topic(topic)
+			move, _ := movestate.Get(c.view, t.ID)
+			return move.Fenced
+		})
+	}, "moves %s to the object store", topic)
+}
+
+const group = "g"
+
+// CommitOffset offers each node a higher offset of a group. The scene needs the topic [Offsets].
+func CommitOffset(topic string) Action {
+	return action(func(c *cluster) bool {
+		offset := int64(locked(c, c.nextSerialLocked))
+		return c.askAll(requestPatience, func(node client) error {
+			request := &kmsg.OffsetCommitRequest{Version: 7, Group: group, Generation: -1}
+			request.Topics = []kmsg.OffsetCommitRequestTopic{{Topic: topic, Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: offset, LeaderEpoch: -1}}}}
+			response, err := request.RequestWith(c.life, node)
+			if err != nil {
+				return err
+			}
+			if err := kerr.ErrorForCode(response.Topics[0].Partitions[0].ErrorCode); err != nil {
+				return err
+			}
+			c.update(func() { c.groupOffset = max(c.groupOffset, offset) })
+			return nil
+		})
+	}, "commits an offset of %s", topic)
+}
