@@ -74,7 +74,7 @@ shards:
     about: the same for whole nodes and the commands
     steps:
       - tests: [node/..., cmd/..., internal/testing/integration]
-        except: [node/ext4_test.go, internal/testing/integration/age_test.go]
+        except: [node/ext4_test.go, internal/testing/integration/age_test.go, internal/testing/integration/orders_test.go]
         flags: -p 4 -parallel 4
         nightly: *long-sweeps
 
@@ -140,6 +140,12 @@ shards:
         env: GOGC=400 TEST_FAULTS=1
         nightly: TEST_FAULTS=2
 
+  - name: orders-nodes
+    about: every single fault in the scenes of whole nodes with disk topics, and at night every pair
+    steps:
+      - tests: [internal/testing/integration/orders_test.go]
+        nightly: TEST_FAULTS=2
+
   - name: orders-model
     about: the model of the protocol in Spin, and every order of a primary-key bucket's snapshot and download
     peers: [spin]
@@ -188,7 +194,7 @@ shards:
     about: the race detector on whole nodes and the commands
     steps:
       - tests: [node/..., cmd/..., internal/testing/integration]
-        except: [node/ext4_test.go, internal/testing/integration/age_test.go]
+        except: [node/ext4_test.go, internal/testing/integration/age_test.go, internal/testing/integration/orders_test.go]
         <<: *race
 
   - name: age
