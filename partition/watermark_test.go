@@ -80,3 +80,17 @@ func TestAFollowerTruncatesToItsOwnEndOfAnEpochThatEndedLaterOnTheLeader(t *test
 		require.Equal(s, map[string]string{"a": "last", "b": "only on node 0"}, s.table(1))
 	})
 }
+
+func TestAFollowersWatermarkStaysWithinWhatItHasSynced(t *testing.T) {
+	withReplicas(t, nil, func(s *replicaSet) {
+		follower := s.logs[1]
+		at, err := follower.Replica().Position(s.Context())
+		require.NoError(s, err)
+		var unsent Wakeups
+		require.NoError(s, follower.Replica().AppendWith(&unsent, at, oneRecord(s), 1, 0))
+		require.Zero(s, follower.Checkpoint().HighWatermark)
+		unsent.Send()
+		synctest.Wait()
+		require.EqualValues(s, 1, follower.Checkpoint().HighWatermark)
+	})
+}

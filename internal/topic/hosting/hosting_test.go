@@ -96,6 +96,27 @@ func (r rig) removeDirectory(files *memfs.FS) {
 	require.NoError(r, vfs.RemoveAll(files, "/data/orders-0"))
 }
 
+func TestATruncationLowersTheCheckpointsAtOnce(t *testing.T) {
+	run(t, func(r rig) {
+		r.Place(orders, 1, []int32{2, 1}, []int32{2, 1}, nil)
+		r.replicate(1)
+		r.Restart(nil, nil)
+		requireCheckpoints := func(offset int64) {
+			written, err := logdir.ReadCheckpoints(r.Disk, hostingtest.DataDir)
+			require.NoError(r, err)
+			require.Equal(r, offset, written.RecoveryPoints[logdir.Partition{Topic: "orders"}])
+			require.Equal(r, offset, written.HighWatermarks[logdir.Partition{Topic: "orders"}])
+		}
+		requireCheckpoints(1)
+		replica := r.log(orders, 0).Replica()
+		at, err := replica.Position(r.Context())
+		require.NoError(r, err)
+		_, err = replica.Truncate(at, 0, 0)
+		require.NoError(r, err)
+		requireCheckpoints(0)
+	}, 1, 2)
+}
+
 func TestOnlyACrashBeginsANewLeaderEpoch(t *testing.T) {
 	run(t, func(r rig) {
 		r.create(1)
