@@ -38,3 +38,15 @@ func TestWorkIsListedFromAMinuteOfFailuresUntilItSucceedsOrEnds(t *testing.T) {
 		require.Empty(t, tracker.List(), "an old failure does not count")
 	})
 }
+
+func TestAPassIsListedFromItsThirdFailureInARow(t *testing.T) {
+	var tracker failing.Tracker
+	task := failing.OfPartition(failing.Compaction, "prices-0")
+	full := errors.New("no space left")
+	for _, outcome := range []error{full, full, nil, full, full} {
+		tracker.ReportPass(task, time.Minute, outcome)
+		require.Empty(t, tracker.List())
+	}
+	tracker.ReportPass(task, time.Minute, full)
+	require.Len(t, tracker.List(), 1)
+}

@@ -15,6 +15,8 @@ import (
 const (
 	// minStreak is the time between a task's first and latest failure from which it is listed.
 	minStreak = time.Minute
+	// minPasses is the number of failures in a row from which a task of [Tracker.ReportPass] is listed, however soon they come.
+	minPasses = 3
 	// attemptTime is how long an attempt may take to fail, with the retries of its requests.
 	attemptTime = 10 * time.Minute
 )
@@ -61,6 +63,7 @@ type Failure struct {
 type streak struct {
 	first, latest, expires time.Time
 	err                    error
+	passes                 int // those of the failures that [Tracker.ReportPass] has recorded
 }
 
 // Tracker is safe for concurrent use. Its zero value is ready, and a nil one tracks nothing.
@@ -73,6 +76,15 @@ type Tracker struct {
 // Report records the outcome of an attempt, which is nil for a success. interval is the longest pause before a failed task is tried
 // again. A task that is not reported for two of them is forgotten, since it has ended or moved, or reports only its failures.
 func (t *Tracker) Report(task Task, interval time.Duration, err error) {
+	t.report(task, interval, err, 0)
+}
+
+// ReportPass is [Tracker.Report] for a pass over a log, which is repeated only after a pause. So a few failures are enough to list it.
+func (t *Tracker) ReportPass(task Task, interval time.Duration, err error) {
+	t.report(task, interval, err, 1)
+}
+
+func (t *Tracker) report(task Task, interval time.Duration, err error, passes int) {
 	if t == nil {
 		return
 	}
@@ -90,9 +102,10 @@ func (t *Tracker) Report(task Task, interval time.Duration, err error) {
 		t.pruned = now
 		maps.DeleteFunc(t.streaks, func(_ Task, s streak) bool { return now.After(s.expires) })
 	}
-	next := streak{first: now, latest: now, expires: now.Add(interval).Add(interval).Add(attemptTime), err: err}
+	next := streak{first: now, latest: now, expires: now.Add(interval).Add(interval).Add(attemptTime), err: err, passes: passes}
 	if earlier := t.streaks[task]; now.Before(earlier.expires) {
 		next.first = earlier.first
+		next.passes += earlier.passes
 	}
 	t.streaks[task] = next
 }
@@ -106,7 +119,8 @@ func (t *Tracker) List() (failures []Failure) {
 	defer t.mu.Unlock()
 	groups := map[Task][]Task{}
 	for task, s := range t.streaks {
-		if s.latest.Sub(s.first) >= minStreak && time.Now().Before(s.expires) {
+		isLasting := s.latest.Sub(s.first) >= minStreak || s.passes >= minPasses
+		if isLasting && time.Now().Before(s.expires) {
 			whole := task
 			whole.Part = ""
 			groups[whole] = append(groups[whole], task)

@@ -197,7 +197,7 @@ func (c *Cleaner[L]) clean(ctx context.Context, l L) bool {
 
 // record releases a log, and after a failure doubles the time until its next pass.
 func (c *Cleaner[L]) record(l L, err error) {
-	c.Failures.Report(failing.OfPartition(failing.Compaction, l.String()), max(maxRetryDelay, c.config.Backoff), err)
+	c.Failures.ReportPass(failing.OfPartition(failing.Compaction, l.String()), max(maxRetryDelay, c.config.Backoff), err)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.busy, l)

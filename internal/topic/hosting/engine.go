@@ -73,7 +73,7 @@ func (s *Set) openEngine() {
 	s.logEvents.MaintenanceFailed = func(e partition.MaintenanceFailed) {
 		observeFailure(e)
 		task := failing.Task{Kind: failing.Retention, Topic: e.Topic, Part: fmt.Sprintf("partition %d (%s)", e.Partition, e.Doing)}
-		s.env.Failures.Report(task, cmp.Or(c.RetentionCheck, 5*time.Minute), e.Err)
+		s.env.Failures.ReportPass(task, cmp.Or(c.RetentionCheck, 5*time.Minute), e.Err)
 	}
 	observe.Hosting(s.env.Reg, s.partitions.hosting)
 	observe.Flusher(s.env.Reg, s.flusher.Stats)
