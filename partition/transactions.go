@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/batch"
-	"github.com/tidemark-io/tidemark/internal/kafka/producer"
 	"github.com/tidemark-io/tidemark/kafkalog"
 )
 
@@ -87,9 +86,8 @@ func (l *Log) storeOptions(o AppendOptions) (kafkalog.AppendOptions, error) {
 		}
 	}
 	if m := o.marker; m.OpenedBelow > 0 && l.files() != nil {
-		first, _ := l.files().PendingTransactionStart(m.ProducerID)
-		if err := producer.CheckOpenedBelow(first, m.OpenedBelow); err != nil {
-			return options, err
+		if first, _ := l.files().PendingTransactionStart(m.ProducerID); first >= m.OpenedBelow {
+			return options, fmt.Errorf("%w: the marker may be older than the transaction at offset %d", ErrInvalidTxnState, first)
 		}
 	}
 	return options, cmp.Or(l.refusal(), l.mirror().refusal(), l.moveRefusal(), l.replica.admit(o.Acks))

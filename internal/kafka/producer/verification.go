@@ -103,11 +103,11 @@ func (p *State) CheckVerified(h *batch.Header, guard uint64) error {
 	return nil
 }
 
-// CheckOpenedBelow refuses a marker that is meant for a transaction that began below limit, if the open one began at first.
-// first is -1 without an open transaction. A limit of 0 is none.
-func CheckOpenedBelow(first, limit int64) error {
-	if limit > 0 && first >= limit {
-		return fmt.Errorf("%w: the marker may be older than the transaction at offset %d", logerr.ErrInvalidTransactionState, first)
+// CheckOpenedBelow refuses a marker that is meant for a transaction that began below limit, if the producer's open one began later.
+// A limit of 0 is none.
+func (p *State) CheckOpenedBelow(id, limit int64) error {
+	if e := p.Producers[id]; e != nil && limit > 0 && e.TxnFirst >= limit {
+		return fmt.Errorf("%w: the marker may be older than the transaction at offset %d", logerr.ErrInvalidTransactionState, e.TxnFirst)
 	}
 	return nil
 }

@@ -98,7 +98,7 @@ type KafkaOptions struct {
 	FromStart bool
 	// EpochBumped says that a marker's producer epoch is above that of its transaction.
 	EpochBumped bool
-	// OpenedBelow is a marker's limit for [producer.CheckOpenedBelow].
+	// OpenedBelow is a marker's limit for [producer.State.CheckOpenedBelow].
 	OpenedBelow int64
 	// Monotonic refuses a data batch whose records are all older than a stored one with [ErrBeforeCeiling].
 	Monotonic bool
@@ -247,12 +247,7 @@ func (k *kafkaState) check(b batch.Batch, o KafkaOptions) (first producer.Batch,
 		if err != nil || !found || !control.EndsTransaction() || o.Origin == producer.Replication {
 			return first, false, err
 		}
-		if e := k.producers.Producers[h.ProducerID]; e != nil {
-			if err := producer.CheckOpenedBelow(e.TxnFirst, o.OpenedBelow); err != nil {
-				return first, false, err
-			}
-		}
-		return first, false, k.producers.CheckMarker(&h, control, o.EpochBumped)
+		return first, false, cmp.Or(k.producers.CheckMarker(&h, control, o.EpochBumped), k.producers.CheckOpenedBelow(h.ProducerID, o.OpenedBelow))
 	}
 	first, duplicate, err = k.producers.Check(&h, o.Origin)
 	if o.Verify && !duplicate {
