@@ -36,7 +36,7 @@ func hideInURL(text string) string {
 	}
 	query := u.Query()
 	for name := range query {
-		if soundsSecret(name) {
+		if soundsSecret(name) || strings.Contains(query.Get(name), "@") { // an endpoint may have a password
 			query.Set(name, hidden)
 		}
 	}
@@ -48,7 +48,7 @@ func hideInURL(text string) string {
 
 func soundsSecret(name string) bool {
 	name = strings.ToLower(name)
-	return slices.ContainsFunc([]string{"secret", "password", "token", "key", "credential", "signature"},
+	return slices.ContainsFunc([]string{"secret", "password", "token", "key", "credential", "sig"},
 		func(word string) bool { return strings.Contains(name, word) })
 }
 

@@ -193,7 +193,7 @@ func (p *probe) putIfAbsent() error {
 // list must show the objects that were put and nothing else, in order, with their sizes and times, however short the pages are.
 // Recovery and the deletion of garbage rely on all of that.
 func (p *probe) list() error {
-	listed, err := p.listFolder(1)
+	listed, err := p.listFolder(ListRequest{Limit: 1})
 	if err != nil {
 		return err
 	}
@@ -208,12 +208,17 @@ func (p *probe) list() error {
 	if p.put.IsZero() {
 		return fmt.Errorf("the listing does not say when object %q was put", p.key)
 	}
-	return nil
+	between := p.folder + "g"
+	listed, err = p.listFolder(ListRequest{StartAfter: between})
+	if err == nil && !slices.ContainsFunc(listed, func(o Info) bool { return o.Key == p.key }) {
+		return fmt.Errorf("the listing that starts after %q lacks object %q", between, p.key)
+	}
+	return err
 }
 
-func (p *probe) listFolder(limit int) (listed []Info, err error) {
+func (p *probe) listFolder(request ListRequest) (listed []Info, err error) {
 	const maxPages = 100 // some may be empty
-	request := ListRequest{Prefix: p.folder, Limit: limit}
+	request.Prefix = p.folder
 	for range maxPages {
 		page, err := p.store.List(p.ctx, request)
 		if err != nil {
@@ -274,7 +279,7 @@ func (p *probe) remove() error {
 	if err := p.store.Delete(p.ctx, p.key, p.nested, p.key+"-upload"); err != nil {
 		return err
 	}
-	listed, err := p.listFolder(MaxPage)
+	listed, err := p.listFolder(ListRequest{})
 	if err != nil {
 		return err
 	}
@@ -282,16 +287,13 @@ func (p *probe) remove() error {
 		return fmt.Errorf("the listing still has %s after all was deleted", describe(listed))
 	}
 	_, err = p.store.Get(p.ctx, p.key)
-	if !errors.Is(err, ErrNotFound) {
-		return fmt.Errorf("object %q is still there after it was deleted: %w", p.key, cmpErr(err))
-	}
-	return nil
-}
-
-// cmpErr stands in for the error that should have come.
-func cmpErr(err error) error {
-	if err == nil {
-		return errors.New("it was read")
+	switch {
+	case err == nil:
+		return fmt.Errorf("object %q is still there after it was deleted: it was read", p.key)
+	case errors.Is(err, ErrNotFound):
+		return nil
+	case errors.Is(err, ErrDenied):
+		return fmt.Errorf("a missing object is reported as denied; on S3, allow s3:ListBucket for its key: %w", err)
 	}
 	return err
 }

@@ -120,6 +120,9 @@ type ListRequest struct {
 	Token string
 	// Limit is the largest number of objects on the page, from 1 to [MaxPage]. The default value is MaxPage.
 	Limit int
+	// StartAfter, unless empty, begins with Prefix and says that the caller needs only greater keys. It is the same for all pages.
+	// A store may list the other keys too. One that remembers deleted objects is spared scanning those up to this key.
+	StartAfter string
 }
 
 // MaxPage is the largest number of objects on a page of a listing.

@@ -19,7 +19,7 @@ func (s *Store) confirmed(ctx context.Context, op objstore.Op, key string, err e
 	isBare := code == "" && (status == http.StatusNotFound || status == http.StatusForbidden || status == http.StatusBadRequest)
 	isS3 := s.bucket.As(new(*s3.Client))
 	isRead := op == objstore.OpGet || op == objstore.OpReadRange
-	if !isBare || (isS3 && isRead) {
+	if !isBare || (isS3 && isRead) || isOfCredentials(err) {
 		return err
 	}
 	call := s.timeout.attempt(ctx, 0)

@@ -3,12 +3,14 @@ package cloudstore
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"net/http"
 	"slices"
 	"strings"
 
 	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
+	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/smithy-go"
 	"gocloud.dev/gcerrors"
 
@@ -112,7 +114,13 @@ func byCode(code string) (class error, known bool) {
 		return objstore.ErrTransient, true
 	case "RequestTimeout", "RequestTimeTooSkewed", "NoSuchUpload": // 400, 403, 404: a fresh request may pass
 		return objstore.ErrTransient, true
+	case "IDPCommunicationError", "InvalidIdentityToken": // 400: STS cannot reach the identity provider, or lacks its newest key
+		return objstore.ErrTransient, true
+	case "KMS.DisabledException", "KMS.NotFoundException", "KMS.KMSInvalidStateException": // 400
+		return objstore.ErrDenied, true
 	case "SlowDown", "ServerBusy", "TooManyRequests", "rateLimitExceeded", "userRateLimitExceeded":
+		return objstore.ErrThrottled, true
+	case "Throttling", "ThrottlingException", "KMS.ThrottlingException": // 400, of STS and KMS
 		return objstore.ErrThrottled, true
 	}
 	return nil, false
@@ -140,6 +148,34 @@ func byStatus(status int, hasCode bool) error {
 		return objstore.ErrDenied
 	}
 	return nil
+}
+
+// withAdvice adds the option of the URL that may cure an answer of S3.
+func (s *Store) withAdvice(err error) error {
+	answered, isAnswer := errors.AsType[*awshttp.ResponseError](err)
+	if !isAnswer || s.s3 == nil || isOfCredentials(err) {
+		return err
+	}
+	options, status := s.s3.client.Options(), answered.HTTPStatusCode()
+	if region := answered.Response.Header.Get("X-Amz-Bucket-Region"); region != "" && region != options.Region && status != http.StatusNotFound {
+		return fmt.Errorf("%w (the bucket is in another region: region=%s)", err, region)
+	}
+	isAmazon := answered.Response.Request != nil && strings.HasSuffix(answered.Response.Request.URL.Hostname(), ".amazonaws.com")
+	if s.checksums && !isAmazon && (status == http.StatusBadRequest || status == http.StatusNotImplemented) {
+		return fmt.Errorf("%w (if the store does not know S3's checksum headers: request_checksum_calculation=when_required)", err)
+	}
+	return err
+}
+
+// isOfCredentials reports whether a call has failed in a request to another service than S3, such as STS.
+func isOfCredentials(err error) bool {
+	for {
+		operation, found := errors.AsType[*smithy.OperationError](err)
+		if !found || operation.ServiceID != s3.ServiceID {
+			return found
+		}
+		err = operation.Err
+	}
 }
 
 // isExpired reports whether S3 or STS refused temporary credentials that fresh ones would replace.

@@ -3,7 +3,9 @@ package cloudstore
 import (
 	"context"
 	"net"
+	"net/http"
 	"sync"
+	"time"
 )
 
 type dialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
@@ -34,6 +36,18 @@ func (c *connections) track(dial dialFunc) dialFunc {
 		c.open[conn] = true
 		return &trackedConn{Conn: conn, owner: c}, nil
 	}
+}
+
+// transport returns one for GCS or Azure. Azure's own keeps 10 idle connections, so that every burst would connect anew. Google's
+// uses HTTP/2, over which a hedge would share its connection with the slow request.
+func (c *connections) transport() *http.Transport {
+	t := &http.Transport{
+		Proxy: http.ProxyFromEnvironment, DialContext: c.track(dial), Protocols: new(http.Protocols),
+		MaxIdleConns: idleConnections, MaxIdleConnsPerHost: idleConnections,
+		IdleConnTimeout: 90 * time.Second, TLSHandshakeTimeout: 10 * time.Second, ExpectContinueTimeout: time.Second,
+	}
+	t.Protocols.SetHTTP1(true)
+	return t
 }
 
 func (c *connections) close() {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -14,6 +15,7 @@ import (
 	"github.com/aws/smithy-go/middleware"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 
+	"github.com/tidemark-io/tidemark/internal/base/secrets"
 	"github.com/tidemark-io/tidemark/objstore"
 )
 
@@ -33,7 +35,7 @@ const MinDeleteBatch = maxDeletes + 1
 func (s *Store) Delete(ctx context.Context, keys ...string) error {
 	d := s.newDeletion(ctx, keys)
 	d.deleteAll()
-	if s.hasFolders.Load() {
+	if slices.Contains(d.removed, true) && s.mayHaveFolders(ctx) {
 		d.removeEmptyFolders()
 	}
 	e := &objstore.DeleteError{}
@@ -176,7 +178,7 @@ func (d *deletion) deleteBatch(batch []int) {
 		if !ok {
 			continue
 		}
-		cause := fmt.Errorf("%s: %s", value(r.Code), value(r.Message))
+		cause := secrets.Remove(fmt.Errorf("%s: %s", value(r.Code), value(r.Message)))
 		if byKey[key] != nil {
 			named[key] = &objstore.Error{Op: objstore.OpDelete, Store: d.store.name, Key: key, Class: class, Err: cause}
 			continue

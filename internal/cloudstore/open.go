@@ -11,6 +11,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"gocloud.dev/blob"
 	_ "gocloud.dev/blob/s3blob" // s3://
+
+	"github.com/tidemark-io/tidemark/internal/base/secrets"
 )
 
 // Limits and default of [Options.PartBytes].
@@ -29,7 +31,8 @@ type Options struct {
 	// May be nil.
 	Replaces func()
 	// Timeout is how long the store may take to answer a request that was sent. A call may take twice as long in all, and a second
-	// more for every 64 KiB; then it fails with [objstore.ErrTransient]. The default is [DefaultTimeout].
+	// more for every 64 KiB; then it fails with [objstore.ErrTransient]. The default is [DefaultTimeout]. A page of a listing gets
+	// twice the time after each such failure, up to 16 times.
 	Timeout time.Duration
 }
 
@@ -54,7 +57,7 @@ var schemes = []string{"s3", "gs", "azblob"}
 func Open(ctx context.Context, rawURL string, o Options) (*Store, error) {
 	u, err := url.Parse(rawURL)
 	if err != nil {
-		return nil, fmt.Errorf("open object store: malformed URL: %w", withoutURL(err))
+		return nil, fmt.Errorf("open object store: malformed URL: %w", secrets.Remove(withoutURL(err)))
 	}
 	name := displayName(u)
 	if !knownScheme(u.Scheme) {
@@ -74,12 +77,11 @@ func Open(ctx context.Context, rawURL string, o Options) (*Store, error) {
 		return nil, fmt.Errorf("open object store %s: %w", name, err)
 	}
 	provider := providerURL(u)
-	// Google's library fetches tokens with this context for as long as the process runs, whatever else is opened.
-	bucket, err := blob.OpenBucket(context.WithoutCancel(ctx), provider.String())
+	sockets := &connections{}
+	bucket, folders, err := openBucket(context.WithoutCancel(ctx), provider, sockets)
 	if err != nil { // it repeats the URL
-		return nil, fmt.Errorf("open object store %s: %s", name, strings.ReplaceAll(err.Error(), provider.String(), name))
+		return nil, secrets.Remove(fmt.Errorf("open object store %s: %s", name, strings.ReplaceAll(err.Error(), provider.String(), name)))
 	}
-	others.LimitDelays(bucket.As)
 	var client *s3.Client
 	isS3 := bucket.As(&client)
 	if prefix != "" {
@@ -90,11 +92,16 @@ func Open(ctx context.Context, rawURL string, o Options) (*Store, error) {
 		bucket.Close()
 		return nil, fmt.Errorf("open object store %s: %w", name, err)
 	}
+	s.prefix, s.sockets, s.folders = prefix, sockets, folders
 	query := provider.Query()
+	if isS3 && client.Options().Region == "" && query.Get("endpoint") == "" {
+		_ = s.Close() // it has made no request
+		return nil, fmt.Errorf("open object store %s: its region is missing: add ?region=REGION to the URL, or set AWS_REGION", name)
+	}
 	s.checksums = u.Scheme == "s3" && query.Get("request_checksum_calculation") != "when_required"
 	s.isDirectoryBucket = u.Scheme == "s3" && strings.HasSuffix(u.Host, "--x-s3")
 	if isS3 {
-		configure(client, query, &s.sockets)
+		configure(client, query, sockets, s.timeout)
 		s.s3 = newS3Bucket(client, u.Host, prefix, query, s.part, s.checksums)
 		s.s3.timeout = s.timeout
 		s.batch = &batchDeleter{s3Bucket: s.s3}
@@ -103,6 +110,15 @@ func Open(ctx context.Context, rawURL string, o Options) (*Store, error) {
 		}
 	}
 	return s, nil
+}
+
+// openBucket takes a context that outlasts the call, since Google's library keeps it to fetch tokens.
+func openBucket(ctx context.Context, u *url.URL, sockets *connections) (*blob.Bucket, Folders, error) {
+	if u.Scheme != "s3" {
+		return others.Open(ctx, u, sockets.transport())
+	}
+	bucket, err := blob.OpenBucket(ctx, u.String())
+	return bucket, nil, err
 }
 
 func knownScheme(scheme string) bool {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"net/http"
+	"net/http/httptrace"
 	"net/url"
 	"os"
 	"strconv"
@@ -13,6 +14,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws/retry"
 	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
+	"github.com/aws/smithy-go/logging"
+	"github.com/aws/smithy-go/middleware"
 
 	"github.com/tidemark-io/tidemark/internal/base/network"
 )
@@ -23,7 +26,7 @@ const idleConnections = 1100
 
 // configure replaces, in place, the client that gocloud.dev made and has not used yet. It keeps more connections, and has the
 // options of the URL that gocloud.dev checks but drops when it assumes a role.
-func configure(client *s3.Client, query url.Values, sockets *connections) {
+func configure(client *s3.Client, query url.Values, sockets *connections, t timeout) {
 	*client = *s3.New(client.Options(), func(o *s3.Options) {
 		if buildable, ok := o.HTTPClient.(*awshttp.BuildableClient); ok {
 			o.HTTPClient = buildable.WithTransportOptions(func(t *http.Transport) {
@@ -31,6 +34,8 @@ func configure(client *s3.Client, query url.Values, sockets *connections) {
 				t.DialContext = sockets.track(dial)
 			})
 		}
+		o.Logger = logging.Nop{} // it would print a line for each read of a range, which has no checksum
+		o.APIOptions = append(o.APIOptions, t.detachSessions)
 		o.Retryer = retry.AddWithMaxBackoffDelay(o.Retryer, MaxLibraryDelay)
 		if n, _ := strconv.Atoi(os.Getenv("AWS_MAX_ATTEMPTS")); n > 0 { // ignored by gocloud.dev's retryer
 			o.RetryMaxAttempts = n
@@ -54,6 +59,33 @@ func configure(client *s3.Client, query url.Values, sockets *connections) {
 			o.ResponseChecksumValidation = aws.ResponseChecksumValidationWhenSupported
 		}
 	})
+}
+
+// detachSessions gives the request for a session of a directory bucket a context of its own. The library renews a session in the
+// background with the context of the call that has noticed its age, and that call ends first.
+func (t timeout) detachSessions(stack *middleware.Stack) error {
+	if stack.ID() != "CreateSession" {
+		return nil
+	}
+	detach := func(
+		ctx context.Context, in middleware.InitializeInput, next middleware.InitializeHandler,
+	) (middleware.InitializeOutput, middleware.Metadata, error) {
+		call := t.attempt(untraced{context.WithoutCancel(ctx)}, 0)
+		defer call.end()
+		return next.HandleInitialize(call, in)
+	}
+	return stack.Initialize.Add(middleware.InitializeMiddlewareFunc("DetachSession", detach), middleware.Before)
+}
+
+// untraced hides the trace of another [attempt], whose timers a request would otherwise stop.
+type untraced struct{ context.Context }
+
+func (c untraced) Value(key any) any {
+	value := c.Context.Value(key)
+	if _, isTrace := value.(*httptrace.ClientTrace); isTrace {
+		return nil
+	}
+	return value
 }
 
 // dial has a deadline of its own, because a dial can outlast its request.

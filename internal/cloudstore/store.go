@@ -4,17 +4,16 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"math"
 	"net/http"
-	"strings"
 	"sync"
 	"sync/atomic"
 
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"gocloud.dev/blob"
 
+	"github.com/tidemark-io/tidemark/internal/base/secrets"
 	"github.com/tidemark-io/tidemark/objstore"
 )
 
@@ -34,10 +33,18 @@ type Store struct {
 	replaces func()
 	// hasFolders is set once a listing has shown a folder, as that of [objstore.Probe] does in a hierarchical namespace.
 	hasFolders atomic.Bool
+	// folders is nil unless the provider has requests of their own for them. hasLayout is set once it has said whether there are any.
+	folders   Folders
+	hasLayout atomic.Bool
+	// prefix begins every key in the bucket.
+	prefix string
+	// takesStart is set once a listing that starts at a key has shown objects.
+	takesStart atomic.Bool
+	slowPages  slowPages
 	// isDirectoryBucket says that listings have no order, and take only prefixes that end in a slash.
 	isDirectoryBucket bool
-	// sockets are those to S3. The clients of the other providers share theirs with the whole process.
-	sockets connections
+	// sockets is nil for a caller's own bucket.
+	sockets *connections
 
 	mu struct {
 		sync.RWMutex
@@ -81,26 +88,26 @@ func (s *Store) usable(ctx context.Context, op objstore.Op, key string) error {
 	return nil
 }
 
-// fail wraps an error of the provider with the call and finds its class.
+// fail wraps an error of the provider with the call, finds its class, and removes secrets from its text.
 func (s *Store) fail(ctx context.Context, op objstore.Op, key string, err error) *objstore.Error {
-	e := &objstore.Error{Op: op, Store: s.name, Key: key, Err: err}
-	if ctxErr := ctx.Err(); ctxErr != nil {
-		if !errors.Is(err, ctxErr) {
-			e.Err = errors.Join(ctxErr, err)
+	e := &objstore.Error{Op: op, Store: s.name, Key: key}
+	_, code := answer(err)
+	switch {
+	case ctx.Err() != nil:
+		if !errors.Is(err, ctx.Err()) {
+			err = errors.Join(ctx.Err(), err)
 		}
-		return e
-	}
-	e.Class = classOf(op, err)
-	switch _, code := answer(err); {
 	case errors.Is(err, context.Canceled): // by a deadline of ours, which must not look like the end of the caller's context
-		e.Err = errors.New("no answer in time")
+		e.Class = objstore.ErrTransient
+		err = errors.New("no answer in time")
 	case s.s3 != nil && isExpired(code):
+		e.Class = objstore.ErrTransient
 		s.s3.refreshCredentials()
-		return e
+	default:
+		e.Class = classOf(op, err)
+		err = s.withAdvice(err)
 	}
-	if status, _ := answer(err); s.checksums && (status == http.StatusBadRequest || status == http.StatusNotImplemented) {
-		e.Err = fmt.Errorf("%w (if the store does not know S3's checksum headers: request_checksum_calculation=when_required)", err)
-	}
+	e.Err = secrets.Remove(err)
 	return e
 }
 
@@ -256,57 +263,6 @@ func (s *Store) Head(ctx context.Context, key string) (objstore.Info, error) {
 	return info, nil
 }
 
-// List implements [objstore.Store]. Its tokens are the provider's.
-func (s *Store) List(ctx context.Context, request objstore.ListRequest) (objstore.Page, error) {
-	limit, err := request.PageSize()
-	if err != nil {
-		return objstore.Page{}, &objstore.Error{
-			Op: objstore.OpList, Store: s.name, Key: request.Prefix, Class: objstore.ErrInvalid, Err: err,
-		}
-	}
-	if err := s.usable(ctx, objstore.OpList, request.Prefix); err != nil {
-		return objstore.Page{}, err
-	}
-	if isHidden(request.Prefix) { // no object has such a key, and MinIO refuses some of these prefixes
-		return objstore.Page{}, nil
-	}
-	token := blob.FirstPageToken
-	if request.Token != "" {
-		token = []byte(request.Token)
-	}
-	prefix := request.Prefix
-	if s.isDirectoryBucket {
-		prefix = prefix[:strings.LastIndexByte(prefix, '/')+1]
-	}
-	call := s.timeout.attempt(ctx, 0)
-	defer call.end()
-	objects, next, err := s.bucket.ListPage(call, token, limit, &blob.ListOptions{Prefix: prefix, BeforeList: others.BeforeList})
-	if err != nil {
-		return objstore.Page{}, s.fail(ctx, objstore.OpList, request.Prefix, err)
-	}
-	page := objstore.Page{Next: string(next)}
-	for _, o := range objects {
-		if others.DescribesFolder(o.As) {
-			s.hasFolders.Store(true)
-			continue
-		}
-		if isFileSystemRemnant(o.Key) || !strings.HasPrefix(o.Key, request.Prefix) {
-			continue
-		}
-		page.Objects = append(page.Objects, objstore.Info{Key: o.Key, Size: o.Size, Modified: o.ModTime})
-	}
-	return page, nil
-}
-
-// isFileSystemRemnant reports whether a key is what copying a directory store leaves beside the objects: a hidden file, or a
-// placeholder of a directory. No object has such a key.
-func isFileSystemRemnant(key string) bool {
-	return isHidden(key) || key == "" || strings.HasSuffix(key, "/")
-}
-
-// isHidden reports whether an element of a key or prefix begins with a dot.
-func isHidden(key string) bool { return strings.HasPrefix(key, ".") || strings.Contains(key, "/.") }
-
 // Close implements [objstore.Store].
 func (s *Store) Close() error {
 	s.mu.Lock()
@@ -316,6 +272,8 @@ func (s *Store) Close() error {
 	if closed {
 		return nil
 	}
-	s.sockets.close()
+	if s.sockets != nil {
+		s.sockets.close()
+	}
 	return s.bucket.Close()
 }

@@ -13,7 +13,7 @@
 // Credentials come from where the AWS tools take them: AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, the shared files, or
 // the machine's role. Options in the query:
 //
-//	region                        else AWS_REGION; us-east-1 if there is an endpoint and neither says
+//	region                        else AWS_REGION or the profile's; us-east-1 if there is an endpoint and none says
 //	endpoint                      URL of a store that is not AWS; implies the next three
 //	use_path_style                bucket in the path instead of the host name; true with an endpoint
 //	request_checksum_calculation  when_supported or when_required; when_required with an endpoint
@@ -43,8 +43,10 @@
 // STORAGE_EMULATOR_HOST names another Google endpoint; AZURE_STORAGE_DOMAIN, or domain, protocol and localemu in the
 // query, another Azure one.
 //
-// An Azure account may have a hierarchical namespace. Its folders are no objects: listings leave them out, and
-// [Store.Delete] removes those that it empties.
+// An Azure account or a bucket of GCS may have a hierarchical namespace. Its folders are no objects: listings leave
+// them out, and [Store.Delete] removes those that it empties.
+//
+// The text of an error has no credentials. That of the provider's error, which it wraps, may have them.
 //
 // # Retries
 //

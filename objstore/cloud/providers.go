@@ -1,17 +1,17 @@
 package cloud
 
 import (
+	"context"
 	"errors"
 	"net/http"
+	"net/url"
 	"strings"
 
 	"cloud.google.com/go/storage"
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
 	azureblob "github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/blob"
 	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/container"
-	"github.com/googleapis/gax-go/v2"
-	_ "gocloud.dev/blob/azureblob" // azblob://
-	_ "gocloud.dev/blob/gcsblob"   // gs://
+	"gocloud.dev/blob"
 	"google.golang.org/api/googleapi"
 
 	"github.com/tidemark-io/tidemark/internal/cloudstore"
@@ -21,6 +21,14 @@ func init() { cloudstore.Register(gcsAndAzure{}) }
 
 // gcsAndAzure is the [cloudstore.Providers].
 type gcsAndAzure struct{}
+
+func (gcsAndAzure) Open(ctx context.Context, u *url.URL, transport http.RoundTripper) (*blob.Bucket, cloudstore.Folders, error) {
+	if u.Scheme == "gs" {
+		return openGCS(ctx, u, transport)
+	}
+	bucket, err := openAzure(ctx, u, transport)
+	return bucket, nil, err
+}
 
 func (gcsAndAzure) Answer(err error) (status int, code string) {
 	var azure *azcore.ResponseError
@@ -52,24 +60,31 @@ func googleCode(answer *googleapi.Error, isAboutBucket bool) string {
 	return ""
 }
 
-// LimitDelays cannot change Azure's client, which makes three retries within about 10 s.
-func (gcsAndAzure) LimitDelays(as func(any) bool) {
-	var client *storage.Client
-	if as(&client) {
-		client.SetRetry(storage.WithBackoff(gax.Backoff{Max: cloudstore.MaxLibraryDelay}))
-	}
-}
-
-// BeforeList asks Azure for metadata. Its library has no other way to tell folders in a listing.
-func (gcsAndAzure) BeforeList(as func(any) bool) error {
+// SetPage asks for metadata, since Azure's library has no other way to tell folders in a listing.
+func (gcsAndAzure) SetPage(as func(any) bool, r cloudstore.PageRequest) {
 	var options *container.ListBlobsHierarchyOptions
-	if as(&options) {
-		options.Include.Metadata = true
+	if !as(&options) {
+		return
 	}
-	return nil
+	options.Include.Metadata = true
+	options.MaxResults = new(int32(r.Limit))
+	if r.Token != "" {
+		options.Marker = &r.Token
+	}
+	if r.Start != "" {
+		options.StartFrom = new(*options.Prefix + r.Start)
+	}
 }
 
-func (gcsAndAzure) MayHaveFolders(as func(any) bool) bool { return as(new(*container.Client)) }
+func (gcsAndAzure) TokenOf(as func(any) bool) string {
+	var options *container.ListBlobsHierarchyOptions
+	if !as(&options) || options.Marker == nil {
+		return ""
+	}
+	return *options.Marker
+}
+
+func (gcsAndAzure) IsAzure(as func(any) bool) bool { return as(new(*container.Client)) }
 
 func (gcsAndAzure) DescribesFolder(as func(any) bool) bool {
 	var item container.BlobItem

@@ -117,7 +117,7 @@ func (s *Store) List(ctx context.Context, request objstore.ListRequest) (objstor
 	if err := s.usable(ctx, objstore.OpList, request.Prefix); err != nil {
 		return objstore.Page{}, err
 	}
-	l := &lister{store: s, ctx: ctx, prefix: request.Prefix, after: request.Token, limit: limit}
+	l := &lister{store: s, ctx: ctx, prefix: request.Prefix, after: max(request.Token, request.StartAfter), limit: limit}
 	top, _ := path.Split(request.Prefix)
 	if top != "" && objstore.CheckKey(strings.TrimSuffix(top, "/")) != nil {
 		return objstore.Page{}, nil // no key begins so

@@ -192,7 +192,7 @@ func (s *Store) List(ctx context.Context, request objstore.ListRequest) (objstor
 	defer b.mu.RUnlock()
 	var page objstore.Page
 	for _, key := range slices.Sorted(maps.Keys(b.mu.objects)) {
-		if !strings.HasPrefix(key, request.Prefix) || key <= request.Token {
+		if !strings.HasPrefix(key, request.Prefix) || key <= max(request.Token, request.StartAfter) {
 			continue
 		}
 		if len(page.Objects) == limit {

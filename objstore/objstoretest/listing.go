@@ -1,6 +1,7 @@
 package objstoretest
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -60,6 +61,27 @@ func testListPrefix(s *suite) {
 		"a/b0/..": {},
 	} {
 		s.requireListed(want, s.keys(prefix, 0), "prefix "+prefix)
+	}
+}
+
+func testListAfter(s *suite) {
+	all := []string{"log/10-a", "log/11-a", "log/12-a", "log/13-a"}
+	for _, key := range append([]string{"more/14"}, all...) {
+		s.put(key, key)
+	}
+	for after, want := range map[string][]string{"log/0": all, "log/11": all[1:], "log/11-a": all[2:], "log/2": {}} {
+		list := func(ctx context.Context, r objstore.ListRequest) (objstore.Page, error) {
+			r.StartAfter, r.Limit = after, 2
+			return s.List(ctx, r)
+		}
+		later := []string{}
+		for o, err := range objstore.Objects(s.ctx(), list, "log/") {
+			require.NoError(s, err)
+			if o.Key > after {
+				later = append(later, o.Key)
+			}
+		}
+		require.Equal(s, want, later, "after "+after)
 	}
 }
 

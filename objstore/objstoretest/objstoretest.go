@@ -35,6 +35,7 @@ func Run(t *testing.T, newBucket NewBucket) {
 		{"keys", testKeys},
 		{"list in the order of the keys", testListOrder},
 		{"list by prefix", testListPrefix},
+		{"list after a key", testListAfter},
 		{"list in pages of every size", testListPages},
 		{"list while others write and delete", testListConcurrently},
 		{"list after each change", testListAfterChange},

@@ -27,6 +27,7 @@ type bucket struct {
 
 	mu      sync.Mutex
 	objects map[string]object
+	markers map[string]bool // the keys of deleted objects, with a ScanLimit
 	uploads map[string]*upload
 	serial  int // numbers uploads and the versions of objects
 }
@@ -76,6 +77,9 @@ func (b *bucket) Remove(key string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	delete(b.objects, key)
+	if b.options.ScanLimit > 0 {
+		b.markers[key] = true
+	}
 }
 
 // Uploads returns how many multipart uploads have begun and not ended.
@@ -140,6 +144,7 @@ func (b *bucket) put(w http.ResponseWriter, r request, data []byte, metadata htt
 // storeLocked numbers the ETag, since a digest would take a benchmark's processor time.
 func (b *bucket) storeLocked(key string, data []byte, metadata http.Header) {
 	b.serial++
+	delete(b.markers, key)
 	b.objects[key] = object{data: data, modified: b.Now(), etag: fmt.Sprintf(`"v%d"`, b.serial), metadata: metadata}
 }
 
@@ -147,6 +152,10 @@ func (b *bucket) get(w http.ResponseWriter, r request) {
 	b.mu.Lock()
 	o, found := b.objects[r.key]
 	b.mu.Unlock()
+	if !found && !b.allows("s3:ListBucket", "") {
+		WriteError(w, http.StatusForbidden, "AccessDenied")
+		return
+	}
 	if !found {
 		WriteError(w, http.StatusNotFound, "NoSuchKey")
 		return
@@ -186,6 +195,9 @@ func (b *bucket) deleteMany(w http.ResponseWriter, r request) {
 	}
 	for _, key := range asked.Keys {
 		status, code := r.refusal(&http.Request{Method: http.MethodDelete, URL: &url.URL{Path: "/" + b.options.Bucket + "/" + key}})
+		if status == 0 && !b.allows("s3:DeleteObject", key) {
+			status, code = http.StatusForbidden, "AccessDenied"
+		}
 		if status == 0 {
 			b.Remove(key)
 			continue

@@ -17,6 +17,7 @@ type listed struct {
 	Size         int
 	LastModified time.Time
 	position     string // in the order of the listing; it also is the continuation token
+	isMarker     bool
 }
 
 func (b *bucket) list(w http.ResponseWriter, query url.Values) {
@@ -40,6 +41,12 @@ func (b *bucket) list(w http.ResponseWriter, query url.Values) {
 	if err != nil || limit < 1 || limit > maxKeys {
 		limit = maxKeys
 	}
+	if scanned := b.options.ScanLimit; scanned > 0 && len(page.Contents) > scanned {
+		page.Contents = page.Contents[:scanned]
+		page.IsTruncated = true
+		page.NextContinuationToken = page.Contents[scanned-1].position
+	}
+	page.Contents = slices.DeleteFunc(page.Contents, func(l listed) bool { return l.isMarker })
 	if len(page.Contents) > limit {
 		page.Contents = page.Contents[:limit]
 		page.IsTruncated = true
@@ -49,7 +56,7 @@ func (b *bucket) list(w http.ResponseWriter, query url.Values) {
 	_ = xml.NewEncoder(w).Encode(page)
 }
 
-// listAfter returns the objects with a prefix that follow a position.
+// listAfter returns the objects and delete markers with a prefix that follow a position.
 func (b *bucket) listAfter(prefix, after string) []listed {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -64,6 +71,11 @@ func (b *bucket) listAfter(prefix, after string) []listed {
 		}
 		if position > after {
 			found = append(found, listed{Key: key, Size: len(o.data), LastModified: o.modified.Truncate(time.Millisecond), position: position})
+		}
+	}
+	for key := range b.markers {
+		if strings.HasPrefix(key, prefix) && key > after {
+			found = append(found, listed{position: key, isMarker: true})
 		}
 	}
 	slices.SortFunc(found, func(x, y listed) int { return strings.Compare(x.position, y.position) })

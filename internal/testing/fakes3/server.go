@@ -1,5 +1,5 @@
 // Package fakes3 is one S3 bucket in memory, for tests and benchmarks. It can fail as a store or its gateway does, be slow, have
-// another time, and list as a directory bucket does. It checks no signatures.
+// another time, list as a directory bucket does, remember deletes, apply a policy, and answer to Amazon's host names. It checks no signatures.
 package fakes3
 
 import (
@@ -7,7 +7,9 @@ import (
 	"fmt"
 	"io"
 	"log"
+	"net"
 	"net/http"
+	"net/http/httputil"
 	"slices"
 	"strings"
 	"sync"
@@ -29,6 +31,10 @@ type Options struct {
 	NoBatchDelete bool
 	// RefusedKey returns the name by which the answer to that request calls a key that was refused. Nil is the key itself.
 	RefusedKey func(key string) string
+	// ScanLimit, unless 0, keeps a marker for each deleted key. An answer to a listing scans at most so many objects and markers.
+	ScanLimit int
+	// Policy has all that callers may do. Nil allows everything.
+	Policy *Policy
 }
 
 // Refusal decides on a request before it takes effect. Status 0 lets it pass. An empty code answers in plain text and without S3's
@@ -63,7 +69,7 @@ type Server struct {
 // New returns a handler for an empty bucket.
 func New(o Options) *Server {
 	o.Bucket = cmp.Or(o.Bucket, "b")
-	return &Server{bucket: &bucket{options: o, objects: map[string]object{}, uploads: map[string]*upload{}}}
+	return &Server{bucket: &bucket{options: o, objects: map[string]object{}, markers: map[string]bool{}, uploads: map[string]*upload{}}}
 }
 
 // Another returns a further endpoint of the same bucket, so that one node can have faults that others do not have.
@@ -77,6 +83,10 @@ func (s *Server) Start(t testing.TB) *Server {
 		t.Fatal(err)
 	}
 	s.endpoint = "http://" + listener.Addr().String()
+	return s.serveUntilEnd(t, listener)
+}
+
+func (s *Server) serveUntilEnd(t testing.TB, listener net.Listener) *Server {
 	server := &http.Server{Handler: s, ErrorLog: log.New(io.Discard, "", 0), ReadHeaderTimeout: time.Minute}
 	go func() { _ = server.Serve(listener) }()
 	t.Cleanup(func() { _ = server.Close() })
@@ -123,13 +133,16 @@ type request struct {
 	refusal Refusal
 }
 
-// ServeHTTP answers a request of S3 that has the bucket in its path.
+// ServeHTTP answers a request of S3 that has the bucket in its path, or in one of Amazon's host names.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	body, err := readBody(r)
 	if err != nil {
 		return // the client has left
 	}
 	name, key, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, "/"), "/")
+	if bucket, _, isInHost := strings.Cut(r.Host, ".s3"); isInHost && isAmazon(r.Host) {
+		name, key = bucket, strings.TrimPrefix(r.URL.Path, "/")
+	}
 	refusal, delay := s.admit(r, key)
 	time.Sleep(delay)
 	w.Header().Set("Date", s.Now().Format(http.TimeFormat))
@@ -144,6 +157,8 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		WriteError(w, http.StatusNotImplemented, "NotImplemented")
 	case name != s.options.Bucket:
 		WriteError(w, http.StatusNotFound, "NoSuchBucket")
+	case !s.allows(actionOf(r, key)):
+		WriteError(w, http.StatusForbidden, "AccessDenied")
 	default:
 		s.serve(w, request{Request: r, key: key, body: body, refusal: refusal})
 	}
@@ -155,7 +170,7 @@ func (s *Server) admit(r *http.Request, key string) (Refusal, time.Duration) {
 	defer s.mu.Unlock()
 	if s.recording {
 		line := r.Method + " " + key
-		for _, name := range []string{"list-type", "uploads", "partNumber", "delete"} {
+		for _, name := range []string{"list-type", "uploads", "partNumber", "delete", "session"} {
 			if r.URL.Query().Has(name) {
 				line += " " + name
 			}
@@ -169,6 +184,11 @@ func (s *Server) admit(r *http.Request, key string) (Refusal, time.Duration) {
 }
 
 func readBody(r *http.Request) ([]byte, error) {
+	if strings.Contains(r.Header.Get("Content-Encoding"), "aws-chunked") { // over TLS, the checksum follows the bytes
+		body, err := io.ReadAll(httputil.NewChunkedReader(r.Body))
+		_, _ = io.Copy(io.Discard, r.Body)
+		return body, err
+	}
 	if r.ContentLength < 0 {
 		return io.ReadAll(r.Body)
 	}
