@@ -96,7 +96,7 @@ shards:
     about: the same for the other scenes
     steps:
       - tests: ["tablet:EveryOrder"]
-        except: &not-others ["tablet:EveryOrderOfTwoContenders", "tablet:EveryOrderOfATakeoverFromAWriter", "tablet:DuringMaintenance"]
+        except: &not-others ["tablet:EveryOrderOfTwoContenders", "tablet:EveryOrderOfATakeoverFromAWriter", "tablet:DuringMaintenance", "tablet:WALsStart"]
         <<: *in-bucket
 
   - name: orders-shared-takeovers
@@ -146,6 +146,17 @@ shards:
       - tests: [internal/testing/integration/orders_test.go]
         nightly: TEST_FAULTS=2
 
+  - name: orders-history
+    about: the scenes of a store that remembers deleted objects, in which the WAL's start moves
+    steps:
+      - tests: ["tablet:WhileTheWALsStartMoves"]
+        flags: -cpu 1
+        env: GOGC=400
+      - tests: ["tablet:AfterTheWALsStartHasMoved"]
+        flags: -cpu 1
+        env: GOGC=400 TEST_FAULTS=1
+        nightly: TEST_FAULTS=2
+
   - name: orders-model
     about: the model of the protocol in Spin, and every order of a primary-key bucket's snapshot and download
     peers: [spin]
@@ -158,6 +169,11 @@ shards:
     about: that the tests notice mistakes which are planted in replication and transactions
     steps:
       - command: go run ./internal/testing/planted replicas/
+
+  - name: planted-store
+    about: that the tests notice mistakes which are planted in the protocol of the object store
+    steps:
+      - command: go run ./internal/testing/planted store/
 
   - name: race-packages
     about: the race detector on the packages that the next three shards leave

@@ -32,6 +32,7 @@ type Engine struct {
 	trimmer  *wal.Trimmer
 	cache    *cache.LogCache
 	walIndex walIndex
+	history  walHistory
 	uploader *uploader
 	reader   *objectReader
 	compact  *compactor

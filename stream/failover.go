@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/tidemark-io/tidemark/internal/base/progress"
 	"github.com/tidemark-io/tidemark/stream/catalog"
 	"github.com/tidemark-io/tidemark/stream/internal/pace"
 )
@@ -37,14 +38,15 @@ func (e *Engine) Failover(ctx context.Context, dead catalog.NodeID) error {
 	}
 	node := catalog.Node{ID: dead, Epoch: epoch}
 	prefix := WALPrefix{Cluster: e.options.Cluster, Node: dead}
-	start, err := e.takeOver(ctx, node, prefix)
+	start, ended, err := e.takeOver(ctx, node, prefix)
 	if err != nil {
 		return err
 	}
+	progress.Step(ctx, "closing the WAL")
 	c := e.options.Catalog
 	if err := pace.Retry(ctx, func() error { return c.CloseWAL(ctx, node, start) }); err != nil {
 		return err
 	}
-	e.background(func() { e.removeOldEpochs(e.ctx, node, prefix) })
+	e.background(func() { e.removeOldEpochs(e.ctx, node, prefix, ended) })
 	return nil
 }

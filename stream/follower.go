@@ -131,6 +131,9 @@ func (f *Follower) pollOnce(ctx context.Context) (err error) {
 	if !isKnown {
 		node.WALEpoch = -1
 	}
+	if f.tail != nil {
+		f.tail.node.WALStart = node.WALStart // a running writer moves it
+	}
 	if f.tail == nil || f.tail.node != node { // a new process may lack the last commit of a fenced one
 		f.tail = newWALTail(f.store, f.prefix, f.config, node, view)
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 
 	"github.com/tidemark-io/tidemark/stream/internal/pace"
-	"github.com/tidemark-io/tidemark/stream/internal/wal"
 )
 
 // Upload returns when everything that was acknowledged before the call is in committed objects. Concurrent calls are
@@ -49,12 +48,16 @@ func (e *Engine) compactionFailed(err error) error {
 }
 
 // Clean runs a round of the cleaner now, whoever holds the lease (6.5): it releases reserved ids that have expired, and
-// removes destroyed objects whose grace period is over. It also waits for the engine's first attempt to delete the WAL of earlier epochs.
+// removes destroyed objects whose grace period is over. It moves the start of an ordered WAL past its deleted objects.
+// It also waits for the engine's first attempt to delete the WAL of earlier epochs.
 func (e *Engine) Clean(ctx context.Context) error {
 	if err := e.usable(); err != nil {
 		return err
 	}
 	if _, err := e.clean.round(ctx); err != nil {
+		return err
+	}
+	if err := e.moveStart(ctx, Window); err != nil {
 		return err
 	}
 	return pace.Await(ctx, e.oldEpochsTried)
@@ -86,7 +89,7 @@ func (e *Engine) fenced(err error) { _ = e.compactionFailed(err) }
 // Of two copies of metadata that were closed cleanly, opened under the same epoch, neither is known to the other until one of
 // them has appended.
 func (e *Engine) owns(ctx context.Context) error {
-	listed, err := wal.ListAll(ctx, e.options.WAL, e.prefix.String())
+	listed, err := e.listFromEpoch(ctx, e.node, e.prefix, e.wal.NextWindow())
 	if err != nil {
 		return err
 	}

@@ -37,7 +37,7 @@ func CleanLog(ctx context.Context, o CleanLogOptions) (again time.Time, err erro
 		return again, nil
 	}
 	r := endedEpochs{o.WAL, cmp.Or(o.FenceRetention, DefaultConfig().WALFenceRetention)}
-	return r.remove(ctx, catalog.Node{ID: o.Node, Epoch: state.Epoch}, WALPrefix{Cluster: o.Cluster, Node: o.Node})
+	return r.removeAll(ctx, catalog.Node{ID: o.Node, Epoch: state.Epoch}, WALPrefix{Cluster: o.Cluster, Node: o.Node})
 }
 
 // removeOldEpochs deletes what older epochs of the node left: everything that they acknowledged is committed by now
@@ -47,13 +47,32 @@ func CleanLog(ctx context.Context, o CleanLogOptions) (again time.Time, err erro
 //
 // A fenced writer that still runs can create a deleted object again, when it retries a PUT or empties its first object.
 // So the log is listed again at doubling intervals while it has a fence.
-func (e *Engine) removeOldEpochs(ctx context.Context, node catalog.Node, prefix WALPrefix) {
-	interval := time.Second
-	for isFirst := true; ; isFirst = false {
-		young, err := e.removeEndedEpochs(ctx, node, prefix)
+//
+// In a store that remembers deleted objects, only the last WAL is listed at first, and all epochs after [sweepDelay].
+func (e *Engine) removeOldEpochs(ctx context.Context, node catalog.Node, prefix WALPrefix, last endedWAL) {
+	sweepAt := time.Now().Add(sweepDelay)
+	isFirst := true
+	isPartial := false
+	e.repeatRemoval(ctx, time.Second, func() (again time.Time, err error) {
+		again, isPartial, err = e.removeRecentEpochs(ctx, node, prefix, last)
 		if isFirst && node == e.node {
 			close(e.oldEpochsTried)
 		}
+		isFirst = false
+		if isPartial && time.Now().After(sweepAt) {
+			return time.Time{}, nil
+		}
+		return again, err
+	})
+	if isPartial && backoff.Sleep(ctx, time.Until(sweepAt)) == nil {
+		e.repeatRemoval(ctx, sweepPause, func() (time.Time, error) { return e.removeEndedEpochs(ctx, node, prefix) })
+	}
+}
+
+// repeatRemoval calls remove at doubling intervals until it has left nothing, or ctx ends.
+func (e *Engine) repeatRemoval(ctx context.Context, interval time.Duration, remove func() (again time.Time, err error)) {
+	for {
+		young, err := remove()
 		wait := time.Until(young)
 		switch {
 		case ctx.Err() != nil || err == nil && young.IsZero():
@@ -73,10 +92,10 @@ func (e *Engine) removeOldEpochs(ctx context.Context, node catalog.Node, prefix 
 	}
 }
 
-// removeEndedEpochs is [endedEpochs.remove] for every store that may have logs.
+// removeEndedEpochs is [endedEpochs.removeAll] for every store that may have logs.
 func (e *Engine) removeEndedEpochs(ctx context.Context, node catalog.Node, prefix WALPrefix) (again time.Time, err error) {
 	for _, store := range e.options.logStores() {
-		due, err := endedEpochs{store, e.options.Config.WALFenceRetention}.remove(ctx, node, prefix)
+		due, err := endedEpochs{store, e.options.Config.WALFenceRetention}.removeAll(ctx, node, prefix)
 		if err != nil {
 			return again, err
 		}
@@ -93,13 +112,18 @@ type endedEpochs struct {
 	retention time.Duration // of fences, and of what lies above one
 }
 
-// remove checks the log of a node once, all of whose earlier epochs were recovered. It returns when the fences that it
-// had to keep will all be old, by the clock of this machine; the zero time if it kept none.
-func (r endedEpochs) remove(ctx context.Context, node catalog.Node, prefix WALPrefix) (again time.Time, err error) {
+// removeAll is [endedEpochs.remove] for all objects of the node.
+func (r endedEpochs) removeAll(ctx context.Context, node catalog.Node, prefix WALPrefix) (again time.Time, err error) {
 	listed, err := wal.ListAll(ctx, r.store, prefix.String())
 	if err != nil {
 		return again, err
 	}
+	return r.remove(ctx, node, prefix, listed)
+}
+
+// remove checks listed objects of a node, all of whose earlier epochs were recovered. It returns when the fences that it
+// had to keep will all be old, by the clock of this machine; the zero time if it kept none.
+func (r endedEpochs) remove(ctx context.Context, node catalog.Node, prefix WALPrefix, listed []objstore.Info) (again time.Time, err error) {
 	hasRecords := map[int64]bool{} // by epoch
 	for _, o := range listed {
 		if key, err := prefix.Parse(o.Key); err == nil && o.Size != wal.FenceSize {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/base/progress"
 	"github.com/tidemark-io/tidemark/stream/catalog"
 	"github.com/tidemark-io/tidemark/stream/internal/cache"
 	"github.com/tidemark-io/tidemark/stream/internal/pace"
@@ -44,14 +45,18 @@ func Open(ctx context.Context, o Options) (*Engine, error) {
 		return nil, err
 	}
 	e.node = catalog.Node{ID: o.Node, Epoch: epoch}
-	start, err := e.takeOver(ctx, e.node, e.prefix)
+	start, ended, err := e.takeOver(ctx, e.node, e.prefix)
 	if err != nil {
 		return nil, err
 	}
+	if o.OrderedWAL {
+		start = orderedStart(start)
+	}
+	progress.Step(ctx, "opening the WAL")
 	if err := pace.Retry(ctx, func() error { return o.Catalog.OpenWAL(ctx, e.node, start) }); err != nil {
 		return nil, err
 	}
-	e.run(start)
+	e.run(start, ended)
 	if o.Events.Opened != nil {
 		o.Events.Opened(OpenedEvent{Node: e.node, Start: start, Took: time.Since(began)})
 	}
@@ -60,6 +65,7 @@ func Open(ctx context.Context, o Options) (*Engine, error) {
 
 // register begins a node's next epoch (step 1).
 func (e *Engine) register(ctx context.Context, r catalog.Registration) (epoch int64, err error) {
+	progress.Step(ctx, "registering a new epoch")
 	c := e.options.Catalog
 	err = pace.Retry(ctx, func() (err error) { epoch, err = c.RegisterNode(ctx, r); return err })
 	return epoch, err
@@ -67,16 +73,17 @@ func (e *Engine) register(ctx context.Context, r catalog.Registration) (epoch in
 
 // takeOver does everything between a node's registration and its next log: steps 1 to 6, and closing its streams
 // (WAL-31). It returns where the next log may begin.
-func (e *Engine) takeOver(ctx context.Context, node catalog.Node, prefix WALPrefix) (start int64, err error) {
+func (e *Engine) takeOver(ctx context.Context, node catalog.Node, prefix WALPrefix) (start int64, ended endedWAL, err error) {
+	progress.Step(ctx, "listing the node's WAL objects")
 	if err := e.checkEpoch(ctx, node, prefix); err != nil {
-		return 0, err
+		return 0, ended, err
 	}
 	// The log that ends must be an older epoch's: a single view has to show that the node is in this epoch and which log
 	// it had. A process that slept and was overtaken would otherwise put a fence of an older epoch into a newer one's
 	// log.
 	state, _ := e.options.Catalog.View().Node(node.ID)
 	if state.Epoch != node.Epoch {
-		return 0, fmt.Errorf("%w: node %d is in epoch %d by now, this one is %d",
+		return 0, ended, fmt.Errorf("%w: node %d is in epoch %d by now, this one is %d",
 			catalog.ErrNodeEpochMismatch, node.ID, state.Epoch, node.Epoch)
 	}
 	start = state.WALStart
@@ -86,19 +93,19 @@ func (e *Engine) takeOver(ctx context.Context, node catalog.Node, prefix WALPref
 	if state.WALEpoch >= 0 { // otherwise it was closed cleanly (step 2)
 		found, err := recovery.recover(ctx, state.WALEpoch, state.WALStart)
 		if err != nil {
-			return 0, err
+			return 0, ended, err
 		}
 		start = found.To + Window
 		if e.options.Events.Recovered != nil {
 			e.options.Events.Recovered(found)
 		}
 	}
-	return start, recovery.closeStreams(ctx)
+	return start, lastWAL(state), recovery.closeStreams(ctx)
 }
 
 // checkEpoch refuses an epoch that already has objects (step 1), and unknown keys (KEY-1).
 func (e *Engine) checkEpoch(ctx context.Context, node catalog.Node, prefix WALPrefix) error {
-	listed, err := wal.ListAll(ctx, e.options.WAL, prefix.String())
+	listed, err := e.listFromEpoch(ctx, node, prefix, 0)
 	if err != nil {
 		return err
 	}
@@ -131,12 +138,13 @@ func (e *Engine) uploaderOptions(node catalog.Node) uploaderOptions {
 }
 
 // run creates the parts of the engine and starts its loops.
-func (e *Engine) run(start int64) {
+func (e *Engine) run(start int64, ended endedWAL) {
 	o := e.options
 	e.ctx, e.cancel = context.WithCancel(context.Background())
 	e.cache = cache.NewLogCache(o.Config.logCache(), func() { e.gate.recheck() })
 	e.gate = newGate(o.Config.WALMaxUnflushed, o.Config.CacheWALSize, e.cache.MakeRoom, func() { e.uploader.kick() })
-	e.trimmer = wal.NewTrimmer(wal.TrimEvents{Deleted: o.Events.WALDeleted, DeleteFailed: o.Events.WALDeleteFailed}, o.Config.WALTrimPersist, e.fail)
+	e.history.deleted = make(chan struct{}, 1)
+	e.trimmer = wal.NewTrimmer(wal.TrimEvents{Deleted: e.walDeleted, DeleteFailed: o.Events.WALDeleteFailed}, o.Config.WALTrimPersist, e.fail)
 	hooks := wal.Hooks{Proof: o.Proof, Stored: e.stored, Retried: o.Events.PutRetried, Hedged: o.Events.PutHedged}
 	e.wal = wal.NewWriter(o.WAL, e.prefix, e.node.Epoch, start, o.Config.walLimits(), hooks)
 	e.trimmer.Writer = e.wal
@@ -151,5 +159,6 @@ func (e *Engine) run(start int64) {
 	e.startMaintenance()
 	e.all.Go(func() { e.trimmer.Run(e.ctx) })
 	e.oldEpochsTried = make(chan struct{})
-	e.all.Go(func() { e.removeOldEpochs(e.ctx, e.node, e.prefix) })
+	e.all.Go(func() { e.removeOldEpochs(e.ctx, e.node, e.prefix, ended) })
+	e.all.Go(func() { e.keepMovingStart(e.ctx) })
 }

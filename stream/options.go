@@ -37,6 +37,9 @@ type Options struct {
 	// SeparateWAL says that WAL is another store than Data, and may be lost without it; see [Stream.EnsureInDataStore]. The engine
 	// then also removes from Data what the logs of earlier epochs have left there.
 	SeparateWAL bool
+	// OrderedWAL begins the WAL at an offset from which its keys are in the order of the log. Listings can then skip its deleted
+	// objects, which a store with soft delete or versioning would scan. The node's later WALs stay ordered.
+	OrderedWAL bool
 	// Namespace is a part of the data objects' keys; empty is "DEFAULT".
 	Namespace string
 	// Proof returns the latest time at which it was certain that no newer epoch of the node existed: when the newest

@@ -193,8 +193,11 @@ func (l *nodeLog) readNewest(ctx context.Context) error {
 		return nil // nothing was acknowledged in it, or everything was drained
 	}
 	lowest := slices.Min(slices.Collect(maps.Keys(s.Own)))
-	start, proved := lowest, lowest == 0
+	start, proved := lowest, lowest == 0 || lowest == wal.OrderedFrom
 	known, ok := l.startOf(epoch)
+	if lowest >= wal.OrderedFrom {
+		known = orderedStart(known)
+	}
 	if ok && known <= lowest {
 		proved = known == lowest || s.Trim >= 0
 		if !proved && !fenced { // its first object is never trimmed

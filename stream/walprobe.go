@@ -38,7 +38,7 @@ func (t *walTail) look(ctx context.Context) (walLook, error) {
 			return walLook{objects: objects, isProbe: true, view: t.view.Index()}, err
 		}
 	}
-	objects, err := wal.ListAll(ctx, t.store, t.prefix.Epoch(t.node.WALEpoch))
+	objects, err := wal.ListFrom(ctx, t.store, t.prefix, t.node.WALEpoch, t.node.WALStart)
 	if err != nil {
 		return walLook{}, err
 	}

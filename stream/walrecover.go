@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/parallel"
+	"github.com/tidemark-io/tidemark/internal/base/progress"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/stream/catalog"
 	"github.com/tidemark-io/tidemark/stream/internal/format"
@@ -33,10 +34,12 @@ func (r *walRecovery) recover(ctx context.Context, ended, start int64) (Recovere
 	began := time.Now()
 	takeover := wal.Takeover{Store: r.store, Prefix: r.prefix, Ended: ended, Start: start, By: r.node.Epoch}
 	for {
+		progress.Step(ctx, "listing and fencing the WAL")
 		run, err := takeover.End(ctx)
 		if err != nil {
 			return RecoveredEvent{}, err
 		}
+		progress.Step(ctx, "uploading the WAL's records")
 		replay := r.newReplay(run.Trim)
 		replay.commits = newWALCommits(ctx, r.uploader)
 		err = wal.ReadAhead(ctx, r.store, run.Objects, r.readahead, func(o wal.Object, data []byte) error {
@@ -173,6 +176,7 @@ const streamClosers = 64
 
 // closeStreams closes every stream that the node still has open, so that any node can lead it (WAL-31).
 func (r *walRecovery) closeStreams(ctx context.Context) error {
+	progress.Step(ctx, "closing the WAL's streams")
 	var opened []catalog.Stream
 	for s := range r.catalog.View().Streams() {
 		if s.Opened && s.Node == r.node.ID {

@@ -41,6 +41,7 @@ type metadata struct {
 	clock   *clock.Clock
 	// generation is the process's claim of the catalog, or 0 with etcd.
 	generation uint64
+	lister     *storecatalog.Lister // nil with etcd
 }
 
 // claim is a process's right to a store's catalog, until there is a later one.
@@ -48,6 +49,7 @@ type claim struct {
 	cluster    string
 	generation uint64
 	asked      time.Time
+	lister     *storecatalog.Lister
 	segments   *sync.Map // the objects of the catalog that were read before the claim, for a [rememberingStore]
 }
 
@@ -63,7 +65,8 @@ func claimStore(ctx context.Context, objects objstore.Store, admit func(context.
 	retrying := stream.Retrying(objects)
 	looking, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	survey, err := storecatalog.Look(looking, retrying)
+	c.lister = &storecatalog.Lister{}
+	survey, err := c.lister.Look(looking, retrying)
 	if err != nil {
 		return c, err
 	}
@@ -75,7 +78,7 @@ func claimStore(ctx context.Context, objects objstore.Store, admit func(context.
 		}
 		clusters, err = streamhost.Owners(ctx, retrying)
 		if err == nil { // afterwards, because a process claims a new store before it marks it
-			survey, err = storecatalog.Look(ctx, retrying)
+			survey, err = c.lister.Look(ctx, retrying)
 		}
 	}
 	switch {
@@ -89,7 +92,7 @@ func claimStore(ctx context.Context, objects objstore.Store, admit func(context.
 		return c, notOursError(objects)
 	}
 	c.segments = &sync.Map{}
-	if err := checkCatalog(ctx, rememberingStore{retrying, c.segments}, c.cluster, survey); err != nil {
+	if err := checkCatalog(ctx, rememberingStore{retrying, c.segments}, c, survey); err != nil {
 		return c, err
 	}
 	if err := admit(ctx, survey); err != nil {
@@ -104,14 +107,14 @@ func claimStore(ctx context.Context, objects objstore.Store, admit func(context.
 func takeOverCatalog(ctx context.Context, objects objstore.Store, c claim, agreed *clock.Clock) (*metadata, error) {
 	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
 	defer cancel()
-	state, err := storecatalog.TakeOver(ctx, rememberingStore{objects, c.segments}, c.cluster, c.generation)
+	state, err := c.lister.TakeOver(ctx, rememberingStore{objects, c.segments}, c.cluster, c.generation)
 	if err != nil {
 		return nil, err
 	}
 	if !mayUse(state, streamhost.Library) {
 		return nil, notOursError(objects)
 	}
-	m := &metadata{backend: newMemoryBackend(c.cluster, state, c.asked), clock: agreed, generation: c.generation}
+	m := &metadata{backend: newMemoryBackend(c.cluster, state, c.asked), clock: agreed, generation: c.generation, lister: c.lister}
 	return m, m.join(ctx, onlyNode, streamhost.Library)
 }
 

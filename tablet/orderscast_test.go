@@ -16,6 +16,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/table/storecatalog"
 	"github.com/tidemark-io/tidemark/internal/testing/orders"
+	"github.com/tidemark-io/tidemark/internal/testing/storehistory"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/meta/metatest"
 	"github.com/tidemark-io/tidemark/objstore"
@@ -30,6 +31,7 @@ type deployment struct {
 	sharesLog     bool
 	hasWALStore   bool
 	overwritesWAL bool
+	hasHistory    bool // the data store seems to remember deleted objects
 	hedges        bool // A has a [slowStore]
 	// withoutWALStore has the names of the processes that do not get it all the same.
 	withoutWALStore string
@@ -125,6 +127,9 @@ func (c *cast) store(process string) objstore.Store {
 	var base objstore.Store = c.bucket.Open()
 	if c.deployment.overwritesWAL {
 		base = overwritingStore{base}
+	}
+	if c.deployment.hasHistory {
+		return storehistory.Feigned{Store: c.Store(process, base)}
 	}
 	return c.Store(process, base)
 }

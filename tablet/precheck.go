@@ -13,11 +13,11 @@ import (
 )
 
 // checkCatalog refuses a catalog that is damaged, a server's, or a later version's. It only reads, so the store's owner keeps running.
-func checkCatalog(ctx context.Context, objects objstore.Store, cluster string, survey storecatalog.Survey) error {
+func checkCatalog(ctx context.Context, objects objstore.Store, c claim, survey storecatalog.Survey) error {
 	const attempts = 4
 	claimed := survey.Generation
 	for attempt := 1; ; attempt++ {
-		state, err := survey.Read(ctx, objects, cluster)
+		state, err := survey.Read(ctx, objects, c.cluster)
 		if err == nil && !mayUse(state, streamhost.Library) {
 			return notOursError(objects)
 		}
@@ -27,7 +27,7 @@ func checkCatalog(ctx context.Context, objects objstore.Store, cluster string, s
 		if err := backoff.Sleep(ctx, 100*time.Millisecond); err != nil {
 			return err
 		}
-		if survey, err = storecatalog.Look(ctx, objects); err != nil {
+		if survey, err = c.lister.Look(ctx, objects); err != nil {
 			return err
 		}
 		if survey.Generation != claimed { // the claim that this process was about to make is taken

@@ -109,7 +109,8 @@ func (r *Reader) start(ctx context.Context, config streamhost.Config) error {
 		return err
 	}
 	retrying := stream.Retrying(r.objects)
-	survey, err := storecatalog.Look(ctx, retrying)
+	lister := &storecatalog.Lister{}
+	survey, err := lister.Look(ctx, retrying)
 	clusters := survey.Clusters()
 	switch {
 	case err != nil:
@@ -120,7 +121,7 @@ func (r *Reader) start(ctx context.Context, config streamhost.Config) error {
 		return errNotFollowable
 	}
 	r.cluster = clusters[0]
-	saved := &storecatalog.Follower{Store: retrying, Cluster: clusters[0]}
+	saved := &storecatalog.Follower{Store: retrying, Cluster: clusters[0], Lister: lister}
 	load := func(ctx context.Context) (catalog.View, error) {
 		state, err := saved.Load(ctx)
 		if err != nil {

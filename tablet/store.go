@@ -211,7 +211,7 @@ func (o opener) run(ctx context.Context, m *metadata) (_ *Store, err error) {
 	s.streams, err = streamhost.Open(ctx, m.log, m.member, o.config, streamhost.Options{
 		OpenStore: func(context.Context) (objstore.Store, error) { return borrowed{o.objects}, nil },
 		Fail:      s.stopFenced, Observe: s.observe, Exclusive: m.generation != 0, Probed: true, Log: s.failures,
-		OpenWALStore: o.lendWAL(), Clock: s.clock,
+		OpenWALStore: o.lendWAL(), Clock: s.clock, Lister: m.lister,
 	})
 	if err != nil {
 		return nil, errors.Join(err, m.close())

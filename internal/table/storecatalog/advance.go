@@ -10,12 +10,12 @@ import (
 
 // Advance returns a state of the metadata with the later changes that the catalog has. It reads only those, and changes nothing.
 // Nodes may be saving meanwhile, so the call may fail for an object that they have just replaced.
-func Advance(ctx context.Context, store objstore.Store, cluster string, state *meta.State) (*meta.State, error) {
+func (k *Keeper) Advance(ctx context.Context, store objstore.Store, state *meta.State) (*meta.State, error) {
 	m, err := markerOf(state)
 	if err != nil {
 		return nil, err
 	}
-	l, err := list(ctx, store, cluster)
+	l, err := k.o.Lister.list(ctx, store, k.o.Log.ClusterID())
 	if err != nil {
 		return nil, err
 	}

@@ -22,7 +22,7 @@ func TestEveryEarlierStateAdvancesToTheLastSave(t *testing.T) {
 		n.putAndSave("key", i)
 	}
 	for _, state := range append(earlier, n.log.View()) {
-		advanced, err := Advance(t.Context(), store, "c", state)
+		advanced, err := n.Advance(t.Context(), store, state)
 		require.NoError(t, err)
 		pair, _ := advanced.Get("key")
 		require.Equal(t, fmt.Sprint(last), string(pair.Value))

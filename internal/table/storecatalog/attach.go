@@ -57,7 +57,7 @@ func (k *Keeper) saveBundle(ctx context.Context, store objstore.Store, b bundle,
 	known.mu.Lock()
 	defer known.mu.Unlock()
 	if known.savesLeft == 0 {
-		listed, err := listBundles(ctx, store, cluster)
+		listed, err := k.recentBundles(ctx, store, b)
 		if err != nil {
 			return err
 		}
@@ -78,6 +78,23 @@ func (k *Keeper) saveBundle(ctx context.Context, store objstore.Store, b bundle,
 	known.names[b] = slices.Collect(maps.Keys(values))
 	_ = store.Delete(ctx, known.takeReplaced(cluster)...) // the next listing finds what stays
 	return nil
+}
+
+// recentBundles returns all bundles, newest first. In a store with a history, it lists only those that could be newer than the next one,
+// adds the known ones, and leaves the others to [Keeper.Sweep]. A known one that is gone was replaced, and so are all that it replaces.
+func (k *Keeper) recentBundles(ctx context.Context, store objstore.Store, next bundle) ([]bundle, error) {
+	cluster := k.o.Log.ClusterID()
+	if k.o.Lister.start.Load() == nil {
+		return listBundles(ctx, store, cluster)
+	}
+	listed, err := listBundlesFrom(ctx, store, cluster, next)
+	for b := range k.bundles.names {
+		if !slices.Contains(listed, b) {
+			listed = append(listed, b)
+		}
+	}
+	slices.SortStableFunc(listed, newestFirst)
+	return listed, err
 }
 
 // checkNotAhead fails if a listed bundle is of later metadata than the cluster has, as when both the metadata and the catalog's

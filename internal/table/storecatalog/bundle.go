@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidemark-io/tidemark/internal/storeretry"
 	"github.com/tidemark-io/tidemark/objstore"
 )
 
@@ -42,7 +43,17 @@ func newestFirst(a, b bundle) int {
 
 // listBundles returns the bundles of a cluster, newest first.
 func listBundles(ctx context.Context, store objstore.Store, cluster string) ([]bundle, error) {
-	objects, err := objstore.ListAll(ctx, store.List, clusterPrefix(cluster)+attachmentDir)
+	return listBundlesWith(ctx, store.List, cluster)
+}
+
+// listBundlesFrom is [listBundles], but may leave out the bundles of earlier metadata than one's.
+func listBundlesFrom(ctx context.Context, store objstore.Store, cluster string, from bundle) ([]bundle, error) {
+	after := fmt.Sprintf("%s%s%020d-%020d", clusterPrefix(cluster), attachmentDir, from.generation, from.index)
+	return listBundlesWith(ctx, storeretry.StartingAfter(store.List, after), cluster)
+}
+
+func listBundlesWith(ctx context.Context, list objstore.ListFunc, cluster string) ([]bundle, error) {
+	objects, err := objstore.ListAll(ctx, storeretry.Resuming(list), clusterPrefix(cluster)+attachmentDir)
 	if err != nil {
 		return nil, err
 	}

@@ -14,6 +14,8 @@ import (
 type Follower struct {
 	Store   objstore.Store
 	Cluster string
+	// Lister may be nil, or one that has listed the store before.
+	Lister *Lister
 
 	state *meta.State
 	last  segment // the newest that state has
@@ -33,7 +35,10 @@ func (f *Follower) Load(ctx context.Context) (_ *meta.State, err error) {
 }
 
 func (f *Follower) advance(ctx context.Context) error {
-	l, err := list(ctx, f.Store, f.Cluster)
+	if f.Lister == nil {
+		f.Lister = &Lister{}
+	}
+	l, err := f.Lister.list(ctx, f.Store, f.Cluster)
 	if err != nil {
 		return err
 	}

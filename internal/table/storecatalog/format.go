@@ -15,7 +15,8 @@ import (
 //	tidemark-catalog/CLUSTER/log/GENERATION-SEQUENCE-FROM-TO                    the entries FROM to TO; with FROM 0, a snapshot as of TO
 //	tidemark-catalog/CLUSTER/attachments/GENERATION-INDEX-SEQUENCE-NODE-COUNT   a [bundle] of COUNT attachments, from level 6
 //	tidemark-catalog/CLUSTER/attachments/NAME                                   one attachment, below level 6
-//	tidemark-catalog/claims/GENERATION                                          empty; see [TakeOver]
+//	tidemark-catalog/claims/GENERATION                                          empty; see [Lister.TakeOver]
+//	tidemark-catalog/start                                                      a [listingStart] as JSON; optional
 //
 // Each of the first three holds
 //

@@ -38,8 +38,10 @@ type Options struct {
 	URL string
 	// Stale is called when the metadata turns out to be older than the catalog. The node must stop.
 	Stale func(error)
-	// Exclusive says that the metadata came from [TakeOver]. A save then counts only if no other process has taken over by its end.
+	// Exclusive says that the metadata came from [Lister.TakeOver]. A save then counts only if no other process has taken over by its end.
 	Exclusive bool
+	// Lister may be nil, or one that has listed the store before.
+	Lister *Lister
 }
 
 // Keeper saves one node's view of the metadata. It has no goroutine, and is safe for concurrent use: callers that arrive
@@ -59,7 +61,12 @@ type Keeper struct {
 }
 
 // NewKeeper returns a keeper that has not looked at the store yet.
-func NewKeeper(o Options) *Keeper { return &Keeper{o: o, turn: make(chan struct{}, 1)} }
+func NewKeeper(o Options) *Keeper {
+	if o.Lister == nil {
+		o.Lister = &Lister{}
+	}
+	return &Keeper{o: o, turn: make(chan struct{}, 1)}
+}
 
 // Save returns when the catalog has everything that this node had applied before the call. If nothing has changed it does no
 // I/O. It retries temporary failures for 30 s. The error may be a [*StaleError].
@@ -176,14 +183,14 @@ func (k *Keeper) SaveForAppend(ctx context.Context) error {
 	return k.Save(ctx)
 }
 
-// Verify returns a [*StaleError] if the catalog in a store has changes that the metadata log lacks.
-func (k *Keeper) Verify(ctx context.Context, store objstore.Store) error {
-	_, err := k.verifiedListing(ctx, store)
-	return err
+// Verify returns a [*StaleError] if the catalog in a store has changes that the metadata log lacks. It reports whether there is a catalog.
+func (k *Keeper) Verify(ctx context.Context, store objstore.Store) (exists bool, err error) {
+	l, err := k.verifiedListing(ctx, store)
+	return len(l) > 0, err
 }
 
 func (k *Keeper) verifiedListing(ctx context.Context, store objstore.Store) (listing, error) {
-	l, err := list(ctx, store, k.o.Log.ClusterID())
+	l, err := k.o.Lister.list(ctx, store, k.o.Log.ClusterID())
 	if err != nil || check(store, l, k.o.Log.View()) == nil {
 		return l, err
 	}
@@ -246,6 +253,7 @@ func (k *Keeper) save(ctx context.Context, store objstore.Store, asSnapshot bool
 	k.saved.Store(state)
 	if next.isSnapshot() {
 		_ = store.Delete(ctx, obsolete...) // what stays is obsolete at the next snapshot too
+		k.o.Lister.putStart(ctx, store)
 	}
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/tidemark-io/tidemark/internal/storeretry"
 	"github.com/tidemark-io/tidemark/objstore"
 )
 
@@ -55,8 +56,9 @@ func parseSegment(name string) (s segment, isSegment bool) {
 // listing is the segments of one cluster, oldest save first.
 type listing []segment
 
+// list returns all segments, and scans any history of deleted ones. See [Lister].
 func list(ctx context.Context, store objstore.Store, cluster string) (listing, error) {
-	objects, err := objstore.ListAll(ctx, store.List, clusterPrefix(cluster)+logDir)
+	objects, err := objstore.ListAll(ctx, storeretry.Resuming(store.List), clusterPrefix(cluster)+logDir)
 	return segmentsOf(objects, cluster), err
 }
 

@@ -32,7 +32,7 @@ func (k *Keeper) IsRedundant(ctx context.Context) bool {
 	if err != nil {
 		return false
 	}
-	l, err := list(ctx, store, k.o.Log.ClusterID())
+	l, err := k.o.Lister.list(ctx, store, k.o.Log.ClusterID())
 	if err != nil {
 		return false
 	}

@@ -98,7 +98,7 @@ func TestNoObjectIsReadForChangesThatAreKnownAlready(t *testing.T) {
 	n := newTestNode(t, metatest.NewMemory("c"), store)
 	n.putAndSave("key", 1)
 	n.putAndSave("key", 2)
-	_, err := Advance(t.Context(), store, "c", n.Saved())
+	_, err := n.Advance(t.Context(), store, n.Saved())
 	require.NoError(t, err)
 	require.Zero(t, store.Count(objstore.OpGet))
 

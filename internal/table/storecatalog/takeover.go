@@ -25,30 +25,38 @@ var ErrTakenOver = errors.New("another process has opened the store")
 type Survey struct {
 	objects []objstore.Info
 	claims  []string // their keys
+	// isPartial says that only segments and claims were listed.
+	isPartial bool
 	// Generation is the highest that is claimed, or 0.
 	Generation uint64
 }
 
-// Look lists a store's catalogs and claims.
-func Look(ctx context.Context, store objstore.Store) (Survey, error) { return look(ctx, store, Prefix) }
-
-func look(ctx context.Context, store objstore.Store, prefix string) (s Survey, err error) {
-	s.objects, err = objstore.ListAll(ctx, store.List, prefix)
+func surveyOf(objects []objstore.Info) Survey {
+	s := Survey{objects: objects}
 	for _, o := range s.objects {
 		if generation, err := strconv.ParseUint(strings.TrimPrefix(o.Key, claimPrefix), 10, 64); err == nil {
 			s.claims = append(s.claims, o.Key)
 			s.Generation = max(s.Generation, generation)
 		}
 	}
-	return s, err
+	return s
+}
+
+// listClaims returns the claims from a generation on, and may return earlier ones too.
+func listClaims(ctx context.Context, store objstore.Store, from uint64) ([]objstore.Info, error) {
+	list := storeretry.Resuming(store.List)
+	if from > 0 {
+		list = storeretry.StartingAfter(list, claimKey(from-1))
+	}
+	return objstore.ListAll(ctx, list, claimPrefix)
 }
 
 // Clusters returns the ids of the clusters that have a catalog, in order.
 func (s Survey) Clusters() []string { return clustersOf(s.objects) }
 
-// Has reports whether an object was listed.
-func (s Survey) Has(key string) bool {
-	return slices.ContainsFunc(s.objects, func(o objstore.Info) bool { return o.Key == key })
+// MayHave reports whether an object was listed, or the listing has left out its key.
+func (s Survey) MayHave(key string) bool {
+	return s.isPartial || slices.ContainsFunc(s.objects, func(o objstore.Info) bool { return o.Key == key })
 }
 
 func claimKey(generation uint64) string { return fmt.Sprintf("%s%020d", claimPrefix, generation) }
@@ -61,11 +69,11 @@ func (s Survey) RefusesTakenKeys(ctx context.Context, store objstore.Store) bool
 
 // IsClaimed reports whether [Claim] was ever called for a store.
 func IsClaimed(ctx context.Context, store objstore.Store) (bool, error) {
-	s, err := look(ctx, store, claimPrefix)
-	return s.Generation > 0, err
+	claims, err := listClaims(ctx, store, 0)
+	return surveyOf(claims).Generation > 0, err
 }
 
-// Claim claims a later generation than a survey shows, for [TakeOver]. From then on no save of an [Options.Exclusive] keeper of an
+// Claim claims a later generation than a survey shows, for [Lister.TakeOver]. From then on no save of an [Options.Exclusive] keeper of an
 // earlier one counts. The error is [ErrTakenOver] if another process was faster. The store must not retry by itself: a PUT whose reply
 // was lost would look like that other process.
 func Claim(ctx context.Context, store objstore.Store, before Survey) (generation uint64, err error) {
@@ -87,8 +95,8 @@ func Claim(ctx context.Context, store objstore.Store, before Survey) (generation
 
 // CheckClaim returns [ErrTakenOver] unless a generation is the newest that is claimed.
 func CheckClaim(ctx context.Context, store objstore.Store, generation uint64) error {
-	s, err := look(ctx, store, claimPrefix)
-	if err == nil && s.Generation != generation {
+	claims, err := listClaims(ctx, store, generation)
+	if err == nil && surveyOf(claims).Generation != generation {
 		return ErrTakenOver
 	}
 	return err
@@ -97,8 +105,8 @@ func CheckClaim(ctx context.Context, store objstore.Store, generation uint64) er
 // TakeOver returns the state of a cluster's catalog, or the empty one if it has none, as the beginning of a generation from [Claim].
 // The error is [ErrTakenOver] if there is a later claim. A damaged catalog is an [ErrCorrupt]. While the former process is in its last
 // save, that or [objstore.ErrNotFound] may pass.
-func TakeOver(ctx context.Context, store objstore.Store, cluster string, generation uint64) (*meta.State, error) {
-	s, err := Look(ctx, store)
+func (r *Lister) TakeOver(ctx context.Context, store objstore.Store, cluster string, generation uint64) (*meta.State, error) {
+	s, err := r.Look(ctx, store)
 	if err != nil {
 		return nil, err
 	}
@@ -138,7 +146,7 @@ func (s Survey) Read(ctx context.Context, store objstore.Store, cluster string) 
 // confirmExclusive follows the PUT of an exclusive keeper, and fails if that save does not count. It returns the keys that are
 // obsolete if the save was a snapshot. Nobody else saves in its generation, so the listing also serves the next save.
 func (k *Keeper) confirmExclusive(ctx context.Context, store objstore.Store, saved segment) (obsolete []string, err error) {
-	s, err := Look(ctx, store)
+	s, err := k.o.Lister.Look(ctx, store)
 	if err != nil {
 		return nil, err
 	}

@@ -33,7 +33,7 @@ func TestASaveThatATakeOverHasMissedDoesNotCount(t *testing.T) {
 	beforePut = func(ctx context.Context) {
 		generation, err := Claim(ctx, store, Survey{Generation: generation})
 		require.NoError(t, err)
-		successor, err = TakeOver(ctx, store, "c", generation)
+		successor, err = new(Lister).TakeOver(ctx, store, "c", generation)
 		require.NoError(t, err)
 	}
 	n.put("key", "missed")
@@ -55,13 +55,13 @@ func TestOnlyTheNewestClaimStaysInTheStore(t *testing.T) {
 	_, err := n.log.Do(t.Context(), marker{Version: markerVersion, Generation: 3}.put())
 	require.NoError(t, err)
 	n.putAndSave("key", "saved")
-	survey, err := Look(t.Context(), store)
+	survey, err := new(Lister).Look(t.Context(), store)
 	require.NoError(t, err)
 	require.Len(t, survey.claims, 1)
 	require.ErrorIs(t, CheckClaim(t.Context(), store, 2), ErrTakenOver)
 
 	late, err := Claim(t.Context(), store, Survey{Generation: 1})
 	require.NoError(t, err, "its key is free again")
-	_, err = TakeOver(t.Context(), store, "c", late)
+	_, err = new(Lister).TakeOver(t.Context(), store, "c", late)
 	require.ErrorIs(t, err, ErrTakenOver)
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/base/failing"
 	"github.com/tidemark-io/tidemark/internal/table/storecatalog"
 	"github.com/tidemark-io/tidemark/meta"
@@ -70,7 +71,22 @@ func (s *Host) RenewCatalog(ctx context.Context) error {
 	if err := s.catalog.Renew(ctx); err != nil {
 		return err
 	}
-	return s.catalog.Renew(ctx) // since it keeps two snapshots
+	if err := s.catalog.Renew(ctx); err != nil { // since it keeps two snapshots
+		return err
+	}
+	return s.catalog.Sweep(ctx)
+}
+
+// keepSweeping calls [storecatalog.Keeper.Sweep] an hour after the start, and then daily, on the holder of the metadata lease.
+func (s *Host) keepSweeping(life context.Context) {
+	for pause := time.Hour; backoff.Sleep(life, pause) == nil; pause = 24 * time.Hour {
+		if !s.log.Leads() || !s.InUse() {
+			continue
+		}
+		if err := s.catalog.Sweep(life); err != nil && life.Err() == nil {
+			s.logger.Warn("replaced objects of the catalog were not deleted", "error", err)
+		}
+	}
 }
 
 // InUse reports whether the cluster keeps anything in its object store.
@@ -184,6 +200,9 @@ func (c engineCatalog) RegisterNode(ctx context.Context, r streamcatalog.Registr
 
 // OpenWAL implements [streamcatalog.Catalog].
 func (c engineCatalog) OpenWAL(ctx context.Context, n streamcatalog.Node, start int64) error {
+	if state, _ := c.View().Node(n.ID); state.WALEpoch == n.Epoch && start > state.WALStart {
+		return c.Catalog.OpenWAL(ctx, n, start) // no append waits for a moved start, since the former one serves a recovery too
+	}
 	defer c.requireForAppend()
 	if err := c.Catalog.OpenWAL(ctx, n, start); err != nil {
 		return err

@@ -3,6 +3,7 @@ package streamhost
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
@@ -27,9 +28,8 @@ type tries struct {
 }
 
 // watchDead takes over the logs of dead nodes, while this one holds the metadata lease (MP-9): one after the other, and each until it
-// has succeeded. The first of them starts this node's own engine, if that has not been started because it is needed. It also
-// removes what is left of the logs of nodes that do not come back. It waits until there can be streams, and then runs until life
-// ends.
+// has succeeded. The first of them starts this node's own engine, if that has not been started because it is needed. It waits
+// until there can be streams, and then runs until life ends.
 //
 // That a node is dead is a guess by its liveness key. When it is wrong nothing breaks: the take-over fences the node, which
 // comes back under another epoch.
@@ -41,7 +41,6 @@ func (s *Host) watchDead(life context.Context) {
 	tick := time.NewTicker(look)
 	defer tick.Stop()
 	waiting := map[streamcatalog.NodeID]tries{}
-	left := leftLogs{every: cmp.Or(max(s.clean, 0), cleanLogs), done: map[streamcatalog.NodeID]int64{}}
 	for {
 		due := s.deadLogs()
 		if s.isNeeded(life) {
@@ -64,7 +63,6 @@ func (s *Host) watchDead(life context.Context) {
 				waiting[id] = t
 			}
 		}
-		s.cleanLeft(life, &left)
 		select {
 		case <-tick.C:
 		case <-life.Done():
@@ -152,7 +150,9 @@ func (s *Host) takeOver(life context.Context, id streamcatalog.NodeID, try int) 
 	}
 	back := err == nil && !own && !s.isDead(id) // to start an engine takes long; its epoch now would be of a node that lives
 	if err == nil && !own && !back {
-		err = engine.Failover(ctx, id)
+		watched, end := s.progress.Begin(ctx, s.logger, fmt.Sprintf("the takeover of node %d", id), "beginning")
+		err = engine.Failover(watched, id)
+		end()
 	}
 	if err != nil && ctx.Err() != nil {
 		err = context.Cause(ctx)

@@ -1,10 +1,12 @@
 package streamhost
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/stream"
@@ -19,6 +21,20 @@ type leftLogs struct {
 	every time.Duration
 	next  time.Time                      // not before
 	done  map[streamcatalog.NodeID]int64 // nodes with nothing left, up to an epoch
+}
+
+// keepCleaning calls cleanLeft until life ends. Its listings can take minutes, so takeovers do not wait for it.
+func (s *Host) keepCleaning(life context.Context) {
+	if !s.awaitStreams(life) {
+		return
+	}
+	left := leftLogs{every: cmp.Or(max(s.clean, 0), cleanLogs), done: map[streamcatalog.NodeID]int64{}}
+	for {
+		s.cleanLeft(life, &left)
+		if backoff.Sleep(life, cmp.Or(max(s.look, 0), lookForDead)) != nil {
+			return
+		}
+	}
 }
 
 // cleanLeft removes, when it is time, what is left of the logs of dead nodes that were taken over or closed: fences that

@@ -3,7 +3,6 @@ package streamhost
 import (
 	"context"
 
-	"github.com/tidemark-io/tidemark/internal/table/storecatalog"
 	"github.com/tidemark-io/tidemark/meta"
 )
 
@@ -14,5 +13,5 @@ func (s *Host) SavedMetadata(ctx context.Context) (*meta.State, error) {
 	if store == nil || !StoreInUse(view) {
 		return view, nil
 	}
-	return storecatalog.Advance(ctx, *store, s.log.ClusterID(), view)
+	return s.catalog.Advance(ctx, *store, view)
 }

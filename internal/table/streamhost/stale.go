@@ -58,10 +58,11 @@ func highestObject(ctx context.Context, store objstore.Store) (highest streamcat
 
 // checkCurrent is [CheckCurrent] for this node, which it stops if the metadata is stale.
 func (s *Host) checkCurrent(ctx context.Context, store objstore.Store) error {
-	if err := s.catalog.Verify(ctx, store); err != nil {
+	hasCatalog, err := s.catalog.Verify(ctx, store)
+	if err != nil || hasCatalog {
 		return err
 	}
-	err := checkObjectIDs(ctx, store, s.log.ClusterID(), func() (*meta.State, error) {
+	err = checkObjectIDs(ctx, store, s.log.ClusterID(), func() (*meta.State, error) {
 		err := s.log.CatchUp(ctx)
 		return s.log.View(), err
 	})

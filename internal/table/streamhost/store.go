@@ -12,6 +12,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/clock"
 	"github.com/tidemark-io/tidemark/internal/base/failing"
 	"github.com/tidemark-io/tidemark/internal/storeretry"
+	"github.com/tidemark-io/tidemark/internal/table/storecatalog"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/objstore"
 )
@@ -68,6 +69,8 @@ type Options struct {
 	Clock *clock.Clock
 	// Exclusive is [storecatalog.Options.Exclusive].
 	Exclusive bool
+	// Lister is [storecatalog.Options.Lister].
+	Lister *storecatalog.Lister
 	// Probed says that the stores are known to have every required feature.
 	Probed bool
 	// ProbeNow opens and probes the store at once: a server should not find out hours later that it cannot write there. One that
@@ -108,7 +111,7 @@ func newHost(log *meta.Log, member *meta.Member, c Config, o Options) (*Host, er
 		url: PublicURL(c.Store), fail: o.Fail, logger: o.Log, failures: o.Failures, exclusive: o.Exclusive, probed: o.Probed,
 		open: o.OpenStore, check: c.CheckStore, look: c.FailoverCheck, config: settings, storeCalls: c.Streams.StoreInflight,
 		sessionTimeout: c.SessionTimeout, monitorAlone: o.MonitorAlone,
-		uploadParts: o.UploadParts, observe: o.Observe, clock: o.Clock,
+		uploadParts: o.UploadParts, observe: o.Observe, clock: o.Clock, lister: o.Lister,
 		openWAL: o.OpenWALStore, walURL: PublicURL(c.WALStore),
 	}), nil
 }
@@ -127,7 +130,7 @@ func (s *Host) Warnings() (warnings []string) {
 	if shared := s.shared.Load(); shared != nil {
 		warnings = append(warnings, shared.warning)
 	}
-	return warnings
+	return append(warnings, s.progress.Warnings()...)
 }
 
 // reachStore makes sure that the store can be used, for the start. A store that does not answer is tried on in the background.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -66,7 +67,7 @@ func (h *storeHealth) test(ctx context.Context, store objstore.Store, node int32
 		return err
 	})
 	try("listings", func() error {
-		_, err := store.List(ctx, objstore.ListRequest{Prefix: objstore.ProbePrefix, Limit: 1})
+		_, err := store.List(ctx, objstore.ListRequest{Prefix: path.Dir(existing) + "/", Limit: 1}) // a folder without deleted objects
 		return err
 	})
 	if err := calls.Wait(); err != nil {

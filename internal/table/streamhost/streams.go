@@ -13,6 +13,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/clock"
 	"github.com/tidemark-io/tidemark/internal/base/failing"
 	"github.com/tidemark-io/tidemark/internal/base/lifetime"
+	"github.com/tidemark-io/tidemark/internal/base/progress"
 	"github.com/tidemark-io/tidemark/internal/table/storecatalog"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/objstore"
@@ -65,6 +66,8 @@ type Host struct {
 	catalog        *storecatalog.Keeper
 	catalogNeeded  chan struct{} // wakes keepCatalog
 	catalogProblem atomicText
+
+	progress progress.Tracker // of the engine's start, and of takeovers
 }
 
 // streamOptions configure the engine.
@@ -77,6 +80,8 @@ type streamOptions struct {
 	url, walURL string
 	// exclusive is [storecatalog.Options.Exclusive].
 	exclusive bool
+	// lister is [Options.Lister].
+	lister *storecatalog.Lister
 	// monitorAlone is [Options.MonitorAlone].
 	monitorAlone bool
 	// probed is [Options.Probed].
@@ -122,7 +127,9 @@ func newStreams(log *meta.Log, member *meta.Member, o streamOptions) *Host {
 	if s.fail == nil {
 		s.fail = func(error) {}
 	}
-	s.catalog = storecatalog.NewKeeper(storecatalog.Options{Log: log, Store: s.ownStore, URL: o.url, Stale: s.fail, Exclusive: o.exclusive})
+	s.catalog = storecatalog.NewKeeper(storecatalog.Options{
+		Log: log, Store: s.ownStore, URL: o.url, Stale: s.fail, Exclusive: o.exclusive, Lister: o.lister,
+	})
 	s.catalogNeeded = make(chan struct{}, 1)
 	s.turn <- struct{}{}
 	return s
@@ -222,6 +229,8 @@ func (s *Host) openStore(ctx context.Context) error {
 
 // start replaces an engine that has failed. Each begins an epoch of the node that no engine has had.
 func (s *Host) start(ctx context.Context) (*stream.Engine, error) {
+	ctx, end := s.progress.Begin(ctx, s.logger, "the start of tables and object topics", "waiting for the metadata")
+	defer end()
 	if s.engine != nil {
 		_ = s.engine.Close(ctx) // it repeats why it failed
 		s.engine = nil
@@ -229,6 +238,7 @@ func (s *Host) start(ctx context.Context) (*stream.Engine, error) {
 	if err := s.member.RaiseLevel(ctx, meta.LevelStreams); err != nil {
 		return nil, err
 	}
+	progress.Step(ctx, "checking the object store and its catalog")
 	if err := s.openStore(ctx); err != nil {
 		return nil, err
 	}
@@ -239,6 +249,7 @@ func (s *Host) start(ctx context.Context) (*stream.Engine, error) {
 	if err := s.avoidSharedIDs(ctx); err != nil {
 		return nil, err
 	}
+	progress.Step(ctx, "checking the WAL's store")
 	place, err := s.placeWAL(ctx)
 	if err != nil {
 		return nil, err
@@ -260,6 +271,8 @@ func (s *Host) openEngine(ctx context.Context, place walPlace) (*stream.Engine, 
 // watch begins to look for what there is to do although nobody asks for a stream, unless that has begun. It waits for nothing.
 func (s *Host) watch() {
 	s.loops.begin("dead logs", s.watchDead)
+	s.loops.begin("what dead nodes have left", s.keepCleaning)
+	s.loops.begin("replaced objects of the catalog", s.keepSweeping)
 	s.loops.begin("access to the store", s.monitorAccess)
 	s.loops.begin("the catalog", s.keepCatalog)
 }
@@ -354,7 +367,7 @@ func (s *Host) options(place walPlace) stream.Options {
 		WAL:   guardedStore{objstore.Limited(place.store, s.logPuts, s.calls), s, s.catalog.SaveForAppend},
 		Data:  guardedStore{objstore.Limited(s.store, s.calls, s.calls), s, s.catalog.Save},
 		Leads: s.log.Leads, Adopts: func(id streamcatalog.NodeID) bool { return s.member.Buried(int32(id)) },
-		Events: s.tell().Engine, Config: s.config, SeparateWAL: place.record.IsSeparate(),
+		Events: s.tell().Engine, Config: s.config, SeparateWAL: place.record.IsSeparate(), OrderedWAL: true,
 	}
 }
 

@@ -141,7 +141,7 @@ func (r WALRecord) Check(ctx context.Context, wal objstore.Store) error {
 }
 
 // MayHaveWALStore reports whether a surveyed store has ever had a WAL store.
-func MayHaveWALStore(survey storecatalog.Survey) bool { return survey.Has(walHintKey) }
+func MayHaveWALStore(survey storecatalog.Survey) bool { return survey.MayHave(walHintKey) }
 
 // AdmitWALStore refuses a WAL store, or nil for none, that contradicts the copy of the record or lacks a required feature. It needs no
 // metadata, so a process can call it before it fences another.

@@ -141,7 +141,7 @@ func (t *Takeover) tryEnd(ctx context.Context) (Run, error) {
 
 // look lists the epoch's objects and reads their headers (step 3), except those that an earlier look has read.
 func (t *Takeover) look(ctx context.Context) (Survey, error) {
-	listed, err := ListAll(ctx, t.Store, t.Prefix.Epoch(t.Ended))
+	listed, err := ListFrom(ctx, t.Store, t.Prefix, t.Ended, t.Start)
 	if err != nil {
 		return Survey{}, err
 	}

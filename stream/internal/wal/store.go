@@ -10,14 +10,18 @@ import (
 
 // ListAll returns the objects below a prefix, over all pages.
 func ListAll(ctx context.Context, store objstore.Store, prefix string) ([]objstore.Info, error) {
-	listPage := func(ctx context.Context, request objstore.ListRequest) (page objstore.Page, err error) {
+	return objstore.ListAll(ctx, Retrying(store.List), prefix)
+}
+
+// Retrying returns a function that repeats the request for a page until its outcome is known.
+func Retrying(list objstore.ListFunc) objstore.ListFunc {
+	return func(ctx context.Context, request objstore.ListRequest) (page objstore.Page, err error) {
 		err = pace.Retry(ctx, func() error {
-			page, err = store.List(ctx, request)
+			page, err = list(ctx, request)
 			return err
 		})
 		return page, err
 	}
-	return objstore.ListAll(ctx, listPage, prefix)
 }
 
 // DeleteAll removes objects, in batches. It tries all of them, and returns the first error.
