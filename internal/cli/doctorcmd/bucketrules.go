@@ -15,6 +15,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 	"github.com/aws/smithy-go"
 
+	"github.com/tidemark-io/tidemark/internal/base/secrets"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
 	"github.com/tidemark-io/tidemark/objstore/cloud"
 )
@@ -23,13 +24,19 @@ const (
 	rulesTimeout   = 20 * time.Second
 	checkKept      = "store versioning"
 	checkLifecycle = "store lifecycle"
+	checkMarkers   = "store markers"
+	checkKMS       = "store encryption"
 )
 
 // keeping says what a bucket keeps of deleted objects.
-type keeping struct{ versions, softDeleted bool }
+type keeping struct {
+	versions, softDeleted bool
+	// markers says that deletes leave markers, as in an S3 bucket that has ever had versioning.
+	markers bool
+}
 
 // lifecycle says what the rules of a bucket do to the objects of a store.
-type lifecycle struct{ removesObjects, leavesParts bool }
+type lifecycle struct{ removesObjects, leavesParts, removesVersions, removesMarkers bool }
 
 // bucketRules reads what a provider does by itself.
 type bucketRules interface {
@@ -52,7 +59,7 @@ func examineBucketRules(ctx context.Context, store *cloud.Store, storeURL, delet
 	onAzure := azureRules{deletedFolder: prefix + deletedFolder}
 	switch {
 	case store.As(&onS3.client):
-		return judgeRules(ctx, onS3)
+		return append(judgeRules(ctx, onS3), onS3.judgeEncryption(ctx)...)
 	case store.As(&onGCS.client):
 		return judgeRules(ctx, onGCS)
 	case store.As(&onAzure.client):
@@ -64,11 +71,19 @@ func examineBucketRules(ctx context.Context, store *cloud.Store, storeURL, delet
 func judgeRules(ctx context.Context, rules bucketRules) []Finding {
 	ctx, cancel := context.WithTimeout(ctx, rulesTimeout)
 	defer cancel()
-	return []Finding{judgeKeeping(rules.keeping(ctx)), judgeLifecycle(rules.lifecycle(ctx))}
+	kept, keptErr := rules.keeping(ctx)
+	found, err := rules.lifecycle(ctx)
+	findings := []Finding{judgeKeeping(kept, keptErr), judgeLifecycle(found, err)}
+	isTidied := found.removesMarkers && (found.removesVersions || !kept.versions)
+	if kept.markers && err == nil && !isTidied {
+		findings = append(findings, warn(checkMarkers, "no rule expires both noncurrent versions and delete markers, so listings get slower for ever"))
+	}
+	return findings
 }
 
 func judgeKeeping(kept keeping, err error) Finding {
-	const effect = "so deleted objects are still billed, those of the WAL too, and 'table purge' cannot erase them"
+	const effect = "so deleted objects are still billed, those of the WAL too, and 'table purge' cannot erase them; " +
+		"keeping them for 7 days costs about $12 a month for each MB/s written"
 	switch {
 	case err != nil:
 		return notChecked(checkKept, err)
@@ -96,7 +111,7 @@ func judgeLifecycle(rules lifecycle, err error) Finding {
 
 // notChecked is only a warning, because the server needs no right to read the settings of its bucket.
 func notChecked(check string, err error) Finding {
-	reason := err.Error()
+	reason := secrets.Remove(err).Error()
 	if refused, isAnswer := errors.AsType[smithy.APIError](err); isAnswer {
 		reason = "the store answers " + refused.ErrorCode()
 	}
@@ -116,7 +131,24 @@ func (r s3Rules) keeping(ctx context.Context) (keeping, error) {
 	if err != nil {
 		return keeping{}, err
 	}
-	return keeping{versions: answer.Status == types.BucketVersioningStatusEnabled}, nil
+	return keeping{versions: answer.Status == types.BucketVersioningStatusEnabled, markers: answer.Status != ""}, nil
+}
+
+// judgeEncryption says nothing if the bucket's default cannot be read, since most stores have no KMS.
+func (r s3Rules) judgeEncryption(ctx context.Context) []Finding {
+	ctx, cancel := context.WithTimeout(ctx, rulesTimeout)
+	defer cancel()
+	answer, err := r.client.GetBucketEncryption(ctx, &s3.GetBucketEncryptionInput{Bucket: &r.bucket})
+	if err != nil || answer.ServerSideEncryptionConfiguration == nil {
+		return nil
+	}
+	for _, rule := range answer.ServerSideEncryptionConfiguration.Rules {
+		byDefault := rule.ApplyServerSideEncryptionByDefault
+		if byDefault != nil && byDefault.SSEAlgorithm == types.ServerSideEncryptionAwsKms && !aws.ToBool(rule.BucketKeyEnabled) {
+			return []Finding{warn(checkKMS, "the bucket uses KMS without a Bucket Key, so each PUT and GET is also a billed request to KMS")}
+		}
+	}
+	return nil
 }
 
 func (r s3Rules) lifecycle(ctx context.Context) (lifecycle, error) {
@@ -133,8 +165,10 @@ func (r s3Rules) lifecycle(ctx context.Context) (lifecycle, error) {
 		if rule.Status != types.ExpirationStatusEnabled || needsTags || !overlaps(prefix, r.prefix) {
 			continue
 		}
-		if rule.AbortIncompleteMultipartUpload != nil && strings.HasPrefix(r.prefix, prefix) {
-			found.leavesParts = false
+		if strings.HasPrefix(r.prefix, prefix) { // it covers the whole store
+			found.leavesParts = found.leavesParts && rule.AbortIncompleteMultipartUpload == nil
+			found.removesVersions = found.removesVersions || rule.NoncurrentVersionExpiration != nil
+			found.removesMarkers = found.removesMarkers || (rule.Expiration != nil && aws.ToBool(rule.Expiration.ExpiredObjectDeleteMarker))
 		}
 		expires := rule.Expiration != nil && (aws.ToInt32(rule.Expiration.Days) > 0 || rule.Expiration.Date != nil)
 		if expires || slices.ContainsFunc(rule.Transitions, needsRestore) {

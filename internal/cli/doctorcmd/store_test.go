@@ -144,6 +144,35 @@ func TestTheRulesOfAnS3BucketCountOnlyIfTheyReachTheStore(t *testing.T) {
 	}
 }
 
+func TestDeleteMarkersThatStayAndKMSWithoutABucketKeyAreFound(t *testing.T) {
+	onS3 := func(bodies map[string]string) s3Rules {
+		return s3Rules{bucket: "b", client: s3.New(s3.Options{Region: "r", BaseEndpoint: new(answering(t, bodies)), UsePathStyle: true})}
+	}
+	const (
+		versions = "<NoncurrentVersionExpiration><NoncurrentDays>1</NoncurrentDays></NoncurrentVersionExpiration>"
+		markers  = "<Expiration><ExpiredObjectDeleteMarker>true</ExpiredObjectDeleteMarker></Expiration>"
+	)
+	for _, c := range []struct {
+		versioning, rule string
+		warns            bool
+	}{
+		{"Enabled", versions + markers, false}, {"Enabled", versions, true}, {"Enabled", markers, true},
+		{"Suspended", markers, false}, {"Suspended", "", true},
+	} {
+		found := judgeRules(t.Context(), onS3(map[string]string{
+			"versioning": "<VersioningConfiguration><Status>" + c.versioning + "</Status></VersioningConfiguration>",
+			"lifecycle":  "<LifecycleConfiguration><Rule><Status>Enabled</Status>" + c.rule + "</Rule></LifecycleConfiguration>",
+		}))
+		require.Equal(t, c.warns, found[len(found)-1].Check == checkMarkers, c)
+	}
+	for hasBucketKey, want := range map[bool]string{false: StatusWarn, true: ""} {
+		rules := onS3(map[string]string{"encryption": fmt.Sprintf("<ServerSideEncryptionConfiguration><Rule><ApplyServerSideEncryptionByDefault>"+
+			"<SSEAlgorithm>aws:kms</SSEAlgorithm></ApplyServerSideEncryptionByDefault><BucketKeyEnabled>%t</BucketKeyEnabled></Rule>"+
+			"</ServerSideEncryptionConfiguration>", hasBucketKey)})
+		require.Equal(t, want, statuses(rules.judgeEncryption(t.Context())))
+	}
+}
+
 func TestSoftDeleteAndDeletingRulesOfAGCSBucketAreFound(t *testing.T) {
 	const deletes = `"lifecycle":{"rule":[{"action":{"type":"Delete"},"condition":{%s}}]}`
 	for settings, want := range map[string]string{
