@@ -37,7 +37,8 @@
 {% endmacro %}
 
 {% macro tidemark_build_model(relation) %}
-  {% if config.get('sql_header') %}
+  {# Packages set headers that have only spaces or comments, and the driver refuses an empty query. #}
+  {% if modules.re.sub('(?s)--[^\\n]*|/[*].*?[*]/|[\\s;]', '', config.get('sql_header') or '') %}
     {% do run_query(config.get('sql_header')) %}
   {% endif %}
   {% if config.get('contract').enforced %}
