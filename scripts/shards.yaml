@@ -483,7 +483,13 @@ shards:
           - interop/flights/postgres_test.go
           - interop/capture:ARealPostgreSQL
           - interop/cluster/sqlproof_test.go
+        except: ["interop/capture:EachFunctionOf"]
         nightly: SQL_SEEDS=$TEST_SEED:$((TEST_SEED + 100)) TPCH_SCALE=0.1
+
+  - name: sql-functions
+    about: each function, operator and cast in a real PostgreSQL's catalog, on both versions of DuckDB
+    steps:
+      - tests: ["interop/capture:EachFunctionOf"]
 
   - name: sql-duckdb
     about: TPC-DS and more generated statements, on the oldest and the newest DuckDB

@@ -46,6 +46,12 @@ class Model:
 
 
 class TestLaterRuns:
+    def test_a_first_build_may_have_placeholders_and_a_blank_header(self, project: Any) -> None:
+        balances = Model(project, "balances")
+        balances.run("sql_header='  '", "select 1 as id, 0.0 as balance, null as note")
+        balances.run("sql_header='/* none */ -- either'", "select 2 as id, 12.25 as balance, 'late' as note")
+        assert balances.rows() == [(1, 0, None), (2, 12.25, "late")]
+
     def test_a_keyed_model_changes_in_place_and_a_materialized_view_follows_it(self, project: Any) -> None:
         stock = Model(project, "stock")
         config = "unique_key='ID', on_schema_change='append_new_columns'"

@@ -71,6 +71,19 @@ func TestSQLOfPostgreSQLsClientsMeansWhatItDoesInARealPostgreSQL(t *testing.T) {
 	run(t, python("", "postgres_dialect.py"))
 }
 
+func TestEachFunctionOfARealPostgreSQLHasItsValueOrWarns(t *testing.T) {
+	t.Parallel()
+	older := python("", "postgres_functions.py")
+	newer := install.Python("postgres_functions.py")
+	newer.Env = older.Env
+	for name, c := range map[string]*exec.Cmd{"DuckDB 1": older, "DuckDB 2": newer} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			t.Log(run(t, c))
+		})
+	}
+}
+
 func TestGeneratedQueriesAnswerAsARealPostgreSQLDoesOrWarn(t *testing.T) {
 	t.Parallel()
 	run(t, python("", "postgres_generated.py"))

@@ -142,6 +142,20 @@ SETTLED = [
     "select array_agg(id order by name desc) from t",
     "select count(*) from (select generate_series(1, 3)) s",
 ]
+# These need the setting, and without it have DuckDB's meaning. postgres_functions.py compares such calls one by one.
+CORRECTED = [
+    "select percentile_cont(0.25) within group (order by total), round(percentile_cont(0.125) within group (order by total)::numeric, 2) from t",
+    "select ended at time zone 'PST', t_us at time zone 'CET', day at time zone 'UTC+2', date_trunc('month', day)::text from t order by id",
+    "select ended at time zone z from t, (values ('BST'), ('Asia/Tokyo')) u(z) order by id, z",
+    """select doc::jsonb || '{"a": 2}' || '{"b": null}', json_build_object('t', ended, 'r', ratio) from t order by id""",
+    "select substr(name, n), count(*), string_agg(id::varchar(1), '' order by id) from t group by substr(name, n) order by 1",
+    "select round(ratio * 0 + 2.5), round(extract(epoch from interval '150 s') / 60), round(total / 1), extract(second from ended) from t order by id",
+    "select concat(n > 0, ended - began, ratio * 1e15), array_length(string_to_array(left(name, 0), ','), 1) from t order by id",
+    "select string_agg(distinct name || ratio::text, ',' order by name || ratio::text) from t",
+    "select regexp_split_to_table(lower(name), '') from t where id = 1",
+    "select x::text from (values (9), (10)) t(x) order by x",
+    "select at, max(at) over (order by at) from (select t_us as at from t) u where at > '2026-01-01' order by at",
+]
 # PostgreSQL answers these, and DuckDB would give another value.
 REFUSED = [
     "select doc @> doc from t",
@@ -242,7 +256,7 @@ class Dialect(unittest.TestCase):
                         self.assertCountEqual(rows(ours, query), rows(self.theirs, query))
 
     def test_the_setting_gives_postgresqls_division_and_order(self) -> None:
-        self.check("on", [*SETTLED, *(f"select {each} from t order by id" for each in SAME if " / " in each)])
+        self.check("on", [*SETTLED, *CORRECTED, *(f"select {each} from t order by id" for each in SAME)])
 
     def test_without_the_setting_duckdbs_meaning_stays_with_a_notice(self) -> None:
         for version, ours in self.sessions("off").items():
@@ -301,6 +315,19 @@ class Dialect(unittest.TestCase):
             ours.execute(f"create materialized view daily as {view}".encode())
             self.assertEqual(rows(ours, "select ended, count from daily order by 1"), rows(self.theirs, view + " order by 1"))
             self.servers[version][0].run("view", "delete", "daily")
+
+    def test_constants_give_a_new_table_types_that_take_later_values(self) -> None:
+        statements = [
+            'create table started as with u as (select 1 as id, 0.0 as "Sum", null as note, 0::numeric as n, now() as at) select * from u',
+            "insert into started (id, \"Sum\", note, n, at) values (2, 12.25, 'late', 0.5, '2020-01-01')",
+            "delete from started where at > '2021-01-01'",
+        ]
+        for statement in statements:
+            self.theirs.execute(statement.encode())
+        for ours in self.sessions("on").values():
+            for statement in statements:
+                ours.execute(statement.encode())
+            self.assertEqual(rows(ours, "table started"), rows(self.theirs, "table started"))
 
     def test_a_session_takes_the_variables_that_errors_advise(self) -> None:
         instant = pa.array([1500], pa.timestamp("ns", "UTC"))
@@ -459,8 +486,11 @@ class Dialect(unittest.TestCase):
 
         def row(match: re.Match[str]) -> str:
             expression = match[1].replace(r"\|", "|")
+            self.notices.clear()
             theirs, older, newer = (printed(db, expression) for db in (self.theirs, sessions["1"], sessions["2"]))
-            self.assertTrue({older, newer} - {theirs, "error"}, f"{expression} does not differ in silence")
+            with self.subTest(expression):
+                self.assertTrue({older, newer} - {theirs, "error"}, "it does not differ")
+                self.assertEqual(bool(self.notices), match.start() < match.string.index("### Without a warning"), self.notices)
             ours = newer if older == newer else f"{newer}; with DuckDB 1.5, {older}"
             return f"| `{match[1]}` | {theirs} | {ours} |"
 

@@ -1,15 +1,17 @@
 """Translates the written queries of views for the types of their sources, with DuckDB alone."""
 
+import dataclasses
 import datetime as dt
 import unittest
 from decimal import Decimal
 from typing import Any
+from unittest import mock
 
 import pyarrow as pa
 
 from tidemark._connection import Description
 from tidemark._plainviews import PlainView
-from tidemark._server.views import plain
+from tidemark._server.views import plain, task
 from tidemark._server.views.inherit import former_columns
 from tidemark._server.views.plan import Planner, Program
 from tidemark._server.views.shape import Table
@@ -164,6 +166,30 @@ class EarlierReleases(unittest.TestCase):
         written = "select ended - began as took from s.t"
         self.assertTrue(translate(written, MONEY, written, None, is_utc=False).assumes_utc)
         self.assertFalse(translate(written, MONEY, translate(written, MONEY, is_utc=False).query, None, is_utc=False).assumes_utc)
+
+
+class CorrectedCalls(unittest.TestCase):
+    def test_only_a_view_of_this_release_gets_them(self) -> None:
+        written = "select substr(name, n - 4) as s from s.t"
+        for dialect in ON, None:
+            earlier = translate(written, MONEY, dialect=dialect)
+            self.assertEqual((earlier.query, earlier.caveats), (written, []))
+        self.assertNotEqual(translate(written, MONEY, dialect=ON | {"corrects_calls": True}).query, written)
+
+    def test_a_view_that_is_deployed_again_keeps_its_meaning_if_it_has_totals_of_expired_rows(self) -> None:
+        written = "select upper(name) as u, sum(n) as n from s.t group by 1"
+        database = mock.Mock(_sql_tables=lambda _: ["s.t"], _plain_views=lambda _: {})
+        request = {"query": written, "written": written, "dialect": ON | {"corrects_calls": True}}
+        expired = {"inherited_columns": {"s.t": ["n", "name"]}, "program": dataclasses.asdict(program(written, MONEY))}
+        for given, is_kept in (request, False), (request | expired, True):
+            with (
+                translator({}, "") as own,
+                mock.patch.object(task, "_describe", return_value=Table(rows(MONEY).schema, [])),
+                mock.patch.object(task, "warn") as warn,
+            ):
+                plan, _ = task._plan(own.session, database, lambda name: (sources(MONEY)[name], mock.Mock()), given)
+            self.assertEqual(("corrects_calls" not in plan["dialect"], "replace" not in plan["query"], warn.called), (is_kept,) * 3)
+            self.assertFalse(plan.get("unlike_former"))
 
 
 class Orders(unittest.TestCase):

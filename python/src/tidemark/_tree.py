@@ -23,6 +23,7 @@ if TYPE_CHECKING:
 TEXT, UNTYPED = "text in quotes", "null or parameter"
 """Stand for the types of the expressions that take one from their place."""
 
+_Namer = Callable[[dict[str, Any]], str]  # of a type in one of DuckDB's plans
 _MARK = f"{INTERNAL}type"
 _LAMBDA = f"{INTERNAL}lambda "
 _MAX_KEPT_TEMPLATE = 4000  # characters; one with the elements of an array may have millions
@@ -135,6 +136,19 @@ class Tree:
         """
         if node.kind != "CAST":
             return ""
+        at = self._type_index(node)
+        if self.word(at) == "char" and not self.statement.keyword(at):
+            return '"char"'
+        return self.word(at) if self.word(at + 1) != "(" else ""
+
+    def written_size(self, cast: Node) -> tuple[str, str]:
+        """Returns the name of the type in a cast that the user has written, and the only number in its parentheses or nothing."""
+        start = self._type_index(cast)
+        end = start + 2 if self.word(start + 1) == "varying" else start + 1
+        has_size = self.word(end) == "(" and self.word(end + 2) == ")" and self.word(end + 1).isdecimal()
+        return " ".join(map(self.statement.keyword, range(max(start, 0), end))), self.word(end + 1) if has_size else ""
+
+    def _type_index(self, node: Node) -> int:
         at = self.index(_element_type(node)[0] if "type_expr" in node else node)
         if at is None:  # as in numeric '1.5'
             at = (self.index(node.child) or 0) - 1 if node.child.text is not None else -1
@@ -142,9 +156,7 @@ class Tree:
             at += 2
         elif self.word(at) in ("cast", "try_cast"):
             at = next(each for each in range(self.statement.closing(at + 1), at, -1) if self.word(each) == "as") + 1
-        if self.word(at) == "char" and not self.statement.keyword(at):
-            return '"char"'
-        return self.word(at) if self.word(at + 1) != "(" else ""
+        return at
 
     def cast(self, node: Node, kind: str) -> None:
         """Changes the type of a cast."""
@@ -201,7 +213,7 @@ class Tree:
     def text(self) -> str:
         return _unparse(self._document)
 
-    def types(self, expressions: Iterable[Node]) -> Callable[[Node], str | None]:
+    def types(self, expressions: Iterable[Node], name_of: _Namer | None = None) -> Callable[[Node], str | None]:
         """Returns what gives the type of each expression, or None if DuckDB does not tell it, as in an invalid query."""
         nodes = {id(node): node for node in expressions}
         known = {key: _type_of_constant(node) for key, node in nodes.items()}
@@ -211,13 +223,13 @@ class Tree:
                 kinds = self._cursor().sql(f"SELECT {sql_of(*alone)}").types
                 known |= {id(node): str(kind) for node, kind in zip(alone, kinds, strict=True)}
         if placed := [node for node in left if not _stands_alone(node)]:
-            known |= self._planned_types(placed)
+            known |= self._planned_types(placed, name_of or type_name)
         return lambda node: known[id(node)]
 
     def _identity(self, node: Node) -> Any:
-        """An expression of GROUP BY and its copies need the same mark, or DuckDB would no longer find them equal."""
+        """The copies in a GROUP BY, or in the ORDER BY of a DISTINCT aggregate, need one mark, or DuckDB would no longer find them equal."""
         query = self.query_of(node)
-        if not query.groups:
+        if not query.groups and not any(each.get("distinct") for each in self.ancestors(node)):
             return id(node)
 
         def essence(fields: dict[str, Any]) -> dict[str, Any]:
@@ -242,7 +254,7 @@ class Tree:
             return [node]
         return [node, *(each for each in self.nodes if each is not node and is_copy(each))]
 
-    def _planned_types(self, nodes: list[Node]) -> dict[int, str]:
+    def _planned_types(self, nodes: list[Node], name_of: _Namer) -> dict[int, str]:
         """Puts each expression into a struct whose field has a name of its own, and finds that name in DuckDB's plan."""
         names: dict[Any, str] = {}
         marks = [(node, names.setdefault(self._identity(node), f"{_MARK}{len(names)}")) for node in nodes]
@@ -265,13 +277,13 @@ class Tree:
 
         def note(part: dict[str, Any]) -> dict[str, Any]:
             if isinstance(part.get("first"), str) and part["first"].startswith(_MARK):
-                found.setdefault(part["first"], set()).add(type_name(part["second"]).removesuffix("[]"))
+                found.setdefault(part["first"], set()).add(name_of(part["second"]).removesuffix("[]"))
             return part
 
         if json.loads(self._plan(text), object_hook=note)["error"] and self.is_valid():
             with_copies = {id(each): each for node in nodes for each in self.copies(node)}
             if len(with_copies) > len(nodes):
-                return self._planned_types(list(with_copies.values()))
+                return self._planned_types(list(with_copies.values()), name_of)
             self.lacks_types = True
         return {id(node): min(found[mark]) for node, mark in marks if len(found.get(mark, ())) == 1}
 
@@ -279,9 +291,8 @@ class Tree:
         return not json.loads(self._plan(self.text()))["error"]
 
     def _plan(self, text: str) -> str:
-        return str(
-            self._cursor().sql(f"SELECT json_serialize_plan({quote_text(text)}, skip_null := true)").fetchall()[0][0]
-        )
+        (plan,) = self._cursor().sql(f"SELECT json_serialize_plan({quote_text(text)}, skip_null := true)").fetchall()[0]
+        return str(plan).replace('"value":NAN', '"value":NaN')  # DuckDB 2 writes what is no JSON even to Python
 
 
 def type_name(described: dict[str, Any]) -> str:
@@ -289,6 +300,16 @@ def type_name(described: dict[str, Any]) -> str:
     if described["id"] == "LIST":
         return type_name(described["type_info"]["child_type"]) + "[]"
     return scalar_type_name(described)
+
+
+def detailed_type_name(described: dict[str, Any]) -> str:
+    """Is `type_name`, but does not call JSON, structs and other such types text."""
+    details = described.get("type_info") or {}
+    if described["id"] in ("LIST", "ARRAY"):
+        return detailed_type_name(details["child_type"]) + "[]"
+    if "child_types" in details:
+        return f"STRUCT({', '.join(detailed_type_name(each['second']) for each in details['child_types'])})"
+    return str(details.get("alias") or (type_name(described) if described["id"] == "DECIMAL" else described["id"]))
 
 
 def scalar_type_name(described: dict[str, Any]) -> str:

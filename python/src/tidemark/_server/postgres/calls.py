@@ -38,6 +38,8 @@ def match_patterns(tree: Tree, session: Session) -> None:
             if given is None:
                 raise unsupported("the flags of regexp_matches must be a constant")
             _with_constant(tree, node, "regexp_matches", operands[1], partial(functions.first_match, flags=given))
+        elif node.function == "regexp_matches" and session.corrects_calls:
+            session.notices.add("regexp_matches gives a boolean here, and rows of arrays in PostgreSQL; use ~ or regexp_extract")
 
 
 def _is_read_as_array(tree: Tree, call: Node) -> bool:
@@ -55,6 +57,8 @@ def _is_read_as_array(tree: Tree, call: Node) -> bool:
 
 def supply_functions(tree: Tree, session: Session) -> None:
     for node in tree.calls(*_SUPPLIED):
+        if node.function in ("format", "to_char") and len(node.arguments) > 1:
+            session.supplied.append((node.function, node.arguments))
         match node.function, node.arguments:
             case "format", [text, *values]:
                 _with_constant(tree, node, "format", text, partial(functions.format_text, count=len(values)))
@@ -67,6 +71,7 @@ def supply_functions(tree: Tree, session: Session) -> None:
             case "json_agg" | "jsonb_agg", [_]:  # DuckDB's json_group_array takes no ORDER BY, FILTER or OVER
                 tree.rename(node, "list")
                 tree.replace(node, "to_json($1)", node)
+                session.supplied.append(("to_json", node.arguments))
             case "json_build_object" | "jsonb_build_object", _:
                 tree.rename(node, "json_object")
 

@@ -47,7 +47,7 @@ def similar_to(pattern: str) -> str:
     return f"regexp_full_match($1, {quote_text(expression)}, 's')"
 
 
-_REGEXP_PART = re.compile(r"\\.|\[\^?\]?(?:\[:\w+:\]|\\.|[^\]])*\]|\(\?|.", re.DOTALL)
+REGEXP_PART = re.compile(r"\\.|\[\^?\]?(?:\[:\w+:\]|\\.|[^\]])*\]|\(\?|.", re.DOTALL)
 
 
 def first_match(pattern: str, flags: str) -> str:
@@ -55,7 +55,7 @@ def first_match(pattern: str, flags: str) -> str:
     if set(flags) - set("cis"):
         raise unsupported("regexp_matches takes the flags c, i and s; for others, use regexp_extract_all")
     options = "'si'" if flags.rfind("i") > flags.rfind("c") else "'s'"
-    groups = range(1, _REGEXP_PART.findall(pattern).count("(") + 1) or [0]
+    groups = range(1, REGEXP_PART.findall(pattern).count("(") + 1) or [0]
     parts = ", ".join(f"regexp_extract_all($1, $2, {group}, {options})[1]" for group in groups)
     return f"CASE WHEN regexp_matches($1, $2, {options}) THEN [{parts}] END"
 

@@ -17,7 +17,8 @@ _KEEPS_KIND = {"+", "-", "*", "%", "mod", "abs", "round", "trunc", "floor", "cei
 
 
 def divide_integers(tree: Tree, session: Session) -> None:
-    if session.follows_postgres and (session.stores_result or _divisions(tree)):
+    has_percentile = session.corrects_calls and session.can_change and tree.calls("quantile_cont")
+    if session.follows_postgres and (session.stores_result or _divisions(tree) or has_percentile):
         _Retyping(tree, session).apply()
     elif divisions := _divisions(tree):
         sums = [node.arguments[0] for node in tree.calls("sum") if len(node.arguments) == 1]
@@ -117,11 +118,12 @@ class _Retyping:
     def _cast_percentiles(self) -> None:
         """DuckDB would round the result to the decimals of the values."""
         tree = self._tree
-        calls = [node for node in self._calls("quantile_cont") if tree.word(tree.index(node)) == "percentile_cont" and self._matters(node)]
+        calls = [node for node in self._calls("quantile_cont") if tree.word(tree.index(node)) in ("percentile_cont", "pg_catalog")]
+        calls = [node for node in calls if self._session.corrects_calls or self._matters(node)]
         values = [order.expression for node in calls for order in (node.get("order_bys") or Node()).orders]
         type_of = tree.types(values)
         for value in values:
-            if DECIMAL.fullmatch(type_of(value) or ""):
+            if DECIMAL.fullmatch(type_of(value) or "") or (type_of(value) == "FLOAT" and self._session.corrects_calls):
                 tree.replace(value, "CAST($1 AS DOUBLE)", value)
 
     def _with_operand_types(self, calls: list[Node]) -> list[tuple[Node, str]]:

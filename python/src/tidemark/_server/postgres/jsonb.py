@@ -82,7 +82,7 @@ def read_json(tree: Tree, session: Session) -> None:
         if node.function in _FUNCTIONS and len(node.arguments) == 1:
             tree.replace(node, _FUNCTIONS[node.function], *node.arguments)
         elif operators.get(node.function) in _OPERATORS:
-            _operator(tree, node, operators[node.function])
+            _operator(tree, session, node, operators[node.function])
         elif node.function == "->>" and len(node.arguments) == 2:
             _field(tree, node, "json_extract_string", *node.arguments)
         elif id(node) in session.arrows:
@@ -102,13 +102,15 @@ def _pointer(*keys: str) -> str:
     return quote_text("".join("/" + key.replace("~", "~0").replace("/", "~1") for key in keys) or "$")
 
 
-def _operator(tree: Tree, node: Node, operator: str) -> None:
+def _operator(tree: Tree, session: Session, node: Node, operator: str) -> None:
     if len(node.arguments) != 2:
         raise InvalidError(NUMBERED)
     value, keys = node.arguments
     template = _OPERATORS[operator]
     if operator != "?" and keys.text is not None:
         tree.replace(keys, constant(keys.text, "VARCHAR[]"))
+    if operator == "?" and session.corrects_calls and keys.text is None:  # DuckDB finds no null in an empty list
+        template = f"CASE WHEN $2 IS NOT NULL THEN {template} END"
     if operator.startswith("#"):
         template = template.format(_JSON, _constant_pointer(keys) or _POINTER)
     tree.replace(node, template, value, keys)

@@ -38,6 +38,18 @@ def name_columns(tree: Tree, session: Session) -> None:
         _add_aliases(tree, query, {_NO_NAME})
     if session.names_are_stored:
         _add_aliases(tree, tree.query, set())
+    for query in tree.nodes if session.corrects_calls else ():
+        _name_for_order(tree, query)
+        aliases = {item.alias for item in query.select_list if item.alias}
+        if query is not tree.query and len(set(map(str.lower, aliases))) < len(aliases):
+            session.notices.add("names that differ only in their case stand for the same column here; rename one")
+
+
+def _name_for_order(tree: Tree, query: Node) -> None:
+    """ORDER BY prefers a column of the result, also one that has its name from the operand of a cast."""
+    keys = {order.expression.column for each in query.modifiers for order in each.orders if len(order.expression.column_names) == 1}
+    if any(item.kind == "CAST" and not item.alias and _name(tree, item).lower() in keys for item in query.select_list):
+        _add_aliases(tree, query, {_NO_NAME})
 
 
 def _sources(tree: Tree) -> Iterator[Node]:

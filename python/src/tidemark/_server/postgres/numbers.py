@@ -9,6 +9,7 @@ from ..._sqltypes import MAX_DIGITS
 from ..._tree import TEXT, Tree, is_untyped, type_of_cast, verb_of
 from .constants import exact_number
 from .session import Session
+from .texts import FLOAT_TEXTS
 
 # The listener calls these smallint or integer, and the next bigint. The others are numeric, which has no integer division.
 SMALL_INTEGERS = {"TINYINT", "SMALLINT", "INTEGER", "UTINYINT", "USMALLINT"}
@@ -71,12 +72,14 @@ def print_floats(tree: Tree, session: Session) -> None:
     if not session.follows_postgres or session.objects.has_tables or not session.can_change:
         return
     values = [node.child for node in tree.nodes if is_cast_to_text(node)]
-    values += [each for node in tree.calls("||", "concat", "concat_ws") for each in node.arguments if each.kind not in ("CONSTANT", "STAR")]
+    joining = ("||", "concat", "concat_ws", "quote_literal")
+    values += [each for node in tree.calls(*joining) for each in node.arguments if each.kind not in ("CONSTANT", "STAR")]
     if not values or not _may_have_floats(tree, session):
         return
     type_of = tree.types(values)
     for value in {id(each): each for each in values if type_of(each) in ("FLOAT", "DOUBLE")}.values():
-        tree.replace(value, r"regexp_replace(CAST($1 AS VARCHAR), '\.0$', '')", value)
+        without_zero = r"regexp_replace(CAST($1 AS VARCHAR), '\.0$', '')"
+        tree.replace(value, FLOAT_TEXTS[type_of(value) or ""] if session.corrects_calls else without_zero, value)
 
 
 def is_cast_to_text(node: Node) -> bool:

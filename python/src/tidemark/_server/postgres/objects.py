@@ -110,7 +110,8 @@ FUNCTIONS: dict[str, list[str]] = {
     "parse_ident": [
         (
             f"(x) AS list_transform(regexp_extract_all(x, '{_PART}'), lambda p: "
-            """if(p[1] = '"', replace(p[2:-2], '""', '"'), lower(p)))"""
+            """if(p[1] = '"', replace(p[2:-2], '""', '"'), """
+            f"translate(p, '{string.ascii_uppercase}', '{string.ascii_lowercase}')))"
         )
     ],
     "name_key": ["(x) AS array_to_string({parse_ident}(x), '/')"],
@@ -120,7 +121,7 @@ FUNCTIONS: dict[str, list[str]] = {
             """'"' || replace(x, '"', '""') || '"')"""
         )
     ],
-    "quote_literal": ["(x) AS '''' || replace(x::VARCHAR, '''', '''''') || ''''"],
+    "quote_literal": [r"(x) AS if(contains(x::VARCHAR, '\'), 'E''', '''') || regexp_replace(x::VARCHAR, '[''\\]', '\0\0', 'g') || ''''"],
     "array_lower": ["(x, y) AS CASE WHEN len(x) > 0 AND y = 1 THEN 1 END"],
     "array_upper": ["(x, y) AS CASE WHEN len(x) > 0 AND y = 1 THEN len(x)::INTEGER END"],
     "array_remove": ["(x, y) AS list_filter(x, lambda p: p IS DISTINCT FROM y)"],

@@ -9,6 +9,7 @@ from graphlib import TopologicalSorter
 from ..._tree import Tree
 from .arrays import print_arrays
 from .calls import bin_times, expand_series, match_patterns, subtract_instants, supply_functions
+from .corrections import mark_written
 from .dialect import resolve_catalog
 from .integers import divide_integers
 from .jsonb import contain_json, index_scalars, read_json
@@ -16,8 +17,10 @@ from .literals import read_arrays_and_bytes, type_constants
 from .names import name_columns
 from .numbers import cast_floats, cast_numerics, print_floats
 from .orders import place_nulls
+from .placeholders import find_placeholders
 from .quotients import round_quotients, store_quotients, warn_of_retyped_columns, warn_of_stored_quotients
 from .rows import compare_rows
+from .rules import correct_calls, correct_typed_calls
 from .session import Session
 
 Pass = Callable[[Tree, Session], None]
@@ -29,16 +32,19 @@ def bind_parameters(tree: Tree, session: Session) -> None:
 
 _NEEDS: dict[Pass, list[Pass]] = {
     name_columns: [],  # names come from the expressions as they were written
-    bind_parameters: [name_columns],  # from here on, a parameter with a value is a constant
+    mark_written: [],
+    find_placeholders: [name_columns],
+    bind_parameters: [mark_written, find_placeholders],  # from here on, a parameter with a value is a constant
     read_arrays_and_bytes: [bind_parameters],
     index_scalars: [bind_parameters],
     resolve_catalog: [read_arrays_and_bytes, index_scalars],  # which read the types of casts as they were written
     cast_floats: [read_arrays_and_bytes],
     compare_rows: [read_arrays_and_bytes],  # which turns = ANY into IN
-    match_patterns: [resolve_catalog],  # which removes pg_catalog from the names of functions and collations
-    supply_functions: [resolve_catalog],
-    expand_series: [resolve_catalog],
-    read_json: [resolve_catalog],
+    correct_calls: [resolve_catalog, compare_rows],  # the first removes pg_catalog from the names of functions and collations
+    match_patterns: [correct_calls],
+    supply_functions: [correct_calls],
+    expand_series: [correct_calls],
+    read_json: [correct_calls],
     # It asks whether DuckDB can plan the query, so it needs the passes for what DuckDB would refuse.
     bin_times: [read_json, compare_rows, match_patterns, supply_functions, expand_series, cast_floats],
     # DuckDB tells types only of a query that is valid for it. So a pass that calls Tree.types comes after this one.
@@ -53,7 +59,8 @@ _NEEDS: dict[Pass, list[Pass]] = {
     cast_numerics: [round_quotients],  # which makes decimals of some of their operands
     store_quotients: [cast_numerics],  # which makes decimals of floats and text
     type_constants: [store_quotients],  # which decides the scale beside a constant
-    subtract_instants: [type_constants],
+    correct_typed_calls: [type_constants],  # by now, the numbers have their final types
+    subtract_instants: [correct_typed_calls],  # which makes instants of some dates
     place_nulls: [subtract_instants],  # it is the last, because the session keeps some of the nodes
 }
 _ORDER = list(TopologicalSorter(_NEEDS).static_order())

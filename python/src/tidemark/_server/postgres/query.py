@@ -29,8 +29,9 @@ from .names import renamed
 from .objects import TYPES, Objects
 from .origins import origins
 from .parameters import Parameters, number_of
+from .placeholders import widened
 from .rewrite import rewrite
-from .session import SETTING, Session, notice_of
+from .session import CORRECTS_CALLS, SETTING, Session, notice_of
 from .tokens import respelled, with_values
 
 _VARIABLES = {"cut_nanoseconds": False, "whole_transactions": True}  # which the engine reads, with their defaults
@@ -61,6 +62,7 @@ class PostgresQuery(Query):
         self._written = respelled(Statement(text)).text
         self._as_sent: str = session.get("written", "")
         self._counting_text = ""
+        self._placeholders: dict[str, bool] | None = None  # unless the statement creates a table with the setting
         self._null_searches: list[str] = []
         super().__init__(engine, self._rewritten({}))
         self._numbers = list(map(number_of, self._names))
@@ -101,6 +103,8 @@ class PostgresQuery(Query):
             return super().run_write(values)
         written = with_column_names(sent.rest, sent.path[-1], sent.columns)
         dialect: Document | None = {SETTING: self._settings[SETTING] == "on", "search_path": self._objects.catalog.path}
+        if dialect and dialect[SETTING]:
+            dialect[CORRECTS_CALLS] = True
         if self._parameters:  # the text lacks their values, so it cannot be translated again
             dialect = None
         if isinstance(self.write, PlainViewWrite):
@@ -159,6 +163,7 @@ class PostgresQuery(Query):
         self._arrays |= session.arrays
         self._decimals |= session.decimals
         self._column_names = session.column_names
+        self._placeholders = session.placeholders if session.creates_table and session.follows_postgres else None
         if not self._objects.has_tables:  # tools write those statements, and their users could do nothing about a notice
             self._counting_text = session.counting_text
             self._null_searches = session.null_searches
@@ -178,6 +183,8 @@ class PostgresQuery(Query):
         relation = self._catalog_relation(text) if self._objects.has_tables and not parameters else None
         if relation is None:
             relation = super()._relation(text, parameters)
+        if self._placeholders is not None:
+            relation = widened(relation, self._placeholders)
         self._types = relation.types
         self._columns = relation.columns
         return relation

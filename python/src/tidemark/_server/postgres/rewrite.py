@@ -8,7 +8,6 @@ from ..._errors import InvalidError
 from ..._node import Node
 from ..._sqlnames import in_duckdb_terms
 from ..._sqltarget import CREATE, CREATE_PLAIN_VIEW, CREATE_VIEW, DELETE, target_of
-from ..._sqlview import with_quoted_at
 from ..._statement import _PIVOTS, Statement
 from ..._syntax import parse, unparse
 from ..._tree import Tree, is_writable, sql_of
@@ -37,8 +36,6 @@ def rewrite(text: str, session: Session) -> str:
     head = text.removesuffix(query)
     is_delete = target is not None and target.command == DELETE
     statement = Statement(f"SELECT 1 {head.lstrip()[len(DELETE) :]} ({query}\n)" if is_delete else query)
-    if target and target.command in (CREATE_VIEW, CREATE_PLAIN_VIEW):
-        statement = with_quoted_at(statement)
     statement = _with_plain_spaces(in_duckdb_terms(statement, session.tables, has_own_catalog=True))
     document = parse(statement.text, is_verbose=True)
     if "$" in statement.words and not is_writable(document):
@@ -65,6 +62,7 @@ def rewrite(text: str, session: Session) -> str:
     session.column_names = [] if head else result_names(tree)
     creates = target is not None and target.command in (CREATE, CREATE_VIEW, CREATE_PLAIN_VIEW)
     session.names_are_stored = creates or (target is not None and target.by_name)
+    session.creates_table = target is not None and target.command == CREATE
     session.can_change = is_writable(document) or _can_write(tree)
     session.stores_result = creates and session.can_change and not session.keeps_result_types
     if creates and session.follows_postgres and not session.can_change:

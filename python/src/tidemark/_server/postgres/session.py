@@ -14,6 +14,7 @@ from .objects import Objects
 from .parameters import Parameters
 
 SETTING = "postgres_semantics"
+CORRECTS_CALLS = "corrects_calls"  # in the dialect of a view
 
 
 def notice_of(difference: str) -> str:
@@ -32,19 +33,28 @@ class Session:
     planner: Callable[[Statement], duckdb.DuckDBPyConnection]  # returns a cursor in which a query can be planned
     described: Callable[[], dict[str, Description]]  # returns the tables that the statement may read, by full name
     names_are_stored: bool = False  # those of the result's columns, as by CREATE TABLE AS
+    creates_table: bool = False
     stores_result: bool = False  # so a later statement reads its columns, and depends on their types
     keeps_result_types: bool = False  # even then, as releases before 0.9.0 did
+    keeps_calls: bool = False  # functions and operators have DuckDB's meaning, as in the views of releases before 0.10.0
     can_change: bool = True  # DuckDB 1 cannot write every join again; the passes that correct only rare cases then do nothing
     notices: set[str] = field(default_factory=set)
     arrays: set[str] = field(default_factory=set)  # the parameters in ANY or ALL, which now stand for one element
     decimals: set[str] = field(default_factory=set)  # the parameters of exact quotients, for which DuckDB would infer text
     column_names: list[str] = field(default_factory=list)  # of its result, for `names.renamed`
     arrows: set[int] = field(default_factory=set)  # the ids of the nodes for JSON's ->, which look like lambdas
+    supplied: list[tuple[str, list[Node]]] = field(default_factory=list)  # the names and operands of the calls that became expressions
+    placeholders: dict[str, bool] = field(default_factory=dict)  # a new table's columns of constants, and whether those are all null
     # These are for the orders that would place a null otherwise than PostgreSQL.
     open_orders: list[Node] = field(default_factory=list)
     may_count_nulls: bool = True  # not in a part of a statement
     counting_text: str = ""  # the query, changed to count their nulls
     null_searches: list[str] = field(default_factory=list)  # queries that have a row if one of the others meets a null
+
+    @property
+    def corrects_calls(self) -> bool:
+        """Tools write the queries of the catalog, which need none of that."""
+        return self.follows_postgres and not self.keeps_calls and not self.objects.has_tables
 
     def lineage(self, tree: Tree) -> Lineage:
         columns = {name: table.schema.names for name, table in self.described().items()}

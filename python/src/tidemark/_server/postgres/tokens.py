@@ -4,6 +4,7 @@ import re
 from collections.abc import Callable, Iterator
 
 from ..._errors import InvalidError
+from ..._sqlview import with_quoted_at
 from ..._statement import Statement
 from .dialect import SCHEMAS, reads_catalog
 from .parameters import NUMBERED
@@ -16,6 +17,7 @@ _TAKES_LAMBDA = re.compile(r"((list|array)_)?(transform|apply|filter|reduce)|col
 
 def respelled(statement: Statement) -> Statement:
     """Changes what DuckDB's parser refuses or loses."""
+    statement = with_quoted_at(statement)
     statement = _with_stand_ins(statement, _operators(statement, "#>>", "#>", "?|", "?&", "?"))
     if not reads_catalog(statement):
         return statement

@@ -352,7 +352,7 @@ class Planner:
         program = self._program
         try:
             totals = plan_totals(self._session, shape, result, program.names)
-            self._session.cursor.execute(f"CREATE TEMP VIEW {PARTS} AS {totals.added}")
+            self._session.cursor.execute(f"CREATE OR REPLACE TEMP VIEW {PARTS} AS {totals.added}")
             types = self._session.types(totals.merge)
         except sys.modules["duckdb"].BinderException:
             raise UnsupportedError("its expressions cannot be separated from its aggregates") from None

@@ -20,6 +20,7 @@ from ..._sqltables import full_name
 from ..._sqltypes import cut_nanoseconds, readable
 from ..._syntax import tokenize
 from ..._warnings import warn
+from ..postgres.session import CORRECTS_CALLS
 from .inherit import former_columns
 from .plain import current_views
 from .plan import Planner, Program, review
@@ -34,6 +35,11 @@ if TYPE_CHECKING:
 
 # The server reads this field of a program.
 _INHERITS = "inherits"
+
+_KEEPS_CALLS = (
+    "the functions of this view keep the meaning that an earlier release gave them, since with PostgreSQL's it would lack what it "
+    "made of rows that have expired; to accept that, drop it and create it again"
+)
 
 _Opener = Callable[[str], tuple[Description, Source]]
 
@@ -94,6 +100,12 @@ def _plan(session: Session, database: Database, opened: _Opener, task: Document)
     plan |= {"query": meaning.translation.query, "dialect": meaning.translation.dialect, "lineage": meaning.completed(plan["lineage"])}
     if inherited:
         renamed = former_columns(_program(task["program"]), Program.of(plan["program"]))
+        if renamed is None and CORRECTS_CALLS in (task.get("dialect") or {}):  # a deployment after an upgrade must go on working
+            dialect = {name: value for name, value in task["dialect"].items() if name != CORRECTS_CALLS}
+            earlier = _plan(session, database, opened, task | {"dialect": dialect})
+            if not earlier[0]["unlike_former"]:
+                warn(_KEEPS_CALLS)
+                return earlier
         plan["unlike_former"] = renamed is None
         plan["program"] |= {_INHERITS: True, "former_columns": renamed} if renamed else {_INHERITS: True}
     return plan, schema

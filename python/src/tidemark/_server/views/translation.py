@@ -6,6 +6,9 @@ cached translation. A view's dialect has the author's part of what it depends on
     None                                        a release before 0.9.0 has stored the view, and the settings are unknown
     {}                                          the text is in DuckDB's dialect, and is not translated
     {"postgres_semantics", "search_path", ...}  a client of PostgreSQL has written it; "notices" has those that the author got
+
+Without "corrects_calls", a release before 0.10.0 has stored the view. Its functions keep DuckDB's meaning, so that its rows still
+fit its query.
 """
 
 import json
@@ -34,7 +37,7 @@ from ..postgres.numbers import INTEGERS
 from ..postgres.objects import Objects
 from ..postgres.parameters import Parameters
 from ..postgres.rewrite import rewrite
-from ..postgres.session import SETTING
+from ..postgres.session import CORRECTS_CALLS, SETTING
 from ..postgres.session import Session as Rewriting
 from ..postgres.tokens import respelled
 from .sql import Session
@@ -68,7 +71,7 @@ class Translator:
             return self._check_earlier(written, stored, is_utc)
         if not dialect:
             return Translation(stored, dialect)
-        query, notices = self._translate(written, dialect[SETTING], dialect["search_path"], is_utc, stores_result=True)
+        query, notices = self._translate(written, dialect[SETTING], dialect["search_path"], is_utc, True, CORRECTS_CALLS in dialect)
         known = dialect.get("notices", notices)
         caveats = [f"has followed a change of its sources, so that {notice}" for notice in notices if notice not in known]
         return Translation(stored if is_equivalent(query, stored) else query, dialect | {"notices": known}, caveats)
@@ -78,7 +81,7 @@ class Translator:
         path = sorted({name.partition(".")[0] for name in self._sources})
 
         def translate(follows_postgres: bool, in_utc: bool, stores_result: bool = False) -> str:
-            return self._translate(written, follows_postgres, path, in_utc, stores_result)[0]
+            return self._translate(written, follows_postgres, path, in_utc, stores_result, corrects_calls=False)[0]
 
         result = Translation(stored, None)
         try:
@@ -98,7 +101,9 @@ class Translator:
             result.retyped = [name for name, kind in before.items() if _is_retyped(kind, after.get(name, kind))]
         return result
 
-    def _translate(self, written: str, follows_postgres: bool, path: list[str], is_utc: bool, stores_result: bool) -> tuple[str, list[str]]:
+    def _translate(
+        self, written: str, follows_postgres: bool, path: list[str], is_utc: bool, stores_result: bool, corrects_calls: bool
+    ) -> tuple[str, list[str]]:
         """Returns a query and its notices."""
         cursor = self.session.cursor
         databases = {name.partition(".")[0] for name in self._sources}
@@ -112,6 +117,7 @@ class Translator:
             planner=lambda _: cursor,
             described=lambda: dict(self._sources),
             keeps_result_types=not stores_result,
+            keeps_calls=not corrects_calls,
         )
         statement = respelled(Statement(_HEAD + written))
         if any(word == "$" for word in statement.words):
