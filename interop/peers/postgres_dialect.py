@@ -316,6 +316,11 @@ class Dialect(unittest.TestCase):
             self.assertEqual(rows(ours, "select ended, count from daily order by 1"), rows(self.theirs, view + " order by 1"))
             self.servers[version][0].run("view", "delete", "daily")
 
+    def test_the_dbt_adapter_compares_tables_without_a_notice(self) -> None:
+        for ours in self.sessions("on").values():
+            rows(ours, "select sum(md5_number_lower(to_json(dbt_row)::text))::text from (select began, ratio from t) dbt_row")
+        self.assertEqual(self.notices, [])
+
     def test_constants_give_a_new_table_types_that_take_later_values(self) -> None:
         statements = [
             'create table started as with u as (select 1 as id, 0.0 as "Sum", null as note, 0::numeric as n, now() as at) select * from u',

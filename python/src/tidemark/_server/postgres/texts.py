@@ -49,6 +49,8 @@ def print_operands(call: Call) -> None:
 
 
 def make_json(call: Call) -> None:
+    if any(each.function == "md5_number_lower" for each in call.tree.ancestors(call.node)):  # as the dbt adapter compares tables
+        return
     for at, kind in enumerate(call.types):
         element = kind.removesuffix("[]")
         if kind in _JSON_VALUES:
