@@ -89,7 +89,8 @@ func (e *Engine) fenced(err error) { _ = e.compactionFailed(err) }
 // Of two copies of metadata that were closed cleanly, opened under the same epoch, neither is known to the other until one of
 // them has appended.
 func (e *Engine) owns(ctx context.Context) error {
-	listed, err := e.listFromEpoch(ctx, e.node, e.prefix, e.wal.NextWindow())
+	state, _ := e.options.Catalog.View().Node(e.node.ID)
+	listed, err := e.listFromEpoch(ctx, e.node, e.prefix, state.WALStart)
 	if err != nil {
 		return err
 	}

@@ -134,11 +134,9 @@ func lastWAL(state catalog.NodeState) endedWAL {
 	return endedWAL{epoch: state.Epoch - 1, from: from}
 }
 
-// list returns the WAL's objects from its window on, and its first object. A WAL is removed from its beginning, see [deleteInOrder].
+// list returns the WAL's objects from its window on, and its first object, since a WAL is removed from its beginning; see [deleteInOrder].
+// One that is not ordered is listed whole.
 func (w endedWAL) list(ctx context.Context, store objstore.Store, prefix WALPrefix) ([]objstore.Info, error) {
-	if w.from < wal.OrderedFrom {
-		return nil, nil // its whole history would be scanned
-	}
 	listed, err := wal.ListFrom(ctx, store, prefix, w.epoch, w.from)
 	if err != nil || !slices.ContainsFunc(listed, func(o objstore.Info) bool { return o.Size != wal.FenceSize }) {
 		return listed, err

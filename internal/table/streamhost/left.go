@@ -19,8 +19,9 @@ const cleanLogs = time.Hour
 // leftLogs tracks what is left of the logs of nodes that do not come back.
 type leftLogs struct {
 	every time.Duration
-	next  time.Time                      // not before
-	done  map[streamcatalog.NodeID]int64 // nodes with nothing left, up to an epoch
+	next  time.Time                          // not before
+	done  map[streamcatalog.NodeID]int64     // nodes with nothing left, up to an epoch
+	open  map[streamcatalog.NodeID]time.Time // when a node's log was last seen open
 }
 
 // keepCleaning calls cleanLeft until life ends. Its listings can take minutes, so takeovers do not wait for it.
@@ -28,8 +29,13 @@ func (s *Host) keepCleaning(life context.Context) {
 	if !s.awaitStreams(life) {
 		return
 	}
-	left := leftLogs{every: cmp.Or(max(s.clean, 0), cleanLogs), done: map[streamcatalog.NodeID]int64{}}
+	left := leftLogs{every: cmp.Or(max(s.clean, 0), cleanLogs), done: map[streamcatalog.NodeID]int64{}, open: map[streamcatalog.NodeID]time.Time{}}
 	for {
+		for node := range s.log.View().Nodes() {
+			if node.WALEpoch >= 0 {
+				left.open[streamcatalog.NodeID(node.ID)] = time.Now()
+			}
+		}
 		s.cleanLeft(life, &left)
 		if backoff.Sleep(life, cmp.Or(max(s.look, 0), lookForDead)) != nil {
 			return
@@ -54,6 +60,9 @@ func (s *Host) cleanLeft(life context.Context, left *leftLogs) {
 	for node := range view.Nodes() {
 		id := streamcatalog.NodeID(node.ID)
 		if node.WALEpoch >= 0 || left.done[id] == node.Epoch || !s.member.Buried(node.ID) {
+			continue
+		}
+		if time.Since(left.open[id]) < left.every { // a takeover removes the log itself, without scanning deleted objects
 			continue
 		}
 		if again, err := s.cleanLog(life, id); err == nil && again.IsZero() {
