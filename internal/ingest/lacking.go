@@ -87,7 +87,8 @@ func hasRest(t *tablecatalog.Table) bool {
 // feed has the problems of a table's columns. feeds are all its ingestions.
 func (rs *restSearches) feed(t *tablecatalog.Table, feeds []*feed) tableservice.Feed {
 	return tableservice.Feed{
-		Lag: func(context.Context) jobapi.Lag { return jobapi.Lag{Records: new(int64(0))} },
+		HasNoJob: true,
+		Lag:      func(context.Context) jobapi.Lag { return jobapi.Lag{Records: new(int64(0))} },
 		Problems: func(ctx context.Context) (problems []tableservice.Problem) {
 			newest := t.Newest()
 			for _, id := range rs.lackingColumns(ctx, t, feeds) {

@@ -33,6 +33,8 @@ type Feed struct {
 	Lag func(context.Context) jobapi.Lag
 	// Columns is set by views and captures.
 	Columns FedColumns
+	// HasNoJob marks a feed that only warns of what the table's rows say, such as those of a copy of an ingested table.
+	HasNoJob bool
 }
 
 // AllColumns stands for the rows of a table as a whole, in place of the name of a column.

@@ -137,4 +137,6 @@ func (s *DDL) warnOfPlainViews(ctx context.Context, name string) {
 }
 
 // IsFed reports whether an ingestion, a capture or a view fills a table.
-func (s *Feeds) IsFed(t *tablecatalog.Table) bool { return len(s.chain(t)[0].feeds) > 0 }
+func (s *Feeds) IsFed(t *tablecatalog.Table) bool {
+	return slices.ContainsFunc(s.chain(t)[0].feeds, func(f Feed) bool { return !f.HasNoJob })
+}
