@@ -240,6 +240,9 @@ type Names struct {
 	Names []string `json:"names"`
 	// SourceDropped has those of the tables whose source a capture has found dropped. SQL does not show them.
 	SourceDropped []string `json:"source_dropped,omitempty"`
+	// Internal has those of the tables that the server has made for itself, such as the old table of a rebuild. SQL reads them by
+	// name, but does not list them.
+	Internal []string `json:"internal,omitempty"`
 }
 
 // CreateTable is the body of create_table.

@@ -185,7 +185,8 @@ func (s *Server) tableNames(ctx context.Context, request flightsql.GetTables) (n
 		}
 		listed.Names = append(listed.Names, s.tables.Catalog.PlainViewNames(ctx, database)...)
 		for _, name := range slices.Sorted(slices.Values(listed.Names)) {
-			if _, table := protocol.SplitName(name); matches(table) && !slices.Contains(listed.SourceDropped, name) {
+			isHidden := slices.Contains(listed.SourceDropped, name) || slices.Contains(listed.Internal, name)
+			if _, table := protocol.SplitName(name); matches(table) && !isHidden {
 				names = append(names, name)
 			}
 		}

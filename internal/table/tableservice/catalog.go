@@ -2,7 +2,9 @@ package tableservice
 
 import (
 	"context"
+	"errors"
 	"slices"
+	"strings"
 	"sync/atomic"
 
 	"github.com/tidemark-io/tidemark/internal/security/auth"
@@ -84,8 +86,20 @@ func (s *Catalog) ListTables(ctx context.Context, body protocol.ListTables) (_ p
 		if s.IsSourceDropped(name) {
 			listed.SourceDropped = append(listed.SourceDropped, name)
 		}
+		if s.isInternal(name) {
+			listed.Internal = append(listed.Internal, name)
+		}
 	}
 	return listed, err
+}
+
+// isInternal also holds for a table that has gone since it was listed, as internal ones soon do.
+func (s *Catalog) isInternal(name string) bool {
+	if !strings.Contains(name, "__") || tablecatalog.IsTopic(name) { // so that a listing decodes few tables
+		return false
+	}
+	t, err := s.catalog.Table(name)
+	return errors.Is(err, tablecatalog.ErrNotFound) || (err == nil && t.Lifecycle.Owner != "")
 }
 
 // CountTables counts the tables, and the views of both kinds, that the caller may describe, without the copies that rebuilds keep.

@@ -43,7 +43,8 @@ type queryableList struct {
 	tables []QueryableTable
 }
 
-// Queryable returns the tables, plain views and topics that the caller may describe, without tables whose source was dropped.
+// Queryable returns the tables, plain views and topics that the caller may describe, without tables whose source was dropped
+// and those of [protocol.Names.Internal].
 func (s *Catalog) Queryable(ctx context.Context) ([]*QueryableTable, error) {
 	s.access.catchUp(ctx)
 	view := s.meta.View()
@@ -84,6 +85,9 @@ func (s *Catalog) listQueryable(view *meta.State) *queryableList {
 		t, err := s.catalog.AsOf(view, stored.ID)
 		if err != nil {
 			add(QueryableTable{Name: stored.Name, err: err}, []string{stored.Name})
+			continue
+		}
+		if t.Lifecycle.Owner != "" {
 			continue
 		}
 		newest := t.Newest()

@@ -257,10 +257,10 @@ class Database:
         return [name.removeprefix("default.") for name in names]
 
     def _sql_tables(self, database: str | None) -> list[str]:
-        """Leaves out the captured tables whose source was dropped."""
+        """Leaves out the captured tables whose source was dropped, and the tables that the server has made for itself."""
         listed = self._connection.action("list_tables", database=database)
-        dropped = set(listed.get("source_dropped", ()))
-        return [name.removeprefix("default.") for name in listed["names"] if name not in dropped]
+        hidden = {*listed.get("source_dropped", ()), *listed.get("internal", ())}
+        return [name.removeprefix("default.") for name in listed["names"] if name not in hidden]
 
     def _plain_views(self, names: set[str] | None) -> PlainViews:
         """Returns those with some names in lower case and without a database, and the views that they read. None asks for all."""

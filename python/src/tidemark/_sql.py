@@ -44,6 +44,7 @@ if TYPE_CHECKING:
 
 _CUT_ACCEPTED = """set variable "cut_nanoseconds" = 'true'::boolean"""  # as _settings_of writes it
 _NEWEST_ROWS = """set variable "whole_transactions" = 'false'::boolean"""
+_INTERNAL_TABLE = re.compile("__(old|new|load)_")
 _TRANSACTION_WORDS = {"begin": True, "start": True, "commit": False, "end": False, "rollback": False, "abort": False}
 _MISSING_TABLE = re.compile(r"Table with name (.*?) does not exist")
 
@@ -140,7 +141,7 @@ class Engine:
             for setting in self._settings:
                 cursor.execute(setting)
             definitions = dict(self._definitions)
-        tables = self._list_tables(None)
+        tables = [*self._list_tables(None), *self._internal_tables([statement], {})]
         is_view = target.command in VIEW_COMMANDS
         if not is_view:
             cursor.extract_statements(in_duckdb_terms(statement, tables).text)  # which raises errors of syntax
@@ -171,7 +172,22 @@ class Engine:
         with self._lock:
             statements = _with_definitions(statement, self._definitions)
         names = None if len(statements) > 1 else plain_names(statement)
-        return Tables(self._list_tables(None), views=self._views_for(statements)) if names is None else self.tables_named(names)
+        if names is not None:
+            return self.tables_named(names)
+        views = self._views_for(statements)
+        listed = self._list_tables(None)
+        return Tables([*listed, *sorted(self._internal_tables(statements, views).difference(listed))], views=views)
+
+    def _internal_tables(self, statements: list[Statement], views: PlainViews) -> set[str]:
+        """Returns the tables that the server has made for itself, if statements or their views read them. They are in no listing."""
+        named = {name.lower() for each in statements for _, name in each.names()}
+        for view in views.values():
+            if view.name.partition(".")[2].lower() in named:
+                named.update(source.partition(".")[2].lower() for source in view.sources)
+        internal = {name for name in named if _INTERNAL_TABLE.search(name)}
+        if not internal:
+            return set()
+        return {name for name in self.tables_named(internal).names if name.rpartition(".")[2].lower() in internal}
 
     def _views_for(self, statements: list[Statement]) -> PlainViews:
         """Asks for the plain views that some statements may read or list, and for those that DuckDB has."""
