@@ -72,7 +72,8 @@ func (n *Node) listJobs(context.Context) error {
 	tables := jobs.Tables{Offline: n.tablets.Offline, LacksStore: n.streams.IsUnreachable, RightsNames: rightsNames, Upstream: n.tableService.Feeds.Upstream}
 	tables.Maintenance = n.env.Failures
 	n.status.warnAnyone(n.env.Failures.Warnings)
-	n.jobs.Open(tables, n.ingestions.Host.Jobs(), n.captures.Jobs(), n.views.Host.Jobs(), n.rebuilds.Jobs(), n.mirrors.host.Jobs(), n.moves.Jobs(), n.lakes.Jobs())
+	n.jobs.Open(tables, n.ingestions.Host.Jobs(), n.captures.Jobs(), n.views.Host.Jobs(), n.rebuilds.Jobs(), n.mirrors.host.Jobs(), n.moves.Jobs(), n.lakes.Jobs(),
+		n.sql.Writes().Jobs())
 	observe.Jobs(n.env.Reg, n.jobs.Count)
 	return nil
 }

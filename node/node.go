@@ -244,6 +244,7 @@ func (n *Node) openAll(ctx context.Context) error {
 		{"starting mirrors", n.startMirrors},
 		{"joining the cluster", n.joinCluster},
 		{"opening the HTTP routes for events and reads", n.openDataAPI},
+		{"preparing the end of statements", n.drainSQLFirst},
 	} {
 		if err := ctx.Err(); err != nil {
 			return context.Cause(ctx)

@@ -5,6 +5,7 @@ import (
 	"net"
 
 	"github.com/tidemark-io/tidemark/admin"
+	"github.com/tidemark-io/tidemark/internal/base/memplan"
 	"github.com/tidemark-io/tidemark/internal/security"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/sql/pgserver"
@@ -44,7 +45,11 @@ func (n *Node) openPostgres(ctx context.Context) error {
 		SQL: n.sql, Tables: n.tableService, Gate: n.gate(security.Postgres, address, l.Addr()), Quotas: n.security.Quotas(),
 		MaxPendingConnections: c.MaxPendingConnections, WriteTimeout: c.SQL.Timeout, Version: c.Version, Log: n.log,
 		PostgresSemantics: c.Tables.PostgresSemantics,
-		Sessions:          sessions, Failed: observe.Postgres(n.env.Reg, sessions.Len),
+		Memory: pgserver.Memory{
+			Connections: n.memory.Counted(memplan.PostgresConnections), Statements: n.memory.Counted(memplan.PostgresStatements),
+			Messages: n.memory.Bound(memplan.PostgresMessages), Results: n.memory.Bound(memplan.PostgresResults),
+		},
+		Sessions: sessions, Failed: observe.Postgres(n.env.Reg, sessions.Len),
 	})
 	n.serve("the PostgreSQL listener", func() error { return server.Serve(l) }, server.Shutdown)
 	n.show(func(s *shown) {

@@ -64,9 +64,11 @@ func (n *Node) openSQL(ctx context.Context, finished func(call, code string, too
 	forwarded := sqlforward.Server{Pool: n.sqlWorkers, Security: n.security}
 	actions[sqlforward.Action] = flightserver.NewStreamAction("Run a statement for a node without SQL workers: {caller, statement}", forwarded.Serve)
 	writes := sqlwrite.New(sqlwrite.Options{
-		NodeID: n.config.NodeID, Catalog: n.tables, Tables: n.tableService, Rebuilds: n.rebuilds, CaptureOf: n.captures.FillerOf, Log: n.log,
+		NodeID: n.config.NodeID, Meta: n.meta, Catalog: n.tables, Tables: n.tableService, Rebuilds: n.rebuilds, CaptureOf: n.captures.FillerOf, Log: n.log,
 		Views: n.views, Relations: n.views.Relations, Readers: n.views.Dependents.Readers,
+		Memory: sqlwrite.Memory{Rows: n.memory.Bound(memplan.SQLWrites), LargeRows: n.memory.Bound(memplan.SQLLargeRows)},
 	})
+	n.runJobs("loads", writes.Jobs().Reconcile, writes.Jobs().Close)
 	n.views.ConnectSQL(workers, writes.UnfinishedName)
 	n.openViews(actions)
 	n.undo("the reconciler of unfinished tables", n.reconciler.Add("unfinished tables", writes.DropAbandoned).Stop)
@@ -80,6 +82,18 @@ func (n *Node) openSQL(ctx context.Context, finished func(call, code string, too
 	if !c.SQL.Remote {
 		n.remoteSQL = newServer(n.forwardingPool(true))
 	}
+}
+
+// drainSQLFirst makes a stop begin with the statements that have committed, while the node still leads its buckets.
+func (n *Node) drainSQLFirst(context.Context) error {
+	const drainTime = 8 * time.Second
+	n.undo("the statements that have committed", func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(ctx, n.cluster.Grace(drainTime))
+		defer cancel()
+		n.sql.Writes().Drain(ctx)
+		return nil
+	})
+	return nil
 }
 
 // forwardingPool returns a pool that only uses the workers of other nodes, or nil outside a cluster.

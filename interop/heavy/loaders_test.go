@@ -24,6 +24,10 @@ func TestDumpsOfPostgreSQLLoadWithTheirRowsAndKeys(t *testing.T) {
 	runLoads(t, install.Python("postgres_dumps.py"))
 }
 
+func TestLoadersThatAreCutOffEndWithTheRowsOfPostgreSQL(t *testing.T) {
+	runLoads(t, exec.Command(install.Path("venv-loaders", "bin", "python"), install.Peer("postgres_cutoffs.py")))
+}
+
 func TestLoadersStoreWhatTheyStoreInPostgreSQL(t *testing.T) {
 	runLoads(t, exec.Command(install.Path("venv-loaders", "bin", "python"), install.Peer("postgres_loaders.py")))
 }

@@ -7,6 +7,7 @@ import datetime as dt
 import os
 import subprocess
 import unittest
+from contextlib import ExitStack
 from decimal import Decimal
 from importlib.metadata import distribution
 from typing import Any
@@ -25,6 +26,16 @@ NOON = dt.datetime(2026, 1, 2, 12, 0, 0, 5, tzinfo=dt.UTC)
 def order(number: int) -> dict[str, Any]:
     note = [None, "", "it's; a \\ \"note\"\n😀"][number % 3]
     return {"id": number, "note": note, "total": Decimal(number) / 4, "share": number / 7, "placed": NOON + dt.timedelta(days=number), "paid": number % 2 == 0}
+
+
+def sling(stack: ExitStack, source: str) -> tuple[str, dict[str, str]]:
+    """Returns the program and its environment, in which the connection SOURCE is defined."""
+    program = str(distribution("sling-linux-amd64").locate_file("sling_linux_amd64/bin/sling-linux-amd64"))
+    os.chmod(program, 0o755)
+    # Its check for updates has no switch, so it gets a proxy that refuses connections.
+    nowhere = f"http://127.0.0.1:{hold_port(stack)}"
+    env = {name: value for name, value in os.environ.items() if not name.lower().endswith("_proxy")}
+    return program, env | {"HTTP_PROXY": nowhere, "HTTPS_PROXY": nowhere, "HOME": str(scratch(stack)), "SOURCE": source}
 
 
 class Loaders(Scene):
@@ -62,21 +73,27 @@ class Loaders(Scene):
         self.assert_same(f"select {columns}, item from raw.orders o join raw.orders__lines l on l._dlt_parent_id = o._dlt_id order by id", 30)
         self.assert_same("select status from raw._dlt_loads", 4)
 
-    def test_dlt_does_not_repeat_a_load_that_has_stored_some_rows(self) -> None:
+    def test_dlt_stores_no_row_of_a_file_that_has_a_bad_one(self) -> None:
         destination = dlt.destinations.postgres(self.urls[0])
         pipeline = dlt.pipeline("shop", pipelines_dir=str(self.directory), destination=destination, dataset_name="raw")
         rows = [{"id": n, "note": "x" * 1000, "total": Decimal("1e-10" if n == 2999 else 1)} for n in range(3000)]
-        self.assertRaisesRegex(Exception, "cannot be rolled back", pipeline.run, rows, table_name="orders", loader_file_format="csv")
+        self.assertRaisesRegex(Exception, "Rows stored before that: 0", pipeline.run, rows, table_name="orders", loader_file_format="csv")
         with psycopg.connect(self.plain_url) as db:
-            self.assertEqual(db.execute("select count(*) > 0, count(*) - count(distinct id) from raw.orders").fetchall(), [(True, 0)])
+            self.assertEqual(db.execute("select count(*) from raw.orders").fetchall(), [(0,)])
+
+    def test_dlt_keeps_the_rows_of_a_table_that_its_strategy_cannot_replace(self) -> None:
+        def run(name: str, disposition: Any, **settings: Any) -> None:
+            destination = dlt.destinations.postgres(self.urls[0], **settings)
+            pipeline = dlt.pipeline(name, pipelines_dir=str(self.directory), destination=destination, dataset_name="raw")
+            pipeline.run([order(n) for n in range(3)], table_name="orders", write_disposition=disposition)
+
+        run("first", "append")
+        self.assertRaisesRegex(Exception, "No statement of this query has run", run, "second", "replace", replace_strategy="staging-optimized")
+        with psycopg.connect(self.plain_url) as db:
+            self.assertEqual(db.execute("select count(*) from raw.orders").fetchall(), [(3,)])
 
     def test_sling_copies_a_table_of_postgres_in_each_mode_that_needs_no_update(self) -> None:
-        program = distribution("sling-linux-amd64").locate_file("sling_linux_amd64/bin/sling-linux-amd64")
-        os.chmod(str(program), 0o755)
-        # Its check for updates has no switch, so it gets a proxy that refuses connections.
-        nowhere = f"http://127.0.0.1:{hold_port(self.stack)}"
-        env = {name: value for name, value in os.environ.items() if not name.lower().endswith("_proxy")}
-        env |= {"HTTP_PROXY": nowhere, "HTTPS_PROXY": nowhere, "HOME": str(self.directory), "SOURCE": self.urls[1]}
+        program, env = sling(self.stack, self.urls[1])
         self.sql("""create table orders as select n as id, ('it''s ' || n)::varchar(20) as note, (n / 4.0)::numeric(9, 2) as total,
             timestamptz '2026-01-02 12:00:00.000005Z' + n * interval '1 day' as placed, date '2026-01-02' + n as day, nullif(n % 2 = 0, n = 5) as paid,
             md5(n::text)::uuid as token, jsonb_build_object('n', n) as extra from generate_series(1, 100) n""")

@@ -127,10 +127,14 @@ func everythingAtOnce(t *testing.T, s *soak) {
 		}, patience, 200*time.Millisecond)
 	}
 
+	s.requirePeakWithinCap()
+}
+
+func (s *soak) requirePeakWithinCap() {
 	// The kernel keeps the peak, so no sample can miss it. A container at its cap drops the pages of the program's file first.
 	peak := s.statusBytes("VmHWM") - s.statusBytes("RssFile")
-	t.Logf("peak: %d MiB of %d", peak>>20, memoryCap>>20)
-	require.Less(t, peak, memoryCap)
+	s.Logf("peak: %d MiB of %d", peak>>20, memoryCap>>20)
+	require.Less(s, peak, memoryCap)
 }
 
 func (s *soak) statusBytes(field string) int {

@@ -105,15 +105,23 @@ class SQLWriteTest(ServerTest):
                 self.rows(f"insert into @ ({column}) values ({value})")
         self.assertEqual(self.rows("from @"), [])
 
-    def test_a_failed_insert_says_how_many_rows_it_stored(self) -> None:
+    def test_a_failed_insert_stores_no_row(self) -> None:
         self.db.create_table(self.name, {"n": pa.int16()})
         with self.assertRaisesRegex(tidemark.InvalidError, "No row was stored"):
             self.rows("insert into @ values (1), (40000)")
         with self.assertRaises(tidemark.InvalidError) as failed:
             self.rows("insert into @ from range(40000)")
-        ((stored,),) = self.rows("select count(*) from @")
-        self.assertGreater(stored, 0)
-        self.assertRegex(str(failed.exception), f"Rows stored before that: {stored}$")
+        self.assertRegex(str(failed.exception), "Rows stored before that: 0$")
+        self.assertEqual(self.rows("select count(*) from @"), [(0,)])
+
+    def test_the_old_table_of_a_rebuild_is_read_by_name_but_not_listed(self) -> None:
+        self.rows("create table @ as select range as n from range(3)")
+        self.rows("delete from @ where n = 1")
+        _, old = self.tables()
+        for query in f"select count(*) from {old}", f"select count(*) from {old} where n >= (select count(*) * 0 from duckdb_settings())":
+            self.assertEqual(self.rows(query), [(3,)])
+            self.assertEqual(self.rows("select table_name from information_schema.tables where table_name like '@%'"), [(self.name,)])
+            self.assertNotIn((old,), self.rows("show tables"))
 
     def test_an_insert_names_its_columns_and_does_not_read_its_own_rows(self) -> None:
         self.db.write(f"{self.name}.t", {"k": [1], "a": ["x"], "b": ["y"]}, primary_key="k", buckets=3)

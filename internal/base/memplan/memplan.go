@@ -64,22 +64,32 @@ const poolEighths = 3
 
 // The most that each kind of call may take of the pool.
 var (
-	Requests      = Share{divisor: 4, most: gib}                              // Kafka requests (queued.max.request.bytes)
-	Unsynced      = Share{divisor: 8, most: 256 * mib, unlimited: 256 * mib}  // records waiting for an fsync
-	ZoneReads     = Share{divisor: 32, most: 256 * mib, unlimited: 256 * mib} // records of object topics that other zones lead
-	ZoneWrites    = Share{divisor: 16, most: 512 * mib, unlimited: 512 * mib} // batches on their way from or to other zones
-	LakeRounds    = Share{divisor: 8, unlimited: 512 * mib}                   // rounds of lakes
-	LakeReads     = Share{divisor: 4, unlimited: gib}                         // reads of rows that have left the log for the lake
-	LakeFiles     = Share{divisor: 8, unlimited: 512 * mib}                   // lists of lakes' files, 0.6 KiB each; those in use may exceed it
-	Rebuilds      = Share{divisor: 16, unlimited: 128 * mib}                  // rows in rebuilds, of which two run at once
-	SchemaParsing = Share{divisor: 6, least: 32 * mib}                        // parsing new schemas; half as much again keeps parsed ones
-	KeyedWrites   = Share{divisor: 16, unlimited: 256 * mib}                  // large writes to primary-key buckets
-	Lookups       = Share{divisor: 16, unlimited: 256 * mib, copies: 2}       // large lookups; forwarded ones
-	HTTPBodies    = Share{divisor: 8, unlimited: 512 * mib}                   // bodies of events sent over HTTP, and their records
-	Decoding      = Share{divisor: 16, unlimited: 256 * mib}                  // decoding large Flight batches
-	LargeBatches  = Share{divisor: 16, unlimited: 256 * mib, copies: 2}       // receiving Flight batches above 4 MiB; forwarded ones
-	SmallBatches  = Share{divisor: 32, unlimited: 128 * mib, copies: 4}       // the same for smaller batches, and for undoing gRPC compression
-	Documents     = Share{divisor: 64, unlimited: 64 * mib, copies: 2}        // other Flight messages above 16 KiB; undoing their compression
+	Requests         = Share{divisor: 4, most: gib}                              // Kafka requests (queued.max.request.bytes)
+	Unsynced         = Share{divisor: 8, most: 256 * mib, unlimited: 256 * mib}  // records waiting for an fsync
+	ZoneReads        = Share{divisor: 32, most: 256 * mib, unlimited: 256 * mib} // records of object topics that other zones lead
+	ZoneWrites       = Share{divisor: 16, most: 512 * mib, unlimited: 512 * mib} // batches on their way from or to other zones
+	LakeRounds       = Share{divisor: 8, unlimited: 512 * mib}                   // rounds of lakes
+	LakeReads        = Share{divisor: 4, unlimited: gib}                         // reads of rows that have left the log for the lake
+	LakeFiles        = Share{divisor: 8, unlimited: 512 * mib}                   // lists of lakes' files, 0.6 KiB each; those in use may exceed it
+	Rebuilds         = Share{divisor: 16, unlimited: 128 * mib}                  // rows in rebuilds, of which two run at once
+	SchemaParsing    = Share{divisor: 6, least: 32 * mib}                        // parsing new schemas; half as much again keeps parsed ones
+	KeyedWrites      = Share{divisor: 16, unlimited: 256 * mib}                  // large writes to primary-key buckets
+	Lookups          = Share{divisor: 16, unlimited: 256 * mib, copies: 2}       // large lookups; forwarded ones
+	HTTPBodies       = Share{divisor: 8, unlimited: 512 * mib}                   // bodies of events sent over HTTP, and their records
+	Decoding         = Share{divisor: 16, unlimited: 256 * mib}                  // decoding large Flight batches
+	LargeBatches     = Share{divisor: 16, unlimited: 256 * mib, copies: 2}       // receiving Flight batches above 4 MiB; forwarded ones
+	SmallBatches     = Share{divisor: 32, unlimited: 128 * mib, copies: 4}       // the same for smaller batches, and for undoing gRPC compression
+	SQLWrites        = Share{divisor: 4}                                         // INSERT and COPY above 64 KiB
+	SQLLargeRows     = Share{divisor: 8}                                         // those with a row above 4 MiB, in addition
+	PostgresMessages = Share{divisor: 4}                                         // messages of PostgreSQL's clients above 16 KiB
+	PostgresResults  = Share{divisor: 4}                                         // the results that they are reading
+	Documents        = Share{divisor: 64, unlimited: 64 * mib, copies: 2}        // other Flight messages above 16 KiB; undoing their compression
+)
+
+// What idle clients of PostgreSQL may keep. It counts against the pool, but does not wait for it, so that a full pool refuses no login.
+var (
+	PostgresConnections = Share{divisor: 8} // 64 KiB each
+	PostgresStatements  = Share{divisor: 8} // prepared statements, and the values of their parameters
 )
 
 // FlightWindow is what each Flight call may hold of a message that waits. It is in no sum, since calls are not counted.
@@ -114,3 +124,24 @@ func (p Plan) Pool() *budget.Pool { return p.pool }
 
 // NewBudget returns a budget of the size of a share, in bytes, that draws on the pool.
 func (p Plan) NewBudget(s Share) *budget.Budget { return p.pool.NewBudget(p.Bytes(s)) }
+
+// Bound is [Plan.NewBudget] for a share that bounds nothing without a memory limit. It then returns nil.
+func (p Plan) Bound(s Share) *budget.Budget {
+	if p.limit <= 0 {
+		return nil
+	}
+	return p.NewBudget(s)
+}
+
+// Counted is [Plan.Bound] for a budget that never waits for the pool, but leaves less of it to the others.
+func (p Plan) Counted(s Share) *budget.Budget {
+	if p.limit <= 0 {
+		return nil
+	}
+	b := budget.New(p.Bytes(s))
+	p.pool.Count(func() int64 {
+		held, _ := b.Used()
+		return held
+	})
+	return b
+}

@@ -47,64 +47,87 @@ func (c *session) copyIn(t tokens) (count int64, _ error) {
 	}
 	on := c.newCall()
 	defer on.cancel(nil)
+	input := &copyInput{session: c, ctx: on.ctx}
 	request.Begin = func(columns int) io.Reader {
 		var format byte
 		if request.IsBinary {
 			format = pgproto3.BinaryFormat
 		}
 		c.wire.send(&pgproto3.CopyInResponse{OverallFormat: format, ColumnFormatCodes: slices.Repeat([]uint16{uint16(format)}, columns)})
-		return &copyInput{session: c, ctx: on.ctx, err: c.wire.flush()}
+		input.err = c.wire.flush()
+		return input
 	}
 	err = c.work(on, func() (err error) {
 		count, err = c.server.o.SQL.Writes().Copy(on.ctx, request, c.writeSession(on.ctx))
 		return err
 	})
+	c.unreadCopyBytes = input.left
 	return count, err
 }
 
-// copyInput reads the client's data. As in PostgreSQL, a cancellation takes effect when the next message arrives.
+// copyInput reads the client's data straight from the connection, so a message of any size takes no memory. As in PostgreSQL, a
+// cancellation takes effect when more data arrives.
 type copyInput struct {
 	session *session
 	ctx     context.Context
-	data    []byte // valid until the next message is received
+	left    int // bytes of the current message
 	err     error
 }
 
-func (in *copyInput) Read(buffer []byte) (int, error) {
-	for len(in.data) == 0 {
-		if in.err != nil {
-			return 0, in.err
-		}
-		in.data, in.err = in.receive()
-	}
-	n := copy(buffer, in.data)
-	in.data = in.data[n:]
-	return n, nil
-}
-
-// receive returns [io.EOF] only if the client says that the data is complete.
-func (in *copyInput) receive() ([]byte, error) {
+// Read returns [io.EOF] only if the client says that the data is complete.
+func (in *copyInput) Read(buffer []byte) (n int, _ error) {
 	c := in.session
 	c.wire.unwatch()
-	message, err := c.wire.messages.Receive()
-	if err != nil {
-		c.isOutOfStep = true
-		return nil, tableservice.Errorf(tableservice.Aborted, "the data of COPY cannot be read: %v", receiveError(err))
+	for in.left == 0 && in.err == nil {
+		in.err = in.nextMessage()
 	}
-	c.wire.watch(c.end)
-	if in.ctx.Err() != nil {
-		return nil, tableservice.Errorf(tableservice.Canceled, "%v", context.Cause(in.ctx))
+	if in.err == nil {
+		var err error
+		n, err = c.wire.reader.Read(buffer[:min(len(buffer), in.left)])
+		in.left -= n
+		if err != nil {
+			in.err = in.broken(err)
+		}
+	}
+	if !c.isOutOfStep {
+		c.wire.watch(c.end)
+	}
+	if in.ctx.Err() != nil && !c.isOutOfStep {
+		in.err = tableservice.Errorf(tableservice.Canceled, "%v", context.Cause(in.ctx))
+	}
+	return n, in.err
+}
+
+func (in *copyInput) broken(cause error) error {
+	in.session.isOutOfStep = true
+	return tableservice.Errorf(tableservice.Aborted, "the data of COPY cannot be read: %v", receiveError(cause))
+}
+
+func (in *copyInput) nextMessage() error {
+	w := &in.session.wire
+	kind, size, err := w.next()
+	if err != nil {
+		return in.broken(err)
+	}
+	if kind == 'd' && size >= 0 {
+		in.left = size
+		return w.skip(0) // the header, which was read ahead
+	}
+	if size > smallMessageBytes { // for which no memory is reserved
+		return in.broken(errorf("08P01", "a message of the kind %q and %d bytes came during COPY", kind, size))
+	}
+	message, err := w.receive()
+	if err != nil {
+		return in.broken(err)
 	}
 	switch m := message.(type) {
-	case *pgproto3.CopyData:
-		return m.Data, nil
 	case *pgproto3.CopyDone:
-		return nil, io.EOF
+		return io.EOF
 	case *pgproto3.CopyFail:
-		return nil, tableservice.Errorf(tableservice.Canceled, "COPY from stdin failed: %.200s", m.Message)
+		return tableservice.Errorf(tableservice.Canceled, "COPY from stdin failed: %.200s", m.Message)
 	case *pgproto3.Flush, *pgproto3.Sync: // drivers send them before they know that the statement is a COPY
-		return nil, nil
+		return nil
 	}
-	c.isOutOfStep = true
-	return nil, tableservice.Errorf(tableservice.Aborted, "the message %T came during COPY", message)
+	in.session.isOutOfStep = true
+	return tableservice.Errorf(tableservice.Aborted, "the message %T came during COPY", message)
 }

@@ -22,6 +22,7 @@ const maxPortals = 64
 type portal struct {
 	statement *statement
 	values    []pgtypes.Value
+	bytes     int     // of the values
 	formats   []int16 // of the result
 	isHeld    bool    // it outlasts its transaction, if that commits
 	number    int64   // counts the portals of the session

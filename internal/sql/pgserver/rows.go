@@ -17,6 +17,7 @@ import (
 type rows struct {
 	call   *call
 	schema *arrow.Schema
+	memory reservation
 
 	// batches have been received. The first offset rows of the first one were taken.
 	batches []arrow.RecordBatch
@@ -46,6 +47,11 @@ func (o output) Begin(schema *arrow.Schema) error {
 
 // Send implements [sqlserver.Output].
 func (o output) Send(batch arrow.RecordBatch) error {
+	if o.rows.memory.budget != nil && !isSmall(batch) {
+		if err := o.rows.reserve(); err != nil {
+			return err
+		}
+	}
 	if batch.NumRows() > 0 && !o.yield(batch) {
 		return errClosed
 	}
@@ -76,6 +82,7 @@ func (r *rows) receive() {
 	}
 	r.next = nil
 	r.stop = nil
+	r.releaseIfSmall()
 }
 
 // readAhead lets a query end whose last batch has arrived, so that a cursor on a small result holds no worker.
@@ -83,6 +90,7 @@ func (r *rows) readAhead() {
 	for r.next != nil && len(r.batches) < 2 {
 		r.receive()
 	}
+	r.releaseIfSmall()
 }
 
 // take returns at most limit rows, as a range of a batch. The batch is nil at the end.
@@ -91,6 +99,7 @@ func (r *rows) take(limit int64) (batch arrow.RecordBatch, from, to int, _ error
 		r.receive()
 	}
 	if len(r.batches) == 0 {
+		r.releaseIfSmall()
 		return nil, 0, 0, r.err
 	}
 	batch, from = r.batches[0], r.offset
@@ -109,6 +118,7 @@ func (r *rows) fail(err error) {
 	if r.stop != nil {
 		r.stop()
 	}
+	r.memory.shrink(0)
 	*r = rows{call: r.call, schema: r.schema, err: err}
 }
 

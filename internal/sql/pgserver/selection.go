@@ -115,12 +115,21 @@ func (c *session) startSelection(r *rows, st *statement, values []pgtypes.Value)
 		r.call.ctx = sqlserver.WithNewestRows(r.call.ctx)
 	}
 	if s.IsOrdered() {
-		return c.startOrdered(r, s, row), nil
+		isAnswered := c.startOrdered(r, s, row)
+		if isSmall(r.batches...) {
+			return isAnswered, nil
+		}
+		return true, r.reserve()
 	}
 	if !s.IsLookup() || slices.ContainsFunc(values, func(v pgtypes.Value) bool { return v.IsNull }) {
 		produce := s.Bind(row)
 		if produce == nil {
 			return false, nil
+		}
+		if s.Scans() { // before its first read, since nothing else bounds how many run at once
+			if err := r.reserve(); err != nil {
+				return false, err
+			}
 		}
 		return true, r.start(produce)
 	}

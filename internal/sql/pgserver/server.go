@@ -41,6 +41,7 @@ type Options struct {
 	Tables *tableservice.Service
 	Gate   *security.Gate
 	Quotas *quota.Limiter
+	Memory Memory
 	// Sessions gets the clients that have logged in.
 	Sessions *Sessions
 	// MaxPendingConnections bounds those that have not; 0 is 1024.
@@ -58,11 +59,14 @@ type Options struct {
 
 // Server is safe for concurrent use.
 type Server struct {
-	o       Options
-	life    context.Context
-	stop    context.CancelCauseFunc
-	pending pending.Set
-	running sync.WaitGroup // the loop of Serve, and the connections
+	o    Options
+	life context.Context
+	stop context.CancelCauseFunc
+	// lastCall ends a little after life. Until then, a session that has written may end its transaction.
+	lastCall context.Context
+	cut      context.CancelCauseFunc
+	pending  pending.Set
+	running  sync.WaitGroup // the loop of Serve, and the connections
 }
 
 // New returns a server. Call [Server.Serve] once.
@@ -72,6 +76,7 @@ func New(o Options) *Server {
 	o.Log = ratelog.New(o.Log)
 	s := &Server{o: o}
 	s.life, s.stop = context.WithCancelCause(context.Background())
+	s.lastCall, s.cut = context.WithCancelCause(context.Background())
 	s.running.Add(1)
 	return s
 }
@@ -96,9 +101,15 @@ func (s *Server) Serve(l net.Listener) error {
 	}
 }
 
-// Shutdown ends all statements, tells the clients, and waits until their connections are closed or ctx ends.
+// commitWait is how long a stopping server waits for the COMMIT of a client that has written.
+const commitWait = 700 * time.Millisecond
+
+// Shutdown ends all statements, tells the clients, and waits until their connections are closed or ctx ends. A client that has
+// written first gets its answer, and a moment to commit: a loader sends its whole transaction again if COMMIT fails.
 func (s *Server) Shutdown(ctx context.Context) error {
 	s.stop(errShutdown)
+	defer s.cut(errShutdown)
+	defer time.AfterFunc(commitWait, func() { s.cut(errShutdown) }).Stop()
 	closed := make(chan struct{})
 	go func() {
 		s.running.Wait()

@@ -16,12 +16,15 @@ import (
 	"github.com/tidemark-io/tidemark/internal/sql/sqlwrite"
 )
 
-// session is one connection. Other goroutines use only identity, key, cancelRunning and activity.
+// session is one connection. Other goroutines use only end, isWriting, identity, key, cancelRunning and activity.
 type session struct {
 	server *Server
 	wire   wire
 	life   context.Context
 	end    context.CancelCauseFunc
+	// isWriting is set from the start of a write until the client has been told that its transaction has ended.
+	isWriting    atomic.Bool
+	forgetServer func() bool
 
 	identity *auth.Session
 	user     string
@@ -40,13 +43,22 @@ type session struct {
 	statementBytes int
 	portals        map[string]*portal
 	portalsOpened  int64
+	// These are of [Memory.Connections], [Memory.Statements] and [Memory.Messages].
+	connection, kept, message reservation
+	hasLargeMessage           bool
+	// unreadCopyBytes is the rest of the message in which a COPY has failed.
+	unreadCopyBytes int
 	// isOutOfStep ends the session after the current error, since the next message cannot be found or answered.
 	isOutOfStep bool
 }
 
 func newSession(s *Server, nc net.Conn) *session {
 	c := &session{server: s, statements: map[string]*statement{}, portals: map[string]*portal{}}
-	c.life, c.end = context.WithCancelCause(s.life)
+	c.life, c.end = context.WithCancelCause(s.lastCall)
+	c.forgetServer = context.AfterFunc(s.life, c.endUnlessWriting)
+	c.connection.budget = s.o.Memory.Connections
+	c.kept.budget = s.o.Memory.Statements
+	c.message.budget = s.o.Memory.Messages
 	c.wire.socket = nc
 	c.wire.writeTimeout = s.o.WriteTimeout
 	c.wire.use(nc)
@@ -54,17 +66,65 @@ func newSession(s *Server, nc net.Conn) *session {
 	return c
 }
 
+// endUnlessWriting is for a server that is stopping.
+func (c *session) endUnlessWriting() {
+	if !c.isWriting.Load() {
+		c.end(errShutdown)
+	}
+}
+
 func (c *session) close() {
+	c.forgetServer()
 	c.end(errDisconnected)
 	c.closePortals(func(*portal) bool { return true })
 	c.server.o.Sessions.remove(c)
+	c.message.shrink(0)
+	c.kept.shrink(0)
+	c.connection.shrink(0)
+}
+
+// refusedMessage stands for one that was skipped, because it got no memory.
+type refusedMessage struct {
+	pgproto3.FrontendMessage
+	kind byte
+}
+
+// receive frees the memory of the last message, and returns the next once there is memory for it.
+func (c *session) receive() (pgproto3.FrontendMessage, error) {
+	w := &c.wire
+	if c.hasLargeMessage {
+		c.hasLargeMessage = false
+		w.newDecoder(maxMessageBytes)
+		c.message.shrink(0)
+	}
+	c.kept.shrink(c.keptBytes(0))
+	if _, err := w.reader.Discard(c.unreadCopyBytes); err != nil {
+		return nil, err
+	}
+	c.unreadCopyBytes = 0
+	kind, size, err := w.next()
+	switch {
+	case err != nil:
+		return nil, err
+	case kind == 'd' && size >= 0: // of a COPY FROM that has failed
+		return &pgproto3.CopyData{}, w.skip(size)
+	case size <= smallMessageBytes || size > maxMessageBytes:
+		return w.receive()
+	}
+	c.hasLargeMessage = true
+	if c.message.grow(c.life, messageCost(kind, size), messageWait, errNoMessageMemory) != nil {
+		return refusedMessage{kind: kind}, w.skip(size)
+	}
+	w.setDeadline(w.socket.SetReadDeadline, time.Now().Add(w.writeTimeout)) // others may be waiting for that memory
+	defer w.setDeadline(w.socket.SetReadDeadline, time.Time{})
+	return w.receive()
 }
 
 // serve answers messages until the connection must end. The client is told of a [*sqlError].
 func (c *session) serve() error {
 	skipsToSync := false
 	for {
-		message, err := c.wire.messages.Receive()
+		message, err := c.receive()
 		if err != nil {
 			return receiveError(err)
 		}
@@ -80,9 +140,11 @@ func (c *session) serve() error {
 			if skipsToSync {
 				continue
 			}
-			switch message.(type) {
+			switch m := message.(type) {
 			case *pgproto3.Query, *pgproto3.FunctionCall:
 				endsExchange = true
+			case refusedMessage:
+				endsExchange = m.kind == 'Q' || m.kind == 'F'
 			}
 			if err = c.identity.Check(); err == nil {
 				err = c.handle(message)
@@ -126,6 +188,9 @@ func (c *session) ready() error {
 	if cap(c.wire.out) > idleBytes {
 		c.wire.out = nil
 	}
+	if status == 'I' && c.isWriting.Swap(false) && c.server.life.Err() != nil {
+		c.end(errShutdown)
+	}
 	return err
 }
 
@@ -144,6 +209,8 @@ func (c *session) reportSettings() {
 
 func (c *session) handle(message pgproto3.FrontendMessage) error {
 	switch m := message.(type) {
+	case refusedMessage:
+		return errNoMessageMemory
 	case *pgproto3.Query:
 		return c.query(m.String)
 	case *pgproto3.Parse:
@@ -196,6 +263,11 @@ func (c *session) query(text string) error {
 	if err != nil {
 		return err
 	}
+	if count > 1 {
+		if err := checkDefinitions(text); err != nil {
+			return err
+		}
+	}
 	for t, err := range statements {
 		if err != nil {
 			return err
@@ -208,6 +280,17 @@ func (c *session) query(text string) error {
 		}
 	}
 	c.closePortal("")
+	return nil
+}
+
+// checkDefinitions refuses a query before its first statement if a later CREATE or ALTER is wrong or unsupported. A loader that
+// replaces a table would otherwise drop the old one, and then fail to make the new one.
+func checkDefinitions(text string) error {
+	for each := range statementTexts(text) {
+		if err := sqlwrite.CheckDefinition(each); err != nil {
+			return withOutcome(toSQLError(err), "No statement of this query has run")
+		}
+	}
 	return nil
 }
 
@@ -265,9 +348,14 @@ func (c *session) bind(m *pgproto3.Bind) error {
 			return errorf("54000", "the values of the parameters have more than %d bytes", limit)
 		}
 	}
-	if _, err := c.openPortal(m.DestinationPortal, st, values, slices.Clone(m.ResultFormatCodes)); err != nil {
+	if err := c.keep(m.DestinationPortal, size); err != nil {
 		return err
 	}
+	p, err := c.openPortal(m.DestinationPortal, st, values, slices.Clone(m.ResultFormatCodes))
+	if err != nil {
+		return err
+	}
+	p.bytes = size
 	c.activity.run(st.text) // Describe may begin the query
 	c.wire.send(&pgproto3.BindComplete{})
 	return nil

@@ -53,7 +53,10 @@ func (c *session) start() error {
 	if !keepOpen() {
 		return ctx.Err()
 	}
-	w.messages.SetMaxBodyLen(maxMessageBytes)
+	if err := c.connection.grow(c.life, connectionBytes, connectionWait, errTooManyConnections); err != nil {
+		return err
+	}
+	w.newDecoder(maxMessageBytes)
 	w.send(&pgproto3.AuthenticationOk{})
 	if err := c.applyStartup(startup.Parameters); err != nil {
 		return err
@@ -153,7 +156,7 @@ func (c *session) logIn(ctx context.Context, user string) (err error) {
 			return err
 		}
 		var message pgproto3.FrontendMessage
-		if message, err = w.messages.Receive(); err != nil {
+		if message, err = w.receive(); err != nil {
 			return receiveError(err)
 		}
 		password, ok := message.(*pgproto3.PasswordMessage)

@@ -145,6 +145,9 @@ func (c *session) parse(m *pgproto3.Parse) error {
 	if c.statementBytes+st.bytes > maxStatementBytes {
 		return errorf("54000", "the prepared statements of this session take more than %d bytes; deallocate some", maxStatementBytes)
 	}
+	if err := c.keep(m.Name, st.bytes); err != nil {
+		return err
+	}
 	c.statements[m.Name] = st
 	c.statementBytes += st.bytes
 	c.wire.send(&pgproto3.ParseComplete{})

@@ -3,7 +3,9 @@ package pgserver
 import (
 	"bufio"
 	"context"
+	"encoding/binary"
 	"errors"
+	"io"
 	"net"
 	"os"
 	"sync"
@@ -17,9 +19,10 @@ const (
 	flushBytes = 128 << 10
 	idleBytes  = 8 << 10
 	// peekBytes is how much a client may send during a statement before its disconnection goes unnoticed.
-	peekBytes = 512
+	peekBytes = 8 << 10
 	// watchDelay spares short statements the cost of watching the socket.
-	watchDelay = 100 * time.Millisecond
+	watchDelay  = 100 * time.Millisecond
+	headerBytes = 5
 	// closeTime is how long a client has to take its last messages.
 	closeTime = 250 * time.Millisecond
 )
@@ -28,10 +31,12 @@ var errDisconnected = errors.New("the client has disconnected")
 
 // wire is the connection of a session. Only interrupt may be called by another goroutine.
 type wire struct {
-	socket       net.Conn
-	conn         net.Conn // the socket, or TLS over it
-	reader       *bufio.Reader
-	messages     *pgproto3.Backend // only decodes, since rows are encoded straight into out
+	socket net.Conn
+	conn   net.Conn // the socket, or TLS over it
+	reader *bufio.Reader
+	// messages only decodes, since rows are encoded straight into out. It reads through frame, and so never beyond a message.
+	messages     *pgproto3.Backend
+	frame        io.LimitedReader
 	out          []byte
 	writeTimeout time.Duration
 	err          error // of the first write that failed
@@ -47,8 +52,39 @@ type wire struct {
 func (w *wire) use(conn net.Conn) {
 	w.conn = conn
 	w.reader = bufio.NewReaderSize(conn, peekBytes)
-	w.messages = pgproto3.NewBackend(w.reader, nil)
-	w.messages.SetMaxBodyLen(maxLoginBytes)
+	w.frame.R = w.reader
+	w.newDecoder(maxLoginBytes)
+}
+
+// newDecoder also drops the last message of each kind, which a decoder keeps.
+func (w *wire) newDecoder(maxBytes int) {
+	w.messages = pgproto3.NewBackend(&w.frame, nil)
+	w.messages.SetMaxBodyLen(maxBytes)
+}
+
+// next waits for a message, and returns its kind and the size of its body without reading it. A wrong size may be negative.
+func (w *wire) next() (kind byte, size int, _ error) {
+	header, err := w.reader.Peek(headerBytes)
+	if err != nil {
+		return 0, 0, err
+	}
+	return header[0], int(int32(binary.BigEndian.Uint32(header[1:]))) - 4, nil
+}
+
+// receive returns the next message, which is valid until the one after it is read.
+func (w *wire) receive() (pgproto3.FrontendMessage, error) {
+	_, size, err := w.next()
+	if err != nil {
+		return nil, err
+	}
+	w.frame.N = headerBytes + int64(max(size, 0))
+	return w.messages.Receive()
+}
+
+// skip reads the next message, whose body has a size, and keeps nothing of it.
+func (w *wire) skip(size int) error {
+	_, err := w.reader.Discard(headerBytes + size)
+	return err
 }
 
 // interrupt fails all reads, and soon all writes.

@@ -14,6 +14,7 @@ func (c *session) write(p *portal) (tag string, err error) {
 	if err := c.checkWrite(); err != nil {
 		return "", err
 	}
+	c.isWriting.Store(true)
 	var command string
 	var count int64
 	switch st := p.statement; {

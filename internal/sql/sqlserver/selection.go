@@ -93,6 +93,9 @@ func (s *Selection) Parameters() *arrow.Schema { return s.parameters }
 // HasFilter reports whether the statement has a WHERE clause.
 func (s *Selection) HasFilter() bool { return s.statement.where != nil }
 
+// Scans reports whether the result may have many rows.
+func (s *Selection) Scans() bool { return !s.statement.projection.Counts }
+
 // IsLookup reports whether the parameters are the primary key, so that [Selection.Find] can answer.
 func (s *Selection) IsLookup() bool { return s.lookup != nil }
 

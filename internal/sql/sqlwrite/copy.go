@@ -30,7 +30,7 @@ type Copy struct {
 	Begin func(columns int) io.Reader
 }
 
-// Copy stores rows in batches as they arrive, and returns their number once they are durable. Its error says how many were stored.
+// Copy stores all rows or none, and returns their number once they are durable. Its error says what was stored.
 func (s *Service) Copy(ctx context.Context, c Copy, session Session) (rows int64, _ error) {
 	p := newParser(c.Into, true)
 	into := p.destination()
@@ -51,12 +51,14 @@ func (s *Service) Copy(ctx context.Context, c Copy, session Session) (rows int64
 		newBuilder = sqlrows.NewBinaryBuilder
 	}
 	builder := newBuilder(columns, session.Zone)
-	write, err := s.Open(ctx, Request{Command: Insert, Table: t.Name, TableID: uint64(t.ID)}, builder.Schema())
+	write, err := s.openInsert(ctx, t, builder.Schema())
 	if err != nil {
 		return 0, err
 	}
-	reader := c.newReader(len(columns))
+	input := &reservingReader{data: c.Begin(len(columns)), write: write}
+	reader := c.newReader(input, len(columns))
 	for isHeader := c.HasHeader; ; isHeader = false {
+		input.rowBytes = 0
 		texts, err := reader.Next()
 		switch {
 		case errors.Is(err, io.EOF):
@@ -67,6 +69,9 @@ func (s *Service) Copy(ctx context.Context, c Copy, session Session) (rows int64
 		default:
 			forceNulls(texts)
 			err = builder.Append(texts)
+		}
+		if err == nil {
+			err = write.memory.cover(ctx, int64(builder.Size()))
 		}
 		if err == nil && builder.IsFull() {
 			err = session.add(ctx, write, builder.Take())
@@ -83,11 +88,11 @@ type rowReader interface {
 	Place() (unit string, number int64)
 }
 
-func (c Copy) newReader(columns int) rowReader {
+func (c Copy) newReader(data io.Reader, columns int) rowReader {
 	if c.IsBinary {
-		return sqlrows.NewBinaryReader(c.Begin(columns), columns)
+		return sqlrows.NewBinaryReader(data, columns)
 	}
-	return sqlrows.NewReader(c.Begin(columns), c.Format, columns)
+	return sqlrows.NewReader(data, c.Format, columns)
 }
 
 // nullRules returns a function that applies ForceNull and ForceNotNull to a row.

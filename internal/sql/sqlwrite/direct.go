@@ -107,6 +107,17 @@ func Parse(text string, isPostgres bool) *Direct {
 	return &d
 }
 
+// CheckDefinition returns the mistake in the text of a CREATE or ALTER of a client of PostgreSQL, and nil for other statements.
+func CheckDefinition(text string) error {
+	if p := newParser(text, true); !p.is("create", "alter") {
+		return nil
+	}
+	if d := Parse(text, true); d != nil {
+		return d.err
+	}
+	return nil
+}
+
 // hasQueryOrSuccessor reports whether a statement creates a table or view AS a query, or another follows it.
 func hasQueryOrSuccessor(p parser) bool {
 	creates := p.take("create")

@@ -112,7 +112,7 @@ func (i *insertion) decline(err error) error {
 	return err
 }
 
-// run checks all rows before it stores the first. It holds one batch at a time, so it converts the rows twice if they fill several.
+// run checks all rows first, since a worker may have to take the statement. It holds one batch at a time, so it converts the rows twice if they fill several.
 func (i *insertion) run(ctx context.Context, s *Service, session Session) (int64, error) {
 	t, columns, err := i.into.find(ctx, s, session)
 	if err != nil {
@@ -130,9 +130,9 @@ func (i *insertion) run(ctx context.Context, s *Service, session Session) (int64
 		return context.Cause(ctx)
 	})
 	if err != nil {
-		return 0, i.decline(failure(err, "No row was stored", false))
+		return 0, i.decline(failure(err, noRowStored, false))
 	}
-	write, err := s.Open(ctx, Request{Command: Insert, Table: t.Name, TableID: uint64(t.ID)}, last.Schema())
+	write, err := s.openInsert(ctx, t, last.Schema())
 	if err != nil {
 		return 0, err
 	}

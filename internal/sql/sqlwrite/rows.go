@@ -14,27 +14,18 @@ import (
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-// rowWrite appends rows, or deletes keys, as any other writer does.
+// rowWrite fills a new table, or deletes keys, as any other writer does.
 type rowWrite struct {
 	ctx       context.Context
 	table     *tablecatalog.Table
-	deletes   bool
 	converter *arrowcast.Converter
 	writer    *tableservice.Writer
 	submitted int64
 	durable   int64 // written by the writer's goroutine, until it is closed
 }
 
-func (s *Service) openRows(ctx context.Context, t *tablecatalog.Table, schema *arrow.Schema, deletes bool) (Statement, error) {
-	w, err := s.newRowWrite(ctx, t, schema, deletes)
-	if err != nil {
-		return nil, err
-	}
-	return w, nil
-}
-
 func (s *Service) newRowWrite(ctx context.Context, t *tablecatalog.Table, schema *arrow.Schema, deletes bool) (_ *rowWrite, err error) {
-	w := &rowWrite{ctx: ctx, table: t, deletes: deletes}
+	w := &rowWrite{ctx: ctx, table: t}
 	if err := arrowcast.CheckDefaults(schema, t.Newest().Schema); err != nil && !deletes {
 		return nil, err
 	}
@@ -74,21 +65,18 @@ func (w *rowWrite) close(cause error) error {
 	return cmp.Or(err, cause)
 }
 
+// Finish ends a DELETE.
 func (w *rowWrite) Finish(cause error) (int64, error) {
 	err := w.close(cause)
 	if err == nil {
 		return w.submitted, nil
 	}
-	verb := "stored"
-	if w.deletes {
-		verb = "deleted"
-	}
-	outcome := fmt.Sprintf("Rows %s before that: %d", verb, w.durable)
+	outcome := fmt.Sprintf("Rows deleted before that: %d", w.durable)
 	switch {
 	case w.submitted == 0:
-		outcome = "No row was " + verb
+		outcome = "No row was deleted"
 	case w.submitted > w.durable:
-		outcome = fmt.Sprintf("Rows %s before that: at least %d, at most %d", verb, w.durable, w.submitted)
+		outcome = fmt.Sprintf("Rows deleted before that: at least %d, at most %d", w.durable, w.submitted)
 	}
 	return 0, failure(err, outcome, w.submitted > 0)
 }

@@ -2,6 +2,7 @@
 // Python package, and neither is trusted: each statement is checked here, with the rights of the session in its context.
 // The statements that have no query need no worker: see [Parse] and [Service.Copy].
 //
+// INSERT and COPY store all their rows or none: unless those make one batch, they are staged in a table, committed, and then appended.
 // The table of CREATE TABLE AS is filled under another name and then renamed, and a DELETE on a log is a rebuild. A listener must allow writing
 // for each call.
 package sqlwrite
@@ -15,10 +16,13 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/tidemark-io/tidemark/internal/base/budget"
+	"github.com/tidemark-io/tidemark/internal/placement/jobs"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/table/rebuild"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -63,6 +67,7 @@ type Request struct {
 // Options configure [New].
 type Options struct {
 	NodeID   int32
+	Meta     *meta.Log
 	Catalog  *tablecatalog.Catalog
 	Tables   *tableservice.Service
 	Rebuilds *rebuild.Service
@@ -72,6 +77,7 @@ type Options struct {
 	Relations Relations
 	// Readers is [tableservice.Views.Readers].
 	Readers func(name string) ([]string, error)
+	Memory  Memory
 	Log     *slog.Logger
 }
 
@@ -81,10 +87,21 @@ type Service struct {
 	// process tells the unfinished tables of this process from those that the node had before.
 	process uint32
 	isTidy  atomic.Bool // those are dropped
+
+	commits    *commits
+	statements statements
+	jobs       jobs.Source
+	// resumed bounds the loads that are appended without a statement.
+	resumed *budget.Budget
 }
 
-// New returns the service of a node, which should call [Service.DropAbandoned] once.
-func New(o Options) *Service { return &Service{o: o, process: rand.Uint32()} }
+// New returns the service of a node, which should call [Service.DropAbandoned] once, and run [Service.Jobs].
+func New(o Options) *Service {
+	const resumedLoads = 2
+	s := &Service{o: o, process: rand.Uint32(), commits: newCommits(), resumed: budget.New(resumedLoads)}
+	s.jobs = s.newJobs()
+	return s
+}
 
 // Statement is a write in progress. It is not safe for concurrent use.
 type Statement interface {
@@ -117,12 +134,22 @@ func (s *Service) Open(ctx context.Context, r Request, schema *arrow.Schema) (St
 	switch {
 	case err != nil:
 		return nil, err
-	case r.Command == Insert, r.Command == Delete && t.Keyed() && r.Where == "":
-		return s.openRows(ctx, t, schema, r.Command == Delete)
+	case r.Command == Insert:
+		return asStatement(s.openInsert(ctx, t, schema))
+	case r.Command == Delete && t.Keyed() && r.Where == "":
+		return asStatement(s.newRowWrite(ctx, t, schema, true))
 	case r.Command == Delete && !t.Keyed():
 		return s.openLogDeletion(ctx, t, r.Where)
 	}
 	return nil, invalid("the command %.40q does not apply to table %q", r.Command, t.Name)
+}
+
+// asStatement keeps a nil pointer from becoming a Statement that is not nil.
+func asStatement(statement Statement, err error) (Statement, error) {
+	if err != nil {
+		return nil, err
+	}
+	return statement, nil
 }
 
 func (s *Service) authorize(ctx context.Context, table string, operations ...auth.Operation) error {

@@ -4,10 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"log/slog"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -45,7 +43,7 @@ func withTables(t *testing.T, test func(*testing.T, *rig)) {
 		})
 		t.Cleanup(tables.Close)
 		service := New(Options{
-			NodeID: hosttest.NodeID, Catalog: n.Catalog, Tables: tables, Log: slog.New(slog.DiscardHandler),
+			NodeID: hosttest.NodeID, Meta: n.Meta, Catalog: n.Catalog, Tables: tables, Log: slog.New(slog.DiscardHandler),
 			CaptureOf: func(*tablecatalog.Table) (string, error) { return "", nil },
 			Readers:   func(string) ([]string, error) { return nil, nil },
 		})
@@ -190,7 +188,7 @@ func TestAnInsertGoesToAWorkerOnlyIfThatCouldHelp(t *testing.T) {
 	})
 }
 
-func TestAFailedCopyNamesItsLineAndWhatItStored(t *testing.T) {
+func TestAFailedCopyNamesItsLineAndStoresNothing(t *testing.T) {
 	withTables(t, func(t *testing.T, r *rig) {
 		r.expect("create table notes (id int not null, note text)", ok)
 		load := func(data ...io.Reader) error {
@@ -217,10 +215,10 @@ func TestAFailedCopyNamesItsLineAndWhatItStored(t *testing.T) {
 		require.Empty(t, r.rows("notes"))
 
 		lines := strings.Repeat("1,"+strings.Repeat("x", 1000)+"\n", 3000)
-		err := load(strings.NewReader("id,note\n" + lines + "bad\n" + lines))
-		stored := regexp.MustCompile(`line 3002: .* Rows stored before that: (\d+)$`).FindStringSubmatch(fmt.Sprint(err))
-		require.NotNil(t, stored, err)
-		require.Equal(t, stored[1], fmt.Sprint(len(r.rows("notes"))))
+		err := load(strings.NewReader("id,note\n" + lines + lines + "bad\n"))
+		require.Regexp(t, `line 6002: .* Rows stored before that: 0$`, err)
+		require.Empty(t, r.rows("notes"))
+		r.requireNoLoad()
 	})
 }
 

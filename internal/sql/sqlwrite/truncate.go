@@ -57,6 +57,9 @@ func (t truncation) run(ctx context.Context, s *Service, session Session) error 
 }
 
 func (s *Service) empty(ctx context.Context, t *tablecatalog.Table) error {
+	if err := s.o.Tables.Access.AwaitLoads(ctx, t.ID); err != nil { // the table may be empty only because their rows are on the way
+		return err
+	}
 	counted, err := s.o.Tables.Plans.Count(ctx, t.Name, protocol.Selection{})
 	if err != nil || counted.Rows == 0 {
 		return err

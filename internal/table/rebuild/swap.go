@@ -67,6 +67,9 @@ func (a *attempt) swap(ctx context.Context) error {
 	if err := a.upload(ctx); err != nil { // so that little is left for the pause
 		return err
 	}
+	if err := a.o.Tables.Access.AwaitLoads(ctx, a.old.ID); err != nil { // so that the pause need not wait for these
+		return err
+	}
 	limit := min(firstPause<<min(a.worker.pauses, 8), longestPause)
 	paused, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()

@@ -1,11 +1,12 @@
 // Package tablecatalog keeps databases, tables and their schemas in the metadata log.
 //
-// A table is a [meta.Table] named "database.table" whose options are a JSON document with "v":1. Three kinds of
+// A table is a [meta.Table] named "database.table" whose options are a JSON document with "v":1. Four kinds of
 // key-value pairs complete it:
 //
 //	tables/databases/NAME   a database, which also exists while it has a table
 //	tables/options/ID       the document that replaces a table's options once they were altered
 //	tables/plain-views/NAME a [PlainView]
+//	tables/loads/NAME       the [Load] that has staged its rows in that table
 package tablecatalog
 
 import (
@@ -30,6 +31,8 @@ var (
 	ErrNotFound = errors.New("does not exist")
 	ErrExists   = errors.New("already exists")
 	ErrInvalid  = errors.New("invalid argument")
+	// ErrAppending refuses the drop of the staged table of a committed [Load].
+	ErrAppending = errors.New("has rows that are being appended")
 )
 
 func invalid(format string, args ...any) error {
@@ -267,6 +270,9 @@ func (c *Catalog) Drop(ctx context.Context, t *Table) error {
 	if c.CheckRebuilds() == nil {
 		var change Change
 		change.Command.ExpectKeys = []meta.ExpectedKey{{Key: optionsKey(t.ID), Version: t.optionsVersion}} // it owns no others by then
+		if err := c.endLoad(&change, t); err != nil {
+			return err
+		}
 		for _, dropped := range append(c.Owned(t), t) {
 			change.Drop(dropped)
 		}

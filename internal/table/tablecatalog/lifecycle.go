@@ -44,7 +44,7 @@ func (p Phase) IsSealed() bool { return p == Sealed || p == Retired }
 type Lifecycle struct {
 	Phase Phase `json:"phase,omitempty"`
 	// Owner is the name of the table that a staged or retired one belongs to. It is dropped with that one; see also [Catalog.RightsNames].
-	// An ordinary table has one while it is unfinished; see [Catalog.CreateUnfinished].
+	// An ordinary table has one while it is unfinished; see [Catalog.CreateUnfinished] and [Catalog.BeginLoad].
 	Owner string `json:"owner,omitempty"`
 	// Predecessors are the latest tables that this one has replaced, directly or not. The oldest is first.
 	Predecessors []protocol.Predecessor `json:"predecessors,omitempty"`
@@ -124,10 +124,10 @@ func (t *Table) RightsNames() []string {
 	return []string{t.Lifecycle.Owner, strings.TrimSuffix(t.Name, fmt.Sprint("__old_", t.ID))}
 }
 
-// Owned returns the staged and retired tables that belong to a table.
+// Owned returns the staged and retired tables that belong to a table, including the staged tables of its loads.
 func (c *Catalog) Owned(owner *Table) (owned []*Table) {
 	if len(owner.Lifecycle.Predecessors) == 0 && !owner.Lifecycle.Phase.IsRebuilding() {
-		return nil
+		return c.stagedFor(owner.Name)
 	}
 	for stored := range c.log.View().Tables() {
 		if t, err := c.ByID(stored.ID); err == nil && t.Lifecycle.Owner == owner.Name {
@@ -229,7 +229,11 @@ func (c *Catalog) TakeName(change *Change, t *Table, name string, predecessors [
 	change.Set(t, name, lifecycle)
 	c.separateChangelog(change, t, name, lifecycle.Renames)
 	for _, owned := range c.Owned(t) {
-		change.Drop(owned)
+		if _, isLoad := FindLoad(c.log.View(), owned.Name); isLoad {
+			change.Set(owned, owned.Name, Lifecycle{Owner: name})
+		} else {
+			change.Drop(owned)
+		}
 	}
 }
 

@@ -158,3 +158,9 @@ func OversizedAt(err error) (offset int64, is bool) {
 	_, err = fmt.Sscanf(text[start:], oversizedFormat, &offset, &size)
 	return offset, err == nil
 }
+
+const partlyStored = "; the rows before it in its batch may be stored"
+
+// IsPartlyStored reports whether a bucket has refused a batch after it had taken a part, because the changes were too large for one.
+// It reads the text, which is all that remains of another node's error.
+func IsPartlyStored(err error) bool { return strings.Contains(err.Error(), partlyStored) }

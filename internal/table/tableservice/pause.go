@@ -59,13 +59,14 @@ func (s *Writes) BeginWrite(ctx context.Context, id meta.TableID) (end func(), e
 		if !errors.Is(err, errPaused) {
 			return nil, err
 		}
-		if err := s.awaitUnpaused(ctx, id); err != nil {
+		if err := s.AwaitUnpaused(ctx, id); err != nil {
 			return nil, err
 		}
 	}
 }
 
-func (s *Writes) awaitUnpaused(ctx context.Context, id meta.TableID) error {
+// AwaitUnpaused returns once no rebuild has paused the writes to a table. It may have been replaced by then.
+func (s *Writes) AwaitUnpaused(ctx context.Context, id meta.TableID) error {
 	timeout := time.After(CallTimeout)
 	for {
 		changed := s.meta.Changes()
@@ -85,14 +86,15 @@ func (s *Writes) awaitUnpaused(ctx context.Context, id meta.TableID) error {
 	}
 }
 
-// DrainWrites returns once the writes that this node began before it learned of a table's pause have ended. It checks no rights.
+// DrainWrites returns once the writes that this node began before it learned of a table's pause have ended, and the loads that any
+// node committed before the pause. It checks no rights.
 func (s *Writes) DrainWrites(ctx context.Context, id meta.TableID) error {
 	for s.addActive(id, 0) > 0 {
 		if err := backoff.Sleep(ctx, drainPoll); err != nil {
 			return err
 		}
 	}
-	return nil
+	return s.access.AwaitLoads(ctx, id)
 }
 
 // errSealed explains why a bucket of a table has refused a batch.
@@ -135,7 +137,7 @@ func (w *Writer) begin(ctx context.Context, batch Input) error {
 			if batch.Release != nil { // the rebuild needs that memory for its last rows
 				batch.Release()
 			}
-			err = w.writes.awaitUnpaused(ctx, w.table.ID)
+			err = w.writes.AwaitUnpaused(ctx, w.table.ID)
 		}
 		if err != nil {
 			return err
@@ -161,7 +163,7 @@ func (w *Writer) endWhenDurable() error {
 func (w *Writer) moveToSuccessor(ctx context.Context, cause error) error {
 	name, _ := NameOf(w.command.Path) // OpenWriter has checked it
 	successor, err := w.writes.access.table(ctx, w.command.Op, name)
-	if err != nil || w.command.SchemaID != nil {
+	if err != nil || w.command.SchemaID != nil || w.options.Table != 0 {
 		return cause
 	}
 	renames, follows := routing.RenamesSince(successor.Lifecycle.Predecessors, uint64(w.table.ID))

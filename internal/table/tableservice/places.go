@@ -28,7 +28,7 @@ type place struct {
 // The seeded test of erasure finds a place that is missing.
 func places() []place {
 	return []place{
-		{"the drop of the old tables that rebuilds have kept", (*purge).dropOldTables},
+		{"the drop of the old tables that rebuilds have kept, and of the rows that statements have staged", (*purge).dropOldTables},
 		{"the table's views to catch up and be purged", (*purge).purgeViews}, // while they can still read the changelog
 		{"the buckets' leaders", (*purge).findChangelogEnds},
 		{"the lake to finish its round and rewrite its files", (*purge).purgeLake}, // which must have what the logs then lose
@@ -76,9 +76,17 @@ func EraseRowsCommand(t *tablecatalog.Table, where string) string {
 }
 
 func (p *purge) dropOldTables(ctx context.Context) error {
+	if err := p.purges.access.AwaitLoads(ctx, p.table.ID); err != nil {
+		return err
+	}
 	catalog := p.purges.catalog
 	for _, old := range catalog.Owned(p.table) {
-		if err := catalog.Drop(ctx, old); err != nil && !errors.Is(err, tablecatalog.ErrNotFound) {
+		err := catalog.Drop(ctx, old)
+		switch {
+		case errors.Is(err, meta.ConfigConflict), errors.Is(err, meta.TableNotExist): // such as by a load that has just ended
+			return p.dropOldTables(ctx)
+		case errors.Is(err, tablecatalog.ErrAppending): // it was committed after the purge began, so nobody had deleted its rows
+		case err != nil && !errors.Is(err, tablecatalog.ErrNotFound):
 			return err
 		}
 	}

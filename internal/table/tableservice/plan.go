@@ -67,6 +67,7 @@ func (s *Plans) Plan(ctx context.Context, name string, selection protocol.Select
 	if err := s.access.authorizeRead(ctx, protocol.OpRead, name); err != nil {
 		return nil, err
 	}
+	s.access.awaitLoadsToRead(ctx, protocol.FullName(name))
 	p, err := s.plan(s.nameAt(name, selection.At), selection)
 	if err == nil {
 		warning.AddAll(ctx, flightrpc.ChangelogWarnings(p.Table, selection.Timestamp, selection.ToTimestamp))

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"math"
 	"time"
 
@@ -281,7 +282,11 @@ func (s *sink) upsert(ctx context.Context, rows arrow.RecordBatch, info protocol
 	var halves [2]durable
 	for i := range int64(2) {
 		from, to := n*i/2, n*(i+1)/2
-		if halves[i], err = s.upsert(ctx, rows.NewSlice(from, to), info.Slice(from, to, n), codec); err != nil {
+		halves[i], err = s.upsert(ctx, rows.NewSlice(from, to), info.Slice(from, to, n), codec)
+		if err != nil && i > 0 && !IsPartlyStored(err) {
+			return nil, fmt.Errorf("%w%s", err, partlyStored)
+		}
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -53,6 +53,8 @@ type WriterOptions struct {
 	Routed   func(protocol.Routed)
 	// Failed is called when a submitted batch has failed. Write, Flush and Close then return the cause.
 	Failed func()
+	// Table, unless it is 0, takes the place of the name in a write to a table. The writer then fails if that table is replaced.
+	Table meta.TableID
 }
 
 // Input is a validated batch to write. [Writer.Write] copies what it keeps, so the caller may then reuse the buffers of the rows.
@@ -228,6 +230,9 @@ func (w *Writer) findTable(ctx context.Context, schema *arrow.Schema) (*tablecat
 	c := w.command
 	if c.Op == protocol.OpAppend {
 		return w.writes.access.tableOf(ctx, c.Op, *c.Bucket)
+	}
+	if w.options.Table != 0 {
+		return w.writes.access.tableByID(ctx, c.Op, uint64(w.options.Table))
 	}
 	name, err := NameOf(c.Path)
 	if err != nil {

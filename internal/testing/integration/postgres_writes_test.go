@@ -51,6 +51,8 @@ func TestPostgres_AQueryRunsItsWritesInOrderAndSaysWhichStay(t *testing.T) {
 	require.ErrorContains(t, err, "not rolled back (statements that wrote: 1, rows: 1)")
 	_, err = f.db.Exec(f.ctx, "drop table notes; select 'open")
 	require.Equal(t, "42601", sqlState(err))
+	_, err = f.db.Exec(f.ctx, "drop table notes; alter table staging.notes set schema public")
+	require.ErrorContains(t, err, "No statement of this query has run")
 	f.expect("select count(*) from notes", "[[2003]]")
 }
 
@@ -73,8 +75,8 @@ func TestPostgres_WritesInATransactionNeedTheOptionAndCannotBeRolledBack(t *test
 	f.expect("select count(*) from notes", "[[5]]", "begin", "[]")
 
 	_, err = f.db.PgConn().CopyFrom(f.ctx, strings.NewReader(strings.Repeat("6\n", 100_000)+"bad\n"), "copy notes from stdin")
-	require.ErrorContains(t, err, "Rows stored before that")
-	f.expect("rollback", "42000")
+	require.ErrorContains(t, err, "Rows stored before that: 0")
+	f.expect("rollback", "[]", "select count(*) from notes", "[[5]]")
 }
 
 func TestPostgres_TruncateEmptiesTablesAndKeepsTheirKeys(t *testing.T) {

@@ -1,0 +1,249 @@
+package sqlwrite
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
+	"github.com/tidemark-io/tidemark/internal/base/warning"
+	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// maxLoadTries bounds a statement's attempts at each step after its rows are staged.
+const maxLoadTries = 10
+
+var errLoadDropped = tableservice.Errorf(tableservice.Aborted, "the statement's staged rows were dropped, as by a purge of the table; run it again")
+
+// load is a statement's part in a [tablecatalog.Load]: it stages the rows, commits them, and appends them to the target as APPEND FROM
+// does. Once it is closed, the [loadJob] does whatever is left. docs/developing/protocol.md has the invariants.
+type load struct {
+	service  *Service
+	ctx      context.Context
+	name     string
+	target   *tablecatalog.Table // as the rows were checked against it
+	staged   *tablecatalog.Table
+	precheck *tableservice.Precheck
+	writer   *tableservice.Writer // nil once the rows are staged
+	// stopWriting ends the writer's waits.
+	stopWriting context.CancelFunc
+	writing     context.Context
+}
+
+func (s *Service) beginLoad(ctx context.Context, t *tablecatalog.Table, schema *arrow.Schema) (_ *load, err error) {
+	if err := s.o.Catalog.CheckTableSources(); err != nil {
+		return nil, err
+	}
+	const maxStemBytes = 80
+	database, table := protocol.SplitName(t.Name)
+	name := fmt.Sprintf("%s.%s__load_%016x", database, table[:min(len(table), maxStemBytes)], rand.Uint64())
+	l := &load{service: s, ctx: ctx, name: name, target: t, precheck: s.o.Tables.NewPrecheck(t)}
+	l.writing, l.stopWriting = context.WithCancel(ctx)
+	s.statements.add(ctx, name) // before the job can see the record
+	creating, cancel := context.WithTimeout(ctx, tableservice.CallTimeout)
+	defer cancel()
+	l.staged, err = s.o.Catalog.BeginLoad(creating, tablecatalog.Load{Staged: name, Node: s.o.NodeID}, t, schema)
+	if err == nil {
+		l.writer, err = s.openWriter(ctx, l.staged, schema)
+	}
+	if err != nil {
+		l.close()
+		return nil, err
+	}
+	return l, nil
+}
+
+func (l *load) add(rows arrow.RecordBatch) error {
+	if err := l.precheck.Check(l.ctx, rows); err != nil {
+		return err
+	}
+	return l.explain(l.writer.Write(l.writing, tableservice.Input{Rows: rows}))
+}
+
+// explain names the cause of a failed write to the staged table, if that has gone.
+func (l *load) explain(err error) error {
+	if _, exists := l.service.o.Meta.View().TableByID(l.staged.ID); err != nil && !exists {
+		return errLoadDropped
+	}
+	return err
+}
+
+// close drops the staged rows, unless they are committed.
+func (l *load) close() {
+	s := l.service
+	defer s.statements.remove(l.name)
+	l.stopWriting()
+	if l.writer != nil {
+		_ = l.writer.Close() // its rows are not needed
+	}
+	if record, found := tablecatalog.FindLoad(s.o.Meta.View(), l.name); found && !record.IsCommitted() {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(l.ctx), abortWait)
+		defer cancel()
+		_ = s.removeLoad(ctx, record) // the job tries again
+	}
+}
+
+// commit returns once the target has the rows. If it fails, it has none and will get none, unless [MayHaveChanged] holds for the error.
+func (l *load) commit(rows int64) error {
+	l.writer.EndOfInput()
+	err := l.writer.Close()
+	l.writer = nil
+	if err != nil {
+		return l.explain(err)
+	}
+	for range maxLoadTries {
+		err = l.tryCommit(rows)
+		if !errors.Is(err, meta.ConfigConflict) {
+			break
+		}
+	}
+	return err
+}
+
+func (l *load) tryCommit(rows int64) error {
+	s := l.service
+	change, err := l.prepareCommit(rows)
+	if err != nil {
+		return err
+	}
+	ctx, leave, err := s.commits.enter(l.ctx)
+	if err != nil {
+		return err
+	}
+	defer leave()
+	err = s.commit(ctx, change)
+	if _, isRejected := errors.AsType[*meta.Rejection](err); isRejected {
+		return err
+	}
+	if err != nil {
+		switch isCommitted, isKnown := l.resolve(ctx); {
+		case !isKnown:
+			return failure(err, unknownOutcome(rows), true)
+		case !isCommitted:
+			return err
+		}
+	}
+	return s.awaitAppended(ctx, l.name)
+}
+
+// prepareCommit returns a change that applies only while the target is as the rows were checked against it, and not paused for a swap.
+func (l *load) prepareCommit(rows int64) (*tablecatalog.Change, error) {
+	s := l.service
+	t, err := s.unpaused(l.ctx, l.target)
+	if err != nil {
+		return nil, err
+	}
+	if t.Newest().ID != l.target.Newest().ID || t.Options.Lake != l.target.Options.Lake {
+		return nil, errTargetChanged
+	}
+	if err := s.authorize(l.ctx, t.Name, auth.Write); err != nil {
+		return nil, err
+	}
+	if err := l.precheck.CreatePartitions(l.ctx); err != nil {
+		return nil, err
+	}
+	record, found := tablecatalog.FindLoad(s.o.Meta.View(), l.name)
+	staged, err := s.o.Catalog.ByID(l.staged.ID)
+	if !found || err != nil {
+		return nil, errLoadDropped
+	}
+	record.Target = t.ID
+	record.SchemaID = t.Newest().ID
+	record.Buckets = t.Buckets
+	record.Rows = rows
+	change := &tablecatalog.Change{}
+	change.PutLoad(record)
+	if staged.Lifecycle.Owner == t.Name {
+		change.Expect(staged)
+	} else { // the target was renamed just as the load began
+		change.Set(staged, staged.Name, tablecatalog.Lifecycle{Owner: t.Name})
+	}
+	if t.Lifecycle.Edit == "" && s.o.Tables.Feeds.IsFed(t) { // buckets take the rows for a job's, so a refill would not notice them
+		lifecycle := t.Lifecycle
+		lifecycle.Edit = tablecatalog.Written
+		change.Set(t, t.Name, lifecycle)
+	} else {
+		change.Expect(t)
+	}
+	return change, nil
+}
+
+// resolve decides a commit that has got no answer, and may still arrive: removing the load depends on the same version of its record.
+func (l *load) resolve(ctx context.Context) (isCommitted, isKnown bool) {
+	s := l.service
+	for try := range maxLoadTries {
+		record, found := tablecatalog.FindLoad(s.o.Meta.View(), l.name)
+		switch {
+		case !found: // another node has finished it, or dropped it
+			return false, false
+		case record.IsCommitted():
+			return true, true
+		case s.removeLoad(ctx, record) == nil:
+			return false, true
+		}
+		if backoff.Sleep(ctx, loadBackoff.Delay(try)) != nil {
+			break
+		}
+	}
+	return false, false
+}
+
+func unknownOutcome(rows int64) string {
+	return fmt.Sprintf("Rows stored before that: at least 0, at most %d", rows)
+}
+
+// awaitAppended appends the rows of a committed load. If that takes too long, the statement still succeeds and leaves the rest
+// to the job, since an error would make a loader send the rows again.
+func (s *Service) awaitAppended(ctx context.Context, name string) error {
+	var err error
+	for try := range maxLoadTries {
+		err = s.appendLoad(auth.WithoutSession(ctx), name)
+		if err == nil || MayHaveChanged(err) {
+			return err
+		}
+		if backoff.Sleep(ctx, loadBackoff.Delay(try)) != nil {
+			break
+		}
+	}
+	warning.Add(ctx, "the statement is committed, but its rows are still on their way to the table (%.200s); do not repeat it", tableservice.Message(err))
+	return nil
+}
+
+// resumeLoad goes on with a load that has stopped.
+func (s *Service) resumeLoad(ctx context.Context, record tablecatalog.Load, target, staged *tablecatalog.Table) error {
+	if err := s.authorize(ctx, target.Name, auth.Write); err != nil {
+		return err
+	}
+	if record.Target != target.ID || target.ID > staged.ID { // a copy has the rows without their offsets
+		return invalid("table %q has the rows of a statement for another table, or for %q before its rebuild", staged.Name, target.Name)
+	}
+	if !record.IsStopped || !s.statements.add(ctx, record.Staged) {
+		return tableservice.Errorf(tableservice.Precondition, "table %q belongs to a statement that is still running", staged.Name)
+	}
+	defer s.statements.remove(record.Staged)
+	target, err := s.unpaused(ctx, target)
+	if err != nil {
+		return err
+	}
+	ctx, leave, err := s.commits.enter(ctx)
+	if err != nil {
+		return err
+	}
+	defer leave()
+	record.Node = s.o.NodeID
+	record.IsStopped = false
+	change := &tablecatalog.Change{}
+	change.Expect(target)
+	change.PutLoad(record)
+	if err := s.commit(ctx, change); err != nil {
+		return err
+	}
+	return s.awaitAppended(ctx, record.Staged)
+}

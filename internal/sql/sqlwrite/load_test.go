@@ -1,0 +1,428 @@
+package sqlwrite
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch/arrowtest"
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
+	"github.com/tidemark-io/tidemark/internal/base/budget"
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+const (
+	loadedColumns = "id int64, n int64"
+	threeRows     = "insert into t values (1, 1), (2, 2), (3, 3)"
+)
+
+var (
+	allThree    = []string{"[1,1]", "[2,2]", "[3,3]"}
+	partitioned = protocol.Options{Buckets: 2, PartitionBy: []string{"id"}}
+	summed      = protocol.Options{PrimaryKey: []string{"id"}, PartitionBy: []string{"id"}, Aggregates: map[string]string{"n": "sum"}}
+)
+
+func (r *rig) create(options protocol.Options) *tablecatalog.Table {
+	t, err := r.node.Catalog.Create(r.ctx, "t", arrowtest.Schema(loadedColumns), options)
+	require.NoError(r.t, err)
+	return t
+}
+
+// pass lets virtual time go by.
+func (r *rig) pass(d time.Duration) { _ = backoff.Sleep(r.ctx, d) }
+
+// runJobs runs those of the rig's service until the test ends.
+func (r *rig) runJobs() {
+	ctx, cancel := context.WithCancel(context.Background())
+	var reconciler sync.WaitGroup
+	reconciler.Go(func() {
+		for ctx.Err() == nil {
+			changed := r.node.Meta.Changes()
+			_ = r.service.Jobs().Reconcile(ctx, r.node.Meta.View())
+			await(ctx, changed, runningStatement{})
+		}
+	})
+	r.t.Cleanup(func() {
+		cancel()
+		reconciler.Wait()
+		require.NoError(r.t, r.service.Jobs().Close(context.Background()))
+	})
+}
+
+type processKey struct{}
+
+// process is another process of the rig's node, or an earlier one. It calls step before each write of rows, and after each change
+// of the metadata that its statement makes.
+type process struct {
+	*Service
+	ctx    context.Context
+	cancel context.CancelFunc
+}
+
+func (r *rig) newProcess(step func() error) *process {
+	n := r.node
+	tables := tableservice.New(tableservice.Options{
+		NodeID: r.service.o.NodeID, Meta: n.Meta, Catalog: n.Catalog, Tablets: n.Host, LookupBytes: 1 << 26, Now: n.Now,
+		Address: func(int32) string { return "" }, CheckSpace: step,
+	})
+	r.t.Cleanup(tables.Close)
+	options := r.service.o
+	options.Tables = tables
+	p := &process{Service: New(options)}
+	p.ctx, p.cancel = context.WithCancel(context.WithValue(r.ctx, processKey{}, p))
+	n.Meta.AfterPropose(func(ctx context.Context, _ *meta.State, _ []meta.Command) error {
+		if ctx.Value(processKey{}) != p {
+			return nil
+		}
+		return step()
+	})
+	return p
+}
+
+func (p *process) start(r *rig, statement string) <-chan error {
+	result := make(chan error, 1)
+	go func() {
+		_, err := p.Run(p.ctx, Parse(statement, true), r.session)
+		result <- err
+	}()
+	return result
+}
+
+// holdAt runs a statement in another process until a condition holds at one of its steps. finish lets it go on, and returns its error.
+func (r *rig) holdAt(statement string, isReached func(tablecatalog.Load) bool) (p *process, finish func() error) {
+	resume := make(chan struct{})
+	p = r.newProcess(func() error {
+		if slices.ContainsFunc(tablecatalog.Loads(r.node.Meta.View()), isReached) {
+			<-resume
+		}
+		return nil
+	})
+	result := p.start(r, statement)
+	r.pass(time.Second)
+	return p, func() error {
+		close(resume)
+		return <-result
+	}
+}
+
+func isStaging(l tablecatalog.Load) bool { return !l.IsCommitted() }
+
+func (r *rig) requireNoLoad() {
+	r.t.Helper()
+	require.Empty(r.t, tablecatalog.Loads(r.node.Meta.View()))
+	require.NotContains(r.t, strings.Join(r.tables(), " "), "__load_")
+}
+
+func TestAStatementThatIsCutOffAtAnyStepStoresAllItsRowsOrNone(t *testing.T) {
+	for target, options := range map[string]protocol.Options{"log": partitioned, "sums": summed} {
+		for _, cut := range []string{"crash", "failure", "cancel", "stop"} {
+			t.Run(target+"/"+cut, func(t *testing.T) {
+				outcomes := map[int]int{}
+				for step, isCut := 1, true; isCut; step++ {
+					withTables(t, func(t *testing.T, r *rig) {
+						r.create(options)
+						isCut = r.cutAt(step, cut)
+						outcomes[len(r.rows("t"))]++
+					})
+				}
+				require.Len(t, outcomes, 2, "steps by the number of stored rows: %v", outcomes)
+				require.Greater(t, outcomes[len(allThree)], 3, "cuts after the commit point")
+			})
+		}
+	}
+}
+
+// cutAt runs a statement, disturbs it at one step, and checks the table against its answer. It reports whether there was such a step.
+func (r *rig) cutAt(step int, cut string) (isCut bool) {
+	t := r.t
+	var mu sync.Mutex
+	var stopping sync.WaitGroup
+	var p *process
+	steps := 0
+	wake := make(chan struct{})
+	p = r.newProcess(func() error {
+		mu.Lock()
+		steps++
+		now := steps
+		mu.Unlock()
+		switch {
+		case cut == "crash" && now >= step: // or a long sleep, since it goes on after its successor has acted
+			<-wake
+		case now != step:
+		case cut == "failure":
+			return errors.New("no answer")
+		case cut == "cancel":
+			p.cancel()
+		case cut == "stop":
+			stopping.Go(func() { p.Drain(context.Background()) })
+			r.pass(time.Millisecond)
+		}
+		return nil
+	})
+	result := p.start(r, threeRows)
+	r.pass(10 * time.Second)
+	r.runJobs()
+	r.pass(10 * time.Second)
+	r.requireNoLoad()
+	stored := r.rows("t")
+	if len(stored) > 0 {
+		require.Equal(t, allThree, stored, "step %d", step)
+	}
+	close(wake)
+	err := <-result
+	stopping.Wait()
+	r.pass(10 * time.Second)
+	r.requireNoLoad()
+	require.Equal(t, stored, r.rows("t"), "step %d", step)
+	if len(stored) > 0 {
+		require.NoError(t, err, "step %d", step)
+	} else {
+		require.Regexp(t, "Rows stored before that: 0$", err, "step %d", step)
+		require.False(t, MayHaveChanged(err))
+	}
+	return steps >= step
+}
+
+func TestOneBatchForOneBucketIsNotStaged(t *testing.T) {
+	withTables(t, func(t *testing.T, r *rig) {
+		r.create(protocol.Options{Buckets: 3})
+		_, finish := r.holdAt(threeRows, isStaging)
+		require.Equal(t, allThree, r.rows("t"))
+		require.NoError(t, finish())
+	})
+}
+
+func TestALongLoadUsesAllBucketsAndKeepsThemWhenTheTableGetsMore(t *testing.T) {
+	withTables(t, func(t *testing.T, r *rig) {
+		target := r.create(protocol.Options{Buckets: 2})
+		const batches, batchRows = 4, 65536
+		batch := arrowtest.Rows(t, arrowtest.Schema(loadedColumns), strings.Repeat("[1,1] ", batchRows))
+		appends := 0
+		var mu sync.Mutex
+		p := r.newProcess(func() error {
+			mu.Lock()
+			defer mu.Unlock()
+			if !slices.ContainsFunc(tablecatalog.Loads(r.node.Meta.View()), tablecatalog.Load.IsAppending) {
+				return nil
+			}
+			appends++
+			if appends != 3 { // the commit and one write are done
+				return nil
+			}
+			return errors.Join(errors.New("no answer"), meta.NewTables(r.node.Meta).AddBuckets(r.ctx, target.ID, 2, 1))
+		})
+		write, err := p.openInsert(p.ctx, target, batch.Schema())
+		require.NoError(t, err)
+		for range batches {
+			require.NoError(t, write.Add(batch))
+		}
+		_, err = write.Finish(nil)
+		require.NoError(t, err)
+		for bucket, want := range []int64{batches * batchRows / 2, batches * batchRows / 2, 0} {
+			end, err := r.service.o.Tables.Buckets.HighWatermark(r.ctx, meta.BucketID{Table: target.ID, Partition: meta.NoPartition, Bucket: int32(bucket)})
+			require.NoError(t, err)
+			require.Equal(t, want, end)
+		}
+	})
+}
+
+func TestARowThatTheTableWouldRefuseIsFoundBeforeTheCommit(t *testing.T) {
+	withTables(t, func(t *testing.T, r *rig) {
+		schema := arrowtest.Schema("id string, a int64, b int64")
+		fields := schema.Fields()
+		fields[2].Nullable = false
+		_, err := r.node.Catalog.Create(r.ctx, "t", arrow.NewSchema(fields, nil), protocol.Options{PrimaryKey: []string{"id"}, PartitionBy: []string{"id"}})
+		require.NoError(t, err)
+		r.expect(
+			"insert into t values ('a', 1, 1), ('b', 2, 2)", ok,
+			"insert into t (id, a) values ('a', 3), ('b', 4), ('a', 5)", ok,
+			"insert into t (id, a) values ('a', 6), ('c', 7)", "invalid",
+			fmt.Sprintf("insert into t values ('a', 8, 8), ('%s', 9, 9)", strings.Repeat("x", meta.MaxKeyBytes+1)), "invalid",
+		)
+		require.Equal(t, []string{`["a",5,1]`, `["b",4,2]`}, r.rows("t"))
+		r.requireNoLoad()
+	})
+}
+
+func TestALoadThatCannotBeFinishedRefusesTheRetryUntilAUserDecides(t *testing.T) {
+	for decision, want := range map[string][]string{
+		"alter table t append from %s": {"[1,9223372036854775807]", "[2,2]", "[3,3]"},
+		"drop table %s":                {"[1,9223372036854775806]", "[2,2]", "[3,3]"},
+	} {
+		withTables(t, func(t *testing.T, r *rig) {
+			r.runJobs()
+			r.create(summed)
+			r.expect("insert into t values (1, 9223372036854775807)", ok)
+			_, err := r.service.Run(r.ctx, Parse(threeRows, true), r.session)
+			require.Regexp(t, "overflows the sum.* at least 0, at most 3.* APPEND FROM .* DROP TABLE", err)
+			require.True(t, MayHaveChanged(err))
+			r.pass(10 * time.Second)
+			staged := tablecatalog.Loads(r.node.Meta.View())[0].Staged
+			r.expect(threeRows, "42000", "insert into t values (2, 2)", "42000", "alter table t append from "+staged, "42000")
+
+			target, err := r.node.Catalog.Table("t")
+			require.NoError(t, err)
+			rows := arrowtest.Rows(t, arrowtest.Schema(loadedColumns), "[1,-1]")
+			writer, err := r.service.openWriter(r.ctx, target, rows.Schema())
+			require.NoError(t, err)
+			require.NoError(t, errors.Join(writer.Write(r.ctx, tableservice.Input{Rows: rows}), writer.Close()))
+			r.expect(fmt.Sprintf(decision, staged), ok, "insert into t values (2, 0), (3, 0)", ok)
+			r.requireNoLoad()
+			got := r.rows("t")
+			require.Equal(t, want[0], got[0])
+			if strings.HasPrefix(decision, "alter") {
+				require.Equal(t, want, got)
+			}
+		})
+	}
+}
+
+func (r *rig) setPhase(phase tablecatalog.Phase) {
+	t, err := r.node.Catalog.Table("t")
+	require.NoError(r.t, err)
+	var change tablecatalog.Change
+	change.SetPhase(t, phase)
+	require.NoError(r.t, r.node.Catalog.Commit(r.ctx, &change))
+}
+
+// swap replaces table t with an empty one, as a rebuild does that calls the column n total.
+func (r *rig) swap() {
+	old, err := r.node.Catalog.Table("t")
+	require.NoError(r.t, err)
+	next, err := r.node.Catalog.Create(r.ctx, "next", arrowtest.Schema("id int64, total string"), partitioned)
+	require.NoError(r.t, err)
+	var change tablecatalog.Change
+	change.Set(old, tablecatalog.RetiredName(old.Name, old.ID), tablecatalog.Lifecycle{Phase: tablecatalog.Retired, Owner: old.Name})
+	predecessor := protocol.Predecessor{ID: uint64(old.ID), Source: 1, Renamed: map[string]string{"n": "total"}}
+	change.Set(next, old.Name, tablecatalog.Lifecycle{Predecessors: []protocol.Predecessor{predecessor}})
+	require.NoError(r.t, r.node.Catalog.Commit(r.ctx, &change))
+}
+
+func TestALoadIsNotCommittedWhileItsTableIsPausedAndThenGoesToTheSuccessor(t *testing.T) {
+	for name, options := range map[string]protocol.Options{"staged": partitioned, "one batch": {}} {
+		t.Run(name, func(t *testing.T) {
+			withTables(t, func(t *testing.T, r *rig) {
+				old := r.create(options)
+				r.setPhase(tablecatalog.Draining)
+				result := r.newProcess(func() error { return nil }).start(r, threeRows)
+				r.pass(time.Second)
+				require.NoError(t, r.service.o.Tables.Writes.DrainWrites(r.ctx, old.ID))
+				require.Empty(t, r.rows("t"))
+				r.swap()
+				require.NoError(t, <-result)
+				require.Equal(t, []string{`[1,"1"]`, `[2,"2"]`, `[3,"3"]`}, r.rows("t"))
+				r.requireNoLoad()
+			})
+		})
+	}
+}
+
+func TestASwapWaitsForACommittedLoad(t *testing.T) {
+	withTables(t, func(t *testing.T, r *rig) {
+		old := r.create(partitioned)
+		_, finish := r.holdAt(threeRows, tablecatalog.Load.IsAppending)
+		r.setPhase(tablecatalog.Draining)
+		pause, cancel := context.WithTimeout(r.ctx, time.Second)
+		defer cancel()
+		drainErr := r.service.o.Tables.Writes.DrainWrites(pause, old.ID)
+		require.NoError(t, finish())
+		require.ErrorIs(t, drainErr, context.DeadlineExceeded)
+		require.NoError(t, r.service.o.Tables.Writes.DrainWrites(r.ctx, old.ID))
+		require.Equal(t, allThree, r.rows("t"))
+	})
+}
+
+func TestASwapByAnOlderReleaseThatDidNotWaitIsReported(t *testing.T) {
+	withTables(t, func(t *testing.T, r *rig) {
+		r.create(partitioned)
+		_, finish := r.holdAt(threeRows, tablecatalog.Load.IsAppending)
+		r.swap()
+		require.ErrorContains(t, finish(), "rebuilt before it had all rows")
+		staged := tablecatalog.Loads(r.node.Meta.View())[0].Staged
+		r.expect(threeRows, "42000", "alter table t append from "+staged, "invalid", "drop table "+staged, ok, threeRows, ok)
+	})
+}
+
+func TestChangesOfTheTargetAfterTheCommitActOnTheRowsOfTheLoad(t *testing.T) {
+	withTables(t, func(t *testing.T, r *rig) {
+		r.create(partitioned)
+		_, finish := r.holdAt(threeRows, tablecatalog.Load.IsAppending)
+		staged := tablecatalog.Loads(r.node.Meta.View())[0].Staged
+		require.Equal(t, []string{"default.t"}, r.node.Catalog.RightsNames(staged))
+		r.expect("drop table "+staged, "invalid", "alter table t add note text", ok, "alter table t rename to u", ok)
+		require.Equal(t, []string{"default.u"}, r.node.Catalog.RightsNames(staged))
+
+		renamed, err := r.node.Catalog.Table("u")
+		require.NoError(t, err)
+		var replacement tablecatalog.Change
+		r.node.Catalog.TakeName(&replacement, renamed, "default.v", nil)
+		require.NoError(t, r.node.Catalog.Commit(r.ctx, &replacement))
+		require.Equal(t, []string{"default.v"}, r.node.Catalog.RightsNames(staged))
+		require.NoError(t, finish())
+		require.Equal(t, []string{"[1,1,null]", "[2,2,null]", "[3,3,null]"}, r.rows("v"))
+	})
+}
+
+func TestDroppingATableDropsWhatIsStagedForIt(t *testing.T) {
+	for _, isReached := range []func(tablecatalog.Load) bool{isStaging, tablecatalog.Load.IsAppending} {
+		withTables(t, func(t *testing.T, r *rig) {
+			r.create(partitioned)
+			_, finish := r.holdAt(threeRows, isReached)
+			isCommitted := tablecatalog.Loads(r.node.Meta.View())[0].IsCommitted()
+			r.expect("drop table t", ok)
+			require.Empty(t, r.tables())
+			require.Equal(t, isCommitted, finish() == nil)
+			require.Empty(t, r.tables())
+			r.requireNoLoad()
+		})
+	}
+}
+
+func TestAReadWaitsForALoadThatHasLostItsClient(t *testing.T) {
+	withTables(t, func(t *testing.T, r *rig) {
+		r.create(partitioned)
+		p, finish := r.holdAt(threeRows, tablecatalog.Load.IsAppending)
+		r.service = p.Service
+		r.runJobs()
+		require.Empty(t, r.rows("t"), "the client still waits")
+		p.cancel()
+		synctest.Wait()
+		read := make(chan []string)
+		go func() { read <- r.rows("t") }()
+		r.pass(time.Second)
+		require.NoError(t, finish())
+		require.Equal(t, allThree, <-read)
+	})
+}
+
+func TestLargeStatementsWaitForMemoryAndSmallOnesDoNot(t *testing.T) {
+	withTables(t, func(t *testing.T, r *rig) {
+		memory := Memory{Rows: budget.New(statementBytes), LargeRows: budget.New(largeStatementBytes)}
+		r.service.o.Memory = memory
+		r.expect("create table t (note text)", ok)
+		insert := func(bytes int) string { return fmt.Sprintf("insert into t values ('%s')", strings.Repeat("x", bytes)) }
+		require.NoError(t, memory.Rows.Acquire(r.ctx, 1))
+		r.expect(insert(1), ok)
+		_, err := r.service.Run(r.ctx, Parse(insert(2*smallRowsBytes), true), r.session)
+		require.Equal(t, tableservice.Exhausted, tableservice.KindOf(err))
+		time.AfterFunc(time.Minute, func() { memory.Rows.Release(1) })
+		r.expect(insert(largeRowsBytes+1), ok)
+		require.Len(t, r.rows("t"), 2)
+		for _, b := range []*budget.Budget{memory.Rows, memory.LargeRows} {
+			held, _ := b.Used()
+			require.Zero(t, held)
+		}
+	})
+}

@@ -1,0 +1,98 @@
+package integration
+
+import (
+	"context"
+	"errors"
+	"io"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark-io/tidemark/node/nodetest"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// stagedLines are more than a statement holds before it stages them.
+const stagedLines = 5000
+
+// beginCopy returns once a COPY into t has staged some rows. finish ends its data, and returns its error.
+func (f *postgresFixture) beginCopy(db *pgx.Conn) (finish func() error) {
+	data, sender := io.Pipe()
+	result := make(chan error, 1)
+	go func() {
+		_, err := db.PgConn().CopyFrom(f.ctx, data, "copy t from stdin")
+		result <- errors.Join(err, data.Close())
+	}()
+	_, err := io.WriteString(sender, strings.Repeat("7\t"+strings.Repeat("x", 1000)+"\n", stagedLines))
+	require.NoError(f.t, err)
+	f.awaitStaged(true)
+	return func() error { return errors.Join(sender.Close(), <-result) }
+}
+
+func (f *tableFixture) awaitStaged(exists bool) {
+	require.Eventually(f.t, func() bool {
+		names, err := f.ListTables(f.ctx, "")
+		return err == nil && slices.ContainsFunc(names, func(name string) bool { return strings.Contains(name, "__load_") }) == exists
+	}, testTimeout, poll)
+}
+
+func startPostgresWithLog(t *testing.T, m *nodetest.Machine) *postgresFixture {
+	f := startPostgres(t, m)
+	f.expect("drop table t", "[]", "create table t (id bigint, name text)", "[]", "insert into t values (1, 'Ana')", "[]")
+	return f
+}
+
+func TestPostgres_ACopySurvivesARebuildAndFailsWholeAfterAPurge(t *testing.T) {
+	t.Parallel()
+	f := startPostgresWithLog(t, nodetest.New(t))
+	finish := f.beginCopy(f.connect(""))
+	f.expect("select count(*) from t", "[[1]]")
+	f.rebuild(protocol.Reshape{Rename: map[string]string{"name": "note"}})
+	require.NoError(t, finish())
+	f.expect("select count(*) from t where note is not null", "[[5001]]")
+
+	finish = f.beginCopy(f.connect(""))
+	_, err := f.PurgeTable(f.ctx, "t")
+	require.NoError(t, err)
+	f.awaitStaged(false)
+	require.Regexp(t, "purge.* Rows stored before that: 0", finish())
+	f.expect("select count(*) from t", "[[5001]]")
+}
+
+func TestPostgres_AnotherNodeDropsTheRowsThatADeadOneHasStaged(t *testing.T) {
+	t.Parallel()
+	machines := nodetest.NewCluster(t, 2)
+	nodetest.ShareStore(machines)
+	survivor := startTablesOn(t, machines[1])
+	finish := func() func() error {
+		f := startPostgresWithLog(t, machines[0])
+		return f.beginCopy(f.db)
+	}()
+	machines[0].CutPower(nodetest.Cut{Keep: 1})
+	require.Error(t, finish())
+	survivor.awaitStaged(false)
+	require.Eventually(t, func() bool {
+		rows, err := survivor.Count(survivor.ctx, "t", "")
+		return err == nil && rows == 1
+	}, testTimeout, poll)
+}
+
+func TestPostgres_AStoppingServerWaitsForTheCommitOfAClientThatHasWritten(t *testing.T) {
+	t.Parallel()
+	f := startPostgresWithLog(t, nodetest.New(t))
+	idle := f.connect("")
+	f.expect("set autocommit_writes = on", "[]", "begin", "[]", "insert into t values (2, 'Bo')", "[]")
+	committed := make(chan error)
+	go func() {
+		ctx, cancel := context.WithTimeout(f.ctx, time.Minute)
+		defer cancel()
+		_ = idle.PgConn().WaitForNotification(ctx) // which ends when the listener stops
+		committed <- f.db.PgConn().Exec(ctx, "commit").Close()
+	}()
+	f.machine.Stop()
+	require.NoError(t, <-committed)
+}
