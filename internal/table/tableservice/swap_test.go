@@ -94,7 +94,6 @@ func TestAListingThatASwapOvertakesShowsTheTablesAsTheyWere(t *testing.T) {
 	run(t, protocol.Options{}, func(t *testing.T, r *rig) {
 		r.stage()
 		old := r.lookUp("t")
-		staged := r.lookUp(stagedName)
 		before := r.node.Meta.View()
 		r.swap()
 
@@ -102,6 +101,6 @@ func TestAListingThatASwapOvertakesShowsTheTablesAsTheyWere(t *testing.T) {
 		for _, table := range r.Catalog.listQueryable(before).tables {
 			listed = append(listed, QueryableTable{Name: table.Name, ID: table.ID})
 		}
-		require.Equal(t, []QueryableTable{{Name: old.Name, ID: old.ID}, {Name: stagedName, ID: staged.ID}}, listed)
+		require.Equal(t, []QueryableTable{{Name: old.Name, ID: old.ID}}, listed)
 	})
 }
