@@ -175,6 +175,11 @@ shards:
     steps:
       - command: go run ./internal/testing/planted store/
 
+  - name: planted-sql
+    about: that the tests notice mistakes which are planted in the commit of INSERT and COPY
+    steps:
+      - command: go run ./internal/testing/planted sql/
+
   - name: race-packages
     about: the race detector on the packages that the next three shards leave
     steps:
@@ -508,7 +513,7 @@ shards:
       - tests: [interop/heavy/jdbc_test.go, interop/heavy/postgres_test.go]
 
   - name: sql-loaders
-    about: pg_dump, dlt, Sling and ADBC load the same rows as into a real PostgreSQL
+    about: pg_dump, dlt, Sling and ADBC load the same rows as into a real PostgreSQL, also if they are cut off
     needs: [micromamba]
     peers: [loaders]
     steps:
