@@ -109,7 +109,7 @@ if [ "${1:-}" = --unrecorded ]; then
 fi
 
 names=("${@:-${published[@]}}")
-declare -A peers=([fluss]=fluss [large]=fluss [mirror]=mirrormaker [capture]=connector [http]=httpbench [views]=flink)
+declare -A peers=([fluss]=fluss [large]=fluss [mirror]=mirrormaker [capture]=connector [http]=httpbench [views]=flink [zones]=spring)
 for name in "${names[@]}"; do
 	declare -F "run_$name" >/dev/null || { echo "no benchmark is called $name; there are: $(compgen -A function run_ | cut -c5- | xargs)" >&2; exit 2; }
 	if [ -n "${peers[$name]:-}" ]; then interop/setup.sh peers "${peers[$name]}"; fi

@@ -185,6 +185,8 @@ peer_fluss() { install_pom fluss; }
 
 peer_mirrormaker() { install_pom mirrormaker; }
 
+peer_spring() { install_pom spring; }
+
 peer_seaweedfs() { build_seaweedfs seaweedfs-pinned; }
 
 peer_minio() { install_conda minio minio-server=2025.01.20.14.49.07; }

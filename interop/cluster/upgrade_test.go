@@ -11,6 +11,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tidemark-io/tidemark/interop/server"
 )
@@ -184,13 +186,19 @@ func TestClientsStayInTheirZoneDuringARollingUpgrade(t *testing.T) {
 			}
 			return len(leaders) == len(f.Nodes) && !leaders[-1]
 		})
-		for _, mode := range []string{"produce", "assign"} {
-			before := f.crossed().total
-			f.runFranz(topicAfter(n), mode)
-			crossed := f.crossed().total - before
-			t.Logf("%s after the upgrade of node %d: %d bytes crossed", mode, n.ID, crossed)
-			require.Less(t, crossed, int64(zoneRecords*zoneRecordBytes/4), "each of the other leaders has a third")
+		for _, produces := range []bool{true, false} {
+			crossed, _ := f.crossedDuring(func() { f.runFranz(zoneJob{topic: topicAfter(n), clientID: "app,rack=zone-1", produces: produces}) })
+			t.Logf("after the upgrade of node %d, %.0f bytes crossed; producing: %t", n.ID, crossed, produces)
+			require.Less(t, crossed, float64(zoneRecords*zoneRecordBytes/4), "each of the other leaders has a third")
 		}
+
+		// A proxy of 0.9.0 does not forward this, and has the other nodes name the real leaders instead.
+		admin := kadm.NewClient(f.client(kgo.SeedBrokers(n.Addr()), kgo.ClientID(fmt.Sprintf("trimmer-%d,rack=zone-1", n.ID))))
+		f.eventually("a client with a zone deletes records", func() bool {
+			ends, _ := admin.ListEndOffsets(f.ctx, topicAfter(n))
+			deleted, err := admin.DeleteRecords(f.ctx, ends.Offsets())
+			return err == nil && deleted.Error() == nil && len(deleted.Sorted()) == 3
+		})
 	}
 }
 

@@ -1,53 +1,53 @@
 import java.time.Duration;
 import java.util.ArrayList;
+import java.util.HashMap;
+import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
+import java.util.Random;
 import java.util.Set;
-import java.util.concurrent.ConcurrentHashMap;
+import java.util.UUID;
 import java.util.concurrent.Future;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.clients.producer.RecordMetadata;
-import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 import org.apache.kafka.common.serialization.ByteArraySerializer;
 import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
 
 /**
- * Usage: Zones SERVERS TOPIC RECORDS SIZE produce|assign|MEMBERS
+ * Usage: Zones SERVERS TOPIC RECORDS SIZE CLIENT_ID produce|consume [RACK]
  *
- * <p>Writes keyed records in zone-1, or reads them all: alone, or as a group whose members take turns among three zones.
+ * <p>Writes keyed records, or reads them all in a new group, with the client's defaults. With a rack, the producer writes
+ * records without keys, and chooses their partitions by that rack.
  */
 public class Zones {
   public static void main(String[] args) throws Exception {
-    String servers = args[0], topic = args[1], mode = args[4];
-    int records = Integer.parseInt(args[2]);
-    if (mode.equals("produce")) {
-      produce(servers, topic, records, Integer.parseInt(args[3]));
-      return;
+    Map<String, Object> settings = new HashMap<>(Map.of("bootstrap.servers", args[0], "client.id", args[4]));
+    if (args.length > 6) {
+      settings.put("client.rack", args[6]);
     }
-    Set<String> seen = ConcurrentHashMap.newKeySet();
-    List<Thread> members = new ArrayList<>();
-    for (int i = 0; i < (mode.equals("assign") ? 1 : Integer.parseInt(mode)); i++) {
-      String zone = "zone-" + (i % 3 + 1);
-      members.add(new Thread(() -> consume(servers, topic, mode, zone, records, seen)));
+    if (args[5].equals("produce")) {
+      produce(settings, args[1], Integer.parseInt(args[2]), Integer.parseInt(args[3]));
+    } else {
+      consume(settings, args[1], Integer.parseInt(args[2]));
     }
-    members.forEach(Thread::start);
-    for (Thread member : members) {
-      member.join();
-    }
-    System.exit(seen.size() == records ? 0 : 1);
   }
 
-  static void produce(String servers, String topic, int records, int size) throws Exception {
-    Map<String, Object> settings = Map.of(
-        "bootstrap.servers", servers, "client.id", "writer,rack=zone-1", "batch.size", 1000000, "linger.ms", 100);
+  static void produce(Map<String, Object> settings, String topic, int records, int size) throws Exception {
+    boolean byRack = settings.containsKey("client.rack");
+    if (byRack) {
+      settings.put("partitioner.rack.aware", true);
+    }
+    Random random = new Random();
     try (var producer = new KafkaProducer<>(settings, new StringSerializer(), new ByteArraySerializer())) {
       List<Future<RecordMetadata>> sent = new ArrayList<>();
       for (int i = 0; i < records; i++) {
-        sent.add(producer.send(new ProducerRecord<>(topic, Integer.toString(i), new byte[size])));
+        byte[] value = new byte[size];
+        random.nextBytes(value);
+        sent.add(producer.send(new ProducerRecord<>(topic, byRack ? null : Integer.toString(i), value)));
       }
       for (var acknowledgement : sent) {
         acknowledgement.get();
@@ -55,16 +55,11 @@ public class Zones {
     }
   }
 
-  static void consume(String servers, String topic, String mode, String zone, int records, Set<String> seen) {
-    Map<String, Object> settings = Map.of(
-        "bootstrap.servers", servers, "client.id", "reader-in-" + zone, "client.rack", zone,
-        "group.id", topic + "-" + mode, "auto.offset.reset", "earliest");
+  static void consume(Map<String, Object> settings, String topic, int records) {
+    settings.putAll(Map.of("group.id", UUID.randomUUID().toString(), "auto.offset.reset", "earliest"));
+    Set<String> seen = new HashSet<>();
     try (var consumer = new KafkaConsumer<>(settings, new StringDeserializer(), new ByteArrayDeserializer())) {
-      if (mode.equals("assign")) {
-        consumer.assign(consumer.partitionsFor(topic).stream().map(p -> new TopicPartition(topic, p.partition())).toList());
-      } else {
-        consumer.subscribe(List.of(topic));
-      }
+      consumer.subscribe(List.of(topic));
       while (seen.size() < records) {
         consumer.poll(Duration.ofMillis(200)).forEach(record -> seen.add(record.key()));
       }
