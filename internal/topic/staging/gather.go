@@ -10,7 +10,8 @@ const (
 	// payingBytes is the size from which a PUT and two GETs cost less than sending the bytes to another zone, at AWS's prices.
 	payingBytes = 320 << 10
 	fullBytes   = 8 << 20
-	// A group gathers batches for gatherTime, or for blockedTime if a producer can send no more meanwhile.
+	// A group gathers batches for gatherTime, or for blockedTime if a producer can send no more meanwhile. A group that does not pay by
+	// then waits on, if the producers have shown that they send enough once their earlier requests are answered.
 	gatherTime  = 250 * time.Millisecond
 	blockedTime = 50 * time.Millisecond
 	// payingRate is how many bytes a second fill a group that pays. Below it, nothing waits to be gathered.
@@ -30,9 +31,10 @@ type group struct {
 	ready    chan struct{}
 
 	// The gatherer's lock guards these.
-	openedAt time.Time
-	timer    *time.Timer
-	users    int // the requests that are not finished, and the PUT
+	openedAt  time.Time
+	timer     *time.Timer
+	users     int  // the requests that are not finished, and the PUT
+	isBlocked bool // a producer waits for it
 }
 
 // gatherer collects the batches of all connections. It is safe for concurrent use.
@@ -44,12 +46,16 @@ type gatherer struct {
 	sequence    uint64
 	pausedUntil time.Time
 
+	unanswered int // bytes
+	// couldPayAt is when several requests with payingBytes in all were last unanswered at once.
+	couldPayAt time.Time
+
 	// The bytes of the current second and of the one before.
 	second            time.Time
 	current, previous int
 }
 
-// add copies the batches of a request into a group, back to back from the returned offset. The caller releases the group.
+// add copies the batches of a request into a group, back to back from the returned offset. The caller finishes the request.
 func (g *gatherer) add(batches [][]byte, size int, blocked bool) (to *group, offset int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -66,6 +72,11 @@ func (g *gatherer) add(batches [][]byte, size int, blocked bool) (to *group, off
 		defer close(to.ready)
 	}
 	to.users++
+	g.unanswered += size
+	to.isBlocked = to.isBlocked || blocked
+	if g.unanswered >= payingBytes && g.unanswered > size {
+		g.couldPayAt = now
+	}
 	offset = len(to.data)
 	for _, b := range batches {
 		to.data = append(to.data, b...)
@@ -74,7 +85,9 @@ func (g *gatherer) add(batches [][]byte, size int, blocked bool) (to *group, off
 	case to != g.open:
 	case len(to.data) >= fullBytes:
 		g.sealLocked()
-	case blocked:
+	case len(to.data) < payingBytes && now.Sub(g.couldPayAt) < time.Second:
+		to.timer.Reset(to.openedAt.Add(gatherTime).Sub(now))
+	case to.isBlocked:
 		to.timer.Reset(to.openedAt.Add(blockedTime).Sub(now))
 	}
 	return to, offset
@@ -136,6 +149,14 @@ func (g *gatherer) pause() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.pausedUntil = time.Now().Add(pauseTime)
+}
+
+// finish ends a request of so many bytes.
+func (g *gatherer) finish(used *group, size int) {
+	g.mu.Lock()
+	g.unanswered -= size
+	g.mu.Unlock()
+	g.release(used)
 }
 
 // release ends one use of a group. After the last, its object is deleted.

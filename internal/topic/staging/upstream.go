@@ -51,6 +51,7 @@ type request struct {
 	group       *group
 	offset      int   // of its first batch in the group
 	lengths     []int // of its batches
+	size        int   // their sum
 	memory      int64
 	correlation int32
 	isStaged    bool
@@ -89,6 +90,7 @@ func (u *upstream) Send(ctx context.Context, f broker.Forward) (<-chan *kmsg.Pro
 	}
 	wait, cancel := context.WithDeadline(ctx, f.Deadline)
 	defer cancel()
+	r.size = size
 	r.memory = u.forwarder.memory.Share(int64(size))
 	if err := u.forwarder.memory.Acquire(wait, r.memory); err != nil {
 		u.fail(err)
@@ -111,7 +113,7 @@ func partitionsOf(req *kmsg.ProduceRequest) (all []*kmsg.ProduceRequestTopicPart
 
 // finish gives a request its response, or nil.
 func (u *upstream) finish(r *request, resp *kmsg.ProduceResponse) {
-	u.forwarder.gatherer.release(r.group)
+	u.forwarder.gatherer.finish(r.group, r.size)
 	u.forwarder.memory.Release(r.memory)
 	u.finishedAt.Store(time.Now().UnixNano())
 	u.unfinished.Add(-1)
