@@ -93,6 +93,9 @@ func (c *call) produce() (answer, error) {
 	if err := p.route(); err != nil {
 		return nil, err
 	}
+	if err := p.awaitFormerPaths(); err != nil {
+		return nil, err
+	}
 	failed := p.appendAll(a)
 	p.reportTraffic()
 	blocked := req.Acks != 0 && p.pace(a)
@@ -120,7 +123,7 @@ type producing struct {
 
 	forwarded map[*kmsg.ProduceRequestTopicPartition]int32 // the batches that go to other nodes
 	// Of a request that another node has forwarded.
-	isFromProxy, isBlockedAtProxy bool
+	isFromProxy, isBlockedAtProxy, namesProducer bool
 }
 
 // foundTopic is what the metadata says of a topic of the request.
@@ -173,6 +176,9 @@ func (p *producing) prepare() *produceAnswer {
 		keys:        make([]pipelineKey, n),
 		appends:     make([]*partition.Append, n),
 		partitions:  make([]kmsg.ProduceResponseTopicPartition, n),
+	}
+	if !p.isFromProxy { // a proxy does this for its client
+		a.hasRefused = &p.conn.forwarding.hasRefused
 	}
 	a.resp.Version = p.version
 	a.resp.Topics = make([]kmsg.ProduceResponseTopic, len(p.req.Topics))
@@ -254,10 +260,10 @@ func home(t *kmsg.ProduceRequestTopic, p *kmsg.ProduceRequestTopicPartition, of 
 	return int(spread * mix >> 16 % uint32(of))
 }
 
-// appendInOrder appends the nth batch of the request, and tells the connection's [pipeline] if its producer is idempotent.
+// appendInOrder appends the nth batch of the request, and tells the connection's [pipeline] if that keeps its order.
 func (p *appender) appendInOrder(a *produceAnswer, n int, found foundTopic, rt *kmsg.ProduceRequestTopic, rp *kmsg.ProduceRequestTopicPartition) {
 	h, err := batch.ParseHeader(rp.Records)
-	if err != nil || !h.HasProducer() || p.req.Acks == 0 { // without acks, a failure closes the connection
+	if err != nil || !p.keepsOrder(found.topic, &h) {
 		a.partitions[n], a.appends[n] = p.appendOne(found.topic, rp, found.unknown, nil)
 		return
 	}

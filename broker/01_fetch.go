@@ -174,9 +174,10 @@ type fetchItem struct {
 	currentEpoch int32 // leader epoch that the client knows, or -1
 	lastEpoch    int32 // leader epoch of the last record that the client has, or -1
 
-	followerStart int64  // log start of a follower
-	preferred     *int32 // the replica that the consumer should read from instead
-	relayed       bool   // log is of the [Relay]
+	followerStart int64     // log start of a follower
+	preferred     *int32    // the replica that the consumer should read from instead
+	relayed       bool      // log is of the [Relay]
+	diverged      *epochEnd // as the leader has told a proxy
 
 	cached *sessionPartition // nil without a session
 

@@ -97,8 +97,8 @@ func (c *call) metadata(req *kmsg.MetadataRequest) (answer, error) {
 		}
 		defer release()
 		c.describeAsked(req, resp)
-		c.nameProxies(resp)
 	}
+	c.nameProxies(resp)
 	return c.reply(resp), nil
 }
 

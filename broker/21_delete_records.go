@@ -40,7 +40,7 @@ func deleteRecordsAPI() api {
 func (c *call) deleteRecords(req *kmsg.DeleteRecordsRequest) (answer, error) {
 	ctx, cancel := c.adminContext(req.TimeoutMillis)
 	defer cancel()
-	topics := c.server.backend.Topics()
+	topics, zoned := c.server.backend.Topics(), c.zoned()
 	resp := kmsg.NewPtrDeleteRecordsResponse()
 	resp.Topics = make([]kmsg.DeleteRecordsResponseTopic, len(req.Topics))
 	// Partitions on object storage share their requests to the store if they are trimmed together.
@@ -51,9 +51,7 @@ func (c *call) deleteRecords(req *kmsg.DeleteRecordsRequest) (answer, error) {
 		if err == nil && t.Internal {
 			err = errInternalTopic
 		}
-		if err == nil {
-			c.zoned().needLeadersOf(t)
-		}
+		forwarded := map[int32]deletions{}
 		asked := lastOfEach(rt.Partitions)
 		out := &resp.Topics[i]
 		out.Topic = rt.Topic
@@ -64,7 +62,8 @@ func (c *call) deleteRecords(req *kmsg.DeleteRecordsRequest) (answer, error) {
 			p.LowWatermark = -1
 			var log *partition.Log
 			refused := err
-			if refused == nil {
+			isForwarded := refused == nil && zoned.isProxiedHere(t, rp.Partition)
+			if refused == nil && !isForwarded {
 				log, refused = c.server.lead(t, rp.Partition)
 			}
 			if refused != nil {
@@ -72,12 +71,23 @@ func (c *call) deleteRecords(req *kmsg.DeleteRecordsRequest) (answer, error) {
 				continue
 			}
 			c.audit("delete records", t.Name, fmt.Sprintf("partition %d below offset %d", rp.Partition, rp.Offset))
+			if isForwarded {
+				leader := t.Partitions[rp.Partition].Leader
+				forwarded[leader] = forwarded[leader].with(rp, p)
+				continue
+			}
 			if log.OnDisk() {
 				deleteBelow(ctx, log, rp.Offset, p)
 				continue
 			}
 			trims.Go(func() error {
 				deleteBelow(ctx, log, rp.Offset, p)
+				return nil
+			})
+		}
+		for leader, d := range forwarded {
+			trims.Go(func() error {
+				c.deleteAtLeader(ctx, leader, t.Name, req.TimeoutMillis, d)
 				return nil
 			})
 		}

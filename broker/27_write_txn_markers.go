@@ -41,7 +41,6 @@ func (c *call) writeTxnMarkers(req *kmsg.WriteTxnMarkersRequest) (answer, error)
 	if denied != nil || c.server.options.Transactions == nil {
 		return c.reply(errorResponse(req, cmp.Or(denied, coordinator.ErrNotAvailable))), nil
 	}
-	c.zoned().goDirect()
 	ctx, cancel := context.WithTimeout(c.conn.ctx, markerTimeout)
 	defer cancel()
 	resp := kmsg.NewPtrWriteTxnMarkersResponse()
@@ -67,6 +66,7 @@ func (c *call) writeTxnMarkers(req *kmsg.WriteTxnMarkersRequest) (answer, error)
 			}
 			errs = errs[len(out):]
 			result.Topics = append(result.Topics, kmsg.WriteTxnMarkersResponseMarkerTopic{Topic: rt.Topic, Partitions: out})
+			c.writeMarkerAtLeaders(ctx, m, result.Topics[len(result.Topics)-1])
 		}
 		resp.Markers = append(resp.Markers, result)
 	}

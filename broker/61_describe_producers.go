@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"slices"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/internal/security/auth"
@@ -40,8 +42,10 @@ func (c *call) describeProducers(req *kmsg.DescribeProducersRequest) (answer, er
 		if err := checkTopicName(rt.Topic); err != nil {
 			lookup = err
 		}
+		isSeen := func(index int32) bool { return seen[namedPartition{rt.Topic, index}] }
+		var forwarded map[int32]kmsg.DescribeProducersResponseTopicPartition
 		if lookup == nil {
-			c.zoned().needLeadersOf(t)
+			forwarded = c.producersAtLeaders(t, slices.DeleteFunc(slices.Clone(rt.Partitions), isSeen))
 		}
 		out := &resp.Topics[i]
 		out.Topic = rt.Topic
@@ -52,6 +56,10 @@ func (c *call) describeProducers(req *kmsg.DescribeProducersRequest) (answer, er
 				err = errDuplicatePartition
 			}
 			seen[key] = true
+			if answer, isForwarded := forwarded[index]; isForwarded && err == nil {
+				out.Partitions[j] = answer
+				continue
+			}
 			out.Partitions[j] = c.producersOf(t, index, err)
 		}
 	}

@@ -30,12 +30,6 @@ func (c *call) shareGroupHeartbeat(req *kmsg.ShareGroupHeartbeatRequest) (answer
 			return c.reply(errorResponse(req, err)), nil
 		}
 	}
-	zoned, topics := c.zoned(), c.server.backend.Topics()
-	for _, name := range req.SubscribedTopicNames {
-		if t, exists := topics.ByName(name); exists && c.allowed(auth.Read, auth.Topic(name)) {
-			zoned.needLeadersOf(t) // before its first ShareFetch goes to a proxy
-		}
-	}
 	beat := sharegroup.Heartbeat{ID: req.MemberID, Member: sharegroup.Member{
 		Epoch: req.MemberEpoch, Rack: known(req.RackID), ClientID: c.clientID, ClientHost: c.clientHost(), Topics: req.SubscribedTopicNames,
 	}}

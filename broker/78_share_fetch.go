@@ -43,11 +43,13 @@ const maxShareFetchBytes = 4 << 20
 // shareFetchAnswer acquires records when its turn to be written comes.
 type shareFetchAnswer struct {
 	*shareCall
-	group      string
 	partitions []assignor.Partition
 	fetch      sharefetch.Fetch
 	deadline   time.Time
 	traffic    Traffic
+	attempts   int // that are finished
+
+	hasForwardedRecords bool
 }
 
 func checkShareFetch(req *kmsg.ShareFetchRequest) error {
@@ -66,14 +68,13 @@ func checkShareFetch(req *kmsg.ShareFetchRequest) error {
 
 func (c *call) shareFetch(req *kmsg.ShareFetchRequest) (answer, error) {
 	maxWait := min(time.Duration(max(req.MaxWaitMillis, 0))*time.Millisecond, c.server.options.ConnectionsMaxIdle)
-	f := &shareFetchAnswer{group: known(req.GroupID), deadline: c.arrived.Add(maxWait), fetch: sharefetch.Fetch{
+	f := &shareFetchAnswer{deadline: c.arrived.Add(maxWait), fetch: sharefetch.Fetch{
 		MaxRecords: int64(req.MaxRecords), Exact: req.ShareAcquireMode == 1,
 		MaxBytes: int64(min(req.MaxBytes, c.server.options.FetchMaxBytes, maxShareFetchBytes)),
 	}}
-	f.traffic = c.trafficOf(TrafficShare)
 	err := checkShareFetch(req)
 	if err == nil {
-		f.shareCall, err = c.beginShare(f.group, known(req.MemberID), req.ShareSessionEpoch)
+		f.shareCall, err = c.beginShare(known(req.GroupID), known(req.MemberID), req.ShareSessionEpoch)
 	}
 	if err == nil {
 		err = f.apply(req)
@@ -84,6 +85,7 @@ func (c *call) shareFetch(req *kmsg.ShareFetchRequest) (answer, error) {
 		}
 		return c.reply(errorResponse(req, err)), nil
 	}
+	f.traffic = c.shareTraffic(req)
 	return f, nil
 }
 
@@ -103,6 +105,7 @@ func (f *shareFetchAnswer) apply(req *kmsg.ShareFetchRequest) error {
 			}
 		}
 	}
+	f.forwardAcks(req.IsRenewAck)
 	for _, t := range req.ForgottenTopicsData {
 		for _, index := range t.Partitions {
 			forget = append(forget, assignor.Partition{Topic: t.TopicID, Index: index})
@@ -166,6 +169,7 @@ func (f *shareFetchAnswer) collect(w *answerWriter) {
 		if f.attempt(watch) || !time.Now().Before(f.deadline) {
 			return
 		}
+		f.attempts++
 		f.releaseBuffer()
 		select {
 		case <-waker.C():
@@ -178,9 +182,23 @@ func (f *shareFetchAnswer) collect(w *answerWriter) {
 // attempt visits the partitions once, and reports whether there is something to answer.
 func (f *shareFetchAnswer) attempt(watch func(*partition.Log)) (ready bool) {
 	topics := f.server.backend.Topics()
+	proxied := f.proxiedPartitions(topics)
+	leaders := len(proxied)
 	for _, id := range f.partitions {
 		var got sharefetch.Acquired
-		log, err := f.logOf(topics, id)
+		log, leader, err := f.logOf(topics, id)
+		if err == nil && log == nil {
+			// A leader is asked for all its partitions at the place of the first. Their order changes with each request.
+			if partitions := proxied[leader]; partitions != nil && f.fetch.Records == 0 {
+				delete(proxied, leader)
+				f.fetch.Wait = min(f.fetch.Wait, time.Millisecond) // the leaders do the waiting
+				ready = f.fetchAtLeader(leader, partitions, f.leaderWait(leaders)) || ready
+			}
+			if f.hasForwardedRecords {
+				return true
+			}
+			continue
+		}
 		if err == nil {
 			watch(log)
 			got, err = f.member.Acquire(log, &f.fetch)

@@ -47,6 +47,7 @@ func (c *call) shareAcknowledge(req *kmsg.ShareAcknowledgeRequest) (answer, erro
 			s.acknowledge(assignor.Partition{Topic: t.TopicID, Index: p.Partition}, acks, req.IsRenewAck)
 		}
 	}
+	s.forwardAcks(req.IsRenewAck)
 	if req.ShareSessionEpoch == sharefetch.CloseEpoch {
 		s.member.Close()
 	}

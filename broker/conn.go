@@ -120,6 +120,7 @@ func (c *conn) serve() ConnectionClosed {
 	c.login.stopTimeout()
 	c.stopReading()
 	c.forwarding.close()
+	c.server.paths.release(c.forwarding.paths)
 	close(c.queue)
 	writer.Wait()
 	c.hangUp()

@@ -92,6 +92,9 @@ func checkEpochs(it *fetchItem) (epochEnd, error) {
 	if err := it.log.CheckLeaderEpoch(it.currentEpoch); err != nil {
 		return none, err
 	}
+	if it.diverged != nil {
+		return *it.diverged, nil
+	}
 	if it.lastEpoch < 0 {
 		return none, nil
 	}

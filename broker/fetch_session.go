@@ -101,6 +101,8 @@ type sessionPartition struct {
 	highWatermark int64 // as last sent; -1 before the first answer and after an error
 	logStart      int64
 
+	confirmed atomic.Pointer[position] // the last that the leader has checked for a relay
+
 	turn      uint64 // lower ones are answered first
 	serial    uint64 // of the last answer that visited it
 	forgotten bool

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"context"
 	"fmt"
 	"time"
 
@@ -57,6 +58,9 @@ type Options struct {
 
 	// Forwarder carries batches to other nodes for [ZoneWrites]. It is nil on a node without peers, and needs Relay.
 	Forwarder Forwarder
+
+	// ConnectPeer opens a connection to a live node, which the caller closes. With [ZoneWrites], share consumers need it.
+	ConnectPeer func(ctx context.Context, node int32) (PeerConn, error)
 
 	// Policy stores users, ACLs and quotas. If it is nil, there are none.
 	Policy Policy

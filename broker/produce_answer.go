@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"sync/atomic"
 	"time"
 	"unsafe"
 
@@ -24,6 +25,7 @@ type produceAnswer struct {
 
 	forwarded    []*forwardedPart
 	hidesLeaders bool
+	hasRefused   *atomic.Bool // see [forwarding]; may be nil
 }
 
 const (
@@ -58,6 +60,7 @@ func (a *produceAnswer) write(w *answerWriter) error {
 	if err := a.awaitForwarded(w.ctx); err != nil {
 		return err
 	}
+	a.noteRefusals()
 	if a.window != nil {
 		a.window.answered(time.Now())
 	}

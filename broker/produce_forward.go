@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -14,12 +16,14 @@ import (
 )
 
 // A proxy (zone_leaders.go) checks a producer's rights and quotas, and forwards its batches. It orders nothing and acknowledges
-// nothing: each answer is the leader's. Two rules make it as safe as a connection from the client to the leader:
+// nothing: each answer is the leader's. Three rules make it as safe as a connection from the client to the leader:
 //
 //   - Each connection of a client has its own [Upstream] to each leader, which keeps the order and never sends anything twice.
 //     When that fails, the client's connection is closed.
 //   - The client's connection is also closed before it would pass a partition's batches to a second node. Otherwise a batch that the
 //     former leader refuses could be overtaken by the next one, at a new leader that does not know the producer and so accepts it.
+//   - Once a batch without a sequence is refused with an error that producers retry, the connection's [pipeline] refuses the later ones
+//     for that partition, here and at the leader. That ends when the producer has seen all its answers, or with the connection.
 
 // Forwarder carries the requests of a proxy to leaders. All methods are safe for concurrent use.
 type Forwarder interface {
@@ -60,19 +64,30 @@ const (
 	StagedTag = 0x544d62
 	// forwardedTag marks a Produce request of a proxy. Its value is 1 if the producer is blocked, and otherwise 0.
 	forwardedTag = 0x544d63
+	// producerTag has the [producerKey] in such a request. A proxy of release 0.9.0 sends none.
+	producerTag = 0x544d65
 	// firstTaggedProduce is the first version with tagged fields.
 	firstTaggedProduce = 9
 )
 
 var (
-	errLeaderMoved = errors.New("a partition that was written through this node has another leader")
-	errNoAnswer    = errors.New("the leader has not answered a forwarded request")
+	errLeaderMoved   = errors.New("a partition that was written through this node has another leader")
+	errNoAnswer      = errors.New("the leader has not answered a forwarded request")
+	errRefusedBefore = errors.New("the producer must first send a batch again that was refused")
 )
 
-// forwarding is what a connection's reader keeps as a proxy.
+// forwarding is what a connection's reader keeps as a proxy, or as a leader that proxies write to.
 type forwarding struct {
 	upstreams map[int32]Upstream
 	leaders   map[PartitionID]int32 // the node that got the connection's batches, which may be this one
+
+	// hasRefused is set by the writer, when it answers a batch without a sequence with an error that producers retry.
+	hasRefused atomic.Bool
+
+	// See produce_paths.go.
+	producer             producerKey // zero until it is needed
+	paths                map[PartitionID]*producerPath
+	waitBegan, waitEnded time.Time
 }
 
 func (f *forwarding) upstream(forwarder Forwarder, leader int32) Upstream {
@@ -94,10 +109,53 @@ func (f *forwarding) close() {
 	for _, u := range f.upstreams {
 		u.Close()
 	}
+	clear(f.upstreams)
+}
+
+// answerTransit is how long after an answer was written the client counts as having seen it.
+const answerTransit = 20 * time.Millisecond
+
+// recoverFromRefusal lets a connection write again after [forwarding.hasRefused]. A request that may have been sent before the client
+// saw the refusal closes the connection instead, and the client sends everything again in order.
+func (c *conn) recoverFromRefusal() error {
+	if !c.forwarding.hasRefused.Swap(false) {
+		return nil
+	}
+	if c.waiting.Load() > 0 || time.Since(c.opened)-time.Duration(c.active.Load()) < answerTransit {
+		return &hangUp{ClosedLeaderChanged, errRefusedBefore}
+	}
+	c.forwarding.close() // the leaders remember refusals with each upstream
+	c.pipeline.forgetUnsequenced()
+	return nil
+}
+
+// keepsOrder reports whether the [pipeline] is to remember a batch. t may be nil.
+func (p *producing) keepsOrder(t *Topic, h *batch.Header) bool {
+	switch {
+	case p.req.Acks == 0: // a failure closes the connection
+		return false
+	case h.HasProducer():
+		return true
+	case t == nil || t.Config.Storage.OnDisk():
+		return false
+	}
+	return p.namesProducer || p.proxied.hasProxies(t) || p.forwarded != nil
+}
+
+// noteRefusals comes before the answer is sent, and so before the client's reaction to it.
+func (a *produceAnswer) noteRefusals() {
+	for i, key := range a.keys {
+		if a.hasRefused != nil && key.isUnsequenced() && slices.Contains(transientCodes, a.partitions[i].ErrorCode) {
+			a.hasRefused.Store(true)
+		}
+	}
 }
 
 // route decides which batches of the request are forwarded, before any is appended.
 func (p *producing) route() error {
+	if err := p.conn.recoverFromRefusal(); err != nil {
+		return err
+	}
 	p.proxied = p.zoned()
 	state, self := &p.conn.forwarding, p.server.backend.NodeID()
 	isValid := !p.unlawful && p.req.Acks >= -1 && p.req.Acks <= 1
@@ -117,11 +175,13 @@ func (p *producing) route() error {
 				continue
 			}
 			id, leader := PartitionID{found.topic.ID, rp.Partition}, found.topic.Partitions[rp.Partition].Leader
-			isForwarded := p.proxied.isProxiedHere(found.topic, rp.Partition) && checkRecords(rp.Records, p.version) == nil
+			former, known := state.leaders[id]
+			wasProxy := known && former == leader && leader != self // the client changes its path when it next asks for metadata
+			isForwarded := (wasProxy || p.proxied.isProxiedHere(found.topic, rp.Partition)) && checkRecords(rp.Records, p.version) == nil
 			if leader != self && !isForwarded {
 				continue // it is refused here
 			}
-			if former, known := state.leaders[id]; known && former != leader {
+			if known && former != leader {
 				return &hangUp{ClosedLeaderChanged, errLeaderMoved}
 			}
 			state.leaders[id] = leader
@@ -177,7 +237,7 @@ func (p *producing) divide(a *produceAnswer, blocked bool) map[int32]*forwardedP
 			n++
 			rp := &rt.Partitions[j]
 			leader, isForwarded := p.forwarded[rp]
-			if !isForwarded || !p.admitForwarded(a, n, rt, rp) {
+			if !isForwarded || !p.admitForwarded(a, n, p.found[i].topic, rt, rp) {
 				continue
 			}
 			if parts[leader] == nil {
@@ -196,12 +256,12 @@ func (p *producing) divide(a *produceAnswer, blocked bool) map[int32]*forwardedP
 }
 
 // admitForwarded reports whether the nth batch of the request may go on, and otherwise answers it.
-func (p *producing) admitForwarded(a *produceAnswer, n int, rt *kmsg.ProduceRequestTopic, rp *kmsg.ProduceRequestTopicPartition) bool {
+func (p *producing) admitForwarded(a *produceAnswer, n int, t *Topic, rt *kmsg.ProduceRequestTopic, rp *kmsg.ProduceRequestTopicPartition) bool {
 	out := &a.partitions[n]
 	*out = kmsg.NewProduceResponseTopicPartition()
 	out.Partition = rp.Partition
 	h, err := batch.ParseHeader(rp.Records)
-	if err != nil || !h.HasProducer() || p.req.Acks == 0 {
+	if err != nil || !p.keepsOrder(t, &h) {
 		return true
 	}
 	key := newPipelineKey(rt, rp.Partition, &h)
@@ -209,6 +269,7 @@ func (p *producing) admitForwarded(a *produceAnswer, n int, rt *kmsg.ProduceRequ
 		failAfterAppend(out, err, p.version)
 	}
 	a.pipeline.record(key, &h, nil, out.ErrorCode)
+	a.keys[n] = key
 	return err == nil
 }
 
@@ -224,6 +285,8 @@ func (p *producing) requestForLeader(blocked bool) *kmsg.ProduceRequest {
 		flag = 1
 	}
 	req.UnknownTags.Set(forwardedTag, []byte{flag})
+	producer := p.producerKey()
+	req.UnknownTags.Set(producerTag, producer[:])
 	return req
 }
 
@@ -281,6 +344,9 @@ func (p *producing) loadStaged() error {
 		return errors.New("only a node of the cluster may forward a request")
 	}
 	p.isFromProxy, p.isBlockedAtProxy = true, flag[0] == 1
+	if key := tagged(&p.req.UnknownTags, producerTag); len(key) == len(producerKey{}) {
+		p.conn.forwarding.producer, p.namesProducer = producerKey(key), true
+	}
 	ctx, cancel := context.WithDeadline(p.conn.reading, p.deadline)
 	defer cancel()
 	left := int(p.server.options.SocketRequestMaxBytes)

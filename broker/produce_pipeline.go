@@ -2,6 +2,7 @@ package broker
 
 import (
 	"hash/maphash"
+	"maps"
 	"slices"
 	"sync"
 
@@ -25,6 +26,8 @@ import (
 //
 // A needless refusal costs one retry: the retry of B does not continue the sequence of B, so it reaches the log.
 //
+// With writes in the zone it also has batches without a sequence (produce_forward.go). Each of those continues the one before.
+//
 // The zero value is ready. It is safe for concurrent use, but one goroutine appends the batches of a key.
 type pipeline struct {
 	mu   sync.Mutex
@@ -40,6 +43,8 @@ type pipelineKey struct {
 	producerID int64
 	partition  int32
 }
+
+func (k pipelineKey) isUnsequenced() bool { return k.producerID < 0 }
 
 var topicSeed = maphash.MakeSeed()
 
@@ -68,7 +73,8 @@ func (p *pipeline) check(key pipelineKey, h *batch.Header, version int16) error 
 	p.mu.Lock()
 	previous, found := p.last[key]
 	p.mu.Unlock()
-	if !found || h.ProducerEpoch != previous.epoch || !batch.SequenceFollows(previous.lastSequence, h.BaseSequence) {
+	continues := key.isUnsequenced() || (h.ProducerEpoch == previous.epoch && batch.SequenceFollows(previous.lastSequence, h.BaseSequence))
+	if !found || !continues {
 		return nil
 	}
 	code := previous.code
@@ -105,4 +111,10 @@ func (p *pipeline) answered(key pipelineKey, appended *partition.Append, code in
 		sent.appended = nil
 		p.last[key] = sent
 	}
+}
+
+func (p *pipeline) forgetUnsequenced() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	maps.DeleteFunc(p.last, func(key pipelineKey, _ sentBatch) bool { return key.isUnsequenced() })
 }

@@ -2,6 +2,8 @@ package broker
 
 import (
 	"strings"
+	"unicode"
+	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -15,6 +17,19 @@ func rackInClientID(id string) string {
 		}
 	}
 	return ""
+}
+
+// knownRack returns the rack of a node that a name stands for, or "". Frameworks append to a client id, as Spring Kafka appends "-1".
+// So the name may go on after a separator, and the longest rack counts.
+func knownRack(name string, nodes []Node) (rack string) {
+	for _, n := range nodes {
+		rest, found := strings.CutPrefix(name, n.Rack)
+		next, _ := utf8.DecodeRuneInString(rest)
+		if found && !unicode.IsLetter(next) && !unicode.IsDigit(next) && len(n.Rack) > len(rack) {
+			rack = n.Rack
+		}
+	}
+	return rack
 }
 
 // learnRack keeps the rack of the consumer or follower that sent a fetch.

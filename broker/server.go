@@ -36,6 +36,9 @@ type Server struct {
 
 	zones  atomic.Pointer[zoneSettings]
 	direct directClients
+	paths  producerPaths
+
+	shareLinks sync.Map // *shareLink by shareLinkKey
 
 	produceRequests sync.Pool // of *kmsg.ProduceRequest
 

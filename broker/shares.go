@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -14,6 +15,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/group/share/sharegroup"
 	"github.com/tidemark-io/tidemark/internal/group/share/sharepartition"
 	"github.com/tidemark-io/tidemark/internal/group/share/sharestate"
+	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/partition"
 )
 
@@ -32,9 +34,13 @@ func shareTopicsShape() field {
 // shareCall is a ShareFetch or ShareAcknowledge request, from its handler until its answer is written.
 type shareCall struct {
 	*call
+	group, memberID string
+
 	member *sharefetch.Session
 	items  []*shareItem // in the order of the response
 	byID   map[assignor.Partition]*shareItem
+
+	queuedAcks map[int32]forwardedAcks // by leader, on a proxy
 }
 
 // shareItem is the outcome for one partition.
@@ -51,12 +57,14 @@ const maxShareID = 1<<15 - 1
 
 func (c *call) beginShare(group, member string, epoch int32) (s *shareCall, err error) {
 	c.proxied = c.zoned()
-	s = &shareCall{call: c, byID: map[assignor.Partition]*shareItem{}}
+	s = &shareCall{call: c, group: group, memberID: member, byID: map[assignor.Partition]*shareItem{}}
 	switch shares := c.server.options.Shares; {
 	case shares == nil:
 		err = &codedError{codeUnsupportedVersion, "This server has no share groups."}
 	case group == "" || member == "" || max(len(group), len(member)) > maxShareID:
 		err = &codedError{codeInvalidRequest, "The group id and the member id must have 1 to 32767 bytes."}
+	case strings.Contains(member, proxySeparator) && !c.allowed(auth.ClusterAction, auth.Cluster()):
+		err = &codedError{codeInvalidRequest, "A member id cannot contain a zero byte."}
 	case epoch == sharefetch.OpenEpoch:
 		s.member, err = shares.Sessions.Open(c.conn.ctx, group, member)
 	default:
@@ -74,23 +82,31 @@ func (s *shareCall) item(id assignor.Partition) *shareItem {
 	return s.byID[id]
 }
 
-// logOf authorizes the client and returns a log that this node leads.
-func (s *shareCall) logOf(topics Topics, id assignor.Partition) (*partition.Log, error) {
+// logOf authorizes the client and returns a log that this node leads. If this node is the client's proxy, it returns the leader instead.
+func (s *shareCall) logOf(topics Topics, id assignor.Partition) (log *partition.Log, leader int32, err error) {
 	t, err := s.findTopic(topics, topicRef{id: id.Topic, byID: true})
 	if err != nil {
-		return nil, err
+		return nil, -1, err
 	}
-	s.proxied.needLeadersOf(t)
-	return s.server.lead(t, id.Index)
+	if s.proxied.isProxiedHere(t, id.Index) {
+		return nil, t.Partitions[id.Index].Leader, nil
+	}
+	log, err = s.server.lead(t, id.Index)
+	return log, -1, err
 }
 
+// acknowledge applies acknowledgements, or queues them for [shareCall.forwardAcks].
 func (s *shareCall) acknowledge(id assignor.Partition, acks []sharepartition.Ack, mayRenew bool) {
 	it := s.item(id)
-	log, err := s.logOf(s.server.backend.Topics(), id)
+	log, leader, err := s.logOf(s.server.backend.Topics(), id)
 	if err == nil {
 		err = sharepartition.Validate(acks, mayRenew)
 	}
-	if err == nil && len(acks) > 0 {
+	switch {
+	case err != nil || len(acks) == 0:
+	case log == nil:
+		s.queueAcks(leader, it, acks)
+	default:
 		var commit *sharefetch.Commit
 		if commit, err = s.member.Acknowledge(log, acks); err == nil {
 			it.commits = append(it.commits, commit)
@@ -122,10 +138,10 @@ func (s *shareCall) byTopic() (topics [][]*shareItem) {
 	return topics
 }
 
-// redirect returns the leader and its epoch if the client has asked another node, and otherwise -1 for both.
+// redirect returns the leader and its epoch if the client has asked another node and has no proxies, and otherwise -1 for both.
 func (s *shareCall) redirect(it *shareItem) (leader, epoch int32) {
 	if errors.Is(it.ackErr, ErrNotLeader) || errors.Is(it.fetchErr, ErrNotLeader) {
-		if t, ok := s.server.backend.Topics().ByID(it.id.Topic); ok && t.Partitions[it.id.Index].Leader != s.server.backend.NodeID() {
+		if t, ok := s.server.backend.Topics().ByID(it.id.Topic); ok && !s.proxied.hasProxies(t) && t.Partitions[it.id.Index].Leader != s.server.backend.NodeID() {
 			return t.Partitions[it.id.Index].Leader, t.Partitions[it.id.Index].LeaderEpoch
 		}
 	}

@@ -16,7 +16,35 @@ const (
 	ZoneWrites = "tidemark.zone.writes"
 	// ZoneNetworks gives the zones of the clients that name none, as a list of NETWORK=ZONE. The first match counts.
 	ZoneNetworks = "tidemark.zone.networks"
+	// ZoneTools lists the client ids that are told the real leaders in spite of [ZoneWrites], without the part from their first comma on.
+	// A "*" at the end stands for any rest.
+	ZoneTools = "tidemark.zone.tools"
 )
+
+// knownTools are the default client ids of programs that show or manage a cluster.
+var knownTools = []string{
+	"tidemark-cli", "adminclient-*", "burrow-lagchecker", "kafbat-ui-admin-*", "kafka-ui-admin-*", "kafka_exporter", "kminion", "redpanda-console",
+}
+
+// isTool reports whether a client is listed in [ZoneTools], or has the default id of a known tool and names no zone.
+func isTool(listed []string, clientID string) bool {
+	name, _, _ := strings.Cut(clientID, ",")
+	matches := func(pattern string) bool {
+		prefix, isOpen := strings.CutSuffix(pattern, "*")
+		return name == pattern || (isOpen && strings.HasPrefix(name, prefix))
+	}
+	return slices.ContainsFunc(listed, matches) || (rackInClientID(clientID) == "" && slices.ContainsFunc(knownTools, matches))
+}
+
+// IsZoneTool reports whether a client is told the real leaders wherever it is. See [ZoneTools].
+func (n NodeOverrides) IsZoneTool(clientID string) bool {
+	return isTool(settingItems(n.Settings[ZoneTools]), clientID)
+}
+
+// HasZoneWrites reports whether [ZoneWrites] covers a topic.
+func (n NodeOverrides) HasZoneWrites(topic string) bool {
+	return slices.ContainsFunc(settingItems(n.Settings[ZoneWrites]), func(listed string) bool { return listed == "*" || listed == topic })
+}
 
 func zoneConfigOf(name string) (nodeConfig, bool) {
 	switch name {
@@ -32,13 +60,20 @@ func zoneConfigOf(name string) (nodeConfig, bool) {
 			_, err := parseZoneNetworks(value)
 			return err
 		}}, true
+	case ZoneTools:
+		return nodeConfig{topicconfig.List, "The client ids that are told the real leaders in every zone. An id may end with *.", func(value string) error {
+			if slices.ContainsFunc(settingItems(value), func(id string) bool { return strings.Contains(id[:len(id)-1], "*") }) {
+				return &topicconfig.ValueError{Name: name, Value: value, Reason: "a * can only end a client id"}
+			}
+			return nil
+		}}, true
 	}
 	return nodeConfig{}, false
 }
 
 // checkZoneConfigs refuses these settings where they would have no effect.
 func (s *Server) checkZoneConfigs(settings map[string]string, forAll bool) error {
-	for _, name := range []string{ZoneWrites, ZoneNetworks} {
+	for _, name := range []string{ZoneWrites, ZoneNetworks, ZoneTools} {
 		switch _, isSet := settings[name]; {
 		case !isSet:
 		case !forAll || s.options.Forwarder == nil:
@@ -74,6 +109,7 @@ type zoneSettings struct {
 	version  uint64
 	topics   map[string]bool
 	networks []zoneNetwork
+	tools    []string
 }
 
 var noZoneSettings = &zoneSettings{}
@@ -86,7 +122,7 @@ func (s *Server) zoneSettings() *zoneSettings {
 	if known := s.zones.Load(); known != nil && known.version == all.Version {
 		return known
 	}
-	parsed := &zoneSettings{version: all.Version, topics: map[string]bool{}}
+	parsed := &zoneSettings{version: all.Version, topics: map[string]bool{}, tools: settingItems(all.Settings[ZoneTools])}
 	for _, topic := range settingItems(all.Settings[ZoneWrites]) {
 		parsed.topics[topic] = true
 	}

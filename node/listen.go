@@ -75,7 +75,10 @@ func (n *Node) openBroker(ctx context.Context) error {
 	var zoneTraffic func(broker.Topics, []broker.Node) []trafficapi.Flow
 	if c.Rack != "" {
 		meter := zonetraffic.New(c.Rack)
-		events.Traffic, zoneTraffic = meter.Count, meter.Flows
+		events.Traffic = meter.Count
+		zoneTraffic = func(topics broker.Topics, nodes []broker.Node) []trafficapi.Flow {
+			return meter.Flows(zonetraffic.Cluster{Topics: topics, Nodes: nodes, Settings: n.catalog.NodeConfigs().All})
+		}
 	}
 	n.jobs = jobs.NewLister(c.NodeID, n.meta, n.peers.At)
 	server, err := broker.New(broker.Options{
@@ -97,6 +100,7 @@ func (n *Node) openBroker(ctx context.Context) error {
 		SlowConsumers:               n.smallBatches.Group,
 		ZoneTraffic:                 zoneTraffic,
 		Forwarder:                   n.openForwarder(),
+		ConnectPeer:                 n.connectPeer,
 		Relay:                       n.relay,
 		Quotas:                      n.security.Quotas(),
 		Events:                      n.kafka.warnOfLoopback(n.env.Traces.Broker(events), n.log),

@@ -45,6 +45,14 @@ func (n *Node) openForwarder() broker.Forwarder {
 	return f
 }
 
+func (n *Node) connectPeer(ctx context.Context, node int32) (broker.PeerConn, error) {
+	conn, err := n.peers.Connect(ctx, node)
+	if err != nil {
+		return nil, err
+	}
+	return conn, nil
+}
+
 func (n *Node) prepareObjectTopics(ctx context.Context) error {
 	if err := n.streams.CheckStore(); err != nil {
 		return err

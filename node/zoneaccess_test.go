@@ -165,30 +165,51 @@ func TestAClientCannotUseTheRequestsBetweenNodes(t *testing.T) {
 	})
 }
 
-func TestOnlyAnAuthorizedRequestTurnsProxiesOffAndOnlyForItsUser(t *testing.T) {
+func TestAProxyForwardsOnlyWhatItsClientMayDo(t *testing.T) {
 	simulation.Run(t, func(t *testing.T) {
 		z := startSecuredZones(t)
-		alice, bob := z.proxied(z.local, loginAs("alice")), z.proxied(z.local, loginAs("bob")) // with one client id
-		deleteRecords := &kmsg.DeleteRecordsRequest{Topics: []kmsg.DeleteRecordsRequestTopic{
-			{Topic: "t", Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{}}},
-		}}
-		for _, req := range []kmsg.Request{
-			deleteRecords,
-			&kmsg.DescribeProducersRequest{Topics: []kmsg.DescribeProducersRequestTopic{{Topic: "t", Partitions: []int32{0}}}},
-			&kmsg.WriteTxnMarkersRequest{},
-			&kmsg.ShareGroupHeartbeatRequest{GroupID: "g", MemberID: "m", SubscribedTopicNames: []string{"t"}},
-			&kmsg.ShareFetchRequest{GroupID: new("g"), MemberID: new("m")},
-		} {
-			_, err := bob.client.Broker(int(z.local)).Request(bob.ctx, req)
-			require.NoError(t, err)
-			require.Equal(t, map[int32]bool{z.local: true}, bob.leaders(), "after %T", req)
-		}
-
-		z.grant("bob", kadm.OpDelete)
-		_, err := bob.client.Broker(int(z.local)).Request(bob.ctx, deleteRecords)
+		bob := z.proxied(z.local, loginAs("bob"))
+		proxy := bob.client.Broker(int(z.local))
+		group := kadm.NewACLs().Allow("User:bob").AllowHosts("*").Groups("g").ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpRead)
+		_, err := z.u.admin.CreateACLs(z.u.ctx, group)
 		require.NoError(t, err)
-		require.Equal(t, map[int32]bool{z.leader: true}, bob.leaders())
-		require.Equal(t, map[int32]bool{z.local: true}, alice.leaders())
+		z.u.produce("t", 0, "a", "b")
+		codes := func(offset int64) []error {
+			deleted, err := (&kmsg.DeleteRecordsRequest{Topics: []kmsg.DeleteRecordsRequestTopic{
+				{Topic: "t", Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: offset}}},
+			}}).RequestWith(bob.ctx, proxy)
+			require.NoError(t, err)
+			described, err := (&kmsg.DescribeProducersRequest{Topics: []kmsg.DescribeProducersRequestTopic{
+				{Topic: "t", Partitions: []int32{0}},
+			}}).RequestWith(bob.ctx, proxy)
+			require.NoError(t, err)
+			shared, err := (&kmsg.ShareFetchRequest{
+				GroupID: new("g"), MemberID: new("m"), MaxBytes: 1 << 20, MaxRecords: 1,
+				Topics: []kmsg.ShareFetchRequestTopic{{TopicID: z.topic.ID, Partitions: []kmsg.ShareFetchRequestTopicPartition{{}}}},
+			}).RequestWith(bob.ctx, proxy)
+			require.NoError(t, err)
+			require.Zero(t, shared.ErrorCode)
+			marked, err := (&kmsg.WriteTxnMarkersRequest{Markers: []kmsg.WriteTxnMarkersRequestMarker{
+				{ProducerID: 7, Topics: []kmsg.WriteTxnMarkersRequestMarkerTopic{{Topic: "t", Partitions: []int32{0}}}},
+			}}).RequestWith(bob.ctx, proxy)
+			require.NoError(t, err)
+			return []error{
+				kerr.ErrorForCode(deleted.Topics[0].Partitions[0].ErrorCode), kerr.ErrorForCode(described.Topics[0].Partitions[0].ErrorCode),
+				kerr.ErrorForCode(shared.Topics[0].Partitions[0].ErrorCode), kerr.ErrorForCode(marked.Markers[0].Topics[0].Partitions[0].ErrorCode),
+			}
+		}
+		denied := kerr.TopicAuthorizationFailed
+		require.Equal(t, []error{denied, denied, denied, kerr.ClusterAuthorizationFailed}, codes(2))
+		z.grant("bob", kadm.OpAll)
+		require.Equal(t, []error{nil, nil, nil, kerr.ClusterAuthorizationFailed}, codes(1))
+		require.Equal(t, []string{"b"}, z.userIn(z.leader, loginAs("admin"), kgo.ConsumeTopics("t")).poll(1))
+		z.revoke("bob", kadm.OpAll)
+		require.Equal(t, []error{denied, denied, denied, kerr.ClusterAuthorizationFailed}, codes(2), "also in a share session that is open")
+
+		ofProxy := &kmsg.ShareFetchRequest{GroupID: new("g"), MemberID: new(fmt.Sprint("m\x00", z.local))}
+		shared, err := ofProxy.RequestWith(bob.ctx, bob.client.Broker(int(z.leader)))
+		require.NoError(t, err)
+		require.Equal(t, kerr.InvalidRequest.Code, shared.ErrorCode, "the proxy's session at the leader is not the client's to change")
 	})
 }
 

@@ -43,8 +43,8 @@ type walDisk struct {
 	reads   atomic.Int64
 	refuses atomic.Bool
 	staged  atomic.Int64
-	// latency is the time.Duration of a read of the WAL.
-	latency atomic.Int64
+	// These are the time.Duration of a read and of a write of the WAL.
+	latency, writeLatency atomic.Int64
 }
 
 func (d *walDisk) Open(name string, mode vfs.Mode) (vfs.File, error) {
@@ -59,6 +59,14 @@ func (d *walDisk) Open(name string, mode vfs.Mode) (vfs.File, error) {
 		d.staged.Add(1)
 	}
 	return d.FS.Open(name, mode)
+}
+
+// Link completes a PUT that must not replace an object.
+func (d *walDisk) Link(from, to string) error {
+	if strings.Contains(to, "/wal/") {
+		<-time.After(time.Duration(d.writeLatency.Load()))
+	}
+	return d.FS.Link(from, to)
 }
 
 type countedConn struct {
@@ -226,17 +234,6 @@ func TestMeasuringALagCarriesNoLargeBatchBetweenZones(t *testing.T) {
 			require.Less(t, z.crossed.Load(), int64(len(stagedValue)))
 			require.Less(t, time.Since(began), 100*time.Millisecond, "it does not wait for more records")
 		}
-	})
-}
-
-func TestARelayWithoutTheStoreGetsTheRecordsFromTheLeader(t *testing.T) {
-	simulation.Run(t, func(t *testing.T) {
-		z := startZones(t, node.Config{})
-		require.NoError(t, z.u.create("t", 3, objectStorage))
-		z.disk.refuses.Store(true)
-		z.writeSteadily(z.u, "t", 3, 20)
-		z.expectSteady(z.userIn(1, kgo.ConsumeTopics("t")), 3, 20)
-		require.Positive(t, z.disk.reads.Load())
 	})
 }
 

@@ -3,10 +3,13 @@ package node_test
 import (
 	"fmt"
 	"path"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -61,12 +64,18 @@ func (z *zones) staged() (names []string) {
 
 // leaders returns the nodes that a client is told lead the partitions of t.
 func (u *topicUser) leaders() map[int32]bool {
+	return u.leadersAmong([]kmsg.MetadataRequestTopic{{Topic: new("t")}})
+}
+
+// leadersAmong is leaders with a request for some topics, or for all if they are nil.
+func (u *topicUser) leadersAmong(topics []kmsg.MetadataRequestTopic) map[int32]bool {
 	req := kmsg.NewPtrMetadataRequest()
-	req.Topics = []kmsg.MetadataRequestTopic{{Topic: new("t")}}
+	req.Topics = topics
 	resp, err := req.RequestWith(u.ctx, u.client)
 	require.NoError(u.t, err)
 	leaders := map[int32]bool{}
-	for _, p := range resp.Topics[0].Partitions {
+	i := slices.IndexFunc(resp.Topics, func(t kmsg.MetadataResponseTopic) bool { return *t.Topic == "t" })
+	for _, p := range resp.Topics[i].Partitions {
 		leaders[p.Leader] = true
 	}
 	return leaders
@@ -188,43 +197,6 @@ func TestAProducersLaterBatchesDoNotOvertakeItsFirstOnAnotherPath(t *testing.T) 
 	})
 }
 
-func TestAClientThatNeedsTheRealLeadersIsToldThem(t *testing.T) {
-	simulation.Run(t, func(t *testing.T) {
-		z := startZonesWithWrites(t, 3)
-		u := z.proxied(1)
-		var below kadm.Offsets
-		for p := range int32(3) {
-			u.produce("t", p, "a", "b")
-			below.AddOffset("t", p, 1, -1)
-		}
-		deleted, err := u.admin.DeleteRecords(u.ctx, below)
-		require.NoError(t, err)
-		require.NoError(t, deleted.Error())
-		require.Len(t, u.leaders(), 3)
-		<-time.After(11 * time.Minute)
-		require.Len(t, u.leaders(), 1)
-
-		zero := kgo.NewOffset().At(0)
-		outOfRange := z.proxied(1, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{"t": {0: zero, 1: zero, 2: zero}}))
-		require.Equal(t, []string{"b", "b", "b"}, outOfRange.poll(3))
-	})
-}
-
-func TestAnAddressGivesAClientItsZone(t *testing.T) {
-	simulation.Run(t, func(t *testing.T) {
-		z := startZonesWithWrites(t, 3)
-		require.ErrorIs(t, z.u.setForCluster(broker.ZoneNetworks, "127.0.0.1=zone-2"), kerr.InvalidRequest)
-		require.NoError(t, z.u.setForCluster(broker.ZoneNetworks, "10.0.0.0/8=zone-1,127.0.0.0/8=zone-2"))
-		<-time.After(time.Second)
-		require.Equal(t, map[int32]bool{2: true}, z.u.leaders())
-		require.Equal(t, map[int32]bool{3: true}, z.proxied(3).leaders(), "the client id comes first")
-		require.Len(t, z.userIn(1, kgo.ClientID("adminclient-1")).leaders(), 3)
-		require.NoError(t, z.u.setForCluster(broker.ZoneWrites, "other"))
-		<-time.After(time.Second)
-		require.Len(t, z.u.leaders(), 3)
-	})
-}
-
 func TestWritesThroughAProxySurviveTheLossOfTheLeaderAndOfTheProxy(t *testing.T) {
 	sweep.OnlyWhole(t)
 	machines, u := startOnOneStore(t, 3)
@@ -252,4 +224,30 @@ func TestWritesThroughAProxySurviveTheLossOfTheLeaderAndOfTheProxy(t *testing.T)
 	report, err := l.Verify(u.ctx, client...)
 	require.NoError(t, err)
 	require.NoError(t, report.Err())
+}
+
+func TestProducersThatWaitInTurnsFillAGroupTogether(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		const producers, rounds, size = 4, 30, 100_000
+		z := startZones(t, node.Config{})
+		topic, _, proxy := z.createOne("t")
+		z.set(broker.ZoneWrites, "t")
+		var producing sync.WaitGroup
+		for producer := range int64(producers) {
+			u := z.proxied(proxy)
+			producing.Go(func() {
+				for sequence := range int32(rounds) {
+					if producer == 0 && sequence == rounds/2 { // the node has seen the rate, and that they wait
+						z.crossed.Store(0)
+					}
+					if producer == 0 && sequence == rounds-1 { // before any has stopped
+						assert.Less(t, z.crossed.Load(), int64(size))
+					}
+					assert.NoError(t, u.produceAt(proxy, produceRequest(t, topic, producer, sequence, stagedValue[:size])))
+					<-time.After(time.Duration(producer) * 25 * time.Millisecond)
+				}
+			})
+		}
+		producing.Wait()
+	})
 }

@@ -63,3 +63,23 @@ func TestKillsAndCutsLoseNothingThatWasWrittenAndReadInTheZone(t *testing.T) {
 	f.must(err)
 	f.must(report.Err())
 }
+
+func TestAProducerWithoutIdempotenceKeepsItsOrderWhileItsPathChangesAndNothingFails(t *testing.T) {
+	f := prepare(t, Options{Store: true, Racks: true}).startAll()
+	f.cli("", "topic", "create", "t", "--partitions=3", "--config", "tidemark.storage=object")
+	f.cli("", "cluster", "alter", "--config", "tidemark.zone.writes=t", "--config", "tidemark.zone.networks=127.0.0.0/8=zone-1")
+	f.must(f.AwaitHealthy(f.ctx))
+	book := ledger.New("t")
+	load, err := ledger.StartLoad(book, ledger.LoadOptions{Client: f.options(), Writers: []ledger.Writer{{Pipelined: true, MinBytes: 30_000, MaxBytes: 30_000}}})
+	f.must(err)
+	t.Cleanup(load.Close)
+	for _, setting := range []string{"tidemark.zone.networks=127.0.0.0/8=zone-2", "tidemark.zone.writes=other", "tidemark.zone.writes=t"} {
+		f.must(book.WaitAcks(f.ctx, book.Acks()+300))
+		f.cli("", "cluster", "alter", "--config", setting)
+	}
+	f.must(book.WaitAcks(f.ctx, book.Acks()+300))
+	f.must(load.Stop(f.ctx))
+	report, err := book.Verify(f.ctx, f.options()...)
+	f.must(err)
+	f.must(report.Err())
+}

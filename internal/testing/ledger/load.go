@@ -1,6 +1,7 @@
 package ledger
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,6 +18,10 @@ type Writer struct {
 	Idempotent bool
 	// LeaderAck asks for acks=1 instead of acks=all. Only for a writer that is not idempotent.
 	LeaderAck bool
+	// Pipelined replaces franz-go by a writer that is like librdkafka without idempotence and retries: it sends each record to the
+	// node that metadata named last, while earlier ones are unanswered, and often asks for the metadata of all topics. Its order
+	// holds only while nothing fails. It has no login, and of the other fields it uses only the lengths.
+	Pipelined bool
 	// Keyed chooses each record's partition by the hash of its key, instead of taking turns.
 	Keyed bool
 	// Codec is the compression; the zero value is none.
@@ -106,6 +111,10 @@ func StartLoad(l *Ledger, o LoadOptions) (*Load, error) {
 			return nil, fmt.Errorf("ledger: writer %d: %w", n, err)
 		}
 		load.client = append(load.client, c)
+		if w.Pipelined {
+			load.writes.Go(func() { load.writePipelined(ctx, c, n, w, o.Buffered) })
+			continue
+		}
 		load.writes.Go(func() { load.write(ctx, c, n, w) })
 	}
 	if o.Keep == 0 && o.Group == "" {
@@ -208,6 +217,8 @@ func crashOptions(client []kgo.Opt) []kgo.Opt {
 	}, client...)
 }
 
+func (w Writer) maxBytes() int { return cmp.Or(w.MaxBytes, 2048) }
+
 func (w Writer) options(buffered int) []kgo.Opt {
 	opts := []kgo.Opt{
 		kgo.MaxBufferedRecords(buffered),
@@ -235,10 +246,6 @@ func (w Writer) options(buffered int) []kgo.Opt {
 const pause = 50 * time.Millisecond
 
 func (l *Load) write(ctx context.Context, c *kgo.Client, writer int, w Writer) {
-	maxBytes := w.MaxBytes
-	if maxBytes == 0 {
-		maxBytes = 2048
-	}
 	failed := make(chan struct{}, 1)
 	answered := func(id ID, r *kgo.Record, err error) {
 		l.ledger.sent(id)
@@ -273,7 +280,7 @@ func (l *Load) write(ctx context.Context, c *kgo.Client, writer int, w Writer) {
 		if w.Idempotent {
 			l.ledger.send(id)
 		}
-		c.Produce(ctx, newRecord(l.ledger.topic, id, w.MinBytes, maxBytes),
+		c.Produce(ctx, newRecord(l.ledger.topic, id, w.MinBytes, w.maxBytes()),
 			func(r *kgo.Record, err error) { answered(id, r, err) })
 	}
 }

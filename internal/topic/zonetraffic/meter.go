@@ -72,11 +72,11 @@ func (m *Meter) advanceLocked(now time.Time) {
 }
 
 // Flows returns the average rates of the last five to ten minutes, or since the start, with the remedy for each. It is not nil.
-func (m *Meter) Flows(topics broker.Topics, nodes []broker.Node) []trafficapi.Flow {
+func (m *Meter) Flows(c Cluster) []trafficapi.Flow {
 	var flows []trafficapi.Flow
 	for t, rate := range m.rates() {
 		flows = append(flows, trafficapi.Flow{
-			Topic: t.Topic, Client: t.ClientID, Kind: string(t.Kind), Zone: t.Rack, BytesPerSecond: rate, Remedy: remedy(t, topics, nodes),
+			Topic: t.Topic, Client: t.ClientID, Kind: string(t.Kind), Zone: t.Rack, BytesPerSecond: rate, Remedy: c.remedy(t),
 		})
 	}
 	return trafficapi.Merge(flows)

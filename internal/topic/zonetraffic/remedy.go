@@ -9,43 +9,91 @@ import (
 	"github.com/tidemark-io/tidemark/topicconfig"
 )
 
+// Cluster is the present state, so that no remedy advises what has been done since the traffic was counted.
+type Cluster struct {
+	Topics   broker.Topics
+	Nodes    []broker.Node
+	Settings broker.NodeOverrides // of all nodes
+}
+
 // remedy returns the next step that keeps some traffic in its zone.
-func remedy(t broker.Traffic, topics broker.Topics, nodes []broker.Node) string {
-	topic, exists := topics.ByName(t.Topic)
-	isInZone := func(id int32) bool {
-		return slices.ContainsFunc(nodes, func(n broker.Node) bool { return n.ID == id && n.Rack == t.Rack })
-	}
+func (c Cluster) remedy(t broker.Traffic) string {
+	topic, exists := c.Topics.ByName(t.Topic)
+	isOfNode := strings.HasPrefix(t.ClientID, auth.NodeClientID)
 	switch {
 	case !exists:
 		return ""
-	case t.Kind == broker.TrafficReplicate:
+	case t.Kind == broker.TrafficReplicate && topic.Config.Storage.OnDisk():
 		return "replicas on disk need it; an object topic does not: tidemark topic move " + t.Topic + " --to object"
+	case t.Kind == broker.TrafficReplicate:
+		return "none is needed: the topic has moved to the object store"
 	case t.Kind == broker.TrafficRelay:
 		return "see that node's log: it cannot read the store, or the records are compacted"
 	case t.Kind == broker.TrafficShare:
 		return "none: share groups read from the leader"
-	case t.Kind == broker.TrafficConsume && strings.HasPrefix(t.ClientID, auth.NodeClientID):
+	case t.Kind == broker.TrafficConsume && isOfNode:
 		return "none: a node reads these from the leader, for a job or to measure a group's lag"
-	case t.Kind == broker.TrafficConsume && !t.NamesRack:
-		return "set client.rack in the consumer"
-	case t.Kind == broker.TrafficProduce && strings.HasPrefix(t.ClientID, auth.NodeClientID):
+	case isOfNode:
 		return "none: a node passes these on, and they came over HTTP or are too few to pay for the store's requests"
-	case t.Rack == "":
-		return "end the producer's client.id with ,rack=ZONE, or set " + broker.ZoneNetworks
-	case !slices.ContainsFunc(nodes, func(n broker.Node) bool { return n.Rack == t.Rack }):
-		return "run a node whose broker.rack is the client's zone"
-	case t.Kind == broker.TrafficProduce && topic.Config.Storage.OnDisk():
-		return "for records without keys, set partitioner.rack.aware=true in Java; for any, use an object topic with " + broker.ZoneWrites
-	case isReadFromLeader(topic.Config):
-		return "none: only the leader serves a compacted object topic or a changelog"
-	case slices.ContainsFunc(topic.Partitions, func(p broker.Partition) bool { return !slices.ContainsFunc(p.Replicas, isInZone) }):
-		return "give each partition a replica in every zone, with kafka-reassign-partitions"
-	case t.Kind == broker.TrafficProduce:
-		return "add the topic to the cluster's " + broker.ZoneWrites + ", and give the producer a client.id of its own"
+	case t.Kind == broker.TrafficConsume:
+		return c.consumerRemedy(t, topic)
 	}
-	return "none is needed if it passes: the zone's replica was unavailable, or a node runs a release before 0.9.0"
+	return c.producerRemedy(t, topic)
 }
 
-func isReadFromLeader(c topicconfig.Config) bool {
-	return c.Storage == topicconfig.StorageChangelog || (c.Storage == topicconfig.StorageObject && c.CleanupPolicy.Compacts())
+func (c Cluster) consumerRemedy(t broker.Traffic, topic *broker.Topic) string {
+	hasProxy := t.Rack != "" && isRelayed(topic.Config) && c.Settings.HasZoneWrites(topic.Name) && !c.Settings.IsZoneTool(t.ClientID)
+	switch {
+	case isServedByLeader(topic.Config):
+		return "only the leader serves this topic: run a member of the group in each zone, with client.rack"
+	case !t.NamesRack && !hasProxy && isRelayed(topic.Config):
+		return "set client.rack in the consumer; if it has none, end its client.id with ,rack=ZONE and list the topic in " + broker.ZoneWrites
+	case !t.NamesRack && !hasProxy:
+		return "set client.rack in the consumer"
+	}
+	return c.placementRemedy(t.Rack, topic)
 }
+
+func (c Cluster) producerRemedy(t broker.Traffic, topic *broker.Topic) string {
+	isKnownTool := broker.NodeOverrides{}.IsZoneTool(t.ClientID)
+	switch {
+	case isServedByLeader(topic.Config):
+		return "none: only the leader takes the records of a compacted object topic"
+	case isKnownTool:
+		return "none: this tool is always told the real leaders"
+	case t.Rack == "":
+		return "end the producer's client.id with ,rack=ZONE, or set " + broker.ZoneNetworks
+	case !c.hasNodeIn(t.Rack):
+	case topic.Config.Storage.OnDisk():
+		return "for records without keys, set client.rack and partitioner.rack.aware=true in Java; for any: tidemark topic move " + t.Topic + " --to object"
+	case c.Settings.IsZoneTool(t.ClientID):
+		return "remove the client from the cluster's " + broker.ZoneTools
+	case !c.Settings.HasZoneWrites(topic.Name):
+		return "add the topic to the cluster's " + broker.ZoneWrites
+	}
+	return c.placementRemedy(t.Rack, topic)
+}
+
+// placementRemedy is for a client whose own settings are right.
+func (c Cluster) placementRemedy(zone string, topic *broker.Topic) string {
+	isInZone := func(id int32) bool {
+		return slices.ContainsFunc(c.Nodes, func(n broker.Node) bool { return n.ID == id && n.Rack == zone })
+	}
+	switch {
+	case !c.hasNodeIn(zone):
+		return "correct the client's zone, or run a node whose broker.rack it is"
+	case slices.ContainsFunc(topic.Partitions, func(p broker.Partition) bool { return !slices.ContainsFunc(p.Replicas, isInZone) }):
+		return "give each partition a replica in every zone, with kafka-reassign-partitions"
+	}
+	return "none is needed if it passes: a setting is new to the client, the zone's replica was unavailable, or a node runs an earlier release"
+}
+
+func (c Cluster) hasNodeIn(zone string) bool {
+	return slices.ContainsFunc(c.Nodes, func(n broker.Node) bool { return n.Rack == zone })
+}
+
+func isRelayed(c topicconfig.Config) bool {
+	return c.Storage == topicconfig.StorageObject && !c.CleanupPolicy.Compacts()
+}
+
+func isServedByLeader(c topicconfig.Config) bool { return !c.Storage.OnDisk() && !isRelayed(c) }

@@ -28,6 +28,8 @@ const (
 type Session struct {
 	manager *Manager
 	key     sessionKey
+	life    context.Context
+	end     context.CancelFunc
 
 	mu         sync.Mutex
 	closed     bool
@@ -52,6 +54,7 @@ func (m *Manager) Open(connection context.Context, group, member string) (*Sessi
 	s := m.sessions[key]
 	if s == nil && len(m.sessions) < maxSessions {
 		s = &Session{manager: m, key: key, attached: map[assignor.Partition]attachment{}, unbind: func() bool { return true }, settingsAt: -settingsMs}
+		s.life, s.end = context.WithCancel(context.Background())
 		m.sessions[key] = s
 	}
 	m.mu.Unlock()
@@ -85,6 +88,9 @@ func (m *Manager) Resume(group, member string, epoch int32) (*Session, error) {
 	return s, nil
 }
 
+// Context ends when the session is closed.
+func (s *Session) Context() context.Context { return s.life }
+
 // Close releases the member's records. It may be repeated.
 func (s *Session) Close() {
 	s.mu.Lock()
@@ -93,6 +99,7 @@ func (s *Session) Close() {
 		return
 	}
 	s.closed = true
+	s.end()
 	s.unbind()
 	for _, a := range s.attached {
 		a.queue.detach(s.key.member)
