@@ -22,6 +22,7 @@ import (
 type DDL struct {
 	access        *Access
 	nodes         *Nodes
+	buckets       *Buckets
 	listing       *Catalog
 	scans         *Scans
 	followers     *Followers
@@ -233,6 +234,9 @@ func (s *DDL) RenameTable(ctx context.Context, body protocol.RenameTable) (*prot
 	if err != nil {
 		return nil, err
 	}
+	if err := s.buckets.EnsureInDataStore(ctx, t.ID); err != nil { // it may take the place of a table that is dropped next
+		return nil, err
+	}
 	s.access.audit(ctx, "rename table", t.Name, "to "+body.To)
 	if err := s.catalog.Rename(ctx, map[*tablecatalog.Table]string{t: body.To}); err != nil {
 		return nil, err
@@ -248,6 +252,9 @@ func (s *DDL) SwapTables(ctx context.Context, body protocol.RenameTable) error {
 	}
 	second, err := s.tableToRename(ctx, body.To, body.Name, 0)
 	if err != nil {
+		return err
+	}
+	if err := s.buckets.EnsureInDataStore(ctx, first.ID, second.ID); err != nil { // either may be dropped next
 		return err
 	}
 	s.access.audit(ctx, "swap tables", first.Name, "with "+second.Name)

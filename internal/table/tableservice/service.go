@@ -127,7 +127,9 @@ func New(o Options) *Service {
 		access: access, nodes: nodes, meta: o.Meta, catalog: o.Catalog, tablets: o.Tablets, lake: o.Lake, statistics: s.Buckets.statistics,
 		newWriterID: o.NewWriterID, spaceError: o.CheckSpace, disableAutoCreate: o.DisableAutoCreate, active: map[meta.TableID]int{},
 	}
-	s.DDL = &DDL{access: access, nodes: nodes, listing: s.Catalog, scans: s.Scans, followers: s.Followers, catalog: o.Catalog, lake: o.Lake}
+	s.DDL = &DDL{
+		access: access, nodes: nodes, buckets: s.Buckets, listing: s.Catalog, scans: s.Scans, followers: s.Followers, catalog: o.Catalog, lake: o.Lake,
+	}
 	s.Lakes = &Lakes{access: access, nodes: nodes, plans: s.Plans, meta: o.Meta, catalog: o.Catalog, tablets: o.Tablets, lake: o.Lake}
 	s.Purges = &Purges{
 		access: access, nodes: nodes, buckets: s.Buckets, lakes: s.Lakes, meta: o.Meta, catalog: o.Catalog, tablets: o.Tablets, lake: o.Lake,
