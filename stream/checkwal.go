@@ -139,14 +139,12 @@ func (l *logCheck) object(ctx context.Context, state catalog.NodeState, info obj
 	case key.Epoch != state.WALEpoch:
 		return l.oldObject(ctx, state, key, info)
 	}
-	h, err := l.header(ctx, info)
-	if err == nil {
-		err = h.Check(info.Key, l.prefix.Node, key, info.Size)
-	}
+	takeover := wal.Takeover{Store: l.WAL, Prefix: l.prefix}
+	o, err := takeover.ReadHeader(ctx, info.Key, info.Size)
 	if err != nil {
 		return l.noteBad(info.Key, err)
 	}
-	l.survey.Add(wal.Object{Key: info.Key, Size: info.Size, Header: h}, key.Epoch)
+	l.survey.Add(o, key.Epoch)
 	return nil
 }
 

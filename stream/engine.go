@@ -44,6 +44,8 @@ type Engine struct {
 	closed chan struct{} // when Close has ended
 	// oldEpochsTried is closed after the first attempt to delete what the node's earlier epochs left.
 	oldEpochsTried chan struct{}
+	// uploadWanted holds a token after [Engine.UploadSoon].
+	uploadWanted chan struct{}
 
 	mu struct {
 		sync.Mutex
@@ -85,6 +87,7 @@ func (e *Engine) fail(err error) {
 		s.refuse(err)
 	}
 	e.wal.Fail(err)
+	e.UploadSoon()
 	if e.options.Events.Failed != nil && !closing {
 		e.options.Events.Failed(FailedEvent{Err: err})
 	}
@@ -223,7 +226,8 @@ func (e *Engine) background(work func()) {
 // engine has ended when it returns, with or without an error.
 //
 // If ctx ends first, or the engine has failed, the engine stops as in a crash: what was acknowledged is in the WAL, and
-// the next [Open] recovers it. The first call returns the reason; later calls wait for it and return nil.
+// the next [Open] recovers it. With [Options.SeparateWAL] it first uploads that, as far as ctx allows, even if the WAL's store
+// does not answer. The first call returns the reason; later calls wait for it and return nil.
 func (e *Engine) Close(ctx context.Context) error {
 	e.mu.Lock()
 	if e.mu.closing {
@@ -235,11 +239,17 @@ func (e *Engine) Close(ctx context.Context) error {
 	err := e.mu.failed
 	e.mu.Unlock()
 	defer close(e.closed)
+	stall := e.wal.Stalled(0)
 	if err == nil {
+		e.UploadSoon()
 		err = e.closeCleanly(ctx)
 	}
+	if err != nil {
+		e.fail(errEngineClosed)       // so that nothing is acknowledged after the upload
+		_ = e.UploadAcknowledged(ctx) // explainClose tells what is left
+	}
 	e.stop()
-	return err
+	return e.explainClose(err, stall)
 }
 
 func (e *Engine) closeCleanly(ctx context.Context) error {
@@ -268,9 +278,11 @@ func (e *Engine) closeCleanly(ctx context.Context) error {
 	}
 }
 
+var errEngineClosed = fmt.Errorf("%w: the engine", ErrClosed)
+
 // stop ends the goroutines, and fails everything still in flight.
 func (e *Engine) stop() {
-	e.fail(fmt.Errorf("%w: the engine", ErrClosed))
+	e.fail(errEngineClosed)
 	e.cancel()
 	ended, cancel := context.WithCancel(context.Background())
 	cancel()

@@ -48,5 +48,6 @@ func (e *Engine) Failover(ctx context.Context, dead catalog.NodeID) error {
 		return err
 	}
 	e.background(func() { e.removeOldEpochs(e.ctx, node, prefix, ended) })
+	e.background(e.keepReserve)
 	return nil
 }

@@ -137,6 +137,7 @@ func (f *Follower) pollOnce(ctx context.Context) (err error) {
 	if f.tail == nil || f.tail.node != node { // a new process may lack the last commit of a fenced one
 		f.tail = newWALTail(f.store, f.prefix, f.config, node, view)
 	}
+	f.tail.next = max(f.tail.next, node.WALStart) // in a full store, no trim offset covers the objects before it
 	f.tail.dropCommitted(view)
 	switch {
 	case node.WALEpoch < 0:

@@ -74,6 +74,20 @@ func (e *Engine) register(ctx context.Context, r catalog.Registration) (epoch in
 // takeOver does everything between a node's registration and its next log: steps 1 to 6, and closing its streams
 // (WAL-31). It returns where the next log may begin.
 func (e *Engine) takeOver(ctx context.Context, node catalog.Node, prefix WALPrefix) (start int64, ended endedWAL, err error) {
+	start, ended, err = e.endLog(ctx, node, prefix)
+	// A later takeover deletes this log, and begins one of a later epoch. Both look like damage to one that has lost the race.
+	if now, _ := e.options.Catalog.View().Node(node.ID); err != nil && now.Epoch > node.Epoch {
+		return 0, ended, overtaken(node, now)
+	}
+	return start, ended, err
+}
+
+func overtaken(node catalog.Node, now catalog.NodeState) error {
+	return fmt.Errorf("%w: node %d is in epoch %d by now, this one is %d", catalog.ErrNodeEpochMismatch, node.ID, now.Epoch, node.Epoch)
+}
+
+// endLog is [Engine.takeOver] without the interpretation of errors.
+func (e *Engine) endLog(ctx context.Context, node catalog.Node, prefix WALPrefix) (start int64, ended endedWAL, err error) {
 	progress.Step(ctx, "listing the node's WAL objects")
 	if err := e.checkEpoch(ctx, node, prefix); err != nil {
 		return 0, ended, err
@@ -83,8 +97,7 @@ func (e *Engine) takeOver(ctx context.Context, node catalog.Node, prefix WALPref
 	// log.
 	state, _ := e.options.Catalog.View().Node(node.ID)
 	if state.Epoch != node.Epoch {
-		return 0, ended, fmt.Errorf("%w: node %d is in epoch %d by now, this one is %d",
-			catalog.ErrNodeEpochMismatch, node.ID, state.Epoch, node.Epoch)
+		return 0, ended, overtaken(node, state)
 	}
 	start = state.WALStart
 	uploader := newUploader(e.uploaderOptions(node))
@@ -122,8 +135,12 @@ func (e *Engine) checkEpoch(ctx context.Context, node catalog.Node, prefix WALPr
 }
 
 func (e *Engine) recovery(node catalog.Node, prefix WALPrefix, u *uploader) *walRecovery {
+	store := e.options.WAL
+	if e.options.SeparateWAL {
+		store = reservedStore{store}
+	}
 	return &walRecovery{
-		catalog: e.options.Catalog, node: node, store: e.options.WAL, prefix: prefix,
+		catalog: e.options.Catalog, node: node, store: store, prefix: prefix,
 		readahead: e.options.Config.WALReadahead, block: e.options.Config.recoverBlock(), uploader: u,
 	}
 }
@@ -146,6 +163,10 @@ func (e *Engine) run(start int64, ended endedWAL) {
 	e.history.deleted = make(chan struct{}, 1)
 	e.trimmer = wal.NewTrimmer(wal.TrimEvents{Deleted: e.walDeleted, DeleteFailed: o.Events.WALDeleteFailed}, o.Config.WALTrimPersist, e.fail)
 	hooks := wal.Hooks{Proof: o.Proof, Stored: e.stored, Retried: o.Events.PutRetried, Hedged: o.Events.PutHedged}
+	if o.SeparateWAL {
+		e.uploadWanted = make(chan struct{}, 1)
+		hooks.Slow = e.UploadSoon
+	}
 	e.wal = wal.NewWriter(o.WAL, e.prefix, e.node.Epoch, start, o.Config.walLimits(), hooks)
 	e.trimmer.Writer = e.wal
 	uploads := e.uploaderOptions(e.node)
@@ -161,4 +182,8 @@ func (e *Engine) run(start int64, ended endedWAL) {
 	e.oldEpochsTried = make(chan struct{})
 	e.all.Go(func() { e.removeOldEpochs(e.ctx, e.node, e.prefix, ended) })
 	e.all.Go(func() { e.keepMovingStart(e.ctx) })
+	if o.SeparateWAL {
+		e.all.Go(e.uploadOnRequest)
+		e.all.Go(e.keepReserve)
+	}
 }

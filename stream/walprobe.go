@@ -85,7 +85,8 @@ func (t *walTail) head(ctx context.Context, window int64) (info objstore.Info, e
 //
 // The writer deletes an object only when all records before it are committed, and the view is newer than the probe. So while the view
 // lacks a record of the tail, no later object was deleted. Otherwise the object before the next window tells, since the writer deletes
-// it in the same step or earlier. If only that delete is late, the follower lags until it is done or the view changes.
+// it in the same step or earlier. If only that delete is late, the follower lags until it is done or the view changes. The log's first
+// object tells nothing, since it is never deleted.
 func (t *walTail) checkEnd(ctx context.Context, found walLook) error {
 	if !found.isProbe {
 		return nil
@@ -93,7 +94,7 @@ func (t *walTail) checkEnd(ctx context.Context, found walLook) error {
 	if t.length > 0 && len(t.records) > 0 { // a new tail has no length, and the probe was for the former one
 		return nil
 	}
-	if t.length > 0 && t.view.Index() == found.view {
+	if t.length > 0 && t.view.Index() == found.view && t.next-Window > t.node.WALStart {
 		_, err := t.head(ctx, t.next-Window)
 		if !errors.Is(err, objstore.ErrNotFound) {
 			return err

@@ -87,8 +87,8 @@ func (p *walReplay) object(o wal.Object, data []byte) error {
 	if err != nil {
 		return err
 	}
-	if h != o.Header && len(data) == wal.EmptiedSize {
-		return wal.ErrVanished // its records were trimmed meanwhile
+	if h != o.Header && (len(data) <= wal.EmptiedSize || o.Size <= wal.EmptiedSize) {
+		return wal.ErrVanished // it was emptied, or it was deleted and a fence or a late PUT has taken its place
 	}
 	if h != o.Header { // an object changes in no other way
 		return format.Source{Object: o.Key}.Differs("WAL header", o.Header, h)

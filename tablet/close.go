@@ -13,7 +13,7 @@ import (
 // opened, Close gives it up to 10 s more, and at most half of the time that ctx has left.
 //
 // Whatever it returns, the store is closed. If it fails, as when ctx ends first, nothing that was acknowledged is lost: the next [Open]
-// recovers it. Later calls return the same result.
+// recovers it. With [Options.WAL] it uploads the acknowledged rows first, without waiting for that store. Later calls return the same result.
 func (s *Store) Close(ctx context.Context) error {
 	s.mu.Lock()
 	s.stop(fmt.Errorf("the store is %w", ErrClosed))
@@ -41,6 +41,7 @@ func (s *Store) close(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(s.ownership, cancel)()
+	s.streams.UploadSoon() // the tablets may wait in vain for a WAL store
 	s.calls.Wait()
 
 	err := s.closeTablets(ctx)

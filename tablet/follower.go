@@ -23,6 +23,7 @@ import (
 // fail with [ErrNotFound], even if a new tablet has the name.
 type Follower struct {
 	reader *Reader
+	id     string
 	stream catalog.StreamID
 	log    *bucket.Tablet
 	table  atomic.Pointer[tablecatalog.Table] // the last that was decoded
@@ -58,7 +59,7 @@ func (r *Reader) follow(name string) (*Follower, error) {
 		return nil, err
 	}
 	placed, _ := state.Bucket(bucketOf(stored.ID))
-	f := &Follower{reader: r, stream: placed.Stream}
+	f := &Follower{reader: r, id: idOf(r.cluster, state, table), stream: placed.Stream}
 	f.table.Store(table)
 	f.log = bucket.Follow(f.stream, followedRecords{f})
 	return f, f.err()
@@ -104,7 +105,7 @@ func (f *Follower) lastTable() *tablecatalog.Table {
 }
 
 // ID is [Tablet.ID].
-func (f *Follower) ID() string { return idOf(f.reader.cluster, f.table.Load()) }
+func (f *Follower) ID() string { return f.id }
 
 // Schema returns the columns that a read returns now. It gains those that a writer adds.
 func (f *Follower) Schema() *arrow.Schema { return f.lastTable().Newest().Schema }

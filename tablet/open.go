@@ -115,6 +115,7 @@ func (s *Store) openTablet(ctx context.Context, name string, c Config, former *r
 		s.attemptLocked(&release{name: name, work: func(ctx context.Context) error { return s.closeLeftOpen(ctx, table.ID) }})
 		return nil, err
 	}
+	t.id = idOf(s.metadata.log.ClusterID(), s.metadata.log.View(), t.table)
 	t.columns = new(knownColumns(t.table.Newest(), c.Schema))
 	return t, nil
 }

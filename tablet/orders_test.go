@@ -116,6 +116,18 @@ func TestEveryOrderOfAReaderDuringATakeover(t *testing.T) {
 	})
 }
 
+// The loser's fence can take the place of an object that the reader has listed, and the winner has deleted.
+func TestEveryOrderOfAReaderBesideTwoContenders(t *testing.T) {
+	explore(t, []deployment{catalogInBucket}, func(c *cast) {
+		c.Prepare("R reads", c.reader.read)
+		c.Prepare("A appends and uploads", inTurn(c.a.append, c.a.append, c.a.maintain))
+		c.Step("R", "reads", c.reader.read)
+		c.Step("B", "takes over", c.b.open)
+		c.StepWithoutFaults("C", "takes over", c.c.takeOver)
+		c.StepWithoutFaults("A", "appends", c.a.append)
+	})
+}
+
 func TestEveryOrderOfAReaderThatProbes(t *testing.T) {
 	explore(t, []deployment{catalogInBucket}, func(c *cast) {
 		c.reader.probes = true

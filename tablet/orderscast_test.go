@@ -17,6 +17,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/table/storecatalog"
 	"github.com/tidemark-io/tidemark/internal/testing/orders"
 	"github.com/tidemark-io/tidemark/internal/testing/storehistory"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/meta/metatest"
 	"github.com/tidemark-io/tidemark/objstore"
@@ -42,10 +43,19 @@ var (
 	// With a shared log, B takes over by the server's failover, and later processes by a restart of a node.
 	sharedLog = deployment{name: "shared metadata log", sharesLog: true}
 	twoStores = deployment{name: "two stores", hasWALStore: true}
+	// A cluster with a WAL store runs this. The shards of the other three skip it by its name.
+	sharedLogAndTwoStores = deployment{name: "shared metadata log and two stores", sharesLog: true, hasWALStore: true}
 
-	writerDeployments = []deployment{catalogInBucket, sharedLog, twoStores}
+	writerDeployments = append([]deployment{catalogInBucket, sharedLog}, walStoreDeployments()...)
 	readerDeployments = []deployment{catalogInBucket, twoStores} // a reader refuses a store with a shared log
 )
+
+func walStoreDeployments() []deployment {
+	if sweep.Whole() {
+		return []deployment{twoStores, sharedLogAndTwoStores}
+	}
+	return []deployment{twoStores}
+}
 
 // backendKey is the key of the context's value that stands in for etcd.
 type backendKey struct{}
@@ -62,9 +72,11 @@ type cast struct {
 	deployment deployment
 	bucket     *mem.Bucket
 	walBucket  *mem.Bucket
+	walVolume  *volume // of walBucket
 	metadata   *metatest.Memory
 	history    *history
 	hedged     hedgedPut
+	outage     outage
 
 	a, b, c *actor
 	reader  *readingActor
@@ -81,6 +93,7 @@ func (d deployment) play(scene func(*cast)) orders.Scene {
 			World: w, deployment: d, bucket: mem.NewBucket(time.Now), walBucket: mem.NewBucket(time.Now),
 			metadata: metatest.NewMemory("cluster"), history: &history{world: w}, backends: map[string]*orders.Backend{},
 		}
+		c.walVolume = &volume{Store: c.walBucket.Open()}
 		c.a, c.b, c.c = &actor{cast: c, name: "A"}, &actor{cast: c, name: "B"}, &actor{cast: c, name: "C"}
 		c.reader = &readingActor{cast: c}
 		c.Prepare("A creates the tablet", inTurn(c.a.open, c.a.openTablet, c.a.newWriter, c.a.append))
@@ -138,7 +151,7 @@ func (c *cast) walStore(process string) tablet.WALStore {
 	if !c.deployment.hasWALStore || strings.Contains(c.deployment.withoutWALStore, process) {
 		return tablet.WALStore{}
 	}
-	return tablet.WALStore{Objects: c.DirectoryBucket(process, c.walBucket.Open())}
+	return tablet.WALStore{Objects: c.DirectoryBucket(process, c.walVolume)}
 }
 
 func (c *cast) detach(ctx context.Context) {
@@ -179,6 +192,9 @@ func (p *actor) open(ctx context.Context) {
 	options := tablet.Options{Objects: c.store(p.name), WAL: c.walStore(p.name), Logger: discard, PutInterval: time.Millisecond}
 	if c.deployment.hedges && p == c.a {
 		c.slowDown(&options)
+	}
+	if p == c.a {
+		c.outage.affect(&options)
 	}
 	if c.deployment.sharesLog {
 		backend := c.Backend(p.name, c.metadata.Join())

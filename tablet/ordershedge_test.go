@@ -15,11 +15,11 @@ import (
 	"github.com/tidemark-io/tidemark/tablet"
 )
 
-// Scenes in which a PUT of A's WAL is slow, and is hedged. The slow request counts as a process of its own, so that it can be held
-// until any later step.
+// Scenes in which a PUT of A's WAL is slow, and is hedged. The slow request and its hedge each count as a process of their own, so that
+// both can be held until any later step.
 
 const (
-	slowProcess = "slow"
+	slowProcess, hedgeProcess = "slow", "hedge"
 	// slowPutTime is longer than a node waits before it hedges.
 	slowPutTime = 25 * time.Millisecond
 	// putsBeforeHedging is how many PUTs a node must have timed.
@@ -37,8 +37,8 @@ type hedgedPut struct {
 // slowStore is A's connection to the store of its WAL. It delays the first request that has hedgedRow.
 type slowStore struct {
 	objstore.Store
-	slow objstore.Store
-	put  *hedgedPut
+	slow, hedge objstore.Store
+	put         *hedgedPut
 }
 
 // String names a bucket, since nothing is hedged in memory.
@@ -50,12 +50,15 @@ func (s slowStore) PutIfAbsent(ctx context.Context, key string, data []byte) err
 	}
 	s.put.mu.Lock()
 	s.put.requests++
-	isFirst := s.put.requests == 1
+	number := s.put.requests
 	s.put.mu.Unlock()
 	to := s.Store
-	if isFirst {
+	switch number {
+	case 1:
 		to = s.slow
 		_ = backoff.Sleep(ctx, slowPutTime)
+	case 2:
+		to = s.hedge
 	}
 	err := to.PutIfAbsent(ctx, key, data)
 	s.put.mu.Lock()
@@ -66,10 +69,11 @@ func (s slowStore) PutIfAbsent(ctx context.Context, key string, data []byte) err
 
 func (c *cast) slowDown(o *tablet.Options) {
 	if o.WAL.Objects != nil {
-		o.WAL.Objects = slowStore{Store: o.WAL.Objects, slow: c.DirectoryBucket(slowProcess, c.walBucket.Open()), put: &c.hedged}
+		slow, hedge := c.DirectoryBucket(slowProcess, c.walVolume), c.DirectoryBucket(hedgeProcess, c.walVolume)
+		o.WAL.Objects = slowStore{Store: o.WAL.Objects, slow: slow, hedge: hedge, put: &c.hedged}
 		return
 	}
-	o.Objects = slowStore{Store: o.Objects, slow: c.store(slowProcess), put: &c.hedged}
+	o.Objects = slowStore{Store: o.Objects, slow: c.store(slowProcess), hedge: c.store(hedgeProcess), put: &c.hedged}
 }
 
 func exploreHedged(t *testing.T, in []deployment, minFaults int, rest func(*cast)) {

@@ -8,13 +8,16 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/table/streamhost"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	bucket "github.com/tidemark-io/tidemark/internal/table/tablet"
+	"github.com/tidemark-io/tidemark/meta"
 )
 
 // Tablet is an open log. Offsets count its rows from 0.
 type Tablet struct {
 	store     *Store
+	id        string
 	table     *tablecatalog.Table
 	columns   *arrowcast.Version // those that the caller knows; a pointer keeps the type comparable
 	log       *bucket.Tablet
@@ -38,12 +41,17 @@ func schemasOf(table *tablecatalog.Table) (schemas []*arrow.Schema) {
 }
 
 // ID identifies the tablet among those of all stores, for as long as it exists. A tablet that is destroyed and made again has another
-// ID, and its offsets begin at 0 again. So save the ID with an offset, and compare it before you continue there. Its form may vary.
-func (t *Tablet) ID() string { return idOf(t.store.metadata.log.ClusterID(), t.table) }
+// ID, and its offsets begin at 0 again. So has one whose log may have gone back with a lost WAL store; see [DetachLostWAL]. So save the
+// ID with an offset, and compare it before you continue there. Its form may vary.
+func (t *Tablet) ID() string { return t.id }
 
 // idOf includes the time of creation, because a store that is restored from a copy gives out the numbers of tables again.
-func idOf(cluster string, table *tablecatalog.Table) string {
-	return fmt.Sprintf("%s-%d-%d", cluster, table.ID, table.CreatedMs)
+func idOf(cluster string, state *meta.State, table *tablecatalog.Table) string {
+	id := fmt.Sprintf("%s-%d-%d", cluster, table.ID, table.CreatedMs)
+	if loss := streamhost.LossOf(state, bucketOf(table.ID)); loss.Change > 0 {
+		return fmt.Sprintf("%s-%d", id, loss.Change)
+	}
+	return id
 }
 
 // schemaOf returns a version of the schema, or nil.

@@ -1,9 +1,11 @@
 package tablet
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"strings"
 
 	"github.com/tidemark-io/tidemark/internal/table/storecatalog"
@@ -136,9 +138,37 @@ func (w *readerWAL) check(ctx context.Context, state *meta.State) error {
 // attach another. It fences whoever has the store open, and uploads the rows that only the WAL store has. After an error or a crash,
 // call it again. It returns the offset at which each tablet's log ends, by name.
 //
-// With isLost it goes on without those rows if the WAL store is not given or cannot be read, and their offsets will be used again.
-// It cannot fence a writer in such a store, so stop all writers and readers first.
+// With isLost it is [DetachLostWAL], and warns [Options.Logger] of each tablet that may have lost rows.
 func DetachWAL(ctx context.Context, location string, o Options, isLost bool) (ends map[string]int64, err error) {
+	logs, err := detachWAL(ctx, location, o, isLost)
+	if err != nil {
+		return nil, err
+	}
+	ends = map[string]int64{}
+	for name, end := range logs {
+		ends[name] = end.Offset
+		if isLost && end.MayHaveLostRows {
+			cmp.Or(o.Logger, slog.Default()).Warn("acknowledged rows may have been lost with the WAL store", "tablet", name, "from_offset", end.Offset)
+		}
+	}
+	return ends, nil
+}
+
+// LogTail describes the end of a tablet's log after [DetachLostWAL].
+type LogTail struct {
+	// Offset is the one that the next row gets. No row below it is lost.
+	Offset int64
+	// MayHaveLostRows says that acknowledged rows may have had the offsets from Offset on. The tablet then has a new [Tablet.ID].
+	MayHaveLostRows bool
+}
+
+// DetachLostWAL is [DetachWAL], but goes on without the rows that only the WAL store had if that is not given or cannot be read. It
+// returns the end of each tablet's log, by name. It cannot fence a writer in such a store, so stop all writers and readers first.
+func DetachLostWAL(ctx context.Context, location string, o Options) (map[string]LogTail, error) {
+	return detachWAL(ctx, location, o, true)
+}
+
+func detachWAL(ctx context.Context, location string, o Options, isLost bool) (ends map[string]LogTail, err error) {
 	config, err := engineConfig(location, o.Objects, o.MemoryBytes)
 	if err != nil {
 		return nil, err
@@ -158,7 +188,7 @@ func DetachWAL(ctx context.Context, location string, o Options, isLost bool) (en
 	return ends, nil
 }
 
-func (o opener) detachWAL(ctx context.Context, isLost bool) (map[string]int64, error) {
+func (o opener) detachWAL(ctx context.Context, isLost bool) (map[string]LogTail, error) {
 	o.clock = newClock(o.config.Store, o.objects) // which is never checked, so the machine's time stays out of the metadata
 	m, err := o.joinExisting(ctx, isLost)
 	if err != nil {
@@ -169,13 +199,18 @@ func (o opener) detachWAL(ctx context.Context, isLost bool) (map[string]int64, e
 		OpenWALStore: o.lendWAL(), Exclusive: m.generation != 0, Probed: true, Log: o.options.Logger,
 	}, streamhost.Detachment{IsLost: isLost})
 	view := m.log.View()
-	ends := map[string]int64{}
+	record, recordErr := streamhost.WALRecordOf(view)
+	ends := map[string]LogTail{}
 	for table := range view.Tables() {
 		placed, _ := view.Bucket(bucketOf(table.ID))
 		log, _ := view.Stream(placed.Stream)
-		ends[strings.TrimPrefix(table.Name, protocol.DefaultDatabase+".")] = log.End
+		loss := streamhost.LossOf(view, bucketOf(table.ID))
+		isOfLastStore := loss.Change > 0 && loss.Change+1 == record.Change // also when the call is repeated
+		ends[strings.TrimPrefix(table.Name, protocol.DefaultDatabase+".")] = LogTail{
+			Offset: log.End, MayHaveLostRows: isOfLastStore && loss.End == log.End,
+		}
 	}
-	return ends, errors.Join(err, m.close())
+	return ends, errors.Join(cmp.Or(err, recordErr), m.close())
 }
 
 // joinExisting opens the metadata of a store that exists.

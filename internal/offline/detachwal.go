@@ -74,6 +74,10 @@ func DetachWAL(ctx context.Context, source MetaSource, o DetachOptions) (*Detach
 	if err != nil {
 		return nil, err
 	}
+	if known.Change < record.Change {
+		return nil, fmt.Errorf("the metadata is older than the object store %s, and does not know its WAL store: "+
+			"use the current metadata, or run 'tidemark recover' first", plan.Store)
+	}
 	// Without a copy of the record, the WAL store had no rows. But a process may be attaching it, so it too is needed unless it is lost.
 	isAttaching := known.IsSeparate() && !record.IsSeparate()
 	if isAttaching {
@@ -84,7 +88,7 @@ func DetachWAL(ctx context.Context, source MetaSource, o DetachOptions) (*Detach
 	}
 	o.IsLost = plan.IsLost || (isAttaching && o.IsLost)
 	if plan.IsLost {
-		plan.Ends = logEnds(state)
+		plan.Ends = logEnds(state, known)
 	}
 	if !o.Execute || known.Change == 0 {
 		return plan, nil
@@ -171,7 +175,7 @@ func (s MetaSource) stateToDetach(ctx context.Context, o DetachOptions, plan *De
 }
 
 // logEnds names the table of a topic as users read it, by the topic's name and not by its id.
-func logEnds(state *meta.State) (ends []LogEnd) {
+func logEnds(state *meta.State, lost streamhost.WALRecord) (ends []LogEnd) {
 	topicNames := map[string]string{}
 	for topic := range state.Topics() {
 		topicNames[meta.TopicTableName(topic.ID)] = "kafka." + topic.Name
@@ -181,7 +185,10 @@ func logEnds(state *meta.State) (ends []LogEnd) {
 		for partition := range table.Partitions() {
 			for number, bucket := range partition.Buckets() {
 				log, _ := state.Stream(bucket.Stream)
-				ends = append(ends, LogEnd{Table: name, Partition: partition.Key, Bucket: number, End: log.End, WasOpen: log.Opened})
+				// An interrupted command may have closed it.
+				loss := streamhost.LossOf(state, meta.BucketID{Table: table.ID, Partition: partition.ID, Bucket: number})
+				wasOpen := log.Opened || (loss.Change > 0 && loss.Change == lost.Change)
+				ends = append(ends, LogEnd{Table: name, Partition: partition.Key, Bucket: number, End: log.End, WasOpen: wasOpen})
 			}
 		}
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/table/storecatalog"
+	"github.com/tidemark-io/tidemark/internal/table/streamhost"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/topicconfig"
 )
@@ -33,5 +34,5 @@ func TestTheEndsAfterALostWALNameATopicByItsName(t *testing.T) {
 		meta.CreateTable{Name: meta.TopicTableName(meta.TopicID{1}), Buckets: 1, Options: []byte("{}"), Schema: schema},
 		meta.CreateTable{Name: "db.t", Buckets: 1, Options: []byte("{}"), Schema: schema})
 	require.NoError(t, err)
-	require.ElementsMatch(t, []LogEnd{{Table: "kafka.clicks"}, {Table: "db.t"}}, logEnds(state))
+	require.ElementsMatch(t, []LogEnd{{Table: "kafka.clicks"}, {Table: "db.t"}}, logEnds(state, streamhost.WALRecord{}))
 }

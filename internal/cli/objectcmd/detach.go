@@ -85,6 +85,13 @@ type detachReport struct {
 	Executed bool `json:"executed"`
 }
 
+// afterLoss is what the nodes cannot repair by themselves.
+const afterLoss = `  where rows may be lost:
+  move readers and consumer groups that were past END back to it, before anything is written
+  send the rows from END on again, with new producers; a transaction that was open at END may be aborted or incomplete
+  run 'tidemark ingest rebuild' for an ingestion, and 'tidemark capture verify' for a capture
+`
+
 func (r detachReport) print(w io.Writer) error {
 	if r.WALStore == "" {
 		_, err := fmt.Fprintf(w, "%s has no WAL store\n", r.Store)
@@ -113,7 +120,9 @@ func (r detachReport) print(w io.Writer) error {
 	}
 	if !r.Executed {
 		text += cli.NothingChanged + "\n"
-	} else if !r.IsLost {
+	} else if r.IsLost {
+		text += afterLoss
+	} else {
 		text += "  purges no longer reach it: empty it once no former process can be running\n"
 	}
 	_, err := io.WriteString(w, text)

@@ -100,6 +100,9 @@ func (m *accessMonitor) probeUntilReached(life context.Context) *probeResult {
 		result, err := m.probe(probing)
 		if err != nil {
 			cause.Store(&err)
+			if s.withdrawal.stalled(0) != nil { // in a full store, the tests' objects could keep the space that the WAL has freed
+				probes.Go(func() { s.deleteTestObjects(life) })
+			}
 			return
 		}
 		passed.Store(&result)
@@ -200,6 +203,7 @@ func (m *accessMonitor) failed(ctx context.Context, o *outage) error {
 	if s.accessProblem.get() == "" {
 		s.logger.Warn("the object store cannot be reached", "error", o.cause)
 	}
+	s.UploadSoon() // the WAL store may be lost, and a withdrawal discards the engine
 	s.accessProblem.set(fmt.Sprintf("this node cannot reach the object store: %v", o.cause))
 	if !s.log.View().Clustered() {
 		return nil

@@ -190,6 +190,9 @@ func (c engineCatalog) RegisterNode(ctx context.Context, r streamcatalog.Registr
 	if err := c.wal.checkMark(ctx); err != nil {
 		return 0, err
 	}
+	if err := c.host.checkEpochMark(ctx, c.wal, r.ID); err != nil {
+		return 0, err
+	}
 	defer c.requireForAppend()
 	epoch, err := c.Catalog.RegisterNode(ctx, r)
 	if err != nil {

@@ -146,6 +146,11 @@ func (s *Host) Engine(ctx context.Context) (*stream.Engine, error) {
 	if s.engine != nil && s.engine.Err() == nil {
 		return s.engine, nil
 	}
+	if s.engine != nil { // its memory may have the last copy of acknowledged rows
+		if err := s.engine.UploadAcknowledged(ctx); err != nil && ctx.Err() != nil {
+			return nil, fmt.Errorf("uploading the rows of the failed stream engine: %w", err)
+		}
+	}
 	s.engine, err = s.withdrawal.start(ctx, s.start)
 	// An upload that the store refuses ends the engine, and each start tries it again.
 	if _, isUpload := errors.AsType[*stream.UploadError](err); isUpload || err == nil {
@@ -254,7 +259,11 @@ func (s *Host) start(ctx context.Context) (*stream.Engine, error) {
 	if err != nil {
 		return nil, err
 	}
-	return s.openEngine(ctx, place)
+	engine, err := s.openEngine(ctx, place)
+	if err == nil && place.record.IsSeparate() {
+		s.markEpoch(ctx, place, engine.Node())
+	}
+	return engine, err
 }
 
 func (s *Host) openEngine(ctx context.Context, place walPlace) (*stream.Engine, error) {
@@ -388,7 +397,7 @@ func (s *Host) Close(ctx context.Context) error {
 		committing, cancel := lifetime.Until(ctx, s.log.Done()) // the last upload needs the metadata log
 		defer cancel()
 		err := s.engine.Close(committing)
-		if err != nil && ctx.Err() != nil {
+		if err != nil && ctx.Err() != nil && s.openWAL == nil { // with a WAL store, the engine names the one at fault
 			err = fmt.Errorf("the object store %s or the metadata did not answer in time; what was acknowledged is in the store, and the next start recovers it: %w",
 				s.store, err)
 		}

@@ -49,6 +49,9 @@ func (s *Host) detachWAL(ctx context.Context, d Detachment) error {
 			return unusable
 		}
 		place.store, place.isLost = mem.New(), true
+		if err := s.recordLosses(ctx, record); err != nil {
+			return err
+		}
 	}
 	if err := s.closeWALs(ctx, place, s.othersWithOpenWALs()); err != nil {
 		return err

@@ -157,12 +157,12 @@ func AdmitWALStore(ctx context.Context, data, wal objstore.Store) error {
 	case !record.IsSeparate():
 		return ProbeWAL(ctx, wal)
 	}
-	retrying := stream.Retrying(wal)
-	if err := record.Check(ctx, retrying); err != nil {
+	if err := record.Check(ctx, stream.Retrying(wal)); err != nil {
 		return err
 	}
 	// It was probed when it was attached, but its objects may have been copied to a provider without put-if-absent since.
-	if errors.Is(retrying.PutIfAbsent(ctx, walMarkPrefix+record.Mark, nil), objstore.ErrExists) {
+	// One that takes no writes for now may be full, and only an engine frees it.
+	if err := wal.PutIfAbsent(ctx, walMarkPrefix+record.Mark, nil); errors.Is(err, objstore.ErrExists) || objstore.Retriable(err) {
 		return nil
 	}
 	return ProbeWAL(ctx, wal)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/tidemark-io/tidemark/logdir"
 	"github.com/tidemark-io/tidemark/meta"
@@ -66,13 +67,37 @@ func (s *Host) openWALStore(ctx context.Context) error {
 		return &StoreError{Err: err}
 	}
 	if !s.probed {
-		if err := ProbeWAL(ctx, store); err != nil {
+		if err := s.probeWAL(ctx, store); err != nil {
 			return errors.Join(err, store.Close())
 		}
 	}
 	store = s.walHealth.watch(store)
 	s.reachedWAL.Store(&store)
 	return nil
+}
+
+// probeWAL is [ProbeWAL], but admits the attached WAL store although it takes no writes for now. It may be full, and only an engine
+// frees it.
+func (s *Host) probeWAL(ctx context.Context, store objstore.Store) error {
+	record, _ := WALRecordOf(s.log.View()) // the callers report one that is unreadable
+	probe := func(ctx context.Context, store objstore.Store) error {
+		err := objstore.ProbeWAL(ctx, store)
+		if objstore.Retriable(err) && record.IsSeparate() && record.Check(ctx, store) == nil {
+			return nil
+		}
+		return err
+	}
+	if err := probeStore(ctx, store, probe, storeTime); err != nil {
+		return &StoreError{Store: store.String(), Err: err}
+	}
+	return nil
+}
+
+// UploadSoon is [stream.Engine.UploadSoon] of the newest engine, if there is one. It does not wait.
+func (s *Host) UploadSoon() {
+	if engine := s.withdrawal.newest(); engine != nil {
+		engine.UploadSoon()
+	}
 }
 
 // reachWAL is [Host.reach] for the WAL store. It may also return a [*WALStoreError].
@@ -125,7 +150,8 @@ func (s *Host) checkAttachable() error {
 	for node := range view.Nodes() {
 		if node.WALEpoch >= 0 && node.ID != s.member.Node() {
 			return fmt.Errorf("the WAL store %s cannot be used while the process with the id %d has its write-ahead log in the data store: "+
-				"stop all processes that use the store, and start them with the same WAL store", s.walURL, node.ID)
+				"stop all processes that use the store, and start them with the same WAL store; one that has crashed counts for some seconds more",
+				s.walURL, node.ID)
 		}
 	}
 	return nil
@@ -158,7 +184,11 @@ func (s *Host) attachWAL(ctx context.Context, former WALRecord) (WALRecord, erro
 	if err := s.member.Upgrade(ctx); err != nil { // earlier releases ignore the record, and refuse the level
 		return former, fmt.Errorf("a WAL store needs release 0.9.0 on every node: %w", err)
 	}
-	if err := s.closeWALs(ctx, s.placeOf(former), s.deadLogs()); err != nil {
+	crashed, err := s.crashedWithOpenWALs(ctx)
+	if err != nil {
+		return former, err
+	}
+	if err := s.closeWALs(ctx, s.placeOf(former), crashed); err != nil {
 		return former, err
 	}
 	if err := s.checkAttachable(); err != nil {
@@ -173,6 +203,23 @@ func (s *Host) attachWAL(ctx context.Context, former WALRecord) (WALRecord, erro
 		err = errWALMoved
 	}
 	return record, err
+}
+
+// crashedWithOpenWALs is [Host.deadLogs] in a cluster, whose nodes try again until one of them holds the lease. A process of the library
+// has only one try, so there a missing liveness key is enough. A wrong guess fences a process, and loses nothing.
+func (s *Host) crashedWithOpenWALs(ctx context.Context) ([]streamcatalog.NodeID, error) {
+	others := s.othersWithOpenWALs()
+	if len(others) == 0 || s.log.View().Clustered() {
+		return s.deadLogs(), nil
+	}
+	live, err := s.log.Live(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(others, func(id streamcatalog.NodeID) bool {
+		_, isLive := live[int32(id)]
+		return isLive
+	}), nil
 }
 
 // closeWALs fences and recovers this node's WAL and those of some others, and leaves them closed.

@@ -176,3 +176,21 @@ func TestNoWALOpensUnderARecordThatHasChangedSinceItWasRead(t *testing.T) {
 		require.ErrorIs(c, catalog.OpenWAL(c.Context(), node, 0), errWALMoved)
 	})
 }
+
+func TestAnAppendWaitsUntilTheCatalogHasTheOpeningOfItsStream(t *testing.T) {
+	withTwoStores(t, func(c twoStores) {
+		n := c.start(0, true)
+		n.loops.end() // nothing is saved in the background
+		engine := c.engine(n)
+		id, err := engine.CreateStreams(c.Context(), 1)
+		require.NoError(c, err)
+		require.NoError(c, n.SaveCatalog(c.Context()))
+		opened, err := engine.OpenStream(c.Context(), id, 1)
+		require.NoError(c, err)
+		pass(time.Second)
+		_, err = opened.Append(c.Context(), 1, []byte("row"))
+		require.NoError(c, err)
+		saved, _ := n.SavedCatalog().Stream(id)
+		require.True(c, saved.Opened, "a recovery from the catalog would drop the row")
+	})
+}

@@ -92,11 +92,16 @@ func (w *withdrawal) active() bool {
 	return w.withdrawn
 }
 
+// newest returns the engine that was started last, or nil.
+func (w *withdrawal) newest() *stream.Engine {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.engine
+}
+
 // stalled is [stream.Engine.Stalled] of the newest engine.
 func (w *withdrawal) stalled(d time.Duration) error {
-	w.mu.Lock()
-	engine := w.engine
-	w.mu.Unlock()
+	engine := w.newest()
 	if engine == nil {
 		return nil
 	}

@@ -202,12 +202,23 @@ func (t *Takeover) ReadHeader(ctx context.Context, key string, size int64) (Obje
 	if err == nil && h.Epoch > parsed.Epoch && size != FenceSize {
 		err = format.Source{Object: key}.At(32).Differs("node epoch of an object that is no fence", parsed.Epoch, h.Epoch)
 	}
-	if size != EmptiedSize && h.BodyLen == EmptiedSize-format.WALHeaderSizeV1 {
-		if info, headErr := t.Store.Head(ctx, key); headErr == nil && info.Size == EmptiedSize {
-			err = fmt.Errorf("%w: %q was emptied", ErrVanished, key)
-		}
+	if errors.Is(err, format.ErrCorrupt) {
+		err = unlessReplaced(ctx, t.Store, key, size, err)
 	}
 	return Object{Key: key, Size: size, Header: h}, err
+}
+
+// unlessReplaced returns ErrVanished if an object no longer has the size with which it was listed, and otherwise the error of reading it.
+// A listed object can be emptied, or be deleted before a fence or a late PUT takes its key.
+func unlessReplaced(ctx context.Context, store objstore.Store, key string, size int64, readErr error) error {
+	var info objstore.Info
+	if err := pace.Retry(ctx, func() (err error) { info, err = store.Head(ctx, key); return err }); err != nil {
+		return vanished(key, err)
+	}
+	if info.Size != size {
+		return fmt.Errorf("%w: %q was replaced", ErrVanished, key)
+	}
+	return readErr
 }
 
 // FenceSize is the length of a fence: a header and a sentinel.

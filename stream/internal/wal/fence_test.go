@@ -18,7 +18,7 @@ func TestATakeoverReadsEachHeaderOnce(t *testing.T) {
 	runWAL(t, func(t *testing.T, w *walTest) {
 		for range objects {
 			require.NoError(t, w.append(1000))
-			require.NoError(t, w.flush(t.Context()))
+			require.NoError(t, w.Flush(t.Context()))
 		}
 		distant := faultstore.New(w.base, faultstore.Always(faultstore.Fault{
 			Hook: func(ctx context.Context) { _ = backoff.Sleep(ctx, roundTrip) },

@@ -92,7 +92,7 @@ func TestTheAnswerToARequestThatHasLostIsIgnored(t *testing.T) {
 			w.store.SetInjector(nil)
 			w.pass(time.Minute)
 			require.NoError(t, w.Stalled(0))
-			require.NoError(t, w.flush(w.t.Context()))
+			require.NoError(t, w.Flush(w.t.Context()))
 			require.Equal(t, []string{"20", "21"}, w.acked())
 			require.Equal(t, minHedgeSamples+3, w.store.Count(objstore.OpPutIfAbsent))
 		})

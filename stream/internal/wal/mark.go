@@ -2,6 +2,7 @@ package wal
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 
@@ -20,6 +21,9 @@ func ReadMark(ctx context.Context, store objstore.Store, o Object) (acked int64,
 	at := o.Header.Start + o.Header.BodyLen - format.MarkSize
 	b := make([]byte, format.MarkSize)
 	err = pace.Retry(ctx, func() error { return store.ReadRange(ctx, o.Key, b, o.Size-format.MarkSize) })
+	if errors.Is(err, objstore.ErrInvalid) { // the range lies beyond its end
+		err = unlessReplaced(ctx, store, o.Key, o.Size, err)
+	}
 	if err != nil {
 		return 0, false, vanished(o.Key, err)
 	}

@@ -95,6 +95,7 @@ type walQueue struct {
 	open       *Group
 	sealed     []*Group // not acknowledged, oldest first
 	started    int      // how many of sealed are in flight or done
+	inflight   int64    // Limits.Inflight, or less after [walQueue.slowDown]
 	unflushed  int64
 	lastSeal   time.Time
 	sealedOnce bool
@@ -104,7 +105,7 @@ type walQueue struct {
 }
 
 func newWALQueue(limits Limits, start int64) *walQueue {
-	return &walQueue{limits: limits, start: start, next: start, trim: -1, sealedTrim: -1}
+	return &walQueue{limits: limits, inflight: limits.Inflight, start: start, next: start, trim: -1, sealedTrim: -1}
 }
 
 // submit adds a record (WAL-1, WAL-9) and seals what is due. proof is the newest one of the node's epoch.
@@ -183,7 +184,7 @@ func (q *walQueue) mayUpload() bool {
 	if q.limits.BatchInterval == 0 {
 		return len(q.sealed) == 0
 	}
-	return len(q.sealed) == 0 || q.next < q.sealed[0].Window+q.limits.Inflight*format.Window
+	return len(q.sealed) == 0 || q.next < q.sealed[0].Window+q.inflight*format.Window
 }
 
 // tick seals the open group if its deadline has come.
@@ -227,7 +228,7 @@ func (q *walQueue) acked() int64 {
 // takeUploads returns the sealed groups whose upload may start, and marks them as started (WAL-5).
 func (q *walQueue) takeUploads() []*Group {
 	first := q.started
-	for q.started < len(q.sealed) && q.sealed[q.started].Window < q.sealed[0].Window+q.limits.Inflight*format.Window {
+	for q.started < len(q.sealed) && q.sealed[q.started].Window < q.sealed[0].Window+q.inflight*format.Window {
 		q.started++
 	}
 	return slices.Clone(q.sealed[first:q.started])
@@ -244,6 +245,7 @@ func (q *walQueue) finish(g *Group, now time.Time) (acked []*Group, err error) {
 		}
 		q.sealed = q.sealed[1:]
 		q.started--
+		q.inflight = min(q.inflight+1, q.limits.Inflight)
 		q.unflushed -= head.cost
 		acked = append(acked, head)
 	}

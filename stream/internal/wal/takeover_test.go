@@ -17,7 +17,7 @@ import (
 func (w *walTest) storeWindows(count int) {
 	for range count {
 		w.mustAppend()
-		require.NoError(w.t, w.flush(w.t.Context()))
+		require.NoError(w.t, w.Flush(w.t.Context()))
 	}
 }
 

@@ -25,7 +25,7 @@ type walLedger struct {
 	first     int64       // the window of the first object, -1 before there is one
 	emptied   bool        // the first object has been replaced
 	trim      int64       // the newest record up to which everything is committed, inclusive
-	persisted int64       // the greatest trim offset that an acknowledged object carries
+	persisted int64       // the greatest trim offset that an acknowledged object carries, or the last offset before the log's start
 }
 
 // walStored is an object whose records were acknowledged.

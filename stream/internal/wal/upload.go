@@ -32,6 +32,7 @@ func (w *Writer) upload(g *Group) {
 	u := &upload{group: g, key: w.key(g.Window), triesEnd: make(chan struct{})}
 	u.object = format.EncodePooledWALObject(w.pool, header, g.object())
 	defer close(u.triesEnd)
+	defer w.reportWhileSlow()()
 	cancelHedge := w.hedgeLater(u)
 	isRetry := false
 	policy := storeretry.Policy{
@@ -39,11 +40,15 @@ func (w *Writer) upload(g *Group) {
 		Retried: func(try int, delay time.Duration, err error) {
 			isRetry = true
 			w.noteRetry(u, PutRetriedEvent{Key: u.key, Try: try, Delay: delay, Err: err})
+			w.noteFailure(err)
 		},
 	}
 	var began time.Time // of the last try
 	// The age is checked before each try, which a store that retried by itself would not do.
 	err := policy.Do(w.ctx, func() error {
+		if err := w.awaitTurn(g); err != nil {
+			return err
+		}
 		began = time.Now()
 		if u.isStored.Load() {
 			return nil

@@ -35,6 +35,7 @@ type Writer struct {
 		retried    map[*Group]retriedPut
 		hedges     hedgePolicy
 		hedged     map[int64]chan struct{} // by window; closed and removed when the object's requests have all ended
+		turn       chan struct{}           // nil unless a group waits to be sent again; closed when one is stored
 		acks       []walAck
 		delivering bool
 		idle       chan struct{} // closed and replaced whenever nothing is in flight any more
@@ -52,6 +53,9 @@ type Hooks struct {
 	Stored func(g *Group)
 	// Retried reports a PUT that will be retried.
 	Retried func(e PutRetriedEvent)
+	// Slow reports a PUT that has found the store full, and once a second any that has not ended. It is set for a store that can free
+	// itself by uploads; the log then also slows down after a failure, see [walQueue.slowDown].
+	Slow func()
 	// Hedged reports that the second request for a slow PUT has ended, and whether it was the first to succeed.
 	Hedged func(hasWon bool)
 }
@@ -148,8 +152,8 @@ func (w *Writer) NextWindow() int64 {
 	return w.mu.queue.next
 }
 
-// flush seals the open group and waits until nothing is in flight; it returns nil if the log still works then.
-func (w *Writer) flush(ctx context.Context) error {
+// Flush seals the open group and waits until nothing is in flight; it returns nil if the log still works then.
+func (w *Writer) Flush(ctx context.Context) error {
 	for {
 		w.mu.Lock()
 		w.mu.queue.seal(time.Now(), w.hooks.Proof())
@@ -173,7 +177,7 @@ func (w *Writer) Close(ctx context.Context) error {
 	w.mu.Lock()
 	w.mu.closing = true
 	w.mu.Unlock()
-	err := w.flush(ctx)
+	err := w.Flush(ctx)
 	if err == nil {
 		err = w.awaitHedged(ctx, math.MaxInt64) // the next epoch deletes the objects
 	}
@@ -242,6 +246,7 @@ func (w *Writer) finish(g *Group, took time.Duration) {
 		return // its records have failed
 	}
 	acked, err := w.mu.queue.finish(g, time.Now())
+	w.passTurnLocked()
 	for _, group := range acked {
 		if w.hooks.Stored != nil {
 			w.hooks.Stored(group)

@@ -131,7 +131,7 @@ func TestWAL2_UnderLoadThereIsOnePutEachInterval(t *testing.T) {
 			w.mustAppend()
 			w.pass(10 * time.Millisecond)
 		}
-		require.NoError(t, w.flush(t.Context()))
+		require.NoError(t, w.Flush(t.Context()))
 		require.Len(t, w.acked(), 100)
 		require.LessOrEqual(t, w.store.Count(objstore.OpPutIfAbsent), 6)
 		require.Equal(t, w.store.Calls(), w.store.Count(objstore.OpPutIfAbsent))
@@ -222,7 +222,7 @@ func TestF6_AnotherWritersObjectFencesTheLog(t *testing.T) {
 		var fenced *WALFencedError
 		require.ErrorAs(t, err, &fenced)
 		require.Equal(t, WALFencedError{Key: w.windowKey(1), ByEpoch: 13}, *fenced)
-		require.ErrorIs(t, w.flush(t.Context()), ErrWALFailed)
+		require.ErrorIs(t, w.Flush(t.Context()), ErrWALFailed)
 		got, err := w.base.Get(t.Context(), w.windowKey(1))
 		require.NoError(t, err)
 		require.Equal(t, fence, got, "F08: the other writer's object is as it was")
@@ -294,7 +294,7 @@ func TestF10_AFullLogTakesRecordsAgainOnceItHasRoom(t *testing.T) {
 		gate.Open()
 		require.Equal(t, []string{"0"}, w.acked())
 		require.NoError(t, w.append(700_000))
-		require.NoError(t, w.flush(t.Context()))
+		require.NoError(t, w.Flush(t.Context()))
 		require.Equal(t, []string{"0", "1", "2"}, w.acked())
 	})
 }
@@ -343,7 +343,7 @@ func TestWhatWasAcknowledgedIsStored(t *testing.T) {
 					})
 					w.pass(300 * time.Millisecond)
 				}
-				_ = w.flush(t.Context())
+				_ = w.Flush(t.Context())
 				synctest.Wait()
 				stored := map[int64]int64{}
 				page, err := w.base.List(t.Context(), objstore.ListRequest{})

@@ -1,0 +1,42 @@
+package tablet_test
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
+	"github.com/tidemark-io/tidemark/objstore"
+	"github.com/tidemark-io/tidemark/objstore/faultstore"
+	"github.com/tidemark-io/tidemark/tablet"
+)
+
+// heldUntil delays the requests of a kind to a WAL until a time.
+func heldUntil(kind objstore.Op, at time.Time) faultstore.Injector {
+	return func(op faultstore.Op) faultstore.Fault {
+		if op.Kind != kind || !strings.Contains(op.Key+strings.Join(op.Keys, ""), "/wal/") {
+			return faultstore.Fault{}
+		}
+		return faultstore.Fault{Hook: func(ctx context.Context) { _ = backoff.Sleep(ctx, time.Until(at)) }}
+	}
+}
+
+func TestAReaderGoesPastTheFirstObjectOfAWALThatWasTrimmedAfterItsListing(t *testing.T) {
+	inBucket(t, func(b bucket) {
+		owner := b.open()
+		log := owner.log("log", tripConfig)
+		for range 140 { // more than a reader lists again
+			appendCity(b.T, log, "Athens")
+		}
+		deletes := time.Now().Add(5 * time.Second)
+		owner.link.SetInjector(heldUntil(objstore.OpDelete, deletes))
+		require.NoError(b, log.Close(b.Context()))
+		owner.log("log", tripConfig, "Bergen", "Cairo")
+		time.AfterFunc(time.Until(deletes)+time.Second, owner.kill) // so that no commit follows
+		reader, _ := b.reader(tablet.ReaderOptions{}, heldUntil(objstore.OpGet, deletes.Add(2*time.Second)))
+		require.EqualValues(b, 142, must(b.follow(reader, "log").WaitPast(b.Context(), 141, time.Minute)))
+	})
+}
