@@ -8,6 +8,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/group/grouphost"
 	"github.com/tidemark-io/tidemark/internal/group/statetopic"
 	"github.com/tidemark-io/tidemark/internal/group/txnconfig"
+	"github.com/tidemark-io/tidemark/internal/table/streamhost"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/observe"
 )
@@ -40,6 +41,7 @@ func (n *Node) openTransactions(context.Context) error {
 	n.txns = grouphost.OpenTxns(grouphost.TxnOptions{
 		TxnConfig: n.config.Transactions, Cluster: n.coordinatorCluster(), Groups: n.groups.Runner(), Offsets: n.groups.Topic(),
 		NewProducerID: n.producerIDs.Take, SyncMetadata: n.meta.CatchUp, RaiseLeaderEpoch: n.catalog.EpochRaiser(n.meta, n.config.NodeID),
+		LostFrom: streamhost.TopicLosses(n.meta.View()),
 	})
 	n.undo("the transaction coordinator", n.txns.Close)
 	n.followLeadership("transaction shards", n.txns.Reconcile)

@@ -43,6 +43,9 @@ type TxnOptions struct {
 
 	// RaiseLeaderEpoch proposes a new leader epoch for a partition, unless this node no longer leads it in the given one.
 	RaiseLeaderEpoch func(ctx context.Context, topic string, index, epoch int32) error
+
+	// LostFrom has, by topic and partition, the offsets from which logs may have lost records with a WAL store. It may be nil.
+	LostFrom map[string]map[int32]int64
 }
 
 // TxnHost is a node's transaction coordinator. It is safe for concurrent use.
@@ -54,6 +57,7 @@ type TxnHost struct {
 
 	unanswered unansweredMarkers
 	knownIDs   transactionalIDs
+	shortened  shortenedLogs
 }
 
 var _ broker.Transactions = (*TxnHost)(nil)
@@ -66,6 +70,7 @@ func OpenTxns(o TxnOptions) *TxnHost {
 	}}
 	h.shards = runner.NewPool(h.topic.RunnerOptions(), h.newMachine)
 	h.metrics = observe.Transactions(o.Env.Reg, h.summary)
+	h.watchShortenedLogs()
 	h.Reconcile()
 	return h
 }
