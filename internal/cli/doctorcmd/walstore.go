@@ -19,6 +19,7 @@ func examineWALStore(ctx context.Context, s config.Server) (findings []Finding) 
 			findings[i].Check = "wal " + findings[i].Check
 		}
 	}
+	findings = append(findings, examineWALVolume(s)...)
 	if s.Store == "" {
 		return findings
 	}
