@@ -96,7 +96,7 @@ shards:
     about: the same for the other scenes
     steps:
       - tests: ["tablet:EveryOrder"]
-        except: &not-others ["tablet:EveryOrderOfTwoContenders", "tablet:EveryOrderOfATakeoverFromAWriter", "tablet:DuringMaintenance", "tablet:WALsStart"]
+        except: &not-others ["tablet:EveryOrderOfTwoContenders", "tablet:EveryOrderOfATakeoverFromAWriter", "tablet:DuringMaintenance", "tablet:WALsStart", "tablet:AReaderBeside"]
         <<: *in-bucket
 
   - name: orders-shared-takeovers
@@ -134,11 +134,28 @@ shards:
           - tablet:DuringMaintenance
           - tablet:EveryOrderOfAttaching
           - tablet:EveryOrderOfDetaching
+          - tablet:EveryOrderOfAFullWALStore
         <<: *two-stores
       - tests: ["tablet:DuringMaintenance", "tablet:EveryOrderOfAttaching", "tablet:EveryOrderOfDetaching"]
         <<: *two-stores
         env: GOGC=400 TEST_FAULTS=1
         nightly: TEST_FAULTS=2
+
+  - name: orders-shared-two-stores
+    about: the scenes with a shared metadata log and two stores, as a cluster with a WAL store runs
+    steps:
+      - tests: ["tablet:EveryOrder"]
+        except: ["tablet:WALsStart"]
+        flags: -cpu 1 -skip '/^(catalog_in_the_bucket|shared_metadata_log|two_stores)$'
+        env: GOGC=400 TEST_FAULTS=1
+        nightly: TEST_FAULTS=2
+
+  - name: orders-full-wal
+    about: the scenes of a full WAL store, and of a reader beside two contenders
+    steps:
+      - tests: ["tablet:EveryOrderOfAFullWALStore", "tablet:AReaderBeside"]
+        flags: -cpu 1 -skip '/shared_metadata_log'
+        env: GOGC=400
 
   - name: orders-nodes
     about: every single fault in the scenes of whole nodes with disk topics, and at night every pair
@@ -238,9 +255,16 @@ shards:
         env: NODE_POWER_CUTS=100
         nightly: NODE_POWER_CUTS=10000
       - tests: [interop/crash]
+        except: ["interop/crash:AWALStoreThatFails"]
         env: INTEROP_CRASH_ROUNDS=20
         nightly: INTEROP_CRASH_ROUNDS=1000 INTEROP_GROUP_KILLS=10
       - tests: [interop/faults]
+
+  - name: durability-wal-store
+    about: a node under load whose WAL store is removed, filled or made read-only
+    steps:
+      - tests: ["interop/crash:AWALStoreThatFails"]
+        nightly: INTEROP_WAL_ROUNDS=24
 
   - name: durability-disk
     about: power cuts of a real ext4, and a start with 128 GiB of records

@@ -134,3 +134,57 @@ func TestOneCommandRecoversANodeThatLostItsDiskWithTheWALOnIt(t *testing.T) {
 	require.Contains(t, c.run("", "check", "--deep"), "damage 0")
 	require.Equal(t, []string{"2"}, c.appendAndDie("2"))
 }
+
+func TestWhatHasReplacedUploadedRowsSurvivesTheLossOfTheWALStore(t *testing.T) {
+	const rows = "id\n1\n2\n"
+	c := newTwoStores(t)
+	// Each leaves the rows in the table of its name. The loss follows at once, since any later upload would hide a fault.
+	for name, replace := range map[string]func(table, other string){
+		"rebuilt":  func(table, _ string) { c.run("", "table", "rebuild", table, "--buckets=2") },
+		"swapped":  func(table, other string) { c.run("", "table", "swap", table, other) },
+		"replaced": func(table, other string) { c.run("", "sql", "alter table "+table+" replace with "+other) },
+		"appended": func(table, other string) { c.run("", "sql", "alter table "+table+" append from "+other) },
+	} {
+		wal := t.TempDir()
+		c.useWALStore(wal)
+		require.NoError(t, c.node.Start(limited(t)))
+		if name == "appended" {
+			c.run("", "table", "create", name, "--schema=id int64")
+		} else {
+			c.run(rows, "write", name, "--create", "--buckets=1")
+		}
+		c.run(rows, "write", name+"_next", "--create", "--buckets=1")
+		replace(name, name+"_next")
+		require.NoError(t, c.node.Kill())
+		require.NoError(t, os.RemoveAll(wal))
+		c.run("", "wal", "detach", "--lost", "--execute")
+		c.useWALStore("")
+		require.NoError(t, c.node.Start(limited(t)))
+		require.ElementsMatch(t, strings.Fields(rows), strings.Fields(c.run("", "read", name, "--format=csv")), name)
+		require.NoError(t, c.node.Kill())
+	}
+}
+
+func TestAMovedTopicSurvivesTheLossOfTheWALStore(t *testing.T) {
+	c, wal := newTwoStores(t), t.TempDir()
+	c.useWALStore(wal)
+	require.NoError(t, c.node.Start(limited(t)))
+	t.Setenv("TIDEMARK_SERVER", c.node.Addr())
+	c.run("", "topic", "create", "moved", "--partitions=1")
+	c.run("a\nb\n", "produce", "moved")
+	c.run("", "topic", "move", "moved", "--to=object")
+	require.NoError(t, c.node.Kill())
+	require.NoError(t, os.RemoveAll(wal))
+	require.Regexp(t, `kafka.moved +- +0 +2 `, c.run("", "wal", "detach", "--lost", "--execute"))
+}
+
+func TestADetachRefusesMetadataFromBeforeTheWALStore(t *testing.T) {
+	c, older := newTwoStores(t), t.TempDir()
+	c.appendAndDie("1")
+	require.NoError(t, os.CopyFS(older, os.DirFS(c.node.DataDir())))
+	c.useWALStore(t.TempDir())
+	c.appendAndDie("2")
+	output, err := c.try("", "wal", "detach", "--data-dir", older, "--execute")
+	require.Error(t, err)
+	require.Contains(t, output, "the metadata is older than the object store")
+}
