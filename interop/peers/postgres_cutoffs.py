@@ -12,6 +12,7 @@ import threading
 import time
 import unittest
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
 from pathlib import Path
 
@@ -180,19 +181,49 @@ class Cutoffs(unittest.TestCase):
         runs = self.load(command, env)
         assert self.link.timer, "the load has not reached the point"
         self.link.timer.join()
-        while self.stopping:
-            node = self.stopping.pop()
-            node.process.wait(TIMEOUT)
-            node.start()
-        until("the cluster is whole", lambda: all(node.is_ready() for node in self.nodes))
+        self.restart_nodes()
         until("nothing is staged", lambda: "__load_" not in self.nodes[0].run("table", "list"))
         stored = digest(self.link.url)
         print(time.strftime("%X"), fault, point, f"{runs} runs, {stored[0][0]} rows", flush=True)
         return stored
 
+    def restart_nodes(self) -> None:
+        while self.stopping:
+            node = self.stopping.pop()
+            node.process.wait(TIMEOUT)
+            node.start()
+        until("the cluster is whole", lambda: all(node.is_ready() for node in self.nodes))
+
     def execute(self, statement: str) -> None:
         with psycopg.connect(self.link.url, autocommit=True) as db:
             db.execute(statement.encode())
+
+    def test_a_copy_is_finished_if_its_node_ends_while_the_rows_arrive(self) -> None:
+        rows = 10 * ROWS
+
+        def copy() -> None:
+            with psycopg.connect(self.link.url) as db, db.cursor().copy("copy arrivals from stdin") as data:
+                for _ in range(rows // 1000):
+                    data.write(("x" * 100 + "\n") * 1000)
+
+        def count() -> int:
+            with suppress(psycopg.OperationalError), psycopg.connect(f"host=127.0.0.1 port={self.nodes[1].port} user=ana") as db:
+                return int(db.execute("select count(*) from arrivals").fetchall()[0][0])
+            return 0  # its bucket is moving
+
+        for fault in "stop the node", "kill the node":
+            with self.subTest(fault), ThreadPoolExecutor() as pool:
+                self.execute("drop table if exists arrivals; create table arrivals (note text)")
+                answer = pool.submit(copy)
+                until("the first rows arrive", count)
+                self.strike(fault)
+                print(fault, "gives the answer:", answer.exception(), flush=True)
+                if fault == "stop the node":
+                    answer.result()
+                until("nothing is staged", lambda: "__load_" not in self.nodes[1].run("table", "list"))
+                until("the table can be read", count)
+                self.assertEqual(count(), rows)
+                self.restart_nodes()
 
     def test_dlt(self) -> None:
         def command(url: str, disposition: str) -> list[str]:

@@ -37,7 +37,7 @@ func TestManyClientsOfEachListenerStayWithinAContainer(t *testing.T) {
 	}
 	require.NoError(t, s.writeLarge("small", 0, 2, payloads))
 	lines := strings.Join(payloads, "\n") + "\n"
-	insert := "insert into log (payload) values ('" + strings.Join(payloads, "'), ('") + "')"
+	insert := "insert into notes values ('" + strings.Join(payloads, "'), ('") + "')"
 	events := []byte(`{"payload":"` + strings.Join(payloads, "\"}\n{\"payload\":\"") + `"}`)
 
 	// Each connection stays open, and so keeps whatever an idle one does.
@@ -53,10 +53,11 @@ func TestManyClientsOfEachListenerStayWithinAContainer(t *testing.T) {
 	}
 	copyIn := func(data string) func() error {
 		return onPostgres(func(db *pgconn.PgConn) error {
-			_, err := db.CopyFrom(s.ctx, strings.NewReader(data), "copy log (payload) from stdin")
+			_, err := db.CopyFrom(s.ctx, strings.NewReader(data), "copy notes from stdin")
 			return err
 		})
 	}
+	require.NoError(t, onPostgres(func(db *pgconn.PgConn) error { return db.Exec(s.ctx, "create table notes (payload text)").Close() })())
 	for _, load := range []struct {
 		name   string
 		client func() error
@@ -77,9 +78,9 @@ func TestManyClientsOfEachListenerStayWithinAContainer(t *testing.T) {
 		t.Log("after", load.name)
 		s.requirePeakWithinCap()
 	}
-	stored, err := s.tables.Count(s.ctx, "log", "")
+	stored, err := s.tables.Count(s.ctx, "notes", "")
 	require.NoError(t, err)
-	require.EqualValues(t, clients*(3*rows+1), stored)
+	require.EqualValues(t, clients*(2*rows+1), stored)
 }
 
 // postEvents takes a refusal for lack of memory as an answer.
