@@ -24,7 +24,8 @@ type Appended struct {
 
 // AppendOptions describes the source of an append.
 type AppendOptions struct {
-	// LeaderEpoch is written into the batch; -1 is unknown and starts no epoch.
+	// LeaderEpoch is written into the batch, in place of its own. 0 stands for the log's latest epoch, if it has one, so
+	// that empty options continue it. -1 is unknown and starts no epoch. Any other epoch is recorded as by [Log.AssignEpoch].
 	LeaderEpoch int32
 	// Origin decides which producer checks apply to the batch. [Client], the zero value, refuses stale epochs
 	// and out-of-order sequences and recognises duplicates.
@@ -249,6 +250,15 @@ func (s *segment) tooOld(c *Config, now, timestamp int64) (bool, error) {
 		return timestamp > first && timestamp-first > age, nil
 	}
 	return now-s.created > age, nil
+}
+
+// epochOf returns the leader epoch that an append writes into its batch. Taken literally, the 0 of empty options would replace all
+// later epochs, by which followers find where to truncate.
+func (l *Log) epochOf(o AppendOptions) int32 {
+	if latest, found := l.epochs.latest(); found && o.LeaderEpoch == 0 {
+		return latest.Epoch
+	}
+	return o.LeaderEpoch
 }
 
 // startsEpoch reports whether a batch of this leader epoch changes the epoch cache.

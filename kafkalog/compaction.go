@@ -25,7 +25,7 @@ const DefaultCompactionMapBytes = 64 << 20
 type CompactionOptions struct {
 	// Now decides lags and the expiry of tombstones. The zero value is the clock of the [Env].
 	Now time.Time
-	// LastStable bounds the pass: [Log.LastStable] at the high watermark.
+	// LastStable bounds the pass: [Log.LastStable] at the high watermark, which without replicas is the log end. It has no default.
 	LastStable int64
 	// MapBytes limits the offset map, which takes 18 bytes a key; 0 is [DefaultCompactionMapBytes]. A pass that fills it
 	// leaves the later records to the next one.
@@ -91,8 +91,15 @@ func (l *Log) Compact(ctx context.Context, o CompactionOptions) (CompactionResul
 
 // PrepareCompaction captures the inputs of a pass. The job is nil if the policy does not compact, nothing is cleanable, the log
 // is fenced, or another job is out. It waits for the flush of rolled segments. Errors are [ErrClosed] and of class [ErrStorage].
+// Options with neither LastStable nor Now are an [*ArgumentError] if they keep the pass from the log's sealed segments.
 func (l *Log) PrepareCompaction(o CompactionOptions) (*CompactionJob, error) {
 	if o.Now.IsZero() {
+		if o.LastStable == 0 && l.hasStableSealedSegment() {
+			return nil, &ArgumentError{
+				Argument: "LastStable",
+				Reason:   "leaves nothing to compact: without replicas pass l.LastStable(l.LogEnd()), and if you mean 0, set Now",
+			}
+		}
 		o.Now = l.env.now()
 	}
 	j, err := l.claimCompaction(o)
@@ -108,6 +115,12 @@ func (l *Log) PrepareCompaction(o CompactionOptions) (*CompactionJob, error) {
 	}
 	j.Abort()
 	return nil, err
+}
+
+// hasStableSealedSegment reports whether the log is compacted, and has a sealed segment that no transaction keeps a pass from.
+func (l *Log) hasStableSealedSegment() bool {
+	segments := l.view.Load().segments
+	return l.config.Load().Policy.Has(PolicyCompact) && len(segments) > 1 && l.FirstUnstable() >= segments[1].base
 }
 
 func (l *Log) claimCompaction(o CompactionOptions) (*CompactionJob, error) {

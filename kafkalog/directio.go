@@ -111,7 +111,7 @@ func (l *Log) TryAppendVerbatimGroup(batches []batch.Batch, o AppendOptions) (re
 	c, now := l.config.Load(), l.env.nowMs()
 	if len(batches) == 0 || !c.DirectIO || c.ScheduledDelivery || c.LogAppendTime || c.flushesOnAppend() ||
 		l.view.Load().active().cache.Load() == nil || l.mu.stamps.source != nil || l.mu.frontier > l.end.Load() ||
-		l.startsEpoch(o.LeaderEpoch) || l.writable() != nil || l.settle() != nil {
+		l.startsEpoch(l.epochOf(o)) || l.writable() != nil || l.settle() != nil {
 		return nil, false, nil
 	}
 	st := l.beginStage()
@@ -144,7 +144,7 @@ func (l *Log) stageOrdinary(c *Config, now int64, it *GroupItem) bool {
 		st.end >= math.MaxInt64-int64(h.LastOffsetDelta) {
 		return false
 	}
-	h.BaseOffset, h.LeaderEpoch = st.end, it.Options.LeaderEpoch
+	h.BaseOffset, h.LeaderEpoch = st.end, l.epochOf(it.Options)
 	b := staged{header: h, item: it, stamp: -1}
 	if roll, err := l.mustRoll(c, now, &h); roll || err != nil || l.admit(&b) != nil || it.Result.Duplicate {
 		return false

@@ -163,7 +163,7 @@ func (l *Log) stageItem(c *Config, now int64, it *GroupItem) {
 	}
 	st := l.mu.stage
 	if it.At == NextOffset {
-		h.LeaderEpoch = it.Options.LeaderEpoch
+		h.LeaderEpoch = l.epochOf(it.Options)
 	}
 	alone := h.IsControl() || l.startsEpoch(h.LeaderEpoch) || l.mu.stamps.source != nil || c.monotonic()
 	if alone || len(st.batches) == stageBatches || st.bytes+int64(h.Size()) > stageBytes {

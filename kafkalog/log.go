@@ -71,6 +71,7 @@ type Log struct {
 		lowerOwed   bool // the log start file says a higher start than there is, or may do
 		// hole is where the records end if a truncation inside a batch left the log end above them, else never.
 		hole      int64
+		cut       int64 // where the records end that the last truncations have left; see hasUnsyncedCutBelow
 		lastFlush int64 // ms: when everything was durable last
 		startOwed int64 // ms: since when a log start waits to be written, -1 if none does
 	}

@@ -33,7 +33,7 @@ func (l *Log) AppendMayBlock(bytes int, maxTimestamp int64) bool {
 // batch starts a leader epoch, may be a retry that has to be looked up in the log, or is a control batch.
 func (l *Log) VerbatimAppendMayBlock(b batch.Batch, o AppendOptions) bool {
 	h, err := checkAppend(b)
-	if err != nil || h.IsControl() || l.startsEpoch(o.LeaderEpoch) {
+	if err != nil || h.IsControl() || l.startsEpoch(l.epochOf(o)) {
 		return true
 	}
 	_, _, lookup, _ := l.checkNarrow(&h, o.Origin)

@@ -251,11 +251,15 @@ func (m *model) appendGroup(t *rapid.T) {
 		})
 		stamps = append(stamps, ts)
 	}
+	epoch, _ := m.log.LatestEpoch()
 	m.log.AppendGroup(items)
 	for i := range items {
 		require.NoError(t, items[i].Err)
 		require.Equal(t, m.end, items[i].Result.BaseOffset)
-		m.add(items[i].Batch, stamps[i], m.end, items[i].Options.LeaderEpoch)
+		if items[i].Options.LeaderEpoch != 0 { // which continues the latest one
+			epoch = items[i].Options.LeaderEpoch
+		}
+		m.add(items[i].Batch, stamps[i], m.end, epoch)
 	}
 }
 

@@ -63,6 +63,7 @@ func Open(env *Env, dir string, o Options) (*Log, error) {
 	l.config.Store(&c)
 	l.mu.startOwed = -1
 	l.mu.hole = never
+	l.mu.cut = never
 	l.mu.lastFlush = env.nowMs()
 	l.producers.state = producer.NewState()
 	ld := &loader{log: l, env: env, dir: dir, options: o, config: &c}

@@ -104,7 +104,8 @@ func (ld *loader) recover() error {
 	if err := ld.completeIndexes(ld.segments[:from]); err != nil {
 		return err
 	}
-	if err := ld.rebuildProducers(ld.segments[from].base); err != nil {
+	ahead, err := ld.rebuildProducersKeepingSnapshot(ld.segments[from].base)
+	if err != nil {
 		return err
 	}
 	state := ld.log.producers.state
@@ -112,7 +113,7 @@ func (ld *loader) recover() error {
 		s := ld.segments[i]
 		scan := &recovery{
 			loader: ld, segment: s, limit: math.MaxInt64, proven: ld.flushed, state: state, expect: s.base,
-			unproven: -1, modified: -1,
+			unproven: -1, modified: -1, ahead: ahead,
 			contiguous: ld.options.Contiguous && !ld.unknownGaps, discardLater: func() error { return ld.discardFrom(i + 1) }, later: ld.segments[i+1:],
 		}
 		if i+1 < len(ld.segments) {
@@ -122,6 +123,7 @@ func (ld *loader) recover() error {
 			return err
 		}
 		ld.end = scan.expect
+		ahead.reach(ld.end)
 		if err := ld.boundarySnapshot(i); err != nil {
 			return err
 		}

@@ -19,6 +19,7 @@ type recovery struct {
 	limit   int64 // offsets of this segment lie below it
 	proven  int64 // what lies below was flushed and is never cut
 	state   *producer.State
+	ahead   *snapshotAhead // may be nil
 
 	contiguous   bool         // an offset that is missing above proven was lost
 	discardLater func() error // removes the segments behind this one
@@ -186,6 +187,7 @@ func (rec *recovery) take(b batch.Batch, h *batch.Header) error {
 	}
 	rec.at += int64(h.Size())
 	rec.expect = h.NextOffset()
+	rec.ahead.reach(h.BaseOffset)
 	if b == nil || h.Magic != batch.Magic {
 		return nil
 	}

@@ -12,6 +12,9 @@ import (
 // local segment reaches that low the log is emptied as by [Log.ResetTo]. Leader epochs, producers and transactions are
 // then those of the remaining records. It waits for the background flush, and blocks on the device.
 //
+// The files store no log end. So after a truncation inside a batch, an [Open] before the next append finds the end of the last
+// batch instead of the offset, as Kafka does.
+//
 // The removed records are gone for readers on return, also with an error, but may be back after a crash until
 // [Log.Sync]. A negative offset is an [*ArgumentError]; other errors are of class [ErrStorage].
 func (l *Log) TruncateTo(offset int64) error {
@@ -183,6 +186,7 @@ func (l *Log) cutActive(offset int64) error {
 	l.end.Store(offset)
 	// Inside a batch the offset lies above what is left, and recovery would miss the records between the two.
 	l.mu.hole = kept
+	l.noteCut(kept)
 	l.flushed.Store(min(l.flushed.Load(), kept))
 	old.cutTo(cut)
 	next.older = old

@@ -100,9 +100,9 @@ func (l *Log) RecoveredProducers() []RecoveredProducer {
 	return l.producers.state.Recovered()
 }
 
-// TakeProducerSnapshot writes the producers' state at the log end, durably, so that a later open replays nothing up to
-// here. It does nothing if that snapshot already exists, or if the log ends at its start. It waits for the background
-// flush, and blocks on the device. Errors are of class [ErrStorage].
+// TakeProducerSnapshot writes the producers' state at the log end, durably. A later [Open] has those producers, unless a
+// crash has cost records below it. It does nothing if that snapshot already exists, or if the log ends at its start.
+// It waits for the background flush, and blocks on the device. Errors are of class [ErrStorage].
 func (l *Log) TakeProducerSnapshot() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -118,6 +118,11 @@ func (l *Log) TakeProducerSnapshot() error {
 	}
 	if unwritten, err := l.retrySealed(); err != nil || unwritten != nil {
 		return errors.Join(err, unwritten)
+	}
+	if l.hasUnsyncedCutBelow(l.end.Load()) {
+		if err := l.syncCut(); err != nil {
+			return err
+		}
 	}
 	return l.takeSnapshotLocked(l.snapshots.Publish)
 }
@@ -175,8 +180,8 @@ func (l *Log) rebuildProducers() error {
 	state := producer.NewState()
 	err := producer.Rebuild(state, l.snapshots, producer.RebuildOptions{
 		End: end, LogStart: v.start, Bases: v.bases(), NowMs: l.env.nowMs(),
-		ExpirationMs: l.config.Load().ProducerExpirationMs,
-		Replay:       func(base, from int64) error { return v.segments[v.find(base)].replay(state, from, end) },
+		ExpirationMs: l.config.Load().ProducerExpirationMs, NoSnapshotAtEnd: l.hasUnsyncedCutBelow(end),
+		Replay: func(base, from int64) error { return v.segments[v.find(base)].replay(state, from, end) },
 	})
 	if err != nil {
 		return err

@@ -352,6 +352,21 @@ func (p *State) Load(entries []ProducerSnapshotEntry, nowMs, expirationMs int64)
 	}
 }
 
+// Correct gives a state that was replayed up to a snapshot's offset the producers of that snapshot. One that both have keeps its
+// replayed entry, which has more batches.
+func (p *State) Correct(entries []ProducerSnapshotEntry, nowMs, expirationMs int64) {
+	listed := make(map[int64]bool, len(entries))
+	var missing []ProducerSnapshotEntry
+	for _, s := range entries {
+		listed[s.ProducerID] = true
+		if p.Producers[s.ProducerID] == nil {
+			missing = append(missing, s)
+		}
+	}
+	maps.DeleteFunc(p.Producers, func(id int64, e *Entry) bool { return !listed[id] && e.TxnFirst < 0 })
+	p.Load(missing, nowMs, expirationMs)
+}
+
 // Capture returns the bytes of a snapshot at mapEnd and the offset for its name, and counts it as taken. It is false
 // when there is nothing new since the last one.
 func (p *State) Capture() (offset int64, data []byte, due bool) {

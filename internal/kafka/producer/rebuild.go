@@ -21,6 +21,9 @@ type RebuildOptions struct {
 	// follows the offset from, up to end.
 	Replay func(base, from int64) error
 
+	// NoSnapshotAtEnd leaves out the snapshot at End.
+	NoSnapshotAtEnd bool
+
 	// beforeSnapshot, if set, is called before a snapshot is written at the offset. It makes durable what lies below,
 	// which the snapshot proves to be.
 	beforeSnapshot func(offset int64) error
@@ -47,6 +50,9 @@ func Rebuild(p *State, files *SnapshotFiles, o RebuildOptions) error {
 		}
 	}
 	p.SetEnd(o.End)
+	if o.NoSnapshotAtEnd {
+		return nil
+	}
 	return p.take(files, o)
 }
 

@@ -227,6 +227,13 @@ func (s *SnapshotFiles) Forget(offset int64) {
 	}
 }
 
+// Without calls f while the snapshot at an offset is not listed, so that f neither reads nor deletes it.
+func (s *SnapshotFiles) Without(offset int64, f func() error) error {
+	s.Forget(offset)
+	defer s.note(offset)
+	return f()
+}
+
 // Remove deletes a snapshot, which may be gone. That is durable once the directory is synced.
 func (s *SnapshotFiles) Remove(offset int64) error {
 	if err := s.fs.Remove(s.Path(offset)); err != nil && !errors.Is(err, fs.ErrNotExist) {

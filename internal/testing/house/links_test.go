@@ -85,6 +85,7 @@ func TestLinksThatReleasesGiveOutResolve(t *testing.T) {
 func TestTheGuaranteesNameTestsThatExist(t *testing.T) {
 	requireLinkedTests(t, "docs/reference/guarantees.md")
 	requireLinkedTests(t, "docs/developing/tablet-contract.md")
+	requireLinkedTests(t, "docs/developing/kafkalog-contract.md")
 }
 
 func requireLinkedTests(t *testing.T, page string) {
