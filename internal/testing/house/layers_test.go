@@ -113,11 +113,11 @@ func TestFoldersOfInternalImportNoCycle(t *testing.T) {
 	}
 }
 
-func TestTheDesignNamesEveryFolderOfInternal(t *testing.T) {
-	design := readFile(t, "docs/design.md")
+func TestEveryFolderOfInternalIsDescribed(t *testing.T) {
+	page := readFile(t, "LAYERS.md")
 	for _, pkg := range packageNames(t) {
 		if folder := folderOf(pkg); folder != "" {
-			require.Contains(t, design, "`"+folder+"/`")
+			require.Contains(t, page, "\n| `"+folder+"/` |")
 		}
 	}
 }
