@@ -20,7 +20,10 @@ import (
 )
 
 // openOffsetsLog opens a log of a compacted topic on a disk in memory.
-func openOffsetsLog(t *testing.T) Log {
+func openOffsetsLog(t *testing.T) Log { return openReplicatedLog(t, nil) }
+
+// openReplicatedLog is openOffsetsLog for a replica, unless that is nil.
+func openReplicatedLog(t *testing.T, replica *partition.ReplicaOptions) Log {
 	t.Helper()
 	env := kafkalog.NewEnv(kafkalog.EnvOptions{FS: memfs.New()})
 	flusher := partition.NewFlusher(partition.FlusherOptions{})
@@ -29,7 +32,7 @@ func openOffsetsLog(t *testing.T) Log {
 	require.NoError(t, err)
 	l, err := partition.Open(partition.Options{
 		Env: env, Flusher: flusher, Maintainer: maintainer, Dir: "/log", Topic: "__consumer_offsets", Config: config,
-		RecoveryPoint: -1, HighWatermark: -1, LogStart: -1,
+		RecoveryPoint: -1, HighWatermark: -1, LogStart: -1, Replica: replica,
 	})
 	require.NoError(t, err)
 	t.Cleanup(func() {

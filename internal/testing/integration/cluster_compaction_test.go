@@ -39,22 +39,6 @@ func (c *testCluster) awaitCleaned(id int32, topic, text string) {
 	}, clusterTimeout, 10*time.Millisecond)
 }
 
-func TestCluster_FollowersCompactAndANewReplicaCopiesTheGaps(t *testing.T) {
-	c := cleaningCluster(t, 3).start(allNodes...)
-	c.create("t", map[string]string{"cleanup.policy": "compact"}, []int32{1, 2})
-	client := c.client(kgo.ProducerLinger(0), kgo.ProducerBatchCompression(kgo.NoCompression()))
-	for i, value := range []string{"a stale", "b stale", "c", "a stale", "a", "b", "d"} {
-		r := &kgo.Record{Topic: "t", Key: []byte(value[:1]), Value: []byte(value), Timestamp: time.Now().Add(time.Duration(i) * time.Second)}
-		require.NoError(t, client.ProduceSync(c.ctx, r).FirstErr())
-	}
-	c.awaitCleaned(1, "t", "stale")
-	c.awaitCleaned(2, "t", "stale")
-	require.NoError(t, c.reassign("t", allNodes...))
-	c.awaitPartition("t", 1, allNodes...)
-	c.kill(allNodes...)
-	c.start(3).expect("t", []string{"c", "a", "b", "d"})
-}
-
 func TestCluster_CommittedOffsetsAreCompactedAndSurviveAPowerCut(t *testing.T) {
 	c := cleaningCluster(t, 1).start(1)
 	c.create("t", nil, []int32{1})

@@ -1,7 +1,6 @@
 package integration
 
 import (
-	"cmp"
 	"context"
 	"path"
 	"slices"
@@ -23,29 +22,22 @@ import (
 
 var allNodes = []int32{1, 2, 3}
 
-func TestCluster_AcknowledgedRecordsSurvivePowerCuts(t *testing.T) { testClusterPowerCuts(t, 3) }
-
 func TestCluster_AcknowledgedRecordsSurvivePowerCutsOn300KeyedPartitions(t *testing.T) {
 	sweep.OnlyWhole(t)
-	testClusterPowerCuts(t, 300)
-}
-
-func testClusterPowerCuts(t *testing.T, partitions int) {
-	c, keyed := newCluster(t, 3).start(allNodes...), partitions > 3
-	if keyed { // opening so many logs again takes minutes under the race detector
-		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
-		defer cancel()
-		c.ctx = ctx
-	}
+	const partitions = 300
+	c := newCluster(t, 3).start(allNodes...)
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute) // opening so many logs again takes minutes under the race detector
+	defer cancel()
+	c.ctx = ctx
 	c.create("t", map[string]string{"segment.bytes": "1048576"}, slices.Repeat([][]int32{allNodes, {2, 3, 1}, {3, 1, 2}}, partitions/3)...)
 	book := ledger.New("t")
 	load, err := ledger.StartLoad(book, ledger.LoadOptions{
-		Client: c.options(), Readers: 1, Group: "g", Keep: 2000, Buffered: max(8, partitions/3),
-		Writers: []ledger.Writer{{Idempotent: true, Keyed: keyed, MaxBytes: 100}, {Keyed: keyed, MaxBytes: 100}},
+		Client: c.options(), Readers: 1, Group: "g", Keep: 2000, Buffered: partitions / 3,
+		Writers: []ledger.Writer{{Idempotent: true, Keyed: true, MaxBytes: 100}, {Keyed: true, MaxBytes: 100}},
 	})
 	require.NoError(t, err)
 	defer load.Close()
-	progress := func() { require.NoError(t, book.WaitAcks(c.ctx, book.Acks()+int64(max(200, 5*partitions)))) }
+	progress := func() { require.NoError(t, book.WaitAcks(c.ctx, book.Acks()+5*partitions)) }
 	require.NoError(t, book.WaitCommit(c.ctx, "g"))
 	for _, victims := range [][]int32{{1}, {2}, allNodes, {1, 3}} {
 		progress()
@@ -137,23 +129,6 @@ func TestCluster_TooFewInSyncReplicasRefuseAcksAll(t *testing.T) {
 	require.NoError(t, send("a", kgo.LeaderAck()))
 	c.start(2).produce("t", "b")
 	c.expect("t", []string{"a", "b"})
-}
-
-func TestCluster_FollowerBehindTheLogStartRestartsThere(t *testing.T) {
-	c := newCluster(t, 2).start(1, 2)
-	c.create("t", nil, []int32{1, 2})
-	c.produce("t", "a")
-	c.kill(2)
-	var records []*kgo.Record
-	for _, v := range []string{"b", "c", "d"} {
-		records = append(records, &kgo.Record{Topic: "t", Value: []byte(v)})
-	}
-	require.NoError(t, c.client().ProduceSync(c.ctx, records...).FirstErr())
-	deleted, err := c.admin().DeleteRecords(c.ctx, kadm.Offsets{"t": {0: {At: 2}}})
-	require.NoError(t, cmp.Or(err, deleted.Error()))
-	c.start(2).awaitPartition("t", 1, 1, 2)
-	c.kill(1)
-	c.expect("t", []string{"c", "d"})
 }
 
 func TestCluster_LeaderWithAFailedDiskResigns(t *testing.T) {

@@ -11,12 +11,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/tidemark-io/tidemark/internal/testing/ledger"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/node/nodetest"
 )
 
 func TestTxn_TransactionsStayAtomicWhileEachNodeFailsInTurn(t *testing.T) {
 	t.Parallel()
 	nodetest.OnEachStorage(t, func(t *testing.T, storage nodetest.Storage) {
+		if storage.OnDisk() { // make test has the scenes of transactions instead
+			sweep.OnlyWhole(t)
+		}
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 		defer cancel()
 		machines := storage.NewCluster(t, 3)

@@ -72,16 +72,15 @@ func (c *cluster) checkCandidatesLocked() {
 	}
 }
 
-// isCandidateLocked reports whether the metadata says that the machine has every committed record of a topic. With a new disk, it
-// does so only once a leader has checked the new process.
+// isCandidateLocked reports whether the metadata says that the machine has every committed record of a topic. A node with a new
+// disk reports that before it registers, and is suspect until a leader has checked it.
 func (m *machine) isCandidateLocked(h *history) bool {
-	view := m.cluster.view
 	a := m.cluster.assignmentLocked(h.Name)
-	if m.wipedEpoch == 0 {
-		return slices.Contains(placement.Candidates(a), m.id)
+	b, _ := m.cluster.view.Broker(m.id)
+	if m.wipedEpoch > 0 && (b.Epoch == m.wipedEpoch || slices.Contains(a.Suspect, m.id)) {
+		return false
 	}
-	b, _ := view.Broker(m.id)
-	return b.Epoch > m.wipedEpoch && placement.Electable(view, a, m.id)
+	return slices.Contains(placement.Candidates(a), m.id)
 }
 
 func (c *cluster) disk(node int32) *memfs.FS {

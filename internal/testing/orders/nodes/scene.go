@@ -77,7 +77,9 @@ func Explore(t *testing.T, scene Scene) {
 	t.Helper()
 	simulation.Run(t, func(t *testing.T) {
 		runtime.GOMAXPROCS(1)
-		debug.SetGCPercent(400)
+		// A sync.Pool keeps a closed node in memory for two collections. With a high GOGC, the heap would therefore grow with each.
+		debug.SetGCPercent(-1)
+		debug.SetMemoryLimit(200 << 20)
 		dial := network.Dial
 		bound := orders.Bound{Faults: sweep.Count(0, 1), Samples: sweep.Count(3, 500)}
 		orders.Explore(t, bound, func(w *orders.World) { newCluster(w, scene, dial).play() })
