@@ -66,12 +66,15 @@ var allowedImports = map[string][]string{
 	},
 }
 
+// nodeScenes runs whole nodes for tests, so it lies above every folder, as those do.
+const nodeScenes = "internal/testing/orders/nodes"
+
 // allowedImporters lists who may import the top layers and the drivers. It binds every package.
 var allowedImporters = map[string][]string{
 	"cmd":            nil,
 	"internal/cli":   {"cmd"},
 	"config":         {"cmd", "internal/cli"},
-	"node":           {"cmd", "internal/cli"},
+	"node":           {"cmd", "internal/cli", nodeScenes},
 	"meta/embedded":  {"node", "internal/datadir/metastore", "internal/offline"},
 	"meta/etcd":      {"node", "tablet/etcd", "internal/datadir/metastore", "internal/offline"},
 	"objstore/cloud": {"internal/table/serverstore", "tablet/cloud", "internal/cli/doctorcmd"},

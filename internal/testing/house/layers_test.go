@@ -93,6 +93,9 @@ func folderOf(pkg string) string {
 func TestFoldersOfInternalImportNoCycle(t *testing.T) {
 	imports := map[string][]string{}
 	for _, p := range listPackages(t) {
+		if p.room() == nodeScenes {
+			continue
+		}
 		for _, imported := range p.ours() {
 			from, to := folderOf(p.room()), folderOf(imported)
 			if from != "" && to != "" && from != to && !slices.Contains(imports[from], to) {
