@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 
 	"github.com/tidemark-io/tidemark/internal/base/checkpoint"
+	"github.com/tidemark-io/tidemark/internal/base/invariant"
 	"github.com/tidemark-io/tidemark/internal/kafka/logfile"
 	"github.com/tidemark-io/tidemark/vfs"
 )
@@ -89,6 +90,12 @@ func loadEpochCache(fsys vfs.FS, dir string) (c *epochCache, found bool, err err
 //	+----------------+-------+----------------------+----+
 
 func formatEpochs(entries []EpochEntry) []byte {
+	if invariant.Enabled {
+		for i := 1; i < len(entries); i++ {
+			rises := entries[i].Epoch > entries[i-1].Epoch && entries[i].Start > entries[i-1].Start
+			invariant.Check(rises, "leader epochs and their starts rise from %v to %v", entries[i-1], entries[i])
+		}
+	}
 	return checkpoint.Encode(len(entries), func(dst []byte, i int) []byte {
 		dst = strconv.AppendInt(dst, int64(entries[i].Epoch), 10)
 		dst = append(dst, ' ')

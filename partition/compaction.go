@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/base/invariant"
 	"github.com/tidemark-io/tidemark/kafkalog"
 )
 
@@ -61,6 +62,9 @@ func (l *Log) Compact(ctx context.Context, o kafkalog.CompactionOptions) (kafkal
 		return kafkalog.CompactionResult{}, l.compactionError(err)
 	}
 	done, err := l.runJob(ctx, job)
+	if invariant.Enabled {
+		l.checkCompaction(done, o.LastStable)
+	}
 	return done, l.compactionError(err)
 }
 

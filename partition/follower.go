@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/internal/base/invariant"
 	"github.com/tidemark-io/tidemark/kafkalog"
 )
 
@@ -121,6 +122,9 @@ func (r *Replica) appendLocked(items []kafkalog.GroupItem, highWatermark int64) 
 			return err
 		}
 	}
+	if invariant.Enabled {
+		defer r.epochsCheck(items)()
+	}
 	if err := r.dropEmptyEpoch(); err != nil {
 		return err
 	}
@@ -209,6 +213,9 @@ func (r *Replica) cutLocked(cut func(*kafkalog.Log) error) error {
 	r.mu.Lock()
 	r.local = l.store.LogEnd()
 	r.mu.Unlock()
+	if invariant.Enabled {
+		r.checkCut()
+	}
 	if err := r.options.Truncated(); err != nil {
 		// With a recovery point above the log end, the next start would take a torn write for corruption.
 		err = l.storageError("checkpoint a truncation", err, true)

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/internal/base/invariant"
 	"github.com/tidemark-io/tidemark/internal/placement/isr"
 	"github.com/tidemark-io/tidemark/kafkalog"
 )
@@ -164,11 +165,18 @@ func (l *Log) stored(end int64) (raised bool) {
 
 // advanceLocked raises the high watermark as far as the replicas allow, and completes the appends below it.
 func (r *Replica) advanceLocked() (raised bool) {
-	if r.tracker == nil {
-		return raise(&r.log.hw, min(r.local, r.leaderHW))
+	committed := min(r.local, r.leaderHW)
+	if r.tracker != nil {
+		committed = r.tracker.Committed(r.local, r.minInSyncLocked())
 	}
-	if !raise(&r.log.hw, r.tracker.Committed(r.local, r.minInSyncLocked())) {
+	if !raise(&r.log.hw, committed) {
 		return false
+	}
+	if invariant.Enabled {
+		r.checkWatermarkLocked()
+	}
+	if r.tracker == nil {
+		return true
 	}
 	var err error
 	if !r.enoughLocked() {

@@ -7,6 +7,7 @@ import (
 	"sort"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/internal/base/invariant"
 	"github.com/tidemark-io/tidemark/internal/kafka/index"
 	"github.com/tidemark-io/tidemark/internal/kafka/logerr"
 )
@@ -281,6 +282,9 @@ func (p *State) FirstUnstable(logStart int64) (int64, bool) {
 // LastStable returns the offset up to which committed records may be read, and drops what the high watermark has passed.
 func (p *State) LastStable(highWatermark, logStart int64) int64 {
 	p.release(highWatermark)
+	if invariant.Enabled {
+		p.checkTransactions()
+	}
 	if first, found := p.FirstUnstable(logStart); found {
 		return min(first, highWatermark)
 	}
