@@ -43,6 +43,9 @@ TEST_PACKAGES := ./internal/testing/integration ./node ./stream ./cmd/tidemark/c
 # The library rapid reads these. Collecting garbage less often saves some time, in the go command too.
 TEST_ENV := RAPID_SEED=$(or $(TEST_SEED),1) RAPID_CHECKS=$(if $(TEST_WHOLE),100,30) GOGC=$(or $(GOGC),400)
 
+# With this tag the core checks its invariants, and ends the process if one is violated.
+test race: export GOFLAGS += -tags=disable_grpc_modules,pebblegozstd,tidemark_invariants
+
 test: ## unit, property, fault and crash tests, with samples of long sweeps and fixed seeds
 	$(TEST_ENV) $(GO) test -p $$(($(CORES) + 2)) -parallel $$(($(CORES) + 2)) -timeout 30m $(TEST_PACKAGES)
 

@@ -14,8 +14,8 @@ const (
 	modulePath = "github.com/tidemark-io/tidemark"
 	// interop is the directory of the second module.
 	interop = "interop"
-	// buildTags has the tags of scripts/goflags.sh, and those that keep tests with special needs out of a plain `go test`.
-	buildTags = "disable_grpc_modules,pebblegozstd,peers,ext4"
+	// buildTags has the tags of scripts/goflags.sh and `make test`, and those that keep tests with special needs out of a plain `go test`.
+	buildTags = "disable_grpc_modules,pebblegozstd,tidemark_invariants,peers,ext4"
 )
 
 // test is a function that `go test` runs: a test, or the saved inputs of a fuzz target. Paths start at the top of the repository.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
+	"github.com/tidemark-io/tidemark/internal/base/invariant"
 	"github.com/tidemark-io/tidemark/internal/base/parallel"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/stream/internal/format"
@@ -87,6 +88,9 @@ func (t *Takeover) End(ctx context.Context) (Run, error) {
 		var gap *WALGapError
 		switch {
 		case err == nil:
+			if invariant.Enabled {
+				t.checkRun(run)
+			}
 			return run, nil
 		case errors.Is(err, ErrVanished) || errors.Is(err, errWindowTaken):
 			placed, err := t.fenceAhead(ctx)

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/base/invariant"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/stream/internal/format"
 )
@@ -145,6 +146,9 @@ func NewTrimmer(events TrimEvents, persist time.Duration, failed func(error)) *T
 // Stored is called by the writer for each stored group.
 func (t *Trimmer) Stored(g *Group) {
 	t.mu.Lock()
+	if invariant.Enabled {
+		t.mu.ledger.checkStored(g)
+	}
 	covers := t.mu.ledger.stored(g, time.Now())
 	t.mu.Unlock()
 	if covers { // for each group it would scan the whole log, while callers wait for their answers
@@ -155,6 +159,9 @@ func (t *Trimmer) Stored(g *Group) {
 // Committed records that a block is committed whose last record has the offset.
 func (t *Trimmer) Committed(offset int64) {
 	t.mu.Lock()
+	if invariant.Enabled {
+		t.mu.ledger.checkCommitted(offset)
+	}
 	trim, moved := t.mu.ledger.committed(offset)
 	t.mu.Unlock()
 	if moved {
@@ -243,6 +250,9 @@ func (t *Trimmer) submitSentinel() {
 func (t *Trimmer) deleteCovered(ctx context.Context) bool {
 	t.mu.Lock()
 	windows, persisted := t.mu.ledger.deletable(), t.mu.ledger.persisted
+	if invariant.Enabled {
+		t.mu.ledger.checkDeletable(windows)
+	}
 	t.mu.Unlock()
 	all := true
 	for part := range slices.Chunk(windows, objstore.MaxPage) { // so that a retry repeats only the parts that failed
