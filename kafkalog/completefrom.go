@@ -15,8 +15,11 @@ import (
 //	+------------+------------+--------+--------+
 //	| "TMCOMPLT" | version: 1 | offset | CRC-32C|
 //	+------------+------------+--------+--------+
+//
+// It is named like a temporary file, so that an Open which will not keep it current removes it: one of an earlier release, or without
+// [Options].Replicated.
 const (
-	completeFromFile    = "tidemark.complete-from"
+	completeFromFile    = "tidemark.complete-from" + logfile.TempSuffix
 	completeFromMagic   = "TMCOMPLT"
 	completeFromVersion = 1
 	completeFromSize    = 24

@@ -48,6 +48,14 @@ func TestCompleteFromIsDurableStaysWithinTheLogAndIsGuessedWithoutItsFile(t *tes
 	reopen(func() { require.NoError(t, vfs.WriteFileAtomic(fs, "log/"+completeFromFile, []byte("damaged"))) })
 	require.EqualValues(t, 12, l.CompleteFrom(), "any committed offset may follow a removal")
 
+	require.NoError(t, l.RaiseCompleteFrom(13))
+	reopen(func() {
+		other, err := Open(env, "log", Options{Config: DefaultConfig(), Contiguous: true})
+		require.NoError(t, err)
+		require.NoError(t, other.Close())
+	})
+	require.EqualValues(t, 12, l.CompleteFrom(), "the file has not outlived an Open that does not keep it current")
+
 	require.NoError(t, l.RaiseCompleteFrom(100)) // and the process stops before it appends
 	reopen(func() {})
 	require.EqualValues(t, 15, l.CompleteFrom())

@@ -17,7 +17,7 @@ package kafkalog
 //	├── leader-epoch-checkpoint          which leader epoch began at which offset  epochs.go
 //	├── log-start-offset-checkpoint      the log start, once somebody moved it     checkpointfile.go
 //	├── tidemark.cleaner-state           offset gaps and compaction progress       cleanerstate.go
-//	├── tidemark.complete-from           how far a replica may lack tombstones     completefrom.go
+//	├── tidemark.complete-from.tmp       how far a replica may lack tombstones     completefrom.go
 //	├── *.stampindex                     commit stamps, if they are used           internal/stamps
 //	├── partition.metadata               topic id; belongs to the caller
 //	├── *.deleted                        left the log, unlinked after a delay

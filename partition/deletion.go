@@ -69,7 +69,8 @@ func (r *Replica) repeatDeletion(d Deletion) error {
 	if start <= l.store.LogStart() {
 		return nil
 	}
-	if _, err := l.store.TrimTo(start); err != nil {
+	if reached, err := l.store.TrimTo(start); reached < start { // files that it fails to delete go with the next trim
+		r.noteWriteFailure()
 		return l.storageError("delete records", err, false)
 	}
 	l.scheduleUpkeep()

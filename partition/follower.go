@@ -128,8 +128,7 @@ func (r *Replica) appendLocked(items []kafkalog.GroupItem, highWatermark int64) 
 	if err := r.dropEmptyEpoch(); err != nil {
 		return err
 	}
-	// Gaps above the high watermark are not from compaction, but from the source of a mirror.
-	if err := l.files().RaiseCompleteFrom(min(incompleteBelow(items, l.store.LogEnd()), highWatermark)); err != nil {
+	if err := l.files().RaiseCompleteFrom(incompleteBelow(items, l.store.LogEnd(), highWatermark)); err != nil {
 		return l.appendError(err)
 	}
 	l.files().AppendGroup(items)

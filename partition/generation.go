@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"errors"
 	"math/rand/v2"
 
 	"github.com/tidemark-io/tidemark/kafkalog"
@@ -59,13 +60,18 @@ func (r *Replica) protectCopies() {
 // it durably empties the log and restarts it at the leader's log start; the caller then drops the response. Errors are those of
 // [Replica.Append].
 //
-// The leader gives a generation only to a replica that lacks committed records, which no clean election relies on.
+// The leader gives a generation only to a replica that lacks committed records. Releases before 0.10.0 could leave such a replica
+// eligible. It then keeps its log, and fails until it has reported the loss; see [Replica.LacksCommitted].
 func (r *Replica) Continue(at Position, generation uint64, logStart int64) (emptied bool, err error) {
 	if generation == 0 || generation == r.copying.Load() {
 		return false, nil
 	}
 	emptied = at.LogEnd > 0
 	return emptied, r.change(at, func() error {
+		if emptied && r.isCandidate {
+			r.lacksCommitted.Store(true)
+			return errCandidate
+		}
 		if emptied {
 			if err := r.discardLocked(logStart); err != nil {
 				return err
@@ -75,6 +81,12 @@ func (r *Replica) Continue(at Position, generation uint64, logStart int64) (empt
 		return nil
 	})
 }
+
+var errCandidate = errors.New("the replica must copy the log anew, and waits until it is no longer in sync or eligible")
+
+// LacksCommitted reports whether [Replica.Continue] has found, since the last call and in this leader epoch, that the replica lacks
+// committed records although it is in sync or eligible. The caller then records that in the metadata.
+func (r *Replica) LacksCommitted() bool { return r.lacksCommitted.Swap(false) }
 
 // discardLocked empties a log whose committed records the leader has too, or has removed on purpose.
 func (r *Replica) discardLocked(logStart int64) error {
@@ -87,14 +99,15 @@ func (r *Replica) discardLocked(logStart int64) error {
 	return r.cutLocked(func(files *kafkalog.Log) error { return files.ResetTo(logStart) })
 }
 
-// incompleteBelow returns the end of the last batch that lacks records or follows a gap, or 0. The log ends at next.
+// incompleteBelow returns how far the batches that follow a log's end, next, lack committed offsets, or 0.
 //
 // A follower cannot tell what was removed there. It may have been a tombstone, a marker, or the first records of a leader epoch.
-func incompleteBelow(items []kafkalog.GroupItem, next int64) (below int64) {
+// Gaps above the high watermark are not from compaction, but from the source of a mirror.
+func incompleteBelow(items []kafkalog.GroupItem, next, highWatermark int64) (below int64) {
 	for _, item := range items {
 		b := item.Batch
-		if b.NextOffset()-next != int64(b.Count()) {
-			below = b.NextOffset()
+		if next < highWatermark && b.NextOffset()-next != int64(b.Count()) {
+			below = min(b.NextOffset(), highWatermark)
 		}
 		next = b.NextOffset()
 	}

@@ -62,6 +62,9 @@ type Replica struct {
 	generation  atomic.Uint64               // of this log; see [Read].Generation
 	copying     atomic.Uint64               // the generation of the leader's log with which this one began, or 0
 
+	isCandidate    bool // in sync or eligible; guarded by the log's appending lock
+	lacksCommitted atomic.Bool
+
 	mu        sync.Mutex   // taken after the log's appending lock
 	local     int64        // offsets below it are durable here, by the topic's rule
 	tracker   *isr.Tracker // nil unless it leads
@@ -123,8 +126,10 @@ func (r *Replica) SetRole(role Role) error {
 	}
 	if role.LeaderEpoch != l.epoch.Load() {
 		r.copying.Store(0)
+		r.lacksCommitted.Store(false)
 		l.epoch.Store(role.LeaderEpoch)
 	}
+	r.isCandidate = slices.Contains(role.InSync, r.options.Node) || slices.Contains(role.Eligible, r.options.Node)
 	if !leads {
 		return nil
 	}

@@ -102,6 +102,9 @@ func (m *manager) review() error {
 			case leader == self:
 				next, changed = m.reviewInSync(view, l, a, m.o.Catalog.MinInSync(view, t))
 			case leader >= 0:
+				if l.Replica().LacksCommitted() {
+					next, changed = placement.WithLoss(a, self, placement.CertainLoss)
+				}
 				from := source{leader, m.rate(view, t, i, a)}
 				if followed[from] == nil {
 					followed[from] = assignment{}

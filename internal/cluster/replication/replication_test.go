@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -23,6 +24,7 @@ import (
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/observe"
 	"github.com/tidemark-io/tidemark/partition"
+	"github.com/tidemark-io/tidemark/vfs/faultfs"
 )
 
 const maxLag = 10 * time.Second
@@ -294,5 +296,51 @@ func TestALoneLeaderStoresItsWatermarkAndADeletionThatAReplicaMisses(t *testing.
 		require.Nil(r, placement.Watermark(placement.WithInSync(r.Meta.View(), elected, []int32{1, 2}, 2)))
 		elected.Verified++
 		require.Nil(r, placement.Watermark(elected), "an earlier release has changed the in-sync set")
+	})
+}
+
+func TestAnEligibleFollowerReportsItsLossBeforeItCopiesAnew(t *testing.T) {
+	run(t, func(r *rig) {
+		r.Place(orders, 1, []int32{2, 1}, []int32{2}, nil)
+		r.Reassign(orders, func(a *meta.Assignment) { a.Eligible = []int32{1} })
+		r.next()
+		r.replyWithRecord(0)
+		r.next()
+		refuse := func() {
+			r.reply(func(p *answer) {
+				p.HighWatermark, p.LogStartOffset = 100, 0
+				p.UnknownTags.Set(0x544d68, []byte{7: 1})
+			})
+			r.next()
+			r.Pass(time.Second)
+		}
+		refuse()
+		require.EqualValues(r, 1, r.log().Offsets().LogEnd)
+		require.Empty(r, r.Assignment(orders).Eligible)
+
+		r.Apply()
+		r.reply(nil)
+		r.next()
+		refuse()
+		require.Zero(r, r.log().Offsets().LogEnd)
+	})
+}
+
+func TestALeaderThatCannotRepeatADeletionTriesAgain(t *testing.T) {
+	run(t, func(r *rig) {
+		r.Place(orders, 1, []int32{2, 1}, []int32{2, 1}, nil)
+		r.next()
+		r.replyWithRecord(0)
+		r.next()
+		r.Disk.SetInjector(faultfs.When(faultfs.Writes, faultfs.FailFrom(1, syscall.ENOSPC)))
+		r.Reassign(orders, func(a *meta.Assignment) {
+			*a = placement.WithDeletion(*a, 1, 0)
+			a.Leader, a.InSync = 1, []int32{1}
+		})
+		require.False(r, r.log().Leads())
+		r.Disk.SetInjector(nil)
+		r.Pass(2 * time.Second)
+		require.True(r, r.log().Leads())
+		require.EqualValues(r, 1, r.log().Offsets().LogStart)
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/base/parallel"
 	"github.com/tidemark-io/tidemark/internal/placement"
 	"github.com/tidemark-io/tidemark/internal/placement/reconcile"
@@ -195,8 +196,29 @@ func (s *Set) applyReplicas(h *hosted, t *meta.Topic, want *broker.Topic) {
 			Eligible: a.Eligible, Watermark: placement.Watermark(a), Deletion: partition.Deletion{Below: below, LeaderEpoch: epoch},
 		}); err != nil {
 			s.env.Log.Error("a replica cannot become the leader", "partition", l.String(), "error", err)
+			s.applyLater(t.ID, t.Name)
 		}
 	}
+}
+
+// applyLater sets the roles of a topic's replicas again, although the metadata may not change.
+func (s *Set) applyLater(id meta.TopicID, name string) {
+	if _, isPending := s.reapplying.LoadOrStore(id, true); isPending {
+		return
+	}
+	s.env.Go(func() {
+		if backoff.Sleep(s.env.Life, reopenInterval) != nil {
+			return
+		}
+		defer s.Lock(name)()
+		s.reapplying.Delete(id)
+		if h, isHosted := s.partitions.get(id); isHosted {
+			h = h.resized(0)
+			h.stale = true
+			s.partitions.add(id, h)
+			s.Apply(id)
+		}
+	})
 }
 
 // createReplicas makes empty logs. Those that fail are retried in the background.

@@ -74,6 +74,7 @@ type Set struct {
 	opened          bool        // every log was opened, or is known not to open
 	unverified      atomic.Bool // replicas are open whose losses the metadata does not know yet
 	outdated        sync.Map    // the logs that markOutdated has found, until their partitions have leaders
+	reapplying      sync.Map    // the ids of the topics for which applyLater waits
 	replicasChanged chan struct{}
 	reconciled      atomic.Pointer[meta.State] // nil before the first call of Reconcile
 
