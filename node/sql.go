@@ -115,7 +115,7 @@ func (n *Node) forwardSQL(forOtherMachines bool) sqlpool.ForwardFunc {
 }
 
 func (n *Node) abilities() placement.Abilities {
-	return placement.Abilities{SQL: n.sqlWorkers != nil && n.sqlWorkers.IsAvailable(), RemoteSQL: n.config.SQL.Remote}
+	return placement.Abilities{SQL: n.sqlWorkers != nil && n.sqlWorkers.IsAvailable(), RemoteSQL: n.config.SQL.Remote, Loads: true}
 }
 
 // openSQLWorkers returns nil if they are off.

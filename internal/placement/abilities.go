@@ -14,6 +14,8 @@ type Abilities struct {
 	SQL bool `json:"sql,omitempty"`
 	// RemoteSQL says that they may run statements from other machines.
 	RemoteSQL bool `json:"remote_sql,omitempty"`
+	// Loads says that it finishes the staged rows of INSERT and COPY, and heeds them in a purge. Releases before 0.10.0 do not.
+	Loads bool `json:"loads,omitempty"`
 }
 
 // AbilityReport is what a process stores about itself. Releases before 0.7.0 store none, so the report names its process, and does

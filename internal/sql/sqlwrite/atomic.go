@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/table/routing"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
@@ -28,7 +29,7 @@ const (
 var errTargetChanged = tableservice.Errorf(tableservice.Aborted, "the table was rebuilt or altered while the statement ran; run it again")
 
 // atomicInsert stores all rows of an INSERT or COPY, or none. If they make one batch for one bucket, it appends that.
-// Any others go through a [load].
+// Any others go through a [load], or straight to the table with a warning while a node of the cluster knows no loads.
 type atomicInsert struct {
 	service   *Service
 	ctx       context.Context
@@ -37,11 +38,13 @@ type atomicInsert struct {
 	memory    reservation
 	rows      int64
 	restarts  int
+	// bytes is the size of all rows, and largestBytes that of the largest batch.
+	bytes, largestBytes int64
 
-	// The rows are held until they are too many for a batch. From then on they are all in the load.
-	held      []arrow.RecordBatch
-	heldBytes int64
-	load      *load
+	// The rows are held until they are too many for a batch. From then on they all go to load, or else to direct.
+	held   []arrow.RecordBatch
+	load   *load
+	direct *rowWrite
 }
 
 // openInsert is [Service.Open] for an INSERT or COPY.
@@ -64,7 +67,7 @@ func (s *Service) openInsert(ctx context.Context, t *tablecatalog.Table, schema 
 		return nil, failure(err, noRowStored, false)
 	}
 	for _, l := range tablecatalog.Loads(s.o.Meta.View()) {
-		if l.Target == t.ID && l.IsStopped { // this may be the client's retry
+		if l.IsStopped && isTargetOrCopy(t, l) { // this may be the client's retry
 			return nil, invalidAs("42000", "table %q has only a part of an earlier INSERT or COPY. %s", t.Name, stoppedAdvice(t.Name, l))
 		}
 	}
@@ -80,22 +83,51 @@ func (w *atomicInsert) Add(rows arrow.RecordBatch) error {
 
 func (w *atomicInsert) addConverted(rows arrow.RecordBatch) error {
 	size := sizeOf(rows)
-	if err := w.memory.cover(w.ctx, max(size, min(w.heldBytes+size, routing.BatchBytes))); err != nil {
+	w.bytes += size
+	w.largestBytes = max(w.largestBytes, size)
+	if err := w.reserve(size); err != nil {
 		return err
 	}
 	w.rows += rows.NumRows()
-	if w.load == nil && w.heldBytes+size <= routing.BatchBytes {
+	if w.isHolding() && w.bytes <= routing.BatchBytes {
 		kept, _, err := arrowbatch.Clone(rows)
 		if err == nil {
 			w.held = append(w.held, kept)
-			w.heldBytes += size
 		}
 		return err
 	}
 	if err := w.stageHeld(); err != nil {
 		return err
 	}
+	return w.send(rows)
+}
+
+// reserve waits for the memory to work on the rows so far, and on a batch of some bytes.
+func (w *atomicInsert) reserve(batchBytes int64) error {
+	return w.memory.cover(w.ctx, max(batchBytes, min(w.bytes, routing.BatchBytes)))
+}
+
+func (w *atomicInsert) isHolding() bool { return w.load == nil && w.direct == nil }
+
+func (w *atomicInsert) send(rows arrow.RecordBatch) error {
+	if w.direct != nil {
+		return w.direct.Add(rows)
+	}
 	return w.load.add(rows)
+}
+
+// flush returns once the rows so far take no memory.
+func (w *atomicInsert) flush() error {
+	if w.rows == 0 {
+		return nil
+	}
+	if err := w.stageHeld(); err != nil {
+		return err
+	}
+	if w.direct != nil {
+		return w.direct.writer.Flush()
+	}
+	return w.load.explain(w.load.writer.Flush())
 }
 
 func sizeOf(rows arrow.RecordBatch) (size int64) {
@@ -111,18 +143,45 @@ func (w *atomicInsert) heldRows() arrow.RecordBatch {
 	return w.held[0]
 }
 
-// stageHeld begins the load, unless it has begun.
+// stageHeld begins the load or the direct write, unless one has begun.
 func (w *atomicInsert) stageHeld() (err error) {
-	if w.load != nil {
+	if !w.isHolding() {
 		return nil
 	}
-	w.load, err = w.service.beginLoad(w.ctx, w.table, w.converter.Schema())
+	if s := w.service; s.o.Catalog.CheckTableSources() == nil && allRunLoads(s.o.Meta.View()) {
+		w.load, err = s.beginLoad(w.ctx, w.table, w.converter.Schema())
+	} else {
+		err = w.beginDirect()
+	}
 	if err != nil || len(w.held) == 0 {
 		return err
 	}
 	rows := w.heldRows()
 	w.held = nil
-	return w.load.add(rows)
+	return w.send(rows)
+}
+
+func (w *atomicInsert) beginDirect() error {
+	t, err := w.service.unpaused(w.ctx, w.table) // for its present name
+	if err != nil {
+		return err
+	}
+	direct, err := w.service.newRowWrite(w.ctx, t, w.converter.Schema(), false)
+	if err != nil {
+		return err
+	}
+	w.direct = direct
+	warning.Add(w.ctx, "this statement is not all or nothing until every node of the cluster runs release 0.10.0 or later; a failure can leave some of its rows")
+	return nil
+}
+
+// finishDirect adds the number of stored rows to an error, if there may be any.
+func (w *atomicInsert) finishDirect(cause error) error {
+	if w.direct.submitted == 0 {
+		return w.direct.close(cause)
+	}
+	_, err := w.direct.Finish(cause)
+	return err
 }
 
 func (w *atomicInsert) Finish(cause error) (int64, error) {
@@ -146,21 +205,27 @@ func (w *atomicInsert) finish(cause error) error {
 			w.load.close()
 		}
 	}()
-	if cause != nil || w.rows == 0 {
-		return cause
+	err := cause
+	if cause == nil && w.rows > 0 {
+		err = w.store()
 	}
-	err := w.store()
-	if errors.Is(err, errTargetChanged) && w.restarts < maxRestarts {
+	if w.direct != nil {
+		return w.finishDirect(err)
+	}
+	if cause == nil && errors.Is(err, errTargetChanged) && w.restarts < maxRestarts {
 		return w.restart()
 	}
 	return err
 }
 
 func (w *atomicInsert) store() error {
-	if w.load == nil && w.isOneBatch() {
+	if w.isHolding() && w.isOneBatch() {
 		return w.appendBatch()
 	}
-	if err := w.stageHeld(); err != nil {
+	if err := w.stageHeld(); err != nil || w.direct != nil {
+		return err
+	}
+	if err := w.reserve(w.largestBytes); err != nil { // a COPY may have released it
 		return err
 	}
 	return w.load.commit(w.rows)
@@ -186,7 +251,7 @@ func (w *atomicInsert) appendBatch() error {
 		return err
 	}
 	defer leave()
-	writer, err := w.service.openWriter(ctx, w.table, w.converter.Schema())
+	writer, err := w.service.openWriter(ctx, w.table, w.converter.Schema(), nil)
 	if err != nil {
 		return err
 	}
@@ -207,10 +272,10 @@ func (w *atomicInsert) appendBatch() error {
 	return err
 }
 
-// openWriter returns a writer that stays with a table, whatever gets its name.
-func (s *Service) openWriter(ctx context.Context, t *tablecatalog.Table, schema *arrow.Schema) (*tableservice.Writer, error) {
+// openWriter returns a writer that stays with a table, whatever gets its name. routed may be nil.
+func (s *Service) openWriter(ctx context.Context, t *tablecatalog.Table, schema *arrow.Schema, routed func(protocol.Routed)) (*tableservice.Writer, error) {
 	put := protocol.Put{Op: protocol.OpAppendTable, Path: []string{t.Name}}
-	return s.o.Tables.Writes.OpenWriter(ctx, put, schema, tableservice.WriterOptions{Table: t.ID})
+	return s.o.Tables.Writes.OpenWriter(ctx, put, schema, tableservice.WriterOptions{Table: t.ID, Routed: routed})
 }
 
 // unpaused returns a table as it is once no rebuild has paused its writes. It fails with errTargetChanged if one has replaced it.

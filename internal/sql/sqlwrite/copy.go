@@ -56,11 +56,21 @@ func (s *Service) Copy(ctx context.Context, c Copy, session Session) (rows int64
 		return 0, err
 	}
 	input := &reservingReader{data: c.Begin(len(columns)), write: write}
+	input.flush = func() error {
+		rows := builder.Take()
+		builder = newBuilder(columns, session.Zone)
+		if err := session.add(ctx, write, rows); err != nil {
+			return err
+		}
+		return write.flush()
+	}
 	reader := c.newReader(input, len(columns))
 	for isHeader := c.HasHeader; ; isHeader = false {
 		input.rowBytes = 0
 		texts, err := reader.Next()
 		switch {
+		case input.err != nil:
+			return write.Finish(input.err)
 		case errors.Is(err, io.EOF):
 			return write.Finish(session.add(ctx, write, builder.Take()))
 		case err != nil:

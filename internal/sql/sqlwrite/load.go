@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -35,12 +36,11 @@ type load struct {
 	// stopWriting ends the writer's waits.
 	stopWriting context.CancelFunc
 	writing     context.Context
+	// end is the offset after the statement's last durable row. The writer's goroutine sets it, until the writer is closed.
+	end int64
 }
 
 func (s *Service) beginLoad(ctx context.Context, t *tablecatalog.Table, schema *arrow.Schema) (_ *load, err error) {
-	if err := s.o.Catalog.CheckTableSources(); err != nil {
-		return nil, err
-	}
 	const maxStemBytes = 80
 	database, table := protocol.SplitName(t.Name)
 	name := fmt.Sprintf("%s.%s__load_%016x", database, table[:min(len(table), maxStemBytes)], rand.Uint64())
@@ -49,15 +49,21 @@ func (s *Service) beginLoad(ctx context.Context, t *tablecatalog.Table, schema *
 	s.statements.add(ctx, name) // before the job can see the record
 	creating, cancel := context.WithTimeout(ctx, tableservice.CallTimeout)
 	defer cancel()
-	l.staged, err = s.o.Catalog.BeginLoad(creating, tablecatalog.Load{Staged: name, Node: s.o.NodeID}, t, schema)
+	l.staged, err = s.o.Catalog.BeginLoad(creating, tablecatalog.Load{Staged: name, Node: s.o.NodeID}, t.ID, schema)
 	if err == nil {
-		l.writer, err = s.openWriter(ctx, l.staged, schema)
+		l.writer, err = s.openWriter(ctx, l.staged, schema, l.noteEnd)
 	}
 	if err != nil {
 		l.close()
 		return nil, err
 	}
 	return l, nil
+}
+
+func (l *load) noteEnd(routed protocol.Routed) {
+	for _, part := range routed.Buckets {
+		l.end = max(l.end, part.LastOffset+1)
+	}
 }
 
 func (l *load) add(rows arrow.RecordBatch) error {
@@ -97,6 +103,9 @@ func (l *load) commit(rows int64) error {
 	l.writer = nil
 	if err != nil {
 		return l.explain(err)
+	}
+	if l.end != rows { // only that many are appended, so rows after them do no harm
+		return tableservice.Errorf(tableservice.Aborted, "another client wrote to table %q, which is only for this statement's rows", l.name)
 	}
 	for range maxLoadTries {
 		err = l.tryCommit(rows)
@@ -212,8 +221,27 @@ func (s *Service) awaitAppended(ctx context.Context, name string) error {
 			break
 		}
 	}
+	s.markInterrupted(ctx, name)
 	warning.Add(ctx, "the statement is committed, but its rows are still on their way to the table (%.200s); do not repeat it", tableservice.Message(err))
 	return nil
+}
+
+// markInterrupted makes the client's next statement wait for a load, whose older values would otherwise replace that statement's.
+// If it fails, the job marks the load later.
+func (s *Service) markInterrupted(ctx context.Context, name string) {
+	const markWait = 2 * time.Second // a stopping node waits for this, too
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), markWait)
+	defer cancel()
+	for {
+		l, found := tablecatalog.FindLoad(s.o.Meta.View(), name)
+		if !found || l.IsInterrupted {
+			return
+		}
+		l.IsInterrupted = true
+		if !errors.Is(s.putLoad(ctx, l), meta.ConfigConflict) {
+			return
+		}
+	}
 }
 
 // resumeLoad goes on with a load that has stopped.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"sync"
@@ -17,6 +18,9 @@ import (
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch/arrowtest"
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/base/budget"
+	"github.com/tidemark-io/tidemark/internal/base/warning"
+	"github.com/tidemark-io/tidemark/internal/placement"
+	"github.com/tidemark-io/tidemark/internal/sql/sqlrows"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/meta"
@@ -275,7 +279,7 @@ func TestALoadThatCannotBeFinishedRefusesTheRetryUntilAUserDecides(t *testing.T)
 			target, err := r.node.Catalog.Table("t")
 			require.NoError(t, err)
 			rows := arrowtest.Rows(t, arrowtest.Schema(loadedColumns), "[1,-1]")
-			writer, err := r.service.openWriter(r.ctx, target, rows.Schema())
+			writer, err := r.service.openWriter(r.ctx, target, rows.Schema(), nil)
 			require.NoError(t, err)
 			require.NoError(t, errors.Join(writer.Write(r.ctx, tableservice.Input{Rows: rows}), writer.Close()))
 			r.expect(fmt.Sprintf(decision, staged), ok, "insert into t values (2, 0), (3, 0)", ok)
@@ -425,4 +429,187 @@ func TestLargeStatementsWaitForMemoryAndSmallOnesDoNot(t *testing.T) {
 			require.Zero(t, held)
 		}
 	})
+}
+
+// racingContext calls a function when it is first consulted, which a change of the catalog does between its plan and its command.
+type racingContext struct {
+	context.Context
+	race func()
+}
+
+func (c racingContext) Err() error {
+	c.race()
+	return c.Context.Err()
+}
+
+func (c racingContext) Done() <-chan struct{} {
+	c.race()
+	return c.Context.Done()
+}
+
+func (r *rig) racing(race func()) context.Context {
+	return racingContext{Context: r.ctx, race: sync.OnceFunc(race)}
+}
+
+func TestATableIsDroppedAlthoughItsLoadEndsMeanwhile(t *testing.T) {
+	withTables(t, func(t *testing.T, r *rig) {
+		target := r.create(partitioned)
+		_, finish := r.holdAt(threeRows, tablecatalog.Load.IsAppending)
+		require.NoError(t, r.node.Catalog.Drop(r.racing(func() { require.NoError(t, finish()) }), target))
+		require.Empty(t, r.tables())
+	})
+}
+
+func TestAStagedTableHasTheRightsOfItsTargetsPresentName(t *testing.T) {
+	withTables(t, func(t *testing.T, r *rig) {
+		target := r.create(partitioned)
+		r.expect("alter table t rename to u", ok)
+		ctx := r.racing(func() { r.expect("alter table u rename to v", ok) })
+		staged, err := r.node.Catalog.BeginLoad(ctx, tablecatalog.Load{Staged: "default.t__load_1"}, target.ID, target.Newest().Schema)
+		require.NoError(t, err)
+		require.Equal(t, []string{"default.v"}, staged.RightsNames())
+	})
+}
+
+func TestAStoppedLoadRefusesTheRetryAlsoAfterARebuild(t *testing.T) {
+	withTables(t, func(t *testing.T, r *rig) {
+		r.create(summed)
+		r.expect("insert into t values (1, 9223372036854775807)", ok, threeRows, "42000")
+		staged := tablecatalog.Loads(r.node.Meta.View())[0].Staged
+		r.swap()
+		const retry = "insert into t values (2, 'a'), (3, 'b')"
+		r.expect(retry, "42000")
+		r.runJobs()
+		r.pass(10 * time.Second)
+		r.expect(retry, "42000", "drop table "+staged, ok, retry, ok)
+		r.requireNoLoad()
+	})
+}
+
+func TestTheNextStatementWaitsForOneThatSucceededWithAWarning(t *testing.T) {
+	withTables(t, func(t *testing.T, r *rig) {
+		r.create(protocol.Options{PrimaryKey: []string{"id"}, PartitionBy: []string{"id"}})
+		p := r.newProcess(func() error {
+			if slices.ContainsFunc(tablecatalog.Loads(r.node.Meta.View()), tablecatalog.Load.IsAppending) {
+				return errors.New("no space")
+			}
+			return nil
+		})
+		require.NoError(t, <-p.start(r, threeRows))
+		next := r.newProcess(func() error { return nil }).start(r, "insert into t values (1, 9)")
+		r.pass(time.Second)
+		r.runJobs()
+		require.NoError(t, <-next)
+		r.pass(10 * time.Second)
+		require.Equal(t, []string{"[1,9]", "[2,2]", "[3,3]"}, r.rows("t"))
+	})
+}
+
+func TestALoadFailsIfAnotherClientsRowsAreAmongItsStagedOnes(t *testing.T) {
+	withTables(t, func(t *testing.T, r *rig) {
+		r.create(partitioned)
+		_, finish := r.holdAt(threeRows, isStaging)
+		staged, err := r.node.Catalog.Table(tablecatalog.Loads(r.node.Meta.View())[0].Staged)
+		require.NoError(t, err)
+		rows := arrowtest.Rows(t, arrowtest.Schema(loadedColumns), "[7,7]")
+		writer, err := r.service.openWriter(r.ctx, staged, rows.Schema(), nil)
+		require.NoError(t, err)
+		require.NoError(t, errors.Join(writer.Write(r.ctx, tableservice.Input{Rows: rows}), writer.Close()))
+		require.Regexp(t, "another client wrote .* Rows stored before that: 0$", finish())
+		require.Empty(t, r.rows("t"))
+		r.requireNoLoad()
+	})
+}
+
+// startCopy runs a COPY into table t, whose client is the pipe.
+func (r *rig) startCopy() (*io.PipeWriter, <-chan error) {
+	data, client := io.Pipe()
+	c := Copy{Into: "t", Format: sqlrows.Format{IsCSV: true, Delimiter: ',', Quote: '"', Escape: '"'}, Begin: func(int) io.Reader { return data }}
+	result := make(chan error, 1)
+	go func() {
+		_, err := r.service.Copy(r.ctx, c, r.session)
+		_ = data.CloseWithError(err)
+		result <- err
+	}()
+	return client, result
+}
+
+func TestOneClientCanFeedMoreCopiesThanFitTheMemory(t *testing.T) {
+	withTables(t, func(t *testing.T, r *rig) {
+		memory := budget.New(statementBytes)
+		r.service.o.Memory = Memory{Rows: memory}
+		r.expect("create table t (note text)", ok)
+		const copies, rounds, lines = 3, 3, 200
+		line := strings.Repeat("x", 1000)
+		var clients [copies]*io.PipeWriter
+		var results [copies]<-chan error
+		for i := range copies {
+			clients[i], results[i] = r.startCopy()
+		}
+		for range rounds {
+			for _, client := range clients {
+				_, err := io.WriteString(client, strings.Repeat("x\n"+line, lines)) // which ends within a row
+				require.NoError(t, err)
+			}
+		}
+		r.pass(10 * time.Second)
+		held, _ := memory.Used()
+		require.Zero(t, held)
+		require.Empty(t, r.rows("t"))
+		for i, client := range clients {
+			require.NoError(t, client.Close())
+			require.NoError(t, <-results[i])
+		}
+		require.Len(t, r.rows("t"), copies*(rounds*lines+1))
+		r.requireNoLoad()
+	})
+}
+
+func TestBelowTheLevelOfLoadsAStatementWritesDirectlyAndSaysSo(t *testing.T) {
+	withTablesAt(t, meta.LevelRelease090-1, func(t *testing.T, r *rig) {
+		r.create(partitioned)
+		ctx, warnings := warning.Collect(r.ctx)
+		stored, err := r.service.Run(ctx, Parse(threeRows, true), r.session)
+		require.NoError(t, err)
+		require.EqualValues(t, 3, stored)
+		require.Equal(t, allThree, r.rows("t"))
+		require.Contains(t, strings.Join(warnings.Take(), " "), "not all or nothing")
+
+		r.expect("drop table t", ok, "create table t (note text)", ok)
+		client, result := r.startCopy()
+		_, err = io.WriteString(client, strings.Repeat(strings.Repeat("x", 1<<20)+"\n", 5))
+		require.NoError(t, err)
+		require.NoError(t, client.CloseWithError(errors.New("gone")))
+		err = <-result
+		require.True(t, MayHaveChanged(err))
+		require.Regexp(t, fmt.Sprintf("Rows stored before that: %d$", len(r.rows("t"))), err)
+	})
+}
+
+func TestANodeOfAnEarlierReleasePreventsLoadsAndKeepsNone(t *testing.T) {
+	view := meta.Empty()
+	apply := func(commands ...meta.Command) {
+		var results []meta.Result
+		view, results = view.Apply(view.Index()+1, meta.Entry{Commands: commands})
+		for _, result := range results {
+			require.NoError(t, result.Err())
+		}
+	}
+	start := func(id int32, abilities placement.Abilities) {
+		apply(meta.RegisterNode{Node: id, ExpectedEpoch: -1}, meta.AnnounceLevel{Node: id, Level: meta.LevelCluster})
+		if !view.Clustered() {
+			apply(meta.RaiseLevel{Level: meta.LevelCluster, Nodes: []int32{id}})
+		}
+		node, _ := view.Node(id)
+		apply(placement.AbilityReport{Abilities: abilities, NodeEpoch: node.Epoch}.Commands(view, id)...)
+		apply(meta.RegisterBroker{NodeEpoch: node.Epoch, Broker: meta.Broker{ID: id, Kafka: []string{"h:1"}}})
+	}
+	s := &Service{o: Options{NodeID: 1}}
+	start(1, placement.Abilities{Loads: true})
+	start(2, placement.Abilities{Loads: true})
+	require.True(t, allRunLoads(view))
+	require.EqualValues(t, 2, s.ownerOf(view, tablecatalog.Load{Node: 2}))
+	start(2, placement.Abilities{SQL: true})
+	require.False(t, allRunLoads(view))
+	require.EqualValues(t, 1, s.ownerOf(view, tablecatalog.Load{Node: 2}))
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
+	"github.com/tidemark-io/tidemark/internal/placement"
 	"github.com/tidemark-io/tidemark/internal/placement/jobapi"
 	"github.com/tidemark-io/tidemark/internal/placement/jobs"
 	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
@@ -37,8 +38,8 @@ func (s *Service) newJobs() jobs.Source {
 	return jobs.NewRunner(s.o.NodeID, options, jobs.Kind[string, loadJob]{Name: "load", Assign: s.assignLoads, Start: start, Describe: s.describeLoad})
 }
 
-// assignLoads gives a load whose node is down to every live node, and the first to change its record keeps it. A rank could choose
-// a node of release 0.9.0, which knows no loads.
+// assignLoads gives a load whose node is down, or has returned with release 0.9.0, to every live node. The first to change its
+// record keeps it. A rank could choose a node of that release, which knows no loads.
 func (s *Service) assignLoads(view *meta.State) (map[string]jobs.Assignment, error) {
 	assigned := map[string]jobs.Assignment{}
 	for _, l := range tablecatalog.Loads(view) {
@@ -49,10 +50,27 @@ func (s *Service) assignLoads(view *meta.State) (map[string]jobs.Assignment, err
 
 func (s *Service) ownerOf(view *meta.State, l tablecatalog.Load) int32 {
 	self, _ := view.Broker(s.o.NodeID)
-	if !view.Clustered() || (!l.HasLiveNode(view) && self.State == meta.BrokerActive) {
+	node, _ := view.Broker(l.Node)
+	isAbandoned := !node.Alive() || !runsLoads(view, node)
+	if !view.Clustered() || (isAbandoned && self.State == meta.BrokerActive) {
 		return s.o.NodeID
 	}
 	return l.Node
+}
+
+func runsLoads(view *meta.State, node meta.Broker) bool {
+	abilities, _ := placement.AbilitiesOf(view, node)
+	return abilities.Loads
+}
+
+// allRunLoads also counts the nodes that are down, since they may return with the release that they had.
+func allRunLoads(view *meta.State) bool {
+	for node := range view.Brokers() {
+		if !runsLoads(view, node) {
+			return false
+		}
+	}
+	return true
 }
 
 // canResume reports whether both tables of a committed load are still there.
@@ -113,6 +131,8 @@ func (j loadJob) Run(ctx context.Context) error {
 			await(ctx, changed, statement)
 		case l.IsAppending():
 			err = s.appendAlone(ctx, j.name)
+		case l.IsStopped:
+			err = s.endReplacedLoad(ctx, l)
 		default:
 			err = s.removeLoad(ctx, l)
 		}
@@ -173,7 +193,7 @@ func (s *Service) appendLoad(ctx context.Context, name string) error {
 	case l.IsStopped:
 		return stoppedError(errors.New("the table has refused a row"), target, l)
 	case target.Lifecycle.Phase == tablecatalog.Retired:
-		return s.endReplacedLoad(ctx, l, target)
+		return s.endReplacedLoad(ctx, l)
 	}
 	err = s.appendStaged(ctx, l, staged, target)
 	switch tableservice.KindOf(err) {
@@ -207,18 +227,28 @@ func (s *Service) appendStaged(ctx context.Context, l tablecatalog.Load, staged,
 	return c.run(ctx)
 }
 
-// endReplacedLoad is for a target that another table has replaced. Only a rebuild by a node of release 0.9.0 copies a part of the rows.
-func (s *Service) endReplacedLoad(ctx context.Context, l tablecatalog.Load, old *tablecatalog.Table) error {
-	successor, err := s.o.Catalog.Table(old.Lifecycle.Owner)
+// endReplacedLoad is for a target that another table has replaced. A rebuild copies a part of the rows if the load has stopped, or
+// if a node of release 0.9.0 runs it. The load is then a stopped one of the successor.
+func (s *Service) endReplacedLoad(ctx context.Context, l tablecatalog.Load) error {
+	var successor *tablecatalog.Table
+	staged, err := s.o.Catalog.Table(l.Staged)
+	if err == nil {
+		successor, err = s.o.Catalog.Table(staged.Lifecycle.Owner)
+	}
 	if err != nil && !isMissing(err) {
 		return err
 	}
-	isCopy := func(p protocol.Predecessor) bool { return p.ID == uint64(old.ID) && p.Source != 0 }
-	if err != nil || !slices.ContainsFunc(successor.Lifecycle.Predecessors, isCopy) {
+	if err != nil || !isTargetOrCopy(successor, l) {
 		return s.removeLoad(ctx, l)
 	}
 	l.Target = successor.ID
 	return s.stopLoad(ctx, l, successor, errors.New("the table was rebuilt before it had all rows"))
+}
+
+// isTargetOrCopy reports whether a table has the rows that the target of a load has got.
+func isTargetOrCopy(t *tablecatalog.Table, l tablecatalog.Load) bool {
+	isCopied := func(p protocol.Predecessor) bool { return p.ID == uint64(l.Target) && p.Source != 0 }
+	return t.ID == l.Target || slices.ContainsFunc(t.Lifecycle.Predecessors, isCopied)
 }
 
 // loseLoad is for a staged table that was dropped too early, which only a node of release 0.9.0 does.

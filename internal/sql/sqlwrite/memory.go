@@ -1,6 +1,7 @@
 package sqlwrite
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"time"
@@ -20,6 +21,8 @@ const (
 	largeStatementBytes = 64 << 20
 
 	memoryWait = 5 * time.Minute
+	// A COPY releases its memory once it has waited for its client for maxSilence at a stretch, or for maxClientWait in all.
+	maxSilence, maxClientWait = 250 * time.Millisecond, 5 * time.Second
 )
 
 // Memory bounds the bytes of the running INSERT and COPY statements. The zero value is no bound.
@@ -28,7 +31,7 @@ type Memory struct {
 	Rows, LargeRows *budget.Budget
 }
 
-// reservation is the memory of one statement. It only grows.
+// reservation is the memory of one statement.
 type reservation struct {
 	budgets     Memory
 	rows, large int64
@@ -36,13 +39,19 @@ type reservation struct {
 
 // cover waits until the statement may hold some bytes of rows.
 func (r *reservation) cover(ctx context.Context, bytes int64) (err error) {
-	if bytes > smallRowsBytes && r.rows == 0 && r.budgets.Rows != nil {
-		r.rows, err = acquire(ctx, r.budgets.Rows, statementBytes)
+	if bytes > smallRowsBytes && r.budgets.Rows != nil && !r.isWhole() {
+		var more int64
+		more, err = acquire(ctx, r.budgets.Rows, r.budgets.Rows.Share(statementBytes)-r.rows)
+		r.rows += more
 	}
 	if err == nil && bytes > largeRowsBytes && r.large == 0 && r.budgets.LargeRows != nil {
 		r.large, err = acquire(ctx, r.budgets.LargeRows, largeStatementBytes)
 	}
 	return err
+}
+
+func (r *reservation) isWhole() bool {
+	return r.budgets.Rows != nil && r.rows == r.budgets.Rows.Share(statementBytes)
 }
 
 var errNoMemory = tableservice.Errorf(tableservice.Exhausted, "other statements have held the memory for writes for %s; run fewer at once, or raise memory-limit", memoryWait)
@@ -56,29 +65,79 @@ func acquire(ctx context.Context, b *budget.Budget, bytes int64) (held int64, _ 
 	return b.Share(bytes), nil
 }
 
-func (r *reservation) release() {
+// shrink releases all but some bytes of Rows.
+func (r *reservation) shrink(bytes int64) {
 	if r.large > 0 {
 		r.budgets.LargeRows.Release(r.large)
+		r.large = 0
 	}
-	if r.rows > 0 {
-		r.budgets.Rows.Release(r.rows)
+	if r.rows > bytes {
+		r.budgets.Rows.Release(r.rows - bytes)
+		r.rows = bytes
 	}
-	*r = reservation{}
 }
 
-// reservingReader makes a statement reserve the memory for a long row of COPY while that is being read.
+func (r *reservation) release() { r.shrink(0) }
+
+// reservingReader makes a COPY reserve the memory for a long row while that is being read, and release its memory while it waits
+// for its client. That client may itself be waiting for another COPY, which needs the memory.
 type reservingReader struct {
 	data  io.Reader
 	write *atomicInsert
-	// rowBytes is what was read since the caller last set it to 0.
-	rowBytes int64
+	// flush stores the complete rows and frees their buffers. It runs in another goroutine, but only while Read waits.
+	flush func() error
+	// rowBytes is what was read since the caller last set it to 0, and longestBytes the most that it has been.
+	rowBytes, longestBytes int64
+	// err is that of flush. The caller must not go on after it.
+	err error
+
+	waited   time.Duration // since the memory was reserved
+	timer    *time.Timer
+	released chan struct{}
 }
 
-func (r *reservingReader) Read(buffer []byte) (int, error) {
+func (r *reservingReader) Read(buffer []byte) (n int, err error) {
+	if r.err != nil {
+		return 0, r.err
+	}
 	if err := r.write.memory.cover(r.write.ctx, r.rowBytes); err != nil {
 		return 0, err
 	}
-	n, err := r.data.Read(buffer)
+	if r.write.memory.isWhole() && r.rowBytes <= largeRowsBytes {
+		n, err = r.readOrRelease(buffer)
+	} else {
+		n, err = r.data.Read(buffer)
+	}
 	r.rowBytes += int64(n)
+	r.longestBytes = max(r.longestBytes, r.rowBytes)
+	return n, cmp.Or(r.err, err)
+}
+
+func (r *reservingReader) readOrRelease(buffer []byte) (int, error) {
+	began := time.Now()
+	patience := min(maxSilence, maxClientWait-r.waited)
+	if r.timer == nil {
+		r.released = make(chan struct{}, 1)
+		r.timer = time.AfterFunc(patience, r.release)
+	} else {
+		r.timer.Reset(patience)
+	}
+	n, err := r.data.Read(buffer)
+	if r.timer.Stop() {
+		r.waited += time.Since(began)
+	} else {
+		<-r.released
+		r.waited = 0
+	}
 	return n, err
+}
+
+func (r *reservingReader) release() {
+	r.err = r.flush()
+	var kept int64
+	if r.longestBytes > 2*smallRowsBytes { // more than was read ahead, so the parser's buffer has grown
+		kept = r.longestBytes
+	}
+	r.write.memory.shrink(kept)
+	r.released <- struct{}{}
 }

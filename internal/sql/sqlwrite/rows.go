@@ -14,10 +14,11 @@ import (
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-// rowWrite fills a new table, or deletes keys, as any other writer does.
+// rowWrite appends rows, or deletes keys, as any other writer does.
 type rowWrite struct {
 	ctx       context.Context
 	table     *tablecatalog.Table
+	deletes   bool
 	converter *arrowcast.Converter
 	writer    *tableservice.Writer
 	submitted int64
@@ -25,7 +26,7 @@ type rowWrite struct {
 }
 
 func (s *Service) newRowWrite(ctx context.Context, t *tablecatalog.Table, schema *arrow.Schema, deletes bool) (_ *rowWrite, err error) {
-	w := &rowWrite{ctx: ctx, table: t}
+	w := &rowWrite{ctx: ctx, table: t, deletes: deletes}
 	if err := arrowcast.CheckDefaults(schema, t.Newest().Schema); err != nil && !deletes {
 		return nil, err
 	}
@@ -65,18 +66,21 @@ func (w *rowWrite) close(cause error) error {
 	return cmp.Or(err, cause)
 }
 
-// Finish ends a DELETE.
 func (w *rowWrite) Finish(cause error) (int64, error) {
 	err := w.close(cause)
 	if err == nil {
 		return w.submitted, nil
 	}
-	outcome := fmt.Sprintf("Rows deleted before that: %d", w.durable)
+	verb := "stored"
+	if w.deletes {
+		verb = "deleted"
+	}
+	outcome := fmt.Sprintf("Rows %s before that: %d", verb, w.durable)
 	switch {
 	case w.submitted == 0:
-		outcome = "No row was deleted"
+		outcome = "No row was " + verb
 	case w.submitted > w.durable:
-		outcome = fmt.Sprintf("Rows deleted before that: at least %d, at most %d", w.durable, w.submitted)
+		outcome = fmt.Sprintf("Rows %s before that: at least %d, at most %d", verb, w.durable, w.submitted)
 	}
 	return 0, failure(err, outcome, w.submitted > 0)
 }

@@ -34,9 +34,11 @@ type rig struct {
 	session Session
 }
 
-func withTables(t *testing.T, test func(*testing.T, *rig)) {
+func withTables(t *testing.T, test func(*testing.T, *rig)) { withTablesAt(t, meta.NewestLevel, test) }
+
+func withTablesAt(t *testing.T, level meta.Level, test func(*testing.T, *rig)) {
 	synctest.Test(t, func(t *testing.T) {
-		n := hosttest.Start(t, meta.NewestLevel)
+		n := hosttest.Start(t, level)
 		tables := tableservice.New(tableservice.Options{
 			NodeID: hosttest.NodeID, Meta: n.Meta, Catalog: n.Catalog, Tablets: n.Host, LookupBytes: 1 << 26, Now: n.Now,
 			Address: func(int32) string { return "" },

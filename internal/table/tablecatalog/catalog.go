@@ -268,6 +268,16 @@ func (c *Catalog) create(ctx context.Context, command meta.CreateTable) (*Table,
 // Drop removes a table and those that it owns. Their buckets are destroyed in the background.
 func (c *Catalog) Drop(ctx context.Context, t *Table) error {
 	if c.CheckRebuilds() == nil {
+		return c.dropWithOwned(ctx, t)
+	}
+	defer c.announceSince(c.log.View())
+	_, err := c.log.Propose(ctx, meta.DropTable{Table: t.ID}, meta.DeleteKv{Key: optionsKey(t.ID)})
+	return err
+}
+
+// dropWithOwned plans again if an owned table has gone meanwhile, as that of a load does when it ends.
+func (c *Catalog) dropWithOwned(ctx context.Context, t *Table) error {
+	for {
 		var change Change
 		change.Command.ExpectKeys = []meta.ExpectedKey{{Key: optionsKey(t.ID), Version: t.optionsVersion}} // it owns no others by then
 		if err := c.endLoad(&change, t); err != nil {
@@ -276,9 +286,9 @@ func (c *Catalog) Drop(ctx context.Context, t *Table) error {
 		for _, dropped := range append(c.Owned(t), t) {
 			change.Drop(dropped)
 		}
-		return c.Commit(ctx, &change)
+		err := c.Commit(ctx, &change)
+		if _, exists := c.log.View().TableByID(t.ID); !exists || !errors.Is(err, meta.TableNotExist) {
+			return err
+		}
 	}
-	defer c.announceSince(c.log.View())
-	_, err := c.log.Propose(ctx, meta.DropTable{Table: t.ID}, meta.DeleteKv{Key: optionsKey(t.ID)})
-	return err
 }

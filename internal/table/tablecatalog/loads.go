@@ -1,8 +1,10 @@
 package tablecatalog
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -88,19 +90,30 @@ func (c *Change) DeleteLoad(l Load) {
 	c.Command.Delete = append(c.Command.Delete, meta.DeleteKv{Key: loadPrefix + l.Staged})
 }
 
-// BeginLoad durably creates a load and its staged table, a log with one bucket that has the rights of its owner.
-func (c *Catalog) BeginLoad(ctx context.Context, l Load, owner *Table, schema *arrow.Schema) (*Table, error) {
+// BeginLoad durably creates a load and its staged table, a log with one bucket that has the rights of the target's present name.
+func (c *Catalog) BeginLoad(ctx context.Context, l Load, target meta.TableID, schema *arrow.Schema) (*Table, error) {
 	command, proposed, err := c.planCreate(l.Staged, schema, protocol.Options{})
 	if err != nil {
 		return nil, err
 	}
-	command.Options = encodeOptions(proposed.Options, Lifecycle{Owner: owner.Name})
-	change := Change{Command: meta.ChangeTables{Create: []meta.CreateTable{command}}}
-	change.PutLoad(l)
-	if err := c.Commit(ctx, &change); err != nil {
-		return nil, err
+	for {
+		t, err := c.ByID(target)
+		if err != nil {
+			return nil, err
+		}
+		owner := cmp.Or(t.Lifecycle.Owner, t.Name) // the rows for a retired table go to its successor
+		command.Options = encodeOptions(proposed.Options, Lifecycle{Owner: owner})
+		change := Change{Command: meta.ChangeTables{Create: []meta.CreateTable{command}}}
+		change.Expect(t)
+		change.PutLoad(l)
+		err = c.Commit(ctx, &change)
+		if err == nil {
+			return c.Table(l.Staged)
+		}
+		if _, isTaken := c.log.View().Get(loadPrefix + l.Staged); isTaken || !errors.Is(err, meta.ConfigConflict) {
+			return nil, err
+		}
 	}
-	return c.Table(l.Staged)
 }
 
 // stagedFor returns the staged tables of the loads into the table with a name.
