@@ -343,6 +343,11 @@ func (p *producing) loadStaged() error {
 	if p.server.options.Forwarder == nil || !p.allowed(auth.ClusterAction, auth.Cluster()) {
 		return errors.New("only a node of the cluster may forward a request")
 	}
+	// A proxy that was frozen finds requests in its sockets when it goes on. Their producers have long since written later batches elsewhere.
+	var proxy int32
+	if _, err := fmt.Sscanf(p.clientID, auth.NodeClientID+"%d", &proxy); err == nil && !slices.Contains(p.server.options.Forwarder.Others(), proxy) {
+		return &hangUp{ClosedFailedProduce, fmt.Errorf("node %d has forwarded a request, but is fenced", proxy)}
+	}
 	p.isFromProxy, p.isBlockedAtProxy = true, flag[0] == 1
 	if key := tagged(&p.req.UnknownTags, producerTag); len(key) == len(producerKey{}) {
 		p.conn.forwarding.producer, p.namesProducer = producerKey(key), true

@@ -119,6 +119,9 @@ func TestABatchWithoutASequenceDoesNotFollowARefusedOneThatItsProducerHasNotSeen
 		<-time.After(5 * time.Second)
 		require.ErrorIs(t, send(leader, "staged meanwhile", ofProxy), kerr.RequestTimedOut)
 
+		u = z.userIn(leader, kgo.ClientID("tidemark-node-9,rack=zone-9"), kgo.AlwaysRetryEOF())
+		require.Error(t, send(leader, "of a proxy that is not alive", ofProxy))
+
 		require.Equal(t, []string{"first", "slow", "slow", "retry", "slow"}, z.userIn(leader, kgo.ConsumeTopics("t")).poll(5))
 	})
 }
