@@ -17,7 +17,15 @@ from contextlib import ExitStack, suppress
 from pathlib import Path
 
 import psycopg
-from capture_rig import PROGRAM, TIMEOUT, Postgres, TidemarkClient, hold_port, scratch, until
+from capture_rig import (
+    PROGRAM,
+    TIMEOUT,
+    Postgres,
+    TidemarkClient,
+    hold_port,
+    scratch,
+    until,
+)
 from postgres_loaders import OPTION, sling
 
 ROWS = 40_000
