@@ -38,10 +38,11 @@ func (n *Node) openGroups(context.Context) error {
 }
 
 func (n *Node) openTransactions(context.Context) error {
+	lostFrom, lostAtMs := streamhost.TopicLosses(n.meta.View())
 	n.txns = grouphost.OpenTxns(grouphost.TxnOptions{
 		TxnConfig: n.config.Transactions, Cluster: n.coordinatorCluster(), Groups: n.groups.Runner(), Offsets: n.groups.Topic(),
 		NewProducerID: n.producerIDs.Take, SyncMetadata: n.meta.CatchUp, RaiseLeaderEpoch: n.catalog.EpochRaiser(n.meta, n.config.NodeID),
-		LostFrom: streamhost.TopicLosses(n.meta.View()),
+		LostFrom: lostFrom, LostAtMs: lostAtMs,
 	})
 	n.undo("the transaction coordinator", n.txns.Close)
 	n.followLeadership("transaction shards", n.txns.Reconcile)

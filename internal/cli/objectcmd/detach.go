@@ -86,7 +86,8 @@ type detachReport struct {
 }
 
 // afterLoss is what the nodes cannot repair by themselves.
-const afterLoss = `  where rows may be lost:
+const afterLoss = `  upgrade every node to release 0.10.0 or later before it starts again: earlier ones do not repair rebuilds and transactions
+  where rows may be lost:
   move readers and consumer groups that were past END back to it, before anything is written
   send the rows from END on again, with new producers; a transaction that was open at END may be aborted or incomplete
   run 'tidemark ingest rebuild' for an ingestion, and 'tidemark capture verify' for a capture

@@ -46,6 +46,8 @@ type TxnOptions struct {
 
 	// LostFrom has, by topic and partition, the offsets from which logs may have lost records with a WAL store. It may be nil.
 	LostFrom map[string]map[int32]int64
+	// LostAtMs is when the latest of those losses was recorded, since 1970.
+	LostAtMs int64
 }
 
 // TxnHost is a node's transaction coordinator. It is safe for concurrent use.

@@ -19,7 +19,13 @@ import (
 )
 
 // An object topic can lose a marker with its WAL store, and keep the records before it. The coordinator has completed that transaction,
-// and would never end it again. It remembers only the outcome of each producer's last transaction, so an earlier one is aborted.
+// and would never end it again. It is committed only if the coordinator's state proves that outcome, and is otherwise aborted.
+//
+// Invariant: a commit marker ends only records of the transaction that was committed. So a producer cannot add a partition to a
+// transaction while its records from before the loss are open there, and a transaction that was undecided at the loss is aborted.
+
+// lossClockSkew is how far a coordinator's clock may be ahead of the clock that dated a loss.
+const lossClockSkew = 10 * time.Minute
 
 // openTxn is a transaction that is open in a partition.
 type openTxn struct {
@@ -31,6 +37,7 @@ type openTxn struct {
 type shortenedLogs struct {
 	mu   sync.Mutex
 	ends map[txn.Partition]int64
+	open map[txn.Partition][]openTxn // below the end, in the logs that have answered
 }
 
 func (l *shortenedLogs) all() map[txn.Partition]int64 {
@@ -46,16 +53,66 @@ func (l *shortenedLogs) end(at txn.Partition) (end int64, found bool) {
 	return end, found
 }
 
-func (l *shortenedLogs) forget(at txn.Partition) {
+// update records which transactions from before the loss are still open in a log, and forgets a log that has none.
+func (l *shortenedLogs) update(at txn.Partition, open []openTxn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	delete(l.ends, at)
+	l.open[at] = open
+	if len(open) == 0 {
+		delete(l.ends, at)
+		delete(l.open, at)
+	}
+}
+
+// blocks reports whether the producer may have a transaction from before the loss open in a partition that it asks to add.
+func (l *shortenedLogs) blocks(add *txn.Add) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, at := range add.Partitions {
+		if _, isShortened := l.ends[at]; !isShortened {
+			continue
+		}
+		open, hasAnswered := l.open[at]
+		if !hasAnswered || slices.ContainsFunc(open, func(t openTxn) bool { return t.producer.ID == add.Producer.ID }) {
+			return true
+		}
+	}
+	return false
+}
+
+// mayHaveLostRecords reports whether a loaded transaction is undecided, and may have written to a log before that was shortened.
+func (h *TxnHost) mayHaveLostRecords(s *txn.State) bool {
+	if s == nil || s.Status != txn.Ongoing || s.StartedMs > h.options.LostAtMs+lossClockSkew.Milliseconds() {
+		return false
+	}
+	return slices.ContainsFunc(s.Partitions, func(at txn.Partition) bool {
+		_, isShortened := h.options.LostFrom[at.Topic][at.Partition]
+		return isShortened
+	})
+}
+
+// abortInterrupted comes before anything else that a loaded shard does. Like a timeout it raises the producer's epoch, so the producer's
+// commit fails. It reports whether the shard can go on.
+func (m *machine) abortInterrupted(now int64) bool {
+	for id, producer := range m.interrupted {
+		out := m.state.Handle(now, 0, &txn.End{ID: txn.ID(id), Producer: producer, BumpEpoch: true})
+		if err := out.Replies[0].Answer.Error(); unavailable(err) { // it needs a new producer id
+			m.shard.Fail(err)
+			return false
+		}
+		out.Replies = nil // no client has asked
+		m.apply(out)
+		delete(m.interrupted, id)
+		m.host.options.Env.Log.Warn("aborting a transaction that may have lost records with the WAL store", "transactional_id", id)
+	}
+	return true
 }
 
 // watchShortenedLogs must be called before a shard is loaded. Every node looks at all those logs, and ends the transactions that it
 // coordinates, until none is open that began before a loss.
 func (h *TxnHost) watchShortenedLogs() {
 	h.shortened.ends = map[txn.Partition]int64{}
+	h.shortened.open = map[txn.Partition][]openTxn{}
 	for topic, partitions := range h.options.LostFrom {
 		for index, end := range partitions {
 			h.shortened.ends[txn.Partition{Topic: topic, Partition: index}] = end
@@ -66,7 +123,7 @@ func (h *TxnHost) watchShortenedLogs() {
 	}
 	env := h.options.Env
 	env.Go(func() {
-		retry := backoff.Policy{Min: firstBackoff, Max: 5 * time.Second}
+		retry := backoff.Policy{Min: firstBackoff, Max: time.Second}
 		for attempt := 1; len(h.shortened.all()) > 0 && backoff.Sleep(env.Life, retry.Delay(attempt-1)) == nil; attempt++ {
 			if err := h.replaceLostMarkers(env.Life); err != nil && attempt%warnEvery == 0 {
 				env.Log.Warn("transactions that may have lost their markers cannot be ended yet; retrying", "error", err)
@@ -80,8 +137,8 @@ func (h *TxnHost) replaceLostMarkers(ctx context.Context) (failure error) {
 	var open []openTxn
 	for at, end := range h.shortened.all() {
 		found, err := h.openBelow(ctx, at, end)
-		if err == nil && len(found) == 0 {
-			h.shortened.forget(at)
+		if err == nil {
+			h.shortened.update(at, found)
 		}
 		open = append(open, found...)
 		failure = cmp.Or(failure, err)
@@ -117,8 +174,8 @@ func (h *TxnHost) endUnlessCoordinated(ctx context.Context, t openTxn, records [
 	return h.replaceMarker(ctx, records[i].ID, t, txn.Empty)
 }
 
-// abortEarlier comes before the markers of a commit, which would also commit an earlier transaction of the producer whose abort was
-// lost. It retries until ctx ends.
+// abortEarlier comes before the markers of a commit that was decided before the loss. They would also commit an earlier transaction
+// whose abort was lost. It retries until ctx ends.
 func (h *TxnHost) abortEarlier(ctx context.Context, r txn.Record) error {
 	retry := backoff.Policy{Min: firstBackoff, Max: maxBackoff}
 	for _, at := range r.State.Partitions {
@@ -141,12 +198,10 @@ func (h *TxnHost) abortEarlier(ctx context.Context, r txn.Record) error {
 	return nil
 }
 
-// isLastOf reports whether a producer's open transaction in a partition is the last one that its coordinator has decided.
+// isLastOf reports whether a producer's open transaction in a partition is certainly the last one that its coordinator has decided.
+// Only epochs can prove that. Transactions that share an epoch may be milliseconds apart, which two nodes' clocks cannot tell.
 func isLastOf(s *txn.State, p partition.Producer) bool {
-	if s.EpochBumped {
-		return s.Producer.Epoch == p.Epoch+1
-	}
-	return s.Producer.Epoch == p.Epoch && p.LastTimestamp >= s.StartedMs
+	return s.EpochBumped && s.Producer.Epoch == p.Epoch+1
 }
 
 // replaceMarker ends a transaction with an outcome. [txn.Empty] is an unknown one, and aborts it.
@@ -161,8 +216,12 @@ func (h *TxnHost) replaceMarker(ctx context.Context, id string, t openTxn, outco
 	if _, err := h.attemptMarkers(ctx, id, marker, []txn.Partition{t.at}); err != nil {
 		return err
 	}
-	h.options.Env.Log.Warn("ended a transaction whose marker was lost with the WAL store", "topic", t.at.Topic, "partition", t.at.Partition,
-		"first_offset", p.TxnStart, "transactional_id", id, "committed", marker.Commit, "outcome_known", outcome != txn.Empty)
+	message := "ended a transaction whose marker was lost with the WAL store"
+	if outcome == txn.Empty {
+		message = "aborted a transaction whose outcome was lost with the WAL store; its producer may have committed it"
+	}
+	h.options.Env.Log.Warn(message, "topic", t.at.Topic, "partition", t.at.Partition,
+		"first_offset", p.TxnStart, "transactional_id", id, "committed", marker.Commit)
 	return nil
 }
 

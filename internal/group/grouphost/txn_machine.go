@@ -17,10 +17,12 @@ type machine struct {
 	host  *TxnHost
 	shard *runner.Shard
 	state *txn.Shard
+
+	interrupted map[string]txn.Producer // by transactional id; see [TxnHost.mayHaveLostRecords]
 }
 
 func (h *TxnHost) newMachine(s *runner.Shard) runner.Machine {
-	return &machine{host: h, shard: s, state: txn.NewShard(txn.Config{
+	return &machine{host: h, shard: s, interrupted: map[string]txn.Producer{}, state: txn.NewShard(txn.Config{
 		NewProducerID: h.newProducerID,
 		MaxTimeoutMs:  int32(min(cmp.Or(h.options.MaxTimeout, DefaultTxnMaxTimeout).Milliseconds(), math.MaxInt32)),
 		ExpirationMs:  cmp.Or(h.options.IDExpiration, DefaultTxnIDExpiration).Milliseconds(),
@@ -47,10 +49,15 @@ func (m *machine) Replay(e runner.Entry) error {
 		return nil
 	}
 	r, err := txn.Decode(e.Key, e.Value)
-	if err == nil {
-		m.state.Replay(r)
+	if err != nil {
+		return err
 	}
-	return err
+	m.state.Replay(r)
+	delete(m.interrupted, r.ID)
+	if m.host.mayHaveLostRecords(r.State) {
+		m.interrupted[r.ID] = r.State.Producer
+	}
+	return nil
 }
 
 // Loaded implements runner.Machine.
@@ -68,6 +75,13 @@ func (m *machine) Len() int { return m.state.Len() }
 // Handle implements runner.Machine.
 func (m *machine) Handle(now int64, t coordinator.Ticket, r runner.Request) {
 	m.state.SetSkew(m.shard.Skew())
+	if !m.abortInterrupted(now) {
+		return
+	}
+	if add, isAdd := r.(*txn.Add); isAdd && m.host.shortened.blocks(add) {
+		m.shard.Reply(coordinator.Reply{To: t, Answer: add.Refuse(txn.ErrConcurrent)})
+		return
+	}
 	out := m.state.Handle(now, t, r.(txn.Request))
 	m.apply(out)
 	// The end of a transaction holds up only the requests that waited for its markers.
@@ -79,6 +93,9 @@ func (m *machine) Handle(now int64, t coordinator.Ticket, r runner.Request) {
 // Tick implements runner.Machine.
 func (m *machine) Tick(now int64) bool {
 	m.state.SetSkew(m.shard.Skew())
+	if !m.abortInterrupted(now) {
+		return false
+	}
 	out, due := m.state.Tick(now)
 	m.apply(out)
 	return due

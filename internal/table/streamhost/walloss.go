@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"slices"
+	"time"
 
 	"github.com/tidemark-io/tidemark/meta"
 )
@@ -14,6 +15,8 @@ type Loss struct {
 	Change uint64 `json:"change"`
 	// End is the offset at which the log went on.
 	End int64 `json:"end"`
+	// AtMs is when the loss was recorded, since 1970. No node was running then.
+	AtMs int64 `json:"at_ms"`
 }
 
 // lossKey lies below the writer snapshot's key, so it is deleted with its bucket.
@@ -27,12 +30,12 @@ func LossOf(view *meta.State, id meta.BucketID) (loss Loss) {
 	return loss
 }
 
-// TopicLosses returns [Loss.End] of the object topics that have a loss, by topic and partition.
-func TopicLosses(view *meta.State) map[string]map[int32]int64 {
+// TopicLosses returns [Loss.End] of the object topics that have a loss, by topic and partition, and the latest [Loss.AtMs].
+func TopicLosses(view *meta.State) (ends map[string]map[int32]int64, atMs int64) {
 	if _, exists := view.Get(meta.WALStoreKey); !exists {
-		return nil
+		return nil, 0
 	}
-	ends := map[string]map[int32]int64{}
+	ends = map[string]map[int32]int64{}
 	for topic := range view.Topics() {
 		table, exists := view.Table(meta.TopicTableName(topic.ID))
 		if !exists {
@@ -47,9 +50,10 @@ func TopicLosses(view *meta.State) map[string]map[int32]int64 {
 				ends[topic.Name] = map[int32]int64{}
 			}
 			ends[topic.Name][index] = loss.End
+			atMs = max(atMs, loss.AtMs)
 		}
 	}
-	return ends
+	return ends, atMs
 }
 
 // recordLosses comes before the WALs are closed, which also closes the buckets.
@@ -59,7 +63,7 @@ func (s *Host) recordLosses(ctx context.Context, lost WALRecord) error {
 	for stored := range view.Streams() {
 		id, isBucket := view.BucketOf(stored.ID)
 		if _, exists := view.Bucket(id); isBucket && exists && stored.Opened {
-			value, _ := json.Marshal(Loss{Change: lost.Change, End: stored.End}) // plain data
+			value, _ := json.Marshal(Loss{Change: lost.Change, End: stored.End, AtMs: time.Now().UnixMilli()}) // plain data
 			commands = append(commands, meta.PutKv{Key: lossKey(id), Value: value})
 		}
 	}
