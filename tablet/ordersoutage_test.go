@@ -99,7 +99,7 @@ func exploreOutages(t *testing.T, length time.Duration) {
 		for _, endsFirst := range []bool{false, true} {
 			orders.Explore(t, singleFaults(), d.play(func(c *cast) {
 				c.outage.setPossible(true)
-				c.Step("A", "appends and uploads", inTurn(c.a.append, c.a.reopenTablet, c.a.append))
+				c.Step("A", "appends and uploads", inTurn(c.a.append, c.a.maintain, c.a.reopenTablet, c.a.append))
 				c.wait(length)
 				if endsFirst {
 					c.outage.setPossible(false)
@@ -144,7 +144,7 @@ func TestEveryOrderOfAFullWALStoreAndAReader(t *testing.T) {
 		c.Prepare("R reads", c.reader.read)
 		c.fillWALStore()
 		c.Step("R", "reads", c.reader.read)
-		c.StepWithoutFaults("A", "frees the WAL store, and appends", inTurn(c.a.append, c.a.append))
+		c.StepWithoutFaults("A", "frees the WAL store, and appends", c.a.append) // no object has the new trim offset yet
 		c.Step("R", "reads", c.reader.read)
 		c.Settle()
 		c.Prepare("R catches up", func(ctx context.Context) { c.reader.catchUp(ctx, c.a.log.Offsets().HighWatermark) })

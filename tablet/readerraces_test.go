@@ -31,12 +31,12 @@ func TestAReaderGoesPastTheFirstObjectOfAWALThatWasTrimmedAfterItsListing(t *tes
 		for range 140 { // more than a reader lists again
 			appendCity(b.T, log, "Athens")
 		}
-		deletes := time.Now().Add(5 * time.Second)
+		deletes := time.Now().Add(time.Second) // before the next periodic save, which would make the reader list
 		owner.link.SetInjector(heldUntil(objstore.OpDelete, deletes))
 		require.NoError(b, log.Close(b.Context()))
 		owner.log("log", tripConfig, "Bergen", "Cairo")
-		time.AfterFunc(time.Until(deletes)+time.Second, owner.kill) // so that no commit follows
-		reader, _ := b.reader(tablet.ReaderOptions{}, heldUntil(objstore.OpGet, deletes.Add(2*time.Second)))
+		time.AfterFunc(time.Until(deletes)+100*time.Millisecond, owner.kill) // so that no commit follows
+		reader, _ := b.reader(tablet.ReaderOptions{}, heldUntil(objstore.OpGet, deletes.Add(200*time.Millisecond)))
 		require.EqualValues(b, 142, must(b.follow(reader, "log").WaitPast(b.Context(), 141, time.Minute)))
 	})
 }

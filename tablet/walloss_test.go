@@ -223,36 +223,39 @@ func TestAFullWALStoreFreesItselfWhileAReaderFollows(t *testing.T) {
 
 func TestAWALStoreThatFilledDuringAnOutageIsFreedAfterIt(t *testing.T) {
 	for _, end := range []string{"the owner goes on", "the owner fails", "another opens it", "it is detached"} {
-		inBucket(t, func(b bucket) {
-			wal := &volume{Store: mem.New()}
-			owner := b.openWith(wal)
-			log := owner.log("log", tripConfig, "Athens", "Bergen", "Cairo", "Delhi")
-			pass(time.Second)
-			wal.fill(0)
-			owner.link.SetInjector(faultstore.Always(walFaults["away"]))
-			waiting := must(log.Submit(b.Context(), trip("Essen"), tablet.AppendOptions{}))
-			pass(time.Minute)
-			want := "Athens Bergen Cairo Delhi Fez"
-			switch end {
-			case "the owner goes on":
-				owner.link.SetInjector(nil)
-				must(waiting.Wait(b.within(10 * time.Second)))
-				want = "Athens Bergen Cairo Delhi Essen Fez"
-			case "the owner fails":
-				pass(10 * time.Minute)
-				owner.link.SetInjector(nil)
-				pass(2 * time.Minute)
-				log = owner.log("log", tripConfig)
-			case "another opens it":
-				owner.kill()
-				log = b.openWith(wal).log("log", tripConfig)
-			default:
-				owner.kill()
-				must(tablet.DetachWAL(b.within(10*time.Second), "", b.with(wal, nil), false))
-				log = b.open().log("log", tripConfig)
-			}
-			must(log.Append(b.within(10*time.Second), trip("Fez"), tablet.AppendOptions{}))
-			require.Equal(b, want, strings.Join(b.cities(log), " "), end)
-		})
+		t.Run(end, func(t *testing.T) { inBucket(t, func(b bucket) { fillDuringAnOutage(b, end) }) })
 	}
+}
+
+func fillDuringAnOutage(b bucket, end string) {
+	wal := &volume{Store: mem.New()}
+	owner := b.openWith(wal)
+	log := owner.log("log", tripConfig, "Athens", "Bergen", "Cairo", "Delhi")
+	pass(time.Second)
+	wal.fill(0)
+	owner.link.SetInjector(faultstore.Always(walFaults["away"]))
+	waiting := must(log.Submit(b.Context(), trip("Essen"), tablet.AppendOptions{}))
+	pass(time.Minute)
+	want := "Athens Bergen Cairo Delhi Fez"
+	switch end {
+	case "the owner goes on":
+		owner.link.SetInjector(nil)
+		must(waiting.Wait(b.within(10 * time.Second)))
+		want = "Athens Bergen Cairo Delhi Essen Fez"
+	case "the owner fails":
+		pass(10 * time.Minute)
+		owner.link.SetInjector(nil)
+		pass(2 * time.Minute)
+		log = owner.log("log", tripConfig)
+	case "another opens it":
+		owner.kill()
+		log = b.openWith(wal).log("log", tripConfig)
+	default:
+		owner.kill()
+		_, err := tablet.DetachWAL(b.within(10*time.Second), "", b.with(wal, nil), false)
+		require.NoError(b, err)
+		log = b.open().log("log", tripConfig)
+	}
+	must(log.Append(b.within(10*time.Second), trip("Fez"), tablet.AppendOptions{}))
+	require.Equal(b, want, strings.Join(b.cities(log), " "))
 }

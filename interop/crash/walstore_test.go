@@ -181,6 +181,7 @@ func TestAMovedTopicSurvivesTheLossOfTheWALStore(t *testing.T) {
 func TestADetachRefusesMetadataFromBeforeTheWALStore(t *testing.T) {
 	c, older := newTwoStores(t), t.TempDir()
 	c.appendAndDie("1")
+	require.NoError(t, os.Remove(filepath.Join(c.node.DataDir(), "tidemark.sock")))
 	require.NoError(t, os.CopyFS(older, os.DirFS(c.node.DataDir())))
 	c.useWALStore(t.TempDir())
 	c.appendAndDie("2")
