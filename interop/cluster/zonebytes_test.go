@@ -72,7 +72,7 @@ func TestTheCommandAndTheConsoleNameProducersThatCrossZonesWithRemediesThatWork(
 	f.cli("", "cluster", "alter", "--config", "tidemark.zone.writes=object")
 	f.must(f.Nodes[2].Stop(f.ctx))
 	f.awaitFailover(f.Nodes[2])
-	f.runFranz(zoneJob{topic: "object", produces: true, clientID: "alone,rack=zone-3"})
+	f.runFranz(zoneJob{topic: "object", produces: true, clientID: "alone,rack=zone-3", stopped: 1})
 	require.Regexp(t, `object +alone,rack=zone-3 .*run a node whose broker.rack it is`, traffic())
 	f.must(f.Nodes[2].Launch())
 	f.must(f.AwaitHealthy(f.ctx))

@@ -20,6 +20,9 @@ type zoneJob struct {
 	topic, clientID string
 	produces        bool
 	rack            string // client.rack, or empty
+	// stopped is the number of nodes, from the last, that franz-go is not given. Their proxies accept a connection and close it, which
+	// that client takes for a lasting error if it is its first.
+	stopped int
 }
 
 // zoneClient is a client of docs/clients.md, or Spring Kafka.
@@ -92,7 +95,8 @@ func zoneValue() []byte {
 }
 
 func (f *fixture) runFranz(j zoneJob) {
-	options := []kgo.Opt{kgo.SeedBrokers(f.Addrs()...), kgo.ClientID(j.clientID), kgo.Rack(j.rack)}
+	seeds := f.Addrs()[:len(f.Nodes)-j.stopped]
+	options := []kgo.Opt{kgo.SeedBrokers(seeds...), kgo.ClientID(j.clientID), kgo.Rack(j.rack)}
 	if !j.produces {
 		options = append(options, kgo.ConsumerGroup(rand.Text()), kgo.ConsumeTopics(j.topic))
 	}
