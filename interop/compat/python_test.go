@@ -48,10 +48,12 @@ func testPythonPackage(t *testing.T, released version) {
 	require.NoError(t, err, "%s", out)
 }
 
-// correctExpectations changes the two tests that cannot pass as they were released.
+// correctExpectations changes the tests that cannot pass as they were released.
 func correctExpectations(t *testing.T, dir string) {
 	// A wrong result: the * of a view of views had their hidden columns.
 	replaceInTest(t, filepath.Join(dir, "test_views.py"), `"a", "b", "_count", "_count_1"), [(5, 5, 1, 1)]`, `"a", "b"), [(5, 5)]`)
+	// Another: a failed INSERT left some of its rows.
+	replaceInTest(t, filepath.Join(dir, "test_sql_writes.py"), "self.assertGreater(stored, 0)", "self.assertEqual(stored, 0)")
 	// This one tells from a bucket's size how rows were sent, which holds only for batches below 64 KiB.
 	replaceInTest(t, filepath.Join(dir, "test_write.py"), `["some text" * 20] * 1000`, `["some text" * 20] * 300`)
 }
