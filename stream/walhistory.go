@@ -135,9 +135,18 @@ func lastWAL(state catalog.NodeState) endedWAL {
 }
 
 // list returns the WAL's objects from its window on, and its first object, since a WAL is removed from its beginning; see [deleteInOrder].
-// One that is not ordered is listed whole.
+// One that is not ordered is listed whole. So is one that still has the window before: in a full store the writer moves its start
+// before it deletes, and it has ended in between.
 func (w endedWAL) list(ctx context.Context, store objstore.Store, prefix WALPrefix) ([]objstore.Info, error) {
-	listed, err := wal.ListFrom(ctx, store, prefix, w.epoch, w.from)
+	before := w.from
+	if w.from > wal.OrderedFrom {
+		before -= Window
+	}
+	listed, err := wal.ListFrom(ctx, store, prefix, w.epoch, before)
+	keyBefore := prefix.Key(WALKey{Epoch: w.epoch, Start: w.from - Window})
+	if slices.ContainsFunc(listed, func(o objstore.Info) bool { return o.Key == keyBefore }) {
+		return wal.ListFrom(ctx, store, prefix, w.epoch, 0)
+	}
 	if err != nil || !slices.ContainsFunc(listed, func(o objstore.Info) bool { return o.Size != wal.FenceSize }) {
 		return listed, err
 	}

@@ -111,6 +111,31 @@ func TestLateWALObjectsBelowTheStartAreDeletedLater(t *testing.T) {
 	})
 }
 
+func TestAWALWhoseWriterEndedBeforeItFreedAFullStoreIsDeletedAtOnce(t *testing.T) {
+	inHistoryCluster(t, func(c historyCluster) {
+		first := c.open(1, true)
+		c.write(first, 2400)
+		isDelete := func(op faultstore.Op) bool { return op.Kind == objstore.OpDelete }
+		c.store.SetInjector(faultstore.When(isDelete, faultstore.Always(faultstore.Fault{Err: context.DeadlineExceeded})))
+		id := c.write(first, 50)
+		require.NoError(c, first.Upload(c.Context()))
+		crash(first)
+
+		// As the writer does in a full store, before it deletes.
+		state, _ := c.catalog.View().Node(1)
+		objects := c.walObjects()
+		newest, err := stream.WALPrefix{Cluster: "c", Node: 1}.Parse(objects[len(objects)-1].Key)
+		require.NoError(c, err)
+		require.NoError(c, c.catalog.OpenWAL(c.Context(), catalog.Node{ID: 1, Epoch: state.Epoch}, newest.Start))
+
+		c.store.SetInjector(nil)
+		c.open(1, true)
+		<-time.After(time.Minute)
+		c.requireCommitted(id, 50)
+		require.Len(c, c.walObjects(), 1, "only the fence stays")
+	})
+}
+
 // The key of window 15 has one more digit, and sorts before that of window 3.
 func TestAWALThatIsNotOrderedIsListedWhole(t *testing.T) {
 	inHistoryCluster(t, func(c historyCluster) {
