@@ -88,11 +88,12 @@ var errCandidate = errors.New("the replica must copy the log anew, and waits unt
 // committed records although it is in sync or eligible. The caller then records that in the metadata.
 func (r *Replica) LacksCommitted() bool { return r.lacksCommitted.Swap(false) }
 
-// discardLocked empties a log whose committed records the leader has too, or has removed on purpose.
+// discardLocked empties a log whose committed records the leader has too, or has removed on purpose. Nothing has shown that the leader
+// can still read its copy, so the records are set aside unless a third replica has them.
 func (r *Replica) discardLocked(logStart int64) error {
 	files := r.log.files()
 	if from := files.LocalLogStart(); r.options.Truncating != nil && from < files.LogEnd() {
-		if err := r.options.Truncating(files, from, false); err != nil {
+		if err := r.options.Truncating(files, from, r.isLeaderAlone); err != nil {
 			return err
 		}
 	}

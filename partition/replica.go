@@ -32,7 +32,8 @@ type ReplicaOptions struct {
 	// CaughtUp is called when the leader has something to propose, as when a follower may join the in-sync set. It must not block.
 	CaughtUp func()
 	// Truncating, if set, is called before a follower removes the records from an offset on because its leader lacks them.
-	// committed says that some are below the high watermark. It may read files. After an error nothing is removed.
+	// committed says that some are below the high watermark, and may have no other intact copy. It may read files.
+	// After an error nothing is removed.
 	Truncating func(files *kafkalog.Log, from int64, committed bool) error
 	// Truncated is called after a truncation and before the next append, to lower the checkpoints durably.
 	Truncated func() error
@@ -63,6 +64,7 @@ type Replica struct {
 	copying     atomic.Uint64               // the generation of the leader's log with which this one began, or 0
 
 	isCandidate    bool // in sync or eligible; guarded by the log's appending lock
+	isLeaderAlone  bool // no other replica is a candidate; guarded by the same lock
 	lacksCommitted atomic.Bool
 
 	mu        sync.Mutex   // taken after the log's appending lock
@@ -130,6 +132,7 @@ func (r *Replica) SetRole(role Role) error {
 		l.epoch.Store(role.LeaderEpoch)
 	}
 	r.isCandidate = slices.Contains(role.InSync, r.options.Node) || slices.Contains(role.Eligible, r.options.Node)
+	r.isLeaderAlone = len(role.InSync)+len(role.Eligible) < 2
 	if !leads {
 		return nil
 	}

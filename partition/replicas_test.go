@@ -27,6 +27,7 @@ type replicaSet struct {
 	role     Role
 	sequence int32
 	emptied  int // how often a follower has begun its copy anew
+	setAside int // how often a follower was told to keep the records that it removes
 }
 
 var compacted = map[string]string{"cleanup.policy": "compact", "delete.retention.ms": "1000"}
@@ -53,7 +54,15 @@ func (s *replicaSet) open(node int32) {
 	l, err := Open(Options{
 		Env: d.env, Flusher: d.flusher, Maintainer: d.maintainer, Dir: fmt.Sprint("data/orders-", node), Topic: "orders", Index: node,
 		Config: newSettingsOf(s.T, d.settings), RecoveryPoint: -1, HighWatermark: -1, LogStart: -1,
-		Replica: &ReplicaOptions{Node: node, CaughtUp: func() {}, Truncated: func() error { return nil }},
+		Replica: &ReplicaOptions{
+			Node: node, CaughtUp: func() {}, Truncated: func() error { return nil },
+			Truncating: func(_ *kafkalog.Log, _ int64, committed bool) error {
+				if committed {
+					s.setAside++
+				}
+				return nil
+			},
+		},
 	})
 	require.NoError(s, err)
 	s.logs[node] = l
@@ -235,9 +244,24 @@ func TestAReplicaThatMissedARemovedTombstoneOrMarkerCopiesTheLogAnew(t *testing.
 				s.restart(0)
 				s.requireTable(map[string]string{"bo": "committed"})
 				require.Equal(s, 1, s.emptied)
+				require.Zero(s, s.setAside)
 			})
 		})
 	}
+}
+
+func TestAReplicaThatCopiesTheOnlyOtherLogAnewSetsItsRecordsAside(t *testing.T) {
+	withReplicas(t, compacted, func(s *replicaSet) {
+		s.commit("ada", "deleted")
+		s.leave()
+		s.commit("ada", "")
+		s.commit("bo", "kept")
+		s.compact(0, 3)
+		s.setInSync(0)
+		s.catchUp(1, 2)
+		require.Equal(s, 1, s.emptied)
+		require.Equal(s, 1, s.setAside)
+	})
 }
 
 func TestAReplicaThatMissedOnlyOverwrittenValuesContinues(t *testing.T) {

@@ -69,7 +69,7 @@ func (s *Set) keepRecords(p logdir.Partition, files *kafkalog.Log, from int64, c
 		return fmt.Errorf("%s: records that the leader does not have cannot be set aside: %w", p, err)
 	}
 	s.env.Metrics.StrayDirectories.Inc()
-	s.env.Log.Error("records that the leader does not have were set aside", "partition", p, "from", from, "to", files.LogEnd(), "dir", to)
+	s.env.Log.Error("records that the leader does not have, or may have the only other copy of, were set aside", "partition", p, "from", from, "to", files.LogEnd(), "dir", to)
 	return nil
 }
 
