@@ -32,7 +32,7 @@ published=(
 	network coordinator zones
 )
 
-run_topics() { program ./bench -parts=throughput,endtoend -servers=tidemark,kafka,kafka-flush -scenarios=quiet -phase=2s -sustain=6s -warm=50s; }
+run_topics() { program ./bench -parts=throughput,endtoend -servers=tidemark,kafka,kafka-flush -phase=2s -sustain=6s -warm=50s; }
 run_flusher() { program ./bench flusher -servers tidemark,kafka,kafka-flush -partitions 1000 -rounds 3 -phase 3s -warm 15s; }
 run_starts() { program ./bench -parts=starts -servers=tidemark,kafka; }
 run_replicas() { program ./bench/cluster -warmup 100s -duration 3s; }

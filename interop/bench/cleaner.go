@@ -19,7 +19,7 @@ func cleanerRates(ctx context.Context, o options, variants []*variant) (string, 
 			if round == 0 {
 				size /= 4
 			}
-			_, err := fillBacklog(ctx, v, topic, size, valueBytes)
+			_, err := fillBacklog(ctx, v, topic, 1, size, valueBytes)
 			if err := errors.Join(err, quiesce(ctx, v.server.DataDir())); err != nil {
 				return "", err
 			}
@@ -50,5 +50,5 @@ func compactTopic(ctx context.Context, v *variant, topic string) error {
 	if err := setTopic(ctx, v, topic, "cleanup.policy", "compact"); err != nil {
 		return err
 	}
-	return await(ctx, "compaction", func() bool { return v.server.CleanBelow(topic, 0) > 0 })
+	return await(ctx, "compaction", func() (bool, error) { return v.server.CleanBelow(topic, 0) > 0, nil })
 }

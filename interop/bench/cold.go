@@ -130,6 +130,11 @@ func recordFiles(dir, topic string) ([]string, error) {
 // evict writes files to the disk and drops them from the page cache.
 func evict(files []string) error {
 	syscall.Sync()
+	return dropFromPageCache(files)
+}
+
+// dropFromPageCache leaves the pages that are not written yet.
+func dropFromPageCache(files []string) error {
 	for _, name := range files {
 		f, err := os.Open(name)
 		if err != nil {

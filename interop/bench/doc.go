@@ -16,9 +16,11 @@
 // The one called floor is that sink in a process of its own that writes each batch to a file and does nothing else (floor.go): what
 // a server needs above it is its own.
 //
-// Then follow, each in a file of its own: open-loop latency beside the bare disk (endtoend.go), also with retention,
-// compaction and a cold reader at work (background.go), the speed of compaction (cleaner.go), reading what is not in the page
+// Then follow, each in a file of its own: open-loop latency beside the bare disk (endtoend.go),
+// the speed of compaction (cleaner.go), reading what is not in the page
 // cache beside a program that only sends the files (cold.go), and the life of a server with 5,000 partitions (starts.go).
+//
+// `bench sustained` measures the latency of live traffic for ten minutes, while the server does each kind of background work in turn.
 //
 // `bench flusher` measures how long an acknowledgement takes by the number of partitions that are written to at once.
 //

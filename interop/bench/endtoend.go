@@ -26,13 +26,12 @@ const (
 	tick              = time.Millisecond // records are due in groups, this far apart
 )
 
-// timed is one server in one scenario, over all rounds. Without a variant it is the bare disk.
+// timed is one server, over all rounds. Without a variant it is the bare disk.
 type timed struct {
-	variant  *variant
-	scenario string
-	rounds   []latencies
-	typical  []time.Duration // the p99 of each round's median second, which a stall of a shared disk does not move
-	costs    []phase
+	variant *variant
+	rounds  []latencies
+	typical []time.Duration // the p99 of each round's median second, which a stall of a shared disk does not move
+	costs   []phase
 }
 
 // add records a round from its latencies in order of arrival.
@@ -55,43 +54,40 @@ func (t *timed) title() string {
 // record that it delays.
 func endToEnd(ctx context.Context, o options, variants []*variant, dir string) (string, error) {
 	defer debug.SetGCPercent(debug.SetGCPercent(800)) // the driver's own collections would count as latency
-	all := []*timed{{scenario: "quiet"}}
-	for scenario := range strings.SplitSeq(o.scenarios, ",") {
-		for _, v := range variants {
-			if v.stores() {
-				all = append(all, &timed{variant: v, scenario: scenario})
-			}
+	all := []*timed{{}}
+	for _, v := range variants {
+		if v.stores() {
+			all = append(all, &timed{variant: v})
 		}
 	}
 	order := slices.Clone(all)
 	for round := range o.rounds {
 		for i, one := range order {
 			if err := one.measure(ctx, o, dir, fmt.Sprintf("e2e-%d-%d", round, i)); err != nil {
-				return "", fmt.Errorf("bench: %s, %s: %w", one.title(), one.scenario, err)
+				return "", fmt.Errorf("bench: %s: %w", one.title(), err)
 			}
 			l := one.rounds[round]
 			if v := one.variant; v != nil {
-				figure.Add(one.scenario+", p50 ms", v.name, milliseconds(l.p50))
-				figure.Add(one.scenario+", p99 ms", v.name, milliseconds(l.p99))
-				figure.Add(one.scenario+", MiB", v.name, one.costs[round].peakMiB())
+				figure.Add("quiet, p50 ms", v.name, milliseconds(l.p50))
+				figure.Add("quiet, p99 ms", v.name, milliseconds(l.p99))
+				figure.Add("quiet, MiB", v.name, one.costs[round].peakMiB())
 			}
-			fmt.Printf("round %d  %-40s %-28s %s  p99.9 %8.3f ms  p99 of the median second %.2f ms\n",
-				round+1, one.title(), one.scenario, l, milliseconds(l.p999), milliseconds(one.typical[round]))
+			fmt.Printf("round %d  %-40s %s  p99.9 %8.3f ms  p99 of the median second %.2f ms\n",
+				round+1, one.title(), l, milliseconds(l.p999), milliseconds(one.typical[round]))
 		}
 		slices.Reverse(order)
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "End to end, open loop: %s records of 1 KiB a second over %d partitions for %v, acks=all, linger 1 ms, each timed "+
-		"from when it was due until a consumer has it. Background work: retention deletes %d MiB, compaction cleans %d MiB, a cold "+
-		"reader reads %d MiB/s.\n\n| background | server | p50, ms | p99, ms | p99.9, ms | p99 of the median second | "+
-		"peak memory, MiB |\n|---|---|---:|---:|---:|---:|---:|\n",
-		thousands(float64(o.rate)), latencyPartitions, o.sustain, 2*o.backlog, o.backlog, coldReadRate>>20)
+		"from when it was due until a consumer has it.\n\n| server | p50, ms | p99, ms | p99.9, ms | p99 of the median second | "+
+		"peak memory, MiB |\n|---|---:|---:|---:|---:|---:|\n",
+		thousands(float64(o.rate)), latencyPartitions, o.sustain)
 	for _, one := range all {
 		p99, peak := spreadOf(one.rounds, func(l latencies) float64 { return milliseconds(l.p99) }), ""
 		if one.variant != nil {
 			peak = spreadOf(one.costs, phase.peakMiB).format("%.0f")
 		}
-		fmt.Fprintf(&b, "| %s | %s | %s | %s | %s | %s | %s |\n", one.scenario, one.title(),
+		fmt.Fprintf(&b, "| %s | %s | %s | %s | %s | %s |\n", one.title(),
 			spreadOf(one.rounds, func(l latencies) float64 { return milliseconds(l.p50) }).format("%.1f"), p99.format("%.1f"),
 			spreadOf(one.rounds, func(l latencies) float64 { return milliseconds(l.p999) }).format("%.1f"),
 			spreadOf(one.typical, milliseconds).format("%.1f"), peak)
@@ -111,12 +107,8 @@ func (t *timed) measure(ctx context.Context, o options, dir, topic string) error
 		}
 		return err
 	}
-	work, err := prepareBackground(ctx, t.variant, t.scenario, topic, o.backlog<<20)
-	if err != nil {
-		return err
-	}
 	cost, err := clocked(t.variant, func() (int64, error) {
-		took, err := sustain(ctx, t.variant, topic, o.rate, o.sustain, work)
+		took, err := sustain(ctx, t.variant, topic, o.rate, o.sustain)
 		if err == nil {
 			t.add(took, o.rate)
 		}
@@ -167,27 +159,39 @@ func bareSyncs(ctx context.Context, name string, rate int, d time.Duration) ([]t
 	return took, errors.Join(err, file.Close(), os.Remove(name))
 }
 
-// sustain produces to a new topic and consumes it, and returns the latencies of d after a warm-up of a tenth of that. The
-// background work starts when the warm-up ends.
-func sustain(ctx context.Context, v *variant, topic string, rate int, d time.Duration, work []background) ([]time.Duration, error) {
+// connectForLatency returns a producer and consumer of a new topic that has written to and read from each partition.
+func connectForLatency(ctx context.Context, topic string, to ...kgo.Opt) (*kgo.Client, error) {
+	c, err := kgo.NewClient(append(to, kgo.DefaultProduceTopic(topic), kgo.ProducerLinger(time.Millisecond),
+		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.MaxBufferedRecords(1_000_000), kgo.ConsumeTopics(topic),
+		kgo.RecordPartitioner(kgo.RoundRobinPartitioner()), kgo.MetadataMinAge(100*time.Millisecond))...)
+	if err != nil {
+		return nil, err
+	}
+	for i := 0; i < latencyPartitions && err == nil; i++ {
+		err = c.ProduceSync(ctx, &kgo.Record{Key: make([]byte, 8)}).FirstErr()
+	}
+	if err == nil {
+		_, err = receive(ctx, c, latencyPartitions, time.Now())
+	}
+	if err != nil {
+		c.Close()
+		return nil, err
+	}
+	return c, nil
+}
+
+// sustain produces to a new topic and consumes it, and returns the latencies of d after a warm-up of a tenth of that.
+func sustain(ctx context.Context, v *variant, topic string, rate int, d time.Duration) ([]time.Duration, error) {
 	if err := createTopic(ctx, v, topic, latencyPartitions); err != nil {
 		return nil, err
 	}
-	c, err := kgo.NewClient(kgo.SeedBrokers(v.addr), kgo.DefaultProduceTopic(topic), kgo.ProducerLinger(time.Millisecond),
-		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.MaxBufferedRecords(1_000_000), kgo.ConsumeTopics(topic),
-		kgo.RecordPartitioner(kgo.RoundRobinPartitioner()), kgo.MetadataMinAge(100*time.Millisecond))
+	c, err := connectForLatency(ctx, topic, kgo.SeedBrokers(v.addr))
 	if err != nil {
 		return nil, err
 	}
 	defer c.Close()
 	value := workloads[0].values()[0]
-	for range latencyPartitions { // establishes connections and leaders
-		if err := c.ProduceSync(ctx, &kgo.Record{Key: make([]byte, 8), Value: value}).FirstErr(); err != nil {
-			return nil, err
-		}
-	}
-	_, err = receive(ctx, c, latencyPartitions, time.Now())
-	if err := errors.Join(err, quiesce(ctx, v.server.DataDir())); err != nil {
+	if err := quiesce(ctx, v.server.DataDir()); err != nil {
 		return nil, err
 	}
 
@@ -201,9 +205,6 @@ func sustain(ctx context.Context, v *variant, topic string, rate int, d time.Dur
 	counted, began := int(float64(rate)*d.Seconds()), time.Now()
 	total := counted + counted/10
 	var running sync.WaitGroup
-	for _, run := range work {
-		running.Go(func() { check(nil, errors.Join(pause(ctx, d/10), run(ctx))) })
-	}
 	running.Go(func() {
 		check(nil, openLoop(ctx, began, rate, total, func(from, to int) error {
 			for ; from < to; from++ {

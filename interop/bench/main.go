@@ -14,19 +14,18 @@ import (
 
 // options are the flags.
 type options struct {
-	servers   string        // comma-separated variants
-	parts     string        // comma-separated parts
-	workload  string        // empty for all
-	rounds    int           // measured rounds
-	phase     time.Duration // how long each producing phase lasts
-	warm      time.Duration // load on Kafka before the first round
-	dir       string        // where servers put their data
-	scenarios string        // of the latency phases
-	sustain   time.Duration // how long each lasts
-	rate      int           // its records a second
-	backlog   int64         // MiB for background work and the cleaner
-	fill      bool          // fill the page cache before each producing phase
-	command   string        // how this run was started, for the table's caption
+	servers  string        // comma-separated variants
+	parts    string        // comma-separated parts
+	workload string        // empty for all
+	rounds   int           // measured rounds
+	phase    time.Duration // how long each producing phase lasts
+	warm     time.Duration // load on Kafka before the first round
+	dir      string        // where servers put their data
+	sustain  time.Duration // how long each latency phase lasts
+	rate     int           // its records a second
+	backlog  int64         // MiB for the cleaner
+	fill     bool          // fill the page cache before each producing phase
+	command  string        // how this run was started, for the table's caption
 }
 
 // allParts are what a run may measure.
@@ -41,6 +40,7 @@ func main() {
 	commands := map[string]func(context.Context, []string) error{
 		"groups": groupsMain, "transactions": transactionsMain, "rebalance": rebalanceMain, "flusher": flusherMain,
 		"profile": profileMain, "python": pythonMain, "floor": floorMain,
+		"sustained": sustainedMain, "store": storeMain, "reader": readerMain,
 	}
 	if len(os.Args) > 1 && commands[os.Args[1]] != nil {
 		exitOn(commands[os.Args[1]](ctx, os.Args[2:]))
@@ -55,10 +55,9 @@ func main() {
 	flag.DurationVar(&o.warm, "warm", 100*time.Second, "load on Kafka before the first round; tidemark gets a tenth")
 	flag.StringVar(&o.dir, "dir", os.TempDir(), "where the servers put their data")
 	flag.BoolVar(&o.fill, "fill", false, "fill the page cache before each producing phase, which takes as long as the machine has free memory")
-	flag.StringVar(&o.scenarios, "scenarios", "quiet,retention+compaction+cold", "background work of the latency phases")
 	flag.DurationVar(&o.sustain, "sustain", 30*time.Second, "how long each latency phase lasts")
 	flag.IntVar(&o.rate, "rate", 20_000, "records a second in the latency phases")
-	flag.Int64Var(&o.backlog, "backlog", 512, "MiB to compact and to read cold; retention deletes twice that")
+	flag.Int64Var(&o.backlog, "backlog", 512, "MiB to compact")
 	flag.Parse()
 	o.command = "go -C interop run ./bench"
 	flag.Visit(func(f *flag.Flag) {
@@ -159,7 +158,7 @@ func warmFor(ctx context.Context, o options, v *variant) error {
 			small /= 2
 		}
 		bulk -= small
-		if _, err := sustain(ctx, v, "warm-"+v.name, o.rate, small, nil); err != nil {
+		if _, err := sustain(ctx, v, "warm-"+v.name, o.rate, small); err != nil {
 			return err
 		}
 	}

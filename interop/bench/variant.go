@@ -22,8 +22,9 @@ type variant struct {
 	pid          int
 	binary       string // of another build of Tidemark
 	topicConfigs map[string]string
-	process      string         // variants of one process share its name
-	server       *server.Server // nil for a sink in this program
+	settings     map[string]string // of the server, beyond promptUpkeep
+	process      string            // variants of one process share its name
+	server       *server.Server    // nil for a sink in this program
 }
 
 // kafkaHeap is the heap that Apache Kafka's own start script gives a broker.
@@ -31,7 +32,7 @@ const kafkaHeap = "1g"
 
 // variantNames lists the variants that can be measured.
 func variantNames() []string {
-	return []string{"tidemark", "tidemark-os", "tidemark-direct", "tidemark@BINARY", "kafka", "kafka-flush", "floor", "null"}
+	return []string{"tidemark", "tidemark-os", "tidemark-direct", "tidemark-object", "tidemark@BINARY", "kafka", "kafka-flush", "floor", "null"}
 }
 
 // serves reports whether records can be read back from the variant.
@@ -92,6 +93,9 @@ func describe(name string) (*variant, error) {
 	case "tidemark-os":
 		return &variant{name: name, process: "tidemark", title: "Tidemark (`tidemark.flush=os`)",
 			topicConfigs: map[string]string{"tidemark.flush": "os"}}, nil
+	case "tidemark-object":
+		return &variant{name: name, process: "tidemark", title: "Tidemark (object topic)",
+			topicConfigs: map[string]string{"tidemark.storage": "object"}}, nil
 	case "kafka":
 		return &variant{name: name, process: "kafka", title: "Apache Kafka 4.4.0 (no fsync)"}, nil
 	case "kafka-flush":
@@ -125,7 +129,9 @@ func (v *variant) start(ctx context.Context, dir string) (stop func(), err error
 			return nil, err
 		}
 	}
-	s, err := newServer(v.process, v.binary, filepath.Join(dir, v.process+"-data"), promptUpkeep)
+	settings := maps.Clone(promptUpkeep)
+	maps.Copy(settings, v.settings)
+	s, err := newServer(v.process, v.binary, filepath.Join(dir, v.process+"-data"), settings)
 	if err != nil {
 		return nil, err
 	}
@@ -181,7 +187,8 @@ func newServer(kind, binary, data string, settings map[string]string) (*server.S
 	if kind == "kafka" {
 		all := maps.Clone(kafkaSettings)
 		maps.Copy(all, settings)
-		return server.NewKafka(in, server.KafkaOptions{Dir: data, Heap: kafkaHeap, Settings: all})
+		delete(all, "listeners") // these come in addition to the usual ones
+		return server.NewKafka(in, server.KafkaOptions{Dir: data, Heap: kafkaHeap, Settings: all, Listeners: settings["listeners"]})
 	}
 	var args []string
 	for name, value := range settings {
