@@ -3,6 +3,7 @@ package broker
 import (
 	"cmp"
 	"context"
+	"encoding/binary"
 	"fmt"
 	"strconv"
 	"strings"
@@ -56,7 +57,7 @@ func (c *call) writeTxnMarkers(req *kmsg.WriteTxnMarkersRequest) (answer, error)
 		}
 		errs := c.writeMarkers(ctx, req, partition.Marker{
 			ProducerID: m.ProducerID, ProducerEpoch: m.ProducerEpoch, CoordinatorEpoch: m.CoordinatorEpoch,
-			Commit: m.Committed, EpochBumped: m.TransactionVersion >= 2,
+			Commit: m.Committed, EpochBumped: m.TransactionVersion >= 2, OpenedBelow: openedBelow(&m.UnknownTags),
 		}, partitions)
 		result := kmsg.WriteTxnMarkersResponseMarker{ProducerID: m.ProducerID}
 		for _, rt := range m.Topics {
@@ -71,6 +72,18 @@ func (c *call) writeTxnMarkers(req *kmsg.WriteTxnMarkersRequest) (answer, error)
 		resp.Markers = append(resp.Markers, result)
 	}
 	return c.reply(resp), nil
+}
+
+// openedBelow returns the value of [txn.OpenedBelowTag], or 0.
+func openedBelow(tags *kmsg.Tags) int64 {
+	offset, _ := binary.Varint(tagged(tags, txn.OpenedBelowTag))
+	return offset
+}
+
+// markerReplacer is a [Transactions] that answers the requests with [txn.OpenedBelowTag] and [txn.ShardsTag].
+type markerReplacer interface {
+	DurableProducers(ctx context.Context, at txn.Partition, below int64) ([]partition.Producer, error)
+	ListShards(ctx context.Context, wanted []byte) ([]txn.Record, error)
 }
 
 // markerConfirmer is a [Transactions] that can ask a marker's coordinator whether the marker is late.

@@ -1,10 +1,12 @@
 package broker
 
 import (
+	"context"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tidemark-io/tidemark/internal/group/txn"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/partition"
 )
@@ -35,6 +37,7 @@ type namedPartition struct {
 func (c *call) describeProducers(req *kmsg.DescribeProducersRequest) (answer, error) {
 	topics := c.server.backend.Topics()
 	seen := make(map[namedPartition]bool)
+	below := openedBelow(&req.UnknownTags)
 	resp := kmsg.NewPtrDescribeProducersResponse()
 	resp.Topics = make([]kmsg.DescribeProducersResponseTopic, len(req.Topics))
 	for i, rt := range req.Topics {
@@ -60,21 +63,27 @@ func (c *call) describeProducers(req *kmsg.DescribeProducersRequest) (answer, er
 				out.Partitions[j] = answer
 				continue
 			}
-			out.Partitions[j] = c.producersOf(t, index, err)
+			out.Partitions[j] = c.producersOf(t, index, below, err)
 		}
 	}
 	return c.reply(resp), nil
 }
 
-// producersOf answers one partition, or fails it with err if that is set.
-func (c *call) producersOf(t *Topic, index int32, err error) kmsg.DescribeProducersResponseTopicPartition {
+// producersOf answers one partition, or fails it with err if that is set. below is from [openedBelow].
+func (c *call) producersOf(t *Topic, index int32, below int64, err error) kmsg.DescribeProducersResponseTopicPartition {
 	out := kmsg.DescribeProducersResponseTopicPartition{Partition: index}
 	var log *partition.Log
 	if err == nil {
 		log, err = c.server.replica(t, index)
 	}
 	var producers []partition.Producer
-	if err == nil {
+	switch replacer, ok := c.server.options.Transactions.(markerReplacer); {
+	case err != nil:
+	case ok && below > 0:
+		ctx, cancel := context.WithTimeout(c.conn.ctx, markerTimeout)
+		defer cancel()
+		producers, err = replacer.DurableProducers(ctx, txn.Partition{Topic: t.Name, Partition: index}, below)
+	default:
 		producers, err = log.Producers()
 	}
 	for _, p := range producers {

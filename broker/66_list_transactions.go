@@ -46,7 +46,13 @@ func (c *call) listTransactions(req *kmsg.ListTransactionsRequest) (answer, erro
 	}
 	ctx, cancel := context.WithTimeout(c.conn.ctx, groupTimeout)
 	defer cancel()
-	all, err := c.server.options.Transactions.List(ctx)
+	var all []txn.Record
+	shards := tagged(&req.UnknownTags, txn.ShardsTag)
+	if replacer, ok := c.server.options.Transactions.(markerReplacer); ok && shards != nil {
+		all, err = replacer.ListShards(ctx, shards)
+	} else {
+		all, err = c.server.options.Transactions.List(ctx)
+	}
 	resp.ErrorCode = codeOf(err)
 	slices.Sort(req.ProducerIDFilters)
 	for _, r := range all {

@@ -45,7 +45,7 @@ type TxnOptions struct {
 	RaiseLeaderEpoch func(ctx context.Context, topic string, index, epoch int32) error
 
 	// LostFrom has, by topic and partition, the offsets from which logs may have lost records with a WAL store. It may be nil.
-	LostFrom map[string]map[int32]int64
+	LostFrom map[broker.TopicID]map[int32]int64
 	// LostAtMs is when the latest of those losses was recorded, since 1970.
 	LostAtMs int64
 }

@@ -3,7 +3,7 @@ package grouphost
 import (
 	"cmp"
 	"context"
-	"errors"
+	"encoding/binary"
 	"maps"
 	"slices"
 	"sync"
@@ -12,7 +12,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/group/txn"
 	"github.com/tidemark-io/tidemark/partition"
@@ -23,6 +22,7 @@ import (
 //
 // Invariant: a commit marker ends only records of the transaction that was committed. So a producer cannot add a partition to a
 // transaction while its records from before the loss are open there, and a transaction that was undecided at the loss is aborted.
+// docs/developing/protocol.md has the rules for markers that are late, lost again or not yet durable.
 
 // lossClockSkew is how far a coordinator's clock may be ahead of the clock that dated a loss.
 const lossClockSkew = 10 * time.Minute
@@ -38,6 +38,28 @@ type shortenedLogs struct {
 	mu   sync.Mutex
 	ends map[txn.Partition]int64
 	open map[txn.Partition][]openTxn // below the end, in the logs that have answered
+	// outcomes has what the loaded records prove, by the epoch of a transaction's records. A producer's next request replaces its
+	// coordinator's state, perhaps before the log has answered.
+	outcomes map[txn.Producer]txn.Status
+}
+
+// noteOutcome takes each state that a shard loads.
+func (l *shortenedLogs) noteOutcome(s *txn.State) {
+	if s == nil || !s.EpochBumped || (s.Status != txn.CompleteCommit && s.Status != txn.CompleteAbort) {
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.ends) > 0 {
+		l.outcomes[txn.Producer{ID: s.Producer.ID, Epoch: s.Producer.Epoch - 1}] = s.Status
+	}
+}
+
+// outcome returns [txn.Empty] if that of the producer's open transaction is unknown.
+func (l *shortenedLogs) outcome(p partition.Producer) txn.Status {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.outcomes[txn.Producer{ID: p.ID, Epoch: p.Epoch}]
 }
 
 func (l *shortenedLogs) all() map[txn.Partition]int64 {
@@ -62,6 +84,9 @@ func (l *shortenedLogs) update(at txn.Partition, open []openTxn) {
 		delete(l.ends, at)
 		delete(l.open, at)
 	}
+	if len(l.ends) == 0 {
+		l.outcomes = nil
+	}
 }
 
 // blocks reports whether the producer may have a transaction from before the loss open in a partition that it asks to add.
@@ -85,10 +110,17 @@ func (h *TxnHost) mayHaveLostRecords(s *txn.State) bool {
 	if s == nil || s.Status != txn.Ongoing || s.StartedMs > h.options.LostAtMs+lossClockSkew.Milliseconds() {
 		return false
 	}
-	return slices.ContainsFunc(s.Partitions, func(at txn.Partition) bool {
-		_, isShortened := h.options.LostFrom[at.Topic][at.Partition]
-		return isShortened
-	})
+	return slices.ContainsFunc(s.Partitions, h.hasLoss)
+}
+
+// hasLoss is false for a topic that was deleted, also if another has its name.
+func (h *TxnHost) hasLoss(at txn.Partition) bool {
+	topic, _, err := h.options.Locate(at.Topic, at.Partition)
+	if err != nil {
+		return false
+	}
+	_, found := h.options.LostFrom[topic.ID][at.Partition]
+	return found
 }
 
 // abortInterrupted comes before anything else that a loaded shard does. Like a timeout it raises the producer's epoch, so the producer's
@@ -113,9 +145,14 @@ func (m *machine) abortInterrupted(now int64) bool {
 func (h *TxnHost) watchShortenedLogs() {
 	h.shortened.ends = map[txn.Partition]int64{}
 	h.shortened.open = map[txn.Partition][]openTxn{}
-	for topic, partitions := range h.options.LostFrom {
+	h.shortened.outcomes = map[txn.Producer]txn.Status{}
+	for id, partitions := range h.options.LostFrom {
+		topic, exists := h.options.Topics().ByID(id)
+		if !exists {
+			continue
+		}
 		for index, end := range partitions {
-			h.shortened.ends[txn.Partition{Topic: topic, Partition: index}] = end
+			h.shortened.ends[txn.Partition{Topic: topic.Name, Partition: index}] = end
 		}
 	}
 	if len(h.shortened.ends) == 0 {
@@ -163,15 +200,12 @@ func (h *TxnHost) endUnlessCoordinated(ctx context.Context, t openTxn, records [
 		if isOurs, err := h.leadsOrphan(ctx, t); err != nil || !isOurs {
 			return err
 		}
-		return h.replaceMarker(ctx, "", t, txn.Empty)
+		return h.replaceMarker(ctx, "", t)
 	}
-	switch state := records[i].State; {
-	case state.Status.Open() && slices.Contains(state.Partitions, t.at):
+	if state := records[i].State; state.Status.Open() && slices.Contains(state.Partitions, t.at) {
 		return nil
-	case !state.Status.Open() && isLastOf(state, t.producer):
-		return h.replaceMarker(ctx, records[i].ID, t, state.Status)
 	}
-	return h.replaceMarker(ctx, records[i].ID, t, txn.Empty)
+	return h.replaceMarker(ctx, records[i].ID, t)
 }
 
 // abortEarlier comes before the markers of a commit that was decided before the loss. They would also commit an earlier transaction
@@ -184,7 +218,7 @@ func (h *TxnHost) abortEarlier(ctx context.Context, r txn.Record) error {
 			open, err := h.openBelow(ctx, at, end)
 			for _, t := range open {
 				if t.producer.ID == r.State.Producer.ID && !isLastOf(r.State, t.producer) {
-					err = h.replaceMarker(ctx, r.ID, t, txn.Empty)
+					err = h.replaceMarker(ctx, r.ID, t)
 				}
 			}
 			if err == nil {
@@ -204,15 +238,19 @@ func isLastOf(s *txn.State, p partition.Producer) bool {
 	return s.EpochBumped && s.Producer.Epoch == p.Epoch+1
 }
 
-// replaceMarker ends a transaction with an outcome. [txn.Empty] is an unknown one, and aborts it.
-func (h *TxnHost) replaceMarker(ctx context.Context, id string, t openTxn, outcome txn.Status) error {
+// replaceMarker ends a transaction with its outcome, or aborts it if that is unknown.
+func (h *TxnHost) replaceMarker(ctx context.Context, id string, t openTxn) error {
 	p := t.producer
 	// The coordinator's state was read after t. It may have changed because the transaction has ended as usual.
 	still, err := h.openBelow(ctx, t.at, p.TxnStart+1)
 	if err != nil || !slices.Contains(still, t) {
 		return err
 	}
-	marker := partition.Marker{ProducerID: p.ID, ProducerEpoch: p.Epoch, CoordinatorEpoch: max(p.CoordinatorEpoch, 0), Commit: outcome == txn.CompleteCommit}
+	outcome := h.shortened.outcome(p)
+	marker := partition.Marker{
+		ProducerID: p.ID, ProducerEpoch: p.Epoch, CoordinatorEpoch: max(p.CoordinatorEpoch, 0), Commit: outcome == txn.CompleteCommit,
+		OpenedBelow: p.TxnStart + 1, // its epochs may also be those of the producer's next transaction
+	}
 	if _, err := h.attemptMarkers(ctx, id, marker, []txn.Partition{t.at}); err != nil {
 		return err
 	}
@@ -225,7 +263,7 @@ func (h *TxnHost) replaceMarker(ctx context.Context, id string, t openTxn, outco
 	return nil
 }
 
-// leadsOrphan reports whether this node leads a transaction's partition, and no node coordinates its producer.
+// leadsOrphan reports whether this node leads a transaction's partition, and every shard has answered that it lacks its producer.
 func (h *TxnHost) leadsOrphan(ctx context.Context, t openTxn) (bool, error) {
 	self := h.options.Env.NodeID
 	if _, located, err := h.options.Locate(t.at.Topic, t.at.Partition); err != nil || located.Leader != self {
@@ -237,38 +275,65 @@ func (h *TxnHost) leadsOrphan(ctx context.Context, t openTxn) (bool, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
-	asked := map[int32]bool{self: true}
+	byLeader := map[int32][]byte{}
 	for index, shard := range states.Partitions {
 		if shard.Leader < 0 {
 			return false, kerr.CoordinatorNotAvailable
 		}
-		if _, err := h.topic.Open(int32(index)); err != nil && shard.Leader == self {
+		if byLeader[shard.Leader] == nil {
+			byLeader[shard.Leader] = make([]byte, len(states.Partitions))
+		}
+		byLeader[shard.Leader][index] = 1
+	}
+	for leader, shards := range byLeader {
+		if found, err := h.coordinates(ctx, leader, shards, t.producer.ID); found || err != nil {
 			return false, err
-		}
-		if asked[shard.Leader] {
-			continue
-		}
-		asked[shard.Leader] = true
-		raw, err := h.options.Request(ctx, shard.Leader, &kmsg.ListTransactionsRequest{ProducerIDFilters: []int64{t.producer.ID}})
-		if err != nil {
-			return false, err
-		}
-		if resp := raw.(*kmsg.ListTransactionsResponse); resp.ErrorCode != 0 || len(resp.TransactionStates) > 0 {
-			return false, kerr.ErrorForCode(resp.ErrorCode)
 		}
 	}
-	records, err := h.List(ctx) // a shard may have come here since the caller's list
-	return err == nil && indexOfProducer(records, t.producer.ID) < 0, err
+	return true, nil
+}
+
+// coordinates reports whether some shards of a node have a producer; see [TxnHost.ListShards].
+func (h *TxnHost) coordinates(ctx context.Context, node int32, shards []byte, producerID int64) (bool, error) {
+	if node == h.options.Env.NodeID {
+		records, err := h.ListShards(ctx, shards)
+		return indexOfProducer(records, producerID) >= 0, err
+	}
+	req := &kmsg.ListTransactionsRequest{ProducerIDFilters: []int64{producerID}}
+	req.UnknownTags.Set(txn.ShardsTag, shards)
+	raw, err := h.options.Request(ctx, node, req)
+	if err != nil {
+		return false, err
+	}
+	resp := raw.(*kmsg.ListTransactionsResponse)
+	return len(resp.TransactionStates) > 0, kerr.ErrorForCode(resp.ErrorCode)
+}
+
+// ListShards returns the transactional ids of the shards at whose indexes wanted is not 0. It fails unless all of them answer here,
+// whereas [TxnHost.List] leaves out those that are offline or have moved.
+func (h *TxnHost) ListShards(ctx context.Context, wanted []byte) (all []txn.Record, _ error) {
+	for index, flag := range wanted {
+		if flag == 0 {
+			continue
+		}
+		answer := h.shards.SubmitTo(int32(index), &txn.List{}).Wait(ctx).(*txn.Answer)
+		if answer.Err != nil {
+			return nil, answer.Err
+		}
+		all = append(all, answer.States...)
+	}
+	return all, nil
 }
 
 func indexOfProducer(records []txn.Record, id int64) int {
 	return slices.IndexFunc(records, func(r txn.Record) bool { return r.State.Producer.ID == id })
 }
 
-// openBelow returns the open transactions that begin below an offset, in a partition that any node leads.
+// openBelow returns the open transactions that begin below an offset, in a partition that any node leads. All others there
+// have a durable marker.
 func (h *TxnHost) openBelow(ctx context.Context, at txn.Partition, end int64) (open []openTxn, _ error) {
-	producers, err := h.producersOf(ctx, at)
-	if errors.Is(err, broker.ErrUnknownPartition) {
+	producers, err := h.producersOf(ctx, at, end)
+	if !h.hasLoss(at) {
 		return nil, nil
 	}
 	for _, p := range producers {
@@ -279,7 +344,35 @@ func (h *TxnHost) openBelow(ctx context.Context, at txn.Partition, end int64) (o
 	return open, err
 }
 
-func (h *TxnHost) producersOf(ctx context.Context, at txn.Partition) (producers []partition.Producer, _ error) {
+// DurableProducers returns the producers of a partition that this node leads. A log shows a transaction as ended while its marker is
+// in flight, so this waits for the markers of those that began below an offset.
+func (h *TxnHost) DurableProducers(ctx context.Context, at txn.Partition, below int64) ([]partition.Producer, error) {
+	log, _, err := h.options.Lead(at.Topic, at.Partition)
+	if err != nil {
+		return nil, err
+	}
+	producers, err := log.Producers()
+	if err != nil {
+		return nil, err
+	}
+	end := log.Offsets().LogEnd
+	waker := partition.NewWaker()
+	log.Watch(waker)
+	defer log.Unwatch(waker)
+	for o := log.Offsets(); o.HighWatermark < end && o.LastStable < below; o = log.Offsets() {
+		select {
+		case <-waker.C():
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+	return producers, nil
+}
+
+// producersOf is [TxnHost.DurableProducers] at the partition's leader.
+func (h *TxnHost) producersOf(ctx context.Context, at txn.Partition, below int64) (producers []partition.Producer, _ error) {
+	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
+	defer cancel()
 	_, located, err := h.options.Locate(at.Topic, at.Partition)
 	switch {
 	case err != nil:
@@ -287,16 +380,12 @@ func (h *TxnHost) producersOf(ctx context.Context, at txn.Partition) (producers 
 	case located.Leader < 0:
 		return nil, kerr.LeaderNotAvailable
 	case located.Leader == h.options.Env.NodeID:
-		log, _, err := h.options.Lead(at.Topic, at.Partition)
-		if err != nil {
-			return nil, err
-		}
-		return log.Producers()
+		return h.DurableProducers(ctx, at, below)
 	}
-	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
-	defer cancel()
 	topics := []kmsg.DescribeProducersRequestTopic{{Topic: at.Topic, Partitions: []int32{at.Partition}}}
-	raw, err := h.options.Request(ctx, located.Leader, &kmsg.DescribeProducersRequest{Topics: topics})
+	req := &kmsg.DescribeProducersRequest{Topics: topics}
+	req.UnknownTags.Set(txn.OpenedBelowTag, binary.AppendVarint(nil, below))
+	raw, err := h.options.Request(ctx, located.Leader, req)
 	if err != nil {
 		return nil, err
 	}

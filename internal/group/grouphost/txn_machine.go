@@ -53,6 +53,7 @@ func (m *machine) Replay(e runner.Entry) error {
 		return err
 	}
 	m.state.Replay(r)
+	m.host.shortened.noteOutcome(r.State)
 	delete(m.interrupted, r.ID)
 	if m.host.mayHaveLostRecords(r.State) {
 		m.interrupted[r.ID] = r.State.Producer

@@ -2,6 +2,7 @@ package grouphost
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
@@ -102,6 +103,9 @@ func (h *TxnHost) requestMarkers(ctx context.Context, node int32, id string, m p
 	if m.EpochBumped {
 		marker.TransactionVersion = 2
 	}
+	if m.OpenedBelow > 0 {
+		marker.UnknownTags.Set(txn.OpenedBelowTag, binary.AppendVarint(nil, m.OpenedBelow))
+	}
 	txn.ByTopic(partitions, func(topic string, indexes []int32) {
 		marker.Topics = append(marker.Topics, kmsg.WriteTxnMarkersRequestMarkerTopic{Topic: topic, Partitions: indexes})
 	})
@@ -109,7 +113,7 @@ func (h *TxnHost) requestMarkers(ctx context.Context, node int32, id string, m p
 	req.UnknownTags.Set(txn.FencedMarkersTag, nil)
 	resp, err := h.options.Request(ctx, node, req)
 	if err != nil {
-		if !m.EpochBumped { // a leader refuses the late copy of any other marker by its producer epoch
+		if !m.EpochBumped && m.OpenedBelow == 0 { // a leader refuses the late copy of any other marker by its producer epoch or offset
 			h.unanswered.add(h.partitionOf(id), m.CoordinatorEpoch, id)
 		}
 		return slices.Repeat([]error{err}, len(partitions))

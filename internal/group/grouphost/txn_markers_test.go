@@ -18,13 +18,25 @@ import (
 // leaders has the leader of each topic's only partition.
 type leaders struct {
 	broker.Topics
-	byTopic map[string]int32
+	byTopic     map[string]int32
+	recreations byte
 }
 
 func (l leaders) ByName(name string) (*broker.Topic, bool) {
 	leader, ok := l.byTopic[name]
-	return &broker.Topic{Partitions: []broker.Partition{{Leader: leader}}}, ok
+	return &broker.Topic{Name: name, ID: l.id(name), Partitions: []broker.Partition{{Leader: leader}}}, ok
 }
+
+func (l leaders) ByID(id broker.TopicID) (*broker.Topic, bool) {
+	for name := range l.byTopic {
+		if l.id(name) == id {
+			return l.ByName(name)
+		}
+	}
+	return nil, false
+}
+
+func (l leaders) id(name string) broker.TopicID { return broker.TopicID{name[0], l.recreations} }
 
 func markerAnswer(codes []int16) *kmsg.WriteTxnMarkersResponse {
 	var topic kmsg.WriteTxnMarkersResponseMarkerTopic

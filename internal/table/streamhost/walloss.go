@@ -30,12 +30,12 @@ func LossOf(view *meta.State, id meta.BucketID) (loss Loss) {
 	return loss
 }
 
-// TopicLosses returns [Loss.End] of the object topics that have a loss, by topic and partition, and the latest [Loss.AtMs].
-func TopicLosses(view *meta.State) (ends map[string]map[int32]int64, atMs int64) {
+// TopicLosses returns [Loss.End] of the object topics that have a loss, by topic id and partition, and the latest [Loss.AtMs].
+func TopicLosses(view *meta.State) (ends map[[16]byte]map[int32]int64, atMs int64) {
 	if _, exists := view.Get(meta.WALStoreKey); !exists {
 		return nil, 0
 	}
-	ends = map[string]map[int32]int64{}
+	ends = map[[16]byte]map[int32]int64{}
 	for topic := range view.Topics() {
 		table, exists := view.Table(meta.TopicTableName(topic.ID))
 		if !exists {
@@ -46,10 +46,10 @@ func TopicLosses(view *meta.State) (ends map[string]map[int32]int64, atMs int64)
 			if loss.Change == 0 {
 				continue
 			}
-			if ends[topic.Name] == nil {
-				ends[topic.Name] = map[int32]int64{}
+			if ends[topic.ID] == nil {
+				ends[topic.ID] = map[int32]int64{}
 			}
-			ends[topic.Name][index] = loss.End
+			ends[topic.ID][index] = loss.End
 			atMs = max(atMs, loss.AtMs)
 		}
 	}
