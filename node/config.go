@@ -367,7 +367,7 @@ func (c Config) checkWALStore() error {
 	switch {
 	case c.WALStore == "":
 		return nil
-	case streamhost.PublicURL(c.WALStore) == streamhost.PublicURL(c.Store):
+	case c.Store != "" && streamhost.PublicURL(c.WALStore) == streamhost.PublicURL(c.Store):
 		return errors.New("wal-store is the same as store: leave it out")
 	case mayHavePeers && streamhost.IsLocalStore(c.WALStore) && !c.Cluster.SharedStore:
 		return errors.New("wal-store is a directory, and a node takes over from another by reading its write-ahead log: " +

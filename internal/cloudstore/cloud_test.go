@@ -740,6 +740,8 @@ func TestURLsThatNameNoStore(t *testing.T) {
 		"http://b":               `scheme "http", want one of s3, gs, azblob`,
 		"s3://":                  "names no bucket",
 		"s3://key:secret@b":      "credentials do not belong into the URL",
+		"s3://key:secret/x@b":    "credentials do not belong into the URL",
+		"s3://key:/secret@b/.":   "credentials do not belong into the URL",
 		"s3://b?no_such_option=": "no_such_option",
 		"s3://b/../c":            `begins with a dot`,
 		"s3://b\x00":             "malformed URL",

@@ -55,6 +55,9 @@ var schemes = []string{"s3", "gs", "azblob"}
 // Open opens the store that a URL names, as described in package objstore/cloud. It does not access the
 // bucket: ask [objstore.Probe] whether it is there and does what is needed.
 func Open(ctx context.Context, rawURL string, o Options) (*Store, error) {
+	if err := secrets.CheckStoreURL(rawURL); err != nil {
+		return nil, err
+	}
 	u, err := url.Parse(rawURL)
 	if err != nil {
 		return nil, fmt.Errorf("open object store: malformed URL: %w", secrets.Remove(withoutURL(err)))

@@ -2,6 +2,7 @@
 package secrets
 
 import (
+	"errors"
 	"os"
 	"regexp"
 	"strings"
@@ -45,6 +46,17 @@ func Remove(err error) error {
 		return err
 	}
 	return &reworded{text: text, cause: err}
+}
+
+// keysInURL does not parse the URL, since a secret with a slash would count as a port or a path. No bucket has a colon in its name.
+var keysInURL = regexp.MustCompile(`(?s)^[^:/]*://[^/?]*:.*@`)
+
+// CheckStoreURL refuses a URL such as s3://KEY:SECRET@bucket, and repeats no part of it.
+func CheckStoreURL(url string) error {
+	if keysInURL.MatchString(url) {
+		return errors.New("open object store: credentials do not belong into the URL")
+	}
+	return nil
 }
 
 type reworded struct {

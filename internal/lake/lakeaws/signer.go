@@ -10,6 +10,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 	"github.com/aws/aws-sdk-go-v2/config"
+
+	"github.com/tidemark-io/tidemark/internal/base/secrets"
 )
 
 // Signer signs requests with AWS Signature Version 4. It is not safe for concurrent use.
@@ -28,13 +30,13 @@ func (s *Signer) Sign(ctx context.Context, r *http.Request, body []byte) error {
 	if s.credentials == nil {
 		loaded, err := config.LoadDefaultConfig(ctx, config.WithRegion(s.Region))
 		if err != nil {
-			return err
+			return secrets.Remove(err)
 		}
 		s.credentials = loaded.Credentials // which caches and renews them
 	}
 	credentials, err := s.credentials.Retrieve(ctx)
 	if err != nil {
-		return err
+		return secrets.Remove(err)
 	}
 	sum := sha256.Sum256(body)
 	hash := hex.EncodeToString(sum[:])

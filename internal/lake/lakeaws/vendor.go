@@ -24,6 +24,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/sts"
 	"github.com/aws/smithy-go"
 	cloudaws "gocloud.dev/aws"
+
+	"github.com/tidemark-io/tidemark/internal/base/secrets"
 )
 
 const (
@@ -93,7 +95,7 @@ func NewVendor(ctx context.Context, storeURL, role string) (*Vendor, error) {
 	}
 	config, err := cloudaws.V2ConfigFromURLParams(ctx, identity)
 	if err != nil {
-		return nil, err
+		return nil, secrets.Remove(err)
 	}
 	config.Region = cmp.Or(config.Region, "us-east-1")
 	endpoint := store.Query().Get("endpoint")
@@ -137,7 +139,7 @@ func (v *Vendor) ReadOnly(ctx context.Context, root, principal string) (Credenti
 	}
 	credentials, err := v.assumeRole(ctx, key)
 	if err != nil {
-		return Credentials{}, err
+		return Credentials{}, secrets.Remove(err)
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()

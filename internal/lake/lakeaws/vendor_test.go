@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"net/url"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -133,5 +134,24 @@ func TestARefusalOfSTSIsToldFromAnOutage(t *testing.T) {
 		server.Close()
 		require.ErrorContains(t, err, c.code)
 		require.Equal(t, c.refused, errors.Is(err, ErrRefused), c.code)
+	}
+}
+
+func TestNoErrorRepeatsWhatACredentialProcessPrints(t *testing.T) {
+	address, _ := startSTS(t)
+	config := filepath.Join(t.TempDir(), "config")
+	require.NoError(t, os.WriteFile(config, []byte("[default]\ncredential_process = echo planted-marker\n"), 0o600))
+	t.Setenv("AWS_CONFIG_FILE", config)
+	t.Setenv("AWS_ACCESS_KEY_ID", "")
+	t.Setenv("AWS_SECRET_ACCESS_KEY", "")
+
+	v, err := NewVendor(t.Context(), "s3://bucket?endpoint="+address, role)
+	require.NoError(t, err)
+	_, vending := v.ReadOnly(t.Context(), "s3://bucket/t", "")
+	signer := Signer{Service: "glue", Region: "us-east-1"}
+	signing := signer.Sign(t.Context(), httptest.NewRequest(http.MethodGet, address, nil), nil)
+	for _, err := range []error{vending, signing} {
+		require.ErrorContains(t, err, "process")
+		require.NotContains(t, err.Error(), "planted-marker")
 	}
 }

@@ -154,4 +154,6 @@ func TestARevocationIsInTheCatalogWhenItIsAcknowledged(t *testing.T) {
 func TestThePublicURLHasNoSecrets(t *testing.T) {
 	require.Equal(t, "s3://b/p?region=r", PublicURL("s3://b/p?region=r&token=secret&endpoint=http://user:secret@host"))
 	require.Equal(t, "/objects", PublicURL("file:///objects"))
+	require.Empty(t, PublicURL("s3://key:/secret@b"))
+	require.Equal(t, "s3://b/a:b@c", PublicURL("s3://b/a:b@c"))
 }

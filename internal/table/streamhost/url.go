@@ -5,6 +5,8 @@ import (
 	"net/url"
 	"path/filepath"
 	"strings"
+
+	"github.com/tidemark-io/tidemark/internal/base/secrets"
 )
 
 // PublicURL returns a URL that finds a store from anywhere on the machine, without parameters that may be secret. It is empty
@@ -38,7 +40,7 @@ func LocalPath(storeURL string) (path string, local bool, err error) {
 	case !hasScheme:
 		return storeURL, true, nil
 	case scheme != "file":
-		return "", false, nil
+		return "", false, secrets.CheckStoreURL(storeURL)
 	case !strings.HasPrefix(rest, "/"):
 		return "", false, fmt.Errorf("open object store %s: a file URL has three slashes before its path", storeURL)
 	}
