@@ -12,6 +12,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/arrow/uuidtypes"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/table/flightrpc"
+	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -24,7 +25,7 @@ func (r *request) listTables() (any, error) {
 	tables := []object{}
 	for _, name := range listed.Names {
 		t, err := r.node.Tables.Catalog.Describe(r.ctx, flightrpc.DescribeTable{Named: protocol.Named{Name: name}, MaxBuckets: 1})
-		r.tolerate("tables", err)
+		r.tolerate("tables", unlessDropped(err))
 		if err == nil {
 			tables = append(tables, object{
 				"name": t.Name, "columns": t.Schema().NumFields(), "buckets": len(t.Buckets) + t.OmittedBuckets,
@@ -33,6 +34,14 @@ func (r *request) listTables() (any, error) {
 		}
 	}
 	return object{"tables": tables}, err
+}
+
+// unlessDropped ignores that a listed table has gone, as the staged table of each large INSERT soon does.
+func unlessDropped(err error) error {
+	if tableservice.KindOf(err) == tableservice.NotFound {
+		return nil
+	}
+	return err
 }
 
 // countRows counts the named table, or all. It leaves out those that the caller may not read or that take too long, and topics,
@@ -59,6 +68,9 @@ func (r *request) countRows() (any, error) {
 		}
 		group.Go(func() error {
 			counted, err := r.node.Tables.Plans.Count(ctx, name, protocol.Selection{})
+			if err != nil && r.name == "" {
+				return unlessDropped(err)
+			}
 			if err != nil {
 				return err
 			}

@@ -174,7 +174,7 @@ func (rl *Relations) freeName(old, next relation) (*tablecatalog.Change, []proto
 		return rl.o.Rebuilds.Retire(old.table, keepOld)
 	default:
 		change.Expect(old.table)
-		for _, dropped := range append(rl.o.Catalog.Owned(old.table), old.table) {
+		for _, dropped := range append(rl.o.Catalog.ExpectOwned(change, old.table), old.table) {
 			change.Drop(dropped)
 		}
 	}

@@ -66,10 +66,8 @@ func (s *Service) openInsert(ctx context.Context, t *tablecatalog.Table, schema 
 	if err := s.o.Tables.Access.AwaitInterruptedLoads(ctx, t.Name); err != nil {
 		return nil, failure(err, noRowStored, false)
 	}
-	for _, l := range tablecatalog.Loads(s.o.Meta.View()) {
-		if l.IsStopped && isTargetOrCopy(t, l) { // this may be the client's retry
-			return nil, invalidAs("42000", "table %q has only a part of an earlier INSERT or COPY. %s", t.Name, stoppedAdvice(t.Name, l))
-		}
+	if stopped := s.stoppedLoads(t); len(stopped) > 0 { // this may be the client's retry
+		return nil, invalidAs("42000", "table %q has only a part of an earlier INSERT or COPY. %s", t.Name, s.stoppedAdvice(t.Name, stopped[0]))
 	}
 	return &atomicInsert{service: s, ctx: ctx, table: t, converter: converter, memory: reservation{budgets: s.o.Memory}}, nil
 }

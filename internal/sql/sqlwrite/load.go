@@ -171,7 +171,7 @@ func (l *load) prepareCommit(rows int64) (*tablecatalog.Change, error) {
 	change.PutLoad(record)
 	if staged.Lifecycle.Owner == t.Name {
 		change.Expect(staged)
-	} else { // the target was renamed just as the load began
+	} else { // a node of release 0.9.0 has renamed the target
 		change.Set(staged, staged.Name, tablecatalog.Lifecycle{Owner: t.Name})
 	}
 	if t.Lifecycle.Edit == "" && s.o.Tables.Feeds.IsFed(t) { // buckets take the rows for a job's, so a refill would not notice them
@@ -249,7 +249,7 @@ func (s *Service) resumeLoad(ctx context.Context, record tablecatalog.Load, targ
 	if err := s.authorize(ctx, target.Name, auth.Write); err != nil {
 		return err
 	}
-	if record.Target != target.ID || target.ID > staged.ID { // a copy has the rows without their offsets
+	if record.Target != target.ID || record.IsRebuilt {
 		return invalid("table %q has the rows of a statement for another table, or for %q before its rebuild", staged.Name, target.Name)
 	}
 	if !record.IsStopped || !s.statements.add(ctx, record.Staged) {

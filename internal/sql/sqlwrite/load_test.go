@@ -21,6 +21,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/placement"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlrows"
+	"github.com/tidemark-io/tidemark/internal/table/storecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/meta"
@@ -199,6 +200,25 @@ func (r *rig) cutAt(step int, cut string) (isCut bool) {
 	return steps >= step
 }
 
+func TestOnlyTheCommitOfALoadAndItsStopWaitForTheRecoveryCatalog(t *testing.T) {
+	withTables(t, func(t *testing.T, r *rig) {
+		r.create(summed)
+		var waits []bool
+		r.node.Meta.AfterPropose(func(_ context.Context, before *meta.State, commands []meta.Command) error {
+			if _, ofTables := commands[0].(meta.ChangeTables); ofTables {
+				waits = append(waits, storecatalog.MustSave(before, commands))
+			}
+			return nil
+		})
+		r.expect("insert into t values (1, 9223372036854775807), (2, 0)", ok)
+		require.Equal(t, []bool{false, true, false}, waits, "begin, commit, drop")
+		waits = nil
+		r.expect(threeRows, "42000")
+		r.expect("drop table "+tablecatalog.Loads(r.node.Meta.View())[0].Staged, ok)
+		require.Equal(t, []bool{false, true, true, true}, waits, "begin, commit, stop, drop")
+	})
+}
+
 func TestOneBatchForOneBucketIsNotStaged(t *testing.T) {
 	withTables(t, func(t *testing.T, r *rig) {
 		r.create(protocol.Options{Buckets: 3})
@@ -307,9 +327,13 @@ func (r *rig) swap() {
 	require.NoError(r.t, err)
 	next, err := r.node.Catalog.Create(r.ctx, "next", arrowtest.Schema("id int64, total string"), partitioned)
 	require.NoError(r.t, err)
+	r.replace(old, next, map[string]string{"n": "total"})
+}
+
+func (r *rig) replace(old, next *tablecatalog.Table, renamed map[string]string) {
 	var change tablecatalog.Change
 	change.Set(old, tablecatalog.RetiredName(old.Name, old.ID), tablecatalog.Lifecycle{Phase: tablecatalog.Retired, Owner: old.Name})
-	predecessor := protocol.Predecessor{ID: uint64(old.ID), Source: 1, Renamed: map[string]string{"n": "total"}}
+	predecessor := protocol.Predecessor{ID: uint64(old.ID), Source: 1, Renamed: renamed}
 	change.Set(next, old.Name, tablecatalog.Lifecycle{Predecessors: []protocol.Predecessor{predecessor}})
 	require.NoError(r.t, r.node.Catalog.Commit(r.ctx, &change))
 }
@@ -468,6 +492,62 @@ func TestAStagedTableHasTheRightsOfItsTargetsPresentName(t *testing.T) {
 		staged, err := r.node.Catalog.BeginLoad(ctx, tablecatalog.Load{Staged: "default.t__load_1"}, target.ID, target.Newest().Schema)
 		require.NoError(t, err)
 		require.Equal(t, []string{"default.v"}, staged.RightsNames())
+	})
+}
+
+func TestARenameTakesAlongALoadThatBeginsMeanwhile(t *testing.T) {
+	withTables(t, func(t *testing.T, r *rig) {
+		target := r.create(partitioned)
+		const staged = "default.t__load_1"
+		ctx := r.racing(func() {
+			_, err := r.node.Catalog.BeginLoad(r.ctx, tablecatalog.Load{Staged: staged}, target.ID, target.Newest().Schema)
+			require.NoError(t, err)
+		})
+		require.NoError(t, r.node.Catalog.Rename(ctx, map[*tablecatalog.Table]string{target: "u"}))
+		require.Equal(t, []string{"default.u"}, r.node.Catalog.RightsNames(staged))
+		require.ErrorIs(t, r.node.Catalog.Rename(ctx, map[*tablecatalog.Table]string{target: "v"}), meta.ConfigConflict)
+	})
+}
+
+func TestATableIsRenamedAlthoughItsLoadEndsMeanwhile(t *testing.T) {
+	withTables(t, func(t *testing.T, r *rig) {
+		target := r.create(partitioned)
+		_, finish := r.holdAt(threeRows, tablecatalog.Load.IsAppending)
+		ctx := r.racing(func() { require.NoError(t, finish()) })
+		require.NoError(t, r.node.Catalog.Rename(ctx, map[*tablecatalog.Table]string{target: "u"}))
+		require.Equal(t, allThree, r.rows("u"))
+	})
+}
+
+func TestADropOfOwnedTablesIsAConflictIfALoadEndsMeanwhile(t *testing.T) {
+	withTables(t, func(t *testing.T, r *rig) {
+		target := r.create(partitioned)
+		_, finish := r.holdAt(threeRows, tablecatalog.Load.IsAppending)
+		var change tablecatalog.Change
+		change.Drop(r.node.Catalog.ExpectOwned(&change, target)[0])
+		require.NoError(t, finish())
+		require.ErrorIs(t, r.node.Catalog.Commit(r.ctx, &change), meta.ConfigConflict)
+	})
+}
+
+func TestAStoppedLoadIsNotResumedInACopyOfItsTarget(t *testing.T) {
+	withTables(t, func(t *testing.T, r *rig) {
+		old := r.create(summed)
+		next, err := r.node.Catalog.Create(r.ctx, "next", old.Newest().Schema, summed) // a rebuild that began before the load
+		require.NoError(t, err)
+		r.expect("insert into t values (1, 9223372036854775807)", ok, threeRows, "42000")
+		staged := tablecatalog.Loads(r.node.Meta.View())[0].Staged
+		r.replace(old, next, nil)
+		requireRefusals := func() {
+			r.expect("alter table t append from "+staged, "invalid")
+			_, err := r.service.Run(r.ctx, Parse(threeRows, true), r.session)
+			require.ErrorContains(t, err, "DROP TABLE")
+			require.NotContains(t, err.Error(), "APPEND FROM")
+		}
+		requireRefusals()
+		r.runJobs()
+		r.pass(10 * time.Second)
+		requireRefusals()
 	})
 }
 

@@ -43,7 +43,7 @@ func (s *Service) newJobs() jobs.Source {
 func (s *Service) assignLoads(view *meta.State) (map[string]jobs.Assignment, error) {
 	assigned := map[string]jobs.Assignment{}
 	for _, l := range tablecatalog.Loads(view) {
-		assigned[l.Staged] = jobs.Assignment{Owner: s.ownerOf(view, l), Idle: l.IsStopped && s.canResume(l)}
+		assigned[l.Staged] = jobs.Assignment{Owner: s.ownerOf(view, l), Idle: l.IsStopped && s.hasTables(l)}
 	}
 	return assigned, nil
 }
@@ -73,8 +73,8 @@ func allRunLoads(view *meta.State) bool {
 	return true
 }
 
-// canResume reports whether both tables of a committed load are still there.
-func (s *Service) canResume(l tablecatalog.Load) bool {
+// hasTables reports whether both tables of a committed load are still there.
+func (s *Service) hasTables(l tablecatalog.Load) bool {
 	_, isStaged := s.o.Meta.View().Table(l.Staged)
 	target, err := s.o.Catalog.ByID(l.Target)
 	return isStaged && err == nil && target.Lifecycle.Phase != tablecatalog.Retired
@@ -86,15 +86,22 @@ func (s *Service) describeLoad(ctx context.Context, view *meta.State, name strin
 	l, _ := tablecatalog.FindLoad(view, name)
 	job.Unlisted = !l.IsStopped && !l.IsInterrupted
 	if l.IsStopped {
-		job.Status = jobapi.Status{State: jobapi.Stopped, Reason: "the table has only a part of an INSERT or COPY. " + stoppedAdvice(table, l)}
+		job.Status = jobapi.Status{State: jobapi.Stopped, Reason: "the table has only a part of an INSERT or COPY. " + s.stoppedAdvice(table, l)}
 	}
 	return job, nil
 }
 
-func stoppedAdvice(table string, l tablecatalog.Load) string {
+// canResume reports whether the buckets of a stopped load's target know which of its rows they have.
+func (s *Service) canResume(l tablecatalog.Load) bool { return !l.IsRebuilt && s.hasTables(l) }
+
+func (s *Service) stoppedAdvice(table string, l tablecatalog.Load) string {
 	quoted := func(name string) string {
 		database, table := protocol.SplitName(name)
 		return fmt.Sprintf("%q.%q", database, table)
+	}
+	if !s.canResume(l) {
+		return fmt.Sprintf("Since the table was rebuilt, it is unknown which rows it lacks. Save what you need from %s, which has all rows of the statement, "+
+			"and then run DROP TABLE %[1]s", quoted(l.Staged))
 	}
 	return fmt.Sprintf("To store its other rows, remove the cause and run ALTER TABLE %s APPEND FROM %s. To do without them, run DROP TABLE %[2]s",
 		quoted(table), quoted(l.Staged))
@@ -121,7 +128,7 @@ func (j loadJob) Run(ctx context.Context) error {
 		switch {
 		case !found:
 			return nil
-		case s.ownerOf(view, l) != s.o.NodeID, l.IsStopped && s.canResume(l): // the runner is about to end this worker
+		case s.ownerOf(view, l) != s.o.NodeID, l.IsStopped && s.hasTables(l): // the runner is about to end this worker
 			await(ctx, changed, runningStatement{})
 		case l.IsAppending() && isInterrupted && (!l.IsInterrupted || l.Node != s.o.NodeID):
 			l.Node = s.o.NodeID
@@ -191,7 +198,7 @@ func (s *Service) appendLoad(ctx context.Context, name string) error {
 	case stagedErr != nil:
 		return stagedErr
 	case l.IsStopped:
-		return stoppedError(errors.New("the table has refused a row"), target, l)
+		return s.stoppedError(errors.New("the table has refused a row"), target, l)
 	case target.Lifecycle.Phase == tablecatalog.Retired:
 		return s.endReplacedLoad(ctx, l)
 	}
@@ -242,7 +249,13 @@ func (s *Service) endReplacedLoad(ctx context.Context, l tablecatalog.Load) erro
 		return s.removeLoad(ctx, l)
 	}
 	l.Target = successor.ID
+	l.IsRebuilt = true
 	return s.stopLoad(ctx, l, successor, errors.New("the table was rebuilt before it had all rows"))
+}
+
+// stoppedLoads returns those of which a table has a part.
+func (s *Service) stoppedLoads(t *tablecatalog.Table) []tablecatalog.Load {
+	return slices.DeleteFunc(tablecatalog.Loads(s.o.Meta.View()), func(l tablecatalog.Load) bool { return !l.IsStopped || !isTargetOrCopy(t, l) })
 }
 
 // isTargetOrCopy reports whether a table has the rows that the target of a load has got.
@@ -266,12 +279,12 @@ func (s *Service) stopLoad(ctx context.Context, l tablecatalog.Load, target *tab
 		return err
 	}
 	s.o.Log.Error("a table has only a part of an INSERT or COPY; 'tidemark jobs' says what to do", "table", target.Name, "staged", l.Staged)
-	return stoppedError(cause, target, l)
+	return s.stoppedError(cause, target, l)
 }
 
 // stoppedError has a SQLSTATE after which loaders do not try again.
-func stoppedError(cause error, target *tablecatalog.Table, l tablecatalog.Load) error {
-	return failure(invalidAs("42000", "%.300s", tableservice.Message(cause)), unknownOutcome(l.Rows)+". "+stoppedAdvice(target.Name, l), true)
+func (s *Service) stoppedError(cause error, target *tablecatalog.Table, l tablecatalog.Load) error {
+	return failure(invalidAs("42000", "%.300s", tableservice.Message(cause)), unknownOutcome(l.Rows)+". "+s.stoppedAdvice(target.Name, l), true)
 }
 
 func (s *Service) putLoad(ctx context.Context, l tablecatalog.Load) error {
@@ -282,16 +295,9 @@ func (s *Service) putLoad(ctx context.Context, l tablecatalog.Load) error {
 
 // removeLoad drops a load with its staged table, unless its record has changed since it was read.
 func (s *Service) removeLoad(ctx context.Context, l tablecatalog.Load) error {
-	change := &tablecatalog.Change{}
-	change.ExpectLoad(l)
-	change.DeleteLoad(l)
-	staged, err := s.o.Catalog.Table(l.Staged)
-	if err == nil {
-		change.Drop(staged)
-	} else if !isMissing(err) {
-		return err
-	}
-	return s.commit(ctx, change)
+	ctx, cancel := context.WithTimeout(ctx, tableservice.CallTimeout)
+	defer cancel()
+	return s.o.Catalog.DropLoad(ctx, l)
 }
 
 func (s *Service) commit(ctx context.Context, change *tablecatalog.Change) error {

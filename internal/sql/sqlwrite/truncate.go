@@ -2,10 +2,12 @@ package sqlwrite
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
+	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -45,10 +47,17 @@ func (t truncation) run(ctx context.Context, s *Service, session Session) error 
 	}
 	var emptied []string
 	for _, table := range tables {
+		if err := s.o.Tables.Access.AwaitLoads(ctx, table.ID); err != nil { // it may be empty only because their rows are on the way
+			return afterChanging("Emptied", emptied, err)
+		}
+		stopped := s.stoppedLoads(table)
 		if err := s.empty(ctx, table); err != nil {
 			return afterChanging("Emptied", emptied, err)
 		}
 		emptied = append(emptied, table.Name)
+		if err := s.dropStopped(ctx, stopped); err != nil {
+			return afterChanging("Emptied", emptied, err)
+		}
 	}
 	if t.cascade {
 		warning.Add(ctx, "CASCADE empties no further table, since foreign keys are not kept")
@@ -57,9 +66,6 @@ func (t truncation) run(ctx context.Context, s *Service, session Session) error 
 }
 
 func (s *Service) empty(ctx context.Context, t *tablecatalog.Table) error {
-	if err := s.o.Tables.Access.AwaitLoads(ctx, t.ID); err != nil { // the table may be empty only because their rows are on the way
-		return err
-	}
 	counted, err := s.o.Tables.Plans.Count(ctx, t.Name, protocol.Selection{})
 	if err != nil || counted.Rows == 0 {
 		return err
@@ -67,4 +73,22 @@ func (s *Service) empty(ctx context.Context, t *tablecatalog.Table) error {
 	unchanged := "No row of " + t.Name + " was deleted"
 	_, err = tableRebuild{service: s, table: t, command: "TRUNCATE", shape: protocol.Reshape{Where: "false"}, unchanged: unchanged}.run(ctx)
 	return err
+}
+
+// dropStopped ends loads whose target no longer has any of their rows, so that a retry cannot double them.
+func (s *Service) dropStopped(ctx context.Context, loads []tablecatalog.Load) error {
+	for len(loads) > 0 {
+		var err error
+		l, found := tablecatalog.FindLoad(s.o.Meta.View(), loads[0].Staged)
+		if found && l.IsStopped {
+			err = s.removeLoad(ctx, l)
+		}
+		switch {
+		case err == nil:
+			loads = loads[1:]
+		case !errors.Is(err, meta.ConfigConflict): // which is the job passing the load on to the empty table
+			return err
+		}
+	}
+	return nil
 }

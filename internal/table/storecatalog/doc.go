@@ -10,7 +10,8 @@
 //   - rows are written after their table, schema, stream epoch and metadata level are saved ([Keeper.SaveForAppend]);
 //   - an ingestion writes rows after its definition is saved ([Keeper.Save]);
 //   - a write-ahead log is trimmed, and an object deleted, after the command that allows it is saved ([Keeper.Save]);
-//   - changes of tables and object topics, and of the pairs under [durablePrefixes], are saved before they are acknowledged.
+//   - changes of tables and object topics, and of the pairs under [durablePrefixes], are saved before they are acknowledged,
+//     except for the creation and the drop of a load's staged table.
 //
 // So a node that starts from the catalog is in the position of one that has crashed, and recovers as usual. Everything else is
 // saved within seconds. State outside the metadata log is kept as attachments.

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/topicconfig"
 )
@@ -47,7 +48,7 @@ func mustSave(before *meta.State, command meta.Command) bool {
 	case meta.CreateTable:
 		return !strings.HasPrefix(c.Name, objectTopicTables)
 	case meta.ChangeTables:
-		return !isProgressOfView(c) && !deletesTierCheckpoint(c)
+		return !isProgressOfView(c) && !deletesTierCheckpoint(c) && !tablecatalog.IsStagingOnly(before, c)
 	case meta.MoveTopic, meta.DropTable, meta.AddSchema, meta.AddBuckets, meta.DropPartition: // a new partition is saved with its first row
 		return true
 	case meta.CreateTopic:

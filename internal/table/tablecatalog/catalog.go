@@ -1,12 +1,13 @@
 // Package tablecatalog keeps databases, tables and their schemas in the metadata log.
 //
-// A table is a [meta.Table] named "database.table" whose options are a JSON document with "v":1. Four kinds of
+// A table is a [meta.Table] named "database.table" whose options are a JSON document with "v":1. Five kinds of
 // key-value pairs complete it:
 //
 //	tables/databases/NAME   a database, which also exists while it has a table
 //	tables/options/ID       the document that replaces a table's options once they were altered
 //	tables/plain-views/NAME a [PlainView]
 //	tables/loads/NAME       the [Load] that has staged its rows in that table
+//	tables/last-load/ID     the name of the staged table of the last load into a table
 package tablecatalog
 
 import (
@@ -31,8 +32,6 @@ var (
 	ErrNotFound = errors.New("does not exist")
 	ErrExists   = errors.New("already exists")
 	ErrInvalid  = errors.New("invalid argument")
-	// ErrAppending refuses the drop of the staged table of a committed [Load].
-	ErrAppending = errors.New("has rows that are being appended")
 )
 
 func invalid(format string, args ...any) error {

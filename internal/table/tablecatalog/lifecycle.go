@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -137,6 +139,18 @@ func (c *Catalog) Owned(owner *Table) (owned []*Table) {
 	return owned
 }
 
+// ExpectOwned is [Catalog.Owned], and makes a change depend on the result. Loads begin and end without a change of their target.
+func (c *Catalog) ExpectOwned(change *Change, owner *Table) []*Table {
+	key := lastLoadKey(owner.ID)
+	last, _ := c.log.View().Get(key) // first, so that a load which the listing lacks has changed it
+	change.Command.ExpectKeys = append(change.Command.ExpectKeys, meta.ExpectedKey{Key: key, Version: last.Version})
+	owned := c.Owned(owner)
+	for _, t := range owned {
+		change.Expect(t)
+	}
+	return owned
+}
+
 // Change collects changes of tables that are committed together, provided that none of those tables has changed since it was read.
 // Callers may add their own keys to Command.
 type Change struct {
@@ -168,7 +182,9 @@ func (c *Change) SetPhase(t *Table, phase Phase) {
 // Drop removes a table, whatever has become of its columns and options.
 func (c *Change) Drop(t *Table) {
 	c.Command.Drop = append(c.Command.Drop, meta.DropTable{Table: t.ID})
-	c.Command.Delete = append(c.Command.Delete, meta.DeleteKv{Key: optionsKey(t.ID)}, meta.DeleteKv{Key: changelogmap.Key(t.ID)})
+	for _, key := range []string{optionsKey(t.ID), changelogmap.Key(t.ID), lastLoadKey(t.ID)} {
+		c.Command.Delete = append(c.Command.Delete, meta.DeleteKv{Key: key})
+	}
 }
 
 // Stage adds to a change the creation of a staged table. Its errors are those of [Catalog.CheckCreate].
@@ -228,7 +244,7 @@ func (c *Catalog) TakeName(change *Change, t *Table, name string, predecessors [
 	lifecycle.Predecessors = predecessors
 	change.Set(t, name, lifecycle)
 	c.separateChangelog(change, t, name, lifecycle.Renames)
-	for _, owned := range c.Owned(t) {
+	for _, owned := range c.ExpectOwned(change, t) {
 		if _, isLoad := FindLoad(c.log.View(), owned.Name); isLoad {
 			change.Set(owned, owned.Name, Lifecycle{Owner: name})
 		} else {
@@ -242,6 +258,22 @@ func (c *Catalog) Rename(ctx context.Context, names map[*Table]string) error {
 	if err := c.CheckRebuilds(); err != nil {
 		return err
 	}
+	for {
+		err := c.tryRename(ctx, names)
+		if !errors.Is(err, meta.ConfigConflict) || slices.ContainsFunc(slices.Collect(maps.Keys(names)), c.hasChanged) {
+			return err
+		}
+	}
+}
+
+// hasChanged reports whether [Change.Expect] would fail for a table.
+func (c *Catalog) hasChanged(t *Table) bool {
+	now, err := c.ByID(t.ID)
+	return err != nil || now.Expected() != t.Expected() || now.optionsVersion != t.optionsVersion
+}
+
+// tryRename also conflicts with the loads that begin or end meanwhile.
+func (c *Catalog) tryRename(ctx context.Context, names map[*Table]string) error {
 	var change Change
 	for t, name := range names {
 		if err := CheckName(name); err != nil {
@@ -263,7 +295,7 @@ func (c *Catalog) Rename(ctx context.Context, names map[*Table]string) error {
 		lifecycle.Renames++
 		change.Set(t, name, lifecycle)
 		c.separateChangelog(&change, t, name, lifecycle.Renames)
-		for _, owned := range c.Owned(t) {
+		for _, owned := range c.ExpectOwned(&change, t) {
 			lifecycle := owned.Lifecycle
 			lifecycle.Owner = name
 			change.Set(owned, owned.Name, lifecycle)

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -18,6 +19,9 @@ const (
 	loadPrefix = "tables/loads/"
 	loadFormat = 1
 )
+
+// lastLoadKey gets a new version whenever a load into a table begins.
+func lastLoadKey(target meta.TableID) string { return fmt.Sprint("tables/last-load/", target) }
 
 // Load is the record of an INSERT or COPY whose rows are in a staged table. Once it is committed, those rows are appended to its
 // target. It is removed together with the staged table.
@@ -41,6 +45,8 @@ type Load struct {
 	IsInterrupted bool `json:"interrupted,omitempty"`
 	// IsStopped means that the target has only some of the rows, and that a user must decide about the others.
 	IsStopped bool `json:"stopped,omitempty"`
+	// IsRebuilt means that Target is a copy of the table that got those rows. It lacks their offsets, so the load cannot be resumed.
+	IsRebuilt bool `json:"rebuilt,omitempty"`
 }
 
 // IsCommitted reports whether the target is to get the rows.
@@ -72,22 +78,36 @@ func Loads(view *meta.State) (loads []Load) {
 	return loads
 }
 
-// ExpectLoad makes a change depend on a load being as it was read.
-func (c *Change) ExpectLoad(l Load) {
+// expectLoad makes a change depend on a load being as it was read.
+func (c *Change) expectLoad(l Load) {
 	c.Command.ExpectKeys = append(c.Command.ExpectKeys, meta.ExpectedKey{Key: loadPrefix + l.Staged, Version: l.Version})
 }
 
 // PutLoad stores a load, provided that its record has not changed since it was read.
 func (c *Change) PutLoad(l Load) {
-	c.ExpectLoad(l)
+	c.expectLoad(l)
 	l.Format = loadFormat
 	value, _ := json.Marshal(l) // a plain struct
 	c.Command.Put = append(c.Command.Put, meta.PutKv{Key: loadPrefix + l.Staged, Value: value})
 }
 
-// DeleteLoad removes the record of a load.
-func (c *Change) DeleteLoad(l Load) {
+// deleteLoad removes the record of a load, provided that it has not changed since it was read.
+func (c *Change) deleteLoad(l Load) {
+	c.expectLoad(l)
 	c.Command.Delete = append(c.Command.Delete, meta.DeleteKv{Key: loadPrefix + l.Staged})
+}
+
+// DropLoad removes a load with its staged table, unless its record has changed since it was read.
+func (c *Catalog) DropLoad(ctx context.Context, l Load) error {
+	var change Change
+	change.deleteLoad(l)
+	staged, err := c.Table(l.Staged)
+	if err == nil {
+		change.Drop(staged)
+	} else if !errors.Is(err, ErrNotFound) {
+		return err
+	}
+	return c.Commit(ctx, &change)
 }
 
 // BeginLoad durably creates a load and its staged table, a log with one bucket that has the rights of the target's present name.
@@ -106,6 +126,7 @@ func (c *Catalog) BeginLoad(ctx context.Context, l Load, target meta.TableID, sc
 		change := Change{Command: meta.ChangeTables{Create: []meta.CreateTable{command}}}
 		change.Expect(t)
 		change.PutLoad(l)
+		change.Command.Put = append(change.Command.Put, meta.PutKv{Key: lastLoadKey(t.ID), Value: []byte(l.Staged)})
 		err = c.Commit(ctx, &change)
 		if err == nil {
 			return c.Table(l.Staged)
@@ -114,6 +135,23 @@ func (c *Catalog) BeginLoad(ctx context.Context, l Load, target meta.TableID, sc
 			return nil, err
 		}
 	}
+}
+
+// IsStagingOnly reports whether a change does no more than begin a load, or drop one that has not stopped. A recovery may lose
+// such a change; see docs/developing/protocol.md.
+func IsStagingOnly(before *meta.State, c meta.ChangeTables) bool {
+	switch {
+	case len(c.Rename) > 0 || len(c.Create)+len(c.Drop) != 1:
+		return false
+	case len(c.Create) == 1:
+		return slices.ContainsFunc(c.Put, func(p meta.PutKv) bool { return p.Key == loadPrefix+c.Create[0].Name })
+	}
+	dropped, exists := before.TableByID(c.Drop[0].Table)
+	if !exists {
+		return false
+	}
+	l, isLoad := FindLoad(before, dropped.Name)
+	return isLoad && !l.IsStopped && len(c.Put) == 0
 }
 
 // stagedFor returns the staged tables of the loads into the table with a name.
@@ -134,9 +172,8 @@ func (c *Catalog) endLoad(change *Change, t *Table) error {
 		return nil
 	}
 	if l.IsAppending() {
-		return fmt.Errorf("%w: table %q %w to %q, and is dropped after that", ErrInvalid, t.Name, ErrAppending, t.Lifecycle.Owner)
+		return invalid("table %q has rows that are being appended to %q, and is dropped after that", t.Name, t.Lifecycle.Owner)
 	}
-	change.ExpectLoad(l)
-	change.DeleteLoad(l)
+	change.deleteLoad(l)
 	return nil
 }

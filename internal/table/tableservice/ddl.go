@@ -143,7 +143,10 @@ func (s *DDL) CheckRemoval(ctx context.Context, body protocol.CheckRemoval) (res
 		return result, err
 	}
 	for _, owned := range s.catalog.Owned(t) {
-		result.Tables = append(result.Tables, owned.Name)
+		l, _ := tablecatalog.FindLoad(s.access.meta.View(), owned.Name)
+		if action == protocol.ActionDropTable || !l.IsCommitted() {
+			result.Tables = append(result.Tables, owned.Name)
+		}
 	}
 	slices.Sort(result.Tables)
 	return result, nil

@@ -79,16 +79,29 @@ func (p *purge) dropOldTables(ctx context.Context) error {
 	if err := p.purges.access.AwaitLoads(ctx, p.table.ID); err != nil {
 		return err
 	}
-	catalog := p.purges.catalog
-	for _, old := range catalog.Owned(p.table) {
-		err := catalog.Drop(ctx, old)
+	for _, old := range p.purges.catalog.Owned(p.table) {
+		err := p.dropOwned(ctx, old)
 		switch {
 		case errors.Is(err, meta.ConfigConflict), errors.Is(err, meta.TableNotExist): // such as by a load that has just ended
 			return p.dropOldTables(ctx)
-		case errors.Is(err, tablecatalog.ErrAppending): // it was committed after the purge began, so nobody had deleted its rows
 		case err != nil && !errors.Is(err, tablecatalog.ErrNotFound):
 			return err
 		}
+	}
+	return nil
+}
+
+// dropOwned keeps the staged table of a committed load. One that is appending was committed after the purge began, so nobody had
+// deleted its rows. One that has stopped has the only copy of some rows, and keeps a retry from doubling the others.
+func (p *purge) dropOwned(ctx context.Context, t *tablecatalog.Table) error {
+	l, isLoad := tablecatalog.FindLoad(p.purges.meta.View(), t.Name)
+	switch {
+	case !isLoad:
+		return p.purges.catalog.Drop(ctx, t)
+	case !l.IsCommitted():
+		return p.purges.catalog.DropLoad(ctx, l)
+	case l.IsStopped:
+		p.leave(fmt.Sprintf("table %q has the rows of an INSERT or COPY that has stopped; do what 'tidemark jobs' says, and purge again", t.Name))
 	}
 	return nil
 }

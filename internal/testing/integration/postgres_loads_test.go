@@ -63,6 +63,26 @@ func TestPostgres_ACopySurvivesARebuildAndFailsWholeAfterAPurge(t *testing.T) {
 	f.expect("select count(*) from t", "[[5001]]")
 }
 
+func TestPostgres_AStoppedLoadSurvivesAPurgeAndEndsWithTruncate(t *testing.T) {
+	t.Parallel()
+	f := startPostgres(t, nodetest.New(t))
+	f.expect("drop table t", "[]")
+	f.create("id int64, n int64", protocol.Options{Buckets: 2, PrimaryKey: []string{"id"}, Aggregates: map[string]string{"n": "sum"}})
+	const load = "insert into t values (1, 1), (2, 2), (3, 3), (4, 4), (5, 5), (6, 6)"
+	f.expect("insert into t values (1, 9223372036854775807)", "[]", load, "42000")
+
+	preview, err := f.CheckRemoval(f.ctx, protocol.CheckRemoval{Named: protocol.Named{Name: "t"}, Action: protocol.ActionPurgeTable})
+	require.NoError(t, err)
+	require.Empty(t, preview.Tables)
+	purged, err := f.PurgeTable(f.ctx, "t")
+	require.NoError(t, err)
+	require.Regexp(t, "t__load_.* has stopped", strings.Join(purged.Left, " "))
+	f.expect("insert into t values (2, 2)", "42000")
+
+	f.expect("truncate t", "[]", load, "[]", "select count(*) from t", "[[6]]")
+	f.awaitStaged(false)
+}
+
 func TestPostgres_AnotherNodeDropsTheRowsThatADeadOneHasStaged(t *testing.T) {
 	t.Parallel()
 	machines := nodetest.NewCluster(t, 2)
