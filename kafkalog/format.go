@@ -18,6 +18,7 @@ package kafkalog
 //	├── log-start-offset-checkpoint      the log start, once somebody moved it     checkpointfile.go
 //	├── tidemark.cleaner-state           offset gaps and compaction progress       cleanerstate.go
 //	├── tidemark.complete-from.tmp       how far a replica may lack tombstones     completefrom.go
+//	├── tidemark.epochs-checked.tmp      a replica's epochs fit its batches        epochcheck.go
 //	├── *.stampindex                     commit stamps, if they are used           internal/stamps
 //	├── partition.metadata               topic id; belongs to the caller
 //	├── *.deleted                        left the log, unlinked after a delay

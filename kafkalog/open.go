@@ -42,6 +42,7 @@ type Options struct {
 	// later segments. Without Contiguous every gap is kept, and so it is in a log with PolicyCompact that has recorded nothing.
 	Contiguous bool
 	// Replicated says that other logs are copied from this one. It then keeps [Log.CompleteFrom], in a file of its own.
+	// The first such Open that finds a leader epoch file compares it with a few batch headers, even with a Summary.
 	Replicated bool
 	// LogStart is a log start that was published elsewhere, such as in Kafka's file for a whole data directory. The log
 	// start is raised to it. 0 or less is unknown.
@@ -170,6 +171,9 @@ func (ld *loader) loadSegments() error {
 		return err
 	}
 	if err := ld.settleEpochs(); err != nil {
+		return err
+	}
+	if err := ld.correctEpochs(names); err != nil {
 		return err
 	}
 	if err := ld.settleProducers(); err != nil {

@@ -28,7 +28,7 @@ func (ld *loader) clean() ([]string, error) {
 	for _, name := range names {
 		switch {
 		case ld.noteRetiredTxns(names, name):
-		case name == completeFromFile && ld.options.Replicated:
+		case (name == completeFromFile || name == epochsCheckedFile) && ld.options.Replicated:
 		case strings.HasSuffix(name, logfile.DeletedSuffix), strings.HasSuffix(name, logfile.TempSuffix):
 			err = ld.remove(name)
 			changed = true

@@ -612,9 +612,9 @@ shards:
         nightly: COMPAT_RELEASES=all
 
   - name: compat-upgrade
-    about: rolling upgrades of three nodes under load
+    about: rolling upgrades of three nodes under load, one of them with the faults of 0.9.0
     steps:
-      - tests: [interop/cluster/upgrade_test.go]
+      - tests: [interop/cluster/upgrade_test.go, interop/cluster/upgradefaults_test.go]
         flags: -parallel 1
         nightly: COMPAT_RELEASES=all
 

@@ -19,6 +19,20 @@ func isOfHistory(files *kafkalog.Log, s segment) bool {
 	return epoch == s.epoch && last == s.epoch && s.end <= end
 }
 
+// reportLateEpoch reports an epoch file that places the start of an object's epoch after that object. It is not corrected: objects
+// that this replica has uploaded may have the wrong epoch in their keys, and would then be hidden.
+func (r *replica) reportLateEpoch(chain []segment) {
+	for _, s := range chain {
+		if epoch, isKnown := r.log.Segments().EpochForOffset(s.end - 1); !isKnown || epoch >= s.epoch {
+			continue
+		}
+		if r.hasLateEpoch.CompareAndSwap(false, true) {
+			r.manager.o.Events.LateEpoch(r.log.String(), s.epoch, s.end-1)
+		}
+		return
+	}
+}
+
 // latestHistory returns the objects, which are sorted by base offset, without those that begin within an object of a later leader
 // epoch. Such an object repeats a part of the later one, or has records that an unclean election discarded. A log that has lost its
 // leader epochs with its disk cannot recognise those in any other way.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/kafkalog"
 	"github.com/tidemark-io/tidemark/partition"
 	"github.com/tidemark-io/tidemark/vfs"
 )
@@ -22,8 +23,11 @@ func TestAnEpochFileWithALateStartHidesNoObject(t *testing.T) {
 			h.start()
 		}
 
+		require.Empty(t, h.lateEpochs)
 		restartWith("0\n2\n0 0\n1 3\n")
 		require.Equal(t, "abcd", h.text())
+		h.maintain()
+		require.Equal(t, []kafkalog.EpochEntry{{Epoch: 1, Start: 1}}, h.lateEpochs, "it is reported once")
 
 		h.epoch = 2
 		restartWith("0\n2\n0 0\n2 3\n")

@@ -68,6 +68,8 @@ type Events struct {
 	Read    func(bytes int64) // from the store
 	Deleted func(objects int)
 	Failed  func(partition string, err error) // maintenance, which the next round retries
+	// LateEpoch reports, once for each open log, that an offset has a later leader epoch than the log's epoch file says.
+	LateEpoch func(partition string, epoch int32, offset int64)
 }
 
 // Manager is the tiered storage of one node. It implements [partition.Tier] and is safe for concurrent use.

@@ -19,6 +19,8 @@ type replica struct {
 	key      string                   // of its checkpoint
 	manifest atomic.Pointer[manifest] // nil until the first listing
 	lagBytes atomic.Int64             // in sealed segments that the leader has yet to copy
+	// hasLateEpoch says that Events.LateEpoch was called.
+	hasLateEpoch atomic.Bool
 	// trimmed is the object that begins below the log start, and since when maintenance has seen that.
 	trimmed struct {
 		key     string
@@ -103,6 +105,7 @@ func (r *replica) newManifest(version uint64, objects []segment) *manifest {
 			f.chain, covered = append(f.chain, s), s.end
 		}
 	}
+	r.reportLateEpoch(f.chain)
 	return f
 }
 

@@ -72,6 +72,7 @@ type host struct {
 	log        *partition.Log
 	stop       func()
 	failures   []error
+	lateEpochs []kafkalog.EpochEntry
 }
 
 // run gives a test a leader whose topic keeps almost nothing on disk.
@@ -114,6 +115,9 @@ func (h *host) start() {
 		Leads:   func(*partition.Log) bool { return !h.follows },
 		Enabled: func(*meta.State, *meta.Topic) bool { return h.config().RemoteStorageEnable },
 		Events: Events{Copied: func(int64) {}, Read: func(int64) {}, Deleted: func(int) {},
+			LateEpoch: func(_ string, epoch int32, offset int64) {
+				h.lateEpochs = append(h.lateEpochs, kafkalog.EpochEntry{Epoch: epoch, Start: offset})
+			},
 			Failed: func(_ string, err error) { h.failures = append(h.failures, err) }},
 	})
 	env := kafkalog.NewEnv(kafkalog.EnvOptions{FS: h.fs})
