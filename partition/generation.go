@@ -89,11 +89,12 @@ var errCandidate = errors.New("the replica must copy the log anew, and waits unt
 func (r *Replica) LacksCommitted() bool { return r.lacksCommitted.Swap(false) }
 
 // discardLocked empties a log whose committed records the leader has too, or has removed on purpose. Nothing has shown that the leader
-// can still read its copy, so the records are set aside unless a third replica has them.
+// can still read its copy, so the records are set aside unless a third replica has them, or the leader has just sent them.
 func (r *Replica) discardLocked(logStart int64) error {
 	files := r.log.files()
+	mayBeLastCopy := r.isLeaderAlone && r.copying.Load() == 0
 	if from := files.LocalLogStart(); r.options.Truncating != nil && from < files.LogEnd() {
-		if err := r.options.Truncating(files, from, r.isLeaderAlone); err != nil {
+		if err := r.options.Truncating(files, from, mayBeLastCopy); err != nil {
 			return err
 		}
 	}
