@@ -6,6 +6,10 @@ package kafkalog
 // writeBackBytes is the step in which a segment goes to the device if its roll will have to sync it.
 const writeBackBytes = 2 << 20
 
+// earlySyncBytes is the step in which such a segment is also synced, in the background. What is only written back may stay in the
+// device's own cache, which the roll's sync would have to empty.
+const earlySyncBytes = 8 << 20
+
 // allowGapBefore prepares an append at an offset above the log end.
 func (l *Log) allowGapBefore(offset int64) error {
 	if offset > l.GapsBelow() {
@@ -57,5 +61,25 @@ func (l *Log) writeBackAppended(active *segment, bytes int64) {
 	}
 	if err := active.file.WriteBack(from, to-from); err != nil {
 		l.fail(err)
+		return
 	}
+	if from/earlySyncBytes != to/earlySyncBytes {
+		l.syncEarly(active)
+	}
+}
+
+// syncEarly begins a sync for which nobody waits, unless the log's last one is still under way.
+func (l *Log) syncEarly(active *segment) {
+	flusher := l.env.roll
+	if !flusher.settled(&l.rollJobs) || flusher.admit(&l.rollJobs, 0) != nil {
+		return
+	}
+	flusher.submit(&l.rollJobs, rollJob{run: func() error {
+		err := active.syncRecords()
+		if err == nil || passing(err) || l.fenced.Load() {
+			return nil
+		}
+		l.fail(err)
+		return err
+	}})
 }

@@ -1,6 +1,7 @@
 package kafkalog
 
 import (
+	"errors"
 	"slices"
 	"syscall"
 	"testing"
@@ -88,6 +89,22 @@ func TestASegmentIsWrittenBackAsItGrowsIfItsRollWillSyncIt(t *testing.T) {
 			}
 			require.Equal(t, c.want, written)
 		})
+	}
+}
+
+func TestASegmentIsSyncedAsItGrowsIfItsRollWillSyncIt(t *testing.T) {
+	for policy, wantFailure := range map[Policy]bool{PolicyCompact: true, PolicyDelete: false} {
+		b := makeBench(t, faultfs.New(memfs.New(), faultfs.FailMatching(faultfs.OpSync, "*.log", syscall.EIO)))
+		l := b.open(contiguousWith(policy))
+		for range 2 {
+			require.NoError(t, b.env.roll.drain(&l.rollJobs))
+			_, err := l.Append(data{records: 1, size: earlySyncBytes / 2}.build(t), AppendOptions{})
+			require.NoError(t, err)
+		}
+		b.env.roll.wait()
+		require.Equal(t, wantFailure, errors.Is(l.Failed(), syscall.EIO), "a failed sync fails the log")
+		require.Zero(t, l.RecoveryPoint())
+		_ = b.env.Close() // which syncs
 	}
 }
 
