@@ -46,10 +46,12 @@ type Options struct {
 	MaxLag time.Duration
 }
 
-// source identifies a fetcher. Throttled replicas have their own, so that they do not delay those in sync.
+// source identifies a fetcher. Replicas that catch up have their own, so that their large, paced or throttled responses do not delay
+// those in sync.
 type source struct {
-	leader int32
-	rate   int64 // bytes a second; 0 is unlimited
+	leader   int32
+	isInSync bool
+	rate     int64 // bytes a second; 0 is unlimited
 }
 
 type manager struct {
@@ -105,7 +107,7 @@ func (m *manager) review() error {
 				if l.Replica().LacksCommitted() {
 					next, changed = placement.WithLoss(a, self, placement.CertainLoss)
 				}
-				from := source{leader, m.rate(view, t, i, a)}
+				from := source{leader: leader, isInSync: slices.Contains(a.InSync, self), rate: m.rate(view, t, i, a)}
 				if followed[from] == nil {
 					followed[from] = assignment{}
 				}

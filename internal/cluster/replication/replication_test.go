@@ -213,6 +213,21 @@ func TestOnlyAReplicaOutOfSyncIsThrottled(t *testing.T) {
 	}
 }
 
+func TestAReplicaThatCatchesUpDoesNotShareTheFetchesOfThoseInSync(t *testing.T) {
+	run(t, func(r *rig) {
+		r.followTwoPartitions()
+		r.next()
+		r.Reassign(orders, func(a *meta.Assignment) { a.InSync = []int32{2} })
+		<-time.After(4 * batchDelay)
+		var fetched []map[int32]int64
+		for range 2 {
+			r.conn = nil
+			fetched = append(fetched, offsets(r.next()))
+		}
+		require.ElementsMatch(r, []map[int32]int64{{0: 0}, {1: 0}}, fetched)
+	})
+}
+
 func TestALeaderStoresWhoIsInSync(t *testing.T) {
 	run(t, func(r *rig) {
 		r.Place(orders, 1, []int32{1, 2}, []int32{1, 2}, map[string]string{"min.insync.replicas": "1"})
