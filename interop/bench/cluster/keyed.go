@@ -92,8 +92,9 @@ func compareKeyed(ctx context.Context, env driver.Env) error {
 			return fmt.Errorf("-loads are small and bulk, not %q", name)
 		}
 	}
-	fmt.Println("| server | partitions | load | records/s | CPU a record, µs | cores | p50, ms | p99, ms | reads a record | writes | wake-ups | peak memory of a node, MiB |")
-	fmt.Println("|---|---:|---|---:|---:|---:|---:|---:|---:|---:|---:|---:|")
+	fmt.Println("| server | partitions | load | records/s | CPU a record, µs | cores | p50, ms | p99, ms | reads a record | writes | wake-ups | peak memory of a node, MiB | " +
+		"to the disk, MB/s | its bytes for one produced | its flushes for a MiB produced |")
+	fmt.Println("|---|---:|---|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|")
 	for name := range strings.SplitSeq(*keyed, ",") {
 		if err := measureServer(ctx, env, name, counts, names); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
@@ -131,7 +132,7 @@ func measureServer(ctx context.Context, env driver.Env, name string, counts []in
 			if err != nil {
 				return err
 			}
-			fmt.Printf("| %s | %d | %s | %s |\n", name, partitions, loadName, describe(windows))
+			fmt.Printf("| %s | %d | %s | %s |\n", name, partitions, loadName, describe(windows, loads[loadName]))
 		}
 	}
 	return nil
@@ -202,7 +203,7 @@ func (t target) measure(ctx context.Context, l load, count int, length time.Dura
 }
 
 // describe returns the cells of a row: medians, and for the main figures also the range.
-func describe(windows []window) string {
+func describe(windows []window, l load) string {
 	sorted := func(figure func(window) float64) (all []float64) {
 		for _, w := range windows {
 			all = append(all, figure(w))
@@ -217,6 +218,7 @@ func describe(windows []window) string {
 		all := sorted(figure)
 		return fmt.Sprintf("%s (%.*f – %.*f)", median(digits, figure), digits, all[0], digits, all[len(all)-1])
 	}
+	produced := func(w window) float64 { return w.records * float64(l.valueBytes) }
 	p50, p99 := "", ""
 	if !slices.ContainsFunc(windows, func(w window) bool { return len(w.latencies) == 0 }) {
 		p50 = median(1, func(w window) float64 { return w.latencies[len(w.latencies)/2].Seconds() * 1000 })
@@ -231,6 +233,9 @@ func describe(windows []window) string {
 		median(2, func(w window) float64 { return w.used.writes / w.records }),
 		median(2, func(w window) float64 { return w.used.wakeUps / w.records }),
 		fmt.Sprintf("%.0f", windows[len(windows)-1].used.peakMiB),
+		median(0, func(w window) float64 { return w.used.diskBytes / 1e6 / w.seconds }),
+		median(1, func(w window) float64 { return w.used.diskBytes / produced(w) }),
+		median(1, func(w window) float64 { return w.used.flushes / produced(w) * (1 << 20) }),
 	}, " | ")
 }
 

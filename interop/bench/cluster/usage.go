@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"os"
 
 	"github.com/tidemark-io/tidemark/interop/proc"
 )
@@ -12,6 +13,8 @@ type usage struct {
 	reads, writes float64 // system calls, of files and sockets
 	wakeUps       float64 // how often a thread went to sleep by itself
 	peakMiB       float64 // resident, of the largest process, since proc.ResetPeak
+
+	diskBytes, flushes float64 // that the disk of the temporary directory was sent, by any process
 }
 
 func (u usage) since(before usage) usage {
@@ -19,10 +22,18 @@ func (u usage) since(before usage) usage {
 	u.reads -= before.reads
 	u.writes -= before.writes
 	u.wakeUps -= before.wakeUps
+	u.diskBytes -= before.diskBytes
+	u.flushes -= before.flushes
 	return u
 }
 
 func usageOf(pids []int) (u usage, err error) {
+	disk, err := proc.DiskWritesOf(os.TempDir())
+	if err != nil {
+		return u, err
+	}
+	u.diskBytes = float64(disk.Bytes)
+	u.flushes = float64(disk.Flushes)
 	for _, pid := range pids {
 		cpu, cpuErr := proc.CPU(pid)
 		memory, memoryErr := proc.MemoryOf(pid)
