@@ -32,6 +32,9 @@ type EnvOptions struct {
 	RollFlushBytes int64
 	// Jitter returns a number in [0, n) that is subtracted from a segment's age limit. Nil is a uniform random one.
 	Jitter func(n int64) int64
+	// PaceColdRead, if set, is called after each 256 KiB that [Regions] take from the device for a reader that is far behind. It may
+	// sleep, and is called concurrently. What such a reader has passed is then also evicted from the page cache.
+	PaceColdRead func()
 }
 
 // closeWorkers is how many logs [Env.Close] closes at the same time.
@@ -52,7 +55,8 @@ type Env struct {
 	windows sync.Pool     // of *window
 	copies  sync.Pool     // of *copyBuffer
 
-	reindexer reindexer
+	reindexer    reindexer
+	paceColdRead func() // may be nil
 
 	mu struct {
 		sync.Mutex
@@ -84,6 +88,7 @@ func NewEnv(o EnvOptions) *Env {
 		files:  filecache.New(o.FS, o.MaxOpenFiles),
 		roll:   newRollFlusher(o),
 	}
+	e.paceColdRead = o.PaceColdRead
 	e.direct, _ = o.FS.(vfs.DirectOpener)
 	e.volume = openVolume(o.FS, o.Volume)
 	e.fs = e.files.FileSystem() // what is opened beside the cache makes room for itself as well

@@ -73,8 +73,11 @@ func (r *Regions) WriteTo(w io.Writer) (int64, error) {
 	}
 	var written int64
 	for i := range r.parts {
-		n, err := r.parts[i].writeTo(w, conn)
-		written += n
+		err := r.parts[i].inSteps(func(part region) error {
+			n, err := part.writeTo(w, conn)
+			written += n
+			return err
+		})
 		if err != nil {
 			return written, err
 		}
@@ -97,10 +100,12 @@ func (r *Regions) AppendTo(dst []byte) ([]byte, error) {
 		out = append(make([]byte, 0, need), dst...)
 	}
 	for i := range r.parts {
-		part := &r.parts[i]
-		at := len(out)
-		out = out[:at+int(part.length)]
-		if err := part.reader.readAt(out[at:], part.from); err != nil {
+		err := r.parts[i].inSteps(func(part region) error {
+			at := len(out)
+			out = out[:at+int(part.length)]
+			return part.reader.readAt(out[at:], part.from)
+		})
+		if err != nil {
 			return dst, err
 		}
 	}

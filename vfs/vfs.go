@@ -116,6 +116,14 @@ type WriteBacker interface {
 	WriteBack(off, n int64) error
 }
 
+// PageCacher is a [File] whose bytes the system caches in memory. Neither method reads from the device or changes what reads return.
+type PageCacher interface {
+	// IsCached reports whether the byte at off is in memory.
+	IsCached(off int64) (bool, error)
+	// Evict asks the system to free the memory of [off, off+n). Pages that are dirty or in use stay.
+	Evict(off, n int64) error
+}
+
 // SpaceReporter is an [FS] that knows how many bytes are free, and how many there are in all, on the file system that
 // holds the named path.
 type SpaceReporter interface {

@@ -13,7 +13,6 @@ import (
 	"iter"
 	"log/slog"
 	"maps"
-	"runtime"
 	"slices"
 	"sync"
 	"time"
@@ -33,7 +32,6 @@ const DefaultBackoff = 15 * time.Second
 const (
 	maxRetryDelay = 10 * time.Minute
 	burstBytes    = 256 << 10
-	yieldPause    = time.Millisecond // before each read or write, which leaves a thread about 200 MiB/s
 )
 
 // Config holds the cleaner's settings, with Kafka's names in brackets. Zero values select the defaults.
@@ -212,10 +210,7 @@ func (c *Cleaner[L]) record(l L, err error) {
 }
 
 func (c *Cleaner[L]) throttle(ctx context.Context, bytes int) error {
-	runtime.Gosched() // requests go first: a pass would keep its core for 10 ms at a time
-	if c.config.MaxBytesPerSecond <= 0 && c.Contended != nil && c.Contended() {
-		time.Sleep(yieldPause)
-	}
+	backoff.Yield(c.config.MaxBytesPerSecond <= 0 && c.Contended != nil && c.Contended())
 	c.metrics.IOBytes.Add(float64(bytes))
 	for ; bytes > 0; bytes -= burstBytes {
 		if err := c.limiter.WaitN(ctx, min(bytes, burstBytes)); err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/kafkalog"
 	"github.com/tidemark-io/tidemark/observe"
 )
@@ -84,7 +85,7 @@ func TestAPassYieldsToAppendsUnlessItsRateIsSet(t *testing.T) {
 			require.True(t, c.clean(t.Context(), &fakeLog{dirty: 1}))
 			return time.Since(began)
 		}
-		require.Equal(t, yieldPause, pause(Config{}, true))
+		require.Equal(t, backoff.YieldPause, pause(Config{}, true))
 		require.Zero(t, pause(Config{}, false))
 		require.Zero(t, pause(Config{MaxBytesPerSecond: 1 << 30}, true))
 	})

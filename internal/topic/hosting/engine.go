@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/base/failing"
 	"github.com/tidemark-io/tidemark/internal/base/parallel"
 	"github.com/tidemark-io/tidemark/internal/datadir"
@@ -57,6 +58,7 @@ func (s *Set) openEngine() {
 	s.logEnv = kafkalog.NewEnv(kafkalog.EnvOptions{
 		FS: s.data.FS, Now: s.env.Now, Events: s.env.Traces.KafkaLogs(s.keepsAside(observe.KafkaLogs(s.env.Reg, s.env.Log, s.topics))),
 		MaxOpenFiles: c.MaxOpenFiles, Volume: s.data.Path,
+		PaceColdRead: func() { backoff.Yield(s.AppendsWaiting()) },
 	})
 	s.flusher = partition.NewFlusher(partition.FlusherOptions{
 		Workers: c.SyncWorkers, MaxUnsyncedBytes: c.MaxUnsyncedBytes, Now: s.env.Now, Journal: s.journalOptions(),
