@@ -65,7 +65,7 @@ func (n *Node) openSQL(ctx context.Context, finished func(call, code string, too
 	actions[sqlforward.Action] = flightserver.NewStreamAction("Run a statement for a node without SQL workers: {caller, statement}", forwarded.Serve)
 	writes := sqlwrite.New(sqlwrite.Options{
 		NodeID: n.config.NodeID, Meta: n.meta, Catalog: n.tables, Tables: n.tableService, Rebuilds: n.rebuilds, CaptureOf: n.captures.FillerOf, Log: n.log,
-		Views: n.views, Relations: n.views.Relations, Readers: n.views.Dependents.Readers,
+		Views: n.views, Relations: n.views.Relations, Readers: n.views.Dependents.Readers, SaveCatalog: n.streams.SaveCatalog,
 		Memory: sqlwrite.Memory{Rows: n.memory.Bound(memplan.SQLWrites), LargeRows: n.memory.Bound(memplan.SQLLargeRows)},
 	})
 	n.runJobs("loads", writes.Jobs().Reconcile, writes.Jobs().Close)

@@ -31,6 +31,9 @@ func (r *BinaryReader) Place() (unit string, number int64) { return "row", r.row
 
 // Next returns the values of a row, with nil for a null, or [io.EOF] at the end of the input. They are valid until the next call.
 func (r *BinaryReader) Next() ([][]byte, error) {
+	r.values = emptied(r.values)
+	clear(r.fields)
+	r.fields = r.fields[:0]
 	r.rows++
 	if r.rows == 1 {
 		if err := r.readHeader(); err != nil {
@@ -50,8 +53,6 @@ func (r *BinaryReader) Next() ([][]byte, error) {
 	case int(count) != r.columns:
 		return nil, errorf("22P04", "expected %d values, but found %d", r.columns, count)
 	}
-	r.values = r.values[:0]
-	r.fields = r.fields[:0]
 	for range r.columns {
 		field, err := r.readField()
 		if err != nil {

@@ -51,7 +51,9 @@ func (r *Reader) Place() (unit string, number int64) { return "line", r.firstLin
 func (r *Reader) Next() ([][]byte, error) {
 	r.firstLine = r.lines + 1
 	r.rowBytes = 0
-	r.values = r.values[:0]
+	r.long = emptied(r.long)
+	r.values = emptied(r.values)
+	clear(r.fields)
 	r.fields = r.fields[:0]
 	rest, err := r.readLine()
 	if err != nil {
@@ -74,6 +76,15 @@ func (r *Reader) Next() ([][]byte, error) {
 		}
 		rest = rest[1:]
 	}
+}
+
+// emptied drops a buffer that a long row has grown, since a COPY that waits for its client has no memory reserved.
+func emptied(buffer []byte) []byte {
+	const maxKeptBytes = 128 << 10
+	if cap(buffer) > maxKeptBytes {
+		return []byte{}
+	}
+	return buffer[:0]
 }
 
 func isLineEnd(text []byte) bool { return len(text) == 0 || text[0] == '\n' || string(text) == "\r\n" }

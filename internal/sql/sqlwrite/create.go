@@ -62,8 +62,10 @@ func detached(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.WithoutCancel(ctx), tableservice.CallTimeout)
 }
 
+const unfinishedMark = "__new_n"
+
 // nodeMark is in the names of this node's unfinished tables, and processMark in those of this process.
-func (s *Service) nodeMark() string    { return fmt.Sprintf("__new_n%d_", s.o.NodeID) }
+func (s *Service) nodeMark() string    { return fmt.Sprintf("%s%d_", unfinishedMark, s.o.NodeID) }
 func (s *Service) processMark() string { return fmt.Sprintf("%s%08x", s.nodeMark(), s.process) }
 
 // UnfinishedName returns a name for a table that is to get another one. If this process ends before that, the next one drops the table.
@@ -135,6 +137,9 @@ func (s *Service) DropAbandoned(ctx context.Context, view *meta.State) error {
 	defer cancel()
 	for stored := range view.Tables() {
 		if !strings.Contains(stored.Name, s.nodeMark()) || strings.Contains(stored.Name, s.processMark()) {
+			continue
+		}
+		if _, isLoad := tablecatalog.FindLoad(view, stored.Name); isLoad { // a user chose such a name for its database
 			continue
 		}
 		t, err := s.o.Catalog.ByID(stored.ID)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -43,6 +44,7 @@ type load struct {
 func (s *Service) beginLoad(ctx context.Context, t *tablecatalog.Table, schema *arrow.Schema) (_ *load, err error) {
 	const maxStemBytes = 80
 	database, table := protocol.SplitName(t.Name)
+	table, _, _ = strings.Cut(table, unfinishedMark) // a starting node of release 0.9.0 would drop a staged table that has it
 	name := fmt.Sprintf("%s.%s__load_%016x", database, table[:min(len(table), maxStemBytes)], rand.Uint64())
 	l := &load{service: s, ctx: ctx, name: name, target: t, precheck: s.o.Tables.NewPrecheck(t)}
 	l.writing, l.stopWriting = context.WithCancel(ctx)
@@ -138,6 +140,10 @@ func (l *load) tryCommit(rows int64) error {
 		case !isCommitted:
 			return err
 		}
+		if err := s.o.SaveCatalog(ctx); err != nil { // as in appendAlone
+			s.leaveToJob(ctx, l.name, err)
+			return nil
+		}
 	}
 	return s.awaitAppended(ctx, l.name)
 }
@@ -163,6 +169,8 @@ func (l *load) prepareCommit(rows int64) (*tablecatalog.Change, error) {
 	if !found || err != nil {
 		return nil, errLoadDropped
 	}
+	node, _ := s.o.Meta.View().Node(s.o.NodeID)
+	record.NodeEpoch = node.Epoch
 	record.Target = t.ID
 	record.SchemaID = t.Newest().ID
 	record.Buckets = t.Buckets
@@ -208,8 +216,7 @@ func unknownOutcome(rows int64) string {
 	return fmt.Sprintf("Rows stored before that: at least 0, at most %d", rows)
 }
 
-// awaitAppended appends the rows of a committed load. If that takes too long, the statement still succeeds and leaves the rest
-// to the job, since an error would make a loader send the rows again.
+// awaitAppended appends the rows of a committed load. If that takes too long, it leaves the rest to the job.
 func (s *Service) awaitAppended(ctx context.Context, name string) error {
 	var err error
 	for try := range maxLoadTries {
@@ -221,9 +228,14 @@ func (s *Service) awaitAppended(ctx context.Context, name string) error {
 			break
 		}
 	}
-	s.markInterrupted(ctx, name)
-	warning.Add(ctx, "the statement is committed, but its rows are still on their way to the table (%.200s); do not repeat it", tableservice.Message(err))
+	s.leaveToJob(ctx, name, err)
 	return nil
+}
+
+// leaveToJob lets a committed statement succeed without its rows, since an error would make a loader send them again.
+func (s *Service) leaveToJob(ctx context.Context, name string, cause error) {
+	s.markInterrupted(ctx, name)
+	warning.Add(ctx, "the statement is committed, but its rows are still on their way to the table (%.200s); do not repeat it", tableservice.Message(cause))
 }
 
 // markInterrupted makes the client's next statement wait for a load, whose older values would otherwise replace that statement's.

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -36,6 +37,7 @@ const (
 var (
 	allThree    = []string{"[1,1]", "[2,2]", "[3,3]"}
 	partitioned = protocol.Options{Buckets: 2, PartitionBy: []string{"id"}}
+	keyed       = protocol.Options{PrimaryKey: []string{"id"}, PartitionBy: []string{"id"}}
 	summed      = protocol.Options{PrimaryKey: []string{"id"}, PartitionBy: []string{"id"}, Aggregates: map[string]string{"n": "sum"}}
 )
 
@@ -435,6 +437,146 @@ func TestAReadWaitsForALoadThatHasLostItsClient(t *testing.T) {
 	})
 }
 
+// interrupt commits threeRows, and marks the load as its statement would before it answers with a warning.
+func (r *rig) interrupt() (finish func() error) {
+	_, finish = r.holdAt(threeRows, tablecatalog.Load.IsAppending)
+	r.service.markInterrupted(r.ctx, tablecatalog.Loads(r.node.Meta.View())[0].Staged)
+	return finish
+}
+
+func TestALookupWaitsForAnInterruptedLoad(t *testing.T) {
+	withTables(t, func(t *testing.T, r *rig) {
+		r.create(keyed)
+		key := arrowtest.Rows(t, arrowtest.Schema("id int64"), "[2]")
+		lookup, err := r.service.o.Tables.Lookups.OpenLookup(r.ctx, protocol.Lookup{Path: []string{"t"}})
+		require.NoError(t, err)
+		require.NoError(t, lookup.MatchKeys(key.Schema()))
+		finish := r.interrupt()
+		finished := make(chan error, 1)
+		time.AfterFunc(time.Second, func() { finished <- finish() })
+		found, err := lookup.Find(r.ctx, key, 0)
+		require.NoError(t, errors.Join(err, <-finished))
+		require.Equal(t, []string{"[2,2]"}, arrowtest.Lines(found.Rows))
+	})
+}
+
+func TestADeleteFailsWhileAnInterruptedLoadIsAppending(t *testing.T) {
+	for where, options := range map[string]protocol.Options{"": keyed, "id = 2": partitioned} {
+		withTables(t, func(t *testing.T, r *rig) {
+			request := Request{Command: Delete, Table: "t", TableID: uint64(r.create(options).ID), Where: where}
+			finish := r.interrupt()
+			_, err := r.service.Open(r.ctx, request, arrowtest.Schema("id int64"))
+			require.NoError(t, finish())
+			require.Regexp(t, "still getting the rows .* No row was deleted$", err)
+		})
+	}
+}
+
+// fakePeers has one node, which answers each action with err.
+type fakePeers struct {
+	tableservice.Peers
+	err *error
+}
+
+func (p fakePeers) Peer(protocol.Node, uint64) (tableservice.Peer, error) {
+	return fakePeer{err: *p.err}, nil
+}
+
+type fakePeer struct {
+	tableservice.Peer
+	err error
+}
+
+func (p fakePeer) Action(context.Context, string, any, any) error { return p.err }
+
+func TestALoadCountsAsInterruptedOnceItsNodeIsUnreachableOrHasRestarted(t *testing.T) {
+	withTables(t, func(t *testing.T, r *rig) {
+		r.create(partitioned)
+		_, finish := r.holdAt(threeRows, tablecatalog.Load.IsAppending)
+		defer func() { require.NoError(t, finish()) }()
+		var answer error
+		other := tableservice.New(tableservice.Options{
+			NodeID: 2, Meta: r.node.Meta, Catalog: r.node.Catalog, Address: func(int32) string { return "first" }, Peers: fakePeers{err: &answer},
+		})
+		defer other.Close()
+		require.NoError(t, other.Access.CheckNoInterruptedLoad(r.ctx, "default.t"))
+		answer = errors.New("connection refused")
+		require.Error(t, other.Access.CheckNoInterruptedLoad(r.ctx, "default.t"))
+
+		view := r.node.Meta.View()
+		restarted, _ := view.Apply(view.Index()+1, meta.Entry{Commands: []meta.Command{meta.RegisterNode{Node: r.service.o.NodeID, ExpectedEpoch: -1}}})
+		require.False(t, tablecatalog.Loads(restarted)[0].HasLiveNode(restarted))
+	})
+}
+
+func TestNoRowIsAppendedBeforeTheRecoveryCatalogHasTheCommit(t *testing.T) {
+	withTables(t, func(t *testing.T, r *rig) {
+		r.create(partitioned)
+		var isStoreBack atomic.Bool
+		save := func(context.Context) error {
+			if !isStoreBack.Load() && slices.ContainsFunc(tablecatalog.Loads(r.node.Meta.View()), tablecatalog.Load.IsCommitted) {
+				return errors.New("the catalog was not saved")
+			}
+			return nil
+		}
+		r.service.o.SaveCatalog = save
+		r.node.Meta.AfterPropose(func(ctx context.Context, before *meta.State, commands []meta.Command) error {
+			if !storecatalog.MustSave(before, commands) {
+				return nil
+			}
+			return save(ctx)
+		})
+		r.runJobs()
+		r.expect(threeRows, ok)
+		require.Empty(t, r.rows("t"))
+		isStoreBack.Store(true)
+		require.Equal(t, allThree, r.rows("t"))
+	})
+}
+
+func TestAStartingNodeDoesNotTakeAStagedTableForAnUnfinishedOne(t *testing.T) {
+	withTables(t, func(t *testing.T, r *rig) {
+		const name = "shop__new_n1_eu.orders__new_n1_eu"
+		r.expect("create schema shop__new_n1_eu", ok)
+		_, err := r.node.Catalog.Create(r.ctx, name, arrowtest.Schema(loadedColumns), partitioned)
+		require.NoError(t, err)
+		_, finish := r.holdAt(strings.Replace(threeRows, " t ", " "+name+" ", 1), tablecatalog.Load.IsAppending)
+		staged := tablecatalog.Loads(r.node.Meta.View())[0].Staged
+		require.NoError(t, errors.Join(r.service.DropAbandoned(r.ctx, r.node.Meta.View()), finish()))
+		require.Equal(t, allThree, r.rows(name))
+		require.Contains(t, staged, ".orders__load_")
+	})
+}
+
+func TestKeysAreCheckedInTheTargetAfterAnotherTableHasTakenItsName(t *testing.T) {
+	withTables(t, func(t *testing.T, r *rig) {
+		const create = "create table t (id bigint primary key, n bigint not null)"
+		r.expect(create, ok, "insert into t values (1, 1)", ok)
+		target, err := r.node.Catalog.Table("t")
+		require.NoError(t, err)
+		check := r.service.o.Tables.NewPrecheck(target)
+		r.expect("alter table t rename to u", ok, create, ok, "insert into t values (2, 2)", ok)
+		require.NoError(t, check.Check(r.ctx, arrowtest.Rows(t, arrowtest.Schema("id int64"), "[1]")))
+		require.ErrorContains(t, check.Check(r.ctx, arrowtest.Rows(t, arrowtest.Schema("id int64"), "[2]")), "is new")
+	})
+}
+
+func TestARenameTakesAlongALoadThatBeginsForTheTablesPredecessor(t *testing.T) {
+	withTables(t, func(t *testing.T, r *rig) {
+		old := r.create(partitioned)
+		r.swap()
+		successor, err := r.node.Catalog.Table("t")
+		require.NoError(t, err)
+		const staged = "default.t__load_1"
+		ctx := r.racing(func() {
+			_, err := r.node.Catalog.BeginLoad(r.ctx, tablecatalog.Load{Staged: staged}, old.ID, old.Newest().Schema)
+			require.NoError(t, err)
+		})
+		require.NoError(t, r.node.Catalog.Rename(ctx, map[*tablecatalog.Table]string{successor: "u"}))
+		require.Equal(t, []string{"default.u"}, r.node.Catalog.RightsNames(staged))
+	})
+}
+
 func TestLargeStatementsWaitForMemoryAndSmallOnesDoNot(t *testing.T) {
 	withTables(t, func(t *testing.T, r *rig) {
 		memory := Memory{Rows: budget.New(statementBytes), LargeRows: budget.New(largeStatementBytes)}
@@ -568,7 +710,7 @@ func TestAStoppedLoadRefusesTheRetryAlsoAfterARebuild(t *testing.T) {
 
 func TestTheNextStatementWaitsForOneThatSucceededWithAWarning(t *testing.T) {
 	withTables(t, func(t *testing.T, r *rig) {
-		r.create(protocol.Options{PrimaryKey: []string{"id"}, PartitionBy: []string{"id"}})
+		r.create(keyed)
 		p := r.newProcess(func() error {
 			if slices.ContainsFunc(tablecatalog.Loads(r.node.Meta.View()), tablecatalog.Load.IsAppending) {
 				return errors.New("no space")
@@ -628,7 +770,7 @@ func TestOneClientCanFeedMoreCopiesThanFitTheMemory(t *testing.T) {
 		}
 		for range rounds {
 			for _, client := range clients {
-				_, err := io.WriteString(client, strings.Repeat("x\n"+line, lines)) // which ends within a row
+				_, err := io.WriteString(client, strings.Repeat(line, 200)+strings.Repeat("x\n"+line, lines)) // which ends within a row
 				require.NoError(t, err)
 			}
 		}
@@ -692,4 +834,20 @@ func TestANodeOfAnEarlierReleasePreventsLoadsAndKeepsNone(t *testing.T) {
 	start(2, placement.Abilities{SQL: true})
 	require.False(t, allRunLoads(view))
 	require.EqualValues(t, 1, s.ownerOf(view, tablecatalog.Load{Node: 2}))
+}
+
+func TestADropOfAnUncommittedLoadFailsAfterItsCommit(t *testing.T) {
+	withTables(t, func(t *testing.T, r *rig) {
+		r.create(partitioned)
+		var uncommitted tablecatalog.Load
+		_, finish := r.holdAt(threeRows, func(l tablecatalog.Load) bool {
+			if !l.IsCommitted() {
+				uncommitted = l
+			}
+			return l.IsCommitted()
+		})
+		err := r.node.Catalog.DropLoad(r.ctx, uncommitted)
+		require.NoError(t, finish())
+		require.ErrorIs(t, err, meta.ConfigConflict)
+	})
 }

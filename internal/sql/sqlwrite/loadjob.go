@@ -176,6 +176,11 @@ func (s *Service) appendAlone(ctx context.Context, name string) error {
 		return err
 	}
 	defer s.resumed.Release(1)
+	// The commit may have applied without its save. It changes no table, so the WAL would not wait for it, and a recovery from the
+	// catalog would drop the load and keep the rows that were appended.
+	if err := s.o.SaveCatalog(ctx); err != nil {
+		return err
+	}
 	return s.appendLoad(ctx, name)
 }
 

@@ -39,19 +39,13 @@ type reservation struct {
 
 // cover waits until the statement may hold some bytes of rows.
 func (r *reservation) cover(ctx context.Context, bytes int64) (err error) {
-	if bytes > smallRowsBytes && r.budgets.Rows != nil && !r.isWhole() {
-		var more int64
-		more, err = acquire(ctx, r.budgets.Rows, r.budgets.Rows.Share(statementBytes)-r.rows)
-		r.rows += more
+	if bytes > smallRowsBytes && r.rows == 0 && r.budgets.Rows != nil {
+		r.rows, err = acquire(ctx, r.budgets.Rows, statementBytes)
 	}
 	if err == nil && bytes > largeRowsBytes && r.large == 0 && r.budgets.LargeRows != nil {
 		r.large, err = acquire(ctx, r.budgets.LargeRows, largeStatementBytes)
 	}
 	return err
-}
-
-func (r *reservation) isWhole() bool {
-	return r.budgets.Rows != nil && r.rows == r.budgets.Rows.Share(statementBytes)
 }
 
 var errNoMemory = tableservice.Errorf(tableservice.Exhausted, "other statements have held the memory for writes for %s; run fewer at once, or raise memory-limit", memoryWait)
@@ -65,19 +59,17 @@ func acquire(ctx context.Context, b *budget.Budget, bytes int64) (held int64, _ 
 	return b.Share(bytes), nil
 }
 
-// shrink releases all but some bytes of Rows.
-func (r *reservation) shrink(bytes int64) {
+// release keeps nothing, since statements that each held a part of their share could wait for each other.
+func (r *reservation) release() {
 	if r.large > 0 {
 		r.budgets.LargeRows.Release(r.large)
 		r.large = 0
 	}
-	if r.rows > bytes {
-		r.budgets.Rows.Release(r.rows - bytes)
-		r.rows = bytes
+	if r.rows > 0 {
+		r.budgets.Rows.Release(r.rows)
+		r.rows = 0
 	}
 }
-
-func (r *reservation) release() { r.shrink(0) }
 
 // reservingReader makes a COPY reserve the memory for a long row while that is being read, and release its memory while it waits
 // for its client. That client may itself be waiting for another COPY, which needs the memory.
@@ -86,8 +78,8 @@ type reservingReader struct {
 	write *atomicInsert
 	// flush stores the complete rows and frees their buffers. It runs in another goroutine, but only while Read waits.
 	flush func() error
-	// rowBytes is what was read since the caller last set it to 0, and longestBytes the most that it has been.
-	rowBytes, longestBytes int64
+	// rowBytes is what was read since the caller last set it to 0.
+	rowBytes int64
 	// err is that of flush. The caller must not go on after it.
 	err error
 
@@ -103,13 +95,12 @@ func (r *reservingReader) Read(buffer []byte) (n int, err error) {
 	if err := r.write.memory.cover(r.write.ctx, r.rowBytes); err != nil {
 		return 0, err
 	}
-	if r.write.memory.isWhole() && r.rowBytes <= largeRowsBytes {
+	if r.write.memory.rows > 0 && r.rowBytes <= largeRowsBytes {
 		n, err = r.readOrRelease(buffer)
 	} else {
 		n, err = r.data.Read(buffer)
 	}
 	r.rowBytes += int64(n)
-	r.longestBytes = max(r.longestBytes, r.rowBytes)
 	return n, cmp.Or(r.err, err)
 }
 
@@ -134,10 +125,6 @@ func (r *reservingReader) readOrRelease(buffer []byte) (int, error) {
 
 func (r *reservingReader) release() {
 	r.err = r.flush()
-	var kept int64
-	if r.longestBytes > 2*smallRowsBytes { // more than was read ahead, so the parser's buffer has grown
-		kept = r.longestBytes
-	}
-	r.write.memory.shrink(kept)
+	r.write.memory.release()
 	r.released <- struct{}{}
 }

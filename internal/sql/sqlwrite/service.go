@@ -77,8 +77,10 @@ type Options struct {
 	Relations Relations
 	// Readers is [tableservice.Views.Readers].
 	Readers func(name string) ([]string, error)
-	Memory  Memory
-	Log     *slog.Logger
+	// SaveCatalog returns once the object store's copy of the metadata has everything that this node has applied.
+	SaveCatalog func(context.Context) error
+	Memory      Memory
+	Log         *slog.Logger
 }
 
 // Service is safe for concurrent use. [tableservice.KindOf] classifies its errors.
@@ -136,6 +138,12 @@ func (s *Service) Open(ctx context.Context, r Request, schema *arrow.Schema) (St
 		return nil, err
 	case r.Command == Insert:
 		return asStatement(s.openInsert(ctx, t, schema))
+	}
+	// The query of a DELETE has waited already, and has chosen its rows. Another wait would not add those that it has missed.
+	if err := s.o.Tables.Access.CheckNoInterruptedLoad(ctx, t.Name); err != nil {
+		return nil, failure(err, notDeleted, false)
+	}
+	switch {
 	case r.Command == Delete && t.Keyed() && r.Where == "":
 		return asStatement(s.newRowWrite(ctx, t, schema, true))
 	case r.Command == Delete && !t.Keyed():

@@ -39,19 +39,25 @@ func withTables(t *testing.T, test func(*testing.T, *rig)) { withTablesAt(t, met
 func withTablesAt(t *testing.T, level meta.Level, test func(*testing.T, *rig)) {
 	synctest.Test(t, func(t *testing.T) {
 		n := hosttest.Start(t, level)
-		tables := tableservice.New(tableservice.Options{
-			NodeID: hosttest.NodeID, Meta: n.Meta, Catalog: n.Catalog, Tablets: n.Host, LookupBytes: 1 << 26, Now: n.Now,
-			Address: func(int32) string { return "" },
-		})
-		t.Cleanup(tables.Close)
-		service := New(Options{
-			NodeID: hosttest.NodeID, Meta: n.Meta, Catalog: n.Catalog, Tables: tables, Log: slog.New(slog.DiscardHandler),
-			CaptureOf: func(*tablecatalog.Table) (string, error) { return "", nil },
-			Readers:   func(string) ([]string, error) { return nil, nil },
-		})
-		session := Session{Zone: time.UTC, Admit: func(context.Context, arrow.RecordBatch) error { return nil }}
-		test(t, &rig{t: t, ctx: t.Context(), node: n, service: service, session: session})
+		test(t, newRig(t, n, n.Meta, n.Catalog))
 	})
+}
+
+// newRig returns a service that uses the tablets of a node, with that node's metadata or another connection to it.
+func newRig(t *testing.T, n *hosttest.Node, log *meta.Log, catalog *tablecatalog.Catalog) *rig {
+	tables := tableservice.New(tableservice.Options{
+		NodeID: hosttest.NodeID, Meta: log, Catalog: catalog, Tablets: n.Host, LookupBytes: 1 << 26, Now: n.Now,
+		Address: func(int32) string { return "" },
+	})
+	t.Cleanup(tables.Close)
+	service := New(Options{
+		NodeID: hosttest.NodeID, Meta: log, Catalog: catalog, Tables: tables, Log: slog.New(slog.DiscardHandler),
+		CaptureOf:   func(*tablecatalog.Table) (string, error) { return "", nil },
+		Readers:     func(string) ([]string, error) { return nil, nil },
+		SaveCatalog: func(context.Context) error { return nil },
+	})
+	session := Session{Zone: time.UTC, Admit: func(context.Context, arrow.RecordBatch) error { return nil }}
+	return &rig{t: t, ctx: t.Context(), node: n, service: service, session: session}
 }
 
 const ok = "ok"

@@ -1,7 +1,6 @@
 package tablecatalog
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -33,6 +32,8 @@ type Load struct {
 	Format  int    `json:"v"`
 	// Node runs the statement, or has taken the load over.
 	Node int32 `json:"node"`
+	// NodeEpoch is that of the process that has committed the load.
+	NodeEpoch int64 `json:"node_epoch,omitempty"`
 
 	// The commit sets the next four. SchemaID is the version of the target that the staged columns belong to, and Buckets its
 	// number of buckets, by which the rows are routed even if it gets more.
@@ -55,10 +56,11 @@ func (l Load) IsCommitted() bool { return l.Rows > 0 }
 // IsAppending reports whether the rows are on their way to the target.
 func (l Load) IsAppending() bool { return l.IsCommitted() && !l.IsStopped }
 
-// HasLiveNode reports whether the load's node is a running member of its cluster, if there is one.
+// HasLiveNode reports whether the load's node has neither restarted since the commit, nor been fenced by its cluster.
 func (l Load) HasLiveNode(view *meta.State) bool {
-	node, _ := view.Broker(l.Node)
-	return !view.Clustered() || node.Alive()
+	node, _ := view.Node(l.Node)
+	broker, _ := view.Broker(l.Node)
+	return node.Epoch == l.NodeEpoch && (!view.Clustered() || broker.Alive())
 }
 
 // FindLoad returns the load of a staged table. A record that this build cannot read counts as none, so nothing removes it.
@@ -121,10 +123,15 @@ func (c *Catalog) BeginLoad(ctx context.Context, l Load, target meta.TableID, sc
 		if err != nil {
 			return nil, err
 		}
-		owner := cmp.Or(t.Lifecycle.Owner, t.Name) // the rows for a retired table go to its successor
-		command.Options = encodeOptions(proposed.Options, Lifecycle{Owner: owner})
-		change := Change{Command: meta.ChangeTables{Create: []meta.CreateTable{command}}}
+		var change Change
 		change.Expect(t)
+		if t.Lifecycle.Owner != "" { // the rows for a retired table go to its successor, whose rename must notice this load
+			if t, err = c.Table(t.Lifecycle.Owner); err != nil {
+				return nil, err
+			}
+		}
+		command.Options = encodeOptions(proposed.Options, Lifecycle{Owner: t.Name})
+		change.Command.Create = []meta.CreateTable{command}
 		change.PutLoad(l)
 		change.Command.Put = append(change.Command.Put, meta.PutKv{Key: lastLoadKey(t.ID), Value: []byte(l.Staged)})
 		err = c.Commit(ctx, &change)

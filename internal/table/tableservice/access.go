@@ -76,6 +76,7 @@ type Access struct {
 	meta    *meta.Log
 	catalog *tablecatalog.Catalog
 	lease   *readlease.Lease
+	nodes   *Nodes
 	log     *slog.Logger // may be nil
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/warning"
+	"github.com/tidemark-io/tidemark/internal/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/meta"
 )
@@ -38,20 +39,49 @@ func (s *Access) awaitLoads(ctx context.Context, loads []tablecatalog.Load) erro
 	return nil
 }
 
-// AwaitInterruptedLoads is [Access.AwaitLoads] for the loads that have lost their client or their node, and waits only for a while.
-// The client's next run would otherwise find some of the rows missing, and send them again.
-func (s *Access) AwaitInterruptedLoads(ctx context.Context, name string) error {
+// interruptedLoads returns the appending loads into a table that have lost their client or their node. Each lookup calls it.
+func (s *Access) interruptedLoads(ctx context.Context, name string) []tablecatalog.Load {
 	view := s.meta.View()
 	t, exists := view.Table(name)
 	if !exists {
 		return nil
 	}
-	loads := slices.DeleteFunc(s.appendingLoads(view, t.ID), func(l tablecatalog.Load) bool { return !l.IsInterrupted && l.HasLiveNode(view) })
+	return slices.DeleteFunc(s.appendingLoads(view, t.ID), func(l tablecatalog.Load) bool {
+		return !l.IsInterrupted && l.HasLiveNode(view) && !s.nodes.isUnreachable(ctx, l.Node)
+	})
+}
+
+// isUnreachable notices a killed node in the seconds before it is fenced. It reports false for a node without a Flight listener.
+func (s *Nodes) isUnreachable(ctx context.Context, id int32) bool {
+	node := s.node(id)
+	if node.ID < 0 || node.ID == s.nodeID {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, announceTimeout)
+	defer cancel()
+	return s.CallNode(ctx, node, flightrpc.ActionListNodes, struct{}{}, nil) != nil
+}
+
+func errInterruptedLoad(name string) error {
+	return Errorf(Unavailable, "table %q is still getting the rows of an INSERT or COPY that was interrupted after its commit", name)
+}
+
+// CheckNoInterruptedLoad fails at once if [Access.AwaitInterruptedLoads] would wait.
+func (s *Access) CheckNoInterruptedLoad(ctx context.Context, name string) error {
+	if len(s.interruptedLoads(ctx, name)) > 0 {
+		return errInterruptedLoad(name)
+	}
+	return nil
+}
+
+// AwaitInterruptedLoads is [Access.AwaitLoads] for the loads that have lost their client or their node, and waits only for a while.
+// The client's next run would otherwise find some of the rows missing, and send them again.
+func (s *Access) AwaitInterruptedLoads(ctx context.Context, name string) error {
+	loads := s.interruptedLoads(ctx, name)
 	if len(loads) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, interruptedLoadWait,
-		Errorf(Unavailable, "table %q is still getting the rows of an INSERT or COPY that was interrupted after its commit", name))
+	ctx, cancel := context.WithTimeoutCause(ctx, interruptedLoadWait, errInterruptedLoad(name))
 	defer cancel()
 	return s.awaitLoads(ctx, loads)
 }

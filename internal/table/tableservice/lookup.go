@@ -75,6 +75,8 @@ func (l *Lookup) Find(ctx context.Context, keys arrow.RecordBatch, maxBytes int)
 	workspace := l.lookups.tableLookups
 	if l.command.Bucket != nil {
 		workspace = l.lookups.bucketLookups
+	} else {
+		l.lookups.access.awaitLoadsToRead(ctx, l.table.Name)
 	}
 	var found Found
 	var reserved bool

@@ -14,7 +14,6 @@ import (
 	"github.com/tidemark-io/tidemark/internal/table/routing"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/textnumbers"
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // precheckKeys is how many keys are looked up at once.
@@ -91,10 +90,11 @@ func (p *Precheck) checkKeysExist(ctx context.Context, rows arrow.RecordBatch, l
 		columns = append(columns, rows.Column(at))
 	}
 	keys := array.NewRecordBatch(arrow.NewSchema(fields, nil), columns, rows.NumRows())
-	lookup, err := p.service.Lookups.OpenLookup(ctx, protocol.Lookup{Path: []string{p.table.Name}})
+	table, err := p.service.Lookups.catalog.ByID(p.table.ID) // another table may have its name by now
 	if err != nil {
 		return err
 	}
+	lookup := &Lookup{lookups: p.service.Lookups, table: table}
 	if err := lookup.MatchKeys(keys.Schema()); err != nil {
 		return err
 	}

@@ -95,11 +95,11 @@ func New(o Options) *Service {
 		o.LastConsumed = func(meta.BucketID) (asked, read time.Time) { return asked, read }
 	}
 	life, stop := context.WithCancel(context.Background())
-	access := &Access{meta: o.Meta, catalog: o.Catalog, lease: o.ReadLease, log: o.Log}
 	nodes := &Nodes{
 		meta: o.Meta, catalog: o.Catalog, tablets: o.Tablets, topics: o.Topics, lease: o.ReadLease,
 		nodeID: o.NodeID, advertised: o.Advertised, address: o.Address, peers: o.Peers, life: life, stop: stop,
 	}
+	access := &Access{meta: o.Meta, catalog: o.Catalog, lease: o.ReadLease, nodes: nodes, log: o.Log}
 	s := &Service{Access: access, Nodes: nodes}
 	s.Catalog = &Catalog{
 		access: access, nodes: nodes, meta: o.Meta, catalog: o.Catalog, tablets: o.Tablets, topics: o.Topics, isSourceDropped: o.IsSourceDropped,

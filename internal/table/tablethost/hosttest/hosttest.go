@@ -61,10 +61,15 @@ func (s streams) Bucket(context.Context) (objstore.Store, error) { return s.obje
 
 // Start returns a node without tables whose metadata is at a level.
 func Start(t *testing.T, level meta.Level) *Node {
-	n := &Node{MemoryLimit: 512 << 20, t: t, streams: streams{objects: faultstore.New(mem.New(), nil)}}
+	return StartOn(t, level, metatest.NewMemory("test").Join(), mem.New())
+}
+
+// StartOn is [Start] with an empty metadata log and an empty store of the caller's.
+func StartOn(t *testing.T, level meta.Level, metadata meta.Backend, store objstore.Store) *Node {
+	n := &Node{MemoryLimit: 512 << 20, t: t, streams: streams{objects: faultstore.New(store, nil)}}
 	n.clock.Store(time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC).UnixMilli())
 	var err error
-	n.Meta, err = meta.Open(t.Context(), metatest.NewMemory("test").Join(), meta.Options{Node: NodeID})
+	n.Meta, err = meta.Open(t.Context(), metadata, meta.Options{Node: NodeID})
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = n.Meta.Close() })
 	n.member, err = meta.Join(t.Context(), n.Meta, meta.MemberOptions{Node: NodeID, Announce: true, Tick: time.Minute})
