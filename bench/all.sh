@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs the published benchmarks, and writes their tables and charts into README.md and docs/, as bench/tables.tmpl lays them out. That
-# takes about 90 minutes, and needs root for the network namespaces. It refuses to write them unless all are of one commit, and the
+# takes about two hours, and needs root for the network namespaces. It refuses to write them unless all are of one commit, and the
 # machine was otherwise idle. With the same DIR, it repeats only those that failed, were disturbed or are missing.
 #
 # With names, it runs those benchmarks or tools, and changes no page. The output of each is in DIR/NAME.txt.
@@ -29,13 +29,15 @@ as_figures() {
 
 published=(
 	keys planes views large fluss sql load dashboard tpch topics flusher ingest replicas failover starts distant capture coldreads restore
-	network coordinator zones
+	network coordinator zones sustained keyed
 )
 
 run_topics() { program ./bench -parts=throughput,endtoend -servers=tidemark,kafka,kafka-flush -phase=2s -sustain=6s -warm=50s; }
+run_sustained() { program ./bench sustained; }
 run_flusher() { program ./bench flusher -servers tidemark,kafka,kafka-flush -partitions 1000 -rounds 3 -phase 3s -warm 15s; }
 run_starts() { program ./bench -parts=starts -servers=tidemark,kafka; }
 run_replicas() { program ./bench/cluster -warmup 100s -duration 3s; }
+run_keyed() { program ./bench/cluster -keyed floor,tidemark,kafka -partitions 300 -loads bulk -rounds 5 -warmup 100s; }
 run_failover() { program ./bench/cluster -etcd failover -rounds 1; }
 run_distant() { program ./bench/distant -run '(5,000/s|unthrottled|franz-go, 5,000/s.*250ms|WAL store.*|long tail.*)$'; }
 run_fluss() { peer_bench 'Fluss/^(fluss|synced|tidemark)$'; }
@@ -56,7 +58,7 @@ run_coordinator() { program ./bench/cluster -etcd group -pause 250ms; }
 run_zones() { (cd interop && package_bench ./cluster BytesBetweenZones 1x) | as_figures; }
 
 # The rest are tools, whose figures are not published.
-run_background() { program ./bench -parts=endtoend,cleaner -servers=tidemark,kafka -sustain=10s -rounds=5 -warm=40s; }
+run_cleaner() { program ./bench -parts=cleaner -servers=tidemark,kafka -rounds=5 -warm=40s; }
 run_direct() { program ./bench -parts=throughput -servers=tidemark,tidemark-direct -phase=4s -rounds=5; }
 run_cold() { program ./bench -parts=cold -servers=tidemark,kafka; }
 run_groups() { program ./bench groups -settle 5s -idle 5s; }
@@ -90,7 +92,7 @@ run_refresh() { python_bench venv view_bench.py history postgres; }
 run_idleviews() { python_bench venv view_bench.py idle; }
 run_console() { (cd interop && package_bench ./page Console 1x); }
 run_http() { (cd interop && package_bench ./page HTTP 3s); }
-run_keyed() {
+run_manykeyed() {
 	program ./bench/cluster -keyed floor,tidemark,release,kafka -warmup 100s
 	program ./bench/cluster -keyed tidemark-tls,release-tls,kafka-tls -partitions 300 -warmup 100s
 }

@@ -65,7 +65,7 @@ func (s *subject) prepareRetention(ctx context.Context, bytes int64) (work, erro
 	const topic = "retention"
 	records, err := fillBacklog(ctx, s.variant, topic, 1, bytes, recordBytes)
 	return func(ctx context.Context, _ time.Time) error {
-		if err := setTopic(ctx, s.variant, topic, "retention.ms", "1800000"); err != nil {
+		if err := setTopic(ctx, s.variant, topic, "retention.ms", "1000"); err != nil {
 			return err
 		}
 		return s.awaitOffset(ctx, topic, (*kadm.Client).ListStartOffsets, records/2)

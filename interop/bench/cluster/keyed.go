@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/interop/bench/driver"
+	"github.com/tidemark-io/tidemark/interop/bench/figure"
 	"github.com/tidemark-io/tidemark/interop/proc"
 )
 
@@ -132,7 +133,10 @@ func measureServer(ctx context.Context, env driver.Env, name string, counts []in
 			if err != nil {
 				return err
 			}
-			fmt.Printf("| %s | %d | %s | %s |\n", name, partitions, loadName, describe(windows, loads[loadName]))
+			fmt.Printf("| %s | %d | %s | %s |\n", name, partitions, loadName, describe(windows))
+			for _, w := range windows {
+				w.addFigures(name)
+			}
 		}
 	}
 	return nil
@@ -153,8 +157,22 @@ func (t target) warm(ctx context.Context) error {
 // window is one measurement.
 type window struct {
 	seconds, records float64
+	valueBytes       float64 // of a record
 	used             usage
 	latencies        []time.Duration
+}
+
+func (w window) diskBytesPerByte() float64 { return w.used.diskBytes / (w.records * w.valueBytes) }
+
+func (w window) flushesPerMiB() float64 {
+	return w.used.flushes / (w.records * w.valueBytes) * (1 << 20)
+}
+
+func (w window) addFigures(system string) {
+	figure.Add("thousand/s", system, w.records/w.seconds/1000)
+	figure.Add("cores", system, w.used.cpuSeconds/w.seconds)
+	figure.Add("disk bytes for one produced", system, w.diskBytesPerByte())
+	figure.Add("flushes for a MiB produced", system, w.flushesPerMiB())
 }
 
 // measure runs a load, and returns consecutive measurements of it.
@@ -196,6 +214,7 @@ func (t target) measure(ctx context.Context, l load, count int, length time.Dura
 		if err != nil {
 			return nil, err
 		}
+		w.valueBytes = float64(l.valueBytes)
 		w.used = after.since(before)
 		windows = append(windows, w)
 	}
@@ -203,7 +222,7 @@ func (t target) measure(ctx context.Context, l load, count int, length time.Dura
 }
 
 // describe returns the cells of a row: medians, and for the main figures also the range.
-func describe(windows []window, l load) string {
+func describe(windows []window) string {
 	sorted := func(figure func(window) float64) (all []float64) {
 		for _, w := range windows {
 			all = append(all, figure(w))
@@ -218,7 +237,6 @@ func describe(windows []window, l load) string {
 		all := sorted(figure)
 		return fmt.Sprintf("%s (%.*f – %.*f)", median(digits, figure), digits, all[0], digits, all[len(all)-1])
 	}
-	produced := func(w window) float64 { return w.records * float64(l.valueBytes) }
 	p50, p99 := "", ""
 	if !slices.ContainsFunc(windows, func(w window) bool { return len(w.latencies) == 0 }) {
 		p50 = median(1, func(w window) float64 { return w.latencies[len(w.latencies)/2].Seconds() * 1000 })
@@ -234,8 +252,8 @@ func describe(windows []window, l load) string {
 		median(2, func(w window) float64 { return w.used.wakeUps / w.records }),
 		fmt.Sprintf("%.0f", windows[len(windows)-1].used.peakMiB),
 		median(0, func(w window) float64 { return w.used.diskBytes / 1e6 / w.seconds }),
-		median(1, func(w window) float64 { return w.used.diskBytes / produced(w) }),
-		median(1, func(w window) float64 { return w.used.flushes / produced(w) * (1 << 20) }),
+		median(1, window.diskBytesPerByte),
+		median(1, window.flushesPerMiB),
 	}, " | ")
 }
 

@@ -45,7 +45,12 @@ func (c chart) svg() string {
 		fmt.Fprintf(&body, `<rect x="%d" y="%d" width="%.1f" height="18" fill="%s"/>`+"\n", labels, y-14, length, colour)
 		text(labels+length+6, "", value)
 	}
+	return document(width, y+line, c.title, body.String())
+}
+
+// document puts the elements of a chart on a white background. Its sizes are in pixels.
+func document(width, height int, title, elements string) string {
 	return fmt.Sprintf(`<svg xmlns="http://www.w3.org/2000/svg" width="%d" height="%d" viewBox="0 0 %[1]d %[2]d" role="img" `+
 		`font-family="sans-serif" font-size="13" fill="#1f2933">`+"\n<title>%s</title>\n"+
-		`<rect width="100%%" height="100%%" rx="6" fill="#fff"/>`+"\n%s</svg>\n", width, y+line, html.EscapeString(c.title), &body)
+		`<rect width="100%%" height="100%%" rx="6" fill="#fff"/>`+"\n%s</svg>\n", width, height, html.EscapeString(title), elements)
 }

@@ -97,3 +97,14 @@ func TestAChartIsWellFormedAndToScale(t *testing.T) {
 	require.Equal(t, "a < b", got.Title)
 	require.Equal(t, []string{"95.0", "380.0"}, []string{got.Rects[1].Width, got.Rects[2].Width})
 }
+
+func TestATimelineHasItsValuesInOrderOnALogarithmicScale(t *testing.T) {
+	var got struct {
+		Line struct {
+			Points string `xml:"points,attr"`
+		} `xml:"polyline"`
+	}
+	chart := timeline{title: "a < b", phases: []string{"x & y", "z"}, lines: []series{{label: "<", values: []float64{100, 0.5, 10, 1}}}}
+	require.NoError(t, xml.Unmarshal([]byte(chart.svg()), &got))
+	require.Equal(t, "142.0,64.0 314.0,304.0 486.0,184.0 658.0,304.0", got.Line.Points)
+}

@@ -20,8 +20,10 @@ type results struct {
 
 	dir     string
 	figures map[string]map[figure.Key][]float64 // by benchmark
-	charts  map[string]*chart
+	charts  map[string]drawing
 }
+
+type drawing interface{ svg() string }
 
 func (r *results) load(benchmark string) error {
 	c, err := readConditions(r.dir, benchmark)
@@ -48,19 +50,28 @@ func (r *results) load(benchmark string) error {
 // spread is the median of some rounds, and their range.
 type spread struct{ median, least, most float64 }
 
-// find takes the name of a figure as "BENCHMARK: WHAT".
-func (r *results) find(name, system string) (spread, error) {
+// rounds takes the name of a figure as "BENCHMARK: WHAT". It returns at least one value, in the order of their measurement.
+func (r *results) rounds(name, system string) ([]float64, error) {
 	benchmark, what, _ := strings.Cut(name, ": ")
 	if r.figures[benchmark] == nil {
 		if err := r.load(benchmark); err != nil {
-			return spread{}, fmt.Errorf("%s cannot be published: %w", benchmark, err)
+			return nil, fmt.Errorf("%s cannot be published: %w", benchmark, err)
 		}
 	}
-	rounds := slices.Sorted(slices.Values(r.figures[benchmark][figure.Key{What: what, System: system}]))
-	n := len(rounds)
-	if n == 0 {
-		return spread{}, fmt.Errorf("%s has not measured %q on %q", benchmark, what, system)
+	rounds := r.figures[benchmark][figure.Key{What: what, System: system}]
+	if len(rounds) == 0 {
+		return nil, fmt.Errorf("%s has not measured %q on %q", benchmark, what, system)
 	}
+	return rounds, nil
+}
+
+func (r *results) find(name, system string) (spread, error) {
+	rounds, err := r.rounds(name, system)
+	if err != nil {
+		return spread{}, err
+	}
+	rounds = slices.Sorted(slices.Values(rounds))
+	n := len(rounds)
 	return spread{median: (rounds[n/2] + rounds[(n-1)/2]) / 2, least: rounds[0], most: rounds[n-1]}, nil
 }
 
@@ -100,8 +111,23 @@ func (r *results) Ratio(name, dividend, divisor string) (string, error) {
 
 // Chart begins docs/charts/FILE.svg.
 func (r *results) Chart(file, title string) *chart {
-	r.charts[file] = &chart{title: title}
-	return r.charts[file]
+	c := &chart{title: title}
+	r.charts[file] = c
+	return c
+}
+
+// Timeline begins docs/charts/FILE.svg.
+func (r *results) Timeline(file, title string, phases ...string) *timeline {
+	t := &timeline{title: title, phases: phases}
+	r.charts[file] = t
+	return t
+}
+
+// Line adds all rounds of a figure to a timeline, and returns no text.
+func (r *results) Line(t *timeline, label, name, system string) (string, error) {
+	values, err := r.rounds(name, system)
+	t.lines = append(t.lines, series{label: label, values: values})
+	return "", err
 }
 
 // Bar adds a median to a chart, and returns no text.

@@ -23,7 +23,7 @@ func write(dir, root string) error {
 	if err != nil {
 		return err
 	}
-	r := &results{dir: dir, figures: map[string]map[figure.Key][]float64{}, charts: map[string]*chart{}}
+	r := &results{dir: dir, figures: map[string]map[figure.Key][]float64{}, charts: map[string]drawing{}}
 	for _, t := range tables.Templates() { // so that the conditions are those of all benchmarks
 		if err := t.Execute(io.Discard, r); err != nil {
 			return err
