@@ -78,6 +78,7 @@ func (r *Replica) Continue(at Position, generation uint64, logStart int64) (empt
 			}
 		}
 		r.copying.Store(generation)
+		r.isFreshCopy = true
 		return nil
 	})
 }
@@ -92,9 +93,8 @@ func (r *Replica) LacksCommitted() bool { return r.lacksCommitted.Swap(false) }
 // can still read its copy, so the records are set aside unless a third replica has them, or the leader has just sent them.
 func (r *Replica) discardLocked(logStart int64) error {
 	files := r.log.files()
-	mayBeLastCopy := r.isLeaderAlone && r.copying.Load() == 0
-	if from := files.LocalLogStart(); r.options.Truncating != nil && from < files.LogEnd() {
-		if err := r.options.Truncating(files, from, mayBeLastCopy); err != nil {
+	if r.options.Discarding != nil && files.LocalLogStart() < files.LogEnd() {
+		if err := r.options.Discarding(files, r.isLeaderAlone && !r.isFreshCopy); err != nil {
 			return err
 		}
 	}

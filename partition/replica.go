@@ -32,9 +32,11 @@ type ReplicaOptions struct {
 	// CaughtUp is called when the leader has something to propose, as when a follower may join the in-sync set. It must not block.
 	CaughtUp func()
 	// Truncating, if set, is called before a follower removes the records from an offset on because its leader lacks them.
-	// committed says that some are below the high watermark, and may have no other intact copy. It may read files.
-	// After an error nothing is removed.
+	// committed says that some are below the high watermark. It may read files. After an error nothing is removed.
 	Truncating func(files *kafkalog.Log, from int64, committed bool) error
+	// Discarding, if set, is called before a follower empties its log to copy it anew. mayBeLastCopy says that only the leader has
+	// the records too. After an error nothing is removed.
+	Discarding func(files *kafkalog.Log, mayBeLastCopy bool) error
 	// Truncated is called after a truncation and before the next append, to lower the checkpoints durably.
 	Truncated func() error
 }
@@ -65,6 +67,7 @@ type Replica struct {
 
 	isCandidate    bool // in sync or eligible; guarded by the log's appending lock
 	isLeaderAlone  bool // no other replica is a candidate; guarded by the same lock
+	isFreshCopy    bool // it has only what this leader has sent since it was last a candidate; guarded by the same lock
 	lacksCommitted atomic.Bool
 
 	mu        sync.Mutex   // taken after the log's appending lock
@@ -128,10 +131,12 @@ func (r *Replica) SetRole(role Role) error {
 	}
 	if role.LeaderEpoch != l.epoch.Load() {
 		r.copying.Store(0)
+		r.isFreshCopy = false
 		r.lacksCommitted.Store(false)
 		l.epoch.Store(role.LeaderEpoch)
 	}
 	r.isCandidate = slices.Contains(role.InSync, r.options.Node) || slices.Contains(role.Eligible, r.options.Node)
+	r.isFreshCopy = r.isFreshCopy && !r.isCandidate
 	r.isLeaderAlone = len(role.InSync)+len(role.Eligible) < 2
 	if !leads {
 		return nil

@@ -56,8 +56,8 @@ func (s *replicaSet) open(node int32) {
 		Config: newSettingsOf(s.T, d.settings), RecoveryPoint: -1, HighWatermark: -1, LogStart: -1,
 		Replica: &ReplicaOptions{
 			Node: node, CaughtUp: func() {}, Truncated: func() error { return nil },
-			Truncating: func(_ *kafkalog.Log, _ int64, committed bool) error {
-				if committed {
+			Discarding: func(_ *kafkalog.Log, mayBeLastCopy bool) error {
+				if mayBeLastCopy {
 					s.setAside++
 				}
 				return nil
@@ -252,15 +252,18 @@ func TestAReplicaThatMissedARemovedTombstoneOrMarkerCopiesTheLogAnew(t *testing.
 
 func TestAReplicaThatCopiesTheOnlyOtherLogAnewSetsItsRecordsAside(t *testing.T) {
 	withReplicas(t, compacted, func(s *replicaSet) {
-		s.commit("ada", "deleted")
-		s.leave()
-		s.commit("ada", "")
-		s.commit("bo", "kept")
-		s.compact(0, 3)
-		s.setInSync(0)
-		s.catchUp(1, 2)
-		require.Equal(s, 1, s.emptied)
-		require.Equal(s, 1, s.setAside)
+		for absence := 1; absence <= 2; absence++ {
+			s.commit("ada", "deleted")
+			s.leave()
+			s.commit("ada", "")
+			s.commit("bo", "kept")
+			s.compact(0, 3)
+			s.setInSync(0)
+			s.catchUp(1, 2)
+			require.Equal(s, absence, s.emptied)
+			require.Equal(s, absence, s.setAside)
+			s.setInSync(0, 1, 2)
+		}
 	})
 }
 

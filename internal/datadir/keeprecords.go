@@ -16,12 +16,33 @@ const copyBytes = 1 << 20
 // KeepRecords durably copies a log's records from an offset on to a new stray directory, and returns its name. The directory
 // has no topic id, so no start takes it for the partition.
 func (d *Dir) KeepRecords(p logdir.Partition, log *kafkalog.Log, from int64) (logdir.DirName, error) {
+	return d.makeStray(p, func(dir string) error { return d.copyRecords(dir, log, from) })
+}
+
+// KeepLog is [Dir.KeepRecords] for a whole log that is about to be reset. It links the files, so it needs no free space and keeps
+// corrupt batches too. The log must not be written to or truncated before its reset.
+func (d *Dir) KeepLog(p logdir.Partition, log *kafkalog.Log) (logdir.DirName, error) {
+	return d.makeStray(p, func(dir string) error {
+		if _, err := log.SyncTo(); err != nil {
+			return err
+		}
+		entries, err := d.FS.List(log.Dir())
+		for _, entry := range entries {
+			if path.Ext(entry.Name()) == ".log" {
+				err = errors.Join(err, d.FS.Link(path.Join(log.Dir(), entry.Name()), path.Join(dir, entry.Name())))
+			}
+		}
+		return err
+	})
+}
+
+func (d *Dir) makeStray(p logdir.Partition, fill func(dir string) error) (logdir.DirName, error) {
 	name := logdir.DirName{Role: logdir.Stray, Partition: p, ID: logdir.NewUUID().Hex()}
 	dir := path.Join(d.Path, name.String())
 	if err := d.FS.MkdirAll(dir); err != nil {
 		return name, err
 	}
-	err := d.copyRecords(dir, log, from)
+	err := fill(dir)
 	if err == nil {
 		err = errors.Join(d.FS.SyncDir(dir), d.FS.SyncDir(d.Path))
 	}

@@ -7,6 +7,9 @@ import (
 	"io"
 	"net"
 	"os"
+	"path"
+	"slices"
+	"strings"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -24,6 +27,7 @@ import (
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/observe"
 	"github.com/tidemark-io/tidemark/partition"
+	"github.com/tidemark-io/tidemark/vfs"
 	"github.com/tidemark-io/tidemark/vfs/faultfs"
 )
 
@@ -278,6 +282,27 @@ func TestAFollowerCopiesAnewWhenItsLeaderNamesAnotherGeneration(t *testing.T) {
 		entries, err := r.Disk.List(hostingtest.DataDir)
 		require.NoError(r, err)
 		require.NotContains(r, fmt.Sprint(entries), "stray", "the leader has the records, or has removed them on purpose")
+	})
+}
+
+func TestAFollowerSetsAsideTheLogThatOnlyItsLeaderHasToo(t *testing.T) {
+	run(t, func(r *rig) {
+		r.Place(orders, 1, []int32{2, 1}, []int32{2}, nil)
+		r.next()
+		r.replyWithRecord(0)
+		r.next()
+		r.reply(func(p *answer) {
+			p.RecordBatches, p.HighWatermark, p.LogStartOffset = hostingtest.Batch(r.T, 1), 100, 0
+			p.UnknownTags.Set(0x544d68, []byte{7: 1})
+		})
+		require.Equal(r, map[int32]int64{0: 0}, offsets(r.next()))
+		entries, err := r.Disk.List(hostingtest.DataDir)
+		require.NoError(r, err)
+		stray := slices.IndexFunc(entries, func(e os.DirEntry) bool { return strings.HasSuffix(e.Name(), "-stray") })
+		require.GreaterOrEqual(r, stray, 0)
+		kept, err := vfs.ReadFile(r.Disk, path.Join(hostingtest.DataDir, entries[stray].Name(), "00000000000000000000.log"))
+		require.NoError(r, err)
+		require.Equal(r, []byte(hostingtest.Batch(r.T, 0)), kept)
 	})
 }
 

@@ -54,6 +54,9 @@ func (s *Set) replicaOptions(p logPlan) *partition.ReplicaOptions {
 		Truncating: func(files *kafkalog.Log, from int64, committed bool) error {
 			return s.keepRecords(name, files, from, committed)
 		},
+		Discarding: func(files *kafkalog.Log, mayBeLastCopy bool) error {
+			return s.keepLog(name, files, mayBeLastCopy)
+		},
 		Truncated: func() error { return errors.Join(s.writeRecoveryPoints(), s.writeWatermarks()) },
 	}
 }
@@ -69,7 +72,21 @@ func (s *Set) keepRecords(p logdir.Partition, files *kafkalog.Log, from int64, c
 		return fmt.Errorf("%s: records that the leader does not have cannot be set aside: %w", p, err)
 	}
 	s.env.Metrics.StrayDirectories.Inc()
-	s.env.Log.Error("records that the leader does not have, or may have the only other copy of, were set aside", "partition", p, "from", from, "to", files.LogEnd(), "dir", to)
+	s.env.Log.Error("records that the leader does not have were set aside", "partition", p, "from", from, "to", files.LogEnd(), "dir", to)
+	return nil
+}
+
+// keepLog sets aside a log that a replica is about to copy anew, if the leader's copy may not replace it.
+func (s *Set) keepLog(p logdir.Partition, files *kafkalog.Log, mayBeLastCopy bool) error {
+	if !mayBeLastCopy && !s.data.Regressed() {
+		return nil
+	}
+	to, err := s.data.KeepLog(p, files)
+	if err != nil {
+		return fmt.Errorf("%s: the log cannot be set aside before it is copied anew: %w", p, err)
+	}
+	s.env.Metrics.StrayDirectories.Inc()
+	s.env.Log.Warn("a log was set aside before it is copied anew; delete the directory once the replica is in sync", "partition", p, "dir", to)
 	return nil
 }
 
