@@ -31,7 +31,7 @@ func (ld *loader) correctEpochs(names []string) error {
 		reason := fmt.Errorf("a leader epoch began earlier than the file says, as releases before 0.10.0 could leave it; "+
 			"no record is changed, and the epochs and their first offsets are now %v", corrected)
 		if err := ld.env.setAside(ld.dir, logfile.EpochFileName, reason); err != nil {
-			return err
+			return nil // a full disk keeps no log offline; the next Open tries again
 		}
 		if err := ld.epochs.replace(corrected); err != nil {
 			return err
