@@ -20,9 +20,11 @@ func (p *region) inSteps(read func(part region) error) error {
 	if !isCold {
 		return read(*p)
 	}
+	env := p.reader.segment.env
 	end := p.from + p.length
 	for from := p.from; from < end; {
 		to := min(end, (from/coldStep+1)*coldStep)
+		began := env.now()
 		if err := read(region{reader: p.reader, from: from, length: to - from}); err != nil {
 			return err
 		}
@@ -30,7 +32,7 @@ func (p *region) inSteps(read func(part region) error) error {
 			_ = cache.Evict(to-coldDistance-evictStep, evictStep) // only a hint
 		}
 		if to%coldStep == 0 {
-			p.reader.segment.env.paceColdRead()
+			env.paceColdRead(env.now().Sub(began))
 		}
 		from = to
 	}
@@ -38,12 +40,15 @@ func (p *region) inSteps(read func(part region) error) error {
 }
 
 // coldFile reports whether the region completes a step of a reader that takes its records from the device. Near the end of a segment
-// no reader does, so those that keep up cost no system call. A segment that is being written with direct I/O is never in the page
+// no reader does, so those that keep up cost no system call. What was written with direct I/O is never in the page
 // cache, and its readers may be replicas for which appends wait.
 func (p *region) coldFile() (cache vfs.PageCacher, isCold bool) {
 	end := p.from + p.length
 	segment := p.reader.segment
-	if segment.env.paceColdRead == nil || p.from/coldStep == end/coldStep || end+coldDistance >= p.reader.size || segment.cache.Load() != nil {
+	if segment.env.paceColdRead == nil || p.from/coldStep == end/coldStep || end+coldDistance >= p.reader.size {
+		return nil, false
+	}
+	if segment.cache.Load() != nil || p.from < segment.directEnd.Load() {
 		return nil, false
 	}
 	cache, ok := p.reader.file.(vfs.PageCacher)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"math"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -59,7 +60,7 @@ func TestOnlyReadsFromTheDeviceArePacedAndEvicted(t *testing.T) {
 			fs := &cachingFS{FS: memfs.New(), cachedFrom: cachedFrom, t: t}
 			b := newBenchOn(t, fs)
 			paced := int64(0)
-			b.env.paceColdRead = func() { paced += coldStep }
+			b.env.paceColdRead = func(time.Duration) { paced += coldStep }
 			l := b.open(contiguousWith(PolicyDelete))
 			var want, got bytes.Buffer
 			for want.Len() < 24*mib {

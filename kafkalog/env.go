@@ -32,9 +32,9 @@ type EnvOptions struct {
 	RollFlushBytes int64
 	// Jitter returns a number in [0, n) that is subtracted from a segment's age limit. Nil is a uniform random one.
 	Jitter func(n int64) int64
-	// PaceColdRead, if set, is called after each 256 KiB that [Regions] take from the device for a reader that is far behind. It may
-	// sleep, and is called concurrently. What such a reader has passed is then also evicted from the page cache.
-	PaceColdRead func()
+	// PaceColdRead, if set, is called after each 256 KiB that [Regions] take from the device for a reader that is far behind, with
+	// the time of that step. It may sleep, and is called concurrently. What the reader has passed is also evicted from the page cache.
+	PaceColdRead func(took time.Duration)
 }
 
 // closeWorkers is how many logs [Env.Close] closes at the same time.
@@ -56,7 +56,7 @@ type Env struct {
 	copies  sync.Pool     // of *copyBuffer
 
 	reindexer    reindexer
-	paceColdRead func() // may be nil
+	paceColdRead func(took time.Duration) // may be nil
 
 	mu struct {
 		sync.Mutex

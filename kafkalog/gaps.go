@@ -68,10 +68,11 @@ func (l *Log) writeBackAppended(active *segment, bytes int64) {
 	}
 }
 
-// syncEarly begins a sync for which nobody waits, unless the log's last one is still under way.
+// syncEarly begins a sync in the background, unless the log's last one is still under way. It also leaves alone a log whose tail is
+// copied elsewhere: that caller syncs the log later, and would have to wait for this sync.
 func (l *Log) syncEarly(active *segment) {
 	flusher := l.env.roll
-	if !flusher.settled(&l.rollJobs) || flusher.admit(&l.rollJobs, 0) != nil {
+	if l.wasTailWanted.Swap(false) || !flusher.settled(&l.rollJobs) || flusher.admit(&l.rollJobs, 0) != nil {
 		return
 	}
 	flusher.submit(&l.rollJobs, rollJob{run: func() error {

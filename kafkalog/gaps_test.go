@@ -93,16 +93,25 @@ func TestASegmentIsWrittenBackAsItGrowsIfItsRollWillSyncIt(t *testing.T) {
 }
 
 func TestASegmentIsSyncedAsItGrowsIfItsRollWillSyncIt(t *testing.T) {
-	for policy, wantFailure := range map[Policy]bool{PolicyCompact: true, PolicyDelete: false} {
+	for name, c := range map[string]struct {
+		policy                Policy
+		isJournaled, isSynced bool
+	}{
+		"compacted":    {policy: PolicyCompact, isSynced: true},
+		"journaled":    {policy: PolicyCompact, isJournaled: true},
+		"without gaps": {policy: PolicyDelete},
+	} {
 		b := makeBench(t, faultfs.New(memfs.New(), faultfs.FailMatching(faultfs.OpSync, "*.log", syscall.EIO)))
-		l := b.open(contiguousWith(policy))
+		l := b.open(contiguousWith(c.policy))
 		for range 2 {
-			require.NoError(t, b.env.roll.drain(&l.rollJobs))
+			if c.isJournaled {
+				l.UnsyncedTail()
+			}
 			_, err := l.Append(data{records: 1, size: earlySyncBytes / 2}.build(t), AppendOptions{})
 			require.NoError(t, err)
 		}
 		b.env.roll.wait()
-		require.Equal(t, wantFailure, errors.Is(l.Failed(), syscall.EIO), "a failed sync fails the log")
+		require.Equal(t, c.isSynced, errors.Is(l.Failed(), syscall.EIO), "%s: a failed sync fails the log", name)
 		require.Zero(t, l.RecoveryPoint())
 		_ = b.env.Close() // which syncs
 	}

@@ -30,6 +30,8 @@ type Log struct {
 	rollJobs  rollQueue               // guarded by the roll flusher's own lock
 	sealed    sealedSegments          // has its own lock, taken after mu and held over fsyncs
 
+	wasTailWanted atomic.Bool // [Log.UnsyncedTail] was called since the last step of syncEarly
+
 	// beyondRecords says that the records alone no longer give the producers or the leader epochs, so the log is not young.
 	beyondRecords atomic.Bool
 

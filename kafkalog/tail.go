@@ -22,6 +22,7 @@ type Tail struct {
 // than sync one file that is known to exist after a power cut: a segment was just begun, an older one is still being
 // flushed, a truncation is unfinished, or the log accepts no more appends. It does not wait for the device.
 func (l *Log) UnsyncedTail() (Tail, bool) {
+	l.wasTailWanted.Store(true)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.writable() != nil || l.mu.trimOwed || l.mu.hole != never || l.sealed.stalled.Load() ||

@@ -15,9 +15,8 @@ func TestAnEvictedRangeIsNotCachedUntilItIsRead(t *testing.T) {
 	require.NoError(t, os.WriteFile(name, make([]byte, 2*half), 0o600))
 	var system unix.Statfs_t
 	require.NoError(t, unix.Statfs(name, &system))
-	if kind := uint32(system.Type); kind != unix.EXT4_SUPER_MAGIC && kind != unix.XFS_SUPER_MAGIC {
-		t.Skip("this file system may have no page cache to evict from")
-	}
+	kind := uint32(system.Type)
+	mayBeInMemory := kind != unix.EXT4_SUPER_MAGIC && kind != unix.XFS_SUPER_MAGIC // such as tmpfs, which cannot evict
 	file, err := OS().Open(name, ReadWrite)
 	require.NoError(t, err)
 	defer func() { require.NoError(t, file.Close()) }()
@@ -30,8 +29,10 @@ func TestAnEvictedRangeIsNotCachedUntilItIsRead(t *testing.T) {
 	}
 
 	require.NoError(t, cache.Evict(0, half))
-	require.False(t, isCached(1))
-	require.False(t, isCached(1), "asking reads nothing")
+	if !mayBeInMemory {
+		require.False(t, isCached(1))
+		require.False(t, isCached(1), "asking reads nothing")
+	}
 	require.True(t, isCached(half+1))
 	_, err = file.ReadAt(make([]byte, 1), 1)
 	require.NoError(t, err)

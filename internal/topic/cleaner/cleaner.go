@@ -210,7 +210,7 @@ func (c *Cleaner[L]) record(l L, err error) {
 }
 
 func (c *Cleaner[L]) throttle(ctx context.Context, bytes int) error {
-	backoff.Yield(c.config.MaxBytesPerSecond <= 0 && c.Contended != nil && c.Contended())
+	backoff.Yield(c.config.MaxBytesPerSecond <= 0 && c.Contended != nil && c.Contended(), backoff.YieldPause)
 	c.metrics.IOBytes.Add(float64(bytes))
 	for ; bytes > 0; bytes -= burstBytes {
 		if err := c.limiter.WaitN(ctx, min(bytes, burstBytes)); err != nil {
