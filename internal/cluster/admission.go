@@ -93,7 +93,9 @@ func (m *Member) replacePrevious(ctx context.Context) error {
 			return err
 		}
 	}
-	replaced := known && previous.Directory != o.Data.Identity.DirectoryID
+	// A start that failed before it registered has reported the loss. A second report would undo a comparison that has begun since.
+	isReported := m.position.Count > 0 && m.position.Count == regression.Position(o.Meta.View(), self)
+	replaced := known && previous.Directory != o.Data.Identity.DirectoryID && !isReported
 	if replaced && hasReplicas(o.Meta.View(), self) {
 		o.Env.Log.Warn("the node has a new data directory: its replicas of disk topics are copied from the other nodes")
 	}

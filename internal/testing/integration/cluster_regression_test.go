@@ -11,9 +11,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tidemark-io/tidemark/internal/cluster/clusterstatus"
+	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/meta/metatest"
+	"github.com/tidemark-io/tidemark/node"
 	"github.com/tidemark-io/tidemark/node/nodetest"
 	"github.com/tidemark-io/tidemark/vfs"
+	"github.com/tidemark-io/tidemark/vfs/memfs"
 )
 
 const positionFile = nodetest.DataDir + "/tidemark.metadata-position"
@@ -79,6 +82,33 @@ func TestCluster_RestoredInSyncSetIsNotTrusted(t *testing.T) {
 	c.expect("t", []string{"a", "b", "c"})
 	c.awaitHealthy()
 	require.Empty(t, c.strayRecords(1)+c.strayRecords(2)+c.strayRecords(3))
+}
+
+func TestCluster_AFailedStartAfterARestoreLeavesNoPartitionOffline(t *testing.T) {
+	c := newCluster(t, 3).start(allNodes...)
+	c.create("t", nil, allNodes)
+	c.produce("t", "lost with the disks")
+	c.stop(allNodes...)
+	log, err := meta.Open(c.ctx, c.node(1).Meta.Join(), meta.Options{})
+	require.NoError(t, err)
+	commands := []meta.Command{meta.PutKv{Key: "cluster/restored", Value: []byte("true")}} // as recover leaves the metadata
+	for key := range log.View().List("cluster/position/") {
+		commands = append(commands, meta.DeleteKv{Key: key})
+	}
+	_, err = log.Propose(c.ctx, commands...)
+	require.NoError(t, err)
+	require.NoError(t, log.Close())
+
+	for _, m := range c.machines {
+		m.FS = memfs.New()
+		m.Config.Kafka = []node.Listener{{Listen: m.Addr()}} // the first listener has that address
+		_, err := m.TryStart(c.ctx)
+		require.Error(t, err)
+		m.Config.Kafka = nil
+	}
+	c.start(allNodes...).awaitHealthy()
+	c.produce("t", "a")
+	c.expect("t", []string{"a"})
 }
 
 // unawareLeader returns a cluster in which node 2 leads t under restored metadata, without the record "only on 1". It lost
