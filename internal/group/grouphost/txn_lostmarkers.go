@@ -208,16 +208,17 @@ func (h *TxnHost) endUnlessCoordinated(ctx context.Context, t openTxn, records [
 	return h.replaceMarker(ctx, records[i].ID, t)
 }
 
-// abortEarlier comes before the markers of a commit that was decided before the loss. They would also commit an earlier transaction
-// whose abort was lost. It retries until ctx ends.
+// abortEarlier comes before the markers of a transaction from before the loss. They would also end an earlier transaction whose marker
+// was lost: a commit with the wrong outcome, and an abort without naming it. It retries until ctx ends.
 func (h *TxnHost) abortEarlier(ctx context.Context, r txn.Record) error {
 	retry := backoff.Policy{Min: firstBackoff, Max: maxBackoff}
+	isCommit := r.State.Status == txn.PrepareCommit
 	for _, at := range r.State.Partitions {
 		end, isShortened := h.shortened.end(at)
 		for attempt := 0; isShortened; attempt++ {
 			open, err := h.openBelow(ctx, at, end)
 			for _, t := range open {
-				if t.producer.ID == r.State.Producer.ID && !isLastOf(r.State, t.producer) {
+				if t.producer.ID == r.State.Producer.ID && (!isCommit || !isLastOf(r.State, t.producer)) {
 					err = h.replaceMarker(ctx, r.ID, t)
 				}
 			}
@@ -254,12 +255,12 @@ func (h *TxnHost) replaceMarker(ctx context.Context, id string, t openTxn) error
 	if _, err := h.attemptMarkers(ctx, id, marker, []txn.Partition{t.at}); err != nil {
 		return err
 	}
-	message := "ended a transaction whose marker was lost with the WAL store"
+	log := h.options.Env.Log.With("topic", t.at.Topic, "partition", t.at.Partition, "first_offset", p.TxnStart, "transactional_id", id)
 	if outcome == txn.Empty {
-		message = "aborted a transaction whose outcome was lost with the WAL store; its producer may have committed it"
+		log.Warn("aborted a transaction whose outcome was lost with the WAL store; its producer may have committed it")
+	} else {
+		log.Warn("ended a transaction whose marker was lost with the WAL store", "committed", marker.Commit)
 	}
-	h.options.Env.Log.Warn(message, "topic", t.at.Topic, "partition", t.at.Partition,
-		"first_offset", p.TxnStart, "transactional_id", id, "committed", marker.Commit)
 	return nil
 }
 

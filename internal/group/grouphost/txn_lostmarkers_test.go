@@ -35,14 +35,15 @@ func TestALostMarkerIsReplacedByTheKnownOutcomeOrByAnAbort(t *testing.T) {
 		state txn.State
 		want  string
 	}{
-		"it or a later one is committed": {txn.State{Producer: same, Status: txn.CompleteCommit, StartedMs: writtenMs - 20}, "abort"},
-		"committed with a new epoch":     {txn.State{Producer: bumped, Status: txn.CompleteCommit, EpochBumped: true}, "commit"},
-		"aborted":                        {txn.State{Producer: same, Status: txn.CompleteAbort}, "abort"},
-		"one of a later epoch is":        {txn.State{Producer: txn.Producer{ID: 7, Epoch: 5}, Status: txn.CompleteCommit, EpochBumped: true}, "abort"},
-		"the producer was replaced":      {txn.State{Producer: bumped, Status: txn.Empty}, "abort"},
-		"a later one is open elsewhere":  {txn.State{Producer: same, Status: txn.Ongoing}, "abort"},
-		"it is still open":               {txn.State{Producer: same, Status: txn.Ongoing, Partitions: here}, ""},
-		"it is being committed":          {txn.State{Producer: bumped, Status: txn.PrepareCommit, Partitions: here, EpochBumped: true}, ""},
+		"it or a later one is committed":     {txn.State{Producer: same, Status: txn.CompleteCommit, StartedMs: writtenMs - 20}, "abort"},
+		"committed with a new epoch":         {txn.State{Producer: bumped, Status: txn.CompleteCommit, EpochBumped: true}, "commit"},
+		"aborted":                            {txn.State{Producer: same, Status: txn.CompleteAbort}, "abort"},
+		"one of a later epoch is":            {txn.State{Producer: txn.Producer{ID: 7, Epoch: 5}, Status: txn.CompleteCommit, EpochBumped: true}, "abort"},
+		"the producer was replaced":          {txn.State{Producer: bumped, Status: txn.Empty}, "abort"},
+		"a later one is open elsewhere":      {txn.State{Producer: same, Status: txn.Ongoing}, "abort"},
+		"it is still open":                   {txn.State{Producer: same, Status: txn.Ongoing, Partitions: here}, ""},
+		"it is being committed":              {txn.State{Producer: bumped, Status: txn.PrepareCommit, Partitions: here, EpochBumped: true}, ""},
+		"it or a later one is being aborted": {txn.State{Producer: bumped, Status: txn.PrepareAbort, Partitions: here, EpochBumped: true}, "abort"},
 		"it or a later one is being committed": {
 			txn.State{Producer: same, Status: txn.PrepareCommit, Partitions: here, StartedMs: writtenMs - 20}, "abort",
 		},
@@ -74,7 +75,7 @@ func TestALostMarkerIsReplacedByTheKnownOutcomeOrByAnAbort(t *testing.T) {
 			require.NoError(t, err)
 			require.Len(t, open, 1)
 			require.NoError(t, h.endUnlessCoordinated(t.Context(), open[0], []txn.Record{record}))
-			if c.state.Status == txn.PrepareCommit {
+			if c.state.Status == txn.PrepareCommit || c.state.Status == txn.PrepareAbort {
 				require.NoError(t, h.abortEarlier(t.Context(), record))
 			}
 			require.Equal(t, c.want, written)

@@ -134,7 +134,7 @@ func (m *machine) complete(ctx context.Context, d txn.Decision, marker partition
 		h.options.Env.Log.Warn("transaction timed out and is aborted", "transactional_id", d.ID, "timeout_ms", d.State.TimeoutMs)
 	}
 	began := h.options.Env.Now()
-	if marker.Commit && h.abortEarlier(ctx, d.Record) != nil {
+	if h.abortEarlier(ctx, d.Record) != nil {
 		return
 	}
 	if h.deliverMarkers(ctx, d.ID, marker, d.State.Partitions) != nil {
