@@ -123,7 +123,8 @@ class OrderTest(Case):
                 for semantics in "on", "off":
                     zone = "UTC" if "'" in where else r.choice(["UTC", "America/Chicago"])
                     self.session.execute(f"set postgres_semantics = {semantics}; set timezone = '{zone}'".encode())
-                    self.assertEqual(self.compare(self.by_postgres, query, values), column not in NEED_WORKER)
+                    widens_real = semantics == "on" and "single = 0.1" in where
+                    self.assertEqual(self.compare(self.by_postgres, query, values), column not in NEED_WORKER and not widens_real)
 
     def test_a_view_is_sorted_without_its_hidden_columns(self) -> None:
         self.db.write(self.name, {"city": ["a", "b", "a", None], "n": [1, 5, 2, 4]})

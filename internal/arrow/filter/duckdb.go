@@ -33,6 +33,25 @@ var microsecond = timeUnits[arrow.Microsecond]
 // Null, and a parameter without a value, may stand for any constant.
 func (e *Expr) MayDifferInDuckDB(schema *arrow.Schema) bool { return !e.root.isSafe(schema) }
 
+// MayRoundConstants reports whether the filter has a column of 32-bit floats, and a number that none of those equals. The filter and
+// DuckDB round such a number when they compare the two, whereas PostgreSQL widens the column.
+func (e *Expr) MayRoundConstants(schema *arrow.Schema) bool {
+	hasColumn, hasNumber := false, false
+	e.root.rewrite(func(o operand) operand {
+		switch o.kind {
+		case columnOperand:
+			c, err := resolve(o, schema)
+			hasColumn = hasColumn || (err == nil && c.dataType.ID() == arrow.FLOAT32)
+		case numberOperand:
+			number, err := strconv.ParseFloat(o.text, 64)
+			hasNumber = hasNumber || err != nil || float64(float32(number)) != number
+		default:
+		}
+		return o
+	})
+	return hasColumn && hasNumber
+}
+
 // Qualifies reports whether a column of the filter has several parts, of which the first is a name in any case.
 func (e *Expr) Qualifies(name string) bool {
 	found := false

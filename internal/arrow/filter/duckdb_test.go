@@ -40,6 +40,14 @@ func TestOnlyConditionsThatDuckDBReadsAlikeCountAsTheSame(t *testing.T) {
 	}
 }
 
+func TestOnlyANumberThatNoFloatEqualsMayBeRounded(t *testing.T) {
+	for text, want := range map[string]bool{"f = 0.1": true, "n = 1 or 0.1 > f": true, "f = 0.5": false, "f = ?": false, "d = 0.1": false} {
+		e, err := Parse(text)
+		require.NoError(t, err)
+		require.Equal(t, want, e.MayRoundConstants(duckDBColumns), text)
+	}
+}
+
 func TestAParameterKeepsItsTypeInDuckDB(t *testing.T) {
 	values, _, err := array.RecordFromJSON(memory.DefaultAllocator, arrowtest.Schema("v float64"), strings.NewReader(`[{"v": 0.1}]`))
 	require.NoError(t, err)

@@ -107,6 +107,9 @@ func (c *session) startSelection(r *rows, st *statement, values []pgtypes.Value)
 	if s == nil {
 		return false, err
 	}
+	if !s.IsLookup() && c.settings.values[postgresSemantics] == "on" && s.MayDifferInPostgres() {
+		return false, nil
+	}
 	row := s.row(values)
 	if row == nil {
 		return false, nil

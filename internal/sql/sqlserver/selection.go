@@ -93,6 +93,11 @@ func (s *Selection) Parameters() *arrow.Schema { return s.parameters }
 // HasFilter reports whether the statement has a WHERE clause.
 func (s *Selection) HasFilter() bool { return s.statement.where != nil }
 
+// MayDifferInPostgres reports whether only a worker can give the filter PostgreSQL's meaning.
+func (s *Selection) MayDifferInPostgres() bool {
+	return s.HasFilter() && s.statement.where.MayRoundConstants(s.statement.table)
+}
+
 // Scans reports whether the result may have many rows.
 func (s *Selection) Scans() bool { return !s.statement.projection.Counts }
 

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     import duckdb
 
 _MAX_VALUES = 4096  # distinct ones; an order of more gets the warning unchecked
-_CASES = {"lower": str.lower, "upper": str.upper}
+_CASES: dict[str, Callable[[str], str]] = {"lower": str.lower, "upper": lambda text: text.replace("ß", "ẞ").upper()}  # not to SS
 _TEXT_FUNCTIONS = re.compile(
     r"\|\||concat(_ws)?|[lr]?trim|[lr]pad|left|right|substr(ing)?|(regexp_)?replace|split_part|reverse|lower|upper"
     r"|string_agg|regexp_extract(_all)?|list_transform|list_aggregate"  # initcap consists of the last three
@@ -51,6 +51,8 @@ class CollatedKey:
                 self._values.add(change(origin.text))
             elif origin.kind == "CAST" and type_of_cast(origin)[0] in ("VARCHAR", "TEXT"):
                 operands = [origin.child]
+            elif origin.function == "replace" and [each.text for each in origin.arguments[1:]] == ["ẞ", "ß"]:
+                operands = origin.arguments[:1]  # of PostgreSQL's upper; neither letter has a known order
             elif origin.function in _CASES and change is str:
                 operands = origin.arguments
                 change = _CASES[origin.function]
