@@ -7,6 +7,7 @@ import (
 	"errors"
 	"os"
 	"os/exec"
+	"runtime/debug"
 	"strconv"
 	"syscall"
 	"time"
@@ -37,6 +38,7 @@ func storeMain(ctx context.Context, args []string) error {
 	if len(args) != 1 {
 		return errors.New("usage: bench store FILE")
 	}
+	debug.SetGCPercent(10) // its objects may be half of the machine's memory
 	store := distantstore.Start(storeDelay, false)
 	defer store.Close()
 	if err := os.WriteFile(args[0], []byte(store.StoreURL()), 0o600); err != nil {
