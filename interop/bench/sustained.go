@@ -136,6 +136,7 @@ func startSubject(ctx context.Context, name, dir, store string) (*subject, error
 	}
 	v.settings = map[string]string{
 		"kafka-listen": "SSL://" + s.tlsAddr, "tls-cert": pem, "tls-key": pem, "store": store, "remote.log.manager.task.interval.ms": "500",
+		"gc.grace": "30s", // the store is in memory
 	}
 	if v.process == "kafka" {
 		v.settings = map[string]string{

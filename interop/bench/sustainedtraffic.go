@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"io"
 	"math"
 	"os"
 	"path/filepath"
@@ -13,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/tidemark-io/tidemark/objstore/cloud"
 	"github.com/tidemark-io/tidemark/vfs"
 )
 
@@ -49,14 +51,14 @@ func (s *samples) between(from, to time.Duration) []time.Duration {
 // errSent ends an open loop.
 var errSent = errors.New("all is sent")
 
-// underLiveTraffic produces and consumes over TLS, and syncs a file in dir, until work returns. It waits for every record.
+// underLiveTraffic produces and consumes over TLS, and times bare writes, until work returns. It waits for every record.
 func underLiveTraffic(ctx context.Context, s *subject, rate int, dir string, work func(ctx context.Context, began time.Time) error) (traffic, syncs samples, err error) {
 	client, err := connectLive(ctx, s)
 	if err != nil {
 		return traffic, syncs, err
 	}
 	defer client.Close()
-	probe, err := openProbe(filepath.Join(dir, "probe"))
+	write, probe, err := s.openProbe(ctx, dir)
 	if err != nil {
 		return traffic, syncs, err
 	}
@@ -87,7 +89,7 @@ func underLiveTraffic(ctx context.Context, s *subject, rate int, dir string, wor
 		}
 		return nil
 	})
-	running.Go(func() error { return syncProbe(ctx, probe, began, &worked, &syncs) })
+	running.Go(func() error { return timeProbe(ctx, write, began, &worked, &syncs) })
 	err = running.Wait()
 	return traffic, syncs, err
 }
@@ -134,34 +136,40 @@ func produceLive(ctx context.Context, client *kgo.Client, began time.Time, rate 
 	return context.Cause(ctx)
 }
 
-func openProbe(name string) (vfs.File, error) {
+// probeWrite makes one page durable. index counts the writes that were due.
+type probeWrite func(ctx context.Context, index int) error
+
+// openProbe returns a bare write to where the live topic is stored: a file in dir, or the object store.
+func (s *subject) openProbe(ctx context.Context, dir string) (probeWrite, io.Closer, error) {
+	page := make([]byte, probeBytes)
+	if s.hasObjectTopics() {
+		store, err := cloud.Open(ctx, s.settings["store"], cloud.Options{})
+		return func(ctx context.Context, _ int) error { return store.Put(ctx, "probe", page) }, store, err
+	}
+	name := filepath.Join(dir, "probe")
 	if err := os.WriteFile(name, make([]byte, probePages*probeBytes), 0o600); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	file, err := vfs.OS().Open(name, vfs.ReadWrite)
-	if err != nil {
-		return nil, err
-	}
-	if err := file.Sync(); err != nil {
-		return nil, errors.Join(err, file.Close())
-	}
-	return file, nil
-}
-
-// syncProbe times a write and a sync on a fixed schedule, so a stall counts for every sync that it delays.
-func syncProbe(ctx context.Context, file vfs.File, began time.Time, worked *atomic.Bool, syncs *samples) error {
-	page := make([]byte, probeBytes)
-	err := openLoop(ctx, began, probeRate, math.MaxInt, func(from, to int) error {
-		if _, err := file.WriteAt(page, int64(from%probePages)*probeBytes); err != nil {
+	return func(_ context.Context, index int) error {
+		if _, err := file.WriteAt(page, int64(index%probePages)*probeBytes); err != nil {
 			return err
 		}
-		if err := file.Sync(); err != nil {
+		return file.Sync()
+	}, file, err
+}
+
+// timeProbe writes on a fixed schedule, so a stall counts for every write that it delays.
+func timeProbe(ctx context.Context, write probeWrite, began time.Time, worked *atomic.Bool, syncs *samples) error {
+	err := openLoop(ctx, began, probeRate, math.MaxInt, func(from, to int) error {
+		isLast := worked.Load() // before the write, which may take longer than a slice of the chart
+		if err := write(ctx, from); err != nil {
 			return err
 		}
 		for i := from; i < to; i++ {
 			syncs.set(i, time.Since(began))
 		}
-		if worked.Load() {
+		if isLast {
 			return errSent
 		}
 		return nil
