@@ -64,7 +64,8 @@ class SQLTest(ServerTest):
     def test_tables_are_listed_described_and_suggested(self) -> None:
         self.db.sql("create view mine as select 1")
         self.assertEqual(self.one(f"describe {self.name}"), "n")
-        self.assertEqual({name for (name,) in self.db.sql("show tables").fetchall()}, {"mine", *self.db.tables()})
+        of_users = {name for name in self.db.tables() if "__old_" not in name}  # other tests rebuild tables
+        self.assertEqual({name for (name,) in self.db.sql("show tables").fetchall()}, {"mine", *of_users})
         with self.assertRaisesRegex(duckdb.CatalogException, f"Did you mean {self.name}\\?"):
             self.db.sql(f"from {self.name}x")
         self.db.drop_table(self.name)
