@@ -30,11 +30,14 @@ func (ld *loader) correctEpochs(names []string) error {
 	if !slices.Equal(corrected, ld.epochs.entries()) {
 		reason := fmt.Errorf("a leader epoch began earlier than the file says, as releases before 0.10.0 could leave it; "+
 			"no record is changed, and the epochs and their first offsets are now %v", corrected)
-		if err := ld.env.setAside(ld.dir, logfile.EpochFileName, reason); err != nil {
-			return nil // a full disk keeps no log offline; the next Open tries again
+		err := ld.env.setAside(ld.dir, logfile.EpochFileName, reason)
+		if err == nil {
+			err = ld.epochs.replace(corrected)
 		}
-		if err := ld.epochs.replace(corrected); err != nil {
-			return err
+		if err != nil {
+			// A full disk keeps no log offline. The log uses the right epochs, and the next Open tries the file again.
+			ld.epochs.list.Store(&corrected)
+			return nil
 		}
 	}
 	// Without this file the next Open only repeats the check, so it needs no sync and may fail.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/kafka/logfile"
 	"github.com/tidemark-io/tidemark/vfs"
+	"github.com/tidemark-io/tidemark/vfs/faultfs"
 	"github.com/tidemark-io/tidemark/vfs/memfs"
 )
 
@@ -74,6 +75,23 @@ func TestAReplicaMovesALateEpochStartBackToItsFirstBatch(t *testing.T) {
 			require.Equal(t, c.want, stored)
 		})
 	}
+}
+
+func TestAReplicaOnAFullDiskUsesTheRightEpochsAndLaterStoresThem(t *testing.T) {
+	disk := faultfs.New(memfs.New(), nil)
+	b := newBenchOn(t, disk)
+	right := []EpochEntry{{0, 0}, {1, 10}}
+	o := leaveReplica(t, b, []epochRun{{0, 0, 10}, {1, 10, 60}}, []EpochEntry{{0, 0}, {1, 58}})
+	disk.SetInjector(faultfs.NewQuota(0).Inject)
+	l := b.open(o)
+	require.Equal(t, right, l.Epochs())
+
+	disk.SetInjector(nil)
+	o.Summary = summarised(t, l)
+	b.open(o)
+	stored, err := ReadEpochFile(disk, path.Join(testDir, logfile.EpochFileName))
+	require.NoError(t, err)
+	require.Equal(t, right, stored)
 }
 
 func TestAReplicaChecksItsEpochsOnceAfterEachEarlierRelease(t *testing.T) {
