@@ -26,13 +26,7 @@ func (d *Dir) KeepLog(p logdir.Partition, log *kafkalog.Log) (logdir.DirName, er
 		if _, err := log.SyncTo(); err != nil {
 			return err
 		}
-		entries, err := d.FS.List(log.Dir())
-		for _, entry := range entries {
-			if path.Ext(entry.Name()) == ".log" {
-				err = errors.Join(err, d.FS.Link(path.Join(log.Dir(), entry.Name()), path.Join(dir, entry.Name())))
-			}
-		}
-		return err
+		return log.LinkSegments(dir)
 	})
 }
 
