@@ -32,7 +32,7 @@ type deployment struct {
 	sharesLog     bool
 	hasWALStore   bool
 	overwritesWAL bool
-	hasHistory    bool // the data store seems to remember deleted objects
+	hasHistory    bool // the stores seem to remember deleted objects
 	hedges        bool // A has a [slowStore]
 	// withoutWALStore has the names of the processes that do not get it all the same.
 	withoutWALStore string
@@ -150,6 +150,9 @@ func (c *cast) store(process string) objstore.Store {
 func (c *cast) walStore(process string) tablet.WALStore {
 	if !c.deployment.hasWALStore || strings.Contains(c.deployment.withoutWALStore, process) {
 		return tablet.WALStore{}
+	}
+	if c.deployment.hasHistory {
+		return tablet.WALStore{Objects: storehistory.Feigned{Store: c.Store(process, c.walVolume)}}
 	}
 	return tablet.WALStore{Objects: c.DirectoryBucket(process, c.walVolume)}
 }

@@ -139,6 +139,16 @@ func TestEveryOrderOfAFullWALStoreAndATakeover(t *testing.T) {
 	})
 }
 
+func TestEveryOrderOfAFullWALStoreThatRemembersDeletedObjects(t *testing.T) {
+	explore(t, []deployment{{name: "two stores with a history", hasWALStore: true, hasHistory: true}}, func(c *cast) {
+		c.fillWALStore()
+		c.Step("A", "frees the WAL store, and appends", c.a.append)
+		c.Step("B", "takes over", c.b.takeOver)
+		c.Settle()
+		c.walVolume.fill(100)
+	})
+}
+
 func TestEveryOrderOfAFullWALStoreAndAReader(t *testing.T) {
 	explore(t, []deployment{twoStores}, func(c *cast) {
 		c.Prepare("R reads", c.reader.read)
