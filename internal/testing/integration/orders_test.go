@@ -74,6 +74,44 @@ func TestEveryOrderOfAJoinBesideAWipedDisk(t *testing.T) {
 	})
 }
 
+func TestEveryOrderOfAFailedStartWithAWipedDisk(t *testing.T) {
+	nodes.Explore(t, nodes.Scene{
+		Topics: topicOnAll(nodes.Plain),
+		Before: []nodes.Action{nodes.Stop(3), nodes.Write("t")},
+		Steps:  []nodes.Action{nodes.WipeAndFailOnce(2), nodes.CutPower(1), nodes.WithoutFaults(nodes.Start(3))},
+	})
+}
+
+func TestEveryOrderOfAReturnToALeaderWithALateEpochStart(t *testing.T) {
+	nodes.Explore(t, nodes.Scene{
+		Topics: topicOnAll(nodes.Plain),
+		Before: []nodes.Action{nodes.Write("t")},
+		Steps: []nodes.Action{
+			nodes.Write("t"), nodes.CutPower(1), nodes.WithoutFaults(nodes.Sequence(nodes.Write("t"), nodes.Write("t"))),
+			nodes.RestartWithLateEpoch(3, "t"), nodes.WithoutFaults(nodes.Elect("t", 3)), nodes.Start(1),
+		},
+	})
+}
+
+func TestEveryOrderOfANewCopyOfTheOnlyOtherLog(t *testing.T) {
+	nodes.Explore(t, nodes.Scene{
+		Topics: []nodes.Topic{{Name: "t", Replicas: []int32{1, 2}, Kind: nodes.Compacted, CommitsAlone: true}},
+		Before: []nodes.Action{
+			nodes.Write("t"), nodes.Put("t", "k"), nodes.Stop(2), nodes.Delete("t", "k"),
+			nodes.Compact("t"), nodes.Compact("t"), nodes.Compact("t"), nodes.Compact("t"),
+		},
+		Steps: []nodes.Action{nodes.Start(2), nodes.ExpectFirstRecord(2, "t"), nodes.Write("t"), nodes.ExpectFirstRecord(2, "t")},
+	})
+}
+
+func TestEveryOrderOfAReplicaThatCatchesUpBesideOneInSync(t *testing.T) {
+	nodes.Explore(t, nodes.Scene{
+		Topics: []nodes.Topic{{Name: "a", Replicas: []int32{1, 2}}, {Name: "b", Replicas: []int32{1, 3}}},
+		Before: []nodes.Action{nodes.Write("a"), nodes.Write("b")},
+		Steps:  []nodes.Action{nodes.Reassign("b", 1, 2), nodes.Write("a"), nodes.Write("b"), nodes.WithoutFaults(nodes.CutPower(1))},
+	})
+}
+
 func TestEveryOrderOfAReturnToAReplicaThatCopiedACompactedLog(t *testing.T) {
 	nodes.Explore(t, nodes.Scene{
 		Topics: topicOnAll(nodes.Compacted),

@@ -95,15 +95,43 @@ func CutPower(nodes ...int32) Action {
 
 // Wipe restarts a node with an empty disk. A scene may do that once, since records are acknowledged with two copies.
 func Wipe(node int32) Action {
-	return changeMachines("wipes and restarts", []int32{node}, func(m *machine) {
-		m.crash(orders.PowerCut)
-		m.cluster.update(func() {
-			b, _ := m.cluster.view.Broker(m.id)
-			m.wipedEpoch = b.Epoch
-			m.disk = memfs.New()
+	return changeMachines("wipes and restarts", []int32{node}, func(m *machine) { m.wipe(nil) })
+}
+
+// WipeAndFailOnce is [Wipe], but the node's first start fails after it has reported the loss and before it registers.
+func WipeAndFailOnce(node int32) Action {
+	return changeMachines("wipes and twice restarts", []int32{node}, func(m *machine) {
+		m.wipe(func(p *process, _ *memfs.FS) { p.cannotListen = true })
+	})
+}
+
+// RestartWithLateEpoch restarts a node with an epoch file as releases before 0.10.0 could leave it. The replica needs two records
+// of an epoch that is not its first.
+func RestartWithLateEpoch(node int32, topic string) Action {
+	return action(func(c *cluster) bool {
+		m := c.machine(node)
+		isLate := false
+		m.stop()
+		c.update(func() {
+			m.beforeStart = func(_ *process, disk *memfs.FS) {
+				hasChanged := c.history(topic).delayEpochStart(disk)
+				c.update(func() { isLate = hasChanged })
+			}
 			m.isOn = true
 		})
-	})
+		return c.awaitFor(failoverPatience, func() bool { return isLate && c.isSettledLocked() })
+	}, "restarts %d with a late start of an epoch of %s", node, topic)
+}
+
+// ExpectFirstRecord fails the run unless a node has a topic's first record durably, in its log or in one that it has set aside.
+func ExpectFirstRecord(node int32, topic string) Action {
+	return WithoutFaults(action(func(c *cluster) bool {
+		first := locked(c, func() record { return c.history(topic).fixed[0] })
+		if !isInAnyLog(c.disk(node).CrashClean(), first) {
+			c.failf("node %d has discarded %s of %s", node, first, topic)
+		}
+		return true
+	}, "looks for the first record of %s on %d", topic, node))
 }
 
 func createTopics() Action {
@@ -114,6 +142,9 @@ func createTopics() Action {
 			t.ReplicaAssignment = []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: topic.Replicas}}
 			for name, value := range topic.settings() {
 				t.Configs = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: name, Value: &value})
+			}
+			if topic.CommitsAlone {
+				t.Configs = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: "min.insync.replicas", Value: new("1")})
 			}
 			request.Topics = append(request.Topics, t)
 		}

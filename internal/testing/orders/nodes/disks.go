@@ -21,16 +21,48 @@ const journalBytes = 32 << 10
 
 func (h *history) dir() string { return path.Join(nodetest.DataDir, h.Name+"-0") }
 
-// segments returns the bytes of a replica's records. It leaves out the files that the node deletes meanwhile.
-func (h *history) segments(disk *memfs.FS) (data []byte) {
-	entries, _ := disk.List(h.dir()) // a node without the replica has no records
+func (h *history) epochFile() string { return path.Join(h.dir(), "leader-epoch-checkpoint") }
+
+func (h *history) segments(disk *memfs.FS) []byte { return segmentsIn(disk, h.dir()) }
+
+// segmentsIn returns the bytes of a directory's records. It leaves out the files that the node deletes meanwhile.
+func segmentsIn(disk *memfs.FS, dir string) (data []byte) {
+	entries, _ := disk.List(dir) // a node without the replica has no records
 	for _, entry := range entries {
 		if path.Ext(entry.Name()) == ".log" {
-			segment, _ := vfs.ReadFile(disk, path.Join(h.dir(), entry.Name()))
+			segment, _ := vfs.ReadFile(disk, path.Join(dir, entry.Name()))
 			data = append(data, segment...)
 		}
 	}
 	return data
+}
+
+func isInAnyLog(disk *memfs.FS, r record) bool {
+	entries, _ := disk.List(nodetest.DataDir) // an empty disk has no records
+	return slices.ContainsFunc(entries, func(entry fs.DirEntry) bool {
+		return bytes.Contains(segmentsIn(disk, path.Join(nodetest.DataDir, entry.Name())), []byte(r.value))
+	})
+}
+
+// delayEpochStart raises the start of the first later epoch that has two records, and marks the file as not yet checked. It reports
+// false if there is no such epoch, or the disk has lost power meanwhile.
+func (h *history) delayEpochStart(disk *memfs.FS) bool {
+	entries, _ := kafkalog.ReadEpochFile(disk, h.epochFile())
+	records, _, _ := decodeRecords(h.segments(disk), nil)
+	late := slices.IndexFunc(entries, func(e kafkalog.EpochEntry) bool {
+		isSecond := func(r record) bool { return r.offset == e.Start+1 && r.epoch == e.Epoch }
+		return e.Start > 0 && slices.ContainsFunc(records, isSecond)
+	})
+	if late < 0 {
+		return false
+	}
+	entries[late].Start++
+	text := fmt.Appendf(nil, "0\n%d\n", len(entries))
+	for _, e := range entries {
+		text = fmt.Appendf(text, "%d %d\n", e.Epoch, e.Start)
+	}
+	_ = disk.Remove(path.Join(h.dir(), "tidemark.epochs-checked.tmp")) // it is not synced, so it may be missing
+	return vfs.WriteFileAtomic(disk, h.epochFile(), text) == nil
 }
 
 func journal(disk *memfs.FS) []byte {
@@ -126,7 +158,7 @@ func (c *cluster) checkFiles(h *history, replicas []int32, obsolete record) {
 // checkEpochs compares a replica's file of leader epochs with the epochs in its records, or in those of the tier. The file may lack
 // the newest epochs until a segment is sealed.
 func (c *cluster) checkEpochs(node int32, h *history) {
-	entries, err := kafkalog.ReadEpochFile(c.disk(node), path.Join(h.dir(), "leader-epoch-checkpoint"))
+	entries, err := kafkalog.ReadEpochFile(c.disk(node), h.epochFile())
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		c.failf("the epochs of %s on node %d cannot be read: %v", h.Name, node, err)
 		return

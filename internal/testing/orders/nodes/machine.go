@@ -33,6 +33,8 @@ type machine struct {
 	cutOffs    int      // the faults of that kind that have not ended
 	expiries   int      // likewise
 	wipedEpoch uint64   // the node's broker epoch when its disk was replaced, or 0
+	// beforeStart, if set, runs once before the next process opens the disk.
+	beforeStart func(*process, *memfs.FS)
 }
 
 // process is one life of a node.
@@ -44,8 +46,9 @@ type process struct {
 	serving context.Context // also ends when a clean stop begins
 	stop    context.CancelFunc
 
-	isReady bool
-	idle    []*link // connections of clients
+	cannotListen bool // so its start fails before it registers
+	isReady      bool
+	idle         []*link // connections of clients
 }
 
 func newMachine(c *cluster, id int32) *machine {
@@ -62,10 +65,16 @@ func (m *machine) run() {
 		p.serving, p.stop = context.WithCancel(p.life)
 		p.session = &session{Backend: c.metadata.Join(), process: p}
 		var disk *memfs.FS
+		var beforeStart func(*process, *memfs.FS)
 		c.update(func() {
 			m.process = p
 			disk = m.disk
+			beforeStart = m.beforeStart
+			m.beforeStart = nil
 		})
+		if beforeStart != nil {
+			beforeStart(p, disk)
+		}
 		p.run(disk)
 		p.end()
 	}
@@ -75,7 +84,7 @@ func (p *process) run(disk *memfs.FS) {
 	c := p.machine.cluster
 	n, err := node.Open(p.life, p.config(disk))
 	if err != nil {
-		if p.life.Err() == nil {
+		if p.life.Err() == nil && !p.cannotListen {
 			c.failf("node %d does not start: %v", p.machine.id, err)
 			c.update(func() { p.machine.isOn = false })
 		}
@@ -115,6 +124,9 @@ func (p *process) config(disk *memfs.FS) node.Config {
 		Log:           slog.New(traceHandler{process: p}),
 	}
 	config.SQL.Disabled = true
+	if p.cannotListen {
+		config.Kafka = append(config.Kafka, config.Kafka[0])
+	}
 	if store := &m.cluster.store; store.Wrap != nil {
 		config.Store = store.Config.Store
 		config.Cluster.SharedStore = true
@@ -208,6 +220,18 @@ func (m *machine) crash(kind orders.Kind) {
 	if p != nil {
 		p.end()
 	}
+}
+
+// wipe restarts the machine with an empty disk. beforeStart may be nil.
+func (m *machine) wipe(beforeStart func(*process, *memfs.FS)) {
+	m.crash(orders.PowerCut)
+	m.cluster.update(func() {
+		b, _ := m.cluster.view.Broker(m.id)
+		m.wipedEpoch = b.Epoch
+		m.disk = memfs.New()
+		m.beforeStart = beforeStart
+		m.isOn = true
+	})
 }
 
 // stop begins a clean stop. A node that cannot reach the metadata is killed instead.

@@ -42,11 +42,13 @@ type Scene struct {
 	Steps  []Action
 }
 
-// Topic has one partition, and min.insync.replicas=2.
+// Topic has one partition.
 type Topic struct {
 	Name     string
 	Replicas []int32
 	Kind     TopicKind
+	// CommitsAlone sets min.insync.replicas to 1 instead of 2.
+	CommitsAlone bool
 }
 
 // TopicKind is how a topic keeps its records.
