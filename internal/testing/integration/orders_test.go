@@ -77,8 +77,8 @@ func TestEveryOrderOfAJoinBesideAWipedDisk(t *testing.T) {
 func TestEveryOrderOfAFailedStartWithAWipedDisk(t *testing.T) {
 	nodes.Explore(t, nodes.Scene{
 		Topics: topicOnAll(nodes.Plain),
-		Before: []nodes.Action{nodes.Stop(3), nodes.Write("t")},
-		Steps:  []nodes.Action{nodes.WipeAndFailOnce(2), nodes.CutPower(1), nodes.WithoutFaults(nodes.Start(3))},
+		Before: []nodes.Action{nodes.Stop(3), nodes.Write("t"), nodes.Stop(1)},
+		Steps:  []nodes.Action{nodes.WipeAndFailOnce(2), nodes.WithoutFaults(nodes.Start(3)), nodes.Start(1)},
 	})
 }
 
@@ -97,7 +97,9 @@ func TestEveryOrderOfANewCopyOfTheOnlyOtherLog(t *testing.T) {
 	nodes.Explore(t, nodes.Scene{
 		Topics: []nodes.Topic{{Name: "t", Replicas: []int32{1, 2}, Kind: nodes.Compacted, CommitsAlone: true}},
 		Before: []nodes.Action{
-			nodes.Write("t"), nodes.Put("t", "k"), nodes.Stop(2), nodes.Delete("t", "k"),
+			// The leader removes the first record, so a new copy does not bring it back.
+			nodes.Put("t", "k"), nodes.Write("t"), nodes.Stop(2), nodes.Delete("t", "k"),
+			nodes.Wait(31 * time.Second), // until the leader no longer keeps the tombstone for a follower that has just fetched
 			nodes.Compact("t"), nodes.Compact("t"), nodes.Compact("t"), nodes.Compact("t"),
 		},
 		Steps: []nodes.Action{nodes.Start(2), nodes.ExpectFirstRecord(2, "t"), nodes.Write("t"), nodes.ExpectFirstRecord(2, "t")},
