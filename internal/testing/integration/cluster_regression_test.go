@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tidemark-io/tidemark/internal/cluster/clusterstatus"
+	"github.com/tidemark-io/tidemark/internal/placement"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/meta/metatest"
 	"github.com/tidemark-io/tidemark/node"
@@ -106,7 +107,13 @@ func TestCluster_AFailedStartAfterARestoreLeavesNoPartitionOffline(t *testing.T)
 		require.Error(t, err)
 		m.Config.Kafka = nil
 	}
-	c.start(allNodes...).awaitHealthy()
+	c.start(allNodes...)
+	log, err = meta.Open(c.ctx, c.node(1).Meta.Join(), meta.Options{})
+	require.NoError(t, err)
+	topic, _ := log.View().Topic("t")
+	require.NoError(t, log.Close())
+	require.NotEmpty(t, placement.Candidates(topic.Assignment(0)), "no replica is left to elect")
+	c.awaitHealthy()
 	c.produce("t", "a")
 	c.expect("t", []string{"a"})
 }
