@@ -1,9 +1,10 @@
-"""Servers, CPU time and memory for the benchmarks, all from interop/bench/driver, which must run the script. For one thread only."""
+"""Servers, CPU time and memory for the benchmarks, all from interop/bench/driver, which must run the script."""
 
 import functools
 import json
 import os
 import socket
+import threading
 import time
 from collections.abc import Callable
 from contextlib import ExitStack
@@ -13,6 +14,9 @@ from typing import Any, TextIO
 import tidemark
 from capture_rig import PostgresClient, TidemarkClient, scratch
 
+# Threads share one connection to the driver, so each must read its own answer.
+ASKING = threading.Lock()
+
 
 @functools.cache
 def driver() -> TextIO:
@@ -20,8 +24,9 @@ def driver() -> TextIO:
 
 
 def ask(op: str, **fields: Any) -> Any:
-    print(json.dumps({"op": op, **fields}), file=driver(), flush=True)
-    answer = json.loads(driver().readline())
+    with ASKING:
+        print(json.dumps({"op": op, **fields}), file=driver(), flush=True)
+        answer = json.loads(driver().readline())
     if answer["Error"]:
         raise RuntimeError(answer["Error"])
     return answer["Result"]
