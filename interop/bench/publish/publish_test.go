@@ -48,6 +48,11 @@ func TestSectionsGetMediansRangesAndRatios(t *testing.T) {
 	require.Contains(t, contents(t, root, "docs/charts/c.svg"), ">2,500<")
 }
 
+func TestANegativeFigureKeepsTwoDigits(t *testing.T) {
+	require.Equal(t, "-0.45", number(-0.4475))
+	require.Equal(t, "-120", number(-123))
+}
+
 func TestNothingIsPublishedUnlessAllRunsAreUndisturbedAndOfOneCommit(t *testing.T) {
 	for want, changed := range map[string]map[string]string{
 		"other programs took 40.0%":    {"b.json": `{"Commit": "c1", "OthersPercent": 40}`},

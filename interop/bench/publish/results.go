@@ -139,6 +139,9 @@ func (r *results) Bar(c *chart, group, label, name, system string) (string, erro
 
 // number rounds to two significant digits, since repeated runs agree in no more.
 func number(value float64) string {
+	if value < 0 {
+		return "-" + number(-value)
+	}
 	rounded, _ := strconv.ParseFloat(strconv.FormatFloat(value, 'e', 1, 64), 64) // the text is valid
 	if rounded > 0 && rounded < 10 {
 		return fmt.Sprintf("%#.2g", rounded)
