@@ -26,7 +26,7 @@ from ._table import Table
 from ._views import View, ViewPlan, Views, ViewVerification
 from ._warnings import ResultWarning
 
-__version__ = "0.10.0"
+__version__ = "0.11.0"
 
 __all__ = [
     "AbortedError",
