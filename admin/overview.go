@@ -7,21 +7,23 @@ import (
 	"net/http"
 	"strings"
 	"time"
+
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 // Overview is the state of a node at a glance.
 type Overview struct {
-	Version   string     `json:"version"`
-	Cluster   string     `json:"cluster"` // "" until it is known
-	Node      int32      `json:"node"`
-	Started   time.Time  `json:"started"`
-	Now       time.Time  `json:"now"`
-	Healthy   bool       `json:"healthy"`
-	Readiness Readiness  `json:"readiness"`
-	Listeners []Listener `json:"listeners"`
-	Disk      Disk       `json:"disk"`
-	Topics    []Topic    `json:"topics"` // by name
-	Groups    []Group    `json:"groups"` // by name; empty where there are none
+	Version   string               `json:"version"`
+	Cluster   string               `json:"cluster"` // "" until it is known
+	Node      int32                `json:"node"`
+	Started   time.Time            `json:"started"`
+	Now       time.Time            `json:"now"`
+	Healthy   bool                 `json:"healthy"`
+	Readiness Readiness            `json:"readiness"`
+	Listeners []Listener           `json:"listeners"`
+	Disk      backend.DiskSpace    `json:"disk"`
+	Topics    []backend.TopicUsage `json:"topics"` // by name
+	Groups    []Group              `json:"groups"` // by name; empty where there are none
 }
 
 // Listener is an address that the node listens on.
@@ -29,27 +31,6 @@ type Listener struct {
 	Name       string `json:"name"`
 	Address    string `json:"address"`
 	Advertised string `json:"advertised,omitempty"` // the address given to clients, if it may differ
-}
-
-// Disk is the space on the file system of the data, in bytes. Total is 0 if it is not known.
-type Disk struct {
-	Free    int64 `json:"free"`
-	Total   int64 `json:"total"`
-	Reserve int64 `json:"reserve"` // below it producers are refused; 0 if there is none
-}
-
-// Topic is the sum of a topic's partitions.
-type Topic struct {
-	Name       string `json:"name"`
-	Internal   bool   `json:"internal,omitempty"`
-	Partitions int    `json:"partitions"`
-	Offline    int    `json:"offline,omitempty"` // partitions that could not be opened or accept no records
-	Records    int64  `json:"records"`           // offsets from log start to high watermark
-	Bytes      int64  `json:"bytes"`             // of the record files
-
-	// What was written since the node started. The difference of two answers gives a rate.
-	WrittenRecords int64 `json:"written_records"`
-	WrittenBytes   int64 `json:"written_bytes"`
 }
 
 // Group is a consumer group.

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 func TestTheStatusIsJSON(t *testing.T) {
@@ -17,8 +19,8 @@ func TestTheStatusIsJSON(t *testing.T) {
 		Version: "v1.2.3", Cluster: "c", Node: 1, Started: began, Now: began.Add(time.Minute), Healthy: true,
 		Readiness: Readiness{Ready: true, Phase: "serving", Node: 1, Warnings: []string{"the disk is nearly full"}},
 		Listeners: []Listener{{Name: "kafka", Address: "127.0.0.1:9092", Advertised: "broker:9092"}},
-		Disk:      Disk{Free: 10, Total: 20, Reserve: 5},
-		Topics:    []Topic{{Name: "orders", Partitions: 2, Offline: 1, Records: 7, Bytes: 70, WrittenRecords: 3, WrittenBytes: 30}},
+		Disk:      backend.DiskSpace{Free: 10, Total: 20, Reserve: 5},
+		Topics:    []backend.TopicUsage{{Name: "orders", Partitions: 2, Offline: 1, Records: 7, Bytes: 70, WrittenRecords: 3, WrittenBytes: 30}},
 		Groups:    []Group{{Name: "billing", State: "Stable", Members: 2, Lag: 5, MaxLag: 4}},
 	}
 	code, body := get(t, Options{Status: fixedStatus{overview: o}}, "/status")

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/batch"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/partition"
 )
 
@@ -104,7 +105,7 @@ func (c *call) produce() (answer, error) {
 	}
 	if req.Acks == 0 {
 		if failed != nil {
-			return nil, &hangUp{ClosedFailedProduce, failed}
+			return nil, &hangUp{backend.ClosedFailedProduce, failed}
 		}
 		return nil, nil
 	}
@@ -115,7 +116,7 @@ func (c *call) produce() (answer, error) {
 type producing struct {
 	*call
 	req      *kmsg.ProduceRequest
-	topics   Topics
+	topics   backend.Topics
 	deadline time.Time // the end of the request's timeout
 	unlawful bool      // a transactional batch has no transactional id that the client may use
 	found    []foundTopic
@@ -128,7 +129,7 @@ type producing struct {
 
 // foundTopic is what the metadata says of a topic of the request.
 type foundTopic struct {
-	topic   *Topic
+	topic   *backend.Topic
 	unknown error
 }
 
@@ -275,7 +276,7 @@ func (p *appender) appendInOrder(a *produceAnswer, n int, found foundTopic, rt *
 }
 
 // appendOne appends one batch, unless err says that it was already refused, or checkOrder, which may be nil, refuses it.
-func (p *appender) appendOne(t *Topic, req *kmsg.ProduceRequestTopicPartition, err error, checkOrder func() error,
+func (p *appender) appendOne(t *backend.Topic, req *kmsg.ProduceRequestTopicPartition, err error, checkOrder func() error,
 ) (kmsg.ProduceResponseTopicPartition, *partition.Append) {
 	out := kmsg.NewProduceResponseTopicPartition()
 	out.Partition = req.Partition
@@ -309,14 +310,14 @@ func (p *appender) appendOne(t *Topic, req *kmsg.ProduceRequestTopicPartition, e
 }
 
 // logOf makes the checks that come before the log's own, in Kafka's order.
-func (p *producing) logOf(t *Topic, req *kmsg.ProduceRequestTopicPartition, err error) (*partition.Log, error) {
+func (p *producing) logOf(t *backend.Topic, req *kmsg.ProduceRequestTopicPartition, err error) (*partition.Log, error) {
 	switch {
 	case p.unlawful:
 		return nil, errNoTransactionalID
 	case err != nil:
 		return nil, err
 	case req.Partition < 0 || int(req.Partition) >= len(t.Partitions):
-		return nil, ErrUnknownPartition
+		return nil, backend.ErrUnknownPartition
 	}
 	var log *partition.Log
 	switch {
@@ -340,7 +341,7 @@ func (p *producing) logOf(t *Topic, req *kmsg.ProduceRequestTopicPartition, err 
 }
 
 // fail fills in the answer for a partition whose batch was refused.
-func (p *producing) fail(out *kmsg.ProduceResponseTopicPartition, t *Topic, err error) {
+func (p *producing) fail(out *kmsg.ProduceResponseTopicPartition, t *backend.Topic, err error) {
 	out.ErrorCode = produceCode(err, p.version)
 	out.ErrorMessage = message(err)
 	var invalid *batch.ValidationError

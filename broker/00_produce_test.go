@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/partition"
 	"github.com/tidemark-io/tidemark/vfs/memfs"
 )
@@ -156,10 +157,10 @@ func TestProduceChecksComeInKafkasOrder(t *testing.T) {
 		want    int16
 	}{
 		{"transactional without id, before all else", func(r *kmsg.ProduceRequest) {
-			r.Topics[0].Topic, r.Topics[0].TopicID, r.Acks = "nowhere", TopicID{1}, 7
+			r.Topics[0].Topic, r.Topics[0].TopicID, r.Acks = "nowhere", backend.TopicID{1}, 7
 		}, 13, transactional, codeTransactionalIDAuthorization},
-		{"unknown id before bad records", func(r *kmsg.ProduceRequest) { r.Topics[0].TopicID = TopicID{1} }, 13, nil, codeUnknownTopicID},
-		{"F-67: zero id", func(r *kmsg.ProduceRequest) { r.Topics[0].TopicID = TopicID{} }, 13, records("x"), codeUnknownTopicID},
+		{"unknown id before bad records", func(r *kmsg.ProduceRequest) { r.Topics[0].TopicID = backend.TopicID{1} }, 13, nil, codeUnknownTopicID},
+		{"F-67: zero id", func(r *kmsg.ProduceRequest) { r.Topics[0].TopicID = backend.TopicID{} }, 13, records("x"), codeUnknownTopicID},
 		{"unknown name before bad records", func(r *kmsg.ProduceRequest) { r.Topics[0].Topic = "nowhere" }, 12, nil, codeUnknownTopicOrPartition},
 		{"unknown partition", func(r *kmsg.ProduceRequest) { r.Topics[0].Partitions[0].Partition = 9 }, 13, nil, codeUnknownTopicOrPartition},
 		{"negative partition", func(r *kmsg.ProduceRequest) { r.Topics[0].Partitions[0].Partition = -1 }, 13, nil, codeUnknownTopicOrPartition},
@@ -207,8 +208,8 @@ func TestClientsDoNotWriteToInternalTopics(t *testing.T) {
 func TestProduceNamesTheLeader(t *testing.T) {
 	r := newRig(t)
 	topic := r.topic("t", 1, nil)
-	r.backend.setPartition("t", 0, Partition{Leader: testNode + 1, LeaderEpoch: 4})
-	r.backend.others = []Node{{ID: testNode + 1, Host: "other.example", Port: 9092, Rack: "r2"}}
+	r.backend.setPartition("t", 0, backend.Partition{Leader: testNode + 1, LeaderEpoch: 4})
+	r.backend.others = []backend.Node{{ID: testNode + 1, Host: "other.example", Port: 9092, Rack: "r2"}}
 	c := r.dial()
 	resp := do[*kmsg.ProduceResponse](c, produceTo(13, topic, 0, -1, records("x")))
 	got := resp.Topics[0].Partitions[0]
@@ -219,7 +220,7 @@ func TestProduceNamesTheLeader(t *testing.T) {
 	}, resp.Brokers)
 
 	// A log that was fenced under a node that the metadata still call the leader.
-	r.backend.setPartition("t", 0, Partition{Leader: testNode, LeaderEpoch: 5})
+	r.backend.setPartition("t", 0, backend.Partition{Leader: testNode, LeaderEpoch: 5})
 	r.log(topic, 0).Fence()
 	resp = do[*kmsg.ProduceResponse](c, produceTo(13, topic, 0, -1, records("x")))
 	require.Equal(t, codeNotLeaderOrFollower, resp.Topics[0].Partitions[0].ErrorCode)
@@ -287,7 +288,7 @@ func TestAcksZeroThatFailsClosesTheConnection(t *testing.T) {
 	c.send(produceTo(13, topic, 0, 0, nil))
 	c.requireClosed()
 	closed := r.events.closing(t, 1)
-	require.Equal(t, ClosedFailedProduce, closed.Reason)
+	require.Equal(t, backend.ClosedFailedProduce, closed.Reason)
 	require.ErrorContains(t, closed.Err, "record batch")
 }
 
@@ -376,7 +377,7 @@ func TestProduceToADeletedTopic(t *testing.T) {
 	r := newRig(t)
 	topic := r.topic("t", 1, nil)
 	log := r.log(topic, 0)
-	require.NoError(t, r.backend.DeleteTopics(context.Background(), []TopicID{topic.ID})[0])
+	require.NoError(t, r.backend.DeleteTopics(context.Background(), []backend.TopicID{topic.ID})[0])
 	c := r.dial()
 	require.Equal(t, codeUnknownTopicID, c.produce(topic, 0, records("x")).ErrorCode)
 	resp := do[*kmsg.ProduceResponse](c, produceTo(12, topic, 0, -1, records("x")))

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/partition"
 )
 
@@ -79,7 +80,7 @@ func (c *call) fetch(req *kmsg.FetchRequest) (answer, error) {
 		maxBytes:    int64(min(max(req.MaxBytes, 0), c.server.options.FetchMaxBytes)),
 		deadline:    c.arrived.Add(maxWait),
 		mayWait:     maxWait > 0,
-		isProbe:     tagged(&req.UnknownTags, probeTag) != nil,
+		isProbe:     backend.Tagged(&req.UnknownTags, probeTag) != nil,
 	}
 	f.minBytes = min(int64(req.MinBytes), f.maxBytes)
 	if c.version < 7 {
@@ -121,7 +122,7 @@ func (f *fetchAnswer) prepare(s *Server, items []fetchItem) {
 // resolve finds the logs. Names that alias the request are replaced by copies.
 func (f *fetchAnswer) resolve(s *Server, items []fetchItem) {
 	topics := s.backend.Topics()
-	var last *Topic // items of a topic usually follow each other
+	var last *backend.Topic // items of a topic usually follow each other
 	for i := range items {
 		it := &items[i]
 		if last == nil || f.byID() && last.ID != it.id || !f.byID() && last.Name != it.topic {
@@ -165,8 +166,8 @@ func (f *fetchAnswer) authorize(items []fetchItem) {
 
 // fetchItem is one partition of a fetch: what is requested and what was found.
 type fetchItem struct {
-	topic string  // name; empty when topics are named by id and the id is unknown
-	id    TopicID // zero when topics are named by name
+	topic string          // name; empty when topics are named by id and the id is unknown
+	id    backend.TopicID // zero when topics are named by name
 	index int32
 
 	offset       int64
@@ -217,7 +218,7 @@ type epochEnd struct {
 type fetchAnswer struct {
 	version     int16
 	correlation int32
-	via         Via
+	via         backend.Via
 	details     *details
 	isolation   partition.Isolation
 	maxBytes    int64
@@ -232,7 +233,7 @@ type fetchAnswer struct {
 	rack           string // of a consumer in a cluster
 	redirects      *redirects
 	zoned          zonedClient
-	traffic        Traffic
+	traffic        backend.Traffic
 	overQuota      bool // no records are returned
 	throttleMillis int32
 
@@ -267,7 +268,7 @@ func (f *fetchAnswer) write(w *answerWriter) error {
 		f.park(w)
 		f.release()
 		if err := f.client.CheckRevoked(); err != nil {
-			return &hangUp{ClosedUnauthenticated, err}
+			return &hangUp{backend.ClosedUnauthenticated, err}
 		}
 		f.sortItems()
 		f.authorize(f.items) // ACLs may have changed during the wait

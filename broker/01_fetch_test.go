@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/partition"
 	"github.com/tidemark-io/tidemark/vfs/memfs"
 )
@@ -55,7 +56,7 @@ func TestF43_FetchErrors(t *testing.T) {
 	_, err := r.log(topic, 0).DeleteRecords(1)
 	require.NoError(t, err)
 	r.reopen(topic, 1, 5)
-	r.backend.setPartition("t", 2, Partition{Leader: 99, LeaderEpoch: 8})
+	r.backend.setPartition("t", 2, backend.Partition{Leader: 99, LeaderEpoch: 8})
 
 	unset := kmsg.NewFetchResponseTopicPartition().CurrentLeader
 	tests := []struct {
@@ -76,7 +77,7 @@ func TestF43_FetchErrors(t *testing.T) {
 		{"newer leader epoch", 1, 0, func(_ *kmsg.FetchRequest, p *kmsg.FetchRequestTopicPartition) { p.CurrentLeaderEpoch = 6 },
 			codeUnknownLeaderEpoch, unset},
 		{"unknown topic", 0, 0, func(r *kmsg.FetchRequest, _ *kmsg.FetchRequestTopicPartition) {
-			r.Topics[0].Topic, r.Topics[0].TopicID = "nowhere", TopicID{9}
+			r.Topics[0].Topic, r.Topics[0].TopicID = "nowhere", backend.TopicID{9}
 		}, codeUnknownTopicID, unset},
 	}
 	for _, test := range tests {
@@ -338,25 +339,25 @@ func TestFetchParksUntilSomethingHappens(t *testing.T) {
 	tests := []struct {
 		name     string
 		minBytes int32
-		happens  func(r *rig, topic *Topic)
+		happens  func(r *rig, topic *backend.Topic)
 		want     []string
 		code     int16
 		waited   time.Duration
 	}{
-		{"nothing", 1, func(*rig, *Topic) {}, []string{}, codeNone, maxWait},
-		{"a record", 1, func(r *rig, topic *Topic) { r.dial().mustProduce(topic, 1, records("x")) }, []string{"x"}, codeNone, time.Second},
-		{"too few bytes", 1000, func(r *rig, topic *Topic) { r.dial().mustProduce(topic, 1, records("x")) }, []string{"x"}, codeNone, maxWait},
-		{"enough bytes in two batches", 130, func(r *rig, topic *Topic) {
+		{"nothing", 1, func(*rig, *backend.Topic) {}, []string{}, codeNone, maxWait},
+		{"a record", 1, func(r *rig, topic *backend.Topic) { r.dial().mustProduce(topic, 1, records("x")) }, []string{"x"}, codeNone, time.Second},
+		{"too few bytes", 1000, func(r *rig, topic *backend.Topic) { r.dial().mustProduce(topic, 1, records("x")) }, []string{"x"}, codeNone, maxWait},
+		{"enough bytes in two batches", 130, func(r *rig, topic *backend.Topic) {
 			r.dial().mustProduce(topic, 1, records("x"))
 			r.dial().mustProduce(topic, 1, records("y"))
 		}, []string{"x", "y"}, codeNone, time.Second},
-		{"a batch above the limit of the partition", 1, func(r *rig, topic *Topic) {
+		{"a batch above the limit of the partition", 1, func(r *rig, topic *backend.Topic) {
 			r.dial().mustProduce(topic, 1, records(strings.Repeat("z", 2000)))
 		}, []string{strings.Repeat("z", 2000)}, codeNone, time.Second},
-		{"a deletion", 1, func(r *rig, topic *Topic) {
-			require.NoError(r.t, r.backend.DeleteTopics(context.Background(), []TopicID{topic.ID})[0])
+		{"a deletion", 1, func(r *rig, topic *backend.Topic) {
+			require.NoError(r.t, r.backend.DeleteTopics(context.Background(), []backend.TopicID{topic.ID})[0])
 		}, []string{}, codeUnknownTopicID, time.Second},
-		{"a stop of the log", 1, func(r *rig, topic *Topic) { require.NoError(r.t, r.log(topic, 1).Close()) },
+		{"a stop of the log", 1, func(r *rig, topic *backend.Topic) { require.NoError(r.t, r.log(topic, 1).Close()) },
 			[]string{}, codeNotLeaderOrFollower, time.Second},
 	}
 	for _, test := range tests {
@@ -423,7 +424,7 @@ func TestT20_AParkedFetchEndsWithItsConnection(t *testing.T) {
 		require.NoError(t, c.conn.Close())
 		synctest.Wait()
 		require.Zero(t, time.Since(start))
-		require.Equal(t, ClosedByClient, r.events.closing(t, 1).Reason)
+		require.Equal(t, backend.ClosedByClient, r.events.closing(t, 1).Reason)
 		r.stop()
 	})
 }
@@ -496,8 +497,8 @@ func TestReadersOfAFencedLogMayGoOn(t *testing.T) {
 func TestF43_FetchNeverAnswersWhatConsumersDoNotExpect(t *testing.T) {
 	for _, err := range []error{
 		partition.ErrOffsetOutOfRange, partition.ErrFenced, partition.ErrUnknownLeaderEpoch, partition.ErrNotLeader,
-		partition.ErrStorage, partition.ErrClosed, partition.ErrDeleted, ErrUnknownTopic, ErrUnknownTopicID,
-		ErrUnknownPartition, ErrNotLeader, errDivergedEpoch, context.Canceled,
+		partition.ErrStorage, partition.ErrClosed, partition.ErrDeleted, backend.ErrUnknownTopic, backend.ErrUnknownTopicID,
+		backend.ErrUnknownPartition, backend.ErrNotLeader, errDivergedEpoch, context.Canceled,
 	} {
 		for _, byID := range []bool{false, true} {
 			code := codeByTopic(err, byID)

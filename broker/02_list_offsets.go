@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/partition"
 )
 
@@ -132,7 +133,7 @@ func (s *timeSearches) wait() {
 }
 
 // listOffset answers one partition, or fails it with err if that is set.
-func (c *call) listOffset(ctx context.Context, t *Topic, req kmsg.ListOffsetsRequestTopicPartition, iso partition.Isolation, err error,
+func (c *call) listOffset(ctx context.Context, t *backend.Topic, req kmsg.ListOffsetsRequestTopicPartition, iso partition.Isolation, err error,
 ) kmsg.ListOffsetsResponseTopicPartition {
 	out := kmsg.NewListOffsetsResponseTopicPartition()
 	out.Partition = req.Partition
@@ -153,7 +154,7 @@ func (c *call) listOffset(ctx context.Context, t *Topic, req kmsg.ListOffsetsReq
 	return out
 }
 
-func (c *call) findOffset(ctx context.Context, t *Topic, req kmsg.ListOffsetsRequestTopicPartition, iso partition.Isolation,
+func (c *call) findOffset(ctx context.Context, t *backend.Topic, req kmsg.ListOffsetsRequestTopicPartition, iso partition.Isolation,
 ) (partition.ListedOffset, error) {
 	if !timestampIsKnown(req.Timestamp, c.version) {
 		return partition.ListedOffset{}, errUnsupportedTime

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/partition"
 )
 
@@ -198,7 +199,7 @@ func TestF51_ListOffsetsTellsTheEpochOfTheRecord(t *testing.T) {
 func TestF43_ListOffsetsErrors(t *testing.T) {
 	r := newRig(t)
 	r.topic("t", 2, nil)
-	r.backend.setPartition("t", 1, Partition{Leader: 99})
+	r.backend.setPartition("t", 1, backend.Partition{Leader: 99})
 	c := r.dial()
 	require.Equal(t, codeUnknownTopicOrPartition, c.listOne(11, "nowhere", -1).code)
 
@@ -236,5 +237,5 @@ func TestListOffsetsOfAStrangeIsolationLevelClosesTheConnection(t *testing.T) {
 	req.IsolationLevel = 3
 	c.send(req)
 	c.requireClosed()
-	require.Equal(t, ClosedRefused, r.events.closing(t, 1).Reason)
+	require.Equal(t, backend.ClosedRefused, r.events.closing(t, 1).Reason)
 }

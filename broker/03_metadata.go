@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 // # Metadata (3): versions 0-13
@@ -104,7 +105,7 @@ func (c *call) metadata(req *kmsg.MetadataRequest) (answer, error) {
 
 func allByName(topics []kmsg.MetadataRequestTopic) bool {
 	for _, t := range topics {
-		if t.Topic == nil || t.TopicID != (TopicID{}) {
+		if t.Topic == nil || t.TopicID != (backend.TopicID{}) {
 			return false
 		}
 	}
@@ -113,7 +114,7 @@ func allByName(topics []kmsg.MetadataRequestTopic) bool {
 
 func anyByID(topics []kmsg.MetadataRequestTopic) bool {
 	for _, t := range topics {
-		if t.TopicID != (TopicID{}) {
+		if t.TopicID != (backend.TopicID{}) {
 			return true
 		}
 	}
@@ -129,17 +130,17 @@ func askedTopicKey(t kmsg.MetadataRequestTopic) askedTopic {
 }
 
 type askedTopic struct {
-	id    TopicID
+	id    backend.TopicID
 	name  string
 	named bool
 }
 
 // askedTopics yields the requested topics that exist.
-func (c *call) askedTopics(req *kmsg.MetadataRequest) iter.Seq[*Topic] {
+func (c *call) askedTopics(req *kmsg.MetadataRequest) iter.Seq[*backend.Topic] {
 	topics := c.server.backend.Topics()
-	return func(yield func(*Topic) bool) {
+	return func(yield func(*backend.Topic) bool) {
 		for _, asked := range req.Topics {
-			ref := topicRef{id: asked.TopicID, byID: asked.TopicID != TopicID{}}
+			ref := topicRef{id: asked.TopicID, byID: asked.TopicID != backend.TopicID{}}
 			if asked.Topic != nil {
 				ref.name = *asked.Topic
 			}
@@ -155,7 +156,7 @@ func (c *call) describeAsked(req *kmsg.MetadataRequest, resp *kmsg.MetadataRespo
 	topics := c.server.backend.Topics()
 	byID := anyByID(req.Topics)
 	if byID { // names no longer count
-		req.Topics = unique(req.Topics, func(t kmsg.MetadataRequestTopic) TopicID { return t.TopicID })
+		req.Topics = unique(req.Topics, func(t kmsg.MetadataRequestTopic) backend.TopicID { return t.TopicID })
 	}
 	resp.Topics = make([]kmsg.MetadataResponseTopic, 0, len(req.Topics))
 	for _, asked := range req.Topics {
@@ -164,7 +165,7 @@ func (c *call) describeAsked(req *kmsg.MetadataRequest, resp *kmsg.MetadataRespo
 			ref.name = *asked.Topic
 		}
 		t, err := c.findTopic(topics, ref)
-		if errors.Is(err, ErrUnknownTopic) && c.autoCreates(req) {
+		if errors.Is(err, backend.ErrUnknownTopic) && c.autoCreates(req) {
 			err = cmp.Or(c.session.AuthorizeCreate(ref.name), err)
 		}
 		switch {
@@ -187,7 +188,7 @@ func (c *call) describeAsked(req *kmsg.MetadataRequest, resp *kmsg.MetadataRespo
 	}
 }
 
-func (c *call) describeTopic(t *Topic, req *kmsg.MetadataRequest) kmsg.MetadataResponseTopic {
+func (c *call) describeTopic(t *backend.Topic, req *kmsg.MetadataRequest) kmsg.MetadataResponseTopic {
 	d := kmsg.MetadataResponseTopic{
 		Topic:                &t.Name,
 		TopicID:              t.ID,
@@ -242,11 +243,11 @@ func (c *call) autoCreates(req *kmsg.MetadataRequest) bool {
 }
 
 // missingTopics lists the topics to create, each once.
-func (c *call) missingTopics(req *kmsg.MetadataRequest) []CreateTopic {
+func (c *call) missingTopics(req *kmsg.MetadataRequest) []backend.CreateTopic {
 	o := &c.server.options
 	topics := c.server.backend.Topics()
 	taken := make(map[string]bool) // collision keys of this request
-	var missing []CreateTopic
+	var missing []backend.CreateTopic
 	for _, asked := range req.Topics {
 		if asked.Topic == nil || !validTopicName(*asked.Topic) || isInternalName(*asked.Topic) {
 			continue
@@ -259,7 +260,7 @@ func (c *call) missingTopics(req *kmsg.MetadataRequest) []CreateTopic {
 			continue
 		}
 		taken[collisionKey(name)] = true
-		missing = append(missing, CreateTopic{
+		missing = append(missing, backend.CreateTopic{
 			Name: name, ID: newTopicID(), Partitions: o.NumPartitions, Replicas: o.DefaultReplicationFactor, DefaultReplicas: true,
 		})
 	}

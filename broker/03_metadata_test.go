@@ -8,6 +8,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 // metadataOf makes a Metadata request for topics by name.
@@ -33,7 +35,7 @@ func TestMetadataInEveryVersion(t *testing.T) {
 	r := newRig(t)
 	r.topic("b", 2, nil)
 	a := r.topic("a", 1, nil)
-	r.backend.setPartition("a", 0, Partition{Leader: testNode, LeaderEpoch: 3, Replicas: []int32{testNode}, InSync: []int32{testNode}})
+	r.backend.setPartition("a", 0, backend.Partition{Leader: testNode, LeaderEpoch: 3, Replicas: []int32{testNode}, InSync: []int32{testNode}})
 	c := r.dial()
 	for version := int16(0); version <= 13; version++ {
 		req := metadataOf(version, true, "a")
@@ -130,7 +132,7 @@ func TestMetadataDoesNotCreate(t *testing.T) {
 			require.Len(t, resp.Topics, 1)
 			require.Equal(t, test.want, resp.Topics[0].ErrorCode)
 			require.Equal(t, test.request.Topics[0].Topic, resp.Topics[0].Topic)
-			require.Equal(t, TopicID{}, resp.Topics[0].TopicID)
+			require.Equal(t, backend.TopicID{}, resp.Topics[0].TopicID)
 		})
 	}
 	require.Len(t, r.backend.created, 1)
@@ -157,7 +159,7 @@ func TestF67_MetadataByTopicID(t *testing.T) {
 	for version := int16(12); version <= 13; version++ {
 		resp := byID(version,
 			kmsg.MetadataRequestTopic{TopicID: topic.ID},
-			kmsg.MetadataRequestTopic{TopicID: TopicID{9}},
+			kmsg.MetadataRequestTopic{TopicID: backend.TopicID{9}},
 			kmsg.MetadataRequestTopic{Topic: kmsg.StringPtr("t")}, // once one is asked by id, only ids are looked up
 		)
 		require.Len(t, resp.Topics, 3)
@@ -165,7 +167,7 @@ func TestF67_MetadataByTopicID(t *testing.T) {
 		require.Equal(t, "t", *resp.Topics[0].Topic)
 		require.Equal(t, codeUnknownTopicID, resp.Topics[1].ErrorCode)
 		require.Nil(t, resp.Topics[1].Topic)
-		require.Equal(t, TopicID{9}, resp.Topics[1].TopicID)
+		require.Equal(t, backend.TopicID{9}, resp.Topics[1].TopicID)
 		require.Equal(t, codeUnknownTopicID, resp.Topics[2].ErrorCode)
 	}
 	for version := int16(10); version <= 11; version++ {
@@ -178,7 +180,7 @@ func TestF67_MetadataByTopicID(t *testing.T) {
 func TestMetadataOfAPartitionWithoutLeader(t *testing.T) {
 	r := newRig(t)
 	r.topic("t", 1, nil)
-	r.backend.setPartition("t", 0, Partition{Leader: -1, LeaderEpoch: 2, Replicas: []int32{testNode}})
+	r.backend.setPartition("t", 0, backend.Partition{Leader: -1, LeaderEpoch: 2, Replicas: []int32{testNode}})
 	resp := do[*kmsg.MetadataResponse](r.dial(), metadataOf(13, false, "t"))
 	require.Equal(t, codeLeaderNotAvailable, resp.Topics[0].Partitions[0].ErrorCode)
 	require.Equal(t, int32(-1), resp.Topics[0].Partitions[0].Leader)

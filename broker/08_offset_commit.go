@@ -8,6 +8,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/coordinator"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 // # OffsetCommit (8): versions 1-10
@@ -95,18 +96,18 @@ func (c *call) offsetCommit(req *kmsg.OffsetCommitRequest) (answer, error) {
 }
 
 // paceCommit marks a commit that fills the connection's [window], and reports its consumer if it waits for an object store.
-func (c *call) paceCommit(commit *coordinator.Commit, topics Topics) {
+func (c *call) paceCommit(commit *coordinator.Commit, topics backend.Topics) {
 	f := c.conn.window.sent(c.arrived)
 	commit.Blocked = f.isFull
 	if !f.isFull || !f.isSlow {
 		return
 	}
 	if offsets, ok := topics.ByName("__consumer_offsets"); ok && !offsets.Config.Storage.OnDisk() {
-		c.server.events.ConsumerBlocked(ConsumerBlocked{Remote: c.conn.info.Remote, ClientID: c.clientID, Group: commit.Group})
+		c.server.events.ConsumerBlocked(backend.ConsumerBlocked{Remote: c.conn.info.Remote, ClientID: c.clientID, Group: commit.Group})
 	}
 }
 
-func committedOffset(t *Topic, rp kmsg.OffsetCommitRequestTopicPartition, version int16) coordinator.CommittedOffset {
+func committedOffset(t *backend.Topic, rp kmsg.OffsetCommitRequestTopicPartition, version int16) coordinator.CommittedOffset {
 	o := coordinator.CommittedOffset{
 		Topic: t.Name, TopicID: t.ID, Partition: rp.Partition, Offset: rp.Offset, LeaderEpoch: -1, Metadata: known(rp.Metadata),
 	}
@@ -117,12 +118,12 @@ func committedOffset(t *Topic, rp kmsg.OffsetCommitRequestTopicPartition, versio
 }
 
 // checkPartition returns an error unless a topic exists and has the partition.
-func checkPartition(t *Topic, index int32, unknown error) error {
+func checkPartition(t *backend.Topic, index int32, unknown error) error {
 	if unknown != nil {
 		return unknown
 	}
 	if index < 0 || int(index) >= len(t.Partitions) {
-		return ErrUnknownPartition
+		return backend.ErrUnknownPartition
 	}
 	return nil
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/coordinator"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 // # OffsetFetch (9): versions 1-10
@@ -94,7 +95,7 @@ func wholeGroup() func(kmsg.OffsetFetchRequestGroup) any {
 }
 
 // planFetch finds the topics of a request. The coordinator is not asked about those whose id is unknown.
-func (c *call) planFetch(g kmsg.OffsetFetchRequestGroup, stable bool, topics Topics) groupFetch {
+func (c *call) planFetch(g kmsg.OffsetFetchRequestGroup, stable bool, topics backend.Topics) groupFetch {
 	f := groupFetch{req: g, fetch: &coordinator.Fetch{Group: g.Group, RequireStable: stable && c.version >= 7}}
 	f.fetch.MemberID, f.fetch.MemberEpoch = known(g.MemberID), g.MemberEpoch
 	f.fetch.All = g.Topics == nil && c.version >= 2
@@ -126,7 +127,7 @@ func (f *groupFetch) response(c *call, a *coordinator.FetchAnswer) kmsg.OffsetFe
 		topics := c.server.backend.Topics()
 		for _, found := range a.Topics {
 			t, err := topicRef{name: found.Topic}.find(topics)
-			if err != nil || found.TopicID != (TopicID{}) && found.TopicID != t.ID {
+			if err != nil || found.TopicID != (backend.TopicID{}) && found.TopicID != t.ID {
 				continue // of a deleted topic
 			}
 			if c.allowed(auth.Describe, auth.Topic(t.Name)) {
@@ -146,7 +147,7 @@ func (f *groupFetch) response(c *call, a *coordinator.FetchAnswer) kmsg.OffsetFe
 	return out
 }
 
-func fetchedTopic(name string, id TopicID, offsets []coordinator.FetchedOffset) kmsg.OffsetFetchResponseGroupTopic {
+func fetchedTopic(name string, id backend.TopicID, offsets []coordinator.FetchedOffset) kmsg.OffsetFetchResponseGroupTopic {
 	out := kmsg.OffsetFetchResponseGroupTopic{Topic: name, TopicID: id}
 	out.Partitions = make([]kmsg.OffsetFetchResponseGroupTopicPartition, len(offsets))
 	for i := range offsets {

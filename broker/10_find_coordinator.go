@@ -7,6 +7,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/coordinator"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 // # FindCoordinator (10): versions 0-6
@@ -82,7 +83,7 @@ func (c *call) coordinators(ctx context.Context, kind int8) func(key string) kms
 	case kind != groupCoordinator:
 		return none(&codedError{codeInvalidRequest, "unknown coordinator type"})
 	}
-	nodes := map[int32]Node{}
+	nodes := map[int32]backend.Node{}
 	for _, n := range c.server.backend.Nodes(c.conn.info.Via) {
 		nodes[n.ID] = n
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/topicconfig"
 )
 
@@ -62,8 +63,8 @@ const (
 
 // newTopic is the state of one topic of a CreateTopics request.
 type newTopic struct {
-	create  CreateTopic
-	topic   *Topic // for its settings; nil with an error
+	create  backend.CreateTopic
+	topic   *backend.Topic // for its settings; nil with an error
 	sources topicSources
 	err     error
 }
@@ -102,7 +103,7 @@ func (c *call) planTopics(req *kmsg.CreateTopicsRequest) []*newTopic {
 			continue // answered already
 		}
 		occurs[t.Topic] = 0
-		plan := &newTopic{create: CreateTopic{Name: t.Topic, ID: newTopicID()}}
+		plan := &newTopic{create: backend.CreateTopic{Name: t.Topic, ID: newTopicID()}}
 		if plan.err = c.session.AuthorizeCreate(t.Topic); plan.err == nil {
 			plan.err = checkNewName(t.Topic, n, topics, taken)
 		}
@@ -115,7 +116,7 @@ func (c *call) planTopics(req *kmsg.CreateTopicsRequest) []*newTopic {
 }
 
 // checkNewName reports whether a topic may have this name.
-func checkNewName(name string, occurs int, topics Topics, taken map[string]bool) error {
+func checkNewName(name string, occurs int, topics backend.Topics, taken map[string]bool) error {
 	switch {
 	case occurs > 1:
 		return &codedError{codeInvalidRequest, "Duplicate topic name."}
@@ -133,7 +134,7 @@ func checkNewName(name string, occurs int, topics Topics, taken map[string]bool)
 		return &codedError{codeInvalidTopicException, "Topic '" + name + "' collides with existing topic: " + other.Name}
 	}
 	if taken[key] {
-		return ErrTopicCollides
+		return backend.ErrTopicCollides
 	}
 	taken[key] = true
 	return nil
@@ -166,7 +167,7 @@ func (c *call) planTopic(plan *newTopic, t kmsg.CreateTopicsRequestTopic) (err e
 		plan.create = planned
 	}
 	config, err := c.server.backend.ResolveConfig(t.Topic, plan.create.Overrides)
-	plan.topic = &Topic{Config: config, Inherited: plan.create.Inherited}
+	plan.topic = &backend.Topic{Config: config, Inherited: plan.create.Inherited}
 	return err
 }
 
@@ -281,7 +282,7 @@ func refuseTooMany(asked []*newTopic) {
 // createPlanned creates the topics that passed every check.
 func (c *call) createPlanned(asked []*newTopic, timeoutMillis int32) {
 	var good []*newTopic
-	var creates []CreateTopic
+	var creates []backend.CreateTopic
 	for _, t := range asked {
 		if t.err == nil {
 			good = append(good, t)

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/topicconfig"
 )
 
@@ -121,7 +122,7 @@ func TestCreateTopicsRefuses(t *testing.T) {
 				require.Equal(t, test.want, got.ErrorCode)
 				require.NotEmpty(t, *got.ErrorMessage)
 				require.Equal(t, test.topic.Topic, got.Topic)
-				require.Equal(t, TopicID{}, got.TopicID)
+				require.Equal(t, backend.TopicID{}, got.TopicID)
 				require.Equal(t, int32(-1), got.NumPartitions)
 				require.Equal(t, int16(-1), got.ReplicationFactor)
 				require.Empty(t, got.Configs)
@@ -200,7 +201,7 @@ func TestValidateOnlyCreatesNothingAndAnswersAlike(t *testing.T) {
 	req.ValidateOnly = true
 	dry := do[*kmsg.CreateTopicsResponse](c, req)
 	require.Zero(t, r.backend.Topics().Len())
-	require.NotEqual(t, TopicID{}, dry.Topics[0].TopicID)
+	require.NotEqual(t, backend.TopicID{}, dry.Topics[0].TopicID)
 
 	req.ValidateOnly = false
 	wet := do[*kmsg.CreateTopicsResponse](c, req)
@@ -214,8 +215,8 @@ func TestCreateTopicsWhenTheBackendFails(t *testing.T) {
 		failure error
 		want    int16
 	}{
-		{ErrTopicExists, codeTopicAlreadyExists},
-		{ErrTopicCollides, codeInvalidTopicException},
+		{backend.ErrTopicExists, codeTopicAlreadyExists},
+		{backend.ErrTopicCollides, codeInvalidTopicException},
 		{context.DeadlineExceeded, codeRequestTimedOut},
 		{errors.New("something else"), codeUnknownServerError},
 	}
@@ -254,7 +255,7 @@ func TestAnIllegalTopicNameIsToldWhichRuleItBreaks(t *testing.T) {
 }
 
 func TestTopicIDsAreRandomAndNeverSpecial(t *testing.T) {
-	seen := map[TopicID]bool{}
+	seen := map[backend.TopicID]bool{}
 	for range 10_000 {
 		id := newTopicID()
 		require.False(t, seen[id])

@@ -4,6 +4,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 // # DeleteTopics (20): versions 0-6
@@ -36,8 +37,8 @@ func deleteTopicsAPI() api {
 
 // oldTopic is the state of one topic of a DeleteTopics request.
 type oldTopic struct {
-	name *string // nil: named by id and unknown
-	id   TopicID // zero: named by name and unknown
+	name *string         // nil: named by id and unknown
+	id   backend.TopicID // zero: named by name and unknown
 	err  error
 }
 
@@ -83,7 +84,7 @@ func (c *call) findOldTopics(req *kmsg.DeleteTopicsRequest) []*oldTopic {
 // key identifies a topic within a request; nil when it has neither name nor id.
 func (t *oldTopic) key() any {
 	switch {
-	case t.id != (TopicID{}):
+	case t.id != (backend.TopicID{}):
 		return t.id
 	case t.name != nil:
 		return *t.name
@@ -91,9 +92,9 @@ func (t *oldTopic) key() any {
 	return nil
 }
 
-func (c *call) findOldTopic(n kmsg.DeleteTopicsRequestTopic, topics Topics) *oldTopic {
+func (c *call) findOldTopic(n kmsg.DeleteTopicsRequestTopic, topics backend.Topics) *oldTopic {
 	t := &oldTopic{name: n.Topic, id: n.TopicID}
-	byID := n.TopicID != (TopicID{})
+	byID := n.TopicID != (backend.TopicID{})
 	if byID == (n.Topic != nil) {
 		t.err = &codedError{codeInvalidRequest, "A topic must be named by its name or by its id, and not by both."}
 		return t
@@ -126,7 +127,7 @@ func refuseDeletion(asked []*oldTopic, version int16) {
 // deleteFound deletes the topics that exist.
 func (c *call) deleteFound(asked []*oldTopic, timeoutMillis int32) {
 	var good []*oldTopic
-	var ids []TopicID
+	var ids []backend.TopicID
 	for _, t := range asked {
 		if t.err == nil {
 			c.audit("delete topic", *t.name, "")

@@ -6,6 +6,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 func deleteByName(version int16, names ...string) *kmsg.DeleteTopicsRequest {
@@ -52,16 +54,16 @@ func TestF67_DeleteTopicsByID(t *testing.T) {
 	req := at(6, kmsg.NewPtrDeleteTopicsRequest())
 	req.Topics = []kmsg.DeleteTopicsRequestTopic{
 		{TopicID: a.ID},
-		{TopicID: TopicID{9}},
+		{TopicID: backend.TopicID{9}},
 		{},
-		{Topic: kmsg.StringPtr("c"), TopicID: TopicID{8}},
+		{Topic: kmsg.StringPtr("c"), TopicID: backend.TopicID{8}},
 		{TopicID: b.ID},
 		{Topic: kmsg.StringPtr("b")}, // the same topic again
 	}
 	resp := do[*kmsg.DeleteTopicsResponse](c, req)
 	type result struct {
 		name string
-		id   TopicID
+		id   backend.TopicID
 		code int16
 	}
 	var got []result
@@ -74,9 +76,9 @@ func TestF67_DeleteTopicsByID(t *testing.T) {
 	}
 	require.Equal(t, []result{
 		{"a", a.ID, codeNone},
-		{"(null)", TopicID{9}, codeUnknownTopicID},
-		{"(null)", TopicID{}, codeInvalidRequest},
-		{"c", TopicID{8}, codeInvalidRequest},
+		{"(null)", backend.TopicID{9}, codeUnknownTopicID},
+		{"(null)", backend.TopicID{}, codeInvalidRequest},
+		{"c", backend.TopicID{8}, codeInvalidRequest},
 		{"b", b.ID, codeInvalidRequest},
 	}, got)
 	require.Equal(t, 2, r.backend.Topics().Len())
@@ -102,8 +104,8 @@ func TestDeleteTopicsWhenTheBackendFails(t *testing.T) {
 	r.topic("t", 1, nil)
 	c := r.dial()
 	for failure, want := range map[error]int16{
-		context.DeadlineExceeded: codeRequestTimedOut,
-		ErrUnknownTopicID:        codeUnknownTopicID,
+		context.DeadlineExceeded:  codeRequestTimedOut,
+		backend.ErrUnknownTopicID: codeUnknownTopicID,
 	} {
 		r.backend.failing = failure
 		resp := do[*kmsg.DeleteTopicsResponse](c, deleteByName(6, "t"))

@@ -5,6 +5,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 // deleteRequest asks to delete records of a topic: pairs of a partition and an offset.
@@ -51,7 +53,7 @@ func TestDeleteRecordsErrors(t *testing.T) {
 	compacted := r.topic("compacted", 1, map[string]string{"cleanup.policy": "compact"})
 	both := r.topic("both", 1, map[string]string{"cleanup.policy": "compact,delete"})
 	r.topic("__consumer_offsets", 1, nil)
-	r.backend.setPartition("t", 2, Partition{Leader: testNode + 1})
+	r.backend.setPartition("t", 2, backend.Partition{Leader: testNode + 1})
 	c := r.dial()
 	c.mustProduce(topic, 0, records("a"))
 	c.mustProduce(compacted, 0, records("a"))

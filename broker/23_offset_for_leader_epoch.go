@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 // # OffsetForLeaderEpoch (23): versions 2-4
@@ -60,7 +61,7 @@ func (c *call) offsetForLeaderEpoch(req *kmsg.OffsetForLeaderEpochRequest) (answ
 }
 
 // endOfEpoch answers one partition; the epoch and the offset are -1 with an error.
-func (c *call) endOfEpoch(t *Topic, rp kmsg.OffsetForLeaderEpochRequestTopicPartition) (epoch int32, end int64, err error) {
+func (c *call) endOfEpoch(t *backend.Topic, rp kmsg.OffsetForLeaderEpochRequestTopicPartition) (epoch int32, end int64, err error) {
 	log, err := c.server.lead(t, rp.Partition)
 	if err != nil {
 		return -1, -1, err

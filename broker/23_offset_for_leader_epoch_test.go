@@ -5,6 +5,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 func epochRequest(version int16, topic string, partition, current, epoch int32) *kmsg.OffsetForLeaderEpochRequest {
@@ -57,7 +59,7 @@ func TestF51_EveryEpochHasItsEndOffset(t *testing.T) {
 func TestOffsetForLeaderEpochErrors(t *testing.T) {
 	r := newRig(t)
 	r.topic("t", 2, nil)
-	r.backend.setPartition("t", 1, Partition{Leader: testNode + 1})
+	r.backend.setPartition("t", 1, backend.Partition{Leader: testNode + 1})
 	c := r.dial()
 	for _, test := range []struct {
 		topic     string

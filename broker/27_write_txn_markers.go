@@ -14,6 +14,7 @@ import (
 	"github.com/tidemark-io/tidemark/coordinator"
 	"github.com/tidemark-io/tidemark/internal/group/txn"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/partition"
 )
 
@@ -76,17 +77,17 @@ func (c *call) writeTxnMarkers(req *kmsg.WriteTxnMarkersRequest) (answer, error)
 
 // openedBelow returns the value of [txn.OpenedBelowTag], or 0.
 func openedBelow(tags *kmsg.Tags) int64 {
-	offset, _ := binary.Varint(tagged(tags, txn.OpenedBelowTag))
+	offset, _ := binary.Varint(backend.Tagged(tags, txn.OpenedBelowTag))
 	return offset
 }
 
-// markerReplacer is a [Transactions] that answers the requests with [txn.OpenedBelowTag] and [txn.ShardsTag].
+// markerReplacer is a [backend.Transactions] that answers the requests with [txn.OpenedBelowTag] and [txn.ShardsTag].
 type markerReplacer interface {
 	DurableProducers(ctx context.Context, at txn.Partition, below int64) ([]partition.Producer, error)
 	ListShards(ctx context.Context, wanted []byte) ([]txn.Record, error)
 }
 
-// markerConfirmer is a [Transactions] that can ask a marker's coordinator whether the marker is late.
+// markerConfirmer is a [backend.Transactions] that can ask a marker's coordinator whether the marker is late.
 type markerConfirmer interface {
 	ConfirmAndWriteMarkers(ctx context.Context, coordinator int32, m partition.Marker, partitions []txn.Partition) []error
 }

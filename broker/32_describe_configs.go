@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 // # DescribeConfigs (32): versions 1-4
@@ -63,7 +64,7 @@ func (c *call) describeConfigs(req *kmsg.DescribeConfigsRequest) (answer, error)
 }
 
 // describeResource returns the settings of one resource.
-func (c *call) describeResource(topics Topics, asked kmsg.DescribeConfigsRequestResource) ([]configEntry, error) {
+func (c *call) describeResource(topics backend.Topics, asked kmsg.DescribeConfigsRequestResource) ([]configEntry, error) {
 	name := asked.ResourceName
 	if err := c.authorizeConfigs(auth.DescribeConfigs, int8(asked.ResourceType), name); err != nil {
 		return nil, err
@@ -80,7 +81,7 @@ func (c *call) describeResource(topics Topics, asked kmsg.DescribeConfigsRequest
 		return c.topicEntries(t)
 	case resourceBroker:
 		if name == "" {
-			return c.server.backend.NodeConfigs().overrideEntries(), nil
+			return overrideEntries(c.server.backend.NodeConfigs()), nil
 		}
 		if err := c.checkBrokerName(name); err != nil {
 			return nil, err

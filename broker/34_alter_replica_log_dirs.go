@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/topicconfig"
 )
 
@@ -40,7 +41,7 @@ func (c *call) alterReplicaLogDirs(req *kmsg.AlterReplicaLogDirsRequest) (answer
 	resp := kmsg.NewPtrAlterReplicaLogDirsResponse()
 	for _, asked := range req.Dirs {
 		dir := path.Clean(asked.Dir)
-		onDisk := slices.ContainsFunc(dirs, func(d LogDir) bool { return d.Path == dir })
+		onDisk := slices.ContainsFunc(dirs, func(d backend.LogDir) bool { return d.Path == dir })
 		for _, rt := range asked.Topics {
 			out := kmsg.AlterReplicaLogDirsResponseTopic{Topic: rt.Topic}
 			for _, index := range rt.Partitions {
@@ -57,7 +58,7 @@ func (c *call) alterReplicaLogDirs(req *kmsg.AlterReplicaLogDirsRequest) (answer
 }
 
 // checkLogDir returns the error code for a replica that is wanted in the data directory, in the object store, or in neither.
-func (c *call) checkLogDir(topics Topics, topic string, index int32, onDisk, inStore bool) int16 {
+func (c *call) checkLogDir(topics backend.Topics, topic string, index int32, onDisk, inStore bool) int16 {
 	if !onDisk && !inStore {
 		return codeLogDirNotFound
 	}
@@ -69,7 +70,7 @@ func (c *call) checkLogDir(topics Topics, topic string, index int32, onDisk, inS
 		return codeLogDirNotFound
 	}
 	_, err := c.sizedLog(t, index)
-	if errors.Is(err, ErrNotLeader) || errors.Is(err, ErrUnknownPartition) || errors.Is(err, ErrUnknownTopicID) {
+	if errors.Is(err, backend.ErrNotLeader) || errors.Is(err, backend.ErrUnknownPartition) || errors.Is(err, backend.ErrUnknownTopicID) {
 		return codeReplicaNotAvailable
 	}
 	return codeOf(err)

@@ -5,12 +5,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 func TestAlterReplicaLogDirsSucceedsOnlyForAReplicaThatIsThereAlready(t *testing.T) {
 	r := newRig(t)
 	r.topic("a", 2, nil)
-	r.backend.setPartition("a", 1, Partition{Leader: testNode + 1})
+	r.backend.setPartition("a", 1, backend.Partition{Leader: testNode + 1})
 	c := r.dial()
 	for dir, wanted := range map[string][]int16{
 		"/abs/data/":   {codeNone, codeReplicaNotAvailable, codeUnknownTopicOrPartition},

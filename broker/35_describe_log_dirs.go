@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/partition"
 	"github.com/tidemark-io/tidemark/topicconfig"
 )
@@ -61,12 +62,12 @@ func (c *call) describeLogDirs(req *kmsg.DescribeLogDirsRequest) (answer, error)
 const ObjectStoreDir = "/object-store"
 
 // sizedLog returns the log of a partition whose size this node reports. A table's changelog topic stores nothing of its own.
-func (c *call) sizedLog(t *Topic, index int32) (*partition.Log, error) {
+func (c *call) sizedLog(t *backend.Topic, index int32) (*partition.Log, error) {
 	switch t.Config.Storage {
 	case topicconfig.StorageObject:
 		return c.server.lead(t, index)
 	case topicconfig.StorageChangelog:
-		return nil, ErrNotLeader
+		return nil, backend.ErrNotLeader
 	}
 	return c.server.cluster().Replica(t.ID, index)
 }

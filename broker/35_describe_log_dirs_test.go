@@ -5,12 +5,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 func TestDescribeLogDirsTellsSizesAndRoomInEveryVersion(t *testing.T) {
 	r := newRig(t)
 	a, b := r.topic("a", 1, nil), r.topic("b", 3, nil)
-	r.backend.setPartition("b", 1, Partition{Leader: testNode + 1})
+	r.backend.setPartition("b", 1, backend.Partition{Leader: testNode + 1})
 	c := r.dial()
 	one, three := records("x"), records("x", "y", "z")
 	c.mustProduce(a, 0, one)

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 // # SaslAuthenticate (36): versions 0-2
@@ -39,7 +40,7 @@ func (c *call) saslAuthenticate(req *kmsg.SASLAuthenticateRequest) (answer, erro
 	reply, err := c.conn.stepLogin(req.SASLAuthBytes)
 	switch {
 	case errors.Is(err, auth.ErrUnavailable):
-		return nil, &hangUp{ClosedUnauthenticated, err}
+		return nil, &hangUp{backend.ClosedUnauthenticated, err}
 	case err != nil:
 		text := fmt.Sprintf("Authentication failed with SASL mechanism %s: %v", login.mechanism, err)
 		return c.reply(errorResponse(req, &codedError{codeSASLAuthenticationFailed, text})), nil

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 // # CreatePartitions (37): versions 0-3
@@ -36,7 +37,7 @@ func createPartitionsAPI() api {
 // growth is the state of one topic of a CreatePartitions request.
 type growth struct {
 	asked  kmsg.CreatePartitionsRequestTopic
-	create CreatePartitions
+	create backend.CreatePartitions
 	done   bool // err is the outcome
 	err    error
 }
@@ -85,12 +86,12 @@ func (c *call) planGrowth(asked []*growth) {
 	topics := c.server.backend.Topics()
 	total := 0
 	for _, g := range asked {
-		if !errors.Is(g.err, errNotPlanned) && !errors.Is(g.err, ErrPartitionsChanged) {
+		if !errors.Is(g.err, errNotPlanned) && !errors.Is(g.err, backend.ErrPartitionsChanged) {
 			continue
 		}
 		t, err := c.findTopic(topics, topicRef{name: g.asked.Topic})
 		if err == nil {
-			g.create = CreatePartitions{Topic: t.ID, Expected: int32(len(t.Partitions)), Total: g.asked.Count}
+			g.create = backend.CreatePartitions{Topic: t.ID, Expected: int32(len(t.Partitions)), Total: g.asked.Count}
 			err = c.checkGrowth(g, t)
 		}
 		if g.err = err; err == nil {
@@ -107,7 +108,7 @@ func (c *call) planGrowth(asked []*growth) {
 	}
 }
 
-func (c *call) checkGrowth(g *growth, t *Topic) error {
+func (c *call) checkGrowth(g *growth, t *backend.Topic) error {
 	now, total := g.create.Expected, g.create.Total
 	switch {
 	case total == now:
@@ -152,7 +153,7 @@ func (c *call) checkNewReplicas(g *growth, factor int) error {
 // try makes sense.
 func (c *call) grow(ctx context.Context, asked []*growth) (again bool) {
 	var good []*growth
-	var creates []CreatePartitions
+	var creates []backend.CreatePartitions
 	for _, g := range asked {
 		if g.err == nil && !g.done {
 			c.audit("add partitions", g.asked.Topic, fmt.Sprintf("from %d to %d", g.create.Expected, g.create.Total))
@@ -164,7 +165,7 @@ func (c *call) grow(ctx context.Context, asked []*growth) (again bool) {
 		return false
 	}
 	for i, err := range c.server.backend.CreatePartitions(ctx, creates) {
-		changed := errors.Is(err, ErrPartitionsChanged)
+		changed := errors.Is(err, backend.ErrPartitionsChanged)
 		good[i].err, good[i].done = err, !changed
 		again = again || changed
 	}

@@ -6,6 +6,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 func growTo(topic string, total int32, replicas ...[]int32) kmsg.CreatePartitionsRequestTopic {
@@ -52,7 +54,7 @@ func TestCreatePartitionsErrors(t *testing.T) {
 		{"as many", growTo("t", 2), codeInvalidPartitions, "Topic already has 2 partition(s)."},
 		{"fewer", growTo("t", 1), codeInvalidPartitions, "The topic t currently has 2 partition(s); 1 would not be an increase."},
 		{"below zero", growTo("t", -1), codeInvalidPartitions, "The topic t currently has 2 partition(s); -1 would not be an increase."},
-		{"a topic that is not there", growTo("nowhere", 3), codeUnknownTopicOrPartition, ErrUnknownTopic.Error()},
+		{"a topic that is not there", growTo("nowhere", 3), codeUnknownTopicOrPartition, backend.ErrUnknownTopic.Error()},
 		{"too many", growTo("t", 10_003), codePolicyViolation, "Excessively large number of additional partitions per request."},
 		{"too few replica lists", growTo("t", 4, []int32{testNode}), codeInvalidReplicaAssignment,
 			"Attempted to add 2 additional partition(s), but only 1 assignment(s) were specified."},

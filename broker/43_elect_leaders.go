@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 // # ElectLeaders (43): versions 0-2
@@ -34,7 +35,7 @@ func (c *call) electLeaders(req *kmsg.ElectLeadersRequest) (answer, error) {
 		return c.reply(resp), nil
 	}
 	if req.Topics == nil {
-		needed := func(p Partition) bool {
+		needed := func(p backend.Partition) bool {
 			return len(p.Replicas) > 0 && (p.Leader < 0 || (!unclean && p.Leader != p.Replicas[0]))
 		}
 		for t := range topics.All() {
@@ -43,7 +44,7 @@ func (c *call) electLeaders(req *kmsg.ElectLeadersRequest) (answer, error) {
 			}
 		}
 	}
-	var ids []PartitionID
+	var ids []backend.PartitionID
 	var results []*kmsg.ElectLeadersResponseTopicPartition
 	resp.Topics = make([]kmsg.ElectLeadersResponseTopic, len(req.Topics))
 	for i, rt := range req.Topics {

@@ -7,6 +7,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 // alteration is one setting of an IncrementalAlterConfigs request; a value of "-" is null.
@@ -174,7 +176,7 @@ func TestTwoClientsThatAlterATopicAtOnceBothHaveTheirWay(t *testing.T) {
 	c := r.dial()
 	r.backend.beforeSet = func() {
 		r.backend.beforeSet = nil
-		require.NoError(t, r.backend.setConfigs(SetTopicConfigs{Topic: topic.ID, Overrides: map[string]string{"segment.ms": "5"}}))
+		require.NoError(t, r.backend.setConfigs(backend.SetTopicConfigs{Topic: topic.ID, Overrides: map[string]string{"segment.ms": "5"}}))
 	}
 	code, text := c.alter(1, altering(resourceTopic, "t", alteration{"retention.ms", opSet, "1"}))
 	require.Equal(t, codeNone, code, text)

@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 // # AlterPartitionReassignments (45): versions 0-1
@@ -30,7 +31,7 @@ func alterPartitionReassignmentsAPI() api {
 func (c *call) alterPartitionReassignments(req *kmsg.AlterPartitionAssignmentsRequest) (answer, error) {
 	resp, topics := kmsg.NewPtrAlterPartitionAssignmentsResponse(), c.server.backend.Topics()
 	resp.AllowReplicationFactorChange = c.version == 0 || req.AllowReplicationFactorChange
-	var moves []Reassignment
+	var moves []backend.Reassignment
 	var results []*kmsg.AlterPartitionAssignmentsResponseTopicPartition
 	resp.Topics = make([]kmsg.AlterPartitionAssignmentsResponseTopic, len(req.Topics))
 	for i, rt := range req.Topics {
@@ -44,7 +45,7 @@ func (c *call) alterPartitionReassignments(req *kmsg.AlterPartitionAssignmentsRe
 			out[j].Partition, out[j].ErrorCode, out[j].ErrorMessage = rp.Partition, codeOf(err), message(err)
 			if err == nil {
 				c.audit("reassign partition", rt.Topic, fmt.Sprintf("partition %d to %v", rp.Partition, rp.Replicas))
-				move := Reassignment{PartitionID: id, Replicas: rp.Replicas}
+				move := backend.Reassignment{PartitionID: id, Replicas: rp.Replicas}
 				rp.UnknownTags.Each(func(tag uint32, _ []byte) { move.Release = move.Release || tag == ReleaseTag })
 				moves, results = append(moves, move), append(results, &out[j])
 			}

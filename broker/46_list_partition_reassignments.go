@@ -4,6 +4,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 // # ListPartitionReassignments (46): version 0
@@ -23,7 +24,7 @@ func listPartitionReassignmentsAPI() api {
 
 func (c *call) listPartitionReassignments(req *kmsg.ListPartitionReassignmentsRequest) (answer, error) {
 	resp, topics := kmsg.NewPtrListPartitionReassignmentsResponse(), c.server.backend.Topics()
-	moving := func(p Partition) bool { return len(p.Adding)+len(p.Removing) > 0 }
+	moving := func(p backend.Partition) bool { return len(p.Adding)+len(p.Removing) > 0 }
 	if req.Topics == nil {
 		for t := range topics.All() {
 			req.Topics = append(req.Topics, kmsg.ListPartitionReassignmentsRequestTopic{Topic: t.Name, Partitions: partitionsWhere(t, moving)})

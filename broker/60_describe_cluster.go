@@ -10,6 +10,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/mirror/mirrorapi"
 	"github.com/tidemark-io/tidemark/internal/placement/jobapi"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/topic/moveapi"
 	"github.com/tidemark-io/tidemark/internal/topic/producerapi"
 	"github.com/tidemark-io/tidemark/internal/topic/trafficapi"
@@ -70,7 +71,7 @@ func (c *call) describeCluster(req *kmsg.DescribeClusterRequest) (answer, error)
 		if tag == directTag && len(value) == len(directKey{}) && c.allowed(auth.ClusterAction, auth.Cluster()) {
 			c.server.direct.add(directKey(value), time.Now())
 		}
-		if tag == RelayTag && c.server.options.Relay != nil && c.allowed(auth.ClusterAction, auth.Cluster()) {
+		if tag == backend.RelayTag && c.server.options.Relay != nil && c.allowed(auth.ClusterAction, auth.Cluster()) {
 			resp.UnknownTags.Set(tag, c.server.options.Relay.Answer(c.conn.reading, value))
 		}
 		if tag == trafficapi.Tag && c.server.options.ZoneTraffic != nil && c.allowed(auth.Describe, auth.Cluster()) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/group/txn"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/partition"
 )
 
@@ -70,7 +71,7 @@ func (c *call) describeProducers(req *kmsg.DescribeProducersRequest) (answer, er
 }
 
 // producersOf answers one partition, or fails it with err if that is set. below is from [openedBelow].
-func (c *call) producersOf(t *Topic, index int32, below int64, err error) kmsg.DescribeProducersResponseTopicPartition {
+func (c *call) producersOf(t *backend.Topic, index int32, below int64, err error) kmsg.DescribeProducersResponseTopicPartition {
 	out := kmsg.DescribeProducersResponseTopicPartition{Partition: index}
 	var log *partition.Log
 	if err == nil {

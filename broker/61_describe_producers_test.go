@@ -5,12 +5,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 func TestDescribeProducersTellsWhatTheLogKnows(t *testing.T) {
 	r := newRig(t)
 	topic := r.topic("t", 3, nil)
-	r.backend.setPartition("t", 2, Partition{Leader: testNode + 1})
+	r.backend.setPartition("t", 2, backend.Partition{Leader: testNode + 1})
 	c := r.dial()
 	c.mustProduce(topic, 0, idempotent(1002, 3, 0, "a", "b"))
 	c.mustProduce(topic, 0, idempotent(1001, 0, 0, "c"))

@@ -9,6 +9,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/fullmatch"
 	"github.com/tidemark-io/tidemark/internal/group/txn"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 // # ListTransactions (66): versions 0-2
@@ -47,7 +48,7 @@ func (c *call) listTransactions(req *kmsg.ListTransactionsRequest) (answer, erro
 	ctx, cancel := context.WithTimeout(c.conn.ctx, groupTimeout)
 	defer cancel()
 	var all []txn.Record
-	shards := tagged(&req.UnknownTags, txn.ShardsTag)
+	shards := backend.Tagged(&req.UnknownTags, txn.ShardsTag)
 	if replacer, ok := c.server.options.Transactions.(markerReplacer); ok && shards != nil {
 		all, err = replacer.ListShards(ctx, shards)
 	} else {

@@ -7,6 +7,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/group/assignor"
 	"github.com/tidemark-io/tidemark/internal/group/consumergroup"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 // # ConsumerGroupHeartbeat (68): versions 0-1
@@ -74,7 +75,7 @@ func consumerHeartbeatResponse(a *coordinator.ConsumerHeartbeatAnswer) kmsg.Resp
 	}
 	if a.HasAssignment {
 		resp.Assignment = &kmsg.ConsumerGroupHeartbeatResponseAssignment{}
-		assignor.ByTopic(a.Assignment, func(id TopicID, indexes []int32) {
+		assignor.ByTopic(a.Assignment, func(id backend.TopicID, indexes []int32) {
 			resp.Assignment.Topics = append(resp.Assignment.Topics, kmsg.ConsumerGroupHeartbeatResponseAssignmentTopic{TopicID: id, Partitions: indexes})
 		})
 	}

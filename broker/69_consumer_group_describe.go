@@ -6,6 +6,7 @@ import (
 	"github.com/tidemark-io/tidemark/coordinator"
 	"github.com/tidemark-io/tidemark/internal/group/assignor"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 // # ConsumerGroupDescribe (69): versions 0-1
@@ -54,7 +55,7 @@ func (c *call) consumerGroupDescribe(req *kmsg.ConsumerGroupDescribeRequest) (an
 func (c *call) describedConsumers(d *coordinator.ConsumerDescription) ([]kmsg.ConsumerGroupDescribeResponseGroupMember, error) {
 	topics, err := c.server.backend.Topics(), d.Err
 	named := func(partitions []assignor.Partition) (a kmsg.Assignment) {
-		assignor.ByTopic(partitions, func(id TopicID, indexes []int32) {
+		assignor.ByTopic(partitions, func(id backend.TopicID, indexes []int32) {
 			switch t, exists := topics.ByID(id); {
 			case !exists:
 			case c.allowed(auth.Describe, auth.Topic(t.Name)):

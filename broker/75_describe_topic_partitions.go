@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 // # DescribeTopicPartitions (75): version 0
@@ -75,7 +76,7 @@ func from(cursor *kmsg.DescribeTopicPartitionsRequestCursor, topic string) (firs
 	return 0, false
 }
 
-func (p *topicPage) addAll(topics Topics, cursor *kmsg.DescribeTopicPartitionsRequestCursor) {
+func (p *topicPage) addAll(topics backend.Topics, cursor *kmsg.DescribeTopicPartitionsRequestCursor) {
 	for t := range topics.All() {
 		if first, ok := from(cursor, t.Name); ok && p.call.allowed(auth.Describe, auth.Topic(t.Name)) && !p.add(t, first) {
 			return
@@ -83,7 +84,7 @@ func (p *topicPage) addAll(topics Topics, cursor *kmsg.DescribeTopicPartitionsRe
 	}
 }
 
-func (p *topicPage) addNamed(topics Topics, req *kmsg.DescribeTopicPartitionsRequest) {
+func (p *topicPage) addNamed(topics backend.Topics, req *kmsg.DescribeTopicPartitionsRequest) {
 	names := make(map[string]bool, len(req.Topics))
 	for _, t := range req.Topics {
 		names[t.Topic] = true
@@ -113,7 +114,7 @@ func (p *topicPage) addNamed(topics Topics, req *kmsg.DescribeTopicPartitionsReq
 }
 
 // add describes a topic from one of its partitions on. It reports false, with the cursor set, when the page is full.
-func (p *topicPage) add(t *Topic, first int) bool {
+func (p *topicPage) add(t *backend.Topic, first int) bool {
 	if p.room == 0 {
 		p.cut(t.Name, first)
 		return false
@@ -138,7 +139,7 @@ func (p *topicPage) cut(topic string, partition int) {
 	p.resp.NextCursor = &kmsg.DescribeTopicPartitionsResponseNextCursor{Topic: topic, Partition: int32(partition)}
 }
 
-func describedPartition(index int32, p Partition) kmsg.DescribeTopicPartitionsResponseTopicPartition {
+func describedPartition(index int32, p backend.Partition) kmsg.DescribeTopicPartitionsResponseTopicPartition {
 	d := kmsg.NewDescribeTopicPartitionsResponseTopicPartition()
 	d.Partition, d.LeaderID, d.LeaderEpoch = index, p.Leader, p.LeaderEpoch
 	d.Replicas, d.ISR = p.Replicas, p.InSync

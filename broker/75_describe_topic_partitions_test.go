@@ -6,6 +6,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 func pageRequest(limit int32, cursor *kmsg.DescribeTopicPartitionsRequestCursor, topics ...string) *kmsg.DescribeTopicPartitionsRequest {
@@ -36,7 +38,7 @@ func TestDescribeTopicPartitionsTellsATopic(t *testing.T) {
 	r := newRig(t)
 	topic := r.topic("t", 2, nil)
 	r.topic("__consumer_offsets", 1, nil)
-	r.backend.setPartition("t", 1, Partition{Leader: -1, LeaderEpoch: 4, Replicas: []int32{8}, InSync: []int32{}})
+	r.backend.setPartition("t", 1, backend.Partition{Leader: -1, LeaderEpoch: 4, Replicas: []int32{8}, InSync: []int32{}})
 	c := r.dial()
 	got := do[*kmsg.DescribeTopicPartitionsResponse](c, pageRequest(10, nil, "t"))
 	want := kmsg.DescribeTopicPartitionsResponseTopic{
@@ -92,7 +94,7 @@ func TestDescribeTopicPartitionsHasAtMostTwoThousand(t *testing.T) {
 	r.topic("t", 1, nil)
 	topic, _ := r.backend.Topics().ByName("t")
 	grown := *topic
-	grown.Partitions = make([]Partition, 2500)
+	grown.Partitions = make([]backend.Partition, 2500)
 	r.backend.mu.Lock()
 	r.backend.topics[topic.ID], r.backend.view = &grown, nil
 	r.backend.mu.Unlock()

@@ -12,6 +12,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/group/share/sharepartition"
 	"github.com/tidemark-io/tidemark/internal/group/share/sharestate"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/partition"
 )
 
@@ -46,7 +47,7 @@ type shareFetchAnswer struct {
 	partitions []assignor.Partition
 	fetch      sharefetch.Fetch
 	deadline   time.Time
-	traffic    Traffic
+	traffic    backend.Traffic
 	attempts   int // that are finished
 
 	hasForwardedRecords bool

@@ -6,6 +6,7 @@ import (
 	"github.com/tidemark-io/tidemark/coordinator"
 	"github.com/tidemark-io/tidemark/internal/group/assignor"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 // # DeleteShareGroupOffsets (92): version 0
@@ -24,7 +25,7 @@ func deleteShareGroupOffsetsAPI() api {
 }
 
 func (c *call) deleteShareGroupOffsets(req *kmsg.DeleteShareGroupOffsetsRequest) (answer, error) {
-	topics, chosen, resp := c.server.backend.Topics(), map[TopicID]bool{}, kmsg.NewPtrDeleteShareGroupOffsetsResponse()
+	topics, chosen, resp := c.server.backend.Topics(), map[backend.TopicID]bool{}, kmsg.NewPtrDeleteShareGroupOffsetsResponse()
 	for _, rt := range req.Topics {
 		t, err := c.findTopic(topics, topicRef{name: rt.Topic})
 		out := kmsg.DeleteShareGroupOffsetsResponseTopic{Topic: rt.Topic, ErrorCode: codeOf(err), ErrorMessage: message(err)}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/coordinator"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 // access declares the authorization of an API. Authorization comes before existence and validity, so that a denied client
@@ -43,7 +44,7 @@ func (c *call) operations(r auth.Resource) int32 {
 }
 
 // findTopic authorizes the operation that the API declares for topics, and looks the topic up.
-func (c *call) findTopic(topics Topics, ref topicRef) (*Topic, error) {
+func (c *call) findTopic(topics backend.Topics, ref topicRef) (*backend.Topic, error) {
 	return ref.findFor(c.session, c.api.access.topics, topics)
 }
 
@@ -59,7 +60,7 @@ func (c *call) sessionUnless(op auth.Operation) *auth.Session {
 var errTopicDenied = &codedError{codeTopicAuthorizationFailed, "Topic authorization failed."}
 
 // findFor is find after authorization. A name is denied whether or not it exists.
-func (r topicRef) findFor(s *auth.Session, op auth.Operation, topics Topics) (*Topic, error) {
+func (r topicRef) findFor(s *auth.Session, op auth.Operation, topics backend.Topics) (*backend.Topic, error) {
 	t, err := r.find(topics)
 	switch {
 	case !r.byID:

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/security/auth/authtest"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 // Kafka's bit fields for a client that may do everything.
@@ -92,7 +93,7 @@ func TestARevokedRightReachesAWaitingFetch(t *testing.T) {
 
 func TestWithoutEnforcementACLRequestsAnswerSecurityDisabled(t *testing.T) {
 	c := newRig(t).dial()
-	require.Equal(t, codeSecurityDisabled, do[*kmsg.DescribeACLsResponse](c, authtest.Request(29, 3, "t", TopicID{})).ErrorCode)
-	require.Equal(t, codeSecurityDisabled, do[*kmsg.CreateACLsResponse](c, authtest.Request(30, 3, "t", TopicID{})).Results[0].ErrorCode)
-	require.Equal(t, codeSecurityDisabled, do[*kmsg.DeleteACLsResponse](c, authtest.Request(31, 3, "t", TopicID{})).Results[0].ErrorCode)
+	require.Equal(t, codeSecurityDisabled, do[*kmsg.DescribeACLsResponse](c, authtest.Request(29, 3, "t", backend.TopicID{})).ErrorCode)
+	require.Equal(t, codeSecurityDisabled, do[*kmsg.CreateACLsResponse](c, authtest.Request(30, 3, "t", backend.TopicID{})).Results[0].ErrorCode)
+	require.Equal(t, codeSecurityDisabled, do[*kmsg.DeleteACLsResponse](c, authtest.Request(31, 3, "t", backend.TopicID{})).Results[0].ErrorCode)
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/topicconfig"
 )
 
@@ -98,7 +99,7 @@ func (c *call) alterTopic(ctx context.Context, ch *configChange, validateOnly bo
 	}
 	for {
 		err := c.tryAlterTopic(ctx, ch, validateOnly)
-		if !errors.Is(err, ErrConfigChanged) || ctx.Err() != nil {
+		if !errors.Is(err, backend.ErrConfigChanged) || ctx.Err() != nil {
 			return err
 		}
 	}
@@ -112,7 +113,7 @@ func (c *call) tryAlterTopic(ctx context.Context, ch *configChange, validateOnly
 		if err != nil {
 			return err
 		}
-		t = &Topic{Config: server}
+		t = &backend.Topic{Config: server}
 	}
 	// As in Kafka, faults of the settings are reported before a missing topic.
 	own, err := ch.merge(ownSettings(t), topicLists(t.Config))
@@ -133,11 +134,11 @@ func (c *call) tryAlterTopic(ctx context.Context, ch *configChange, validateOnly
 	if validateOnly || (maps.Equal(own, ownSettings(t)) && maps.Equal(overrides, t.Config.Overrides())) {
 		return nil
 	}
-	return b.SetTopicConfigs(ctx, []SetTopicConfigs{{Topic: t.ID, Version: t.ConfigVersion, Overrides: overrides, Inherited: inherited}})[0]
+	return b.SetTopicConfigs(ctx, []backend.SetTopicConfigs{{Topic: t.ID, Version: t.ConfigVersion, Overrides: overrides, Inherited: inherited}})[0]
 }
 
 // ownSettings returns the settings that clients gave a topic. The caller owns the map.
-func ownSettings(t *Topic) map[string]string {
+func ownSettings(t *backend.Topic) map[string]string {
 	own := orEmpty(t.Config.Overrides())
 	for _, name := range t.Inherited {
 		delete(own, name)
@@ -146,7 +147,7 @@ func ownSettings(t *Topic) map[string]string {
 }
 
 // withInherited completes the settings that clients gave a topic with those that must be stored with it, and names the latter.
-func withInherited(t *Topic, own map[string]string, server topicconfig.Config) (overrides map[string]string, inherited []string) {
+func withInherited(t *backend.Topic, own map[string]string, server topicconfig.Config) (overrides map[string]string, inherited []string) {
 	overrides = maps.Clone(own)
 	if t.Config.Storage.OnDisk() {
 		return overrides, nil

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/coordinator"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 // audit reports an authorized action that can lose data or progress. Unless noted otherwise, callers report it before they carry
@@ -15,7 +16,7 @@ func (c *call) audit(action, name, detail string) {
 	if c.session.IsNode() {
 		return
 	}
-	c.server.events.AdminAction(AdminAction{
+	c.server.events.AdminAction(backend.AdminAction{
 		Connection: c.conn.info, User: c.session.UserName(), ClientID: c.clientID, Action: action, Name: name, Detail: detail,
 	})
 }

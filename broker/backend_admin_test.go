@@ -5,10 +5,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/topicconfig"
 )
 
-func (b *testBackend) CreatePartitions(_ context.Context, topics []CreatePartitions) []error {
+func (b *testBackend) CreatePartitions(_ context.Context, topics []backend.CreatePartitions) []error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	errs := make([]error, len(topics))
@@ -18,18 +19,18 @@ func (b *testBackend) CreatePartitions(_ context.Context, topics []CreatePartiti
 	return errs
 }
 
-func (b *testBackend) growLocked(c CreatePartitions) error {
+func (b *testBackend) growLocked(c backend.CreatePartitions) error {
 	t, ok := b.topics[c.Topic]
 	switch {
 	case b.failing != nil:
 		return b.failing
 	case !ok:
-		return ErrUnknownTopicID
+		return backend.ErrUnknownTopicID
 	case len(t.Partitions) != int(c.Expected):
-		return ErrPartitionsChanged
+		return backend.ErrPartitionsChanged
 	}
 	grown := *t
-	grown.Partitions = append([]Partition(nil), t.Partitions...)
+	grown.Partitions = append([]backend.Partition(nil), t.Partitions...)
 	for i := c.Expected; i < c.Total; i++ {
 		l, err := b.openLocked(t, i)
 		if err != nil {
@@ -43,7 +44,7 @@ func (b *testBackend) growLocked(c CreatePartitions) error {
 	return nil
 }
 
-func (b *testBackend) SetTopicConfigs(_ context.Context, topics []SetTopicConfigs) []error {
+func (b *testBackend) SetTopicConfigs(_ context.Context, topics []backend.SetTopicConfigs) []error {
 	errs := make([]error, len(topics))
 	for i, c := range topics {
 		if b.beforeSet != nil {
@@ -54,7 +55,7 @@ func (b *testBackend) SetTopicConfigs(_ context.Context, topics []SetTopicConfig
 	return errs
 }
 
-func (b *testBackend) setConfigs(c SetTopicConfigs) error {
+func (b *testBackend) setConfigs(c backend.SetTopicConfigs) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	t, ok := b.topics[c.Topic]
@@ -62,9 +63,9 @@ func (b *testBackend) setConfigs(c SetTopicConfigs) error {
 	case b.failing != nil:
 		return b.failing
 	case !ok:
-		return ErrUnknownTopicID
+		return backend.ErrUnknownTopicID
 	case t.ConfigVersion != c.Version:
-		return ErrConfigChanged
+		return backend.ErrConfigChanged
 	}
 	config, err := b.ResolveConfig(t.Name, c.Overrides)
 	if err != nil {
@@ -80,27 +81,27 @@ func (b *testBackend) setConfigs(c SetTopicConfigs) error {
 	return nil
 }
 
-func (b *testBackend) LogDirs() []LogDir {
-	return []LogDir{{Path: "/abs" + b.root, Holds: b.root, Total: 1000, Usable: 400}}
+func (b *testBackend) LogDirs() []backend.LogDir {
+	return []backend.LogDir{{Path: "/abs" + b.root, Holds: b.root, Total: 1000, Usable: 400}}
 }
 
-func (b *testBackend) ServerConfigs() []ServerConfig {
-	return []ServerConfig{
+func (b *testBackend) ServerConfigs() []backend.ServerConfig {
+	return []backend.ServerConfig{
 		{Name: "node.id", Value: "7", Default: "-1", Type: topicconfig.Int, Doc: "The node."},
 		{Name: "password", Value: "hush", Default: "", Type: topicconfig.String, Secret: true},
 	}
 }
 
-func (b *testBackend) NodeConfigs() NodeConfigs { return *b.nodes.Load() }
+func (b *testBackend) NodeConfigs() backend.NodeConfigs { return *b.nodes.Load() }
 
-func (b *testBackend) SetNodeConfigs(_ context.Context, c SetNodeConfigs) error {
+func (b *testBackend) SetNodeConfigs(_ context.Context, c backend.SetNodeConfigs) error {
 	if b.beforeSet != nil {
 		b.beforeSet()
 	}
 	return b.setNodes(c)
 }
 
-func (b *testBackend) setNodes(c SetNodeConfigs) error {
+func (b *testBackend) setNodes(c backend.SetNodeConfigs) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	next := *b.nodes.Load()
@@ -109,9 +110,9 @@ func (b *testBackend) setNodes(c SetNodeConfigs) error {
 		layer = &next.All
 	}
 	if layer.Version != c.Version {
-		return ErrConfigChanged
+		return backend.ErrConfigChanged
 	}
-	*layer = NodeOverrides{Version: c.Version + 1, Settings: c.Settings}
+	*layer = backend.NodeOverrides{Version: c.Version + 1, Settings: c.Settings}
 	var err error
 	if next.InForce, err = next.Static.With(topicconfig.DefaultsOfBroker(next.All.Settings)); err != nil {
 		return err
@@ -140,26 +141,26 @@ func (b *testBackend) setNodes(c SetNodeConfigs) error {
 	return nil
 }
 
-func (emptyBackend) NodeConfigs() NodeConfigs {
-	return NodeConfigs{Static: topicconfig.Default(), InForce: topicconfig.Default()}
+func (emptyBackend) NodeConfigs() backend.NodeConfigs {
+	return backend.NodeConfigs{Static: topicconfig.Default(), InForce: topicconfig.Default()}
 }
 
-func (emptyBackend) SetNodeConfigs(context.Context, SetNodeConfigs) error { return nil }
+func (emptyBackend) SetNodeConfigs(context.Context, backend.SetNodeConfigs) error { return nil }
 
-func (emptyBackend) CreatePartitions(_ context.Context, topics []CreatePartitions) []error {
+func (emptyBackend) CreatePartitions(_ context.Context, topics []backend.CreatePartitions) []error {
 	return make([]error, len(topics))
 }
 
-func (emptyBackend) SetTopicConfigs(_ context.Context, topics []SetTopicConfigs) []error {
+func (emptyBackend) SetTopicConfigs(_ context.Context, topics []backend.SetTopicConfigs) []error {
 	return make([]error, len(topics))
 }
 
-func (emptyBackend) LogDirs() []LogDir { return nil }
+func (emptyBackend) LogDirs() []backend.LogDir { return nil }
 
-func (emptyBackend) ServerConfigs() []ServerConfig { return nil }
+func (emptyBackend) ServerConfigs() []backend.ServerConfig { return nil }
 
 // sampleAdmin is [sample] for what administrators ask.
-func sampleAdmin(key, version int16, topic *Topic) kmsg.Request {
+func sampleAdmin(key, version int16, topic *backend.Topic) kmsg.Request {
 	switch key {
 	case 21:
 		return deleteRequest(version, topic.Name, 0, 0)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/kafkalog"
 	"github.com/tidemark-io/tidemark/partition"
 	"github.com/tidemark-io/tidemark/topicconfig"
@@ -31,16 +32,16 @@ type testBackend struct {
 	env        *kafkalog.Env
 	flusher    *partition.Flusher
 	maintainer *partition.Maintainer
-	others     []Node // set before the first connection
+	others     []backend.Node // set before the first connection
 
 	mu        sync.Mutex
-	topics    map[TopicID]*Topic
-	logs      map[TopicID][]*partition.Log
-	created   [][]CreateTopic
+	topics    map[backend.TopicID]*backend.Topic
+	logs      map[backend.TopicID][]*partition.Log
+	created   [][]backend.CreateTopic
 	lastID    int64
 	failing   error  // of the calls that take a context
 	beforeSet func() // runs before settings are changed
-	nodes     atomic.Pointer[NodeConfigs]
+	nodes     atomic.Pointer[backend.NodeConfigs]
 	dirs      int
 	root      string      // directory of the logs
 	view      *testTopics // nil: out of date
@@ -53,8 +54,8 @@ func newTestBackend(t testing.TB, disk vfs.FS) *testBackend {
 		env:        kafkalog.NewEnv(kafkalog.EnvOptions{FS: disk}),
 		flusher:    partition.NewFlusher(partition.FlusherOptions{}),
 		maintainer: partition.NewMaintainer(partition.MaintainerOptions{}),
-		topics:     map[TopicID]*Topic{},
-		logs:       map[TopicID][]*partition.Log{},
+		topics:     map[backend.TopicID]*backend.Topic{},
+		logs:       map[backend.TopicID][]*partition.Log{},
 		lastID:     1000,
 		root:       "/data",
 	}
@@ -77,21 +78,21 @@ func (b *testBackend) ClusterID() string { return testCluster }
 
 func (b *testBackend) NodeID() int32 { return testNode }
 
-func (b *testBackend) Nodes(via Via) []Node {
-	n := Node{ID: testNode, Host: "pipe.example", Port: 9092, Rack: "r1"}
+func (b *testBackend) Nodes(via backend.Via) []backend.Node {
+	n := backend.Node{ID: testNode, Host: "pipe.example", Port: 9092, Rack: "r1"}
 	if tcp, ok := via.Listener.(*net.TCPAddr); ok {
 		n.Host, n.Port, n.Rack = tcp.IP.String(), int32(tcp.Port), via.Local.String()
 	}
-	return append([]Node{n}, b.others...)
+	return append([]backend.Node{n}, b.others...)
 }
 
 // testTopics is a view of the topics at one moment.
 type testTopics struct {
-	byName map[string]*Topic
-	byID   map[TopicID]*Topic
+	byName map[string]*backend.Topic
+	byID   map[backend.TopicID]*backend.Topic
 }
 
-func (b *testBackend) Topics() Topics {
+func (b *testBackend) Topics() backend.Topics {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.view == nil {
@@ -101,18 +102,24 @@ func (b *testBackend) Topics() Topics {
 }
 
 func (b *testBackend) viewLocked() *testTopics {
-	v := &testTopics{byName: map[string]*Topic{}, byID: maps.Clone(b.topics)}
+	v := &testTopics{byName: map[string]*backend.Topic{}, byID: maps.Clone(b.topics)}
 	for _, t := range b.topics {
 		v.byName[t.Name] = t
 	}
 	return v
 }
 
-func (v *testTopics) ByName(name string) (*Topic, bool) { t, ok := v.byName[name]; return t, ok }
+func (v *testTopics) ByName(name string) (*backend.Topic, bool) {
+	t, ok := v.byName[name]
+	return t, ok
+}
 
-func (v *testTopics) ByID(id TopicID) (*Topic, bool) { t, ok := v.byID[id]; return t, ok }
+func (v *testTopics) ByID(id backend.TopicID) (*backend.Topic, bool) {
+	t, ok := v.byID[id]
+	return t, ok
+}
 
-func (v *testTopics) ByCollision(name string) (*Topic, bool) {
+func (v *testTopics) ByCollision(name string) (*backend.Topic, bool) {
 	for _, t := range v.byName {
 		if collisionKey(t.Name) == collisionKey(name) {
 			return t, true
@@ -121,8 +128,8 @@ func (v *testTopics) ByCollision(name string) (*Topic, bool) {
 	return nil, false
 }
 
-func (v *testTopics) All() iter.Seq[*Topic] {
-	return func(yield func(*Topic) bool) {
+func (v *testTopics) All() iter.Seq[*backend.Topic] {
+	return func(yield func(*backend.Topic) bool) {
 		for _, name := range slices.Sorted(maps.Keys(v.byName)) {
 			if !yield(v.byName[name]) {
 				return
@@ -133,15 +140,15 @@ func (v *testTopics) All() iter.Seq[*Topic] {
 
 func (v *testTopics) Len() int { return len(v.byName) }
 
-func (b *testBackend) Partition(id TopicID, index int32) (*partition.Log, error) {
+func (b *testBackend) Partition(id backend.TopicID, index int32) (*partition.Log, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	logs, ok := b.logs[id]
 	switch {
 	case !ok:
-		return nil, ErrUnknownTopicID
+		return nil, backend.ErrUnknownTopicID
 	case int(index) >= len(logs):
-		return nil, ErrUnknownPartition
+		return nil, backend.ErrUnknownPartition
 	}
 	return logs[index], nil
 }
@@ -154,10 +161,10 @@ func (b *testBackend) ResolveConfig(_ string, overrides map[string]string) (topi
 func (b *testBackend) startedWith(defaults map[string]string) {
 	config, err := topicconfig.Parse(defaults)
 	require.NoError(b.t, err)
-	b.nodes.Store(&NodeConfigs{Static: config, InForce: config})
+	b.nodes.Store(&backend.NodeConfigs{Static: config, InForce: config})
 }
 
-func (b *testBackend) CreateTopics(ctx context.Context, topics []CreateTopic) []error {
+func (b *testBackend) CreateTopics(ctx context.Context, topics []backend.CreateTopic) []error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.created = append(b.created, topics)
@@ -168,7 +175,7 @@ func (b *testBackend) CreateTopics(ctx context.Context, topics []CreateTopic) []
 	return errs
 }
 
-func (b *testBackend) createLocked(ctx context.Context, c CreateTopic) error {
+func (b *testBackend) createLocked(ctx context.Context, c backend.CreateTopic) error {
 	if b.failing != nil {
 		return b.failing
 	}
@@ -177,14 +184,14 @@ func (b *testBackend) createLocked(ctx context.Context, c CreateTopic) error {
 	}
 	for _, t := range b.topics {
 		if t.Name == c.Name {
-			return ErrTopicExists
+			return backend.ErrTopicExists
 		}
 	}
 	config, err := b.ResolveConfig(c.Name, c.Overrides)
 	if err != nil {
 		return err
 	}
-	t := &Topic{Name: c.Name, ID: c.ID, Internal: isInternalName(c.Name), Config: config}
+	t := &backend.Topic{Name: c.Name, ID: c.ID, Internal: isInternalName(c.Name), Config: config}
 	for i := range c.Partitions {
 		l, err := b.openLocked(t, i)
 		if err != nil {
@@ -199,7 +206,7 @@ func (b *testBackend) createLocked(ctx context.Context, c CreateTopic) error {
 }
 
 // openLocked opens a new log of a topic.
-func (b *testBackend) openLocked(t *Topic, index int32) (*partition.Log, error) {
+func (b *testBackend) openLocked(t *backend.Topic, index int32) (*partition.Log, error) {
 	b.dirs++
 	return partition.Open(partition.Options{
 		Env: b.env, Flusher: b.flusher, Maintainer: b.maintainer,
@@ -209,11 +216,11 @@ func (b *testBackend) openLocked(t *Topic, index int32) (*partition.Log, error) 
 }
 
 // hereAlone is a partition that is on this node only.
-func hereAlone() Partition {
-	return Partition{Leader: testNode, Replicas: []int32{testNode}, InSync: []int32{testNode}}
+func hereAlone() backend.Partition {
+	return backend.Partition{Leader: testNode, Replicas: []int32{testNode}, InSync: []int32{testNode}}
 }
 
-func (b *testBackend) DeleteTopics(ctx context.Context, ids []TopicID) []error {
+func (b *testBackend) DeleteTopics(ctx context.Context, ids []backend.TopicID) []error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	errs := make([]error, len(ids))
@@ -222,7 +229,7 @@ func (b *testBackend) DeleteTopics(ctx context.Context, ids []TopicID) []error {
 		case b.failing != nil:
 			errs[i] = b.failing
 		case b.topics[id] == nil:
-			errs[i] = ErrUnknownTopicID
+			errs[i] = backend.ErrUnknownTopicID
 		default:
 			delete(b.topics, id)
 			b.view = nil
@@ -246,7 +253,7 @@ func (b *testBackend) NextProducerID(context.Context) (int64, error) {
 }
 
 // setPartition changes what the metadata say about a partition.
-func (b *testBackend) setPartition(name string, index int, p Partition) {
+func (b *testBackend) setPartition(name string, index int, p backend.Partition) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for id, t := range b.topics {

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/partition"
 	"github.com/tidemark-io/tidemark/vfs"
 )
@@ -143,7 +144,7 @@ func BenchmarkEncodeFetch(b *testing.B) {
 	f := &fetchAnswer{version: 18}
 	for i := range 100 {
 		f.items = append(f.items, fetchItem{
-			id: TopicID{1}, index: int32(i),
+			id: backend.TopicID{1}, index: int32(i),
 			found: fetched{records: some, size: some.Len(), diverging: epochEnd{noEpoch, -1}},
 		})
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/lazymem"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 // RequestReadTimeout is divided into paceSteps, after each of which the progress of a request is checked. While others
@@ -83,7 +84,7 @@ func (b *bodyReader) admit() error {
 	}
 	began := time.Now()
 	if err := b.share.growTo(b.conn.reading, int64(next)); err != nil {
-		return b.conn.endWith(ClosedShutdown, nil)
+		return b.conn.endWith(backend.ClosedShutdown, nil)
 	}
 	b.limit = b.limit.Add(time.Since(began)) // the peer is not to blame for the wait
 	b.vacate()
@@ -151,7 +152,7 @@ func (b *bodyReader) await(more func() (done bool, err error), got func() int, w
 			return c.endWith(readFailure(err), err)
 		}
 		if c.reading.Err() != nil { // after setting the deadline, which may have replaced that of stopReading
-			return c.endWith(ClosedShutdown, nil)
+			return c.endWith(backend.ClosedShutdown, nil)
 		}
 		done, err := more()
 		if done {
@@ -171,7 +172,7 @@ func (b *bodyReader) await(more func() (done bool, err error), got func() int, w
 		}
 		tooSlow := b.share.held > 0 && came < b.size/paceSteps && b.share.intake.awaited()
 		if stalled >= stallSteps || tooSlow || !time.Now().Before(b.limit) {
-			return c.endWith(ClosedSlowRequest, errTooSlow)
+			return c.endWith(backend.ClosedSlowRequest, errTooSlow)
 		}
 	}
 }

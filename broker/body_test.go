@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/base/lazymem"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/partition"
 	"github.com/tidemark-io/tidemark/vfs"
 	"github.com/tidemark-io/tidemark/vfs/memfs"
@@ -167,7 +168,7 @@ func TestARequestIsReadWholeWhateverItsSizeAndPace(t *testing.T) {
 
 // ofFrame is a value that makes a Produce request of a frame of the given size, without its size prefix; at least of the
 // smallest there is.
-func ofFrame(topic *Topic, size int, fill byte) string {
+func ofFrame(topic *backend.Topic, size int, fill byte) string {
 	n := size
 	for {
 		value := string(bytes.Repeat([]byte{fill}, max(n, 0)))

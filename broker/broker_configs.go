@@ -3,21 +3,22 @@ package broker
 import (
 	"strconv"
 
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/topicconfig"
 )
 
 // configs lists the options that Kafka has settings for, with the values in force.
-func (o *Options) configs() []ServerConfig {
+func (o *Options) configs() []backend.ServerConfig {
 	defaults := Options{}.withDefaults()
-	number := func(name string, kind topicconfig.Type, value, byDefault int64, doc string) ServerConfig {
-		return ServerConfig{
+	number := func(name string, kind topicconfig.Type, value, byDefault int64, doc string) backend.ServerConfig {
+		return backend.ServerConfig{
 			Name: name, Value: strconv.FormatInt(value, 10), Default: strconv.FormatInt(byDefault, 10), Type: kind, Doc: doc,
 		}
 	}
-	flag := func(name string, value bool, doc string) ServerConfig {
-		return ServerConfig{Name: name, Value: strconv.FormatBool(value), Default: "true", Type: topicconfig.Boolean, Doc: doc}
+	flag := func(name string, value bool, doc string) backend.ServerConfig {
+		return backend.ServerConfig{Name: name, Value: strconv.FormatBool(value), Default: "true", Type: topicconfig.Boolean, Doc: doc}
 	}
-	return []ServerConfig{
+	return []backend.ServerConfig{
 		flag("auto.create.topics.enable", !o.DisableAutoCreateTopics,
 			"Whether a topic is created when a client asks for one that does not exist."),
 		flag("delete.topic.enable", !o.DisableDeleteTopics, "Whether topics can be deleted."),

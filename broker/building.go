@@ -5,6 +5,8 @@ import (
 	"unsafe"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 // building reserves room for an answer of about n bytes that may be much larger than its request, and waits for it.
@@ -14,7 +16,7 @@ func (c *call) building(n int64) (release func(), err error) {
 	b := c.server.answers
 	n = b.Share(n)
 	if err := b.Acquire(c.conn.reading, n); err != nil {
-		return nil, &hangUp{ClosedShutdown, nil}
+		return nil, &hangUp{backend.ClosedShutdown, nil}
 	}
 	return func() { b.Release(n) }, nil
 }
@@ -23,7 +25,7 @@ func (c *call) building(n int64) (release func(), err error) {
 const describedPartitionCost = int64(unsafe.Sizeof(kmsg.MetadataResponseTopicPartition{})) + 64
 
 // partitionsIn counts the partitions of topics.
-func partitionsIn(topics iter.Seq[*Topic]) int64 {
+func partitionsIn(topics iter.Seq[*backend.Topic]) int64 {
 	var n int64
 	for t := range topics {
 		n += int64(len(t.Partitions))

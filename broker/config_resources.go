@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/topicconfig"
 )
 
@@ -43,7 +44,7 @@ type configSynonym struct {
 // topicSources are the sources of settings for topics of one name.
 type topicSources struct {
 	server topicconfig.Config // the settings of such a topic without settings of its own
-	nodes  NodeConfigs
+	nodes  backend.NodeConfigs
 }
 
 func (c *call) topicSources(name string) (topicSources, error) {
@@ -53,7 +54,7 @@ func (c *call) topicSources(name string) (topicSources, error) {
 
 // synonyms lists the possible sources of a topic's setting, strongest first: the topic, the server's settings for topics
 // of such names, settings made while nodes ran, those they were started with, and the default.
-func (s topicSources) synonyms(t *Topic, d topicconfig.Definition) []configSynonym {
+func (s topicSources) synonyms(t *backend.Topic, d topicconfig.Definition) []configSynonym {
 	var synonyms []configSynonym
 	fromServer := t.Config.Value(d.Name) // which may be an earlier default, or one for its kind of storage
 	if t.Config.Overridden(d.Name) && !slices.Contains(t.Inherited, d.Name) {
@@ -67,11 +68,11 @@ func (s topicSources) synonyms(t *Topic, d topicconfig.Definition) []configSynon
 	if fromServer != s.nodes.InForce.Value(d.Name) {
 		synonyms = append(synonyms, configSynonym{name, fromServer, sourceNodeAtStart})
 	}
-	return append(synonyms, s.nodes.defaultSynonyms(d)...)
+	return append(synonyms, defaultSynonyms(s.nodes, d)...)
 }
 
 // source returns the source of a topic's setting in force.
-func (s topicSources) source(t *Topic, d topicconfig.Definition) int8 {
+func (s topicSources) source(t *backend.Topic, d topicconfig.Definition) int8 {
 	return strongest(s.synonyms(t, d)).source
 }
 
@@ -84,7 +85,7 @@ func strongest(synonyms []configSynonym) configSynonym {
 }
 
 // topicEntries describes the settings of a topic, in the order of their names.
-func (c *call) topicEntries(t *Topic) ([]configEntry, error) {
+func (c *call) topicEntries(t *backend.Topic) ([]configEntry, error) {
 	sources, err := c.topicSources(t.Name)
 	if err != nil {
 		return nil, err
@@ -112,7 +113,7 @@ func unknownToKafka(name string) bool {
 }
 
 // overridden lists the values of a setting made while nodes ran, strongest first.
-func (n NodeConfigs) overridden(name string) []configSynonym {
+func overridden(n backend.NodeConfigs, name string) []configSynonym {
 	var synonyms []configSynonym
 	if value, ok := n.This.Settings[name]; ok {
 		synonyms = append(synonyms, configSynonym{name, value, sourceThisNode})
@@ -126,12 +127,12 @@ func (n NodeConfigs) overridden(name string) []configSynonym {
 // defaultSynonyms lists the possible sources of the default of a topic's setting. A value at the start that is Kafka's
 // default counts as not set. Where several settings are sources, Kafka's default is that of the weakest, and Kafka lists
 // it only below one that was set.
-func (n NodeConfigs) defaultSynonyms(d topicconfig.Definition) []configSynonym {
+func defaultSynonyms(n backend.NodeConfigs, d topicconfig.Definition) []configSynonym {
 	name, weakest := d.Name, topicconfig.Synonym{Name: d.Name, Scale: 1}
 	if count := len(d.Synonyms); count > 0 {
 		name, weakest = d.Synonyms[0].Name, d.Synonyms[count-1]
 	}
-	synonyms := n.overridden(name)
+	synonyms := overridden(n, name)
 	if value := n.Static.Value(d.Name); value != d.Default {
 		synonyms = append(synonyms, configSynonym{name, value, sourceNodeAtStart})
 	}
@@ -148,18 +149,18 @@ func (c *call) brokerEntries() []configEntry {
 	var entries []configEntry
 	for _, d := range topicconfig.Definitions() {
 		for _, s := range d.Synonyms {
-			entries = append(entries, nodes.defaultEntry(d, s))
+			entries = append(entries, defaultEntry(nodes, d, s))
 		}
 	}
 	for _, s := range append(c.server.backend.ServerConfigs(), c.server.options.configs()...) {
-		entries = append(entries, nodes.serverEntry(s))
+		entries = append(entries, serverEntry(nodes, s))
 	}
 	return entries
 }
 
 // serverEntry describes a setting that the node was started with.
-func (n NodeConfigs) serverEntry(s ServerConfig) configEntry {
-	synonyms := n.overridden(s.Name)
+func serverEntry(n backend.NodeConfigs, s backend.ServerConfig) configEntry {
+	synonyms := overridden(n, s.Name)
 	if s.Value != s.Default {
 		synonyms = append(synonyms, configSynonym{s.Name, s.Value, sourceNodeAtStart})
 	}
@@ -170,12 +171,12 @@ func (n NodeConfigs) serverEntry(s ServerConfig) configEntry {
 }
 
 // defaultEntry describes a broker setting that is a default of topics.
-func (n NodeConfigs) defaultEntry(d topicconfig.Definition, s topicconfig.Synonym) configEntry {
+func defaultEntry(n backend.NodeConfigs, d topicconfig.Definition, s topicconfig.Synonym) configEntry {
 	kind := d.Type
 	if s.Scale != 1 {
 		kind = topicconfig.Int
 	}
-	synonyms := n.defaultSynonyms(d)
+	synonyms := defaultSynonyms(n, d)
 	for len(synonyms) > 0 && synonyms[0].name != s.Name {
 		synonyms = synonyms[1:] // skip those of stronger settings
 	}
@@ -187,7 +188,7 @@ func (n NodeConfigs) defaultEntry(d topicconfig.Definition, s topicconfig.Synony
 
 // overrideEntries describes the settings made for all nodes while they ran, in the order of names. Those that this server
 // does not know may be secret.
-func (n NodeConfigs) overrideEntries() []configEntry {
+func overrideEntries(n backend.NodeConfigs) []configEntry {
 	var entries []configEntry
 	for _, name := range slices.Sorted(maps.Keys(n.All.Settings)) {
 		d, known := nodeConfigOf(name)

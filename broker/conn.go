@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 // conn is one client connection. Two goroutines serve it:
@@ -30,7 +31,7 @@ type conn struct {
 	server *Server
 	nc     net.Conn // the socket: for deadlines, addresses and closing
 	stream net.Conn // for reading and writing: nc, or TLS over it
-	info   Connection
+	info   backend.Connection
 	opened time.Time
 
 	ctx    context.Context // ends when the connection is abandoned: nothing can be written any more
@@ -69,7 +70,7 @@ type conn struct {
 
 	mu struct {
 		sync.Mutex
-		reason CloseReason // the first cause of the end
+		reason backend.CloseReason // the first cause of the end
 		cause  error
 	}
 }
@@ -77,8 +78,8 @@ type conn struct {
 // outgoing is an answer in the queue.
 type outgoing struct {
 	answer  answer
-	weight  int64       // of the answer before it was written
-	done    RequestDone // complete except for what the writer adds
+	weight  int64               // of the answer before it was written
+	done    backend.RequestDone // complete except for what the writer adds
 	arrived time.Time
 	details *details
 
@@ -94,7 +95,7 @@ func newConn(s *Server, nc net.Conn, listener net.Addr, id uint64) *conn {
 		server:  s,
 		nc:      nc,
 		stream:  nc,
-		info:    Connection{ID: id, Via: Via{Listener: listener, Local: nc.LocalAddr()}, Remote: nc.RemoteAddr()},
+		info:    backend.Connection{ID: id, Via: backend.Via{Listener: listener, Local: nc.LocalAddr()}, Remote: nc.RemoteAddr()},
 		opened:  time.Now(),
 		in:      bufio.NewReaderSize(nc, readBuffer),
 		queue:   make(chan *outgoing, s.options.QueuedMaxRequests),
@@ -110,7 +111,7 @@ func newConn(s *Server, nc net.Conn, listener net.Addr, id uint64) *conn {
 
 // serve is the life of a connection. It returns when both goroutines have ended and the socket is closed, and says how it
 // came.
-func (c *conn) serve() ConnectionClosed {
+func (c *conn) serve() backend.ConnectionClosed {
 	c.server.events.ConnectionOpened(c.info)
 	var writer sync.WaitGroup
 	if c.secure() {
@@ -127,7 +128,7 @@ func (c *conn) serve() ConnectionClosed {
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return ConnectionClosed{
+	return backend.ConnectionClosed{
 		Connection: c.info,
 		Reason:     c.mu.reason,
 		Err:        c.mu.cause,
@@ -138,7 +139,7 @@ func (c *conn) serve() ConnectionClosed {
 }
 
 // end records why the connection ends. Only the first cause counts; others follow from it.
-func (c *conn) end(reason CloseReason, cause error) {
+func (c *conn) end(reason backend.CloseReason, cause error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.mu.reason == "" {
@@ -147,7 +148,7 @@ func (c *conn) end(reason CloseReason, cause error) {
 }
 
 // reason is the first cause of the end, or empty.
-func (c *conn) reason() CloseReason {
+func (c *conn) reason() backend.CloseReason {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.mu.reason
@@ -172,7 +173,7 @@ func (c *conn) stopReading() {
 // does; one whose connection is reset retries. So a shutdown resets connections that were never answered.
 func (c *conn) hangUp() {
 	c.giveUp()
-	if !c.served.Load() && c.reason() == ClosedShutdown {
+	if !c.served.Load() && c.reason() == backend.ClosedShutdown {
 		resetOnClose(c.nc)
 	}
 	_ = c.nc.Close() // a failure loses nothing: everything was written, or its write has failed
@@ -222,28 +223,28 @@ func (c *conn) writeAnswer(w *answerWriter, out *outgoing) {
 }
 
 // writeFailure is the reason to close a connection after writing an answer failed.
-func writeFailure(err error) CloseReason {
+func writeFailure(err error) backend.CloseReason {
 	var h *hangUp
 	switch {
 	case errors.As(err, &h):
 		return h.reason
 	case isTimeout(err):
-		return ClosedSlowResponse
+		return backend.ClosedSlowResponse
 	case isGone(err):
-		return ClosedByClient
+		return backend.ClosedByClient
 	}
-	return ClosedWriteError
+	return backend.ClosedWriteError
 }
 
 // readFailure is the reason to close a connection after reading failed inside a request.
-func readFailure(err error) CloseReason {
+func readFailure(err error) backend.CloseReason {
 	switch {
 	case isTimeout(err):
-		return ClosedSlowRequest
+		return backend.ClosedSlowRequest
 	case isGone(err):
-		return ClosedByClient
+		return backend.ClosedByClient
 	}
-	return ClosedReadError
+	return backend.ClosedReadError
 }
 
 func isTimeout(err error) bool {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/base/budget"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 // readRequests is the reader goroutine: it reads and executes requests until the connection ends, and records why.
@@ -45,9 +46,9 @@ func (c *conn) readRequests() {
 var errEnded = errors.New("the connection ends")
 
 // endWith records why the connection ends and returns [errEnded].
-func (c *conn) endWith(reason CloseReason, cause error) error {
+func (c *conn) endWith(reason backend.CloseReason, cause error) error {
 	if c.reading.Err() != nil {
-		reason, cause = ClosedShutdown, nil // the read was interrupted on purpose
+		reason, cause = backend.ClosedShutdown, nil // the read was interrupted on purpose
 	}
 	c.end(reason, cause)
 	return errEnded
@@ -67,13 +68,13 @@ func (c *conn) awaitRequest() error {
 			deadline = time.Now().Add(limit)
 		}
 		if !time.Now().Before(deadline) {
-			return c.endWith(ClosedIdle, nil)
+			return c.endWith(backend.ClosedIdle, nil)
 		}
 		if err := c.nc.SetReadDeadline(deadline); err != nil {
 			return c.endWith(readFailure(err), err)
 		}
 		if c.reading.Err() != nil { // after setting the deadline, which may have replaced that of stopReading
-			return c.endWith(ClosedShutdown, nil)
+			return c.endWith(backend.ClosedShutdown, nil)
 		}
 		_, err := c.in.Peek(1)
 		switch {
@@ -128,7 +129,7 @@ func (c *conn) setHeadDeadline() error {
 		return c.endWith(readFailure(err), err)
 	}
 	if c.reading.Err() != nil {
-		return c.endWith(ClosedShutdown, nil)
+		return c.endWith(backend.ClosedShutdown, nil)
 	}
 	return nil
 }
@@ -158,12 +159,12 @@ func (c *conn) refuse(h requestHeader, a *api, size int, why error) error {
 
 // reportRefused reports a refused request and ends the connection.
 func (c *conn) reportRefused(h requestHeader, a *api, size int64, why error) error {
-	e := RequestRefused{Connection: c.info, Key: h.key, Version: h.version, ClientID: c.clientID, Bytes: size, Err: why}
+	e := backend.RequestRefused{Connection: c.info, Key: h.key, Version: h.version, ClientID: c.clientID, Bytes: size, Err: why}
 	if a != nil {
 		e.API = a.name
 	}
 	c.server.events.RequestRefused(e)
-	return c.endWith(ClosedRefused, why)
+	return c.endWith(backend.ClosedRefused, why)
 }
 
 // serveRequest reads the frame of a request, executes it and queues its answer.
@@ -211,7 +212,7 @@ func (c *conn) newCall(a *api, frame []byte) (*call, error) {
 	h, body, err := parseHeader(frame, func(_, version int16) bool { return a.supports(version) && a.isFlexible(version) })
 	if err == nil && c.clientID != h.clientID {
 		c.clientID = strings.Clone(h.clientID)
-		c.rack = cmp.Or(rackInClientID(c.clientID), c.rack)
+		c.rack = cmp.Or(backend.RackInClientID(c.clientID), c.rack)
 	}
 	h.clientID = c.clientID
 	return &call{requestHeader: h, api: a, server: c.server, conn: c, body: body, session: c.session}, err
@@ -228,7 +229,7 @@ func (c *conn) execute(call *call, size int, decoded *budget.Budget) (*outgoing,
 		return nil, c.reportRefused(call.requestHeader, call.api, int64(size), err)
 	}
 	if err := decoded.Acquire(c.reading, cost); err != nil {
-		return nil, c.endWith(ClosedShutdown, nil)
+		return nil, c.endWith(backend.ClosedShutdown, nil)
 	}
 	defer decoded.Release(cost)
 	if c.server.options.Details {
@@ -236,7 +237,7 @@ func (c *conn) execute(call *call, size int, decoded *budget.Budget) (*outgoing,
 	}
 	call.throttle = call.newThrottle(size)
 	defer call.throttle.executed()
-	out := &outgoing{arrived: call.arrived, throttle: call.throttle, details: call.details, done: RequestDone{
+	out := &outgoing{arrived: call.arrived, throttle: call.throttle, details: call.details, done: backend.RequestDone{
 		ConnectionID: c.info.ID, API: call.api.name, Key: call.key, Version: call.version, ClientID: call.clientID, BytesIn: size,
 	}}
 	err = c.guard(&out.done, func() (err error) {
@@ -263,16 +264,16 @@ func (c *call) cost(limit int64) (int64, error) {
 func (c *conn) failRequest(call *call, size int, err error) error {
 	var hang *hangUp
 	if !errors.As(err, &hang) {
-		hang = &hangUp{ClosedRefused, err}
+		hang = &hangUp{backend.ClosedRefused, err}
 	}
-	if hang.reason == ClosedRefused {
+	if hang.reason == backend.ClosedRefused {
 		return c.reportRefused(call.requestHeader, call.api, int64(size), hang.err)
 	}
 	return c.endWith(hang.reason, hang.err)
 }
 
 // guard runs f. A panic is reported and becomes an error that ends this connection only.
-func (c *conn) guard(r *RequestDone, f func() error) (err error) {
+func (c *conn) guard(r *backend.RequestDone, f func() error) (err error) {
 	defer func() {
 		v := recover()
 		if v == nil {
@@ -282,11 +283,11 @@ func (c *conn) guard(r *RequestDone, f func() error) (err error) {
 		if carried, ok := v.(*carriedPanic); ok {
 			v, stack = carried.value, carried.stack
 		}
-		c.server.events.Panicked(Panicked{
+		c.server.events.Panicked(backend.Panicked{
 			Connection: c.info, API: r.API, Key: r.Key, Version: r.Version, ClientID: r.ClientID,
 			Value: v, Stack: stack,
 		})
-		err = &hangUp{ClosedPanic, fmt.Errorf("panic: %v", v)}
+		err = &hangUp{backend.ClosedPanic, fmt.Errorf("panic: %v", v)}
 	}()
 	return f()
 }

@@ -10,6 +10,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 // pass lets time go by.
@@ -52,7 +54,7 @@ func TestABadPeerIsClosedAndDisturbsNobody(t *testing.T) {
 			nc := r.dialRaw()
 			go func() { _, _ = nc.Write(test.sends) }() // the server may close before it has read everything
 			(&client{t: t, conn: nc}).requireClosed()
-			require.Equal(t, ClosedRefused, r.events.closing(t, 1).Reason)
+			require.Equal(t, backend.ClosedRefused, r.events.closing(t, 1).Reason)
 			require.Len(t, r.events.refused, 1)
 			require.Error(t, r.events.refused[0].Err)
 			require.Empty(t, r.events.panics)
@@ -122,7 +124,7 @@ func TestAPanicReachesNobody(t *testing.T) {
 		c.send(req)
 		c.requireClosed()
 		closed := r.events.closing(t, i+1)
-		require.Equal(t, ClosedPanic, closed.Reason)
+		require.Equal(t, backend.ClosedPanic, closed.Reason)
 		require.ErrorContains(t, closed.Err, test.want)
 		p := r.events.panics[i]
 		require.Equal(t, test.want, p.Value)
@@ -154,14 +156,14 @@ func TestEventsDescribeARequest(t *testing.T) {
 		answer := readFrame(t, c.conn)
 		require.NoError(t, c.conn.Close())
 		closed := r.events.closing(t, 1)
-		require.Equal(t, []Connection{closed.Connection}, r.events.opened)
-		require.Equal(t, []RequestDone{{
+		require.Equal(t, []backend.Connection{closed.Connection}, r.events.opened)
+		require.Equal(t, []backend.RequestDone{{
 			ConnectionID: 1, API: "Fetch", Key: 1, Version: 18, ClientID: testClientID,
 			BytesIn: len(frame) - sizeBytes, BytesOut: int64(len(answer) + sizeBytes), Latency: 5 * time.Second,
 		}}, r.events.done)
-		closed.Connection = Connection{}
+		closed.Connection = backend.Connection{}
 		closed.Err = nil
-		require.Equal(t, ConnectionClosed{Reason: ClosedByClient, ClientID: testClientID, Requests: 1, Lasted: 5 * time.Second}, closed)
+		require.Equal(t, backend.ConnectionClosed{Reason: backend.ClosedByClient, ClientID: testClientID, Requests: 1, Lasted: 5 * time.Second}, closed)
 		r.stop()
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"net"
 
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 // A connection to a secured listener counts towards max.connections only once it has logged in, so that strangers cannot use the
@@ -34,12 +35,12 @@ func (s *Server) admitConn(c *conn) bool {
 
 // evict closes a connection that has not logged in, to make room for another.
 func (c *conn) evict() {
-	c.end(ClosedUnauthenticated, errEvicted)
+	c.end(backend.ClosedUnauthenticated, errEvicted)
 	c.hangUp()
 }
 
 func (s *Server) pendingCapacity() int {
-	limit := s.backend.NodeConfigs().limit(maxConnections, s.options.MaxConnections)
+	limit := connectionLimit(s.backend.NodeConfigs(), maxConnections, s.options.MaxConnections)
 	if limit == 0 {
 		return maxPendingConnections
 	}
@@ -66,7 +67,7 @@ func (c *conn) admitSession(session *auth.Session) error {
 func (s *Server) countConn(c *conn) bool {
 	limit, open := s.tryCount(c)
 	if limit != "" {
-		s.events.ConnectionRefused(ConnectionRefused{Local: c.info.Local, Remote: c.info.Remote, Limit: limit, Open: open})
+		s.events.ConnectionRefused(backend.ConnectionRefused{Local: c.info.Local, Remote: c.info.Remote, Limit: limit, Open: open})
 	}
 	return limit == ""
 }
@@ -76,10 +77,10 @@ func (s *Server) tryCount(c *conn) (limit string, open int) {
 	ip, nodes := hostOf(c.info.Remote), s.backend.NodeConfigs()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if n := nodes.limit(maxConnections, s.options.MaxConnections); n > 0 && s.mu.counted >= n {
+	if n := connectionLimit(nodes, maxConnections, s.options.MaxConnections); n > 0 && s.mu.counted >= n {
 		return maxConnections, s.mu.counted
 	}
-	if n := nodes.limit(maxConnectionsPerIP, s.options.MaxConnectionsPerIP); n > 0 && s.mu.perIP[ip] >= n {
+	if n := connectionLimit(nodes, maxConnectionsPerIP, s.options.MaxConnectionsPerIP); n > 0 && s.mu.perIP[ip] >= n {
 		return maxConnectionsPerIP, s.mu.perIP[ip]
 	}
 	c.counted = true

@@ -12,16 +12,17 @@ import (
 	"github.com/tidemark-io/tidemark/internal/group/txn"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/security/auth/authtest"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 // oneTransaction is a coordinator that knows the id "secret", with a partition of the topic "secret".
-type oneTransaction struct{ Transactions }
+type oneTransaction struct{ backend.Transactions }
 
 func (oneTransaction) List(context.Context) ([]txn.Record, error) {
 	return []txn.Record{{ID: "secret", State: &txn.State{Partitions: []txn.Partition{{Topic: "secret"}}}}}, nil
 }
 
-func (o oneTransaction) Submit(txn.Request) GroupCall {
+func (o oneTransaction) Submit(txn.Request) backend.GroupCall {
 	states, _ := o.List(context.Background())
 	return refusedCall{&txn.Answer{States: states}}
 }
@@ -29,10 +30,10 @@ func (o oneTransaction) Submit(txn.Request) GroupCall {
 // oneConsumer is a coordinator whose groups have one member, which is assigned a topic if it may describe it.
 type oneConsumer struct {
 	noGroups
-	topic *Topic
+	topic *backend.Topic
 }
 
-func (o oneConsumer) Submit(req coordinator.Request) GroupCall {
+func (o oneConsumer) Submit(req coordinator.Request) backend.GroupCall {
 	if h, ok := req.(*coordinator.ConsumerHeartbeat); ok {
 		return refusedCall{&coordinator.ConsumerHeartbeatAnswer{Response: consumergroup.Response{HasAssignment: h.MayDescribe(o.topic.Name)}}}
 	}

@@ -4,6 +4,8 @@ import (
 	"reflect"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 // details is what a trace shows of a request beyond what counters need. It belongs to the reader of a connection until
@@ -68,7 +70,7 @@ func (s *codeSearch) in(v reflect.Value) {
 }
 
 // tell adds the details to the event of the request.
-func (d *details) tell(e *RequestDone) {
+func (d *details) tell(e *backend.RequestDone) {
 	if d != nil {
 		e.Topics, e.ErrorCode = d.topics, d.code
 	}

@@ -1,6 +1,6 @@
 // Package broker speaks the Kafka protocol to clients, and does nothing else.
 //
-// It reads frames from connections, decodes requests, calls the node through [Backend] and the logs through package
+// It reads frames from connections, decodes requests, calls the node through [backend.Backend] and the logs through package
 // partition, and writes answers. It keeps no topic, no log and no file of its own: topics come from Backend, records from
 // partition, and the only state here is that of connections and of fetch sessions.
 //

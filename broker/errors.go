@@ -13,6 +13,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/group/consumergroup"
 	"github.com/tidemark-io/tidemark/internal/group/share/sharestate"
 	"github.com/tidemark-io/tidemark/internal/group/txn"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/partition"
 	"github.com/tidemark-io/tidemark/topicconfig"
 )
@@ -143,24 +144,24 @@ var errorCodes = []struct {
 	{partition.ErrNotEnoughReplicasAfterAppend, codeNotEnoughReplicasAfterAppend},
 	{partition.ErrNotEnoughReplicas, codeNotEnoughReplicas},
 	{partition.ErrOffsetNotAvailable, codeOffsetNotAvailable},
-	{ErrElectionNotNeeded, codeElectionNotNeeded},
-	{ErrPreferredUnavailable, codePreferredLeaderNotAvailable},
-	{ErrNoEligibleLeader, codeEligibleLeadersNotAvailable},
-	{ErrNoReassignment, codeNoReassignmentInProgress},
-	{ErrInvalidAssignment, codeInvalidReplicaAssignment},
-	{ErrUnknownNode, codeBrokerIDNotRegistered},
-	{ErrNodeRunning, codeInvalidRequest},
+	{backend.ErrElectionNotNeeded, codeElectionNotNeeded},
+	{backend.ErrPreferredUnavailable, codePreferredLeaderNotAvailable},
+	{backend.ErrNoEligibleLeader, codeEligibleLeadersNotAvailable},
+	{backend.ErrNoReassignment, codeNoReassignmentInProgress},
+	{backend.ErrInvalidAssignment, codeInvalidReplicaAssignment},
+	{backend.ErrUnknownNode, codeBrokerIDNotRegistered},
+	{backend.ErrNodeRunning, codeInvalidRequest},
 
-	{ErrTopicExists, codeTopicAlreadyExists},
-	{ErrTopicCollides, codeInvalidTopicException},
-	{ErrTooManyPartitions, codePolicyViolation},
-	{ErrUnknownTopic, codeUnknownTopicOrPartition},
-	{ErrUnknownTopicID, codeUnknownTopicID},
-	{ErrUnknownPartition, codeUnknownTopicOrPartition},
-	{ErrNotLeader, codeNotLeaderOrFollower},
+	{backend.ErrTopicExists, codeTopicAlreadyExists},
+	{backend.ErrTopicCollides, codeInvalidTopicException},
+	{backend.ErrTooManyPartitions, codePolicyViolation},
+	{backend.ErrUnknownTopic, codeUnknownTopicOrPartition},
+	{backend.ErrUnknownTopicID, codeUnknownTopicID},
+	{backend.ErrUnknownPartition, codeUnknownTopicOrPartition},
+	{backend.ErrNotLeader, codeNotLeaderOrFollower},
 	{partition.ErrPolicy, codePolicyViolation},
-	{ErrPartitionsChanged, codeInvalidPartitions},
-	{ErrConfigChanged, codeRequestTimedOut}, // concurrent changes won until the request timed out
+	{backend.ErrPartitionsChanged, codeInvalidPartitions},
+	{backend.ErrConfigChanged, codeRequestTimedOut}, // concurrent changes won until the request timed out
 
 	{coordinator.ErrLoading, codeCoordinatorLoadInProgress},
 	{coordinator.ErrNotAvailable, codeCoordinatorNotAvailable},
@@ -185,7 +186,7 @@ var errorCodes = []struct {
 	{consumergroup.ErrStaleEpoch, codeStaleMemberEpoch},
 	{consumergroup.ErrUnreleasedInstance, codeUnreleasedInstanceID},
 	{consumergroup.ErrUnsupportedAssignor, codeUnsupportedAssignor},
-	{ErrInvalidGroupConfig, codeInvalidConfig},
+	{backend.ErrInvalidGroupConfig, codeInvalidConfig},
 
 	{txn.ErrInvalidID, codeInvalidRequest},
 	{txn.ErrInvalidTimeout, codeInvalidTransactionTimeout},
@@ -269,7 +270,7 @@ func codeOf(err error) int16 {
 // codeByTopic is [codeOf] for requests that may name topics by id: a missing topic is then an unknown id.
 func codeByTopic(err error, byID bool) int16 {
 	code := codeOf(err)
-	if byID && (errors.Is(err, partition.ErrDeleted) || errors.Is(err, ErrUnknownTopic)) {
+	if byID && (errors.Is(err, partition.ErrDeleted) || errors.Is(err, backend.ErrUnknownTopic)) {
 		return codeUnknownTopicID
 	}
 	if !byID && code == codeUnknownTopicID {

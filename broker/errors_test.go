@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/partition"
 	"github.com/tidemark-io/tidemark/topicconfig"
 )
@@ -32,12 +33,12 @@ func TestF43_EveryErrorHasItsCode(t *testing.T) {
 		{partition.ErrOutOfOrderSequence, codeOutOfOrderSequenceNumber, codeOutOfOrderSequenceNumber},
 		{partition.ErrInvalidProducerEpoch, codeInvalidProducerEpoch, codeInvalidProducerEpoch},
 		{partition.ErrInvalidTxnState, codeInvalidTxnState, codeInvalidTxnState},
-		{ErrUnknownTopic, codeUnknownTopicOrPartition, codeUnknownTopicID},
-		{ErrUnknownTopicID, codeUnknownTopicOrPartition, codeUnknownTopicID},
-		{ErrUnknownPartition, codeUnknownTopicOrPartition, codeUnknownTopicOrPartition},
-		{ErrNotLeader, codeNotLeaderOrFollower, codeNotLeaderOrFollower},
-		{ErrTopicExists, codeTopicAlreadyExists, codeTopicAlreadyExists},
-		{ErrTopicCollides, codeInvalidTopicException, codeInvalidTopicException},
+		{backend.ErrUnknownTopic, codeUnknownTopicOrPartition, codeUnknownTopicID},
+		{backend.ErrUnknownTopicID, codeUnknownTopicOrPartition, codeUnknownTopicID},
+		{backend.ErrUnknownPartition, codeUnknownTopicOrPartition, codeUnknownTopicOrPartition},
+		{backend.ErrNotLeader, codeNotLeaderOrFollower, codeNotLeaderOrFollower},
+		{backend.ErrTopicExists, codeTopicAlreadyExists, codeTopicAlreadyExists},
+		{backend.ErrTopicCollides, codeInvalidTopicException, codeInvalidTopicException},
 		{badConfig, codeInvalidConfig, codeInvalidConfig},
 		{&batch.ValidationError{Kind: batch.Corrupt, Err: errors.New("x")}, codeCorruptMessage, codeCorruptMessage},
 		{&batch.ValidationError{Kind: batch.TooLarge, Err: errors.New("x")}, codeMessageTooLarge, codeMessageTooLarge},

@@ -11,16 +11,17 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/partition"
 )
 
 // visitCounter counts the lookups of partitions.
 type visitCounter struct {
-	Backend
+	backend.Backend
 	visits atomic.Int64
 }
 
-func (b *visitCounter) Partition(id TopicID, index int32) (*partition.Log, error) {
+func (b *visitCounter) Partition(id backend.TopicID, index int32) (*partition.Log, error) {
 	b.visits.Add(1)
 	return b.Backend.Partition(id, index)
 }
@@ -28,13 +29,13 @@ func (b *visitCounter) Partition(id TopicID, index int32) (*partition.Log, error
 // sessionReader is a consumer with a fetch session for all partitions of a topic.
 type sessionReader struct {
 	*client
-	topic     *Topic
+	topic     *backend.Topic
 	id, epoch int32
 	got       map[int32][]string
 	moved     []int32 // since the last request
 }
 
-func newSessionReader(r *rig, topic *Topic) *sessionReader {
+func newSessionReader(r *rig, topic *backend.Topic) *sessionReader {
 	s := &sessionReader{client: r.dial(), topic: topic, got: map[int32][]string{}}
 	for i := range topic.Partitions {
 		s.moved = append(s.moved, int32(i))
@@ -82,7 +83,7 @@ func TestAFetchOfASessionVisitsOnlyThePartitionsThatChanged(t *testing.T) {
 		require.EqualValues(t, 10+10+9, counter.visits.Load(), "to append, to read, and for the next offset")
 
 		<-time.After(sweepInterval)
-		r.backend.setPartition("t", 1, Partition{Leader: testNode + 1})
+		r.backend.setPartition("t", 1, backend.Partition{Leader: testNode + 1})
 		resp := do[*kmsg.FetchResponse](reader.client, reader.request(time.Minute))
 		require.Equal(t, []int32{1}, orderOf(resp), "a change that no log announces is found by a sweep")
 		require.Equal(t, codeNotLeaderOrFollower, resp.Topics[0].Partitions[0].ErrorCode)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/partition"
 )
 
@@ -226,7 +227,7 @@ func (f *fetchAnswer) encodePartitionTags(e *fetchFrame, it *fetchItem) {
 		e.noTags()
 	}
 	if r.generation != 0 {
-		e.uvarint(generationTag)
+		e.uvarint(backend.GenerationTag)
 		e.uvarint(8)
 		e.int64(int64(r.generation))
 	}

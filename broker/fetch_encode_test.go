@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/partition"
 )
 
@@ -171,7 +172,7 @@ func TestManySmallRecordsAreNotAllCopied(t *testing.T) {
 	f := &fetchAnswer{version: 13}
 	for i := range 100 {
 		f.items = append(f.items, fetchItem{
-			id: TopicID{1}, index: int32(i),
+			id: backend.TopicID{1}, index: int32(i),
 			found: fetched{records: some, size: some.Len(), diverging: epochEnd{noEpoch, -1}},
 		})
 	}

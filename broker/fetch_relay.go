@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/partition"
 )
 
@@ -17,26 +18,23 @@ import (
 // records are, and reads them from the object store. All methods are safe for concurrent use.
 type Relay interface {
 	// Serves reports whether the replicas of a topic relay it.
-	Serves(t *Topic) bool
+	Serves(t *backend.Topic) bool
 	// Logs returns a read-only log for each partition, or nil where the consumer must go to the leader. It may wait a moment for
 	// the leaders' first answers. The relay owns the logs, and closes one when it can no longer follow the leader.
-	Logs(partitions []PartitionID) []*partition.Log
+	Logs(partitions []backend.PartitionID) []*partition.Log
 	// Answer executes a request of another node's relay, which may wait until ctx ends.
 	Answer(ctx context.Context, request []byte) []byte
 }
 
-// RelayTag is the tagged field of DescribeCluster that holds the request and the result of [Relay.Answer]. It needs ClusterAction.
-const RelayTag = 0x544d60
-
 // routeToRelay has the leader name the replica in the consumer's rack, and reports whether this node is that replica and no proxy.
-func (f *fetchAnswer) routeToRelay(s *Server, t *Topic, it *fetchItem, replica int32) (isHere bool) {
+func (f *fetchAnswer) routeToRelay(s *Server, t *backend.Topic, it *fetchItem, replica int32) (isHere bool) {
 	if f.follower || s.options.Relay == nil || !s.options.Relay.Serves(t) {
 		return false
 	}
-	if it.err == nil && holdsOffset(it, it.log) && f.redirects.allow(PartitionID{t.ID, it.index}, it) {
+	if it.err == nil && holdsOffset(it, it.log) && f.redirects.allow(backend.PartitionID{t.ID, it.index}, it) {
 		it.preferred = new(replica)
 	}
-	return errors.Is(it.err, ErrNotLeader) && replica == s.backend.NodeID() && !f.zoned.isProxiedHere(t, it.index)
+	return errors.Is(it.err, backend.ErrNotLeader) && replica == s.backend.NodeID() && !f.zoned.isProxiedHere(t, it.index)
 }
 
 // serveAsProxy serves the partitions for which this node is the client's proxy, and removes the hints that would send it past proxies.
@@ -53,7 +51,7 @@ func (f *fetchAnswer) serveAsProxy(s *Server, items []fetchItem) {
 			continue
 		}
 		it.leader = -1
-		if errors.Is(it.err, ErrNotLeader) && f.zoned.isProxiedHere(t, it.index) {
+		if errors.Is(it.err, backend.ErrNotLeader) && f.zoned.isProxiedHere(t, it.index) {
 			proxied = append(proxied, it)
 		}
 	}
@@ -70,7 +68,7 @@ func (f *fetchAnswer) serveAsProxy(s *Server, items []fetchItem) {
 // positionCheck is a consumer's position that the relay's log cannot confirm, with what the leader says of it.
 type positionCheck struct {
 	item   *fetchItem
-	id     PartitionID
+	id     backend.PartitionID
 	log    *partition.Log
 	answer *kmsg.FetchResponseTopicPartition // nil if the leader has given none
 }
@@ -92,11 +90,11 @@ func (it *fetchItem) useRelay(log *partition.Log) {
 
 // openRelayed gives items the logs of the relay. A relay knows only where the log begins and ends, and that a moment late. So the
 // leader checks any other offset, and a last epoch before its own. openRelayed returns the checks that the leader has failed.
-func openRelayed(s *Server, topics Topics, items []*fetchItem) (failed []*positionCheck) {
+func openRelayed(s *Server, topics backend.Topics, items []*fetchItem) (failed []*positionCheck) {
 	if len(items) == 0 {
 		return nil
 	}
-	ids, leaders := make([]PartitionID, len(items)), make([]int32, len(items))
+	ids, leaders := make([]backend.PartitionID, len(items)), make([]int32, len(items))
 	for i, it := range items {
 		id, p, _ := findPartition(topics, it.topic, it.index) // the caller has found it
 		ids[i], leaders[i] = id, p.Leader
@@ -194,7 +192,7 @@ const redirectPause = time.Minute
 // without progress cannot use the relay, and gets the records at that offset from the leader. The zero value is ready.
 type redirects struct {
 	mu   sync.Mutex
-	last map[PartitionID]redirect
+	last map[backend.PartitionID]redirect
 }
 
 type redirect struct {
@@ -204,7 +202,7 @@ type redirect struct {
 }
 
 // allow counts a redirect, unless there have been enough at this offset.
-func (r *redirects) allow(id PartitionID, it *fetchItem) bool {
+func (r *redirects) allow(id backend.PartitionID, it *fetchItem) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	last := r.last[id]
@@ -218,7 +216,7 @@ func (r *redirects) allow(id PartitionID, it *fetchItem) bool {
 		return false
 	}
 	if r.last == nil {
-		r.last = map[PartitionID]redirect{}
+		r.last = map[backend.PartitionID]redirect{}
 	}
 	last.count++
 	last.at = time.Now()

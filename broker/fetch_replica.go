@@ -2,14 +2,12 @@ package broker
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/tidemark-io/tidemark/internal/placement/isr"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/partition"
 )
 
@@ -17,25 +15,13 @@ import (
 // double the round trips of a busy partition.
 const watermarkDelay = 10 * time.Millisecond
 
-// generationTag is the tagged field of a partition in a follower's Fetch response that has [partition.Read].Generation, in 8 bytes.
-const generationTag = 0x544d68
-
-// GenerationOf returns the [partition.Read].Generation of a leader's response to a follower.
-func GenerationOf(p *kmsg.FetchResponseTopicPartition) uint64 {
-	value := tagged(&p.UnknownTags, generationTag)
-	if len(value) != 8 {
-		return 0
-	}
-	return binary.BigEndian.Uint64(value)
-}
-
 // routeReplicas adapts authorized items to replicated partitions.
 func (f *fetchAnswer) routeReplicas(s *Server, items []fetchItem) {
 	switch {
 	case f.replica:
 		for i := range items {
 			if it := &items[i]; it.err == nil && it.log.Replica() == nil {
-				it.err = ErrNotLeader
+				it.err = backend.ErrNotLeader
 			}
 		}
 	case f.rack != "":
@@ -84,7 +70,7 @@ func (f *fetchAnswer) preferRack(s *Server, items []fetchItem) {
 			}
 		case it.err == nil && holdsOffset(it, it.log):
 			it.preferred = &p.InSync[nearest]
-		case errors.Is(it.err, ErrNotLeader) && p.InSync[nearest] == self:
+		case errors.Is(it.err, backend.ErrNotLeader) && p.InSync[nearest] == self:
 			if log, err := s.cluster().Replica(id.Topic, id.Index); err == nil && holdsOffset(it, log) {
 				it.log, it.err = log, nil
 			}
@@ -111,7 +97,7 @@ func (f *fetchAnswer) readLog(ctx context.Context, it *fetchItem, maxBytes int, 
 	}
 	r, err := it.log.ReadContext(ctx, it.offset, f.isolation, maxBytes, minOne)
 	if it.relayed && errors.Is(err, partition.ErrOffsetOutOfRange) {
-		err = ErrNotLeader // only the leader may tell a consumer to reset its offset
+		err = backend.ErrNotLeader // only the leader may tell a consumer to reset its offset
 	}
 	return r, err
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/partition"
 )
 
@@ -41,20 +42,12 @@ type sessionCache struct {
 	evictions int64
 }
 
-// FetchSessions describes the cache of fetch sessions (KIP-227).
-type FetchSessions struct {
-	Sessions   int
-	Partitions int64 // of all sessions
-	// Evictions counts the sessions that the cache has ended, because they were unused or to admit another.
-	Evictions int64
-}
-
 // FetchSessions returns the current numbers.
-func (s *Server) FetchSessions() FetchSessions {
+func (s *Server) FetchSessions() backend.FetchSessions {
 	c := s.sessions
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return FetchSessions{Sessions: len(c.sessions), Partitions: c.heldLocked(), Evictions: c.evictions}
+	return backend.FetchSessions{Sessions: len(c.sessions), Partitions: c.heldLocked(), Evictions: c.evictions}
 }
 
 // fetchSession is one session. The partitions are answered in order, and those that returned data go to the end of it, so
@@ -84,7 +77,7 @@ type fetchSession struct {
 
 // sessionKey names a partition of a session, by id or by name.
 type sessionKey struct {
-	id    TopicID
+	id    backend.TopicID
 	topic string
 	index int32
 }

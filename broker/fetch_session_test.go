@@ -11,10 +11,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 // sessionFetch makes a Fetch of a session for partitions of a topic, all from offset 0.
-func sessionFetch(version int16, id, epoch int32, topic *Topic, indexes ...int32) *kmsg.FetchRequest {
+func sessionFetch(version int16, id, epoch int32, topic *backend.Topic, indexes ...int32) *kmsg.FetchRequest {
 	req := at(version, kmsg.NewPtrFetchRequest())
 	req.MaxBytes, req.SessionID, req.SessionEpoch = 1<<20, id, epoch
 	if len(indexes) == 0 {
@@ -181,7 +182,7 @@ func TestF67_FetchSessionOfATopicThatWasMadeAnew(t *testing.T) {
 	old := r.topic("t", 1, nil)
 	c := r.dial()
 	id := do[*kmsg.FetchResponse](c, sessionFetch(18, 0, 0, old, 0)).SessionID
-	require.NoError(t, r.backend.DeleteTopics(context.Background(), []TopicID{old.ID})[0])
+	require.NoError(t, r.backend.DeleteTopics(context.Background(), []backend.TopicID{old.ID})[0])
 	r.topic("t", 1, nil)
 
 	for epoch := int32(1); epoch <= 2; epoch++ { // an error is told each time
@@ -198,7 +199,7 @@ func TestFetchSessionAfterAnErrorTellsThePartitionAgain(t *testing.T) {
 	c := r.dial()
 	id := do[*kmsg.FetchResponse](c, sessionFetch(18, 0, 0, topic, 0)).SessionID
 	led := topic.Partitions[0]
-	r.backend.setPartition("t", 0, Partition{Leader: -1})
+	r.backend.setPartition("t", 0, backend.Partition{Leader: -1})
 	resp := do[*kmsg.FetchResponse](c, sessionFetch(18, id, 1, nil))
 	require.Equal(t, codeNotLeaderOrFollower, resp.Topics[0].Partitions[0].ErrorCode)
 
@@ -311,14 +312,14 @@ func TestAFollowerGetsASessionFromACacheThatConsumersHaveFilled(t *testing.T) {
 	require.NotZero(t, open(2, 0))
 	require.Equal(t, codeFetchSessionIDNotFound, do[*kmsg.FetchResponse](c, sessionFetch(18, small, 1, nil)).ErrorCode)
 	require.Equal(t, codeNone, do[*kmsg.FetchResponse](c, sessionFetch(18, large, 1, nil)).ErrorCode)
-	require.Equal(t, FetchSessions{Sessions: 2, Partitions: 4, Evictions: 1}, r.server.FetchSessions())
+	require.Equal(t, backend.FetchSessions{Sessions: 2, Partitions: 4, Evictions: 1}, r.server.FetchSessions())
 }
 
 func TestOnlyAClientWithClusterActionHasAFollowersSession(t *testing.T) {
 	c := newSessionCache(1, 10, func() int { return 0 })
 	consumer := c.create(true, 1, false)
 	f := &fetchAnswer{follower: true, client: auth.Nobody()}
-	require.Equal(t, codeNone, c.begin(sessionFetch(18, 0, 0, &Topic{Partitions: make([]Partition, 1)}, 0), f))
+	require.Equal(t, codeNone, c.begin(sessionFetch(18, 0, 0, &backend.Topic{Partitions: make([]backend.Partition, 1)}, 0), f))
 	require.Nil(t, f.session)
 	require.NotNil(t, c.find(consumer.id))
 }

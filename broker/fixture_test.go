@@ -15,6 +15,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/partition"
 	"github.com/tidemark-io/tidemark/vfs"
 	"github.com/tidemark-io/tidemark/vfs/memfs"
@@ -105,10 +106,10 @@ func (r *rig) stopNow() {
 }
 
 // topic creates a topic.
-func (r *rig) topic(name string, partitions int32, overrides map[string]string) *Topic {
+func (r *rig) topic(name string, partitions int32, overrides map[string]string) *backend.Topic {
 	r.t.Helper()
 	id := newTopicID()
-	errs := r.backend.CreateTopics(context.Background(), []CreateTopic{
+	errs := r.backend.CreateTopics(context.Background(), []backend.CreateTopic{
 		{Name: name, ID: id, Partitions: partitions, Replicas: 1, Overrides: overrides},
 	})
 	require.NoError(r.t, errs[0])
@@ -117,7 +118,7 @@ func (r *rig) topic(name string, partitions int32, overrides map[string]string) 
 	return t
 }
 
-func (r *rig) log(t *Topic, index int32) *partition.Log {
+func (r *rig) log(t *backend.Topic, index int32) *partition.Log {
 	r.t.Helper()
 	l, err := r.backend.Partition(t.ID, index)
 	require.NoError(r.t, err)
@@ -242,7 +243,7 @@ func idempotent(id int64, epoch int16, sequence int32, values ...string) []byte 
 }
 
 // produceTo makes a Produce request for one partition.
-func produceTo(version int16, t *Topic, index int32, acks int16, records []byte) *kmsg.ProduceRequest {
+func produceTo(version int16, t *backend.Topic, index int32, acks int16, records []byte) *kmsg.ProduceRequest {
 	req := at(version, kmsg.NewPtrProduceRequest())
 	req.Acks, req.TimeoutMillis = acks, 30_000
 	rt := kmsg.NewProduceRequestTopic()
@@ -255,7 +256,7 @@ func produceTo(version int16, t *Topic, index int32, acks int16, records []byte)
 }
 
 // produce appends a batch and returns the answer for its partition.
-func (c *client) produce(t *Topic, index int32, records []byte) kmsg.ProduceResponseTopicPartition {
+func (c *client) produce(t *backend.Topic, index int32, records []byte) kmsg.ProduceResponseTopicPartition {
 	c.t.Helper()
 	resp := do[*kmsg.ProduceResponse](c, produceTo(13, t, index, -1, records))
 	require.Len(c.t, resp.Topics, 1)
@@ -264,7 +265,7 @@ func (c *client) produce(t *Topic, index int32, records []byte) kmsg.ProduceResp
 }
 
 // mustProduce appends a batch and returns its base offset.
-func (c *client) mustProduce(t *Topic, index int32, records []byte) int64 {
+func (c *client) mustProduce(t *backend.Topic, index int32, records []byte) int64 {
 	c.t.Helper()
 	p := c.produce(t, index, records)
 	require.Equal(c.t, codeNone, p.ErrorCode, "%v", p.ErrorMessage)
@@ -272,7 +273,7 @@ func (c *client) mustProduce(t *Topic, index int32, records []byte) int64 {
 }
 
 // fetchFrom makes a Fetch request for one partition.
-func fetchFrom(version int16, t *Topic, index int32, offset int64) *kmsg.FetchRequest {
+func fetchFrom(version int16, t *backend.Topic, index int32, offset int64) *kmsg.FetchRequest {
 	req := at(version, kmsg.NewPtrFetchRequest())
 	req.MaxBytes = 1 << 20
 	rt := kmsg.NewFetchRequestTopic()
@@ -315,7 +316,7 @@ func values(t testing.TB, b []byte) []string {
 }
 
 // reopen closes the log of a partition and opens it again in a later leader epoch, as after a crash.
-func (r *rig) reopen(t *Topic, index int32, epoch int32) {
+func (r *rig) reopen(t *backend.Topic, index int32, epoch int32) {
 	r.t.Helper()
 	b := r.backend
 	old := r.log(t, index)
@@ -329,7 +330,7 @@ func (r *rig) reopen(t *Topic, index int32, epoch int32) {
 	b.mu.Lock()
 	b.logs[t.ID][index] = l
 	b.mu.Unlock()
-	b.setPartition(t.Name, int(index), Partition{
+	b.setPartition(t.Name, int(index), backend.Partition{
 		Leader: testNode, LeaderEpoch: epoch, Replicas: []int32{testNode}, InSync: []int32{testNode},
 	})
 }

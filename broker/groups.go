@@ -9,31 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/coordinator"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
-
-// Groups is what the broker asks of the group coordinator. All methods are safe for concurrent use.
-type Groups interface {
-	// Find returns the id of the node that coordinates a group. It creates the offsets topic if there is none, which may
-	// block until ctx ends. Errors match coordinator.ErrNotAvailable.
-	Find(ctx context.Context, group string) (node int32, err error)
-
-	// Submit hands over a request and does not wait. Requests of one group are processed in the order of the calls. The
-	// request belongs to the coordinator from then on.
-	Submit(req coordinator.Request) GroupCall
-
-	// List returns the groups that this node coordinates, sorted. It waits for every shard, at most until ctx ends.
-	List(ctx context.Context) *coordinator.Listing
-}
-
-// GroupCall is a submitted request.
-type GroupCall interface {
-	// Done is closed when there is an answer.
-	Done() <-chan struct{}
-
-	// Answer has the type that the request documents. It may be called once Done is closed, and reveals nothing that a
-	// crash could undo.
-	Answer() coordinator.Answer
-}
 
 // noGroups stands in for a missing coordinator.
 type noGroups struct{}
@@ -42,7 +19,7 @@ type noGroups struct{}
 func (noGroups) Find(context.Context, string) (int32, error) { return -1, coordinator.ErrNotAvailable }
 
 // Submit refuses.
-func (noGroups) Submit(req coordinator.Request) GroupCall {
+func (noGroups) Submit(req coordinator.Request) backend.GroupCall {
 	return refusedCall{coordinator.Refuse(req, coordinator.ErrNotAvailable)}
 }
 
@@ -71,7 +48,7 @@ const groupTimeout = 5 * time.Second
 // asked is a request to the coordinator and its call.
 type asked struct {
 	request coordinator.Request
-	call    GroupCall
+	call    backend.GroupCall
 }
 
 func (c *call) ask(req coordinator.Request) asked { return asked{req, c.server.groups.Submit(req)} }

@@ -10,10 +10,11 @@ import (
 
 	"github.com/tidemark-io/tidemark/coordinator"
 	"github.com/tidemark-io/tidemark/coordinator/runner"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 // groupSample is a request of an API of groups with everything that the version has, or nil.
-func groupSample(key, version int16, topic *Topic) kmsg.Request {
+func groupSample(key, version int16, topic *backend.Topic) kmsg.Request {
 	text := kmsg.StringPtr
 	switch key {
 	case 8:
@@ -64,7 +65,7 @@ func groupSample(key, version int16, topic *Topic) kmsg.Request {
 }
 
 // commitRequest commits one offset.
-func commitRequest(version int16, group, member string, generation int32, t *Topic, partition int32, offset int64,
+func commitRequest(version int16, group, member string, generation int32, t *backend.Topic, partition int32, offset int64,
 ) *kmsg.OffsetCommitRequest {
 	req := at(version, kmsg.NewPtrOffsetCommitRequest())
 	req.Group, req.MemberID, req.Generation, req.RetentionTimeMillis = group, member, generation, -1
@@ -77,7 +78,7 @@ func commitRequest(version int16, group, member string, generation int32, t *Top
 }
 
 // fetchOffsets asks for offsets of one topic.
-func fetchOffsets(version int16, group string, t *Topic, partitions ...int32) *kmsg.OffsetFetchRequest {
+func fetchOffsets(version int16, group string, t *backend.Topic, partitions ...int32) *kmsg.OffsetFetchRequest {
 	req := at(version, kmsg.NewPtrOffsetFetchRequest())
 	if version < 8 {
 		req.Group = group
@@ -98,7 +99,7 @@ func (g testGroups) Find(_ context.Context, group string) (int32, error) {
 	return testNode, g.runner.Start(group)
 }
 
-func (g testGroups) Submit(req coordinator.Request) GroupCall { return g.runner.Submit(req) }
+func (g testGroups) Submit(req coordinator.Request) backend.GroupCall { return g.runner.Submit(req) }
 
 func (g testGroups) List(ctx context.Context) *coordinator.Listing { return g.runner.List(ctx) }
 
@@ -286,7 +287,7 @@ func TestOffsetFetchOfEverything(t *testing.T) {
 		got := resp.Groups[0].Topics[0]
 		require.Equal(t, int64(5), got.Partitions[0].Offset)
 		if version >= 10 {
-			require.Equal(t, topic.ID, TopicID(got.TopicID))
+			require.Equal(t, topic.ID, backend.TopicID(got.TopicID))
 		} else {
 			require.Equal(t, "t", got.Topic)
 		}
@@ -297,16 +298,16 @@ func TestF67_CommitsAndFetchesByAnUnknownIDAreToldSo(t *testing.T) {
 	r := newGroupRig(t)
 	topic := r.topic("t", 1, nil)
 	c := r.dial()
-	for _, id := range []TopicID{{}, {9}} {
-		wrong := &Topic{ID: id}
+	for _, id := range []backend.TopicID{{}, {9}} {
+		wrong := &backend.Topic{ID: id}
 		commit := do[*kmsg.OffsetCommitResponse](c, commitRequest(10, "g", "", -1, wrong, 0, 5))
 		require.Equal(t, codeUnknownTopicID, commit.Topics[0].Partitions[0].ErrorCode)
-		require.Equal(t, id, TopicID(commit.Topics[0].TopicID))
+		require.Equal(t, id, backend.TopicID(commit.Topics[0].TopicID))
 		fetch := fetchOffsets(10, "g", wrong, 0)
 		fetch.Groups[0].Topics = append(fetch.Groups[0].Topics, fetchOffsets(10, "g", topic, 0).Groups[0].Topics...)
 		topics := do[*kmsg.OffsetFetchResponse](c, fetch).Groups[0].Topics
 		require.Equal(t, codeUnknownTopicID, topics[0].Partitions[0].ErrorCode)
-		require.Equal(t, id, TopicID(topics[0].TopicID))
+		require.Equal(t, id, backend.TopicID(topics[0].TopicID))
 		require.Equal(t, codeNone, topics[1].Partitions[0].ErrorCode)
 		require.Equal(t, int64(-1), topics[1].Partitions[0].Offset, "nothing was stored")
 	}
@@ -437,7 +438,7 @@ func TestT20_AParkedJoinHoldsUpOnlyItsOwnConnection(t *testing.T) {
 // loadingGroups is a coordinator that is reading its log.
 type loadingGroups struct{ noGroups }
 
-func (loadingGroups) Submit(req coordinator.Request) GroupCall {
+func (loadingGroups) Submit(req coordinator.Request) backend.GroupCall {
 	return refusedCall{coordinator.Refuse(req, coordinator.ErrLoading)}
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/partition"
 	"github.com/tidemark-io/tidemark/topicconfig"
 )
@@ -26,17 +27,21 @@ func (emptyBackend) ClusterID() string { return testCluster }
 
 func (emptyBackend) NodeID() int32 { return testNode }
 
-func (emptyBackend) Nodes(Via) []Node { return []Node{{ID: testNode, Host: "h", Port: 1}} }
+func (emptyBackend) Nodes(backend.Via) []backend.Node {
+	return []backend.Node{{ID: testNode, Host: "h", Port: 1}}
+}
 
-func (emptyBackend) Topics() Topics { return emptyTopics{} }
+func (emptyBackend) Topics() backend.Topics { return emptyTopics{} }
 
-func (emptyBackend) Partition(TopicID, int32) (*partition.Log, error) { return nil, ErrUnknownTopicID }
+func (emptyBackend) Partition(backend.TopicID, int32) (*partition.Log, error) {
+	return nil, backend.ErrUnknownTopicID
+}
 
 func (emptyBackend) ResolveConfig(_ string, o map[string]string) (topicconfig.Config, error) {
 	return topicconfig.Parse(o)
 }
 
-func (emptyBackend) CreateTopics(_ context.Context, topics []CreateTopic) []error {
+func (emptyBackend) CreateTopics(_ context.Context, topics []backend.CreateTopic) []error {
 	errs := make([]error, len(topics))
 	for i := range errs {
 		errs[i] = context.DeadlineExceeded
@@ -44,7 +49,7 @@ func (emptyBackend) CreateTopics(_ context.Context, topics []CreateTopic) []erro
 	return errs
 }
 
-func (emptyBackend) DeleteTopics(_ context.Context, ids []TopicID) []error {
+func (emptyBackend) DeleteTopics(_ context.Context, ids []backend.TopicID) []error {
 	return make([]error, len(ids))
 }
 
@@ -52,13 +57,13 @@ func (emptyBackend) NextProducerID(context.Context) (int64, error) { return 1, n
 
 type emptyTopics struct{}
 
-func (emptyTopics) ByName(string) (*Topic, bool) { return nil, false }
+func (emptyTopics) ByName(string) (*backend.Topic, bool) { return nil, false }
 
-func (emptyTopics) ByID(TopicID) (*Topic, bool) { return nil, false }
+func (emptyTopics) ByID(backend.TopicID) (*backend.Topic, bool) { return nil, false }
 
-func (emptyTopics) ByCollision(string) (*Topic, bool) { return nil, false }
+func (emptyTopics) ByCollision(string) (*backend.Topic, bool) { return nil, false }
 
-func (emptyTopics) All() iter.Seq[*Topic] { return func(func(*Topic) bool) {} }
+func (emptyTopics) All() iter.Seq[*backend.Topic] { return func(func(*backend.Topic) bool) {} }
 
 func (emptyTopics) Len() int { return 0 }
 
@@ -107,7 +112,7 @@ func allocated(f func()) int64 {
 // hugeCounts are bodies that declare arrays far larger than the frame can hold, at every place where a request has one.
 func hugeCounts(t *testing.T, a api, version int16) [][]byte {
 	t.Helper()
-	topic := &Topic{Name: "t", ID: TopicID{1}}
+	topic := &backend.Topic{Name: "t", ID: backend.TopicID{1}}
 	body := sample(a.key, version, topic).AppendTo(nil)
 	var out [][]byte
 	for i := range body {
@@ -222,12 +227,12 @@ func TestT35_ARequestThatInflatesTooMuchIsRefused(t *testing.T) {
 	_, err := c.conn.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(frame))), frame...))
 	require.NoError(t, err)
 	c.requireClosed()
-	require.Equal(t, ClosedRefused, r.events.closing(t, 1).Reason)
+	require.Equal(t, backend.ClosedRefused, r.events.closing(t, 1).Reason)
 	require.ErrorIs(t, r.events.refused[0].Err, errInflated)
 }
 
 func TestTheShapesAreThoseOfKmsg(t *testing.T) {
-	topic := &Topic{Name: "some.topic", ID: TopicID{1}}
+	topic := &backend.Topic{Name: "some.topic", ID: backend.TopicID{1}}
 	for _, a := range apiTable() {
 		for version := a.served; version <= a.max; version++ {
 			body := sample(a.key, version, topic).AppendTo(nil)
@@ -240,7 +245,7 @@ func TestTheShapesAreThoseOfKmsg(t *testing.T) {
 }
 
 func FuzzHeader(f *testing.F) {
-	topic := &Topic{Name: "t", ID: TopicID{1}}
+	topic := &backend.Topic{Name: "t", ID: backend.TopicID{1}}
 	for _, a := range apiTable() {
 		f.Add(frameOf(sample(a.key, a.served, topic), 1)[sizeBytes:], true)
 		f.Add(frameOf(sample(a.key, a.max, topic), 1)[sizeBytes:], true)
@@ -257,7 +262,7 @@ func FuzzHeader(f *testing.F) {
 
 // FuzzRequest throws bodies at every handler: it must refuse them or answer them, with a frame that its client can read.
 func FuzzRequest(f *testing.F) {
-	topic := &Topic{Name: "t", ID: TopicID{1}}
+	topic := &backend.Topic{Name: "t", ID: backend.TopicID{1}}
 	for _, a := range apiTable() {
 		for version := a.served; version <= a.max; version++ {
 			f.Add(a.key, version, sample(a.key, version, topic).AppendTo(nil))
@@ -304,13 +309,13 @@ func readResponse(a *api, version int16, frame []byte) error {
 
 // FuzzStream throws whole streams of bytes at a connection.
 func FuzzStream(f *testing.F) {
-	topic := &Topic{Name: "t", ID: TopicID{1}}
+	topic := &backend.Topic{Name: "t", ID: backend.TopicID{1}}
 	for _, a := range apiTable() {
 		f.Add(frameOf(sample(a.key, a.max, topic), 1))
 	}
 	f.Fuzz(func(t *testing.T, stream []byte) {
-		s, err := New(Options{Backend: emptyBackend{}, SocketRequestMaxBytes: 1 << 16, Events: Events{
-			Panicked: func(p Panicked) { t.Errorf("%v\n%s", p.Value, p.Stack) },
+		s, err := New(Options{Backend: emptyBackend{}, SocketRequestMaxBytes: 1 << 16, Events: backend.Events{
+			Panicked: func(p backend.Panicked) { t.Errorf("%v\n%s", p.Value, p.Stack) },
 		}})
 		require.NoError(t, err)
 		ours, theirs := net.Pipe()

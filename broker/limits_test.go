@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/internal/base/budget"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/vfs"
 	"github.com/tidemark-io/tidemark/vfs/memfs"
 )
@@ -26,14 +27,14 @@ func TestAnIdleConnectionIsClosed(t *testing.T) {
 		do[*kmsg.MetadataResponse](used, metadataOf(13, false))
 		silent.requireClosed()
 		closed := r.events.closing(t, 1)
-		require.Equal(t, ClosedIdle, closed.Reason)
+		require.Equal(t, backend.ClosedIdle, closed.Reason)
 		require.Equal(t, 10*time.Minute, closed.Lasted)
 
 		pass(8*time.Minute + 59*time.Second)
 		do[*kmsg.MetadataResponse](used, metadataOf(13, false))
 		used.requireClosed()
 		closed = r.events.closing(t, 2)
-		require.Equal(t, ClosedIdle, closed.Reason)
+		require.Equal(t, backend.ClosedIdle, closed.Reason)
 		require.Equal(t, 9*time.Minute+(8*time.Minute+59*time.Second)+time.Minute+10*time.Minute, closed.Lasted)
 		r.stop()
 	})
@@ -51,7 +52,7 @@ func TestAConnectionThatWaitsForItsAnswerIsNotIdle(t *testing.T) {
 		pass(59 * time.Second)
 		do[*kmsg.MetadataResponse](c, metadataOf(13, false))
 		c.requireClosed()
-		require.Equal(t, ClosedIdle, r.events.closing(t, 1).Reason)
+		require.Equal(t, backend.ClosedIdle, r.events.closing(t, 1).Reason)
 		r.stop()
 	})
 }
@@ -83,7 +84,7 @@ func TestASlowRequestIsCutOffAndGivesItsBudgetBack(t *testing.T) {
 			require.Zero(t, held)
 		}
 		for i := range 3 {
-			require.Equal(t, ClosedSlowRequest, r.events.closing(t, i+1).Reason)
+			require.Equal(t, backend.ClosedSlowRequest, r.events.closing(t, i+1).Reason)
 		}
 		r.stop()
 	})
@@ -106,7 +107,7 @@ func TestASlowReaderOfAResponseIsCutOff(t *testing.T) {
 			require.NoError(t, err)
 		}
 		closed := r.events.closing(t, 2)
-		require.Equal(t, ClosedSlowResponse, closed.Reason)
+		require.Equal(t, backend.ClosedSlowResponse, closed.Reason)
 		require.Equal(t, 4*29*time.Second+30*time.Second, time.Since(start))
 		r.stop()
 	})
@@ -238,7 +239,7 @@ func TestRequestsThatStallGiveWayToThoseThatWait(t *testing.T) {
 		require.Zero(t, time.Since(start), "what fits the connection's buffer needs no room")
 		r.dial().mustProduce(topic, 0, records(strings.Repeat("x", 5000)))
 		require.Equal(t, time.Second, time.Since(start), "one in which less came than a thirtieth")
-		require.Equal(t, ClosedSlowRequest, r.events.closing(t, 1).Reason)
+		require.Equal(t, backend.ClosedSlowRequest, r.events.closing(t, 1).Reason)
 		r.stop()
 	})
 }
@@ -283,7 +284,7 @@ func TestTheQueueTellsWhatIsHeldAndWhoWaits(t *testing.T) {
 		sent := make(chan int32, 1)
 		go func() { sent <- c.send(req) }()
 		synctest.Wait()
-		require.Equal(t, Queue{Bytes: all.held, Waiting: 1}, r.server.Queue())
+		require.Equal(t, backend.Queue{Bytes: all.held, Waiting: 1}, r.server.Queue())
 		all.release()
 		c.receive(req, <-sent)
 		synctest.Wait()
@@ -372,6 +373,6 @@ func TestASlowReaderOfASocketIsCutOff(t *testing.T) {
 	req := fetchFrom(18, topic, 0, 0)
 	req.MaxBytes, req.Topics[0].Partitions[0].PartitionMaxBytes = 50<<20, 50<<20
 	(&client{t: t, conn: nc}).send(req) // and does not read
-	require.Equal(t, ClosedSlowResponse, events.closing(t, 1).Reason)
+	require.Equal(t, backend.ClosedSlowResponse, events.closing(t, 1).Reason)
 	require.NoError(t, impatient.Shutdown(t.Context()))
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/budget"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/security/pending"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 // Gate authenticates the clients of one listener. All methods are safe for concurrent use.
@@ -62,7 +63,7 @@ func (c *conn) secure() bool {
 		limit = c.server.options.RequestReadTimeout / 3
 	}
 	c.login.timeout = time.AfterFunc(limit, func() {
-		c.end(ClosedUnauthenticated, fmt.Errorf("the handshake did not end within %s", limit))
+		c.end(backend.ClosedUnauthenticated, fmt.Errorf("the handshake did not end within %s", limit))
 		c.hangUp()
 	})
 	stream, session, err := c.login.gate.Handshake(c.nc)
@@ -70,9 +71,9 @@ func (c *conn) secure() bool {
 		err = c.admitSession(session)
 	}
 	if err != nil {
-		reason := ClosedUnauthenticated
+		reason := backend.ClosedUnauthenticated
 		if isGone(err) {
-			reason = ClosedByClient
+			reason = backend.ClosedByClient
 		}
 		_ = c.endWith(reason, err)
 		return false
@@ -139,7 +140,7 @@ func (c *conn) continueLogin() error {
 		c.login.failure = c.serveUnframed()
 	}
 	if c.login.failure != nil {
-		return c.endWith(ClosedUnauthenticated, c.login.failure)
+		return c.endWith(backend.ClosedUnauthenticated, c.login.failure)
 	}
 	return nil
 }
@@ -166,7 +167,7 @@ func (c *conn) serveUnframed() error {
 		return err
 	}
 	frame := append(binary.BigEndian.AppendUint32(c.server.buffers.take(0), uint32(len(reply))), reply...)
-	return c.enqueue(&outgoing{answer: &frameAnswer{frame}, arrived: arrived, done: RequestDone{
+	return c.enqueue(&outgoing{answer: &frameAnswer{frame}, arrived: arrived, done: backend.RequestDone{
 		ConnectionID: c.info.ID, API: "SaslAuthenticate", Key: saslAuthenticateKey, ClientID: c.clientID, BytesIn: len(message),
 	}})
 }

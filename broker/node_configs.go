@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/topicconfig"
 )
 
@@ -39,9 +40,6 @@ type nodeConfig struct {
 const (
 	maxConnections      = "max.connections"
 	maxConnectionsPerIP = "max.connections.per.ip"
-
-	// ProducerIDExpiration is how long, in milliseconds and at least 1, an idle producer is remembered.
-	ProducerIDExpiration = "producer.id.expiration.ms"
 )
 
 func nodeConfigOf(name string) (nodeConfig, bool) {
@@ -50,7 +48,7 @@ func nodeConfigOf(name string) (nodeConfig, bool) {
 		return nodeConfig{topicconfig.Int, "How many connections may be open at a time.", checkNumber(name)}, true
 	case maxConnectionsPerIP:
 		return nodeConfig{topicconfig.Int, "How many connections of one address may be open at a time.", checkNumber(name)}, true
-	case ProducerIDExpiration:
+	case backend.ProducerIDExpiration:
 		return nodeConfig{topicconfig.Int, "How long a partition remembers a producer that writes nothing.", checkNumber(name)}, true
 	}
 	if c, ok := clusterConfigOf(name); ok {
@@ -95,7 +93,7 @@ func (c *call) alterNode(ctx context.Context, ch *configChange, validateOnly boo
 	}
 	for {
 		err := c.tryAlterNode(ctx, ch, validateOnly)
-		if !errors.Is(err, ErrConfigChanged) || ctx.Err() != nil {
+		if !errors.Is(err, backend.ErrConfigChanged) || ctx.Err() != nil {
 			return err
 		}
 	}
@@ -115,8 +113,8 @@ func (c *call) tryAlterNode(ctx context.Context, ch *configChange, validateOnly 
 	if err := checkNodeConfigs(had.Settings, settings); err != nil {
 		return err
 	}
-	if _, set := settings[DrainedNodes]; set && (!all || c.server.options.Cluster == nil) {
-		return &codedError{codeInvalidRequest, DrainedNodes + " can be set only in a cluster, as a default of all nodes"}
+	if _, set := settings[backend.DrainedNodes]; set && (!all || c.server.options.Cluster == nil) {
+		return &codedError{codeInvalidRequest, backend.DrainedNodes + " can be set only in a cluster, as a default of all nodes"}
 	}
 	if err := c.server.checkZoneConfigs(settings, all); err != nil {
 		return err
@@ -124,7 +122,7 @@ func (c *call) tryAlterNode(ctx context.Context, ch *configChange, validateOnly 
 	if maps.Equal(had.Settings, settings) {
 		return nil
 	}
-	err = c.server.backend.SetNodeConfigs(ctx, SetNodeConfigs{
+	err = c.server.backend.SetNodeConfigs(ctx, backend.SetNodeConfigs{
 		All: all, Version: had.Version, Settings: settings, ValidateOnly: validateOnly,
 	})
 	var invalid *topicconfig.InvalidError
@@ -179,8 +177,8 @@ func checkNodeConfigs(had, settings map[string]string) error {
 	return wrong
 }
 
-// limit returns the current limit of a number of connections; 0 is no limit, as is the largest number.
-func (n NodeConfigs) limit(name string, atStart int) int {
+// connectionLimit returns the current limit of a number of connections; 0 is no limit, as is the largest number.
+func connectionLimit(n backend.NodeConfigs, name string, atStart int) int {
 	value, _ := n.Value(name)
 	limit, err := strconv.ParseInt(strings.TrimSpace(value), 10, 32)
 	switch {

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/topicconfig"
 )
 
@@ -236,7 +237,7 @@ func TestTwoClientsThatAlterANodeAtOnceBothHaveTheirWay(t *testing.T) {
 	c := r.dial()
 	r.backend.beforeSet = func() {
 		r.backend.beforeSet = nil
-		require.NoError(t, r.backend.setNodes(SetNodeConfigs{Settings: map[string]string{"log.roll.ms": "5"}}))
+		require.NoError(t, r.backend.setNodes(backend.SetNodeConfigs{Settings: map[string]string{"log.roll.ms": "5"}}))
 	}
 	c.alterNode("7", alteration{"max.connections", opSet, "50"})
 	require.Equal(t, map[string]string{"log.roll.ms": "5", "max.connections": "50"}, r.backend.NodeConfigs().This.Settings)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/security/quota"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/topic/producerapi"
 	"github.com/tidemark-io/tidemark/internal/topic/trafficapi"
 )
@@ -14,16 +15,16 @@ import (
 // Kafka's setting.
 type Options struct {
 	// Backend is the node. It must be set.
-	Backend Backend
+	Backend backend.Backend
 
 	// Groups is the group coordinator. If it is nil, groups have no coordinator.
-	Groups Groups
+	Groups backend.Groups
 
 	// GroupConfigs holds the settings of single groups. If it is nil, groups have none.
-	GroupConfigs GroupConfigs
+	GroupConfigs backend.GroupConfigs
 
 	// Transactions is the transaction coordinator. If it is nil, transactions have no coordinator.
-	Transactions Transactions
+	Transactions backend.Transactions
 
 	// Shares serves share groups. If it is nil, their records cannot be fetched.
 	Shares *Shares
@@ -42,7 +43,7 @@ type Options struct {
 
 	// PlanTopic returns a requested topic as the backend would create it, or why it would refuse to. It changes nothing. If it is
 	// nil, topics are created as they are requested.
-	PlanTopic func(CreateTopic) (CreateTopic, error)
+	PlanTopic func(backend.CreateTopic) (backend.CreateTopic, error)
 
 	// SlowProducers returns the producers of a topic that their small batches hold up on this node. It may be nil.
 	SlowProducers func(topic string) []producerapi.Slow
@@ -51,19 +52,19 @@ type Options struct {
 	SlowConsumers func(group string) []producerapi.SlowConsumer
 
 	// ZoneTraffic returns the records that cross between this node's zone and others. It may be nil.
-	ZoneTraffic func(Topics, []Node) []trafficapi.Flow
+	ZoneTraffic func(backend.Topics, []backend.Node) []trafficapi.Flow
 
 	// Relay serves consumers the object topics that other nodes lead. If it is nil, only leaders serve them.
 	Relay Relay
 
-	// Forwarder carries batches to other nodes for [ZoneWrites]. It is nil on a node without peers, and needs Relay.
+	// Forwarder carries batches to other nodes for [backend.ZoneWrites]. It is nil on a node without peers, and needs Relay.
 	Forwarder Forwarder
 
-	// ConnectPeer opens a connection to a live node, which the caller closes. With [ZoneWrites], share consumers need it.
+	// ConnectPeer opens a connection to a live node, which the caller closes. With [backend.ZoneWrites], share consumers need it.
 	ConnectPeer func(ctx context.Context, node int32) (PeerConn, error)
 
 	// Policy stores users, ACLs and quotas. If it is nil, there are none.
-	Policy Policy
+	Policy backend.Policy
 
 	// IsSuperUser reports whether a principal is exempt from ACLs, for lists of users. It may be nil.
 	IsSuperUser func(principal string) bool
@@ -75,7 +76,7 @@ type Options struct {
 	Quotas *quota.Limiter
 
 	// Events receives what happens; unset functions are not called.
-	Events Events
+	Events backend.Events
 
 	// SocketRequestMaxBytes is the largest frame taken, without its size prefix (socket.request.max.bytes). The default
 	// is 100 MiB.
@@ -118,14 +119,14 @@ type Options struct {
 	// MaxConnections and MaxConnectionsPerIP bound how many connections are open at a time (max.connections,
 	// max.connections.per.ip). 0 is no limit, as in Kafka. A connection above a limit is closed at once; on a secured
 	// listener it counts, and is closed, when it logs in. Nodes that prove their identity are exempt. Values that
-	// administrators set while the server runs ([NodeConfigs]) override these.
+	// administrators set while the server runs ([backend.NodeConfigs]) override these.
 	MaxConnections, MaxConnectionsPerIP int
 
 	// NumPartitions is the partition count of topics that are created without one (num.partitions). The default is 1.
 	NumPartitions int32
 
 	// Cluster is nil on a node without peers.
-	Cluster Cluster
+	Cluster backend.Cluster
 
 	// DefaultReplicationFactor is the replica count of topics that are created without one (default.replication.factor). The
 	// default is 1.
@@ -146,7 +147,7 @@ type Options struct {
 	// default is 1000; negative is none.
 	MaxIncrementalFetchSessions int
 
-	// Details fills in [RequestDone.Topics] and [RequestDone.ErrorCode], which costs a walk through each request and answer.
+	// Details fills in [backend.RequestDone.Topics] and [backend.RequestDone.ErrorCode], which costs a walk through each request and answer.
 	Details bool
 }
 
@@ -168,7 +169,7 @@ func (o Options) withDefaults() Options {
 	if o.Policy == nil {
 		o.Policy = noPolicy{}
 	}
-	o.Events = o.Events.withDefaults()
+	o.Events = o.Events.WithDefaults()
 	return o
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/partition"
 )
 
@@ -14,7 +15,7 @@ import (
 type produceAnswer struct {
 	correlation int32
 	deadline    time.Time
-	via         Via
+	via         backend.Via
 	resp        kmsg.ProduceResponse
 	partitions  []kmsg.ProduceResponseTopicPartition // of all topics; resp has slices of it
 	appends     []*partition.Append                  // one for each of partitions; nil where it failed
@@ -104,7 +105,7 @@ func (a *produceAnswer) addEndpoints(s *Server) {
 }
 
 // endpoints returns the nodes with the given ids.
-func (s *Server) endpoints(via Via, ids []int32) []Node {
+func (s *Server) endpoints(via backend.Via, ids []int32) []backend.Node {
 	if len(ids) == 0 {
 		return nil
 	}
@@ -112,7 +113,7 @@ func (s *Server) endpoints(via Via, ids []int32) []Node {
 	for _, id := range ids {
 		wanted[id] = true
 	}
-	var found []Node
+	var found []backend.Node
 	for _, n := range s.backend.Nodes(via) {
 		if wanted[n.ID] {
 			found = append(found, n)

@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 // idempotentWindow is how many requests an idempotent producer may have in flight.
@@ -46,9 +47,9 @@ func (a *produceAnswer) expedite() {
 	}
 }
 
-// reportBlocked emits [ProducerBlocked] if the request appended to an object topic.
+// reportBlocked emits [backend.ProducerBlocked] if the request appended to an object topic.
 func (p *producing) reportBlocked(a *produceAnswer, unanswered int) {
-	e := ProducerBlocked{Remote: p.conn.info.Remote, ClientID: p.clientID, Requests: unanswered}
+	e := backend.ProducerBlocked{Remote: p.conn.info.Remote, ClientID: p.clientID, Requests: unanswered}
 	n := 0
 	for i, t := range p.req.Topics {
 		for j, sent := range t.Partitions {

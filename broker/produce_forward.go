@@ -13,12 +13,13 @@ import (
 
 	"github.com/tidemark-io/tidemark/batch"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 // A proxy (zone_leaders.go) checks a producer's rights and quotas, and forwards its batches. It orders nothing and acknowledges
 // nothing: each answer is the leader's. Three rules make it as safe as a connection from the client to the leader:
 //
-//   - Each connection of a client has its own [Upstream] to each leader, which keeps the order and never sends anything twice.
+//   - Each connection of a client has its own [backend.Upstream] to each leader, which keeps the order and never sends anything twice.
 //     When that fails, the client's connection is closed.
 //   - The client's connection is also closed before it would pass a partition's batches to a second node. Otherwise a batch that the
 //     former leader refuses could be overtaken by the next one, at a new leader that does not know the producer and so accepts it.
@@ -33,42 +34,10 @@ type Forwarder interface {
 	Others() []int32
 	Peer(node int32) kmsg.Requestor
 	// Connect returns a new upstream without waiting. The caller closes it.
-	Connect(leader int32) Upstream
-	// Load returns a copy of the staged batch at a place that an upstream has put into [StagedTag].
+	Connect(leader int32) backend.Upstream
+	// Load returns a copy of the staged batch at a place that an upstream has put into [backend.StagedTag].
 	Load(ctx context.Context, place []byte) ([]byte, error)
 }
-
-// Upstream is an ordered connection to a leader, for one goroutine. After its first failure it sends nothing more.
-type Upstream interface {
-	// Send queues a request, whose batches it copies and which it owns. It may wait for memory. The channel yields the leader's
-	// response, or nil if the outcome is unknown. A request that is still queued when ctx ends, or at its deadline, fails the upstream.
-	Send(ctx context.Context, f Forward) (<-chan *kmsg.ProduceResponse, error)
-	// IsIdle reports whether all requests were answered so long ago that the leader may have closed the connection.
-	IsIdle() bool
-	// Close ends the upstream after the queued requests. It does not wait.
-	Close()
-}
-
-// Forward is a request for an [Upstream].
-type Forward struct {
-	Request  *kmsg.ProduceRequest
-	Deadline time.Time
-	// Blocked says that the producer can send no more until it has the answer.
-	Blocked bool
-	// Unanswered says that the producer wants no answer. The request then outlives ctx, and a refusal fails the upstream.
-	Unanswered bool
-}
-
-const (
-	// StagedTag is the tagged field of a partition in Produce that has the place of its batch in the object store. It needs ClusterAction.
-	StagedTag = 0x544d62
-	// forwardedTag marks a Produce request of a proxy. Its value is 1 if the producer is blocked, and otherwise 0.
-	forwardedTag = 0x544d63
-	// producerTag has the [producerKey] in such a request. A proxy of release 0.9.0 sends none.
-	producerTag = 0x544d65
-	// firstTaggedProduce is the first version with tagged fields.
-	firstTaggedProduce = 9
-)
 
 var (
 	errLeaderMoved   = errors.New("a partition that was written through this node has another leader")
@@ -78,19 +47,19 @@ var (
 
 // forwarding is what a connection's reader keeps as a proxy, or as a leader that proxies write to.
 type forwarding struct {
-	upstreams map[int32]Upstream
-	leaders   map[PartitionID]int32 // the node that got the connection's batches, which may be this one
+	upstreams map[int32]backend.Upstream
+	leaders   map[backend.PartitionID]int32 // the node that got the connection's batches, which may be this one
 
 	// hasRefused is set by the writer, when it answers a batch without a sequence with an error that producers retry.
 	hasRefused atomic.Bool
 
 	// See produce_paths.go.
 	producer             producerKey // zero until it is needed
-	paths                map[PartitionID]*producerPath
+	paths                map[backend.PartitionID]*producerPath
 	waitBegan, waitEnded time.Time
 }
 
-func (f *forwarding) upstream(forwarder Forwarder, leader int32) Upstream {
+func (f *forwarding) upstream(forwarder Forwarder, leader int32) backend.Upstream {
 	u := f.upstreams[leader]
 	if u != nil && !u.IsIdle() {
 		return u
@@ -99,7 +68,7 @@ func (f *forwarding) upstream(forwarder Forwarder, leader int32) Upstream {
 		u.Close()
 	}
 	if f.upstreams == nil {
-		f.upstreams = map[int32]Upstream{}
+		f.upstreams = map[int32]backend.Upstream{}
 	}
 	f.upstreams[leader] = forwarder.Connect(leader)
 	return f.upstreams[leader]
@@ -122,7 +91,7 @@ func (c *conn) recoverFromRefusal() error {
 		return nil
 	}
 	if c.waiting.Load() > 0 || time.Since(c.opened)-time.Duration(c.active.Load()) < answerTransit {
-		return &hangUp{ClosedLeaderChanged, errRefusedBefore}
+		return &hangUp{backend.ClosedLeaderChanged, errRefusedBefore}
 	}
 	c.forwarding.close() // the leaders remember refusals with each upstream
 	c.pipeline.forgetUnsequenced()
@@ -130,7 +99,7 @@ func (c *conn) recoverFromRefusal() error {
 }
 
 // keepsOrder reports whether the [pipeline] is to remember a batch. t may be nil.
-func (p *producing) keepsOrder(t *Topic, h *batch.Header) bool {
+func (p *producing) keepsOrder(t *backend.Topic, h *batch.Header) bool {
 	switch {
 	case p.req.Acks == 0: // a failure closes the connection
 		return false
@@ -163,7 +132,7 @@ func (p *producing) route() error {
 		return nil
 	}
 	if state.leaders == nil {
-		state.leaders = map[PartitionID]int32{}
+		state.leaders = map[backend.PartitionID]int32{}
 	}
 	for i, found := range p.found {
 		if found.unknown != nil || found.topic.Config.Storage.OnDisk() {
@@ -174,7 +143,7 @@ func (p *producing) route() error {
 			if checkPartition(found.topic, rp.Partition, nil) != nil {
 				continue
 			}
-			id, leader := PartitionID{found.topic.ID, rp.Partition}, found.topic.Partitions[rp.Partition].Leader
+			id, leader := backend.PartitionID{found.topic.ID, rp.Partition}, found.topic.Partitions[rp.Partition].Leader
 			former, known := state.leaders[id]
 			wasProxy := known && former == leader && leader != self // the client changes its path when it next asks for metadata
 			isForwarded := (wasProxy || p.proxied.isProxiedHere(found.topic, rp.Partition)) && checkRecords(rp.Records, p.version) == nil
@@ -182,7 +151,7 @@ func (p *producing) route() error {
 				continue // it is refused here
 			}
 			if known && former != leader {
-				return &hangUp{ClosedLeaderChanged, errLeaderMoved}
+				return &hangUp{backend.ClosedLeaderChanged, errLeaderMoved}
 			}
 			state.leaders[id] = leader
 			if isForwarded {
@@ -215,11 +184,11 @@ func (p *producing) sendForwarded(a *produceAnswer, blocked bool) error {
 	}
 	for leader, part := range p.divide(a, blocked) {
 		var err error
-		part.response, err = p.conn.forwarding.upstream(p.server.options.Forwarder, leader).Send(p.conn.ctx, Forward{
+		part.response, err = p.conn.forwarding.upstream(p.server.options.Forwarder, leader).Send(p.conn.ctx, backend.Forward{
 			Request: part.request, Deadline: p.deadline, Blocked: blocked, Unanswered: p.req.Acks == 0,
 		})
 		if err != nil {
-			return &hangUp{ClosedLeaderChanged, fmt.Errorf("forwarding to node %d: %w", leader, err)}
+			return &hangUp{backend.ClosedLeaderChanged, fmt.Errorf("forwarding to node %d: %w", leader, err)}
 		}
 		part.request = nil
 		a.forwarded = append(a.forwarded, part)
@@ -256,7 +225,7 @@ func (p *producing) divide(a *produceAnswer, blocked bool) map[int32]*forwardedP
 }
 
 // admitForwarded reports whether the nth batch of the request may go on, and otherwise answers it.
-func (p *producing) admitForwarded(a *produceAnswer, n int, t *Topic, rt *kmsg.ProduceRequestTopic, rp *kmsg.ProduceRequestTopicPartition) bool {
+func (p *producing) admitForwarded(a *produceAnswer, n int, t *backend.Topic, rt *kmsg.ProduceRequestTopic, rp *kmsg.ProduceRequestTopicPartition) bool {
 	out := &a.partitions[n]
 	*out = kmsg.NewProduceResponseTopicPartition()
 	out.Partition = rp.Partition
@@ -276,7 +245,7 @@ func (p *producing) admitForwarded(a *produceAnswer, n int, t *Topic, rt *kmsg.P
 // requestForLeader keeps the client's version where it can, since that says how transactions work.
 func (p *producing) requestForLeader(blocked bool) *kmsg.ProduceRequest {
 	req := kmsg.NewPtrProduceRequest()
-	req.Version, req.Acks = max(p.version, firstTaggedProduce), -1
+	req.Version, req.Acks = max(p.version, backend.FirstTaggedProduce), -1
 	if p.req.TransactionID != nil {
 		req.TransactionID = new(strings.Clone(*p.req.TransactionID)) // the original aliases the frame
 	}
@@ -284,9 +253,9 @@ func (p *producing) requestForLeader(blocked bool) *kmsg.ProduceRequest {
 	if blocked {
 		flag = 1
 	}
-	req.UnknownTags.Set(forwardedTag, []byte{flag})
+	req.UnknownTags.Set(backend.ForwardedTag, []byte{flag})
 	producer := p.producerKey()
-	req.UnknownTags.Set(producerTag, producer[:])
+	req.UnknownTags.Set(backend.ProducerTag, producer[:])
 	return req
 }
 
@@ -306,7 +275,7 @@ func (a *produceAnswer) awaitForwarded(ctx context.Context) error {
 			}
 		}
 		if len(answers) != len(part.places) {
-			return &hangUp{ClosedLeaderChanged, errNoAnswer}
+			return &hangUp{backend.ClosedLeaderChanged, errNoAnswer}
 		}
 		for i, n := range part.places {
 			a.partitions[n] = answers[i]
@@ -323,20 +292,10 @@ func (a *produceAnswer) hideLeaders() {
 	}
 }
 
-// tagged returns the value of a tagged field, or nil.
-func tagged(tags *kmsg.Tags, wanted uint32) (found []byte) {
-	tags.Each(func(tag uint32, value []byte) {
-		if tag == wanted {
-			found = value
-		}
-	})
-	return found
-}
-
 // loadStaged is the leader's side: it gives the request of a proxy its batches from the store. From there on it is an ordinary one.
 // A failure closes the connection, so that no later batch overtakes these.
 func (p *producing) loadStaged() error {
-	flag := tagged(&p.req.UnknownTags, forwardedTag)
+	flag := backend.Tagged(&p.req.UnknownTags, backend.ForwardedTag)
 	if len(flag) != 1 {
 		return nil
 	}
@@ -346,10 +305,10 @@ func (p *producing) loadStaged() error {
 	// A proxy that was frozen finds requests in its sockets when it goes on. Their producers have long since written later batches elsewhere.
 	var proxy int32
 	if _, err := fmt.Sscanf(p.clientID, auth.NodeClientID+"%d", &proxy); err == nil && !slices.Contains(p.server.options.Forwarder.Others(), proxy) {
-		return &hangUp{ClosedFailedProduce, fmt.Errorf("node %d has forwarded a request, but is fenced", proxy)}
+		return &hangUp{backend.ClosedFailedProduce, fmt.Errorf("node %d has forwarded a request, but is fenced", proxy)}
 	}
 	p.isFromProxy, p.isBlockedAtProxy = true, flag[0] == 1
-	if key := tagged(&p.req.UnknownTags, producerTag); len(key) == len(producerKey{}) {
+	if key := backend.Tagged(&p.req.UnknownTags, backend.ProducerTag); len(key) == len(producerKey{}) {
 		p.conn.forwarding.producer, p.namesProducer = producerKey(key), true
 	}
 	ctx, cancel := context.WithDeadline(p.conn.reading, p.deadline)
@@ -358,13 +317,13 @@ func (p *producing) loadStaged() error {
 	for i := range p.req.Topics {
 		for j := range p.req.Topics[i].Partitions {
 			rp := &p.req.Topics[i].Partitions[j]
-			place := tagged(&rp.UnknownTags, StagedTag)
+			place := backend.Tagged(&rp.UnknownTags, backend.StagedTag)
 			if place == nil {
 				continue
 			}
 			var err error
 			if rp.Records, err = p.server.options.Forwarder.Load(ctx, place); err != nil {
-				return &hangUp{ClosedFailedProduce, fmt.Errorf("reading a staged batch: %w", err)}
+				return &hangUp{backend.ClosedFailedProduce, fmt.Errorf("reading a staged batch: %w", err)}
 			}
 			left -= len(rp.Records)
 			if left < 0 {

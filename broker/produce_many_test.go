@@ -7,11 +7,12 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/partition"
 )
 
 // produceToMany makes a Produce request for a topic with so many batches.
-func produceToMany(t *Topic, batches int, of func(i int) (index int32, records []byte)) *kmsg.ProduceRequest {
+func produceToMany(t *backend.Topic, batches int, of func(i int) (index int32, records []byte)) *kmsg.ProduceRequest {
 	req := produceTo(13, t, 0, -1, nil)
 	req.Topics[0].Partitions = make([]kmsg.ProduceRequestTopicPartition, batches)
 	for i := range req.Topics[0].Partitions {
@@ -68,7 +69,7 @@ type faultyBackend struct {
 	partition int32
 }
 
-func (b faultyBackend) Partition(id TopicID, index int32) (*partition.Log, error) {
+func (b faultyBackend) Partition(id backend.TopicID, index int32) (*partition.Log, error) {
 	if index == b.partition {
 		panic("in a partition")
 	}
@@ -82,7 +83,7 @@ func TestAPanicAmidManyPartitionsEndsItsConnectionOnly(t *testing.T) {
 	c := r.dial()
 	c.send(produceToMany(topic, partitions, func(i int) (int32, []byte) { return int32(i), records("a") }))
 	c.requireClosed()
-	require.Equal(t, ClosedPanic, r.events.closing(t, 1).Reason)
+	require.Equal(t, backend.ClosedPanic, r.events.closing(t, 1).Reason)
 	require.Equal(t, "in a partition", r.events.panics[0].Value)
 	require.Contains(t, string(r.events.panics[0].Stack), "faultyBackend", "the stack is that of the panic")
 	r.stillThere()

@@ -10,6 +10,7 @@ import (
 	"github.com/tidemark-io/tidemark/batch"
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 // A producer's path to a leader is direct, or leads through one proxy. It can change while the leader stays, when a node of the zone
@@ -39,7 +40,7 @@ func (c *call) producerKey() producerKey {
 	state := &c.conn.forwarding
 	if state.producer == (producerKey{}) {
 		host := ""
-		if rackInClientID(c.clientID) == "" {
+		if backend.RackInClientID(c.clientID) == "" {
 			host = auth.HostOf(c.conn.info.Remote).String()
 		}
 		state.producer = sha256.Sum256(fmt.Appendf(nil, "%q %q %q", c.principal(), c.clientID, host))
@@ -49,7 +50,7 @@ func (c *call) producerKey() producerKey {
 
 type producerPartition struct {
 	producer  producerKey
-	partition PartitionID
+	partition backend.PartitionID
 }
 
 // producerPath is one way on which a producer's batches reach a partition. [producerPaths.mu] guards the fields that change.
@@ -91,7 +92,7 @@ func (s *producerPaths) use(own *producerPath, of producerPartition, proxy strin
 }
 
 // release ends a connection's use of its paths.
-func (s *producerPaths) release(paths map[PartitionID]*producerPath) {
+func (s *producerPaths) release(paths map[backend.PartitionID]*producerPath) {
 	for _, p := range paths {
 		s.mu.Lock()
 		p.connections--
@@ -155,9 +156,9 @@ func (p *producing) usePaths() (waiting []*producerPath) {
 				continue
 			}
 			if state.paths == nil {
-				state.paths = map[PartitionID]*producerPath{}
+				state.paths = map[backend.PartitionID]*producerPath{}
 			}
-			id := PartitionID{found.topic.ID, rp.Partition}
+			id := backend.PartitionID{found.topic.ID, rp.Partition}
 			own, mustWait := p.server.paths.use(state.paths[id], producerPartition{p.producerKey(), id}, proxy)
 			state.paths[id] = own
 			if mustWait {
@@ -186,7 +187,7 @@ func (p *producing) awaitFormerPaths() error {
 	halfTimeout := p.arrived.Add(p.deadline.Sub(p.arrived) / 2)
 	for !p.server.paths.areOthersSilent(waiting, state.waitBegan) && time.Since(state.waitBegan) < maxPathWait && time.Now().Before(halfTimeout) {
 		if err := backoff.Sleep(p.conn.reading, pathPollInterval); err != nil {
-			return &hangUp{ClosedShutdown, err}
+			return &hangUp{backend.ClosedShutdown, err}
 		}
 	}
 	p.server.paths.forgetSilentOthers(waiting)

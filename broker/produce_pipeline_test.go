@@ -9,11 +9,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/partition"
 )
 
-func ledElsewhere() Partition {
-	return Partition{Leader: testNode + 1, Replicas: []int32{testNode, testNode + 1}, InSync: []int32{testNode + 1}}
+func ledElsewhere() backend.Partition {
+	return backend.Partition{Leader: testNode + 1, Replicas: []int32{testNode, testNode + 1}, InSync: []int32{testNode + 1}}
 }
 
 func TestBatchesBehindARefusedOneGetItsErrorUntilItIsRetried(t *testing.T) {
@@ -51,7 +52,7 @@ func TestTheSecondBatchForANewTopicDoesNotOvertakeTheFirst(t *testing.T) {
 	r := newRig(t)
 	c := r.dial()
 	code := func(records []byte) int16 {
-		return do[*kmsg.ProduceResponse](c, produceTo(10, &Topic{Name: "t"}, 0, -1, records)).Topics[0].Partitions[0].ErrorCode
+		return do[*kmsg.ProduceResponse](c, produceTo(10, &backend.Topic{Name: "t"}, 0, -1, records)).Topics[0].Partitions[0].ErrorCode
 	}
 	require.Equal(t, codeUnknownTopicOrPartition, code(idempotent(7, 0, 0, "a")))
 	r.topic("t", 1, nil)

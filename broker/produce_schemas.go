@@ -5,16 +5,17 @@ import (
 	"fmt"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 // SchemaCheck decides whether a batch, whose checksum is right, fits the schemas of its topic. It must not change or keep the batch.
 // A [*batch.ValidationError] refuses it; after any other error the producer may retry.
-type SchemaCheck func(ctx context.Context, topic *Topic, b batch.Batch) error
+type SchemaCheck func(ctx context.Context, topic *backend.Topic, b batch.Batch) error
 
 var errNoSchemaCheck = &codedError{codeInvalidRecord, "the topic validates schemas, and this server has no schema registry"}
 
 // checkSchemas applies the topic's schema validation. It passes what is no whole batch, since the log refuses that with a better error.
-func (p *appender) checkSchemas(t *Topic, records []byte) error {
+func (p *appender) checkSchemas(t *backend.Topic, records []byte) error {
 	if (!t.Config.KeySchemaValidation && !t.Config.ValueSchemaValidation) || t.Internal {
 		return nil
 	}

@@ -1,13 +1,9 @@
 package broker
 
-// Queue shows how much memory of [Options.QueuedMaxRequestBytes] is in use, and how many requests wait for more.
-type Queue struct {
-	Bytes   int64 // held by requests that are read, decoded and answered
-	Waiting int   // requests whose connections are not read until others are done
-}
+import "github.com/tidemark-io/tidemark/internal/service/backend"
 
 // Queue returns the current numbers.
-func (s *Server) Queue() (q Queue) {
+func (s *Server) Queue() (q backend.Queue) {
 	add := func(held int64, waiting int) {
 		q.Bytes += held
 		q.Waiting += waiting

@@ -6,22 +6,13 @@ import (
 	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
-)
 
-// rackInClientID returns the rack that a client id such as "billing,rack=eu-west-1a" names, or "". Produce requests have no
-// field for it.
-func rackInClientID(id string) string {
-	for part := range strings.SplitSeq(id, ",") {
-		if rack, found := strings.CutPrefix(strings.TrimSpace(part), "rack="); found {
-			return rack
-		}
-	}
-	return ""
-}
+	"github.com/tidemark-io/tidemark/internal/service/backend"
+)
 
 // knownRack returns the rack of a node that a name stands for, or "". Frameworks append to a client id, as Spring Kafka appends "-1".
 // So the name may go on after a separator, and the longest rack counts.
-func knownRack(name string, nodes []Node) (rack string) {
+func knownRack(name string, nodes []backend.Node) (rack string) {
 	for _, n := range nodes {
 		rest, found := strings.CutPrefix(name, n.Rack)
 		next, _ := utf8.DecodeRuneInString(rest)

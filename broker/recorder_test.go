@@ -4,6 +4,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 // patience bounds what a test waits for when something is wrong.
@@ -12,12 +14,12 @@ const patience = 5 * time.Minute
 // recorder keeps the events of a server.
 type recorder struct {
 	mu       sync.Mutex
-	opened   []Connection
-	closed   []ConnectionClosed
-	rejected []ConnectionRefused
-	done     []RequestDone
-	refused  []RequestRefused
-	panics   []Panicked
+	opened   []backend.Connection
+	closed   []backend.ConnectionClosed
+	rejected []backend.ConnectionRefused
+	done     []backend.RequestDone
+	refused  []backend.RequestRefused
+	panics   []backend.Panicked
 	news     chan struct{} // has a value after an event
 }
 
@@ -35,8 +37,8 @@ func record[T any](r *recorder, list *[]T) func(T) {
 	}
 }
 
-func (r *recorder) events() Events {
-	return Events{
+func (r *recorder) events() backend.Events {
+	return backend.Events{
 		ConnectionOpened:  record(r, &r.opened),
 		ConnectionClosed:  record(r, &r.closed),
 		ConnectionRefused: record(r, &r.rejected),
@@ -66,7 +68,7 @@ func (r *recorder) await(t testing.TB, what string, wanted func() bool) {
 }
 
 // closing waits for the end of the n-th connection and says how it came.
-func (r *recorder) closing(t testing.TB, n int) ConnectionClosed {
+func (r *recorder) closing(t testing.TB, n int) backend.ConnectionClosed {
 	t.Helper()
 	r.await(t, "the end of a connection", func() bool { return len(r.closed) >= n })
 	r.mu.Lock()

@@ -15,15 +15,16 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/overdraft"
 	"github.com/tidemark-io/tidemark/internal/base/poison"
 	"github.com/tidemark-io/tidemark/internal/security/pending"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 // Server serves Kafka clients. Create one with [New], give it listeners with [Server.Serve], end it with
 // [Server.Shutdown]. All methods are safe for concurrent use.
 type Server struct {
 	options  Options
-	events   Events
-	backend  Backend
-	groups   Groups
+	events   backend.Events
+	backend  backend.Backend
+	groups   backend.Groups
 	apis     map[int16]*api // by key
 	sessions *sessionCache
 	buffers  buffers
@@ -237,7 +238,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	case <-ctx.Done():
 	}
 	for _, c := range s.openConns() {
-		c.end(ClosedShutdown, context.Cause(ctx))
+		c.end(backend.ClosedShutdown, context.Cause(ctx))
 		c.hangUp()
 	}
 	<-ended

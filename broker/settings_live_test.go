@@ -9,12 +9,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/topicconfig"
 	"github.com/tidemark-io/tidemark/vfs/memfs"
 )
 
 // segments counts the segment files of a log.
-func segments(t *testing.T, r *rig, topic *Topic) (n int) {
+func segments(t *testing.T, r *rig, topic *backend.Topic) (n int) {
 	t.Helper()
 	entries, err := r.backend.disk.List(r.log(topic, 0).Dir())
 	require.NoError(t, err)
@@ -27,7 +28,7 @@ func segments(t *testing.T, r *rig, topic *Topic) (n int) {
 }
 
 // stored is the last batch of a partition.
-func (c *client) stored(topic *Topic) batch.Batch {
+func (c *client) stored(topic *backend.Topic) batch.Batch {
 	c.t.Helper()
 	var last batch.Batch
 	for rest := c.fetchOne(fetchFrom(18, topic, 0, 0)).RecordBatches; len(rest) > 0; {
@@ -40,44 +41,46 @@ func (c *client) stored(topic *Topic) batch.Batch {
 
 func TestU18_AnOpenLogObeysNewSettingsFromTheAnswerOn(t *testing.T) {
 	text := strings.Repeat("abcdefgh", 400)
-	code := func(c *client, topic *Topic, records []byte) int16 { return c.produce(topic, 0, records).ErrorCode }
+	code := func(c *client, topic *backend.Topic, records []byte) int16 {
+		return c.produce(topic, 0, records).ErrorCode
+	}
 	old := batchOf(batch.BuilderOptions{}, "x") // of the year 2000
 	tests := []struct {
 		before, after alteration // after: what the topic is changed to
-		check         func(t *testing.T, r *rig, c *client, topic *Topic, changed bool)
+		check         func(t *testing.T, r *rig, c *client, topic *backend.Topic, changed bool)
 	}{
 		{alteration{"max.message.bytes", opSet, "100000"}, alteration{"max.message.bytes", opSet, "100"},
-			func(t *testing.T, _ *rig, c *client, topic *Topic, changed bool) {
+			func(t *testing.T, _ *rig, c *client, topic *backend.Topic, changed bool) {
 				require.Equal(t, map[bool]int16{false: codeNone, true: codeMessageTooLarge}[changed], code(c, topic, records(text)))
 			}},
 		{alteration{"compression.type", opSet, "producer"}, alteration{"compression.type", opSet, "zstd"},
-			func(t *testing.T, _ *rig, c *client, topic *Topic, changed bool) {
+			func(t *testing.T, _ *rig, c *client, topic *backend.Topic, changed bool) {
 				require.Equal(t, codeNone, code(c, topic, records(text)))
 				require.Equal(t, map[bool]batch.Codec{false: batch.None, true: batch.Zstd}[changed], c.stored(topic).Attributes().Codec())
 			}},
 		{alteration{"message.timestamp.type", opSet, "CreateTime"}, alteration{"message.timestamp.type", opSet, "LogAppendTime"},
-			func(t *testing.T, _ *rig, c *client, topic *Topic, changed bool) {
+			func(t *testing.T, _ *rig, c *client, topic *backend.Topic, changed bool) {
 				require.Equal(t, codeNone, code(c, topic, records("x")))
 				require.Equal(t, changed, c.stored(topic).Attributes().LogAppendTime())
 			}},
 		{alteration{"message.timestamp.before.max.ms", opDelete, "-"}, alteration{"message.timestamp.before.max.ms", opSet, "1000"},
-			func(t *testing.T, _ *rig, c *client, topic *Topic, changed bool) {
+			func(t *testing.T, _ *rig, c *client, topic *backend.Topic, changed bool) {
 				require.Equal(t, map[bool]int16{false: codeNone, true: codeInvalidTimestamp}[changed], code(c, topic, old))
 			}},
 		{alteration{"cleanup.policy", opSet, "delete"}, alteration{"cleanup.policy", opSet, "compact"},
-			func(t *testing.T, _ *rig, c *client, topic *Topic, changed bool) {
+			func(t *testing.T, _ *rig, c *client, topic *backend.Topic, changed bool) {
 				resp := do[*kmsg.DeleteRecordsResponse](c, deleteRequest(2, topic.Name, 0, 0))
 				require.Equal(t, map[bool]int16{false: codeNone, true: codePolicyViolation}[changed], resp.Topics[0].Partitions[0].ErrorCode)
 			}},
 		{alteration{"segment.bytes", opDelete, "-"}, alteration{"segment.bytes", opSet, "1048576"},
-			func(t *testing.T, r *rig, c *client, topic *Topic, changed bool) {
+			func(t *testing.T, r *rig, c *client, topic *backend.Topic, changed bool) {
 				for range 2 {
 					require.Equal(t, codeNone, code(c, topic, records(strings.Repeat("x", 900_000))))
 				}
 				require.Equal(t, changed, segments(t, r, topic) > 1)
 			}},
 		{alteration{"segment.ms", opDelete, "-"}, alteration{"segment.ms", opSet, "1"},
-			func(t *testing.T, r *rig, c *client, topic *Topic, changed bool) {
+			func(t *testing.T, r *rig, c *client, topic *backend.Topic, changed bool) {
 				for i := range 2 { // the time that counts is that of the records
 					b := batch.NewBuilder(batch.BuilderOptions{})
 					b.Add(testTime+int64(i)*1000, []byte("k"), []byte("v"))
@@ -88,7 +91,7 @@ func TestU18_AnOpenLogObeysNewSettingsFromTheAnswerOn(t *testing.T) {
 				require.Equal(t, changed, segments(t, r, topic) > 1)
 			}},
 		{alteration{"max.decompressed.message.bytes", opDelete, "-"}, alteration{"max.decompressed.message.bytes", opSet, "100"},
-			func(t *testing.T, _ *rig, c *client, topic *Topic, changed bool) {
+			func(t *testing.T, _ *rig, c *client, topic *backend.Topic, changed bool) {
 				packed := batchOf(batch.BuilderOptions{Codec: batch.Gzip}, text)
 				require.Equal(t, changed, code(c, topic, packed) != codeNone)
 			}},

@@ -16,6 +16,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/group/share/sharepartition"
 	"github.com/tidemark-io/tidemark/internal/group/share/sharestate"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 // Only a leader hands out the records of a share group. So for a member's session, a proxy (zone_leaders.go) opens one of its own at
@@ -131,7 +132,7 @@ func (s *shareCall) forwardAcks(mayRenew bool) {
 			for _, it := range queued.items {
 				err, isAnswered := outcomes[it.id]
 				if !isAnswered {
-					err = ErrNotLeader
+					err = backend.ErrNotLeader
 				}
 				it.ackErr = cmp.Or(it.ackErr, err)
 			}
@@ -166,7 +167,7 @@ func (s *shareCall) acknowledgeAtLeader(leader int32, topics []kmsg.ShareAcknowl
 }
 
 // proxiedPartitions returns the partitions that the member may read and for which this node is its proxy, by their leaders.
-func (f *shareFetchAnswer) proxiedPartitions(topics Topics) map[int32][]assignor.Partition {
+func (f *shareFetchAnswer) proxiedPartitions(topics backend.Topics) map[int32][]assignor.Partition {
 	if len(f.proxied.near) == 0 {
 		return nil
 	}
@@ -195,7 +196,7 @@ func (f *shareFetchAnswer) fetchAtLeader(leader int32, partitions []assignor.Par
 	resp, err := f.exchangeLocked(link, leader, partitions, wait)
 	if err != nil {
 		for _, id := range partitions {
-			f.item(id).fetchErr = fmt.Errorf("%w: the session at node %d has failed", ErrNotLeader, leader)
+			f.item(id).fetchErr = fmt.Errorf("%w: the session at node %d has failed", backend.ErrNotLeader, leader)
 		}
 		return true
 	}
@@ -226,7 +227,7 @@ func (f *shareFetchAnswer) exchangeLocked(link *shareLink, leader int32, partiti
 	defer cancel()
 	if link.conn == nil {
 		if f.server.options.ConnectPeer == nil {
-			return nil, ErrNotLeader
+			return nil, backend.ErrNotLeader
 		}
 		conn, err := f.server.options.ConnectPeer(ctx, leader)
 		if err != nil {
@@ -270,9 +271,9 @@ func (l *shareLink) updateLocked(req *kmsg.ShareFetchRequest, partitions []assig
 }
 
 // shareTraffic is the leader's side: it returns the member whose records these are, also if a proxy fetches them.
-func (c *call) shareTraffic(req *kmsg.ShareFetchRequest) Traffic {
-	traffic := c.trafficOf(TrafficShare)
-	if member := tagged(&req.UnknownTags, memberTag); member != nil && c.allowed(auth.ClusterAction, auth.Cluster()) {
+func (c *call) shareTraffic(req *kmsg.ShareFetchRequest) backend.Traffic {
+	traffic := c.trafficOf(backend.TrafficShare)
+	if member := backend.Tagged(&req.UnknownTags, memberTag); member != nil && c.allowed(auth.ClusterAction, auth.Cluster()) {
 		traffic.Rack, traffic.ClientID, _ = strings.Cut(string(member), "\x00")
 		c.conn.rack = traffic.Rack
 	}

@@ -16,10 +16,11 @@ import (
 	"github.com/tidemark-io/tidemark/internal/group/share/sharepartition"
 	"github.com/tidemark-io/tidemark/internal/group/share/sharestate"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/partition"
 )
 
-// Shares is what the broker needs for share groups, beyond [Groups].
+// Shares is what the broker needs for share groups, beyond [backend.Groups].
 type Shares struct {
 	Sessions *sharefetch.Manager
 	// Lags returns the number of unfinished records in each partition of a group, or -1 where that is not known.
@@ -83,7 +84,7 @@ func (s *shareCall) item(id assignor.Partition) *shareItem {
 }
 
 // logOf authorizes the client and returns a log that this node leads. If this node is the client's proxy, it returns the leader instead.
-func (s *shareCall) logOf(topics Topics, id assignor.Partition) (log *partition.Log, leader int32, err error) {
+func (s *shareCall) logOf(topics backend.Topics, id assignor.Partition) (log *partition.Log, leader int32, err error) {
 	t, err := s.findTopic(topics, topicRef{id: id.Topic, byID: true})
 	if err != nil {
 		return nil, -1, err
@@ -128,7 +129,7 @@ func (s *shareCall) weight() int { return 256 * (1 + len(s.items)) }
 
 // byTopic groups the items, which clients expect under one entry for each topic.
 func (s *shareCall) byTopic() (topics [][]*shareItem) {
-	positions := map[TopicID]int{}
+	positions := map[backend.TopicID]int{}
 	for _, it := range s.items {
 		if _, ok := positions[it.id.Topic]; !ok {
 			positions[it.id.Topic], topics = len(topics), append(topics, nil)
@@ -140,7 +141,7 @@ func (s *shareCall) byTopic() (topics [][]*shareItem) {
 
 // redirect returns the leader and its epoch if the client has asked another node and has no proxies, and otherwise -1 for both.
 func (s *shareCall) redirect(it *shareItem) (leader, epoch int32) {
-	if errors.Is(it.ackErr, ErrNotLeader) || errors.Is(it.fetchErr, ErrNotLeader) {
+	if errors.Is(it.ackErr, backend.ErrNotLeader) || errors.Is(it.fetchErr, backend.ErrNotLeader) {
 		if t, ok := s.server.backend.Topics().ByID(it.id.Topic); ok && !s.proxied.hasProxies(t) && t.Partitions[it.id.Index].Leader != s.server.backend.NodeID() {
 			return t.Partitions[it.id.Index].Leader, t.Partitions[it.id.Index].LeaderEpoch
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/vfs/memfs"
 )
 
@@ -49,7 +50,7 @@ func TestF60_ShutdownAnswersWhatIsUnderWay(t *testing.T) {
 		require.NoError(t, <-done)
 		require.Zero(t, time.Since(start))
 		for i := range 4 {
-			require.Equal(t, ClosedShutdown, r.events.closing(t, i+1).Reason)
+			require.Equal(t, backend.ClosedShutdown, r.events.closing(t, i+1).Reason)
 		}
 		r.stop()
 	})
@@ -73,7 +74,7 @@ func TestF60_ShutdownCutsOffWhatDoesNotEnd(t *testing.T) {
 		require.Equal(t, time.Second, time.Since(start))
 		waiting.requireClosed()
 		for i := range 2 {
-			require.Equal(t, ClosedShutdown, r.events.closing(t, i+1).Reason)
+			require.Equal(t, backend.ClosedShutdown, r.events.closing(t, i+1).Reason)
 		}
 		disk.release()
 		r.stop()
@@ -85,7 +86,7 @@ func TestF60_ShutdownCutsOffWhatDoesNotEnd(t *testing.T) {
 func TestF60_ShutdownResetsConnectionsThatWereNeverAnswered(t *testing.T) {
 	opened := make(chan struct{}, 4)
 	r := newRig(t)
-	server, err := New(Options{Backend: r.backend, Events: Events{ConnectionOpened: func(Connection) { opened <- struct{}{} }}})
+	server, err := New(Options{Backend: r.backend, Events: backend.Events{ConnectionOpened: func(backend.Connection) { opened <- struct{}{} }}})
 	require.NoError(t, err)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)

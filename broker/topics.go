@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/partition"
 )
 
@@ -50,9 +51,9 @@ func collisionKey(name string) string { return strings.ReplaceAll(name, ".", "_"
 
 // newTopicID returns a random UUID of version 4. It is never one of those that Kafka gives a meaning (zero and one), and
 // its text form never starts with a dash, which tools would take for an option: the first six bits are not 62.
-func newTopicID() TopicID {
+func newTopicID() backend.TopicID {
 	for {
-		var id TopicID
+		var id backend.TopicID
 		_, _ = rand.Read(id[:]) // never fails
 		id[6] = id[6]&0x0f | 0x40
 		id[8] = id[8]&0x3f | 0x80
@@ -64,40 +65,40 @@ func newTopicID() TopicID {
 
 // topicRef names a topic in a request: by id in newer versions, by name in older ones.
 type topicRef struct {
-	id   TopicID
+	id   backend.TopicID
 	name string // aliases the request
 	byID bool
 }
 
 // find looks a topic up. The error is ErrUnknownTopicID or ErrUnknownTopic.
-func (r topicRef) find(topics Topics) (*Topic, error) {
+func (r topicRef) find(topics backend.Topics) (*backend.Topic, error) {
 	if r.byID {
-		if t, ok := topics.ByID(r.id); ok && r.id != (TopicID{}) {
+		if t, ok := topics.ByID(r.id); ok && r.id != (backend.TopicID{}) {
 			return t, nil
 		}
-		return nil, ErrUnknownTopicID
+		return nil, backend.ErrUnknownTopicID
 	}
 	if t, ok := topics.ByName(r.name); ok {
 		return t, nil
 	}
-	return nil, ErrUnknownTopic
+	return nil, backend.ErrUnknownTopic
 }
 
 // lead returns the log of a partition that this node leads.
-func (s *Server) lead(t *Topic, index int32) (*partition.Log, error) {
+func (s *Server) lead(t *backend.Topic, index int32) (*partition.Log, error) {
 	if index < 0 || int(index) >= len(t.Partitions) {
-		return nil, ErrUnknownPartition
+		return nil, backend.ErrUnknownPartition
 	}
 	if t.Partitions[index].Leader != s.backend.NodeID() {
-		return nil, ErrNotLeader
+		return nil, backend.ErrNotLeader
 	}
 	return s.backend.Partition(t.ID, index)
 }
 
 // replica returns the log of a partition that this node leads, or follows on its disk.
-func (s *Server) replica(t *Topic, index int32) (*partition.Log, error) {
+func (s *Server) replica(t *backend.Topic, index int32) (*partition.Log, error) {
 	log, err := s.lead(t, index)
-	if errors.Is(err, ErrNotLeader) && t.Config.Storage.OnDisk() && slices.Contains(t.Partitions[index].Replicas, s.backend.NodeID()) {
+	if errors.Is(err, backend.ErrNotLeader) && t.Config.Storage.OnDisk() && slices.Contains(t.Partitions[index].Replicas, s.backend.NodeID()) {
 		if followed, missing := s.cluster().Replica(t.ID, index); missing == nil {
 			return followed, nil
 		}

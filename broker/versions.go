@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 // api is one row of the table of APIs.
@@ -159,7 +160,7 @@ func decodingAliased[R interface {
 
 // hangUp is the error of a request that is answered by closing the connection.
 type hangUp struct {
-	reason CloseReason
+	reason backend.CloseReason
 	err    error
 }
 
@@ -168,5 +169,5 @@ func (h *hangUp) Error() string { return fmt.Sprintf("%s: %v", h.reason, h.err) 
 func (h *hangUp) Unwrap() error { return h.err }
 
 func unparsable(err error) error {
-	return &hangUp{ClosedRefused, fmt.Errorf("the body does not parse: %w", err)}
+	return &hangUp{backend.ClosedRefused, fmt.Errorf("the body does not parse: %w", err)}
 }

@@ -10,6 +10,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 // absentKeys reads the table of absent.md.
@@ -75,7 +77,7 @@ func TestT01_ProduceIsListedFromZeroAndServedFromThree(t *testing.T) {
 }
 
 // sample is a request of the given version that is well-formed and asks for something that exists.
-func sample(key, version int16, topic *Topic) kmsg.Request {
+func sample(key, version int16, topic *backend.Topic) kmsg.Request {
 	switch key {
 	case 0:
 		return produceTo(version, topic, 0, -1, records("x"))
@@ -184,13 +186,13 @@ func TestF63_WhatIsNotServedClosesTheConnectionWithOneEvent(t *testing.T) {
 			c.requireClosed()
 
 			closed := r.events.closing(t, 1)
-			require.Equal(t, ClosedRefused, closed.Reason)
+			require.Equal(t, backend.ClosedRefused, closed.Reason)
 			require.Equal(t, "bob", closed.ClientID)
 			require.Len(t, r.events.refused, 1)
 			got := r.events.refused[0]
 			require.Error(t, got.Err)
 			got.Err = nil
-			require.Equal(t, RequestRefused{
+			require.Equal(t, backend.RequestRefused{
 				Connection: closed.Connection, API: test.api, Key: test.key, Version: test.version, ClientID: "bob",
 				Bytes: int64(len(frame)),
 			}, got)

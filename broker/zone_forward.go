@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/internal/group/txn"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/partition"
 )
 
@@ -15,7 +16,7 @@ import (
 // leader does not answer, the client gets NOT_LEADER_OR_FOLLOWER, and tries again.
 
 // byLeader returns those of a topic's partitions for which this node is the client's proxy, by their leaders. t may be nil.
-func (z zonedClient) byLeader(t *Topic, indexes []int32) map[int32][]int32 {
+func (z zonedClient) byLeader(t *backend.Topic, indexes []int32) map[int32][]int32 {
 	proxied := map[int32][]int32{}
 	for _, index := range indexes {
 		if z.isProxiedHere(t, index) {
@@ -36,7 +37,7 @@ func leaderError(code int16) error {
 }
 
 // findOffsetAtLeader is [call.findOffset] on a proxy.
-func (c *call) findOffsetAtLeader(ctx context.Context, t *Topic, asked kmsg.ListOffsetsRequestTopicPartition, iso partition.Isolation,
+func (c *call) findOffsetAtLeader(ctx context.Context, t *backend.Topic, asked kmsg.ListOffsetsRequestTopicPartition, iso partition.Isolation,
 ) (partition.ListedOffset, error) {
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.Version, req.IsolationLevel = c.version, int8(iso)
@@ -44,7 +45,7 @@ func (c *call) findOffsetAtLeader(ctx context.Context, t *Topic, asked kmsg.List
 	req.Topics[0].Partitions[0].MaxNumOffsets = 1
 	resp, err := req.RequestWith(ctx, c.peer(t.Partitions[asked.Partition].Leader))
 	if err != nil || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return partition.ListedOffset{}, ErrNotLeader
+		return partition.ListedOffset{}, backend.ErrNotLeader
 	}
 	found := resp.Topics[0].Partitions[0]
 	if len(found.OldStyleOffsets) > 0 {
@@ -54,14 +55,14 @@ func (c *call) findOffsetAtLeader(ctx context.Context, t *Topic, asked kmsg.List
 }
 
 // endOfEpochAtLeader is [call.endOfEpoch] on a proxy.
-func (c *call) endOfEpochAtLeader(ctx context.Context, t *Topic, asked kmsg.OffsetForLeaderEpochRequestTopicPartition,
+func (c *call) endOfEpochAtLeader(ctx context.Context, t *backend.Topic, asked kmsg.OffsetForLeaderEpochRequestTopicPartition,
 ) (epoch int32, end int64, err error) {
 	req := kmsg.NewPtrOffsetForLeaderEpochRequest()
 	req.Version = c.version
 	req.Topics = []kmsg.OffsetForLeaderEpochRequestTopic{{Topic: t.Name, Partitions: []kmsg.OffsetForLeaderEpochRequestTopicPartition{asked}}}
 	resp, err := req.RequestWith(ctx, c.peer(t.Partitions[asked.Partition].Leader))
 	if err != nil || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return -1, -1, ErrNotLeader
+		return -1, -1, backend.ErrNotLeader
 	}
 	found := resp.Topics[0].Partitions[0]
 	return found.LeaderEpoch, found.EndOffset, leaderError(found.ErrorCode)
@@ -92,7 +93,7 @@ func (c *call) deleteAtLeader(ctx context.Context, leader int32, topic string, t
 }
 
 // producersAtLeaders returns the answers of DescribeProducers for the partitions whose leaders have given one.
-func (c *call) producersAtLeaders(t *Topic, indexes []int32) map[int32]kmsg.DescribeProducersResponseTopicPartition {
+func (c *call) producersAtLeaders(t *backend.Topic, indexes []int32) map[int32]kmsg.DescribeProducersResponseTopicPartition {
 	ctx, cancel := context.WithTimeout(c.conn.reading, remoteLookupTimeout)
 	defer cancel()
 	answers := map[int32]kmsg.DescribeProducersResponseTopicPartition{}

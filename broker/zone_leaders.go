@@ -9,9 +9,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
-// With [ZoneWrites], Metadata tells a client whose zone is known that the replica in that zone leads. That node is the client's
+// With [backend.ZoneWrites], Metadata tells a client whose zone is known that the replica in that zone leads. That node is the client's
 // proxy for the partition. The leader's epoch is the real one, and the real leader still serves every client that comes to it.
 //
 // The answer depends only on who the client is, on the settings and on the cluster's metadata, and never on what the client has
@@ -24,7 +25,7 @@ import (
 //
 // DescribeTopicPartitions shows the real leaders. Only admin clients send it, and they find leaders for their requests by Metadata.
 
-// zonedClient is the sender of a request as [ZoneWrites] sees it. Its zero value has no zone.
+// zonedClient is the sender of a request as [backend.ZoneWrites] sees it. Its zero value has no zone.
 type zonedClient struct {
 	server   *Server
 	settings *zoneSettings
@@ -38,7 +39,7 @@ func (c *call) zoned() zonedClient {
 	if settings == noZoneSettings || strings.HasPrefix(c.clientID, auth.NodeClientID) {
 		return zonedClient{}
 	}
-	named, mapped := rackInClientID(c.clientID), settings.zoneOf(c.conn.info.Remote)
+	named, mapped := backend.RackInClientID(c.clientID), settings.zoneOf(c.conn.info.Remote)
 	if named == "" && mapped == "" {
 		return zonedClient{}
 	}
@@ -47,7 +48,7 @@ func (c *call) zoned() zonedClient {
 	if c.conn.rack == "" || c.conn.rack == named {
 		c.conn.rack = z.zone
 	}
-	if len(settings.topics) == 0 || isTool(settings.tools, c.clientID) {
+	if len(settings.topics) == 0 || backend.IsTool(settings.tools, c.clientID) {
 		return z
 	}
 	for _, n := range nodes {
@@ -59,12 +60,12 @@ func (c *call) zoned() zonedClient {
 }
 
 // hasProxies reports whether the client may be told of other leaders of a topic than the real ones.
-func (z zonedClient) hasProxies(t *Topic) bool {
+func (z zonedClient) hasProxies(t *backend.Topic) bool {
 	return len(z.near) > 0 && (z.settings.topics["*"] || z.settings.topics[t.Name]) && z.server.options.Relay.Serves(t)
 }
 
 // leaderOf returns the node that leads a partition for the client, if the topic has proxies.
-func (z zonedClient) leaderOf(p Partition) int32 {
+func (z zonedClient) leaderOf(p backend.Partition) int32 {
 	if p.Leader < 0 || slices.Contains(z.near, p.Leader) {
 		return p.Leader
 	}
@@ -77,7 +78,7 @@ func (z zonedClient) leaderOf(p Partition) int32 {
 }
 
 // isProxiedHere reports whether this node is the client's proxy for a partition.
-func (z zonedClient) isProxiedHere(t *Topic, index int32) bool {
+func (z zonedClient) isProxiedHere(t *backend.Topic, index int32) bool {
 	if t == nil || index < 0 || int(index) >= len(t.Partitions) || !z.hasProxies(t) {
 		return false
 	}
@@ -98,7 +99,7 @@ func (c *call) nameProxies(resp *kmsg.MetadataResponse) {
 		}
 		for i := range described.Partitions {
 			p := &described.Partitions[i]
-			p.Leader = z.leaderOf(Partition{Leader: p.Leader, InSync: p.ISR})
+			p.Leader = z.leaderOf(backend.Partition{Leader: p.Leader, InSync: p.ISR})
 		}
 	}
 }

@@ -7,62 +7,27 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/topicconfig"
 )
 
-// Settings for all nodes of a cluster that can be changed while it runs.
-const (
-	// ZoneWrites lists the object topics whose producers are sent to a node of their own zone. "*" stands for all.
-	ZoneWrites = "tidemark.zone.writes"
-	// ZoneNetworks gives the zones of the clients that name none, as a list of NETWORK=ZONE. The first match counts.
-	ZoneNetworks = "tidemark.zone.networks"
-	// ZoneTools lists the client ids that are told the real leaders in spite of [ZoneWrites], without the part from their first comma on.
-	// A "*" at the end stands for any rest.
-	ZoneTools = "tidemark.zone.tools"
-)
-
-// knownTools are the default client ids of programs that show or manage a cluster.
-var knownTools = []string{
-	"tidemark-cli", "adminclient-*", "burrow-lagchecker", "kafbat-ui-admin-*", "kafka-ui-admin-*", "kafka_exporter", "kminion", "redpanda-console",
-}
-
-// isTool reports whether a client is listed in [ZoneTools], or has the default id of a known tool and names no zone.
-func isTool(listed []string, clientID string) bool {
-	name, _, _ := strings.Cut(clientID, ",")
-	matches := func(pattern string) bool {
-		prefix, isOpen := strings.CutSuffix(pattern, "*")
-		return name == pattern || (isOpen && strings.HasPrefix(name, prefix))
-	}
-	return slices.ContainsFunc(listed, matches) || (rackInClientID(clientID) == "" && slices.ContainsFunc(knownTools, matches))
-}
-
-// IsZoneTool reports whether a client is told the real leaders wherever it is. See [ZoneTools].
-func (n NodeOverrides) IsZoneTool(clientID string) bool {
-	return isTool(settingItems(n.Settings[ZoneTools]), clientID)
-}
-
-// HasZoneWrites reports whether [ZoneWrites] covers a topic.
-func (n NodeOverrides) HasZoneWrites(topic string) bool {
-	return slices.ContainsFunc(settingItems(n.Settings[ZoneWrites]), func(listed string) bool { return listed == "*" || listed == topic })
-}
-
 func zoneConfigOf(name string) (nodeConfig, bool) {
 	switch name {
-	case ZoneWrites:
+	case backend.ZoneWrites:
 		return nodeConfig{topicconfig.List, "The object topics whose producers write to a node of their own zone, or * for all.", func(value string) error {
-			if slices.ContainsFunc(settingItems(value), func(topic string) bool { return topic != "*" && !validTopicName(topic) }) {
+			if slices.ContainsFunc(backend.SettingItems(value), func(topic string) bool { return topic != "*" && !validTopicName(topic) }) {
 				return &topicconfig.ValueError{Name: name, Value: value, Reason: "not * or a list of topics"}
 			}
 			return nil
 		}}, true
-	case ZoneNetworks:
+	case backend.ZoneNetworks:
 		return nodeConfig{topicconfig.List, "The zones of clients by their addresses, such as 10.0.0.0/20=eu-west-1a.", func(value string) error {
 			_, err := parseZoneNetworks(value)
 			return err
 		}}, true
-	case ZoneTools:
+	case backend.ZoneTools:
 		return nodeConfig{topicconfig.List, "The client ids that are told the real leaders in every zone. An id may end with *.", func(value string) error {
-			if slices.ContainsFunc(settingItems(value), func(id string) bool { return strings.Contains(id[:len(id)-1], "*") }) {
+			if slices.ContainsFunc(backend.SettingItems(value), func(id string) bool { return strings.Contains(id[:len(id)-1], "*") }) {
 				return &topicconfig.ValueError{Name: name, Value: value, Reason: "a * can only end a client id"}
 			}
 			return nil
@@ -73,7 +38,7 @@ func zoneConfigOf(name string) (nodeConfig, bool) {
 
 // checkZoneConfigs refuses these settings where they would have no effect.
 func (s *Server) checkZoneConfigs(settings map[string]string, forAll bool) error {
-	for _, name := range []string{ZoneWrites, ZoneNetworks, ZoneTools} {
+	for _, name := range []string{backend.ZoneWrites, backend.ZoneNetworks, backend.ZoneTools} {
 		switch _, isSet := settings[name]; {
 		case !isSet:
 		case !forAll || s.options.Forwarder == nil:
@@ -85,19 +50,17 @@ func (s *Server) checkZoneConfigs(settings map[string]string, forAll bool) error
 	return nil
 }
 
-func settingItems(value string) []string { return strings.Fields(strings.ReplaceAll(value, ",", " ")) }
-
 type zoneNetwork struct {
 	prefix netip.Prefix
 	zone   string
 }
 
 func parseZoneNetworks(value string) (networks []zoneNetwork, err error) {
-	for _, item := range settingItems(value) {
+	for _, item := range backend.SettingItems(value) {
 		network, zone, _ := strings.Cut(item, "=")
 		prefix, err := netip.ParsePrefix(network)
 		if err != nil || zone == "" {
-			return nil, &topicconfig.ValueError{Name: ZoneNetworks, Value: value, Reason: fmt.Sprintf("%q is not like 10.0.0.0/20=ZONE", item)}
+			return nil, &topicconfig.ValueError{Name: backend.ZoneNetworks, Value: value, Reason: fmt.Sprintf("%q is not like 10.0.0.0/20=ZONE", item)}
 		}
 		networks = append(networks, zoneNetwork{prefix, zone})
 	}
@@ -122,11 +85,11 @@ func (s *Server) zoneSettings() *zoneSettings {
 	if known := s.zones.Load(); known != nil && known.version == all.Version {
 		return known
 	}
-	parsed := &zoneSettings{version: all.Version, topics: map[string]bool{}, tools: settingItems(all.Settings[ZoneTools])}
-	for _, topic := range settingItems(all.Settings[ZoneWrites]) {
+	parsed := &zoneSettings{version: all.Version, topics: map[string]bool{}, tools: backend.SettingItems(all.Settings[backend.ZoneTools])}
+	for _, topic := range backend.SettingItems(all.Settings[backend.ZoneWrites]) {
 		parsed.topics[topic] = true
 	}
-	parsed.networks, _ = parseZoneNetworks(all.Settings[ZoneNetworks]) // checked when it was set
+	parsed.networks, _ = parseZoneNetworks(all.Settings[backend.ZoneNetworks]) // checked when it was set
 	s.zones.Store(parsed)
 	return parsed
 }

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 // kafkaListeners are the Kafka listeners of a node, in the order of its configuration. They do not change once clients
@@ -48,7 +48,7 @@ func (l KafkaListener) advertisedText() string {
 }
 
 // advertised returns the address to give a client: the one its listener advertises, or the one it connected to.
-func (ls kafkaListeners) advertised(via broker.Via) (host string, port int32) {
+func (ls kafkaListeners) advertised(via backend.Via) (host string, port int32) {
 	told := via.Local.String()
 	for _, l := range ls {
 		if l.Advertised != "" && l.Addr.String() == via.Listener.String() {
@@ -68,7 +68,7 @@ func (ls kafkaListeners) advertised(via broker.Via) (host string, port int32) {
 
 // warnOfLoopback wraps events to log a warning, once for each listener, when a client on another machine is given a
 // loopback address: a common mistake with containers.
-func (ls kafkaListeners) warnOfLoopback(next broker.Events, log *slog.Logger) broker.Events {
+func (ls kafkaListeners) warnOfLoopback(next backend.Events, log *slog.Logger) backend.Events {
 	tells := map[string]string{} // loopback addresses that listeners advertise
 	for _, l := range ls {
 		if host, _, err := net.SplitHostPort(l.Advertised); err == nil && isLoopback(host) {
@@ -80,7 +80,7 @@ func (ls kafkaListeners) warnOfLoopback(next broker.Events, log *slog.Logger) br
 	}
 	var said sync.Map // listeners already warned about
 	opened := next.ConnectionOpened
-	next.ConnectionOpened = func(c broker.Connection) {
+	next.ConnectionOpened = func(c backend.Connection) {
 		opened(c)
 		listener := c.Listener.String()
 		told, wrong := tells[listener]

@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 func TestAListenerOfBothFamiliesTellsTheAddressOfTheOneThatWasUsed(t *testing.T) {
@@ -21,7 +21,7 @@ func TestAListenerOfBothFamiliesTellsTheAddressOfTheOneThatWasUsed(t *testing.T)
 		"[fe80::1%eth0]:9092":     "fe80::1%eth0",
 		"[::ffff:127.0.0.1]:9092": "127.0.0.1",
 	} {
-		host, port := ls.advertised(broker.Via{Listener: bound, Local: textAddr(local)})
+		host, port := ls.advertised(backend.Via{Listener: bound, Local: textAddr(local)})
 		require.Equal(t, want, host)
 		require.Equal(t, int32(9092), port)
 	}
@@ -36,7 +36,7 @@ func (textAddr) Network() string { return "tcp" }
 func (a textAddr) String() string { return string(a) }
 
 func TestAnAddressThatIsNoneOfANetworkIsToldAsItIs(t *testing.T) {
-	host, port := kafkaListeners{}.advertised(broker.Via{Listener: textAddr("pipe"), Local: textAddr("pipe")})
+	host, port := kafkaListeners{}.advertised(backend.Via{Listener: textAddr("pipe"), Local: textAddr("pipe")})
 	require.Equal(t, "pipe", host)
 	require.Zero(t, port)
 	require.Empty(t, advertisedBy(Listener{}, textAddr("pipe")))
@@ -50,9 +50,9 @@ func TestU15_AClientFromElsewhereThatIsToldLoopbackIsWarnedAboutOnce(t *testing.
 	}
 	var text strings.Builder
 	seen := 0
-	events := ls.warnOfLoopback(broker.Events{ConnectionOpened: func(broker.Connection) { seen++ }}, slog.New(slog.NewTextHandler(&text, nil)))
+	events := ls.warnOfLoopback(backend.Events{ConnectionOpened: func(backend.Connection) { seen++ }}, slog.New(slog.NewTextHandler(&text, nil)))
 	open := func(listener, remote net.Addr) {
-		events.ConnectionOpened(broker.Connection{Via: broker.Via{Listener: listener}, Remote: remote})
+		events.ConnectionOpened(backend.Connection{Via: backend.Via{Listener: listener}, Remote: remote})
 	}
 	open(first, tcp("127.0.0.1", 40000))
 	open(first, tcp("::1", 40000))

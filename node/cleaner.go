@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/topic/cleaner"
 	"github.com/tidemark-io/tidemark/observe"
 	"github.com/tidemark-io/tidemark/partition"
@@ -29,13 +29,13 @@ func (n *Node) startCleaner(context.Context) error {
 	return nil
 }
 
-func (c Config) cleanerSettings() []broker.ServerConfig {
+func (c Config) cleanerSettings() []backend.ServerConfig {
 	buffer := number("log.cleaner.dedupe.buffer.size", c.Cleaner.DedupeBufferBytes, CleanerConfig{}.WithDefaults(c.MemoryLimit).DedupeBufferBytes,
 		"The most memory for the keys of the logs being compacted.")
 	limit := number("log.cleaner.io.max.bytes.per.second", c.Cleaner.MaxBytesPerSecond, math.MaxInt64,
 		"How many bytes a second compaction may read and write.")
 	buffer.Type, limit.Type = topicconfig.Long, topicconfig.Double
-	return []broker.ServerConfig{
+	return []backend.ServerConfig{
 		buffer, limit,
 		{
 			Name: "log.cleaner.enable", Value: strconv.FormatBool(!c.Cleaner.Disabled), Default: "true", Type: topicconfig.Boolean,

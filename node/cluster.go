@@ -8,8 +8,8 @@ import (
 	"os"
 	"strconv"
 
-	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/cluster"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/table/streamhost"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/topicconfig"
@@ -101,7 +101,7 @@ func peerAddress(advertised string, bound net.Addr) string {
 }
 
 // brokerCluster avoids an interface that holds a nil pointer.
-func (n *Node) brokerCluster() broker.Cluster {
+func (n *Node) brokerCluster() backend.Cluster {
 	if n.cluster == nil {
 		return nil
 	}
@@ -109,23 +109,23 @@ func (n *Node) brokerCluster() broker.Cluster {
 }
 
 // clusterSettings lists the settings that only a cluster has.
-func (n *Node) clusterSettings() []broker.ServerConfig {
+func (n *Node) clusterSettings() []backend.ServerConfig {
 	if n.cluster == nil {
 		return nil
 	}
 	c := n.config.Cluster
-	rate := func(name string) broker.ServerConfig {
+	rate := func(name string) backend.ServerConfig {
 		s := number(name, 0, math.MaxInt64, "How many bytes a second throttled replicas may copy while they catch up.")
 		s.Type = topicconfig.Long
 		return s
 	}
-	return []broker.ServerConfig{
+	return []backend.ServerConfig{
 		millis("broker.session.timeout.ms", c.SessionTimeout, cluster.DefaultSessionTimeout, "How long a node may be out of touch before others take over."),
 		millis("replica.lag.time.max.ms", c.ReplicaLagMax, cluster.DefaultReplicaLagMax, "How long a follower may be behind and stay in sync."),
 		{
 			Name: "diskless", Value: strconv.FormatBool(n.config.Diskless), Default: "false", Type: topicconfig.Boolean,
 			Doc: "Whether the node may lose its data directory, so that all topics are object topics.",
 		},
-		rate(broker.LeaderThrottledRate), rate(broker.FollowerThrottledRate),
+		rate(backend.LeaderThrottledRate), rate(backend.FollowerThrottledRate),
 	}
 }

@@ -4,10 +4,10 @@ import (
 	"context"
 	"time"
 
-	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/group/grouphost"
 	"github.com/tidemark-io/tidemark/internal/group/statetopic"
 	"github.com/tidemark-io/tidemark/internal/group/txnconfig"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/table/streamhost"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/observe"
@@ -17,7 +17,7 @@ import (
 type TransactionConfig = txnconfig.Config
 
 func (n *Node) coordinatorCluster() statetopic.Cluster {
-	b := backend{n, n.topics}
+	b := kafkaBackend{n, n.topics}
 	ensure := func(ctx context.Context, name string, partitions int32, settings map[string]string) error {
 		return n.topics.Ensure(ctx, name, partitions, settings, b.CreateTopics)
 	}
@@ -70,8 +70,8 @@ func (n *Node) followLeadership(name string, reconcile func()) {
 	})
 }
 
-func transactionSettings(c TransactionConfig) []broker.ServerConfig {
-	return []broker.ServerConfig{
+func transactionSettings(c TransactionConfig) []backend.ServerConfig {
+	return []backend.ServerConfig{
 		number("transaction.state.log.num.partitions", int64(c.Partitions), grouphost.DefaultTxnPartitions,
 			"How many partitions __transaction_state is created with."),
 		millis("transaction.max.timeout.ms", c.MaxTimeout, grouphost.DefaultTxnMaxTimeout, "The longest transaction timeout that a producer may ask for."),

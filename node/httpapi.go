@@ -62,7 +62,7 @@ func (n *Node) openDataAPI(context.Context) error {
 	if n.dataAPI == nil {
 		return nil
 	}
-	topics := backend{n: n}.Topics
+	topics := kafkaBackend{n: n}.Topics
 	life, end := context.WithCancel(context.Background())
 	buffers := bufpool.New(n.memory.Bytes(memplan.IdleBuffers) / 4) // bodies are smaller than Flight's batches
 	producer := produce.New(produce.Options{Life: life, NodeID: c.NodeID, Topics: topics, Broker: n.broker, Buffers: buffers, Peer: n.peers.At, Now: c.Now})

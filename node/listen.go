@@ -16,6 +16,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/placement/jobs"
 	"github.com/tidemark-io/tidemark/internal/security"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/topic/schemacheck"
 	"github.com/tidemark-io/tidemark/internal/topic/smallbatch"
 	"github.com/tidemark-io/tidemark/internal/topic/trafficapi"
@@ -72,17 +73,17 @@ func (n *Node) openBroker(ctx context.Context) error {
 	events = observe.Zones(n.env.Reg, c.Rack, events)
 	n.smallBatches = smallbatch.New(n.log)
 	events = n.smallBatches.Events(events)
-	var zoneTraffic func(broker.Topics, []broker.Node) []trafficapi.Flow
+	var zoneTraffic func(backend.Topics, []backend.Node) []trafficapi.Flow
 	if c.Rack != "" {
 		meter := zonetraffic.New(c.Rack)
 		events.Traffic = meter.Count
-		zoneTraffic = func(topics broker.Topics, nodes []broker.Node) []trafficapi.Flow {
+		zoneTraffic = func(topics backend.Topics, nodes []backend.Node) []trafficapi.Flow {
 			return meter.Flows(zonetraffic.Cluster{Topics: topics, Nodes: nodes, Settings: n.catalog.NodeConfigs().All})
 		}
 	}
 	n.jobs = jobs.NewLister(c.NodeID, n.meta, n.peers.At)
 	server, err := broker.New(broker.Options{
-		Backend:                     backend{n, n.topics},
+		Backend:                     kafkaBackend{n, n.topics},
 		Groups:                      n.groups,
 		GroupConfigs:                n.groups.Settings(),
 		Cluster:                     n.brokerCluster(),

@@ -8,6 +8,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/mirror/mirrorhost"
 	"github.com/tidemark-io/tidemark/internal/mirror/mirrorstate"
 	"github.com/tidemark-io/tidemark/internal/security/sealing"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/partition"
 )
@@ -19,10 +20,10 @@ type mirrors struct {
 }
 
 // mirrorBackend may add partitions to mirrored topics, which clients may not.
-type mirrorBackend struct{ backend }
+type mirrorBackend struct{ kafkaBackend }
 
 // CreatePartitions follows the source's partitions.
-func (b mirrorBackend) CreatePartitions(ctx context.Context, topics []broker.CreatePartitions) []error {
+func (b mirrorBackend) CreatePartitions(ctx context.Context, topics []backend.CreatePartitions) []error {
 	return b.n.objectTopics.CreatePartitions(ctx, topics)
 }
 
@@ -39,7 +40,7 @@ func (n *Node) newMirrors() broker.MirrorHandler {
 	c := n.config
 	local := &console.Backend{Node: c.NodeID, View: n.meta.View, DialPeer: n.peers.Dial, Kafka: console.NewListener(n.kafka[0].Addr)}
 	n.mirrors = mirrors{local: local, host: mirrorhost.New(mirrorhost.Options{
-		Env: n.env, Meta: n.meta, Backend: mirrorBackend{backend{n, n.topics}}, Policy: clusterPolicy{n.security.Policy(), n},
+		Env: n.env, Meta: n.meta, Backend: mirrorBackend{kafkaBackend{n, n.topics}}, Policy: clusterPolicy{n.security.Policy(), n},
 		Keys: n.sealingKeys(), Replicas: c.DefaultReplicationFactor,
 		Peer: n.peers.At, Dial: local.Dial, Schemas: n.schemas, PinStorage: n.catalog.PinStorage,
 		IsSuperUser: n.security.IsSuperUser, ExportUsers: c.ExportUsers,

@@ -6,6 +6,7 @@ import (
 	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/base/memplan"
 	"github.com/tidemark-io/tidemark/internal/mirror/mirrorstate"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/topic/objecttopic"
 	"github.com/tidemark-io/tidemark/internal/topic/relay"
 	"github.com/tidemark-io/tidemark/internal/topic/staging"
@@ -22,7 +23,7 @@ func (n *Node) openObjectTopics(context.Context) error {
 	n.undo("object topics", n.objectTopics.Close)
 	n.partitions.Attach(n.objectTopics)
 	n.relay = relay.New(relay.Options{
-		Env: n.env, View: n.meta.View, Topics: backend{n: n}.Topics, Leader: n.objectTopics, Peer: n.peers.At, Engine: n.streams.Engine,
+		Env: n.env, View: n.meta.View, Topics: kafkaBackend{n: n}.Topics, Leader: n.objectTopics, Peer: n.peers.At, Engine: n.streams.Engine,
 		CacheBytes: n.memory.Bytes(memplan.ZoneReads),
 	})
 	n.memory.Pool().Count(n.relay.Bytes)
@@ -37,7 +38,7 @@ func (n *Node) openForwarder() broker.Forwarder {
 	}
 	f := staging.New(staging.Options{
 		Node: n.config.NodeID, Rack: n.config.Rack, Cluster: n.clusterID, Log: n.log, View: n.meta.View,
-		IsOn: func() bool { return n.catalog.NodeConfigs().All.Settings[broker.ZoneWrites] != "" },
+		IsOn: func() bool { return n.catalog.NodeConfigs().All.Settings[backend.ZoneWrites] != "" },
 		Peer: n.peers.At, Dial: n.peers.DialKafka, Store: n.streams.RetryingBucket, MemoryBytes: n.memory.Bytes(memplan.ZoneWrites),
 	})
 	n.memory.Pool().Count(f.Bytes)
@@ -64,14 +65,14 @@ func (n *Node) prepareObjectTopics(ctx context.Context) error {
 }
 
 // CreateTopics creates topics of any storage.
-func (b backend) CreateTopics(ctx context.Context, topics []broker.CreateTopic) []error {
+func (b kafkaBackend) CreateTopics(ctx context.Context, topics []backend.CreateTopic) []error {
 	return b.n.objectTopics.CreateTopics(ctx, topics)
 }
 
 // CreatePartitions grows topics of any storage.
-func (b backend) CreatePartitions(ctx context.Context, topics []broker.CreatePartitions) []error {
+func (b kafkaBackend) CreatePartitions(ctx context.Context, topics []backend.CreatePartitions) []error {
 	errs := make([]error, len(topics))
-	var allowed []broker.CreatePartitions
+	var allowed []backend.CreatePartitions
 	var places []int
 	for i, t := range topics {
 		errs[i] = mirrorstate.CheckWritable(b.n.meta.View(), t.Topic)
@@ -89,6 +90,6 @@ func (b backend) CreatePartitions(ctx context.Context, topics []broker.CreatePar
 }
 
 // DeleteTopics deletes topics of any storage.
-func (b backend) DeleteTopics(ctx context.Context, topics []broker.TopicID) []error {
+func (b kafkaBackend) DeleteTopics(ctx context.Context, topics []backend.TopicID) []error {
 	return b.n.objectTopics.DeleteTopics(ctx, topics)
 }

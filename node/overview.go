@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/tidemark-io/tidemark/admin"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/topic/hosting"
 	"github.com/tidemark-io/tidemark/observe"
 )
@@ -16,7 +17,7 @@ func (n *Node) overview() admin.Overview {
 	o := admin.Overview{
 		Version: n.config.Version, Node: n.config.NodeID, Started: n.began, Now: n.clock.Machine(),
 		Healthy: n.status.Health() == nil, Readiness: n.status.Readiness(),
-		Listeners: []admin.Listener{}, Groups: []admin.Group{}, Topics: []admin.Topic{},
+		Listeners: []admin.Listener{}, Groups: []admin.Group{}, Topics: []backend.TopicUsage{},
 	}
 	n.shown.mu.Lock()
 	o.Cluster = n.shown.cluster

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/table/streamhost"
 	"github.com/tidemark-io/tidemark/internal/topic/hosting"
 	"github.com/tidemark-io/tidemark/objstore"
@@ -17,8 +17,8 @@ import (
 )
 
 // logDir describes the data directory to administrators.
-func (n *Node) logDir() broker.LogDir {
-	d := broker.LogDir{Path: n.absoluteDir(), Holds: n.data.Path, Total: -1, Usable: -1}
+func (n *Node) logDir() backend.LogDir {
+	d := backend.LogDir{Path: n.absoluteDir(), Holds: n.data.Path, Total: -1, Usable: -1}
 	if space, ok := n.config.FS.(vfs.SpaceReporter); ok {
 		if free, total, err := space.Space(n.data.Path); err == nil {
 			d.Total, d.Usable = total, free
@@ -40,38 +40,38 @@ func (n *Node) absoluteDir() string {
 const kafkaRecoveryThreads = 2
 
 // given describes a setting without a default.
-func given(name, value, doc string) broker.ServerConfig {
-	return broker.ServerConfig{Name: name, Value: value, Type: topicconfig.List, Doc: doc}
+func given(name, value, doc string) backend.ServerConfig {
+	return backend.ServerConfig{Name: name, Value: value, Type: topicconfig.List, Doc: doc}
 }
 
 // number describes a setting whose value 0 stands for its default.
-func number(name string, value, byDefault int64, doc string) broker.ServerConfig {
-	return broker.ServerConfig{
+func number(name string, value, byDefault int64, doc string) backend.ServerConfig {
+	return backend.ServerConfig{
 		Name: name, Value: strconv.FormatInt(cmp.Or(value, byDefault), 10), Default: strconv.FormatInt(byDefault, 10),
 		Type: topicconfig.Int, Doc: doc,
 	}
 }
 
 // millis is number for a time in milliseconds.
-func millis(name string, value, byDefault time.Duration, doc string) broker.ServerConfig {
+func millis(name string, value, byDefault time.Duration, doc string) backend.ServerConfig {
 	s := number(name, value.Milliseconds(), byDefault.Milliseconds(), doc)
 	s.Type = topicconfig.Long
 	return s
 }
 
 // settings lists the settings of the node, by Kafka's names, with the values in force.
-func (n *Node) settings() []broker.ServerConfig {
+func (n *Node) settings() []backend.ServerConfig {
 	return slices.Concat(n.config.settings(n), n.clusterSettings(), groupSettings(n.config.Groups), transactionSettings(n.config.Transactions), n.config.streamSettings(),
 		n.config.cleanerSettings())
 }
 
-func groupSettings(c GroupConfig) []broker.ServerConfig {
+func groupSettings(c GroupConfig) []backend.ServerConfig {
 	delay := millis("group.initial.rebalance.delay.ms", max(c.InitialRebalanceDelay, 0), DefaultInitialRebalanceDelay,
 		"How long an empty group waits for more members after its first one joins.")
 	if c.InitialRebalanceDelay < 0 {
 		delay.Value = "0"
 	}
-	return []broker.ServerConfig{
+	return []backend.ServerConfig{
 		delay,
 		number("offsets.topic.num.partitions", int64(max(c.OffsetsPartitions, 0)), DefaultOffsetsPartitions,
 			"How many partitions the topic with the state of groups is created with."),
@@ -94,17 +94,17 @@ func groupSettings(c GroupConfig) []broker.ServerConfig {
 	}
 }
 
-func (c *Config) settings(n *Node) []broker.ServerConfig {
+func (c *Config) settings(n *Node) []backend.ServerConfig {
 	id := number("node.id", int64(c.NodeID), -1, "The id of this node.")
 	id.Value, id.Default = strconv.Itoa(int(c.NodeID)), ""
 	brokerID := id
 	brokerID.Name = "broker.id"
 	rack := given("broker.rack", c.Rack, "The rack that the node is in.")
 	rack.Type = topicconfig.String
-	expiry := millis(broker.ProducerIDExpiration, c.ProducerExpiry, 24*time.Hour,
+	expiry := millis(backend.ProducerIDExpiration, c.ProducerExpiry, 24*time.Hour,
 		"How long a partition remembers a producer that writes nothing.")
 	expiry.Type = topicconfig.Int
-	return []broker.ServerConfig{
+	return []backend.ServerConfig{
 		id, brokerID, rack,
 		number("offsets.topic.replication.factor", int64(min(n.meta.View().BrokerCount(), 3)), 1,
 			"How many replicas the topic with the state of groups has."),
@@ -130,21 +130,21 @@ func (c *Config) settings(n *Node) []broker.ServerConfig {
 }
 
 // streamSettings lists the settings of streams, with the values in force.
-func (c Config) streamSettings() []broker.ServerConfig {
+func (c Config) streamSettings() []backend.ServerConfig {
 	made, _ := c.streams().EngineConfig() // checked when the node was opened
 	unset := c.streams()
 	unset.Streams = StreamConfig{}
 	byDefault, _ := unset.EngineConfig()
-	size := func(name string, value, byDefault int64, doc string) broker.ServerConfig {
+	size := func(name string, value, byDefault int64, doc string) backend.ServerConfig {
 		s := number(name, value, byDefault, doc)
 		s.Value, s.Type = strconv.FormatInt(value, 10), topicconfig.Long
 		return s
 	}
-	wait := func(name string, value, byDefault time.Duration, doc string) broker.ServerConfig {
+	wait := func(name string, value, byDefault time.Duration, doc string) backend.ServerConfig {
 		return size(name, value.Milliseconds(), byDefault.Milliseconds(), doc+" In milliseconds.")
 	}
 	net := cmp.Or(c.Streams.NetBandwidth, streamhost.DefaultNetBandwidth)
-	return []broker.ServerConfig{
+	return []backend.ServerConfig{
 		number("store.inflight", int64(c.Streams.StoreInflight), int64(objstore.DefaultCalls()),
 			"How many calls of the object store may be in flight, beside the puts of the log."),
 		size("wal.batch_bytes", int64(made.WALBatchBytes), int64(byDefault.WALBatchBytes), "How long one object of the streams' log may be."),

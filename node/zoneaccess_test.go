@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
-	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/testing/simulation"
 	"github.com/tidemark-io/tidemark/node"
 	"github.com/tidemark-io/tidemark/vfs"
@@ -38,7 +38,7 @@ func startSecuredZones(t *testing.T) *securedZones {
 	c.Security.BootstrapUser = "admin:" + zonePassword
 	z := &securedZones{zones: startZones(t, c, loginAs("admin"))}
 	z.topic, z.leader, z.local = z.createOne("t")
-	require.NoError(t, z.u.setForCluster(broker.ZoneWrites, "t"))
+	require.NoError(t, z.u.setForCluster(backend.ZoneWrites, "t"))
 	for _, user := range []string{"alice", "bob"} {
 		created, err := z.u.admin.AlterUserSCRAMs(z.u.ctx, nil, []kadm.UpsertSCRAM{
 			{User: user, Mechanism: kadm.ScramSha256, Iterations: 4096, Password: zonePassword},
@@ -147,7 +147,7 @@ func TestAClientCannotUseTheRequestsBetweenNodes(t *testing.T) {
 			req := kmsg.NewPtrDescribeClusterRequest()
 			key := sha256.Sum256(fmt.Appendf(nil, `"User:bob" "zone-%d" "app,rack=zone-%[1]d"`, z.local))
 			req.UnknownTags.Set(directTag, key[:])
-			req.UnknownTags.Set(broker.RelayTag, []byte{0})
+			req.UnknownTags.Set(backend.RelayTag, []byte{0})
 			for id := 1; id <= 3; id++ {
 				resp, err := req.RequestWith(u.ctx, u.client.Broker(id))
 				require.NoError(t, err)
@@ -157,7 +157,7 @@ func TestAClientCannotUseTheRequestsBetweenNodes(t *testing.T) {
 
 			forwarded := produceRequest(t, z.topic, 1, 0, "")
 			forwarded.UnknownTags.Set(forwardedTag, []byte{0})
-			forwarded.Topics[0].Partitions[0].UnknownTags.Set(broker.StagedTag, place)
+			forwarded.Topics[0].Partitions[0].UnknownTags.Set(backend.StagedTag, place)
 			err := u.produceAt(z.leader, forwarded)
 			require.Equal(t, isAllowed, err == nil, "%v", err)
 			require.Equal(t, isAllowed, z.disk.staged.Load() > 0, "the leader reads the staged object")

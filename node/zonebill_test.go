@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/testing/simulation"
 	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/internal/topic/trafficapi"
@@ -86,7 +86,7 @@ func TestTheBillOfAHundredMegabytesASecond(t *testing.T) {
 			simulation.Run(t, func(t *testing.T) {
 				z := startZones(t, node.Config{})
 				require.NoError(t, z.u.create("t", 12, "tidemark.storage="+c.storage))
-				require.NoError(t, z.u.setForCluster(broker.ZoneWrites, c.zoneWrites))
+				require.NoError(t, z.u.setForCluster(backend.ZoneWrites, c.zoneWrites))
 				<-time.After(time.Second)
 				u := z.measure(c.linger)
 				traffic := trafficapi.Flow{BytesPerSecond: u.crossed}.Monthly(trafficapi.ListPrice)

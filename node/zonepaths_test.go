@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/batch"
-	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/testing/ledger"
 	"github.com/tidemark-io/tidemark/internal/testing/simulation"
 	"github.com/tidemark-io/tidemark/node"
@@ -40,7 +40,7 @@ func TestAProducerWithoutIdempotenceKeepsItsOrderWhenItsPathChanges(t *testing.T
 		require.NoError(t, book.WaitAcks(z.u.ctx, 200))
 		require.Positive(t, z.disk.staged.Load())
 		for _, topics := range []string{"other", "t", "other"} {
-			z.set(broker.ZoneWrites, topics)
+			z.set(backend.ZoneWrites, topics)
 			require.NoError(t, book.WaitAcks(z.u.ctx, book.Acks()+200))
 		}
 		require.Zero(t, book.Unknowns(), "nothing has failed")
@@ -66,7 +66,7 @@ func TestOnlyTheFirstBatchOnANewPathWaits(t *testing.T) {
 	simulation.Run(t, func(t *testing.T) {
 		z := startZones(t, node.Config{})
 		topic, leader, proxy := z.createOne("t")
-		z.set(broker.ZoneWrites, "t")
+		z.set(backend.ZoneWrites, "t")
 		waits := func(u *topicUser, to int32) bool {
 			began := time.Now()
 			require.NoError(t, u.produceAt(to, unsequencedRequest(t, topic, "")))
@@ -87,7 +87,7 @@ func TestABatchWithoutASequenceDoesNotFollowARefusedOneThatItsProducerHasNotSeen
 	simulation.Run(t, func(t *testing.T) {
 		z := startZones(t, node.Config{})
 		topic, leader, proxy := z.createOne("t")
-		z.set(broker.ZoneWrites, "t")
+		z.set(backend.ZoneWrites, "t")
 		u := z.proxied(proxy)
 		send := func(to int32, value string, tags kmsg.Tags) error {
 			req := unsequencedRequest(t, topic, value)
@@ -169,10 +169,10 @@ func TestAClientIsToldTheSameLeadersWhateverItAsks(t *testing.T) {
 func TestAZoneComesFromTheClientIDOrTheAddressExceptForTools(t *testing.T) {
 	simulation.Run(t, func(t *testing.T) {
 		z := startZonesWithWrites(t, 3)
-		require.ErrorIs(t, z.u.setForCluster(broker.ZoneNetworks, "127.0.0.1=zone-2"), kerr.InvalidRequest)
-		require.ErrorIs(t, z.u.setForCluster(broker.ZoneTools, "a*b"), kerr.InvalidRequest)
-		z.set(broker.ZoneNetworks, "10.0.0.0/8=zone-1,127.0.0.0/8=zone-2")
-		z.set(broker.ZoneTools, "monitor,probe-*")
+		require.ErrorIs(t, z.u.setForCluster(backend.ZoneNetworks, "127.0.0.1=zone-2"), kerr.InvalidRequest)
+		require.ErrorIs(t, z.u.setForCluster(backend.ZoneTools, "a*b"), kerr.InvalidRequest)
+		z.set(backend.ZoneNetworks, "10.0.0.0/8=zone-1,127.0.0.0/8=zone-2")
+		z.set(backend.ZoneTools, "monitor,probe-*")
 		actual := map[int32]bool{1: true, 2: true, 3: true}
 		for id, want := range map[string]map[int32]bool{
 			"app":               {2: true},
@@ -193,7 +193,7 @@ func TestAZoneComesFromTheClientIDOrTheAddressExceptForTools(t *testing.T) {
 			require.Equal(t, want, u.leaders(), id)
 			require.Equal(t, want, u.leadersAmong(nil), id)
 		}
-		z.set(broker.ZoneWrites, "other")
+		z.set(backend.ZoneWrites, "other")
 		require.Equal(t, actual, z.u.leaders())
 	})
 }
@@ -220,7 +220,7 @@ func TestAFetchThatNamesItsLastEpochIsAnsweredInItsZoneAsByTheLeader(t *testing.
 		z := startZones(t, node.Config{})
 		topic, former, leader := z.createOne("t")
 		local := leader%3 + 1
-		z.set(broker.ZoneWrites, "t")
+		z.set(backend.ZoneWrites, "t")
 		z.u.produce("t", 0, "a", "b")
 		z.moveLeader("t", leader, former, local)
 		z.u.produce("t", 0, "c", "d")

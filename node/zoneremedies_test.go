@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/testing/simulation"
 	"github.com/tidemark-io/tidemark/internal/topic/trafficapi"
 	"github.com/tidemark-io/tidemark/node"
@@ -52,16 +52,16 @@ func (a *advised) run(work func(options ...kgo.Opt)) string {
 func (a *advised) follow(work func(options ...kgo.Opt), steps ...string) {
 	actions := map[string]func(){
 		"end the producer's client.id with ,rack=ZONE":             func() { a.idRack = ",rack=zone-9" }, // with a mistake
-		"or set tidemark.zone.networks":                            func() { a.set(broker.ZoneNetworks, "127.0.0.0/8=zone-1") },
+		"or set tidemark.zone.networks":                            func() { a.set(backend.ZoneNetworks, "127.0.0.0/8=zone-1") },
 		"correct the client's zone":                                func() { a.idRack = ",rack=zone-1" },
 		"tidemark topic move t --to object":                        func() { a.u.moveSimulated("t") },
-		"remove the client from the cluster's tidemark.zone.tools": func() { a.set(broker.ZoneTools, "") },
-		"add the topic to the cluster's tidemark.zone.writes":      func() { a.set(broker.ZoneWrites, "t") },
+		"remove the client from the cluster's tidemark.zone.tools": func() { a.set(backend.ZoneTools, "") },
+		"add the topic to the cluster's tidemark.zone.writes":      func() { a.set(backend.ZoneWrites, "t") },
 		"give each partition a replica in every zone":              func() { a.reassign("t", 3, 2, 3, 1) },
 		"set client.rack in the consumer":                          func() { a.rack = "zone-1" },
 		"end its client.id with ,rack=ZONE and list the topic in tidemark.zone.writes": func() {
 			a.idRack = ",rack=zone-1"
-			a.set(broker.ZoneWrites, "t")
+			a.set(backend.ZoneWrites, "t")
 		},
 	}
 	for _, step := range steps {
@@ -83,7 +83,7 @@ func TestFollowingTheRemediesKeepsAProducerInItsZone(t *testing.T) {
 	simulation.Run(t, func(t *testing.T) {
 		a := &advised{zones: startZones(t, node.Config{})}
 		require.NoError(t, a.u.create("t", 3))
-		a.set(broker.ZoneTools, "app-*")
+		a.set(backend.ZoneTools, "app-*")
 		a.write()
 		require.Contains(t, a.remedies()["replicate"], "tidemark topic move t --to object")
 		a.follow(a.write, "end the producer's client.id with ,rack=ZONE", "correct the client's zone", "tidemark topic move t --to object",

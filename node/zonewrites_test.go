@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/batch"
-	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/testing/ledger"
 	"github.com/tidemark-io/tidemark/internal/testing/simulation"
 	"github.com/tidemark-io/tidemark/internal/testing/sweep"
@@ -36,7 +36,7 @@ func (u *topicUser) setForCluster(name, value string) error {
 func startZonesWithWrites(t *testing.T, partitions int32) *zones {
 	z := startZones(t, node.Config{})
 	require.NoError(t, z.u.create("t", partitions, objectStorage))
-	require.NoError(t, z.u.setForCluster(broker.ZoneWrites, "t, other"))
+	require.NoError(t, z.u.setForCluster(backend.ZoneWrites, "t, other"))
 	<-time.After(time.Second)
 	return z
 }
@@ -166,7 +166,7 @@ func TestAProducersLaterBatchesDoNotOvertakeItsFirstOnAnotherPath(t *testing.T) 
 	simulation.Run(t, func(t *testing.T) {
 		z := startZones(t, node.Config{})
 		topic, leader, proxy := z.createOne("t")
-		require.NoError(t, z.u.setForCluster(broker.ZoneWrites, "t"))
+		require.NoError(t, z.u.setForCluster(backend.ZoneWrites, "t"))
 		<-time.After(time.Second)
 		otherProxy := proxy%3 + 1
 		send := func(to int32, producer int64, sequence int32, padding string) error {
@@ -202,7 +202,7 @@ func TestWritesThroughAProxySurviveTheLossOfTheLeaderAndOfTheProxy(t *testing.T)
 	machines, u := startOnOneStore(t, 3)
 	_, err := u.admin.CreateTopic(u.ctx, 3, 3, map[string]*string{"tidemark.storage": new("object")}, "t")
 	require.NoError(t, err)
-	require.NoError(t, u.setForCluster(broker.ZoneWrites, "*"))
+	require.NoError(t, u.setForCluster(backend.ZoneWrites, "*"))
 	client := []kgo.Opt{kgo.SeedBrokers(machines[2].Addr()), kgo.ClientID("app,rack=zone-2")}
 	l := ledger.New("t")
 	load, err := ledger.StartLoad(l, ledger.LoadOptions{Client: client, Readers: 1, Buffered: 16, Writers: []ledger.Writer{
@@ -231,7 +231,7 @@ func TestProducersThatWaitInTurnsFillAGroupTogether(t *testing.T) {
 		const producers, rounds, size = 4, 30, 100_000
 		z := startZones(t, node.Config{})
 		topic, _, proxy := z.createOne("t")
-		z.set(broker.ZoneWrites, "t")
+		z.set(backend.ZoneWrites, "t")
 		var producing sync.WaitGroup
 		for producer := range int64(producers) {
 			u := z.proxied(proxy)

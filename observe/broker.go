@@ -7,13 +7,13 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/base/auditlog"
 	"github.com/tidemark-io/tidemark/internal/base/ratelog"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 // Broker observes the connections and requests of Kafka clients.
-func Broker(registry prometheus.Registerer, log *slog.Logger) broker.Events {
+func Broker(registry prometheus.Registerer, log *slog.Logger) backend.Events {
 	f := factory{registry, "kafka"}
 	var (
 		opened   = f.counter("connections_opened_total", "Connections that clients opened.")
@@ -36,19 +36,19 @@ func Broker(registry prometheus.Registerer, log *slog.Logger) broker.Events {
 		refused.WithLabelValues(limit) // an alert cannot see the increase of a series that begins above 0
 	}
 	refusalLog, errorLog := ratelog.New(log), ratelog.New(log) // clients can cause these lines at will
-	return broker.Events{
-		ConnectionOpened: func(e broker.Connection) {
+	return backend.Events{
+		ConnectionOpened: func(e backend.Connection) {
 			opened.Inc()
 			open.Inc()
 			log.Debug("connection opened", "connection", e.ID, "remote", e.Remote)
 		},
-		ConnectionClosed: func(e broker.ConnectionClosed) {
+		ConnectionClosed: func(e backend.ConnectionClosed) {
 			open.Dec()
 			closed.WithLabelValues(string(e.Reason)).Inc()
 			log.Debug("connection closed", "connection", e.ID, "remote", e.Remote, "client", e.ClientID,
 				"reason", e.Reason, "requests", e.Requests, "lasted", e.Lasted, "error", e.Err)
 		},
-		ConnectionRefused: func(e broker.ConnectionRefused) {
+		ConnectionRefused: func(e backend.ConnectionRefused) {
 			refused.WithLabelValues(e.Limit).Inc()
 			refusalLog.Warn("connection refused", "remote", e.Remote, "limit", e.Limit, "open", e.Open)
 		},
@@ -57,16 +57,16 @@ func Broker(registry prometheus.Registerer, log *slog.Logger) broker.Events {
 			errorLog.Error("a listener could not accept a connection", "listener", listener, "error", err)
 		},
 		RequestDone:     requests.count,
-		ProducerBlocked: func(broker.ProducerBlocked) { blocked.Inc() },
-		RequestRefused: func(e broker.RequestRefused) {
+		ProducerBlocked: func(backend.ProducerBlocked) { blocked.Inc() },
+		RequestRefused: func(e backend.RequestRefused) {
 			bad.WithLabelValues(apiName(e.API)).Inc()
 			refusalLog.Warn("request refused", "connection", e.ID, "remote", e.Remote, "client", e.ClientID, "api", apiName(e.API),
 				"key", e.Key, "version", e.Version, "bytes", e.Bytes, "error", e.Err)
 		},
-		AdminAction: func(e broker.AdminAction) {
+		AdminAction: func(e backend.AdminAction) {
 			auditlog.Write(log, "admin action", "action", e.Action, "name", e.Name, "detail", e.Detail, "user", e.User, "client", e.Remote)
 		},
-		Panicked: func(e broker.Panicked) {
+		Panicked: func(e backend.Panicked) {
 			panics.Inc()
 			errorLog.Error("handling a request panicked; the connection is closed", "connection", e.ID, "remote", e.Remote,
 				"client", e.ClientID, "api", apiName(e.API), "version", e.Version, "panic", e.Value, "stack", string(e.Stack))
@@ -75,7 +75,7 @@ func Broker(registry prometheus.Registerer, log *slog.Logger) broker.Events {
 }
 
 // Queue observes the memory of requests in progress. queue is called at each scrape.
-func Queue(registry prometheus.Registerer, queue func() broker.Queue) {
+func Queue(registry prometheus.Registerer, queue func() backend.Queue) {
 	f := factory{registry, "kafka"}
 	f.gaugeFunc("queued_request_bytes", "Bytes of queued.max.request.bytes that requests in progress hold.",
 		func() float64 { return float64(queue().Bytes) })
@@ -84,7 +84,7 @@ func Queue(registry prometheus.Registerer, queue func() broker.Queue) {
 }
 
 // FetchSessions registers the metrics of a server's cache of fetch sessions.
-func FetchSessions(registry prometheus.Registerer, cache func() broker.FetchSessions) {
+func FetchSessions(registry prometheus.Registerer, cache func() backend.FetchSessions) {
 	f := factory{registry, "kafka"}
 	f.gaugeFunc("fetch_sessions", "Fetch sessions, of at most max.incremental.fetch.session.cache.slots; Kafka's NumIncrementalFetchSessions.",
 		func() float64 { return float64(cache().Sessions) })
@@ -100,7 +100,7 @@ type requestMetrics struct {
 }
 
 // count counts one request. The label values are bounded by the APIs and versions that the server knows.
-func (m *requestMetrics) count(e broker.RequestDone) {
+func (m *requestMetrics) count(e backend.RequestDone) {
 	m.done.WithLabelValues(e.API, strconv.Itoa(int(e.Version))).Inc()
 	m.in.WithLabelValues(e.API).Add(float64(e.BytesIn))
 	m.out.WithLabelValues(e.API).Add(float64(e.BytesOut))

@@ -19,7 +19,7 @@ import (
 	dto "github.com/prometheus/client_model/go"
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/topic/smallbatch"
 	"github.com/tidemark-io/tidemark/internal/topic/zonetraffic"
 	"github.com/tidemark-io/tidemark/kafkalog"
@@ -132,7 +132,7 @@ func TestEveryEventOfEveryRoomIsObserved(t *testing.T) {
 	fire(t, Partitions(r.registry, r.log, NewTopics(r.registry, nothing)))
 	brokerEvents := Broker(r.registry, r.log)
 	blocked := smallbatch.New(r.log).Events(brokerEvents).ConsumerBlocked
-	brokerEvents.ConsumerBlocked = func(broker.ConsumerBlocked) { blocked(broker.ConsumerBlocked{Remote: &net.TCPAddr{}}) }
+	brokerEvents.ConsumerBlocked = func(backend.ConsumerBlocked) { blocked(backend.ConsumerBlocked{Remote: &net.TCPAddr{}}) }
 	brokerEvents.Traffic = zonetraffic.New("a").Count // as on a node with a rack
 	fire(t, brokerEvents)
 	fire(t, Meta(r.registry, r.log))
@@ -232,10 +232,10 @@ func TestF78_AppendsAreCountedByTopicUntilTheTopicIsDeleted(t *testing.T) {
 func TestRequestsAreCountedByAPI(t *testing.T) {
 	r := newRig()
 	e := Broker(r.registry, r.log)
-	e.ConnectionOpened(broker.Connection{ID: 1, Remote: &net.TCPAddr{}})
-	e.RequestDone(broker.RequestDone{API: "Produce", Version: 11, BytesIn: 100, BytesOut: 50, Latency: time.Millisecond})
-	e.RequestDone(broker.RequestDone{API: "Produce", Version: 11, BytesIn: 100, Err: errDisk})
-	e.ConnectionClosed(broker.ConnectionClosed{Reason: broker.ClosedByClient})
+	e.ConnectionOpened(backend.Connection{ID: 1, Remote: &net.TCPAddr{}})
+	e.RequestDone(backend.RequestDone{API: "Produce", Version: 11, BytesIn: 100, BytesOut: 50, Latency: time.Millisecond})
+	e.RequestDone(backend.RequestDone{API: "Produce", Version: 11, BytesIn: 100, Err: errDisk})
+	e.ConnectionClosed(backend.ConnectionClosed{Reason: backend.ClosedByClient})
 	require.Equal(t, map[string]float64{
 		`tidemark_kafka_connections_opened_total`:                                1,
 		`tidemark_kafka_connections_closed_total{reason="closed by the client"}`: 1,
@@ -331,10 +331,10 @@ func TestADamagedMetadataSnapshotIsVisible(t *testing.T) {
 
 func TestTheQueueOfRequestsIsAskedAtEachScrape(t *testing.T) {
 	r := newRig()
-	var queue broker.Queue
-	Queue(r.registry, func() broker.Queue { return queue })
+	var queue backend.Queue
+	Queue(r.registry, func() backend.Queue { return queue })
 	require.Empty(t, r.samples(t))
-	queue = broker.Queue{Bytes: 1, Waiting: 2}
+	queue = backend.Queue{Bytes: 1, Waiting: 2}
 	require.Equal(t, map[string]float64{
 		"tidemark_kafka_queued_request_bytes": 1,
 		"tidemark_kafka_waiting_requests":     2,

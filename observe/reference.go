@@ -12,7 +12,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/partition"
 )
 
@@ -63,8 +63,8 @@ func Reference() []Metric {
 	Cleaner(l)
 	Mirrors(l, func() []MirrorState { return nil })
 	Zones(l, "", Broker(l, quiet))
-	Queue(l, func() broker.Queue { return broker.Queue{} })
-	FetchSessions(l, func() broker.FetchSessions { return broker.FetchSessions{} })
+	Queue(l, func() backend.Queue { return backend.Queue{} })
+	FetchSessions(l, func() backend.FetchSessions { return backend.FetchSessions{} })
 	_, _ = NewTraces(l, quiet, TraceOptions{}) // without an endpoint nothing fails
 	Shares(l)
 	Clock(l, func() ClockState { return ClockState{} })

@@ -5,25 +5,25 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/trace"
 
-	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/kafkalog"
 	"github.com/tidemark-io/tidemark/partition"
 )
 
 // Broker adds a span for each request, named after its API, to what next does. A nil Traces returns next.
-func (t *Traces) Broker(next broker.Events) broker.Events {
+func (t *Traces) Broker(next backend.Events) backend.Events {
 	if t == nil {
 		return next
 	}
 	count, refused := next.RequestDone, next.RequestRefused
-	next.RequestDone = func(e broker.RequestDone) {
+	next.RequestDone = func(e backend.RequestDone) {
 		count(e)
 		t.ended(e.API, trace.SpanKindServer, e.Latency, e.Err, func() []attribute.KeyValue { return aboutRequest(e) })
 	}
-	next.RequestRefused = func(e broker.RequestRefused) {
+	next.RequestRefused = func(e backend.RequestRefused) {
 		refused(e)
 		t.ended(apiName(e.API), trace.SpanKindServer, 0, e.Err, func() []attribute.KeyValue {
-			return aboutRequest(broker.RequestDone{
+			return aboutRequest(backend.RequestDone{
 				ConnectionID: e.ID, API: apiName(e.API), Version: e.Version, ClientID: e.ClientID, BytesIn: int(e.Bytes),
 			})
 		})
@@ -31,7 +31,7 @@ func (t *Traces) Broker(next broker.Events) broker.Events {
 	return next
 }
 
-func aboutRequest(e broker.RequestDone) []attribute.KeyValue {
+func aboutRequest(e backend.RequestDone) []attribute.KeyValue {
 	about := []attribute.KeyValue{
 		attribute.String("messaging.system", "kafka"),
 		attribute.String("messaging.client.id", text(e.ClientID)),

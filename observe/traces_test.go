@@ -17,7 +17,7 @@ import (
 	otlp "go.opentelemetry.io/proto/otlp/trace/v1"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/kafkalog"
 	"github.com/tidemark-io/tidemark/partition"
 )
@@ -101,12 +101,12 @@ func TestARequestIsASpanThatSaysWhatItWas(t *testing.T) {
 	r, to := newRig(), newReceiver(t)
 	traces := tracesTo(t, r, to.URL, 1)
 	e := traces.Broker(Broker(r.registry, r.log))
-	e.RequestDone(broker.RequestDone{
+	e.RequestDone(backend.RequestDone{
 		ConnectionID: 3, API: "Fetch", Version: 12, ClientID: "app\xff", BytesIn: 100, BytesOut: 5000,
 		Latency: 40 * time.Millisecond, Topics: 2, ErrorCode: 1,
 	})
-	e.RequestDone(broker.RequestDone{API: "Produce", Err: errDisk})
-	e.RequestRefused(broker.RequestRefused{Key: 99, Bytes: 12, Err: errDisk})
+	e.RequestDone(backend.RequestDone{API: "Produce", Err: errDisk})
+	e.RequestRefused(backend.RequestRefused{Key: 99, Bytes: 12, Err: errDisk})
 	require.NoError(t, traces.Close(t.Context()))
 
 	require.Equal(t, []string{"/v1/traces"}, to.paths)
@@ -163,7 +163,7 @@ func TestOfRequestsARatioIsToldAndOfWhatIsRareAll(t *testing.T) {
 	traces := tracesTo(t, r, to.URL, 0)
 	e := traces.Broker(Broker(r.registry, r.log))
 	for range 1000 {
-		e.RequestDone(broker.RequestDone{API: "Fetch"})
+		e.RequestDone(backend.RequestDone{API: "Fetch"})
 	}
 	_, created := traces.Work(t.Context(), "create topic")
 	created(nil)
@@ -177,7 +177,7 @@ func TestWithoutAnEndpointTracesAreNothing(t *testing.T) {
 	traces := tracesTo(t, r, "", 1)
 	require.Nil(t, traces)
 	ctx := t.Context()
-	e := traces.Broker(broker.Events{})
+	e := traces.Broker(backend.Events{})
 	require.Nil(t, e.RequestDone)
 	require.Zero(t, testing.AllocsPerRun(100, func() {
 		_, done := traces.Work(ctx, "start")

@@ -3,15 +3,15 @@ package observe
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 // Zones returns next, and also counts the bytes of record traffic by whether they stay in rack, which is this node's.
-func Zones(registry prometheus.Registerer, rack string, next broker.Events) broker.Events {
+func Zones(registry prometheus.Registerer, rack string, next backend.Events) backend.Events {
 	bytes := factory{registry, "kafka"}.counters("zone_bytes_total",
 		"Bytes of produce, consume and replicate traffic, by the peer's zone: same, other or unknown.", "traffic", "zone")
 	forward := next.RequestDone
-	next.RequestDone = func(e broker.RequestDone) {
+	next.RequestDone = func(e backend.RequestDone) {
 		if forward != nil {
 			forward(e)
 		}
@@ -22,7 +22,7 @@ func Zones(registry prometheus.Registerer, rack string, next broker.Events) brok
 	return next
 }
 
-func trafficOf(e broker.RequestDone) string {
+func trafficOf(e backend.RequestDone) string {
 	switch {
 	case e.API == "Produce":
 		return "produce"

@@ -32,7 +32,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/base/service"
 	"github.com/tidemark-io/tidemark/internal/cluster/clusterstatus"
 	"github.com/tidemark-io/tidemark/internal/cluster/controller"
@@ -41,6 +40,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/datadir"
 	"github.com/tidemark-io/tidemark/internal/placement"
 	"github.com/tidemark-io/tidemark/internal/placement/reconcile"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/table/readlease"
 	"github.com/tidemark-io/tidemark/internal/topic/hosting"
 	"github.com/tidemark-io/tidemark/internal/topic/topicview"
@@ -118,7 +118,7 @@ type Member struct {
 	flightReached sync.Map // by node id, the Flight address at which it last answered
 }
 
-var _ broker.Cluster = (*Member)(nil)
+var _ backend.Cluster = (*Member)(nil)
 
 // Host gives the member the node's partitions and the loop that reconciles them.
 func (m *Member) Host(partitions *hosting.Set, loop *reconcile.Loop) {
@@ -256,21 +256,21 @@ func (m *Member) peers(view *meta.State) (nodes []int32) {
 }
 
 // Nodes returns self and the other live nodes, these under the address of their listener at the same position.
-func (m *Member) Nodes(self broker.Node, listener int) []broker.Node {
-	nodes := []broker.Node{self}
+func (m *Member) Nodes(self backend.Node, listener int) []backend.Node {
+	nodes := []backend.Node{self}
 	for b := range m.o.Meta.View().Brokers() {
 		if b.ID == self.ID || !b.Alive() {
 			continue
 		}
 		host, text, _ := net.SplitHostPort(b.Kafka[min(listener, len(b.Kafka)-1)])
 		port, _ := strconv.ParseUint(text, 10, 16)
-		nodes = append(nodes, broker.Node{ID: b.ID, Host: host, Port: int32(port), Rack: b.Rack})
+		nodes = append(nodes, backend.Node{ID: b.ID, Host: host, Port: int32(port), Rack: b.Rack})
 	}
-	slices.SortFunc(nodes, func(a, b broker.Node) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortFunc(nodes, func(a, b backend.Node) int { return cmp.Compare(a.ID, b.ID) })
 	return nodes
 }
 
-// ControllerID implements [broker.Cluster].
+// ControllerID implements [backend.Cluster].
 func (m *Member) ControllerID() int32 {
 	view := m.o.Meta.View()
 	if b, ok := view.Broker(view.Coordinator().Node); ok && b.State == meta.BrokerActive {
@@ -279,8 +279,8 @@ func (m *Member) ControllerID() int32 {
 	return m.o.Env.NodeID
 }
 
-// Replica implements [broker.Cluster].
-func (m *Member) Replica(topic broker.TopicID, index int32) (*partition.Log, error) {
+// Replica implements [backend.Cluster].
+func (m *Member) Replica(topic backend.TopicID, index int32) (*partition.Log, error) {
 	return m.partitions.Replica(topic, index)
 }
 
@@ -305,7 +305,7 @@ func (m *Member) Propagate(ctx context.Context) {
 	all.Wait()
 }
 
-// Extend implements [broker.Cluster].
+// Extend implements [backend.Cluster].
 func (m *Member) Extend(ctx context.Context, tag uint32, value []byte) []byte {
 	switch {
 	case tag == clusterstatus.Tag && string(value) == clusterstatus.CheckNodes:

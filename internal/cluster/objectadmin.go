@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"maps"
 
-	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/placement"
 	"github.com/tidemark-io/tidemark/internal/placement/objectstate"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/topicconfig"
 )
@@ -38,7 +38,7 @@ func byStorage[T any](m *Member, requests []T, topicOf func(T) meta.TopicID, onD
 }
 
 // electOnStore waits for elections of object partitions, which the controller holds without being asked.
-func (m *Member) electOnStore(ctx context.Context, ids []broker.PartitionID, unclean bool) []error {
+func (m *Member) electOnStore(ctx context.Context, ids []backend.PartitionID, unclean bool) []error {
 	view := m.o.Meta.View()
 	errs := make([]error, len(ids))
 	waited := false
@@ -55,25 +55,25 @@ func (m *Member) electOnStore(ctx context.Context, ids []broker.PartitionID, unc
 }
 
 // checkElection returns nil if an object partition is about to get the leader that an election asks for.
-func (m *Member) checkElection(view *meta.State, id broker.PartitionID, unclean bool) error {
+func (m *Member) checkElection(view *meta.State, id backend.PartitionID, unclean bool) error {
 	t, ok := m.o.Catalog.View(view).ByID(id.Topic)
 	if !ok {
-		return broker.ErrUnknownTopicID
+		return backend.ErrUnknownTopicID
 	}
 	p := t.Partitions[id.Index]
 	switch {
 	case p.Leader >= 0 && (unclean || p.Leader == p.Replicas[0]):
-		return broker.ErrElectionNotNeeded
+		return backend.ErrElectionNotNeeded
 	case !unclean && p.Leader >= 0 && placement.AssignedLeader(view, placement.Drained(view), p.Replicas) != p.Replicas[0]:
-		return broker.ErrPreferredUnavailable
+		return backend.ErrPreferredUnavailable
 	}
 	return nil
 }
 
-func (m *Member) awaitElection(ctx context.Context, id broker.PartitionID, unclean bool) error {
+func (m *Member) awaitElection(ctx context.Context, id backend.PartitionID, unclean bool) error {
 	for view := m.o.Meta.View(); ; {
 		err := m.checkElection(view, id, unclean)
-		if errors.Is(err, broker.ErrElectionNotNeeded) {
+		if errors.Is(err, backend.ErrElectionNotNeeded) {
 			return nil
 		}
 		if err == nil {
@@ -86,11 +86,11 @@ func (m *Member) awaitElection(ctx context.Context, id broker.PartitionID, uncle
 }
 
 // reassignOnStore records the nodes of object partitions, with one command for each topic. The controller then moves the buckets.
-func (m *Member) reassignOnStore(ctx context.Context, moves []broker.Reassignment) []error {
+func (m *Member) reassignOnStore(ctx context.Context, moves []backend.Reassignment) []error {
 	defer m.Propagate(ctx)
 	errs := make([]error, len(moves))
 	byTopic := map[meta.TopicID][]int{}
-	seen := map[broker.PartitionID]bool{}
+	seen := map[backend.PartitionID]bool{}
 	for i, move := range moves {
 		if seen[move.PartitionID] {
 			errs[i] = errNamedTwice
@@ -114,11 +114,11 @@ func (m *Member) reassignOnStore(ctx context.Context, moves []broker.Reassignmen
 }
 
 // reassignTopic executes the moves at the given places, which are of one topic. It sets errs for those that it refuses.
-func (m *Member) reassignTopic(ctx context.Context, id meta.TopicID, moves []broker.Reassignment, places []int, errs []error) error {
+func (m *Member) reassignTopic(ctx context.Context, id meta.TopicID, moves []backend.Reassignment, places []int, errs []error) error {
 	view := m.o.Meta.View()
 	t, ok := view.TopicByID(id)
 	if !ok {
-		return broker.ErrUnknownTopicID
+		return backend.ErrUnknownTopicID
 	}
 	shown := m.o.Catalog.Topic(view, t)
 	state := objectstate.Of(t)
@@ -139,14 +139,14 @@ func (m *Member) reassignTopic(ctx context.Context, id meta.TopicID, moves []bro
 	return err
 }
 
-func checkObjectMove(view *meta.State, move broker.Reassignment, state objectstate.State, now broker.Partition) error {
+func checkObjectMove(view *meta.State, move backend.Reassignment, state objectstate.State, now backend.Partition) error {
 	switch {
 	case move.Replicas == nil && len(now.Removing) == 0 && (!move.Release || state.Assigned[move.Index] == nil):
-		return broker.ErrNoReassignment
+		return backend.ErrNoReassignment
 	case move.Replicas == nil:
 		return nil
 	case view.Level() < meta.LevelRebuild:
-		return fmt.Errorf("%w: an object topic can be reassigned once every node runs release 0.5.0", broker.ErrInvalidAssignment)
+		return fmt.Errorf("%w: an object topic can be reassigned once every node runs release 0.5.0", backend.ErrInvalidAssignment)
 	}
 	return checkTarget(view, move.Replicas)
 }

@@ -10,9 +10,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/httpapi/produce"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -44,7 +44,7 @@ func (s *Server) forExistingTable(ingestion *protocol.IngestionSpec) *protocol.I
 }
 
 // findTopic returns nil for a topic that does not exist.
-func (s *Server) findTopic(name string) (topic *broker.Topic, isPending bool) {
+func (s *Server) findTopic(name string) (topic *backend.Topic, isPending bool) {
 	topic, exists := s.o.Topics().ByName(name)
 	if !exists {
 		return nil, false
@@ -55,7 +55,7 @@ func (s *Server) findTopic(name string) (topic *broker.Topic, isPending bool) {
 
 // openTopic returns a topic that the caller may write. One that does not exist is created, along with an ingestion unless that is nil.
 // A token does that with the rights of its creator, who has named the topic.
-func (r *request) openTopic(name string, ingestion *protocol.IngestionSpec) (*broker.Topic, error) {
+func (r *request) openTopic(name string, ingestion *protocol.IngestionSpec) (*backend.Topic, error) {
 	s := r.server
 	if topic, isPending := s.findTopic(name); topic != nil && (!isPending || ingestion == nil) {
 		return topic, nil

@@ -8,10 +8,10 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/httpapi/produce"
 	"github.com/tidemark-io/tidemark/internal/ingest"
 	"github.com/tidemark-io/tidemark/internal/ingest/convert"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -152,7 +152,7 @@ func (r *request) storeEvents(d delivery, wait bool) (none ingest.Outcome, _ err
 }
 
 // checkIngested returns an error unless new records of a topic will become rows.
-func (r *request) checkIngested(topic *broker.Topic) error {
+func (r *request) checkIngested(topic *backend.Topic) error {
 	if len(r.o.Ingestions.Waits.Formats(topic.ID)) == 0 {
 		ctx, cancel := context.WithTimeout(r.ctx, createTimeout)
 		defer cancel()
@@ -167,7 +167,7 @@ func (r *request) checkIngested(topic *broker.Topic) error {
 }
 
 // awaitRows fails with a status that senders do not retry, since the events are stored.
-func (r *request) awaitRows(topic *broker.Topic, stored []produce.Span, records []produce.Record) (ingest.Outcome, error) {
+func (r *request) awaitRows(topic *backend.Topic, stored []produce.Span, records []produce.Record) (ingest.Outcome, error) {
 	spans := make([]ingest.Span, len(stored))
 	for i, span := range stored {
 		spans[i] = ingest.Span(span)

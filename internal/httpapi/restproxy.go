@@ -15,8 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/httpapi/produce"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 const (
@@ -190,7 +190,7 @@ func noPartition(format string, args ...any) error {
 
 // byPartition returns the positions of each partition's records. Keys are hashed as by Kafka's own producer. The records without a
 // key stay together, and a request with an id always sends them to the same partition.
-func (sent *proxyRecords) byPartition(topic *broker.Topic, id []byte) (map[int32][]int, error) {
+func (sent *proxyRecords) byPartition(topic *backend.Topic, id []byte) (map[int32][]int, error) {
 	count := len(topic.Partitions)
 	partitioner := kgo.StickyKeyPartitioner(nil).ForTopic(topic.Name)
 	keyless := rand.N(count)
@@ -214,7 +214,7 @@ func (sent *proxyRecords) byPartition(topic *broker.Topic, id []byte) (map[int32
 }
 
 // storeRecords returns what became of each record, and the error of one partition.
-func (r *request) storeRecords(topic *broker.Topic, records []produce.Record, positions map[int32][]int, id []byte) ([]proxyOffset, error) {
+func (r *request) storeRecords(topic *backend.Topic, records []produce.Record, positions map[int32][]int, id []byte) ([]proxyOffset, error) {
 	offsets := make([]proxyOffset, len(records))
 	var partitions errgroup.Group
 	partitions.SetLimit(concurrentPartitions)

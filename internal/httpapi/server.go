@@ -17,7 +17,6 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/base/budget"
 	"github.com/tidemark-io/tidemark/internal/base/bufpool"
 	"github.com/tidemark-io/tidemark/internal/httpapi/produce"
@@ -25,6 +24,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/schema/otlp"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/security/quota"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlserver"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/meta"
@@ -44,7 +44,7 @@ type Options struct {
 	// Life ends all requests.
 	Life        context.Context
 	Meta        *meta.Log
-	Topics      func() broker.Topics
+	Topics      func() backend.Topics
 	CreateTopic func(ctx context.Context, name string, settings map[string]string) error
 	Producer    *produce.Producer
 	Ingestions  *ingest.Service

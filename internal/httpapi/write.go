@@ -7,10 +7,10 @@ import (
 	"sync"
 	"unsafe"
 
-	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/httpapi/produce"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/internal/security/quota"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 const (
@@ -81,7 +81,7 @@ func (r *request) identify(body []byte) []byte {
 }
 
 // store appends records to one partition, which may be produce.AnyPartition.
-func (r *request) store(topic *broker.Topic, partition int32, records []produce.Record, id []byte) ([]produce.Span, error) {
+func (r *request) store(topic *backend.Topic, partition int32, records []produce.Record, id []byte) ([]produce.Span, error) {
 	if err := r.session.Check(); err != nil { // the body may have taken long
 		return nil, err
 	}

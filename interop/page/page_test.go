@@ -22,6 +22,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tidemark-io/tidemark/admin"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/interop/server"
 )
 
@@ -95,14 +96,14 @@ func (s *scripted) Overview() admin.Overview {
 		Version: "v1.2.3", Cluster: "c", Node: 1, Healthy: true, Readiness: s.ready,
 		Started: began, Now: began.Add(26 * time.Hour).Add(time.Duration(n) * 2 * time.Second),
 		Listeners: []admin.Listener{{Name: "kafka", Address: "0.0.0.0:9092", Advertised: "broker:9092"}},
-		Topics: []admin.Topic{{
+		Topics: []backend.TopicUsage{{
 			Name: "orders", Partitions: 3, Offline: 1, Records: 1234567, Bytes: 3 << 20, WrittenRecords: 100 * n, WrittenBytes: 4096 * n,
 		}},
 		Groups: []admin.Group{{Name: "<b>billing</b>", State: "Stable", Members: 2, Lag: 7000, MaxLag: 4000}},
-		Disk:   admin.Disk{Free: 1 << 30, Total: 4 << 30},
+		Disk:   backend.DiskSpace{Free: 1 << 30, Total: 4 << 30},
 	}
 	for i := range s.more {
-		o.Topics = append(o.Topics, admin.Topic{Name: fmt.Sprintf("topic-%03d", i), Partitions: 1})
+		o.Topics = append(o.Topics, backend.TopicUsage{Name: fmt.Sprintf("topic-%03d", i), Partitions: 1})
 	}
 	return o
 }

@@ -6,15 +6,8 @@
 package s3
 
 import (
-	"context"
-
-	"github.com/tidemark-io/tidemark/internal/cloudstore"
-	"github.com/tidemark-io/tidemark/objstore"
+	"github.com/tidemark-io/tidemark/objstore/s3"
 	"github.com/tidemark-io/tidemark/tablet/internal/driver"
 )
 
-func init() {
-	driver.OpenCloud = func(ctx context.Context, url string, partBytes int) (objstore.Store, error) {
-		return cloudstore.Open(ctx, url, cloudstore.Options{PartBytes: partBytes})
-	}
-}
+func init() { driver.OpenCloud = s3.Open }

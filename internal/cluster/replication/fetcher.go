@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/partition"
 )
 
@@ -34,7 +34,7 @@ type term struct {
 }
 
 // assignment is the partitions of one fetcher. It is not changed once the fetcher has it.
-type assignment map[broker.PartitionID]term
+type assignment map[backend.PartitionID]term
 
 // fetcher copies partitions from one leader over one connection.
 type fetcher struct {
@@ -112,7 +112,7 @@ func (f *fetcher) session(ctx context.Context, partitions assignment) error {
 		defer f.manager.buffers.Give(buffer)
 		conn.UseBuffer(buffer.Bytes())
 	}
-	cursors, moved := map[broker.PartitionID]*cursor{}, map[broker.PartitionID]*cursor{}
+	cursors, moved := map[backend.PartitionID]*cursor{}, map[backend.PartitionID]*cursor{}
 	for id, t := range partitions {
 		cursors[id] = &cursor{term: t}
 	}
@@ -138,7 +138,7 @@ func (f *fetcher) session(ctx context.Context, partitions assignment) error {
 		for _, t := range resp.Topics {
 			for i := range t.Partitions {
 				p := &t.Partitions[i]
-				id := broker.PartitionID{Topic: t.TopicID, Index: p.Partition}
+				id := backend.PartitionID{Topic: t.TopicID, Index: p.Partition}
 				if c := cursors[id]; c != nil {
 					bytes += len(p.RecordBatches)
 					f.outcome(c, f.apply(c, p, &wakeups))
@@ -157,7 +157,7 @@ func (f *fetcher) session(ctx context.Context, partitions assignment) error {
 
 // request waits until the moved partitions are durable, and takes them out of moved. Those that are backing off stay in it,
 // and leave the session meanwhile.
-func (f *fetcher) request(ctx context.Context, epoch int32, moved map[broker.PartitionID]*cursor) *kmsg.FetchRequest {
+func (f *fetcher) request(ctx context.Context, epoch int32, moved map[backend.PartitionID]*cursor) *kmsg.FetchRequest {
 	req := kmsg.NewPtrFetchRequest()
 	req.Version, req.SessionID, req.SessionEpoch = fetchVersion, f.sessionID, epoch
 	req.ReplicaState.ID, req.ReplicaState.Epoch = f.manager.o.Env.NodeID, int64(f.manager.o.BrokerEpoch)
@@ -166,7 +166,7 @@ func (f *fetcher) request(ctx context.Context, epoch int32, moved map[broker.Par
 		req.MaxBytes = int32(min(f.source.rate/4+1, fetchBytes))
 	}
 	wait, now := min(fetchWait, f.manager.o.MaxLag/4), time.Now()
-	topics := map[broker.TopicID][]kmsg.FetchRequestTopicPartition{}
+	topics := map[backend.TopicID][]kmsg.FetchRequestTopicPartition{}
 	for id, c := range moved {
 		before := c.at
 		if !c.retry.After(now) {
@@ -223,7 +223,7 @@ func (f *fetcher) apply(c *cursor, p *kmsg.FetchResponseTopicPartition, wakeups 
 		}
 		return err
 	}
-	emptied, err := replica.Continue(c.at, broker.GenerationOf(p), p.LogStartOffset)
+	emptied, err := replica.Continue(c.at, backend.GenerationOf(p), p.LogStartOffset)
 	if err != nil {
 		return err
 	}

@@ -11,12 +11,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/base/lazymem"
 	"github.com/tidemark-io/tidemark/internal/base/service"
 	"github.com/tidemark-io/tidemark/internal/cluster/peer"
 	"github.com/tidemark-io/tidemark/internal/placement"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/topic/hosting"
 	"github.com/tidemark-io/tidemark/internal/topic/topicview"
 	"github.com/tidemark-io/tidemark/meta"
@@ -111,7 +111,7 @@ func (m *manager) review() error {
 				if followed[from] == nil {
 					followed[from] = assignment{}
 				}
-				followed[from][broker.PartitionID{Topic: t.ID, Index: i}] = term{l, t.LeaderEpoch(i)}
+				followed[from][backend.PartitionID{Topic: t.ID, Index: i}] = term{l, t.LeaderEpoch(i)}
 			default:
 				at, err := l.Replica().Position(ctx)
 				if err == nil && at.LastEpoch > t.LeaderEpoch(i) { // the metadata is older than the log

@@ -19,10 +19,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/cluster/peer"
 	"github.com/tidemark-io/tidemark/internal/placement"
 	"github.com/tidemark-io/tidemark/internal/placement/isr"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/topic/hosting/hostingtest"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/observe"
@@ -201,7 +201,7 @@ func TestAFailingPartitionLeavesTheSessionUntilItsRetry(t *testing.T) {
 func TestOnlyAReplicaOutOfSyncIsThrottled(t *testing.T) {
 	for _, inSync := range [][]int32{{2}, {2, 1}} {
 		run(t, func(r *rig) {
-			r.Apply(meta.PutKv{Key: "node/settings/default", Value: []byte(`{"version":1,"settings":{"` + broker.FollowerThrottledRate + `":"10"}}`)})
+			r.Apply(meta.PutKv{Key: "node/settings/default", Value: []byte(`{"version":1,"settings":{"` + backend.FollowerThrottledRate + `":"10"}}`)})
 			r.Place(orders, 1, []int32{2, 1}, inSync, map[string]string{"follower.replication.throttled.replicas": "0:1"})
 			r.next()
 			before := time.Now()

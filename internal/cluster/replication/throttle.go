@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/topic/topicview"
 	"github.com/tidemark-io/tidemark/meta"
 )
@@ -27,7 +27,7 @@ func (m *manager) rate(view *meta.State, t *meta.Topic, index int32, a meta.Assi
 		}
 	}
 	config := &m.o.Catalog.Topic(view, t).Config
-	limit(m.o.Env.NodeID, config.FollowerReplicationThrottledReplicas, broker.FollowerThrottledRate)
-	limit(a.Leader, config.LeaderReplicationThrottledReplicas, broker.LeaderThrottledRate)
+	limit(m.o.Env.NodeID, config.FollowerReplicationThrottledReplicas, backend.FollowerThrottledRate)
+	limit(a.Leader, config.LeaderReplicationThrottledReplicas, backend.LeaderThrottledRate)
 	return rate
 }

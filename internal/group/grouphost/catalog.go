@@ -4,14 +4,14 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/group/assignor"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/meta"
 )
 
 // catalog is the current topics, as assignors need them.
 type catalog struct {
-	topics func() broker.Topics
+	topics func() backend.Topics
 	meta   *meta.Log
 }
 

@@ -12,8 +12,8 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/base/nearest"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/topicconfig"
 )
@@ -52,7 +52,7 @@ type ConfigStore struct {
 	Definitions []ConfigDefinition
 }
 
-var _ broker.GroupConfigs = (*ConfigStore)(nil)
+var _ backend.GroupConfigs = (*ConfigStore)(nil)
 
 func decodeConfig(stored meta.KV) (map[string]string, error) {
 	overrides := map[string]string{}
@@ -99,19 +99,19 @@ func (s *ConfigStore) Int(group, name string) int32 {
 	return int32(n)
 }
 
-// Describe implements broker.GroupConfigs.
-func (s *ConfigStore) Describe(group string) ([]broker.GroupConfig, error) {
+// Describe implements backend.GroupConfigs.
+func (s *ConfigStore) Describe(group string) ([]backend.GroupConfig, error) {
 	stored, _ := s.Meta.View().Get(keyPrefix + group)
 	overrides, err := decodeConfig(stored)
-	configs := make([]broker.GroupConfig, len(s.Definitions))
+	configs := make([]backend.GroupConfig, len(s.Definitions))
 	for i, d := range s.Definitions {
-		configs[i].ServerConfig = broker.ServerConfig{Name: d.Name, Value: s.inForce(overrides, d.Name), Default: d.Default, Type: d.Type, Doc: d.Doc}
+		configs[i].ServerConfig = backend.ServerConfig{Name: d.Name, Value: s.inForce(overrides, d.Name), Default: d.Default, Type: d.Type, Doc: d.Doc}
 		_, configs[i].Overridden = overrides[d.Name]
 	}
 	return configs, err
 }
 
-// Groups implements broker.GroupConfigs.
+// Groups implements backend.GroupConfigs.
 func (s *ConfigStore) Groups() (groups []string) {
 	for key := range s.Meta.View().List(keyPrefix) {
 		groups = append(groups, strings.TrimPrefix(key, keyPrefix))
@@ -119,11 +119,11 @@ func (s *ConfigStore) Groups() (groups []string) {
 	return groups
 }
 
-// Alter implements broker.GroupConfigs.
+// Alter implements backend.GroupConfigs.
 func (s *ConfigStore) Alter(ctx context.Context, group string, validateOnly bool, change func(map[string]string) (map[string]string, error)) error {
 	key := keyPrefix + group
 	if len(key) > meta.MaxKeyBytes || !utf8.ValidString(key) {
-		return fmt.Errorf("%w: only a group whose id is UTF-8 of at most %d bytes can have settings", broker.ErrInvalidGroupConfig, meta.MaxKeyBytes-len(keyPrefix))
+		return fmt.Errorf("%w: only a group whose id is UTF-8 of at most %d bytes can have settings", backend.ErrInvalidGroupConfig, meta.MaxKeyBytes-len(keyPrefix))
 	}
 	for {
 		if err := s.Meta.CatchUp(ctx); err != nil {
@@ -172,7 +172,7 @@ func (s *ConfigStore) validate(overrides map[string]string) error {
 			err = fmt.Errorf("%w; did you mean %s?", err, similar)
 		}
 		if err != nil {
-			return fmt.Errorf("%w: %s: %w", broker.ErrInvalidGroupConfig, name, err)
+			return fmt.Errorf("%w: %s: %w", backend.ErrInvalidGroupConfig, name, err)
 		}
 	}
 	return nil

@@ -6,10 +6,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/coordinator"
 	"github.com/tidemark-io/tidemark/coordinator/runner"
 	"github.com/tidemark-io/tidemark/internal/group/statetopic"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/meta"
 )
 
@@ -76,7 +76,7 @@ type Host struct {
 	backups     sync.WaitGroup
 }
 
-var _ broker.Groups = (*Host)(nil)
+var _ backend.Groups = (*Host)(nil)
 
 // Open starts the group coordinator. Shards that hold anything begin to load in the background. The caller closes it.
 func Open(o Options) *Host {
@@ -156,7 +156,7 @@ func OffsetsSettings() map[string]string {
 }
 
 // Submit hands a request to its shard.
-func (h *Host) Submit(req coordinator.Request) broker.GroupCall {
+func (h *Host) Submit(req coordinator.Request) backend.GroupCall {
 	return h.groups.Submit(req)
 }
 

@@ -9,13 +9,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/coordinator"
 	"github.com/tidemark-io/tidemark/coordinator/runner"
 	"github.com/tidemark-io/tidemark/internal/group/txn"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
-// Enlist implements broker.Transactions.
+// Enlist implements backend.Transactions.
 func (h *TxnHost) Enlist(ctx context.Context, req *txn.Add) *txn.Answer {
 	node, err := h.topic.Find(ctx, req.TransactionalID())
 	switch {
@@ -52,14 +52,14 @@ func (h *TxnHost) enlistAt(ctx context.Context, node int32, req *txn.Add) *txn.A
 	return a
 }
 
-// OffsetsPartition implements broker.Transactions.
+// OffsetsPartition implements backend.Transactions.
 func (h *TxnHost) OffsetsPartition(ctx context.Context, group string) (txn.Partition, error) {
 	index, err := h.options.Offsets.PartitionOf(ctx, group)
 	return txn.Partition{Topic: h.options.Offsets.Name, Partition: index}, err
 }
 
-// CommitOffsets implements broker.Transactions.
-func (h *TxnHost) CommitOffsets(ctx context.Context, add txn.Add, commit *coordinator.Commit) (broker.GroupCall, error) {
+// CommitOffsets implements backend.Transactions.
+func (h *TxnHost) CommitOffsets(ctx context.Context, add txn.Add, commit *coordinator.Commit) (backend.GroupCall, error) {
 	p, err := h.OffsetsPartition(ctx, commit.Group)
 	if err != nil {
 		return nil, err

@@ -7,12 +7,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/coordinator"
 	"github.com/tidemark-io/tidemark/coordinator/runner"
 	"github.com/tidemark-io/tidemark/internal/group/statetopic"
 	"github.com/tidemark-io/tidemark/internal/group/txn"
 	"github.com/tidemark-io/tidemark/internal/group/txnconfig"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/observe"
 )
 
@@ -45,7 +45,7 @@ type TxnOptions struct {
 	RaiseLeaderEpoch func(ctx context.Context, topic string, index, epoch int32) error
 
 	// LostFrom has, by topic and partition, the offsets from which logs may have lost records with a WAL store. It may be nil.
-	LostFrom map[broker.TopicID]map[int32]int64
+	LostFrom map[backend.TopicID]map[int32]int64
 	// LostAtMs is when the latest of those losses was recorded, since 1970.
 	LostAtMs int64
 }
@@ -62,7 +62,7 @@ type TxnHost struct {
 	shortened  shortenedLogs
 }
 
-var _ broker.Transactions = (*TxnHost)(nil)
+var _ backend.Transactions = (*TxnHost)(nil)
 
 // OpenTxns starts the coordinator. The caller closes it, before the group coordinator.
 func OpenTxns(o TxnOptions) *TxnHost {
@@ -91,15 +91,15 @@ func (h *TxnHost) Reconcile() { h.shards.Reconcile() }
 // Close stops every shard. The next coordinator writes the markers that are still missing.
 func (h *TxnHost) Close(ctx context.Context) error { return h.shards.Close(ctx) }
 
-// Find implements broker.Transactions.
+// Find implements backend.Transactions.
 func (h *TxnHost) Find(ctx context.Context, id string) (int32, error) { return h.topic.Find(ctx, id) }
 
-// Submit implements broker.Transactions.
-func (h *TxnHost) Submit(req txn.Request) broker.GroupCall {
+// Submit implements backend.Transactions.
+func (h *TxnHost) Submit(req txn.Request) backend.GroupCall {
 	return h.shards.Submit(req.TransactionalID(), req)
 }
 
-// List implements broker.Transactions.
+// List implements backend.Transactions.
 func (h *TxnHost) List(ctx context.Context) ([]txn.Record, error) {
 	if h.topic.Opening() {
 		return nil, coordinator.ErrLoading

@@ -17,10 +17,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/batch"
-	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/base/service"
 	"github.com/tidemark-io/tidemark/internal/group/statetopic"
 	"github.com/tidemark-io/tidemark/internal/group/txn"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/kafkalog"
 	"github.com/tidemark-io/tidemark/partition"
 	"github.com/tidemark-io/tidemark/topicconfig"
@@ -54,9 +54,9 @@ func TestALostMarkerIsReplacedByTheKnownOutcomeOrByAnAbort(t *testing.T) {
 			h.shortened.ends = map[txn.Partition]int64{at: end}
 			h.shortened.outcomes = map[txn.Producer]txn.Status{}
 			h.shortened.noteOutcome(&c.state)
-			h.options.LostFrom = map[broker.TopicID]map[int32]int64{leaders{}.id(at.Topic): {0: end}}
+			h.options.LostFrom = map[backend.TopicID]map[int32]int64{leaders{}.id(at.Topic): {0: end}}
 			h.options.Env = &service.Env{NodeID: 1, Log: slog.New(slog.DiscardHandler)}
-			h.options.Topics = func() broker.Topics { return leaders{byTopic: map[string]int32{at.Topic: 2}} }
+			h.options.Topics = func() backend.Topics { return leaders{byTopic: map[string]int32{at.Topic: 2}} }
 			h.options.Request = func(_ context.Context, _ int32, request kmsg.Request) (kmsg.Response, error) {
 				if markers, isWrite := request.(*kmsg.WriteTxnMarkersRequest); isWrite {
 					written += map[bool]string{true: "commit", false: "abort"}[markers.Markers[0].Committed]
@@ -224,7 +224,7 @@ func (s *lossScene) stop() {
 func (s *lossScene) restart(lostAt time.Time) {
 	s.stop()
 	o := TxnOptions{NewProducerID: func(context.Context) (int64, error) { return 7, nil }}
-	o.Topics = func() broker.Topics {
+	o.Topics = func() backend.Topics {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		return s.topics
@@ -234,7 +234,7 @@ func (s *lossScene) restart(lostAt time.Time) {
 	o.Partition = s.find
 	o.Request = s.request
 	if !lostAt.IsZero() {
-		o.LostFrom = map[broker.TopicID]map[int32]int64{leaders{}.id(lossyPartition.Topic): {0: 1}}
+		o.LostFrom = map[backend.TopicID]map[int32]int64{leaders{}.id(lossyPartition.Topic): {0: 1}}
 		o.LostAtMs = lostAt.UnixMilli()
 	}
 	var hosts [3]*TxnHost
@@ -248,7 +248,7 @@ func (s *lossScene) restart(lostAt time.Time) {
 	synctest.Wait()
 }
 
-func (s *lossScene) find(id broker.TopicID, _ int32) (*partition.Log, error) {
+func (s *lossScene) find(id backend.TopicID, _ int32) (*partition.Log, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	isShard := id == s.topics.id(txn.Topic)

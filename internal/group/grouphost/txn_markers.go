@@ -12,10 +12,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/coordinator/runner"
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/group/txn"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/partition"
 	"github.com/tidemark-io/tidemark/topicconfig"
 )
@@ -132,7 +132,7 @@ func (h *TxnHost) requestMarkers(ctx context.Context, node int32, id string, m p
 	return errs
 }
 
-// WriteMarkers implements broker.Transactions.
+// WriteMarkers implements backend.Transactions.
 func (h *TxnHost) WriteMarkers(ctx context.Context, m partition.Marker, partitions []txn.Partition) []error {
 	return h.writeMarkers(ctx, slices.Repeat([]partition.Marker{m}, len(partitions)), partitions)
 }
@@ -167,7 +167,7 @@ func (h *TxnHost) appendMarker(ctx context.Context, m partition.Marker, p txn.Pa
 		return func(ctx context.Context) error {
 			err := call.Wait(ctx).Error()
 			if unavailable(err) {
-				return fmt.Errorf("%w: %w", broker.ErrNotLeader, err)
+				return fmt.Errorf("%w: %w", backend.ErrNotLeader, err)
 			}
 			return err
 		}, nil

@@ -9,25 +9,25 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/base/service"
 	"github.com/tidemark-io/tidemark/internal/group/txn"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/partition"
 )
 
 // leaders has the leader of each topic's only partition.
 type leaders struct {
-	broker.Topics
+	backend.Topics
 	byTopic     map[string]int32
 	recreations byte
 }
 
-func (l leaders) ByName(name string) (*broker.Topic, bool) {
+func (l leaders) ByName(name string) (*backend.Topic, bool) {
 	leader, ok := l.byTopic[name]
-	return &broker.Topic{Name: name, ID: l.id(name), Partitions: []broker.Partition{{Leader: leader}}}, ok
+	return &backend.Topic{Name: name, ID: l.id(name), Partitions: []backend.Partition{{Leader: leader}}}, ok
 }
 
-func (l leaders) ByID(id broker.TopicID) (*broker.Topic, bool) {
+func (l leaders) ByID(id backend.TopicID) (*backend.Topic, bool) {
 	for name := range l.byTopic {
 		if l.id(name) == id {
 			return l.ByName(name)
@@ -36,7 +36,7 @@ func (l leaders) ByID(id broker.TopicID) (*broker.Topic, bool) {
 	return nil, false
 }
 
-func (l leaders) id(name string) broker.TopicID { return broker.TopicID{name[0], l.recreations} }
+func (l leaders) id(name string) backend.TopicID { return backend.TopicID{name[0], l.recreations} }
 
 func markerAnswer(codes []int16) *kmsg.WriteTxnMarkersResponse {
 	var topic kmsg.WriteTxnMarkersResponseMarkerTopic
@@ -65,7 +65,7 @@ func TestAMarkerIsRetriedUnlessItIsWrittenOrKnownToBeNeedless(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			var h TxnHost
 			h.options.Env = &service.Env{NodeID: 1}
-			h.options.Topics = func() broker.Topics { return leaders{byTopic: map[string]int32{"remote": 2, "offline": -1}} }
+			h.options.Topics = func() backend.Topics { return leaders{byTopic: map[string]int32{"remote": 2, "offline": -1}} }
 			h.options.SyncMetadata = func(context.Context) error { return c.network }
 			h.options.Request = func(context.Context, int32, kmsg.Request) (kmsg.Response, error) {
 				return markerAnswer(c.codes), c.network

@@ -9,10 +9,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/coordinator"
 	"github.com/tidemark-io/tidemark/coordinator/runner"
 	"github.com/tidemark-io/tidemark/internal/base/service"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/partition"
 )
 
@@ -20,9 +20,9 @@ import (
 type Cluster struct {
 	Env *service.Env
 
-	// Topics and Partition are those of broker.Backend.
-	Topics    func() broker.Topics
-	Partition func(topic broker.TopicID, index int32) (*partition.Log, error)
+	// Topics and Partition are those of backend.Backend.
+	Topics    func() backend.Topics
+	Partition func(topic backend.TopicID, index int32) (*partition.Log, error)
 
 	// Request sends a request to another node. A slow request must not hold up others.
 	Request func(ctx context.Context, node int32, req kmsg.Request) (kmsg.Response, error)
@@ -31,24 +31,24 @@ type Cluster struct {
 	Ensure func(ctx context.Context, name string, partitions int32, settings map[string]string) error
 }
 
-// Locate returns a partition's topic and leadership. The error is broker.ErrUnknownPartition.
-func (c Cluster) Locate(topic string, index int32) (*broker.Topic, broker.Partition, error) {
+// Locate returns a partition's topic and leadership. The error is backend.ErrUnknownPartition.
+func (c Cluster) Locate(topic string, index int32) (*backend.Topic, backend.Partition, error) {
 	t, ok := c.Topics().ByName(topic)
 	if !ok || index < 0 || int(index) >= len(t.Partitions) {
-		return nil, broker.Partition{Leader: -1}, broker.ErrUnknownPartition
+		return nil, backend.Partition{Leader: -1}, backend.ErrUnknownPartition
 	}
 	return t, t.Partitions[index], nil
 }
 
 // Lead returns the log of a partition that this node leads, and the leader epoch. Errors are those of
-// broker.Backend.Partition.
+// backend.Backend.Partition.
 func (c Cluster) Lead(topic string, index int32) (*partition.Log, int32, error) {
 	t, p, err := c.Locate(topic, index)
 	if err != nil {
 		return nil, 0, err
 	}
 	if p.Leader != c.Env.NodeID {
-		return nil, 0, broker.ErrNotLeader
+		return nil, 0, backend.ErrNotLeader
 	}
 	log, err := c.Partition(t.ID, index)
 	if err != nil {
@@ -56,7 +56,7 @@ func (c Cluster) Lead(topic string, index int32) (*partition.Log, int32, error) 
 	}
 	epoch := log.Offsets().LeaderEpoch
 	if log.OnDisk() && (epoch < p.LeaderEpoch || !log.LeadsIn(epoch)) { // the log has not followed the metadata yet
-		return nil, 0, broker.ErrNotLeader
+		return nil, 0, backend.ErrNotLeader
 	}
 	return log, epoch, nil
 }
@@ -120,7 +120,7 @@ func (t *Topic) Open(index int32) (Log, error) {
 	switch topic, p, _ := t.Locate(t.Name, index); {
 	case p.Leader >= 0 && p.Leader != t.Env.NodeID:
 		return Log{}, coordinator.ErrNotCoordinator
-	case p.Leader >= 0 && !topic.Config.Storage.OnDisk() && errors.Is(err, broker.ErrNotLeader):
+	case p.Leader >= 0 && !topic.Config.Storage.OnDisk() && errors.Is(err, backend.ErrNotLeader):
 		return Log{}, coordinator.ErrLoading
 	}
 	return Log{}, fmt.Errorf("%w: %s-%d is offline", coordinator.ErrNotAvailable, t.Name, index)

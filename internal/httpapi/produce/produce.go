@@ -25,6 +25,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/base/bufpool"
 	"github.com/tidemark-io/tidemark/internal/kafka/producer"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 const (
@@ -69,13 +70,13 @@ func (r *Record) Size() int {
 }
 
 // MaxSize returns the largest [Record.Size] that a topic takes.
-func MaxSize(t *broker.Topic) int {
+func MaxSize(t *backend.Topic) int {
 	return min(int(t.Config.MaxMessageBytes), int(t.Config.SegmentBytes), MaxRecordBytes) - batchOverhead
 }
 
 // Request is records for one partition.
 type Request struct {
-	Topic     *broker.Topic
+	Topic     *backend.Topic
 	Partition int32
 	Records   []Record
 	// ID, unless it is nil, is a SHA-256 that only requests with the same records share. Those are stored once, for as long as
@@ -94,7 +95,7 @@ type Options struct {
 	// Life ends the batches that several requests share.
 	Life    context.Context
 	NodeID  int32
-	Topics  func() broker.Topics
+	Topics  func() backend.Topics
 	Broker  *broker.Server
 	Buffers *bufpool.Pool
 	// Now dates records.
@@ -110,12 +111,12 @@ type Producer struct {
 	identified *rate.Limiter
 
 	mu     sync.Mutex
-	queues map[broker.TopicID]*queue
+	queues map[backend.TopicID]*queue
 }
 
 // New returns a producer.
 func New(o Options) *Producer {
-	return &Producer{o: o, identified: rate.NewLimiter(identifiedPerSecond, identifiedBurst), queues: map[broker.TopicID]*queue{}}
+	return &Producer{o: o, identified: rate.NewLimiter(identifiedPerSecond, identifiedBurst), queues: map[backend.TopicID]*queue{}}
 }
 
 // Append stores one or more records in their order, and returns their offsets once they are durable. It checks no rights, and keeps no
@@ -189,7 +190,7 @@ func nextID(id []byte, n int) []byte {
 }
 
 type pendingBatch struct {
-	topic     broker.TopicID
+	topic     backend.TopicID
 	partition int32
 	records   []Record
 	size      int

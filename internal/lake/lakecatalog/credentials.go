@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/tidemark-io/tidemark/internal/lake/lakeaws"
+	"github.com/tidemark-io/tidemark/internal/lake/lakestate"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -25,7 +26,7 @@ func (c catalog) delegates(r *http.Request) bool {
 }
 
 // addCredentials gives them in both places of a load's answer, since older engines know only config.
-func (c catalog) addCredentials(r *http.Request, body object, t Table) error {
+func (c catalog) addCredentials(r *http.Request, body object, t lakestate.Table) error {
 	config, err := c.credentials(r, t)
 	body["config"] = config
 	body["storage-credentials"] = storageCredentials(t, config)
@@ -46,12 +47,12 @@ func (c catalog) loadCredentials(r *http.Request) (any, error) {
 	return object{"storage-credentials": storageCredentials(t, config)}, err
 }
 
-func storageCredentials(t Table, config map[string]string) []object {
+func storageCredentials(t lakestate.Table, config map[string]string) []object {
 	return []object{{"prefix": t.Root, "config": config}}
 }
 
 // credentials returns the client properties with which the caller reads a table's files.
-func (c catalog) credentials(r *http.Request, t Table) (map[string]string, error) {
+func (c catalog) credentials(r *http.Request, t lakestate.Table) (map[string]string, error) {
 	ctx := r.Context()
 	var principal string
 	if session := auth.FromContext(ctx); session != nil {

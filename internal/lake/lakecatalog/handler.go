@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/lake/lakeaws"
+	"github.com/tidemark-io/tidemark/internal/lake/lakestate"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -21,18 +22,9 @@ const Path = "/iceberg"
 
 const requestTimeout = 20 * time.Second
 
-// Source is what the catalog needs of [Tables].
-type Source interface {
-	CatchUp(ctx context.Context)
-	Databases() []string
-	List(database string) []Table
-	Find(name string) (Table, error)
-	Metadata(ctx context.Context, t Table) ([]byte, error)
-}
-
 // Options configure [New].
 type Options struct {
-	Tables Source
+	Tables lakestate.Source
 	// Refresh returns once a table's lake has what was acknowledged before the call, and Tables knows that.
 	Refresh func(ctx context.Context, name string) error
 	// CountLoad is called for each load of a table. It is late if Refresh has failed or taken too long.
@@ -115,7 +107,7 @@ func (c catalog) handle(serve func(catalog, *http.Request) (any, error)) http.Ha
 		switch {
 		case errors.As(err, &denied), errors.Is(err, lakeaws.ErrRefused):
 			WriteError(w, http.StatusForbidden, err.Error())
-		case errors.Is(err, ErrNoTable):
+		case errors.Is(err, lakestate.ErrNoTable):
 			writeException(w, http.StatusNotFound, "NoSuchTableException", err.Error())
 		case errors.Is(err, errNoNamespace):
 			writeException(w, http.StatusNotFound, "NoSuchNamespaceException", err.Error())
@@ -152,8 +144,8 @@ var (
 )
 
 // tablesOf returns the tables of a database that the caller may describe.
-func (c catalog) tablesOf(ctx context.Context, database string) []Table {
-	return slices.DeleteFunc(c.o.Tables.List(database), func(t Table) bool { return !auth.Allowed(ctx, auth.Describe, auth.Topic(t.Name)) })
+func (c catalog) tablesOf(ctx context.Context, database string) []lakestate.Table {
+	return slices.DeleteFunc(c.o.Tables.List(database), func(t lakestate.Table) bool { return !auth.Allowed(ctx, auth.Describe, auth.Topic(t.Name)) })
 }
 
 func (c catalog) isVisible(ctx context.Context, database string) bool {

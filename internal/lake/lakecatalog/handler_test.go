@@ -12,30 +12,31 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/internal/lake/lakestate"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 )
 
 type fixedTables struct{ storeErr error }
 
-var tables = []Table{{Name: "hr.pay", Location: "s3://b/pay"}, {Name: "shop.items"}, {Name: "shop.orders", Location: "s3://b/orders"}}
+var tables = []lakestate.Table{{Name: "hr.pay", Location: "s3://b/pay"}, {Name: "shop.items"}, {Name: "shop.orders", Location: "s3://b/orders"}}
 
 func (fixedTables) CatchUp(context.Context) {}
 
 func (fixedTables) Databases() []string { return []string{"default", "hr", "kafka", "shop"} }
 
-func (fixedTables) List(database string) []Table {
-	return slices.DeleteFunc(slices.Clone(tables), func(t Table) bool { return !strings.HasPrefix(t.Name, database+".") })
+func (fixedTables) List(database string) []lakestate.Table {
+	return slices.DeleteFunc(slices.Clone(tables), func(t lakestate.Table) bool { return !strings.HasPrefix(t.Name, database+".") })
 }
 
-func (fixedTables) Find(name string) (Table, error) {
-	i := slices.IndexFunc(tables, func(t Table) bool { return t.Name == name })
+func (fixedTables) Find(name string) (lakestate.Table, error) {
+	i := slices.IndexFunc(tables, func(t lakestate.Table) bool { return t.Name == name })
 	if i < 0 {
-		return Table{}, ErrNoTable
+		return lakestate.Table{}, lakestate.ErrNoTable
 	}
 	return tables[i], nil
 }
 
-func (f fixedTables) Metadata(context.Context, Table) ([]byte, error) {
+func (f fixedTables) Metadata(context.Context, lakestate.Table) ([]byte, error) {
 	return []byte(`{"current-snapshot-id": 9007199254740993}`), f.storeErr
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/tidemark-io/tidemark/internal/lake/lakestate"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
 )
 
@@ -99,7 +100,7 @@ func headerList(r *http.Request, name string) (items []string) {
 	return items
 }
 
-func (c catalog) metadata(r *http.Request, t Table, refsOnly bool) (json.RawMessage, error) {
+func (c catalog) metadata(r *http.Request, t lakestate.Table, refsOnly bool) (json.RawMessage, error) {
 	text, err := c.o.Tables.Metadata(r.Context(), t)
 	if err != nil {
 		return nil, fmt.Errorf("reading the metadata of %s: %w", t.Name, err)

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/lake/lakeaws"
+	"github.com/tidemark-io/tidemark/internal/lake/lakestate"
 )
 
 const orders = "GET /namespaces/shop/tables/orders"
@@ -23,11 +24,11 @@ type committingTables struct {
 	reads    int
 }
 
-func (c *committingTables) Find(name string) (Table, error) {
-	return Table{Name: name, Location: c.location, Root: "s3://b/orders"}, nil
+func (c *committingTables) Find(name string) (lakestate.Table, error) {
+	return lakestate.Table{Name: name, Location: c.location, Root: "s3://b/orders"}, nil
 }
 
-func (c *committingTables) Metadata(context.Context, Table) ([]byte, error) {
+func (c *committingTables) Metadata(context.Context, lakestate.Table) ([]byte, error) {
 	c.reads++
 	return []byte(`{"snapshot-log":[1,2],"snapshots":[{"snapshot-id":1},{"snapshot-id":9007199254740993}]}`), nil
 }

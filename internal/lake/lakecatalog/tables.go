@@ -13,25 +13,11 @@ import (
 	"github.com/tidemark-io/tidemark/objstore"
 )
 
-// ErrNoTable means that a name is not that of an Iceberg table.
-var ErrNoTable = errors.New("no such Iceberg table")
-
 // Tables finds the Iceberg tables of a cluster. It checks no rights, and is safe for concurrent use.
 type Tables struct {
 	Meta    *meta.Log
 	Catalog *tablecatalog.Catalog
 	Store   func(context.Context) (objstore.Store, error)
-}
-
-// Table is the current version of an Iceberg table.
-type Table struct {
-	ID meta.TableID
-	// Name is DATABASE.TABLE.
-	Name string
-	// Key and Location are the object key and the URI of its metadata file.
-	Key, Location string
-	// Root is the URI below which all its files are, without a final slash.
-	Root string
 }
 
 // CatchUp lets this node see the commits of the others. If the metadata store is slow, it answers from what it has.
@@ -47,8 +33,8 @@ func (ts Tables) CatchUp(ctx context.Context) {
 func (ts Tables) Databases() []string { return ts.Catalog.Databases() }
 
 // List returns the Iceberg tables of a database, or of all for "", in the order of their names.
-func (ts Tables) List(database string) []Table {
-	var tables []Table
+func (ts Tables) List(database string) []lakestate.Table {
+	var tables []lakestate.Table
 	for _, name := range ts.Catalog.Names(database) {
 		t, err := ts.Find(name)
 		if err == nil {
@@ -58,37 +44,37 @@ func (ts Tables) List(database string) []Table {
 	return tables
 }
 
-// Find returns a table, or an error that wraps [ErrNoTable] and says why.
-func (ts Tables) Find(name string) (Table, error) {
+// Find returns a table, or an error that wraps [lakestate.ErrNoTable] and says why.
+func (ts Tables) Find(name string) (lakestate.Table, error) {
 	t, err := ts.Catalog.Table(name)
 	if errors.Is(err, tablecatalog.ErrNotFound) || tablecatalog.IsTopic(name) {
-		return Table{}, fmt.Errorf("%w: %s", ErrNoTable, name)
+		return lakestate.Table{}, fmt.Errorf("%w: %s", lakestate.ErrNoTable, name)
 	}
 	if err != nil {
-		return Table{}, err
+		return lakestate.Table{}, err
 	}
 	if t.Lifecycle.Owner != "" { // the catalog checks rights by name
-		return Table{}, fmt.Errorf("%w: %s belongs to a rebuild of %s, and is read over Flight or SQL", ErrNoTable, name, t.Lifecycle.Owner)
+		return lakestate.Table{}, fmt.Errorf("%w: %s belongs to a rebuild of %s, and is read over Flight or SQL", lakestate.ErrNoTable, name, t.Lifecycle.Owner)
 	}
 	if !t.Options.Lake {
-		return Table{}, fmt.Errorf("%w: %s needs 'tidemark table alter %s --lake'", ErrNoTable, name, name)
+		return lakestate.Table{}, fmt.Errorf("%w: %s needs 'tidemark table alter %s --lake'", lakestate.ErrNoTable, name, name)
 	}
 	state, err := lakestate.Get(ts.Meta.View(), t.ID)
 	if err != nil {
-		return Table{}, err
+		return lakestate.Table{}, err
 	}
 	if !state.Published() {
-		return Table{}, fmt.Errorf("%w: %s has no commit yet; 'tidemark table sync %s' waits for one", ErrNoTable, name, name)
+		return lakestate.Table{}, fmt.Errorf("%w: %s has no commit yet; 'tidemark table sync %s' waits for one", lakestate.ErrNoTable, name, name)
 	}
 	if state.Backfilling {
-		return Table{}, fmt.Errorf("%w: the rows of %s are still being copied to its lake; 'tidemark table sync %s' waits for that", ErrNoTable, name, name)
+		return lakestate.Table{}, fmt.Errorf("%w: the rows of %s are still being copied to its lake; 'tidemark table sync %s' waits for that", lakestate.ErrNoTable, name, name)
 	}
 	root := strings.TrimSuffix(state.MetadataLocation, "/"+strings.TrimPrefix(state.MetadataKey, state.Prefix))
-	return Table{ID: t.ID, Name: t.Name, Key: state.MetadataKey, Location: state.MetadataLocation, Root: root}, nil
+	return lakestate.Table{ID: t.ID, Name: t.Name, Key: state.MetadataKey, Location: state.MetadataLocation, Root: root}, nil
 }
 
 // Metadata reads a table's metadata file, which is JSON.
-func (ts Tables) Metadata(ctx context.Context, t Table) ([]byte, error) {
+func (ts Tables) Metadata(ctx context.Context, t lakestate.Table) ([]byte, error) {
 	store, err := ts.Store(ctx)
 	if err != nil {
 		return nil, err

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
-	"github.com/tidemark-io/tidemark/internal/lake/lakecatalog"
 	"github.com/tidemark-io/tidemark/internal/lake/lakestate"
 	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
@@ -35,7 +34,7 @@ type Options struct {
 	// URL is that of the external catalog, see [CheckURL].
 	URL    string
 	Meta   *meta.Log
-	Tables lakecatalog.Source
+	Tables lakestate.Source
 	// Active reports whether this node publishes. Two that do so for a moment cause only refused commits.
 	Active func() bool
 	Now    func() time.Time
@@ -154,7 +153,7 @@ func (w *worker) follow(ctx context.Context, name string) bool {
 	return true
 }
 
-func (w *worker) setStatus(ctx context.Context, t lakecatalog.Table, cause error) error {
+func (w *worker) setStatus(ctx context.Context, t lakestate.Table, cause error) error {
 	now, err := w.o.Tables.Find(t.Name)
 	if err != nil || now.ID != t.ID {
 		return nil // dropped meanwhile
@@ -171,7 +170,7 @@ func (w *worker) external(name string) external {
 	return external{client: w.client, cluster: w.o.Meta.ClusterID(), name: name}
 }
 
-func (w *worker) publish(ctx context.Context, t lakecatalog.Table) error {
+func (w *worker) publish(ctx context.Context, t lakestate.Table) error {
 	ctx, cancel := context.WithTimeout(ctx, 4*callTimeout)
 	defer cancel()
 	_, known := w.o.Meta.View().Get(namePrefix + t.Name)

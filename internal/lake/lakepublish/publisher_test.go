@@ -17,7 +17,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch/arrowtest"
-	"github.com/tidemark-io/tidemark/internal/lake/lakecatalog"
 	"github.com/tidemark-io/tidemark/internal/lake/lakestate"
 	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
@@ -120,7 +119,7 @@ func (m *mockCatalog) apply(u update) (status int) {
 
 // fixture is the source of one table, partitioned by a column whose id is not its position.
 type fixture struct {
-	lakecatalog.Source
+	lakestate.Source
 	*worker
 	t       *testing.T
 	catalog *mockCatalog
@@ -182,22 +181,22 @@ func (f *fixture) drop() {
 	f.ours = nil
 }
 
-func (f *fixture) List(string) []lakecatalog.Table {
+func (f *fixture) List(string) []lakestate.Table {
 	f.reads++
 	if f.ours == nil {
 		return nil
 	}
-	return []lakecatalog.Table{{ID: f.id(), Name: "db.t", Location: fmt.Sprint(f.ours.UUID, *f.ours.CurrentSnapshot)}}
+	return []lakestate.Table{{ID: f.id(), Name: "db.t", Location: fmt.Sprint(f.ours.UUID, *f.ours.CurrentSnapshot)}}
 }
 
-func (f *fixture) Find(string) (lakecatalog.Table, error) {
+func (f *fixture) Find(string) (lakestate.Table, error) {
 	if all := f.List(""); len(all) > 0 {
 		return all[0], nil
 	}
-	return lakecatalog.Table{}, lakecatalog.ErrNoTable
+	return lakestate.Table{}, lakestate.ErrNoTable
 }
 
-func (f *fixture) Metadata(context.Context, lakecatalog.Table) ([]byte, error) {
+func (f *fixture) Metadata(context.Context, lakestate.Table) ([]byte, error) {
 	return json.Marshal(f.ours)
 }
 

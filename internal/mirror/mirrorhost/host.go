@@ -18,7 +18,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/singleflight"
 
-	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/base/service"
 	"github.com/tidemark-io/tidemark/internal/mirror/mirrorstate"
@@ -26,6 +25,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
 	"github.com/tidemark-io/tidemark/internal/schema/registry"
 	"github.com/tidemark-io/tidemark/internal/security/sealing"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/observe"
 	"github.com/tidemark-io/tidemark/partition"
@@ -35,8 +35,8 @@ import (
 type Options struct {
 	Env     *service.Env
 	Meta    *meta.Log
-	Backend broker.Backend
-	Policy  broker.Policy
+	Backend backend.Backend
+	Policy  backend.Policy
 	Keys    sealing.Keys
 	Schemas *registry.Registry
 	// IsSuperUser reports whether a principal is exempt from ACLs here.

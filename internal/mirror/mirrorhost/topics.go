@@ -12,10 +12,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/base/fullmatch"
 	"github.com/tidemark-io/tidemark/internal/mirror/mirrorapi"
 	"github.com/tidemark-io/tidemark/internal/mirror/mirrorstate"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/topic/topicview"
 	"github.com/tidemark-io/tidemark/logdir"
 	"github.com/tidemark-io/tidemark/meta"
@@ -155,7 +155,7 @@ func (p *pass) followTopic(ctx context.Context, source *kmsg.MetadataResponseTop
 	if settings.err != nil { // without them, the default retention here might delete what the source keeps
 		return fmt.Errorf("reading its settings, which needs DescribeConfigs in the source: %w", settings.err)
 	}
-	var local *broker.Topic
+	var local *backend.Topic
 	if record != nil {
 		local, _ = p.host.options.Backend.Topics().ByID(record.ID)
 	}
@@ -203,16 +203,16 @@ func (p *pass) wantedOverrides(settings topicSettings, current map[string]string
 	return overrides
 }
 
-func (p *pass) updateTopic(ctx context.Context, source *kmsg.MetadataResponseTopic, local *broker.Topic, overrides map[string]string,
+func (p *pass) updateTopic(ctx context.Context, source *kmsg.MetadataResponseTopic, local *backend.Topic, overrides map[string]string,
 	record *mirrorstate.Topic,
 ) error {
-	backend := p.host.options.Backend
+	admin := p.host.options.Backend
 	var errs []error
 	changed := differingKeys(overrides, local.Config.Overrides())
 	switch {
 	case len(changed) == 0:
 	case p.copies:
-		errs = backend.SetTopicConfigs(ctx, []broker.SetTopicConfigs{{Topic: local.ID, Version: local.ConfigVersion, Overrides: overrides}})
+		errs = admin.SetTopicConfigs(ctx, []backend.SetTopicConfigs{{Topic: local.ID, Version: local.ConfigVersion, Overrides: overrides}})
 	default:
 		return fmt.Errorf("its settings differ from the source's: %s", strings.Join(changed, ", "))
 	}
@@ -222,7 +222,7 @@ func (p *pass) updateTopic(ctx context.Context, source *kmsg.MetadataResponseTop
 	have := int32(len(local.Partitions))
 	want := int32(len(source.Partitions))
 	if have < want {
-		errs = append(errs, backend.CreatePartitions(ctx, []broker.CreatePartitions{{Topic: local.ID, Expected: have, Total: want}})...)
+		errs = append(errs, admin.CreatePartitions(ctx, []backend.CreatePartitions{{Topic: local.ID, Expected: have, Total: want}})...)
 	}
 	return errors.Join(append(errs, p.host.raiseEpochs(ctx, record))...)
 }
@@ -247,7 +247,7 @@ func (p *pass) createTopic(ctx context.Context, source *kmsg.MetadataResponseTop
 		return err
 	}
 	replicas := max(int16(min(len(source.Partitions[0].Replicas), math.MaxInt16)), p.host.options.Replicas, 1)
-	err := p.host.options.Backend.CreateTopics(ctx, []broker.CreateTopic{{
+	err := p.host.options.Backend.CreateTopics(ctx, []backend.CreateTopic{{
 		Name: record.Name, ID: record.ID, Partitions: int32(len(source.Partitions)), Replicas: replicas, Overrides: overrides,
 	}})[0]
 	if err != nil {

@@ -5,9 +5,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/mirror/mirrorstate"
 	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 func TestAMirrorChangesAndDeletesOnlyWhatItCreated(t *testing.T) {
@@ -29,7 +29,7 @@ func TestUsersDifferIfAnyPartOfACredentialDoes(t *testing.T) {
 
 // fixedACLs is a policy of which only the ACLs can be read.
 type fixedACLs struct {
-	broker.Policy
+	backend.Policy
 	acls []auth.ACL
 }
 

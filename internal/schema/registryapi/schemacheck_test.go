@@ -9,9 +9,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/batch"
-	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/schema"
 	"github.com/tidemark-io/tidemark/internal/schema/decode"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/topic/schemacheck"
 )
 
@@ -42,7 +42,7 @@ func check(t *testing.T, r registry, keys bool, values ...[]byte) error {
 	}
 	b, err := builder.Build()
 	require.NoError(t, err)
-	topic := &broker.Topic{Name: "orders"}
+	topic := &backend.Topic{Name: "orders"}
 	topic.Config.KeySchemaValidation, topic.Config.ValueSchemaValidation = keys, true
 	return schemacheck.New(r)(t.Context(), topic, b)
 }

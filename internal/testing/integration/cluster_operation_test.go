@@ -14,8 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/cluster/clusterstatus"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/node"
 	"github.com/tidemark-io/tidemark/vfs"
 )
@@ -74,7 +74,7 @@ func TestCluster_ThrottledReassignmentCanBeListedCancelledAndFinished(t *testing
 	c.create("t", map[string]string{"follower.replication.throttled.replicas": "*"}, []int32{1})
 	values := []string{strings.Repeat("a", 1000), "b"}
 	c.produce("t", values...)
-	c.configure(broker.FollowerThrottledRate, "1")
+	c.configure(backend.FollowerThrottledRate, "1")
 	require.ErrorIs(t, c.reassign("t"), kerr.NoReassignmentInProgress)
 	require.ErrorIs(t, c.reassign("t", 9), kerr.InvalidReplicaAssignment)
 
@@ -91,7 +91,7 @@ func TestCluster_ThrottledReassignmentCanBeListedCancelledAndFinished(t *testing
 	c.awaitRemoved(2, "t")
 
 	require.NoError(t, c.reassign("t", 3, 2))
-	c.configure(broker.FollowerThrottledRate, "100000000")
+	c.configure(backend.FollowerThrottledRate, "100000000")
 	c.awaitPartition("t", 3, 2, 3)
 	c.awaitRemoved(1, "t")
 	c.expect("t", values)
@@ -101,7 +101,7 @@ func TestCluster_DrainedNodeEndsUpEmptyAndCanBeRemoved(t *testing.T) {
 	c := newCluster(t, 3).start(allNodes...)
 	c.create("t", nil, []int32{1, 2})
 	c.produce("t", "a")
-	c.configure(broker.DrainedNodes, "1")
+	c.configure(backend.DrainedNodes, "1")
 	c.awaitPartition("t", 2, 2, 3)
 	unregister := func() error {
 		resp, err := (&kmsg.UnregisterBrokerRequest{BrokerID: 1}).RequestWith(c.ctx, c.client())
@@ -211,7 +211,7 @@ func TestCluster_AReplicaBeingAddedDoesNotRaiseTheMinimum(t *testing.T) {
 	c := newCluster(t, 2).start(1, 2)
 	c.create("t", map[string]string{"min.insync.replicas": "2", "follower.replication.throttled.replicas": "*"}, []int32{1})
 	c.produce("t", strings.Repeat("a", 1000), "b")
-	c.configure(broker.FollowerThrottledRate, "1")
+	c.configure(backend.FollowerThrottledRate, "1")
 	require.NoError(t, c.reassign("t", 1, 2))
 	require.Eventually(t, func() bool {
 		data, _ := vfs.ReadFile(c.node(2).FS, segment("t"))
@@ -234,13 +234,13 @@ func TestCluster_InternalTopicsGrowAfterTheirReassignmentIsCancelled(t *testing.
 	altered, err := admin.AlterTopicConfigs(c.ctx, []kadm.AlterConfig{{Name: "leader.replication.throttled.replicas", Value: new("*")}}, offsets)
 	require.NoError(t, err)
 	require.NoError(t, altered[0].Err)
-	c.configure(broker.LeaderThrottledRate, "1")
+	c.configure(backend.LeaderThrottledRate, "1")
 	c.start(2)
 	require.Eventually(t, func() bool {
 		data, _ := vfs.ReadFile(c.node(2).FS, segment(offsets))
 		return len(data) > 0
 	}, clusterTimeout, 10*time.Millisecond)
 	require.NoError(t, c.reassign(offsets), "the leader's throttle keeps it running")
-	c.configure(broker.LeaderThrottledRate, "100000000")
+	c.configure(backend.LeaderThrottledRate, "100000000")
 	c.awaitPartition(offsets, 1, 1, 2)
 }

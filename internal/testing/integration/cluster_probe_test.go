@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 func (c *testCluster) probe(id int32, route string) int {
@@ -22,7 +22,7 @@ func TestCluster_ProbesFailUntilARestartedNodeIsInSync(t *testing.T) {
 	c := newCluster(t, 2).start(1, 2)
 	c.create("t", map[string]string{"follower.replication.throttled.replicas": "*"}, []int32{1, 2})
 	c.create("offline", nil, []int32{2})
-	c.configure(broker.FollowerThrottledRate, "1")
+	c.configure(backend.FollowerThrottledRate, "1")
 	c.stop(2)
 	c.produce("t", strings.Repeat("a", 1000), "b")
 	require.Equal(t, http.StatusOK, c.probe(1, "/insync"), "another node's absence does not make this one unready")
@@ -32,7 +32,7 @@ func TestCluster_ProbesFailUntilARestartedNodeIsInSync(t *testing.T) {
 		require.Equal(t, http.StatusServiceUnavailable, c.probe(2, route))
 	}
 	require.True(t, c.node(2).Node().Ready(), "it serves clients meanwhile")
-	c.configure(broker.FollowerThrottledRate, "1000000")
+	c.configure(backend.FollowerThrottledRate, "1000000")
 	c.awaitHealthy()
 	for _, route := range []string{"/readyz", "/insync"} {
 		require.Equal(t, http.StatusOK, c.probe(2, route))

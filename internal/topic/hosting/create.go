@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"errors"
 
-	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/base/parallel"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/logdir"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/partition"
@@ -13,7 +13,7 @@ import (
 )
 
 // makeLog makes a log whose directory may not survive a crash until the creation is done.
-func (s *Set) makeLog(c *logdir.Creation, t broker.CreateTopic, index int32, config topicconfig.Config) (*partition.Log, error) {
+func (s *Set) makeLog(c *logdir.Creation, t backend.CreateTopic, index int32, config topicconfig.Config) (*partition.Log, error) {
 	dir, err := s.data.PreparePartition(c, t.Name, index, t.ID)
 	if err != nil {
 		return nil, err
@@ -61,7 +61,7 @@ func (s *Set) Create(id meta.TopicID, name string, first, total int32, config to
 	added := &hosted{name: name, logs: grown.logs[first:], errs: grown.errs[first:]}
 	err := s.data.Root.Create(len(added.logs), func(c *logdir.Creation) error {
 		err := parallel.Each(s.env.Life, len(added.logs), s.flushWorkers(), func(i int) {
-			added.logs[i], added.errs[i] = s.makeLog(c, broker.CreateTopic{Name: name, ID: id}, first+int32(i), config)
+			added.logs[i], added.errs[i] = s.makeLog(c, backend.CreateTopic{Name: name, ID: id}, first+int32(i), config)
 		})
 		return cmp.Or(cmp.Or(added.errs...), err)
 	})

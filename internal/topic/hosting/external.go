@@ -3,8 +3,7 @@ package hosting
 import (
 	"iter"
 
-	"github.com/tidemark-io/tidemark/admin"
-	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/partition"
 )
@@ -31,7 +30,7 @@ func (s *Set) findExternal(id meta.TopicID, index int32, notOnDisk error) (*part
 	if e := s.external.Load(); e != nil {
 		return (*e).Find(id, index)
 	}
-	return nil, broker.ErrNotLeader
+	return nil, backend.ErrNotLeader
 }
 
 func (s *Set) externalLogs(yield func(*partition.Log) bool) {
@@ -52,8 +51,8 @@ func (s *Set) observed() iter.Seq[*partition.Log] {
 	}
 }
 
-func (s *Set) countExternal(topics []admin.Topic) {
-	byName := make(map[string]*admin.Topic, len(topics))
+func (s *Set) countExternal(topics []backend.TopicUsage) {
+	byName := make(map[string]*backend.TopicUsage, len(topics))
 	for i := range topics {
 		byName[topics[i].Name] = &topics[i]
 	}

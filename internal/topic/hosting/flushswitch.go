@@ -3,9 +3,9 @@ package hosting
 import (
 	"errors"
 
-	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/base/parallel"
 	"github.com/tidemark-io/tidemark/internal/placement/objectstate"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/logdir"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/partition"
@@ -59,7 +59,7 @@ func (v *leavers) prepare(s *Set) error {
 // known which settings the next start will read, so they stay prepared.
 func (v *leavers) refused(err error) {
 	var rejection *meta.Rejection
-	if errors.As(err, &rejection) || errors.Is(err, broker.ErrConfigChanged) {
+	if errors.As(err, &rejection) || errors.Is(err, backend.ErrConfigChanged) {
 		v.stay()
 	}
 }
@@ -71,7 +71,7 @@ func (v *leavers) stay() {
 }
 
 // leaversUnder returns the logs that stop following the page cache under other settings of nodes.
-func (s *Set) leaversUnder(nodes broker.NodeConfigs) (leaving leavers) {
+func (s *Set) leaversUnder(nodes backend.NodeConfigs) (leaving leavers) {
 	view := s.meta.View()
 	for t := range view.Topics() {
 		h, ok := s.partitions.get(t.ID)
@@ -107,7 +107,7 @@ func (s *Set) Reconfigure(t *meta.Topic, config topicconfig.Config, commit func(
 }
 
 // ReconfigureAll is [Set.Reconfigure] for the default settings. The caller holds [Set.LockAll].
-func (s *Set) ReconfigureAll(next broker.NodeConfigs, commit func() error) error {
+func (s *Set) ReconfigureAll(next backend.NodeConfigs, commit func() error) error {
 	leaving := s.leaversUnder(next)
 	if err := leaving.commit(s, commit); err != nil {
 		return err

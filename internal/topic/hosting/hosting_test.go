@@ -11,8 +11,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/datadir"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/topic/hosting"
 	"github.com/tidemark-io/tidemark/internal/topic/hosting/hostingtest"
 	"github.com/tidemark-io/tidemark/logdir"
@@ -151,7 +151,7 @@ func TestAFailedCreationLeavesNothing(t *testing.T) {
 		config, _ := r.Catalog.Resolve("orders", nil)
 		require.ErrorIs(r, r.Set.Create(orders, "orders", 0, 3, config, func() error { return refused }), refused)
 		require.Empty(r, r.directories())
-		require.ErrorIs(r, r.findError(0), broker.ErrUnknownTopicID)
+		require.ErrorIs(r, r.findError(0), backend.ErrUnknownTopicID)
 	})
 }
 
@@ -161,7 +161,7 @@ func TestADeletedTopicIsRemovedAfterTheDelayOrByTheNextStart(t *testing.T) {
 			r.create(1)
 			require.NoError(r, r.produce(orders))
 			r.Apply(meta.PutKv{Key: datadir.DeletingKey(orders), Value: []byte("orders")}, meta.DeleteTopic{ID: orders})
-			require.ErrorIs(r, r.findError(0), broker.ErrUnknownTopicID)
+			require.ErrorIs(r, r.findError(0), backend.ErrUnknownTopicID)
 			r.Pass(time.Second)
 			require.Equal(r, []logdir.Role{logdir.Delete}, r.directories())
 			if crash {
@@ -265,19 +265,19 @@ func TestClientsLearnNoPathOfTheServer(t *testing.T) {
 		err := r.Set.ClientError(&fs.PathError{Op: "open", Path: "/data/orders-0", Err: syscall.EIO})
 		require.ErrorIs(r, err, partition.ErrStorage)
 		require.NotContains(r, err.Error(), "/data")
-		require.Equal(r, broker.ErrUnknownPartition, r.Set.ClientError(broker.ErrUnknownPartition))
+		require.Equal(r, backend.ErrUnknownPartition, r.Set.ClientError(backend.ErrUnknownPartition))
 	})
 }
 
 func TestAReplicaServesClientsOnlyWhileItLeads(t *testing.T) {
 	run(t, func(r rig) {
 		r.Place(orders, 1, []int32{2, 1}, []int32{2, 1}, nil)
-		require.ErrorIs(r, r.findError(0), broker.ErrNotLeader)
+		require.ErrorIs(r, r.findError(0), backend.ErrNotLeader)
 		r.Reassign(orders, func(a *meta.Assignment) { a.Leader = 1 })
 		require.NoError(r, r.findError(0))
 		r.Do(meta.PlacePartitions{ID: other, Name: "new", Assignments: []meta.Assignment{r.Assignment(orders)}})
 		_, err := r.Set.Find(other, 0)
-		require.ErrorIs(r, err, broker.ErrNotLeader, "a client must retry, not conclude that the topic is gone")
+		require.ErrorIs(r, err, backend.ErrNotLeader, "a client must retry, not conclude that the topic is gone")
 	}, 1, 2)
 }
 

@@ -9,8 +9,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/tidemark-io/tidemark/admin"
-	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/topic/topicview"
 	"github.com/tidemark-io/tidemark/logdir"
 	"github.com/tidemark-io/tidemark/meta"
@@ -32,8 +31,8 @@ type hosted struct {
 	logs []*partition.Log
 	errs []error // errs[i] is why logs[i] is nil
 
-	applied *broker.Topic // the metadata that the logs reflect; nil while the topic is being created
-	stale   bool          // logs were opened since, and have no role yet
+	applied *backend.Topic // the metadata that the logs reflect; nil while the topic is being created
+	stale   bool           // logs were opened since, and have no role yet
 }
 
 func newPartitions() *partitions {
@@ -90,19 +89,19 @@ func (p *partitions) take(id meta.TopicID) *hosted {
 	return h
 }
 
-// find returns the log of a partition. The errors are those of [broker.Backend].
+// find returns the log of a partition. The errors are those of [backend.Backend].
 func (p *partitions) find(id meta.TopicID, index int32) (*partition.Log, error) {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	h, ok := p.topics[id]
 	if !ok {
-		return nil, broker.ErrUnknownTopicID
+		return nil, backend.ErrUnknownTopicID
 	}
 	if index < 0 || int(index) >= len(h.logs) {
-		return nil, broker.ErrUnknownPartition
+		return nil, backend.ErrUnknownPartition
 	}
 	if h.logs[index] == nil {
-		return nil, cmp.Or(h.errs[index], broker.ErrNotLeader)
+		return nil, cmp.Or(h.errs[index], backend.ErrNotLeader)
 	}
 	return h.logs[index], nil
 }
@@ -175,12 +174,12 @@ func (p *partitions) unopened() map[logdir.Partition]bool {
 }
 
 // overview summarizes the hosted topics, by name.
-func (p *partitions) overview() []admin.Topic {
+func (p *partitions) overview() []backend.TopicUsage {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
-	topics := make([]admin.Topic, 0, len(p.topics))
+	topics := make([]backend.TopicUsage, 0, len(p.topics))
 	for _, h := range p.topics {
-		t := admin.Topic{Name: h.name, Internal: topicview.InternalTopic(h.name), Partitions: len(h.logs)}
+		t := backend.TopicUsage{Name: h.name, Internal: topicview.InternalTopic(h.name), Partitions: len(h.logs)}
 		for i, l := range h.logs {
 			if h.fails(i) {
 				t.Offline++
@@ -193,7 +192,7 @@ func (p *partitions) overview() []admin.Topic {
 		}
 		topics = append(topics, t)
 	}
-	slices.SortFunc(topics, func(a, b admin.Topic) int { return cmp.Compare(a.Name, b.Name) })
+	slices.SortFunc(topics, func(a, b backend.TopicUsage) int { return cmp.Compare(a.Name, b.Name) })
 	return topics
 }
 

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/datadir"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/topicconfig"
 )
@@ -112,7 +112,7 @@ func (s *Set) Apply(id meta.TopicID) {
 }
 
 // raiseEpochs gives the logs of a node without peers the leader epochs of the metadata.
-func (s *Set) raiseEpochs(h *hosted, want *broker.Topic) {
+func (s *Set) raiseEpochs(h *hosted, want *backend.Topic) {
 	for i, l := range h.logs {
 		if l == nil || i >= len(want.Partitions) {
 			continue

@@ -9,11 +9,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/base/parallel"
 	"github.com/tidemark-io/tidemark/internal/placement"
 	"github.com/tidemark-io/tidemark/internal/placement/reconcile"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/kafkalog"
 	"github.com/tidemark-io/tidemark/logdir"
 	"github.com/tidemark-io/tidemark/meta"
@@ -22,7 +22,7 @@ import (
 )
 
 // errNoReplica marks a partition of the table that is assigned to other nodes.
-var errNoReplica = fmt.Errorf("%w, and has no replica of it", broker.ErrNotLeader)
+var errNoReplica = fmt.Errorf("%w, and has no replica of it", backend.ErrNotLeader)
 
 // absent reports whether the node has no replica, and so no directory, of a partition.
 func (h *hosted) absent(index int) bool { return h.errs[index] == errNoReplica }
@@ -172,7 +172,7 @@ func (s *Set) lossOf(p logPlan) placement.Loss {
 }
 
 // applyReplicas creates and removes a topic's local replicas and sets their roles. h is not in the table yet.
-func (s *Set) applyReplicas(h *hosted, t *meta.Topic, want *broker.Topic) {
+func (s *Set) applyReplicas(h *hosted, t *meta.Topic, want *backend.Topic) {
 	var missing []logPlan
 	for i := range h.logs {
 		p := want.Partitions[i]
@@ -249,7 +249,7 @@ func (s *Set) createReplicas(h *hosted, plans []logPlan) {
 		err = s.data.Root.Create(len(plans), func(c *logdir.Creation) error {
 			return parallel.Each(context.Background(), len(plans), s.flushWorkers(), func(i int) {
 				p := plans[i]
-				h.logs[p.index], h.errs[p.index] = s.makeLog(c, broker.CreateTopic{Name: p.topic, ID: p.id}, p.index, p.config)
+				h.logs[p.index], h.errs[p.index] = s.makeLog(c, backend.CreateTopic{Name: p.topic, ID: p.id}, p.index, p.config)
 			})
 		})
 	}

@@ -9,10 +9,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tidemark-io/tidemark/admin"
-	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/base/service"
 	"github.com/tidemark-io/tidemark/internal/datadir"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/topic/topicview"
 	"github.com/tidemark-io/tidemark/kafkalog"
 	"github.com/tidemark-io/tidemark/meta"
@@ -95,11 +94,11 @@ func (s *Set) Close(context.Context) error {
 	return errors.Join(s.closePartitions(), s.closeEngine())
 }
 
-// Find returns the log of a partition that this node leads. The errors are those of [broker.Backend].
+// Find returns the log of a partition that this node leads. The errors are those of [backend.Backend].
 func (s *Set) Find(id meta.TopicID, index int32) (*partition.Log, error) {
 	l, err := s.partitions.find(id, index)
-	if (err == nil && l.Replica() != nil && !l.Leads()) || (errors.Is(err, broker.ErrUnknownTopicID) && s.pending(id)) {
-		return nil, broker.ErrNotLeader
+	if (err == nil && l.Replica() != nil && !l.Leads()) || (errors.Is(err, backend.ErrUnknownTopicID) && s.pending(id)) {
+		return nil, backend.ErrNotLeader
 	}
 	if err != nil {
 		return s.findExternal(id, index, err)
@@ -119,14 +118,14 @@ func (s *Set) Failed() []string { return s.partitions.failed() }
 func (s *Set) CheckSpace() error { return s.space.room(0) }
 
 // Overview describes the disk and the topics for the status page.
-func (s *Set) Overview() (admin.Disk, []admin.Topic) {
+func (s *Set) Overview() (backend.DiskSpace, []backend.TopicUsage) {
 	d, topics := s.space.state(), s.partitions.overview()
 	s.countExternal(topics)
 	for i := range topics {
 		t := &topics[i]
 		t.WrittenRecords, t.WrittenBytes = s.topics.Appended(t.Name)
 	}
-	return admin.Disk{Free: d.Free, Total: d.Total, Reserve: d.Reserve}, topics
+	return backend.DiskSpace{Free: d.Free, Total: d.Total, Reserve: d.Reserve}, topics
 }
 
 // OnDelete registers a function that is called after a topic was deleted. It must not block.

@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/placement"
 	"github.com/tidemark-io/tidemark/internal/placement/movestate"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/topic/topicview"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/topicconfig"
@@ -18,16 +18,16 @@ import (
 // openWait is how long a creation waits for the new buckets. After it, clients retry until there is a leader.
 const openWait = 5 * time.Second
 
-// Admin is the topic administration that a [Host] wraps with the rules of its topics. See [broker.Backend].
+// Admin is the topic administration that a [Host] wraps with the rules of its topics. See [backend.Backend].
 type Admin interface {
-	CreateTopics(ctx context.Context, topics []broker.CreateTopic) []error
-	CreatePartitions(ctx context.Context, topics []broker.CreatePartitions) []error
-	DeleteTopics(ctx context.Context, topics []broker.TopicID) []error
+	CreateTopics(ctx context.Context, topics []backend.CreateTopic) []error
+	CreatePartitions(ctx context.Context, topics []backend.CreatePartitions) []error
+	DeleteTopics(ctx context.Context, topics []backend.TopicID) []error
 }
 
 // PlanTopic fixes the storage of a new topic, and checks that the storage can hold it. It is a broker.Options.PlanTopic, and
 // leaves a topic that it has planned as it is.
-func (h *Host) PlanTopic(t broker.CreateTopic) (broker.CreateTopic, error) {
+func (h *Host) PlanTopic(t backend.CreateTopic) (backend.CreateTopic, error) {
 	view := h.o.Meta.View()
 	pinned := h.o.Catalog.PinStorage(t.Name, t.Overrides, view.Level())
 	for name := range pinned {
@@ -54,11 +54,11 @@ func (h *Host) PlanTopic(t broker.CreateTopic) (broker.CreateTopic, error) {
 }
 
 // CreateTopics creates topics as [Host.PlanTopic] plans them, and waits for the buckets of object topics.
-func (h *Host) CreateTopics(ctx context.Context, topics []broker.CreateTopic) []error {
+func (h *Host) CreateTopics(ctx context.Context, topics []backend.CreateTopic) []error {
 	var opening []meta.TopicID
 	defer func() { h.await(ctx, opening) }()
 	prepare := sync.OnceValue(func() error { return h.o.Prepare(ctx) })
-	return checked(ctx, topics, h.o.Admin.CreateTopics, func(t *broker.CreateTopic) (err error) {
+	return checked(ctx, topics, h.o.Admin.CreateTopics, func(t *backend.CreateTopic) (err error) {
 		*t, err = h.PlanTopic(*t)
 		switch storage := topicconfig.Storage(t.Overrides[topicconfig.StorageName]); {
 		case err != nil || storage.OnDisk():
@@ -73,7 +73,7 @@ func (h *Host) CreateTopics(ctx context.Context, topics []broker.CreateTopic) []
 	})
 }
 
-var errTooManyBuckets = fmt.Errorf("%w: a topic on object storage has at most %d", broker.ErrTooManyPartitions, meta.MaxBuckets)
+var errTooManyBuckets = fmt.Errorf("%w: a topic on object storage has at most %d", backend.ErrTooManyPartitions, meta.MaxBuckets)
 
 func refuseStorage(storage topicconfig.Storage, reason string) error {
 	return &topicconfig.InvalidError{Violations: []error{
@@ -82,10 +82,10 @@ func refuseStorage(storage topicconfig.Storage, reason string) error {
 }
 
 // CreatePartitions refuses changelog topics, and waits for the new buckets of object topics.
-func (h *Host) CreatePartitions(ctx context.Context, topics []broker.CreatePartitions) []error {
+func (h *Host) CreatePartitions(ctx context.Context, topics []backend.CreatePartitions) []error {
 	var opening []meta.TopicID
 	defer func() { h.await(ctx, opening) }()
-	return checked(ctx, topics, h.o.Admin.CreatePartitions, func(t *broker.CreatePartitions) error {
+	return checked(ctx, topics, h.o.Admin.CreatePartitions, func(t *backend.CreatePartitions) error {
 		_, moving := movestate.Get(h.o.Meta.View(), t.Topic)
 		switch storage := h.storageOf(t.Topic); {
 		case moving && t.Total > meta.MaxBuckets:
@@ -103,9 +103,9 @@ func (h *Host) CreatePartitions(ctx context.Context, topics []broker.CreateParti
 }
 
 // DeleteTopics refuses changelog topics, which go with their tables.
-func (h *Host) DeleteTopics(ctx context.Context, topics []broker.TopicID) []error {
+func (h *Host) DeleteTopics(ctx context.Context, topics []backend.TopicID) []error {
 	defer h.prune()
-	return checked(ctx, topics, h.o.Admin.DeleteTopics, func(id *broker.TopicID) error {
+	return checked(ctx, topics, h.o.Admin.DeleteTopics, func(id *backend.TopicID) error {
 		if h.storageOf(*id) == topicconfig.StorageChangelog {
 			return errReadOnly
 		}

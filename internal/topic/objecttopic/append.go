@@ -22,11 +22,11 @@ const maxProducerID = 1<<48 - 1
 var errNoTransactions = fmt.Errorf("%w: topics on object storage take no transactions until every node runs 0.4.0", partition.ErrInvalidTxnState)
 
 // kafkaForm reports whether batches are stored as they came. Otherwise they become Arrow batches, which release 0.3.0 can read.
-func (b *backend) kafkaForm() bool {
+func (b *tabletBackend) kafkaForm() bool {
 	return !b.readOnly() && (b.level() >= meta.LevelRelease040 || b.tablet.TakesKafka())
 }
 
-func (b *backend) Append(ctx context.Context, records batch.Batch, o partition.AppendOptions) (*partition.Append, error) {
+func (b *tabletBackend) Append(ctx context.Context, records batch.Batch, o partition.AppendOptions) (*partition.Append, error) {
 	switch {
 	case b.readOnly():
 		return nil, errNoAppends
@@ -69,7 +69,7 @@ func (b *backend) Append(ctx context.Context, records batch.Batch, o partition.A
 	return a, nil
 }
 
-func (b *backend) submitKafka(ctx context.Context, records batch.Batch, o partition.AppendOptions) (*tablet.Pending, error) {
+func (b *tabletBackend) submitKafka(ctx context.Context, records batch.Batch, o partition.AppendOptions) (*tablet.Pending, error) {
 	c := b.log.Config()
 	options := tablet.KafkaOptions{
 		Verify: o.Verify, Guard: uint64(o.Guard), EpochBumped: o.EpochBumped(), OpenedBelow: o.OpenedBelow(),
@@ -99,7 +99,7 @@ func (b *backend) submitKafka(ctx context.Context, records batch.Batch, o partit
 	return pending, b.translate("append", err)
 }
 
-func (b *backend) submitArrow(ctx context.Context, records batch.Batch) (*tablet.Pending, error) {
+func (b *tabletBackend) submitArrow(ctx context.Context, records batch.Batch) (*tablet.Pending, error) {
 	switch {
 	case records.Attributes().Control(): // of a transaction whose records were refused
 		return &tablet.Pending{Batches: []tablet.Appended{{First: -1, Last: -1, Timestamp: -1}}}, nil
@@ -126,7 +126,7 @@ func (b *backend) submitArrow(ctx context.Context, records batch.Batch) (*tablet
 }
 
 // StartVerification is called by [partition.Log.StartVerification].
-func (b *backend) StartVerification(h batch.Header, epochBump bool, expiration time.Duration) (partition.Guard, error) {
+func (b *tabletBackend) StartVerification(h batch.Header, epochBump bool, expiration time.Duration) (partition.Guard, error) {
 	if !b.kafkaForm() {
 		return 0, nil // the append is refused
 	}
@@ -136,7 +136,7 @@ func (b *backend) StartVerification(h batch.Header, epochBump bool, expiration t
 
 type future struct {
 	*tablet.Pending
-	backend *backend
+	backend *tabletBackend
 }
 
 func (f future) Err() error {

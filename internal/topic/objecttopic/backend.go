@@ -44,8 +44,8 @@ type format interface {
 	ceiling(b arrowbatch.Batch) (int64, error)
 }
 
-// backend is a [partition.Backend] over a tablet, for one leader epoch. It does not own the tablet.
-type backend struct {
+// tabletBackend is a [partition.Backend] over a tablet, for one leader epoch. It does not own the tablet.
+type tabletBackend struct {
 	log        *partition.Log
 	bucket     meta.BucketID
 	tablet     *tablet.Tablet
@@ -75,7 +75,7 @@ type backend struct {
 }
 
 // open puts a log in front of the backend.
-func (b *backend) open(o partition.Options) {
+func (b *tabletBackend) open(o partition.Options) {
 	o.LeaderEpoch = b.tablet.LeaderEpoch()
 	b.now, b.readFailed, b.appending = o.Now, o.Events.ReadFailed, semaphore.NewWeighted(1)
 	b.mirror = o.Mirror
@@ -84,7 +84,7 @@ func (b *backend) open(o partition.Options) {
 	b.unwatch = b.tablet.Watch(b.log.Wake)
 }
 
-func (b *backend) readOnly() bool {
+func (b *tabletBackend) readOnly() bool {
 	_, writable := b.format.(recordFormat)
 	return !writable
 }
@@ -93,7 +93,7 @@ func invalid(kind batch.Kind, err error) error { return &batch.ValidationError{K
 
 // translate maps an error of the tablet. A tablet that closed or failed is opened again, here or elsewhere, so the client
 // is sent back to the metadata.
-func (b *backend) translate(doing string, err error) error {
+func (b *tabletBackend) translate(doing string, err error) error {
 	var kind error
 	switch {
 	case err == nil, errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
@@ -112,7 +112,7 @@ func (b *backend) translate(doing string, err error) error {
 	return fmt.Errorf("%w: %w", kind, err)
 }
 
-func (b *backend) Offsets() partition.Offsets {
+func (b *tabletBackend) Offsets() partition.Offsets {
 	o := partition.Offsets{LeaderEpoch: b.tablet.LeaderEpoch()}
 	// Each is loaded before those that bound it.
 	o.LogStart = b.tablet.LogStart()
@@ -122,7 +122,7 @@ func (b *backend) Offsets() partition.Offsets {
 	return o
 }
 
-func (b *backend) EndOffsetForEpoch(requested int32) (epoch int32, end int64) {
+func (b *tabletBackend) EndOffsetForEpoch(requested int32) (epoch int32, end int64) {
 	if requested < 0 || requested > b.tablet.LeaderEpoch() {
 		return -1, -1
 	}
@@ -136,7 +136,7 @@ func (b *backend) EndOffsetForEpoch(requested int32) (epoch int32, end int64) {
 	return requested, b.tablet.LogEnd()
 }
 
-func (b *backend) Trim(offset int64) (int64, error) {
+func (b *tabletBackend) Trim(offset int64) (int64, error) {
 	if b.readOnly() {
 		return -1, errReadOnly
 	}
@@ -152,7 +152,7 @@ func (b *backend) Trim(offset int64) (int64, error) {
 	return b.tablet.LogStart(), nil
 }
 
-func (b *backend) Producers() (producers []partition.Producer) {
+func (b *tabletBackend) Producers() (producers []partition.Producer) {
 	if b.readOnly() {
 		return nil
 	}
@@ -172,16 +172,16 @@ func (b *backend) Producers() (producers []partition.Producer) {
 }
 
 // Dense is called by [partition.Log.Dense].
-func (b *backend) Dense(from int64) bool {
+func (b *tabletBackend) Dense(from int64) bool {
 	return !b.readOnly() && !b.log.Config().CleanupPolicy.Compacts() && from >= b.tablet.GapsBelow()
 }
 
-func (b *backend) Size() int64 { return b.tablet.Size() }
+func (b *tabletBackend) Size() int64 { return b.tablet.Size() }
 
 // Failed is nil: a tablet that fails is replaced, together with this backend.
-func (b *backend) Failed() error { return nil }
+func (b *tabletBackend) Failed() error { return nil }
 
-func (b *backend) Close() error {
+func (b *tabletBackend) Close() error {
 	b.unwatch()
 	return nil
 }

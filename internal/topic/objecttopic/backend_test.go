@@ -29,7 +29,7 @@ import (
 )
 
 type fixture struct {
-	*backend
+	*tabletBackend
 	t       testing.TB
 	storage *tablettest.Fixture
 	reached meta.Level
@@ -44,7 +44,7 @@ func newFixture(t testing.TB) *fixture {
 func (f *fixture) attach(format format) { f.attachWith(format, topicconfig.Default()) }
 
 func (f *fixture) attachWith(format format, config topicconfig.Config) {
-	f.backend = &backend{tablet: f.storage.Open(), format: format, cache: readcache.New(16 << 20), stream: func() catalog.Stream {
+	f.tabletBackend = &tabletBackend{tablet: f.storage.Open(), format: format, cache: readcache.New(16 << 20), stream: func() catalog.Stream {
 		s, _ := f.storage.Catalog.View().Stream(f.storage.Options.Stream)
 		return s
 	}}
@@ -310,7 +310,7 @@ func TestOnlyBatchesThatExpandGreatlyWaitForEachOther(t *testing.T) {
 		b := buildBatch(t, batch.BuilderOptions{Codec: batch.LZ4}, batch.Record{}, batch.Record{Value: make([]byte, size)})
 		stored, _, err := encodeRecords(t.Context(), b, 0, 0)
 		require.NoError(t, err)
-		reader, builder := &backend{format: recordFormat{}}, batch.NewBuilder(batch.BuilderOptions{})
+		reader, builder := &tabletBackend{format: recordFormat{}}, batch.NewBuilder(batch.BuilderOptions{})
 		back, err := reader.convertBatch(t.Context(), builder, stored, nil)
 		require.NoError(t, err)
 		require.Equal(t, b.Payload(), back.Payload())

@@ -18,7 +18,7 @@ const throttleBytes = 256 << 10
 
 // Compact is called by [partition.Log.Compact], by one goroutine at a time. It runs the pass of a log on disk over the tablet's
 // batches. After an error or a crash the oldest of them may be compacted, and the next pass begins again.
-func (b *backend) Compact(ctx context.Context, o kafkalog.CompactionOptions) (kafkalog.CompactionResult, error) {
+func (b *tabletBackend) Compact(ctx context.Context, o kafkalog.CompactionOptions) (kafkalog.CompactionResult, error) {
 	if !b.kafkaForm() {
 		return kafkalog.CompactionResult{}, nil
 	}
@@ -29,12 +29,12 @@ func (b *backend) Compact(ctx context.Context, o kafkalog.CompactionOptions) (ka
 	return result, err
 }
 
-func (b *backend) compact(ctx context.Context, o kafkalog.CompactionOptions) (result kafkalog.CompactionResult, err error) {
+func (b *tabletBackend) compact(ctx context.Context, o kafkalog.CompactionOptions) (result kafkalog.CompactionResult, err error) {
 	rules, work, err := b.planPass(ctx, o)
 	if err != nil || !work {
 		return result, err
 	}
-	c := cleaner{backend: b, ctx: ctx, options: o, pass: compact.NewPass(rules), dirtyFrom: rules.From}
+	c := cleaner{tabletBackend: b, ctx: ctx, options: o, pass: compact.NewPass(rules), dirtyFrom: rules.From}
 	if err := c.index(); err != nil {
 		return result, err
 	}
@@ -57,7 +57,7 @@ func (b *backend) compact(ctx context.Context, o kafkalog.CompactionOptions) (re
 }
 
 // planPass finds the range of a pass, and reports whether there is anything to do.
-func (b *backend) planPass(ctx context.Context, o kafkalog.CompactionOptions) (rules compact.Options, work bool, err error) {
+func (b *tabletBackend) planPass(ctx context.Context, o kafkalog.CompactionOptions) (rules compact.Options, work bool, err error) {
 	c, now := b.log.Config(), o.Now.UnixMilli()
 	b.cleaning.mu.Lock()
 	from, to, err := b.dirtyRangeLocked(ctx, c, now)
@@ -87,7 +87,7 @@ func (b *backend) planPass(ctx context.Context, o kafkalog.CompactionOptions) (r
 
 // cleaner does the I/O of a pass.
 type cleaner struct {
-	*backend
+	*tabletBackend
 	ctx       context.Context
 	options   kafkalog.CompactionOptions
 	pass      *compact.Pass

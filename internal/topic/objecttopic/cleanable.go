@@ -46,7 +46,7 @@ type aged struct{ lagMs, at, below int64 }
 
 // Cleanable is called by [partition.Log.Cleanable]. The newest records count as an active segment does: not before they are as
 // large as segment.bytes, as old as segment.ms, or overdue.
-func (b *backend) Cleanable(now time.Time) (kafkalog.Cleanable, error) {
+func (b *tabletBackend) Cleanable(now time.Time) (kafkalog.Cleanable, error) {
 	if !b.kafkaForm() {
 		return kafkalog.Cleanable{}, nil
 	}
@@ -71,7 +71,7 @@ func overtaken(err error) bool {
 	return errors.Is(err, partition.ErrOffsetOutOfRange) || errors.Is(err, partition.ErrNotLeader)
 }
 
-func (b *backend) measureLocked(ctx context.Context, c topicconfig.Config, now int64) (found kafkalog.Cleanable, to int64, err error) {
+func (b *tabletBackend) measureLocked(ctx context.Context, c topicconfig.Config, now int64) (found kafkalog.Cleanable, to int64, err error) {
 	last := b.tablet.Compaction()
 	from, to, err := b.dirtyRangeLocked(ctx, c, now)
 	if err != nil {
@@ -96,12 +96,12 @@ func (b *backend) measureLocked(ctx context.Context, c topicconfig.Config, now i
 }
 
 // horizonPassed reports whether the tombstones and markers that a pass kept have all expired.
-func (b *backend) horizonPassed(last tablet.Compaction, now int64) bool {
+func (b *tabletBackend) horizonPassed(last tablet.Compaction, now int64) bool {
 	return last.LastHorizon > 0 && last.LastHorizon <= now && last.CleanBelow > b.tablet.LogStart()
 }
 
 // dirtyRangeLocked returns the offsets that no pass has covered, below the last stable offset, the hold and min.compaction.lag.ms.
-func (b *backend) dirtyRangeLocked(ctx context.Context, c topicconfig.Config, now int64) (from, to int64, err error) {
+func (b *tabletBackend) dirtyRangeLocked(ctx context.Context, c topicconfig.Config, now int64) (from, to int64, err error) {
 	from = max(b.tablet.Compaction().CleanBelow, b.tablet.LogStart())
 	to = max(from, b.tablet.LastStable())
 	hold := b.log.Hold()
@@ -129,7 +129,7 @@ func (b *backend) dirtyRangeLocked(ctx context.Context, c topicconfig.Config, no
 	return from, max(from, min(to, known.below)), nil
 }
 
-func (b *backend) firstDirtyLocked(ctx context.Context, offset int64) (firstDirty, error) {
+func (b *tabletBackend) firstDirtyLocked(ctx context.Context, offset int64) (firstDirty, error) {
 	if first := b.cleaning.firstDirty; first.known && first.offset == offset {
 		return first, nil
 	}

@@ -199,7 +199,7 @@ func (c *consumer) poll(l *keyedLog, maxBytes int) []batch.Batch {
 	if c.next >= l.log.Offsets().LastStable {
 		return nil
 	}
-	batches, aborted := (&fixture{t: l, backend: &backend{log: l.log}}).fetch(c.next, partition.ReadCommitted, maxBytes)
+	batches, aborted := (&fixture{t: l, tabletBackend: &tabletBackend{log: l.log}}).fetch(c.next, partition.ReadCommitted, maxBytes)
 	require.NotEmpty(l, batches, "at offset %d", c.next)
 	slices.SortFunc(aborted, func(a, b partition.AbortedTxn) int { return cmp.Compare(a.FirstOffset, b.FirstOffset) })
 	skipping := map[int64]bool{}

@@ -7,7 +7,7 @@ import (
 	"github.com/tidemark-io/tidemark/meta"
 )
 
-func (b *backend) stamp(at *atomic.Int64) {
+func (b *tabletBackend) stamp(at *atomic.Int64) {
 	if b.readOnly() {
 		at.Store(time.Now().UnixNano())
 	}

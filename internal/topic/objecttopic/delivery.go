@@ -24,7 +24,7 @@ type delivery struct {
 }
 
 // SetConfig notes when a schedule begins. The watermark then stays where readers have seen it. Other settings are read from the log.
-func (b *backend) SetConfig(c topicconfig.Config) {
+func (b *tabletBackend) SetConfig(c topicconfig.Config) {
 	d := &b.delivery
 	d.Lock()
 	defer d.Unlock()
@@ -38,7 +38,7 @@ func (b *backend) SetConfig(c topicconfig.Config) {
 
 // AdvanceDeliveryWatermark is [kafkalog.Log.AdvanceDeliveryWatermark]. It reads only if a batch may have become due while a later
 // one has not.
-func (b *backend) AdvanceDeliveryWatermark(now time.Time) (kafkalog.DeliveryAdvance, error) {
+func (b *tabletBackend) AdvanceDeliveryWatermark(now time.Time) (kafkalog.DeliveryAdvance, error) {
 	d := &b.delivery
 	d.Lock()
 	defer d.Unlock()
@@ -59,7 +59,7 @@ func (b *backend) AdvanceDeliveryWatermark(now time.Time) (kafkalog.DeliveryAdva
 }
 
 // advance moves the watermark to the first batch before end with a timestamp above due. The delivery lock is held.
-func (b *backend) advance(end, due int64) error {
+func (b *tabletBackend) advance(end, due int64) error {
 	d := &b.delivery
 	if d.blocked && d.timestamp > due && d.watermark >= b.tablet.LogStart() {
 		return nil
@@ -78,7 +78,7 @@ func (b *backend) advance(end, due int64) error {
 }
 
 // passBatch moves the watermark past one batch, or blocks it there. With search it also passes all that ceilings show to be due.
-func (b *backend) passBatch(end, due int64, search bool) error {
+func (b *tabletBackend) passBatch(end, due int64, search bool) error {
 	d := &b.delivery
 	ctx, cancel := context.WithTimeout(context.Background(), callTimeout)
 	defer cancel()

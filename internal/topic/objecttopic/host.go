@@ -8,10 +8,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/base/readcache"
 	"github.com/tidemark-io/tidemark/internal/base/service"
 	"github.com/tidemark-io/tidemark/internal/placement/reconcile"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
@@ -74,8 +74,8 @@ type partitionID struct {
 }
 
 type hosted struct {
-	*backend
-	topic *broker.Topic // whose settings the log has
+	*tabletBackend
+	topic *backend.Topic // whose settings the log has
 	// isCurrent is set for the read-only copy of an idle bucket.
 	isCurrent func() bool
 }
@@ -103,7 +103,7 @@ func (h *Host) Close(ctx context.Context) error {
 }
 
 // Find returns the log of a partition whose bucket is open or idle on this node. It does not wait. The errors are those of
-// [broker.Backend].
+// [backend.Backend].
 func (h *Host) Find(id meta.TopicID, index int32) (*partition.Log, error) {
 	return h.find(id, index, true)
 }
@@ -115,11 +115,11 @@ func (h *Host) find(id meta.TopicID, index int32, forClient bool) (*partition.Lo
 	t, ok := h.o.Catalog.View(view).ByID(id)
 	switch {
 	case !ok:
-		return nil, broker.ErrUnknownTopicID
+		return nil, backend.ErrUnknownTopicID
 	case index < 0 || int(index) >= len(t.Partitions):
-		return nil, broker.ErrUnknownPartition
+		return nil, backend.ErrUnknownPartition
 	case t.Partitions[index].Leader != h.o.Env.NodeID:
-		return nil, broker.ErrNotLeader
+		return nil, backend.ErrNotLeader
 	}
 	bucketID := bucketOf(view, t, index)
 	if view.OpensOnDemand(bucketID.Table) {
@@ -128,7 +128,7 @@ func (h *Host) find(id meta.TopicID, index int32, forClient bool) (*partition.Lo
 		case forClient && s.Opened:
 			_, _ = h.o.Tablet(h.noWait, bucketID) // counts as a use
 		case !forClient && exists && !s.Opened:
-			return nil, broker.ErrNotLeader
+			return nil, backend.ErrNotLeader
 		}
 	}
 	h.mu.Lock()
@@ -159,7 +159,7 @@ func (h *Host) configureLocked(id meta.TopicID, l *hosted) {
 }
 
 // bucketOf returns the bucket that a partition shows now, or the zero value if its table is gone.
-func bucketOf(view *meta.State, t *broker.Topic, index int32) meta.BucketID {
+func bucketOf(view *meta.State, t *backend.Topic, index int32) meta.BucketID {
 	shown := topicview.MapOf(view, t)
 	if shown.Table == nil {
 		return meta.BucketID{}
@@ -167,7 +167,7 @@ func bucketOf(view *meta.State, t *broker.Topic, index int32) meta.BucketID {
 	return shown.Partition(index).Bucket
 }
 
-func (h *Host) attachLocked(view *meta.State, t *broker.Topic, index int32, forClient bool) (*partition.Log, error) {
+func (h *Host) attachLocked(view *meta.State, t *backend.Topic, index int32, forClient bool) (*partition.Log, error) {
 	o := partition.Options{
 		Topic: t.Name, Index: index, TopicID: t.ID, Config: t.Config, LeaderEpoch: t.Partitions[index].LeaderEpoch,
 		Now: h.o.Env.Now, Events: h.o.Events, Holds: h.o.Holds,
@@ -189,9 +189,9 @@ func (h *Host) attachLocked(view *meta.State, t *broker.Topic, index int32, forC
 	if errors.Is(err, tablet.ErrDataLoss) {
 		return nil, &partition.StorageError{Topic: t.Name, Partition: index, Doing: "open", Err: err}
 	} else if err != nil || int64(opened.LeaderEpoch()) < bucket.LeaderEpoch { // it is opened again in that epoch
-		return nil, broker.ErrNotLeader
+		return nil, backend.ErrNotLeader
 	}
-	b := &backend{bucket: id, tablet: opened, format: recordFormat{}, continued: continuation, cache: h.cache, stream: func() catalog.Stream {
+	b := &tabletBackend{bucket: id, tablet: opened, format: recordFormat{}, continued: continuation, cache: h.cache, stream: func() catalog.Stream {
 		s, _ := h.o.Meta.View().Stream(bucket.Stream)
 		return s
 	}}
@@ -200,7 +200,7 @@ func (h *Host) attachLocked(view *meta.State, t *broker.Topic, index int32, forC
 	if t.Config.Storage == topicconfig.StorageChangelog {
 		table, err := h.o.Tables.ByID(id.Table)
 		if err != nil { // it was dropped meanwhile
-			return nil, broker.ErrNotLeader
+			return nil, backend.ErrNotLeader
 		}
 		b.format = &changelogFormat{stagedMs: table.Lifecycle.StagedMs, describe: func(schemaID int16) (*changelogSchema, error) {
 			return describeChangelog(h.o.Tables, id.Table, schemaID)
@@ -212,7 +212,7 @@ func (h *Host) attachLocked(view *meta.State, t *broker.Topic, index int32, forC
 	if old := h.logs[key]; old != nil {
 		_ = old.log.Close() // a backend's Close does not fail
 	}
-	h.logs[key] = &hosted{backend: b, topic: t, isCurrent: isCurrent}
+	h.logs[key] = &hosted{tabletBackend: b, topic: t, isCurrent: isCurrent}
 	if forClient {
 		b.stamp(&b.askedAt)
 	}

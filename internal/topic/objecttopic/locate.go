@@ -87,7 +87,7 @@ func KafkaBatches(ctx context.Context, records []stream.Record, from, to int64, 
 		stored = append(stored, b)
 		size += len(b)
 	}
-	converter := backend{format: recordFormat{}}
+	converter := tabletBackend{format: recordFormat{}}
 	out, err := converter.convertAll(ctx, readRange{from: from, to: to, maxBytes: maxBytes}, stored)
 	return out.batches, err
 }

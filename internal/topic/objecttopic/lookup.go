@@ -12,7 +12,7 @@ import (
 
 var noOffset = partition.ListedOffset{Offset: -1, Timestamp: -1, LeaderEpoch: -1}
 
-func (b *backend) ListOffset(ctx context.Context, ts int64) (partition.ListedOffset, error) {
+func (b *tabletBackend) ListOffset(ctx context.Context, ts int64) (partition.ListedOffset, error) {
 	found := noOffset
 	switch ts {
 	case partition.LatestTiered, partition.EarliestPendingUpload:
@@ -34,7 +34,7 @@ func (b *backend) ListOffset(ctx context.Context, ts int64) (partition.ListedOff
 	}
 }
 
-func (b *backend) find(ctx context.Context, ts int64) (partition.ListedOffset, error) {
+func (b *tabletBackend) find(ctx context.Context, ts int64) (partition.ListedOffset, error) {
 	start, end := b.tablet.LogStart(), b.tablet.HighWatermark()
 	newest := ts == partition.MaxTimestamp
 	if newest {
@@ -59,7 +59,7 @@ func (b *backend) find(ctx context.Context, ts int64) (partition.ListedOffset, e
 }
 
 // scan returns the first record of [from, to) with a timestamp of at least ts, or else the first of those with the largest.
-func (b *backend) scan(ctx context.Context, from, to, ts int64) (partition.ListedOffset, error) {
+func (b *tabletBackend) scan(ctx context.Context, from, to, ts int64) (partition.ListedOffset, error) {
 	found := noOffset
 	for from < to && found.Timestamp < ts {
 		stored, ceiling, err := b.probe(ctx, from)
@@ -88,7 +88,7 @@ func (b *backend) scan(ctx context.Context, from, to, ts int64) (partition.Liste
 }
 
 // searchCeiling returns the first of the durable offsets [low, high) whose batch has a ceiling of at least ts, or high.
-func (b *backend) searchCeiling(ctx context.Context, low, high, ts int64) (int64, error) {
+func (b *tabletBackend) searchCeiling(ctx context.Context, low, high, ts int64) (int64, error) {
 	for end := high; low < high; {
 		stored, ceiling, err := b.probe(ctx, low+(high-low)/2)
 		switch {
@@ -104,7 +104,7 @@ func (b *backend) searchCeiling(ctx context.Context, low, high, ts int64) (int64
 }
 
 // probe reads the batch that holds a durable offset.
-func (b *backend) probe(ctx context.Context, offset int64) (stored arrowbatch.Batch, ceiling int64, err error) {
+func (b *tabletBackend) probe(ctx context.Context, offset int64) (stored arrowbatch.Batch, ceiling int64, err error) {
 	if err := ctx.Err(); err != nil {
 		return nil, 0, err
 	}
@@ -119,7 +119,7 @@ func (b *backend) probe(ctx context.Context, offset int64) (stored arrowbatch.Ba
 }
 
 // ceilingBefore returns the ceiling of the batch that ends at a durable offset, or 0 if the log has none.
-func (b *backend) ceilingBefore(ctx context.Context, end int64) (int64, error) {
+func (b *tabletBackend) ceilingBefore(ctx context.Context, end int64) (int64, error) {
 	_, ceiling, err := b.probe(ctx, end-1)
 	if errors.Is(err, tablet.ErrOffsetOutOfRange) {
 		return 0, nil

@@ -13,7 +13,7 @@ import (
 var errNoMirrors = policyError("a mirror cannot fill a topic on object storage until every node runs 0.4.0")
 
 // StartMirrorAt is called by [partition.Log.StartMirrorAt].
-func (b *backend) StartMirrorAt(offset int64) error {
+func (b *tabletBackend) StartMirrorAt(offset int64) error {
 	if !b.kafkaForm() {
 		return errNoMirrors
 	}
@@ -27,7 +27,7 @@ func (b *backend) StartMirrorAt(offset int64) error {
 }
 
 // awaitOffset waits until the log is durable up to an offset, and skips to it if the log ends before it.
-func (b *backend) awaitOffset(ctx context.Context, offset int64) error {
+func (b *tabletBackend) awaitOffset(ctx context.Context, offset int64) error {
 	pending, err := b.tablet.SkipTo(ctx, offset)
 	if err != nil {
 		return err
@@ -36,7 +36,7 @@ func (b *backend) awaitOffset(ctx context.Context, offset int64) error {
 }
 
 // AppendMirrored is called by [partition.Log.AppendMirrored] and [partition.Log.EndMirroring].
-func (b *backend) AppendMirrored(ctx context.Context, batches []batch.Batch) (partition.Future, error) {
+func (b *tabletBackend) AppendMirrored(ctx context.Context, batches []batch.Batch) (partition.Future, error) {
 	if !b.kafkaForm() {
 		return nil, errNoMirrors
 	}
@@ -53,7 +53,7 @@ func (b *backend) AppendMirrored(ctx context.Context, batches []batch.Batch) (pa
 }
 
 // LastBatch is called by [partition.Log.LastBatch].
-func (b *backend) LastBatch(ctx context.Context, end int64) (batch.Batch, error) {
+func (b *tabletBackend) LastBatch(ctx context.Context, end int64) (batch.Batch, error) {
 	if err := b.awaitOffset(ctx, min(end, b.tablet.LogEnd())); err != nil {
 		return nil, b.translate("read", err)
 	}

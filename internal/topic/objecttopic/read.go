@@ -38,7 +38,7 @@ type converted struct {
 	fast    bool // it needed no background load
 }
 
-func (b *backend) Read(ctx context.Context, from, to int64, iso partition.Isolation, maxBytes int,
+func (b *tabletBackend) Read(ctx context.Context, from, to int64, iso partition.Isolation, maxBytes int,
 ) (partition.Records, []partition.AbortedTxn, error) {
 	b.stamp(&b.readAt)
 	aborts := b.tablet.Aborted()
@@ -74,7 +74,7 @@ func (b *backend) Read(ctx context.Context, from, to int64, iso partition.Isolat
 }
 
 // readTail reads what is not yet in a data object, and so is in memory. Consumers at the same offset share the result.
-func (b *backend) readTail(ctx context.Context, r readRange) (*converted, error) {
+func (b *tabletBackend) readTail(ctx context.Context, r readRange) (*converted, error) {
 	if last := b.lastRead.Load(); last != nil {
 		if read := last.Value(); read != nil && read.readRange == r {
 			return read, nil
@@ -92,7 +92,7 @@ func (b *backend) readTail(ctx context.Context, r readRange) (*converted, error)
 
 // readUploaded loads in the background, so that a fetch need not wait for the store. Small reads, such as those of share groups,
 // would then get one batch for each wake-up, so they take what is in memory at once.
-func (b *backend) readUploaded(ctx context.Context, r readRange) (*converted, error) {
+func (b *tabletBackend) readUploaded(ctx context.Context, r readRange) (*converted, error) {
 	if r.maxBytes < smallReadBytes {
 		now, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
 		defer cancel()
@@ -103,9 +103,9 @@ func (b *backend) readUploaded(ctx context.Context, r readRange) (*converted, er
 	return readcache.Get(ctx, b.cache, b.request(r))
 }
 
-func (b *backend) request(r readRange) readcache.Request[*converted] {
+func (b *tabletBackend) request(r readRange) readcache.Request[*converted] {
 	type key struct {
-		backend    *backend
+		backend    *tabletBackend
 		generation uint64
 		from       int64
 	}
@@ -116,7 +116,7 @@ func (b *backend) request(r readRange) readcache.Request[*converted] {
 	return readcache.Request[*converted]{Key: key{b, b.cleaning.generation.Load(), r.from}, Size: int64(r.maxBytes), Load: load, Done: b.log.Wake}
 }
 
-func (b *backend) convert(ctx context.Context, r readRange, fast bool) (*converted, error) {
+func (b *tabletBackend) convert(ctx context.Context, r readRange, fast bool) (*converted, error) {
 	read, err := b.tablet.Read(ctx, tablet.ReadRequest{From: r.from, To: r.to, MaxBytes: r.maxBytes, Fast: fast})
 	if err != nil {
 		return &converted{}, err
@@ -127,7 +127,7 @@ func (b *backend) convert(ctx context.Context, r readRange, fast bool) (*convert
 }
 
 // convertAll uses only the backend's format. Its result is never nil.
-func (b *backend) convertAll(ctx context.Context, r readRange, batches []arrowbatch.Batch) (out *converted, err error) {
+func (b *tabletBackend) convertAll(ctx context.Context, r readRange, batches []arrowbatch.Batch) (out *converted, err error) {
 	out = &converted{readRange: r}
 	size := 0
 	for _, stored := range batches {
@@ -175,7 +175,7 @@ func consumable(records batch.Batch) batch.Batch {
 }
 
 // kafkaBatch returns a stored batch of either form as a Kafka batch, which must not be changed, or nil for a filler. builder may be nil.
-func (b *backend) kafkaBatch(ctx context.Context, builder *batch.Builder, stored arrowbatch.Batch) (batch.Batch, error) {
+func (b *tabletBackend) kafkaBatch(ctx context.Context, builder *batch.Builder, stored arrowbatch.Batch) (batch.Batch, error) {
 	switch {
 	case stored.IsKafka() && len(stored.Kafka()) == 0:
 		return nil, nil
@@ -189,7 +189,7 @@ func (b *backend) kafkaBatch(ctx context.Context, builder *batch.Builder, stored
 }
 
 // convertBatch appends an Arrow batch to dst as a Kafka batch.
-func (b *backend) convertBatch(ctx context.Context, builder *batch.Builder, stored arrowbatch.Batch, dst []byte) (batch.Batch, error) {
+func (b *tabletBackend) convertBatch(ctx context.Context, builder *batch.Builder, stored arrowbatch.Batch, dst []byte) (batch.Batch, error) {
 	if m, err := stored.Message(); err == nil && m.DecodedSize() > inflate.Allowance(len(stored)) { // build reports an error
 		if err := inflate.Acquire(ctx); err != nil {
 			return nil, err

@@ -40,11 +40,11 @@ func (h *Host) runRetention() {
 
 // retainAll finds every new log start before it trims, so that one upload serves all trims into the write-ahead log.
 func (h *Host) retainAll(ctx context.Context) {
-	var logs []*backend
+	var logs []*tabletBackend
 	for log := range h.All() {
 		h.mu.Lock()
 		if l := h.logs[partitionID{log.TopicID(), log.Index()}]; l != nil {
-			logs = append(logs, l.backend)
+			logs = append(logs, l.tabletBackend)
 		}
 		h.mu.Unlock()
 	}
@@ -64,7 +64,7 @@ func (h *Host) retainAll(ctx context.Context) {
 	})
 }
 
-func (b *backend) retainFrom(ctx context.Context, offset int64) error {
+func (b *tabletBackend) retainFrom(ctx context.Context, offset int64) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	return b.tablet.RetainFrom(storecatalog.SaveTrimsLater(ctx), offset)
@@ -72,7 +72,7 @@ func (b *backend) retainFrom(ctx context.Context, offset int64) error {
 
 // retentionOffset returns the first offset that the topic's retention keeps. It keeps what is not delivered yet. A changelog follows
 // the retention of its table instead. One goroutine calls it at a time.
-func (b *backend) retentionOffset(ctx context.Context) (int64, error) {
+func (b *tabletBackend) retentionOffset(ctx context.Context) (int64, error) {
 	c := b.log.Config()
 	if b.readOnly() || !c.CleanupPolicy.Deletes() {
 		return 0, nil
@@ -95,7 +95,7 @@ func (b *backend) retentionOffset(ctx context.Context) (int64, error) {
 
 // offsetBySize keeps batches of one commit time together. A move gives one to all batches of a segment, which then stay for as long
 // as they would have on disk.
-func (b *backend) offsetBySize(ctx context.Context, bytes int64) (int64, error) {
+func (b *tabletBackend) offsetBySize(ctx context.Context, bytes int64) (int64, error) {
 	if bytes == 0 { // which a tablet takes for no limit
 		return b.tablet.HighWatermark(), nil
 	}
@@ -108,7 +108,7 @@ func (b *backend) offsetBySize(ctx context.Context, bytes int64) (int64, error) 
 }
 
 // offsetByAge returns the first batch whose commit time or largest timestamp is within the retention.
-func (b *backend) offsetByAge(ctx context.Context, retentionMs int64) (int64, error) {
+func (b *tabletBackend) offsetByAge(ctx context.Context, retentionMs int64) (int64, error) {
 	now, start := b.now().UnixMilli(), b.tablet.LogStart()
 	if retentionMs < 0 || retentionMs >= now { // a longer one expires nothing, and may overflow
 		return start, nil
@@ -139,7 +139,7 @@ func (b *backend) offsetByAge(ctx context.Context, retentionMs int64) (int64, er
 
 // firstUnexpired returns the first batch of [from, to) with a timestamp of at least cutoff, or where it stopped looking. It is the
 // one at from, unless the ceilings are those of a record that was deleted.
-func (b *backend) firstUnexpired(ctx context.Context, from, to, cutoff int64) (int64, error) {
+func (b *tabletBackend) firstUnexpired(ctx context.Context, from, to, cutoff int64) (int64, error) {
 	generation := b.cleaning.generation.Load()
 	for began := time.Now(); from < to && time.Since(began) < scanTime; {
 		stored, _, err := b.probe(ctx, from)

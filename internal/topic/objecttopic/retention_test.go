@@ -12,7 +12,7 @@ import (
 )
 
 // retain is one round of retention for one log.
-func (b *backend) retain(ctx context.Context) error {
+func (b *tabletBackend) retain(ctx context.Context) error {
 	offset, err := b.retentionOffset(ctx)
 	if err != nil {
 		return err

@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/topic/objecttopic"
 )
 
@@ -33,7 +33,7 @@ type link struct {
 	node  int32
 	peer  kmsg.Requestor
 
-	remotes   map[broker.PartitionID]*remote
+	remotes   map[backend.PartitionID]*remote
 	interrupt context.CancelFunc // ends the current watch
 
 	queued   []*locating
@@ -49,7 +49,7 @@ type locating struct {
 }
 
 func newLink(r *Relay, node int32) *link {
-	return &link{relay: r, node: node, peer: r.o.Peer(node), remotes: map[broker.PartitionID]*remote{}, interrupt: func() {}}
+	return &link{relay: r, node: node, peer: r.o.Peer(node), remotes: map[backend.PartitionID]*remote{}, interrupt: func() {}}
 }
 
 func (l *link) addLocked(p *remote) {
@@ -130,13 +130,13 @@ func (l *link) exchangePositions(ctx context.Context, remotes []*remote) ([]chan
 
 func (l *link) call(ctx context.Context, request []byte) (answer []byte, err error) {
 	req := kmsg.NewPtrDescribeClusterRequest()
-	req.UnknownTags.Set(broker.RelayTag, request)
+	req.UnknownTags.Set(backend.RelayTag, request)
 	resp, err := req.RequestWith(ctx, l.peer)
 	if err != nil {
 		return nil, err
 	}
 	resp.UnknownTags.Each(func(tag uint32, value []byte) {
-		if tag == broker.RelayTag {
+		if tag == backend.RelayTag {
 			answer = value
 		}
 	})

@@ -21,11 +21,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/base/ratelog"
 	"github.com/tidemark-io/tidemark/internal/base/readcache"
 	"github.com/tidemark-io/tidemark/internal/base/service"
 	"github.com/tidemark-io/tidemark/internal/placement"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/topic/objecttopic"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/partition"
@@ -46,7 +46,7 @@ type Options struct {
 	Env *service.Env
 	// View returns the newest metadata, and Topics the topics in it.
 	View   func() *meta.State
-	Topics func() broker.Topics
+	Topics func() backend.Topics
 	Leader Leader
 	Peer   func(node int32) kmsg.Requestor
 	// Engine returns this node's stream engine, which it may have to start.
@@ -105,10 +105,10 @@ func (r *Relay) spawn(work func()) (started bool) {
 }
 
 // Serves implements [broker.Relay].
-func (r *Relay) Serves(t *broker.Topic) bool { return placement.IsRelayed(r.o.View(), t.Config) }
+func (r *Relay) Serves(t *backend.Topic) bool { return placement.IsRelayed(r.o.View(), t.Config) }
 
 // Logs implements [broker.Relay].
-func (r *Relay) Logs(partitions []broker.PartitionID) []*partition.Log {
+func (r *Relay) Logs(partitions []backend.PartitionID) []*partition.Log {
 	topics := r.o.Topics()
 	remotes := make([]*remote, len(partitions))
 	r.mu.Lock()
@@ -131,7 +131,7 @@ func (r *Relay) Logs(partitions []broker.PartitionID) []*partition.Log {
 }
 
 // openLocked returns a partition in its current leader epoch, or nil.
-func (r *Relay) openLocked(t *broker.Topic, id broker.PartitionID) *remote {
+func (r *Relay) openLocked(t *backend.Topic, id backend.PartitionID) *remote {
 	current := t.Partitions[id.Index]
 	if current.Leader < 0 || current.Leader == r.o.Env.NodeID || r.life.Err() != nil {
 		return nil

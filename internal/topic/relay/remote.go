@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/batch"
-	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/base/readcache"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/kafkalog"
 	"github.com/tidemark-io/tidemark/partition"
 	"github.com/tidemark-io/tidemark/topicconfig"
@@ -32,7 +32,7 @@ type remote struct {
 	usedAt   time.Time // guarded by [Relay.mu]
 }
 
-func newRemote(l *link, t *broker.Topic, id broker.PartitionID) *remote {
+func newRemote(l *link, t *backend.Topic, id backend.PartitionID) *remote {
 	p := &remote{term: term{id: id, epoch: t.Partitions[id.Index].LeaderEpoch}, link: l, answered: make(chan struct{})}
 	p.answer = sync.OnceFunc(func() { close(p.answered) })
 	p.position.Store(&unknown)

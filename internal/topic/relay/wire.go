@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kbin"
 
-	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/topic/objecttopic"
 	"github.com/tidemark-io/tidemark/partition"
 	"github.com/tidemark-io/tidemark/stream"
@@ -27,7 +27,7 @@ var errMalformed = errors.New("a malformed message between a relay and a leader"
 
 // term is a partition in one leader epoch.
 type term struct {
-	id    broker.PartitionID
+	id    backend.PartitionID
 	epoch int32
 }
 

@@ -5,7 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/topic/objecttopic"
 	"github.com/tidemark-io/tidemark/partition"
 	"github.com/tidemark-io/tidemark/stream"
@@ -13,7 +13,7 @@ import (
 )
 
 func TestMessagesComeBackWholeOrAreRefused(t *testing.T) {
-	in := term{id: broker.PartitionID{Topic: broker.TopicID{1, 15: 2}, Index: 7}, epoch: 3}
+	in := term{id: backend.PartitionID{Topic: backend.TopicID{1, 15: 2}, Index: 7}, epoch: 3}
 	known := []watched{{in, unknown}, {in, position{start: 1, stable: 2, highWatermark: 1 << 40, due: 3}}}
 	reads := []read{{term: in, from: 5, to: 9, isolation: partition.ReadCommitted, maxBytes: maxReadBytes}}
 	changes := []change{{place: 1, position: gone}}

@@ -11,6 +11,7 @@ import (
 	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/schema"
 	"github.com/tidemark-io/tidemark/internal/schema/decode"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/topic/inflate"
 )
 
@@ -29,7 +30,7 @@ func New(source schema.Source) broker.SchemaCheck {
 	pool := sync.Pool{New: func() any {
 		return &decoders{decode.New(source, decode.Options{Key: true}), decode.New(source, decode.Options{})}
 	}}
-	return func(ctx context.Context, topic *broker.Topic, b batch.Batch) error {
+	return func(ctx context.Context, topic *backend.Topic, b batch.Batch) error {
 		d := pool.Get().(*decoders)
 		err := d.check(ctx, topic, b)
 		pool.Put(d) // not after a panic, which may leave half a row behind
@@ -37,7 +38,7 @@ func New(source schema.Source) broker.SchemaCheck {
 	}
 }
 
-func (d *decoders) check(ctx context.Context, topic *broker.Topic, b batch.Batch) error {
+func (d *decoders) check(ctx context.Context, topic *backend.Topic, b batch.Batch) error {
 	d.keys.Forget()
 	d.values.Forget()
 	err := d.checkWithin(ctx, topic, b, inflate.Limits(b, maxRecordBytes))
@@ -51,7 +52,7 @@ func (d *decoders) check(ctx context.Context, topic *broker.Topic, b batch.Batch
 	return d.checkWithin(ctx, topic, b, batch.Limits{MaxRecordBytes: maxRecordBytes, MaxDecompressedBytes: batch.DefaultMaxDecompressedBytes})
 }
 
-func (d *decoders) checkWithin(ctx context.Context, topic *broker.Topic, b batch.Batch, limits batch.Limits) error {
+func (d *decoders) checkWithin(ctx context.Context, topic *backend.Topic, b batch.Batch, limits batch.Limits) error {
 	keySubject, valueSubject := topic.Name+"-key", topic.Name+"-value"
 	var named []batch.RecordError
 	records := b.Records(limits)

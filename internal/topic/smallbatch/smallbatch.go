@@ -12,8 +12,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/base/ratelog"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/topic/producerapi"
 )
 
@@ -79,15 +79,15 @@ func New(log *slog.Logger) *Watch {
 }
 
 // Events returns next, with blocked clients also reported to the watch.
-func (w *Watch) Events(next broker.Events) broker.Events {
+func (w *Watch) Events(next backend.Events) backend.Events {
 	forwardProducer, forwardConsumer := next.ProducerBlocked, next.ConsumerBlocked
-	next.ProducerBlocked = func(e broker.ProducerBlocked) {
+	next.ProducerBlocked = func(e backend.ProducerBlocked) {
 		if forwardProducer != nil {
 			forwardProducer(e)
 		}
 		w.producerBlocked(e)
 	}
-	next.ConsumerBlocked = func(e broker.ConsumerBlocked) {
+	next.ConsumerBlocked = func(e backend.ConsumerBlocked) {
 		if forwardConsumer != nil {
 			forwardConsumer(e)
 		}
@@ -103,7 +103,7 @@ func keyOf(id string, remote net.Addr) key {
 
 func shortened(name string) string { return strings.Clone(name[:min(len(name), maxIDBytes)]) }
 
-func (w *Watch) producerBlocked(e broker.ProducerBlocked) {
+func (w *Watch) producerBlocked(e backend.ProducerBlocked) {
 	isSerial := e.Requests == 1 // its batches are small because it waits, however much it has to send
 	if e.LargestBatch >= smallBytes || (e.LargestBatch < trickleBytes && !isSerial) {
 		return
@@ -116,7 +116,7 @@ func (w *Watch) producerBlocked(e broker.ProducerBlocked) {
 	}
 }
 
-func (w *Watch) consumerBlocked(e broker.ConsumerBlocked) {
+func (w *Watch) consumerBlocked(e backend.ConsumerBlocked) {
 	k := keyOf(e.ClientID, e.Remote)
 	k.isConsumer, k.group = true, shortened(e.Group)
 	if w.count(k, Client{ID: k.id, Host: k.host}, time.Now()) {

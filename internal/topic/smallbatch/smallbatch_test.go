@@ -11,19 +11,19 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
-func blocked(id string, batchBytes int) broker.ProducerBlocked {
+func blocked(id string, batchBytes int) backend.ProducerBlocked {
 	remote := &net.TCPAddr{IP: net.IPv4(10, 0, 0, 7), Port: 4000}
-	return broker.ProducerBlocked{Remote: remote, ClientID: id, Topic: "clicks", LargestBatch: batchBytes}
+	return backend.ProducerBlocked{Remote: remote, ClientID: id, Topic: "clicks", LargestBatch: batchBytes}
 }
 
 func TestOnlyAProducerThatKeepsWaitingWithSmallBatchesIsNamed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder
 		w := New(slog.New(slog.NewTextHandler(&log, nil)))
-		report := w.Events(broker.Events{}).ProducerBlocked
+		report := w.Events(backend.Events{}).ProducerBlocked
 		for second := range 600 {
 			report(blocked("default", 16_000))
 			report(blocked("tuned", 900_000))
@@ -46,7 +46,7 @@ func TestOnlyAProducerThatKeepsWaitingWithSmallBatchesIsNamed(t *testing.T) {
 func TestClientsWithEverNewIDsTakeBoundedRoomAndAreForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := New(slog.New(slog.DiscardHandler))
-		report := w.Events(broker.Events{}).ProducerBlocked
+		report := w.Events(backend.Events{}).ProducerBlocked
 		for i := range 2 * maxClients {
 			report(blocked(fmt.Sprint(i), 2000))
 		}
@@ -61,7 +61,7 @@ func TestClientsWithEverNewIDsTakeBoundedRoomAndAreForgotten(t *testing.T) {
 func TestAProducerIsNamedForEachTopicThatHeldItUpLately(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := New(slog.New(slog.DiscardHandler))
-		report := w.Events(broker.Events{}).ProducerBlocked
+		report := w.Events(backend.Events{}).ProducerBlocked
 		send := func(topics ...string) {
 			for range 2 * period / time.Second {
 				for _, topic := range topics {

@@ -14,7 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/testing/orders"
 	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/objstore"
@@ -98,7 +98,7 @@ func (s *scene) produce(ctx context.Context) {
 		req := &kmsg.ProduceRequest{Version: 9, Topics: []kmsg.ProduceRequestTopic{{
 			Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: int32(n), Records: batchOf(n)}},
 		}}}
-		response, err := u.Send(ctx, broker.Forward{Request: req, Deadline: time.Now().Add(30 * time.Second), Blocked: true})
+		response, err := u.Send(ctx, backend.Forward{Request: req, Deadline: time.Now().Add(30 * time.Second), Blocked: true})
 		if err != nil {
 			break
 		}

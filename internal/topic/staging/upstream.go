@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 const (
@@ -27,7 +27,7 @@ const (
 
 var errClosed = errors.New("the node is stopping")
 
-// upstream implements [broker.Upstream]. One goroutine writes the requests in order, each when its group is ready, and another
+// upstream implements [backend.Upstream]. One goroutine writes the requests in order, each when its group is ready, and another
 // reads the answers. It has one socket for its whole life, so no request can overtake another.
 type upstream struct {
 	forwarder *Forwarder
@@ -44,9 +44,9 @@ type upstream struct {
 	finishedAt atomic.Int64 // ns since 1970
 }
 
-// request is a [broker.Forward] on its way.
+// request is a [backend.Forward] on its way.
 type request struct {
-	broker.Forward
+	backend.Forward
 	ctx         context.Context
 	group       *group
 	offset      int   // of its first batch in the group
@@ -59,7 +59,7 @@ type request struct {
 }
 
 // Connect implements broker.Forwarder.
-func (f *Forwarder) Connect(leader int32) broker.Upstream {
+func (f *Forwarder) Connect(leader int32) backend.Upstream {
 	u := &upstream{forwarder: f, leader: leader, queued: make(chan *request, maxQueued), sent: make(chan *request, maxQueued)}
 	u.ctx, u.fail = context.WithCancelCause(f.life)
 	u.finishedAt.Store(time.Now().UnixNano())
@@ -73,7 +73,7 @@ func (u *upstream) IsIdle() bool {
 
 func (u *upstream) Close() { close(u.queued) }
 
-func (u *upstream) Send(ctx context.Context, f broker.Forward) (<-chan *kmsg.ProduceResponse, error) {
+func (u *upstream) Send(ctx context.Context, f backend.Forward) (<-chan *kmsg.ProduceResponse, error) {
 	if u.ctx.Err() != nil {
 		return nil, context.Cause(u.ctx)
 	}
@@ -178,7 +178,7 @@ func (r *request) fillIn() {
 	for i, p := range partitionsOf(r.Request) {
 		if r.isStaged {
 			at := place{object: g.object, size: uint64(len(g.data)), offset: uint64(offset), length: uint64(r.lengths[i])}
-			p.UnknownTags.Set(broker.StagedTag, at.encode())
+			p.UnknownTags.Set(backend.StagedTag, at.encode())
 		} else {
 			p.Records = g.data[offset:][:r.lengths[i]]
 		}

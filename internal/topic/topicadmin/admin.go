@@ -5,9 +5,9 @@ import (
 	"errors"
 	"sync"
 
-	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/base/parallel"
 	"github.com/tidemark-io/tidemark/internal/base/service"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/topic/hosting"
 	"github.com/tidemark-io/tidemark/internal/topic/topicview"
 	"github.com/tidemark-io/tidemark/logdir"
@@ -43,15 +43,15 @@ func New(o Options) *Admin {
 
 // Ensure creates an internal topic unless it exists. create is [Admin.CreateTopics], or wraps it.
 func (a *Admin) Ensure(ctx context.Context, name string, partitions int32, settings map[string]string,
-	create func(context.Context, []broker.CreateTopic) []error,
+	create func(context.Context, []backend.CreateTopic) []error,
 ) error {
 	if _, ok := a.meta.View().Topic(name); ok {
 		return nil
 	}
-	err := create(ctx, []broker.CreateTopic{{
+	err := create(ctx, []backend.CreateTopic{{
 		Name: name, ID: logdir.NewUUID(), Partitions: partitions, Replicas: internalReplicas, Overrides: settings,
 	}})[0]
-	if errors.Is(err, broker.ErrTopicExists) {
+	if errors.Is(err, backend.ErrTopicExists) {
 		return nil
 	}
 	return err
@@ -61,7 +61,7 @@ func (a *Admin) Ensure(ctx context.Context, name string, partitions int32, setti
 const changesAtOnce = 8
 
 // CreateTopics carries each creation through, even if ctx ends first.
-func (a *Admin) CreateTopics(ctx context.Context, topics []broker.CreateTopic) []error {
+func (a *Admin) CreateTopics(ctx context.Context, topics []backend.CreateTopic) []error {
 	return a.change(ctx, len(topics), func(i int) error {
 		t := topics[i]
 		_, created := a.env.Traces.Work(ctx, "create topic", "topic", t.Name, "partitions", t.Partitions)
@@ -72,22 +72,22 @@ func (a *Admin) CreateTopics(ctx context.Context, topics []broker.CreateTopic) [
 }
 
 // DeleteTopics carries each deletion through, even if ctx ends first.
-func (a *Admin) DeleteTopics(ctx context.Context, topics []broker.TopicID) []error {
+func (a *Admin) DeleteTopics(ctx context.Context, topics []backend.TopicID) []error {
 	return a.change(ctx, len(topics), func(i int) error { return a.deleteTopic(topics[i]) })
 }
 
 // CreatePartitions carries each addition through, even if ctx ends first.
-func (a *Admin) CreatePartitions(ctx context.Context, topics []broker.CreatePartitions) []error {
+func (a *Admin) CreatePartitions(ctx context.Context, topics []backend.CreatePartitions) []error {
 	return a.change(ctx, len(topics), func(i int) error { return a.createPartitions(topics[i]) })
 }
 
 // SetTopicConfigs carries each change through, even if ctx ends first.
-func (a *Admin) SetTopicConfigs(ctx context.Context, topics []broker.SetTopicConfigs) []error {
+func (a *Admin) SetTopicConfigs(ctx context.Context, topics []backend.SetTopicConfigs) []error {
 	return a.change(ctx, len(topics), func(i int) error { return a.setTopicConfigs(topics[i]) })
 }
 
 // SetNodeConfigs carries the change through, even if ctx ends first.
-func (a *Admin) SetNodeConfigs(ctx context.Context, c broker.SetNodeConfigs) error {
+func (a *Admin) SetNodeConfigs(ctx context.Context, c backend.SetNodeConfigs) error {
 	return a.change(ctx, 1, func(int) error { return a.setNodeConfigs(c) })[0]
 }
 

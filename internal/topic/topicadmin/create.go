@@ -4,8 +4,8 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/placement/objectstate"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/topic/topicview"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/topicconfig"
@@ -14,7 +14,7 @@ import (
 // createTopic creates a topic. Its order makes sure that a crash at any moment leaves the whole topic or none of it:
 // first every directory, durable and with the topic's id in it, then the one entry in the metadata log. When it returns
 // nil, the topic is durable and its partitions can be written to.
-func (a *Admin) createTopic(t broker.CreateTopic) error {
+func (a *Admin) createTopic(t backend.CreateTopic) error {
 	defer a.partitions.Lock(t.Name)()
 	if err := creatable(a.meta.View(), t.Name); err != nil {
 		return err
@@ -64,10 +64,10 @@ func (a *Admin) createTopic(t broker.CreateTopic) error {
 // creatable returns why no topic of this name can be created now, or nil.
 func creatable(s *meta.State, name string) error {
 	if _, ok := s.Topic(name); ok {
-		return fmt.Errorf("%w: %s", broker.ErrTopicExists, name)
+		return fmt.Errorf("%w: %s", backend.ErrTopicExists, name)
 	}
 	if other, ok := s.CollidingTopic(name); ok {
-		return fmt.Errorf("%w: %s and %s", broker.ErrTopicCollides, name, other)
+		return fmt.Errorf("%w: %s and %s", backend.ErrTopicCollides, name, other)
 	}
 	return nil
 }
@@ -76,15 +76,15 @@ func creatable(s *meta.State, name string) error {
 func rejected(err error) error {
 	switch {
 	case errors.Is(err, meta.TopicExists):
-		return fmt.Errorf("%w: %w", broker.ErrTopicExists, err)
+		return fmt.Errorf("%w: %w", backend.ErrTopicExists, err)
 	case errors.Is(err, meta.TopicNameCollides):
-		return fmt.Errorf("%w: %w", broker.ErrTopicCollides, err)
+		return fmt.Errorf("%w: %w", backend.ErrTopicCollides, err)
 	case errors.Is(err, meta.ConfigConflict):
-		return fmt.Errorf("%w: %w", broker.ErrConfigChanged, err)
+		return fmt.Errorf("%w: %w", backend.ErrConfigChanged, err)
 	case errors.Is(err, meta.PartitionCountConflict):
-		return fmt.Errorf("%w: %w", broker.ErrPartitionsChanged, err)
+		return fmt.Errorf("%w: %w", backend.ErrPartitionsChanged, err)
 	case errors.Is(err, meta.TopicNotExist):
-		return fmt.Errorf("%w: %w", broker.ErrUnknownTopicID, err)
+		return fmt.Errorf("%w: %w", backend.ErrUnknownTopicID, err)
 	}
 	return err
 }

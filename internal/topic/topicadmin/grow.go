@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"maps"
 
-	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/placement/objectstate"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/topicconfig"
 )
@@ -14,18 +14,18 @@ import (
 // createPartitions adds partitions to a topic, in the order in which topics are created: every new directory is durable
 // before the one entry in the metadata log. A crash in between leaves directories of partitions that do not exist, which
 // the next start removes. When it returns nil, the partitions are durable and can be written to.
-func (a *Admin) createPartitions(c broker.CreatePartitions) error {
+func (a *Admin) createPartitions(c backend.CreatePartitions) error {
 	t, ok := a.meta.View().TopicByID(c.Topic)
 	if !ok {
-		return broker.ErrUnknownTopicID
+		return backend.ErrUnknownTopicID
 	}
 	defer a.partitions.Lock(t.Name)()
 	t, ok = a.meta.View().TopicByID(c.Topic)
 	if !ok {
-		return broker.ErrUnknownTopicID
+		return backend.ErrUnknownTopicID
 	}
 	if t.Partitions() != c.Expected || c.Total <= c.Expected {
-		return fmt.Errorf("%w: %s has %d", broker.ErrPartitionsChanged, t.Name, t.Partitions())
+		return fmt.Errorf("%w: %s has %d", backend.ErrPartitionsChanged, t.Name, t.Partitions())
 	}
 	done, err := a.admitPartitions(t.Name, c.Total-c.Expected)
 	if err != nil {
@@ -53,7 +53,7 @@ func (a *Admin) createPartitions(c broker.CreatePartitions) error {
 
 // assignNew stores the nodes of an object topic's new partitions before these exist, so that they are first opened there. It also
 // removes what a failed attempt has stored.
-func (a *Admin) assignNew(t *meta.Topic, c broker.CreatePartitions) error {
+func (a *Admin) assignNew(t *meta.Topic, c backend.CreatePartitions) error {
 	state := objectstate.Of(t)
 	if c.Assignment != nil {
 		for i, nodes := range *c.Assignment {
@@ -66,7 +66,7 @@ func (a *Admin) assignNew(t *meta.Topic, c broker.CreatePartitions) error {
 	}
 	_, err := a.meta.Do(a.env.Life, save)
 	if errors.Is(err, meta.ConfigConflict) {
-		return fmt.Errorf("%w: %w", broker.ErrPartitionsChanged, err) // the request is checked and tried again
+		return fmt.Errorf("%w: %w", backend.ErrPartitionsChanged, err) // the request is checked and tried again
 	}
 	return rejected(err)
 }

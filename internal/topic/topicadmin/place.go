@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/placement"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/meta"
 )
 
@@ -27,7 +27,7 @@ func (a *Admin) place(command meta.PlacePartitions, count int32, wanted int16, r
 	}
 	if replicas == nil {
 		if replicas, err = placement.Place(view, placement.Drained(view), count, wanted); err != nil {
-			return fmt.Errorf("%w: %w", broker.ErrInvalidAssignment, err)
+			return fmt.Errorf("%w: %w", backend.ErrInvalidAssignment, err)
 		}
 	} else {
 		wanted = int16(len(replicas[0]))
@@ -35,7 +35,7 @@ func (a *Admin) place(command meta.PlacePartitions, count int32, wanted int16, r
 	for _, list := range replicas {
 		assignment, err := placement.Initial(view, list, wanted)
 		if err != nil {
-			return fmt.Errorf("%w: %w", broker.ErrInvalidAssignment, err)
+			return fmt.Errorf("%w: %w", backend.ErrInvalidAssignment, err)
 		}
 		command.Assignments = append(command.Assignments, assignment)
 	}

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"sync"
 
-	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/topic/topicview"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/partition"
@@ -40,7 +40,7 @@ func (a *Admin) admitPartitions(topic string, count int32) (done func(), err err
 	if have+int(count) > limit {
 		a.env.Metrics.PartitionsRefused.Inc()
 		err := fmt.Errorf("%w: it has %d, %d more were requested, and max-partitions is %d",
-			broker.ErrTooManyPartitions, have, count, limit)
+			backend.ErrTooManyPartitions, have, count, limit)
 		a.env.Log.Warn("partitions are not created", "topic", topic, "reason", err)
 		return nil, err
 	}

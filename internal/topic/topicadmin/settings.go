@@ -1,8 +1,8 @@
 package topicadmin
 
 import (
-	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/placement/objectstate"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/topic/topicview"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/topicconfig"
@@ -10,10 +10,10 @@ import (
 
 // setTopicConfigs replaces a topic's own settings. When it returns nil, the settings are durable and every open log of
 // the topic has them. After a crash in between, the logs are opened with what the metadata log says.
-func (a *Admin) setTopicConfigs(c broker.SetTopicConfigs) error {
+func (a *Admin) setTopicConfigs(c backend.SetTopicConfigs) error {
 	t, ok := a.meta.View().TopicByID(c.Topic)
 	if !ok {
-		return broker.ErrUnknownTopicID
+		return backend.ErrUnknownTopicID
 	}
 	if err := checkLevel(a.meta.View(), c.Overrides); err != nil {
 		return err
@@ -72,7 +72,7 @@ func (a *Admin) warnInactive(topic string, config topicconfig.Config) {
 
 // setNodeConfigs replaces the settings of this node, or those of all. When it returns nil, the settings are durable and
 // every open log has them. After a crash in between, the logs are opened with what the metadata log says.
-func (a *Admin) setNodeConfigs(c broker.SetNodeConfigs) (err error) {
+func (a *Admin) setNodeConfigs(c backend.SetNodeConfigs) (err error) {
 	defer a.partitions.LockAll()()
 	next, store, err := a.catalog.PlanNodeConfigs(a.meta.View(), c)
 	if err != nil || c.ValidateOnly {
@@ -84,7 +84,7 @@ func (a *Admin) setNodeConfigs(c broker.SetNodeConfigs) (err error) {
 			return err
 		}
 		if !stored.Swapped {
-			return broker.ErrConfigChanged
+			return backend.ErrConfigChanged
 		}
 		a.env.Log.Info("settings were changed while the server runs", "key", store.Key, "settings", c.Settings)
 		return nil

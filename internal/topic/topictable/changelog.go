@@ -5,8 +5,8 @@ import (
 	"errors"
 	"time"
 
-	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/partition"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -27,7 +27,7 @@ type countingSource interface {
 // reader goes on with the next one.
 type changelogSource struct {
 	topics    topics
-	topic     *broker.Topic // when the reader began
+	topic     *backend.Topic // when the reader began
 	log       *partition.Log
 	newSource func(*partition.Log) countingSource
 }
@@ -44,7 +44,7 @@ func (c *changelogSource) retry(ctx context.Context, f func(countingSource) erro
 		}
 		next, findErr := c.topics.source.Partition(t.ID, index)
 		switch {
-		case errors.Is(findErr, broker.ErrNotLeader):
+		case errors.Is(findErr, backend.ErrNotLeader):
 			if err := backoff.Sleep(ctx, reopenBackoff.Delay(attempt)); err != nil {
 				return err
 			}

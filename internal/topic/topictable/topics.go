@@ -12,8 +12,8 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/tidemark-io/tidemark/broker"
 	registered "github.com/tidemark-io/tidemark/internal/schema"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 	"github.com/tidemark-io/tidemark/internal/table/tablet"
 	"github.com/tidemark-io/tidemark/meta"
@@ -21,10 +21,10 @@ import (
 	"github.com/tidemark-io/tidemark/topicconfig"
 )
 
-// Source is the part of a [broker.Backend] that finds logs.
+// Source is the part of a [backend.Backend] that finds logs.
 type Source interface {
-	Topics() broker.Topics
-	Partition(topic broker.TopicID, index int32) (*partition.Log, error)
+	Topics() backend.Topics
+	Partition(topic backend.TopicID, index int32) (*partition.Log, error)
 }
 
 // Schemas is the registry of typed reads.
@@ -132,7 +132,7 @@ func translate(err error) error {
 		return err
 	case errors.Is(err, partition.ErrOffsetOutOfRange):
 		return tableservice.Errorf(tableservice.OutOfRange, "%v", err)
-	case errors.Is(err, partition.ErrDeleted), errors.Is(err, broker.ErrUnknownTopicID), errors.Is(err, broker.ErrUnknownPartition):
+	case errors.Is(err, partition.ErrDeleted), errors.Is(err, backend.ErrUnknownTopicID), errors.Is(err, backend.ErrUnknownPartition):
 		return tableservice.Errorf(tableservice.NotFound, "%v", err)
 	case errors.Is(err, partition.ErrStorage): // the cause names files of the server
 		return tableservice.Errorf(tableservice.Unavailable, "the partition's storage failed; the server's log has the cause")

@@ -3,7 +3,7 @@ package topicview
 import (
 	"maps"
 
-	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/table/changelogmap"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/topicconfig"
@@ -16,10 +16,10 @@ const TablePrefix = "kafka."
 func TableName(id meta.TopicID) string { return meta.TopicTableName(id) }
 
 // TableOf returns the table whose buckets are the topic's partitions, or nil.
-func TableOf(s *meta.State, t *broker.Topic) *meta.Table { return MapOf(s, t).Table }
+func TableOf(s *meta.State, t *backend.Topic) *meta.Table { return MapOf(s, t).Table }
 
 // MapOf relates the topic's partitions to the buckets of [TableOf].
-func MapOf(s *meta.State, t *broker.Topic) (m changelogmap.Map) {
+func MapOf(s *meta.State, t *backend.Topic) (m changelogmap.Map) {
 	switch t.Config.Storage {
 	case topicconfig.StorageObject:
 		m.Table, _ = s.Table(TableName(t.ID))
@@ -35,7 +35,7 @@ type bucketSource struct {
 	coordinator meta.Coordinator
 }
 
-func bucketSourceOf(s *meta.State, t *broker.Topic) bucketSource {
+func bucketSourceOf(s *meta.State, t *backend.Topic) bucketSource {
 	if t.Config.Storage.OnDisk() {
 		return bucketSource{}
 	}
@@ -47,10 +47,10 @@ const vacantEpoch = 1 << 30
 
 // leadByBuckets makes the leader of each bucket the leader and first replica of its partition. Kafka cannot remove a partition, so the
 // coordinator serves an empty one where a table has dropped its own, or has fewer than the one that it has replaced.
-func leadByBuckets(s *meta.State, self int32, t *broker.Topic) {
+func leadByBuckets(s *meta.State, self int32, t *backend.Topic) {
 	m, c := MapOf(s, t), s.Coordinator()
 	for i := range t.Partitions {
-		p := broker.Partition{Leader: -1}
+		p := backend.Partition{Leader: -1}
 		if m.Table != nil {
 			shown := m.Partition(int32(i))
 			switch b, exists := s.Bucket(shown.Bucket); {

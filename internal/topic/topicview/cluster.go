@@ -4,14 +4,14 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/placement"
 	"github.com/tidemark-io/tidemark/internal/placement/objectstate"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/meta"
 )
 
 // placeOnBrokers fills in the leaders and replicas of a cluster's disk topic.
-func placeOnBrokers(s *meta.State, from *meta.Topic, to *broker.Topic) {
+func placeOnBrokers(s *meta.State, from *meta.Topic, to *backend.Topic) {
 	for i := range to.Partitions {
 		p, a := &to.Partitions[i], from.Assignment(int32(i))
 		p.Leader, p.Replicas, p.InSync, p.Adding = s.Leader(a), a.Replicas, a.InSync, a.Adding
@@ -33,7 +33,7 @@ func offline(s *meta.State, replicas []int32) (nodes []int32) {
 }
 
 // listObjectReplicas fills in the replicas of a topic on tablets, whose partitions have the nodes of their buckets as leaders.
-func listObjectReplicas(s *meta.State, state objectstate.State, drained []int32, t *broker.Topic) {
+func listObjectReplicas(s *meta.State, state objectstate.State, drained []int32, t *backend.Topic) {
 	const minInSyncName = "min.insync.replicas"
 	factor := max(int(state.Replicas), 1)
 	if state.Replicas == 0 && t.Config.Overridden(minInSyncName) {

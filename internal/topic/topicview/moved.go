@@ -4,15 +4,15 @@ import (
 	"maps"
 	"strings"
 
-	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/placement/objectstate"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/topicconfig"
 )
 
 // MovedOverrides returns the settings that a disk topic has after its move to object storage. Tiering ends. Every other value
 // stays in force, also where it came from a default that object topics do not inherit.
-func (c *Catalog) MovedOverrides(t *broker.Topic) (map[string]string, error) {
+func (c *Catalog) MovedOverrides(t *backend.Topic) (map[string]string, error) {
 	overrides := map[string]string{}
 	maps.Copy(overrides, t.Config.Overrides())
 	maps.DeleteFunc(overrides, func(name, _ string) bool { return isTierSetting(name) })

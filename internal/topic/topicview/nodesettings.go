@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/placement"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/topicconfig"
 )
@@ -47,25 +47,25 @@ func (e *SettingsError) Error() string {
 func nodeSettingsKey(id int32) string { return oneNodePrefix + strconv.Itoa(int(id)) }
 
 // readNodeSettings returns the settings under a key.
-func readNodeSettings(s *meta.State, key string) (broker.NodeOverrides, error) {
+func readNodeSettings(s *meta.State, key string) (backend.NodeOverrides, error) {
 	kv, ok := s.Get(key)
 	if !ok {
-		return broker.NodeOverrides{}, nil
+		return backend.NodeOverrides{}, nil
 	}
 	var stored storedSettings
 	if err := json.Unmarshal(kv.Value, &stored); err != nil {
-		return broker.NodeOverrides{}, &SettingsError{Key: key, Reason: err.Error()}
+		return backend.NodeOverrides{}, &SettingsError{Key: key, Reason: err.Error()}
 	}
 	if stored.Version != nodeSettingsVersion {
-		return broker.NodeOverrides{}, &SettingsError{Key: key, Reason: fmt.Sprintf(
+		return backend.NodeOverrides{}, &SettingsError{Key: key, Reason: fmt.Sprintf(
 			"they are of version %d, and this server reads version %d", stored.Version, nodeSettingsVersion)}
 	}
-	return broker.NodeOverrides{Version: kv.Version, Settings: stored.Settings}, nil
+	return backend.NodeOverrides{Version: kv.Version, Settings: stored.Settings}, nil
 }
 
 // defaultsInForce are the defaults of topics: those that the node was started with, overridden by the settings for all
 // nodes and for this one.
-func defaultsInForce(nodes broker.NodeConfigs) (topicconfig.Config, error) {
+func defaultsInForce(nodes backend.NodeConfigs) (topicconfig.Config, error) {
 	config, err := nodes.Static.With(topicconfig.DefaultsOfBroker(nodes.All.Settings))
 	if err != nil {
 		return config, err
@@ -75,9 +75,9 @@ func defaultsInForce(nodes broker.NodeConfigs) (topicconfig.Config, error) {
 
 // readableDefaults is defaultsInForce without the settings that another version accepted and this one refuses. It returns
 // their names.
-func readableDefaults(nodes broker.NodeConfigs) (config topicconfig.Config, refused []string) {
+func readableDefaults(nodes backend.NodeConfigs) (config topicconfig.Config, refused []string) {
 	config = nodes.Static
-	for _, layer := range []broker.NodeOverrides{nodes.All, nodes.This} {
+	for _, layer := range []backend.NodeOverrides{nodes.All, nodes.This} {
 		defaults := topicconfig.DefaultsOfBroker(layer.Settings)
 		for _, name := range slices.Sorted(maps.Keys(defaults)) {
 			better, err := config.With(map[string]string{name: defaults[name]})
@@ -111,7 +111,7 @@ func (c *Catalog) LoadNodeSettings(view *meta.State, log *slog.Logger) (err erro
 }
 
 // NodeConfigs returns the settings in force.
-func (c *Catalog) NodeConfigs() broker.NodeConfigs { return *c.nodes.Load() }
+func (c *Catalog) NodeConfigs() backend.NodeConfigs { return *c.nodes.Load() }
 
 // Outdated reports whether a state has other settings of nodes than those in force.
 func (c *Catalog) Outdated(view *meta.State) bool {
@@ -122,14 +122,14 @@ func (c *Catalog) Outdated(view *meta.State) bool {
 }
 
 // PlanNodeConfigs validates a change, and returns the resulting settings and the command that stores them.
-func (c *Catalog) PlanNodeConfigs(view *meta.State, change broker.SetNodeConfigs) (next broker.NodeConfigs, store meta.CasKv, err error) {
+func (c *Catalog) PlanNodeConfigs(view *meta.State, change backend.SetNodeConfigs) (next backend.NodeConfigs, store meta.CasKv, err error) {
 	next = c.NodeConfigs()
 	key, layer := nodeSettingsKey(c.node), &next.This
 	if change.All {
 		key, layer = allNodesKey, &next.All
 	}
 	if layer.Version != change.Version {
-		return next, store, broker.ErrConfigChanged
+		return next, store, backend.ErrConfigChanged
 	}
 	layer.Settings = change.Settings
 	if next.InForce, err = defaultsInForce(next); err != nil {

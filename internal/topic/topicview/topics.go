@@ -8,8 +8,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/placement/objectstate"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/meta"
 	"github.com/tidemark-io/tidemark/topicconfig"
 )
@@ -19,7 +19,7 @@ import (
 type Catalog struct {
 	node     int32
 	patterns []TopicPattern
-	nodes    atomic.Pointer[broker.NodeConfigs] // the defaults of topics, and what was set while the node ran
+	nodes    atomic.Pointer[backend.NodeConfigs] // the defaults of topics, and what was set while the node ran
 
 	mu    sync.RWMutex
 	known map[meta.TopicID]translated
@@ -39,9 +39,9 @@ type translated struct {
 	brokers uint64
 	level   meta.Level
 	from    *meta.Topic
-	under   *broker.NodeConfigs
+	under   *backend.NodeConfigs
 	buckets bucketSource
-	to      *broker.Topic
+	to      *backend.Topic
 }
 
 // New returns the catalog of a node with the given, validated, topic defaults.
@@ -51,7 +51,7 @@ func New(node int32, defaults map[string]string, patterns []TopicPattern) *Catal
 		static = topicconfig.Default() // the configuration was checked
 	}
 	made := &Catalog{node: node, patterns: patterns, known: map[meta.TopicID]translated{}}
-	made.nodes.Store(&broker.NodeConfigs{Static: static, InForce: static})
+	made.nodes.Store(&backend.NodeConfigs{Static: static, InForce: static})
 	return made
 }
 
@@ -61,7 +61,7 @@ func (c *Catalog) Resolve(name string, overrides map[string]string) (topicconfig
 }
 
 // ResolveUnder is resolve under other settings of nodes. The server's defaults for topics of this name override them.
-func (c *Catalog) ResolveUnder(nodes broker.NodeConfigs, name string, overrides map[string]string) (topicconfig.Config, error) {
+func (c *Catalog) ResolveUnder(nodes backend.NodeConfigs, name string, overrides map[string]string) (topicconfig.Config, error) {
 	config, err := c.inherited(nodes, name, overrides)
 	if err != nil {
 		return topicconfig.Config{}, err
@@ -70,7 +70,7 @@ func (c *Catalog) ResolveUnder(nodes broker.NodeConfigs, name string, overrides 
 }
 
 // inherited is defaults without those that do not apply to this kind of topic.
-func (c *Catalog) inherited(nodes broker.NodeConfigs, name string, overrides map[string]string) (topicconfig.Config, error) {
+func (c *Catalog) inherited(nodes backend.NodeConfigs, name string, overrides map[string]string) (topicconfig.Config, error) {
 	config, err := c.defaults(nodes, name)
 	if !topicconfig.Storage(overrides[topicconfig.StorageName]).OnDisk() {
 		// A later default for disk topics must not make the topic's storage invalid, or change what release 0.3.0 kept.
@@ -92,7 +92,7 @@ func (c *Catalog) inherited(nodes broker.NodeConfigs, name string, overrides map
 }
 
 // defaults returns the settings of a topic of this name without its own. With an error, they lack the conflicting ones.
-func (c *Catalog) defaults(nodes broker.NodeConfigs, name string) (config topicconfig.Config, conflict error) {
+func (c *Catalog) defaults(nodes backend.NodeConfigs, name string) (config topicconfig.Config, conflict error) {
 	config = nodes.InForce
 	for _, p := range c.patterns {
 		if matched, err := path.Match(p.Pattern, name); err != nil || !matched {
@@ -109,7 +109,7 @@ func (c *Catalog) defaults(nodes broker.NodeConfigs, name string) (config topicc
 }
 
 // Fits returns an error naming a topic whose settings conflict with other settings of nodes, or nil.
-func (c *Catalog) Fits(s *meta.State, nodes broker.NodeConfigs) error {
+func (c *Catalog) Fits(s *meta.State, nodes backend.NodeConfigs) error {
 	for t := range s.Topics() {
 		_, err := c.ResolveUnder(nodes, t.Name, objectstate.Settings(t))
 		if err == nil {
@@ -123,7 +123,7 @@ func (c *Catalog) Fits(s *meta.State, nodes broker.NodeConfigs) error {
 }
 
 // Topic translates a topic of the given state.
-func (c *Catalog) Topic(s *meta.State, t *meta.Topic) *broker.Topic {
+func (c *Catalog) Topic(s *meta.State, t *meta.Topic) *backend.Topic {
 	under := c.nodes.Load()
 	c.mu.RLock()
 	known := c.known[t.ID]
@@ -154,7 +154,7 @@ func (c *Catalog) Topic(s *meta.State, t *meta.Topic) *broker.Topic {
 
 // Definition is [Catalog.Topic] for callers that run after every change of the metadata and do not look at the leaders of a changelog,
 // which may be out of date. Those change whenever a bucket opens, and finding them takes time in proportion to the table's buckets.
-func (c *Catalog) Definition(s *meta.State, t *meta.Topic) *broker.Topic {
+func (c *Catalog) Definition(s *meta.State, t *meta.Topic) *backend.Topic {
 	c.mu.RLock()
 	known := c.known[t.ID]
 	c.mu.RUnlock()
@@ -165,16 +165,16 @@ func (c *Catalog) Definition(s *meta.State, t *meta.Topic) *broker.Topic {
 	return c.Topic(s, t)
 }
 
-func (c *Catalog) translate(s *meta.State, t *meta.Topic) *broker.Topic {
+func (c *Catalog) translate(s *meta.State, t *meta.Topic) *backend.Topic {
 	config, _ := c.resolveExisting(s, t) // LoadNodeSettings warns
 	self := []int32{c.node}
-	to := &broker.Topic{
+	to := &backend.Topic{
 		Name: t.Name, ID: t.ID, Internal: InternalTopic(t.Name),
-		Config: config, ConfigVersion: t.ConfigVersion, Partitions: make([]broker.Partition, t.Partitions()),
+		Config: config, ConfigVersion: t.ConfigVersion, Partitions: make([]backend.Partition, t.Partitions()),
 		Inherited: objectstate.Of(t).Inherited,
 	}
 	for i := range to.Partitions {
-		to.Partitions[i] = broker.Partition{
+		to.Partitions[i] = backend.Partition{
 			Leader: c.node, LeaderEpoch: t.LeaderEpoch(int32(i)), Replicas: self, InSync: self,
 		}
 	}
@@ -188,7 +188,7 @@ type topicsView struct {
 }
 
 // ByName finds a topic by its name.
-func (v topicsView) ByName(name string) (*broker.Topic, bool) {
+func (v topicsView) ByName(name string) (*backend.Topic, bool) {
 	t, ok := v.state.Topic(name)
 	if !ok {
 		return nil, false
@@ -197,7 +197,7 @@ func (v topicsView) ByName(name string) (*broker.Topic, bool) {
 }
 
 // ByID finds a topic by its id.
-func (v topicsView) ByID(id broker.TopicID) (*broker.Topic, bool) {
+func (v topicsView) ByID(id backend.TopicID) (*backend.Topic, bool) {
 	t, ok := v.state.TopicByID(id)
 	if !ok {
 		return nil, false
@@ -206,7 +206,7 @@ func (v topicsView) ByID(id broker.TopicID) (*broker.Topic, bool) {
 }
 
 // ByCollision finds the topic that prevents the creation of a topic of this name.
-func (v topicsView) ByCollision(name string) (*broker.Topic, bool) {
+func (v topicsView) ByCollision(name string) (*backend.Topic, bool) {
 	if t, ok := v.ByName(name); ok {
 		return t, true
 	}
@@ -218,8 +218,8 @@ func (v topicsView) ByCollision(name string) (*broker.Topic, bool) {
 }
 
 // All yields every topic in the order of names.
-func (v topicsView) All() iter.Seq[*broker.Topic] {
-	return func(yield func(*broker.Topic) bool) {
+func (v topicsView) All() iter.Seq[*backend.Topic] {
+	return func(yield func(*backend.Topic) bool) {
 		for t := range v.state.Topics() {
 			if !yield(v.catalog.Topic(v.state, t)) {
 				return
@@ -238,4 +238,4 @@ type TopicPattern struct {
 }
 
 // View presents a state of the metadata log to the broker.
-func (c *Catalog) View(s *meta.State) broker.Topics { return topicsView{state: s, catalog: c} }
+func (c *Catalog) View(s *meta.State) backend.Topics { return topicsView{state: s, catalog: c} }

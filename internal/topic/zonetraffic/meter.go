@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tidemark-io/tidemark/broker"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/topic/trafficapi"
 )
 
@@ -23,18 +23,18 @@ type Meter struct {
 	rack string
 
 	mu       sync.Mutex
-	current  map[broker.Traffic]*int64 // bytes, by traffic without them
-	previous map[broker.Traffic]*int64 // nil in the first period
-	began    time.Time                 // the current period
+	current  map[backend.Traffic]*int64 // bytes, by traffic without them
+	previous map[backend.Traffic]*int64 // nil in the first period
+	began    time.Time                  // the current period
 }
 
 // New returns the meter of a node in a rack.
 func New(rack string) *Meter {
-	return &Meter{rack: rack, current: map[broker.Traffic]*int64{}, began: time.Now()}
+	return &Meter{rack: rack, current: map[backend.Traffic]*int64{}, began: time.Now()}
 }
 
-// Count is [broker.Events].Traffic.
-func (m *Meter) Count(t broker.Traffic) {
+// Count is [backend.Events].Traffic.
+func (m *Meter) Count(t backend.Traffic) {
 	if t.Rack == m.rack {
 		return
 	}
@@ -46,7 +46,7 @@ func (m *Meter) Count(t broker.Traffic) {
 	m.advanceLocked(time.Now())
 	sum := m.current[t]
 	if sum == nil && len(m.current) >= maxFlows {
-		t = broker.Traffic{Kind: t.Kind}
+		t = backend.Traffic{Kind: t.Kind}
 		sum = m.current[t]
 	}
 	if sum == nil {
@@ -64,7 +64,7 @@ func (m *Meter) advanceLocked(now time.Time) {
 	if passed == 0 {
 		return
 	}
-	m.previous, m.current = m.current, map[broker.Traffic]*int64{}
+	m.previous, m.current = m.current, map[backend.Traffic]*int64{}
 	if passed > 1 {
 		clear(m.previous)
 	}
@@ -82,7 +82,7 @@ func (m *Meter) Flows(c Cluster) []trafficapi.Flow {
 	return trafficapi.Merge(flows)
 }
 
-func (m *Meter) rates() map[broker.Traffic]float64 {
+func (m *Meter) rates() map[backend.Traffic]float64 {
 	now := time.Now()
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -91,8 +91,8 @@ func (m *Meter) rates() map[broker.Traffic]float64 {
 	if m.previous != nil {
 		covered += period
 	}
-	rates := map[broker.Traffic]float64{}
-	for _, sums := range []map[broker.Traffic]*int64{m.previous, m.current} {
+	rates := map[backend.Traffic]float64{}
+	for _, sums := range []map[backend.Traffic]*int64{m.previous, m.current} {
 		for t, sum := range sums {
 			rates[t] += float64(*sum) / covered.Seconds()
 		}

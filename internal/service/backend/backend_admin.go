@@ -1,4 +1,4 @@
-package broker
+package backend
 
 import (
 	"context"
@@ -111,3 +111,6 @@ var (
 	ErrPartitionsChanged = errors.New("the topic's number of partitions has changed in the meantime")
 	ErrConfigChanged     = errors.New("the settings have changed in the meantime")
 )
+
+// ProducerIDExpiration names the setting of nodes for how long, in milliseconds and at least 1, an idle producer is remembered.
+const ProducerIDExpiration = "producer.id.expiration.ms"

@@ -1,4 +1,4 @@
-package broker
+package backend
 
 import (
 	"net"
@@ -159,7 +159,8 @@ type ConsumerBlocked struct {
 	Group    string
 }
 
-func (e Events) withDefaults() Events {
+// WithDefaults returns the events with a function that does nothing in place of each that is unset.
+func (e Events) WithDefaults() Events {
 	setHook(&e.ConnectionOpened)
 	setHook(&e.ConnectionClosed)
 	setHook(&e.ConnectionRefused)
