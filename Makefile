@@ -30,7 +30,7 @@ cluster: build ## SeaweedFS and three nodes with embedded etcd on loopback, unti
 cross: ## type-checks the other platforms
 	$(GO) run ./internal/testing/crosscheck darwin/arm64 ./cmd/tidemark
 	$(GO) run ./internal/testing/crosscheck windows/amd64 ./cmd/tidemark/command
-	$(GO) run ./internal/testing/crosscheck linux/arm64 ./broker ./vfs/...
+	$(GO) run ./internal/testing/crosscheck linux/arm64 ./internal/listener/broker ./vfs/...
 
 release: ## dist/: binaries for Linux and macOS (or PLATFORMS), checksums, unit file, dashboard; VERSION=v1.2.3
 	GO='$(GO)' ./scripts/release.sh '$(or $(VERSION),$(shell sed -n 's/^var version = "\(.*\)"/\1/p' cmd/tidemark/command/version.go))'
@@ -38,7 +38,7 @@ release: ## dist/: binaries for Linux and macOS (or PLATFORMS), checksums, unit 
 # Many tests wait, so more of them run at a time than there are cores. The packages that take longest start first, so that they do not
 # end alone.
 CORES := $(shell getconf _NPROCESSORS_ONLN)
-TEST_PACKAGES := ./internal/testing/integration ./node ./stream ./cmd/tidemark/command ./...
+TEST_PACKAGES := ./internal/testing/integration ./internal/node ./internal/engine/stream ./cmd/tidemark/command ./...
 
 # The library rapid reads these. Collecting garbage less often saves some time, in the go command too.
 TEST_ENV := RAPID_SEED=$(or $(TEST_SEED),1) RAPID_CHECKS=$(if $(TEST_WHOLE),100,30) GOGC=$(or $(GOGC),400)
@@ -87,7 +87,7 @@ setup: ## installs the clients and servers that the tests in interop/ use
 	./interop/setup.sh
 
 bench: ## benchmarks of the parts; compare two runs with benchstat
-	$(GO) test -run '^$$' -bench . -benchmem ./batch/ ./kafkalog/ ./partition/ ./broker/
+	$(GO) test -run '^$$' -bench . -benchmem ./batch/ ./kafkalog/ ./internal/engine/partition/ ./internal/listener/broker/
 
 bench-kafka: ## the whole server beside Apache Kafka; bench/all.sh runs the published benchmarks
 	./interop/setup.sh

@@ -52,7 +52,7 @@ run_load() { python_bench venv postgres_load_bench.py 500000 3; }
 run_dashboard() { python_bench venv small_bench.py dashboard; }
 run_tpch() { python_bench venv small_bench.py tpch; }
 run_coldreads() { program ./bench/coldreads; }
-run_restore() { package_bench ./internal/table/kvtablet Failover 5x -timeout 1h | as_figures; }
+run_restore() { package_bench ./internal/engine/kvtablet Failover 5x -timeout 1h | as_figures; }
 run_network() { program ./bench/cluster -etcd network -rounds 2 -pause 250ms; }
 run_coordinator() { program ./bench/cluster -etcd group -pause 250ms; }
 run_zones() { (cd interop && package_bench ./cluster BytesBetweenZones 1x) | as_figures; }
@@ -69,7 +69,7 @@ run_tables() {
 	integration_bench 'Table_Read$' 100x
 	integration_bench 'Table_Write$' 20x
 	integration_bench OneLookup 20000x
-	package_bench ./internal/table/tablet Requests 1024x
+	package_bench ./internal/engine/logtablet Requests 1024x
 }
 run_appends() { peer_bench Appends; }
 run_partitions() { integration_bench 'Partitioned|SmallWrites' 1x; }
@@ -79,12 +79,12 @@ run_sorted() { (cd interop && package_bench ./lake SortedLake 1x); }
 run_oldpartitions() { (cd interop && package_bench ./lake OldPartitions 1x -timeout 1h); }
 run_puts() { package_bench ./objstore/dir LargeObjects 50x; }
 run_bulk() { python_bench venv bulk_bench.py; }
-run_disk() { package_bench ./partition BesideTheDisk 8x; }
+run_disk() { package_bench ./internal/engine/partition BesideTheDisk 8x; }
 run_scale() { python_bench venv-lake scale_bench.py; }
 run_small() { python_bench venv small_bench.py query tables tpch; }
 run_rebuild() { (cd interop && package_bench ./flights Rebuild 1x -timeout 1h); }
 run_lake() {
-	package_bench ./internal/lake/laketable . 1x
+	package_bench ./internal/engine/lake/laketable . 1x
 	integration_bench AppendsDuringLakeRounds 1x
 	(cd interop && package_bench ./lake Load 15x)
 }

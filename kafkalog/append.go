@@ -6,7 +6,7 @@ import (
 	"math"
 
 	"github.com/tidemark-io/tidemark/batch"
-	"github.com/tidemark-io/tidemark/internal/kafka/filecache"
+	"github.com/tidemark-io/tidemark/internal/format/kafka/filecache"
 	"github.com/tidemark-io/tidemark/kafkalog/internal/direct"
 	"github.com/tidemark-io/tidemark/vfs"
 )

@@ -5,7 +5,7 @@ import (
 	"math"
 
 	"github.com/tidemark-io/tidemark/batch"
-	"github.com/tidemark-io/tidemark/internal/kafka/index"
+	"github.com/tidemark-io/tidemark/internal/format/kafka/index"
 )
 
 // Finding is something that [Log.Check] found wrong.

@@ -8,7 +8,7 @@ import (
 	"path"
 	"slices"
 
-	"github.com/tidemark-io/tidemark/internal/kafka/logfile"
+	"github.com/tidemark-io/tidemark/internal/format/kafka/logfile"
 )
 
 // The cleaner state of a partition directory, which a log without offset gaps does not have. Big-endian:

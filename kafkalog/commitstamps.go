@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/tidemark-io/tidemark/batch"
-	"github.com/tidemark-io/tidemark/internal/kafka/logerr"
+	"github.com/tidemark-io/tidemark/internal/format/kafka/logerr"
 	"github.com/tidemark-io/tidemark/kafkalog/internal/stamps"
 )
 

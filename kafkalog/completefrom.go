@@ -6,7 +6,7 @@ import (
 	"path"
 	"slices"
 
-	"github.com/tidemark-io/tidemark/internal/kafka/logfile"
+	"github.com/tidemark-io/tidemark/internal/format/kafka/logfile"
 )
 
 // The file of [Log.CompleteFrom], which a replicated log has once it has gaps. Big-endian:

@@ -5,7 +5,7 @@ import (
 	"math"
 
 	"github.com/tidemark-io/tidemark/batch"
-	"github.com/tidemark-io/tidemark/internal/kafka/logerr"
+	"github.com/tidemark-io/tidemark/internal/format/kafka/logerr"
 	"github.com/tidemark-io/tidemark/kafkalog/internal/direct"
 	"github.com/tidemark-io/tidemark/vfs"
 )

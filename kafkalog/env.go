@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tidemark-io/tidemark/internal/kafka/filecache"
+	"github.com/tidemark-io/tidemark/internal/format/kafka/filecache"
 	"github.com/tidemark-io/tidemark/vfs"
 )
 

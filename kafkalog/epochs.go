@@ -11,9 +11,9 @@ import (
 	"strconv"
 	"sync/atomic"
 
-	"github.com/tidemark-io/tidemark/internal/base/checkpoint"
 	"github.com/tidemark-io/tidemark/internal/base/invariant"
-	"github.com/tidemark-io/tidemark/internal/kafka/logfile"
+	"github.com/tidemark-io/tidemark/internal/format/checkpoint"
+	"github.com/tidemark-io/tidemark/internal/format/kafka/logfile"
 	"github.com/tidemark-io/tidemark/vfs"
 )
 

@@ -10,9 +10,9 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
-	"github.com/tidemark-io/tidemark/internal/kafka/logerr"
-	"github.com/tidemark-io/tidemark/internal/kafka/logfile"
-	"github.com/tidemark-io/tidemark/internal/kafka/logtest"
+	"github.com/tidemark-io/tidemark/internal/format/kafka/logerr"
+	"github.com/tidemark-io/tidemark/internal/format/kafka/logfile"
+	"github.com/tidemark-io/tidemark/internal/format/kafka/logtest"
 	"github.com/tidemark-io/tidemark/vfs"
 )
 

@@ -1,7 +1,7 @@
 package kafkalog
 
 import (
-	"github.com/tidemark-io/tidemark/internal/kafka/logerr"
+	"github.com/tidemark-io/tidemark/internal/format/kafka/logerr"
 )
 
 // Classes of errors. A caller that only needs to choose a response matches these with errors.Is; the types below

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/batch"
-	"github.com/tidemark-io/tidemark/internal/kafka/logtest"
+	"github.com/tidemark-io/tidemark/internal/format/kafka/logtest"
 )
 
 func TestEveryErrorIsOfItsClassAndOfNoOther(t *testing.T) {

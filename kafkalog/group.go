@@ -7,8 +7,8 @@ import (
 
 	"github.com/tidemark-io/tidemark/batch"
 	"github.com/tidemark-io/tidemark/internal/base/poison"
-	"github.com/tidemark-io/tidemark/internal/kafka/logerr"
-	"github.com/tidemark-io/tidemark/internal/kafka/producer"
+	"github.com/tidemark-io/tidemark/internal/format/kafka/logerr"
+	"github.com/tidemark-io/tidemark/internal/format/kafka/producer"
 	"github.com/tidemark-io/tidemark/kafkalog/internal/stamps"
 	"github.com/tidemark-io/tidemark/vfs"
 )

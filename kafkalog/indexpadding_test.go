@@ -6,8 +6,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/internal/kafka/logfile"
-	"github.com/tidemark-io/tidemark/internal/kafka/logtest"
+	"github.com/tidemark-io/tidemark/internal/format/kafka/logfile"
+	"github.com/tidemark-io/tidemark/internal/format/kafka/logtest"
 )
 
 func TestZeroPaddingOfASealedIndexIsCutOffAndReported(t *testing.T) {

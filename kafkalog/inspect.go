@@ -6,9 +6,9 @@ import (
 	"path"
 
 	"github.com/tidemark-io/tidemark/batch"
-	"github.com/tidemark-io/tidemark/internal/kafka/index"
-	"github.com/tidemark-io/tidemark/internal/kafka/logfile"
-	"github.com/tidemark-io/tidemark/internal/kafka/producer"
+	"github.com/tidemark-io/tidemark/internal/format/kafka/index"
+	"github.com/tidemark-io/tidemark/internal/format/kafka/logfile"
+	"github.com/tidemark-io/tidemark/internal/format/kafka/producer"
 	"github.com/tidemark-io/tidemark/vfs"
 )
 

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/tidemark-io/tidemark/internal/kafka/producer"
+	"github.com/tidemark-io/tidemark/internal/format/kafka/producer"
 )
 
 // Log is the log of one topic partition: a list of sealed segments and one active segment that receives the appends. It

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/tidemark-io/tidemark/internal/kafka/logfile"
+	"github.com/tidemark-io/tidemark/internal/format/kafka/logfile"
 	"github.com/tidemark-io/tidemark/vfs"
 )
 

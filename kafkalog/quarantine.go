@@ -6,8 +6,8 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/tidemark-io/tidemark/internal/datadir/quarantine"
-	"github.com/tidemark-io/tidemark/internal/kafka/logfile"
+	"github.com/tidemark-io/tidemark/internal/base/quarantine"
+	"github.com/tidemark-io/tidemark/internal/format/kafka/logfile"
 )
 
 // Before Open rebuilds a damaged file it keeps a copy, in the directory `quarantine` of the log's own, for whoever

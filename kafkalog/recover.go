@@ -6,11 +6,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidemark-io/tidemark/internal/kafka/filecache"
-	"github.com/tidemark-io/tidemark/internal/kafka/index"
-	"github.com/tidemark-io/tidemark/internal/kafka/logerr"
-	"github.com/tidemark-io/tidemark/internal/kafka/logfile"
-	"github.com/tidemark-io/tidemark/internal/kafka/producer"
+	"github.com/tidemark-io/tidemark/internal/format/kafka/filecache"
+	"github.com/tidemark-io/tidemark/internal/format/kafka/index"
+	"github.com/tidemark-io/tidemark/internal/format/kafka/logerr"
+	"github.com/tidemark-io/tidemark/internal/format/kafka/logfile"
+	"github.com/tidemark-io/tidemark/internal/format/kafka/producer"
 )
 
 // findEnd finds the log end, and recovers unless the log is known to be clean. Index files that are missing are made

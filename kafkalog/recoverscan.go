@@ -8,7 +8,7 @@ import (
 	"math"
 
 	"github.com/tidemark-io/tidemark/batch"
-	"github.com/tidemark-io/tidemark/internal/kafka/producer"
+	"github.com/tidemark-io/tidemark/internal/format/kafka/producer"
 )
 
 // recovery checks one segment from its first byte on: framing, checksum and order of every batch. It rebuilds the

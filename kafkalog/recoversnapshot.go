@@ -4,7 +4,7 @@ import (
 	"errors"
 	"io/fs"
 
-	"github.com/tidemark-io/tidemark/internal/kafka/logerr"
+	"github.com/tidemark-io/tidemark/internal/format/kafka/logerr"
 )
 
 // snapshotAhead is a snapshot of the producers that lies among the records which recovery has yet to check.

@@ -7,8 +7,8 @@ import (
 	"sync"
 
 	"github.com/tidemark-io/tidemark/batch"
-	"github.com/tidemark-io/tidemark/internal/kafka/index"
-	"github.com/tidemark-io/tidemark/internal/kafka/logfile"
+	"github.com/tidemark-io/tidemark/internal/format/kafka/index"
+	"github.com/tidemark-io/tidemark/internal/format/kafka/logfile"
 )
 
 // A sealed segment in which a reader has found an index damaged gets both indexes rebuilt in the background, once each time

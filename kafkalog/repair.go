@@ -7,8 +7,8 @@ import (
 	"path"
 	"time"
 
-	"github.com/tidemark-io/tidemark/internal/datadir/quarantine"
-	"github.com/tidemark-io/tidemark/internal/kafka/logfile"
+	"github.com/tidemark-io/tidemark/internal/base/quarantine"
+	"github.com/tidemark-io/tidemark/internal/format/kafka/logfile"
 	"github.com/tidemark-io/tidemark/vfs"
 )
 

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/tidemark-io/tidemark/internal/kafka/logfile"
+	"github.com/tidemark-io/tidemark/internal/format/kafka/logfile"
 )
 
 // A power cut may keep a batch and take the one in front of it. The next Open cuts the log at the first one that is missing, if

@@ -7,7 +7,7 @@ import (
 	"path"
 
 	"github.com/tidemark-io/tidemark/batch"
-	"github.com/tidemark-io/tidemark/internal/kafka/logfile"
+	"github.com/tidemark-io/tidemark/internal/format/kafka/logfile"
 	"github.com/tidemark-io/tidemark/vfs"
 )
 

@@ -5,8 +5,8 @@ import (
 	"math"
 	"slices"
 
-	"github.com/tidemark-io/tidemark/internal/kafka/logfile"
-	"github.com/tidemark-io/tidemark/internal/kafka/producer"
+	"github.com/tidemark-io/tidemark/internal/format/kafka/logfile"
+	"github.com/tidemark-io/tidemark/internal/format/kafka/producer"
 )
 
 // Summary is what a log was when [Log.Close] had closed it. With it [Open] reads no record after a clean stop, and a young

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"hash/crc32"
 
-	"github.com/tidemark-io/tidemark/internal/kafka/producer"
+	"github.com/tidemark-io/tidemark/internal/format/kafka/producer"
 )
 
 // A summary, numbers in big-endian order, the checksum CRC-32C:

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidemark-io/tidemark/internal/kafka/logfile"
+	"github.com/tidemark-io/tidemark/internal/format/kafka/logfile"
 	"github.com/tidemark-io/tidemark/vfs"
 )
 

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"sync/atomic"
 
-	"github.com/tidemark-io/tidemark/internal/kafka/logerr"
+	"github.com/tidemark-io/tidemark/internal/format/kafka/logerr"
 )
 
 // Sync makes everything that was appended before the call durable: records, indexes, leader epochs, the producer snapshots of

@@ -3,7 +3,7 @@ package kafkalog
 import (
 	"slices"
 
-	"github.com/tidemark-io/tidemark/internal/kafka/logfile"
+	"github.com/tidemark-io/tidemark/internal/format/kafka/logfile"
 )
 
 // Tail describes the records of a log that no sync has covered yet, all of them in the file of its active segment. A

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"io/fs"
 
-	"github.com/tidemark-io/tidemark/internal/kafka/logfile"
+	"github.com/tidemark-io/tidemark/internal/format/kafka/logfile"
 )
 
 // SegmentExport describes a sealed segment for tiered storage. The paths are valid until the segment is deleted.

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/tidemark-io/tidemark/internal/kafka/filecache"
+	"github.com/tidemark-io/tidemark/internal/format/kafka/filecache"
 )
 
 // TruncateTo removes every record at or above the offset, and the batch that holds it. The log end is then the offset,

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/batch"
-	"github.com/tidemark-io/tidemark/internal/kafka/producer"
+	"github.com/tidemark-io/tidemark/internal/format/kafka/producer"
 )
 
 // LastStable returns the offset below which a reader of committed records may read, given the high watermark: no

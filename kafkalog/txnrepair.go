@@ -5,9 +5,9 @@ import (
 	"slices"
 
 	"github.com/tidemark-io/tidemark/batch"
-	"github.com/tidemark-io/tidemark/internal/kafka/logerr"
-	"github.com/tidemark-io/tidemark/internal/kafka/logfile"
-	"github.com/tidemark-io/tidemark/internal/kafka/producer"
+	"github.com/tidemark-io/tidemark/internal/format/kafka/logerr"
+	"github.com/tidemark-io/tidemark/internal/format/kafka/logfile"
+	"github.com/tidemark-io/tidemark/internal/format/kafka/producer"
 )
 
 // repairTransactions makes the transaction indexes that cannot be right again from the records. names are the files in

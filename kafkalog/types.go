@@ -1,8 +1,8 @@
 package kafkalog
 
 import (
-	"github.com/tidemark-io/tidemark/internal/kafka/index"
-	"github.com/tidemark-io/tidemark/internal/kafka/producer"
+	"github.com/tidemark-io/tidemark/internal/format/kafka/index"
+	"github.com/tidemark-io/tidemark/internal/format/kafka/producer"
 )
 
 // ProducerSnapshotEntry is the entry of one producer in a producer state snapshot.

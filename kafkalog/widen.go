@@ -4,7 +4,7 @@ import (
 	"errors"
 
 	"github.com/tidemark-io/tidemark/batch"
-	"github.com/tidemark-io/tidemark/internal/kafka/producer"
+	"github.com/tidemark-io/tidemark/internal/format/kafka/producer"
 )
 
 // A client may have five batches of a producer under way when the server stops, all of them in the log and none of them

@@ -4,7 +4,7 @@ import (
 	"path"
 	"slices"
 
-	"github.com/tidemark-io/tidemark/internal/kafka/logfile"
+	"github.com/tidemark-io/tidemark/internal/format/kafka/logfile"
 )
 
 // A log that was just made is one file of records until it has more than a few: it has no index, and the leader epochs and

@@ -7,9 +7,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/internal/testing/objstoretest"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/objstore/mem"
-	"github.com/tidemark-io/tidemark/objstore/objstoretest"
 )
 
 func TestAnObservedStoreKeepsEveryPromise(t *testing.T) {

@@ -8,11 +8,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/internal/storeretry"
+	"github.com/tidemark-io/tidemark/internal/engine/storeretry"
+	"github.com/tidemark-io/tidemark/internal/testing/faultstore"
+	"github.com/tidemark-io/tidemark/internal/testing/objstoretest"
 	"github.com/tidemark-io/tidemark/objstore"
-	"github.com/tidemark-io/tidemark/objstore/faultstore"
 	"github.com/tidemark-io/tidemark/objstore/mem"
-	"github.com/tidemark-io/tidemark/objstore/objstoretest"
 )
 
 func TestARetryingStorePassesTheSuite(t *testing.T) {

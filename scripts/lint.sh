@@ -57,7 +57,7 @@ lint_python() {
 }
 
 lint_javascript() {
-	npm exec --yes --prefer-offline --package "typescript@$typescript" -- tsc -p internal/console/web
+	npm exec --yes --prefer-offline --package "typescript@$typescript" -- tsc -p internal/listener/console/web
 }
 
 mkdir -p "$tools"

@@ -64,7 +64,7 @@ shards:
     about: the tests of make test with every case of their sweeps, except those of the next shard and the orders
     steps:
       - tests: [./...]
-        except: [node/..., cmd/..., internal/testing/integration, "tablet:EveryOrder", "internal/table/kvtablet:EveryOrder"]
+        except: [internal/node/..., cmd/..., internal/testing/integration, "tablet:EveryOrder", "internal/engine/kvtablet:EveryOrder"]
         flags: -p 4 -parallel 4
         nightly: &long-sweeps >-
           RAPID_CHECKS=5000 LOG_FAULT_RUNS=5000 LOG_COMPACTION_RUNS=5000 MIRROR_SEEDS=100 TIDEMARK_MOVE_ROUNDS=48
@@ -73,8 +73,8 @@ shards:
   - name: sweeps-nodes
     about: the same for whole nodes and the commands
     steps:
-      - tests: [node/..., cmd/..., internal/testing/integration]
-        except: [node/ext4_test.go, internal/testing/integration/age_test.go, internal/testing/integration/orders_test.go]
+      - tests: [internal/node/..., cmd/..., internal/testing/integration]
+        except: [internal/node/ext4_test.go, internal/testing/integration/age_test.go, internal/testing/integration/orders_test.go]
         flags: -p 4 -parallel 4
         nightly: *long-sweeps
 
@@ -179,7 +179,7 @@ shards:
     peers: [spin]
     steps:
       - command: internal/testing/orders/model/check.sh
-      - tests: ["internal/table/kvtablet:EveryOrder"]
+      - tests: ["internal/engine/kvtablet:EveryOrder"]
         flags: -cpu 1
 
   - name: planted-replicas
@@ -202,37 +202,40 @@ shards:
     steps:
       - tests: [./...]
         except:
-          - node/...
+          - internal/node/...
           - cmd/...
           - internal/testing/integration
           - internal/testing/house # which only reads the repository
-          - internal/cloudstore
-          - internal/lake/...
-          - internal/table/...
+          - internal/engine/kvtablet
+          - internal/engine/lake/...
+          - internal/engine/logtablet/...
+          - internal/job/lake/...
+          - internal/job/rebuild
+          - internal/service/table/...
           - kafkalog/...
           - objstore/...
-          - partition/...
-          - stream/...
+          - internal/engine/partition/...
+          - internal/engine/stream/...
           - tablet/...
         <<: &race {race: true, flags: -p 3 -count $RUNS, env: TEST_WHOLE= RAPID_CHECKS=30 RUNS=1, nightly: TEST_WHOLE=1 RAPID_CHECKS=100 RUNS=3}
 
   - name: race-tables
     about: the race detector on the packages of tables and lakes
     steps:
-      - tests: [internal/lake/..., internal/table/...]
+      - tests: [internal/engine/kvtablet, internal/engine/lake/..., internal/engine/logtablet/..., internal/job/lake/..., internal/job/rebuild, internal/service/table/...]
         <<: *race
 
   - name: race-storage
     about: the race detector on the logs, the stream engine and the object stores
     steps:
-      - tests: [internal/cloudstore, kafkalog/..., objstore/..., partition/..., stream/..., tablet/...]
+      - tests: [kafkalog/..., objstore/..., internal/engine/partition/..., internal/engine/stream/..., tablet/...]
         <<: *race
 
   - name: race-nodes
     about: the race detector on whole nodes and the commands
     steps:
-      - tests: [node/..., cmd/..., internal/testing/integration]
-        except: [node/ext4_test.go, internal/testing/integration/age_test.go, internal/testing/integration/orders_test.go]
+      - tests: [internal/node/..., cmd/..., internal/testing/integration]
+        except: [internal/node/ext4_test.go, internal/testing/integration/age_test.go, internal/testing/integration/orders_test.go]
         <<: *race
 
   - name: age
@@ -270,7 +273,7 @@ shards:
     about: power cuts of a real ext4, and a start with 128 GiB of records
     needs: [loop-device, disk-space]
     steps:
-      - tests: [node/ext4_test.go, node/fullsize_test.go]
+      - tests: [internal/node/ext4_test.go, internal/node/fullsize_test.go]
         env: NODE_SEGMENT_BYTES=67108864
 
   - name: kafka-clients

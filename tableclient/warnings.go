@@ -5,7 +5,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow/flight"
 
-	"github.com/tidemark-io/tidemark/internal/table/flightrpc"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 )
 
 // WithWarnings returns a context whose calls pass the server's warnings about their results to handle, such as that a view is stopped.

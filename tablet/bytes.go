@@ -7,7 +7,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/apache/arrow-go/v18/arrow/memory"
 
-	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 )
 
 // BytesSchema returns the [Config.Schema] of a tablet for plain bytes. It has one binary column, "value".

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/internal/meta"
 )
 
 // The stream engine compacts and deletes garbage at intervals that a short-lived program never reaches. So the metadata has the time

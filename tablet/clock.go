@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/clock"
-	"github.com/tidemark-io/tidemark/internal/table/streamhost"
+	"github.com/tidemark-io/tidemark/internal/service/table/streamhost"
 	"github.com/tidemark-io/tidemark/objstore"
 )
 

@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
-	"github.com/tidemark-io/tidemark/internal/table/storecatalog"
-	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
-	bucket "github.com/tidemark-io/tidemark/internal/table/tablet"
-	"github.com/tidemark-io/tidemark/meta"
+	bucket "github.com/tidemark-io/tidemark/internal/engine/logtablet"
+	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/meta/storecatalog"
+	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 )
 
 // maintenanceTimeout bounds one pass over all tablets.

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/internal/meta"
 )
 
 // memoryBackend is the metadata log of the only process that has a store open. What must be durable is saved in the store's catalog

@@ -10,12 +10,12 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/base/clock"
-	"github.com/tidemark-io/tidemark/internal/table/storecatalog"
-	"github.com/tidemark-io/tidemark/internal/table/streamhost"
-	"github.com/tidemark-io/tidemark/logdir"
-	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/internal/engine/logdir"
+	"github.com/tidemark-io/tidemark/internal/engine/stream"
+	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/meta/storecatalog"
+	"github.com/tidemark-io/tidemark/internal/service/table/streamhost"
 	"github.com/tidemark-io/tidemark/objstore"
-	"github.com/tidemark-io/tidemark/stream"
 	"github.com/tidemark-io/tidemark/tablet/internal/driver"
 )
 

@@ -9,13 +9,13 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
-	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
-	bucket "github.com/tidemark-io/tidemark/internal/table/tablet"
-	"github.com/tidemark-io/tidemark/meta"
-	"github.com/tidemark-io/tidemark/stream"
-	"github.com/tidemark-io/tidemark/stream/catalog"
+	bucket "github.com/tidemark-io/tidemark/internal/engine/logtablet"
+	"github.com/tidemark-io/tidemark/internal/engine/stream"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
+	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 

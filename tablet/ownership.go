@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tidemark-io/tidemark/internal/table/storecatalog"
+	"github.com/tidemark-io/tidemark/internal/engine/stream"
+	"github.com/tidemark-io/tidemark/internal/meta/storecatalog"
 	"github.com/tidemark-io/tidemark/objstore"
-	"github.com/tidemark-io/tidemark/stream"
 )
 
 // takeoverCheckTimeout bounds by how much asking whether the store was taken over delays an error.

@@ -7,9 +7,9 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/tidemark-io/tidemark/internal/table/storecatalog"
-	bucket "github.com/tidemark-io/tidemark/internal/table/tablet"
-	"github.com/tidemark-io/tidemark/meta"
+	bucket "github.com/tidemark-io/tidemark/internal/engine/logtablet"
+	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/meta/storecatalog"
 )
 
 // Close waits for the appends in flight, applies the retention if that is due, and releases the tablet, so that it can be opened again,

@@ -7,11 +7,11 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/tidemark-io/tidemark/internal/arrow/arrowcast"
-	"github.com/tidemark-io/tidemark/internal/table/streamhost"
-	"github.com/tidemark-io/tidemark/internal/table/tablecatalog"
-	bucket "github.com/tidemark-io/tidemark/internal/table/tablet"
-	"github.com/tidemark-io/tidemark/meta"
+	bucket "github.com/tidemark-io/tidemark/internal/engine/logtablet"
+	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/service/table/streamhost"
 )
 
 // Tablet is an open log. Offsets count its rows from 0.

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/format/topicconfig"
 	"github.com/tidemark-io/tidemark/interop/server"
-	"github.com/tidemark-io/tidemark/topicconfig"
 )
 
 // variant is a running server, or one way to use it.

@@ -16,10 +16,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/tidemark-io/tidemark/internal/cluster/clusterstatus"
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext/clusterstatus"
+	"github.com/tidemark-io/tidemark/internal/meta/etcd"
 	"github.com/tidemark-io/tidemark/interop/etcdserver"
 	"github.com/tidemark-io/tidemark/interop/server"
-	"github.com/tidemark-io/tidemark/meta/etcd"
 )
 
 // Options configure a [Cluster].

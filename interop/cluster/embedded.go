@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/cli/clusterfiles"
-	"github.com/tidemark-io/tidemark/internal/cluster/quorum"
+	"github.com/tidemark-io/tidemark/internal/meta/etcd"
+	"github.com/tidemark-io/tidemark/internal/service/cluster/quorum"
 	"github.com/tidemark-io/tidemark/interop/server"
-	"github.com/tidemark-io/tidemark/meta/etcd"
 )
 
 // voter is the member of the embedded etcd in one of the nodes 1 to 3.

@@ -15,9 +15,9 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/tidemark-io/tidemark/internal/cluster/clusterstatus"
-	"github.com/tidemark-io/tidemark/meta"
-	"github.com/tidemark-io/tidemark/meta/etcd"
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext/clusterstatus"
+	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/meta/etcd"
 )
 
 // stepWriter writes to every partition of a disk topic and an object topic, one record at a time. Unlike a [workload] it leaves the

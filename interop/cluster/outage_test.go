@@ -13,7 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/internal/cluster/clusterstatus"
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext/clusterstatus"
 	"github.com/tidemark-io/tidemark/interop/server"
 )
 

@@ -14,7 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/internal/sql/sqlenv"
+	"github.com/tidemark-io/tidemark/internal/service/sqlpool/sqlenv"
 	"github.com/tidemark-io/tidemark/interop/docsteps"
 	"github.com/tidemark-io/tidemark/interop/server"
 )

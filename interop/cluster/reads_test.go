@@ -15,8 +15,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/meta"
-	"github.com/tidemark-io/tidemark/meta/etcd"
+	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/meta/etcd"
 	"github.com/tidemark-io/tidemark/tableclient"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -240,7 +240,7 @@ func TestReadsOnEveryNodeAreLinearizableThroughFreezesCutsAndWrongSuspicions(t *
 }
 
 func TestReadsAreNotLinearizableWithoutTheReadLease(t *testing.T) {
-	l := startReadLoad(t, buildChanged(t, "internal/table/readlease/lease.go", "l == nil || l.isHeld()", "l == nil || l.isHeld() || true"))
+	l := startReadLoad(t, buildChanged(t, "internal/meta/readlease/lease.go", "l == nil || l.isHeld()", "l == nil || l.isHeld() || true"))
 	l.runFaults(3)
 	violations := l.history.violations()
 	t.Log(strings.Join(violations, "\n"))

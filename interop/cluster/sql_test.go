@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/tidemark-io/tidemark/internal/security/auth/authtest"
+	"github.com/tidemark-io/tidemark/internal/service/security/authtest"
 )
 
 func TestSQLWorkersOfEveryNodeHaveTheCurrentRightsOfEveryKindOfLogin(t *testing.T) {

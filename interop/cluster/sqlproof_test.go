@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tidemark-io/tidemark/internal/security/auth/authtest"
+	"github.com/tidemark-io/tidemark/internal/service/security/authtest"
 )
 
 func TestSQLEqualsDuckDBThroughTheLakeFlightAndFlightSQL(t *testing.T) {

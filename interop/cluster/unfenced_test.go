@@ -18,7 +18,7 @@ import (
 // build overlay, so that no released binary has such a switch.
 func buildUnfenced(t *testing.T) string {
 	const proposal = "\treturn next\n"
-	return buildChanged(t, "internal/placement/isr/isr.go", proposal, "\tif len(next) < len(t.inSync) { t.inSync = next[:1] }\n"+proposal)
+	return buildChanged(t, "internal/engine/partition/isr/isr.go", proposal, "\tif len(next) < len(t.inSync) { t.inSync = next[:1] }\n"+proposal)
 }
 
 // buildChanged builds a server in which one piece of a source file is replaced.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/tidemark-io/tidemark/internal/cluster/clusterstatus"
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext/clusterstatus"
 )
 
 // maxUnreportedStall is how long a kind of writer may get nowhere while the cluster is called healthy.

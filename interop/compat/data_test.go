@@ -176,7 +176,7 @@ func TestReleasedBucketOpensWhole(t *testing.T) {
 			}
 			return found
 		}
-		u.inRelease(func() { u.note("written", strings.Join(records(u.released.build(t, "streams"), "wrote"), "")) })
+		u.inRelease(func() { u.note("written", strings.Join(records(u.released.build(t, "streams-0.10.0"), "wrote"), "")) })
 		written := slices.Collect(strings.Lines(u.noted("written")))
 		require.Len(t, written, 10)
 		require.ElementsMatch(t, written, records(reader, "read"))

@@ -9,8 +9,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/interop/server"
-	"github.com/tidemark-io/tidemark/meta"
 )
 
 const walStoreWrites = `

@@ -6,10 +6,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/internal/datadir/metastore"
+	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/meta/embedded"
+	"github.com/tidemark-io/tidemark/internal/meta/metastore"
 	"github.com/tidemark-io/tidemark/interop/server"
-	"github.com/tidemark-io/tidemark/meta"
-	"github.com/tidemark-io/tidemark/meta/embedded"
 )
 
 // withMetadata opens the metadata of a stopped server without etcd.

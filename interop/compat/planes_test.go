@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 )
 
 // The server compresses all of these: an ingestion's rows, a changelog, and a log that was sent uncompressed.

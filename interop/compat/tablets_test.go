@@ -12,7 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/internal/meta"
 )
 
 // The release closes one store, and leaves the other as a kill does. A reader that was upgraded first follows them through the

@@ -9,11 +9,11 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
-	"github.com/tidemark-io/tidemark/meta"
-	"github.com/tidemark-io/tidemark/meta/etcd"
-	"github.com/tidemark-io/tidemark/meta/metatest"
-	"github.com/tidemark-io/tidemark/stream/catalog"
-	"github.com/tidemark-io/tidemark/stream/catalog/catalogtest"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog/catalogtest"
+	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/meta/etcd"
+	"github.com/tidemark-io/tidemark/internal/meta/metatest"
 )
 
 func TestCloseLeavesNothingBehind(t *testing.T) {

@@ -10,9 +10,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/tidemark-io/tidemark/meta"
-	"github.com/tidemark-io/tidemark/meta/etcd"
-	"github.com/tidemark-io/tidemark/node"
+	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/meta/etcd"
+	"github.com/tidemark-io/tidemark/internal/node"
 )
 
 // nodeConfig is a server on a directory, with its metadata in the cluster.

@@ -91,7 +91,7 @@ func inProcess(t *testing.T) {
 	t.Helper()
 	install, err := server.Located()
 	require.NoError(t, err)
-	test := exec.Command("go", "test", "-count=1", "-v", "-run", "^TestF10_AFullDiskRefusesWritersAndNobodyElse$", "./node")
+	test := exec.Command("go", "test", "-count=1", "-v", "-run", "^TestF10_AFullDiskRefusesWritersAndNobodyElse$", "./internal/node")
 	test.Dir = install.Root()
 	out, err := test.CombinedOutput()
 	t.Logf("in process, on a quota over the real files:\n%s", out)

@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/internal/security/auth/authtest"
+	"github.com/tidemark-io/tidemark/internal/service/security/authtest"
 	"github.com/tidemark-io/tidemark/interop/server"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/internal/ingest/jsontest"
+	"github.com/tidemark-io/tidemark/internal/job/ingest/jsontest"
 	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 )
 

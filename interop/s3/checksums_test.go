@@ -12,8 +12,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/internal/testing/objstoretest"
 	"github.com/tidemark-io/tidemark/objstore"
-	"github.com/tidemark-io/tidemark/objstore/objstoretest"
 )
 
 // oldStore stands in front of the server and knows nothing of S3's checksum headers and trailers, as many stores that speak

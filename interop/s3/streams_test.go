@@ -29,7 +29,7 @@ func runStreamTest(t *testing.T, name, bucket string, env ...string) {
 	t.Helper()
 	in, err := server.Located()
 	require.NoError(t, err)
-	test := exec.CommandContext(t.Context(), "go", "test", "-count=1", "-v", "-run=^"+name+"$", "./stream")
+	test := exec.CommandContext(t.Context(), "go", "test", "-count=1", "-v", "-run=^"+name+"$", "./internal/engine/stream")
 	test.Dir = in.Root()
 	test.Env = append(append(os.Environ(), "TIDEMARK_TEST_STORE="+bucket), env...) // the credentials are there already
 	output, err := test.CombinedOutput()

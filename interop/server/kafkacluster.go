@@ -9,7 +9,7 @@ import (
 	"os"
 	"strings"
 
-	"github.com/tidemark-io/tidemark/internal/security/auth/authtest"
+	"github.com/tidemark-io/tidemark/internal/service/security/authtest"
 )
 
 // StartKafkaCluster starts Apache Kafka nodes with the ids 1 to size, each a broker and a controller, with Kafka's default

@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/tidemark-io/tidemark/internal/security/auth/authtest"
+	"github.com/tidemark-io/tidemark/internal/service/security/authtest"
 )
 
 // Secured is a running server with ACLs and three further Kafka listeners. Clients of [Server.Addr] may do everything, and so may

@@ -13,7 +13,7 @@ import (
 	"gocloud.dev/blob"
 	"gocloud.dev/blob/azureblob"
 
-	"github.com/tidemark-io/tidemark/internal/cloudstore"
+	"github.com/tidemark-io/tidemark/objstore/internal/cloudstore"
 )
 
 // openAzure takes the variables of gocloud.dev, whose own client has no options.

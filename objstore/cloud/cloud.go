@@ -5,7 +5,7 @@ import (
 
 	"gocloud.dev/blob"
 
-	"github.com/tidemark-io/tidemark/internal/cloudstore"
+	"github.com/tidemark-io/tidemark/objstore/internal/cloudstore"
 )
 
 // Limits and default of the PartBytes of [Options]: 5 and 16 MiB.

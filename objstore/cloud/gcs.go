@@ -15,7 +15,7 @@ import (
 	"google.golang.org/api/option"
 	jsonapi "google.golang.org/api/storage/v1"
 
-	"github.com/tidemark-io/tidemark/internal/cloudstore"
+	"github.com/tidemark-io/tidemark/objstore/internal/cloudstore"
 )
 
 // openGCS leaves emulators and anonymous access to gocloud.dev, which takes no transport for them.

@@ -14,7 +14,7 @@ import (
 	"gocloud.dev/blob"
 	"google.golang.org/api/googleapi"
 
-	"github.com/tidemark-io/tidemark/internal/cloudstore"
+	"github.com/tidemark-io/tidemark/objstore/internal/cloudstore"
 )
 
 func init() { cloudstore.Register(gcsAndAzure{}) }

@@ -4,8 +4,8 @@ package s3
 import (
 	"context"
 
-	"github.com/tidemark-io/tidemark/internal/cloudstore"
 	"github.com/tidemark-io/tidemark/objstore"
+	"github.com/tidemark-io/tidemark/objstore/internal/cloudstore"
 )
 
 // Open returns the store that a URL names, without accessing the bucket. The caller closes it. Large objects are uploaded in

@@ -5,9 +5,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/internal/testing/vfstest"
 	"github.com/tidemark-io/tidemark/vfs"
 	"github.com/tidemark-io/tidemark/vfs/memfs"
-	"github.com/tidemark-io/tidemark/vfs/vfstest"
 )
 
 func TestMemfsPassesTheSuite(t *testing.T) {

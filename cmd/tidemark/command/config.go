@@ -3,10 +3,10 @@ package command
 import (
 	"github.com/spf13/cobra"
 
-	"github.com/tidemark-io/tidemark/config"
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/clustercmd"
 	"github.com/tidemark-io/tidemark/internal/cli/serverconf"
+	"github.com/tidemark-io/tidemark/internal/node/config"
 )
 
 func newConfig() *cobra.Command {

@@ -3,7 +3,7 @@ package command
 import (
 	"context"
 
-	"github.com/tidemark-io/tidemark/node"
+	"github.com/tidemark-io/tidemark/internal/node"
 )
 
 // demoServer is the server that `tidemark demo` starts for itself.

@@ -14,12 +14,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/stream"
-	"github.com/tidemark-io/tidemark/stream/catalog"
+	"github.com/tidemark-io/tidemark/internal/engine/stream"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
 )
 
 // foreignBuckets are buckets that other implementations of the formats have written; see the README.md there.
-const foreignBuckets = "../../../stream/testdata/foreign"
+const foreignBuckets = "../../../internal/engine/stream/testdata/foreign"
 
 // written returns the lines of a kind that a bucket's written.tsv has, each as its fields without the kind.
 func written(t *testing.T, bucket, kind string) [][]string {

@@ -14,7 +14,7 @@ import (
 func kafkaDir(t *testing.T) string {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "kafka")
-	require.NoError(t, os.CopyFS(dir, os.DirFS("../../../node/importer/testdata/apache-kafka-4.4.0/kafka")))
+	require.NoError(t, os.CopyFS(dir, os.DirFS("../../../internal/node/importer/testdata/apache-kafka-4.4.0/kafka")))
 	return dir
 }
 

@@ -11,9 +11,9 @@ import (
 	"github.com/tidemark-io/tidemark/batch"
 	"github.com/tidemark-io/tidemark/internal/cli/doctorcmd"
 	"github.com/tidemark-io/tidemark/internal/cli/inspect"
-	"github.com/tidemark-io/tidemark/logdir"
-	"github.com/tidemark-io/tidemark/node"
-	"github.com/tidemark-io/tidemark/partition/journal"
+	"github.com/tidemark-io/tidemark/internal/engine/logdir"
+	"github.com/tidemark-io/tidemark/internal/engine/partition/journal"
+	"github.com/tidemark-io/tidemark/internal/node"
 	"github.com/tidemark-io/tidemark/vfs"
 )
 

@@ -7,8 +7,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/node"
-	"github.com/tidemark-io/tidemark/partition/journal"
+	"github.com/tidemark-io/tidemark/internal/engine/partition/journal"
+	"github.com/tidemark-io/tidemark/internal/node"
 	"github.com/tidemark-io/tidemark/vfs"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/cli/inspect"
 	"github.com/tidemark-io/tidemark/internal/cli/metacmd"
-	"github.com/tidemark-io/tidemark/node"
+	"github.com/tidemark-io/tidemark/internal/node"
 )
 
 // usedDir is the data directory of a server that was stopped, with a topic of three partitions and one of one.

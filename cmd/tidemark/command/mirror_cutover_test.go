@@ -18,9 +18,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/tidemark-io/tidemark/internal/mirror/mirrorapi"
-	"github.com/tidemark-io/tidemark/internal/schema"
-	"github.com/tidemark-io/tidemark/internal/schema/registryclient"
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext/mirrorapi"
+	"github.com/tidemark-io/tidemark/internal/format/schema"
+	"github.com/tidemark-io/tidemark/internal/format/schema/registryclient"
 	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 )
 

@@ -15,10 +15,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/batch"
-	"github.com/tidemark-io/tidemark/internal/mirror/mirrorapi"
-	"github.com/tidemark-io/tidemark/meta/metatest"
-	"github.com/tidemark-io/tidemark/node"
-	"github.com/tidemark-io/tidemark/node/nodetest"
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext/mirrorapi"
+	"github.com/tidemark-io/tidemark/internal/meta/metatest"
+	"github.com/tidemark-io/tidemark/internal/node"
+	"github.com/tidemark-io/tidemark/internal/node/nodetest"
 )
 
 // mirrorSide is the source or the target of a mirror.

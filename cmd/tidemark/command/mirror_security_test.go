@@ -12,12 +12,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
-	"github.com/tidemark-io/tidemark/internal/mirror/mirrorapi"
-	"github.com/tidemark-io/tidemark/internal/schema"
-	"github.com/tidemark-io/tidemark/internal/schema/registryclient"
-	"github.com/tidemark-io/tidemark/meta/metatest"
-	"github.com/tidemark-io/tidemark/node"
-	"github.com/tidemark-io/tidemark/node/nodetest"
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext/mirrorapi"
+	"github.com/tidemark-io/tidemark/internal/format/schema"
+	"github.com/tidemark-io/tidemark/internal/format/schema/registryclient"
+	"github.com/tidemark-io/tidemark/internal/meta/metatest"
+	"github.com/tidemark-io/tidemark/internal/node"
+	"github.com/tidemark-io/tidemark/internal/node/nodetest"
 )
 
 // newSecuredSide starts a node with a second listener, which needs a login, and returns the address of that.

@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
-	"github.com/tidemark-io/tidemark/internal/mirror/mirrorapi"
-	"github.com/tidemark-io/tidemark/node"
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext/mirrorapi"
+	"github.com/tidemark-io/tidemark/internal/node"
 )
 
 func setPassword(t *testing.T, admin *kadm.Client, user, password string) {

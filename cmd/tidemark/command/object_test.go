@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/stream"
+	"github.com/tidemark-io/tidemark/internal/engine/stream"
 )
 
 var (

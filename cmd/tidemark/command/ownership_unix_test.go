@@ -13,7 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/node"
+	"github.com/tidemark-io/tidemark/internal/node"
 )
 
 func TestAnOfflineCommandOfRootLeavesItsFilesToTheOwnerOfTheDirectory(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/tidemark-io/tidemark/node"
+	"github.com/tidemark-io/tidemark/internal/node"
 )
 
 func TestADryRunNamesTheOldTablesAndTheIngestionsThatItWouldAffect(t *testing.T) {

@@ -14,8 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/internal/node"
 	"github.com/tidemark-io/tidemark/kafkalog"
-	"github.com/tidemark-io/tidemark/node"
 )
 
 func TestU25_WhatIsProducedIsConsumed(t *testing.T) {

@@ -12,9 +12,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
-	"github.com/tidemark-io/tidemark/internal/mirror/mirrorapi"
-	"github.com/tidemark-io/tidemark/internal/topic/moveapi"
-	"github.com/tidemark-io/tidemark/node/nodetest"
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext/mirrorapi"
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext/moveapi"
+	"github.com/tidemark-io/tidemark/internal/node/nodetest"
 )
 
 // hasFiles reports whether the data directory has any directory of a topic, also one that waits for its removal.

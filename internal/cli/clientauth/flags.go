@@ -16,8 +16,8 @@ import (
 	"golang.org/x/term"
 
 	"github.com/tidemark-io/tidemark/internal/cli"
-	"github.com/tidemark-io/tidemark/internal/security/auth/certs"
-	"github.com/tidemark-io/tidemark/internal/security/auth/sasl"
+	"github.com/tidemark-io/tidemark/internal/service/security/certs"
+	"github.com/tidemark-io/tidemark/internal/service/security/sasl"
 )
 
 // Flags are the options of one command.

@@ -16,7 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"software.sslmate.com/src/go-pkcs12"
 
-	"github.com/tidemark-io/tidemark/internal/security/auth/authtest"
+	"github.com/tidemark-io/tidemark/internal/service/security/authtest"
 )
 
 func file(t *testing.T, text string) string {

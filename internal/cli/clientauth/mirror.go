@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidemark-io/tidemark/internal/mirror/mirrorapi"
-	"github.com/tidemark-io/tidemark/internal/security/auth/sasl"
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext/mirrorapi"
+	"github.com/tidemark-io/tidemark/internal/service/security/sasl"
 )
 
 // ReadSource reads the client.properties of a mirror's source, and the files that it names, for the servers to use. It also returns

@@ -23,8 +23,8 @@ import (
 	"golang.org/x/text/transform"
 
 	"github.com/tidemark-io/tidemark/internal/base/network"
-	"github.com/tidemark-io/tidemark/internal/security/auth"
-	"github.com/tidemark-io/tidemark/internal/security/auth/certs"
+	"github.com/tidemark-io/tidemark/internal/service/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/security/certs"
 )
 
 // propertySet holds the properties that have not been used yet.

@@ -25,8 +25,8 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/base/kgohook"
 	"github.com/tidemark-io/tidemark/internal/base/network"
-	"github.com/tidemark-io/tidemark/internal/security/auth/certs"
-	"github.com/tidemark-io/tidemark/internal/security/auth/sasl"
+	"github.com/tidemark-io/tidemark/internal/service/security/certs"
+	"github.com/tidemark-io/tidemark/internal/service/security/sasl"
 )
 
 // Settings say how a client connects and logs in. The zero value is plaintext without login.

@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	ksasl "github.com/twmb/franz-go/pkg/sasl"
 
-	"github.com/tidemark-io/tidemark/internal/security/auth/authtest"
-	"github.com/tidemark-io/tidemark/internal/security/auth/sasl"
+	"github.com/tidemark-io/tidemark/internal/service/security/authtest"
+	"github.com/tidemark-io/tidemark/internal/service/security/sasl"
 )
 
 func TestALoginIsSentOnlyToItsServer(t *testing.T) {

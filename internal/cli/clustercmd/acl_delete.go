@@ -10,7 +10,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/kclient"
-	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 )
 
 func newACLDelete(client *kclient.Flags) *cobra.Command {

@@ -10,9 +10,9 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/tidemark-io/tidemark/config"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
-	"github.com/tidemark-io/tidemark/topicconfig"
+	"github.com/tidemark-io/tidemark/internal/format/topicconfig"
+	"github.com/tidemark-io/tidemark/internal/node/config"
 )
 
 // conversion moves each of Kafka's settings from left to one part of the output.

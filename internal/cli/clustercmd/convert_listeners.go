@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidemark-io/tidemark/config"
+	"github.com/tidemark-io/tidemark/internal/node/config"
 )
 
 func splitList(text string) []string {

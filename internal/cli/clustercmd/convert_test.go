@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/tidemark-io/tidemark/config"
 	"github.com/tidemark-io/tidemark/internal/cli/clientauth"
+	"github.com/tidemark-io/tidemark/internal/node/config"
 )
 
 const serverProperties = `# A broker that is also a controller.

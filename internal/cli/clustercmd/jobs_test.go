@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/internal/placement/jobapi"
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext/jobapi"
 )
 
 func TestAReasonOfSeveralLinesIsPrintedAsOne(t *testing.T) {

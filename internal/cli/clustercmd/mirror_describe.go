@@ -11,7 +11,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/kclient"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
-	"github.com/tidemark-io/tidemark/internal/mirror/mirrorapi"
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext/mirrorapi"
 )
 
 func newMirrorList(flags *kclient.Flags) *cobra.Command {

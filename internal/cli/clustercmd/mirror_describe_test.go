@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/internal/mirror/mirrorapi"
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext/mirrorapi"
 )
 
 func TestProgressIsCompleteOnlyWithoutLag(t *testing.T) {

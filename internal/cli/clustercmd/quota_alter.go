@@ -8,7 +8,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/kclient"
-	"github.com/tidemark-io/tidemark/internal/security/quota"
+	"github.com/tidemark-io/tidemark/internal/service/security/quota"
 )
 
 type operation = kmsg.AlterClientQuotasRequestEntryOp

@@ -10,12 +10,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tidemark-io/tidemark/broker"
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/kclient"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
-	"github.com/tidemark-io/tidemark/internal/placement"
-	"github.com/tidemark-io/tidemark/topicconfig"
+	"github.com/tidemark-io/tidemark/internal/format/topicconfig"
+	"github.com/tidemark-io/tidemark/internal/listener/broker"
+	"github.com/tidemark-io/tidemark/internal/meta/placement"
 )
 
 func newRebalance(flags *kclient.Flags) *cobra.Command {

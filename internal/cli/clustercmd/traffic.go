@@ -12,7 +12,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/kclient"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
-	"github.com/tidemark-io/tidemark/internal/topic/trafficapi"
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext/trafficapi"
 )
 
 const trafficTimeout = 10 * time.Second

@@ -13,7 +13,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/kclient"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
-	"github.com/tidemark-io/tidemark/internal/security/userlist"
+	"github.com/tidemark-io/tidemark/internal/service/security/userlist"
 )
 
 // NewUser returns the command `tidemark user`.

@@ -14,7 +14,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli/clientauth"
 	"github.com/tidemark-io/tidemark/internal/cli/kclient"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
-	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 )
 
 func newUserCreate(client *kclient.Flags) *cobra.Command {

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/tidemark-io/tidemark/internal/cli/render"
-	"github.com/tidemark-io/tidemark/internal/cluster/clusterstatus"
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext/clusterstatus"
 )
 
 func quorumVerdict(q *clusterstatus.Quorum) string {

@@ -14,7 +14,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tidemark-io/tidemark/internal/security/auth/certs"
+	"github.com/tidemark-io/tidemark/internal/service/security/certs"
 )
 
 const (

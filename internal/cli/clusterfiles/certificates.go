@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tidemark-io/tidemark/internal/security/auth/certs"
+	"github.com/tidemark-io/tidemark/internal/service/security/certs"
 )
 
 // Certificates say where the certificates of nodes come from.

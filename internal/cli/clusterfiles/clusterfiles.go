@@ -16,7 +16,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tidemark-io/tidemark/config"
+	"github.com/tidemark-io/tidemark/internal/node/config"
 )
 
 // The files of a cluster's directory.

@@ -12,8 +12,8 @@ import (
 	"github.com/magiconair/properties"
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/config"
-	"github.com/tidemark-io/tidemark/internal/security/auth/certs"
+	"github.com/tidemark-io/tidemark/internal/node/config"
+	"github.com/tidemark-io/tidemark/internal/service/security/certs"
 )
 
 func options(t *testing.T, nodes ...string) Options {

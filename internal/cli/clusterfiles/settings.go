@@ -12,7 +12,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/tidemark-io/tidemark/config"
+	"github.com/tidemark-io/tidemark/internal/node/config"
 )
 
 // settings is a node's YAML file. Changing a key keeps the user's other keys and comments.

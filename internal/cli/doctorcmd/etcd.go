@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
-	"github.com/tidemark-io/tidemark/internal/datadir/metastore"
-	"github.com/tidemark-io/tidemark/internal/placement"
-	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/meta/metastore"
+	"github.com/tidemark-io/tidemark/internal/meta/placement"
 )
 
 const (

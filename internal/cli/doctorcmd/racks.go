@@ -2,8 +2,8 @@ package doctorcmd
 
 import (
 	"github.com/tidemark-io/tidemark/internal/cli/render"
-	"github.com/tidemark-io/tidemark/internal/placement"
-	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/meta/placement"
 )
 
 // examineRacks counts the partitions that would lose more replicas with one rack than they must.

@@ -10,10 +10,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tidemark-io/tidemark/config"
-	"github.com/tidemark-io/tidemark/internal/security"
-	"github.com/tidemark-io/tidemark/internal/security/auth"
-	"github.com/tidemark-io/tidemark/internal/security/auth/certs"
+	"github.com/tidemark-io/tidemark/internal/node/config"
+	"github.com/tidemark-io/tidemark/internal/service/security"
+	"github.com/tidemark-io/tidemark/internal/service/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/security/certs"
 )
 
 // renewalTime is how long before its expiry a certificate gets a warning.

@@ -6,9 +6,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/config"
-	"github.com/tidemark-io/tidemark/internal/security"
-	"github.com/tidemark-io/tidemark/internal/security/auth/authtest"
+	"github.com/tidemark-io/tidemark/internal/node/config"
+	"github.com/tidemark-io/tidemark/internal/service/security"
+	"github.com/tidemark-io/tidemark/internal/service/security/authtest"
 )
 
 func TestAnOpenListenerFailsOnlyBesideASecuredOne(t *testing.T) {

@@ -3,9 +3,9 @@ package doctorcmd
 import (
 	"context"
 
-	"github.com/tidemark-io/tidemark/config"
-	"github.com/tidemark-io/tidemark/internal/datadir/metastore"
-	"github.com/tidemark-io/tidemark/internal/security"
+	"github.com/tidemark-io/tidemark/internal/meta/metastore"
+	"github.com/tidemark-io/tidemark/internal/node/config"
+	"github.com/tidemark-io/tidemark/internal/service/security"
 )
 
 // Server is what the doctor examines: the settings, and what a start would derive from them. The caller derives that, so that this

@@ -6,8 +6,8 @@ import (
 	"net"
 	"time"
 
-	"github.com/tidemark-io/tidemark/config"
-	"github.com/tidemark-io/tidemark/internal/security/auth"
+	"github.com/tidemark-io/tidemark/internal/node/config"
+	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 )
 
 const workerStartTime = 30 * time.Second

@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/tidemark-io/tidemark/config"
-	"github.com/tidemark-io/tidemark/internal/table/streamhost"
-	"github.com/tidemark-io/tidemark/stream"
+	"github.com/tidemark-io/tidemark/internal/engine/stream"
+	"github.com/tidemark-io/tidemark/internal/node/config"
+	"github.com/tidemark-io/tidemark/internal/service/table/streamhost"
 )
 
 // The list prices of S3 Standard in us-east-1, in dollars.

@@ -5,10 +5,10 @@ import (
 	"errors"
 	"io/fs"
 
-	"github.com/tidemark-io/tidemark/config"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
-	"github.com/tidemark-io/tidemark/internal/table/serverstore"
-	"github.com/tidemark-io/tidemark/internal/table/streamhost"
+	"github.com/tidemark-io/tidemark/internal/node/config"
+	"github.com/tidemark-io/tidemark/internal/service/table/serverstore"
+	"github.com/tidemark-io/tidemark/internal/service/table/streamhost"
 )
 
 // examineWALStore tries the WAL store, if there is one, and compares it with what the data store has recorded.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/config"
+	"github.com/tidemark-io/tidemark/internal/node/config"
 )
 
 func TestAWALVolumeIsJudgedByItsBytesAndItsInodes(t *testing.T) {

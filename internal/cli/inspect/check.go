@@ -7,13 +7,13 @@ import (
 	"slices"
 
 	"github.com/tidemark-io/tidemark/internal/base/cmdline"
+	"github.com/tidemark-io/tidemark/internal/base/overlay"
+	"github.com/tidemark-io/tidemark/internal/base/quarantine"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
-	"github.com/tidemark-io/tidemark/internal/datadir/quarantine"
-	"github.com/tidemark-io/tidemark/internal/kafka/logerr"
+	"github.com/tidemark-io/tidemark/internal/engine/logdir"
+	"github.com/tidemark-io/tidemark/internal/format/kafka/logerr"
 	"github.com/tidemark-io/tidemark/kafkalog"
-	"github.com/tidemark-io/tidemark/logdir"
 	"github.com/tidemark-io/tidemark/vfs"
-	"github.com/tidemark-io/tidemark/vfs/overlay"
 )
 
 // DamagedCheckpoints is the result for checkpoint files that cannot be read. A start rebuilds damaged ones, but not those of a

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/tidemark-io/tidemark/internal/cli/render"
-	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/internal/meta"
 )
 
 // DumpMeta prints the named tables, or all if none is named. It skips names that are not among [MetaTableNames].

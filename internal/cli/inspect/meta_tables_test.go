@@ -11,13 +11,13 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/internal/meta"
 )
 
 // stateWithTables has a table, one with a partition, and one that was dropped.
 func stateWithTables(t *testing.T) *meta.State {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join("..", "..", "..", "meta", "testdata", "schema.hex"))
+	text, err := os.ReadFile(filepath.Join("..", "..", "meta", "testdata", "schema.hex"))
 	require.NoError(t, err)
 	schema, err := hex.DecodeString(strings.Join(strings.Fields(string(text)), ""))
 	require.NoError(t, err)

@@ -5,7 +5,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/cli/inspect"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
-	"github.com/tidemark-io/tidemark/node"
+	"github.com/tidemark-io/tidemark/internal/node"
 )
 
 // journals reports the journals of a data directory. left says what a start could not restore from them.

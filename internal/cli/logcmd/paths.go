@@ -9,8 +9,8 @@ import (
 	"slices"
 
 	"github.com/tidemark-io/tidemark/internal/cli/inspect"
-	"github.com/tidemark-io/tidemark/logdir"
-	"github.com/tidemark-io/tidemark/node"
+	"github.com/tidemark-io/tidemark/internal/engine/logdir"
+	"github.com/tidemark-io/tidemark/internal/node"
 	"github.com/tidemark-io/tidemark/vfs"
 )
 

@@ -15,13 +15,13 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli/metacmd"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
 	"github.com/tidemark-io/tidemark/internal/cli/serverconf"
-	"github.com/tidemark-io/tidemark/internal/lake/lakehost"
-	"github.com/tidemark-io/tidemark/internal/offline"
-	"github.com/tidemark-io/tidemark/internal/table/serverstore"
-	"github.com/tidemark-io/tidemark/internal/table/tablethost"
-	"github.com/tidemark-io/tidemark/meta"
-	"github.com/tidemark-io/tidemark/node"
-	"github.com/tidemark-io/tidemark/stream"
+	"github.com/tidemark-io/tidemark/internal/engine/stream"
+	"github.com/tidemark-io/tidemark/internal/job/lake/lakehost"
+	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/node"
+	"github.com/tidemark-io/tidemark/internal/node/offline"
+	"github.com/tidemark-io/tidemark/internal/service/table/serverstore"
+	"github.com/tidemark-io/tidemark/internal/service/table/tablethost"
 )
 
 // NewCheck returns the command `tidemark check`.

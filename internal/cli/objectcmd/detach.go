@@ -13,8 +13,8 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli/metacmd"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
 	"github.com/tidemark-io/tidemark/internal/cli/serverconf"
-	"github.com/tidemark-io/tidemark/internal/offline"
-	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/node/offline"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/tablet"
 )

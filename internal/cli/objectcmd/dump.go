@@ -8,8 +8,8 @@ import (
 	"io"
 
 	"github.com/tidemark-io/tidemark/internal/cli/render"
+	"github.com/tidemark-io/tidemark/internal/engine/stream"
 	"github.com/tidemark-io/tidemark/objstore"
-	"github.com/tidemark-io/tidemark/stream"
 )
 
 // storedObject is an object in a store, read piece by piece: objects may be larger than memory.

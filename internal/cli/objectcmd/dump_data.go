@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/tidemark-io/tidemark/internal/cli/render"
-	"github.com/tidemark-io/tidemark/stream"
+	"github.com/tidemark-io/tidemark/internal/engine/stream"
 )
 
 // dataObject prints the blocks of a data object, by the entries of its index, and its footer. A damaged block is shown as

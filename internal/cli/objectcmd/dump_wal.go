@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"path"
 
-	"github.com/tidemark-io/tidemark/stream"
+	"github.com/tidemark-io/tidemark/internal/engine/stream"
 )
 
 // walObject prints the header and the frames of an object of the write-ahead log, one frame in memory at a time.

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tidemark-io/tidemark/internal/cli/clientauth"
-	"github.com/tidemark-io/tidemark/internal/schema/registryclient"
+	"github.com/tidemark-io/tidemark/internal/format/schema/registryclient"
 )
 
 const (

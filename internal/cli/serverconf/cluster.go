@@ -3,8 +3,8 @@ package serverconf
 import (
 	"time"
 
-	"github.com/tidemark-io/tidemark/config"
-	"github.com/tidemark-io/tidemark/node"
+	"github.com/tidemark-io/tidemark/internal/node"
+	"github.com/tidemark-io/tidemark/internal/node/config"
 )
 
 func clusterSettings(s config.Server) node.ClusterConfig {

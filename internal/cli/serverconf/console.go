@@ -1,9 +1,9 @@
 package serverconf
 
 import (
-	"github.com/tidemark-io/tidemark/config"
 	"github.com/tidemark-io/tidemark/internal/base/cmdline"
-	"github.com/tidemark-io/tidemark/node"
+	"github.com/tidemark-io/tidemark/internal/node"
+	"github.com/tidemark-io/tidemark/internal/node/config"
 )
 
 func console(c config.Console) node.ConsoleConfig {

@@ -7,10 +7,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tidemark-io/tidemark/config"
-	"github.com/tidemark-io/tidemark/internal/cluster/quorum"
-	"github.com/tidemark-io/tidemark/internal/datadir"
-	"github.com/tidemark-io/tidemark/internal/datadir/metastore"
+	"github.com/tidemark-io/tidemark/internal/meta/metastore"
+	"github.com/tidemark-io/tidemark/internal/node/config"
+	"github.com/tidemark-io/tidemark/internal/service/cluster/quorum"
+	"github.com/tidemark-io/tidemark/internal/service/datadir"
 )
 
 // IsVoter reports whether the node runs a member of the embedded etcd.

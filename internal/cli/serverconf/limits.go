@@ -6,10 +6,10 @@ import (
 	"os"
 	"runtime/debug"
 
-	"github.com/tidemark-io/tidemark/config"
 	"github.com/tidemark-io/tidemark/internal/base/cgroup"
 	"github.com/tidemark-io/tidemark/internal/base/gctune"
 	"github.com/tidemark-io/tidemark/internal/base/memplan"
+	"github.com/tidemark-io/tidemark/internal/node/config"
 )
 
 // Limits are what the process may use, derived from the configuration and the machine.

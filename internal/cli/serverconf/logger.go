@@ -5,8 +5,8 @@ import (
 	"io"
 	"log/slog"
 
-	"github.com/tidemark-io/tidemark/config"
 	"github.com/tidemark-io/tidemark/internal/base/auditlog"
+	"github.com/tidemark-io/tidemark/internal/node/config"
 )
 
 // NewLogger creates the server's logger, and the level that can be changed while the server runs.

@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"log/slog"
 
-	"github.com/tidemark-io/tidemark/config"
-	"github.com/tidemark-io/tidemark/internal/sql/sqlpool"
-	"github.com/tidemark-io/tidemark/node"
+	"github.com/tidemark-io/tidemark/internal/node"
+	"github.com/tidemark-io/tidemark/internal/node/config"
+	"github.com/tidemark-io/tidemark/internal/service/sqlpool"
 )
 
 func sqlSettings(c config.SQL, l sqlLimits) node.SQLConfig {

@@ -3,8 +3,8 @@ package tablecmd
 import (
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/tidemark-io/tidemark/internal/arrow/tableexport"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
+	"github.com/tidemark-io/tidemark/internal/format/tableexport"
 )
 
 // showsNewColumns reports whether the format can change its columns midway. A second header would be misread as a row of CSV.

@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tidemark-io/tidemark/internal/cli"
-	"github.com/tidemark-io/tidemark/internal/sql/sqlenv"
+	"github.com/tidemark-io/tidemark/internal/service/sqlpool/sqlenv"
 )
 
 func newSQLInstall() *cobra.Command {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/cli/fclient"
-	"github.com/tidemark-io/tidemark/internal/table/flightrpc"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 

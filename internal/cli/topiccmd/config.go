@@ -12,7 +12,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/cli/kclient"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
-	"github.com/tidemark-io/tidemark/topicconfig"
+	"github.com/tidemark-io/tidemark/internal/format/topicconfig"
 )
 
 // topicSetting is one setting of a topic as the server reports it.

@@ -16,7 +16,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/kclient"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
-	"github.com/tidemark-io/tidemark/internal/topic/producerapi"
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext/producerapi"
 )
 
 // describedTopic is what `topic describe` prints of one topic.

@@ -16,7 +16,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/kclient"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
-	"github.com/tidemark-io/tidemark/internal/topic/producerapi"
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext/producerapi"
 )
 
 // describedGroup is what `group describe` prints of one group.

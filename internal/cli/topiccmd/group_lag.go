@@ -17,7 +17,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/kclient"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
-	"github.com/tidemark-io/tidemark/internal/group/lag"
+	"github.com/tidemark-io/tidemark/internal/engine/group/lag"
 )
 
 // groupLag is how far a group is behind.

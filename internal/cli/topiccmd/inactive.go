@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/internal/cli"
-	"github.com/tidemark-io/tidemark/topicconfig"
+	"github.com/tidemark-io/tidemark/internal/format/topicconfig"
 )
 
 // warnInactive prints the topics' own settings that have no effect. It is silent if their settings cannot be read, or are not

@@ -13,7 +13,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/kclient"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
-	"github.com/tidemark-io/tidemark/internal/topic/moveapi"
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext/moveapi"
 )
 
 const (

@@ -16,7 +16,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/units"
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/kclient"
-	"github.com/tidemark-io/tidemark/topicconfig"
+	"github.com/tidemark-io/tidemark/internal/format/topicconfig"
 )
 
 // parseDeliveryTime reads --deliver-at: a time, or a delay such as +10m.

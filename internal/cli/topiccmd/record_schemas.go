@@ -15,10 +15,10 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/kclient"
 	"github.com/tidemark-io/tidemark/internal/cli/schemaclient"
-	"github.com/tidemark-io/tidemark/internal/schema"
-	"github.com/tidemark-io/tidemark/internal/schema/decode"
-	"github.com/tidemark-io/tidemark/internal/schema/encode"
-	"github.com/tidemark-io/tidemark/internal/schema/protomessage"
+	"github.com/tidemark-io/tidemark/internal/format/schema"
+	"github.com/tidemark-io/tidemark/internal/format/schema/decode"
+	"github.com/tidemark-io/tidemark/internal/format/schema/encode"
+	"github.com/tidemark-io/tidemark/internal/format/schema/protomessage"
 )
 
 // schemaFlags are the flags by which produce and consume use a schema registry.

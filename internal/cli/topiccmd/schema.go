@@ -17,9 +17,9 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli/clientauth"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
 	"github.com/tidemark-io/tidemark/internal/cli/schemaclient"
-	"github.com/tidemark-io/tidemark/internal/schema"
-	"github.com/tidemark-io/tidemark/internal/schema/registryclient"
-	"github.com/tidemark-io/tidemark/internal/schema/wire"
+	"github.com/tidemark-io/tidemark/internal/format/schema"
+	"github.com/tidemark-io/tidemark/internal/format/schema/registryclient"
+	"github.com/tidemark-io/tidemark/internal/format/schema/wire"
 )
 
 // NewSchema returns the command `tidemark schema`.

@@ -15,9 +15,9 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
-	"github.com/tidemark-io/tidemark/internal/schema"
-	"github.com/tidemark-io/tidemark/internal/schema/compat"
-	"github.com/tidemark-io/tidemark/internal/schema/wire"
+	"github.com/tidemark-io/tidemark/internal/format/schema"
+	"github.com/tidemark-io/tidemark/internal/format/schema/compat"
+	"github.com/tidemark-io/tidemark/internal/format/schema/wire"
 )
 
 func newSchemaRegister(server *connection) *cobra.Command {

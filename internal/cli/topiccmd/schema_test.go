@@ -10,11 +10,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/internal/schema"
-	"github.com/tidemark-io/tidemark/internal/schema/registry"
-	"github.com/tidemark-io/tidemark/internal/schema/registry/registrytest"
-	"github.com/tidemark-io/tidemark/internal/schema/registryapi"
-	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/internal/format/schema"
+	"github.com/tidemark-io/tidemark/internal/listener/registryapi"
+	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/service/registry"
+	"github.com/tidemark-io/tidemark/internal/service/registry/registrytest"
 )
 
 func TestASchemaIsRegisteredCheckedPrintedAndDeleted(t *testing.T) {

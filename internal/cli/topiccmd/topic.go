@@ -6,7 +6,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/kclient"
-	"github.com/tidemark-io/tidemark/logdir"
+	"github.com/tidemark-io/tidemark/internal/engine/logdir"
 )
 
 // New returns the command `tidemark topic`.

@@ -6,8 +6,8 @@ import (
 	"iter"
 	"net"
 
-	"github.com/tidemark-io/tidemark/partition"
-	"github.com/tidemark-io/tidemark/topicconfig"
+	"github.com/tidemark-io/tidemark/internal/engine/partition"
+	"github.com/tidemark-io/tidemark/internal/format/topicconfig"
 )
 
 // Backend is what the broker asks of the node it runs in. All methods are safe for concurrent use. None may block

@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"github.com/tidemark-io/tidemark/topicconfig"
+	"github.com/tidemark-io/tidemark/internal/format/topicconfig"
 )
 
 // Administration is the part of a [Backend] that administrators use.

@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/tidemark-io/tidemark/partition"
-	"github.com/tidemark-io/tidemark/topicconfig"
+	"github.com/tidemark-io/tidemark/internal/engine/partition"
+	"github.com/tidemark-io/tidemark/internal/format/topicconfig"
 )
 
 // Cluster is what the broker asks of a node that has peers. All methods are safe for concurrent use.

@@ -3,7 +3,7 @@ package backend
 import (
 	"context"
 
-	"github.com/tidemark-io/tidemark/coordinator"
+	"github.com/tidemark-io/tidemark/internal/engine/group/coordinator"
 )
 
 // Groups is what the broker asks of the group coordinator. All methods are safe for concurrent use.

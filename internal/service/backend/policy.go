@@ -3,8 +3,8 @@ package backend
 import (
 	"context"
 
-	"github.com/tidemark-io/tidemark/internal/security/auth"
-	"github.com/tidemark-io/tidemark/internal/security/quota"
+	"github.com/tidemark-io/tidemark/internal/service/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/security/quota"
 )
 
 // Policy stores users, ACLs and quotas. All methods are safe for concurrent use, and what they return is read-only.

@@ -3,9 +3,9 @@ package backend
 import (
 	"context"
 
-	"github.com/tidemark-io/tidemark/coordinator"
-	"github.com/tidemark-io/tidemark/internal/group/txn"
-	"github.com/tidemark-io/tidemark/partition"
+	"github.com/tidemark-io/tidemark/internal/engine/group/coordinator"
+	"github.com/tidemark-io/tidemark/internal/engine/group/txn"
+	"github.com/tidemark-io/tidemark/internal/engine/partition"
 )
 
 // Transactions is what the broker asks of the transaction coordinator. All methods are safe for concurrent use, and

@@ -11,13 +11,13 @@ import (
 
 	"google.golang.org/grpc/metadata"
 
-	"github.com/tidemark-io/tidemark/internal/placement"
-	"github.com/tidemark-io/tidemark/internal/placement/supervisor"
-	"github.com/tidemark-io/tidemark/internal/security"
-	"github.com/tidemark-io/tidemark/internal/security/auth"
-	"github.com/tidemark-io/tidemark/internal/sql/sqlpool"
-	"github.com/tidemark-io/tidemark/internal/table/tableservice"
-	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/meta/placement"
+	"github.com/tidemark-io/tidemark/internal/meta/supervisor"
+	"github.com/tidemark-io/tidemark/internal/service/security"
+	"github.com/tidemark-io/tidemark/internal/service/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/sqlpool"
+	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 

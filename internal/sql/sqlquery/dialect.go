@@ -6,8 +6,8 @@ import (
 	"github.com/alecthomas/participle/v2/lexer"
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/tidemark-io/tidemark/internal/arrow/filter"
-	"github.com/tidemark-io/tidemark/internal/base/sqllex"
+	"github.com/tidemark-io/tidemark/internal/format/arrow/filter"
+	"github.com/tidemark-io/tidemark/internal/format/sqllex"
 )
 
 // checkTokens refuses text that DuckDB divides into other tokens than a filter has.

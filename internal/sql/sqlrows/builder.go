@@ -11,9 +11,9 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/jackc/pgx/v5/pgtype"
 
-	"github.com/tidemark-io/tidemark/internal/arrow/arrowtext"
-	"github.com/tidemark-io/tidemark/internal/arrow/rowcodec"
-	"github.com/tidemark-io/tidemark/internal/sql/pgtypes"
+	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowtext"
+	"github.com/tidemark-io/tidemark/internal/format/arrow/rowcodec"
+	"github.com/tidemark-io/tidemark/internal/format/postgres/pgtypes"
 )
 
 // MaxBytes bounds an INSERT of constants, and a row of COPY.

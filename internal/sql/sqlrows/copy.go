@@ -6,7 +6,7 @@ import (
 	"errors"
 	"io"
 
-	"github.com/tidemark-io/tidemark/internal/base/sqllex"
+	"github.com/tidemark-io/tidemark/internal/format/sqllex"
 )
 
 // Format has the options of a COPY in text or CSV.

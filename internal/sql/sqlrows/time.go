@@ -11,7 +11,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/tidemark-io/tidemark/internal/arrow/rowcodec"
+	"github.com/tidemark-io/tidemark/internal/format/arrow/rowcodec"
 )
 
 // isISO excludes the dates and zones whose meaning depends on PostgreSQL's settings.

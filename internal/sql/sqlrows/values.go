@@ -15,10 +15,10 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/memory"
 	"github.com/jackc/pgx/v5/pgtype"
 
-	"github.com/tidemark-io/tidemark/internal/arrow/arrowtext"
-	"github.com/tidemark-io/tidemark/internal/arrow/rowcodec"
-	"github.com/tidemark-io/tidemark/internal/capture/pgvalue"
-	"github.com/tidemark-io/tidemark/internal/sql/pgtypes"
+	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowtext"
+	"github.com/tidemark-io/tidemark/internal/format/arrow/rowcodec"
+	"github.com/tidemark-io/tidemark/internal/format/postgres/pgtypes"
+	"github.com/tidemark-io/tidemark/internal/format/postgres/pgvalue"
 )
 
 // Parser appends the cell of package rowcodec for a text in UTF-8. After an error the result is undefined. It is for one goroutine.

@@ -5,7 +5,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/tidemark-io/tidemark/internal/table/flightrpc"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 )
 
 // RunBound is [Server.Run] for a statement with parameters. values has one row, with a column for each.

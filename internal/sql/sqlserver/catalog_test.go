@@ -10,7 +10,7 @@ import (
 	flightpb "github.com/apache/arrow-go/v18/arrow/flight/gen/flight"
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/internal/arrow/arrowbatch/arrowtest"
+	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch/arrowtest"
 )
 
 func TestEveryPropertyOfTheDialectHasAnAnswer(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/tidemark-io/tidemark/internal/sql/sqlpool"
+	"github.com/tidemark-io/tidemark/internal/service/sqlpool"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlwrite"
 )
 

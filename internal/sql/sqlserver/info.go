@@ -12,7 +12,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/flight/flightsql/schema_ref"
 	flightpb "github.com/apache/arrow-go/v18/arrow/flight/gen/flight"
 
-	"github.com/tidemark-io/tidemark/internal/arrow/filter"
+	"github.com/tidemark-io/tidemark/internal/format/arrow/filter"
 )
 
 // DuckDB's reserved words that SQL:2003 lacks, and its commonest functions. Tools quote the first and offer the others.

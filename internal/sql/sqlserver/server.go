@@ -15,12 +15,12 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/flight/flightsql"
 	"github.com/apache/arrow-go/v18/arrow/memory"
 
-	"github.com/tidemark-io/tidemark/internal/arrow/filter"
-	"github.com/tidemark-io/tidemark/internal/security/quota"
-	"github.com/tidemark-io/tidemark/internal/sql/sqlpool"
+	"github.com/tidemark-io/tidemark/internal/format/arrow/filter"
+	"github.com/tidemark-io/tidemark/internal/service/security/quota"
+	"github.com/tidemark-io/tidemark/internal/service/sqlpool"
+	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlquery"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlwrite"
-	"github.com/tidemark-io/tidemark/internal/table/tableservice"
 )
 
 // Server is safe for concurrent use. The errors of its methods are classified by [tableservice.KindOf], or have a gRPC status.

@@ -9,7 +9,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/ipc"
 
-	"github.com/tidemark-io/tidemark/internal/sql/sqlpool"
+	"github.com/tidemark-io/tidemark/internal/service/sqlpool"
 )
 
 // duckDBView matches the names of DuckDB's own views, which only a worker has.

@@ -11,9 +11,9 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
-	"github.com/tidemark-io/tidemark/internal/security/auth"
-	"github.com/tidemark-io/tidemark/internal/security/quota"
-	"github.com/tidemark-io/tidemark/internal/sql/sqlpool"
+	"github.com/tidemark-io/tidemark/internal/service/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/security/quota"
+	"github.com/tidemark-io/tidemark/internal/service/sqlpool"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlquery"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlwrite"
 )

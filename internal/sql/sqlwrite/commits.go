@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
-	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 )
 
 // canceledWait is how long a statement goes on after a cancel, once it has reached its commit point.

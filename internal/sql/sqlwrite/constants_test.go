@@ -9,7 +9,7 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/internal/sql/pgtypes"
+	"github.com/tidemark-io/tidemark/internal/format/postgres/pgtypes"
 )
 
 const refused = "(refused)"

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"strings"
 
-	"github.com/tidemark-io/tidemark/internal/sql/pgtypes"
-	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/internal/format/postgres/pgtypes"
+	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 )
 
 // codedError has a SQLSTATE for PostgreSQL's clients, beside the kind that the other listeners report.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/budget"
-	"github.com/tidemark-io/tidemark/internal/table/tableservice"
+	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 )
 
 // A statement reserves memory by the most bytes of rows that it has at once.

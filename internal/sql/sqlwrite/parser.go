@@ -3,7 +3,7 @@ package sqlwrite
 import (
 	"strings"
 
-	"github.com/tidemark-io/tidemark/internal/base/sqllex"
+	"github.com/tidemark-io/tidemark/internal/format/sqllex"
 )
 
 // parser reads a statement token by token, and keeps no list of them, since an INSERT can have millions. A copy keeps its position.

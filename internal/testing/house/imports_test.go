@@ -20,49 +20,49 @@ var allowedImports = map[string][]string{
 	"kafkalog":    {"batch", "internal/kafka", "vfs"},
 
 	"objstore":       nil,
-	"objstore/cloud": {"objstore", "internal/cloudstore"},
+	"objstore/cloud": {"objstore", "objstore/internal/cloudstore"},
 	"objstore/dir":   {"objstore", "vfs"},
-	"stream":         {"objstore", "internal/storeretry"},
+	"stream":         {"objstore", "internal/engine/storeretry"},
 
-	"meta":          {"stream/catalog"},
-	"meta/embedded": {"meta", "vfs"},
+	"meta":                   {"internal/engine/stream/catalog"},
+	"internal/meta/embedded": {"meta", "vfs"},
 
-	"internal/arrow/arrowbatch":           {"internal/arrow/rowcodec", "meta/tableschema"},
-	"internal/arrow/arrowbatch/arrowtest": {"internal/arrow/arrowtext"},
-	"internal/table/tablet":               {"internal/arrow/arrowbatch", "batch", "internal/kafka", "objstore", "stream"},
-	"internal/table/kvtablet": {
-		"internal/arrow/arrowbatch", "internal/arrow/arrowcast", "internal/arrow/filter", "internal/arrow/rowcodec", "internal/table/tablet",
-		"internal/storeretry", "objstore", "tableclient/protocol",
+	"internal/format/arrow/arrowbatch":           {"internal/format/arrow/rowcodec", "internal/format/tableschema"},
+	"internal/format/arrow/arrowbatch/arrowtest": {"internal/format/arrow/arrowtext"},
+	"internal/engine/logtablet":                  {"internal/format/arrow/arrowbatch", "batch", "internal/kafka", "objstore", "stream"},
+	"internal/engine/kvtablet": {
+		"internal/format/arrow/arrowbatch", "internal/format/arrow/arrowcast", "internal/format/arrow/filter", "internal/format/arrow/rowcodec", "internal/engine/logtablet",
+		"internal/engine/storeretry", "objstore", "tableclient/protocol",
 	},
-	"internal/table/flightlimit": {"internal/table/flightrpc", "tableclient/protocol"},
-	"tableclient":                {"internal/arrow/arrowbatch", "internal/arrow/arrowcast", "internal/arrow/filter", "internal/table/flightrpc", "internal/table/routing", "internal/table/textnumbers"},
+	"internal/listener/flightserver/flightlimit": {"internal/format/table/flightrpc", "tableclient/protocol"},
+	"tableclient": {"internal/format/arrow/arrowbatch", "internal/format/arrow/arrowcast", "internal/format/arrow/filter", "internal/format/table/flightrpc", "internal/format/table/routing", "internal/format/table/textnumbers"},
 
-	"coordinator":                  {"internal/group/assignor", "internal/group/consumergroup", "internal/group/share/sharegroup", "internal/group/share/sharestate"},
-	"internal/group/assignor":      nil,
-	"internal/group/consumergroup": {"internal/group/assignor"},
-	"internal/group/lag":           {"batch"},
-	"internal/group/txn":           {"coordinator"},
-	"internal/placement/isr":       nil,
-	"internal/placement":           {"internal/placement/isr", "meta", "topicconfig"},
+	"coordinator":                         {"internal/engine/group/assignor", "internal/engine/group/consumergroup", "internal/engine/group/sharegroup", "internal/engine/group/sharestate"},
+	"internal/engine/group/assignor":      nil,
+	"internal/engine/group/consumergroup": {"internal/engine/group/assignor"},
+	"internal/engine/group/lag":           {"batch"},
+	"internal/engine/group/txn":           {"coordinator"},
+	"internal/engine/partition/isr":       nil,
+	"internal/meta/placement":             {"internal/engine/partition/isr", "meta", "topicconfig"},
 
-	"internal/placement/jobapi":    {"internal/kafka/tagcall"},
-	"internal/placement/jobrecord": {"meta"},
-	"internal/placement/jobs":      {"internal/placement", "internal/placement/jobapi", "internal/placement/supervisor", "internal/security/auth", "meta"},
+	"internal/format/kafkaext/jobapi": {"internal/format/kafkaext/tagcall"},
+	"internal/meta/jobrecord":         {"meta"},
+	"internal/job/jobs":               {"internal/meta/placement", "internal/format/kafkaext/jobapi", "internal/meta/supervisor", "internal/service/security/auth", "meta"},
 
-	"internal/security/userlist":    {"internal/security/auth"},
-	"internal/security/pending":     nil,
-	"internal/security/quota":       nil,
-	"internal/security/auth":        {"internal/security/quota"},
-	"internal/security/auth/policy": {"internal/security/auth", "internal/security/quota", "meta"},
+	"internal/service/security/userlist": {"internal/service/security/auth"},
+	"internal/service/security/pending":  nil,
+	"internal/service/security/quota":    nil,
+	"internal/service/security/auth":     {"internal/service/security/quota"},
+	"internal/service/security/policy":   {"internal/service/security/auth", "internal/service/security/quota", "meta"},
 
-	"partition":           {"batch", "internal/placement/isr", "kafkalog", "topicconfig", "vfs"},
-	"partition/journal":   {"batch", "vfs"},
-	"internal/topic/tier": {"batch", "internal/base/readcache", "kafkalog", "meta", "objstore", "partition", "topicconfig", "vfs"},
-	"admin":               {"internal/security/auth", "internal/security/pending"},
+	"partition":                         {"batch", "internal/engine/partition/isr", "kafkalog", "topicconfig", "vfs"},
+	"internal/engine/partition/journal": {"batch", "vfs"},
+	"internal/service/topic/tier":       {"batch", "internal/base/readcache", "kafkalog", "meta", "objstore", "partition", "topicconfig", "vfs"},
+	"admin":                             {"internal/service/security/auth", "internal/service/security/pending"},
 	"broker": {
-		"internal/mirror/mirrorapi", "internal/placement/jobapi", "internal/topic/moveapi", "internal/topic/producerapi", "internal/topic/trafficapi",
-		"batch", "coordinator", "internal/group/assignor", "internal/security/auth", "internal/group/consumergroup",
-		"internal/placement/isr", "internal/security/pending", "internal/security/quota", "internal/group/share", "internal/group/txn", "partition", "topicconfig",
+		"internal/format/kafkaext/mirrorapi", "internal/format/kafkaext/jobapi", "internal/format/kafkaext/moveapi", "internal/format/kafkaext/producerapi", "internal/format/kafkaext/trafficapi",
+		"batch", "coordinator", "internal/engine/group/assignor", "internal/service/security/auth", "internal/engine/group/consumergroup",
+		"internal/engine/partition/isr", "internal/service/security/pending", "internal/service/security/quota", "internal/group/share", "internal/engine/group/txn", "partition", "topicconfig",
 	},
 }
 
@@ -71,21 +71,21 @@ const nodeScenes = "internal/testing/orders/nodes"
 
 // allowedImporters lists who may import the top layers and the drivers. It binds every package.
 var allowedImporters = map[string][]string{
-	"cmd":            nil,
-	"internal/cli":   {"cmd"},
-	"config":         {"cmd", "internal/cli"},
-	"node":           {"cmd", "internal/cli", nodeScenes},
-	"meta/embedded":  {"node", "internal/datadir/metastore", "internal/offline"},
-	"meta/etcd":      {"node", "tablet/etcd", "internal/datadir/metastore", "internal/offline"},
-	"objstore/cloud": {"internal/table/serverstore", "tablet/cloud", "internal/cli/doctorcmd"},
+	"cmd":                    nil,
+	"internal/cli":           {"cmd"},
+	"config":                 {"cmd", "internal/cli"},
+	"node":                   {"cmd", "internal/cli", nodeScenes},
+	"internal/meta/embedded": {"node", "internal/meta/metastore", "internal/node/offline"},
+	"internal/meta/etcd":     {"node", "tablet/etcd", "internal/meta/metastore", "internal/node/offline"},
+	"objstore/cloud":         {"internal/service/table/serverstore", "tablet/cloud", "internal/cli/doctorcmd"},
 
-	"internal/cloudstore": {"objstore/cloud", "tablet/s3"},
+	"objstore/internal/cloudstore": {"objstore/cloud", "tablet/s3"},
 
-	"internal/cluster/etcdmember": {"internal/cli/etcdcmd"}, // it links etcd's server
+	"internal/service/cluster/etcdmember": {"internal/cli/etcdcmd"}, // it links etcd's server
 }
 
 // leaves are small utilities that any package may use.
-var leaves = []string{"internal/base", "internal/datadir/quarantine"}
+var leaves = []string{"internal/base", "internal/base/quarantine"}
 
 // allowedModules says, for each package promised to library users, which third-party modules it may reach, by any
 // number of steps. What is not a row may reach any module of go.mod.

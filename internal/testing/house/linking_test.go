@@ -12,10 +12,10 @@ const (
 )
 
 // linkingServer lists the packages whose tests may link the server.
-var linkingServer = []string{subsystemTests, commandTests, "node", "node/importer"}
+var linkingServer = []string{subsystemTests, commandTests, "internal/node", "internal/node/importer"}
 
 func (p goPackage) linksServer() bool {
-	return p.room() == "node" || slices.Contains(p.Deps, module+"/node")
+	return p.room() == "internal/node" || slices.Contains(p.Deps, module+"/internal/node")
 }
 
 func (p goPackage) hasTests() bool { return len(p.TestGoFiles)+len(p.XTestGoFiles) > 0 }

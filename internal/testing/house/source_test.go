@@ -15,18 +15,18 @@ import (
 
 // pureRooms take the clock and the files as arguments, so that tests can crash them and turn their time.
 var pureRooms = []string{
-	"kafkalog", "internal/kafka/compact", "internal/kafka/filecache", "internal/kafka/index", "internal/kafka/producer",
-	"batch", "meta", "coordinator", "coordinator/records",
-	"internal/group/consumergroup", "internal/group/txn", "internal/placement/isr", "internal/placement",
-	"internal/group/share/sharegroup", "internal/group/share/sharepartition", "internal/group/share/sharestate",
+	"kafkalog", "internal/format/kafka/compact", "internal/format/kafka/filecache", "internal/format/kafka/index", "internal/format/kafka/producer",
+	"batch", "internal/meta", "internal/engine/group/coordinator", "internal/engine/group/records",
+	"internal/engine/group/consumergroup", "internal/engine/group/txn", "internal/engine/partition/isr", "internal/meta/placement",
+	"internal/engine/group/sharegroup", "internal/engine/group/sharepartition", "internal/engine/group/sharestate",
 }
 
 // clockDefaults are the places where such a room falls back to the real clock when it is given none.
 var clockDefaults = map[string][]string{
-	"kafkalog/env.go": {"time.Now"},
-	"meta/log.go":     {"time.Now"},
-	"meta/member.go":  {"time.NewTicker"}, // how often a member looks after its place and the cluster
-	"meta/lease.go":   {"time.NewTimer"},  // for how long the lease is left to others
+	"kafkalog/env.go":         {"time.Now"},
+	"internal/meta/log.go":    {"time.Now"},
+	"internal/meta/member.go": {"time.NewTicker"}, // how often a member looks after its place and the cluster
+	"internal/meta/lease.go":  {"time.NewTimer"},  // for how long the lease is left to others
 }
 
 func TestPureRoomsCallNeitherTheClockNorTheOperatingSystem(t *testing.T) {
@@ -58,7 +58,7 @@ func TestPureRoomsCallNeitherTheClockNorTheOperatingSystem(t *testing.T) {
 }
 
 // needsABucket holds the one test that may skip, since it runs only against a bucket that its user names.
-const needsABucket = "internal/cloudstore/environment_test.go"
+const needsABucket = "objstore/internal/cloudstore/environment_test.go"
 
 func TestNoTestSleepsOrSkips(t *testing.T) {
 	for _, room := range packageNames(t) {

@@ -26,7 +26,7 @@ type goPackage struct {
 	TestImports, XTestImports []string
 }
 
-// room is the package's path below the module: "kafkalog", "meta/embedded", "" for the root.
+// room is the package's path below the module: "kafkalog", "internal/meta/embedded", "" for the root.
 func (p goPackage) room() string {
 	return strings.TrimPrefix(strings.TrimPrefix(p.ImportPath, module), "/")
 }

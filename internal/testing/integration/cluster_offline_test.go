@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tidemark-io/tidemark/internal/cli/kclient"
-	"github.com/tidemark-io/tidemark/node/nodetest"
+	"github.com/tidemark-io/tidemark/internal/node/nodetest"
 )
 
 func TestCluster_AnOfflinePartitionDoesNotHideTheOffsetsOfOthers(t *testing.T) {

@@ -10,12 +10,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/tidemark-io/tidemark/internal/cluster/clusterstatus"
-	"github.com/tidemark-io/tidemark/internal/placement"
-	"github.com/tidemark-io/tidemark/meta"
-	"github.com/tidemark-io/tidemark/meta/metatest"
-	"github.com/tidemark-io/tidemark/node"
-	"github.com/tidemark-io/tidemark/node/nodetest"
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext/clusterstatus"
+	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/meta/metatest"
+	"github.com/tidemark-io/tidemark/internal/meta/placement"
+	"github.com/tidemark-io/tidemark/internal/node"
+	"github.com/tidemark-io/tidemark/internal/node/nodetest"
 	"github.com/tidemark-io/tidemark/vfs"
 	"github.com/tidemark-io/tidemark/vfs/memfs"
 )

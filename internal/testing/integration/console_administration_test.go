@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tidemark-io/tidemark/node"
+	"github.com/tidemark-io/tidemark/internal/node"
 )
 
 const passwordBody = `{"password":"` + password + `"}`

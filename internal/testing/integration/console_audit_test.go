@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/base/auditlog"
-	"github.com/tidemark-io/tidemark/node"
+	"github.com/tidemark-io/tidemark/internal/node"
 )
 
 func TestConsole_ActionsAreLoggedWithDetailsWhateverTheOutcomeAndLogLevel(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/tidemark-io/tidemark/node/nodetest"
+	"github.com/tidemark-io/tidemark/internal/node/nodetest"
 )
 
 func TestConsole_TheLagOfAGroupIsUnknownUntilItCommits(t *testing.T) {

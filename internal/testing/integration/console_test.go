@@ -21,10 +21,10 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/tidemark-io/tidemark/internal/cli/sampledata"
-	"github.com/tidemark-io/tidemark/internal/console/browse"
-	"github.com/tidemark-io/tidemark/meta/metatest"
-	"github.com/tidemark-io/tidemark/node"
-	"github.com/tidemark-io/tidemark/node/nodetest"
+	"github.com/tidemark-io/tidemark/internal/listener/console/browse"
+	"github.com/tidemark-io/tidemark/internal/meta/metatest"
+	"github.com/tidemark-io/tidemark/internal/node"
+	"github.com/tidemark-io/tidemark/internal/node/nodetest"
 	"github.com/tidemark-io/tidemark/tableclient"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 	"github.com/tidemark-io/tidemark/vfs/memfs"
@@ -239,7 +239,7 @@ func secured(c *node.Config) {
 
 // consoleRoutes returns the method and path of every call in the console's table, so that tests of rights miss none.
 func consoleRoutes(t *testing.T) (all []string) {
-	source, err := os.ReadFile("../../console/routes.go")
+	source, err := os.ReadFile("../../listener/console/routes.go")
 	require.NoError(t, err)
 	for _, row := range regexp.MustCompile(`\{"([A-Z]+)", "([^"]+)"`).FindAllSubmatch(source, -1) {
 		all = append(all, fmt.Sprintf("%s %s", row[1], row[2]))

@@ -19,12 +19,12 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/tidemark-io/tidemark/internal/schema/registry/registrytest"
-	"github.com/tidemark-io/tidemark/internal/security/auth/policy"
-	"github.com/tidemark-io/tidemark/internal/security/securitytest"
-	"github.com/tidemark-io/tidemark/meta"
-	"github.com/tidemark-io/tidemark/node"
-	"github.com/tidemark-io/tidemark/node/nodetest"
+	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/node"
+	"github.com/tidemark-io/tidemark/internal/node/nodetest"
+	"github.com/tidemark-io/tidemark/internal/service/registry/registrytest"
+	"github.com/tidemark-io/tidemark/internal/service/security/policy"
+	"github.com/tidemark-io/tidemark/internal/service/security/securitytest"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -35,7 +35,7 @@ func (c caller) token(name, body string) string {
 
 // dataRoutes returns every route for events and reads, about the topic and the table "secret".
 func dataRoutes(t *testing.T) (all []string) {
-	description, err := os.ReadFile("../../httpapi/openapi.json")
+	description, err := os.ReadFile("../../listener/httpapi/openapi.json")
 	require.NoError(t, err)
 	names := strings.NewReplacer("{topic}", "secret", "{table}", "secret", "{partition}", "0")
 	for path, methods := range gjson.GetBytes(description, "paths").Map() {

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/tidemark-io/tidemark/node/nodetest"
+	"github.com/tidemark-io/tidemark/internal/node/nodetest"
 )
 
 // requireMetric waits until a node exports a line: a follower's first fetch, or a marker, may be outstanding.

@@ -14,8 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tidemark-io/tidemark/internal/group/share/sharepartition"
-	"github.com/tidemark-io/tidemark/node/nodetest"
+	"github.com/tidemark-io/tidemark/internal/engine/group/sharepartition"
+	"github.com/tidemark-io/tidemark/internal/node/nodetest"
 )
 
 // shareRig has the topic "jobs", the share group "g" that starts at its beginning, and a clock that can be set forward.

@@ -10,9 +10,9 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/tidemark-io/tidemark/internal/node/nodetest"
 	"github.com/tidemark-io/tidemark/internal/testing/ledger"
 	"github.com/tidemark-io/tidemark/internal/testing/sweep"
-	"github.com/tidemark-io/tidemark/node/nodetest"
 )
 
 func TestTxn_TransactionsStayAtomicWhileEachNodeFailsInTurn(t *testing.T) {

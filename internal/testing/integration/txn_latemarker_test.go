@@ -18,9 +18,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/tidemark-io/tidemark/internal/base/network"
-	"github.com/tidemark-io/tidemark/internal/group/txn"
+	"github.com/tidemark-io/tidemark/internal/engine/group/txn"
+	"github.com/tidemark-io/tidemark/internal/node/nodetest"
 	"github.com/tidemark-io/tidemark/internal/testing/simulation"
-	"github.com/tidemark-io/tidemark/node/nodetest"
 )
 
 // markerNetwork keeps a copy of the first WriteTxnMarkers request to each node.

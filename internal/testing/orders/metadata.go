@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/internal/meta"
 )
 
 // ChangeMetadata makes a request of a process that changes shared metadata. The error of a fault is [meta.ErrOutcomeUnknown]. After

@@ -7,8 +7,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/internal/kafka/logerr"
-	"github.com/tidemark-io/tidemark/internal/kafka/logtest"
+	"github.com/tidemark-io/tidemark/internal/format/kafka/logerr"
+	"github.com/tidemark-io/tidemark/internal/format/kafka/logtest"
 )
 
 func TestFileFormat(t *testing.T) {

@@ -4,7 +4,7 @@ package driver
 import (
 	"context"
 
-	"github.com/tidemark-io/tidemark/meta"
+	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/objstore"
 )
 

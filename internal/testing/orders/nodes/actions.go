@@ -11,9 +11,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/batch"
-	"github.com/tidemark-io/tidemark/internal/placement/movestate"
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext/moveapi"
+	"github.com/tidemark-io/tidemark/internal/meta/movestate"
 	"github.com/tidemark-io/tidemark/internal/testing/orders"
-	"github.com/tidemark-io/tidemark/internal/topic/moveapi"
 	"github.com/tidemark-io/tidemark/vfs/memfs"
 )
 

@@ -9,11 +9,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/engine/partition"
+	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/node"
+	"github.com/tidemark-io/tidemark/internal/node/nodetest"
 	"github.com/tidemark-io/tidemark/internal/testing/orders"
-	"github.com/tidemark-io/tidemark/meta"
-	"github.com/tidemark-io/tidemark/node"
-	"github.com/tidemark-io/tidemark/node/nodetest"
-	"github.com/tidemark-io/tidemark/partition"
 	"github.com/tidemark-io/tidemark/vfs/faultfs"
 	"github.com/tidemark-io/tidemark/vfs/memfs"
 )

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidemark-io/tidemark/internal/placement"
+	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/meta/placement"
 	"github.com/tidemark-io/tidemark/internal/testing/orders"
-	"github.com/tidemark-io/tidemark/meta"
 )
 
 // session is the connection of a process to the metadata log. Reads and appends are requests if their entries change the placement.

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/tidemark-io/tidemark/batch"
-	"github.com/tidemark-io/tidemark/internal/placement/movestate"
+	"github.com/tidemark-io/tidemark/internal/meta/movestate"
 )
 
 var errOpenTransaction = errors.New("consumers stop at a transaction that has ended")

@@ -1,5 +1,5 @@
 // Command streams prints the records of every stream in a directory store, appends more, and exits without closing anything.
-// It is compiled against both the release and the current tree.
+// This copy is compiled against the current tree.
 package main
 
 import (
@@ -10,10 +10,10 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/tidemark-io/tidemark/meta"
-	"github.com/tidemark-io/tidemark/meta/embedded"
+	"github.com/tidemark-io/tidemark/internal/engine/stream"
+	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/meta/embedded"
 	"github.com/tidemark-io/tidemark/objstore/dir"
-	"github.com/tidemark-io/tidemark/stream"
 	"github.com/tidemark-io/tidemark/vfs"
 )
 

@@ -1,4 +1,4 @@
-// Command golden has Apache Kafka write the small log directory that is kept in node/importer/testdata. Its argument is
+// Command golden has Apache Kafka write the small log directory that is kept in internal/node/importer/testdata. Its argument is
 // the directory to write, which is replaced.
 package main
 

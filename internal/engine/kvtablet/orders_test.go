@@ -1,0 +1,163 @@
+package kvtablet
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark-io/tidemark/internal/base/memplan"
+	"github.com/tidemark-io/tidemark/internal/engine/logtablet"
+	"github.com/tidemark-io/tidemark/internal/engine/logtablet/tablettest"
+	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch/arrowtest"
+	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/testing/orders"
+	"github.com/tidemark-io/tidemark/objstore/mem"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// The changelog is trimmed, so only the snapshot has the older rows. Faults affect the snapshot's objects and its manifest.
+func TestEveryOrderOfASnapshotAndTheNextLeadersDownload(t *testing.T) {
+	orders.Explore(t, orders.DefaultBound(), func(w *orders.World) {
+		b := &keyedBucket{world: w, log: tablettest.New(w.T, version.Schema), objects: mem.NewBucket(time.Now)}
+		b.log.Options.Changelog = true
+		first, second, last := &leader{bucket: b, name: "A"}, &leader{bucket: b, name: "B"}, &leader{bucket: b, name: "D"}
+		w.Prepare("A stores a snapshot", func(ctx context.Context) {
+			first.takeOver(ctx)
+			first.write(ctx)
+			first.replaceSnapshot(ctx)
+			first.write(ctx)
+		})
+		w.Step("A", "replaces the snapshot's files, and writes", func(ctx context.Context) {
+			first.replaceSnapshot(ctx)
+			first.write(ctx)
+		})
+		w.Step("B", "takes over, downloads, and writes", func(ctx context.Context) {
+			second.takeOver(ctx)
+			second.write(ctx)
+		})
+		w.Step("A", "stores a snapshot", first.snapshot)
+		w.Step("B", "replaces the snapshot's files", second.replaceSnapshot)
+		w.Settle()
+		w.Prepare("D takes over and reads", func(ctx context.Context) {
+			last.takeOver(ctx)
+			last.write(ctx)
+			last.check()
+		})
+	})
+}
+
+// keyedBucket is what the leaders of a scene share.
+type keyedBucket struct {
+	world   *orders.World
+	log     *tablettest.Fixture
+	objects *mem.Bucket
+
+	mu           sync.Mutex
+	writes       int
+	acknowledged []string
+}
+
+type leader struct {
+	bucket *keyedBucket
+	name   string
+	tablet *Tablet
+	err    error // of the last call
+}
+
+// note reports whether a call has succeeded.
+func (l *leader) note(call string, err error) bool {
+	l.err = err
+	if errors.Is(err, logtablet.ErrDataLoss) {
+		l.bucket.world.Failf("%s: %s: %v", l.name, call, err)
+	} else if err != nil {
+		l.bucket.world.Logf("  %s: %s: %v", l.name, call, err)
+	}
+	return err == nil
+}
+
+func (l *leader) takeOver(ctx context.Context) {
+	b := l.bucket
+	env, err := NewEnv("", memplan.Plan{}, 0, &Counters{}, slog.New(slog.DiscardHandler))
+	require.NoError(b.world.T, err)
+	env.minBackgroundBytes = 1
+	b.world.Cleanup(func() { _ = env.Close() })
+	b.log.Start(1)
+	opened, err := Open(ctx, Options{
+		Env: env, Name: "0", Log: b.log.Open(), Table: protocol.Options{PrimaryKey: []string{"k"}},
+		Versions: func() []arrowcast.Version { return []arrowcast.Version{version} },
+		Objects:  b.world.Store(l.name, b.objects.Open()), Prefix: "kv/",
+		Store: orderedManifests{Store: b.log.Options.Store, leader: l}, ManifestKey: "manifest",
+	})
+	if l.note("Open", err) {
+		l.tablet = opened
+		b.world.Cleanup(func() { _ = opened.Close() })
+	}
+}
+
+// write adds a row, and replaces the one with key 0.
+func (l *leader) write(ctx context.Context) {
+	if l.tablet == nil {
+		return
+	}
+	b := l.bucket
+	b.mu.Lock()
+	b.writes++
+	row, replaced := fmt.Sprintf(`[%d,0,%q]`, b.writes, l.name), fmt.Sprintf(`[0,%d,%q]`, b.writes, l.name)
+	b.mu.Unlock()
+	rows := arrowtest.Rows(b.world.T, version.Schema, replaced+" "+row)
+	pending, err := l.tablet.Submit(ctx, Write{Rows: rows, Columns: version, WriterID: -1, Sequence: -1})
+	if l.note("Submit", err) && l.note("Wait", pending.Wait(ctx)) {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		b.acknowledged = append(b.acknowledged, row)
+	}
+}
+
+func (l *leader) snapshot(ctx context.Context) {
+	l.note("Snapshot", l.tablet.Snapshot(ctx))
+}
+
+func (l *leader) replaceSnapshot(ctx context.Context) {
+	if l.tablet != nil && l.note("Trim", l.tablet.Trim(ctx, l.tablet.o.Log.HighWatermark())) {
+		l.note("Purge", l.tablet.Purge(ctx))
+	}
+}
+
+func (l *leader) check() {
+	b := l.bucket
+	if l.err != nil {
+		b.world.Failf("nobody can write after the faults have ended: %v", l.err)
+		return
+	}
+	rows := (&rig{Tablet: l.tablet, t: b.world.T}).current()
+	for _, row := range b.acknowledged {
+		if !slices.Contains(strings.Fields(rows), row) {
+			b.world.Failf("%s was acknowledged, and the rows are %s", row, rows)
+		}
+	}
+}
+
+type orderedManifests struct {
+	logtablet.Store
+	leader *leader
+}
+
+func (m orderedManifests) Swap(ctx context.Context, key string, expected uint64, value []byte) (uint64, error) {
+	var version uint64
+	err := m.leader.bucket.world.ChangeMetadata(ctx, m.leader.name, func() (err error) {
+		version, err = m.Store.Swap(ctx, key, expected, value)
+		return err
+	})
+	if err != nil {
+		return 0, err
+	}
+	return version, nil
+}

@@ -1,0 +1,94 @@
+package capture
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext/jobapi"
+	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/meta/jobrecord"
+	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/service/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// Feeds implements [tableservice.Feeder]. The source does not tell how many rows are on their way, so the lag is a time.
+func (s *Service) Feeds(view *meta.State, t *tablecatalog.Table) []tableservice.Feed {
+	if !t.Keyed() {
+		return nil
+	}
+	name, err := s.FillerOf(t)
+	if name == "" || err != nil { // a capture that cannot be read is failing in the list of jobs
+		return nil
+	}
+	d, err := loadDefinition(view, name)
+	if err != nil {
+		return nil
+	}
+	c, err := s.summary(view, d)
+	if err != nil {
+		return nil
+	}
+	var state tableState
+	if _, err := jobrecord.Read(view, tablesPrefix(name)+t.Name, &state); err != nil {
+		return nil
+	}
+	problems := problemsOf(c, state.describe())
+	lag := func(context.Context) (lag jobapi.Lag) {
+		if len(problems) == 0 {
+			lag.Records = new(int64(0))
+		}
+		if c.CommittedMs != 0 {
+			lag.Ms = new(max(time.Now().UnixMilli()-c.CommittedMs, 0))
+		}
+		return lag
+	}
+	var columns tableservice.FedColumns
+	columns.TextTypes = state.live().Shape.textTypes()
+	columns.Hidden = state.live().Shape.addedKeyColumns()
+	return []tableservice.Feed{{Problems: func(context.Context) []tableservice.Problem { return problems }, Lag: lag, Columns: columns}}
+}
+
+// addedKeyColumns names the columns that the capture adds to tell rows apart. The source's * does not have them.
+func (s *shape) addedKeyColumns() (names []string) {
+	if s == nil {
+		return nil
+	}
+	for _, c := range s.Source.Columns {
+		if c.Number < 0 {
+			names = append(names, c.Name)
+		}
+	}
+	return names
+}
+
+func problemsOf(c *protocol.Capture, t protocol.CapturedTable) (problems []tableservice.Problem) {
+	switch {
+	case c.State == protocol.CapturePaused, c.State == protocol.CaptureFailing:
+		problems = append(problems, problemOf(c.Name, t.Name, "may be out of date, because its capture is "+c.State))
+	case c.State == protocol.CaptureStarting && c.Reason != "":
+		problems = append(problems, problemOf(c.Name, t.Name, "may be out of date, because its capture has not begun to follow the source"))
+	}
+	switch {
+	case t.State == protocol.TableStopped:
+		problems = append(problems, problemOf(c.Name, t.Name, "is stopped in its capture, so it lacks the source's later transactions"))
+	case t.State != protocol.TableFollowing:
+		problems = append(problems, outOfStep(c.Name, t.Name))
+	case differs(t.Verification):
+		problems = append(problems, problemOf(c.Name, t.Name, "differed from its source when it was last verified"))
+	}
+	return problems
+}
+
+func outOfStep(capture, table string) tableservice.Problem {
+	return problemOf(capture, table, "is being copied, rebuilt or repaired by its capture, so a query may see only a part of a transaction")
+}
+
+func problemOf(capture, table, state string) tableservice.Problem {
+	return tableservice.Problem{
+		Message: fmt.Sprintf("table %q %s; see 'tidemark capture describe %s'", table, state, capture),
+		MayKnow: func(ctx context.Context) bool { return auth.Allowed(ctx, auth.Describe, auth.Cluster()) },
+	}
+}

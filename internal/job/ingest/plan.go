@@ -1,0 +1,110 @@
+package ingest
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/tidemark-io/tidemark/internal/job/ingest/convert"
+	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
+)
+
+// group is records that are converted and written at once. Those of a partition are in their order.
+type group struct {
+	records []convert.Record
+	// changes, unless nil, is what they say for the table's schema with the id schemaID.
+	changes  *convert.Changes
+	schemaID int16
+}
+
+// plan says what to do with a group. One of batch, splitAt, change and truncation is set.
+type plan struct {
+	// batch is to be stored in table, which is nil if it has no rows.
+	batch *convert.Batch
+	table *tablecatalog.Table
+	// changes are those that the rows of batch were made of, or nil.
+	changes *convert.Changes
+	// splitAt is the number of records that are to be stored first, and apart from the others.
+	splitAt int
+	// change is to be made to the definition. The next worker reads the records again.
+	change func(*definition)
+	// truncation is the group's only record.
+	truncation *convert.Truncate
+}
+
+// inHalves takes two or more records.
+func inHalves(records []convert.Record) plan { return plan{splitAt: len(records) / 2} }
+
+// isolating is a step towards a group of only the record at an index.
+func isolating(index int32) plan { return plan{splitAt: max(int(index), 1)} }
+
+// failing is the plan for a single record that does not fit.
+func failing(reason error) plan {
+	return plan{batch: &convert.Batch{Failures: []convert.Failure{{Err: reason}}}}
+}
+
+// plan is [run.convert], with the checks that read the table's rows.
+func (r *run) plan(ctx context.Context, g group) (plan, error) {
+	p, err := r.convert(ctx, g)
+	if err == nil && p.changes != nil {
+		err = r.checkSourceKeys(ctx, p.table, g.records, p.changes, p.batch)
+	}
+	if errors.Is(err, convert.ErrSplit) && len(g.records) > 1 {
+		return inHalves(g.records), nil
+	}
+	return p, err
+}
+
+// convert plans to store records, after creating or changing the table for them.
+func (r *run) convert(ctx context.Context, g group) (plan, error) {
+	if r.def.TableID == 0 {
+		return r.bind(ctx, g.records)
+	}
+	table, err := r.table()
+	if err != nil {
+		return plan{}, err
+	}
+	changes := g.changes
+	if changes == nil || g.schemaID != table.Newest().ID {
+		changes, err = r.converter.Decode(ctx, g.records, table.Newest().Schema)
+		if err != nil {
+			return plan{}, err
+		}
+	}
+	if p, found := r.findTruncation(g.records, changes); found {
+		return p, nil
+	}
+	if p, err := r.planKeyChange(ctx, table, g.records, changes); err != nil || p.splitAt > 0 || p.batch != nil {
+		return p, err
+	}
+	return r.fit(ctx, table, g.records, changes)
+}
+
+// withhold turns the rows of a batch into failures where veto has a reason against their record.
+func withhold(b *convert.Batch, veto func(index int32) error) error {
+	reasons := map[int32]error{}
+	for _, index := range b.Index {
+		if reason := veto(index); reason != nil && reasons[index] == nil {
+			reasons[index] = reason
+			b.Failures = append(b.Failures, convert.Failure{Index: index, Err: reason})
+		}
+	}
+	return dropRows(b, func(index int32) bool { return reasons[index] != nil })
+}
+
+// dropRows takes the rows of some records out of a batch.
+func dropRows(b *convert.Batch, drops func(index int32) bool) error {
+	if !slices.ContainsFunc(b.Index, drops) {
+		return nil
+	}
+	var positions []int32
+	for at, index := range b.Index {
+		if !drops(index) {
+			positions = append(positions, int32(at))
+		}
+	}
+	kept, err := bucketRows{rows: b.Rows, index: b.Index}.take(positions)
+	b.Rows = kept.rows
+	b.Index = kept.index
+	return err
+}

@@ -1,0 +1,91 @@
+package ingest
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/tidemark-io/tidemark/internal/job/ingest/convert"
+	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/meta/supervisor"
+	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// previewTimeout keeps a partition without a leader from holding up the creation of an ingestion.
+const previewTimeout = 3 * time.Second
+
+// dryWorker returns a worker that reads and decodes the records of a definition. It must not run or store anything.
+func (ck *checker) dryWorker(d *definition) *worker {
+	return &worker{o: ck.o, definitions: ck.definitions, errorsTables: ck.errorsTables, def: d}
+}
+
+// preview finds the table that the first records of a new definition would create. It fails only if their types do not go with its
+// options: a column that they lack may still come, and what keeps them from being read is for the ingestion to report.
+func (ck *checker) preview(ctx context.Context, d definition, topic *meta.Topic, start []position) (result protocol.IngestionCheck, err error) {
+	if ck.definitions.tableOf(&d) != nil {
+		return result, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, previewTimeout)
+	defer cancel()
+	d.TopicID = topic.ID
+	ck.definitions.applyLevel(&d)
+	w := ck.dryWorker(&d)
+	records, err := input{worker: w}.first(ctx, start)
+	var first *firstTable
+	for err == nil && first == nil && len(records) > 0 {
+		var p plan
+		first, p, err = newRun(w, nil, 0).planTable(ctx, records)
+		if p.change != nil {
+			p.change(&d)
+		} else {
+			records = records[:p.splitAt]
+		}
+	}
+	if err != nil {
+		result.Warning = supervisor.Shorten(fmt.Sprint("the first records were not checked: ", err))
+	}
+	if first == nil {
+		return result, nil
+	}
+	table := first.definition
+	misfit := newRun(w, nil, 0).checkOptions(table.Options, table.Schema.Schema)
+	if misfit == nil {
+		result.NewTable = &table
+		return result, nil
+	}
+	spec := d.IngestionSpec
+	spec.Schema = table.Schema
+	schema, options, err := convert.BestTable(spec)
+	if err == nil {
+		_, err = tablecatalog.ResolveOptions(options, schema)
+	}
+	if err != nil {
+		return result, invalid("%v; --schema declares another type", misfit)
+	}
+	result.Warning = misfit.Error()
+	return result, nil
+}
+
+// first returns about as many records from some positions on as a new table's types are inferred from.
+func (in input) first(ctx context.Context, start []position) (all []convert.Record, err error) {
+	size := 0
+	for partition, at := range start[:min(len(start), trialPartitions)] {
+		state, err := in.state(ctx, int32(partition))
+		if err != nil {
+			return nil, err
+		}
+		from := max(at.Next, state.LogStart)
+		err = in.records(ctx, int32(partition), from, min(from+sampleRecords, state.HighWatermark), func(records []convert.Record) (bool, error) {
+			all = append(all, records...)
+			for _, r := range records {
+				size += len(r.Key) + len(r.Value) + recordOverhead
+			}
+			return size < readReservation, nil
+		})
+		if err != nil || size >= readReservation {
+			return all, err
+		}
+	}
+	return all, nil
+}

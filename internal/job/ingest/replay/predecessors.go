@@ -1,0 +1,61 @@
+package replay
+
+import (
+	"context"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/tidemark-io/tidemark/internal/format/table/routing"
+	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// The changelog of a rebuilt table begins with copies of the old table's rows, which say neither who wrote a row nor which were
+// deleted. The old changelog does, but its keys may have other columns or types. So any change of another writer there counts as
+// one that could be of any key.
+
+// isCopy reports whether a source is that of a rebuild's copies.
+func (c *changelog) isCopy(source uint64) bool {
+	return source != 0 && slices.ContainsFunc(c.table.Lifecycle.Predecessors, func(p protocol.Predecessor) bool { return p.Source == source })
+}
+
+// readPredecessors notes until when others may have written to the tables that this one was copied from.
+func (c *changelog) readPredecessors(ctx context.Context) error {
+	for _, p := range slices.Backward(c.table.Lifecycle.Predecessors) {
+		if p.Source == 0 || p.SwappedMs < c.sinceMs() { // its successor was filled from the topic, or it ended before any candidate
+			return nil
+		}
+		err := c.readPredecessor(ctx, p)
+		if tableservice.KindOf(err) == tableservice.NotFound {
+			c.sawGap(p.SwappedMs)
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *changelog) readPredecessor(ctx context.Context, p protocol.Predecessor) error {
+	table, err := c.job.Errors.Catalog.ByID(meta.TableID(p.ID))
+	if err != nil {
+		return err
+	}
+	return c.eachBucket(ctx, table, func(ctx context.Context, _ routing.Target, bucket protocol.Bucket) error {
+		err := c.scan(ctx, table, bucket, protocol.Selection{Timestamp: new(c.sinceMs())}, func(rows arrow.RecordBatch, b tableservice.Batch) (bool, error) {
+			if rows.NumRows() > 0 && c.isForeign(b.Info.Source) {
+				c.sawGap(b.Info.CommitTimestamp)
+			}
+			return true, nil
+		})
+		if err != nil {
+			return err
+		}
+		trimmedMs, err := c.trimmedUntil(ctx, table, bucket, 0)
+		c.sawGap(min(trimmedMs, p.SwappedMs))
+		return err
+	})
+}

@@ -1,0 +1,134 @@
+package replay
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark-io/tidemark/internal/job/ingest/reason"
+	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
+	"github.com/tidemark-io/tidemark/internal/service/table/tablethost/hosttest"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// atEachLevel runs a test with an errors table that has only texts, and with one that has codes.
+func atEachLevel(t *testing.T, test func(*rig)) {
+	t.Run("texts", func(t *testing.T) { withRig(t, meta.LevelRelease040, keyed, test) })
+	t.Run("codes", func(t *testing.T) { withRig(t, meta.LevelRebuild, keyed, test) })
+}
+
+func TestARecordThatTheProgressHasNotPassedIsLeftForTheNextReplay(t *testing.T) {
+	atEachLevel(t, func(r *rig) {
+		e := r.produce(0, event{key: 7, width: 1})
+		r.width = 1
+		r.progress[0] = 0
+		for range 2 {
+			require.Equal(r.t, protocol.IngestionReplay{Kept: 1}, r.replay())
+			text := "left for the next replay, as the ingestion was still reading it; its last reason: too wide"
+			require.Equal(r.t, reason.Reason{Code: reason.StillReading, Text: text}, r.kept(r.state.Run)[e])
+			require.Empty(r.t, r.rows())
+		}
+		r.progress[0] = 1
+		require.Equal(r.t, protocol.IngestionReplay{Moved: 1}, r.replay())
+		require.Equal(r.t, map[int64]int64{7: e.id}, r.rows())
+	})
+}
+
+func TestWrittenSinceStaysFinalWhenTheWriteNoLongerShows(t *testing.T) {
+	atEachLevel(t, func(r *rig) {
+		e := r.produce(0, event{key: 7, width: 1})
+		r.overwrite(event{key: 7})
+		r.width = 1
+		for range 2 {
+			require.Equal(r.t, protocol.IngestionReplay{Kept: 1, Superseded: 1}, r.replay())
+			require.Equal(r.t, reason.ForWrittenSince(), r.kept(r.state.Run)[e])
+			require.Equal(r.t, map[int64]int64{7: e.id + 1}, r.rows())
+			r.sources = append(r.sources, 0) // the other writer's changes now pass for the ingestion's own
+		}
+	})
+}
+
+func TestALaterErrorOfAnotherSweepDoesNotSupersedeAnEarlierOne(t *testing.T) {
+	withRig(t, meta.LevelRebuild, keyed, func(r *rig) {
+		first := r.produce(0, event{key: 7, width: 1})
+		r.produce(0, event{key: 7, width: 2})
+		r.produce(1, event{key: 7, width: 2})
+		r.sweepRows = 1
+		r.width = 1
+		require.Equal(t, protocol.IngestionReplay{Moved: 1, Kept: 2}, r.replay())
+		require.Equal(t, map[int64]int64{7: first.id}, r.rows())
+	})
+}
+
+func TestRecordsThatChangeNoRowAreNotCountedAsMoved(t *testing.T) {
+	withRig(t, meta.LevelRebuild, protocol.Options{PrimaryKey: []string{"k"}, VersionColumn: "id", Buckets: 1}, func(r *rig) {
+		r.produce(0, event{key: 1, width: 1})
+		r.produce(0, event{key: 1})
+		r.produce(0, event{key: 2, width: 1, deletes: true})
+		r.produce(0, event{key: 3, width: 1})
+		r.width = 1
+		require.Equal(t, protocol.IngestionReplay{Moved: 1, Skipped: 2}, r.replay())
+	})
+}
+
+func TestErrorsThatAreDeletedDuringAReplayAreNotCountedAsMoved(t *testing.T) {
+	withRig(t, meta.LevelRebuild, keyed, func(r *rig) {
+		r.produce(0, event{key: 1, width: 1})
+		r.width = 1
+		r.begin()
+		require.NoError(t, r.attempt(r.ctx))
+		require.NoError(t, r.errors.DeleteRun(r.ctx, r.state.From))
+		require.NoError(t, r.attempt(r.ctx))
+		require.Equal(t, &protocol.IngestionReplay{}, r.state.Describe())
+	})
+}
+
+func TestAnErrorsTableGainsCodesOnlyOnceEveryNodeKnowsThem(t *testing.T) {
+	withRig(t, meta.LevelRelease040, keyed, func(r *rig) {
+		hasColumn := func() bool {
+			table, err := r.node.Catalog.Table("t_errors")
+			require.NoError(t, err)
+			return table.Newest().Schema.HasField(codeColumn)
+		}
+		old := r.produce(0, event{key: 1, width: 1})
+		require.False(t, hasColumn())
+		_, err := r.node.Meta.Do(r.ctx, meta.RaiseLevel{Level: meta.LevelRebuild, Nodes: []int32{hosttest.NodeID}})
+		require.NoError(t, err)
+		coded := r.produce(0, event{key: 2})
+		unknown := reason.Newf(reason.UnknownValue, "in any words")
+		require.NoError(t, r.errors.Write(r.ctx, r.state.Run, []Row{{Record: *coded.record, Reason: unknown}}))
+		require.True(t, hasColumn())
+		require.Equal(t, map[*event]reason.Reason{old: {Code: reason.DoesNotFit, Text: "too wide"}, coded: unknown}, r.kept(r.state.Run))
+
+		// A user's change of the table stops neither writes nor replays.
+		drop := protocol.AlterTable{Named: protocol.Named{Name: "t_errors"}, Alteration: protocol.Alteration{Drop: []string{codeColumn}}}
+		_, err = r.errors.Tables.DDL.AlterTable(r.ctx, drop)
+		require.NoError(t, err)
+		r.produce(0, event{key: 3, width: 2})
+		r.width = 1
+		require.EqualValues(t, 1, r.replay().Kept)
+	})
+}
+
+func TestAConditionalWriteNeedsASourceAndAPrimaryKey(t *testing.T) {
+	for _, options := range []protocol.Options{keyed, {Buckets: 1}} {
+		withRig(t, meta.LevelRebuild, options, func(r *rig) {
+			e := r.produce(0, event{key: 1, width: 1})
+			w, err := r.errors.Tables.Writes.OpenWriter(r.ctx, protocol.Put{Op: protocol.OpAppend, Bucket: new(r.bucket())}, rowSchema, tableservice.WriterOptions{})
+			require.NoError(t, err)
+			refusals := []error{w.Write(r.ctx, tableservice.Input{Rows: r.rowsOf([]*event{e}), PutBatch: protocol.PutBatch{UnchangedSince: new(int64)}})}
+			_ = w.Close() // it may repeat the refusal
+			if !r.table.Keyed() {
+				refusals = append(refusals, r.append(r.ctx, ingestionSource, []*event{e}, new(int64)))
+			}
+			for _, err := range refusals {
+				require.Equal(t, tableservice.Invalid, tableservice.KindOf(err))
+				require.ErrorContains(t, err, "unchanged_since needs a source and a primary key")
+			}
+			state, err := r.errors.Tables.Buckets.BucketState(r.ctx, r.bucket())
+			require.NoError(t, err)
+			require.Zero(t, state.HighWatermark)
+		})
+	}
+}

@@ -1,0 +1,103 @@
+package ingest
+
+import (
+	"context"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow/bitutil"
+
+	"github.com/tidemark-io/tidemark/internal/engine/kvtablet"
+	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/job/ingest/convert"
+	"github.com/tidemark-io/tidemark/internal/job/ingest/reason"
+	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// In a table with versioned deletes, a delete without a version takes that of its row. If it is sent again, it removes a newer row
+// and blocks that row's repeated insert. Three rules keep that from losing the row unnoticed:
+//
+//   - Events with a log position are compared with the last one of their key, as far as the run remembers it. An older one is
+//     skipped, and an upsert that follows a delete is stored whatever its version.
+//   - A delete without a position has the version in its "before".
+//   - An upsert that is blocked all the same goes to the errors table.
+
+var errBlockedByDelete = reason.Newf(reason.BlockedByDelete,
+	"the table remembers a delete of its key with the same or a higher version; if the source has this row, give it a higher version there")
+
+// ordersDeletes is false in a replay, whose records are not consecutive.
+func (c *eventCheck) ordersDeletes() bool {
+	return c.table.Options.VersionedDeletes && !c.run.def.isReplaying()
+}
+
+// orderAfter applies the first rule to a record, and returns what to remember of its key. last is zero for an unknown key.
+func (c *eventCheck) orderAfter(last, change lastChange, index int32) lastChange {
+	e := &c.batch.Events[index]
+	isTombstone := c.records[index].Value == nil
+	// A snapshot's position does not say which transactions it has seen. A transaction that waits for another can have the lower
+	// position, so the time must be earlier too.
+	isRepeated := !last.isSnapshot && !e.IsSnapshot() && e.OldKey == "" && change.order.PrecedesInLog(last.order) && change.order.TimeMs < last.order.TimeMs
+	if isRepeated || (isTombstone && last.skipsTombstone) {
+		c.skipped[index] = true
+		last.skipsTombstone = e.IsDelete()
+		return last
+	}
+	if isTombstone {
+		change.order = last.order
+	}
+	e.FollowsDelete = last.deletes && last.order.PrecedesInLog(change.order)
+	change.deletes = c.batch.Deleted[index]
+	change.isSnapshot = e.IsSnapshot()
+	change.skipsTombstone = e.HasVersion
+	return change
+}
+
+// orderDeletes tells the bucket what is known of the order of a batch's rows. index has their records, and firstRow is their
+// position among those that are sent together.
+func (w *write) orderDeletes(batch *tableservice.SourcedBatch, index []int32, firstRow int) {
+	batch.Source.Ranges = append(batch.Source.Ranges, kvtablet.ReportBlocked(firstRow))
+	if w.times != nil {
+		ms := w.run.o.Now().UnixMilli()
+		if w.run.o.Meta.View().Level() >= meta.LevelRelease080 { // an older node would let in the rows that an expired delete had blocked
+			ms = min(ms, w.times[index[0]])
+		}
+		batch.Source.Ranges = append(batch.Source.Ranges, kvtablet.DeleteTime(ms))
+	}
+	width := protocol.OmittedBytes(int(batch.Rows.NumCols()))
+	versionAt := batch.Rows.Schema().FieldIndices(w.table.Options.VersionColumn)[0]
+	events := w.batch.Events
+	for row, at := range index {
+		switch {
+		case batch.Changes[row] == arrowbatch.Delete:
+			if events != nil && events[at].HasVersion {
+				bitutil.ClearBit(batch.Omitted[row*width:], versionAt)
+			}
+		case events == nil:
+			batch.Changes[row] = kvtablet.ReportIfTied
+		case events[at].FollowsDelete:
+			batch.Changes[row] = kvtablet.FollowsDelete
+		default: // a database can use a key again, from the first version
+			batch.Changes[row] = kvtablet.ReportAlways
+		}
+	}
+}
+
+// rejectBlocked writes the records of some rows to the errors table, and returns the other rows. It pauses no ingestion, because
+// such a record fits, and may be a mere duplicate.
+func (w *write) rejectBlocked(ctx context.Context, b bucketRows, blocked []int, result *outcome) (bucketRows, error) {
+	var failures []convert.Failure
+	var others []int32
+	for row, index := range b.index {
+		if _, isBlocked := slices.BinarySearch(blocked, row); isBlocked {
+			failures = append(failures, convert.Failure{Index: index, Err: errBlockedByDelete})
+		} else {
+			others = append(others, int32(row))
+		}
+	}
+	if err := w.run.worker.reject(ctx, w.records, failures); err != nil {
+		return b, err
+	}
+	result.refused = append(result.refused, failures...)
+	return b.take(others)
+}

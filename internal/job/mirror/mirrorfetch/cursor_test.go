@@ -1,0 +1,151 @@
+package mirrorfetch
+
+import (
+	"errors"
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/internal/engine/partition"
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext/mirrorapi"
+	"github.com/tidemark-io/tidemark/internal/format/topicconfig"
+	"github.com/tidemark-io/tidemark/kafkalog"
+	"github.com/tidemark-io/tidemark/vfs/memfs"
+)
+
+// mirroredLog opens an empty mirrored log in memory.
+func mirroredLog(t *testing.T, policy string) *partition.Log {
+	env := kafkalog.NewEnv(kafkalog.EnvOptions{FS: memfs.New()})
+	flusher := partition.NewFlusher(partition.FlusherOptions{})
+	maintainer := partition.NewMaintainer(partition.MaintainerOptions{})
+	config, err := topicconfig.Parse(map[string]string{"cleanup.policy": policy, "retention.ms": "-1"})
+	require.NoError(t, err)
+	log, err := partition.Open(partition.Options{
+		Env: env, Flusher: flusher, Maintainer: maintainer, Dir: "/log", Topic: "orders", Config: config,
+		RecoveryPoint: -1, HighWatermark: -1, LogStart: -1,
+		Mirror: func() partition.Mirror { return partition.Mirror{Name: "m", State: partition.Mirroring} },
+	})
+	require.NoError(t, err)
+	t.Cleanup(func() {
+		require.NoError(t, log.Close())
+		flusher.Close()
+		maintainer.Close()
+		require.NoError(t, env.Close())
+	})
+	return log
+}
+
+// testCursor drives a cursor as a fetcher does.
+type testCursor struct {
+	t      *testing.T
+	cursor *cursor
+}
+
+func newCursor(t *testing.T, log *partition.Log) testCursor {
+	return testCursor{t, &cursor{route: route{partition: Partition{Log: log}}, log: log, status: &status{}}}
+}
+
+// afterCopying returns a new cursor, as after a restart, on a log that has the batches.
+func afterCopying(t *testing.T, policy string, batches ...batch.Batch) testCursor {
+	log := mirroredLog(t, policy)
+	require.NoError(t, newCursor(t, log).answer(0, batches[len(batches)-1].NextOffset(), batches...))
+	return newCursor(t, log)
+}
+
+func (c testCursor) next() int64 {
+	offset, err := c.cursor.offset(c.t.Context())
+	require.NoError(c.t, err)
+	return offset
+}
+
+// answer applies the answer of a source that has the offsets from start up to end.
+func (c testCursor) answer(start, end int64, batches ...batch.Batch) error {
+	c.next()
+	p := &kmsg.FetchResponseTopicPartition{LogStartOffset: start, HighWatermark: end, RecordBatches: slices.Concat(batches...)}
+	err := c.cursor.apply(c.t.Context(), p, len(batches) == 0)
+	if c.cursor.pending != nil {
+		require.NoError(c.t, c.cursor.pending.Wait(c.t.Context()))
+	}
+	return err
+}
+
+func (c testCursor) report() mirrorapi.Partition {
+	p := mirrorapi.Partition{State: mirrorapi.Starting, End: c.cursor.log.Offsets().LogEnd}
+	c.cursor.status.report(&p)
+	return p
+}
+
+func requireDiverged(t *testing.T, err error, reason string) {
+	t.Helper()
+	require.True(t, errors.As(err, new(divergence)), "%v", err)
+	require.ErrorContains(t, err, reason)
+}
+
+func TestACursorStoresBatchesAtTheirOffsetsAndReportsTheLag(t *testing.T) {
+	c := newCursor(t, mirroredLog(t, "compact"))
+	require.Zero(t, c.next())
+	require.NoError(t, c.answer(0, 20, build(t, 0, "ab"), build(t, 7, "cd")))
+	require.EqualValues(t, 9, c.next())
+	require.Equal(t, mirrorapi.Mirroring, c.report().State)
+	require.EqualValues(t, 11, c.report().Lag)
+}
+
+func TestACursorComparesTheLastBatchBeforeItAppends(t *testing.T) {
+	c := afterCopying(t, "delete", build(t, 0, "abc"))
+	require.EqualValues(t, 2, c.next())
+	require.NoError(t, c.answer(0, 5))
+	require.Equal(t, mirrorapi.Starting, c.report().State, "an empty answer confirms nothing")
+
+	requireDiverged(t, c.answer(0, 5, build(t, 0, "abx"), build(t, 3, "de")), "other records at offset 2")
+	require.EqualValues(t, 3, c.report().End)
+
+	require.NoError(t, c.answer(0, 5, build(t, 0, "abc"), build(t, 3, "de")))
+	require.EqualValues(t, 5, c.next())
+	require.Equal(t, mirrorapi.Mirroring, c.report().State)
+}
+
+func TestACursorAcceptsThatCompactionRemovedTheLastBatch(t *testing.T) {
+	c := afterCopying(t, "compact", build(t, 0, "abc"))
+	require.NoError(t, c.answer(0, 2))
+	require.Equal(t, mirrorapi.Starting, c.report().State, "the source ends before the copy")
+	require.NoError(t, c.answer(0, 3))
+	require.Equal(t, mirrorapi.Mirroring, c.report().State)
+	require.EqualValues(t, 3, c.next())
+}
+
+func TestAnEmptyLogBeginsWhereTheSourceDoesAndFollowsItsStart(t *testing.T) {
+	c := newCursor(t, mirroredLog(t, "delete"))
+	c.next()
+	require.NoError(t, c.cursor.outOfRange(12, 20))
+	require.EqualValues(t, 12, c.next())
+	require.NoError(t, c.answer(12, 20, build(t, 10, "abcd")))
+	require.EqualValues(t, 12, c.cursor.log.Offsets().LogStart)
+	require.EqualValues(t, 14, c.next())
+
+	require.NoError(t, c.answer(13, 20))
+	require.EqualValues(t, 13, c.cursor.log.Offsets().LogStart)
+}
+
+func TestARefusedOffsetPausesThePartitionOnlyIfRecordsAreMissingOnASide(t *testing.T) {
+	c := afterCopying(t, "delete", build(t, 0, "abc"))
+	c.next()
+	requireDiverged(t, c.cursor.outOfRange(5, 9), "deleted offsets 3 to 4")
+	requireDiverged(t, c.cursor.outOfRange(0, 2), "ends at offset 2")
+	require.Equal(t, kerr.OffsetOutOfRange, c.cursor.outOfRange(0, 9))
+	require.EqualValues(t, 2, c.next())
+
+	require.NoError(t, c.cursor.outOfRange(3, 9))
+	require.EqualValues(t, 3, c.next())
+}
+
+func TestACorruptBatchIsNotStored(t *testing.T) {
+	c := newCursor(t, mirroredLog(t, "delete"))
+	damaged := build(t, 2, "cd")
+	damaged[len(damaged)-1]++
+	require.ErrorContains(t, c.answer(0, 4, build(t, 0, "ab"), damaged), "corrupt batch")
+	require.Zero(t, c.report().End)
+}

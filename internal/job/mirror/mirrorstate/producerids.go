@@ -1,0 +1,51 @@
+package mirrorstate
+
+import (
+	"context"
+	"errors"
+
+	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/meta/jobrecord"
+)
+
+const (
+	producerIDsKey = "mirror/producer-ids"
+	// reservedIDs is more producer ids than a Kafka cluster hands out in its life.
+	reservedIDs = 1 << 32
+)
+
+// ProducerIDs are the ids from From up to To, which this cluster never hands out. Producers of a source that have one keep their
+// state in a promoted topic.
+type ProducerIDs struct {
+	Record
+	From int64 `json:"from"`
+	To   int64 `json:"to"`
+}
+
+// MayCollide reports whether a producer of this cluster may have the id.
+func (p *ProducerIDs) MayCollide(id int64) bool { return id < p.From || id >= p.To }
+
+// ReserveProducerIDs returns the reserved ids, which the first call sets aside. There are none if this cluster's ids are above
+// Kafka's already, since nothing says which lower ones it has used.
+func ReserveProducerIDs(ctx context.Context, log *meta.Log) (*ProducerIDs, error) {
+	for {
+		if ids, err := get[ProducerIDs](log.View(), producerIDsKey, ""); ids != nil || err != nil {
+			return ids, err
+		}
+		// The first command changes nothing, and returns the first id that no node has taken.
+		results, err := log.Propose(ctx, meta.RaiseProducerIDs{}, meta.RaiseProducerIDs{Next: reservedIDs})
+		if err != nil {
+			return nil, err
+		}
+		if err := results[1].Err(); err != nil {
+			return nil, err
+		}
+		ids := &ProducerIDs{From: int64(results[0].ID), To: int64(results[1].ID)}
+		if ids.From == 1 { // Kafka begins with 0, and this cluster with 1
+			ids.From = 0
+		}
+		if err := jobrecord.Save(ctx, log, producerIDsKey, ids, ErrChanged); !errors.Is(err, ErrChanged) {
+			return ids, err
+		}
+	}
+}

@@ -1,0 +1,95 @@
+package view
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext/jobapi"
+	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
+)
+
+// Reads tells those who read a view what it lacks, and at which offsets it is consistent.
+type Reads struct {
+	o           *Options
+	definitions *definitions
+	observer    *observer
+	host        *Host
+}
+
+// Feeds implements [tableservice.Feeder].
+func (rd *Reads) Feeds(state *meta.State, t *tablecatalog.Table) []tableservice.Feed {
+	if !rd.o.Catalog.IsView(t.ID) || hasEnded(state, t.ID) {
+		return nil
+	}
+	d, err := loadDefinition(state, t.ID)
+	if err != nil {
+		problems := problemOf(t, "cannot be checked")
+		return []tableservice.Feed{{
+			Problems: func(context.Context) []tableservice.Problem { return problems },
+			Lag:      func(context.Context) jobapi.Lag { return jobapi.Lag{} },
+		}}
+	}
+	stored := rd.storedProblem(state, t, d)
+	for _, note := range d.caveats(t.Name, rd.definitions.hiddenColumns) {
+		problem := problemOf(t, note)[0]
+		problem.DelaysNothing = true
+		stored = append(stored, problem)
+	}
+	owner := rd.host.owner(state, t.ID)
+	problems := func(ctx context.Context) []tableservice.Problem {
+		if d.Paused {
+			return stored
+		}
+		switch isStopped, err := rd.host.isStopped(ctx, owner, d); {
+		case err != nil:
+			return problemOf(t, "is on a node that does not answer, so it may be out of date")
+		case isStopped:
+			return problemOf(t, "is stopped, so it may be out of date")
+		}
+		return stored
+	}
+	lag := func(ctx context.Context) jobapi.Lag { return rd.observer.measure(ctx, d) }
+	return []tableservice.Feed{{Sources: d.Planned.Sources, Affects: d.Planned.affects, Problems: problems, Lag: lag, Columns: d.Planned.fedColumns(t)}}
+}
+
+// affects implements [tableservice.Feed.Affects].
+func (p *planned) affects(source, column string) []string {
+	if !slices.Contains(p.Columns[source], column) {
+		return nil
+	}
+	if columns, isConfined := p.Confined[source][column]; isConfined {
+		return columns
+	}
+	return []string{tableservice.AllColumns}
+}
+
+func problemOf(t *tablecatalog.Table, state string) []tableservice.Problem {
+	return []tableservice.Problem{{Message: fmt.Sprintf("view %q %s; see 'tidemark view describe %[1]s'", t.Name, state)}}
+}
+
+// storedProblem returns the one that the metadata shows, if any.
+func (rd *Reads) storedProblem(state *meta.State, t *tablecatalog.Table, d *definition) []tableservice.Problem {
+	if d.Paused {
+		return problemOf(t, "is paused, so it may be out of date")
+	}
+	c, err := loadCheckpoint(state, t.ID)
+	if err != nil || !c.IsFilled {
+		return problemOf(t, "is still being filled, so it lacks rows")
+	}
+	if rd.definitions.replacedSource(d) != "" {
+		return problemOf(t, "reads a view that was replaced, and is out of date until it is built anew")
+	}
+	if !t.Lifecycle.Phase.IsRebuilding() {
+		return nil
+	}
+	for name, reached := range c.Sources {
+		source, err := rd.o.Catalog.Table(name)
+		if err == nil && (source.ID != reached.Table || hashColumns(source, d.Planned.Columns[name]) != reached.Columns) {
+			return problemOf(t, "is being built again after a change of its source, and may be out of date until then")
+		}
+	}
+	return nil
+}

@@ -1,0 +1,172 @@
+package view
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/tidemark-io/tidemark/internal/job/tablejob"
+	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/meta/jobrecord"
+	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/service/security"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// The keys of the metadata, from meta.LevelRelease060 on. TABLE is the id of the view's table, and the values are JSON. None has
+// values of rows, which a purge could not reach.
+//
+//	tables/views/TABLE   the definition, saved in the object store before a change is acknowledged
+//	views/TABLE          the checkpoint
+//	view-requests/TABLE  the latest request, if the view reaches a table by several ways; from release 0.7.0 on
+//	view-pages/KEY/HASH  offsets that belong to the checkpoint or request with the key KEY; from meta.LevelRelease080 on
+//	sources/SOURCE       empty; while it exists, the table takes the rows of rounds
+
+// defaultInterval keeps a view less than a second behind. Much of the CPU time of a round does not depend on its rows.
+const defaultInterval = 500 * time.Millisecond
+
+// definition is what a user has asked for, and its plan. Any change restarts the worker.
+type definition struct {
+	jobrecord.Record
+	Query      string            `json:"query"`
+	PrimaryKey []string          `json:"primary_key,omitempty"`
+	IntervalMs int64             `json:"interval_ms,omitempty"`
+	Creator    security.Identity `json:"creator"`
+	Planned    planned           `json:"planned"`
+	// Written is [protocol.View.Written].
+	Written string `json:"written,omitempty"`
+	// Dialect belongs to the SQL workers, and has the settings with which the written query is translated. It is nil if a release
+	// before 0.9.0 has stored the definition.
+	Dialect json.RawMessage `json:"dialect,omitempty"`
+	// FormerSources are those of earlier definitions. Their rows may still be in the replaced table, and in the views that read this one.
+	FormerSources []string `json:"former_sources,omitempty"`
+	// NullKeys makes the plan take a key that allows null in the columns which tell rows apart.
+	NullKeys bool `json:"null_keys,omitempty"`
+	Paused   bool `json:"paused,omitempty"`
+	// Repairs counts those of the sources, and Skips the permissions to go on without lost rows. A checkpoint repeats the counts
+	// that it has acted on.
+	Repairs int `json:"repairs,omitempty"`
+	Skips   int `json:"skips,omitempty"`
+	// DroppedPartitions are those of logs that a user has dropped, which the view must not take as expired.
+	DroppedPartitions []partitionID `json:"dropped_partitions,omitempty"`
+
+	table meta.TableID
+	// inheritedColumns, unless nil, asks for a plan that inherits from a view which reads these.
+	inheritedColumns map[string][]string
+	// proposedView, unless nil, asks for a plan in which it stands for the stored plain view of its name.
+	proposedView *tablecatalog.PlainView
+}
+
+type partitionID struct {
+	Table     meta.TableID     `json:"table"`
+	Partition meta.PartitionID `json:"partition"`
+}
+
+func (d *definition) wasDropped(b meta.BucketID) bool {
+	return slices.Contains(d.DroppedPartitions, partitionID{Table: b.Table, Partition: b.Partition})
+}
+
+// hasDropped reports whether a user has dropped a partition between two positions.
+func (d *definition) hasDropped(was, now position) bool {
+	for b := range was.Buckets {
+		if _, exists := now.Buckets[b]; !exists && d.wasDropped(was.id(b)) {
+			return true
+		}
+	}
+	return false
+}
+
+// planned is a SQL worker's plan of a query.
+type planned struct {
+	protocol.ViewPlan
+	BucketKey []string `json:"bucket_key,omitempty"`
+	// Columns has those that the query reads of each source.
+	Columns map[string][]string `json:"columns"`
+	// Confined has, for those of them that do not decide which rows there are, the view's columns that are computed from each.
+	Confined map[string]map[string][]string `json:"confined,omitempty"`
+	// Lineage is nil until a plan of an earlier release has been reviewed.
+	Lineage *columnLineage `json:"lineage,omitempty"`
+	// PlainViews has the hash of each plain view whose query is part of the program. Sources has their tables.
+	PlainViews map[string]string `json:"plain_views,omitempty"`
+	// IsUnlikeFormer says that the plan was asked to inherit, but that the query's new translation computes the rows otherwise.
+	IsUnlikeFormer bool `json:"unlike_former,omitempty"`
+	// Program belongs to the SQL workers.
+	Program json.RawMessage `json:"program"`
+}
+
+func (d *definition) interval() time.Duration {
+	return cmp.Or(time.Duration(d.IntervalMs)*time.Millisecond, defaultInterval)
+}
+
+// accumulates reports whether rounds read only the new rows of a source, so that the view can outlive the older ones.
+func (d *definition) accumulates(source *tablecatalog.Table) bool {
+	return !source.Keyed() && (d.Planned.Kind == protocol.PlanAdd || d.Planned.Kind == protocol.PlanAppend)
+}
+
+// allSources returns the names of the present and the former sources.
+func (d *definition) allSources() []string {
+	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(d.Planned.Sources, d.FormerSources))))
+}
+
+// store returns a change that saves the definition, unless the stored one has changed since it was read.
+func (d *definition) store() *tablecatalog.Change {
+	return tablejob.Replace(tablecatalog.ViewKey(d.table), d.Version, d)
+}
+
+func loadDefinition(state *meta.State, id meta.TableID) (*definition, error) {
+	d := &definition{table: id}
+	if found, err := jobrecord.Load(state, tablecatalog.ViewKey(id), d); !found {
+		return nil, cmp.Or(err, fmt.Errorf("the view of table %d %w", id, tablecatalog.ErrNotFound))
+	}
+	return d, nil
+}
+
+func definedIDs(state *meta.State) map[meta.TableID]bool {
+	return tablecatalog.WithChangedKey(meta.Empty(), state, tablecatalog.ViewPrefix)
+}
+
+// hasEnded reports whether a view's table was dropped or replaced.
+func hasEnded(state *meta.State, id meta.TableID) bool {
+	t, exists := state.TableByID(id)
+	if !exists {
+		return true
+	}
+	lifecycle, err := tablecatalog.LifecycleOf(state, t)
+	return err == nil && lifecycle.Phase == tablecatalog.Retired
+}
+
+// checkpoint says that the view, at its own offsets, equals its query at those of the sources. Before the first round it is empty.
+type checkpoint struct {
+	View    position `json:"view"`
+	Sources moment   `json:"sources,omitempty"`
+	// Upstream is what the views among the sources had read, directly or not.
+	Upstream moment `json:"upstream,omitempty"`
+	// LastWhole is set while the view takes the rounds of another in slices. It is the last state that had whole ones.
+	LastWhole *snapshot `json:"last_whole,omitempty"`
+	// Kept has the earlier states that requests need, the latest first.
+	Kept []snapshot `json:"kept,omitempty"`
+	// Inherited is the offset up to which an heir has copied a log.
+	Inherited int64 `json:"inherited,omitempty"`
+	Rounds    int64 `json:"rounds,omitempty"`
+	RoundMs   int64 `json:"round_ms,omitempty"`
+	// IsFilled is set once a round has reached the ends of the sources.
+	IsFilled bool `json:"filled,omitempty"`
+	// Outlives is set once the view has rows, or totals of rows, that its source may no longer have.
+	Outlives bool `json:"outlives,omitempty"`
+	Repairs  int  `json:"repairs,omitempty"`
+	Skips    int  `json:"skips,omitempty"`
+	// Source is the id under which rounds write.
+	Source uint64 `json:"source,omitempty"`
+
+	stored uint64 // the version of the key
+}
+
+func checkpointKey(id meta.TableID) string { return fmt.Sprint("views/", id) }
+
+func loadCheckpoint(state *meta.State, id meta.TableID) (checkpoint, error) {
+	c, version, err := loadRecord[checkpoint](state, checkpointKey(id))
+	c.stored = version
+	return c, err
+}

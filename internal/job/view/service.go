@@ -1,0 +1,85 @@
+package view
+
+import (
+	"context"
+
+	"github.com/tidemark-io/tidemark/internal/job/jobs"
+	"github.com/tidemark-io/tidemark/internal/job/rebuild"
+	"github.com/tidemark-io/tidemark/internal/job/tablejob"
+	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/service/sqlpool"
+	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// Options configure [New].
+type Options struct {
+	tablejob.Env
+	Rebuilds *rebuild.Service
+	Captures Captures
+}
+
+// Captures are the jobs that fill tables from PostgreSQL.
+type Captures interface {
+	// FillerOf returns the name of the one that fills a table, or "".
+	FillerOf(*tablecatalog.Table) (string, error)
+	// Feeds is a [tableservice.Feeder].
+	Feeds(*meta.State, *tablecatalog.Table) []tableservice.Feed
+	// Offsets is a [tableservice.CaptureOffsetsFunc].
+	Offsets(ctx context.Context, tables []*tablecatalog.Table, isForwarded bool) (tableservice.CaptureOffsets, error)
+}
+
+// Service creates, changes and describes the views of a cluster, and holds the other parts. All are safe for concurrent use. The
+// caller's session comes from the context, and tableservice.KindOf classifies errors.
+type Service struct {
+	Refills    *Refills
+	Host       *Host
+	Reads      *Reads
+	Dependents *Dependents
+	Relations  *Relations
+	Verifier   *Verifier
+
+	o           *Options
+	definitions *definitions
+	observer    *observer
+	sql         *sqlWorkers
+	waits       *waits
+	lifecycle   *jobs.Lifecycle[editedView, *protocol.View]
+	// unfinishedName names a table that a restart of this node drops.
+	unfinishedName func(name string) string
+}
+
+// New returns a service that runs nothing until [Service.ConnectSQL] is called and [Host.Jobs] are reconciled. Each part calls only
+// those that are made before it.
+func New(options Options) *Service {
+	o := &options
+	s := &Service{o: o, definitions: &definitions{o: o}, observer: &observer{o: o}}
+	s.sql = &sqlWorkers{o: o, definitions: s.definitions}
+	s.Refills = &Refills{o: o, definitions: s.definitions, observer: s.observer}
+	s.Host = &Host{o: o, definitions: s.definitions, observer: s.observer, sql: s.sql, refills: s.Refills}
+	s.Host.workers = s.Host.newRunner()
+	s.waits = &waits{o: o, definitions: s.definitions, observer: s.observer, host: s.Host}
+	s.Reads = &Reads{o: o, definitions: s.definitions, observer: s.observer, host: s.Host}
+	s.Dependents = &Dependents{o: o, definitions: s.definitions, observer: s.observer, waits: s.waits}
+	s.Relations = &Relations{o: o, definitions: s.definitions, observer: s.observer, sql: s.sql, waits: s.waits, dependents: s.Dependents}
+	s.Verifier = &Verifier{o: o, definitions: s.definitions, observer: s.observer, sql: s.sql}
+	s.lifecycle = s.newLifecycle()
+	return s
+}
+
+// ConnectSQL gives the service the SQL workers, or nil if they are off. Long rounds take half of them, so that queries find the others free.
+// unfinishedName returns a temporary name for a new table, under which a restart of this node drops it.
+func (s *Service) ConnectSQL(pool *sqlpool.Pool, unfinishedName func(name string) string) {
+	s.sql.pool = pool
+	s.unfinishedName = unfinishedName
+	limit := 1
+	if pool != nil {
+		limit = max(pool.Workers()/2, 1)
+	}
+	s.sql.slots = &slots{ordinary: limit}
+}
+
+func invalid(format string, args ...any) error {
+	return tableservice.Errorf(tableservice.Invalid, format, args...)
+}

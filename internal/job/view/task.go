@@ -1,0 +1,206 @@
+package view
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/tidemark-io/tidemark/internal/base/warning"
+	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/meta/jobrecord"
+	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/service/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/sqlpool"
+	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// task is a request to a SQL worker, as _server/views/task.py reads it. The worker answers with a document, and then with rows.
+type task struct {
+	Op string `json:"op"`
+
+	// For opPlan, opReview and opVerify; see [definition.withText].
+	Query   string          `json:"query,omitempty"`
+	Written string          `json:"written,omitempty"`
+	Dialect json.RawMessage `json:"dialect,omitempty"`
+
+	// For opTranslate, whose document is a [tableservice.PlainViews].
+	Names []string `json:"names,omitempty"`
+
+	// For opPlan, whose document is a [planned] with the query and the dialect to store, and whose schema is the view's.
+	PrimaryKey []string `json:"primary_key,omitempty"`
+	NullKeys   bool     `json:"null_keys,omitempty"`
+	// InheritedColumns asks for the program of an heir, and Program is then the former view's. A star then stands for these columns of each source.
+	InheritedColumns map[string][]string `json:"inherited_columns,omitempty"`
+	// AllowsUnions lets a UNION ALL of logs be incremental. The rounds of releases before 0.8.0 would read only its first log.
+	AllowsUnions bool `json:"allows_unions,omitempty"`
+	// ProposedView stands for the stored plain view of its name.
+	ProposedView *tablecatalog.PlainView `json:"proposed_view,omitempty"`
+
+	// For opReview, whose document is a [columnLineage], Program is set too.
+	// For opRound and opVerify. The document of the former is an [outcome], and its rows have a last column that marks deletes.
+	Program json.RawMessage  `json:"program,omitempty"`
+	IsFull  bool             `json:"is_full,omitempty"`
+	View    *input           `json:"view,omitempty"`
+	Sources map[string]input `json:"sources,omitempty"`
+	// Former is the view whose rows the round of an heir converts.
+	Former *input `json:"former,omitempty"`
+
+	onBegin func() // see [sqlpool.Statement.OnBegin]
+}
+
+const opPlan, opRound, opVerify, opReview, opTranslate = "plan", "round", "verify", "review", "translate"
+
+// input is a table that a task reads.
+type input struct {
+	Table string                  `json:"table"`
+	At    []protocol.BucketOffset `json:"at"`
+	// Changes has a ticket for each bucket that has some.
+	Changes []protocol.Scan `json:"changes"`
+}
+
+// outcome says why a round has no rows.
+type outcome struct {
+	// NullKey names a column of the key that is null in a row of the result.
+	NullKey string `json:"null_key"`
+	// IsAhead says that a log has got rows since the checkpoint which the round does not give.
+	IsAhead bool `json:"is_ahead"`
+	// Outdated names a source whose key or types are not those that the plan was made for.
+	Outdated string `json:"outdated"`
+	// Inconvertible says why an heir cannot take the rows of the former view.
+	Inconvertible string `json:"inconvertible"`
+}
+
+// inputOf returns a table at a position, and unless from is nil its changes since then.
+func inputOf(t *tablecatalog.Table, from *position, to position, columns []string) input {
+	in := input{Table: t.Name, At: to.at(), Changes: []protocol.Scan{}}
+	if from == nil {
+		return in
+	}
+	for _, b := range to.sorted() {
+		first, end := from.Buckets[b].End, to.Buckets[b].End
+		if first < end {
+			in.Changes = append(in.Changes, protocol.Scan{
+				Op: protocol.OpScan, Bucket: tableservice.WireBucket(to.id(b)), SchemaID: new(t.Newest().ID),
+				Selection: protocol.Selection{Offset: &first, To: &end, Columns: columns, Changes: t.Keyed()},
+				MaxBytes:  -1, Forward: true, Merge: true, Pinned: true, SkipRetractions: true,
+			})
+		}
+	}
+	return in
+}
+
+// output receives the rows of a task.
+type output struct {
+	schema *arrow.Schema
+	// send is nil if the task has no rows.
+	send func(arrow.RecordBatch) error
+}
+
+func (o *output) Begin(schema *arrow.Schema) error {
+	o.schema = schema
+	return nil
+}
+
+func (o *output) Send(rows arrow.RecordBatch) error {
+	if o.send == nil {
+		return errors.New("the SQL worker sent unexpected rows")
+	}
+	return o.send(rows)
+}
+
+// sqlWorkers gives tasks to the node's SQL workers. [Service.ConnectSQL] sets pool and slots.
+type sqlWorkers struct {
+	o           *Options
+	definitions *definitions
+
+	pool  *sqlpool.Pool // nil if SQL workers are off
+	slots *slots
+}
+
+// run has a SQL worker do a task with the rights of the session in ctx, and decodes its document.
+func (sw *sqlWorkers) run(ctx context.Context, t task, document any, out *output) error {
+	err := sqlpool.ErrOff
+	if sw.pool != nil {
+		err = sw.pool.RunOrWrite(ctx, sqlpool.Statement{View: jobrecord.Encode(t), OnBegin: t.onBegin}, out, func(text []byte) error {
+			if err := json.Unmarshal(text, document); err != nil {
+				return fmt.Errorf("the SQL worker sent an invalid answer: %w", err)
+			}
+			return nil
+		})
+	}
+	if errors.Is(err, sqlpool.ErrOff) {
+		return invalid("views need SQL, which is off on node %d; start it with 'tidemark serve --sql'", sw.o.NodeID)
+	}
+	if _, cannotStart := errors.AsType[*sqlpool.StartError](err); cannotStart {
+		return invalid("views need a SQL worker on node %d. %v", sw.o.NodeID, err)
+	}
+	return err
+}
+
+// plan completes a definition, with the rights of the session in ctx, and returns the view's columns.
+func (sw *sqlWorkers) plan(ctx context.Context, name string, d *definition) (*arrow.Schema, error) {
+	if len(d.Written) > maxRewrittenBytes {
+		warning.AddAll(ctx, []string{"the text of the query is too long to be kept, so replace the view if a source gets other types"})
+		d.Written = ""
+		d.Dialect = nil
+	}
+	d.setTranslation(d.Query)
+	limit := maxQueryBytes
+	if d.Written != "" {
+		limit = maxRewrittenBytes
+	}
+	switch {
+	case strings.TrimSpace(d.Query) == "":
+		return nil, invalid("a view needs a query")
+	case len(d.Query) > limit:
+		return nil, invalid("the query has %d bytes, the limit is %d", len(d.Query), limit)
+	}
+	if err := checkInterval(d.IntervalMs); err != nil {
+		return nil, err
+	}
+	var out output
+	planning := d.withText(task{Op: opPlan, PrimaryKey: d.PrimaryKey, NullKeys: d.NullKeys, InheritedColumns: d.inheritedColumns})
+	planning.ProposedView = d.proposedView
+	planning.AllowsUnions = sw.o.Meta.View().Level() >= meta.LevelRelease080
+	if d.inheritedColumns != nil {
+		_, former, err := sw.definitions.lookUp(name)
+		if err != nil {
+			return nil, err
+		}
+		planning.Program = former.Planned.Program
+	}
+	var answer struct {
+		planned
+		Query   string          `json:"query"`
+		Dialect json.RawMessage `json:"dialect"`
+	}
+	if err := sw.run(ctx, planning, &answer, &out); err != nil {
+		return nil, err
+	}
+	if len(answer.Query) > maxRewrittenBytes {
+		return nil, invalid("the query has %d bytes with PostgreSQL's meaning, the limit is %d", len(answer.Query), maxRewrittenBytes)
+	}
+	d.Planned = answer.planned
+	d.setTranslation(answer.Query)
+	if d.Dialect != nil {
+		d.Dialect = answer.Dialect
+	}
+	for _, source := range d.Planned.Sources {
+		if err := sw.o.Authorize(ctx, source, auth.Read); err != nil {
+			return nil, err
+		}
+		t, err := sw.o.Catalog.Table(source)
+		if err != nil {
+			return nil, err
+		}
+		if t.Lifecycle.Owner != "" {
+			return nil, invalid("table %q belongs to a rebuild; read %q", source, t.Lifecycle.Owner)
+		}
+	}
+	return out.schema, sw.definitions.checkChain(name, d, 1)
+}

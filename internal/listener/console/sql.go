@@ -1,0 +1,108 @@
+package console
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/tidemark-io/tidemark/internal/base/warning"
+	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowtext"
+	"github.com/tidemark-io/tidemark/internal/format/arrow/uuidtypes"
+	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
+	"github.com/tidemark-io/tidemark/internal/sql/sqlserver"
+)
+
+const (
+	resultRows  = 10_000
+	resultBytes = 8 << 20
+	// cellOverhead counts against resultBytes for each cell, so that a wide result of nulls is bounded too.
+	cellOverhead = 16
+)
+
+// result is the beginning of a statement's result, as text.
+type result struct {
+	Columns []arrowtext.Column `json:"columns"`
+	Rows    [][]*string        `json:"rows"`
+	// More is set if rows were left out, and Shortened if a value was.
+	More      bool `json:"more"`
+	Shortened bool `json:"shortened"`
+	// Command is set if the statement has written. The one cell is then the number of rows.
+	Command  string   `json:"command,omitempty"`
+	Warnings []string `json:"warnings,omitempty"`
+
+	schema *arrow.Schema
+	bytes  int
+}
+
+var errResultFull = errors.New("the result has more rows than the console shows")
+
+func (res *result) Begin(schema *arrow.Schema) error {
+	res.Command = sqlserver.CommandOf(schema)
+	res.schema = uuidtypes.Schema(schema)
+	res.Columns = uuidtypes.Columns(schema)
+	return nil
+}
+
+func (res *result) Send(rows arrow.RecordBatch) error {
+	rows = arrowtext.WithIntervalText(uuidtypes.Rows(res.schema, rows))
+	for i := range int(rows.NumRows()) {
+		if len(res.Rows) == resultRows || res.bytes >= resultBytes {
+			res.More = true
+			return errResultFull
+		}
+		cells := make([]*string, rows.NumCols())
+		for c, values := range rows.Columns() {
+			text, shortened := cellText(values, i)
+			cells[c] = text
+			res.Shortened = res.Shortened || shortened
+			res.bytes += cellOverhead
+			if text != nil {
+				res.bytes += len(*text)
+			}
+		}
+		res.Rows = append(res.Rows, cells)
+	}
+	return nil
+}
+
+// runStatement runs the statement in the body with the caller's rights, until it is done or the caller hangs up.
+func (r *request) runStatement(ctx context.Context, out sqlserver.Output) error {
+	var body struct {
+		Statement string `json:"statement"`
+	}
+	if err := r.decode(&body); err != nil {
+		return err
+	}
+	if strings.TrimSpace(body.Statement) == "" {
+		return invalid("the statement is empty")
+	}
+	// Nothing is written for as long as the statement takes to yield a row.
+	_ = http.NewResponseController(r.w).SetWriteDeadline(time.Time{}) // a recorder has none
+	if err := r.node.SQL.Run(ctx, body.Statement, out); err != nil {
+		return explained(err, tableservice.Message(err))
+	}
+	return nil
+}
+
+func (r *request) querySQL() (any, error) {
+	res := &result{Columns: []arrowtext.Column{}, Rows: [][]*string{}}
+	ctx, warnings := warning.Collect(r.ctx)
+	if err := r.runStatement(sqlserver.WithWrites(ctx), res); err != nil && !res.More {
+		return nil, err
+	}
+	res.Warnings = warnings.Take()
+	return res, nil
+}
+
+// downloadSQL runs a statement a second time, so it does not write.
+func (r *request) downloadSQL() (any, error) {
+	d, err := r.newDownload("result")
+	if err != nil {
+		return nil, err
+	}
+	return nil, d.finish(r.runStatement(r.ctx, d))
+}

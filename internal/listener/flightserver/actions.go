@@ -1,0 +1,169 @@
+package flightserver
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow/flight"
+
+	"github.com/tidemark-io/tidemark/internal/base/warning"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
+	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// Action is what DoAction runs for one type of request.
+type Action struct {
+	description string
+	run         func(ctx context.Context, body []byte) (any, error)
+	// stream, if it is set, replaces run.
+	stream func(ctx context.Context, body []byte, send func([]byte) error) error
+}
+
+// NewAction returns an action whose body and result are JSON documents. run checks the caller's rights.
+func NewAction[Body, Result any](description string, run func(context.Context, Body) (Result, error)) Action {
+	return Action{description: description, run: func(ctx context.Context, text []byte) (any, error) {
+		body, err := parse[Body](text)
+		if err != nil {
+			return nil, err
+		}
+		return run(ctx, body)
+	}}
+}
+
+// NewStreamAction is [NewAction] for an action that sends any number of results, which must not change afterwards. It has no timeout.
+func NewStreamAction[Body any](description string, run func(ctx context.Context, body Body, send func([]byte) error) error) Action {
+	return Action{description: description, stream: func(ctx context.Context, text []byte, send func([]byte) error) error {
+		body, err := parse[Body](text)
+		if err != nil {
+			return err
+		}
+		return run(ctx, body, send)
+	}}
+}
+
+type empty struct{}
+
+func withoutBody[Result any](run func(context.Context) (Result, error)) func(context.Context, empty) (Result, error) {
+	return func(ctx context.Context, _ empty) (Result, error) { return run(ctx) }
+}
+
+func withoutResult[Body any](run func(context.Context, Body) error) func(context.Context, Body) (empty, error) {
+	return func(ctx context.Context, body Body) (empty, error) { return empty{}, run(ctx, body) }
+}
+
+func describeTable(s *tableservice.Service) func(context.Context, flightrpc.DescribeTable) (flightrpc.DescribedTable, error) {
+	return func(ctx context.Context, body flightrpc.DescribeTable) (flightrpc.DescribedTable, error) {
+		t, err := s.Catalog.Describe(ctx, body)
+		if err != nil {
+			return flightrpc.DescribedTable{}, err
+		}
+		t.SQLColumns = s.Feeds.SQLColumns(t.Name)
+		t.ReadWarnings = s.Feeds.ReadWarnings(ctx, t.Name)
+		t.DeleteWarnings = s.Feeds.DeleteWarnings(ctx, t.Name)
+		return t, nil
+	}
+}
+
+func listNodes(s *tableservice.Service) func(context.Context) (flightrpc.Nodes, error) {
+	return func(ctx context.Context) (flightrpc.Nodes, error) {
+		live, down, err := s.Nodes.List(ctx)
+		return flightrpc.Nodes{Live: live, Down: down}, err
+	}
+}
+
+func tableActions(s *tableservice.Service) map[string]Action {
+	return map[string]Action{
+		protocol.ActionInitWriter:      NewAction("Allocate an id for an idempotent writer: {}", withoutBody(s.Writes.InitWriter)),
+		protocol.ActionListOffsets:     NewAction("Find an offset: {bucket, spec: {kind, timestamp}}", s.Buckets.ListOffsets),
+		protocol.ActionDescribeBucket:  NewAction("Get a bucket's offsets and size: {bucket}", s.Buckets.DescribeBucket),
+		protocol.ActionFindLeader:      NewAction("Get a bucket's leader: {bucket}", s.Buckets.FindLeader),
+		protocol.ActionTrim:            NewAction("Delete a bucket's log below an offset: {bucket, offset}", s.Buckets.Trim),
+		protocol.ActionCountRows:       NewAction("Count the rows of a table or topic: {name, filter, at}", s.Plans.CountRows),
+		protocol.ActionCreateDatabase:  NewAction("Create a database: {name}", withoutResult(s.DDL.CreateDatabase)),
+		protocol.ActionListDatabases:   NewAction("List the databases: {}", withoutBody(s.Catalog.ListDatabases)),
+		protocol.ActionDropDatabase:    NewAction("Drop an empty database: {name}", withoutResult(s.DDL.DropDatabase)),
+		protocol.ActionCreateTable:     NewAction("Create a table: {name, schema, options}", s.DDL.CreateTable),
+		protocol.ActionListTables:      NewAction("List tables: {database}", s.Catalog.ListTables),
+		protocol.ActionDescribeTable:   NewAction("Get a table's options, schemas and buckets: {name, max_buckets}", describeTable(s)),
+		protocol.ActionAlterTable:      NewAction("Change a table: {name, add, drop, rename, widen, buckets, retention_ms, retention_bytes, compression, byte_planes, add_columns, lake, lake_freshness_ms, log_retention_ms, lake_history_ms, lake_stale_reads, lake_portable_types, sort_by, bloom_filter}", s.DDL.AlterForClient),
+		protocol.ActionAddColumns:      NewAction("Add the columns that a write needs, if the table allows it: {name, schema}", s.DDL.AddColumns),
+		protocol.ActionDropTable:       NewAction("Drop a table: {name}", withoutResult(s.DDL.DropTable)),
+		protocol.ActionCheckRemoval:    NewAction("Make the checks of drop_table, drop_partition or purge_table: {name, action}", s.DDL.CheckRemoval),
+		protocol.ActionCreatePartition: NewAction("Create a partition unless it exists: {name, key}", s.DDL.CreatePartition),
+		protocol.ActionPrepareDrop:     NewAction("Send deletes to the tails of a primary-key bucket, as drop_partition does: {bucket}", withoutResult(s.Followers.PrepareDrop)),
+		protocol.ActionDropPartition:   NewAction("Drop a partition: {name, key}", withoutResult(s.DDL.DropPartition)),
+
+		flightrpc.ActionListNodes: NewAction("List the nodes of a cluster that are live, and those that are down: {}", withoutBody(listNodes(s))),
+
+		flightrpc.ActionDescribeTables: NewAction("Describe a page of the tables: {database, after}", s.Catalog.DescribeTables),
+		tableservice.ActionFindTables:  NewAction("Find and describe the tables of a query: {names, check, small_rows, max_buckets}", s.Plans.FindTables),
+
+		tableservice.ActionListPlainViews: NewAction("List the plain views, with their queries: {names}", s.Catalog.ListPlainViews),
+
+		protocol.ActionCreatePartitions: NewAction("Create the partitions that do not exist: {name, keys}", s.DDL.CreatePartitions),
+		flightrpc.ActionFindPartitions:  NewAction("Get the buckets of the partitions that exist: {table, keys}", s.Catalog.FindPartitions),
+		flightrpc.ActionDescribeBuckets: NewAction("Get the offsets and sizes of buckets, from any node: {buckets}", s.Buckets.DescribeBuckets),
+
+		protocol.ActionSyncTable:    NewAction("Wait until a table's Iceberg copy has all rows so far: {name}", s.Lakes.SyncTable),
+		protocol.ActionDescribeLake: NewAction("Get the lag, size and last error of a table's Iceberg copy: {name}", s.Lakes.DescribeLake),
+		protocol.ActionRefreshLake:  NewAction("Commit new rows for an engine that loads a table on another node: {name}", s.Lakes.RefreshLake),
+		protocol.ActionWriteLake:    NewAction("Write a bucket's Parquet files for another node: {bucket, task}", s.Buckets.WriteLake),
+
+		protocol.ActionPlanFiles: NewAction("Get a table as the Parquet files of its lake and tickets for the newer rows: {name, at}", s.Lakes.PlanFiles),
+		protocol.ActionHoldFiles: NewAction("Keep the files of a plan for longer: {name, version}", withoutResult(s.Lakes.HoldFiles)),
+
+		protocol.ActionCaptureOffsets: NewAction("Get the offsets at which captured tables have whole transactions: {names}", s.Plans.CaptureOffsets),
+
+		protocol.ActionRenameTable:   NewAction("Give a table another name: {name, to}", s.DDL.RenameTable),
+		protocol.ActionSwapTables:    NewAction("Exchange the names of two tables: {name, to}", withoutResult(s.DDL.SwapTables)),
+		protocol.ActionSealBucket:    NewAction("Tell another node where a bucket ends before a rebuild's swap: {bucket}", s.Buckets.SealBucket),
+		protocol.ActionBucketSources: NewAction("Tell another node how far ingestions have filled a bucket: {bucket}", s.Buckets.Sources),
+
+		protocol.ActionRepairTable:   NewAction("Restore a table's Iceberg copy or primary-key snapshots after files were lost: {name, execute, quick}", s.Lakes.RepairTable),
+		protocol.ActionPurgeTable:    NewAction("Erase a table's deleted rows and dropped columns now: {name}", s.Purges.PurgeTable),
+		protocol.ActionDescribePurge: NewAction("Get what a purge_table on this node is waiting for: {name}", s.Purges.DescribePurge),
+		protocol.ActionRepairBucket:  NewAction("Do a step of repair_table for another node: {bucket, execute, quick}", s.Lakes.RepairBucket),
+		protocol.ActionPurgePart:     NewAction("Do a step of purge_table for another node: {name, part, bucket, changelog_end}", s.Purges.PurgePart),
+	}
+}
+
+func (s *service) ListActions(_ *flight.Empty, stream flight.FlightService_ListActionsServer) error {
+	all := maps.Clone(s.actions)
+	maps.Copy(all, s.o.Actions)
+	for name, description := range sqlActions {
+		all[name] = Action{description: description}
+	}
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		if err := stream.Send(&flight.ActionType{Type: name, Description: all[name].description}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *service) DoAction(request *flight.Action, stream flight.FlightService_DoActionServer) error {
+	if sqlActions[request.Type] != "" || slices.Contains(unimplementedSQLActions, request.Type) {
+		return s.sql.Calls().DoAction(request, stream)
+	}
+	a, ok := s.actions[request.Type]
+	if !ok {
+		a, ok = s.o.Actions[request.Type]
+	}
+	if !ok {
+		return invalid("unknown action %q", request.Type)
+	}
+	if a.stream != nil {
+		return a.stream(stream.Context(), request.Body, func(result []byte) error { return stream.Send(&flight.Result{Body: result}) })
+	}
+	ctx, cancel := context.WithTimeout(stream.Context(), flightrpc.ActionTimeout(request.Type))
+	defer cancel()
+	ctx, warnings := warning.Collect(ctx)
+	result, err := a.run(ctx, request.Body)
+	s.reportIndex(ctx)
+	if err != nil {
+		return err
+	}
+	return stream.Send(&flight.Result{Body: flightrpc.WithWarnings(flightrpc.JSON(result), warnings.Take())})
+}

@@ -1,0 +1,96 @@
+package flightserver
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/flight"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
+
+	"github.com/tidemark-io/tidemark/internal/base/bufpool"
+	"github.com/tidemark-io/tidemark/internal/base/warning"
+	"github.com/tidemark-io/tidemark/internal/engine/logtablet"
+	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
+	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
+	"github.com/tidemark-io/tidemark/internal/sql/sqlserver"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+func (s *service) DoGet(ticket *flight.Ticket, stream flight.FlightService_DoGetServer) error {
+	if sqlserver.IsCommand(ticket.Ticket) {
+		return s.getSQL(ticket, stream)
+	}
+	var tagged struct{ Op string }
+	_ = json.Unmarshal(ticket.Ticket, &tagged) // the scan reports a bad document
+	if tagged.Op == protocol.OpReadFile {
+		return s.readFile(stream, ticket.Ticket)
+	}
+	return s.scan(stream, ticket.Ticket)
+}
+
+func (s *service) readFile(stream grpc.ServerStream, text []byte) error {
+	ticket, err := parse[protocol.ReadFile](text)
+	if err != nil {
+		return err
+	}
+	return s.o.Tables.Lakes.ReadFile(stream.Context(), ticket, fileOutput{output{stream: stream}})
+}
+
+func (s *service) scan(stream grpc.ServerStream, text []byte) error {
+	ticket, err := parse[protocol.Scan](text)
+	if err != nil {
+		return err
+	}
+	ctx, warnings := warning.Collect(stream.Context())
+	accepted := metadata.ValueFromIncomingContext(ctx, protocol.AcceptCompressionHeader)
+	reader := tableservice.RemoteReader{
+		AcceptsZstd:   slices.Contains(accepted, "zstd"),
+		AcceptsPlanes: slices.Contains(accepted, "planes"),
+		IsOnLoopback:  slices.Contains(metadata.ValueFromIncomingContext(ctx, protocol.LoopbackHeader), "true"),
+	}
+	out := output{stream: stream, buffers: s.buffers, warnings: warnings, sendsPlanes: reader.AcceptsPlanes}
+	return s.o.Tables.Scans.Scan(tableservice.WithRemoteReader(ctx, reader), ticket, out)
+}
+
+// output sends a scan to a client.
+type output struct {
+	stream   grpc.ServerStream
+	buffers  *bufpool.Pool // may be nil
+	warnings *warning.List // may be nil
+	// Without sendsPlanes, byte planes are sent uncompressed.
+	sendsPlanes bool
+}
+
+func (o output) Begin(schema *arrow.Schema) error {
+	return o.stream.SendMsg(flightrpc.SchemaFrame(arrowcast.WithExtensions(schema)))
+}
+
+func (o output) Send(b tableservice.Batch) error {
+	info := flightrpc.JSON(b.Info)
+	if o.warnings != nil {
+		info = flightrpc.WithWarnings(info, o.warnings.Take())
+	}
+	if b.Codec != arrowbatch.Planes || o.sendsPlanes {
+		return o.stream.SendMsg(flightrpc.BatchFrame(b.Message, info))
+	}
+	space := o.buffers.Get(b.DecompressSpace())
+	plain, _, err := b.Decompress(space)
+	if err != nil {
+		return fmt.Errorf("%w: at offset %d: %w", logtablet.ErrDataLoss, b.Info.BaseOffset, err)
+	}
+	frame := flightrpc.BatchFrame(plain, info)
+	frame.Sent = func() { o.buffers.Put(space) }
+	return o.stream.SendMsg(frame)
+}
+
+// fileOutput sends bytes of a file, which have no place in a log.
+type fileOutput struct{ output }
+
+func (o fileOutput) Send(b tableservice.Batch) error {
+	return o.stream.SendMsg(flightrpc.BatchFrame(b.Message, nil))
+}

@@ -1,0 +1,97 @@
+package flightserver
+
+import (
+	"context"
+
+	"github.com/apache/arrow-go/v18/arrow/flight"
+
+	"github.com/tidemark-io/tidemark/internal/base/warning"
+	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
+	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
+	"github.com/tidemark-io/tidemark/internal/sql/sqlserver"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+func (s *service) plan(ctx context.Context, descriptor *flight.FlightDescriptor) (_ *tableservice.Plan, err error) {
+	read := protocol.Read{Op: protocol.OpRead, Path: descriptor.Path}
+	if descriptor.Type == flight.DescriptorCMD {
+		if read, err = parse[protocol.Read](descriptor.Cmd); err != nil {
+			return nil, err
+		}
+	}
+	if read.Op != protocol.OpRead {
+		return nil, invalid("unknown op %q: this call takes %q", read.Op, protocol.OpRead)
+	}
+	name, err := tableservice.NameOf(read.Path)
+	if err != nil {
+		return nil, err
+	}
+	p, err := s.o.Tables.Plans.Plan(ctx, name, read.Selection)
+	if err != nil {
+		return nil, err
+	}
+	if read.StoredBatches {
+		p.KeepStoredBatches()
+	}
+	s.o.Tables.Feeds.Warn(ctx, name, arrowcast.Names(p.Schema), read.Filter)
+	return p, nil
+}
+
+func (s *service) GetSchema(ctx context.Context, descriptor *flight.FlightDescriptor) (*flight.SchemaResult, error) {
+	if sqlserver.IsCommand(descriptor.Cmd) {
+		return s.sql.Calls().GetSchema(ctx, descriptor)
+	}
+	p, err := s.plan(ctx, descriptor)
+	if err != nil {
+		return nil, err
+	}
+	return &flight.SchemaResult{Schema: arrowbatch.EncodeSchema(arrowcast.WithExtensions(p.Schema))}, nil
+}
+
+func (s *service) GetFlightInfo(ctx context.Context, descriptor *flight.FlightDescriptor) (*flight.FlightInfo, error) {
+	if sqlserver.IsCommand(descriptor.Cmd) {
+		return s.sql.Calls().GetFlightInfo(ctx, descriptor)
+	}
+	ctx, warnings := warning.Collect(ctx)
+	p, err := s.plan(ctx, descriptor)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.o.Tables.Plans.Pin(ctx, p); err != nil {
+		return nil, err
+	}
+	info := s.flightInfo(descriptor, p)
+	info.AppMetadata = flightrpc.WithWarnings(nil, warnings.Take())
+	return info, nil
+}
+
+func (s *service) flightInfo(descriptor *flight.FlightDescriptor, p *tableservice.Plan) *flight.FlightInfo {
+	info := &flight.FlightInfo{
+		Schema: arrowbatch.EncodeSchema(arrowcast.WithExtensions(p.Schema)), FlightDescriptor: descriptor, TotalRecords: p.Rows, TotalBytes: -1,
+	}
+	scheme := "grpc://"
+	if s.o.TLS {
+		scheme = "grpc+tls://"
+	}
+	for _, e := range s.o.Tables.Plans.Endpoints(p) {
+		endpoint := &flight.FlightEndpoint{Ticket: &flight.Ticket{Ticket: flightrpc.JSON(e.Ticket)}}
+		if e.Placement != nil {
+			endpoint.AppMetadata = flightrpc.JSON(e.Placement)
+		}
+		for _, address := range e.Addresses {
+			endpoint.Location = append(endpoint.Location, &flight.Location{Uri: scheme + address})
+		}
+		info.Endpoint = append(info.Endpoint, endpoint)
+	}
+	return info
+}
+
+// ListFlights lists all tables, or those of the database that the criteria name.
+func (s *service) ListFlights(criteria *flight.Criteria, stream flight.FlightService_ListFlightsServer) error {
+	return s.o.Tables.Plans.PlanAll(stream.Context(), string(criteria.Expression), func(p *tableservice.Plan) error {
+		database, table := protocol.SplitName(p.Table.Name)
+		return stream.Send(s.flightInfo(&flight.FlightDescriptor{Type: flight.DescriptorPATH, Path: []string{database, table}}, p))
+	})
+}

@@ -1,0 +1,61 @@
+package flightserver
+
+import (
+	"context"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow/flight"
+	flightpb "github.com/apache/arrow-go/v18/arrow/flight/gen/flight"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
+	"github.com/tidemark-io/tidemark/internal/sql/sqlserver"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// workerActions are those that db.sql needs. They change no table.
+var workerActions = []string{
+	protocol.ActionListTables, protocol.ActionDescribeTable, protocol.ActionCountRows, protocol.ActionPlanFiles, protocol.ActionHoldFiles,
+	protocol.ActionCaptureOffsets, tableservice.ActionFindTables, tableservice.ActionListPlainViews,
+}
+
+var errNotForWorkers = status.Error(codes.PermissionDenied, "a SQL worker may only read tables")
+
+// NewForWorkers returns a server for SQL workers. It only reads, whatever else their users may do, and has no Flight SQL.
+// The actions of the options must change nothing.
+func NewForWorkers(o Options) *Server {
+	return newServer(o, func(s *service) flightpb.FlightServiceServer { return &workerService{service: s} })
+}
+
+// workerService leaves all other calls unimplemented.
+type workerService struct {
+	flight.BaseFlightServer
+	service *service
+}
+
+func (w *workerService) GetFlightInfo(ctx context.Context, descriptor *flight.FlightDescriptor) (*flight.FlightInfo, error) {
+	if sqlserver.IsCommand(descriptor.Cmd) {
+		return nil, errNotForWorkers
+	}
+	return w.service.GetFlightInfo(ctx, descriptor)
+}
+
+func (w *workerService) DoGet(ticket *flight.Ticket, stream flight.FlightService_DoGetServer) error {
+	if sqlserver.IsCommand(ticket.Ticket) {
+		return errNotForWorkers
+	}
+	return w.service.DoGet(ticket, stream)
+}
+
+// DoExchange has the lookups of views' rounds. None of its calls writes.
+func (w *workerService) DoExchange(stream flight.FlightService_DoExchangeServer) error {
+	return w.service.DoExchange(stream)
+}
+
+func (w *workerService) DoAction(request *flight.Action, stream flight.FlightService_DoActionServer) error {
+	if _, isAdded := w.service.o.Actions[request.Type]; !isAdded && !slices.Contains(workerActions, request.Type) {
+		return errNotForWorkers
+	}
+	return w.service.DoAction(request, stream)
+}

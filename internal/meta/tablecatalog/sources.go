@@ -1,0 +1,38 @@
+package tablecatalog
+
+import (
+	"fmt"
+
+	"github.com/tidemark-io/tidemark/internal/meta"
+)
+
+// SourcePrefix begins the keys of [SourceKey].
+const SourcePrefix = "sources/"
+
+// SourceKey returns the metadata key of a source of rows. While it exists, buckets take the source's batches and remember its
+// positions. Its value belongs to the source.
+func SourceKey(id uint64) string { return fmt.Sprintf("%s%016x", SourcePrefix, id) }
+
+// tableSourceMask keeps the ids of tables apart from those of other sources, which are random. It is stored with rows.
+const tableSourceMask = 0x7461626c_00000000
+
+// TableSource returns the id of the source whose positions are the offsets of a table. It has no key, and exists as long as the table.
+// Nodes know such sources from [meta.LevelRelease090] on.
+func TableSource(id meta.TableID) uint64 { return uint64(id) ^ tableSourceMask }
+
+// SourceExists reports whether buckets take the batches of a source, and remember its positions.
+func SourceExists(view *meta.State, id uint64) bool {
+	if _, exists := view.Get(SourceKey(id)); exists {
+		return true
+	}
+	_, exists := view.TableByID(meta.TableID(id ^ tableSourceMask))
+	return exists
+}
+
+// CheckTableSources returns an error that matches [meta.LevelTooLow] until every node knows a [TableSource].
+func (c *Catalog) CheckTableSources() error {
+	if c.log.View().Level() < meta.LevelRelease090 {
+		return fmt.Errorf("%w: this statement needs every node of the cluster to run release 0.9.0 or later", meta.LevelTooLow)
+	}
+	return nil
+}

@@ -1,0 +1,101 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"sync"
+	"time"
+
+	"github.com/tidemark-io/tidemark/internal/base/clock"
+	"github.com/tidemark-io/tidemark/internal/job/ingest"
+	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/service/observe"
+	"github.com/tidemark-io/tidemark/internal/service/table/streamhost"
+	"github.com/tidemark-io/tidemark/kafkalog"
+	"github.com/tidemark-io/tidemark/objstore"
+)
+
+const (
+	// firstComparisonTime bounds by how much a silent store or node delays the start.
+	firstComparisonTime = 2 * time.Second
+	rewindTimeout       = 10 * time.Second
+)
+
+// otherClocks returns what the machine's clock is compared with.
+func (n *Node) otherClocks() []clock.Source {
+	opened := func() objstore.Store {
+		if streams := n.clockedStreams.Load(); streams != nil {
+			return streams.OpenedStore()
+		}
+		return nil
+	}
+	return append(n.cluster.Clocks(), streamhost.StoreClocks(n.config.Store, opened)...)
+}
+
+// startClock comes before anything dates or expires records.
+func (n *Node) startClock(ctx context.Context) error {
+	n.clockedStreams.Store(n.streams)
+	first, cancel := context.WithTimeout(ctx, firstComparisonTime)
+	defer cancel()
+	n.clock.Check(first)
+	life, stop := context.WithCancel(context.Background())
+	var watching sync.WaitGroup
+	watching.Go(func() { n.clock.Watch(life, n.log, n.rewindMetaClock) })
+	n.undo("the comparison of clocks", func(context.Context) error {
+		stop()
+		watching.Wait()
+		return nil
+	})
+	n.status.warn(n.clockWarnings)
+	observe.Clock(n.env.Reg, func() observe.ClockState {
+		s := n.clock.State()
+		return observe.ClockState{MayExpire: s.MayExpire, Lead: s.Lead, StoreLead: s.StoreLead, MetaLead: n.meta.ClockLead()}
+	})
+	return nil
+}
+
+func (n *Node) rewindMetaClock(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, rewindTimeout)
+	defer cancel()
+	if step, _ := n.meta.RewindClock(ctx); step > 0 { // after an error the warning stays, and this is called again
+		n.log.Warn("the metadata's clock was ahead, and was set back", "by", step.Round(time.Second))
+	}
+}
+
+func (n *Node) clockWarnings() (warnings []string) {
+	if warning := n.clock.State().Warning(); warning != "" {
+		warnings = append(warnings, warning)
+	}
+	if lead := n.meta.ClockLead(); lead > 0 {
+		warnings = append(warnings, fmt.Sprintf("the metadata's clock is %s this node's: unused objects are not deleted until it is set back, "+
+			"which needs release 0.9.0 or later on every node", clock.Describe(lead)))
+	}
+	return warnings
+}
+
+// holds keeps retention by age and compaction from the records that ingestions have not stored, and from all records while the clock
+// is in doubt. It covers topics on disk, their tiers, object topics and the logs of tables.
+type holds struct {
+	ingestions *ingest.Holds
+	clock      *clock.Clock
+}
+
+func (n *Node) holds() holds {
+	return holds{ingestions: ingest.NewHolds(n.meta, n.config.IngestHoldBytes), clock: n.clock}
+}
+
+func (h holds) OfPartition(topic [16]byte, index int32) kafkalog.Hold {
+	return h.orAll(h.ingestions.OfPartition(topic, index))
+}
+
+func (h holds) OfChangelog(id meta.BucketID) kafkalog.Hold {
+	return h.orAll(h.ingestions.OfChangelog(id))
+}
+
+func (h holds) orAll(hold kafkalog.Hold) kafkalog.Hold {
+	if h.clock.MayExpire() {
+		return hold
+	}
+	return kafkalog.Hold{Bytes: math.MaxInt64}
+}

@@ -1,0 +1,131 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"math"
+	"net"
+	"os"
+	"strconv"
+
+	"github.com/tidemark-io/tidemark/internal/format/topicconfig"
+	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
+	"github.com/tidemark-io/tidemark/internal/service/cluster"
+	"github.com/tidemark-io/tidemark/internal/service/table/streamhost"
+)
+
+// ClusterConfig configures a node of a cluster. Zero values are the defaults.
+type ClusterConfig = cluster.Config
+
+func (c Config) storeKind() meta.StoreKind {
+	switch {
+	case c.Store == "":
+		return meta.StoreNone
+	case streamhost.IsLocalStore(c.Store) && !c.Cluster.SharedStore:
+		return meta.StoreLocal
+	}
+	return meta.StoreShared
+}
+
+// awaitEtcd returns once the embedded etcd, if there is one, has a quorum.
+func (n *Node) awaitEtcd(ctx context.Context) error {
+	voters := n.config.Cluster.Voters
+	if voters == nil {
+		return nil
+	}
+	step := n.status.Readiness().Phase
+	defer n.status.Enter(step, 0)
+	stop := cluster.ObserveVoters(n.env.Reg, voters)
+	n.undo("the metrics of etcd", func(context.Context) error {
+		stop()
+		return nil
+	})
+	n.status.Enter("waiting for etcd", 0)
+	return voters.Await(ctx, func(reason string) { n.status.Enter("waiting for etcd: "+reason, 0) })
+}
+
+// prepareCluster comes before the partitions are opened.
+func (n *Node) prepareCluster(ctx context.Context) (err error) {
+	if !n.clustered {
+		return n.checkAlone(ctx)
+	}
+	c := n.config
+	n.cluster, err = cluster.Prepare(ctx, cluster.Options{
+		Config: c.Cluster, Env: n.env, Meta: n.meta, Member: n.member, Data: n.data, Catalog: n.catalog, Peers: n.peers,
+		Store: c.storeKind(), Rack: c.Rack, RefreshPolicy: n.refreshPolicy,
+		OfflineBuckets: func() int { return n.tablets.Unserved() }, Abilities: n.abilities,
+		SavedMetadata: func(ctx context.Context) (*meta.State, error) { return n.streams.SavedMetadata(ctx) },
+	})
+	if old, ok := errors.AsType[*meta.LevelError](err); ok && len(old.Behind) > 0 {
+		return &NotAloneError{Node: c.NodeID, Other: old.Behind[0].Node}
+	}
+	if err == nil {
+		n.undo("the membership of the cluster", n.cluster.Close)
+	}
+	return err
+}
+
+// joinCluster is the last step of a start, so the handover is the first of a stop.
+func (n *Node) joinCluster(ctx context.Context) error {
+	if n.cluster == nil {
+		return nil
+	}
+	var kafka []string
+	for _, l := range n.kafka {
+		kafka = append(kafka, peerAddress(l.Advertised, l.Addr))
+	}
+	n.streams.Warm(ctx)
+	if err := n.cluster.Join(ctx, kafka, peerAddress(n.flightAdvertised, n.flightAddr)); err != nil {
+		return err
+	}
+	n.status.watchReplicas(n.cluster.Behind)
+	n.status.watchFence(n.cluster.FenceReason)
+	n.status.warn(n.cluster.Warnings)
+	n.status.watchHealth(n.streams.Health)
+	n.undo("the handover of leadership", n.cluster.Leave)
+	return nil
+}
+
+// peerAddress is the address that other nodes use and pass on. Like Kafka, a listener on every interface that advertises
+// nothing is known by the host's name.
+func peerAddress(advertised string, bound net.Addr) string {
+	if advertised != "" || bound == nil {
+		return advertised
+	}
+	host, port, _ := net.SplitHostPort(bound.String())
+	if name, err := os.Hostname(); err == nil && isUnspecified(host) {
+		host = name
+	}
+	return net.JoinHostPort(host, port)
+}
+
+// brokerCluster avoids an interface that holds a nil pointer.
+func (n *Node) brokerCluster() backend.Cluster {
+	if n.cluster == nil {
+		return nil
+	}
+	return n.cluster
+}
+
+// clusterSettings lists the settings that only a cluster has.
+func (n *Node) clusterSettings() []backend.ServerConfig {
+	if n.cluster == nil {
+		return nil
+	}
+	c := n.config.Cluster
+	rate := func(name string) backend.ServerConfig {
+		s := number(name, 0, math.MaxInt64, "How many bytes a second throttled replicas may copy while they catch up.")
+		s.Type = topicconfig.Long
+		return s
+	}
+	return []backend.ServerConfig{
+		millis("broker.session.timeout.ms", c.SessionTimeout, cluster.DefaultSessionTimeout, "How long a node may be out of touch before others take over."),
+		millis("replica.lag.time.max.ms", c.ReplicaLagMax, cluster.DefaultReplicaLagMax, "How long a follower may be behind and stay in sync."),
+		{
+			Name: "diskless", Value: strconv.FormatBool(n.config.Diskless), Default: "false", Type: topicconfig.Boolean,
+			Doc: "Whether the node may lose its data directory, so that all topics are object topics.",
+		},
+		rate(backend.LeaderThrottledRate), rate(backend.FollowerThrottledRate),
+	}
+}

@@ -1,0 +1,96 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/tidemark-io/tidemark/internal/listener/admin"
+	"github.com/tidemark-io/tidemark/internal/listener/console"
+	"github.com/tidemark-io/tidemark/internal/listener/registryapi"
+	"github.com/tidemark-io/tidemark/internal/service/security/auth"
+)
+
+// ConsoleConfig configures the web console on the HTTP listener. By default it is served to users who log in, and to callers on
+// this machine if HTTP is on loopback and no listener has access control.
+type ConsoleConfig struct {
+	// Disabled leaves only the status page.
+	Disabled bool
+	// Hosts are host names at which anyone may use the console without a login.
+	Hosts []string
+}
+
+func (c Config) checkConsole() error {
+	for _, host := range c.Console.Hosts {
+		if c.Console.Disabled || c.HTTP == "" {
+			return errors.New("console-hosts is set, but the console or the HTTP listener is off")
+		}
+		if host == "" || strings.ContainsAny(host, "/* ") {
+			return fmt.Errorf("console-hosts takes names such as tidemark.example.com, not %q", host)
+		}
+	}
+	return nil
+}
+
+// admitsLocalCallers reports whether callers on this machine need no login: they could do anything over the other listeners too.
+func (n *Node) admitsLocalCallers() bool {
+	c := n.config
+	return isLocal(n.httpAddr) && !n.security.EnforcesACLs() && !slices.ContainsFunc(c.protocols(), c.Security.Authenticates)
+}
+
+// newConsole returns the console for the HTTP listener, or nil.
+func (n *Node) newConsole() *admin.Console {
+	c := n.config
+	local := n.admitsLocalCallers()
+	switch login := c.Security.Authenticates(auth.ProtocolOf(c.HTTP)); {
+	case c.Console.Disabled:
+		return nil
+	case !login && len(c.Console.Hosts) > 0:
+		n.log.Warn("the console needs no login from anyone who can reach the HTTP listener", "hosts", c.Console.Hosts)
+	case !login && !local:
+		n.log.Info("the console is closed: give http-listen a login, or set console-hosts")
+		return nil
+	}
+	n.console = console.New(n.status, n.history, n.log)
+	return &admin.Console{Handler: n.console, Local: local, Hosts: c.Console.Hosts}
+}
+
+// startConsole connects the console to the Kafka server and the table service.
+func (n *Node) startConsole(context.Context) error {
+	if n.console == nil {
+		return nil
+	}
+	b := &console.Backend{
+		Node: n.config.NodeID, View: n.meta.View, DialPeer: n.peers.Dial, FlightProtocol: auth.ProtocolOf(n.config.Tables.Flight.Listen),
+		Kafka: console.NewListener(n.kafka[0].Addr), Tables: n.tableService, SQL: n.sql, Ingestions: n.ingestions, TieredBytes: n.tieredBytes,
+		Catalog: n.tables, Rebuilds: n.rebuilds, Captures: n.captures, Views: n.views, Jobs: n.jobs, Tokens: n.tokens,
+	}
+	b.SmallBatches = n.smallBatches.Clients
+	b.Schemas = n.schemas.Restricted(registryapi.Sees)
+	if !n.clustered {
+		b.Lags = func() map[string]int64 {
+			lags := map[string]int64{}
+			for _, g := range n.groups.States() {
+				lags[g.Name], _ = g.Lag()
+			}
+			return lags
+		}
+	}
+	n.serve("the console's Kafka listener", func() error { return n.broker.Serve(b.Kafka) }, n.broker.Shutdown)
+	stop := n.console.Start(b)
+	n.undo("the console", func(context.Context) error { stop(); return nil })
+	return nil
+}
+
+func (n *Node) tieredBytes(topic [16]byte, index int32) int64 {
+	l, err := n.partitions.Find(topic, index)
+	if err != nil {
+		return 0
+	}
+	if !l.OnDisk() {
+		return l.Size()
+	}
+	return n.tier.Size(l)
+}

@@ -1,0 +1,86 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+
+	"github.com/tidemark-io/tidemark/internal/base/bufpool"
+	"github.com/tidemark-io/tidemark/internal/base/memplan"
+	"github.com/tidemark-io/tidemark/internal/listener/admin"
+	"github.com/tidemark-io/tidemark/internal/listener/flightserver"
+	"github.com/tidemark-io/tidemark/internal/listener/httpapi"
+	"github.com/tidemark-io/tidemark/internal/listener/httpapi/produce"
+	"github.com/tidemark-io/tidemark/internal/listener/httpapi/tokens"
+	"github.com/tidemark-io/tidemark/internal/service/observe"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+func (c Config) checkOrigins() error {
+	for _, origin := range c.HTTPOrigins {
+		if c.HTTP == "" {
+			return errors.New("http-origins is set, but the HTTP listener is off")
+		}
+		if !admin.IsOrigin(origin) {
+			return fmt.Errorf("http-origins takes origins such as https://shop.example.com, without a path or a default port, not %q", origin)
+		}
+	}
+	return nil
+}
+
+// openTokens adds the Flight actions that manage API tokens.
+func (n *Node) openTokens(actions map[string]flightserver.Action) {
+	usage := tokens.StartTracker(n.meta, n.security.Policy().Tokens, n.config.Now, n.log)
+	n.security.ObserveTokens(usage.Note)
+	n.undo("the usage of tokens", usage.Close)
+	countsRepeats := func(name string) bool {
+		topic, exists := n.meta.View().Topic(name)
+		return exists && n.ingestions.Waits.CountsRepeats(topic.ID)
+	}
+	s := &tokens.Service{Security: n.security, Propagate: n.propagate, Log: n.log, Usage: usage, CountsRepeats: countsRepeats}
+	n.tokens = s
+	maps.Copy(actions, map[string]flightserver.Action{
+		protocol.ActionCreateToken: flightserver.NewAction("Create an API token: {name, write, read, lifetime_ms, webhook, ...}", s.Create),
+		protocol.ActionListTokens:  flightserver.NewAction("List the API tokens: {}", s.List),
+		protocol.ActionRevokeToken: flightserver.NewAction("Delete an API token: {name}", s.Revoke),
+	})
+}
+
+func (n *Node) newDataAPI() *admin.DataAPI {
+	refuse := func(w http.ResponseWriter, r *http.Request, status int, message string) {
+		n.security.NoteRefusal(r, message)
+		httpapi.WriteError(w, r, status, message)
+	}
+	return &admin.DataAPI{Paths: httpapi.Paths(), Origins: n.config.HTTPOrigins, BeaconPaths: httpapi.BeaconPaths(), WriteError: refuse}
+}
+
+// openDataAPI serves the routes by which applications send events and read tables.
+func (n *Node) openDataAPI(context.Context) error {
+	c := n.config
+	if n.dataAPI == nil {
+		return nil
+	}
+	topics := kafkaBackend{n: n}.Topics
+	life, end := context.WithCancel(context.Background())
+	buffers := bufpool.New(n.memory.Bytes(memplan.IdleBuffers) / 4) // bodies are smaller than Flight's batches
+	producer := produce.New(produce.Options{Life: life, NodeID: c.NodeID, Topics: topics, Broker: n.broker, Buffers: buffers, Peer: n.peers.At, Now: c.Now})
+	server := httpapi.New(httpapi.Options{
+		Life: life, Meta: n.meta, Topics: topics, CreateTopic: n.broker.CreateTopic, Ingestions: n.ingestions, Tables: n.tableService,
+		Producer:      producer,
+		CreatesTopics: !c.DisableAutoCreateTopics, CreatesTables: !c.Tables.DisableAutoCreate, LocalSQL: n.sql, RemoteSQL: n.remoteSQL,
+		Quotas: n.security.Quotas(), Memory: n.memory.NewBudget(memplan.HTTPBodies), Buffers: buffers, Finished: observe.HTTP(n.env.Reg),
+		Refused: n.security.NoteRefusal, Now: c.Now,
+	})
+	n.dataAPI.Serve(server)
+	n.undo("the HTTP routes for events and reads", func(ctx context.Context) error {
+		n.dataAPI.Serve(nil)
+		grace, cancel := context.WithTimeout(ctx, graceTime)
+		defer cancel()
+		_ = server.Drain(grace) // the requests that remain are answered with 503
+		end()
+		return nil
+	})
+	return nil
+}

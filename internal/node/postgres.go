@@ -1,0 +1,60 @@
+package node
+
+import (
+	"context"
+	"net"
+
+	"github.com/tidemark-io/tidemark/internal/base/memplan"
+	"github.com/tidemark-io/tidemark/internal/listener/admin"
+	"github.com/tidemark-io/tidemark/internal/listener/pgserver"
+	"github.com/tidemark-io/tidemark/internal/service/observe"
+	"github.com/tidemark-io/tidemark/internal/service/security"
+	"github.com/tidemark-io/tidemark/internal/service/security/auth"
+)
+
+func (c Config) checkPostgres() error {
+	if c.Tables.PostgresListen == "" {
+		return nil
+	}
+	return c.checkListener("PostgresListen", c.Tables.PostgresListen)
+}
+
+func (c Config) hasRemotePostgres() bool {
+	host, _, err := net.SplitHostPort(auth.Address(c.Tables.PostgresListen))
+	return err == nil && !isLoopback(host)
+}
+
+// openPostgres starts the listener for PostgreSQL clients, if there is one.
+func (n *Node) openPostgres(ctx context.Context) error {
+	c := n.config
+	address := c.Tables.PostgresListen
+	if address == "" {
+		return nil
+	}
+	l, err := listen(ctx, address)
+	if err != nil && c.Tables.PostgresOptional {
+		n.log.Info("PostgreSQL clients are not served: the default address is taken; set postgres-listen", "address", address)
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	n.postgresAddr = l.Addr()
+	sessions := new(pgserver.Sessions)
+	server := pgserver.New(pgserver.Options{
+		SQL: n.sql, Tables: n.tableService, Gate: n.gate(security.Postgres, address, l.Addr()), Quotas: n.security.Quotas(),
+		MaxPendingConnections: c.MaxPendingConnections, WriteTimeout: c.SQL.Timeout, Version: c.Version, Log: n.log,
+		PostgresSemantics: c.Tables.PostgresSemantics,
+		Memory: pgserver.Memory{
+			Connections: n.memory.Counted(memplan.PostgresConnections), Statements: n.memory.Counted(memplan.PostgresStatements),
+			Messages: n.memory.Bound(memplan.PostgresMessages), Results: n.memory.Bound(memplan.PostgresResults),
+		},
+		Sessions: sessions, Failed: observe.Postgres(n.env.Reg, sessions.Len),
+	})
+	n.serve("the PostgreSQL listener", func() error { return server.Serve(l) }, server.Shutdown)
+	n.show(func(s *shown) {
+		s.listeners = append(s.listeners, admin.Listener{Name: "postgres", Address: l.Addr().String()})
+	})
+	n.log.Info("PostgreSQL listener", "address", l.Addr())
+	return nil
+}

@@ -1,0 +1,21 @@
+package node
+
+import (
+	"context"
+
+	"github.com/tidemark-io/tidemark/internal/base/memplan"
+	"github.com/tidemark-io/tidemark/internal/listener/registryapi"
+	"github.com/tidemark-io/tidemark/internal/service/registry"
+)
+
+// openSchemas serves the schema registry. It follows the object store, whose catalog must have each change before it is used.
+func (n *Node) openSchemas(context.Context) error {
+	n.schemas = registry.New(n.meta, n.memory.Bytes(memplan.SchemaParsing))
+	n.memory.Pool().Count(n.schemas.HeldBytes)
+	n.registryAPI.Serve(registryapi.New(n.schemas, n.log))
+	n.undo("the schema registry", func(context.Context) error {
+		n.registryAPI.Serve(nil)
+		return nil
+	})
+	return nil
+}

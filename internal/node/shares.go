@@ -1,0 +1,16 @@
+package node
+
+import (
+	"github.com/tidemark-io/tidemark/internal/engine/group/sharefetch"
+	"github.com/tidemark-io/tidemark/internal/listener/broker"
+	"github.com/tidemark-io/tidemark/internal/service/observe"
+)
+
+// openShares starts serving share groups on the partitions that this node leads.
+func (n *Node) openShares() *broker.Shares {
+	sessions := sharefetch.New(sharefetch.Options{
+		Coordinator: n.groups, Now: n.config.Now, Machine: n.clock.Machine, Log: n.log, Exhausted: observe.Shares(n.env.Reg),
+	})
+	n.undo("share sessions", sessions.Close)
+	return &broker.Shares{Sessions: sessions, Lags: n.groups.Lags}
+}

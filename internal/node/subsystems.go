@@ -1,0 +1,80 @@
+package node
+
+import (
+	"context"
+
+	"github.com/tidemark-io/tidemark/internal/service/cluster/controller"
+	"github.com/tidemark-io/tidemark/internal/service/datadir"
+	"github.com/tidemark-io/tidemark/internal/service/table/serverstore"
+	"github.com/tidemark-io/tidemark/internal/service/topic/hosting"
+	"github.com/tidemark-io/tidemark/internal/service/topic/topicadmin"
+)
+
+// lockData locks the data directory and reads its identity and the names of its partitions.
+func (n *Node) lockData(ctx context.Context) (err error) {
+	c := n.config
+	n.data, err = datadir.Lock(datadir.Options{
+		FS: c.FS, Path: c.DataDir, NodeID: c.NodeID, Log: c.Log, Now: c.Now, Quarantined: n.env.Metrics.FilesSetAside.Inc,
+	})
+	if err != nil {
+		return err
+	}
+	n.undo("the data directory", func(context.Context) error { return n.data.Close() })
+	if err := n.data.ReadIdentity(c.ClusterID, c.MetaStore.URL == ""); err != nil {
+		return err
+	}
+	return n.data.Scan(ctx, c.RecoveryThreads)
+}
+
+func (n *Node) openData(ctx context.Context) error {
+	if err := n.lockData(ctx); err != nil {
+		return err
+	}
+	return n.data.LoadCheckpoints()
+}
+
+func (n *Node) openStreams(ctx context.Context) (err error) {
+	c := n.config.streams()
+	if n.cluster != nil {
+		c.CheckStore, c.FailoverCheck = n.cluster.CheckStore, controller.Tick
+		c.SessionTimeout = n.config.Cluster.SessionTimeout
+	}
+	if n.streams, err = serverstore.OpenHost(ctx, n.env, n.meta, n.member, c); err != nil {
+		return err
+	}
+	n.undo("streams", n.streams.Close)
+	n.status.warn(n.streams.Warnings)
+	return nil
+}
+
+func (n *Node) openPartitions(ctx context.Context) error {
+	c := n.config
+	n.partitions = hosting.New(hosting.Options{
+		Env: n.env, Data: n.data, Meta: n.meta, Member: n.member, Catalog: n.catalog, Progress: n.status, Tier: n.tier,
+		RecoveryThreads: c.RecoveryThreads, SyncWorkers: c.SyncWorkers, MaxOpenFiles: c.MaxOpenFiles,
+		MaxUnsyncedBytes: c.MaxUnsyncedBytes, DiskReserve: c.DiskReserve, InitialTaskDelay: c.InitialTaskDelay,
+		RetentionCheck: c.RetentionCheck, ProducerCheck: c.ProducerCheck, ProducerExpiry: c.ProducerExpiry,
+		RecoveryPointCheckpoint: c.RecoveryPointCheckpoint, LogStartCheckpoint: c.LogStartCheckpoint,
+		HighWatermarkCheckpoint: c.HighWatermarkCheckpoint, JournalFrom: c.journalFrom, Mirror: n.watchMirror, Holds: n.holds().OfPartition,
+		Outdated: n.cluster != nil && n.cluster.Outdated(),
+	})
+	n.undo("partitions", n.partitions.Close)
+	n.undo("work in the background", n.env.Stop)
+	n.show(func(s *shown) { s.partitions = n.partitions })
+	n.status.warn(n.partitions.Warnings)
+	n.watchMemory()
+	n.status.watch(n.partitions.Failed)
+	if err := n.partitions.Open(ctx); err != nil {
+		return err
+	}
+	loop := n.reconciler.Add("partitions", n.partitions.Reconcile)
+	var propagate func(context.Context)
+	if n.cluster != nil {
+		n.cluster.Host(n.partitions, loop)
+		propagate = n.cluster.Propagate
+	}
+	n.topics = topicadmin.New(topicadmin.Options{
+		Env: n.env, Meta: n.meta, Catalog: n.catalog, Partitions: n.partitions, MaxPartitions: c.MaxPartitions, Propagate: propagate,
+	})
+	return nil
+}

@@ -1,0 +1,182 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"path/filepath"
+	"time"
+
+	"github.com/tidemark-io/tidemark/internal/base/memplan"
+	"github.com/tidemark-io/tidemark/internal/job/capture"
+	"github.com/tidemark-io/tidemark/internal/listener/admin"
+	"github.com/tidemark-io/tidemark/internal/listener/flightserver"
+	"github.com/tidemark-io/tidemark/internal/listener/flightserver/grpcauth"
+	"github.com/tidemark-io/tidemark/internal/listener/registryapi"
+	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/service/datadir"
+	"github.com/tidemark-io/tidemark/internal/service/observe"
+	"github.com/tidemark-io/tidemark/internal/service/security"
+	"github.com/tidemark-io/tidemark/internal/service/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/table/logstats"
+	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
+	"github.com/tidemark-io/tidemark/internal/service/table/tablethost"
+	"github.com/tidemark-io/tidemark/internal/service/topic/topictable"
+)
+
+// TableConfig configures tables and their Arrow Flight listener.
+type TableConfig struct {
+	// Flight is where Flight clients connect. An empty Listen means no listener.
+	Flight Listener
+	// FlightOptional turns a failure to listen into a warning.
+	FlightOptional bool
+	// PostgresListen is where PostgreSQL clients connect. Empty means no listener.
+	PostgresListen string
+	// PostgresOptional lets the node start without that listener if it cannot be opened.
+	PostgresOptional bool
+	// PostgresSemantics gives its statements PostgreSQL's integer division and order of nulls, unless a session turns that off.
+	PostgresSemantics bool
+	// DisableAutoCreate is the opposite of [auto.create.tables.enable, true].
+	DisableAutoCreate bool
+	// WriterTTL [writer.ttl, 7 days] is how long a bucket remembers an idle idempotent writer.
+	WriterTTL time.Duration
+	// LakeCatalog [lake-catalog] is the URL of an external Iceberg REST catalog to publish to, or empty.
+	LakeCatalog string
+	// LakeRole [lake-role] is the ARN of the role whose credentials the Iceberg catalog vends, or empty.
+	LakeRole string
+	// LakeSnapshotRetention [lake.snapshot_retention, 1 h] is how long an Iceberg snapshot is kept once there is a newer one.
+	LakeSnapshotRetention time.Duration
+}
+
+// statisticsDiskBytes bounds the files of the statistics by which filters skip rows.
+const statisticsDiskBytes = 1 << 30
+
+func (c Config) checkFlight() error {
+	l := c.Tables.Flight
+	if l.Listen == "" {
+		return nil
+	}
+	err := c.checkListener("Flight.Listen", l.Listen)
+	if wrong := checkAdvertise(l); wrong != nil {
+		err = errors.Join(err, fmt.Errorf("Flight.Advertise: %w", errors.Unwrap(wrong)))
+	}
+	return err
+}
+
+// openTables starts following the buckets in the metadata log. They open in the background.
+func (n *Node) openTables(context.Context) error {
+	c := n.config
+	n.tables = tablecatalog.New(n.meta, n.prepareTables)
+	n.openLakes()
+	options := tablethost.Options{
+		NodeID: c.NodeID, NodeEpoch: n.member.Epoch, Meta: n.meta, Catalog: n.tables, Streams: n.streams, Standalone: !n.clustered,
+		Memory: n.memory, WriterTTL: c.Tables.WriterTTL, Now: c.Now, Log: n.log, Failures: n.env.Failures,
+		PurgeInterval: n.streams.CompactInterval(), Lake: n.lakes, RenewCatalog: n.streams.RenewCatalog, Hold: n.holds().OfChangelog,
+		KVOpenFiles: c.MaxOpenFiles / 8, // by default, half of the descriptors that logs' caches and connections leave
+	}
+	if lease := n.cluster.ReadLease(); lease != nil {
+		n.tables.AnnounceWith(lease.Announce)
+		options.Announce = lease.Announce
+	}
+	if datadir.OnHost(c.FS, c.DataDir) {
+		options.KVDir = filepath.Join(c.DataDir, datadir.KVDir)
+	}
+	n.tablets = tablethost.New(options)
+	n.undo("tablets", n.tablets.Close)
+	n.undo("the reconciler of buckets", n.reconciler.Add("buckets", n.tablets.Reconcile).Stop)
+	n.undo("the reconciler of dropped buckets", n.reconciler.Add("dropped buckets", n.tablets.DestroyDropped).Stop)
+	n.status.warn(n.tablets.Warnings)
+	n.status.warn(n.tables.Warnings)
+	observe.Tables(n.history.Tap(n.env.Reg), n.tablets.State)
+	observe.TableUsage(n.env.Reg, n.tablets.TotalUsage)
+	return nil
+}
+
+// prepareTables runs before a table is created.
+func (n *Node) prepareTables(ctx context.Context) error {
+	if err := n.streams.CheckStore(); err != nil {
+		return fmt.Errorf("%w: %w", tablecatalog.ErrInvalid, err)
+	}
+	if _, err := n.streams.Engine(ctx); err != nil { // no table is created that could not be written
+		return fmt.Errorf("%w: %w", tablethost.ErrUnavailable, err)
+	}
+	return n.member.RaiseLevel(ctx, meta.LevelTables)
+}
+
+// openFlight starts the table service, and its Flight listener if there is one.
+func (n *Node) openFlight(ctx context.Context) (err error) {
+	c := n.config
+	var l net.Listener
+	if address := c.Tables.Flight.Listen; address != "" {
+		switch l, err = listen(ctx, address); {
+		case err == nil:
+			n.flightAddr, n.flightAdvertised = l.Addr(), advertisedBy(c.Tables.Flight, l.Addr())
+		case c.Tables.FlightOptional:
+			n.log.Warn("tables are not served: the default Flight address is taken; set flight-listen", "address", address, "error", err)
+		default:
+			return err
+		}
+	}
+	n.openTableService()
+	actions := map[string]flightserver.Action{}
+	n.newTableJobs()
+	n.openIngestion(actions)
+	n.openRebuilds(actions)
+	n.openCaptures(actions)
+	n.openTokens(actions)
+	finished := observe.Flight(n.env.Reg)
+	n.openSQL(ctx, finished, actions)
+	if l == nil {
+		return nil
+	}
+	pending := grpcauth.Limits{Connections: c.MaxPendingConnections, Memory: n.memory.Bytes(memplan.PendingLogins)}
+	server := flightserver.New(flightserver.Options{
+		Tables: n.tableService, Meta: n.meta, Memory: n.memory, SQL: n.sql, Actions: actions,
+		ServerOptions: grpcauth.ServerOptions(n.gate(security.Flight, c.Tables.Flight.Listen, l.Addr()), n.security.Quotas(), pending),
+		TLS:           auth.ProtocolOf(c.Tables.Flight.Listen).TLS(), Finished: finished, Log: n.log,
+	})
+	n.serve("the Flight listener", func() error { return server.Serve(l) }, server.Shutdown)
+	n.show(func(s *shown) {
+		s.listeners = append(s.listeners, admin.Listener{Name: "flight", Address: l.Addr().String(), Advertised: n.flightAdvertised})
+	})
+	n.log.Info("Flight listener", "address", l.Addr(), "advertised", n.flightAdvertised)
+	return nil
+}
+
+func (n *Node) openTableService() {
+	c := n.config
+	peers := flightserver.NewPeers(c.NodeID, n.peers.DialWhileAlive)
+	n.flightPeers = peers
+	options := tableservice.Options{
+		NodeID: c.NodeID, Meta: n.meta, Catalog: n.tables, Tablets: n.tablets, ReadLease: n.cluster.ReadLease(),
+		Topics:      topictable.New(kafkaBackend{n: n}, n.schemas, registryapi.Sees, func() meta.Level { return n.meta.View().Level() }),
+		NewWriterID: n.producerIDs.Take, Advertised: n.flightAdvertised, Address: n.flightAddressOf, Peers: peers,
+		DisableAutoCreate: c.Tables.DisableAutoCreate, LookupBytes: n.memory.Bytes(memplan.Lookups), Pool: n.memory.Pool(), Now: c.Now,
+		Log: n.log, LastConsumed: n.objectTopics.LastConsumed, Lake: n.lakes,
+	}
+	if c.Store == "" {
+		options.CheckSpace = n.partitions.CheckSpace
+	}
+	options.Statistics = logstats.Options{MemoryBytes: n.memory.Bytes(memplan.Statistics), DiskBytes: statisticsDiskBytes, Log: n.log}
+	options.Statistics.Failures = n.env.Failures
+	if datadir.OnHost(c.FS, c.DataDir) {
+		options.Statistics.Dir = filepath.Join(c.DataDir, datadir.StatisticsDir)
+	}
+	options.IsSourceDropped = capture.IsSourceDropped
+	n.tableService = tableservice.New(options)
+	n.lakes.Connect(n.tablets, n.tableService.Buckets)
+	n.objectTopics.Connect(n.tableService)
+	n.undo("the table service", func(context.Context) error {
+		n.tableService.Close()
+		return peers.Close()
+	})
+}
+
+func (n *Node) flightAddressOf(node int32) string {
+	if b, ok := n.meta.View().Broker(node); ok && b.Alive() {
+		return b.Flight
+	}
+	return ""
+}

@@ -1,0 +1,73 @@
+package sqlpool
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/tidemark-io/tidemark/internal/base/units"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
+	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
+)
+
+// ErrReadOnly refuses a statement that writes, before it has stored anything.
+var ErrReadOnly = tableservice.Errorf(tableservice.Precondition, flightrpc.ReadOnlyMessage)
+
+// ErrOff says that workers are off on this node, and that no other node can run the statement.
+var ErrOff = errors.New("SQL workers are off")
+
+// StartError says that the interpreter cannot run a worker, and what to install.
+type StartError struct {
+	// Python is the interpreter that was tried.
+	Python string
+	Reason string
+
+	isChosen bool // by a setting, so that installing another does not help
+}
+
+func (e *StartError) Error() string {
+	advice := "Run `tidemark sql install` there, as the server's user"
+	if e.isChosen {
+		advice = fmt.Sprintf("Run `%s -m pip install --upgrade duckdb pyarrow fsspec`, or run `tidemark sql install` and leave out --sql-python", e.Python)
+	}
+	return fmt.Sprintf("SQL workers need Python 3.11 or later with DuckDB on the server, but %s %.300s. %s", e.Python, e.Reason, advice)
+}
+
+func timeoutError(limit time.Duration) error {
+	return tableservice.Errorf(tableservice.TimedOut, "the statement did not finish in %s, the server's sql-timeout", units.FormatDuration(limit))
+}
+
+// failure is a worker's report of an error. Kind is the name of an exception of the Python package, or MemoryError.
+type failure struct {
+	Kind    string `json:"kind"`
+	Message string `json:"message"`
+}
+
+var failureKinds = map[string]tableservice.Kind{
+	"InvalidError":           tableservice.Invalid,
+	"NotFoundError":          tableservice.NotFound,
+	"OutOfRangeError":        tableservice.OutOfRange,
+	"AbortedError":           tableservice.Aborted,
+	"ResourceExhaustedError": tableservice.Exhausted,
+	"DataLossError":          tableservice.DataLoss,
+	"AuthenticationError":    tableservice.Unauthenticated,
+	"PermissionDeniedError":  tableservice.Denied,
+	"UnavailableError":       tableservice.Unavailable,
+}
+
+func (f failure) err(tooLarge error) error {
+	if f.Kind == "MemoryError" {
+		return tooLarge
+	}
+	return tableservice.Errorf(failureKinds[f.Kind], "%.4000s", f.Message)
+}
+
+var outcomes = map[tableservice.Kind]string{tableservice.Canceled: "canceled", tableservice.TimedOut: "timeout", tableservice.Exhausted: "memory"}
+
+func outcomeOf(err error) string {
+	if err == nil {
+		return "ok"
+	}
+	return cmp.Or(outcomes[tableservice.KindOf(err)], "error")
+}

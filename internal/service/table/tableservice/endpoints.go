@@ -1,0 +1,234 @@
+package tableservice
+
+import (
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"math"
+	"slices"
+
+	"github.com/tidemark-io/tidemark/internal/base/inorder"
+	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/service/table/tablethost"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+const (
+	// maxEndpointBytes keeps all endpoints within gRPC's default limit of 4 MiB for a message.
+	maxEndpointBytes = 3 << 20
+	// endpointOverhead is what an endpoint takes beside its ticket and partition key, with two long host names.
+	endpointOverhead = 250
+	// groupedEndpoints is about how many endpoints there are when each has several buckets.
+	groupedEndpoints = 128
+	// rangesAtOnce bounds the tickets that are decoded from a grouped one at a time.
+	rangesAtOnce = 1024
+	// A bucket is split into parts of at least splitRows, until a plan has about splitEndpoints.
+	splitRows, splitEndpoints = 1 << 19, 32
+)
+
+// Endpoint is a part of a plan that a client fetches with one call.
+type Endpoint struct {
+	Ticket protocol.Scan
+	// Placement is nil if the ticket reads several buckets.
+	Placement *protocol.Placement
+	// Addresses has the leader and then another node. If it is empty, the client keeps the address that it used.
+	Addresses []string
+}
+
+// Endpoints returns one endpoint for each bucket of a plan, or for each part of a large one, so that clients can read in
+// parallel. If that would be more than a client accepts, an endpoint has several buckets of one leader.
+func (s *Plans) Endpoints(p *Plan) []Endpoint {
+	endpoints, size := make([]Endpoint, len(p.Tickets)), 0
+	for i, placement := range p.buckets {
+		placement.Leader, _ = s.nodes.leader(placement.Bucket) // without a leader, any node takes the ticket
+		endpoints[i] = Endpoint{Ticket: p.Tickets[i], Placement: &placement}
+		if size <= maxEndpointBytes {
+			ticket, _ := json.Marshal(p.Tickets[i]) // which cannot fail
+			size += len(ticket) + len(placement.PartitionKey) + endpointOverhead
+		}
+	}
+	grouped := size > maxEndpointBytes && p.Table.ID != 0 && s.nodes.upgraded() && (p.at == nil || !p.snapshot)
+	if grouped {
+		endpoints = groupEndpoints(endpoints)
+	} else {
+		endpoints = s.splitLarge(p, endpoints)
+	}
+	nodes := s.nodes.liveAddresses()
+	for i := range endpoints {
+		e := &endpoints[i]
+		if leader := e.Placement.Leader.Address; leader != "" {
+			e.Addresses = append([]string{leader}, fallback(nodes, leader, i)...)
+		}
+		if grouped {
+			e.Placement = nil
+		}
+	}
+	return endpoints
+}
+
+// splitLarge divides the ranges of pinned tickets. One with a limit or of stored batches stays whole.
+func (s *Plans) splitLarge(p *Plan, whole []Endpoint) (split []Endpoint) {
+	rowsOf := func(t protocol.Scan) int64 {
+		if !t.Pinned || !t.Merge || t.Limit != nil {
+			return 0
+		}
+		return *t.To - s.splittableFrom(p, t)
+	}
+	var total int64
+	for _, e := range whole {
+		total += rowsOf(e.Ticket)
+	}
+	for _, e := range whole {
+		rows := rowsOf(e.Ticket)
+		for parts := rows / max(splitRows, total/splitEndpoints); parts > 1; parts-- {
+			first, from, to := e, *e.Ticket.Offset, *e.Ticket.To
+			rows -= rows / parts
+			setRange(&first.Ticket, from, to-rows)
+			setRange(&e.Ticket, *first.Ticket.To, to)
+			split = append(split, first)
+		}
+		split = append(split, e)
+	}
+	return split
+}
+
+// splittableFrom returns the offset from which a pinned ticket may be divided. Rows that only a sorted lake has stay together, since
+// each part would decode the same files.
+func (s *Plans) splittableFrom(p *Plan, t protocol.Scan) int64 {
+	sortBy := p.Table.Options.SortBy
+	if len(sortBy) == 0 || tablecatalog.IsUnsorted(sortBy) {
+		return *t.Offset
+	}
+	extent, _ := tablethost.ExtentOf(s.meta.View(), bucketID(t.Bucket)) // the read reports the error
+	return min(max(*t.Offset, extent.Evicted), *t.To)
+}
+
+// fallback returns a node other than the leader, if there is one. The nodes take turns.
+func fallback(nodes []string, leader string, turn int) []string {
+	others := slices.DeleteFunc(slices.Clone(nodes), func(address string) bool { return address == leader })
+	if len(others) == 0 {
+		return nil
+	}
+	return others[turn%len(others):][:1]
+}
+
+// groupEndpoints joins the endpoints of each leader. Ranges has a uvarint each for the partition id plus 1 and the bucket
+// number, and in a pinned ticket for the first offset and the number of rows.
+func groupEndpoints(single []Endpoint) (grouped []Endpoint) {
+	perEndpoint := len(single)/groupedEndpoints + 1
+	filling, buckets := map[int32]int{}, map[int32]int{} // by leader
+	for _, e := range single {
+		t, leader := e.Ticket, e.Placement.Leader.ID
+		if t.Pinned && *t.Offset == *t.To && len(grouped) > 0 {
+			continue
+		}
+		if buckets[leader]%perEndpoint == 0 {
+			filling[leader] = len(grouped)
+			e.Ticket = withoutRange(t)
+			grouped = append(grouped, e)
+		}
+		buckets[leader]++
+		ranges := &grouped[filling[leader]].Ticket.Ranges
+		*ranges = appendRange(*ranges, t)
+	}
+	return grouped
+}
+
+// withoutRange returns a grouped ticket like t that has no bucket yet.
+func withoutRange(t protocol.Scan) protocol.Scan {
+	t.Bucket = protocol.Bucket{Table: t.Bucket.Table}
+	t.Offset = nil
+	t.To = nil
+	return t
+}
+
+// appendRange adds the bucket of a ticket to the ranges of a grouped one.
+func appendRange(ranges []byte, t protocol.Scan) []byte {
+	ranges = binary.AppendUvarint(ranges, uint64(valueOr(t.Bucket.Partition, -1)+1))
+	ranges = binary.AppendUvarint(ranges, uint64(t.Bucket.Bucket))
+	if t.Pinned {
+		ranges = binary.AppendUvarint(ranges, uint64(*t.Offset))
+		ranges = binary.AppendUvarint(ranges, uint64(*t.To-*t.Offset))
+	}
+	return ranges
+}
+
+// nextRange removes the first range from a grouped ticket, and returns the ticket for its bucket.
+func nextRange(grouped *protocol.Scan) (protocol.Scan, error) {
+	fields := []uint64{0, 0}
+	if grouped.Pinned {
+		fields = []uint64{0, 0, 0, 0}
+	}
+	for i := range fields {
+		value, n := binary.Uvarint(grouped.Ranges)
+		if n <= 0 || value > math.MaxInt64/2 || (i == 1 && value > math.MaxInt32) {
+			return protocol.Scan{}, invalid("the ranges of the ticket are malformed")
+		}
+		fields[i] = value
+		grouped.Ranges = grouped.Ranges[n:]
+	}
+	t := *grouped
+	t.Ranges = nil
+	t.Bucket = protocol.Bucket{Table: t.Bucket.Table, Bucket: int32(fields[1])}
+	if fields[0] > 0 {
+		t.Bucket.Partition = new(int64(fields[0] - 1))
+	}
+	if t.Pinned {
+		setRange(&t, int64(fields[2]), int64(fields[2]+fields[3]))
+	}
+	return t, nil
+}
+
+// scanRanges sends the buckets of a grouped ticket one after the other.
+func (s *Scans) scanRanges(ctx context.Context, grouped protocol.Scan, out Output) error {
+	if grouped.Op != protocol.OpScan || grouped.SchemaID == nil || grouped.HasRange() || len(grouped.At) > 0 || grouped.Count || grouped.Explain {
+		return invalid("ranges is only for the tickets of GetFlightInfo")
+	}
+	joined := &joinedOutput{out: out}
+	for {
+		atOnce := rangesAtOnce
+		if grouped.Limit != nil { // each bucket's limit depends on the rows before it
+			atOnce = 1
+		}
+		var tickets []protocol.Scan
+		for len(tickets) == 0 || (len(tickets) < atOnce && len(grouped.Ranges) > 0) {
+			t, err := nextRange(&grouped)
+			if err != nil {
+				return err
+			}
+			if t.Limit != nil {
+				t.Limit = new(*t.Limit - joined.rows)
+			}
+			tickets = append(tickets, t)
+		}
+		read := func(ctx context.Context, i int, emit inorder.Emit[scanned]) error {
+			return s.Scan(ctx, tickets[i], newBucketOutput(tickets[i], emit))
+		}
+		if err := inorder.Each(ctx, len(tickets), read, joined.send); err != nil {
+			return err
+		}
+		if len(grouped.Ranges) == 0 || joined.rows >= valueOr(grouped.Limit, math.MaxInt64) {
+			return nil
+		}
+	}
+}
+
+// joinedOutput makes one result of the scans of several buckets.
+type joinedOutput struct {
+	out   Output
+	begun bool
+	rows  int64
+}
+
+func (j *joinedOutput) send(next scanned) error {
+	if !j.begun {
+		j.begun = true
+		return j.out.Begin(next.schema)
+	}
+	if next.batch.Rows == 0 {
+		return nil
+	}
+	j.rows += next.batch.Rows
+	next.batch.Info.Bucket = &next.bucket
+	return j.out.Send(next.batch)
+}

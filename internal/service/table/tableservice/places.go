@@ -1,0 +1,221 @@
+package tableservice
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+
+	"github.com/tidemark-io/tidemark/internal/base/cmdline"
+	"github.com/tidemark-io/tidemark/internal/format/schema/decode"
+	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// place is somewhere, other than memory, that can hold the values of a table's rows.
+type place struct {
+	// waitingFor is what a purge shows as its progress, and in its error.
+	waitingFor string
+	// erase removes the deleted values. What it cannot remove yet goes into the result's Left, and what is not the table's into its Notes.
+	erase func(*purge, context.Context) error
+}
+
+// places lists them all, in the order in which a purge visits them. Whatever stores a user's values somewhere new adds itself here.
+// The seeded test of erasure finds a place that is missing.
+func places() []place {
+	return []place{
+		{"the drop of the old tables that rebuilds have kept, and of the rows that statements have staged", (*purge).dropOldTables},
+		{"the table's views to catch up and be purged", (*purge).purgeViews}, // while they can still read the changelog
+		{"the buckets' leaders", (*purge).findChangelogEnds},
+		{"the lake to finish its round and rewrite its files", (*purge).purgeLake}, // which must have what the logs then lose
+		{"the buckets to rewrite their objects", (*purge).purgeBuckets},            // logs, changelogs and snapshots
+		{"the search of _rest for dropped columns", (*purge).searchRest},
+		{"the removal of empty partitions and dropped lakes", (*purge).purgeUnused},
+		{"the ingestions to catch up and forget their last errors", (*purge).eraseIngestionErrors},
+		{"the nodes", (*purge).eraseOnAllNodes}, // WALs, replaced objects, local files, statistics, SQL workers, their results and the recovery catalog
+		{"the deletion of interrupted uploads", (*purge).eraseUploads},
+		{"the deletion of what rebuilds have kept", (*purge).eraseRebuildObjects}, // conditions and findings
+		{"the listing of the object store", (*purge).checkListing},
+		{"the metadata to erase its history", (*purge).eraseInMetadata},
+		{"the list of copies that jobs have", (*purge).nameCopies}, // topics, errors tables, sources and the states of jobs
+	}
+}
+
+// Copy is a place outside a table that may have its deleted rows, and that a purge may not change.
+type Copy struct {
+	// What says what is kept where, and Command removes it. If the user must replace a word of the command, What says so.
+	What, Command string
+}
+
+// CopyFinder returns the copies of a table's rows that one kind of job knows of. ctx has the user's session.
+type CopyFinder func(context.Context, *tablecatalog.Table) ([]Copy, error)
+
+// JobPlaces reach the places that jobs own. Each may be nil.
+type JobPlaces struct {
+	EraseRebuilds        func(context.Context, meta.TableID) error
+	EraseIngestionErrors func(context.Context, *tablecatalog.Table) error
+	Copies               []CopyFinder
+}
+
+// ConnectJobs must be called before the service takes calls.
+func (s *Purges) ConnectJobs(jobs JobPlaces) { s.jobs = jobs }
+
+// ConnectWorkers gives a purge the function that ends this node's SQL workers, which keep small tables, and erases their cached
+// results. Call it before the service takes calls.
+func (s *Purges) ConnectWorkers(retire func()) { s.retireWorkers = retire }
+
+// EraseRowsCommand returns the command that deletes the rows of a primary-key table that match a filter, and purges it.
+func EraseRowsCommand(t *tablecatalog.Table, where string) string {
+	return cmdline.Join("tidemark", "read", t.Name, "--columns", cmdline.JoinList(t.Options.PrimaryKey...), "--format", "jsonl", "--where", where) +
+		" | " + cmdline.Join("tidemark", "delete", t.Name, "--keys", "-", "--format", "jsonl") +
+		" && " + cmdline.Join("tidemark", "table", "purge", t.Name, "--execute")
+}
+
+func (p *purge) dropOldTables(ctx context.Context) error {
+	if err := p.purges.access.AwaitLoads(ctx, p.table.ID); err != nil {
+		return err
+	}
+	for _, old := range p.purges.catalog.Owned(p.table) {
+		err := p.dropOwned(ctx, old)
+		switch {
+		case errors.Is(err, meta.ConfigConflict), errors.Is(err, meta.TableNotExist): // such as by a load that has just ended
+			return p.dropOldTables(ctx)
+		case err != nil && !errors.Is(err, tablecatalog.ErrNotFound):
+			return err
+		}
+	}
+	return nil
+}
+
+// dropOwned keeps the staged table of a committed load. One that is appending was committed after the purge began, so nobody had
+// deleted its rows. One that has stopped has the only copy of some rows, and keeps a retry from doubling the others.
+func (p *purge) dropOwned(ctx context.Context, t *tablecatalog.Table) error {
+	l, isLoad := tablecatalog.FindLoad(p.purges.meta.View(), t.Name)
+	switch {
+	case !isLoad:
+		return p.purges.catalog.Drop(ctx, t)
+	case !l.IsCommitted():
+		return p.purges.catalog.DropLoad(ctx, l)
+	case l.IsStopped:
+		p.leave(fmt.Sprintf("table %q has the rows of an INSERT or COPY that has stopped; do what 'tidemark jobs' says, and purge again", t.Name))
+	}
+	return nil
+}
+
+func (p *purge) purgeViews(ctx context.Context) error {
+	if p.purges.views == nil {
+		return nil
+	}
+	left, err := p.purges.views.Purge(ctx, p.table)
+	p.add("", protocol.Purge{Left: left})
+	return err
+}
+
+// findChangelogEnds fixes what the later steps erase.
+func (p *purge) findChangelogEnds(ctx context.Context) error {
+	p.began = p.purges.meta.View()
+	if p.began.Clustered() && p.began.Level() < meta.LevelRebuild {
+		p.leave("nodes of release 0.4.0 keep dropped columns and local files; purge again when all nodes are upgraded")
+	}
+	for partition := range p.table.Partitions() {
+		for n := range partition.Buckets() {
+			id := meta.BucketID{Table: p.table.ID, Partition: partition.ID, Bucket: n}
+			p.buckets = append(p.buckets, protocol.PurgePart{OnLake: p.named, Part: purgeBucket, Bucket: WireBucket(id)})
+		}
+	}
+	if !p.table.Keyed() {
+		return nil
+	}
+	return p.eachBucket(ctx, p.findChangelogEnd)
+}
+
+func (p *purge) purgeLake(ctx context.Context) error {
+	if p.purges.lake == nil || !p.purges.lake.Has(p.table) {
+		return nil
+	}
+	result, err := p.purges.PurgePart(ctx, protocol.PurgePart{OnLake: p.named, Part: purgeLake})
+	p.add("", result)
+	return err
+}
+
+func (p *purge) purgeBuckets(ctx context.Context) error { return p.eachBucket(ctx, p.purgeBucket) }
+
+// searchRest only reports, since a purge changes no current row.
+func (p *purge) searchRest(ctx context.Context) error {
+	newest := p.table.Newest()
+	at := newest.Schema.FieldIndices(decode.RestColumn)
+	changes := RestChangesOf(p.table, protocol.Reshape{})
+	dropped := changes.dropped()
+	if len(dropped) == 0 || len(at) == 0 || newest.Schema.Field(at[0]).Type.ID() != arrow.STRING || p.purges.catalog.IsView(p.table.ID) {
+		return nil
+	}
+	found := false
+	err := p.purges.ddl.eachStored(ctx, p.table, newest.At(at), func(_ meta.BucketID, rows arrow.RecordBatch) error {
+		texts := rows.Column(0).(*array.String)
+		for row := 0; row < texts.Len() && !found; row++ {
+			if texts.IsValid(row) {
+				_, found = changes.Apply([]byte(texts.Value(row)))
+			}
+		}
+		return nil
+	})
+	if found {
+		p.leave(fmt.Sprintf("the column _rest has values of dropped columns (%.200s); to remove them, run: %s && %s", strings.Join(dropped, ", "),
+			cmdline.Join("tidemark", "table", "rebuild", p.table.Name), cmdline.Join("tidemark", "table", "purge", p.table.Name, "--execute")))
+	}
+	return err
+}
+
+func (p *purge) purgeUnused(ctx context.Context) error {
+	return p.purges.unlessStoreFails(ctx, p.table.ID, p.removeUnused)
+}
+
+func (p *purge) eraseIngestionErrors(ctx context.Context) error {
+	if p.purges.jobs.EraseIngestionErrors == nil {
+		return nil
+	}
+	return p.purges.jobs.EraseIngestionErrors(ctx, p.table)
+}
+
+func (p *purge) eraseUploads(ctx context.Context) error {
+	return p.purges.unlessStoreFails(ctx, p.table.ID, func(ctx context.Context) error {
+		left, err := p.purges.tablets.EraseUncommitted(ctx, p.began)
+		if left != "" {
+			p.leave(left)
+		}
+		return err
+	})
+}
+
+func (p *purge) eraseRebuildObjects(ctx context.Context) error {
+	if p.purges.jobs.EraseRebuilds == nil {
+		return nil
+	}
+	return p.purges.jobs.EraseRebuilds(ctx, p.table.ID)
+}
+
+func (p *purge) nameCopies(context.Context) error {
+	hasJobs := false
+	for _, find := range p.purges.jobs.Copies {
+		copies, err := find(p.caller, p.table)
+		if err != nil {
+			return err
+		}
+		for _, c := range copies {
+			hasJobs = true
+			note := c.What
+			if c.Command != "" {
+				note += "; run: " + c.Command
+			}
+			p.result.Notes = append(p.result.Notes, note)
+		}
+	}
+	if hasJobs {
+		p.noteEtcd("any former errors of the table's ingestions and captures, which may quote records,")
+	}
+	return nil
+}

@@ -1,0 +1,64 @@
+package tableservice
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/tidemark-io/tidemark/internal/engine/logtablet"
+	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
+)
+
+// RemoteReader describes a reader outside this process.
+type RemoteReader struct {
+	// AcceptsZstd is needed because zstd is optional in Arrow. A table's own compression takes precedence over it.
+	AcceptsZstd bool
+	// AcceptsPlanes means that the reader takes every batch as it is stored.
+	AcceptsPlanes bool
+	// IsOnLoopback means that compressing a batch would cost more than sending its bytes.
+	IsOnLoopback bool
+}
+
+type remoteReaderKey struct{}
+
+// WithRemoteReader makes the scans under ctx compress their batches for a reader. They also leave [arrowbatch.Planes] on batches
+// that the reader is to get uncompressed, since the listener decodes those into its own buffers.
+func WithRemoteReader(ctx context.Context, reader RemoteReader) context.Context {
+	return context.WithValue(ctx, remoteReaderKey{}, reader)
+}
+
+// readableOutput returns the output for a scan of t, which is nil for a topic.
+func readableOutput(ctx context.Context, t *tablecatalog.Table, out Output) Output {
+	reader, isRemote := ctx.Value(remoteReaderKey{}).(RemoteReader)
+	if !isRemote || t == nil || reader.AcceptsPlanes {
+		return out
+	}
+	chosen, _ := arrowbatch.ParseCodec(t.Options.Compression) // the catalog has checked it
+	switch {
+	case chosen != arrowbatch.None:
+		return recompressing{Output: out, from: arrowbatch.Planes, to: chosen}
+	case t.Options.Compression != "":
+		return out
+	case !reader.AcceptsZstd:
+		return recompressing{Output: out, from: arrowbatch.Zstd, to: arrowbatch.None}
+	case reader.IsOnLoopback:
+		return out
+	}
+	return recompressing{Output: out, from: arrowbatch.Planes, to: arrowbatch.Zstd}
+}
+
+// recompressing gives the batches of one codec another.
+type recompressing struct {
+	Output
+	from, to arrowbatch.Codec
+}
+
+func (o recompressing) Send(b Batch) (err error) {
+	if b.Codec == o.from {
+		b.Message, err = b.Recompress(o.to)
+	}
+	if err != nil {
+		return fmt.Errorf("%w: at offset %d: %w", logtablet.ErrDataLoss, b.Info.BaseOffset, err)
+	}
+	return o.Output.Send(b)
+}

@@ -1,0 +1,158 @@
+package tableservice
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/tidemark-io/tidemark/internal/base/budget"
+	"github.com/tidemark-io/tidemark/internal/engine/kvtablet"
+	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/meta/readlease"
+	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/service/table/logstats"
+	"github.com/tidemark-io/tidemark/internal/service/table/tablethost"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// CallTimeout bounds a change of the catalog that a write makes.
+const CallTimeout = time.Minute
+
+// Options configure [New].
+type Options struct {
+	NodeID  int32
+	Meta    *meta.Log
+	Catalog *tablecatalog.Catalog
+	Tablets *tablethost.Host
+	// ReadLease is nil outside a cluster.
+	ReadLease *readlease.Lease
+	// Topics may be nil.
+	Topics Topics
+	// LastConsumed returns when a Kafka client last asked for a bucket's changelog topic, and last read changes. It may be nil.
+	LastConsumed func(meta.BucketID) (asked, read time.Time)
+	// IsSourceDropped reports whether the table with a name is the copy of one that no longer exists. It may be nil.
+	IsSourceDropped func(view *meta.State, name string) bool
+	// Lake may be nil.
+	Lake Lake
+	// NewWriterID draws from the allocator of Kafka producer ids.
+	NewWriterID func(context.Context) (int64, error)
+	// Advertised is this node's HOST:PORT; if empty, clients keep the address that they used.
+	Advertised string
+	// Address returns the address of another node, or "" if it has none or is dead. Peers connects to it.
+	Address func(node int32) string
+	Peers   Peers
+
+	// DisableAutoCreate makes a write to an unknown table fail.
+	DisableAutoCreate bool
+	// CheckSpace, if set, refuses writes to a store that shares a nearly full disk.
+	CheckSpace func() error
+	// Pool is what lookups draw on. It may be nil.
+	Pool *budget.Pool
+	// LookupBytes bounds the results of the large lookups in tables. Those in single buckets get as much again, and so do the
+	// changed keys of reads at offsets.
+	LookupBytes int64
+	Now         func() time.Time
+	// Statistics let filters skip ranges of logs. Without MemoryBytes there are none.
+	Statistics logstats.Options
+	// Log gets a line for each action that can lose data. It may be nil.
+	Log *slog.Logger
+}
+
+// Views are the jobs that keep tables equal to queries over other tables.
+type Views interface {
+	// CheckUnused fails if a materialized view reads the table or plain view with a name.
+	CheckUnused(ctx context.Context, name string) error
+	// Readers returns the names of the views of both kinds that read a name, also through other views. Each comes before its sources.
+	Readers(name string) ([]string, error)
+	// Query returns that of the view with an id, or "" if the table is no view.
+	Query(meta.TableID) string
+	// Purge brings the views that read a table up to date, and purges them. It returns a sentence for each that may keep deleted rows.
+	Purge(context.Context, *tablecatalog.Table) (left []string, err error)
+	// Repaired says that the rows of a table may have changed without a trace in its changelog.
+	Repaired(context.Context, *tablecatalog.Table) error
+}
+
+// Service holds the parts, which are safe for concurrent use. Each calls only those above it.
+type Service struct {
+	Access    *Access
+	Nodes     *Nodes
+	Catalog   *Catalog
+	Feeds     *Feeds
+	Buckets   *Buckets
+	Followers *Followers
+	Scans     *Scans
+	Plans     *Plans
+	Lookups   *Lookups
+	Writes    *Writes
+	DDL       *DDL
+	Lakes     *Lakes
+	Purges    *Purges
+}
+
+// New returns the table service of a node.
+func New(o Options) *Service {
+	if o.LastConsumed == nil {
+		o.LastConsumed = func(meta.BucketID) (asked, read time.Time) { return asked, read }
+	}
+	life, stop := context.WithCancel(context.Background())
+	nodes := &Nodes{
+		meta: o.Meta, catalog: o.Catalog, tablets: o.Tablets, topics: o.Topics, lease: o.ReadLease,
+		nodeID: o.NodeID, advertised: o.Advertised, address: o.Address, peers: o.Peers, life: life, stop: stop,
+	}
+	access := &Access{meta: o.Meta, catalog: o.Catalog, lease: o.ReadLease, nodes: nodes, log: o.Log}
+	s := &Service{Access: access, Nodes: nodes}
+	s.Catalog = &Catalog{
+		access: access, nodes: nodes, meta: o.Meta, catalog: o.Catalog, tablets: o.Tablets, topics: o.Topics, isSourceDropped: o.IsSourceDropped,
+	}
+	s.Feeds = &Feeds{access: access, meta: o.Meta, catalog: o.Catalog}
+	s.Buckets = &Buckets{access: access, nodes: nodes, meta: o.Meta, tablets: o.Tablets, topics: o.Topics, lake: o.Lake, now: o.Now}
+	if o.Statistics.MemoryBytes > 0 {
+		s.Buckets.statistics = logstats.New(statisticsLogs{buckets: s.Buckets, catalog: o.Catalog}, o.Statistics)
+	}
+	s.Followers = &Followers{access: access, nodes: nodes, tablets: o.Tablets, lastConsumed: o.LastConsumed, byBucket: map[meta.BucketID]map[*follower]bool{}}
+	s.Scans = &Scans{
+		access: access, nodes: nodes, buckets: s.Buckets, followers: s.Followers,
+		catalog: o.Catalog, tablets: o.Tablets, topics: o.Topics, now: o.Now, maxUndoBytes: o.LookupBytes, log: o.Log,
+	}
+	s.Plans = &Plans{
+		access: access, nodes: nodes, listing: s.Catalog, buckets: s.Buckets, scans: s.Scans, meta: o.Meta, catalog: o.Catalog, tablets: o.Tablets, now: o.Now,
+		feeds: s.Feeds,
+	}
+	s.Lookups = &Lookups{
+		access: access, nodes: nodes, buckets: s.Buckets, feeds: s.Feeds, catalog: o.Catalog, tablets: o.Tablets,
+		tableLookups:  kvtablet.NewWorkspace(o.Pool.NewBudget(o.LookupBytes), smallLookupBytes),
+		bucketLookups: kvtablet.NewWorkspace(o.Pool.NewBudget(o.LookupBytes), smallLookupBytes),
+	}
+	s.Writes = &Writes{
+		access: access, nodes: nodes, meta: o.Meta, catalog: o.Catalog, tablets: o.Tablets, lake: o.Lake, statistics: s.Buckets.statistics,
+		newWriterID: o.NewWriterID, spaceError: o.CheckSpace, disableAutoCreate: o.DisableAutoCreate, active: map[meta.TableID]int{},
+	}
+	s.DDL = &DDL{
+		access: access, nodes: nodes, buckets: s.Buckets, listing: s.Catalog, scans: s.Scans, followers: s.Followers, catalog: o.Catalog, lake: o.Lake,
+	}
+	s.Lakes = &Lakes{access: access, nodes: nodes, plans: s.Plans, meta: o.Meta, catalog: o.Catalog, tablets: o.Tablets, lake: o.Lake}
+	s.Purges = &Purges{
+		access: access, nodes: nodes, buckets: s.Buckets, lakes: s.Lakes, meta: o.Meta, catalog: o.Catalog, tablets: o.Tablets, lake: o.Lake,
+		ddl: s.DDL, statistics: s.Buckets.statistics, progress: map[*purge]*protocol.PurgeProgress{},
+	}
+	return s
+}
+
+// Close stops the service and saves its statistics. Call it once, after the last call and before the tablets close.
+func (s *Service) Close() {
+	s.Stop()
+	if s.Buckets.statistics != nil {
+		s.Buckets.statistics.Close()
+	}
+}
+
+// Stop ends tails and waits for a leader with [ErrShutdown]. Other calls go on. It may be repeated.
+func (s *Service) Stop() { s.Nodes.stop() }
+
+// ConnectViews gives the service the views. Call it before the service takes calls.
+func (s *Service) ConnectViews(views Views) {
+	s.Catalog.views = views
+	s.DDL.views = views
+	s.Purges.views = views
+	s.Lakes.views = views
+}

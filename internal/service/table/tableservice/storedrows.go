@@ -1,0 +1,49 @@
+package tableservice
+
+import (
+	"context"
+	"errors"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/tidemark-io/tidemark/internal/engine/kvtablet"
+	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// keysPerLookup bounds the result of one lookup, which has whole rows.
+const keysPerLookup = 256
+
+// EachStored visits the rows that have any number of primary keys, or begin with them. The rows are valid only during the visit.
+func (s *Lookups) EachStored(ctx context.Context, table *tablecatalog.Table, keys arrow.RecordBatch, visit func(arrow.RecordBatch)) error {
+	lookup, err := s.OpenLookup(ctx, protocol.Lookup{Op: protocol.OpLookup, Path: []string{table.Name}})
+	if err != nil {
+		return err
+	}
+	if err := lookup.MatchKeys(keys.Schema()); err != nil {
+		return err
+	}
+	if !lookup.Schema().Equal(table.Newest().Schema) {
+		return Errorf(Aborted, "table %q was altered at the same time", table.Name)
+	}
+	for from, step := int64(0), int64(keysPerLookup); from < keys.NumRows(); {
+		to := min(from+step, keys.NumRows())
+		call, cancel := context.WithTimeout(ctx, CallTimeout)
+		found, err := lookup.Find(call, keys.NewSlice(from, to), 0)
+		cancel()
+		isTooLarge := errors.Is(err, kvtablet.ErrResultTooLarge) || KindOf(err) == Invalid
+		if isTooLarge && step > 1 {
+			step /= 4
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		visit(found.Rows)
+		if found.Release != nil {
+			found.Release()
+		}
+		from = to
+	}
+	return nil
+}

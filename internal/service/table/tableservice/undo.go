@@ -1,0 +1,199 @@
+package tableservice
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
+	"github.com/tidemark-io/tidemark/internal/engine/kvtablet"
+	"github.com/tidemark-io/tidemark/internal/engine/logtablet"
+	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/format/arrow/rowcodec"
+	"github.com/tidemark-io/tidemark/internal/service/table/tablethost"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+const (
+	// keyOverhead is about what a key takes in a map, beside its bytes.
+	keyOverhead = 40
+	appliedPoll = 2 * time.Millisecond
+)
+
+// undo turns the current rows of a bucket into those at an earlier offset. A key's first change since then tells whether it had a
+// row, and which. Those rows are sent first, and the scan leaves the changed keys out.
+type undo struct {
+	key     arrowcast.Version // the columns of the primary key
+	changed map[string]struct{}
+	bytes   int64 // counted in Scans.undoBytes
+}
+
+// scanFrom starts a scan of current rows that has all changes below the ticket's offset, if it has one.
+func (sc *scanner) scanFrom(ctx context.Context, open *tablethost.Bucket) (*kvtablet.Scan, error) {
+	var needed int64
+	for _, at := range sc.ticket.At {
+		needed = max(at.Offset, at.DeletesTo)
+	}
+	for deadline := time.Now().Add(leaderWait); ; {
+		scan, err := open.KV.Scan()
+		if err != nil || scan.Offset >= needed {
+			return scan, err
+		}
+		scan.Close()
+		if end := open.Log.HighWatermark(); end < needed {
+			return nil, logtablet.OutOfRange(needed, sc.log.State().LogStart, end)
+		}
+		if time.Now().After(deadline) {
+			return nil, Errorf(Unavailable, "bucket %s has not applied its changelog", sc.ticket.Bucket)
+		}
+		if err := backoff.Sleep(ctx, appliedPoll); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// undoChanges sends the rows that the changes in [from, to) have replaced, and sets sc.undo. Call endUndo afterwards, in any case.
+func (sc *scanner) undoChanges(ctx context.Context, from, to int64) error {
+	if sc.table.Options.VersionedDeletes { // their changes do not have the deleted row
+		return invalid("table %q has versioned deletes, so its earlier rows cannot be read", sc.table.Name)
+	}
+	version, err := sc.scans.access.version(ctx, sc.table, &sc.columns.selected.ID)
+	if err != nil {
+		return err
+	}
+	key, err := version.Select(sc.table.Options.PrimaryKey)
+	if err != nil {
+		return err
+	}
+	sc.undo = &undo{key: key, changed: map[string]struct{}{}}
+	columns := arrowcast.Names(sc.columns.selected.Schema)
+	for _, name := range sc.table.Options.PrimaryKey {
+		if !slices.Contains(columns, name) {
+			columns = append(columns, name)
+		}
+	}
+	changes := protocol.Scan{
+		Op: protocol.OpScan, Bucket: sc.ticket.Bucket, SchemaID: &version.ID, Pinned: true, Merge: true, MaxBytes: -1, SkipRetractions: true,
+		Selection: protocol.Selection{Offset: &from, To: &to, Columns: columns, Changes: true},
+	}
+	err = sc.findClientDeletes(ctx, changes)
+	if err == nil {
+		err = sc.scans.Scan(ctx, changes, decodingOutput(changes, func(rows arrow.RecordBatch, _ protocol.Batch) error {
+			return sc.sendReplaced(ctx, rows)
+		}))
+	}
+	if err != nil && KindOf(err) == OutOfRange {
+		return Errorf(OutOfRange, "the changelog of table %q no longer reaches back to offset %d. %s", sc.table.Name, from, newestRowsAdvice)
+	}
+	return err
+}
+
+// findClientDeletes marks the keys whose last change by a client below the ticket's DeletesTo is a delete, so that no row is sent for them.
+func (sc *scanner) findClientDeletes(ctx context.Context, changes protocol.Scan) error {
+	end := sc.ticket.At[0].DeletesTo
+	if end <= *changes.Offset {
+		return nil
+	}
+	changes.Selection = protocol.Selection{Offset: new(*changes.Offset), To: &end, Columns: sc.table.Options.PrimaryKey, Changes: true}
+	changes.Merge = false
+	changes.MarkSource = true
+	return sc.scans.Scan(ctx, changes, decodingOutput(changes, func(rows arrow.RecordBatch, info protocol.Batch) error {
+		if info.Source != 0 {
+			return nil
+		}
+		keys := rowcodec.NewKeys(rows, sc.table.Options.PrimaryKey)
+		kinds := rows.Column(int(rows.NumCols()) - 1)
+		var bytes int64
+		for row := range int(rows.NumRows()) {
+			key := string(keys.Append(nil, row))
+			if kinds.ValueStr(row) == arrowbatch.ChangeName(arrowbatch.Delete) {
+				sc.undo.changed[key] = struct{}{}
+				bytes += int64(len(key)) + keyOverhead
+			} else {
+				delete(sc.undo.changed, key)
+			}
+		}
+		return sc.reserveUndo(bytes)
+	}))
+}
+
+func (sc *scanner) reserveUndo(bytes int64) error {
+	sc.undo.bytes += bytes
+	if sc.scans.undoBytes.Add(bytes) > sc.scans.maxUndoBytes {
+		return Errorf(Exhausted, "too many rows of table %q have changed since offset %d, as within a large transaction. %s", sc.table.Name, sc.next, newestRowsAdvice)
+	}
+	return nil
+}
+
+const newestRowsAdvice = "Read it again. If that fails too, read its newest rows: in SQL, begin with SET VARIABLE whole_transactions = false;"
+
+// sendReplaced takes changes, with the selected columns first and the change type last.
+func (sc *scanner) sendReplaced(ctx context.Context, changes arrow.RecordBatch) error {
+	keys := rowcodec.NewKeys(changes, sc.table.Options.PrimaryKey)
+	kinds := changes.Column(int(changes.NumCols()) - 1)
+	var replaced []int32
+	var key []byte
+	var bytes int64
+	for row := range int(changes.NumRows()) {
+		key = keys.Append(key[:0], row)
+		if _, isKnown := sc.undo.changed[string(key)]; isKnown {
+			continue
+		}
+		sc.undo.changed[string(key)] = struct{}{}
+		bytes += int64(len(key)) + keyOverhead
+		switch kinds.ValueStr(row) {
+		case arrowbatch.ChangeName(arrowbatch.UpdateBefore), arrowbatch.ChangeName(arrowbatch.Delete):
+			replaced = append(replaced, int32(row))
+		case arrowbatch.ChangeName(arrowbatch.UpdateAfter):
+			return invalid("offset %d of bucket %s lies between the two changes of an update", sc.next, sc.ticket.Bucket)
+		}
+	}
+	if err := sc.reserveUndo(bytes); err != nil {
+		return err
+	}
+	if sc.columns.filter == nil {
+		replaced = replaced[:min(int64(len(replaced)), sc.sender.rowsLeft)]
+	}
+	if len(replaced) == 0 {
+		return nil
+	}
+	rows, err := arrowcast.Take(changes, replaced)
+	if err != nil {
+		return err
+	}
+	selected := sc.columns.selected.Schema
+	rows = array.NewRecordBatch(selected, rows.Columns()[:selected.NumFields()], rows.NumRows())
+	return sc.sender.sendMatching(ctx, rows, sc.asInserts(rows))
+}
+
+func (sc *scanner) endUndo() {
+	if sc.undo != nil {
+		sc.scans.undoBytes.Add(-sc.undo.bytes)
+	}
+}
+
+// dropChanged leaves out the rows whose keys have changed. It is safe for concurrent use, and does nothing on nil.
+func (u *undo) dropChanged(encoded *kvtablet.EncodedRows) error {
+	if u == nil {
+		return nil
+	}
+	rows, err := encoded.Decode(u.key)
+	if err != nil {
+		return err
+	}
+	keys := rowcodec.NewKeys(rows, arrowcast.Names(u.key.Schema))
+	kept := make([]int32, 0, rows.NumRows())
+	var key []byte
+	for row := range int(rows.NumRows()) {
+		key = keys.Append(key[:0], row)
+		if _, hasChanged := u.changed[string(key)]; !hasChanged {
+			kept = append(kept, int32(row))
+		}
+	}
+	encoded.Keep(kept)
+	return nil
+}

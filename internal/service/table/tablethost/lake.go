@@ -1,0 +1,179 @@
+package tablethost
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/tidemark-io/tidemark/internal/engine/logtablet"
+	"github.com/tidemark-io/tidemark/internal/meta"
+)
+
+// Lake holds a copy of the rows of log tables.
+type Lake interface {
+	// End returns the offset below which the lake has all retained rows of a bucket, as of this node's metadata.
+	End(ctx context.Context, id meta.BucketID) (int64, error)
+}
+
+const extentVersion = 1
+
+// Extent says where the rows of a log table's bucket begin, once that can be below the start of its log. It is stored before
+// the log is trimmed, so a crash in between leaves only a trim to be repeated.
+type Extent struct {
+	// Start is the first retained offset.
+	Start int64 `json:"start"`
+	// Evicted is the offset below which the log may lack rows that the lake has.
+	Evicted int64 `json:"evicted"`
+}
+
+type storedExtent struct {
+	Version int `json:"v"`
+	Extent
+}
+
+// NeedsLake reports whether some retained rows may be only in the lake.
+func (e Extent) NeedsLake() bool { return e.Start < e.Evicted }
+
+// extentKey lies below the writer snapshot's key, so it is deleted with its bucket.
+func extentKey(id meta.BucketID) string { return id.WriterSnapshotKey() + "/lake" }
+
+// ExtentOf returns a bucket's extent as of a state of the metadata.
+func ExtentOf(view *meta.State, id meta.BucketID) (Extent, error) {
+	e, _, err := loadExtent(view, id)
+	return e, err
+}
+
+// loadExtent also returns the version of the stored extent. Without one, the rows begin where the log does.
+func loadExtent(view *meta.State, id meta.BucketID) (Extent, uint64, error) {
+	kv, exists := view.Get(extentKey(id))
+	if !exists {
+		b, _ := view.Bucket(id)
+		s, _ := view.Stream(b.Stream)
+		return Extent{Start: s.Start}, 0, nil
+	}
+	var stored storedExtent
+	if err := json.Unmarshal(kv.Value, &stored); err != nil {
+		return Extent{}, 0, fmt.Errorf("extent of bucket %s: %w", id, err)
+	}
+	if stored.Version > extentVersion {
+		return Extent{}, 0, fmt.Errorf("extent of bucket %s has version %d, this build reads %d", id, stored.Version, extentVersion)
+	}
+	return stored.Extent, kv.Version, nil
+}
+
+// RaiseExtent durably raises each field of a bucket's extent to at least that of to. Any node may call it.
+func RaiseExtent(ctx context.Context, log *meta.Log, id meta.BucketID, to Extent) error {
+	for {
+		e, version, err := loadExtent(log.View(), id)
+		raised := Extent{Start: max(e.Start, to.Start), Evicted: max(e.Evicted, to.Evicted)}
+		if err != nil || raised == e {
+			return err
+		}
+		value, _ := json.Marshal(storedExtent{extentVersion, raised}) // which cannot fail
+		result, err := log.Do(ctx, meta.CasKv{Key: extentKey(id), Expected: version, Value: value})
+		if err != nil || result.Swapped {
+			return err
+		}
+	}
+}
+
+// trimLog deletes the rows of a log table below an offset, also those that are only in the lake.
+func (rt *retainer) trimLog(ctx context.Context, id meta.BucketID, log *logtablet.Tablet, offset int64) error {
+	_, hasExtent := rt.o.Meta.View().Get(extentKey(id))
+	if offset <= log.HighWatermark() && (hasExtent || rt.retention(id.Table).CopyAge > 0) {
+		if err := RaiseExtent(ctx, rt.o.Meta, id, Extent{Start: offset}); err != nil {
+			return err
+		}
+	}
+	return log.Trim(ctx, offset)
+}
+
+// evictCopied trims the log of rows that the lake has and that are older than the log retention.
+func (rt *retainer) evictCopied(ctx context.Context, id meta.BucketID, log *logtablet.Tablet, r logtablet.Retention) error {
+	if r.CopyAge <= 0 || rt.o.Lake == nil {
+		return nil
+	}
+	offset, err := log.RetentionOffset(ctx, logtablet.Retention{Age: r.CopyAge})
+	if err != nil || offset <= log.LogStart() {
+		return err
+	}
+	end, err := rt.o.Lake.End(ctx, id)
+	if err != nil || end <= log.LogStart() {
+		return err
+	}
+	offset, err = log.SnapshotPast(ctx, min(offset, end))
+	if err != nil || offset <= log.LogStart() {
+		return err
+	}
+	return rt.evictTo(ctx, id, log, offset)
+}
+
+// evictTo trims the log to an offset, if the lake has the rows below it.
+func (rt *retainer) evictTo(ctx context.Context, id meta.BucketID, log *logtablet.Tablet, offset int64) error {
+	end, err := rt.o.Lake.End(ctx, id)
+	if err != nil || end < offset {
+		return err
+	}
+	if err := RaiseExtent(ctx, rt.o.Meta, id, Extent{Evicted: offset}); err != nil {
+		return err
+	}
+	// A lake is marked as dropped before the extents are checked, so either this sees the mark or the lake is kept.
+	end, err = rt.o.Lake.End(ctx, id)
+	if err != nil || end < offset {
+		return err
+	}
+	return log.Trim(ctx, offset)
+}
+
+// changelogHold is how long after the lake's freshness a changelog keeps the changes that the lake lacks.
+const changelogHold = 10 * time.Minute
+
+// heldForLake lowers the offset to which retention trims a changelog, so that the lake's next round finds its changes. It would
+// otherwise write the whole bucket again. A lake whose rounds fail holds nothing for longer than changelogHold.
+func (rt *retainer) heldForLake(ctx context.Context, id meta.BucketID, log *logtablet.Tablet, offset int64) (int64, error) {
+	end, hold := rt.lakeNeeds(ctx, id)
+	if hold == 0 || end >= offset || end < log.LogStart() {
+		return offset, nil
+	}
+	overdue, err := log.RetentionOffset(ctx, logtablet.Retention{Age: hold})
+	if err != nil {
+		return 0, err
+	}
+	return max(end, min(overdue, offset)), nil
+}
+
+// lakeNeeds returns the offset of a changelog that the lake has reached, and how long later changes wait for it. That is 0 if they
+// do not: the first round of a bucket writes its current rows anyway.
+func (rt *retainer) lakeNeeds(ctx context.Context, id meta.BucketID) (end int64, hold time.Duration) {
+	t, err := rt.o.Catalog.ByID(id.Table)
+	if err != nil || !t.Keyed() || !t.Options.Lake || rt.o.Lake == nil {
+		return 0, 0
+	}
+	end, err = rt.o.Lake.End(ctx, id) // the lake's rounds report the error
+	if err != nil || end == 0 {
+		return 0, 0
+	}
+	freshness := time.Duration(t.Options.LakeFreshnessMs) * time.Millisecond
+	return end, min(freshness, math.MaxInt64-changelogHold) + changelogHold
+}
+
+// waitsForLake reports whether heldForLake would keep all of a closed bucket's changelog.
+func (rt *retainer) waitsForLake(ctx context.Context, id meta.BucketID, s logtablet.Summary) bool {
+	end, hold := rt.lakeNeeds(ctx, id)
+	now := rt.o.Now()
+	return hold > 0 && end == s.LogStart && now.Sub(time.UnixMilli(s.OldestMs(now))) < hold
+}
+
+// hasCopiedRows reports whether a closed bucket's log has rows that evictCopied would trim, or that its extent has left behind.
+func (rt *retainer) hasCopiedRows(ctx context.Context, id meta.BucketID, s logtablet.Summary, r logtablet.Retention) bool {
+	if e, err := ExtentOf(rt.o.Meta.View(), id); err == nil && e.Start > s.LogStart {
+		return true
+	}
+	if now := rt.o.Now(); r.CopyAge <= 0 || rt.o.Lake == nil || s.OldestMs(now) >= now.Add(-r.CopyAge).UnixMilli() {
+		return false
+	}
+	end, err := rt.o.Lake.End(ctx, id) // the lake's rounds report the error
+	return err == nil && end > s.LogStart
+}

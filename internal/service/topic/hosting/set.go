@@ -1,0 +1,152 @@
+package hosting
+
+import (
+	"context"
+	"errors"
+	"iter"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/tidemark-io/tidemark/internal/engine/partition"
+	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/service"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
+	"github.com/tidemark-io/tidemark/internal/service/datadir"
+	"github.com/tidemark-io/tidemark/internal/service/observe"
+	"github.com/tidemark-io/tidemark/internal/service/topic/topicview"
+	"github.com/tidemark-io/tidemark/kafkalog"
+)
+
+// Options configure a [Set]. The tuning fields are those of node.Config.
+type Options struct {
+	// Outdated says that the data directory is an old copy, and that the metadata counts none of its replicas as in sync.
+	Outdated bool
+
+	Env      *service.Env
+	Data     *datadir.Dir
+	Meta     *meta.Log
+	Member   *meta.Member
+	Catalog  *topicview.Catalog
+	Progress Progress
+	Tier     partition.Tier
+	Holds    partition.Holds // may be nil
+	// Mirror returns [partition.Options].Mirror for a log. It may be nil.
+	Mirror func(topic string, id meta.TopicID, index int32) func() partition.Mirror
+
+	RecoveryThreads, SyncWorkers, MaxOpenFiles, JournalFrom int
+	MaxUnsyncedBytes, DiskReserve                           int64
+
+	InitialTaskDelay, RetentionCheck, ProducerCheck, ProducerExpiry      time.Duration
+	RecoveryPointCheckpoint, LogStartCheckpoint, HighWatermarkCheckpoint time.Duration
+}
+
+// Progress is told how [Set.Open] advances.
+type Progress interface {
+	Enter(phase string, total int)
+	Opening(name string) (opened func())
+	Step() (done int)
+}
+
+// Set is the open partitions of a node. It is safe for concurrent use.
+type Set struct {
+	config  Options
+	env     *service.Env
+	data    *datadir.Dir
+	meta    *meta.Log
+	catalog *topicview.Catalog
+
+	defaults   sync.RWMutex // taken before names
+	names      nameLocks
+	partitions *partitions
+	external   atomic.Pointer[External]
+
+	logEnv          *kafkalog.Env
+	logEvents       partition.Events
+	flusher         *partition.Flusher
+	maintainer      *partition.Maintainer
+	waits           journalWaits
+	checkpoints     *checkpoints
+	space           *space
+	topics          *observe.Topics
+	opened          bool        // every log was opened, or is known not to open
+	unverified      atomic.Bool // replicas are open whose losses the metadata does not know yet
+	outdated        sync.Map    // the logs that markOutdated has found, until their partitions have leaders
+	reapplying      sync.Map    // the ids of the topics for which applyLater waits
+	replicasChanged chan struct{}
+	reconciled      atomic.Pointer[meta.State] // nil before the first call of Reconcile
+
+	mu       sync.Mutex
+	onDelete []func()
+}
+
+// New returns a set without open logs. The caller calls [Set.Open], and [Set.Close] even if that fails.
+func New(o Options) *Set {
+	s := &Set{config: o, env: o.Env, data: o.Data, meta: o.Meta, catalog: o.Catalog, partitions: newPartitions()}
+	s.replicasChanged = make(chan struct{}, 1)
+	s.openEngine()
+	return s
+}
+
+// Close syncs and closes every log. The environment's background work must have stopped.
+func (s *Set) Close(context.Context) error {
+	return errors.Join(s.closePartitions(), s.closeEngine())
+}
+
+// Find returns the log of a partition that this node leads. The errors are those of [backend.Backend].
+func (s *Set) Find(id meta.TopicID, index int32) (*partition.Log, error) {
+	l, err := s.partitions.find(id, index)
+	if (err == nil && l.Replica() != nil && !l.Leads()) || (errors.Is(err, backend.ErrUnknownTopicID) && s.pending(id)) {
+		return nil, backend.ErrNotLeader
+	}
+	if err != nil {
+		return s.findExternal(id, index, err)
+	}
+	return l, nil
+}
+
+// All returns the logs that are open now.
+func (s *Set) All() iter.Seq[*partition.Log] {
+	return slices.Values(slices.Collect(s.partitions.all()))
+}
+
+// Failed names the partitions that could not be opened or refuse appends, in order.
+func (s *Set) Failed() []string { return s.partitions.failed() }
+
+// CheckSpace returns an error while the disk has less free space than its reserve.
+func (s *Set) CheckSpace() error { return s.space.room(0) }
+
+// Overview describes the disk and the topics for the status page.
+func (s *Set) Overview() (backend.DiskSpace, []backend.TopicUsage) {
+	d, topics := s.space.state(), s.partitions.overview()
+	s.countExternal(topics)
+	for i := range topics {
+		t := &topics[i]
+		t.WrittenRecords, t.WrittenBytes = s.topics.Appended(t.Name)
+	}
+	return backend.DiskSpace{Free: d.Free, Total: d.Total, Reserve: d.Reserve}, topics
+}
+
+// OnDelete registers a function that is called after a topic was deleted. It must not block.
+func (s *Set) OnDelete(f func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.onDelete = append(s.onDelete, f)
+}
+
+// Lock excludes other local changes to topics of this name, and to the default settings.
+func (s *Set) Lock(name string) (unlock func()) {
+	s.defaults.RLock()
+	release := s.names.lock(name)
+	return func() {
+		release()
+		s.defaults.RUnlock()
+	}
+}
+
+// LockAll is [Set.Lock] for every name.
+func (s *Set) LockAll() (unlock func()) {
+	s.defaults.Lock()
+	return s.defaults.Unlock
+}

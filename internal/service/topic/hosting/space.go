@@ -1,0 +1,159 @@
+package hosting
+
+import (
+	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/tidemark-io/tidemark/internal/engine/partition"
+	"github.com/tidemark-io/tidemark/internal/service/observe"
+	"github.com/tidemark-io/tidemark/internal/service/topic/topicview"
+	"github.com/tidemark-io/tidemark/vfs"
+)
+
+// The sizes of the reserve and how it is watched, unless [Config] says otherwise.
+const (
+	defaultReserve = 256 << 20 // bytes,
+	reserveShare   = 20        // and at most this fraction of the whole disk
+	looksInReserve = 16        // the disk is checked after this fraction of the reserve is written,
+	lookInterval   = 2 * time.Second
+	lowLook        = time.Second // and this often while it is low
+	roomToSpare    = 4           // it stays low until this fraction more than the reserve is free
+)
+
+// space reserves the last free bytes of the disk for the metadata log, checkpoints, committed offsets and deletions.
+// While less than the reserve is free, producers are refused and no topics are created; nothing else changes.
+//
+// It needs no timer: appends check the disk from time to time, and only a disk that is low is polled.
+type space struct {
+	disk    vfs.SpaceReporter // nil if free space is unknown: nothing is reserved
+	dir     string
+	reserve int64
+	now     func() time.Time
+	log     *slog.Logger
+	metrics observe.Node
+
+	written atomic.Int64                 // since the last check
+	looked  atomic.Int64                 // when that was, in ns since 1970
+	low     atomic.Pointer[lowDiskError] // nil when there is room
+	looking sync.Mutex
+	task    *partition.Task
+}
+
+// lowDiskError says how much is free. Clients see it too, so it reveals nothing about the server.
+type lowDiskError struct{ free, reserve int64 }
+
+func (e *lowDiskError) Error() string {
+	return fmt.Sprintf("%d MiB are free on the server's disk, of which the last %d MiB are reserved for metadata and deletion: "+
+		"delete topics or records, shorten retention, or add space", e.free>>20, e.reserve>>20)
+}
+
+// room returns why that many bytes of records may not be written, or nil. It checks the disk again when much was written
+// or much time has passed since the last check.
+func (s *space) room(bytes int) error {
+	if s.disk == nil {
+		return nil
+	}
+	if low := s.low.Load(); low != nil {
+		return low
+	}
+	much := s.written.Add(int64(bytes)) >= s.reserve/looksInReserve
+	if !much && s.now().UnixNano()-s.looked.Load() < int64(lookInterval) {
+		return nil
+	}
+	s.look()
+	if low := s.low.Load(); low != nil {
+		return low
+	}
+	return nil
+}
+
+// look checks the disk. Concurrent callers use the previous result.
+func (s *space) look() {
+	if s.disk == nil || !s.looking.TryLock() {
+		return
+	}
+	defer s.looking.Unlock()
+	s.written.Store(0)
+	s.looked.Store(s.now().UnixNano())
+	free, _, err := s.disk.Space(s.dir)
+	if err != nil {
+		return // writers will get the disk's error
+	}
+	was := s.low.Load()
+	switch {
+	case free < s.reserve, was != nil && free < s.reserve+s.reserve/roomToSpare:
+		low := &lowDiskError{free: free, reserve: s.reserve}
+		s.low.Store(low)
+		if was == nil {
+			s.metrics.LowDisk.Set(1)
+			s.metrics.LowDiskTimes.Inc()
+			s.log.Error("producers are refused until there is space again", "dir", s.dir, "reason", low)
+			s.task.Due(s.now().Add(lowLook))
+		}
+	case was != nil:
+		s.low.Store(nil)
+		s.metrics.LowDisk.Set(0)
+		s.log.Info("there is space again: producers are served", "free_bytes", free, "reserve_bytes", s.reserve)
+	}
+}
+
+// lookAgain polls a disk that is low.
+func (s *space) lookAgain(now time.Time) time.Time {
+	s.look()
+	if s.low.Load() == nil {
+		return time.Time{}
+	}
+	return now.Add(lowLook)
+}
+
+// state is for the metrics.
+func (s *space) state() observe.DiskState {
+	state := observe.DiskState{Reserve: s.reserve}
+	if s.disk != nil {
+		if free, total, err := s.disk.Space(s.dir); err == nil {
+			state.Free, state.Total = free, total
+		}
+	}
+	return state
+}
+
+// warnings is for the readiness.
+func (s *space) warnings() []string {
+	if low := s.low.Load(); low != nil {
+		return []string{"producers are refused: " + low.Error()}
+	}
+	return nil
+}
+
+// roomFor returns the check that a log makes before it appends. The server's own topics may use the reserve, which is
+// kept for them.
+func (s *Set) roomFor(topic string) func(bytes int) error {
+	if topicview.InternalTopic(topic) {
+		return nil
+	}
+	return s.space.room
+}
+
+// openSpace checks the disk for the first time.
+func (s *Set) openSpace() {
+	c := s.config
+	sp := &space{dir: s.data.Path, reserve: c.DiskReserve, now: s.env.Now, log: s.env.Log, metrics: s.env.Metrics}
+	sp.task = s.maintainer.NewTask(sp.lookAgain)
+	if disk, ok := s.data.FS.(vfs.SpaceReporter); ok && sp.reserve >= 0 {
+		if _, total, err := disk.Space(sp.dir); err == nil {
+			sp.disk = disk
+			if sp.reserve == 0 {
+				sp.reserve = min(defaultReserve, total/reserveShare)
+			}
+		}
+	}
+	if sp.disk == nil {
+		sp.reserve = 0
+	}
+	s.space = sp
+	observe.Disk(s.env.Reg, sp.state)
+	sp.look()
+}
