@@ -254,7 +254,7 @@ shards:
   - name: durability-kills
     about: simulated power cuts, kill -9 under real clients, a full disk and other faults of the machine
     steps:
-      - tests: ["node:PowerCutsUnderLoad"]
+      - tests: ["internal/node:PowerCutsUnderLoad"]
         env: NODE_POWER_CUTS=100
         nightly: NODE_POWER_CUTS=10000
       - tests: [interop/crash]
