@@ -52,11 +52,14 @@ const (
 	// LevelRelease090 admits the formats of release 0.9.0, such as [WALStoreKey]. It is raised like LevelRecovery.
 	LevelRelease090 Level = 10
 
+	// LevelRelease0110 admits the formats and statements of release 0.11.0. It is raised like LevelRecovery.
+	LevelRelease0110 Level = 11
+
 	// supportedLevel is the highest that this build understands. A log that is above it is refused.
-	supportedLevel = LevelRelease090
+	supportedLevel = LevelRelease0110
 
 	// NewestLevel is the highest that a node outside a cluster uses.
-	NewestLevel = LevelRelease090
+	NewestLevel = LevelRelease0110
 )
 
 // NodeLevel is what a node announced about itself.
