@@ -13,7 +13,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/meta/metastore"
 	"github.com/tidemark-io/tidemark/internal/node"
+	"github.com/tidemark-io/tidemark/internal/node/offline"
 )
 
 // TestABackupOfARunningServerHasWhatWasAcknowledgedBefore takes backups while topics are made, and restores each.
@@ -50,7 +52,7 @@ func TestABackupOfARunningServerHasWhatWasAcknowledgedBefore(t *testing.T) {
 	last := uint64(0)
 	for i := range 10 {
 		before := known()
-		found, err := node.InspectRunning(t.Context(), dir)
+		found, err := metastore.InspectRunning(t.Context(), dir)
 		require.NoError(t, err)
 		require.Empty(t, found.Findings)
 		require.Equal(t, filepath.Join(dir, "metadata.db"), found.Where)
@@ -61,8 +63,8 @@ func TestABackupOfARunningServerHasWhatWasAcknowledgedBefore(t *testing.T) {
 			require.True(t, there, name)
 		}
 		fresh := filepath.Join(t.TempDir(), fmt.Sprint(i))
-		_, err = node.RestoreMeta(t.Context(), node.MetaSource{DataDir: fresh},
-			meta.Backup{ClusterID: found.ClusterID, State: found.State}, node.RestoreOptions{Execute: true})
+		_, err = offline.RestoreMeta(t.Context(), offline.MetaSource{DataDir: fresh},
+			meta.Backup{ClusterID: found.ClusterID, State: found.State}, offline.RestoreOptions{Execute: true})
 		require.NoError(t, err)
 		require.Equal(t, found.State.EncodeSnapshot(), backupOf(t, fresh).State.EncodeSnapshot())
 	}
@@ -77,8 +79,8 @@ func TestABackupOfARunningServerHasWhatWasAcknowledgedBefore(t *testing.T) {
 		_, there := backupOf(t, dir).State.Topic(name)
 		require.True(t, there, name)
 	}
-	_, err = node.InspectRunning(t.Context(), dir)
-	var none *node.NoServerError
+	_, err = metastore.InspectRunning(t.Context(), dir)
+	var none *metastore.NoServerError
 	require.ErrorAs(t, err, &none)
 	left, err := filepath.Glob(filepath.Join(dir, "*.copy-*"))
 	require.NoError(t, err)
@@ -94,15 +96,15 @@ func TestTheBackupSocketIsMadeAnewAtEachStart(t *testing.T) {
 	require.NoError(t, os.Link(filepath.Join(dir, "tidemark.sock"), filepath.Join(cut, "tidemark.sock")))
 	require.NoError(t, n.Close(t.Context()))
 	require.NoError(t, os.Rename(filepath.Join(cut, "tidemark.sock"), filepath.Join(dir, "tidemark.sock")))
-	_, err = node.InspectRunning(t.Context(), dir)
-	var none *node.NoServerError
+	_, err = metastore.InspectRunning(t.Context(), dir)
+	var none *metastore.NoServerError
 	require.ErrorAs(t, err, &none)
 	require.NoError(t, os.MkdirAll(filepath.Join(dir, "tidemark.sock.1.new", "s"), 0o700))
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "metadata.db.copy-1"), []byte("half"), 0o600))
 
 	n, err = onDisk(t, dir)
 	require.NoError(t, err)
-	_, err = node.InspectRunning(t.Context(), dir)
+	_, err = metastore.InspectRunning(t.Context(), dir)
 	require.NoError(t, err)
 	require.NoDirExists(t, filepath.Join(dir, "tidemark.sock.1.new"))
 	require.NoFileExists(t, filepath.Join(dir, "metadata.db.copy-1"))
@@ -113,7 +115,7 @@ func TestADataDirectoryWithALongPathHasABackupSocketToo(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), strings.Repeat("long[*", 20), strings.Repeat("er", 60))
 	n, err := onDisk(t, dir)
 	require.NoError(t, err)
-	_, err = node.InspectRunning(t.Context(), dir)
+	_, err = metastore.InspectRunning(t.Context(), dir)
 	require.NoError(t, err)
 	require.NoError(t, n.Close(t.Context()))
 	require.NoFileExists(t, filepath.Join(dir, "tidemark.sock"))

@@ -14,9 +14,6 @@ import (
 	"github.com/tidemark-io/tidemark/internal/service/topic/cleaner"
 )
 
-// CleanerConfig configures the compaction of topics.
-type CleanerConfig = cleaner.Config
-
 func (n *Node) startCleaner(context.Context) error {
 	logs := func() iter.Seq[*partition.Log] {
 		return slices.Values(slices.AppendSeq(slices.Collect(n.partitions.All()), n.objectTopics.Compacted()))
@@ -30,7 +27,7 @@ func (n *Node) startCleaner(context.Context) error {
 }
 
 func (c Config) cleanerSettings() []backend.ServerConfig {
-	buffer := number("log.cleaner.dedupe.buffer.size", c.Cleaner.DedupeBufferBytes, CleanerConfig{}.WithDefaults(c.MemoryLimit).DedupeBufferBytes,
+	buffer := number("log.cleaner.dedupe.buffer.size", c.Cleaner.DedupeBufferBytes, cleaner.Config{}.WithDefaults(c.MemoryLimit).DedupeBufferBytes,
 		"The most memory for the keys of the logs being compacted.")
 	limit := number("log.cleaner.io.max.bytes.per.second", c.Cleaner.MaxBytesPerSecond, math.MaxInt64,
 		"How many bytes a second compaction may read and write.")

@@ -15,9 +15,6 @@ import (
 	"github.com/tidemark-io/tidemark/internal/service/table/streamhost"
 )
 
-// ClusterConfig configures a node of a cluster. Zero values are the defaults.
-type ClusterConfig = cluster.Config
-
 func (c Config) storeKind() meta.StoreKind {
 	switch {
 	case c.Store == "":

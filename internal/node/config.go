@@ -16,9 +16,13 @@ import (
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/metastore"
 	"github.com/tidemark-io/tidemark/internal/service/cluster"
+	"github.com/tidemark-io/tidemark/internal/service/group/grouphost"
 	"github.com/tidemark-io/tidemark/internal/service/observe"
+	"github.com/tidemark-io/tidemark/internal/service/security"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 	"github.com/tidemark-io/tidemark/internal/service/table/streamhost"
+	"github.com/tidemark-io/tidemark/internal/service/topic/cleaner"
+	"github.com/tidemark-io/tidemark/internal/service/topic/topicview"
 	"github.com/tidemark-io/tidemark/vfs"
 )
 
@@ -50,7 +54,7 @@ type Config struct {
 	InsecureListen bool
 
 	// Security applies to the listeners whose address starts with a protocol, as in SASL_SSL://0.0.0.0:9093.
-	Security SecurityConfig
+	Security security.Config
 
 	// MirrorSecret encrypts the credentials of mirrors in the metadata. It is long, random, and the same on every node. If it is
 	// empty, a node without peers keeps a key of its own in the data directory.
@@ -71,7 +75,7 @@ type Config struct {
 	// TopicDefaults are settings that every topic has unless it sets them itself, by Kafka's names. TopicPatterns are the
 	// same for topics whose names match; a later one wins over an earlier one.
 	TopicDefaults map[string]string
-	TopicPatterns []TopicPattern
+	TopicPatterns []topicview.TopicPattern
 
 	// NumPartitions [num.partitions, 1] and DefaultReplicationFactor [default.replication.factor, 1; 3 in a cluster] apply to topics that are
 	// created without them.
@@ -120,13 +124,13 @@ type Config struct {
 	HighWatermarkCheckpoint time.Duration // [replica.high.watermark.checkpoint.interval.ms] 5 s
 
 	// Cleaner is how topics are compacted.
-	Cleaner CleanerConfig
+	Cleaner cleaner.Config
 
 	// Groups is how groups are coordinated.
-	Groups GroupConfig
+	Groups grouphost.GroupConfig
 
 	// Transactions is how transactions are coordinated.
-	Transactions TransactionConfig
+	Transactions grouphost.TxnConfig
 
 	// GroupMetrics is how detailed /metrics is about consumer groups: "off", "group" (a few series a group, the default) or
 	// "partition" (one more for each partition that a group has an offset for).
@@ -150,10 +154,10 @@ type Config struct {
 	Meta meta.Backend
 
 	// MetaStore is where the metadata log is when Meta is nil. Its zero value is a file in DataDir.
-	MetaStore MetaStore
+	MetaStore metastore.MetaStore
 
 	// Cluster is how the node works with others that share its metadata log.
-	Cluster ClusterConfig
+	Cluster cluster.Config
 
 	// Store is the object store of streams: a bucket, as in package objstore/cloud, or a directory, as a path or file:// URL.
 	// It is opened and probed when the node starts, which fails if the store lacks something. Empty is a directory in DataDir,
@@ -169,7 +173,7 @@ type Config struct {
 	Diskless bool
 
 	// Streams are the settings of streams.
-	Streams StreamConfig
+	Streams streamhost.StreamConfig
 
 	// Tables are the settings of tables.
 	Tables TableConfig

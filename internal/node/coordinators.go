@@ -8,13 +8,9 @@ import (
 	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/service/group/grouphost"
 	"github.com/tidemark-io/tidemark/internal/service/group/statetopic"
-	"github.com/tidemark-io/tidemark/internal/service/group/txnconfig"
 	"github.com/tidemark-io/tidemark/internal/service/observe"
 	"github.com/tidemark-io/tidemark/internal/service/table/streamhost"
 )
-
-// TransactionConfig configures the transaction coordinator. Zero values are Kafka's defaults.
-type TransactionConfig = txnconfig.Config
 
 func (n *Node) coordinatorCluster() statetopic.Cluster {
 	b := kafkaBackend{n, n.topics}
@@ -70,7 +66,7 @@ func (n *Node) followLeadership(name string, reconcile func()) {
 	})
 }
 
-func transactionSettings(c TransactionConfig) []backend.ServerConfig {
+func transactionSettings(c grouphost.TxnConfig) []backend.ServerConfig {
 	return []backend.ServerConfig{
 		number("transaction.state.log.num.partitions", int64(c.Partitions), grouphost.DefaultTxnPartitions,
 			"How many partitions __transaction_state is created with."),

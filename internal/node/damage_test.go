@@ -48,11 +48,11 @@ var spoils = []spoil{
 
 // What a start makes of a damaged file.
 const (
-	served  = "served"  // as if nothing had happened
-	kept    = "kept"    // that, and the damaged file is in the quarantine
-	offline = "offline" // the partition alone is not served
-	refused = "refused" // the server does not start, and says why
-	others  = "others"  // all others are served; what is read of the partition is right, or an error
+	served   = "served"  // as if nothing had happened
+	kept     = "kept"    // that, and the damaged file is in the quarantine
+	unserved = "offline" // the partition alone is not served
+	refused  = "refused" // the server does not start, and says why
+	others   = "others"  // all others are served; what is read of the partition is right, or an error
 )
 
 // spoilable is a file and what a start makes of each spoil of it.
@@ -80,11 +80,11 @@ func spoilables(t *testing.T, disk vfs.FS) []spoilable {
 		{"data/meta.properties", "version=2\n", [6]string{kept, kept, kept, kept, refused, kept}},
 		{"data/.kafka_cleanshutdown", `{"version":9}`, all(served)},
 		{"data/tidemark.closed-logs", "TMCLOSED\x00\x00\x00\x01", [6]string{kept, kept, kept, kept, refused, kept}},
-		{"data/orders-0/partition.metadata", "version: 9\nmore: 1\ntopic_id: x", [6]string{kept, kept, kept, kept, kept, offline}},
-		{"data/orders-0/leader-epoch-checkpoint", "1\n0\n", [6]string{kept, served, kept, kept, offline, offline}},
-		{"data/orders-0/log-start-offset-checkpoint", "1\n5\n", all(offline)},
+		{"data/orders-0/partition.metadata", "version: 9\nmore: 1\ntopic_id: x", [6]string{kept, kept, kept, kept, kept, unserved}},
+		{"data/orders-0/leader-epoch-checkpoint", "1\n0\n", [6]string{kept, served, kept, kept, unserved, unserved}},
+		{"data/orders-0/log-start-offset-checkpoint", "1\n5\n", all(unserved)},
 		{of(".snapshot", 0), "\x00\x09", all(others)},
-		{of(".snapshot", 1), "\x00\x09", [6]string{kept, kept, kept, kept, kept, offline}},
+		{of(".snapshot", 1), "\x00\x09", [6]string{kept, kept, kept, kept, kept, unserved}},
 		{of(".index", 0), "", all(others)},
 		{of(".timeindex", 0), "", all(others)},
 		{of(".log", 0), "", all(others)},
@@ -198,7 +198,7 @@ func tryDamage(t *testing.T, first *nodetest.Machine, want map[position]string, 
 		require.Equal(t, want, consume(t, m, "orders"))
 		require.Equal(t, position{"orders", 0, 24}, produce(t, c, "orders", 0, "next"))
 		require.NotContains(t, ready, "failed")
-	case offline:
+	case unserved:
 		requireOffline(t, m, c, how.change != nil, log.String())
 	}
 	require.Equal(t, outcome == kept, strings.Contains(ready, "kept in the quarantine"), ready)
@@ -208,7 +208,7 @@ func tryDamage(t *testing.T, first *nodetest.Machine, want map[position]string, 
 		require.Contains(t, told, "_total 1\n")
 		require.True(t, inQuarantine(t, m.FS, data))
 	}
-	if outcome == offline {
+	if outcome == unserved {
 		still, err := vfs.ReadFile(m.FS, name)
 		require.NoError(t, err)
 		require.Equal(t, string(data), string(still), "nothing is done to it")

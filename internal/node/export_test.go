@@ -8,14 +8,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/meta"
-	"github.com/tidemark-io/tidemark/internal/node/offline"
-	"github.com/tidemark-io/tidemark/vfs"
 )
-
-// TakeStoppedOn is TakeStopped with files of the test's.
-func TakeStoppedOn(ctx context.Context, fs vfs.FS, name string, change bool, leftAlone func(file, reason string)) (*StoppedDir, error) {
-	return offline.TakeStoppedOn(ctx, fs, name, change, leftAlone)
-}
 
 // WithJournal returns a configuration that uses the shared journal even for one dirty log. By default it takes two at the
 // same moment, which depends on scheduling.
@@ -49,3 +42,6 @@ func (n *Node) AppendUnchecked(ctx context.Context, id meta.BucketID, b arrowbat
 	}
 	return pending.Wait(ctx)
 }
+
+// Ready is what /readyz would say, also once the HTTP listener is closed.
+func (n *Node) Ready() bool { return n.status.Readiness().Ready }

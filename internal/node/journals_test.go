@@ -11,22 +11,23 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/tidemark-io/tidemark/internal/node"
+	"github.com/tidemark-io/tidemark/internal/engine/partition"
+	"github.com/tidemark-io/tidemark/internal/node/offline"
 )
 
 func TestAToolTellsWhatTheJournalHoldsOfWhichPartition(t *testing.T) {
 	killed, stopped, p, whole := killedWithJournal(t)
-	before, err := os.ReadFile(filepath.Join(killed, node.JournalFile))
+	before, err := os.ReadFile(filepath.Join(killed, partition.JournalFile))
 	require.NoError(t, err)
-	looked, err := node.TakeStopped(t.Context(), killed, false, nil)
+	looked, err := offline.TakeStopped(t.Context(), killed, false, nil)
 	require.NoError(t, err)
 	require.NoError(t, looked.Close())
 	require.False(t, looked.StoppedCleanly())
 	journals := looked.Journals()
 	require.Len(t, journals, 1)
-	require.Equal(t, filepath.Join(killed, node.JournalFile), journals[0].File)
+	require.Equal(t, filepath.Join(killed, partition.JournalFile), journals[0].File)
 	require.NoError(t, journals[0].Problem)
-	held := map[string]node.JournaledRecords{}
+	held := map[string]offline.JournaledRecords{}
 	for _, h := range journals[0].Held {
 		held[h.Dir] = h
 	}
@@ -36,19 +37,19 @@ func TestAToolTellsWhatTheJournalHoldsOfWhichPartition(t *testing.T) {
 	require.Equal(t, 1, files)
 	require.Positive(t, bytes)
 	require.EqualValues(t, 0, looked.Proven("no partition"))
-	after, err := os.ReadFile(filepath.Join(killed, node.JournalFile))
+	after, err := os.ReadFile(filepath.Join(killed, partition.JournalFile))
 	require.NoError(t, err)
 	require.Equal(t, before, after)
 	require.NotEmpty(t, whole)
 
-	looked, err = node.TakeStopped(t.Context(), stopped, false, nil)
+	looked, err = offline.TakeStopped(t.Context(), stopped, false, nil)
 	require.NoError(t, err)
 	require.NoError(t, looked.Close())
 	require.Empty(t, looked.Journals())
 	require.EqualValues(t, 3, looked.Proven(name))
 	require.False(t, looked.MayBeKafkas())
 	require.NoError(t, os.Remove(filepath.Join(stopped, "metadata.db")))
-	looked, err = node.TakeStopped(t.Context(), stopped, false, nil)
+	looked, err = offline.TakeStopped(t.Context(), stopped, false, nil)
 	require.NoError(t, err)
 	require.NoError(t, looked.Close())
 	require.True(t, looked.MayBeKafkas())
@@ -64,7 +65,7 @@ func spoiltMetadata(t *testing.T) (dir string) {
 	for _, name := range []string{"meta.properties", "replication-offset-checkpoint", "orders-19/partition.metadata"} {
 		require.NoError(t, os.WriteFile(filepath.Join(killed, name), []byte("version=damaged"), 0o600))
 	}
-	journal := filepath.Join(killed, node.JournalFile)
+	journal := filepath.Join(killed, partition.JournalFile)
 	data, err := os.ReadFile(journal)
 	require.NoError(t, err)
 	data[512+30] ^= 1 // in the first round
@@ -75,7 +76,7 @@ func spoiltMetadata(t *testing.T) (dir string) {
 func TestRecoveryTakesWhatAStartHealsAsAStartTakesIt(t *testing.T) {
 	dir := spoiltMetadata(t)
 	for _, execute := range []bool{false, true} {
-		plan, err := node.RecoverMeta(t.Context(), dir, node.RecoverOptions{NodeID: 1, Execute: execute})
+		plan, err := offline.RecoverMeta(t.Context(), dir, offline.RecoverOptions{NodeID: 1, Execute: execute})
 		require.NoError(t, err)
 		require.EqualValues(t, 1, plan.NodeID)
 		require.Len(t, plan.Topics, 1)
@@ -102,7 +103,7 @@ func TestATopicOfWhichNoDirectoryKnowsTheIDGetsANewOne(t *testing.T) {
 	dir := filled(t)
 	require.NoError(t, os.Remove(filepath.Join(dir, "metadata.db")))
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "topic03-0", "partition.metadata"), []byte("damaged"), 0o600))
-	plan, err := node.RecoverMeta(t.Context(), dir, node.RecoverOptions{Execute: true})
+	plan, err := offline.RecoverMeta(t.Context(), dir, offline.RecoverOptions{Execute: true})
 	require.NoError(t, err)
 	require.Len(t, plan.Topics, 20)
 	require.True(t, contains(plan.Problems, "the id of topic topic03 is lost"))
@@ -118,7 +119,7 @@ func TestARestoreTakesWhatAStartHealsAsAStartTakesIt(t *testing.T) {
 		require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte("damaged"), 0o600))
 	}
 	require.NoError(t, os.Remove(filepath.Join(dir, "topic04-0", "partition.metadata")))
-	plan, err := node.RestoreMeta(t.Context(), node.MetaSource{DataDir: dir}, taken, node.RestoreOptions{Execute: true, SkipProducerIDs: 1})
+	plan, err := offline.RestoreMeta(t.Context(), offline.MetaSource{DataDir: dir}, taken, offline.RestoreOptions{Execute: true, SkipProducerIDs: 1})
 	require.NoError(t, err)
 	require.Empty(t, plan.Unknown, "a start moves none of them aside")
 	require.Empty(t, plan.Missing)
@@ -136,8 +137,8 @@ func TestARestoreTakesWhatAStartHealsAsAStartTakesIt(t *testing.T) {
 
 func TestThereIsNothingToRecoverInAnEmptyDirectory(t *testing.T) {
 	dir := t.TempDir()
-	_, err := node.RecoverMeta(t.Context(), dir, node.RecoverOptions{Execute: true})
-	require.ErrorIs(t, err, node.ErrNothingToRecover)
+	_, err := offline.RecoverMeta(t.Context(), dir, offline.RecoverOptions{Execute: true})
+	require.ErrorIs(t, err, offline.ErrNothingToRecover)
 	require.NoFileExists(t, filepath.Join(dir, "metadata.db"))
 }
 

@@ -10,8 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/internal/meta/metatest"
-	"github.com/tidemark-io/tidemark/internal/node"
 	"github.com/tidemark-io/tidemark/internal/node/nodetest"
+	"github.com/tidemark-io/tidemark/internal/service/topic/topicview"
 	"github.com/tidemark-io/tidemark/vfs/memfs"
 )
 
@@ -74,7 +74,7 @@ func TestOffsetsAndSizesAreMeasured(t *testing.T) {
 func TestServerDefaultsByPatternReachTheTopicsThatMatch(t *testing.T) {
 	m := machine(t)
 	m.Config.TopicDefaults = map[string]string{"retention.ms": "1000"}
-	m.Config.TopicPatterns = []node.TopicPattern{
+	m.Config.TopicPatterns = []topicview.TopicPattern{
 		{Pattern: "logs.*", Settings: map[string]string{"retention.ms": "5000", "segment.bytes": "2000000"}},
 	}
 	m.Start()

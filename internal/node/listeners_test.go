@@ -16,6 +16,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/node"
 	"github.com/tidemark-io/tidemark/internal/node/nodetest"
+	"github.com/tidemark-io/tidemark/internal/service/group/grouphost"
 	"github.com/tidemark-io/tidemark/internal/testing/ports"
 )
 
@@ -24,7 +25,7 @@ func openWith(t *testing.T, listeners ...node.Listener) *node.Node {
 	t.Helper()
 	n, err := node.Open(t.Context(), node.Config{
 		DataDir: t.TempDir(), NodeID: 7, HTTP: "127.0.0.1:0", Kafka: listeners, InsecureListen: true,
-		Groups: node.GroupConfig{OffsetsPartitions: 1, InitialRebalanceDelay: -1},
+		Groups: grouphost.GroupConfig{OffsetsPartitions: 1, InitialRebalanceDelay: -1},
 	})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, n.Close(context.Background())) })

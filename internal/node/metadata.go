@@ -138,7 +138,7 @@ func (n *Node) openMetaCluster(ctx context.Context) (meta.Backend, error) {
 	if there, err := n.data.Exists(file); err != nil {
 		return nil, err
 	} else if there {
-		return nil, &TwoMetadataLogsError{File: file, URL: n.config.MetaStore.URL}
+		return nil, &metastore.TwoMetadataLogsError{File: file, URL: n.config.MetaStore.URL}
 	}
 	b, err := metastore.OpenCluster(ctx, n.config.MetaStore, cmp.Or(n.data.Identity.ClusterID, n.config.ClusterID), n.data.Used(),
 		cmp.Or(n.config.Cluster.SessionTimeout, cluster.DefaultSessionTimeout))

@@ -19,6 +19,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/meta/metatest"
 	"github.com/tidemark-io/tidemark/internal/node"
 	"github.com/tidemark-io/tidemark/internal/node/nodetest"
+	"github.com/tidemark-io/tidemark/internal/service/datadir"
 	"github.com/tidemark-io/tidemark/vfs"
 )
 
@@ -148,7 +149,7 @@ func TestF13_AMissingMetadataLogIsRefusedAndSaysWhatWasFound(t *testing.T) {
 	require.NoError(t, os.Remove(filepath.Join(dir, "metadata.db")))
 	for range 2 { // a start that was refused does not make the next one pass
 		_, err := onDisk(t, dir)
-		var lost *node.MetadataLostError
+		var lost *datadir.MetadataLostError
 		require.ErrorAs(t, err, &lost)
 		require.Equal(t, 20, lost.Total)
 		require.Equal(t, "topic00-0", lost.Directories[0])
@@ -164,7 +165,7 @@ func TestF13_AnEmptyMetadataLogIsRefusedWhenThereIsData(t *testing.T) {
 	m.Stop()
 	m.Meta = metatest.NewMemory("nodetest")
 	_, err := m.TryStart(t.Context())
-	var lost *node.MetadataLostError
+	var lost *datadir.MetadataLostError
 	require.ErrorAs(t, err, &lost)
 	require.True(t, exists(m.FS, "data/orders-0/partition.metadata"))
 }
@@ -248,18 +249,18 @@ func TestADirectoryOfAnotherNodeOrClusterIsRefused(t *testing.T) {
 	m := machine(t)
 	m.Start()
 	m.Stop()
-	var identity *node.IdentityError
+	var identity *datadir.IdentityError
 
 	m.Config.NodeID = 2
 	_, err := m.TryStart(t.Context())
 	require.ErrorAs(t, err, &identity)
-	require.Equal(t, node.IdentityError{File: "data/meta.properties", What: "node id", Got: "1", Expected: "2"}, *identity)
+	require.Equal(t, datadir.IdentityError{File: "data/meta.properties", What: "node id", Got: "1", Expected: "2"}, *identity)
 
 	m.Config.NodeID = 1
 	m.Meta = metatest.NewMemory("another")
 	_, err = m.TryStart(t.Context())
 	require.ErrorAs(t, err, &identity)
-	require.Equal(t, node.IdentityError{
+	require.Equal(t, datadir.IdentityError{
 		File: "data/meta.properties", What: "cluster id", Got: "nodetest", Expected: "another",
 	}, *identity)
 }

@@ -15,14 +15,15 @@ import (
 
 	"github.com/tidemark-io/tidemark/batch"
 	"github.com/tidemark-io/tidemark/internal/meta"
-	"github.com/tidemark-io/tidemark/internal/node"
+	"github.com/tidemark-io/tidemark/internal/node/offline"
+	"github.com/tidemark-io/tidemark/internal/service/datadir"
 	"github.com/tidemark-io/tidemark/vfs"
 )
 
 // backupOf takes the metadata of a directory as a backup.
 func backupOf(t *testing.T, dir string) meta.Backup {
 	t.Helper()
-	found, err := node.InspectMeta(t.Context(), node.MetaSource{DataDir: dir})
+	found, err := offline.InspectMeta(t.Context(), offline.MetaSource{DataDir: dir})
 	require.NoError(t, err)
 	require.Empty(t, found.Findings)
 	return meta.Backup{ClusterID: found.ClusterID, State: found.State}
@@ -52,32 +53,32 @@ func TestARestoredBackupIsTheSameState(t *testing.T) {
 	lost := copyDir(t, dir)
 	require.NoError(t, os.Remove(filepath.Join(lost, "metadata.db")))
 
-	target := node.MetaSource{DataDir: lost}
-	plan, err := node.RestoreMeta(t.Context(), target, taken, node.RestoreOptions{})
+	target := offline.MetaSource{DataDir: lost}
+	plan, err := offline.RestoreMeta(t.Context(), target, taken, offline.RestoreOptions{})
 	require.NoError(t, err)
-	require.Equal(t, node.RestorePlan{
+	require.Equal(t, offline.RestorePlan{
 		Target: filepath.Join(lost, "metadata.db"), ClusterID: taken.ClusterID, Topics: 20, Partitions: 20,
 		NextProducerID: taken.State.NextProducerID(),
 	}, *plan)
 	require.NoFileExists(t, filepath.Join(lost, "metadata.db"), "a dry run changes nothing")
 
-	_, err = node.RestoreMeta(t.Context(), target, taken, node.RestoreOptions{Execute: true})
+	_, err = offline.RestoreMeta(t.Context(), target, taken, offline.RestoreOptions{Execute: true})
 	require.NoError(t, err)
 	require.Equal(t, taken.State.EncodeSnapshot(), backupOf(t, lost).State.EncodeSnapshot())
 	require.Equal(t, 20, values(t, lost))
 
-	_, err = node.RestoreMeta(t.Context(), target, taken, node.RestoreOptions{Execute: true})
+	_, err = offline.RestoreMeta(t.Context(), target, taken, offline.RestoreOptions{Execute: true})
 	require.ErrorIs(t, err, fs.ErrExist, "what is there is never replaced")
 }
 
 func TestABackupIsRestoredOnAnotherMachine(t *testing.T) {
 	taken := backupOf(t, filled(t))
 	elsewhere := filepath.Join(t.TempDir(), "new")
-	_, err := node.RestoreMeta(t.Context(), node.MetaSource{DataDir: elsewhere}, taken, node.RestoreOptions{})
+	_, err := offline.RestoreMeta(t.Context(), offline.MetaSource{DataDir: elsewhere}, taken, offline.RestoreOptions{})
 	require.NoError(t, err)
 	require.NoDirExists(t, elsewhere, "a dry run makes no directory")
-	plan, err := node.RestoreMeta(t.Context(), node.MetaSource{DataDir: elsewhere}, taken,
-		node.RestoreOptions{Execute: true, SkipProducerIDs: 5000})
+	plan, err := offline.RestoreMeta(t.Context(), offline.MetaSource{DataDir: elsewhere}, taken,
+		offline.RestoreOptions{Execute: true, SkipProducerIDs: 5000})
 	require.NoError(t, err)
 	require.Len(t, plan.Missing, 20, "their records are not there")
 	restored := backupOf(t, elsewhere)
@@ -107,8 +108,8 @@ func TestARestoreGoesOnAboveTheLeaderEpochsThatClientsKnow(t *testing.T) {
 	require.EqualValues(t, 2, known.LeaderEpoch(0), "it has no record that tells")
 	require.NoError(t, os.Remove(filepath.Join(dir, "metadata.db")))
 
-	plan, err := node.RestoreMeta(t.Context(), node.MetaSource{DataDir: dir}, taken,
-		node.RestoreOptions{Execute: true, SkipProducerIDs: 1})
+	plan, err := offline.RestoreMeta(t.Context(), offline.MetaSource{DataDir: dir}, taken,
+		offline.RestoreOptions{Execute: true, SkipProducerIDs: 1})
 	require.NoError(t, err)
 	require.EqualValues(t, 3, plan.LeaderEpochsRaised)
 	for topic := range backupOf(t, dir).State.Topics() {
@@ -119,8 +120,8 @@ func TestARestoreGoesOnAboveTheLeaderEpochsThatClientsKnow(t *testing.T) {
 func TestABackupOfAnotherClusterIsRefused(t *testing.T) {
 	taken, dir := backupOf(t, filled(t)), filled(t)
 	require.NoError(t, os.Remove(filepath.Join(dir, "metadata.db")))
-	_, err := node.RestoreMeta(t.Context(), node.MetaSource{DataDir: dir}, taken, node.RestoreOptions{Execute: true})
-	var identity *node.IdentityError
+	_, err := offline.RestoreMeta(t.Context(), offline.MetaSource{DataDir: dir}, taken, offline.RestoreOptions{Execute: true})
+	var identity *datadir.IdentityError
 	require.ErrorAs(t, err, &identity)
 	require.NoFileExists(t, filepath.Join(dir, "metadata.db"))
 }
@@ -133,15 +134,15 @@ func TestF13_LostMetadataIsMadeAgainFromTheDirectories(t *testing.T) {
 	require.ErrorContains(t, err, "of 20 topics")
 	require.ErrorContains(t, err, "tidemark recover --data-dir "+dir)
 
-	plan, err := node.RecoverMeta(t.Context(), dir, node.RecoverOptions{Store: filepath.Join(dir, "no-bucket")})
+	plan, err := offline.RecoverMeta(t.Context(), dir, offline.RecoverOptions{Store: filepath.Join(dir, "no-bucket")})
 	require.NoError(t, err)
 	require.NoFileExists(t, filepath.Join(dir, "metadata.db"), "a dry run changes nothing")
 	require.Len(t, plan.Topics, 20)
 	require.EqualValues(t, 1, plan.NodeID)
-	require.Equal(t, []node.RecoveredPartition{{End: 1, Bytes: plan.Topics[7].Partitions[0].Bytes}}, plan.Topics[7].Partitions)
+	require.Equal(t, []offline.RecoveredPartition{{End: 1, Bytes: plan.Topics[7].Partitions[0].Bytes}}, plan.Topics[7].Partitions)
 	require.Equal(t, "-1", plan.Topics[7].Settings["retention.ms"])
 
-	_, err = node.RecoverMeta(t.Context(), dir, node.RecoverOptions{Execute: true})
+	_, err = offline.RecoverMeta(t.Context(), dir, offline.RecoverOptions{Execute: true})
 	require.NoError(t, err)
 	after := backupOf(t, dir).State
 	for topic := range before.Topics() {
@@ -152,7 +153,7 @@ func TestF13_LostMetadataIsMadeAgainFromTheDirectories(t *testing.T) {
 	}
 	require.Greater(t, after.NextProducerID(), before.NextProducerID())
 	require.Equal(t, 20, values(t, dir))
-	_, err = node.RecoverMeta(t.Context(), dir, node.RecoverOptions{Execute: true})
+	_, err = offline.RecoverMeta(t.Context(), dir, offline.RecoverOptions{Execute: true})
 	require.ErrorIs(t, err, fs.ErrExist)
 }
 
@@ -197,7 +198,7 @@ func TestF13_WhatOnlyTheJournalHasCountsWhenMetadataIsMadeAgain(t *testing.T) {
 	}
 
 	for _, execute := range []bool{false, true} {
-		plan, err := node.RecoverMeta(t.Context(), cut, node.RecoverOptions{Execute: execute})
+		plan, err := offline.RecoverMeta(t.Context(), cut, offline.RecoverOptions{Execute: execute})
 		require.NoError(t, err)
 		require.FileExists(t, filepath.Join(cut, "tidemark.journal"), "it is for the start that comes")
 		journaled := 0
@@ -222,7 +223,7 @@ func TestRecoveryTellsWhatItLeavesAndWhatIsDamaged(t *testing.T) {
 	require.NoError(t, os.Rename(filepath.Join(dir, "topic04-0"), filepath.Join(dir, "topic04-2")))                       // 0 and 1 are gone
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "topic05-0", "leader-epoch-checkpoint"), []byte("9\n0\n"), 0o600)) // of a newer version
 
-	plan, err := node.RecoverMeta(t.Context(), dir, node.RecoverOptions{Execute: true})
+	plan, err := offline.RecoverMeta(t.Context(), dir, offline.RecoverOptions{Execute: true})
 	require.NoError(t, err)
 	var left []string
 	for _, l := range plan.Left {
@@ -231,7 +232,7 @@ func TestRecoveryTellsWhatItLeavesAndWhatIsDamaged(t *testing.T) {
 	}
 	require.Contains(t, left, "topic01-0")
 	require.Len(t, left, 2)
-	topics := map[string]node.RecoveredTopic{}
+	topics := map[string]offline.RecoveredTopic{}
 	for _, topic := range plan.Topics {
 		topics[topic.Name] = topic
 	}
@@ -247,8 +248,8 @@ func TestStreamsAreNotMadeUp(t *testing.T) {
 	key := filepath.Join(bucket, filepath.FromSlash("d4000000/DEFAULT/77"))
 	require.NoError(t, os.MkdirAll(filepath.Dir(key), 0o700))
 	require.NoError(t, os.WriteFile(key, []byte("object"), 0o600))
-	_, err := node.RecoverMeta(t.Context(), dir, node.RecoverOptions{Execute: true, Store: bucket})
-	var streams *node.StreamsLostError
+	_, err := offline.RecoverMeta(t.Context(), dir, offline.RecoverOptions{Execute: true, Store: bucket})
+	var streams *offline.StreamsLostError
 	require.ErrorAs(t, err, &streams)
 	require.Equal(t, 1, streams.Objects)
 	require.NoFileExists(t, filepath.Join(dir, "metadata.db"))
@@ -259,11 +260,11 @@ func TestToolsKeepOffTheMetadataOfARunningServer(t *testing.T) {
 	n, err := onDisk(t, dir)
 	require.NoError(t, err)
 	defer func() { require.NoError(t, n.Close(context.Background())) }()
-	_, err = node.InspectMeta(t.Context(), node.MetaSource{DataDir: dir})
+	_, err = offline.InspectMeta(t.Context(), offline.MetaSource{DataDir: dir})
 	var locked *meta.LockedError
 	require.ErrorAs(t, err, &locked)
-	_, err = node.RecoverMeta(t.Context(), dir, node.RecoverOptions{})
+	_, err = offline.RecoverMeta(t.Context(), dir, offline.RecoverOptions{})
 	require.ErrorIs(t, err, vfs.ErrLocked)
-	_, err = node.RestoreMeta(t.Context(), node.MetaSource{DataDir: dir}, meta.Backup{State: meta.Empty()}, node.RestoreOptions{})
+	_, err = offline.RestoreMeta(t.Context(), offline.MetaSource{DataDir: dir}, meta.Backup{State: meta.Empty()}, offline.RestoreOptions{})
 	require.ErrorIs(t, err, vfs.ErrLocked)
 }

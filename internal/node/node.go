@@ -150,7 +150,7 @@ var ErrClosed = service.ErrClosed
 // Open starts a node and returns when clients are served. It takes as long as recovery takes; the HTTP listener answers
 // meanwhile. When ctx ends first, everything that was opened is closed again and the error is ctx's.
 //
-// Errors to match: [*ExposedError], [*MetadataLostError], [*IdentityError], vfs.ErrLocked when another process is using
+// Errors to match: [*ExposedError], [*datadir.MetadataLostError], [*datadir.IdentityError], vfs.ErrLocked when another process is using
 // the data directory, and the errors of package meta about its files.
 func Open(ctx context.Context, c Config) (*Node, error) {
 	paced := vfs.NewPacedOS()
@@ -305,10 +305,6 @@ func (n *Node) Addrs() Addrs {
 	}
 	return a
 }
-
-// Ready reports whether clients are served: from the return of [Open] to the beginning of [Node.Close], except while the other
-// nodes of its cluster have taken over its work.
-func (n *Node) Ready() bool { return n.status.Readiness().Ready }
 
 // ClusterID is the identity of the cluster that the node belongs to.
 func (n *Node) ClusterID() string { return n.clusterID }

@@ -14,8 +14,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/internal/meta"
-	"github.com/tidemark-io/tidemark/internal/node"
 	"github.com/tidemark-io/tidemark/internal/node/nodetest"
+	"github.com/tidemark-io/tidemark/internal/node/offline"
+	"github.com/tidemark-io/tidemark/internal/service/topic/topicview"
 )
 
 // alterNodes changes settings of all nodes, or of those that are named; the value - takes one away.
@@ -51,7 +52,7 @@ func nodeSetting(t *testing.T, c *kgo.Client, name string, nodes ...int32) (valu
 func TestSettingsOfNodesAreInForceAtOnceAndAfterEveryKindOfEnd(t *testing.T) {
 	m := machine(t)
 	m.Config.TopicDefaults = map[string]string{"max.message.bytes": "4000"}
-	m.Config.TopicPatterns = []node.TopicPattern{{Pattern: "audit.*", Settings: map[string]string{"max.message.bytes": "9000"}}}
+	m.Config.TopicPatterns = []topicview.TopicPattern{{Pattern: "audit.*", Settings: map[string]string{"max.message.bytes": "9000"}}}
 	m.Start()
 	id := m.Config.NodeID
 	c := client(t, m)
@@ -153,7 +154,7 @@ func TestSettingsOfNodesAreInABackup(t *testing.T) {
 
 	taken := backupOf(t, dir)
 	require.NoError(t, os.Remove(filepath.Join(dir, "metadata.db")))
-	_, err = node.RestoreMeta(t.Context(), node.MetaSource{DataDir: dir}, taken, node.RestoreOptions{Execute: true})
+	_, err = offline.RestoreMeta(t.Context(), offline.MetaSource{DataDir: dir}, taken, offline.RestoreOptions{Execute: true})
 	require.NoError(t, err)
 	n, err = onDisk(t, dir)
 	require.NoError(t, err)
@@ -192,7 +193,7 @@ func TestSettingsOfAnotherVersionOfTheServer(t *testing.T) {
 		m := machine(t)
 		store(t, m, `{"version":2}`)
 		_, err := m.TryStart(within(t))
-		var refused *node.SettingsError
+		var refused *topicview.SettingsError
 		require.ErrorAs(t, err, &refused)
 		require.EqualError(t, refused, "the settings of nodes under the key node/settings/default of the metadata log: "+
 			"they are of version 2, and this server reads version 1")

@@ -13,8 +13,11 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/format/kafkaext/moveapi"
 	"github.com/tidemark-io/tidemark/internal/listener/broker"
+	"github.com/tidemark-io/tidemark/internal/meta/metastore"
 	"github.com/tidemark-io/tidemark/internal/node"
 	"github.com/tidemark-io/tidemark/internal/node/nodetest"
+	"github.com/tidemark-io/tidemark/internal/service/cluster"
+	"github.com/tidemark-io/tidemark/internal/service/topic/topicview"
 )
 
 // configsOf returns the settings of a topic that DescribeConfigs calls its own, and all of them.
@@ -191,9 +194,9 @@ func TestDisklessIsRefusedWithSettingsThatKeepAnythingOnTheNode(t *testing.T) {
 		`topic pattern "a*"`: func(c *node.Config) { c.TopicPatterns[0].Settings["tidemark.storage"] = "disk" },
 	} {
 		c := node.Config{
-			Diskless: true, DataDir: "/data", Store: "file:///data-shared", MetaStore: node.MetaStore{URL: "etcd://127.0.0.1:1"},
-			Cluster:       node.ClusterConfig{SharedStore: true},
-			TopicPatterns: []node.TopicPattern{{Pattern: "a*", Settings: map[string]string{"retention.ms": "1"}}},
+			Diskless: true, DataDir: "/data", Store: "file:///data-shared", MetaStore: metastore.MetaStore{URL: "etcd://127.0.0.1:1"},
+			Cluster:       cluster.Config{SharedStore: true},
+			TopicPatterns: []topicview.TopicPattern{{Pattern: "a*", Settings: map[string]string{"retention.ms": "1"}}},
 		}
 		change(&c)
 		if wanted == "" {

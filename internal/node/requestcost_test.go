@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tidemark-io/tidemark/internal/node"
+	"github.com/tidemark-io/tidemark/internal/service/cluster"
 	"github.com/tidemark-io/tidemark/internal/testing/simulation"
 	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/vfs"
@@ -82,7 +83,7 @@ func startMetered(t *testing.T, nodes int, defaultStorage string, partitions int
 	n := &meteredCluster{t: t, disk: &countedDisk{FS: memfs.New(), puts: requests{}}, partitions: partitions}
 	n.nodes = startSimulatedNodes(t, n.disk, node.Config{
 		TopicDefaults: map[string]string{"tidemark.storage": defaultStorage}, DefaultReplicationFactor: int16(nodes),
-		Store: storeName, Cluster: node.ClusterConfig{Enabled: true, SharedStore: true},
+		Store: storeName, Cluster: cluster.Config{Enabled: true, SharedStore: true},
 	}, nodes)
 	n.u = n.nodes[0].user()
 	require.NoError(t, n.u.create("t", partitions, append(settings, objectStorage)...))

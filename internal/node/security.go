@@ -12,16 +12,8 @@ import (
 	"github.com/tidemark-io/tidemark/internal/service/security"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 	"github.com/tidemark-io/tidemark/internal/service/security/certs"
-	"github.com/tidemark-io/tidemark/internal/service/security/oauth"
 	"github.com/tidemark-io/tidemark/internal/service/security/policy"
 )
-
-// SecurityConfig holds the settings of TLS, authentication and ACLs. They apply to listeners whose address starts with SSL://,
-// SASL_PLAINTEXT:// or SASL_SSL://.
-type SecurityConfig = security.Config
-
-// OAuthConfig says which OAuth access tokens are accepted.
-type OAuthConfig = oauth.Config
 
 // protocols returns the protocol of every listener.
 func (c Config) protocols() (all []auth.Protocol) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/format/topicconfig"
 	"github.com/tidemark-io/tidemark/internal/service/backend"
+	"github.com/tidemark-io/tidemark/internal/service/group/grouphost"
 	"github.com/tidemark-io/tidemark/internal/service/table/streamhost"
 	"github.com/tidemark-io/tidemark/internal/service/topic/hosting"
 	"github.com/tidemark-io/tidemark/objstore"
@@ -65,15 +66,15 @@ func (n *Node) settings() []backend.ServerConfig {
 		n.config.cleanerSettings())
 }
 
-func groupSettings(c GroupConfig) []backend.ServerConfig {
-	delay := millis("group.initial.rebalance.delay.ms", max(c.InitialRebalanceDelay, 0), DefaultInitialRebalanceDelay,
+func groupSettings(c grouphost.GroupConfig) []backend.ServerConfig {
+	delay := millis("group.initial.rebalance.delay.ms", max(c.InitialRebalanceDelay, 0), grouphost.DefaultInitialRebalanceDelay,
 		"How long an empty group waits for more members after its first one joins.")
 	if c.InitialRebalanceDelay < 0 {
 		delay.Value = "0"
 	}
 	return []backend.ServerConfig{
 		delay,
-		number("offsets.topic.num.partitions", int64(max(c.OffsetsPartitions, 0)), DefaultOffsetsPartitions,
+		number("offsets.topic.num.partitions", int64(max(c.OffsetsPartitions, 0)), grouphost.DefaultOffsetsPartitions,
 			"How many partitions the topic with the state of groups is created with."),
 		millis("group.min.session.timeout.ms", c.MinSessionTimeout, 6*time.Second, "The shortest session timeout that a member may ask for."),
 		millis("group.max.session.timeout.ms", c.MaxSessionTimeout, 30*time.Minute, "The longest session timeout that a member may ask for."),
@@ -133,7 +134,7 @@ func (c *Config) settings(n *Node) []backend.ServerConfig {
 func (c Config) streamSettings() []backend.ServerConfig {
 	made, _ := c.streams().EngineConfig() // checked when the node was opened
 	unset := c.streams()
-	unset.Streams = StreamConfig{}
+	unset.Streams = streamhost.StreamConfig{}
 	byDefault, _ := unset.EngineConfig()
 	size := func(name string, value, byDefault int64, doc string) backend.ServerConfig {
 		s := number(name, value, byDefault, doc)

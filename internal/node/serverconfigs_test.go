@@ -4,10 +4,12 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark-io/tidemark/internal/service/table/streamhost"
 )
 
 func TestTheSettingsOfStreamsInForceAreToldToAdministrators(t *testing.T) {
-	c := Config{MemoryLimit: 2 << 30, Store: "s3://b", Streams: StreamConfig{CacheWALSize: 64 << 20, WALBatchInterval: -1, StoreInflight: 9}}
+	c := Config{MemoryLimit: 2 << 30, Store: "s3://b", Streams: streamhost.StreamConfig{CacheWALSize: 64 << 20, WALBatchInterval: -1, StoreInflight: 9}}
 	told := map[string][]string{}
 	for _, s := range c.streamSettings() {
 		require.NotEmpty(t, s.Doc)
@@ -22,6 +24,6 @@ func TestTheSettingsOfStreamsInForceAreToldToAdministrators(t *testing.T) {
 }
 
 func TestCachesBeyondTheMemoryLimitPreventAStart(t *testing.T) {
-	c := Config{DataDir: "/data", MemoryLimit: 1 << 30, Streams: StreamConfig{CacheWALSize: 1 << 30}}
+	c := Config{DataDir: "/data", MemoryLimit: 1 << 30, Streams: streamhost.StreamConfig{CacheWALSize: 1 << 30}}
 	require.ErrorContains(t, c.withDefaults().validate(), "cache.wal_size 1073741824")
 }

@@ -12,7 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/tidemark-io/tidemark/internal/node"
+	"github.com/tidemark-io/tidemark/internal/engine/partition"
+	"github.com/tidemark-io/tidemark/internal/node/offline"
 	"github.com/tidemark-io/tidemark/vfs"
 	"github.com/tidemark-io/tidemark/vfs/faultfs"
 )
@@ -56,14 +57,14 @@ func killedWithJournal(t *testing.T) (killed, dir string, p int32, whole []byte)
 		records = append(records, &kgo.Record{Topic: "orders", Partition: p, Value: value(p)})
 	}
 	require.NoError(t, c.ProduceSync(t.Context(), records...).FirstErr())
-	_, err = node.TakeStopped(t.Context(), dir, true, nil)
+	_, err = offline.TakeStopped(t.Context(), dir, true, nil)
 	require.ErrorIs(t, err, vfs.ErrLocked)
 
 	killed = filepath.Join(t.TempDir(), "killed")
 	copyFiles(t, dir, killed)
 	c.Close()
 	require.NoError(t, n.Close(t.Context()))
-	journal := filepath.Join(killed, node.JournalFile)
+	journal := filepath.Join(killed, partition.JournalFile)
 	held, err := os.ReadFile(journal)
 	require.NoError(t, err)
 	for p < 20 && !bytes.Contains(held, value(p)) {
@@ -82,8 +83,8 @@ func segmentOf(dir string, p int32) string {
 
 func TestU08_AToolThatTakesAStoppedDirectoryPutsTheJournalBackFirst(t *testing.T) {
 	killed, dir, p, whole := killedWithJournal(t)
-	journal, segment := filepath.Join(killed, node.JournalFile), segmentOf(killed, p)
-	looked, err := node.TakeStopped(t.Context(), killed, false, nil)
+	journal, segment := filepath.Join(killed, partition.JournalFile), segmentOf(killed, p)
+	looked, err := offline.TakeStopped(t.Context(), killed, false, nil)
 	require.NoError(t, err)
 	seen, err := vfs.ReadFile(looked.FS(), segment)
 	require.NoError(t, err)
@@ -95,7 +96,7 @@ func TestU08_AToolThatTakesAStoppedDirectoryPutsTheJournalBackFirst(t *testing.T
 	require.NoError(t, err)
 	require.Len(t, torn, len(whole)-5)
 
-	taken, err := node.TakeStopped(t.Context(), killed, true, nil)
+	taken, err := offline.TakeStopped(t.Context(), killed, true, nil)
 	require.NoError(t, err)
 	now, err := os.ReadFile(segment)
 	require.NoError(t, err)
@@ -104,7 +105,7 @@ func TestU08_AToolThatTakesAStoppedDirectoryPutsTheJournalBackFirst(t *testing.T
 	require.NoError(t, taken.Close())
 
 	// After a stop in order the mark goes before a log is changed, and with it what may be left of a journal.
-	stopped, err := node.TakeStopped(t.Context(), dir, true, nil)
+	stopped, err := offline.TakeStopped(t.Context(), dir, true, nil)
 	require.NoError(t, err)
 	marker := filepath.Join(dir, ".kafka_cleanshutdown")
 	require.FileExists(t, marker)
@@ -123,7 +124,7 @@ func TestAToolChangesNothingWhileThereIsNoRoomForRecordsOfTheJournal(t *testing.
 	segment := segmentOf(killed, p)
 	full := faultfs.New(vfs.OS(), faultfs.FailMatching(faultfs.OpWriteAt, segment, syscall.ENOSPC))
 	for range 2 { // the second one finds the journal waiting
-		_, err := node.TakeStoppedOn(t.Context(), full, killed, true, nil)
+		_, err := offline.TakeStoppedOn(t.Context(), full, killed, true, nil)
 		require.ErrorIs(t, err, syscall.ENOSPC)
 		require.ErrorContains(t, err, "free some, and start the server once")
 	}
@@ -143,7 +144,7 @@ func TestAToolPutsTheJournalBackIntoADirectoryThatTheMetadataLogAloneKnows(t *te
 		t.Run(name, func(t *testing.T) {
 			killed, _, p, whole := killedWithJournal(t)
 			require.NoError(t, damage(filepath.Join(killed, fmt.Sprintf("orders-%d", p), "partition.metadata")))
-			taken, err := node.TakeStopped(t.Context(), killed, true, nil)
+			taken, err := offline.TakeStopped(t.Context(), killed, true, nil)
 			require.NoError(t, err)
 			require.NoError(t, taken.JournalProblem())
 			require.NoError(t, taken.Close())
@@ -161,23 +162,23 @@ func TestAToolLeavesAJournalWhoseRecordsMayBeOfADirectoryThatNothingKnows(t *tes
 	for _, file := range []string{own, log} {
 		require.NoError(t, os.Rename(file, file+".away"))
 	}
-	journal := filepath.Join(killed, node.JournalFile)
+	journal := filepath.Join(killed, partition.JournalFile)
 	held, err := os.ReadFile(journal)
 	require.NoError(t, err)
-	_, err = node.TakeStopped(t.Context(), killed, true, nil)
+	_, err = offline.TakeStopped(t.Context(), killed, true, nil)
 	require.ErrorContains(t, err, fmt.Sprintf("orders-%d", p))
 	require.ErrorContains(t, err, "start the server once")
 	kept, err := os.ReadFile(journal)
 	require.NoError(t, err)
 	require.True(t, bytes.Equal(held, kept))
 
-	looked, err := node.TakeStopped(t.Context(), killed, false, nil)
+	looked, err := offline.TakeStopped(t.Context(), killed, false, nil)
 	require.NoError(t, err)
 	require.ErrorContains(t, looked.JournalProblem(), "partitions without a known directory")
 	require.NoError(t, looked.Close())
 
 	require.NoError(t, os.Rename(log+".away", log))
-	taken, err := node.TakeStopped(t.Context(), killed, true, nil)
+	taken, err := offline.TakeStopped(t.Context(), killed, true, nil)
 	require.NoError(t, err)
 	require.NoError(t, taken.Close())
 	now, err := os.ReadFile(segmentOf(killed, p))
@@ -187,14 +188,14 @@ func TestAToolLeavesAJournalWhoseRecordsMayBeOfADirectoryThatNothingKnows(t *tes
 
 func TestU24_AToolSaysThatTheJournalWasDamaged(t *testing.T) {
 	killed, _, _, _ := killedWithJournal(t)
-	journal := filepath.Join(killed, node.JournalFile)
+	journal := filepath.Join(killed, partition.JournalFile)
 	held, err := os.ReadFile(journal)
 	require.NoError(t, err)
 	first := bytes.Index(held, []byte("TMJR"))
 	held[first+30] ^= 1
 	require.NoError(t, os.WriteFile(journal, held, 0o600))
 	for _, change := range []bool{false, true} {
-		taken, err := node.TakeStopped(t.Context(), killed, change, nil)
+		taken, err := offline.TakeStopped(t.Context(), killed, change, nil)
 		require.NoError(t, err)
 		require.ErrorContains(t, taken.JournalProblem(), "the journal is damaged")
 		require.ErrorContains(t, taken.JournalProblem(), journal+".left-1")

@@ -10,6 +10,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/clock"
 	"github.com/tidemark-io/tidemark/internal/engine/logdir"
 	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/service/datadir"
 )
 
 // Store is a data directory and its metadata log without a server: for tools that add topics while no node runs on it. No
@@ -103,12 +104,12 @@ func (s *Store) Place(from, topic string, index int32, id logdir.UUID) error {
 		return err
 	}
 	missing, err := d.CheckPartition(topic, index, meta.TopicID(id))
-	var wrong *WrongDirectoryError
+	var wrong *datadir.WrongDirectoryError
 	switch {
 	case !there && err != nil:
 		return err
 	case !there && missing:
-		return &WrongDirectoryError{Dir: to, Reason: "it is not there, and neither is " + from}
+		return &datadir.WrongDirectoryError{Dir: to, Reason: "it is not there, and neither is " + from}
 	case !there:
 		return d.FS.SyncDir(d.Path)
 	case errors.As(err, &wrong), err == nil && !missing:

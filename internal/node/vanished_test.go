@@ -13,6 +13,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/meta/metatest"
 	"github.com/tidemark-io/tidemark/internal/node"
+	"github.com/tidemark-io/tidemark/internal/service/datadir"
 )
 
 const cleanMarker = ".kafka_cleanshutdown"
@@ -45,7 +46,7 @@ func TestANodeWhoseDataDirectoryVanishesEndsAndLeavesNoMarker(t *testing.T) {
 			case <-within(t).Done():
 				require.Fail(t, "nobody noticed")
 			}
-			var vanished *node.VanishedError
+			var vanished *datadir.VanishedError
 			require.ErrorAs(t, n.Err(), &vanished)
 			require.ErrorContains(t, n.Err(), dir)
 			c.Close()
@@ -66,7 +67,7 @@ func TestNoChangeIsAcknowledgedIntoAMetadataLogThatVanished(t *testing.T) {
 	created, err := kadm.NewClient(c).CreateTopic(within(t), 1, 1, nil, "orders")
 	require.ErrorIs(t, errors.Join(err, created.Err), kerr.KafkaStorageError)
 	require.NotContains(t, created.ErrMessage, dir)
-	var vanished *node.VanishedError
+	var vanished *datadir.VanishedError
 	require.ErrorAs(t, n.Err(), &vanished)
 	require.ErrorAs(t, n.Close(t.Context()), &vanished)
 }
@@ -103,7 +104,7 @@ func TestF13_ALostMetadataLogOfADirectoryWithoutTopicsIsRefused(t *testing.T) {
 		require.NoError(t, lose(filepath.Join(dir, "metadata.db")))
 		for range 2 {
 			_, err = onDisk(t, dir)
-			var lost *node.MetadataLostError
+			var lost *datadir.MetadataLostError
 			require.ErrorAs(t, err, &lost)
 			require.ErrorContains(t, err, filepath.Join(dir, "metadata.db")+" "+what)
 			require.ErrorContains(t, err, "restore the metadata log from a copy, or start with an empty data directory")

@@ -20,7 +20,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/storecatalog"
-	"github.com/tidemark-io/tidemark/internal/node"
+	"github.com/tidemark-io/tidemark/internal/service/table/serverstore"
 	"github.com/tidemark-io/tidemark/internal/testing/ledger"
 	"github.com/tidemark-io/tidemark/interop/docsteps"
 	"github.com/tidemark-io/tidemark/interop/server"
@@ -144,7 +144,7 @@ func TestTheNodeIsGoneTheBucketIsNot(t *testing.T) {
 
 // storeHasOffsets reports whether the catalog holds offsets of a group.
 func (f *fixture) storeHasOffsets(group string) bool {
-	store, err := node.ReadObjects(f.ctx, f.StoreURL)
+	store, err := serverstore.ReadObjects(f.ctx, f.StoreURL)
 	f.must(err)
 	defer func() { _ = store.Close() }()
 	clusters, err := storecatalog.Clusters(f.ctx, store)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/etcd"
+	"github.com/tidemark-io/tidemark/internal/meta/metastore"
 	"github.com/tidemark-io/tidemark/internal/node"
 )
 
@@ -19,7 +20,7 @@ import (
 func nodeConfig(c *cluster, dir string, id int32) node.Config {
 	return node.Config{
 		DataDir: dir, NodeID: id, Kafka: []node.Listener{{Listen: "127.0.0.1:0"}},
-		MetaStore: node.MetaStore{URL: "etcd://" + strings.Join(c.endpoints(), ",") + "/prod"},
+		MetaStore: metastore.MetaStore{URL: "etcd://" + strings.Join(c.endpoints(), ",") + "/prod"},
 	}
 }
 

@@ -19,6 +19,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/tidemark-io/tidemark/internal/node"
+	"github.com/tidemark-io/tidemark/internal/service/group/grouphost"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -65,7 +66,7 @@ func startServerIn(t *testing.T, dir string) string {
 	t.Helper()
 	n, err := node.Open(within(t), node.Config{
 		DataDir: dir, NodeID: 1, Kafka: []node.Listener{{Listen: "127.0.0.1:0"}},
-		Groups: node.GroupConfig{OffsetsPartitions: 2, InitialRebalanceDelay: -1},
+		Groups: grouphost.GroupConfig{OffsetsPartitions: 2, InitialRebalanceDelay: -1},
 	})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, n.Close(context.Background())) })

@@ -12,8 +12,8 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli/doctorcmd"
 	"github.com/tidemark-io/tidemark/internal/cli/inspect"
 	"github.com/tidemark-io/tidemark/internal/engine/logdir"
+	"github.com/tidemark-io/tidemark/internal/engine/partition"
 	"github.com/tidemark-io/tidemark/internal/engine/partition/journal"
-	"github.com/tidemark-io/tidemark/internal/node"
 	"github.com/tidemark-io/tidemark/vfs"
 )
 
@@ -43,7 +43,7 @@ func journalLast(t *testing.T, dataDir string) string {
 	}
 	require.NoError(t, w.Close())
 	require.NoError(t, os.Truncate(segment, int64(position)))
-	return filepath.Join(dataDir, node.JournalFile)
+	return filepath.Join(dataDir, partition.JournalFile)
 }
 
 func TestU08_ACheckTellsWhatTheJournalHoldsAndThatItIsDamaged(t *testing.T) {

@@ -17,8 +17,8 @@ import (
 	"github.com/tidemark-io/tidemark/batch"
 	"github.com/tidemark-io/tidemark/internal/format/kafkaext/mirrorapi"
 	"github.com/tidemark-io/tidemark/internal/meta/metatest"
-	"github.com/tidemark-io/tidemark/internal/node"
 	"github.com/tidemark-io/tidemark/internal/node/nodetest"
+	"github.com/tidemark-io/tidemark/internal/service/group/grouphost"
 )
 
 // mirrorSide is the source or the target of a mirror.
@@ -32,7 +32,7 @@ func newMirrorSide(t *testing.T, m *nodetest.Machine) mirrorSide {
 	if m == nil {
 		m = nodetest.New(t)
 	}
-	m.Config.Groups = node.GroupConfig{OffsetsPartitions: 1, InitialRebalanceDelay: -1}
+	m.Config.Groups = grouphost.GroupConfig{OffsetsPartitions: 1, InitialRebalanceDelay: -1}
 	m.Config.Transactions.Partitions = 1
 	m.Start()
 	return mirrorSide{m, t}

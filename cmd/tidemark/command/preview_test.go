@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/tidemark-io/tidemark/internal/node"
+	"github.com/tidemark-io/tidemark/internal/service/security"
 )
 
 func TestADryRunNamesTheOldTablesAndTheIngestionsThatItWouldAffect(t *testing.T) {
@@ -25,7 +26,7 @@ func TestADryRunIsRefusedToWhoeverMayNotDelete(t *testing.T) {
 	t.Parallel()
 	free := node.Listener{Listen: "127.0.0.1:0"}
 	config := node.Config{DataDir: t.TempDir(), NodeID: 1, Kafka: []node.Listener{free}, Tables: node.TableConfig{Flight: free}}
-	config.Security = node.SecurityConfig{EnforceACLs: "all", AllowUnprotected: true}
+	config.Security = security.Config{EnforceACLs: "all", AllowUnprotected: true}
 	n, err := node.Open(within(t), config)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, n.Close(context.Background())) })

@@ -8,12 +8,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/node"
+	"github.com/tidemark-io/tidemark/internal/service/security"
 )
 
 func TestConsumeAndProduceFailWhenTheirUserIsDeleted(t *testing.T) {
 	n, err := node.Open(within(t), node.Config{
 		DataDir: t.TempDir(), NodeID: 1, Kafka: []node.Listener{{Listen: "SASL_PLAINTEXT://127.0.0.1:0"}},
-		Security: node.SecurityConfig{BootstrapUser: "admin:secret"},
+		Security: security.Config{BootstrapUser: "admin:secret"},
 	})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, n.Close(context.Background())) })

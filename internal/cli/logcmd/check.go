@@ -14,7 +14,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli/inspect"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
 	"github.com/tidemark-io/tidemark/internal/engine/logdir"
-	"github.com/tidemark-io/tidemark/internal/node"
+	"github.com/tidemark-io/tidemark/internal/node/offline"
 	"github.com/tidemark-io/tidemark/vfs"
 )
 
@@ -107,13 +107,13 @@ func (k *checkRun) path(ctx context.Context, path string) error {
 
 // data checks the files that the partitions of a data directory share, and returns its files as a start would leave them.
 // It returns nil if there is no data directory, or a server is using it.
-func (k *checkRun) data(ctx context.Context, path string) (*node.StoppedDir, error) {
+func (k *checkRun) data(ctx context.Context, path string) (*offline.StoppedDir, error) {
 	_, dir, err := dataDirOf(path)
 	if err != nil || dir == "" {
 		return nil, err
 	}
 	var left []string
-	data, err := node.TakeStopped(ctx, dir, false, func(file, reason string) {
+	data, err := offline.TakeStopped(ctx, dir, false, func(file, reason string) {
 		left = append(left, fmt.Sprintf("its records of %s cannot be restored: %s", file, reason))
 	})
 	switch {

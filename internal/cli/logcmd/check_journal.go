@@ -5,11 +5,11 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/cli/inspect"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
-	"github.com/tidemark-io/tidemark/internal/node"
+	"github.com/tidemark-io/tidemark/internal/node/offline"
 )
 
 // journals reports the journals of a data directory. left says what a start could not restore from them.
-func (k *checkRun) journals(data *node.StoppedDir, left []string) {
+func (k *checkRun) journals(data *offline.StoppedDir, left []string) {
 	for i, found := range data.Journals() {
 		result := inspect.NewSharedFile(found.File)
 		result.Journal = []inspect.JournaledRecords{}

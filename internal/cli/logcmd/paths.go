@@ -10,7 +10,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/cli/inspect"
 	"github.com/tidemark-io/tidemark/internal/engine/logdir"
-	"github.com/tidemark-io/tidemark/internal/node"
+	"github.com/tidemark-io/tidemark/internal/node/offline"
 	"github.com/tidemark-io/tidemark/vfs"
 )
 
@@ -36,7 +36,7 @@ func dataDirOf(path string) (real, dataDir string, err error) {
 		return "", "", err
 	}
 	for _, dir := range []string{real, filepath.Dir(real), filepath.Dir(named)} {
-		if node.IsDataDir(dir) {
+		if offline.IsDataDir(dir) {
 			return real, dir, nil
 		}
 	}
@@ -78,7 +78,7 @@ func partitionDirs(path string) ([]string, error) {
 			}
 		}
 	}
-	if len(dirs) == 0 && !node.IsDataDir(path) {
+	if len(dirs) == 0 && !offline.IsDataDir(path) {
 		return nil, fmt.Errorf("%s is neither the directory of a partition nor one that holds partitions", path)
 	}
 	slices.SortStableFunc(dirs, func(a, b string) int {

@@ -17,7 +17,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli/ownership"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
 	"github.com/tidemark-io/tidemark/internal/cli/serverconf"
-	"github.com/tidemark-io/tidemark/internal/node"
+	"github.com/tidemark-io/tidemark/internal/node/offline"
 	"github.com/tidemark-io/tidemark/kafkalog"
 	"github.com/tidemark-io/tidemark/vfs"
 )
@@ -173,7 +173,7 @@ func (r *repairRun) path(ctx context.Context, path string) (err error) {
 	if err != nil {
 		return err
 	}
-	var data *node.StoppedDir
+	var data *offline.StoppedDir
 	if dataDir != "" {
 		if data, err = r.take(ctx, dataDir); err != nil {
 			return err
@@ -196,8 +196,8 @@ func (r *repairRun) path(ctx context.Context, path string) (err error) {
 }
 
 // take locks the data directory against servers, and reports faults of the files that its partitions share.
-func (r *repairRun) take(ctx context.Context, dir string) (*node.StoppedDir, error) {
-	data, err := node.TakeStopped(ctx, dir, r.apply, func(file, reason string) {
+func (r *repairRun) take(ctx context.Context, dir string) (*offline.StoppedDir, error) {
+	data, err := offline.TakeStopped(ctx, dir, r.apply, func(file, reason string) {
 		fmt.Fprintf(r.told, "%s: its records in the journal could not be restored: %s\n", file, reason)
 	})
 	if err != nil {
@@ -220,7 +220,7 @@ func (r *repairRun) take(ctx context.Context, dir string) (*node.StoppedDir, err
 }
 
 // repair plans the repair of one log, and executes it if requested.
-func (r *repairRun) repair(dir string, data *node.StoppedDir) RepairedLog {
+func (r *repairRun) repair(dir string, data *offline.StoppedDir) RepairedLog {
 	var fsys vfs.FS = overlay.New(vfs.OS())
 	if r.apply {
 		fsys = vfs.OS()

@@ -13,7 +13,8 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
 	"github.com/tidemark-io/tidemark/internal/meta"
-	"github.com/tidemark-io/tidemark/internal/node"
+	"github.com/tidemark-io/tidemark/internal/meta/metastore"
+	"github.com/tidemark-io/tidemark/internal/node/offline"
 	"github.com/tidemark-io/tidemark/vfs"
 )
 
@@ -92,10 +93,10 @@ func backupTarget(c *cobra.Command, name string) (write func([]byte) error, repo
 }
 
 // inspectToBackUp reads a metadata log, from the server that is using it if one answers.
-func inspectToBackUp(c *cobra.Command, source node.MetaSource) (found *meta.Inspection, online bool, err error) {
-	var none *node.NoServerError
+func inspectToBackUp(c *cobra.Command, source offline.MetaSource) (found *meta.Inspection, online bool, err error) {
+	var none *metastore.NoServerError
 	if source.URL == "" {
-		found, err = node.InspectRunning(c.Context(), source.DataDir)
+		found, err = metastore.InspectRunning(c.Context(), source.DataDir)
 		if !errors.As(err, &none) {
 			return found, true, err
 		}

@@ -9,8 +9,8 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/serverconf"
 	"github.com/tidemark-io/tidemark/internal/meta"
-	"github.com/tidemark-io/tidemark/internal/node"
 	"github.com/tidemark-io/tidemark/internal/node/config"
+	"github.com/tidemark-io/tidemark/internal/node/offline"
 )
 
 // New returns the command `tidemark meta`.
@@ -34,12 +34,12 @@ func addMetaFlags(c *cobra.Command, more ...string) *serverconf.Flags {
 }
 
 // MetaSource returns the metadata log that the settings name.
-func MetaSource(c *cobra.Command, f *serverconf.Flags) (node.MetaSource, config.Server, error) {
+func MetaSource(c *cobra.Command, f *serverconf.Flags) (offline.MetaSource, config.Server, error) {
 	loaded, err := f.Load(c)
 	if err != nil {
-		return node.MetaSource{}, config.Server{}, err
+		return offline.MetaSource{}, config.Server{}, err
 	}
-	return node.MetaSource{DataDir: loaded.Server.DataDir, MetaStore: serverconf.MetaStore(loaded.Server)}, loaded.Server, nil
+	return offline.MetaSource{DataDir: loaded.Server.DataDir, MetaStore: serverconf.MetaStore(loaded.Server)}, loaded.Server, nil
 }
 
 // inspects returns the RunE of a command that reads a metadata log and reports on it.
@@ -64,8 +64,8 @@ func inspects(
 }
 
 // InspectMeta reads a metadata log, and explains what to do when a server is using it.
-func InspectMeta(c *cobra.Command, source node.MetaSource) (*meta.Inspection, error) {
-	found, err := node.InspectMeta(c.Context(), source)
+func InspectMeta(c *cobra.Command, source offline.MetaSource) (*meta.Inspection, error) {
+	found, err := offline.InspectMeta(c.Context(), source)
 	var locked *meta.LockedError
 	if errors.As(err, &locked) {
 		return nil, fmt.Errorf("%w: stop the server that uses it, or look at a copy of its disk", err)

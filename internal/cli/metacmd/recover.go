@@ -14,7 +14,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
 	"github.com/tidemark-io/tidemark/internal/cli/serverconf"
-	"github.com/tidemark-io/tidemark/internal/node"
+	"github.com/tidemark-io/tidemark/internal/node/offline"
 )
 
 // NewRecover returns the command `tidemark recover`.
@@ -42,7 +42,7 @@ Without --execute nothing changes: the command shows what would be rebuilt.`,
   tidemark recover --store s3://bucket --data-dir /var/lib/tidemark --meta-url etcd://10.0.0.1:2379/prod --execute`,
 		Args: cli.NoArguments,
 	}
-	var o node.RecoverOptions
+	var o offline.RecoverOptions
 	c.Flags().BoolVar(&o.Execute, "execute", false, cli.ExecuteHelp)
 	c.Flags().BoolVar(&o.LeaveOut, "leave-out-damaged", false, "rebuild streams without the objects and logs that are damaged or ambiguous")
 	output := cli.AddOutputFlag(c)
@@ -65,20 +65,20 @@ Without --execute nothing changes: the command shows what would be rebuilt.`,
 		o.Store, o.NodeID, o.Progress, o.ObjectProgress = loaded.Server.Store, loaded.Server.NodeID, logs.set, objects.set
 		o.WALStore = loaded.Server.WALStore
 		o.MetaStore = serverconf.MetaStore(loaded.Server)
-		plan, err := node.RecoverMeta(c.Context(), loaded.Server.DataDir, o)
+		plan, err := offline.RecoverMeta(c.Context(), loaded.Server.DataDir, o)
 		logs.finish()
 		objects.finish()
 		if errors.Is(err, fs.ErrExist) {
-			return explainMetadata(c, node.MetaSource{DataDir: loaded.Server.DataDir, MetaStore: o.MetaStore}, err)
+			return explainMetadata(c, offline.MetaSource{DataDir: loaded.Server.DataDir, MetaStore: o.MetaStore}, err)
 		}
-		if errors.Is(err, node.ErrNothingToRecover) {
+		if errors.Is(err, offline.ErrNothingToRecover) {
 			fmt.Fprint(c.ErrOrStderr(), toldDirectories(plan.Left, plan.Problems))
 			if o.Store != "" {
 				return fmt.Errorf("%w; --store must be the servers' own, with its prefix", err)
 			}
 			return fmt.Errorf("%w; name the data directory with --data-dir, or the bucket of streams with --store", err)
 		}
-		var lost *node.StreamsLostError
+		var lost *offline.StreamsLostError
 		if err != nil && !errors.As(err, &lost) {
 			return serverconf.ExplainTaking(loaded.Server.DataDir, err)
 		}
@@ -100,8 +100,8 @@ Without --execute nothing changes: the command shows what would be rebuilt.`,
 
 // explainMetadata says what to do when there is metadata already. Damaged metadata is not replaced either: it may still
 // be needed to check a backup against.
-func explainMetadata(c *cobra.Command, source node.MetaSource, err error) error {
-	found, broken := node.InspectMeta(c.Context(), source)
+func explainMetadata(c *cobra.Command, source offline.MetaSource, err error) error {
+	found, broken := offline.InspectMeta(c.Context(), source)
 	if broken == nil && len(found.Findings) > 0 {
 		broken = found.Findings[0]
 	}
@@ -150,7 +150,7 @@ func (b *recoverBar) finish() {
 
 // RecoverReport is what a recovery did, or would do.
 type RecoverReport struct {
-	*node.RecoverPlan
+	*offline.RecoverPlan
 	Executed bool `json:"executed"`
 
 	leaveOut bool
@@ -215,7 +215,7 @@ func (r RecoverReport) print(w io.Writer) error {
 }
 
 // toldDirectories returns lines about the directories that are left out, and about faults of the data directory.
-func toldDirectories(left []node.LeftDirectory, problems []string) (text string) {
+func toldDirectories(left []offline.LeftDirectory, problems []string) (text string) {
 	for _, l := range left {
 		text += fmt.Sprintf("  left: %s: %s\n", l.Dir, l.Reason)
 	}
@@ -226,13 +226,13 @@ func toldDirectories(left []node.LeftDirectory, problems []string) (text string)
 }
 
 // describeCatalog returns a line about the catalog that metadata comes from.
-func describeCatalog(c *node.RecoveredCatalog) string {
+func describeCatalog(c *offline.RecoveredCatalog) string {
 	return fmt.Sprintf("  from the catalog in %s, saved at %s: %s, %s\n", c.Store, time.UnixMilli(c.SavedMs).UTC().Format(time.RFC3339),
 		render.Plural(len(c.Tables), "table"), render.Plural(len(c.Topics), "topic"))
 }
 
 // printStreams prints the streams that are rebuilt from their objects.
-func printStreams(w io.Writer, s *node.RecoveredStreams, leaveOut bool) error {
+func printStreams(w io.Writer, s *offline.RecoveredStreams, leaveOut bool) error {
 	if s == nil {
 		return nil
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli/render"
 	"github.com/tidemark-io/tidemark/internal/cli/serverconf"
 	"github.com/tidemark-io/tidemark/internal/meta"
-	"github.com/tidemark-io/tidemark/internal/node"
+	"github.com/tidemark-io/tidemark/internal/node/offline"
 )
 
 // skippedProducerIDs is how many producer ids a restore skips by default: more than servers assign between two backups.
@@ -40,7 +40,7 @@ the logs in the data directory show to have begun since.`,
   tidemark restore /backup/tidemark.meta --data-dir /var/lib/tidemark --meta-url etcd://10.0.0.1:2379/prod --execute`,
 		Args: cli.Exactly("FILE"),
 	}
-	var o node.RestoreOptions
+	var o offline.RestoreOptions
 	c.Flags().BoolVar(&o.Execute, "execute", false, cli.ExecuteHelp)
 	c.Flags().Uint64Var(&o.SkipProducerIDs, "skip-producer-ids", skippedProducerIDs,
 		"how many producer ids to skip; 0 restores exactly what was backed up, leader epochs included")
@@ -64,7 +64,7 @@ the logs in the data directory show to have begun since.`,
 			return err
 		}
 		o.Store, o.WALStore = server.Store, server.WALStore
-		plan, err := node.RestoreMeta(c.Context(), target, b, o)
+		plan, err := offline.RestoreMeta(c.Context(), target, b, o)
 		if errors.Is(err, fs.ErrExist) {
 			return fmt.Errorf("%s exists already, and restore replaces nothing: move it away first", target)
 		}
@@ -106,7 +106,7 @@ func readBackup(name string) (meta.Backup, error) {
 
 // RestoreReport is what a restore did, or would do.
 type RestoreReport struct {
-	*node.RestorePlan
+	*offline.RestorePlan
 	Executed bool `json:"executed"`
 
 	leaveOut bool

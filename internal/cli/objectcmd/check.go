@@ -18,7 +18,6 @@ import (
 	"github.com/tidemark-io/tidemark/internal/engine/stream"
 	"github.com/tidemark-io/tidemark/internal/job/lake/lakehost"
 	"github.com/tidemark-io/tidemark/internal/meta"
-	"github.com/tidemark-io/tidemark/internal/node"
 	"github.com/tidemark-io/tidemark/internal/node/offline"
 	"github.com/tidemark-io/tidemark/internal/service/table/serverstore"
 	"github.com/tidemark-io/tidemark/internal/service/table/tablethost"
@@ -76,7 +75,7 @@ Nothing is written. The exit code is 1 if anything is damaged; unused objects do
 }
 
 // inspectMetadata reads the named metadata. If that is a file which does not exist, the store may be one of the tablet library.
-func inspectMetadata(c *cobra.Command, source node.MetaSource, url string) (*meta.Inspection, error) {
+func inspectMetadata(c *cobra.Command, source offline.MetaSource, url string) (*meta.Inspection, error) {
 	if _, err := os.Stat(source.String()); source.URL == "" && errors.Is(err, fs.ErrNotExist) {
 		if found, err := offline.InspectLibraryStore(c.Context(), url); found != nil || err != nil {
 			return found, err
@@ -86,8 +85,8 @@ func inspectMetadata(c *cobra.Command, source node.MetaSource, url string) (*met
 }
 
 // checkStore prints findings as they come, and then a summary.
-func checkStore(c *cobra.Command, url, walURL string, source node.MetaSource, found *meta.Inspection, deep, asJSON bool) error {
-	store, err := node.ReadObjects(c.Context(), url)
+func checkStore(c *cobra.Command, url, walURL string, source offline.MetaSource, found *meta.Inspection, deep, asJSON bool) error {
+	store, err := serverstore.ReadObjects(c.Context(), url)
 	if err != nil {
 		return err
 	}

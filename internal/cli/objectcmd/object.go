@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tidemark-io/tidemark/internal/cli"
-	"github.com/tidemark-io/tidemark/internal/node"
+	"github.com/tidemark-io/tidemark/internal/service/table/serverstore"
 )
 
 // New returns the command `tidemark object`.
@@ -45,7 +45,7 @@ Credentials are found as the store's own tools find them.`,
 		if err != nil {
 			return err
 		}
-		store, key, err := node.ReadObject(c.Context(), args[0])
+		store, key, err := serverstore.ReadObject(c.Context(), args[0])
 		if err != nil {
 			return err
 		}

@@ -13,7 +13,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli/render"
 	"github.com/tidemark-io/tidemark/internal/engine/stream"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
-	"github.com/tidemark-io/tidemark/internal/node"
+	"github.com/tidemark-io/tidemark/internal/service/table/serverstore"
 	"github.com/tidemark-io/tidemark/objstore"
 )
 
@@ -42,7 +42,7 @@ URL is a directory, s3://BUCKET, gs://BUCKET or azblob://CONTAINER, followed by 
 		if err != nil {
 			return err
 		}
-		open := node.ReadObjects
+		open := serverstore.ReadObjects
 		if execute {
 			open = openWhatIsThere
 		}
@@ -73,14 +73,14 @@ URL is a directory, s3://BUCKET, gs://BUCKET or azblob://CONTAINER, followed by 
 
 // openWhatIsThere opens an existing store for writing; it creates none.
 func openWhatIsThere(ctx context.Context, url string) (objstore.Store, error) {
-	look, err := node.ReadObjects(ctx, url)
+	look, err := serverstore.ReadObjects(ctx, url)
 	if err != nil {
 		return nil, err
 	}
 	if err := look.Close(); err != nil {
 		return nil, err
 	}
-	return node.WriteObjects(ctx, url)
+	return serverstore.WriteObjects(ctx, url)
 }
 
 // salvagedReport is what was dropped, or would be.

@@ -11,7 +11,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
 	"github.com/tidemark-io/tidemark/internal/engine/stream"
-	"github.com/tidemark-io/tidemark/internal/node"
+	"github.com/tidemark-io/tidemark/internal/service/table/serverstore"
 	"github.com/tidemark-io/tidemark/internal/service/table/streamhost"
 	"github.com/tidemark-io/tidemark/objstore"
 )
@@ -56,7 +56,7 @@ have a store of their own, give that one's URL.`,
 		if err != nil {
 			return err
 		}
-		store, err := node.ReadObjects(c.Context(), args[0])
+		store, err := serverstore.ReadObjects(c.Context(), args[0])
 		if err != nil {
 			return err
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/node"
 	"github.com/tidemark-io/tidemark/internal/node/config"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/table/streamhost"
 	"github.com/tidemark-io/tidemark/vfs"
 )
 
@@ -21,8 +22,8 @@ import (
 func ExplainStart(server config.Server, err error) error {
 	var exposed *node.ExposedError
 	var listening *net.OpError
-	var store *node.StoreError
-	var wrong *node.WrongStoreError
+	var store *streamhost.StoreError
+	var wrong *streamhost.WrongStoreError
 	var file *fs.PathError
 	var cause syscall.Errno
 	switch {

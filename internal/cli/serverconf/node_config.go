@@ -9,9 +9,14 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/cmdline"
+	"github.com/tidemark-io/tidemark/internal/meta/metastore"
 	"github.com/tidemark-io/tidemark/internal/node"
 	"github.com/tidemark-io/tidemark/internal/node/config"
+	"github.com/tidemark-io/tidemark/internal/service/group/grouphost"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/table/streamhost"
+	"github.com/tidemark-io/tidemark/internal/service/topic/cleaner"
+	"github.com/tidemark-io/tidemark/internal/service/topic/topicview"
 )
 
 // NodeSettings converts the keys to a node's configuration.
@@ -75,8 +80,8 @@ func NodeSettings(s config.Server, l Limits) node.Config {
 }
 
 // MetaStore converts the keys of the metadata log.
-func MetaStore(s config.Server) node.MetaStore {
-	return node.MetaStore{URL: s.MetaURL, CACert: s.MetaCACert, Cert: s.MetaCert, Key: s.MetaKey, User: s.MetaUser}
+func MetaStore(s config.Server) metastore.MetaStore {
+	return metastore.MetaStore{URL: s.MetaURL, CACert: s.MetaCACert, Cert: s.MetaCert, Key: s.MetaKey, User: s.MetaUser}
 }
 
 // KafkaListeners pairs listen addresses with advertised ones.
@@ -93,12 +98,12 @@ func KafkaListeners(s config.Server) []node.Listener {
 }
 
 // groupSettings converts the keys of groups.
-func groupSettings(s config.Server) node.GroupConfig {
+func groupSettings(s config.Server) grouphost.GroupConfig {
 	delay := s.GroupInitialDelay
 	if delay == 0 {
 		delay = -1 // means none to node
 	}
-	return node.GroupConfig{
+	return grouphost.GroupConfig{
 		OffsetsPartitions:     s.OffsetsPartitions,
 		InitialRebalanceDelay: delay,
 		MinSessionTimeout:     s.GroupMinSession,
@@ -120,12 +125,12 @@ func groupSettings(s config.Server) node.GroupConfig {
 	}
 }
 
-func transactionSettings(s config.Server) node.TransactionConfig {
-	return node.TransactionConfig{Partitions: s.TransactionPartitions, MaxTimeout: s.TransactionMaxTimeout, IDExpiration: s.TransactionalIDExpiration}
+func transactionSettings(s config.Server) grouphost.TxnConfig {
+	return grouphost.TxnConfig{Partitions: s.TransactionPartitions, MaxTimeout: s.TransactionMaxTimeout, IDExpiration: s.TransactionalIDExpiration}
 }
 
-func cleanerSettings(s config.Server) node.CleanerConfig {
-	return node.CleanerConfig{
+func cleanerSettings(s config.Server) cleaner.Config {
+	return cleaner.Config{
 		Disabled: !s.CleanerEnable, Threads: int(s.CleanerThreads), Backoff: s.CleanerBackoff,
 		DedupeBufferBytes: s.CleanerDedupeBuffer, MaxBytesPerSecond: s.CleanerBytesPerSecond,
 	}
@@ -143,8 +148,8 @@ func tableSettings(s config.Server) node.TableConfig {
 }
 
 // streamSettings converts the keys of streams.
-func streamSettings(s config.Server) node.StreamConfig {
-	return node.StreamConfig{
+func streamSettings(s config.Server) streamhost.StreamConfig {
+	return streamhost.StreamConfig{
 		StoreInflight:        int(s.StoreInflight),
 		WALBatchBytes:        max(s.WALBatchBytes, 0),
 		WALBatchInterval:     swapped(s.WALBatchInterval),
@@ -176,10 +181,10 @@ func topicDefaults(s config.Server) map[string]string {
 	return defaults
 }
 
-func topicPatterns(s config.Server) []node.TopicPattern {
-	var patterns []node.TopicPattern
+func topicPatterns(s config.Server) []topicview.TopicPattern {
+	var patterns []topicview.TopicPattern
 	for _, p := range s.TopicPatterns {
-		patterns = append(patterns, node.TopicPattern{Pattern: p.Pattern, Settings: p.Settings})
+		patterns = append(patterns, topicview.TopicPattern{Pattern: p.Pattern, Settings: p.Settings})
 	}
 	return patterns
 }

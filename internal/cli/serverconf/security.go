@@ -8,18 +8,19 @@ import (
 	"strings"
 
 	"github.com/tidemark-io/tidemark/internal/base/cmdline"
-	"github.com/tidemark-io/tidemark/internal/node"
 	"github.com/tidemark-io/tidemark/internal/node/config"
+	"github.com/tidemark-io/tidemark/internal/service/security"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/security/oauth"
 )
 
 // Security converts the keys of TLS, authentication and ACLs.
-func Security(server config.Server) node.SecurityConfig {
+func Security(server config.Server) security.Config {
 	s := server.Security
-	return node.SecurityConfig{
+	return security.Config{
 		TLSCert: s.TLSCert, TLSKey: s.TLSKey, TLSClientCA: s.TLSClientCA, PrincipalMapping: s.PrincipalMapping,
 		Mechanisms: itemsOf(strings.ToUpper(s.Mechanisms), cmdline.Words), MaxReauth: s.MaxReauth,
-		OAuth:         node.OAuthConfig{JWKSURL: s.JWKSURL, Issuer: s.Issuer, Audiences: itemsOf(s.Audiences, cmdline.Names), UserClaim: s.UserClaim},
+		OAuth:         oauth.Config{JWKSURL: s.JWKSURL, Issuer: s.Issuer, Audiences: itemsOf(s.Audiences, cmdline.Names), UserClaim: s.UserClaim},
 		BootstrapUser: strings.TrimRight(s.BootstrapUser, "\r\n"), // a secret made from a file often ends in a line break
 		SuperUsers:    splitList(s.SuperUsers, ";"), EnforceACLs: s.EnforceACLs, AllowUnprotected: s.AllowUnprotected,
 	}
@@ -56,8 +57,8 @@ func applyListenHost(l *config.Loaded) {
 // listener authenticates. Otherwise securing Kafka would leave the same records open on two ports that nobody asked for. An open
 // Kafka listener on loopback is no reason to open those ports to other machines, so it does not count if listen-host does that.
 func inheritProtocol(l *config.Loaded) {
-	security, kafka := Security(l.Server), l.Server.KafkaListen
-	open := func(listener string) bool { return !security.Authenticates(auth.ProtocolOf(listener)) }
+	secured, kafka := Security(l.Server), l.Server.KafkaListen
+	open := func(listener string) bool { return !secured.Authenticates(auth.ProtocolOf(listener)) }
 	if host := l.Server.ListenHost; host != "" && !isLoopback(host) {
 		kafka = slices.DeleteFunc(slices.Clone(kafka), func(listener string) bool {
 			host, _, _ := net.SplitHostPort(auth.Address(listener))

@@ -15,6 +15,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/node"
+	"github.com/tidemark-io/tidemark/internal/service/topic/topicview"
 	"github.com/tidemark-io/tidemark/vfs"
 )
 
@@ -34,7 +35,7 @@ type Options struct {
 
 	// TopicDefaults and TopicPatterns are the server's: a topic whose settings contradict them is not taken.
 	TopicDefaults map[string]string
-	TopicPatterns []node.TopicPattern
+	TopicPatterns []topicview.TopicPattern
 
 	// Properties are those of Kafka's server.properties, which hold the defaults of its topics; nil if not known.
 	Properties map[string]string

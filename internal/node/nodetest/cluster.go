@@ -14,6 +14,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/network"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/node"
+	"github.com/tidemark-io/tidemark/internal/service/cluster"
 )
 
 // NewCluster returns machines with the node ids 1 to size that share one metadata log. All are switched off. The others
@@ -26,7 +27,7 @@ func NewCluster(t testing.TB, size int) []*Machine {
 		m.Meta = machines[0].Meta
 		m.running = machines[0].running
 		m.Config.NodeID = int32(i + 1)
-		m.Config.Cluster = node.ClusterConfig{Enabled: true, SessionTimeout: 300 * time.Millisecond, LeaderBalance: -1}
+		m.Config.Cluster = cluster.Config{Enabled: true, SessionTimeout: 300 * time.Millisecond, LeaderBalance: -1}
 	}
 	return machines
 }

@@ -31,7 +31,7 @@ func TestCluster_ProbesFailUntilARestartedNodeIsInSync(t *testing.T) {
 	for _, route := range []string{"/readyz", "/insync"} {
 		require.Equal(t, http.StatusServiceUnavailable, c.probe(2, route))
 	}
-	require.True(t, c.node(2).Node().Ready(), "it serves clients meanwhile")
+	c.produce("offline", "it serves clients meanwhile")
 	c.configure(backend.FollowerThrottledRate, "1000000")
 	c.awaitHealthy()
 	for _, route := range []string{"/readyz", "/insync"} {

@@ -25,6 +25,8 @@ import (
 	"github.com/tidemark-io/tidemark/internal/meta/metatest"
 	"github.com/tidemark-io/tidemark/internal/node"
 	"github.com/tidemark-io/tidemark/internal/node/nodetest"
+	"github.com/tidemark-io/tidemark/internal/service/group/grouphost"
+	"github.com/tidemark-io/tidemark/internal/service/security"
 	"github.com/tidemark-io/tidemark/tableclient"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 	"github.com/tidemark-io/tidemark/vfs/memfs"
@@ -47,7 +49,7 @@ func openConsole(t testing.TB, change func(*node.Config)) caller {
 	require.NoError(t, err)
 	c := node.Config{
 		FS: memfs.New(), Meta: backend, DataDir: "data", NodeID: 1, HTTP: loopback, Kafka: []node.Listener{{Listen: loopback}},
-		Tables: node.TableConfig{Flight: node.Listener{Listen: loopback}}, Groups: node.GroupConfig{OffsetsPartitions: 2, InitialRebalanceDelay: -1},
+		Tables: node.TableConfig{Flight: node.Listener{Listen: loopback}}, Groups: grouphost.GroupConfig{OffsetsPartitions: 2, InitialRebalanceDelay: -1},
 	}
 	if change != nil {
 		change(&c)
@@ -234,7 +236,7 @@ func TestConsole_OtherSitesAndHostNamesAreRefused(t *testing.T) {
 
 func secured(c *node.Config) {
 	c.Kafka[0].Listen = "SASL_PLAINTEXT://" + loopback
-	c.Security = node.SecurityConfig{BootstrapUser: "admin:" + password, SuperUsers: []string{"User:admin"}}
+	c.Security = security.Config{BootstrapUser: "admin:" + password, SuperUsers: []string{"User:admin"}}
 }
 
 // consoleRoutes returns the method and path of every call in the console's table, so that tests of rights miss none.

@@ -27,6 +27,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowtext"
 	"github.com/tidemark-io/tidemark/internal/node"
 	"github.com/tidemark-io/tidemark/internal/node/nodetest"
+	"github.com/tidemark-io/tidemark/internal/service/security"
 	"github.com/tidemark-io/tidemark/internal/testing/simulation"
 	"github.com/tidemark-io/tidemark/tableclient"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -324,7 +325,7 @@ func TestIngest_ARepeatedTruncationKeepsLaterRows(t *testing.T) {
 }
 
 func enforceACLs(c *node.Config) {
-	c.Security = node.SecurityConfig{EnforceACLs: "all", AllowUnprotected: true}
+	c.Security = security.Config{EnforceACLs: "all", AllowUnprotected: true}
 }
 
 // deny takes one right on a topic or table from everybody, until the result is deleted.
@@ -377,7 +378,7 @@ func TestIngest_AnIngestionDecodesOnlyBySchemasThatItsCreatorMayRead(t *testing.
 		r := newIngestRig(t, 1)
 		own, secret := r.register("t-value", `{"name":"n","type":"long"}`), r.register("secret-value", `{"name":"salary","type":"long"}`)
 		r.Stop()
-		r.Config.Security = node.SecurityConfig{EnforceACLs: "all", AllowUnprotected: true}
+		r.Config.Security = security.Config{EnforceACLs: "all", AllowUnprotected: true}
 		r.start()
 		r.must(r.admin.CreateACLs(r.ctx, kadm.NewACLs().Topics("secret").ResourcePatternType(kadm.ACLPatternLiteral).
 			Deny("User:ANONYMOUS").DenyHosts("*").Operations(kadm.OpAll)))

@@ -19,6 +19,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/meta/embedded"
 	"github.com/tidemark-io/tidemark/internal/node"
 	"github.com/tidemark-io/tidemark/internal/node/nodetest"
+	"github.com/tidemark-io/tidemark/internal/node/offline"
 	"github.com/tidemark-io/tidemark/internal/testing/fakes3"
 	"github.com/tidemark-io/tidemark/internal/testing/ledger"
 	"github.com/tidemark-io/tidemark/internal/testing/simulation"
@@ -88,7 +89,7 @@ func TestAmazon_TheLedgerAFailoverAPurgeAndARecoveryNeedOnlyTheManualsPolicy(t *
 			n.machine.CutPower(nodetest.Cut{})
 		}
 		dir := t.TempDir()
-		_, err = node.RecoverMeta(ctx, dir, node.RecoverOptions{Store: bucket.AmazonURL("prod"), NodeID: 1, Execute: true})
+		_, err = offline.RecoverMeta(ctx, dir, offline.RecoverOptions{Store: bucket.AmazonURL("prod"), NodeID: 1, Execute: true})
 		require.NoError(t, err)
 		config := node.Config{DataDir: dir, NodeID: 1, Store: bucket.AmazonURL("prod"), Kafka: []node.Listener{{Listen: nodetest.FreePort()}}}
 		config.Meta, err = embedded.Open(filepath.Join(dir, "metadata.db"), embedded.Options{}) // the node would open a real socket for backups

@@ -12,7 +12,6 @@ import (
 	"github.com/tidemark-io/tidemark/internal/engine/group/txn"
 	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/service/group/statetopic"
-	"github.com/tidemark-io/tidemark/internal/service/group/txnconfig"
 	"github.com/tidemark-io/tidemark/internal/service/observe"
 )
 
@@ -24,7 +23,11 @@ const (
 )
 
 // TxnConfig configures the transaction coordinator. Zero values take the defaults.
-type TxnConfig = txnconfig.Config
+type TxnConfig struct {
+	Partitions   int32         // transaction.state.log.num.partitions, used when the topic is created
+	MaxTimeout   time.Duration // transaction.max.timeout.ms
+	IDExpiration time.Duration // transactional.id.expiration.ms
+}
 
 // TxnOptions are the dependencies of a [TxnHost]. All must be set.
 type TxnOptions struct {

@@ -13,6 +13,8 @@ import (
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/node"
 	"github.com/tidemark-io/tidemark/internal/node/nodetest"
+	membership "github.com/tidemark-io/tidemark/internal/service/cluster"
+	"github.com/tidemark-io/tidemark/internal/service/topic/cleaner"
 	"github.com/tidemark-io/tidemark/internal/testing/orders"
 	"github.com/tidemark-io/tidemark/vfs/faultfs"
 	"github.com/tidemark-io/tidemark/vfs/memfs"
@@ -118,8 +120,8 @@ func (p *process) config(disk *memfs.FS) node.Config {
 	m := p.machine
 	config := node.Config{
 		NodeID: m.id, DataDir: nodetest.DataDir, Meta: p.session, FS: disk, Kafka: []node.Listener{{Listen: m.addr}},
-		Cluster:       node.ClusterConfig{Enabled: true, SessionTimeout: 300 * time.Millisecond, ReplicaLagMax: 2 * time.Second, LeaderBalance: -1},
-		Cleaner:       node.CleanerConfig{Backoff: jobInterval, DedupeBufferBytes: 1 << 16},
+		Cluster:       membership.Config{Enabled: true, SessionTimeout: 300 * time.Millisecond, ReplicaLagMax: 2 * time.Second, LeaderBalance: -1},
+		Cleaner:       cleaner.Config{Backoff: jobInterval, DedupeBufferBytes: 1 << 16},
 		TopicDefaults: map[string]string{"min.insync.replicas": "2"},
 		Log:           slog.New(traceHandler{process: p}),
 	}
