@@ -1,7 +1,7 @@
 # A Tidemark server and nothing else: no shell, no package manager, no root.
 #
 #   docker build --build-arg VERSION=$(git describe --tags --always) -t tidemark .
-#   docker run -p 9092:9092 -p 9123:9123 -p 127.0.0.1:9180:9180 -v tidemark:/data tidemark
+#   docker run -p 127.0.0.1:9092:9092 -p 127.0.0.1:9123:9123 -p 127.0.0.1:9180:9180 -v tidemark:/data tidemark
 #
 # Clients are told localhost:9092, which is right for clients on the machine that runs Docker. For any others, and for other
 # containers, say how they reach it: -e TIDEMARK_KAFKA_ADVERTISE=broker:9092. See docs/operations.md.
@@ -45,7 +45,6 @@ USER 65532:65532
 VOLUME ["/data", "/tmp"]
 EXPOSE 9092 9123 9180
 STOPSIGNAL SIGTERM
-# The listeners stay unset, so that Flight and HTTP take the protocol of a secured Kafka listener.
 ENV TIDEMARK_DATA_DIR=/data \
     TIDEMARK_LISTEN_HOST=0.0.0.0 \
     TIDEMARK_KAFKA_ADVERTISE=localhost:9092 \

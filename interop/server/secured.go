@@ -58,6 +58,7 @@ func NewSecuredTidemark(certificates string, o TidemarkOptions) (*Secured, error
 		return nil, err
 	}
 	oauth := s.Issuer.Config
+	o.plain = "PLAINTEXT://"
 	o.Args = append([]string{
 		"--kafka-listen", s.listeners(), "--flight-listen", "SASL_SSL://" + s.Flight,
 		"--tls-cert", s.pem, "--tls-key", s.pem, "--tls-client-ca", s.CA.File, "--ssl.principal.mapping.rules", commonNameRule,

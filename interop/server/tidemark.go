@@ -29,6 +29,8 @@ type TidemarkOptions struct {
 	// WorkDir is the working directory of the process; the default is the caller's.
 	WorkDir string
 	Machine Machine
+
+	plain string // PLAINTEXT://, to keep the Kafka and HTTP listeners open beside secured ones
 }
 
 // BuildTidemark builds the program of the tree around this module into dir and returns its path. If INTEROP_BINARY names
@@ -67,7 +69,7 @@ func NewTidemark(o TidemarkOptions) (*Server, error) {
 		addr, web, flight = host+":9092", host+":9180", host+":9123"
 	}
 	// The ports are chosen here, not by the server, so that a restart uses the same addresses.
-	args := append([]string{"serve", "--data-dir", o.Dir, "--kafka-listen", addr, "--http-listen", web, "--flight-listen", o.FlightProtocol + flight}, o.Args...)
+	args := append([]string{"serve", "--data-dir", o.Dir, "--kafka-listen", o.plain + addr, "--http-listen", o.plain + web, "--flight-listen", o.FlightProtocol + flight}, o.Args...)
 	s := &Server{name: "tidemark", addr: addr, http: web, flight: flight, dataDir: o.Dir, binary: o.Binary}
 	s.ask = func(ctx context.Context) error {
 		if !s.IsReady() {

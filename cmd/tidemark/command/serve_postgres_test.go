@@ -17,6 +17,19 @@ func TestTheDefaultPostgresListenerStaysOnLoopbackAndIsSecuredAsFlightIs(t *test
 	}
 }
 
+func TestThePostgresListenerLosesItsLoginOnlyByName(t *testing.T) {
+	const secured = "--kafka-listen=SASL_PLAINTEXT://127.0.0.1:9092"
+	for want, flags := range map[string][]string{
+		"SASL_PLAINTEXT://127.0.0.1:1":    {secured, "--postgres-listen=127.0.0.1:1"},
+		"SASL_PLAINTEXT://127.0.0.1:2":    {secured, "--postgres-listen=127.0.0.1:2", "--flight-listen=off"},
+		"SASL_PLAINTEXT://127.0.0.1:3":    {"--flight-listen=SASL_PLAINTEXT://127.0.0.1:9123", "--postgres-listen=127.0.0.1:3"},
+		"SASL_PLAINTEXT://127.0.0.1:9432": {secured, "--flight-listen=PLAINTEXT://127.0.0.1:9123"},
+		"PLAINTEXT://127.0.0.1:4":         {secured, "--postgres-listen=PLAINTEXT://127.0.0.1:4"},
+	} {
+		require.Regexp(t, `(?m)^postgres-listen +`+want+` `, done(t, "", append([]string{"config"}, flags...)...))
+	}
+}
+
 func TestATakenOrOpenPostgresAddressThatWasAskedForStopsTheServer(t *testing.T) {
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)

@@ -42,7 +42,7 @@ func (c *conversion) convertListeners() (anonymous bool) {
 		needsTLS = needsTLS || strings.HasSuffix(protocol, "SSL")
 		anonymous = anonymous || !strings.HasPrefix(protocol, "SASL")
 		open = open || (!strings.HasPrefix(protocol, "SASL") && !isLoopback(address))
-		listen = append(listen, strings.TrimPrefix(protocol+"://"+address, "PLAINTEXT://"))
+		listen = append(listen, protocol+"://"+address)
 		if advertised[name] == "" || strings.HasPrefix(advertised[name], ":") {
 			advertise = append(advertise, "off")
 		} else {

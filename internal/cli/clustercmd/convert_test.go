@@ -69,7 +69,7 @@ func TestAConvertedFileLoadsWithTheSameMeaning(t *testing.T) {
 	require.NoError(t, err)
 	s := load(t, out)
 	require.EqualValues(t, 7, s.NodeID)
-	require.Equal(t, []string{"0.0.0.0:9092", "SASL_SSL://0.0.0.0:9094"}, s.KafkaListen)
+	require.Equal(t, []string{"PLAINTEXT://0.0.0.0:9092", "SASL_SSL://0.0.0.0:9094"}, s.KafkaListen)
 	require.Equal(t, []string{"", "kafka.example.com:9094"}, s.KafkaAdvertise)
 	require.Equal(t, "SCRAM-SHA-512", s.Security.Mechanisms)
 	require.Equal(t, "User:ann;User:CN=bob, O=#1: x", s.Security.SuperUsers)

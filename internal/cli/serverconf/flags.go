@@ -138,7 +138,6 @@ func (f *Flags) Load(c *cobra.Command) (*config.Loaded, error) {
 	if err == nil {
 		applyListenHost(loaded)
 		inheritProtocol(loaded)
-		followFlight(loaded)
 		err = checkTogether(loaded.Server)
 	}
 	if err != nil {

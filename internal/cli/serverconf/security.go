@@ -3,7 +3,6 @@ package serverconf
 import (
 	"fmt"
 	"net"
-	"net/netip"
 	"slices"
 	"strings"
 
@@ -53,50 +52,50 @@ func applyListenHost(l *config.Loaded) {
 	}
 }
 
-// inheritProtocol gives Flight and HTTP listeners that were not configured the protocol of the first Kafka listener, if every Kafka
-// listener authenticates. Otherwise securing Kafka would leave the same records open on two ports that nobody asked for. An open
-// Kafka listener on loopback is no reason to open those ports to other machines, so it does not count if listen-host does that.
+// inheritProtocol gives every address without a protocol that of the first Kafka listener with a login, so that a login is turned off
+// only by name. PostgreSQL's listener serves the same tables as Flight, so it takes Flight's protocol unless that would drop the login.
+// If it was not configured, it is also off when Flight is.
 func inheritProtocol(l *config.Loaded) {
-	secured, kafka := Security(l.Server), l.Server.KafkaListen
-	open := func(listener string) bool { return !secured.Authenticates(auth.ProtocolOf(listener)) }
-	if host := l.Server.ListenHost; host != "" && !isLoopback(host) {
-		kafka = slices.DeleteFunc(slices.Clone(kafka), func(listener string) bool {
-			host, _, _ := net.SplitHostPort(auth.Address(listener))
-			return open(listener) && isLoopback(host)
-		})
+	s, secured := &l.Server, Security(l.Server)
+	hasLogin := func(listener string) bool { return secured.Authenticates(auth.ProtocolOf(listener)) }
+	kafka := auth.Plaintext
+	if i := slices.IndexFunc(s.KafkaListen, hasLogin); i >= 0 {
+		kafka = auth.ProtocolOf(s.KafkaListen[i])
 	}
-	if len(kafka) == 0 || slices.ContainsFunc(kafka, open) {
-		return
+	for i, listener := range s.KafkaListen {
+		s.KafkaListen[i] = withProtocol(listener, kafka)
 	}
-	listeners := map[string]*string{"flight-listen": &l.Server.FlightListen, "http-listen": &l.Server.HTTPListen}
+	s.FlightListen = withProtocol(s.FlightListen, kafka)
+	s.HTTPListen = withProtocol(s.HTTPListen, kafka)
+	postgres := kafka
+	if hasLogin(s.FlightListen) || kafka == auth.Plaintext {
+		postgres = auth.ProtocolOf(s.FlightListen)
+	}
+	s.PostgresListen = withProtocol(s.PostgresListen, postgres)
+
 	for i, v := range l.Values {
-		if listener := listeners[v.Key]; listener != nil && v.Source == config.DefaultSource {
-			*listener = fmt.Sprintf("%s://%s", auth.ProtocolOf(kafka[0]), *listener)
-			l.Values[i].Value = *listener
+		switch v.Key {
+		case "kafka-listen":
+			l.Values[i].Value = strings.Join(s.KafkaListen, ",")
+		case "flight-listen":
+			l.Values[i].Value = s.FlightListen
+		case "http-listen":
+			l.Values[i].Value = s.HTTPListen
+		case "postgres-listen":
+			if v.Source == config.DefaultSource && s.FlightListen == "" {
+				s.PostgresListen = ""
+			}
+			l.Values[i].Value = s.PostgresListen
 		}
 	}
 }
 
-// followFlight gives a PostgreSQL listener that was not configured the protocol of the Flight listener, or turns it off with that
-// one. So it never admits a client to tables that Flight would refuse.
-func followFlight(l *config.Loaded) {
-	s := &l.Server
-	for i, v := range l.Values {
-		if v.Key != "postgres-listen" || v.Source != config.DefaultSource {
-			continue
-		}
-		if s.FlightListen == "" {
-			s.PostgresListen = ""
-		} else if p := auth.ProtocolOf(s.FlightListen); p != auth.Plaintext {
-			s.PostgresListen = fmt.Sprintf("%s://%s", p, s.PostgresListen)
-		}
-		l.Values[i].Value = s.PostgresListen
+// withProtocol puts a protocol in front of a listener's address, unless the listener is off or names one.
+func withProtocol(listener string, p auth.Protocol) string {
+	if listener == "" || p == auth.Plaintext || strings.Contains(listener, "://") {
+		return listener
 	}
-}
-
-func isLoopback(host string) bool {
-	ip, _ := netip.ParseAddr(host)
-	return ip.IsLoopback() || host == "localhost"
+	return fmt.Sprintf("%s://%s", p, listener)
 }
 
 // checkAdvertisedProtocols refuses an advertised address that names another protocol than its listener has.
