@@ -70,7 +70,7 @@ func (f *Flags) resolve() (*Settings, error) {
 	if file := f.value("command-config", "CONFIG"); file != "" {
 		unused, err := s.readProperties(file)
 		if err != nil {
-			return nil, fmt.Errorf("%s: %w", file, err)
+			return nil, err
 		}
 		if len(unused) > 0 {
 			f.command.PrintErrf("%s: not used by this command: %s\n", file, strings.Join(unused, ", "))

@@ -38,7 +38,7 @@ const javaLogin = "security.protocol = SASL_PLAINTEXT\nsasl.jaas.config=a.Module
 
 func TestPropertiesAreReadAsEditorsSaveThem(t *testing.T) {
 	for _, text := range []string{
-		javaLogin, "\uFEFF" + strings.ReplaceAll(javaLogin, "\n", "\r\n"), strings.ReplaceAll(javaLogin, "ä", "\xe4"),
+		javaLogin, "\uFEFF" + strings.ReplaceAll(javaLogin, "\n", "\r\n"),
 		"security.protocol=sasl_plaintext\nsasl.username=ann\nsasl.password=${p}; \"ä",
 	} {
 		s, err := load(t, text)

@@ -1,28 +1,25 @@
 package clientauth
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"net/http"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"github.com/magiconair/properties"
 	"golang.org/x/oauth2"
 	"golang.org/x/oauth2/clientcredentials"
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
 
 	"github.com/tidemark-io/tidemark/internal/base/network"
+	"github.com/tidemark-io/tidemark/internal/base/textfile"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 	"github.com/tidemark-io/tidemark/internal/service/security/certs"
 )
@@ -41,18 +38,26 @@ func (p propertySet) take(names ...string) (value string) {
 
 var propertyName = regexp.MustCompile(`^[A-Za-z][\w.-]*$`)
 
-// ParseProperties reads a Java properties file, in UTF-8, UTF-16 with a byte order mark, or Latin-1. Its errors show no values.
-func ParseProperties(text []byte) (map[string]string, error) {
-	text, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), text)
+// maxFileBytes bounds a file of properties, or with a token.
+const maxFileBytes = 1 << 20
+
+// ReadProperties reads a Java properties file. If stdin is not nil, the path "-" stands for it. Errors name the file, and show no values.
+func ReadProperties(path string, stdin io.Reader) (map[string]string, error) {
+	text, err := textfile.ReadFile(path, stdin, maxFileBytes)
 	if err != nil {
 		return nil, err
 	}
-	loader := properties.Loader{Encoding: properties.UTF8, DisableExpansion: true}
-	if !utf8.Valid(text) {
-		loader.Encoding = properties.ISO_8859_1
+	parsed, err := parseProperties(text)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
 	}
+	return parsed, nil
+}
+
+func parseProperties(text string) (map[string]string, error) {
+	loader := properties.Loader{Encoding: properties.UTF8, DisableExpansion: true}
 	// The library ends a continued line at the LF of a CRLF.
-	parsed, err := loader.LoadBytes(append(bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n")), '\n'))
+	parsed, err := loader.LoadBytes([]byte(strings.ReplaceAll(text, "\r\n", "\n") + "\n"))
 	if err != nil {
 		return nil, err
 	}
@@ -72,11 +77,7 @@ func (s *Settings) readProperties(file string) (unused []string, err error) {
 
 // takeProperties applies a file and returns the properties that are left.
 func (s *Settings) takeProperties(file string) (propertySet, error) {
-	text, err := os.ReadFile(file)
-	if err != nil {
-		return nil, errors.Unwrap(err) // the caller names the file
-	}
-	parsed, err := ParseProperties(text)
+	parsed, err := ReadProperties(file, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -92,7 +93,10 @@ func (s *Settings) takeProperties(file string) (propertySet, error) {
 	if protocol.SASL() {
 		s.takeLogin(p)
 	}
-	return p, err
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", file, err)
+	}
+	return p, nil
 }
 
 func (s *Settings) takeTrust(p propertySet) (err error) {

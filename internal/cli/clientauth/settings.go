@@ -10,7 +10,6 @@ import (
 	"net"
 	"net/netip"
 	"net/url"
-	"os"
 	"slices"
 	"strings"
 
@@ -25,6 +24,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/base/kgohook"
 	"github.com/tidemark-io/tidemark/internal/base/network"
+	"github.com/tidemark-io/tidemark/internal/base/textfile"
 	"github.com/tidemark-io/tidemark/internal/service/security/certs"
 	"github.com/tidemark-io/tidemark/internal/service/security/sasl"
 )
@@ -50,8 +50,8 @@ func tokenFrom(file, token string) func() (string, error) {
 		if file == "" {
 			return strings.TrimSpace(token), nil
 		}
-		text, err := os.ReadFile(file)
-		return strings.TrimSpace(string(text)), err
+		text, err := textfile.ReadFile(file, nil, maxFileBytes)
+		return strings.TrimSpace(text), err
 	}
 }
 

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -14,8 +13,6 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli/clientauth"
 	"github.com/tidemark-io/tidemark/internal/cli/kclient"
 )
-
-const maxFileBytes = 1 << 20
 
 // NewConvert returns the command `tidemark config convert`.
 func NewConvert() *cobra.Command {
@@ -63,24 +60,9 @@ func NewConvert() *cobra.Command {
 }
 
 func readFile(path string, in io.Reader) (map[string]string, error) {
-	if path != "-" {
-		f, err := os.Open(path)
-		if err != nil {
-			return nil, err
-		}
-		defer f.Close()
-		in = f
-	}
-	text, err := io.ReadAll(io.LimitReader(in, maxFileBytes+1))
+	settings, err := clientauth.ReadProperties(path, in)
 	if err != nil {
 		return nil, err
-	}
-	if len(text) > maxFileBytes {
-		return nil, fmt.Errorf("%s is over 1 MiB, too large for a server.properties", path)
-	}
-	settings, err := clientauth.ParseProperties(text)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	if len(settings) == 0 {
 		return nil, fmt.Errorf("%s has no settings", path)

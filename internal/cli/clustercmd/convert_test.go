@@ -137,7 +137,7 @@ func FuzzTheOutputAlwaysLoads(f *testing.F) {
 	f.Add(serverProperties)
 	f.Add("broker.rack=a\\nb: [\nsuper.users=null\nlog.retention.hours=9223372036854775807\nlisteners=X://\n")
 	f.Fuzz(func(t *testing.T, text string) {
-		settings, err := clientauth.ParseProperties([]byte(text))
+		settings, err := clientauth.ReadProperties("-", strings.NewReader(text))
 		if err == nil {
 			load(t, convert(settings))
 		}

@@ -3,13 +3,13 @@ package clustercmd
 import (
 	"errors"
 	"fmt"
-	"io"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/tidemark-io/tidemark/internal/base/textfile"
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/clientauth"
 	"github.com/tidemark-io/tidemark/internal/cli/kclient"
@@ -76,9 +76,8 @@ func readPassword(c *cobra.Command) (string, error) {
 	password, err := clientauth.Prompt(c, "New password: ")
 	switch {
 	case errors.Is(err, clientauth.ErrNoTerminal):
-		var text []byte
-		text, err = io.ReadAll(io.LimitReader(c.InOrStdin(), 2*maxPasswordBytes))
-		password = strings.TrimRight(strings.TrimPrefix(string(text), "\uFEFF"), "\r\n")
+		password, err = textfile.ReadFile("-", c.InOrStdin(), 2*maxPasswordBytes)
+		password = strings.TrimRight(password, "\r\n")
 	case err == nil:
 		var again string
 		if again, err = clientauth.Prompt(c, "Again: "); err == nil && again != password {

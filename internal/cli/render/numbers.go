@@ -3,18 +3,14 @@ package render
 import (
 	"cmp"
 	"fmt"
-	"strings"
+
+	"github.com/dustin/go-humanize"
+	"github.com/dustin/go-humanize/english"
 )
 
 // Plural formats a count with its noun.
 func Plural[N ~int | ~int32 | ~int64](n N, noun string) string {
-	switch {
-	case n == 1:
-		return "1 " + noun
-	case strings.HasSuffix(noun, "ch"):
-		return Count(n) + " " + noun + "es"
-	}
-	return Count(n) + " " + noun + "s"
+	return Count(n) + " " + english.PluralWord(int(n), noun, "")
 }
 
 // Dash is [Text], with a dash for the empty text.
@@ -29,21 +25,7 @@ func OffsetText(offset int64) string {
 }
 
 // Count formats n with a comma every three digits.
-func Count[N ~int | ~int32 | ~int64 | ~uint64](n N) string {
-	digits := fmt.Sprintf("%d", n)
-	sign := ""
-	if strings.HasPrefix(digits, "-") {
-		sign, digits = "-", digits[1:]
-	}
-	var b strings.Builder
-	for i, d := range digits {
-		if i > 0 && (len(digits)-i)%3 == 0 {
-			b.WriteByte(',')
-		}
-		b.WriteRune(d)
-	}
-	return sign + b.String()
-}
+func Count[N ~int | ~int32 | ~int64 | ~uint64](n N) string { return humanize.Comma(int64(n)) }
 
 // Size formats n bytes with a binary unit: 512 B, 1.5 KiB, 20.0 MiB.
 func Size(n int64) string {

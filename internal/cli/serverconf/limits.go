@@ -6,7 +6,8 @@ import (
 	"os"
 	"runtime/debug"
 
-	"github.com/tidemark-io/tidemark/internal/base/cgroup"
+	"github.com/KimMachineGun/automemlimit/memlimit"
+
 	"github.com/tidemark-io/tidemark/internal/base/gctune"
 	"github.com/tidemark-io/tidemark/internal/base/memplan"
 	"github.com/tidemark-io/tidemark/internal/node/config"
@@ -68,7 +69,8 @@ func DecideLimits(s config.Server, container, goLimit, descriptors int64) Limits
 
 // MachineLimits calls DecideLimits for this process.
 func MachineLimits(s config.Server) Limits {
-	return DecideLimits(s, cgroup.MemoryLimit(os.DirFS("/")), goMemoryLimit(), DescriptorLimit())
+	container, _ := memlimit.FromCgroup() // 0 outside a control group, and in one without a limit
+	return DecideLimits(s, int64(container), goMemoryLimit(), DescriptorLimit())
 }
 
 // Apply sets the Go runtime's memory limit, unless GOMEMLIMIT has done so, tunes the collector, unless GOGC is

@@ -2,15 +2,13 @@ package tablecmd
 
 import (
 	"context"
-	"fmt"
-	"io"
-	"os"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/tidemark-io/tidemark/internal/base/cmdline"
+	"github.com/tidemark-io/tidemark/internal/base/textfile"
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/fclient"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -66,20 +64,7 @@ func readFile(c *cobra.Command, name string) (string, error) {
 	if name == "" {
 		return "", nil
 	}
-	input := c.InOrStdin()
-	if name != "-" {
-		file, err := os.Open(name)
-		if err != nil {
-			return "", err
-		}
-		defer file.Close()
-		input = file
-	}
-	content, err := io.ReadAll(io.LimitReader(input, maxFileBytes+1))
-	if len(content) > maxFileBytes {
-		return "", fmt.Errorf("%s has more than %d bytes", name, maxFileBytes)
-	}
-	return string(content), err
+	return textfile.ReadFile(name, c.InOrStdin(), maxFileBytes)
 }
 
 func newCaptureAlter(server *fclient.Flags) *cobra.Command {

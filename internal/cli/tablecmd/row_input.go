@@ -25,7 +25,7 @@ func addInputFlags(c *cobra.Command) *inputFlags {
 	f, flags := &inputFlags{}, c.Flags()
 	flags.StringVar(&f.Format, "format", "", "one of "+strings.Join(tablefile.Formats, ", ")+" (default by content)")
 	flags.StringArrayVar(&f.Nulls, "null", nil, "this text is null in every column, text columns too; may be repeated")
-	flags.StringVar(&f.Encoding, "encoding", "", "the encoding of text that is neither UTF-8 nor UTF-16, such as windows-1252")
+	flags.StringVar(&f.Encoding, "encoding", "", "the encoding of text that has no byte order mark and is not UTF-8, such as windows-1252")
 	flags.StringVarP(&f.delimiter, "delimiter", "d", "", "what separates fields (default comma, semicolon, tab or bar, as detected)")
 	flags.StringVar(&f.decimal, "decimal", "", "the decimal mark, where the file leaves it open")
 	flags.StringVar(&f.dateOrder, "date-order", "", "how to read 03/04/2026, where the file leaves it open")

@@ -3,14 +3,13 @@ package tablecmd
 import (
 	"context"
 	"errors"
-	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
+	"github.com/tidemark-io/tidemark/internal/base/textfile"
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/fclient"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowtext"
@@ -49,14 +48,11 @@ INSERT, DELETE and CREATE TABLE AS print the number of their rows. Of several st
 
 func queryText(c *cobra.Command, query string) (string, error) {
 	if query == "-" {
-		text, err := io.ReadAll(io.LimitReader(c.InOrStdin(), filter.MaxBytes+1))
+		text, err := textfile.Read(c.InOrStdin(), "the query", filter.MaxBytes)
 		if err != nil {
 			return "", err
 		}
-		query = strings.TrimPrefix(string(text), "\ufeff")
-		if len(text) > filter.MaxBytes {
-			return "", fmt.Errorf("the query has more than %d bytes", filter.MaxBytes)
-		}
+		query = text
 	}
 	if strings.TrimSpace(query) == "" {
 		return "", cli.Usagef(c, "the query is empty")

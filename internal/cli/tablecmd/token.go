@@ -5,12 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/tidemark-io/tidemark/internal/base/textfile"
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/clientauth"
 	"github.com/tidemark-io/tidemark/internal/cli/fclient"
@@ -82,9 +82,7 @@ func newTokenCreate(server *fclient.Flags) *cobra.Command {
 func readSigningSecrets(c *cobra.Command) (secrets []string, _ error) {
 	text, err := clientauth.Prompt(c, "Signing secret: ")
 	if errors.Is(err, clientauth.ErrNoTerminal) {
-		var input []byte
-		input, err = io.ReadAll(io.LimitReader(c.InOrStdin(), 64<<10))
-		text = strings.TrimPrefix(string(input), "\uFEFF")
+		text, err = textfile.ReadFile("-", c.InOrStdin(), 64<<10)
 	}
 	for line := range strings.Lines(text) {
 		if secret := strings.TrimRight(line, "\r\n"); secret != "" {

@@ -8,8 +8,9 @@ import (
 	"fmt"
 	"io"
 
-	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
+
+	"github.com/tidemark-io/tidemark/internal/base/textfile"
 )
 
 // splitter cuts an input into the pieces that become records. It never waits for input beyond the current piece.
@@ -36,16 +37,14 @@ func (s splitter) open() (*bufio.Reader, error) {
 	if err != nil {
 		return nil, err
 	}
+	// Looking further would keep a short first line waiting.
 	if !s.text || (first[0] != 0x1f && first[0] < 0xef) {
 		return in, nil
 	}
-	switch magic, _ := in.Peek(4); {
-	case bytes.HasPrefix(magic, []byte("\x1f\x8b\x08")):
+	if magic, _ := in.Peek(3); string(magic) == "\x1f\x8b\x08" {
 		return nil, errors.New("the input is compressed with gzip; pipe it through zcat")
-	case string(magic) == "\xff\xfe\x00\x00":
-		return nil, errors.New("the input is UTF-32; convert it to UTF-8")
 	}
-	return bufio.NewReader(transform.NewReader(in, unicode.BOMOverride(transform.Nop))), nil
+	return bufio.NewReader(textfile.NewReader(in, transform.Nop)), nil
 }
 
 // pieces yields what lies between delimiters; the last piece may lack its own. A line may end in CR LF.

@@ -2,17 +2,14 @@ package topiccmd
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
+	"github.com/tidemark-io/tidemark/internal/base/textfile"
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
 	"github.com/tidemark-io/tidemark/internal/format/schema"
@@ -120,32 +117,11 @@ func (f *fileFlags) read(c *cobra.Command, path string) (d schema.Definition, er
 		}
 		d.References = append(d.References, schema.Reference{Name: name, Subject: target[:colon], Version: version})
 	}
-	d.Text, err = readText(c.InOrStdin(), path)
+	d.Text, err = textfile.ReadFile(path, c.InOrStdin(), schema.MaxTextBytes)
 	if d.Format == "" {
 		d.Format = detectFormat(path, d.Text)
 	}
 	return d, err
-}
-
-func readText(input io.Reader, path string) (string, error) {
-	if path != "-" {
-		file, err := os.Open(path)
-		if err != nil {
-			return "", err
-		}
-		defer file.Close()
-		input = file
-	}
-	text, err := io.ReadAll(io.LimitReader(input, schema.MaxTextBytes+1))
-	switch {
-	case err != nil:
-		return "", err
-	case len(text) > schema.MaxTextBytes:
-		return "", fmt.Errorf("a schema has at most %s", render.Size(schema.MaxTextBytes))
-	case !utf8.Valid(text):
-		return "", errors.New("the schema is not UTF-8; save it in that encoding")
-	}
-	return strings.TrimPrefix(string(text), "\uFEFF"), nil
 }
 
 // detectFormat takes JSON for Avro unless it has a keyword or type that only JSON Schema knows.

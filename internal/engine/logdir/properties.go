@@ -17,10 +17,7 @@ import (
 //	    long value
 //	key=\u00e9\t\\     escapes; bytes above 0x7f are ISO 8859-1
 
-// ParseProperties reads Java properties text, such as a server.properties of Kafka. Of two equal keys the later counts.
-func ParseProperties(data []byte) (map[string]string, error) { return parseProperties(data) }
-
-// parseProperties reads properties text. Of two equal keys the later counts.
+// parseProperties reads properties text. Of two equal keys the later counts. magiconair/properties would lose escaped surrogate pairs.
 func parseProperties(data []byte) (map[string]string, error) {
 	props := map[string]string{}
 	lines := strings.FieldsFunc(latin1(data), func(r rune) bool { return r == '\n' || r == '\r' })

@@ -9,10 +9,11 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"golang.org/x/text/encoding"
 	"golang.org/x/text/encoding/htmlindex"
 	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/encoding/unicode/utf32"
+	"golang.org/x/text/transform"
+
+	"github.com/tidemark-io/tidemark/internal/base/textfile"
 )
 
 const arrowFileMagic = "ARROW1\x00\x00"
@@ -67,71 +68,40 @@ func detectFormat(in *input, opts Options) (string, error) {
 	return "csv", nil
 }
 
-// detectEncoding returns nil for UTF-8, and the length of a byte order mark.
-func detectEncoding(head []byte) (_ encoding.Encoding, mark int) {
-	var zeros [2]int
-	for i, c := range head {
-		if c == 0 {
-			zeros[i%2]++
-		}
-	}
-	little, big := unicode.UTF16(unicode.LittleEndian, unicode.IgnoreBOM), unicode.UTF16(unicode.BigEndian, unicode.IgnoreBOM)
-	switch s := string(head); {
-	case strings.HasPrefix(s, byteOrderMark):
-		return nil, len(byteOrderMark)
-	case strings.HasPrefix(s, "\xff\xfe\x00\x00"):
-		return utf32.UTF32(utf32.LittleEndian, utf32.IgnoreBOM), 4
-	case strings.HasPrefix(s, "\xff\xfe"):
-		return little, 2
-	case strings.HasPrefix(s, "\xfe\xff"):
-		return big, 2
-	case zeros[1] > len(head)/8 && zeros[0] <= zeros[1]/8:
-		return little, 0
-	case zeros[0] > len(head)/8 && zeros[1] <= zeros[0]/8:
-		return big, 0
-	}
-	return nil, 0
-}
-
 const byteOrderMark = "\xef\xbb\xbf"
 
 // text returns the content as UTF-8. A byte order mark overrides the label.
 func (in *input) text(label string, final bool) (*textBuffer, error) {
-	head, err := in.head()
-	if err != nil {
-		return nil, err
+	b := &textBuffer{label: label, line: 1}
+	var unmarked transform.Transformer = transform.Nop
+	if label != "" {
+		named, err := htmlindex.Get(label)
+		if err != nil {
+			return nil, fmt.Errorf("unknown --encoding %q; examples are windows-1252, iso-8859-2, macintosh, shift_jis, gbk and utf-16le", label)
+		}
+		b.isConverted = named != unicode.UTF8
+		if b.isConverted {
+			unmarked = named.NewDecoder()
+		}
 	}
 	r, err := in.content(final)
 	if err != nil {
 		return nil, err
 	}
-	b := &textBuffer{r: r, line: 1}
-	enc, mark := detectEncoding(head)
-	if label != "" && mark == 0 {
-		if enc, err = htmlindex.Get(strings.Replace(strings.ToLower(label), "latin-", "latin", 1)); err != nil {
-			return nil, fmt.Errorf("unknown --encoding %q; examples are windows-1252, iso-8859-2, macintosh, shift_jis, gbk and utf-16le", label)
-		}
-		b.label = label
-		if enc == unicode.UTF8 {
-			enc, b.label = nil, ""
-		}
-	}
-	if enc != nil {
-		b.r = enc.NewDecoder().Reader(r)
-	}
-	_, err = r.Discard(mark)
-	return b, err
+	b.r = textfile.NewReader(r, unmarked)
+	return b, nil
 }
 
 // textBuffer holds unread text as a string, so that fields can be substrings of it.
 type textBuffer struct {
-	r       io.Reader
-	label   string // of an encoding that the user named
-	data    string
-	line    int64 // of the start of data
-	eof     bool
-	err     error
-	scratch []byte
+	r           io.Reader
+	label       string // of an encoding that the user named
+	isConverted bool   // from that encoding, whose decoder puts U+FFFD for invalid bytes
+	data        string
+	line        int64 // of the start of data
+	eof         bool
+	err         error
+	scratch     []byte
 }
 
 // fill extends data or sets eof.
@@ -163,7 +133,10 @@ func (b *textBuffer) take(n int) (string, error) {
 	if !utf8.ValidString(text) {
 		return "", fmt.Errorf("line %d is not UTF-8; name the file's encoding, as in --encoding windows-1252", b.line)
 	}
-	if b.label != "" && strings.Contains(text, "\ufffd") {
+	if b.label == "" && strings.Contains(text, "\x00") {
+		return "", fmt.Errorf("line %d has a zero byte; name the file's encoding, as in --encoding utf-16le or --encoding utf-8", b.line)
+	}
+	if b.isConverted && strings.Contains(text, "\ufffd") {
 		return "", fmt.Errorf("line %d is not %s; try another --encoding", b.line, b.label)
 	}
 	breaks := strings.Count(text, "\n")

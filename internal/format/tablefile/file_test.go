@@ -68,7 +68,7 @@ const (
 func savedForms() map[string]string {
 	replace := func(pairs ...string) string { return strings.NewReplacer(pairs...).Replace(clean) }
 	little, _ := unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String(replace(",", "\t"))
-	big, _ := unicode.UTF16(unicode.BigEndian, unicode.IgnoreBOM).NewEncoder().String(clean)
+	big, _ := unicode.UTF16(unicode.BigEndian, unicode.UseBOM).NewEncoder().String(clean)
 	var zipped bytes.Buffer
 	archive := zip.NewWriter(&zipped)
 	member, _ := archive.Create("a.csv")
@@ -76,7 +76,7 @@ func savedForms() map[string]string {
 	_ = archive.Close()
 	objects := []string{`{"id":1,"name":"Zo\u00eb","price":1234.5,"day":"2026-03-04"}`, `{"day":"2026-03-14","name":"NA","id":2}`, `{"id":3,"price":-0.25,"day":null}`}
 	return map[string]string{
-		"clean": clean, "byte order mark": byteOrderMark + clean, "UTF-16": little, "UTF-16 without mark": big,
+		"clean": clean, "byte order mark": byteOrderMark + clean, "UTF-16": little, "UTF-16, big-endian": big,
 		"gzip": gzipped(clean), "zip": zipped.String(),
 		"CRLF": replace("\n", "\r\n"), "CR": replace("\n", "\r"), "no last line end": strings.TrimSpace(clean),
 		"decimal commas": replace("1234.5", "1.234,5", ",", ";", ".", ","), "thousands": replace("1234.5", `"1,234.50"`),
@@ -110,7 +110,8 @@ func TestUnusualFilesAreRead(t *testing.T) {
 	}{
 		{data: "Unit Price ,ID\n2,1\n", table: "id int8, unit_price int8, more bool", want: "id,unit_price,more\n1,2,\n"},
 		{data: "a,b\nNA,\"NA\"\n", opts: Options{Nulls: []string{"NA"}}, want: "a,b\n,NA\n"},
-		{data: "a\nZo\xeb\n", opts: Options{Encoding: "latin-1"}, want: "a\nZoë\n"},
+		{data: "a\nZo\xeb\n", opts: Options{Encoding: "latin1"}, want: "a\nZoë\n"},
+		{data: "a\x00\n\x00\xeb\x00\n\x00", opts: Options{Encoding: "utf-16le"}, want: "a\në\n"},
 		{data: "a\n03/04/2026\n", opts: Options{Style: arrowtext.Style{DateOrder: arrowtext.DayFirst}}, want: "a\n2026-04-03\n"},
 		{data: "1,x\n", table: "a int8, b string", opts: Options{NoHeader: true}, want: "a,b\n1,x\n"},
 		{data: "a,z\n1,2\n", table: "a int8", opts: Options{IgnoreExtra: true}, want: "a\n1\n"},
@@ -164,6 +165,7 @@ func TestRefusalsNameTheCause(t *testing.T) {
 	for data, want := range map[string]string{
 		"a\n03/04/2026\n":            `line 2, column "a": "03/04/2026" can be day/month or month/day; set --date-order`,
 		"a;b\n1.234;x\n":             "--decimal",
+		"a\x00\n\x00x\x00\n\x00":     "has a zero byte; name the file's encoding, as in --encoding utf-16le",
 		"a\nx\nZo\xeb\n":             "line 3 is not UTF-8; name the file's encoding, as in --encoding",
 		"a,b\n\"x\ny\",2\n3\n":       `line 4, column "b": the row ends after 1 of 2 fields`,
 		"a,b\n1,2,3,4\n5,6,7,8\n":    "line 2, column 3: the row has 4 fields",

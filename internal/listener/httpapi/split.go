@@ -2,10 +2,13 @@ package httpapi
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"unicode/utf8"
 
 	"github.com/tidwall/gjson"
+
+	"github.com/tidemark-io/tidemark/internal/format/jsonscan"
 )
 
 const (
@@ -98,16 +101,12 @@ func splitEvents(body []byte, visit func(event []byte) error) error {
 
 // trimSpace is bytes.Trim with jsonSpace, which would build its set anew for each line.
 func trimSpace(text []byte) []byte {
-	for len(text) > 0 && isSpace(text[0]) {
-		text = text[1:]
-	}
-	for len(text) > 0 && isSpace(text[len(text)-1]) {
+	text = jsonscan.SkipSpace(text)
+	for len(text) > 0 && jsonscan.IsSpace(text[len(text)-1]) {
 		text = text[:len(text)-1]
 	}
 	return text
 }
-
-func isSpace(c byte) bool { return c == ' ' || c == '\n' || c == '\r' || c == '\t' }
 
 func areObjects(text []byte) bool {
 	for len(text) > 0 {
@@ -137,25 +136,6 @@ func eachValue(text []byte, visit func([]byte) error) error {
 
 // valueEnd returns where the value at the start of a text ends, if that value is valid.
 func valueEnd(text []byte) int {
-	depth := 0
-	inString := false
-	for at := 0; at < len(text); at++ {
-		switch c := text[at]; {
-		case inString && c == '\\':
-			at++
-		case c == '"':
-			inString = !inString
-		case inString:
-		case c == '{' || c == '[':
-			depth++
-		case c == '}' || c == ']':
-			depth--
-			if depth <= 0 {
-				return at + 1
-			}
-		case c == ',' && depth == 0:
-			return at
-		}
-	}
-	return len(text)
+	value, _ := jsonscan.Cut(text)
+	return cmp.Or(len(value), len(text))
 }

@@ -8,12 +8,13 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/tidemark-io/tidemark/internal/format/jsonscan"
 	"github.com/tidemark-io/tidemark/internal/format/schema/decode"
 )
 
 // unwrap takes apart the {"schema", "payload"} of Connect's JsonConverter. Other data is its own payload, without a schema.
 func unwrap(data []byte) (schema, payload []byte) {
-	if rest, ok := cutByte(data, '{'); !ok || !startsWrapper(trimSpace(rest)) {
+	if rest, ok := cutByte(data, '{'); !ok || !startsWrapper(jsonscan.SkipSpace(rest)) {
 		return nil, data
 	}
 	complete := members(data, func(name, value []byte) bool {

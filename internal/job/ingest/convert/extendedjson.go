@@ -12,6 +12,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowtext"
+	"github.com/tidemark-io/tidemark/internal/format/jsonscan"
 )
 
 // maxDocumentDepth is above MongoDB's own limit.
@@ -55,7 +56,7 @@ func appendPlainArray(dst, value []byte, depth int) ([]byte, error) {
 		return append(dst, ']'), nil
 	}
 	for {
-		element, after := cutValue(trimSpace(rest))
+		element, after := jsonscan.Cut(jsonscan.SkipSpace(rest))
 		if len(element) == 0 {
 			return dst, errNoExtendedJSON
 		}

@@ -1,6 +1,10 @@
 package convert
 
-import "bytes"
+import (
+	"bytes"
+
+	"github.com/tidemark-io/tidemark/internal/format/jsonscan"
+)
 
 // members calls visit with the name, without its quotes, and the text of each member of a JSON object, until that returns false.
 // It reports whether it reached the end of an object that fills the text. Values are delimited, not validated: the decoder
@@ -11,21 +15,21 @@ func members(text []byte, visit func(name, value []byte) bool) bool {
 		return false
 	}
 	if rest, empty := cutByte(text, '}'); empty {
-		return len(trimSpace(rest)) == 0
+		return len(jsonscan.SkipSpace(rest)) == 0
 	}
 	for {
 		var name, value []byte
-		name, text = cutValue(trimSpace(text))
+		name, text = jsonscan.Cut(jsonscan.SkipSpace(text))
 		text, ok = cutByte(text, ':')
 		if !ok || len(name) < 2 || name[0] != '"' {
 			return false
 		}
-		value, text = cutValue(trimSpace(text))
+		value, text = jsonscan.Cut(jsonscan.SkipSpace(text))
 		if len(value) == 0 || !visit(name[1:len(name)-1], value) {
 			return false
 		}
 		if rest, last := cutByte(text, '}'); last {
-			return len(trimSpace(rest)) == 0
+			return len(jsonscan.SkipSpace(rest)) == 0
 		}
 		text, ok = cutByte(text, ',')
 		if !ok {
@@ -34,45 +38,12 @@ func members(text []byte, visit func(name, value []byte) bool) bool {
 	}
 }
 
-func trimSpace(text []byte) []byte {
-	for len(text) > 0 && (text[0] == ' ' || text[0] == '\n' || text[0] == '\r' || text[0] == '\t') {
-		text = text[1:]
-	}
-	return text
-}
-
 func cutByte(text []byte, first byte) ([]byte, bool) {
-	text = trimSpace(text)
+	text = jsonscan.SkipSpace(text)
 	if len(text) == 0 || text[0] != first {
 		return text, false
 	}
 	return text[1:], true
-}
-
-// cutValue returns the first value of a text, which is empty if it does not end.
-func cutValue(text []byte) (value, rest []byte) {
-	if len(text) > 0 && text[0] != '"' && text[0] != '{' && text[0] != '[' {
-		end := max(bytes.IndexAny(text, ",}] \n\r\t"), 0)
-		return text[:end], text[end:]
-	}
-	for at, depth := 0, 0; at < len(text); at++ {
-		switch text[at] {
-		case '"':
-			for at++; at < len(text) && text[at] != '"'; at++ {
-				if text[at] == '\\' {
-					at++
-				}
-			}
-		case '{', '[':
-			depth++
-		case '}', ']':
-			depth--
-		}
-		if depth == 0 && at < len(text) {
-			return text[:at+1], text[at+1:]
-		}
-	}
-	return nil, nil
 }
 
 func isNull(value []byte) bool { return value == nil || string(value) == "null" }
@@ -84,16 +55,16 @@ func elements(text []byte, visit func(value []byte) bool) bool {
 		return false
 	}
 	if rest, empty := cutByte(text, ']'); empty {
-		return len(trimSpace(rest)) == 0
+		return len(jsonscan.SkipSpace(rest)) == 0
 	}
 	for {
 		var value []byte
-		value, text = cutValue(trimSpace(text))
+		value, text = jsonscan.Cut(jsonscan.SkipSpace(text))
 		if len(value) == 0 || !visit(value) {
 			return false
 		}
 		if rest, last := cutByte(text, ']'); last {
-			return len(trimSpace(rest)) == 0
+			return len(jsonscan.SkipSpace(rest)) == 0
 		}
 		text, ok = cutByte(text, ',')
 		if !ok {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/tidemark-io/tidemark/internal/format/jsonscan"
 	"github.com/tidemark-io/tidemark/internal/format/schema"
 	"github.com/tidemark-io/tidemark/internal/format/schema/decode"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -91,8 +92,8 @@ func (r *Redactor) redact(ctx context.Context, decoder *decode.Decoder, record d
 	}
 	var kept []byte
 	changed := false
-	for rest := trimSpace(text); len(rest) > 0; rest = trimSpace(rest) {
-		value, after := cutValue(rest)
+	for rest := jsonscan.SkipSpace(text); len(rest) > 0; rest = jsonscan.SkipSpace(rest) {
+		value, after := jsonscan.Cut(rest)
 		if len(value) == 0 { // not JSON, so on to the next line
 			value, after, _ = bytes.Cut(rest, []byte("\n"))
 		}

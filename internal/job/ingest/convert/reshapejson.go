@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowtext"
+	"github.com/tidemark-io/tidemark/internal/format/jsonscan"
 )
 
 // maxExcludedDepth bounds the recursion of a path with **. Each level reads its part of the text again.
@@ -18,7 +19,7 @@ var (
 // fromJSON returns a value without the excluded fields, and whether it had any. A string that holds a JSON object or array is
 // searched too. A value that is not JSON is returned as it is, for the decoder to refuse.
 func (e exclusions) fromJSON(value []byte, depth int) (kept []byte, changed bool, err error) {
-	text := trimSpace(value)
+	text := jsonscan.SkipSpace(value)
 	switch {
 	case len(e) == 0 || len(text) == 0:
 	case depth > maxExcludedDepth:
@@ -202,7 +203,7 @@ type jsonRows struct {
 
 // splitRows has no objects if the text has another form.
 func splitRows(text []byte) (rows jsonRows) {
-	text = trimSpace(bytes.TrimPrefix(text, byteOrderMark))
+	text = jsonscan.SkipSpace(bytes.TrimPrefix(text, byteOrderMark))
 	if len(text) > 0 && text[0] == '[' {
 		rows.isArray = true
 		complete := elements(text, func(value []byte) bool {
@@ -215,8 +216,8 @@ func splitRows(text []byte) (rows jsonRows) {
 		return rows
 	}
 	for len(text) > 0 {
-		object, rest := cutValue(text)
-		text = trimSpace(rest)
+		object, rest := jsonscan.Cut(text)
+		text = jsonscan.SkipSpace(rest)
 		endsLine := len(text) == 0 || bytes.Contains(rest[:len(rest)-len(text)], []byte("\n"))
 		if !isObject(object) || !endsLine {
 			return jsonRows{}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowtext"
+	"github.com/tidemark-io/tidemark/internal/format/jsonscan"
 	"github.com/tidemark-io/tidemark/internal/format/schema/decode"
 )
 
@@ -80,7 +81,7 @@ func typeOfEmpty(value []byte) arrow.DataType {
 			isFlat = false
 		case ']', '}', ',', ' ', '\n', '\r', '\t', 'n', 'u', 'l':
 		case '"':
-			name, rest := cutValue(value[at:])
+			name, rest := jsonscan.Cut(value[at:])
 			rest, isName := cutByte(rest, ':')
 			if name == nil || !isName {
 				return nil
