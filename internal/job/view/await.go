@@ -7,6 +7,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/base/warning"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/job/jobs"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
@@ -126,7 +127,7 @@ func (w *waiter) setTargets(ctx context.Context, d *definition) (err error) {
 // checkRunning wakes the view's worker, and fails if the view is paused or an attempt has failed since.
 func (w *waiter) checkRunning(ctx context.Context, d *definition) error {
 	if d.Paused {
-		return tableservice.Errorf(tableservice.Precondition, "%s is paused", w.waits.definitions.mention(ctx, w.name))
+		return stoppedError("%s is paused", w.waits.definitions.mention(ctx, w.name))
 	}
 	owner := w.waits.host.owner(w.waits.o.Meta.View(), d.table)
 	failures, err := w.waits.host.ask(ctx, owner, FailuresRequest{Wake: d.table})
@@ -152,7 +153,7 @@ func (w *waiter) checkRunning(ctx context.Context, d *definition) error {
 	if !failure.IsDenial && !w.waits.definitions.mayReadSources(ctx, d) {
 		failure.Reason = hiddenReason
 	}
-	return tableservice.Errorf(tableservice.Precondition, "%s is stopped: %s", w.waits.definitions.mention(ctx, w.name), failure.Reason)
+	return stoppedError("%s is stopped: %s", w.waits.definitions.mention(ctx, w.name), failure.Reason)
 }
 
 // awaitReaders lets the next statement find their new rows. Their workers go on without it, so a failure is only a warning.
@@ -165,4 +166,10 @@ func (ws *waits) awaitReaders(ctx context.Context, readers []dependent) {
 			warning.AddAll(ctx, []string{message})
 		}
 	}
+}
+
+// stoppedError says that a view cannot catch up without a person.
+func stoppedError(format string, args ...any) error {
+	err := tableservice.Errorf(tableservice.Precondition, format, args...)
+	return flightrpc.WithReasons(err, flightrpc.Reason{Code: flightrpc.ReasonViewStopped})
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/base/warning"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
@@ -133,11 +134,12 @@ func (sw *sqlWorkers) run(ctx context.Context, t task, document any, out *output
 			return nil
 		})
 	}
+	noSQL := flightrpc.Reason{Code: flightrpc.ReasonNoSQL}
 	if errors.Is(err, sqlpool.ErrOff) {
-		return invalid("views need SQL, which is off on node %d; start it with 'tidemark serve --sql'", sw.o.NodeID)
+		return flightrpc.WithReasons(invalid("views need SQL, which is off on node %d; start it with 'tidemark serve --sql'", sw.o.NodeID), noSQL)
 	}
 	if _, cannotStart := errors.AsType[*sqlpool.StartError](err); cannotStart {
-		return invalid("views need a SQL worker on node %d. %v", sw.o.NodeID, err)
+		return flightrpc.WithReasons(invalid("views need a SQL worker on node %d. %v", sw.o.NodeID, err), noSQL)
 	}
 	return err
 }

@@ -42,6 +42,7 @@ func (s *service) call(ctx context.Context, method string, handle func() error) 
 	if status.Code(err) == codes.Canceled && ctx.Err() == nil { // not by the caller, but by a part of the server that is stopping
 		err = status.Error(codes.Unavailable, "the server interrupted the call; try again")
 	}
+	_ = grpc.SetTrailer(ctx, flightrpc.ReasonTrailer(err)) // it fails only if the client is gone
 	code := status.Code(err)
 	if code == codes.Internal || code == codes.DataLoss {
 		s.o.Log.Error("Flight call failed", "method", method, "error", err)

@@ -2,11 +2,13 @@ package flightserver
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 )
@@ -46,7 +48,11 @@ func toStatus(err error) error {
 	if !ok {
 		s = status.New(statusCodes[tableservice.KindOf(err)], tableservice.Message(err))
 	}
-	return status.Errorf(s.Code(), "%.1000s", s.Message())
+	reasons := flightrpc.ReasonsOf(err)
+	if errors.Is(err, arrowbatch.ErrTooLarge) {
+		reasons = append(reasons, flightrpc.Reason{Code: flightrpc.ReasonTooLarge})
+	}
+	return flightrpc.StatusError(s.Code(), fmt.Sprintf("%.1000s", s.Message()), reasons)
 }
 
 // fromStatus is the inverse of toStatus, for the errors of other nodes.
@@ -60,5 +66,6 @@ func fromStatus(err error) error {
 	case s.Code() == codes.FailedPrecondition && flightrpc.Retriable(err):
 		return &tableservice.Error{Kind: tableservice.NotLeader, Message: s.Message()}
 	}
-	return &tableservice.Error{Kind: tableservice.Kind(max(slices.Index(statusCodes, s.Code()), 0)), Message: s.Message()}
+	kind := tableservice.Kind(max(slices.Index(statusCodes, s.Code()), 0))
+	return flightrpc.WithReasons(&tableservice.Error{Kind: kind, Message: s.Message()}, flightrpc.ReasonsOf(err)...)
 }

@@ -27,6 +27,7 @@ import (
 	"google.golang.org/protobuf/types/known/anypb"
 
 	"github.com/tidemark-io/tidemark/internal/base/memplan"
+	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch/arrowtest"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta"
@@ -254,6 +255,24 @@ func TestShutdownEndsAnOpenPutAfterItsResults(t *testing.T) {
 		_, err = stream.Recv()
 		require.Equal(r, codes.Unavailable, status.Code(err))
 	})
+}
+
+func TestErrorsKeepTheirReasonsBetweenNodes(t *testing.T) {
+	for _, code := range []string{flightrpc.ReasonTooLarge, flightrpc.ReasonPartlyStored, flightrpc.ReasonViewStopped, flightrpc.ReasonNoSQL} {
+		sent := flightrpc.WithReasons(tableservice.Errorf(tableservice.Invalid, "in other words"), flightrpc.Reason{Code: code})
+		forwarded := fromStatus(toStatus(fromStatus(toStatus(sent))))
+		require.Equal(t, []flightrpc.Reason{{Code: code}}, flightrpc.ReasonsOf(forwarded))
+		require.Equal(t, tableservice.Invalid, tableservice.KindOf(forwarded))
+	}
+	require.True(t, flightrpc.TooLarge(toStatus(fmt.Errorf("row 7: %w", arrowbatch.ErrTooLarge))))
+
+	oversized := tableservice.Oversized(41, 9, 8)
+	ofRelease0100 := status.Error(codes.Internal, oversized.Error())
+	for _, sent := range []error{toStatus(oversized), ofRelease0100} {
+		offset, is := tableservice.OversizedAt(fromStatus(sent))
+		require.True(t, is)
+		require.EqualValues(t, 41, offset)
+	}
 }
 
 func TestErrorsKeepTheirKindBetweenNodes(t *testing.T) {

@@ -281,7 +281,7 @@ class Database:
         except InvalidError as error:
             if "unknown action" in str(error):  # a server before release 0.9.0
                 return views
-            if "views need" not in str(error):
+            if "no_sql" not in error.reasons:
                 raise
             warn(f"the views {', '.join(views)} could not be checked against their written queries: {error}")
             return views

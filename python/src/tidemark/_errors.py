@@ -1,7 +1,7 @@
 """The package's exceptions, and their translation from pyarrow's."""
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
 import pyarrow as pa
@@ -10,6 +10,8 @@ from pyarrow import flight
 
 class Error(Exception):
     """The base of all errors of this package."""
+
+    reasons: Sequence[str] = ()  # the codes that the server has given a refusal, such as "too_large"
 
 
 class InvalidError(Error, ValueError):
@@ -91,10 +93,21 @@ _BY_CLASS: list[tuple[type[Exception], type[Error]]] = [
     (pa.ArrowKeyError, NotFoundError),
     (pa.ArrowInvalid, InvalidError),
 ]
+_REASONS = re.compile(r"\. Detail: (?:\[reason \w+\])+$")
+# A server of release 0.10.0 sends no codes, but these words.
+_SENTENCES = {"too_large": r"^batch is too large", "no_sql": r"views need", "view_stopped": r" is stopped: | is paused$"}
 _PREFIX = re.compile(r"^.{0,40}?(?:Flight|gRPC) returned ([a-z -]+?)(?: error)?,? (?:with|and) message: ")
 _SUFFIX = re.compile(r"\. (?:gRPC client debug context|Client context|Detail): .*", re.DOTALL)
 # gRPC's words for a connection that has broken during a call.
 _BROKEN = re.compile(r"Socket closed|ping timeout|keepalive (watchdog )?timeout|recvmsg:|sendmsg:|Stream removed", re.IGNORECASE)
+
+
+def _reasons(text: str, message: str) -> list[str]:
+    """Returns the codes that the server has given a refusal, from pyarrow's text and the server's message within it."""
+    codes = _REASONS.search(text)
+    if codes:
+        return re.findall(r"reason (\w+)", codes[0])
+    return [reason for reason, sentence in _SENTENCES.items() if re.search(sentence, message)]
 
 
 def _translate(cause: Exception) -> Error:
@@ -110,7 +123,9 @@ def _translate(cause: Exception) -> Error:
         return kind(f"lost the connection to the server ({message}); a read can be repeated, but a change may have been made")
     if prefix:
         kind = _BY_STATUS.get(prefix[1], kind)
-    return kind(f"{message}. {_ADVICE[kind]}" if kind in _ADVICE else message)
+    error = kind(f"{message}. {_ADVICE[kind]}" if kind in _ADVICE else message)
+    error.reasons = _reasons(text, message)
+    return error
 
 
 @contextmanager

@@ -106,7 +106,7 @@ class Views:
         try:
             return _view_of(self._connection.retrying(attempt))
         except Error as error:
-            if " is stopped: " in str(error) or str(error).endswith(" is paused"):
+            if "view_stopped" in error.reasons:
                 raise ViewStoppedError(str(error)) from None
             raise
 

@@ -364,7 +364,7 @@ class Writer:
                 bucket.id = None  # its partition was dropped or has expired
                 backoff.wait(UnavailableError(str(error)))
             except InvalidError as error:
-                if not str(error).startswith("batch is too large") or bucket.pending[0].num_rows == 1:
+                if "too_large" not in error.reasons or bucket.pending[0].num_rows == 1:
                     raise
                 # Only the server knows the size of the rows that a batch replaces.
                 whole = bucket.pending.popleft()

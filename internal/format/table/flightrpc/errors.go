@@ -7,7 +7,6 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -31,8 +30,7 @@ func Retriable(err error) bool {
 
 // TooLarge reports whether a server refused a batch for its size, or for that of the rows that its keys match.
 func TooLarge(err error) bool {
-	s := status.Convert(err)
-	return s.Code() == codes.InvalidArgument && strings.HasPrefix(s.Message(), arrowbatch.ErrTooLarge.Error())
+	return status.Code(err) == codes.InvalidArgument && HasReason(err, ReasonTooLarge)
 }
 
 // JSON encodes a document of package protocol, which cannot fail.

@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/tidemark-io/tidemark/internal/engine/logtablet"
 	"github.com/tidemark-io/tidemark/internal/engine/stream"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/filter"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
@@ -133,34 +133,23 @@ func retriable(err error) bool {
 	return kind == Unavailable || kind == NotLeader
 }
 
-const (
-	oversizedPrefix = "the record at offset "
-	oversizedFormat = oversizedPrefix + "%d has %d bytes once decompressed"
-)
-
 // Oversized returns the error of a topic's read that has reached a record which is too large for a row. All records before it
 // have been sent, and a read from the next offset succeeds.
 func Oversized(offset int64, size, limit int) error {
-	return fmt.Errorf(oversizedFormat+", and the limit is %d", offset, size, limit)
+	err := fmt.Errorf("the record at offset %d has %d bytes once decompressed, and the limit is %d", offset, size, limit)
+	return flightrpc.WithReasons(err, flightrpc.Reason{Code: flightrpc.ReasonOversized, Offset: offset})
 }
 
-// OversizedAt returns the offset in an error of [Oversized]. It reads the text, which is all that remains of another node's error.
+// OversizedAt returns the offset in an error of [Oversized], also in that of another node.
 func OversizedAt(err error) (offset int64, is bool) {
-	if err == nil {
-		return 0, false
-	}
-	text := err.Error()
-	start := strings.Index(text, oversizedPrefix)
-	if start < 0 {
-		return 0, false
-	}
-	var size int
-	_, err = fmt.Sscanf(text[start:], oversizedFormat, &offset, &size)
-	return offset, err == nil
+	reason, is := flightrpc.FindReason(err, flightrpc.ReasonOversized)
+	return reason.Offset, is
 }
 
-const partlyStored = "; the rows before it in its batch may be stored"
+func partlyStored(cause error) error {
+	err := fmt.Errorf("%w; the rows before it in its batch may be stored", cause)
+	return flightrpc.WithReasons(err, flightrpc.Reason{Code: flightrpc.ReasonPartlyStored})
+}
 
 // IsPartlyStored reports whether a bucket has refused a batch after it had taken a part, because the changes were too large for one.
-// It reads the text, which is all that remains of another node's error.
-func IsPartlyStored(err error) bool { return strings.Contains(err.Error(), partlyStored) }
+func IsPartlyStored(err error) bool { return flightrpc.HasReason(err, flightrpc.ReasonPartlyStored) }

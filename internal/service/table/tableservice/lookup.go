@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"fmt"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -87,7 +88,7 @@ func (l *Lookup) Find(ctx context.Context, keys arrow.RecordBatch, maxBytes int)
 		}
 		found.Rows, err = l.find(ctx, keys, limit)
 		if errors.Is(err, kvtablet.ErrResultTooLarge) && limit == maxBytes {
-			return invalid("%v: its keys match more than max_bytes", arrowbatch.ErrTooLarge)
+			return fmt.Errorf("%w: its keys match more than max_bytes", arrowbatch.ErrTooLarge)
 		}
 		return err
 	})

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"math"
 	"time"
 
@@ -284,7 +283,7 @@ func (s *sink) upsert(ctx context.Context, rows arrow.RecordBatch, info protocol
 		from, to := n*i/2, n*(i+1)/2
 		halves[i], err = s.upsert(ctx, rows.NewSlice(from, to), info.Slice(from, to, n), codec)
 		if err != nil && i > 0 && !IsPartlyStored(err) {
-			return nil, fmt.Errorf("%w%s", err, partlyStored)
+			return nil, partlyStored(err)
 		}
 		if err != nil {
 			return nil, err
