@@ -10,7 +10,7 @@ MAKEFLAGS += --no-print-directory
 export CGO_ENABLED := 0
 export GOFLAGS := $(GOFLAGS) $(shell ./scripts/goflags.sh)
 
-.PHONY: help build demo cluster cross release test race api scenes verify nightly results compat compat-record lint docs setup
+.PHONY: help build demo cluster cross release test race scenes verify nightly results compat compat-record lint docs setup
 .PHONY: bench bench-kafka bench-flusher fuzz vulnerabilities clean
 
 build: ## bin/tidemark, static
@@ -53,10 +53,7 @@ race: ## the race detector on the concurrent packages changed since the commit B
 	$(TEST_ENV) ./scripts/race-changed.sh $(RACE_SECONDS)
 
 VERIFY := $(GO) run ./internal/testing/verify
-api scenes verify nightly compat-record: export INTEROP_BINARY := $(CURDIR)/bin/tidemark
-
-api: build ## compares the exported Go API with that of the last release
-	cd interop && $(GO) test -count=1 -timeout 30m -run ExportedGoAPI ./compat/
+scenes verify nightly compat-record: export INTEROP_BINARY := $(CURDIR)/bin/tidemark
 
 scenes: build ## the releases' recordings, a real client for each protocol, a capture, and kills of three nodes
 	$(VERIFY) -ci
@@ -70,11 +67,11 @@ nightly: build ## the same shards with larger counts, and a new seed each day
 results: ## the last result of each shard of make verify
 	@$(VERIFY) -results $(SHARDS)
 
-compat: ## every release's API, commands, routes, metrics and stored data still work, and a cluster upgrades
+compat: ## the documented interfaces and every release's stored data still work, and a cluster upgrades
 	$(MAKE) verify SHARDS=compat AGAIN=1
 
 compat-record: build setup ## writes interop/compat/testdata/VERSION anew for the last release, or for those in COMPAT_RELEASES
-	cd interop && COMPAT_RECORD=1 $(GO) test -count=1 -timeout 90m -parallel 8 -skip ExportedGoAPI ./compat/
+	cd interop && COMPAT_RECORD=1 $(GO) test -count=1 -timeout 90m -parallel 8 ./compat/
 
 lint: ## formatting and vet; linters and type checkers on the files that scripts/unlinted.txt does not list
 	cd interop/peers/older/go && GOWORK=off CGO_ENABLED=1 $(GO) vet ./...

@@ -56,7 +56,7 @@ ci:
         - interop/capture:IsCopiedAndThenFollows
         - interop/cluster:AKilledNodeIsReplaced
         - interop/cluster/python_test.go
-      except: [interop/compat/api_test.go, interop/compat/dbt_test.go]
+      except: [interop/compat/dbt_test.go]
       env: COMPAT_RELEASES=none
 
 shards:

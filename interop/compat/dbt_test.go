@@ -46,7 +46,7 @@ func (d dbt) run(module string, args ...string) {
 }
 
 func TestAReleasedDbtAdapterPassesItsOwnTestsAgainstThisServer(t *testing.T) {
-	eachBuilt(t, "0.8.0", func(t *testing.T, released version) {
+	eachBuilt(t, firstListed, func(t *testing.T, released version) {
 		listener, postgres, err := server.PostgresListener()
 		require.NoError(t, err)
 		s := current.serve(t, t.TempDir(), append(listener, "--sql-python", sqlPython(t))...)
@@ -57,7 +57,7 @@ func TestAReleasedDbtAdapterPassesItsOwnTestsAgainstThisServer(t *testing.T) {
 
 func TestTheModelsOfAReleasedDbtAdapterStayLiveAndAreNotBuiltAnew(t *testing.T) {
 	const total = `tidemark view describe marts.total --wait >&2; tidemark sql 'select * from marts.total' --format csv`
-	eachBuilt(t, "0.8.0", func(t *testing.T, released version) {
+	eachBuilt(t, firstListed, func(t *testing.T, released version) {
 		u := newUpgrade(t, released, stopped)
 		listener, postgres, err := server.PostgresListener()
 		require.NoError(t, err)
@@ -100,7 +100,7 @@ func TestTheIncrementalModelsOfAReleasedDbtAdapterGoOnUnderBothAdapters(t *testi
 		"history.sql": "{{ config(materialized='incremental') }}" + query,
 		"latest.sql":  "{{ config(materialized='incremental', unique_key='id') }}" + query,
 	}
-	eachBuilt(t, "0.9.0", func(t *testing.T, released version) {
+	eachBuilt(t, firstListed, func(t *testing.T, released version) {
 		u := newUpgrade(t, released, killed)
 		listener, postgres, err := server.PostgresListener()
 		require.NoError(t, err)
@@ -130,7 +130,7 @@ func TestTheIncrementalModelsOfAReleasedDbtAdapterGoOnUnderBothAdapters(t *testi
 }
 
 func TestAnIncrementalModelFailsWithAdviceOnAServerThatIsTooOld(t *testing.T) {
-	eachBuilt(t, "0.8.0", func(t *testing.T, released version) {
+	eachBuilt(t, firstListed, func(t *testing.T, released version) {
 		if released.name != "0.8.0" {
 			t.Skip("later releases have incremental models")
 		}

@@ -16,17 +16,26 @@ import (
 	"github.com/tidemark-io/tidemark/interop/server"
 )
 
+// firstListed is the oldest release whose interfaces are promised.
+const firstListed = "0.10.0"
+
 // requireKept fails for each name that list found in a release and does not find in the current version.
 func requireKept(t *testing.T, listing string, atLeast int, list func(version) []string) {
 	t.Helper()
+	requireKeptOf(t, listing, atLeast, slices.Clone, list)
+}
+
+// requireKeptOf is [requireKept] for the names of a release that choose returns.
+func requireKeptOf(t *testing.T, listing string, atLeast int, choose func([]string) []string, list func(version) []string) {
+	t.Helper()
 	t.Parallel()
 	now := list(current)
-	for _, released := range releases {
+	for _, released := range releases[indexOf(firstListed):] {
 		t.Run(released.name, func(t *testing.T) {
 			lines := released.listing(t, listing+".txt", func() []byte {
 				return []byte(strings.Join(slices.Compact(slices.Sorted(slices.Values(list(released)))), "\n"))
 			})
-			before := strings.Split(string(lines), "\n")
+			before := choose(strings.Split(string(lines), "\n"))
 			require.GreaterOrEqual(t, len(before), atLeast)
 			require.Empty(t, slices.DeleteFunc(before, func(name string) bool { return slices.Contains(now, name) }), "removed since %s", released.name)
 		})
@@ -106,10 +115,7 @@ func TestHTTPRoutesAreKept(t *testing.T) {
 				}
 			}
 		}
-		if v == current || v.isAtLeast("0.6.0") {
-			found = append(found, describedRoutes(t, s)...)
-		}
-		return found
+		return append(found, describedRoutes(t, s)...)
 	})
 }
 

@@ -113,7 +113,7 @@ func (v version) build(t *testing.T, name string, others ...string) string {
 	t.Helper()
 	dir, err := filepath.Abs(filepath.Join("testdata", name))
 	require.NoError(t, err)
-	program := filepath.Join(t.TempDir(), name)
+	program := filepath.Join(t.TempDir(), filepath.Base(name))
 	args := []string{"build", "-ldflags", "-s -w", "-o", program, filepath.Join(dir, "main.go")}
 	for _, file := range others {
 		args = append(args, filepath.Join(dir, file))

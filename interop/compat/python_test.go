@@ -19,7 +19,7 @@ import (
 )
 
 func TestAReleasedPythonPackagePassesItsOwnTestsAgainstThisServer(t *testing.T) {
-	eachBuilt(t, "0.3.0", testPythonPackage) // the first two had no package
+	eachBuilt(t, firstListed, testPythonPackage)
 }
 
 func testPythonPackage(t *testing.T, released version) {

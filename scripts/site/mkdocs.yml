@@ -7,10 +7,6 @@ site_dir: ../../site
 strict: true
 hooks: [hooks.py]
 plugins: [search]
-# The pages that only forward the links of releases are not in the index.
-not_in_nav: |
-  /*.md
-  /reference/rare-cases.md
 
 theme:
   name: material

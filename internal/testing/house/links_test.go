@@ -17,7 +17,6 @@ var (
 	localLink   = regexp.MustCompile(`\]\(([\w./-]*)(?:#([\w-]+))?\)`)
 	heading     = regexp.MustCompile(`(?m)^#+ (.*)`)
 	namedAnchor = regexp.MustCompile(`<a id="([\w-]+)">`)
-	forwarding  = regexp.MustCompile(`\n\nThis page (is at \[|only forwards )`)
 	testLink    = regexp.MustCompile("\\[`([Tt]est\\w+)`\\]\\(([\\w./-]+)\\)")
 	testName    = regexp.MustCompile(`\b(?:Test[A-Z]|test_)\w+`)
 	punctuation = regexp.MustCompile(`[^\w -]`)
@@ -29,7 +28,7 @@ const (
 )
 
 // topPages stay at the top of docs/, where the first release had them. Binaries print some of these paths.
-var topPages = []string{"benchmarks.md", "cli.md", "clients.md", "design.md", "import.md", "metrics.md", "operations.md", "rules.md"}
+var topPages = []string{"benchmarks.md", "cli.md", "clients.md", "design.md", "import.md", "metrics.md", "operations.md"}
 
 // glob returns the files that match, as paths from the top of the repository.
 func glob(t *testing.T, pattern string) []string {
@@ -56,12 +55,6 @@ func groupsInIndex(t *testing.T) map[string]string {
 	return groups
 }
 
-// forwards reports whether a page only leads the links of releases on to other pages.
-func forwards(t *testing.T, page string) bool {
-	released := strings.Contains(readFile(t, releasedLinks), page+"#")
-	return released && forwarding.MatchString(readFile(t, page))
-}
-
 func TestLinksBetweenPagesResolve(t *testing.T) {
 	for _, page := range slices.Concat(glob(t, "*.md"), manualPages(t)) {
 		for _, m := range localLink.FindAllStringSubmatch(readFile(t, page), -1) {
@@ -70,7 +63,6 @@ func TestLinksBetweenPagesResolve(t *testing.T) {
 				target = filepath.Join(filepath.Dir(page), m[1])
 			}
 			checkLink(t, page, target, m[2])
-			assert.False(t, forwards(t, target), "%s links to %s, which only forwards", page, target)
 		}
 	}
 }
@@ -104,7 +96,7 @@ func requireLinkedTests(t *testing.T, page string) {
 func TestEveryPageIsListedAndLiesInTheFolderOfItsGroup(t *testing.T) {
 	groups := groupsInIndex(t)
 	for _, page := range manualPages(t) {
-		if page == manualIndex || forwards(t, page) {
+		if page == manualIndex {
 			continue
 		}
 		require.NotEmpty(t, groups[page], "list %s in docs/README.md", page)
