@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/tidemark-io/tidemark/internal/service/backend"
+	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 )
 
 // kafkaListeners are the Kafka listeners of a node, in the order of its configuration. They do not change once clients
@@ -123,7 +124,7 @@ func advertisedBy(l Listener, bound net.Addr) string {
 	if err != nil {
 		return ""
 	}
-	host, port, err := net.SplitHostPort(l.Advertise)
+	host, port, err := net.SplitHostPort(auth.Address(l.Advertise))
 	switch {
 	case err == nil && (port == "0" || port == ""):
 		return net.JoinHostPort(host, boundPort)

@@ -3,19 +3,16 @@ package node
 import (
 	"context"
 	"errors"
-	"math"
 	"net"
 	"os"
-	"strconv"
 
-	"github.com/tidemark-io/tidemark/internal/format/topicconfig"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/service/cluster"
 	"github.com/tidemark-io/tidemark/internal/service/table/streamhost"
 )
 
-func (c Config) storeKind() meta.StoreKind {
+func storeKind(c Config) meta.StoreKind {
 	switch {
 	case c.Store == "":
 		return meta.StoreNone
@@ -50,7 +47,7 @@ func (n *Node) prepareCluster(ctx context.Context) (err error) {
 	c := n.config
 	n.cluster, err = cluster.Prepare(ctx, cluster.Options{
 		Config: c.Cluster, Env: n.env, Meta: n.meta, Member: n.member, Data: n.data, Catalog: n.catalog, Peers: n.peers,
-		Store: c.storeKind(), Rack: c.Rack, RefreshPolicy: n.refreshPolicy,
+		Store: storeKind(c), Rack: c.Rack, RefreshPolicy: n.refreshPolicy,
 		OfflineBuckets: func() int { return n.tablets.Unserved() }, Abilities: n.abilities,
 		SavedMetadata: func(ctx context.Context) (*meta.State, error) { return n.streams.SavedMetadata(ctx) },
 	})
@@ -103,26 +100,4 @@ func (n *Node) brokerCluster() backend.Cluster {
 		return nil
 	}
 	return n.cluster
-}
-
-// clusterSettings lists the settings that only a cluster has.
-func (n *Node) clusterSettings() []backend.ServerConfig {
-	if n.cluster == nil {
-		return nil
-	}
-	c := n.config.Cluster
-	rate := func(name string) backend.ServerConfig {
-		s := number(name, 0, math.MaxInt64, "How many bytes a second throttled replicas may copy while they catch up.")
-		s.Type = topicconfig.Long
-		return s
-	}
-	return []backend.ServerConfig{
-		millis("broker.session.timeout.ms", c.SessionTimeout, cluster.DefaultSessionTimeout, "How long a node may be out of touch before others take over."),
-		millis("replica.lag.time.max.ms", c.ReplicaLagMax, cluster.DefaultReplicaLagMax, "How long a follower may be behind and stay in sync."),
-		{
-			Name: "diskless", Value: strconv.FormatBool(n.config.Diskless), Default: "false", Type: topicconfig.Boolean,
-			Doc: "Whether the node may lose its data directory, so that all topics are object topics.",
-		},
-		rate(backend.LeaderThrottledRate), rate(backend.FollowerThrottledRate),
-	}
 }

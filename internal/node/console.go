@@ -13,16 +13,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 )
 
-// ConsoleConfig configures the web console on the HTTP listener. By default it is served to users who log in, and to callers on
-// this machine if HTTP is on loopback and no listener has access control.
-type ConsoleConfig struct {
-	// Disabled leaves only the status page.
-	Disabled bool
-	// Hosts are host names at which anyone may use the console without a login.
-	Hosts []string
-}
-
-func (c Config) checkConsole() error {
+func checkConsole(c Config) error {
 	for _, host := range c.Console.Hosts {
 		if c.Console.Disabled || c.HTTP == "" {
 			return errors.New("console-hosts is set, but the console or the HTTP listener is off")
@@ -37,7 +28,7 @@ func (c Config) checkConsole() error {
 // admitsLocalCallers reports whether callers on this machine need no login: they could do anything over the other listeners too.
 func (n *Node) admitsLocalCallers() bool {
 	c := n.config
-	return isLocal(n.httpAddr) && !n.security.EnforcesACLs() && !slices.ContainsFunc(c.protocols(), c.Security.Authenticates)
+	return isLocal(n.httpAddr) && !n.security.EnforcesACLs() && !slices.ContainsFunc(c.Protocols(), c.Security.Authenticates)
 }
 
 // newConsole returns the console for the HTTP listener, or nil.

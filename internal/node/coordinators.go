@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/meta"
-	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/service/group/grouphost"
 	"github.com/tidemark-io/tidemark/internal/service/group/statetopic"
 	"github.com/tidemark-io/tidemark/internal/service/observe"
@@ -64,13 +63,4 @@ func (n *Node) followLeadership(name string, reconcile func()) {
 			}
 		}
 	})
-}
-
-func transactionSettings(c grouphost.TxnConfig) []backend.ServerConfig {
-	return []backend.ServerConfig{
-		number("transaction.state.log.num.partitions", int64(c.Partitions), grouphost.DefaultTxnPartitions,
-			"How many partitions __transaction_state is created with."),
-		millis("transaction.max.timeout.ms", c.MaxTimeout, grouphost.DefaultTxnMaxTimeout, "The longest transaction timeout that a producer may ask for."),
-		millis("transactional.id.expiration.ms", c.IDExpiration, grouphost.DefaultTxnIDExpiration, "How long an unused transactional id is kept."),
-	}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"net/url"
 	"path/filepath"
 	"strings"
@@ -15,7 +14,7 @@ import (
 )
 
 // CheckDiskless reports the settings that contradict Diskless, by their names.
-func (c Config) CheckDiskless() error {
+func CheckDiskless(c Config) error {
 	if !c.Diskless {
 		return nil
 	}
@@ -23,7 +22,7 @@ func (c Config) CheckDiskless() error {
 	if !c.Cluster.Enabled && c.MetaStore.URL == "" {
 		wrong = append(wrong, errors.New("diskless needs meta-url: without it the metadata is in the data directory"))
 	}
-	if c.storeKind() != meta.StoreShared || c.isInDataDir(c.Store) || (c.WALStore != "" && c.isInDataDir(c.WALStore)) {
+	if storeKind(c) != meta.StoreShared || isInDataDir(c, c.Store) || (c.WALStore != "" && isInDataDir(c, c.WALStore)) {
 		wrong = append(wrong, errors.New("diskless needs a store that outlives the node: a bucket, or with store.shared a directory outside data-dir"))
 	}
 	check := func(source string, settings map[string]string) {
@@ -40,7 +39,7 @@ func (c Config) CheckDiskless() error {
 	return errors.Join(wrong...)
 }
 
-func (c Config) isInDataDir(store string) bool {
+func isInDataDir(c Config, store string) bool {
 	if u, err := url.Parse(store); err == nil && u.Scheme == "file" {
 		store = u.Path
 	} else if strings.Contains(store, "://") {
@@ -52,13 +51,12 @@ func (c Config) isInDataDir(store string) bool {
 	return err == nil && filepath.IsLocal(inside)
 }
 
-// topicDefaults returns TopicDefaults, with object storage if the node is diskless.
-func (c Config) topicDefaults() map[string]string {
-	if !c.Diskless {
-		return c.TopicDefaults
+// topicDefaults returns the defaults of topics, with object storage if the node is diskless.
+func topicDefaults(c Config) map[string]string {
+	defaults := c.AllTopicDefaults()
+	if _, isSet := defaults[topicconfig.StorageName]; c.Diskless && !isSet {
+		defaults[topicconfig.StorageName] = string(topicconfig.StorageObject)
 	}
-	defaults := map[string]string{topicconfig.StorageName: string(topicconfig.StorageObject)}
-	maps.Copy(defaults, c.TopicDefaults)
 	return defaults
 }
 

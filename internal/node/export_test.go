@@ -13,13 +13,13 @@ import (
 // WithJournal returns a configuration that uses the shared journal even for one dirty log. By default it takes two at the
 // same moment, which depends on scheduling.
 func WithJournal(c Config) Config {
-	c.journalFrom = 1
+	c.JournalFrom = 1
 	return c
 }
 
 // WithoutJournal is for tests that damage a log after a power cut, which the journal would sometimes repair.
 func WithoutJournal(c Config) Config {
-	c.journalFrom = math.MaxInt
+	c.JournalFrom = math.MaxInt
 	return c
 }
 

@@ -22,6 +22,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tidemark-io/tidemark/internal/node"
+	"github.com/tidemark-io/tidemark/internal/service/topic/hosting"
 	"github.com/tidemark-io/tidemark/internal/testing/ledger"
 	"github.com/tidemark-io/tidemark/internal/testing/ports"
 	"github.com/tidemark-io/tidemark/vfs"
@@ -62,7 +63,7 @@ func onRealFiles(t *testing.T) *real {
 	r := &real{t: t, disk: faultfs.New(vfs.OS(), nil)}
 	r.config = node.Config{
 		DataDir: t.TempDir(), NodeID: 1, Kafka: []node.Listener{{Listen: ports.Addr(t)}}, HTTP: ports.Addr(t), FS: r.disk,
-		DiskReserve: -1, Log: slog.New(slog.NewTextHandler(&r.log, nil)),
+		LogSettings: hosting.LogSettings{DiskReserve: -1}, Log: slog.New(slog.NewTextHandler(&r.log, nil)),
 	}
 	t.Cleanup(r.stop)
 	r.start()

@@ -18,7 +18,7 @@ import (
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-func (c Config) checkOrigins() error {
+func checkOrigins(c Config) error {
 	for _, origin := range c.HTTPOrigins {
 		if c.HTTP == "" {
 			return errors.New("http-origins is set, but the HTTP listener is off")

@@ -17,7 +17,7 @@ func (n *Node) openLakes() {
 	c := n.config
 	options := lakehost.Options{
 		NodeID: c.NodeID, Meta: n.meta, Catalog: n.tables, Standalone: !n.clustered, Store: n.streams.RetryingBucket,
-		Location: func() (string, error) { return serverstore.Location(c.streams()) },
+		Location: func() (string, error) { return serverstore.Location(c.StreamHost()) },
 		Memory:   n.memory.Bytes(memplan.LakeRounds), Pool: n.memory.Pool(), IndexBytes: n.memory.Bytes(memplan.LakeIndex), Now: c.Now, Log: n.log,
 		ReadBytes: n.memory.Bytes(memplan.LakeReads), ManifestBytes: n.memory.Bytes(memplan.LakeManifests),
 		FileListBytes: n.memory.Bytes(memplan.LakeFiles),

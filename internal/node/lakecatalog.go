@@ -12,7 +12,7 @@ import (
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-func (c Config) checkLakeCatalog() error {
+func checkLakeCatalog(c Config) error {
 	if c.Tables.LakeRole != "" {
 		if err := lakeaws.CheckRole(c.Store, c.Tables.LakeRole); err != nil {
 			return fmt.Errorf("lake-role: %w", err)

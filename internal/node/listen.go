@@ -44,7 +44,7 @@ func (n *Node) openAdmin(ctx context.Context) error {
 	n.admin = admin.New(admin.Options{
 		Authenticator: gate,
 		Status:        n.status,
-		Metrics:       promhttp.HandlerFor(n.env.Reg, promhttp.HandlerOpts{CoalesceGather: true}), LogLevel: n.config.LogLevel, Log: n.log,
+		Metrics:       promhttp.HandlerFor(n.env.Reg, promhttp.HandlerOpts{CoalesceGather: true}), LogLevel: n.config.LevelVar, Log: n.log,
 		GroupMetrics: n.groupMetricsSwitch(), Console: n.newConsole(), MaxPendingConnections: n.config.MaxPendingConnections,
 		APIs: &admin.APIs{Services: apis, Local: n.admitsLocalCallers(), Hosts: n.config.Console.Hosts, Data: n.dataAPI},
 	})
@@ -59,7 +59,7 @@ func (n *Node) openAdmin(ctx context.Context) error {
 // openBroker starts the Kafka listeners. None takes a client before all are open.
 func (n *Node) openBroker(ctx context.Context) error {
 	c := n.config
-	open, err := c.listenAll(ctx)
+	open, err := listenAll(ctx, c)
 	if err != nil {
 		return err
 	}
@@ -83,40 +83,30 @@ func (n *Node) openBroker(ctx context.Context) error {
 	}
 	n.jobs = jobs.NewLister(c.NodeID, n.meta, n.peers.At)
 	server, err := broker.New(broker.Options{
-		Backend:                     kafkaBackend{n, n.topics},
-		Groups:                      n.groups,
-		GroupConfigs:                n.groups.Settings(),
-		Cluster:                     n.brokerCluster(),
-		Transactions:                n.txns,
-		CheckSchemas:                schemacheck.New(n.schemas),
-		Policy:                      clusterPolicy{n.security.Policy(), n},
-		IsSuperUser:                 n.security.IsSuperUser,
-		EnforcesACLs:                n.security.EnforcesACLs(),
-		Shares:                      n.openShares(),
-		Jobs:                        n.jobs.Handle,
-		Mirrors:                     n.newMirrors(),
-		Moves:                       n.moves.Handle,
-		PlanTopic:                   n.objectTopics.PlanTopic,
-		SlowProducers:               n.smallBatches.Topic,
-		SlowConsumers:               n.smallBatches.Group,
-		ZoneTraffic:                 zoneTraffic,
-		Forwarder:                   n.openForwarder(),
-		ConnectPeer:                 n.connectPeer,
-		Relay:                       n.relay,
-		Quotas:                      n.security.Quotas(),
-		Events:                      n.kafka.warnOfLoopback(n.env.Traces.Broker(events), n.log),
-		Details:                     n.env.Traces != nil,
-		SocketRequestMaxBytes:       c.SocketRequestMaxBytes,
-		QueuedMaxRequestBytes:       c.QueuedMaxRequestBytes,
-		ConnectionsMaxIdle:          c.ConnectionsMaxIdle,
-		MaxConnections:              c.MaxConnections,
-		MaxConnectionsPerIP:         c.MaxConnectionsPerIP,
-		NumPartitions:               c.NumPartitions,
-		DefaultReplicationFactor:    c.DefaultReplicationFactor,
-		DisableAutoCreateTopics:     c.DisableAutoCreateTopics,
-		DisableDeleteTopics:         c.DisableDeleteTopics,
-		FetchMaxBytes:               c.FetchMaxBytes,
-		MaxIncrementalFetchSessions: c.FetchSessions,
+		Backend:        kafkaBackend{n, n.topics},
+		Groups:         n.groups,
+		GroupConfigs:   n.groups.Settings(),
+		Cluster:        n.brokerCluster(),
+		Transactions:   n.txns,
+		CheckSchemas:   schemacheck.New(n.schemas),
+		Policy:         clusterPolicy{n.security.Policy(), n},
+		IsSuperUser:    n.security.IsSuperUser,
+		EnforcesACLs:   n.security.EnforcesACLs(),
+		Shares:         n.openShares(),
+		Jobs:           n.jobs.Handle,
+		Mirrors:        n.newMirrors(),
+		Moves:          n.moves.Handle,
+		PlanTopic:      n.objectTopics.PlanTopic,
+		SlowProducers:  n.smallBatches.Topic,
+		SlowConsumers:  n.smallBatches.Group,
+		ZoneTraffic:    zoneTraffic,
+		Forwarder:      n.openForwarder(),
+		ConnectPeer:    n.connectPeer,
+		Relay:          n.relay,
+		Quotas:         n.security.Quotas(),
+		Events:         n.kafka.warnOfLoopback(n.env.Traces.Broker(events), n.log),
+		Details:        n.env.Traces != nil,
+		ServerSettings: c.ServerSettings,
 	})
 	if err != nil {
 		closeAll(open)
@@ -140,7 +130,7 @@ func (n *Node) openBroker(ctx context.Context) error {
 }
 
 // listenAll opens every Kafka listener, or none.
-func (c Config) listenAll(ctx context.Context) (open []net.Listener, err error) {
+func listenAll(ctx context.Context, c Config) (open []net.Listener, err error) {
 	for _, wanted := range c.Kafka {
 		l, err := listen(ctx, wanted.Listen)
 		if err != nil {

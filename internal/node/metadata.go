@@ -33,7 +33,7 @@ func (n *Node) openMeta(ctx context.Context) error {
 		return n.data.MetadataLost(backend.String(), nil)
 	}
 	if n.meta.View().Index() == 0 {
-		if err := serverstore.CheckFirstStart(ctx, n.config.streams(), n.meta.ClusterID()); err != nil {
+		if err := serverstore.CheckFirstStart(ctx, n.config.StreamHost(), n.meta.ClusterID()); err != nil {
 			return err
 		}
 	}

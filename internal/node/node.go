@@ -157,8 +157,8 @@ func Open(ctx context.Context, c Config) (*Node, error) {
 	if c.FS == nil {
 		c.FS = paced
 	}
-	c = c.withDefaults()
-	if err := c.validate(); err != nil {
+	c = c.WithDefaults()
+	if err := validate(c); err != nil {
 		return nil, fmt.Errorf("node: %w", err)
 	}
 	n := newNode(c)
@@ -180,7 +180,7 @@ const abortTime = 10 * time.Second
 func newNode(c Config) *Node {
 	n := &Node{
 		config: c, log: c.Log, env: service.NewEnv(c.NodeID, c.Log, c.Version), status: &status{node: c.NodeID, progress: c.Progress},
-		catalog: topicview.New(c.NodeID, c.topicDefaults(), c.TopicPatterns), history: history.New(), memory: memplan.New(c.MemoryLimit),
+		catalog: topicview.New(c.NodeID, topicDefaults(c), c.TopicPatterns), history: history.New(), memory: memplan.New(c.MemoryLimit),
 	}
 	n.began, n.status.overview = c.Now(), n.overview
 	n.groupDetail.Set(observe.GroupDetail(c.GroupMetrics))

@@ -200,9 +200,9 @@ func TestDisklessIsRefusedWithSettingsThatKeepAnythingOnTheNode(t *testing.T) {
 		}
 		change(&c)
 		if wanted == "" {
-			require.NoError(t, c.CheckDiskless())
+			require.NoError(t, node.CheckDiskless(c))
 		} else {
-			require.ErrorContains(t, c.CheckDiskless(), wanted)
+			require.ErrorContains(t, node.CheckDiskless(c), wanted)
 		}
 	}
 }

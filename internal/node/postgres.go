@@ -12,14 +12,14 @@ import (
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 )
 
-func (c Config) checkPostgres() error {
+func checkPostgres(c Config) error {
 	if c.Tables.PostgresListen == "" {
 		return nil
 	}
-	return c.checkListener("PostgresListen", c.Tables.PostgresListen)
+	return checkListener(c, "PostgresListen", c.Tables.PostgresListen)
 }
 
-func (c Config) hasRemotePostgres() bool {
+func hasRemotePostgres(c Config) bool {
 	host, _, err := net.SplitHostPort(auth.Address(c.Tables.PostgresListen))
 	return err == nil && !isLoopback(host)
 }

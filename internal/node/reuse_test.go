@@ -20,6 +20,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/batch"
 	"github.com/tidemark-io/tidemark/internal/node"
+	"github.com/tidemark-io/tidemark/internal/service/topic/hosting"
 	"github.com/tidemark-io/tidemark/internal/testing/ledger"
 	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 )
@@ -175,7 +176,7 @@ func TestF19_ReadersNeverGetBytesOfOthers(t *testing.T) {
 		c.RetentionCheck, c.InitialTaskDelay = 20*time.Millisecond, time.Millisecond
 	}
 	t.Run("files that are sent from", func(t *testing.T) {
-		c := node.Config{DataDir: t.TempDir(), NodeID: 1, Kafka: []node.Listener{{Listen: "127.0.0.1:0"}}, DiskReserve: -1}
+		c := node.Config{DataDir: t.TempDir(), NodeID: 1, Kafka: []node.Listener{{Listen: "127.0.0.1:0"}}, LogSettings: hosting.LogSettings{DiskReserve: -1}}
 		settings(&c)
 		n, err := node.Open(within(t), c)
 		require.NoError(t, err)

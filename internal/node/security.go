@@ -15,28 +15,12 @@ import (
 	"github.com/tidemark-io/tidemark/internal/service/security/policy"
 )
 
-// protocols returns the protocol of every listener.
-func (c Config) protocols() (all []auth.Protocol) {
-	for _, l := range c.Kafka {
-		all = append(all, auth.ProtocolOf(l.Listen))
-	}
-	for _, listener := range []string{c.HTTP, c.Tables.Flight.Listen, c.Tables.PostgresListen} {
-		if listener != "" {
-			all = append(all, auth.ProtocolOf(listener))
-		}
-	}
-	return all
-}
-
-// CheckSecurity reports security settings that are wrong, or that no listener uses. It reads no file.
-func (c Config) CheckSecurity() error { return c.Security.Validate(c.protocols()) }
-
 // openSecurity reads the certificates, which the first listener needs.
 func (n *Node) openSecurity(context.Context) (err error) {
 	c := n.config
 	expiry := func() time.Time { return certs.FirstExpiry(n.security.CertificateExpiry(), c.MetaStore.Cert) }
 	n.security, err = security.New(security.Options{
-		Config: c.Security, Listeners: c.protocols(), NodeID: c.NodeID, Log: n.log, Now: c.Now,
+		Config: c.Security, Listeners: c.Protocols(), NodeID: c.NodeID, Log: n.log, Now: c.Now,
 		Events:         observe.Security(n.env.Reg, n.log, expiry),
 		PlaintextPeers: auth.ProtocolOf(c.Kafka[0].Listen) == auth.Plaintext,
 	})

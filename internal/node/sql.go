@@ -10,6 +10,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/listener/flightserver/grpcauth"
 	"github.com/tidemark-io/tidemark/internal/listener/pgserver"
 	"github.com/tidemark-io/tidemark/internal/meta/placement"
+	"github.com/tidemark-io/tidemark/internal/node/config"
 	"github.com/tidemark-io/tidemark/internal/service/observe"
 	"github.com/tidemark-io/tidemark/internal/service/sqlpool"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlforward"
@@ -17,28 +18,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/sql/sqlwrite"
 )
 
-// SQLConfig configures the child processes that answer SQL beyond simple selections. They start on demand, and by default only if
-// Flight and the console are on loopback.
-type SQLConfig struct {
-	// Disabled starts none. In a cluster, statements then go to the workers of another node.
-	Disabled bool
-	// Remote [sql] starts them also if other machines can send statements.
-	Remote bool
-	// Python [sql-python, python3] is the path of the interpreter, or its name in PATH. The default stands for that of
-	// `tidemark sql install`, if there is one.
-	Python string
-	// Workers [sql-workers, 4] bounds the processes.
-	Workers int
-	// Memory [sql-memory, 2 GiB] bounds the bytes of each, beside [Config.MemoryLimit].
-	Memory int64
-	// TotalMemory bounds the resident bytes of this process and all workers together, on Linux; 0 is no bound. Above it, the
-	// largest statement fails.
-	TotalMemory int64
-	// Timeout [sql-timeout, 10 min] bounds a statement.
-	Timeout time.Duration
-}
-
-func (c SQLConfig) check() error {
+func checkSQL(c config.SQL) error {
 	if c.Workers < 0 || c.Timeout < 0 || c.TotalMemory < 0 || (c.Memory != 0 && c.Memory < sqlpool.MinMemory) {
 		return errors.New("SQL.Workers, SQL.TotalMemory and SQL.Timeout cannot be negative, and SQL.Memory is at least 256 MiB")
 	}
@@ -48,7 +28,7 @@ func (c SQLConfig) check() error {
 // takesRemoteSQL reports whether other machines can send statements.
 func (n *Node) takesRemoteSQL() bool {
 	remoteConsole := n.console != nil && (!isLocal(n.httpAddr) || len(n.config.Console.Hosts) > 0)
-	return remoteConsole || n.config.hasRemotePostgres() || !isLocal(n.flightAddr)
+	return remoteConsole || hasRemotePostgres(n.config) || !isLocal(n.flightAddr)
 }
 
 // openSQL starts the SQL server, the views, and the Flight server through which its workers read.
@@ -104,7 +84,7 @@ func (n *Node) forwardingPool(forOtherMachines bool) *sqlpool.Pool {
 	return sqlpool.New(sqlpool.Options{Off: true, Forward: n.forwardSQL(forOtherMachines), Timeout: n.config.SQL.Timeout, Log: n.log})
 }
 
-// forwardSQL returns nil outside a cluster. Statements from other machines need [SQLConfig.Remote] on one of the two nodes.
+// forwardSQL returns nil outside a cluster. Statements from other machines need [config.SQL.Remote] on one of the two nodes.
 func (n *Node) forwardSQL(forOtherMachines bool) sqlpool.ForwardFunc {
 	if !n.clustered {
 		return nil

@@ -36,7 +36,7 @@ const importKey = "node/importing"
 // DataDir, NodeID, ClusterID, the defaults of topics, FS, Now, Meta and Log. The caller closes the store. Errors are
 // those of [Open].
 func OpenStore(ctx context.Context, c Config) (*Store, error) {
-	s := &Store{n: newNode(c.withDefaults())}
+	s := &Store{n: newNode(c.WithDefaults())}
 	if err := s.open(ctx); err != nil {
 		return nil, errors.Join(fmt.Errorf("node: %w", err), s.Close())
 	}

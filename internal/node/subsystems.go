@@ -34,7 +34,7 @@ func (n *Node) openData(ctx context.Context) error {
 }
 
 func (n *Node) openStreams(ctx context.Context) (err error) {
-	c := n.config.streams()
+	c := n.config.StreamHost()
 	if n.cluster != nil {
 		c.CheckStore, c.FailoverCheck = n.cluster.CheckStore, controller.Tick
 		c.SessionTimeout = n.config.Cluster.SessionTimeout
@@ -51,11 +51,7 @@ func (n *Node) openPartitions(ctx context.Context) error {
 	c := n.config
 	n.partitions = hosting.New(hosting.Options{
 		Env: n.env, Data: n.data, Meta: n.meta, Member: n.member, Catalog: n.catalog, Progress: n.status, Tier: n.tier,
-		RecoveryThreads: c.RecoveryThreads, SyncWorkers: c.SyncWorkers, MaxOpenFiles: c.MaxOpenFiles,
-		MaxUnsyncedBytes: c.MaxUnsyncedBytes, DiskReserve: c.DiskReserve, InitialTaskDelay: c.InitialTaskDelay,
-		RetentionCheck: c.RetentionCheck, ProducerCheck: c.ProducerCheck, ProducerExpiry: c.ProducerExpiry,
-		RecoveryPointCheckpoint: c.RecoveryPointCheckpoint, LogStartCheckpoint: c.LogStartCheckpoint,
-		HighWatermarkCheckpoint: c.HighWatermarkCheckpoint, JournalFrom: c.journalFrom, Mirror: n.watchMirror, Holds: n.holds().OfPartition,
+		LogSettings: c.LogSettings, JournalFrom: c.JournalFrom, Mirror: n.watchMirror, Holds: n.holds().OfPartition,
 		Outdated: n.cluster != nil && n.cluster.Outdated(),
 	})
 	n.undo("partitions", n.partitions.Close)

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"path/filepath"
-	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/memplan"
 	"github.com/tidemark-io/tidemark/internal/job/capture"
@@ -26,39 +25,15 @@ import (
 	"github.com/tidemark-io/tidemark/internal/service/topic/topictable"
 )
 
-// TableConfig configures tables and their Arrow Flight listener.
-type TableConfig struct {
-	// Flight is where Flight clients connect. An empty Listen means no listener.
-	Flight Listener
-	// FlightOptional turns a failure to listen into a warning.
-	FlightOptional bool
-	// PostgresListen is where PostgreSQL clients connect. Empty means no listener.
-	PostgresListen string
-	// PostgresOptional lets the node start without that listener if it cannot be opened.
-	PostgresOptional bool
-	// PostgresSemantics gives its statements PostgreSQL's integer division and order of nulls, unless a session turns that off.
-	PostgresSemantics bool
-	// DisableAutoCreate is the opposite of [auto.create.tables.enable, true].
-	DisableAutoCreate bool
-	// WriterTTL [writer.ttl, 7 days] is how long a bucket remembers an idle idempotent writer.
-	WriterTTL time.Duration
-	// LakeCatalog [lake-catalog] is the URL of an external Iceberg REST catalog to publish to, or empty.
-	LakeCatalog string
-	// LakeRole [lake-role] is the ARN of the role whose credentials the Iceberg catalog vends, or empty.
-	LakeRole string
-	// LakeSnapshotRetention [lake.snapshot_retention, 1 h] is how long an Iceberg snapshot is kept once there is a newer one.
-	LakeSnapshotRetention time.Duration
-}
-
 // statisticsDiskBytes bounds the files of the statistics by which filters skip rows.
 const statisticsDiskBytes = 1 << 30
 
-func (c Config) checkFlight() error {
+func checkFlight(c Config) error {
 	l := c.Tables.Flight
 	if l.Listen == "" {
 		return nil
 	}
-	err := c.checkListener("Flight.Listen", l.Listen)
+	err := checkListener(c, "Flight.Listen", l.Listen)
 	if wrong := checkAdvertise(l); wrong != nil {
 		err = errors.Join(err, fmt.Errorf("Flight.Advertise: %w", errors.Unwrap(wrong)))
 	}

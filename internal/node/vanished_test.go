@@ -14,6 +14,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/meta/metatest"
 	"github.com/tidemark-io/tidemark/internal/node"
 	"github.com/tidemark-io/tidemark/internal/service/datadir"
+	"github.com/tidemark-io/tidemark/internal/service/topic/hosting"
 )
 
 const cleanMarker = ".kafka_cleanshutdown"
@@ -32,7 +33,8 @@ func TestANodeWhoseDataDirectoryVanishesEndsAndLeavesNoMarker(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			dir := filepath.Join(t.TempDir(), "data")
 			n, err := node.Open(t.Context(), node.Config{
-				DataDir: dir, NodeID: 1, Kafka: []node.Listener{{Listen: "127.0.0.1:0"}}, HighWatermarkCheckpoint: time.Millisecond,
+				DataDir: dir, NodeID: 1, Kafka: []node.Listener{{Listen: "127.0.0.1:0"}},
+				LogSettings: hosting.LogSettings{HighWatermarkCheckpoint: time.Millisecond},
 			})
 			require.NoError(t, err)
 			c := clientOf(t, n)

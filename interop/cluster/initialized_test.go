@@ -175,7 +175,7 @@ func (s *site) awaitPage(id int, path string, status int, pattern string) {
 	if path == "/metrics" {
 		url += loaded.Server.Security.BootstrapUser + "@"
 	}
-	url += strings.TrimPrefix(loaded.Server.HTTPListen, "SASL_SSL://") + path
+	url += strings.TrimPrefix(loaded.Server.HTTP, "SASL_SSL://") + path
 	wanted := regexp.MustCompile("(?sm)" + pattern)
 	s.await(func() (string, bool) {
 		response, err := client.Get(url)

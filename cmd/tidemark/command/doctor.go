@@ -25,20 +25,12 @@ func newDoctor() *cobra.Command {
 }
 
 func serverToExamine(s config.Server) doctorcmd.Server {
-	settings := serverconf.NodeSettings(s, serverconf.MachineLimits(s))
-	server := doctorcmd.Server{
-		Settings:      s,
-		MetaStore:     settings.MetaStore,
-		Security:      settings.Security,
-		SecurityError: settings.CheckSecurity(),
-		MemoryBytes:   settings.MemoryLimit,
-		Descriptors:   serverconf.DescriptorLimit(),
+	s = serverconf.MachineLimits(s).Fit(s)
+	return doctorcmd.Server{
+		Settings:    s,
+		Descriptors: serverconf.DescriptorLimit(),
 		StartSQLWorker: func(ctx context.Context) (string, error) {
-			return sqlpool.Check(ctx, sqlpool.Options{Python: settings.SQL.Python, Memory: settings.SQL.Memory})
+			return sqlpool.Check(ctx, sqlpool.Options{Python: s.SQL.Python, Memory: s.SQL.Memory})
 		},
 	}
-	for _, l := range settings.Kafka {
-		server.Kafka = append(server.Kafka, doctorcmd.Listener(l))
-	}
-	return server
 }

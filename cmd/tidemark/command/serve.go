@@ -73,22 +73,22 @@ func serve(ctx context.Context, loaded *config.Loaded, out, errOut io.Writer) er
 	allowed.Apply(server, logger)
 	manager := sdnotify.Start(logger)
 	defer manager.Close()
-	settings := serverconf.NodeSettings(server, allowed)
-	settings.Log, settings.LogLevel, settings.Progress = logger, level, manager.Progress
+	settings := allowed.Fit(server)
+	settings.Log, settings.LevelVar, settings.Progress = logger, level, manager.Progress
 	settings.Version = version
 	settings.Tables.FlightOptional = isDefault(loaded, "flight-listen") && isDefault(loaded, "listen-host")
 	settings.Tables.PostgresOptional = isDefault(loaded, "postgres-listen")
 	if len(server.EtcdVoters) == 0 {
-		return runNode(ctx, server, settings, manager, out)
+		return runNode(ctx, settings, manager, out)
 	}
 	return etcdcmd.Host(ctx, server, logger, func(ctx context.Context, voters cluster.Voters) error {
 		settings.Cluster.Voters = voters
-		return runNode(ctx, server, settings, manager, out)
+		return runNode(ctx, settings, manager, out)
 	})
 }
 
 // runNode runs a node until ctx is done or it fails, and opens it again after it was fenced or its disk had stalled.
-func runNode(ctx context.Context, server config.Server, settings node.Config, manager *sdnotify.Notifier, out io.Writer) error {
+func runNode(ctx context.Context, settings node.Config, manager *sdnotify.Notifier, out io.Writer) error {
 	logger := settings.Log
 	for open := openFirst; ; open = reopen {
 		n, err := open(ctx, settings)
@@ -96,9 +96,9 @@ func runNode(ctx context.Context, server config.Server, settings node.Config, ma
 			if ctx.Err() != nil {
 				return nil // stopped while starting
 			}
-			return serverconf.ExplainStart(server, err)
+			return serverconf.ExplainStart(settings, err)
 		}
-		announce(out, server, n)
+		announce(out, settings, n)
 		manager.Ready()
 		select {
 		case <-ctx.Done():
@@ -151,25 +151,25 @@ func announce(out io.Writer, server config.Server, n *node.Node) {
 	addrs := n.Addrs()
 	fmt.Fprintf(out, "tidemark %s, data in %s\n", version, server.DataDir)
 	access := func(kind security.Kind, listener string) {
-		fmt.Fprintf(out, "         %s\n", serverconf.Security(server).Describe(kind, auth.ProtocolOf(listener)))
+		fmt.Fprintf(out, "         %s\n", server.Security.Describe(kind, auth.ProtocolOf(listener)))
 	}
 	for i, l := range addrs.KafkaListeners {
 		fmt.Fprintf(out, "  kafka  %s  (advertised: %s)\n", l.Addr, cmp.Or(l.Advertised, "the address that a client connects to"))
-		access(security.Kafka, server.KafkaListen[i])
+		access(security.Kafka, server.Kafka[i].Listen)
 	}
 	if addrs.Flight != nil {
 		fmt.Fprintf(out, "  flight %s  (advertised: %s)\n", addrs.Flight, cmp.Or(addrs.FlightAdvertised, "the address that a client connects to"))
-		access(security.Flight, server.FlightListen)
+		access(security.Flight, server.Tables.Flight.Listen)
 	}
 	if addrs.Postgres != nil {
 		fmt.Fprintf(out, "  psql   %s  (for every PostgreSQL client)\n", addrs.Postgres)
-		access(security.Postgres, server.PostgresListen)
-	} else if addrs.Flight != nil && server.PostgresListen != "" {
-		fmt.Fprintf(out, "  no PostgreSQL clients: another program has %s; choose an address with --postgres-listen\n", auth.Address(server.PostgresListen))
+		access(security.Postgres, server.Tables.PostgresListen)
+	} else if addrs.Flight != nil && server.Tables.PostgresListen != "" {
+		fmt.Fprintf(out, "  no PostgreSQL clients: another program has %s; choose an address with --postgres-listen\n", auth.Address(server.Tables.PostgresListen))
 	}
 	if addrs.HTTP != nil {
-		fmt.Fprintf(out, "  http   %s://%s  (/ /healthz /readyz /metrics)\n", auth.ProtocolOf(server.HTTPListen).HTTPScheme(), addrs.HTTP)
-		access(security.HTTP, server.HTTPListen)
+		fmt.Fprintf(out, "  http   %s://%s  (/ /healthz /readyz /metrics)\n", auth.ProtocolOf(server.HTTP).HTTPScheme(), addrs.HTTP)
+		access(security.HTTP, server.HTTP)
 	}
 	fmt.Fprintln(out, "ready")
 }

@@ -190,7 +190,7 @@ func TestADemoThatIsInterruptedAtOnceLeavesNothingBehind(t *testing.T) {
 
 // Told of an error rather than of a machine: whoever runs the tests may be allowed everything.
 func TestWhatTheSystemRefusesIsSaidInWordsWithWhatToDoNext(t *testing.T) {
-	server := config.Server{DataDir: "/var/lib/tidemark", KafkaListen: []string{"127.0.0.1:80"}, HTTPListen: "127.0.0.1:81"}
+	server := config.Server{DataDir: "/var/lib/tidemark", Kafka: []config.Listener{{Listen: "127.0.0.1:80"}}, HTTP: "127.0.0.1:81"}
 	atFile := func(cause error) error { return &fs.PathError{Op: "mkdir", Path: "/var/lib", Err: cause} }
 	atPort := func(port int, cause error) error {
 		return &net.OpError{Op: "listen", Net: "tcp", Addr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: port}, Err: cause}

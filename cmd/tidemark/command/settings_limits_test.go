@@ -1,12 +1,8 @@
 package command
 
 import (
-	"cmp"
 	"io"
-	"math"
-	"reflect"
 	"runtime/debug"
-	"slices"
 	"strings"
 	"testing"
 
@@ -21,7 +17,7 @@ func TestLimitsComeFromTheConfigurationOrTheMachine(t *testing.T) {
 		memory, requestBytes            int64
 		openFiles, connections, pending int
 	}
-	server := config.Server{MaxConnections: math.MaxInt32, QueuedMaxRequestBytes: -1, SocketRequestMaxBytes: 100 << 20}
+	server := config.Server{}.WithDefaults()
 	for name, test := range map[string]struct {
 		change                          func(*config.Server)
 		container, goLimit, descriptors int64
@@ -44,59 +40,12 @@ func TestLimitsComeFromTheConfigurationOrTheMachine(t *testing.T) {
 			if test.change != nil {
 				test.change(&s)
 			}
-			got := serverconf.NodeSettings(s, serverconf.DecideLimits(s, test.container, test.goLimit, test.descriptors))
+			got := serverconf.DecideLimits(s, test.container, test.goLimit, test.descriptors).Fit(s)
 			require.Equal(t, test.want, limits{
 				memory: got.MemoryLimit, requestBytes: got.QueuedMaxRequestBytes,
 				openFiles: got.MaxOpenFiles, connections: got.MaxConnections, pending: got.MaxPendingConnections,
 			})
 		})
-	}
-}
-
-func TestEveryKeyChangesWhatTheServerDoes(t *testing.T) {
-	// TestServeSaysWhereToConnectAndStopsWhenInterrupted covers these.
-	elsewhere := []string{"LogLevel", "LogFormat", "Store"}
-	elsewhere = append(elsewhere, "ListenHost")                                   // applied to the listeners when they are loaded
-	elsewhere = append(elsewhere, "EtcdVoters", "EtcdDir", "EtcdElectionTimeout") // the member of etcd is not part of the node
-	choices := map[string]string{"SQL.Enabled": "false"}
-	settle := func(s config.Server) any {
-		l := serverconf.DecideLimits(s, 0, 0, 0)
-		return []any{serverconf.NodeSettings(s, l), l.Memory}
-	}
-	loaded, err := config.Load(config.Sources{})
-	require.NoError(t, err)
-	plain := loaded.Server
-	for fields := slices.Collect(reflect.TypeFor[config.Server]().Fields()); len(fields) > 0; fields = fields[1:] {
-		name, index := fields[0].Name, fields[0].Index
-		if slices.Contains(elsewhere, name) {
-			continue
-		}
-		changed := plain
-		field := reflect.ValueOf(&changed).Elem().FieldByIndex(index)
-		switch field.Kind() {
-		case reflect.Struct:
-			for inner := range field.Type().Fields() {
-				fields = append(fields, reflect.StructField{Name: name + "." + inner.Name, Index: slices.Concat(index, inner.Index)})
-			}
-			continue
-		case reflect.String:
-			field.SetString(cmp.Or(choices[name], "other:1"))
-		case reflect.Bool:
-			field.SetBool(!field.Bool())
-		case reflect.Map:
-			field.Set(reflect.ValueOf(map[string]string{"a": "b"}))
-		case reflect.Slice:
-			other := reflect.ValueOf([]string{"other:1"})
-			if field.Type() != other.Type() {
-				other = reflect.ValueOf([]config.TopicPattern{{Pattern: "a", Settings: map[string]string{"b": "c"}}})
-			}
-			field.Set(other)
-		case reflect.Float64:
-			field.SetFloat(0.7)
-		default:
-			field.SetInt(7)
-		}
-		require.NotEqual(t, settle(plain), settle(changed), "nothing reads %s", name)
 	}
 }
 

@@ -47,8 +47,8 @@ func TestOneContainerLimitCoversTheServerAndItsSQLWorkers(t *testing.T) {
 			logger, _, err := serverconf.NewLogger(&log, loaded.Server)
 			require.NoError(t, err)
 			limits.Apply(loaded.Server, logger)
-			settings := serverconf.NodeSettings(loaded.Server, limits)
-			require.NoError(t, settings.CheckStreams())
+			settings := limits.Fit(loaded.Server)
+			require.NoError(t, settings.StreamHost().CheckStreams())
 			require.Equal(t, test.want, plan{
 				server: settings.MemoryLimit / mib, each: settings.SQL.Memory / mib, total: settings.SQL.TotalMemory / mib,
 				workers: settings.SQL.Workers, warns: strings.Contains(log.String(), "WARN"),

@@ -69,12 +69,11 @@ func TestAConvertedFileLoadsWithTheSameMeaning(t *testing.T) {
 	require.NoError(t, err)
 	s := load(t, out)
 	require.EqualValues(t, 7, s.NodeID)
-	require.Equal(t, []string{"PLAINTEXT://0.0.0.0:9092", "SASL_SSL://0.0.0.0:9094"}, s.KafkaListen)
-	require.Equal(t, []string{"", "kafka.example.com:9094"}, s.KafkaAdvertise)
-	require.Equal(t, "SCRAM-SHA-512", s.Security.Mechanisms)
-	require.Equal(t, "User:ann;User:CN=bob, O=#1: x", s.Security.SuperUsers)
-	require.Equal(t, 5*time.Minute, s.RetentionCheckInterval)
-	require.False(t, s.AutoCreateTopics)
+	require.Equal(t, []config.Listener{{Listen: "PLAINTEXT://0.0.0.0:9092"}, {Listen: "SASL_SSL://0.0.0.0:9094", Advertise: "kafka.example.com:9094"}}, s.Kafka)
+	require.Equal(t, []string{"SCRAM-SHA-512"}, s.Security.Mechanisms)
+	require.Equal(t, []string{"User:ann", "User:CN=bob, O=#1: x"}, s.Security.SuperUsers)
+	require.Equal(t, 5*time.Minute, s.RetentionCheck)
+	require.True(t, s.DisableAutoCreateTopics)
 	require.Equal(t, "tidemark-data", s.DataDir, "Kafka's directory is never used")
 	require.Equal(t, map[string]string{
 		"retention.ms": "5400000", "segment.ms": "86400000", "segment.bytes": "536870912", "retention.bytes": "-1",

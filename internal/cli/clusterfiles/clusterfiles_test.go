@@ -75,13 +75,13 @@ func TestInitWritesSecuredNodesAndPrivateFiles(t *testing.T) {
 		require.NotEmpty(t, s.MirrorSecret)
 		require.Equal(t, settingsOf(t, o, "a.example").MirrorSecret, s.MirrorSecret)
 		require.Equal(t, DefaultDataDir, s.DataDir)
-		for _, listener := range []string{s.KafkaListen[0], s.FlightListen, s.HTTPListen} {
+		for _, listener := range []string{s.Kafka[0].Listen, s.Tables.Flight.Listen, s.HTTP} {
 			require.Contains(t, listener, "SASL_SSL://0.0.0.0:")
 		}
 		require.Contains(t, profile.MustGet("sasl.jaas.config"), strings.TrimPrefix(s.Security.BootstrapUser, "admin:"))
 		require.NoError(t, verify(t, s.Security.TLSCert, ca, host, o.Now))
-		require.NoError(t, verify(t, s.MetaCert, s.MetaCACert, host, o.Now))
-		require.Error(t, verify(t, s.Security.TLSCert, s.MetaCACert, host, o.Now), "etcd trusts only its own authority")
+		require.NoError(t, verify(t, s.MetaStore.Cert, s.MetaStore.CACert, host, o.Now))
+		require.Error(t, verify(t, s.Security.TLSCert, s.MetaStore.CACert, host, o.Now), "etcd trusts only its own authority")
 	}
 	require.NoError(t, filepath.WalkDir(o.Dir, func(name string, entry fs.DirEntry, err error) error {
 		require.NoError(t, err)
@@ -131,7 +131,7 @@ func TestAddedNodesFollowTheFirstAndBecomeVoters(t *testing.T) {
 	require.Equal(t, []int32{1, 2, 3}, voterIDs(a))
 	require.Equal(t, a.EtcdVoters, d.EtcdVoters)
 	require.Equal(t, []any{int32(4), int32(6), "/data", "", "east"}, []any{d.NodeID, d.NumPartitions, d.DataDir, d.Rack, a.Rack})
-	require.NoError(t, verify(t, d.MetaCert, a.MetaCACert, "d", o.Now))
+	require.NoError(t, verify(t, d.MetaStore.Cert, a.MetaStore.CACert, "d", o.Now))
 	edit(t, first, "# our default", "")
 
 	o.Nodes = []string{"e"}
@@ -169,8 +169,8 @@ func TestEachNodeCanHaveItsOwnPortForPostgreSQLClients(t *testing.T) {
 	o.Postgres = true
 	_, err := Init(o)
 	require.NoError(t, err)
-	require.Equal(t, "SASL_SSL://0.0.0.0:9432", settingsOf(t, o, "a").PostgresListen)
-	require.Equal(t, "SASL_SSL://0.0.0.0:7005", settingsOf(t, o, "a-7000").PostgresListen)
+	require.Equal(t, "SASL_SSL://0.0.0.0:9432", settingsOf(t, o, "a").Tables.PostgresListen)
+	require.Equal(t, "SASL_SSL://0.0.0.0:7005", settingsOf(t, o, "a-7000").Tables.PostgresListen)
 
 	o.Postgres = false
 	o.Nodes = []string{"a:7005"}
@@ -179,7 +179,7 @@ func TestEachNodeCanHaveItsOwnPortForPostgreSQLClients(t *testing.T) {
 	o.Nodes = []string{"a:7006"}
 	_, err = Add(o)
 	require.NoError(t, err)
-	require.NotContains(t, settingsOf(t, o, "a-7006").PostgresListen, "0.0.0.0", "the first node has that port")
+	require.NotContains(t, settingsOf(t, o, "a-7006").Tables.PostgresListen, "0.0.0.0", "the first node has that port")
 }
 
 func TestRenewalKeepsTheAuthoritiesAndFollowsTheSettings(t *testing.T) {
@@ -190,11 +190,11 @@ func TestRenewalKeepsTheAuthoritiesAndFollowsTheSettings(t *testing.T) {
 	edit(t, filepath.Join(o.Dir, profileFile), `password="`, `password="changed`)
 	b := settingsOf(t, o, "b")
 	later := o.Now.Add(48 * time.Hour)
-	require.Error(t, verify(t, b.MetaCert, b.MetaCACert, "b", later))
+	require.Error(t, verify(t, b.MetaStore.Cert, b.MetaStore.CACert, "b", later))
 
 	_, err := Renew(o.Dir, Certificates{Now: later, Lifetime: time.Hour})
 	require.NoError(t, err)
-	require.NoError(t, verify(t, b.MetaCert, b.MetaCACert, "b", later))
+	require.NoError(t, verify(t, b.MetaStore.Cert, b.MetaStore.CACert, "b", later))
 	require.NoError(t, verify(t, b.Security.TLSCert, ca, "flight.example", later))
 	profile := properties.MustLoadFile(filepath.Join(o.Dir, profileFile), properties.UTF8)
 	require.Contains(t, profile.MustGet("sasl.jaas.config"), `password="changed`)
@@ -221,7 +221,7 @@ func TestOwnCertificatesAreCheckedAndServeOnlyTheListeners(t *testing.T) {
 	require.NoError(t, err)
 	a := settingsOf(t, o, "a")
 	require.NoError(t, verify(t, a.Security.TLSCert, ca, "a", o.Now))
-	require.Error(t, verify(t, a.Security.TLSCert, a.MetaCACert, "a", o.Now))
+	require.Error(t, verify(t, a.Security.TLSCert, a.MetaStore.CACert, "a", o.Now))
 
 	o.Nodes = []string{"b"}
 	provide("b", "other")

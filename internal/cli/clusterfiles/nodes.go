@@ -191,18 +191,19 @@ func readNode(file string) (node, config.Server, error) {
 		return node{}, config.Server{}, err
 	}
 	s := loaded.Server
-	if len(s.KafkaAdvertise) == 0 || s.KafkaAdvertise[0] == "" || len(s.EtcdVoters) == 0 {
+	if s.Kafka[0].Advertise == "" || len(s.EtcdVoters) == 0 {
 		return node{}, s, fmt.Errorf("%s lacks kafka-advertise or etcd-voters", file)
 	}
-	n := node{id: s.NodeID, name: filepath.Base(filepath.Dir(file)), kafka: auth.Address(s.KafkaAdvertise[0])}
+	n := node{id: s.NodeID, name: filepath.Base(filepath.Dir(file)), kafka: auth.Address(s.Kafka[0].Advertise)}
 	n.etcd = join(hostOf(n.kafka), n.ports().etcd)
-	n.hasSixthPort = strings.HasSuffix(s.PostgresListen, fmt.Sprint(":", n.ports().kafka+portsPerNode))
+	n.hasSixthPort = strings.HasSuffix(s.Tables.PostgresListen, fmt.Sprint(":", n.ports().kafka+portsPerNode))
 	for _, voter := range s.EtcdVoters {
 		if voter.NodeID == n.id {
 			n.etcd = voter.Address
 		}
 	}
-	for _, address := range append(slices.Clone(s.KafkaAdvertise), s.FlightAdvertise) {
+	for _, l := range append(slices.Clone(s.Kafka), s.Tables.Flight) {
+		address := l.Advertise
 		if address != "" {
 			n.hosts = append(n.hosts, hostOf(auth.Address(address)))
 		}

@@ -89,26 +89,26 @@ func examine(ctx context.Context, server Server) []Finding {
 	var all []Finding
 	all = append(all, examineData(s.DataDir)...)
 	all = append(all, examineJournal(ctx, s.DataDir)...)
-	all = append(all, examineDescriptors(server.Descriptors), examineMemory(server.MemoryBytes))
+	all = append(all, examineDescriptors(server.Descriptors), examineMemory(s.MemoryLimit))
 	all = append(all, examineClock(s.DataDir, time.Now())...)
 	all = append(all, examineCertificates(ctx, server, time.Now())...)
 	all = append(all, examineEtcdCertificate(s, time.Now())...)
-	all = append(all, examineOpenListeners(s, server.Security)...)
-	all = append(all, examineKafka(ctx, server.Kafka)...)
+	all = append(all, examineOpenListeners(s, s.Security)...)
+	all = append(all, examineKafka(ctx, kafkaListeners(s))...)
 	all = append(all, examineSQL(ctx, server))
-	if s.MetaURL != "" {
-		etcd := examineEtcd(ctx, server.MetaStore)
+	if s.MetaStore.URL != "" {
+		etcd := examineEtcd(ctx, s.MetaStore)
 		all = append(all, etcd)
-		all = append(all, examineMembers(ctx, server.MetaStore)...)
+		all = append(all, examineMembers(ctx, s.MetaStore)...)
 		if etcd.Status != StatusFail {
-			all = append(all, examineLinks(ctx, server.MetaStore)...)
+			all = append(all, examineLinks(ctx, s.MetaStore)...)
 		}
 	}
 	if s.Store != "" {
 		all = append(all, examineStore(ctx, s)...)
 	}
 	all = append(all, examineWALStore(ctx, s)...)
-	if s.HTTPListen != "" {
+	if s.HTTP != "" {
 		all = append(all, examineHTTP(ctx, s))
 	}
 	return all

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark-io/tidemark/internal/node/config"
 )
 
 func TestTheDoctorKnowsTheMistakesOfBeginners(t *testing.T) {
@@ -17,7 +19,7 @@ func TestTheDoctorKnowsTheMistakesOfBeginners(t *testing.T) {
 		{"[::]:9092", "[::1]:9092", StatusWarn, "leads clients on other machines to themselves"},
 		{"10.0.0.1:9092", "0.0.0.0:9092", StatusFail, "is not an address that a client can connect to"},
 	} {
-		found := adviseAdvertised(Listener{Listen: test.listen, Advertise: test.advertise})
+		found := adviseAdvertised(config.Listener{Listen: test.listen, Advertise: test.advertise})
 		if test.status == "" {
 			require.Empty(t, found)
 			continue

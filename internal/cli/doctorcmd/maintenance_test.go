@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/internal/format/kafkaext/jobapi"
+	"github.com/tidemark-io/tidemark/internal/node/config"
 )
 
 func TestTheDoctorNamesMaintenanceThatFailsOnAnotherNode(t *testing.T) {
@@ -25,6 +26,6 @@ func TestTheDoctorNamesMaintenanceThatFailsOnAnotherNode(t *testing.T) {
 		resp.UnknownTags.Set(jobapi.Tag, encoded)
 		return resp, err, true
 	})
-	findings := examineKafka(t.Context(), []Listener{{Listen: server.ListenAddrs()[0]}})
+	findings := examineKafka(t.Context(), []config.Listener{{Listen: server.ListenAddrs()[0]}})
 	require.Equal(t, warn("maintenance", "compaction of prices keeps failing on node 3: prices-0: no space left"), findings[len(findings)-1])
 }

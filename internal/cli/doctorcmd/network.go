@@ -26,7 +26,7 @@ import (
 const answerTime = 3 * time.Second
 
 // examineKafka checks the Kafka listeners and their advertised addresses, whether a server is running or not.
-func examineKafka(ctx context.Context, listeners []Listener) []Finding {
+func examineKafka(ctx context.Context, listeners []config.Listener) []Finding {
 	var findings []Finding
 	var first *kadm.Metadata // from the first listener that answers
 	for _, l := range listeners {
@@ -46,7 +46,7 @@ func examineKafka(ctx context.Context, listeners []Listener) []Finding {
 }
 
 // examineListener checks one Kafka listener. It returns the metadata of the server there, or nil if there is none.
-func examineListener(ctx context.Context, l Listener) ([]Finding, *kadm.Metadata) {
+func examineListener(ctx context.Context, l config.Listener) ([]Finding, *kadm.Metadata) {
 	local := localAddress(l.Listen)
 	findings := adviseAdvertised(l)
 	if !answers(ctx, local) {
@@ -132,7 +132,7 @@ func examineAdvertised(ctx context.Context, told string, node int32, asked kadm.
 }
 
 // adviseAdvertised checks the configuration alone for common mistakes.
-func adviseAdvertised(l Listener) []Finding {
+func adviseAdvertised(l config.Listener) []Finding {
 	const check = "advertised address"
 	listen, _, _ := net.SplitHostPort(auth.Address(l.Listen)) // the configuration was checked
 	told, _, _ := net.SplitHostPort(l.Advertise)
@@ -169,11 +169,11 @@ func resolves(ctx context.Context, address string) Finding {
 // examineHTTP checks the HTTP listener.
 func examineHTTP(ctx context.Context, s config.Server) Finding {
 	const check = "http listener"
-	local := localAddress(s.HTTPListen)
+	local := localAddress(s.HTTP)
 	if !answers(ctx, local) {
-		return canListen(ctx, check, s.HTTPListen)
+		return canListen(ctx, check, s.HTTP)
 	}
-	status, text, err := get(ctx, auth.ProtocolOf(s.HTTPListen).HTTPScheme()+"://"+local+"/readyz")
+	status, text, err := get(ctx, auth.ProtocolOf(s.HTTP).HTTPScheme()+"://"+local+"/readyz")
 	switch {
 	case err != nil:
 		return fail(check, "%s: %v", local, err)

@@ -34,10 +34,10 @@ func examineOpenListeners(s config.Server, settings security.Config) (open []Fin
 			}
 		}
 	}
-	examine("kafka-listen", s.KafkaListen...)
-	examine("flight-listen", s.FlightListen)
-	examine("http-listen", s.HTTPListen)
-	examine("postgres-listen", s.PostgresListen)
+	examine("kafka-listen", s.KafkaListen()...)
+	examine("flight-listen", s.Tables.Flight.Listen)
+	examine("http-listen", s.HTTP)
+	examine("postgres-listen", s.Tables.PostgresListen)
 	if !secured {
 		return nil
 	}
@@ -47,10 +47,10 @@ func examineOpenListeners(s config.Server, settings security.Config) (open []Fin
 // examineCertificates checks the TLS files, and that the running listeners serve them.
 func examineCertificates(ctx context.Context, server Server, now time.Time) []Finding {
 	const check = "certificate"
-	if err := server.SecurityError; err != nil {
+	if err := server.Settings.CheckSecurity(); err != nil {
 		return []Finding{fail("security settings", "%v", err)}
 	}
-	files := server.Security.Files()
+	files := server.Settings.Security.Files()
 	if files.Cert == "" {
 		return nil
 	}
@@ -75,8 +75,8 @@ func examineCertificates(ctx context.Context, server Server, now time.Time) []Fi
 		all = append(all, warn("private key", "every user of this machine can read %s", files.Key))
 	}
 	s := server.Settings
-	others := []Listener{{Listen: s.FlightListen, Advertise: s.FlightAdvertise}, {Listen: s.HTTPListen}}
-	for _, l := range slices.Concat(server.Kafka, others) {
+	others := []config.Listener{{Listen: s.Tables.Flight.Listen, Advertise: s.Tables.Flight.Advertise}, {Listen: s.HTTP}}
+	for _, l := range slices.Concat(kafkaListeners(s), others) {
 		if auth.ProtocolOf(l.Listen).TLS() {
 			all = append(all, examineTLSListener(ctx, l, bundle.Certificate.Leaf)...)
 		}
@@ -87,10 +87,10 @@ func examineCertificates(ctx context.Context, server Server, now time.Time) []Fi
 // examineEtcdCertificate checks the one with which the node calls etcd, and with which a voter serves it.
 func examineEtcdCertificate(s config.Server, now time.Time) []Finding {
 	const check = "etcd certificate"
-	if s.MetaCert == "" {
+	if s.MetaStore.Cert == "" {
 		return nil
 	}
-	pair, err := certs.LoadKeyPair(s.MetaCert, s.MetaKey)
+	pair, err := certs.LoadKeyPair(s.MetaStore.Cert, s.MetaStore.Key)
 	if err != nil {
 		return []Finding{fail(check, "%v", err)}
 	}
@@ -110,7 +110,7 @@ func examineValidity(check string, c *x509.Certificate, now time.Time) Finding {
 	return Okay(check, "%s is valid until %s", subject, until)
 }
 
-func examineTLSListener(ctx context.Context, l Listener, leaf *x509.Certificate) (all []Finding) {
+func examineTLSListener(ctx context.Context, l config.Listener, leaf *x509.Certificate) (all []Finding) {
 	address, report := l.Advertise, fail
 	if address == "" {
 		address, report = l.Listen, warn // clients may know it by another name
@@ -142,7 +142,7 @@ func servedCertificate(ctx context.Context, address string) (leaf *x509.Certific
 }
 
 // examineSecuredListener checks a running Kafka listener as far as that is possible without credentials.
-func examineSecuredListener(ctx context.Context, l Listener) []Finding {
+func examineSecuredListener(ctx context.Context, l config.Listener) []Finding {
 	all := []Finding{Okay("kafka listener", "%s accepts connections; not logged in to %s", localAddress(l.Listen), auth.ProtocolOf(l.Listen))}
 	if l.Advertise != "" && !answers(ctx, l.Advertise) {
 		all = append(all, fail("advertised address", "%s is advertised, but nothing answers there from here", l.Advertise))

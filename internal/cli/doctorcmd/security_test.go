@@ -6,15 +6,16 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/internal/meta/metastore"
 	"github.com/tidemark-io/tidemark/internal/node/config"
 	"github.com/tidemark-io/tidemark/internal/service/security"
 	"github.com/tidemark-io/tidemark/internal/service/security/authtest"
 )
 
 func TestAnOpenListenerFailsOnlyBesideASecuredOne(t *testing.T) {
-	s := config.Server{KafkaListen: []string{"0.0.0.0:9092"}, FlightListen: "0.0.0.0:9123"}
+	s := config.Server{Kafka: []config.Listener{{Listen: "0.0.0.0:9092"}}, Tables: config.Tables{Flight: config.Listener{Listen: "0.0.0.0:9123"}}}
 	require.Empty(t, examineOpenListeners(s, security.Config{}))
-	s.KafkaListen[0] = "SASL_SSL://0.0.0.0:9092"
+	s.Kafka[0].Listen = "SASL_SSL://0.0.0.0:9092"
 	findings := examineOpenListeners(s, security.Config{})
 	require.Len(t, findings, 1)
 	require.Equal(t, StatusFail, findings[0].Status)
@@ -26,7 +27,7 @@ func TestTheCertificateForEtcdIsExaminedToo(t *testing.T) {
 	ca := authtest.NewCA(t.TempDir())
 	for lifetime, want := range map[time.Duration]string{authtest.Year: StatusOK, time.Hour: StatusWarn, -time.Minute: StatusFail} {
 		file := ca.Issue("etcd", lifetime).File
-		findings := examineEtcdCertificate(config.Server{MetaCert: file, MetaKey: file}, time.Now())
+		findings := examineEtcdCertificate(config.Server{MetaStore: metastore.MetaStore{Cert: file, Key: file}}, time.Now())
 		require.Len(t, findings, 1)
 		require.Equal(t, want, findings[0].Status)
 	}

@@ -19,9 +19,9 @@ func examineSQL(ctx context.Context, server Server) Finding {
 	const check = "sql workers"
 	s := server.Settings
 	switch {
-	case s.SQL.Enabled == "false":
+	case s.SQL.Disabled:
 		return Okay(check, "turned off")
-	case s.SQL.Enabled != "true" && takesRemoteSQL(s):
+	case !s.SQL.Remote && takesRemoteSQL(s):
 		return warn(check, "off, because other machines can connect; views and most SQL need --sql on some node, and DuckDB from 'tidemark sql install'")
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, workerStartTime, errSlowWorker)
@@ -33,7 +33,7 @@ func examineSQL(ctx context.Context, server Server) Finding {
 	switch {
 	case err == nil:
 		return Okay(check, "%s starts a worker with DuckDB", python)
-	case s.SQL.Enabled == "true" || s.SQL.Python != "python3":
+	case s.SQL.Remote || s.SQL.Python != "python3":
 		return fail(check, "%v", err)
 	}
 	return warn(check, "%v", err)
@@ -45,6 +45,6 @@ func takesRemoteSQL(s config.Server) bool {
 		host, _, err := net.SplitHostPort(auth.Address(listener))
 		return err == nil && !isLoopback(host)
 	}
-	hasConsole := s.Console.Enabled && s.HTTPListen != ""
-	return isRemote(s.FlightListen) || isRemote(s.PostgresListen) || (hasConsole && (isRemote(s.HTTPListen) || s.Console.Hosts != ""))
+	hasConsole := !s.Console.Disabled && s.HTTP != ""
+	return isRemote(s.Tables.Flight.Listen) || isRemote(s.Tables.PostgresListen) || (hasConsole && (isRemote(s.HTTP) || len(s.Console.Hosts) > 0))
 }

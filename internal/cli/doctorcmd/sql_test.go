@@ -7,6 +7,8 @@ import (
 	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark-io/tidemark/internal/node/config"
 )
 
 func TestWorkersThatCannotStartFailOnlyIfTheSettingsAskForThem(t *testing.T) {
@@ -24,7 +26,8 @@ func TestWorkersThatCannotStartFailOnlyIfTheSettingsAskForThem(t *testing.T) {
 		{"false", "python3", "127.0.0.1:9123", missing, StatusOK, "turned off"},
 	} {
 		server := Server{StartSQLWorker: func(context.Context) (string, error) { return c.python, c.start }}
-		server.Settings.SQL.Enabled, server.Settings.SQL.Python, server.Settings.FlightListen = c.enabled, c.python, c.flight
+		server.Settings.SQL = config.SQL{Disabled: c.enabled == "false", Remote: c.enabled == "true", Python: c.python}
+		server.Settings.Tables.Flight.Listen = c.flight
 		found := examineSQL(t.Context(), server)
 		require.Equal(t, c.status, found.Status, c)
 		require.Contains(t, found.Detail, c.detail)
@@ -37,7 +40,7 @@ func TestAWorkerThatStartsTooSlowlyIsNotReportedAsKilled(t *testing.T) {
 			<-ctx.Done()
 			return "", errors.New("signal: killed")
 		}}
-		server.Settings.SQL.Enabled = "true"
+		server.Settings.SQL.Remote = true
 		found := examineSQL(t.Context(), server)
 		require.Equal(t, StatusFail, found.Status)
 		require.Contains(t, found.Detail, "no SQL worker has started within 30s")

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/api/option"
 
 	"github.com/tidemark-io/tidemark/internal/node/config"
+	"github.com/tidemark-io/tidemark/internal/service/table/streamhost"
 	"github.com/tidemark-io/tidemark/internal/testing/faultstore"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/objstore/mem"
@@ -79,11 +80,11 @@ func TestAStoreThatDeniesWritesGetsOneFinding(t *testing.T) {
 
 func TestTheCostFollowsTheIntervalsOfTheWAL(t *testing.T) {
 	cost := func(steady, blocked time.Duration) string {
-		return estimateCost(config.Server{WALBatchInterval: steady, WALBlockedInterval: blocked}).Detail
+		return estimateCost(config.Server{Streams: streamhost.StreamConfig{WALBatchInterval: steady, WALBlockedInterval: blocked}}).Detail
 	}
-	require.Contains(t, cost(-1, -1), "up to $53 with steady writes, up to $260 with writers that wait")
-	require.Contains(t, cost(time.Second, -1), "up to $14 with steady writes, up to $14 with")
-	require.Contains(t, cost(-1, 0), "up to $53 with steady writes, a PUT for every write with")
+	require.Contains(t, cost(0, 0), "up to $53 with steady writes, up to $260 with writers that wait")
+	require.Contains(t, cost(time.Second, 0), "up to $14 with steady writes, up to $14 with")
+	require.Contains(t, cost(0, config.None), "up to $53 with steady writes, a PUT for every write with")
 }
 
 // answering serves the first body whose key is in a request's query, and otherwise a refusal.

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/tidemark-io/tidemark/internal/engine/stream"
 	"github.com/tidemark-io/tidemark/internal/node/config"
 	"github.com/tidemark-io/tidemark/internal/service/table/streamhost"
 )
@@ -24,14 +23,10 @@ func estimateCost(s config.Server) Finding {
 		return Okay("store cost", "at S3's list prices, a month of one node: $%d idle and $%.0f for each TiB stored, without the WAL store",
 			idleNodePerMonth, pricePerTiBMonth)
 	}
-	defaults := stream.DefaultConfig()
-	steady, blocked := defaults.WALBatchInterval, defaults.WALBlockedInterval
-	if s.WALBatchInterval >= 0 {
-		steady, blocked = s.WALBatchInterval, s.WALBatchInterval
-	}
-	if s.WALBlockedInterval >= 0 {
-		blocked = min(s.WALBlockedInterval, steady)
-	}
+	inBucket := streamhost.Config{Store: "s3://any", Streams: s.Streams} // a directory has other defaults, and no prices
+	engine, _ := inBucket.EngineConfig()                                 // the settings were checked when they were loaded
+	steady := engine.WALBatchInterval
+	blocked := min(engine.WALBlockedInterval, steady)
 	return Okay("store cost", "at S3's list prices, a month of one node: $%d idle, %s with steady writes, %s with writers that wait; "+
 		"and $%.0f for each TiB stored", idleNodePerMonth, monthlyPuts(steady), monthlyPuts(blocked), pricePerTiBMonth)
 }

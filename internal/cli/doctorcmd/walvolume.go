@@ -72,11 +72,11 @@ func measureVolume(dir string) (has volume, _ error) {
 // neededVolume allows for the files of two upload intervals.
 func neededVolume(s config.Server) volume {
 	interval := localBatchInterval
-	if s.WALBatchInterval >= 0 {
-		interval = max(s.WALBatchInterval, time.Millisecond) // a sync takes about as long
+	if s.Streams.WALBatchInterval != 0 {
+		interval = max(s.Streams.WALBatchInterval, time.Millisecond) // a sync takes about as long
 	}
-	files := 2 * int64(s.UploadInterval/interval)
-	return volume{bytes: walUploads*min(s.UploadThreshold, 1<<40) + files*fileBlock, files: files}
+	files := 2 * int64(s.Streams.UploadInterval/interval)
+	return volume{bytes: walUploads*min(s.Streams.UploadThreshold, 1<<40) + files*fileBlock, files: files}
 }
 
 func judgeWALVolume(has, needs volume) Finding {

@@ -8,10 +8,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/node/config"
+	"github.com/tidemark-io/tidemark/internal/service/table/streamhost"
 )
 
 func TestAWALVolumeIsJudgedByItsBytesAndItsInodes(t *testing.T) {
-	s := config.Server{WALBatchInterval: -1, UploadInterval: time.Minute, UploadThreshold: 100 << 20}
+	s := config.Server{Streams: streamhost.StreamConfig{UploadInterval: time.Minute, UploadThreshold: 100 << 20}}
 	for has, want := range map[volume]string{
 		{bytes: 512 << 20, files: 25_000}: string(StatusOK),
 		{bytes: 512 << 20, files: -1}:     string(StatusOK),

@@ -43,7 +43,7 @@ func memberOptions(s config.Server, log *slog.Logger) (etcdmember.Options, error
 	client, err := serverconf.Quorum(s)
 	return etcdmember.Options{
 		Node: s.NodeID, Quorum: client, Dir: serverconf.EtcdDir(s), ListenHost: s.ListenHost, ElectionTimeout: s.EtcdElectionTimeout,
-		CACert: s.MetaCACert, Cert: s.MetaCert, Key: s.MetaKey, Log: log,
+		CACert: s.MetaStore.CACert, Cert: s.MetaStore.Cert, Key: s.MetaStore.Key, Log: log,
 	}, err
 }
 

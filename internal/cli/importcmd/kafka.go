@@ -80,9 +80,8 @@ func readProperties(name string) (map[string]string, error) {
 
 // importOptions are the server's settings that matter to an import.
 func importOptions(s config.Server) importer.Options {
-	n := serverconf.NodeSettings(s, serverconf.Limits{})
 	return importer.Options{
-		Target: n.DataDir, NodeID: n.NodeID, TopicDefaults: n.TopicDefaults, TopicPatterns: n.TopicPatterns,
+		Target: s.DataDir, NodeID: s.NodeID, TopicDefaults: s.AllTopicDefaults(), TopicPatterns: s.TopicPatterns,
 	}
 }
 

@@ -39,7 +39,7 @@ func MetaSource(c *cobra.Command, f *serverconf.Flags) (offline.MetaSource, conf
 	if err != nil {
 		return offline.MetaSource{}, config.Server{}, err
 	}
-	return offline.MetaSource{DataDir: loaded.Server.DataDir, MetaStore: serverconf.MetaStore(loaded.Server)}, loaded.Server, nil
+	return offline.MetaSource{DataDir: loaded.Server.DataDir, MetaStore: loaded.Server.MetaStore}, loaded.Server, nil
 }
 
 // inspects returns the RunE of a command that reads a metadata log and reports on it.

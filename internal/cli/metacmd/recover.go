@@ -64,7 +64,7 @@ Without --execute nothing changes: the command shows what would be rebuilt.`,
 		objects := &recoverBar{w: c.ErrOrStderr(), what: "reading objects"}
 		o.Store, o.NodeID, o.Progress, o.ObjectProgress = loaded.Server.Store, loaded.Server.NodeID, logs.set, objects.set
 		o.WALStore = loaded.Server.WALStore
-		o.MetaStore = serverconf.MetaStore(loaded.Server)
+		o.MetaStore = loaded.Server.MetaStore
 		plan, err := offline.RecoverMeta(c.Context(), loaded.Server.DataDir, o)
 		logs.finish()
 		objects.finish()

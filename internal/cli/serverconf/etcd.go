@@ -25,7 +25,7 @@ func EtcdDir(s config.Server) string {
 
 // Quorum returns a client of the voters. It reads the certificates.
 func Quorum(s config.Server) (*quorum.Client, error) {
-	c, err := metastore.EtcdConfig(MetaStore(s))
+	c, err := metastore.EtcdConfig(s.MetaStore)
 	if err != nil {
 		return nil, err
 	}
@@ -47,11 +47,11 @@ func CheckEtcd(s config.Server) error {
 		return errors.New("etcd-dir needs etcd-voters")
 	case !embedded && s.EtcdElectionTimeout != 0 && s.EtcdElectionTimeout != config.DefaultEtcdElectionTimeout:
 		return errors.New("etcd-election-timeout needs etcd-voters")
-	case embedded && s.EtcdElectionTimeout > min(s.BrokerSessionTimeout, maxElectionTimeout):
+	case embedded && s.EtcdElectionTimeout > min(s.Cluster.SessionTimeout, maxElectionTimeout):
 		return errors.New("etcd-election-timeout is at most broker.session.timeout.ms, and at most 50s")
-	case embedded && (s.MetaCACert == "" || s.MetaCert == "" || s.MetaKey == ""):
+	case embedded && (s.MetaStore.CACert == "" || s.MetaStore.Cert == "" || s.MetaStore.Key == ""):
 		return errors.New("etcd-voters needs meta-cacert, meta-cert and meta-key; 'tidemark cluster init' writes them")
-	case embedded && s.MetaUser != "":
+	case embedded && s.MetaStore.User != "":
 		return errors.New("meta-user is for an outside etcd; the embedded one knows nodes by their certificates")
 	case s.EtcdDir != "" && filepath.Clean(s.EtcdDir) == filepath.Clean(s.DataDir):
 		return errors.New("etcd-dir is data-dir; expected a directory of its own")

@@ -117,13 +117,13 @@ func explainListen(server config.Server, failed *net.OpError, err error) error {
 
 // listenFlag returns the flag that set an address, as far as that can be determined.
 func listenFlag(server config.Server, address string) string {
-	if address == auth.Address(server.HTTPListen) && !slices.Contains(server.KafkaListen, address) {
+	if address == auth.Address(server.HTTP) && !slices.Contains(server.KafkaListen(), address) {
 		return "--http-listen"
 	}
-	if address == auth.Address(server.FlightListen) && !slices.Contains(server.KafkaListen, address) {
+	if address == auth.Address(server.Tables.Flight.Listen) && !slices.Contains(server.KafkaListen(), address) {
 		return "--flight-listen"
 	}
-	if address == auth.Address(server.PostgresListen) && !slices.Contains(server.KafkaListen, address) {
+	if address == auth.Address(server.Tables.PostgresListen) && !slices.Contains(server.KafkaListen(), address) {
 		return "--postgres-listen"
 	}
 	return "--kafka-listen"

@@ -16,6 +16,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/ownership"
 	"github.com/tidemark-io/tidemark/internal/format/topicconfig"
+	"github.com/tidemark-io/tidemark/internal/node"
 	"github.com/tidemark-io/tidemark/internal/node/config"
 )
 
@@ -167,11 +168,11 @@ func noteDirectories(c *cobra.Command, s config.Server) {
 // checkTogether checks keys that depend on each other, and the settings of topics.
 func checkTogether(s config.Server) error {
 	wrong := checkAdvertisedProtocols(s)
-	if s.QueuedMaxRequestBytes >= 0 && s.QueuedMaxRequestBytes < 2*s.SocketRequestMaxBytes {
+	if s.QueuedMaxRequestBytes > 0 && s.QueuedMaxRequestBytes < 2*int64(s.SocketRequestMaxBytes) {
 		wrong = append(wrong, fmt.Errorf("queued.max.request.bytes is %d: expected at least twice socket.request.max.bytes, which is %d",
 			s.QueuedMaxRequestBytes, s.SocketRequestMaxBytes))
 	}
-	if listens, told := len(s.KafkaListen), len(s.KafkaAdvertise); told > listens {
+	if listens, told := len(s.KafkaListen()), len(s.Kafka); told > listens {
 		wrong = append(wrong, fmt.Errorf("kafka-advertise has %d addresses and kafka-listen %d: expected one for each, in the same order",
 			told, listens))
 	}
@@ -187,6 +188,6 @@ func checkTogether(s config.Server) error {
 			wrong = append(wrong, fmt.Errorf("%s: pattern %q: %w", config.TopicPatterns, p.Pattern, err))
 		}
 	}
-	settings := NodeSettings(s, MachineLimits(s))
-	return errors.Join(append(wrong, CheckEtcd(s), settings.CheckStreams(), settings.CheckDiskless())...)
+	settings := MachineLimits(s).Fit(s)
+	return errors.Join(append(wrong, CheckEtcd(s), settings.StreamHost().CheckStreams(), node.CheckDiskless(s))...)
 }

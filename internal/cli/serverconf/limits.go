@@ -1,6 +1,7 @@
 package serverconf
 
 import (
+	"cmp"
 	"log/slog"
 	"math"
 	"os"
@@ -38,7 +39,7 @@ const (
 // goLimit the value of GOMEMLIMIT, and descriptors how many the process may have; 0 is no limit or unknown.
 func DecideLimits(s config.Server, container, goLimit, descriptors int64) Limits {
 	l := Limits{
-		Memory: s.MemoryLimit, openFiles: int(s.MaxOpenFiles), connections: unlimited(s.MaxConnections),
+		Memory: s.MemoryLimit, openFiles: s.MaxOpenFiles, connections: s.MaxConnections,
 		requestBytes: s.QueuedMaxRequestBytes, pending: int(min(descriptors/pendingShare, maxPending)),
 	}
 	if goLimit > 0 {
@@ -48,7 +49,7 @@ func DecideLimits(s config.Server, container, goLimit, descriptors int64) Limits
 	l.sql = decideSQL(s.SQL, usable, l.Memory)
 	if l.Memory == 0 {
 		l.Memory = usable
-		if s.SQL.Enabled == "true" { // with auto there may never be a worker, so workers get only what the server is not using
+		if s.SQL.Remote { // with auto there may never be a worker, so workers get only what the server is not using
 			l.Memory -= l.sql.share
 		}
 	}
@@ -58,13 +59,20 @@ func DecideLimits(s config.Server, container, goLimit, descriptors int64) Limits
 	if l.connections == 0 {
 		l.connections = int(descriptors / connectionsShare) // idle clients must not keep a log from opening its next segment
 	}
-	if l.requestBytes < 0 {
-		l.requestBytes = 0
-		if l.Memory > 0 {
-			l.requestBytes = max(memplan.Requests.Of(l.Memory), 2*s.SocketRequestMaxBytes)
-		}
+	if l.requestBytes == 0 && l.Memory > 0 {
+		l.requestBytes = max(memplan.Requests.Of(l.Memory), 2*int64(s.SocketRequestMaxBytes))
 	}
 	return l
+}
+
+// Fit returns s with the limits in place of what it leaves to the machine.
+func (l Limits) Fit(s config.Server) config.Server {
+	s.MemoryLimit, s.QueuedMaxRequestBytes = l.Memory, l.requestBytes
+	s.MaxOpenFiles, s.MaxConnections, s.MaxPendingConnections = l.openFiles, l.connections, l.pending
+	s.SQL.Workers = cmp.Or(l.sql.workers, s.SQL.Workers)
+	s.SQL.Memory = cmp.Or(l.sql.each, s.SQL.Memory)
+	s.SQL.TotalMemory = l.sql.total
+	return s
 }
 
 // MachineLimits calls DecideLimits for this process.

@@ -6,34 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidemark-io/tidemark/internal/base/cmdline"
 	"github.com/tidemark-io/tidemark/internal/node/config"
-	"github.com/tidemark-io/tidemark/internal/service/security"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
-	"github.com/tidemark-io/tidemark/internal/service/security/oauth"
 )
-
-// Security converts the keys of TLS, authentication and ACLs.
-func Security(server config.Server) security.Config {
-	s := server.Security
-	return security.Config{
-		TLSCert: s.TLSCert, TLSKey: s.TLSKey, TLSClientCA: s.TLSClientCA, PrincipalMapping: s.PrincipalMapping,
-		Mechanisms: itemsOf(strings.ToUpper(s.Mechanisms), cmdline.Words), MaxReauth: s.MaxReauth,
-		OAuth:         oauth.Config{JWKSURL: s.JWKSURL, Issuer: s.Issuer, Audiences: itemsOf(s.Audiences, cmdline.Names), UserClaim: s.UserClaim},
-		BootstrapUser: strings.TrimRight(s.BootstrapUser, "\r\n"), // a secret made from a file often ends in a line break
-		SuperUsers:    splitList(s.SuperUsers, ";"), EnforceACLs: s.EnforceACLs, AllowUnprotected: s.AllowUnprotected,
-	}
-}
-
-func splitList(text, separator string) (items []string) {
-	for item := range strings.SplitSeq(text, separator) {
-		item = strings.TrimSpace(item)
-		if item != "" {
-			items = append(items, item)
-		}
-	}
-	return items
-}
 
 // applyListenHost moves the listeners that no source has set to listen-host. They remain defaults, so that a container image can
 // listen on all addresses without deciding how the listeners are secured.
@@ -42,7 +17,7 @@ func applyListenHost(l *config.Loaded) {
 	if s.ListenHost == "" {
 		return
 	}
-	listeners := map[string]*string{"kafka-listen": &s.KafkaListen[0], "flight-listen": &s.FlightListen, "http-listen": &s.HTTPListen}
+	listeners := map[string]*string{"kafka-listen": &s.Kafka[0].Listen, "flight-listen": &s.Tables.Flight.Listen, "http-listen": &s.HTTP}
 	for i, v := range l.Values {
 		if listener := listeners[v.Key]; listener != nil && v.Source == config.DefaultSource {
 			_, port, _ := net.SplitHostPort(*listener) // a default parses
@@ -56,36 +31,36 @@ func applyListenHost(l *config.Loaded) {
 // only by name. PostgreSQL's listener serves the same tables as Flight, so it takes Flight's protocol unless that would drop the login.
 // If it was not configured, it is also off when Flight is.
 func inheritProtocol(l *config.Loaded) {
-	s, secured := &l.Server, Security(l.Server)
-	hasLogin := func(listener string) bool { return secured.Authenticates(auth.ProtocolOf(listener)) }
+	s := &l.Server
+	hasLogin := func(listener string) bool { return s.Security.Authenticates(auth.ProtocolOf(listener)) }
 	kafka := auth.Plaintext
-	if i := slices.IndexFunc(s.KafkaListen, hasLogin); i >= 0 {
-		kafka = auth.ProtocolOf(s.KafkaListen[i])
+	if i := slices.IndexFunc(s.KafkaListen(), hasLogin); i >= 0 {
+		kafka = auth.ProtocolOf(s.Kafka[i].Listen)
 	}
-	for i, listener := range s.KafkaListen {
-		s.KafkaListen[i] = withProtocol(listener, kafka)
+	for i, listener := range s.KafkaListen() {
+		s.Kafka[i].Listen = withProtocol(listener, kafka)
 	}
-	s.FlightListen = withProtocol(s.FlightListen, kafka)
-	s.HTTPListen = withProtocol(s.HTTPListen, kafka)
+	s.Tables.Flight.Listen = withProtocol(s.Tables.Flight.Listen, kafka)
+	s.HTTP = withProtocol(s.HTTP, kafka)
 	postgres := kafka
-	if hasLogin(s.FlightListen) || kafka == auth.Plaintext {
-		postgres = auth.ProtocolOf(s.FlightListen)
+	if hasLogin(s.Tables.Flight.Listen) || kafka == auth.Plaintext {
+		postgres = auth.ProtocolOf(s.Tables.Flight.Listen)
 	}
-	s.PostgresListen = withProtocol(s.PostgresListen, postgres)
+	s.Tables.PostgresListen = withProtocol(s.Tables.PostgresListen, postgres)
 
 	for i, v := range l.Values {
 		switch v.Key {
 		case "kafka-listen":
-			l.Values[i].Value = strings.Join(s.KafkaListen, ",")
+			l.Values[i].Value = strings.Join(s.KafkaListen(), ",")
 		case "flight-listen":
-			l.Values[i].Value = s.FlightListen
+			l.Values[i].Value = s.Tables.Flight.Listen
 		case "http-listen":
-			l.Values[i].Value = s.HTTPListen
+			l.Values[i].Value = s.HTTP
 		case "postgres-listen":
-			if v.Source == config.DefaultSource && s.FlightListen == "" {
-				s.PostgresListen = ""
+			if v.Source == config.DefaultSource && s.Tables.Flight.Listen == "" {
+				s.Tables.PostgresListen = ""
 			}
-			l.Values[i].Value = s.PostgresListen
+			l.Values[i].Value = s.Tables.PostgresListen
 		}
 	}
 }
@@ -105,9 +80,9 @@ func checkAdvertisedProtocols(s config.Server) (wrong []error) {
 			wrong = append(wrong, fmt.Errorf("%s is advertised for the listener %s, whose protocol is %s", advertise, listen, auth.ProtocolOf(listen)))
 		}
 	}
-	for i := range min(len(s.KafkaListen), len(s.KafkaAdvertise)) {
-		check(s.KafkaListen[i], s.KafkaAdvertise[i])
+	for _, l := range s.Kafka[:len(s.KafkaListen())] {
+		check(l.Listen, l.Advertise)
 	}
-	check(s.FlightListen, s.FlightAdvertise)
+	check(s.Tables.Flight.Listen, s.Tables.Flight.Advertise)
 	return wrong
 }

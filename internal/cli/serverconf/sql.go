@@ -1,20 +1,11 @@
 package serverconf
 
 import (
-	"cmp"
 	"log/slog"
 
-	"github.com/tidemark-io/tidemark/internal/node"
 	"github.com/tidemark-io/tidemark/internal/node/config"
 	"github.com/tidemark-io/tidemark/internal/service/sqlpool"
 )
-
-func sqlSettings(c config.SQL, l sqlLimits) node.SQLConfig {
-	return node.SQLConfig{
-		Disabled: c.Enabled == "false", Remote: c.Enabled == "true", Python: c.Python, Timeout: c.Timeout,
-		Workers: cmp.Or(l.workers, int(c.Workers)), Memory: cmp.Or(l.each, c.Memory), TotalMemory: l.total,
-	}
-}
 
 // sqlLimits fit the SQL workers into a container. The zero value leaves them as they are configured.
 type sqlLimits struct {
@@ -27,7 +18,7 @@ type sqlLimits struct {
 // decideSQL plans the workers in a container of which total bytes may be used. They get what the server's own limit leaves, or up
 // to half if that is 0.
 func decideSQL(c config.SQL, total, server int64) sqlLimits {
-	if total == 0 || c.Workers == 0 || c.Enabled == "false" {
+	if total == 0 || c.Workers == 0 || c.Disabled {
 		return sqlLimits{}
 	}
 	share := total - server
@@ -48,7 +39,7 @@ func decideSQL(c config.SQL, total, server int64) sqlLimits {
 
 // report logs the plan of a server whose SQL settings were chosen.
 func (l sqlLimits) report(c config.SQL, logger *slog.Logger) {
-	chosen := c.Enabled == "true" || c.Memory != sqlpool.DefaultMemory || c.Workers != sqlpool.DefaultWorkers
+	chosen := c.Remote || c.Memory != sqlpool.DefaultMemory || c.Workers != sqlpool.DefaultWorkers
 	if l.total == 0 || !chosen {
 		return
 	}

@@ -14,7 +14,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/format/topicconfig"
-	"github.com/tidemark-io/tidemark/internal/node/config"
 )
 
 func TestATopicIsWarnedOfItsOwnInactiveSettings(t *testing.T) {
@@ -36,7 +35,7 @@ func TestATopicIsWarnedOfItsOwnInactiveSettings(t *testing.T) {
 func TestASettingThatNothingReadsIsListedAsInactive(t *testing.T) {
 	var code bytes.Buffer
 	require.NoError(t, filepath.WalkDir("../../..", func(name string, d fs.DirEntry, err error) error {
-		if err == nil && slices.Contains([]string{"topicconfig", "config", "interop", ".git"}, d.Name()) && d.IsDir() {
+		if err == nil && slices.Contains([]string{"topicconfig", "interop", ".git"}, d.Name()) && d.IsDir() {
 			return fs.SkipDir
 		}
 		if err != nil || !strings.HasSuffix(name, ".go") || strings.HasSuffix(name, "_test.go") {
@@ -58,7 +57,6 @@ func TestASettingThatNothingReadsIsListedAsInactive(t *testing.T) {
 		}
 	}
 	audit(reflect.TypeFor[topicconfig.Config]())
-	audit(reflect.TypeFor[config.Server]())
 	require.Equal(t, []string{"ErrorsDeadLetterQueueGroupEnable"}, unread, "use the setting, or list it in inactive.go and here")
 	require.NotEmpty(t, topicconfig.Default().Inactive("errors.deadletterqueue.group.enable"))
 }

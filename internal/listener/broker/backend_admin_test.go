@@ -1,7 +1,10 @@
 package broker
 
 import (
+	"cmp"
 	"context"
+	"math"
+	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -88,6 +91,11 @@ func (b *testBackend) LogDirs() []backend.LogDir {
 func (b *testBackend) ServerConfigs() []backend.ServerConfig {
 	return []backend.ServerConfig{
 		{Name: "node.id", Value: "7", Default: "-1", Type: topicconfig.Int, Doc: "The node."},
+		{Name: "num.partitions", Value: strconv.Itoa(int(b.started.NumPartitions)), Default: "1", Type: topicconfig.Int},
+		{Name: maxConnections, Value: strconv.Itoa(cmp.Or(b.started.MaxConnections, math.MaxInt32)), Default: "2147483647", Type: topicconfig.Int},
+		{Name: maxConnectionsPerIP, Value: strconv.Itoa(cmp.Or(b.started.MaxConnectionsPerIP, math.MaxInt32)), Default: "2147483647", Type: topicconfig.Int},
+		{Name: "auto.create.topics.enable", Value: "true", Default: "true", Type: topicconfig.Boolean},
+		{Name: "socket.request.max.bytes", Value: "104857600", Default: "104857600", Type: topicconfig.Int},
 		{Name: "password", Value: "hush", Default: "", Type: topicconfig.String, Secret: true},
 	}
 }

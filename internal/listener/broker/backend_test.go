@@ -27,6 +27,7 @@ const (
 
 // testBackend is a node without metadata log: topics in a map, their partitions real logs on a file system in memory.
 type testBackend struct {
+	started    ServerSettings // what the node describes
 	t          testing.TB
 	disk       vfs.FS
 	env        *kafkalog.Env

@@ -142,8 +142,7 @@ func defaultSynonyms(n backend.NodeConfigs, d topicconfig.Definition) []configSy
 	return append(synonyms, configSynonym{weakest.Name, scaledDown(d.Default, weakest.Scale), sourceDefault})
 }
 
-// brokerEntries describes the settings of this node: those of the node itself, those of [Options], and the defaults of
-// topics.
+// brokerEntries describes the settings of this node: those of the node itself, and the defaults of topics.
 func (c *call) brokerEntries() []configEntry {
 	nodes := c.server.backend.NodeConfigs()
 	var entries []configEntry
@@ -152,7 +151,11 @@ func (c *call) brokerEntries() []configEntry {
 			entries = append(entries, defaultEntry(nodes, d, s))
 		}
 	}
-	for _, s := range append(c.server.backend.ServerConfigs(), c.server.options.configs()...) {
+	page := backend.ServerConfig{
+		Name: "max.request.partition.size.limit", Value: strconv.Itoa(maxDescribedPartitions), Default: strconv.Itoa(maxDescribedPartitions),
+		Type: topicconfig.Int, Doc: "The most partitions of one page of DescribeTopicPartitions.",
+	}
+	for _, s := range append(c.server.backend.ServerConfigs(), page) {
 		entries = append(entries, serverEntry(nodes, s))
 	}
 	return entries

@@ -171,7 +171,7 @@ func TestEventsDescribeARequest(t *testing.T) {
 func TestOptionsAreChecked(t *testing.T) {
 	_, err := New(Options{})
 	require.ErrorContains(t, err, "Backend")
-	_, err = New(Options{Backend: &testBackend{}, QueuedMaxRequests: 65, NumPartitions: -1, QueuedMaxRequestBytes: 5})
+	_, err = New(Options{Backend: &testBackend{}, QueuedMaxRequests: 65, ServerSettings: ServerSettings{NumPartitions: -1, QueuedMaxRequestBytes: 5}})
 	require.ErrorContains(t, err, "QueuedMaxRequests is not in")
 	require.ErrorContains(t, err, "NumPartitions")
 	require.ErrorContains(t, err, "QueuedMaxRequestBytes")

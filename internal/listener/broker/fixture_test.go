@@ -79,6 +79,7 @@ func newRigOn(t testing.TB, disk vfs.FS, options ...func(*Options)) *rig {
 	for _, set := range options {
 		set(&o)
 	}
+	r.backend.started = o.WithDefaults()
 	var err error
 	r.server, err = New(o)
 	require.NoError(t, err)

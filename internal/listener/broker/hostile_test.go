@@ -314,7 +314,7 @@ func FuzzStream(f *testing.F) {
 		f.Add(frameOf(sample(a.key, a.max, topic), 1))
 	}
 	f.Fuzz(func(t *testing.T, stream []byte) {
-		s, err := New(Options{Backend: emptyBackend{}, SocketRequestMaxBytes: 1 << 16, Events: backend.Events{
+		s, err := New(Options{Backend: emptyBackend{}, ServerSettings: ServerSettings{SocketRequestMaxBytes: 1 << 16}, Events: backend.Events{
 			Panicked: func(p backend.Panicked) { t.Errorf("%v\n%s", p.Value, p.Stack) },
 		}})
 		require.NoError(t, err)

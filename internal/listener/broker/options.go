@@ -14,6 +14,8 @@ import (
 // Options are the settings of a [Server]. Zero values take the defaults; where a default is Kafka's, the field names
 // Kafka's setting.
 type Options struct {
+	ServerSettings
+
 	// Backend is the node. It must be set.
 	Backend backend.Backend
 
@@ -78,6 +80,31 @@ type Options struct {
 	// Events receives what happens; unset functions are not called.
 	Events backend.Events
 
+	// QueuedMaxRequests is how many requests of one connection may wait for their answers to be written; at that number
+	// the connection is not read. From 16 to 64; the default is 32. (Kafka's queued.max.requests is for all connections.)
+	QueuedMaxRequests int
+
+	// QueuedMaxResponseBytes is how many bytes of answers may wait on one connection before it is no longer read. The answer
+	// that exceeds the limit is still accepted. The default is 1 MiB.
+	QueuedMaxResponseBytes int
+
+	// RequestReadTimeout is how long the rest of a request may take after its first byte; each MiB of the request adds a
+	// thirtieth. At most a third of it may pass without any bytes. The default is 30 s. Kafka has no such limit.
+	RequestReadTimeout time.Duration
+
+	// ResponseWriteTimeout is how long a client may read nothing of a response that is being written to it. The default
+	// is 30 s. Kafka has no such limit.
+	ResponseWriteTimeout time.Duration
+
+	// Cluster is nil on a node without peers.
+	Cluster backend.Cluster
+
+	// Details fills in [backend.RequestDone.Topics] and [backend.RequestDone.ErrorCode], which costs a walk through each request and answer.
+	Details bool
+}
+
+// ServerSettings are the part of [Options] that the server's configuration sets.
+type ServerSettings struct {
 	// SocketRequestMaxBytes is the largest frame taken, without its size prefix (socket.request.max.bytes). The default
 	// is 100 MiB.
 	SocketRequestMaxBytes int32
@@ -96,24 +123,8 @@ type Options struct {
 	// between requests. The default is 256 MiB, or twice SocketRequestMaxBytes if that is larger; Kafka's is no limit.
 	QueuedMaxRequestBytes int64
 
-	// QueuedMaxRequests is how many requests of one connection may wait for their answers to be written; at that number
-	// the connection is not read. From 16 to 64; the default is 32. (Kafka's queued.max.requests is for all connections.)
-	QueuedMaxRequests int
-
-	// QueuedMaxResponseBytes is how many bytes of answers may wait on one connection before it is no longer read. The answer
-	// that exceeds the limit is still accepted. The default is 1 MiB.
-	QueuedMaxResponseBytes int
-
-	// RequestReadTimeout is how long the rest of a request may take after its first byte; each MiB of the request adds a
-	// thirtieth. At most a third of it may pass without any bytes. The default is 30 s. Kafka has no such limit.
-	RequestReadTimeout time.Duration
-
-	// ResponseWriteTimeout is how long a client may read nothing of a response that is being written to it. The default
-	// is 30 s. Kafka has no such limit.
-	ResponseWriteTimeout time.Duration
-
 	// ConnectionsMaxIdle is after how long an idle connection is closed (connections.max.idle.ms). No fetch is parked for
-	// longer either. The default is 10 min.
+	// longer either. The default is 10 min; negative is forever.
 	ConnectionsMaxIdle time.Duration
 
 	// MaxConnections and MaxConnectionsPerIP bound how many connections are open at a time (max.connections,
@@ -124,9 +135,6 @@ type Options struct {
 
 	// NumPartitions is the partition count of topics that are created without one (num.partitions). The default is 1.
 	NumPartitions int32
-
-	// Cluster is nil on a node without peers.
-	Cluster backend.Cluster
 
 	// DefaultReplicationFactor is the replica count of topics that are created without one (default.replication.factor). The
 	// default is 1.
@@ -146,23 +154,32 @@ type Options struct {
 	// MaxIncrementalFetchSessions is how many fetch sessions are kept (max.incremental.fetch.session.cache.slots). The
 	// default is 1000; negative is none.
 	MaxIncrementalFetchSessions int
-
-	// Details fills in [backend.RequestDone.Topics] and [backend.RequestDone.ErrorCode], which costs a walk through each request and answer.
-	Details bool
 }
 
+// WithDefaults replaces zero values by the defaults.
+func (s ServerSettings) WithDefaults() ServerSettings {
+	setDefault(&s.SocketRequestMaxBytes, 100<<20)
+	setDefault(&s.QueuedMaxRequestBytes, max(256<<20, 2*int64(s.SocketRequestMaxBytes)))
+	setDefault(&s.ConnectionsMaxIdle, 10*time.Minute)
+	setDefault(&s.NumPartitions, 1)
+	setDefault(&s.DefaultReplicationFactor, 1)
+	setDefault(&s.FetchMaxBytes, 55<<20)
+	setDefault(&s.MaxIncrementalFetchSessions, 1000)
+	return s
+}
+
+// forever is a time that is never reached, and can still be added to a clock.
+const forever = 100 * 365 * 24 * time.Hour
+
 func (o Options) withDefaults() Options {
-	setDefault(&o.SocketRequestMaxBytes, 100<<20)
-	setDefault(&o.QueuedMaxRequestBytes, max(256<<20, 2*int64(o.SocketRequestMaxBytes)))
+	o.ServerSettings = o.WithDefaults()
+	if o.ConnectionsMaxIdle < 0 || o.ConnectionsMaxIdle > forever {
+		o.ConnectionsMaxIdle = forever
+	}
 	setDefault(&o.QueuedMaxRequests, 32)
 	setDefault(&o.QueuedMaxResponseBytes, 1<<20)
 	setDefault(&o.RequestReadTimeout, 30*time.Second)
 	setDefault(&o.ResponseWriteTimeout, 30*time.Second)
-	setDefault(&o.ConnectionsMaxIdle, 10*time.Minute)
-	setDefault(&o.NumPartitions, 1)
-	setDefault(&o.DefaultReplicationFactor, 1)
-	setDefault(&o.FetchMaxBytes, 55<<20)
-	setDefault(&o.MaxIncrementalFetchSessions, 1000)
 	if o.Groups == nil {
 		o.Groups = noGroups{}
 	}
@@ -194,7 +211,6 @@ func (o Options) validate() error {
 		{o.QueuedMaxResponseBytes > 0, "QueuedMaxResponseBytes is negative"},
 		{o.RequestReadTimeout > 0, "RequestReadTimeout is negative"},
 		{o.ResponseWriteTimeout > 0, "ResponseWriteTimeout is negative"},
-		{o.ConnectionsMaxIdle > 0, "ConnectionsMaxIdle is negative"},
 		{o.MaxConnections >= 0, "MaxConnections is negative"},
 		{o.MaxConnectionsPerIP >= 0, "MaxConnectionsPerIP is negative"},
 		{o.NumPartitions > 0, "NumPartitions is negative"},

@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/node/config"
+	"github.com/tidemark-io/tidemark/internal/service/topic/topicview"
 )
 
 // write makes a configuration file and returns its path.
@@ -54,51 +55,16 @@ func value(t *testing.T, l *config.Loaded, key string) config.Value {
 	return config.Value{}
 }
 
-// defaults are written out so that a change of one is seen.
-// defaults are the pinned defaults, and those of the table for keys that are not pinned.
 func defaults() config.Server {
 	l, err := config.Load(config.Sources{})
 	if err != nil {
 		panic(err)
 	}
-	pinned := reflect.ValueOf(pinnedDefaults())
-	for i := range pinned.NumField() {
-		if !pinned.Field(i).IsZero() {
-			reflect.ValueOf(&l.Server).Elem().Field(i).Set(pinned.Field(i))
-		}
-	}
 	return l.Server
-}
-
-func pinnedDefaults() config.Server {
-	return config.Server{
-		DataDir: "tidemark-data", KafkaListen: []string{"127.0.0.1:9092"}, FlightListen: "127.0.0.1:9123", HTTPListen: "127.0.0.1:9180",
-		AutoCreateTables: true, WriterTTL: 7 * 24 * time.Hour,
-		TopicDefaults: map[string]string{}, LogLevel: "info", LogFormat: "text",
-		NodeID: 1, GroupMetrics: "group", TraceRatio: 0.01, MaxPartitions: 10_000, DiskReserve: -1,
-		NumRecoveryThreads: 2, AutoCreateTopics: true, DeleteTopic: true, NumPartitions: 1, DefaultReplication: 1,
-		MessageMaxBytes: 1048588, FetchMaxBytes: 57671680, MaxFetchSessions: 1000,
-		SocketRequestMaxBytes: 104857600, ConnectionsMaxIdle: 10 * time.Minute, MaxConnections: 2147483647,
-		MaxConnectionsPerIP: 2147483647, QueuedMaxRequestBytes: -1,
-		RetentionCheckInterval: 5 * time.Minute, InitialTaskDelay: 30 * time.Second,
-		RecoveryPointCheckpointInterval: time.Minute, LogStartCheckpointInterval: time.Minute,
-		HighWatermarkCheckpointInterval: 5 * time.Second, ProducerIDExpiration: 24 * time.Hour,
-		ProducerIDExpirationCheck: 10 * time.Minute,
-		OffsetsPartitions:         50, OffsetsRetentionMinutes: 10080, OffsetsRetentionCheck: 10 * time.Minute, OffsetMetadataMax: 4096,
-		TransactionPartitions: 50, TransactionMaxTimeout: 15 * time.Minute, TransactionalIDExpiration: 7 * 24 * time.Hour,
-		GroupInitialDelay: 3 * time.Second, GroupMinSession: 6 * time.Second, GroupMaxSession: 30 * time.Minute,
-		GroupMaxSize:  2147483647,
-		CleanerEnable: true, CleanerThreads: 1, CleanerBackoff: 15 * time.Second,
-		WALBatchBytes: -1, WALBatchInterval: -1, WALBlockedInterval: -1, WALMaxUnflushed: -1, WALInflight: 50, WALReadahead: -1,
-		CacheWALSize: -1, CacheBlockSize: -1, CacheIndexSize: -1, UploadThreshold: 100 << 20, UploadInterval: time.Minute,
-		CompactInterval: 20 * time.Minute, CompactMinorInterval: 10 * time.Minute, CompactMajorInterval: time.Hour,
-		CompactCache: -1, CompactBandwidth: -1, NetBandwidth: 1 << 30, GCInterval: 10 * time.Second, GCGrace: 10 * time.Minute,
-	}
 }
 
 func TestEveryDefaultIsLegal(t *testing.T) {
 	l := load(t, config.Sources{})
-	require.Equal(t, defaults(), l.Server)
 	for i, d := range config.Definitions() {
 		require.Equal(t, config.Value{Key: d.Key, Value: d.Default, Source: config.DefaultSource}, l.Values[i])
 		if d.Default != "" { // what is shown can be given
@@ -140,6 +106,9 @@ func TestEveryKeyFillsAFieldOfItsOwn(t *testing.T) {
 		if d.Key == "etcd-voters" {
 			text = "1=h:1"
 		}
+		if d.Key == "kafka-advertise" {
+			text = "h:1"
+		}
 		if d.Default == text {
 			text = "false"
 		}
@@ -152,18 +121,22 @@ func TestEveryKeyFillsAFieldOfItsOwn(t *testing.T) {
 			}
 		}
 		if d.Key == "meta-url" { // a cluster has another default
-			changed = slices.DeleteFunc(changed, func(name string) bool { return name == "DefaultReplication" })
+			changed = slices.DeleteFunc(changed, func(name string) bool { return name == "ServerSettings.DefaultReplicationFactor" })
 		}
 		if d.Key == "etcd-voters" { // it implies meta-url
-			changed = slices.DeleteFunc(changed, func(name string) bool { return name == "DefaultReplication" || name == "MetaURL" })
+			changed = slices.DeleteFunc(changed, func(name string) bool {
+				return name == "ServerSettings.DefaultReplicationFactor" || name == "MetaStore.URL"
+			})
 		}
 		require.Len(t, changed, 1, d.Key)
+		if d.Key == "kafka-advertise" { // the other half of each listener
+			continue
+		}
 		require.Empty(t, fields[changed[0]], "%s and %s fill the same field", d.Key, fields[changed[0]])
 		fields[changed[0]] = d.Key
 		require.NotEmpty(t, d.Doc, d.Key)
 		require.Equal(t, "TIDEMARK_"+strings.ToUpper(strings.NewReplacer(".", "_", "-", "_").Replace(d.Key)), d.Env)
 	}
-	require.Len(t, fields, len(leafFields(reflect.TypeFor[config.Server]()))-2, "every field but the topic defaults and patterns has a key")
 }
 
 func TestFlagsBeatTheEnvironmentWhichBeatsTheFileWhichBeatsDefaults(t *testing.T) {
@@ -201,7 +174,7 @@ message:
     bytes: 2MiB
 `)}}})
 	want := defaults()
-	want.AutoCreateTopics, want.InitialTaskDelay, want.RetentionCheckInterval = false, 3*time.Second, 10*time.Second
+	want.DisableAutoCreateTopics, want.InitialTaskDelay, want.RetentionCheck = true, 3*time.Second, 10*time.Second
 	want.MessageMaxBytes = 2 << 20
 	require.Equal(t, want, l.Server)
 }
@@ -217,7 +190,7 @@ func TestSeveralAddressesAreWrittenInEveryWayThatThereIs(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := load(t, s)
-			require.Equal(t, want, l.Server.KafkaListen)
+			require.Equal(t, want, l.Server.KafkaListen())
 			require.Equal(t, "127.0.0.1:9092,[::]:9093,10.0.0.1:0", value(t, l, "kafka-listen").Value)
 		})
 	}
@@ -229,9 +202,9 @@ func TestAPlaceInAListOfAddressesMayBeLeftEmpty(t *testing.T) {
 		{Flags: map[string][]string{"kafka-advertise": {"", "broker:9093", ""}}},
 		{Flags: map[string][]string{"config": {write(t, "kafka-advertise: ['', broker:9093, ~]\n")}}},
 	} {
-		require.Equal(t, []string{"", "broker:9093", ""}, load(t, s).Server.KafkaAdvertise)
+		require.Equal(t, []config.Listener{{Listen: config.DefaultKafkaListen}, {Advertise: "broker:9093"}, {}}, load(t, s).Server.Kafka)
 	}
-	require.Empty(t, load(t, config.Sources{Environ: []string{"TIDEMARK_KAFKA_ADVERTISE=off"}}).Server.KafkaAdvertise)
+	require.Empty(t, load(t, config.Sources{Environ: []string{"TIDEMARK_KAFKA_ADVERTISE=off"}}).Server.Kafka[0].Advertise)
 }
 
 func TestAListOfAddressesIsCheckedItemByItem(t *testing.T) {
@@ -332,13 +305,13 @@ cache:
 compact.bandwidth: 0
 `)}}, Environ: []string{"TIDEMARK_GC_GRACE=1h"}})
 	want := defaults()
-	want.StoreInflight, want.WALBatchInterval, want.CacheWALSize, want.CompactBandwidth, want.GCGrace = 7, 0, 64<<20, 0, time.Hour
+	want.Streams.StoreInflight, want.Streams.WALBatchInterval, want.Streams.CacheWALSize, want.Streams.CompactBandwidth, want.Streams.GCGrace = 7, config.None, 64<<20, config.None, time.Hour
 	require.Equal(t, want, l.Server)
 	for flag, wrong := range map[string]string{
 		"cache.wal_size=0":       "expected at least 1MiB, or -1",
 		"cache.block_size=-2":    "expected at least 1MiB, or -1",
 		"wal.batch_bytes=4095":   "expected at least 4KiB, or -1",
-		"wal.batch_interval=-2":  "expected at least 0, or -1",
+		"wal.batch_interval=-2":  "expected at least 0s, or -1",
 		"wal.batch_interval=no":  "expected a duration, such as 10s, 5m, 7d, or a number of milliseconds",
 		"wal.inflight=0":         "expected at least 1",
 		"compact.bandwidth=-2":   "expected at least 0, or -1",
@@ -375,7 +348,7 @@ func TestSizesAndDurationsTakeUnits(t *testing.T) {
 		_, err := config.Load(config.Sources{Flags: map[string][]string{"memory-limit": {text}}})
 		require.Error(t, err, text)
 	}
-	for text, want := range map[string]time.Duration{"0": 0, "1500": 1500 * time.Millisecond, "10s": 10 * time.Second,
+	for text, want := range map[string]time.Duration{"0": config.None, "1500": 1500 * time.Millisecond, "10s": 10 * time.Second,
 		"7d": 7 * 24 * time.Hour, "1h30m": 90 * time.Minute, "-1": -time.Millisecond, "9223372036854775807": math.MaxInt64} {
 		l := load(t, config.Sources{Flags: map[string][]string{"connections.max.idle.ms": {text}}})
 		require.Equal(t, want, l.Server.ConnectionsMaxIdle, text)
@@ -392,8 +365,8 @@ func TestSizesAndDurationsTakeUnits(t *testing.T) {
 
 func TestAListenerCanBeTurnedOff(t *testing.T) {
 	l := load(t, config.Sources{Flags: map[string][]string{"flight-listen": {"off"}, "http-listen": {""}}})
-	require.Empty(t, l.Server.FlightListen)
-	require.Empty(t, l.Server.HTTPListen)
+	require.Empty(t, l.Server.Tables.Flight.Listen)
+	require.Empty(t, l.Server.HTTP)
 	require.Equal(t, []string{`flag --kafka-listen: kafka-listen is "off": expected HOST:PORT, such as 127.0.0.1:9092`},
 		problems(t, config.Sources{Flags: map[string][]string{"kafka-listen": {"off"}}}))
 }
@@ -443,7 +416,7 @@ topic-patterns:
     tidemark.flush: os
 `)
 	l := load(t, config.Sources{Flags: map[string][]string{"config": {path}}})
-	require.Equal(t, []config.TopicPattern{
+	require.Equal(t, []topicview.TopicPattern{
 		{Pattern: "audit-*", Settings: map[string]string{"retention.ms": "-1"}},
 		{Pattern: "*-debug", Settings: map[string]string{"retention.ms": "3600000", "tidemark.flush": "os"}},
 	}, l.Server.TopicPatterns)

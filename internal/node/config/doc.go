@@ -3,7 +3,7 @@
 // One table, [Definitions], has every key with its kind, default and meaning. Keys that Kafka has use Kafka's names; our
 // own are written with dashes. [Load] collects all problems before it fails: an unknown key is an error that names the
 // nearest one and where it came from; in the environment, which other programs share, it is a warning.
-// The result is a [Server] of plain values, and [Loaded.Print] shows every value with
+// The result is the [Server] that a node is opened with, and [Loaded.Print] shows every value with
 // its source and with secrets hidden.
 //
 // Durations are written as 10s, 5m, 12h or 7d, or as Kafka's plain milliseconds; sizes as 64MiB, 512Mi or 1GB, or as plain bytes.

@@ -101,14 +101,14 @@ func (l *Loaded) deriveMetaURL() error {
 		return nil
 	}
 	value := &l.Values[slices.IndexFunc(l.Values, func(v Value) bool { return v.Key == "meta-url" })]
-	if l.Server.MetaURL != "" {
+	if l.Server.MetaStore.URL != "" {
 		return &ValueError{Key: value.Key, Value: value.Value, Source: value.Source, Reason: "expected either this or " + etcdVotersKey}
 	}
 	var addresses []string
 	for _, voter := range l.Server.EtcdVoters {
 		addresses = append(addresses, voter.Address)
 	}
-	l.Server.MetaURL = "etcds://" + strings.Join(addresses, ",") + "/tidemark?compact=true"
-	value.Value = l.Server.MetaURL
+	l.Server.MetaStore.URL = "etcds://" + strings.Join(addresses, ",") + "/tidemark?compact=true"
+	value.Value = l.Server.MetaStore.URL
 	return nil
 }

@@ -12,9 +12,9 @@ import (
 
 func TestEtcdVotersImplyTheMetaURL(t *testing.T) {
 	s := load(t, config.Sources{Flags: map[string][]string{"etcd-voters": {"3=c:2379, 1=a:2379", "2=[::1]:3379"}}}).Server
-	require.Equal(t, "etcds://a:2379,[::1]:3379,c:2379/tidemark?compact=true", s.MetaURL)
+	require.Equal(t, "etcds://a:2379,[::1]:3379,c:2379/tidemark?compact=true", s.MetaStore.URL)
 	require.Equal(t, config.EtcdVoter{NodeID: 1, Address: "a:2379"}, s.EtcdVoters[0])
-	require.EqualValues(t, 3, s.DefaultReplication)
+	require.EqualValues(t, 3, s.DefaultReplicationFactor)
 
 	_, err := config.Load(config.Sources{Flags: map[string][]string{"etcd-voters": {"1=a:1"}, "meta-url": {"etcd://b/prod"}}})
 	require.ErrorContains(t, err, "either this or etcd-voters")

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -10,7 +11,12 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/cmdline"
-	"github.com/tidemark-io/tidemark/internal/base/units"
+	"github.com/tidemark-io/tidemark/internal/engine/logtablet"
+	"github.com/tidemark-io/tidemark/internal/format/topicconfig"
+	"github.com/tidemark-io/tidemark/internal/listener/broker"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
+	"github.com/tidemark-io/tidemark/internal/service/group/grouphost"
+	"github.com/tidemark-io/tidemark/internal/service/topic/hosting"
 )
 
 // Kind is the kind of a key's value.
@@ -71,6 +77,10 @@ type key struct {
 	show        func(s *Server) string // with secrets hidden
 	defaultText string                 // what set takes for the default
 	secret      bool                   // the text may hold secrets
+	// fill gives a zero field the default. It is nil where a zero field is the default already, or means off.
+	fill func(s *Server)
+	// describe gives the value, the default and the type in Kafka's form. It is nil for text.
+	describe func(s Server) backend.ServerConfig
 }
 
 // table is every key. It is never changed.
@@ -82,24 +92,24 @@ func serverKeys() []key {
 			"The directory for logs and metadata."),
 		hostKey("listen-host", func(s *Server) *string { return &s.ListenHost },
 			"The host that replaces 127.0.0.1 in the defaults of kafka-listen, flight-listen and http-listen; 0.0.0.0 is all addresses."),
-		addressesKey("kafka-listen", func(s *Server) *[]string { return &s.KafkaListen }, "127.0.0.1:9092", false,
+		kafkaAddressesKey("kafka-listen", func(l *Listener) *string { return &l.Listen }, DefaultKafkaListen, false,
 			"Where Kafka clients connect, with SASL_SSL://, SSL:// or SASL_PLAINTEXT:// in front to secure it; port 0 picks a free one and prints it."),
-		addressesKey("kafka-advertise", func(s *Server) *[]string { return &s.KafkaAdvertise }, "", true,
+		kafkaAddressesKey("kafka-advertise", func(l *Listener) *string { return &l.Advertise }, "", true,
 			"The addresses to advertise to Kafka clients, one for each of kafka-listen, in the same order; without one, a client is "+
 				"given the address that it connected to."),
-		addressKey("flight-listen", func(s *Server) *string { return &s.FlightListen }, "127.0.0.1:9123", true,
+		addressKey("flight-listen", func(s *Server) *string { return &s.Tables.Flight.Listen }, "127.0.0.1:9123", true,
 			"Where Arrow Flight clients connect, or off."),
-		addressKey("flight-advertise", func(s *Server) *string { return &s.FlightAdvertise }, "", true,
+		addressKey("flight-advertise", func(s *Server) *string { return &s.Tables.Flight.Advertise }, "", true,
 			"The address to advertise to Flight clients, by default flight-listen."),
-		addressKey("postgres-listen", func(s *Server) *string { return &s.PostgresListen }, "127.0.0.1:9432", true,
+		addressKey("postgres-listen", func(s *Server) *string { return &s.Tables.PostgresListen }, "127.0.0.1:9432", true,
 			"Where PostgreSQL clients connect, or off; the default is secured or off as flight-listen is, and skipped if it is taken."),
-		addressKey("http-listen", func(s *Server) *string { return &s.HTTPListen }, "127.0.0.1:9180", true,
+		addressKey("http-listen", func(s *Server) *string { return &s.HTTP }, "127.0.0.1:9180", true,
 			"Where health, metrics and the console are served, or off."),
 		storeKey("store", "The object store of streams, a bucket or a directory, as a URL; tested at the start. By default "+
 			"a directory under data-dir, created with the first stream.", func(s *Server) *string { return &s.Store }),
 		storeKey("wal-store", "A faster object store for the write-ahead log alone, as a URL; rows are only as durable as it is until "+
 			"their upload. By default the log is in store.", func(s *Server) *string { return &s.WALStore }),
-		boolKey("insecure-listen", func(s *Server) *bool { return &s.InsecureListen }, false,
+		boolKey("insecure-listen", func(s *Server) *bool { return &s.InsecureListen },
 			"Allow listeners that other machines can reach although clients are not authenticated."),
 		choiceKey("log-level", func(s *Server) *string { return &s.LogLevel }, "info",
 			[]string{"debug", "info", "warn", "error"}, "The lowest level of messages to log."),
@@ -107,125 +117,134 @@ func serverKeys() []key {
 			"The format of log messages."),
 		sizeKey("memory-limit", func(s *Server) *int64 { return &s.MemoryLimit }, 0, 0, math.MaxInt64,
 			"The memory to stay within, which buffers are sized by; GOMEMLIMIT overrides it. 0 is nine tenths of the container's limit, less what sql reserves."),
-		numberKey("max-open-files", func(s *Server) *int32 { return &s.MaxOpenFiles }, 0, 0,
+		numberKey("max-open-files", func(s *Server) *int { return &s.MaxOpenFiles }, 0, 0,
 			"How many files to keep open that are not being written; 0 is half of what the process may open."),
 		choiceKey("group-metrics", func(s *Server) *string { return &s.GroupMetrics }, "group",
 			[]string{"off", "group", "partition"}, "How detailed the metrics of consumer groups are."),
 		traceKey(),
-		ratioKey("trace-sample-ratio", func(s *Server) *float64 { return &s.TraceRatio }, 0.01,
+		ratioKey("trace-sample-ratio", func(s *Server) *float64 { return &s.TraceSampleRatio }, 0.01,
 			"The share of requests and flushes to trace, from 0 to 1; starts and new topics are always traced."),
-		numberKey("max-partitions", func(s *Server) *int32 { return &s.MaxPartitions }, 10_000, 0,
+		numberKey("max-partitions", func(s *Server) *int { return &s.MaxPartitions }, 10_000, 0,
 			"How many partitions this server holds at most; 0 is no limit."),
-		sizeKey("disk-reserve", func(s *Server) *int64 { return &s.DiskReserve }, -1, -1, math.MaxInt64,
+		sizeKey("disk-reserve", func(s *Server) *int64 { return &s.DiskReserve }, automatic, 0, math.MaxInt64,
 			"Refuse producers when less of the disk than this is free; -1 is 256MiB, or a twentieth of a small disk."),
 	}
 }
 
 func brokerKeys() []key {
+	kafka := broker.ServerSettings{}.WithDefaults()
 	return []key{
-		numberKey("node.id", func(s *Server) *int32 { return &s.NodeID }, 1, 0, "This server's id in its cluster."),
-		boolKey("auto.create.topics.enable", func(s *Server) *bool { return &s.AutoCreateTopics }, true,
+		numberKey("node.id", func(s *Server) *int32 { return &s.NodeID }, 1, 0, "This server's id in its cluster.",
+			zeroIsLiteral),
+		disablingKey("auto.create.topics.enable", func(s *Server) *bool { return &s.DisableAutoCreateTopics },
 			"Whether a topic is created when a client asks for one that does not exist."),
-		boolKey("auto.create.tables.enable", func(s *Server) *bool { return &s.AutoCreateTables }, true,
+		disablingKey("auto.create.tables.enable", func(s *Server) *bool { return &s.Tables.DisableAutoCreate },
 			"Whether a Flight write to a table that does not exist creates it."),
-		boolKey("delete.topic.enable", func(s *Server) *bool { return &s.DeleteTopic }, true,
+		disablingKey("delete.topic.enable", func(s *Server) *bool { return &s.DisableDeleteTopics },
 			"Whether clients may delete topics."),
-		numberKey("num.partitions", func(s *Server) *int32 { return &s.NumPartitions }, 1, 1,
+		numberKey("num.partitions", func(s *Server) *int32 { return &s.NumPartitions }, int64(kafka.NumPartitions), 1,
 			"How many partitions a new topic gets by default."),
-		replicationKey(),
+		numberKey("default.replication.factor", func(s *Server) *int16 { return &s.DefaultReplicationFactor }, int64(kafka.DefaultReplicationFactor), 1,
+			"The replication factor that a new topic gets by default; 3 with meta-url."),
 		sizeKey("message.max.bytes", func(s *Server) *int64 { return &s.MessageMaxBytes }, 1<<20+12, 0, math.MaxInt32,
 			"The largest batch of a topic that does not set max.message.bytes; a topic-default of that name overrides this."),
-		sizeKey("fetch.max.bytes", func(s *Server) *int64 { return &s.FetchMaxBytes }, 55<<20, 1024, math.MaxInt32,
+		sizeKey("fetch.max.bytes", func(s *Server) *int32 { return &s.FetchMaxBytes }, int64(kafka.FetchMaxBytes), 1024, math.MaxInt32,
 			"The largest response to a fetch."),
-		numberKey("max.incremental.fetch.session.cache.slots", func(s *Server) *int32 { return &s.MaxFetchSessions }, 1000, 0,
+		numberKey("max.incremental.fetch.session.cache.slots", func(s *Server) *int { return &s.MaxIncrementalFetchSessions }, int64(kafka.MaxIncrementalFetchSessions), 0,
 			"How many incremental fetch sessions to keep."),
 	}
 }
 
 func networkKeys() []key {
+	kafka := broker.ServerSettings{}.WithDefaults()
 	return []key{
-		sizeKey("socket.request.max.bytes", func(s *Server) *int64 { return &s.SocketRequestMaxBytes }, 100<<20, 1,
+		sizeKey("socket.request.max.bytes", func(s *Server) *int32 { return &s.SocketRequestMaxBytes }, int64(kafka.SocketRequestMaxBytes), 1,
 			math.MaxInt32, "The largest request to accept."),
 		durationKey("connections.max.idle.ms", func(s *Server) *time.Duration { return &s.ConnectionsMaxIdle },
-			10*time.Minute, math.MinInt64, "How long an idle connection stays open; 0 or less is forever."),
-		numberKey("max.connections", func(s *Server) *int32 { return &s.MaxConnections }, math.MaxInt32, 1,
+			kafka.ConnectionsMaxIdle, math.MinInt64, "How long an idle connection stays open; 0 or less is forever."),
+		numberKey("max.connections", func(s *Server) *int { return &s.MaxConnections }, unlimited, 1,
 			"How many connections may be open at once; 2147483647 stands for a quarter of the process's file descriptors."),
-		numberKey("max.connections.per.ip", func(s *Server) *int32 { return &s.MaxConnectionsPerIP }, math.MaxInt32, 1,
+		numberKey("max.connections.per.ip", func(s *Server) *int { return &s.MaxConnectionsPerIP }, unlimited, 1,
 			"How many connections one address may have open."),
-		sizeKey("queued.max.request.bytes", func(s *Server) *int64 { return &s.QueuedMaxRequestBytes }, -1, -1,
+		sizeKey("queued.max.request.bytes", func(s *Server) *int64 { return &s.QueuedMaxRequestBytes }, automatic, 1,
 			math.MaxInt64, "How much memory requests in progress may take before reading from connections pauses; at least twice "+
-				"socket.request.max.bytes; -1 is a quarter of memory-limit, at most 1GiB."),
+				"socket.request.max.bytes; -1 is a quarter of memory-limit, at most 1GiB.",
+			inForce(func(s Server) int64 { return s.ServerSettings.WithDefaults().QueuedMaxRequestBytes })),
 	}
 }
 
 func groupKeys() []key {
 	return []key{
-		numberKey("offsets.topic.num.partitions", func(s *Server) *int32 { return &s.OffsetsPartitions }, 50, 1,
+		numberKey("offsets.topic.num.partitions", func(s *Server) *int32 { return &s.Groups.OffsetsPartitions }, grouphost.DefaultOffsetsPartitions, 1,
 			"How many partitions __consumer_offsets is created with."),
-		numberKey("offsets.retention.minutes", func(s *Server) *int32 { return &s.OffsetsRetentionMinutes }, 7*24*60, 1,
-			"How long the offsets of a group without members are kept."),
-		durationKey("offsets.retention.check.interval.ms", func(s *Server) *time.Duration { return &s.OffsetsRetentionCheck },
+		numberKey("offsets.retention.minutes", func(s *Server) *time.Duration { return &s.Groups.OffsetsRetention }, 7*24*60, 1,
+			"How long the offsets of a group without members are kept.",
+			countsOf(time.Minute)),
+		durationKey("offsets.retention.check.interval.ms", func(s *Server) *time.Duration { return &s.Groups.OffsetsRetentionCheck },
 			10*time.Minute, time.Millisecond, "How often to look for expired offsets."),
-		numberKey("offset.metadata.max.bytes", func(s *Server) *int32 { return &s.OffsetMetadataMax }, 4096, 1,
+		numberKey("offset.metadata.max.bytes", func(s *Server) *int { return &s.Groups.OffsetMetadataMax }, 4096, 1,
 			"The longest metadata text that a client may commit with an offset."),
-		durationKey("group.initial.rebalance.delay.ms", func(s *Server) *time.Duration { return &s.GroupInitialDelay },
-			3*time.Second, 0, "How long an empty group waits for more members after its first one joins."),
-		durationKey("group.consumer.session.timeout.ms", func(s *Server) *time.Duration { return &s.ConsumerSession },
+		durationKey("group.initial.rebalance.delay.ms", func(s *Server) *time.Duration { return &s.Groups.InitialRebalanceDelay },
+			grouphost.DefaultInitialRebalanceDelay, 0, "How long an empty group waits for more members after its first one joins."),
+		durationKey("group.consumer.session.timeout.ms", func(s *Server) *time.Duration { return &s.Groups.ConsumerSessionTimeout },
 			45*time.Second, time.Millisecond, "The session timeout in groups of the consumer protocol (group.protocol=consumer)."),
-		durationKey("group.consumer.heartbeat.interval.ms", func(s *Server) *time.Duration { return &s.ConsumerHeartbeat },
+		durationKey("group.consumer.heartbeat.interval.ms", func(s *Server) *time.Duration { return &s.Groups.ConsumerHeartbeatInterval },
 			5*time.Second, time.Millisecond, "The heartbeat interval in groups of the consumer protocol."),
-		numberKey("group.consumer.max.size", func(s *Server) *int32 { return &s.ConsumerMaxSize }, math.MaxInt32, 1,
+		numberKey("group.consumer.max.size", func(s *Server) *int { return &s.Groups.ConsumerMaxSize }, unlimited, 1,
 			"How many members a group of the consumer protocol may have."),
-		durationKey("group.share.session.timeout.ms", func(s *Server) *time.Duration { return &s.ShareSession },
+		durationKey("group.share.session.timeout.ms", func(s *Server) *time.Duration { return &s.Groups.ShareSessionTimeout },
 			45*time.Second, time.Millisecond, "The session timeout in share groups."),
-		durationKey("group.share.heartbeat.interval.ms", func(s *Server) *time.Duration { return &s.ShareHeartbeat },
+		durationKey("group.share.heartbeat.interval.ms", func(s *Server) *time.Duration { return &s.Groups.ShareHeartbeatInterval },
 			5*time.Second, time.Millisecond, "The heartbeat interval in share groups."),
-		durationKey("group.share.record.lock.duration.ms", func(s *Server) *time.Duration { return &s.ShareLock },
+		durationKey("group.share.record.lock.duration.ms", func(s *Server) *time.Duration { return &s.Groups.ShareLockDuration },
 			30*time.Second, time.Millisecond, "How long a member of a share group may hold a record."),
-		numberKey("group.share.delivery.count.limit", func(s *Server) *int32 { return &s.ShareDeliveries }, 5, 1,
+		numberKey("group.share.delivery.count.limit", func(s *Server) *int32 { return &s.Groups.ShareDeliveryLimit }, 5, 1,
 			"How often a share group delivers a record before giving it up."),
-		numberKey("group.share.partition.max.record.locks", func(s *Server) *int32 { return &s.ShareMaxLocks }, 2000, 1,
+		numberKey("group.share.partition.max.record.locks", func(s *Server) *int32 { return &s.Groups.ShareMaxLocks }, 2000, 1,
 			"How many records of a partition a share group may hold at once."),
-		durationKey("group.min.session.timeout.ms", func(s *Server) *time.Duration { return &s.GroupMinSession },
+		durationKey("group.min.session.timeout.ms", func(s *Server) *time.Duration { return &s.Groups.MinSessionTimeout },
 			6*time.Second, time.Millisecond, "The shortest session timeout that a member may ask for."),
-		durationKey("group.max.session.timeout.ms", func(s *Server) *time.Duration { return &s.GroupMaxSession },
+		durationKey("group.max.session.timeout.ms", func(s *Server) *time.Duration { return &s.Groups.MaxSessionTimeout },
 			30*time.Minute, time.Millisecond, "The longest session timeout that a member may ask for."),
-		numberKey("group.max.size", func(s *Server) *int32 { return &s.GroupMaxSize }, math.MaxInt32, 1,
+		numberKey("group.max.size", func(s *Server) *int { return &s.Groups.MaxSize }, unlimited, 1,
 			"How many members a group may have."),
 	}
 }
 
 func logKeys() []key {
 	return []key{
-		durationKey("log.retention.check.interval.ms", func(s *Server) *time.Duration { return &s.RetentionCheckInterval },
+		durationKey("log.retention.check.interval.ms", func(s *Server) *time.Duration { return &s.RetentionCheck },
 			5*time.Minute, time.Millisecond, "How often to look for segments to delete."),
 		durationKey("remote.log.manager.task.interval.ms", func(s *Server) *time.Duration { return &s.TierInterval },
 			5*time.Second, time.Millisecond, "How often tiered topics are checked for segments to copy and to delete."),
 		sizeKey("remote.log.manager.copy.max.bytes.per.second", func(s *Server) *int64 { return &s.TierCopyRate },
-			0, 0, math.MaxInt64, "How fast segments may be copied to the object store; 0 is no limit."),
+			0, 0, math.MaxInt64, "How fast segments may be copied to the object store; 0 is no limit.",
+			inForce(func(s Server) int64 { return cmp.Or(s.TierCopyRate, math.MaxInt64) })),
 		durationKey("log.initial.task.delay.ms", func(s *Server) *time.Duration { return &s.InitialTaskDelay },
-			30*time.Second, 0, "How long after the start retention and the expiry of producers first run."),
+			30*time.Second, 0, "How long after the start retention and the expiry of producers first run.",
+			zeroIsLiteral),
 		durationKey("log.flush.offset.checkpoint.interval.ms",
-			func(s *Server) *time.Duration { return &s.RecoveryPointCheckpointInterval }, time.Minute, time.Millisecond,
+			func(s *Server) *time.Duration { return &s.RecoveryPointCheckpoint }, hosting.RecoveryPointInterval, time.Millisecond,
 			"How often to checkpoint how far each log is known to be on disk."),
 		durationKey("log.flush.start.offset.checkpoint.interval.ms",
-			func(s *Server) *time.Duration { return &s.LogStartCheckpointInterval }, time.Minute, time.Millisecond,
+			func(s *Server) *time.Duration { return &s.LogStartCheckpoint }, hosting.LogStartInterval, time.Millisecond,
 			"How often to checkpoint where each log starts."),
 		durationKey("replica.high.watermark.checkpoint.interval.ms",
-			func(s *Server) *time.Duration { return &s.HighWatermarkCheckpointInterval }, 5*time.Second, time.Millisecond,
+			func(s *Server) *time.Duration { return &s.HighWatermarkCheckpoint }, hosting.WatermarkInterval, time.Millisecond,
 			"How often to checkpoint high watermarks."),
-		durationKey("writer.ttl", func(s *Server) *time.Duration { return &s.WriterTTL },
-			7*24*time.Hour, time.Millisecond, "How long a table or object topic remembers an idempotent writer after its last batch."),
-		durationKey("lake.snapshot_retention", func(s *Server) *time.Duration { return &s.LakeSnapshotRetention },
+		durationKey("writer.ttl", func(s *Server) *time.Duration { return &s.Tables.WriterTTL },
+			logtablet.DefaultWriterTTL, time.Millisecond, "How long a table or object topic remembers an idempotent writer after its last batch."),
+		durationKey("lake.snapshot_retention", func(s *Server) *time.Duration { return &s.Tables.LakeSnapshotRetention },
 			time.Hour, time.Millisecond, "How long engines can read an Iceberg snapshot after a newer one was committed."),
 		sizeKey("ingest.retention_hold_bytes", func(s *Server) *int64 { return &s.IngestHoldBytes },
 			1<<30, 0, math.MaxInt64, "How much of each partition retention by age and compaction keep for an ingestion that has not stored it."),
-		durationKey("producer.id.expiration.ms", func(s *Server) *time.Duration { return &s.ProducerIDExpiration },
-			24*time.Hour, time.Millisecond, "How long an idempotent producer is remembered after its last batch."),
+		durationKey("producer.id.expiration.ms", func(s *Server) *time.Duration { return &s.ProducerExpiry },
+			24*time.Hour, time.Millisecond, "How long an idempotent producer is remembered after its last batch.",
+			describedAs(topicconfig.Int)),
 		durationKey("producer.id.expiration.check.interval.ms",
-			func(s *Server) *time.Duration { return &s.ProducerIDExpirationCheck }, 10*time.Minute, time.Millisecond,
+			func(s *Server) *time.Duration { return &s.ProducerCheck }, 10*time.Minute, time.Millisecond,
 			"How often to look for expired idempotent producers."),
-		numberKey("num.recovery.threads.per.data.dir", func(s *Server) *int32 { return &s.NumRecoveryThreads }, 2, 1,
+		numberKey("num.recovery.threads.per.data.dir", func(s *Server) *int { return &s.RecoveryThreads }, 2, 1,
 			"How many logs to open at once at the start and to close at once at the stop."),
 	}
 }
@@ -287,19 +306,6 @@ func traceKey() key {
 	return k
 }
 
-// ratioKey is a ratio from 0 to 1.
-func ratioKey(name string, field func(*Server) *float64, def float64, doc string) key {
-	show := func(v float64) string { return strconv.FormatFloat(v, 'g', -1, 64) }
-	return newKey(name, Ratio, doc, func(s *Server, text string) error {
-		v, err := strconv.ParseFloat(text, 64)
-		if err != nil || !(v >= 0 && v <= 1) {
-			return errors.New("expected a number from 0 to 1")
-		}
-		*field(s) = v
-		return nil
-	}, func(s *Server) string { return show(*field(s)) }, show(def))
-}
-
 // addressKey is HOST:PORT or, if that is allowed, empty, which may be written as off.
 func addressKey(name string, field func(*Server) *string, def string, optional bool, doc string) key {
 	return newKey(name, Address, doc, func(s *Server, text string) error {
@@ -312,10 +318,9 @@ func addressKey(name string, field func(*Server) *string, def string, optional b
 	}, func(s *Server) string { return *field(s) }, def)
 }
 
-// addressesKey is a list of addresses separated by commas. If it may be empty, so may each of them, or be off.
-func addressesKey(name string, field func(*Server) *[]string, def string, optional bool, doc string) key {
+// kafkaAddressesKey is a list of addresses separated by commas, one for each Kafka listener. If it may be empty, so may each of them, or be off.
+func kafkaAddressesKey(name string, field func(*Listener) *string, def string, optional bool, doc string) key {
 	return newKey(name, List, doc, func(s *Server, text string) error {
-		*field(s) = nil
 		if optional && (text == "" || text == "off") {
 			return nil
 		}
@@ -323,18 +328,25 @@ func addressesKey(name string, field func(*Server) *[]string, def string, option
 		if err != nil {
 			return err
 		}
-		for _, item := range items {
+		for i, item := range items {
 			if optional && (item == "" || item == "off") {
-				*field(s) = append(*field(s), "")
-				continue
-			}
-			if err := checkListener(item); err != nil {
+				items[i] = ""
+			} else if err := checkListener(item); err != nil {
 				return err
 			}
-			*field(s) = append(*field(s), item)
+			if i == len(s.Kafka) {
+				s.Kafka = append(s.Kafka, Listener{})
+			}
+			*field(&s.Kafka[i]) = items[i]
 		}
-		return checkDifferent(*field(s))
-	}, func(s *Server) string { return strings.Join(*field(s), ",") }, def)
+		return checkDifferent(items)
+	}, func(s *Server) string {
+		items := make([]string, len(s.Kafka))
+		for i := range s.Kafka {
+			items[i] = *field(&s.Kafka[i])
+		}
+		return strings.TrimRight(strings.Join(items, ","), ",")
+	}, def)
 }
 
 // splitAddresses splits a list of addresses. They go by position, so one that is left out between commas keeps its place: as off
@@ -372,74 +384,42 @@ func choiceKey(name string, field func(*Server) *string, def string, words []str
 		return nil
 	}, func(s *Server) string { return *field(s) }, def)
 	k.Choices = words
+	k.fill = func(s *Server) { *field(s) = cmp.Or(*field(s), def) }
 	return k
 }
 
-func boolKey(name string, field func(*Server) *bool, def bool, doc string) key {
-	return newKey(name, Bool, doc, func(s *Server, text string) error {
-		switch strings.ToLower(text) {
-		case "true":
-			*field(s) = true
-		case "false":
-			*field(s) = false
-		default:
-			return errors.New("expected true or false")
+// listKey is text that holds several items.
+func listKey(name string, field func(*Server) *[]string, split func(string) []string, separator, doc string) key {
+	return newKey(name, Text, doc, func(s *Server, text string) error {
+		*field(s) = split(text)
+		if text == "" {
+			return errors.New("expected some text")
 		}
 		return nil
-	}, func(s *Server) string { return strconv.FormatBool(*field(s)) }, strconv.FormatBool(def))
+	}, func(s *Server) string { return strings.Join(*field(s), separator) }, "")
 }
 
-func numberKey(name string, field func(*Server) *int32, def, least int32, doc string) key {
-	return newKey(name, Number, doc, func(s *Server, text string) error {
-		v, err := strconv.ParseInt(text, 10, 32)
-		if err != nil {
-			return fmt.Errorf("expected a whole number up to %d", math.MaxInt32)
+// boolKey is a switch that is off by default.
+func boolKey(name string, field func(*Server) *bool, doc string) key {
+	return switchKey(name, field, false, doc)
+}
+
+// disablingKey is a switch that is on by default. Its field says that it is off.
+func disablingKey(name string, disabled func(*Server) *bool, doc string) key {
+	return switchKey(name, disabled, true, doc)
+}
+
+func switchKey(name string, differs func(*Server) *bool, def bool, doc string) key {
+	k := newKey(name, Bool, doc, func(s *Server, text string) error {
+		text = strings.ToLower(text)
+		if text != "true" && text != "false" {
+			return errors.New("expected true or false")
 		}
-		*field(s) = int32(v)
-		return atLeast(v, int64(least), strconv.Itoa(int(least)))
-	}, func(s *Server) string { return strconv.Itoa(int(*field(s))) }, strconv.Itoa(int(def)))
-}
-
-func replicationKey() key {
-	return newKey("default.replication.factor", Number, "The replication factor that a new topic gets by default; 3 with meta-url.",
-		func(s *Server, text string) error {
-			v, err := strconv.ParseInt(text, 10, 16)
-			if err != nil {
-				return fmt.Errorf("expected a whole number up to %d", math.MaxInt16)
-			}
-			s.DefaultReplication = int16(v)
-			return atLeast(v, 1, "1")
-		}, func(s *Server) string { return strconv.Itoa(int(s.DefaultReplication)) }, "1")
-}
-
-func sizeKey(name string, field func(*Server) *int64, def, least, most int64, doc string) key {
-	return newKey(name, Size, doc, func(s *Server, text string) error {
-		v, err := units.ParseSize(text)
-		if err != nil {
-			return err
-		}
-		*field(s) = v
-		if v > most {
-			return fmt.Errorf("expected at most %s", units.FormatSize(most))
-		}
-		return atLeast(v, least, units.FormatSize(least))
-	}, func(s *Server) string { return units.FormatSize(*field(s)) }, strconv.FormatInt(def, 10))
-}
-
-func durationKey(name string, field func(*Server) *time.Duration, def, least time.Duration, doc string) key {
-	return newKey(name, Duration, doc, func(s *Server, text string) error {
-		v, err := units.ParseDuration(text)
-		if err != nil {
-			return err
-		}
-		*field(s) = v
-		return atLeast(int64(v), int64(least), units.FormatDuration(least))
-	}, func(s *Server) string { return units.FormatDuration(*field(s)) }, def.String())
-}
-
-func atLeast(v, least int64, text string) error {
-	if v < least {
-		return fmt.Errorf("expected at least %s", text)
+		*differs(s) = text != strconv.FormatBool(def)
+		return nil
+	}, func(s *Server) string { return strconv.FormatBool(*differs(s) != def) }, strconv.FormatBool(def))
+	k.describe = func(s Server) backend.ServerConfig {
+		return backend.ServerConfig{Value: k.show(&s), Default: k.Default, Type: topicconfig.Boolean}
 	}
-	return nil
+	return k
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/base/nearest"
 	"github.com/tidemark-io/tidemark/internal/base/units"
+	"github.com/tidemark-io/tidemark/internal/service/topic/topicview"
 )
 
 // FileKey is the flag, and with TIDEMARK_CONFIG the variable, that names the file.
@@ -84,7 +85,7 @@ func Load(src Sources) (*Loaded, error) {
 	loaded.clusterDefaults()
 	loaded.Server.TopicPatterns = l.patterns
 	for _, p := range l.patterns {
-		loaded.Values = append(loaded.Values, p.values(fileSource(path))...)
+		loaded.Values = append(loaded.Values, patternValues(p, fileSource(path))...)
 	}
 	if problems := slices.Concat(l.fileProblems, l.envProblems, l.flagProblems, l.valueProblems); len(problems) > 0 {
 		return nil, errors.Join(problems...)
@@ -97,7 +98,7 @@ func Load(src Sources) (*Loaded, error) {
 type loader struct {
 	environ  []string
 	warnings []string
-	patterns []TopicPattern
+	patterns []topicview.TopicPattern
 
 	fileProblems, envProblems, flagProblems, valueProblems []error
 }

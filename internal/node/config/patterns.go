@@ -6,6 +6,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/tidemark-io/tidemark/internal/service/topic/topicview"
 )
 
 // TopicPatterns is the key of the settings of topics whose names match a pattern: a list of maps, each with a pattern and any
@@ -16,7 +18,7 @@ const TopicPatterns = "topic-patterns"
 const patternKey = "pattern"
 
 // patternsFrom reads the list.
-func (l *loader) patternsFrom(v any, source Source) (patterns []TopicPattern, problems []error) {
+func (l *loader) patternsFrom(v any, source Source) (patterns []topicview.TopicPattern, problems []error) {
 	items, ok := v.([]any)
 	if !ok {
 		return nil, []error{&ValueError{Key: TopicPatterns, Value: shown(v), Source: source,
@@ -35,14 +37,14 @@ func (l *loader) patternsFrom(v any, source Source) (patterns []TopicPattern, pr
 }
 
 // patternFrom reads one item of the list.
-func (l *loader) patternFrom(item any) (TopicPattern, error) {
+func (l *loader) patternFrom(item any) (topicview.TopicPattern, error) {
 	fields, ok := item.(map[string]any)
 	if !ok {
-		return TopicPattern{}, errors.New("expected a map with pattern and settings")
+		return topicview.TopicPattern{}, errors.New("expected a map with pattern and settings")
 	}
 	flat, settings := map[string]any{}, map[string]string{}
 	if err := flatten(flat, "", fields); err != nil {
-		return TopicPattern{}, err
+		return topicview.TopicPattern{}, err
 	}
 	for _, name := range slices.Sorted(maps.Keys(flat)) {
 		text, err := scalar(flat[name])
@@ -50,22 +52,22 @@ func (l *loader) patternFrom(item any) (TopicPattern, error) {
 			settings[name], err = l.expand(name, text)
 		}
 		if err != nil {
-			return TopicPattern{}, fmt.Errorf("%s: %w", name, err)
+			return topicview.TopicPattern{}, fmt.Errorf("%s: %w", name, err)
 		}
 	}
 	pattern := settings[patternKey]
 	delete(settings, patternKey)
 	if pattern == "" {
-		return TopicPattern{}, errors.New("expected a pattern, such as audit-*")
+		return topicview.TopicPattern{}, errors.New("expected a pattern, such as audit-*")
 	}
 	if len(settings) == 0 {
-		return TopicPattern{}, errors.New("expected at least one setting beside the pattern")
+		return topicview.TopicPattern{}, errors.New("expected at least one setting beside the pattern")
 	}
-	return TopicPattern{Pattern: pattern, Settings: settings}, nil
+	return topicview.TopicPattern{Pattern: pattern, Settings: settings}, nil
 }
 
-// values are the lines that [Loaded.Print] shows of a pattern.
-func (p TopicPattern) values(source Source) []Value {
+// patternValues are the lines that [Loaded.Print] shows of a pattern.
+func patternValues(p topicview.TopicPattern, source Source) []Value {
 	var out []Value
 	for _, name := range slices.Sorted(maps.Keys(p.Settings)) {
 		key := strings.Join([]string{TopicPatterns, p.Pattern, name}, ".")

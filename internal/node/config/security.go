@@ -5,26 +5,9 @@ import (
 	"slices"
 	"strings"
 	"time"
-)
 
-// Security holds the keys of TLS, authentication and ACLs.
-type Security struct {
-	TLSCert          string        // tls-cert
-	TLSKey           string        // tls-key
-	TLSClientCA      string        // tls-client-ca
-	BootstrapUser    string        // bootstrap-user, NAME:PASSWORD: a secret
-	EnforceACLs      string        // enforce-acls: authenticated, all, off
-	SuperUsers       string        // super.users, separated by semicolons
-	AllowUnprotected bool          // allow.everyone.if.no.acl.found
-	ExportUsers      bool          // export-users
-	PrincipalMapping string        // ssl.principal.mapping.rules
-	Mechanisms       string        // sasl.enabled.mechanisms, separated by commas
-	MaxReauth        time.Duration // connections.max.reauth.ms
-	JWKSURL          string        // sasl.oauthbearer.jwks.endpoint.url. It may hold secrets
-	Issuer           string        // sasl.oauthbearer.expected.issuer
-	Audiences        string        // sasl.oauthbearer.expected.audience, separated by commas
-	UserClaim        string        // sasl.oauthbearer.sub.claim.name
-}
+	"github.com/tidemark-io/tidemark/internal/base/cmdline"
+)
 
 func securityKeys() []key {
 	return []key{
@@ -36,24 +19,24 @@ func securityKeys() []key {
 		bootstrapUserKey(),
 		choiceKey("enforce-acls", func(s *Server) *string { return &s.Security.EnforceACLs }, "authenticated",
 			[]string{"authenticated", "all", "off"}, "The listeners on which ACLs apply."),
-		textKey("super.users", Text, func(s *Server) *string { return &s.Security.SuperUsers }, "",
+		listKey("super.users", func(s *Server) *[]string { return &s.Security.SuperUsers }, splitPrincipals, ";",
 			"Principals that ACLs do not apply to, such as User:ann;User:bob."),
-		boolKey("allow.everyone.if.no.acl.found", func(s *Server) *bool { return &s.Security.AllowUnprotected }, false,
+		boolKey("allow.everyone.if.no.acl.found", func(s *Server) *bool { return &s.Security.AllowUnprotected },
 			"Whether a resource without any ACL is open to every principal."),
-		boolKey("export-users", func(s *Server) *bool { return &s.Security.ExportUsers }, false,
+		boolKey("export-users", func(s *Server) *bool { return &s.ExportUsers },
 			"Whether a caller with Alter on the cluster may read the hashes of all passwords, as a standby with 'mirror create --users' does."),
 		textKey("ssl.principal.mapping.rules", Text, func(s *Server) *string { return &s.Security.PrincipalMapping }, "",
 			"How the subject of a client certificate becomes a user name; by default it is the name."),
-		textKey("sasl.enabled.mechanisms", Text, func(s *Server) *string { return &s.Security.Mechanisms }, "",
+		listKey("sasl.enabled.mechanisms", func(s *Server) *[]string { return &s.Security.Mechanisms }, splitMechanisms, ",",
 			"The SASL mechanisms to offer; by default SCRAM-SHA-512 and SCRAM-SHA-256, and over TLS also PLAIN and, if configured, OAUTHBEARER."),
 		durationKey("connections.max.reauth.ms", func(s *Server) *time.Duration { return &s.Security.MaxReauth }, 0, 0,
 			"How often Kafka clients must authenticate again; 0 is only when their token expires."),
 		jwksKey(),
-		textKey("sasl.oauthbearer.expected.issuer", Text, func(s *Server) *string { return &s.Security.Issuer }, "",
+		textKey("sasl.oauthbearer.expected.issuer", Text, func(s *Server) *string { return &s.Security.OAuth.Issuer }, "",
 			"The issuer that tokens must name."),
-		textKey("sasl.oauthbearer.expected.audience", Text, func(s *Server) *string { return &s.Security.Audiences }, "",
+		listKey("sasl.oauthbearer.expected.audience", func(s *Server) *[]string { return &s.Security.OAuth.Audiences }, itemsIn(cmdline.Names), ",",
 			"The audiences, separated by commas, of which tokens must name one."),
-		textKey("sasl.oauthbearer.sub.claim.name", Text, func(s *Server) *string { return &s.Security.UserClaim }, "",
+		textKey("sasl.oauthbearer.sub.claim.name", Text, func(s *Server) *string { return &s.Security.OAuth.UserClaim }, "",
 			"The claim that holds the user name; by default sub."),
 	}
 }
@@ -76,9 +59,9 @@ func bootstrapUserKey() key {
 }
 
 func jwksKey() key {
-	k := textKey("sasl.oauthbearer.jwks.endpoint.url", URL, func(s *Server) *string { return &s.Security.JWKSURL }, "",
+	k := textKey("sasl.oauthbearer.jwks.endpoint.url", URL, func(s *Server) *string { return &s.Security.OAuth.JWKSURL }, "",
 		"The public keys of the issuer of OAuth tokens: https:// or file://.")
-	k.show = func(s *Server) string { return hideInURL(s.Security.JWKSURL) }
+	k.show = func(s *Server) string { return hideInURL(s.Security.OAuth.JWKSURL) }
 	k.secret = true
 	return k
 }
@@ -94,3 +77,7 @@ func checkListener(text string) error {
 	}
 	return checkAddress(address)
 }
+
+func splitPrincipals(text string) []string { return splitList(text, ";") }
+
+func splitMechanisms(text string) []string { return itemsIn(cmdline.Words)(strings.ToUpper(text)) }

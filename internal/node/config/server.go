@@ -1,149 +1,254 @@
 package config
 
-import "time"
+import (
+	"cmp"
+	"io"
+	"log/slog"
+	"maps"
+	"slices"
+	"time"
 
-// Server is the configuration of one server as plain values. Sizes are bytes. Every field is the key that its comment
-// names.
+	"github.com/tidemark-io/tidemark/internal/listener/broker"
+	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/meta/metastore"
+	"github.com/tidemark-io/tidemark/internal/service/cluster"
+	"github.com/tidemark-io/tidemark/internal/service/group/grouphost"
+	"github.com/tidemark-io/tidemark/internal/service/security"
+	"github.com/tidemark-io/tidemark/internal/service/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/table/streamhost"
+	"github.com/tidemark-io/tidemark/internal/service/topic/cleaner"
+	"github.com/tidemark-io/tidemark/internal/service/topic/hosting"
+	"github.com/tidemark-io/tidemark/internal/service/topic/topicview"
+	"github.com/tidemark-io/tidemark/vfs"
+)
+
+// Server is the configuration of one server, which node.Open takes. Each key of the table sets one field, and the table has its
+// default and its meaning. The subsystems get their parts as they are.
+//
+// A zero field stands for the default, so a program or a test sets only what it needs. For that, a switch that is on by default has
+// a field that disables it, and a number that was set to 0 holds [None]. Only these are zero as they stand: DataDir, which must be set,
+// NodeID, InitialTaskDelay, and the addresses of all listeners but Kafka's, which are then off.
 type Server struct {
-	DataDir         string   // data-dir
-	ListenHost      string   // listen-host: for the caller to put into the listeners whose source is the default; may be ""
-	KafkaListen     []string // kafka-listen, HOST:PORT each; at least one
-	KafkaAdvertise  []string // kafka-advertise, HOST:PORT for each of KafkaListen; "" or not there: what a client connected to
-	FlightListen    string   // flight-listen, HOST:PORT; "": none
-	FlightAdvertise string   // flight-advertise, HOST:PORT; "": what is listened on
-	PostgresListen  string   // postgres-listen, HOST:PORT; "": none
-	HTTPListen      string   // http-listen, HOST:PORT; "": none
-	MetaURL         string   // meta-url; "": a file in the data directory
-	MetaCACert      string   // meta-cacert, a file
-	MetaCert        string   // meta-cert, a file
-	MetaKey         string   // meta-key, a file
-	MetaUser        string   // meta-user, NAME or NAME:PASSWORD: a secret
+	// DataDir holds the partitions and the metadata log, in Kafka's layout of a log.dir. It is created if it does not exist.
+	DataDir string
+	// NodeID is written into a new data directory and must not change after.
+	NodeID int32
+	Rack   string
 
-	EtcdVoters []EtcdVoter // etcd-voters, by id; if there are any, MetaURL names them
-	EtcdDir    string      // etcd-dir; "": a directory under DataDir
+	// Kafka is where Kafka clients connect. A client is given the address of the listener that it connected to, so internal and
+	// external clients can each have one that they can reach.
+	Kafka          []Listener
+	HTTP           string
+	HTTPOrigins    []string
+	InsecureListen bool
+	// ListenHost is for the caller of [Load] to put into the listeners whose source is the default.
+	ListenHost string
 
-	EtcdElectionTimeout time.Duration // etcd-election-timeout
+	Security     security.Config
+	MirrorSecret string
+	ExportUsers  bool
 
-	Rack                        string        // broker.rack
-	BrokerSessionTimeout        time.Duration // broker.session.timeout.ms
-	ReplicaLagMax               time.Duration // replica.lag.time.max.ms
-	AutoLeaderRebalance         bool          // auto.leader.rebalance.enable
-	LeaderImbalanceCheckSeconds int32         // leader.imbalance.check.interval.seconds
-	StoreShared                 bool          // store.shared
-	Diskless                    bool          // diskless
+	broker.ServerSettings
+	hosting.LogSettings
+	// MaxPartitions limits new partitions. Existing ones are always opened.
+	MaxPartitions int
 
-	Store          string            // store, a URL; "": a directory under DataDir. It may hold secrets
-	WALStore       string            // wal-store, a URL; "": the WAL is in Store. It may hold secrets
-	TopicDefaults  map[string]string // topic-default, name to value, not checked here
-	TopicPatterns  []TopicPattern    // topic-patterns, in the order of the file, not checked here
-	InsecureListen bool              // insecure-listen
-	LogLevel       string            // log-level: debug, info, warn, error
-	LogFormat      string            // log-format: text, json
-	GroupMetrics   string            // group-metrics: off, group, partition
-	TraceEndpoint  string            // trace-endpoint, a URL; "": no traces. It may hold secrets
-	TraceRatio     float64           // trace-sample-ratio, 0 to 1
+	// TopicDefaults are settings that every topic has unless it sets them itself, by Kafka's names. TopicPatterns are the
+	// same for topics whose names match; a later one wins over an earlier one.
+	TopicDefaults   map[string]string
+	TopicPatterns   []topicview.TopicPattern
+	MessageMaxBytes int64
 
-	MirrorSecret string // mirror-secret: a secret
+	Cleaner      cleaner.Config
+	Groups       grouphost.GroupConfig
+	Transactions grouphost.TxnConfig
+	TierInterval time.Duration
+	TierCopyRate int64
 
-	Security Security
-	Console  Console
-	// HTTPOrigins is http-origins, separated by commas.
-	HTTPOrigins string
-	SQL         SQL
+	// MetaStore is where the metadata log is when Meta is nil. Its zero value is a file in DataDir.
+	MetaStore metastore.MetaStore
+	Cluster   cluster.Config
+	Diskless  bool
 
-	LakeCatalog string // lake-catalog. It may hold secrets
-	LakeRole    string // lake-role
+	EtcdVoters          []EtcdVoter // by id; if there are any, MetaStore names them
+	EtcdDir             string
+	EtcdElectionTimeout time.Duration
 
-	NodeID             int32 // node.id
-	MemoryLimit        int64 // memory-limit; 0: GOMEMLIMIT, or most of what the container allows
-	MaxOpenFiles       int32 // max-open-files; 0: half of what the process may open
-	MaxPartitions      int32 // max-partitions; 0: no limit
-	DiskReserve        int64 // disk-reserve; -1: a part of the disk, 0: none
-	NumRecoveryThreads int32 // num.recovery.threads.per.data.dir
-	AutoCreateTopics   bool  // auto.create.topics.enable
-	DeleteTopic        bool  // delete.topic.enable
-	NumPartitions      int32 // num.partitions
-	DefaultReplication int16 // default.replication.factor
-	MessageMaxBytes    int64 // message.max.bytes
-	FetchMaxBytes      int64 // fetch.max.bytes
-	MaxFetchSessions   int32 // max.incremental.fetch.session.cache.slots
+	// Store and WALStore are buckets, as in package objstore/cloud, or directories, as paths or file:// URLs. They may hold secrets.
+	Store, WALStore string
+	Streams         streamhost.StreamConfig
+	Tables          Tables
+	SQL             SQL
+	Console         Console
+	IngestHoldBytes int64
 
-	SocketRequestMaxBytes int64         // socket.request.max.bytes
-	ConnectionsMaxIdle    time.Duration // connections.max.idle.ms; 0 or below: forever
-	MaxConnections        int32         // max.connections
-	MaxConnectionsPerIP   int32         // max.connections.per.ip
-	QueuedMaxRequestBytes int64         // queued.max.request.bytes; -1: a quarter of the memory limit
+	// MemoryLimit sizes buffers and caches; 0 is no limit. The node does not set the Go runtime's limit.
+	MemoryLimit int64
 
-	OffsetsPartitions       int32         // offsets.topic.num.partitions
-	OffsetsRetentionMinutes int32         // offsets.retention.minutes
-	OffsetsRetentionCheck   time.Duration // offsets.retention.check.interval.ms
-	OffsetMetadataMax       int32         // offset.metadata.max.bytes
-	GroupInitialDelay       time.Duration // group.initial.rebalance.delay.ms
-	GroupMinSession         time.Duration // group.min.session.timeout.ms
-	GroupMaxSession         time.Duration // group.max.session.timeout.ms
-	GroupMaxSize            int32         // group.max.size; math.MaxInt32: no limit
+	LogLevel, LogFormat string // for the caller to make Log from
+	GroupMetrics        string
+	TraceEndpoint       string
+	TraceSampleRatio    float64
 
-	ConsumerSession   time.Duration // group.consumer.session.timeout.ms
-	ConsumerHeartbeat time.Duration // group.consumer.heartbeat.interval.ms
-	ConsumerMaxSize   int32         // group.consumer.max.size
+	// No key sets the fields below.
 
-	ShareSession    time.Duration // group.share.session.timeout.ms
-	ShareHeartbeat  time.Duration // group.share.heartbeat.interval.ms
-	ShareLock       time.Duration // group.share.record.lock.duration.ms
-	ShareDeliveries int32         // group.share.delivery.count.limit
-	ShareMaxLocks   int32         // group.share.partition.max.record.locks
-
-	TransactionPartitions     int32         // transaction.state.log.num.partitions
-	TransactionMaxTimeout     time.Duration // transaction.max.timeout.ms
-	TransactionalIDExpiration time.Duration // transactional.id.expiration.ms
-
-	TierInterval                    time.Duration // remote.log.manager.task.interval.ms
-	TierCopyRate                    int64         // remote.log.manager.copy.max.bytes.per.second
-	RetentionCheckInterval          time.Duration // log.retention.check.interval.ms
-	InitialTaskDelay                time.Duration // log.initial.task.delay.ms
-	RecoveryPointCheckpointInterval time.Duration // log.flush.offset.checkpoint.interval.ms
-	LogStartCheckpointInterval      time.Duration // log.flush.start.offset.checkpoint.interval.ms
-	HighWatermarkCheckpointInterval time.Duration // replica.high.watermark.checkpoint.interval.ms
-	ProducerIDExpiration            time.Duration // producer.id.expiration.ms
-	ProducerIDExpirationCheck       time.Duration // producer.id.expiration.check.interval.ms
-
-	CleanerEnable         bool          // log.cleaner.enable
-	CleanerThreads        int32         // log.cleaner.threads
-	CleanerBackoff        time.Duration // log.cleaner.backoff.ms
-	CleanerDedupeBuffer   int64         // log.cleaner.dedupe.buffer.size; 0: by the memory limit
-	CleanerBytesPerSecond int64         // log.cleaner.io.max.bytes.per.second; 0: no limit
-
-	AutoCreateTables bool          // auto.create.tables.enable
-	WriterTTL        time.Duration // writer.ttl
-
-	LakeSnapshotRetention time.Duration // lake.snapshot_retention
-	IngestHoldBytes       int64         // ingest.retention_hold_bytes
-
-	StoreInflight        int32         // store.inflight; 0: by the number of cores
-	WALBatchBytes        int64         // wal.batch_bytes; -1: by cache.wal_size
-	WALBatchInterval     time.Duration // wal.batch_interval; -1: by the kind of the store
-	WALBlockedInterval   time.Duration // wal.blocked_interval; -1: by wal.batch_interval
-	WALMaxUnflushed      int64         // wal.max_unflushed; -1: by the memory limit
-	WALInflight          int32         // wal.inflight
-	WALReadahead         int64         // wal.readahead; -1: by the memory limit
-	CacheWALSize         int64         // cache.wal_size; -1: by the memory limit
-	CacheBlockSize       int64         // cache.block_size; -1: by the memory limit
-	CacheIndexSize       int64         // cache.index_size; -1: by the memory limit
-	UploadThreshold      int64         // upload.threshold
-	UploadInterval       time.Duration // upload.interval
-	CompactInterval      time.Duration // compact.interval
-	CompactMinorInterval time.Duration // compact.minor_interval
-	CompactMajorInterval time.Duration // compact.major_interval
-	CompactCache         int64         // compact.cache; -1: by the memory limit
-	CompactBandwidth     int64         // compact.bandwidth, bytes a second; -1: by net.bandwidth, 0: no bound
-	NetBandwidth         int64         // net.bandwidth, bytes a second
-	GCInterval           time.Duration // gc.interval
-	GCGrace              time.Duration // gc.grace
+	// ClusterID is the cluster's id in a new data directory; empty generates one. In an existing directory it must be
+	// empty or the directory's own.
+	ClusterID string
+	// MaxPendingConnections bounds, for each of the Flight, PostgreSQL and HTTP listeners, the connections that have not logged in.
+	// On HTTP idle ones count too. 0 is 1024.
+	MaxPendingConnections int
+	// JournalFrom is partition.JournalOptions.From, for tests.
+	JournalFrom int
+	// FS is the file system that DataDir is on; nil is the real one.
+	FS vfs.FS
+	// Now is the machine's clock; nil is time.Now. While it differs from the object store's and the other nodes', the node goes by theirs.
+	Now func() time.Time
+	// Meta is the store of the metadata log; the node does not close it. Nil is what MetaStore names.
+	Meta meta.Backend
+	// Log receives messages for people; nil discards them.
+	Log *slog.Logger
+	// LevelVar is the level of Log, so that it can be changed over HTTP; nil: it cannot be.
+	LevelVar *slog.LevelVar
+	// Progress is called as start-up and closing advance, with the phase, how many of its steps are done, and how many there
+	// are, 0 for a phase without steps. It may be called by several goroutines at once, must be quick and must not call the
+	// node. Nil is not called.
+	Progress func(phase string, done, total int)
+	// Version says what is running, for metrics and the log.
+	Version string
 }
 
-// TopicPattern is the settings of topics whose names match a pattern. Later patterns override earlier ones, and all of them
-// override [Server.TopicDefaults].
-type TopicPattern struct {
-	Pattern  string            // as for path.Match, not checked here
-	Settings map[string]string // name to value, not checked here
+// Listener is an address to listen on, and the address that it advertises.
+type Listener struct {
+	Listen    string // HOST:PORT; without a host or with 0.0.0.0 or [::] it is every address of the machine
+	Advertise string // HOST:PORT, perhaps after a protocol; empty: the address that the client has connected to. Port 0: the bound one
+}
+
+// Console configures the web console on the HTTP listener. By default it is served to users who log in, and to callers on
+// this machine if HTTP is on loopback and no listener has access control.
+type Console struct {
+	// Disabled leaves only the status page.
+	Disabled bool
+	// Hosts are host names at which anyone may use the console without a login.
+	Hosts []string
+}
+
+// SQL configures the child processes that answer SQL beyond simple selections. They start on demand, and by default only if
+// Flight and the console are on loopback.
+type SQL struct {
+	// Disabled starts none. In a cluster, statements then go to the workers of another node.
+	Disabled bool
+	// Remote [sql] starts them also if other machines can send statements.
+	Remote bool
+	// Python [sql-python] is the path of the interpreter, or its name in PATH. The default stands for that of
+	// `tidemark sql install`, if there is one.
+	Python string
+	// Workers [sql-workers] bounds the processes.
+	Workers int
+	// Memory [sql-memory] bounds the bytes of each, beside [Server.MemoryLimit].
+	Memory int64
+	// TotalMemory bounds the resident bytes of this process and all workers together, on Linux; 0 is no bound. Above it, the
+	// largest statement fails.
+	TotalMemory int64
+	// Timeout [sql-timeout] bounds a statement.
+	Timeout time.Duration
+}
+
+// Tables configures tables and their Arrow Flight listener.
+type Tables struct {
+	// Flight is where Flight clients connect. An empty Listen means no listener.
+	Flight Listener
+	// FlightOptional turns a failure to listen into a warning.
+	FlightOptional bool
+	// PostgresListen is where PostgreSQL clients connect. Empty means no listener.
+	PostgresListen string
+	// PostgresOptional lets the node start without that listener if it cannot be opened.
+	PostgresOptional bool
+	// PostgresSemantics gives its statements PostgreSQL's integer division and order of nulls, unless a session turns that off.
+	PostgresSemantics bool
+	// DisableAutoCreate is the opposite of [auto.create.tables.enable].
+	DisableAutoCreate bool
+	// WriterTTL [writer.ttl] is how long a bucket remembers an idle idempotent writer.
+	WriterTTL time.Duration
+	// LakeCatalog [lake-catalog] is the URL of an external Iceberg REST catalog to publish to, or empty.
+	LakeCatalog string
+	// LakeRole [lake-role] is the ARN of the role whose credentials the Iceberg catalog vends, or empty.
+	LakeRole string
+	// LakeSnapshotRetention [lake.snapshot_retention] is how long an Iceberg snapshot is kept once there is a newer one.
+	LakeSnapshotRetention time.Duration
+}
+
+// DefaultKafkaListen is the default of kafka-listen.
+const DefaultKafkaListen = "127.0.0.1:9092"
+
+// WithDefaults returns s with the defaults in place of zero fields.
+func (s Server) WithDefaults() Server {
+	s.Kafka = slices.Clone(s.Kafka)
+	if len(s.Kafka) == 0 {
+		s.Kafka = []Listener{{}}
+	}
+	for i := range s.Kafka {
+		s.Kafka[i].Listen = cmp.Or(s.Kafka[i].Listen, DefaultKafkaListen)
+	}
+	s.Cluster.Enabled = s.Cluster.Enabled || s.MetaStore.URL != ""
+	if s.Cluster.Enabled {
+		s.DefaultReplicationFactor = cmp.Or(s.DefaultReplicationFactor, cluster.DefaultReplicationFactor)
+	}
+	for _, k := range table {
+		if k.fill != nil {
+			k.fill(&s)
+		}
+	}
+	s.MaxUnsyncedBytes = s.StreamHost().UnsyncedBudget()
+	if s.FS == nil {
+		s.FS = vfs.OS()
+	}
+	if s.Progress == nil {
+		s.Progress = func(string, int, int) {}
+	}
+	if s.Now == nil {
+		s.Now = time.Now
+	}
+	if s.Log == nil {
+		s.Log = slog.New(slog.NewTextHandler(io.Discard, nil))
+	}
+	return s
+}
+
+// KafkaListen returns the addresses of kafka-listen. The caller owns the slice.
+func (s Server) KafkaListen() (addresses []string) {
+	for _, l := range s.Kafka {
+		if l.Listen != "" {
+			addresses = append(addresses, l.Listen)
+		}
+	}
+	return addresses
+}
+
+// Protocols returns the protocol of every listener.
+func (s Server) Protocols() (all []auth.Protocol) {
+	for _, listener := range append(s.KafkaListen(), s.HTTP, s.Tables.Flight.Listen, s.Tables.PostgresListen) {
+		if listener != "" {
+			all = append(all, auth.ProtocolOf(listener))
+		}
+	}
+	return all
+}
+
+// CheckSecurity reports security settings that are wrong, or that no listener uses. It reads no file.
+func (s Server) CheckSecurity() error { return s.Security.Validate(s.Protocols()) }
+
+// AllTopicDefaults returns TopicDefaults, with message.max.bytes unless they override it. The caller owns the map.
+func (s Server) AllTopicDefaults() map[string]string {
+	defaults := map[string]string{"max.message.bytes": find("message.max.bytes").describe(s).Value}
+	maps.Copy(defaults, s.TopicDefaults)
+	return defaults
+}
+
+// StreamHost returns what streams depend on.
+func (s Server) StreamHost() streamhost.Config {
+	return streamhost.Config{
+		FS: s.FS, DataDir: s.DataDir, Store: s.Store, WALStore: s.WALStore, Streams: s.Streams,
+		MemoryLimit: s.MemoryLimit, QueuedMaxRequestBytes: s.QueuedMaxRequestBytes, MaxUnsyncedBytes: s.MaxUnsyncedBytes,
+	}
 }

@@ -29,7 +29,7 @@ func TestTheReceiverOfTracesIsNamedByOurKeyOrByOpenTelemetrys(t *testing.T) {
 func TestTheSettingsOfTracesAreChecked(t *testing.T) {
 	loaded, err := Load(Sources{Flags: map[string][]string{"trace-sample-ratio": {"0.25"}, "trace-endpoint": {"http://me:abc@c:4318"}}})
 	require.NoError(t, err)
-	require.Equal(t, 0.25, loaded.Server.TraceRatio)
+	require.Equal(t, 0.25, loaded.Server.TraceSampleRatio)
 	require.Contains(t, loaded.Values, Value{"trace-endpoint", "http://me:hidden@c:4318", "flag --trace-endpoint"})
 	for key, values := range map[string][]string{
 		"trace-endpoint": {"collector:4318", "ftp://c", "http://"}, "trace-sample-ratio": {"-0.1", "1.1", "half", "NaN"},

@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/tidemark-io/tidemark/internal/base/cmdline"
 )
 
 // checkAddress accepts HOST:PORT, where the host may be empty for all interfaces and the port 0 for any.
@@ -66,4 +68,25 @@ func expandHome(path string, environ []string) (string, error) {
 		return "", errors.New("expected a full path: only ~/ is expanded, and only if HOME is set")
 	}
 	return filepath.Join(home, path[1:]), nil
+}
+
+// itemsIn returns a function that splits a list. Where its quotes are unbalanced, they count as ordinary characters.
+func itemsIn(syntax cmdline.Syntax) func(string) []string {
+	return func(text string) []string {
+		items, err := syntax.Split(text)
+		if err != nil {
+			return splitList(text, ",")
+		}
+		return items
+	}
+}
+
+func splitList(text, separator string) (items []string) {
+	for item := range strings.SplitSeq(text, separator) {
+		item = strings.TrimSpace(item)
+		if item != "" {
+			items = append(items, item)
+		}
+	}
+	return items
 }

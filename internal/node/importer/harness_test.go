@@ -21,6 +21,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/metatest"
 	"github.com/tidemark-io/tidemark/internal/node"
+	"github.com/tidemark-io/tidemark/internal/service/topic/hosting"
 	"github.com/tidemark-io/tidemark/vfs"
 	"github.com/tidemark-io/tidemark/vfs/memfs"
 )
@@ -174,7 +175,7 @@ func (m *machine) start() (*node.Node, func(), error) {
 	require.NoError(m.t, err)
 	n, err := node.Open(within(m.t), node.Config{
 		DataDir: "data", NodeID: 1, FS: m.fs, Meta: backend, Kafka: []node.Listener{{Listen: "127.0.0.1:0"}},
-		ProducerExpiry: 100 * 365 * 24 * time.Hour, // the fixture grows old
+		LogSettings: hosting.LogSettings{ProducerExpiry: 100 * 365 * 24 * time.Hour}, // the fixture grows old
 	})
 	if err != nil {
 		return nil, nil, errors.Join(err, backend.Close())

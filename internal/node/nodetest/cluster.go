@@ -27,7 +27,7 @@ func NewCluster(t testing.TB, size int) []*Machine {
 		m.Meta = machines[0].Meta
 		m.running = machines[0].running
 		m.Config.NodeID = int32(i + 1)
-		m.Config.Cluster = cluster.Config{Enabled: true, SessionTimeout: 300 * time.Millisecond, LeaderBalance: -1}
+		m.Config.Cluster = cluster.Config{Enabled: true, SessionTimeout: 300 * time.Millisecond, DisableLeaderBalance: true}
 	}
 	return machines
 }

@@ -61,7 +61,10 @@ type Config struct {
 
 	SessionTimeout time.Duration // [broker.session.timeout.ms] 3 s
 	ReplicaLagMax  time.Duration // [replica.lag.time.max.ms] 10 s
-	LeaderBalance  time.Duration // [leader.imbalance.check.interval.seconds] 30 s; negative is never
+	LeaderBalance  time.Duration // [leader.imbalance.check.interval.seconds] 30 s
+
+	// DisableLeaderBalance keeps leadership from returning to the preferred replicas.
+	DisableLeaderBalance bool
 }
 
 // Defaults of [Config], and the replication factor of a cluster's topics.
@@ -158,10 +161,14 @@ func (m *Member) Join(ctx context.Context, kafka []string, flight string) error 
 		return err
 	}
 	metrics := observe.NewCluster(o.Env.Reg, m.metrics)
+	balance := cmp.Or(o.LeaderBalance, DefaultLeaderBalance)
+	if o.DisableLeaderBalance {
+		balance = -1
+	}
 	o.Env.Go(func() {
 		controller.Run(controller.Options{
 			Env: o.Env, Meta: o.Meta, Member: o.Member, Catalog: o.Catalog,
-			SessionTimeout: m.sessionTimeout(), BalanceInterval: cmp.Or(o.LeaderBalance, DefaultLeaderBalance),
+			SessionTimeout: m.sessionTimeout(), BalanceInterval: balance,
 		})
 	})
 	o.Env.Go(func() {

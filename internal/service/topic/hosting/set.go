@@ -19,8 +19,10 @@ import (
 	"github.com/tidemark-io/tidemark/kafkalog"
 )
 
-// Options configure a [Set]. The tuning fields are those of node.Config.
+// Options configure a [Set].
 type Options struct {
+	LogSettings
+
 	// Outdated says that the data directory is an old copy, and that the metadata counts none of its replicas as in sync.
 	Outdated bool
 
@@ -35,10 +37,27 @@ type Options struct {
 	// Mirror returns [partition.Options].Mirror for a log. It may be nil.
 	Mirror func(topic string, id meta.TopicID, index int32) func() partition.Mirror
 
-	RecoveryThreads, SyncWorkers, MaxOpenFiles, JournalFrom int
-	MaxUnsyncedBytes, DiskReserve                           int64
+	// JournalFrom is [partition.JournalOptions].From.
+	JournalFrom int
+}
 
-	InitialTaskDelay, RetentionCheck, ProducerCheck, ProducerExpiry      time.Duration
+// LogSettings are the part of [Options] that the server's configuration sets. Zero values are the defaults.
+type LogSettings struct {
+	RecoveryThreads  int   // logs opened or closed at the same time
+	SyncWorkers      int   // logs synced at the same time
+	MaxOpenFiles     int   // descriptors kept for files that are not being written
+	MaxUnsyncedBytes int64 // of all logs
+
+	// DiskReserve is how many bytes of the disk are kept free of records: with less, producers are refused, so that metadata,
+	// committed offsets and deletions have room. Negative is none.
+	DiskReserve int64
+
+	InitialTaskDelay time.Duration // before retention and the expiry of producers first run; 0 is none
+	RetentionCheck   time.Duration
+	ProducerCheck    time.Duration
+	ProducerExpiry   time.Duration
+
+	// How often the checkpoint files are written when something has moved.
 	RecoveryPointCheckpoint, LogStartCheckpoint, HighWatermarkCheckpoint time.Duration
 }
 

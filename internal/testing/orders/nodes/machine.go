@@ -120,7 +120,7 @@ func (p *process) config(disk *memfs.FS) node.Config {
 	m := p.machine
 	config := node.Config{
 		NodeID: m.id, DataDir: nodetest.DataDir, Meta: p.session, FS: disk, Kafka: []node.Listener{{Listen: m.addr}},
-		Cluster:       membership.Config{Enabled: true, SessionTimeout: 300 * time.Millisecond, ReplicaLagMax: 2 * time.Second, LeaderBalance: -1},
+		Cluster:       membership.Config{Enabled: true, SessionTimeout: 300 * time.Millisecond, ReplicaLagMax: 2 * time.Second, DisableLeaderBalance: true},
 		Cleaner:       cleaner.Config{Backoff: jobInterval, DedupeBufferBytes: 1 << 16},
 		TopicDefaults: map[string]string{"min.insync.replicas": "2"},
 		Log:           slog.New(traceHandler{process: p}),
