@@ -612,14 +612,12 @@ shards:
     peers: [dbt]
     steps:
       - tests: [interop/compat/dbt_test.go]
-        nightly: COMPAT_RELEASES=all
 
   - name: compat-upgrade
-    about: rolling upgrades of three nodes under load, one of them with the faults of 0.9.0
+    about: rolling upgrades of three nodes under load, which raise the metadata level
     steps:
-      - tests: [interop/cluster/upgrade_test.go, interop/cluster/upgradefaults_test.go]
+      - tests: [interop/cluster/upgrade_test.go]
         flags: -parallel 1
-        nightly: COMPAT_RELEASES=all
 
   - name: compat-partitions
     about: a rolling upgrade with 300 keyed partitions
@@ -630,11 +628,9 @@ shards:
         env: INTEROP_KEYED_PARTITIONS=300
 
   - name: compat-level
-    about: a rolling upgrade that raises the metadata level, and a release that refuses a newer store
+    about: a cluster of 0.9.0, which a new node refuses to join, and whose faults a start of all nodes corrects
     steps:
-      - tests: [interop/cluster/upgrade_test.go, interop/compat/planes_test.go]
-        except: ["interop/cluster:StayInTheirZoneDuring"]
-        env: COMPAT_RELEASES=0.6.0
+      - tests: [interop/cluster/upgradefaults_test.go]
 
   - name: deploy-chart
     about: the image, and the Helm chart in Kubernetes

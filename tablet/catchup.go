@@ -30,9 +30,6 @@ func (s *Store) isCompactionOverdue() bool {
 }
 
 func (s *Store) recordCompaction(ctx context.Context) error {
-	if s.metadata.log.View().Level() < meta.LevelRelease080 {
-		return nil
-	}
 	_, err := s.metadata.log.Do(ctx, meta.PutKv{Key: s.compactedKey(), Value: strconv.AppendInt(nil, s.clock.Now().UnixMilli(), 10)})
 	return err
 }

@@ -28,6 +28,8 @@ const (
 	onlyNode = 1
 	// joinTimeout is how long a process waits for a node id that another has chosen at the same time.
 	joinTimeout = 5 * time.Second
+	// oldProcessWait is how long a process waits for one of an old release to go. It outlasts the liveness key of a dead one.
+	oldProcessWait = 15 * time.Second
 	// claimInterval is how often the only owner of a store checks that it still is. The stream engine acknowledges nothing once the
 	// last check is ten minutes old, since the fence that a successor has written does not stay for ever.
 	claimInterval = time.Minute
@@ -207,11 +209,17 @@ func (m *metadata) join(ctx context.Context, node int32, build string) (err erro
 	return nil
 }
 
-// upgrade raises the level of the log, unless a process of an earlier release still uses it.
+// upgrade raises the log to the newest level that every live process understands, and fails if that is below [meta.OldestLevel].
 func (m *metadata) upgrade(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	err := m.member.Upgrade(ctx)
+	err := m.member.AwaitLevel(ctx, meta.OldestLevel, oldProcessWait)
+	if _, isBehind := errors.AsType[*meta.LevelError](err); isBehind {
+		return fmt.Errorf("%w: a process with a Tidemark release before 0.9.0 has the store open; stop it, or upgrade it to 0.10.0 first", ErrInUse)
+	}
+	if err == nil {
+		err = m.member.Upgrade(ctx)
+	}
 	if _, mustWait := errors.AsType[*meta.LevelError](err); mustWait {
 		return nil
 	}

@@ -13,6 +13,7 @@ import (
 	bucket "github.com/tidemark-io/tidemark/internal/engine/logtablet"
 	"github.com/tidemark-io/tidemark/internal/engine/stream"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
+	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
@@ -258,6 +259,6 @@ func (s *Store) lead(ctx context.Context, engine *stream.Engine, t *Tablet, id m
 		Engine: engine, Stream: streamID, LeaderEpoch: int32(epoch), Schema: t.schemaOf,
 		Store: tablecatalog.Snapshots{Log: log}, SnapshotKey: id.WriterSnapshotKey(), SnapshotRate: s.snapshotRate,
 		Changelog: t.table.Keyed(), NeverSkips: true, WriterTTL: s.options.WriterTTL, Now: s.clock.Now,
-		BackgroundCodec: s.tables.DefaultCodec,
+		BackgroundCodec: func() arrowbatch.Codec { return tablecatalog.DefaultCodec },
 	})
 }

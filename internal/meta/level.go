@@ -33,8 +33,6 @@ const (
 	// LevelRelease040 admits the formats and table options of release 0.4.0, such as columns that widen to text, moves of topics, and
 	// transactions in object topics. It is raised like LevelRecovery.
 	LevelRelease040 Level = 5
-	// LevelWidening is the name that LevelRelease040 has in release 0.4.0.
-	LevelWidening = LevelRelease040
 
 	// LevelRebuild admits the formats and options of release 0.5.0, such as tables that change their names. It is raised like
 	// LevelRecovery.
@@ -57,6 +55,10 @@ const (
 
 	// supportedLevel is the highest that this build understands. A log that is above it is refused.
 	supportedLevel = LevelRelease0110
+
+	// OldestLevel is the lowest at which this build serves: that of the previous release. Nodes and the library raise a log to it
+	// when they start, so no code outside this package tests for it or a lower one. Old entries still apply at their own levels.
+	OldestLevel = LevelRelease090
 
 	// NewestLevel is the highest that a node outside a cluster uses.
 	NewestLevel = LevelRelease0110

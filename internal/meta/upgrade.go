@@ -5,7 +5,12 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"time"
+
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 )
+
+const levelRetryInterval = 250 * time.Millisecond
 
 // RaiseLevel admits commands up to a level into the log, if every live node understands them. [*LevelError] says which
 // do not.
@@ -32,6 +37,20 @@ func (m *Member) RaiseLevel(ctx context.Context, level Level) error {
 		return &LevelError{Needs: level, Level: m.log.View().Level(), Behind: m.log.View().behind(level, live)}
 	}
 	return err
+}
+
+// AwaitLevel is [Member.RaiseLevel], repeated for a time while a live node is behind. A node that is starting is live before it
+// announces its level, and one that was killed stays live until its key expires.
+func (m *Member) AwaitLevel(ctx context.Context, level Level, wait time.Duration) error {
+	for left := wait; ; left -= levelRetryInterval {
+		err := m.RaiseLevel(ctx, level)
+		if _, isBehind := errors.AsType[*LevelError](err); !isBehind || left <= 0 {
+			return err
+		}
+		if backoff.Sleep(ctx, levelRetryInterval) != nil {
+			return err
+		}
+	}
 }
 
 // Upgrade raises the log to [NewestLevel] if every live node and every registered broker understands it; otherwise the error

@@ -68,8 +68,8 @@ func (n *Node) clockWarnings() (warnings []string) {
 		warnings = append(warnings, warning)
 	}
 	if lead := n.meta.ClockLead(); lead > 0 {
-		warnings = append(warnings, fmt.Sprintf("the metadata's clock is %s this node's: unused objects are not deleted until it is set back, "+
-			"which needs release 0.9.0 or later on every node", clock.Describe(lead)))
+		warnings = append(warnings, fmt.Sprintf("the metadata's clock is %s this node's: unused objects are not deleted until it is set back",
+			clock.Describe(lead)))
 	}
 	return warnings
 }

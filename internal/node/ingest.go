@@ -1,12 +1,9 @@
 package node
 
 import (
-	"context"
-	"fmt"
 	"maps"
 
 	"github.com/tidemark-io/tidemark/internal/listener/flightserver"
-	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/service/observe"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -45,14 +42,4 @@ func (n *Node) openRebuilds(actions map[string]flightserver.Action) {
 		protocol.ActionCancelRebuild:   flightserver.NewAction("End a rebuild before its swap: {name, table_id}", s.Cancel),
 		protocol.ActionDrainWrites:     flightserver.NewAction("Wait for this node's writes before another node's swap: {table}", s.DrainWrites),
 	})
-}
-
-func (n *Node) prepareIngestion(ctx context.Context) error {
-	if err := n.prepareTables(ctx); err != nil {
-		return err
-	}
-	if n.meta.View().Level() < meta.LevelRecovery {
-		return fmt.Errorf("%w: ingestion needs every node of the cluster to run release 0.3.0 or later", meta.LevelTooLow)
-	}
-	return nil
 }

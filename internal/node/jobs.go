@@ -36,7 +36,7 @@ func (n *Node) newTableJobs() {
 	})
 	n.captures = capture.New(capture.Options{Env: env, Rebuilds: n.rebuilds, Keys: n.sealingKeys(), SortDir: sortDir})
 	n.views = view.New(view.Options{Env: env, Rebuilds: n.rebuilds, Captures: n.captures})
-	env.Prepare = n.prepareIngestion
+	env.Prepare = n.prepareTables
 	n.ingestions = ingest.New(ingest.Options{
 		Env: env, Rebuilds: n.rebuilds, Schemas: n.schemas.Restricted(registryapi.Sees), MemoryBytes: n.memory.Bytes(memplan.Ingestion),
 		TopicConfig: n.catalog.Resolve, DialKafka: n.mirrors.local.Dial, SaveCatalog: n.streams.SaveCatalog, MirrorLag: n.mirrors.host.TopicLag,

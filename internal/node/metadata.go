@@ -79,10 +79,10 @@ func (n *Node) openMeta(ctx context.Context) error {
 	return nil
 }
 
-// upgradeMeta raises the metadata to the newest level. While a node of an older version is left, the controller does it later.
+// upgradeMeta raises the metadata to the newest level. While a cluster has a node of the previous release, the controller does it later.
 func (n *Node) upgradeMeta(ctx context.Context) error {
 	err := n.member.Upgrade(ctx)
-	if _, waits := errors.AsType[*meta.LevelError](err); waits {
+	if _, isBehind := errors.AsType[*meta.LevelError](err); isBehind && n.clustered {
 		n.log.Info("new features wait until every node is upgraded or removed", "reason", err)
 		return nil
 	}

@@ -126,7 +126,7 @@ func (n *Node) openTableService() {
 	n.flightPeers = peers
 	options := tableservice.Options{
 		NodeID: c.NodeID, Meta: n.meta, Catalog: n.tables, Tablets: n.tablets, ReadLease: n.cluster.ReadLease(),
-		Topics:      topictable.New(kafkaBackend{n: n}, n.schemas, registryapi.Sees, func() meta.Level { return n.meta.View().Level() }),
+		Topics:      topictable.New(kafkaBackend{n: n}, n.schemas, registryapi.Sees),
 		NewWriterID: n.producerIDs.Take, Advertised: n.flightAdvertised, Address: n.flightAddressOf, Peers: peers,
 		DisableAutoCreate: c.Tables.DisableAutoCreate, LookupBytes: n.memory.Bytes(memplan.Lookups), Pool: n.memory.Pool(), Now: c.Now,
 		Log: n.log, LastConsumed: n.objectTopics.LastConsumed, Lake: n.lakes,

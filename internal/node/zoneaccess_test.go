@@ -2,7 +2,6 @@ package node_test
 
 import (
 	"context"
-	"crypto/sha256"
 	"fmt"
 	"testing"
 	"time"
@@ -130,11 +129,11 @@ func TestAProducerWithoutWriteStagesNothing(t *testing.T) {
 }
 
 func TestAClientCannotUseTheRequestsBetweenNodes(t *testing.T) {
-	const directTag, forwardedTag = 0x544d61, 0x544d63
+	const forwardedTag = 0x544d63
 	simulation.Run(t, func(t *testing.T) {
 		z := startSecuredZones(t)
 		z.grant("alice", kadm.OpAll)
-		alice, bob := z.userIn(z.leader, loginAs("alice"), kgo.ClientID("tidemark-node-9")), z.proxied(z.local, loginAs("bob"))
+		alice := z.userIn(z.leader, loginAs("alice"), kgo.ClientID("tidemark-node-9"))
 		staged := produceRequest(t, z.topic, 1, 0, "staged").Topics[0].Partitions[0].Records
 		require.NoError(t, z.disk.MkdirAll(z.stagedDir()))
 		require.NoError(t, vfs.WriteFileAtomic(z.disk, z.stagedDir()+"/0000000000000001-1", staged))
@@ -145,15 +144,12 @@ func TestAClientCannotUseTheRequestsBetweenNodes(t *testing.T) {
 			isAllowed := u == z.u
 
 			req := kmsg.NewPtrDescribeClusterRequest()
-			key := sha256.Sum256(fmt.Appendf(nil, `"User:bob" "zone-%d" "app,rack=zone-%[1]d"`, z.local))
-			req.UnknownTags.Set(directTag, key[:])
 			req.UnknownTags.Set(backend.RelayTag, []byte{0})
 			for id := 1; id <= 3; id++ {
 				resp, err := req.RequestWith(u.ctx, u.client.Broker(id))
 				require.NoError(t, err)
 				require.Equal(t, isAllowed, resp.UnknownTags.Len() > 0, "the relay answers")
 			}
-			require.Equal(t, isAllowed, bob.leaders()[z.leader], "bob is told the real leader")
 
 			forwarded := produceRequest(t, z.topic, 1, 0, "")
 			forwarded.UnknownTags.Set(forwardedTag, []byte{0})

@@ -43,9 +43,6 @@ func startWorkloadWith(t *testing.T, o Options) *workload {
 	w.cli("", "topic", "create", "txn", "--partitions=3")
 	w.cli("", "topic", "create", "object", "--partitions=3", "--config", "tidemark.storage=object")
 	options := w.options()
-	if o.Binary != "" { // up to 0.5.0, a retry to an object topic times out for as long as the store is slower than the timeout
-		options = append(options, kgo.ProduceRequestTimeout(time.Minute))
-	}
 	for _, topic := range []string{"disk", "object"} {
 		book, buffered := ledger.New(topic), 8
 		if keyed && topic == "disk" {

@@ -14,6 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/meta/etcd"
 	"github.com/tidemark-io/tidemark/interop/server"
 )
 
@@ -24,30 +26,15 @@ func TestARollingUpgradeFromTheLastReleaseLosesNothing(t *testing.T) {
 	t.Parallel()
 	releases, err := server.Releases(install)
 	require.NoError(t, err)
-	chosen, err := server.ChosenReleases(releases)
-	require.NoError(t, err)
-	oldest := slices.IndexFunc(releases, func(r server.Release) bool { return r.Version == "0.4.0" })
-	for _, from := range releases[oldest:] {
-		if !slices.Contains(chosen, from) {
-			continue
-		}
-		if from == releases[len(releases)-1] {
-			t.Run("embedded etcd", func(t *testing.T) { testRollingUpgrade(t, from, true) })
-		}
-		name := "outside etcd from " + from.Version // no comma: SeaweedFS would split the path of its directory there
-		t.Run(name, func(t *testing.T) { testRollingUpgrade(t, from, false) })
-	}
+	from := releases[len(releases)-1]
+	t.Run("embedded etcd", func(t *testing.T) { testRollingUpgrade(t, from, true) })
+	t.Run("outside etcd", func(t *testing.T) { testRollingUpgrade(t, from, false) })
 }
 
 func testRollingUpgrade(t *testing.T, from server.Release, embedded bool) {
 	require.NoError(t, from.Build(install))
 	released := from.Binary
-	hasLevel6 := from.Version != "0.4.0"
-	hasViewsAndHTTP := hasLevel6 && from.Version != "0.5.0"
-	args := quickTimeouts
-	if hasViewsAndHTTP {
-		args = slices.Concat(args, []string{"--sql-python", install.Path("venv", "bin", "python"), "--sql-workers=1"})
-	}
+	args := slices.Concat(quickTimeouts, []string{"--sql-python", install.Path("venv", "bin", "python"), "--sql-workers=1"})
 	w := startWorkloadWith(t, Options{Binary: released, Embedded: embedded, Args: args})
 	at := func(n *Node) string { return "--flight=" + n.FlightAddr() }
 
@@ -57,18 +44,16 @@ func testRollingUpgrade(t *testing.T, from server.Release, embedded bool) {
 	for _, name := range upgradedIngestions {
 		w.output(exec.Command(released, "ingest", "create", name, "--topic=json", "--schema=step int64", "--lake", "--buckets=2", "--wait", at(w.Nodes[0])))
 	}
-	if hasViewsAndHTTP {
-		// The view goes from one release to the other and back if the first node runs it. The id of its table decides that.
-		for {
-			w.cli("", "view", "create", "totals", "select count(*) as n, sum(step) as total from orders", at(w.Nodes[0]))
-			if strings.Contains(w.cli("", "view", "describe", "totals", "--output=json", at(w.Nodes[0])), `"node": 1,`) {
-				break
-			}
-			w.cli("", "view", "delete", "totals", at(w.Nodes[0]))
+	// The view goes from one release to the other and back if the first node runs it. The id of its table decides that.
+	for {
+		w.cli("", "view", "create", "totals", "select count(*) as n, sum(step) as total from orders", at(w.Nodes[0]))
+		if strings.Contains(w.cli("", "view", "describe", "totals", "--output=json", at(w.Nodes[0])), `"node": 1,`) {
+			break
 		}
-		w.cli("", "topic", "create", "retried", "--partitions=3")
-		w.postWithIdempotencyKey(w.Nodes[0], "retried")
+		w.cli("", "view", "delete", "totals", at(w.Nodes[0]))
 	}
+	w.cli("", "topic", "create", "retried", "--partitions=3")
+	w.postWithIdempotencyKey(w.Nodes[0], "retried")
 	// ingest shows that each ingestion and lake has an owner, whichever release its nodes run.
 	ingest := func(through *Node) {
 		steps = append(steps, fmt.Sprint(len(steps)))
@@ -80,9 +65,6 @@ func testRollingUpgrade(t *testing.T, from server.Release, embedded bool) {
 				require.Equal(c, steps, slices.Sorted(slices.Values(strings.Fields(string(out))[1:])))
 			}, 2*time.Minute, 200*time.Millisecond, name)
 			w.output(exec.Command(released, "table", "sync", name, at(through)))
-		}
-		if !hasViewsAndHTTP {
-			return
 		}
 		require.EventuallyWithT(t, func(c *assert.CollectT) {
 			out, err := exec.Command(released, "view", "describe", "totals", "--wait", at(through)).CombinedOutput()
@@ -123,9 +105,9 @@ func testRollingUpgrade(t *testing.T, from server.Release, embedded bool) {
 	upgrade(w.Nodes[1])
 	w.cli("id,n,name\n1,2,made by nodes of both releases\n", "write", "mixed", "--create", "--primary-key=id", "--buckets=3", at(w.Nodes[0]))
 	require.Contains(t, w.cli("", "read", "mixed", at(w.Nodes[2])), "both releases")
-	// Nodes of both releases write errors and replay them. The errors tables gain their codes only once all know them.
+	// Nodes of both releases write errors and replay them.
 	w.cli("no json", "produce", "json")
-	replay := func(hasCodes bool) {
+	replay := func() {
 		for _, name := range upgradedIngestions {
 			require.EventuallyWithT(t, func(c *assert.CollectT) {
 				out, err := exec.Command(released, "ingest", "replay", name, at(w.Nodes[0])).Output()
@@ -134,29 +116,25 @@ func testRollingUpgrade(t *testing.T, from server.Release, embedded bool) {
 				// A replay that began before the ingestion was past the record leaves it for the next, with another code.
 				row, err := exec.Command(program, "read", name+"_errors", "--format=jsonl", at(w.Nodes[2])).Output()
 				require.NoError(c, err)
-				require.Equal(c, hasCodes, strings.Contains(string(row), `"reason_code":"does_not_fit"`), "%s", row)
+				require.Contains(c, string(row), `"reason_code":"does_not_fit"`)
 			}, time.Minute, 200*time.Millisecond, name)
 		}
 	}
-	replay(hasLevel6)
-	exclude := []string{"ingest", "create", "chosen", "--topic=json", "--exclude=secret", at(w.Nodes[0])}
-	if hasLevel6 {
-		// Nodes of both releases lead buckets of the table, and so take part in the swap.
-		w.output(exec.Command(released, "table", "rebuild", "mixed", "--buckets=6", at(w.Nodes[2])))
-		require.Contains(t, w.cli("", "read", "mixed", at(w.Nodes[0])), "both releases")
-	} else {
-		out, err := exec.Command(program, exclude...).CombinedOutput()
-		require.Error(t, err, "an old node would store the field")
-		require.Contains(t, string(out), "release 0.5.0")
-	}
+	replay()
+	// Nodes of both releases lead buckets of the table, and so take part in the swap.
+	w.output(exec.Command(released, "table", "rebuild", "mixed", "--buckets=6", at(w.Nodes[2])))
+	require.Contains(t, w.cli("", "read", "mixed", at(w.Nodes[0])), "both releases")
 
-	upgrade(w.Nodes[2])
-	require.Eventually(t, func() bool { return exec.Command(program, exclude...).Run() == nil }, time.Minute, 200*time.Millisecond)
-	replay(true)
-	require.Contains(t, w.cli("", "read", "mixed", at(w.Nodes[2])), "both releases")
-	if hasViewsAndHTTP {
-		require.Equal(t, "{}\n", w.cli("", "consume", "retried", "--until-end"), "nodes of both releases have found the retry")
+	if !embedded {
+		require.Equal(t, meta.OldestLevel, w.metadataLevel(), "the last node could not read a higher one")
 	}
+	upgrade(w.Nodes[2])
+	if !embedded {
+		w.eventually("the level rises", func() bool { return w.metadataLevel() == meta.NewestLevel })
+	}
+	replay()
+	require.Contains(t, w.cli("", "read", "mixed", at(w.Nodes[2])), "both releases")
+	require.Equal(t, "{}\n", w.cli("", "consume", "retried", "--until-end"), "nodes of both releases have found the retry")
 	w.verify()
 }
 
@@ -192,7 +170,6 @@ func TestClientsStayInTheirZoneDuringARollingUpgrade(t *testing.T) {
 			require.Less(t, crossed, float64(zoneRecords*zoneRecordBytes/4), "each of the other leaders has a third")
 		}
 
-		// A proxy of 0.9.0 does not forward this, and has the other nodes name the real leaders instead.
 		admin := kadm.NewClient(f.client(kgo.SeedBrokers(n.Addr()), kgo.ClientID(fmt.Sprintf("trimmer-%d,rack=zone-1", n.ID))))
 		f.eventually("a client with a zone deletes records", func() bool {
 			ends, _ := admin.ListEndOffsets(f.ctx, topicAfter(n))
@@ -213,4 +190,17 @@ func (f *fixture) postWithIdempotencyKey(n *Node, topic string) {
 		require.NoError(c, response.Body.Close())
 		require.Equal(c, http.StatusAccepted, response.StatusCode)
 	}, time.Minute, 200*time.Millisecond)
+}
+
+// metadataLevel needs an outside etcd.
+func (f *fixture) metadataLevel() meta.Level {
+	config, err := etcd.ParseURL(f.MetaURL, etcd.Credentials{})
+	f.must(err)
+	backend, err := etcd.Open(f.ctx, config)
+	f.must(err)
+	defer func() { _ = backend.Close() }()
+	log, err := meta.Open(f.ctx, backend, meta.Options{})
+	f.must(err)
+	defer func() { _ = log.Close() }()
+	return log.View().Level()
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/interop/server"
 	"github.com/tidemark-io/tidemark/kafkalog"
 	"github.com/tidemark-io/tidemark/vfs"
@@ -30,18 +31,14 @@ type faultyUpgrade struct {
 	producer *kgo.Client
 }
 
+// A node of this release refuses to run beside those of 0.9.0, so the cluster is stopped as a whole.
 func TestAnUpgradeMendsOrNamesTheFaultsOfRelease090(t *testing.T) {
 	releases, err := server.Releases(install)
 	require.NoError(t, err)
-	chosen, err := server.ChosenReleases(releases)
-	require.NoError(t, err)
-	i := slices.IndexFunc(chosen, func(r server.Release) bool { return r.Version == "0.9.0" })
-	if i < 0 {
-		t.Skip("COMPAT_RELEASES lacks 0.9.0")
-	}
-	require.NoError(t, chosen[i].Build(install))
+	old := releases[slices.IndexFunc(releases, func(r server.Release) bool { return r.Version == "0.9.0" })]
+	require.NoError(t, old.Build(install))
 	walStore := t.TempDir()
-	w := startWorkloadWith(t, Options{Binary: chosen[i].Binary, Args: slices.Concat(quickTimeouts, []string{
+	w := startWorkloadWith(t, Options{Binary: old.Binary, Args: slices.Concat(quickTimeouts, []string{
 		"--wal-store=file://" + walStore, "--store.shared=true", "--sql=false",
 		"--log.cleaner.backoff.ms=300", "--remote.log.manager.task.interval.ms=300",
 	})})
@@ -60,21 +57,24 @@ func TestAnUpgradeMendsOrNamesTheFaultsOfRelease090(t *testing.T) {
 	u.stopCompaction()
 	lastPlain := u.writeTwiceInOneEpoch("plain")
 	lastTiered := u.writeTwiceInOneEpoch("tiered")
-	restart := func(n *Node, whileStopped func()) {
-		u.must(n.Stop(u.ctx))
-		whileStopped()
+
+	first := w.Nodes[0]
+	u.must(first.Stop(u.ctx))
+	first.UseBinary(program)
+	require.Error(t, first.Start(u.ctx), "the other nodes still run 0.9.0")
+	require.Contains(t, first.Output(), "upgrade every node to 0.10.0 first, or stop all nodes")
+
+	u.must(u.faulty.Stop(u.ctx))
+	u.must(w.Nodes[2].Kill())
+	require.True(t, u.hasOutdatedValue(), "the fault has lasted until the upgrade")
+	plainEpochs := u.delayEpochStart("plain", lastPlain)
+	tieredEpochs := u.delayEpochStart("tiered", lastTiered)
+	for _, n := range w.Nodes {
 		n.UseBinary(program)
-		u.must(u.Start(u.ctx, n))
-		w.recovered(fmt.Sprint("start of node ", n.ID))
 	}
-	restart(w.Nodes[0], func() {})
-	var plainEpochs, tieredEpochs []kafkalog.EpochEntry
-	restart(u.faulty, func() {
-		require.True(t, u.hasOutdatedValue(), "the fault has lasted until the upgrade")
-		plainEpochs = u.delayEpochStart("plain", lastPlain)
-		tieredEpochs = u.delayEpochStart("tiered", lastTiered)
-	})
-	restart(w.Nodes[2], func() {})
+	u.must(u.Start(u.ctx, w.Nodes...))
+	w.recovered("start of all nodes")
+	require.Equal(t, meta.NewestLevel, w.metadataLevel())
 
 	u.requireEqualReplicas()
 	require.Equal(t, plainEpochs, u.epochsUpTo("plain", lastPlain), "the local batches show where the epoch began")
@@ -86,10 +86,11 @@ func TestAnUpgradeMendsOrNamesTheFaultsOfRelease090(t *testing.T) {
 
 	// The warning's remedy also works once the node has uploaded its wrong epochs in an object's index.
 	u.write("tiered", u.faulty)
-	restart(u.faulty, func() {
-		u.write("tiered", w.Nodes[0])
-		u.must(os.RemoveAll(u.dir(u.faulty, "tiered-0")))
-	})
+	u.must(u.faulty.Stop(u.ctx))
+	u.write("tiered", w.Nodes[0])
+	u.must(os.RemoveAll(u.dir(u.faulty, "tiered-0")))
+	u.must(u.Start(u.ctx, u.faulty))
+	w.recovered("start without the replica")
 	require.Equal(t, tieredEpochs, u.epochsUpTo("tiered", lastTiered))
 	w.verify()
 }

@@ -128,21 +128,3 @@ func TestTheIncrementalModelsOfAReleasedDbtAdapterGoOnUnderBothAdapters(t *testi
 		u.stopAndCheck(s)
 	})
 }
-
-func TestAnIncrementalModelFailsWithAdviceOnAServerThatIsTooOld(t *testing.T) {
-	eachBuilt(t, firstListed, func(t *testing.T, released version) {
-		if released.name != "0.8.0" {
-			t.Skip("later releases have incremental models")
-		}
-		listener, postgres, err := server.PostgresListener()
-		require.NoError(t, err)
-		s := released.serve(t, t.TempDir(), append(listener, "--sql-python", sqlPython(t))...)
-		project := current.installDbt(t, filepath.Join("testdata", "dbt"), append(clientEnvironment(s), postgres...))
-		model := []byte("{{ config(materialized='incremental') }} select 1 as id")
-		require.NoError(t, os.WriteFile(filepath.Join(project.dir, "models", "growing.sql"), model, 0o644))
-		out, err := project.command("dbt.cli.main", "build", "--select", "growing", "prices").CombinedOutput()
-		require.Error(t, err)
-		require.Contains(t, string(out), "Incremental models need a server of release 0.9.0 or later")
-		require.Contains(t, string(out), "PASS=1 WARN=0 ERROR=1")
-	})
-}

@@ -183,7 +183,7 @@ class Rig:
 
     def _plan(self, null_keys: bool) -> None:
         planner = Planner(Session(self._database.cursor()), self.query, list(TABLES), TABLES.__getitem__)
-        self.plan, schema = planner.plan(self._primary_key, null_keys, allows_unions=True)
+        self.plan, schema = planner.plan(self._primary_key, null_keys)
         self.program = Program.of(json.loads(json.dumps(self.plan["program"])))
         self.view = Model(schema, self.plan["key"])
         self._checkpoint: dict[str, int] = {}

@@ -344,8 +344,8 @@ func TestKeptFilesAreVerifiedWhenAReadNeedsThem(t *testing.T) {
 
 func TestFilesOfAnEarlierReleaseAreReadWholeUntilTheNextSnapshot(t *testing.T) {
 	runWide(t, 4000, func(t *testing.T, r *wideRig) {
-		r.o.MayStoreList = func() bool { return false }
-		r.trimAndPurge() // rewrites all files
+		r.trimAndPurge()
+		r.storeManifestOfRelease070()
 		resume := r.pauseDownloads()
 		require.NoError(t, r.reopen())
 		require.Zero(t, r.largeFile().TailCRC)

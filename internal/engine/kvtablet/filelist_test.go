@@ -74,19 +74,15 @@ func TestABucketWhoseManifestIsFullHealsAfterTheUpgrade(t *testing.T) {
 		r := newRig(t, "", protocol.Options{})
 		metadata := &faultyMetadata{Store: r.options.Store, limit: 512 << 10}
 		r.options.Store = metadata
-		r.options.MayStoreList = func() bool { return false }
 		require.NoError(t, r.reopen())
 		files := sweep.Count(maxInlineFiles, 6000)
 		r.addFiles(0, files)
 		require.NoError(t, r.FinalSnapshot(t.Context()))
 		require.NoError(t, r.Trim(t.Context(), int64(files)))
-		full, _ := metadata.Get("manifest")
-		metadata.limit = len(full) - 1 // as if the next epoch had one more digit
+		r.storeManifestOfRelease070()
 		r.addFiles(files, files+5)
-		require.ErrorIs(t, r.Snapshot(t.Context()), errValueTooLarge)
 		want := r.current()
 
-		r.options.MayStoreList = nil
 		metadata.limit = 400
 		require.NoError(t, r.reopen())
 		require.Empty(t, r.verify())
@@ -208,4 +204,24 @@ func FuzzFileList(f *testing.F) {
 		require.NoError(t, err)
 		require.Equal(t, files, again)
 	})
+}
+
+// storeManifestOfRelease070 rewrites the snapshot as releases before 0.8.0 stored it: the manifest lists the files itself, and each has
+// an object and one checksum.
+func (r *rig) storeManifestOfRelease070() {
+	s := r.snapshots
+	files := slices.Clone(s.files)
+	for i, f := range files {
+		files[i].TailCRC = 0
+		if f.isInList() {
+			var err error
+			files[i], err = s.putObject(r.t.Context(), f.Name, []byte(f.content))
+			require.NoError(r.t, err)
+		}
+	}
+	m := s.manifest
+	m.Files = files
+	m.List = nil
+	require.NoError(r.t, s.replaceManifest(r.t.Context(), m))
+	s.files = files
 }

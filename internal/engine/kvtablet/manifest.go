@@ -27,13 +27,13 @@ type manifest struct {
 	List        *fileList `json:"list,omitempty"`
 	// Purged is the offset below which no change has left a replaced row in the files.
 	Purged int64 `json:"purged,omitempty"`
-	// Rows is the number of rows at Offset, if it is known. A node of 0.2.0 drops it.
+	// Rows is the number of rows at Offset, if it is known.
 	Rows *int64 `json:"rows,omitempty"`
 	// Empty means that the bucket has no rows at Offset.
 	Empty bool `json:"empty,omitempty"`
 	// TombstonesExpireMs is when the last tombstone of an empty bucket stops counting, in ms since 1970.
 	TombstonesExpireMs int64 `json:"tombstones_expire_ms,omitempty"`
-	// Counted is the number of rows at a later offset, at which the tablet was closed without a snapshot. A node of 0.4.0 drops it.
+	// Counted is the number of rows at a later offset, at which the tablet was closed without a snapshot.
 	Counted countAt `json:"counted,omitzero"`
 }
 
@@ -88,8 +88,6 @@ func (s *snapshotStore) newObjectDir() string {
 	return epochDir(s.o.Log.LeaderEpoch()) + rand.Text()[:10]
 }
 
-func (s *snapshotStore) mayStoreList() bool { return s.o.MayStoreList == nil || s.o.MayStoreList() }
-
 // claimManifest loads the manifest and fences earlier leaders, whose next snapshot would delete files that it lists.
 func (s *snapshotStore) claimManifest(ctx context.Context) (err error) {
 	if s.o.ReadOnly {
@@ -97,7 +95,7 @@ func (s *snapshotStore) claimManifest(ctx context.Context) (err error) {
 		return err
 	}
 	return s.updateManifest(ctx, func(m *manifest) (err error) {
-		if len(m.Files) > maxInlineFiles && s.mayStoreList() { // the value may be too full even for a longer epoch
+		if len(m.Files) > maxInlineFiles { // the value may be too full even for a longer epoch
 			m.List, _, err = s.storeList(ctx, m.Files)
 			m.Files = nil
 		}

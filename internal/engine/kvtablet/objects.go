@@ -149,8 +149,8 @@ func deleteObjects(ctx context.Context, objects objstore.Store, prefix string, k
 	return nil
 }
 
-// uploadCheckpoint returns the files of a new checkpoint. For a [fileList], it uploads only table files, and reads the others.
-func (s *snapshotStore) uploadCheckpoint(ctx context.Context, forList bool) (files []file, err error) {
+// uploadCheckpoint returns the files of a new checkpoint. It uploads only table files, and reads the others for the [fileList].
+func (s *snapshotStore) uploadCheckpoint(ctx context.Context) (files []file, err error) {
 	fs, objectDir := s.o.Env.fs, s.newObjectDir()
 	attempt := path.Base(objectDir)
 	scratch, dir := fs.PathJoin(s.local.dir, "copy-"+attempt), fs.PathJoin(s.local.dir, "checkpoint-"+attempt)
@@ -176,7 +176,7 @@ func (s *snapshotStore) uploadCheckpoint(ctx context.Context, forList bool) (fil
 		}
 		group.Go(func() (err error) {
 			f := file{Dir: objectDir, Name: name}
-			if forList && !f.isTable() {
+			if !f.isTable() {
 				files[i], err = readSmallFile(fs, dir, name)
 				return err
 			}
@@ -194,7 +194,7 @@ func (s *snapshotStore) uploadCheckpoint(ctx context.Context, forList bool) (fil
 			s.uploaded[f.Name] = f
 		}
 	}
-	if err != nil || !forList {
+	if err != nil {
 		return files, err
 	}
 	for i, f := range files {

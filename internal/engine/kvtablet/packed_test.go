@@ -1,8 +1,8 @@
 package kvtablet
 
 import (
+	"bytes"
 	"math"
-	"sync/atomic"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -12,10 +12,8 @@ import (
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-func TestRowsArePackedOnlyOnceAllNodesCanReadThem(t *testing.T) {
+func TestUnpackedRowsOfAnEarlierReleaseAreReadAndUpdated(t *testing.T) {
 	r := newRig(t, "", protocol.Options{Aggregates: map[string]string{"n": "sum"}})
-	var upgraded atomic.Bool
-	r.options.MayPack = upgraded.Load
 	check := func(rows string, packed ...bool) {
 		t.Helper()
 		require.NoError(t, r.Trim(t.Context(), r.options.Log.HighWatermark()))
@@ -35,12 +33,18 @@ func TestRowsArePackedOnlyOnceAllNodesCanReadThem(t *testing.T) {
 			require.Equal(t, rows, arrowtest.Text(found))
 		}
 	}
-	require.NoError(t, r.reopen())
-	r.upsert("k n s", `[1,1,"a"] [2,-500,""]`)
-	check(`[1,1,"a"] [2,-500,""]`, false, false)
-	r.upsert("k n", `[1,1]`)
+	r.upsert("k n s", `[1,2,"a"] [2,-500,""]`)
+	var unpacked []entry
+	require.NoError(t, r.rows.iterate(r.rows.currentRows, func(it *iterator) error {
+		for ok := it.First(); ok; ok = it.Next() {
+			unpacked = append(unpacked, entry{key: bytes.Clone(it.Key()), value: bytes.Clone(new(unpacker).plain(it.Value()))})
+		}
+		return nil
+	}))
+	r.rows.applying.Lock()
+	r.rows.addToBuffer(unpacked, hashKeys(unpacked))
+	r.rows.applying.Unlock()
 	check(`[1,2,"a"] [2,-500,""]`, false, false)
-	upgraded.Store(true)
 	r.upsert("k n", `[2,-500]`)
 	check(`[1,2,"a"] [2,-1000,""]`, false, true)
 

@@ -9,7 +9,7 @@ import (
 
 // Retraction returns the range that makes a write a retraction, if its source has it. That logs a delete for each of its keys that has
 // no row, and changes neither rows nor tombstones. A rebuild thus tells the changelog's consumers of the rows that it has left out.
-// The range moves no position. It needs meta.LevelRelease060, since earlier releases would replay such deletes.
+// The range moves no position.
 func Retraction() arrowbatch.SourceRange { return arrowbatch.SourceRange{Partition: -2, Last: -1} }
 
 // IsRetraction reports whether a batch with a source, which may be nil, is a [Retraction].

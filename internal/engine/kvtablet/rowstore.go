@@ -129,9 +129,7 @@ func (r *rowStore) apply(u *update) error {
 		entries = append(entries, u.entries...) // last, so that they override
 	}
 	p := packers.Get().(*packer)
-	if r.o.MayPack == nil || r.o.MayPack() {
-		entries = p.pack(entries)
-	}
+	entries = p.pack(entries)
 	hashes := hashKeys(entries)
 	r.applying.Lock()
 	r.addToBuffer(entries, hashes)

@@ -61,13 +61,10 @@ func (s *snapshotStore) replace(ctx context.Context, next manifest) (before map[
 		before = s.snapshotObjects()
 	}
 	s.unsettled = true
-	storesList := s.mayStoreList()
-	files, err := s.uploadCheckpoint(ctx, storesList)
+	files, err := s.uploadCheckpoint(ctx)
 	var base listBase
-	if err == nil && storesList {
+	if err == nil {
 		next.List, base, err = s.storeList(ctx, files)
-	} else {
-		next.Files = files
 	}
 	if err != nil {
 		return nil, cmp.Or(s.life.Err(), err)

@@ -30,10 +30,6 @@ type Options struct {
 	Prefix      string
 	Store       logtablet.Store
 	ManifestKey string
-	// MayPack reports whether all nodes that may open a snapshot can read packed rows, as 0.4.0 cannot. Nil means that they can.
-	MayPack func() bool
-	// MayStoreList reports the same for a list of files that is in the object store, which 0.7.0 cannot read.
-	MayStoreList func() bool
 	// Fallback, if set, stands in for a snapshot that is missing or corrupt, and is stored as the next one before Open returns.
 	Fallback *Copy
 	// VerifyFirst makes Open wait until all files are local and verified, also those of a large snapshot.

@@ -188,16 +188,16 @@ func (r *rig) tableObjects() (keys []string) {
 
 func TestSnapshotsAreIncrementalAndBoundTheReplay(t *testing.T) {
 	r := newRig(t, t.TempDir(), protocol.Options{})
-	r.options.MayStoreList = func() bool { return false }
-	require.NoError(t, r.reopen())
 	r.upsert("k", `[1]`)
 	require.NoError(t, r.Snapshot(t.Context()))
+	r.storeManifestOfRelease070()
 	first := r.tableObjects()
 	require.NoError(t, r.reopen())
 	r.upsert("k", `[2]`)
 	require.NoError(t, r.Trim(t.Context(), 2))
 	require.Len(t, r.tableObjects(), 2)
 	require.Subset(t, r.tableObjects(), first)
+	r.storeManifestOfRelease070()
 	text, _ := r.options.Store.Get("manifest")
 	require.Regexp(t, `^{"v":1,"offset":2,"leader_epoch":1,"files":\[({"dir":"0000000001/\w+","name":"[^"]+","size":\d+,"crc32c":\d+},?)+\],"purged":2,"rows":2}$`, string(text))
 	r.upsert("k", `[3]`)

@@ -120,10 +120,7 @@ func (t *Tablet) spillAborted(ctx context.Context, s *snapshot) error {
 		s.Kafka.Spill = t.spilled.from(all[0].LastOffset)
 	}
 	if len(s.Kafka.Spill.rest(all)) > maxInlineAborts {
-		var earlier *spill
-		if t.o.MaySplitAborted != nil && t.o.MaySplitAborted() {
-			earlier = s.Kafka.Spill.worthKeeping(all)
-		}
+		earlier := s.Kafka.Spill.worthKeeping(all)
 		written := earlier.rest(all)
 		data := make([]byte, len(written)*index.TxnEntrySize)
 		for i, txn := range written {

@@ -15,10 +15,10 @@ import (
 )
 
 // runAborting begins in leader epoch 0, as a bucket does.
-func runAborting(t *testing.T, maySplit func() bool, test func(*testing.T, *rig)) {
+func runAborting(t *testing.T, test func(*testing.T, *rig)) {
 	synctest.Test(t, func(t *testing.T) {
 		f := tablettest.New(t, schema)
-		f.Options.LeaderEpoch, f.Options.MaySplitAborted = -1, maySplit
+		f.Options.LeaderEpoch = -1
 		test(t, &rig{f, f.Open(), t, t.Context()})
 	})
 }
@@ -49,26 +49,24 @@ func (r *rig) abortAndSnapshot(count int) (keys []string) {
 	return keys
 }
 
-func TestAbortedTransactionsAreInSeveralObjectsOnlyIfEveryNodeCanReadThem(t *testing.T) {
-	for wantObjects, maySplit := range map[int]func() bool{1: nil, 2: func() bool { return true }} {
-		runAborting(t, maySplit, func(t *testing.T, r *rig) {
-			require.Empty(t, r.abortAndSnapshot(64))
-			require.Len(t, r.abortAndSnapshot(1), 1)
-			first := r.abortAndSnapshot(75)
-			require.Len(t, first, 1, "a small object is replaced")
-			require.Equal(t, first, r.abortAndSnapshot(64), "the snapshot lists a few itself")
-			require.Len(t, r.abortAndSnapshot(1), wantObjects)
-			want := r.Aborted()
-			require.Len(t, want, 205)
-			r.crash()
-			require.Equal(t, want, r.Aborted())
-		})
-	}
+func TestAbortedTransactionsAreInSeveralObjectsOnceOneIsLarge(t *testing.T) {
+	runAborting(t, func(t *testing.T, r *rig) {
+		require.Empty(t, r.abortAndSnapshot(64))
+		require.Len(t, r.abortAndSnapshot(1), 1)
+		first := r.abortAndSnapshot(75)
+		require.Len(t, first, 1, "a small object is replaced")
+		require.Equal(t, first, r.abortAndSnapshot(64), "the snapshot lists a few itself")
+		require.Len(t, r.abortAndSnapshot(1), 2)
+		want := r.Aborted()
+		require.Len(t, want, 205)
+		r.crash()
+		require.Equal(t, want, r.Aborted())
+	})
 }
 
 // The former leader may still delete its own.
 func TestANewLeaderWritesTheAbortedTransactionsToAnObjectOfItsOwn(t *testing.T) {
-	runAborting(t, nil, func(t *testing.T, r *rig) {
+	runAborting(t, func(t *testing.T, r *rig) {
 		former := r.abortAndSnapshot(65)
 		r.crash()
 		own := r.abortAndSnapshot(1)
@@ -78,7 +76,7 @@ func TestANewLeaderWritesTheAbortedTransactionsToAnObjectOfItsOwn(t *testing.T) 
 }
 
 func TestAFailureToDeleteReplacedAbortedTransactionsIsReported(t *testing.T) {
-	runAborting(t, nil, func(t *testing.T, r *rig) {
+	runAborting(t, func(t *testing.T, r *rig) {
 		replaced := r.abortAndSnapshot(65)
 		r.abort(65)
 		r.Objects.SetInjector(faultstore.When(faultstore.Matching(objstore.OpDelete, replaced[0]), faultstore.FailNth(0, objstore.ErrDenied)))
@@ -87,7 +85,7 @@ func TestAFailureToDeleteReplacedAbortedTransactionsIsReported(t *testing.T) {
 }
 
 func TestATabletWhoseAbortedTransactionsAreDamagedDoesNotOpen(t *testing.T) {
-	runAborting(t, nil, func(t *testing.T, r *rig) {
+	runAborting(t, func(t *testing.T, r *rig) {
 		key := r.abortAndSnapshot(65)[0]
 		require.NoError(t, r.Close(r.ctx))
 		data, err := r.Objects.Get(r.ctx, key)

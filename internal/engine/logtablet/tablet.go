@@ -37,8 +37,6 @@ type Options struct {
 	// Objects returns the store for long lists of aborted transactions, whose keys begin with ObjectPrefix. Only Kafka batches need it.
 	Objects      func(context.Context) (objstore.Store, error)
 	ObjectPrefix string
-	// MaySplitAborted reports whether every node can read such a list from several objects. Nil means no.
-	MaySplitAborted func() bool
 	// SnapshotRate bounds the bytes of the snapshots that [Tablet.SnapshotPast] takes. Nil is no bound.
 	SnapshotRate *rate.Limiter
 	// Schema returns a version of the table's schema, or nil if there is none with that id.

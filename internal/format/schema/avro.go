@@ -71,7 +71,6 @@ func (s *Schema) compileAvro(value any, dependencies []dependency) (*avro.Schema
 	if err == nil {
 		return parsed, nil
 	}
-	s.Novel = true
 	for _, repair := range []func(map[string]any){dropInvalidDecimal, dropInvalidAttributes, dropDefault} {
 		eachAvroObject(value, repair)
 		s.avroText = encodeJSON(value)

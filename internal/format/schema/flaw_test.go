@@ -74,7 +74,6 @@ func TestWhatTheSpecificationsAllowHasNoFlaw(t *testing.T) {
 		{Protobuf, `edition = "2024"; message A { int32 n = 1; }`},
 	} {
 		s := library{}.must(t, c.format, c.text)
-		require.True(t, s.Novel, c.text)
 		require.True(t, s.AvroType == nil || s.AvroType.Logical == "", c.text)
 	}
 }

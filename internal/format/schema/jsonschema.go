@@ -37,7 +37,6 @@ func (s *Schema) parseJSON(dependencies []dependency) error {
 		if err == nil {
 			s.noteFlaw(first)
 			s.jsonDraft = draft
-			s.Novel = patterns.beyondGo
 			s.patternBytes = patterns.bytes
 			return nil
 		}

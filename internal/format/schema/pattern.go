@@ -62,8 +62,7 @@ func (p *pattern) match(s string) (bool, error) {
 type patternSet struct {
 	compiled  map[string]*pattern
 	textBytes int
-	bytes     int  // about the memory of all
-	beyondGo  bool // one of them may not have Go's syntax
+	bytes     int // about the memory of all
 }
 
 func (set *patternSet) compile(text string) (*pattern, error) {
@@ -96,7 +95,6 @@ func (set *patternSet) compileLinear(text string) *pattern {
 	const bytesPerStep, bytesPerRune = 128, 4
 	tree, err := parseLinear(text)
 	if err != nil {
-		set.beyondGo = true
 		return nil
 	}
 	steps, runes := programSize(tree)

@@ -37,7 +37,6 @@ func (s *Schema) compileProtobuf(dependencies []dependency, lenient bool) error 
 		file, err = decodeDescriptor(s.Text)
 	} else {
 		file, err = files.compile(protobufRoot, s.Text, lenient)
-		s.Novel = file.GetEdition() == descriptorpb.Edition_EDITION_2024
 	}
 	if err != nil {
 		return err

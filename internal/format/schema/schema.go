@@ -53,8 +53,6 @@ type Schema struct {
 	// Flaw, which matches [ErrInvalid], is why the schema cannot be registered. An import takes it all the same, and it stays usable
 	// as far as it could be parsed.
 	Flaw error
-	// Novel says that release 0.3.0 cannot parse the schema.
-	Novel bool
 
 	// One of these is set, according to Format, unless the schema is [Schema.Opaque].
 	Avro     *avro.Schema

@@ -126,7 +126,7 @@ func (s *Service) plan(ctx context.Context, action string, body protocol.CreateC
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := cmp.Or(s.checkLevel(d, address), s.checkUnique(d)); err != nil {
+	if err := s.checkUnique(d); err != nil {
 		return nil, nil, err
 	}
 	s.o.Audit(ctx, action, d.Name, d.From)
@@ -137,16 +137,6 @@ func (s *Service) plan(ctx context.Context, action string, body protocol.CreateC
 	}
 	plan.Warnings = append(warnings, plan.Warnings...)
 	return d, plan, s.seal(d, address)
-}
-
-// checkLevel refuses the settings that a node of release 0.5.0 would ignore or reject.
-func (s *Service) checkLevel(d *definition, address pgsource.Address) error {
-	isNew := len(d.Columns)+len(d.Types) > 0 || len(address.Hosts()) > 1 || strings.Contains(d.From, "target_session_attrs=") || strings.Contains(d.From, "channel_binding=")
-	if isNew && s.o.Meta.View().Level() < meta.LevelRelease060 {
-		return fmt.Errorf("%w: --columns, --type, and a URL with several hosts or other parameters than sslmode need every node of the cluster to run "+
-			"release 0.6.0 or later", meta.LevelTooLow)
-	}
-	return nil
 }
 
 func (s *Service) checkUnique(d *definition) error {
@@ -180,9 +170,6 @@ func (s *Service) Create(ctx context.Context, body protocol.CreateCapture) (*pro
 		return nil, err
 	}
 	if err := s.o.Prepare(ctx); err != nil {
-		return nil, err
-	}
-	if err := s.o.Catalog.CheckRebuilds(); err != nil { // the level at which buckets know leases
 		return nil, err
 	}
 	planned, isWhole := d.planned.toSave()
@@ -284,7 +271,7 @@ func (s *Service) Alter(ctx context.Context, body protocol.AlterCapture) (*proto
 			return err
 		}
 		address, chosen, err := d.check()
-		if err := cmp.Or(err, s.checkLevel(d, address)); err != nil {
+		if err != nil {
 			return err
 		}
 		if body.Password != nil || password != "" {

@@ -51,9 +51,6 @@ func (s *shape) hasOpenNumber(name string) bool {
 
 // numberType returns the type for an open number. One that the table has as text stays so, since its readers rely on that.
 func (h history) numberType(source *pgsource.Table, c pgsource.Column) pgvalue.Type {
-	if !h.allowsDecimals {
-		return pgvalue.Type{}
-	}
 	if before := h.stored; before != nil {
 		for _, old := range before.columns() {
 			isSame := old.Number == c.Number

@@ -124,11 +124,10 @@ func (o *offsetTracker) completeTables() map[meta.TableID]bool {
 	return isComplete
 }
 
-// save adds the latest offsets to a command, if they have changed. A node of an older release would leave them outdated. No round
-// may be running.
+// save adds the latest offsets to a command, if they have changed. No round may be running.
 func (o *offsetTracker) save(view *meta.State, command *meta.ChangeTables) {
 	offsets := o.latest.get(o.def.Slot).offsets
-	if offsets == nil || view.Level() < meta.LevelRelease060 {
+	if offsets == nil {
 		return
 	}
 	o.latest.set(o.def.Slot, reached{offsets: offsets, isComplete: o.completeTables()}) // a repair can end without a round

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/tidemark-io/tidemark/internal/job/capture/pgsource"
-	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -179,9 +178,7 @@ func (s *Service) planTables(plan *protocol.CapturePlan, d *definition, catalog 
 	d.planned = plannedShapes{}
 	for _, name := range slices.Sorted(maps.Keys(named)) {
 		source := named[name]
-		planned := newShape(source, catalog.Publication, chosen, history{
-			lineage: knownShapes{}.lineageOf(source, catalog.Listing, nil), allowsDecimals: s.o.Meta.View().Level() >= meta.LevelRelease060,
-		})
+		planned := newShape(source, catalog.Publication, chosen, history{lineage: knownShapes{}.lineageOf(source, catalog.Listing, nil)})
 		d.planned.add(planned)
 		described := protocol.CapturedTable{Name: name, Source: source.String(), EstimatedRows: source.Rows, LeftOut: planned.leftOut()}
 		problem := keyProblem(source)

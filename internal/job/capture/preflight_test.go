@@ -103,9 +103,9 @@ func TestAnAdministratorGetsTheSQLThatTheUserMayNotRun(t *testing.T) {
 
 func TestANumberThatAnEarlierReleaseStoredAsTextStaysSo(t *testing.T) {
 	source := orders(func(t *pgsource.Table) { t.Columns[1].IsNumeric = true }).Source
-	earlier := newShape(source, pgsource.Publication{}, selection{}, history{})
-	require.Equal(t, pgvalue.Decimal, newShape(source, pgsource.Publication{}, selection{}, history{allowsDecimals: true}).Stored[2].Kind)
-	kept := newShape(source, pgsource.Publication{}, selection{}, history{allowsDecimals: true, stored: earlier})
+	earlier := newShape(orders(func(*pgsource.Table) {}).Source, pgsource.Publication{}, selection{}, history{})
+	require.Equal(t, pgvalue.Decimal, newShape(source, pgsource.Publication{}, selection{}, history{}).Stored[2].Kind)
+	kept := newShape(source, pgsource.Publication{}, selection{}, history{stored: earlier})
 	require.Equal(t, pgvalue.Text, kept.Stored[2].Kind)
 	require.Contains(t, kept.notes()[0], "as text: note")
 }

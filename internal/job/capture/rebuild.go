@@ -46,9 +46,6 @@ func (al *aligner) abandonRebuild(ctx context.Context, stored *tablecatalog.Tabl
 }
 
 func (al *aligner) startRebuild(ctx context.Context, name string, reshape protocol.Reshape) error {
-	if al.o.Meta.View().Level() < meta.LevelRelease060 {
-		return fmt.Errorf("%w: its source has other columns or another key, and the rebuild for that needs every node to run release 0.6.0", meta.LevelTooLow)
-	}
 	body := protocol.RebuildTable{Named: protocol.Named{Name: name}, Reshape: reshape}
 	_, err := al.o.Rebuilds.StartRefill(ctx, body, &rebuild.Refill{By: rebuild.Capture, Job: al.def.Name})
 	if err == nil {

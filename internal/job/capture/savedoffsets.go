@@ -39,10 +39,7 @@ func loadOffsets(view *meta.State, name string) (offsets commitOffsets, _ error)
 func saveOffsets(view *meta.State, name string, offsets commitOffsets, command *meta.ChangeTables) {
 	pages := map[string]commitOffsets{}
 	for id, ends := range offsets {
-		key := offsetsKey(name)
-		if view.Level() >= meta.LevelRelease080 {
-			key = fmt.Sprintf("%s/%d", key, id/tablesOfPage)
-		}
+		key := fmt.Sprintf("%s/%d", offsetsKey(name), id/tablesOfPage)
 		if pages[key] == nil {
 			pages[key] = commitOffsets{}
 		}

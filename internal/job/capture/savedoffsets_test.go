@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/meta/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/meta/storecatalog"
 )
 
@@ -29,14 +30,15 @@ func TestASaveWritesOnlyThePagesOfOffsetsThatChanged(t *testing.T) {
 		return written
 	}
 	apply(meta.RegisterNode{Node: 1, ExpectedEpoch: -1}, meta.AnnounceLevel{Node: 1, Level: meta.NewestLevel},
-		meta.RaiseLevel{Level: meta.LevelRelease070, Nodes: []int32{1}}, meta.PutKv{Key: offsetsKey("shop2"), Value: []byte(`{"9999":[1]}`)})
+		meta.RaiseLevel{Level: meta.NewestLevel, Nodes: []int32{1}}, meta.PutKv{Key: offsetsKey("shop2"), Value: []byte(`{"9999":[1]}`)})
 	for id := range meta.TableID(5000) {
 		offsets[id] = []int64{1_000_000}
 	}
-	save()
-	require.Equal(t, []string{"capture-offsets/shop"}, offsetKeys(state, "shop"), "as 0.7.0 reads them")
+	apply(jobrecord.Put(offsetsKey("shop"), offsets)) // as 0.7.0 stored them
+	loaded, err := loadOffsets(state, "shop")
+	require.NoError(t, err)
+	require.Equal(t, offsets, loaded)
 
-	apply(meta.RaiseLevel{Level: meta.LevelRelease080, Nodes: []int32{1}})
 	save()
 	require.NotContains(t, offsetKeys(state, "shop"), "capture-offsets/shop")
 	offsets[4000] = []int64{2_000_000}

@@ -34,8 +34,6 @@ type history struct {
 	// stored is the shape that the table has, or nil.
 	stored *shape
 	digits map[int16]pgvalue.Digits
-	// allowsDecimals is false while a node of release 0.5.0 could take the capture over, which stores open numbers as text.
-	allowsDecimals bool
 }
 
 // newShape applies the patterns.

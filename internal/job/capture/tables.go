@@ -143,11 +143,11 @@ func (s *tableSet) choose(all *pgsource.Listing) (chosen []uint32) {
 }
 
 // shapesOf applies the patterns to the source's tables.
-func (s *tableSet) shapesOf(named map[string]*pgsource.Table, catalog *pgsource.Catalog, planned plannedShapes, allowsDecimals bool) map[string]*shape {
+func (s *tableSet) shapesOf(named map[string]*pgsource.Table, catalog *pgsource.Catalog, planned plannedShapes) map[string]*shape {
 	known := knownShapesOf(s.byName, planned)
 	shapeOf := func(name string) *shape {
 		source := named[name]
-		h := history{allowsDecimals: allowsDecimals}
+		var h history
 		var state *tableState
 		if t := s.byName[name]; t != nil {
 			state = t.tableState

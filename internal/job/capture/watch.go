@@ -11,7 +11,6 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/job/capture/pgsource"
-	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -108,8 +107,7 @@ func (w *catalogWatcher) takeCatalog(ctx context.Context, catalog *pgsource.Cata
 	}
 	w.tables.noteRemoved(w.o.Meta.View(), named, catalog.Listing)
 	wanted := map[*table]*shape{}
-	allowsDecimals := w.o.Meta.View().Level() >= meta.LevelRelease060
-	for name, next := range w.tables.shapesOf(named, catalog, w.store.progress.Planned, allowsDecimals) {
+	for name, next := range w.tables.shapesOf(named, catalog, w.store.progress.Planned) {
 		t := w.tables.named(name)
 		t.wasCopying = t.isCopying()
 		t.refill, err = w.findRefill(ctx, t, next)

@@ -68,7 +68,7 @@ func (s *Service) skip(d *definition) error {
 		return nil
 	}
 	d.AbsentSchemas = append(d.AbsentSchemas, p.Blocked.Schema)
-	return s.checker.requireWidening("skipping a schema")
+	return nil
 }
 
 // schemas returns the registry as the worker's records see it.

@@ -57,10 +57,3 @@ func TestARecordWaitsForItsSchemaOnlyWhileAMirrorMayCopyIt(t *testing.T) {
 		})
 	}
 }
-
-func TestWhatAnOlderNodeWouldDropIsRefusedUntilTheClusterIsUpgraded(t *testing.T) {
-	s := New(Options{Env: tablejob.Env{Meta: registrytest.Log(t, meta.LevelTopics)}})
-	for _, spec := range []protocol.IngestionSpec{{Topics: ".*"}, {KeyColumns: []string{"id"}}, {Format: protocol.FormatRaw}, {Epoch: "ms"}} {
-		require.ErrorIs(t, s.checker.checkLevel(&definition{IngestionSpec: spec}), meta.LevelTooLow)
-	}
-}

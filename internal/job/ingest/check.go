@@ -21,7 +21,6 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/schema/decode"
 	"github.com/tidemark-io/tidemark/internal/format/schema/protomessage"
 	"github.com/tidemark-io/tidemark/internal/job/ingest/convert"
-	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
@@ -72,12 +71,6 @@ func settingsOf(spec protocol.IngestionSpec) map[string]json.RawMessage {
 	return settings
 }
 
-// earlierSettings are those that release 0.3.0 knows, or always follows. It would ignore any other, and drop it with its next change.
-var earlierSettings = []string{"name", "topic", "table", "format", "subject", "include", "on_error", "ignore_extra", "schema", "options", "strict"}
-
-// rebuildSettings are those that release 0.5.0 has added.
-var rebuildSettings = []string{"exclude", "columns", "where", "soft_deletes", "shared_keys"}
-
 // checker compares definitions with the tables, schemas and records that there are. It changes nothing.
 type checker struct {
 	o            *Options
@@ -107,13 +100,8 @@ func (ck *checker) checkAltered(ctx context.Context, d *definition, changes map[
 	if changes["options"] == nil {
 		changed.Options = protocol.Options{}
 	}
-	if err := cmp.Or(ck.checkLevel(d), ck.checkEpoch(d)); err != nil {
+	if err := ck.checkEpoch(d); err != nil {
 		return err
-	}
-	if changes["strict"] != nil && !d.Strict { // it would be set again in silence
-		if err := ck.requireWidening("giving up the strict rules"); err != nil {
-			return err
-		}
 	}
 	if d.TableID == 0 || changes["format"] != nil {
 		if err := ck.checkOptions(d); err != nil {
@@ -124,46 +112,6 @@ func (ck *checker) checkAltered(ctx context.Context, d *definition, changes map[
 		return err
 	}
 	return cmp.Or(ck.checkTables(ctx, &changed), ck.checkChoices(d))
-}
-
-// checkLevel refuses settings that some node may not understand.
-func (ck *checker) checkLevel(d *definition) error {
-	if what := d.newestSetting(); what != "" && ck.o.Meta.View().Level() < meta.LevelRebuild {
-		return fmt.Errorf("%w: %s needs every node of the cluster to run release 0.5.0 or later", meta.LevelTooLow, what)
-	}
-	if d.Format == protocol.FormatOTLP && ck.o.Meta.View().Level() < meta.LevelRelease060 {
-		return fmt.Errorf("%w: the format otlp needs every node of the cluster to run release 0.6.0 or later", meta.LevelTooLow)
-	}
-	if d.Format == protocol.FormatRaw {
-		return ck.requireWidening("the format raw")
-	}
-	for _, name := range slices.Sorted(maps.Keys(settingsOf(d.IngestionSpec))) {
-		if !slices.Contains(earlierSettings, name) {
-			return ck.requireWidening("the setting " + name)
-		}
-	}
-	return ck.o.Catalog.CheckLakeLevel(d.Options)
-}
-
-// newestSetting names a setting of the definition that needs meta.LevelRebuild, or is empty.
-func (d *definition) newestSetting() string {
-	settings := settingsOf(d.IngestionSpec)
-	for _, name := range rebuildSettings {
-		if settings[name] != nil {
-			return "the setting " + name
-		}
-	}
-	if d.includesTopic() || slices.Contains(d.Include, convert.PartType) {
-		return "including the topic or the type"
-	}
-	return ""
-}
-
-func (ck *checker) requireWidening(what string) error {
-	if ck.o.Meta.View().Level() < meta.LevelRelease040 {
-		return fmt.Errorf("%w: %s needs every node of the cluster to run release 0.4.0 or later", meta.LevelTooLow, what)
-	}
-	return nil
 }
 
 // authorize checks the rights that running an ingestion always takes, and therefore changing one.

@@ -50,8 +50,6 @@ type definition struct {
 	// Obstacle is the record at which the ingestion has paused itself, or that is to be skipped.
 	Obstacle *obstacle `json:"obstacle,omitempty"`
 
-	// The fields below need meta.LevelRelease040.
-
 	// Lost says for each partition that has lost records how that was found. Only a new start reads it again: once producers have
 	// filled the offsets, nothing may show any more that they are other records.
 	Lost map[int32]string `json:"lost,omitempty"`
@@ -69,16 +67,16 @@ type definition struct {
 	Pattern *patternState `json:"pattern,omitempty"`
 	Parent  *parent       `json:"parent,omitempty"`
 
-	// ErrorsBase is set once the table has been renamed, which its errors table is not. It needs meta.LevelRebuild.
+	// ErrorsBase is set once the table has been renamed, which its errors table is not.
 	ErrorsBase string `json:"errors_base,omitempty"`
 	// Refills names the ingestion that this one is to replace once it has filled a staged table. After that, ReplacedRuns are that
-	// one's runs until their errors are deleted. Both need meta.LevelRebuild.
+	// one's runs until their errors are deleted.
 	Refills      string   `json:"refills,omitempty"`
 	ReplacedRuns []uint64 `json:"replaced_runs,omitempty"`
 
-	// Resolved needs meta.LevelRelease080. It is replaced, never changed in place.
+	// Resolved is replaced, never changed in place.
 	Resolved *resolution `json:"resolved,omitempty"`
-	// KnowsEdits means that its table was first filled at that level, and so remembers every edit.
+	// KnowsEdits means that its table was first filled by release 0.8.0 or later, and so remembers every edit.
 	KnowsEdits bool `json:"knows_edits,omitempty"`
 }
 

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/tidemark-io/tidemark/internal/job/ingest/replay"
-	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 )
@@ -46,9 +45,6 @@ type errorsTables struct {
 // job_errors, so the name is the first that is an errors table, or else the first that neither a table nor an ingestion has taken.
 // Ask at each use: the table is renamed when an ingestion needs its name.
 func (et *errorsTables) nameOf(d *definition) string {
-	if et.o.Meta.View().Level() < meta.LevelRebuild { // older nodes know no other
-		return d.errorsBase()
-	}
 	filled := et.definitions.index().byTable
 	for _, name := range errorsNames(d.errorsBase()) {
 		if t, err := et.o.Catalog.Table(name); err == nil && checkErrorsTable(t) == nil && len(filled[name]) == 0 {
@@ -96,7 +92,7 @@ func (et *errorsTables) planFreeName(ctx context.Context, d *definition) (string
 		return "", nil
 	}
 	free := et.freeErrorsName(base)
-	if free == "" || et.o.Meta.View().Level() < meta.LevelRebuild {
+	if free == "" {
 		return "", invalid("table %q is the errors table of another ingestion", d.Table)
 	}
 	isForeign := func(owner *definition) bool {

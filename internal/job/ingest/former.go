@@ -40,7 +40,7 @@ func (d *definition) ownSources() []uint64 {
 // firstCreatedMs returns since when this ingestion, or a deleted one that it succeeds, has filled the table.
 func (d *definition) firstCreatedMs() int64 { return cmp.Or(d.FormerCreatedMs, d.CreatedMs) }
 
-// retiredPrefix begins the keys of deleted definitions that have left errors. They need meta.LevelRebuild.
+// retiredPrefix begins the keys of deleted definitions that have left errors.
 const retiredPrefix = "retired-ingestions/"
 
 func (d *definition) retiredKey() string {
@@ -68,7 +68,7 @@ func (st *starter) retire(ctx context.Context, d *definition) error {
 		return err
 	}
 	view := st.o.Meta.View()
-	if view.Level() < meta.LevelRebuild || !st.errorsTables.mayHaveErrors(d) {
+	if !st.errorsTables.mayHaveErrors(d) {
 		return nil
 	}
 	var commands []meta.Command
@@ -87,9 +87,7 @@ func (st *starter) retire(ctx context.Context, d *definition) error {
 func (st *starter) succeed(ctx context.Context, d, previous *definition, start []position) (obsolete []string) {
 	view := st.o.Meta.View()
 	if previous.Version != 0 {
-		if view.Level() >= meta.LevelRelease040 {
-			d.inherit(previous, start)
-		}
+		d.inherit(previous, start)
 		st.detachUnresolved(previous)
 		st.inheritUnresolved(ctx, d, previous, start)
 		return previous.sourceKeys()

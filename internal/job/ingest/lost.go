@@ -8,7 +8,6 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/job/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/job/tablejob"
-	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/objectstate"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 )
@@ -81,7 +80,7 @@ func (in input) lose(ctx context.Context, partition int32, finding string) error
 	}
 	w := in.worker
 	w.lost.Store(partition, finding)
-	if w.def.Lost[partition] == "" && w.o.Meta.View().Level() >= meta.LevelRelease040 {
+	if w.def.Lost[partition] == "" {
 		changed := *w.def
 		changed.Lost = map[int32]string{partition: finding}
 		maps.Copy(changed.Lost, w.def.Lost)

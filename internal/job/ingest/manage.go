@@ -49,7 +49,7 @@ func (s *Service) Check(ctx context.Context, body protocol.CreateIngestion) (res
 		for _, member := range members {
 			result.Topics = append(result.Topics, member.Topic)
 		}
-		return result, cmp.Or(err, s.checker.checkLevel(d))
+		return result, err
 	}
 	if err := s.checker.checkNew(ctx, d); err != nil {
 		return result, err
@@ -57,7 +57,7 @@ func (s *Service) Check(ctx context.Context, body protocol.CreateIngestion) (res
 	if _, err := s.errorsTables.planFreeName(ctx, d); err != nil {
 		return result, err
 	}
-	if err := cmp.Or(s.checker.checkSettings(ctx, d), s.checker.checkLevel(d)); err != nil {
+	if err := s.checker.checkSettings(ctx, d); err != nil {
 		return result, err
 	}
 	topic, start, err := s.starter.findStart(ctx, d, body.From)
@@ -87,7 +87,7 @@ func (s *Service) CheckAhead(ctx context.Context, spec protocol.IngestionSpec) e
 	if t := s.definitions.tableOf(d); t != nil && s.o.Catalog.IsView(t.ID) {
 		return invalid("table %q is a view, so its query decides its rows", t.Name)
 	}
-	return cmp.Or(s.o.Prepare(ctx), s.checker.checkLevel(d))
+	return s.o.Prepare(ctx)
 }
 
 func (s *Service) newDefinition(ctx context.Context, body protocol.CreateIngestion) (*definition, error) {

@@ -9,7 +9,6 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowtext"
 	"github.com/tidemark-io/tidemark/internal/format/table/routing"
 	"github.com/tidemark-io/tidemark/internal/job/ingest/convert"
-	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -147,9 +146,7 @@ func (r *run) planKeyChange(ctx context.Context, table *tablecatalog.Table, reco
 }
 
 // mayAwaitRebuild reports whether the run can wait for a rebuild of the table. A replay cannot, because the swap waits for it.
-func (r *run) mayAwaitRebuild() bool {
-	return r.mayWait != nil && r.o.Meta.View().Level() >= meta.LevelRebuild
-}
+func (r *run) mayAwaitRebuild() bool { return r.mayWait != nil }
 
 // keyAdvice returns how a table gets the key with some fields, or "" if its rows lack their values. source may be nil.
 func keyAdvice(table *tablecatalog.Table, fields []string, source []convert.SourceColumn) string {

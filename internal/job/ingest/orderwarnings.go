@@ -75,7 +75,7 @@ func (ck *checker) firstEvent(ctx context.Context, d definition, start []positio
 	}
 	spec := protocol.IngestionSpec{Format: protocol.FormatDebezium, Subject: d.Subject, Options: d.Options}
 	c := convert.New(spec, ck.o.Schemas, readReservation)
-	if isDetected, _ := c.IsDebezium(ctx, records, true); !isDetected && d.Format == "" { // the ingestion reports an error
+	if isDetected, _ := c.IsDebezium(ctx, records); !isDetected && d.Format == "" { // the ingestion reports an error
 		return record, e
 	}
 	changes, err := c.Decode(ctx, records[at:at+1], nil)

@@ -29,7 +29,7 @@ func (ck *checker) preview(ctx context.Context, d definition, topic *meta.Topic,
 	ctx, cancel := context.WithTimeout(ctx, previewTimeout)
 	defer cancel()
 	d.TopicID = topic.ID
-	ck.definitions.applyLevel(&d)
+	d.Flexible = !d.Strict
 	w := ck.dryWorker(&d)
 	records, err := input{worker: w}.first(ctx, start)
 	var first *firstTable

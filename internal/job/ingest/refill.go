@@ -175,12 +175,12 @@ func (rf *Refills) BeginRefill(ctx context.Context, refill rebuild.Refill, stage
 	d := &definition{
 		IngestionSpec: r.settings.After, Creator: r.current.Creator, CreatedMs: r.current.CreatedMs,
 		TopicID: r.current.TopicID, Source: rand.Uint64(), YieldsKeys: r.current.YieldsKeys, ErrorsBase: r.current.ErrorsBase,
-		AbsentSchemas: r.current.AbsentSchemas, Truncation: r.settings.Truncation, Refills: r.current.Name, KnowsEdits: rf.o.Catalog.NotesEdits(),
+		AbsentSchemas: r.current.AbsentSchemas, Truncation: r.settings.Truncation, Refills: r.current.Name, KnowsEdits: true,
 	}
 	d.Name = refillPrefix + d.Refills
 	d.bindTo(staged)
 	d.adoptShape(staged, r.settings.Renamed)
-	rf.definitions.applyLevel(d)
+	d.Flexible = !d.Strict
 	if d.Truncation != nil {
 		d.Truncation.Run = d.Source
 	}

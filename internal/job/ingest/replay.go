@@ -22,9 +22,6 @@ func (s *Service) Replay(ctx context.Context, body protocol.Named) (*protocol.In
 		if d.Topics != "" || d.isReplaying() {
 			return nil
 		}
-		if err := s.checker.requireWidening("a replay"); err != nil {
-			return err
-		}
 		if t, err := s.o.Catalog.Table(s.errorsTables.nameOf(d)); err == nil && t.Buckets > 1 {
 			return invalid("table %q has several buckets, so its records cannot be read in their order", t.Name)
 		}
@@ -37,7 +34,7 @@ func (s *Service) Replay(ctx context.Context, body protocol.Named) (*protocol.In
 		}
 		previous := d.Replay
 		d.FormerSources = lastOf(d.ownSources(), maxFormerSources)
-		d.Replay = replay.Begin(previous, d.runID(), rand.Uint64(), s.o.Meta.View().Level())
+		d.Replay = replay.Begin(previous, d.runID(), rand.Uint64())
 		err := s.definitions.storeWithKey(ctx, d, tablecatalog.SourceKey(d.Replay.Run), jobrecord.Encode(progress{}))
 		if err != nil || previous == nil {
 			return err

@@ -42,7 +42,7 @@ func (st *starter) create(ctx context.Context, d *definition, from protocol.Plac
 		st.checker.warnOfUnorderedDeletes(ctx, *d, topic, start)
 	}
 	d.YieldsKeys = true
-	d.KnowsEdits = st.o.Catalog.NotesEdits()
+	d.KnowsEdits = true
 	st.o.Audit(ctx, "create ingestion", d.Name, d.auditDetail())
 	return st.startAt(ctx, d, topic, start)
 }
@@ -83,9 +83,6 @@ func (st *starter) startAt(ctx context.Context, d *definition, topic *meta.Topic
 // storeWithSource gives a definition a new source and stores both.
 func (st *starter) storeWithSource(ctx context.Context, d *definition, start []position) error {
 	if err := st.o.Prepare(ctx); err != nil {
-		return err
-	}
-	if err := st.checker.checkLevel(d); err != nil {
 		return err
 	}
 	d.Source = rand.Uint64()

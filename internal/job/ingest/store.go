@@ -88,14 +88,8 @@ var errChanged = tablejob.Conflict("the ingestion was changed at the same time; 
 
 // store replaces a definition, unless it has changed since it was loaded.
 func (ds *definitions) store(ctx context.Context, d *definition) error {
-	ds.applyLevel(d)
-	return jobrecord.Save(ctx, ds.o.Meta, d.key(), d, errChanged)
-}
-
-// applyLevel gives a definition the strict rules while some node of the cluster has no others.
-func (ds *definitions) applyLevel(d *definition) {
-	d.Strict = d.Strict || ds.o.Catalog.CheckWidening() != nil
 	d.Flexible = !d.Strict
+	return jobrecord.Save(ctx, ds.o.Meta, d.key(), d, errChanged)
 }
 
 // storeWithKey stores a new key, and then the definition that refers to it.

@@ -56,8 +56,7 @@ type firstTable struct {
 // planTable changes nothing. If the records call for no table yet, it returns what to do instead.
 func (r *run) planTable(ctx context.Context, records []convert.Record) (*firstTable, plan, error) {
 	if r.def.Format == "" && len(r.def.KeyColumns) == 0 {
-		flattened := r.o.Meta.View().Level() >= meta.LevelRelease040 // older nodes reject such events
-		isDebezium, err := r.converter.IsDebezium(ctx, records, flattened)
+		isDebezium, err := r.converter.IsDebezium(ctx, records)
 		if err != nil {
 			return nil, plan{}, err
 		}
@@ -150,7 +149,6 @@ func (r *run) fit(ctx context.Context, table *tablecatalog.Table, records []conv
 		return plan{}, err
 	}
 	options := table.Options
-	options.Lake = options.Lake && r.o.Catalog.CheckWidening() != nil // a lake limits the types only while it cannot rewrite its files
 	var fitting []convert.Part
 	pending := changes.Rows
 	divided := 0 // the first so many of pending have only the new fields that each of their rows needs

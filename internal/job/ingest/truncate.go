@@ -6,7 +6,6 @@ import (
 	"math/rand/v2"
 
 	"github.com/tidemark-io/tidemark/internal/job/ingest/convert"
-	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 )
 
@@ -120,9 +119,7 @@ func (f *follower) planTruncation(ctx context.Context, record *convert.Record, e
 	t.Pending = &restart{Replaces: f.def.Source, Progress: start}
 	f.log.Info("a Debezium event truncates the table", "table", f.def.Table, "partition", t.Partition, "offset", t.Offset)
 	return plan{change: func(d *definition) {
-		if f.o.Meta.View().Level() >= meta.LevelRelease040 {
-			d.FormerSources = lastOf(d.ownSources(), maxFormerSources)
-		}
+		d.FormerSources = lastOf(d.ownSources(), maxFormerSources)
 		d.Source = rand.Uint64()
 		d.Truncation = t
 	}}, nil

@@ -9,7 +9,6 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/job/ingest/reason"
 	"github.com/tidemark-io/tidemark/internal/job/ingest/replay"
-	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -32,10 +31,6 @@ type resolution struct {
 	// AcceptedBelow has for each partition the offset below which a user has accepted all errors.
 	AcceptedBelow []int64      `json:"accepted_below,omitempty"`
 	Caveats       caveatCounts `json:"caveats,omitempty"`
-}
-
-func (et *errorsTables) storesResolutions() bool {
-	return et.o.Meta.View().Level() >= meta.LevelRelease080
 }
 
 func (d *definition) resolved() resolution {
@@ -95,9 +90,6 @@ func recordsText(count int64) string {
 // Accept ends the warnings about an ingestion's caveats, and the records that it has rejected or missed so far. Those stay in the errors table.
 func (s *Service) Accept(ctx context.Context, body protocol.Named) (*protocol.Ingestion, error) {
 	return s.lifecycle.Do(ctx, "accept errors of", body.Name, func(ctx context.Context, d *definition) error {
-		if !s.errorsTables.storesResolutions() {
-			return fmt.Errorf("%w: accepting records needs every node of the cluster to run release 0.8.0 or later", meta.LevelTooLow)
-		}
 		p, err := s.progresses.of(d)
 		if err != nil || len(d.describeDifferences(p.IngestionCounts, p.Caveats)) == 0 {
 			return err
@@ -136,7 +128,7 @@ func (et *errorsTables) countUnresolved(ctx context.Context, d *definition, runs
 
 // resolvedAfter returns the definition's resolution after a step of its replay.
 func (w *worker) resolvedAfter(ctx context.Context, state replay.State) (*resolution, error) {
-	if !state.Done || !w.errorsTables.storesResolutions() {
+	if !state.Done {
 		return w.def.Resolved, nil
 	}
 	p, _ := w.tracker.snapshot()
@@ -148,7 +140,7 @@ func (w *worker) resolvedAfter(ctx context.Context, state replay.State) (*resolu
 
 // detachUnresolved makes a definition keep its unresolved records without its progress, which is about to be removed.
 func (st *starter) detachUnresolved(d *definition) {
-	if p, err := st.progresses.of(d); err == nil && st.errorsTables.storesResolutions() {
+	if p, err := st.progresses.of(d); err == nil {
 		rejected, missed := d.unresolved(p.IngestionCounts)
 		r := d.resolved()
 		r.Errors = -rejected

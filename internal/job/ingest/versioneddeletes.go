@@ -10,7 +10,6 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/job/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/job/ingest/reason"
-	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -58,10 +57,7 @@ func (c *eventCheck) orderAfter(last, change lastChange, index int32) lastChange
 func (w *write) orderDeletes(batch *tableservice.SourcedBatch, index []int32, firstRow int) {
 	batch.Source.Ranges = append(batch.Source.Ranges, kvtablet.ReportBlocked(firstRow))
 	if w.times != nil {
-		ms := w.run.o.Now().UnixMilli()
-		if w.run.o.Meta.View().Level() >= meta.LevelRelease080 { // an older node would let in the rows that an expired delete had blocked
-			ms = min(ms, w.times[index[0]])
-		}
+		ms := min(w.run.o.Now().UnixMilli(), w.times[index[0]])
 		batch.Source.Ranges = append(batch.Source.Ranges, kvtablet.DeleteTime(ms))
 	}
 	width := protocol.OmittedBytes(int(batch.Rows.NumCols()))

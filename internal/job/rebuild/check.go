@@ -102,7 +102,7 @@ func (s *Service) checkRows(ctx context.Context, r *record, old *tablecatalog.Ta
 	if err != nil {
 		return err
 	}
-	partitions := newPartitionCount(result.Options, s.o.Catalog.MaxBuckets())
+	partitions := newPartitionCount(result.Options, routing.MaxPartitions)
 	var stop *StopError
 	var matching int64
 	err = s.eachRow(ctx, old, protocol.Selection{}, func(all arrow.RecordBatch, name func(int64) string) error {

@@ -26,7 +26,7 @@ func stopForEdit(edit tablecatalog.Edit, findings ...string) *StopError {
 func (s *Service) checkUnedited(ctx context.Context, id meta.TableID) error {
 	t, err := s.o.Catalog.ByID(id)
 	switch {
-	case err != nil || !s.canReadSourceEnds():
+	case err != nil:
 		return err
 	case t.Lifecycle.Edit != "":
 		return stopForEdit(t.Lifecycle.Edit)
@@ -58,7 +58,7 @@ func (a *attempt) inheritedEdit(old *tablecatalog.Table, sealed *sealedTable) ta
 	shape := a.record.Shape
 	keepsAsIngestionDoes := a.plan.where == nil && shape.Keep == protocol.KeepLast && shape.KeepBy == ""
 	switch {
-	case a.record.Refill != nil || !a.o.Catalog.NotesEdits():
+	case a.record.Refill != nil:
 		return ""
 	case sealed.hasClientWrites:
 		return tablecatalog.Written

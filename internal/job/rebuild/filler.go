@@ -58,7 +58,7 @@ func (NoHandOver) ObserveCopy(*tablecatalog.Table) Observer { return nil }
 // Kind names a [Filler].
 type Kind uint8
 
-// The kinds, in the order in which they check a plan. All but Ingestion need meta.LevelRelease060.
+// The kinds, in the order in which they check a plan.
 const (
 	Capture Kind = iota + 1
 	View

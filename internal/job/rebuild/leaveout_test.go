@@ -16,7 +16,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
-	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
@@ -92,16 +91,6 @@ func TestAConditionOrRuleThatCannotApplyIsRefusedAtOnce(t *testing.T) {
 			_, err := r.service.StartRefill(r.ctx, protocol.RebuildTable{Named: tableT, Reshape: shape}, &Refill{By: Ingestion})
 			require.ErrorContains(t, err, want)
 		}
-	})
-}
-
-func TestOptionsThatAnOlderNodeWouldIgnoreWaitForTheUpgrade(t *testing.T) {
-	runAt(t, meta.LevelRebuild, "id int64", keyedBy("id"), func(t *testing.T, r *rig) {
-		for _, shape := range []protocol.Reshape{{Where: "id > 1"}, {Keep: protocol.KeepLast}} {
-			_, err := r.service.Start(r.ctx, protocol.RebuildTable{Named: tableT, Reshape: shape})
-			require.ErrorIs(t, err, meta.LevelTooLow)
-		}
-		require.Contains(t, strings.Join(r.rebuild(protocol.Reshape{}).Notes, " "), "Restart its consumers")
 	})
 }
 

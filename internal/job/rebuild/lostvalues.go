@@ -14,7 +14,6 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/schema/decode"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
-	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -35,7 +34,6 @@ func (r *refiller) checkValues(ctx context.Context, before RefillProgress) error
 	if err != nil {
 		return err
 	}
-	isCertain := a.service.canReadSourceEnds()
 	findings, err := r.findLostValues(ctx, counted, newFields, want, before)
 	if err != nil || findings == nil {
 		return err
@@ -43,9 +41,6 @@ func (r *refiller) checkValues(ctx context.Context, before RefillProgress) error
 	// Records that do not fit lower the counts too. The filler names those when it prepares a swap, which is not committed here.
 	if stop, stops := errors.AsType[*StopError](r.filler.HandOver(ctx, *refill, a.staged, r.seen, &tablecatalog.Change{})); stops {
 		return stop
-	}
-	if !isCertain {
-		return tableservice.Errorf(tableservice.Aborted, "the values are counted again until they agree or every node runs release 0.7.0; %s", findings[0])
 	}
 	return &StopError{
 		Reason: "the records do not have all values under the table's names, as after a rename; " +

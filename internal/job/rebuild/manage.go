@@ -152,9 +152,6 @@ func (s *Service) prepare(ctx context.Context, body protocol.RebuildTable, refil
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := s.o.Catalog.CheckRebuilds(); err != nil {
-		return nil, nil, err
-	}
 	r := &record{
 		Table: old.ID, Name: old.Name, Shape: body.Reshape, Refill: refill, State: protocol.RebuildRunning,
 		KeepOldMs: min(cmp.Or(body.KeepOldMs, defaultKeepOld.Milliseconds()), maxKeepOld.Milliseconds()),
@@ -163,8 +160,6 @@ func (s *Service) prepare(ctx context.Context, body protocol.RebuildTable, refil
 	switch {
 	case old.Lifecycle.Owner != "":
 		return nil, nil, invalid("table %q belongs to a rebuild of %q, and cannot be rebuilt itself", old.Name, old.Lifecycle.Owner)
-	case (r.Shape.Where != "" || r.Shape.Keep != "") && s.o.Meta.View().Level() < meta.LevelRelease060: // an older node would ignore them
-		return nil, nil, fmt.Errorf("%w: where and keep need every node of the cluster to run release 0.6.0 or later", meta.LevelTooLow)
 	case r.Shape.Where != "" && refill != nil:
 		return nil, nil, invalid("the rebuild of an ingestion selects records by the ingestion's setting where, not rows of the table")
 	case r.KeepOldMs < minKeepOld.Milliseconds():

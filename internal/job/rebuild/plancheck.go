@@ -33,9 +33,6 @@ func (s *Service) checkPlan(ctx context.Context, r *record, old *tablecatalog.Ta
 	}
 	planned := Plan{Table: old, Shape: r.Shape, Refill: r.Refill, Schema: p.schema, Options: options}
 	notes := s.refillNotes(old, r.Refill)
-	if old.Keyed() && !s.o.Catalog.KeepsChangelogTopics() {
-		notes = append(notes, "Until every node runs release 0.6.0, a rebuild creates the changelog topic anew. Restart its consumers from the beginning.")
-	}
 	more, err := s.askFillers(ctx, planned)
 	return append(notes, more...), err
 }

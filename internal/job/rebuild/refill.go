@@ -165,7 +165,7 @@ func (s *Service) refillNotes(old *tablecatalog.Table, refill *Refill) []string 
 		return nil
 	}
 	notes := []string{"Columns that were dropped come back if the records have them, unless --exclude names them. The times of rows may be rounded up."}
-	if refill.AllowLoss || !s.o.Catalog.NotesEdits() {
+	if refill.AllowLoss {
 		notes = append(notes, "Rows that were corrected, deleted, trimmed or purged come back as the topic has them.")
 	}
 	if refill.Filters && !refill.AllowLoss {

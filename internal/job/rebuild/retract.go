@@ -30,7 +30,7 @@ type retractions struct {
 func (a *attempt) retracts() bool {
 	refill := a.record.Refill
 	leavesOut := a.plan.where != nil || (refill != nil && (refill.Filters || refill.AllowLoss))
-	return leavesOut && a.plan.keepsRecordKeys && a.o.Catalog.KeepsChangelogTopics()
+	return leavesOut && a.plan.keepsRecordKeys
 }
 
 // retractBeforePause sends most keys. Consumers may ignore a delete that is older than the row's last change, and a time after the

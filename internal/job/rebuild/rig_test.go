@@ -94,12 +94,8 @@ func (r *rig) holdBack() (release func()) {
 }
 
 func run(t *testing.T, columns string, options protocol.Options, test func(*testing.T, *rig)) {
-	runAt(t, meta.NewestLevel, columns, options, test)
-}
-
-func runAt(t *testing.T, level meta.Level, columns string, options protocol.Options, test func(*testing.T, *rig)) {
 	synctest.Test(t, func(t *testing.T) {
-		n := hosttest.Start(t, level)
+		n := hosttest.Start(t, meta.NewestLevel)
 		r := &rig{t: t, ctx: t.Context(), node: n, hooks: &hooks{tables: n.Catalog}}
 		r.tables = tableservice.New(tableservice.Options{
 			NodeID: hosttest.NodeID, Meta: n.Meta, Catalog: n.Catalog, Tablets: n.Host, LookupBytes: 1 << 26, Now: n.Now,

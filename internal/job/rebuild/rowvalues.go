@@ -16,7 +16,7 @@ import (
 )
 
 // A rebuild's condition and findings have values of rows, such as the name of a person who is to be erased. No purge reaches etcd's
-// old revisions, so from meta.LevelRelease060 on they are JSON in the object store, not in the record:
+// old revisions, so they are JSON in the object store, not in the record:
 //
 //	rebuilds/CLUSTER/TABLE/SOURCE-where       while the rebuild runs
 //	rebuilds/CLUSTER/TABLE/SOURCE-findings    once it has stopped, until the table is purged or gone

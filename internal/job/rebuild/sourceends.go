@@ -25,15 +25,8 @@ func (e SourceEnds) add(sources ...arrowbatch.Source) {
 	}
 }
 
-// canReadSourceEnds reports whether every node tells the positions of a bucket that is not sealed.
-func (s *Service) canReadSourceEnds() bool { return s.o.Meta.View().Level() >= meta.LevelRelease070 }
-
-// ReadSourceEnds raises ends to what the buckets of a table have stored before the call. It needs no rights, and does nothing until
-// every node runs release 0.7.0.
+// ReadSourceEnds raises ends to what the buckets of a table have stored before the call. It needs no rights.
 func (s *Service) ReadSourceEnds(ctx context.Context, table meta.TableID, ends SourceEnds) error {
-	if !s.canReadSourceEnds() {
-		return nil
-	}
 	if err := s.o.CatchUp(ctx); err != nil { // which finds every partition of the table
 		return err
 	}

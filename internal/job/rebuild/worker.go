@@ -178,8 +178,8 @@ func (s *Service) stop(ctx context.Context, r *record, cause *StopError) error {
 	if err != nil {
 		return err
 	}
-	storesApart := len(cause.Findings) > 0 && s.o.Meta.View().Level() >= meta.LevelRelease060
-	if storesApart {
+	hasFindings := len(cause.Findings) > 0
+	if hasFindings {
 		if err := s.putObject(ctx, r, findingsObject, cause.Findings); err != nil {
 			return err
 		}
@@ -187,10 +187,7 @@ func (s *Service) stop(ctx context.Context, r *record, cause *StopError) error {
 	change := r.edited(func(r *record) {
 		r.State = protocol.RebuildStopped
 		r.Reason = shorten(cause.Reason)
-		r.HasFindings = storesApart
-		if !storesApart {
-			r.Findings = cause.Findings
-		}
+		r.HasFindings = hasFindings
 	})
 	change.SetPhase(old, tablecatalog.Ordinary)
 	if staged := s.stagedOf(r); staged != nil {

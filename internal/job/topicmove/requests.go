@@ -49,8 +49,6 @@ func (h *Host) start(ctx context.Context, id meta.TopicID) error {
 		return nil
 	case !topic.Config.Storage.OnDisk():
 		return errors.New("it is the changelog of a table, which is in the object store already")
-	case view.Level() < meta.LevelRelease040:
-		return errors.New("every node of the cluster must run release 0.4.0 or later")
 	case len(topic.Partitions) > meta.MaxBuckets:
 		return fmt.Errorf("a topic on object storage has at most %d partitions", meta.MaxBuckets)
 	}

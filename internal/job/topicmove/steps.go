@@ -58,7 +58,7 @@ func (w *worker) step(ctx context.Context, view *meta.State, topic *meta.Topic, 
 func (w *worker) switchStorage(topic *meta.Topic, move movestate.Move, table *meta.Table, overrides map[string]string) error {
 	command := meta.MoveTopic{
 		ID: topic.ID, Table: table.ID, Key: movestate.Key(topic.ID), KeyVersion: move.Version,
-		ConfigVersion: topic.ConfigVersion, Configs: topicview.StoredAfterMove(w.options.Meta.View(), topic, overrides),
+		ConfigVersion: topic.ConfigVersion, Configs: topicview.StoredAfterMove(topic, overrides),
 	}
 	for i := range topic.Partitions() {
 		command.LeaderEpochs = append(command.LeaderEpochs, topic.LeaderEpoch(i))

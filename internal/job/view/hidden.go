@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 )
@@ -102,7 +101,7 @@ func (ds *definitions) awaitsReview(name string) bool {
 // review adds the lineage to the plan of an earlier release. Another worker then replaces this one.
 // A failure must not stop the view, whose rounds report the same causes with their remedies.
 func (w *worker) review(ctx context.Context) {
-	if !w.def.needsReview() || w.o.Meta.View().Level() < meta.LevelRelease080 || time.Now().Before(w.nextReview) {
+	if !w.def.needsReview() || time.Now().Before(w.nextReview) {
 		return
 	}
 	t, err := w.o.Catalog.ByID(w.def.table)

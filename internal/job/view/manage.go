@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/job/jobs"
-	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
@@ -101,9 +100,6 @@ func (s *Service) CreateAsWritten(ctx context.Context, spec protocol.ViewSpec, w
 	defer cancel()
 	if err := s.o.Prepare(ctx); err != nil {
 		return nil, err
-	}
-	if s.o.Meta.View().Level() < meta.LevelRelease060 {
-		return nil, fmt.Errorf("%w: views need every node of the cluster to run release 0.6.0 or later", meta.LevelTooLow)
 	}
 	s.o.Audit(ctx, "create view", table.Name, "")
 	// The key of the definition has the table's id, so the table comes first. It gets its name together with the definition.

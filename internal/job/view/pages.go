@@ -16,8 +16,8 @@ import (
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 )
 
-// A checkpoint or request has the offsets of every bucket that its view reads, and a round changes few of them. So from
-// meta.LevelRelease080 on, those of all but the newest partitions are stored in pages. A page is named after its content, and is
+// A checkpoint or request has the offsets of every bucket that its view reads, and a round changes few of them. So
+// those of all but the newest partitions are stored in pages. A page is named after its content, and is
 // written and deleted together with the record that names it.
 
 const (
@@ -112,9 +112,7 @@ func loadRecord[R record[R]](state *meta.State, key string) (r R, version uint64
 // replaceRecord returns the command that stores a record if its key is at a version. The state is no older than that version.
 func replaceRecord[R record[R]](state *meta.State, key string, version uint64, r R) meta.ChangeTables {
 	pages := map[string][]byte{}
-	if state.Level() >= meta.LevelRelease080 {
-		r = r.withPositions(func(p position) position { return p.paged(pages) })
-	}
+	r = r.withPositions(func(p position) position { return p.paged(pages) })
 	command := tablejob.Replace(key, version, r).Command
 	for _, name := range jobrecord.Names(state, pagePrefix(key)) {
 		if pages[name] == nil {

@@ -70,12 +70,14 @@ func TestARoundStoresOnlyTheOffsetsNearThoseThatChanged(t *testing.T) {
 	}
 }
 
-func TestACheckpointHasNoPagesUntilEveryNodeReadsThem(t *testing.T) {
-	log := logAtLevel(t, meta.LevelRelease080-1)
+func TestACheckpointOfAnEarlierReleaseWithoutPagesIsRead(t *testing.T) {
+	log := logAtLevel(t, meta.NewestLevel)
 	c := checkpointOfPartitions(100)
-	require.NoError(t, saveRecord(t.Context(), log, checkpointKey(1), 0, c))
-	stored, _ := log.View().Get(checkpointKey(1))
-	require.Equal(t, jobrecord.Encode(c), stored.Value)
+	_, err := log.Do(t.Context(), jobrecord.Put(checkpointKey(1), c))
+	require.NoError(t, err)
+	loaded, err := loadCheckpoint(log.View(), 1)
+	require.NoError(t, err)
+	require.Equal(t, c.Sources, loaded.Sources)
 }
 
 func TestACheckpointWithoutOneOfItsPagesIsAnError(t *testing.T) {

@@ -15,13 +15,13 @@ import (
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-// The keys of the metadata, from meta.LevelRelease060 on. TABLE is the id of the view's table, and the values are JSON. None has
+// The keys of the metadata. TABLE is the id of the view's table, and the values are JSON. None has
 // values of rows, which a purge could not reach.
 //
 //	tables/views/TABLE   the definition, saved in the object store before a change is acknowledged
 //	views/TABLE          the checkpoint
-//	view-requests/TABLE  the latest request, if the view reaches a table by several ways; from release 0.7.0 on
-//	view-pages/KEY/HASH  offsets that belong to the checkpoint or request with the key KEY; from meta.LevelRelease080 on
+//	view-requests/TABLE  the latest request, if the view reaches a table by several ways
+//	view-pages/KEY/HASH  offsets that belong to the checkpoint or request with the key KEY
 //	sources/SOURCE       empty; while it exists, the table takes the rows of rounds
 
 // defaultInterval keeps a view less than a second behind. Much of the CPU time of a round does not depend on its rows.

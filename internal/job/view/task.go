@@ -11,7 +11,6 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
-	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
@@ -37,7 +36,7 @@ type task struct {
 	NullKeys   bool     `json:"null_keys,omitempty"`
 	// InheritedColumns asks for the program of an heir, and Program is then the former view's. A star then stands for these columns of each source.
 	InheritedColumns map[string][]string `json:"inherited_columns,omitempty"`
-	// AllowsUnions lets a UNION ALL of logs be incremental. The rounds of releases before 0.8.0 would read only its first log.
+	// AllowsUnions is always set, for a plan that is forwarded to a node of release 0.10.0. Without it, that gives a UNION ALL the plan full.
 	AllowsUnions bool `json:"allows_unions,omitempty"`
 	// ProposedView stands for the stored plain view of its name.
 	ProposedView *tablecatalog.PlainView `json:"proposed_view,omitempty"`
@@ -168,7 +167,7 @@ func (sw *sqlWorkers) plan(ctx context.Context, name string, d *definition) (*ar
 	var out output
 	planning := d.withText(task{Op: opPlan, PrimaryKey: d.PrimaryKey, NullKeys: d.NullKeys, InheritedColumns: d.inheritedColumns})
 	planning.ProposedView = d.proposedView
-	planning.AllowsUnions = sw.o.Meta.View().Level() >= meta.LevelRelease080
+	planning.AllowsUnions = true
 	if d.inheritedColumns != nil {
 		_, former, err := sw.definitions.lookUp(name)
 		if err != nil {

@@ -5,8 +5,6 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -56,7 +54,7 @@ func (c *call) writeTxnMarkers(req *kmsg.WriteTxnMarkersRequest) (answer, error)
 		if !c.session.ExemptFromQuotas(c.clientID) { // not a coordinator
 			c.audit("end transaction", fmt.Sprint("producer ", m.ProducerID), fmt.Sprintf("commit=%t partitions=%v", m.Committed, partitions))
 		}
-		errs := c.writeMarkers(ctx, req, partition.Marker{
+		errs := c.server.options.Transactions.WriteMarkers(ctx, partition.Marker{
 			ProducerID: m.ProducerID, ProducerEpoch: m.ProducerEpoch, CoordinatorEpoch: m.CoordinatorEpoch,
 			Commit: m.Committed, EpochBumped: m.TransactionVersion >= 2, OpenedBelow: openedBelow(&m.UnknownTags),
 		}, partitions)
@@ -85,21 +83,4 @@ func openedBelow(tags *kmsg.Tags) int64 {
 type markerReplacer interface {
 	DurableProducers(ctx context.Context, at txn.Partition, below int64) ([]partition.Producer, error)
 	ListShards(ctx context.Context, wanted []byte) ([]txn.Record, error)
-}
-
-// markerConfirmer is a [backend.Transactions] that can ask a marker's coordinator whether the marker is late.
-type markerConfirmer interface {
-	ConfirmAndWriteMarkers(ctx context.Context, coordinator int32, m partition.Marker, partitions []txn.Partition) []error
-}
-
-// writeMarkers has a marker confirmed if neither its producer epoch nor its coordinator epoch would tell that it is late.
-func (c *call) writeMarkers(ctx context.Context, req *kmsg.WriteTxnMarkersRequest, m partition.Marker, partitions []txn.Partition) []error {
-	isFenced := m.EpochBumped
-	req.UnknownTags.Each(func(tag uint32, _ []byte) { isFenced = isFenced || tag == txn.FencedMarkersTag })
-	sender, err := strconv.ParseInt(strings.TrimPrefix(c.clientID, auth.NodeClientID), 10, 32)
-	isFromNode := err == nil && c.session.ExemptFromQuotas(c.clientID)
-	if confirmer, ok := c.server.options.Transactions.(markerConfirmer); ok && isFromNode && !isFenced {
-		return confirmer.ConfirmAndWriteMarkers(ctx, int32(sender), m, partitions)
-	}
-	return c.server.options.Transactions.WriteMarkers(ctx, m, partitions)
 }

@@ -3,7 +3,6 @@ package broker
 import (
 	"encoding/json"
 	"fmt"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -67,9 +66,6 @@ func (c *call) describeCluster(req *kmsg.DescribeClusterRequest) (answer, error)
 		}
 		if tag == jobapi.Tag && c.server.options.Jobs != nil {
 			resp.UnknownTags.Set(tag, c.jobRequest(value))
-		}
-		if tag == directTag && len(value) == len(directKey{}) && c.allowed(auth.ClusterAction, auth.Cluster()) {
-			c.server.direct.add(directKey(value), time.Now())
 		}
 		if tag == backend.RelayTag && c.server.options.Relay != nil && c.allowed(auth.ClusterAction, auth.Cluster()) {
 			resp.UnknownTags.Set(tag, c.server.options.Relay.Answer(c.conn.reading, value))

@@ -28,8 +28,6 @@ import (
 
 // Forwarder carries the requests of a proxy to leaders. All methods are safe for concurrent use.
 type Forwarder interface {
-	// IsReady reports whether every node of the cluster can take part.
-	IsReady() bool
 	// Others returns the other live nodes, and Peer a way to send single requests to one.
 	Others() []int32
 	Peer(node int32) kmsg.Requestor

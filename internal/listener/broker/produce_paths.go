@@ -194,3 +194,11 @@ func (p *producing) awaitFormerPaths() error {
 	state.waitEnded = time.Now()
 	return nil
 }
+
+// principal is empty without a login.
+func (c *call) principal() string {
+	if c.session == nil {
+		return ""
+	}
+	return c.session.Principal
+}

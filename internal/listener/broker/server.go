@@ -35,9 +35,8 @@ type Server struct {
 	login    budgets        // of clients that have not authenticated
 	answers  *budget.Budget // bytes of answers under construction that may be much larger than their requests
 
-	zones  atomic.Pointer[zoneSettings]
-	direct directClients
-	paths  producerPaths
+	zones atomic.Pointer[zoneSettings]
+	paths producerPaths
 
 	shareLinks sync.Map // *shareLink by shareLinkKey
 

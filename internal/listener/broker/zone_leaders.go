@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -89,7 +88,7 @@ func (z zonedClient) isProxiedHere(t *backend.Topic, index int32) bool {
 // nameProxies replaces the leaders in a response.
 func (c *call) nameProxies(resp *kmsg.MetadataResponse) {
 	z := c.zoned()
-	if len(z.near) == 0 || c.server.direct.has(c.directKey(z.zone), time.Now()) {
+	if len(z.near) == 0 {
 		return
 	}
 	topics := c.server.backend.Topics()

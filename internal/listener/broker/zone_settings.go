@@ -39,12 +39,8 @@ func zoneConfigOf(name string) (nodeConfig, bool) {
 // checkZoneConfigs refuses these settings where they would have no effect.
 func (s *Server) checkZoneConfigs(settings map[string]string, forAll bool) error {
 	for _, name := range []string{backend.ZoneWrites, backend.ZoneNetworks, backend.ZoneTools} {
-		switch _, isSet := settings[name]; {
-		case !isSet:
-		case !forAll || s.options.Forwarder == nil:
+		if _, isSet := settings[name]; isSet && (!forAll || s.options.Forwarder == nil) {
 			return &codedError{codeInvalidRequest, name + " can be set only in a cluster, as a default of all nodes"}
-		case !s.options.Forwarder.IsReady():
-			return &codedError{codeInvalidRequest, name + " can be set only when every node runs release 0.9.0"}
 		}
 	}
 	return nil

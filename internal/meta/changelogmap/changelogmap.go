@@ -2,7 +2,7 @@
 //
 // At first the buckets are the partitions, in the order of their creation. The topic outlives a rebuild: the new table's buckets take
 // over the old one's partitions, each at the offset where that ended, so the positions of consumers stay valid. The swap stores that
-// under the new table's [Key], from [meta.LevelRelease060] on. The value is read in place at every fetch, so it is binary, big-endian:
+// under the new table's [Key]. The value is read in place at every fetch, so it is binary, big-endian:
 //
 //	version u8 = 1 | topic id [16] | replaced table u64 | epoch i32 | first new partition i32 | its base offset i64
 //	for each partition that was taken over, ascending: index i32 | base offset i64

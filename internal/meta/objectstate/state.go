@@ -4,8 +4,6 @@
 //	tidemark.state.replicas     3
 //	tidemark.state.inherited    cleanup.policy,tidemark.storage
 //	tidemark.state.assigned.N   0:1,2,3 7:2,3,1      (for the partitions from 64 N to 64 N + 63)
-//
-// They exist from [meta.LevelRebuild] on.
 package objectstate
 
 import (
@@ -28,7 +26,7 @@ const (
 	partitionsPerEntry = 64
 )
 
-// State is the state of one topic. The zero value is that of a disk topic, and of an object topic from before [meta.LevelRebuild].
+// State is the state of one topic. The zero value is that of a disk topic, and of an object topic from before release 0.5.0.
 type State struct {
 	// Replicas is the replication factor that was asked for: how many nodes a partition lists. 0 is unknown.
 	Replicas int16
@@ -92,11 +90,8 @@ func Settings(t *meta.Topic) map[string]string {
 	return settings
 }
 
-// Join returns what to store for a topic with this state and these settings. Below [meta.LevelRebuild] that is the settings alone.
-func (s State) Join(settings map[string]string, level meta.Level) map[string]string {
-	if level < meta.LevelRebuild {
-		return settings
-	}
+// Join returns what to store for a topic with this state and these settings.
+func (s State) Join(settings map[string]string) map[string]string {
 	stored := map[string]string{}
 	maps.Copy(stored, settings)
 	if s.Replicas > 0 {
@@ -117,6 +112,6 @@ func (s State) Join(settings map[string]string, level meta.Level) map[string]str
 }
 
 // Save returns the command that gives a topic this state, unless its settings or its state have changed since t was read.
-func (s State) Save(t *meta.Topic, level meta.Level) meta.SetTopicConfigs {
-	return meta.SetTopicConfigs{ID: t.ID, ExpectedVersion: t.ConfigVersion, Configs: s.Join(Settings(t), level)}
+func (s State) Save(t *meta.Topic) meta.SetTopicConfigs {
+	return meta.SetTopicConfigs{ID: t.ID, ExpectedVersion: t.ConfigVersion, Configs: s.Join(Settings(t))}
 }

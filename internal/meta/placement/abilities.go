@@ -14,12 +14,11 @@ type Abilities struct {
 	SQL bool `json:"sql,omitempty"`
 	// RemoteSQL says that they may run statements from other machines.
 	RemoteSQL bool `json:"remote_sql,omitempty"`
-	// Loads says that it finishes the staged rows of INSERT and COPY, and heeds them in a purge. Releases before 0.10.0 do not.
+	// Loads is set from release 0.10.0 on. A node of that release makes INSERT and COPY all or nothing only if every node reports it.
 	Loads bool `json:"loads,omitempty"`
 }
 
-// AbilityReport is what a process stores about itself. Releases before 0.7.0 store none, so the report names its process, and does
-// not count for one that follows after a downgrade.
+// AbilityReport is what a process stores about itself. It names the process, and does not count for a later one.
 type AbilityReport struct {
 	Abilities
 	// BrokerEpoch is that of the process. Until it has one, it gives NodeEpoch, which may change while it runs.
@@ -38,11 +37,22 @@ func (r AbilityReport) Commands(view *meta.State, node int32) []meta.Command {
 	return []meta.Command{meta.PutKv{Key: abilitiesKey(node), Value: value}}
 }
 
+func lastReport(view *meta.State, node int32) (r AbilityReport, exists bool) {
+	stored, _ := view.Get(abilitiesKey(node))
+	err := json.Unmarshal(stored.Value, &r)
+	return r, err == nil
+}
+
+// LastAbilities returns what a node has reported last, whichever of its processes that was.
+func LastAbilities(view *meta.State, node int32) Abilities {
+	r, _ := lastReport(view, node)
+	return r.Abilities
+}
+
 // AbilitiesOf returns what a broker's process has reported, if it has.
 func AbilitiesOf(view *meta.State, b meta.Broker) (_ Abilities, isReported bool) {
-	stored, _ := view.Get(abilitiesKey(b.ID))
-	var r AbilityReport
-	if json.Unmarshal(stored.Value, &r) != nil {
+	r, exists := lastReport(view, b.ID)
+	if !exists {
 		return Abilities{}, false
 	}
 	node, _ := view.Node(b.ID)

@@ -18,7 +18,7 @@ func MinInSync(a meta.Assignment, setting int) int {
 // smaller than the topic's min.insync.replicas, the candidates outside it stay eligible.
 func WithInSync(view *meta.State, a meta.Assignment, inSync []int32, minInSync int) meta.Assignment {
 	var eligible, suspect []int32
-	if len(inSync) < MinInSync(a, minInSync) && view.Level() >= meta.LevelRecovery {
+	if len(inSync) < MinInSync(a, minInSync) {
 		eligible = without(Candidates(a), inSync...)
 	}
 	for _, node := range eligible {

@@ -9,9 +9,6 @@ const minEpochGap = 1000
 // metadata that was lost since. Two logs with different records in one epoch would pass for equal. The gap varies, so that
 // it does not repeat one of the lost metadata.
 func EpochGap(view *meta.State) uint32 {
-	if view.Level() < meta.LevelRecovery {
-		return 0
-	}
 	return minEpochGap + uint32(view.ClockMs()%minEpochGap)
 }
 
@@ -25,11 +22,7 @@ func ElectionGap(view *meta.State, a, next meta.Assignment) uint32 {
 	return 0
 }
 
-// EpochsBehind returns how many leader epochs to skip so that the next one is above that of a log. Where the metadata's level
-// allows none, the caller raises the epoch one at a time.
-func EpochsBehind(view *meta.State, current, ofLog int32) uint32 {
-	if view.Level() < meta.LevelRecovery {
-		return 0
-	}
+// EpochsBehind returns how many leader epochs to skip so that the next one is above that of a log.
+func EpochsBehind(current, ofLog int32) uint32 {
 	return uint32(max(ofLog-current, 0))
 }

@@ -29,8 +29,7 @@ func ProbeInterval(view *meta.State) time.Duration {
 	return max(MinProbeInterval, time.Duration(peers)*perPeer)
 }
 
-// Link is the way from one node's process to another's. The first stores it while it gets no answer from the second, from
-// [meta.LevelRelease080] on.
+// Link is the way from one node's process to another's. The first stores it while it gets no answer from the second.
 type Link struct {
 	From int32 `json:"from"`
 	To   int32 `json:"to"`
@@ -53,7 +52,7 @@ func (l Link) Report(view *meta.State, isBroken bool) []meta.Command {
 	switch {
 	case !isBroken && exists:
 		return []meta.Command{meta.DeleteKv{Key: key}}
-	case isBroken && !slices.Equal(stored.Value, value) && view.Level() >= meta.LevelRelease080:
+	case isBroken && !slices.Equal(stored.Value, value):
 		return []meta.Command{meta.PutKv{Key: key, Value: value}}
 	}
 	return nil

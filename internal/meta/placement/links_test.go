@@ -57,12 +57,6 @@ func TestTheNodeWithTheOnlyReplicaOfAPartitionIsKept(t *testing.T) {
 	}
 }
 
-func TestNoLinkIsReportedWhileEarlierReleasesMayRun(t *testing.T) {
-	m := newMetadata(3, 1)
-	m.reportLink(1, 2, true)
-	require.Empty(t, placement.BrokenLinks(m.State))
-}
-
 func TestExclusionsAmongFiveNodesAreStableAndLeaveAConnectedMajority(t *testing.T) {
 	var pairs [][2]int32
 	for x := int32(1); x <= 5; x++ {

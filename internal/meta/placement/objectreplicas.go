@@ -99,8 +99,8 @@ func (o *ObjectReplicas) turnsInRacks(brokers []meta.Broker, leading meta.Broker
 
 // IsRelayed reports whether the other replicas of a topic read its records from the store for their consumers. A compacted topic
 // stays with its leader, which alone knows which of its objects belong together with its aborted transactions.
-func IsRelayed(view *meta.State, c topicconfig.Config) bool {
-	return view.Level() >= meta.LevelRelease090 && c.Storage == topicconfig.StorageObject && !c.CleanupPolicy.Compacts()
+func IsRelayed(c topicconfig.Config) bool {
+	return c.Storage == topicconfig.StorageObject && !c.CleanupPolicy.Compacts()
 }
 
 func falseFirst(a, b bool) int {

@@ -29,7 +29,7 @@ func TestTheStateOfTheLargestTopicFitsAndComesBack(t *testing.T) {
 		}
 		state.Assign(partition, nodes)
 	}
-	topic := stored(t, meta.MaxBuckets, state.Join(settings, meta.LevelRebuild))
+	topic := stored(t, meta.MaxBuckets, state.Join(settings))
 	require.Equal(t, state, objectstate.Of(topic))
 	require.Equal(t, settings, objectstate.Settings(topic))
 }
@@ -39,16 +39,12 @@ func TestTheStoredFormIsFixed(t *testing.T) {
 	require.Equal(t, map[string]string{
 		"tidemark.state.replicas": "2", "tidemark.state.inherited": "tidemark.storage",
 		"tidemark.state.assigned.0": "0:1,2 7:0", "tidemark.state.assigned.1": "64:3,1",
-	}, state.Join(nil, meta.LevelRebuild))
-}
-
-func TestNothingIsStoredWhileANodeWouldTakeItForSettings(t *testing.T) {
-	require.Equal(t, settings, objectstate.State{Replicas: 3}.Join(settings, meta.LevelRelease040))
+	}, state.Join(nil))
 }
 
 func TestNodesOfPartitionsThatWereNeverAddedAreDropped(t *testing.T) {
 	state := objectstate.State{Assigned: map[int32][]int32{0: {1}, 1: {2}, 100: {2}}}
-	topic := stored(t, 1, state.Join(settings, meta.LevelRebuild))
-	saved := objectstate.Of(topic).Save(topic, meta.LevelRebuild)
+	topic := stored(t, 1, state.Join(settings))
+	saved := objectstate.Of(topic).Save(topic)
 	require.Equal(t, map[int32][]int32{0: {1}}, objectstate.Of(stored(t, 200, saved.Configs)).Assigned)
 }

@@ -21,7 +21,7 @@ type StoreReport struct {
 	// SlowSince is the metadata index at which the node found the store slow, or 0. Other nodes answer it as they do FailingSince.
 	SlowSince uint64 `json:"slow_since,omitempty"`
 	// Withdrawn says that the node has stopped its stream engine, and wants no work that needs the store. The lease holder then
-	// takes over its WAL of the epoch WALEpoch, and no later one. Nodes withdraw only from [meta.LevelRelease040] on.
+	// takes over its WAL of the epoch WALEpoch, and no later one.
 	Withdrawn bool  `json:"withdrawn,omitempty"`
 	WALEpoch  int64 `json:"wal_epoch,omitempty"`
 }

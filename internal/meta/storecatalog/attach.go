@@ -24,7 +24,7 @@ type knownBundles struct {
 	savesLeft int                 // until the next listing
 }
 
-// Attach saves the metadata and then replaces attachments, with one PUT from level 6 on. Each name is one element of a key.
+// Attach saves the metadata and then replaces attachments, with one PUT. Each name is one element of a key.
 // owned is metadata by which this node alone may write them: a recovery takes the value with the latest.
 func (k *Keeper) Attach(ctx context.Context, node int32, owned *meta.State, values map[string][]byte) error {
 	if err := k.Save(ctx); err != nil {
@@ -35,14 +35,6 @@ func (k *Keeper) Attach(ctx context.Context, node int32, owned *meta.State, valu
 	store, err := k.o.Store(ctx)
 	if err != nil {
 		return err
-	}
-	if owned.Level() < meta.LevelRebuild {
-		for name := range values {
-			if err := (bundle{single: name}).write(ctx, store, k.o.Log.ClusterID(), values); err != nil {
-				return err
-			}
-		}
-		return nil
 	}
 	m, err := markerOf(owned)
 	if err != nil {

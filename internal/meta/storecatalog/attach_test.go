@@ -110,20 +110,22 @@ func TestTheLastSaveOfTheLatestOwnerComesBack(t *testing.T) {
 	}
 }
 
-func TestAttachmentsKeepTheReleasedFormatUntilEveryNodeIsUpgraded(t *testing.T) {
+func TestSingleAttachmentsOfAnEarlierReleaseAreReadAndReplaced(t *testing.T) {
 	store := mem.New()
 	n := newTestNode(t, metatest.NewMemory("c"), store)
-	require.NoError(t, n.attach("old", "a", "b"))
-	data, err := store.Get(t.Context(), "tidemark-catalog/c/attachments/a")
-	require.NoError(t, err)
-	items, err := decodeObject("attachments/a", data, 1)
-	require.NoError(t, err)
-	require.Equal(t, "old", string(items[0]))
+	single := func(name string) []byte {
+		data, err := encodeObject("attachments/"+name, []byte("old"))
+		require.NoError(t, err)
+		return data
+	}
+	for _, name := range []string{"a", "b"} {
+		require.NoError(t, store.Put(t.Context(), "tidemark-catalog/c/attachments/"+name, single(name)))
+	}
 
 	n.upgrade()
 	require.NoError(t, n.attach("new", "a", "c"))
 	require.Len(t, storedBundles(t, store), 2, "the replaced object is deleted")
-	require.NoError(t, store.Put(t.Context(), attachmentKeys+"a", data), "a late PUT of an earlier owner")
+	require.NoError(t, store.Put(t.Context(), attachmentKeys+"a", single("a")), "a late PUT of an earlier owner")
 	state := recoverAttachments(t, store)
 	require.Equal(t, "new", string(Recovered(state, "a")))
 	require.Equal(t, "old", string(Recovered(state, "b")))

@@ -73,12 +73,8 @@ func listBundlesWith(ctx context.Context, list objstore.ListFunc, cluster string
 
 func (b bundle) write(ctx context.Context, store objstore.Store, cluster string, values map[string][]byte) error {
 	var items [][]byte
-	if b.single != "" {
-		items = append(items, values[b.single])
-	} else {
-		for _, name := range slices.Sorted(maps.Keys(values)) {
-			items = append(items, []byte(name), values[name])
-		}
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		items = append(items, []byte(name), values[name])
 	}
 	data, err := encodeObject(b.name(), items...)
 	if err != nil {

@@ -48,36 +48,25 @@ func choose(view *meta.State, self int32, rank Rank, needsSQL bool) int32 {
 	}
 	avoid(func(b meta.Broker) bool { return placement.StoreReportOf(view, b.ID).Withdrawn })
 	drained := placement.Drained(view)
-	if (needsSQL || len(drained) > 0) && allReportAbilities(view) {
+	if needsSQL {
 		avoid(func(b meta.Broker) bool {
 			abilities, _ := placement.AbilitiesOf(view, b)
-			return needsSQL && !abilities.SQL
+			return !abilities.SQL
 		})
-		avoid(func(b meta.Broker) bool { return slices.Contains(drained, b.ID) })
 	}
+	avoid(func(b meta.Broker) bool { return slices.Contains(drained, b.ID) })
 	return highest(slices.Values(candidates), rank)
-}
-
-// allReportAbilities reports whether no live node is of a release before 0.7.0. Such a node heeds neither abilities nor drains when
-// it chooses owners, so the others must not either.
-func allReportAbilities(view *meta.State) bool {
-	for b := range view.Brokers() {
-		if _, isReported := placement.AbilitiesOf(view, b); b.Alive() && !isReported {
-			return false
-		}
-	}
-	return true
 }
 
 // SameOwners reports whether [Owner] and [OwnerWithSQL] return the same in two states, whatever the rank.
 func SameOwners(a, b *meta.State) bool {
-	if a.BrokersIndex() != b.BrokersIndex() || a.Level() != b.Level() || a.Clustered() != b.Clustered() {
+	if a.BrokersIndex() != b.BrokersIndex() || a.Clustered() != b.Clustered() {
 		return false
 	}
 	for broker := range a.Brokers() {
-		before, wasReported := placement.AbilitiesOf(a, broker)
-		after, isReported := placement.AbilitiesOf(b, broker)
-		if before != after || wasReported != isReported || placement.StoreReportOf(a, broker.ID) != placement.StoreReportOf(b, broker.ID) {
+		before, _ := placement.AbilitiesOf(a, broker)
+		after, _ := placement.AbilitiesOf(b, broker)
+		if before != after || placement.StoreReportOf(a, broker.ID) != placement.StoreReportOf(b, broker.ID) {
 			return false
 		}
 	}

@@ -31,16 +31,14 @@ func (m *testMetadata) apply(commands ...meta.Command) {
 	}
 }
 
-// start registers a process. Without abilities it is one of release 0.6.0.
-func (m *testMetadata) start(id int32, abilities *placement.Abilities) {
+// start registers a process.
+func (m *testMetadata) start(id int32, abilities placement.Abilities) {
 	m.apply(meta.RegisterNode{Node: id, ExpectedEpoch: -1}, meta.AnnounceLevel{Node: id, Level: meta.LevelCluster})
 	if !m.view.Clustered() {
 		m.apply(meta.RaiseLevel{Level: meta.LevelCluster, Nodes: []int32{id}})
 	}
 	node, _ := m.view.Node(id)
-	if abilities != nil {
-		m.apply(placement.AbilityReport{Abilities: *abilities, NodeEpoch: node.Epoch}.Commands(m.view, id)...)
-	}
+	m.apply(placement.AbilityReport{Abilities: abilities, NodeEpoch: node.Epoch}.Commands(m.view, id)...)
 	m.apply(meta.RegisterBroker{NodeEpoch: node.Epoch, Broker: meta.Broker{ID: id, Kafka: []string{"h:1"}, Flight: "h:2"}})
 }
 
@@ -64,9 +62,9 @@ func (m *testMetadata) owners(owner func(*meta.State, int32, Rank) int32) []int3
 
 func TestJobsRunOnNodesThatHaveWhatTheyNeedAndAreNotDrained(t *testing.T) {
 	m := &testMetadata{t: t, view: meta.Empty()}
-	m.start(1, &placement.Abilities{SQL: true})
-	m.start(2, &placement.Abilities{})
-	m.start(3, &placement.Abilities{})
+	m.start(1, placement.Abilities{SQL: true})
+	m.start(2, placement.Abilities{})
+	m.start(3, placement.Abilities{})
 	require.Equal(t, []int32{1, 2, 3}, m.owners(Owner))
 	require.Equal(t, []int32{1}, m.owners(OwnerWithSQL))
 
@@ -80,27 +78,5 @@ func TestJobsRunOnNodesThatHaveWhatTheyNeedAndAreNotDrained(t *testing.T) {
 
 	m.apply(placement.StoreReport{FailingSince: 1, Withdrawn: true}.Command(2))
 	require.Equal(t, []int32{1, 3}, m.owners(Owner))
-	require.Equal(t, []int32{1}, m.owners(OwnerWithSQL))
-}
-
-func TestOwnersAreThoseOfAnEarlierReleaseWhileOneOfItsNodesLives(t *testing.T) {
-	m := &testMetadata{t: t, view: meta.Empty()}
-	m.start(1, &placement.Abilities{SQL: true})
-	m.start(2, &placement.Abilities{})
-	m.start(3, &placement.Abilities{SQL: true})
-	m.report(3, placement.Abilities{SQL: true})
-	m.drain("1")
-	require.Equal(t, []int32{3}, m.owners(OwnerWithSQL))
-
-	m.start(3, nil) // a downgrade, which leaves the report behind
-	for i := range 50 {
-		rank := IngestionRank(fmt.Sprint("job", i))
-		require.Equal(t, highest(m.view.Brokers(), rank), Owner(m.view, 1, rank))
-		require.Equal(t, highest(m.view.Brokers(), rank), OwnerWithSQL(m.view, 1, rank))
-	}
-
-	old, _ := m.view.Broker(3)
-	m.apply(meta.SetBrokerState{Node: 3, Epoch: old.Epoch, State: meta.BrokerFenced})
-	require.Equal(t, []int32{2}, m.owners(Owner))
 	require.Equal(t, []int32{1}, m.owners(OwnerWithSQL))
 }

@@ -8,9 +8,8 @@
 //
 // Supervisor.mu is taken before Job.mu, and that before restarts.mu. None is held while a worker runs.
 //
-// [Owner] goes by which nodes reach the store, the abilities that each process reports, drains, and then a hash. Abilities and
-// drains count only while every live node reports, so nodes agree with those of 0.6.0. A part that keeps restarting is failing
-// until its worker reports progress.
+// [Owner] goes by which nodes reach the store, the abilities that each process reports, drains, and then a hash.
+// A part that keeps restarting is failing until its worker reports progress.
 package supervisor
 
 import (

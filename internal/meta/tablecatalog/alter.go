@@ -48,19 +48,6 @@ func (c *Catalog) Alter(ctx context.Context, t *Table, a protocol.Alteration, ch
 	case options.Buckets > t.Buckets && len(options.BucketKey) > 0:
 		return nil, invalid("more buckets would move the keys of a table that has a bucket key or primary key; use 'tidemark table rebuild'")
 	}
-	if next.needsUpgrade || options.AddColumns {
-		if err := c.checkUpgraded(); err != nil {
-			return nil, err
-		}
-	}
-	if next.needsWidening {
-		if err := c.CheckWidening(); err != nil {
-			return nil, err
-		}
-	}
-	if err := c.checkBytePlanes(options); err != nil {
-		return nil, err
-	}
 	if err := c.checkLake(t, t.proposed(next, options)); err != nil {
 		return nil, err
 	}
@@ -95,22 +82,6 @@ func (c *Catalog) AlteredSchema(t *Table, a protocol.Alteration) (*arrow.Schema,
 	return next.Schema, err
 }
 
-// checkUpgraded refuses a schema change or option that a node of an earlier release would misread.
-func (c *Catalog) checkUpgraded() error {
-	if c.log.View().Level() < meta.LevelRecovery {
-		return fmt.Errorf("%w: this change needs every node of the cluster to run release 0.3.0 or later", meta.LevelTooLow)
-	}
-	return nil
-}
-
-// CheckWidening returns an error that matches [meta.LevelTooLow] until the cluster has reached [meta.LevelRelease040].
-func (c *Catalog) CheckWidening() error {
-	if c.log.View().Level() < meta.LevelRelease040 {
-		return fmt.Errorf("%w: this change needs every node of the cluster to run release 0.4.0 or later", meta.LevelTooLow)
-	}
-	return nil
-}
-
 func (c *Catalog) storeOptions(ctx context.Context, t *Table, options protocol.Options) error {
 	lifecycle := t.Lifecycle
 	lifecycle.LakeAdded = options.Lake && (lifecycle.LakeAdded || !t.Options.Lake)
@@ -125,10 +96,8 @@ func (c *Catalog) storeOptions(ctx context.Context, t *Table, options protocol.O
 // proposal is a checked version of a table's schema that is not stored yet.
 type proposal struct {
 	arrowcast.Version
-	message       []byte // nil if the schema does not change
-	fieldIDs      tableschema.FieldIDs
-	needsUpgrade  bool // nodes below metadata level 4 would refuse or misread it
-	needsWidening bool // likewise below level 5
+	message  []byte // nil if the schema does not change
+	fieldIDs tableschema.FieldIDs
 }
 
 func (c *Catalog) addSchema(ctx context.Context, t *Table, next proposal) error {
@@ -149,10 +118,11 @@ func (t *Table) nextSchema(a protocol.Alteration, always bool) (next proposal, e
 	newest := t.Newest()
 	stored, _ := t.Columns(newest.ID)
 	fields, columnIDs, last := make([]arrow.Field, len(root.children)), make([]int32, len(root.children)), t.lastColumnID
+	isMarked := false
 	for i, column := range root.children {
 		var marked bool
 		fields[i], marked = column.build(len(t.Versions))
-		next.needsUpgrade = next.needsUpgrade || marked
+		isMarked = isMarked || marked
 		if column.previous >= 0 {
 			columnIDs[i] = stored[column.previous].ID
 		} else {
@@ -161,7 +131,7 @@ func (t *Table) nextSchema(a protocol.Alteration, always bool) (next proposal, e
 		}
 	}
 	schema := arrow.NewSchema(fields, nil)
-	if !always && !next.needsUpgrade && last == t.lastColumnID && schema.Equal(newest.Schema) {
+	if !always && !isMarked && last == t.lastColumnID && schema.Equal(newest.Schema) {
 		return proposal{Version: newest}, nil
 	}
 	if next.message, err = encodeSchema(fields, columnIDs, arrow.Metadata{}); err != nil { // the old metadata may describe the old columns
@@ -169,9 +139,7 @@ func (t *Table) nextSchema(a protocol.Alteration, always bool) (next proposal, e
 	}
 	decoded, _ := tableschema.Decode(next.message) // encodeSchema has read it
 	before, used := tableschema.Schema{Columns: stored}, func(id int32) bool { return id <= t.lastColumnID }
-	if decoded.Follows(before, used) != nil || next.needsUpgrade {
-		next.needsUpgrade = true
-		next.needsWidening = decoded.FollowsLosslessly(before, used) != nil
+	if decoded.Follows(before, used) != nil || isMarked {
 		if err := decoded.FollowsWidening(before, used); err != nil {
 			return next, invalid("%v", err)
 		}

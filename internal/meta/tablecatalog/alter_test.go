@@ -94,42 +94,20 @@ func TestNestedFieldsKeepTheirIDsFromBeforeTheUpgrade(t *testing.T) {
 	}
 }
 
-func TestNewKindsOfChangeWaitForTheUpgradeOfEveryNode(t *testing.T) {
-	const schema = "n int32 not null, u struct<a int8, b int8>"
-	sameTypeNewField := widen("u struct<a int8, b int8>")
-	sameTypeNewField.Drop = []string{"u.b"}
-	for _, change := range []protocol.Alteration{
-		widen("n int32"), widen("n float64"), sameTypeNewField, {Rename: map[string]string{"u.a": "c"}}, {AddColumns: new(true)},
-	} {
-		a := newAltered(t, meta.LevelTables, schema)
-		require.ErrorIs(t, a.alter(change), meta.LevelTooLow)
-		a.raise(meta.LevelRecovery)
-		require.NoError(t, a.alter(change))
-	}
-	a := newAltered(t, meta.LevelTables, schema)
-	_, err := a.Create(t.Context(), "other", arrowtest.Schema(schema), protocol.Options{AddColumns: true})
-	require.ErrorIs(t, err, meta.LevelTooLow)
-	require.NoError(t, a.alter(widen("n int64")))
-
-	// The log itself decides as an old node would.
+func TestAnOldEntryOfTheLogCannotMakeAColumnNullable(t *testing.T) {
+	a := newAltered(t, meta.LevelTables, "n int64 not null")
 	nullable := arrowcast.WithMetadata(arrowtest.Schema("n int64").Field(0), tableschema.FieldIDKey, "0")
-	_, err = meta.NewTables(a.log).AddSchema(t.Context(), a.current().ID, 1, arrowbatch.EncodeSchema(arrow.NewSchema([]arrow.Field{nullable}, nil)))
+	_, err := meta.NewTables(a.log).AddSchema(t.Context(), a.current().ID, 0, arrowbatch.EncodeSchema(arrow.NewSchema([]arrow.Field{nullable}, nil)))
 	require.ErrorIs(t, err, meta.SchemaIncompatible)
 }
 
-func TestNewOptionsWaitForTheUpgradeOfEveryNode(t *testing.T) {
-	schema := arrowtest.Schema("k int64, ts timestamp")
-	for _, options := range []protocol.Options{
-		{PrimaryKey: []string{"k"}, VersionColumn: "ts", VersionedDeletes: true},
-		{PartitionBy: []string{"day(ts)"}},
+func TestNullabilityTypesNestedFieldsAndOptionsCanChange(t *testing.T) {
+	sameTypeNewField := widen("u struct<a int8, b int8>")
+	sameTypeNewField.Drop = []string{"u.b"}
+	for _, change := range []protocol.Alteration{
+		widen("n int32"), widen("n float64"), widen("n string"), sameTypeNewField, {Rename: map[string]string{"u.a": "c"}}, {AddColumns: new(true)},
 	} {
-		a := newAltered(t, meta.LevelTables, "k int8")
-		_, err := a.Create(t.Context(), "new.t", schema, options)
-		require.ErrorIs(t, err, meta.LevelTooLow)
-		require.ErrorIs(t, a.CheckDatabase("new"), ErrNotFound)
-		a.raise(meta.LevelRecovery)
-		_, err = a.Create(t.Context(), "new.t", schema, options)
-		require.NoError(t, err)
+		require.NoError(t, newAltered(t, meta.NewestLevel, "n int32 not null, u struct<a int8, b int8>").alter(change))
 	}
 }
 

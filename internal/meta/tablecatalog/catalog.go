@@ -191,14 +191,6 @@ func (c *Catalog) planCreate(name string, schema *arrow.Schema, options protocol
 	if err != nil {
 		return command, nil, err
 	}
-	if options.AddColumns || options.VersionedDeletes {
-		if err := c.checkUpgraded(); err != nil {
-			return command, nil, err
-		}
-	}
-	if err := c.checkBytePlanes(options); err != nil {
-		return command, nil, err
-	}
 	fields, ids := schema.Fields(), make([]int32, schema.NumFields())
 	for i, f := range fields {
 		ids[i], fields[i].Nullable = int32(i), f.Nullable && !slices.Contains(options.PrimaryKey, f.Name)
@@ -211,9 +203,6 @@ func (c *Catalog) planCreate(name string, schema *arrow.Schema, options protocol
 		return command, nil, err
 	}
 	command.Options = encodeOptions(options, Lifecycle{})
-	if err := c.checkPeriods(schema, options.PartitionBy); err != nil {
-		return command, nil, err
-	}
 	proposed = proposedTable(arrow.NewSchema(fields, nil), command.Schema, options)
 	if command.Schema, err = c.renumberFirst(command.Schema, proposed); err != nil {
 		return command, nil, err
@@ -234,9 +223,6 @@ func (c *Catalog) Create(ctx context.Context, name string, schema *arrow.Schema,
 func (c *Catalog) CreateUnfinished(ctx context.Context, name, owner string, schema *arrow.Schema, options protocol.Options) (*Table, error) {
 	command, proposed, err := c.planCreate(name, schema, options)
 	if err != nil {
-		return nil, err
-	}
-	if err := c.CheckRebuilds(); err != nil {
 		return nil, err
 	}
 	if err := c.checkNoPlainView(owner); err != nil {
@@ -265,17 +251,8 @@ func (c *Catalog) create(ctx context.Context, command meta.CreateTable) (*Table,
 }
 
 // Drop removes a table and those that it owns. Their buckets are destroyed in the background.
+// It plans again if an owned table has gone meanwhile, as that of a load does when it ends.
 func (c *Catalog) Drop(ctx context.Context, t *Table) error {
-	if c.CheckRebuilds() == nil {
-		return c.dropWithOwned(ctx, t)
-	}
-	defer c.announceSince(c.log.View())
-	_, err := c.log.Propose(ctx, meta.DropTable{Table: t.ID}, meta.DeleteKv{Key: optionsKey(t.ID)})
-	return err
-}
-
-// dropWithOwned plans again if an owned table has gone meanwhile, as that of a load does when it ends.
-func (c *Catalog) dropWithOwned(ctx context.Context, t *Table) error {
 	for {
 		var change Change
 		change.Command.ExpectKeys = []meta.ExpectedKey{{Key: optionsKey(t.ID), Version: t.optionsVersion}} // it owns no others by then

@@ -9,13 +9,8 @@ import (
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-func TestBytePlanesWaitForTheUpgradeOfEveryNodeAndExcludeACompression(t *testing.T) {
-	a := newAltered(t, meta.LevelRelease080, "n int64")
-	require.ErrorIs(t, a.alter(protocol.Alteration{BytePlanes: new(true)}), meta.LevelTooLow)
-	_, err := a.Create(t.Context(), "other", a.current().Newest().Schema, protocol.Options{BytePlanes: true})
-	require.ErrorIs(t, err, meta.LevelTooLow)
-
-	a.raise(meta.LevelRelease090)
+func TestBytePlanesExcludeACompression(t *testing.T) {
+	a := newAltered(t, meta.NewestLevel, "n int64")
 	require.NoError(t, a.alter(protocol.Alteration{BytePlanes: new(true)}))
 	require.True(t, a.current().Options.BytePlanes)
 	require.ErrorContains(t, a.alter(protocol.Alteration{Compression: new("lz4")}), "both byte planes and the compression lz4")

@@ -23,14 +23,11 @@ const (
 	OtherSource Edit = "other_source"
 )
 
-// NotesEdits reports whether every node keeps [Lifecycle.Edit].
-func (c *Catalog) NotesEdits() bool { return c.log.View().Level() >= meta.LevelRelease080 }
-
 // NoteEdit durably sets [Lifecycle.Edit], unless the table has one. Call it before the change.
 func (c *Catalog) NoteEdit(ctx context.Context, id meta.TableID, edit Edit) error {
 	for {
 		t, err := c.ByID(id)
-		if err != nil || t.Lifecycle.Edit != "" || !c.NotesEdits() {
+		if err != nil || t.Lifecycle.Edit != "" {
 			return err
 		}
 		lifecycle := t.Lifecycle

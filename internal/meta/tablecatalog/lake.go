@@ -38,12 +38,10 @@ type LakeRenumbering interface {
 // RenumberLakesWith makes the catalog record such fields with each schema. Call it before any other method.
 func (c *Catalog) RenumberLakesWith(renumbering LakeRenumbering) { c.lakeRenumbering = renumbering }
 
-func (c *Catalog) renumbers() bool { return c.lakeRenumbering != nil && c.CheckWidening() == nil }
-
 // nextSchema returns the version that an alteration makes. Widened fields are renumbered whether or not the table has a lake, which
 // may be switched on at the same time.
 func (c *Catalog) nextSchema(t *Table, a protocol.Alteration) (proposal, error) {
-	if !c.renumbers() {
+	if c.lakeRenumbering == nil {
 		return t.nextSchema(a, false)
 	}
 	portable := alterLake(t.Options, a).LakePortableTypes
@@ -71,7 +69,7 @@ func (c *Catalog) nextSchema(t *Table, a protocol.Alteration) (proposal, error) 
 
 // renumberFirst returns the schema to store for a new table.
 func (c *Catalog) renumberFirst(message []byte, proposed *Table) ([]byte, error) {
-	if !proposed.Options.LakePortableTypes || !c.renumbers() {
+	if !proposed.Options.LakePortableTypes || c.lakeRenumbering == nil {
 		return message, nil
 	}
 	ids := c.lakeRenumbering.Unportable(proposed.Newest())
@@ -95,14 +93,6 @@ func withRenumbering(message []byte, ids []int32) ([]byte, error) {
 
 // checkLake is called before a table gets new options or a new schema.
 func (c *Catalog) checkLake(before, after *Table) error {
-	if after.Options.Lake {
-		if err := c.checkUpgraded(); err != nil {
-			return err
-		}
-	}
-	if err := c.CheckLakeLevel(after.Options); err != nil {
-		return err
-	}
 	if before != nil && before.Options.LakePortableTypes && after.Options.Lake && !after.Options.LakePortableTypes {
 		return invalid("the portable types of a lake cannot be switched off")
 	}
@@ -111,17 +101,6 @@ func (c *Catalog) checkLake(before, after *Table) error {
 	}
 	if err := c.lakeCheck(before, after); err != nil {
 		return invalid("%v", err)
-	}
-	return nil
-}
-
-// CheckLakeLevel refuses the options of a lake that a node of an earlier release would drop, while the cluster may have one.
-func (c *Catalog) CheckLakeLevel(o protocol.Options) error {
-	if len(o.SortBy)+len(o.BloomFilter) > 0 {
-		return c.CheckRebuilds()
-	}
-	if o.LakeHistoryMs != 0 || o.LakeStaleReads || o.LakePortableTypes {
-		return c.CheckWidening()
 	}
 	return nil
 }

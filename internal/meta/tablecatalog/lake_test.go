@@ -9,11 +9,9 @@ import (
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-func TestASortOrderAndBloomFiltersWaitForTheUpgradeAndNeedColumnsThatStay(t *testing.T) {
-	a := newAltered(t, meta.LevelRelease040, "n int64, x float64, l list<int64>, s string, b binary")
+func TestASortOrderAndBloomFiltersNeedColumnsThatStay(t *testing.T) {
+	a := newAltered(t, meta.NewestLevel, "n int64, x float64, l list<int64>, s string, b binary")
 	sorted := protocol.Alteration{Lake: new(true), SortBy: []string{"x", "n"}, BloomFilter: []string{"s"}}
-	require.ErrorIs(t, a.alter(sorted), meta.LevelTooLow)
-	a.raise(meta.LevelRebuild)
 	require.ErrorContains(t, a.alter(protocol.Alteration{SortBy: []string{"n"}}), "need the option lake")
 	require.NoError(t, a.alter(sorted))
 	for want, refused := range map[string]protocol.Alteration{
@@ -37,15 +35,10 @@ func TestASortOrderAndBloomFiltersWaitForTheUpgradeAndNeedColumnsThatStay(t *tes
 	require.Empty(t, a.current().Options.SortBy)
 }
 
-func TestHistoryAndStaleReadsWaitForTheUpgradeOfEveryNode(t *testing.T) {
-	a := newAltered(t, meta.LevelRecovery, "n int64")
+func TestTheHistoryEndsWithTheLake(t *testing.T) {
+	a := newAltered(t, meta.NewestLevel, "n int64")
 	history := protocol.Alteration{Lake: new(true), LakeHistoryMs: new(int64(1000))}
-	require.ErrorIs(t, a.alter(history), meta.LevelTooLow)
-	require.ErrorIs(t, a.alter(protocol.Alteration{Lake: new(true), LakeStaleReads: new(true)}), meta.LevelTooLow)
-	_, err := a.Create(t.Context(), "other", a.current().Newest().Schema, protocol.Options{Lake: true, LakeHistoryMs: 1})
-	require.ErrorIs(t, err, meta.LevelTooLow)
 
-	a.raise(meta.LevelRelease040)
 	require.NoError(t, a.alter(history))
 	require.EqualValues(t, 1000, a.current().Options.LakeHistoryMs)
 	require.NoError(t, a.alter(protocol.Alteration{Lake: new(false)}))

@@ -42,7 +42,7 @@ func (p Phase) IsPaused() bool { return p == Draining || p == Sealed }
 // IsSealed reports whether buckets refuse new batches.
 func (p Phase) IsSealed() bool { return p == Sealed || p == Retired }
 
-// Lifecycle is stored with a table's options, from [meta.LevelRebuild] on.
+// Lifecycle is stored with a table's options.
 type Lifecycle struct {
 	Phase Phase `json:"phase,omitempty"`
 	// Owner is the name of the table that a staged or retired one belongs to. It is dropped with that one; see also [Catalog.RightsNames].
@@ -72,14 +72,6 @@ func LifecycleOf(view *meta.State, t *meta.Table) (Lifecycle, error) {
 	}
 	stored, err := decodeOptions(text)
 	return stored.Lifecycle, err
-}
-
-// CheckRebuilds returns an error that matches [meta.LevelTooLow] until the cluster has reached [meta.LevelRebuild].
-func (c *Catalog) CheckRebuilds() error {
-	if c.log.View().Level() < meta.LevelRebuild {
-		return fmt.Errorf("%w: this change needs every node of the cluster to run release 0.5.0 or later", meta.LevelTooLow)
-	}
-	return nil
 }
 
 // StagedName returns the name of the table that is to replace the one with a name and id.
@@ -200,9 +192,6 @@ func (c *Catalog) Stage(change *Change, name string, owner *Table, schema *arrow
 
 // Commit makes a change. A concurrent change is a [meta.ConfigConflict], and a name that is taken an [ErrExists].
 func (c *Catalog) Commit(ctx context.Context, change *Change) error {
-	if err := c.CheckRebuilds(); err != nil {
-		return err
-	}
 	defer c.announceSince(c.log.View())
 	_, err := c.log.Do(ctx, change.Command)
 	if rejection, ok := errors.AsType[*meta.Rejection](err); ok && errors.Is(err, meta.TableExists) {
@@ -211,15 +200,12 @@ func (c *Catalog) Commit(ctx context.Context, change *Change) error {
 	return err
 }
 
-// KeepsChangelogTopics reports whether every node can serve a changelog topic that has shown another table before.
-func (c *Catalog) KeepsChangelogTopics() bool { return c.log.View().Level() >= meta.LevelRelease060 }
-
 // HandOverChangelog adds to a swap that the changelog topic of a sealed table goes on with the changes of its successor, if both have one.
 // ends has the offsets at which the buckets of the old table end.
 func (c *Catalog) HandOverChangelog(swap *Change, old, successor *Table, ends map[meta.BucketID]int64) {
 	view := c.log.View()
 	m, hasTopic := changelogmap.Find(view, old.Name, old.ID)
-	if hasTopic && successor.Keyed() && c.KeepsChangelogTopics() {
+	if hasTopic && successor.Keyed() {
 		swap.Command.Put = append(swap.Command.Put, meta.PutKv{Key: changelogmap.Key(successor.ID), Value: m.HandOver(view, ends)})
 	}
 }
@@ -228,7 +214,7 @@ func (c *Catalog) HandOverChangelog(swap *Change, old, successor *Table, ends ma
 func (c *Catalog) separateChangelog(change *Change, t *Table, name string, renames int) {
 	view := c.log.View()
 	other, isTaken := view.Table(name)
-	if !isTaken || !t.Keyed() || !c.KeepsChangelogTopics() {
+	if !isTaken || !t.Keyed() {
 		return
 	}
 	if m, hasTopic := changelogmap.Find(view, name, other.ID); hasTopic {
@@ -255,9 +241,6 @@ func (c *Catalog) TakeName(change *Change, t *Table, name string, predecessors [
 
 // Rename gives tables other names at once, and creates their databases if needed. The tables that they own stay theirs.
 func (c *Catalog) Rename(ctx context.Context, names map[*Table]string) error {
-	if err := c.CheckRebuilds(); err != nil {
-		return err
-	}
 	for {
 		err := c.tryRename(ctx, names)
 		if !errors.Is(err, meta.ConfigConflict) || slices.ContainsFunc(slices.Collect(maps.Keys(names)), c.hasChanged) {

@@ -12,17 +12,6 @@ import (
 	"github.com/tidemark-io/tidemark/internal/meta"
 )
 
-// maxAlwaysOpenBuckets is the limit while a node of release 0.2.0 may run, which keeps every bucket open.
-const maxAlwaysOpenBuckets = 10_000
-
-// MaxBuckets returns the number of buckets at which a table gets no more partitions.
-func (c *Catalog) MaxBuckets() int {
-	if c.log.View().Level() < meta.LevelRecovery {
-		return maxAlwaysOpenBuckets
-	}
-	return routing.MaxPartitions
-}
-
 func checkPartitioning(schema *arrow.Schema, partitionBy []string) error {
 	var names []string
 	for _, text := range partitionBy {
@@ -45,14 +34,6 @@ func checkPartitioning(schema *arrow.Schema, partitionBy []string) error {
 	return nil
 }
 
-// checkPeriods refuses partitioning by a period while a node that would take it for a column may run.
-func (c *Catalog) checkPeriods(schema *arrow.Schema, partitionBy []string) error {
-	if slices.Equal(partitionBy, routing.PartitionColumns(partitionBy, schema)) {
-		return nil
-	}
-	return c.checkUpgraded()
-}
-
 // PartitionColumns returns the columns whose values pick a row's partition.
 func (t *Table) PartitionColumns() []string {
 	return routing.PartitionColumns(t.Options.PartitionBy, t.Versions[0].Schema)
@@ -60,12 +41,12 @@ func (t *Table) PartitionColumns() []string {
 
 // PartitionsLeft returns how many more partitions a table can get.
 func (c *Catalog) PartitionsLeft(t *Table) int {
-	return max((c.MaxBuckets()-1)/int(t.Buckets)+1-t.PartitionCount(), 0)
+	return max((routing.MaxPartitions-1)/int(t.Buckets)+1-t.PartitionCount(), 0)
 }
 
 // Warnings returns what readiness should report: the tables that will soon get no more partitions. Anybody may read it, so it has no names.
 func (c *Catalog) Warnings() (warnings []string) {
-	limit := c.MaxBuckets()
+	limit := routing.MaxPartitions
 	for t := range c.log.View().Tables() {
 		if buckets := t.PartitionCount() * int(t.Buckets); buckets >= limit*4/5 {
 			warnings = append(warnings, fmt.Sprintf(
@@ -111,7 +92,7 @@ func (c *Catalog) EnsurePartitions(ctx context.Context, id meta.TableID, keys []
 			return partitions, nil
 		}
 		if len(commands) > c.PartitionsLeft(t) {
-			return nil, invalid("the partitions of table %q have reached the limit of %d buckets: drop some, or set a retention", t.Name, c.MaxBuckets())
+			return nil, invalid("the partitions of table %q have reached the limit of %d buckets: drop some, or set a retention", t.Name, routing.MaxPartitions)
 		}
 		results, err := c.log.Propose(ctx, commands...)
 		if err != nil {

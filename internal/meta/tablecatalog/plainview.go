@@ -107,9 +107,6 @@ func (c *Catalog) PreparePlainView(ctx context.Context, name string) error {
 	if err := c.prepare(ctx); err != nil {
 		return err
 	}
-	if c.log.View().Level() < meta.LevelRelease080 {
-		return fmt.Errorf("%w: this statement needs every node of the cluster to run release 0.8.0 or later", meta.LevelTooLow)
-	}
 	database, _ := protocol.SplitName(name)
 	if err := c.CreateDatabase(ctx, database); !errors.Is(err, ErrExists) {
 		return err

@@ -20,10 +20,8 @@ func (a altered) putPlainView(name string) error {
 	return a.Commit(a.t.Context(), &change)
 }
 
-func TestAPlainViewIsStoredAndAnnouncedOnceAllNodesKnowItsFormat(t *testing.T) {
-	a := newAltered(t, meta.LevelRelease080-1, "n int32")
-	require.ErrorIs(t, a.putPlainView("marts.v"), meta.LevelTooLow)
-	a.raise(meta.LevelRelease080)
+func TestAPlainViewIsStoredAndAnnounced(t *testing.T) {
+	a := newAltered(t, meta.NewestLevel, "n int32")
 	var announcedAt uint64
 	a.AnnounceWith(func() { announcedAt = a.log.View().Index() })
 	require.NoError(t, a.putPlainView("marts.v"))

@@ -17,7 +17,6 @@ func SourceKey(id uint64) string { return fmt.Sprintf("%s%016x", SourcePrefix, i
 const tableSourceMask = 0x7461626c_00000000
 
 // TableSource returns the id of the source whose positions are the offsets of a table. It has no key, and exists as long as the table.
-// Nodes know such sources from [meta.LevelRelease090] on.
 func TableSource(id meta.TableID) uint64 { return uint64(id) ^ tableSourceMask }
 
 // SourceExists reports whether buckets take the batches of a source, and remember its positions.
@@ -27,12 +26,4 @@ func SourceExists(view *meta.State, id uint64) bool {
 	}
 	_, exists := view.TableByID(meta.TableID(id ^ tableSourceMask))
 	return exists
-}
-
-// CheckTableSources returns an error that matches [meta.LevelTooLow] until every node knows a [TableSource].
-func (c *Catalog) CheckTableSources() error {
-	if c.log.View().Level() < meta.LevelRelease090 {
-		return fmt.Errorf("%w: this statement needs every node of the cluster to run release 0.9.0 or later", meta.LevelTooLow)
-	}
-	return nil
 }

@@ -9,8 +9,8 @@ import (
 // ViewPrefix begins the keys of [ViewKey].
 const ViewPrefix = "tables/views/"
 
-// ViewKey returns the metadata key that makes a table a view, which takes rows only from its rounds. It needs
-// [meta.LevelRelease060], and its value belongs to the view.
+// ViewKey returns the metadata key that makes a table a view, which takes rows only from its rounds.
+// Its value belongs to the view.
 func ViewKey(id meta.TableID) string { return ViewPrefix + strconv.FormatUint(uint64(id), 10) }
 
 // IsView reports whether the table with an id is a view.

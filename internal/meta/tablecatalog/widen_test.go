@@ -22,14 +22,6 @@ func rowsAsJSON(rows arrow.RecordBatch) (lines []string) {
 	return lines
 }
 
-func TestWideningToTextWaitsForTheUpgradeOfEveryNode(t *testing.T) {
-	a := newAltered(t, meta.LevelRecovery, "n int64, b bool")
-	require.ErrorIs(t, a.alter(widen("n float64")), meta.LevelTooLow)
-	require.ErrorIs(t, a.alter(widen("b string")), meta.LevelTooLow)
-	a.raise(meta.LevelRelease040)
-	require.NoError(t, a.alter(widen("n float64, b string")))
-}
-
 func TestValuesAreCheckedOnlyIfTheNewTypeMayNotHoldThem(t *testing.T) {
 	a := newAltered(t, meta.LevelRelease040, "a int64, b int64, c int32, d list<decimal(38,0)>, e int64, f timestamp(us)")
 	var checked []string

@@ -6,14 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
-	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/placement"
 	"github.com/tidemark-io/tidemark/internal/meta/placement/regression"
 	"github.com/tidemark-io/tidemark/internal/meta/readlease"
-	"github.com/tidemark-io/tidemark/internal/service/cluster/controller"
 	"github.com/tidemark-io/tidemark/internal/service/datadir"
 	"github.com/tidemark-io/tidemark/internal/service/reconcile"
 	"github.com/tidemark-io/tidemark/internal/service/topic/topicview"
@@ -54,13 +51,17 @@ func unplaced(view *meta.State) map[meta.TopicID]*meta.Topic {
 // Prepare updates the metadata before the node opens its partitions: the previous process no longer leads, a replaced or outdated
 // data directory is no longer in sync, topics from before the cluster belong to this node, and metadata that is older than the data
 // directory decides nothing about its logs. The caller has checked [RecordsElsewhere].
-// The error is a [*meta.LevelError] while a node of an older version runs.
+// The error is a [*meta.LevelError] while a node runs that can only run alone.
 func Prepare(ctx context.Context, o Options) (*Member, error) {
 	self := o.Env.NodeID
 	if err := admitStore(ctx, o); err != nil {
 		return nil, err
 	}
-	if err := raiseLevel(ctx, o); err != nil {
+	levelWait := 3 * cmp.Or(o.SessionTimeout, DefaultSessionTimeout)
+	if err := excludeOldReleases(ctx, o.Meta, o.Member, levelWait); err != nil {
+		return nil, err
+	}
+	if err := o.Member.AwaitLevel(ctx, meta.LevelCluster, levelWait); err != nil {
 		return nil, err
 	}
 	if err := o.Member.Upgrade(ctx); err != nil && !errors.As(err, new(*meta.LevelError)) {
@@ -147,18 +148,4 @@ func checkAddress(view *meta.State, self int32, address string) error {
 		}
 	}
 	return nil
-}
-
-// raiseLevel retries for a while, because a node that is starting at the same moment is live before it announces its level.
-func raiseLevel(ctx context.Context, o Options) error {
-	deadline := time.Now().Add(3 * cmp.Or(o.SessionTimeout, DefaultSessionTimeout))
-	for {
-		err := o.Member.RaiseLevel(ctx, meta.LevelCluster)
-		if _, behind := errors.AsType[*meta.LevelError](err); !behind || time.Now().After(deadline) {
-			return err
-		}
-		if backoff.Sleep(ctx, controller.Tick) != nil {
-			return err
-		}
-	}
 }

@@ -219,7 +219,7 @@ func (p *linkProber) judgeSilence(ctx context.Context) {
 // that: the key may be that of the node's next process, or of one that is about to find that its WAL was taken over.
 func (m *Member) unfence(ctx context.Context, view *meta.State) error {
 	self := m.o.Env.NodeID
-	if !m.isFenced(view) || view.Level() < meta.LevelRelease080 || m.disconnected() {
+	if !m.isFenced(view) || m.disconnected() {
 		return nil
 	}
 	live, err := m.o.Meta.Live(ctx)

@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 
 	"github.com/tidemark-io/tidemark/internal/format/topicconfig"
@@ -131,7 +130,7 @@ func (m *Member) reassignTopic(ctx context.Context, id meta.TopicID, moves []bac
 	if len(state.Assigned) == len(shown.Partitions) { // as in Kafka, new partitions get as many replicas as the first has
 		state.Replicas = int16(len(state.Assigned[0]))
 	}
-	save := state.Save(t, view.Level())
+	save := state.Save(t)
 	if maps.Equal(save.Configs, t.Configs()) {
 		return nil
 	}
@@ -145,8 +144,6 @@ func checkObjectMove(view *meta.State, move backend.Reassignment, state objectst
 		return backend.ErrNoReassignment
 	case move.Replicas == nil:
 		return nil
-	case view.Level() < meta.LevelRebuild:
-		return fmt.Errorf("%w: an object topic can be reassigned once every node runs release 0.5.0", backend.ErrInvalidAssignment)
 	}
 	return checkTarget(view, move.Replicas)
 }

@@ -16,7 +16,6 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/format/schema"
 	"github.com/tidemark-io/tidemark/internal/format/schema/wire"
-	"github.com/tidemark-io/tidemark/internal/meta"
 )
 
 // Limits. Every node holds the whole registry in memory.
@@ -82,14 +81,6 @@ func (r *Registry) waitToParse(ctx context.Context, large bool) (done func(), er
 		r.parsingBytes.Add(-bytes)
 		r.parsing.Release(turns)
 	}, nil
-}
-
-// checkLevel refuses to store what a node of release 0.3.0 could not parse.
-func (r *Registry) checkLevel(s *schema.Schema) error {
-	if (s.Novel || s.Flaw != nil) && r.log.View().Level() < meta.LevelRelease040 {
-		return wire.Errorf(wire.NotPermitted, "the registry takes this schema once every node of the cluster runs release 0.4.0 or later")
-	}
-	return nil
 }
 
 // match returns the newest version of a subject that has the schema. Metadata and rules are compared only if wanted has them.
@@ -240,9 +231,6 @@ func (r *Registry) planRegister(ctx context.Context, s *State, v schema.Version,
 		if s.lastID == math.MaxInt32 {
 			return e, nil, wire.Errorf(wire.NotPermitted, "the largest schema id is taken")
 		}
-		if err := r.checkLevel(parsed); err != nil {
-			return e, nil, err
-		}
 		definition := parsed.Definition
 		if normal := parsed.Normalized(); (normalize || *s.Effective(v.Subject).Normalize) && len(normal.Text) <= schema.MaxTextBytes {
 			definition = normal
@@ -343,9 +331,6 @@ func (r *Registry) planImport(ctx context.Context, s *State, v schema.Version) (
 	}
 	var record *schemaRecord
 	if !present.stored() {
-		if err := r.checkLevel(parsed); err != nil {
-			return e, nil, err
-		}
 		record = newSchemaRecord(parsed, parsed.Definition)
 		if v.GUID != uuid.Nil {
 			record.GUID = v.GUID

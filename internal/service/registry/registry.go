@@ -13,7 +13,6 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/tidemark-io/tidemark/internal/format/schema"
-	"github.com/tidemark-io/tidemark/internal/format/schema/wire"
 	"github.com/tidemark-io/tidemark/internal/meta"
 )
 
@@ -193,9 +192,6 @@ func (r *Registry) change(ctx context.Context, plan func(context.Context, *State
 }
 
 func (r *Registry) commit(ctx context.Context, s *State, writes []write) (committed bool, err error) {
-	if r.log.View().Level() < meta.LevelRecovery {
-		return false, wire.Errorf(wire.NotPermitted, "the schema registry takes changes once every node of the cluster runs release 0.3.0 or later")
-	}
 	commit := commitRecord{Number: s.commit.Number + 1, Writes: writes}
 	value := encodeRecord(commit)
 	if len(value) > meta.MaxValueBytes {

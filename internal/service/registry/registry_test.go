@@ -227,7 +227,6 @@ func TestAFlawedSchemaIsImportedAndFoundButNotRegistered(t *testing.T) {
 
 		imported := v
 		imported.ID = 7
-		require.ErrorContains(t, New(registrytest.Log(t, meta.LevelRecovery), 0).Import(t.Context(), imported), "0.4.0")
 		require.NoError(t, r.Import(t.Context(), imported))
 		s, err := r.ByID(t.Context(), 7)
 		require.NoError(t, err)
@@ -252,12 +251,9 @@ func TestACheckEndsWithItsCaller(t *testing.T) {
 	require.ErrorIs(t, err, context.Canceled)
 }
 
-func TestOlderNodesAndNewerFormatsStopChanges(t *testing.T) {
-	_, _, err := New(registrytest.Log(t, meta.LevelTopics), 0).Register(t.Context(), fixed("a", 1), false)
-	require.ErrorContains(t, err, "every node")
-
+func TestANewerFormatStopsChanges(t *testing.T) {
 	log := registrytest.Log(t, meta.NewestLevel)
-	_, err = log.Do(t.Context(), meta.PutKv{Key: commitKey, Value: []byte{recordFormat + 1}})
+	_, err := log.Do(t.Context(), meta.PutKv{Key: commitKey, Value: []byte{recordFormat + 1}})
 	require.NoError(t, err)
 	_, _, err = New(log, 0).Register(t.Context(), fixed("a", 1), false)
 	require.ErrorContains(t, err, "upgrade the node")

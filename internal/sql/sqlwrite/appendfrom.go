@@ -31,9 +31,6 @@ func parseAppend(p parser) *Direct {
 }
 
 func (a tableAppend) run(ctx context.Context, s *Service, session Session) error {
-	if err := s.o.Catalog.CheckTableSources(); err != nil {
-		return err
-	}
 	// A rebuild that begins after the table was found makes a table that is newer than the source, which check refuses next time.
 	source, sourceErr := s.find(ctx, session, a.source)
 	t, err := s.find(ctx, session, a.table)

@@ -8,7 +8,6 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 
-	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/format/table/routing"
@@ -29,7 +28,7 @@ const (
 var errTargetChanged = tableservice.Errorf(tableservice.Aborted, "the table was rebuilt or altered while the statement ran; run it again")
 
 // atomicInsert stores all rows of an INSERT or COPY, or none. If they make one batch for one bucket, it appends that.
-// Any others go through a [load], or straight to the table with a warning while a node of the cluster knows no loads.
+// Any others go through a [load].
 type atomicInsert struct {
 	service   *Service
 	ctx       context.Context
@@ -41,10 +40,9 @@ type atomicInsert struct {
 	// bytes is the size of all rows, and largestBytes that of the largest batch.
 	bytes, largestBytes int64
 
-	// The rows are held until they are too many for a batch. From then on they all go to load, or else to direct.
-	held   []arrow.RecordBatch
-	load   *load
-	direct *rowWrite
+	// The rows are held until they are too many for a batch. From then on they all go to load.
+	held []arrow.RecordBatch
+	load *load
 }
 
 // openInsert is [Service.Open] for an INSERT or COPY.
@@ -97,7 +95,7 @@ func (w *atomicInsert) addConverted(rows arrow.RecordBatch) error {
 	if err := w.stageHeld(); err != nil {
 		return err
 	}
-	return w.send(rows)
+	return w.load.add(rows)
 }
 
 // reserve waits for the memory to work on the rows so far, and on a batch of some bytes.
@@ -105,14 +103,7 @@ func (w *atomicInsert) reserve(batchBytes int64) error {
 	return w.memory.cover(w.ctx, max(batchBytes, min(w.bytes, routing.BatchBytes)))
 }
 
-func (w *atomicInsert) isHolding() bool { return w.load == nil && w.direct == nil }
-
-func (w *atomicInsert) send(rows arrow.RecordBatch) error {
-	if w.direct != nil {
-		return w.direct.Add(rows)
-	}
-	return w.load.add(rows)
-}
+func (w *atomicInsert) isHolding() bool { return w.load == nil }
 
 // flush returns once the rows so far take no memory.
 func (w *atomicInsert) flush() error {
@@ -121,9 +112,6 @@ func (w *atomicInsert) flush() error {
 	}
 	if err := w.stageHeld(); err != nil {
 		return err
-	}
-	if w.direct != nil {
-		return w.direct.writer.Flush()
 	}
 	return w.load.explain(w.load.writer.Flush())
 }
@@ -141,45 +129,18 @@ func (w *atomicInsert) heldRows() arrow.RecordBatch {
 	return w.held[0]
 }
 
-// stageHeld begins the load or the direct write, unless one has begun.
+// stageHeld begins the load, unless it has begun.
 func (w *atomicInsert) stageHeld() (err error) {
 	if !w.isHolding() {
 		return nil
 	}
-	if s := w.service; s.o.Catalog.CheckTableSources() == nil && allRunLoads(s.o.Meta.View()) {
-		w.load, err = s.beginLoad(w.ctx, w.table, w.converter.Schema())
-	} else {
-		err = w.beginDirect()
-	}
+	w.load, err = w.service.beginLoad(w.ctx, w.table, w.converter.Schema())
 	if err != nil || len(w.held) == 0 {
 		return err
 	}
 	rows := w.heldRows()
 	w.held = nil
-	return w.send(rows)
-}
-
-func (w *atomicInsert) beginDirect() error {
-	t, err := w.service.unpaused(w.ctx, w.table) // for its present name
-	if err != nil {
-		return err
-	}
-	direct, err := w.service.newRowWrite(w.ctx, t, w.converter.Schema(), false)
-	if err != nil {
-		return err
-	}
-	w.direct = direct
-	warning.Add(w.ctx, "this statement is not all or nothing until every node of the cluster runs release 0.10.0 or later; a failure can leave some of its rows")
-	return nil
-}
-
-// finishDirect adds the number of stored rows to an error, if there may be any.
-func (w *atomicInsert) finishDirect(cause error) error {
-	if w.direct.submitted == 0 {
-		return w.direct.close(cause)
-	}
-	_, err := w.direct.Finish(cause)
-	return err
+	return w.load.add(rows)
 }
 
 func (w *atomicInsert) Finish(cause error) (int64, error) {
@@ -207,9 +168,6 @@ func (w *atomicInsert) finish(cause error) error {
 	if cause == nil && w.rows > 0 {
 		err = w.store()
 	}
-	if w.direct != nil {
-		return w.finishDirect(err)
-	}
 	if cause == nil && errors.Is(err, errTargetChanged) && w.restarts < maxRestarts {
 		return w.restart()
 	}
@@ -220,7 +178,7 @@ func (w *atomicInsert) store() error {
 	if w.isHolding() && w.isOneBatch() {
 		return w.appendBatch()
 	}
-	if err := w.stageHeld(); err != nil || w.direct != nil {
+	if err := w.stageHeld(); err != nil {
 		return err
 	}
 	if err := w.reserve(w.largestBytes); err != nil { // a COPY may have released it

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"strings"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -44,7 +43,6 @@ type load struct {
 func (s *Service) beginLoad(ctx context.Context, t *tablecatalog.Table, schema *arrow.Schema) (_ *load, err error) {
 	const maxStemBytes = 80
 	database, table := protocol.SplitName(t.Name)
-	table, _, _ = strings.Cut(table, unfinishedMark) // a starting node of release 0.9.0 would drop a staged table that has it
 	name := fmt.Sprintf("%s.%s__load_%016x", database, table[:min(len(table), maxStemBytes)], rand.Uint64())
 	l := &load{service: s, ctx: ctx, name: name, target: t, precheck: s.o.Tables.NewPrecheck(t)}
 	l.writing, l.stopWriting = context.WithCancel(ctx)
@@ -177,11 +175,7 @@ func (l *load) prepareCommit(rows int64) (*tablecatalog.Change, error) {
 	record.Rows = rows
 	change := &tablecatalog.Change{}
 	change.PutLoad(record)
-	if staged.Lifecycle.Owner == t.Name {
-		change.Expect(staged)
-	} else { // a node of release 0.9.0 has renamed the target
-		change.Set(staged, staged.Name, tablecatalog.Lifecycle{Owner: t.Name})
-	}
+	change.Expect(staged)
 	if t.Lifecycle.Edit == "" && s.o.Tables.Feeds.IsFed(t) { // buckets take the rows for a job's, so a refill would not notice them
 		lifecycle := t.Lifecycle
 		lifecycle.Edit = tablecatalog.Written

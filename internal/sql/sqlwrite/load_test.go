@@ -18,10 +18,8 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/base/budget"
-	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch/arrowtest"
 	"github.com/tidemark-io/tidemark/internal/meta"
-	"github.com/tidemark-io/tidemark/internal/meta/placement"
 	"github.com/tidemark-io/tidemark/internal/meta/storecatalog"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
@@ -541,10 +539,8 @@ func TestAStartingNodeDoesNotTakeAStagedTableForAnUnfinishedOne(t *testing.T) {
 		_, err := r.node.Catalog.Create(r.ctx, name, arrowtest.Schema(loadedColumns), partitioned)
 		require.NoError(t, err)
 		_, finish := r.holdAt(strings.Replace(threeRows, " t ", " "+name+" ", 1), tablecatalog.Load.IsAppending)
-		staged := tablecatalog.Loads(r.node.Meta.View())[0].Staged
 		require.NoError(t, errors.Join(r.service.DropAbandoned(r.ctx, r.node.Meta.View()), finish()))
 		require.Equal(t, allThree, r.rows(name))
-		require.Contains(t, staged, ".orders__load_")
 	})
 }
 
@@ -787,28 +783,7 @@ func TestOneClientCanFeedMoreCopiesThanFitTheMemory(t *testing.T) {
 	})
 }
 
-func TestBelowTheLevelOfLoadsAStatementWritesDirectlyAndSaysSo(t *testing.T) {
-	withTablesAt(t, meta.LevelRelease090-1, func(t *testing.T, r *rig) {
-		r.create(partitioned)
-		ctx, warnings := warning.Collect(r.ctx)
-		stored, err := r.service.Run(ctx, Parse(threeRows, true), r.session)
-		require.NoError(t, err)
-		require.EqualValues(t, 3, stored)
-		require.Equal(t, allThree, r.rows("t"))
-		require.Contains(t, strings.Join(warnings.Take(), " "), "not all or nothing")
-
-		r.expect("drop table t", ok, "create table t (note text)", ok)
-		client, result := r.startCopy()
-		_, err = io.WriteString(client, strings.Repeat(strings.Repeat("x", 1<<20)+"\n", 5))
-		require.NoError(t, err)
-		require.NoError(t, client.CloseWithError(errors.New("gone")))
-		err = <-result
-		require.True(t, MayHaveChanged(err))
-		require.Regexp(t, fmt.Sprintf("Rows stored before that: %d$", len(r.rows("t"))), err)
-	})
-}
-
-func TestANodeOfAnEarlierReleasePreventsLoadsAndKeepsNone(t *testing.T) {
+func TestALoadStaysWithItsNodeUntilThatIsDown(t *testing.T) {
 	view := meta.Empty()
 	apply := func(commands ...meta.Command) {
 		var results []meta.Result
@@ -817,22 +792,20 @@ func TestANodeOfAnEarlierReleasePreventsLoadsAndKeepsNone(t *testing.T) {
 			require.NoError(t, result.Err())
 		}
 	}
-	start := func(id int32, abilities placement.Abilities) {
+	start := func(id int32) {
 		apply(meta.RegisterNode{Node: id, ExpectedEpoch: -1}, meta.AnnounceLevel{Node: id, Level: meta.LevelCluster})
 		if !view.Clustered() {
 			apply(meta.RaiseLevel{Level: meta.LevelCluster, Nodes: []int32{id}})
 		}
 		node, _ := view.Node(id)
-		apply(placement.AbilityReport{Abilities: abilities, NodeEpoch: node.Epoch}.Commands(view, id)...)
 		apply(meta.RegisterBroker{NodeEpoch: node.Epoch, Broker: meta.Broker{ID: id, Kafka: []string{"h:1"}}})
 	}
 	s := &Service{o: Options{NodeID: 1}}
-	start(1, placement.Abilities{Loads: true})
-	start(2, placement.Abilities{Loads: true})
-	require.True(t, allRunLoads(view))
+	start(1)
+	start(2)
 	require.EqualValues(t, 2, s.ownerOf(view, tablecatalog.Load{Node: 2}))
-	start(2, placement.Abilities{SQL: true})
-	require.False(t, allRunLoads(view))
+	second, _ := view.Broker(2)
+	apply(meta.SetBrokerState{Node: 2, Epoch: second.Epoch, State: meta.BrokerStopped})
 	require.EqualValues(t, 1, s.ownerOf(view, tablecatalog.Load{Node: 2}))
 }
 

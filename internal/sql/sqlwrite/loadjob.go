@@ -14,7 +14,6 @@ import (
 	"github.com/tidemark-io/tidemark/internal/job/jobs"
 	"github.com/tidemark-io/tidemark/internal/job/tablejob"
 	"github.com/tidemark-io/tidemark/internal/meta"
-	"github.com/tidemark-io/tidemark/internal/meta/placement"
 	"github.com/tidemark-io/tidemark/internal/meta/supervisor"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
@@ -38,8 +37,7 @@ func (s *Service) newJobs() jobs.Source {
 	return jobs.NewRunner(s.o.NodeID, options, jobs.Kind[string, loadJob]{Name: "load", Assign: s.assignLoads, Start: start, Describe: s.describeLoad})
 }
 
-// assignLoads gives a load whose node is down, or has returned with release 0.9.0, to every live node. The first to change its
-// record keeps it. A rank could choose a node of that release, which knows no loads.
+// assignLoads gives a load whose node is down to every live node. The first to change its record keeps it.
 func (s *Service) assignLoads(view *meta.State) (map[string]jobs.Assignment, error) {
 	assigned := map[string]jobs.Assignment{}
 	for _, l := range tablecatalog.Loads(view) {
@@ -51,26 +49,10 @@ func (s *Service) assignLoads(view *meta.State) (map[string]jobs.Assignment, err
 func (s *Service) ownerOf(view *meta.State, l tablecatalog.Load) int32 {
 	self, _ := view.Broker(s.o.NodeID)
 	node, _ := view.Broker(l.Node)
-	isAbandoned := !node.Alive() || !runsLoads(view, node)
-	if !view.Clustered() || (isAbandoned && self.State == meta.BrokerActive) {
+	if !view.Clustered() || (!node.Alive() && self.State == meta.BrokerActive) {
 		return s.o.NodeID
 	}
 	return l.Node
-}
-
-func runsLoads(view *meta.State, node meta.Broker) bool {
-	abilities, _ := placement.AbilitiesOf(view, node)
-	return abilities.Loads
-}
-
-// allRunLoads also counts the nodes that are down, since they may return with the release that they had.
-func allRunLoads(view *meta.State) bool {
-	for node := range view.Brokers() {
-		if !runsLoads(view, node) {
-			return false
-		}
-	}
-	return true
 }
 
 // hasTables reports whether both tables of a committed load are still there.
@@ -240,7 +222,7 @@ func (s *Service) appendStaged(ctx context.Context, l tablecatalog.Load, staged,
 }
 
 // endReplacedLoad is for a target that another table has replaced. A rebuild copies a part of the rows if the load has stopped, or
-// if a node of release 0.9.0 runs it. The load is then a stopped one of the successor.
+// if a node of release 0.9.0 ran it. The load is then a stopped one of the successor.
 func (s *Service) endReplacedLoad(ctx context.Context, l tablecatalog.Load) error {
 	var successor *tablecatalog.Table
 	staged, err := s.o.Catalog.Table(l.Staged)
@@ -269,7 +251,7 @@ func isTargetOrCopy(t *tablecatalog.Table, l tablecatalog.Load) bool {
 	return t.ID == l.Target || slices.ContainsFunc(t.Lifecycle.Predecessors, isCopied)
 }
 
-// loseLoad is for a staged table that was dropped too early, which only a node of release 0.9.0 does.
+// loseLoad is for a staged table that was dropped too early, as a node of release 0.9.0 could leave it.
 func (s *Service) loseLoad(ctx context.Context, l tablecatalog.Load, target *tablecatalog.Table) error {
 	if err := s.removeLoad(ctx, l); err != nil {
 		return err

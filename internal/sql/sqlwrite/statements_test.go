@@ -34,11 +34,9 @@ type rig struct {
 	session Session
 }
 
-func withTables(t *testing.T, test func(*testing.T, *rig)) { withTablesAt(t, meta.NewestLevel, test) }
-
-func withTablesAt(t *testing.T, level meta.Level, test func(*testing.T, *rig)) {
+func withTables(t *testing.T, test func(*testing.T, *rig)) {
 	synctest.Test(t, func(t *testing.T) {
-		n := hosttest.Start(t, level)
+		n := hosttest.Start(t, meta.NewestLevel)
 		test(t, newRig(t, n, n.Meta, n.Catalog))
 	})
 }

@@ -19,11 +19,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/node"
 	"github.com/tidemark-io/tidemark/internal/node/nodetest"
-	"github.com/tidemark-io/tidemark/internal/service/registry/registrytest"
-	"github.com/tidemark-io/tidemark/internal/service/security/policy"
 	"github.com/tidemark-io/tidemark/internal/service/security/securitytest"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -288,11 +285,4 @@ func TestAccess_FlightGivesATokenNoMoreThanItsTables(t *testing.T) {
 	require.NoError(t, err)
 	_, err = call(exchanged, conn, "DoGet", scan)
 	require.Equal(t, codes.Unauthenticated, status.Code(err))
-}
-
-func TestAccess_TokensWaitForTheUpgradeOfEveryNode(t *testing.T) {
-	t.Parallel()
-	store, err := policy.Open(registrytest.Log(t, meta.LevelTopics), slog.New(slog.DiscardHandler))
-	require.NoError(t, err)
-	require.ErrorIs(t, store.CreateToken(t.Context(), policy.Token{Name: "t", Hash: make([]byte, sha256.Size)}), meta.LevelTooLow)
 }

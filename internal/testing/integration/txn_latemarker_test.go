@@ -1,7 +1,6 @@
 package integration
 
 import (
-	"bytes"
 	"context"
 	"encoding/binary"
 	"io"
@@ -18,16 +17,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/tidemark-io/tidemark/internal/base/network"
-	"github.com/tidemark-io/tidemark/internal/engine/group/txn"
 	"github.com/tidemark-io/tidemark/internal/node/nodetest"
 	"github.com/tidemark-io/tidemark/internal/testing/simulation"
 )
 
-// markerNetwork keeps a copy of the first WriteTxnMarkers request to each node.
+// markerNetwork keeps a copy of the first WriteTxnMarkers request to each node, which gets no answer.
 type markerNetwork struct {
 	dial func(ctx context.Context, network, address string) (net.Conn, error)
-	// isEarlierRelease makes the senders look like nodes of 0.9.0, and lets the first requests through. Otherwise those get no answer.
-	isEarlierRelease bool
 
 	mu     sync.Mutex
 	copies map[string][]byte // by address
@@ -52,16 +48,11 @@ func (c markerConn) Write(request []byte) (int, error) {
 		return c.Conn.Write(request)
 	}
 	n := c.network
-	if n.isEarlierRelease {
-		request = bytes.Replace(request, binary.AppendUvarint(nil, txn.FencedMarkersTag), binary.AppendUvarint(nil, txn.FencedMarkersTag+1), 1)
-	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.copies[c.address] == nil {
 		n.copies[c.address] = slices.Clone(request)
-		if !n.isEarlierRelease {
-			return len(request), nil
-		}
+		return len(request), nil
 	}
 	return c.Conn.Write(request)
 }
@@ -84,17 +75,13 @@ func (n *markerNetwork) deliver(t *testing.T) {
 }
 
 func TestTxn_ALateMarkerDoesNotEndTheProducersNextTransaction(t *testing.T) {
-	for sender, isEarlierRelease := range map[string]bool{"unanswered": false, "of an earlier release": true} {
-		t.Run(sender, func(t *testing.T) {
-			nodetest.OnEachStorage(t, func(t *testing.T, storage nodetest.Storage) {
-				simulation.Run(t, func(t *testing.T) {
-					held := &markerNetwork{dial: network.Dial, isEarlierRelease: isEarlierRelease, copies: map[string][]byte{}}
-					network.Dial = held.connect
-					testLateMarker(t, storage, held)
-				})
-			})
+	nodetest.OnEachStorage(t, func(t *testing.T, storage nodetest.Storage) {
+		simulation.Run(t, func(t *testing.T) {
+			held := &markerNetwork{dial: network.Dial, copies: map[string][]byte{}}
+			network.Dial = held.connect
+			testLateMarker(t, storage, held)
 		})
-	}
+	})
 }
 
 // Every node leads a partition of the topic and one of the offsets topic, and each transaction writes to all of those.

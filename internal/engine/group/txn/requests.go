@@ -19,7 +19,7 @@ var (
 )
 
 // FencedMarkersTag is an empty tagged field of WriteTxnMarkers. Its sender completes no transaction in a coordinator epoch in which one
-// of that transaction's markers got no answer. Nodes before release 0.10.0 do, and send no such field.
+// of that transaction's markers got no answer. Without it, a leader of release 0.10.0 asks the sender to confirm each marker.
 const FencedMarkersTag = 0x544d80
 
 // Tagged fields with which nodes end the transactions whose markers were lost with a WAL store.

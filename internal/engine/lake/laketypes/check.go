@@ -35,7 +35,7 @@ func checkFields(before, after []*node, prefix string) error {
 		}
 		old, path := before[at], prefix+n.cast.Name
 		if !promotes(old, n) {
-			return unsupported("%q cannot change from %s to %s, because its files would have to be rewritten, which needs every node of the cluster to run release 0.4.0 or later",
+			return unsupported("%q cannot change from %s to %s, because its files would have to be rewritten",
 				path, old.original, n.original)
 		}
 		if err := checkFields(old.children, n.children, path+"."); err != nil {

@@ -26,7 +26,7 @@ const (
 	None Codec = iota
 	LZ4
 	Zstd
-	// Planes splits integers into byte planes before zstd. Batches are stored so from meta.LevelRelease070 on. No Arrow
+	// Planes splits integers into byte planes before zstd. No Arrow
 	// library reads it, so it is sent only to a peer that has said that it can, and [ParseMessage] refuses it.
 	Planes
 )

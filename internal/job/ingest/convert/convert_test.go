@@ -167,7 +167,7 @@ func TestDebeziumEventsInAvro(t *testing.T) {
 		avro(2, 1), "",
 		"", avro(1, 0, 0, "pg", 1, "t"),
 		avro(2, 2), avro(1, 0, 0, "pg", 1, "c"))
-	is, err := New(protocol.IngestionSpec{}, avroSchemas{texts: schemas}, 1<<20).IsDebezium(t.Context(), records, false)
+	is, err := New(protocol.IngestionSpec{}, avroSchemas{texts: schemas}, 1<<20).IsDebezium(t.Context(), records)
 	require.NoError(t, err)
 	require.True(t, is)
 	columns, lines := outcome(t, protocol.IngestionSpec{Format: protocol.FormatDebezium}, schemas, records)

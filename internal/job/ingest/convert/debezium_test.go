@@ -179,7 +179,7 @@ func TestFlattenedEventsInEachDeleteMode(t *testing.T) {
 func TestFlattenedEventsAreDetectedOnlyWithAPrimaryKey(t *testing.T) {
 	detected := func(record Record, primaryKey ...string) bool {
 		spec := protocol.IngestionSpec{Options: protocol.Options{PrimaryKey: primaryKey}}
-		is, err := New(spec, nil, 1<<20).IsDebezium(t.Context(), []Record{record}, true)
+		is, err := New(spec, nil, 1<<20).IsDebezium(t.Context(), []Record{record})
 		require.NoError(t, err)
 		return is
 	}

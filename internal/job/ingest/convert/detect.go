@@ -9,11 +9,11 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/schema/decode"
 )
 
-// IsDebezium reports whether the first record that has a value is a change event. If flattened is set, such an event counts too,
+// IsDebezium reports whether the first record that has a value is a change event. A flattened event counts too,
 // but only if the definition names a primary key, since its topic also makes a good log.
 //
 // A wrong guess would delete rows and drop fields. An audit log can have the members of an envelope too, so they are not enough.
-func (c *Converter) IsDebezium(ctx context.Context, records []Record, flattened bool) (bool, error) {
+func (c *Converter) IsDebezium(ctx context.Context, records []Record) (bool, error) {
 	at := slices.IndexFunc(records, func(r Record) bool { return r.Value != nil })
 	if at < 0 {
 		return false, nil
@@ -26,7 +26,7 @@ func (c *Converter) IsDebezium(ctx context.Context, records []Record, flattened 
 	if hasEnvelopeMembers(value) && (fromConnector || isConnectorSource(memberOf(value, memberSource))) {
 		return true, nil
 	}
-	return flattened && len(c.spec.Options.PrimaryKey) > 0 && (fromConnector || hasDeletedMark(value)), nil
+	return len(c.spec.Options.PrimaryKey) > 0 && (fromConnector || hasDeletedMark(value)), nil
 }
 
 func hasEnvelopeMembers(value []byte) bool {

@@ -130,7 +130,7 @@ func (c *Converter) Grow(table *arrow.Schema, options protocol.Options, part Par
 			if g.Inferred {
 				wider = followInferred(f, input[0].Type, false)
 			} else {
-				wider = widest(f.Type, input[0].Type, options.Lake)
+				wider = widest(f.Type, input[0].Type)
 			}
 			g.Widens = g.Widens || !arrow.TypeEqual(wider, f.Type)
 			f.Type = wider
@@ -151,11 +151,9 @@ func (c *Converter) Grow(table *arrow.Schema, options protocol.Options, part Par
 	return g
 }
 
-// widest returns a table's type with the parts replaced that the input has in a wider form of the same kind. With a lake it leaves
-// out the changes that Iceberg cannot follow, so that the values which convert exactly are still stored.
-func widest(have, input arrow.DataType, lake bool) arrow.DataType {
+// widest returns a table's type with the parts replaced that the input has in a wider form of the same kind.
+func widest(have, input arrow.DataType) arrow.DataType {
 	switch a, b := have.ID(), input.ID(); {
-	case lake && arrow.IsInteger(a) && (arrow.IsFloating(b) || b == arrow.UINT64):
 	case arrow.IsSignedInteger(a) && arrow.IsSignedInteger(b), arrow.IsUnsignedInteger(a) && arrow.IsInteger(b), arrow.IsFloating(a) && arrow.IsFloating(b),
 		arrow.IsInteger(a) && arrow.IsFloating(b):
 		if input.(arrow.FixedWidthDataType).BitWidth() > have.(arrow.FixedWidthDataType).BitWidth() {
@@ -166,10 +164,7 @@ func widest(have, input arrow.DataType, lake bool) arrow.DataType {
 	case a != b:
 	case a == arrow.DECIMAL128:
 		h, i := have.(*arrow.Decimal128Type), input.(*arrow.Decimal128Type)
-		scale := h.Scale
-		if !lake {
-			scale = max(h.Scale, i.Scale)
-		}
+		scale := max(h.Scale, i.Scale)
 		if precision := max(h.Precision-h.Scale, i.Precision-i.Scale) + scale; precision <= decimal128.MaxPrecision {
 			return &arrow.Decimal128Type{Precision: precision, Scale: scale}
 		}
@@ -184,7 +179,7 @@ func widest(have, input arrow.DataType, lake bool) arrow.DataType {
 				at = slices.IndexFunc(children, func(c arrow.Field) bool { return c.Name == f.Name })
 			}
 			if at >= 0 {
-				children[at].Type = widest(children[at].Type, f.Type, lake)
+				children[at].Type = widest(children[at].Type, f.Type)
 			}
 		}
 		return arrowcast.WithChildren(have, children)

@@ -109,12 +109,12 @@ func TestOnlyAConnectorsEventsAreTakenForDebezium(t *testing.T) {
 		`{"_id":1,"__deleted":false}`:                                               true,
 	} {
 		spec := protocol.IngestionSpec{Options: protocol.Options{PrimaryKey: []string{"id"}}}
-		is, err := New(spec, nil, 1<<20).IsDebezium(t.Context(), recordsOf("", value), true)
+		is, err := New(spec, nil, 1<<20).IsDebezium(t.Context(), recordsOf("", value))
 		require.NoError(t, err)
 		require.Equal(t, want, is, value)
 	}
 	marked := Record{Value: []byte(`{"op":"c","source":{},` + row + `}`), Headers: []batch.RecordHeader{{Key: connectorHeader}}}
-	is, err := New(protocol.IngestionSpec{}, nil, 1<<20).IsDebezium(t.Context(), []Record{marked}, true)
+	is, err := New(protocol.IngestionSpec{}, nil, 1<<20).IsDebezium(t.Context(), []Record{marked})
 	require.NoError(t, err)
 	require.True(t, is)
 }

@@ -164,7 +164,7 @@ func holding(have arrow.DataType, values arrow.ArrayData) (wider, text arrow.Dat
 	case have.ID() == input.ID() && arrow.IsNested(have.ID()):
 		return holdingChildren(have, values)
 	}
-	candidates := []arrow.DataType{widest(have, input, false)}
+	candidates := []arrow.DataType{widest(have, input)}
 	if arrow.IsInteger(have.ID()) && arrow.IsFloating(input.ID()) {
 		candidates = append(candidates, arrow.PrimitiveTypes.Float64)
 	}

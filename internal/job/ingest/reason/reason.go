@@ -76,7 +76,7 @@ func CodeOf(err error) Code {
 // RebuildHint ends the text of a reason that no replay can mend.
 const RebuildHint = "; 'tidemark ingest rebuild' decodes the whole topic again"
 
-// Release 0.4.0 stored only texts, and decided by these. They must not change, as its nodes read them during a rolling upgrade.
+// Release 0.4.0 stored only texts, and decided by these. They must not change, as its rows are still read.
 const (
 	partlyStoredPrefix = "not to be replayed, as other buckets may have stored some of its rows: "
 	stillReadingPrefix = "left for the next replay, as the ingestion was still reading it; its last reason: "

@@ -14,7 +14,6 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/job/ingest/reason"
-	"github.com/tidemark-io/tidemark/internal/meta"
 	testsweep "github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -26,8 +25,8 @@ func TestReplaysUnderCrashesAndOtherWritersAgreeWithAModel(t *testing.T) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Parallel()
 			random := rand.New(rand.NewPCG(seed, 0))
-			level := []meta.Level{meta.LevelRelease040, meta.LevelRebuild, meta.LevelRebuild}[seed%3]
-			withRig(t, level, tables[seed%uint64(len(tables))], func(r *rig) {
+			withRig(t, tables[seed%uint64(len(tables))], func(r *rig) {
+				r.isUntallied = seed%3 == 0
 				m := &model{rig: r, random: random}
 				r.sweepRows = []int64{4, 1000}[random.IntN(2)]
 				for range 3 {

@@ -6,20 +6,22 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/job/ingest/reason"
-	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
-	"github.com/tidemark-io/tidemark/internal/service/table/tablethost/hosttest"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-// atEachLevel runs a test with an errors table that has only texts, and with one that has codes.
-func atEachLevel(t *testing.T, test func(*rig)) {
-	t.Run("texts", func(t *testing.T) { withRig(t, meta.LevelRelease040, keyed, test) })
-	t.Run("codes", func(t *testing.T) { withRig(t, meta.LevelRebuild, keyed, test) })
+// withAndWithoutTally runs a test with replays of this release, and with those that release 0.4.0 began.
+func withAndWithoutTally(t *testing.T, test func(*rig)) {
+	for _, isUntallied := range []bool{false, true} {
+		withRig(t, keyed, func(r *rig) {
+			r.isUntallied = isUntallied
+			test(r)
+		})
+	}
 }
 
 func TestARecordThatTheProgressHasNotPassedIsLeftForTheNextReplay(t *testing.T) {
-	atEachLevel(t, func(r *rig) {
+	withAndWithoutTally(t, func(r *rig) {
 		e := r.produce(0, event{key: 7, width: 1})
 		r.width = 1
 		r.progress[0] = 0
@@ -36,7 +38,7 @@ func TestARecordThatTheProgressHasNotPassedIsLeftForTheNextReplay(t *testing.T) 
 }
 
 func TestWrittenSinceStaysFinalWhenTheWriteNoLongerShows(t *testing.T) {
-	atEachLevel(t, func(r *rig) {
+	withAndWithoutTally(t, func(r *rig) {
 		e := r.produce(0, event{key: 7, width: 1})
 		r.overwrite(event{key: 7})
 		r.width = 1
@@ -50,7 +52,7 @@ func TestWrittenSinceStaysFinalWhenTheWriteNoLongerShows(t *testing.T) {
 }
 
 func TestALaterErrorOfAnotherSweepDoesNotSupersedeAnEarlierOne(t *testing.T) {
-	withRig(t, meta.LevelRebuild, keyed, func(r *rig) {
+	withRig(t, keyed, func(r *rig) {
 		first := r.produce(0, event{key: 7, width: 1})
 		r.produce(0, event{key: 7, width: 2})
 		r.produce(1, event{key: 7, width: 2})
@@ -62,7 +64,7 @@ func TestALaterErrorOfAnotherSweepDoesNotSupersedeAnEarlierOne(t *testing.T) {
 }
 
 func TestRecordsThatChangeNoRowAreNotCountedAsMoved(t *testing.T) {
-	withRig(t, meta.LevelRebuild, protocol.Options{PrimaryKey: []string{"k"}, VersionColumn: "id", Buckets: 1}, func(r *rig) {
+	withRig(t, protocol.Options{PrimaryKey: []string{"k"}, VersionColumn: "id", Buckets: 1}, func(r *rig) {
 		r.produce(0, event{key: 1, width: 1})
 		r.produce(0, event{key: 1})
 		r.produce(0, event{key: 2, width: 1, deletes: true})
@@ -73,7 +75,7 @@ func TestRecordsThatChangeNoRowAreNotCountedAsMoved(t *testing.T) {
 }
 
 func TestErrorsThatAreDeletedDuringAReplayAreNotCountedAsMoved(t *testing.T) {
-	withRig(t, meta.LevelRebuild, keyed, func(r *rig) {
+	withRig(t, keyed, func(r *rig) {
 		r.produce(0, event{key: 1, width: 1})
 		r.width = 1
 		r.begin()
@@ -84,17 +86,22 @@ func TestErrorsThatAreDeletedDuringAReplayAreNotCountedAsMoved(t *testing.T) {
 	})
 }
 
-func TestAnErrorsTableGainsCodesOnlyOnceEveryNodeKnowsThem(t *testing.T) {
-	withRig(t, meta.LevelRelease040, keyed, func(r *rig) {
+func TestAnErrorsTableOfAnEarlierReleaseGainsCodes(t *testing.T) {
+	withRig(t, keyed, func(r *rig) {
 		hasColumn := func() bool {
 			table, err := r.node.Catalog.Table("t_errors")
 			require.NoError(t, err)
 			return table.Newest().Schema.HasField(codeColumn)
 		}
 		old := r.produce(0, event{key: 1, width: 1})
-		require.False(t, hasColumn())
-		_, err := r.node.Meta.Do(r.ctx, meta.RaiseLevel{Level: meta.LevelRebuild, Nodes: []int32{hosttest.NodeID}})
+		current, err := r.node.Catalog.Table("t_errors")
 		require.NoError(t, err)
+		require.NoError(t, r.node.Catalog.Drop(r.ctx, current))
+		texts := withoutCode(r.errors.encode(r.state.Run, []Row{{Record: *old.record, Reason: reason.Newf(reason.DoesNotFit, "too wide")}}))
+		_, err = r.node.Catalog.Create(r.ctx, "t_errors", texts.Schema(), protocol.Options{PrimaryKey: primaryKey, Merge: protocol.MergeFirst})
+		require.NoError(t, err)
+		require.NoError(t, r.errors.put(r.ctx, "t_errors", protocol.Put{}, texts))
+		require.False(t, hasColumn())
 		coded := r.produce(0, event{key: 2})
 		unknown := reason.Newf(reason.UnknownValue, "in any words")
 		require.NoError(t, r.errors.Write(r.ctx, r.state.Run, []Row{{Record: *coded.record, Reason: unknown}}))
@@ -113,7 +120,7 @@ func TestAnErrorsTableGainsCodesOnlyOnceEveryNodeKnowsThem(t *testing.T) {
 
 func TestAConditionalWriteNeedsASourceAndAPrimaryKey(t *testing.T) {
 	for _, options := range []protocol.Options{keyed, {Buckets: 1}} {
-		withRig(t, meta.LevelRebuild, options, func(r *rig) {
+		withRig(t, options, func(r *rig) {
 			e := r.produce(0, event{key: 1, width: 1})
 			w, err := r.errors.Tables.Writes.OpenWriter(r.ctx, protocol.Put{Op: protocol.OpAppend, Bucket: new(r.bucket())}, rowSchema, tableservice.WriterOptions{})
 			require.NoError(t, err)

@@ -70,13 +70,15 @@ type rig struct {
 	state     *State
 	sources   []uint64
 	sweepRows int64
+	// isUntallied makes replays look as if release 0.4.0 had begun them.
+	isUntallied bool
 	// between is called before and after the steps of a replay.
 	between func()
 }
 
-func withRig(t *testing.T, level meta.Level, options protocol.Options, test func(*rig)) {
+func withRig(t *testing.T, options protocol.Options, test func(*rig)) {
 	synctest.Test(t, func(t *testing.T) {
-		n := hosttest.Start(t, level)
+		n := hosttest.Start(t, meta.NewestLevel)
 		tables := tableservice.New(tableservice.Options{
 			NodeID: hosttest.NodeID, Meta: n.Meta, Catalog: n.Catalog, Tablets: n.Host, LookupBytes: 1 << 26, Now: n.Now,
 			Address: func(int32) string { return "" }, Statistics: logstats.Options{MemoryBytes: 1 << 20, Log: slog.New(slog.DiscardHandler)},
@@ -179,7 +181,10 @@ func (r *rig) append(ctx context.Context, source uint64, events []*event, unchan
 }
 
 // begin starts a replay, and attempt does its next step.
-func (r *rig) begin() { r.state = Begin(nil, r.state.Run, r.newSource(), r.node.Meta.View().Level()) }
+func (r *rig) begin() {
+	r.state = Begin(nil, r.state.Run, r.newSource())
+	r.state.Tallied = !r.isUntallied
+}
 
 func (r *rig) attempt(ctx context.Context) error {
 	job := Job{

@@ -18,7 +18,7 @@ type State struct {
 	Run  uint64 `json:"run"`
 	// Rows is the size of the old run, which is counted before the first row is deleted.
 	Rows *int64 `json:"rows,omitempty"`
-	// Tallied means that the replay began once every node kept a tally. Nodes of release 0.4.0 do not.
+	// Tallied is unset in a replay that release 0.4.0 began, which kept no tally.
 	Tallied bool `json:"tallied,omitempty"`
 	Done    bool `json:"done,omitempty"`
 	// The counts are those of protocol.IngestionReplay.
@@ -29,8 +29,8 @@ type State struct {
 }
 
 // Begin returns the state of a replay from one run to another. previous may be nil.
-func Begin(previous *State, from, run uint64, level meta.Level) *State {
-	s := &State{From: from, Run: run, Tallied: level >= meta.LevelRebuild}
+func Begin(previous *State, from, run uint64) *State {
+	s := &State{From: from, Run: run, Tallied: true}
 	if previous != nil {
 		s.Moved = previous.Moved
 		s.Skipped = previous.Skipped

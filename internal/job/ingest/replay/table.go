@@ -25,7 +25,7 @@ import (
 const (
 	// changelogTime is the retention of an errors table's changelog, which holds a second copy of each row.
 	changelogTime = 7 * 24 * time.Hour
-	// codeColumn needs meta.LevelRebuild. An older table gains it with its next row.
+	// codeColumn is missing in a table of release 0.4.0 or earlier, which gains it with its next row.
 	codeColumn = "reason_code"
 )
 
@@ -101,12 +101,8 @@ func (e ErrorsTable) Write(ctx context.Context, run uint64, rows []Row) error {
 // open creates the table for a batch, or adds the column of the codes.
 func (e ErrorsTable) open(ctx context.Context, name string, batch arrow.RecordBatch) (*tablecatalog.Table, error) {
 	named := protocol.Named{Name: name}
-	takesCode := e.Meta.View().Level() >= meta.LevelRebuild
 	t, err := e.Catalog.Table(name)
 	if errors.Is(err, tablecatalog.ErrNotFound) {
-		if !takesCode {
-			batch = withoutCode(batch)
-		}
 		options := protocol.Options{PrimaryKey: primaryKey, Merge: protocol.MergeFirst, RetentionMs: changelogTime.Milliseconds()}
 		_, err = e.Tables.DDL.CreateTable(ctx, protocol.CreateTable{Named: named, Schema: protocol.Schema{Schema: batch.Schema()}, Options: options})
 		if err == nil || errors.Is(err, tablecatalog.ErrExists) {
@@ -119,7 +115,7 @@ func (e ErrorsTable) open(ctx context.Context, name string, batch arrow.RecordBa
 	if !IsErrorsTable(t) {
 		return nil, tableservice.Errorf(tableservice.Invalid, "table %q exists and is not an errors table", t.Name)
 	}
-	if !takesCode || t.Newest().Schema.HasField(codeColumn) {
+	if t.Newest().Schema.HasField(codeColumn) {
 		return t, nil
 	}
 	// The creator may write the table, and has never needed the right to alter it.

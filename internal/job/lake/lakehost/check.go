@@ -10,7 +10,6 @@ import (
 	"github.com/tidemark-io/tidemark/internal/engine/lake/laketypes"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/format/table/routing"
-	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/lakestate"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 )
@@ -27,9 +26,6 @@ func definitionOf(t *tablecatalog.Table) laketable.Definition {
 
 func (h *Host) definition(t *tablecatalog.Table) laketable.Definition {
 	d := definitionOf(t)
-	if h.o.Meta.View().Level() < meta.LevelRebuild { // older nodes refuse the names of such files
-		return d
-	}
 	d.Expires = !t.Keyed() && (t.Options.RetentionMs > 0 || t.Options.RetentionBytes > 0)
 	d.BloomFilter = t.Options.BloomFilter
 	switch {

@@ -11,7 +11,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch/arrowtest"
-	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -77,11 +76,6 @@ func TestAPlanHasTheFilesWithoutTrimmedRowsAndTheRestOfTheLog(t *testing.T) {
 }
 
 func TestATableWhoseFilesAndLogsDoNotGiveItsRowsHasNoPlan(t *testing.T) {
-	runAt(t, meta.LevelRelease040-1, logOptions(), func(r *rig) {
-		r.write("[1,1]")
-		r.sync()
-		require.Contains(r, r.planFiles().Reason, "not every node")
-	})
 	run(t, protocol.Options{Lake: true, PrimaryKey: []string{"n"}}, func(r *rig) {
 		r.write("[1,1]")
 		r.sync()

@@ -181,11 +181,6 @@ func (h *Host) Reconcile(ctx context.Context, _ *meta.State) error {
 	for id := range view.ChangedBuckets(earlier) {
 		changed[id.Table] = true
 	}
-	if earlier != nil && earlier.Level() != view.Level() { // which decides how files are written
-		for id := range lakestate.Tables(view) {
-			changed[id] = true
-		}
-	}
 	for id := range changed {
 		h.follow(view, id)
 	}

@@ -394,8 +394,6 @@ func TestWhatTheLakeCannotHoldIsRefused(t *testing.T) {
 		_, err := r.node.Catalog.Create(r.ctx, "other", unfit, logOptions())
 		require.ErrorIs(r, err, tablecatalog.ErrInvalid)
 		require.ErrorIs(r, r.alter(protocol.Alteration{Add: protocol.Schema{Schema: unfit}}), tablecatalog.ErrInvalid)
-		r.node.Catalog.RenumberLakesWith(nil) // as before every node is upgraded
-		require.ErrorContains(r, r.alter(toDecimal), "release 0.4.0")
 
 		for _, options := range []protocol.Options{
 			{LakeHistoryMs: 1}, {LakeStaleReads: true}, {Lake: true, LakeHistoryMs: -1},

@@ -9,8 +9,6 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/engine/lake/laketest"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch/arrowtest"
-	"github.com/tidemark-io/tidemark/internal/meta"
-	"github.com/tidemark-io/tidemark/internal/service/table/tablethost/hosttest"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -52,12 +50,10 @@ func TestPortableTypesShowTimesAsNumbersAndListKeysInStructs(t *testing.T) {
 }
 
 func TestALakeKeepsItsTimesUntilPortableTypesConvertThem(t *testing.T) {
-	runAt(t, meta.LevelRecovery, logOptions("day"), func(r *rig) {
+	run(t, logOptions("day"), func(r *rig) {
 		r.add(unportableColumns)
 		r.write(unportableRow)
 		r.requireSameRowsFromTheLake()
-		_, err := r.node.Meta.Do(r.ctx, meta.RaiseLevel{Level: meta.LevelRelease040, Nodes: []int32{hosttest.NodeID}})
-		require.NoError(r, err)
 		require.NoError(r, r.alter(protocol.Alteration{Lake: new(true), Rename: map[string]string{"n": "o"}}))
 		require.Contains(r, r.sync().Notes, `column "s": Spark cannot read this type; --lake-portable-types converts it`)
 		schemas := laketest.Open(r, r.store, r.state().MetadataKey).Schemas

@@ -24,7 +24,7 @@ type relisting struct {
 func (o *owner) replaceLostManifests(ctx context.Context) (repaired bool) {
 	h := o.host
 	due := o.failure() != nil && h.o.Now().Sub(o.relisting.tried) >= relistInterval
-	if !due || h.o.Catalog.CheckWidening() != nil { // a leader of release 0.3.0 would misread the tasks of a repair
+	if !due {
 		return false
 	}
 	o.relisting.tried = h.o.Now()

@@ -115,14 +115,3 @@ func TestAPlanLeavesALargeFileToBeIndexedByTheNextRound(t *testing.T) {
 		require.True(r, r.planFiles().Located)
 	})
 }
-
-func TestNodesOfAnEarlierReleaseAreNotAskedForPositions(t *testing.T) {
-	runAt(t, meta.LevelRelease040, keyedOptions(1), func(r *rig) {
-		r.write("[0,1] [0,2]")
-		r.sync()
-		r.write("[1,1]")
-		plan := r.planFiles()
-		require.Len(r, plan.Files, 1)
-		require.False(r, plan.Located)
-	})
-}

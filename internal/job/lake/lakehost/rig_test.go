@@ -71,13 +71,9 @@ func resetZstd(t *testing.T) {
 }
 
 func run(t *testing.T, options protocol.Options, test func(*rig)) {
-	runAt(t, meta.NewestLevel, options, test)
-}
-
-func runAt(t *testing.T, level meta.Level, options protocol.Options, test func(*rig)) {
 	resetZstd(t)
 	synctest.Test(t, func(t *testing.T) {
-		r := &rig{T: t, ctx: t.Context(), node: hosttest.Start(t, level), store: faultstore.New(mem.New(), nil)}
+		r := &rig{T: t, ctx: t.Context(), node: hosttest.Start(t, meta.NewestLevel), store: faultstore.New(mem.New(), nil)}
 		r.host = r.newHost()
 		r.node.Lake = r.host
 		r.node.Restart()

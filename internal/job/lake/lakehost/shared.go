@@ -258,9 +258,6 @@ func (r *round) measure(changes []laketable.Change) {
 // shareFiles lets the buckets of the partitions share their files for which this round shows that it pays, until a deadline. A file
 // that cannot be read is left to the maintenance of its bucket to report.
 func (r *round) shareFiles(ctx context.Context, deadline time.Time) error {
-	if r.host.o.Meta.View().Level() < meta.LevelRelease040 {
-		return nil
-	}
 	var changes []laketable.Change
 	for _, id := range slices.Sorted(maps.Keys(r.sizes)) {
 		size := r.sizes[id]

@@ -12,7 +12,6 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/engine/lake/laketable"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch/arrowtest"
-	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -125,15 +124,5 @@ func TestABucketWithoutALeaderDoesNotHoldUpThoseThatShareItsFiles(t *testing.T) 
 		r.host.Connect(r.node.Host, r.Buckets)
 		r.sync()
 		r.requireLakeHasCurrentRows()
-	})
-}
-
-func TestFilesAreNotSharedWhileANodeOfRelease3MayRun(t *testing.T) {
-	runAt(t, meta.LevelRecovery, keyedOptions(5), func(r *rig) {
-		r.write(sequence(100, 150))
-		r.sync()
-		require.False(r, r.shares())
-		_, err := r.Purges.PurgeTable(r.ctx, tableT)
-		require.ErrorIs(r, err, meta.LevelTooLow)
 	})
 }

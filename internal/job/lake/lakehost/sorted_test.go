@@ -16,7 +16,6 @@ import (
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 	"github.com/tidemark-io/tidemark/internal/service/table/tablethost"
-	"github.com/tidemark-io/tidemark/internal/service/table/tablethost/hosttest"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -241,17 +240,15 @@ func TestAPlanWaitsForTheRoundThatTrimsASortedFileAndStartsIt(t *testing.T) {
 	})
 }
 
-func TestAPrimaryKeyTableIsSortedByItsKeyOnceEveryNodeCanReadThatUnlessToldOtherwise(t *testing.T) {
-	options := protocol.Options{Lake: true, LakeFreshnessMs: freshness.Milliseconds(), PrimaryKey: []string{"n"}}
-	runAt(t, meta.LevelRelease040, options, func(r *rig) {
+func TestAPrimaryKeyTableIsSortedByItsKeyUnlessToldOtherwise(t *testing.T) {
+	options := protocol.Options{Lake: true, LakeFreshnessMs: freshness.Milliseconds(), PrimaryKey: []string{"n"}, SortBy: []string{protocol.Unsorted}}
+	run(t, options, func(r *rig) {
 		r.write("[3,1] [2,2] [1,4]")
 		r.sync()
 		r.write("[4,5] [0,3]")
 		require.Empty(r, r.sync().SortedBy)
 		require.Zero(r, r.engine().SortOrderID)
 
-		_, err := r.node.Meta.Do(r.ctx, meta.RaiseLevel{Level: meta.LevelRebuild, Nodes: []int32{hosttest.NodeID}})
-		require.NoError(r, err)
 		for want, sortBy := range [][]string{{}, {"day"}} {
 			require.NoError(r, r.alter(protocol.Alteration{SortBy: sortBy}))
 			r.write(fmt.Sprintf("[%d,2]", 10+want))

@@ -46,7 +46,7 @@ type Options struct {
 	// Replicas is the default replication factor. A mirrored topic gets the source's if that is higher.
 	Replicas int16
 	// PinStorage adds the default storage for a new topic to its settings, unless that is the disk or they conflict with it.
-	PinStorage func(name string, overrides map[string]string, level meta.Level) map[string]string
+	PinStorage func(name string, overrides map[string]string) map[string]string
 	// Peer reaches another node.
 	Peer func(node int32) kmsg.Requestor
 	// Dial connects to the Kafka listener of this cluster that has the address, or else to this node, with the rights of a node.

@@ -21,7 +21,6 @@ import (
 	"github.com/tidemark-io/tidemark/internal/job/jobs"
 	"github.com/tidemark-io/tidemark/internal/job/mirror/mirrorfetch"
 	"github.com/tidemark-io/tidemark/internal/job/mirror/mirrorstate"
-	"github.com/tidemark-io/tidemark/internal/meta"
 )
 
 // creationWait is how long a creation waits for the mirror's first topics.
@@ -88,8 +87,6 @@ func (h *Host) find(_ context.Context, name string) (*mirrorstate.Mirror, error)
 
 func (h *Host) checkSpec(spec mirrorapi.Spec) error {
 	switch {
-	case (spec.Users || spec.Quotas) && h.options.Meta.View().Level() < meta.LevelRebuild:
-		return errors.New("copying users or quotas needs release 0.5.0 or later on every node of this cluster")
 	case len(spec.Servers) == 0:
 		return errors.New("a mirror needs the address of its source")
 	case slices.ContainsFunc(spec.Servers, func(s string) bool { return strings.ContainsAny(s, "@/") }):
@@ -110,9 +107,6 @@ func (h *Host) checkSpec(spec mirrorapi.Spec) error {
 
 func (h *Host) create(ctx context.Context, req *mirrorapi.Request) (*mirrorapi.Response, error) {
 	view := h.options.Meta.View()
-	if view.Level() < meta.LevelRecovery {
-		return nil, errors.New("mirrors need release 0.3.0 or later on every node of the cluster")
-	}
 	if !validName().MatchString(req.Name) {
 		return nil, fmt.Errorf("the name of a mirror has up to 100 letters, digits, '.', '_' and '-'; %q is not valid", req.Name)
 	}

@@ -145,7 +145,6 @@ func (p *pass) topicsToFollow() (map[string]*mirrorstate.Topic, error) {
 }
 
 func (p *pass) followTopic(ctx context.Context, source *kmsg.MetadataResponseTopic, settings topicSettings, record *mirrorstate.Topic) error {
-	name := *source.Topic
 	if source.ErrorCode != 0 {
 		return kerr.ErrorForCode(source.ErrorCode)
 	}
@@ -164,26 +163,20 @@ func (p *pass) followTopic(ctx context.Context, source *kmsg.MetadataResponseTop
 		return errors.New("it is not created here yet")
 	case local == nil:
 		return p.createTopic(ctx, source, p.withDefaultStorage(source, p.wantedOverrides(settings, nil)), record)
-	case !local.Config.Storage.OnDisk() && !p.host.fillsObjectTopics():
-		p.add(blocking, topicPart(name), name, "topic %q is on object storage here, which a mirror cannot fill until every node "+
-			"runs 0.4.0: delete it, and the mirror creates it on disk", name)
-		return nil
 	case recreated(record, source): // its partitions pause
 		return nil
 	}
 	return p.updateTopic(ctx, source, local, p.wantedOverrides(settings, local.Config.Overrides()), record)
 }
 
-func (h *Host) fillsObjectTopics() bool { return h.options.Meta.View().Level() >= meta.LevelRelease040 }
-
 // withDefaultStorage puts a new topic on object storage if that is the default for its name and can hold it.
 func (p *pass) withDefaultStorage(source *kmsg.MetadataResponseTopic, onDisk map[string]string) map[string]string {
-	if !p.host.fillsObjectTopics() || len(source.Partitions) > meta.MaxBuckets {
+	if len(source.Partitions) > meta.MaxBuckets {
 		return onDisk
 	}
 	unpinned := maps.Clone(onDisk)
 	delete(unpinned, topicconfig.StorageName)
-	pinned := p.host.options.PinStorage(*source.Topic, unpinned, p.host.options.Meta.View().Level())
+	pinned := p.host.options.PinStorage(*source.Topic, unpinned)
 	if pinned[topicconfig.StorageName] != string(topicconfig.StorageObject) {
 		return onDisk
 	}

@@ -138,7 +138,7 @@ func (c *controller) checkLiveness(ctx context.Context) error {
 	// After an outage of the metadata store every node needs time to renew its key.
 	if time.Since(c.disconnected) >= c.o.SessionTimeout {
 		for b := range view.Brokers() {
-			if b.State == meta.BrokerFenced && view.Level() >= meta.LevelRelease080 { // from this level on, a node ends its fence itself
+			if b.State == meta.BrokerFenced { // a node ends its fence itself
 				delete(live, b.ID)
 			}
 		}

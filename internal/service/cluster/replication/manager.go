@@ -115,7 +115,7 @@ func (m *manager) review() error {
 			default:
 				at, err := l.Replica().Position(ctx)
 				if err == nil && at.LastEpoch > t.LeaderEpoch(i) { // the metadata is older than the log
-					changes.AddEpoch(t.ID, i, a, placement.EpochsBehind(view, t.LeaderEpoch(i), at.LastEpoch))
+					changes.AddEpoch(t.ID, i, a, placement.EpochsBehind(t.LeaderEpoch(i), at.LastEpoch))
 				} else if err == nil {
 					next, changed = placement.WithLogEnd(a, meta.LogEnd{
 						Node: self, BrokerEpoch: m.o.BrokerEpoch, LeaderEpoch: at.LastEpoch, Offset: at.LogEnd,

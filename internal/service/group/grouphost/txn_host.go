@@ -61,7 +61,6 @@ type TxnHost struct {
 	metrics observe.TransactionMetrics
 
 	unanswered unansweredMarkers
-	knownIDs   transactionalIDs
 	shortened  shortenedLogs
 }
 

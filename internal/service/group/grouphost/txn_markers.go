@@ -132,17 +132,12 @@ func (h *TxnHost) requestMarkers(ctx context.Context, node int32, id string, m p
 	return errs
 }
 
-// WriteMarkers implements backend.Transactions.
+// WriteMarkers implements backend.Transactions. All are appended before any is waited for, so they share a sync.
 func (h *TxnHost) WriteMarkers(ctx context.Context, m partition.Marker, partitions []txn.Partition) []error {
-	return h.writeMarkers(ctx, slices.Repeat([]partition.Marker{m}, len(partitions)), partitions)
-}
-
-// writeMarkers takes a marker for each partition. All are appended before any is waited for, so they share a sync.
-func (h *TxnHost) writeMarkers(ctx context.Context, markers []partition.Marker, partitions []txn.Partition) []error {
 	errs := make([]error, len(partitions))
 	waits := make([]func(context.Context) error, len(partitions))
 	for i, p := range partitions {
-		waits[i], errs[i] = h.appendMarker(ctx, markers[i], p)
+		waits[i], errs[i] = h.appendMarker(ctx, m, p)
 	}
 	for i, wait := range waits {
 		if wait != nil {

@@ -24,7 +24,7 @@ import (
 //	security/super/ID       {"user":"a"}
 //	security/quota/ID       {"user":{"name":"a"},"client_id":{"default":true},"key":"producer_byte_rate","limit":1024}
 //	security/node/N         {"node":N,"keys":[B64,...]}   Ed25519 public keys, newest first
-//	security/token/ID       a [Token]; it needs meta.LevelRelease060
+//	security/token/ID       a [Token]
 const (
 	aclPrefix        = "security/acl/"
 	credentialPrefix = "security/credential/"

@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"errors"
-	"fmt"
 
 	"github.com/tidemark-io/tidemark/internal/meta"
 )
@@ -57,9 +56,6 @@ func (s *Store) AccountOf(user string) *string {
 
 // CreateToken stores a token. When it returns nil, the token is durable and in force on this node.
 func (s *Store) CreateToken(ctx context.Context, t Token) error {
-	if s.meta.View().Level() < meta.LevelRelease060 {
-		return fmt.Errorf("%w: tokens need every node of the cluster to run release 0.6.0 or later", meta.LevelTooLow)
-	}
 	value, err := json.Marshal(envelope[Token]{formatVersion, t})
 	if err := errors.Join(err, t.validate()); err != nil {
 		return err

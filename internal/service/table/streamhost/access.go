@@ -254,9 +254,6 @@ func (m *accessMonitor) othersReach(ctx context.Context, index uint64, cause err
 		return false
 	}
 	_, needsFullProbe := errors.AsType[*testError](cause)
-	if m.host.log.View().Level() < meta.LevelRelease040 { // an older controller would not act on a withdrawal
-		return false
-	}
 	return m.anyLiveReport(ctx, func(other placement.StoreReport) bool {
 		return other.ReachedAfter > index && (other.ProbeMs > 0 || !needsFullProbe)
 	})

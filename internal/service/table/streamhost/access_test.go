@@ -226,12 +226,3 @@ func TestAWithdrawnNodeTakesTheLeaseAgainWhenNoOtherCanDoBetter(t *testing.T) {
 		require.True(t, nodes[0].log.Leads())
 	})
 }
-
-func TestANodeOnlyReportsWhileOlderVersionsMayRun(t *testing.T) {
-	inCluster(t, meta.LevelRecovery, func(t *testing.T, nodes []clusterNode) {
-		nodes[0].way.SetInjector(faultstore.Always(outages["it is away"]))
-		pass(time.Minute)
-		require.True(t, nodes[0].report().Failing())
-		require.False(t, nodes[0].report().Withdrawn)
-	})
-}

@@ -150,7 +150,7 @@ const objectIDGap = 1 << 24
 // avoidSharedIDs moves the cluster's object ids past all that a shared store holds, if its uploads could collide. The distance
 // is random, so that clusters which do this at the same time part too. A collision fails the engine, whose next start comes here.
 func (s *Host) avoidSharedIDs(ctx context.Context) error {
-	if s.shared.Load() == nil || s.log.View().Level() < meta.LevelRecovery {
+	if s.shared.Load() == nil {
 		return nil
 	}
 	highest, _, err := highestObject(ctx, s.store)

@@ -48,7 +48,7 @@ func TestAClusterThatSharesAStoreAlreadyWarnsAndKeepsTheOthersObjects(t *testing
 	open := usedBucket(t)
 	n := newStreamNode(t, metatest.NewMemory("second"), open)
 	n.config.GCGrace = time.Nanosecond
-	require.NoError(t, n.member.RaiseLevel(t.Context(), meta.LevelStreams))
+	require.NoError(t, n.member.RaiseLevel(t.Context(), meta.NewestLevel))
 	mark, err := PutMark(t.Context(), open(), "second")
 	require.NoError(t, err)
 	_, err = n.log.Propose(t.Context(), mark, meta.PrepareObjects{Node: 1, NodeEpoch: n.member.Epoch(), Count: 1})

@@ -181,9 +181,6 @@ func (s *Host) attachWAL(ctx context.Context, former WALRecord) (WALRecord, erro
 	if shared := s.shared.Load(); shared != nil {
 		return former, fmt.Errorf("a WAL store cannot be attached, because %s", shared.warning)
 	}
-	if err := s.member.Upgrade(ctx); err != nil { // earlier releases ignore the record, and refuse the level
-		return former, fmt.Errorf("a WAL store needs release 0.9.0 on every node: %w", err)
-	}
 	crashed, err := s.crashedWithOpenWALs(ctx)
 	if err != nil {
 		return former, err

@@ -2,7 +2,6 @@ package tableservice
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
@@ -42,7 +41,7 @@ func (s *Plans) CaptureOffsets(ctx context.Context, body protocol.OnTables) (Cap
 			tables = append(tables, t)
 		}
 	}
-	if len(tables) == 0 || s.captureOffsets == nil || !s.readsAtOffsets() {
+	if len(tables) == 0 || s.captureOffsets == nil {
 		return CaptureOffsets{CaptureOffsets: protocol.CaptureOffsets{Tables: map[string][]protocol.BucketOffset{}}}, nil
 	}
 	offsets, err := s.captureOffsets(ctx, tables, body.Forwarded)
@@ -86,8 +85,6 @@ func (s *Plans) includeClientWrites(ctx context.Context, offsets protocol.Captur
 	_ = calls.Wait() // a bucket that does not answer must fail only the reads that need it
 }
 
-func (s *Plans) readsAtOffsets() bool { return s.meta.View().Level() >= meta.LevelRelease060 }
-
 // nameAt returns the name that a table has now, if a rebuild has replaced it since some of its offsets were taken.
 func (s *Plans) nameAt(name string, at []protocol.BucketOffset) string {
 	if len(at) == 0 {
@@ -103,8 +100,6 @@ func (s *Plans) nameAt(name string, at []protocol.BucketOffset) string {
 // offsetsByBucket checks the offsets of a read. A bucket without one had no rows then.
 func (s *Plans) offsetsByBucket(table *protocol.Table, selection protocol.Selection) (map[meta.BucketID]protocol.BucketOffset, error) {
 	switch {
-	case !s.readsAtOffsets():
-		return nil, fmt.Errorf("%w: reading at offsets needs every node of the cluster to run release 0.6.0 or later", meta.LevelTooLow)
 	case table.ID == 0:
 		return nil, invalid("at does not apply to a topic")
 	case selection.To != nil || selection.ToTimestamp != nil:

@@ -67,7 +67,7 @@ func (s *Buckets) States(ctx context.Context, buckets []protocol.Bucket) ([]*pro
 	return states, calls.Wait()
 }
 
-// statesAt asks for each bucket by itself if the one call fails, as when a bucket has just moved or its node runs release 0.8.0.
+// statesAt asks for each bucket by itself if the one call fails, as when a bucket has just moved.
 func (s *Buckets) statesAt(ctx context.Context, leader protocol.Node, buckets []protocol.Bucket) ([]*protocol.BucketState, error) {
 	if leader.ID != s.nodes.self() {
 		var result flightrpc.BucketStates

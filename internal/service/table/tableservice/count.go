@@ -88,7 +88,7 @@ func (s *Plans) countWeight(b protocol.Bucket) int64 {
 }
 
 func (s *Plans) countTicket(ctx context.Context, ticket protocol.Scan) (protocol.Counted, error) {
-	ticket.Count = s.nodes.upgraded() // an older node sends its rows, which are counted here
+	ticket.Count = true
 	var out countingOutput
 	err := s.nodes.atLeader(ctx, ticket.Bucket, func(Peer) error {
 		out = countingOutput{}

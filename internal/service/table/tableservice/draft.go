@@ -136,7 +136,7 @@ func (d *Draft) checkGroups(rows arrow.RecordBatch, partitions map[string]bool) 
 			return err
 		}
 	}
-	if limit := d.writes.catalog.MaxBuckets(); (len(partitions)-1)*int(d.options.Buckets) >= limit {
+	if limit := routing.MaxPartitions; (len(partitions)-1)*int(d.options.Buckets) >= limit {
 		return invalid("the rows make %d partitions of %d buckets each, and the limit is %d buckets", len(partitions), d.options.Buckets, limit)
 	}
 	return nil

@@ -47,7 +47,7 @@ func (s *Plans) Endpoints(p *Plan) []Endpoint {
 			size += len(ticket) + len(placement.PartitionKey) + endpointOverhead
 		}
 	}
-	grouped := size > maxEndpointBytes && p.Table.ID != 0 && s.nodes.upgraded() && (p.at == nil || !p.snapshot)
+	grouped := size > maxEndpointBytes && p.Table.ID != 0 && (p.at == nil || !p.snapshot)
 	if grouped {
 		endpoints = groupEndpoints(endpoints)
 	} else {

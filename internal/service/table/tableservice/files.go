@@ -57,9 +57,6 @@ func (s *Lakes) PlanFiles(ctx context.Context, body protocol.PlanFiles) (protoco
 	if err := s.access.authorize(ctx, protocol.ActionPlanFiles, body.Name); err != nil {
 		return protocol.FilePlan{}, err
 	}
-	if s.meta.View().Level() < meta.LevelRelease040 {
-		return withoutFiles("not every node can serve files yet"), nil
-	}
 	return onOwner(ctx, s, protocol.ActionPlanFiles, body.OnLake, forwarded, func(id meta.TableID) (protocol.FilePlan, error) {
 		return s.planFiles(ctx, id, body.At)
 	})
@@ -127,7 +124,7 @@ func (s *Lakes) planFiles(ctx context.Context, id meta.TableID, at []protocol.Bu
 	if countFiles(plan.Files) > maxPlannedFiles {
 		return withoutFiles("the lake has more than %d files", maxPlannedFiles), nil
 	}
-	if t.Keyed() && plan.TailRows <= maxLocatedChanges && s.meta.View().Level() >= meta.LevelRebuild {
+	if t.Keyed() && plan.TailRows <= maxLocatedChanges {
 		locateReplaced(ctx, snapshot, tail, &plan)
 	}
 	return plan, nil

@@ -94,7 +94,7 @@ func (s *Plans) describeForQuery(ctx context.Context, names []string, body FindT
 	if err != nil {
 		return nil, nil, err
 	}
-	if body.SmallRows > 0 && s.readsAtOffsets() {
+	if body.SmallRows > 0 {
 		ctx, cancel := context.WithTimeout(ctx, versionTimeout)
 		defer cancel()
 		for i, t := range described {

@@ -101,7 +101,7 @@ func (sc *scanner) reportPosition() {
 // tellFollowers prepares the drop of a partition at the leaders of its buckets.
 func (s *Followers) tellFollowers(ctx context.Context, t *tablecatalog.Table, key string) error {
 	p, exists := t.PartitionOf(key)
-	if !exists || !t.Keyed() || !s.nodes.upgraded() {
+	if !exists || !t.Keyed() {
 		return nil
 	}
 	group, ctx := errgroup.WithContext(ctx)

@@ -96,9 +96,6 @@ func (s *Nodes) UntilStopped(ctx context.Context) (context.Context, context.Canc
 	}
 }
 
-// upgraded reports whether every node knows the fields merge, pinned and ranges of a ticket.
-func (s *Nodes) upgraded() bool { return s.meta.View().Level() >= meta.LevelRecovery }
-
 func (s *Nodes) node(id int32) protocol.Node {
 	if id == s.nodeID {
 		return protocol.Node{ID: id, Address: s.advertised}

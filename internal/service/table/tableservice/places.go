@@ -118,9 +118,6 @@ func (p *purge) purgeViews(ctx context.Context) error {
 // findChangelogEnds fixes what the later steps erase.
 func (p *purge) findChangelogEnds(ctx context.Context) error {
 	p.began = p.purges.meta.View()
-	if p.began.Clustered() && p.began.Level() < meta.LevelRebuild {
-		p.leave("nodes of release 0.4.0 keep dropped columns and local files; purge again when all nodes are upgraded")
-	}
 	for partition := range p.table.Partitions() {
 		for n := range partition.Buckets() {
 			id := meta.BucketID{Table: p.table.ID, Partition: partition.ID, Bucket: n}
@@ -183,11 +180,7 @@ func (p *purge) eraseIngestionErrors(ctx context.Context) error {
 
 func (p *purge) eraseUploads(ctx context.Context) error {
 	return p.purges.unlessStoreFails(ctx, p.table.ID, func(ctx context.Context) error {
-		left, err := p.purges.tablets.EraseUncommitted(ctx, p.began)
-		if left != "" {
-			p.leave(left)
-		}
-		return err
+		return p.purges.tablets.EraseUncommitted(ctx, p.began)
 	})
 }
 

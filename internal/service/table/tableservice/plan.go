@@ -108,7 +108,7 @@ func (s *Plans) plan(name string, selection protocol.Selection) (*Plan, error) {
 	keyed := len(table.Options.PrimaryKey) > 0
 	ticket := protocol.Scan{
 		Op: protocol.OpScan, Selection: selection, SchemaID: new(int16(len(table.Schemas) - 1)),
-		Snapshot: keyed && !selection.Changes, MaxBytes: -1, Forward: true, Merge: s.nodes.upgraded(),
+		Snapshot: keyed && !selection.Changes, MaxBytes: -1, Forward: true, Merge: true,
 	}
 	ticket.At = nil
 	_, schema, err := checkScan(ticket, arrowcast.Positional(table.Schema()), keyed)
@@ -143,12 +143,12 @@ func (s *Plans) Pin(ctx context.Context, p *Plan) error {
 	if p.snapshot {
 		return nil
 	}
-	current, upgraded := s.access.catchUp(ctx), s.nodes.upgraded()
+	current := s.access.catchUp(ctx)
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(concurrentPins)
 	for i := range p.Tickets {
 		t := &p.Tickets[i]
-		t.Pinned = upgraded
+		t.Pinned = true
 		if current && s.pinIdle(t) {
 			continue
 		}
@@ -256,9 +256,6 @@ func valueOr[T any](p *T, fallback T) T {
 func (s *Plans) fixFilter(text string) (string, error) {
 	if text == "" {
 		return "", nil
-	}
-	if s.meta.View().Clustered() && !s.nodes.upgraded() {
-		return "", Errorf(Precondition, "filters need release 0.3.0 on every node of the cluster")
 	}
 	return filter.FixTime(text, s.now())
 }

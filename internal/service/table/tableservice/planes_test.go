@@ -51,7 +51,7 @@ func numberedRows(from, to int) (rows []string) {
 	return rows
 }
 
-func TestOnlyWhatTheNodeCompressesByDefaultGetsBytePlanesOnceTheLevelAllows(t *testing.T) {
+func TestOnlyWhatTheNodeCompressesByDefaultGetsBytePlanes(t *testing.T) {
 	const none, lz4, zstd, planes = arrowbatch.None, arrowbatch.LZ4, arrowbatch.Zstd, arrowbatch.Planes
 	key := []string{"day"}
 	rows := numberedRows(0, 1000)
@@ -69,26 +69,20 @@ func TestOnlyWhatTheNodeCompressesByDefaultGetsBytePlanesOnceTheLevelAllows(t *t
 		"changelog of zstd":      {protocol.Options{PrimaryKey: key}, zstd, planes},
 		"a table that says zstd": {protocol.Options{Compression: "zstd"}, none, zstd},
 	} {
-		for _, level := range []meta.Level{meta.LevelRelease060, meta.LevelRelease070} {
-			synctest.Test(t, func(t *testing.T) {
-				r := &rig{node: hosttest.Start(t, level), t: t, ctx: t.Context()}
-				r.startService()
-				_, err := r.node.Catalog.Create(r.ctx, "t", dayAndN, c.options)
-				require.NoError(t, err)
-				r.writeAs(c.sent, strings.Join(rows, " "))
-				want := c.want
-				if level < meta.LevelRelease070 {
-					want = min(want, zstd)
-				}
-				require.Equal(t, want, r.storedCodec(), "%s at level %d", name, level)
-				if c.options.PrimaryKey != nil {
-					require.Equal(t, `[1,998,"+U"] [1,998,"-U"] [1,999,"+U"]`, r.read(protocol.Selection{Changes: true, Filter: "n >= 998"}), name)
-					return
-				}
-				require.ElementsMatch(t, rows[990:], strings.Fields(r.read(protocol.Selection{Filter: "n >= 990"})), name)
-				require.ElementsMatch(t, rows, strings.Fields(r.read(protocol.Selection{})), name)
-			})
-		}
+		synctest.Test(t, func(t *testing.T) {
+			r := &rig{node: hosttest.Start(t, meta.NewestLevel), t: t, ctx: t.Context()}
+			r.startService()
+			_, err := r.node.Catalog.Create(r.ctx, "t", dayAndN, c.options)
+			require.NoError(t, err)
+			r.writeAs(c.sent, strings.Join(rows, " "))
+			require.Equal(t, c.want, r.storedCodec(), name)
+			if c.options.PrimaryKey != nil {
+				require.Equal(t, `[1,998,"+U"] [1,998,"-U"] [1,999,"+U"]`, r.read(protocol.Selection{Changes: true, Filter: "n >= 998"}), name)
+				return
+			}
+			require.ElementsMatch(t, rows[990:], strings.Fields(r.read(protocol.Selection{Filter: "n >= 990"})), name)
+			require.ElementsMatch(t, rows, strings.Fields(r.read(protocol.Selection{})), name)
+		})
 	}
 }
 

@@ -72,8 +72,8 @@ func (p *Precheck) notePartitions(rows arrow.RecordBatch) error {
 			p.partitions[g.Partition] = true
 		}
 	}
-	if catalog := p.service.Writes.catalog; len(p.partitions) > catalog.PartitionsLeft(p.table) {
-		return invalid("the partitions of table %q would pass the limit of %d buckets: drop some, or set a retention", p.table.Name, catalog.MaxBuckets())
+	if len(p.partitions) > p.service.Writes.catalog.PartitionsLeft(p.table) {
+		return invalid("the partitions of table %q would pass the limit of %d buckets: drop some, or set a retention", p.table.Name, routing.MaxPartitions)
 	}
 	return err
 }

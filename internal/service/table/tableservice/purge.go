@@ -61,9 +61,6 @@ func (s *Purges) PurgeTable(ctx context.Context, body protocol.Named) (protocol.
 	if err != nil {
 		return protocol.Purge{}, err
 	}
-	if err := s.catalog.CheckWidening(); err != nil { // a node of 0.3.0 could not do its part
-		return protocol.Purge{}, err
-	}
 	if err := checkNotRebuilding(t); err != nil {
 		return protocol.Purge{}, err
 	}

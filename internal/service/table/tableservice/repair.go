@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 
 	"golang.org/x/sync/errgroup"
@@ -32,9 +31,6 @@ func (s *Lakes) RepairTable(ctx context.Context, body protocol.RepairTable) (pro
 		return protocol.Repair{}, err
 	}
 	if body.Execute {
-		if err := s.catalog.CheckWidening(); err != nil { // a node of 0.3.0 would skip lost offsets silently
-			return protocol.Repair{}, err
-		}
 		s.access.audit(ctx, "repair table", t.Name, "")
 	}
 	var result protocol.Repair
@@ -93,12 +89,7 @@ func (s *Lakes) repairSnapshots(ctx context.Context, t *tablecatalog.Table, body
 }
 
 func (s *Lakes) repairAtLeader(ctx context.Context, body protocol.RepairBucket) (protocol.Repair, error) {
-	result, err := callLeader(ctx, s.nodes, body.Bucket, protocol.ActionRepairBucket, body, s.RepairBucket)
-	if KindOf(err) == Invalid && strings.Contains(err.Error(), "unknown action") {
-		result.Notes = []string{"the primary-key snapshots on nodes of release 0.5.0 were not read; repair again when all nodes are upgraded"}
-		return result, nil
-	}
-	return result, err
+	return callLeader(ctx, s.nodes, body.Bucket, protocol.ActionRepairBucket, body, s.RepairBucket)
 }
 
 // RepairBucket is the part of [Lakes.RepairTable] for the snapshot of a bucket that this node leads.

@@ -4,11 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/table/streamhost"
@@ -63,25 +61,8 @@ func (s *Buckets) EnsureInDataStore(ctx context.Context, tables ...meta.TableID)
 func (s *Buckets) uploadAtLeader(ctx context.Context, id meta.BucketID) error {
 	body := protocol.ListOffsets{OnBucket: protocol.OnBucket{Bucket: WireBucket(id)}, Spec: protocol.OffsetSpec{Kind: uploadedKind}}
 	_, err := callLeader(ctx, s.nodes, body.Bucket, protocol.ActionListOffsets, body, s.ListOffsets)
-	if err != nil && KindOf(err) == Invalid { // a node of release 0.9.0
-		err = s.awaitUpload(ctx, id)
-	}
 	if _, exists := s.meta.View().Bucket(id); !exists || errors.Is(err, tablecatalog.ErrNotFound) {
 		return nil
-	}
-	return err
-}
-
-// awaitUpload waits for the leader's next regular upload.
-func (s *Buckets) awaitUpload(ctx context.Context, id meta.BucketID) error {
-	end, err := s.HighWatermark(ctx, id)
-	for err == nil {
-		view := s.meta.View()
-		b, exists := view.Bucket(id)
-		if stream, _ := view.Stream(b.Stream); !exists || stream.End >= end {
-			return nil
-		}
-		err = backoff.Sleep(ctx, 100*time.Millisecond)
 	}
 	return err
 }

@@ -10,7 +10,6 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
-	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 	"github.com/tidemark-io/tidemark/internal/service/table/tablethost"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -124,8 +123,7 @@ func (s *Plans) IsSmall(ctx context.Context, t *protocol.Table, maxRows int64) b
 
 // fingerprint returns [FoundTables.Fingerprint].
 func (s *Plans) fingerprint(found FoundTables) string {
-	reportsUnapplied := s.meta.View().Level() >= meta.LevelRelease080
-	if !reportsUnapplied || len(found.Described) == 0 || len(found.Captured.OutOfStep) > 0 {
+	if len(found.Described) == 0 || len(found.Captured.OutOfStep) > 0 {
 		return ""
 	}
 	var parts []any

@@ -283,7 +283,7 @@ func (c compression) forLog(m arrowbatch.Message, schema *arrow.Schema) (arrowba
 
 func (w *Writer) compressionOf(batch Input) compression {
 	sent, takesPlanes := batch.Received.Codec, w.table.Options.BytePlanes
-	if sent == arrowbatch.Planes && !takesPlanes { // only the option shows that every node and the metadata level allow them
+	if sent == arrowbatch.Planes && !takesPlanes {
 		sent = arrowbatch.Zstd
 	}
 	c := compression{codec: sent, anew: sent, received: batch.Received, peersTakePlanes: takesPlanes}
@@ -295,7 +295,7 @@ func (w *Writer) compressionOf(batch Input) compression {
 	case (batch.Source != "" || usesZstd) && isMostlyNull(batch.Rows):
 		c.codec, c.anew = arrowbatch.Zstd, arrowbatch.Zstd // with byte planes, readers would be sent all those nulls
 	case usesZstd:
-		c.anew = w.writes.catalog.DefaultCodec()
+		c.anew = tablecatalog.DefaultCodec
 	}
 	return c
 }

@@ -28,7 +28,7 @@ func (rn *runner) recordDamage(ctx context.Context, id meta.BucketID, openErr er
 	switch {
 	case marked && openErr == nil:
 		change = meta.DeleteKv{Key: damagedKey(id)}
-	case !marked && isLoss && view.Level() >= meta.LevelRelease060: // older nodes would not delete it
+	case !marked && isLoss:
 		change = meta.PutKv{Key: damagedKey(id), Value: []byte("1")}
 	default:
 		return

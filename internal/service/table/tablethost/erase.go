@@ -103,44 +103,6 @@ func (h *Host) RemoveEmptyPartitions(ctx context.Context, id meta.TableID) (remo
 	return removed, left, nil
 }
 
-// EraseUncommitted deletes the objects that were being written in an earlier state of the metadata, and that are in the store but still
-// not committed. A crash leaves such objects, and so does a table that is dropped during its upload. A writer that is only slow finds
-// its commit refused, and writes them again. It returns a sentence about what it had to leave, or "".
-func (h *Host) EraseUncommitted(ctx context.Context, earlier *meta.State) (left string, err error) {
-	engine, err := h.o.Streams.Engine(ctx)
-	if err != nil {
-		return "", err
-	}
-	var ids []catalog.ObjectID
-	var expiresMs int64
-	for id, ms := range earlier.Prepared() {
-		if !h.o.Meta.View().IsPrepared(id) {
-			continue
-		}
-		stored, err := engine.HasObject(ctx, id)
-		if err != nil {
-			return "", err
-		}
-		if stored && h.o.Meta.View().IsPrepared(id) {
-			ids = append(ids, id)
-			expiresMs = max(expiresMs, ms)
-		}
-	}
-	if len(ids) == 0 {
-		return "", nil
-	}
-	_, err = h.o.Meta.Do(ctx, meta.ReleasePrepared{Objects: ids})
-	if _, isUpgrading := errors.AsType[*meta.LevelError](err); isUpgrading {
-		return fmt.Sprintf("objects of interrupted uploads or compactions may hold rows of any table: %d, the first has the id %d; purge again after %s",
-			len(ids), ids[0], formatTime(expiresMs)), nil
-	}
-	if err != nil {
-		return "", err
-	}
-	_, err = engine.Erase(ctx) // Host.Erase has reported what this leaves
-	return "", err
-}
-
 func formatTime(ms int64) string { return time.UnixMilli(ms).UTC().Format(time.RFC3339) }
 
 // CheckStore returns why the object store cannot be written and deleted from now, or nil.
@@ -154,4 +116,36 @@ func (h *Host) CheckStore(ctx context.Context) error {
 		return err
 	}
 	return store.Delete(ctx, key)
+}
+
+// EraseUncommitted deletes the objects that were being written in an earlier state of the metadata, and that are in the store but still
+// not committed. A crash leaves such objects, and so does a table that is dropped during its upload. A writer that is only slow finds
+// its commit refused, and writes them again.
+func (h *Host) EraseUncommitted(ctx context.Context, earlier *meta.State) error {
+	engine, err := h.o.Streams.Engine(ctx)
+	if err != nil {
+		return err
+	}
+	var ids []catalog.ObjectID
+	for id := range earlier.Prepared() {
+		if !h.o.Meta.View().IsPrepared(id) {
+			continue
+		}
+		stored, err := engine.HasObject(ctx, id)
+		if err != nil {
+			return err
+		}
+		if stored && h.o.Meta.View().IsPrepared(id) {
+			ids = append(ids, id)
+		}
+	}
+	if len(ids) == 0 {
+		return nil
+	}
+	_, err = h.o.Meta.Do(ctx, meta.ReleasePrepared{Objects: ids})
+	if err != nil {
+		return err
+	}
+	_, err = engine.Erase(ctx) // Host.Erase has reported what this leaves
+	return err
 }

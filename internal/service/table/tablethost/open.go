@@ -86,8 +86,7 @@ func (op *opener) logOptions(
 		Engine: engine, Stream: streamID,
 		Store: tablecatalog.Snapshots{Log: op.o.Meta}, SnapshotKey: id.WriterSnapshotKey(), Changelog: table.Keyed(),
 		Objects: op.o.Streams.Bucket, ObjectPrefix: snapshotPrefix(op.o.Meta.ClusterID(), streamID),
-		MaySplitAborted: func() bool { return op.o.Meta.View().Level() >= meta.LevelRelease080 },
-		WriterTTL:       op.o.WriterTTL, Now: op.o.Now, Counters: &op.counters, SnapshotRate: op.snapshotRate,
+		WriterTTL: op.o.WriterTTL, Now: op.o.Now, Counters: &op.counters, SnapshotRate: op.snapshotRate,
 		BackgroundCodec: func() arrowbatch.Codec { return op.backgroundCodec(id.Table) },
 		Sealed:          func() bool { return op.sealed(id.Table) },
 		SourceExists:    func(id uint64) bool { return tablecatalog.SourceExists(op.o.Meta.View(), id) },
@@ -106,8 +105,6 @@ func (op *opener) kvOptions(
 	return kvtablet.Options{
 		Name: fmt.Sprint(streamID), Log: log, Table: table.Options, Versions: versions,
 		Prefix: snapshotPrefix(op.o.Meta.ClusterID(), streamID), Store: tablecatalog.Snapshots{Log: op.o.Meta}, ManifestKey: manifestKey(id),
-		MayPack:      func() bool { return op.o.Meta.View().Level() >= meta.LevelRebuild },
-		MayStoreList: func() bool { return op.o.Meta.View().Level() >= meta.LevelRelease080 },
 	}
 }
 
@@ -159,7 +156,7 @@ func (op *opener) backgroundCodec(id meta.TableID) arrowbatch.Codec {
 		return arrowbatch.None
 	}
 	if table.Options.Compression == "" {
-		return op.o.Catalog.DefaultCodec()
+		return tablecatalog.DefaultCodec
 	}
 	codec, _ := arrowbatch.ParseCodec(table.Options.Compression) // an unknown one is None
 	return codec

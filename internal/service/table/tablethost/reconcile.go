@@ -41,11 +41,6 @@ func (rc *reconciler) reconcile() {
 	for id := range tablecatalog.Changed(earlier, view) {
 		rc.followTable(view, id)
 	}
-	if earlier != nil && earlier.Level() != view.Level() { // which decides what opens on demand
-		for t := range view.Tables() {
-			rc.reviewTable(t)
-		}
-	}
 	if len(rc.unswept) > 0 {
 		signal(rc.wakeSweep)
 	}

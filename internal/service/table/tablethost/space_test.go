@@ -43,27 +43,6 @@ func (r *rig) snapshotBytes() (n int64) {
 	return n
 }
 
-func TestRowsArePackedFromTheLevelOfTheirRelease(t *testing.T) {
-	stored := func(level meta.Level) (n int64) {
-		run(t, level, protocol.Options{PrimaryKey: byDay}, func(_ *testing.T, r *rig) {
-			r.fillAndSnapshot(200)
-			n = r.snapshotBytes()
-		})
-		return n
-	}
-	require.Less(t, stored(meta.LevelRebuild), stored(meta.LevelRelease040))
-}
-
-func TestTheListOfFilesLeavesTheMetadataAtTheLevelOfItsRelease(t *testing.T) {
-	for level, form := range map[meta.Level]string{meta.LevelRelease070: `^{"v":1,.*"files":.*MANIFEST`, meta.LevelRelease080: `^{"v":2,.{1,200}$`} {
-		run(t, level, protocol.Options{PrimaryKey: byDay}, func(t *testing.T, r *rig) {
-			r.fillAndSnapshot(200)
-			manifest, _ := r.Meta.View().Get(r.first().WriterSnapshotKey() + "/kv")
-			require.Regexp(t, form, string(manifest.Value))
-		})
-	}
-}
-
 func TestTheSnapshotOfABucketWithoutWritesLosesItsOverwrittenRows(t *testing.T) {
 	run(t, meta.NewestLevel, protocol.Options{PrimaryKey: byDay}, func(t *testing.T, r *rig) {
 		r.fillAndSnapshot(60_000)

@@ -62,7 +62,7 @@ func (ss *storedState) emptiedRows(view *meta.State, table *meta.Table, p *meta.
 }
 
 // awaitsErasure reports whether objects of a bucket's own may hold trimmed rows. Only an open bucket rewrites its
-// snapshot, and below [meta.LevelRelease080] its log.
+// snapshot.
 func (ss *storedState) awaitsErasure(view *meta.State, id meta.BucketID) bool {
 	b, _ := view.Bucket(id)
 	s, exists := view.Stream(b.Stream)

@@ -29,7 +29,7 @@ type Admin interface {
 // leaves a topic that it has planned as it is.
 func (h *Host) PlanTopic(t backend.CreateTopic) (backend.CreateTopic, error) {
 	view := h.o.Meta.View()
-	pinned := h.o.Catalog.PinStorage(t.Name, t.Overrides, view.Level())
+	pinned := h.o.Catalog.PinStorage(t.Name, t.Overrides)
 	for name := range pinned {
 		if _, own := t.Overrides[name]; !own {
 			t.Inherited = append(slices.Clip(t.Inherited), name)
@@ -41,14 +41,12 @@ func (h *Host) PlanTopic(t backend.CreateTopic) (backend.CreateTopic, error) {
 		return t, h.o.Catalog.CheckDiskTopicAllowed(view, t.Name, t.Overrides)
 	case storage == topicconfig.StorageChangelog:
 		return t, refuseStorage(storage, "the server creates such a topic for each primary-key table")
-	case topicview.InternalTopic(t.Name) && view.Level() < meta.LevelRelease040:
-		return t, refuseStorage(storage, "internal topics are on disk until every node runs release 0.4.0")
 	case t.Partitions > meta.MaxBuckets:
 		return t, errTooManyBuckets
 	}
 	if t.DefaultReplicas {
 		config, _ := h.o.Catalog.Resolve(t.Name, t.Overrides) // invalid settings are refused later
-		t.Replicas = placement.DefaultObjectFactor(view, t.Replicas, placement.IsRelayed(view, config))
+		t.Replicas = placement.DefaultObjectFactor(view, t.Replicas, placement.IsRelayed(config))
 	}
 	return t, nil
 }

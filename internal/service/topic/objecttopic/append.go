@@ -1,10 +1,8 @@
 package objecttopic
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/tidemark-io/tidemark/batch"
@@ -13,18 +11,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/format/kafka/producer"
 	"github.com/tidemark-io/tidemark/internal/format/topicconfig"
-	"github.com/tidemark-io/tidemark/internal/meta"
 )
-
-// maxProducerID is the largest that fits beside the epoch in the writer id of an Arrow batch.
-const maxProducerID = 1<<48 - 1
-
-var errNoTransactions = fmt.Errorf("%w: topics on object storage take no transactions until every node runs 0.4.0", partition.ErrInvalidTxnState)
-
-// kafkaForm reports whether batches are stored as they came. Otherwise they become Arrow batches, which release 0.3.0 can read.
-func (b *tabletBackend) kafkaForm() bool {
-	return !b.readOnly() && (b.level() >= meta.LevelRelease040 || b.tablet.TakesKafka())
-}
 
 func (b *tabletBackend) Append(ctx context.Context, records batch.Batch, o partition.AppendOptions) (*partition.Append, error) {
 	switch {
@@ -48,13 +35,7 @@ func (b *tabletBackend) Append(ctx context.Context, records batch.Batch, o parti
 	if appendTime {
 		records.StampAppendTime(b.now().UnixMilli())
 	}
-	var pending *logtablet.Pending
-	var err error
-	if b.kafkaForm() {
-		pending, err = b.submitKafka(ctx, records, o)
-	} else {
-		pending, err = b.submitArrow(ctx, records)
-	}
+	pending, err := b.submitKafka(ctx, records, o)
 	if err != nil {
 		return nil, err
 	}
@@ -99,35 +80,9 @@ func (b *tabletBackend) submitKafka(ctx context.Context, records batch.Batch, o 
 	return pending, b.translate("append", err)
 }
 
-func (b *tabletBackend) submitArrow(ctx context.Context, records batch.Batch) (*logtablet.Pending, error) {
-	switch {
-	case records.Attributes().Control(): // of a transaction whose records were refused
-		return &logtablet.Pending{Batches: []logtablet.Appended{{First: -1, Last: -1, Timestamp: -1}}}, nil
-	case records.Attributes().Transactional():
-		return nil, errNoTransactions
-	case records.ProducerID() > maxProducerID, records.ProducerID() >= 0 && (records.ProducerEpoch() < 0 || records.BaseSequence() < 0):
-		return nil, invalid(batch.InvalidRecord, errors.New("the producer id, epoch or sequence is out of range"))
-	}
-	rows, ceiling, err := encodeRecords(ctx, records, b.ceiling, b.now().UnixMilli())
-	if err != nil {
-		return nil, cmp.Or(ctx.Err(), invalid(batch.TooLarge, err))
-	}
-	pending, err := b.tablet.Submit(ctx, rows)
-	if err != nil {
-		return nil, b.translate("append", err)
-	}
-	if placed := pending.Batches[0]; !placed.Duplicate {
-		b.ceiling = ceiling
-		if records.Attributes().LogAppendTime() {
-			b.ceiling = max(ceiling, placed.Timestamp)
-		}
-	}
-	return pending, nil
-}
-
 // StartVerification is called by [partition.Log.StartVerification].
 func (b *tabletBackend) StartVerification(h batch.Header, epochBump bool, expiration time.Duration) (partition.Guard, error) {
-	if !b.kafkaForm() {
+	if b.readOnly() {
 		return 0, nil // the append is refused
 	}
 	guard, err := b.tablet.StartVerification(h, epochBump, expiration)

@@ -50,9 +50,8 @@ type tabletBackend struct {
 	bucket     meta.BucketID
 	tablet     *logtablet.Tablet
 	format     format
-	continued  *continued            // may be nil
-	stream     func() catalog.Stream // as metadata has it now
-	level      func() meta.Level
+	continued  *continued              // may be nil
+	stream     func() catalog.Stream   // as metadata has it now
 	hasProxies func() bool             // see [mayHaveProxies]; may be nil
 	mirror     func() partition.Mirror // may be nil
 	cache      *readcache.Cache

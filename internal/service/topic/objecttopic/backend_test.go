@@ -24,7 +24,6 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/format/inflate"
 	"github.com/tidemark-io/tidemark/internal/format/topicconfig"
-	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 )
 
@@ -32,11 +31,12 @@ type fixture struct {
 	*tabletBackend
 	t       testing.TB
 	storage *tablettest.Fixture
-	reached meta.Level
+	// writesArrow makes append store batches as releases before 0.4.0 did.
+	writesArrow bool
 }
 
 func newFixture(t testing.TB) *fixture {
-	f := &fixture{t: t, storage: tablettest.New(t, recordSchema), reached: meta.LevelRelease040}
+	f := &fixture{t: t, storage: tablettest.New(t, recordSchema)}
 	f.attach(recordFormat{})
 	return f
 }
@@ -48,7 +48,6 @@ func (f *fixture) attachWith(format format, config topicconfig.Config) {
 		s, _ := f.storage.Catalog.View().Stream(f.storage.Options.Stream)
 		return s
 	}}
-	f.level = func() meta.Level { return f.reached }
 	f.t.Cleanup(f.cache.Close)
 	f.open(partition.Options{Topic: "t", Config: config, Now: f.storage.Options.Now,
 		Events: partition.Events{ReadFailed: func(partition.ReadFailed) {}}})
@@ -76,6 +75,9 @@ func buildBatch(t testing.TB, o batch.BuilderOptions, records ...batch.Record) b
 }
 
 func (f *fixture) append(o batch.BuilderOptions, records ...batch.Record) (*partition.Append, error) {
+	if f.writesArrow {
+		return f.appendArrow(f.t.Context(), buildBatch(f.t, o, records...)), nil
+	}
 	a, err := f.log.Append(f.t.Context(), buildBatch(f.t, o, records...), partition.AppendOptions{ProduceVersion: -1})
 	if err != nil {
 		return nil, err
@@ -119,10 +121,10 @@ func TestRecordsAndLookupsMatchAModelThroughCrashes(t *testing.T) {
 		}
 		f, random, model := newFixture(t), rand.New(rand.NewPCG(seed, 0)), []batch.Record{}
 		field := func() []byte { return [][]byte{nil, {}, bytes.Repeat([]byte{0xfe}, random.IntN(300))}[random.IntN(3)] }
-		f.reached = meta.LevelRecovery
+		f.writesArrow = true
 		for step := range 60 {
 			if step == 12*int(seed) { // the log continues in the new form
-				f.reached = meta.LevelRelease040
+				f.writesArrow = false
 			}
 			now := f.storage.Clock.Add(10)
 			switch n := random.IntN(12); {
@@ -173,7 +175,7 @@ func TestRecordsAndLookupsMatchAModelThroughCrashes(t *testing.T) {
 
 func TestAnArrowBatchIsFoundByItsAppendTimeBeforeOlderRecords(t *testing.T) {
 	f := newFixture(t)
-	f.reached = meta.LevelRecovery
+	f.writesArrow = true
 	f.now = func() time.Time { return f.storage.Options.Now().Add(-time.Second) } // the tablet commits later than the batch is stamped
 	f.set("message.timestamp.type", "LogAppendTime")
 	first, err := f.append(batch.BuilderOptions{}, batch.Record{Timestamp: 1})
@@ -213,20 +215,6 @@ func TestProducerStateAndEpochsSurviveACrash(t *testing.T) {
 	}
 }
 
-func TestBatchesThatArrowCannotHoldAreRefusedBeforeTheUpgrade(t *testing.T) {
-	f := newFixture(t)
-	f.reached = meta.LevelRecovery
-	_, err := f.append(batch.BuilderOptions{HasProducer: true, Transactional: true}, batch.Record{})
-	require.ErrorIs(t, err, partition.ErrInvalidTxnState)
-	_, err = f.append(batch.BuilderOptions{HasProducer: true, ProducerID: 1 << 50}, batch.Record{})
-	require.ErrorContains(t, err, "out of range")
-	_, err = f.append(batch.BuilderOptions{Codec: batch.Zstd}, batch.Record{Value: make([]byte, arrowbatch.MaxBytes+1)})
-	var refused *batch.ValidationError
-	require.ErrorAs(t, err, &refused)
-	require.Equal(t, batch.TooLarge, refused.Kind)
-	require.Zero(t, f.log.Offsets().LogEnd)
-}
-
 func TestChangesBecomeDebeziumEvents(t *testing.T) {
 	schema := arrow.NewSchema([]arrow.Field{{Name: "v", Type: arrow.BinaryTypes.String}, {Name: "id", Type: arrow.PrimitiveTypes.Int64}}, nil)
 	f := &fixture{t: t, storage: tablettest.New(t, schema)}
@@ -259,9 +247,8 @@ func TestChangesBecomeDebeziumEvents(t *testing.T) {
 }
 
 func TestStoredColumnsAreStable(t *testing.T) {
-	encoded, _, err := encodeRecords(context.Background(), buildBatch(t, batch.BuilderOptions{Codec: batch.Snappy},
-		batch.Record{Timestamp: 5, Headers: []batch.RecordHeader{{Key: "a"}, {Key: "b", Value: []byte("c")}}}), 9, 0)
-	require.NoError(t, err)
+	encoded := encodeArrow(t, buildBatch(t, batch.BuilderOptions{Codec: batch.Snappy},
+		batch.Record{Timestamp: 5, Headers: []batch.RecordHeader{{Key: "a"}, {Key: "b", Value: []byte("c")}}}), 9)
 	rows, err := encoded.Decode(recordSchema)
 	require.NoError(t, err)
 	for column, want := range map[int]string{2: "02000000" + "010000006100" + "0100000062010100000063", 4: "01" + "0200" + "0900000000000000"} {
@@ -278,47 +265,20 @@ func FuzzParseHeaders(f *testing.F) {
 	})
 }
 
-// BenchmarkConversion counts bytes of uncompressed values.
-func BenchmarkConversion(b *testing.B) {
-	records := make([]batch.Record, 1000)
-	for i := range records {
-		records[i].Value = fmt.Appendf(nil, `{"id":%20d,"session":"%032x","page":"/products/%09d"}`, i, rand.Uint64(), rand.IntN(1000))
-	}
-	for _, codec := range []batch.Codec{batch.None, batch.LZ4, batch.Zstd} {
-		produced, builder := buildBatch(b, batch.BuilderOptions{Codec: codec}, records...), batch.NewBuilder(batch.BuilderOptions{})
-		stored, _, err := encodeRecords(context.Background(), produced, 0, 0)
-		b.Run("produce/"+codec.String(), func(b *testing.B) {
-			for b.SetBytes(int64(len(records) * len(records[0].Value))); b.Loop(); {
-				_, _, err = encodeRecords(context.Background(), produced, 0, 0)
-			}
-			require.NoError(b, err)
-		})
-		b.Run("fetch/"+codec.String(), func(b *testing.B) {
-			for b.SetBytes(int64(len(records) * len(records[0].Value))); b.Loop(); {
-				require.NoError(b, recordFormat{}.build(builder, stored))
-				_, err = builder.Build()
-			}
-			require.NoError(b, err)
-		})
-	}
-}
-
 func TestOnlyBatchesThatExpandGreatlyWaitForEachOther(t *testing.T) {
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
 	for size, want := range map[int]error{1 << 20: nil, 3 << 20: context.Canceled} {
 		b := buildBatch(t, batch.BuilderOptions{Codec: batch.LZ4}, batch.Record{}, batch.Record{Value: make([]byte, size)})
-		stored, _, err := encodeRecords(t.Context(), b, 0, 0)
-		require.NoError(t, err)
+		stored := encodeArrow(t, b, 0)
 		reader, builder := &tabletBackend{format: recordFormat{}}, batch.NewBuilder(batch.BuilderOptions{})
 		back, err := reader.convertBatch(t.Context(), builder, stored, nil)
 		require.NoError(t, err)
 		require.Equal(t, b.Payload(), back.Payload())
 
 		require.NoError(t, inflate.Acquire(t.Context()))
-		_, _, writeErr := encodeRecords(ended, b, 0, 0)
 		_, readErr := reader.convertBatch(ended, builder, stored, nil)
 		inflate.Release()
-		require.Equal(t, []error{want, want}, []error{writeErr, readErr})
+		require.Equal(t, want, readErr)
 	}
 }

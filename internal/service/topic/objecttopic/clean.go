@@ -19,7 +19,7 @@ const throttleBytes = 256 << 10
 // Compact is called by [partition.Log.Compact], by one goroutine at a time. It runs the pass of a log on disk over the tablet's
 // batches. After an error or a crash the oldest of them may be compacted, and the next pass begins again.
 func (b *tabletBackend) Compact(ctx context.Context, o kafkalog.CompactionOptions) (kafkalog.CompactionResult, error) {
-	if !b.kafkaForm() {
+	if b.readOnly() {
 		return kafkalog.CompactionResult{}, nil
 	}
 	result, err := b.compact(ctx, o)

@@ -18,7 +18,6 @@ import (
 	"github.com/tidemark-io/tidemark/batch"
 	"github.com/tidemark-io/tidemark/internal/engine/logtablet"
 	"github.com/tidemark-io/tidemark/internal/engine/partition"
-	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/testing/faultstore"
 	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/kafkalog"
@@ -328,14 +327,13 @@ func TestATransactionalLogOfOffsetsLevelsOff(t *testing.T) {
 
 func TestBothFormsAreCompactedAndReadColdFromEveryOffset(t *testing.T) {
 	onObjects(t, func(l *keyedLog) {
-		l.objects.reached = meta.LevelRecovery
+		l.objects.writesArrow = true
 		sent := l.build(batch.BuilderOptions{HasProducer: true, ProducerID: 7, Codec: batch.LZ4}, "a=stale", "b=stale")
 		l.put("first=1")
 		l.write(sent, partition.AppendOptions{})
 		l.put("c=1", "d=stale")
 		l.put("a=2")
-		require.Zero(l, l.compact(), "a node of the last release could not read the result")
-		l.objects.reached = meta.LevelRelease040
+		l.objects.writesArrow = false
 		require.True(l, l.compact().Installed)
 		l.put("b=2", "e=stale")
 		l.put("d=2", "e=2")

@@ -47,7 +47,7 @@ type aged struct{ lagMs, at, below int64 }
 // Cleanable is called by [partition.Log.Cleanable]. The newest records count as an active segment does: not before they are as
 // large as segment.bytes, as old as segment.ms, or overdue.
 func (b *tabletBackend) Cleanable(now time.Time) (kafkalog.Cleanable, error) {
-	if !b.kafkaForm() {
+	if b.readOnly() {
 		return kafkalog.Cleanable{}, nil
 	}
 	c := &b.cleaning

@@ -152,6 +152,9 @@ func (l *keyedLog) build(o batch.BuilderOptions, records ...string) batch.Batch 
 }
 
 func (l *keyedLog) write(b batch.Batch, o partition.AppendOptions) *partition.Append {
+	if l.objects != nil && l.objects.writesArrow {
+		return l.objects.appendArrow(l.Context(), b)
+	}
 	o.Acks, o.ProduceVersion, o.LeaderEpoch = -1, -1, l.log.Offsets().LeaderEpoch
 	a, err := l.log.Append(l.Context(), b, o)
 	require.NoError(l, err)

@@ -25,9 +25,6 @@ var errMayOvertake = fmt.Errorf("%w: the producer is new to this partition, and 
 // mayHaveProxies reports whether a producer can be sent to another node than the leader. It ignores the setting for writes in the
 // zone, because turning that off is one way to change the node.
 func mayHaveProxies(view *meta.State) bool {
-	if view.Level() < meta.LevelRelease090 {
-		return false
-	}
 	for b := range view.Brokers() {
 		if b.Rack != "" {
 			return true

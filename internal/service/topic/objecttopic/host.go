@@ -195,7 +195,6 @@ func (h *Host) attachLocked(view *meta.State, t *backend.Topic, index int32, for
 		s, _ := h.o.Meta.View().Stream(bucket.Stream)
 		return s
 	}}
-	b.level = func() meta.Level { return h.o.Meta.View().Level() }
 	b.hasProxies = func() bool { return mayHaveProxies(h.o.Meta.View()) }
 	if t.Config.Storage == topicconfig.StorageChangelog {
 		table, err := h.o.Tables.ByID(id.Table)

@@ -14,7 +14,6 @@ import (
 	"github.com/tidemark-io/tidemark/internal/engine/logtablet"
 	"github.com/tidemark-io/tidemark/internal/engine/partition"
 	"github.com/tidemark-io/tidemark/internal/format/kafka/producer"
-	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/objstore"
 )
@@ -73,7 +72,7 @@ func transactional(id int64, sequence int32) batch.BuilderOptions {
 func TestBatchesComeBackAsTheyCameAfterArrowOnesFromEveryOffset(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
-	f.reached = meta.LevelRecovery
+	f.writesArrow = true
 	options := func(i int) batch.BuilderOptions {
 		return batch.BuilderOptions{HasProducer: true, ProducerID: 7, ProducerEpoch: 2, BaseSequence: int32(2 * i), Codec: batch.Codec(i % 5)}
 	}
@@ -81,13 +80,12 @@ func TestBatchesComeBackAsTheyCameAfterArrowOnesFromEveryOffset(t *testing.T) {
 	for i := range 8 {
 		if i == 5 {
 			require.NoError(t, f.tablet.Snapshot(t.Context()))
-			f.reached = meta.LevelRelease040
+			f.writesArrow = false
 		}
 		_, err := f.append(options(i), two...)
 		require.NoError(t, err)
 	}
-	f.reached = meta.LevelRecovery // as after a recovery from older metadata
-	for range 2 {                  // from the replay, then from the snapshot
+	for range 2 { // from the replay, then from the snapshot
 		f.crash()
 		for i := 3; i < 8; i++ {
 			a, err := f.append(options(i), two...)
@@ -236,8 +234,6 @@ func TestASnapshotRarelyWritesOldAbortedTransactionsAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const steps, abortsOfStep, entryBytes = 54, 70, 34
 		f, sequence := newFixture(t), int32(0)
-		f.storage.Options.MaySplitAborted = func() bool { return true }
-		f.crash()
 		stored := func() []objstore.Info {
 			listed, err := objstore.ListAll(t.Context(), f.storage.Objects.List, f.storage.Options.ObjectPrefix)
 			require.NoError(t, err)

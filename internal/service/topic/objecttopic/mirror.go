@@ -10,12 +10,10 @@ import (
 	"github.com/tidemark-io/tidemark/internal/meta/storecatalog"
 )
 
-var errNoMirrors = policyError("a mirror cannot fill a topic on object storage until every node runs 0.4.0")
-
 // StartMirrorAt is called by [partition.Log.StartMirrorAt].
 func (b *tabletBackend) StartMirrorAt(offset int64) error {
-	if !b.kafkaForm() {
-		return errNoMirrors
+	if b.readOnly() {
+		return errReadOnly
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), callTimeout)
 	defer cancel()
@@ -37,8 +35,8 @@ func (b *tabletBackend) awaitOffset(ctx context.Context, offset int64) error {
 
 // AppendMirrored is called by [partition.Log.AppendMirrored] and [partition.Log.EndMirroring].
 func (b *tabletBackend) AppendMirrored(ctx context.Context, batches []batch.Batch) (partition.Future, error) {
-	if !b.kafkaForm() {
-		return nil, errNoMirrors
+	if b.readOnly() {
+		return nil, errReadOnly
 	}
 	if len(batches) == 0 {
 		pending, err := b.tablet.SkipTo(ctx, b.tablet.LogEnd())

@@ -1,25 +1,21 @@
 package objecttopic
 
 import (
-	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"strconv"
-	"sync"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
-	"github.com/apache/arrow-go/v18/arrow/memory"
 
 	"github.com/tidemark-io/tidemark/batch"
 	"github.com/tidemark-io/tidemark/internal/engine/logtablet"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
-	"github.com/tidemark-io/tidemark/internal/format/inflate"
 )
 
-// recordSchema is schema 0 of an object topic's table. Below [meta.LevelRelease040] each Kafka batch becomes a tablet
-// batch of these columns; from then on it is stored as it came. Numbers are little-endian.
+// recordSchema is schema 0 of an object topic's table. Releases before 0.4.0 stored each Kafka batch as a tablet
+// batch of these columns; later ones store it as it came. Numbers are little-endian.
 //
 //	headers   null if there are none, else: count u32, then for each: length u32, key, has value u8 [, length u32, value]
 //	batch     null but in the first row: version u8 = 1 | Kafka's batch attributes i16 | timestamp ceiling i64
@@ -44,144 +40,9 @@ const (
 	batchColumn
 )
 
-const (
-	batchInfoVersion = 1
-	// maxBatchRecords bounds the columns of a batch of tiny records, which take more space than the records.
-	maxBatchRecords = 1 << 20
-)
+const batchInfoVersion = 1
 
 var le = binary.LittleEndian
-
-// binaryColumn builds a binary array in buffers that are reused, which Arrow's builders cannot do.
-type binaryColumn struct {
-	valid, data []byte
-	offsets     []int32
-	nulls       int
-}
-
-func (c *binaryColumn) reset() {
-	*c = binaryColumn{valid: c.valid[:0], data: c.data[:0], offsets: append(c.offsets[:0], 0)}
-}
-
-func (c *binaryColumn) add(value []byte) {
-	row := len(c.offsets) - 1
-	if row%8 == 0 {
-		c.valid = append(c.valid, 0)
-	}
-	if value == nil {
-		c.nulls++
-	} else {
-		c.valid[row/8] |= 1 << (row % 8)
-		c.data = append(c.data, value...)
-	}
-	c.offsets = append(c.offsets, int32(len(c.data)))
-}
-
-func (c *binaryColumn) array() arrow.Array {
-	buffers := []*memory.Buffer{memory.NewBufferBytes(c.valid), memory.NewBufferBytes(arrow.GetBytes(c.offsets)), memory.NewBufferBytes(c.data)}
-	return array.NewBinaryData(array.NewData(arrow.BinaryTypes.Binary, len(c.offsets)-1, buffers, nil, c.nulls, 0))
-}
-
-// columns is the scratch space of one conversion.
-type columns struct {
-	keys, values, headers, info binaryColumn
-	timestamps                  []int64
-}
-
-var columnPool = sync.Pool{New: func() any { return new(columns) }}
-
-// maxPooledBytes keeps one large batch from pinning its buffers for as long as small ones reuse them.
-const maxPooledBytes = 8 << 20
-
-func (c *columns) release() {
-	const rowBytes = 8 + 4*4 // a timestamp and four offsets
-	if cap(c.keys.data)+cap(c.values.data)+cap(c.headers.data)+rowBytes*cap(c.timestamps) <= maxPooledBytes {
-		columnPool.Put(c)
-	}
-}
-
-// fill decodes a batch, and returns the ceiling raised by its create times. A record without a timestamp gets nowMs.
-func (c *columns) fill(b batch.Batch, limits batch.Limits, ceiling, nowMs int64) (int64, error) {
-	for _, column := range []*binaryColumn{&c.keys, &c.values, &c.headers, &c.info} {
-		column.reset()
-	}
-	c.timestamps = c.timestamps[:0]
-	records := b.Records(limits)
-	defer records.Close()
-	var scratch []byte
-	for records.Next() {
-		r := records.Record()
-		c.keys.add(r.Key)
-		c.values.add(r.Value)
-		if len(r.Headers) == 0 {
-			c.headers.add(nil)
-		} else {
-			scratch = appendHeaders(scratch[:0], r.Headers)
-			c.headers.add(scratch)
-		}
-		ts := r.Timestamp
-		if ts < 0 {
-			ts = nowMs
-		}
-		c.timestamps, ceiling = append(c.timestamps, ts), max(ceiling, ts)
-	}
-	c.info.add(le.AppendUint64(le.AppendUint16([]byte{batchInfoVersion}, uint16(b.Attributes())), uint64(ceiling)))
-	for range len(c.timestamps) - 1 {
-		c.info.add(nil)
-	}
-	return ceiling, records.Err()
-}
-
-// encodeRecords converts a validated Kafka batch and returns the new timestamp ceiling. It fails only for size, or when
-// ctx ends.
-func encodeRecords(ctx context.Context, b batch.Batch, previous, nowMs int64) (arrowbatch.Batch, int64, error) {
-	if b.Count() > maxBatchRecords {
-		return nil, 0, fmt.Errorf("the batch has more than %d records", maxBatchRecords)
-	}
-	c := columnPool.Get().(*columns)
-	defer c.release()
-	ceiling, err := c.fill(b, inflate.Limits(b, arrowbatch.MaxBytes), previous, nowMs)
-	if inflate.Exceeded(err) {
-		if err := inflate.Acquire(ctx); err != nil {
-			return nil, 0, err
-		}
-		defer inflate.Release()
-		ceiling, err = c.fill(b, batch.Limits{MaxRecordBytes: arrowbatch.MaxBytes, MaxDecompressedBytes: arrowbatch.MaxBytes}, previous, nowMs)
-	}
-	if err != nil {
-		return nil, 0, err
-	}
-	timestamps := array.NewTimestampData(array.NewData(recordSchema.Field(timestampColumn).Type, len(c.timestamps),
-		[]*memory.Buffer{nil, memory.NewBufferBytes(arrow.GetBytes(c.timestamps))}, nil, 0, 0))
-	rows := array.NewRecordBatch(recordSchema,
-		[]arrow.Array{c.keys.array(), c.values.array(), c.headers.array(), timestamps, c.info.array()}, int64(len(c.timestamps)))
-	h := arrowbatch.Header{WriterID: -1, Sequence: -1}
-	if b.ProducerID() >= 0 {
-		h.WriterID, h.Sequence, h.RowSequenced = logtablet.WriterID(b.ProducerID(), b.ProducerEpoch()), b.BaseSequence(), true
-	}
-	codec := arrowbatch.None
-	switch b.Attributes().Codec() {
-	case batch.Gzip, batch.Zstd:
-		codec = arrowbatch.Zstd
-	case batch.Snappy, batch.LZ4:
-		codec = arrowbatch.LZ4
-	}
-	encoded, err := arrowbatch.Encode(h, rows, nil, codec)
-	return encoded, ceiling, err
-}
-
-func appendHeaders(dst []byte, headers []batch.RecordHeader) []byte {
-	dst = le.AppendUint32(dst, uint32(len(headers)))
-	for _, h := range headers {
-		dst = append(le.AppendUint32(dst, uint32(len(h.Key))), h.Key...)
-		if h.Value == nil {
-			dst = append(dst, 0)
-		} else {
-			dst = append(le.AppendUint32(append(dst, 1), uint32(len(h.Value))), h.Value...)
-		}
-	}
-	return dst
-}
 
 var errCorruptHeaders = errors.New("corrupt record headers")
 

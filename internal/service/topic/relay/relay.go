@@ -105,7 +105,7 @@ func (r *Relay) spawn(work func()) (started bool) {
 }
 
 // Serves implements [broker.Relay].
-func (r *Relay) Serves(t *backend.Topic) bool { return placement.IsRelayed(r.o.View(), t.Config) }
+func (r *Relay) Serves(t *backend.Topic) bool { return placement.IsRelayed(t.Config) }
 
 // Logs implements [broker.Relay].
 func (r *Relay) Logs(partitions []backend.PartitionID) []*partition.Log {

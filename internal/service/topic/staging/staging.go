@@ -107,9 +107,6 @@ func (f *Forwarder) spawn(work ...func()) (started bool) {
 	return true
 }
 
-// IsReady implements broker.Forwarder.
-func (f *Forwarder) IsReady() bool { return f.o.View().Level() >= meta.LevelRelease090 }
-
 // Others implements broker.Forwarder.
 func (f *Forwarder) Others() (nodes []int32) {
 	for b := range f.o.View().Brokers() {

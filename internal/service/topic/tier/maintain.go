@@ -362,14 +362,11 @@ func (m *Manager) purge(ctx context.Context, view *meta.State, key string) error
 }
 
 // deleteCheckpoint deletes a checkpoint unless it has been written since it was confirmed. Its value cannot tell that: if tiering
-// begins again with the same segments, the new checkpoint has the same offsets. But older levels can only compare values.
+// begins again with the same segments, the new checkpoint has the same offsets.
 func (m *Manager) deleteCheckpoint(ctx context.Context, key string, confirmed meta.Result) error {
-	var command meta.Command = meta.ChangeTables{
+	command := meta.ChangeTables{
 		ExpectKeys: []meta.ExpectedKey{{Key: key, Version: confirmed.Version}},
 		Delete:     []meta.DeleteKv{{Key: key}},
-	}
-	if m.o.Meta.View().Level() < meta.LevelRebuild {
-		command = meta.DeleteKvIfMatches{Key: key, Value: confirmed.Value}
 	}
 	_, err := m.propose(ctx, command)
 	if errors.Is(err, meta.ConfigConflict) {

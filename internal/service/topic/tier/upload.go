@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/batch"
-	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/kafkalog"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/vfs"
@@ -96,11 +95,8 @@ func (r *replica) put(ctx context.Context, s segment, x *index, next func() ([]b
 // withKey names a new object. When tiering is turned off and on again, the local segments are uploaded again. The checkpoint's
 // version gives them new keys, since a delete of the former ones may still be under way.
 func (r *replica) withKey(s segment) segment {
-	view := r.manager.o.Meta.View()
-	if view.Level() >= meta.LevelRelease090 {
-		saved, _ := view.Get(r.key)
-		s.version = saved.Version
-	}
+	saved, _ := r.manager.o.Meta.View().Get(r.key)
+	s.version = saved.Version
 	s.key = r.manager.objectPrefix(r.key) + s.name()
 	return s
 }

@@ -19,14 +19,8 @@ func (a *Admin) createTopic(t backend.CreateTopic) error {
 	if err := creatable(a.meta.View(), t.Name); err != nil {
 		return err
 	}
-	if err := checkLevel(a.meta.View(), t.Overrides); err != nil {
-		return err
-	}
 	config, err := a.catalog.Resolve(t.Name, t.Overrides)
 	if err != nil {
-		return err
-	}
-	if err := checkStorageLevel(a.meta.View(), config); err != nil {
 		return err
 	}
 	if !topicview.InternalTopic(t.Name) { // whose settings are the server's
@@ -50,7 +44,7 @@ func (a *Admin) createTopic(t backend.CreateTopic) error {
 		for i, nodes := range t.Assignment {
 			state.Assign(int32(i), nodes)
 		}
-		stored = state.Join(t.Overrides, a.meta.View().Level())
+		stored = state.Join(t.Overrides)
 	}
 	return a.partitions.Create(t.ID, t.Name, 0, t.Partitions, config, func() error {
 		_, err := a.meta.Do(a.env.Life, meta.CreateTopic{ID: t.ID, Name: t.Name, Partitions: t.Partitions, Configs: stored})

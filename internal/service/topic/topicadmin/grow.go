@@ -60,7 +60,7 @@ func (a *Admin) assignNew(t *meta.Topic, c backend.CreatePartitions) error {
 			state.Assign(c.Expected+int32(i), nodes)
 		}
 	}
-	save := state.Save(t, a.meta.View().Level())
+	save := state.Save(t)
 	if maps.Equal(save.Configs, t.Configs()) {
 		return nil
 	}

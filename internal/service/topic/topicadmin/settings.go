@@ -5,7 +5,6 @@ import (
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/objectstate"
 	"github.com/tidemark-io/tidemark/internal/service/backend"
-	"github.com/tidemark-io/tidemark/internal/service/topic/topicview"
 )
 
 // setTopicConfigs replaces a topic's own settings. When it returns nil, the settings are durable and every open log of
@@ -15,9 +14,6 @@ func (a *Admin) setTopicConfigs(c backend.SetTopicConfigs) error {
 	if !ok {
 		return backend.ErrUnknownTopicID
 	}
-	if err := checkLevel(a.meta.View(), c.Overrides); err != nil {
-		return err
-	}
 	if err := a.awaitUntiered(t, c.Overrides); err != nil {
 		return err
 	}
@@ -26,42 +22,17 @@ func (a *Admin) setTopicConfigs(c backend.SetTopicConfigs) error {
 	if err != nil {
 		return err
 	}
-	if err := checkStorageLevel(a.meta.View(), config); err != nil {
-		return err
-	}
 	a.warnInactive(t.Name, config)
 	stored := c.Overrides
 	if config.Storage == topicconfig.StorageObject {
 		state := objectstate.Of(t)
 		state.Inherited = c.Inherited
-		stored = state.Join(c.Overrides, a.meta.View().Level())
+		stored = state.Join(c.Overrides)
 	}
 	return a.partitions.Reconfigure(t, config, func() error {
 		_, err := a.meta.Do(a.env.Life, meta.SetTopicConfigs{ID: c.Topic, ExpectedVersion: c.Version, Configs: stored})
 		return rejected(err)
 	})
-}
-
-// checkLevel refuses settings that a node of the cluster may not know.
-func checkLevel(view *meta.State, overrides map[string]string) error {
-	for _, name := range []string{topicconfig.KeySchemaValidationName, topicconfig.ValueSchemaValidationName} {
-		if value, set := overrides[name]; set && view.Level() < meta.LevelRecovery {
-			reason := "every node of the cluster must run release 0.3.0 or later"
-			return &topicconfig.InvalidError{Violations: []error{&topicconfig.ValueError{Name: name, Value: value, Reason: reason}}}
-		}
-	}
-	return nil
-}
-
-// checkStorageLevel refuses an object topic that a node of release 0.3.0 could not serve.
-func checkStorageLevel(view *meta.State, config topicconfig.Config) error {
-	if topicview.Storable(config, view.Level()) {
-		return nil
-	}
-	return &topicconfig.InvalidError{Violations: []error{&topicconfig.ValueError{
-		Name: topicconfig.StorageName, Value: string(config.Storage),
-		Reason: "compaction and scheduled delivery need " + topicconfig.StorageName + "=disk until every node runs release 0.4.0",
-	}}}
 }
 
 func (a *Admin) warnInactive(topic string, config topicconfig.Config) {

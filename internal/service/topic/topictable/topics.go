@@ -16,7 +16,6 @@ import (
 	"github.com/tidemark-io/tidemark/internal/engine/partition"
 	registered "github.com/tidemark-io/tidemark/internal/format/schema"
 	"github.com/tidemark-io/tidemark/internal/format/topicconfig"
-	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 )
@@ -34,17 +33,15 @@ type Schemas interface {
 	Restricted(sees func(ctx context.Context, subject string) bool) registered.Source
 }
 
-// New returns the topics of a node. sees reports whether the session of a call may read the schemas of a subject, and level
-// returns the cluster's metadata level.
-func New(source Source, schemas Schemas, sees func(ctx context.Context, subject string) bool, level func() meta.Level) tableservice.Topics {
-	return topics{source: source, schemas: schemas, sees: sees, level: level, dense: newDenseRanges()}
+// New returns the topics of a node. sees reports whether the session of a call may read the schemas of a subject.
+func New(source Source, schemas Schemas, sees func(ctx context.Context, subject string) bool) tableservice.Topics {
+	return topics{source: source, schemas: schemas, sees: sees, dense: newDenseRanges()}
 }
 
 type topics struct {
 	source  Source
 	schemas Schemas
 	sees    func(ctx context.Context, subject string) bool
-	level   func() meta.Level
 	dense   *denseRanges
 }
 

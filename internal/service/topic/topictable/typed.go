@@ -16,7 +16,6 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	registered "github.com/tidemark-io/tidemark/internal/format/schema"
 	"github.com/tidemark-io/tidemark/internal/format/schema/decode"
-	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 )
@@ -67,8 +66,7 @@ func (s topics) typedView(ctx context.Context, topic, view string) (*typedView, 
 	}
 	own := []arrow.Field{{Name: "error", Type: arrow.BinaryTypes.String, Nullable: true}, {Name: "key", Type: keyType, Nullable: true}}
 	own = append(own, schema.Fields()[headersColumn:]...)
-	mayCut := v.values.MayCut() || (v.keys != nil && v.keys.MayCut())
-	v.warns = mayCut && s.level() >= meta.LevelRelease040 // the nodes that serve one read must agree on its columns
+	v.warns = v.values.MayCut() || (v.keys != nil && v.keys.MayCut())
 	if v.warns {
 		own = append(own, arrow.Field{Name: "warning", Type: arrow.BinaryTypes.String, Nullable: true})
 	}

@@ -22,11 +22,10 @@ import (
 type typedRig struct {
 	t        *testing.T
 	registry *registry.Registry
-	level    meta.Level
 }
 
 func newTypedRig(t *testing.T) *typedRig {
-	return &typedRig{t: t, registry: registry.New(registrytest.Log(t, meta.NewestLevel), 0), level: meta.NewestLevel}
+	return &typedRig{t: t, registry: registry.New(registrytest.Log(t, meta.NewestLevel), 0)}
 }
 
 // register returns the prefix of a schema's records.
@@ -38,7 +37,7 @@ func (r *typedRig) register(subject string, format registered.Format, text strin
 
 // read returns the text of each column for one value.
 func (r *typedRig) read(ctx context.Context, value string) map[string]string {
-	s := topics{schemas: r.registry, sees: func(context.Context, string) bool { return true }, level: func() meta.Level { return r.level }}
+	s := topics{schemas: r.registry, sees: func(context.Context, string) bool { return true }}
 	view, err := s.typedView(ctx, "t", latestView)
 	require.NoError(r.t, err)
 	rows, err := view.decode(ctx, r.recordOf(value))
@@ -85,6 +84,4 @@ func TestARowWithACutTimeHasAWarningAndNoError(t *testing.T) {
 	require.Equal(t, array.NullValueStr, exact["_warning"])
 	exact["_warning"] = cutWarning
 	require.Equal(t, exact, cut)
-	r.level = meta.LevelRelease040 - 1
-	require.NotContains(t, r.read(t.Context(), id+fine), "_warning")
 }

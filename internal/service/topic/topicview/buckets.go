@@ -72,15 +72,9 @@ func leadByBuckets(s *meta.State, self int32, t *backend.Topic) {
 	}
 }
 
-// Storable reports whether all nodes can serve a topic at a metadata level. Release 0.3.0 compacts and schedules on disk only.
-func Storable(c topicconfig.Config, level meta.Level) bool {
-	return c.Storage != topicconfig.StorageObject || level >= meta.LevelRelease040 ||
-		(!c.CleanupPolicy.Compacts() && c.DeliveryMode != topicconfig.DeliveryScheduled)
-}
-
 // PinStorage returns the overrides with which to create a topic. A default of tidemark.storage becomes the topic's own
 // setting, because it cannot change later. Topics that object storage cannot serve, such as tiered ones, stay on disk.
-func (c *Catalog) PinStorage(name string, overrides map[string]string, level meta.Level) map[string]string {
+func (c *Catalog) PinStorage(name string, overrides map[string]string) map[string]string {
 	pinned := map[string]string{}
 	maps.Copy(pinned, overrides)
 	if _, own := overrides[topicconfig.StorageName]; own {
@@ -91,7 +85,7 @@ func (c *Catalog) PinStorage(name string, overrides map[string]string, level met
 		pinned[topicconfig.StorageName] = string(config.Storage) // without surrounding spaces
 		inherited, _ := c.defaults(c.NodeConfigs(), name)        // Resolve has reported a conflict
 		_, ownPolicy := overrides["cleanup.policy"]
-		if config.Storage == topicconfig.StorageObject && level >= meta.LevelRelease040 && inherited.CleanupPolicy.Compacts() &&
+		if config.Storage == topicconfig.StorageObject && inherited.CleanupPolicy.Compacts() &&
 			!ownPolicy && config.DeliveryMode != topicconfig.DeliveryScheduled {
 			pinned["cleanup.policy"] = inherited.Value("cleanup.policy")
 		}
@@ -104,7 +98,7 @@ func (c *Catalog) PinStorage(name string, overrides map[string]string, level met
 	if err == nil {
 		config, err = config.With(overrides)
 	}
-	if err != nil || config.Storage.OnDisk() || !Storable(config, level) || (InternalTopic(name) && level < meta.LevelRelease040) {
+	if err != nil || config.Storage.OnDisk() {
 		return overrides
 	}
 	pinned[topicconfig.StorageName] = string(config.Storage)

@@ -45,7 +45,7 @@ func listObjectReplicas(s *meta.State, state objectstate.State, drained []int32,
 		return
 	}
 	choice := placement.NewObjectReplicas(s, drained)
-	choice.Relayed = placement.IsRelayed(s, t.Config)
+	choice.Relayed = placement.IsRelayed(t.Config)
 	for i := range t.Partitions {
 		p := &t.Partitions[i]
 		p.Replicas, p.Removing = choice.List(p.Leader, state.Assigned[int32(i)], factor)

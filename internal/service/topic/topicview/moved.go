@@ -32,14 +32,14 @@ func (c *Catalog) MovedOverrides(t *backend.Topic) (map[string]string, error) {
 
 // StoredAfterMove returns what the metadata stores for a topic that moves with these [Catalog.MovedOverrides]. The topic keeps its
 // replication factor, and the settings that the move adds are not described as its own.
-func StoredAfterMove(view *meta.State, t *meta.Topic, overrides map[string]string) map[string]string {
+func StoredAfterMove(t *meta.Topic, overrides map[string]string) map[string]string {
 	state := objectstate.State{Replicas: t.Assignment(0).Wanted}
 	for name, value := range overrides {
 		if own, set := t.Config(name); !set || own != value {
 			state.Inherited = append(state.Inherited, name)
 		}
 	}
-	return state.Join(overrides, view.Level())
+	return state.Join(overrides)
 }
 
 func isTierSetting(name string) bool {

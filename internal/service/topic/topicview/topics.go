@@ -37,7 +37,6 @@ func InternalTopic(name string) bool {
 // translated is a topic and what it was translated from.
 type translated struct {
 	brokers uint64
-	level   meta.Level
 	from    *meta.Topic
 	under   *backend.NodeConfigs
 	buckets bucketSource
@@ -128,7 +127,7 @@ func (c *Catalog) Topic(s *meta.State, t *meta.Topic) *backend.Topic {
 	c.mu.RLock()
 	known := c.known[t.ID]
 	c.mu.RUnlock()
-	isSameCluster := known.brokers == s.BrokersIndex() && known.level == s.Level()
+	isSameCluster := known.brokers == s.BrokersIndex()
 	if known.from == t && known.under == under && isSameCluster && known.buckets == bucketSourceOf(s, known.to) {
 		return known.to
 	}
@@ -142,7 +141,7 @@ func (c *Catalog) Topic(s *meta.State, t *meta.Topic) *backend.Topic {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.known[t.ID] = translated{from: t, under: under, brokers: s.BrokersIndex(), level: s.Level(), buckets: bucketSourceOf(s, to), to: to}
+	c.known[t.ID] = translated{from: t, under: under, brokers: s.BrokersIndex(), buckets: bucketSourceOf(s, to), to: to}
 	if len(c.known) > 2*s.TopicCount()+minKnown {
 		maps.DeleteFunc(c.known, func(id meta.TopicID, _ translated) bool {
 			_, there := s.TopicByID(id)

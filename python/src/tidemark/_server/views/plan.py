@@ -205,8 +205,8 @@ class Planner:
             raise InvalidError(f"{wanted[0]} could be {' or '.join(exact)}")
         return exact[0]
 
-    def plan(self, primary_key: list[str], null_keys: bool, allows_unions: bool = False) -> tuple[Document, pa.Schema]:
-        """Returns the server's document of the plan, and the columns of the view. Unless allows_unions, a union has the plan full."""
+    def plan(self, primary_key: list[str], null_keys: bool) -> tuple[Document, pa.Schema]:
+        """Returns the server's document of the plan, and the columns of the view."""
         program = self._program
         shape = Shape(self._tables, self._name_of)
         result = self._analyse(shape)
@@ -217,7 +217,7 @@ class Planner:
         chosen = [self._column(name) for name in primary_key]
         is_own_key = bool(chosen) and set(chosen) != set(unique or ())
         program.main = shape.reads[0].table if shape.reads else ""
-        if shape.has_union and allows_unions:
+        if shape.has_union:
             reason = self._choose_for_union(chosen if is_own_key else unique)
         else:
             reason = self._choose(shape, result, chosen if is_own_key else [])

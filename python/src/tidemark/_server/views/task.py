@@ -96,7 +96,7 @@ def _plan(session: Session, database: Database, opened: _Opener, task: Document)
     inherited = task.get("inherited_columns", {})
     meaning = _meaning(database, opened, task, names)
     planner = Planner(session, meaning.translation.query, names, lambda name: _describe(opened, name, inherited.get(name)), meaning.views)
-    plan, schema = planner.plan(task.get("primary_key", []), task.get("null_keys", False), task.get("allows_unions", False))
+    plan, schema = planner.plan(task.get("primary_key", []), task.get("null_keys", False))
     plan |= {"query": meaning.translation.query, "dialect": meaning.translation.dialect, "lineage": meaning.completed(plan["lineage"])}
     if inherited:
         renamed = former_columns(_program(task["program"]), Program.of(plan["program"]))
