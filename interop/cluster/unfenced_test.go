@@ -41,7 +41,7 @@ func TestLedgerFailsWhenFencingIsSwitchedOff(t *testing.T) {
 	f := prepare(t, Options{Binary: buildUnfenced(t), Proxied: true, Args: []string{
 		"--broker.session.timeout.ms=15s", "--replica.lag.time.max.ms=5s", "--auto.leader.rebalance.enable=false",
 	}}).startAll()
-	f.cli("", "topic", "create", "t")
+	f.cli("", "topic", "create", "t", "--config", "min.insync.replicas=1") // so that a leader acknowledges alone
 	book := ledger.New("t")
 	load, err := ledger.StartLoad(book, ledger.LoadOptions{Client: f.options(), Buffered: 1, Writers: []ledger.Writer{{}}})
 	f.must(err)

@@ -12,6 +12,7 @@ import (
 	"github.com/tidemark-io/tidemark/batch"
 	"github.com/tidemark-io/tidemark/internal/base/invariant"
 	"github.com/tidemark-io/tidemark/internal/engine/partition/isr"
+	"github.com/tidemark-io/tidemark/internal/format/topicconfig"
 	"github.com/tidemark-io/tidemark/kafkalog"
 )
 
@@ -206,7 +207,7 @@ func (r *Replica) advanceLocked() (raised bool) {
 }
 
 func (r *Replica) minInSyncLocked() int {
-	return min(int(r.log.settings.Load().config.MinInsyncReplicas), r.complete)
+	return topicconfig.MinInSync(r.log.settings.Load().config.ChosenMinInSync(), r.complete)
 }
 
 func (r *Replica) enoughLocked() bool { return r.tracker.Enough(r.minInSyncLocked()) }

@@ -381,9 +381,11 @@ func TestAStoredDeletionSparesTheRecordsOfAnUncleanLeader(t *testing.T) {
 }
 
 func TestCompactedReplicasMatchAModelThroughAbsencesAndElections(t *testing.T) {
+	settings := map[string]string{"min.insync.replicas": "1"} // the leader also commits alone
+	maps.Copy(settings, compacted)
 	emptied := 0
 	for seed := range sweep.Seeds(t, sweep.Count(6, 200)) {
-		withReplicas(t, compacted, func(s *replicaSet) {
+		withReplicas(t, settings, func(s *replicaSet) {
 			random := rand.New(rand.NewPCG(seed, 0))
 			model := map[string]string{}
 			for step := range 150 {

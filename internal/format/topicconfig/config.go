@@ -115,7 +115,7 @@ type Config struct {
 
 	FollowerReplicationThrottledReplicas []string
 	LeaderReplicationThrottledReplicas   []string
-	MinInsyncReplicas                    int32
+	MinInsyncReplicas                    int32 // as it is shown; writes go by [MinInSync]
 	UncleanLeaderElectionEnable          bool
 	ErrorsDeadLetterQueueGroupEnable     bool
 
@@ -140,7 +140,8 @@ type Config struct {
 	DeliveryMaxDelayMs         int64 // -1: no limit
 	DeliveryScheduleMonotonic  bool
 
-	overrides map[string]string // never written after the Config was returned
+	isMinInSyncChosen bool
+	overrides         map[string]string // never written after the Config was returned
 }
 
 // Default returns the configuration of a topic that sets nothing.
@@ -173,6 +174,7 @@ func (c Config) With(overrides map[string]string) (Config, error) {
 		if err := s.parse(&c, strings.TrimSpace(text)); err != nil {
 			violations = append(violations, &ValueError{Name: name, Value: text, Reason: err.Error()})
 		}
+		c.isMinInSyncChosen = c.isMinInSyncChosen || name == MinInSyncName
 	}
 	if len(violations) == 0 {
 		violations = conflicts(&c)

@@ -142,7 +142,7 @@ func replicationSettings() []setting {
 			func(c *Config) *[]string { return &c.LeaderReplicationThrottledReplicas },
 			"The replicas whose replication is throttled on the leader's side, as partition:broker pairs, or *."),
 		intSetting("min.insync.replicas", func(c *Config) *int32 { return &c.MinInsyncReplicas }, 1, atLeast(1),
-			"How many replicas must have a batch before acks=all is answered.").
+			"How many replicas must have a batch before acks=all is answered. Unless it is set, 2 for a partition of three or more replicas.").
 			under("min.insync.replicas"),
 		boolSetting("unclean.leader.election.enable", func(c *Config) *bool { return &c.UncleanLeaderElectionEnable },
 			false, "Whether a replica that is not in sync may lead when no other can, which loses records.").

@@ -89,7 +89,7 @@ func TestEverySettingFillsAFieldOfItsOwn(t *testing.T) {
 		require.Equal(t, []topicconfig.Definition{d}, topicconfig.Changed(topicconfig.Default(), c))
 	}
 	require.Len(t, seen, len(topicconfig.Definitions()))
-	require.Len(t, seen, reflect.TypeFor[topicconfig.Config]().NumField()-1)
+	require.Len(t, seen, reflect.TypeFor[topicconfig.Config]().NumField()-2) // two fields say what was set
 }
 
 // verdict is what becomes of one value: how it is rendered, or the reason why not.

@@ -55,6 +55,9 @@ func (c *call) topicSources(name string) (topicSources, error) {
 // synonyms lists the possible sources of a topic's setting, strongest first: the topic, the server's settings for topics
 // of such names, settings made while nodes ran, those they were started with, and the default.
 func (s topicSources) synonyms(t *backend.Topic, d topicconfig.Definition) []configSynonym {
+	if d.Name == topicconfig.MinInSyncName && t.Config.ChosenMinInSync() == 0 {
+		return []configSynonym{{d.Name, t.Config.Value(d.Name), sourceDefault}} // it depends on the replicas
+	}
 	var synonyms []configSynonym
 	fromServer := t.Config.Value(d.Name) // which may be an earlier default, or one for its kind of storage
 	if t.Config.Overridden(d.Name) && !slices.Contains(t.Inherited, d.Name) {

@@ -3,15 +3,16 @@ package placement
 import (
 	"slices"
 
+	"github.com/tidemark-io/tidemark/internal/format/topicconfig"
 	"github.com/tidemark-io/tidemark/internal/meta"
 )
 
 // Candidates returns the replicas that received every committed record: those in sync, and the eligible ones.
 func Candidates(a meta.Assignment) []int32 { return slices.Concat(a.InSync, a.Eligible) }
 
-// MinInSync caps a topic's min.insync.replicas at the replicas that are not being added.
+// MinInSync applies a topic's min.insync.replicas, which is 0 unless it is set, to the replicas that are not being added.
 func MinInSync(a meta.Assignment, setting int) int {
-	return min(setting, len(a.Replicas)-len(a.Adding))
+	return topicconfig.MinInSync(setting, len(a.Replicas)-len(a.Adding))
 }
 
 // WithInSync returns the assignment with an in-sync set that holds for the processes registered in view. If the set is

@@ -14,7 +14,7 @@ type Policy struct {
 	Drained []int32
 	// Unclean reports whether a topic may elect a replica that lacks committed records. Nil means that none may.
 	Unclean func(*meta.Topic) bool
-	// MinInSync returns a topic's min.insync.replicas. Nil means 1.
+	// MinInSync returns a topic's min.insync.replicas, or 0 for the default. Nil means 1.
 	MinInSync func(*meta.Topic) int
 	// PreferLeaders moves leadership back to the first replica.
 	PreferLeaders bool

@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -65,4 +66,30 @@ func TestCluster_NothingIsCommittedWhileReplicasAreEligible(t *testing.T) {
 	_, err = c.admin().AlterTopicConfigs(c.ctx, []kadm.AlterConfig{{Name: "min.insync.replicas", Value: new("1")}}, "t")
 	require.NoError(t, err)
 	c.expect("t", []string{"a", "b", "c"})
+}
+
+func TestCluster_ByDefaultOnlyAPartitionOfThreeReplicasNeedsTwoCopies(t *testing.T) {
+	c := newCluster(t, 3).start(allNodes...)
+	c.create("three", nil, allNodes)
+	c.create("two", nil, []int32{1, 2})
+	c.create("chosen", map[string]string{"min.insync.replicas": "1"}, allNodes)
+	c.node(2).Stop()
+	c.node(3).Stop()
+	for topic, want := range map[string]error{"three": kerr.NotEnoughReplicas, "two": nil, "chosen": nil} {
+		c.awaitPartition(topic, 1, 1)
+		client := c.client(kgo.DisableIdempotentWrite(), kgo.RecordRetries(1))
+		require.ErrorIs(t, client.ProduceSync(c.ctx, &kgo.Record{Topic: topic}).FirstErr(), want, topic)
+	}
+
+	described, err := c.admin().DescribeTopicConfigs(c.ctx, "three", "two")
+	require.NoError(t, err)
+	shown := map[string]string{}
+	for _, topic := range described {
+		for _, setting := range topic.Configs {
+			if setting.Key == "min.insync.replicas" && setting.Source == kmsg.ConfigSourceDefaultConfig {
+				shown[topic.Name] = setting.MaybeValue()
+			}
+		}
+	}
+	require.Equal(t, map[string]string{"three": "2", "two": "1"}, shown)
 }

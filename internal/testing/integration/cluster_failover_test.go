@@ -55,10 +55,13 @@ func TestCluster_AcknowledgedRecordsSurvivePowerCutsOn300KeyedPartitions(t *test
 
 func TestCluster_AnyReplicaServesEverythingAfterAllLostPower(t *testing.T) {
 	c := newCluster(t, 3).start(allNodes...)
-	c.create("t", nil, allNodes)
-	c.produce("t", "a", "b")
+	c.create("one-copy", map[string]string{"min.insync.replicas": "1"}, allNodes)
+	c.create("two-copies", nil, allNodes)
+	c.produce("one-copy", "a", "b")
+	c.produce("two-copies", "a", "b")
 	c.kill(allNodes...)
-	c.start(3).expect("t", []string{"a", "b"})
+	c.start(3).expect("one-copy", []string{"a", "b"})
+	c.start(2).expect("two-copies", []string{"a", "b"})
 }
 
 func TestCluster_ReplicaThatLostRecordsNeverLeads(t *testing.T) {

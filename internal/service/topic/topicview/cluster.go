@@ -2,8 +2,10 @@ package topicview
 
 import (
 	"cmp"
+	"math"
 	"slices"
 
+	"github.com/tidemark-io/tidemark/internal/format/topicconfig"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/objectstate"
 	"github.com/tidemark-io/tidemark/internal/meta/placement"
@@ -12,14 +14,19 @@ import (
 
 // placeOnBrokers fills in the leaders and replicas of a cluster's disk topic.
 func placeOnBrokers(s *meta.State, from *meta.Topic, to *backend.Topic) {
+	leastDefault := math.MaxInt32
 	for i := range to.Partitions {
 		p, a := &to.Partitions[i], from.Assignment(int32(i))
+		leastDefault = min(leastDefault, placement.MinInSync(a, 0))
 		p.Leader, p.Replicas, p.InSync, p.Adding = s.Leader(a), a.Replicas, a.InSync, a.Adding
 		p.Eligible = a.Eligible
 		p.Offline = offline(s, p.Replicas)
 		if len(a.Target) > 0 {
 			p.Removing = placement.Removing(a)
 		}
+	}
+	if to.Config.ChosenMinInSync() == 0 { // tools compare it with the in-sync replicas of every partition
+		to.Config.MinInsyncReplicas = int32(max(leastDefault, 1))
 	}
 }
 
@@ -34,9 +41,8 @@ func offline(s *meta.State, replicas []int32) (nodes []int32) {
 
 // listObjectReplicas fills in the replicas of a topic on tablets, whose partitions have the nodes of their buckets as leaders.
 func listObjectReplicas(s *meta.State, state objectstate.State, drained []int32, t *backend.Topic) {
-	const minInSyncName = "min.insync.replicas"
 	factor := max(int(state.Replicas), 1)
-	if state.Replicas == 0 && t.Config.Overridden(minInSyncName) {
+	if state.Replicas == 0 && t.Config.Overridden(topicconfig.MinInSyncName) {
 		factor = int(t.Config.MinInsyncReplicas)
 	}
 	// The setting blocks no write here, so a higher value would only raise alarms.
@@ -66,9 +72,9 @@ func fewestReplicas(s *meta.State, state objectstate.State, factor int) int {
 	return fewest
 }
 
-// MinInSync returns a topic's min.insync.replicas.
+// MinInSync returns a topic's min.insync.replicas, or 0 if it is not set; see [placement.MinInSync].
 func (c *Catalog) MinInSync(s *meta.State, t *meta.Topic) int {
-	return int(c.Topic(s, t).Config.MinInsyncReplicas)
+	return c.Topic(s, t).Config.ChosenMinInSync()
 }
 
 // NodeSetting returns the value of a dynamic setting on any node, or "".

@@ -45,6 +45,9 @@ func (c *Catalog) resolveExisting(s *meta.State, t *meta.Topic) (config topiccon
 			wanted[d.Name] = defaults.Value(d.Name)
 		}
 	}
+	if _, set := kept[topicconfig.MinInSyncName]; !set && defaults.ChosenMinInSync() > 0 { // a chosen 1 is not the default
+		wanted[topicconfig.MinInSyncName] = defaults.Value(topicconfig.MinInSyncName)
+	}
 	config, _ = applyValid(config, wanted)
 	for _, d := range topicconfig.Changed(config, defaults) {
 		if _, set := kept[d.Name]; !set {

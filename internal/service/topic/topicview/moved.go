@@ -22,7 +22,7 @@ func (c *Catalog) MovedOverrides(t *backend.Topic) (map[string]string, error) {
 		return nil, err
 	}
 	for _, d := range topicconfig.Changed(t.Config, inherited) {
-		if d.Name != topicconfig.StorageName && !isTierSetting(d.Name) {
+		if d.Name != topicconfig.StorageName && d.Name != topicconfig.MinInSyncName && !isTierSetting(d.Name) {
 			overrides[d.Name] = t.Config.Value(d.Name)
 		}
 	}
