@@ -149,6 +149,9 @@ func (c *call) planTopic(plan *newTopic, t kmsg.CreateTopicsRequestTopic) (err e
 		}
 		overrides[config.Name] = *config.Value
 	}
+	if err := topicconfig.CheckStateTopic(t.Topic, overrides); err != nil {
+		return err
+	}
 	if _, err := c.server.backend.ResolveConfig(t.Topic, overrides); err != nil { // as in Kafka, settings are checked before counts
 		return err
 	}

@@ -3,6 +3,7 @@ package broker
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tidemark-io/tidemark/internal/format/topicconfig"
 	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 )
@@ -20,8 +21,8 @@ import (
 //	v6  topics by name or by id; the answer has both where the topic was found
 //
 // Errors: UNKNOWN_TOPIC_OR_PARTITION by name, UNKNOWN_TOPIC_ID by id, INVALID_REQUEST for a topic with both or neither
-// and for one that is repeated, by name or by id (answered once), TOPIC_DELETION_DISABLED, REQUEST_TIMED_OUT, after which
-// the topic may be gone.
+// and for one that is repeated, by name or by id (answered once), TOPIC_DELETION_DISABLED, INVALID_TOPIC_EXCEPTION for
+// the topic of a coordinator, REQUEST_TIMED_OUT, after which the topic may be gone.
 func deleteTopicsAPI() api {
 	return api{
 		key: 20, name: "DeleteTopics", min: 0, max: 6, served: 0, flexible: 4,
@@ -111,6 +112,9 @@ func (c *call) findOldTopic(n kmsg.DeleteTopicsRequestTopic, topics backend.Topi
 	}
 	t.name, t.id = &found.Name, found.ID
 	t.err = session.Authorize(auth.Delete, auth.Topic(found.Name))
+	if t.err == nil && topicconfig.IsStateTopic(found.Name) {
+		t.err = &codedError{codeInvalidTopicException, found.Name + " cannot be deleted: it holds the state of a coordinator."}
+	}
 	return t
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tidemark-io/tidemark/internal/format/topicconfig"
 	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 )
@@ -20,6 +21,7 @@ import (
 //	v2  flexible
 //
 // Errors of a topic: UNKNOWN_TOPIC_OR_PARTITION; INVALID_PARTITIONS for a total that is no increase;
+// INVALID_TOPIC_EXCEPTION for the topic of a coordinator;
 // INVALID_REPLICA_ASSIGNMENT; INVALID_REQUEST for a name that occurs twice (answered once); POLICY_VIOLATION for every
 // topic when the request would create more than 10,000 partitions; REQUEST_TIMED_OUT, after which they may exist.
 func createPartitionsAPI() api {
@@ -111,6 +113,9 @@ func (c *call) planGrowth(asked []*growth) {
 func (c *call) checkGrowth(g *growth, t *backend.Topic) error {
 	now, total := g.create.Expected, g.create.Total
 	switch {
+	case topicconfig.IsStateTopic(t.Name):
+		return &codedError{codeInvalidTopicException,
+			"Partitions cannot be added to " + t.Name + ": its coordinators would look for their state in the wrong ones."}
 	case total == now:
 		return &codedError{codeInvalidPartitions, fmt.Sprintf("Topic already has %d partition(s).", now)}
 	case total < now:

@@ -120,6 +120,9 @@ func (c *call) tryAlterTopic(ctx context.Context, ch *configChange, validateOnly
 	if err != nil {
 		return err
 	}
+	if err := topicconfig.CheckStateTopic(ch.name, own); err != nil {
+		return err
+	}
 	overrides, inherited := withInherited(t, own, server)
 	next, err := b.ResolveConfig(ch.name, overrides)
 	if err != nil {

@@ -17,7 +17,7 @@ const tieringName = "remote.storage.enable"
 // restarted with other defaults since they were validated. The topic's own settings come first, then its tiered records,
 // then the defaults. What replaces an ignored default is shown as the topic's own, so that the topic can still be altered.
 func (c *Catalog) resolveExisting(s *meta.State, t *meta.Topic) (config topicconfig.Config, ignored []string) {
-	own := objectstate.Settings(t)
+	own := topicconfig.MendStateTopic(t.Name, objectstate.Settings(t))
 	_, explicit := own[tieringName]
 	_, moved := s.ObjectTopicTable(t.ID)
 	tiered := !explicit && !moved && tier.HasCheckpoint(s, t.ID)

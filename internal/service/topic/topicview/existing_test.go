@@ -56,3 +56,19 @@ func TestNewDefaultsYieldToATopicsSettingsAndTieredRecords(t *testing.T) {
 		}
 	}
 }
+
+func TestTheTopicOfACoordinatorIsCompactedWhateverWasStored(t *testing.T) {
+	for _, own := range []string{"", "cleanup.policy=delete", "cleanup.policy=compact,delete from.the.future=1", "tidemark.storage=object"} {
+		create := meta.CreateTopic{Name: "__consumer_offsets", ID: meta.TopicID{1}, Partitions: 1, Configs: settings(own)}
+		state, _ := meta.Empty().Apply(1, meta.Entry{Commands: []meta.Command{create}})
+		topic, _ := New(1, settings("cleanup.policy=delete"), nil).View(state).ByID(create.ID)
+		require.Equal(t, "compact", topic.Config.Value("cleanup.policy"), own)
+	}
+}
+
+func TestAServersChoiceOfOneCopySurvivesAConflictOfOtherSettings(t *testing.T) {
+	create := meta.CreateTopic{Name: "t", ID: meta.TopicID{1}, Partitions: 1, Configs: settings("from.the.future=1")}
+	state, _ := meta.Empty().Apply(1, meta.Entry{Commands: []meta.Command{create}})
+	topic, _ := New(1, settings("min.insync.replicas=1"), nil).View(state).ByID(create.ID)
+	require.Equal(t, 1, topic.Config.ChosenMinInSync())
+}

@@ -65,7 +65,7 @@ func (c *Catalog) ResolveUnder(nodes backend.NodeConfigs, name string, overrides
 	if err != nil {
 		return topicconfig.Config{}, err
 	}
-	return config.With(overrides)
+	return config.With(topicconfig.MendStateTopic(name, overrides))
 }
 
 // inherited is defaults without those that do not apply to this kind of topic.
@@ -86,6 +86,9 @@ func (c *Catalog) inherited(nodes backend.NodeConfigs, name string, overrides ma
 	if InternalTopic(name) {
 		config.RemoteStorageEnable = false
 		config.DeliveryMode = topicconfig.DeliveryImmediate
+	}
+	if topicconfig.IsStateTopic(name) {
+		config.CleanupPolicy = topicconfig.CleanupCompact
 	}
 	return config, err
 }

@@ -184,7 +184,7 @@ func (n *Node) Pass(d time.Duration) {
 // Batch returns a batch of one record in leader epoch 0.
 func Batch(t *testing.T, offset int64) batch.Batch {
 	builder := batch.NewBuilder(batch.BuilderOptions{BaseOffset: offset})
-	builder.Add(time.Now().UnixMilli(), nil, []byte("value"))
+	builder.Add(time.Now().UnixMilli(), []byte("key"), []byte("value"))
 	b, err := builder.Build()
 	require.NoError(t, err)
 	return b
