@@ -1,5 +1,13 @@
 package coordinator
 
+// These limits keep one group from occupying the goroutine that it shares with the other groups of its shard.
+const (
+	// leastRepeatedJoinMs is the shortest repetition of a join phase that nobody has joined. A rebalance timeout may be 0.
+	leastRepeatedJoinMs = 1000
+	// maxProtocols bounds a member's protocols, since choosing one takes time in proportion to their square. Clients name a few.
+	maxProtocols = 100
+)
+
 // join handles a JoinGroup. The checks are Kafka's, in its order.
 func (s *Shard) join(t Ticket, r *Join) {
 	if err := s.checkJoin(r); err != nil {
@@ -35,6 +43,8 @@ func (s *Shard) checkJoin(r *Join) error {
 		}
 		g.forgetPending(r.MemberID)
 		return ErrGroupFull
+	case len(r.Protocols) > maxProtocols:
+		return ErrInconsistentProtocol
 	case g == nil && (r.ProtocolType == "" || len(r.Protocols) == 0):
 		return ErrInconsistentProtocol
 	case g != nil && !g.supports(r.ProtocolType, r.Protocols):
@@ -301,7 +311,7 @@ func (g *group) completeJoin() {
 	if len(g.members) > 0 && !g.electLeader() {
 		// Only static members, none of whom has joined: their sessions end, or their next incarnations join.
 		g.initial = false
-		s.timers.Set(&g.phase, s.now+int64(g.rebalanceMs()))
+		s.timers.Set(&g.phase, s.now+int64(max(g.rebalanceMs(), leastRepeatedJoinMs)))
 		return
 	}
 	g.initial = false

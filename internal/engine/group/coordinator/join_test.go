@@ -396,6 +396,29 @@ func TestARebalanceWaitsForOneOfTheStaticMembers(t *testing.T) {
 	require.Equal(t, generation+1, do[*coordinator.JoinAnswer](r, back).Generation)
 }
 
+func TestAStaticMemberWithoutTimeToRebalanceLeavesNoTimerDue(t *testing.T) {
+	r := newRig(t)
+	var generation int32
+	id := r.joinStatic("g", "x", &generation)
+	hurried := joining("g", id, "x")
+	hurried.RebalanceMs = 0
+	other, ticket := r.enter("g")
+	r.send(hurried)
+	require.NoError(t, answer[*coordinator.JoinAnswer](r, ticket).Err)
+
+	r.take(r.shard.Handle(r.now, 0, &coordinator.Leave{Group: "g", Members: []coordinator.LeavingMember{{ID: other}}}))
+	r.take(r.shard.Tick(r.now)) // the join phase ends, and nobody has joined
+	next, _ := r.shard.Next()
+	require.Greater(t, next, r.now)
+	r.pass(session)
+	require.Empty(t, r.describe("g").Members)
+}
+
+func TestAMemberWithAnAbsurdNumberOfProtocolsIsRefused(t *testing.T) {
+	join := joining("g", "", "x", make([]string, 101)...)
+	require.ErrorIs(t, do[*coordinator.JoinAnswer](newRig(t), join).Err, coordinator.ErrInconsistentProtocol)
+}
+
 func TestALeaderThatDoesNotComeAgainIsReplacedByOneWhoDoes(t *testing.T) {
 	r := newRig(t)
 	members, generation := r.stable("g", 3)

@@ -225,10 +225,13 @@ func (s *Shard) arm() {
 	s.timer.Reset(time.Duration(at-s.nowMs()) * time.Millisecond)
 }
 
-// tick does everything that is due.
+// ticksAtOnce is after how many timers the requests get a turn, so that no timer can keep them waiting by setting itself again.
+const ticksAtOnce = 1000
+
+// tick does what is due.
 func (s *Shard) tick() error {
-	for s.failed == nil {
-		if !s.machine.Tick(s.nowMs()) {
+	for range ticksAtOnce {
+		if s.failed != nil || !s.machine.Tick(s.nowMs()) {
 			break
 		}
 	}
