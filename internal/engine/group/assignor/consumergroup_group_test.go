@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/internal/base/fullmatch"
 	cg "github.com/tidemark-io/tidemark/internal/engine/group/consumergroup"
@@ -103,6 +104,26 @@ func TestAClassicGroupThatCannotBeConvertedIsLeftAlone(t *testing.T) {
 		require.ErrorIs(t, r.heartbeat(joining("A", "")).Err, coordinator.ErrGroupNotFound)
 		require.Empty(t, r.log)
 		require.NoError(t, r.do(&coordinator.Sync{Group: "g", MemberID: joined.MemberID, Generation: joined.Generation}).Error())
+	}
+}
+
+func TestUserDataInAssignmentsPreventsAConversionUnlessTheAssignorIgnoresIt(t *testing.T) {
+	subscription := kmsg.ConsumerMemberMetadata{Topics: []string{"a"}}
+	assignment := kmsg.ConsumerMemberAssignment{
+		Topics: []kmsg.ConsumerMemberAssignmentTopic{{Topic: "a", Partitions: []int32{0, 1, 2, 3}}}, UserData: []byte("x"),
+	}
+	for protocol, want := range map[string]error{"cooperative-sticky": nil, "stream": coordinator.ErrGroupNotFound} {
+		r := newRig(t)
+		joined := r.do(&coordinator.Join{
+			Group: "g", SessionMs: sessionMs, RebalanceMs: rebalanceMs, ProtocolType: "consumer",
+			Protocols: []coordinator.Protocol{{Name: protocol, Metadata: subscription.AppendTo(nil)}},
+		}).(*coordinator.JoinAnswer)
+		require.NoError(t, r.do(&coordinator.Sync{
+			Group: "g", MemberID: joined.MemberID, Generation: joined.Generation, Assignments: map[string][]byte{joined.MemberID: assignment.AppendTo(nil)},
+		}).Error())
+		newcomer := r.heartbeat(joining("A", ""))
+		require.ErrorIs(t, newcomer.Err, want)
+		require.Empty(t, newcomer.Assignment, "the classic member still owns all")
 	}
 }
 

@@ -50,7 +50,7 @@ func Upgrade(h Host, generation int32, members []ClassicMember) (*Group, error) 
 	}
 	for i, c := range members {
 		s, owned, badSubscription := g.parse(c)
-		assigned, badAssignment := g.decodeAssignment(c.Assignment)
+		assigned, badAssignment := g.decodeAssignment(c)
 		if err := errors.Join(badSubscription, badAssignment); err != nil {
 			return nil, fmt.Errorf("member %s: %w", c.ID, err)
 		}

@@ -3,6 +3,7 @@ package consumergroup
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -29,15 +30,20 @@ func (g *Group) decodeSubscription(metadata []byte) (topics []string, owned []Pa
 	return sortedSet(s.Topics), owned, nil
 }
 
-func (g *Group) decodeAssignment(assignment []byte) (partitions []Partition, err error) {
-	if len(assignment) == 0 {
+// cooperativeSticky is an assignor whose members read no user data from their assignments. librdkafka still copies that of each
+// subscription there.
+const cooperativeSticky = "cooperative-sticky"
+
+func (g *Group) decodeAssignment(c ClassicMember) (partitions []Partition, err error) {
+	if len(c.Assignment) == 0 {
 		return nil, nil
 	}
 	var a kmsg.ConsumerMemberAssignment
-	if err := a.ReadFrom(assignment); err != nil {
+	if err := a.ReadFrom(c.Assignment); err != nil {
 		return nil, fmt.Errorf("malformed assignment: %w", err)
 	}
-	if len(a.UserData) > 0 {
+	isOther := func(p Protocol) bool { return p.Name != cooperativeSticky }
+	if len(a.UserData) > 0 && slices.ContainsFunc(c.Protocols, isOther) {
 		return nil, errors.New("its assignor passes user data, which the server's assignors would drop")
 	}
 	for _, t := range a.Topics {
