@@ -86,7 +86,7 @@ func (s *Shard) handleShare(r *ShareRequest) Answer {
 			}
 		})
 	case ShareForget:
-		a.Err = g.ifNoShareMembers(func() { g.forgetShares(op) })
+		a.Err = g.ifNoShareMembers(func() { g.share.Forget(op) })
 	}
 	return a
 }
@@ -106,17 +106,9 @@ func (g *group) ifNoShareMembers(change func()) error {
 	return nil
 }
 
-func (g *group) forgetShares(chosen ShareForget) {
-	for _, id := range g.share.Partitions() {
-		if chosen(id) {
-			g.share.Forget(id)
-		}
-	}
-}
-
 // sweepShares drops the state of deleted topics. As in Kafka, a share group does not expire.
 func (g *group) sweepShares() {
-	g.forgetShares(func(id assignor.Partition) bool {
+	g.share.Forget(func(id assignor.Partition) bool {
 		_, exists := g.shard.config.Topics.NameOf(id.Topic)
 		return !exists
 	})

@@ -30,10 +30,12 @@ func (g *group) handleAsShare(r Request) Answer {
 		return &CommitAnswer{Offsets: make([]error, len(r.Offsets))}
 	case *DeleteOffsets:
 		return &DeleteAnswer{Offsets: make([]error, len(r.Offsets)), Err: g.ifNoShareMembers(func() {
+			chosen := map[assignor.Partition]bool{}
 			for _, o := range r.Offsets {
 				t, _ := g.shard.config.Topics.ByName(o.Topic)
-				g.share.Forget(assignor.Partition{Topic: t.ID, Index: o.Partition})
+				chosen[assignor.Partition{Topic: t.ID, Index: o.Partition}] = true
 			}
+			g.share.Forget(func(id assignor.Partition) bool { return chosen[id] })
 		})}
 	case *DeleteGroup:
 		return &Done{Err: g.ifNoShareMembers(func() {

@@ -49,11 +49,12 @@ type Group struct {
 	epoch      int32
 	members    map[string]*member
 	partitions map[assignor.Partition]*progress
+	topics     map[[16]byte]int // how many partitions of each topic have state
 }
 
 // New returns a group without records.
 func New(h Host) *Group {
-	return &Group{host: h, members: map[string]*member{}, partitions: map[assignor.Partition]*progress{}}
+	return &Group{host: h, members: map[string]*member{}, partitions: map[assignor.Partition]*progress{}, topics: map[[16]byte]int{}}
 }
 
 // Apply applies a record. Compaction reorders first appearances, so records may come in any order of keys.
@@ -68,6 +69,7 @@ func (g *Group) Apply(r Record) {
 		if p == nil && r.Value != nil {
 			p = &progress{pages: map[int64][]sharestate.Range{}}
 			g.partitions[r.Partition] = p
+			g.topics[r.Partition.Topic]++
 		}
 		switch value := r.Value.(type) {
 		case Position:
@@ -75,12 +77,20 @@ func (g *Group) Apply(r Record) {
 		case []sharestate.Range:
 			p.pages[r.Page] = value
 		default:
-			if r.Kind == PositionKind {
-				delete(g.partitions, r.Partition)
+			if p != nil && r.Kind == PositionKind {
+				g.dropPartition(r.Partition)
 			} else if p != nil {
 				delete(p.pages, r.Page)
 			}
 		}
+	}
+}
+
+func (g *Group) dropPartition(id assignor.Partition) {
+	delete(g.partitions, id)
+	g.topics[id.Topic]--
+	if g.topics[id.Topic] == 0 {
+		delete(g.topics, id.Topic)
 	}
 }
 

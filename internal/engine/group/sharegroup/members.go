@@ -88,6 +88,9 @@ func (g *Group) Heartbeat(h Heartbeat) (Response, error) {
 	}
 	assigned := g.assign(topics)
 	if old.assigned == nil || !slices.Equal(assigned, old.assigned) || !slices.Equal(topics, old.Topics) {
+		for _, t := range assigned {
+			g.meetTopic(t.ID)
+		}
 		g.BumpEpoch()
 		g.write(Record{Kind: MemberKind, Member: h.ID, Value: Member{g.epoch, h.Epoch, cmp.Or(h.Rack, old.Rack), h.ClientID, h.ClientHost, topics}})
 	}

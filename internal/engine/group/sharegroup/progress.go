@@ -22,9 +22,53 @@ type progress struct {
 	pages map[int64][]sharestate.Range // the slices are replaced, never modified
 }
 
+// meetTopic records the partitions of a topic that is new to the group, as having no position yet. share.auto.offset.reset applies
+// only to those. So a partition without state, in a topic that has some, was added later and starts at offset 0.
+//
+// So does a whole topic that a member was waiting for, such as the changelog of a table, which appears with the first partition.
+func (g *Group) meetTopic(id [16]byte) {
+	if g.topics[id] > 0 {
+		return
+	}
+	t, next := g.lookUp(id), int64(-1)
+	if g.awaits(t) {
+		next = 0
+	}
+	for index := range t.Partitions {
+		g.setPosition(assignor.Partition{Topic: id, Index: index}, next)
+	}
+}
+
+// awaits reports whether a member's last heartbeat asked for a topic before it existed.
+func (g *Group) awaits(t assignor.Topic) bool {
+	isSame := func(other assignor.Topic) bool { return other.ID == t.ID }
+	for _, m := range g.members {
+		if m.assigned != nil && slices.Contains(m.Topics, t.Name) && !slices.ContainsFunc(m.assigned, isSame) {
+			return true
+		}
+	}
+	return false
+}
+
+// lookUp returns a topic without a name or partitions if it does not exist.
+func (g *Group) lookUp(id [16]byte) assignor.Topic {
+	name, _ := g.host.Catalog.NameOf(id)
+	t, exists := g.host.Catalog.ByName(name)
+	if !exists || t.ID != id {
+		return assignor.Topic{}
+	}
+	return t
+}
+
+// setPosition also fences the leader that has loaded the partition.
+func (g *Group) setPosition(id assignor.Partition, next int64) {
+	g.write(Record{Kind: PositionKind, Partition: id, Value: Position{Next: next, Token: g.host.NewToken()}})
+}
+
 // Load hands the state of a partition to its leader, and fences everyone who loaded it before. The error is sharestate.ErrFenced.
 func (g *Group) Load(id assignor.Partition, leaderEpoch int32) (state sharestate.State, token int32, err error) {
-	position := Position{Next: -1, LeaderEpoch: leaderEpoch, Token: g.host.NewToken()}
+	g.meetTopic(id.Topic)
+	position := Position{LeaderEpoch: leaderEpoch, Token: g.host.NewToken()}
 	if p := g.partitions[id]; p != nil {
 		if leaderEpoch < p.LeaderEpoch {
 			return state, 0, sharestate.ErrFenced
@@ -61,12 +105,28 @@ func (g *Group) Store(id assignor.Partition, token int32, change sharestate.Stat
 
 // Reset makes every record from an offset on undelivered, and every earlier one finished.
 func (g *Group) Reset(id assignor.Partition, offset int64) {
-	g.Forget(id)
-	g.write(Record{Kind: PositionKind, Partition: id, Value: Position{Next: offset, Token: g.host.NewToken()}})
+	g.meetTopic(id.Topic)
+	g.deleteState(id)
+	g.setPosition(id, offset)
 }
 
-// Forget deletes the state of a partition.
-func (g *Group) Forget(id assignor.Partition) {
+// Forget deletes the progress in some partitions, so that share.auto.offset.reset applies to them again.
+func (g *Group) Forget(chosen func(assignor.Partition) bool) {
+	var forgotten []assignor.Partition
+	for _, id := range g.knownPartitions() {
+		if chosen(id) {
+			g.deleteState(id)
+			forgotten = append(forgotten, id)
+		}
+	}
+	for _, id := range forgotten {
+		if g.topics[id.Topic] > 0 { // it would count as added
+			g.setPosition(id, -1)
+		}
+	}
+}
+
+func (g *Group) deleteState(id assignor.Partition) {
 	if p := g.partitions[id]; p != nil {
 		for _, page := range slices.Sorted(maps.Keys(p.pages)) {
 			g.write(Record{Kind: PageKind, Partition: id, Page: page})
@@ -77,9 +137,25 @@ func (g *Group) Forget(id assignor.Partition) {
 
 // Partitions returns the partitions that have state, in order.
 func (g *Group) Partitions() []assignor.Partition {
-	return slices.SortedFunc(maps.Keys(g.partitions), func(a, b assignor.Partition) int {
-		return cmp.Or(bytes.Compare(a.Topic[:], b.Topic[:]), cmp.Compare(a.Index, b.Index))
-	})
+	return slices.SortedFunc(maps.Keys(g.partitions), comparePartitions)
+}
+
+// knownPartitions is [Group.Partitions] with those that were added to their topics.
+func (g *Group) knownPartitions() []assignor.Partition {
+	all := slices.Collect(maps.Keys(g.partitions))
+	for topic := range g.topics {
+		for index := range g.lookUp(topic).Partitions {
+			if id := (assignor.Partition{Topic: topic, Index: index}); g.partitions[id] == nil {
+				all = append(all, id)
+			}
+		}
+	}
+	slices.SortFunc(all, comparePartitions)
+	return all
+}
+
+func comparePartitions(a, b assignor.Partition) int {
+	return cmp.Or(bytes.Compare(a.Topic[:], b.Topic[:]), cmp.Compare(a.Index, b.Index))
 }
 
 // Offset is how far a group has come in a partition.
@@ -94,8 +170,11 @@ type Offset struct {
 
 // Offsets returns the position in each existing partition that has one, grouped by topic.
 func (g *Group) Offsets() (all []Offset) {
-	for _, id := range g.Partitions() {
+	for _, id := range g.knownPartitions() {
 		p := g.partitions[id]
+		if p == nil {
+			p = &progress{} // added, and not read yet
+		}
 		if name, exists := g.host.Catalog.NameOf(id.Topic); exists && p.Next >= 0 {
 			start, unfinished := sharestate.State{Next: p.Next, Pages: p.pages}.Progress()
 			all = append(all, Offset{name, id, start, p.Next, unfinished, p.LeaderEpoch})

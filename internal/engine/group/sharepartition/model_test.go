@@ -1,8 +1,10 @@
 package sharepartition
 
 import (
+	"iter"
 	"math"
 	"math/rand/v2"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -48,9 +50,18 @@ type model struct {
 	compacted map[string][]byte // the coordinator's log
 }
 
+// oneTopic is a catalog whose only topic has the zero id and one partition.
+type oneTopic struct{}
+
+func (oneTopic) ByName(string) (assignor.Topic, bool) {
+	return assignor.Topic{Name: "t", Partitions: 1}, true
+}
+func (oneTopic) NameOf([16]byte) (string, bool) { return "t", true }
+func (oneTopic) Names() iter.Seq[string]        { return slices.Values([]string{"t"}) }
+
 // kill restarts the leader and the coordinator, which replays its log in an arbitrary order of keys.
 func (m *model) kill() {
-	m.group = sharegroup.New(sharegroup.Host{NewToken: m.random.Int32, Append: func(r sharegroup.Record) {
+	m.group = sharegroup.New(sharegroup.Host{Catalog: oneTopic{}, NewToken: m.random.Int32, Append: func(r sharegroup.Record) {
 		key, value, err := records.Encode(coordinator.ShareRecord{Group: "g", Record: r})
 		require.NoError(m, err)
 		m.compacted[string(key)] = value

@@ -154,3 +154,51 @@ func TestTheStateLoadsInAnyOrderAndADeletionLeavesNoKey(t *testing.T) {
 		require.Nil(t, value, "%+v", key)
 	}
 }
+
+func TestOnlyAPartitionThatWasAddedToAKnownTopicStartsAtItsFirstOffset(t *testing.T) {
+	jobs := func(index int32) assignor.Partition { return assignor.Partition{Topic: jobs0.Topic, Index: index} }
+	for name, meet := range map[string]func(*sharegroup.Group){
+		"by a heartbeat": func(g *sharegroup.Group) { _, _ = g.Heartbeat(beat("a", sharegroup.JoinEpoch, "jobs")) },
+		"by a fetch":     func(g *sharegroup.Group) { _, _, _ = g.Load(jobs0, 0) },
+		"by a reset":     func(g *sharegroup.Group) { g.Reset(jobs0, 7) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newShard()
+			startOf := func(index int32) int64 {
+				state, _, err := s.load().Load(jobs(index), 0)
+				require.NoError(t, err)
+				return state.Next
+			}
+			meet(s.load())
+			s.topic.Partitions = 4
+			require.Contains(t, s.load().Offsets(), sharegroup.Offset{Topic: "jobs", Partition: jobs(2)}, "it has a lag before any fetch")
+			require.EqualValues(t, -1, startOf(1))
+			require.EqualValues(t, 0, startOf(2))
+
+			s.load().Forget(func(id assignor.Partition) bool { return id.Index >= 2 })
+			require.EqualValues(t, -1, startOf(2))
+			require.EqualValues(t, -1, startOf(3))
+
+			s.load().Forget(func(assignor.Partition) bool { return true })
+			require.Empty(t, s.load().Partitions())
+			s.topic.Partitions = 5
+			require.EqualValues(t, -1, startOf(4), "the topic is new again")
+		})
+	}
+}
+
+func TestATopicThatIsCreatedWhileAMemberWaitsForItStartsAtItsFirstOffset(t *testing.T) {
+	for awaited, want := range map[string]int64{"jobs": 0, "another": -1} {
+		s := newShard()
+		s.topic = assignor.Topic{}
+		g := s.load()
+		_, err := g.Heartbeat(beat("early", sharegroup.JoinEpoch, awaited))
+		require.NoError(t, err)
+		s.topic = newShard().topic
+		_, err = g.Heartbeat(beat("late", sharegroup.JoinEpoch, "jobs"))
+		require.NoError(t, err)
+		state, _, err := s.load().Load(jobs0, 0)
+		require.NoError(t, err)
+		require.Equal(t, want, state.Next, awaited)
+	}
+}
