@@ -1,6 +1,6 @@
 // Package runner runs the shards of a group coordinator. A shard is a partition of __consumer_offsets: one goroutine
 // reads it when it starts, then handles requests and timers, appends what package coordinator asks for, and releases
-// answers when everything they depend on is durable.
+// answers when everything they depend on is durable, and no other node has taken the partition over.
 //
 // [Runner] finds the shard of a request and starts it when it is first needed. A [Log] is what it needs of a partition;
 // the server implements one over the partition's log. [Pool] does the same for any other [Machine] that keeps its state

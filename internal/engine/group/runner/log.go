@@ -44,6 +44,10 @@ type PartitionLog interface {
 	// concurrent use and does not block.
 	Leading() bool
 
+	// CheckLeader begins to check that no other node has taken the partition over, which Leading may not know yet. It does not
+	// block. wait returns nil if none had done so before the call. wait is nil outside a cluster.
+	CheckLeader() (wait func(context.Context) error)
+
 	// AppendAtomic is Append without the limit of MaxBatchBytes. The batch belongs to t, unless that is nil.
 	AppendAtomic(ctx context.Context, ms int64, records []KeyValue, t *Transaction) (Pending, error)
 

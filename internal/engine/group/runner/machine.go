@@ -68,6 +68,7 @@ func (s *Shard) Write(write func(ctx context.Context, ms int64) (Pending, error)
 func (s *Shard) track(pending Pending, err error) error {
 	if pending != nil {
 		s.flying = append(s.flying, flight{pending: pending})
+		s.isFresh = true
 	}
 	if errors.Is(err, ErrEnded) {
 		s.Fail(err)
@@ -86,7 +87,7 @@ func (s *Shard) Expedite() {
 	}
 }
 
-// Reply sends replies once everything appended so far is durable.
+// Reply sends replies once everything appended so far is durable, unless another node has taken the partition over.
 func (s *Shard) Reply(replies ...coordinator.Reply) {
 	if s.failed == nil {
 		s.release(replies)

@@ -40,7 +40,8 @@ type Shard struct {
 	machine Machine
 	waiting map[coordinator.Ticket]*Call
 	ticket  coordinator.Ticket
-	flying  []flight // appended and not yet durable, in order
+	flying  []flight // in order
+	isFresh bool     // the last flight began in this turn of the loop, so it shows whether the shard still led then
 	timer   *time.Timer
 	skew    int64
 	failed  error
@@ -58,7 +59,7 @@ const (
 	over     state = 3
 )
 
-// flight is a set of records that are not durable yet, and the replies that depend on them.
+// flight is a set of records that are not durable yet, or a check of the leadership, and the replies that depend on it.
 type flight struct {
 	pending Pending
 	replies []coordinator.Reply
@@ -176,6 +177,7 @@ func (s *Shard) nowMs() int64 {
 // serve handles requests and timers until the shard stops, or its log ends, which is the error.
 func (s *Shard) serve() error {
 	for {
+		s.isFresh = false
 		s.arm()
 		select {
 		case <-s.news:
@@ -246,13 +248,46 @@ func clientError(err error) error {
 	return err
 }
 
-// release sends replies when everything appended before them is durable.
+// release sends replies when everything appended before them is durable, and the shard is known to have led after their requests
+// arrived. An append of this turn shows that. An earlier one does not: it may have been committed just before another node took over.
 func (s *Shard) release(replies []coordinator.Reply) {
+	if len(replies) > 0 && !s.isFresh {
+		s.checkLeadership()
+	}
 	if n := len(s.flying); n > 0 {
 		s.flying[n-1].replies = append(s.flying[n-1].replies, replies...)
 		return
 	}
 	s.give(replies)
+}
+
+// leadershipCheck is a [Pending] without records.
+type leadershipCheck struct {
+	done chan struct{}
+	err  error
+}
+
+func (c *leadershipCheck) Done() <-chan struct{} { return c.done }
+
+func (c *leadershipCheck) Err() error { return c.err }
+
+// checkLeadership holds later replies until the log has confirmed that no other node leads it. If one does, the shard ends.
+func (s *Shard) checkLeadership() {
+	s.isFresh = true
+	log, ok := s.log.(PartitionLog)
+	if !ok {
+		return
+	}
+	wait := log.CheckLeader()
+	if wait == nil {
+		return
+	}
+	check := &leadershipCheck{done: make(chan struct{})}
+	s.flying = append(s.flying, flight{pending: check})
+	s.tasks.Go(func() {
+		check.err = wait(s.life)
+		close(check.done)
+	})
 }
 
 func (s *Shard) give(replies []coordinator.Reply) {

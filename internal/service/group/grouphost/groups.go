@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/engine/group/coordinator"
+	"github.com/tidemark-io/tidemark/internal/engine/group/records"
 	"github.com/tidemark-io/tidemark/internal/engine/group/runner"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/service/backend"
@@ -81,9 +82,11 @@ var _ backend.Groups = (*Host)(nil)
 // Open starts the group coordinator. Shards that hold anything begin to load in the background. The caller closes it.
 func Open(o Options) *Host {
 	c := o.Groups.withDefaults()
+	unusedKey, _, _ := records.Encode(coordinator.OffsetRecord{Partition: -1}) // only long names fail
 	h := &Host{config: o, topic: &statetopic.Topic{
 		Cluster: o.Cluster, Name: OffsetsTopic, Coordinator: "group coordinator",
 		InitialPartitions: c.OffsetsPartitions, Settings: OffsetsSettings(),
+		Leaders: &statetopic.Leaders{Cluster: o.Cluster, Meta: o.Meta}, UnusedKey: unusedKey,
 	}}
 	h.settings = &ConfigStore{Meta: o.Meta, Definitions: append(Definitions(c), shareDefinitions(c)...)}
 	options := h.topic.RunnerOptions()

@@ -68,9 +68,11 @@ var _ backend.Transactions = (*TxnHost)(nil)
 
 // OpenTxns starts the coordinator. The caller closes it, before the group coordinator.
 func OpenTxns(o TxnOptions) *TxnHost {
+	unusedKey, _ := txn.Record{}.Encode() // no producer has an empty transactional id
 	h := &TxnHost{options: o, topic: &statetopic.Topic{
 		Cluster: o.Cluster, Name: txn.Topic, Coordinator: "transaction coordinator",
 		InitialPartitions: cmp.Or(o.Partitions, DefaultTxnPartitions), Settings: TxnTopicSettings(),
+		Leaders: o.Offsets.Leaders, UnusedKey: unusedKey,
 	}}
 	h.shards = runner.NewPool(h.topic.RunnerOptions(), h.newMachine)
 	h.metrics = observe.Transactions(o.Env.Reg, h.summary)

@@ -16,6 +16,7 @@ import (
 type Log struct {
 	log   *partition.Log
 	epoch int32
+	topic *Topic
 }
 
 var _ runner.PartitionLog = Log{}
@@ -192,6 +193,13 @@ func (l Log) LeaderEpoch() int32 { return l.epoch }
 
 // Leading reports whether this node still leads in that epoch.
 func (l Log) Leading() bool { return l.log.LeadsIn(l.epoch) }
+
+// CheckLeader implements runner.PartitionLog.
+func (l Log) CheckLeader() (wait func(context.Context) error) {
+	return l.topic.Leaders.Check(l.log, l.epoch, func(ctx context.Context) (runner.Pending, error) {
+		return l.AppendAtomic(ctx, l.topic.Env.Now().UnixMilli(), []runner.KeyValue{{Key: l.topic.UnusedKey}}, nil)
+	})
+}
 
 func (l Log) append(ctx context.Context, ms int64, records []runner.KeyValue, header batch.BuilderOptions, o partition.AppendOptions,
 ) (runner.Pending, error) {

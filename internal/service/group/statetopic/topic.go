@@ -67,6 +67,10 @@ type Topic struct {
 	Name        string
 	Coordinator string // for log messages, such as "group coordinator"
 
+	// Leaders checks the leadership of the topic's partitions. It may write a tombstone with UnusedKey, which must change no state.
+	Leaders   *Leaders
+	UnusedKey []byte
+
 	// What the topic is created with.
 	InitialPartitions int32
 	Settings          map[string]string
@@ -115,7 +119,7 @@ func (t *Topic) Find(ctx context.Context, key string) (node int32, err error) {
 func (t *Topic) Open(index int32) (Log, error) {
 	log, epoch, err := t.Lead(t.Name, index)
 	if err == nil {
-		return Log{log, epoch}, nil
+		return Log{log, epoch, t}, nil
 	}
 	switch topic, p, _ := t.Locate(t.Name, index); {
 	case p.Leader >= 0 && p.Leader != t.Env.NodeID:

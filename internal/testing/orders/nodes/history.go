@@ -103,7 +103,9 @@ func (c *cluster) observe() {
 			cancel()
 		}
 	}
-	c.observeGroup()
+	for _, m := range c.machines {
+		c.observeGroupAt(m.id) // a former coordinator too
+	}
 }
 
 // consume is [client.read], and notes what it has shown.
@@ -132,14 +134,15 @@ func (c *cluster) consume(ctx context.Context, node int32, h *history) (records 
 }
 
 // observeGroup reports whether the group's coordinator has answered, or no offset was committed.
-func (c *cluster) observeGroup() bool {
+func (c *cluster) observeGroup() bool { return c.observeGroupAt(c.leader(Offsets)) }
+
+func (c *cluster) observeGroupAt(coordinator int32) bool {
 	least := locked(c, func() int64 { return c.groupOffset })
 	if least == 0 {
 		return true
 	}
 	ctx, cancel := context.WithTimeout(c.life, requestPatience)
 	defer cancel()
-	coordinator := c.leader(Offsets)
 	response, err := (&kmsg.OffsetFetchRequest{Version: 5, Group: group}).RequestWith(ctx, c.at(coordinator))
 	if err != nil || response.ErrorCode != 0 {
 		return false
