@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"context"
 	"errors"
 	"sync"
 	"time"
@@ -18,7 +19,7 @@ import (
 
 // # ShareFetch (78): versions 1-2
 //
-// Acknowledges records of a share group and acquires more, in a session that ends with its connection. The answer waits until the
+// Acknowledges records of a share group and acquires more, in a session; see [sharefetch.Connection]. The answer waits until the
 // acknowledgements are durable, and then for at most max wait until any record can be acquired; min bytes is not waited for.
 // Transaction markers, aborted records and batches that are not due are never sent.
 //
@@ -40,6 +41,9 @@ func shareFetchAPI() api {
 
 // maxShareFetchBytes bounds the records of a response, which are copied through memory.
 const maxShareFetchBytes = 4 << 20
+
+// ackWait is how long a fetch is held whose member must first acknowledge records.
+const ackWait = 50 * time.Millisecond
 
 // shareFetchAnswer acquires records when its turn to be written comes.
 type shareFetchAnswer struct {
@@ -131,6 +135,7 @@ func (f *shareFetchAnswer) write(w *answerWriter) error {
 	if withinQuota && len(f.partitions) > 0 {
 		defer f.releaseBuffer()
 		f.collect(w)
+		f.confirm(w.ctx)
 	}
 	if w.ctx.Err() != nil {
 		return w.ctx.Err()
@@ -170,12 +175,25 @@ func (f *shareFetchAnswer) collect(w *answerWriter) {
 		if f.attempt(watch) || !time.Now().Before(f.deadline) {
 			return
 		}
+		if f.fetch.AwaitsAcks && time.Until(f.deadline) > ackWait {
+			f.deadline = time.Now().Add(ackWait)
+			f.fetch.Wait = min(f.fetch.Wait, ackWait)
+		}
 		f.attempts++
 		f.releaseBuffer()
 		select {
 		case <-waker.C():
 		case <-w.startTimer(time.Now().Add(f.fetch.Wait)):
 		case <-w.hurry:
+		}
+	}
+}
+
+// confirm withholds the records of the partitions that another node has taken over.
+func (f *shareFetchAnswer) confirm(ctx context.Context) {
+	for _, it := range f.items {
+		if err := it.acquired.Confirm(ctx); err != nil {
+			it.acquired, it.fetchErr = sharefetch.Acquired{}, err
 		}
 	}
 }

@@ -72,6 +72,8 @@ type conn struct {
 		sync.Mutex
 		reason backend.CloseReason // the first cause of the end
 		cause  error
+		// wasIdle says that the connection had been unused for a while when it ended.
+		wasIdle bool
 	}
 }
 
@@ -144,7 +146,20 @@ func (c *conn) end(reason backend.CloseReason, cause error) {
 	defer c.mu.Unlock()
 	if c.mu.reason == "" {
 		c.mu.reason, c.mu.cause = reason, cause
+		isAnswered := c.waiting.Load() == 0
+		unused := time.Since(c.opened) - time.Duration(c.active.Load())
+		c.mu.wasIdle = reason == backend.ClosedIdle || (isAnswered && unused >= leastIdleTime)
 	}
+}
+
+// leastIdleTime is after how long the end of an unused connection no longer shows that its client has died. Clients and proxies close
+// such connections, usually after 20 s or more.
+const leastIdleTime = 3 * time.Second
+
+func (c *conn) wasIdle() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.mu.wasIdle
 }
 
 // reason is the first cause of the end, or empty.

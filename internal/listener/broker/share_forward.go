@@ -20,7 +20,7 @@ import (
 )
 
 // Only a leader hands out the records of a share group. So for a member's session, a proxy (zone_leaders.go) opens one of its own at
-// each leader. That has its own connection, whose end releases the member's records there.
+// each leader. That has its own connection, and is closed with the member's, which releases the member's records there.
 //
 // A fetch asks one leader at a time, and ends with the first that has records. So no leader acquires records that the member does
 // not get, and the member's limits hold.
@@ -43,6 +43,7 @@ const (
 
 	forwardedShareVersion = 2
 	forwardedShareTimeout = 15 * time.Second
+	closeLinkTimeout      = time.Second
 	// A waiting fetch divides shareRound among its leaders, but waits leastShareWait at each.
 	shareRound     = 100 * time.Millisecond
 	leastShareWait = 10 * time.Millisecond
@@ -50,9 +51,12 @@ const (
 
 // shareLink is a proxy's session at one leader, for one session of a member.
 type shareLink struct {
+	leader  int32
+	connect func(ctx context.Context, node int32) (PeerConn, error)
+
 	mu         sync.Mutex // held during a request
 	conn       PeerConn   // nil while there is no session
-	unbind     func() bool
+	isClosed   bool
 	epoch      int32
 	partitions map[assignor.Partition]bool
 }
@@ -65,13 +69,53 @@ type shareLinkKey struct {
 // lockLink returns the link to a leader, which lives as long as the member's session. The caller unlocks it.
 func (s *shareCall) lockLink(leader int32) *shareLink {
 	links, key := &s.server.shareLinks, shareLinkKey{s.member, leader}
-	found, existed := links.LoadOrStore(key, &shareLink{})
-	if !existed {
-		context.AfterFunc(s.member.Context(), func() { links.Delete(key) })
-	}
+	found, existed := links.LoadOrStore(key, &shareLink{leader: leader, connect: s.server.options.ConnectPeer})
 	link, _ := found.(*shareLink)
+	if !existed {
+		closing := &kmsg.ShareAcknowledgeRequest{
+			Version: forwardedShareVersion, GroupID: new(s.group), MemberID: s.forwardedMember(), ShareSessionEpoch: sharefetch.CloseEpoch,
+		}
+		context.AfterFunc(s.member.Context(), func() {
+			links.Delete(key)
+			link.close(closing)
+		})
+	}
 	link.mu.Lock()
 	return link
+}
+
+// close ends the session at the leader, which would otherwise keep the locks if the connection was idle.
+func (l *shareLink) close(closing *kmsg.ShareAcknowledgeRequest) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.conn != nil {
+		ctx, cancel := context.WithTimeout(context.Background(), closeLinkTimeout)
+		defer cancel()
+		_, _ = l.Request(ctx, closing) // after a failure the locks run out
+		l.finishLocked(false)
+	}
+	l.isClosed = true
+}
+
+// Request sends a request of the session, under the link's lock. The leader keeps the session of a connection that was closed while
+// idle, so a failed request is repeated on a new one. If the first has arrived after all, the leader refuses the epoch of the second.
+func (l *shareLink) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	if l.conn != nil {
+		resp, err := l.conn.Request(ctx, req)
+		if err == nil || ctx.Err() != nil {
+			return resp, err
+		}
+		l.conn.Close()
+	}
+	if l.isClosed || l.connect == nil {
+		return nil, backend.ErrNotLeader
+	}
+	conn, err := l.connect(ctx, l.leader)
+	if err != nil {
+		return nil, err
+	}
+	l.conn = conn
+	return conn.Request(ctx, req)
 }
 
 // forwardedMember differs from the member's id, since the member and its other proxies may have sessions at the same leader.
@@ -85,8 +129,9 @@ func (l *shareLink) finishLocked(succeeded bool) {
 		l.epoch = l.epoch%math.MaxInt32 + 1
 		return
 	}
-	l.unbind()
-	l.conn.Close()
+	if l.conn != nil {
+		l.conn.Close()
+	}
 	l.conn, l.epoch, l.partitions = nil, sharefetch.OpenEpoch, nil
 }
 
@@ -152,7 +197,7 @@ func (s *shareCall) acknowledgeAtLeader(leader int32, topics []kmsg.ShareAcknowl
 	req := &kmsg.ShareAcknowledgeRequest{
 		Version: forwardedShareVersion, GroupID: &s.group, MemberID: s.forwardedMember(), ShareSessionEpoch: link.epoch, IsRenewAck: mayRenew, Topics: topics,
 	}
-	resp, err := req.RequestWith(ctx, link.conn)
+	resp, err := req.RequestWith(ctx, link)
 	link.finishLocked(err == nil && resp.ErrorCode == codeNone)
 	if link.conn == nil {
 		return nil
@@ -193,7 +238,7 @@ func (f *shareFetchAnswer) leaderWait(leaders int) time.Duration {
 func (f *shareFetchAnswer) fetchAtLeader(leader int32, partitions []assignor.Partition, wait time.Duration) (ready bool) {
 	link := f.lockLink(leader)
 	defer link.mu.Unlock()
-	resp, err := f.exchangeLocked(link, leader, partitions, wait)
+	resp, err := f.exchangeLocked(link, partitions, wait)
 	if err != nil {
 		for _, id := range partitions {
 			f.item(id).fetchErr = fmt.Errorf("%w: the session at node %d has failed", backend.ErrNotLeader, leader)
@@ -221,20 +266,9 @@ func (f *shareFetchAnswer) fetchAtLeader(leader int32, partitions []assignor.Par
 }
 
 // exchangeLocked makes the link's session have exactly these partitions, and fetches them.
-func (f *shareFetchAnswer) exchangeLocked(link *shareLink, leader int32, partitions []assignor.Partition, wait time.Duration,
-) (*kmsg.ShareFetchResponse, error) {
+func (f *shareFetchAnswer) exchangeLocked(link *shareLink, partitions []assignor.Partition, wait time.Duration) (*kmsg.ShareFetchResponse, error) {
 	ctx, cancel := context.WithTimeout(f.conn.ctx, forwardedShareTimeout)
 	defer cancel()
-	if link.conn == nil {
-		if f.server.options.ConnectPeer == nil {
-			return nil, backend.ErrNotLeader
-		}
-		conn, err := f.server.options.ConnectPeer(ctx, leader)
-		if err != nil {
-			return nil, err
-		}
-		link.conn, link.unbind = conn, context.AfterFunc(f.member.Context(), conn.Close)
-	}
 	req := &kmsg.ShareFetchRequest{
 		Version: forwardedShareVersion, GroupID: &f.group, MemberID: f.forwardedMember(), ShareSessionEpoch: link.epoch,
 		MaxWaitMillis: int32(wait.Milliseconds()), MaxBytes: int32(f.fetch.MaxBytes), MaxRecords: int32(f.fetch.MaxRecords),
@@ -244,7 +278,7 @@ func (f *shareFetchAnswer) exchangeLocked(link *shareLink, leader int32, partiti
 	}
 	req.UnknownTags.Set(memberTag, []byte(f.proxied.zone+"\x00"+f.clientID))
 	link.updateLocked(req, partitions)
-	resp, err := req.RequestWith(ctx, link.conn)
+	resp, err := req.RequestWith(ctx, link)
 	if err == nil {
 		err = leaderError(resp.ErrorCode)
 	}

@@ -59,6 +59,7 @@ const maxShareID = 1<<15 - 1
 func (c *call) beginShare(group, member string, epoch int32) (s *shareCall, err error) {
 	c.proxied = c.zoned()
 	s = &shareCall{call: c, group: group, memberID: member, byID: map[assignor.Partition]*shareItem{}}
+	connection := sharefetch.Connection{Context: c.conn.ctx, WasIdle: c.conn.wasIdle}
 	switch shares := c.server.options.Shares; {
 	case shares == nil:
 		err = &codedError{codeUnsupportedVersion, "This server has no share groups."}
@@ -67,9 +68,9 @@ func (c *call) beginShare(group, member string, epoch int32) (s *shareCall, err 
 	case strings.Contains(member, proxySeparator) && !c.allowed(auth.ClusterAction, auth.Cluster()):
 		err = &codedError{codeInvalidRequest, "A member id cannot contain a zero byte."}
 	case epoch == sharefetch.OpenEpoch:
-		s.member, err = shares.Sessions.Open(c.conn.ctx, group, member)
+		s.member, err = shares.Sessions.Open(connection, group, member)
 	default:
-		s.member, err = shares.Sessions.Resume(group, member, epoch)
+		s.member, err = shares.Sessions.Resume(connection, group, member, epoch)
 	}
 	return s, err
 }

@@ -169,6 +169,14 @@ func TestEveryOrderOfAGroupsCommitBesideAnElection(t *testing.T) {
 	})
 }
 
+func TestEveryOrderOfAShareFetchAtAFormerLeader(t *testing.T) {
+	nodes.Explore(t, nodes.Scene{
+		Topics: []nodes.Topic{{Name: nodes.Offsets, Replicas: []int32{3}, Kind: nodes.Internal}, {Name: "t", Replicas: []int32{1, 2}}},
+		Before: []nodes.Action{nodes.JoinShareGroup("t"), nodes.Attempt(nodes.Accept("t", 1)), nodes.Write("t"), nodes.Write("t")},
+		Steps:  []nodes.Action{nodes.Elect("t", 2), nodes.WithoutFaults(nodes.Sequence(nodes.Accept("t", 2), nodes.Attempt(nodes.Accept("t", 1))))},
+	})
+}
+
 func TestEveryOrderOfAnAbsenceBeyondTheRetentionOfDeletes(t *testing.T) {
 	nodes.Explore(t, nodes.Scene{
 		Topics: append(topicOnAll(nodes.Compacted), nodes.Topic{Name: nodes.Transactions, Replicas: []int32{2, 3}, Kind: nodes.Internal}),

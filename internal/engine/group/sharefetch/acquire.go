@@ -25,12 +25,32 @@ type Fetch struct {
 	Records int64
 	// Wait is lowered to when another attempt may find records although no log has fired its wakers.
 	Wait time.Duration
+	// AwaitsAcks says that the member gets no more records until it has acknowledged those that it holds. The caller answers soon,
+	// since the acknowledgements may be queued behind this fetch.
+	AwaitsAcks bool
 }
 
 // Acquired is what a member got of one partition.
 type Acquired struct {
 	Batches []byte // whole, so they may hold other records too; aliases [Fetch.Buffer]
 	Ranges  []sharestate.Range
+
+	queue      *queue
+	waitLeader func(context.Context) error // may be nil
+	metSuspect bool                        // the next record is one that may crash its member; see [Session.Acquire]
+}
+
+// Confirm returns nil if the records may be sent. Otherwise another node may have taken the partition over, and members may have
+// accepted the records there. Errors match partition.ErrNotLeader, unless ctx ends.
+func (a Acquired) Confirm(ctx context.Context) error {
+	if a.waitLeader == nil {
+		return nil
+	}
+	err := a.waitLeader(ctx)
+	if err != nil && ctx.Err() == nil {
+		a.queue.stop(err) // the locks end with it, and the records keep their attempt
+	}
+	return err
 }
 
 const (
@@ -53,17 +73,23 @@ type acquisition struct {
 	member    string
 	isolation partition.Isolation
 	now, wall int64 // ms
+	holdsNone bool  // the member is known to hold no record on this node
 
 	offset  int64 // nothing below is looked at again
 	scanned int
 	full    bool // the next batch does not fit
 	ranges  []sharestate.Range
+
+	metSuspect bool
 }
 
-func (q *queue) acquire(member string, settings Settings, f *Fetch) (got Acquired, err error) {
+func (q *queue) acquire(member string, settings Settings, f *Fetch, holdsNone bool) (got Acquired, err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	a := acquisition{queue: q, fetch: f, member: member, isolation: settings.Isolation, now: q.manager.now(), wall: q.manager.o.Now().UnixMilli()}
+	a := acquisition{
+		queue: q, fetch: f, member: member, isolation: settings.Isolation, now: q.manager.now(), wall: q.manager.o.Now().UnixMilli(),
+		holdsNone: holdsNone,
+	}
 	if !q.advanceLocked(settings.Limits, a.now) {
 		return got, nil
 	}
@@ -72,8 +98,11 @@ func (q *queue) acquire(member string, settings Settings, f *Fetch) (got Acquire
 	for more := true; more && err == nil && !a.satisfied(); {
 		more, err = a.read()
 	}
+	got.metSuspect = a.metSuspect
 	if len(a.ranges) > 0 {
-		return Acquired{f.Buffer[begin:], a.ranges}, nil // an error recurs with the next fetch
+		got.Batches, got.Ranges, got.queue = f.Buffer[begin:], a.ranges, q
+		got.waitLeader = q.manager.o.Coordinator.CheckLeader(q.log, q.epoch, q.commit)
+		return got, nil // an error recurs with the next fetch
 	}
 	if at := q.state.NextEvent(a.now); a.scanned >= maxScan {
 		f.Wait = 0
@@ -157,20 +186,20 @@ func (a *acquisition) take(b batch.Batch, aborted *[]partition.AbortedTxn) bool 
 }
 
 // lock acquires records of one batch and returns their number. A last attempt is the only record of its fetch, so that a record
-// on which members crash does not use up the attempts of its neighbours.
+// on which members fail does not use up the attempts of its neighbours.
 func (a *acquisition) lock(first, last int64) (n int64) {
 	f, limit := a.fetch, int64(math.MaxInt64)
 	if f.Exact {
 		limit = f.MaxRecords - f.Records
 	}
-	suspect, found := a.queue.state.LastAttempt(first, last)
+	suspect, mayCrash, found := a.queue.state.LastAttempt(first, last)
 	if found {
-		last, a.full = suspect-1, true
+		last, a.full, a.metSuspect = suspect-1, true, mayCrash
 	}
 	if first <= last {
 		n = a.queue.state.Acquire(&a.ranges, a.member, first, last, limit, a.now)
 	}
-	if found && f.Records+n == 0 {
+	if found && f.Records+n == 0 && (a.holdsNone || !mayCrash) {
 		n, f.MaxRecords = a.queue.state.Acquire(&a.ranges, a.member, suspect, suspect, 1, a.now), 1
 	}
 	f.Records += n

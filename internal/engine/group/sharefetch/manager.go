@@ -29,6 +29,9 @@ type Coordinator interface {
 	LoadShare(ctx context.Context, group string, id assignor.Partition, leaderEpoch int32) (sharestate.State, int32, error)
 	// StoreShare returns nil when a change is durable. After an error the change may still be applied, until the next load.
 	StoreShare(ctx context.Context, group string, id assignor.Partition, token int32, change sharestate.State) error
+	// CheckLeader begins to check that no other node has taken a log over. It does not block. wait returns nil if none had done so
+	// before the call, and is nil outside a cluster. It may call store, which fails once a later leader has loaded the state.
+	CheckLeader(log *partition.Log, epoch int32, store func() *Commit) (wait func(context.Context) error)
 	// ShareSettings does not block.
 	ShareSettings(group string) Settings
 }

@@ -30,6 +30,12 @@ func (c *Commit) Wait(ctx context.Context) error {
 	}
 }
 
+// Done is closed when the write has ended.
+func (c *Commit) Done() <-chan struct{} { return c.done }
+
+// Err is the result of the write, once Done is closed.
+func (c *Commit) Err() error { return c.err }
+
 // queue is a share-partition during one leader epoch, while sessions use it. Memory changes first; if a write fails, the queue
 // stops and its successor starts from what the coordinator has.
 type queue struct {
@@ -88,6 +94,19 @@ func (q *queue) detach(member string) {
 		q.log.Wake()
 	}
 	q.commitLocked()
+}
+
+// holds reports whether a member has locks.
+func (q *queue) holds(member string) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.state != nil && q.state.Holds(member, q.manager.now())
+}
+
+func (q *queue) commit() *Commit {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.commitLocked()
 }
 
 // commitLocked asks for a write. It is completed only if the queue has not stopped yet.

@@ -33,12 +33,18 @@ type Session struct {
 
 	mu         sync.Mutex
 	closed     bool
-	epoch      int32       // of the next request
-	unbind     func() bool // from the connection
+	epoch      int32 // of the next request
 	partitions []assignor.Partition
 	attached   map[assignor.Partition]attachment // also partitions that are no longer fetched: the member may still hold records
 	settings   Settings
 	settingsAt int64
+
+	connection Connection // or, while there is none, the time until locksEnd
+	isOffline  bool       // it has no connection
+	unbind     func()     // from the connection
+	locksEnd   int64      // no lock that the member was told of lasts longer
+
+	suspect *assignor.Partition // where the member has or awaits a record that it must hold alone; else nil
 }
 
 type attachment struct {
@@ -46,14 +52,16 @@ type attachment struct {
 	verified *Commit
 }
 
-// Open starts a session that lasts until it is closed or connection ends. If the member has one, it keeps its records. The error
-// is sharestate.ErrTooManySessions or sharestate.ErrNoSession.
-func (m *Manager) Open(connection context.Context, group, member string) (*Session, error) {
+// Open starts a session that lasts until it is closed or ends with its [Connection]. If the member has one, it keeps its records.
+// The error is sharestate.ErrTooManySessions or sharestate.ErrNoSession.
+func (m *Manager) Open(connection Connection, group, member string) (*Session, error) {
 	key := sessionKey{group, member}
 	m.mu.Lock()
 	s := m.sessions[key]
 	if s == nil && len(m.sessions) < maxSessions {
-		s = &Session{manager: m, key: key, attached: map[assignor.Partition]attachment{}, unbind: func() bool { return true }, settingsAt: -settingsMs}
+		s = &Session{
+			manager: m, key: key, attached: map[assignor.Partition]attachment{}, settingsAt: -settingsMs, connection: connection, unbind: func() {},
+		}
 		s.life, s.end = context.WithCancel(context.Background())
 		m.sessions[key] = s
 	}
@@ -63,16 +71,18 @@ func (m *Manager) Open(connection context.Context, group, member string) (*Sessi
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.unbind() || s.closed {
-		return nil, sharestate.ErrNoSession // it is closing; the client tries again
+	s.checkConnectionLocked()
+	if s.closed {
+		return nil, sharestate.ErrNoSession // the client tries again
 	}
-	s.epoch, s.partitions, s.unbind = 1, nil, context.AfterFunc(connection, s.Close)
+	s.epoch, s.partitions = 1, nil
+	s.bindLocked(connection)
 	return s, nil
 }
 
 // Resume returns the session of a request with an epoch other than [OpenEpoch]. Errors are sharestate.ErrNoSession and
 // sharestate.ErrSessionEpoch.
-func (m *Manager) Resume(group, member string, epoch int32) (*Session, error) {
+func (m *Manager) Resume(connection Connection, group, member string, epoch int32) (*Session, error) {
 	m.mu.Lock()
 	s := m.sessions[sessionKey{group, member}]
 	m.mu.Unlock()
@@ -81,8 +91,15 @@ func (m *Manager) Resume(group, member string, epoch int32) (*Session, error) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.checkConnectionLocked()
+	if s.closed {
+		return nil, sharestate.ErrNoSession
+	}
 	if epoch != s.epoch && epoch != CloseEpoch {
 		return nil, sharestate.ErrSessionEpoch
+	}
+	if s.isOffline {
+		s.bindLocked(connection)
 	}
 	s.epoch = s.epoch%math.MaxInt32 + 1
 	return s, nil
@@ -95,6 +112,10 @@ func (s *Session) Context() context.Context { return s.life }
 func (s *Session) Close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.closeLocked()
+}
+
+func (s *Session) closeLocked() {
 	if s.closed {
 		return
 	}
@@ -131,6 +152,9 @@ func (s *Session) Update(add, forget []assignor.Partition) []assignor.Partition 
 	if first == 0 { // members start at different partitions
 		rand.Shuffle(len(add), func(i, j int) { add[i], add[j] = add[j], add[i] })
 	}
+	if s.suspect != nil { // records of other partitions would keep the member from getting it
+		first = max(slices.Index(s.partitions, *s.suspect), 0)
+	}
 	s.partitions = slices.DeleteFunc(slices.Concat(s.partitions[first:], s.partitions[:first], add), func(id assignor.Partition) bool {
 		drop := seen[id]
 		seen[id] = true
@@ -139,11 +163,13 @@ func (s *Session) Update(add, forget []assignor.Partition) []assignor.Partition 
 	return s.partitions
 }
 
-// LockMs returns how long the member may hold a record.
+// LockMs returns how long the member may hold a record. Each answer calls it, so the session knows when its last lock ends.
 func (s *Session) LockMs() int32 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return int32(s.settingsLocked().LockMs)
+	lockMs := s.settingsLocked().LockMs
+	s.locksEnd = max(s.locksEnd, s.manager.now()+lockMs)
+	return int32(lockMs)
 }
 
 func (s *Session) settingsLocked() Settings {
@@ -169,13 +195,21 @@ func (s *Session) Acknowledge(log *partition.Log, acks []sharepartition.Ack) (*C
 }
 
 // Acquire locks records of a log that this node leads, and adds them to f. It waits only for the disk; when it finds nothing, the
-// caller waits for the log's wakers, at most for f.Wait.
+// caller waits for the log's wakers, at most for f.Wait. It sends the records only after [Acquired.Confirm].
+//
+// A crash costs an attempt of every record that the member holds, also of those that its client has fetched ahead. So the last attempt
+// of a record that may have crashed a member waits until this one holds nothing else here, and nothing follows until it has ended.
 func (s *Session) Acquire(log *partition.Log, f *Fetch) (Acquired, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.closed {
+	if s.closed || f.AwaitsAcks {
 		return Acquired{}, nil
 	}
+	if s.suspect != nil && s.holdsAnyLocked() {
+		f.AwaitsAcks = true
+		return Acquired{}, nil
+	}
+	s.suspect = nil
 	id := idOf(log)
 	a, ok := s.attached[id]
 	if ok && !a.queue.serves(log) {
@@ -192,8 +226,26 @@ func (s *Session) Acquire(log *partition.Log, f *Fetch) (Acquired, error) {
 	}
 	select {
 	case <-a.verified.done:
-		return a.queue.acquire(s.key.member, s.settingsLocked(), f)
 	default:
 		return Acquired{}, nil
 	}
+	got, err := a.queue.acquire(s.key.member, s.settingsLocked(), f, false)
+	if !got.metSuspect {
+		return got, err
+	}
+	s.suspect = new(id)
+	if f.Records > 0 || s.holdsAnyLocked() {
+		f.AwaitsAcks = true
+		return got, err
+	}
+	return a.queue.acquire(s.key.member, s.settingsLocked(), f, true)
+}
+
+func (s *Session) holdsAnyLocked() bool {
+	for _, a := range s.attached {
+		if a.queue.holds(s.key.member) {
+			return true
+		}
+	}
+	return false
 }

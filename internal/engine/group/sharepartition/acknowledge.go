@@ -55,7 +55,7 @@ func (p *Partition) Acknowledge(member string, acks []Ack, now int64) (released 
 			p.update(a.First+int64(from), a.Last-int64(len(a.Types)-to), func(s *span) bool {
 				switch a.Types[from] {
 				case Release:
-					released = true
+					released, s.wasReleased = true, true
 					return p.release(s)
 				case Renew:
 					s.until = now + p.Limits.LockMs

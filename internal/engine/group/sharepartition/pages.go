@@ -17,6 +17,8 @@ type span struct {
 	sharestate.Range
 	owner string // the member that holds the lock, if any
 	until int64  // when the lock expires, or else when the records are due
+	// wasReleased says that a member has ended the last delivery by an acknowledgement, so the records did not crash it. It is not stored.
+	wasReleased bool
 }
 
 func (s span) cut(first, last int64) span {
@@ -39,7 +41,9 @@ func appendSpan(spans []span, s span) []span {
 		return spans
 	}
 	if n := len(spans); n > 0 {
-		if last := &spans[n-1]; last.Last+1 == s.First && last.Deliveries == s.Deliveries && last.owner == s.owner && last.until == s.until {
+		last := &spans[n-1]
+		isAlike := last.Deliveries == s.Deliveries && last.owner == s.owner && last.until == s.until && last.wasReleased == s.wasReleased
+		if isAlike && last.Last+1 == s.First {
 			last.Last = s.Last
 			return spans
 		}

@@ -170,6 +170,7 @@ func (p *Partition) Acquire(acquired *[]sharestate.Range, member string, first, 
 	p.update(first, last, func(s *span) bool {
 		if s.owner == "" {
 			s.owner, s.until, s.Deliveries = member, now+p.Limits.LockMs, s.Deliveries+1
+			s.wasReleased = false
 			*acquired = appendRange(*acquired, s.Range)
 		}
 		return false
@@ -177,14 +178,21 @@ func (p *Partition) Acquire(acquired *[]sharestate.Range, member string, first, 
 	return n
 }
 
-// LastAttempt returns the first offset of a range that nobody holds, has failed repeatedly, and has one delivery left.
-func (p *Partition) LastAttempt(first, last int64) (offset int64, ok bool) {
+// LastAttempt returns the first offset of a range that nobody holds, has failed repeatedly, and has one delivery left. mayCrash says
+// that its last delivery is not known to have ended with an acknowledgement.
+func (p *Partition) LastAttempt(first, last int64) (offset int64, mayCrash, ok bool) {
 	for s := range p.within(first, last) {
 		if s.owner == "" && s.Deliveries >= max(2, p.Limits.Deliveries-1) {
-			return s.First, true
+			return s.First, !s.wasReleased, true
 		}
 	}
-	return 0, false
+	return 0, false, false
+}
+
+// Holds reports whether a member has a lock that has not run out.
+func (p *Partition) Holds(member string, now int64) bool {
+	isHeld := func(s span) bool { return s.owner == member && s.until > now }
+	return slices.ContainsFunc(p.pages, func(g *page) bool { return g.expiry != Never && slices.ContainsFunc(g.spans, isHeld) })
 }
 
 // release ends a delivery that was not accepted.

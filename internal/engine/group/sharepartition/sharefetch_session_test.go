@@ -18,7 +18,7 @@ const maxSessions = 2000
 func openSession(t *testing.T) (*sharefetch.Manager, *sharefetch.Session) {
 	m := sharefetch.New(sharefetch.Options{Now: time.Now, Machine: time.Now})
 	t.Cleanup(func() { require.NoError(t, m.Close(context.Background())) })
-	s, err := m.Open(t.Context(), "g", "first")
+	s, err := m.Open(sharefetch.Connection{Context: t.Context()}, "g", "first")
 	require.NoError(t, err)
 	return m, s
 }
@@ -26,7 +26,7 @@ func openSession(t *testing.T) (*sharefetch.Manager, *sharefetch.Session) {
 func TestASessionTakesEachEpochOnceAndInOrder(t *testing.T) {
 	m, s := openSession(t)
 	resume := func(epoch int32) error {
-		_, err := m.Resume("g", "first", epoch)
+		_, err := m.Resume(sharefetch.Connection{Context: t.Context()}, "g", "first", epoch)
 		return err
 	}
 	require.ErrorIs(t, resume(2), sharestate.ErrSessionEpoch)
@@ -41,7 +41,7 @@ func TestASessionTakesEachEpochOnceAndInOrder(t *testing.T) {
 func TestAtTheLimitOfSessionsOnlyNewMembersAreRefused(t *testing.T) {
 	m, first := openSession(t)
 	open := func(member string) error {
-		_, err := m.Open(t.Context(), "g", member)
+		_, err := m.Open(sharefetch.Connection{Context: t.Context()}, "g", member)
 		return err
 	}
 	for i := range maxSessions - 1 {

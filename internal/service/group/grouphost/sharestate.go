@@ -13,8 +13,11 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/engine/group/assignor"
 	"github.com/tidemark-io/tidemark/internal/engine/group/coordinator"
+	"github.com/tidemark-io/tidemark/internal/engine/group/runner"
+	"github.com/tidemark-io/tidemark/internal/engine/group/sharefetch"
 	"github.com/tidemark-io/tidemark/internal/engine/group/sharegroup"
 	"github.com/tidemark-io/tidemark/internal/engine/group/sharestate"
+	"github.com/tidemark-io/tidemark/internal/engine/partition"
 )
 
 // LoadShare implements sharefetch.Coordinator.
@@ -46,6 +49,11 @@ func (h *Host) StoreShare(ctx context.Context, group string, id assignor.Partiti
 		}
 		return coordinator.ShareAnswer{Err: err}
 	}).Err
+}
+
+// CheckLeader implements sharefetch.Coordinator.
+func (h *Host) CheckLeader(log *partition.Log, epoch int32, store func() *sharefetch.Commit) (wait func(context.Context) error) {
+	return h.topic.Leaders.Check(log, epoch, func(context.Context) (runner.Pending, error) { return store(), nil })
 }
 
 // coordinatorMoving lists the errors after which a request may be repeated. A request without an answer may not: it could

@@ -110,9 +110,11 @@ type cluster struct {
 	lastMessages map[route]string
 	calls        int // of clients, that have not returned
 	histories    []*history
-	serial       int           // of the last value or committed offset
-	ahead        time.Duration // of the records' timestamps
-	groupOffset  int64         // the highest whose commit was acknowledged
+	serial       int             // of the last value or committed offset
+	ahead        time.Duration   // of the records' timestamps
+	groupOffset  int64           // the highest whose commit was acknowledged
+	accepted     map[int64]bool  // the offsets whose acceptance by the share group was confirmed
+	shareEpochs  map[int32]int32 // of the next request of the session at each node
 	failures     map[string]bool
 }
 
@@ -120,6 +122,7 @@ func newCluster(w *orders.World, scene Scene, dial dialer) *cluster {
 	c := &cluster{
 		world: w, scene: scene, dial: dial, metadata: metatest.NewMemory("orders"), view: meta.Empty(),
 		matters: map[uint64]bool{}, lastMessages: map[route]string{}, failures: map[string]bool{},
+		accepted: map[int64]bool{}, shareEpochs: map[int32]int32{},
 	}
 	c.changed = sync.NewCond(&c.mu)
 	c.producer = newProducer(c)

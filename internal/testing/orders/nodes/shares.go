@@ -1,0 +1,76 @@
+package nodes
+
+import (
+	"context"
+	"fmt"
+	"maps"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tidemark-io/tidemark/internal/engine/group/sharepartition"
+)
+
+const shareGroup = "workers"
+
+// JoinShareGroup creates a share group, which starts at the end of a topic. The scene needs the topic [Offsets].
+func JoinShareGroup(topic string) Action {
+	return action(func(c *cluster) bool {
+		request := &kmsg.ShareGroupHeartbeatRequest{Version: 1, GroupID: shareGroup, MemberID: "m", SubscribedTopicNames: []string{topic}}
+		response, err := request.RequestWith(c.life, c.at(c.leader(Offsets)))
+		return err == nil && response.ErrorCode == 0
+	}, "joins a share group of %s", topic)
+}
+
+// Accept fetches records of the share group from a node, and accepts them. No record may come that was accepted before.
+func Accept(topic string, node int32) Action {
+	return action(func(c *cluster) bool {
+		ctx, cancel := context.WithTimeout(c.life, failoverPatience)
+		defer cancel()
+		accepted := locked(c, func() map[int64]bool { return maps.Clone(c.accepted) })
+		fetched := c.at(node).shareFetch(ctx, topic, nil)
+		if fetched == nil || len(fetched.AcquiredRecords) == 0 {
+			return false
+		}
+		r := fetched.AcquiredRecords[0]
+		for offset := r.FirstOffset; offset <= r.LastOffset; offset++ {
+			if accepted[offset] {
+				c.failf("node %d delivers offset %d of %s, although its acceptance was confirmed", node, offset, topic)
+			}
+		}
+		ack := acknowledgement{FirstOffset: r.FirstOffset, LastOffset: r.LastOffset, AcknowledgeTypes: []int8{sharepartition.Accept}}
+		answer := c.at(node).shareFetch(ctx, topic, []acknowledgement{ack})
+		if answer == nil || answer.AcknowledgeErrorCode != 0 {
+			return false
+		}
+		c.update(func() {
+			for offset := r.FirstOffset; offset <= r.LastOffset; offset++ {
+				c.accepted[offset] = true
+			}
+		})
+		return true
+	}, "accepts records of %s at %d", topic, node)
+}
+
+type acknowledgement = kmsg.ShareFetchRequestTopicPartitionAcknowledgementBatch
+
+// shareFetch acknowledges records, or else acquires some. It returns nil if the session has failed, and the next call opens another.
+func (cl client) shareFetch(ctx context.Context, topic string, acks []acknowledgement) *kmsg.ShareFetchResponseTopicPartition {
+	c := cl.cluster
+	request := &kmsg.ShareFetchRequest{Version: 1, GroupID: new(shareGroup), MemberID: new(fmt.Sprint("at-", cl.node)), MaxBytes: 1 << 20}
+	if acks == nil {
+		request.MaxRecords = 100
+		request.MaxWaitMillis = int32(requestPatience.Milliseconds())
+	}
+	c.update(func() {
+		t, _ := c.view.Topic(topic)
+		request.Topics = []kmsg.ShareFetchRequestTopic{{TopicID: t.ID, Partitions: []kmsg.ShareFetchRequestTopicPartition{{AcknowledgementBatches: acks}}}}
+		request.ShareSessionEpoch = c.shareEpochs[cl.node]
+		delete(c.shareEpochs, cl.node)
+	})
+	response, err := request.RequestWith(ctx, cl)
+	if err != nil || response.ErrorCode != 0 {
+		return nil
+	}
+	c.update(func() { c.shareEpochs[cl.node] = request.ShareSessionEpoch + 1 })
+	return &response.Topics[0].Partitions[0]
+}
