@@ -5,10 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
-
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -46,18 +42,9 @@ func (c *Client) ResumeCapture(ctx context.Context, body protocol.ResumeCapture)
 	return actionResult[protocol.Capture](ctx, c, protocol.ActionResumeCapture, body)
 }
 
-// AlterCapture changes the settings of a capture, and tries its stopped tables again. With a server before release 0.9.0, Add can
-// undo a change that somebody else makes at the same time.
+// AlterCapture changes the settings of a capture, and tries its stopped tables again.
 func (c *Client) AlterCapture(ctx context.Context, body protocol.AlterCapture) (*protocol.Capture, error) {
-	altered, err := actionResult[protocol.Capture](ctx, c, protocol.ActionAlterCapture, body)
-	if status.Code(err) != codes.InvalidArgument || !strings.Contains(err.Error(), `unknown field "add"`) {
-		return altered, err
-	}
-	current, err := c.DescribeCapture(ctx, body.Name)
-	if err != nil {
-		return nil, err
-	}
-	return actionResult[protocol.Capture](ctx, c, protocol.ActionAlterCapture, body.Replacing(current.CaptureSpec))
+	return actionResult[protocol.Capture](ctx, c, protocol.ActionAlterCapture, body)
 }
 
 // DeleteCapture removes a capture, and from the source its slot and the publication that it has created. The tables stay.

@@ -5,8 +5,6 @@ import (
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -53,9 +51,6 @@ func (c *Client) DescribeTable(ctx context.Context, name string) (*protocol.Tabl
 func (c *Client) DescribeTables(ctx context.Context, database string) (tables []*protocol.Table, _ error) {
 	for request := (flightrpc.DescribeTables{Database: database}); ; {
 		page, err := actionResult[flightrpc.DescribedTables](ctx, c, flightrpc.ActionDescribeTables, request)
-		if isUnknown(err, "action") { // a server before 0.7.0
-			return c.describeEach(ctx, database)
-		}
 		if err != nil {
 			return nil, err
 		}
@@ -65,21 +60,6 @@ func (c *Client) DescribeTables(ctx context.Context, database string) (tables []
 		}
 		request.After = page.Next
 	}
-}
-
-func (c *Client) describeEach(ctx context.Context, database string) (tables []*protocol.Table, _ error) {
-	names, err := c.ListTables(ctx, database)
-	if err != nil {
-		return nil, err
-	}
-	for _, name := range names {
-		if table, err := c.DescribeTable(ctx, name); err == nil {
-			tables = append(tables, table)
-		} else if status.Code(err) != codes.NotFound { // dropped meanwhile
-			return nil, err
-		}
-	}
-	return tables, nil
 }
 
 // AlterTable changes a table's columns or options. No stored row is rewritten.
@@ -110,7 +90,7 @@ func (c *Client) DropTable(ctx context.Context, name string) error {
 	return err
 }
 
-// CheckRemoval fails as an action that removes rows of a table would, and changes nothing. It needs a server of release 0.6.0.
+// CheckRemoval fails as an action that removes rows of a table would, and changes nothing.
 func (c *Client) CheckRemoval(ctx context.Context, body protocol.CheckRemoval) (result protocol.Removal, err error) {
 	_, err = c.action(ctx, protocol.ActionCheckRemoval, body, &result)
 	return result, err

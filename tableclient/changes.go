@@ -62,7 +62,6 @@ func (w *Writer) newMarks(columns *arrow.Schema, rows int, types []byte, omitted
 		}
 		for _, column := range columns.FieldIndices(name) {
 			for row, omit := range flags[:min(len(flags), rows)] {
-				// Unused flags are not sent, so that a server of 0.2.0 can apply a changelog.
 				mark := m.data[row*m.width:]
 				if omit && (storesRow(mark[0]) || (o.VersionedDeletes && name == o.VersionColumn)) {
 					bitutil.SetBit(mark[1:], column)

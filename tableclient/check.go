@@ -4,8 +4,6 @@ import (
 	"context"
 
 	"github.com/apache/arrow-go/v18/arrow"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
@@ -13,7 +11,7 @@ import (
 )
 
 // CheckRows returns the error that [Client.CreateTable] and a first write of rows would give, other than that the table exists.
-// It creates and stores nothing. A server before release 0.3.0 fails with the code Unimplemented.
+// It creates and stores nothing.
 func (c *Client) CheckRows(ctx context.Context, name string, schema *arrow.Schema, options protocol.Options, rows arrow.RecordBatch) error {
 	const maxBytes = protocol.MaxMessageBytes / 4
 	messages, err := arrowbatch.Split(rows, maxBytes, arrowbatch.MaxValues)
@@ -35,8 +33,5 @@ func (c *Client) CheckRows(ctx context.Context, name string, schema *arrow.Schem
 		}
 		return nil
 	})
-	if status.Code(err) == codes.InvalidArgument && err.Error() == `bad JSON document: json: unknown field "name"` {
-		return plain(status.Error(codes.Unimplemented, "checking rows needs a server of release 0.3.0"))
-	}
 	return err
 }

@@ -2,14 +2,10 @@ package tableclient
 
 import (
 	"context"
-	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/filter"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
@@ -17,24 +13,12 @@ import (
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-var errNoFilters = plain(status.Error(codes.FailedPrecondition, "filters, counts and explained reads need release 0.3.0 on every server"))
-
-// lacksFilters recognises how a server of release 0.2.0 refuses a request that it does not know.
-func lacksFilters(err error) bool {
-	return status.Code(err) == codes.InvalidArgument && slices.ContainsFunc(
-		[]string{`unknown field "filter"`, `unknown field "explain"`, `unknown action "count_rows"`},
-		func(refusal string) bool { return strings.Contains(err.Error(), refusal) })
-}
-
 // Count returns the number of rows of a table or topic that match a filter, which may be empty; see [ReadOptions.Filter].
 // Of a primary-key table it counts the current rows.
 func (c *Client) Count(ctx context.Context, name, filter string) (int64, error) {
 	var counted protocol.Counted
 	body := protocol.CountRows{Named: protocol.Named{Name: name}, Selection: protocol.Selection{Filter: filter}}
 	_, err := c.action(ctx, protocol.ActionCountRows, body, &counted)
-	if lacksFilters(err) {
-		return 0, errNoFilters
-	}
 	return counted.Rows, err
 }
 

@@ -11,7 +11,7 @@ func (c *Client) CreateIngestion(ctx context.Context, body protocol.CreateIngest
 	return actionResult[protocol.Ingestion](ctx, c, protocol.ActionCreateIngestion, body)
 }
 
-// CheckIngestion fails as [Client.CreateIngestion] would, and changes nothing. It needs a server of release 0.6.0.
+// CheckIngestion fails as [Client.CreateIngestion] would, and changes nothing.
 func (c *Client) CheckIngestion(ctx context.Context, body protocol.CreateIngestion) (result protocol.IngestionCheck, err error) {
 	_, err = c.action(ctx, protocol.ActionCheckIngestion, body, &result)
 	return result, err

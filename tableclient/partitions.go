@@ -31,12 +31,11 @@ func (w *Writer) addOldPartitions(groups []routing.Group) error {
 	if !w.isPartial || w.replaced {
 		return nil
 	}
-	existing, isAll, err := w.findPartitions(w.unknownKeys(groups))
+	existing, err := w.findPartitions(w.unknownKeys(groups))
 	if err != nil && !w.wasReplaced(err) {
 		return err
 	}
 	w.addBuckets(existing)
-	w.isPartial = !isAll
 	return nil
 }
 
@@ -52,19 +51,19 @@ func (w *Writer) unknownKeys(groups []routing.Group) (keys []string) {
 }
 
 // findPartitions is [Client.findPartitions] for any number of keys, with retries.
-func (w *Writer) findPartitions(keys []string) (existing []protocol.Placement, isAll bool, _ error) {
+func (w *Writer) findPartitions(keys []string) (existing []protocol.Placement, _ error) {
 	for page := range slices.Chunk(keys, protocol.MaxPartitionKeys) {
 		var found []protocol.Placement
 		err := retry(w.ctx, w.options.RetryTimeout, func() (err error) {
-			found, isAll, err = w.client.findPartitions(w.ctx, w.table, page)
+			found, err = w.client.findPartitions(w.ctx, w.table, page)
 			return err
 		})
-		if err != nil || isAll {
-			return found, isAll, err
+		if err != nil {
+			return found, err
 		}
 		existing = append(existing, found...)
 	}
-	return existing, false, nil
+	return existing, nil
 }
 
 // currentBuckets returns at least the buckets that some partitions have now. It fails if another table has the name of the writer's.
@@ -78,11 +77,10 @@ func (w *Writer) currentBuckets(keys []string) ([]protocol.Placement, error) {
 	case table.OmittedBuckets == 0:
 		return table.Buckets, nil
 	}
-	existing, _, err := w.findPartitions(keys)
-	return existing, err
+	return w.findPartitions(keys)
 }
 
-// createPartitions adds the unknown buckets of groups with one call. If that fails, as on a server before release 0.3.0, they are
+// createPartitions adds the unknown buckets of groups with one call. If that fails, they are
 // left to [Writer.createPartition].
 func (w *Writer) createPartitions(groups []routing.Group) {
 	var targets []routing.Target

@@ -56,7 +56,7 @@ type ReadOptions struct {
 	// Columns defaults to all.
 	Columns []string
 	// Filter keeps the rows for which a condition such as "month = 3 and carrier in ('UA', 'AA')" is true; see
-	// docs/tables/filters.md. The server filters, and one of release 0.2.0 makes the read fail. now() is the time of the call.
+	// docs/tables/filters.md. The server filters. now() is the time of the call.
 	Filter string
 	// Explain makes the server report its work to [Reader.Counted].
 	Explain bool

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"io"
 	"math"
-	"strings"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -199,13 +198,6 @@ func (s *scanner) scan(ctx context.Context, ticket protocol.Scan, emit inorder.E
 			}
 			return err
 		})
-		if ticket.Merge && status.Code(err) == codes.InvalidArgument && strings.Contains(err.Error(), `unknown field "merge"`) {
-			ticket.Merge = false // the server is of release 0.2.0
-			continue
-		}
-		if lacksFilters(err) {
-			return errNoFilters
-		}
 		if status.Code(err) == codes.InvalidArgument && s.pinSchema(ctx, &ticket) {
 			continue
 		}

@@ -1,11 +1,10 @@
 import datetime as dt
-import functools
 import subprocess
 import sys
 import threading
 import types
 import warnings
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Iterator
 from decimal import Decimal
 from typing import Any
 from unittest import mock
@@ -249,16 +248,12 @@ class WriteTest(ServerTest):
         self.assertEqual([call.args for call in action.call_args_list].count(("init_writer",)), 3)
         self.assertEqual(self.rows("n"), [{"n": n} for n in range(10)])
 
-    def actions_of(self, work: Callable[[], object], unknown: Collection[str] = ()) -> list[tuple[str, int]]:
-        """Returns each action and the size of its result. Those that are named, or have a field that is, fail as on release 0.8.0."""
+    def actions_of(self, work: Callable[[], object]) -> list[tuple[str, int]]:
+        """Returns each action and the size of its result."""
         calls = []
         action_once = self.db._connection.action_once
 
         def record(action: str, /, **body: Any) -> Any:
-            if action in unknown:
-                raise tidemark.InvalidError(f'unknown action "{action}"')
-            for name in body.keys() & unknown:
-                raise tidemark.InvalidError(f'bad JSON document: json: unknown field "{name}"')
             result = action_once(action, **body)
             calls.append((action, len(str(result))))
             return result
@@ -281,10 +276,7 @@ class WriteTest(ServerTest):
         self.assertLess(sum(size for _, size in late), 1.1 * sum(size for _, size in early))
         self.assertEqual(len(self.db._connection.describe_whole(self.name).placements), 140)
 
-        for day, unknown in (2, {"find_partitions"}), (3, {"find_partitions", "max_buckets"}):
-            self.actions_of(functools.partial(self.db.delete, self.name, day), unknown)
-        self.assertEqual([row["day"] for row in self.rows("day")], [0, *range(4, 140)])
-        self.db._connection._describes_whole_until = 0
+        self.assertEqual([row["day"] for row in self.rows("day")], [0, *range(2, 140)])
         with self.db.follow(self.name, timeout=60) as follower:
             self.assertTrue(any(0 in batch["day"].to_pylist() for batch in follower))
 

@@ -202,12 +202,12 @@ type Batch struct {
 	Counted *Counted `json:"counted,omitempty"`
 	// Source is the id under which an ingestion wrote these rows of the log, if one did and the ticket asks for it.
 	Source uint64 `json:"source,omitempty"`
-	// SourceRanges has the records that the whole stored batch was made of. Servers before 0.7.0 leave it out.
+	// SourceRanges has the records that the whole stored batch was made of.
 	SourceRanges []SourceRange `json:"source_ranges,omitempty"`
-	// DeletedMs has the time of each row's delete in ms since 1970, for [Scan.Deleted]. Servers before 0.7.0 leave it out.
+	// DeletedMs has the time of each row's delete in ms since 1970, for [Scan.Deleted].
 	DeletedMs []int64 `json:"deleted_ms,omitempty"`
 	// GapMs is set if records are missing among these offsets of a topic, as after compaction. It is the latest timestamp of a Kafka batch
-	// that has such a gap or follows one, in ms since 1970. Servers before 0.8.0 leave it out.
+	// that has such a gap or follows one, in ms since 1970.
 	GapMs int64 `json:"gap_ms,omitempty"`
 }
 

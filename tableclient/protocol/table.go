@@ -191,14 +191,14 @@ type BucketState struct {
 	LiveBytes   int64 `json:"live_bytes,omitempty"`
 	StoredBytes int64 `json:"stored_bytes,omitempty"`
 	// TrimmedMs is a time in ms since 1970 after which the changelog of a primary-key bucket has every change. It is 0 if
-	// nothing is trimmed, for other buckets, and from servers before 0.4.0.
+	// nothing is trimmed, and for other buckets.
 	TrimmedMs int64 `json:"trimmed_ms,omitempty"`
 	// The offsets in [ClientFrom, ClientTo) are the latest consecutive changes of a primary-key bucket that clients wrote, rather than
-	// an ingestion, capture, view or rebuild. Both are 0 if none are known, for other buckets, and from servers before 0.7.0.
+	// an ingestion, capture, view or rebuild. Both are 0 if none are known, and for other buckets.
 	ClientFrom int64 `json:"client_from,omitempty"`
 	ClientTo   int64 `json:"client_to,omitempty"`
 	// Unapplied is how many of the changes below HighWatermark the current rows of a primary-key bucket do not show yet. Those are
-	// not acknowledged. It is 0 for other buckets, and from servers before 0.8.0.
+	// not acknowledged. It is 0 for other buckets.
 	Unapplied int64 `json:"unapplied,omitempty"`
 }
 

@@ -3,7 +3,6 @@ package clustercmd
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -93,7 +92,7 @@ func (s *session) drain(n clusterstatus.Node) error {
 			load = jobapi.Load{}
 			return ""
 		}
-		if load, err = loadOf(s.Context(), s.client.Broker(int(n.ID)), n.ID); err != nil {
+		if load, err = loadOf(s.Context(), s.client.Broker(int(n.ID))); err != nil {
 			return fmt.Sprintf("node %s cannot be asked about its jobs: %v", id, err)
 		}
 		if load.Leaving > 0 {
@@ -106,25 +105,18 @@ func (s *session) drain(n clusterstatus.Node) error {
 	return s.report("node %s %s", id, remainder(n.Replicas, load.Owned))
 }
 
-// loadOf asks a node for its jobs. One of release 0.6.0 has only the list, and one before that counts as having none.
-func loadOf(ctx context.Context, server kmsg.Requestor, node int32) (load jobapi.Load, _ error) {
+// loadOf asks a node for its jobs.
+func loadOf(ctx context.Context, server kmsg.Requestor) (jobapi.Load, error) {
 	ctx, cancel := context.WithTimeout(ctx, jobsTimeout)
 	defer cancel()
 	resp, err := jobapi.Call(ctx, server, jobapi.Request{Load: true})
-	switch {
-	case errors.Is(err, jobapi.ErrUnsupported):
-		return load, nil
-	case err != nil:
-		return load, err
-	case resp.Load != nil:
-		return *resp.Load, nil
+	if err != nil {
+		return jobapi.Load{}, err
 	}
-	for _, job := range resp.List.Jobs {
-		if job.Node == node && !slices.Contains([]jobapi.State{jobapi.Done, jobapi.Paused, jobapi.Stopped}, job.State) {
-			load.Owned++
-		}
+	if resp.Load == nil {
+		return jobapi.Load{}, jobapi.ErrUnsupported
 	}
-	return load, nil
+	return *resp.Load, nil
 }
 
 // remainder says what a drained node still has.

@@ -69,13 +69,9 @@ func previewDrops(ctx context.Context, c fclient.Call, partitions []string, ifEx
 	return actions, failed
 }
 
-// checkRemoval fails as an action would, and returns the other tables that it would drop. An older server checks nothing.
+// checkRemoval fails as an action would, and returns the other tables that it would drop.
 func checkRemoval(ctx context.Context, c fclient.Call, table *protocol.Table, action string) ([]string, error) {
 	removal, err := c.Client.CheckRemoval(ctx, protocol.CheckRemoval{Named: protocol.Named{Name: table.Name}, Action: action})
-	if status.Code(err) == codes.InvalidArgument && strings.Contains(err.Error(), "unknown action") {
-		cli.Warnf(c.Command, "this server cannot check your rights, or name the old tables of rebuilds")
-		return nil, nil
-	}
 	return removal.Tables, err
 }
 

@@ -164,7 +164,7 @@ func (w *writing) openInputs(table protocol.Options, paths []string, opts tablef
 // writer with it. A dry run needs no rights.
 func (w *writing) checkFirstRows(ctx context.Context, planned *protocol.Table, rows arrow.RecordBatch) error {
 	err := w.client.CheckRows(ctx, planned.Name, planned.Schema(), w.definition.Options(), rows)
-	if code := status.Code(err); code == codes.Unimplemented || (code == codes.PermissionDenied && w.dryRun) {
+	if status.Code(err) == codes.PermissionDenied && w.dryRun {
 		return nil
 	}
 	return err

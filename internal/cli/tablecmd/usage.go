@@ -31,7 +31,7 @@ func usageOf(ctx context.Context, c fclient.Call, table *protocol.Table) *usage 
 			_, _ = fmt.Fprintf(c.ErrOrStderr(), "warning: the size of the table is unknown: %v\n", err)
 			return nil
 		}
-		for _, state := range states { // topics and nodes of release 0.2.0 report only the size of the log
+		for _, state := range states { // topics report only the size of the log
 			total.LiveBytes += max(state.LiveBytes, state.Bytes)
 			total.StoredBytes += max(state.StoredBytes, state.Bytes)
 		}

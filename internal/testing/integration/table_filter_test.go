@@ -1,14 +1,11 @@
 package integration
 
 import (
-	"context"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/tidemark-io/tidemark/tableclient"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -73,23 +70,4 @@ func TestTable_AFilteredTopicReadResumesAfterItsLimitDespiteGaps(t *testing.T) {
 	rows, r = read(tableclient.ReadOptions{Filter: "partition = 0 and offset >= 4"})
 	require.Equal(t, `[4] [6]`, rows)
 	require.EqualValues(t, 4, r.Counted().RowsSkipped)
-}
-
-func TestTable_AServerWithoutFiltersFailsTheRead(t *testing.T) {
-	f := startTables(t)
-	f.create("n int8", protocol.Options{})
-	asRelease020 := func(ctx context.Context, d *grpc.StreamDesc, c *grpc.ClientConn, method string, next grpc.Streamer, o ...grpc.CallOption) (grpc.ClientStream, error) {
-		if d.StreamName != "DoAction" {
-			return nil, status.Error(codes.InvalidArgument, `bad JSON document: json: unknown field "filter"`)
-		}
-		return next(ctx, d, c, method, o...)
-	}
-	client, err := tableclient.Dial(f.address, grpc.WithChainStreamInterceptor(asRelease020))
-	require.NoError(t, err)
-	defer client.Close()
-	r, err := client.Read(f.ctx, "t", tableclient.ReadOptions{Filter: "n = 1"})
-	require.NoError(t, err)
-	defer r.Release()
-	require.False(t, r.Next())
-	requireStatus(t, r.Err(), codes.FailedPrecondition, "need release 0.3.0")
 }

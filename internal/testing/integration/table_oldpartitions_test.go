@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -39,8 +38,6 @@ func (f *tableFixture) addDays(from, to int) {
 // actionMeter counts a client's actions and the bytes of their results.
 type actionMeter struct {
 	calls, bytes atomic.Int64
-	// refuse, if set, returns the error of an earlier release for an action.
-	refuse func(*flight.Action) error
 }
 
 type meteredStream struct {
@@ -49,11 +46,8 @@ type meteredStream struct {
 }
 
 func (s meteredStream) SendMsg(message any) error {
-	if action, ok := message.(*flight.Action); ok {
+	if _, ok := message.(*flight.Action); ok {
 		s.meter.calls.Add(1)
-		if s.meter.refuse != nil && s.meter.refuse(action) != nil {
-			return s.meter.refuse(action)
-		}
 	}
 	return s.ClientStream.SendMsg(message)
 }
@@ -131,30 +125,6 @@ func TestTable_AWriterFindsOldPartitionsAfterARenameOrARebuild(t *testing.T) {
 		require.NoError(t, errors.Join(deleter.Write(f.rows(daySchema, "[0,2] [2,1]")), deleter.Close()))
 		require.Equal(t, "[0,1] [1,1]", f.all())
 	})
-}
-
-func TestTable_OldPartitionsAreWrittenAndDescribedThroughEarlierReleases(t *testing.T) {
-	for name, knowsMaxBuckets := range map[string]bool{"an earlier server": false, "nodes of both releases": true} {
-		t.Run(name, func(t *testing.T) {
-			simulation.Run(t, func(t *testing.T) {
-				f := startTables(t).metered(&actionMeter{refuse: func(a *flight.Action) error {
-					switch {
-					case a.Type == flightrpc.ActionFindPartitions, a.Type == flightrpc.ActionDescribeBuckets:
-						return status.Errorf(codes.InvalidArgument, "unknown action %q", a.Type)
-					case !knowsMaxBuckets && strings.Contains(string(a.Body), "max_buckets"):
-						return status.Error(codes.InvalidArgument, `bad JSON document: json: unknown field "max_buckets"`)
-					}
-					return nil
-				}})
-				f.create(daySchema, keyedByDay)
-				f.addDays(0, 20)
-				f.write(daySchema, "[0,1] [1,1] [20,1]")
-				f.deleteKeys(daySchema, "[1,1] [-1,1]")
-				require.Equal(t, "[0,1] [20,1]", f.all())
-				f.requireStatesOfEachBucket()
-			})
-		})
-	}
 }
 
 func (f *tableFixture) requireStatesOfEachBucket() {

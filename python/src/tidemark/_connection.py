@@ -14,7 +14,7 @@ from typing import Any, TypeVar
 import pyarrow as pa
 from pyarrow import flight
 
-from ._errors import Error, InvalidError, UnavailableError, translated
+from ._errors import Error, UnavailableError, translated
 from ._warnings import warn_of
 from ._watchdog import Reader, Watchdog, WatchedReader
 
@@ -26,7 +26,6 @@ _LOOPBACK = re.compile(r"(localhost|127(\.\d+){3}|\[::1\]):\d+")
 # Streams have no deadline, so pings find a peer that is gone: gRPC has TCP give up on one after keepalive_timeout_ms. The answer
 # to a ping may take much longer, since it waits behind the data on a slow link, and gRPC counts no other bytes in its place.
 _BRIEF_BUCKETS = 64  # enough for the partitions that are usually written, and for every table whose results the server caches
-_UPGRADE_CHECK_SECONDS = 60
 _CHANNEL_OPTIONS = {
     "grpc.keepalive_time_ms": 10_000,
     "grpc.keepalive_timeout_ms": 10_000,
@@ -173,7 +172,6 @@ class Connection:
         self._unanswered: dict[str, float] = {}  # since when a leader has failed its probes
         self._watchdog = Watchdog(self._is_down)
         self._answered: dict[str, float] = {}  # when each node last did, unless it has failed since
-        self._describes_whole_until = -math.inf  # set when a server cannot leave out old partitions
 
     def close(self) -> None:
         # A client closes its socket when its last stream is gone. Closing it under a running call is not safe.
@@ -371,14 +369,7 @@ class Connection:
 
     def brief_action(self, action: str, /, **body: Any) -> Document:
         """Runs an action that describes tables, and asks it to leave out their old partitions."""
-        if time.monotonic() >= self._describes_whole_until:
-            try:
-                return self.action(action, max_buckets=_BRIEF_BUCKETS, **body)
-            except InvalidError as error:
-                if 'unknown field "max_buckets"' not in str(error):  # as a server before release 0.9.0 says
-                    raise
-                self._describes_whole_until = time.monotonic() + _UPGRADE_CHECK_SECONDS
-        return self.action(action, **body)
+        return self.action(action, max_buckets=_BRIEF_BUCKETS, **body)
 
     def describe(self, name: str) -> Description:
         """The result may lack the buckets of old partitions, so that its cost does not grow with the table."""

@@ -266,12 +266,7 @@ class Database:
         """Returns those with some names in lower case and without a database, and the views that they read. None asks for all."""
         if names is not None and not names:
             return {}
-        try:
-            return views_of(self._connection.action("list_plain_views", names=names and sorted(names))["views"])
-        except InvalidError as error:
-            if "unknown action" in str(error):  # a server before release 0.8.0
-                return {}
-            raise
+        return views_of(self._connection.action("list_plain_views", names=names and sorted(names))["views"])
 
     def _translated_views(self, views: PlainViews, describe: Callable[[str], Description]) -> PlainViews:
         """Has a SQL worker of the server translate some plain views. Their sources must still have the types that describe gives."""
@@ -279,8 +274,6 @@ class Database:
         try:
             current = views_of(self._connection.action("translate_plain_views", names=list(views))["views"])
         except InvalidError as error:
-            if "unknown action" in str(error):  # a server before release 0.9.0
-                return views
             if "no_sql" not in error.reasons:
                 raise
             warn(f"the views {', '.join(views)} could not be checked against their written queries: {error}")
@@ -293,12 +286,7 @@ class Database:
         return {name: current[name] for name in views}
 
     def _find_tables(self, names: set[str], check: list[str], small_rows: int | None = None) -> Tables:
-        try:
-            found = self._connection.brief_action("find_tables", quiet=True, names=sorted(names), check=check, small_rows=small_rows)
-        except InvalidError as error:
-            if "unknown action" in str(error):  # a server before release 0.7.0
-                return Tables(self._sql_tables(None))
-            raise
+        found = self._connection.brief_action("find_tables", quiet=True, names=sorted(names), check=check, small_rows=small_rows)
         described = {table["name"].removeprefix("default."): table for table in found.get("described", ())}
         views = views_of(found.get("plain_views", ()))
         return Tables(

@@ -7,11 +7,9 @@ import pyarrow as pa
 from pyarrow import flight
 
 from ._connection import Connection, Document, command, encode_schema
-from ._errors import InvalidError
 from ._frames import gather, split
 
 _BATCH_BYTES = 3 << 20
-_OLDER_SERVER = 'bad JSON document: json: unknown field "name"'
 
 
 def check_first_rows(connection: Connection, name: str, schema: pa.Schema, options: Document, rows: pa.Table) -> None:
@@ -26,11 +24,7 @@ def check_first_rows(connection: Connection, name: str, schema: pa.Schema, optio
             for batch in _batches(first):
                 writer.write_batch(batch)
 
-    try:
-        connection.retrying(lambda: connection.on_any_node(put))
-    except InvalidError as error:
-        if str(error) != _OLDER_SERVER:
-            raise
+    connection.retrying(lambda: connection.on_any_node(put))
 
 
 def _batches(rows: pa.Table) -> Iterator[pa.RecordBatch]:

@@ -531,12 +531,7 @@ def _without(select: str, columns: list[str]) -> str:
 def _capture_offsets(sources: list[Source]) -> Document:
     """Asks for the offsets at which captured tables have the same, whole transactions, and views whole rounds."""
     names = [source.name for source in sources if not source.name.startswith("kafka.")]
-    try:
-        return sources[0].connection.action("capture_offsets", quiet=True, names=names) if names else {}
-    except InvalidError as error:
-        if "unknown action" in str(error):  # a server before release 0.6.0
-            return {}
-        raise
+    return sources[0].connection.action("capture_offsets", quiet=True, names=names) if names else {}
 
 
 def _portable(frame: Any) -> Any:

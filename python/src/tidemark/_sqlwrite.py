@@ -20,8 +20,6 @@ from ._warnings import warn_of
 if TYPE_CHECKING:
     import duckdb
 
-_OLDER_SERVER = 'bad JSON document: json: unknown field "command"'
-
 
 class Write:
     """A statement that writes to a table of the server."""
@@ -46,8 +44,7 @@ class Write:
         if self.command in VIEW_COMMANDS:
             target = self._target
             request |= {"query": target.rest, "if_not_exists": target.if_not_exists, "if_exists": target.if_exists}
-            newer = {"replace": target.replaces, "cascade": target.cascades}  # which release 0.6.0 would refuse
-            request |= {name: True for name, is_set in newer.items() if is_set}
+            request |= {"replace": target.replaces, "cascade": target.cascades}
             return request, (pa.schema([("none", pa.bool_())]), iter(()))
         if self.command == CREATE or self._table is None:
             request["if_not_exists"] = self._target.if_not_exists
@@ -120,8 +117,6 @@ def store(connection: Connection, request: Document, rows: Rows) -> int:
     except UnavailableError as error:
         raise AbortedError(f"{error}. The statement may have changed rows") from None
     except Error as error:
-        if str(error) == _OLDER_SERVER:
-            raise InvalidError("SQL that writes needs a server of release 0.6.0 or later; use db.write") from None
         if failures:  # the server tells what was stored
             raise InvalidError(f"{failures[0]}\n{error}") from failures[0]
         raise

@@ -147,20 +147,11 @@ class Writer:
 
     def _find_partitions(self, targets: Iterable[_Target]) -> None:
         """Adds the buckets of those partitions that exist, and that the description has left out."""
+        if not self._is_partial:
+            return
         keys = sorted({target[0] for target in targets if target not in self._buckets})
         for start in range(0, len(keys), _MAX_KEYS):
-            if not self._is_partial:
-                return
-            try:
-                found = self._connection.action("find_partitions", table=self._table.id, keys=keys[start : start + _MAX_KEYS])["buckets"]
-            except InvalidError as error:
-                if "unknown action" not in str(error):  # as a node before release 0.9.0 says, during an upgrade
-                    raise
-                whole = self._connection.describe_whole(self._table.name)
-                if whole.id != self._table.id:
-                    raise NotFoundError(f"table {self._table.name} was dropped and created again") from None
-                found = whole.placements
-                self._is_partial = False
+            found = self._connection.action("find_partitions", table=self._table.id, keys=keys[start : start + _MAX_KEYS])["buckets"]
             self._connection.learn_leaders(found)
             self._add_placements(found)
 

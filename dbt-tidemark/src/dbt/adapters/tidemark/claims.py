@@ -20,8 +20,6 @@ from dbt_common.exceptions import DbtDatabaseError, DbtRuntimeError
 
 from . import staging
 
-_OLDER_SERVER = "ALTER TABLE takes only RENAME TO and ADD COLUMN"
-
 
 class Claim:
     """The right of one run to change a model. It uses the connection of the calling thread."""
@@ -39,7 +37,6 @@ class Claim:
         return self._staged[-1]
 
     def take_over(self) -> None:
-        self._check_server()
         self._adapter.execute(f"create table {self._marker} (claimed boolean)")
         failures: dict[BaseRelation, str] = {}
         while True:
@@ -84,16 +81,6 @@ class Claim:
     def release(self) -> None:
         with suppress(DbtRuntimeError):  # the next run drops them
             self._adapter.execute(f"drop table if exists {', '.join(map(str, self._staged))}")
-
-    def _check_server(self) -> None:
-        try:
-            self._adapter.execute(f"alter table if exists {self._marker} append from {self._marker}")  # which does not exist yet
-        except DbtDatabaseError as error:
-            if _OLDER_SERVER not in error.msg:
-                raise
-            raise DbtRuntimeError(
-                "Incremental models need a server of release 0.9.0 or later. Upgrade it, or use materialized='table'."
-            ) from None
 
 
 def finish(adapter: BaseAdapter, target: BaseRelation, committed: BaseRelation) -> None:
