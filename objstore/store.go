@@ -84,7 +84,7 @@ type Store interface {
 // before Finish returns, whatever happens to the process.
 type Upload interface {
 	// Write appends p, which is not retained. It may block while earlier parts are sent. An error is final for the
-	// upload, and Finish fails afterwards: begin a new one (F-58).
+	// upload, and Finish fails afterwards: begin a new one.
 	io.Writer
 
 	// Finish makes the object visible and durable under its key. If the key has been taken by then it fails with

@@ -9,6 +9,7 @@ import (
 	bucket "github.com/tidemark-io/tidemark/internal/engine/logtablet"
 	"github.com/tidemark-io/tidemark/internal/engine/stream"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/meta"
@@ -54,7 +55,7 @@ var kinds = []struct {
 	{ErrOutOfOrderSequence, []error{bucket.ErrOutOfOrderSequence}},
 	{ErrUnexpectedOffset, []error{bucket.ErrUnexpectedOffset}},
 	{ErrOffsetOutOfRange, []error{bucket.ErrOffsetOutOfRange}},
-	{ErrCorrupt, []error{bucket.ErrDataLoss, stream.ErrCorrupt, storecatalog.ErrCorrupt}},
+	{ErrCorrupt, []error{bucket.ErrDataLoss, format.ErrCorrupt, storecatalog.ErrCorrupt}},
 	{ErrInvalid, []error{bucket.ErrInvalid, bucket.ErrInvalidTimestamp, tablecatalog.ErrInvalid, arrowcast.ErrMismatch, arrowbatch.ErrTooLarge}},
 	{ErrInvalid, []error{streamhost.ErrWALStore}},
 }

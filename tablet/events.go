@@ -6,6 +6,7 @@ import (
 	"log/slog"
 
 	"github.com/tidemark-io/tidemark/internal/engine/stream"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/wal"
 	"github.com/tidemark-io/tidemark/internal/service/table/streamhost"
 )
 
@@ -14,10 +15,10 @@ func (s *Store) observe(func() streamhost.State) streamhost.Events {
 	return streamhost.Events{
 		TakeOver: func(e streamhost.TakeOverEvent) { s.warn("recovering the appends of a process", e.Err) },
 		Engine: stream.Events{
-			PutRetried:       func(e stream.PutRetriedEvent) { s.warn("storing appends", e.Err) },
+			PutRetried:       func(e wal.PutRetriedEvent) { s.warn("storing appends", e.Err) },
 			UploadRetried:    func(e stream.UploadRetriedEvent) { s.warn("rewriting appends for reading", e.Err) },
-			WALDeleteFailed:  func(e stream.FailedEvent) { s.warn("deleting from the write-ahead log", e.Err) },
-			CompactionFailed: func(e stream.FailedEvent) { s.warn("a compaction", e.Err) },
+			WALDeleteFailed:  func(e wal.FailedEvent) { s.warn("deleting from the write-ahead log", e.Err) },
+			CompactionFailed: func(e wal.FailedEvent) { s.warn("a compaction", e.Err) },
 			Cleaned:          func(e stream.CleanedEvent) { s.warn("deleting garbage", e.Err) },
 			Recovered: func(e stream.RecoveredEvent) {
 				if len(e.Dead) > 0 {
@@ -25,7 +26,7 @@ func (s *Store) observe(func() streamhost.State) streamhost.Events {
 						"objects", len(e.Dead), "first", e.Dead[0])
 				}
 			},
-			Failed: func(e stream.FailedEvent) {
+			Failed: func(e wal.FailedEvent) {
 				if errors.Is(e.Err, stream.ErrFenced) {
 					s.stopFenced(e.Err)
 				}

@@ -18,6 +18,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/ratelog"
 	"github.com/tidemark-io/tidemark/internal/engine/stream"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/storecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/table/streamhost"
@@ -136,7 +137,7 @@ func (r *Reader) start(ctx context.Context, config streamhost.Config) error {
 		r.state.Store(state)
 		return state.View(), nil
 	}
-	r.streams = stream.NewFollower(r.objects, stream.WALPrefix{Cluster: clusters[0], Node: onlyNode}, settings, load)
+	r.streams = stream.NewFollower(r.objects, format.WALPrefix{Cluster: clusters[0], Node: onlyNode}, settings, load)
 	if err := r.streams.Poll(ctx); err != nil {
 		r.streams.Close()
 		return err

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/tidemark-io/tidemark/internal/engine/stream"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/storecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/table/streamhost"
@@ -82,7 +83,7 @@ func (o opener) admitWAL(ctx context.Context, survey storecatalog.Survey) error 
 type routedStore struct{ storePair }
 
 func (r routedStore) storeOf(key string) objstore.Store {
-	if _, isWAL, _ := stream.ParseWALPrefix(key); isWAL {
+	if _, isWAL, _ := format.ParseWALPrefix(key); isWAL {
 		return r.wal
 	}
 	return r.Store

@@ -69,7 +69,7 @@ func (n *Node) startConsole(context.Context) error {
 			return lags
 		}
 	}
-	n.serve("the console's Kafka listener", func() error { return n.broker.Serve(b.Kafka) }, n.broker.Shutdown)
+	n.serve("the console's Kafka listener", func() error { return n.broker.Serve(b.Kafka, nil) }, n.broker.Shutdown)
 	stop := n.console.Start(b)
 	n.undo("the console", func(context.Context) error { stop(); return nil })
 	return nil

@@ -11,13 +11,13 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/tidemark-io/tidemark/internal/engine/partition"
+	"github.com/tidemark-io/tidemark/internal/engine/partition/journal"
 	"github.com/tidemark-io/tidemark/internal/node/offline"
 )
 
 func TestAToolTellsWhatTheJournalHoldsOfWhichPartition(t *testing.T) {
 	killed, stopped, p, whole := killedWithJournal(t)
-	before, err := os.ReadFile(filepath.Join(killed, partition.JournalFile))
+	before, err := os.ReadFile(filepath.Join(killed, journal.FileName))
 	require.NoError(t, err)
 	looked, err := offline.TakeStopped(t.Context(), killed, false, nil)
 	require.NoError(t, err)
@@ -25,7 +25,7 @@ func TestAToolTellsWhatTheJournalHoldsOfWhichPartition(t *testing.T) {
 	require.False(t, looked.StoppedCleanly())
 	journals := looked.Journals()
 	require.Len(t, journals, 1)
-	require.Equal(t, filepath.Join(killed, partition.JournalFile), journals[0].File)
+	require.Equal(t, filepath.Join(killed, journal.FileName), journals[0].File)
 	require.NoError(t, journals[0].Problem)
 	held := map[string]offline.JournaledRecords{}
 	for _, h := range journals[0].Held {
@@ -37,7 +37,7 @@ func TestAToolTellsWhatTheJournalHoldsOfWhichPartition(t *testing.T) {
 	require.Equal(t, 1, files)
 	require.Positive(t, bytes)
 	require.EqualValues(t, 0, looked.Proven("no partition"))
-	after, err := os.ReadFile(filepath.Join(killed, partition.JournalFile))
+	after, err := os.ReadFile(filepath.Join(killed, journal.FileName))
 	require.NoError(t, err)
 	require.Equal(t, before, after)
 	require.NotEmpty(t, whole)
@@ -65,7 +65,7 @@ func spoiltMetadata(t *testing.T) (dir string) {
 	for _, name := range []string{"meta.properties", "replication-offset-checkpoint", "orders-19/partition.metadata"} {
 		require.NoError(t, os.WriteFile(filepath.Join(killed, name), []byte("version=damaged"), 0o600))
 	}
-	journal := filepath.Join(killed, partition.JournalFile)
+	journal := filepath.Join(killed, journal.FileName)
 	data, err := os.ReadFile(journal)
 	require.NoError(t, err)
 	data[512+30] ^= 1 // in the first round

@@ -123,7 +123,7 @@ func (n *Node) openBroker(ctx context.Context) error {
 			})
 		})
 		gate := n.gate(security.Kafka, c.Kafka[i].Listen, l.Addr())
-		n.serve("the Kafka listener "+l.Addr().String(), func() error { return server.ServeGated(l, gate) }, server.Shutdown)
+		n.serve("the Kafka listener "+l.Addr().String(), func() error { return server.Serve(l, gate) }, server.Shutdown)
 		n.log.Info("Kafka listener", "address", l.Addr(), "advertised", n.kafka[i].Advertised)
 	}
 	return nil

@@ -50,7 +50,7 @@ func (n *Node) newMirrors() broker.MirrorHandler {
 }
 
 func (n *Node) startMirrors(context.Context) error {
-	n.serve("the mirrors' Kafka listener", func() error { return n.broker.Serve(n.mirrors.local.Kafka) }, n.broker.Shutdown)
+	n.serve("the mirrors' Kafka listener", func() error { return n.broker.Serve(n.mirrors.local.Kafka, nil) }, n.broker.Shutdown)
 	n.runJobs("mirrors", n.mirrors.host.Reconcile, n.mirrors.host.Close)
 	return nil
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/tidemark-io/tidemark/internal/engine/partition"
+	"github.com/tidemark-io/tidemark/internal/engine/partition/journal"
 	"github.com/tidemark-io/tidemark/internal/node/offline"
 	"github.com/tidemark-io/tidemark/vfs"
 	"github.com/tidemark-io/tidemark/vfs/faultfs"
@@ -64,7 +64,7 @@ func killedWithJournal(t *testing.T) (killed, dir string, p int32, whole []byte)
 	copyFiles(t, dir, killed)
 	c.Close()
 	require.NoError(t, n.Close(t.Context()))
-	journal := filepath.Join(killed, partition.JournalFile)
+	journal := filepath.Join(killed, journal.FileName)
 	held, err := os.ReadFile(journal)
 	require.NoError(t, err)
 	for p < 20 && !bytes.Contains(held, value(p)) {
@@ -83,7 +83,7 @@ func segmentOf(dir string, p int32) string {
 
 func TestU08_AToolThatTakesAStoppedDirectoryPutsTheJournalBackFirst(t *testing.T) {
 	killed, dir, p, whole := killedWithJournal(t)
-	journal, segment := filepath.Join(killed, partition.JournalFile), segmentOf(killed, p)
+	journal, segment := filepath.Join(killed, journal.FileName), segmentOf(killed, p)
 	looked, err := offline.TakeStopped(t.Context(), killed, false, nil)
 	require.NoError(t, err)
 	seen, err := vfs.ReadFile(looked.FS(), segment)
@@ -162,7 +162,7 @@ func TestAToolLeavesAJournalWhoseRecordsMayBeOfADirectoryThatNothingKnows(t *tes
 	for _, file := range []string{own, log} {
 		require.NoError(t, os.Rename(file, file+".away"))
 	}
-	journal := filepath.Join(killed, partition.JournalFile)
+	journal := filepath.Join(killed, journal.FileName)
 	held, err := os.ReadFile(journal)
 	require.NoError(t, err)
 	_, err = offline.TakeStopped(t.Context(), killed, true, nil)
@@ -188,7 +188,7 @@ func TestAToolLeavesAJournalWhoseRecordsMayBeOfADirectoryThatNothingKnows(t *tes
 
 func TestU24_AToolSaysThatTheJournalWasDamaged(t *testing.T) {
 	killed, _, _, _ := killedWithJournal(t)
-	journal := filepath.Join(killed, partition.JournalFile)
+	journal := filepath.Join(killed, journal.FileName)
 	held, err := os.ReadFile(journal)
 	require.NoError(t, err)
 	first := bytes.Index(held, []byte("TMJR"))

@@ -15,6 +15,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/engine/stream"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/internal/meta"
 )
 
@@ -125,7 +126,7 @@ func (w *worker) work(ctx context.Context) error {
 		return err
 	}
 	for _, s := range streams {
-		if err := readAll(ctx, s, func(r stream.Record) { w.tellOf(s.ID(), r) }); err != nil {
+		if err := readAll(ctx, s, func(r format.Record) { w.tellOf(s.ID(), r) }); err != nil {
 			return err
 		}
 	}
@@ -138,7 +139,7 @@ func (w *worker) work(ctx context.Context) error {
 	return w.finish(ctx, n)
 }
 
-func (w *worker) tellOf(id catalog.StreamID, r stream.Record) {
+func (w *worker) tellOf(id catalog.StreamID, r format.Record) {
 	w.say(report{
 		What:   found,
 		Record: record{Stream: id, Base: r.Base, Count: r.Count, Size: len(r.Payload)}, Sum: sum(r.Payload),

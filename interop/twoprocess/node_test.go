@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/engine/stream"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/etcd"
 	"github.com/tidemark-io/tidemark/objstore"
@@ -115,7 +116,7 @@ func (r record) payload() []byte {
 }
 
 // readAll reads a stream from its first record to its last one, which follow each other without a gap.
-func readAll(ctx context.Context, s *stream.Stream, found func(stream.Record)) error {
+func readAll(ctx context.Context, s *stream.Stream, found func(format.Record)) error {
 	for at := int64(0); at < s.Confirm(); {
 		got, err := s.Fetch(ctx, stream.FetchRequest{Start: at, End: s.Confirm(), MaxBytes: 1 << 20})
 		if err != nil {

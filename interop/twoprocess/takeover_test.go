@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/engine/stream"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/interop/server"
 )
@@ -106,7 +107,7 @@ func (w *world) verify() {
 	require.Len(w, streams, 8)
 	there := map[spot]finding{}
 	for _, s := range streams {
-		require.NoError(w, readAll(w.limit, s, func(r stream.Record) {
+		require.NoError(w, readAll(w.limit, s, func(r format.Record) {
 			require.Regexp(w, fmt.Sprintf("^%d at %d by ", s.ID(), r.Base), string(r.Payload), "it was appended there")
 			there[spot{int64(s.ID()), r.Base}] = finding{r.Count, sum(r.Payload)}
 		}))

@@ -3,8 +3,6 @@ package cloud
 import (
 	"context"
 
-	"gocloud.dev/blob"
-
 	"github.com/tidemark-io/tidemark/objstore/internal/cloudstore"
 )
 
@@ -13,9 +11,6 @@ const (
 	MinPartBytes     = cloudstore.MinPartBytes
 	DefaultPartBytes = cloudstore.DefaultPartBytes
 )
-
-// DefaultTimeout is the default of the Timeout of [Options].
-const DefaultTimeout = cloudstore.DefaultTimeout
 
 // MinDeleteBatch is the number of keys from which on a store's Delete sends S3 one request for many keys.
 const MinDeleteBatch = cloudstore.MinDeleteBatch
@@ -30,10 +25,4 @@ type Store = cloudstore.Store
 // bucket: ask [github.com/tidemark-io/tidemark/objstore.Probe] whether it is there and does what is needed.
 func Open(ctx context.Context, rawURL string, o Options) (*Store, error) {
 	return cloudstore.Open(ctx, rawURL, o)
-}
-
-// New returns a store for a gocloud.dev bucket that the caller has opened, with a name for messages. The store owns the
-// bucket from then on, unless New fails.
-func New(bucket *blob.Bucket, name string, o Options) (*Store, error) {
-	return cloudstore.FromBucket(bucket, name, o)
 }

@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/internal/engine/stream"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/internal/node"
 )
 
@@ -41,10 +41,10 @@ func TestABucketThatTheMetadataDoesNotKnowIsDamaged(t *testing.T) {
 		require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o700))
 		require.NoError(t, os.WriteFile(path, b, 0o600))
 	}
-	object := stream.DataKey(stream.DefaultNamespace, 77)
+	object := format.DataKey(format.DefaultNamespace, 77)
 	put(object, dataObject(t, tide))
-	log := stream.WALPrefix{Cluster: cluster, Node: 5}
-	put(log.Key(stream.WALKey{Epoch: 12, Start: 0}), walGroup(0, 12, -1, tide))
+	log := format.WALPrefix{Cluster: cluster, Node: 5}
+	put(log.Key(format.WALKey{Epoch: 12, Start: 0}), walGroup(0, 12, -1, tide))
 
 	got := tidemark(t, "", "check", "--store", "file://"+bucket, "--data-dir", dir)
 	require.Equal(t, ExitFailed, got.Code)

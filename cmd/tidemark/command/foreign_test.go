@@ -14,8 +14,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/internal/engine/stream"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 )
 
 // foreignBuckets are buckets that other implementations of the formats have written; see the README.md there.
@@ -146,7 +146,7 @@ func compareDumpedObjects(t *testing.T, bucket string) {
 		id, err := strconv.ParseInt(object, 10, 64)
 		require.NoError(t, err)
 		var got []string
-		key := stream.DataKey(stream.DefaultNamespace, catalog.ObjectID(id))
+		key := format.DataKey(format.DefaultNamespace, catalog.ObjectID(id))
 		for _, l := range dumpedLines(t, "object", "dump", filepath.Join(foreignBuckets, bucket, filepath.FromSlash(key))) {
 			if l.Type == "record" {
 				got = append(got, recordText(l.Stream, l.Epoch, l.Start, l.End, l.Payload))

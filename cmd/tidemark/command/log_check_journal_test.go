@@ -12,7 +12,6 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli/doctorcmd"
 	"github.com/tidemark-io/tidemark/internal/cli/inspect"
 	"github.com/tidemark-io/tidemark/internal/engine/logdir"
-	"github.com/tidemark-io/tidemark/internal/engine/partition"
 	"github.com/tidemark-io/tidemark/internal/engine/partition/journal"
 	"github.com/tidemark-io/tidemark/vfs"
 )
@@ -43,7 +42,7 @@ func journalLast(t *testing.T, dataDir string) string {
 	}
 	require.NoError(t, w.Close())
 	require.NoError(t, os.Truncate(segment, int64(position)))
-	return filepath.Join(dataDir, partition.JournalFile)
+	return filepath.Join(dataDir, journal.FileName)
 }
 
 func TestU08_ACheckTellsWhatTheJournalHoldsAndThatItIsDamaged(t *testing.T) {

@@ -7,7 +7,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/internal/engine/partition"
 	"github.com/tidemark-io/tidemark/internal/engine/partition/journal"
 	"github.com/tidemark-io/tidemark/vfs"
 )
@@ -23,7 +22,7 @@ func TestU24_ARepairSaysThatTheJournalWasDamaged(t *testing.T) {
 		require.NoError(t, w.Commit())
 	}
 	require.NoError(t, w.Close())
-	file := filepath.Join(dataDir, partition.JournalFile)
+	file := filepath.Join(dataDir, journal.FileName)
 	flipAt(t, file, 512+30) // in the first round
 	for _, args := range [][]string{{"log", "repair", dataDir}, {"log", "repair", dataDir, "--apply"}} {
 		got := tidemark(t, "", args...)

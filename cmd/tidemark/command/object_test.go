@@ -9,13 +9,13 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/internal/engine/stream"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 )
 
 var (
-	tide = stream.Record{Stream: 9, Epoch: 4, Base: 1000, Count: 3, Payload: []byte("tide")}
-	mark = stream.Record{Stream: 9, Epoch: 4, Base: 1003, Count: 1, Payload: []byte("mark")}
-	ebb  = stream.Record{Stream: 11, Epoch: 2, Base: 50, Count: 2, Payload: []byte("ebb")}
+	tide = format.Record{Stream: 9, Epoch: 4, Base: 1000, Count: 3, Payload: []byte("tide")}
+	mark = format.Record{Stream: 9, Epoch: 4, Base: 1003, Count: 1, Payload: []byte("mark")}
+	ebb  = format.Record{Stream: 11, Epoch: 2, Base: 50, Count: 2, Payload: []byte("ebb")}
 )
 
 // fileOf writes an object into a file of its own.
@@ -26,10 +26,10 @@ func fileOf(t *testing.T, b []byte) string {
 	return path
 }
 
-func dataObject(t *testing.T, records ...stream.Record) []byte {
+func dataObject(t *testing.T, records ...format.Record) []byte {
 	t.Helper()
 	var b bytes.Buffer
-	w := stream.NewObjectWriter(&b, 1<<20)
+	w := format.NewObjectWriter(&b, 1<<20)
 	for _, r := range records {
 		require.NoError(t, w.Add(r))
 	}
@@ -71,9 +71,9 @@ func TestAnObjectWithADamagedBlockIsDumpedAroundIt(t *testing.T) {
 }
 
 func TestACompositeIsDumpedWithItsComponents(t *testing.T) {
-	b, err := stream.CompositeObject{
-		Components: []stream.Component{{Object: 77}, {Object: 81, FirstBlock: 1, Bucket: 1}},
-		Entries: stream.Index{
+	b, err := format.CompositeObject{
+		Components: []format.Component{{Object: 77}, {Object: 81, FirstBlock: 1, Bucket: 1}},
+		Entries: format.Index{
 			{Stream: 9, Start: 1000, Delta: 4, Records: 2, Position: 0, Size: 92},
 			{Stream: 9, Start: 1004, Delta: 6, Records: 3, Position: 300, Size: 150},
 		},
@@ -89,12 +89,12 @@ func TestACompositeIsDumpedWithItsComponents(t *testing.T) {
 }
 
 // walGroup is the write-ahead log object of node 5 with two records, in epoch 12 unless by says otherwise.
-func walGroup(start, epoch, trim int64, records ...stream.Record) []byte {
-	return stream.EncodeWALObject(stream.WALHeader{Start: start, Node: 5, Epoch: epoch, Trim: trim}, records)
+func walGroup(start, epoch, trim int64, records ...format.Record) []byte {
+	return format.EncodeWALObject(format.WALHeader{Start: start, Node: 5, Epoch: epoch, Trim: trim}, records)
 }
 
 func TestAGroupOfTheWriteAheadLogIsDumped(t *testing.T) {
-	path := fileOf(t, walGroup(2*stream.Window, 12, -1, tide))
+	path := fileOf(t, walGroup(2*format.Window, 12, -1, tide))
 	require.Equal(t, `object  write-ahead log object, version 1, 109 B
   header  start 134217728  frames 61 B  node 5  epoch 12  trim none
   frame 134217728  61 B  checksums 2963f7bd 3efe99b6  stream 9  epoch 4  offsets 1000 to 1003  payload 4 B
@@ -102,9 +102,9 @@ func TestAGroupOfTheWriteAheadLogIsDumped(t *testing.T) {
 }
 
 func TestAGroupOfAnotherImplementationIsDumpedThoughItsLastFrameIsCut(t *testing.T) {
-	whole := stream.WALHeader{Start: 100, Node: 5, Epoch: 12}.AppendTo(nil)
-	whole = stream.AppendFrame(whole, 100, tide)
-	whole = append(whole, stream.AppendFrame(nil, 161, tide)[:30]...)
+	whole := format.WALHeader{Start: 100, Node: 5, Epoch: 12}.AppendTo(nil)
+	whole = format.AppendFrame(whole, 100, tide)
+	whole = append(whole, format.AppendFrame(nil, 161, tide)[:30]...)
 	require.Equal(t, `object  write-ahead log object, version 0, 131 B
   header  start 100  frames 91 B  node 5  epoch 12  trim none
   frame 100  61 B  checksums 16343d85 3efe99b6  stream 9  epoch 4  offsets 1000 to 1003  payload 4 B
@@ -116,7 +116,7 @@ func TestSmallObjectsOfOtherImplementationsAreDumped(t *testing.T) {
 	reservation := []byte("\x12\x34\x56\x78\x00\x00\x00\x00\x00\x00\x00\x05\x00\x00\x00\x00\x00\x00\x00\x0c\x00")
 	require.Equal(t, "object  reservation, 21 B\n  held by node 5 in epoch 12, failover false\n",
 		done(t, "", "object", "dump", fileOf(t, reservation)))
-	ranges := stream.EncodeRangeIndex([]stream.StreamRanges{{Stream: 9, Ranges: []stream.IndexedRange{{End: 1000, Object: 40}}}})
+	ranges := format.EncodeRangeIndex([]format.StreamRanges{{Stream: 9, Ranges: []format.IndexedRange{{End: 1000, Object: 40}}}})
 	require.Equal(t, "object  range index, 42 B\n  stream 9  offsets 0 to 1000  in object 40\n",
 		done(t, "", "object", "dump", fileOf(t, ranges)))
 }
@@ -146,11 +146,11 @@ func walBucket(t *testing.T) string {
 		require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o700))
 		require.NoError(t, os.WriteFile(path, b, 0o600))
 	}
-	p := stream.WALPrefix{Cluster: "tm-1", Node: 5}
-	put(p.Key(stream.WALKey{Epoch: 12, Start: 9 * stream.Window}), walGroup(9*stream.Window, 12, -1, tide))
-	put(p.Key(stream.WALKey{Epoch: 12, Start: 10 * stream.Window}), walGroup(10*stream.Window, 13, -1, stream.Sentinel()))
-	put(p.Key(stream.WALKey{Epoch: 13, Start: 11 * stream.Window}), walGroup(11*stream.Window, 13, 9*stream.Window, mark))
-	put(stream.DataKey("DEFAULT", 77), dataObject(t, tide))
+	p := format.WALPrefix{Cluster: "tm-1", Node: 5}
+	put(p.Key(format.WALKey{Epoch: 12, Start: 9 * format.Window}), walGroup(9*format.Window, 12, -1, tide))
+	put(p.Key(format.WALKey{Epoch: 12, Start: 10 * format.Window}), walGroup(10*format.Window, 13, -1, format.Sentinel()))
+	put(p.Key(format.WALKey{Epoch: 13, Start: 11 * format.Window}), walGroup(11*format.Window, 13, 9*format.Window, mark))
+	put(format.DataKey("DEFAULT", 77), dataObject(t, tide))
 	return dir
 }
 
@@ -187,9 +187,9 @@ func withoutFrames(text string) string {
 
 func TestAWriteAheadLogThatIsNotWhatItsKeysSayIsToldSo(t *testing.T) {
 	dir := walBucket(t)
-	p := stream.WALPrefix{Cluster: "tm-1", Node: 5}
-	misplaced := filepath.Join(dir, filepath.FromSlash(p.Key(stream.WALKey{Epoch: 13, Start: 12 * stream.Window})))
-	require.NoError(t, os.WriteFile(misplaced, walGroup(11*stream.Window, 13, -1, tide), 0o600))
+	p := format.WALPrefix{Cluster: "tm-1", Node: 5}
+	misplaced := filepath.Join(dir, filepath.FromSlash(p.Key(format.WALKey{Epoch: 13, Start: 12 * format.Window})))
+	require.NoError(t, os.WriteFile(misplaced, walGroup(11*format.Window, 13, -1, tide), 0o600))
 	got := tidemark(t, "", "wal", "dump", dir)
 	require.Equal(t, ExitFailed, got.Code)
 	require.Contains(t, got.Out, "PROBLEM: corrupt object \"E4DA3B7FBBCE2345D7772B0674A318D5/_kafka_tm-1/5/13/wal/805306368-872415232\""+

@@ -9,8 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/cli/metacmd"
-	"github.com/tidemark-io/tidemark/internal/engine/stream"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 )
 
 // bucketOf is a directory with objects, by their keys.
@@ -26,13 +26,13 @@ func bucketOf(t *testing.T, objects map[string][]byte) (bucket string) {
 }
 
 func TestRecoverTellsWhatABucketHasAndMakesIt(t *testing.T) {
-	log := stream.WALPrefix{Cluster: "tm-1", Node: 5}
-	ebbs := stream.Record{Stream: 11, Epoch: 2, Base: 52, Count: 4, Payload: []byte("ebbs")}
+	log := format.WALPrefix{Cluster: "tm-1", Node: 5}
+	ebbs := format.Record{Stream: 11, Epoch: 2, Base: 52, Count: 4, Payload: []byte("ebbs")}
 	bucket := bucketOf(t, map[string][]byte{
-		stream.DataKey(stream.DefaultNamespace, 77):         dataObject(t, tide, mark, ebb),
-		stream.DataKey(stream.DefaultNamespace, 80):         dataObject(t, tide, mark, ebb), // a copy
-		log.Key(stream.WALKey{Epoch: 12, Start: 0}):         walGroup(0, 12, -1, ebbs),
-		stream.DataKey(stream.DefaultNamespace, 81) + ".md": []byte("not ours"),
+		format.DataKey(format.DefaultNamespace, 77):         dataObject(t, tide, mark, ebb),
+		format.DataKey(format.DefaultNamespace, 80):         dataObject(t, tide, mark, ebb), // a copy
+		log.Key(format.WALKey{Epoch: 12, Start: 0}):         walGroup(0, 12, -1, ebbs),
+		format.DataKey(format.DefaultNamespace, 81) + ".md": []byte("not ours"),
 	})
 	dir := filepath.Join(t.TempDir(), "new")
 	require.Equal(t, `TOPIC  ID  PARTITION  START  END  SIZE  EPOCH
@@ -61,14 +61,14 @@ nothing was changed; add --execute to do it
 func TestRecoverStopsAtDamageAndLeavesItOutWhenTold(t *testing.T) {
 	cut := dataObject(t, ebb)
 	bucket := bucketOf(t, map[string][]byte{
-		stream.DataKey(stream.DefaultNamespace, 77): dataObject(t, tide, mark),
-		stream.DataKey(stream.DefaultNamespace, 78): cut[:len(cut)-1],
+		format.DataKey(format.DefaultNamespace, 77): dataObject(t, tide, mark),
+		format.DataKey(format.DefaultNamespace, 78): cut[:len(cut)-1],
 	})
 	dir := t.TempDir()
 	args := []string{"recover", "--data-dir", dir, "--store", "file://" + bucket, "--execute"}
 	got := tidemark(t, "", args...)
 	require.Equal(t, ExitFailed, got.Code)
-	require.Contains(t, got.Out, "  stops the recovery: \""+stream.DataKey(stream.DefaultNamespace, 78)+"\": corrupt object")
+	require.Contains(t, got.Out, "  stops the recovery: \""+format.DataKey(format.DefaultNamespace, 78)+"\": corrupt object")
 	require.Contains(t, got.Err, "--leave-out-damaged")
 	require.NoFileExists(t, metadataFile(dir))
 	told := done(t, "", append(args, "--leave-out-damaged")...)

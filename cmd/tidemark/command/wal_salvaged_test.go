@@ -8,23 +8,24 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/engine/stream"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 )
 
 func TestWhatWasKeptOfDamagedLogsIsToldAndDroppedOnDemand(t *testing.T) {
 	dir, cluster := stoppedServer(t)
 	bucket := t.TempDir()
 	keep := func(node int, window int64) string {
-		key := stream.WALPrefix{Cluster: cluster, Node: 5}.Key(stream.WALKey{Epoch: 1, Start: window})
+		key := format.WALPrefix{Cluster: cluster, Node: 5}.Key(format.WALKey{Epoch: 1, Start: window})
 		if node == 6 {
-			key = stream.WALPrefix{Cluster: cluster, Node: 6}.Key(stream.WALKey{Epoch: 1, Start: window})
+			key = format.WALPrefix{Cluster: cluster, Node: 6}.Key(format.WALKey{Epoch: 1, Start: window})
 		}
 		path := filepath.Join(bucket, filepath.FromSlash(stream.SalvagedPrefix+key))
 		require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o700))
 		require.NoError(t, os.WriteFile(path, make([]byte, 1000), 0o600))
 		return path
 	}
-	fives, six := []string{keep(5, 0), keep(5, stream.Window)}, keep(6, 0)
-	prefix := stream.SalvagedPrefix + stream.WALPrefix{Cluster: cluster, Node: 5}.String()
+	fives, six := []string{keep(5, 0), keep(5, format.Window)}, keep(6, 0)
+	prefix := stream.SalvagedPrefix + format.WALPrefix{Cluster: cluster, Node: 5}.String()
 
 	checked := done(t, "", "check", "--store", "file://"+bucket, "--data-dir", dir)
 	require.Contains(t, checked, `waste: kept of a damaged log, node 5, key "`+prefix+`": objects: 2, bytes: 2000, kept since `)

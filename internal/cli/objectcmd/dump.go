@@ -8,7 +8,7 @@ import (
 	"io"
 
 	"github.com/tidemark-io/tidemark/internal/cli/render"
-	"github.com/tidemark-io/tidemark/internal/engine/stream"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/objstore"
 )
 
@@ -62,13 +62,13 @@ func (d *objectDump) verdict() error {
 type objectLine struct {
 	Type    string            `json:"type"` // "object"
 	Key     string            `json:"key"`
-	Kind    stream.ObjectKind `json:"kind"`
+	Kind    format.ObjectKind `json:"kind"`
 	Version int               `json:"version,omitempty"`
 	Size    int64             `json:"size"`
 }
 
 func (l objectLine) text() string {
-	if l.Kind == stream.WALKind {
+	if l.Kind == format.WALKind {
 		return fmt.Sprintf("%s  %s, version %d, %s", l.Key, l.Kind, l.Version, render.Size(l.Size))
 	}
 	return fmt.Sprintf("%s  %s, %s", l.Key, l.Kind, render.Size(l.Size))
@@ -84,8 +84,8 @@ func (l problemLine) text() string { return "  PROBLEM: " + l.Problem }
 
 // problem prints damage and counts it; any other error ends the dump.
 func (d *objectDump) problem(err error) error {
-	var version *stream.VersionError
-	if !errors.Is(err, stream.ErrCorrupt) && !errors.As(err, &version) && !errors.Is(err, stream.ErrOrdering) {
+	var version *format.VersionError
+	if !errors.Is(err, format.ErrCorrupt) && !errors.As(err, &version) && !errors.Is(err, format.ErrOrdering) {
 		return err
 	}
 	d.problems++
@@ -100,15 +100,15 @@ func (d *objectDump) object(ctx context.Context, o storedObject) error {
 		return err
 	}
 	switch kind {
-	case stream.WALKind:
+	case format.WALKind:
 		err = d.walObject(ctx, o)
-	case stream.DataKind:
+	case format.DataKind:
 		err = d.dataObject(ctx, o)
-	case stream.CompositeKind:
+	case format.CompositeKind:
 		err = d.composite(ctx, o)
-	case stream.ReservationKind:
+	case format.ReservationKind:
 		err = d.reservation(ctx, o)
-	case stream.RangeIndexKind:
+	case format.RangeIndexKind:
 		err = d.rangeIndex(ctx, o)
 	default:
 		return fmt.Errorf("%s is not an object of a known kind", o.key)
@@ -120,19 +120,19 @@ func (d *objectDump) object(ctx context.Context, o storedObject) error {
 }
 
 // kind determines an object's kind by its ends.
-func (o storedObject) kind(ctx context.Context) (stream.ObjectKind, error) {
-	if o.size < stream.KindProbeSize {
-		return stream.UnknownKind, nil
+func (o storedObject) kind(ctx context.Context) (format.ObjectKind, error) {
+	if o.size < format.KindProbeSize {
+		return format.UnknownKind, nil
 	}
-	head, err := o.read(ctx, 0, stream.KindProbeSize)
+	head, err := o.read(ctx, 0, format.KindProbeSize)
 	if err != nil {
 		return "", err
 	}
-	tail, err := o.read(ctx, o.size-stream.KindProbeSize, stream.KindProbeSize)
+	tail, err := o.read(ctx, o.size-format.KindProbeSize, format.KindProbeSize)
 	if err != nil {
 		return "", err
 	}
-	return stream.KindOf(o.size, head, tail), nil
+	return format.KindOf(o.size, head, tail), nil
 }
 
 func (d *objectDump) reservation(ctx context.Context, o storedObject) error {
@@ -140,11 +140,11 @@ func (d *objectDump) reservation(ctx context.Context, o storedObject) error {
 	if err != nil {
 		return err
 	}
-	r, err := stream.DecodeReservation(o.key, b)
+	r, err := format.DecodeReservation(o.key, b)
 	if err != nil {
 		return err
 	}
-	if err := d.print(objectLine{Type: "object", Key: o.key, Kind: stream.ReservationKind, Size: o.size}); err != nil {
+	if err := d.print(objectLine{Type: "object", Key: o.key, Kind: format.ReservationKind, Size: o.size}); err != nil {
 		return err
 	}
 	return d.print(reservationLine{Type: "reservation", Node: r.Node, Epoch: r.Epoch, Failover: r.Failover})
@@ -166,12 +166,12 @@ func (d *objectDump) rangeIndex(ctx context.Context, o storedObject) error {
 	if err != nil {
 		return err
 	}
-	streams, err := stream.DecodeRangeIndex(o.key, b)
+	streams, err := format.DecodeRangeIndex(o.key, b)
 	if err != nil {
 		// The kind was a guess: this does not show that an object of ours is damaged, hence not %w.
 		return fmt.Errorf("%s is not an object of a known kind; read as a range index: %v", o.key, err)
 	}
-	if err := d.print(objectLine{Type: "object", Key: o.key, Kind: stream.RangeIndexKind, Size: o.size}); err != nil {
+	if err := d.print(objectLine{Type: "object", Key: o.key, Kind: format.RangeIndexKind, Size: o.size}); err != nil {
 		return err
 	}
 	for _, s := range streams {

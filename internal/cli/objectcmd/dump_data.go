@@ -5,13 +5,13 @@ import (
 	"fmt"
 
 	"github.com/tidemark-io/tidemark/internal/cli/render"
-	"github.com/tidemark-io/tidemark/internal/engine/stream"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 )
 
 // dataObject prints the blocks of a data object, by the entries of its index, and its footer. A damaged block is shown as
 // such and the next entry follows.
 func (d *objectDump) dataObject(ctx context.Context, o storedObject) error {
-	if err := d.print(objectLine{Type: "object", Key: o.key, Kind: stream.DataKind, Size: o.size}); err != nil {
+	if err := d.print(objectLine{Type: "object", Key: o.key, Kind: format.DataKind, Size: o.size}); err != nil {
 		return err
 	}
 	footer, err := o.footer(ctx)
@@ -35,32 +35,32 @@ func (d *objectDump) dataObject(ctx context.Context, o storedObject) error {
 	return d.print(describeFooter(o, footer, len(index)))
 }
 
-func (o storedObject) footer(ctx context.Context) (stream.Footer, error) {
-	n := min(o.size, stream.FooterSize)
+func (o storedObject) footer(ctx context.Context) (format.Footer, error) {
+	n := min(o.size, format.FooterSize)
 	tail, err := o.read(ctx, o.size-n, n)
 	if err != nil {
-		return stream.Footer{}, err
+		return format.Footer{}, err
 	}
-	return stream.DecodeFooter(o.key, o.size, tail)
+	return format.DecodeFooter(o.key, o.size, tail)
 }
 
-func (o storedObject) index(ctx context.Context, f stream.Footer) (stream.Index, error) {
+func (o storedObject) index(ctx context.Context, f format.Footer) (format.Index, error) {
 	b, err := o.read(ctx, f.IndexPosition, int64(f.IndexLen))
 	if err != nil {
 		return nil, err
 	}
-	return stream.DecodeIndex(o.key, f, b)
+	return format.DecodeIndex(o.key, f, b)
 }
 
 // blocks prints the blocks and records of an index entry, one block in memory at a time.
-func (d *objectDump) blocks(ctx context.Context, o storedObject, e stream.IndexEntry) error {
+func (d *objectDump) blocks(ctx context.Context, o storedObject, e format.IndexEntry) error {
 	position, end, records := e.Position, e.Position+int64(e.Size), 0
 	for position < end {
 		block, err := o.block(ctx, position, end)
 		if err != nil {
 			return err
 		}
-		decoded, _, err := stream.DecodeBlock(o.key, position, block)
+		decoded, _, err := format.DecodeBlock(o.key, position, block)
 		if err != nil {
 			return err
 		}
@@ -70,7 +70,7 @@ func (d *objectDump) blocks(ctx context.Context, o storedObject, e stream.IndexE
 		position, records = position+int64(len(block)), records+len(decoded)
 	}
 	if records != int(e.Records) {
-		return &stream.CorruptError{
+		return &format.CorruptError{
 			Object: o.key, Position: e.Position, What: "records of an index entry", Want: fmt.Sprint(e.Records), Got: fmt.Sprint(records),
 		}
 	}
@@ -79,18 +79,18 @@ func (d *objectDump) blocks(ctx context.Context, o storedObject, e stream.IndexE
 
 // block reads the block at a position; its header gives its length, and it ends at end or before.
 func (o storedObject) block(ctx context.Context, position, end int64) ([]byte, error) {
-	header, err := o.read(ctx, position, min(stream.BlockHeaderSize, end-position))
+	header, err := o.read(ctx, position, min(format.BlockHeaderSize, end-position))
 	if err != nil {
 		return nil, err
 	}
-	length, ok := stream.DecodeBlockLen(header)
+	length, ok := format.DecodeBlockLen(header)
 	if !ok || length > end-position {
 		return header, nil // decoding reports what is wrong
 	}
 	return o.read(ctx, position, length)
 }
 
-func (d *objectDump) printBlock(position int64, length int, records []stream.Record) error {
+func (d *objectDump) printBlock(position int64, length int, records []format.Record) error {
 	if err := d.print(blockLine{Type: "block", Position: position, Size: length, Records: len(records)}); err != nil {
 		return err
 	}
@@ -124,7 +124,7 @@ type entryLine struct {
 	Size     int32  `json:"size"`
 }
 
-func describeEntry(e stream.IndexEntry) entryLine {
+func describeEntry(e format.IndexEntry) entryLine {
 	return entryLine{
 		Type: "entry", Stream: int64(e.Stream), Start: e.Start, End: e.End(), Records: e.Records, Position: e.Position,
 		Size: e.Size,
@@ -146,7 +146,7 @@ type recordLine struct {
 	Payload int    `json:"payload"`
 }
 
-func describeRecord(kind string, r stream.Record) recordLine {
+func describeRecord(kind string, r format.Record) recordLine {
 	return recordLine{
 		Type: kind, Stream: int64(r.Stream), Epoch: r.Epoch, Start: r.Base, End: r.End(), Payload: len(r.Payload),
 	}
@@ -164,9 +164,9 @@ type footerLine struct {
 	Entries       int    `json:"entries"`
 }
 
-func describeFooter(o storedObject, f stream.Footer, entries int) footerLine {
+func describeFooter(o storedObject, f format.Footer, entries int) footerLine {
 	return footerLine{
-		Type: "footer", Position: o.size - stream.FooterSize, IndexPosition: f.IndexPosition, IndexLen: f.IndexLen,
+		Type: "footer", Position: o.size - format.FooterSize, IndexPosition: f.IndexPosition, IndexLen: f.IndexLen,
 		Entries: entries,
 	}
 }
@@ -182,14 +182,14 @@ func (d *objectDump) composite(ctx context.Context, o storedObject) error {
 	if o.size > maxComposite {
 		return fmt.Errorf("%s is a composite of %s, which is too large to be one", o.key, render.Size(o.size))
 	}
-	if err := d.print(objectLine{Type: "object", Key: o.key, Kind: stream.CompositeKind, Size: o.size}); err != nil {
+	if err := d.print(objectLine{Type: "object", Key: o.key, Kind: format.CompositeKind, Size: o.size}); err != nil {
 		return err
 	}
 	b, err := o.read(ctx, 0, o.size)
 	if err != nil {
 		return err
 	}
-	c, err := stream.DecodeComposite(o.key, b)
+	c, err := format.DecodeComposite(o.key, b)
 	if err != nil {
 		return err
 	}
@@ -206,7 +206,7 @@ func (d *objectDump) composite(ctx context.Context, o storedObject) error {
 			}
 		}
 	}
-	footer, err := stream.DecodeFooter(o.key, o.size, b)
+	footer, err := format.DecodeFooter(o.key, o.size, b)
 	if err != nil {
 		return err
 	}

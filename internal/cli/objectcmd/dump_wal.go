@@ -5,30 +5,30 @@ import (
 	"fmt"
 	"path"
 
-	"github.com/tidemark-io/tidemark/internal/engine/stream"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 )
 
 // walObject prints the header and the frames of an object of the write-ahead log, one frame in memory at a time.
 func (d *objectDump) walObject(ctx context.Context, o storedObject) error {
-	b, err := o.read(ctx, 0, min(o.size, stream.WALHeaderSize))
+	b, err := o.read(ctx, 0, min(o.size, format.WALHeaderSize))
 	if err != nil {
 		return err
 	}
-	h, err := stream.DecodeWALHeader(o.key, o.size, b)
+	h, err := format.DecodeWALHeader(o.key, o.size, b)
 	if err != nil {
-		if err := d.print(objectLine{Type: "object", Key: o.key, Kind: stream.WALKind, Size: o.size}); err != nil {
+		if err := d.print(objectLine{Type: "object", Key: o.key, Kind: format.WALKind, Size: o.size}); err != nil {
 			return err
 		}
 		return err
 	}
-	if err := d.print(objectLine{Type: "object", Key: o.key, Kind: stream.WALKind, Version: h.Version, Size: o.size}); err != nil {
+	if err := d.print(objectLine{Type: "object", Key: o.key, Kind: format.WALKind, Version: h.Version, Size: o.size}); err != nil {
 		return err
 	}
 	if err := d.print(describeWALHeader(h)); err != nil {
 		return err
 	}
 	if h.BodyLen != o.size-int64(h.Size()) {
-		err := &stream.CorruptError{
+		err := &format.CorruptError{
 			Object: o.key, Position: 12, What: "length of the frames", Want: fmt.Sprint(o.size - int64(h.Size())),
 			Got: fmt.Sprint(h.BodyLen),
 		}
@@ -48,7 +48,7 @@ type walHeaderLine struct {
 	Trim  int64  `json:"trim"`
 }
 
-func describeWALHeader(h stream.WALHeader) walHeaderLine {
+func describeWALHeader(h format.WALHeader) walHeaderLine {
 	return walHeaderLine{
 		Type: "header", Start: h.Start, Body: h.BodyLen, Node: int32(h.Node), Epoch: h.Epoch, Trim: h.Trim,
 	}
@@ -64,7 +64,7 @@ func (l walHeaderLine) text() string {
 
 // frames prints frames up to the object's end or the first damaged one: after it the next position is not known. Of other
 // writers, a frame may begin in one object and end in the next.
-func (d *objectDump) frames(ctx context.Context, o storedObject, h stream.WALHeader) error {
+func (d *objectDump) frames(ctx context.Context, o storedObject, h format.WALHeader) error {
 	position, offset := int64(h.Size()), h.Start
 	if h.Sticky > 0 {
 		rest := min(h.Sticky, o.size-position)
@@ -83,7 +83,7 @@ func (d *objectDump) frames(ctx context.Context, o storedObject, h stream.WALHea
 			d.walEnd.missing = size - have
 			return d.print(cutFrameLine{Type: "cut frame", Offset: offset, Size: have, Left: size - have})
 		}
-		f, _, err := stream.DecodeFrame(o.key, offset, b)
+		f, _, err := format.DecodeFrame(o.key, offset, b)
 		if err != nil {
 			return err
 		}
@@ -105,11 +105,11 @@ func (o storedObject) mayCutFrames() bool {
 // frame reads the frame at a position, or the part of it that the object has, and tells the size of the whole.
 func (o storedObject) frame(ctx context.Context, position, offset int64) (b []byte, size int64, err error) {
 	rest := o.size - position
-	header, err := o.read(ctx, position, min(stream.FrameHeaderSize, rest))
+	header, err := o.read(ctx, position, min(format.FrameHeaderSize, rest))
 	if err != nil {
 		return nil, 0, err
 	}
-	if size, err = stream.DecodeFrameLen(o.key, offset, header); err != nil {
+	if size, err = format.DecodeFrameLen(o.key, offset, header); err != nil {
 		return nil, 0, err
 	}
 	b, err = o.read(ctx, position, min(size, rest))
@@ -129,7 +129,7 @@ type frameLine struct {
 	Record         *recordLine `json:"record,omitempty"`
 }
 
-func describeFrame(f stream.Frame) frameLine {
+func describeFrame(f format.Frame) frameLine {
 	l := frameLine{
 		Type: "frame", Offset: f.Offset, Size: f.Size, HeaderChecksum: fmt.Sprintf("%08x", f.HeaderChecksum),
 		BodyChecksum: fmt.Sprintf("%08x", f.BodyChecksum), Padding: f.Padding,

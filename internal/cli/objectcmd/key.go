@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/tidemark-io/tidemark/internal/engine/stream"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 )
 
 // walPlace is where an object stands in a log of any writer of the format, according to its key:
@@ -87,7 +87,7 @@ func parseOffset(text string) (int64, bool) {
 }
 
 // endsWindow reports whether the object ends with a window, as all do of writers that keep frames whole.
-func (s walSpan) endsWindow() bool { return s.end >= 0 && s.end%stream.Window == 0 }
+func (s walSpan) endsWindow() bool { return s.end >= 0 && s.end%format.Window == 0 }
 
 // version returns that of the objects which have such a key.
 func (s walSpan) version() int {
@@ -98,20 +98,20 @@ func (s walSpan) version() int {
 }
 
 // check verifies a header against the key of an object of size bytes.
-func (p walPlace) check(key string, h stream.WALHeader, size int64) error {
-	ours := stream.WALPrefix{Cluster: p.cluster, Node: p.node}
-	if k, err := ours.Parse(key); err == nil && !k.Old && k.Start%stream.Window == 0 {
+func (p walPlace) check(key string, h format.WALHeader, size int64) error {
+	ours := format.WALPrefix{Cluster: p.cluster, Node: p.node}
+	if k, err := ours.Parse(key); err == nil && !k.Old && k.Start%format.Window == 0 {
 		return h.Check(key, p.node, k, size)
 	}
 	behind := h.Start + h.BodyLen
 	switch damaged := func(at int64, what string, want, got any) error {
-		return &stream.CorruptError{Object: key, Position: at, What: what, Want: fmt.Sprint(want), Got: fmt.Sprint(got)}
+		return &format.CorruptError{Object: key, Position: at, What: what, Want: fmt.Sprint(want), Got: fmt.Sprint(got)}
 	}; {
 	case h.Version != p.version():
 		return damaged(0, "version, by its key", p.version(), h.Version)
 	case h.Start != p.start:
 		return damaged(4, "start offset", p.start, h.Start)
-	case p.end != noEnd && p.end != behind && p.end != (behind+stream.Window-1)/stream.Window*stream.Window:
+	case p.end != noEnd && p.end != behind && p.end != (behind+format.Window-1)/format.Window*format.Window:
 		return damaged(12, "end of the frames", p.end, behind)
 	case h.Node != p.node:
 		return damaged(28, "node", p.node, h.Node)

@@ -10,7 +10,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
-	"github.com/tidemark-io/tidemark/internal/engine/stream"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/internal/service/table/serverstore"
 	"github.com/tidemark-io/tidemark/internal/service/table/streamhost"
 	"github.com/tidemark-io/tidemark/objstore"
@@ -139,11 +139,11 @@ func (d *objectDump) walOf(ctx context.Context, w walObjectInStore) error {
 		}
 		return err
 	}
-	b, err := w.read(ctx, 0, min(w.size, stream.WALHeaderSize))
+	b, err := w.read(ctx, 0, min(w.size, format.WALHeaderSize))
 	if err != nil {
 		return err
 	}
-	h, err := stream.DecodeWALHeader(w.key, w.size, b)
+	h, err := format.DecodeWALHeader(w.key, w.size, b)
 	if err != nil {
 		return nil // reported above
 	}
@@ -165,7 +165,7 @@ func (d *objectDump) walOf(ctx context.Context, w walObjectInStore) error {
 }
 
 func stickyError(key string, want, got int64) error {
-	return &stream.CorruptError{
+	return &format.CorruptError{
 		Object: key, Position: 20, What: "bytes left of the last frame of the object before", Want: fmt.Sprint(want),
 		Got: fmt.Sprint(got),
 	}

@@ -45,19 +45,6 @@ func (d *Dir) Create(n int, makeAll func(*Creation) error) error {
 	return c.settle()
 }
 
-// CreatePartition creates the directory of a partition with its partition.metadata and returns its path when both
-// are durable. It is [Creation.Partition] for one.
-func (d *Dir) CreatePartition(p Partition, topicID UUID) (dir string, err error) {
-	err = d.Create(1, func(c *Creation) error {
-		dir, err = c.Partition(p, topicID)
-		return err
-	})
-	if err != nil {
-		return "", err
-	}
-	return dir, nil
-}
-
 // Partition creates the directory of a partition with its partition.metadata and returns its path. An existing directory
 // without metadata, as a crash leaves it, is completed; one of the same topic is left unchanged; for one of another topic
 // the error matches [fs.ErrExist]. Until [Dir.Create] returns, a crash may undo it. It is safe for concurrent use.

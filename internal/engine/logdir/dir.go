@@ -170,10 +170,6 @@ func (d *Dir) LogStarts() *Offsets { return &d.logStarts }
 // HighWatermarks is the file replication-offset-checkpoint. A partition without an entry has high watermark 0.
 func (d *Dir) HighWatermarks() *Offsets { return &d.highWatermarks }
 
-// CleanerOffsets is the file cleaner-offset-checkpoint: the first offset that compaction has not covered. A partition
-// without an entry has not been compacted.
-func (d *Dir) CleanerOffsets() *Offsets { return &d.cleanerOffsets }
-
 // PageCached is the file tidemark.page-cached, which Kafka does not have: it lists partitions whose high watermark in
 // [Dir.HighWatermarks] may be above what is on the device. All offsets in it are 0. It does not exist before it has an
 // entry.

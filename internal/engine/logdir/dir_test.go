@@ -100,7 +100,6 @@ func TestAfterCloseNothingIsWritten(t *testing.T) {
 		d.WriteMeta(logdir.Meta{ClusterID: "c"}),
 		d.WriteCleanShutdown(1),
 		d.LogStarts().Update(map[logdir.Partition]int64{p: 1}),
-		d.Promote(logdir.DirName{Role: logdir.Future, Partition: p}),
 		d.RemoveRetired(logdir.DirName{Role: logdir.Delete, Partition: p, ID: "x"}),
 	} {
 		require.ErrorIs(t, err, fs.ErrClosed)

@@ -108,10 +108,6 @@ func (d *Dir) Retire(name DirName, role Role) (DirName, error) {
 	return retired, nil
 }
 
-// Promote renames a Future directory to the partition's current one and returns when that is durable. The error matches
-// [fs.ErrExist] if the partition has a current directory, which must be retired first.
-func (d *Dir) Promote(name DirName) error { return d.rename(name, DirName{Partition: name.Partition}) }
-
 func (d *Dir) rename(from, to DirName) error {
 	return d.use(func() error {
 		if err := d.fs.Rename(d.file(from.String()), d.file(to.String())); err != nil {

@@ -92,21 +92,6 @@ func TestAPartitionIsRetiredAndRemoved(t *testing.T) {
 	require.Error(t, err)
 }
 
-func TestAFutureLogTakesThePlaceOfTheCurrentOne(t *testing.T) {
-	m := memfs.New()
-	d := open(t, m)
-	_, err := d.CreatePartition(orders3, topicID(7))
-	require.NoError(t, err)
-	future := logdir.DirName{Role: logdir.Future, Partition: orders3, ID: logdir.NewUUID().Hex()}
-	require.NoError(t, m.MkdirAll("data/"+future.String()))
-	put(t, m, "data/"+future.String()+"/x", "moved")
-	require.ErrorIs(t, d.Promote(future), fs.ErrExist)
-	_, err = d.Retire(logdir.DirName{Partition: orders3}, logdir.Stray)
-	require.NoError(t, err)
-	require.NoError(t, d.Promote(future))
-	require.Equal(t, "moved", content(t, m, "data/orders-3/x"))
-}
-
 // The directory's side of F-57: a flush that meets the renaming for deletion must not look like a failed disk, and other
 // partitions must not notice. Two hundred partitions are made, written, rolled, flushed and deleted while the flush of
 // each runs, next to one that stays and to the periodic writing of checkpoints.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/engine/stream"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 )
 
 // Errors to match with [errors.Is]. A batch that is refused for its bytes has an error of package arrowbatch.
@@ -46,7 +47,7 @@ func translate(err error) error {
 		return fmt.Errorf("%w: %w", ErrFailed, err)
 	case errors.Is(err, stream.ErrClosed), errors.Is(err, catalog.ErrStreamNotExist):
 		return ErrClosed
-	case errors.Is(err, stream.ErrCorrupt), errors.Is(err, stream.ErrNotContinuous):
+	case errors.Is(err, format.ErrCorrupt), errors.Is(err, stream.ErrNotContinuous):
 		return fmt.Errorf("%w: %w", ErrDataLoss, err)
 	}
 	return err

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/engine/stream"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 )
 
@@ -88,7 +89,7 @@ func (t *Tablet) Locate(from, to int64, maxBytes int) (stream.Location, error) {
 	return t.stream.Locate(from, min(to, t.HighWatermark()), maxBytes)
 }
 
-func (t *Tablet) load(record stream.Record, projection func(int16) []int) (arrowbatch.Batch, error) {
+func (t *Tablet) load(record format.Record, projection func(int16) []int) (arrowbatch.Batch, error) {
 	b := arrowbatch.Batch(record.Payload)
 	if err := t.verified.check(record.Base, b); err != nil {
 		return nil, err

@@ -6,7 +6,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/tidemark-io/tidemark/internal/engine/stream"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 )
 
@@ -66,7 +66,7 @@ type Filter func(b arrowbatch.Batch, from int64, required bool) (arrowbatch.Batc
 // and after. The last one is required. See [stream.Stream.Replace] for what readers and a crash find.
 func (t *Tablet) Replace(ctx context.Context, end int64, filter Filter) (before, after int64, err error) {
 	kept := sizes{{t.LogStart(), 0}}
-	err = t.stream.Replace(ctx, end, func(record stream.Record, from int64, required bool) ([]byte, error) {
+	err = t.stream.Replace(ctx, end, func(record format.Record, from int64, required bool) ([]byte, error) {
 		if record.Base >= end {
 			return record.Payload, nil
 		}

@@ -58,13 +58,15 @@ type Future interface {
 
 	// Err is nil until Done is closed, and afterwards if the records are durable.
 	Err() error
+
+	// Expedite says that a client is blocked until then, so the backend may stop waiting for more records. It never blocks.
+	Expedite()
 }
 
-// Expedite says that the producer can send no more until these records are durable. It is passed on to a [Future] that has a
-// method of this name, whose backend may then stop waiting for more records. It never blocks.
+// Expedite says that the producer can send no more until these records are durable. It never blocks.
 func (a *Append) Expedite() {
-	if pending, ok := a.Pending.(interface{ Expedite() }); ok {
-		pending.Expedite()
+	if a.Pending != nil {
+		a.Pending.Expedite()
 	}
 }
 

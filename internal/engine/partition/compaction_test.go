@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"context"
 	"fmt"
 	"testing"
 	"time"
@@ -57,7 +58,7 @@ func TestConsumersGetNoControlBatchWithoutARecord(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, appendStamped(t, l, time.Now(), "after"))
 
-	read, err := l.Read(0, ReadCommitted, 1<<20, true)
+	read, err := l.Read(context.Background(), 0, ReadCommitted, 1<<20, true)
 	require.NoError(t, err)
 	rest, err := read.Records.AppendTo(nil)
 	read.Records.Release()

@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"context"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -32,7 +33,7 @@ func TestAWaitingReaderIsWokenExactlyWhenARecordIsDue(t *testing.T) {
 		require.Equal(t, 250*time.Millisecond, time.Since(due)) // on the fake clock
 		require.Equal(t, []string{"0:soon"}, values(t, l, ReadUncommitted))
 
-		end, err := l.ListOffset(Latest, ReadUncommitted)
+		end, err := l.ListOffset(context.Background(), Latest, ReadUncommitted)
 		require.NoError(t, err)
 		start, err := l.DeleteRecords(-1)
 		require.NoError(t, err)

@@ -2,6 +2,7 @@ package partition
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"sync"
@@ -11,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/internal/engine/partition/journal"
 	"github.com/tidemark-io/tidemark/kafkalog"
 	"github.com/tidemark-io/tidemark/vfs"
 	"github.com/tidemark-io/tidemark/vfs/faultfs"
@@ -71,9 +73,9 @@ func (d *disk) flusherOptions() FlusherOptions {
 		return FlusherOptions{}
 	}
 	if d.clean {
-		require.NoError(d.t, RemoveJournal(d.mem, "data"))
+		require.NoError(d.t, journal.Remove(d.mem, "data"))
 	} else {
-		_, err := ReplayJournal(d.mem, "data", d.find, nil)
+		_, err := ReplayJournal(journal.ReplayOptions{FS: d.mem, Dir: "data"}, d.find)
 		require.NoError(d.t, err)
 	}
 	return FlusherOptions{Journal: JournalOptions{FS: d.faults, Dir: "data", Bytes: d.journal, From: 1}}
@@ -124,7 +126,7 @@ func values(t *testing.T, l *Log, iso Isolation) []string {
 	var out []string
 	at := l.Offsets().LogStart
 	for {
-		read, err := l.Read(at, iso, 1<<20, true)
+		read, err := l.Read(context.Background(), at, iso, 1<<20, true)
 		require.NoError(t, err)
 		raw, err := read.Records.AppendTo(nil)
 		require.NoError(t, err)
@@ -286,7 +288,7 @@ func TestF79_DeletedRecordsStayDeletedAfterAPowerCut(t *testing.T) {
 		l = d.open(0)
 		require.Equal(t, Offsets{LogStart: 7, LastStable: 10, HighWatermark: 10, LogEnd: 10, LeaderEpoch: 1}, l.Offsets())
 		require.Equal(t, []string{"7:7", "8:8", "9:9"}, values(t, l, ReadUncommitted))
-		_, err = l.Read(6, ReadUncommitted, 100, true)
+		_, err = l.Read(context.Background(), 6, ReadUncommitted, 100, true)
 		require.ErrorIs(t, err, ErrOffsetOutOfRange)
 		require.NoError(t, d.stop())
 	}
@@ -300,27 +302,27 @@ func TestReadsStopAtTheWatermarkAndSayWhatIsOutOfRange(t *testing.T) {
 	}
 	size := int64(len(one("0")))
 
-	read, err := l.Read(1, ReadUncommitted, int(2*size), true)
+	read, err := l.Read(context.Background(), 1, ReadUncommitted, int(2*size), true)
 	require.NoError(t, err)
 	require.Equal(t, 2*size, read.Records.Len())
 	require.Nil(t, read.Aborted)
 	read.Records.Release()
 
-	read, err = l.Read(1, ReadUncommitted, 1, true)
+	read, err = l.Read(context.Background(), 1, ReadUncommitted, 1, true)
 	require.NoError(t, err)
 	require.Equal(t, size, read.Records.Len(), "at least one batch")
 	read.Records.Release()
 
-	read, err = l.Read(1, ReadUncommitted, 1, false)
+	read, err = l.Read(context.Background(), 1, ReadUncommitted, 1, false)
 	require.NoError(t, err)
 	require.Zero(t, read.Records.Len())
-	read, err = l.Read(3, ReadUncommitted, 100, true)
+	read, err = l.Read(context.Background(), 3, ReadUncommitted, 100, true)
 	require.NoError(t, err)
 	require.Zero(t, read.Records.Len())
 	require.Equal(t, int64(3), read.Offsets.HighWatermark)
 
 	for _, offset := range []int64{-1, 4} {
-		_, err = l.Read(offset, ReadUncommitted, 100, true)
+		_, err = l.Read(context.Background(), offset, ReadUncommitted, 100, true)
 		require.ErrorIs(t, err, ErrOffsetOutOfRange)
 	}
 	require.NoError(t, d.stop())
@@ -385,7 +387,7 @@ func TestF18_ListOffsetHonoursTheIsolation(t *testing.T) {
 	require.NoError(t, a.Wait(t.Context()))
 
 	list := func(ts int64, iso Isolation) ListedOffset {
-		listed, err := l.ListOffset(ts, iso)
+		listed, err := l.ListOffset(context.Background(), ts, iso)
 		require.NoError(t, err)
 		return listed
 	}
@@ -409,7 +411,7 @@ func TestListOffsetKnowsEveryNamedOffset(t *testing.T) {
 	d := newDisk(t)
 	l := d.open(0)
 	list := func(ts int64) ListedOffset {
-		listed, err := l.ListOffset(ts, ReadUncommitted)
+		listed, err := l.ListOffset(context.Background(), ts, ReadUncommitted)
 		require.NoError(t, err)
 		return listed
 	}
@@ -433,7 +435,7 @@ func TestListOffsetKnowsEveryNamedOffset(t *testing.T) {
 	first := list(0)
 	require.Equal(t, int64(2), first.Offset)
 	require.Positive(t, first.Timestamp)
-	_, err = l.ListOffset(-7, ReadUncommitted)
+	_, err = l.ListOffset(context.Background(), -7, ReadUncommitted)
 	require.ErrorIs(t, err, ErrInvalidArgument)
 
 	epoch, end := l.EndOffsetForEpoch(0)
@@ -454,13 +456,13 @@ func TestCommittedReadersAreToldWhatWasAborted(t *testing.T) {
 	transact(t, l, 9, 0, "open", nil)                  // offset 5
 	settle(t, l)
 
-	read, err := l.Read(0, ReadCommitted, 1<<20, true)
+	read, err := l.Read(context.Background(), 0, ReadCommitted, 1<<20, true)
 	require.NoError(t, err)
 	require.Equal(t, Offsets{LastStable: 5, HighWatermark: 6, LogEnd: 6}, read.Offsets)
 	require.Equal(t, []AbortedTxn{{ProducerID: 7, FirstOffset: 1}}, read.Aborted)
 	read.Records.Release()
 
-	read, err = l.Read(3, ReadCommitted, 1<<20, true)
+	read, err = l.Read(context.Background(), 3, ReadCommitted, 1<<20, true)
 	require.NoError(t, err)
 	require.Equal(t, []AbortedTxn{}, read.Aborted)
 	read.Records.Release()
@@ -549,14 +551,14 @@ func TestF57_DeletingALogUnderWriteDisturbsNobody(t *testing.T) {
 				}
 			}
 		})
-		held, err := l.Read(0, ReadUncommitted, 100, true)
+		held, err := l.Read(context.Background(), 0, ReadUncommitted, 100, true)
 		require.NoError(t, err)
 		require.NoError(t, l.Remove(func() (string, error) {
 			dir := fmt.Sprintf("data/orders-0.%032d-delete", i)
 			return dir, d.faults.Rename("data/orders-0", dir)
 		}))
 		writer.Wait()
-		_, err = l.Read(0, ReadUncommitted, 100, true)
+		_, err = l.Read(context.Background(), 0, ReadUncommitted, 100, true)
 		require.ErrorIs(t, err, ErrDeleted)
 		raw, err := held.Records.AppendTo(nil)
 		require.NoError(t, err, "who holds records may go on reading them")

@@ -2,6 +2,7 @@ package partition
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"path"
 	"strings"
@@ -113,7 +114,7 @@ func TestAnErasureKeepsAnAbortedTransactionAborted(t *testing.T) {
 		<-time.After(time.Hour)
 		require.Empty(t, d.filesWith("data", "secret"))
 		d.restart()
-		read, err := d.open(0).Read(1, ReadCommitted, 1<<20, true)
+		read, err := d.open(0).Read(context.Background(), 1, ReadCommitted, 1<<20, true)
 		require.NoError(t, err)
 		read.Records.Release()
 		require.Len(t, read.Aborted, 1)

@@ -498,7 +498,7 @@ func TestCloseSyncsAndAnswersWhatWaits(t *testing.T) {
 		require.NoError(t, a.Wait(t.Context()))
 		require.NoError(t, late.Wait(t.Context()))
 		require.Equal(t, 1, f.closed)
-		_, err = l.Read(0, ReadUncommitted, 1, true)
+		_, err = l.Read(context.Background(), 0, ReadUncommitted, 1, true)
 		require.ErrorIs(t, err, ErrClosed)
 	})
 }

@@ -69,12 +69,8 @@ func (r *Replica) change(at Position, f func() error) error {
 
 // Append applies the leader's response to a fetch from at: its batches, high watermark and log start. It keeps no reference
 // to records and does not wait for the sync. The error is [ErrFenced] if the replica has moved on since the fetch.
-func (r *Replica) Append(at Position, records []byte, highWatermark, logStart int64) error {
-	return r.AppendWith(nil, at, records, highWatermark, logStart)
-}
-
-// AppendWith is [Replica.Append] whose sync waits for the caller to send the wake-ups.
-func (r *Replica) AppendWith(w *Wakeups, at Position, records []byte, highWatermark, logStart int64) error {
+// Unless w is nil, the sync waits for the caller to send the wake-ups.
+func (r *Replica) Append(w *Wakeups, at Position, records []byte, highWatermark, logStart int64) error {
 	l := r.log
 	if len(records) > 0 {
 		defer w.add(l, len(records))

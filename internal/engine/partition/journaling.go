@@ -13,9 +13,6 @@ import (
 	"github.com/tidemark-io/tidemark/vfs"
 )
 
-// JournalFile is the name of the shared journal in a data directory.
-const JournalFile = journal.FileName
-
 // JournalOptions say where the shared journal of a data directory is. See package journal for what it does.
 type JournalOptions struct {
 	FS    vfs.FS
@@ -146,65 +143,13 @@ func (f *Flusher) RemoveJournal() error {
 	if f.journal.writer == nil {
 		return nil
 	}
-	return RemoveJournal(f.journal.options.FS, f.journal.options.Dir)
+	return journal.Remove(f.journal.options.FS, f.journal.options.Dir)
 }
 
-// RemoveJournal removes the journal that a process left behind. It is called before opening logs that were closed
-// cleanly.
-func RemoveJournal(fs vfs.FS, dir string) error { return journal.Remove(fs, dir) }
-
-// HasJournal reports whether a data directory has a journal that a start would replay after an unclean stop.
-func HasJournal(fs vfs.FS, dir string) (bool, error) { return journal.Exists(fs, dir) }
-
-// JournalInspection is what one journal holds.
-type JournalInspection = journal.Inspection
-
-// InspectJournals reads the journals of a data directory and changes nothing. No server may be using it.
-func InspectJournals(fs vfs.FS, dir string) ([]JournalInspection, error) {
-	return journal.Inspect(fs, dir)
-}
-
-// LeftJournals returns the names of the journals of a data directory that were kept because they could not be restored
-// completely. No start reads them.
-func LeftJournals(fs vfs.FS, dir string) ([]string, error) { return journal.Left(fs, dir) }
-
-// JournalReplay says what [ReplayJournal] did.
-type JournalReplay = journal.Replayed
-
-// ReplayJournal restores to the files of logs what a power cut took and the journal of the data directory kept, and
-// removes the journal, or renames it if it could not be restored completely. It is called after an unclean stop, before
-// any log is opened. find returns the directory of a partition, and false if it no longer exists; leftAlone is called
-// for files that have changed since the journal was written. It blocks on the device, and may be called again after a
-// failure. Errors to match: [*journal.CorruptError], [*journal.VersionError].
-func ReplayJournal(fs vfs.FS, dir string, find func(topic [16]byte, index int32) (dir string, ok bool),
-	leftAlone func(file, reason string)) (JournalReplay, error) {
-	return replayJournal(fs, dir, find, leftAlone, journal.ReplayOptions{})
-}
-
-// SalvageJournal is [ReplayJournal] for a journal that may be damaged: the part before the damage is restored, and the
-// journal is kept under another name.
-func SalvageJournal(fs vfs.FS, dir string, find func(topic [16]byte, index int32) (dir string, ok bool),
-	leftAlone func(file, reason string)) (JournalReplay, error) {
-	return replayJournal(fs, dir, find, leftAlone, journal.ReplayOptions{Salvage: true})
-}
-
-// SalvageKnownJournal is SalvageJournal for a caller that may not be able to identify every directory: if find does not
-// know a partition of which the journal holds records, the journal is left unchanged.
-func SalvageKnownJournal(fs vfs.FS, dir string, find func(topic [16]byte, index int32) (dir string, ok bool),
-	leftAlone func(file, reason string)) (JournalReplay, error) {
-	return replayJournal(fs, dir, find, leftAlone, journal.ReplayOptions{Salvage: true, KeepUnknown: true})
-}
-
-// ReplayWaiting restores what ReplayJournal could not because the disk was full, from the journals that were kept for
-// it. No log whose directory find returns may be open.
-func ReplayWaiting(fs vfs.FS, dir string, find func(topic [16]byte, index int32) (dir string, ok bool),
-	leftAlone func(file, reason string)) (JournalReplay, error) {
-	return replayJournal(fs, dir, find, leftAlone, journal.ReplayOptions{Salvage: true, Waiting: true})
-}
-
-func replayJournal(fs vfs.FS, dir string, find func(topic [16]byte, index int32) (dir string, ok bool),
-	leftAlone func(file, reason string), o journal.ReplayOptions) (JournalReplay, error) {
-	o.FS, o.Dir, o.LeftAlone, o.Workers = fs, dir, leftAlone, DefaultSyncWorkers
+// ReplayJournal is [journal.Replay] for the files of logs, none of which may be open. It sets the options' Find and Workers.
+// find returns the directory of a partition, and false if it no longer exists.
+func ReplayJournal(o journal.ReplayOptions, find func(topic [16]byte, index int32) (dir string, ok bool)) (journal.Replayed, error) {
+	o.Workers = DefaultSyncWorkers
 	o.Find = func(k journal.Key, base int64) (string, bool) {
 		dir, ok := find(k.Topic, k.Partition)
 		return kafkalog.RecordFile(dir, base), ok

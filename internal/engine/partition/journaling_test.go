@@ -297,7 +297,7 @@ func TestF01_APowerCutAtAnyCallLosesNothingThatTheJournalAcknowledged(t *testing
 		mem = d.mem
 		again := rng.IntN(10)
 		faulty := faultfs.New(mem, faultfs.When(faultfs.Writes, faultfs.FailFrom(again, memfs.ErrKilled)))
-		_, _ = ReplayJournal(faulty, "data", d.find, nil) // fails, mostly
+		_, _ = ReplayJournal(journal.ReplayOptions{FS: faulty, Dir: "data"}, d.find) // fails, mostly
 		mem.Kill()
 		crash()
 
@@ -588,7 +588,7 @@ func TestAJournalOfAnotherVersionIsLeftAsItIs(t *testing.T) {
 	defer file.Close()
 	_, err = file.WriteAt(changed, 0)
 	require.NoError(t, err)
-	_, err = ReplayJournal(d.mem, "data", d.find, nil)
+	_, err = ReplayJournal(journal.ReplayOptions{FS: d.mem, Dir: "data"}, d.find)
 	var version *journal.VersionError
 	require.ErrorAs(t, err, &version)
 	require.Equal(t, journal.VersionError{File: "data/" + journalFile, Found: 2, Known: 1}, *version)

@@ -28,14 +28,9 @@ type ListedOffset struct {
 var noOffset = ListedOffset{Offset: -1, Timestamp: -1, LeaderEpoch: -1}
 
 // ListOffset finds the first record whose timestamp is ts or later, or one of the named offsets. A record that iso does not
-// show is not found, whatever its timestamp. It reads the disk. Errors: [ErrInvalidArgument] for a negative ts without a
-// meaning, [ErrStorage], [ErrClosed], [ErrDeleted].
-func (l *Log) ListOffset(ts int64, iso Isolation) (ListedOffset, error) {
-	return l.ListOffsetContext(context.Background(), ts, iso)
-}
-
-// ListOffsetContext is [Log.ListOffset] that waits for an object store only until ctx ends.
-func (l *Log) ListOffsetContext(ctx context.Context, ts int64, iso Isolation) (ListedOffset, error) {
+// show is not found, whatever its timestamp. It reads the disk, and waits for an object store only until ctx ends.
+// Errors: [ErrInvalidArgument] for a negative ts without a meaning, [ErrStorage], [ErrClosed], [ErrDeleted].
+func (l *Log) ListOffset(ctx context.Context, ts int64, iso Isolation) (ListedOffset, error) {
 	if err := l.unreadable(); err != nil {
 		return noOffset, err
 	}

@@ -64,11 +64,6 @@ func (l *Log) ReadBatches(ctx context.Context, from, to int64, maxBytes int) (ba
 	return batches, nil
 }
 
-// agedTier is a [Tier] that has [Log.SegmentAge] for its segments.
-type agedTier interface {
-	SegmentAge(ctx context.Context, l *Log, offset int64) (end, newestMs int64, err error)
-}
-
 // SegmentAge is [kafkalog.Log.SegmentAge] for a disk log: retention keeps the records up to end for at most retention.ms after
 // newestMs. For a segment that only the tier has, that is its largest timestamp. Errors are those of [Log.ReadBatches].
 func (l *Log) SegmentAge(ctx context.Context, offset int64) (end, newestMs int64, err error) {
@@ -76,8 +71,8 @@ func (l *Log) SegmentAge(ctx context.Context, offset int64) (end, newestMs int64
 	if err != nil {
 		return 0, 0, l.readError(offset, err)
 	}
-	if tier, ok := l.tier.(agedTier); ok && l.tiered(offset) { // asked last, since the segment may just have left the disk
-		if end, newestMs, err = tier.SegmentAge(ctx, l, offset); err != nil {
+	if l.tiered(offset) { // asked last, since the segment may just have left the disk
+		if end, newestMs, err = l.tier.SegmentAge(ctx, l, offset); err != nil {
 			return 0, 0, l.tierError(ctx, offset, err)
 		}
 	}

@@ -144,15 +144,11 @@ type Read struct {
 // that case. A fetch of offsets that iso does not show yet, up to the log end, returns no records and no error. The
 // caller releases the records.
 //
+// It waits for an object store only until ctx ends, and then returns the context's error. The read goes on in the background and
+// fires the log's wakers. Records that are on disk or in memory are returned even if ctx has ended.
+//
 // Errors: [ErrOffsetOutOfRange] below the log start and above the log end, [ErrStorage], [ErrClosed], [ErrDeleted].
-func (l *Log) Read(fetch int64, iso Isolation, maxBytes int, minOne bool) (Read, error) {
-	return l.ReadContext(context.Background(), fetch, iso, maxBytes, minOne)
-}
-
-// ReadContext is [Log.Read] that waits for an object store only until ctx ends, and then returns the context's error.
-// The read goes on in the background and fires the log's wakers. Records that are on disk or in memory are returned even
-// if ctx has ended.
-func (l *Log) ReadContext(ctx context.Context, fetch int64, iso Isolation, maxBytes int, minOne bool) (Read, error) {
+func (l *Log) Read(ctx context.Context, fetch int64, iso Isolation, maxBytes int, minOne bool) (Read, error) {
 	if err := l.unreadable(); err != nil {
 		return Read{}, err
 	}

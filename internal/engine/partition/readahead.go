@@ -7,7 +7,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/topicconfig"
 )
 
-// ReadAhead is [Log.ReadContext] of at least one batch that also returns batches that are not due. The caller holds those back
+// ReadAhead is [Log.Read] of at least one batch that also returns batches that are not due. The caller holds those back
 // until [Log.DueAt].
 func (l *Log) ReadAhead(ctx context.Context, fetch int64, iso Isolation, maxBytes int) (Read, error) {
 	r := Read{Offsets: l.Offsets()}

@@ -2,6 +2,7 @@ package partition
 
 import (
 	"bytes"
+	"context"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -60,7 +61,7 @@ func TestF04_F36_AFlippedBitBelowTheHighWatermarkCutsNothing(t *testing.T) {
 			require.Equal(t, Offsets{HighWatermark: 4, LastStable: 4, LogEnd: 4, LeaderEpoch: 1}, l.Offsets())
 			require.Equal(t, []int64{1}, damaged)
 			require.Equal(t, int64(4), put(t, l, "fifth").BaseOffset, "no offset is given out again")
-			read, err := l.Read(2, ReadUncommitted, 1<<20, true)
+			read, err := l.Read(context.Background(), 2, ReadUncommitted, 1<<20, true)
 			require.NoError(t, err)
 			defer read.Records.Release()
 			rest, err := read.Records.AppendTo(nil)

@@ -90,6 +90,9 @@ type commit struct {
 	err  error
 }
 
+// Expedite does nothing, since followers fetch without delay.
+func (*commit) Expedite() {}
+
 func (c *commit) Done() <-chan struct{} { return c.done }
 
 func (c *commit) Err() error {
@@ -326,7 +329,7 @@ func (r *Replica) ProposeWatermark(version uint32) *int64 {
 	return new(watermark)
 }
 
-// Read is [Log.ReadContext] for a follower: it reads up to the log end, and sets [Read].Generation.
+// Read is [Log.Read] for a follower: it reads up to the log end, and sets [Read].Generation.
 func (r *Replica) Read(ctx context.Context, fetch int64, maxBytes int, minOne bool) (Read, error) {
 	generation := r.generation.Load()
 	read, err := r.read(ctx, fetch, maxBytes, minOne)

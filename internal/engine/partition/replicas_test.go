@@ -121,7 +121,7 @@ func (s *replicaSet) fetch(node int32, maxBytes int) (done bool) {
 		return false
 	}
 	var wakeups Wakeups
-	require.NoError(s, follower.AppendWith(&wakeups, at, records, read.Offsets.HighWatermark, read.Offsets.LogStart))
+	require.NoError(s, follower.Append(&wakeups, at, records, read.Offsets.HighWatermark, read.Offsets.LogStart))
 	wakeups.Send()
 	return at.LogEnd == read.Offsets.LogEnd && at.LogStart == read.Offsets.LogStart
 }
@@ -184,7 +184,7 @@ func (s *replicaSet) compact(node int32, passes int) {
 func (s *replicaSet) table(node int32) map[string]string {
 	l, table := s.logs[node], map[string]string{}
 	for at := l.Offsets().LogStart; at < l.Offsets().LastStable; {
-		read, err := l.Read(at, ReadCommitted, 1, true)
+		read, err := l.Read(context.Background(), at, ReadCommitted, 1, true)
 		require.NoError(s, err)
 		data, err := read.Records.AppendTo(nil)
 		require.NoError(s, err)
@@ -333,14 +333,14 @@ func TestALoneLeaderShowsOnlyWhatTheEligibleReplicasHave(t *testing.T) {
 
 		s.restart(0)
 		require.Empty(s, s.table(0))
-		_, err := s.leader().ListOffset(Latest, ReadUncommitted)
+		_, err := s.leader().ListOffset(context.Background(), Latest, ReadUncommitted)
 		require.ErrorIs(s, err, ErrOffsetNotAvailable)
 		require.Nil(s, s.leader().Replica().ProposeWatermark(s.role.Version))
 
 		s.role.Watermark = watermark
 		s.setInSync(0)
 		require.Equal(s, map[string]string{"a": "committed"}, s.table(0))
-		latest, err := s.leader().ListOffset(Latest, ReadUncommitted)
+		latest, err := s.leader().ListOffset(context.Background(), Latest, ReadUncommitted)
 		require.NoError(s, err)
 		require.EqualValues(s, 1, latest.Offset)
 	})

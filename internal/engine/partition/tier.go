@@ -19,6 +19,9 @@ type Tier interface {
 	// for [MaxTimestamp]. It may also find a record that is still on disk.
 	Find(ctx context.Context, l *Log, ts int64) (kafkalog.TimestampOffset, bool, error)
 
+	// SegmentAge is [Log.SegmentAge] for a segment that only the tier has.
+	SegmentAge(ctx context.Context, l *Log, offset int64) (end, newestMs int64, err error)
+
 	// End returns the offset after the last copied record, or 0. It does not wait.
 	End(l *Log) int64
 

@@ -7,8 +7,8 @@ import "sync"
 type Waker struct {
 	c chan struct{}
 
-	call    *func() // instead of c; see NewCallback. A pointer keeps the type comparable.
-	appends bool    // a replica's appends wake it before they are committed
+	call    func() // instead of c; see NewCallback
+	appends bool   // a replica's appends wake it before they are committed
 }
 
 // NewWaker returns a waker that watches nothing yet.
@@ -17,7 +17,7 @@ func NewWaker() *Waker { return &Waker{c: make(chan struct{}, 1), appends: true}
 // NewCallback returns a waker for one of many logs whose reader must know which have changed. At the next change of the log that it
 // watches, it stops watching and calls f, which must be quick and must not call the log. On a closed log it does not fire.
 // follower says that it is for [Replica.Read], to which records are news before they are committed.
-func NewCallback(f func(), follower bool) *Waker { return &Waker{call: &f, appends: follower} }
+func NewCallback(f func(), follower bool) *Waker { return &Waker{call: f, appends: follower} }
 
 // C yields a value after a watched log has changed, one for any number of changes since the last receive. It is never
 // closed.
@@ -68,7 +68,7 @@ func (s *watchers) wake(all bool) {
 		case !all && !w.appends:
 		case w.call != nil:
 			delete(s.set, w)
-			(*w.call)()
+			w.call()
 		default:
 			w.wake()
 		}

@@ -136,7 +136,7 @@ func TestTheNewestBatchIsReadFromMemoryUntilTheLogMayHaveAnother(t *testing.T) {
 		other := batch.Batch(one("of the other leader"))
 		other.SetBaseOffset(1)
 		other.SetLeaderEpoch(1)
-		require.NoError(t, r.Append(at, other, 0, 0))
+		require.NoError(t, r.Append(nil, at, other, 0, 0))
 		elect(t, l, 1, 2)
 		require.False(t, fromMemory())
 

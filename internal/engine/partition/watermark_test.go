@@ -24,7 +24,7 @@ func TestAFollowerFetchesOnlyFromWhatItHasSynced(t *testing.T) {
 		at, err := follower.Replica().Position(s.Context())
 		require.NoError(s, err)
 		var unsent Wakeups
-		require.NoError(s, follower.Replica().AppendWith(&unsent, at, oneRecord(s), 0, 0))
+		require.NoError(s, follower.Replica().Append(&unsent, at, oneRecord(s), 0, 0))
 		fetchFrom := make(chan int64, 1)
 		go func() {
 			at, _ := follower.Replica().Position(s.Context())
@@ -65,7 +65,7 @@ func TestAFollowerIgnoresAnAnswerOfAnEarlierEpoch(t *testing.T) {
 		require.NoError(s, err)
 		late := oneRecord(s)
 		s.elect(1, 0, 1, 2)
-		require.ErrorIs(s, follower.Append(at, late, 1, 0), ErrFenced)
+		require.ErrorIs(s, follower.Append(nil, at, late, 1, 0), ErrFenced)
 	})
 }
 
@@ -87,7 +87,7 @@ func TestAFollowersWatermarkStaysWithinWhatItHasSynced(t *testing.T) {
 		at, err := follower.Replica().Position(s.Context())
 		require.NoError(s, err)
 		var unsent Wakeups
-		require.NoError(s, follower.Replica().AppendWith(&unsent, at, oneRecord(s), 1, 0))
+		require.NoError(s, follower.Replica().Append(&unsent, at, oneRecord(s), 1, 0))
 		require.Zero(s, follower.Checkpoint().HighWatermark)
 		unsent.Send()
 		synctest.Wait()

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/tidemark-io/tidemark/internal/engine/stream/cache"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 )
 
 // Admit waits until there is room for the given number of records with that many bytes of payload in total. Callers are
@@ -29,20 +30,10 @@ func (e *Engine) Admit(ctx context.Context, records, bytes int) (*Admission, err
 	return &Admission{gate: e.gate, left: need}, nil
 }
 
-// TryAdmit is [Engine.Admit] without waiting: it returns [ErrOverCapacity] if there is no room now, or if other callers
-// are waiting.
-func (e *Engine) TryAdmit(records, bytes int) (*Admission, error) {
-	need := admissionBytes(records, bytes)
-	if err := e.gate.tryEnter(need); err != nil {
-		return nil, err
-	}
-	return &Admission{gate: e.gate, left: need}, nil
-}
-
 // admissionBytes is what records cost from their admission on: as much as they will in the log cache, which is more than
 // the size of their frames (F-62).
 func admissionBytes(records, bytes int) int64 {
-	return int64(records)*cache.RecordCost(Record{}) + int64(bytes)
+	return int64(records)*cache.RecordCost(format.Record{}) + int64(bytes)
 }
 
 // Submit appends a record of count rows after all that were submitted before it, and returns immediately. The record is
@@ -50,7 +41,7 @@ func admissionBytes(records, bytes int) int64 {
 // whatever happens to it (STR-1).
 //
 // The payload belongs to the engine from now on and must never change. After an error the record was not submitted,
-// and the payload still belongs to the caller. Errors: [ErrBadCount], [ErrRecordTooLarge], [ErrClosed], the engine's
+// and the payload still belongs to the caller. Errors: [format.ErrBadCount], [format.ErrRecordTooLarge], [ErrClosed], the engine's
 // failure, and [ErrOverCapacity] if the admission is smaller than the record.
 func (s *Stream) Submit(a *Admission, count int32, payload []byte) (*Ack, error) {
 	s.mu.Lock()
@@ -58,7 +49,7 @@ func (s *Stream) Submit(a *Admission, count int32, payload []byte) (*Ack, error)
 	if s.mu.refused != nil {
 		return nil, s.mu.refused
 	}
-	record := Record{Stream: s.id, Epoch: s.epoch, Base: s.mu.next, Count: count, Payload: payload}
+	record := format.Record{Stream: s.id, Epoch: s.epoch, Base: s.mu.next, Count: count, Payload: payload}
 	if err := record.CheckAppend(); err != nil {
 		return nil, err
 	}
@@ -84,7 +75,7 @@ func (s *Stream) Submit(a *Admission, count int32, payload []byte) (*Ack, error)
 // matches [ErrWALFailed]. payload belongs to the engine unless the error says that nothing was submitted, see
 // [Stream.Submit].
 func (s *Stream) Append(ctx context.Context, count int32, payload []byte) (base int64, err error) {
-	check := Record{Count: count, Payload: payload}
+	check := format.Record{Count: count, Payload: payload}
 	if err := check.CheckAppend(); err != nil { // before it waits for room
 		return 0, err
 	}
@@ -159,7 +150,7 @@ func (a *Ack) Wait(ctx context.Context) error {
 
 // settle is called by the WAL, in the order of submission over all streams. The steps are in the order of WAL-7, so that a
 // caller that has its answer can read its rows.
-func (s *Stream) settle(a *Ack, record Record, offset int64, err error) {
+func (s *Stream) settle(a *Ack, record format.Record, offset int64, err error) {
 	e := s.engine
 	if err == nil {
 		e.walIndex.add(e.node, record, offset) // before an upload can take it
@@ -178,7 +169,7 @@ func (s *Stream) settle(a *Ack, record Record, offset int64, err error) {
 // settled removes the oldest record in flight, moves the confirm offset and wakes the watchers.
 func (s *Stream) settled(a *Ack, durable bool) {
 	s.mu.Lock()
-	s.mu.pending[0] = Record{}
+	s.mu.pending[0] = format.Record{}
 	s.mu.pending = s.mu.pending[1:]
 	if durable {
 		s.mu.confirm = a.end

@@ -5,6 +5,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/engine/stream/cache"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 )
 
 // cacheTest is a log cache with streams that go on where they ended.
@@ -30,15 +31,15 @@ func cacheConfig() Config {
 }
 
 // add puts the next record of a stream, of so many rows and bytes.
-func (c *cacheTest) add(id catalog.StreamID, count int32, size int) Record {
-	r := Record{Stream: id, Epoch: 4, Base: c.next[id], Count: count, Payload: make([]byte, size)}
+func (c *cacheTest) add(id catalog.StreamID, count int32, size int) format.Record {
+	r := format.Record{Stream: id, Epoch: 4, Base: c.next[id], Count: count, Payload: make([]byte, size)}
 	require.NoError(c.t, c.Put(r, c.wal))
 	c.next[id], c.wal = r.End(), c.wal+1
 	return r
 }
 
 // offsets shows records as their bases.
-func offsets(records []Record) []int64 {
+func offsets(records []format.Record) []int64 {
 	bases := []int64{}
 	for _, r := range records {
 		bases = append(bases, r.Base)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/objstore"
 )
 
@@ -24,7 +25,7 @@ type CheckOptions struct {
 	Deep bool
 	// Verify, if set, is called by a deep check for every record of the data objects: its payload may have a checksum
 	// of its own. The payload is valid during the call. Calls may be concurrent.
-	Verify func(Record) error
+	Verify func(format.Record) error
 	// Overdue is how old the mark of a destroyed object may be; the default is an hour more than the default grace.
 	Overdue time.Duration
 }
@@ -146,7 +147,7 @@ func (f Finding) String() string {
 // the check is then incomplete.
 func Check(ctx context.Context, o CheckOptions) iter.Seq2[Finding, error] {
 	if o.Namespace == "" {
-		o.Namespace = DefaultNamespace
+		o.Namespace = format.DefaultNamespace
 	}
 	if o.Overdue == 0 {
 		o.Overdue = DefaultConfig().GCGrace + time.Hour
@@ -192,7 +193,7 @@ func aboutStream(id catalog.StreamID) Finding {
 
 func (c *checker) aboutObject(id catalog.ObjectID) Finding {
 	f := about()
-	f.Object, f.Key = id, DataKey(c.Namespace, id)
+	f.Object, f.Key = id, format.DataKey(c.Namespace, id)
 	return f
 }
 

@@ -105,14 +105,14 @@ type healthy struct {
 	composite catalog.ObjectID
 	component catalog.ObjectID // of it
 	destroyed catalog.ObjectID
-	prefix    WALPrefix
+	prefix    format.WALPrefix
 	windows   []int64 // of the log's objects; the first is trimmed
-	verify    func(Record) error
+	verify    func(format.Record) error
 }
 
 func newHealthy(t testingT) *healthy {
 	d := newDepot(t, 4)
-	h := &healthy{depot: d, prefix: WALPrefix{Cluster: "tm", Node: 1}}
+	h := &healthy{depot: d, prefix: format.WALPrefix{Cluster: "tm", Node: 1}}
 	h.object = d.object(run{0, 2, 50})
 	d.object(run{0, 2, 100})
 	h.component = d.object(run{1, 20, 100})
@@ -137,30 +137,30 @@ func newHealthy(t testingT) *healthy {
 // writeLog makes the log of epoch 1: a window that is committed and trimmed, two that are not, one that is under way and one
 // above it. The fence that ended an older epoch is there too.
 func (h *healthy) writeLog() {
-	require.NoError(h, h.metadata.OpenWAL(h.Context(), h.node, Window))
-	h.windows = []int64{Window, 2 * Window, 3 * Window, 5 * Window}
-	committed := Record{Stream: h.streams[0], Epoch: 1, Base: 0, Count: 21, Payload: []byte("committed")}
+	require.NoError(h, h.metadata.OpenWAL(h.Context(), h.node, format.Window))
+	h.windows = []int64{format.Window, 2 * format.Window, 3 * format.Window, 5 * format.Window}
+	committed := format.Record{Stream: h.streams[0], Epoch: 1, Base: 0, Count: 21, Payload: []byte("committed")}
 	h.putWAL(h.windows[0], -1, committed)
-	h.putWAL(h.windows[1], Window, h.next(0, 0), h.next(2, 0))
-	h.putWAL(h.windows[2], Window, h.next(0, 1))
-	h.putWAL(h.windows[3], Window, h.next(0, 5))
-	fence := EncodeWALObject(WALHeader{Node: 1, Epoch: 1, Trim: -1}, []Record{Sentinel()})
-	require.NoError(h, h.base.Put(h.Context(), h.prefix.Key(WALKey{Epoch: 0, Start: 0}), fence))
+	h.putWAL(h.windows[1], format.Window, h.next(0, 0), h.next(2, 0))
+	h.putWAL(h.windows[2], format.Window, h.next(0, 1))
+	h.putWAL(h.windows[3], format.Window, h.next(0, 5))
+	fence := format.EncodeWALObject(format.WALHeader{Node: 1, Epoch: 1, Trim: -1}, []format.Record{format.Sentinel()})
+	require.NoError(h, h.base.Put(h.Context(), h.prefix.Key(format.WALKey{Epoch: 0, Start: 0}), fence))
 }
 
 // next is the record of ten rows that comes n records behind the end of a stream.
-func (h *healthy) next(stream int, n int64) Record {
+func (h *healthy) next(stream int, n int64) format.Record {
 	row, _ := h.metadata.View().Stream(h.streams[stream])
-	return Record{Stream: row.ID, Epoch: 1, Base: row.End + 10*n, Count: 10, Payload: []byte("not committed")}
+	return format.Record{Stream: row.ID, Epoch: 1, Base: row.End + 10*n, Count: 10, Payload: []byte("not committed")}
 }
 
 func (h *healthy) walKey(window int64) string {
-	return h.prefix.Key(WALKey{Epoch: 1, Start: window})
+	return h.prefix.Key(format.WALKey{Epoch: 1, Start: window})
 }
 
 func (h *healthy) putWAL(window, trim int64, records ...format.Record) {
-	header := WALHeader{Start: window, Node: 1, Epoch: 1, Trim: trim}
-	require.NoError(h, h.base.Put(h.Context(), h.walKey(window), EncodeWALObject(header, records)))
+	header := format.WALHeader{Start: window, Node: 1, Epoch: 1, Trim: trim}
+	require.NoError(h, h.base.Put(h.Context(), h.walKey(window), format.EncodeWALObject(header, records)))
 }
 
 // change replaces the bytes of an object.
@@ -171,7 +171,7 @@ func (h *healthy) change(key string, edit func(b []byte) []byte) {
 }
 
 func (h *healthy) dataKey(id catalog.ObjectID) string {
-	return DataKey(DefaultNamespace, id)
+	return format.DataKey(format.DefaultNamespace, id)
 }
 
 func flipAt(at int) func([]byte) []byte {
@@ -331,23 +331,23 @@ var theWaysToBreak = map[string]broken{
 		}
 	}},
 	"a footer is damaged": {kind: FoundBadObject, deep: false, do: func(h *healthy) { h.change(h.dataKey(h.set), flipAt(-8)) }},
-	"an index is damaged": {kind: FoundBadObject, deep: false, do: func(h *healthy) { h.change(h.dataKey(h.set), flipAt(-FooterSize-12)) }},
+	"an index is damaged": {kind: FoundBadObject, deep: false, do: func(h *healthy) { h.change(h.dataKey(h.set), flipAt(-format.FooterSize-12)) }},
 	"a composite that waits for its deletion is damaged": {kind: FoundBadObject, deep: false, do: func(h *healthy) {
 		h.change(h.dataKey(h.destroyed), flipAt(-8))
 	}},
 	"a footer of another version":    {kind: FoundUnknownVersion, deep: false, do: func(h *healthy) { h.change(h.dataKey(h.set), flipAt(-1)) }},
 	"a composite of another version": {kind: FoundUnknownVersion, deep: false, do: func(h *healthy) { h.change(h.dataKey(h.composite), flipAt(0)) }},
 	"an index holds other offsets": {kind: FoundBadIndex, deep: false, do: func(h *healthy) {
-		h.change(h.dataKey(h.set), flipAt(-FooterSize-format.IndexEntrySize+15))
+		h.change(h.dataKey(h.set), flipAt(-format.FooterSize-format.IndexEntrySize+15))
 	}},
 	"a block is damaged":         {kind: FoundBadObject, deep: true, do: func(h *healthy) { h.change(h.dataKey(h.set), flipAt(8)) }},
 	"a block of another version": {kind: FoundUnknownVersion, deep: true, do: func(h *healthy) { h.change(h.dataKey(h.set), flipAt(0)) }},
 	"a record of another stream": {kind: FoundBadObject, deep: true, do: func(h *healthy) { h.change(h.dataKey(h.component), flipAt(18)) }},
 	"a record is shorter than it was": {kind: FoundBadRecord, deep: true, do: func(h *healthy) {
-		h.change(h.dataKey(h.set), func(b []byte) []byte { b[BlockHeaderSize+28] = 2; return b })
+		h.change(h.dataKey(h.set), func(b []byte) []byte { b[format.BlockHeaderSize+28] = 2; return b })
 	}},
 	"a payload is not what was appended": {kind: FoundBadRecord, deep: true, do: func(h *healthy) {
-		h.verify = func(r Record) error {
+		h.verify = func(r format.Record) error {
 			if r.Stream == h.streams[1] && r.Base == 3 {
 				return errors.New("checksum differs")
 			}
@@ -368,16 +368,16 @@ var theWaysToBreak = map[string]broken{
 		require.NoError(h, h.base.Put(h.Context(), h.prefix.Epoch(1)+"x", []byte("x")))
 	}},
 	"a log of an unknown node": {kind: FoundForeignLog, deep: false, do: func(h *healthy) {
-		key := WALPrefix{Cluster: "tm", Node: 9}.Key(WALKey{})
+		key := format.WALPrefix{Cluster: "tm", Node: 9}.Key(format.WALKey{})
 		require.NoError(h, h.base.Put(h.Context(), key, []byte("x")))
 	}},
 	"an epoch of the future": {kind: FoundFutureEpoch, deep: false, do: func(h *healthy) {
-		require.NoError(h, h.base.Put(h.Context(), h.prefix.Key(WALKey{Epoch: 2}), []byte("x")))
+		require.NoError(h, h.base.Put(h.Context(), h.prefix.Key(format.WALKey{Epoch: 2}), []byte("x")))
 	}},
 	"an object of an old epoch": {kind: FoundLeftover, deep: false, do: func(h *healthy) {
-		object := EncodeWALObject(WALHeader{Node: 1, Epoch: 0, Trim: -1}, []Record{Sentinel()})
-		require.NoError(h, h.base.Put(h.Context(), h.prefix.Key(WALKey{Epoch: 0, Start: Window}), object))
-		require.NoError(h, h.base.Delete(h.Context(), h.prefix.Key(WALKey{Epoch: 0})), "the fence below it, for as long as which it would be kept")
+		object := format.EncodeWALObject(format.WALHeader{Node: 1, Epoch: 0, Trim: -1}, []format.Record{format.Sentinel()})
+		require.NoError(h, h.base.Put(h.Context(), h.prefix.Key(format.WALKey{Epoch: 0, Start: format.Window}), object))
+		require.NoError(h, h.base.Delete(h.Context(), h.prefix.Key(format.WALKey{Epoch: 0})), "the fence below it, for as long as which it would be kept")
 	}},
 	"a header that is not the key's": {kind: FoundBadWAL, deep: false, do: func(h *healthy) { h.change(h.walKey(h.windows[1]), flipAt(31)) }},
 	"an object of the log is cut off": {kind: FoundBadWAL, deep: false, do: func(h *healthy) {
@@ -386,18 +386,18 @@ var theWaysToBreak = map[string]broken{
 	"a log of another version": {kind: FoundUnknownVersion, deep: false, do: func(h *healthy) { h.change(h.walKey(h.windows[1]), flipAt(0)) }},
 	"a frame is damaged":       {kind: FoundBadWAL, deep: true, do: func(h *healthy) { h.change(h.walKey(h.windows[1]), flipAt(-1)) }},
 	"a trim offset goes back": {kind: FoundBadTrim, deep: false, do: func(h *healthy) {
-		h.putWAL(h.windows[2], Window-1, h.next(0, 1))
+		h.putWAL(h.windows[2], format.Window-1, h.next(0, 1))
 	}},
 	"a window is missing": {kind: FoundWALGap, deep: false, do: func(h *healthy) {
-		h.putWAL((4+wal.MaxInflight)*Window, Window, h.next(0, 5))
+		h.putWAL((4+wal.MaxInflight)*format.Window, format.Window, h.next(0, 5))
 	}},
 	"records that leave a gap": {kind: FoundBadRecovery, deep: true, do: func(h *healthy) {
-		h.putWAL(h.windows[2], Window, h.next(0, 2))
+		h.putWAL(h.windows[2], format.Window, h.next(0, 2))
 	}},
 	"records that overlap": {kind: FoundBadRecovery, deep: true, do: func(h *healthy) {
 		record := h.next(0, 0)
 		record.Count = 11
-		h.putWAL(h.windows[2], Window, record)
+		h.putWAL(h.windows[2], format.Window, record)
 	}},
 }
 
@@ -413,11 +413,11 @@ func boolAs[N int64 | int](b bool) N {
 func TestF15_AnObjectThatArrivesWhileTheLogIsListedIsNotMissed(t *testing.T) {
 	for _, lost := range []bool{false, true} {
 		h := newHealthy(t)
-		h.putWAL(4*Window, Window, h.next(0, 2))
-		h.putWAL(5*Window, Window, h.next(0, 3), format.WALMark(5*Window))
-		store := &lateObject{Store: h.store, key: h.walKey(4 * Window)}
+		h.putWAL(4*format.Window, format.Window, h.next(0, 2))
+		h.putWAL(5*format.Window, format.Window, h.next(0, 3), format.WALMark(5*format.Window))
+		store := &lateObject{Store: h.store, key: h.walKey(4 * format.Window)}
 		if lost {
-			require.NoError(t, h.base.Delete(t.Context(), h.walKey(4*Window)))
+			require.NoError(t, h.base.Delete(t.Context(), h.walKey(4*format.Window)))
 		}
 		var kinds []FindingKind
 		for f, err := range Check(t.Context(), CheckOptions{

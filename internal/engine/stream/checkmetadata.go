@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 )
 
 // checkMetadata checks a view against its own rules: rows of streams, M-INV, ids and marks.
@@ -80,7 +81,7 @@ func (c *checker) checkCover(s catalog.Stream, objects []catalog.ObjectRange) er
 	next, last := s.Start, catalog.NoObject
 	f := aboutStream(s.ID)
 	for _, o := range objects {
-		f.Object, f.Key = o.Object, DataKey(c.Namespace, o.Object)
+		f.Object, f.Key = o.Object, format.DataKey(c.Namespace, o.Object)
 		var err error
 		switch {
 		case o.Start > next:

@@ -104,7 +104,7 @@ func (c *checker) checkUsed(ctx context.Context, v catalog.View, o usedObject) e
 	if err := c.checkSize(ctx, o, layout); err != nil {
 		return err
 	}
-	if err := layout.CheckRuns(DataKey(c.Namespace, o.id), o.ranges, liveIn(v).isLive); err != nil {
+	if err := layout.CheckRuns(format.DataKey(c.Namespace, o.id), o.ranges, liveIn(v).isLive); err != nil {
 		return c.wrong(o, FoundBadIndex, "%v", err)
 	}
 	if !c.Deep || c.found > before {
@@ -127,7 +127,7 @@ func (c *checker) wrong(o usedObject, kind FindingKind, format string, args ...a
 
 // wrongBy reports an error that describes a fault of an object, and returns any other.
 func (c *checker) wrongBy(o usedObject, err error) error {
-	var version *VersionError
+	var version *format.VersionError
 	switch {
 	case errors.Is(err, objstore.ErrInvalid): // a range outside the object
 		return c.wrong(o, FoundBadSize, "it is shorter than metadata says: %v", err)
@@ -135,7 +135,7 @@ func (c *checker) wrongBy(o usedObject, err error) error {
 		return c.wrong(o, FoundMissingObject, "%v", err)
 	case errors.As(err, &version):
 		return c.wrong(o, FoundUnknownVersion, "%v", err)
-	case errors.Is(err, ErrCorrupt):
+	case errors.Is(err, format.ErrCorrupt):
 		return c.wrong(o, FoundBadObject, "%v", err)
 	}
 	return err
@@ -144,7 +144,7 @@ func (c *checker) wrongBy(o usedObject, err error) error {
 // checkSize compares sizes with metadata, and checks that the components of a composite exist and are long enough.
 func (c *checker) checkSize(ctx context.Context, o usedObject, l format.ObjectLayout) error {
 	if !l.IsComposite() {
-		info, err := c.Data.Head(ctx, DataKey(c.Namespace, o.id))
+		info, err := c.Data.Head(ctx, format.DataKey(c.Namespace, o.id))
 		switch {
 		case err != nil:
 			return c.wrongBy(o, err)
@@ -153,7 +153,7 @@ func (c *checker) checkSize(ctx context.Context, o usedObject, l format.ObjectLa
 		}
 		return nil
 	}
-	composite := CompositeObject{Components: l.Components, Entries: l.Entries}
+	composite := format.CompositeObject{Components: l.Components, Entries: l.Entries}
 	if linked := composite.LinkedBytes(); linked != o.size {
 		if err := c.wrong(o, FoundBadSize, "it links %d bytes, in metadata %d", linked, o.size); err != nil {
 			return err
@@ -167,8 +167,8 @@ func (c *checker) checkSize(ctx context.Context, o usedObject, l format.ObjectLa
 	return nil
 }
 
-func (c *checker) checkComponent(ctx context.Context, o usedObject, component Component, entries Index) error {
-	info, err := c.Data.Head(ctx, DataKey(c.Namespace, component.Object))
+func (c *checker) checkComponent(ctx context.Context, o usedObject, component format.Component, entries format.Index) error {
+	info, err := c.Data.Head(ctx, format.DataKey(c.Namespace, component.Object))
 	if err != nil {
 		return c.wrongBy(o, err)
 	}
@@ -183,11 +183,11 @@ func (c *checker) checkComponent(ctx context.Context, o usedObject, component Co
 // checkRecords reads all records of an object, an index entry at a time.
 func (c *checker) checkRecords(ctx context.Context, o usedObject, l format.ObjectLayout) error {
 	for i, e := range l.Entries {
-		key, b := DataKey(c.Namespace, l.Holder(i)), make([]byte, e.Size)
+		key, b := format.DataKey(c.Namespace, l.Holder(i)), make([]byte, e.Size)
 		if err := c.Data.ReadRange(ctx, key, b, e.Position); err != nil {
 			return c.wrongBy(o, err)
 		}
-		records, err := DecodeBlocks(key, e, b)
+		records, err := format.DecodeBlocks(key, e, b)
 		if err != nil {
 			if err := c.wrongBy(o, err); err != nil {
 				return err
@@ -202,7 +202,7 @@ func (c *checker) checkRecords(ctx context.Context, o usedObject, l format.Objec
 }
 
 // checkFollow checks that the records of an index entry follow each other without a gap, and that Verify accepts them.
-func (c *checker) checkFollow(o usedObject, e IndexEntry, records []Record) error {
+func (c *checker) checkFollow(o usedObject, e format.IndexEntry, records []format.Record) error {
 	next := e.Start
 	for _, r := range records {
 		if r.Base != next {

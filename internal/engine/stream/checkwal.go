@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/wal"
 	"github.com/tidemark-io/tidemark/objstore"
 )
@@ -43,7 +44,7 @@ func (c *checker) logOf(key string) (catalog.NodeID, bool) {
 	_, rest, _ := strings.Cut(key, "/_kafka_"+c.Cluster+"/")
 	text, _, _ := strings.Cut(rest, "/")
 	node, err := strconv.ParseInt(text, 10, 32)
-	prefix := WALPrefix{Cluster: c.Cluster, Node: catalog.NodeID(node)}
+	prefix := format.WALPrefix{Cluster: c.Cluster, Node: catalog.NodeID(node)}
 	return prefix.Node, err == nil && strings.HasPrefix(key, prefix.String())
 }
 
@@ -54,9 +55,9 @@ const logLooks = 5
 // checkLog checks one node's log. Findings are reported once a check was not disturbed.
 func (c *checker) checkLog(ctx context.Context, node catalog.NodeID) error {
 	for look := 0; ; look++ {
-		l := logCheck{checker: c, prefix: WALPrefix{Cluster: c.Cluster, Node: node}, last: look >= logLooks}
+		l := logCheck{checker: c, prefix: format.WALPrefix{Cluster: c.Cluster, Node: node}, last: look >= logLooks}
 		err := l.look(ctx)
-		var gap *WALGapError
+		var gap *wal.WALGapError
 		if (errors.Is(err, wal.ErrVanished) || errors.As(err, &gap)) && !l.last {
 			continue
 		}
@@ -75,7 +76,7 @@ func (c *checker) checkLog(ctx context.Context, node catalog.NodeID) error {
 // logCheck is one attempt to check a node's log.
 type logCheck struct {
 	*checker
-	prefix WALPrefix
+	prefix format.WALPrefix
 	last   bool           // no other attempt follows
 	found  []func() error // reports to make at the end of the attempt
 	survey wal.Survey     // of the epoch that has the log
@@ -86,7 +87,7 @@ type logCheck struct {
 
 // leftObject is an object of an epoch that has ended.
 type leftObject struct {
-	WALKey
+	format.WALKey
 	key string
 }
 
@@ -148,13 +149,13 @@ func (l *logCheck) object(ctx context.Context, state catalog.NodeState, info obj
 	return nil
 }
 
-func (l *logCheck) header(ctx context.Context, info objstore.Info) (WALHeader, error) {
+func (l *logCheck) header(ctx context.Context, info objstore.Info) (format.WALHeader, error) {
 	return wal.ReadHeader(ctx, l.WAL, info.Key, info.Size)
 }
 
 // oldObject checks an object of an ended epoch. Once another epoch has the log, everything but fences and the objects
 // above them should be gone.
-func (l *logCheck) oldObject(ctx context.Context, state catalog.NodeState, key WALKey, info objstore.Info) error {
+func (l *logCheck) oldObject(ctx context.Context, state catalog.NodeState, key format.WALKey, info objstore.Info) error {
 	if key.Epoch > state.WALEpoch {
 		return nil // its log was closed cleanly, or is about to be opened
 	}
@@ -172,12 +173,12 @@ func (l *logCheck) oldObject(ctx context.Context, state catalog.NodeState, key W
 
 // noteBad records an error that describes a fault of an object, and returns any other.
 func (l *logCheck) noteBad(key string, err error) error {
-	var version *VersionError
+	var version *format.VersionError
 	var recover *RecoverError
 	switch {
 	case errors.As(err, &version):
 		l.note(key, FoundUnknownVersion, "%v", err)
-	case errors.Is(err, ErrCorrupt):
+	case errors.Is(err, format.ErrCorrupt):
 		l.note(key, FoundBadWAL, "%v", err)
 	case errors.As(err, &recover):
 		l.note(key, FoundBadRecovery, "%v", err)
@@ -207,20 +208,20 @@ func (l *logCheck) checkRun(ctx context.Context, state catalog.NodeState) error 
 	takeover := wal.Takeover{Store: l.WAL, Prefix: l.prefix, Ended: state.WALEpoch}
 	var run []wal.Object
 	window := l.survey.First(state.WALStart)
-	for ; ; window += Window {
+	for ; ; window += format.Window {
 		o, own := l.survey.Own[window]
 		if !own {
 			break
 		}
 		run = append(run, o)
 	}
-	var gap *WALGapError
+	var gap *wal.WALGapError
 	err := takeover.CheckGap(ctx, l.survey, window)
 	if err != nil && (!l.last || !errors.As(err, &gap)) {
 		return err
 	}
 	if err != nil {
-		l.note(l.prefix.Key(WALKey{Epoch: state.WALEpoch, Start: window}), FoundWALGap, "%v", err)
+		l.note(l.prefix.Key(format.WALKey{Epoch: state.WALEpoch, Start: window}), FoundWALGap, "%v", err)
 		return nil
 	}
 	if !l.Deep {

@@ -180,10 +180,10 @@ func (c *cleaner) deleteBytes(ctx context.Context, step []catalog.DestroyedObjec
 			continue
 		}
 		for _, id := range linked[i] {
-			key := DataKey(c.namespace, id)
+			key := format.DataKey(c.namespace, id)
 			components, owner[key] = append(components, key), d.Object
 		}
-		key := DataKey(c.namespace, d.Object)
+		key := format.DataKey(c.namespace, d.Object)
 		own, owner[key] = append(own, key), d.Object
 	}
 	c.deleteKeys(ctx, components, owner, failures)
@@ -220,7 +220,7 @@ func (c *cleaner) linkedBy(ctx context.Context, d catalog.DestroyedObject) ([]ca
 	if d.Operation != catalog.DeepDelete {
 		return nil, nil
 	}
-	key := DataKey(c.namespace, d.Object)
+	key := format.DataKey(c.namespace, d.Object)
 	composite, err := isCompositeObject(ctx, c.data, key)
 	if errors.Is(err, objstore.ErrNotFound) || err == nil && !composite {
 		return nil, nil
@@ -242,13 +242,13 @@ func isCompositeObject(ctx context.Context, store objstore.Store, key string) (b
 	if err != nil {
 		return false, err
 	}
-	if info.Size < FooterSize {
-		return false, format.Source{Object: key}.Short("footer", FooterSize, int(info.Size))
+	if info.Size < format.FooterSize {
+		return false, format.Source{Object: key}.Short("footer", format.FooterSize, int(info.Size))
 	}
-	tail := make([]byte, FooterSize)
-	if err := store.ReadRange(ctx, key, tail, info.Size-FooterSize); err != nil {
+	tail := make([]byte, format.FooterSize)
+	if err := store.ReadRange(ctx, key, tail, info.Size-format.FooterSize); err != nil {
 		return false, err
 	}
-	f, err := DecodeFooter(key, info.Size, tail)
+	f, err := format.DecodeFooter(key, info.Size, tail)
 	return f.Composite, err
 }

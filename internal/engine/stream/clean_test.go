@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/internal/testing/faultstore"
 	"github.com/tidemark-io/tidemark/objstore"
 )
@@ -60,11 +61,11 @@ func TestF69_OneBadKeyHoldsUpNobody(t *testing.T) {
 	inDepot(t, 1, func(d *depot) {
 		ids := d.kill(1000)
 		for _, id := range ids[10:15] {
-			require.NoError(d, d.base.Delete(d.Context(), DataKey(DefaultNamespace, id)))
+			require.NoError(d, d.base.Delete(d.Context(), format.DataKey(format.DefaultNamespace, id)))
 		}
 		bad := map[string]error{}
 		for i, id := range ids[:5] {
-			bad[DataKey(DefaultNamespace, id)] = []error{objstore.ErrDenied, objstore.ErrThrottled}[i/3]
+			bad[format.DataKey(format.DefaultNamespace, id)] = []error{objstore.ErrDenied, objstore.ErrThrottled}[i/3]
 		}
 		d.store.SetInjector(faultstore.When(
 			func(op faultstore.Op) bool { return op.Kind == objstore.OpDelete }, faultstore.Always(faultstore.Fault{Keys: bad})))
@@ -75,8 +76,8 @@ func TestF69_OneBadKeyHoldsUpNobody(t *testing.T) {
 		require.Equal(d, []int{995, 5}, []int{done.Deleted, done.Failed}, "GC-5")
 		require.Len(d, d.keys(), 5)
 
-		delete(bad, DataKey(DefaultNamespace, ids[3]))
-		delete(bad, DataKey(DefaultNamespace, ids[4]))
+		delete(bad, format.DataKey(format.DefaultNamespace, ids[3]))
+		delete(bad, format.DataKey(format.DefaultNamespace, ids[4]))
 		done = d.cleanRound(c)
 		require.Equal(d, []int{2, 3}, []int{done.Deleted, done.Failed})
 		d.store.SetInjector(nil)
@@ -89,7 +90,7 @@ func TestWhatFailedComesLast(t *testing.T) {
 		ids := d.kill(8)
 		bad := map[string]error{}
 		for _, id := range ids[:4] {
-			bad[DataKey(DefaultNamespace, id)] = objstore.ErrDenied
+			bad[format.DataKey(format.DefaultNamespace, id)] = objstore.ErrDenied
 		}
 		d.store.SetInjector(faultstore.When(
 			func(op faultstore.Op) bool { return op.Kind == objstore.OpDelete }, faultstore.Always(faultstore.Fault{Keys: bad})))
@@ -188,7 +189,7 @@ func TestADamagedCompositeIsKeptAndTold(t *testing.T) {
 		d.object(run{0, 20, 100})
 		d.object(run{0, 20, 100})
 		d.objectRound(d.compactor(), 0, true)
-		composite := DataKey(DefaultNamespace, d.objects(0)[0].Object)
+		composite := format.DataKey(format.DefaultNamespace, d.objects(0)[0].Object)
 		whole, err := d.base.Get(d.Context(), composite)
 		require.NoError(d, err)
 		whole[0] ^= 1
@@ -196,7 +197,7 @@ func TestADamagedCompositeIsKeptAndTold(t *testing.T) {
 		d.deleteStream(0)
 		d.wait(10 * time.Minute)
 		done := d.cleanRound(d.cleaner())
-		var version *VersionError
+		var version *format.VersionError
 		require.ErrorAs(d, done.Err, &version)
 		require.Equal(d, 1, done.Failed)
 		require.Len(d, d.keys(), 3, "what it links is not known, so nothing is")
@@ -214,6 +215,6 @@ func TestF37_AMarkIsAsOldAsAClockThatJumpedSays(t *testing.T) {
 		d.trim(0, 6)
 		d.objectRound(d.compactor(), 0, false)
 		require.Equal(d, 1, d.cleanRound(d.cleaner()).Deleted)
-		require.Equal(d, []string{DataKey(DefaultNamespace, later)}, d.keys(), "marked after the jump")
+		require.Equal(d, []string{format.DataKey(format.DefaultNamespace, later)}, d.keys(), "marked after the jump")
 	})
 }

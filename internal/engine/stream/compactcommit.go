@@ -7,6 +7,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/engine/storeretry"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/pace"
 )
 
@@ -57,7 +58,7 @@ func (c *compactor) discard(ctx context.Context, ids []catalog.ObjectID) {
 	}
 	keys := make([]string, len(ids))
 	for i, id := range ids {
-		keys[i] = DataKey(c.namespace, id)
+		keys[i] = format.DataKey(c.namespace, id)
 	}
 	_ = c.data.Delete(ctx, keys...)
 }

@@ -32,7 +32,7 @@ type blockSource struct {
 }
 
 // readBlocks returns the bytes of blocks, in their order. Neighbours in one object are read together. The bytes have the
-// shape that the index describes, or the error is a [*CorruptError].
+// shape that the index describes, or the error is a [*format.CorruptError].
 func (s blockSource) readBlocks(ctx context.Context, blocks []planBlock) ([][]byte, error) {
 	bytes := make([][]byte, len(blocks))
 	spans := mergeReads(blocks)
@@ -54,7 +54,7 @@ func (s blockSource) readBlocks(ctx context.Context, blocks []planBlock) ([][]by
 
 // readSpan reads one span and distributes its bytes to the blocks in it.
 func (s blockSource) readSpan(ctx context.Context, blocks []planBlock, span readSpan, bytes [][]byte) error {
-	key := DataKey(s.namespace, span.object)
+	key := format.DataKey(s.namespace, span.object)
 	b := make([]byte, span.size)
 	for from := int64(0); from < span.size; from += maxRead {
 		part := b[from:min(from+maxRead, span.size)]
@@ -107,19 +107,19 @@ func mergeReads(blocks []planBlock) []readSpan {
 
 // checkBlocks walks the headers of an index entry's blocks: they must fill its bytes and count its records (OBJ-4). So a
 // compaction never replaces good objects by the copy of a damaged one.
-func checkBlocks(key string, e IndexEntry, b []byte) error {
+func checkBlocks(key string, e format.IndexEntry, b []byte) error {
 	s := format.Source{Object: key, Position: e.Position}
 	records := int64(0)
 	for len(b) > 0 {
-		if len(b) < BlockHeaderSize {
-			return s.Short("block", BlockHeaderSize, len(b))
+		if len(b) < format.BlockHeaderSize {
+			return s.Short("block", format.BlockHeaderSize, len(b))
 		}
 		if b[0] != format.BlockMagic || b[1] != format.BlockFlag {
 			return s.Differs("magic of a block", format.HexNumber(format.BlockMagic<<8|format.BlockFlag), format.HexNumber(binary.BigEndian.Uint16(b)))
 		}
-		size := BlockHeaderSize + int64(binary.BigEndian.Uint32(b[6:]))
+		size := format.BlockHeaderSize + int64(binary.BigEndian.Uint32(b[6:]))
 		if size > int64(len(b)) {
-			return s.Short("block's records", int(size)-BlockHeaderSize, len(b)-BlockHeaderSize)
+			return s.Short("block's records", int(size)-format.BlockHeaderSize, len(b)-format.BlockHeaderSize)
 		}
 		records += int64(binary.BigEndian.Uint32(b[2:]))
 		s, b = s.At(int(size)), b[size:]
@@ -135,7 +135,7 @@ func checkBlocks(key string, e IndexEntry, b []byte) error {
 type objectCopier struct {
 	*compactor
 	id       catalog.ObjectID
-	index    Index // one entry for each group of blocks
+	index    format.Index // one entry for each group of blocks
 	position int64
 	buf      []byte      // not sent yet
 	upload   *dataUpload // once the object is longer than a part (OBJ-6)
@@ -147,7 +147,7 @@ func (c *compactor) newCopier(id catalog.ObjectID) *objectCopier {
 }
 
 // add appends the bytes of an index entry of another object, after everything added before.
-func (o *objectCopier) add(ctx context.Context, e IndexEntry, b []byte) error {
+func (o *objectCopier) add(ctx context.Context, e format.IndexEntry, b []byte) error {
 	e.Position = o.position
 	if n := len(o.index) - 1; n >= 0 && groups(o.index[n], e) {
 		group := &o.index[n]
@@ -159,7 +159,7 @@ func (o *objectCopier) add(ctx context.Context, e IndexEntry, b []byte) error {
 }
 
 // groups reports whether blocks may share an index entry with those before them (CP-8).
-func groups(before, e IndexEntry) bool {
+func groups(before, e format.IndexEntry) bool {
 	return e.Stream == before.Stream && e.Start == before.End() && format.Spans(before.Start, e.End()) &&
 		int64(before.Size)+int64(e.Size) < groupBytes && int64(before.Records)+int64(e.Records) <= math.MaxInt32
 }
@@ -174,7 +174,7 @@ func (o *objectCopier) write(ctx context.Context, b []byte) (err error) {
 		return nil
 	}
 	if o.upload == nil {
-		if o.upload, err = createData(ctx, o.data, DataKey(o.namespace, o.id)); err != nil {
+		if o.upload, err = createData(ctx, o.data, format.DataKey(o.namespace, o.id)); err != nil {
 			return err
 		}
 	}
@@ -190,7 +190,7 @@ func (o *objectCopier) send() error {
 // finish writes index and footer and makes the object visible. It returns the object's size in bytes.
 func (o *objectCopier) finish(ctx context.Context) (int64, error) {
 	var b []byte
-	f := Footer{IndexPosition: o.position, IndexLen: int32(len(o.index) * format.IndexEntrySize)}
+	f := format.Footer{IndexPosition: o.position, IndexLen: int32(len(o.index) * format.IndexEntrySize)}
 	for _, e := range o.index {
 		b = e.AppendTo(b)
 	}
@@ -198,7 +198,7 @@ func (o *objectCopier) finish(ctx context.Context) (int64, error) {
 		return 0, err
 	}
 	if o.upload == nil {
-		return o.position, putData(ctx, o.data, DataKey(o.namespace, o.id), o.buf)
+		return o.position, putData(ctx, o.data, format.DataKey(o.namespace, o.id), o.buf)
 	}
 	if err := o.send(); err != nil {
 		return 0, err

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/pace"
 	"github.com/tidemark-io/tidemark/internal/testing/faultstore"
 	"github.com/tidemark-io/tidemark/objstore"
@@ -14,9 +15,9 @@ import (
 )
 
 func TestBlocksThatAreCopiedHaveTheShapeThatTheIndexSays(t *testing.T) {
-	one := AppendBlock(nil, []Record{{Stream: 1, Count: 1, Payload: []byte("abc")}})
-	two := AppendBlock(one, []Record{{Stream: 1, Base: 1, Count: 1}, {Stream: 1, Base: 2, Count: 1}})
-	entry := IndexEntry{Stream: 1, Delta: 3, Records: 3, Size: int32(len(two))}
+	one := format.AppendBlock(nil, []format.Record{{Stream: 1, Count: 1, Payload: []byte("abc")}})
+	two := format.AppendBlock(one, []format.Record{{Stream: 1, Base: 1, Count: 1}, {Stream: 1, Base: 2, Count: 1}})
+	entry := format.IndexEntry{Stream: 1, Delta: 3, Records: 3, Size: int32(len(two))}
 	require.NoError(t, checkBlocks("key", entry, two))
 	for name, spoil := range map[string]func(b []byte) []byte{
 		"cut off in a header":         func(b []byte) []byte { return b[:len(one)+5] },
@@ -30,14 +31,14 @@ func TestBlocksThatAreCopiedHaveTheShapeThatTheIndexSays(t *testing.T) {
 		"nothing":                     func(b []byte) []byte { return nil },
 	} {
 		err := checkBlocks("key", entry, spoil(append([]byte(nil), two...)))
-		require.ErrorIs(t, err, ErrCorrupt, name)
+		require.ErrorIs(t, err, format.ErrCorrupt, name)
 		require.ErrorContains(t, err, `"key"`, name)
 	}
 }
 
 func TestReadsAreMergedUpToALimit(t *testing.T) {
 	block := func(object catalog.ObjectID, position int64, size int32) planBlock {
-		return planBlock{object, IndexEntry{Position: position, Size: size}}
+		return planBlock{object, format.IndexEntry{Position: position, Size: size}}
 	}
 	const half = maxRead / 2
 	require.Equal(t, []readSpan{
@@ -54,12 +55,12 @@ func TestReadsAreMergedUpToALimit(t *testing.T) {
 
 func TestALargeBlockIsReadInPieces(t *testing.T) {
 	payload := make([]byte, maxRead+100)
-	block := AppendBlock(nil, []Record{{Stream: 1, Count: 1, Payload: payload}})
+	block := format.AppendBlock(nil, []format.Record{{Stream: 1, Count: 1, Payload: payload}})
 	store := faultstore.New(mem.New(), nil)
-	require.NoError(t, store.Put(t.Context(), DataKey("n", 7), block))
+	require.NoError(t, store.Put(t.Context(), format.DataKey("n", 7), block))
 	trace := store.Trace(nil)
 	source := blockSource{store, "n", pace.NewThrottle(0)}
-	entry := planBlock{7, IndexEntry{Stream: 1, Delta: 1, Records: 1, Size: int32(len(block))}}
+	entry := planBlock{7, format.IndexEntry{Stream: 1, Delta: 1, Records: 1, Size: int32(len(block))}}
 	got, err := source.readBlocks(t.Context(), []planBlock{entry})
 	require.NoError(t, err)
 	require.Equal(t, block, got[0])

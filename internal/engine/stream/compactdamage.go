@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/objstore"
 )
 
@@ -80,8 +81,8 @@ func (d *damagedObjects) count() int {
 // noteDamaged reports whether an error says that an object is damaged, or missing although it is in use: it is then
 // excluded for a while, and reported.
 func (c *compactor) noteDamaged(id catalog.ObjectID, err error) bool {
-	var version *VersionError
-	if !errors.Is(err, ErrCorrupt) && !errors.As(err, &version) && !errors.Is(err, objstore.ErrNotFound) {
+	var version *format.VersionError
+	if !errors.Is(err, format.ErrCorrupt) && !errors.As(err, &version) && !errors.Is(err, objstore.ErrNotFound) {
 		return false
 	}
 	pause := c.damaged.add(id)
@@ -98,8 +99,8 @@ func (c *compactor) noteDamagedSource(sources []catalog.ObjectID, err error) boo
 // damagedSource returns the object that an error of a copy concerns.
 func (c *compactor) damagedSource(err error) (id catalog.ObjectID, found bool) {
 	var key string
-	var damage *CorruptError
-	var version *VersionError
+	var damage *format.CorruptError
+	var version *format.VersionError
 	var gone *objstore.Error
 	switch {
 	case errors.As(err, &damage):
@@ -109,7 +110,7 @@ func (c *compactor) damagedSource(err error) (id catalog.ObjectID, found bool) {
 	case errors.As(err, &gone):
 		key = gone.Key
 	}
-	id, bad := ParseDataKey(c.namespace, key)
+	id, bad := format.ParseDataKey(c.namespace, key)
 	return id, key != "" && bad == nil
 }
 

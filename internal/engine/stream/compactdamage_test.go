@@ -8,12 +8,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/objstore"
 )
 
 // damage flips a bit in an object and returns what undoes it.
 func (d *depot) damage(id catalog.ObjectID, at int) (repair func()) {
-	key := DataKey(DefaultNamespace, id)
+	key := format.DataKey(format.DefaultNamespace, id)
 	whole, err := d.base.Get(d.Context(), key)
 	require.NoError(d, err)
 	bad := slices.Clone(whole)
@@ -106,7 +107,7 @@ func TestALostObjectHoldsUpNobody(t *testing.T) {
 			d.object(run{1, 2, 50})
 		}
 		for _, id := range []catalog.ObjectID{lost, gone} {
-			require.NoError(d, d.base.Delete(d.Context(), DataKey(DefaultNamespace, id)))
+			require.NoError(d, d.base.Delete(d.Context(), format.DataKey(format.DefaultNamespace, id)))
 		}
 		require.NoError(d, d.compactor().roundNow(d.Context()))
 		require.Len(d, d.sets(), 2)

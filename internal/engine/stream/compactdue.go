@@ -8,18 +8,12 @@ import (
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
 )
 
-// compactsClosed reports whether a catalog accepts compactions of closed streams, which [catalog.Catalog] does not require.
-func compactsClosed(v catalog.View) bool {
-	optional, exists := v.(interface{ CompactsClosedStreams() bool })
-	return exists && optional.CompactsClosedStreams()
-}
-
 // isInCharge reports whether this node compacts a stream's own objects. A closed stream stays with the node that had it open last.
 func (c *compactor) isInCharge(v catalog.View, s catalog.Stream) bool {
 	if s.Opened {
 		return s.Node == c.node.ID
 	}
-	if !compactsClosed(v) || s.Node < 0 {
+	if !v.CompactsClosedStreams() || s.Node < 0 {
 		return false
 	}
 	return s.Node == c.node.ID || (c.adopts != nil && c.adopts(s.Node))
@@ -57,7 +51,7 @@ func (c *compactor) oldestData() time.Time {
 func (c *compactor) currentEpoch(change catalog.StreamCompaction, written []catalog.ObjectID) int64 {
 	now, isOwn := c.viewStream(change.Stream)
 	_, isBeingReplaced := c.reserved.Load(change.Stream)
-	if !isOwn || now.Epoch == change.Epoch || isBeingReplaced || !compactsClosed(c.catalog.View()) {
+	if !isOwn || now.Epoch == change.Epoch || isBeingReplaced || !c.catalog.View().CompactsClosedStreams() {
 		return change.Epoch
 	}
 	isGone := func(id catalog.ObjectID) bool { return !now.has(id) && !slices.Contains(written, id) }

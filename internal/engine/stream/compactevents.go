@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/wal"
 )
 
 func (e Events) compacted(c CompactedEvent) {
@@ -15,7 +16,7 @@ func (e Events) compacted(c CompactedEvent) {
 
 func (e Events) compactionFailed(err error) {
 	if e.CompactionFailed != nil {
-		e.CompactionFailed(FailedEvent{Err: err})
+		e.CompactionFailed(wal.FailedEvent{Err: err})
 	}
 }
 

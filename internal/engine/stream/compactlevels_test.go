@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 )
 
 // compactFor runs the default compaction for some time, and calls upload twice in each of its intervals. It returns the bytes that
@@ -53,7 +55,7 @@ func TestCompactionCopiesAByteAtMostThreeTimes(t *testing.T) {
 				var uploaded int
 				for _, records := range d.appended {
 					for _, r := range records {
-						uploaded += len(r.Payload) + RecordHeaderSize + BlockHeaderSize
+						uploaded += len(r.Payload) + format.RecordHeaderSize + format.BlockHeaderSize
 					}
 				}
 				t.Logf("%.2f copies, at most %d objects", float64(written)/float64(uploaded), mostObjects)

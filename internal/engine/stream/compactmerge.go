@@ -50,7 +50,7 @@ func (c *compactor) copyBlocks(ctx context.Context, id catalog.ObjectID, blocks 
 }
 
 // copyLive writes an object of the live records of blocks, a few megabytes at a time, and returns its index and size.
-func (c *compactor) copyLive(ctx context.Context, id catalog.ObjectID, blocks []planBlock, live liveFrom) (Index, int64, error) {
+func (c *compactor) copyLive(ctx context.Context, id catalog.ObjectID, blocks []planBlock, live liveFrom) (format.Index, int64, error) {
 	o := c.newCopier(id)
 	defer o.abort()
 	for len(blocks) > 0 {
@@ -84,7 +84,7 @@ func blocksPerRead(blocks []planBlock) int {
 // bytes; composites are deleted, and what they link is linked again or, if dead, released (CP-15).
 func (c *compactor) link(ctx context.Context, v streamView, kind string, group []catalog.StreamObjectState) error {
 	begun := time.Now()
-	var composite CompositeObject
+	var composite format.CompositeObject
 	change := catalog.StreamCompaction{Stream: v.ID, Epoch: v.Epoch, Attributes: catalog.NewAttributes(true, 0, false)}
 	layouts, err := c.layouts(ctx, group)
 	if layouts == nil {
@@ -116,14 +116,14 @@ func (c *compactor) link(ctx context.Context, v streamView, kind string, group [
 }
 
 // linkLive appends the entries of an object that reach above start, and returns the components without one.
-func linkLive(c *CompositeObject, l format.ObjectLayout, start int64) (dead []catalog.ObjectID) {
+func linkLive(c *format.CompositeObject, l format.ObjectLayout, start int64) (dead []catalog.ObjectID) {
 	components := l.Components
 	if !l.IsComposite() {
-		components = []Component{{Object: l.Object}}
+		components = []format.Component{{Object: l.Object}}
 	}
 	for i, component := range components {
 		first := len(c.Entries)
-		for _, e := range (CompositeObject{Components: components, Entries: l.Entries}).EntriesOf(i) {
+		for _, e := range (format.CompositeObject{Components: components, Entries: l.Entries}).EntriesOf(i) {
 			if e.End() > start {
 				c.Entries = append(c.Entries, e)
 			}
@@ -132,7 +132,7 @@ func linkLive(c *CompositeObject, l format.ObjectLayout, start int64) (dead []ca
 			dead = append(dead, component.Object)
 			continue
 		}
-		c.Components = append(c.Components, Component{Object: component.Object, FirstBlock: int32(first), Bucket: component.Bucket})
+		c.Components = append(c.Components, format.Component{Object: component.Object, FirstBlock: int32(first), Bucket: component.Bucket})
 	}
 	return dead
 }
@@ -141,7 +141,7 @@ func (c *compactor) put(ctx context.Context, id catalog.ObjectID, b []byte) erro
 	if err := c.throttle.Wait(ctx, int64(len(b))); err != nil {
 		return err
 	}
-	return putData(ctx, c.data, DataKey(c.namespace, id), b)
+	return putData(ctx, c.data, format.DataKey(c.namespace, id), b)
 }
 
 // moved is what a compaction read and wrote, besides indexes, and when it began.

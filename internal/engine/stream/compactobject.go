@@ -229,7 +229,7 @@ func (c *compactor) layout(ctx context.Context, o catalog.StreamObjectState) (fo
 		return l, err
 	}
 	said := []catalog.Range{{Stream: o.Stream, Start: o.Start, End: o.End}}
-	return l, l.CheckRuns(DataKey(c.namespace, o.Object), said, liveFrom(everythingLives).isLive)
+	return l, l.CheckRuns(format.DataKey(c.namespace, o.Object), said, liveFrom(everythingLives).isLive)
 }
 
 // everythingLives treats every stream as existing from the beginning.

@@ -95,7 +95,7 @@ func TestCompositesLinkWhatIsThere(t *testing.T) {
 		objects := d.objects(0)
 		require.Len(d, objects, 1)
 		require.True(d, objects[0].Attributes.IsComposite())
-		require.EqualValues(d, 40*(100+RecordHeaderSize+BlockHeaderSize), objects[0].Size, "CMP-4")
+		require.EqualValues(d, 40*(100+format.RecordHeaderSize+format.BlockHeaderSize), objects[0].Size, "CMP-4")
 		require.Empty(d, d.metadata.View().Destroyed(10), "CP-15: the bytes are kept")
 		d.cleanAll()
 		require.Len(d, d.keys(), 3)
@@ -103,9 +103,9 @@ func TestCompositesLinkWhatIsThere(t *testing.T) {
 		// A composite and what follows it become one composite over the plain objects.
 		third := d.object(run{0, 20, 100})
 		d.objectRound(d.compactor(), 0, true)
-		layout, err := format.LoadLayout(d.Context(), d.base, DefaultNamespace, d.objects(0)[0].Object, 0, objects[0].Attributes)
+		layout, err := format.LoadLayout(d.Context(), d.base, format.DefaultNamespace, d.objects(0)[0].Object, 0, objects[0].Attributes)
 		require.NoError(d, err)
-		require.Equal(d, []Component{{Object: first, FirstBlock: 0, Bucket: 0}, {Object: second, FirstBlock: 20, Bucket: 0}, {Object: third, FirstBlock: 40, Bucket: 0}}, layout.Components)
+		require.Equal(d, []format.Component{{Object: first, FirstBlock: 0, Bucket: 0}, {Object: second, FirstBlock: 20, Bucket: 0}, {Object: third, FirstBlock: 40, Bucket: 0}}, layout.Components)
 		d.cleanAll()
 		require.Len(d, d.keys(), 4)
 
@@ -118,7 +118,7 @@ func TestCompositesLinkWhatIsThere(t *testing.T) {
 		require.Equal(d, "purge", d.done[len(d.done)-1].Kind)
 		require.Len(d, d.keys(), 5)
 		d.cleanAll()
-		require.NotContains(d, d.keys(), DataKey(DefaultNamespace, first))
+		require.NotContains(d, d.keys(), format.DataKey(format.DefaultNamespace, first))
 		require.Len(d, d.keys(), 3)
 
 		// All of it goes with the stream.
@@ -244,7 +244,7 @@ func TestCompactionIsThrottled(t *testing.T) {
 		c.throttle = pace.NewThrottle(100)
 		begun := time.Now()
 		d.objectRound(c, 0, false)
-		moved := 2 * 40 * (100 + RecordHeaderSize + BlockHeaderSize)
+		moved := 2 * 40 * (100 + format.RecordHeaderSize + format.BlockHeaderSize)
 		require.InDelta(d, float64(moved)/100, time.Since(begun).Seconds(), 5)
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 )
 
 // errOverlap says that two blocks hold the same offsets of a stream. Metadata does not allow that, so an object differs
@@ -31,13 +32,13 @@ type planObject struct {
 	id catalog.ObjectID
 	// dataMs is when its oldest records were committed.
 	dataMs  int64
-	entries Index
+	entries format.Index
 }
 
 // planBlock is an index entry of one object: what is copied in one piece.
 type planBlock struct {
 	object catalog.ObjectID
-	IndexEntry
+	format.IndexEntry
 }
 
 // planOutput is blocks that go into one new object. A split output holds one run of one stream and becomes a stream

@@ -14,8 +14,8 @@ import (
 )
 
 // planEntry is one block of size bytes.
-func planEntry(s catalog.StreamID, start, end int64, size int32) IndexEntry {
-	return IndexEntry{Stream: s, Start: start, Delta: int32(end - start), Records: 1, Size: size}
+func planEntry(s catalog.StreamID, start, end int64, size int32) format.IndexEntry {
+	return format.IndexEntry{Stream: s, Start: start, Delta: int32(end - start), Records: 1, Size: size}
 }
 
 // planned is a stream-set object whose data is as old as its id says.
@@ -49,7 +49,7 @@ func (p compactionPlan) describe() string {
 	return b.String()
 }
 
-func (o planOutput) index() (x Index) {
+func (o planOutput) index() (x format.Index) {
 	for _, b := range o.blocks {
 		x = append(x, b.IndexEntry)
 	}
@@ -221,7 +221,7 @@ func TestCompactionPlansLoseNothingAndKeepTheirLimits(t *testing.T) {
 // checkMerged holds the merged outputs of all stages, one after the other, against what a stream-set object may hold, and
 // counts their streams.
 func checkMerged(t *rapid.T, merges []planOutput) int {
-	var all Index
+	var all format.Index
 	for _, o := range merges {
 		all = append(all, o.index()...)
 	}

@@ -103,8 +103,8 @@ func purgePlan(o planObject, live liveFrom, limits planLimits) compactionPlan {
 }
 
 // holdsDead reports whether the given blocks of a plain object hold a dead record.
-func (c *compactor) holdsDead(ctx context.Context, id catalog.ObjectID, entries Index, live liveFrom) (bool, error) {
-	if slices.ContainsFunc(entries, func(e IndexEntry) bool { return !live.isLive(e.Stream, e.End()) }) {
+func (c *compactor) holdsDead(ctx context.Context, id catalog.ObjectID, entries format.Index, live liveFrom) (bool, error) {
+	if slices.ContainsFunc(entries, func(e format.IndexEntry) bool { return !live.isLive(e.Stream, e.End()) }) {
 		return true, nil
 	}
 	for _, e := range entries {
@@ -112,7 +112,7 @@ func (c *compactor) holdsDead(ctx context.Context, id catalog.ObjectID, entries 
 		if e.Start >= start || e.Records < 2 {
 			continue
 		}
-		end, err := format.LoadFirstRecordEnd(ctx, c.data, DataKey(c.namespace, id), e)
+		end, err := format.LoadFirstRecordEnd(ctx, c.data, format.DataKey(c.namespace, id), e)
 		if err != nil {
 			return false, err
 		}
@@ -162,7 +162,7 @@ func (c *compactor) purgeFirst(ctx context.Context, v streamView) error {
 // purgeComposite releases the dead components of a composite, and replaces the first live one by a copy if it holds dead
 // records. The other components are not copied.
 func (c *compactor) purgeComposite(ctx context.Context, v streamView, o catalog.StreamObjectState, layout format.ObjectLayout) error {
-	var kept CompositeObject
+	var kept format.CompositeObject
 	released := linkLive(&kept, layout, v.Start)
 	head, entries := kept.Components[0].Object, kept.EntriesOf(0)
 	dead := entries[0].Position > 0 // blocks that are no longer linked precede it
@@ -187,7 +187,7 @@ func (c *compactor) purgeComposite(ctx context.Context, v streamView, o catalog.
 
 // replaceHead replaces a composite by one that links kept, with a copy of the live records of kept's first component.
 func (c *compactor) replaceHead(
-	ctx context.Context, v streamView, source catalog.ObjectID, kept CompositeObject, released []catalog.ObjectID,
+	ctx context.Context, v streamView, source catalog.ObjectID, kept format.CompositeObject, released []catalog.ObjectID,
 ) error {
 	begun := time.Now()
 	head, entries := kept.Components[0].Object, kept.EntriesOf(0)
@@ -202,7 +202,7 @@ func (c *compactor) replaceHead(
 		c.discardUnless(ctx, err, copyID)
 		return err
 	}
-	next := CompositeObject{Components: []Component{{Object: copyID}}, Entries: slices.Concat(index, kept.Entries[len(entries):])}
+	next := format.CompositeObject{Components: []format.Component{{Object: copyID}}, Entries: slices.Concat(index, kept.Entries[len(entries):])}
 	for _, component := range kept.Components[1:] {
 		component.FirstBlock += int32(len(index) - len(entries))
 		next.Components = append(next.Components, component)
@@ -235,7 +235,7 @@ func (s blockSource) readLive(ctx context.Context, blocks []planBlock, live live
 		if b.Start >= start {
 			continue
 		}
-		blocks[i].IndexEntry, bytes[i], err = format.TrimBlocks(DataKey(s.namespace, b.object), b.IndexEntry, bytes[i], start)
+		blocks[i].IndexEntry, bytes[i], err = format.TrimBlocks(format.DataKey(s.namespace, b.object), b.IndexEntry, bytes[i], start)
 		if err != nil {
 			return nil, err
 		}

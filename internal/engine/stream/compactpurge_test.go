@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/objstore"
 )
 
@@ -22,7 +23,7 @@ func (d *depot) requireErased() {
 	for _, key := range d.keys() {
 		data, err := d.base.Get(d.Context(), key)
 		require.NoError(d, err)
-		_, records, err := DecodeObject(key, data)
+		_, records, err := format.DecodeObject(key, data)
 		if err != nil {
 			continue // a composite
 		}
@@ -82,7 +83,7 @@ func TestPurgeCopiesOnlyTheFirstComponent(t *testing.T) {
 		d.trim(0, 3)
 		require.NoError(d, d.compactor().purgeStream(d.Context(), d.streams[0]))
 		d.requireErased()
-		require.Contains(d, d.keys(), DataKey(DefaultNamespace, second))
+		require.Contains(d, d.keys(), format.DataKey(format.DefaultNamespace, second))
 	})
 }
 
@@ -107,7 +108,7 @@ func TestPurgeReleasesWholeComponentsIfTheCatalogTakesNoNewOnes(t *testing.T) {
 		require.NoError(d, c.purgeStream(d.Context(), d.streams[0]))
 		d.verify()
 		d.cleanAll()
-		require.NotContains(d, d.keys(), DataKey(DefaultNamespace, first))
+		require.NotContains(d, d.keys(), format.DataKey(format.DefaultNamespace, first))
 
 		require.NoError(d, d.compactor().purgeStream(d.Context(), d.streams[0]))
 		d.requireErased()

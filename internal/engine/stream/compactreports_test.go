@@ -83,7 +83,7 @@ func TestF06_OffsetsFarApartSurviveEveryCompaction(t *testing.T) {
 		for i := range bounds[1:] {
 			count := bounds[i+1] - bounds[i]
 			require.LessOrEqual(d, count, int64(math.MaxInt32))
-			records := []Record{{
+			records := []format.Record{{
 				Stream: d.streams[0], Epoch: 1, Base: bounds[i], Count: int32(count), Payload: []byte{byte(i), 1, 2, 3},
 			}}
 			id, size, ranges := d.write(records)
@@ -118,9 +118,9 @@ func TestF06_OffsetsUpToTwoToTheFortySurviveEveryCompaction(t *testing.T) {
 			const parts, records = 4, 135
 			end := int64(0)
 			for range parts {
-				var all []Record
+				var all []format.Record
 				for range records {
-					all = append(all, Record{
+					all = append(all, format.Record{
 						Stream: d.streams[0], Epoch: 1, Base: end, Count: math.MaxInt32, Payload: []byte(fmt.Sprint(end)),
 					})
 					end += math.MaxInt32
@@ -162,12 +162,12 @@ func TestF06_OffsetsUpToTwoToTheFortySurviveEveryCompaction(t *testing.T) {
 func TestF06_GapsInsideAnObjectAreNeverWrapped(t *testing.T) {
 	offsets := []int64{0, 1<<31 - 2, 1<<31 - 1, 1 << 31, 1 << 32, 1<<32 + 5, 1 << 33, 1<<40 - 1, 1 << 40, 1<<40 + 1<<31 + 7, 1 << 62}
 	inDepot(t, 1, func(d *depot) {
-		var records []Record
+		var records []format.Record
 		for i, offset := range offsets {
-			records = append(records, Record{Stream: d.streams[0], Epoch: 1, Base: offset, Count: 1, Payload: []byte{byte(i), 1, 2}})
+			records = append(records, format.Record{Stream: d.streams[0], Epoch: 1, Base: offset, Count: 1, Payload: []byte{byte(i), 1, 2}})
 		}
 		id, size, _ := d.write(records)
-		layout, err := format.LoadLayout(d.Context(), d.base, DefaultNamespace, id, size, 0)
+		layout, err := format.LoadLayout(d.Context(), d.base, format.DefaultNamespace, id, size, 0)
 		require.NoError(d, err)
 		blocks := liveBlocks(planObject{id: id, entries: layout.Entries}, func(catalog.StreamID) (int64, bool) { return 0, true })
 		copied, err := d.metadata.PrepareObjects(d.Context(), d.node, 1, time.Hour)
@@ -175,10 +175,10 @@ func TestF06_GapsInsideAnObjectAreNeverWrapped(t *testing.T) {
 		_, err = d.compactor().copyBlocks(d.Context(), copied, blocks)
 		require.NoError(d, err)
 		for _, object := range []catalog.ObjectID{id, copied} {
-			key := DataKey(DefaultNamespace, object)
+			key := format.DataKey(format.DefaultNamespace, object)
 			b, err := d.base.Get(d.Context(), key)
 			require.NoError(d, err)
-			index, found, err := DecodeObject(key, b)
+			index, found, err := format.DecodeObject(key, b)
 			require.NoError(d, err)
 			require.Equal(d, records, found)
 			for _, e := range index {
@@ -217,18 +217,18 @@ func TestF41_AnIndexThatSaysTooMuchIsLeftAlone(t *testing.T) {
 		for range 3 {
 			d.object(run{0, 2, 50})
 		}
-		key := DataKey(DefaultNamespace, bad)
+		key := format.DataKey(format.DefaultNamespace, bad)
 		whole, err := d.base.Get(d.Context(), key)
 		require.NoError(d, err)
 		c := d.compactor()
 		for _, at := range []int{19, 16, 15} { // of its only entry: the end one off, far off, and the start
 			wrong := append([]byte(nil), whole...)
-			wrong[len(wrong)-FooterSize-format.IndexEntrySize+at] ^= 1
+			wrong[len(wrong)-format.FooterSize-format.IndexEntrySize+at] ^= 1
 			require.NoError(d, d.base.Put(d.Context(), key, wrong))
 			require.NoError(d, c.objectRound(d.Context(), d.streams[0], true))
 		}
 		require.Len(d, d.failures, 1, "told once")
-		require.ErrorIs(d, d.failures[0], ErrCorrupt)
+		require.ErrorIs(d, d.failures[0], format.ErrCorrupt)
 		require.NoError(d, d.base.Put(d.Context(), key, whole))
 		require.NoError(d, c.objectRound(d.Context(), d.streams[0], true))
 		require.Len(d, d.objects(0), 3, "those behind it were merged")

@@ -149,7 +149,7 @@ func chooseSets(sets []catalog.StreamSetState, live liveFrom, limit int) (chosen
 		}
 		alive = append(alive, s)
 		for _, r := range ranges {
-			blocks = append(blocks, planBlock{object: s.Object, IndexEntry: IndexEntry{Stream: r.Stream}})
+			blocks = append(blocks, planBlock{object: s.Object, IndexEntry: format.IndexEntry{Stream: r.Stream}})
 		}
 	}
 	shared := objectsOf(sharedObjects(blocks))
@@ -209,7 +209,7 @@ func (c *compactor) loadSet(ctx context.Context, v catalog.View, s catalog.Strea
 		return o, err
 	}
 	o.entries = layout.Entries
-	return o, layout.CheckRuns(DataKey(c.namespace, s.Object), ranges, liveIn(v).isLive)
+	return o, layout.CheckRuns(format.DataKey(c.namespace, s.Object), ranges, liveIn(v).isLive)
 }
 
 func isSet(v catalog.View, id catalog.ObjectID) bool {

@@ -73,35 +73,35 @@ func TestIndexEntriesOfCompactedObjectsStandForGroupsOfBlocks(t *testing.T) {
 		d.set(run{0, 4, 100})
 		d.setRound(d.compactor(func(c *compactConfig) { c.plans.splitBytes = 1 << 20; c.plans.cacheBytes = 1 << 20 }))
 		for set := range d.metadata.View().StreamSets() {
-			layout, err := format.LoadLayout(d.Context(), d.base, DefaultNamespace, set.Object, set.Size, 0)
+			layout, err := format.LoadLayout(d.Context(), d.base, format.DefaultNamespace, set.Object, set.Size, 0)
 			require.NoError(d, err)
-			require.Equal(d, Index{{Stream: d.streams[0], Delta: 24, Records: 8, Size: 8 * (100 + RecordHeaderSize + BlockHeaderSize)}},
+			require.Equal(d, format.Index{{Stream: d.streams[0], Delta: 24, Records: 8, Size: 8 * (100 + format.RecordHeaderSize + format.BlockHeaderSize)}},
 				layout.Entries, "CP-8")
 		}
 	})
 }
 
 func TestGroupsOfBlocksKeepTheirLimits(t *testing.T) {
-	entry := IndexEntry{Stream: 1, Start: 100, Delta: 10, Records: 5, Size: 1000}
-	next := IndexEntry{Stream: 1, Start: 110, Delta: 10, Records: 5, Size: 1000}
-	with := func(change func(before, e *IndexEntry)) bool {
+	entry := format.IndexEntry{Stream: 1, Start: 100, Delta: 10, Records: 5, Size: 1000}
+	next := format.IndexEntry{Stream: 1, Start: 110, Delta: 10, Records: 5, Size: 1000}
+	with := func(change func(before, e *format.IndexEntry)) bool {
 		before, e := entry, next
 		change(&before, &e)
 		return groups(before, e)
 	}
 	require.True(t, groups(entry, next))
-	require.False(t, with(func(_, e *IndexEntry) { e.Stream++ }))
-	require.False(t, with(func(_, e *IndexEntry) { e.Start++ }), "a gap")
-	require.False(t, with(func(b, _ *IndexEntry) { b.Size = groupBytes - 1000 }))
-	require.True(t, with(func(b, _ *IndexEntry) { b.Size = groupBytes - 1001 }))
-	require.False(t, with(func(b, _ *IndexEntry) { b.Records = 1<<31 - 5 }))
-	require.True(t, with(func(b, _ *IndexEntry) { b.Records = 1<<31 - 6 }))
+	require.False(t, with(func(_, e *format.IndexEntry) { e.Stream++ }))
+	require.False(t, with(func(_, e *format.IndexEntry) { e.Start++ }), "a gap")
+	require.False(t, with(func(b, _ *format.IndexEntry) { b.Size = groupBytes - 1000 }))
+	require.True(t, with(func(b, _ *format.IndexEntry) { b.Size = groupBytes - 1001 }))
+	require.False(t, with(func(b, _ *format.IndexEntry) { b.Records = 1<<31 - 5 }))
+	require.True(t, with(func(b, _ *format.IndexEntry) { b.Records = 1<<31 - 6 }))
 	for _, fits := range []bool{true, false} { // F-06: the boundary is exact
 		last := int64(100 + 1<<31 - 1)
 		if !fits {
 			last++
 		}
-		require.Equal(t, fits, with(func(b, e *IndexEntry) {
+		require.Equal(t, fits, with(func(b, e *format.IndexEntry) {
 			b.Delta = 1<<31 - 1 - 10
 			e.Start = b.End()
 			e.Delta = int32(last - e.Start)
@@ -287,7 +287,7 @@ func TestADamagedObjectHoldsUpNobody(t *testing.T) {
 		damaged := d.set(run{0, 2, 50}, run{1, 2, 50})
 		d.set(run{0, 2, 50})
 		d.set(run{0, 2, 50})
-		key := DataKey(DefaultNamespace, damaged)
+		key := format.DataKey(format.DefaultNamespace, damaged)
 		whole, err := d.base.Get(d.Context(), key)
 		require.NoError(d, err)
 		for name, at := range map[string]int{"the footer": len(whole) - 1, "a block's header": 0} {
@@ -382,7 +382,7 @@ func TestObjectsThatSomebodyElseCompactedMeanwhileAreNoFailure(t *testing.T) {
 			}
 		}
 		// One that is missing and in use is told.
-		require.NoError(d, d.base.Delete(d.Context(), DataKey(DefaultNamespace, d.sets()[0])))
+		require.NoError(d, d.base.Delete(d.Context(), format.DataKey(format.DefaultNamespace, d.sets()[0])))
 		_, err := d.compactor().setRound(d.Context())
 		require.NoError(d, err)
 		require.ErrorIs(d, d.failures[len(d.failures)-1], objstore.ErrNotFound)

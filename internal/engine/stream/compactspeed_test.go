@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 )
 
 // benchT is a benchmark as tests of compaction want it.
@@ -44,7 +45,7 @@ func BenchmarkSetCompaction(b *testing.B) {
 		b.ResetTimer()
 		for range b.N {
 			for id := range catalog.ObjectID(sets) {
-				data, err := d.base.Get(d.Context(), DataKey(DefaultNamespace, id))
+				data, err := d.base.Get(d.Context(), format.DataKey(format.DefaultNamespace, id))
 				require.NoError(b, err)
 				require.NoError(b, d.base.Put(d.Context(), "copy", data))
 			}
@@ -56,7 +57,7 @@ func BenchmarkSetCompaction(b *testing.B) {
 func BenchmarkPlan(b *testing.B) {
 	var objects []planObject
 	for o := range catalog.ObjectID(500) {
-		var entries []IndexEntry
+		var entries []format.IndexEntry
 		for s := range catalog.StreamID(1000) {
 			entries = append(entries, planEntry(s, int64(o)*10, int64(o)*10+10, 1000))
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog/catalogtest"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/wal"
 	"github.com/tidemark-io/tidemark/internal/testing/faultstore"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/objstore/mem"
@@ -38,7 +39,7 @@ type depot struct {
 	store    *faultstore.Store // base with faults
 	node     catalog.Node
 	streams  []catalog.StreamID
-	appended map[catalog.StreamID][]Record
+	appended map[catalog.StreamID][]format.Record
 	done     []CompactedEvent
 	failures []error
 	waited   *atomic.Int64 // what the metadata's clock is ahead, as a duration
@@ -57,7 +58,7 @@ func newDepot(t testingT, streams int) *depot {
 	d.metadata = catalogtest.NewMemory(func() time.Time { return time.Now().Add(time.Duration(d.waited.Load())) })
 	d.catalog = &flakyCatalog{Catalog: d.metadata}
 	d.store = faultstore.New(d.base, nil)
-	d.appended = map[catalog.StreamID][]Record{}
+	d.appended = map[catalog.StreamID][]format.Record{}
 	d.register()
 	first, err := d.metadata.CreateStreams(t.Context(), d.node, streams)
 	require.NoError(t, err)
@@ -89,13 +90,13 @@ func testConfig() Config {
 func (d *depot) events() Events {
 	return Events{
 		Compacted:        func(e CompactedEvent) { d.done = append(d.done, e) },
-		CompactionFailed: func(e FailedEvent) { d.failures = append(d.failures, e.Err) },
+		CompactionFailed: func(e wal.FailedEvent) { d.failures = append(d.failures, e.Err) },
 	}
 }
 
 func (d *depot) compactor(changes ...func(*compactConfig)) *compactor {
 	c := newCompactor(compactorOptions{
-		catalog: d.catalog, data: d.store, namespace: DefaultNamespace, node: d.node, events: d.events(), cfg: testConfig(),
+		catalog: d.catalog, data: d.store, namespace: format.DefaultNamespace, node: d.node, events: d.events(), cfg: testConfig(),
 	})
 	c.config.minorBytes, c.config.majorBytes = 1000, 1<<20
 	for _, change := range changes {
@@ -106,7 +107,7 @@ func (d *depot) compactor(changes ...func(*compactConfig)) *compactor {
 
 func (d *depot) cleaner() *cleaner {
 	return newCleaner(cleanerOptions{
-		catalog: d.catalog, data: d.store, namespace: DefaultNamespace, events: d.events(), cfg: testConfig(),
+		catalog: d.catalog, data: d.store, namespace: format.DefaultNamespace, events: d.events(), cfg: testConfig(),
 	})
 }
 
@@ -117,31 +118,31 @@ type run struct {
 }
 
 // records makes the next records of a stream; what is in them says where they belong.
-func (d *depot) records(r run) []Record {
+func (d *depot) records(r run) []format.Record {
 	id := d.streams[r.stream]
 	row, _ := d.metadata.View().Stream(id)
 	base := row.End
-	var records []Record
+	var records []format.Record
 	for range r.count {
 		payload := bytes.Repeat(fmt.Appendf(nil, "%d@%d ", id, base), r.size/4+1)[:r.size]
-		records = append(records, Record{Stream: id, Epoch: row.Epoch, Base: base, Count: 3, Payload: payload})
+		records = append(records, format.Record{Stream: id, Epoch: row.Epoch, Base: base, Count: 3, Payload: payload})
 		base += 3
 	}
 	return records
 }
 
 // write stores a data object under a new id.
-func (d *depot) write(records []Record) (id catalog.ObjectID, size int64, ranges []catalog.Range) {
+func (d *depot) write(records []format.Record) (id catalog.ObjectID, size int64, ranges []catalog.Range) {
 	d.Helper()
 	id, err := d.metadata.PrepareObjects(d.Context(), d.node, 1, time.Hour)
 	require.NoError(d, err)
 	var b bytes.Buffer
-	w := NewObjectWriter(&b, 100)
+	w := format.NewObjectWriter(&b, 100)
 	for _, r := range records {
 		require.NoError(d, w.Add(r))
 	}
 	require.NoError(d, w.Close())
-	require.NoError(d, d.base.Put(d.Context(), DataKey(DefaultNamespace, id), b.Bytes()))
+	require.NoError(d, d.base.Put(d.Context(), format.DataKey(format.DefaultNamespace, id), b.Bytes()))
 	ranges = w.Index().Runs()
 	for i := range ranges {
 		ranges[i].Epoch = records[0].Epoch
@@ -149,7 +150,7 @@ func (d *depot) write(records []Record) (id catalog.ObjectID, size int64, ranges
 	return id, w.Size(), ranges
 }
 
-func (d *depot) remember(records []Record) {
+func (d *depot) remember(records []format.Record) {
 	for _, r := range records {
 		d.appended[r.Stream] = append(d.appended[r.Stream], r)
 	}
@@ -158,7 +159,7 @@ func (d *depot) remember(records []Record) {
 // set commits a stream-set object of runs, which are in the order of their streams.
 func (d *depot) set(runs ...run) catalog.ObjectID {
 	d.Helper()
-	var records []Record
+	var records []format.Record
 	for _, r := range runs {
 		records = append(records, d.records(r)...)
 	}
@@ -208,10 +209,10 @@ func (d *depot) verify() {
 	require.Empty(d, catalog.Check(v))
 	for id, appended := range d.appended {
 		row, _ := v.Stream(id)
-		want := slices.DeleteFunc(slices.Clone(appended), func(r Record) bool { return r.End() <= row.Start })
+		want := slices.DeleteFunc(slices.Clone(appended), func(r format.Record) bool { return r.End() <= row.Start })
 		got, err := readCommitted(d.Context(), d.base, v, id)
 		require.NoError(d, err)
-		got = slices.DeleteFunc(got, func(r Record) bool { return r.End() <= row.Start })
+		got = slices.DeleteFunc(got, func(r format.Record) bool { return r.End() <= row.Start })
 		require.Equal(d, len(want), len(got), "records of stream %d", id)
 		for i := range want {
 			require.Equal(d, want[i], got[i])
@@ -220,11 +221,11 @@ func (d *depot) verify() {
 }
 
 // readCommitted reads all blocks of a stream from its start on, by nothing but metadata and formats.
-func readCommitted(ctx context.Context, store objstore.Store, v catalog.View, id catalog.StreamID) ([]Record, error) {
+func readCommitted(ctx context.Context, store objstore.Store, v catalog.View, id catalog.StreamID) ([]format.Record, error) {
 	row, _ := v.Stream(id)
-	var all []Record
+	var all []format.Record
 	for _, o := range v.Objects(id, row.Start, row.End, 1<<20) {
-		layout, err := format.LoadLayout(ctx, store, DefaultNamespace, o.Object, o.Size, o.Attributes)
+		layout, err := format.LoadLayout(ctx, store, format.DefaultNamespace, o.Object, o.Size, o.Attributes)
 		if err != nil {
 			return nil, err
 		}
@@ -232,11 +233,11 @@ func readCommitted(ctx context.Context, store objstore.Store, v catalog.View, id
 			if e.Stream != id {
 				continue
 			}
-			key, b := DataKey(DefaultNamespace, layout.Holder(i)), make([]byte, e.Size)
+			key, b := format.DataKey(format.DefaultNamespace, layout.Holder(i)), make([]byte, e.Size)
 			if err := store.ReadRange(ctx, key, b, e.Position); err != nil {
 				return nil, err
 			}
-			records, err := DecodeBlocks(key, e, b)
+			records, err := format.DecodeBlocks(key, e, b)
 			if err != nil {
 				return nil, err
 			}
@@ -261,14 +262,14 @@ func (d *depot) keys() []string {
 func (d *depot) needed() []string {
 	v := d.metadata.View()
 	var keys []string
-	need := func(id catalog.ObjectID) { keys = append(keys, DataKey(DefaultNamespace, id)) }
+	need := func(id catalog.ObjectID) { keys = append(keys, format.DataKey(format.DefaultNamespace, id)) }
 	for s := range v.StreamSets() {
 		need(s.Object)
 	}
 	for s := range v.Streams() {
 		for _, o := range v.StreamObjects(s.ID) {
 			need(o.Object)
-			layout, err := format.LoadLayout(d.Context(), d.base, DefaultNamespace, o.Object, o.Size, o.Attributes)
+			layout, err := format.LoadLayout(d.Context(), d.base, format.DefaultNamespace, o.Object, o.Size, o.Attributes)
 			require.NoError(d, err)
 			for _, c := range layout.Components {
 				need(c.Object)

@@ -23,7 +23,7 @@
 // precedes it. The store's put-if-absent decides between the two epochs, not a clock or a lease.
 //
 // Package catalog, below this one, declares what the engine requires of metadata. The formats, the caches and the write-ahead
-// log are packages under internal.
+// log are the packages format, cache and wal.
 //
 // # Starting points
 //
@@ -33,14 +33,14 @@
 //
 // # Formats
 //
-//	record       one append of one stream: [Record]
-//	frame        a record in the write-ahead log: [Frame]
-//	WAL object   a group of frames, one PUT: [WALHeader], [WALKey]
-//	data object  blocks of records of one or many streams, with an index: [ObjectWriter], [IndexEntry], [Footer]
-//	composite    an index over blocks of other objects: [CompositeObject]
+//	record       one append of one stream: [format.Record]
+//	frame        a record in the write-ahead log: [format.Frame]
+//	WAL object   a group of frames, one PUT: [format.WALHeader], [format.WALKey]
+//	data object  blocks of records of one or many streams, with an index: [format.ObjectWriter], [format.IndexEntry], [format.Footer]
+//	composite    an index over blocks of other objects: [format.CompositeObject]
 //
 // All numbers are big-endian. Decoders accept untrusted bytes: they return errors, never panic, and allocate no more
-// than a small multiple of the input. They do not copy: payloads alias the input. Their errors are a [*CorruptError],
-// which matches [ErrCorrupt], or a [*VersionError] for intact bytes of a version that this code does not know. Both
+// than a small multiple of the input. They do not copy: payloads alias the input. Their errors are a [*format.CorruptError],
+// which matches [format.ErrCorrupt], or a [*format.VersionError] for intact bytes of a version that this code does not know. Both
 // name the object and the position in it.
 package stream

@@ -20,6 +20,8 @@ import (
 	"github.com/tidemark-io/tidemark/internal/engine/stream"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog/catalogtest"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/wal"
 	"github.com/tidemark-io/tidemark/internal/testing/faultstore"
 	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/objstore"
@@ -188,7 +190,7 @@ func (w *world) open() {
 	w.inject(w.data, 2)
 	engine, err := stream.Open(w.Context(), stream.Options{
 		Catalog: w.catalog, Node: 1, Cluster: "end-to-end", WAL: w.wal, Data: w.data, Proof: time.Now, Config: w.config(),
-		Events: stream.Events{CompactionFailed: func(e stream.FailedEvent) {
+		Events: stream.Events{CompactionFailed: func(e wal.FailedEvent) {
 			if !objstore.Retriable(e.Err) {
 				w.Errorf("compaction: %v", e.Err)
 			}
@@ -401,7 +403,7 @@ func (w *world) fetch(random *rand.Rand, m *modelStream) {
 }
 
 // compare holds records that begin with the one that holds from against the model.
-func (m *modelStream) compare(from int64, got []stream.Record) error {
+func (m *modelStream) compare(from int64, got []format.Record) error {
 	i := 0
 	for i < len(m.acked) && m.acked[i].end() <= from {
 		i++
@@ -486,7 +488,7 @@ func (w *world) dataKeys() (keys []string) {
 		page, err := w.data.List(w.Context(), objstore.ListRequest{Token: token})
 		require.NoError(w, err)
 		for _, o := range page.Objects {
-			if _, err := stream.ParseDataKey(stream.DefaultNamespace, o.Key); err == nil {
+			if _, err := format.ParseDataKey(format.DefaultNamespace, o.Key); err == nil {
 				keys = append(keys, o.Key)
 			}
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/engine/stream/cache"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/pace"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/wal"
 )
@@ -25,7 +26,7 @@ import (
 type Engine struct {
 	options Options
 	node    catalog.Node
-	prefix  WALPrefix
+	prefix  format.WALPrefix
 
 	gate     *gate
 	wal      *wal.Writer
@@ -89,7 +90,7 @@ func (e *Engine) fail(err error) {
 	e.wal.Fail(err)
 	e.UploadSoon()
 	if e.options.Events.Failed != nil && !closing {
-		e.options.Events.Failed(FailedEvent{Err: err})
+		e.options.Events.Failed(wal.FailedEvent{Err: err})
 	}
 }
 

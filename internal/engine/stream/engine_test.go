@@ -13,8 +13,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/internal/engine/storeretry"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog/catalogtest"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/wal"
 	"github.com/tidemark-io/tidemark/internal/testing/faultstore"
 	"github.com/tidemark-io/tidemark/objstore/mem"
@@ -243,24 +245,24 @@ func (c *cluster) pass(d time.Duration) {
 // walKeys are the keys on the WAL bucket, without what they have in common.
 func (c *cluster) walKeys(node catalog.NodeID) []string {
 	c.Helper()
-	listed, err := wal.ListAll(c.Context(), c.wal.Open(), WALPrefix{Cluster: "tm-1", Node: node}.String())
+	listed, err := wal.ListAll(c.Context(), c.wal.Open(), format.WALPrefix{Cluster: "tm-1", Node: node}.String())
 	require.NoError(c, err)
-	var keys []WALKey
+	var keys []format.WALKey
 	for _, o := range listed {
-		k, err := WALPrefix{Cluster: "tm-1", Node: node}.Parse(o.Key)
+		k, err := format.WALPrefix{Cluster: "tm-1", Node: node}.Parse(o.Key)
 		require.NoError(c, err)
 		keys = append(keys, k)
 	}
-	slices.SortFunc(keys, WALKey.Compare)
+	slices.SortFunc(keys, format.WALKey.Compare)
 	texts := []string{}
 	for _, k := range keys {
-		texts = append(texts, fmt.Sprintf("%d/%d", k.Epoch, k.Start/Window))
+		texts = append(texts, fmt.Sprintf("%d/%d", k.Epoch, k.Start/format.Window))
 	}
 	return texts
 }
 
 func walKey(node catalog.NodeID, epoch, window int64) string {
-	return WALPrefix{Cluster: "tm-1", Node: node}.Key(WALKey{Epoch: epoch, Start: window * Window})
+	return format.WALPrefix{Cluster: "tm-1", Node: node}.Key(format.WALKey{Epoch: epoch, Start: window * format.Window})
 }
 
 // eventLog gathers events as text.
@@ -296,11 +298,11 @@ func (l *eventLog) events() Events {
 			e.Took = 0
 			l.last = e
 		},
-		PutRetried:      func(e PutRetriedEvent) { l.add("put again") },
-		ReadRetried:     func(e StoreRetriedEvent) { l.add("read again") },
-		WALDeleted:      func(e WALDeletedEvent) { l.add("deleted %d", len(e.Keys)) },
-		WALDeleteFailed: func(e FailedEvent) { l.add("delete failed") },
-		Failed:          func(e FailedEvent) { l.add("failed: %v", e.Err) },
+		PutRetried:      func(e wal.PutRetriedEvent) { l.add("put again") },
+		ReadRetried:     func(e storeretry.StoreRetriedEvent) { l.add("read again") },
+		WALDeleted:      func(e wal.WALDeletedEvent) { l.add("deleted %d", len(e.Keys)) },
+		WALDeleteFailed: func(e wal.FailedEvent) { l.add("delete failed") },
+		Failed:          func(e wal.FailedEvent) { l.add("failed: %v", e.Err) },
 	}
 }
 
@@ -446,10 +448,10 @@ func TestEventsTellOfAnEnginesLife(t *testing.T) {
 		options := p.options(5)
 		var told []string
 		options.Events.Opened = func(e OpenedEvent) {
-			told = append(told, fmt.Sprintf("opened %v at window %d", e.Node, e.Start/Window))
+			told = append(told, fmt.Sprintf("opened %v at window %d", e.Node, e.Start/format.Window))
 		}
 		options.Events.Acknowledged = func(e AcknowledgedEvent) {
-			told = append(told, fmt.Sprintf("window %d: %d records in %d bytes after %v", e.Window/Window, e.Records, e.Bytes, e.Waited))
+			told = append(told, fmt.Sprintf("window %d: %d records in %d bytes after %v", e.Window/format.Window, e.Records, e.Bytes, e.Waited))
 		}
 		var err error
 		p.Engine, err = Open(c.Context(), options)

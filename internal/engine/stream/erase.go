@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/wal"
 	"github.com/tidemark-io/tidemark/objstore"
 )
@@ -66,7 +67,7 @@ func (e *Engine) Erase(ctx context.Context) (left []string, err error) {
 
 // HasObject reports whether the data store has an object with an id, committed or not.
 func (e *Engine) HasObject(ctx context.Context, id catalog.ObjectID) (bool, error) {
-	_, err := e.options.Data.Head(ctx, DataKey(e.options.Namespace, id))
+	_, err := e.options.Data.Head(ctx, format.DataKey(e.options.Namespace, id))
 	if errors.Is(err, objstore.ErrNotFound) {
 		return false, nil
 	}
@@ -161,11 +162,11 @@ func (e *Engine) leftByErase(ctx context.Context) (keys []string, err error) {
 	v := o.Catalog.View()
 	for _, d := range v.Destroyed(math.MaxInt32) {
 		if d.MarkedMs > v.ClockMs() {
-			keys = append(keys, DataKey(o.Namespace, d.Object))
+			keys = append(keys, format.DataKey(o.Namespace, d.Object))
 		}
 	}
 	for _, id := range e.compact.damaged.current() {
-		keys = append(keys, DataKey(o.Namespace, id))
+		keys = append(keys, format.DataKey(o.Namespace, id))
 	}
 	return keys, nil
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/engine/stream"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog/catalogtest"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/objstore/mem"
 )
@@ -74,7 +75,7 @@ func TestEraseDeletesAWALObjectWhosePutArrivedAgainAfterItsDeletion(t *testing.T
 			_, err := s.Append(ctx, 1, make([]byte, 1000))
 			require.NoError(t, err)
 		}
-		logged, err := objstore.ListAll(ctx, store.List, stream.WALPrefix{Cluster: "c", Node: 1}.String())
+		logged, err := objstore.ListAll(ctx, store.List, format.WALPrefix{Cluster: "c", Node: 1}.String())
 		require.NoError(t, err)
 		late := logged[len(logged)-1].Key
 		data, err := store.Get(ctx, late)

@@ -3,7 +3,9 @@ package stream
 import (
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/engine/storeretry"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/wal"
 )
 
 // Events receives what happens in an [Engine]. Every field may be nil. A callback may run on the goroutine that
@@ -17,31 +19,31 @@ type Events struct {
 	// Acknowledged reports that a WAL object, and all before it, is stored.
 	Acknowledged func(AcknowledgedEvent)
 	// PutRetried reports that the outcome of a PUT of the WAL is unknown, and that it will be retried.
-	PutRetried func(PutRetriedEvent)
+	PutRetried func(wal.PutRetriedEvent)
 	// PutHedged reports that the second request for a slow PUT of the WAL has ended, and whether it was the first to succeed.
 	PutHedged func(hasWon bool)
 	// WALDeleted reports WAL objects that were covered and have been deleted.
-	WALDeleted func(WALDeletedEvent)
+	WALDeleted func(wal.WALDeletedEvent)
 	// WALDeleteFailed reports that WAL objects could not be deleted; this is retried.
-	WALDeleteFailed func(FailedEvent)
+	WALDeleteFailed func(wal.FailedEvent)
 	// Uploaded reports that a block of the log cache is committed, UploadRetried that a step of an upload will be
 	// retried.
 	Uploaded      func(UploadedEvent)
 	UploadRetried func(UploadRetriedEvent)
 	// ReadRetried reports that the data store failed temporarily during a read, which will be retried.
-	ReadRetried func(StoreRetriedEvent)
+	ReadRetried func(storeretry.StoreRetriedEvent)
 	// Compacted reports a commit that replaced objects by others. CompactionRetried reports that a call of the data
 	// store will be retried, CompactionFailed a round that will be retried, or an object that was found to be damaged
 	// and is excluded for a while.
 	Compacted         func(CompactedEvent)
-	CompactionRetried func(StoreRetriedEvent)
-	CompactionFailed  func(FailedEvent)
+	CompactionRetried func(storeretry.StoreRetriedEvent)
+	CompactionFailed  func(wal.FailedEvent)
 	// Cleaned reports a round of the cleaner that did something.
 	Cleaned func(CleanedEvent)
 	// Maintained reports the outcome of each step of compaction and of the cleaner, also of one that had nothing to do.
 	Maintained func(MaintainedEvent)
 	// Failed reports, once, that the engine accepts no appends from now on: close it, and reopen it under a new epoch.
-	Failed func(FailedEvent)
+	Failed func(wal.FailedEvent)
 }
 
 // OpenedEvent describes an engine that was opened.

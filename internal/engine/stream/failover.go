@@ -6,6 +6,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/base/progress"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/pace"
 )
 
@@ -37,7 +38,7 @@ func (e *Engine) Failover(ctx context.Context, dead catalog.NodeID) error {
 		return err
 	}
 	node := catalog.Node{ID: dead, Epoch: epoch}
-	prefix := WALPrefix{Cluster: e.options.Cluster, Node: dead}
+	prefix := format.WALPrefix{Cluster: e.options.Cluster, Node: dead}
 	start, ended, err := e.takeOver(ctx, node, prefix)
 	if err != nil {
 		return err

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"sort"
+
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 )
 
 // Bound is how far a [Stream.Fetch] may read.
@@ -30,7 +32,7 @@ type FetchRequest struct {
 type Fetched struct {
 	// Records are whole, ascending and without a gap; the first holds the requested offset. Their payloads are shared
 	// and must not be changed.
-	Records []Record
+	Records []format.Record
 	// Start, Confirm and Next are the stream's offsets when it was read.
 	Start, Confirm, Next int64
 }
@@ -38,7 +40,7 @@ type Fetched struct {
 // Fetch reads records (STR-2 to STR-4). An offset below the start or above the bound is an [*OffsetRangeError]; at the
 // bound itself there are no records. It may read objects, and waits for them as long as ctx allows: if a store fails
 // temporarily or throttles, what is missing is requested again, for about 20 s. Errors besides that: the context's, the
-// store's, [ErrWouldBlock], [ErrCorrupt], [ErrNotContinuous], [ErrClosed] and the engine's failure.
+// store's, [ErrWouldBlock], [format.ErrCorrupt], [ErrNotContinuous], [ErrClosed] and the engine's failure.
 func (s *Stream) Fetch(ctx context.Context, r FetchRequest) (Fetched, error) {
 	f, pending, err := s.beginFetch(r)
 	if err != nil {
@@ -74,7 +76,7 @@ func (f Fetched) bound(b Bound) int64 {
 }
 
 // beginFetch reads the offsets and, for a read up to the log end, the records in flight.
-func (s *Stream) beginFetch(r FetchRequest) (f Fetched, pending []Record, err error) {
+func (s *Stream) beginFetch(r FetchRequest) (f Fetched, pending []format.Record, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.mu.refused != nil {
@@ -118,7 +120,7 @@ func (s *Stream) fetchFailed(r FetchRequest, err error) error {
 
 // appendPending appends records that are in flight, from the one that holds an offset to the last one that begins below
 // end, while they fit.
-func appendPending(records []Record, pending []Record, from, end int64, left int) []Record {
+func appendPending(records []format.Record, pending []format.Record, from, end int64, left int) []format.Record {
 	first := sort.Search(len(pending), func(i int) bool { return pending[i].End() > from })
 	for _, record := range pending[first:] {
 		left -= len(record.Payload)

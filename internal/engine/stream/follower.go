@@ -11,6 +11,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/engine/stream/cache"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/wal"
 	"github.com/tidemark-io/tidemark/objstore"
 )
@@ -18,7 +19,7 @@ import (
 // pollAttempts bounds how often a poll begins again because the writer has moved on.
 const pollAttempts = 8
 
-var errRecordsLost = fmt.Errorf("%w: the store no longer has records that it had before", ErrCorrupt)
+var errRecordsLost = fmt.Errorf("%w: the store no longer has records that it had before", format.ErrCorrupt)
 
 // Follower reads the streams of a node that runs in another process. It only lists and reads objects, and fences nobody.
 //
@@ -27,7 +28,7 @@ var errRecordsLost = fmt.Errorf("%w: the store no longer has records that it had
 // concurrent use.
 type Follower struct {
 	store   objstore.Store
-	prefix  WALPrefix
+	prefix  format.WALPrefix
 	config  Config
 	load    func(context.Context) (catalog.View, error)
 	objects *objectReader
@@ -67,11 +68,11 @@ func (s *followedState) lacksRecordsOf(other *followedState) bool {
 // NewFollower returns a follower that has no streams until its first poll. The store has both the WAL and the data objects, in the
 // default namespace. Of the settings, those of caches and readahead apply; the zero value is [DefaultConfig]. load returns a view with
 // every change that was durable before its call, and its calls do not overlap. The caller closes the follower, and then the store.
-func NewFollower(store objstore.Store, node WALPrefix, c Config, load func(context.Context) (catalog.View, error)) *Follower {
+func NewFollower(store objstore.Store, node format.WALPrefix, c Config, load func(context.Context) (catalog.View, error)) *Follower {
 	c = cmp.Or(c, DefaultConfig())
 	f := &Follower{store: store, prefix: node, config: c, load: load, turn: newTurn()}
 	f.objects = newObjectReader(readerOptions{
-		data: store, catalog: shownViews{f}, namespace: DefaultNamespace, cfg: c, cache: cache.NewLogCache(c.logCache(), func() {}),
+		data: store, catalog: shownViews{f}, namespace: format.DefaultNamespace, cfg: c, cache: cache.NewLogCache(c.logCache(), func() {}),
 	})
 	return f
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 )
 
 // foreignBucket is a bucket that another implementation of the formats has written, and what the program that made it do
@@ -22,15 +23,15 @@ import (
 type foreignBucket struct {
 	fs.FS
 	sizes    map[string]int64 // of the objects, by key
-	appended []Record
-	logs     map[string]*foreignLog // by prefix
-	holders  map[string]Reservation // by key
+	appended []format.Record
+	logs     map[string]*foreignLog        // by prefix
+	holders  map[string]format.Reservation // by key
 	sets     map[catalog.ObjectID]*foreignSet
 	singles  map[catalog.ObjectID]foreignSingle
 }
 
 type foreignLog struct {
-	prefix WALPrefix
+	prefix format.WALPrefix
 	kind   string // of a log beside the node's own
 	frames []foreignFrame
 	trims  []int64
@@ -40,7 +41,7 @@ type foreignLog struct {
 type foreignFrame struct {
 	epoch, offset int64
 	size          int
-	record        Record
+	record        format.Record
 }
 
 // foreignSet is an object of many streams.
@@ -65,8 +66,8 @@ func foreignPayload(stream, base int64, n int) []byte {
 	return b
 }
 
-func foreignRecord(n []int64) Record {
-	return Record{
+func foreignRecord(n []int64) format.Record {
+	return format.Record{
 		Stream: catalog.StreamID(n[0]), Epoch: n[1], Base: n[2], Count: int32(n[3]),
 		Payload: foreignPayload(n[0], n[2], int(n[4])),
 	}
@@ -76,7 +77,7 @@ func openForeign(t *testing.T, name string) foreignBucket {
 	t.Helper()
 	b := foreignBucket{
 		FS: os.DirFS("testdata/foreign/" + name), sizes: map[string]int64{}, logs: map[string]*foreignLog{},
-		holders: map[string]Reservation{}, sets: map[catalog.ObjectID]*foreignSet{}, singles: map[catalog.ObjectID]foreignSingle{},
+		holders: map[string]format.Reservation{}, sets: map[catalog.ObjectID]*foreignSet{}, singles: map[catalog.ObjectID]foreignSingle{},
 	}
 	text, err := fs.ReadFile(b, "written.tsv")
 	require.NoError(t, err)
@@ -101,7 +102,7 @@ func (b *foreignBucket) note(cluster string, fields []string, n []int64) {
 		b.sizes[fields[1]] = n[2]
 	case "reservation":
 		key := fmt.Sprintf("reservation/_kafka_%s/%d", cluster, n[1])
-		b.holders[key] = Reservation{Node: n[1], Epoch: n[2], Failover: fields[3] == "true"}
+		b.holders[key] = format.Reservation{Node: n[1], Epoch: n[2], Failover: fields[3] == "true"}
 	case "append":
 		b.appended = append(b.appended, foreignRecord(n[1:]))
 	case "wal":
@@ -129,7 +130,7 @@ func (b *foreignBucket) note(cluster string, fields []string, n []int64) {
 
 // log returns the log of a node; kind "-" is its own.
 func (b *foreignBucket) log(cluster string, node catalog.NodeID, kind string) *foreignLog {
-	l := &foreignLog{prefix: WALPrefix{Cluster: cluster, Node: node}, kind: strings.Trim(kind, "-")}
+	l := &foreignLog{prefix: format.WALPrefix{Cluster: cluster, Node: node}, kind: strings.Trim(kind, "-")}
 	if b.logs[l.below()] == nil {
 		b.logs[l.below()] = l
 	}
@@ -153,8 +154,8 @@ func (b *foreignBucket) read(t *testing.T, key string) []byte {
 }
 
 // within returns the records that were appended to a range.
-func (b *foreignBucket) within(r catalog.Range) []Record {
-	var found []Record
+func (b *foreignBucket) within(r catalog.Range) []format.Record {
+	var found []format.Record
 	for _, one := range b.appended {
 		if one.Stream == r.Stream && one.Base >= r.Start && one.End() <= r.End {
 			found = append(found, one)
@@ -185,7 +186,7 @@ func TestObjectsThatOthersWroteAreReadInFull(t *testing.T) {
 			}
 			b.compareRangeIndex(t, seen)
 			for key, want := range b.holders {
-				got, err := DecodeReservation(key, b.read(t, key))
+				got, err := format.DecodeReservation(key, b.read(t, key))
 				require.NoError(t, err)
 				require.Equal(t, want, got)
 				seen[key] = true
@@ -200,7 +201,7 @@ func TestObjectsThatOthersWroteAreReadInFull(t *testing.T) {
 // foreignKey is the key of an object of a log.
 type foreignKey struct {
 	key string
-	WALKey
+	format.WALKey
 	windowed bool // it ends with a window
 }
 
@@ -216,7 +217,7 @@ func (b *foreignBucket) keys(t *testing.T, l *foreignLog) []foreignKey {
 		k := foreignKey{key: key}
 		_, err := fmt.Sscanf(rest, "%d/wal/%d", &k.Epoch, &k.Start)
 		require.NoError(t, err)
-		k.windowed = strings.HasSuffix(key, fmt.Sprintf("/%d-%d", k.Start, k.Start+Window))
+		k.windowed = strings.HasSuffix(key, fmt.Sprintf("/%d-%d", k.Start, k.Start+format.Window))
 		if l.kind == "" && k.windowed {
 			require.Equal(t, key, l.prefix.Key(k.WALKey))
 		}
@@ -236,9 +237,9 @@ func (b *foreignBucket) compareLog(t *testing.T, want *foreignLog, seen map[stri
 	for _, k := range b.keys(t, want) {
 		data := b.read(t, k.key)
 		seen[k.key] = true
-		h, err := DecodeWALHeader(k.key, int64(len(data)), data)
+		h, err := format.DecodeWALHeader(k.key, int64(len(data)), data)
 		require.NoError(t, err)
-		require.Equal(t, WALHeader{
+		require.Equal(t, format.WALHeader{
 			Version: h.Version, Start: k.Start, BodyLen: int64(len(data) - h.Size()), Sticky: missing(t, k.key, offset, bytes),
 			Node: want.prefix.Node, Epoch: k.Epoch, Trim: h.Trim,
 		}, h, k.key)
@@ -255,9 +256,9 @@ func (b *foreignBucket) compareLog(t *testing.T, want *foreignLog, seen map[stri
 		}
 		bytes = append(bytes, data[h.Size():]...)
 		for missing(t, k.key, offset, bytes) == 0 && len(bytes) > 0 {
-			f, rest, err := DecodeFrame(k.key, offset, bytes)
+			f, rest, err := format.DecodeFrame(k.key, offset, bytes)
 			require.NoError(t, err)
-			require.Equal(t, bytes[:f.Size], AppendFrame(nil, offset, f.Record))
+			require.Equal(t, bytes[:f.Size], format.AppendFrame(nil, offset, f.Record))
 			if f.Record.IsSentinel() {
 				sentinels++
 			} else {
@@ -283,30 +284,30 @@ func missing(t *testing.T, key string, offset int64, b []byte) int64 {
 	if len(b) == 0 {
 		return 0
 	}
-	size, err := DecodeFrameLen(key, offset, b)
+	size, err := format.DecodeFrameLen(key, offset, b)
 	require.NoError(t, err)
 	return max(size-int64(len(b)), 0)
 }
 
 // decodeForeign decodes a whole plain object, and encodes it again.
-func decodeForeign(t *testing.T, key string, data []byte) (Index, []Record) {
+func decodeForeign(t *testing.T, key string, data []byte) (format.Index, []format.Record) {
 	t.Helper()
-	footer, err := DecodeFooter(key, int64(len(data)), data)
+	footer, err := format.DecodeFooter(key, int64(len(data)), data)
 	require.NoError(t, err)
-	index, err := DecodeIndex(key, footer, data[footer.IndexPosition:][:footer.IndexLen])
+	index, err := format.DecodeIndex(key, footer, data[footer.IndexPosition:][:footer.IndexLen])
 	require.NoError(t, err)
-	var records []Record
+	var records []format.Record
 	var again []byte
 	for _, e := range index {
 		blocks := data[e.Position:][:e.Size]
-		all, err := DecodeBlocks(key, e, blocks)
+		all, err := format.DecodeBlocks(key, e, blocks)
 		require.NoError(t, err)
 		records = append(records, all...)
 		for len(blocks) > 0 {
-			var one []Record
-			one, blocks, err = DecodeBlock(key, 0, blocks)
+			var one []format.Record
+			one, blocks, err = format.DecodeBlock(key, 0, blocks)
 			require.NoError(t, err)
-			again = AppendBlock(again, one)
+			again = format.AppendBlock(again, one)
 		}
 	}
 	for _, e := range index {
@@ -318,12 +319,12 @@ func decodeForeign(t *testing.T, key string, data []byte) (Index, []Record) {
 
 func (b *foreignBucket) compareSet(t *testing.T, id catalog.ObjectID, s foreignSet, seen map[string]bool) {
 	t.Helper()
-	key := DataKey(DefaultNamespace, id)
+	key := format.DataKey(format.DefaultNamespace, id)
 	data := b.read(t, key)
 	seen[key] = true
 	index, got := decodeForeign(t, key, data)
 	require.Len(t, data, int(s.size))
-	var want []Record
+	var want []format.Record
 	for _, r := range s.ranges {
 		want = append(want, b.within(r)...)
 	}
@@ -337,7 +338,7 @@ func (b *foreignBucket) compareSet(t *testing.T, id catalog.ObjectID, s foreignS
 
 func (b *foreignBucket) compareSingle(t *testing.T, id catalog.ObjectID, s foreignSingle, seen map[string]bool) {
 	t.Helper()
-	key := DataKey(DefaultNamespace, id)
+	key := format.DataKey(format.DefaultNamespace, id)
 	data := b.read(t, key)
 	seen[key] = true
 	if !s.attributes.IsComposite() {
@@ -346,17 +347,17 @@ func (b *foreignBucket) compareSingle(t *testing.T, id catalog.ObjectID, s forei
 		require.Equal(t, b.within(s.Range), got, key)
 		return
 	}
-	c, err := DecodeComposite(key, data)
+	c, err := format.DecodeComposite(key, data)
 	require.NoError(t, err)
 	again, err := c.Encode()
 	require.NoError(t, err)
 	require.Equal(t, data, again)
 	require.Equal(t, s.Size, c.LinkedBytes())
-	var got []Record
+	var got []format.Record
 	for i, component := range c.Components {
-		in := DataKey(DefaultNamespace, component.Object)
+		in := format.DataKey(format.DefaultNamespace, component.Object)
 		for _, e := range c.EntriesOf(i) {
-			records, err := DecodeBlocks(in, e, b.read(t, in)[e.Position:][:e.Size])
+			records, err := format.DecodeBlocks(in, e, b.read(t, in)[e.Position:][:e.Size])
 			require.NoError(t, err)
 			got = append(got, records...)
 		}
@@ -368,20 +369,20 @@ func (b *foreignBucket) compareSingle(t *testing.T, id catalog.ObjectID, s forei
 // were compacted.
 func (b *foreignBucket) compareRangeIndex(t *testing.T, seen map[string]bool) {
 	t.Helper()
-	key := RangeIndexKey(DefaultNamespace, 5)
+	key := format.RangeIndexKey(format.DefaultNamespace, 5)
 	if _, exists := b.sizes[key]; !exists {
 		return
 	}
 	data := b.read(t, key)
 	seen[key] = true
-	got, err := DecodeRangeIndex(key, data)
+	got, err := format.DecodeRangeIndex(key, data)
 	require.NoError(t, err)
-	require.Equal(t, data, EncodeRangeIndex(got))
+	require.Equal(t, data, format.EncodeRangeIndex(got))
 	newest := slices.Max(slices.Collect(maps.Keys(b.sets)))
-	var want []StreamRanges
+	var want []format.StreamRanges
 	for _, r := range b.sets[newest].ranges {
-		want = append(want, StreamRanges{
-			Stream: r.Stream, Ranges: []IndexedRange{{Start: r.Start, End: r.End, Object: newest}},
+		want = append(want, format.StreamRanges{
+			Stream: r.Stream, Ranges: []format.IndexedRange{{Start: r.Start, End: r.End, Object: newest}},
 		})
 	}
 	require.Equal(t, want, got)

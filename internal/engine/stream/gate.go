@@ -58,13 +58,6 @@ func (g *gate) enter(ctx context.Context, bytes int64) error {
 	}
 }
 
-// tryEnter is enter without waiting: [ErrOverCapacity].
-func (g *gate) tryEnter(bytes int64) error {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.tryLocked(bytes)
-}
-
 func (g *gate) tryLocked(bytes int64) error {
 	switch {
 	case g.mu.failed != nil:

@@ -60,18 +60,18 @@ func (s *Stream) Locate(start, end int64, maxBytes int) (Location, error) {
 
 // ReadWAL gets a WAL object of any node with one request, and returns its records, sorted by stream and offset. The error matches
 // [objstore.ErrNotFound] if the object was deleted, as it is soon after the upload of its records.
-func (e *Engine) ReadWAL(ctx context.Context, o WALObject) ([]Record, error) {
-	prefix := WALPrefix{Cluster: e.options.Cluster, Node: o.Node.ID}
-	key := prefix.Key(WALKey{Epoch: o.Node.Epoch, Start: o.Window})
+func (e *Engine) ReadWAL(ctx context.Context, o WALObject) ([]format.Record, error) {
+	prefix := format.WALPrefix{Cluster: e.options.Cluster, Node: o.Node.ID}
+	key := prefix.Key(format.WALKey{Epoch: o.Node.Epoch, Start: o.Window})
 	data, err := e.options.WAL.Get(ctx, key)
 	if err != nil {
 		return nil, err
 	}
-	_, frames, err := DecodeWALObject(key, data)
+	_, frames, err := format.DecodeWALObject(key, data)
 	if err != nil {
 		return nil, err
 	}
-	records := make([]Record, 0, len(frames))
+	records := make([]format.Record, 0, len(frames))
 	for _, f := range frames {
 		if !f.Padding && f.Record.Count > 0 {
 			records = append(records, f.Record)
@@ -83,14 +83,14 @@ func (e *Engine) ReadWAL(ctx context.Context, o WALObject) ([]Record, error) {
 // ReadLocated returns the records of a location on another node, from the one that holds start on and up to about maxBytes. They
 // have no gap, are shared, and must not be changed. objects has the result of [Engine.ReadWAL] for each of the location's.
 // The stream need not be open here. The caller must not use this for offsets at which [Stream.Replace] has removed records.
-func (e *Engine) ReadLocated(ctx context.Context, at Location, start int64, maxBytes int, objects [][]Record) ([]Record, error) {
+func (e *Engine) ReadLocated(ctx context.Context, at Location, start int64, maxBytes int, objects [][]format.Record) ([]format.Record, error) {
 	if len(at.WAL) == 0 {
 		if _, err := e.options.Catalog.Wait(ctx, at.Index); err != nil {
 			return nil, err
 		}
 		return e.reader.read(ctx, at.Stream, start, at.End, maxBytes, false)
 	}
-	var found []Record
+	var found []format.Record
 	next := start
 	for _, records := range objects {
 		first := sort.Search(len(records), func(i int) bool {
@@ -128,10 +128,10 @@ type walRun struct {
 }
 
 // add notes the next acknowledged record, which lies at a logical offset of the node's log.
-func (x *walIndex) add(node catalog.Node, r Record, offset int64) {
+func (x *walIndex) add(node catalog.Node, r format.Record, offset int64) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	window := offset - offset%Window
+	window := offset - offset%format.Window
 	if x.newest == nil || x.newest.Window != window {
 		x.newest = &WALObject{Node: node, Window: window}
 	}

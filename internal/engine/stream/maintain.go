@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/pace"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/wal"
 )
 
 // Upload returns when everything that was acknowledged before the call is in committed objects. Concurrent calls are
@@ -57,7 +59,7 @@ func (e *Engine) Clean(ctx context.Context) error {
 	if _, err := e.clean.round(ctx); err != nil {
 		return err
 	}
-	if err := e.moveStart(ctx, Window); err != nil {
+	if err := e.moveStart(ctx, format.Window); err != nil {
 		return err
 	}
 	return pace.Await(ctx, e.oldEpochsTried)
@@ -98,7 +100,7 @@ func (e *Engine) owns(ctx context.Context) error {
 	for _, o := range listed {
 		key, err := e.prefix.Parse(o.Key)
 		if err == nil && (key.Epoch > e.node.Epoch || key.Epoch == e.node.Epoch && key.Start >= next) {
-			fenced := &WALFencedError{Key: o.Key, ByEpoch: key.Epoch}
+			fenced := &wal.WALFencedError{Key: o.Key, ByEpoch: key.Epoch}
 			e.fail(fenced)
 			return fenced
 		}

@@ -10,6 +10,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/wal"
 	"github.com/tidemark-io/tidemark/internal/testing/faultstore"
 	"github.com/tidemark-io/tidemark/objstore"
 )
@@ -150,16 +152,16 @@ func TestF6_F08_AnotherWritersObjectFailsAllWaiters(t *testing.T) {
 		p := c.start(5)
 		s := p.stream()
 		c.appendMany(s, 1)
-		fence := EncodeWALObject(WALHeader{Start: Window, Node: 5, Epoch: 9, Trim: -1}, []Record{Sentinel()})
+		fence := format.EncodeWALObject(format.WALHeader{Start: format.Window, Node: 5, Epoch: 9, Trim: -1}, []format.Record{format.Sentinel()})
 		require.NoError(c, c.wal.Open().Put(c.Context(), walKey(5, 1, 1), fence))
 		gate := p.hold()
 		acks := c.submitApart(s, 3)
 		gate.Open()
 		require.Equal(c, "failed failed failed", acked(acks))
 		for _, a := range acks {
-			var fenced *WALFencedError
+			var fenced *wal.WALFencedError
 			require.ErrorAs(c, a.Err(), &fenced)
-			require.Equal(c, WALFencedError{Key: walKey(5, 1, 1), ByEpoch: 9}, *fenced)
+			require.Equal(c, wal.WALFencedError{Key: walKey(5, 1, 1), ByEpoch: 9}, *fenced)
 			require.ErrorIs(c, a.Err(), ErrWALFailed)
 			require.ErrorIs(c, a.Err(), ErrFenced)
 		}
@@ -271,12 +273,12 @@ func TestF11_ARecordThatIsTooLargeLeavesTheStreamAsItIs(t *testing.T) {
 	runCluster(t, func(c *cluster) {
 		p := c.start(5)
 		s := p.stream()
-		_, err := s.Append(c.Context(), 1, make([]byte, MaxPayload+1))
-		require.ErrorIs(c, err, ErrRecordTooLarge)
+		_, err := s.Append(c.Context(), 1, make([]byte, format.MaxPayload+1))
+		require.ErrorIs(c, err, format.ErrRecordTooLarge)
 		_, err = s.Append(c.Context(), 0, nil)
-		require.ErrorIs(c, err, ErrBadCount)
+		require.ErrorIs(c, err, format.ErrBadCount)
 		_, err = s.Append(c.Context(), -1, nil)
-		require.ErrorIs(c, err, ErrLinkRecord)
+		require.ErrorIs(c, err, format.ErrLinkRecord)
 		require.Zero(c, s.Next())
 		c.append(s, "fits")
 		require.Equal(c, []string{"fits"}, c.rows(s))

@@ -16,6 +16,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog/catalogtest"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/wal"
 	"github.com/tidemark-io/tidemark/internal/testing/faultstore"
 	"github.com/tidemark-io/tidemark/objstore"
@@ -143,7 +144,7 @@ func TestF12_F34_AWriterThatWasPausedAcknowledgesNothingAfterATakeover(t *testin
 		before := c.bytesOf(5)
 		gate.Open()
 		require.Equal(c, "failed failed failed failed failed", acked(acks))
-		var fenced *WALFencedError
+		var fenced *wal.WALFencedError
 		require.ErrorAs(c, acks[0].Err(), &fenced)
 		require.EqualValues(c, 2, fenced.ByEpoch)
 		require.Equal(c, named(s, 0, 53), c.rows(again))
@@ -159,7 +160,7 @@ func TestF12_F34_AWriterThatWasPausedAcknowledgesNothingAfterATakeover(t *testin
 func (c *cluster) bytesOf(node catalog.NodeID) map[string][]byte {
 	c.Helper()
 	store, all := c.wal.Open(), map[string][]byte{}
-	listed, err := wal.ListAll(c.Context(), store, WALPrefix{Cluster: "tm-1", Node: node}.String())
+	listed, err := wal.ListAll(c.Context(), store, format.WALPrefix{Cluster: "tm-1", Node: node}.String())
 	require.NoError(c, err)
 	for _, o := range listed {
 		all[o.Key], err = store.Get(c.Context(), o.Key)
@@ -356,9 +357,9 @@ func TestF17_F15_ANeededObjectThatIsLostIsAGap(t *testing.T) {
 		next := c.prepare()
 		begun := time.Now()
 		err := next.open(5)
-		var gap *WALGapError
+		var gap *wal.WALGapError
 		require.ErrorAs(c, err, &gap)
-		require.Equal(c, WALGapError{Want: walKey(5, 1, 3), Next: walKey(5, 1, 67)}, *gap)
+		require.Equal(c, wal.WALGapError{Want: walKey(5, 1, 3), Next: walKey(5, 1, 67)}, *gap)
 		require.Equal(c, 5*time.Second, time.Since(begun), "after five more looks")
 		require.Equal(c, before, c.bytesOf(5), "nothing is placed or deleted")
 		row, _ := c.catalog.View().Stream(s.ID())
@@ -387,8 +388,8 @@ func TestF18_F04_OneBitFlippedInANeededObjectRefusesTheOpen(t *testing.T) {
 			damaged[i] ^= 1 << (i % 8)
 			require.NoError(c, c.wal.Open().Put(c.Context(), key, damaged))
 			err := c.prepare().open(5)
-			var corrupt *CorruptError
-			var version *VersionError
+			var corrupt *format.CorruptError
+			var version *format.VersionError
 			require.True(c, errors.As(err, &corrupt) || errors.As(err, &version), "byte %d: %v", i, err)
 			require.ErrorContains(c, err, key)
 			row, _ := c.catalog.View().Stream(s.ID())
@@ -402,10 +403,10 @@ func TestF18_F04_OneBitFlippedInANeededObjectRefusesTheOpen(t *testing.T) {
 }
 
 func TestF19_WhatIsUnknownUnderThePrefixRefusesTheOpen(t *testing.T) {
-	v0 := WALHeader{Version: 0, Start: 9 * Window, Node: 5, Epoch: 1}.AppendTo(nil)
-	unknown := EncodeWALObject(WALHeader{Start: 9 * Window, Node: 5, Epoch: 1, Trim: -1}, []Record{Sentinel()})
+	v0 := format.WALHeader{Version: 0, Start: 9 * format.Window, Node: 5, Epoch: 1}.AppendTo(nil)
+	unknown := format.EncodeWALObject(format.WALHeader{Start: 9 * format.Window, Node: 5, Epoch: 1, Trim: -1}, []format.Record{format.Sentinel()})
 	unknown[0] = 0x77
-	prefix := WALPrefix{Cluster: "tm-1", Node: 5}
+	prefix := format.WALPrefix{Cluster: "tm-1", Node: 5}
 	for name, object := range map[string]struct {
 		key  string
 		data []byte
@@ -415,10 +416,10 @@ func TestF19_WhatIsUnknownUnderThePrefixRefusesTheOpen(t *testing.T) {
 		"key":       {prefix.String() + "1/wall/0-67108864", nil, "is unknown, want", FoundUnknownKey},
 		"key below": {prefix.String() + "README", nil, "is unknown, want", FoundUnknownKey},
 		"version 0": {
-			prefix.Key(WALKey{Epoch: 1, Start: 9 * Window}), v0, "version 0, this program knows 1", FoundUnknownVersion,
+			prefix.Key(format.WALKey{Epoch: 1, Start: 9 * format.Window}), v0, "version 0, this program knows 1", FoundUnknownVersion,
 		},
 		"magic": {
-			prefix.Key(WALKey{Epoch: 1, Start: 9 * Window}), unknown, "version 0x77cba987, this program knows 0",
+			prefix.Key(format.WALKey{Epoch: 1, Start: 9 * format.Window}), unknown, "version 0x77cba987, this program knows 0",
 			FoundUnknownVersion,
 		},
 	} {
@@ -559,9 +560,9 @@ func TestF15_AnAcknowledgedObjectThatIsGoneIsAGap(t *testing.T) {
 					return next, next.Failover(c.Context(), 5)
 				}
 				next, err := end()
-				var gap *WALGapError
+				var gap *wal.WALGapError
 				require.ErrorAs(c, err, &gap)
-				require.Equal(c, WALGapError{Want: key, Next: walKey(5, 1, 4)}, *gap)
+				require.Equal(c, wal.WALGapError{Want: key, Next: walKey(5, 1, 4)}, *gap)
 				require.Equal(c, before, c.bytesOf(5), "nothing is placed or deleted")
 				if next.Engine != nil {
 					next.close()
@@ -588,12 +589,12 @@ func TestF15_AnObjectThatIsGoneAtTheFenceOfAnEarlierTakeoverIsAGap(t *testing.T)
 		}
 		p.kill()
 		key := walKey(5, 1, 2)
-		fence := EncodeWALObject(WALHeader{Start: 2 * Window, Node: 5, Epoch: 2, Trim: -1}, []Record{Sentinel()})
+		fence := format.EncodeWALObject(format.WALHeader{Start: 2 * format.Window, Node: 5, Epoch: 2, Trim: -1}, []format.Record{format.Sentinel()})
 		require.NoError(c, c.wal.Open().Put(c.Context(), key, fence))
 		err := c.prepare().open(5)
-		var gap *WALGapError
+		var gap *wal.WALGapError
 		require.ErrorAs(c, err, &gap)
-		require.Equal(c, WALGapError{Want: key, Next: walKey(5, 1, 3)}, *gap)
+		require.Equal(c, wal.WALGapError{Want: key, Next: walKey(5, 1, 3)}, *gap)
 	})
 }
 
@@ -629,7 +630,7 @@ func TestF15_AHoleOfWhichNoLaterObjectTellsIsTold(t *testing.T) {
 			}
 			found := next.events.recovered()
 			require.Equal(c, above, found.Dead, "they are named")
-			require.Equal(c, 2*Window, int(found.To), "the fence stands in the hole")
+			require.Equal(c, 2*format.Window, int(found.To), "the fence stands in the hole")
 			require.Equal(c, 2, found.Records)
 			require.Equal(c, named(s, 0, 2), c.rows(next.reopen(s.ID())))
 			c.pass(c.config.WALFenceRetention - time.Second)
@@ -674,7 +675,7 @@ func TestAFenceOutlivesWhatItHasMadeDead(t *testing.T) {
 func TestWhatAnEndedEpochMayLose(t *testing.T) {
 	now := time.Now()
 	object := func(window int64, age time.Duration) endedObject {
-		return endedObject{objstore.Info{Key: fmt.Sprint(window), Modified: now.Add(-age)}, window * Window}
+		return endedObject{objstore.Info{Key: fmt.Sprint(window), Modified: now.Add(-age)}, window * format.Window}
 	}
 	for name, test := range map[string]struct {
 		epoch  endedEpoch
@@ -686,7 +687,7 @@ func TestWhatAnEndedEpochMayLose(t *testing.T) {
 		"a young fence, and objects around it": {endedEpoch{own: []endedObject{object(1, 9), object(3, 9)}, fences: []endedObject{object(2, 1)}}, []string{"1"}, nil, 1},
 		"an old fence, and objects around it":  {endedEpoch{own: []endedObject{object(1, 9), object(3, 9)}, fences: []endedObject{object(2, 6)}}, []string{"1", "3"}, []string{"2"}, 0},
 		"a stale fence below the one that counts": {
-			endedEpoch{own: []endedObject{object(2, 1), object(4, 1)}, fences: []endedObject{object(1, 2), object(3, 1)}, trim: 2 * Window},
+			endedEpoch{own: []endedObject{object(2, 1), object(4, 1)}, fences: []endedObject{object(1, 2), object(3, 1)}, trim: 2 * format.Window},
 			[]string{"2"}, nil, 1,
 		},
 		"the youngest of two fences": {endedEpoch{own: []endedObject{object(5, 1)}, fences: []endedObject{object(1, 1), object(2, 3)}}, nil, nil, 1},
@@ -703,8 +704,8 @@ func TestWhatAnEndedEpochMayLose(t *testing.T) {
 
 // zombieAt is an object of epoch 1 with a row that nobody was promised.
 func zombieAt(window int64) []byte {
-	return EncodeWALObject(WALHeader{Start: window * Window, Node: 5, Epoch: 1, Trim: -1},
-		[]Record{{Stream: 0, Epoch: 0, Base: 2, Count: 1, Payload: []byte("zombie")}})
+	return format.EncodeWALObject(format.WALHeader{Start: window * format.Window, Node: 5, Epoch: 1, Trim: -1},
+		[]format.Record{{Stream: 0, Epoch: 0, Base: 2, Count: 1, Payload: []byte("zombie")}})
 }
 
 func TestF22_RowsOfStreamsThatAreGoneOrElsewhereAreDropped(t *testing.T) {
@@ -742,18 +743,18 @@ func TestF22_RecordsAreJudgedByTheirStream(t *testing.T) {
 		other.reopen(b.ID())
 		p.kill()
 		epochs := []int64{a.Epoch(), b.Epoch(), d.Epoch()}
-		records := []Record{
+		records := []format.Record{
 			{Stream: a.ID(), Epoch: epochs[0], Base: 0, Count: 2, Payload: []byte("kept")},
 			{Stream: a.ID(), Epoch: epochs[0] + 1, Base: 2, Count: 1, Payload: []byte("another epoch")},
 			{Stream: b.ID(), Epoch: epochs[1], Base: 0, Count: 1, Payload: []byte("elsewhere")},
 			{Stream: d.ID() + 1, Epoch: 0, Base: 0, Count: 1, Payload: []byte("never made")},
-			Sentinel(),
+			format.Sentinel(),
 		}
-		object := EncodeWALObject(WALHeader{Start: 0, Node: 5, Epoch: 1, Trim: -1}, records)
+		object := format.EncodeWALObject(format.WALHeader{Start: 0, Node: 5, Epoch: 1, Trim: -1}, records)
 		require.NoError(c, c.wal.Open().Put(c.Context(), walKey(5, 1, 0), object))
 		next := c.start(5)
 		require.Equal(c, RecoveredEvent{
-			Node: catalog.Node{ID: 5, Epoch: 2}, Epoch: 1, From: 0, To: Window, Objects: 1, Records: 1, Bytes: 4,
+			Node: catalog.Node{ID: 5, Epoch: 2}, Epoch: 1, From: 0, To: format.Window, Objects: 1, Records: 1, Bytes: 4,
 			Dropped: Dropped{Foreign: 3},
 		}, next.events.recovered())
 		require.Equal(c, []string{"kept"}, c.rows(next.reopen(a.ID())))
@@ -763,7 +764,7 @@ func TestF22_RecordsAreJudgedByTheirStream(t *testing.T) {
 }
 
 func TestWAL29_AGapOrAnOverlapRefusesTheOpen(t *testing.T) {
-	for want, second := range map[string]Record{
+	for want, second := range map[string]format.Record{
 		"a gap":                 {Base: 3, Count: 1},
 		"an overlap":            {Base: 1, Count: 2},
 		"link records are not":  {Base: 2, Count: -1},
@@ -779,8 +780,8 @@ func TestWAL29_AGapOrAnOverlapRefusesTheOpen(t *testing.T) {
 			s := p.stream()
 			p.kill()
 			second.Stream, second.Epoch = s.ID(), s.Epoch()
-			first := Record{Stream: s.ID(), Epoch: s.Epoch(), Base: 0, Count: 2}
-			object := EncodeWALObject(WALHeader{Start: 0, Node: 5, Epoch: 1, Trim: -1}, []Record{first, second})
+			first := format.Record{Stream: s.ID(), Epoch: s.Epoch(), Base: 0, Count: 2}
+			object := format.EncodeWALObject(format.WALHeader{Start: 0, Node: 5, Epoch: 1, Trim: -1}, []format.Record{first, second})
 			require.NoError(c, c.wal.Open().Put(c.Context(), walKey(5, 1, 0), object))
 			err := c.prepare().open(5)
 			require.ErrorContains(c, err, want)

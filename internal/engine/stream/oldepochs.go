@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/wal"
 	"github.com/tidemark-io/tidemark/objstore"
 )
@@ -37,7 +38,7 @@ func CleanLog(ctx context.Context, o CleanLogOptions) (again time.Time, err erro
 		return again, nil
 	}
 	r := endedEpochs{o.WAL, cmp.Or(o.FenceRetention, DefaultConfig().WALFenceRetention)}
-	return r.removeAll(ctx, catalog.Node{ID: o.Node, Epoch: state.Epoch}, WALPrefix{Cluster: o.Cluster, Node: o.Node})
+	return r.removeAll(ctx, catalog.Node{ID: o.Node, Epoch: state.Epoch}, format.WALPrefix{Cluster: o.Cluster, Node: o.Node})
 }
 
 // removeOldEpochs deletes what older epochs of the node left: everything that they acknowledged is committed by now
@@ -49,7 +50,7 @@ func CleanLog(ctx context.Context, o CleanLogOptions) (again time.Time, err erro
 // So the log is listed again at doubling intervals while it has a fence.
 //
 // In a store that remembers deleted objects, only the last WAL is listed at first, and all epochs after [sweepDelay].
-func (e *Engine) removeOldEpochs(ctx context.Context, node catalog.Node, prefix WALPrefix, last endedWAL) {
+func (e *Engine) removeOldEpochs(ctx context.Context, node catalog.Node, prefix format.WALPrefix, last endedWAL) {
 	sweepAt := time.Now().Add(sweepDelay)
 	isFirst := true
 	isPartial := false
@@ -80,7 +81,7 @@ func (e *Engine) repeatRemoval(ctx context.Context, interval time.Duration, remo
 		case err != nil:
 			wait = wal.DeleteRetry
 			if e.options.Events.WALDeleteFailed != nil {
-				e.options.Events.WALDeleteFailed(FailedEvent{Err: err})
+				e.options.Events.WALDeleteFailed(wal.FailedEvent{Err: err})
 			}
 		case interval < wait:
 			wait = interval
@@ -93,7 +94,7 @@ func (e *Engine) repeatRemoval(ctx context.Context, interval time.Duration, remo
 }
 
 // removeEndedEpochs is [endedEpochs.removeAll] for every store that may have logs.
-func (e *Engine) removeEndedEpochs(ctx context.Context, node catalog.Node, prefix WALPrefix) (again time.Time, err error) {
+func (e *Engine) removeEndedEpochs(ctx context.Context, node catalog.Node, prefix format.WALPrefix) (again time.Time, err error) {
 	for _, store := range e.options.logStores() {
 		due, err := endedEpochs{store, e.options.Config.WALFenceRetention}.removeAll(ctx, node, prefix)
 		if err != nil {
@@ -113,7 +114,7 @@ type endedEpochs struct {
 }
 
 // removeAll is [endedEpochs.remove] for all objects of the node.
-func (r endedEpochs) removeAll(ctx context.Context, node catalog.Node, prefix WALPrefix) (again time.Time, err error) {
+func (r endedEpochs) removeAll(ctx context.Context, node catalog.Node, prefix format.WALPrefix) (again time.Time, err error) {
 	listed, err := wal.ListAll(ctx, r.store, prefix.String())
 	if err != nil {
 		return again, err
@@ -123,7 +124,7 @@ func (r endedEpochs) removeAll(ctx context.Context, node catalog.Node, prefix WA
 
 // remove checks listed objects of a node, all of whose earlier epochs were recovered. It returns when the fences that it
 // had to keep will all be old, by the clock of this machine; the zero time if it kept none.
-func (r endedEpochs) remove(ctx context.Context, node catalog.Node, prefix WALPrefix, listed []objstore.Info) (again time.Time, err error) {
+func (r endedEpochs) remove(ctx context.Context, node catalog.Node, prefix format.WALPrefix, listed []objstore.Info) (again time.Time, err error) {
 	hasRecords := map[int64]bool{} // by epoch
 	for _, o := range listed {
 		if key, err := prefix.Parse(o.Key); err == nil && o.Size != wal.FenceSize {
@@ -215,7 +216,7 @@ type endedObject struct {
 }
 
 // add adds an object; only one of a fence's size is read. One that has vanished is skipped.
-func (p *endedEpoch) add(ctx context.Context, store objstore.Store, key WALKey, o objstore.Info) error {
+func (p *endedEpoch) add(ctx context.Context, store objstore.Store, key format.WALKey, o objstore.Info) error {
 	object := endedObject{o, key.Start}
 	if o.Size != wal.FenceSize {
 		p.own = append(p.own, object)

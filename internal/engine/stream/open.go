@@ -8,6 +8,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/progress"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/cache"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/pace"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/wal"
 )
@@ -23,7 +24,7 @@ import (
 // [catalog.ErrStopped], or the refusal of a metadata log whose level does not admit streams yet.
 //
 // In these cases it fails and changes nothing but the node's epoch: [ErrInvalidOptions]; an [*EpochTakenError]; a log
-// that is incomplete or damaged: [ErrCorrupt], a [*VersionError], an [*UnknownKeyError], a [*WALGapError], a
+// that is incomplete or damaged: [format.ErrCorrupt], a [*format.VersionError], an [*format.UnknownKeyError], a [*wal.WALGapError], a
 // [*RecoverError]. An error that matches [catalog.ErrNodeEpochMismatch] or [ErrFenced] says that a later Open of the
 // same node has begun.
 func Open(ctx context.Context, o Options) (*Engine, error) {
@@ -32,7 +33,7 @@ func Open(ctx context.Context, o Options) (*Engine, error) {
 		return nil, err
 	}
 	began := time.Now()
-	e := &Engine{options: o, prefix: WALPrefix{Cluster: o.Cluster, Node: o.Node}, closed: make(chan struct{})}
+	e := &Engine{options: o, prefix: format.WALPrefix{Cluster: o.Cluster, Node: o.Node}, closed: make(chan struct{})}
 	e.mu.streams = map[catalog.StreamID]*Stream{}
 	expected := int64(-1)
 	if o.Registered > 0 {
@@ -73,7 +74,7 @@ func (e *Engine) register(ctx context.Context, r catalog.Registration) (epoch in
 
 // takeOver does everything between a node's registration and its next log: steps 1 to 6, and closing its streams
 // (WAL-31). It returns where the next log may begin.
-func (e *Engine) takeOver(ctx context.Context, node catalog.Node, prefix WALPrefix) (start int64, ended endedWAL, err error) {
+func (e *Engine) takeOver(ctx context.Context, node catalog.Node, prefix format.WALPrefix) (start int64, ended endedWAL, err error) {
 	start, ended, err = e.endLog(ctx, node, prefix)
 	// A later takeover deletes this log, and begins one of a later epoch. Both look like damage to one that has lost the race.
 	if now, _ := e.options.Catalog.View().Node(node.ID); err != nil && now.Epoch > node.Epoch {
@@ -87,7 +88,7 @@ func overtaken(node catalog.Node, now catalog.NodeState) error {
 }
 
 // endLog is [Engine.takeOver] without the interpretation of errors.
-func (e *Engine) endLog(ctx context.Context, node catalog.Node, prefix WALPrefix) (start int64, ended endedWAL, err error) {
+func (e *Engine) endLog(ctx context.Context, node catalog.Node, prefix format.WALPrefix) (start int64, ended endedWAL, err error) {
 	progress.Step(ctx, "listing the node's WAL objects")
 	if err := e.checkEpoch(ctx, node, prefix); err != nil {
 		return 0, ended, err
@@ -108,7 +109,7 @@ func (e *Engine) endLog(ctx context.Context, node catalog.Node, prefix WALPrefix
 		if err != nil {
 			return 0, ended, err
 		}
-		start = found.To + Window
+		start = found.To + format.Window
 		if e.options.Events.Recovered != nil {
 			e.options.Events.Recovered(found)
 		}
@@ -117,7 +118,7 @@ func (e *Engine) endLog(ctx context.Context, node catalog.Node, prefix WALPrefix
 }
 
 // checkEpoch refuses an epoch that already has objects (step 1), and unknown keys (KEY-1).
-func (e *Engine) checkEpoch(ctx context.Context, node catalog.Node, prefix WALPrefix) error {
+func (e *Engine) checkEpoch(ctx context.Context, node catalog.Node, prefix format.WALPrefix) error {
 	listed, err := e.listFromEpoch(ctx, node, prefix, 0)
 	if err != nil {
 		return err
@@ -134,7 +135,7 @@ func (e *Engine) checkEpoch(ctx context.Context, node catalog.Node, prefix WALPr
 	return nil
 }
 
-func (e *Engine) recovery(node catalog.Node, prefix WALPrefix, u *uploader) *walRecovery {
+func (e *Engine) recovery(node catalog.Node, prefix format.WALPrefix, u *uploader) *walRecovery {
 	store := e.options.WAL
 	if e.options.SeparateWAL {
 		store = reservedStore{store}

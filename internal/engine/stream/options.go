@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/engine/stream/cache"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/wal"
 	"github.com/tidemark-io/tidemark/objstore"
 )
@@ -216,7 +217,7 @@ func (o Options) check() error {
 	case o.Node < 0:
 		return fmt.Errorf("%w: node %d", ErrInvalidOptions, o.Node)
 	}
-	if err := objstore.CheckKey(WALPrefix{Cluster: o.Cluster, Node: o.Node}.Key(WALKey{})); err != nil {
+	if err := objstore.CheckKey(format.WALPrefix{Cluster: o.Cluster, Node: o.Node}.Key(format.WALKey{})); err != nil {
 		return fmt.Errorf("%w: cluster %q: %w", ErrInvalidOptions, o.Cluster, err)
 	}
 	return o.Config.check()
@@ -261,7 +262,7 @@ func (o Options) withDefaults() Options {
 		o.Config = DefaultConfig()
 	}
 	if o.Namespace == "" {
-		o.Namespace = DefaultNamespace
+		o.Namespace = format.DefaultNamespace
 	}
 	if o.Incarnation == [16]byte{} {
 		_, _ = rand.Read(o.Incarnation[:]) // never fails

@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/wal"
 )
 
@@ -27,7 +28,7 @@ func TestTheDefaultsAreThoseOfTheSpecification(t *testing.T) {
 		CompactMaxStreamObject: gib, CompactPrepareTTL: 24 * time.Hour, CompactBandwidth: gib / 4,
 		GCInterval: 10 * time.Second, GCGrace: 10 * time.Minute, GCBatch: 2000,
 	}, DefaultConfig())
-	require.EqualValues(t, 64*mib, Window)
+	require.EqualValues(t, 64*mib, format.Window)
 	require.Equal(t, 64, wal.MaxInflight)
 	require.EqualValues(t, 200*mib/3, DefaultConfig().uploadThreshold(), "capped at a third of the log cache")
 	require.LessOrEqual(t, DefaultConfig().recoverBlock(), int64(100*mib), "at most half of the log cache")

@@ -25,7 +25,7 @@ func (c *checker) checkBucket(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		id, err := ParseDataKey(c.Namespace, info.Key)
+		id, err := format.ParseDataKey(c.Namespace, info.Key)
 		switch {
 		case err != nil: // of the log, or not ours
 			continue
@@ -52,12 +52,12 @@ func (c *checker) knownObjects(ctx context.Context) (v catalog.View, known map[c
 	for range knownLooks {
 		v = c.Catalog.View()
 		known, err = c.referred(ctx, v)
-		var version *VersionError
+		var version *format.VersionError
 		switch {
 		case errors.Is(err, errEnough):
 			return v, nil, errEnough
 		case errors.Is(err, objstore.ErrNotFound):
-		case errors.As(err, &version), errors.Is(err, ErrCorrupt):
+		case errors.As(err, &version), errors.Is(err, format.ErrCorrupt):
 			return v, nil, nil
 		default:
 			return v, known, err
@@ -89,7 +89,7 @@ func (c *checker) referred(ctx context.Context, v catalog.View) (map[catalog.Obj
 		if d.Operation != catalog.DeepDelete {
 			continue
 		}
-		composite, err := isCompositeObject(ctx, c.Data, DataKey(c.Namespace, d.Object))
+		composite, err := isCompositeObject(ctx, c.Data, format.DataKey(c.Namespace, d.Object))
 		if err == nil && composite {
 			err = c.addLinked(ctx, known, d.Object)
 		}
@@ -107,7 +107,7 @@ func (c *checker) addLinked(ctx context.Context, known map[catalog.ObjectID]bool
 	reads.SetLimit(cleanReaders)
 	for _, id := range composites {
 		reads.Go(func() error {
-			layout, err := format.LoadComposite(ctx, c.Data, DataKey(c.Namespace, id), id)
+			layout, err := format.LoadComposite(ctx, c.Data, format.DataKey(c.Namespace, id), id)
 			mu.Lock()
 			defer mu.Unlock()
 			for _, component := range layout.Components {
@@ -121,8 +121,8 @@ func (c *checker) addLinked(ctx context.Context, known map[catalog.ObjectID]bool
 
 // reportStuck reports a composite that cannot be deleted because what it links is not known.
 func (c *checker) reportStuck(id catalog.ObjectID, err error) error {
-	var version *VersionError
-	if !errors.As(err, &version) && !errors.Is(err, ErrCorrupt) {
+	var version *format.VersionError
+	if !errors.As(err, &version) && !errors.Is(err, format.ErrCorrupt) {
 		return nil
 	}
 	return c.report(c.aboutObject(id), FoundBadObject, "what it links cannot be deleted with it: %v", err)

@@ -78,9 +78,9 @@ func TestARetryAsksForNothingThatCame(t *testing.T) {
 		require.Equal(t, bases(0, 300), r.get(1, 0, 300, all))
 		sound := r.requests()
 
-		var told []StoreRetriedEvent
+		var told []storeretry.StoreRetriedEvent
 		options := r.readerOptions
-		options.data, options.retried = r.store, func(e StoreRetriedEvent) { told = append(told, e) }
+		options.data, options.retried = r.store, func(e storeretry.StoreRetriedEvent) { told = append(told, e) }
 		fresh := newObjectReader(options)
 		defer fresh.close()
 		fresh.small = 0
@@ -89,7 +89,7 @@ func TestARetryAsksForNothingThatCame(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, bases(0, 300), checkRecords(t, 1, records))
 		require.Len(t, told, 1)
-		require.Equal(t, StoreRetriedEvent{
+		require.Equal(t, storeretry.StoreRetriedEvent{
 			Op: objstore.OpReadRange, Key: told[0].Key, Try: 1, Delay: told[0].Delay, Err: told[0].Err,
 		}, told[0])
 		require.Len(t, r.requests(), len(sound)+1)
@@ -155,7 +155,7 @@ func TestAThrottledStoreIsLeftAloneByAll(t *testing.T) {
 		allowance := faultstore.NewAllowance(0)
 		faulty := faultstore.New(bucket, allowance.Inject)
 		var until time.Time
-		s := storeretry.Wrap(faulty, storeretry.Foreground, func(e StoreRetriedEvent) { until = time.Now().Add(e.Delay) })
+		s := storeretry.Wrap(faulty, storeretry.Foreground, func(e storeretry.StoreRetriedEvent) { until = time.Now().Add(e.Delay) })
 		var all sync.WaitGroup
 		get := func() {
 			_, err := s.Get(t.Context(), "k")
@@ -186,7 +186,7 @@ func TestCompactionMakesCallsAgain(t *testing.T) {
 			}
 			var retried atomic.Int64
 			c := d.compactor()
-			c.data.(*storeretry.Store).Retried = func(StoreRetriedEvent) { retried.Add(1) }
+			c.data.(*storeretry.Store).Retried = func(storeretry.StoreRetriedEvent) { retried.Add(1) }
 			d.store.SetInjector(failEvery(k, single, objstore.ErrTransient))
 			d.catalog.inject(func(n int) (error, bool) {
 				if n%k == 0 {

@@ -26,6 +26,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/engine/stream"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog/catalogtest"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/wal"
 	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/objstore"
@@ -421,7 +422,7 @@ func (b *bench) settle(node catalog.NodeID) {
 		page, err := store.List(b.Context(), objstore.ListRequest{Token: token})
 		require.NoError(b, err)
 		for _, o := range page.Objects {
-			_, err := stream.ParseDataKey(stream.DefaultNamespace, o.Key)
+			_, err := format.ParseDataKey(format.DefaultNamespace, o.Key)
 			require.Error(b, err, "%s is left, which nobody needs", o.Key)
 		}
 		if token = page.Next; token == "" {
@@ -606,7 +607,7 @@ func (b *bench) cleanLog(node catalog.NodeID) {
 	store, err := dir.Open(vfs.OS(), b.root)
 	require.NoError(b, err)
 	defer store.Close()
-	prefix := stream.WALPrefix{Cluster: "processes", Node: node}.String()
+	prefix := format.WALPrefix{Cluster: "processes", Node: node}.String()
 	left := func() []objstore.Info {
 		page, err := store.List(b.Context(), objstore.ListRequest{Prefix: prefix})
 		require.NoError(b, err)

@@ -45,7 +45,7 @@ type readerOptions struct {
 	cfg       Config
 	cache     *cache.LogCache
 	// retried is called for calls of the store that are retried; it may be nil.
-	retried func(StoreRetriedEvent)
+	retried func(storeretry.StoreRetriedEvent)
 }
 
 // objectReader reads records from wherever they are (4.3):
@@ -83,7 +83,7 @@ func newObjectReader(options readerOptions) *objectReader {
 		readerOptions: options, cancel: cancel, readers: newReaderPool(), demand: budget.New(options.cfg.CacheBlockSize),
 		small: format.IndexTail,
 	}
-	keyOf := func(id catalog.ObjectID) string { return DataKey(o.namespace, id) }
+	keyOf := func(id catalog.ObjectID) string { return format.DataKey(o.namespace, id) }
 	o.blocks = cache.NewBlockCache(ctx, &o.running, o.data, keyOf, o.cfg.CacheBlockSize)
 	o.indexes = cache.NewIndexCache(ctx, &o.running, o.cfg.CacheIndexSize, o.load)
 	return o
@@ -91,10 +91,10 @@ func newObjectReader(options readerOptions) *objectReader {
 
 // load reads the index of an object, and the whole of a small one.
 func (o *objectReader) load(ctx context.Context, r catalog.ObjectRange) (format.ObjectLayout, error) {
-	if r.Attributes.IsComposite() || r.Size > o.small || r.Size < FooterSize {
+	if r.Attributes.IsComposite() || r.Size > o.small || r.Size < format.FooterSize {
 		return format.LoadLayout(ctx, o.data, o.namespace, r.Object, r.Size, r.Attributes)
 	}
-	key, b := DataKey(o.namespace, r.Object), make([]byte, r.Size)
+	key, b := format.DataKey(o.namespace, r.Object), make([]byte, r.Size)
 	if err := o.data.ReadRange(ctx, key, b, 0); err != nil {
 		return format.ObjectLayout{}, err
 	}
@@ -107,15 +107,15 @@ func (o *objectReader) load(ctx context.Context, r catalog.ObjectRange) (format.
 }
 
 // indexOfWhole decodes the index of an object that was read whole.
-func indexOfWhole(key string, b []byte) (Index, error) {
-	f, err := DecodeFooter(key, int64(len(b)), b)
+func indexOfWhole(key string, b []byte) (format.Index, error) {
+	f, err := format.DecodeFooter(key, int64(len(b)), b)
 	switch {
 	case err != nil:
 		return nil, err
 	case f.Composite:
 		return nil, format.Source{Object: key}.Corrupt("a composite, not an object with data")
 	}
-	return DecodeIndex(key, f, b[f.IndexPosition:f.IndexPosition+int64(f.IndexLen)])
+	return format.DecodeIndex(key, f, b[f.IndexPosition:f.IndexPosition+int64(f.IndexLen)])
 }
 
 // close ends all reads, which fail with [ErrClosed], and returns when no goroutine is left.
@@ -141,7 +141,7 @@ func (o *objectReader) close() {
 // context's, the store's, or says that an object is corrupt.
 func (o *objectReader) read(
 	ctx context.Context, id catalog.StreamID, start, end int64, maxBytes int, fast bool,
-) ([]Record, error) {
+) ([]format.Record, error) {
 	if err := o.begin(); err != nil {
 		return nil, err
 	}
@@ -177,8 +177,8 @@ func (o *objectReader) isClosed() bool {
 // what is no longer in it is in the catalog's view by then (RD-1).
 func (o *objectReader) readJoined(
 	ctx context.Context, id catalog.StreamID, start, end int64, maxBytes int, fast bool,
-) ([]Record, error) {
-	var tail []Record
+) ([]format.Record, error) {
+	var tail []format.Record
 	if from := max(start, o.stale.get(id).below); from < end {
 		tail = o.cache.Get(id, from, end, maxBytes)
 	}
@@ -198,7 +198,7 @@ func (o *objectReader) readJoined(
 
 // join returns the head followed by as much of the tail as fits into maxBytes (RD-2). A head that stops before the tail
 // is returned alone.
-func join(head, tail []Record, maxBytes int) ([]Record, error) {
+func join(head, tail []format.Record, maxBytes int) ([]format.Record, error) {
 	last, next := head[len(head)-1], tail[0]
 	switch {
 	case last.End() < next.Base:
@@ -219,7 +219,7 @@ func join(head, tail []Record, maxBytes int) ([]Record, error) {
 // readObjects reads committed records (4.5), with the reader that stopped at start, if there is one.
 func (o *objectReader) readObjects(
 	ctx context.Context, id catalog.StreamID, start, end int64, maxBytes int, fast bool,
-) ([]Record, error) {
+) ([]format.Record, error) {
 	generation := o.stale.get(id).generation
 	s := o.readers.take(id, start)
 	if s == nil {
@@ -256,7 +256,7 @@ func (o *objectReader) readObjects(
 // readUnits is one try. Records are returned together with an error that comes after them.
 func (o *objectReader) readUnits(
 	ctx context.Context, s *seqReader, start, end int64, maxBytes int,
-) ([]Record, error) {
+) ([]format.Record, error) {
 	begun := o.blocks.Loads()
 	n, err := s.plan(ctx, o, start, end, maxBytes, lookAndWait)
 	switch {
@@ -306,7 +306,7 @@ func (o *objectReader) nothingAt(id catalog.StreamID, start int64) error {
 // readInMemory reads without any request (RD-3).
 func (o *objectReader) readInMemory(
 	ctx context.Context, s *seqReader, start, end int64, maxBytes int,
-) ([]Record, error) {
+) ([]format.Record, error) {
 	n, err := s.plan(ctx, o, start, end, maxBytes, lookInMemory)
 	if err != nil {
 		s.drop(o.blocks)
@@ -378,7 +378,7 @@ func (o *objectReader) sweep() {
 type collector struct {
 	next, end int64 // offsets: where the records continue, and where the read ends
 	left      int64 // bytes of payload
-	found     []Record
+	found     []format.Record
 }
 
 // add takes a unit's records and reports whether more may be wanted. The error is a [*NotContinuousError].

@@ -73,7 +73,7 @@ func newReadTest(t require.TestingT, cfg Config) *readTest {
 	r.node = openStreams(t, r.memory.Memory, 10)
 	r.records = newCacheTest(t, cfg)
 	r.objectReader = newObjectReader(readerOptions{
-		data: r.store, catalog: r.memory, namespace: DefaultNamespace, cfg: cfg, cache: r.records.LogCache,
+		data: r.store, catalog: r.memory, namespace: format.DefaultNamespace, cfg: cfg, cache: r.records.LogCache,
 	})
 	r.small = 0 // the objects of tests are small: their units are to be seen
 	return r
@@ -92,20 +92,20 @@ func runRead(t *testing.T, change func(*Config), test func(t *testing.T, r *read
 }
 
 // record is a record of ten rows whose payload says where it belongs.
-func testRecord(id catalog.StreamID, base int64) Record {
+func testRecord(id catalog.StreamID, base int64) format.Record {
 	payload := make([]byte, 100)
 	binary.BigEndian.PutUint64(payload, uint64(id))
 	binary.BigEndian.PutUint64(payload[92:], uint64(base))
-	return Record{Stream: id, Epoch: 4, Base: base, Count: 10, Payload: payload}
+	return format.Record{Stream: id, Epoch: 4, Base: base, Count: 10, Payload: payload}
 }
 
 // commit makes the next n records of each stream one object on the data bucket, which the log cache does not have.
 func (r *readTest) commit(n int, ids ...catalog.StreamID) {
 	u := newUploader(uploaderOptions{
-		data: r.store, catalog: r.memory.Memory, node: r.node, namespace: DefaultNamespace, cfg: r.cfg,
+		data: r.store, catalog: r.memory.Memory, node: r.node, namespace: format.DefaultNamespace, cfg: r.cfg,
 	})
 	defer u.close()
-	var records []Record
+	var records []format.Record
 	for _, id := range ids {
 		for range n {
 			records = append(records, testRecord(id, r.records.next[id]))
@@ -131,7 +131,7 @@ func (r *readTest) get(id catalog.StreamID, start, end int64, maxBytes int) []in
 	return checkRecords(r.t, id, records)
 }
 
-func checkRecords(t require.TestingT, id catalog.StreamID, records []Record) []int64 {
+func checkRecords(t require.TestingT, id catalog.StreamID, records []format.Record) []int64 {
 	for _, got := range records {
 		require.Equal(t, testRecord(id, got.Base), got)
 	}
@@ -285,7 +285,7 @@ func TestF54_DamageInASmallObjectIsToldWhereItIs(t *testing.T) {
 	runRead(t, nil, func(t *testing.T, r *readTest) {
 		r.small = format.IndexTail
 		r.commit(30, 1, 2)
-		key := DataKey(DefaultNamespace, 0)
+		key := format.DataKey(format.DefaultNamespace, 0)
 		good, err := r.store.Get(t.Context(), key)
 		require.NoError(t, err)
 		for _, at := range []int{1340, len(good) - 1, len(good) - 60} { // a block, the footer, the index
@@ -466,12 +466,12 @@ func TestAColdScanOverlapsItsRequests(t *testing.T) {
 		*cfg = DefaultConfig()
 	}, func(t *testing.T, r *readTest) {
 		u := newUploader(uploaderOptions{
-			data: r.store, catalog: r.memory.Memory, node: r.node, namespace: DefaultNamespace, cfg: r.cfg,
+			data: r.store, catalog: r.memory.Memory, node: r.node, namespace: format.DefaultNamespace, cfg: r.cfg,
 		})
 		defer u.close()
-		var records []Record
+		var records []format.Record
 		for i := range int64(64) {
-			records = append(records, Record{Stream: 1, Epoch: 4, Base: i, Count: 1, Payload: make([]byte, 1<<20)})
+			records = append(records, format.Record{Stream: 1, Epoch: 4, Base: i, Count: 1, Payload: make([]byte, 1<<20)})
 		}
 		require.NoError(t, u.uploadRecords(t.Context(), records))
 		gate := faultstore.NewGate(func(op faultstore.Op) bool { return op.Kind == objstore.OpReadRange && op.Off < 60<<20 })

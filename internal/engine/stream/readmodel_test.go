@@ -75,15 +75,15 @@ func TestRD1_ReadsFindEveryRecordWhileBlocksMove(t *testing.T) {
 			return faultstore.Fault{Hook: func(ctx context.Context) { _ = backoff.Sleep(ctx, time.Duration(op.Index%7)*10*time.Millisecond) }}
 		})
 		u := newUploader(uploaderOptions{
-			data: r.store, catalog: r.memory.Memory, node: r.node, namespace: DefaultNamespace, cfg: cfg,
+			data: r.store, catalog: r.memory.Memory, node: r.node, namespace: format.DefaultNamespace, cfg: cfg,
 			cache: r.records.LogCache, committed: func(*cache.Block) {}, failed: func(err error) { t.Error(err) },
 		})
 		defer u.close()
 		var confirmed [3]atomic.Int64
-		record := func(id, base int64) Record {
+		record := func(id, base int64) format.Record {
 			payload := make([]byte, 10<<10)
 			binary.BigEndian.PutUint64(payload, uint64(id<<32|base))
-			return Record{Stream: catalog.StreamID(id), Epoch: 4, Base: base, Count: 1, Payload: payload}
+			return format.Record{Stream: catalog.StreamID(id), Epoch: 4, Base: base, Count: 1, Payload: payload}
 		}
 		var all sync.WaitGroup
 		all.Go(func() {
@@ -140,7 +140,7 @@ func TestReadsAgreeWithAPlainSlice(t *testing.T) {
 		ids := rapid.Custom(func(t *rapid.T) catalog.StreamID { return catalog.StreamID(rapid.IntRange(1, 3).Draw(t, "stream")) })
 		trimmed := map[catalog.StreamID]int64{}
 		u := newUploader(uploaderOptions{
-			data: r.store, catalog: r.memory.Memory, node: r.node, namespace: DefaultNamespace, cfg: cfg,
+			data: r.store, catalog: r.memory.Memory, node: r.node, namespace: format.DefaultNamespace, cfg: cfg,
 		})
 		defer u.close()
 		var sealed []*cache.Block
@@ -151,7 +151,7 @@ func TestReadsAgreeWithAPlainSlice(t *testing.T) {
 				r.records.Seal()
 				sealed = append(sealed, r.records.TakeSealed()...)
 				for _, b := range sealed {
-					var records []Record
+					var records []format.Record
 					for _, id := range b.Streams() {
 						records = append(records, b.Records(id)...)
 					}

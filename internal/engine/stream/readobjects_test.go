@@ -12,6 +12,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/engine/stream/cache"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/internal/testing/faultstore"
 	"github.com/tidemark-io/tidemark/objstore"
 )
@@ -26,16 +27,16 @@ func (r *readTest) compact(id catalog.StreamID, composite bool) {
 	c := catalog.StreamCompaction{
 		Object: object, Stream: id, Epoch: 4, Start: sources[0].Start, End: sources[len(sources)-1].End,
 	}
-	var linked CompositeObject
-	var records []Record
+	var linked format.CompositeObject
+	var records []format.Record
 	var keys []string
 	for _, s := range sources {
-		key := DataKey(DefaultNamespace, s.Object)
+		key := format.DataKey(format.DefaultNamespace, s.Object)
 		b, err := r.store.Get(ctx, key)
 		require.NoError(r.t, err)
-		index, own, err := DecodeObject(key, b)
+		index, own, err := format.DecodeObject(key, b)
 		require.NoError(r.t, err)
-		linked.Components = append(linked.Components, Component{Object: s.Object, FirstBlock: int32(len(linked.Entries))})
+		linked.Components = append(linked.Components, format.Component{Object: s.Object, FirstBlock: int32(len(linked.Entries))})
 		linked.Entries = append(linked.Entries, index...)
 		records = append(records, own...)
 		keys = append(keys, key)
@@ -53,14 +54,14 @@ func (r *readTest) compact(id catalog.StreamID, composite bool) {
 		require.NoError(r.t, err)
 	} else {
 		var w byteWriter
-		o := NewObjectWriter(&w, r.cfg.ObjectBlockSize)
+		o := format.NewObjectWriter(&w, r.cfg.ObjectBlockSize)
 		for _, record := range records {
 			require.NoError(r.t, o.Add(record))
 		}
 		require.NoError(r.t, o.Close())
 		b, c.Size = w, o.Size()
 	}
-	require.NoError(r.t, r.store.Put(ctx, DataKey(DefaultNamespace, object), b))
+	require.NoError(r.t, r.store.Put(ctx, format.DataKey(format.DefaultNamespace, object), b))
 	require.NoError(r.t, r.memory.CompactStream(ctx, r.node, c))
 	if !composite {
 		require.NoError(r.t, r.store.Delete(ctx, keys...))
@@ -141,12 +142,12 @@ func TestBC5_AfterAResetNothingIsReadAheadForAMinute(t *testing.T) {
 func TestBC5_AnObjectThatStaysAwayIsAnError(t *testing.T) {
 	runRead(t, nil, func(t *testing.T, r *readTest) {
 		r.commit(10, 1)
-		require.NoError(t, r.store.Delete(t.Context(), DataKey(DefaultNamespace, 0)))
+		require.NoError(t, r.store.Delete(t.Context(), format.DataKey(format.DefaultNamespace, 0)))
 		r.trace.Reset()
 		_, err := r.read(t.Context(), 1, 0, 100, all, false)
 		require.ErrorIs(t, err, objstore.ErrNotFound)
 		require.ErrorContains(t, err, "reading stream 1 at 0")
-		require.ErrorContains(t, err, DataKey(DefaultNamespace, 0))
+		require.ErrorContains(t, err, format.DataKey(format.DefaultNamespace, 0))
 		require.Len(t, r.requests(), 1+readResets)
 	})
 }
@@ -221,7 +222,7 @@ func TestBC4_F41_ObjectsThatDoNotFollowAreAnErrorAndNoLoop(t *testing.T) {
 func TestF52_BC8_AnIndexThatIsCorruptIsNotKept(t *testing.T) {
 	runRead(t, nil, func(t *testing.T, r *readTest) {
 		r.commit(10, 1)
-		key := DataKey(DefaultNamespace, 0)
+		key := format.DataKey(format.DefaultNamespace, 0)
 		good, err := r.store.Get(t.Context(), key)
 		require.NoError(t, err)
 		for name, bad := range map[string][]byte{
@@ -252,13 +253,13 @@ func flipByte(b []byte, at int) []byte {
 func TestF54_DamageInABlockIsToldAtItsOffsetAndWhatIsBeforeItIsServed(t *testing.T) {
 	runRead(t, nil, func(t *testing.T, r *readTest) {
 		r.commit(50, 1, 2)
-		key := DataKey(DefaultNamespace, 0)
+		key := format.DataKey(format.DefaultNamespace, 0)
 		good, err := r.store.Get(t.Context(), key)
 		require.NoError(t, err)
 		require.NoError(t, r.store.Put(t.Context(), key, flipByte(good, 2*1340))) // the magic of stream 1's third block
 		require.Equal(t, bases(0, 200), r.get(1, 0, 500, all))
 		_, err = r.read(t.Context(), 1, 200, 500, all, false)
-		var version *VersionError
+		var version *format.VersionError
 		require.ErrorAs(t, err, &version)
 		require.Equal(t, key, version.Object)
 		require.Equal(t, int64(2*1340), version.Position)

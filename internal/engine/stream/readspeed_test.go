@@ -12,6 +12,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/base/parallel"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/internal/testing/faultstore"
 	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/objstore"
@@ -31,14 +32,14 @@ func distant(op faultstore.Op) faultstore.Fault {
 // commitLarge makes n records of a stream objects of perObject records each, of 1 MiB and one row.
 func (r *readTest) commitLarge(n, perObject int) {
 	u := newUploader(uploaderOptions{
-		data: r.store, catalog: r.memory.Memory, node: r.node, namespace: DefaultNamespace, cfg: r.cfg,
+		data: r.store, catalog: r.memory.Memory, node: r.node, namespace: format.DefaultNamespace, cfg: r.cfg,
 	})
 	defer u.close()
 	payload := make([]byte, 1<<20)
 	for at := 0; at < n; at += perObject {
-		var records []Record
+		var records []format.Record
 		for i := at; i < at+perObject; i++ {
-			records = append(records, Record{Stream: 1, Epoch: 4, Base: int64(i), Count: 1, Payload: payload})
+			records = append(records, format.Record{Stream: 1, Epoch: 4, Base: int64(i), Count: 1, Payload: payload})
 		}
 		require.NoError(r.t, u.uploadRecords(context.Background(), records))
 	}
@@ -146,13 +147,13 @@ func BenchmarkColdScan(b *testing.B) {
 	r.store = faultstore.New(data, nil)
 	r.commitLarge(mib, mib)
 	objects := r.memory.Memory.View().Objects(1, 0, mib, 1)
-	key, size := DataKey(DefaultNamespace, objects[0].Object), objects[0].Size
+	key, size := format.DataKey(format.DefaultNamespace, objects[0].Object), objects[0].Size
 
 	b.Run("impl=stream", func(b *testing.B) {
 		b.SetBytes(mib << 20)
 		for b.Loop() {
 			cold := newObjectReader(readerOptions{
-				data: data, catalog: r.memory, namespace: DefaultNamespace, cfg: r.cfg, cache: r.records.LogCache,
+				data: data, catalog: r.memory, namespace: format.DefaultNamespace, cfg: r.cfg, cache: r.records.LogCache,
 			})
 			for next := int64(0); next < mib; {
 				found, err := cold.read(b.Context(), 1, next, mib, 16<<20, false)

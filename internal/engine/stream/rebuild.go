@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/wal"
 	"github.com/tidemark-io/tidemark/objstore"
 )
@@ -132,7 +133,7 @@ const (
 // Of objects that hold the same records the newest are chosen, in such a way that each stream reaches as far down as any
 // choice lets it. The error is a [*RebuildError] for damage, with the Rebuilt as far as it got, or that of a store.
 func Rebuild(ctx context.Context, o RebuildOptions) (*Rebuilt, error) {
-	o.Namespace = cmp.Or(o.Namespace, DefaultNamespace)
+	o.Namespace = cmp.Or(o.Namespace, format.DefaultNamespace)
 	b := &rebuilder{
 		RebuildOptions: o, objects: map[catalog.ObjectID]*foundObject{}, streams: map[catalog.StreamID]*foundStream{},
 		made: &Rebuilt{Cluster: o.Cluster, LogEnds: map[catalog.StreamID]int64{}}, highestObject: catalog.NoObject, highestStream: -1,
@@ -175,8 +176,8 @@ type foundRun struct {
 	stream     catalog.StreamID
 	start, end int64
 	size       int64
-	last       IndexEntry       // the last entry of the run
-	holder     catalog.ObjectID // the object that its position refers to
+	last       format.IndexEntry // the last entry of the run
+	holder     catalog.ObjectID  // the object that its position refers to
 	used       bool
 }
 
@@ -224,13 +225,13 @@ func findNode(id catalog.NodeID, key string) RebuildFinding {
 
 // damage records an error that describes a fault of an object, which is then left out, and returns any other.
 func (b *rebuilder) damage(f RebuildFinding, err error) error {
-	var version *VersionError
-	var key *UnknownKeyError
-	var gap *WALGapError
+	var version *format.VersionError
+	var key *format.UnknownKeyError
+	var gap *wal.WALGapError
 	switch {
 	case err == nil:
 		return nil
-	case errors.As(err, &version), errors.As(err, &key), errors.As(err, &gap), errors.Is(err, ErrCorrupt), errors.Is(err, objstore.ErrInvalid):
+	case errors.As(err, &version), errors.As(err, &key), errors.As(err, &gap), errors.Is(err, format.ErrCorrupt), errors.Is(err, objstore.ErrInvalid):
 		f.Stops = true
 		b.find(f, "%v", err)
 		return nil

@@ -24,7 +24,7 @@ func TestTheNewestEpochInALogIsTheStreams(t *testing.T) {
 	w := newWreckage(t)
 	w.data(7, row(1, 1, 0), row(1, 1, 1))
 	w.log(5, 2, 0, row(1, 1, 0), row(1, 1, 1))
-	w.log(5, 2, Window, row(1, 2, 2), row(1, 2, 3))
+	w.log(5, 2, format.Window, row(1, 2, 2), row(1, 2, 3))
 	made := w.rebuilt(false)
 	require.Equal(t, []catalog.Stream{{ID: 1, Epoch: 2, End: 2, Opened: true, Node: 5}}, made.Streams)
 	require.Equal(t, map[catalog.StreamID]int64{1: 4}, made.LogEnds)
@@ -42,15 +42,15 @@ func TestALogOfAnOlderEpochThanTheObjectsGoesNowhere(t *testing.T) {
 // opened behind the fence that it put into epoch 5.
 func TestNodeEpochsGoOnAboveFences(t *testing.T) {
 	w := newWreckage(t)
-	w.log(5, 2, 3*Window, row(1, 1, 0))
-	w.fence(5, 2, 4*Window, 4)
+	w.log(5, 2, 3*format.Window, row(1, 1, 0))
+	w.fence(5, 2, 4*format.Window, 4)
 	w.log(8, 5, 0, row(2, 1, 0))
-	w.fence(8, 5, Window, 6)
-	w.log(8, 6, 2*Window, row(3, 1, 5))
+	w.fence(8, 5, format.Window, 6)
+	w.log(8, 6, 2*format.Window, row(3, 1, 5))
 	made := w.rebuilt(false)
 	require.Equal(t, []catalog.NodeState{
-		{ID: 5, Epoch: 4, Slots: 1, WALEpoch: 2, WALStart: 3 * Window},
-		{ID: 8, Epoch: 6, Slots: 1, WALEpoch: 6, WALStart: 2 * Window},
+		{ID: 5, Epoch: 4, Slots: 1, WALEpoch: 2, WALStart: 3 * format.Window},
+		{ID: 8, Epoch: 6, Slots: 1, WALEpoch: 6, WALStart: 2 * format.Window},
 	}, made.Nodes)
 	require.Equal(t, []catalog.Stream{
 		{ID: 1, Epoch: 1, Opened: true, Node: 5}, {ID: 3, Epoch: 1, Start: 5, End: 5, Opened: true, Node: 8},
@@ -63,17 +63,17 @@ func TestNodeEpochsGoOnAboveFences(t *testing.T) {
 func TestALogThatBeganBehindACleanCloseIsTaken(t *testing.T) {
 	for name, between := range map[string]func(w *wreckage){
 		"whose objects are gone": func(*wreckage) {},
-		"of which one is left":   func(w *wreckage) { w.log(5, 6, 8*Window, row(1, 1, 1)) },
+		"of which one is left":   func(w *wreckage) { w.log(5, 6, 8*format.Window, row(1, 1, 1)) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWreckage(t)
 			w.data(7, row(1, 1, 0), row(1, 1, 1))
-			w.fence(5, 5, 4*Window, 6)
+			w.fence(5, 5, 4*format.Window, 6)
 			between(w)
-			w.log(5, 7, 9*Window, row(1, 1, 2))
-			w.log(5, 7, 10*Window, row(1, 1, 3))
+			w.log(5, 7, 9*format.Window, row(1, 1, 2))
+			w.log(5, 7, 10*format.Window, row(1, 1, 3))
 			made := w.rebuilt(false)
-			require.Equal(t, []catalog.NodeState{{ID: 5, Epoch: 7, Slots: 1, WALEpoch: 7, WALStart: 9 * Window}}, made.Nodes)
+			require.Equal(t, []catalog.NodeState{{ID: 5, Epoch: 7, Slots: 1, WALEpoch: 7, WALStart: 9 * format.Window}}, made.Nodes)
 			require.Equal(t, []catalog.Stream{{ID: 1, Epoch: 1, End: 2, Opened: true, Node: 5}}, made.Streams)
 			require.Equal(t, map[catalog.StreamID]int64{1: 4}, made.LogEnds)
 			require.Empty(t, made.Findings)
@@ -86,8 +86,8 @@ func TestALogThatBeganBehindACleanCloseIsTaken(t *testing.T) {
 func TestALogThatBeganBehindACleanCloseIsUnproved(t *testing.T) {
 	w := newWreckage(t)
 	w.data(7, row(1, 1, 0))
-	w.fence(5, 5, 4*Window, 6)
-	w.log(5, 7, 9*Window, row(1, 1, 2))
+	w.fence(5, 5, 4*format.Window, 6)
+	w.log(5, 7, 9*format.Window, row(1, 1, 2))
 	_, err := Rebuild(t.Context(), w.options(false))
 	require.ErrorContains(t, err, "continues after a gap, from 2 to 3")
 }
@@ -97,10 +97,10 @@ func TestALogThatBeganBehindACleanCloseIsUnproved(t *testing.T) {
 func TestF15_ALogWhoseFirstObjectIsLostIsNotRebuiltSilently(t *testing.T) {
 	w := newWreckage(t)
 	w.data(7, row(1, 1, 0))
-	w.log(5, 7, 9*Window, row(1, 1, 2), format.WALMark(9*Window)) // that of row 1 is lost
-	w.log(5, 7, 10*Window, row(1, 1, 3), format.WALMark(10*Window))
+	w.log(5, 7, 9*format.Window, row(1, 1, 2), format.WALMark(9*format.Window)) // that of row 1 is lost
+	w.log(5, 7, 10*format.Window, row(1, 1, 3), format.WALMark(10*format.Window))
 	_, err := Rebuild(t.Context(), w.options(false))
-	require.ErrorContains(t, err, WALPrefix{Cluster: "tm-1", Node: 5}.Key(WALKey{Epoch: 7, Start: 8 * Window}))
+	require.ErrorContains(t, err, format.WALPrefix{Cluster: "tm-1", Node: 5}.Key(format.WALKey{Epoch: 7, Start: 8 * format.Window}))
 	made := w.rebuilt(true)
 	require.NoError(t, made.Write(t.Context(), w.options(true)))
 	kept, err := SalvagedLogs(t.Context(), w.store)
@@ -115,8 +115,8 @@ func TestALogOfWhichTheBeginningIsCleanedUpIsNotDamaged(t *testing.T) {
 	w.data(7, row(1, 1, 0))
 	w.data(8, row(1, 1, 1))
 	w.data(9, row(1, 1, 2))
-	w.log(5, 7, 9*Window, row(1, 1, 2), format.WALMark(9*Window))
-	w.fence(5, 7, 10*Window, 8)
+	w.log(5, 7, 9*format.Window, row(1, 1, 2), format.WALMark(9*format.Window))
+	w.fence(5, 7, 10*format.Window, 8)
 	made := w.rebuilt(false)
 	for _, f := range made.Findings {
 		require.False(t, f.Stops, f.String())
@@ -129,9 +129,9 @@ func TestALogOfWhichTheBeginningIsCleanedUpIsNotDamaged(t *testing.T) {
 func TestALogThatBeganBehindACleanCloseIsProvedByAMark(t *testing.T) {
 	w := newWreckage(t)
 	w.data(7, row(1, 1, 0))
-	w.fence(5, 5, 4*Window, 6)
-	w.log(5, 7, 9*Window, row(1, 1, 2))
-	w.log(5, 7, 10*Window, row(1, 1, 3), format.WALMark(10*Window))
+	w.fence(5, 5, 4*format.Window, 6)
+	w.log(5, 7, 9*format.Window, row(1, 1, 2))
+	w.log(5, 7, 10*format.Window, row(1, 1, 3), format.WALMark(10*format.Window))
 	made := w.rebuilt(false)
 	require.Equal(t, []catalog.Stream{{ID: 1, Epoch: 1, Start: 2, End: 2, Opened: true, Node: 5}}, made.Streams)
 	require.Equal(t, map[catalog.StreamID]int64{1: 4}, made.LogEnds)
@@ -148,20 +148,20 @@ func TestWhatStandsAboveAFenceStaysAway(t *testing.T) {
 		opens bool
 	}{
 		"with nothing left below": {
-			func(*wreckage) {}, catalog.NodeState{ID: 5, Epoch: 6, Slots: 1, WALEpoch: -1, WALStart: 81 * Window}, false,
+			func(*wreckage) {}, catalog.NodeState{ID: 5, Epoch: 6, Slots: 1, WALEpoch: -1, WALStart: 81 * format.Window}, false,
 		},
 		"with objects below": {
-			func(w *wreckage) { w.log(5, 5, 3*Window, row(1, 1, 1)) },
-			catalog.NodeState{ID: 5, Epoch: 6, Slots: 1, WALEpoch: 5, WALStart: 3 * Window}, true,
+			func(w *wreckage) { w.log(5, 5, 3*format.Window, row(1, 1, 1)) },
+			catalog.NodeState{ID: 5, Epoch: 6, Slots: 1, WALEpoch: 5, WALStart: 3 * format.Window}, true,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWreckage(t)
 			w.data(7, row(1, 1, 0))
 			c.left(w)
-			w.fence(5, 5, 4*Window, 6)
-			w.log(5, 5, 5*Window, row(1, 1, 1), row(1, 1, 2))
-			w.log(5, 5, 80*Window, row(1, 1, 9))
+			w.fence(5, 5, 4*format.Window, 6)
+			w.log(5, 5, 5*format.Window, row(1, 1, 1), row(1, 1, 2))
+			w.log(5, 5, 80*format.Window, row(1, 1, 9))
 			made := w.rebuilt(false)
 			require.Equal(t, []catalog.NodeState{c.node}, made.Nodes)
 			want, ends := catalog.Stream{ID: 1, Epoch: 1, End: 1}, map[catalog.StreamID]int64{}
@@ -179,20 +179,20 @@ func TestWhatStandsAboveAFenceStaysAway(t *testing.T) {
 func TestALogWithoutItsFirstObjectStops(t *testing.T) {
 	w := newWreckage(t)
 	w.data(7, row(1, 1, 0))
-	w.fence(5, 5, Window, 6)
-	w.log(5, 6, 3*Window, row(1, 1, 1))
+	w.fence(5, 5, format.Window, 6)
+	w.log(5, 6, 3*format.Window, row(1, 1, 1))
 	_, err := Rebuild(t.Context(), w.options(false))
-	require.ErrorContains(t, err, fmt.Sprintf("the log of epoch 6 began at %d", 2*Window))
+	require.ErrorContains(t, err, fmt.Sprintf("the log of epoch 6 began at %d", 2*format.Window))
 	made := w.rebuilt(true)
-	require.Equal(t, []catalog.NodeState{{ID: 5, Epoch: 6, Slots: 1, WALEpoch: 6, WALStart: 3 * Window}}, made.Nodes)
+	require.Equal(t, []catalog.NodeState{{ID: 5, Epoch: 6, Slots: 1, WALEpoch: 6, WALStart: 3 * format.Window}}, made.Nodes)
 	require.Equal(t, []catalog.Stream{{ID: 1, Epoch: 1, End: 1, Opened: true, Node: 5}}, made.Streams)
 	require.Equal(t, map[catalog.StreamID]int64{1: 2}, made.LogEnds)
 }
 
 func TestALogThatWasClosedGoesOnBehindAllOfIt(t *testing.T) {
 	w := newWreckage(t)
-	w.fence(5, 2, 4*Window, 4)
-	require.Equal(t, []catalog.NodeState{{ID: 5, Epoch: 4, Slots: 1, WALEpoch: -1, WALStart: 5 * Window}}, w.rebuilt(false).Nodes)
+	w.fence(5, 2, 4*format.Window, 4)
+	require.Equal(t, []catalog.NodeState{{ID: 5, Epoch: 4, Slots: 1, WALEpoch: -1, WALStart: 5 * format.Window}}, w.rebuilt(false).Nodes)
 }
 
 func TestDamageStopsARebuildUnlessItIsLeftOut(t *testing.T) {
@@ -207,24 +207,24 @@ func TestDamageStopsARebuildUnlessItIsLeftOut(t *testing.T) {
 		left   []catalog.Stream // without it
 	}{
 		"a data object without an end": {
-			func(w *wreckage) { w.put(DataKey(DefaultNamespace, 9), make([]byte, 100)) },
-			"magic of the footer", DataKey(DefaultNamespace, 9), []catalog.Stream{{ID: 1, Epoch: 1, End: 1, Opened: true, Node: 5}},
+			func(w *wreckage) { w.put(format.DataKey(format.DefaultNamespace, 9), make([]byte, 100)) },
+			"magic of the footer", format.DataKey(format.DefaultNamespace, 9), []catalog.Stream{{ID: 1, Epoch: 1, End: 1, Opened: true, Node: 5}},
 		},
 		"a data object of a later version": {
 			func(w *wreckage) {
 				b := w.object(row(1, 1, 0))
 				b[len(b)-1] = 0xF9
-				w.put(DataKey(DefaultNamespace, 9), b)
+				w.put(format.DataKey(format.DefaultNamespace, 9), b)
 			},
-			"of version 0x88e241b785f4cff9", DataKey(DefaultNamespace, 9), []catalog.Stream{{ID: 1, Epoch: 1, End: 1, Opened: true, Node: 5}},
+			"of version 0x88e241b785f4cff9", format.DataKey(format.DefaultNamespace, 9), []catalog.Stream{{ID: 1, Epoch: 1, End: 1, Opened: true, Node: 5}},
 		},
 		"the newest record of a stream": {
 			func(w *wreckage) {
 				b := w.object(row(1, 1, 0))
-				b[BlockHeaderSize]++
-				w.put(DataKey(DefaultNamespace, 9), b)
+				b[format.BlockHeaderSize]++
+				w.put(format.DataKey(format.DefaultNamespace, 9), b)
 			},
-			"record", DataKey(DefaultNamespace, 9), []catalog.Stream{{ID: 1, Epoch: 1, End: 1, Opened: true, Node: 5}},
+			"record", format.DataKey(format.DefaultNamespace, 9), []catalog.Stream{{ID: 1, Epoch: 1, End: 1, Opened: true, Node: 5}},
 		},
 		"a frame of a log": {
 			func(w *wreckage) { w.flip(w.logKey(5, 2, 0), 60) },
@@ -236,13 +236,13 @@ func TestDamageStopsARebuildUnlessItIsLeftOut(t *testing.T) {
 		},
 		"a log of the old version": {
 			func(w *wreckage) {
-				w.put(WALPrefix{Cluster: "tm-1", Node: 5}.Key(WALKey{Epoch: 2, Start: Window, Old: true}), make([]byte, 100))
+				w.put(format.WALPrefix{Cluster: "tm-1", Node: 5}.Key(format.WALKey{Epoch: 2, Start: format.Window, Old: true}), make([]byte, 100))
 			},
 			"WAL", "", []catalog.Stream{{ID: 1, Epoch: 1, End: 1}},
 		},
 		"an object of a log that is missing": {
-			func(w *wreckage) { w.log(5, 2, 70*Window, row(1, 1, 9)) },
-			"write-ahead log has a gap", w5(Window), []catalog.Stream{{ID: 1, Epoch: 1, End: 1}},
+			func(w *wreckage) { w.log(5, 2, 70*format.Window, row(1, 1, 9)) },
+			"write-ahead log has a gap", w5(format.Window), []catalog.Stream{{ID: 1, Epoch: 1, End: 1}},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -271,7 +271,7 @@ func TestAnUnknownKeyOfALogIsNotLeftOut(t *testing.T) {
 	w := newWreckage(t)
 	w.log(5, 2, 0, row(1, 1, 1))
 	w.flip(w5(0), 60) // this could be left out
-	unknown := WALPrefix{Cluster: "tm-1", Node: 5}.String() + "3/wal/one"
+	unknown := format.WALPrefix{Cluster: "tm-1", Node: 5}.String() + "3/wal/one"
 	w.put(unknown, []byte("?"))
 	for _, leaveOut := range []bool{false, true} {
 		_, err := Rebuild(t.Context(), w.options(leaveOut))
@@ -291,9 +291,9 @@ func TestWhatCanBeReadOfADamagedLogIsCopied(t *testing.T) {
 	w := newWreckage(t)
 	w.data(7, row(1, 1, 0))
 	w.log(5, 2, 0, row(1, 1, 0), row(1, 1, 1), row(2, 1, 0), row(3, 4, 7))
-	w.log(5, 2, Window, row(2, 1, 1))
-	w.log(5, 2, 2*Window, row(1, 1, 2), row(2, 1, 2), row(3, 4, 8))
-	w.flip(w5(Window), 60)
+	w.log(5, 2, format.Window, row(2, 1, 1))
+	w.log(5, 2, 2*format.Window, row(1, 1, 2), row(2, 1, 2), row(3, 4, 8))
+	w.flip(w5(format.Window), 60)
 	made := w.rebuilt(true)
 	require.Contains(t, made.Findings[len(made.Findings)-1].String(), "(records: 6, bytes: 6, streams: 3) is copied into objects unless "+
 		"others hold it; left out are records behind gaps (1)")
@@ -306,7 +306,7 @@ func TestWhatCanBeReadOfADamagedLogIsCopied(t *testing.T) {
 	require.Equal(t, []catalog.ObjectID{first, first + 2}, []catalog.ObjectID{made.Sets[0].Object, made.Sets[1].Object})
 	require.Equal(t, first+3, made.NextObject)
 	require.EqualValues(t, -1, made.Nodes[0].WALEpoch)
-	for _, window := range []int64{0, Window, 2 * Window} {
+	for _, window := range []int64{0, format.Window, 2 * format.Window} {
 		log, err := w.store.Get(t.Context(), w5(window))
 		require.NoError(t, err)
 		kept, err := w.store.Get(t.Context(), SalvagedPrefix+w5(window))
@@ -341,8 +341,8 @@ func TestALogOfWhichNothingCanBeReadIsKept(t *testing.T) {
 func TestALogIsNotWrittenOffThatCannotBeKept(t *testing.T) {
 	w := newWreckage(t)
 	w.log(5, 2, 0, row(1, 1, 0))
-	w.log(5, 2, Window, row(1, 1, 1))
-	w.flip(w5(Window), 60)
+	w.log(5, 2, format.Window, row(1, 1, 1))
+	w.flip(w5(format.Window), 60)
 	made := w.rebuilt(true)
 	o := w.options(true)
 	o.WAL = faultstore.New(w.store, faultstore.When(func(op faultstore.Op) bool {
@@ -357,14 +357,14 @@ func TestALogIsNotWrittenOffThatCannotBeKept(t *testing.T) {
 func TestACompositeThatWasBeingRemovedIsLeftAlone(t *testing.T) {
 	w := newWreckage(t)
 	w.data(8, row(1, 1, 1))
-	composite, err := CompositeObject{
-		Components: []Component{{Object: 7}, {Object: 8, FirstBlock: 1}},
-		Entries: Index{
+	composite, err := format.CompositeObject{
+		Components: []format.Component{{Object: 7}, {Object: 8, FirstBlock: 1}},
+		Entries: format.Index{
 			{Stream: 1, Start: 0, Delta: 1, Records: 1, Size: 44}, {Stream: 1, Start: 1, Delta: 1, Records: 1, Size: 44},
 		},
 	}.Encode()
 	require.NoError(t, err)
-	w.put(DataKey(DefaultNamespace, 9), composite)
+	w.put(format.DataKey(format.DefaultNamespace, 9), composite)
 	made := w.rebuilt(false)
 	require.Equal(t, []catalog.Stream{{ID: 1, Epoch: 1, Start: 1, End: 2}}, made.Streams)
 	require.Contains(t, made.Findings[0].String(), "the composite of 0 to 2 links object 7, which is not there")
@@ -380,8 +380,8 @@ func TestACompositeThatWasBeingRemovedIsLeftAlone(t *testing.T) {
 func TestALogOfAnotherClusterIsLeftAlone(t *testing.T) {
 	w := newWreckage(t)
 	w.log(5, 2, 0, row(1, 1, 0))
-	other := WALPrefix{Cluster: "other", Node: 5}
-	w.put(other.Key(WALKey{Epoch: 9}), EncodeWALObject(WALHeader{Node: 5, Epoch: 9, Trim: -1}, []Record{row(2, 1, 0)}))
+	other := format.WALPrefix{Cluster: "other", Node: 5}
+	w.put(other.Key(format.WALKey{Epoch: 9}), format.EncodeWALObject(format.WALHeader{Node: 5, Epoch: 9, Trim: -1}, []format.Record{row(2, 1, 0)}))
 	o := w.options(false)
 	_, err := Rebuild(t.Context(), o)
 	require.ErrorContains(t, err, "logs of several clusters, other, tm-1")
@@ -393,13 +393,13 @@ func TestALogOfAnotherClusterIsLeftAlone(t *testing.T) {
 }
 
 // row is a record of one row.
-func row(stream catalog.StreamID, epoch, base int64) Record {
-	return Record{Stream: stream, Epoch: epoch, Base: base, Count: 1, Payload: []byte{byte(base)}}
+func row(stream catalog.StreamID, epoch, base int64) format.Record {
+	return format.Record{Stream: stream, Epoch: epoch, Base: base, Count: 1, Payload: []byte{byte(base)}}
 }
 
 // w5 is the key of an object in the log of node 5, epoch 2.
 func w5(start int64) string {
-	return WALPrefix{Cluster: "tm-1", Node: 5}.Key(WALKey{Epoch: 2, Start: start})
+	return format.WALPrefix{Cluster: "tm-1", Node: 5}.Key(format.WALKey{Epoch: 2, Start: start})
 }
 
 func newWreckage(t *testing.T) *wreckage { return &wreckage{T: t, store: mem.New()} }
@@ -423,7 +423,7 @@ func (w *wreckage) put(key string, b []byte) {
 func (w *wreckage) object(records ...format.Record) []byte {
 	w.Helper()
 	var b bytes.Buffer
-	o := NewObjectWriter(&b, 1<<20)
+	o := format.NewObjectWriter(&b, 1<<20)
 	for _, r := range records {
 		require.NoError(w, o.Add(r))
 	}
@@ -433,22 +433,22 @@ func (w *wreckage) object(records ...format.Record) []byte {
 
 func (w *wreckage) data(id catalog.ObjectID, records ...format.Record) {
 	w.Helper()
-	w.put(DataKey(DefaultNamespace, id), w.object(records...))
+	w.put(format.DataKey(format.DefaultNamespace, id), w.object(records...))
 }
 
 func (w *wreckage) logKey(node catalog.NodeID, epoch, start int64) string {
-	return WALPrefix{Cluster: "tm-1", Node: node}.Key(WALKey{Epoch: epoch, Start: start})
+	return format.WALPrefix{Cluster: "tm-1", Node: node}.Key(format.WALKey{Epoch: epoch, Start: start})
 }
 
 func (w *wreckage) log(node catalog.NodeID, epoch, start int64, records ...format.Record) {
 	w.Helper()
-	w.put(w.logKey(node, epoch, start), EncodeWALObject(WALHeader{Start: start, Node: node, Epoch: epoch, Trim: -1}, records))
+	w.put(w.logKey(node, epoch, start), format.EncodeWALObject(format.WALHeader{Start: start, Node: node, Epoch: epoch, Trim: -1}, records))
 }
 
 func (w *wreckage) fence(node catalog.NodeID, epoch, start, by int64) {
 	w.Helper()
 	w.put(w.logKey(node, epoch, start),
-		EncodeWALObject(WALHeader{Start: start, Node: node, Epoch: by, Trim: -1}, []Record{Sentinel()}))
+		format.EncodeWALObject(format.WALHeader{Start: start, Node: node, Epoch: by, Trim: -1}, []format.Record{format.Sentinel()}))
 }
 
 func (w *wreckage) flip(key string, at int) {

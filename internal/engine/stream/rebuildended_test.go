@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/wal"
 	"github.com/tidemark-io/tidemark/internal/testing/faultstore"
 	"github.com/tidemark-io/tidemark/objstore"
@@ -78,7 +79,7 @@ func (c *cluster) takeOverAndRebuild(s *Stream, rows []string, stuck int) (done 
 			continue
 		}
 		look := wal.Takeover{
-			Store: c.wal.Open(), Prefix: WALPrefix{Cluster: "tm-1", Node: node.ID}, Ended: node.WALEpoch, Start: node.WALStart,
+			Store: c.wal.Open(), Prefix: format.WALPrefix{Cluster: "tm-1", Node: node.ID}, Ended: node.WALEpoch, Start: node.WALStart,
 			By: node.Epoch + 1,
 		}
 		_, err := look.End(c.Context())
@@ -89,10 +90,10 @@ func (c *cluster) takeOverAndRebuild(s *Stream, rows []string, stuck int) (done 
 
 // ownObjects are the keys of the objects of a node's newest log that are no fences, in the order of the log.
 func (c *cluster) ownObjects(node catalog.NodeID) (own []string) {
-	prefix := WALPrefix{Cluster: "tm-1", Node: node}
+	prefix := format.WALPrefix{Cluster: "tm-1", Node: node}
 	listed, err := wal.ListAll(c.Context(), c.wal.Open(), prefix.String())
 	require.NoError(c, err)
-	keys := map[string]WALKey{}
+	keys := map[string]format.WALKey{}
 	newest := int64(-1)
 	for _, o := range listed {
 		key, err := prefix.Parse(o.Key)

@@ -38,14 +38,14 @@ type foundLog struct {
 
 // readLogs finds the logs of all nodes of the cluster, and which parts were not drained.
 func (b *rebuilder) readLogs(ctx context.Context) error {
-	logs := map[WALPrefix][]objstore.Info{}
+	logs := map[format.WALPrefix][]objstore.Info{}
 	clusters := map[string]int{}
 	listed, err := wal.ListAll(ctx, b.WAL, "")
 	if err != nil {
 		return err
 	}
 	for _, info := range listed {
-		prefix, found, err := ParseWALPrefix(info.Key)
+		prefix, found, err := format.ParseWALPrefix(info.Key)
 		switch {
 		case err != nil:
 			if err := b.damage(findNode(-1, info.Key), err); err != nil {
@@ -59,7 +59,7 @@ func (b *rebuilder) readLogs(ctx context.Context) error {
 	if err := b.pickCluster(clusters); err != nil {
 		return err
 	}
-	for _, prefix := range slices.SortedFunc(maps.Keys(logs), func(a, b WALPrefix) int { return int(a.Node) - int(b.Node) }) {
+	for _, prefix := range slices.SortedFunc(maps.Keys(logs), func(a, b format.WALPrefix) int { return int(a.Node) - int(b.Node) }) {
 		if prefix.Cluster != b.made.Cluster {
 			continue
 		}
@@ -92,7 +92,7 @@ func (b *rebuilder) pickCluster(clusters map[string]int) error {
 // nodeLog is the log of a node while it is read.
 type nodeLog struct {
 	*rebuilder
-	prefix  WALPrefix
+	prefix  format.WALPrefix
 	keys    []string // of all its objects that are of a known form
 	state   catalog.NodeState
 	surveys map[int64]*wal.Survey // by the epoch in the key
@@ -107,15 +107,15 @@ type nodeLog struct {
 
 // readLog determines what a node's log shows: the epochs, where the log of the newest begins, and its records that are
 // not trimmed.
-func (b *rebuilder) readLog(ctx context.Context, prefix WALPrefix, listed []objstore.Info) error {
+func (b *rebuilder) readLog(ctx context.Context, prefix format.WALPrefix, listed []objstore.Info) error {
 	l := &nodeLog{
-		rebuilder: b, prefix: prefix, state: catalog.NodeState{ID: prefix.Node, Slots: 1, WALEpoch: -1}, highest: -Window,
+		rebuilder: b, prefix: prefix, state: catalog.NodeState{ID: prefix.Node, Slots: 1, WALEpoch: -1}, highest: -format.Window,
 		surveys: map[int64]*wal.Survey{}, streams: map[catalog.StreamID]*foundLog{},
 	}
 	if err := l.readHeaders(ctx, listed); err != nil {
 		return err
 	}
-	l.state.WALStart = l.highest + Window // closed cleanly: nothing to recover
+	l.state.WALStart = l.highest + format.Window // closed cleanly: nothing to recover
 	if err := l.readNewest(ctx); err != nil {
 		return err
 	}
@@ -138,7 +138,7 @@ func (l *nodeLog) salvage() {
 	l.find(f, "the log is damaged: what can be read of it without gaps (records: %d, bytes: %d, streams: %d) is copied into objects unless "+
 		"others hold it; left out are records behind gaps (%d) and whatever cannot be read. The objects of the log are kept under %s",
 		records, bytes, len(l.streams), l.lost, SalvagedPrefix)
-	l.state.WALEpoch, l.state.WALStart = -1, l.highest+Window
+	l.state.WALEpoch, l.state.WALStart = -1, l.highest+format.Window
 	l.made.salvaged = append(l.made.salvaged, &salvagedLog{
 		prefix: l.prefix, keys: l.keys, run: l.run, trim: l.trim, want: map[catalog.StreamID]salvagedRun{},
 	})
@@ -201,14 +201,14 @@ func (l *nodeLog) readNewest(ctx context.Context) error {
 	if ok && known <= lowest {
 		proved = known == lowest || s.Trim >= 0
 		if !proved && !fenced { // its first object is never trimmed
-			f := findNode(l.prefix.Node, l.prefix.Key(WALKey{Epoch: epoch, Start: known}))
+			f := findNode(l.prefix.Node, l.prefix.Key(format.WALKey{Epoch: epoch, Start: known}))
 			f.Stops = true
 			l.find(f, "the log of epoch %d began at %d according to the fence before it, but no object exists there, only others from %d on: "+
 				"either none of those was acknowledged, or the first object was and is lost. They are used", epoch, known, lowest)
 		}
 	}
 	if s.Trim >= 0 { // the window of the trim offset was acknowledged
-		start, proved = min(start, s.Trim-s.Trim%Window), true
+		start, proved = min(start, s.Trim-s.Trim%format.Window), true
 	}
 	// What is left of a log that was ended and recovered is removed from its beginning on. If that is under way it begins at what is
 	// left: all of it is in objects, and no later part can be missing before an earlier one.
@@ -226,7 +226,7 @@ func (l *nodeLog) readNewest(ctx context.Context) error {
 		}
 	}
 	window := s.First(start)
-	for ; ; window += Window {
+	for ; ; window += format.Window {
 		o, own := s.Own[window]
 		if !own {
 			break
@@ -235,7 +235,7 @@ func (l *nodeLog) readNewest(ctx context.Context) error {
 	}
 	if err := t.CheckGap(ctx, *s, window); err != nil {
 		l.bad = true
-		if err := l.damage(findNode(l.prefix.Node, l.prefix.Key(WALKey{Epoch: epoch, Start: window})), err); err != nil {
+		if err := l.damage(findNode(l.prefix.Node, l.prefix.Key(format.WALKey{Epoch: epoch, Start: window})), err); err != nil {
 			return err
 		}
 	}
@@ -257,7 +257,7 @@ func (l *nodeLog) proveStart(ctx context.Context, t *wal.Takeover, s *wal.Survey
 			return false, nil
 		}
 		l.bad = true
-		return false, l.damage(findNode(l.prefix.Node, s.Own[lowest].Key), t.Gap(acked-Window, lowest))
+		return false, l.damage(findNode(l.prefix.Node, s.Own[lowest].Key), t.Gap(acked-format.Window, lowest))
 	}
 	if err == nil {
 		acked, says, _, err = t.NewestMark(ctx, s.From(lowest))
@@ -281,7 +281,7 @@ func (l *nodeLog) startOf(epoch int64) (start int64, known bool) {
 	if !fenced || fence.Header.Epoch != epoch {
 		return 0, false
 	}
-	return fence.Header.Start + Window, true
+	return fence.Header.Start + format.Window, true
 }
 
 // rebuildAhead is how many bytes of a log are read ahead.
@@ -292,7 +292,7 @@ func (l *nodeLog) readRecords(ctx context.Context, proved bool) error {
 	reading := ""
 	err := wal.ReadAhead(ctx, l.WAL, l.run, rebuildAhead, func(o wal.Object, data []byte) error {
 		reading = o.Key
-		h, frames, err := DecodeWALObject(o.Key, data)
+		h, frames, err := format.DecodeWALObject(o.Key, data)
 		if err == nil && h != o.Header {
 			err = format.Source{Object: o.Key}.Differs("WAL header", o.Header, h)
 		}
@@ -317,10 +317,10 @@ func (l *nodeLog) readRecords(ctx context.Context, proved bool) error {
 }
 
 // record handles a record of the log, in the order of the log.
-func (l *nodeLog) record(key string, f Frame, proved bool) error {
+func (l *nodeLog) record(key string, f format.Frame, proved bool) error {
 	r := f.Record
 	if err := r.CheckAppend(); err != nil {
-		return &CorruptError{Object: key, Position: f.Offset, What: err.Error()}
+		return &format.CorruptError{Object: key, Position: f.Offset, What: err.Error()}
 	}
 	found := l.streams[r.Stream]
 	switch {
@@ -340,7 +340,7 @@ func (l *nodeLog) record(key string, f Frame, proved bool) error {
 	case r.Base != found.to:
 		l.lost++
 		found.broken = true
-		return &CorruptError{
+		return &format.CorruptError{
 			Object: key, Position: f.Offset, What: fmt.Sprintf("record of stream %d", r.Stream), Want: fmt.Sprint(found.to),
 			Got: fmt.Sprint(r.Base),
 		}

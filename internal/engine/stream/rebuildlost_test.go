@@ -5,6 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/wal"
 )
 
@@ -27,11 +28,11 @@ func TestARebuildTellsThatObjectsAreMissingFromALogThatWasEndedAndNotRecovered(t
 				lost := c.ownObjects(5)
 				c.appendMany(s, 2)
 				dead.kill()
-				own, prefix := c.ownObjects(5), WALPrefix{Cluster: "tm-1", Node: 5}
+				own, prefix := c.ownObjects(5), format.WALPrefix{Cluster: "tm-1", Node: 5}
 				last, err := prefix.Parse(own[len(own)-1])
 				require.NoError(c, err)
 				take := wal.Takeover{Store: c.wal.Open(), Prefix: prefix, Ended: last.Epoch, By: last.Epoch + 1}
-				_, err = take.PlaceFence(c.Context(), last.Start+Window, -1)
+				_, err = take.PlaceFence(c.Context(), last.Start+format.Window, -1)
 				require.NoError(c, err)
 				require.NoError(c, c.wal.Open().Delete(c.Context(), lost...))
 				c.damages = []FindingKind{FoundWALGap}

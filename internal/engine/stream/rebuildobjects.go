@@ -25,7 +25,7 @@ func (b *rebuilder) readObjects(ctx context.Context) error {
 		return err
 	}
 	for _, info := range listed {
-		id, err := ParseDataKey(b.Namespace, info.Key)
+		id, err := format.ParseDataKey(b.Namespace, info.Key)
 		if err != nil {
 			if isDataKey(info.Key) {
 				others++
@@ -64,7 +64,7 @@ func isDataKey(key string) bool {
 	if !ok {
 		return false
 	}
-	_, err := ParseDataKey(namespace, key)
+	_, err := format.ParseDataKey(namespace, key)
 	return err == nil
 }
 
@@ -119,20 +119,20 @@ func readFoundObject(ctx context.Context, store objstore.Store, id catalog.Objec
 func readAnyLayout(
 	ctx context.Context, store objstore.Store, id catalog.ObjectID, info objstore.Info,
 ) (format.ObjectLayout, int64, error) {
-	if info.Size < FooterSize {
-		return format.ObjectLayout{}, 0, format.Source{Object: info.Key}.Short("footer", FooterSize, int(info.Size))
+	if info.Size < format.FooterSize {
+		return format.ObjectLayout{}, 0, format.Source{Object: info.Key}.Short("footer", format.FooterSize, int(info.Size))
 	}
-	footer := make([]byte, FooterSize)
-	if err := store.ReadRange(ctx, info.Key, footer, info.Size-FooterSize); err != nil {
+	footer := make([]byte, format.FooterSize)
+	if err := store.ReadRange(ctx, info.Key, footer, info.Size-format.FooterSize); err != nil {
 		return format.ObjectLayout{}, 0, err
 	}
-	f, err := DecodeFooter(info.Key, info.Size, footer)
+	f, err := format.DecodeFooter(info.Key, info.Size, footer)
 	if err != nil {
 		return format.ObjectLayout{}, 0, err
 	}
 	if f.Composite {
 		layout, err := format.LoadComposite(ctx, store, info.Key, id)
-		return layout, CompositeObject{Components: layout.Components, Entries: layout.Entries}.LinkedBytes(), err
+		return layout, format.CompositeObject{Components: layout.Components, Entries: layout.Entries}.LinkedBytes(), err
 	}
 	layout := format.ObjectLayout{Object: id}
 	if f.IndexLen == 0 {
@@ -142,7 +142,7 @@ func readAnyLayout(
 	if err := store.ReadRange(ctx, info.Key, raw, f.IndexPosition); err != nil {
 		return format.ObjectLayout{}, 0, err
 	}
-	layout.Entries, err = DecodeIndex(info.Key, f, raw)
+	layout.Entries, err = format.DecodeIndex(info.Key, f, raw)
 	return layout, info.Size, err
 }
 
@@ -158,7 +158,7 @@ func (b *rebuilder) dropBroken(sizes map[catalog.ObjectID]objstore.Info) {
 			continue
 		}
 		run := o.runs[0]
-		f := findObject(o.id, DataKey(b.Namespace, o.id))
+		f := findObject(o.id, format.DataKey(b.Namespace, o.id))
 		f.Stream = run.stream
 		b.find(f, "the composite of %d to %d links object %d, which is not there: it is left alone, as one that was being deleted",
 			run.start, run.end, o.components[missing])
@@ -231,7 +231,7 @@ func (b *rebuilder) readEpochs(ctx context.Context) error {
 					continue // an object was dropped with an earlier stream of the batch
 				}
 				if _, known := b.objects[bad.object.id]; known {
-					if err := b.damage(findObject(bad.object.id, DataKey(b.Namespace, bad.holder)), errs[i]); err != nil {
+					if err := b.damage(findObject(bad.object.id, format.DataKey(b.Namespace, bad.holder)), errs[i]); err != nil {
 						return err
 					}
 					b.drop(bad.object)
@@ -250,7 +250,7 @@ func (b *rebuilder) readEpoch(ctx context.Context, s *foundStream) error {
 	if r == nil {
 		return nil
 	}
-	key := DataKey(b.Namespace, r.holder)
+	key := format.DataKey(b.Namespace, r.holder)
 	if r.last.Size <= 0 {
 		return format.Source{Object: key, Position: r.last.Position}.Corrupt(fmt.Sprintf("an index entry without bytes: %s", r.last))
 	}
@@ -258,7 +258,7 @@ func (b *rebuilder) readEpoch(ctx context.Context, s *foundStream) error {
 	if err := b.Data.ReadRange(ctx, key, bytes, r.last.Position); err != nil {
 		return err
 	}
-	records, err := DecodeBlocks(key, r.last, bytes)
+	records, err := format.DecodeBlocks(key, r.last, bytes)
 	if err != nil {
 		return err
 	}

@@ -21,7 +21,7 @@ const SalvagedPrefix = "tidemark-salvaged/"
 
 // salvagedLog is a damaged log whose readable records are copied.
 type salvagedLog struct {
-	prefix WALPrefix
+	prefix format.WALPrefix
 	keys   []string // of all its objects
 	run    []wal.Object
 	trim   int64
@@ -46,7 +46,7 @@ func (b *rebuilder) salvageFrom(s *foundStream) {
 // metadata matches the bucket. If the process ends before the metadata is created, the next rebuild finds these objects
 // as never committed.
 func (r *Rebuilt) Write(ctx context.Context, o RebuildOptions) error {
-	namespace := cmp.Or(o.Namespace, DefaultNamespace)
+	namespace := cmp.Or(o.Namespace, format.DefaultNamespace)
 	if err := r.writeCopies(ctx, o, namespace); err != nil {
 		return err
 	}
@@ -62,7 +62,7 @@ func (r *Rebuilt) Write(ctx context.Context, o RebuildOptions) error {
 		next := l.first
 		err := wal.ReadAhead(ctx, o.WAL, l.run, rebuildAhead, func(from wal.Object, data []byte) error {
 			next++
-			return r.writeSalvaged(ctx, o, DataKey(namespace, next-1), l, from, data, next-1)
+			return r.writeSalvaged(ctx, o, format.DataKey(namespace, next-1), l, from, data, next-1)
 		})
 		if err != nil {
 			return err
@@ -93,11 +93,11 @@ func (l *salvagedLog) keep(ctx context.Context, store objstore.Store) error {
 func (r *Rebuilt) writeSalvaged(
 	ctx context.Context, o RebuildOptions, key string, l *salvagedLog, from wal.Object, data []byte, id catalog.ObjectID,
 ) error {
-	h, frames, err := DecodeWALObject(from.Key, data)
+	h, frames, err := format.DecodeWALObject(from.Key, data)
 	if err != nil || h != from.Header {
 		return nil // this is the damaged object
 	}
-	var records []Record
+	var records []format.Record
 	for _, f := range frames {
 		want, wanted := l.want[f.Record.Stream]
 		if wanted && !f.Padding && f.Offset > l.trim && f.Record.Epoch == want.epoch && f.Record.Base >= want.from &&
@@ -108,11 +108,11 @@ func (r *Rebuilt) writeSalvaged(
 	if len(records) == 0 {
 		return nil
 	}
-	slices.SortStableFunc(records, func(a, b Record) int {
+	slices.SortStableFunc(records, func(a, b format.Record) int {
 		return cmp.Or(cmp.Compare(a.Stream, b.Stream), cmp.Compare(a.Base, b.Base))
 	})
 	var b bytes.Buffer
-	w := NewObjectWriter(&b, DefaultConfig().ObjectBlockSize)
+	w := format.NewObjectWriter(&b, DefaultConfig().ObjectBlockSize)
 	for _, record := range records {
 		if err := w.Add(record); err != nil {
 			return err
@@ -156,7 +156,7 @@ func (r *Rebuilt) writeCopies(ctx context.Context, o RebuildOptions, namespace s
 	}
 	for i := range r.Copies {
 		one := &r.Copies[i]
-		key := DataKey(namespace, one.From)
+		key := format.DataKey(namespace, one.From)
 		info, err := o.Data.Head(ctx, key)
 		if err != nil {
 			return err

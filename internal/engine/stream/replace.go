@@ -19,7 +19,7 @@ import (
 // required is set, r ends an object or a gap as long as a record can cover, and must not be removed.
 //
 // The payload of r must not be changed. The result is copied before the next call.
-type Filter func(r Record, from int64, required bool) ([]byte, error)
+type Filter func(r format.Record, from int64, required bool) ([]byte, error)
 
 // Replace rewrites the objects that hold the stream's records below end, which is at most [Stream.Confirm]. The filter gets the
 // records of those objects in order, from the stream's start on, so the last ones may lie beyond end. Offsets do not change.
@@ -140,11 +140,11 @@ type replacement struct {
 	filter  Filter
 	begun   time.Time
 
-	next      int64         // where the next record of the output begins
-	unchanged []planBlock   // the first blocks, while there is no reason to write
-	out       *objectCopier // nil until there is one
-	block     []Record      // not given to out yet
-	blockSize int           // of their payloads
+	next      int64           // where the next record of the output begins
+	unchanged []planBlock     // the first blocks, while there is no reason to write
+	out       *objectCopier   // nil until there is one
+	block     []format.Record // not given to out yet
+	blockSize int             // of their payloads
 }
 
 func (r *replacement) end() int64 { return r.sources[len(r.sources)-1].End }
@@ -202,7 +202,7 @@ func (r *replacement) write(ctx context.Context, blocks []planBlock) (int64, err
 		r.next = blocks[0].Start
 	}
 	err := r.eachBlock(ctx, blocks, func(i int, data []byte) error {
-		records, err := DecodeBlocks(DataKey(r.namespace, blocks[i].object), blocks[i].IndexEntry, data)
+		records, err := format.DecodeBlocks(format.DataKey(r.namespace, blocks[i].object), blocks[i].IndexEntry, data)
 		if err != nil {
 			return err
 		}
@@ -248,7 +248,7 @@ func (r *replacement) eachBlock(ctx context.Context, blocks []planBlock, visit f
 var errRequiredRemoved = errors.New("the filter removed a record that is required")
 
 // filterBlock returns what remains of a block's records.
-func (r *replacement) filterBlock(records []Record, keepLast func() bool) (kept []Record, changed bool, err error) {
+func (r *replacement) filterBlock(records []format.Record, keepLast func() bool) (kept []format.Record, changed bool, err error) {
 	for i, record := range records {
 		if record.End() <= r.view.Start {
 			changed = true
@@ -267,7 +267,7 @@ func (r *replacement) filterBlock(records []Record, keepLast func() bool) (kept 
 		}
 		changed = changed || r.next != record.Base || !bytes.Equal(payload, record.Payload)
 		// A copy, which also keeps a few records from holding all that was read in memory.
-		next := Record{Stream: record.Stream, Epoch: record.Epoch, Base: r.next, Count: int32(record.End() - r.next), Payload: slices.Clone(payload)}
+		next := format.Record{Stream: record.Stream, Epoch: record.Epoch, Base: r.next, Count: int32(record.End() - r.next), Payload: slices.Clone(payload)}
 		if err := next.CheckAppend(); err != nil {
 			return nil, false, err
 		}
@@ -278,7 +278,7 @@ func (r *replacement) filterBlock(records []Record, keepLast func() bool) (kept 
 }
 
 // add writes records, after the unchanged blocks if they are the first.
-func (r *replacement) add(ctx context.Context, records []Record) error {
+func (r *replacement) add(ctx context.Context, records []format.Record) error {
 	if r.out == nil {
 		id, err := r.prepare(ctx, 1)
 		if err != nil {
@@ -305,7 +305,7 @@ func (r *replacement) add(ctx context.Context, records []Record) error {
 // flush writes the open block, which has a record.
 func (r *replacement) flush(ctx context.Context) error {
 	data, start := format.AppendBlock(nil, r.block), r.block[0].Base
-	entry := IndexEntry{
+	entry := format.IndexEntry{
 		Stream: r.view.ID, Start: start, Delta: int32(r.block[len(r.block)-1].End() - start),
 		Records: int32(len(r.block)), Size: int32(len(data)),
 	}

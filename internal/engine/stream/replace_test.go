@@ -14,12 +14,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/internal/testing/faultstore"
 	"github.com/tidemark-io/tidemark/objstore"
 )
 
 // withoutOld removes the records whose payload begins with "old". A required one becomes "gap".
-func withoutOld(r Record, _ int64, required bool) ([]byte, error) {
+func withoutOld(r format.Record, _ int64, required bool) ([]byte, error) {
 	switch {
 	case !bytes.HasPrefix(r.Payload, []byte("old")):
 		return r.Payload, nil
@@ -118,7 +119,7 @@ func TestAnObjectIsRewrittenOnlyFromItsFirstChange(t *testing.T) {
 		require.NoError(c, s.Replace(c.Context(), s.Confirm(), withoutOld))
 		require.Equal(c, before, c.catalog.View().Index(), "nothing changes, so nothing is written")
 
-		err := s.Replace(c.Context(), s.Confirm(), func(Record, int64, bool) ([]byte, error) { return nil, nil })
+		err := s.Replace(c.Context(), s.Confirm(), func(format.Record, int64, bool) ([]byte, error) { return nil, nil })
 		require.ErrorIs(c, err, errRequiredRemoved)
 		require.ErrorIs(c, s.Replace(c.Context(), s.Confirm()+1, withoutOld), ErrOffsetOutOfRange)
 		require.Equal(c, []string{"a", "b", "c", "gap"}, c.rows(s))
@@ -169,7 +170,7 @@ func TestAReaderContinuesInTheReplacedRecords(t *testing.T) {
 			kept := p.mixed(3, s)
 			require.NoError(c, s.Close(c.Context()))
 			s = p.reopen(s.ID())
-			read := func(at int64) Record {
+			read := func(at int64) format.Record {
 				f, err := s.Fetch(c.Context(), FetchRequest{Start: at, End: math.MaxInt64, MaxBytes: 1})
 				require.NoError(c, err)
 				return f.Records[0]
@@ -188,7 +189,7 @@ func TestMergesLeaveAStreamAloneWhileItIsReplaced(t *testing.T) {
 		p := c.start(1)
 		s := p.stream()
 		kept := p.mixed(3, s)
-		require.NoError(c, s.Replace(c.Context(), s.Confirm(), func(r Record, from int64, required bool) ([]byte, error) {
+		require.NoError(c, s.Replace(c.Context(), s.Confirm(), func(r format.Record, from int64, required bool) ([]byte, error) {
 			require.NoError(c, p.Compact(c.Context()))
 			require.Len(c, c.rows(s), 12)
 			return withoutOld(r, from, required)
@@ -204,7 +205,7 @@ func TestTrimmedRecordsAreNotShownToTheFilter(t *testing.T) {
 		p.mixed(3, s)
 		require.NoError(c, s.Trim(c.Context(), 6))
 		var shown []int64
-		require.NoError(c, s.Replace(c.Context(), 7, func(r Record, from int64, required bool) ([]byte, error) {
+		require.NoError(c, s.Replace(c.Context(), 7, func(r format.Record, from int64, required bool) ([]byte, error) {
 			shown = append(shown, r.Base)
 			return withoutOld(r, from, required)
 		}))
@@ -236,19 +237,19 @@ func (c *cluster) rebuiltRows(id catalog.StreamID) (rows []string) {
 	data := c.data.Open()
 	made, err := Rebuild(c.Context(), RebuildOptions{WAL: c.wal.Open(), Data: data, Node: 1})
 	require.NoError(c, err)
-	var records []Record
+	var records []format.Record
 	read := func(object catalog.ObjectID, ranges ...catalog.Range) {
 		for _, copied := range made.Copies {
 			if copied.To == object {
 				object = copied.From
 			}
 		}
-		b, err := data.Get(c.Context(), DataKey(DefaultNamespace, object))
+		b, err := data.Get(c.Context(), format.DataKey(format.DefaultNamespace, object))
 		require.NoError(c, err)
-		_, all, err := DecodeObject("", b)
+		_, all, err := format.DecodeObject("", b)
 		require.NoError(c, err)
 		for _, r := range ranges {
-			records = append(records, slices.DeleteFunc(slices.Clone(all), func(found Record) bool {
+			records = append(records, slices.DeleteFunc(slices.Clone(all), func(found format.Record) bool {
 				return r.Stream != id || found.Stream != id || found.Base < r.Start || found.Base >= r.End
 			})...)
 		}
@@ -259,7 +260,7 @@ func (c *cluster) rebuiltRows(id catalog.StreamID) (rows []string) {
 	for _, set := range made.Sets {
 		read(set.Object, set.Ranges...)
 	}
-	slices.SortFunc(records, func(a, b Record) int { return int(a.Base - b.Base) })
+	slices.SortFunc(records, func(a, b format.Record) int { return int(a.Base - b.Base) })
 	for _, r := range records {
 		rows = append(rows, string(r.Payload))
 	}

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 )
 
 // splitShared moves a stream's records below end out of stream-set objects, into objects of its own. The same goes for the
@@ -29,7 +30,7 @@ func (c *compactor) splitShared(ctx context.Context, s catalog.StreamID, end int
 			return nil
 		}
 		if c.damaged.has(first) {
-			return fmt.Errorf("%w: object %d, which holds records of stream %d, is damaged or missing", ErrCorrupt, first, s)
+			return fmt.Errorf("%w: object %d, which holds records of stream %d, is damaged or missing", format.ErrCorrupt, first, s)
 		}
 		sets := c.setsFrom(v, first, leaves)
 		sets = sets[:min(len(sets), limit)]

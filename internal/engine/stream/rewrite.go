@@ -8,6 +8,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/parallel"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/cache"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 )
 
 // rewriteTaskBytes is about how much payload one goroutine rewrites at a time.
@@ -41,7 +42,7 @@ func (e *Engine) rewriteOf(id catalog.StreamID) Rewrite {
 // rewriteTask is records of one stream whose payloads are replaced in place.
 type rewriteTask struct {
 	rewrite Rewrite
-	records []Record
+	records []format.Record
 }
 
 func (t rewriteTask) run() {
@@ -52,7 +53,7 @@ func (t rewriteTask) run() {
 	}
 }
 
-func appendRewriteTasks(tasks []rewriteTask, rewrite Rewrite, records []Record) []rewriteTask {
+func appendRewriteTasks(tasks []rewriteTask, rewrite Rewrite, records []format.Record) []rewriteTask {
 	first, size := 0, 0
 	for i, r := range records {
 		size += len(r.Payload)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/wal"
 	"github.com/tidemark-io/tidemark/objstore"
 )
@@ -37,7 +38,7 @@ func SalvagedLogs(ctx context.Context, store objstore.Store) ([]SalvagedLog, err
 			return nil, err
 		}
 		l := SalvagedLog{Prefix: SalvagedPrefix, Node: -1}
-		prefix, known, err := ParseWALPrefix(strings.TrimPrefix(info.Key, SalvagedPrefix))
+		prefix, known, err := format.ParseWALPrefix(strings.TrimPrefix(info.Key, SalvagedPrefix))
 		if known && err == nil {
 			l.Prefix, l.Cluster, l.Node = SalvagedPrefix+prefix.String(), prefix.Cluster, prefix.Node
 		}

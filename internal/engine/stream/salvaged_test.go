@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog/catalogtest"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/internal/testing/faultstore"
 	"github.com/tidemark-io/tidemark/objstore"
 )
@@ -17,14 +18,14 @@ func TestWhatIsKeptOfDamagedLogsIsFoundAndDropped(t *testing.T) {
 	w := newWreckage(t)
 	w.data(7, row(1, 1, 0))
 	w.log(5, 2, 0, row(1, 1, 0))
-	w.log(5, 2, Window, row(1, 1, 1))
-	w.flip(w5(Window), 60)
+	w.log(5, 2, format.Window, row(1, 1, 1))
+	w.flip(w5(format.Window), 60)
 	require.NoError(t, w.rebuilt(true).Write(t.Context(), w.options(true)))
 	require.NoError(t, w.store.Put(t.Context(), SalvagedPrefix+"by/hand", []byte("123")))
 	logs, err := SalvagedLogs(t.Context(), w.store)
 	require.NoError(t, err)
 	require.Len(t, logs, 2)
-	prefix := SalvagedPrefix + WALPrefix{Cluster: "tm-1", Node: 5}.String()
+	prefix := SalvagedPrefix + format.WALPrefix{Cluster: "tm-1", Node: 5}.String()
 	slices.SortFunc(logs, func(a, b SalvagedLog) int { return int(b.Node - a.Node) })
 	require.Equal(t, []any{prefix, "tm-1", catalog.NodeID(5), 2}, []any{logs[0].Prefix, logs[0].Cluster, logs[0].Node, logs[0].Objects})
 	require.Equal(t, []any{SalvagedPrefix, "", catalog.NodeID(-1), 1, int64(3)},

@@ -328,6 +328,8 @@ func send(v catalog.View) *sentView {
 
 func (v *sentView) Index() uint64 { return v.At }
 
+func (*sentView) CompactsClosedStreams() bool { return false }
+
 func (v *sentView) ClockMs() int64 { return v.Clock }
 
 func (v *sentView) Node(id catalog.NodeID) (catalog.NodeState, bool) {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/pace"
 )
 
@@ -37,10 +38,10 @@ type Stream struct {
 		refused              error // why nothing is appended any more; nil while the stream is open
 		closed               bool  // released in the catalog
 		start, confirm, next int64
-		pending              []Record      // submitted and not acknowledged, in order
-		reads                int           // running ones
-		changed              chan struct{} // closed and replaced when pending or reads become empty
-		watchers             []*watcher    // never changed in place
+		pending              []format.Record // submitted and not acknowledged, in order
+		reads                int             // running ones
+		changed              chan struct{}   // closed and replaced when pending or reads become empty
+		watchers             []*watcher      // never changed in place
 		rewrite              Rewrite
 		expectedReplace      int64
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/wal"
 	"github.com/tidemark-io/tidemark/internal/testing/faultstore"
 	"github.com/tidemark-io/tidemark/objstore"
@@ -26,7 +27,7 @@ func TestSTR1_ARefusedAppendSpendsNoOffsetAndLeavesTheStreamOpen(t *testing.T) {
 		_, err = s.Submit(a, 1, make([]byte, 11))
 		require.ErrorIs(c, err, ErrOverCapacity, "more than was admitted")
 		_, err = s.Submit(a, 0, nil)
-		require.ErrorIs(c, err, ErrBadCount)
+		require.ErrorIs(c, err, format.ErrBadCount)
 		require.Zero(c, s.Next())
 		ack, err := s.Submit(a, 7, make([]byte, 10))
 		require.NoError(c, err)

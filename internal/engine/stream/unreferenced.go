@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/objstore"
 )
 
@@ -27,7 +28,7 @@ func (e *Engine) Unreferenced(ctx context.Context) (keys []string, err error) {
 		if err != nil {
 			return nil, err
 		}
-		id, err := ParseDataKey(o.Namespace, info.Key)
+		id, err := format.ParseDataKey(o.Namespace, info.Key)
 		if err == nil && id < v.NextObject() && !known[id] && !v.IsPrepared(id) {
 			keys = append(keys, info.Key)
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/engine/stream/cache"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog/catalogtest"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/internal/testing/faultstore"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/objstore/mem"
@@ -115,7 +116,7 @@ func runUpload(t *testing.T, change func(*Config), test func(t *testing.T, u *up
 		u.records = newCacheTest(t, cfg)
 		node := openStreams(t, u.memory.Memory, 10)
 		u.uploader = newUploader(uploaderOptions{
-			data: u.store, catalog: u.memory, node: node, namespace: DefaultNamespace, cfg: cfg, cache: u.records.LogCache,
+			data: u.store, catalog: u.memory, node: node, namespace: format.DefaultNamespace, cfg: cfg, cache: u.records.LogCache,
 			events: Events{UploadRetried: func(e UploadRetriedEvent) {
 				u.mu.Lock()
 				defer u.mu.Unlock()
@@ -191,11 +192,11 @@ func (u *uploadTest) stored() map[catalog.StreamID][]int64 {
 	v := u.memory.View()
 	for s := range v.Streams() {
 		for _, o := range v.Objects(s.ID, s.Start, math.MaxInt64, math.MaxInt) {
-			key := DataKey(DefaultNamespace, o.Object)
+			key := format.DataKey(format.DefaultNamespace, o.Object)
 			b, err := u.store.Get(context.Background(), key)
 			require.NoError(u.t, err)
 			require.Equal(u.t, o.Size, int64(len(b)))
-			_, records, err := DecodeObject(key, b)
+			_, records, err := format.DecodeObject(key, b)
 			require.NoError(u.t, err)
 			for _, r := range records {
 				if r.Stream == s.ID {
@@ -226,7 +227,7 @@ func TestUP1_Plan(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			b := cache.NewCacheBlock(time.Time{})
 			for _, s := range test.block {
-				b.Add(Record{Stream: s.id, Count: 1, Payload: make([]byte, s.size)})
+				b.Add(format.Record{Stream: s.id, Count: 1, Payload: make([]byte, s.size)})
 			}
 			require.Equal(t, test.want, planUpload(b, 100))
 		})
@@ -406,7 +407,7 @@ func BenchmarkUploadEncode(b *testing.B) {
 		b.Run(fmt.Sprintf("payload=%d", size), func(b *testing.B) {
 			block := cache.NewCacheBlock(time.Time{})
 			for i := 0; block.Size < 8<<20; i++ {
-				block.Add(Record{Stream: catalog.StreamID(i % 10), Base: int64(i / 10), Count: 1, Payload: make([]byte, size)})
+				block.Add(format.Record{Stream: catalog.StreamID(i % 10), Base: int64(i / 10), Count: 1, Payload: make([]byte, size)})
 			}
 			plan := planUpload(block, math.MaxInt64).assign(1)[0]
 			b.SetBytes(block.Size)

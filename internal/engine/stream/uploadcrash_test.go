@@ -13,6 +13,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/wal"
 	"github.com/tidemark-io/tidemark/internal/testing/faultstore"
 	"github.com/tidemark-io/tidemark/objstore"
@@ -152,11 +153,11 @@ func (c *cluster) unknownObjects() []string {
 	known := map[string]bool{}
 	v := c.catalog.View()
 	for set := range v.StreamSets() {
-		known[DataKey(DefaultNamespace, set.Object)] = true
+		known[format.DataKey(format.DefaultNamespace, set.Object)] = true
 	}
 	for s := range v.Streams() {
 		for _, o := range v.StreamObjects(s.ID) {
-			known[DataKey(DefaultNamespace, o.Object)] = true
+			known[format.DataKey(format.DefaultNamespace, o.Object)] = true
 		}
 	}
 	listed, err := wal.ListAll(c.Context(), c.data.Open(), "")

@@ -17,6 +17,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/internal/testing/faultstore"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/objstore/mem"
@@ -216,7 +217,7 @@ func TestADeniedWriteStopsAtOnceAndNamesTheObject(t *testing.T) {
 		err := u.failure()
 		require.ErrorIs(t, err, objstore.ErrDenied)
 		require.ErrorIs(t, err, ErrEngineFailed)
-		require.ErrorContains(t, err, DataKey(DefaultNamespace, 0))
+		require.ErrorContains(t, err, format.DataKey(format.DefaultNamespace, 0))
 		require.Equal(t, 1, u.store.Calls())
 	})
 }
@@ -255,7 +256,7 @@ func TestF39_UploadsStallWhileMetadataAreAwayAndCatchUp(t *testing.T) {
 
 func TestF14_OneObjectThatCannotBeWrittenHoldsUpWhatComesAfterItOnly(t *testing.T) {
 	runUpload(t, nil, func(t *testing.T, u *uploadTest) {
-		bad := DataKey(DefaultNamespace, 5)
+		bad := format.DataKey(format.DefaultNamespace, 5)
 		u.store.SetInjector(func(op faultstore.Op) faultstore.Fault {
 			if op.Key == bad {
 				return faultstore.Fault{Err: objstore.ErrTransient}
@@ -432,11 +433,11 @@ func TestRD1_ABlockIsFreeOnlyWhenTheLocalViewHasItsCommit(t *testing.T) {
 func TestWAL30_RecoveredRecordsAreCommittedOnTheSpot(t *testing.T) {
 	runUpload(t, nil, func(t *testing.T, u *uploadTest) {
 		r := newUploader(uploaderOptions{
-			data: u.store, catalog: u.memory, node: u.node, namespace: DefaultNamespace, cfg: u.cfg,
+			data: u.store, catalog: u.memory, node: u.node, namespace: format.DefaultNamespace, cfg: u.cfg,
 		})
 		defer r.close()
-		record := func(id catalog.StreamID, base int64) Record {
-			return Record{Stream: id, Epoch: 4, Base: base, Count: 10, Payload: []byte("tide")}
+		record := func(id catalog.StreamID, base int64) format.Record {
+			return format.Record{Stream: id, Epoch: 4, Base: base, Count: 10, Payload: []byte("tide")}
 		}
 		u.memory.setInject(func(n int, _ string) catalogFault {
 			if n%2 == 0 {
@@ -444,17 +445,17 @@ func TestWAL30_RecoveredRecordsAreCommittedOnTheSpot(t *testing.T) {
 			}
 			return catalogFault{}
 		})
-		require.NoError(t, r.uploadRecords(t.Context(), []Record{record(1, 0), record(1, 10), record(2, 0)}))
+		require.NoError(t, r.uploadRecords(t.Context(), []format.Record{record(1, 0), record(1, 10), record(2, 0)}))
 		require.NoError(t, r.uploadRecords(t.Context(), nil), "nothing is nothing")
 		require.Equal(t, map[catalog.StreamID][]int64{1: {0, 10}, 2: {0}}, u.stored())
-		require.Error(t, r.uploadRecords(t.Context(), []Record{record(1, 20), record(1, 31)}))
+		require.Error(t, r.uploadRecords(t.Context(), []format.Record{record(1, 20), record(1, 31)}))
 
 		u.memory.setInject(func(int, string) catalogFault { return catalogFault{err: catalog.ErrNodeEpochMismatch} })
-		require.ErrorIs(t, r.uploadRecords(t.Context(), []Record{record(1, 20)}), ErrFenced)
+		require.ErrorIs(t, r.uploadRecords(t.Context(), []format.Record{record(1, 20)}), ErrFenced)
 		u.memory.setInject(nil)
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
-		require.ErrorIs(t, r.uploadRecords(ctx, []Record{record(1, 20)}), context.Canceled)
+		require.ErrorIs(t, r.uploadRecords(ctx, []format.Record{record(1, 20)}), context.Canceled)
 	})
 }
 
@@ -517,7 +518,7 @@ func TestF45_AnObjectThatIsThereAlreadyIsNotReplaced(t *testing.T) {
 	for name, size := range map[string]int{"one put": 100, "an upload in parts": 300 << 10} {
 		t.Run(name, func(t *testing.T) {
 			runUpload(t, func(cfg *Config) { cfg.ObjectPartSize = 200 << 10 }, func(t *testing.T, u *uploadTest) {
-				key := DataKey(DefaultNamespace, 0)
+				key := format.DataKey(format.DefaultNamespace, 0)
 				require.NoError(t, u.store.Put(t.Context(), key, []byte("another process's")))
 				u.addBlock(size, 1)
 				var taken *ObjectTakenError
@@ -540,7 +541,7 @@ func TestF45_AnObjectThatComesWhileAnUploadIsSentIsNotReplaced(t *testing.T) {
 		for _, fails := range []error{nil, objstore.ErrTransient} {
 			t.Run(fmt.Sprint(kind, fails), func(t *testing.T) {
 				runUpload(t, func(cfg *Config) { cfg.ObjectPartSize = 200 << 10 }, func(t *testing.T, u *uploadTest) {
-					key := DataKey(DefaultNamespace, 0)
+					key := format.DataKey(format.DefaultNamespace, 0)
 					u.store.SetInjector(faultstore.When(func(op faultstore.Op) bool { return op.Kind == kind }, func(faultstore.Op) faultstore.Fault {
 						u.store.SetInjector(nil)
 						require.NoError(t, u.store.Put(t.Context(), key, []byte("another process's")))

@@ -11,6 +11,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/engine/storeretry"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/cache"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/pace"
 )
 
@@ -52,7 +53,7 @@ func (u *uploader) upload(j *uploadJob) {
 }
 
 // newRecordsJob returns an upload of records that is committed after another one.
-func (u *uploader) newRecordsJob(after *uploadJob, records []Record) (*uploadJob, error) {
+func (u *uploader) newRecordsJob(after *uploadJob, records []format.Record) (*uploadJob, error) {
 	b, err := cache.NewSealedBlock(time.Now(), records)
 	if err != nil {
 		return nil, err

@@ -22,7 +22,7 @@ func (u *uploader) writeObject(ctx context.Context, b *cache.Block, plan objectP
 	case <-ctx.Done():
 		return writtenObject{}, ctx.Err()
 	}
-	key := DataKey(u.namespace, plan.id)
+	key := format.DataKey(u.namespace, plan.id)
 	var written writtenObject
 	tries := 0
 	policy := storeretry.Policy{
@@ -45,7 +45,7 @@ func (u *uploader) writeObject(ctx context.Context, b *cache.Block, plan objectP
 // isDefinitive reports whether a store will never accept what it refused (3.5), or has something else there.
 func isDefinitive(err error) bool {
 	var taken *ObjectTakenError
-	return errors.As(err, &taken) || errors.Is(err, objstore.ErrDenied) || errors.Is(err, objstore.ErrInvalid) || errors.Is(err, ErrOrdering)
+	return errors.As(err, &taken) || errors.Is(err, objstore.ErrDenied) || errors.Is(err, objstore.ErrInvalid) || errors.Is(err, format.ErrOrdering)
 }
 
 // writeOnce is one try: one put if the object is smaller than a part, otherwise an upload in parts (OBJ-6). Neither
@@ -55,9 +55,9 @@ func (u *uploader) writeOnce(ctx context.Context, key string, b *cache.Block, pl
 	for _, id := range plan.streams {
 		size += encodedSize(b.Runs[id], u.cfg.ObjectBlockSize)
 	}
-	if size+FooterSize < u.cfg.ObjectPartSize {
+	if size+format.FooterSize < u.cfg.ObjectPartSize {
 		var buf bytes.Buffer
-		buf.Grow(size + FooterSize)
+		buf.Grow(size + format.FooterSize)
 		written, err := writeRecords(&buf, b, plan, u.cfg.ObjectBlockSize)
 		if err != nil {
 			return written, err
@@ -81,7 +81,7 @@ func (u *uploader) writeOnce(ctx context.Context, key string, b *cache.Block, pl
 // encodedSize estimates, rather high than low, how many bytes a run becomes.
 func encodedSize(run *cache.LogRun, blockSize int) int {
 	blocks := int(run.Size)/max(blockSize, 1) + 2
-	return int(run.Size) + len(run.Records)*RecordHeaderSize + blocks*(BlockHeaderSize+format.IndexEntrySize)
+	return int(run.Size) + len(run.Records)*format.RecordHeaderSize + blocks*(format.BlockHeaderSize+format.IndexEntrySize)
 }
 
 // pacedWriter is a writer that keeps to a rate.
@@ -100,7 +100,7 @@ func (p *pacedWriter) Write(b []byte) (int, error) {
 
 // writeRecords writes the object of some of a block's streams, in the order of their ids.
 func writeRecords(w io.Writer, b *cache.Block, plan objectPlan, blockSize int) (writtenObject, error) {
-	o := NewObjectWriter(w, blockSize)
+	o := format.NewObjectWriter(w, blockSize)
 	written := writtenObject{objectPlan: plan}
 	for _, id := range plan.streams {
 		for _, r := range b.Runs[id].Records {

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/internal/testing/faultstore"
 	"github.com/tidemark-io/tidemark/objstore"
 )
@@ -68,7 +69,7 @@ func TestACleanOpenCostsAListingAndNoReads(t *testing.T) {
 		p := c.prepare()
 		trace, data := p.wal.Trace(nil), p.data.Trace(nil)
 		require.NoError(c, p.open(5))
-		prefix := WALPrefix{Cluster: "tm-1", Node: 5}.String()
+		prefix := format.WALPrefix{Cluster: "tm-1", Node: 5}.String()
 		require.True(c, strings.HasPrefix(trace.String(), "list "+prefix+"*\n"))
 		synctest.Wait()
 		require.Equal(c, strings.Repeat("list "+prefix+"*\n", 2), trace.String(), "and one in the background")

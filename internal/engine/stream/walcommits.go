@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"sync"
+
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 )
 
 // commitsAhead is how many blocks of a recovery are uploaded at the same time, while one more is gathered.
@@ -33,7 +35,7 @@ func newWALCommits(ctx context.Context, u *uploader) *walCommits {
 
 // add begins to commit records, sorted by stream and offset, which follow those that were added before. It waits while
 // enough blocks are in progress; the error is why one of them failed.
-func (c *walCommits) add(records []Record) error {
+func (c *walCommits) add(records []format.Record) error {
 	select {
 	case c.slots <- struct{}{}:
 	case <-c.ctx.Done():

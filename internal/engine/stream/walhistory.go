@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/engine/storeretry"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/wal"
 	"github.com/tidemark-io/tidemark/objstore"
 )
@@ -18,7 +19,7 @@ import (
 // since the epochs in keys are not in order. They are replaced by narrower ones once the store has shown such a history.
 const (
 	// startStep is how far the start is moved at a time. A listing scans about so many deleted objects, which fit into one page.
-	startStep = 1024 * Window
+	startStep = 1024 * format.Window
 	// sweepDelay is how long after a takeover all epochs are listed in spite of a history, and sweepPause the least time between
 	// two such listings.
 	sweepDelay, sweepPause = time.Hour, 24 * time.Hour
@@ -41,7 +42,7 @@ func orderedStart(start int64) int64 {
 	return wal.OrderedFrom + start
 }
 
-func (e *Engine) walDeleted(deleted WALDeletedEvent) {
+func (e *Engine) walDeleted(deleted wal.WALDeletedEvent) {
 	select {
 	case e.history.deleted <- struct{}{}:
 	default:
@@ -83,7 +84,7 @@ func (e *Engine) moveStart(ctx context.Context, distance int64) error {
 }
 
 // listEpochs lists all objects of a node in one of [Options.logStores]. It fails with [storeretry.ErrHistory] where that would take long.
-func (e *Engine) listEpochs(ctx context.Context, storeIndex int, prefix WALPrefix) ([]objstore.Info, error) {
+func (e *Engine) listEpochs(ctx context.Context, storeIndex int, prefix format.WALPrefix) ([]objstore.Info, error) {
 	isFound := &e.history.isFound[storeIndex]
 	if isFound.Load() {
 		return nil, storeretry.ErrHistory
@@ -102,7 +103,7 @@ func (e *Engine) listEpochs(ctx context.Context, storeIndex int, prefix WALPrefi
 
 // listFromEpoch looks for the objects of another process that has the node. It returns all objects of the node. From a store with
 // a history it returns those of the node's epoch from a window on, and those of the next epoch.
-func (e *Engine) listFromEpoch(ctx context.Context, node catalog.Node, prefix WALPrefix, window int64) ([]objstore.Info, error) {
+func (e *Engine) listFromEpoch(ctx context.Context, node catalog.Node, prefix format.WALPrefix, window int64) ([]objstore.Info, error) {
 	listed, err := e.listEpochs(ctx, 0, prefix)
 	if !errors.Is(err, storeretry.ErrHistory) {
 		return listed, err
@@ -137,13 +138,13 @@ func lastWAL(state catalog.NodeState) endedWAL {
 // list returns the WAL's objects from its window on, and its first object, since a WAL is removed from its beginning; see [deleteInOrder].
 // One that is not ordered is listed whole. So is one that still has the window before: in a full store the writer moves its start
 // before it deletes, and it has ended in between.
-func (w endedWAL) list(ctx context.Context, store objstore.Store, prefix WALPrefix) ([]objstore.Info, error) {
+func (w endedWAL) list(ctx context.Context, store objstore.Store, prefix format.WALPrefix) ([]objstore.Info, error) {
 	before := w.from
 	if w.from > wal.OrderedFrom {
-		before -= Window
+		before -= format.Window
 	}
 	listed, err := wal.ListFrom(ctx, store, prefix, w.epoch, before)
-	keyBefore := prefix.Key(WALKey{Epoch: w.epoch, Start: w.from - Window})
+	keyBefore := prefix.Key(format.WALKey{Epoch: w.epoch, Start: w.from - format.Window})
 	if slices.ContainsFunc(listed, func(o objstore.Info) bool { return o.Key == keyBefore }) {
 		return wal.ListFrom(ctx, store, prefix, w.epoch, 0)
 	}
@@ -164,7 +165,7 @@ func (w endedWAL) list(ctx context.Context, store objstore.Store, prefix WALPref
 
 // removeRecentEpochs is [Engine.removeEndedEpochs], but only for the last WAL in a store with a history. isPartial reports that.
 func (e *Engine) removeRecentEpochs(
-	ctx context.Context, node catalog.Node, prefix WALPrefix, last endedWAL,
+	ctx context.Context, node catalog.Node, prefix format.WALPrefix, last endedWAL,
 ) (again time.Time, isPartial bool, err error) {
 	for i, store := range e.options.logStores() {
 		listed, err := e.listEpochs(ctx, i, prefix)

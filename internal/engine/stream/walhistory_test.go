@@ -11,6 +11,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/engine/stream"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog/catalogtest"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/internal/testing/faultstore"
 	"github.com/tidemark-io/tidemark/internal/testing/storehistory"
 	"github.com/tidemark-io/tidemark/objstore"
@@ -72,7 +73,7 @@ func (c historyCluster) requireCommitted(id catalog.StreamID, records int) {
 }
 
 func (c historyCluster) walObjects() []objstore.Info {
-	objects, err := objstore.ListAll(c.Context(), c.history.List, stream.WALPrefix{Cluster: "c", Node: 1}.String())
+	objects, err := objstore.ListAll(c.Context(), c.history.List, format.WALPrefix{Cluster: "c", Node: 1}.String())
 	require.NoError(c, err)
 	return objects
 }
@@ -103,7 +104,7 @@ func TestLateWALObjectsBelowTheStartAreDeletedLater(t *testing.T) {
 		state, _ := c.catalog.View().Node(1)
 		c.write(first, 2400)
 		crash(first)
-		late := stream.WALPrefix{Cluster: "c", Node: 1}.Key(stream.WALKey{Epoch: state.Epoch, Start: state.WALStart + 5*stream.Window})
+		late := format.WALPrefix{Cluster: "c", Node: 1}.Key(format.WALKey{Epoch: state.Epoch, Start: state.WALStart + 5*format.Window})
 		require.NoError(c, c.store.Put(c.Context(), late, []byte("a PUT that arrives after the delete")))
 		c.open(1, true)
 		<-time.After(2 * time.Hour)
@@ -124,7 +125,7 @@ func TestAWALWhoseWriterEndedBeforeItFreedAFullStoreIsDeletedAtOnce(t *testing.T
 		// As the writer does in a full store, before it deletes.
 		state, _ := c.catalog.View().Node(1)
 		objects := c.walObjects()
-		newest, err := stream.WALPrefix{Cluster: "c", Node: 1}.Parse(objects[len(objects)-1].Key)
+		newest, err := format.WALPrefix{Cluster: "c", Node: 1}.Parse(objects[len(objects)-1].Key)
 		require.NoError(c, err)
 		require.NoError(c, c.catalog.OpenWAL(c.Context(), catalog.Node{ID: 1, Epoch: state.Epoch}, newest.Start))
 

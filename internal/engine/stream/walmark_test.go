@@ -17,7 +17,7 @@ func (c *cluster) markOf(key string) int64 {
 	c.Helper()
 	whole, err := c.wal.Open().Get(c.Context(), key)
 	require.NoError(c, err)
-	h, frames, err := DecodeWALObject(key, whole)
+	h, frames, err := format.DecodeWALObject(key, whole)
 	require.NoError(c, err)
 	acked, says, err := wal.ReadMark(c.Context(), c.wal.Open(), wal.Object{Key: key, Size: int64(len(whole)), Header: h})
 	require.NoError(c, err)
@@ -28,7 +28,7 @@ func (c *cluster) markOf(key string) int64 {
 	if !says {
 		return -1
 	}
-	return acked / Window
+	return acked / format.Window
 }
 
 func TestF15_EachObjectSaysUpToWhereTheLogWasAcknowledgedWhenItWasSealed(t *testing.T) {
@@ -64,7 +64,7 @@ func TestAMarkIsPassedOver(t *testing.T) {
 		require.EqualValues(c, 2, c.markOf(walKey(5, 1, 2)))
 		info, err := c.wal.Open().Head(c.Context(), walKey(5, 1, 2))
 		require.NoError(c, err)
-		require.EqualValues(c, format.WALHeaderSizeV1+FrameLen(Record{Payload: []byte("0@2")})+format.MarkSize, info.Size)
+		require.EqualValues(c, format.WALHeaderSizeV1+format.FrameLen(format.Record{Payload: []byte("0@2")})+format.MarkSize, info.Size)
 		c.check()
 		p.kill()
 		next := c.start(5)
@@ -84,8 +84,8 @@ func TestALogWithoutMarksIsReadAsBefore(t *testing.T) {
 		p.kill()
 		for window, base := range map[int64]int64{0: 0, 1: 1, 3: 3} { // 2 never arrived
 			key := walKey(5, 1, window)
-			r := Record{Stream: s.ID(), Epoch: s.Epoch(), Base: base, Count: 1, Payload: []byte(named(s, base, base+1)[0])}
-			object := EncodeWALObject(WALHeader{Start: window * Window, Node: 5, Epoch: 1, Trim: -1}, []Record{r})
+			r := format.Record{Stream: s.ID(), Epoch: s.Epoch(), Base: base, Count: 1, Payload: []byte(named(s, base, base+1)[0])}
+			object := format.EncodeWALObject(format.WALHeader{Start: window * format.Window, Node: 5, Epoch: 1, Trim: -1}, []format.Record{r})
 			require.NoError(c, c.wal.Open().Put(c.Context(), key, object))
 		}
 		next := c.start(5)
@@ -102,13 +102,13 @@ func TestAPayloadThatLooksLikeAMarkIsNone(t *testing.T) {
 		p.kill()
 		put := func(window, base int64, tail []byte) {
 			payload := append([]byte(named(s, base, base+1)[0]), tail...)
-			r := Record{Stream: s.ID(), Epoch: s.Epoch(), Base: base, Count: 1, Payload: payload}
-			object := EncodeWALObject(WALHeader{Start: window * Window, Node: 5, Epoch: 1, Trim: -1}, []Record{r})
+			r := format.Record{Stream: s.ID(), Epoch: s.Epoch(), Base: base, Count: 1, Payload: payload}
+			object := format.EncodeWALObject(format.WALHeader{Start: window * format.Window, Node: 5, Epoch: 1, Trim: -1}, []format.Record{r})
 			require.NoError(c, c.wal.Open().Put(c.Context(), walKey(5, 1, window), object))
 		}
 		put(0, 0, nil)
-		before := FrameLen(Record{Payload: []byte(named(s, 2, 3)[0])}) // where the tail begins; window 1 never arrived
-		put(2, 2, AppendFrame(nil, 2*Window+int64(before), format.WALMark(2*Window)))
+		before := format.FrameLen(format.Record{Payload: []byte(named(s, 2, 3)[0])}) // where the tail begins; window 1 never arrived
+		put(2, 2, format.AppendFrame(nil, 2*format.Window+int64(before), format.WALMark(2*format.Window)))
 		next := c.start(5)
 		require.Equal(c, named(s, 0, 1), c.rows(next.reopen(s.ID())))
 		next.close()
@@ -119,9 +119,9 @@ func TestAPayloadThatLooksLikeAMarkIsNone(t *testing.T) {
 func TestF15_ALogWithAHoleIsNotRebuiltSilently(t *testing.T) {
 	w := newWreckage(t)
 	w.log(5, 2, 0, row(1, 1, 0))
-	w.log(5, 2, 2*Window, row(1, 1, 2), format.WALMark(2*Window))
+	w.log(5, 2, 2*format.Window, row(1, 1, 2), format.WALMark(2*format.Window))
 	_, err := Rebuild(t.Context(), w.options(false))
-	require.ErrorContains(t, err, w5(Window))
+	require.ErrorContains(t, err, w5(format.Window))
 	made := w.rebuilt(true)
 	require.Equal(t, int64(1), made.LogEnds[1], "what lies behind the hole does not follow")
 	require.NoError(t, made.Write(t.Context(), w.options(true)))

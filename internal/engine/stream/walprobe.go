@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/tidemark-io/tidemark/internal/base/parallel"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/pace"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/wal"
 	"github.com/tidemark-io/tidemark/objstore"
@@ -50,9 +51,9 @@ func (t *walTail) look(ctx context.Context) (walLook, error) {
 // probe returns the objects from the next window to the first missing one, or about a page of them.
 func (t *walTail) probe(ctx context.Context) (objects []objstore.Info, _ error) {
 	for width := 1; len(objects) < objstore.MaxPage; width = min(width*probeGrowth, wal.HeaderReaders) {
-		first := t.next + int64(len(objects))*Window
+		first := t.next + int64(len(objects))*format.Window
 		infos, errs := make([]objstore.Info, width), make([]error, width)
-		if err := parallel.Each(ctx, width, width, func(i int) { infos[i], errs[i] = t.head(ctx, first+int64(i)*Window) }); err != nil {
+		if err := parallel.Each(ctx, width, width, func(i int) { infos[i], errs[i] = t.head(ctx, first+int64(i)*format.Window) }); err != nil {
 			return nil, err
 		}
 		for i, err := range errs {
@@ -72,7 +73,7 @@ func (t *walTail) probe(ctx context.Context) (objects []objstore.Info, _ error) 
 }
 
 func (t *walTail) head(ctx context.Context, window int64) (info objstore.Info, err error) {
-	key := t.prefix.Key(WALKey{Epoch: t.node.WALEpoch, Start: window})
+	key := t.prefix.Key(format.WALKey{Epoch: t.node.WALEpoch, Start: window})
 	err = pace.Retry(ctx, func() error {
 		info, err = t.store.Head(ctx, key)
 		return err
@@ -94,8 +95,8 @@ func (t *walTail) checkEnd(ctx context.Context, found walLook) error {
 	if t.length > 0 && len(t.records) > 0 { // a new tail has no length, and the probe was for the former one
 		return nil
 	}
-	if t.length > 0 && t.view.Index() == found.view && t.next-Window > t.node.WALStart {
-		_, err := t.head(ctx, t.next-Window)
+	if t.length > 0 && t.view.Index() == found.view && t.next-format.Window > t.node.WALStart {
+		_, err := t.head(ctx, t.next-format.Window)
 		if !errors.Is(err, objstore.ErrNotFound) {
 			return err
 		}

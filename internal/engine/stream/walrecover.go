@@ -22,7 +22,7 @@ type walRecovery struct {
 	catalog   catalog.Catalog
 	node      catalog.Node // the recovering epoch: its commits are refused once it is superseded
 	store     objstore.Store
-	prefix    WALPrefix
+	prefix    format.WALPrefix
 	readahead int64
 	block     int64     // how much is committed at once, in bytes of payload
 	uploader  *uploader // commits what is found; nil for a read-only run
@@ -69,7 +69,7 @@ type walReplay struct {
 	view     catalog.View
 	trim     int64
 	expected map[catalog.StreamID]int64 // where the next record of a stream must begin
-	kept     []Record                   // not committed yet
+	kept     []format.Record            // not committed yet
 	size     int64                      // of their payloads
 	found    RecoveredEvent
 	commits  *walCommits // nil for a read-only run
@@ -83,7 +83,7 @@ func (r *walRecovery) newReplay(trim int64) *walReplay {
 
 // object takes the records of one object. Its bytes stay in use until they are committed.
 func (p *walReplay) object(o wal.Object, data []byte) error {
-	h, frames, err := DecodeWALObject(o.Key, data)
+	h, frames, err := format.DecodeWALObject(o.Key, data)
 	if err != nil {
 		return err
 	}
@@ -114,13 +114,13 @@ func (p *walReplay) object(o wal.Object, data []byte) error {
 }
 
 // judge decides whether a record must be committed.
-func (p *walReplay) judge(key string, f Frame) (keep bool, err error) {
+func (p *walReplay) judge(key string, f format.Frame) (keep bool, err error) {
 	if f.Padding || f.Record.IsSentinel() || f.Record.IsMark() {
 		return false, nil
 	}
 	record := f.Record
 	if err := record.CheckAppend(); err != nil {
-		return false, &CorruptError{Object: key, Position: f.Offset, What: err.Error()}
+		return false, &format.CorruptError{Object: key, Position: f.Offset, What: err.Error()}
 	}
 	if f.Offset <= p.trim {
 		p.found.Dropped.Trimmed++
@@ -145,7 +145,7 @@ func (p *walReplay) judge(key string, f Frame) (keep bool, err error) {
 
 // expect returns where the next record of the record's stream must begin; false if the stream is not the node's in the
 // record's epoch.
-func (p *walReplay) expect(r Record) (int64, bool) {
+func (p *walReplay) expect(r format.Record) (int64, bool) {
 	row, known := p.view.Stream(r.Stream)
 	if !known || !row.Opened || row.Node != p.recovery.node.ID || row.Epoch != r.Epoch {
 		return 0, false
@@ -165,7 +165,7 @@ func (p *walReplay) flush() error {
 	if len(records) == 0 || p.commits == nil {
 		return nil
 	}
-	slices.SortStableFunc(records, func(a, b Record) int {
+	slices.SortStableFunc(records, func(a, b format.Record) int {
 		return cmp.Or(cmp.Compare(a.Stream, b.Stream), cmp.Compare(a.Base, b.Base))
 	})
 	return p.commits.add(records)

@@ -23,7 +23,7 @@ var errAtFence = errors.New("the log ends at a fence")
 // It is for one goroutine.
 type walTail struct {
 	store  objstore.Store
-	prefix WALPrefix
+	prefix format.WALPrefix
 	config Config
 	node   catalog.NodeState
 
@@ -54,7 +54,7 @@ type tailRecord struct {
 	payloadBytes int
 }
 
-func newWALTail(store objstore.Store, prefix WALPrefix, c Config, node catalog.NodeState, view catalog.View) *walTail {
+func newWALTail(store objstore.Store, prefix format.WALPrefix, c Config, node catalog.NodeState, view catalog.View) *walTail {
 	return &walTail{
 		store: store, prefix: prefix, config: c, node: node, view: view, next: node.WALStart, records: map[catalog.StreamID][]tailRecord{},
 	}
@@ -139,7 +139,7 @@ func (t *walTail) findRun(ctx context.Context, listed []objstore.Info) ([]wal.Ob
 		return nil, err
 	}
 	var run []wal.Object
-	for window := t.next; byWindow[window].Key != ""; window += Window {
+	for window := t.next; byWindow[window].Key != ""; window += format.Window {
 		run = append(run, byWindow[window])
 	}
 	return run, nil
@@ -150,7 +150,7 @@ func (t *walTail) findRun(ctx context.Context, listed []objstore.Info) ([]wal.Ob
 func (t *walTail) skipTrimmed(ctx context.Context, byWindow map[int64]wal.Object) error {
 	doubtful := t.next
 	for byWindow[doubtful].Size > wal.FenceSize {
-		doubtful += Window
+		doubtful += format.Window
 	}
 	takeover := wal.Takeover{Store: t.store, Prefix: t.prefix}
 	for _, window := range slices.Backward(slices.Sorted(maps.Keys(byWindow))) {
@@ -175,9 +175,9 @@ func (t *walTail) add(replay *walReplay, o wal.Object, data []byte) error {
 	if err := checkListedSize(o, data); err != nil {
 		return err
 	}
-	header, frames, err := DecodeWALObject(o.Key, data)
+	header, frames, err := format.DecodeWALObject(o.Key, data)
 	if err == nil {
-		err = header.Check(o.Key, t.node.ID, WALKey{Epoch: t.node.WALEpoch, Start: t.next}, o.Size)
+		err = header.Check(o.Key, t.node.ID, format.WALKey{Epoch: t.node.WALEpoch, Start: t.next}, o.Size)
 	}
 	if err != nil {
 		return err
@@ -185,7 +185,7 @@ func (t *walTail) add(replay *walReplay, o wal.Object, data []byte) error {
 	if header.Epoch > t.node.WALEpoch {
 		return errAtFence
 	}
-	var kept []Frame
+	var kept []format.Frame
 	for _, f := range frames {
 		keep, err := replay.judge(o.Key, f)
 		if err != nil {
@@ -202,7 +202,7 @@ func (t *walTail) add(replay *walReplay, o wal.Object, data []byte) error {
 		record := tailRecord{base: f.Record.Base, end: f.Record.End(), in: object, frame: f.Offset, payloadBytes: len(f.Record.Payload)}
 		t.records[f.Record.Stream] = append(t.records[f.Record.Stream], record)
 	}
-	t.next += Window
+	t.next += format.Window
 	t.cached = append(t.cached, object)
 	t.cachedBytes += o.Size
 	t.evict()
@@ -218,7 +218,7 @@ func checkListedSize(o wal.Object, data []byte) error {
 }
 
 // readTail returns the records of a request that begins in a stream's tail. It fetches evicted objects again, within a budget of bytes.
-func readTail(ctx context.Context, store objstore.Store, demand *budget.Budget, tail []tailRecord, r FetchRequest) ([]Record, error) {
+func readTail(ctx context.Context, store objstore.Store, demand *budget.Budget, tail []tailRecord, r FetchRequest) ([]format.Record, error) {
 	var wanted []tailRecord
 	var evicted []wal.Object
 	data := map[string][]byte{}
@@ -258,7 +258,7 @@ func readTail(ctx context.Context, store objstore.Store, demand *budget.Budget, 
 	if err != nil {
 		return nil, err
 	}
-	records := make([]Record, len(wanted))
+	records := make([]format.Record, len(wanted))
 	for i, record := range wanted {
 		o := record.in.object
 		frame, _, err := format.DecodeFrame(o.Key, record.frame, data[o.Key][format.WALHeaderSizeV1+record.frame-o.Header.Start:])

@@ -41,9 +41,9 @@ func TestWAL20_ASentinelCarriesTheTrimOffsetWhenNoAppendDoes(t *testing.T) {
 		require.Equal(c, []string{"1/0", "1/3"}, c.walKeys(5), "the first one stays")
 		data, err := c.wal.Open().Get(c.Context(), walKey(5, 1, 3))
 		require.NoError(c, err)
-		h, frames, err := DecodeWALObject("k", data)
+		h, frames, err := format.DecodeWALObject("k", data)
 		require.NoError(c, err)
-		require.EqualValues(c, 2*Window, h.Trim)
+		require.EqualValues(c, 2*format.Window, h.Trim)
 		require.True(c, frames[0].Record.IsSentinel())
 
 		trace.Reset()
@@ -52,7 +52,7 @@ func TestWAL20_ASentinelCarriesTheTrimOffsetWhenNoAppendDoes(t *testing.T) {
 		p.kill()
 		next := c.start(5)
 		require.Equal(c, RecoveredEvent{
-			Node: catalog.Node{ID: 5, Epoch: 2}, Epoch: 1, From: 3 * Window, To: 4 * Window, Objects: 1,
+			Node: catalog.Node{ID: 5, Epoch: 2}, Epoch: 1, From: 3 * format.Window, To: 4 * format.Window, Objects: 1,
 		}, next.events.recovered(), "WAL-28: nothing is left to recover")
 		next.close()
 	})
@@ -156,12 +156,12 @@ type trimWitness struct {
 	random func(n int) time.Duration
 
 	mu      sync.Mutex
-	records map[int64]Record // by logical offset, of all objects that came
+	records map[int64]format.Record // by logical offset, of all objects that came
 	trims   map[int64]bool
 }
 
 func (w *trimWitness) PutIfAbsent(ctx context.Context, key string, data []byte) error {
-	h, frames, err := DecodeWALObject(key, data)
+	h, frames, err := format.DecodeWALObject(key, data)
 	if err != nil {
 		return err
 	}
@@ -181,7 +181,7 @@ func (w *trimWitness) PutIfAbsent(ctx context.Context, key string, data []byte) 
 	for id, end := range covered {
 		at := int64(0)
 		for _, o := range view.Objects(id, 0, end, 1000) {
-			if _, err := w.c.data.Open().Head(context.WithoutCancel(ctx), DataKey(DefaultNamespace, o.Object)); err == nil && o.Start <= at {
+			if _, err := w.c.data.Open().Head(context.WithoutCancel(ctx), format.DataKey(format.DefaultNamespace, o.Object)); err == nil && o.Start <= at {
 				at = max(at, o.End)
 			}
 		}
@@ -219,7 +219,7 @@ func TestF07_NoTrimOffsetCoversWhatIsNotInObjects(t *testing.T) {
 				Hook: func(ctx context.Context) { _ = backoff.Sleep(ctx, pauses(60)) },
 			})))
 			options := p.options(5)
-			witness := &trimWitness{Store: p.wal, c: c, random: pauses, records: map[int64]Record{}, trims: map[int64]bool{}}
+			witness := &trimWitness{Store: p.wal, c: c, random: pauses, records: map[int64]format.Record{}, trims: map[int64]bool{}}
 			options.WAL = witness
 			var err error
 			p.Engine, err = Open(c.Context(), options)

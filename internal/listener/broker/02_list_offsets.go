@@ -171,9 +171,9 @@ func (c *call) findOffset(ctx context.Context, t *backend.Topic, req kmsg.ListOf
 			return partition.ListedOffset{}, err
 		}
 	}
-	found, err := log.ListOffsetContext(ctx, req.Timestamp, iso)
+	found, err := log.ListOffset(ctx, req.Timestamp, iso)
 	if c.version == 0 && err == nil && found.Offset < 0 {
-		return log.ListOffset(partition.Latest, iso) // everything before the end is older
+		return log.ListOffset(ctx, partition.Latest, iso) // everything before the end is older
 	}
 	return found, err
 }

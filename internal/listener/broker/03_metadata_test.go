@@ -191,7 +191,7 @@ func TestT08_AddressesAreThoseOfTheListener(t *testing.T) {
 	for _, address := range []string{"127.0.0.1:0", "0.0.0.0:0"} {
 		l, err := net.Listen("tcp", address)
 		require.NoError(t, err)
-		r.serving.Go(func() { require.NoError(t, r.server.Serve(l)) })
+		r.serving.Go(func() { require.NoError(t, r.server.Serve(l, nil)) })
 		listening := l.Addr().(*net.TCPAddr)
 		nc, err := net.Dial("tcp", fmt.Sprintf("127.0.0.1:%d", listening.Port))
 		require.NoError(t, err)

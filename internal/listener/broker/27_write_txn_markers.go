@@ -78,9 +78,3 @@ func openedBelow(tags *kmsg.Tags) int64 {
 	offset, _ := binary.Varint(backend.Tagged(tags, txn.OpenedBelowTag))
 	return offset
 }
-
-// markerReplacer is a [backend.Transactions] that answers the requests with [txn.OpenedBelowTag] and [txn.ShardsTag].
-type markerReplacer interface {
-	DurableProducers(ctx context.Context, at txn.Partition, below int64) ([]partition.Producer, error)
-	ListShards(ctx context.Context, wanted []byte) ([]txn.Record, error)
-}

@@ -78,12 +78,12 @@ func (c *call) producersOf(t *backend.Topic, index int32, below int64, err error
 		log, err = c.server.replica(t, index)
 	}
 	var producers []partition.Producer
-	switch replacer, ok := c.server.options.Transactions.(markerReplacer); {
+	switch {
 	case err != nil:
-	case ok && below > 0:
+	case c.server.options.Transactions != nil && below > 0:
 		ctx, cancel := context.WithTimeout(c.conn.ctx, markerTimeout)
 		defer cancel()
-		producers, err = replacer.DurableProducers(ctx, txn.Partition{Topic: t.Name, Partition: index}, below)
+		producers, err = c.server.options.Transactions.DurableProducers(ctx, txn.Partition{Topic: t.Name, Partition: index}, below)
 	default:
 		producers, err = log.Producers()
 	}

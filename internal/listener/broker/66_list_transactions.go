@@ -49,8 +49,8 @@ func (c *call) listTransactions(req *kmsg.ListTransactionsRequest) (answer, erro
 	defer cancel()
 	var all []txn.Record
 	shards := backend.Tagged(&req.UnknownTags, txn.ShardsTag)
-	if replacer, ok := c.server.options.Transactions.(markerReplacer); ok && shards != nil {
-		all, err = replacer.ListShards(ctx, shards)
+	if shards != nil {
+		all, err = c.server.options.Transactions.ListShards(ctx, shards)
 	} else {
 		all, err = c.server.options.Transactions.List(ctx)
 	}

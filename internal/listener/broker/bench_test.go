@@ -216,7 +216,7 @@ func cpuTime(b *testing.B) time.Duration {
 
 // sendOne reads one partition and sends its records one way or the other.
 func sendOne(w *answerWriter, log *partition.Log, copied bool) error {
-	read, err := log.Read(0, partition.ReadUncommitted, 1<<20, true)
+	read, err := log.Read(context.Background(), 0, partition.ReadUncommitted, 1<<20, true)
 	if err != nil {
 		return err
 	}

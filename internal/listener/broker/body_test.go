@@ -2,6 +2,7 @@ package broker
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"io"
 	"net"
@@ -195,7 +196,7 @@ func storedValues(t testing.TB, l *partition.Log) []string {
 	t.Helper()
 	out := []string{}
 	for next := int64(0); next < l.Offsets().HighWatermark; next = int64(len(out)) {
-		read, err := l.Read(next, partition.ReadUncommitted, 1<<20, true)
+		read, err := l.Read(context.Background(), next, partition.ReadUncommitted, 1<<20, true)
 		require.NoError(t, err)
 		b, err := read.Records.AppendTo(nil)
 		require.NoError(t, err)

@@ -21,7 +21,7 @@ func (r *rig) listen() string {
 	r.t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(r.t, err)
-	r.serving.Go(func() { require.NoError(r.t, r.server.Serve(l)) })
+	r.serving.Go(func() { require.NoError(r.t, r.server.Serve(l, nil)) })
 	return l.Addr().String()
 }
 

@@ -160,7 +160,7 @@ func someRecords(t testing.TB, r *rig, name string, size int) partition.Records 
 	t.Helper()
 	topic := r.topic(name, 1, nil)
 	r.dial().mustProduce(topic, 0, records(string(bytes.Repeat([]byte{'x'}, size))))
-	read, err := r.log(topic, 0).Read(0, partition.ReadUncommitted, 1<<20, true)
+	read, err := r.log(topic, 0).Read(context.Background(), 0, partition.ReadUncommitted, 1<<20, true)
 	require.NoError(t, err)
 	return read.Records
 }

@@ -95,7 +95,7 @@ func (f *fetchAnswer) readLog(ctx context.Context, it *fetchItem, maxBytes int, 
 	if it.preferred != nil {
 		maxBytes, minOne = 0, false
 	}
-	r, err := it.log.ReadContext(ctx, it.offset, f.isolation, maxBytes, minOne)
+	r, err := it.log.Read(ctx, it.offset, f.isolation, maxBytes, minOne)
 	if it.relayed && errors.Is(err, partition.ErrOffsetOutOfRange) {
 		err = backend.ErrNotLeader // only the leader may tell a consumer to reset its offset
 	}

@@ -84,7 +84,7 @@ func newRigOn(t testing.TB, disk vfs.FS, options ...func(*Options)) *rig {
 	r.server, err = New(o)
 	require.NoError(t, err)
 	r.server.buffers.poison = true
-	r.serving.Go(func() { require.NoError(t, r.server.Serve(r.listener)) })
+	r.serving.Go(func() { require.NoError(t, r.server.Serve(r.listener, nil)) })
 	t.Cleanup(r.stop)
 	if held, ok := disk.(*heldDisk); ok {
 		t.Cleanup(held.release) // before stop, also when the test failed

@@ -129,6 +129,8 @@ type durable struct{}
 
 func (durable) Done() <-chan struct{} { return closedChannel() }
 
+func (durable) Expedite() {}
+
 func (durable) Err() error { return nil }
 
 // newGroupRig is a rig whose node coordinates groups.

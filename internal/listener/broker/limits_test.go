@@ -325,7 +325,7 @@ func TestConnectionLimits(t *testing.T) {
 	listen := func() net.Listener {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		require.NoError(t, err)
-		r.serving.Go(func() { require.NoError(t, r.server.Serve(l)) })
+		r.serving.Go(func() { require.NoError(t, r.server.Serve(l, nil)) })
 		return l
 	}
 	l := listen()
@@ -366,7 +366,7 @@ func TestASlowReaderOfASocketIsCutOff(t *testing.T) {
 	require.NoError(t, err)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
-	r.serving.Go(func() { require.NoError(t, impatient.Serve(l)) })
+	r.serving.Go(func() { require.NoError(t, impatient.Serve(l, nil)) })
 	nc, err := net.Dial("tcp", l.Addr().String())
 	require.NoError(t, err)
 	defer nc.Close()

@@ -30,7 +30,7 @@ type securedRig struct {
 func newSecuredRig(t testing.TB, adjust ...func(*security.Config)) *securedRig {
 	f := securitytest.New(t, adjust...)
 	r := &securedRig{newRig(t, func(o *Options) { o.Policy, o.Quotas, o.EnforcesACLs = f.Policy(), f.Quotas(), true }), f, newPipeListener()}
-	r.serving.Go(func() { require.NoError(t, r.server.ServeGated(r.gated, f.Gate(security.Kafka, auth.SASLPlaintext))) })
+	r.serving.Go(func() { require.NoError(t, r.server.Serve(r.gated, f.Gate(security.Kafka, auth.SASLPlaintext))) })
 	return r
 }
 

@@ -89,6 +89,7 @@ func (b *losingBackend) Append(context.Context, batch.Batch, partition.AppendOpt
 	return &partition.Append{Pending: b}, nil
 }
 
+func (b *losingBackend) Expedite()                  {}
 func (b *losingBackend) Err() error                 { return partition.ErrNotLeader }
 func (b *losingBackend) Offsets() partition.Offsets { return partition.Offsets{} }
 

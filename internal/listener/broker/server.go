@@ -118,10 +118,8 @@ func (s *Server) budgetsOf(a *api, size int) (bytes *intake, decoded *budget.Bud
 // Serve accepts connections on l and serves each on goroutines of its own. It returns nil after [Server.Shutdown], and an
 // error when the listener fails for good; open connections then stay open. Temporary failures to accept, such as too many
 // open files, are reported and retried. Serve closes l when it returns. Several listeners may be served at the same time.
-func (s *Server) Serve(l net.Listener) error { return s.ServeGated(l, nil) }
-
-// ServeGated is [Server.Serve] for a listener whose clients pass a gate. A nil gate admits everyone to everything.
-func (s *Server) ServeGated(l net.Listener, gate Gate) error {
+// Clients pass the gate. A nil gate admits everyone to everything.
+func (s *Server) Serve(l net.Listener, gate Gate) error {
 	if !s.addListener(l) {
 		_ = l.Close() // it never accepted anyone
 		return nil

@@ -90,7 +90,7 @@ func TestF60_ShutdownResetsConnectionsThatWereNeverAnswered(t *testing.T) {
 	require.NoError(t, err)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
-	r.serving.Go(func() { require.NoError(t, server.Serve(l)) })
+	r.serving.Go(func() { require.NoError(t, server.Serve(l, nil)) })
 	dial := func() *client {
 		nc, err := net.Dial("tcp", l.Addr().String())
 		require.NoError(t, err)
@@ -118,7 +118,7 @@ func TestAfterShutdownNobodyIsServed(t *testing.T) {
 	r := newRig(t)
 	require.NoError(t, r.server.Shutdown(context.Background()))
 	l := newPipeListener()
-	require.NoError(t, r.server.Serve(l))
+	require.NoError(t, r.server.Serve(l, nil))
 	select {
 	case <-l.closed:
 	default:
@@ -144,7 +144,7 @@ func TestServeOutlivesFailuresToAccept(t *testing.T) {
 		failures := 0
 		r := newRig(t, func(o *Options) { o.Events.AcceptFailed = func(net.Addr, error) { failures++ } })
 		start := time.Now()
-		err := r.server.Serve(&brokenListener{newPipeListener(), 10})
+		err := r.server.Serve(&brokenListener{newPipeListener(), 10}, nil)
 		require.ErrorIs(t, err, net.ErrClosed)
 		require.Equal(t, 11, failures)
 		require.Greater(t, time.Since(start), time.Second, "it waits longer and longer")

@@ -4,7 +4,7 @@ import (
 	"path"
 
 	"github.com/tidemark-io/tidemark/internal/engine/logdir"
-	"github.com/tidemark-io/tidemark/internal/engine/partition"
+	"github.com/tidemark-io/tidemark/internal/engine/partition/journal"
 	"github.com/tidemark-io/tidemark/internal/meta"
 )
 
@@ -50,7 +50,7 @@ func (s *StoppedDir) LeftJournals() []string { return s.left }
 
 // inspectJournals reads the journals.
 func (d *dataDir) inspectJournals(view *meta.State) ([]Journal, error) {
-	found, err := partition.InspectJournals(d.FS, d.Path)
+	found, err := journal.Inspect(d.FS, d.Path)
 	if err != nil {
 		return nil, err
 	}

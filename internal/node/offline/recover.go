@@ -17,6 +17,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/engine/group/txn"
 	"github.com/tidemark-io/tidemark/internal/engine/logdir"
 	"github.com/tidemark-io/tidemark/internal/engine/partition"
+	"github.com/tidemark-io/tidemark/internal/engine/partition/journal"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/metastore"
 	"github.com/tidemark-io/tidemark/internal/meta/placement/regression"
@@ -390,9 +391,11 @@ func (d *dataDir) afterReplay() (vfs.FS, error) {
 		return d.FS, err
 	}
 	view := overlay.New(d.FS)
-	done, err := partition.SalvageJournal(view, d.Path, d.JournaledDirs(meta.Empty()), func(file, reason string) {
+	leftAlone := func(file, reason string) {
 		d.problem("%s: a start would not restore its records from the journal: %s", file, reason)
-	})
+	}
+	options := journal.ReplayOptions{FS: view, Dir: d.Path, LeftAlone: leftAlone, Salvage: true}
+	done, err := partition.ReplayJournal(options, d.JournaledDirs(meta.Empty()))
 	if done.Damaged != nil {
 		d.problem("the journal is damaged, and records that were acknowledged just before the stop may be lost; a start restores what is in "+
 			"front of the damage and keeps it: %v", done.Damaged)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/engine/logdir"
 	"github.com/tidemark-io/tidemark/internal/engine/partition"
+	"github.com/tidemark-io/tidemark/internal/engine/partition/journal"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/vfs"
 )
@@ -22,7 +23,7 @@ type StoppedDir struct {
 	journal  error
 	journals []Journal
 	left     []string // journals that were kept before
-	putBack  partition.JournalReplay
+	putBack  journal.Replayed
 	clean    bool
 	changed  bool
 }
@@ -56,7 +57,7 @@ func TakeStoppedOn(ctx context.Context, files vfs.FS, name string, change bool, 
 		return nil, err
 	}
 	s, dir := &StoppedDir{data: d}, d.Root
-	s.left, err = partition.LeftJournals(d.FS, name)
+	s.left, err = journal.Left(d.FS, name)
 	if err == nil {
 		s.clean, err = dir.HasCleanShutdown()
 	}
@@ -80,7 +81,7 @@ func TakeStoppedOn(ctx context.Context, files vfs.FS, name string, change bool, 
 // settle replays the journal. A read-only caller also gets its contents.
 func (s *StoppedDir) settle(ctx context.Context, workers int, change bool, leftAlone func(file, reason string)) error {
 	d := s.data
-	there, err := partition.HasJournal(d.FS, d.Path)
+	there, err := journal.Exists(d.FS, d.Path)
 	if err != nil || !there {
 		return err
 	}
@@ -97,11 +98,8 @@ func (s *StoppedDir) settle(ctx context.Context, workers int, change bool, leftA
 		}
 	}
 	nameless := d.nameless(view)
-	salvage := partition.SalvageJournal
-	if len(nameless) > 0 {
-		salvage = partition.SalvageKnownJournal
-	}
-	done, err := salvage(d.FS, d.Path, d.JournaledDirs(view), leftAlone)
+	options := journal.ReplayOptions{FS: d.FS, Dir: d.Path, LeftAlone: leftAlone, Salvage: true, KeepUnknown: len(nameless) > 0}
+	done, err := partition.ReplayJournal(options, d.JournaledDirs(view))
 	if err != nil {
 		return err
 	}
@@ -133,7 +131,7 @@ func (d *dataDir) nameless(view *meta.State) (names []string) {
 }
 
 // journalProblem says what was not restored from a journal, or returns nil.
-func journalProblem(done partition.JournalReplay, nameless []string) error {
+func journalProblem(done journal.Replayed, nameless []string) error {
 	var problems []error
 	if done.Damaged != nil {
 		problems = append(problems, fmt.Errorf("the journal is damaged, and records that were acknowledged just before the stop may be lost: %w", done.Damaged))
@@ -225,7 +223,7 @@ func (s *StoppedDir) BeforeChange() error {
 		return err
 	}
 	if clean { // a journal is then older than the logs, and is removed before the marker that says so
-		if err := partition.RemoveJournal(s.data.FS, s.data.Path); err != nil {
+		if err := journal.Remove(s.data.FS, s.data.Path); err != nil {
 			return err
 		}
 		if _, err := s.data.Root.TakeCleanShutdown(); err != nil {

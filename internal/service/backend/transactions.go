@@ -31,4 +31,11 @@ type Transactions interface {
 
 	// WriteMarkers appends a marker to partitions that this node leads, and returns a result for each once it is durable.
 	WriteMarkers(ctx context.Context, m partition.Marker, partitions []txn.Partition) []error
+
+	// DurableProducers returns the producers of a partition that this node leads. It shows a transaction that began below an offset
+	// as ended only once its marker is durable.
+	DurableProducers(ctx context.Context, at txn.Partition, below int64) ([]partition.Producer, error)
+
+	// ListShards is List for the partitions of the coordinator's topic whose byte in wanted is not 0. It fails if it cannot list one.
+	ListShards(ctx context.Context, wanted []byte) ([]txn.Record, error)
 }

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/tidemark-io/tidemark/internal/engine/logdir"
-	"github.com/tidemark-io/tidemark/internal/engine/partition"
+	"github.com/tidemark-io/tidemark/internal/engine/partition/journal"
 	"github.com/tidemark-io/tidemark/internal/meta"
 )
 
@@ -54,7 +54,7 @@ func (d *Dir) IsStillOf(dir string, topic meta.TopicID) bool {
 
 // renumberKeptJournal frees the name of a partition if a kept journal has it, by giving that a number no partition can have.
 func (d *Dir) renumberKeptJournal(p logdir.Partition) error {
-	if p.Topic != partition.JournalFile+".left" {
+	if p.Topic != journal.FileName+".left" {
 		return nil
 	}
 	from := d.Root.PartitionPath(p)

@@ -7,7 +7,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/tidemark-io/tidemark/internal/engine/storeretry"
 	"github.com/tidemark-io/tidemark/internal/engine/stream"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/wal"
 )
 
 // retriesEvery limits how often a kind of retry is logged. An unreachable store fails many calls a second.
@@ -70,7 +72,7 @@ func observeEngine(f factory, log *slog.Logger, e *stream.Events) {
 		opened.Inc()
 		log.Info("the stream engine accepts appends", "node", o.Node.ID, "epoch", o.Node.Epoch, "start", o.Start, "took", o.Took)
 	}
-	e.Failed = func(x stream.FailedEvent) {
+	e.Failed = func(x wal.FailedEvent) {
 		if errors.Is(x.Err, stream.ErrFenced) {
 			failed.WithLabelValues("fenced").Inc()
 			log.Error("the stream engine accepts no more appends: another process has taken the node over", "error", x.Err)
@@ -123,7 +125,7 @@ func observeWAL(f factory, log *slog.Logger, e *stream.Events) {
 		riders.Observe(float64(a.Records))
 		bytes.Add(float64(a.Bytes))
 	}
-	e.PutRetried = func(r stream.PutRetriedEvent) {
+	e.PutRetried = func(r wal.PutRetriedEvent) {
 		retries.Inc()
 		if others, ok := again.allow(); ok {
 			log.Warn("a log object of streams could not be stored; it is retried, and appends wait", "key", r.Key, "try", r.Try,
@@ -138,11 +140,11 @@ func observeWAL(f factory, log *slog.Logger, e *stream.Events) {
 		}
 		lost.Inc()
 	}
-	e.WALDeleted = func(d stream.WALDeletedEvent) {
+	e.WALDeleted = func(d wal.WALDeletedEvent) {
 		deleted.Add(float64(len(d.Keys)))
 		log.Debug("log objects of streams removed", "objects", len(d.Keys), "trim", d.Trim)
 	}
-	e.WALDeleteFailed = func(x stream.FailedEvent) {
+	e.WALDeleteFailed = func(x wal.FailedEvent) {
 		deletesFailed.Inc()
 		log.Warn("log objects of streams could not be deleted; it is retried", "error", x.Err)
 	}
@@ -175,7 +177,7 @@ func observeUploads(f factory, log *slog.Logger, e *stream.Events) {
 				u.Delay, "error", u.Err, "others", others)
 		}
 	}
-	e.ReadRetried = func(r stream.StoreRetriedEvent) {
+	e.ReadRetried = func(r storeretry.StoreRetriedEvent) {
 		readRetries.Inc()
 		if others, ok := reads.allow(); ok {
 			log.Warn("a read of streams failed and is retried", "call", r.Op, "key", r.Key, "try", r.Try, "delay",
@@ -210,14 +212,14 @@ func observeCompaction(f factory, log *slog.Logger, e *stream.Events) {
 		log.Debug("objects of streams compacted", "kind", c.Kind, "stream", c.Stream, "sources", c.Sources, "outputs", c.Outputs,
 			"read", c.BytesRead, "written", c.BytesWritten, "excluded", c.Excluded, "took", c.Took)
 	}
-	e.CompactionRetried = func(r stream.StoreRetriedEvent) {
+	e.CompactionRetried = func(r storeretry.StoreRetriedEvent) {
 		retries.Inc()
 		if others, ok := again.allow(); ok {
 			log.Warn("a store call of a compaction of streams failed and is retried", "call", r.Op, "key", r.Key, "try", r.Try,
 				"delay", r.Delay, "error", r.Err, "others", others)
 		}
 	}
-	e.CompactionFailed = func(x stream.FailedEvent) {
+	e.CompactionFailed = func(x wal.FailedEvent) {
 		failures.Inc()
 		log.Warn("a compaction of streams failed; it is retried later", "error", x.Err)
 	}

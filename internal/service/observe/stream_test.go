@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/engine/stream"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/wal"
 	"github.com/tidemark-io/tidemark/objstore"
 )
 
@@ -30,7 +31,7 @@ func TestF58_RetriesOfUploadsAreCountedAndToldNowAndThen(t *testing.T) {
 		e.UploadRetried(stream.UploadRetriedEvent{Step: "write", Key: "data/1", Try: try + 1, Delay: time.Second, Err: errDisk})
 	}
 	e.UploadRetried(stream.UploadRetriedEvent{Step: "commit", Try: 1, Err: errDisk})
-	e.PutRetried(stream.PutRetriedEvent{Key: "wal/1", Try: 1, Delay: time.Second, Err: errDisk})
+	e.PutRetried(wal.PutRetriedEvent{Key: "wal/1", Try: 1, Delay: time.Second, Err: errDisk})
 	e.PutHedged(true)
 	require.Equal(t, map[string]float64{
 		`tidemark_stream_wal_put_hedges_total{outcome="won"}`: 1,
@@ -48,8 +49,8 @@ func TestFencesAndFailuresOfStreamEnginesAreToldApart(t *testing.T) {
 	r := newRig()
 	e := Streams(r.registry, r.log).Engine
 	e.Opened(stream.OpenedEvent{Node: catalog.Node{ID: 1, Epoch: 4}, Start: 64, Took: time.Second})
-	e.Failed(stream.FailedEvent{Err: fmt.Errorf("%w: %w", stream.ErrWALFailed, stream.ErrFenced)})
-	e.Failed(stream.FailedEvent{Err: fmt.Errorf("%w: %w", stream.ErrWALFailed, errDisk)})
+	e.Failed(wal.FailedEvent{Err: fmt.Errorf("%w: %w", stream.ErrWALFailed, stream.ErrFenced)})
+	e.Failed(wal.FailedEvent{Err: fmt.Errorf("%w: %w", stream.ErrWALFailed, errDisk)})
 	require.Equal(t, map[string]float64{
 		`tidemark_stream_engine_starts_total`:                    1,
 		`tidemark_stream_engine_failures_total{reason="fenced"}`: 1,
@@ -69,8 +70,8 @@ func TestF78_LeftoversAreCountedUntilTheyAreGone(t *testing.T) {
 		return StreamState{Streams: 2, Objects: 3, SetObjects: 4, Destroyed: 5, DeadLogs: 1, StoreCalls: 6, StoreWaiting: 7}
 	})
 	e.Cleaned(stream.CleanedEvent{Expired: 1, Deleted: 7, Failed: 2, Err: errDisk, Took: time.Second})
-	e.WALDeleted(stream.WALDeletedEvent{Keys: []string{"a", "b"}, Trim: 9})
-	e.WALDeleteFailed(stream.FailedEvent{Err: errDisk})
+	e.WALDeleted(wal.WALDeletedEvent{Keys: []string{"a", "b"}, Trim: 9})
+	e.WALDeleteFailed(wal.FailedEvent{Err: errDisk})
 	require.Equal(t, map[string]float64{
 		`tidemark_stream_streams`: 2, `tidemark_stream_objects`: 3, `tidemark_stream_set_objects`: 4,
 		`tidemark_stream_objects_destroyed`: 5, `tidemark_stream_dead_logs`: 1,

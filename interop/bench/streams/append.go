@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/engine/stream"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 )
 
 // payload is bytes that do not compress.
@@ -39,7 +40,7 @@ func measureLone(ctx context.Context, o options, b *bucket, r *report) error {
 		return err
 	}
 	record := payload(1024)
-	object := payload(1024 + 24 + stream.RecordHeaderSize + stream.WALHeaderSize)
+	object := payload(1024 + 24 + format.RecordHeaderSize + format.WALHeaderSize)
 	var bare, appends latencies
 	var asked int64
 	for i := range o.lone {

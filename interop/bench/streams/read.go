@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/engine/stream"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/objstore"
 )
 
@@ -126,7 +127,7 @@ func dataObjects(ctx context.Context, s *counted) ([]objstore.Info, error) {
 			return nil, err
 		}
 		for _, info := range page.Objects {
-			if _, err := stream.ParseDataKey(stream.DefaultNamespace, info.Key); err == nil {
+			if _, err := format.ParseDataKey(format.DefaultNamespace, info.Key); err == nil {
 				objects = append(objects, info)
 			}
 		}

@@ -21,6 +21,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/testing/objstoretest"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/objstore/cloud"
+	"github.com/tidemark-io/tidemark/objstore/internal/cloudstore"
 )
 
 func open(t *testing.T, url string) *cloud.Store {
@@ -58,7 +59,7 @@ func TestTheMemoryBucketOfTheLibraryPassesTheSuite(t *testing.T) {
 
 func newStore(t *testing.T, bucket *blob.Bucket) *cloud.Store {
 	t.Helper()
-	s, err := cloud.New(bucket, "blob://test", cloud.Options{})
+	s, err := cloudstore.FromBucket(bucket, "blob://test", cloud.Options{})
 	require.NoError(t, err)
 	return s
 }

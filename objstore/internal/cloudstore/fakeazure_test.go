@@ -21,6 +21,7 @@ import (
 	"gocloud.dev/blob/azureblob"
 
 	"github.com/tidemark-io/tidemark/objstore/cloud"
+	"github.com/tidemark-io/tidemark/objstore/internal/cloudstore"
 )
 
 // fakeAzure is one container of an account with a hierarchical namespace. A key's folders come with it and outlast it, listings
@@ -51,7 +52,7 @@ func openAzure(t *testing.T, handler http.Handler) *cloud.Store {
 	require.NoError(t, err)
 	bucket, err := azureblob.OpenBucket(t.Context(), client, nil)
 	require.NoError(t, err)
-	s, err := cloud.New(bucket, "azblob://box", cloud.Options{PartBytes: cloud.MinPartBytes})
+	s, err := cloudstore.FromBucket(bucket, "azblob://box", cloud.Options{PartBytes: cloud.MinPartBytes})
 	require.NoError(t, err)
 	return s
 }

@@ -85,6 +85,9 @@ type Pending interface {
 
 	// Err returns the failure, or nil, once Done is closed.
 	Err() error
+
+	// Expedite says that a client is blocked until then, so the log may stop waiting for more records. It never blocks.
+	Expedite()
 }
 
 // KeyValue is a record. A nil value is a tombstone.

@@ -76,14 +76,10 @@ func (s *Shard) track(pending Pending, err error) error {
 	return err
 }
 
-// Expedite says that a client is blocked until what was appended so far is durable. It is passed on to a [Pending] that has a
-// method of this name, whose log may then stop waiting for more records.
+// Expedite says that a client is blocked until what was appended so far is durable. It never blocks.
 func (s *Shard) Expedite() {
-	if len(s.flying) == 0 {
-		return
-	}
-	if pending, ok := s.flying[len(s.flying)-1].pending.(interface{ Expedite() }); ok {
-		pending.Expedite()
+	if len(s.flying) > 0 {
+		s.flying[len(s.flying)-1].pending.Expedite()
 	}
 }
 

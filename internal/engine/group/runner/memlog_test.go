@@ -41,6 +41,8 @@ type memAppend struct {
 
 func (a *memAppend) Done() <-chan struct{} { return a.done }
 
+func (*memAppend) Expedite() {}
+
 func (a *memAppend) Err() error { return a.err }
 
 func newMemLog() *memLog { return &memLog{max: 1 << 20} }

@@ -271,6 +271,8 @@ func (c *leadershipCheck) Done() <-chan struct{} { return c.done }
 
 func (c *leadershipCheck) Err() error { return c.err }
 
+func (*leadershipCheck) Expedite() {}
+
 // checkLeadership holds later replies until the log has confirmed that no other node leads it. If one does, the shard ends.
 func (s *Shard) checkLeadership() {
 	s.isFresh = true

@@ -36,6 +36,9 @@ func (c *Commit) Done() <-chan struct{} { return c.done }
 // Err is the result of the write, once Done is closed.
 func (c *Commit) Err() error { return c.err }
 
+// Expedite does nothing, since the write goes through a coordinator.
+func (*Commit) Expedite() {}
+
 // queue is a share-partition during one leader epoch, while sessions use it. Memory changes first; if a write fails, the queue
 // stops and its successor starts from what the coordinator has.
 type queue struct {
@@ -179,12 +182,12 @@ func (q *queue) startOffset(ctx context.Context, settings Settings, o partition.
 		return o.LogStart, nil
 	}
 	if settings.StartAt != partition.Latest {
-		if found, err := q.log.ListOffsetContext(ctx, settings.StartAt, settings.Isolation); err != nil || found.Offset >= 0 {
+		if found, err := q.log.ListOffset(ctx, settings.StartAt, settings.Isolation); err != nil || found.Offset >= 0 {
 			return found.Offset, err
 		}
 	}
 	// On a scheduled topic this is the first record that is not due, so no job that is still to come is skipped.
-	found, err := q.log.ListOffsetContext(ctx, partition.Latest, settings.Isolation)
+	found, err := q.log.ListOffset(ctx, partition.Latest, settings.Isolation)
 	return min(found.Offset, o.HighWatermark), err
 }
 

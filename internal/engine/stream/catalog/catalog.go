@@ -235,6 +235,3 @@ func (a Attributes) IsComposite() bool { return a&kindMask == Composite }
 
 // Bucket returns the index of the bucket that holds the object.
 func (a Attributes) Bucket() int16 { return int16(a >> 2) }
-
-// IsDeepDelete reports whether the object was marked for deep deletion.
-func (a Attributes) IsDeepDelete() bool { return a&deepDelete != 0 }

@@ -12,6 +12,9 @@ type View interface {
 	// was ahead, and then the times of objects go back with it.
 	ClockMs() int64
 
+	// CompactsClosedStreams reports whether the catalog accepts compactions of closed streams.
+	CompactsClosedStreams() bool
+
 	// Node describes a registered node.
 	Node(id NodeID) (NodeState, bool)
 

@@ -81,12 +81,6 @@ func (r Record) appendHeader(b []byte) []byte {
 	return binary.BigEndian.AppendUint32(b, uint32(len(r.Payload)))
 }
 
-// DecodeRecord decodes the record at the front of b, which lies at a position of an object, and returns what follows it
-// (REC-2).
-func DecodeRecord(object string, position int64, b []byte) (r Record, rest []byte, err error) {
-	return decodeRecord(Source{object, position}, b)
-}
-
 func decodeRecord(s Source, b []byte) (r Record, rest []byte, err error) {
 	if len(b) < RecordHeaderSize {
 		return r, nil, s.Short("record", RecordHeaderSize, len(b))

@@ -12,8 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/engine/lake/laketest"
-	"github.com/tidemark-io/tidemark/internal/engine/stream"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch/arrowtest"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/service/table/tablethost/hosttest"
@@ -266,7 +266,7 @@ func TestAPurgeErasesAnUploadThatWasNeverCommitted(t *testing.T) {
 		reserved, err := r.node.Meta.Do(r.ctx, meta.PrepareObjects{Node: node.ID, NodeEpoch: node.Epoch, Count: 2, TTLMs: (24 * time.Hour).Milliseconds()})
 		require.NoError(r, err)
 		stored := catalog.ObjectID(reserved.ID)
-		require.NoError(r, r.node.Objects().Put(r.ctx, stream.DataKey(stream.DefaultNamespace, stored), []byte(secret)))
+		require.NoError(r, r.node.Objects().Put(r.ctx, format.DataKey(format.DefaultNamespace, stored), []byte(secret)))
 
 		require.Empty(r, r.purge().Left)
 		require.Empty(r, r.holders(secret))

@@ -232,7 +232,7 @@ func (f *fetcher) apply(c *cursor, p *kmsg.FetchResponseTopicPartition, wakeups 
 			"partition", c.log.String(), "log_end", c.at.LogEnd, "leader_log_start", p.LogStartOffset)
 		return nil
 	}
-	return replica.AppendWith(wakeups, c.at, p.RecordBatches, p.HighWatermark, p.LogStartOffset)
+	return replica.Append(wakeups, c.at, p.RecordBatches, p.HighWatermark, p.LogStartOffset)
 }
 
 // outcome makes a partition back off after an error.

@@ -146,7 +146,7 @@ func (c *commit) setExtent(l *partition.Log) {
 	if c.share {
 		return
 	}
-	if due, err := l.ListOffset(partition.Latest, partition.ReadUncommitted); err == nil {
+	if due, err := l.ListOffset(context.Background(), partition.Latest, partition.ReadUncommitted); err == nil {
 		c.End = due.Offset // on a scheduled topic, the first record that is not due
 	}
 }
@@ -162,7 +162,7 @@ func (h *Host) readLocal(ctx context.Context, offsets map[lag.Partition]int64, m
 		if err != nil || l.Config().Storage == topicconfig.StorageChangelog || ctx.Err() != nil { // a changelog has no markers
 			continue
 		}
-		if read, err := l.ReadContext(noWait, offset, partition.ReadUncommitted, maxBytes, false); err == nil {
+		if read, err := l.Read(noWait, offset, partition.ReadUncommitted, maxBytes, false); err == nil {
 			batches[p], _ = read.Records.AppendTo(nil) // the log reports a failed read
 			read.Records.Release()
 		}

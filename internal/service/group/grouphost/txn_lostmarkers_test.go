@@ -99,6 +99,7 @@ type lossyLog struct {
 type put chan struct{}
 
 func (p put) Done() <-chan struct{} { return p }
+func (put) Expedite()               {}
 func (put) Err() error              { return nil }
 
 // openIn returns the first offset of the open transaction, or -1.

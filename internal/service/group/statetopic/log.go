@@ -57,7 +57,7 @@ func (l Log) replay(ctx context.Context, o partition.Offsets, visit func(runner.
 		if err := ctx.Err(); err != nil {
 			return context.Cause(ctx)
 		}
-		read, err := l.log.ReadContext(ctx, next, partition.ReadUncommitted, replayAtOnce, true)
+		read, err := l.log.Read(ctx, next, partition.ReadUncommitted, replayAtOnce, true)
 		if err != nil {
 			return err
 		}

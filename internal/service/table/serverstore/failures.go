@@ -8,6 +8,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/base/failing"
 	"github.com/tidemark-io/tidemark/internal/engine/stream"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/wal"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/service/table/streamhost"
 )
@@ -17,15 +18,15 @@ func trackFailures(e stream.Events, tracker *failing.Tracker, log *meta.Log, c s
 	upload := failing.Task{Kind: failing.Upload, Part: "rows of the WAL"}
 	e.Uploaded = both(e.Uploaded, func(stream.UploadedEvent) { tracker.Report(upload, 0, nil) })
 	e.UploadRetried = both(e.UploadRetried, func(u stream.UploadRetriedEvent) { tracker.Report(upload, u.Delay, u.Err) })
-	e.Failed = both(e.Failed, func(f stream.FailedEvent) {
+	e.Failed = both(e.Failed, func(f wal.FailedEvent) {
 		if _, isUpload := errors.AsType[*stream.UploadError](f.Err); isUpload {
 			tracker.Report(upload, time.Minute, f.Err)
 		}
 	})
 
 	trim := failing.Task{Kind: failing.GarbageCollection, Part: "WAL objects"}
-	e.WALDeleted = both(e.WALDeleted, func(stream.WALDeletedEvent) { tracker.Report(trim, 0, nil) })
-	e.WALDeleteFailed = both(e.WALDeleteFailed, func(f stream.FailedEvent) { tracker.Report(trim, time.Minute, f.Err) })
+	e.WALDeleted = both(e.WALDeleted, func(wal.WALDeletedEvent) { tracker.Report(trim, 0, nil) })
+	e.WALDeleteFailed = both(e.WALDeleteFailed, func(f wal.FailedEvent) { tracker.Report(trim, time.Minute, f.Err) })
 
 	defaults := stream.DefaultConfig()
 	compactInterval := max(cmp.Or(c.CompactInterval, defaults.CompactInterval), cmp.Or(c.CompactMajorInterval, defaults.CompactMajorInterval))

@@ -6,8 +6,8 @@ import (
 	"fmt"
 
 	"github.com/tidemark-io/tidemark/internal/engine/logdir"
-	"github.com/tidemark-io/tidemark/internal/engine/stream"
 	streamcatalog "github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/objstore"
 )
@@ -140,14 +140,14 @@ func (s *Host) checkUnmarked(ctx context.Context) error {
 		if node.WALEpoch < 0 {
 			continue
 		}
-		missing = stream.WALPrefix{Cluster: s.log.ClusterID(), Node: streamcatalog.NodeID(node.ID)}.String()
+		missing = format.WALPrefix{Cluster: s.log.ClusterID(), Node: streamcatalog.NodeID(node.ID)}.String()
 		holds, err := holdsAny(ctx, s.store, missing)
 		if holds || err != nil {
 			return err
 		}
 	}
 	if id, size, known := anyObject(view); known {
-		missing = stream.DataKey(stream.DefaultNamespace, id)
+		missing = format.DataKey(format.DefaultNamespace, id)
 		info, err := s.store.Head(ctx, missing)
 		if err == nil && info.Size == size || err != nil && !errors.Is(err, objstore.ErrNotFound) {
 			return err

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/engine/stream"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/vfs"
 )
 
@@ -84,7 +85,7 @@ func (s StreamConfig) check(made stream.Config) error {
 	}
 	refuse(s.StoreInflight < 0, "store.inflight", s.StoreInflight, "at least 1")
 	refuse(made.WALInflight < 1 || made.WALInflight > 64, "wal.inflight", made.WALInflight, "1 to 64")
-	refuse(made.WALBatchBytes > stream.Window, "wal.batch_bytes", made.WALBatchBytes, "at most %d", stream.Window)
+	refuse(made.WALBatchBytes > format.Window, "wal.batch_bytes", made.WALBatchBytes, "at most %d", format.Window)
 	refuse(int64(made.WALBatchBytes) > made.CacheWALSize, "wal.batch_bytes", made.WALBatchBytes,
 		"at most cache.wal_size, which is %d", made.CacheWALSize)
 	net := cmp.Or(s.NetBandwidth, DefaultNetBandwidth)

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/engine/stream"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/metatest"
 	"github.com/tidemark-io/tidemark/internal/testing/faultstore"
@@ -109,7 +110,7 @@ func TestMP9_AHolderOfTheLeaseThatWasPausedAmidATakeOverDoesNoHarmWhenItGoesOn(t
 		"before the fence": func(op faultstore.Op) bool { return op.Kind == objstore.OpList && op.Key == streamcatalogPrefix(2) },
 		"behind the fence": faultstore.Matching(objstore.OpGet, streamcatalogPrefix(2)+"*/wal/*"),
 		"before its commit": func(op faultstore.Op) bool {
-			_, err := stream.ParseDataKey(stream.DefaultNamespace, op.Key)
+			_, err := format.ParseDataKey(format.DefaultNamespace, op.Key)
 			return err == nil && op.IsWrite()
 		},
 	} {
@@ -197,7 +198,7 @@ func TestTheHolderOfTheLeaseCleansAlthoughNobodyAsksItForAStream(t *testing.T) {
 	page, err := bucket.Open().List(t.Context(), objstore.ListRequest{})
 	require.NoError(t, err)
 	for _, o := range page.Objects {
-		_, err := stream.ParseDataKey(stream.DefaultNamespace, o.Key)
+		_, err := format.ParseDataKey(format.DefaultNamespace, o.Key)
 		require.Error(t, err, "%s is left", o.Key)
 	}
 }

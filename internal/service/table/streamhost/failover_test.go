@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/engine/stream"
 	streamcatalog "github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/metatest"
 	"github.com/tidemark-io/tidemark/internal/testing/faultstore"
@@ -166,7 +167,7 @@ func TestATakeOverThatFailsIsTriedAgain(t *testing.T) {
 
 // streamcatalogPrefix is what the keys of a node's log begin with.
 func streamcatalogPrefix(id streamcatalog.NodeID) string {
-	return stream.WALPrefix{Cluster: "c", Node: id}.String()
+	return format.WALPrefix{Cluster: "c", Node: id}.String()
 }
 
 func TestATakeOverEndsWithTheLeaseAndTheNextHolderDoesIt(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/engine/stream"
 	streamcatalog "github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/wal"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/objstore"
 )
@@ -93,7 +94,7 @@ func (s *Host) cleanLog(life context.Context, id streamcatalog.NodeID) (again ti
 		}
 	}
 	if tell := s.tell().Engine.WALDeleteFailed; err != nil && tell != nil && life.Err() == nil {
-		tell(stream.FailedEvent{Err: fmt.Errorf("deleting what is left of write-ahead log %d: %w", id, err)})
+		tell(wal.FailedEvent{Err: fmt.Errorf("deleting what is left of write-ahead log %d: %w", id, err)})
 	}
 	return again, err
 }

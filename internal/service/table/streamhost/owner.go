@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tidemark-io/tidemark/internal/engine/stream"
 	streamcatalog "github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/objstore"
 )
@@ -139,7 +139,7 @@ func (s *Host) ownKeys(keys []string) []string {
 	}
 	view := s.log.View()
 	return slices.DeleteFunc(slices.Clone(keys), func(key string) bool {
-		id, err := stream.ParseDataKey(stream.DefaultNamespace, key)
+		id, err := format.ParseDataKey(format.DefaultNamespace, key)
 		return err == nil && (shared.doubtful[id] || view.IsPrepared(id))
 	})
 }

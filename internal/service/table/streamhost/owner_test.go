@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/engine/stream"
 	streamcatalog "github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/metatest"
 	"github.com/tidemark-io/tidemark/internal/meta/storecatalog"
@@ -57,7 +58,7 @@ func TestAClusterThatSharesAStoreAlreadyWarnsAndKeepsTheOthersObjects(t *testing
 	require.NoError(t, err)
 	require.Contains(t, n.Warnings()[0], "shared with cluster first")
 
-	key := stream.DataKey(stream.DefaultNamespace, 0)
+	key := format.DataKey(format.DefaultNamespace, 0)
 	require.NoError(t, e.Clean(t.Context()))
 	require.NoError(t, n.options(n.placeOf(WALRecord{})).Data.Delete(t.Context(), key), "as after a failed upload")
 	_, err = open().Head(t.Context(), key)

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tidemark-io/tidemark/internal/engine/stream"
 	streamcatalog "github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/storecatalog"
 	"github.com/tidemark-io/tidemark/objstore"
@@ -49,7 +49,7 @@ func highestObject(ctx context.Context, store objstore.Store) (highest streamcat
 	objects, err := objstore.ListAll(ctx, store.List, "")
 	highest = streamcatalog.NoObject
 	for _, o := range objects {
-		if id, err := stream.ParseDataKey(stream.DefaultNamespace, o.Key); err == nil && id > highest {
+		if id, err := format.ParseDataKey(format.DefaultNamespace, o.Key); err == nil && id > highest {
 			highest, written = id, o.Modified
 		}
 	}

@@ -75,7 +75,7 @@ func (r rig) replicate(highWatermark int64) partition.Position {
 	replica := r.log(orders, 0).Replica()
 	at, err := replica.Position(r.Context())
 	require.NoError(r, err)
-	require.NoError(r, replica.Append(at, hostingtest.Batch(r.T, 0), highWatermark, 0))
+	require.NoError(r, replica.Append(nil, at, hostingtest.Batch(r.T, 0), highWatermark, 0))
 	at, err = replica.Position(r.Context())
 	require.NoError(r, err)
 	return at

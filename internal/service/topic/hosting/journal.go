@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/tidemark-io/tidemark/internal/engine/partition"
+	"github.com/tidemark-io/tidemark/internal/engine/partition/journal"
 	"github.com/tidemark-io/tidemark/vfs"
 )
 
@@ -31,7 +32,7 @@ func (s *Set) dropStaleJournal() error {
 	if err != nil || !clean {
 		return err
 	}
-	return partition.RemoveJournal(s.data.FS, s.data.Path)
+	return journal.Remove(s.data.FS, s.data.Path)
 }
 
 // settleJournal restores records that a power cut took from the logs and that the journal kept.
@@ -42,12 +43,13 @@ func (s *Set) settleJournal(ctx context.Context) (err error) {
 	_, replayed := s.env.Traces.Work(ctx, "replaying the journal")
 	defer func() { replayed(err) }()
 	find := s.data.JournaledDirs(s.meta.View())
-	done, err := partition.SalvageJournal(s.data.FS, s.data.Path, find, func(file, reason string) {
+	leftAlone := func(file, reason string) {
 		s.env.Log.Error("records in the journal could not be restored to their log", "file", file, "reason", reason)
-	})
+	}
+	done, err := partition.ReplayJournal(journal.ReplayOptions{FS: s.data.FS, Dir: s.data.Path, LeftAlone: leftAlone, Salvage: true}, find)
 	if done.Damaged != nil {
 		s.env.Metrics.FilesSetAside.Inc()
-		s.data.NoteQuarantined(partition.JournalFile)
+		s.data.NoteQuarantined(journal.FileName)
 		s.env.Log.Error("the journal is damaged: records that were acknowledged just before the stop may be lost", "file", done.Kept,
 			"reason", done.Damaged)
 	}

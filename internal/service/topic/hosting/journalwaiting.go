@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/engine/logdir"
 	"github.com/tidemark-io/tidemark/internal/engine/partition"
+	"github.com/tidemark-io/tidemark/internal/engine/partition/journal"
 )
 
 // After a power cut on a full disk there may be no room for the records that only the journal has, and a disk may fail the
@@ -37,7 +38,7 @@ type journalWaits struct {
 }
 
 // waitForSpace records what a replay has left.
-func (w *journalWaits) waitForSpace(find func(topic [16]byte, index int32) (string, bool), done partition.JournalReplay) {
+func (w *journalWaits) waitForSpace(find func(topic [16]byte, index int32) (string, bool), done journal.Replayed) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.find, w.lacking = find, map[string]error{}
@@ -83,9 +84,10 @@ func (s *Set) putBackWaiting() bool {
 		dir, ok := s.waits.find(topic, index)
 		return dir, ok && slices.Contains(dirs, dir) && s.data.IsStillOf(dir, topic)
 	}
-	done, err := partition.ReplayWaiting(s.data.FS, s.data.Path, find, func(file, reason string) {
+	leftAlone := func(file, reason string) {
 		s.env.Log.Error("records in the journal could not be restored to their log", "file", file, "reason", reason)
-	})
+	}
+	done, err := partition.ReplayJournal(journal.ReplayOptions{FS: s.data.FS, Dir: s.data.Path, LeftAlone: leftAlone, Salvage: true, Waiting: true}, find)
 	if err != nil {
 		s.env.Log.Error("the journal that waits for space could not be replayed", "error", err)
 		return false

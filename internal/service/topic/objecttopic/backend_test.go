@@ -88,7 +88,7 @@ func (f *fixture) append(o batch.BuilderOptions, records ...batch.Record) (*part
 func (f *fixture) records(maxBytes int) []batch.Record {
 	all, at := []batch.Record{}, f.log.Offsets()
 	for next := at.LogStart; next < at.HighWatermark; {
-		read, err := f.log.Read(next, partition.ReadCommitted, maxBytes, true)
+		read, err := f.log.Read(context.Background(), next, partition.ReadCommitted, maxBytes, true)
 		require.NoError(f.t, err)
 		data, _ := read.Records.AppendTo(nil)
 		require.NotEmpty(f.t, data)
@@ -165,7 +165,7 @@ func TestRecordsAndLookupsMatchAModelThroughCrashes(t *testing.T) {
 				if i := slices.IndexFunc(model, func(r batch.Record) bool { return r.Timestamp >= atLeast }); i >= 0 {
 					want = model[i]
 				}
-				found, err := f.log.ListOffset(asked, partition.ReadUncommitted)
+				found, err := f.log.ListOffset(context.Background(), asked, partition.ReadUncommitted)
 				require.NoError(t, err)
 				require.Equal(t, []int64{want.Offset, want.Timestamp}, []int64{found.Offset, found.Timestamp}, "seed %d", seed)
 			}
@@ -183,7 +183,7 @@ func TestAnArrowBatchIsFoundByItsAppendTimeBeforeOlderRecords(t *testing.T) {
 	f.set("message.timestamp.type", "CreateTime")
 	f.appendDated(-time.Hour, -time.Hour)
 
-	found, err := f.log.ListOffset(first.AppendTime, partition.ReadUncommitted)
+	found, err := f.log.ListOffset(context.Background(), first.AppendTime, partition.ReadUncommitted)
 	require.NoError(t, err)
 	require.EqualValues(t, 0, found.Offset)
 }

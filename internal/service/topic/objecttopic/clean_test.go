@@ -112,7 +112,7 @@ func TestAProducersSequenceSurvivesCompaction(t *testing.T) {
 		l.advance(5 * time.Millisecond)
 		l.put("c=1")
 		for _, ts := range []int64{start + 1, partition.MaxTimestamp} {
-			found, err := l.log.ListOffset(ts, partition.ReadCommitted)
+			found, err := l.log.ListOffset(context.Background(), ts, partition.ReadCommitted)
 			require.NoError(l, err)
 			require.EqualValues(l, 4, found.Offset)
 		}

@@ -1,6 +1,7 @@
 package objecttopic
 
 import (
+	"context"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -20,7 +21,7 @@ import (
 
 // fetch returns the batches of one read, and the aborted transactions among them.
 func (f *fixture) fetch(from int64, iso partition.Isolation, maxBytes int) (batches []batch.Batch, _ []partition.AbortedTxn) {
-	read, err := f.log.Read(from, iso, maxBytes, true)
+	read, err := f.log.Read(context.Background(), from, iso, maxBytes, true)
 	require.NoError(f.t, err)
 	data, err := read.Records.AppendTo(nil)
 	require.NoError(f.t, err)
@@ -295,7 +296,7 @@ func TestCopiedBatchesKeepOffsetsGapsAndTransactions(t *testing.T) {
 	for _, maxBytes := range []int{1, 1 << 20} {
 		require.Equal(t, []int64{far}, f.committed(start, maxBytes))
 	}
-	found, err := f.log.ListOffset(start+6, partition.ReadUncommitted)
+	found, err := f.log.ListOffset(context.Background(), start+6, partition.ReadUncommitted)
 	require.NoError(t, err)
 	require.Equal(t, partition.ListedOffset{Offset: far, Timestamp: far, LeaderEpoch: 9}, found)
 
@@ -337,7 +338,7 @@ func TestScheduledRecordsMatchAModelAndOutliveRetention(t *testing.T) {
 			require.NoError(t, err)
 		}
 		if step%3 == 0 {
-			latest, err := f.log.ListOffset(partition.Latest, partition.ReadUncommitted)
+			latest, err := f.log.ListOffset(context.Background(), partition.Latest, partition.ReadUncommitted)
 			require.NoError(t, err)
 			require.EqualValues(t, slices.IndexFunc(append(due, now+1), func(ts int64) bool { return ts > now }), latest.Offset)
 		}

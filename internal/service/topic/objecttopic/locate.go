@@ -8,6 +8,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/engine/partition"
 	"github.com/tidemark-io/tidemark/internal/engine/stream"
+	streamformat "github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/meta"
 )
@@ -37,7 +38,7 @@ func (h *Host) Locate(id meta.TopicID, index int32, from, to int64, iso partitio
 	if b == nil || b.log != log || b.readOnly() {
 		return Located{}, errOnlyLeader
 	}
-	bounds, err := log.ReadContext(h.noWait, from, iso, 0, false)
+	bounds, err := log.Read(h.noWait, from, iso, 0, false)
 	if err != nil {
 		return Located{}, err
 	}
@@ -70,7 +71,7 @@ func (h *Host) Locate(id meta.TopicID, index int32, from, to int64, iso partitio
 
 // KafkaBatches verifies the stored records of an object topic that hold [from, to), and returns a copy of about maxBytes of them,
 // as the leader would send them.
-func KafkaBatches(ctx context.Context, records []stream.Record, from, to int64, maxBytes int) ([]byte, error) {
+func KafkaBatches(ctx context.Context, records []streamformat.Record, from, to int64, maxBytes int) ([]byte, error) {
 	var stored []arrowbatch.Batch
 	size := 0
 	for _, r := range records {

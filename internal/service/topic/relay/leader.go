@@ -75,7 +75,7 @@ func positionOf(log *partition.Log) position {
 	if log == nil {
 		return gone
 	}
-	bounds, err := log.Read(log.Offsets().HighWatermark, partition.ReadUncommitted, 0, false)
+	bounds, err := log.Read(context.Background(), log.Offsets().HighWatermark, partition.ReadUncommitted, 0, false)
 	if err != nil {
 		return gone
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/engine/stream"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog/catalogtest"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/internal/service"
 	"github.com/tidemark-io/tidemark/internal/testing/orders"
 	"github.com/tidemark-io/tidemark/internal/testing/sweep"
@@ -28,7 +29,7 @@ type scene struct {
 	former  *stream.Stream // at A
 
 	mu    sync.Mutex
-	shown []stream.Record
+	shown []format.Record
 }
 
 func (s *scene) must(err error) {

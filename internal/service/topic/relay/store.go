@@ -9,6 +9,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/readcache"
 	"github.com/tidemark-io/tidemark/internal/engine/stream"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/objstore"
 )
 
@@ -47,7 +48,7 @@ func (s *store) isUsable() bool {
 	return s.failures < storeFailures || time.Since(s.failedAt) > storePause
 }
 
-func (s *store) read(ctx context.Context, at stream.Location, from int64, maxBytes int) (records []stream.Record, err error) {
+func (s *store) read(ctx context.Context, at stream.Location, from int64, maxBytes int) (records []format.Record, err error) {
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
 	defer func() { s.count(err) }()
@@ -55,7 +56,7 @@ func (s *store) read(ctx context.Context, at stream.Location, from int64, maxByt
 	if err != nil {
 		return nil, err
 	}
-	objects := make([][]stream.Record, len(at.WAL))
+	objects := make([][]format.Record, len(at.WAL))
 	errs := make([]error, len(at.WAL))
 	var gets sync.WaitGroup
 	for i, o := range at.WAL {
@@ -69,14 +70,14 @@ func (s *store) read(ctx context.Context, at stream.Location, from int64, maxByt
 }
 
 // readWAL gets an object once for all partitions and consumers.
-func (s *store) readWAL(ctx context.Context, engine *stream.Engine, o stream.WALObject) ([]stream.Record, error) {
+func (s *store) readWAL(ctx context.Context, engine *stream.Engine, o stream.WALObject) ([]format.Record, error) {
 	type key struct {
 		node   catalog.Node
 		window int64
 	}
-	return readcache.Get(ctx, s.objects, readcache.Request[[]stream.Record]{
+	return readcache.Get(ctx, s.objects, readcache.Request[[]format.Record]{
 		Key: key{o.Node, o.Window}, Size: o.Size,
-		Load: func(ctx context.Context) ([]stream.Record, int64, error) {
+		Load: func(ctx context.Context) ([]format.Record, int64, error) {
 			records, err := engine.ReadWAL(ctx, o)
 			size := 0
 			for _, r := range records {
@@ -87,7 +88,7 @@ func (s *store) readWAL(ctx context.Context, engine *stream.Engine, o stream.WAL
 	})
 }
 
-// recordOverhead is about what a record of a WAL object takes beside its payload: its frame and its [stream.Record].
+// recordOverhead is about what a record of a WAL object takes beside its payload: its frame and its [format.Record].
 const recordOverhead = 128
 
 // count notes the outcome of a read. Records that were uploaded, trimmed or deleted meanwhile say nothing about the store.

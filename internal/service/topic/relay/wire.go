@@ -9,6 +9,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/engine/partition"
 	"github.com/tidemark-io/tidemark/internal/engine/stream"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/service/topic/objecttopic"
 )
@@ -204,7 +205,7 @@ func decodeLocations(b []byte, reads int) ([]*objecttopic.Located, error) {
 		at := &objecttopic.Located{Location: stream.Location{Stream: catalog.StreamID(id), End: d.number(), Index: uint64(d.number())}}
 		for range d.length(4) {
 			node := catalog.Node{ID: catalog.NodeID(d.number()), Epoch: d.number()}
-			at.WAL = append(at.WAL, stream.WALObject{Node: node, Window: d.number(), Size: int64(d.below(stream.Window + 1))})
+			at.WAL = append(at.WAL, stream.WALObject{Node: node, Window: d.number(), Size: int64(d.below(format.Window + 1))})
 		}
 		for range d.length(2) {
 			at.Aborted = append(at.Aborted, partition.AbortedTxn{ProducerID: d.number(), FirstOffset: d.number()})

@@ -1,6 +1,7 @@
 package tier
 
 import (
+	"context"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -31,7 +32,7 @@ func TestAnEpochFileWithALateStartHidesNoObject(t *testing.T) {
 
 		h.epoch = 2
 		restartWith("0\n2\n0 0\n2 3\n")
-		_, err := h.log.Read(1, partition.ReadUncommitted, 200, true)
+		_, err := h.log.Read(context.Background(), 1, partition.ReadUncommitted, 200, true)
 		require.ErrorContains(t, err, "does not fit this replica's log")
 		require.NotContains(t, err.Error(), "delete")
 	})

@@ -60,7 +60,7 @@ func (p *pass) survey() error {
 			p.replica.manager.report(failing.OfPartition(failing.Retention, p.replica.log.String()), err)
 		}
 	}
-	visible, err := p.replica.log.ListOffset(partition.Latest, partition.ReadCommitted)
+	visible, err := p.replica.log.ListOffset(context.Background(), partition.Latest, partition.ReadCommitted)
 	if err != nil {
 		return err
 	}

@@ -31,7 +31,7 @@ func (h *host) tierChunks(n int, cacheBytes int64) {
 }
 
 func (h *host) read(offset, maxBytes int) partition.Records {
-	read, err := h.log.Read(int64(offset), partition.ReadUncommitted, maxBytes, true)
+	read, err := h.log.Read(context.Background(), int64(offset), partition.ReadUncommitted, maxBytes, true)
 	require.NoError(h.t, err)
 	synctest.Wait()
 	return read.Records
@@ -80,7 +80,7 @@ func TestACorruptChunkOfABlockFailsOnlyItsOwnOffsets(t *testing.T) {
 		data[3*chunkValueBytes+1000] ^= 1
 		require.NoError(t, h.store.Put(t.Context(), key, data))
 		for offset := range int64(6) {
-			read, err := h.log.Read(offset, partition.ReadUncommitted, math.MaxInt, true)
+			read, err := h.log.Read(context.Background(), offset, partition.ReadUncommitted, math.MaxInt, true)
 			read.Records.Release()
 			if offset == 3 {
 				require.ErrorContains(t, err, "corrupt chunk")

@@ -38,7 +38,7 @@ func (m *Manager) Read(ctx context.Context, l *partition.Log, from, to int64, ma
 		records, next, err := partition.LendRecords(data, from, to, maxBytes, release)
 		return records, x.abortedIn(from, next), err
 	}
-	read, err := l.ReadContext(ctx, from, partition.ReadCommitted, maxBytes, true) // the gap ends on the local disk
+	read, err := l.Read(ctx, from, partition.ReadCommitted, maxBytes, true) // the gap ends on the local disk
 	return read.Records, read.Aborted, err
 }
 

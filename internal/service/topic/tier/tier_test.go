@@ -181,7 +181,7 @@ func (h *host) tryMaintain() []error {
 func (h *host) maintain() { require.Empty(h.t, h.tryMaintain()) }
 
 func (h *host) offset(ts int64) int64 {
-	found, err := h.log.ListOffset(ts, partition.ReadUncommitted)
+	found, err := h.log.ListOffset(context.Background(), ts, partition.ReadUncommitted)
 	require.NoError(h.t, err)
 	return found.Offset
 }
@@ -190,7 +190,7 @@ func (h *host) offset(ts int64) int64 {
 func (h *host) text() string {
 	var text strings.Builder
 	for next := h.offset(partition.Earliest); next < h.offset(partition.Latest); {
-		read, err := h.log.Read(next, partition.ReadUncommitted, 200, true)
+		read, err := h.log.Read(context.Background(), next, partition.ReadUncommitted, 200, true)
 		require.NoError(h.t, err)
 		data, err := read.Records.AppendTo(nil)
 		require.NoError(h.t, err)
@@ -446,7 +446,7 @@ func TestAnAbortIsFoundInTheSegmentOfItsRecords(t *testing.T) {
 		h.maintain()
 		require.EqualValues(t, 6, h.offset(partition.EarliestLocal))
 		for offset, want := range []int{1, 1, 1, 1, 1, 0} {
-			read, err := h.log.Read(int64(offset), partition.ReadCommitted, 1, true)
+			read, err := h.log.Read(context.Background(), int64(offset), partition.ReadCommitted, 1, true)
 			require.NoError(t, err)
 			require.Len(t, read.Aborted, want)
 		}
@@ -467,7 +467,7 @@ func TestCorruptAndMissingObjectsAreErrors(t *testing.T) {
 		h.cutPower(1)
 		h.maintain()
 		for offset, want := range []string{"corrupt chunk", "offset 1 is neither on disk nor in the object store"} {
-			_, err = h.log.Read(int64(offset), partition.ReadUncommitted, 1, true)
+			_, err = h.log.Read(context.Background(), int64(offset), partition.ReadUncommitted, 1, true)
 			require.ErrorIs(t, err, partition.ErrStorage)
 			require.ErrorContains(t, err, want)
 		}

@@ -31,7 +31,7 @@ func (l topicLog) Count(ctx context.Context, from, to int64) (rows, next int64, 
 }
 
 func (l topicLog) countHeaders(ctx context.Context, from, to int64) (rows, next int64, err error) {
-	read, err := l.log.ReadContext(ctx, from, partition.ReadCommitted, maxFetchBytes, true)
+	read, err := l.log.Read(ctx, from, partition.ReadCommitted, maxFetchBytes, true)
 	if err != nil {
 		return 0, from, translate(err)
 	}

@@ -55,7 +55,7 @@ type topicLog struct {
 
 // end is where committed reads stop.
 func (l topicLog) end() (int64, error) {
-	end, err := l.log.ListOffset(partition.Latest, partition.ReadCommitted)
+	end, err := l.log.ListOffset(context.Background(), partition.Latest, partition.ReadCommitted)
 	return end.Offset, translate(err)
 }
 
@@ -82,7 +82,7 @@ func (l topicLog) OffsetForTimestamp(ctx context.Context, ms int64) (int64, erro
 	if err != nil {
 		return 0, err
 	}
-	found, err := l.log.ListOffsetContext(ctx, max(ms, 0), partition.ReadCommitted)
+	found, err := l.log.ListOffset(ctx, max(ms, 0), partition.ReadCommitted)
 	if found.Offset < 0 {
 		return end, translate(err)
 	}
@@ -123,7 +123,7 @@ func (l topicLog) read(ctx context.Context, from, to int64, maxBytes int) (table
 	if err != nil {
 		return nothing, err
 	}
-	read, err := l.log.ReadContext(ctx, from, partition.ReadCommitted, min(maxBytes, maxFetchBytes), true)
+	read, err := l.log.Read(ctx, from, partition.ReadCommitted, min(maxBytes, maxFetchBytes), true)
 	if err != nil {
 		return nothing, translate(err)
 	}

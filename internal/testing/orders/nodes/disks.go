@@ -8,7 +8,7 @@ import (
 	"path"
 	"slices"
 
-	"github.com/tidemark-io/tidemark/internal/engine/partition"
+	"github.com/tidemark-io/tidemark/internal/engine/partition/journal"
 	"github.com/tidemark-io/tidemark/internal/meta/placement"
 	"github.com/tidemark-io/tidemark/internal/node/nodetest"
 	"github.com/tidemark-io/tidemark/kafkalog"
@@ -65,8 +65,8 @@ func (h *history) delayEpochStart(disk *memfs.FS) bool {
 	return vfs.WriteFileAtomic(disk, h.epochFile(), text) == nil
 }
 
-func journal(disk *memfs.FS) []byte {
-	file, err := disk.Open(path.Join(nodetest.DataDir, partition.JournalFile), vfs.ReadOnly)
+func readJournal(disk *memfs.FS) []byte {
+	file, err := disk.Open(path.Join(nodetest.DataDir, journal.FileName), vfs.ReadOnly)
 	if err != nil {
 		return nil
 	}
@@ -96,7 +96,7 @@ func (c *cluster) checkCandidatesLocked() {
 			data := h.segments(durable)
 			for _, r := range h.inOrder() {
 				isMissing := h.mustBeOnDisk(r) && !bytes.Contains(data, []byte(r.value))
-				if isMissing && !bytes.Contains(journal(durable), []byte(r.value)) {
+				if isMissing && !bytes.Contains(readJournal(durable), []byte(r.value)) {
 					c.failLocked("node %d may be elected for %s, and has not synced %s, which was acknowledged or shown", m.id, h.Name, r)
 				}
 			}

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tidemark-io/tidemark/internal/engine/partition"
+	"github.com/tidemark-io/tidemark/internal/engine/partition/journal"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/node"
 	"github.com/tidemark-io/tidemark/internal/node/nodetest"
@@ -152,7 +152,7 @@ func (p *process) intercept(op faultfs.Op) faultfs.Fault {
 }
 
 func holdsRecords(file string) bool {
-	return path.Ext(file) == ".log" || path.Base(file) == partition.JournalFile
+	return path.Ext(file) == ".log" || path.Base(file) == journal.FileName
 }
 
 func hasObjectRecords(file string) bool {

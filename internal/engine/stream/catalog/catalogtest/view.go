@@ -71,3 +71,5 @@ func (v view) IsPrepared(id catalog.ObjectID) bool {
 }
 
 func (v view) NextObject() catalog.ObjectID { return v.s.nextObject }
+
+func (view) CompactsClosedStreams() bool { return false }
