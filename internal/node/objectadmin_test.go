@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext"
 	"github.com/tidemark-io/tidemark/internal/format/kafkaext/moveapi"
-	"github.com/tidemark-io/tidemark/internal/listener/broker"
 	"github.com/tidemark-io/tidemark/internal/meta/metastore"
 	"github.com/tidemark-io/tidemark/internal/node"
 	"github.com/tidemark-io/tidemark/internal/node/nodetest"
@@ -111,7 +111,7 @@ func TestAnAssignedObjectPartitionFollowsItsListAndIsServedWithoutIt(t *testing.
 	expect(3, []int32{3, 2}, 3)
 
 	partition := kmsg.AlterPartitionAssignmentsRequestTopicPartition{}
-	partition.UnknownTags.Set(broker.ReleaseTag, nil)
+	partition.UnknownTags.Set(kafkaext.ReleaseTag, nil)
 	release := kmsg.NewPtrAlterPartitionAssignmentsRequest()
 	release.Topics = []kmsg.AlterPartitionAssignmentsRequestTopic{{Topic: "t", Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{partition}}}
 	released, err := release.RequestWith(u.ctx, u.client.SeedBrokers()[0])

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext"
 	"github.com/tidemark-io/tidemark/internal/node"
 	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/testing/simulation"
@@ -129,7 +130,6 @@ func TestAProducerWithoutWriteStagesNothing(t *testing.T) {
 }
 
 func TestAClientCannotUseTheRequestsBetweenNodes(t *testing.T) {
-	const forwardedTag = 0x544d63
 	simulation.Run(t, func(t *testing.T) {
 		z := startSecuredZones(t)
 		z.grant("alice", kadm.OpAll)
@@ -144,7 +144,7 @@ func TestAClientCannotUseTheRequestsBetweenNodes(t *testing.T) {
 			isAllowed := u == z.u
 
 			req := kmsg.NewPtrDescribeClusterRequest()
-			req.UnknownTags.Set(backend.RelayTag, []byte{0})
+			req.UnknownTags.Set(kafkaext.RelayTag, []byte{0})
 			for id := 1; id <= 3; id++ {
 				resp, err := req.RequestWith(u.ctx, u.client.Broker(id))
 				require.NoError(t, err)
@@ -152,8 +152,8 @@ func TestAClientCannotUseTheRequestsBetweenNodes(t *testing.T) {
 			}
 
 			forwarded := produceRequest(t, z.topic, 1, 0, "")
-			forwarded.UnknownTags.Set(forwardedTag, []byte{0})
-			forwarded.Topics[0].Partitions[0].UnknownTags.Set(backend.StagedTag, place)
+			forwarded.UnknownTags.Set(kafkaext.ForwardedTag, []byte{0})
+			forwarded.Topics[0].Partitions[0].UnknownTags.Set(kafkaext.StagedTag, place)
 			err := u.produceAt(z.leader, forwarded)
 			require.Equal(t, isAllowed, err == nil, "%v", err)
 			require.Equal(t, isAllowed, z.disk.staged.Load() > 0, "the leader reads the staged object")

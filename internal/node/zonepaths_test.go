@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext"
 	"github.com/tidemark-io/tidemark/internal/node"
 	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/testing/ledger"
@@ -111,10 +112,9 @@ func TestABatchWithoutASequenceDoesNotFollowARefusedOneThatItsProducerHasNotSeen
 		require.NoError(t, send(proxy, "retry", none), "on the same connection")
 
 		// The leader cannot know what a proxy's client has seen.
-		const forwardedTag, producerTag = 0x544d63, 0x544d65
 		var ofProxy kmsg.Tags
-		ofProxy.Set(forwardedTag, []byte{0})
-		ofProxy.Set(producerTag, bytes.Repeat([]byte{1}, 32))
+		ofProxy.Set(kafkaext.ForwardedTag, []byte{0})
+		ofProxy.Set(kafkaext.ProducerTag, bytes.Repeat([]byte{1}, 32))
 		timeOut(leader, ofProxy)
 		<-time.After(5 * time.Second)
 		require.ErrorIs(t, send(leader, "staged meanwhile", ofProxy), kerr.RequestTimedOut)

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext"
 	"github.com/tidemark-io/tidemark/internal/format/kafkaext/clusterstatus"
 	"github.com/tidemark-io/tidemark/internal/format/kafkaext/jobapi"
 )
@@ -23,10 +24,10 @@ func run(t *testing.T, status *clusterstatus.Status, args string, jobs ...jobapi
 		server.KeepControl()
 		resp := req.ResponseKind().(*kmsg.DescribeClusterResponse)
 		encoded, err := json.Marshal(status)
-		resp.UnknownTags.Set(clusterstatus.Tag, encoded)
+		resp.UnknownTags.Set(kafkaext.StatusTag, encoded)
 		if len(jobs) > 0 {
 			encoded, err = json.Marshal(jobapi.Response{List: &jobapi.List{Jobs: jobs}})
-			resp.UnknownTags.Set(jobapi.Tag, encoded)
+			resp.UnknownTags.Set(kafkaext.JobsTag, encoded)
 		}
 		return resp, err, true
 	})

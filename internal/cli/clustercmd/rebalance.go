@@ -13,8 +13,8 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/kclient"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext"
 	"github.com/tidemark-io/tidemark/internal/format/topicconfig"
-	"github.com/tidemark-io/tidemark/internal/listener/broker"
 	"github.com/tidemark-io/tidemark/internal/meta/placement"
 )
 
@@ -106,7 +106,7 @@ func (s *session) release(partitions []kadm.PartitionDetail) (released int, err 
 		req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
 		for _, p := range chunk {
 			asked := kmsg.AlterPartitionAssignmentsRequestTopicPartition{Partition: p.Partition}
-			asked.UnknownTags.Set(broker.ReleaseTag, nil)
+			asked.UnknownTags.Set(kafkaext.ReleaseTag, nil)
 			req.Topics = append(req.Topics, kmsg.AlterPartitionAssignmentsRequestTopic{
 				Topic: p.Topic, Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{asked},
 			})

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext"
 	"github.com/tidemark-io/tidemark/internal/format/kafkaext/clusterstatus"
 )
 
@@ -38,7 +39,7 @@ func TestRebalanceSpreadsRacksFirstAndBelievesOnlyACurrentStatus(t *testing.T) {
 			status, _ := json.Marshal(clusterstatus.Status{Nodes: nodes, Stale: isStale})
 			isStale = false
 			resp := req.ResponseKind().(*kmsg.DescribeClusterResponse)
-			resp.UnknownTags.Set(clusterstatus.Tag, status)
+			resp.UnknownTags.Set(kafkaext.StatusTag, status)
 			return resp, nil, true
 		case *kmsg.MetadataRequest:
 			if len(req.Topics) == 0 {

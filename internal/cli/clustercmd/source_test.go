@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext"
 	"github.com/tidemark-io/tidemark/internal/format/kafkaext/clusterstatus"
 )
 
@@ -27,8 +28,8 @@ func TestAReportSkipsSilentServersAndComesFromOneNodeThatHasEtcd(t *testing.T) {
 		status, _ := json.Marshal(clusterstatus.Status{Stale: node != connected, BrokenLinks: []clusterstatus.Link{{From: node, To: 7}}})
 		quorum, _ := json.Marshal(clusterstatus.Quorum{Size: 3, MayFail: int(node - connected)})
 		resp := req.ResponseKind().(*kmsg.DescribeClusterResponse)
-		resp.UnknownTags.Set(clusterstatus.Tag, status)
-		resp.UnknownTags.Set(clusterstatus.QuorumTag, quorum)
+		resp.UnknownTags.Set(kafkaext.StatusTag, status)
+		resp.UnknownTags.Set(kafkaext.QuorumTag, quorum)
 		return resp, nil, true
 	})
 	var out strings.Builder

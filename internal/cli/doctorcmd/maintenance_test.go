@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext"
 	"github.com/tidemark-io/tidemark/internal/format/kafkaext/jobapi"
 	"github.com/tidemark-io/tidemark/internal/node/config"
 )
@@ -23,7 +24,7 @@ func TestTheDoctorNamesMaintenanceThatFailsOnAnotherNode(t *testing.T) {
 	server.ControlKey(kmsg.DescribeCluster.Int16(), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		resp := req.ResponseKind().(*kmsg.DescribeClusterResponse)
 		encoded, err := json.Marshal(jobapi.Response{List: list})
-		resp.UnknownTags.Set(jobapi.Tag, encoded)
+		resp.UnknownTags.Set(kafkaext.JobsTag, encoded)
 		return resp, err, true
 	})
 	findings := examineKafka(t.Context(), []config.Listener{{Listen: server.ListenAddrs()[0]}})

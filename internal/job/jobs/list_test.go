@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/internal/base/failing"
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext"
 	"github.com/tidemark-io/tidemark/internal/format/kafkaext/jobapi"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/placement"
@@ -119,7 +120,7 @@ func (p testPeer) Request(ctx context.Context, carrier kmsg.Request) (kmsg.Respo
 	carrier.(*kmsg.DescribeClusterRequest).UnknownTags.Each(func(_ uint32, value []byte) { _ = json.Unmarshal(value, &req) })
 	answer, err := p.cluster.listers[p.node].Handle(ctx, req)
 	encoded, _ := json.Marshal(answer)
-	resp.UnknownTags.Set(jobapi.Tag, encoded)
+	resp.UnknownTags.Set(kafkaext.JobsTag, encoded)
 	return resp, err
 }
 

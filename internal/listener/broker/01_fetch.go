@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/internal/engine/partition"
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext"
 	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 )
@@ -57,10 +58,6 @@ func fetchAPI() api {
 	}
 }
 
-// probeTag is the tagged field with which package lag marks a Fetch. Even a first batch is then left out if it exceeds the byte
-// limits, unless the topic is compacted.
-const probeTag = 0x544d64
-
 // noEpoch and the -1 of offsets stand for "unknown" on the wire.
 const noEpoch int32 = -1
 
@@ -80,7 +77,7 @@ func (c *call) fetch(req *kmsg.FetchRequest) (answer, error) {
 		maxBytes:    int64(min(max(req.MaxBytes, 0), c.server.options.FetchMaxBytes)),
 		deadline:    c.arrived.Add(maxWait),
 		mayWait:     maxWait > 0,
-		isProbe:     backend.Tagged(&req.UnknownTags, probeTag) != nil,
+		isProbe:     backend.Tagged(&req.UnknownTags, kafkaext.ProbeTag) != nil,
 	}
 	f.minBytes = min(int64(req.MinBytes), f.maxBytes)
 	if c.version < 7 {
@@ -225,7 +222,7 @@ type fetchAnswer struct {
 	minBytes    int64
 	deadline    time.Time
 	mayWait     bool
-	isProbe     bool // see [probeTag]
+	isProbe     bool // see [kafkaext.ProbeTag]
 
 	client         *auth.Session
 	follower       bool   // the request has a replica id

@@ -12,6 +12,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/engine/group/coordinator"
 	"github.com/tidemark-io/tidemark/internal/engine/group/txn"
 	"github.com/tidemark-io/tidemark/internal/engine/partition"
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext"
 	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 )
@@ -73,8 +74,8 @@ func (c *call) writeTxnMarkers(req *kmsg.WriteTxnMarkersRequest) (answer, error)
 	return c.reply(resp), nil
 }
 
-// openedBelow returns the value of [txn.OpenedBelowTag], or 0.
+// openedBelow returns the value of [kafkaext.OpenedBelowTag], or 0.
 func openedBelow(tags *kmsg.Tags) int64 {
-	offset, _ := binary.Varint(backend.Tagged(tags, txn.OpenedBelowTag))
+	offset, _ := binary.Varint(backend.Tagged(tags, kafkaext.OpenedBelowTag))
 	return offset
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/engine/group/txn"
 	"github.com/tidemark-io/tidemark/internal/engine/partition"
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext"
 )
 
 // tagEcho is a coordinator whose answers show the tagged fields that it was given.
@@ -39,17 +40,17 @@ func TestTheTagsThatReplaceALostMarkerReachTheCoordinator(t *testing.T) {
 	c, offset := r.dial(), binary.AppendVarint(nil, 300)
 
 	write := &kmsg.WriteTxnMarkersRequest{Version: 2, Markers: make([]kmsg.WriteTxnMarkersRequestMarker, 1)}
-	write.Markers[0].UnknownTags.Set(txn.OpenedBelowTag, offset)
+	write.Markers[0].UnknownTags.Set(kafkaext.OpenedBelowTag, offset)
 	do[*kmsg.WriteTxnMarkersResponse](c, write)
 	require.Equal(t, partition.Marker{OpenedBelow: 300}, <-echo.markers)
 
 	describe := &kmsg.DescribeProducersRequest{Topics: []kmsg.DescribeProducersRequestTopic{{Topic: "t", Partitions: []int32{0}}}}
-	describe.UnknownTags.Set(txn.OpenedBelowTag, offset)
+	describe.UnknownTags.Set(kafkaext.OpenedBelowTag, offset)
 	producers := do[*kmsg.DescribeProducersResponse](c, describe).Topics[0].Partitions[0].ActiveProducers
 	require.Len(t, producers, 1)
 	require.EqualValues(t, 300, producers[0].CurrentTxnStartOffset)
 
 	list := &kmsg.ListTransactionsRequest{}
-	list.UnknownTags.Set(txn.ShardsTag, []byte{0, 1})
+	list.UnknownTags.Set(kafkaext.ShardsTag, []byte{0, 1})
 	require.Equal(t, "\x00\x01", do[*kmsg.ListTransactionsResponse](c, list).TransactionStates[0].TransactionalID)
 }

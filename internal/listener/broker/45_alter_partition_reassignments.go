@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext"
 	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 )
@@ -46,7 +47,7 @@ func (c *call) alterPartitionReassignments(req *kmsg.AlterPartitionAssignmentsRe
 			if err == nil {
 				c.audit("reassign partition", rt.Topic, fmt.Sprintf("partition %d to %v", rp.Partition, rp.Replicas))
 				move := backend.Reassignment{PartitionID: id, Replicas: rp.Replicas}
-				rp.UnknownTags.Each(func(tag uint32, _ []byte) { move.Release = move.Release || tag == ReleaseTag })
+				rp.UnknownTags.Each(func(tag uint32, _ []byte) { move.Release = move.Release || tag == kafkaext.ReleaseTag })
 				moves, results = append(moves, move), append(results, &out[j])
 			}
 		}

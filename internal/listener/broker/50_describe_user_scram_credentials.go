@@ -6,13 +6,14 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 )
 
 // # DescribeUserScramCredentials (50): version 0
 //
 // Lists the mechanisms and iterations of the named users, or of all. Salts and keys are never returned. Super users have the
-// tagged field auth.SuperUserTag, which Kafka does not send.
+// tagged field kafkaext.SuperUserTag, which Kafka does not send.
 //
 // Errors: CLUSTER_AUTHORIZATION_FAILED. Errors of a user: DUPLICATE_RESOURCE, RESOURCE_NOT_FOUND.
 func describeUserSCRAMCredentialsAPI() api {
@@ -57,7 +58,7 @@ func (c *call) describeUserSCRAMCredentials(req *kmsg.DescribeUserSCRAMCredentia
 			}
 		}
 		if isSuper := c.server.options.IsSuperUser; err == nil && isSuper != nil && isSuper(auth.User(user)) {
-			out.UnknownTags.Set(auth.SuperUserTag, nil)
+			out.UnknownTags.Set(kafkaext.SuperUserTag, nil)
 		}
 		resp.Results = append(resp.Results, out)
 	}

@@ -6,12 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tidemark-io/tidemark/internal/format/kafkaext/jobapi"
-	"github.com/tidemark-io/tidemark/internal/format/kafkaext/mirrorapi"
-	"github.com/tidemark-io/tidemark/internal/format/kafkaext/moveapi"
-	"github.com/tidemark-io/tidemark/internal/format/kafkaext/producerapi"
-	"github.com/tidemark-io/tidemark/internal/format/kafkaext/trafficapi"
-	"github.com/tidemark-io/tidemark/internal/service/backend"
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 )
 
@@ -58,26 +53,26 @@ func (c *call) describeCluster(req *kmsg.DescribeClusterRequest) (answer, error)
 		})
 	}
 	req.UnknownTags.Each(func(tag uint32, value []byte) {
-		if tag == mirrorapi.Tag && c.server.options.Mirrors != nil {
+		if tag == kafkaext.MirrorTag && c.server.options.Mirrors != nil {
 			resp.UnknownTags.Set(tag, c.mirrorRequest(value))
 		}
-		if tag == moveapi.Tag && c.server.options.Moves != nil {
+		if tag == kafkaext.MoveTag && c.server.options.Moves != nil {
 			resp.UnknownTags.Set(tag, c.moveRequest(value))
 		}
-		if tag == jobapi.Tag && c.server.options.Jobs != nil {
+		if tag == kafkaext.JobsTag && c.server.options.Jobs != nil {
 			resp.UnknownTags.Set(tag, c.jobRequest(value))
 		}
-		if tag == backend.RelayTag && c.server.options.Relay != nil && c.allowed(auth.ClusterAction, auth.Cluster()) {
+		if tag == kafkaext.RelayTag && c.server.options.Relay != nil && c.allowed(auth.ClusterAction, auth.Cluster()) {
 			resp.UnknownTags.Set(tag, c.server.options.Relay.Answer(c.conn.reading, value))
 		}
-		if tag == trafficapi.Tag && c.server.options.ZoneTraffic != nil && c.allowed(auth.Describe, auth.Cluster()) {
+		if tag == kafkaext.TrafficTag && c.server.options.ZoneTraffic != nil && c.allowed(auth.Describe, auth.Cluster()) {
 			resp.UnknownTags.Set(tag, c.zoneTraffic())
 		}
-		if tag == producerapi.ConsumersTag && c.server.options.SlowConsumers != nil && c.allowed(auth.Describe, auth.Group(string(value))) {
+		if tag == kafkaext.SlowConsumersTag && c.server.options.SlowConsumers != nil && c.allowed(auth.Describe, auth.Group(string(value))) {
 			encoded, _ := json.Marshal(c.server.options.SlowConsumers(string(value))) // plain data
 			resp.UnknownTags.Set(tag, encoded)
 		}
-		if tag == producerapi.Tag && c.server.options.SlowProducers != nil && c.allowed(auth.Read, auth.Topic(string(value))) {
+		if tag == kafkaext.SlowProducersTag && c.server.options.SlowProducers != nil && c.allowed(auth.Read, auth.Topic(string(value))) {
 			encoded, _ := json.Marshal(c.server.options.SlowProducers(string(value))) // plain data
 			resp.UnknownTags.Set(tag, encoded)
 		}

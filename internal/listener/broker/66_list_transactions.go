@@ -8,6 +8,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/base/fullmatch"
 	"github.com/tidemark-io/tidemark/internal/engine/group/txn"
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext"
 	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 )
@@ -48,7 +49,7 @@ func (c *call) listTransactions(req *kmsg.ListTransactionsRequest) (answer, erro
 	ctx, cancel := context.WithTimeout(c.conn.ctx, groupTimeout)
 	defer cancel()
 	var all []txn.Record
-	shards := backend.Tagged(&req.UnknownTags, txn.ShardsTag)
+	shards := backend.Tagged(&req.UnknownTags, kafkaext.ShardsTag)
 	if shards != nil {
 		all, err = c.server.options.Transactions.ListShards(ctx, shards)
 	} else {

@@ -12,10 +12,6 @@ import (
 	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
-// ReleaseTag is the tagged field, without a value, that asks for [backend.Reassignment].Release in a partition of
-// AlterPartitionReassignments. Apache Kafka ignores it.
-const ReleaseTag = 0x544d30
-
 const (
 	codeNotEnoughReplicas            int16 = 19
 	codeNotEnoughReplicasAfterAppend int16 = 20

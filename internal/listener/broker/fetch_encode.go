@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/tidemark-io/tidemark/internal/engine/partition"
-	"github.com/tidemark-io/tidemark/internal/service/backend"
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext"
 )
 
 // A Fetch response, encoded by hand because its records need not pass through this process. Everything else goes into one
@@ -227,7 +227,7 @@ func (f *fetchAnswer) encodePartitionTags(e *fetchFrame, it *fetchItem) {
 		e.noTags()
 	}
 	if r.generation != 0 {
-		e.uvarint(backend.GenerationTag)
+		e.uvarint(kafkaext.GenerationTag)
 		e.uvarint(8)
 		e.int64(int64(r.generation))
 	}

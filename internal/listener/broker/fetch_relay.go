@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/internal/engine/partition"
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext"
 	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
@@ -154,7 +155,7 @@ func checkPositions(leader kmsg.Requestor, checks []*positionCheck) {
 	defer cancel()
 	req := kmsg.NewPtrFetchRequest()
 	req.Version, req.ReplicaID, req.MaxBytes, req.SessionEpoch = checkVersion, -1, 0, finalSessionEpoch
-	req.UnknownTags.Set(probeTag, []byte{1})
+	req.UnknownTags.Set(kafkaext.ProbeTag, []byte{1})
 	for _, c := range checks {
 		p := kmsg.NewFetchRequestTopicPartition()
 		p.Partition, p.FetchOffset = c.id.Index, c.item.offset

@@ -12,7 +12,7 @@ import (
 // JobHandler answers a request for the list of jobs. It authorizes the session in the context itself, and bounds its own time.
 type JobHandler = func(context.Context, jobapi.Request) (*jobapi.Response, error)
 
-// jobRequest answers the tagged field [jobapi.Tag] of DescribeCluster.
+// jobRequest answers the tagged field [kafkaext.JobsTag] of DescribeCluster.
 func (c *call) jobRequest(value []byte) []byte {
 	resp, err := c.executeJobRequest(value)
 	if err != nil {

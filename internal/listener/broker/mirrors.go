@@ -16,7 +16,7 @@ const mirrorTimeout = 25 * time.Second
 // MirrorHandler executes a request about mirrors. It is safe for concurrent use.
 type MirrorHandler = func(context.Context, *mirrorapi.Request) (*mirrorapi.Response, error)
 
-// mirrorRequest answers the tagged field [mirrorapi.Tag] of DescribeCluster.
+// mirrorRequest answers the tagged field [kafkaext.MirrorTag] of DescribeCluster.
 func (c *call) mirrorRequest(value []byte) []byte {
 	resp, err := c.executeMirrorRequest(value)
 	if err != nil {

@@ -15,7 +15,7 @@ const moveTimeout = 25 * time.Second
 // MoveHandler executes a request about the move of a topic to object storage. It is safe for concurrent use.
 type MoveHandler = func(context.Context, moveapi.Request) (moveapi.Status, error)
 
-// moveRequest answers the tagged field [moveapi.Tag] of DescribeCluster.
+// moveRequest answers the tagged field [kafkaext.MoveTag] of DescribeCluster.
 func (c *call) moveRequest(value []byte) []byte {
 	status, err := c.executeMoveRequest(value)
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext"
 	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 )
@@ -33,7 +34,7 @@ type Forwarder interface {
 	Peer(node int32) kmsg.Requestor
 	// Connect returns a new upstream without waiting. The caller closes it.
 	Connect(leader int32) backend.Upstream
-	// Load returns a copy of the staged batch at a place that an upstream has put into [backend.StagedTag].
+	// Load returns a copy of the staged batch at a place that an upstream has put into [kafkaext.StagedTag].
 	Load(ctx context.Context, place []byte) ([]byte, error)
 }
 
@@ -251,9 +252,9 @@ func (p *producing) requestForLeader(blocked bool) *kmsg.ProduceRequest {
 	if blocked {
 		flag = 1
 	}
-	req.UnknownTags.Set(backend.ForwardedTag, []byte{flag})
+	req.UnknownTags.Set(kafkaext.ForwardedTag, []byte{flag})
 	producer := p.producerKey()
-	req.UnknownTags.Set(backend.ProducerTag, producer[:])
+	req.UnknownTags.Set(kafkaext.ProducerTag, producer[:])
 	return req
 }
 
@@ -293,7 +294,7 @@ func (a *produceAnswer) hideLeaders() {
 // loadStaged is the leader's side: it gives the request of a proxy its batches from the store. From there on it is an ordinary one.
 // A failure closes the connection, so that no later batch overtakes these.
 func (p *producing) loadStaged() error {
-	flag := backend.Tagged(&p.req.UnknownTags, backend.ForwardedTag)
+	flag := backend.Tagged(&p.req.UnknownTags, kafkaext.ForwardedTag)
 	if len(flag) != 1 {
 		return nil
 	}
@@ -306,7 +307,7 @@ func (p *producing) loadStaged() error {
 		return &hangUp{backend.ClosedFailedProduce, fmt.Errorf("node %d has forwarded a request, but is fenced", proxy)}
 	}
 	p.isFromProxy, p.isBlockedAtProxy = true, flag[0] == 1
-	if key := backend.Tagged(&p.req.UnknownTags, backend.ProducerTag); len(key) == len(producerKey{}) {
+	if key := backend.Tagged(&p.req.UnknownTags, kafkaext.ProducerTag); len(key) == len(producerKey{}) {
 		p.conn.forwarding.producer, p.namesProducer = producerKey(key), true
 	}
 	ctx, cancel := context.WithDeadline(p.conn.reading, p.deadline)
@@ -315,7 +316,7 @@ func (p *producing) loadStaged() error {
 	for i := range p.req.Topics {
 		for j := range p.req.Topics[i].Partitions {
 			rp := &p.req.Topics[i].Partitions[j]
-			place := backend.Tagged(&rp.UnknownTags, backend.StagedTag)
+			place := backend.Tagged(&rp.UnknownTags, kafkaext.StagedTag)
 			if place == nil {
 				continue
 			}

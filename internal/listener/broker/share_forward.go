@@ -15,6 +15,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/engine/group/sharefetch"
 	"github.com/tidemark-io/tidemark/internal/engine/group/sharepartition"
 	"github.com/tidemark-io/tidemark/internal/engine/group/sharestate"
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext"
 	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 )
@@ -33,9 +34,6 @@ type PeerConn interface {
 }
 
 const (
-	// memberTag is the tagged field of a forwarded ShareFetch that has the member's zone, a zero byte and its client id. The leader
-	// counts the traffic under these. It needs ClusterAction.
-	memberTag = 0x544d66
 
 	// proxySeparator is in the member id of a proxy's session, which needs ClusterAction. Otherwise a client could add a partition to
 	// that session, and the proxy would fetch it with a node's rights.
@@ -276,7 +274,7 @@ func (f *shareFetchAnswer) exchangeLocked(link *shareLink, partitions []assignor
 	if f.fetch.Exact {
 		req.ShareAcquireMode = 1
 	}
-	req.UnknownTags.Set(memberTag, []byte(f.proxied.zone+"\x00"+f.clientID))
+	req.UnknownTags.Set(kafkaext.MemberTag, []byte(f.proxied.zone+"\x00"+f.clientID))
 	link.updateLocked(req, partitions)
 	resp, err := req.RequestWith(ctx, link)
 	if err == nil {
@@ -307,7 +305,7 @@ func (l *shareLink) updateLocked(req *kmsg.ShareFetchRequest, partitions []assig
 // shareTraffic is the leader's side: it returns the member whose records these are, also if a proxy fetches them.
 func (c *call) shareTraffic(req *kmsg.ShareFetchRequest) backend.Traffic {
 	traffic := c.trafficOf(backend.TrafficShare)
-	if member := backend.Tagged(&req.UnknownTags, memberTag); member != nil && c.allowed(auth.ClusterAction, auth.Cluster()) {
+	if member := backend.Tagged(&req.UnknownTags, kafkaext.MemberTag); member != nil && c.allowed(auth.ClusterAction, auth.Cluster()) {
 		traffic.Rack, traffic.ClientID, _ = strings.Cut(string(member), "\x00")
 		c.conn.rack = traffic.Rack
 	}

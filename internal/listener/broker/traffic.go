@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"slices"
 
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext"
 	"github.com/tidemark-io/tidemark/internal/format/kafkaext/trafficapi"
 	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
@@ -31,7 +32,7 @@ func (p *producing) reportTraffic() {
 		}
 		var bytes int64
 		for _, sent := range p.req.Topics[i].Partitions {
-			if !p.isFromProxy || backend.Tagged(&sent.UnknownTags, backend.StagedTag) == nil {
+			if !p.isFromProxy || backend.Tagged(&sent.UnknownTags, kafkaext.StagedTag) == nil {
 				bytes += int64(len(sent.Records))
 			}
 		}
@@ -74,7 +75,7 @@ func (f *shareFetchAnswer) reportTraffic(s *Server) {
 	}
 }
 
-// zoneTraffic answers the tagged field [trafficapi.Tag] of DescribeCluster.
+// zoneTraffic answers the tagged field [kafkaext.TrafficTag] of DescribeCluster.
 func (c *call) zoneTraffic() []byte {
 	b := c.server.backend
 	flows := slices.DeleteFunc(c.server.options.ZoneTraffic(b.Topics(), b.Nodes(c.conn.info.Via)), func(f trafficapi.Flow) bool {

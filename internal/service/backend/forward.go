@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext"
 )
 
 // Upstream is an ordered connection to a leader, for one goroutine. After its first failure it sends nothing more.
@@ -29,18 +31,9 @@ type Forward struct {
 	Unanswered bool
 }
 
-const (
-	// StagedTag is the tagged field of a partition in Produce that has the place of its batch in the object store. It needs ClusterAction.
-	StagedTag = 0x544d62
-	// ForwardedTag marks a Produce request of a proxy. Its value is 1 if the producer is blocked, and otherwise 0.
-	ForwardedTag = 0x544d63
-	// ProducerTag has the [producerKey] in such a request. A proxy of release 0.9.0 sends none.
-	ProducerTag = 0x544d65
-	// FirstTaggedProduce is the first version with tagged fields.
-	FirstTaggedProduce = 9
-)
+// FirstTaggedProduce is the first version with tagged fields.
+const FirstTaggedProduce = 9
 
-// tagged returns the value of a tagged field, or nil.
 // Tagged returns the value of a tagged field, or nil.
 func Tagged(tags *kmsg.Tags, wanted uint32) (found []byte) {
 	tags.Each(func(tag uint32, value []byte) {
@@ -51,15 +44,9 @@ func Tagged(tags *kmsg.Tags, wanted uint32) (found []byte) {
 	return found
 }
 
-// RelayTag is the tagged field of DescribeCluster that holds the request and the result of [Relay.Answer]. It needs ClusterAction.
-const RelayTag = 0x544d60
-
-// GenerationTag is the tagged field of a partition in a follower's Fetch response that has [partition.Read].Generation, in 8 bytes.
-const GenerationTag = 0x544d68
-
 // GenerationOf returns the [partition.Read].Generation of a leader's response to a follower.
 func GenerationOf(p *kmsg.FetchResponseTopicPartition) uint64 {
-	value := Tagged(&p.UnknownTags, GenerationTag)
+	value := Tagged(&p.UnknownTags, kafkaext.GenerationTag)
 	if len(value) != 8 {
 		return 0
 	}

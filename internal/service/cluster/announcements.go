@@ -4,13 +4,10 @@ import (
 	"context"
 	"encoding/json"
 
-	"github.com/tidemark-io/tidemark/internal/format/kafkaext/clusterstatus"
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext"
 	"github.com/tidemark-io/tidemark/internal/format/kafkaext/tagcall"
 	"github.com/tidemark-io/tidemark/internal/meta/readlease"
 )
-
-// announceTag is a tagged field of DescribeCluster with a [readlease.Announcement]. The answer is true or false.
-const announceTag = clusterstatus.Tag + 8
 
 // ReadLease returns the node's lease on reads of tables. It is nil if m is.
 func (m *Member) ReadLease() *readlease.Lease {
@@ -23,7 +20,7 @@ func (m *Member) ReadLease() *readlease.Lease {
 // askToConfirm is a [readlease.AskFunc].
 func (m *Member) askToConfirm(ctx context.Context, node int32, a readlease.Announcement) bool {
 	confirmed := true // releases before 0.7.0 ignore the tag, and have no lease to wait for
-	err := tagcall.CallJSON(ctx, m.o.Peers.At(node), announceTag, a, &confirmed)
+	err := tagcall.CallJSON(ctx, m.o.Peers.At(node), kafkaext.AnnounceTag, a, &confirmed)
 	return err == nil && confirmed
 }
 

@@ -7,13 +7,9 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/clock"
-	"github.com/tidemark-io/tidemark/internal/format/kafkaext/clusterstatus"
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext"
 	"github.com/tidemark-io/tidemark/internal/format/kafkaext/tagcall"
 )
-
-// clockTag is a tagged field of DescribeCluster. The answer is the time of the node's machine in ms since 1970. It is not the time that
-// the node goes by, or one clock would vote through all the nodes that have taken its time.
-const clockTag = clusterstatus.Tag + 12
 
 // Clocks returns the clocks of the other registered nodes. It returns none if m is nil.
 func (m *Member) Clocks() (sources []clock.Source) {
@@ -37,7 +33,7 @@ func (m *Member) Clocks() (sources []clock.Source) {
 
 func (m *Member) askForTime(ctx context.Context, node int32) (time.Time, error) {
 	var ms *int64
-	if err := tagcall.Call(ctx, m.o.Peers.At(node), clockTag, nil, &ms); err != nil {
+	if err := tagcall.Call(ctx, m.o.Peers.At(node), kafkaext.ClockTag, nil, &ms); err != nil {
 		return time.Time{}, err
 	}
 	if ms == nil { // releases before 0.9.0 ignore the tag

@@ -33,6 +33,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/internal/engine/partition"
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext"
 	"github.com/tidemark-io/tidemark/internal/format/kafkaext/clusterstatus"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/placement"
@@ -291,10 +292,6 @@ func (m *Member) Replica(topic backend.TopicID, index int32) (*partition.Log, er
 	return m.partitions.Replica(topic, index)
 }
 
-// syncTag is a tagged field of DescribeCluster with a metadata index, a big-endian u64. The node answers once its partitions
-// reflect that index.
-const syncTag = clusterstatus.Tag + 1
-
 // Propagate waits briefly until the other nodes have applied what this one has, so that a client sees its change on
 // whichever node it asks next.
 func (m *Member) Propagate(ctx context.Context) {
@@ -305,7 +302,7 @@ func (m *Member) Propagate(ctx context.Context) {
 	for _, node := range m.peers(view) {
 		all.Go(func() {
 			req := kmsg.NewPtrDescribeClusterRequest()
-			req.UnknownTags.Set(syncTag, binary.BigEndian.AppendUint64(nil, view.Index()))
+			req.UnknownTags.Set(kafkaext.SyncTag, binary.BigEndian.AppendUint64(nil, view.Index()))
 			_, _ = m.o.Peers.Request(ctx, node, req) // the change is durable either way
 		})
 	}
@@ -315,26 +312,26 @@ func (m *Member) Propagate(ctx context.Context) {
 // Extend implements [backend.Cluster].
 func (m *Member) Extend(ctx context.Context, tag uint32, value []byte) []byte {
 	switch {
-	case tag == clusterstatus.Tag && string(value) == clusterstatus.CheckNodes:
+	case tag == kafkaext.StatusTag && string(value) == clusterstatus.CheckNodes:
 		encoded, _ := json.Marshal(m.checkedStatus(ctx)) // plain data
 		return encoded
-	case tag == clusterstatus.Tag && string(value) == clusterstatus.CatchUp:
+	case tag == kafkaext.StatusTag && string(value) == clusterstatus.CatchUp:
 		encoded, _ := json.Marshal(m.currentStatus(ctx)) // plain data
 		return encoded
-	case tag == clusterstatus.Tag:
+	case tag == kafkaext.StatusTag:
 		encoded, _ := json.Marshal(m.Status()) // plain data
 		return encoded
-	case tag == clusterstatus.QuorumTag && m.o.Voters != nil:
+	case tag == kafkaext.QuorumTag && m.o.Voters != nil:
 		encoded, _ := json.Marshal(m.o.Voters.Status(ctx)) // plain data
 		return encoded
-	case tag == announceTag:
+	case tag == kafkaext.AnnounceTag:
 		return m.confirm(ctx, value)
-	case tag == clockTag:
+	case tag == kafkaext.ClockTag:
 		return m.tellTime()
-	case tag == diskTag:
+	case tag == kafkaext.DiskTag:
 		encoded, _ := json.Marshal(m.disk.state()) // plain data
 		return encoded
-	case tag == syncTag && len(value) == 8:
+	case tag == kafkaext.SyncTag && len(value) == 8:
 		ctx, cancel := context.WithTimeout(ctx, syncTimeout)
 		defer cancel()
 		if _, err := m.o.Meta.WaitApplied(ctx, binary.BigEndian.Uint64(value)); err == nil {

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
-	"github.com/tidemark-io/tidemark/internal/format/kafkaext/clusterstatus"
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext"
 	"github.com/tidemark-io/tidemark/internal/format/kafkaext/tagcall"
 	"github.com/tidemark-io/tidemark/internal/meta"
 )
@@ -27,9 +27,6 @@ const (
 	handOverAfter  = 10
 	healthyAnswers = 4
 )
-
-// diskTag is a tagged field of DescribeCluster that asks for a diskState.
-const diskTag = clusterstatus.Tag + 3
 
 // diskState is what a node tells the others about its disk. They ask it directly, because etcd may be on the same disks.
 type diskState struct {
@@ -133,7 +130,7 @@ func (m *Member) askDisks(ctx context.Context, timeout time.Duration) map[int32]
 }
 
 func askDisk(ctx context.Context, node kmsg.Requestor) (state diskState, err error) {
-	err = tagcall.Call(ctx, node, diskTag, nil, &state)
+	err = tagcall.Call(ctx, node, kafkaext.DiskTag, nil, &state)
 	return state, err
 }
 

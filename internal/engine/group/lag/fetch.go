@@ -8,14 +8,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext"
 )
 
 // maxFetchBytes bounds the response to one round of probes.
 const maxFetchBytes = 16 << 20
-
-// probeTag is a tagged field of Fetch, with any value. It has the node leave out even a first batch that exceeds the byte limits,
-// unless the topic is compacted. Such a batch is no marker, so its content would not change the lag.
-const probeTag = 0x544d64
 
 // Fetch reads from one node as a [Reader] does. topics gives the ids that newer versions of the request need; it may be nil
 // if send uses a version before 13.
@@ -27,7 +25,7 @@ func Fetch(ctx context.Context, send func(context.Context, *kmsg.FetchRequest) (
 	}
 	req := kmsg.NewPtrFetchRequest()
 	req.ReplicaID, req.MaxBytes, req.SessionEpoch = -1, maxFetchBytes, -1
-	req.UnknownTags.Set(probeTag, []byte{1})
+	req.UnknownTags.Set(kafkaext.ProbeTag, []byte{1})
 	names := map[[16]byte]string{}
 	for p, offset := range offsets {
 		wanted := kmsg.NewFetchRequestTopicPartition()

@@ -18,19 +18,6 @@ var (
 	ErrNotFound         = errors.New("the transactional id was not found")
 )
 
-// FencedMarkersTag is an empty tagged field of WriteTxnMarkers. Its sender completes no transaction in a coordinator epoch in which one
-// of that transaction's markers got no answer. Without it, a leader of release 0.10.0 asks the sender to confirm each marker.
-const FencedMarkersTag = 0x544d80
-
-// Tagged fields with which nodes end the transactions whose markers were lost with a WAL store.
-const (
-	// OpenedBelowTag has an offset as a varint. A marker of WriteTxnMarkers ends only a transaction that began below it.
-	// DescribeProducers shows such a transaction as ended only once its marker is durable.
-	OpenedBelowTag = 0x544d81
-	// ShardsTag has a byte for each partition of [Topic]. ListTransactions lists those whose byte is not 0, or fails.
-	ShardsTag = 0x544d82
-)
-
 // Request is a request about one transactional id. It belongs to the shard once submitted, and gets an [*Answer].
 type Request interface {
 	TransactionalID() string

@@ -7,11 +7,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext"
 	"github.com/tidemark-io/tidemark/internal/format/kafkaext/tagcall"
 )
-
-// QuorumTag is like [Tag], for a [Quorum]. It is separate because the answer waits for the voters.
-const QuorumTag = Tag + 2
 
 // The states of a [Voter]. Only leaders and followers count towards the quorum.
 const (
@@ -92,6 +90,6 @@ func (q Quorum) CheckRemove(node int32) error {
 
 // FetchQuorum asks a server. The result is nil if its cluster has no embedded etcd, or the client may not describe it.
 func FetchQuorum(ctx context.Context, server kmsg.Requestor) (quorum *Quorum, err error) {
-	err = tagcall.Call(ctx, server, QuorumTag, nil, &quorum)
+	err = tagcall.Call(ctx, server, kafkaext.QuorumTag, nil, &quorum)
 	return quorum, err
 }

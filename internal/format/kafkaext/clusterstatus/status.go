@@ -6,12 +6,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext"
 	"github.com/tidemark-io/tidemark/internal/format/kafkaext/tagcall"
 )
-
-// Tag is the tagged field of DescribeCluster that asks for a [Status], and that holds it as JSON in the response. It is far
-// above those of Apache Kafka, which ignores it.
-const Tag = 0x544d00
 
 // Status is the state of a cluster as one node knows it. Partitions are those of disk topics.
 type Status struct {
@@ -124,7 +121,7 @@ func Fetch(ctx context.Context, server kmsg.Requestor) (*Status, error) {
 	return fetch(ctx, server, "")
 }
 
-// CheckNodes is the value of [Tag] in the request of [Check].
+// CheckNodes is the value of [kafkaext.StatusTag] in the request of [Check].
 const CheckNodes = "check"
 
 // Check is like [Fetch], but the server also calls the other active nodes, which takes up to three seconds. The metadata shows a
@@ -133,7 +130,7 @@ func Check(ctx context.Context, server kmsg.Requestor) (*Status, error) {
 	return fetch(ctx, server, CheckNodes)
 }
 
-// CatchUp is the value of [Tag] in the request of [Current].
+// CatchUp is the value of [kafkaext.StatusTag] in the request of [Current].
 const CatchUp = "current"
 
 // Current is like [Fetch], but the status shows every change that was made before the call, through any node, or else is Stale.
@@ -143,6 +140,6 @@ func Current(ctx context.Context, server kmsg.Requestor) (*Status, error) {
 }
 
 func fetch(ctx context.Context, server kmsg.Requestor, option string) (status *Status, err error) {
-	err = tagcall.Call(ctx, server, Tag, []byte(option), &status)
+	err = tagcall.Call(ctx, server, kafkaext.StatusTag, []byte(option), &status)
 	return status, err
 }

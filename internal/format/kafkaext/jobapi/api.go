@@ -10,11 +10,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/internal/base/failing"
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext"
 	"github.com/tidemark-io/tidemark/internal/format/kafkaext/tagcall"
 )
-
-// Tag is the tagged field that holds a [Request] or a [Response]. Apache Kafka ignores it.
-const Tag = 0x544d50
 
 // State is the state of a job of any kind.
 type State string
@@ -140,7 +138,7 @@ var ErrUnsupported = errors.New("listing jobs needs Tidemark 0.6.0 or later")
 // Call sends a request to a server and returns its answer, or the error that it holds.
 func Call(ctx context.Context, server kmsg.Requestor, req Request) (*Response, error) {
 	var resp *Response
-	err := tagcall.CallJSON(ctx, server, Tag, req, &resp)
+	err := tagcall.CallJSON(ctx, server, kafkaext.JobsTag, req, &resp)
 	switch {
 	case err != nil:
 		return nil, err

@@ -12,11 +12,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext"
 	"github.com/tidemark-io/tidemark/internal/format/kafkaext/tagcall"
 )
-
-// Tag is the tagged field that holds a [Request] or a [Response]. Apache Kafka ignores it.
-const Tag = 0x544d10
 
 // maxRequestBytes leaves room for a large trust store.
 const maxRequestBytes = 384 << 10
@@ -177,7 +175,7 @@ var ErrNoMirrors = errors.New("this server has no mirrors: they need Tidemark 0.
 // Call sends a request to a server and returns its answer, or the error that it holds.
 func Call(ctx context.Context, server kmsg.Requestor, req *Request) (*Response, error) {
 	var resp *Response
-	err := tagcall.CallJSON(ctx, server, Tag, req, &resp)
+	err := tagcall.CallJSON(ctx, server, kafkaext.MirrorTag, req, &resp)
 	switch {
 	case err != nil:
 		return nil, err

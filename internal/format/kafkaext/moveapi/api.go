@@ -11,11 +11,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext"
 	"github.com/tidemark-io/tidemark/internal/format/kafkaext/tagcall"
 )
-
-// Tag is the tagged field that holds a [Request] or a [Status]. Apache Kafka ignores it.
-const Tag = 0x544d20
 
 // Action is what a request asks for.
 type Action string
@@ -70,7 +68,7 @@ type Status struct {
 // Call sends a request to a server and returns its answer, or the error that it holds.
 func Call(ctx context.Context, server kmsg.Requestor, req Request) (Status, error) {
 	var status *Status
-	err := tagcall.CallJSON(ctx, server, Tag, req, &status)
+	err := tagcall.CallJSON(ctx, server, kafkaext.MoveTag, req, &status)
 	switch {
 	case err != nil:
 		return Status{}, err

@@ -13,12 +13,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext"
 	"github.com/tidemark-io/tidemark/internal/format/kafkaext/tagcall"
 )
-
-// Tag is the tagged field that holds a topic's name in the request, and a JSON list of [Slow] in the response. Apache Kafka ignores
-// it, and so does a server if the client may not read the topic.
-const Tag = 0x544d40
 
 // Advice is what helps a slow producer.
 const Advice = "set batch.size=1000000 and linger.ms=100 in the producer"
@@ -52,7 +49,9 @@ func Fetch(ctx context.Context, client *kgo.Client, topic kadm.TopicDetail) ([]S
 	errs := make([]error, len(leaders))
 	var asking sync.WaitGroup
 	for i, node := range leaders {
-		asking.Go(func() { errs[i] = tagcall.Call(ctx, client.Broker(int(node)), Tag, []byte(topic.Topic), &found[i]) })
+		asking.Go(func() {
+			errs[i] = tagcall.Call(ctx, client.Broker(int(node)), kafkaext.SlowProducersTag, []byte(topic.Topic), &found[i])
+		})
 	}
 	asking.Wait()
 	all := slices.Concat(found...)

@@ -6,11 +6,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext"
 	"github.com/tidemark-io/tidemark/internal/format/kafkaext/tagcall"
 )
-
-// ConsumersTag is [Tag] for the name of a group and a list of [SlowConsumer]. The client must have the right to describe the group.
-const ConsumersTag = 0x544d41
 
 // CommitAdvice is what helps a slow consumer.
 const CommitAdvice = "commit asynchronously or less often (Spring Kafka: syncCommits=false; kafka-go: CommitInterval)"
@@ -29,6 +27,6 @@ func (s SlowConsumer) String() string {
 
 // FetchConsumers asks a group's coordinator for the slow consumers of the last minute, sorted by id and host.
 func FetchConsumers(ctx context.Context, coordinator kmsg.Requestor, group string) (slow []SlowConsumer, err error) {
-	err = tagcall.Call(ctx, coordinator, ConsumersTag, []byte(group), &slow)
+	err = tagcall.Call(ctx, coordinator, kafkaext.SlowConsumersTag, []byte(group), &slow)
 	return slow, err
 }

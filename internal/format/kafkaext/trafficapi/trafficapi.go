@@ -13,12 +13,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext"
 	"github.com/tidemark-io/tidemark/internal/format/kafkaext/tagcall"
 )
-
-// Tag is the tagged field that is empty in the request, and holds a JSON list of [Flow] in the response. A server ignores it unless
-// the client may describe the cluster, and leaves out the topics that it may not describe.
-const Tag = 0x544d70
 
 // ListPrice is what AWS charges for a GiB between two zones, in dollars.
 const ListPrice = 0.02
@@ -52,7 +49,7 @@ func Fetch(ctx context.Context, client *kgo.Client) ([]Flow, error) {
 	var asking sync.WaitGroup
 	for i, node := range cluster.Brokers {
 		asking.Go(func() {
-			err := tagcall.Call(ctx, client.Broker(int(node.NodeID)), Tag, nil, &found[i])
+			err := tagcall.Call(ctx, client.Broker(int(node.NodeID)), kafkaext.TrafficTag, nil, &found[i])
 			if err == nil && found[i] == nil {
 				err = errors.New("it has no broker.rack, or runs a release before 0.9.0, or you may not describe the cluster")
 			}

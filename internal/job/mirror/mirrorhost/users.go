@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext"
 	"github.com/tidemark-io/tidemark/internal/format/kafkaext/mirrorapi"
 	"github.com/tidemark-io/tidemark/internal/job/mirror/mirrorstate"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
@@ -202,7 +203,7 @@ func (p *pass) listedUsers(ctx context.Context) ([]listedUser, error) {
 		for _, c := range r.CredentialInfos {
 			u.mechanisms = append(u.mechanisms, auth.SCRAM(c.Mechanism))
 		}
-		r.UnknownTags.Each(func(tag uint32, _ []byte) { u.super = u.super || tag == auth.SuperUserTag })
+		r.UnknownTags.Each(func(tag uint32, _ []byte) { u.super = u.super || tag == kafkaext.SuperUserTag })
 		users[u.name] = u
 	}
 	var sorted []listedUser

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext"
 	"github.com/tidemark-io/tidemark/internal/format/kafkaext/mirrorapi"
 )
 
@@ -19,7 +20,7 @@ type answering string
 func (a answering) Request(context.Context, kmsg.Request) (kmsg.Response, error) {
 	resp := kmsg.NewPtrDescribeClusterResponse()
 	if a != "" {
-		resp.UnknownTags.Set(mirrorapi.Tag, []byte(a))
+		resp.UnknownTags.Set(kafkaext.MirrorTag, []byte(a))
 	}
 	return resp, nil
 }

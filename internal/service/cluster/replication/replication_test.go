@@ -21,6 +21,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/engine/partition"
 	"github.com/tidemark-io/tidemark/internal/engine/partition/isr"
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/placement"
 	"github.com/tidemark-io/tidemark/internal/service/backend"
@@ -269,7 +270,7 @@ func TestAFollowerCopiesAnewWhenItsLeaderNamesAnotherGeneration(t *testing.T) {
 		replyIn := func(generation byte, offset int64) {
 			r.reply(func(p *answer) {
 				p.RecordBatches, p.HighWatermark, p.LogStartOffset = hostingtest.Batch(r.T, offset), 100, 0
-				p.UnknownTags.Set(0x544d68, []byte{7: generation})
+				p.UnknownTags.Set(kafkaext.GenerationTag, []byte{7: generation})
 			})
 		}
 		r.next()
@@ -293,7 +294,7 @@ func TestAFollowerSetsAsideTheLogThatOnlyItsLeaderHasToo(t *testing.T) {
 		r.next()
 		r.reply(func(p *answer) {
 			p.RecordBatches, p.HighWatermark, p.LogStartOffset = hostingtest.Batch(r.T, 1), 100, 0
-			p.UnknownTags.Set(0x544d68, []byte{7: 1})
+			p.UnknownTags.Set(kafkaext.GenerationTag, []byte{7: 1})
 		})
 		require.Equal(r, map[int32]int64{0: 0}, offsets(r.next()))
 		entries, err := r.Disk.List(hostingtest.DataDir)
@@ -349,7 +350,7 @@ func TestAnEligibleFollowerReportsItsLossBeforeItCopiesAnew(t *testing.T) {
 		refuse := func() {
 			r.reply(func(p *answer) {
 				p.HighWatermark, p.LogStartOffset = 100, 0
-				p.UnknownTags.Set(0x544d68, []byte{7: 1})
+				p.UnknownTags.Set(kafkaext.GenerationTag, []byte{7: 1})
 			})
 			r.next()
 			r.Pass(time.Second)

@@ -15,6 +15,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/engine/group/txn"
 	"github.com/tidemark-io/tidemark/internal/engine/partition"
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext"
 )
 
 // An object topic can lose a marker with its WAL store, and keep the records before it. The coordinator has completed that transaction,
@@ -301,7 +302,7 @@ func (h *TxnHost) coordinates(ctx context.Context, node int32, shards []byte, pr
 		return indexOfProducer(records, producerID) >= 0, err
 	}
 	req := &kmsg.ListTransactionsRequest{ProducerIDFilters: []int64{producerID}}
-	req.UnknownTags.Set(txn.ShardsTag, shards)
+	req.UnknownTags.Set(kafkaext.ShardsTag, shards)
 	raw, err := h.options.Request(ctx, node, req)
 	if err != nil {
 		return false, err
@@ -385,7 +386,7 @@ func (h *TxnHost) producersOf(ctx context.Context, at txn.Partition, below int64
 	}
 	topics := []kmsg.DescribeProducersRequestTopic{{Topic: at.Topic, Partitions: []int32{at.Partition}}}
 	req := &kmsg.DescribeProducersRequest{Topics: topics}
-	req.UnknownTags.Set(txn.OpenedBelowTag, binary.AppendVarint(nil, below))
+	req.UnknownTags.Set(kafkaext.OpenedBelowTag, binary.AppendVarint(nil, below))
 	raw, err := h.options.Request(ctx, located.Leader, req)
 	if err != nil {
 		return nil, err

@@ -19,6 +19,7 @@ import (
 	"github.com/tidemark-io/tidemark/batch"
 	"github.com/tidemark-io/tidemark/internal/engine/group/txn"
 	"github.com/tidemark-io/tidemark/internal/engine/partition"
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext"
 	"github.com/tidemark-io/tidemark/internal/format/topicconfig"
 	"github.com/tidemark-io/tidemark/internal/service"
 	"github.com/tidemark-io/tidemark/internal/service/backend"
@@ -291,18 +292,18 @@ func (s *lossScene) request(ctx context.Context, node int32, request kmsg.Reques
 	switch request := request.(type) {
 	case *kmsg.WriteTxnMarkersRequest:
 		m := request.Markers[0]
-		below, _ := binary.Varint(tagIn(m.UnknownTags, txn.OpenedBelowTag))
+		below, _ := binary.Varint(tagIn(m.UnknownTags, kafkaext.OpenedBelowTag))
 		errs := host.WriteMarkers(ctx, partition.Marker{Commit: m.Committed, OpenedBelow: below}, []txn.Partition{lossyPartition})
 		return markerAnswer([]int16{code(errs[0])}), nil
 	case *kmsg.ListTransactionsRequest:
 		records, err := host.List(ctx)
-		if shards := tagIn(request.UnknownTags, txn.ShardsTag); shards != nil {
+		if shards := tagIn(request.UnknownTags, kafkaext.ShardsTag); shards != nil {
 			records, err = host.ListShards(ctx, shards)
 		}
 		states := make([]kmsg.ListTransactionsResponseTransactionState, len(records))
 		return &kmsg.ListTransactionsResponse{ErrorCode: code(err), TransactionStates: states}, nil
 	}
-	below, _ := binary.Varint(tagIn(request.(*kmsg.DescribeProducersRequest).UnknownTags, txn.OpenedBelowTag))
+	below, _ := binary.Varint(tagIn(request.(*kmsg.DescribeProducersRequest).UnknownTags, kafkaext.OpenedBelowTag))
 	producers, err := host.DurableProducers(ctx, lossyPartition, below)
 	answer := kmsg.DescribeProducersResponseTopicPartition{ErrorCode: code(err)}
 	for _, p := range producers {

@@ -16,6 +16,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/engine/group/runner"
 	"github.com/tidemark-io/tidemark/internal/engine/group/txn"
 	"github.com/tidemark-io/tidemark/internal/engine/partition"
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext"
 	"github.com/tidemark-io/tidemark/internal/format/topicconfig"
 	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
@@ -104,13 +105,13 @@ func (h *TxnHost) requestMarkers(ctx context.Context, node int32, id string, m p
 		marker.TransactionVersion = 2
 	}
 	if m.OpenedBelow > 0 {
-		marker.UnknownTags.Set(txn.OpenedBelowTag, binary.AppendVarint(nil, m.OpenedBelow))
+		marker.UnknownTags.Set(kafkaext.OpenedBelowTag, binary.AppendVarint(nil, m.OpenedBelow))
 	}
 	txn.ByTopic(partitions, func(topic string, indexes []int32) {
 		marker.Topics = append(marker.Topics, kmsg.WriteTxnMarkersRequestMarkerTopic{Topic: topic, Partitions: indexes})
 	})
 	req := &kmsg.WriteTxnMarkersRequest{Version: 2, Markers: []kmsg.WriteTxnMarkersRequestMarker{marker}}
-	req.UnknownTags.Set(txn.FencedMarkersTag, nil)
+	req.UnknownTags.Set(kafkaext.FencedMarkersTag, nil)
 	resp, err := h.options.Request(ctx, node, req)
 	if err != nil {
 		if !m.EpochBumped && m.OpenedBelow == 0 { // a leader refuses the late copy of any other marker by its producer epoch or offset

@@ -45,10 +45,6 @@ const (
 
 const maxSaltBytes = 1024
 
-// SuperUserTag is the empty tagged field that marks a super user among the results of Kafka's DescribeUserScramCredentials. Other
-// clients skip it, and its number is far above those that Kafka assigns.
-const SuperUserTag = 10_000
-
 // CredentialID names a credential. A user has at most one for each mechanism.
 type CredentialID struct {
 	User      string

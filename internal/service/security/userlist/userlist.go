@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 )
 
@@ -31,7 +32,7 @@ func Fetch(ctx context.Context, client kmsg.Requestor) ([]User, error) {
 		for _, c := range r.CredentialInfos {
 			u.Mechanisms = append(u.Mechanisms, auth.SCRAM(c.Mechanism).String())
 		}
-		r.UnknownTags.Each(func(tag uint32, _ []byte) { u.Super = u.Super || tag == auth.SuperUserTag })
+		r.UnknownTags.Each(func(tag uint32, _ []byte) { u.Super = u.Super || tag == kafkaext.SuperUserTag })
 		users = append(users, u)
 	}
 	slices.SortFunc(users, func(a, b User) int { return strings.Compare(a.Name, b.Name) })

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext"
 	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/service/topic/objecttopic"
 )
@@ -130,13 +131,13 @@ func (l *link) exchangePositions(ctx context.Context, remotes []*remote) ([]chan
 
 func (l *link) call(ctx context.Context, request []byte) (answer []byte, err error) {
 	req := kmsg.NewPtrDescribeClusterRequest()
-	req.UnknownTags.Set(backend.RelayTag, request)
+	req.UnknownTags.Set(kafkaext.RelayTag, request)
 	resp, err := req.RequestWith(ctx, l.peer)
 	if err != nil {
 		return nil, err
 	}
 	resp.UnknownTags.Each(func(tag uint32, value []byte) {
-		if tag == backend.RelayTag {
+		if tag == kafkaext.RelayTag {
 			answer = value
 		}
 	})

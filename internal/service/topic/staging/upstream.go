@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext"
 	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
@@ -178,7 +179,7 @@ func (r *request) fillIn() {
 	for i, p := range partitionsOf(r.Request) {
 		if r.isStaged {
 			at := place{object: g.object, size: uint64(len(g.data)), offset: uint64(offset), length: uint64(r.lengths[i])}
-			p.UnknownTags.Set(backend.StagedTag, at.encode())
+			p.UnknownTags.Set(kafkaext.StagedTag, at.encode())
 		} else {
 			p.Records = g.data[offset:][:r.lengths[i]]
 		}
