@@ -65,9 +65,15 @@ type Append struct {
 	// Pending is set by a [Backend] outside this package, and completes when the records are durable and visible.
 	Pending Future
 
-	log   *Log
 	round *round // nil: visible and durable enough already
 }
+
+// durable is the [Append.Done] of records that wait for nothing.
+var durable = func() chan struct{} {
+	closed := make(chan struct{})
+	close(closed)
+	return closed
+}()
 
 // Done returns a channel that is closed when the records are durable by the topic's rule and visible to readers, or when
 // that failed; [Append.Err] then says which.
@@ -76,7 +82,7 @@ func (a *Append) Done() <-chan struct{} {
 		return a.Pending.Done()
 	}
 	if a.round == nil {
-		return a.log.flusher.durable
+		return durable
 	}
 	return a.round.done
 }
@@ -128,7 +134,7 @@ func (l *Log) Append(ctx context.Context, records []byte, o AppendOptions) (*App
 		return nil, err
 	}
 	if err := l.room(len(records)); err != nil && !o.UseReserve {
-		l.replica.noteWriteFailure()
+		l.Replica().noteWriteFailure()
 		err = l.storageError("append", fmt.Errorf("%w: %w", ErrLowDisk, err), false)
 		l.refused(records, err)
 		return nil, err
@@ -164,8 +170,8 @@ func (l *Log) Append(ctx context.Context, records []byte, o AppendOptions) (*App
 	return a, nil
 }
 
-func (l diskBackend) Append(ctx context.Context, b batch.Batch, o AppendOptions) (*Append, error) {
-	held, err := o.Wakeups.admit(ctx, l.Log, int64(len(b)))
+func (l *diskLog) Append(ctx context.Context, b batch.Batch, o AppendOptions) (*Append, error) {
+	held, err := o.Wakeups.admit(ctx, l, int64(len(b)))
 	if err != nil {
 		return nil, err
 	}
@@ -178,9 +184,9 @@ func (l diskBackend) Append(ctx context.Context, b batch.Batch, o AppendOptions)
 		return nil, err
 	}
 	if a.round == nil {
-		l.moved()
+		l.front.moved()
 	} else {
-		o.Wakeups.add(l.Log, len(b))
+		o.Wakeups.add(l, len(b))
 	}
 	return a, nil
 }
@@ -196,7 +202,7 @@ type shares struct{ log, process int64 }
 
 // admit waits for room for n unsynced bytes. The page cache is the kernel's to bound. Under flushEvery an append takes the
 // whole of its log's budget, so that the next one is written after its sync.
-func (l *Log) admit(ctx context.Context, n int64, mode flushMode) (shares, error) {
+func (l *diskLog) admit(ctx context.Context, n int64, mode flushMode) (shares, error) {
 	if mode == flushOS {
 		return shares{}, nil
 	}
@@ -226,9 +232,9 @@ func (s *syncer) release(h shares) {
 
 // write appends one batch and joins it to the sync that will cover it. The shares are held on until that sync, or given
 // back. The caller announces the append.
-func (l *Log) write(b batch.Batch, held shares, o AppendOptions) (*Append, error) {
-	l.appending.Lock()
-	defer l.appending.Unlock()
+func (l *diskLog) write(b batch.Batch, held shares, o AppendOptions) (*Append, error) {
+	l.front.appending.Lock()
+	defer l.front.appending.Unlock()
 
 	options, err := l.storeOptions(o)
 	if err != nil {
@@ -251,9 +257,8 @@ func (l *Log) write(b batch.Batch, held shares, o AppendOptions) (*Append, error
 		AppendTime: done.AppendTime,
 		LogStart:   l.store.LogStart(),
 		Duplicate:  done.Duplicate,
-		log:        l,
 	}
-	if l.coveredLocked(done.LastOffset, l.settings.Load()) {
+	if l.coveredLocked(done.LastOffset, l.front.settings.Load()) {
 		l.syncer.release(held)
 		return l.replica.replicate(a, o.Acks), nil
 	}
@@ -271,7 +276,7 @@ func (l *Log) write(b batch.Batch, held shares, o AppendOptions) (*Append, error
 // appendError converts an error of the underlying log into one of this package. If the underlying log accepts no more
 // appends, neither does this one: appends that wait for a sync are refused too, since it is unknown whether the device
 // accepts it.
-func (l *Log) appendError(err error) error {
+func (l *diskLog) appendError(err error) error {
 	switch {
 	case errors.Is(err, kafkalog.ErrOutOfOrderSequence),
 		errors.Is(err, kafkalog.ErrInvalidProducerEpoch),
@@ -287,7 +292,7 @@ func (l *Log) appendError(err error) error {
 	}
 	l.replica.noteWriteFailure()
 	final := l.store.Failed() != nil
-	err = l.storageError("append", err, final)
+	err = l.front.storageError("append", err, final)
 	if final {
 		l.reportFailed(err)
 		l.syncer.fail(err)

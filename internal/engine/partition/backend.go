@@ -15,7 +15,22 @@ import (
 // Methods are safe for concurrent use, also with Close, and return the errors that the Log's method of the same name
 // documents.
 type Backend interface {
+	storage
+	copier
+}
+
+// copier has the methods by which a mirror fills a [Backend]. The Log has checked the position. A log on disk has none, because its
+// mirrored batches join a sync under the lock that guards the position.
+type copier interface {
+	StartMirrorAt(offset int64) error
+	AppendMirrored(ctx context.Context, batches []batch.Batch) (Future, error)
+	LastBatch(ctx context.Context, end int64) (batch.Batch, error)
+}
+
+// storage has the methods of a [Backend] that a log on disk has too.
+type storage interface {
 	// Append gives a validated batch the next offsets and returns before it is durable. It keeps no reference to b.
+	// It also gets the markers of transactions.
 	Append(ctx context.Context, b batch.Batch, o AppendOptions) (*Append, error)
 
 	// Read returns whole batches, from the one that holds offset from and ending at or before to: at least one, and
@@ -28,7 +43,16 @@ type Backend interface {
 	// Trim durably raises the log start to an offset that is at most the high watermark, and returns the log start.
 	Trim(offset int64) (int64, error)
 
+	// AdvanceDeliveryWatermark returns how far the records of a scheduled topic are due.
+	AdvanceDeliveryWatermark(now time.Time) (kafkalog.DeliveryAdvance, error)
+
+	// These are called only for a compacted topic, and Compact by one goroutine at a time.
+	Cleanable(now time.Time) (kafkalog.Cleanable, error)
+	Compact(context.Context, kafkalog.CompactionOptions) (kafkalog.CompactionResult, error)
+
 	// These never wait for I/O.
+	StartVerification(h batch.Header, epochBump bool, expiration time.Duration) (Guard, error)
+	Dense(from int64) bool
 	Offsets() Offsets
 	EndOffsetForEpoch(requested int32) (epoch int32, end int64)
 	Producers() []Producer
@@ -39,16 +63,6 @@ type Backend interface {
 
 	// Close is called once.
 	Close() error
-}
-
-// verifier is a [Backend] that takes transactions. Its Append also gets their markers.
-type verifier interface {
-	StartVerification(h batch.Header, epochBump bool, expiration time.Duration) (Guard, error)
-}
-
-// scheduler is a [Backend] that can hold records back until they are due.
-type scheduler interface {
-	AdvanceDeliveryWatermark(now time.Time) (kafkalog.DeliveryAdvance, error)
 }
 
 // Future is the outcome of an append that may not be durable yet.
@@ -70,10 +84,6 @@ func (a *Append) Expedite() {
 	}
 }
 
-// diskBackend is the backend of a Log on local disk: a kafkalog.Log that the flusher syncs. Each of its methods follows the
-// Log's method of the same name.
-type diskBackend struct{ *Log }
-
 // New returns a log over a backend, which it closes when it is closed. Of the options it uses Topic, Index, TopicID,
 // Config, LeaderEpoch, Now, Events and Mirror. The caller arranges that [Log.Wake] is called when the backend's offsets move.
 func New(o Options, b Backend) *Log {
@@ -82,23 +92,17 @@ func New(o Options, b Backend) *Log {
 	}
 	o.Dir, o.Room, o.Changed = "", nil, nil
 	l := newFront(o, newSettings(o.Config))
-	l.backend = b
+	l.backend, l.copier = b, b
 	l.epoch.Store(o.LeaderEpoch)
 	return l
 }
 
 // OnDisk reports whether the log came from [Open]. Only such a log has files and replicas.
-func (l *Log) OnDisk() bool { return l.store != nil }
+func (l *Log) OnDisk() bool { return l.disk != nil }
 
 // Dense reports whether the backend knows, without reading, that every offset from the given one up to the log end has a record
 // that belongs to no transaction. A log on disk does not.
-func (l *Log) Dense(from int64) bool {
-	b, ok := l.backend.(interface{ Dense(from int64) bool })
-	return ok && b.Dense(from)
-}
-
-// Dense hides the method of the embedded Log, which would call itself.
-func (diskBackend) Dense(int64) bool { return false }
+func (l *Log) Dense(from int64) bool { return l.backend.Dense(from) }
 
 // Wake fires the wakers that watch the log. It never blocks.
 func (l *Log) Wake() { l.watchers.wakeAll() }

@@ -8,7 +8,7 @@ import (
 
 // voidJournal makes the log durable in its own files and keeps its journal entries so far from being replayed. It comes before
 // every change of bytes that the journal may hold.
-func (l *Log) voidJournal() error {
+func (l *diskLog) voidJournal() error {
 	j := &l.flusher.journal
 	if j.writer == nil {
 		return nil
@@ -22,15 +22,15 @@ func (l *Log) voidJournal() error {
 	if _, err := l.syncStore(); err != nil {
 		return err
 	}
-	if err := b.Write(j.options.FS, l.Dir()); err != nil {
-		return l.storageError("write the journal barrier", err, false)
+	if err := b.Write(j.options.FS, l.front.Dir()); err != nil {
+		return l.front.storageError("write the journal barrier", err, false)
 	}
 	return nil
 }
 
 // cutLocked runs cut, which truncates or resets the log, and makes the result durable. The caller holds the appending lock.
 // If cut or the sync fails, the log accepts no more appends.
-func (l *Log) cutLocked(cut func(*kafkalog.Log) error) error {
+func (l *diskLog) cutLocked(cut func(*kafkalog.Log) error) error {
 	defer l.syncer.pause()()
 	if err := l.voidJournal(); err != nil {
 		return err
@@ -39,7 +39,7 @@ func (l *Log) cutLocked(cut func(*kafkalog.Log) error) error {
 	end := l.store.LogEnd()
 	l.hw.Store(min(l.hw.Load(), end))
 	if err != nil {
-		err = l.storageError("truncate", err, true)
+		err = l.front.storageError("truncate", err, true)
 		l.reportFailed(err)
 		l.syncer.fail(err)
 		return err
@@ -50,7 +50,7 @@ func (l *Log) cutLocked(cut func(*kafkalog.Log) error) error {
 }
 
 // files returns the log on disk, or nil if the records are elsewhere.
-func (l *Log) files() *kafkalog.Log {
+func (l *diskLog) files() *kafkalog.Log {
 	files, _ := l.store.(*kafkalog.Log)
 	return files
 }

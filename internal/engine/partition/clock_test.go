@@ -21,7 +21,7 @@ func TestAClockThatIsSetBackDelaysNoPeriodicWork(t *testing.T) {
 		f.producers = 1
 		o := Options{Flusher: b.flusher, Maintainer: b.maintainer, Now: now, Topic: "orders", Dir: "orders-0"}
 		l := newLog(o, f, newSettings(newSettingsOf(t, flushOf("os"))))
-		require.NoError(t, l.start(0, true))
+		require.NoError(t, l.disk.start(0, true))
 		b.logs = append(b.logs, l)
 		appendOne(t, l)
 		other := make(chan time.Time, 1)

@@ -24,8 +24,8 @@ func CloseAll(env *kafkalog.Env, logs []*Log, workers int) []error {
 		if !l.beginShut(ErrClosed) {
 			return
 		}
-		files, ok := l.store.(*kafkalog.Log)
-		if !ok || l.syncer.failure() != nil {
+		files := l.Segments()
+		if files == nil || l.disk.syncer.failure() != nil {
 			l.endShut(l.backend.Close())
 			return
 		}
@@ -34,7 +34,7 @@ func CloseAll(env *kafkalog.Env, logs []*Log, workers int) []error {
 		shut.logs, shut.files = append(shut.logs, l), append(shut.files, files)
 	})
 	for i, done := range env.CloseAll(shut.files, workers) {
-		shut.logs[i].endShut(shut.logs[i].closedFiles(done))
+		shut.logs[i].endShut(shut.logs[i].disk.closedFiles(done))
 	}
 	errs := make([]error, len(logs))
 	each(len(logs), func(i int) { errs[i] = logs[i].shutError() })

@@ -80,7 +80,7 @@ func TestASyncThatIsRequestedWhileALogClosesDoesNotFailTheClose(t *testing.T) {
 	appendOne(t, l)
 	require.True(t, l.beginShut(ErrClosed))
 	closed := l.backend.Close()
-	late := l.syncer.kick().wait(t.Context())
+	late := l.disk.syncer.kick().wait(t.Context())
 	l.endShut(closed)
 
 	require.ErrorIs(t, late, ErrClosed)

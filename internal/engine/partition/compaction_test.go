@@ -23,7 +23,7 @@ func TestTheJournalDoesNotOverwriteACompactedSegment(t *testing.T) {
 			write(fmt.Sprint("v", i))
 		}
 		l.SetConfig(newSettingsOf(t, map[string]string{"cleanup.policy": "compact"}))
-		_, err := l.files().Roll()
+		_, err := l.disk.files().Roll()
 		require.NoError(t, err)
 		done, err := l.Compact(t.Context(), kafkalog.CompactionOptions{})
 		require.NoError(t, err)
@@ -54,7 +54,7 @@ func TestConsumersGetNoControlBatchWithoutARecord(t *testing.T) {
 	l := d.open(0)
 	require.NoError(t, appendStamped(t, l, time.Now(), "before"))
 	marker := batch.EndMarker(batch.EndMarkerOptions{ProducerID: 7, Commit: true})
-	_, err := l.files().AppendAt(batch.RetainEmpty(marker.Header()), 2) // behind a gap, as compaction left it
+	_, err := l.disk.files().AppendAt(batch.RetainEmpty(marker.Header()), 2) // behind a gap, as compaction left it
 	require.NoError(t, err)
 	require.NoError(t, appendStamped(t, l, time.Now(), "after"))
 

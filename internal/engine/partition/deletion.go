@@ -12,9 +12,9 @@ type Deletion struct {
 // have all others, or else the assignment has the [Deletion]. The error is [ErrNotLeader] or the context's.
 func (r *Replica) AwaitLogStart(ctx context.Context, offset int64) error {
 	w := NewWaker()
-	r.log.Watch(w)
-	defer r.log.Unwatch(w)
-	for r.log.Leads() {
+	r.log.front.Watch(w)
+	defer r.log.front.Unwatch(w)
+	for r.log.front.Leads() {
 		done, mustStore := r.checkLogStart(offset)
 		if done {
 			return nil
@@ -47,7 +47,7 @@ func (r *Replica) checkLogStart(offset int64) (done, mustStore bool) {
 
 // isStoredLocked disregards a deletion of an earlier epoch, since an unclean election may have assigned its offsets again.
 func (r *Replica) isStoredLocked(offset int64) bool {
-	return r.storedDeletion.LeaderEpoch == r.log.epoch.Load() && r.storedDeletion.Below >= offset
+	return r.storedDeletion.LeaderEpoch == r.log.front.epoch.Load() && r.storedDeletion.Below >= offset
 }
 
 // ProposeDeletion returns what the leader must store in the assignment for [Replica.AwaitLogStart] to end, and false if nothing.
@@ -57,7 +57,7 @@ func (r *Replica) ProposeDeletion() (Deletion, bool) {
 	if r.wantedDeletion == 0 || r.isStoredLocked(r.wantedDeletion) {
 		return Deletion{}, false
 	}
-	return Deletion{Below: r.wantedDeletion, LeaderEpoch: r.log.epoch.Load()}, true
+	return Deletion{Below: r.wantedDeletion, LeaderEpoch: r.log.front.epoch.Load()}, true
 }
 
 // repeatDeletion makes a new leader, whose epoch has begun, delete what it may have missed as a follower. Records of epochs after
@@ -71,7 +71,7 @@ func (r *Replica) repeatDeletion(d Deletion) error {
 	}
 	if reached, err := l.store.TrimTo(start); reached < start { // files that it fails to delete go with the next trim
 		r.noteWriteFailure()
-		return l.storageError("delete records", err, false)
+		return l.front.storageError("delete records", err, false)
 	}
 	l.scheduleUpkeep()
 	return nil

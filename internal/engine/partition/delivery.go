@@ -26,14 +26,10 @@ func (l *Log) delivered(limit int64) (int64, error) {
 	if l.settings.Load().config.DeliveryMode != topicconfig.DeliveryScheduled {
 		return limit, nil
 	}
-	s, ok := l.backend.(scheduler)
-	if !ok {
-		return limit, nil
-	}
 	d := &l.delivery
 	d.Lock()
 	defer d.Unlock()
-	due, err := s.AdvanceDeliveryWatermark(l.now())
+	due, err := l.backend.AdvanceDeliveryWatermark(l.now())
 	if !due.Next.IsZero() {
 		wait := min(due.Next.Sub(l.now()), maxDeliveryWait)
 		if d.timer == nil {
@@ -45,13 +41,13 @@ func (l *Log) delivered(limit int64) (int64, error) {
 	return min(limit, due.Watermark), err
 }
 
-func (l diskBackend) AdvanceDeliveryWatermark(now time.Time) (kafkalog.DeliveryAdvance, error) {
+func (l *diskLog) AdvanceDeliveryWatermark(now time.Time) (kafkalog.DeliveryAdvance, error) {
 	if l.files() == nil {
 		return kafkalog.DeliveryAdvance{Watermark: l.store.LogEnd()}, nil
 	}
 	due, err := l.files().AdvanceDeliveryWatermark(now)
 	if err != nil {
-		err = l.readError(due.Watermark, err)
+		err = l.front.readError(due.Watermark, err)
 	}
 	return due, err
 }

@@ -90,7 +90,7 @@ func (d *disk) find(_ [16]byte, index int32) (string, bool) {
 func (d *disk) stop() error {
 	var err error
 	for _, l := range d.logs {
-		for _, f := range l.store.(*kafkalog.Log).Check() {
+		for _, f := range l.disk.store.(*kafkalog.Log).Check() {
 			err = errors.Join(err, errors.New(f.String()))
 		}
 		err = errors.Join(err, l.Close())
@@ -337,14 +337,14 @@ func transact(t *testing.T, l *Log, producer int64, sequence int32, value string
 	b.Add(time.Now().UnixMilli(), []byte("k"), []byte(value))
 	built, err := b.Build()
 	require.NoError(t, err)
-	store := l.store.(*kafkalog.Log)
+	store := l.disk.store.(*kafkalog.Log)
 	_, err = store.Append(built, kafkalog.AppendOptions{Origin: kafkalog.Client})
 	require.NoError(t, err)
 	if end != nil {
 		_, err = store.Append(end(), kafkalog.AppendOptions{Origin: kafkalog.Coordinator})
 		require.NoError(t, err)
 	}
-	l.syncer.kick()
+	l.disk.syncer.kick()
 }
 
 func marker(producer int64, commit bool) func() batch.Batch {
@@ -358,10 +358,10 @@ func marker(producer int64, commit bool) func() batch.Batch {
 // settle waits until everything in the log is durable.
 func settle(t *testing.T, l *Log) {
 	t.Helper()
-	for l.Offsets().HighWatermark < l.store.LogEnd() {
+	for l.Offsets().HighWatermark < l.disk.store.LogEnd() {
 		w := NewWaker()
 		l.Watch(w)
-		if l.Offsets().HighWatermark < l.store.LogEnd() {
+		if l.Offsets().HighWatermark < l.disk.store.LogEnd() {
 			<-w.C()
 		}
 		l.Unwatch(w)
@@ -398,9 +398,9 @@ func TestF18_ListOffsetHonoursTheIsolation(t *testing.T) {
 	require.Equal(t, noOffset, list(MaxTimestamp, ReadCommitted))
 	require.Equal(t, ListedOffset{Offset: 11, Timestamp: future}, list(MaxTimestamp, ReadUncommitted))
 
-	_, err = l.store.(*kafkalog.Log).Append(marker(7, true)(), kafkalog.AppendOptions{Origin: kafkalog.Coordinator})
+	_, err = l.disk.store.(*kafkalog.Log).Append(marker(7, true)(), kafkalog.AppendOptions{Origin: kafkalog.Coordinator})
 	require.NoError(t, err)
-	l.syncer.kick()
+	l.disk.syncer.kick()
 	settle(t, l)
 	require.Equal(t, ListedOffset{Offset: 21, Timestamp: -1}, list(Latest, ReadCommitted))
 	require.Equal(t, ListedOffset{Offset: 11, Timestamp: future}, list(future, ReadCommitted))
@@ -522,12 +522,12 @@ func TestF44_RecordsFromTheFutureAreRefusedUnlessTheTopicTakesThem(t *testing.T)
 	require.NoError(t, a.Wait(t.Context()))
 	later := time.Now().Add(time.Hour)
 	require.Empty(t, d.future)
-	l.retain(later)
+	l.disk.retain(later)
 	require.Equal(t, []string{"data/orders-0"}, d.future)
 	require.Zero(t, l.Offsets().LogStart)
 
 	l.SetConfig(newSettingsOf(t, map[string]string{"retention.bytes": "0"}))
-	l.retain(later)
+	l.disk.retain(later)
 	require.Equal(t, int64(1), l.Offsets().LogStart)
 	require.NoError(t, d.stop())
 }

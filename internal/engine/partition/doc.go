@@ -1,8 +1,8 @@
 // Package partition is the only way from a listener to a log.
 //
 // A [Log] is one topic partition. It validates what producers send, appends it to the underlying log in call order, and
-// decides how far readers may read. The underlying log (today a kafkalog.Log on local disk) manages offsets, segments
-// and indexes; this package decides what is durable enough to be visible.
+// decides how far readers may read. The underlying log (a kafkalog.Log on local disk, or a [Backend]) manages offsets,
+// segments and indexes; this package decides what is durable enough to be visible.
 //
 // # The high watermark
 //
@@ -36,5 +36,5 @@
 //
 // No lock except Log.appending is held over I/O, and a sync runs without any lock.
 //
-// Start reading at log.go (what a log is and its life), append.go, flusher.go, journaling.go and watermark.go.
+// Start reading at log.go (what a log is and its life), disk.go, append.go, flusher.go, journaling.go and watermark.go.
 package partition

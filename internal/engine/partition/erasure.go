@@ -14,7 +14,7 @@ const (
 )
 
 // armErasure schedules an erasure at a retention check, if the first segment may have deleted batches.
-func (l *Log) armErasure(now time.Time) {
+func (l *diskLog) armErasure(now time.Time) {
 	start := l.store.LogStart()
 	if l.files() == nil || l.store.FirstSegmentBase() >= start || l.upkeep.erasureStart.Load() == start {
 		return
@@ -30,7 +30,7 @@ func (l *Log) armErasure(now time.Time) {
 }
 
 // startErasure does nothing if later trims have removed the segment that the erasure was scheduled for. The next one is then scheduled anew.
-func (l *Log) startErasure() {
+func (l *diskLog) startErasure() {
 	start := l.store.LogStart()
 	if l.store.FirstSegmentBase() >= min(l.upkeep.armedStart.Load(), start) {
 		return
@@ -40,17 +40,17 @@ func (l *Log) startErasure() {
 		if !l.erase(ctx) {
 			l.upkeep.erasureStart.Store(0)
 		}
-		if l.unreadable() == nil {
+		if l.front.unreadable() == nil {
 			l.scheduleUpkeep()
 		}
 	})
 }
 
 // erase reports whether it need not be repeated.
-func (l *Log) erase(ctx context.Context) bool {
-	l.compacting.Lock()
-	defer l.compacting.Unlock()
-	if l.unreadable() != nil || l.Failed() != nil || l.moveState() != NotMoving {
+func (l *diskLog) erase(ctx context.Context) bool {
+	l.front.compacting.Lock()
+	defer l.front.compacting.Unlock()
+	if l.front.unreadable() != nil || l.Failed() != nil || l.front.moveState() != NotMoving {
 		return false
 	}
 	files := l.files()
@@ -61,12 +61,12 @@ func (l *Log) erase(ctx context.Context) bool {
 		isStale, err = done.Stale, finishErr
 	}
 	if err == nil { // without the delay of other deletions; reads that hold a file continue
-		due := files.TakeDueDeletions(l.now().AddDate(100, 0, 0))
+		due := files.TakeDueDeletions(l.front.now().AddDate(100, 0, 0))
 		err = due.Delete()
-		files.RestoreDeletions(due, l.now())
+		files.RestoreDeletions(due, l.front.now())
 	}
 	l.upkeep.erasureFailed.Store(err != nil)
-	if err != nil && l.unreadable() == nil && ctx.Err() == nil {
+	if err != nil && l.front.unreadable() == nil && ctx.Err() == nil {
 		l.upkeepFailed("erase deleted records", err)
 	}
 	return err == nil && !isStale

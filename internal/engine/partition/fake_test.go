@@ -247,7 +247,7 @@ func (b *bench) logOf(f store, settings map[string]string) *Log {
 		Topic: "orders", Index: int32(len(b.logs)), Dir: "orders-0", Events: b.events,
 	}
 	l := newLog(o, f, newSettings(newSettingsOf(b.t, settings)))
-	require.NoError(b.t, l.start(0, true))
+	require.NoError(b.t, l.disk.start(0, true))
 	b.logs = append(b.logs, l)
 	return l
 }

@@ -323,7 +323,7 @@ func TestF36_TheWatermarkNeverMovesBack(t *testing.T) {
 		l.SetConfig(grouped)
 		synctest.Wait()
 		require.Equal(t, int64(5), l.Offsets().HighWatermark)
-		l.synced(3)
+		l.disk.synced(3)
 		require.Equal(t, int64(5), l.Offsets().HighWatermark)
 		close(f.held)
 		synctest.Wait()

@@ -54,7 +54,6 @@ func (o FlusherOptions) withDefaults() FlusherOptions {
 type Flusher struct {
 	options FlusherOptions
 	budget  *budget.Budget // unsynced bytes of all logs
-	durable chan struct{}  // closed: what an append that is durable already waits on
 	stop    chan struct{}  // closed by Close
 	journal sharedJournal
 
@@ -108,8 +107,7 @@ func (q *queue) pop() *syncer {
 // NewFlusher returns a flusher. It starts workers as they are needed. The caller closes it after all its logs.
 func NewFlusher(o FlusherOptions) *Flusher {
 	o = o.withDefaults()
-	f := &Flusher{options: o, budget: budget.New(o.MaxUnsyncedBytes), durable: make(chan struct{}), stop: make(chan struct{})}
-	close(f.durable)
+	f := &Flusher{options: o, budget: budget.New(o.MaxUnsyncedBytes), stop: make(chan struct{})}
 	f.journal.open(o.Journal)
 	f.mu.work = sync.NewCond(&f.mu)
 	return f

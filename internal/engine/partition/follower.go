@@ -21,8 +21,8 @@ type Position struct {
 func (r *Replica) Position(ctx context.Context) (Position, error) {
 	l := r.log
 	for {
-		l.appending.Lock()
-		p := Position{LeaderEpoch: l.epoch.Load(), LastEpoch: -1, LogStart: l.store.LogStart(), LogEnd: l.store.LogEnd()}
+		l.front.appending.Lock()
+		p := Position{LeaderEpoch: l.front.epoch.Load(), LastEpoch: -1, LogStart: l.store.LogStart(), LogEnd: l.store.LogEnd()}
 		if epoch, ok := l.store.EpochForOffset(p.LogEnd - 1); ok {
 			p.LastEpoch = epoch
 		}
@@ -31,7 +31,7 @@ func (r *Replica) Position(ctx context.Context) (Position, error) {
 		r.lastRound = nil
 		r.mu.Unlock()
 		err := r.following(p.LeaderEpoch)
-		l.appending.Unlock()
+		l.front.appending.Unlock()
 		if err != nil || durable {
 			return p, err
 		}
@@ -46,18 +46,18 @@ func (r *Replica) Position(ctx context.Context) (Position, error) {
 
 // following returns an error unless the replica follows the leader of this epoch. The caller holds the appending lock.
 func (r *Replica) following(epoch int32) error {
-	if r.leads.Load() || r.log.epoch.Load() != epoch {
+	if r.leads.Load() || r.log.front.epoch.Load() != epoch {
 		return ErrFenced
 	}
-	return r.log.refusal()
+	return r.log.front.refusal()
 }
 
 // change runs f under the appending lock, if the replica is still where it was when it fetched.
 func (r *Replica) change(at Position, f func() error) error {
 	l := r.log
-	defer l.moved()
-	l.appending.Lock()
-	defer l.appending.Unlock()
+	defer l.front.moved()
+	l.front.appending.Lock()
+	defer l.front.appending.Unlock()
 	if l.store.LogEnd() != at.LogEnd {
 		return ErrFenced
 	}
@@ -75,9 +75,9 @@ func (r *Replica) Append(w *Wakeups, at Position, records []byte, highWatermark,
 	if len(records) > 0 {
 		defer w.add(l, len(records))
 	}
-	if err := l.room(len(records)); err != nil && len(records) > 0 {
+	if err := l.front.room(len(records)); err != nil && len(records) > 0 {
 		r.noteWriteFailure()
-		return l.storageError("append", fmt.Errorf("%w: %w", ErrLowDisk, err), false)
+		return l.front.storageError("append", fmt.Errorf("%w: %w", ErrLowDisk, err), false)
 	}
 	var items []kafkalog.GroupItem
 	for len(records) > 0 {
@@ -134,7 +134,7 @@ func (r *Replica) appendLocked(items []kafkalog.GroupItem, highWatermark int64) 
 			return l.appendError(item.Err)
 		}
 		l.noteAppend(item.Batch)
-		if l.coveredLocked(item.Result.LastOffset, l.settings.Load()) {
+		if l.coveredLocked(item.Result.LastOffset, l.front.settings.Load()) {
 			continue
 		}
 		if last, err = l.syncer.join(item.Batch, int64(len(item.Batch)), shares{}); err != nil {
@@ -213,7 +213,7 @@ func (r *Replica) cutLocked(cut func(*kafkalog.Log) error) error {
 	}
 	if err := r.options.Truncated(); err != nil {
 		// With a recovery point above the log end, the next start would take a torn write for corruption.
-		err = l.storageError("checkpoint a truncation", err, true)
+		err = l.front.storageError("checkpoint a truncation", err, true)
 		l.reportFailed(err)
 		l.syncer.fail(err)
 		return err

@@ -38,7 +38,7 @@ func (r *Replica) checkCut() {
 }
 
 // checkCompaction runs after a pass.
-func (l *Log) checkCompaction(done kafkalog.CompactionResult, limit int64) {
+func (l *diskLog) checkCompaction(done kafkalog.CompactionResult, limit int64) {
 	invariant.Check(!done.Installed || done.CleanBelow <= limit,
 		"%s: compaction up to %d stays below the last stable offset %d", l, done.CleanBelow, limit)
 }

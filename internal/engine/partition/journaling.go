@@ -412,17 +412,17 @@ func (f *Flusher) setAside(side int, failed []unsettled) error {
 
 // settle makes the log durable in its own files. For a log that was closed cleanly that has been done, and of one that
 // is deleted nothing is to be kept.
-func (l *Log) settle() error {
+func (l *diskLog) settle() error {
 	_, err := l.syncStore()
 	if err == nil {
 		return nil
 	}
-	switch ended := l.ended(); {
+	switch ended := l.front.ended(); {
 	case errors.Is(ended, ErrDeleted):
 		return nil
 	case errors.Is(ended, ErrClosed):
-		<-l.mu.closed
-		return l.mu.err
+		<-l.front.mu.closed
+		return l.front.mu.err
 	}
 	if final(err) {
 		l.syncer.kick() // the round of its own then ends the log, as any failed sync does

@@ -210,7 +210,7 @@ func TestF01_RoundsOfSeveralAppendsSurvivePowerCuts(t *testing.T) {
 
 // copiesOf returns what a round of a log hands to the journal for a tail, and what is in the file.
 func copiesOf(t *testing.T, r *round, l *Log) (handed, stored []byte) {
-	tail, ok := l.store.UnsyncedTail()
+	tail, ok := l.disk.store.UnsyncedTail()
 	require.True(t, ok)
 	handed, err := r.appendTail(tail)(nil)
 	require.NoError(t, err)
@@ -224,7 +224,7 @@ func TestACopyIsTheEndOfTheFileOrIsNotUsed(t *testing.T) {
 	d.settings = map[string]string{"tidemark.flush": "os"} // so that nothing is synced here
 	l := d.open(0)
 	put(t, l, "first")
-	_, err := l.syncStore()
+	_, err := l.disk.syncStore()
 	require.NoError(t, err)
 	write := func(r *round, value string) batch.Batch {
 		b := batch.Batch(one(value))
@@ -253,7 +253,7 @@ func TestACopyIsTheEndOfTheFileOrIsNotUsed(t *testing.T) {
 	write(r, "c")
 	same(r, true)
 
-	_, err = l.syncStore()
+	_, err = l.disk.syncStore()
 	require.NoError(t, err)
 	r = &round{}
 	write(r, "d")

@@ -34,7 +34,7 @@ func (l *Log) ListOffset(ctx context.Context, ts int64, iso Isolation) (ListedOf
 	if err := l.unreadable(); err != nil {
 		return noOffset, err
 	}
-	if (ts >= Latest || ts == MaxTimestamp) && l.replica != nil && l.replica.catchingUp() {
+	if (ts >= Latest || ts == MaxTimestamp) && l.Replica() != nil && l.Replica().catchingUp() {
 		return noOffset, ErrOffsetNotAvailable
 	}
 	o := l.Offsets()
@@ -52,7 +52,7 @@ func (l *Log) ListOffset(ctx context.Context, ts int64, iso Isolation) (ListedOf
 	return found, nil
 }
 
-func (l diskBackend) ListOffset(ctx context.Context, ts int64) (ListedOffset, error) {
+func (l *diskLog) ListOffset(ctx context.Context, ts int64) (ListedOffset, error) {
 	switch ts {
 	case Earliest:
 		return l.named(l.store.LogStart()), nil
@@ -70,7 +70,7 @@ func (l diskBackend) ListOffset(ctx context.Context, ts int64) (ListedOffset, er
 	return listed, nil
 }
 
-func (l *Log) find(ts int64) (kafkalog.TimestampOffset, bool, error) {
+func (l *diskLog) find(ts int64) (kafkalog.TimestampOffset, bool, error) {
 	if ts == MaxTimestamp {
 		return l.store.MaxTimestampOffset()
 	}
@@ -78,7 +78,7 @@ func (l *Log) find(ts int64) (kafkalog.TimestampOffset, bool, error) {
 }
 
 // named is an offset with the leader epoch that its record has, if one is known.
-func (l *Log) named(offset int64) ListedOffset {
+func (l *diskLog) named(offset int64) ListedOffset {
 	listed := ListedOffset{Offset: offset, Timestamp: -1, LeaderEpoch: -1}
 	if epoch, ok := l.store.EpochForOffset(offset); ok {
 		listed.LeaderEpoch = epoch
@@ -108,7 +108,7 @@ func (l *Log) EndOffsetForEpoch(requested int32) (epoch int32, end int64) {
 	return l.backend.EndOffsetForEpoch(requested)
 }
 
-func (l diskBackend) EndOffsetForEpoch(requested int32) (epoch int32, end int64) {
+func (l *diskLog) EndOffsetForEpoch(requested int32) (epoch int32, end int64) {
 	return l.store.EndOffsetForEpoch(requested)
 }
 
@@ -146,17 +146,17 @@ func (l *Log) Trim(offset int64) (int64, error) {
 	return l.backend.Trim(offset)
 }
 
-func (l diskBackend) Trim(offset int64) (int64, error) {
+func (l *diskLog) Trim(offset int64) (int64, error) {
 	before := l.store.LogStart()
 	start, err := l.store.TrimTo(offset)
 	if err == nil || start > before { // on a full disk it may have moved, and not so far
 		l.scheduleUpkeep()
-		l.moved()
+		l.front.moved()
 	}
 	if err != nil {
-		return -1, l.storageError("delete records", err, false)
+		return -1, l.front.storageError("delete records", err, false)
 	}
-	if err := l.moveRefusal(); err != nil { // the copy may have the earlier start
+	if err := l.front.moveRefusal(); err != nil { // the copy may have the earlier start
 		return -1, err
 	}
 	return start, nil

@@ -1,7 +1,6 @@
 package partition
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,8 +8,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tidemark-io/tidemark/internal/base/budget"
-	"github.com/tidemark-io/tidemark/internal/engine/partition/journal"
 	"github.com/tidemark-io/tidemark/internal/format/topicconfig"
 	"github.com/tidemark-io/tidemark/kafkalog"
 )
@@ -93,32 +90,22 @@ type Log struct {
 	id    [16]byte
 	now   func() time.Time
 
-	backend Backend
-	replica *Replica // nil outside a cluster
-	tier    Tier
+	backend storage
+	disk    *diskLog // the backend of a log on disk, or nil
+	copier  copier   // the backend of any other log, or nil
 
-	store      store // nil unless the log is on disk
-	flusher    *Flusher
-	syncer     syncer
-	maintainer *Maintainer
-	upkeep     upkeep
-	events     *Events
-	changed    func()
-	room       func(bytes int) error
-	mirror     func() Mirror
-	move       func() MoveState // may be nil
-	holds      Holds            // may be nil
-	watchers   watchers
+	events   *Events
+	changed  func()
+	room     func(bytes int) error
+	mirror   func() Mirror
+	move     func() MoveState // may be nil
+	holds    Holds            // may be nil
+	watchers watchers
 
 	settings atomic.Pointer[settings]
 	epoch    atomic.Int32
-	hw       atomic.Int64 // never goes back
-
-	told  atomic.Bool // reported that its disk failed and it accepts no more appends
-	woken atomic.Bool // likewise those that wait for its records
 
 	appending  sync.Mutex // one batch at a time
-	barrier    sync.Mutex // held while the journal barrier is written
 	compacting sync.Mutex // held over a pass, which retention would abort
 	delivery   deliveryTimer
 
@@ -157,7 +144,7 @@ func Open(o Options) (*Log, error) {
 		return nil, &StorageError{Topic: o.Topic, Partition: o.Index, Doing: "open", Final: true, Err: err}
 	}
 	l := newLog(o, under, s)
-	if err := l.start(o.LeaderEpoch, o.Clean); err != nil {
+	if err := l.disk.start(o.LeaderEpoch, o.Clean); err != nil {
 		return nil, errors.Join(err, under.Close())
 	}
 	return l, nil
@@ -166,18 +153,16 @@ func Open(o Options) (*Log, error) {
 // newFront returns the part of a Log that does not depend on its backend.
 func newFront(o Options, s *settings) *Log {
 	l := &Log{
-		topic:      o.Topic,
-		index:      o.Index,
-		id:         o.TopicID,
-		now:        o.Now,
-		flusher:    o.Flusher,
-		maintainer: o.Maintainer,
-		events:     o.Events.withDefaults(),
-		changed:    o.Changed,
-		room:       o.Room,
-		mirror:     o.Mirror,
-		move:       o.Move,
-		holds:      o.Holds,
+		topic:   o.Topic,
+		index:   o.Index,
+		id:      o.TopicID,
+		now:     o.Now,
+		events:  o.Events.withDefaults(),
+		changed: o.Changed,
+		room:    o.Room,
+		mirror:  o.Mirror,
+		move:    o.Move,
+		holds:   o.Holds,
 	}
 	if l.mirror == nil {
 		l.mirror = func() Mirror { return Mirror{} }
@@ -192,57 +177,6 @@ func newFront(o Options, s *settings) *Log {
 	l.mu.closed = make(chan struct{})
 	l.settings.Store(s)
 	return l
-}
-
-// newLog puts a Log over a store. It does no I/O.
-func newLog(o Options, under store, s *settings) *Log {
-	l := newFront(o, s)
-	l.backend, l.store, l.tier = diskBackend{l}, under, o.Tier
-	if o.Replica != nil {
-		l.replica = &Replica{log: l, options: o.Replica, leaderHW: max(o.HighWatermark, under.LogStart())}
-		l.replica.generation.Store(newGeneration())
-		if files := l.files(); files != nil { // only committed records are compacted, and the checkpoint may be older
-			l.replica.leaderHW = max(l.replica.leaderHW, files.CompactedBelow())
-		}
-	}
-	l.syncer.flusher = o.Flusher
-	l.syncer.budget = budget.New(o.Flusher.options.MaxUnsyncedBytesPerLog)
-	l.syncer.sync = l.syncStore
-	l.syncer.advance = l.synced
-	l.syncer.failing = l.reportFailed
-	l.syncer.report = l.reportSync
-	l.syncer.tail = under.UnsyncedTail
-	l.syncer.settle = l.settle
-	l.syncer.key = journal.Key{Topic: o.TopicID, Partition: o.Index}
-	l.upkeep.task = o.Maintainer.newTask(l.maintain)
-	return l
-}
-
-// start assumes leadership and makes what is in the log visible.
-func (l *Log) start(epoch int32, clean bool) error {
-	l.epoch.Store(epoch)
-	if l.replica == nil {
-		if err := l.store.AssignEpoch(epoch, l.store.LogEnd()); err != nil {
-			return l.storageError("write the leader epoch", err, true)
-		}
-	}
-	end := l.store.LogEnd()
-	if !clean {
-		var err error
-		if end, err = l.syncStore(); err != nil {
-			return err
-		}
-	}
-	if l.store.Size() == 0 { // the journal may hold records of a removed replica of this partition
-		if err := l.voidJournal(); err != nil {
-			return err
-		}
-	}
-	l.syncer.durable.Store(end)
-	l.stored(end)
-	l.upkeep.producers.Store(len(l.store.ActiveProducers()) > 0)
-	l.scheduleUpkeep()
-	return nil
 }
 
 // Topic is the name of the log's topic.
@@ -267,8 +201,6 @@ func (l *Log) Dir() string {
 // Size is the bytes of the log's record files.
 func (l *Log) Size() int64 { return l.backend.Size() }
 
-func (l diskBackend) Size() int64 { return l.store.Size() }
-
 // Config returns the topic's current configuration.
 func (l *Log) Config() topicconfig.Config { return l.settings.Load().config }
 
@@ -287,12 +219,12 @@ func (l *Log) PrepareConfig(ctx context.Context, c topicconfig.Config) error {
 	}
 	s.mode = next.mode
 	l.settings.Store(&s)
-	behind := l.syncer.durable.Load() < l.hw.Load() || l.replica != nil
+	behind := l.disk.syncer.durable.Load() < l.disk.hw.Load() || l.disk.replica != nil
 	l.appending.Unlock()
 	if !behind {
 		return nil
 	}
-	return l.syncer.kick().wait(ctx)
+	return l.disk.syncer.kick().wait(ctx)
 }
 
 // SetConfig applies a new configuration to everything that begins after it returns. Visible records stay visible: if
@@ -306,24 +238,6 @@ func (l *Log) SetConfig(c topicconfig.Config) {
 	l.Wake() // settings decide which records are due
 }
 
-func (l diskBackend) SetConfig(c topicconfig.Config) {
-	s := newSettings(c)
-	l.appending.Lock()
-	l.settings.Store(s)
-	l.replica.dropNewest()
-	l.store.SetConfig(s.logConfig(l.maintainer.producerExpiry()))
-	end := l.store.LogEnd()
-	behind := l.syncer.durable.Load() < end
-	l.appending.Unlock()
-	if behind && s.mode == flushOS {
-		l.rearmFlush(s) // flush.ms counts from now
-	}
-	if behind && (s.mode != flushOS || l.hw.Load() < end) { // or a sync that could not begin was to be retried
-		l.syncer.kick()
-	}
-	l.scheduleUpkeep()
-}
-
 // ended returns why the log accepts no more appends, or nil.
 func (l *Log) ended() error {
 	l.mu.Lock()
@@ -333,16 +247,14 @@ func (l *Log) ended() error {
 
 // refusal returns why an append cannot be taken, or nil.
 func (l *Log) refusal() error {
-	if err := l.ended(); err != nil {
+	if err := l.ended(); err != nil || !l.OnDisk() {
 		return err
 	}
-	return l.syncer.failure()
+	return l.disk.Failed()
 }
 
 // Failed returns the error of the sync or write that ended the log's work, or nil. It matches [ErrStorage].
 func (l *Log) Failed() error { return l.backend.Failed() }
-
-func (l diskBackend) Failed() error { return l.syncer.failure() }
 
 // Fence makes the log refuse appends, since this node no longer leads the partition: they get [ErrNotLeader]. Reads
 // continue, and so does the sync of what was appended. A second call does nothing.
@@ -380,7 +292,7 @@ func (l *Log) Remove(retire func() (dir string, err error)) error {
 	if l.moveState() == MoveFenced { // the partition still exists, and its clients must look for it
 		reason = ErrClosed
 	}
-	return l.shut(reason, func() error { return l.discardFiles(retire) })
+	return l.shut(reason, func() error { return l.disk.discardFiles(retire) })
 }
 
 // shut ends the log's life once, with the given way to close its files.
@@ -403,9 +315,9 @@ func (l *Log) beginShut(reason error) bool {
 	}
 	l.moved()
 	if l.OnDisk() {
-		l.upkeep.task.Stop()
-		l.syncer.drain()
-		l.replica.abort(reason)
+		l.disk.upkeep.task.Stop()
+		l.disk.syncer.drain()
+		l.disk.replica.abort(reason)
 	}
 	return true
 }
@@ -422,104 +334,14 @@ func (l *Log) shutError() error {
 	return l.mu.err
 }
 
-func (l diskBackend) Close() error {
-	var done kafkalog.Closed
-	if l.syncer.failure() == nil {
-		done.Sync = l.store.Sync()
-	}
-	done.Close = l.store.Close()
-	return l.closedFiles(done)
-}
-
-// closedFiles returns the error that keeps the log from being closed cleanly.
-func (l *Log) closedFiles(done kafkalog.Closed) error {
-	failed := l.syncer.failure()
-	if failed == nil && done.Sync != nil {
-		failed = l.storageError("sync", done.Sync, true)
-		l.reportFailed(failed)
-		l.syncer.fail(failed)
-		l.wakeFailed()
-	}
-	if done.Close != nil {
-		failed = errors.Join(failed, l.storageError("close", done.Close, true))
-	}
-	return failed
-}
-
 // Summary returns what lets a start after a clean stop open the log without reading a record, once it is closed. It is false
 // if there is no such thing.
 func (l *Log) Summary() (*kafkalog.Summary, bool) {
-	files, ok := l.store.(*kafkalog.Log)
-	if !ok {
+	files := l.Segments()
+	if files == nil {
 		return nil, false
 	}
 	return files.Summary()
-}
-
-func (l *Log) discardFiles(retire func() (string, error)) error {
-	l.barrier.Lock() // no barrier is written into the directory from here on
-	l.store.Fence()
-	l.barrier.Unlock()
-	closed := l.store.Close()
-	dir, err := retire()
-	if err != nil {
-		return l.storageError("put the directory aside", err, true)
-	}
-	l.mu.Lock()
-	l.mu.dir = dir
-	l.mu.Unlock()
-	if closed != nil {
-		return l.storageError("close", closed, true)
-	}
-	l.events.Removed(Removed{Topic: l.topic, Partition: l.index, Dir: dir})
-	return nil
-}
-
-// syncStore makes everything in the log durable and returns the offset below which that now holds.
-func (l *Log) syncStore() (int64, error) {
-	end, err := l.store.SyncTo()
-	if err != nil {
-		return 0, l.storageError("sync", err, !errors.Is(err, kafkalog.ErrTryAgain))
-	}
-	return end, nil
-}
-
-// reportFailed reports to the events, once, that the log accepts no more appends. It comes before the answers that say so:
-// whoever gets one finds the reason in the server's log.
-func (l *Log) reportFailed(err error) {
-	if !l.told.Swap(true) {
-		l.events.Failed(Failed{Topic: l.topic, Partition: l.index, Err: err})
-	}
-}
-
-// wakeFailed has those that wait for records look, once, at a log that accepts no more appends.
-func (l *Log) wakeFailed() {
-	if !l.woken.Swap(true) {
-		l.replica.abort(cmp.Or(l.syncer.failure(), ErrStorage))
-		l.moved()
-	}
-}
-
-// reportSync reports the result of a sync. The syncer calls it after the round was released.
-func (l *Log) reportSync(r *round, err error) {
-	l.events.Synced(Synced{
-		Topic: l.topic, Partition: l.index,
-		Appends: r.appends, Bytes: r.bytes, End: r.end, Took: r.ended.Sub(r.began), Err: err,
-	})
-	switch {
-	case final(err):
-		l.wakeFailed()
-	case err != nil:
-		// Nobody waits for what is in the log any more, and the next append may be a long time coming.
-		l.arm(&l.upkeep.flush, monotonic().Add(syncRetryDelay))
-	case r.journaled:
-		l.armSettle(monotonic())
-	}
-	if err == nil && l.replica != nil && !r.raised { // readers wait for another replica
-		l.changed()
-		return
-	}
-	l.moved()
 }
 
 // moved notifies those that wait for changes of the log.

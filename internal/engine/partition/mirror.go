@@ -63,18 +63,11 @@ func (l *Log) RaiseLeaderEpoch(epoch int32) error {
 	if epoch <= l.epoch.Load() {
 		return nil
 	}
-	if err := l.store.AssignEpoch(epoch, l.store.LogEnd()); err != nil {
+	if err := l.disk.store.AssignEpoch(epoch, l.disk.store.LogEnd()); err != nil {
 		return l.storageError("write the leader epoch", err, true)
 	}
 	l.epoch.Store(epoch)
 	return nil
-}
-
-// copier is a [Backend] that a mirror can fill. Its methods follow those of the Log, which has checked the position.
-type copier interface {
-	StartMirrorAt(offset int64) error
-	AppendMirrored(ctx context.Context, batches []batch.Batch) (Future, error)
-	LastBatch(ctx context.Context, end int64) (batch.Batch, error)
 }
 
 // MirrorPosition is the end of a mirrored log in one leader epoch of this cluster.
@@ -85,11 +78,8 @@ type MirrorPosition struct {
 
 // checkMirrorLocked returns an error unless this node leads the log at the position, in the given state.
 func (l *Log) checkMirrorLocked(at MirrorPosition, state MirrorState) error {
-	if err := cmp.Or(l.refusal(), l.replica.admit(-1)); err != nil {
+	if err := cmp.Or(l.refusal(), l.Replica().admit(-1)); err != nil {
 		return err
-	}
-	if _, ok := l.backend.(copier); !ok && !l.OnDisk() {
-		return fmt.Errorf("%w: %s cannot be mirrored", ErrInvalidArgument, l)
 	}
 	m := l.mirror()
 	if m.State != state || at.LeaderEpoch < m.FirstEpoch || at != (MirrorPosition{l.epoch.Load(), l.Offsets().LogEnd}) {
@@ -106,14 +96,14 @@ func (l *Log) StartMirrorAt(leaderEpoch int32, offset int64) error {
 	if err := l.checkMirrorLocked(MirrorPosition{LeaderEpoch: leaderEpoch}, Mirroring); err != nil {
 		return err
 	}
-	if c, ok := l.backend.(copier); ok {
-		return c.StartMirrorAt(offset)
+	if !l.OnDisk() {
+		return l.copier.StartMirrorAt(offset)
 	}
-	err := l.cutLocked(func(files *kafkalog.Log) error {
+	err := l.disk.cutLocked(func(files *kafkalog.Log) error {
 		return errors.Join(files.ResetTo(offset), files.AssignEpoch(leaderEpoch, offset))
 	})
 	if err == nil {
-		l.stored(offset)
+		l.disk.stored(offset)
 	}
 	return err
 }
@@ -129,13 +119,13 @@ func (l *Log) AppendMirrored(ctx context.Context, at MirrorPosition, batches []b
 		records += b.Count()
 	}
 	if err := l.room(size); err != nil {
-		l.replica.noteWriteFailure()
+		l.Replica().noteWriteFailure()
 		return nil, l.storageError("append", fmt.Errorf("%w: %w", ErrLowDisk, err), false)
 	}
 	var held shares
 	if l.OnDisk() {
 		var err error
-		if held, err = l.admit(ctx, int64(size), l.settings.Load().mode); err != nil {
+		if held, err = l.disk.admit(ctx, int64(size), l.settings.Load().mode); err != nil {
 			return nil, err
 		}
 	}
@@ -148,19 +138,19 @@ func (l *Log) AppendMirrored(ctx context.Context, at MirrorPosition, batches []b
 
 // writeMirrored is [Log.write] for batches that have their offsets.
 func (l *Log) writeMirrored(ctx context.Context, at MirrorPosition, state MirrorState, batches []batch.Batch, held shares) (_ *Append, err error) {
-	if c, ok := l.backend.(copier); ok {
-		return l.copyMirrored(ctx, c, at, state, batches)
+	if !l.OnDisk() {
+		return l.copyMirrored(ctx, at, state, batches)
 	}
 	defer func() {
 		if final(err) {
-			l.wakeFailed()
+			l.disk.wakeFailed()
 		}
-		l.syncer.start()
+		l.disk.syncer.start()
 		l.moved()
 	}()
 	l.appending.Lock()
 	defer l.appending.Unlock()
-	defer func() { l.syncer.release(held) }()
+	defer func() { l.disk.syncer.release(held) }()
 	if err := l.checkMirrorLocked(at, state); err != nil {
 		return nil, err
 	}
@@ -169,31 +159,31 @@ func (l *Log) writeMirrored(ctx context.Context, at MirrorPosition, state Mirror
 		b.SetLeaderEpoch(at.LeaderEpoch)
 		items[i] = kafkalog.GroupItem{Batch: b, At: b.BaseOffset(), Options: kafkalog.AppendOptions{Origin: kafkalog.Replication}}
 	}
-	l.files().AppendGroup(items)
-	a := &Append{BaseOffset: at.LogEnd, LastOffset: l.store.LogEnd() - 1, AppendTime: -1, LogStart: l.store.LogStart(), log: l}
+	l.disk.files().AppendGroup(items)
+	a := &Append{BaseOffset: at.LogEnd, LastOffset: l.disk.store.LogEnd() - 1, AppendTime: -1, LogStart: l.disk.store.LogStart()}
 	for i, item := range items {
 		if item.Err != nil {
-			return nil, l.appendError(item.Err)
+			return nil, l.disk.appendError(item.Err)
 		}
-		l.noteAppend(item.Batch)
-		if l.coveredLocked(item.Result.LastOffset, l.settings.Load()) {
+		l.disk.noteAppend(item.Batch)
+		if l.disk.coveredLocked(item.Result.LastOffset, l.settings.Load()) {
 			continue
 		}
 		var share shares
 		if i == len(items)-1 {
 			share = held
 		}
-		if a.round, err = l.syncer.join(item.Batch, int64(len(item.Batch)), share); err != nil {
+		if a.round, err = l.disk.syncer.join(item.Batch, int64(len(item.Batch)), share); err != nil {
 			return nil, err
 		}
 		if share == held {
 			held = shares{} // the round releases them
 		}
 	}
-	return l.replica.replicate(a, -1), nil
+	return l.disk.replica.replicate(a, -1), nil
 }
 
-func (l *Log) copyMirrored(ctx context.Context, to copier, at MirrorPosition, state MirrorState, batches []batch.Batch) (*Append, error) {
+func (l *Log) copyMirrored(ctx context.Context, at MirrorPosition, state MirrorState, batches []batch.Batch) (*Append, error) {
 	l.appending.Lock()
 	defer l.appending.Unlock()
 	if err := l.checkMirrorLocked(at, state); err != nil {
@@ -202,7 +192,7 @@ func (l *Log) copyMirrored(ctx context.Context, to copier, at MirrorPosition, st
 	for _, b := range batches {
 		b.SetLeaderEpoch(at.LeaderEpoch)
 	}
-	pending, err := to.AppendMirrored(ctx, batches)
+	pending, err := l.copier.AppendMirrored(ctx, batches)
 	if err != nil {
 		return nil, err
 	}
@@ -216,8 +206,8 @@ func (l *Log) LastBatch(ctx context.Context, end int64) (batch.Batch, error) {
 	if end <= l.Offsets().LogStart {
 		return nil, nil
 	}
-	if c, ok := l.backend.(copier); ok {
-		return c.LastBatch(ctx, end)
+	if !l.OnDisk() {
+		return l.copier.LastBatch(ctx, end)
 	}
 	records, _, err := l.backend.Read(ctx, end-1, end, ReadUncommitted, 1)
 	if err != nil {

@@ -67,13 +67,13 @@ func (l *Log) ReadBatches(ctx context.Context, from, to int64, maxBytes int) (ba
 // SegmentAge is [kafkalog.Log.SegmentAge] for a disk log: retention keeps the records up to end for at most retention.ms after
 // newestMs. For a segment that only the tier has, that is its largest timestamp. Errors are those of [Log.ReadBatches].
 func (l *Log) SegmentAge(ctx context.Context, offset int64) (end, newestMs int64, err error) {
-	end, newestMs, err = l.files().SegmentAge(offset)
+	end, newestMs, err = l.disk.files().SegmentAge(offset)
 	if err != nil {
 		return 0, 0, l.readError(offset, err)
 	}
-	if l.tiered(offset) { // asked last, since the segment may just have left the disk
-		if end, newestMs, err = l.tier.SegmentAge(ctx, l, offset); err != nil {
-			return 0, 0, l.tierError(ctx, offset, err)
+	if l.disk.tiered(offset) { // asked last, since the segment may just have left the disk
+		if end, newestMs, err = l.disk.tier.SegmentAge(ctx, l, offset); err != nil {
+			return 0, 0, l.disk.tierError(ctx, offset, err)
 		}
 	}
 	return end, newestMs, nil
@@ -87,5 +87,5 @@ func (l *Log) Fenced() (Offsets, []kafkalog.RecoveredProducer, bool) {
 	if l.moveState() != MoveFenced {
 		return Offsets{}, nil, false
 	}
-	return l.Offsets(), l.files().RecoveredProducers(), true
+	return l.Offsets(), l.disk.files().RecoveredProducers(), true
 }

@@ -18,7 +18,7 @@ func (r *Replica) keepNewest(b batch.Batch) {
 	if r == nil {
 		return
 	}
-	if len(b) > newestBytes || r.log.settings.Load().config.CleanupPolicy.Compacts() {
+	if len(b) > newestBytes || r.log.front.settings.Load().config.CleanupPolicy.Compacts() {
 		r.dropNewest()
 		return
 	}

@@ -26,7 +26,7 @@ func (l *Log) Producers() ([]Producer, error) {
 	return producers, nil
 }
 
-func (l diskBackend) Producers() []Producer {
+func (l *diskLog) Producers() []Producer {
 	active := l.store.ActiveProducers()
 	producers := make([]Producer, len(active))
 	for i, p := range active {

@@ -173,7 +173,7 @@ func (l *Log) Read(ctx context.Context, fetch int64, iso Isolation, maxBytes int
 	return r, nil
 }
 
-func (l diskBackend) Read(ctx context.Context, from, to int64, iso Isolation, maxBytes int) (Records, []AbortedTxn, error) {
+func (l *diskLog) Read(ctx context.Context, from, to int64, iso Isolation, maxBytes int) (Records, []AbortedTxn, error) {
 	if newest, ok := l.replica.readNewest(from, to); ok && iso == ReadUncommitted {
 		return newest, nil, nil
 	}
@@ -182,7 +182,7 @@ func (l diskBackend) Read(ctx context.Context, from, to int64, iso Isolation, ma
 		return l.readTier(ctx, from, to, iso, maxBytes)
 	}
 	if err != nil {
-		return Records{}, nil, l.readError(from, err)
+		return Records{}, nil, l.front.readError(from, err)
 	}
 	var aborted []AbortedTxn
 	if iso == ReadCommitted {
@@ -195,14 +195,14 @@ func (l diskBackend) Read(ctx context.Context, from, to int64, iso Isolation, ma
 			return l.readTier(ctx, from, to, iso, maxBytes)
 		}
 	}
-	return Records{regions: regions, log: l.Log}, aborted, nil
+	return Records{regions: regions, log: l.front}, aborted, nil
 }
 
 // aborted lists the aborted transactions among records of the given range.
-func (l *Log) aborted(from, to int64) ([]AbortedTxn, error) {
+func (l *diskLog) aborted(from, to int64) ([]AbortedTxn, error) {
 	found, err := l.store.AbortedInRange(from, to)
 	if err != nil {
-		return nil, l.readError(from, err)
+		return nil, l.front.readError(from, err)
 	}
 	aborted := make([]AbortedTxn, 0, len(found))
 	for _, t := range found {

@@ -58,7 +58,7 @@ type Role struct {
 
 // Replica is the replication side of a [Log]. It is safe for concurrent use.
 type Replica struct {
-	log         *Log
+	log         *diskLog
 	options     *ReplicaOptions
 	leads       atomic.Bool // changes under the log's appending lock
 	writeFailed atomic.Bool
@@ -110,34 +110,39 @@ func (c *commit) finish(err error) {
 }
 
 // Replica returns nil unless the log was opened with [Options.Replica].
-func (l *Log) Replica() *Replica { return l.replica }
+func (l *Log) Replica() *Replica {
+	if !l.OnDisk() {
+		return nil
+	}
+	return l.disk.replica
+}
 
 // Leads reports whether the log is open and this node leads it. It never waits.
 func (l *Log) Leads() bool { return l.ended() == nil && !l.follows() }
 
-func (l *Log) follows() bool { return l.replica != nil && !l.replica.leads.Load() }
+func (l *Log) follows() bool { return l.Replica() != nil && !l.Replica().leads.Load() }
 
 // SetRole makes the replica a leader or a follower. When a leader epoch ends, appends that wait for other replicas fail with
 // [ErrNotLeader]; the next leader may still commit them. Errors match [ErrStorage].
 func (r *Replica) SetRole(role Role) error {
 	l := r.log
-	defer l.moved()
-	l.appending.Lock()
-	defer l.appending.Unlock()
+	defer l.front.moved()
+	l.front.appending.Lock()
+	defer l.front.appending.Unlock()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	leads := role.Leader == r.options.Node
-	if !leads || role.LeaderEpoch != l.epoch.Load() {
+	if !leads || role.LeaderEpoch != l.front.epoch.Load() {
 		r.leads.Store(false)
 		r.dropNewest()
 		r.tracker, r.leaderHW, r.wantedDeletion = nil, 0, 0
 		r.abortLocked(ErrNotLeader)
 	}
-	if role.LeaderEpoch != l.epoch.Load() {
+	if role.LeaderEpoch != l.front.epoch.Load() {
 		r.copying.Store(0)
 		r.isFreshCopy = false
 		r.lacksCommitted.Store(false)
-		l.epoch.Store(role.LeaderEpoch)
+		l.front.epoch.Store(role.LeaderEpoch)
 	}
 	r.isCandidate = slices.Contains(role.InSync, r.options.Node) || slices.Contains(role.Eligible, r.options.Node)
 	r.isFreshCopy = r.isFreshCopy && !r.isCandidate
@@ -148,7 +153,7 @@ func (r *Replica) SetRole(role Role) error {
 	if r.tracker == nil {
 		end := l.store.LogEnd()
 		if err := l.store.AssignEpoch(role.LeaderEpoch, end); err != nil {
-			return l.storageError("write the leader epoch", err, true)
+			return l.front.storageError("write the leader epoch", err, true)
 		}
 		if err := r.repeatDeletion(role.Deletion); err != nil {
 			return err
@@ -169,7 +174,7 @@ func (r *Replica) SetRole(role Role) error {
 }
 
 // stored records that offsets below end are durable on this node, by the topic's rule.
-func (l *Log) stored(end int64) (raised bool) {
+func (l *diskLog) stored(end int64) (raised bool) {
 	r := l.replica
 	if r == nil {
 		return raise(&l.hw, end)
@@ -210,7 +215,7 @@ func (r *Replica) advanceLocked() (raised bool) {
 }
 
 func (r *Replica) minInSyncLocked() int {
-	return topicconfig.MinInSync(r.log.settings.Load().config.ChosenMinInSync(), r.complete)
+	return topicconfig.MinInSync(r.log.front.settings.Load().config.ChosenMinInSync(), r.complete)
 }
 
 func (r *Replica) enoughLocked() bool { return r.tracker.Enough(r.minInSyncLocked()) }
@@ -286,7 +291,7 @@ func (r *Replica) catchingUp() bool {
 func (r *Replica) Fetched(leaderEpoch int32, f isr.Fetch) error {
 	l := r.log
 	r.mu.Lock()
-	if r.tracker == nil || leaderEpoch != l.epoch.Load() {
+	if r.tracker == nil || leaderEpoch != l.front.epoch.Load() {
 		r.mu.Unlock()
 		return ErrNotLeader
 	}
@@ -299,7 +304,7 @@ func (r *Replica) Fetched(leaderEpoch int32, f isr.Fetch) error {
 		return ErrNotLeader
 	}
 	if moved {
-		l.moved()
+		l.front.moved()
 	}
 	if joins {
 		r.options.CaughtUp()
@@ -341,7 +346,7 @@ func (r *Replica) Read(ctx context.Context, fetch int64, maxBytes int, minOne bo
 
 func (r *Replica) read(ctx context.Context, fetch int64, maxBytes int, minOne bool) (Read, error) {
 	l := r.log
-	if !l.Leads() {
+	if !l.front.Leads() {
 		return Read{}, ErrNotLeader
 	}
 	o := l.Offsets()
@@ -354,7 +359,7 @@ func (r *Replica) read(ctx context.Context, fetch int64, maxBytes int, minOne bo
 	if fetch == o.LogEnd || (maxBytes <= 0 && !minOne) {
 		return Read{Offsets: o}, nil
 	}
-	records, _, err := l.backend.Read(ctx, fetch, o.LogEnd, ReadUncommitted, maxBytes)
+	records, _, err := l.front.backend.Read(ctx, fetch, o.LogEnd, ReadUncommitted, maxBytes)
 	if err != nil || (!minOne && records.Len() > int64(maxBytes)) {
 		records.Release()
 		return Read{Offsets: o}, err

@@ -172,7 +172,7 @@ func (s *replicaSet) endTransaction(commit bool) {
 func (s *replicaSet) compact(node int32, passes int) {
 	for range passes {
 		s.commit("clock", "tick")
-		_, err := s.logs[node].files().Roll()
+		_, err := s.logs[node].disk.files().Roll()
 		require.NoError(s, err)
 		_, err = s.logs[node].Compact(s.Context(), kafkalog.CompactionOptions{MapBytes: 64 << 10})
 		require.NoError(s, err)
@@ -319,7 +319,7 @@ func TestALeaderWithoutWritesKeepsTheStartOfTheEpochBefore(t *testing.T) {
 		s.elect(1, 0, 1, 2)
 		s.elect(0, 0, 1, 2)
 		s.commit("a", "last")
-		require.Equal(s, s.logs[0].files().Epochs(), s.logs[1].files().Epochs())
+		require.Equal(s, s.logs[0].disk.files().Epochs(), s.logs[1].disk.files().Epochs())
 	})
 }
 

@@ -79,7 +79,7 @@ type inForce struct {
 func (l *Log) inForce() inForce {
 	s := *l.settings.Load()
 	s.config = topicconfig.Config{} // the text; what it means is what counts
-	return inForce{s, l.store.(*kafkalog.Log).ConfigSnapshot()}
+	return inForce{s, l.disk.store.(*kafkalog.Log).ConfigSnapshot()}
 }
 
 func TestALiveLogFollowsEverySettingAsIfItWereOpenedAnew(t *testing.T) {

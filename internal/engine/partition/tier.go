@@ -32,8 +32,10 @@ type Tier interface {
 // Segments returns the files of a disk log, or nil, so that tiered storage can export and roll them. Every other change
 // goes through the Log.
 func (l *Log) Segments() *kafkalog.Log {
-	files, _ := l.store.(*kafkalog.Log)
-	return files
+	if !l.OnDisk() {
+		return nil
+	}
+	return l.disk.files()
 }
 
 // DeleteLocal removes the sealed segments of a disk log that end at or before offset, which the caller has seen in the
@@ -41,7 +43,7 @@ func (l *Log) Segments() *kafkalog.Log {
 func (l *Log) DeleteLocal(offset int64) error {
 	n, err := l.Segments().DeleteLocalSegmentsThrough(offset)
 	if n > 0 {
-		l.scheduleUpkeep()
+		l.disk.scheduleUpkeep()
 		l.changed()
 	}
 	if err != nil {
@@ -51,12 +53,12 @@ func (l *Log) DeleteLocal(offset int64) error {
 }
 
 // tiered reports whether only the tier has the offset.
-func (l *Log) tiered(offset int64) bool {
+func (l *diskLog) tiered(offset int64) bool {
 	return l.tier != nil && offset < l.store.LocalLogStart() && offset >= l.store.LogStart()
 }
 
-func (l *Log) readTier(ctx context.Context, from, to int64, iso Isolation, maxBytes int) (Records, []AbortedTxn, error) {
-	records, aborted, err := l.tier.Read(ctx, l, from, to, maxBytes)
+func (l *diskLog) readTier(ctx context.Context, from, to int64, iso Isolation, maxBytes int) (Records, []AbortedTxn, error) {
+	records, aborted, err := l.tier.Read(ctx, l.front, from, to, maxBytes)
 	if err != nil {
 		return Records{}, nil, l.tierError(ctx, from, err)
 	}
@@ -67,15 +69,15 @@ func (l *Log) readTier(ctx context.Context, from, to int64, iso Isolation, maxBy
 }
 
 // findAnywhere searches the disk before the tier, so that a segment that leaves the disk in between is not missed.
-func (l *Log) findAnywhere(ctx context.Context, ts int64) (kafkalog.TimestampOffset, bool, error) {
+func (l *diskLog) findAnywhere(ctx context.Context, ts int64) (kafkalog.TimestampOffset, bool, error) {
 	local, isLocal, err := l.find(ts)
 	if err != nil {
-		return local, false, l.readError(-1, err)
+		return local, false, l.front.readError(-1, err)
 	}
 	if l.tier == nil || l.store.LogStart() >= l.store.FirstSegmentBase() {
 		return local, isLocal, nil
 	}
-	remote, isRemote, err := l.tier.Find(ctx, l, ts)
+	remote, isRemote, err := l.tier.Find(ctx, l.front, ts)
 	if err != nil {
 		return remote, false, l.tierError(ctx, -1, err)
 	}
@@ -86,11 +88,11 @@ func (l *Log) findAnywhere(ctx context.Context, ts int64) (kafkalog.TimestampOff
 }
 
 // tierOffset resolves [LatestTiered] and [EarliestPendingUpload].
-func (l *Log) tierOffset(name int64) ListedOffset {
-	if l.tier == nil || !l.settings.Load().config.RemoteStorageEnable {
+func (l *diskLog) tierOffset(name int64) ListedOffset {
+	if l.tier == nil || !l.front.settings.Load().config.RemoteStorageEnable {
 		return noOffset
 	}
-	end, start := l.tier.End(l), l.store.LogStart()
+	end, start := l.tier.End(l.front), l.store.LogStart()
 	switch {
 	case name == EarliestPendingUpload:
 		return l.named(max(end, start))
@@ -100,14 +102,14 @@ func (l *Log) tierOffset(name int64) ListedOffset {
 	return l.named(end - 1)
 }
 
-func (l *Log) tierError(ctx context.Context, offset int64, err error) error {
+func (l *diskLog) tierError(ctx context.Context, offset int64, err error) error {
 	switch {
 	case errors.Is(err, ctx.Err()):
 		return err
 	case offset >= 0 && offset < l.store.LogStart(): // retention overtook the read
 		err = kafkalog.ErrOffsetOutOfRange
 	}
-	return l.readError(offset, err)
+	return l.front.readError(offset, err)
 }
 
 // ErrOffsetMoved tells a follower that the offset is only in the tier: it calls [Replica.SkipTiered] instead of copying it.
@@ -116,10 +118,10 @@ var ErrOffsetMoved = errors.New("the offset has moved to tiered storage")
 // SkipTiered durably empties a follower's log and restarts it at the end of the tier, with the leader's log start. If ctx
 // ends first, the store is read in the background and a later call finds the result. Errors are those of [Replica.Append].
 func (r *Replica) SkipTiered(ctx context.Context, at Position, logStart int64) error {
-	if !r.log.Config().RemoteStorageEnable { // the leader has newer settings
+	if !r.log.front.Config().RemoteStorageEnable { // the leader has newer settings
 		return ErrOffsetMoved
 	}
-	state, err := r.log.tier.State(ctx, r.log, at)
+	state, err := r.log.tier.State(ctx, r.log.front, at)
 	if err != nil {
 		return err
 	}

@@ -22,21 +22,17 @@ const guardExpiration = 15 * time.Minute
 // StartVerification returns the guard for [AppendOptions.Guard], or zero if the coordinator need not be asked about the
 // batch. epochBump says that the producer uses transaction version 2. It never waits. Errors: [ErrInvalidProducerEpoch].
 func (l *Log) StartVerification(h batch.Header, epochBump bool) (Guard, error) {
-	v, ok := l.backend.(verifier)
-	if !ok {
-		return 0, nil // the backend refuses transactional batches
-	}
 	if err := l.mirror().refusal(); err != nil {
 		return 0, err
 	}
-	return v.StartVerification(h, epochBump, guardExpiration)
+	return l.backend.StartVerification(h, epochBump, guardExpiration)
 }
 
-func (l diskBackend) StartVerification(h batch.Header, epochBump bool, expiration time.Duration) (Guard, error) {
+func (l *diskLog) StartVerification(h batch.Header, epochBump bool, expiration time.Duration) (Guard, error) {
 	if l.files() == nil {
 		return 0, nil
 	}
-	return l.files().MaybeStartTransactionVerification(h, epochBump, l.now(), expiration)
+	return l.files().MaybeStartTransactionVerification(h, epochBump, l.front.now(), expiration)
 }
 
 // Marker is the decision on a transaction.
@@ -55,14 +51,11 @@ type Marker struct {
 // AppendMarker ends a transaction while this node leads it in leaderEpoch. It is accepted when the disk
 // is low, because consumers wait for it. Otherwise it is like [Log.Append], and may also fail with [ErrCoordinatorFenced].
 func (l *Log) AppendMarker(ctx context.Context, m Marker, leaderEpoch int32) (*Append, error) {
-	if _, ok := l.backend.(verifier); !ok {
-		return nil, fmt.Errorf("%w: %s does not support transactions", ErrInvalidArgument, l)
-	}
 	if l.mirror().readOnly() { // the transaction has no records here, and a marker would take an offset of the source
-		return &Append{BaseOffset: -1, LastOffset: -1, AppendTime: -1, log: l}, nil
+		return &Append{BaseOffset: -1, LastOffset: -1, AppendTime: -1}, nil
 	}
 	if l.OnDisk() {
-		l.store.LastStable(l.hw.Load()) // releases completed transactions even if nobody reads
+		l.disk.store.LastStable(l.disk.hw.Load()) // releases completed transactions even if nobody reads
 	} else if err := l.ended(); err != nil {
 		return nil, err
 	}
@@ -77,8 +70,8 @@ func (l *Log) AppendMarker(ctx context.Context, m Marker, leaderEpoch int32) (*A
 func (l *Log) LeadsIn(epoch int32) bool { return l.Leads() && l.epoch.Load() == epoch }
 
 // storeOptions translates the options of an append. The appending lock is held.
-func (l *Log) storeOptions(o AppendOptions) (kafkalog.AppendOptions, error) {
-	options := kafkalog.AppendOptions{LeaderEpoch: l.epoch.Load(), Verify: o.Verify, Guard: o.Guard, EpochBumped: o.EpochBumped()}
+func (l *diskLog) storeOptions(o AppendOptions) (kafkalog.AppendOptions, error) {
+	options := kafkalog.AppendOptions{LeaderEpoch: l.front.epoch.Load(), Verify: o.Verify, Guard: o.Guard, EpochBumped: o.EpochBumped()}
 	if o.Coordinator {
 		options.Origin = kafkalog.Coordinator
 		if o.LeaderEpoch != options.LeaderEpoch {
@@ -90,5 +83,5 @@ func (l *Log) storeOptions(o AppendOptions) (kafkalog.AppendOptions, error) {
 			return options, fmt.Errorf("%w: the marker may be older than the transaction at offset %d", ErrInvalidTxnState, first)
 		}
 	}
-	return options, cmp.Or(l.refusal(), l.mirror().refusal(), l.moveRefusal(), l.replica.admit(o.Acks))
+	return options, cmp.Or(l.front.refusal(), l.front.mirror().refusal(), l.front.moveRefusal(), l.replica.admit(o.Acks))
 }

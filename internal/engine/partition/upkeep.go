@@ -48,7 +48,7 @@ const retryDelay = time.Minute
 const syncRetryDelay = time.Second
 
 // armFlush starts the clock of flush.ms for records that are visible and not synced.
-func (l *Log) armFlush(s *settings) {
+func (l *diskLog) armFlush(s *settings) {
 	delay, ok := s.flushDelay()
 	if !ok {
 		return
@@ -57,7 +57,7 @@ func (l *Log) armFlush(s *settings) {
 }
 
 // rearmFlush restarts the clock of flush.ms, or stops it.
-func (l *Log) rearmFlush(s *settings) {
+func (l *diskLog) rearmFlush(s *settings) {
 	l.upkeep.mu.Lock()
 	l.upkeep.flush = time.Time{}
 	l.upkeep.mu.Unlock()
@@ -65,7 +65,7 @@ func (l *Log) rearmFlush(s *settings) {
 }
 
 // arm sets one of the deadlines of l.upkeep unless it is set, and reports whether it did.
-func (l *Log) arm(deadline *time.Time, at time.Time) bool {
+func (l *diskLog) arm(deadline *time.Time, at time.Time) bool {
 	l.upkeep.mu.Lock()
 	armed := deadline.IsZero()
 	if armed {
@@ -79,7 +79,7 @@ func (l *Log) arm(deadline *time.Time, at time.Time) bool {
 }
 
 // take clears a deadline and reports true if it has passed.
-func (l *Log) take(deadline *time.Time, now time.Time) bool {
+func (l *diskLog) take(deadline *time.Time, now time.Time) bool {
 	l.upkeep.mu.Lock()
 	defer l.upkeep.mu.Unlock()
 	if deadline.IsZero() || deadline.After(now) {
@@ -90,22 +90,22 @@ func (l *Log) take(deadline *time.Time, now time.Time) bool {
 }
 
 // scheduleUpkeep sets the deadlines that follow from what is in the log and from its configuration.
-func (l *Log) scheduleUpkeep() {
+func (l *diskLog) scheduleUpkeep() {
 	now := monotonic()
-	if l.store.Size() > 0 && l.settings.Load().retains() {
+	if l.store.Size() > 0 && l.front.settings.Load().retains() {
 		l.arm(&l.upkeep.retention, l.maintainer.periodic(now, l.maintainer.options.RetentionInterval))
 	}
 	l.armErasure(now)
 	if l.upkeep.producers.Load() {
 		l.arm(&l.upkeep.expiry, l.maintainer.periodic(now, l.maintainer.options.ProducerExpiryInterval))
 	}
-	if delay, ok := l.store.MaintenanceDelay(l.now()); ok {
+	if delay, ok := l.store.MaintenanceDelay(l.front.now()); ok {
 		l.upkeep.task.dueAt(l.notBeforeRetry(now.Add(delay)))
 	}
 }
 
 // noteAppend makes sure that a log with records is looked after.
-func (l *Log) noteAppend(b batch.Batch) {
+func (l *diskLog) noteAppend(b batch.Batch) {
 	news := false
 	if b.ProducerID() >= 0 && !l.upkeep.producers.Load() {
 		l.upkeep.producers.Store(true)
@@ -117,7 +117,7 @@ func (l *Log) noteAppend(b batch.Batch) {
 }
 
 // notBeforeRetry moves a deadline behind the pause that follows a failure.
-func (l *Log) notBeforeRetry(at time.Time) time.Time {
+func (l *diskLog) notBeforeRetry(at time.Time) time.Time {
 	l.upkeep.mu.Lock()
 	defer l.upkeep.mu.Unlock()
 	if at.Before(l.upkeep.retry) {
@@ -128,7 +128,7 @@ func (l *Log) notBeforeRetry(at time.Time) time.Time {
 
 // maintain does what is due. The maintainer calls it with the time of day, which decides what is old; it returns when the
 // log wants to be called again, on the monotonic clock.
-func (l *Log) maintain(now time.Time) (next time.Time) {
+func (l *diskLog) maintain(now time.Time) (next time.Time) {
 	at := monotonic()
 	if l.take(&l.upkeep.flush, at) && l.syncer.durable.Load() < l.store.LogEnd() {
 		l.syncer.kick()
@@ -136,9 +136,9 @@ func (l *Log) maintain(now time.Time) (next time.Time) {
 	if l.take(&l.upkeep.settle, at) {
 		l.settleIdle(at)
 	}
-	if l.take(&l.upkeep.retention, at) && l.compacting.TryLock() {
+	if l.take(&l.upkeep.retention, at) && l.front.compacting.TryLock() {
 		l.retain(now)
-		l.compacting.Unlock()
+		l.front.compacting.Unlock()
 	}
 	if l.take(&l.upkeep.erasure, at) {
 		l.startErasure()
@@ -162,12 +162,12 @@ func (l *Log) maintain(now time.Time) (next time.Time) {
 }
 
 // armSettle schedules a look at the log, spread out so that not all logs are due at once.
-func (l *Log) armSettle(now time.Time) {
+func (l *diskLog) armSettle(now time.Time) {
 	l.arm(&l.upkeep.settle, now.Add(settleDelay+rand.N(settleDelay)))
 }
 
 // settleIdle syncs the log if it took no records since the last time.
-func (l *Log) settleIdle(now time.Time) {
+func (l *diskLog) settleIdle(now time.Time) {
 	end := l.store.LogEnd()
 	if end == l.upkeep.settleEnd {
 		l.syncer.kick()
@@ -186,28 +186,28 @@ func (l *Log) Hold() kafkalog.Hold {
 }
 
 // retain deletes old segments.
-func (l *Log) retain(now time.Time) {
+func (l *diskLog) retain(now time.Time) {
 	before := l.store.LogStart()
-	if err := l.store.TickHolding(now, l.hw.Load(), l.Hold()); err != nil {
+	if err := l.store.TickHolding(now, l.hw.Load(), l.front.Hold()); err != nil {
 		l.upkeepFailed("retention", err)
 	}
 	if l.store.LogStart() != before {
-		l.moved()
+		l.front.moved()
 	}
 }
 
-func (l *Log) pauseUpkeep(now time.Time) {
+func (l *diskLog) pauseUpkeep(now time.Time) {
 	l.upkeep.mu.Lock()
 	defer l.upkeep.mu.Unlock()
 	l.upkeep.retry = now.Add(retryDelay)
 }
 
-func (l *Log) upkeepFailed(doing string, err error) {
-	l.events.MaintenanceFailed(MaintenanceFailed{Topic: l.topic, Partition: l.index, Doing: doing, Err: err})
+func (l *diskLog) upkeepFailed(doing string, err error) {
+	l.front.events.MaintenanceFailed(MaintenanceFailed{Topic: l.front.topic, Partition: l.front.index, Doing: doing, Err: err})
 }
 
 // nextUpkeep is the earliest deadline, or the zero time.
-func (l *Log) nextUpkeep() time.Time {
+func (l *diskLog) nextUpkeep() time.Time {
 	l.upkeep.mu.Lock()
 	defer l.upkeep.mu.Unlock()
 	var next time.Time

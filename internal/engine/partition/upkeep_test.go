@@ -126,8 +126,8 @@ func (d disturbance) look(t *testing.T, first, second int) (moments int) {
 			require.NoError(t, err)
 		}
 		appendOne()
-		l.upkeep.settleEnd = s.LogEnd() // as if the journal had something of the log, so that the look asks before all else
-		l.arm(&l.upkeep.settle, monotonic().Add(time.Minute))
+		l.disk.upkeep.settleEnd = s.LogEnd() // as if the journal had something of the log, so that the look asks before all else
+		l.disk.arm(&l.disk.upkeep.settle, monotonic().Add(time.Minute))
 		disturb := func() {
 			if moments == first {
 				appendOne()

@@ -8,7 +8,7 @@ import "context"
 // It belongs to one goroutine, which must call Send before it waits for an append or for anything slow. The zero value is ready,
 // and a nil one delays nothing.
 type Wakeups struct {
-	logs  []*Log
+	logs  []*diskLog
 	bytes int
 }
 
@@ -16,7 +16,7 @@ type Wakeups struct {
 const delayedBytes = 64 << 10
 
 // add records an append that has joined a round of its log.
-func (w *Wakeups) add(l *Log, bytes int) {
+func (w *Wakeups) add(l *diskLog, bytes int) {
 	if w == nil {
 		l.announceAppends()
 		return
@@ -41,10 +41,10 @@ func (w *Wakeups) Send() {
 }
 
 // announceAppends starts the log's sync, and wakes the followers' fetches so that they sync while the leader does.
-func (l *Log) announceAppends() {
+func (l *diskLog) announceAppends() {
 	l.syncer.start()
 	if l.replica != nil {
-		l.watchers.wakeAppended()
+		l.front.watchers.wakeAppended()
 	}
 }
 
@@ -56,8 +56,8 @@ var expired = func() context.Context {
 }()
 
 // admit is [Log.admit] that sends the wake-ups before it waits, because the delayed appends may hold the room.
-func (w *Wakeups) admit(ctx context.Context, l *Log, n int64) (shares, error) {
-	mode := l.settings.Load().mode
+func (w *Wakeups) admit(ctx context.Context, l *diskLog, n int64) (shares, error) {
+	mode := l.front.settings.Load().mode
 	if held, err := l.admit(expired, n, mode); err == nil {
 		return held, nil
 	}

@@ -50,7 +50,7 @@ func TestTheAppendsOfARequestTo300LogsWaitForItsEndAndSurviveAPowerCut(t *testin
 func TestNobodyWaitsForWakeupsThatAreNotSent(t *testing.T) {
 	for name, other := range map[string]func(*testing.T, *Wakeups, *Log){
 		"another request": func(t *testing.T, _ *Wakeups, l *Log) { put(t, l, "b") },
-		"a sync":          func(t *testing.T, _ *Wakeups, l *Log) { require.NoError(t, l.syncer.kick().wait(t.Context())) },
+		"a sync":          func(t *testing.T, _ *Wakeups, l *Log) { require.NoError(t, l.disk.syncer.kick().wait(t.Context())) },
 		"a close":         func(t *testing.T, _ *Wakeups, l *Log) { l.beginShut(ErrClosed); l.endShut(l.backend.Close()) },
 		"a large append":  func(t *testing.T, w *Wakeups, l *Log) { appendWith(t, w, l, string(make([]byte, delayedBytes))) },
 		"an append that needs the room": func(t *testing.T, w *Wakeups, l *Log) {
@@ -121,7 +121,7 @@ func TestTheNewestBatchIsReadFromMemoryUntilTheLogMayHaveAnother(t *testing.T) {
 			defer read.Records.Release()
 			got, err := read.Records.AppendTo(nil)
 			require.NoError(t, err)
-			stored, err := l.files().ReadRaw(l.Offsets().LogEnd-1, l.Offsets().LogEnd, 1<<20)
+			stored, err := l.disk.files().ReadRaw(l.Offsets().LogEnd-1, l.Offsets().LogEnd, 1<<20)
 			require.NoError(t, err)
 			require.Equal(t, stored.Bytes, got)
 			return read.Records.memory != nil

@@ -13,7 +13,7 @@ type Offsets struct {
 // Offsets returns the log's positions. It reads no file and never waits.
 func (l *Log) Offsets() Offsets { return l.backend.Offsets() }
 
-func (l diskBackend) Offsets() Offsets {
+func (l *diskLog) Offsets() Offsets {
 	// The order of the loads keeps the promised order of the values: each is loaded before those that bound it.
 	start := l.store.LogStart()
 	hw := max(l.hw.Load(), start)
@@ -23,7 +23,7 @@ func (l diskBackend) Offsets() Offsets {
 		LastStable:    stable,
 		HighWatermark: hw,
 		LogEnd:        max(l.store.LogEnd(), hw),
-		LeaderEpoch:   l.epoch.Load(),
+		LeaderEpoch:   l.front.epoch.Load(),
 	}
 }
 
@@ -42,12 +42,12 @@ func (l *Log) Checkpoint() Checkpoint {
 	if !l.OnDisk() {
 		return Checkpoint{}
 	}
-	start := l.store.LogStart()
+	start := l.disk.store.LogStart()
 	c := Checkpoint{
-		RecoveryPoint: l.store.RecoveryPoint(),
-		HighWatermark: l.hw.Load(),
+		RecoveryPoint: l.disk.store.RecoveryPoint(),
+		HighWatermark: l.disk.hw.Load(),
 		LogStart:      start,
-		Trimmed:       start > l.store.FirstSegmentBase(),
+		Trimmed:       start > l.disk.store.FirstSegmentBase(),
 	}
 	// Behind the watermark: if the log begins to follow the page cache in between, it is said to have done so already. One
 	// that ceases to has its records synced before its new configuration counts: see PrepareConfig.
@@ -57,7 +57,7 @@ func (l *Log) Checkpoint() Checkpoint {
 
 // coveredLocked decides, under the appending lock, whether records up to last are visible without another sync, and moves
 // the watermark of a log that follows the page cache. This, and [Log.synced], is the whole policy of the high watermark.
-func (l *Log) coveredLocked(last int64, s *settings) bool {
+func (l *diskLog) coveredLocked(last int64, s *settings) bool {
 	if last < l.syncer.durable.Load() {
 		return true
 	}
@@ -74,4 +74,4 @@ func (l *Log) coveredLocked(last int64, s *settings) bool {
 }
 
 // synced moves the watermark to what a sync made durable. The syncer calls it before it releases the appends of the round.
-func (l *Log) synced(end int64) (raised bool) { return l.stored(end) }
+func (l *diskLog) synced(end int64) (raised bool) { return l.stored(end) }

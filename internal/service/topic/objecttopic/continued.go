@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -18,6 +19,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
+	"github.com/tidemark-io/tidemark/kafkalog"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -89,6 +91,14 @@ func (c *continued) Offsets() partition.Offsets {
 	}
 	return o
 }
+
+// AdvanceDeliveryWatermark holds no change back. The bucket's watermark would lack the base.
+func (*continued) AdvanceDeliveryWatermark(now time.Time) (kafkalog.DeliveryAdvance, error) {
+	return partition.ReadOnly{}.AdvanceDeliveryWatermark(now)
+}
+
+// LastBatch fails, since no mirror fills a changelog.
+func (*continued) LastBatch(context.Context, int64) (batch.Batch, error) { return nil, errReadOnly }
 
 func (c *continued) EndOffsetForEpoch(requested int32) (epoch int32, end int64) {
 	if requested >= 0 && requested < c.epoch {

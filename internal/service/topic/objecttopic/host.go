@@ -183,7 +183,7 @@ func (h *Host) attachLocked(view *meta.State, t *backend.Topic, index int32, for
 		if continuation != nil {
 			o.LeaderEpoch -= continuation.epoch
 		}
-		return continuation.newLog(o, vacant{o.LeaderEpoch}), nil
+		return continuation.newLog(o, vacant{epoch: o.LeaderEpoch}), nil
 	}
 	opened, isCurrent, err := h.tabletOf(view, id)
 	if errors.Is(err, logtablet.ErrDataLoss) {

@@ -9,7 +9,10 @@ import (
 )
 
 // vacant is the empty log that stands for a bucket of a dropped table partition.
-type vacant struct{ epoch int32 }
+type vacant struct {
+	partition.ReadOnly
+	epoch int32
+}
 
 func (vacant) Append(context.Context, batch.Batch, partition.AppendOptions) (*partition.Append, error) {
 	return nil, errNoAppends

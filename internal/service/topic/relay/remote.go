@@ -21,6 +21,7 @@ const maxReadBytes = 4 << 20
 
 // remote is the read-only [partition.Backend] of a partition that another node leads, for one leader epoch.
 type remote struct {
+	partition.ReadOnly
 	term
 	link *link
 	log  *partition.Log
