@@ -117,7 +117,7 @@ func (s *Store) openTablet(ctx context.Context, name string, c Config, former *r
 		return nil, err
 	}
 	t.id = idOf(s.metadata.log.ClusterID(), s.metadata.log.View(), t.table)
-	t.columns = new(knownColumns(t.table.Newest(), c.Schema))
+	t.columns = knownColumns(t.table.Newest(), c.Schema)
 	return t, nil
 }
 

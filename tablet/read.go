@@ -78,7 +78,7 @@ func (b Batch) Change(row int) Change {
 // a damaged batch, or [ErrInvalid].
 func (t *Tablet) Read(ctx context.Context, from, to int64, o ReadOptions) iter.Seq2[Batch, error] {
 	return func(yield func(Batch, error) bool) {
-		s := scanner{log: t.log, table: t.table, columns: *t.columns, memory: t.store.memory}
+		s := scanner{log: t.log, table: t.table, columns: t.columns, memory: t.store.memory}
 		if err := s.read(ctx, from, to, o, yield); err != nil {
 			yield(Batch{}, t.store.explain(ctx, err))
 		}

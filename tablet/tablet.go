@@ -19,7 +19,7 @@ type Tablet struct {
 	store     *Store
 	id        string
 	table     *tablecatalog.Table
-	columns   *arrowcast.Version // those that the caller knows; a pointer keeps the type comparable
+	columns   arrowcast.Version // those that the caller knows
 	log       *bucket.Tablet
 	retention bucket.Retention
 
