@@ -12,50 +12,50 @@ import (
 
 // CheckCapture makes the checks of [Client.CreateCapture], and changes nothing.
 func (c *Client) CheckCapture(ctx context.Context, body protocol.CreateCapture) (*protocol.CapturePlan, error) {
-	return actionResult[protocol.CapturePlan](ctx, c, protocol.ActionCheckCapture, body)
+	return actionResult[protocol.CapturePlan](ctx, c, flightrpc.ActionCheckCapture, body)
 }
 
 // CreateCapture makes the server copy tables of a PostgreSQL database, and follow their changes.
 func (c *Client) CreateCapture(ctx context.Context, body protocol.CreateCapture) (*protocol.Capture, error) {
-	return actionResult[protocol.Capture](ctx, c, protocol.ActionCreateCapture, body)
+	return actionResult[protocol.Capture](ctx, c, flightrpc.ActionCreateCapture, body)
 }
 
 // ListCaptures returns the captures, ordered by name.
 func (c *Client) ListCaptures(ctx context.Context) ([]protocol.Capture, error) {
-	var result protocol.Captures
-	_, err := c.action(ctx, protocol.ActionListCaptures, struct{}{}, &result)
+	var result flightrpc.Captures
+	_, err := c.action(ctx, flightrpc.ActionListCaptures, struct{}{}, &result)
 	return result.Captures, err
 }
 
 // DescribeCapture returns the settings and the state of a capture.
 func (c *Client) DescribeCapture(ctx context.Context, name string) (*protocol.Capture, error) {
-	return actionResult[protocol.Capture](ctx, c, protocol.ActionDescribeCapture, protocol.Named{Name: name})
+	return actionResult[protocol.Capture](ctx, c, flightrpc.ActionDescribeCapture, protocol.Named{Name: name})
 }
 
 // PauseCapture stops a capture until it is resumed. The source keeps its WAL meanwhile.
 func (c *Client) PauseCapture(ctx context.Context, name string) (*protocol.Capture, error) {
-	return actionResult[protocol.Capture](ctx, c, protocol.ActionPauseCapture, protocol.Named{Name: name})
+	return actionResult[protocol.Capture](ctx, c, flightrpc.ActionPauseCapture, protocol.Named{Name: name})
 }
 
 // ResumeCapture continues a capture, and tries its stopped tables again.
 func (c *Client) ResumeCapture(ctx context.Context, body protocol.ResumeCapture) (*protocol.Capture, error) {
-	return actionResult[protocol.Capture](ctx, c, protocol.ActionResumeCapture, body)
+	return actionResult[protocol.Capture](ctx, c, flightrpc.ActionResumeCapture, body)
 }
 
 // AlterCapture changes the settings of a capture, and tries its stopped tables again.
 func (c *Client) AlterCapture(ctx context.Context, body protocol.AlterCapture) (*protocol.Capture, error) {
-	return actionResult[protocol.Capture](ctx, c, protocol.ActionAlterCapture, body)
+	return actionResult[protocol.Capture](ctx, c, flightrpc.ActionAlterCapture, body)
 }
 
 // DeleteCapture removes a capture, and from the source its slot and the publication that it has created. The tables stay.
 func (c *Client) DeleteCapture(ctx context.Context, name string) (*protocol.DeletedCapture, error) {
-	return actionResult[protocol.DeletedCapture](ctx, c, protocol.ActionDeleteCapture, protocol.Named{Name: name})
+	return actionResult[protocol.DeletedCapture](ctx, c, flightrpc.ActionDeleteCapture, protocol.Named{Name: name})
 }
 
 // AwaitCapture returns once the tables have everything that the source committed before the call. It fails if the capture is
 // paused or failing, and, once the other tables are ready, if one is stopped. progress, unless nil, gets each state meanwhile.
 func (c *Client) AwaitCapture(ctx context.Context, name string, progress func(*protocol.Capture)) (*protocol.Capture, error) {
-	asked, err := retriedResult[protocol.Capture](ctx, c, protocol.ActionSyncCapture, protocol.Named{Name: name})
+	asked, err := retriedResult[protocol.Capture](ctx, c, flightrpc.ActionSyncCapture, protocol.Named{Name: name})
 	if err != nil {
 		return nil, err
 	}
@@ -65,7 +65,7 @@ func (c *Client) AwaitCapture(ctx context.Context, name string, progress func(*p
 // VerifyCapture compares every row with the source while writes go on, and waits like [Client.AwaitCapture]. In the result, the
 // tables that were compared have a Verification. Rows that differ are not an error.
 func (c *Client) VerifyCapture(ctx context.Context, body protocol.VerifyCapture, progress func(*protocol.Capture)) (*protocol.Capture, error) {
-	asked, err := retriedResult[protocol.Capture](ctx, c, protocol.ActionVerifyCapture, body)
+	asked, err := retriedResult[protocol.Capture](ctx, c, flightrpc.ActionVerifyCapture, body)
 	if err != nil {
 		return nil, err
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/memory"
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -51,7 +52,7 @@ func (w *Writer) newMarks(columns *arrow.Schema, rows int, types []byte, omitted
 		return nil, nil
 	}
 	o := w.table.Options
-	m := &rowMarks{width: 1 + protocol.OmittedBytes(columns.NumFields())}
+	m := &rowMarks{width: 1 + flightrpc.OmittedBytes(columns.NumFields())}
 	m.data = make([]byte, rows*m.width)
 	for row, change := range types {
 		m.data[row*m.width] = change
@@ -89,7 +90,7 @@ func (m *rowMarks) attach(rows arrow.RecordBatch) arrow.RecordBatch {
 }
 
 // detach separates routed rows from what attach added.
-func (m *rowMarks) detach(rows arrow.RecordBatch) (_ arrow.RecordBatch, info protocol.PutBatch) {
+func (m *rowMarks) detach(rows arrow.RecordBatch) (_ arrow.RecordBatch, info flightrpc.PutBatch) {
 	if m == nil {
 		return rows, info
 	}

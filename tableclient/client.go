@@ -106,7 +106,7 @@ func (c *Client) onLeader(ctx context.Context, bucket protocol.Bucket, call func
 	c.mu.Unlock()
 	if !known {
 		var leader protocol.Node
-		from, err := c.action(ctx, protocol.ActionFindLeader, protocol.OnBucket{Bucket: bucket}, &leader)
+		from, err := c.action(ctx, flightrpc.ActionFindLeader, flightrpc.OnBucket{Bucket: bucket}, &leader)
 		if err != nil {
 			return err
 		}

@@ -17,10 +17,10 @@ func (c *Client) DescribeTableBriefly(ctx context.Context, name string) (*protoc
 
 func (c *Client) describeBriefly(ctx context.Context, name string) (flightrpc.DescribedTable, error) {
 	named := protocol.Named{Name: name}
-	return c.described(ctx, protocol.ActionDescribeTable, flightrpc.DescribeTable{Named: named, MaxBuckets: flightrpc.BriefBuckets})
+	return c.described(ctx, flightrpc.ActionDescribeTable, flightrpc.DescribeTable{Named: named, MaxBuckets: flightrpc.BriefBuckets})
 }
 
-// findPartitions returns at least the buckets of those partitions that exist. It takes up to [protocol.MaxPartitionKeys] keys.
+// findPartitions returns at least the buckets of those partitions that exist. It takes up to [flightrpc.MaxPartitionKeys] keys.
 func (c *Client) findPartitions(ctx context.Context, table *protocol.Table, keys []string) ([]protocol.Placement, error) {
 	var found flightrpc.FoundPartitions
 	from, err := c.action(ctx, flightrpc.ActionFindPartitions, flightrpc.FindPartitions{Table: table.ID, Keys: keys}, &found)

@@ -57,10 +57,10 @@ func (s *fakeServer) DoAction(action *flight.Action, stream flight.FlightService
 		table.Buckets = append(table.Buckets, protocol.Placement{Bucket: protocol.Bucket{Table: 1, Bucket: n}})
 	}
 	results := map[string]any{
-		protocol.ActionInitWriter:    protocol.Writer{ID: 7},
-		protocol.ActionFindLeader:    s.leader,
-		protocol.ActionDescribeTable: table,
-		flightrpc.ActionListNodes:    s.nodes,
+		flightrpc.ActionInitWriter:    flightrpc.Writer{ID: 7},
+		flightrpc.ActionFindLeader:    s.leader,
+		flightrpc.ActionDescribeTable: table,
+		flightrpc.ActionListNodes:     s.nodes,
 	}
 	return stream.Send(&flight.Result{Body: flightrpc.JSON(results[action.Type])})
 }
@@ -71,12 +71,12 @@ func (s *fakeServer) DoPut(stream flight.FlightService_DoPutServer) error {
 		return err
 	}
 	defer reader.Release()
-	var put protocol.Put
+	var put flightrpc.Put
 	if err := json.Unmarshal(reader.LatestFlightDescriptor().Cmd, &put); err != nil {
 		return err
 	}
 	for reader.Next() {
-		var batch protocol.PutBatch
+		var batch flightrpc.PutBatch
 		if err := json.Unmarshal(reader.LatestAppMetadata(), &batch); err != nil {
 			return err
 		}
@@ -84,7 +84,7 @@ func (s *fakeServer) DoPut(stream flight.FlightService_DoPutServer) error {
 		if err := s.answer(put.Bucket.Bucket, text); err != nil {
 			return err
 		}
-		if err := stream.Send(&flight.PutResult{AppMetadata: flightrpc.JSON(protocol.Appended{})}); err != nil {
+		if err := stream.Send(&flight.PutResult{AppMetadata: flightrpc.JSON(flightrpc.Appended{})}); err != nil {
 			return err
 		}
 	}

@@ -17,12 +17,12 @@ import (
 // Of a primary-key table it counts the current rows.
 func (c *Client) Count(ctx context.Context, name, filter string) (int64, error) {
 	var counted protocol.Counted
-	body := protocol.CountRows{Named: protocol.Named{Name: name}, Selection: protocol.Selection{Filter: filter}}
-	_, err := c.action(ctx, protocol.ActionCountRows, body, &counted)
+	body := flightrpc.CountRows{Named: protocol.Named{Name: name}, Selection: flightrpc.Selection{Filter: filter}}
+	_, err := c.action(ctx, flightrpc.ActionCountRows, body, &counted)
 	return counted.Rows, err
 }
 
-func compileFilter(selection protocol.Selection, schema *arrow.Schema) (*filter.Predicate, error) {
+func compileFilter(selection flightrpc.Selection, schema *arrow.Schema) (*filter.Predicate, error) {
 	if selection.Changes {
 		schema = flightrpc.WithChangeColumn(schema)
 	}

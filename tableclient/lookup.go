@@ -7,7 +7,6 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // Lookup returns the current rows of a primary-key table that match keys, whose columns are the primary key or its
@@ -26,7 +25,7 @@ func (c *Client) Lookup(ctx context.Context, name string, keys arrow.RecordBatch
 	}
 	err = retry(ctx, DefaultRetryTimeout, func() error {
 		_, err := c.anyNode(ctx, func(conn *flightrpc.Conn) (err error) {
-			rows, err = conn.Lookup(ctx, protocol.Lookup{Op: protocol.OpLookup, Path: []string{name}}, keys, 0)
+			rows, err = conn.Lookup(ctx, flightrpc.Lookup{Op: flightrpc.OpLookup, Path: []string{name}}, keys, 0)
 			return err
 		})
 		return err

@@ -7,6 +7,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/format/table/routing"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -14,8 +15,8 @@ import (
 // createPartition returns the bucket of a target, and creates its partition unless it exists.
 func (w *Writer) createPartition(target routing.Target) (bucket protocol.Bucket, err error) {
 	err = retry(w.ctx, w.options.RetryTimeout, func() error {
-		body := protocol.NamedPartition{Named: protocol.Named{Name: w.table.Name}, Key: target.Partition}
-		_, err := w.client.action(w.ctx, protocol.ActionCreatePartition, body, &bucket)
+		body := flightrpc.NamedPartition{Named: protocol.Named{Name: w.table.Name}, Key: target.Partition}
+		_, err := w.client.action(w.ctx, flightrpc.ActionCreatePartition, body, &bucket)
 		return err
 	})
 	if err == nil && bucket.Table != w.table.ID {
@@ -52,7 +53,7 @@ func (w *Writer) unknownKeys(groups []routing.Group) (keys []string) {
 
 // findPartitions is [Client.findPartitions] for any number of keys, with retries.
 func (w *Writer) findPartitions(keys []string) (existing []protocol.Placement, _ error) {
-	for page := range slices.Chunk(keys, protocol.MaxPartitionKeys) {
+	for page := range slices.Chunk(keys, flightrpc.MaxPartitionKeys) {
 		var found []protocol.Placement
 		err := retry(w.ctx, w.options.RetryTimeout, func() (err error) {
 			found, err = w.client.findPartitions(w.ctx, w.table, page)
@@ -84,7 +85,7 @@ func (w *Writer) currentBuckets(keys []string) ([]protocol.Placement, error) {
 // left to [Writer.createPartition].
 func (w *Writer) createPartitions(groups []routing.Group) {
 	var targets []routing.Target
-	body := protocol.NamedPartitions{Named: protocol.Named{Name: w.table.Name}}
+	body := flightrpc.NamedPartitions{Named: protocol.Named{Name: w.table.Name}}
 	for _, g := range groups {
 		if w.buckets[g.Target] == nil {
 			targets, body.Keys = append(targets, g.Target), append(body.Keys, g.Partition)
@@ -93,8 +94,8 @@ func (w *Writer) createPartitions(groups []routing.Group) {
 	if len(targets) < 2 || w.replaced {
 		return
 	}
-	var created protocol.Buckets
-	_, err := w.client.action(w.ctx, protocol.ActionCreatePartitions, body, &created)
+	var created flightrpc.Buckets
+	_, err := w.client.action(w.ctx, flightrpc.ActionCreatePartitions, body, &created)
 	if err != nil || len(created.Buckets) != len(targets) || created.Buckets[0].Table != w.table.ID {
 		return
 	}

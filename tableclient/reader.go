@@ -97,7 +97,7 @@ type chunk struct {
 
 // Read starts reading a table or topic. ctx bounds the reader's whole life. The caller must close the reader.
 func (c *Client) Read(ctx context.Context, name string, options ReadOptions) (*Reader, error) {
-	described, err := c.described(ctx, protocol.ActionDescribeTable, protocol.Named{Name: name})
+	described, err := c.described(ctx, flightrpc.ActionDescribeTable, protocol.Named{Name: name})
 	if err != nil {
 		return nil, err
 	}

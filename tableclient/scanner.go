@@ -34,8 +34,8 @@ type scanner struct {
 	client     *Client
 	table      *protocol.Table
 	schema     *arrow.Schema
-	template   protocol.Scan // reads a bucket from its start
-	tickets    []protocol.Scan
+	template   flightrpc.Scan // reads a bucket from its start
+	tickets    []flightrpc.Scan
 	discover   bool
 	wholeTable bool
 	limit      int64
@@ -61,14 +61,14 @@ func newScanner(ctx context.Context, c *Client, table *protocol.Table, o ReadOpt
 	s := &scanner{
 		client: c, table: table, schema: version.Schema, limit: math.MaxInt64, chunks: make(chan chunk, 1),
 		wholeTable: o.Buckets == nil, discover: o.Follow && o.Buckets == nil && o.Until == Position{},
-		template: protocol.Scan{
-			Op: protocol.OpScan, SchemaID: new(int16(len(table.Schemas) - 1)), Snapshot: keyed && !o.Changes, MaxBytes: -1, Merge: o.Merge,
+		template: flightrpc.Scan{
+			Op: flightrpc.OpScan, SchemaID: new(int16(len(table.Schemas) - 1)), Snapshot: keyed && !o.Changes, MaxBytes: -1, Merge: o.Merge,
 			Explain:   o.Explain,
-			Selection: protocol.Selection{Columns: o.Columns, Changes: o.Changes || (keyed && o.Follow)},
+			Selection: flightrpc.Selection{Columns: o.Columns, Changes: o.Changes || (keyed && o.Follow)},
 		},
 	}
 	if o.Follow {
-		s.template.Op = protocol.OpTail
+		s.template.Op = flightrpc.OpTail
 		if len(table.Buckets) > manyBuckets { // an idle tail sends an empty batch after this time
 			s.template.MaxWaitMs = int32(len(table.Buckets))
 		}
@@ -113,7 +113,7 @@ func newScanner(ctx context.Context, c *Client, table *protocol.Table, o ReadOpt
 }
 
 func (s *scanner) run(ctx context.Context) error {
-	if s.template.Op == protocol.OpTail {
+	if s.template.Op == flightrpc.OpTail {
 		return s.follow(ctx)
 	}
 	read := func(ctx context.Context, i int, emit inorder.Emit[chunk]) error {
@@ -142,7 +142,7 @@ func (s *scanner) deliver(ctx context.Context, c chunk) error {
 func (s *scanner) follow(ctx context.Context) error {
 	group, ctx := errgroup.WithContext(ctx)
 	ended := map[string]chan struct{}{} // by bucket
-	start := func(ticket protocol.Scan, after <-chan struct{}) {
+	start := func(ticket flightrpc.Scan, after <-chan struct{}) {
 		if ended[ticket.Bucket.String()] != nil {
 			return
 		}
@@ -166,7 +166,7 @@ func (s *scanner) follow(ctx context.Context) error {
 }
 
 // watchBuckets starts the scans of new buckets. If a partition was dropped and created again, its new rows follow the old.
-func (s *scanner) watchBuckets(ctx context.Context, ended map[string]chan struct{}, start func(protocol.Scan, <-chan struct{})) error {
+func (s *scanner) watchBuckets(ctx context.Context, ended map[string]chan struct{}, start func(flightrpc.Scan, <-chan struct{})) error {
 	newest := map[routing.Target]chan struct{}{}
 	for table := s.table; ; {
 		buckets, _ := s.pruner.Prune(table.Buckets)
@@ -187,7 +187,7 @@ func (s *scanner) watchBuckets(ctx context.Context, ended map[string]chan struct
 }
 
 // scan reads one bucket. Progress restarts the retry timeout.
-func (s *scanner) scan(ctx context.Context, ticket protocol.Scan, emit inorder.Emit[chunk]) error {
+func (s *scanner) scan(ctx context.Context, ticket flightrpc.Scan, emit inorder.Emit[chunk]) error {
 	begun := s.discover && (ticket.Offset != nil || ticket.Timestamp != nil) // the caller knows earlier rows
 	for {
 		err := retry(ctx, DefaultRetryTimeout, func() error {
@@ -214,7 +214,7 @@ func (s *scanner) scan(ctx context.Context, ticket protocol.Scan, emit inorder.E
 }
 
 // receive runs one call until io.EOF or another error, and moves the ticket past what it delivered.
-func (s *scanner) receive(ctx context.Context, conn *flightrpc.Conn, ticket *protocol.Scan, delivered *bool, emit inorder.Emit[chunk]) error {
+func (s *scanner) receive(ctx context.Context, conn *flightrpc.Conn, ticket *flightrpc.Scan, delivered *bool, emit inorder.Emit[chunk]) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	stream, err := conn.Scan(conn.MarkLoopback(ctx), *ticket)

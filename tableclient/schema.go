@@ -9,13 +9,14 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // AddColumns gives a table with the option AddColumns the columns and struct fields that it lacks for rows of a schema.
 // A [Writer] does that by itself. It needs only the right to write.
 func (c *Client) AddColumns(ctx context.Context, name string, schema *arrow.Schema) (*protocol.Table, error) {
-	return c.table(ctx, protocol.ActionAddColumns, protocol.AddColumns{Named: protocol.Named{Name: name}, Schema: protocol.Schema{Schema: schema}})
+	return c.table(ctx, flightrpc.ActionAddColumns, flightrpc.AddColumns{Named: protocol.Named{Name: name}, Schema: protocol.Schema{Schema: schema}})
 }
 
 // refreshSchema moves the writer to the table's newest schema, which it first extends for the input if the table allows that.
@@ -51,7 +52,7 @@ func (w *Writer) refreshSchema(input *arrow.Schema) error {
 
 // pinSchema makes a ticket for the newest schema, in which a selected or filtered column no longer has its name, ask for the last version
 // that has them all. It reports whether that changed the ticket.
-func (s *scanner) pinSchema(ctx context.Context, ticket *protocol.Scan) bool {
+func (s *scanner) pinSchema(ctx context.Context, ticket *flightrpc.Scan) bool {
 	if ticket.SchemaID != nil || (len(ticket.Columns) == 0 && ticket.Filter == "") {
 		return false
 	}

@@ -75,7 +75,7 @@ func (w *Writer) keepForSuccessor(b *bucketWriter, failure error) error {
 // refusedRows is a batch that the old table does not have.
 type refusedRows struct {
 	rows arrow.RecordBatch
-	info protocol.PutBatch
+	info flightrpc.PutBatch
 }
 
 // moveToSuccessor does nothing unless the writer has found its table replaced. That can happen again while it moves.
@@ -179,7 +179,7 @@ func rename(renames routing.Renames, rows arrow.RecordBatch, omitted map[string]
 // omittedColumns turns the bitmaps of a batch into the argument of [Writer.WritePatches].
 func omittedColumns(rows arrow.RecordBatch, bitmaps []byte) map[string][]bool {
 	omitted := map[string][]bool{}
-	width := protocol.OmittedBytes(int(rows.NumCols()))
+	width := flightrpc.OmittedBytes(int(rows.NumCols()))
 	for row := range len(bitmaps) / width {
 		for column := range int(rows.NumCols()) {
 			if !bitutil.BitIsSet(bitmaps[row*width:], column) {

@@ -103,7 +103,7 @@ type bucketWriter struct {
 type sentBatch struct {
 	frame  *flightrpc.Frame // without its sequence number
 	rows   int64
-	info   protocol.PutBatch // likewise
+	info   flightrpc.PutBatch // likewise
 	schema *arrow.Schema
 }
 
@@ -129,8 +129,8 @@ func (c *Client) NewWriter(ctx context.Context, name string, options WriterOptio
 	if table.Options.BytePlanes && options.Compression == "" {
 		codec = arrowbatch.Planes
 	}
-	var writer protocol.Writer
-	if _, err := c.action(ctx, protocol.ActionInitWriter, struct{}{}, &writer); err != nil {
+	var writer flightrpc.Writer
+	if _, err := c.action(ctx, flightrpc.ActionInitWriter, struct{}{}, &writer); err != nil {
 		return nil, err
 	}
 	options.RetryTimeout = cmp.Or(options.RetryTimeout, DefaultRetryTimeout)
@@ -244,8 +244,8 @@ func (w *Writer) route(rows arrow.RecordBatch, marks *rowMarks) error {
 		return err
 	}
 	for i, group := range groups {
-		if i%protocol.MaxPartitionKeys == 0 {
-			w.createPartitions(groups[i:min(i+protocol.MaxPartitionKeys, len(groups))])
+		if i%flightrpc.MaxPartitionKeys == 0 {
+			w.createPartitions(groups[i:min(i+flightrpc.MaxPartitionKeys, len(groups))])
 		}
 		b, err := w.bucket(group.Target)
 		if err != nil {
@@ -314,7 +314,7 @@ func (w *Writer) codecFor(m arrowbatch.Message) arrowbatch.Codec {
 	return w.codec
 }
 
-func (w *Writer) send(b *bucketWriter, m arrowbatch.Message, info protocol.PutBatch) error {
+func (w *Writer) send(b *bucketWriter, m arrowbatch.Message, info flightrpc.PutBatch) error {
 	if b.stream == nil {
 		w.finishIdleStreams()
 	}
@@ -493,8 +493,8 @@ func (w *Writer) connect(b *bucketWriter) error {
 		return nil
 	}
 	return w.client.onLeader(w.ctx, b.bucket, func(conn *flightrpc.Conn) (err error) {
-		b.stream, err = conn.Put(w.ctx, protocol.Put{
-			Op: protocol.OpAppend, Bucket: &b.bucket, SchemaID: new(int16(len(w.table.Schemas) - 1)),
+		b.stream, err = conn.Put(w.ctx, flightrpc.Put{
+			Op: flightrpc.OpAppend, Bucket: &b.bucket, SchemaID: new(int16(len(w.table.Schemas) - 1)),
 			WriterID: new(w.id + b.epoch<<epochShift), Delete: w.options.Delete,
 		}, w.converter.Schema())
 		if err != nil {

@@ -9,13 +9,13 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/base/bufpool"
 	"github.com/tidemark-io/tidemark/internal/base/memplan"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/listener/admin"
 	"github.com/tidemark-io/tidemark/internal/listener/flightserver"
 	"github.com/tidemark-io/tidemark/internal/listener/httpapi"
 	"github.com/tidemark-io/tidemark/internal/listener/httpapi/produce"
 	"github.com/tidemark-io/tidemark/internal/listener/httpapi/tokens"
 	"github.com/tidemark-io/tidemark/internal/service/observe"
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 func checkOrigins(c Config) error {
@@ -42,9 +42,9 @@ func (n *Node) openTokens(actions map[string]flightserver.Action) {
 	s := &tokens.Service{Security: n.security, Propagate: n.propagate, Log: n.log, Usage: usage, CountsRepeats: countsRepeats}
 	n.tokens = s
 	maps.Copy(actions, map[string]flightserver.Action{
-		protocol.ActionCreateToken: flightserver.NewAction("Create an API token: {name, write, read, lifetime_ms, webhook, ...}", s.Create),
-		protocol.ActionListTokens:  flightserver.NewAction("List the API tokens: {}", s.List),
-		protocol.ActionRevokeToken: flightserver.NewAction("Delete an API token: {name}", s.Revoke),
+		flightrpc.ActionCreateToken: flightserver.NewAction("Create an API token: {name, write, read, lifetime_ms, webhook, ...}", s.Create),
+		flightrpc.ActionListTokens:  flightserver.NewAction("List the API tokens: {}", s.List),
+		flightrpc.ActionRevokeToken: flightserver.NewAction("Delete an API token: {name}", s.Revoke),
 	})
 }
 

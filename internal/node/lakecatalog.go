@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/job/lake/lakeaws"
 	"github.com/tidemark-io/tidemark/internal/job/lake/lakepublish"
 	"github.com/tidemark-io/tidemark/internal/listener/lakecatalog"
@@ -60,7 +61,7 @@ func (n *Node) serveLakeCatalog(ctx context.Context, tables lakecatalog.Tables) 
 	}
 	options.Exchange = n.httpGate.Exchange
 	options.Refresh = func(ctx context.Context, name string) error {
-		_, err := n.tableService.Lakes.RefreshLake(ctx, protocol.OnLake{Named: protocol.Named{Name: name}})
+		_, err := n.tableService.Lakes.RefreshLake(ctx, flightrpc.OnLake{Named: protocol.Named{Name: name}})
 		return err
 	}
 	if c.Tables.LakeRole != "" {

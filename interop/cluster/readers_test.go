@@ -101,7 +101,7 @@ func addKeys(values map[string]int64, rows arrow.RecordBatch) {
 func (r *nodeReader) lookup(ctx context.Context, columns ...string) (map[string]int64, error) {
 	key := randomKey()
 	keys := int64Rows(columns, []int64{key, 0}[:len(columns)]...)
-	rows, err := r.flight.Lookup(ctx, protocol.Lookup{Op: protocol.OpLookup, Path: []string{"keyed"}}, keys, 0)
+	rows, err := r.flight.Lookup(ctx, flightrpc.Lookup{Op: flightrpc.OpLookup, Path: []string{"keyed"}}, keys, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -112,7 +112,7 @@ func (r *nodeReader) lookup(ctx context.Context, columns ...string) (map[string]
 
 func (r *nodeReader) count(ctx context.Context) (map[string]int64, error) {
 	var counted protocol.Counted
-	err := r.flight.Action(ctx, protocol.ActionCountRows, protocol.Named{Name: "log"}, &counted)
+	err := r.flight.Action(ctx, flightrpc.ActionCountRows, protocol.Named{Name: "log"}, &counted)
 	return map[string]int64{logRows: counted.Rows}, err
 }
 
@@ -135,16 +135,16 @@ func (r *nodeReader) eachLedBucket(end func(protocol.Bucket) (int64, error)) (ma
 
 func (r *nodeReader) offsets(ctx context.Context) (map[string]int64, error) {
 	return r.eachLedBucket(func(b protocol.Bucket) (int64, error) {
-		var end protocol.Offset
-		body := protocol.ListOffsets{OnBucket: protocol.OnBucket{Bucket: b}, Spec: protocol.OffsetSpec{Kind: "latest"}}
-		err := r.flight.Action(ctx, protocol.ActionListOffsets, body, &end)
+		var end flightrpc.Offset
+		body := flightrpc.ListOffsets{OnBucket: flightrpc.OnBucket{Bucket: b}, Spec: flightrpc.OffsetSpec{Kind: "latest"}}
+		err := r.flight.Action(ctx, flightrpc.ActionListOffsets, body, &end)
 		return end.Offset, err
 	})
 }
 
 func (r *nodeReader) scanBuckets(ctx context.Context) (map[string]int64, error) {
 	return r.eachLedBucket(func(b protocol.Bucket) (count int64, err error) {
-		stream, err := r.flight.Scan(ctx, protocol.Scan{Op: protocol.OpScan, Bucket: b, MaxBytes: -1, Merge: true})
+		stream, err := r.flight.Scan(ctx, flightrpc.Scan{Op: flightrpc.OpScan, Bucket: b, MaxBytes: -1, Merge: true})
 		if err == nil {
 			err = eachBatch(stream, func(rows arrow.RecordBatch) { count += rows.NumRows() })
 		}

@@ -32,6 +32,7 @@ func promisedOf(all []string) []string {
 			ofProtocol[word.FindString(name)] = append(ofProtocol[word.FindString(name)], line)
 		}
 	}
+	delete(ofProtocol, "Writer") // the listing has no packages in signatures, and those mean the client's own Writer
 	for i := 0; i < len(kept); i++ {
 		name, signature, _ := strings.Cut(kept[i], " ")
 		if !strings.HasPrefix(name, "tableclient") {

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/interop/server"
 	"github.com/tidemark-io/tidemark/tableclient"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -87,7 +88,7 @@ func timesOfRows(t *testing.T, s *server.Server) string {
 func timeOfDelete(t *testing.T, s *server.Server) string {
 	table, err := dial(t, s).DescribeTable(deadline(t), "deleted")
 	require.NoError(t, err)
-	ticket, err := json.Marshal(protocol.Scan{Op: protocol.OpScan, Bucket: table.Buckets[0].Bucket, Snapshot: true, Deleted: true})
+	ticket, err := json.Marshal(flightrpc.Scan{Op: flightrpc.OpScan, Bucket: table.Buckets[0].Bucket, Snapshot: true, Deleted: true})
 	require.NoError(t, err)
 	client, err := flight.NewClientWithMiddleware(s.FlightAddr(), nil, nil, grpc.WithTransportCredentials(insecure.NewCredentials()))
 	require.NoError(t, err)

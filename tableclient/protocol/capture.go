@@ -2,21 +2,6 @@ package protocol
 
 import "slices"
 
-// The actions on captures, which keep tables equal to those of a PostgreSQL database. Unless its body is described here, an
-// action takes [Named]. It returns a [Capture].
-const (
-	ActionCreateCapture   = "create_capture"
-	ActionCheckCapture    = "check_capture" // takes CreateCapture, returns CapturePlan, and changes nothing
-	ActionListCaptures    = "list_captures" // returns Captures
-	ActionDescribeCapture = "describe_capture"
-	ActionPauseCapture    = "pause_capture"
-	ActionResumeCapture   = "resume_capture"
-	ActionAlterCapture    = "alter_capture"
-	ActionSyncCapture     = "sync_capture" // asks the capture to reach the source's present; see Capture.Requested
-	ActionVerifyCapture   = "verify_capture"
-	ActionDeleteCapture   = "delete_capture" // returns DeletedCapture
-)
-
 // The states of a [Capture].
 const (
 	CaptureStarting = "starting"
@@ -149,11 +134,6 @@ type CapturePlan struct {
 type CaptureProblem struct {
 	Text string `json:"text"`
 	SQL  string `json:"sql,omitempty"`
-}
-
-// Captures is the result of list_captures.
-type Captures struct {
-	Captures []Capture `json:"captures"`
 }
 
 // Capture is the settings and the state of a capture. Its progress is up to 10 s old.

@@ -1,11 +1,5 @@
 package protocol
 
-// CountRows is the body of count_rows. Its Columns default to none.
-type CountRows struct {
-	Named
-	Selection
-}
-
 // Counted is the result of count_rows.
 type Counted struct {
 	// Rows is the number of rows that the read returns.

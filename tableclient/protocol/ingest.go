@@ -2,20 +2,6 @@ package protocol
 
 import "encoding/json"
 
-// The actions on ingestions, which copy topics into tables.
-const (
-	ActionCreateIngestion   = "create_ingestion"
-	ActionCheckIngestion    = "check_ingestion"
-	ActionListIngestions    = "list_ingestions"
-	ActionDescribeIngestion = "describe_ingestion"
-	ActionPauseIngestion    = "pause_ingestion"
-	ActionResumeIngestion   = "resume_ingestion"
-	ActionAlterIngestion    = "alter_ingestion"
-	ActionReplayIngestion   = "replay_ingestion"
-	ActionAcceptIngestion   = "accept_ingestion"
-	ActionDeleteIngestion   = "delete_ingestion"
-)
-
 // FormatDebezium is the format of change events, in whatever encoding.
 const FormatDebezium = "debezium"
 
@@ -243,9 +229,4 @@ type IngestionPartition struct {
 	// lost records.
 	Offset int64 `json:"offset"`
 	End    int64 `json:"end"`
-}
-
-// Ingestions is the result of list_ingestions.
-type Ingestions struct {
-	Ingestions []Ingestion `json:"ingestions"`
 }

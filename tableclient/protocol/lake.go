@@ -1,22 +1,5 @@
 package protocol
 
-import "encoding/json"
-
-// The actions on a table's Iceberg copy.
-const (
-	ActionSyncTable    = "sync_table"
-	ActionDescribeLake = "describe_lake"
-	ActionRefreshLake  = "refresh_lake" // between nodes, when an engine loads a table
-	ActionWriteLake    = "write_lake"   // between nodes, as a part of a round
-)
-
-// OnLake is the body of sync_table, describe_lake and refresh_lake, which return a [LakeStatus].
-type OnLake struct {
-	Named
-	// Forwarded is set between nodes. It makes a node that does not own the lake fail instead of forwarding the call.
-	Forwarded bool `json:"forwarded,omitempty"`
-}
-
 // LakeStatus describes a table's Iceberg copy.
 type LakeStatus struct {
 	// Owner is the node that commits to it.
@@ -40,10 +23,4 @@ type LakeStatus struct {
 	CatalogError string `json:"catalog_error,omitempty"`
 	// Notes has a line for each column that Iceberg readers see with another type or precision.
 	Notes []string `json:"notes,omitempty"`
-}
-
-// WriteLake is the body of write_lake. Task and the result are opaque.
-type WriteLake struct {
-	OnBucket
-	Task json.RawMessage `json:"task"`
 }

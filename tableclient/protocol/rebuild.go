@@ -2,21 +2,6 @@ package protocol
 
 import "encoding/json"
 
-// The actions that rebuild and rename tables.
-const (
-	ActionRebuildTable          = "rebuild_table"
-	ActionCheckRebuild          = "check_rebuild"
-	ActionDescribeRebuild       = "describe_rebuild"
-	ActionCancelRebuild         = "cancel_rebuild"
-	ActionRebuildIngestion      = "rebuild_ingestion"
-	ActionCheckIngestionRebuild = "check_ingestion_rebuild"
-	ActionRenameTable           = "rename_table"
-	ActionSwapTables            = "swap_tables"
-	ActionDrainWrites           = "drain_writes"   // between nodes, before a rebuild's swap
-	ActionSealBucket            = "seal_bucket"    // likewise
-	ActionBucketSources         = "bucket_sources" // likewise
-)
-
 // TableReplaced begins the message of the error, with the code FAILED_PRECONDITION, that a table gives once a rebuild has
 // replaced it. A batch that gets it was not stored, and neither was a later one. A tail gets it after the last row.
 const TableReplaced = "table_replaced: "
@@ -79,13 +64,6 @@ type RebuildIngestion struct {
 	AllowLoss bool `json:"allow_loss,omitempty"`
 }
 
-// OnRebuild is the body of describe_rebuild and cancel_rebuild, which return a [Rebuild].
-type OnRebuild struct {
-	Named
-	// TableID chooses the rebuild of the table that had this id, rather than the latest.
-	TableID uint64 `json:"table_id,omitempty"`
-}
-
 // Rebuild is the state of a table's rebuild.
 type Rebuild struct {
 	// Name and TableID are those of the table when the rebuild began.
@@ -138,36 +116,4 @@ type Predecessor struct {
 	Source uint64 `json:"source,omitempty"`
 	// RetractionSource is the [Batch.Source] of the deletes that its successor's changelog has for rows that were left out.
 	RetractionSource uint64 `json:"retraction_source,omitempty"`
-}
-
-// RenameTable is the body of rename_table, and of swap_tables, where To is the other table.
-type RenameTable struct {
-	Named
-	To string `json:"to"`
-	// TableID, unless it is 0, is the id that the named table must have. With it, a swap that is sent twice is refused the second time.
-	TableID uint64 `json:"table_id,omitempty"`
-}
-
-// OnTableID is the body of drain_writes.
-type OnTableID struct {
-	Table uint64 `json:"table"`
-}
-
-// BucketSources is the result of bucket_sources, whose body is [OnBucket].
-type BucketSources struct {
-	// Sources are as in [SealedBucket]. They are durable, and later writes may move them.
-	Sources []string `json:"sources,omitempty"`
-	// ClientEnd is as in [SealedBucket].
-	ClientEnd int64 `json:"client_end,omitempty"`
-}
-
-// SealedBucket is the result of seal_bucket, whose body is [OnBucket].
-type SealedBucket struct {
-	// End is the offset after the last row, which is durable. Rows counts the current rows of a primary-key bucket.
-	End  int64 `json:"end"`
-	Rows int64 `json:"rows,omitempty"`
-	// Sources are opaque. They have the positions of the ingestions that have written to the bucket.
-	Sources []string `json:"sources,omitempty"`
-	// ClientEnd is the offset after the last row or change that a client has written, even if that is trimmed. It is 0 if none is known.
-	ClientEnd int64 `json:"client_end,omitempty"`
 }

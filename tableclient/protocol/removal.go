@@ -1,8 +1,5 @@
 package protocol
 
-// ActionCheckRemoval makes the checks of an action that removes rows, and changes nothing.
-const ActionCheckRemoval = "check_removal"
-
 // CheckRemoval is the body of check_removal.
 type CheckRemoval struct {
 	Named

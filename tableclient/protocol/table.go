@@ -1,5 +1,5 @@
-// Package protocol defines the JSON documents that Tidemark exchanges over Arrow Flight: descriptors, tickets, actions
-// and their results. docs/reference/flight-protocol.md describes the calls that carry them.
+// Package protocol has the JSON documents that package tableclient takes and returns. docs/reference/flight-protocol.md describes
+// the calls that carry them.
 package protocol
 
 import (

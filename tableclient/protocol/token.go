@@ -1,12 +1,5 @@
 package protocol
 
-// The actions on API tokens.
-const (
-	ActionCreateToken = "create_token"
-	ActionListTokens  = "list_tokens"
-	ActionRevokeToken = "revoke_token"
-)
-
 // The senders of webhooks whose signatures are checked.
 const (
 	WebhookGitHub   = "github"
@@ -56,9 +49,4 @@ type Token struct {
 type TokenRefusal struct {
 	TimeMs int64  `json:"time_ms"`
 	Reason string `json:"reason"`
-}
-
-// Tokens is the result of list_tokens.
-type Tokens struct {
-	Tokens []Token `json:"tokens"`
 }

@@ -1,20 +1,5 @@
 package protocol
 
-// The actions on views. Unless noted, one takes a [Named] and returns a [View].
-const (
-	ActionCreateView   = "create_view" // takes a [ViewSpec]
-	ActionCheckView    = "check_view"  // likewise, and changes nothing
-	ActionListViews    = "list_views"  // returns [Views]
-	ActionDescribeView = "describe_view"
-	ActionAwaitView    = "await_view"
-	ActionPauseView    = "pause_view"
-	ActionResumeView   = "resume_view"   // takes a [ResumeView]
-	ActionAlterView    = "alter_view"    // takes an [AlterView]
-	ActionVerifyView   = "verify_view"   // returns a [ViewVerification]
-	ActionDeleteView   = "delete_view"   // returns nothing
-	ActionViewFailures = "view_failures" // between nodes
-)
-
 // The kinds of [ViewPlan].
 const (
 	// PlanAdd adjusts stored totals by the changed rows.
@@ -83,15 +68,10 @@ type View struct {
 	// Rounds counts the finished rounds. The last one ended at RoundMs, in ms since 1970.
 	Rounds  int64 `json:"rounds"`
 	RoundMs int64 `json:"round_ms,omitempty"`
-	// At has a [Selection.At] for the view and each source, by name. At these offsets, the view equals its query. Lists leave it out.
+	// At has a Selection.At for the view and each source, by name. At these offsets, the view equals its query. Lists leave it out.
 	At map[string][]BucketOffset `json:"at,omitempty"`
 	// Next is the view that is being built beside this one, and will replace it.
 	Next *View `json:"next,omitempty"`
-}
-
-// Views is the result of list_views, ordered by name.
-type Views struct {
-	Views []View `json:"views"`
 }
 
 // ResumeView is the body of resume_view.

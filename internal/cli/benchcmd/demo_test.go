@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kfake"
 
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 )
 
 // answers is a Flight server that gives each action a fixed result.
@@ -27,8 +27,8 @@ func (a *answers) DoAction(action *flight.Action, stream flight.FlightService_Do
 
 func TestTheDemoFailsUnlessEveryRecordBecameOneRow(t *testing.T) {
 	for want, results := range map[string]map[string]string{
-		"the ingestion refused a record: bad price": {protocol.ActionDescribeIngestion: `{"records":5,"errors":1,"last_error":"bad price"}`},
-		"the table has 6 rows for 5 records":        {protocol.ActionDescribeIngestion: `{"records":5}`, protocol.ActionCountRows: `{"rows":6}`},
+		"the ingestion refused a record: bad price": {flightrpc.ActionDescribeIngestion: `{"records":5,"errors":1,"last_error":"bad price"}`},
+		"the table has 6 rows for 5 records":        {flightrpc.ActionDescribeIngestion: `{"records":5}`, flightrpc.ActionCountRows: `{"rows":6}`},
 	} {
 		kafka, err := kfake.NewCluster(kfake.NumBrokers(1))
 		require.NoError(t, err)

@@ -13,6 +13,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/fclient"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -40,16 +41,16 @@ func previewDrops(ctx context.Context, c fclient.Call, partitions []string, ifEx
 			fail(err)
 			continue
 		}
-		action := protocol.ActionDropTable
+		action := flightrpc.ActionDropTable
 		if c.Flags().Changed("partition") {
-			action = protocol.ActionDropPartition
+			action = flightrpc.ActionDropPartition
 		}
 		owned, err := checkRemoval(ctx, c, table, action)
 		if err != nil {
 			fail(err)
 			continue
 		}
-		if action == protocol.ActionDropTable {
+		if action == flightrpc.ActionDropTable {
 			add(name, contentsOf(ctx, c, table))
 			for _, other := range owned {
 				add(fclient.ShortName(other), []string{"a rebuild of " + name + " keeps it"})

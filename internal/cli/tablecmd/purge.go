@@ -16,6 +16,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/fclient"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -45,7 +46,7 @@ the table, such as an ingestion's topic, and the command that removes it.`,
 			return err
 		}
 		if !*execute {
-			old, err := checkRemoval(ctx, c, table, protocol.ActionPurgeTable)
+			old, err := checkRemoval(ctx, c, table, flightrpc.ActionPurgeTable)
 			if err != nil {
 				return err
 			}

@@ -13,6 +13,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/rowcodec"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -51,7 +52,7 @@ func newMerger(table protocol.Options, versions []arrowcast.Version, w Write, li
 		table.Aggregates = nil
 	}
 	m.stored.rows = make([][]byte, 0, 2*w.Rows.NumRows())
-	m.omitted, m.omittedBytes = w.Omitted, protocol.OmittedBytes(len(w.Columns.Fields))
+	m.omitted, m.omittedBytes = w.Omitted, flightrpc.OmittedBytes(len(w.Columns.Fields))
 	bits := w.Columns.Positions(m.stored.newest)
 	written := m.stored.newest.At(m.stored.newest.Shared(w.Columns))
 	convert := arrowcast.Lossless

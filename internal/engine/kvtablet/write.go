@@ -21,7 +21,7 @@ type Write struct {
 	Columns arrowcast.Version
 	// Changes is nil, or has a change type per row: -D deletes, -U is ignored, the others upsert.
 	Changes []byte
-	// Omitted is nil, or has a bitmap per row of the Columns that it lacks, as in protocol.PutBatch.
+	// Omitted is nil, or has a bitmap per row of the Columns that it lacks, as in flightrpc.PutBatch.
 	Omitted []byte
 	// WriterID and Sequence are both -1 for a writer that is not idempotent.
 	WriterID int64

@@ -9,6 +9,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/job/capture/pgsource"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
@@ -219,7 +220,7 @@ func (al *aligner) alterColumns(ctx context.Context, stored *tablecatalog.Table,
 	if len(a.Drop)+len(a.Rename) == 0 && a.Widen.Schema == nil && a.Add.Schema == nil {
 		return stored, nil
 	}
-	if _, err := al.o.Tables.DDL.AlterTable(ctx, protocol.AlterTable{Named: protocol.Named{Name: stored.Name}, Alteration: a}); err != nil {
+	if _, err := al.o.Tables.DDL.AlterTable(ctx, flightrpc.AlterTable{Named: protocol.Named{Name: stored.Name}, Alteration: a}); err != nil {
 		return nil, err
 	}
 	return al.o.Catalog.ByID(stored.ID)

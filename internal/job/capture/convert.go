@@ -6,8 +6,8 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow/bitutil"
 
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/job/capture/pgsource"
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 var (
@@ -82,7 +82,7 @@ func (c *rowConverter) collectTexts(r *mapping, row *pgsource.RowChange) (omitte
 			c.texts[field] = row.Old[at].Text
 		default:
 			if omitted == nil {
-				omitted = make([]byte, protocol.OmittedBytes(len(r.positions)))
+				omitted = make([]byte, flightrpc.OmittedBytes(len(r.positions)))
 			}
 			bitutil.SetBit(omitted, field)
 		}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/format/kafkaext/jobapi"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/job/jobs"
 	"github.com/tidemark-io/tidemark/internal/job/tablejob"
 	"github.com/tidemark-io/tidemark/internal/meta"
@@ -21,7 +22,7 @@ import (
 )
 
 // List describes all captures.
-func (s *Service) List(ctx context.Context, _ struct{}) (*protocol.Captures, error) {
+func (s *Service) List(ctx context.Context, _ struct{}) (*flightrpc.Captures, error) {
 	if err := auth.Authorize(ctx, auth.Describe, auth.Cluster()); err != nil {
 		return nil, err
 	}
@@ -30,7 +31,7 @@ func (s *Service) List(ctx context.Context, _ struct{}) (*protocol.Captures, err
 	if err != nil {
 		return nil, err
 	}
-	all := &protocol.Captures{Captures: []protocol.Capture{}}
+	all := &flightrpc.Captures{Captures: []protocol.Capture{}}
 	for _, d := range definitions {
 		c, err := s.describe(ctx, d)
 		if err != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/rowcodec"
 	"github.com/tidemark-io/tidemark/internal/format/postgres/pgvalue"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/job/rowscan"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
@@ -191,7 +192,7 @@ func (pl *planner) nextFormerRows(ctx context.Context, t *table, n int) ([]strin
 			work.Rows = 0
 		}
 		work.formerRows = pl.startSweep(ctx, former.Buckets, func(ctx context.Context, bucket int32, visit func([]string) error) error {
-			return scanRows(ctx, pl.o.Tables, former, bucket, protocol.Scan{}, visit)
+			return scanRows(ctx, pl.o.Tables, former, bucket, flightrpc.Scan{}, visit)
 		})
 	}
 	rows, err := work.formerRows.peekBatch(n)
@@ -224,8 +225,8 @@ func (t *table) conversionOf(former *tablecatalog.Table) *conversion {
 }
 
 // scanRows visits the rows of a bucket as cells, a batch at a time. ticket may have columns and a filter.
-func scanRows(ctx context.Context, tables *tableservice.Service, t *tablecatalog.Table, bucket int32, ticket protocol.Scan, visit func(rows []string) error) error {
-	ticket.Op = protocol.OpScan
+func scanRows(ctx context.Context, tables *tableservice.Service, t *tablecatalog.Table, bucket int32, ticket flightrpc.Scan, visit func(rows []string) error) error {
+	ticket.Op = flightrpc.OpScan
 	ticket.Bucket = protocol.Bucket{Table: uint64(t.ID), Bucket: bucket}
 	ticket.Snapshot = t.Keyed()
 	ticket.MaxBytes = -1

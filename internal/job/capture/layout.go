@@ -10,9 +10,9 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/bitutil"
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/rowcodec"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/format/table/softdelete"
 	"github.com/tidemark-io/tidemark/internal/job/capture/pgsource"
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // layout says where a table has the columns of its source. A row is the cells of package rowcodec in the table's order, and a
@@ -127,7 +127,7 @@ func (l *layout) deletion(key string, timeMs int64) change {
 	c := change{isDelete: true}
 	if l.deletedAt >= 0 {
 		values[l.deletedAt] = binary.LittleEndian.AppendUint64(nil, uint64(timeMs))
-		c.omitted = slices.Repeat([]byte{0xFF}, protocol.OmittedBytes(len(l.columns)))
+		c.omitted = slices.Repeat([]byte{0xFF}, flightrpc.OmittedBytes(len(l.columns)))
 		bitutil.ClearBit(c.omitted, l.deletedAt)
 	}
 	c.row = make([]byte, 0, len(key)+len(values)+8)

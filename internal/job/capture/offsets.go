@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
@@ -168,14 +169,14 @@ func (s *Service) askOwner(ctx context.Context, name string, tables []*tablecata
 	if at < 0 {
 		return false
 	}
-	request := protocol.OnTables{Forwarded: true}
+	request := flightrpc.OnTables{Forwarded: true}
 	for _, t := range tables {
 		request.Names = append(request.Names, t.Name)
 	}
 	ctx, cancel := context.WithTimeout(ctx, ownerTimeout)
 	defer cancel()
 	var answer tableservice.CaptureOffsets
-	if s.o.Tables.Nodes.CallNode(ctx, nodes[at], protocol.ActionCaptureOffsets, request, &answer) != nil {
+	if s.o.Tables.Nodes.CallNode(ctx, nodes[at], flightrpc.ActionCaptureOffsets, request, &answer) != nil {
 		return false
 	}
 	maps.Copy(result.Tables, answer.Tables)

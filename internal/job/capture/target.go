@@ -12,13 +12,13 @@ import (
 	"github.com/tidemark-io/tidemark/internal/engine/logtablet"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/rowcodec"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/format/table/routing"
 	"github.com/tidemark-io/tidemark/internal/format/table/softdelete"
 	"github.com/tidemark-io/tidemark/internal/job/tablejob"
 	"github.com/tidemark-io/tidemark/internal/meta/supervisor"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 const (
@@ -179,7 +179,7 @@ func (t *target) batch(changes []change) tableservice.SourcedBatch {
 	}
 	b := tableservice.SourcedBatch{Changes: make([]byte, len(changes)), Source: t.sourceOf(positions)}
 	rows := make([][]byte, len(changes))
-	width := protocol.OmittedBytes(len(t.columns))
+	width := flightrpc.OmittedBytes(len(t.columns))
 	for i := range changes {
 		c := &changes[i]
 		rows[i] = c.row
@@ -214,7 +214,7 @@ func (t *target) lookUpAll(ctx context.Context, keys []string, visit func(key st
 	if err != nil {
 		return err
 	}
-	lookup, err := t.tables.Lookups.OpenLookup(ctx, protocol.Lookup{Op: protocol.OpLookup, Path: []string{now.Name}})
+	lookup, err := t.tables.Lookups.OpenLookup(ctx, flightrpc.Lookup{Op: flightrpc.OpLookup, Path: []string{now.Name}})
 	if err != nil {
 		return err
 	}
@@ -258,7 +258,7 @@ func (t *target) lookUpAll(ctx context.Context, keys []string, visit func(key st
 
 // scanKeys visits the keys of a bucket's rows that are not deleted, as of its start.
 func (t *target) scanKeys(ctx context.Context, bucket int32, visit func(keys []string) error) error {
-	var ticket protocol.Scan
+	var ticket flightrpc.Scan
 	ticket.Columns = t.table.Options.PrimaryKey
 	if t.deletedAt >= 0 {
 		ticket.Filter = softdelete.NotDeleted

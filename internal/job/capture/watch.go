@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/job/capture/pgsource"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -237,7 +238,7 @@ func (w *catalogWatcher) followRenames(ctx context.Context, named map[string]*pg
 				return err
 			}
 			own := context.WithValue(ctx, ownRename{}, true)
-			_, err := w.o.Tables.DDL.RenameTable(own, protocol.RenameTable{Named: protocol.Named{Name: t.Name}, To: to, TableID: uint64(stored.ID)})
+			_, err := w.o.Tables.DDL.RenameTable(own, flightrpc.RenameTable{Named: protocol.Named{Name: t.Name}, To: to, TableID: uint64(stored.ID)})
 			if isRefusal(err) {
 				continue
 			}

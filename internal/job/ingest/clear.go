@@ -8,6 +8,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/format/table/routing"
 	"github.com/tidemark-io/tidemark/internal/format/table/softdelete"
 	"github.com/tidemark-io/tidemark/internal/job/rowscan"
@@ -99,7 +100,7 @@ func (c clearer) clearBucket(ctx context.Context, table *tablecatalog.Table, buc
 	if err != nil || overlap != nil {
 		return err
 	}
-	ticket := protocol.Scan{Op: protocol.OpScan, Bucket: bucket, Snapshot: true, MaxBytes: -1, SchemaID: new(table.Newest().ID)}
+	ticket := flightrpc.Scan{Op: flightrpc.OpScan, Bucket: bucket, Snapshot: true, MaxBytes: -1, SchemaID: new(table.Newest().ID)}
 	ticket.Columns = table.Options.PrimaryKey
 	ticket.Filter = c.run.def.Truncation.Filter
 	// The keys are not shown to the creator, who needs no right to read them.

@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/job/tablejob"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/jobrecord"
@@ -38,10 +39,10 @@ func (s *Service) Describe(ctx context.Context, body protocol.Named) (*protocol.
 }
 
 // List describes the ingestions that the caller may see, ordered by name.
-func (s *Service) List(ctx context.Context, _ struct{}) (protocol.Ingestions, error) {
+func (s *Service) List(ctx context.Context, _ struct{}) (flightrpc.Ingestions, error) {
 	s.o.TryCatchUp(ctx)
 	all, err := s.describeAll(ctx, jobrecord.Names(s.o.Meta.View(), definitionPrefix))
-	return protocol.Ingestions{Ingestions: all}, err
+	return flightrpc.Ingestions{Ingestions: all}, err
 }
 
 // describeAll leaves out the ingestions that the caller may not see.

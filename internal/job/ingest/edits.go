@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"github.com/tidemark-io/tidemark/internal/base/warning"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // noteEarlierRows makes a table remember that it had rows before a definition began, unless those are the ingestion's own.
@@ -19,7 +19,7 @@ func (ds *definitions) noteEarlierRows(ctx context.Context, d *definition) error
 	}
 	counting, cancel := context.WithTimeout(auth.WithoutSession(ctx), recountTimeout)
 	defer cancel()
-	if counted, err := ds.o.Tables.Plans.Count(counting, t.Name, protocol.Selection{}); err == nil && counted.Rows == 0 {
+	if counted, err := ds.o.Tables.Plans.Count(counting, t.Name, flightrpc.Selection{}); err == nil && counted.Rows == 0 {
 		return nil
 	}
 	return ds.o.Catalog.NoteEdit(ctx, t.ID, tablecatalog.OtherSource)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/format/table/routing"
 	"github.com/tidemark-io/tidemark/internal/job/tablejob"
 	"github.com/tidemark-io/tidemark/internal/meta"
@@ -157,7 +158,7 @@ func (p *progress) covers(source uint64, stored []arrowbatch.Source) bool {
 // It always returns the error that the record waits with. After the swap, a new worker reads the record again.
 func (r *run) requestRebuild(ctx context.Context, table *tablecatalog.Table, shape protocol.Reshape) error {
 	named := protocol.Named{Name: table.Name}
-	latest, err := r.o.Rebuilds.Describe(auth.WithoutSession(ctx), protocol.OnRebuild{Named: named, TableID: uint64(table.ID)})
+	latest, err := r.o.Rebuilds.Describe(auth.WithoutSession(ctx), flightrpc.OnRebuild{Named: named, TableID: uint64(table.ID)})
 	switch {
 	case err != nil && tableservice.KindOf(err) != tableservice.NotFound:
 		return err

@@ -8,6 +8,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/job/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/job/rowscan"
 	"github.com/tidemark-io/tidemark/internal/job/tablejob"
@@ -38,7 +39,7 @@ func (in input) state(ctx context.Context, partition int32) (protocol.BucketStat
 }
 
 // scan reads a partition at its leader.
-func (in input) scan(ctx context.Context, partition int32, ticket protocol.Scan, visit rowscan.Visitor) error {
+func (in input) scan(ctx context.Context, partition int32, ticket flightrpc.Scan, visit rowscan.Visitor) error {
 	if _, err := in.topic(); err != nil {
 		return err
 	}
@@ -54,7 +55,7 @@ func (in input) scan(ctx context.Context, partition int32, ticket protocol.Scan,
 // records visits the records in a range of offsets, except oversized ones, which were never stored.
 func (in input) records(ctx context.Context, partition int32, from, to int64, visit func([]convert.Record) (more bool, err error)) error {
 	for from < to {
-		ticket := protocol.Scan{Op: protocol.OpScan, Selection: protocol.Selection{Offset: new(from), To: &to}, MaxBytes: -1}
+		ticket := flightrpc.Scan{Op: flightrpc.OpScan, Selection: flightrpc.Selection{Offset: new(from), To: &to}, MaxBytes: -1}
 		err := in.scan(ctx, partition, ticket, func(rows arrow.RecordBatch, _ tableservice.Batch) (bool, error) {
 			return visit(convert.AppendRecords(nil, rows))
 		})

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/format/kafkaext/jobapi"
 	"github.com/tidemark-io/tidemark/internal/format/schema/decode"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/job/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/supervisor"
@@ -207,7 +208,7 @@ func (rs *restSearches) searchRest(t *tablecatalog.Table, wanted []int32) (found
 	ctx, cancel := context.WithTimeout(rs.life, searchTimeout)
 	defer cancel()
 	const allRows = int64(1) << 53 // a scan without a limit ends after some bytes
-	plan, err := rs.o.Tables.Plans.Plan(ctx, t.Name, protocol.Selection{Filter: decode.RestColumn + " is not null", Limit: new(allRows)})
+	plan, err := rs.o.Tables.Plans.Plan(ctx, t.Name, flightrpc.Selection{Filter: decode.RestColumn + " is not null", Limit: new(allRows)})
 	if err != nil {
 		return nil, err
 	}

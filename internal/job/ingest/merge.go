@@ -11,6 +11,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/job/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/meta/supervisor"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
@@ -138,7 +139,7 @@ var errHasRecords = errors.New("the partition has records")
 // awaitRecords tails each partition until one has more offsets.
 func (m *merger) awaitRecords(ctx context.Context) error {
 	err := m.eachReader(ctx, len(m.readers), func(ctx context.Context, r *reader) error {
-		ticket := protocol.Scan{Op: protocol.OpTail, MaxWaitMs: idleMs}
+		ticket := flightrpc.Scan{Op: flightrpc.OpTail, MaxWaitMs: idleMs}
 		ticket.Offset = new(r.next)
 		ticket.Columns = []string{"offset"}
 		err := r.input.scan(ctx, r.partition, ticket, func(_ arrow.RecordBatch, b tableservice.Batch) (bool, error) {
@@ -158,7 +159,7 @@ func (m *merger) awaitRecords(ctx context.Context) error {
 // readStretch queues a gap at the reader's position at once, since it has no time.
 func (m *merger) readStretch(ctx context.Context, r *reader, s *stretch) error {
 	s.next = r.next
-	ticket := protocol.Scan{Op: protocol.OpScan, MaxBytes: m.readBytes[r.partition]}
+	ticket := flightrpc.Scan{Op: flightrpc.OpScan, MaxBytes: m.readBytes[r.partition]}
 	ticket.Offset = new(r.next)
 	err := r.input.scan(ctx, r.partition, ticket, func(rows arrow.RecordBatch, b tableservice.Batch) (bool, error) {
 		r.noteGap(b.Info)
@@ -185,7 +186,7 @@ func (m *merger) readStretch(ctx context.Context, r *reader, s *stretch) error {
 
 // passEmpty moves a stretch to its end if that has no committed record, of which a scan says nothing.
 func (m *merger) passEmpty(ctx context.Context, r *reader, s *stretch) error {
-	ticket := protocol.Scan{Op: protocol.OpScan, Pinned: true, MaxBytes: -1}
+	ticket := flightrpc.Scan{Op: flightrpc.OpScan, Pinned: true, MaxBytes: -1}
 	ticket.Offset = new(r.next)
 	ticket.To = new(s.end)
 	err := r.input.scan(ctx, r.partition, ticket, func(rows arrow.RecordBatch, _ tableservice.Batch) (bool, error) {

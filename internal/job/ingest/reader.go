@@ -6,9 +6,9 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/job/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 const (
@@ -108,17 +108,17 @@ func (r *reader) readSome(ctx context.Context) error {
 		return err
 	}
 	r.reserved = readReservation
-	caughtUp, err := r.scan(ctx, protocol.Scan{Op: protocol.OpScan, MaxBytes: readBytes})
+	caughtUp, err := r.scan(ctx, flightrpc.Scan{Op: flightrpc.OpScan, MaxBytes: readBytes})
 	r.budget.release(&r.reserved)
 	if err != nil || !caughtUp {
 		return err
 	}
 	r.worker.job.Report(readingPart(r.partition), nil)
-	_, err = r.scan(ctx, protocol.Scan{Op: protocol.OpTail, MaxWaitMs: idleMs})
+	_, err = r.scan(ctx, flightrpc.Scan{Op: flightrpc.OpTail, MaxWaitMs: idleMs})
 	return err
 }
 
-func (r *reader) scan(ctx context.Context, ticket protocol.Scan) (caughtUp bool, err error) {
+func (r *reader) scan(ctx context.Context, ticket flightrpc.Scan) (caughtUp bool, err error) {
 	ticket.Offset = new(r.next)
 	caughtUp = true
 	part := readingPart(r.partition)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/format/table/softdelete"
 	"github.com/tidemark-io/tidemark/internal/job/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/job/rebuild"
@@ -104,7 +105,7 @@ func (rf *Refills) checkNoTruncatedRows(ctx context.Context, d *definition) erro
 		return err
 	}
 	truncated := time.UnixMilli(d.Truncation.TimeMs).UTC().Format("2006-01-02 15:04:05.000")
-	counted, err := rf.o.Tables.Plans.Count(ctx, d.Table, protocol.Selection{Filter: fmt.Sprintf("%s <= '%s'", softdelete.Column, truncated)})
+	counted, err := rf.o.Tables.Plans.Count(ctx, d.Table, flightrpc.Selection{Filter: fmt.Sprintf("%s <= '%s'", softdelete.Column, truncated)})
 	if err != nil || counted.Rows == 0 {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/job/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/job/rowscan"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
@@ -105,7 +106,7 @@ func (c *sourceKeyCheck) scanFor(ctx context.Context, wanted map[string]bool) er
 	}
 	columns := slices.Compact(slices.Sorted(slices.Values(slices.Concat(c.table.Options.PrimaryKey, c.keys.Columns))))
 	for _, b := range described.Buckets {
-		ticket := protocol.Scan{Op: protocol.OpScan, Bucket: b.Bucket, Snapshot: true, MaxBytes: -1, SchemaID: new(c.table.Newest().ID)}
+		ticket := flightrpc.Scan{Op: flightrpc.OpScan, Bucket: b.Bucket, Snapshot: true, MaxBytes: -1, SchemaID: new(c.table.Newest().ID)}
 		ticket.Columns = columns
 		err := rowscan.Bucket(ctx, c.tables, ticket, nil, func(rows arrow.RecordBatch, _ tableservice.Batch) (bool, error) {
 			for row := range int(rows.NumRows()) {

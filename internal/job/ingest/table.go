@@ -8,6 +8,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/job/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/job/tablejob"
 	"github.com/tidemark-io/tidemark/internal/meta"
@@ -219,7 +220,7 @@ func (s storedTable) table() (*tablecatalog.Table, error) {
 func (s storedTable) alter(ctx context.Context, table *tablecatalog.Table, growth *convert.Growth) error {
 	name := protocol.Named{Name: table.Name}
 	if table.Options.AddColumns && !growth.Widens {
-		_, err := s.o.Tables.DDL.AddColumns(ctx, protocol.AddColumns{Named: name, Schema: protocol.Schema{Schema: growth.Input}})
+		_, err := s.o.Tables.DDL.AddColumns(ctx, flightrpc.AddColumns{Named: name, Schema: protocol.Schema{Schema: growth.Input}})
 		return err
 	}
 	if table.Options.AddColumns && growth.Inferred {
@@ -228,7 +229,7 @@ func (s storedTable) alter(ctx context.Context, table *tablecatalog.Table, growt
 		}
 		ctx = auth.WithoutSession(ctx)
 	}
-	_, err := s.o.Tables.DDL.AlterTable(ctx, protocol.AlterTable{Named: name, Alteration: growth.Alteration})
+	_, err := s.o.Tables.DDL.AlterTable(ctx, flightrpc.AlterTable{Named: name, Alteration: growth.Alteration})
 	if err == nil {
 		return nil
 	}

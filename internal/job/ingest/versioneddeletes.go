@@ -8,10 +8,10 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/engine/kvtablet"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/job/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/job/ingest/reason"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // In a table with versioned deletes, a delete without a version takes that of its row. If it is sent again, it removes a newer row
@@ -60,7 +60,7 @@ func (w *write) orderDeletes(batch *tableservice.SourcedBatch, index []int32, fi
 		ms := min(w.run.o.Now().UnixMilli(), w.times[index[0]])
 		batch.Source.Ranges = append(batch.Source.Ranges, kvtablet.DeleteTime(ms))
 	}
-	width := protocol.OmittedBytes(int(batch.Rows.NumCols()))
+	width := flightrpc.OmittedBytes(int(batch.Rows.NumCols()))
 	versionAt := batch.Rows.Schema().FieldIndices(w.table.Options.VersionColumn)[0]
 	events := w.batch.Events
 	for row, at := range index {

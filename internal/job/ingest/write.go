@@ -12,13 +12,13 @@ import (
 	"github.com/tidemark-io/tidemark/internal/engine/kvtablet"
 	"github.com/tidemark-io/tidemark/internal/engine/logtablet"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/format/table/routing"
 	"github.com/tidemark-io/tidemark/internal/job/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/job/ingest/reason"
 	"github.com/tidemark-io/tidemark/internal/meta/supervisor"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // concurrentBuckets is high, because each write mostly waits for the object store.
@@ -177,7 +177,7 @@ func (w *write) batchOf(b bucketRows) tableservice.SourcedBatch {
 // changesOf returns the change types and omitted columns of rows. A column with Debezium's placeholder keeps its stored value.
 func (w *write) changesOf(b bucketRows) (changes, omitted []byte) {
 	changes, omitted = w.run.converter.Changes(b.rows, func(row int) bool { return w.batch.Deletes(b.rows, row, b.index[row]) })
-	width := protocol.OmittedBytes(int(b.rows.NumCols()))
+	width := flightrpc.OmittedBytes(int(b.rows.NumCols()))
 	for row, index := range b.index {
 		for _, column := range w.batch.Lacks(index) {
 			bitutil.SetBit(omitted[row*width:], column)

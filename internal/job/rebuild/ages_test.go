@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch/arrowtest"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -113,7 +114,7 @@ func (m *agedLog) check(fromMs int64) {
 			want = append(want, row)
 		}
 	}
-	plan, err := r.tables.Plans.Plan(r.ctx, "t", protocol.Selection{Timestamp: &fromMs})
+	plan, err := r.tables.Plans.Plan(r.ctx, "t", flightrpc.Selection{Timestamp: &fromMs})
 	require.NoError(r.t, err)
 	plan.KeepStoredBatches()
 	require.NoError(r.t, r.tables.Scans.Read(r.ctx, plan, func(rows arrow.RecordBatch, info protocol.Batch) error {

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/meta/supervisor"
@@ -166,7 +167,7 @@ func (a *attempt) syncLake(ctx context.Context) error {
 	if !a.staged.Options.Lake {
 		return nil
 	}
-	_, err := a.o.Tables.Lakes.SyncTable(ctx, protocol.OnLake{Named: protocol.Named{Name: a.staged.Name}})
+	_, err := a.o.Tables.Lakes.SyncTable(ctx, flightrpc.OnLake{Named: protocol.Named{Name: a.staged.Name}})
 	return err
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/engine/kvtablet"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/meta/supervisor"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -81,7 +82,7 @@ func (b *bucketCopy) save(ctx context.Context) (err error) {
 }
 
 // eachChunk reads the next chunk while write takes one. begin, unless it is nil, gets the offset of the first batch.
-func (b *bucketCopy) eachChunk(ctx context.Context, ticket protocol.Scan, begin func(offset int64) error, write func(*chunk) error) error {
+func (b *bucketCopy) eachChunk(ctx context.Context, ticket flightrpc.Scan, begin func(offset int64) error, write func(*chunk) error) error {
 	a := b.copier.attempt
 	var writing errgroup.Group
 	current := &chunk{}

@@ -9,6 +9,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/format/table/routing"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
@@ -105,7 +106,7 @@ func (s *Service) checkRows(ctx context.Context, r *record, old *tablecatalog.Ta
 	partitions := newPartitionCount(result.Options, routing.MaxPartitions)
 	var stop *StopError
 	var matching int64
-	err = s.eachRow(ctx, old, protocol.Selection{}, func(all arrow.RecordBatch, name func(int64) string) error {
+	err = s.eachRow(ctx, old, flightrpc.Selection{}, func(all arrow.RecordBatch, name func(int64) string) error {
 		rows, positions, err := p.where.apply(ctx, all)
 		if err != nil {
 			return err
@@ -189,6 +190,6 @@ func (s *Service) estimateBytes(ctx context.Context, old *tablecatalog.Table) (i
 	if err := calls.Wait(); err != nil || !old.Options.Lake {
 		return logs.Load(), err
 	}
-	lake, err := s.o.Tables.Lakes.DescribeLake(ctx, protocol.OnLake{Named: protocol.Named{Name: old.Name}})
+	lake, err := s.o.Tables.Lakes.DescribeLake(ctx, flightrpc.OnLake{Named: protocol.Named{Name: old.Name}})
 	return max(logs.Load(), lake.Bytes) + lake.Bytes, err
 }

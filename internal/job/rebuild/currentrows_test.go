@@ -18,6 +18,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch/arrowtest"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -53,7 +54,7 @@ func (r *rig) trimBefore(ms int64) {
 		wire := tableservice.WireBucket(b.id)
 		offset, err := r.tables.Buckets.OffsetForTimestamp(r.ctx, wire, ms)
 		require.NoError(r.t, err)
-		_, err = r.tables.Buckets.Trim(r.ctx, protocol.Trim{OnBucket: protocol.OnBucket{Bucket: wire}, Offset: offset})
+		_, err = r.tables.Buckets.Trim(r.ctx, flightrpc.Trim{OnBucket: flightrpc.OnBucket{Bucket: wire}, Offset: offset})
 		require.NoError(r.t, err)
 	}
 }

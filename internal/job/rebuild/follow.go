@@ -8,6 +8,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
@@ -133,7 +134,7 @@ func sameOptions(a, b protocol.Options) bool {
 }
 
 func (a *attempt) alterStaged(ctx context.Context, alteration protocol.Alteration) error {
-	_, err := a.o.Tables.DDL.AlterTable(ctx, protocol.AlterTable{Named: protocol.Named{Name: a.staged.Name}, Alteration: alteration})
+	_, err := a.o.Tables.DDL.AlterTable(ctx, flightrpc.AlterTable{Named: protocol.Named{Name: a.staged.Name}, Alteration: alteration})
 	if tableservice.KindOf(err) == tableservice.Invalid {
 		return fmt.Errorf("%w: the new table cannot follow a change of the old one: %w", errRestart, err)
 	}

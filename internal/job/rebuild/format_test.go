@@ -11,6 +11,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/engine/kvtablet"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
@@ -70,7 +71,7 @@ func TestARecordOfANewerVersionIsRefusedByName(t *testing.T) {
 	run(t, "id int32", protocol.Options{}, func(t *testing.T, r *rig) {
 		_, err := r.node.Meta.Do(r.ctx, meta.PutKv{Key: recordKey(1), Value: []byte(`{"v":2}`)})
 		require.NoError(t, err)
-		_, err = r.service.Describe(r.ctx, protocol.OnRebuild{Named: tableT})
+		_, err = r.service.Describe(r.ctx, flightrpc.OnRebuild{Named: tableT})
 		require.ErrorContains(t, err, "tables/rebuilds/1 has version 2")
 	})
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
@@ -133,7 +134,7 @@ func (m *selectionModel) step() bool {
 			delete(m.rows, row.id)
 		}
 	}
-	err := m.rig.tryPut(protocol.Put{Path: []string{"t"}, Delete: deletes}, modelColumns, strings.Join(texts, " "))
+	err := m.rig.tryPut(flightrpc.Put{Path: []string{"t"}, Delete: deletes}, modelColumns, strings.Join(texts, " "))
 	_ = backoff.Sleep(m.rig.ctx, time.Duration(1+m.random.IntN(20))*time.Millisecond)
 	m.rig.node.Jump(time.Millisecond) // so that commit times differ
 	return assert.NoError(m.rig.t, err)

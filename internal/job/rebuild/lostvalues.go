@@ -12,9 +12,9 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/tidemark-io/tidemark/internal/format/schema/decode"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // fieldPath is a column's name, followed by those of fields within structs.
@@ -50,16 +50,16 @@ func (r *refiller) checkValues(ctx context.Context, before RefillProgress) error
 }
 
 // lastingRows leaves out those of a log that are about to expire. They keep their times, so the staged table may lose them first.
-func (a *attempt) lastingRows() protocol.Selection {
+func (a *attempt) lastingRows() flightrpc.Selection {
 	retentionMs := a.old.Options.RetentionMs
 	if a.old.Keyed() || a.staged.Keyed() || retentionMs <= 0 {
-		return protocol.Selection{}
+		return flightrpc.Selection{}
 	}
 	marginMs := min(retentionMs/2, time.Hour.Milliseconds())
-	return protocol.Selection{Timestamp: new(max(a.o.Now().UnixMilli()-retentionMs+marginMs, 0))}
+	return flightrpc.Selection{Timestamp: new(max(a.o.Now().UnixMilli()-retentionMs+marginMs, 0))}
 }
 
-func (r *refiller) findLostValues(ctx context.Context, counted protocol.Selection, fields []fieldPath, want []int64, before RefillProgress) (findings []string, err error) {
+func (r *refiller) findLostValues(ctx context.Context, counted flightrpc.Selection, fields []fieldPath, want []int64, before RefillProgress) (findings []string, err error) {
 	a := r.attempt
 	staged, err := a.o.Catalog.ByID(a.staged.ID) // the refill may have widened its columns
 	if err != nil {
@@ -120,7 +120,7 @@ func leaves(t arrow.DataType) (paths []fieldPath) {
 }
 
 // countValues returns for each field how many of some rows have a value in it.
-func (s *Service) countValues(ctx context.Context, t *tablecatalog.Table, counted protocol.Selection, fields []fieldPath) ([]int64, error) {
+func (s *Service) countValues(ctx context.Context, t *tablecatalog.Table, counted flightrpc.Selection, fields []fieldPath) ([]int64, error) {
 	counts := make([]int64, len(fields))
 	err := s.eachRow(ctx, t, counted, func(rows arrow.RecordBatch, _ func(int64) string) error {
 		all := array.RecordToStructArray(rows)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/filter"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/job/jobs"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/jobrecord"
@@ -221,7 +222,7 @@ func (s *Service) find(t *tablecatalog.Table, id uint64) (*record, error) {
 }
 
 // Describe returns the state of a rebuild. Only those who may read the table get reasons and findings.
-func (s *Service) Describe(ctx context.Context, body protocol.OnRebuild) (*protocol.Rebuild, error) {
+func (s *Service) Describe(ctx context.Context, body flightrpc.OnRebuild) (*protocol.Rebuild, error) {
 	t, err := s.table(ctx, body.Name, auth.Describe)
 	if err != nil {
 		return nil, err
@@ -270,7 +271,7 @@ func (s *Service) describe(ctx context.Context, table string, r *record) (*proto
 }
 
 // Cancel ends a running rebuild, and leaves the table as it was.
-func (s *Service) Cancel(ctx context.Context, body protocol.OnRebuild) (*protocol.Rebuild, error) {
+func (s *Service) Cancel(ctx context.Context, body flightrpc.OnRebuild) (*protocol.Rebuild, error) {
 	var r *record
 	err := jobs.Update(func() (edit jobs.Edit, err error) {
 		t, err := s.table(ctx, body.Name, auth.Alter)
@@ -290,7 +291,7 @@ func (s *Service) Cancel(ctx context.Context, body protocol.OnRebuild) (*protoco
 	if err != nil {
 		return nil, err
 	}
-	return s.Describe(ctx, protocol.OnRebuild{Named: body.Named, TableID: uint64(r.Table)})
+	return s.Describe(ctx, flightrpc.OnRebuild{Named: body.Named, TableID: uint64(r.Table)})
 }
 
 // Cancelled is the reason of a rebuild that a user has ended.

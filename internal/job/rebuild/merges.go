@@ -10,8 +10,8 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/rowcodec"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 const (
@@ -115,7 +115,7 @@ func (s *Service) eachNewKey(ctx context.Context, t *tablecatalog.Table, p *plan
 	if err != nil {
 		return err
 	}
-	return s.eachRow(ctx, t, protocol.Selection{Columns: keys.columns}, func(rows arrow.RecordBatch, name func(int64) string) error {
+	return s.eachRow(ctx, t, flightrpc.Selection{Columns: keys.columns}, func(rows arrow.RecordBatch, name func(int64) string) error {
 		return keys.each(ctx, rows, name, visit)
 	})
 }

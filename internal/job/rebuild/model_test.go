@@ -15,6 +15,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch/arrowtest"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -117,7 +118,7 @@ func TestARebuildUnderWritesAndInterruptionsKeepsEveryRow(t *testing.T) {
 func checkAgainstModel(t *testing.T, r *rig, random *rand.Rand, options protocol.Options, shape protocol.Reshape) {
 	m := &model{rig: r, random: rand.New(rand.NewPCG(random.Uint64(), 2)), options: options, current: map[int]modelRow{}, moves: len(options.PrimaryKey) == 1}
 	open := func(columns string, deletes bool) *tableservice.Writer {
-		command := protocol.Put{Op: protocol.OpAppendTable, Path: []string{"t"}, Delete: deletes}
+		command := flightrpc.Put{Op: flightrpc.OpAppendTable, Path: []string{"t"}, Delete: deletes}
 		w, err := r.tables.Writes.OpenWriter(r.ctx, command, arrowtest.Schema(columns), tableservice.WriterOptions{})
 		require.NoError(t, err)
 		t.Cleanup(func() { require.NoError(t, w.Close()) })

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/job/rowscan"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
@@ -49,14 +50,14 @@ func (b bucket) String() string {
 }
 
 // ticket reads all of the bucket's log in the newest schema of a table.
-func (b bucket) ticket(t *tablecatalog.Table) protocol.Scan {
-	return protocol.Scan{
-		Op: protocol.OpScan, Bucket: tableservice.WireBucket(b.id), SchemaID: new(t.Newest().ID), MaxBytes: -1, Forward: true, Merge: true,
+func (b bucket) ticket(t *tablecatalog.Table) flightrpc.Scan {
+	return flightrpc.Scan{
+		Op: flightrpc.OpScan, Bucket: tableservice.WireBucket(b.id), SchemaID: new(t.Newest().ID), MaxBytes: -1, Forward: true, Merge: true,
 	}
 }
 
 // rangeTicket reads the offsets from one up to another.
-func (b bucket) rangeTicket(t *tablecatalog.Table, from, to int64) protocol.Scan {
+func (b bucket) rangeTicket(t *tablecatalog.Table, from, to int64) flightrpc.Scan {
 	ticket := b.ticket(t)
 	ticket.Offset = &from
 	ticket.To = &to
@@ -87,7 +88,7 @@ func (b bucket) nameOffset(offset int64) string {
 type visitor func(rows arrow.RecordBatch, info protocol.Batch) error
 
 // scan reads a bucket at whichever node leads it.
-func (s *Service) scan(ctx context.Context, ticket protocol.Scan, visit visitor) error {
+func (s *Service) scan(ctx context.Context, ticket flightrpc.Scan, visit visitor) error {
 	return rowscan.Bucket(ctx, s.o.Tables, ticket, nil, func(rows arrow.RecordBatch, b tableservice.Batch) (bool, error) {
 		return true, visit(rows, b.Info)
 	})
@@ -108,7 +109,7 @@ func (s *Service) scanSources(ctx context.Context, t *tablecatalog.Table, b buck
 	from = max(from, start)
 	if err == nil && (end == nil || from < *end) {
 		ticket := b.ticket(t)
-		ticket.Selection = protocol.Selection{Offset: &from, To: end, Columns: t.Options.PrimaryKey}
+		ticket.Selection = flightrpc.Selection{Offset: &from, To: end, Columns: t.Options.PrimaryKey}
 		ticket.Merge = false
 		ticket.MarkSource = true
 		if !t.Keyed() {
@@ -149,7 +150,7 @@ func (s *Service) EachBatch(ctx context.Context, t *tablecatalog.Table, visit fu
 }
 
 // eachRow passes the selected rows of a table to visit, each with the function that names them.
-func (s *Service) eachRow(ctx context.Context, t *tablecatalog.Table, selection protocol.Selection, visit func(arrow.RecordBatch, func(int64) string) error) error {
+func (s *Service) eachRow(ctx context.Context, t *tablecatalog.Table, selection flightrpc.Selection, visit func(arrow.RecordBatch, func(int64) string) error) error {
 	for b := range bucketsOf(t) {
 		ticket := b.ticket(t)
 		ticket.Snapshot = t.Keyed()
@@ -165,6 +166,6 @@ func (s *Service) eachRow(ctx context.Context, t *tablecatalog.Table, selection 
 }
 
 func (s *Service) countRows(ctx context.Context, t *tablecatalog.Table) (int64, error) {
-	counted, err := s.o.Tables.Plans.Count(ctx, t.Name, protocol.Selection{})
+	counted, err := s.o.Tables.Plans.Count(ctx, t.Name, flightrpc.Selection{})
 	return counted.Rows, err
 }

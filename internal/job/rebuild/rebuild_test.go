@@ -14,6 +14,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch/arrowtest"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
@@ -213,12 +214,12 @@ func TestRowsThatExpireBeforeTheyAreCopiedArePassedOver(t *testing.T) {
 }
 
 // appendTo writes one batch as an idempotent writer.
-func (r *rig) appendTo(table uint64, sequence int32, deletes bool, rows string) (result protocol.Appended, err error) {
+func (r *rig) appendTo(table uint64, sequence int32, deletes bool, rows string) (result flightrpc.Appended, err error) {
 	schema := arrowtest.Schema("id int32")
-	command := protocol.Put{Op: protocol.OpAppend, Bucket: &protocol.Bucket{Table: table}, WriterID: new(int64(1)), Delete: deletes}
-	w, err := r.tables.Writes.OpenWriter(r.ctx, command, schema, tableservice.WriterOptions{Appended: func(a protocol.Appended) { result = a }})
+	command := flightrpc.Put{Op: flightrpc.OpAppend, Bucket: &protocol.Bucket{Table: table}, WriterID: new(int64(1)), Delete: deletes}
+	w, err := r.tables.Writes.OpenWriter(r.ctx, command, schema, tableservice.WriterOptions{Appended: func(a flightrpc.Appended) { result = a }})
 	require.NoError(r.t, err)
-	err = w.Write(r.ctx, tableservice.Input{Rows: arrowtest.Rows(r.t, schema, rows), PutBatch: protocol.PutBatch{Sequence: &sequence}})
+	err = w.Write(r.ctx, tableservice.Input{Rows: arrowtest.Rows(r.t, schema, rows), PutBatch: flightrpc.PutBatch{Sequence: &sequence}})
 	require.NoError(r.t, w.Close())
 	return result, err
 }
@@ -255,14 +256,14 @@ func (v visitOutput) Send(b tableservice.Batch) error {
 func TestReadersOfTheOldTableAreToldAfterItsLastRow(t *testing.T) {
 	run(t, "id int32", protocol.Options{PrimaryKey: []string{"id"}}, func(t *testing.T, r *rig) {
 		r.write("id int32", "[1] [2]")
-		lookup, err := r.tables.Lookups.OpenLookup(r.ctx, protocol.Lookup{Path: []string{"t"}})
+		lookup, err := r.tables.Lookups.OpenLookup(r.ctx, flightrpc.Lookup{Path: []string{"t"}})
 		require.NoError(t, err)
 		keys := arrowtest.Rows(t, arrowtest.Schema("id int32"), "[1]")
 		require.NoError(t, lookup.MatchKeys(keys.Schema()))
 		r.rebuild(protocol.Reshape{})
 
 		var rows int64
-		err = r.tables.Scans.Scan(r.ctx, protocol.Scan{Op: protocol.OpTail, Bucket: protocol.Bucket{Table: 1}}, visitOutput(func(b tableservice.Batch) { rows += b.Rows }))
+		err = r.tables.Scans.Scan(r.ctx, flightrpc.Scan{Op: flightrpc.OpTail, Bucket: protocol.Bucket{Table: 1}}, visitOutput(func(b tableservice.Batch) { rows += b.Rows }))
 		require.ErrorContains(t, err, "offsets begin anew")
 		require.EqualValues(t, 2, rows)
 		_, err = lookup.Find(r.ctx, keys, 0)
@@ -289,7 +290,7 @@ func TestATableWithTheOldOnesNameHoldsUpTheSwapWithoutPauses(t *testing.T) {
 	run(t, "id int32", protocol.Options{}, func(t *testing.T, r *rig) {
 		release := r.holdBack()
 		r.start(protocol.Reshape{})
-		require.NoError(t, r.tryPut(protocol.Put{Path: []string{"t__old_1"}}, "id int32", "[1]"))
+		require.NoError(t, r.tryPut(flightrpc.Put{Path: []string{"t__old_1"}}, "id int32", "[1]"))
 		r.pass(time.Second)
 		release()
 		var pauses atomic.Int32
@@ -298,7 +299,7 @@ func TestATableWithTheOldOnesNameHoldsUpTheSwapWithoutPauses(t *testing.T) {
 		require.Contains(t, r.state().Reason, "rename that table")
 		require.Zero(t, pauses.Load())
 
-		_, err := r.tables.DDL.RenameTable(r.ctx, protocol.RenameTable{Named: protocol.Named{Name: "t__old_1"}, To: "mine"})
+		_, err := r.tables.DDL.RenameTable(r.ctx, flightrpc.RenameTable{Named: protocol.Named{Name: "t__old_1"}, To: "mine"})
 		require.NoError(t, err)
 		r.done()
 		require.Equal(t, []string{"[1]"}, r.lines("mine"))
@@ -336,7 +337,7 @@ func TestACancelInThePauseLeavesTheTableAsItWas(t *testing.T) {
 		r.write("id int32", "[1]")
 		var cancelled error
 		r.hooks.set(func(h *hooks) {
-			h.sealed = func() { _, cancelled = r.service.Cancel(r.ctx, protocol.OnRebuild{Named: tableT}) }
+			h.sealed = func() { _, cancelled = r.service.Cancel(r.ctx, flightrpc.OnRebuild{Named: tableT}) }
 		})
 		r.start(protocol.Reshape{Buckets: 2})
 		require.Equal(t, Cancelled, r.ended().Reason)
@@ -345,7 +346,7 @@ func TestACancelInThePauseLeavesTheTableAsItWas(t *testing.T) {
 		require.NoError(t, cancelled)
 		require.Equal(t, "[1] [2]", r.rows())
 		require.Equal(t, []string{"default.t"}, r.node.Catalog.Names(""))
-		_, err := r.service.Cancel(r.ctx, protocol.OnRebuild{Named: tableT})
+		_, err := r.service.Cancel(r.ctx, flightrpc.OnRebuild{Named: tableT})
 		require.ErrorContains(t, err, "stopped already")
 	})
 }
@@ -356,14 +357,14 @@ func TestWhatWouldMakeTheCopyWrongIsRefusedWhileItRuns(t *testing.T) {
 		r.holdBack()
 		r.start(protocol.Reshape{})
 		r.start(protocol.Reshape{}) // a repeated request gets the running rebuild
-		_, trimErr := r.tables.Buckets.Trim(r.ctx, protocol.Trim{OnBucket: protocol.OnBucket{Bucket: protocol.Bucket{Table: 1, Partition: new(int64(0))}}, Offset: 1})
-		_, renameErr := r.tables.DDL.RenameTable(r.ctx, protocol.RenameTable{Named: tableT, To: "u"})
+		_, trimErr := r.tables.Buckets.Trim(r.ctx, flightrpc.Trim{OnBucket: flightrpc.OnBucket{Bucket: protocol.Bucket{Table: 1, Partition: new(int64(0))}}, Offset: 1})
+		_, renameErr := r.tables.DDL.RenameTable(r.ctx, flightrpc.RenameTable{Named: tableT, To: "u"})
 		_, secondErr := r.service.Start(r.ctx, protocol.RebuildTable{Named: tableT, Reshape: protocol.Reshape{Buckets: 2}})
-		for _, err := range []error{trimErr, renameErr, secondErr, r.tables.DDL.DropPartition(r.ctx, protocol.NamedPartition{Named: tableT, Key: "day=1"})} {
+		for _, err := range []error{trimErr, renameErr, secondErr, r.tables.DDL.DropPartition(r.ctx, flightrpc.NamedPartition{Named: tableT, Key: "day=1"})} {
 			require.ErrorContains(t, err, "is being rebuilt")
 		}
-		require.ErrorContains(t, r.tryPut(protocol.Put{Path: []string{"t__new_1"}}, "day int32", "[2]"), "is filled by a rebuild")
-		_, alterErr := r.tables.DDL.AlterForClient(r.ctx, protocol.AlterTable{Named: protocol.Named{Name: "t__new_1"}, Alteration: protocol.Alteration{Buckets: 2}})
+		require.ErrorContains(t, r.tryPut(flightrpc.Put{Path: []string{"t__new_1"}}, "day int32", "[2]"), "is filled by a rebuild")
+		_, alterErr := r.tables.DDL.AlterForClient(r.ctx, flightrpc.AlterTable{Named: protocol.Named{Name: "t__new_1"}, Alteration: protocol.Alteration{Buckets: 2}})
 		require.ErrorContains(t, alterErr, "is filled by a rebuild")
 
 		require.NoError(t, r.tables.DDL.DropTable(r.ctx, tableT))
@@ -381,7 +382,7 @@ func TestTheOldTableIsReadableUntilItExpires(t *testing.T) {
 		r.node.Jump(23 * time.Hour)
 		r.pass(2 * time.Minute)
 		require.Equal(t, []string{"[1]"}, r.lines(old))
-		require.Error(t, r.tryPut(protocol.Put{Path: []string{old}}, "id int32", "[3]"))
+		require.Error(t, r.tryPut(flightrpc.Put{Path: []string{old}}, "id int32", "[3]"))
 		r.node.Jump(2 * time.Hour)
 		r.pass(2 * time.Minute)
 		require.Equal(t, []string{"default.t"}, r.node.Catalog.Names(""))
@@ -414,27 +415,27 @@ func TestNoOtherNameShowsRowsToThoseWhoMayNotReadTheTable(t *testing.T) {
 		noReader := r.as("default.t", auth.Read)
 		r.start(protocol.Reshape{Types: columns("secret int32")})
 		require.NotEmpty(t, r.ended().Findings)
-		shown, err := r.service.Describe(noReader, protocol.OnRebuild{Named: tableT})
+		shown, err := r.service.Describe(noReader, flightrpc.OnRebuild{Named: tableT})
 		require.NoError(t, err)
 		require.Empty(t, shown.Findings)
 
 		release := r.holdBack()
 		r.start(protocol.Reshape{})
-		isDenied(r.tables.Plans.Count(noReader, "t__new_1", protocol.Selection{}))
-		isDenied(r.service.Cancel(r.as("default.t", auth.Alter), protocol.OnRebuild{Named: tableT}))
+		isDenied(r.tables.Plans.Count(noReader, "t__new_1", flightrpc.Selection{}))
+		isDenied(r.service.Cancel(r.as("default.t", auth.Alter), flightrpc.OnRebuild{Named: tableT}))
 		release()
 		r.done()
-		isDenied(r.tables.Plans.Count(noReader, "t__old_1", protocol.Selection{}))
-		isDenied(nil, r.tables.Scans.Scan(noReader, protocol.Scan{Op: protocol.OpScan, Bucket: protocol.Bucket{Table: 1}}, nil))
-		isDenied(r.tables.DDL.RenameTable(noReader, protocol.RenameTable{Named: tableT, To: "mine"}))
-		isDenied(r.service.DrainWrites(noReader, protocol.OnTableID{Table: 1}))
-		isDenied(r.tables.Buckets.SealBucket(noReader, protocol.OnBucket{Bucket: protocol.Bucket{Table: 1}}))
+		isDenied(r.tables.Plans.Count(noReader, "t__old_1", flightrpc.Selection{}))
+		isDenied(nil, r.tables.Scans.Scan(noReader, flightrpc.Scan{Op: flightrpc.OpScan, Bucket: protocol.Bucket{Table: 1}}, nil))
+		isDenied(r.tables.DDL.RenameTable(noReader, flightrpc.RenameTable{Named: tableT, To: "mine"}))
+		isDenied(r.service.DrainWrites(noReader, flightrpc.OnTableID{Table: 1}))
+		isDenied(r.tables.Buckets.SealBucket(noReader, flightrpc.OnBucket{Bucket: protocol.Bucket{Table: 1}}))
 
-		_, err = r.tables.DDL.RenameTable(r.ctx, protocol.RenameTable{Named: tableT, To: "u"})
+		_, err = r.tables.DDL.RenameTable(r.ctx, flightrpc.RenameTable{Named: tableT, To: "u"})
 		require.NoError(t, err)
-		isDenied(r.tables.Plans.Count(r.as("default.u", auth.Read), "t__old_1", protocol.Selection{}))
-		isDenied(r.tables.Plans.Count(noReader, "t__old_1", protocol.Selection{}))
-		_, err = r.tables.Plans.Count(r.as("default.other", auth.Read), "t__old_1", protocol.Selection{})
+		isDenied(r.tables.Plans.Count(r.as("default.u", auth.Read), "t__old_1", flightrpc.Selection{}))
+		isDenied(r.tables.Plans.Count(noReader, "t__old_1", flightrpc.Selection{}))
+		_, err = r.tables.Plans.Count(r.as("default.other", auth.Read), "t__old_1", flightrpc.Selection{})
 		require.NoError(t, err)
 	})
 }
@@ -445,15 +446,15 @@ func TestPublishingATableDoesNotPublishItsOldTable(t *testing.T) {
 		old := r.rebuild(protocol.Reshape{Drop: []string{"ssn"}}).OldTable
 		_, err := r.node.Catalog.Create(r.ctx, "public", arrowtest.Schema("id int32"), keyedBy("id"))
 		require.NoError(t, err)
-		require.NoError(t, r.tables.DDL.SwapTables(r.ctx, protocol.RenameTable{Named: tableT, To: "public"}))
+		require.NoError(t, r.tables.DDL.SwapTables(r.ctx, flightrpc.RenameTable{Named: tableT, To: "public"}))
 
 		analyst := r.as("default.t", auth.All)
-		listed, err := r.tables.Catalog.ListTables(analyst, protocol.ListTables{})
+		listed, err := r.tables.Catalog.ListTables(analyst, flightrpc.ListTables{})
 		require.NoError(t, err)
 		require.Equal(t, []string{"default.public"}, listed.Names)
-		_, err = r.tables.Plans.Count(analyst, old, protocol.Selection{})
+		_, err = r.tables.Plans.Count(analyst, old, flightrpc.Selection{})
 		require.Equal(t, tableservice.Denied, tableservice.KindOf(err), err)
-		err = r.tables.Scans.Scan(analyst, protocol.Scan{Op: protocol.OpScan, Bucket: protocol.Bucket{Table: 1}}, nil)
+		err = r.tables.Scans.Scan(analyst, flightrpc.Scan{Op: flightrpc.OpScan, Bucket: protocol.Bucket{Table: 1}}, nil)
 		require.Equal(t, tableservice.Denied, tableservice.KindOf(err), err)
 
 		require.Equal(t, []string{`[1,"secret"]`}, r.lines(old))
@@ -474,16 +475,16 @@ func TestAWriterWithoutRightsIsToldWhichItNeeds(t *testing.T) {
 func TestTablesExchangeTheirNames(t *testing.T) {
 	run(t, "id int32", protocol.Options{}, func(t *testing.T, r *rig) {
 		r.write("id int32", "[1]")
-		require.NoError(t, r.tryPut(protocol.Put{Path: []string{"u"}}, "id int32", "[2]"))
-		swap := protocol.RenameTable{Named: tableT, To: "u", TableID: 1}
+		require.NoError(t, r.tryPut(flightrpc.Put{Path: []string{"u"}}, "id int32", "[2]"))
+		swap := flightrpc.RenameTable{Named: tableT, To: "u", TableID: 1}
 		require.NoError(t, r.tables.DDL.SwapTables(r.ctx, swap))
 		require.Equal(t, tableservice.Aborted, tableservice.KindOf(r.tables.DDL.SwapTables(r.ctx, swap)), "a repeated call")
 		require.Equal(t, "[2]", r.rows())
 		for to, kind := range map[string]tableservice.Kind{"u": tableservice.Exists, "t": tableservice.Invalid, "kafka.t": tableservice.Invalid, "a b": tableservice.Invalid} {
-			_, err := r.tables.DDL.RenameTable(r.ctx, protocol.RenameTable{Named: tableT, To: to})
+			_, err := r.tables.DDL.RenameTable(r.ctx, flightrpc.RenameTable{Named: tableT, To: to})
 			require.Equal(t, kind, tableservice.KindOf(err), to)
 		}
-		_, err := r.tables.DDL.RenameTable(r.ctx, protocol.RenameTable{Named: tableT, To: "other.t"})
+		_, err := r.tables.DDL.RenameTable(r.ctx, flightrpc.RenameTable{Named: tableT, To: "other.t"})
 		require.NoError(t, err)
 		require.Equal(t, []string{"default.u", "other.t"}, r.node.Catalog.Names(""))
 	})

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -74,7 +75,7 @@ func (a *attempt) retract(ctx context.Context, ends map[bucket]int64, commitMs i
 	return nil
 }
 
-func (a *attempt) retractScanned(ctx context.Context, b bucket, ticket protocol.Scan, commitMs int64) error {
+func (a *attempt) retractScanned(ctx context.Context, b bucket, ticket flightrpc.Scan, commitMs int64) error {
 	key := a.old.Options.PrimaryKey
 	schema := a.staged.Newest().Schema
 	toKeys, err := a.plan.newTransform(a.old.Newest().Schema, arrowcast.Subset(schema, arrow.NewSchema(nil, nil), key...))

@@ -17,6 +17,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch/arrowtest"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/job/tablejob"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
@@ -148,9 +149,9 @@ func (r *rig) interrupt() {
 
 func (r *rig) pass(d time.Duration) { require.NoError(r.t, backoff.Sleep(r.ctx, d)) }
 
-func (r *rig) tryPut(command protocol.Put, columns, rows string) error {
+func (r *rig) tryPut(command flightrpc.Put, columns, rows string) error {
 	schema := arrowtest.Schema(columns)
-	command.Op = protocol.OpAppendTable
+	command.Op = flightrpc.OpAppendTable
 	w, err := r.tables.Writes.OpenWriter(r.ctx, command, schema, tableservice.WriterOptions{})
 	if err != nil {
 		return err
@@ -161,23 +162,23 @@ func (r *rig) tryPut(command protocol.Put, columns, rows string) error {
 
 func (r *rig) write(columns, rows string) {
 	r.t.Helper()
-	require.NoError(r.t, r.tryPut(protocol.Put{Path: []string{"t"}}, columns, rows))
+	require.NoError(r.t, r.tryPut(flightrpc.Put{Path: []string{"t"}}, columns, rows))
 }
 
 func (r *rig) delete(columns, rows string) {
 	r.t.Helper()
-	require.NoError(r.t, r.tryPut(protocol.Put{Path: []string{"t"}, Delete: true}, columns, rows))
+	require.NoError(r.t, r.tryPut(flightrpc.Put{Path: []string{"t"}, Delete: true}, columns, rows))
 }
 
 func (r *rig) alter(a protocol.Alteration) {
 	r.t.Helper()
-	_, err := r.tables.DDL.AlterTable(r.ctx, protocol.AlterTable{Named: tableT, Alteration: a})
+	_, err := r.tables.DDL.AlterTable(r.ctx, flightrpc.AlterTable{Named: tableT, Alteration: a})
 	require.NoError(r.t, err)
 }
 
 func (r *rig) lines(name string) []string {
 	r.t.Helper()
-	plan, err := r.tables.Plans.Plan(r.ctx, name, protocol.Selection{})
+	plan, err := r.tables.Plans.Plan(r.ctx, name, flightrpc.Selection{})
 	require.NoError(r.t, err)
 	lines := []string{}
 	require.NoError(r.t, r.tables.Scans.Read(r.ctx, plan, func(rows arrow.RecordBatch, _ protocol.Batch) error {
@@ -204,7 +205,7 @@ func (r *rig) start(shape protocol.Reshape) {
 
 func (r *rig) state() *protocol.Rebuild {
 	r.t.Helper()
-	state, err := r.service.Describe(r.ctx, protocol.OnRebuild{Named: tableT})
+	state, err := r.service.Describe(r.ctx, flightrpc.OnRebuild{Named: tableT})
 	require.NoError(r.t, err)
 	return state
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch/arrowtest"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -16,7 +17,7 @@ func TestATableThatAnEarlierCaptureSetAsideBelongsToItsSuccessorAndIsKept(t *tes
 	run(t, "k int64, v string", keyedBy("k"), func(t *testing.T, r *rig) {
 		r.write("k int64, v string", `[1,"a"]`)
 		aside := fmt.Sprint("t__old_", r.table().ID)
-		_, err := r.tables.DDL.RenameTable(r.ctx, protocol.RenameTable{Named: tableT, To: aside})
+		_, err := r.tables.DDL.RenameTable(r.ctx, flightrpc.RenameTable{Named: tableT, To: aside})
 		require.NoError(t, err)
 		for _, name := range []string{"t", "t__old_99"} {
 			_, err = r.node.Catalog.Create(r.ctx, name, arrowtest.Schema("k int64, v string"), keyedBy("v"))

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
@@ -159,11 +160,11 @@ func (a *attempt) followedTable(phase tablecatalog.Phase) (*tablecatalog.Table, 
 
 // drain waits for every node. One that is down has no writes, and its ingestions are checked later.
 func (a *attempt) drain(ctx context.Context) error {
-	body := protocol.OnTableID{Table: uint64(a.old.ID)}
+	body := flightrpc.OnTableID{Table: uint64(a.old.ID)}
 	calls, ctx := errgroup.WithContext(ctx)
 	for _, node := range a.o.Tables.Nodes.OtherNodes() {
 		calls.Go(func() error {
-			if err := a.o.Tables.Nodes.CallNode(ctx, node, protocol.ActionDrainWrites, body, nil); err != nil {
+			if err := a.o.Tables.Nodes.CallNode(ctx, node, flightrpc.ActionDrainWrites, body, nil); err != nil {
 				return fmt.Errorf("waiting for the writes of node %d: %w", node.ID, err)
 			}
 			return nil
@@ -174,7 +175,7 @@ func (a *attempt) drain(ctx context.Context) error {
 }
 
 // DrainWrites returns once this node's writes to a paused table have ended, and its ingestions have saved their progress.
-func (s *Service) DrainWrites(ctx context.Context, body protocol.OnTableID) (struct{}, error) {
+func (s *Service) DrainWrites(ctx context.Context, body flightrpc.OnTableID) (struct{}, error) {
 	if err := auth.Authorize(ctx, auth.ClusterAction, auth.Cluster()); err != nil {
 		return struct{}{}, err
 	}

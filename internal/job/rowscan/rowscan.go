@@ -6,15 +6,15 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // Visitor takes one batch of a scan, which may be empty, and reports whether it wants more. It may keep the rows.
 type Visitor func(arrow.RecordBatch, tableservice.Batch) (more bool, err error)
 
 // Bucket reads a bucket at whichever node leads it. begin, which may be nil, is called before the first batch.
-func Bucket(ctx context.Context, tables *tableservice.Service, ticket protocol.Scan, begin func() error, visit Visitor) error {
+func Bucket(ctx context.Context, tables *tableservice.Service, ticket flightrpc.Scan, begin func() error, visit Visitor) error {
 	ctx, cancel := context.WithCancel(ctx) // ends a relayed scan that is left early
 	defer cancel()
 	ticket.Forward = true

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/format/kafkaext/jobapi"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta/supervisor"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
@@ -114,8 +115,8 @@ func (s *Service) Describe(ctx context.Context, body protocol.Named) (*protocol.
 }
 
 // List returns the views that the caller may describe.
-func (s *Service) List(ctx context.Context, _ struct{}) (protocol.Views, error) {
-	result := protocol.Views{Views: []protocol.View{}}
+func (s *Service) List(ctx context.Context, _ struct{}) (flightrpc.Views, error) {
+	result := flightrpc.Views{Views: []protocol.View{}}
 	if err := s.o.CatchUp(ctx); err != nil {
 		return result, err
 	}

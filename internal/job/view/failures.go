@@ -7,11 +7,11 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/supervisor"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 const (
@@ -76,7 +76,7 @@ func (h *Host) ask(ctx context.Context, owner int32, request FailuresRequest) (r
 	}
 	for _, node := range h.o.Tables.Nodes.OtherNodes() {
 		if node.ID == owner {
-			err := h.o.Tables.Nodes.CallNode(ctx, node, protocol.ActionViewFailures, request, &result)
+			err := h.o.Tables.Nodes.CallNode(ctx, node, flightrpc.ActionViewFailures, request, &result)
 			return result, err
 		}
 	}

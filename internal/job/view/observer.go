@@ -5,11 +5,11 @@ import (
 	"maps"
 
 	"github.com/tidemark-io/tidemark/internal/format/kafkaext/jobapi"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 	"github.com/tidemark-io/tidemark/internal/service/table/tablethost"
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // observer finds how far tables have been written, and compares that with the checkpoints of views. It changes nothing.
@@ -124,7 +124,7 @@ func (ob *observer) endAtCommits(ctx context.Context, sources map[string]observe
 	if len(names) == 0 {
 		return nil
 	}
-	commits, err := ob.o.Tables.Plans.CaptureOffsets(ctx, protocol.OnTables{Names: names})
+	commits, err := ob.o.Tables.Plans.CaptureOffsets(ctx, flightrpc.OnTables{Names: names})
 	if err != nil {
 		return err
 	}

@@ -50,7 +50,7 @@ func (p position) sorted() []bucket {
 	})
 }
 
-// at returns the ends as a [protocol.Selection.At].
+// at returns the ends as a [flightrpc.Selection.At].
 func (p position) at() []protocol.BucketOffset {
 	at := make([]protocol.BucketOffset, 0, len(p.Buckets))
 	for _, b := range p.sorted() {

@@ -12,7 +12,6 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/service/sqlpool"
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // simulatedView has rounds that only wait, in the time of a [synctest] bubble.
@@ -91,7 +90,7 @@ func TestRoundsOfSimilarLengthsTakeTurns(t *testing.T) {
 
 func TestCallsThatWaitForAWorkerOutlastItsStatement(t *testing.T) {
 	for _, action := range []string{
-		protocol.ActionCreateView, protocol.ActionCheckView, protocol.ActionAlterView, protocol.ActionVerifyView, protocol.ActionAwaitView,
+		flightrpc.ActionCreateView, flightrpc.ActionCheckView, flightrpc.ActionAlterView, flightrpc.ActionVerifyView, flightrpc.ActionAwaitView,
 	} {
 		require.Greater(t, flightrpc.ActionTimeout(action), sqlpool.DefaultTimeout, action)
 	}

@@ -60,7 +60,7 @@ type input struct {
 	Table string                  `json:"table"`
 	At    []protocol.BucketOffset `json:"at"`
 	// Changes has a ticket for each bucket that has some.
-	Changes []protocol.Scan `json:"changes"`
+	Changes []flightrpc.Scan `json:"changes"`
 }
 
 // outcome says why a round has no rows.
@@ -77,16 +77,16 @@ type outcome struct {
 
 // inputOf returns a table at a position, and unless from is nil its changes since then.
 func inputOf(t *tablecatalog.Table, from *position, to position, columns []string) input {
-	in := input{Table: t.Name, At: to.at(), Changes: []protocol.Scan{}}
+	in := input{Table: t.Name, At: to.at(), Changes: []flightrpc.Scan{}}
 	if from == nil {
 		return in
 	}
 	for _, b := range to.sorted() {
 		first, end := from.Buckets[b].End, to.Buckets[b].End
 		if first < end {
-			in.Changes = append(in.Changes, protocol.Scan{
-				Op: protocol.OpScan, Bucket: tableservice.WireBucket(to.id(b)), SchemaID: new(t.Newest().ID),
-				Selection: protocol.Selection{Offset: &first, To: &end, Columns: columns, Changes: t.Keyed()},
+			in.Changes = append(in.Changes, flightrpc.Scan{
+				Op: flightrpc.OpScan, Bucket: tableservice.WireBucket(to.id(b)), SchemaID: new(t.Newest().ID),
+				Selection: flightrpc.Selection{Offset: &first, To: &end, Columns: columns, Changes: t.Keyed()},
 				MaxBytes:  -1, Forward: true, Merge: true, Pinned: true, SkipRetractions: true,
 			})
 		}

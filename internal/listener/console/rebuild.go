@@ -3,6 +3,7 @@ package console
 import (
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowtext"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/uuidtypes"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -22,7 +23,7 @@ func (r *request) getRebuild() (any, error) {
 	if owner != "" {
 		return answer, nil
 	}
-	answer["rebuild"], err = r.node.Rebuilds.Describe(r.ctx, protocol.OnRebuild{Named: protocol.Named{Name: t.Name}})
+	answer["rebuild"], err = r.node.Rebuilds.Describe(r.ctx, flightrpc.OnRebuild{Named: protocol.Named{Name: t.Name}})
 	if tableservice.KindOf(err) == tableservice.NotFound {
 		err = nil
 	}
@@ -99,7 +100,7 @@ func (r *request) cancelRebuild() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return r.node.Rebuilds.Cancel(r.ctx, protocol.OnRebuild{Named: r.named(), TableID: uint64(id)})
+	return r.node.Rebuilds.Cancel(r.ctx, flightrpc.OnRebuild{Named: r.named(), TableID: uint64(id)})
 }
 
 func (r *request) checkTableRebuild() (any, error) {

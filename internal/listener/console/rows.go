@@ -11,6 +11,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowtext"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/uuidtypes"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -61,8 +62,8 @@ func (g *grid) add(rows arrow.RecordBatch) {
 	}
 }
 
-func (r *request) selection() protocol.Selection {
-	return protocol.Selection{Columns: r.query["column"], Changes: r.query.Get("changes") == "true", Filter: r.query.Get("filter")}
+func (r *request) selection() flightrpc.Selection {
+	return flightrpc.Selection{Columns: r.query["column"], Changes: r.query.Get("changes") == "true", Filter: r.query.Get("filter")}
 }
 
 func (r *request) getRows() (any, error) {
@@ -104,7 +105,7 @@ func (r *request) getRows() (any, error) {
 		return nil, err
 	}
 	if only != nil {
-		plan.Tickets = slices.DeleteFunc(plan.Tickets, func(t protocol.Scan) bool { return t.Bucket.String() != only.String() })
+		plan.Tickets = slices.DeleteFunc(plan.Tickets, func(t flightrpc.Scan) bool { return t.Bucket.String() != only.String() })
 	}
 	g.Columns = uuidtypes.Columns(plan.Schema)
 	return g, r.node.Tables.Scans.Read(r.ctx, plan, func(rows arrow.RecordBatch, _ protocol.Batch) error {
@@ -121,7 +122,7 @@ func (r *request) lookup(t *protocol.Table, values []string, g *grid) error {
 	if err != nil {
 		return invalid("%v", err)
 	}
-	lookup, err := r.node.Tables.Lookups.OpenLookup(r.ctx, protocol.Lookup{Path: []string{t.Name}})
+	lookup, err := r.node.Tables.Lookups.OpenLookup(r.ctx, flightrpc.Lookup{Path: []string{t.Name}})
 	if err != nil {
 		return err
 	}

@@ -21,7 +21,7 @@ func (r *request) describeTable(name string) (*protocol.Table, error) {
 }
 
 func (r *request) listTables() (any, error) {
-	listed, err := r.node.Tables.Catalog.ListTables(r.ctx, protocol.ListTables{})
+	listed, err := r.node.Tables.Catalog.ListTables(r.ctx, flightrpc.ListTables{})
 	tables := []object{}
 	for _, name := range listed.Names {
 		t, err := r.node.Tables.Catalog.Describe(r.ctx, flightrpc.DescribeTable{Named: protocol.Named{Name: name}, MaxBuckets: 1})
@@ -49,7 +49,7 @@ func unlessDropped(err error) error {
 func (r *request) countRows() (any, error) {
 	names := []string{protocol.FullName(r.name)}
 	if r.name == "" {
-		listed, err := r.node.Tables.Catalog.ListTables(r.ctx, protocol.ListTables{})
+		listed, err := r.node.Tables.Catalog.ListTables(r.ctx, flightrpc.ListTables{})
 		if err != nil {
 			return nil, err
 		}
@@ -67,7 +67,7 @@ func (r *request) countRows() (any, error) {
 			continue
 		}
 		group.Go(func() error {
-			counted, err := r.node.Tables.Plans.Count(ctx, name, protocol.Selection{})
+			counted, err := r.node.Tables.Plans.Count(ctx, name, flightrpc.Selection{})
 			if err != nil && r.name == "" {
 				return unlessDropped(err)
 			}
@@ -130,6 +130,6 @@ func (r *request) getBuckets() (any, error) {
 func (r *request) getLake() (any, error) {
 	ctx, cancel := context.WithTimeout(r.ctx, 5*time.Second)
 	defer cancel()
-	status, err := r.node.Tables.Lakes.DescribeLake(ctx, protocol.OnLake{Named: protocol.Named{Name: r.name}})
+	status, err := r.node.Tables.Lakes.DescribeLake(ctx, flightrpc.OnLake{Named: protocol.Named{Name: r.name}})
 	return object{"lake": status}, err
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // Action is what DoAction runs for one type of request.
@@ -75,25 +74,25 @@ func listNodes(s *tableservice.Service) func(context.Context) (flightrpc.Nodes, 
 
 func tableActions(s *tableservice.Service) map[string]Action {
 	return map[string]Action{
-		protocol.ActionInitWriter:      NewAction("Allocate an id for an idempotent writer: {}", withoutBody(s.Writes.InitWriter)),
-		protocol.ActionListOffsets:     NewAction("Find an offset: {bucket, spec: {kind, timestamp}}", s.Buckets.ListOffsets),
-		protocol.ActionDescribeBucket:  NewAction("Get a bucket's offsets and size: {bucket}", s.Buckets.DescribeBucket),
-		protocol.ActionFindLeader:      NewAction("Get a bucket's leader: {bucket}", s.Buckets.FindLeader),
-		protocol.ActionTrim:            NewAction("Delete a bucket's log below an offset: {bucket, offset}", s.Buckets.Trim),
-		protocol.ActionCountRows:       NewAction("Count the rows of a table or topic: {name, filter, at}", s.Plans.CountRows),
-		protocol.ActionCreateDatabase:  NewAction("Create a database: {name}", withoutResult(s.DDL.CreateDatabase)),
-		protocol.ActionListDatabases:   NewAction("List the databases: {}", withoutBody(s.Catalog.ListDatabases)),
-		protocol.ActionDropDatabase:    NewAction("Drop an empty database: {name}", withoutResult(s.DDL.DropDatabase)),
-		protocol.ActionCreateTable:     NewAction("Create a table: {name, schema, options}", s.DDL.CreateTable),
-		protocol.ActionListTables:      NewAction("List tables: {database}", s.Catalog.ListTables),
-		protocol.ActionDescribeTable:   NewAction("Get a table's options, schemas and buckets: {name, max_buckets}", describeTable(s)),
-		protocol.ActionAlterTable:      NewAction("Change a table: {name, add, drop, rename, widen, buckets, retention_ms, retention_bytes, compression, byte_planes, add_columns, lake, lake_freshness_ms, log_retention_ms, lake_history_ms, lake_stale_reads, lake_portable_types, sort_by, bloom_filter}", s.DDL.AlterForClient),
-		protocol.ActionAddColumns:      NewAction("Add the columns that a write needs, if the table allows it: {name, schema}", s.DDL.AddColumns),
-		protocol.ActionDropTable:       NewAction("Drop a table: {name}", withoutResult(s.DDL.DropTable)),
-		protocol.ActionCheckRemoval:    NewAction("Make the checks of drop_table, drop_partition or purge_table: {name, action}", s.DDL.CheckRemoval),
-		protocol.ActionCreatePartition: NewAction("Create a partition unless it exists: {name, key}", s.DDL.CreatePartition),
-		protocol.ActionPrepareDrop:     NewAction("Send deletes to the tails of a primary-key bucket, as drop_partition does: {bucket}", withoutResult(s.Followers.PrepareDrop)),
-		protocol.ActionDropPartition:   NewAction("Drop a partition: {name, key}", withoutResult(s.DDL.DropPartition)),
+		flightrpc.ActionInitWriter:      NewAction("Allocate an id for an idempotent writer: {}", withoutBody(s.Writes.InitWriter)),
+		flightrpc.ActionListOffsets:     NewAction("Find an offset: {bucket, spec: {kind, timestamp}}", s.Buckets.ListOffsets),
+		flightrpc.ActionDescribeBucket:  NewAction("Get a bucket's offsets and size: {bucket}", s.Buckets.DescribeBucket),
+		flightrpc.ActionFindLeader:      NewAction("Get a bucket's leader: {bucket}", s.Buckets.FindLeader),
+		flightrpc.ActionTrim:            NewAction("Delete a bucket's log below an offset: {bucket, offset}", s.Buckets.Trim),
+		flightrpc.ActionCountRows:       NewAction("Count the rows of a table or topic: {name, filter, at}", s.Plans.CountRows),
+		flightrpc.ActionCreateDatabase:  NewAction("Create a database: {name}", withoutResult(s.DDL.CreateDatabase)),
+		flightrpc.ActionListDatabases:   NewAction("List the databases: {}", withoutBody(s.Catalog.ListDatabases)),
+		flightrpc.ActionDropDatabase:    NewAction("Drop an empty database: {name}", withoutResult(s.DDL.DropDatabase)),
+		flightrpc.ActionCreateTable:     NewAction("Create a table: {name, schema, options}", s.DDL.CreateTable),
+		flightrpc.ActionListTables:      NewAction("List tables: {database}", s.Catalog.ListTables),
+		flightrpc.ActionDescribeTable:   NewAction("Get a table's options, schemas and buckets: {name, max_buckets}", describeTable(s)),
+		flightrpc.ActionAlterTable:      NewAction("Change a table: {name, add, drop, rename, widen, buckets, retention_ms, retention_bytes, compression, byte_planes, add_columns, lake, lake_freshness_ms, log_retention_ms, lake_history_ms, lake_stale_reads, lake_portable_types, sort_by, bloom_filter}", s.DDL.AlterForClient),
+		flightrpc.ActionAddColumns:      NewAction("Add the columns that a write needs, if the table allows it: {name, schema}", s.DDL.AddColumns),
+		flightrpc.ActionDropTable:       NewAction("Drop a table: {name}", withoutResult(s.DDL.DropTable)),
+		flightrpc.ActionCheckRemoval:    NewAction("Make the checks of drop_table, drop_partition or purge_table: {name, action}", s.DDL.CheckRemoval),
+		flightrpc.ActionCreatePartition: NewAction("Create a partition unless it exists: {name, key}", s.DDL.CreatePartition),
+		flightrpc.ActionPrepareDrop:     NewAction("Send deletes to the tails of a primary-key bucket, as drop_partition does: {bucket}", withoutResult(s.Followers.PrepareDrop)),
+		flightrpc.ActionDropPartition:   NewAction("Drop a partition: {name, key}", withoutResult(s.DDL.DropPartition)),
 
 		flightrpc.ActionListNodes: NewAction("List the nodes of a cluster that are live, and those that are down: {}", withoutBody(listNodes(s))),
 
@@ -102,30 +101,30 @@ func tableActions(s *tableservice.Service) map[string]Action {
 
 		tableservice.ActionListPlainViews: NewAction("List the plain views, with their queries: {names}", s.Catalog.ListPlainViews),
 
-		protocol.ActionCreatePartitions: NewAction("Create the partitions that do not exist: {name, keys}", s.DDL.CreatePartitions),
-		flightrpc.ActionFindPartitions:  NewAction("Get the buckets of the partitions that exist: {table, keys}", s.Catalog.FindPartitions),
-		flightrpc.ActionDescribeBuckets: NewAction("Get the offsets and sizes of buckets, from any node: {buckets}", s.Buckets.DescribeBuckets),
+		flightrpc.ActionCreatePartitions: NewAction("Create the partitions that do not exist: {name, keys}", s.DDL.CreatePartitions),
+		flightrpc.ActionFindPartitions:   NewAction("Get the buckets of the partitions that exist: {table, keys}", s.Catalog.FindPartitions),
+		flightrpc.ActionDescribeBuckets:  NewAction("Get the offsets and sizes of buckets, from any node: {buckets}", s.Buckets.DescribeBuckets),
 
-		protocol.ActionSyncTable:    NewAction("Wait until a table's Iceberg copy has all rows so far: {name}", s.Lakes.SyncTable),
-		protocol.ActionDescribeLake: NewAction("Get the lag, size and last error of a table's Iceberg copy: {name}", s.Lakes.DescribeLake),
-		protocol.ActionRefreshLake:  NewAction("Commit new rows for an engine that loads a table on another node: {name}", s.Lakes.RefreshLake),
-		protocol.ActionWriteLake:    NewAction("Write a bucket's Parquet files for another node: {bucket, task}", s.Buckets.WriteLake),
+		flightrpc.ActionSyncTable:    NewAction("Wait until a table's Iceberg copy has all rows so far: {name}", s.Lakes.SyncTable),
+		flightrpc.ActionDescribeLake: NewAction("Get the lag, size and last error of a table's Iceberg copy: {name}", s.Lakes.DescribeLake),
+		flightrpc.ActionRefreshLake:  NewAction("Commit new rows for an engine that loads a table on another node: {name}", s.Lakes.RefreshLake),
+		flightrpc.ActionWriteLake:    NewAction("Write a bucket's Parquet files for another node: {bucket, task}", s.Buckets.WriteLake),
 
-		protocol.ActionPlanFiles: NewAction("Get a table as the Parquet files of its lake and tickets for the newer rows: {name, at}", s.Lakes.PlanFiles),
-		protocol.ActionHoldFiles: NewAction("Keep the files of a plan for longer: {name, version}", withoutResult(s.Lakes.HoldFiles)),
+		flightrpc.ActionPlanFiles: NewAction("Get a table as the Parquet files of its lake and tickets for the newer rows: {name, at}", s.Lakes.PlanFiles),
+		flightrpc.ActionHoldFiles: NewAction("Keep the files of a plan for longer: {name, version}", withoutResult(s.Lakes.HoldFiles)),
 
-		protocol.ActionCaptureOffsets: NewAction("Get the offsets at which captured tables have whole transactions: {names}", s.Plans.CaptureOffsets),
+		flightrpc.ActionCaptureOffsets: NewAction("Get the offsets at which captured tables have whole transactions: {names}", s.Plans.CaptureOffsets),
 
-		protocol.ActionRenameTable:   NewAction("Give a table another name: {name, to}", s.DDL.RenameTable),
-		protocol.ActionSwapTables:    NewAction("Exchange the names of two tables: {name, to}", withoutResult(s.DDL.SwapTables)),
-		protocol.ActionSealBucket:    NewAction("Tell another node where a bucket ends before a rebuild's swap: {bucket}", s.Buckets.SealBucket),
-		protocol.ActionBucketSources: NewAction("Tell another node how far ingestions have filled a bucket: {bucket}", s.Buckets.Sources),
+		flightrpc.ActionRenameTable:   NewAction("Give a table another name: {name, to}", s.DDL.RenameTable),
+		flightrpc.ActionSwapTables:    NewAction("Exchange the names of two tables: {name, to}", withoutResult(s.DDL.SwapTables)),
+		flightrpc.ActionSealBucket:    NewAction("Tell another node where a bucket ends before a rebuild's swap: {bucket}", s.Buckets.SealBucket),
+		flightrpc.ActionBucketSources: NewAction("Tell another node how far ingestions have filled a bucket: {bucket}", s.Buckets.Sources),
 
-		protocol.ActionRepairTable:   NewAction("Restore a table's Iceberg copy or primary-key snapshots after files were lost: {name, execute, quick}", s.Lakes.RepairTable),
-		protocol.ActionPurgeTable:    NewAction("Erase a table's deleted rows and dropped columns now: {name}", s.Purges.PurgeTable),
-		protocol.ActionDescribePurge: NewAction("Get what a purge_table on this node is waiting for: {name}", s.Purges.DescribePurge),
-		protocol.ActionRepairBucket:  NewAction("Do a step of repair_table for another node: {bucket, execute, quick}", s.Lakes.RepairBucket),
-		protocol.ActionPurgePart:     NewAction("Do a step of purge_table for another node: {name, part, bucket, changelog_end}", s.Purges.PurgePart),
+		flightrpc.ActionRepairTable:   NewAction("Restore a table's Iceberg copy or primary-key snapshots after files were lost: {name, execute, quick}", s.Lakes.RepairTable),
+		flightrpc.ActionPurgeTable:    NewAction("Erase a table's deleted rows and dropped columns now: {name}", s.Purges.PurgeTable),
+		flightrpc.ActionDescribePurge: NewAction("Get what a purge_table on this node is waiting for: {name}", s.Purges.DescribePurge),
+		flightrpc.ActionRepairBucket:  NewAction("Do a step of repair_table for another node: {bucket, execute, quick}", s.Lakes.RepairBucket),
+		flightrpc.ActionPurgePart:     NewAction("Do a step of purge_table for another node: {name, part, bucket, changelog_end}", s.Purges.PurgePart),
 	}
 }
 

@@ -16,7 +16,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 const (
@@ -65,10 +64,10 @@ func (s *service) guarded(f func() error) (err error) {
 }
 
 func (s *service) awaitIndex(ctx context.Context) error {
-	for _, text := range metadata.ValueFromIncomingContext(ctx, protocol.MinAppliedIndexHeader) {
+	for _, text := range metadata.ValueFromIncomingContext(ctx, flightrpc.MinAppliedIndexHeader) {
 		index, err := strconv.ParseUint(text, 10, 64)
 		if err != nil {
-			return invalid("the header %s is not a number", protocol.MinAppliedIndexHeader)
+			return invalid("the header %s is not a number", flightrpc.MinAppliedIndexHeader)
 		}
 		if index <= s.o.Meta.View().Index() {
 			continue
@@ -84,7 +83,7 @@ func (s *service) awaitIndex(ctx context.Context) error {
 }
 
 func (s *service) reportIndex(ctx context.Context) {
-	header := metadata.Pairs(protocol.AppliedIndexHeader, strconv.FormatUint(s.o.Meta.View().Index(), 10))
+	header := metadata.Pairs(flightrpc.AppliedIndexHeader, strconv.FormatUint(s.o.Meta.View().Index(), 10))
 	if id, clustered := s.o.Tables.Nodes.ClusterNodeID(); clustered {
 		header.Set(flightrpc.NodeIDHeader, strconv.Itoa(int(id)))
 	}

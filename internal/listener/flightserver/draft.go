@@ -6,13 +6,13 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow/flight"
 
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // checkRows answers each batch that a new table would take.
 func (s *service) checkRows(ctx context.Context, stream flight.FlightService_DoPutServer, in *inbox, first *flight.FlightData) error {
-	command, err := parse[protocol.CheckRows](first.FlightDescriptor.Cmd)
+	command, err := parse[flightrpc.CheckRows](first.FlightDescriptor.Cmd)
 	if err != nil {
 		return err
 	}

@@ -11,7 +11,6 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // unreadTimeout is how long a client that does not read its rows can keep other lookups waiting.
@@ -25,7 +24,7 @@ func (s *service) DoExchange(stream flight.FlightService_DoExchangeServer) error
 	if err != nil {
 		return err
 	}
-	command := protocol.Lookup{Op: protocol.OpLookup, Path: first.FlightDescriptor.GetPath()}
+	command := flightrpc.Lookup{Op: flightrpc.OpLookup, Path: first.FlightDescriptor.GetPath()}
 	if first.FlightDescriptor.GetType() != flight.DescriptorPATH {
 		text := first.FlightDescriptor.GetCmd()
 		if len(text) == 0 {
@@ -33,13 +32,13 @@ func (s *service) DoExchange(stream flight.FlightService_DoExchangeServer) error
 		}
 		var tagged struct{ Op string }
 		_ = json.Unmarshal(text, &tagged) // the scan reports a bad document
-		if tagged.Op == protocol.OpRoute {
+		if tagged.Op == flightrpc.OpRoute {
 			return s.route(ctx, stream, in, first, text)
 		}
-		if tagged.Op != protocol.OpLookup {
+		if tagged.Op != flightrpc.OpLookup {
 			return s.scan(stream, text)
 		}
-		if command, err = parse[protocol.Lookup](text); err != nil {
+		if command, err = parse[flightrpc.Lookup](text); err != nil {
 			return err
 		}
 	}

@@ -18,7 +18,6 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlserver"
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 func (s *service) DoGet(ticket *flight.Ticket, stream flight.FlightService_DoGetServer) error {
@@ -27,14 +26,14 @@ func (s *service) DoGet(ticket *flight.Ticket, stream flight.FlightService_DoGet
 	}
 	var tagged struct{ Op string }
 	_ = json.Unmarshal(ticket.Ticket, &tagged) // the scan reports a bad document
-	if tagged.Op == protocol.OpReadFile {
+	if tagged.Op == flightrpc.OpReadFile {
 		return s.readFile(stream, ticket.Ticket)
 	}
 	return s.scan(stream, ticket.Ticket)
 }
 
 func (s *service) readFile(stream grpc.ServerStream, text []byte) error {
-	ticket, err := parse[protocol.ReadFile](text)
+	ticket, err := parse[flightrpc.ReadFile](text)
 	if err != nil {
 		return err
 	}
@@ -42,16 +41,16 @@ func (s *service) readFile(stream grpc.ServerStream, text []byte) error {
 }
 
 func (s *service) scan(stream grpc.ServerStream, text []byte) error {
-	ticket, err := parse[protocol.Scan](text)
+	ticket, err := parse[flightrpc.Scan](text)
 	if err != nil {
 		return err
 	}
 	ctx, warnings := warning.Collect(stream.Context())
-	accepted := metadata.ValueFromIncomingContext(ctx, protocol.AcceptCompressionHeader)
+	accepted := metadata.ValueFromIncomingContext(ctx, flightrpc.AcceptCompressionHeader)
 	reader := tableservice.RemoteReader{
 		AcceptsZstd:   slices.Contains(accepted, "zstd"),
 		AcceptsPlanes: slices.Contains(accepted, "planes"),
-		IsOnLoopback:  slices.Contains(metadata.ValueFromIncomingContext(ctx, protocol.LoopbackHeader), "true"),
+		IsOnLoopback:  slices.Contains(metadata.ValueFromIncomingContext(ctx, flightrpc.LoopbackHeader), "true"),
 	}
 	out := output{stream: stream, buffers: s.buffers, warnings: warnings, sendsPlanes: reader.AcceptsPlanes}
 	return s.o.Tables.Scans.Scan(tableservice.WithRemoteReader(ctx, reader), ticket, out)

@@ -15,14 +15,14 @@ import (
 )
 
 func (s *service) plan(ctx context.Context, descriptor *flight.FlightDescriptor) (_ *tableservice.Plan, err error) {
-	read := protocol.Read{Op: protocol.OpRead, Path: descriptor.Path}
+	read := flightrpc.Read{Op: flightrpc.OpRead, Path: descriptor.Path}
 	if descriptor.Type == flight.DescriptorCMD {
-		if read, err = parse[protocol.Read](descriptor.Cmd); err != nil {
+		if read, err = parse[flightrpc.Read](descriptor.Cmd); err != nil {
 			return nil, err
 		}
 	}
-	if read.Op != protocol.OpRead {
-		return nil, invalid("unknown op %q: this call takes %q", read.Op, protocol.OpRead)
+	if read.Op != flightrpc.OpRead {
+		return nil, invalid("unknown op %q: this call takes %q", read.Op, flightrpc.OpRead)
 	}
 	name, err := tableservice.NameOf(read.Path)
 	if err != nil {

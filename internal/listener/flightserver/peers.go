@@ -67,19 +67,19 @@ func (p *Peers) Close() error { return p.pool.Close() }
 type peer struct{ conn *flightrpc.Conn }
 
 func (p peer) DescribeBucket(ctx context.Context, b protocol.Bucket) (state protocol.BucketState, err error) {
-	err = p.conn.Action(ctx, protocol.ActionDescribeBucket, protocol.OnBucket{Bucket: b}, &state)
+	err = p.conn.Action(ctx, flightrpc.ActionDescribeBucket, flightrpc.OnBucket{Bucket: b}, &state)
 	return state, fromStatus(err)
 }
 
 func (p peer) OffsetForTimestamp(ctx context.Context, b protocol.Bucket, ms int64) (int64, error) {
-	var result protocol.Offset
-	body := protocol.ListOffsets{OnBucket: protocol.OnBucket{Bucket: b}, Spec: protocol.OffsetSpec{Kind: "timestamp", Timestamp: &ms}}
-	err := p.conn.Action(ctx, protocol.ActionListOffsets, body, &result)
+	var result flightrpc.Offset
+	body := flightrpc.ListOffsets{OnBucket: flightrpc.OnBucket{Bucket: b}, Spec: flightrpc.OffsetSpec{Kind: "timestamp", Timestamp: &ms}}
+	err := p.conn.Action(ctx, flightrpc.ActionListOffsets, body, &result)
 	return result.Offset, fromStatus(err)
 }
 
 func (p peer) PrepareDrop(ctx context.Context, b protocol.Bucket) error {
-	return fromStatus(p.conn.Action(ctx, protocol.ActionPrepareDrop, protocol.OnBucket{Bucket: b}, nil))
+	return fromStatus(p.conn.Action(ctx, flightrpc.ActionPrepareDrop, flightrpc.OnBucket{Bucket: b}, nil))
 }
 
 func (p peer) Action(ctx context.Context, name string, body, result any) error {
@@ -87,14 +87,14 @@ func (p peer) Action(ctx context.Context, name string, body, result any) error {
 }
 
 func (p peer) Lookup(ctx context.Context, b protocol.Bucket, keys arrow.RecordBatch, maxBytes int) (arrow.RecordBatch, error) {
-	rows, err := p.conn.Lookup(ctx, protocol.Lookup{Op: protocol.OpLookup, Bucket: &b}, keys, maxBytes)
+	rows, err := p.conn.Lookup(ctx, flightrpc.Lookup{Op: flightrpc.OpLookup, Bucket: &b}, keys, maxBytes)
 	if flightrpc.TooLarge(err) {
 		return nil, kvtablet.ErrResultTooLarge
 	}
 	return rows, fromStatus(err)
 }
 
-func (p peer) Scan(ctx context.Context, ticket protocol.Scan) (tableservice.PeerScan, error) {
+func (p peer) Scan(ctx context.Context, ticket flightrpc.Scan) (tableservice.PeerScan, error) {
 	stream, err := p.conn.Scan(ctx, ticket)
 	if err != nil {
 		return nil, fromStatus(err)
@@ -110,7 +110,7 @@ func (p peer) Scan(ctx context.Context, ticket protocol.Scan) (tableservice.Peer
 	return peerScan{stream, arrowcast.PlainSchema(announced.Schema())}, nil
 }
 
-func (p peer) ReadFile(ctx context.Context, ticket protocol.ReadFile, data []byte) error {
+func (p peer) ReadFile(ctx context.Context, ticket flightrpc.ReadFile, data []byte) error {
 	return fromStatus(p.conn.ReadFile(ctx, ticket, data))
 }
 
@@ -133,7 +133,7 @@ func (s peerScan) Next() (b tableservice.Batch, err error) {
 	return b, err
 }
 
-func (p peer) OpenWriter(ctx context.Context, command protocol.Put, schema *arrow.Schema) (tableservice.PeerWriter, error) {
+func (p peer) OpenWriter(ctx context.Context, command flightrpc.Put, schema *arrow.Schema) (tableservice.PeerWriter, error) {
 	stream, err := p.conn.Put(ctx, command, schema)
 	if err != nil {
 		return nil, fromStatus(err)
@@ -145,7 +145,7 @@ type peerWriter struct{ *flightrpc.PutStream }
 
 func (w peerWriter) Send(m arrowbatch.Message) { w.PutStream.Send(copiedFrame(m, nil)) }
 
-func (w peerWriter) SendWith(m arrowbatch.Message, info protocol.PutBatch) {
+func (w peerWriter) SendWith(m arrowbatch.Message, info flightrpc.PutBatch) {
 	w.PutStream.Send(copiedFrame(m, flightrpc.JSON(info)))
 }
 
@@ -156,7 +156,7 @@ func copiedFrame(m arrowbatch.Message, metadata []byte) *flightrpc.Frame {
 	return frame
 }
 
-func (w peerWriter) Ack() (protocol.Appended, error) {
+func (w peerWriter) Ack() (flightrpc.Appended, error) {
 	ack, err := w.PutStream.Ack()
 	return ack, fromStatus(err)
 }

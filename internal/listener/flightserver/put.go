@@ -9,7 +9,6 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlserver"
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 func (s *service) DoPut(stream flight.FlightService_DoPutServer) error {
@@ -24,7 +23,7 @@ func (s *service) DoPut(stream flight.FlightService_DoPutServer) error {
 	}
 	var tagged struct{ Op string }
 	_ = json.Unmarshal(first.FlightDescriptor.GetCmd(), &tagged) // parsePut reports a bad document
-	if tagged.Op == protocol.OpCheckRows {
+	if tagged.Op == flightrpc.OpCheckRows {
 		return s.checkRows(ctx, stream, in, first)
 	}
 	if tagged.Op == opSQLWrite {
@@ -48,33 +47,33 @@ func (s *service) DoPut(stream flight.FlightService_DoPutServer) error {
 	writing, warnings := warning.Collect(stream.Context())
 	push := func(result any) { results.push(flightrpc.WithWarnings(flightrpc.JSON(result), warnings.Take())) }
 	options := tableservice.WriterOptions{
-		Appended: func(a protocol.Appended) { push(a) },
-		Routed:   func(r protocol.Routed) { push(r) },
+		Appended: func(a flightrpc.Appended) { push(a) },
+		Routed:   func(r flightrpc.Routed) { push(r) },
 		Failed:   cancel,
 	}
 	open := func() (*tableservice.Writer, error) {
 		return s.o.Tables.Writes.OpenWriter(ctx, command, schema, options)
 	}
 	write := func(writer *tableservice.Writer, batch input) error {
-		info, err := parse[protocol.PutBatch](batch.metadata)
-		if err != nil && command.Op == protocol.OpAppend {
+		info, err := parse[flightrpc.PutBatch](batch.metadata)
+		if err != nil && command.Op == flightrpc.OpAppend {
 			return err
 		}
 		if err != nil { // a batch for a table may have any metadata
-			info = protocol.PutBatch{}
+			info = flightrpc.PutBatch{}
 		}
 		return writer.Write(writing, tableservice.Input{
 			Rows: batch.rows, Received: batch.received, PutBatch: info, Release: batch.release, More: in.hasMore,
 		})
 	}
-	return in.writeAll(ctx, command.Op == protocol.OpAppend, draft, open, write)
+	return in.writeAll(ctx, command.Op == flightrpc.OpAppend, draft, open, write)
 }
 
-func parsePut(descriptor *flight.FlightDescriptor) (protocol.Put, error) {
+func parsePut(descriptor *flight.FlightDescriptor) (flightrpc.Put, error) {
 	if descriptor.GetType() != flight.DescriptorCMD {
-		return protocol.Put{Op: protocol.OpAppendTable, Path: descriptor.GetPath()}, nil
+		return flightrpc.Put{Op: flightrpc.OpAppendTable, Path: descriptor.GetPath()}, nil
 	}
-	command, err := parse[protocol.Put](descriptor.Cmd)
+	command, err := parse[flightrpc.Put](descriptor.Cmd)
 	if err != nil {
 		return command, err
 	}

@@ -5,13 +5,13 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow/flight"
 
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // route answers each batch with the buckets of its rows.
 func (s *service) route(ctx context.Context, stream flight.FlightService_DoExchangeServer, in *inbox, first *flight.FlightData, text []byte) error {
-	command, err := parse[protocol.Route](text)
+	command, err := parse[flightrpc.Route](text)
 	if err != nil {
 		return err
 	}

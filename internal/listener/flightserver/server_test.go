@@ -84,7 +84,7 @@ func (r *rig) action(ctx context.Context, name, body string) (metadata.MD, error
 
 func (r *rig) create(options protocol.Options) {
 	body := protocol.CreateTable{Named: protocol.Named{Name: "people"}, Schema: protocol.Schema{Schema: columns}, Options: options}
-	_, err := r.action(r.Context(), protocol.ActionCreateTable, string(flightrpc.JSON(body)))
+	_, err := r.action(r.Context(), flightrpc.ActionCreateTable, string(flightrpc.JSON(body)))
 	require.NoError(r, err)
 }
 
@@ -174,11 +174,11 @@ func TestAFailedActionHasItsCodeAndLeavesTheServerUp(t *testing.T) {
 			{"panic", "", codes.Internal},
 			{"unknown", "", codes.InvalidArgument},
 			{"BeginTransaction", beginTransaction(r.T), codes.Unimplemented},
-			{protocol.ActionDescribeTable, `{"name":"missing"}`, codes.NotFound},
-			{protocol.ActionListTables, `{"databse":"misspelt"}`, codes.InvalidArgument},
-			{protocol.ActionListTables, `{} {}`, codes.InvalidArgument},
-			{protocol.ActionListTables, strings.Repeat(" ", maxDocumentBytes) + "{}", codes.InvalidArgument},
-			{protocol.ActionListTables, "", codes.OK},
+			{flightrpc.ActionDescribeTable, `{"name":"missing"}`, codes.NotFound},
+			{flightrpc.ActionListTables, `{"databse":"misspelt"}`, codes.InvalidArgument},
+			{flightrpc.ActionListTables, `{} {}`, codes.InvalidArgument},
+			{flightrpc.ActionListTables, strings.Repeat(" ", maxDocumentBytes) + "{}", codes.InvalidArgument},
+			{flightrpc.ActionListTables, "", codes.OK},
 		} {
 			_, err := r.action(r.Context(), c.name, c.body)
 			require.Equal(r, c.want, status.Code(err), "%s: %v", c.name, err)
@@ -196,15 +196,15 @@ func beginTransaction(t *testing.T) string {
 
 func TestACallSeesTheMetadataThatItsClientHasSeen(t *testing.T) {
 	run(t, func(r *rig) {
-		header, err := r.action(r.Context(), protocol.ActionCreateDatabase, `{"name":"shop"}`)
+		header, err := r.action(r.Context(), flightrpc.ActionCreateDatabase, `{"name":"shop"}`)
 		require.NoError(r, err)
 		index := r.node.Meta.View().Index()
-		require.Equal(r, []string{strconv.FormatUint(index, 10)}, header.Get(protocol.AppliedIndexHeader))
+		require.Equal(r, []string{strconv.FormatUint(index, 10)}, header.Get(flightrpc.AppliedIndexHeader))
 		for value, want := range map[string]codes.Code{
 			fmt.Sprint(index): codes.OK, fmt.Sprint(index + 100): codes.Unavailable, "soon": codes.InvalidArgument,
 		} {
-			ctx := metadata.AppendToOutgoingContext(r.Context(), protocol.MinAppliedIndexHeader, value)
-			_, err := r.action(ctx, protocol.ActionListTables, "")
+			ctx := metadata.AppendToOutgoingContext(r.Context(), flightrpc.MinAppliedIndexHeader, value)
+			_, err := r.action(ctx, flightrpc.ActionListTables, "")
 			require.Equal(r, want, status.Code(err), value)
 		}
 	})

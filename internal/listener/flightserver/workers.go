@@ -9,15 +9,15 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlserver"
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // workerActions are those that db.sql needs. They change no table.
 var workerActions = []string{
-	protocol.ActionListTables, protocol.ActionDescribeTable, protocol.ActionCountRows, protocol.ActionPlanFiles, protocol.ActionHoldFiles,
-	protocol.ActionCaptureOffsets, tableservice.ActionFindTables, tableservice.ActionListPlainViews,
+	flightrpc.ActionListTables, flightrpc.ActionDescribeTable, flightrpc.ActionCountRows, flightrpc.ActionPlanFiles, flightrpc.ActionHoldFiles,
+	flightrpc.ActionCaptureOffsets, tableservice.ActionFindTables, tableservice.ActionListPlainViews,
 }
 
 var errNotForWorkers = status.Error(codes.PermissionDenied, "a SQL worker may only read tables")

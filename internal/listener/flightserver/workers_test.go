@@ -9,12 +9,12 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 )
 
 func TestWorkersCanNeitherWriteNorSendSQL(t *testing.T) {
 	w := &workerService{service: &service{}}
-	for _, name := range []string{protocol.ActionDropTable, protocol.ActionTrim, protocol.ActionAlterTable, flightsql.CreatePreparedStatementActionType} {
+	for _, name := range []string{flightrpc.ActionDropTable, flightrpc.ActionTrim, flightrpc.ActionAlterTable, flightsql.CreatePreparedStatementActionType} {
 		require.Equal(t, errNotForWorkers, w.DoAction(&flight.Action{Type: name}, nil), name)
 	}
 	command, err := flightsql.CreateStatementQueryTicket([]byte("{}"))

@@ -9,6 +9,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowtext"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -46,7 +47,7 @@ func (r *request) getRows() error {
 // lookUp begins the output anew.
 func (r *request) lookUp(ctx context.Context, out *output) (tableservice.Found, error) {
 	database, table := protocol.SplitName(r.http.PathValue("table"))
-	lookup, err := r.o.Tables.Lookups.OpenLookup(ctx, protocol.Lookup{Op: protocol.OpLookup, Path: []string{database, table}})
+	lookup, err := r.o.Tables.Lookups.OpenLookup(ctx, flightrpc.Lookup{Op: flightrpc.OpLookup, Path: []string{database, table}})
 	if err != nil {
 		return tableservice.Found{}, err
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/memory"
 
 	"github.com/tidemark-io/tidemark/internal/format/postgres/pgtypes"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlserver"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -172,7 +173,7 @@ func (c *session) qualify(ctx context.Context, t tokens, at int) (tokens, error)
 	for _, schema := range c.existingSchemas(ctx) {
 		names := namesakes
 		if schema == protocol.KafkaDatabase {
-			topics, err := c.server.o.Tables.Catalog.ListTables(ctx, protocol.ListTables{Database: schema})
+			topics, err := c.server.o.Tables.Catalog.ListTables(ctx, flightrpc.ListTables{Database: schema})
 			if err != nil {
 				return nil, err
 			}

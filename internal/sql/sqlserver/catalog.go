@@ -12,6 +12,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/flight/flightsql/schema_ref"
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlquery"
@@ -179,7 +180,7 @@ func (s *Server) tableNames(ctx context.Context, request flightsql.GetTables) (n
 		return nil, err
 	}
 	for _, database := range databases {
-		listed, err := s.tables.Catalog.ListTables(ctx, protocol.ListTables{Database: database})
+		listed, err := s.tables.Catalog.ListTables(ctx, flightrpc.ListTables{Database: database})
 		if err != nil && !isNotFound(err) {
 			return nil, err
 		}

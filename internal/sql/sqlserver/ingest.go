@@ -7,6 +7,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/flight/flightsql"
 	flightpb "github.com/apache/arrow-go/v18/arrow/flight/gen/flight"
 
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlquery"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -30,7 +31,7 @@ func (s *Server) OpenIngest(
 	if err := s.prepareTable(ctx, name, schema, command.TableDefinitionOptions); err != nil {
 		return nil, err
 	}
-	return s.tables.Writes.OpenWriter(ctx, protocol.Put{Op: protocol.OpAppendTable, Path: []string{name}}, schema, options)
+	return s.tables.Writes.OpenWriter(ctx, flightrpc.Put{Op: flightrpc.OpAppendTable, Path: []string{name}}, schema, options)
 }
 
 // DraftOf returns the table that [Server.OpenIngest] would create where none is, or nil.

@@ -14,6 +14,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/filter"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/rowcodec"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlquery"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -143,7 +144,7 @@ func (o *ordered) resultFor(ctx context.Context, h handle) arrow.RecordBatch {
 // result returns nil if a worker must answer. where is the filter with the values of its parameters, or nil.
 func (o *ordered) result(ctx context.Context, where *filter.Expr, nulls DescendingNulls) arrow.RecordBatch {
 	st := o.statement
-	selection := protocol.Selection{Columns: arrowcast.Names(o.read)}
+	selection := flightrpc.Selection{Columns: arrowcast.Names(o.read)}
 	if where != nil {
 		if slices.ContainsFunc(where.Comparisons(), o.mayWarnOf) {
 			return nil
@@ -211,7 +212,7 @@ func mayMisorderNumbers(values arrow.Array) bool {
 }
 
 // readAll returns the matching rows of a small table.
-func (o *ordered) readAll(ctx context.Context, selection protocol.Selection) (arrow.RecordBatch, error) {
+func (o *ordered) readAll(ctx context.Context, selection flightrpc.Selection) (arrow.RecordBatch, error) {
 	tables := o.server.tables
 	selection, err := o.server.atWholeTransactions(ctx, o.statement.Table, selection)
 	if err != nil {

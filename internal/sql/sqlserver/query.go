@@ -5,6 +5,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -56,7 +57,7 @@ func (s *Server) run(ctx context.Context, h handle, out Output) error {
 	if err := st.bind(h); err != nil {
 		return err
 	}
-	var selection protocol.Selection
+	var selection flightrpc.Selection
 	if st.where != nil {
 		selection.Filter = st.where.String()
 	}
@@ -74,11 +75,11 @@ func WithNewestRows(ctx context.Context) context.Context {
 }
 
 // atWholeTransactions makes the selection of a captured table end at a commit of its source.
-func (s *Server) atWholeTransactions(ctx context.Context, table string, selection protocol.Selection) (protocol.Selection, error) {
+func (s *Server) atWholeTransactions(ctx context.Context, table string, selection flightrpc.Selection) (flightrpc.Selection, error) {
 	if ctx.Value(newestRowsKey{}) != nil {
 		return selection, nil
 	}
-	captured, err := s.tables.Plans.CaptureOffsets(ctx, protocol.OnTables{Names: []string{table}})
+	captured, err := s.tables.Plans.CaptureOffsets(ctx, flightrpc.OnTables{Names: []string{table}})
 	selection.At = captured.Tables[protocol.FullName(table)]
 	return selection, err
 }
@@ -88,7 +89,7 @@ func (s *Server) warn(ctx context.Context, st *statement, filter string) {
 	s.tables.Feeds.Warn(ctx, st.Table, append([]string{}, st.projection.Columns...), filter)
 }
 
-func (s *Server) sendRow(ctx context.Context, st *statement, selection protocol.Selection, out Output) error {
+func (s *Server) sendRow(ctx context.Context, st *statement, selection flightrpc.Selection, out Output) error {
 	count := int64(1)
 	if st.Table != "" {
 		selection, err := s.atWholeTransactions(ctx, st.Table, selection)
@@ -108,7 +109,7 @@ func (s *Server) sendRow(ctx context.Context, st *statement, selection protocol.
 	return out.Send(st.projection.Row(count))
 }
 
-func (s *Server) sendRows(ctx context.Context, st *statement, selection protocol.Selection, out Output) error {
+func (s *Server) sendRows(ctx context.Context, st *statement, selection flightrpc.Selection, out Output) error {
 	selection.Columns, selection.Limit = st.projection.Columns, st.Limit
 	if len(selection.Columns) == 0 { // constants, as in Spark's SELECT 1
 		selection.Columns = []string{st.table.Field(0).Name}

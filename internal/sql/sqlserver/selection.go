@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/filter"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 	"github.com/tidemark-io/tidemark/internal/service/sqlpool"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
@@ -61,7 +62,7 @@ func (s *Server) Select(ctx context.Context, query string) (*Selection, error) {
 		return selection, nil
 	}
 	database, table := protocol.SplitName(t.Name)
-	lookup, err := s.tables.Lookups.OpenLookup(ctx, protocol.Lookup{Path: []string{database, table}})
+	lookup, err := s.tables.Lookups.OpenLookup(ctx, flightrpc.Lookup{Path: []string{database, table}})
 	if err != nil {
 		return nil, err
 	}
@@ -160,7 +161,7 @@ func (s *Selection) Bind(values arrow.RecordBatch) func(context.Context, Output)
 	if !ok {
 		return nil
 	}
-	var selection protocol.Selection
+	var selection flightrpc.Selection
 	if where != nil {
 		selection.Filter = where.String()
 	}

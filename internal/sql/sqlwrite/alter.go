@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -135,7 +136,7 @@ func (a alteration) rename(ctx context.Context, s *Service, t *tablecatalog.Tabl
 	if to == t.Name { // only the case changes
 		to = database + "." + a.newName.text
 	}
-	_, err := s.o.Tables.DDL.RenameTable(ctx, protocol.RenameTable{Named: protocol.Named{Name: t.Name}, To: to, TableID: uint64(t.ID)})
+	_, err := s.o.Tables.DDL.RenameTable(ctx, flightrpc.RenameTable{Named: protocol.Named{Name: t.Name}, To: to, TableID: uint64(t.ID)})
 	return err
 }
 
@@ -181,7 +182,7 @@ func (a alteration) changeColumns(ctx context.Context, s *Service, session Sessi
 	if err != nil {
 		return err
 	}
-	body := protocol.AlterTable{Named: protocol.Named{Name: t.Name}}
+	body := flightrpc.AlterTable{Named: protocol.Named{Name: t.Name}}
 	if added != nil {
 		body.Add.Schema = arrow.NewSchema(added, nil)
 	}

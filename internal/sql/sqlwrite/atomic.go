@@ -10,11 +10,11 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/format/table/routing"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 const (
@@ -229,8 +229,8 @@ func (w *atomicInsert) appendBatch() error {
 }
 
 // openWriter returns a writer that stays with a table, whatever gets its name. routed may be nil.
-func (s *Service) openWriter(ctx context.Context, t *tablecatalog.Table, schema *arrow.Schema, routed func(protocol.Routed)) (*tableservice.Writer, error) {
-	put := protocol.Put{Op: protocol.OpAppendTable, Path: []string{t.Name}}
+func (s *Service) openWriter(ctx context.Context, t *tablecatalog.Table, schema *arrow.Schema, routed func(flightrpc.Routed)) (*tableservice.Writer, error) {
+	put := flightrpc.Put{Op: flightrpc.OpAppendTable, Path: []string{t.Name}}
 	return s.o.Tables.Writes.OpenWriter(ctx, put, schema, tableservice.WriterOptions{Table: t.ID, Routed: routed})
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/filter"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -68,6 +69,6 @@ func (d *logDeletion) count() (int64, error) {
 	if d.where.MayDifferInDuckDB(schema) {
 		return 0, invalid("DELETE on a log table takes only conditions that select the same rows as a filter; give each value the type of its column")
 	}
-	counted, err := d.service.o.Tables.Plans.Count(d.ctx, d.table.Name, protocol.Selection{Filter: d.where.String()})
+	counted, err := d.service.o.Tables.Plans.Count(d.ctx, d.table.Name, flightrpc.Selection{Filter: d.where.String()})
 	return counted.Rows, err
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/base/warning"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
@@ -60,7 +61,7 @@ func (s *Service) beginLoad(ctx context.Context, t *tablecatalog.Table, schema *
 	return l, nil
 }
 
-func (l *load) noteEnd(routed protocol.Routed) {
+func (l *load) noteEnd(routed flightrpc.Routed) {
 	for _, part := range routed.Buckets {
 		l.end = max(l.end, part.LastOffset+1)
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/base/budget"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch/arrowtest"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/storecatalog"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
@@ -446,7 +447,7 @@ func TestALookupWaitsForAnInterruptedLoad(t *testing.T) {
 	withTables(t, func(t *testing.T, r *rig) {
 		r.create(keyed)
 		key := arrowtest.Rows(t, arrowtest.Schema("id int64"), "[2]")
-		lookup, err := r.service.o.Tables.Lookups.OpenLookup(r.ctx, protocol.Lookup{Path: []string{"t"}})
+		lookup, err := r.service.o.Tables.Lookups.OpenLookup(r.ctx, flightrpc.Lookup{Path: []string{"t"}})
 		require.NoError(t, err)
 		require.NoError(t, lookup.MatchKeys(key.Schema()))
 		finish := r.interrupt()

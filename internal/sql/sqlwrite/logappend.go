@@ -10,12 +10,12 @@ import (
 	"github.com/tidemark-io/tidemark/internal/engine/kvtablet"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/format/table/routing"
 	"github.com/tidemark-io/tidemark/internal/job/rowscan"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 const (
@@ -65,7 +65,7 @@ func (s *Service) readLog(ctx context.Context, log *tablecatalog.Table, staged i
 		return take(rows, first)
 	}
 	bucket := tableservice.WireBucket(meta.BucketID{Table: log.ID, Partition: meta.NoPartition})
-	ticket := protocol.Scan{Op: protocol.OpScan, Bucket: bucket, SchemaID: new(log.Newest().ID), MaxBytes: -1, Merge: true}
+	ticket := flightrpc.Scan{Op: flightrpc.OpScan, Bucket: bucket, SchemaID: new(log.Newest().ID), MaxBytes: -1, Merge: true}
 	if staged > 0 {
 		ticket.SchemaID = new(int16(0))
 		ticket.Limit = &staged

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/base/warning"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/job/rebuild"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
@@ -53,7 +54,7 @@ func (r tableRebuild) run(ctx context.Context) (leftOut int64, _ error) {
 }
 
 func (r tableRebuild) await(ctx context.Context, state *protocol.Rebuild) (int64, error) {
-	named := protocol.OnRebuild{Named: protocol.Named{Name: r.table.Name}, TableID: state.TableID}
+	named := flightrpc.OnRebuild{Named: protocol.Named{Name: r.table.Name}, TableID: state.TableID}
 	waiting, stop := r.service.o.Tables.Nodes.UntilStopped(ctx)
 	defer stop()
 	startedMs := state.StartedMs
@@ -90,7 +91,7 @@ func whyStopped(state *protocol.Rebuild) error {
 	return tableservice.Errorf(tableservice.Aborted, "the rebuild has stopped: %s%s", state.Reason, example)
 }
 
-func (r tableRebuild) cancel(ctx context.Context, named protocol.OnRebuild, cause error) error {
+func (r tableRebuild) cancel(ctx context.Context, named flightrpc.OnRebuild, cause error) error {
 	ctx, cancel := detached(ctx)
 	defer cancel()
 	if _, err := r.service.o.Rebuilds.Cancel(ctx, named); err != nil {

@@ -8,10 +8,10 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/format/table/routing"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // rowWrite appends rows, or deletes keys, as any other writer does.
@@ -35,12 +35,12 @@ func (s *Service) newRowWrite(ctx context.Context, t *tablecatalog.Table, schema
 	if err != nil {
 		return nil, err
 	}
-	put := protocol.Put{Op: protocol.OpAppendTable, Path: []string{t.Name}, Delete: deletes}
+	put := flightrpc.Put{Op: flightrpc.OpAppendTable, Path: []string{t.Name}, Delete: deletes}
 	w.writer, err = s.o.Tables.Writes.OpenWriter(ctx, put, w.converter.Schema(), tableservice.WriterOptions{Routed: w.count})
 	return w, err
 }
 
-func (w *rowWrite) count(routed protocol.Routed) {
+func (w *rowWrite) count(routed flightrpc.Routed) {
 	for _, part := range routed.Buckets {
 		w.durable += part.Rows
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch/arrowtest"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
@@ -85,7 +86,7 @@ func (r *rig) tables() (names []string) {
 
 func (r *rig) rows(table string) (lines []string) {
 	tables := r.service.o.Tables
-	plan, err := tables.Plans.Plan(r.ctx, table, protocol.Selection{})
+	plan, err := tables.Plans.Plan(r.ctx, table, flightrpc.Selection{})
 	require.NoError(r.t, err)
 	require.NoError(r.t, tables.Scans.Read(r.ctx, plan, func(rows arrow.RecordBatch, _ protocol.Batch) error {
 		lines = append(lines, arrowtest.Lines(rows)...)
@@ -142,7 +143,7 @@ func TestADefaultNeverBecomesANull(t *testing.T) {
 					"alter table t alter a drop default", ok,
 					"insert into t (id, b) values (4, null)", ok,
 				)
-				put := protocol.Put{Op: protocol.OpAppendTable, Path: []string{"t"}}
+				put := flightrpc.Put{Op: flightrpc.OpAppendTable, Path: []string{"t"}}
 				_, err := r.service.o.Tables.Writes.OpenWriter(r.ctx, put, arrowtest.Schema("id int32"), tableservice.WriterOptions{})
 				require.ErrorContains(t, err, `column "b" is missing, and its default is not applied`)
 				require.Equal(t, []string{"[2,null,null]", "[4,null,null]"}, r.rows("t"))

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/tidemark-io/tidemark/internal/base/warning"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -66,7 +67,7 @@ func (t truncation) run(ctx context.Context, s *Service, session Session) error 
 }
 
 func (s *Service) empty(ctx context.Context, t *tablecatalog.Table) error {
-	counted, err := s.o.Tables.Plans.Count(ctx, t.Name, protocol.Selection{})
+	counted, err := s.o.Tables.Plans.Count(ctx, t.Name, flightrpc.Selection{})
 	if err != nil || counted.Rows == 0 {
 		return err
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
@@ -94,6 +95,6 @@ func (c *viewCommand) create(named protocol.Named) (int64, error) {
 	if err := c.await(named); err != nil {
 		return 0, failure(err, fmt.Sprintf("%s; see 'tidemark view describe %s'", outcome, named.Name), true)
 	}
-	counted, err := o.Tables.Plans.Count(auth.WithoutSession(c.ctx), named.Name, protocol.Selection{})
+	counted, err := o.Tables.Plans.Count(auth.WithoutSession(c.ctx), named.Name, flightrpc.Selection{})
 	return counted.Rows, err
 }

@@ -29,6 +29,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/emptypb"
 
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/node/nodetest"
 	"github.com/tidemark-io/tidemark/internal/service/security/authtest"
 	"github.com/tidemark-io/tidemark/internal/service/security/securitytest"
@@ -215,17 +216,17 @@ func TestAccess_EveryFlightCallRefusesAnonymousAndRightlessClients(t *testing.T)
 	}
 	// An ingestion whose topic or table the caller may not describe is not found, which the console's tests check.
 	require.ElementsMatch(t, []string{
-		protocol.ActionListDatabases, protocol.ActionListTables, protocol.ActionListIngestions, protocol.ActionListViews,
+		flightrpc.ActionListDatabases, flightrpc.ActionListTables, flightrpc.ActionListIngestions, flightrpc.ActionListViews,
 		"list_nodes",                                                                  // as Kafka's Metadata does
-		protocol.ActionCaptureOffsets,                                                 // for no table; see below
+		flightrpc.ActionCaptureOffsets,                                                // for no table; see below
 		"describe_tables", "find_tables", "list_plain_views", "translate_plain_views", // they leave out what the caller may not describe
-		protocol.ActionRebuildIngestion, protocol.ActionCheckIngestionRebuild,
-		protocol.ActionDescribeIngestion, protocol.ActionPauseIngestion, protocol.ActionResumeIngestion, protocol.ActionDeleteIngestion,
-		protocol.ActionAlterIngestion, protocol.ActionReplayIngestion, protocol.ActionAcceptIngestion,
-		protocol.ActionCreateToken, protocol.ActionListTokens, protocol.ActionRevokeToken, // the tests of tokens check these
+		flightrpc.ActionRebuildIngestion, flightrpc.ActionCheckIngestionRebuild,
+		flightrpc.ActionDescribeIngestion, flightrpc.ActionPauseIngestion, flightrpc.ActionResumeIngestion, flightrpc.ActionDeleteIngestion,
+		flightrpc.ActionAlterIngestion, flightrpc.ActionReplayIngestion, flightrpc.ActionAcceptIngestion,
+		flightrpc.ActionCreateToken, flightrpc.ActionListTokens, flightrpc.ActionRevokeToken, // the tests of tokens check these
 		"CreatePreparedStatement", "ClosePreparedStatement", "CloseSession", // their bodies are not JSON, and closing frees nothing
 	}, open)
-	_, err = call(alice, conn, "DoAction", &flight.Action{Type: protocol.ActionCaptureOffsets, Body: []byte(`{"names":["secret"]}`)})
+	_, err = call(alice, conn, "DoAction", &flight.Action{Type: flightrpc.ActionCaptureOffsets, Body: []byte(`{"names":["secret"]}`)})
 	require.Equal(t, codes.PermissionDenied, status.Code(err), err)
 	sql := flightsql.Client{Client: flight.NewClientFromConn(conn, nil)}
 	_, err = sql.Prepare(alice, "select * from secret")

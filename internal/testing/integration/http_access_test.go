@@ -19,10 +19,10 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/node"
 	"github.com/tidemark-io/tidemark/internal/node/nodetest"
 	"github.com/tidemark-io/tidemark/internal/service/security/securitytest"
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 func (c caller) token(name, body string) string {
@@ -260,7 +260,7 @@ func TestAccess_FlightGivesATokenNoMoreThanItsTables(t *testing.T) {
 	s := newAccessRig(t, nodetest.New(t))
 	conn := s.flight(0)
 	create := func(body string) string {
-		answer, err := call(s.as("admin"), conn, "DoAction", &flight.Action{Type: protocol.ActionCreateToken, Body: []byte(body)})
+		answer, err := call(s.as("admin"), conn, "DoAction", &flight.Action{Type: flightrpc.ActionCreateToken, Body: []byte(body)})
 		require.NoError(t, err)
 		return gjson.Get(answer[strings.Index(answer, `{"name"`):], "secret").Str
 	}
@@ -275,13 +275,13 @@ func TestAccess_FlightGivesATokenNoMoreThanItsTables(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, codes.PermissionDenied, status.Code(put(exchanged, conn)))
 	for action, body := range map[string]string{
-		protocol.ActionDescribeTable: `{"name": "keyed"}`, protocol.ActionDropTable: `{"name": "secret"}`, protocol.ActionInitWriter: `{}`,
-		protocol.ActionCreateToken: `{"name": "more", "read": ["secret"]}`,
+		flightrpc.ActionDescribeTable: `{"name": "keyed"}`, flightrpc.ActionDropTable: `{"name": "secret"}`, flightrpc.ActionInitWriter: `{}`,
+		flightrpc.ActionCreateToken: `{"name": "more", "read": ["secret"]}`,
 	} {
 		_, err := call(exchanged, conn, "DoAction", &flight.Action{Type: action, Body: []byte(body)})
 		require.Equal(t, codes.PermissionDenied, status.Code(err), action)
 	}
-	_, err = call(s.as("admin"), conn, "DoAction", &flight.Action{Type: protocol.ActionRevokeToken, Body: []byte(`{"name": "r"}`)})
+	_, err = call(s.as("admin"), conn, "DoAction", &flight.Action{Type: flightrpc.ActionRevokeToken, Body: []byte(`{"name": "r"}`)})
 	require.NoError(t, err)
 	_, err = call(exchanged, conn, "DoGet", scan)
 	require.Equal(t, codes.Unauthenticated, status.Code(err))

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch/arrowtest"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/listener/lakecatalog"
 	"github.com/tidemark-io/tidemark/tableclient"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -20,14 +21,14 @@ import (
 
 // readLake returns the only file of a table's lake, with the calls of a SQL worker.
 func (f *tableFixture) readLake(table string) (data []byte) {
-	stream, err := f.plain.DoAction(f.ctx, &flight.Action{Type: protocol.ActionPlanFiles, Body: []byte(`{"name":"` + table + `"}`)})
+	stream, err := f.plain.DoAction(f.ctx, &flight.Action{Type: flightrpc.ActionPlanFiles, Body: []byte(`{"name":"` + table + `"}`)})
 	require.NoError(f.t, err)
 	result, err := stream.Recv()
 	require.NoError(f.t, err)
-	var plan protocol.FilePlan
+	var plan flightrpc.FilePlan
 	require.NoError(f.t, json.Unmarshal(result.Body, &plan))
 	require.Len(f.t, plan.Files, 1, plan.Reason)
-	ticket, err := json.Marshal(protocol.ReadFile{Op: protocol.OpReadFile, Table: plan.Table, File: plan.Files[0].Name, Length: plan.Files[0].Bytes})
+	ticket, err := json.Marshal(flightrpc.ReadFile{Op: flightrpc.OpReadFile, Table: plan.Table, File: plan.Files[0].Name, Length: plan.Files[0].Bytes})
 	require.NoError(f.t, err)
 	require.NoError(f.t, readTicket(f.ctx, f.plain, string(ticket), func(part arrow.RecordBatch) {
 		data = append(data, part.Column(0).(*array.Binary).ValueBytes()...)

@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/node/nodetest"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -71,7 +72,7 @@ func TestPostgres_AStoppedLoadSurvivesAPurgeAndEndsWithTruncate(t *testing.T) {
 	const load = "insert into t values (1, 1), (2, 2), (3, 3), (4, 4), (5, 5), (6, 6)"
 	f.expect("insert into t values (1, 9223372036854775807)", "[]", load, "42000")
 
-	preview, err := f.CheckRemoval(f.ctx, protocol.CheckRemoval{Named: protocol.Named{Name: "t"}, Action: protocol.ActionPurgeTable})
+	preview, err := f.CheckRemoval(f.ctx, protocol.CheckRemoval{Named: protocol.Named{Name: "t"}, Action: flightrpc.ActionPurgeTable})
 	require.NoError(t, err)
 	require.Empty(t, preview.Tables)
 	purged, err := f.PurgeTable(f.ctx, "t")

@@ -21,6 +21,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/cli/sampledata"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/tableclient"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -37,7 +38,7 @@ func (f *tableFixture) writeTrips(name, tableCodec, writerCodec string) protocol
 
 // tripCodecs checks the rows of a bucket, and returns the codec of each batch.
 func (f *tableFixture) tripCodecs(bucket protocol.Bucket) []arrowbatch.Codec {
-	return f.tripCodecsWith(metadata.AppendToOutgoingContext(f.ctx, protocol.AcceptCompressionHeader, "zstd"), bucket)
+	return f.tripCodecsWith(metadata.AppendToOutgoingContext(f.ctx, flightrpc.AcceptCompressionHeader, "zstd"), bucket)
 }
 
 func (f *tableFixture) tripCodecsWith(ctx context.Context, bucket protocol.Bucket) (codecs []arrowbatch.Codec) {
@@ -65,7 +66,7 @@ func TestTable_WritersCompressLargeBatchesUnlessTheyOrTheTableSayOtherwise(t *te
 	const none, lz4, zstd = arrowbatch.None, arrowbatch.LZ4, arrowbatch.Zstd
 	f := startTables(t)
 	// Such a reader gets uncompressed what the server has compressed, which tells it from what the writer has.
-	onLoopback := metadata.AppendToOutgoingContext(f.ctx, protocol.AcceptCompressionHeader, "zstd", protocol.LoopbackHeader, "true")
+	onLoopback := metadata.AppendToOutgoingContext(f.ctx, flightrpc.AcceptCompressionHeader, "zstd", flightrpc.LoopbackHeader, "true")
 	for i, c := range []struct {
 		table, writer string
 		want          []arrowbatch.Codec
@@ -121,7 +122,7 @@ func TestTable_BytePlanesAreSentUncompressedOnLoopbackUnlessTheTableHasACodec(t 
 	f := startTables(t)
 	bucket := f.writeTrips("trips", "", "none")
 	f.restart()
-	onLoopback := metadata.AppendToOutgoingContext(f.ctx, protocol.AcceptCompressionHeader, "zstd", protocol.LoopbackHeader, "true")
+	onLoopback := metadata.AppendToOutgoingContext(f.ctx, flightrpc.AcceptCompressionHeader, "zstd", flightrpc.LoopbackHeader, "true")
 	for name, want := range map[string]arrowbatch.Codec{"": arrowbatch.None, "zstd": arrowbatch.Zstd, "lz4": arrowbatch.LZ4} {
 		_, err := f.AlterTable(f.ctx, "trips", protocol.Alteration{Compression: &name})
 		require.NoError(t, err)
@@ -170,7 +171,7 @@ func TestTable_AnyNodeTakesBytePlanesAndSendsEachReaderWhatItAccepts(t *testing.
 			alsoAccepts string
 			want        arrowbatch.Codec
 		}{{"lz4", none}, {"zstd", zstd}, {"planes", planes}} {
-			ctx = metadata.AppendToOutgoingContext(ctx, protocol.AcceptCompressionHeader, reader.alsoAccepts)
+			ctx = metadata.AppendToOutgoingContext(ctx, flightrpc.AcceptCompressionHeader, reader.alsoAccepts)
 			require.Equal(t, slices.Repeat([]arrowbatch.Codec{reader.want}, 4), f.tripCodecsWith(ctx, table.Buckets[0].Bucket))
 		}
 	}

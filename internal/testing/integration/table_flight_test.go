@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/metadata"
 
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/node/nodetest"
 	"github.com/tidemark-io/tidemark/tableclient"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -100,7 +101,7 @@ func TestTable_WritersAndKafkaProducersShareOneAllocator(t *testing.T) {
 		require.NoError(t, err)
 		result, err := stream.Recv()
 		require.NoError(t, err)
-		var writer protocol.Writer
+		var writer flightrpc.Writer
 		require.NoError(t, json.Unmarshal(result.Body, &writer))
 		producer, err := kmsg.NewPtrInitProducerIDRequest().RequestWith(f.ctx, kafka)
 		require.NoError(t, err)
@@ -125,13 +126,13 @@ func TestTable_HealthAndTheAppliedIndex(t *testing.T) {
 	f := startTables(t)
 	var header metadata.MD
 	check := func(index string) error {
-		ctx := metadata.AppendToOutgoingContext(f.ctx, protocol.MinAppliedIndexHeader, index)
+		ctx := metadata.AppendToOutgoingContext(f.ctx, flightrpc.MinAppliedIndexHeader, index)
 		reply, err := grpc_health_v1.NewHealthClient(f.conn).Check(ctx, &grpc_health_v1.HealthCheckRequest{}, grpc.Header(&header))
 		require.True(t, err != nil || reply.Status == grpc_health_v1.HealthCheckResponse_SERVING)
 		return err
 	}
 	require.NoError(t, check("0"))
-	require.NoError(t, check(header[protocol.AppliedIndexHeader][0]))
+	require.NoError(t, check(header[flightrpc.AppliedIndexHeader][0]))
 	requireStatus(t, check("x"), codes.InvalidArgument, "not a number")
 }
 

@@ -25,11 +25,11 @@ var keyedByDay = protocol.Options{Buckets: 4, PartitionBy: []string{"day"}, Prim
 
 // addDays creates empty partitions, which costs far less than writing to them.
 func (f *tableFixture) addDays(from, to int) {
-	body := protocol.NamedPartitions{Named: protocol.Named{Name: "t"}}
+	body := flightrpc.NamedPartitions{Named: protocol.Named{Name: "t"}}
 	for day := from; day < to; day++ {
 		body.Keys = append(body.Keys, fmt.Sprint("day=", day))
 	}
-	stream, err := f.plain.DoAction(f.ctx, &flight.Action{Type: protocol.ActionCreatePartitions, Body: flightrpc.JSON(body)})
+	stream, err := f.plain.DoAction(f.ctx, &flight.Action{Type: flightrpc.ActionCreatePartitions, Body: flightrpc.JSON(body)})
 	require.NoError(f.t, err)
 	_, err = stream.Recv()
 	require.NoError(f.t, err)

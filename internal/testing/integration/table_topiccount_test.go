@@ -13,15 +13,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/node/nodetest"
 	"github.com/tidemark-io/tidemark/tableclient"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-func (f *tableFixture) countRows(topic string, selection protocol.Selection) (counted protocol.Counted) {
-	body, err := json.Marshal(protocol.CountRows{Named: protocol.Named{Name: "kafka." + topic}, Selection: selection})
+func (f *tableFixture) countRows(topic string, selection flightrpc.Selection) (counted protocol.Counted) {
+	body, err := json.Marshal(flightrpc.CountRows{Named: protocol.Named{Name: "kafka." + topic}, Selection: selection})
 	require.NoError(f.t, err)
-	stream, err := f.plain.DoAction(f.ctx, &flight.Action{Type: protocol.ActionCountRows, Body: body})
+	stream, err := f.plain.DoAction(f.ctx, &flight.Action{Type: flightrpc.ActionCountRows, Body: body})
 	require.NoError(f.t, err)
 	result, err := stream.Recv()
 	require.NoError(f.t, err)
@@ -40,7 +41,7 @@ func (f *tableFixture) requireCounts(topic string, rows int, end int64) {
 		offsets = strings.Fields(f.next(r, -1))
 		return len(offsets) == rows
 	}, patience, poll)
-	whole := f.countRows(topic, protocol.Selection{})
+	whole := f.countRows(topic, flightrpc.Selection{})
 	require.EqualValues(f.t, rows, whole.Rows)
 	require.Zero(f.t, whole.RowsRead)
 	for from := range end {
@@ -51,7 +52,7 @@ func (f *tableFixture) requireCounts(topic string, rows int, end int64) {
 					want++
 				}
 			}
-			require.Equal(f.t, want, f.countRows(topic, protocol.Selection{Offset: &from, To: &to}).Rows, "%s from %d to %d", topic, from, to)
+			require.Equal(f.t, want, f.countRows(topic, flightrpc.Selection{Offset: &from, To: &to}).Rows, "%s from %d to %d", topic, from, to)
 		}
 	}
 }

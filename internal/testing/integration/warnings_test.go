@@ -394,8 +394,8 @@ func TestWarnings_AChangelogDoesNotReachBackBeforeARebuild(t *testing.T) {
 			require.NoError(t, err)
 			bucket := table.Buckets[0].Bucket
 			require.Equal(t, got, warningsOf(r.ctx, func(ctx context.Context) { r.must(r.tables.OffsetForTime(ctx, bucket, at)) }))
-			for _, selection := range []protocol.Selection{{Timestamp: new(at.UnixMilli())}, {ToTimestamp: new(at.UnixMilli())}} {
-				stream, err := raw.DoGet(r.ctx, &flight.Ticket{Ticket: flightrpc.JSON(protocol.Scan{Op: protocol.OpScan, Bucket: bucket, Selection: selection})})
+			for _, selection := range []flightrpc.Selection{{Timestamp: new(at.UnixMilli())}, {ToTimestamp: new(at.UnixMilli())}} {
+				stream, err := raw.DoGet(r.ctx, &flight.Ticket{Ticket: flightrpc.JSON(flightrpc.Scan{Op: flightrpc.OpScan, Bucket: bucket, Selection: selection})})
 				require.NoError(t, err)
 				batches, err := flight.NewRecordReader(stream)
 				require.NoError(t, err)

@@ -9,15 +9,15 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/engine/lake/laketypes"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/objstore"
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // This file serves clients that read the Parquet files themselves.
 
 // LogFiles returns the files that have the rows of a log table's bucket from start to [Table.Offset]. complete is false if some of
 // those rows are lost, or if the bucket [Table.AwaitsTrim].
-func (t *Table) LogFiles(b Bucket, start int64) (files []protocol.DataFile, complete bool) {
+func (t *Table) LogFiles(b Bucket, start int64) (files []flightrpc.DataFile, complete bool) {
 	if t.AwaitsTrim(b, start) {
 		return nil, false
 	}
@@ -30,7 +30,7 @@ func (t *Table) LogFiles(b Bucket, start int64) (files []protocol.DataFile, comp
 			return nil, false
 		}
 		for _, f := range r.files {
-			file := protocol.DataFile{LakeFile: f.entry.described(), Skip: next - f.entry.offset}
+			file := flightrpc.DataFile{LakeFile: f.entry.described(), Skip: next - f.entry.offset}
 			if r.isSorted() {
 				file = f.withDeletes()
 			}
@@ -50,34 +50,34 @@ func (t *Table) AwaitsTrim(b Bucket, start int64) bool {
 }
 
 // KeyedFiles returns the files of a primary-key table's bucket, or the shared ones of a partition.
-func (t *Table) KeyedFiles(b Bucket) (files []protocol.DataFile) {
+func (t *Table) KeyedFiles(b Bucket) (files []flightrpc.DataFile) {
 	for _, f := range t.files[b] {
 		files = append(files, f.withDeletes())
 	}
 	return files
 }
 
-func (f *dataFile) withDeletes() protocol.DataFile {
-	file := protocol.DataFile{LakeFile: f.entry.described()}
+func (f *dataFile) withDeletes() flightrpc.DataFile {
+	file := flightrpc.DataFile{LakeFile: f.entry.described()}
 	for _, d := range f.deletes {
 		file.Deletes = append(file.Deletes, d.described())
 	}
 	return file
 }
 
-func (e *entry) described() protocol.LakeFile {
-	return protocol.LakeFile{Name: e.name, Bytes: e.bytes, Rows: e.rows}
+func (e *entry) described() flightrpc.LakeFile {
+	return flightrpc.LakeFile{Name: e.name, Bytes: e.bytes, Rows: e.rows}
 }
 
 // FileColumns finds each column of the newest schema in the files of a table that does not [Table.NeedsRewrite].
-func FileColumns(def Definition) ([]protocol.FileColumn, error) {
+func FileColumns(def Definition) ([]flightrpc.FileColumn, error) {
 	newest := def.newest()
 	mapping, err := laketypes.New(newest)
 	if err != nil {
 		return nil, err
 	}
 	stored := fieldsByID(mapping.Stored())
-	columns := make([]protocol.FileColumn, len(newest.Fields))
+	columns := make([]flightrpc.FileColumn, len(newest.Fields))
 	for i, id := range newest.Fields {
 		id = newest.LakeID(id)
 		if _, exists := stored[id]; exists {
@@ -88,7 +88,7 @@ func FileColumns(def Definition) ([]protocol.FileColumn, error) {
 			columns[i].ExactID = id + laketypes.HiddenIDs
 		}
 	}
-	mayDiffer := func(c protocol.FileColumn) bool {
+	mayDiffer := func(c flightrpc.FileColumn) bool {
 		return c.ExactID != 0 || (c.FieldID != 0 && arrow.IsNested(stored[c.FieldID].Type.ID()))
 	}
 	if !slices.ContainsFunc(columns, mayDiffer) {

@@ -33,12 +33,12 @@ const (
 // ActionTimeout bounds an action. It is long for those that may have to read a whole table or bucket.
 func ActionTimeout(name string) time.Duration {
 	switch name {
-	case protocol.ActionAlterTable, protocol.ActionCountRows, protocol.ActionSyncTable, protocol.ActionWriteLake:
+	case ActionAlterTable, ActionCountRows, ActionSyncTable, ActionWriteLake:
 		return time.Hour
-	case protocol.ActionCheckRebuild, protocol.ActionCheckIngestionRebuild, protocol.ActionRepairTable, protocol.ActionRepairBucket,
-		protocol.ActionPurgeTable, protocol.ActionPurgePart:
+	case ActionCheckRebuild, ActionCheckIngestionRebuild, ActionRepairTable, ActionRepairBucket,
+		ActionPurgeTable, ActionPurgePart:
 		return 24 * time.Hour
-	case protocol.ActionCreateView, protocol.ActionCheckView, protocol.ActionAlterView, protocol.ActionVerifyView, protocol.ActionAwaitView:
+	case ActionCreateView, ActionCheckView, ActionAlterView, ActionVerifyView, ActionAwaitView:
 		return 24 * time.Hour // they wait for SQL workers, whose statements have a limit of their own
 	}
 	return CallTimeout
@@ -123,7 +123,7 @@ type Conn struct {
 }
 
 func (c *Conn) withIndex(ctx context.Context) context.Context {
-	return metadata.AppendToOutgoingContext(ctx, protocol.MinAppliedIndexHeader, strconv.FormatUint(c.pool.index.Load(), 10))
+	return metadata.AppendToOutgoingContext(ctx, MinAppliedIndexHeader, strconv.FormatUint(c.pool.index.Load(), 10))
 }
 
 // Action runs an action and decodes its result, unless that is nil.
@@ -135,8 +135,8 @@ func (c *Conn) Action(ctx context.Context, name string, body, result any) error 
 		return err
 	}
 	reply, err := stream.Recv()
-	if header, _ := stream.Header(); len(header[protocol.AppliedIndexHeader]) > 0 {
-		index, _ := strconv.ParseUint(header[protocol.AppliedIndexHeader][0], 10, 64)
+	if header, _ := stream.Header(); len(header[AppliedIndexHeader]) > 0 {
+		index, _ := strconv.ParseUint(header[AppliedIndexHeader][0], 10, 64)
 		c.pool.Observe(index)
 	}
 	if err != nil {
@@ -175,7 +175,7 @@ func (c *Conn) StreamAction(ctx context.Context, name string, body any, receive 
 }
 
 // Scan starts a scan or tail, which ends with ctx. Its batches may have byte planes.
-func (c *Conn) Scan(ctx context.Context, ticket protocol.Scan) (flight.DataStreamReader, error) {
-	ctx = metadata.AppendToOutgoingContext(ctx, protocol.AcceptCompressionHeader, "zstd", protocol.AcceptCompressionHeader, "planes")
+func (c *Conn) Scan(ctx context.Context, ticket Scan) (flight.DataStreamReader, error) {
+	ctx = metadata.AppendToOutgoingContext(ctx, AcceptCompressionHeader, "zstd", AcceptCompressionHeader, "planes")
 	return c.flight.DoGet(c.withIndex(ctx), &flight.Ticket{Ticket: JSON(ticket)})
 }

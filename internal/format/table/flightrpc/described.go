@@ -17,7 +17,7 @@ type DescribeTable struct {
 // ActionFindPartitions takes [FindPartitions] and returns [FoundPartitions].
 const ActionFindPartitions = "find_partitions"
 
-// FindPartitions asks for at most [protocol.MaxPartitionKeys] partitions. It names the table by its id, which a rename or a rebuild
+// FindPartitions asks for at most [MaxPartitionKeys] partitions. It names the table by its id, which a rename or a rebuild
 // does not give to another.
 type FindPartitions struct {
 	Table uint64   `json:"table"`

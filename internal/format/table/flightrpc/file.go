@@ -7,12 +7,10 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/flight"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
-
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // ReadFile fills p, which has the ticket's length, with a range of a lake's file.
-func (c *Conn) ReadFile(ctx context.Context, ticket protocol.ReadFile, p []byte) error {
+func (c *Conn) ReadFile(ctx context.Context, ticket ReadFile, p []byte) error {
 	ctx, cancel := context.WithTimeout(ctx, CallTimeout)
 	defer cancel()
 	stream, err := c.flight.DoGet(c.withIndex(ctx), &flight.Ticket{Ticket: JSON(ticket)})

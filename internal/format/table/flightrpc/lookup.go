@@ -11,7 +11,6 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 const maxIdleLookups = 64
@@ -30,7 +29,7 @@ type LookupLimit struct {
 }
 
 // Lookup returns the rows of keys, which have plain types. If maxBytes is positive, the server refuses a larger result.
-func (c *Conn) Lookup(ctx context.Context, command protocol.Lookup, keys arrow.RecordBatch, maxBytes int) (arrow.RecordBatch, error) {
+func (c *Conn) Lookup(ctx context.Context, command Lookup, keys arrow.RecordBatch, maxBytes int) (arrow.RecordBatch, error) {
 	m, err := arrowbatch.NewMessage(keys, arrowbatch.None)
 	if err != nil {
 		return nil, err

@@ -12,8 +12,6 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
-
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 var errNoReply = status.Error(codes.Unavailable, "the server did not reply")
@@ -56,7 +54,7 @@ func (e *exchange) Close() { e.cancel(nil) }
 // PutStream appends to one bucket. One goroutine may send while another reads acknowledgements.
 type PutStream struct{ exchange }
 
-// Put starts a stream of appends, which ends with ctx or Close. command is a [protocol.Put] or a [protocol.CheckRows].
+// Put starts a stream of appends, which ends with ctx or Close. command is a [Put] or a [CheckRows].
 func (c *Conn) Put(ctx context.Context, command any, schema *arrow.Schema) (_ *PutStream, err error) {
 	s := &PutStream{}
 	s.ctx, s.cancel = context.WithCancelCause(ctx)
@@ -69,7 +67,7 @@ func (c *Conn) Put(ctx context.Context, command any, schema *arrow.Schema) (_ *P
 }
 
 // Ack waits for the acknowledgement of the oldest batch that has none yet.
-func (s *PutStream) Ack() (ack protocol.Appended, err error) {
+func (s *PutStream) Ack() (ack Appended, err error) {
 	var result flight.PutResult
 	if err := s.receive(&result); err != nil {
 		return ack, err

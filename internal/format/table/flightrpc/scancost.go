@@ -9,7 +9,7 @@ const bytesPerOffset = 16
 type ScanCost struct{ next int64 }
 
 // NewScanCost returns the estimate for a ticket of one bucket.
-func NewScanCost(ticket protocol.Scan) *ScanCost {
+func NewScanCost(ticket Scan) *ScanCost {
 	if ticket.Offset == nil {
 		return &ScanCost{}
 	}

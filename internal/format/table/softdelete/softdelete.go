@@ -18,6 +18,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/rowcodec"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -114,14 +115,14 @@ func MarkAll(rows arrow.RecordBatch, timeMs int64) arrow.RecordBatch {
 	return withTimes(rows, slices.Repeat([]Change{{Kind: Delete, TimeMs: timeMs}}, int(rows.NumRows())))
 }
 
-// Encode turns the deletes that have a time into updates of that alone. changes and omitted are as in protocol.PutBatch, where a
+// Encode turns the deletes that have a time into updates of that alone. changes and omitted are as in flightrpc.PutBatch, where a
 // delete omits every column, and are changed in place.
 func Encode(rows arrow.RecordBatch, changes, omitted []byte) {
 	if !rows.Schema().HasField(Column) {
 		return
 	}
 	at := rows.Schema().FieldIndices(Column)[0]
-	width := protocol.OmittedBytes(int(rows.NumCols()))
+	width := flightrpc.OmittedBytes(int(rows.NumCols()))
 	for row, change := range changes {
 		if change == arrowbatch.Delete && rows.Column(at).IsValid(row) {
 			changes[row] = arrowbatch.Insert

@@ -13,8 +13,8 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/rowcodec"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/format/table/softdelete"
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // Batch is the rows that records make in a table, in the order of the records.
@@ -252,10 +252,10 @@ func (a *assembly) inOrder() (Part, error) {
 	return all.take(order)
 }
 
-// Changes returns the change types and the omitted columns of rows for a primary-key table, as protocol.PutBatch has them. A delete
+// Changes returns the change types and the omitted columns of rows for a primary-key table, as flightrpc.PutBatch has them. A delete
 // omits all but the key.
 func (c *Converter) Changes(rows arrow.RecordBatch, deleted func(row int) bool) (changes, omitted []byte) {
-	n, width := int(rows.NumRows()), protocol.OmittedBytes(int(rows.NumCols()))
+	n, width := int(rows.NumRows()), flightrpc.OmittedBytes(int(rows.NumCols()))
 	changes, omitted = make([]byte, n), make([]byte, n*width)
 	for row := range n {
 		changes[row] = arrowbatch.Insert

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/rowcodec"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/format/table/routing"
 	"github.com/tidemark-io/tidemark/internal/job/rowscan"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
@@ -55,7 +56,7 @@ func (c *changelog) readAll(ctx context.Context) error {
 			return err
 		}
 		c.read[to] = readPosition{bucket: bucket.String(), next: state.HighWatermark}
-		err = c.scan(ctx, c.table, bucket, protocol.Selection{Timestamp: new(c.sinceMs())}, func(rows arrow.RecordBatch, b tableservice.Batch) (bool, error) {
+		err = c.scan(ctx, c.table, bucket, flightrpc.Selection{Timestamp: new(c.sinceMs())}, func(rows arrow.RecordBatch, b tableservice.Batch) (bool, error) {
 			c.show(rows, b, false)
 			return true, nil
 		})
@@ -91,7 +92,7 @@ func (c *changelog) readOn(ctx context.Context, written []routing.Target) error 
 			from = c.read[to].next
 		}
 		c.read[to] = readPosition{bucket: bucket.String(), next: state.HighWatermark}
-		err = c.scan(ctx, c.table, bucket, protocol.Selection{Offset: new(max(from, state.LogStart))}, func(rows arrow.RecordBatch, b tableservice.Batch) (bool, error) {
+		err = c.scan(ctx, c.table, bucket, flightrpc.Selection{Offset: new(max(from, state.LogStart))}, func(rows arrow.RecordBatch, b tableservice.Batch) (bool, error) {
 			c.show(rows, b, true)
 			return true, nil
 		})
@@ -125,9 +126,9 @@ func (c *changelog) eachBucket(ctx context.Context, table *tablecatalog.Table, v
 }
 
 // scan reads the keys of a bucket's selected changes, with the source of each batch.
-func (c *changelog) scan(ctx context.Context, table *tablecatalog.Table, bucket protocol.Bucket, selection protocol.Selection, visit rowscan.Visitor) error {
+func (c *changelog) scan(ctx context.Context, table *tablecatalog.Table, bucket protocol.Bucket, selection flightrpc.Selection, visit rowscan.Visitor) error {
 	selection.Columns = table.Options.PrimaryKey
-	ticket := protocol.Scan{Op: protocol.OpScan, Bucket: bucket, Selection: selection, MaxBytes: -1, SchemaID: new(table.Newest().ID), MarkSource: true}
+	ticket := flightrpc.Scan{Op: flightrpc.OpScan, Bucket: bucket, Selection: selection, MaxBytes: -1, SchemaID: new(table.Newest().ID), MarkSource: true}
 	return rowscan.Bucket(ctx, c.job.Errors.Tables, ticket, nil, visit)
 }
 
@@ -139,7 +140,7 @@ func (c *changelog) trimmedUntil(ctx context.Context, table *tablecatalog.Table,
 	}
 	// The first change that is left can be a closer bound than the leader's, after a restart.
 	until := cmp.Or(state.TrimmedMs, c.job.NowMs())
-	err = c.scan(ctx, table, bucket, protocol.Selection{Offset: &state.LogStart}, func(rows arrow.RecordBatch, b tableservice.Batch) (bool, error) {
+	err = c.scan(ctx, table, bucket, flightrpc.Selection{Offset: &state.LogStart}, func(rows arrow.RecordBatch, b tableservice.Batch) (bool, error) {
 		if rows.NumRows() > 0 {
 			until = min(until, b.Info.CommitTimestamp)
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/job/ingest/reason"
 	testsweep "github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -113,7 +114,7 @@ func (m *model) replayAndCheck() {
 	}
 	var logged []int64
 	var changes, upsertsThatLeft int64
-	m.scan(protocol.Scan{Selection: protocol.Selection{Offset: new(int64)}, MarkSource: true}, func(_, id int64, change byte, source uint64) {
+	m.scan(flightrpc.Scan{Selection: flightrpc.Selection{Offset: new(int64)}, MarkSource: true}, func(_, id int64, change byte, source uint64) {
 		if change == arrowbatch.UpdateBefore {
 			return
 		}

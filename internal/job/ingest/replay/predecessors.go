@@ -6,6 +6,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/format/table/routing"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
@@ -45,7 +46,7 @@ func (c *changelog) readPredecessor(ctx context.Context, p protocol.Predecessor)
 		return err
 	}
 	return c.eachBucket(ctx, table, func(ctx context.Context, _ routing.Target, bucket protocol.Bucket) error {
-		err := c.scan(ctx, table, bucket, protocol.Selection{Timestamp: new(c.sinceMs())}, func(rows arrow.RecordBatch, b tableservice.Batch) (bool, error) {
+		err := c.scan(ctx, table, bucket, flightrpc.Selection{Timestamp: new(c.sinceMs())}, func(rows arrow.RecordBatch, b tableservice.Batch) (bool, error) {
 			if rows.NumRows() > 0 && c.isForeign(b.Info.Source) {
 				c.sawGap(b.Info.CommitTimestamp)
 			}

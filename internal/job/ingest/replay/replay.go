@@ -16,11 +16,11 @@ import (
 	"context"
 	"slices"
 
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/format/table/routing"
 	"github.com/tidemark-io/tidemark/internal/job/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/job/ingest/reason"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // maxSweepRows bounds the rows of the errors table whose keys a replay holds in memory. It reads the topic once for each such sweep.
@@ -122,7 +122,7 @@ func (j *Job) prepare(ctx context.Context) (State, error) {
 
 // adopt moves the errors of a former run that were never read again into the old run.
 func (j *Job) adopt(ctx context.Context, former FormerRun) error {
-	return j.Errors.rows(ctx, former.Run, protocol.Selection{}, func(rows []Row) error {
+	return j.Errors.rows(ctx, former.Run, flightrpc.Selection{}, func(rows []Row) error {
 		rows = slices.DeleteFunc(rows, func(row Row) bool { return !positionOf(&row.Record).IsBelow(former.Below) })
 		if err := j.Errors.Write(ctx, j.State.From, rows); err != nil {
 			return err
@@ -148,7 +148,7 @@ func (j *Job) finish(ctx context.Context) (State, error) {
 
 // nextRows visits the first rows that the old run still has. All records to replay come from here.
 func (j *Job) nextRows(ctx context.Context, visit func([]Row) error) error {
-	return j.Errors.rows(ctx, j.State.From, protocol.Selection{Limit: new(cmp.Or(j.sweepRows, maxSweepRows))}, func(rows []Row) error {
+	return j.Errors.rows(ctx, j.State.From, flightrpc.Selection{Limit: new(cmp.Or(j.sweepRows, maxSweepRows))}, func(rows []Row) error {
 		records := recordsOf(rows)
 		for len(rows) > 0 {
 			count, err := j.Ingestion.Restore(ctx, records)

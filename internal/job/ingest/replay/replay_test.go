@@ -5,6 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/job/ingest/reason"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -100,7 +101,7 @@ func TestAnErrorsTableOfAnEarlierReleaseGainsCodes(t *testing.T) {
 		texts := withoutCode(r.errors.encode(r.state.Run, []Row{{Record: *old.record, Reason: reason.Newf(reason.DoesNotFit, "too wide")}}))
 		_, err = r.node.Catalog.Create(r.ctx, "t_errors", texts.Schema(), protocol.Options{PrimaryKey: primaryKey, Merge: protocol.MergeFirst})
 		require.NoError(t, err)
-		require.NoError(t, r.errors.put(r.ctx, "t_errors", protocol.Put{}, texts))
+		require.NoError(t, r.errors.put(r.ctx, "t_errors", flightrpc.Put{}, texts))
 		require.False(t, hasColumn())
 		coded := r.produce(0, event{key: 2})
 		unknown := reason.Newf(reason.UnknownValue, "in any words")
@@ -109,7 +110,7 @@ func TestAnErrorsTableOfAnEarlierReleaseGainsCodes(t *testing.T) {
 		require.Equal(t, map[*event]reason.Reason{old: {Code: reason.DoesNotFit, Text: "too wide"}, coded: unknown}, r.kept(r.state.Run))
 
 		// A user's change of the table stops neither writes nor replays.
-		drop := protocol.AlterTable{Named: protocol.Named{Name: "t_errors"}, Alteration: protocol.Alteration{Drop: []string{codeColumn}}}
+		drop := flightrpc.AlterTable{Named: protocol.Named{Name: "t_errors"}, Alteration: protocol.Alteration{Drop: []string{codeColumn}}}
 		_, err = r.errors.Tables.DDL.AlterTable(r.ctx, drop)
 		require.NoError(t, err)
 		r.produce(0, event{key: 3, width: 2})
@@ -122,9 +123,9 @@ func TestAConditionalWriteNeedsASourceAndAPrimaryKey(t *testing.T) {
 	for _, options := range []protocol.Options{keyed, {Buckets: 1}} {
 		withRig(t, options, func(r *rig) {
 			e := r.produce(0, event{key: 1, width: 1})
-			w, err := r.errors.Tables.Writes.OpenWriter(r.ctx, protocol.Put{Op: protocol.OpAppend, Bucket: new(r.bucket())}, rowSchema, tableservice.WriterOptions{})
+			w, err := r.errors.Tables.Writes.OpenWriter(r.ctx, flightrpc.Put{Op: flightrpc.OpAppend, Bucket: new(r.bucket())}, rowSchema, tableservice.WriterOptions{})
 			require.NoError(t, err)
-			refusals := []error{w.Write(r.ctx, tableservice.Input{Rows: r.rowsOf([]*event{e}), PutBatch: protocol.PutBatch{UnchangedSince: new(int64)}})}
+			refusals := []error{w.Write(r.ctx, tableservice.Input{Rows: r.rowsOf([]*event{e}), PutBatch: flightrpc.PutBatch{UnchangedSince: new(int64)}})}
 			_ = w.Close() // it may repeat the refusal
 			if !r.table.Keyed() {
 				refusals = append(refusals, r.append(r.ctx, ingestionSource, []*event{e}, new(int64)))

@@ -17,6 +17,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch/arrowtest"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/format/table/routing"
 	"github.com/tidemark-io/tidemark/internal/job/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/job/ingest/reason"
@@ -136,7 +137,7 @@ func (r *rig) produce(partition int32, e event) *event {
 
 // overwrite changes a key as another writer.
 func (r *rig) overwrite(e event) {
-	command := protocol.Put{Op: protocol.OpAppendTable, Path: []string{"t"}, Delete: e.deletes}
+	command := flightrpc.Put{Op: flightrpc.OpAppendTable, Path: []string{"t"}, Delete: e.deletes}
 	rows := r.rowsOf([]*event{r.add(e)})
 	if e.deletes {
 		rows = arrowtest.Rows(r.t, arrowtest.Schema("k int64"), fmt.Sprintf("[%d]", e.key))
@@ -209,7 +210,7 @@ func (r *rig) replay() protocol.IngestionReplay {
 // kept returns the reason of each event in a run.
 func (r *rig) kept(run uint64) map[*event]reason.Reason {
 	reasons := map[*event]reason.Reason{}
-	require.NoError(r.t, r.errors.rows(r.ctx, run, protocol.Selection{}, func(rows []Row) error {
+	require.NoError(r.t, r.errors.rows(r.ctx, run, flightrpc.Selection{}, func(rows []Row) error {
 		for _, row := range rows {
 			reasons[r.byPosition[positionOf(&row.Record)]] = row.Reason
 		}
@@ -220,8 +221,8 @@ func (r *rig) kept(run uint64) map[*event]reason.Reason {
 
 func (r *rig) bucket() protocol.Bucket { return protocol.Bucket{Table: uint64(r.table.ID)} }
 
-func (r *rig) scan(ticket protocol.Scan, visit func(key, id int64, change byte, source uint64)) {
-	ticket.Op, ticket.Bucket, ticket.MaxBytes = protocol.OpScan, r.bucket(), -1
+func (r *rig) scan(ticket flightrpc.Scan, visit func(key, id int64, change byte, source uint64)) {
+	ticket.Op, ticket.Bucket, ticket.MaxBytes = flightrpc.OpScan, r.bucket(), -1
 	require.NoError(r.t, rowscan.Bucket(r.ctx, r.errors.Tables, ticket, nil, func(rows arrow.RecordBatch, b tableservice.Batch) (bool, error) {
 		for row := range int(rows.NumRows()) {
 			change := arrowbatch.Append
@@ -237,7 +238,7 @@ func (r *rig) scan(ticket protocol.Scan, visit func(key, id int64, change byte, 
 // rows returns the id in the row of each key.
 func (r *rig) rows() map[int64]int64 {
 	rows := map[int64]int64{}
-	r.scan(protocol.Scan{Snapshot: true}, func(key, id int64, _ byte, _ uint64) { rows[key] = id })
+	r.scan(flightrpc.Scan{Snapshot: true}, func(key, id int64, _ byte, _ uint64) { rows[key] = id })
 	return rows
 }
 

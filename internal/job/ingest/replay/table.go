@@ -12,6 +12,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/apache/arrow-go/v18/arrow/memory"
 
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/job/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/job/ingest/reason"
 	"github.com/tidemark-io/tidemark/internal/job/rowscan"
@@ -90,7 +91,7 @@ func (e ErrorsTable) Write(ctx context.Context, run uint64, rows []Row) error {
 				batch = withoutCode(batch)
 			}
 		}
-		err = e.put(ctx, name, protocol.Put{SchemaID: &schemaID}, batch)
+		err = e.put(ctx, name, flightrpc.Put{SchemaID: &schemaID}, batch)
 	}
 	if err != nil {
 		return fmt.Errorf("writing to table %q: %w", name, err)
@@ -123,7 +124,7 @@ func (e ErrorsTable) open(ctx context.Context, name string, batch arrow.RecordBa
 		return nil, err
 	}
 	added := arrow.NewSchema([]arrow.Field{{Name: codeColumn, Type: arrow.BinaryTypes.String, Nullable: true}}, nil)
-	_, err = e.Tables.DDL.AlterTable(auth.WithoutSession(ctx), protocol.AlterTable{Named: named, Alteration: protocol.Alteration{Add: protocol.Schema{Schema: added}}})
+	_, err = e.Tables.DDL.AlterTable(auth.WithoutSession(ctx), flightrpc.AlterTable{Named: named, Alteration: protocol.Alteration{Add: protocol.Schema{Schema: added}}})
 	if err != nil && tableservice.KindOf(err) != tableservice.Invalid { // another writer may have been first
 		return nil, err
 	}
@@ -135,8 +136,8 @@ func hasCodes(schema *arrow.Schema) bool {
 	return found && fields[0].Type.ID() == arrow.STRING
 }
 
-func (e ErrorsTable) put(ctx context.Context, name string, command protocol.Put, batch arrow.RecordBatch) error {
-	command.Op = protocol.OpAppendTable
+func (e ErrorsTable) put(ctx context.Context, name string, command flightrpc.Put, batch arrow.RecordBatch) error {
+	command.Op = flightrpc.OpAppendTable
 	command.Path = []string{name}
 	writer, err := e.Tables.Writes.OpenWriter(ctx, command, batch.Schema(), tableservice.WriterOptions{})
 	if err != nil {
@@ -237,7 +238,7 @@ func reasonsOf(batch arrow.RecordBatch) []reason.Reason {
 
 // Scan reads the rows of a run that a selection picks, in the order of their positions within each bucket. If it names columns,
 // that of the codes is added. A missing table has no rows.
-func (e ErrorsTable) Scan(ctx context.Context, run uint64, selection protocol.Selection, visit func(arrow.RecordBatch) error) error {
+func (e ErrorsTable) Scan(ctx context.Context, run uint64, selection flightrpc.Selection, visit func(arrow.RecordBatch) error) error {
 	t, err := e.Catalog.Table(e.Name())
 	if errors.Is(err, tablecatalog.ErrNotFound) || (err == nil && !IsErrorsTable(t)) {
 		return nil
@@ -250,7 +251,7 @@ func (e ErrorsTable) Scan(ctx context.Context, run uint64, selection protocol.Se
 	}
 	selection.Filter = fmt.Sprintf(`"run" = '%s' AND (%s)`, runText(run), cmp.Or(selection.Filter, `"offset" >= 0`))
 	for bucket := range t.Buckets {
-		ticket := protocol.Scan{Op: protocol.OpScan, Bucket: protocol.Bucket{Table: uint64(t.ID), Bucket: bucket}, Selection: selection, Snapshot: true, MaxBytes: -1}
+		ticket := flightrpc.Scan{Op: flightrpc.OpScan, Bucket: protocol.Bucket{Table: uint64(t.ID), Bucket: bucket}, Selection: selection, Snapshot: true, MaxBytes: -1}
 		var visitErr error // it is not the table's fault, and a relayed scan would not keep its type
 		err := rowscan.Bucket(auth.WithoutSession(ctx), e.Tables, ticket, nil, func(batch arrow.RecordBatch, _ tableservice.Batch) (bool, error) {
 			if batch.NumRows() > 0 {
@@ -269,7 +270,7 @@ func (e ErrorsTable) Scan(ctx context.Context, run uint64, selection protocol.Se
 }
 
 // rows visits whole rows in batches.
-func (e ErrorsTable) rows(ctx context.Context, run uint64, selection protocol.Selection, visit func([]Row) error) error {
+func (e ErrorsTable) rows(ctx context.Context, run uint64, selection flightrpc.Selection, visit func([]Row) error) error {
 	return e.Scan(ctx, run, selection, func(batch arrow.RecordBatch) error {
 		reasons := reasonsOf(batch)
 		rows := make([]Row, len(reasons))
@@ -285,7 +286,7 @@ func (e ErrorsTable) rows(ctx context.Context, run uint64, selection protocol.Se
 
 // Rows visits the rows of a run, in the order of their positions. They are valid only during the visit.
 func (e ErrorsTable) Rows(ctx context.Context, run uint64, visit func([]Row) error) error {
-	return e.rows(ctx, run, protocol.Selection{}, visit)
+	return e.rows(ctx, run, flightrpc.Selection{}, visit)
 }
 
 // Positions visits the position and the code of each row of a run.
@@ -295,7 +296,7 @@ func (e ErrorsTable) Positions(ctx context.Context, run uint64, visit func(Posit
 
 // Reasons is [ErrorsTable.Positions] with the whole reason.
 func (e ErrorsTable) Reasons(ctx context.Context, run uint64, visit func(Position, reason.Reason)) error {
-	return e.Scan(ctx, run, protocol.Selection{Columns: []string{"partition", "offset", "reason"}}, func(batch arrow.RecordBatch) error {
+	return e.Scan(ctx, run, flightrpc.Selection{Columns: []string{"partition", "offset", "reason"}}, func(batch arrow.RecordBatch) error {
 		partitions := column(batch, "partition").(*array.Int32)
 		offsets := column(batch, "offset").(*array.Int64)
 		for row, why := range reasonsOf(batch) {
@@ -308,7 +309,7 @@ func (e ErrorsTable) Reasons(ctx context.Context, run uint64, visit func(Positio
 // OffsetsFrom returns the offsets that a run has in a partition, from a position on.
 func (e ErrorsTable) OffsetsFrom(ctx context.Context, run uint64, from Position) (map[int64]bool, error) {
 	offsets := map[int64]bool{}
-	selection := protocol.Selection{Columns: []string{"offset"}, Filter: fmt.Sprintf(`"partition" = %d AND "offset" >= %d`, from.Partition, from.Offset)}
+	selection := flightrpc.Selection{Columns: []string{"offset"}, Filter: fmt.Sprintf(`"partition" = %d AND "offset" >= %d`, from.Partition, from.Offset)}
 	err := e.Scan(ctx, run, selection, func(batch arrow.RecordBatch) error {
 		for _, offset := range column(batch, "offset").(*array.Int64).Int64Values() {
 			offsets[offset] = true
@@ -324,7 +325,7 @@ func (e ErrorsTable) DeleteRun(ctx context.Context, run uint64) error {
 }
 
 func (e ErrorsTable) deleteWhere(ctx context.Context, run uint64, filter string) error {
-	return e.rows(ctx, run, protocol.Selection{Filter: filter}, func(rows []Row) error { return e.delete(ctx, run, rows) })
+	return e.rows(ctx, run, flightrpc.Selection{Filter: filter}, func(rows []Row) error { return e.delete(ctx, run, rows) })
 }
 
 func (e ErrorsTable) delete(ctx context.Context, run uint64, rows []Row) error {
@@ -337,7 +338,7 @@ func (e ErrorsTable) delete(ctx context.Context, run uint64, rows []Row) error {
 	keys := newBatchBuilder(rows)
 	keys.addConstant("run", runText(run))
 	keys.addParts("partition", "offset")
-	if err := e.put(ctx, name, protocol.Put{Delete: true}, keys.batch()); err != nil {
+	if err := e.put(ctx, name, flightrpc.Put{Delete: true}, keys.batch()); err != nil {
 		return fmt.Errorf("deleting from table %q: %w", name, err)
 	}
 	return nil

@@ -11,9 +11,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/engine/lake/laketest"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // filesByPartition counts the files of the current snapshot by their first partition value.
@@ -37,14 +37,14 @@ func TestALostFileHoldsUpOnlyTheMergesOfItsBucket(t *testing.T) {
 			r.write(fmt.Sprintf("[1,%d] [3,%d]", n, n))
 			r.sync()
 		}
-		require.NoError(r, r.DDL.DropPartition(r.ctx, protocol.NamedPartition{Named: tableT, Key: "day=2"}))
+		require.NoError(r, r.DDL.DropPartition(r.ctx, flightrpc.NamedPartition{Named: tableT, Key: "day=2"}))
 		r.pass(settle)
 		require.Equal(r, map[string]int{"1": 6, "3": 1}, r.filesByPartition())
 		require.Len(r, r.files(".parquet"), 6, "unused files are deleted")
 		require.Regexp(r, "^maintaining bucket 0 of partition day=1: "+lost+"[^\n]*$", r.sync().Error)
 		require.True(r, r.host.States()[0].Failing)
 
-		require.NoError(r, r.DDL.DropPartition(r.ctx, protocol.NamedPartition{Named: tableT, Key: "day=1"}))
+		require.NoError(r, r.DDL.DropPartition(r.ctx, flightrpc.NamedPartition{Named: tableT, Key: "day=1"}))
 		r.pass(settle)
 		require.Empty(r, r.status().Error)
 	})

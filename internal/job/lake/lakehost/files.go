@@ -9,13 +9,13 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/engine/lake/laketable"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/meta/lakestate"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 	"github.com/tidemark-io/tidemark/objstore"
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // holds has the versions of a lake whose files clients are reading. They are only in the owner's memory: a new owner deletes
@@ -91,7 +91,7 @@ func (s snapshot) End(id meta.BucketID) int64 { return s.lake.Offset(bucketOf(id
 
 func (s snapshot) RequestRound() { s.owner.loads.join(s.owner.rouse) }
 
-func (s snapshot) Columns(t *tablecatalog.Table) ([]protocol.FileColumn, error) {
+func (s snapshot) Columns(t *tablecatalog.Table) ([]flightrpc.FileColumn, error) {
 	definition := definitionOf(t)
 	if s.lake.NeedsRewrite(definition) {
 		s.RequestRound() // until then the table is read without its files
@@ -100,14 +100,14 @@ func (s snapshot) Columns(t *tablecatalog.Table) ([]protocol.FileColumn, error) 
 	return laketable.FileColumns(definition)
 }
 
-func (s snapshot) LogFiles(id meta.BucketID, start int64) ([]protocol.DataFile, bool) {
+func (s snapshot) LogFiles(id meta.BucketID, start int64) ([]flightrpc.DataFile, bool) {
 	if s.lake.AwaitsTrim(bucketOf(id), start) { // until then the table is read without its files
 		s.RequestRound()
 	}
 	return s.lake.LogFiles(bucketOf(id), start)
 }
 
-func (s snapshot) KeyedFiles(id meta.BucketID) []protocol.DataFile {
+func (s snapshot) KeyedFiles(id meta.BucketID) []flightrpc.DataFile {
 	files := s.lake.KeyedFiles(bucketOf(id))
 	if id.Bucket == 0 {
 		files = append(files, s.lake.KeyedFiles(bucketOf(id).Shared())...)

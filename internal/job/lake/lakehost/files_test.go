@@ -11,13 +11,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch/arrowtest"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-func (r *rig) planFiles() protocol.FilePlan {
+func (r *rig) planFiles() flightrpc.FilePlan {
 	r.Helper()
-	plan, err := r.Lakes.PlanFiles(r.ctx, protocol.PlanFiles{OnLake: protocol.OnLake{Named: tableT}})
+	plan, err := r.Lakes.PlanFiles(r.ctx, flightrpc.PlanFiles{OnLake: flightrpc.OnLake{Named: tableT}})
 	require.NoError(r, err)
 	return plan
 }
@@ -39,7 +40,7 @@ func (o *received) Send(b tableservice.Batch) error {
 	return err
 }
 
-func (r *rig) tailOf(plan protocol.FilePlan) string {
+func (r *rig) tailOf(plan flightrpc.FilePlan) string {
 	var out received
 	for _, ticket := range plan.Tickets {
 		require.NoError(r, r.Scans.Scan(r.ctx, ticket, &out))
@@ -53,7 +54,7 @@ func (r *rig) tailOf(plan protocol.FilePlan) string {
 
 func (r *rig) readFile(name string, offset, length int64) (data []byte, err error) {
 	var out received
-	err = r.Lakes.ReadFile(r.ctx, protocol.ReadFile{Table: uint64(r.table().ID), File: name, Offset: offset, Length: length}, &out)
+	err = r.Lakes.ReadFile(r.ctx, flightrpc.ReadFile{Table: uint64(r.table().ID), File: name, Offset: offset, Length: length}, &out)
 	for _, rows := range out.batches {
 		data = append(data, rows.Column(0).(*array.Binary).Value(0)...)
 	}
@@ -134,7 +135,7 @@ func TestFilesStayWhileAClientHoldsThemAndOthersGo(t *testing.T) {
 		r.write("[1,1]")
 		r.sync()
 		plan := r.planFiles()
-		hold := protocol.HoldFiles{OnLake: protocol.OnLake{Named: tableT}, Version: plan.Version}
+		hold := flightrpc.HoldFiles{OnLake: flightrpc.OnLake{Named: tableT}, Version: plan.Version}
 		for _, row := range []string{"[2,1]", "[3,1]", "[4,1]"} { // each replaces the only file
 			r.write(row)
 			r.pass(tableservice.FileHold / 2)

@@ -18,6 +18,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/engine/lake/laketest"
 	"github.com/tidemark-io/tidemark/internal/engine/lake/laketypes"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch/arrowtest"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/listener/lakecatalog"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/lakestate"
@@ -111,7 +112,7 @@ func TestRowsThatLeftTheLogAreReadUnchanged(t *testing.T) {
 			r.pass(time.Second)
 			require.NoError(r, r.alter(protocol.Alteration{Add: protocol.Schema{Schema: arrowtest.Schema("big uint64, at timestamp(ns)")}}))
 			r.write(`[1,4,18446744073709551615,"1969-12-31 23:59:59.999999999"]`)
-			selections := []protocol.Selection{
+			selections := []flightrpc.Selection{
 				{}, {Offset: new(int64(1)), To: new(int64(3))}, {Timestamp: &second}, {ToTimestamp: &second}, {Timestamp: new(second + 1)},
 				{Columns: []string{"at", "n"}}, {Limit: new(int64(1))}, {Filter: "n = 2 or big > 5"}, {Filter: "n > 100"}, {Filter: "n > 1", Limit: new(int64(2))},
 			}
@@ -126,7 +127,7 @@ func TestRowsThatLeftTheLogAreReadUnchanged(t *testing.T) {
 			require.Equal(r, before, readAll())
 			require.Zero(r, r.inLogs())
 			r.write("[1,5,null,null]")
-			require.Equal(r, "[3] [4] [5]", r.read(protocol.Selection{Timestamp: &second, Columns: []string{"n"}}))
+			require.Equal(r, "[3] [4] [5]", r.read(flightrpc.Selection{Timestamp: &second, Columns: []string{"n"}}))
 		})
 	}
 }
@@ -135,11 +136,11 @@ func TestFilterSkipsFilesOfTheLake(t *testing.T) {
 	run(t, logOptions(), func(r *rig) {
 		r.write("[1,1] [1,2]")
 		r.pass(settle)
-		counted, err := r.Plans.Count(r.ctx, "t", protocol.Selection{Filter: "n > 2"})
+		counted, err := r.Plans.Count(r.ctx, "t", flightrpc.Selection{Filter: "n > 2"})
 		require.NoError(r, err)
 		require.Zero(r, counted.Rows)
 		require.EqualValues(r, 1, counted.FilesSkipped)
-		counted, err = r.Plans.Count(r.ctx, "t", protocol.Selection{Filter: "n > 1"})
+		counted, err = r.Plans.Count(r.ctx, "t", flightrpc.Selection{Filter: "n > 1"})
 		require.NoError(r, err)
 		require.EqualValues(r, 1, counted.Rows)
 	})
@@ -149,10 +150,10 @@ func TestScanGoesOnWhenItsRowsLeaveTheLog(t *testing.T) {
 	run(t, protocol.Options{}, func(r *rig) {
 		zeros := array.NewInt64Data(array.NewData(arrow.PrimitiveTypes.Int64, 1<<16, []*memory.Buffer{nil, memory.NewBufferBytes(make([]byte, 8<<16))}, nil, 0, 0))
 		for range 3 { // more than one read takes
-			require.NoError(r, r.put(protocol.Put{}, array.NewRecordBatch(dayAndN, []arrow.Array{zeros, zeros}, 1<<16)))
+			require.NoError(r, r.put(flightrpc.Put{}, array.NewRecordBatch(dayAndN, []arrow.Array{zeros, zeros}, 1<<16)))
 		}
 		var count int64
-		require.NoError(r, r.Scans.Read(r.ctx, r.plan(protocol.Selection{}), func(rows arrow.RecordBatch, _ protocol.Batch) error {
+		require.NoError(r, r.Scans.Read(r.ctx, r.plan(flightrpc.Selection{}), func(rows arrow.RecordBatch, _ protocol.Batch) error {
 			if count == 0 {
 				require.NoError(r, r.alter(protocol.Alteration{Lake: new(true), LogRetentionMs: new(int64(1))}))
 				r.pass(freshness)
@@ -179,7 +180,7 @@ func TestLogKeepsWhatTheLakeLacksAndTheErrorIsShown(t *testing.T) {
 		require.EqualValues(r, 2, status.LagRows)
 		require.GreaterOrEqual(r, status.LagMs, settle.Milliseconds())
 		require.True(r, r.host.States()[0].Failing)
-		_, err := r.Lakes.SyncTable(r.ctx, protocol.OnLake{Named: tableT})
+		_, err := r.Lakes.SyncTable(r.ctx, flightrpc.OnLake{Named: tableT})
 		require.ErrorIs(r, err, objstore.ErrDenied)
 
 		r.store.SetInjector(nil)
@@ -253,7 +254,7 @@ func TestTrimReachesRowsThatAreOnlyInTheLake(t *testing.T) {
 		r.pass(settle)
 		r.trim(1)
 		require.Equal(r, "[1,2] [1,3]", r.all())
-		p, err := r.Plans.Plan(r.ctx, "t", protocol.Selection{Offset: new(int64(0))})
+		p, err := r.Plans.Plan(r.ctx, "t", flightrpc.Selection{Offset: new(int64(0))})
 		require.NoError(r, err)
 		require.Equal(r, tableservice.OutOfRange, tableservice.KindOf(r.Plans.Pin(r.ctx, p)))
 		r.sync()
@@ -317,7 +318,7 @@ func TestDroppedPartitionAndTableFreeTheirFiles(t *testing.T) {
 	run(t, logOptions("day"), func(r *rig) {
 		r.write("[1,1] [2,2]")
 		r.sync()
-		require.NoError(r, r.DDL.DropPartition(r.ctx, protocol.NamedPartition{Named: tableT, Key: "day=1"}))
+		require.NoError(r, r.DDL.DropPartition(r.ctx, flightrpc.NamedPartition{Named: tableT, Key: "day=1"}))
 		r.write("[1,3]")
 		r.sync()
 		require.Equal(r, "[1,3] [2,2]", r.inLake())
@@ -374,7 +375,7 @@ func TestLakeOfPrimaryKeyTableHasItsCurrentRows(t *testing.T) {
 
 		r.write("[1,4]")
 		r.write("[1,5] [4,4]")
-		require.NoError(r, r.put(protocol.Put{Delete: true}, arrowtest.Rows(r, arrowtest.Schema("day int64"), "[2]")))
+		require.NoError(r, r.put(flightrpc.Put{Delete: true}, arrowtest.Rows(r, arrowtest.Schema("day int64"), "[2]")))
 		r.sync()
 		require.Equal(r, "[1,5] [3,3] [4,4]", r.inLake())
 
@@ -405,7 +406,7 @@ func TestWhatTheLakeCannotHoldIsRefused(t *testing.T) {
 
 		seconds := arrowtest.Schema("at timestamp(s)")
 		require.NoError(r, r.alter(protocol.Alteration{Add: protocol.Schema{Schema: seconds}}))
-		err = r.put(protocol.Put{}, arrowtest.Rows(r, seconds, "[9000000000000000]"))
+		err = r.put(flightrpc.Put{}, arrowtest.Rows(r, seconds, "[9000000000000000]"))
 		require.Equal(r, tableservice.Invalid, tableservice.KindOf(err))
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch/arrowtest"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 	"github.com/tidemark-io/tidemark/internal/service/table/tablethost"
@@ -72,7 +73,7 @@ func (r *rig) sortedRows() string {
 }
 
 func (r *rig) repairError() error {
-	_, err := r.Lakes.RepairTable(r.ctx, protocol.RepairTable{OnLake: protocol.OnLake{Named: tableT}, Execute: true})
+	_, err := r.Lakes.RepairTable(r.ctx, flightrpc.RepairTable{OnLake: flightrpc.OnLake{Named: tableT}, Execute: true})
 	return err
 }
 
@@ -87,7 +88,7 @@ func (r *rig) change(random *rand.Rand) {
 		return strings.Join(all, " ")
 	}
 	r.write(rows(100))
-	require.NoError(r, r.put(protocol.Put{Delete: true}, arrowtest.Rows(r, dayAndN, rows(30))))
+	require.NoError(r, r.put(flightrpc.Put{Delete: true}, arrowtest.Rows(r, dayAndN, rows(30))))
 }
 
 func TestCheckNamesADamagedSnapshotAndRepairRestoresItFromTheLakeAndTheChangelog(t *testing.T) {
@@ -121,7 +122,7 @@ func TestCheckNamesADamagedSnapshotAndRepairRestoresItFromTheLakeAndTheChangelog
 						key = r.harmSnapshot(harm)
 					})
 					require.Contains(r, r.checkSnapshots(harm == "flipped"), key)
-					require.Error(r, r.readError(protocol.Selection{}))
+					require.Error(r, r.readError(flightrpc.Selection{}))
 
 					plan := r.repair(false)
 					require.Equal(r, 1, plan.SnapshotsFromLake)

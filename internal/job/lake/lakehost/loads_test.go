@@ -13,6 +13,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/engine/lake/laketest"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch/arrowtest"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 	"github.com/tidemark-io/tidemark/internal/testing/faultstore"
 	"github.com/tidemark-io/tidemark/objstore"
@@ -29,7 +30,7 @@ func (r *rig) load() (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(r.ctx, 5*time.Second)
 	defer cancel()
 	began := time.Now()
-	_, err := r.Lakes.RefreshLake(ctx, protocol.OnLake{Named: tableT})
+	_, err := r.Lakes.RefreshLake(ctx, flightrpc.OnLake{Named: tableT})
 	return time.Since(began), err
 }
 
@@ -144,8 +145,8 @@ func TestNoValueThatWouldStopRoundsGetsIntoALakeThatIsSwitchedOnLater(t *testing
 		seconds := arrowtest.Schema("at timestamp(s)")
 		far := arrowtest.Rows(r, seconds, "[9000000000000000]")
 		require.NoError(r, r.alter(protocol.Alteration{Add: protocol.Schema{Schema: seconds}}))
-		require.NoError(r, r.put(protocol.Put{}, far))
-		w, err := r.Writes.OpenWriter(r.ctx, protocol.Put{Op: protocol.OpAppendTable, Path: []string{"t"}}, seconds, tableservice.WriterOptions{})
+		require.NoError(r, r.put(flightrpc.Put{}, far))
+		w, err := r.Writes.OpenWriter(r.ctx, flightrpc.Put{Op: flightrpc.OpAppendTable, Path: []string{"t"}}, seconds, tableservice.WriterOptions{})
 		require.NoError(r, err)
 		defer func() { _ = w.Close() }()
 

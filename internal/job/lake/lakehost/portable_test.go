@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/engine/lake/laketest"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch/arrowtest"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -25,7 +26,7 @@ func (r *rig) requireSameRowsFromTheLake() {
 	r.pass(settle)
 	require.Zero(r, r.inLogs())
 	require.Equal(r, want, r.all())
-	require.Equal(r, want, r.read(protocol.Selection{Filter: "s = '00:00:05' and ns > '00:00:00.000002'"}))
+	require.Equal(r, want, r.read(flightrpc.Selection{Filter: "s = '00:00:05' and ns > '00:00:00.000002'"}))
 }
 
 func TestPortableTypesShowTimesAsNumbersAndListKeysInStructs(t *testing.T) {

@@ -15,6 +15,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch/arrowtest"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/service/table/tablethost/hosttest"
 	"github.com/tidemark-io/tidemark/internal/testing/faultstore"
@@ -73,7 +74,7 @@ func TestAfterAPurgeNoObjectHasADeletedOrOverwrittenRowOfAPrimaryKeyTable(t *tes
 				r.snapshotBuckets()
 			}
 			r.node.Pass(11 * time.Minute) // for an upload
-			require.NoError(r, r.put(protocol.Put{Delete: true}, arrowtest.Rows(r, dayAndN, "[1,1]")))
+			require.NoError(r, r.put(flightrpc.Put{Delete: true}, arrowtest.Rows(r, dayAndN, "[1,1]")))
 			r.write(`[1,2,"kept"]`)
 			before := strings.Join(r.holders(secret), " ")
 			require.Regexp(r, `/wal/`, before)
@@ -128,7 +129,7 @@ func TestADroppedPartitionLeavesTheStoreByAPurgeOrInTime(t *testing.T) {
 			r.addText()
 			r.write(fmt.Sprintf(`[2,1,%q] [1,2,"kept"]`, secret))
 			r.sync()
-			require.NoError(r, r.DDL.DropPartition(r.ctx, protocol.NamedPartition{Named: tableT, Key: "day=2"}))
+			require.NoError(r, r.DDL.DropPartition(r.ctx, flightrpc.NamedPartition{Named: tableT, Key: "day=2"}))
 			if purged {
 				require.Empty(r, r.purge().Left)
 				require.Empty(r, r.holders(secret))
@@ -221,7 +222,7 @@ func TestAPurgeNamesTheKeysThatVersionedDeletesKeepAndErasesThemOnceExpired(t *t
 		_, err := r.node.Catalog.Create(r.ctx, "t", schema, options)
 		require.NoError(r, err)
 		r.write(fmt.Sprintf(`[%q,1] ["kept",1]`, secret))
-		require.NoError(r, r.put(protocol.Put{Delete: true}, arrowtest.Rows(r, schema, fmt.Sprintf(`[%q,2]`, secret))))
+		require.NoError(r, r.put(flightrpc.Put{Delete: true}, arrowtest.Rows(r, schema, fmt.Sprintf(`[%q,2]`, secret))))
 		left := r.purge().Left
 		require.Len(r, left, 1)
 		require.Contains(r, left[0], "--delete-retention keeps the keys and versions of deleted rows: 1; purge again after 2000-01-01T00:01")
@@ -236,7 +237,7 @@ func TestAPurgeRemovesAPartitionWhoseRowsWereAllDeleted(t *testing.T) {
 	run(t, protocol.Options{Lake: true, PrimaryKey: []string{"day", "n"}, PartitionBy: []string{"day"}, Buckets: 2}, func(r *rig) {
 		r.write("[1,1] [2,1] [2,2] [2,3]")
 		r.sync()
-		require.NoError(r, r.put(protocol.Put{Delete: true}, arrowtest.Rows(r, dayAndN, "[2,1] [2,2] [2,3]")))
+		require.NoError(r, r.put(flightrpc.Put{Delete: true}, arrowtest.Rows(r, dayAndN, "[2,1] [2,2] [2,3]")))
 		result := r.purge()
 		require.Empty(r, result.Left)
 		require.Equal(r, 1, result.RemovedPartitions)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/engine/lake/laketable"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/lakestate"
 	"github.com/tidemark-io/tidemark/internal/meta/supervisor"
@@ -19,7 +20,7 @@ const maxFindings = 100
 
 // Repair examines the lake of a table that this node owns, and if asked to commits a version that is sound. It reads the files while
 // rounds go on, and stops those only to rebuild.
-func (h *Host) Repair(ctx context.Context, id meta.TableID, request protocol.RepairTable) (result protocol.Repair, err error) {
+func (h *Host) Repair(ctx context.Context, id meta.TableID, request flightrpc.RepairTable) (result protocol.Repair, err error) {
 	findings, err := h.findDamage(ctx, id, request.Quick)
 	if err != nil {
 		return result, err

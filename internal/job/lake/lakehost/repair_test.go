@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/engine/lake/laketest"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 	"github.com/tidemark-io/tidemark/internal/testing/faultstore"
@@ -34,7 +35,7 @@ func (r *rig) check(deep bool) string {
 
 func (r *rig) repair(execute bool) protocol.Repair {
 	r.Helper()
-	result, err := r.Lakes.RepairTable(r.ctx, protocol.RepairTable{OnLake: protocol.OnLake{Named: tableT}, Execute: execute})
+	result, err := r.Lakes.RepairTable(r.ctx, flightrpc.RepairTable{OnLake: flightrpc.OnLake{Named: tableT}, Execute: execute})
 	require.NoError(r, err)
 	return result
 }
@@ -46,7 +47,7 @@ func (r *rig) forgetLakes() {
 	r.host.forget(r.table().ID)
 }
 
-func (r *rig) readError(selection protocol.Selection) error {
+func (r *rig) readError(selection flightrpc.Selection) error {
 	p, err := r.Plans.Plan(r.ctx, "t", selection)
 	require.NoError(r, err)
 	if err := r.Plans.Pin(r.ctx, p); err != nil {
@@ -176,7 +177,7 @@ func TestALakeIsRebuiltFromItsDataFilesAlone(t *testing.T) {
 		want := r.inLake()
 		require.NoError(r, r.store.Delete(r.ctx, slices.Concat(r.files(".json"), r.files(".avro"))...))
 		r.forgetLakes()
-		require.ErrorContains(r, r.readError(protocol.Selection{}), "tidemark table repair")
+		require.ErrorContains(r, r.readError(flightrpc.Selection{}), "tidemark table repair")
 
 		writes := r.store.Count(objstore.OpPut, objstore.OpPutIfAbsent, objstore.OpCreate)
 		plan := r.repair(false)
@@ -194,7 +195,7 @@ func TestALakeIsRebuiltFromItsDataFilesAlone(t *testing.T) {
 		r.pass(settle)
 		require.Equal(r, want, r.inLake())
 		require.Equal(r, want, r.all())
-		require.Equal(r, "[2,7]", r.read(protocol.Selection{Filter: "n > 6"}))
+		require.Equal(r, "[2,7]", r.read(flightrpc.Selection{Filter: "n > 6"}))
 		require.Empty(r, r.check(true))
 	})
 }
@@ -234,7 +235,7 @@ func TestLostOffsetsAreNamedAndFailOnlyTheirReadsUntilTheirFileIsBack(t *testing
 			harms[harm](r, key)
 			from, to := int64(2*lost), int64(2*lost+2)
 			named := fmt.Sprintf("offsets %d to %d of bucket 0", from, to-1)
-			require.ErrorContains(r, r.readError(protocol.Selection{}), named)
+			require.ErrorContains(r, r.readError(flightrpc.Selection{}), named)
 
 			result := r.repair(true)
 			require.Equal(r, []protocol.LostRange{{From: from, To: to}}, result.Lost)
@@ -243,12 +244,12 @@ func TestLostOffsetsAreNamedAndFailOnlyTheirReadsUntilTheirFileIsBack(t *testing
 			require.Empty(r, r.status().Error)
 			require.Equal(r, []string{named + " are lost"}, r.status().Notes)
 			require.Equal(r, strings.TrimSpace(sequence(100, 100+int(from))+" "+sequence(100+int(to), 107)), r.inLake())
-			for _, selection := range []protocol.Selection{{}, {Filter: "n > 0"}, {Offset: new(from + 1)}, {Timestamp: &times[lost]}} {
+			for _, selection := range []flightrpc.Selection{{}, {Filter: "n > 0"}, {Offset: new(from + 1)}, {Timestamp: &times[lost]}} {
 				err := r.readError(selection)
 				require.ErrorContains(r, err, named)
 				require.Equal(r, tableservice.DataLoss, tableservice.KindOf(err))
 			}
-			require.Equal(r, sequence(100+int(to), 107), r.read(protocol.Selection{Offset: &to}))
+			require.Equal(r, sequence(100+int(to), 107), r.read(flightrpc.Selection{Offset: &to}))
 			require.Contains(r, r.check(true), "lost: gap in a lake: table default.t: "+named)
 			require.NotContains(r, r.check(true), "damage")
 			require.False(r, r.repair(true).Needed)
@@ -274,7 +275,7 @@ func TestARepairGivesNothingUpWhileTheStoreFails(t *testing.T) {
 			}
 			return faultstore.Fault{}
 		})
-		_, err := r.Lakes.RepairTable(r.ctx, protocol.RepairTable{OnLake: protocol.OnLake{Named: tableT}, Execute: true})
+		_, err := r.Lakes.RepairTable(r.ctx, flightrpc.RepairTable{OnLake: flightrpc.OnLake{Named: tableT}, Execute: true})
 		require.ErrorIs(r, err, objstore.ErrDenied)
 		r.store.SetInjector(nil)
 		require.Equal(r, "[1,1]", r.all())

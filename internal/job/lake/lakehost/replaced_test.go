@@ -14,12 +14,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch/arrowtest"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta"
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // fileColumn returns an int64 column of a Parquet file of the lake.
-func (r *rig) fileColumn(file protocol.LakeFile, name string) (values []int64) {
+func (r *rig) fileColumn(file flightrpc.LakeFile, name string) (values []int64) {
 	stored, err := r.readFile(file.Name, 0, file.Bytes)
 	require.NoError(r, err)
 	table, err := pqarrow.ReadTable(r.ctx, bytes.NewReader(stored), nil, pqarrow.ArrowReadProperties{}, memory.DefaultAllocator)
@@ -31,7 +31,7 @@ func (r *rig) fileColumn(file protocol.LakeFile, name string) (values []int64) {
 }
 
 // rowsByPosition returns the rows of a plan as a client does that compares no key of a file.
-func (r *rig) rowsByPosition(plan protocol.FilePlan) (rows []string) {
+func (r *rig) rowsByPosition(plan flightrpc.FilePlan) (rows []string) {
 	for _, file := range plan.Files {
 		skipped := slices.Clone(file.Replaced)
 		for _, deletes := range file.Deletes {
@@ -70,7 +70,7 @@ func TestAPlanNamesExactlyTheRowsThatNewerChangesReplace(t *testing.T) {
 					r.sync()
 				case 1, 2:
 					key := arrowtest.Rows(r, arrowtest.Schema("n int64"), fmt.Sprintf("[%d]", random.IntN(keys)))
-					require.NoError(r, r.put(protocol.Put{Delete: true}, key))
+					require.NoError(r, r.put(flightrpc.Put{Delete: true}, key))
 				default:
 					r.write(updates(random, 1+random.IntN(8), keys))
 				}

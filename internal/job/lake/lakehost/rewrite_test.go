@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/engine/lake/laketest"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch/arrowtest"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -36,11 +37,11 @@ func TestFilesAreRewrittenForATypeThatIcebergCannotPromoteTo(t *testing.T) {
 		r.write("[1,10] [2,20]")
 		r.pass(settle)
 		require.Zero(r, r.inLogs())
-		planned := r.plan(protocol.Selection{})
+		planned := r.plan(flightrpc.Selection{})
 
 		r.widen("n float64")
 		require.Contains(r, r.status().Notes, rewriteNote)
-		require.Equal(r, "[1,10]", r.read(protocol.Selection{Filter: "n < 10.5"}), "bounds of the old type mislead no filter")
+		require.Equal(r, "[1,10]", r.read(flightrpc.Selection{Filter: "n < 10.5"}), "bounds of the old type mislead no filter")
 		r.write("[1,9.5]")
 		require.Empty(r, r.sync().Notes)
 		require.Equal(r, "[1,10] [1,9.5] [2,20]", r.inLake())
@@ -52,7 +53,7 @@ func TestFilesAreRewrittenForATypeThatIcebergCannotPromoteTo(t *testing.T) {
 		require.Equal(r, `[1,"10"] [1,"9.5"] [2,"20"] [2,"x"]`, r.inLake())
 		r.requireNoNulls()
 		r.pass(settle)
-		require.Equal(r, `[2,"20"]`, r.read(protocol.Selection{Filter: "n = '20'"}))
+		require.Equal(r, `[2,"20"]`, r.read(flightrpc.Selection{Filter: "n = '20'"}))
 		require.Equal(r, "[1,10] [2,20]", r.readPlan(planned), "a read that began before goes on")
 	})
 }

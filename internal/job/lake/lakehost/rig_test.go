@@ -20,6 +20,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/engine/lake/laketable"
 	"github.com/tidemark-io/tidemark/internal/engine/lake/laketest"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch/arrowtest"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/lakestate"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
@@ -145,12 +146,12 @@ func (r *rig) table() *tablecatalog.Table {
 }
 
 func (r *rig) alter(change protocol.Alteration) error {
-	_, err := r.DDL.AlterTable(r.ctx, protocol.AlterTable{Named: tableT, Alteration: change})
+	_, err := r.DDL.AlterTable(r.ctx, flightrpc.AlterTable{Named: tableT, Alteration: change})
 	return err
 }
 
-func (r *rig) put(command protocol.Put, rows arrow.RecordBatch) error {
-	command.Op, command.Path = protocol.OpAppendTable, []string{"t"}
+func (r *rig) put(command flightrpc.Put, rows arrow.RecordBatch) error {
+	command.Op, command.Path = flightrpc.OpAppendTable, []string{"t"}
 	w, err := r.Writes.OpenWriter(r.ctx, command, rows.Schema(), tableservice.WriterOptions{})
 	require.NoError(r, err)
 	defer func() { require.NoError(r, w.Close()) }()
@@ -159,18 +160,18 @@ func (r *rig) put(command protocol.Put, rows arrow.RecordBatch) error {
 
 func (r *rig) write(rows string) {
 	r.Helper()
-	require.NoError(r, r.put(protocol.Put{}, arrowtest.Rows(r, r.table().Newest().Schema, rows)))
+	require.NoError(r, r.put(flightrpc.Put{}, arrowtest.Rows(r, r.table().Newest().Schema, rows)))
 }
 
 func (r *rig) sync() protocol.LakeStatus {
 	r.Helper()
-	status, err := r.Lakes.SyncTable(r.ctx, protocol.OnLake{Named: tableT})
+	status, err := r.Lakes.SyncTable(r.ctx, flightrpc.OnLake{Named: tableT})
 	require.NoError(r, err)
 	return status
 }
 
 func (r *rig) status() protocol.LakeStatus {
-	status, err := r.Lakes.DescribeLake(r.ctx, protocol.OnLake{Named: tableT})
+	status, err := r.Lakes.DescribeLake(r.ctx, flightrpc.OnLake{Named: tableT})
 	require.NoError(r, err)
 	return status
 }
@@ -201,7 +202,7 @@ func (r *rig) inLogs() (rows int64) {
 	return rows
 }
 
-func (r *rig) plan(selection protocol.Selection) *tableservice.Plan {
+func (r *rig) plan(selection flightrpc.Selection) *tableservice.Plan {
 	r.Helper()
 	p, err := r.Plans.Plan(r.ctx, "t", selection)
 	require.NoError(r, err)
@@ -209,7 +210,7 @@ func (r *rig) plan(selection protocol.Selection) *tableservice.Plan {
 	return p
 }
 
-func (r *rig) read(selection protocol.Selection) string {
+func (r *rig) read(selection flightrpc.Selection) string {
 	r.Helper()
 	return r.readPlan(r.plan(selection))
 }
@@ -224,11 +225,11 @@ func (r *rig) readPlan(p *tableservice.Plan) string {
 	return strings.Join(batches, " ")
 }
 
-func (r *rig) all() string { return r.read(protocol.Selection{}) }
+func (r *rig) all() string { return r.read(flightrpc.Selection{}) }
 
 // storedBatches returns each batch with its offsets and commit time.
 func (r *rig) storedBatches() (batches []string) {
-	p := r.plan(protocol.Selection{})
+	p := r.plan(flightrpc.Selection{})
 	p.KeepStoredBatches()
 	require.NoError(r, r.Scans.Read(r.ctx, p, func(rows arrow.RecordBatch, info protocol.Batch) error {
 		batches = append(batches, fmt.Sprint(info.BaseOffset, info.LastOffset, info.CommitTimestamp, rows.Schema(), arrowtest.Text(rows)))
@@ -238,7 +239,7 @@ func (r *rig) storedBatches() (batches []string) {
 }
 
 func (r *rig) trim(offset int64) {
-	state, err := r.Buckets.Trim(r.ctx, protocol.Trim{OnBucket: protocol.OnBucket{Bucket: r.plan(protocol.Selection{}).Table.Buckets[0].Bucket}, Offset: offset})
+	state, err := r.Buckets.Trim(r.ctx, flightrpc.Trim{OnBucket: flightrpc.OnBucket{Bucket: r.plan(flightrpc.Selection{}).Table.Buckets[0].Bucket}, Offset: offset})
 	require.NoError(r, err)
 	require.Equal(r, offset, state.LogStart)
 }

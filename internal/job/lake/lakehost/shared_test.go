@@ -12,6 +12,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/engine/lake/laketable"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch/arrowtest"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -72,13 +73,13 @@ func TestSharedFilesFollowTheCurrentRowsThroughTrimsLossesAndPurges(t *testing.T
 		step := func() {
 			r.write(updates(random, 40, 60))
 			deleted := fmt.Sprintf("[%d] [%d]", random.IntN(60), random.IntN(60))
-			require.NoError(r, r.put(protocol.Put{Delete: true}, arrowtest.Rows(r, arrowtest.Schema("n int64"), deleted)))
+			require.NoError(r, r.put(flightrpc.Put{Delete: true}, arrowtest.Rows(r, arrowtest.Schema("n int64"), deleted)))
 		}
 		for name, event := range []func(){
 			step,
 			func() { // the lake has not seen some of the changes
 				step()
-				state, err := r.Buckets.BucketState(r.ctx, r.plan(protocol.Selection{}).Table.Buckets[0].Bucket)
+				state, err := r.Buckets.BucketState(r.ctx, r.plan(flightrpc.Selection{}).Table.Buckets[0].Bucket)
 				require.NoError(r, err)
 				r.trim(state.HighWatermark)
 			},

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/engine/lake/laketest"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch/arrowtest"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 	"github.com/tidemark-io/tidemark/internal/service/table/tablethost"
@@ -107,14 +108,14 @@ func (m *sortedModel) checkRead() {
 	from := m.start + m.random.IntN(len(m.keys)-m.start)
 	to := from + 1 + m.random.IntN(len(m.keys)-from)
 	want := strings.Join(m.lines(from, to), " ")
-	require.Equal(m, want, m.read(protocol.Selection{Offset: new(int64(from)), To: new(int64(to))}))
-	require.Equal(m, want, m.read(protocol.Selection{Offset: new(int64(from)), Limit: new(int64(to - from))}))
-	require.Equal(m, want, m.read(protocol.Selection{Filter: fmt.Sprintf("n >= %d and n < %d", from, to)}))
-	counted, err := m.Plans.Count(m.ctx, m.table().Name, protocol.Selection{Offset: new(int64(from)), Filter: fmt.Sprint("n < ", to)})
+	require.Equal(m, want, m.read(flightrpc.Selection{Offset: new(int64(from)), To: new(int64(to))}))
+	require.Equal(m, want, m.read(flightrpc.Selection{Offset: new(int64(from)), Limit: new(int64(to - from))}))
+	require.Equal(m, want, m.read(flightrpc.Selection{Filter: fmt.Sprintf("n >= %d and n < %d", from, to)}))
+	counted, err := m.Plans.Count(m.ctx, m.table().Name, flightrpc.Selection{Offset: new(int64(from)), Filter: fmt.Sprint("n < ", to)})
 	require.NoError(m, err)
 	require.EqualValues(m, to-from, counted.Rows)
 	first := max(slices.Index(m.times, m.times[from]), m.start)
-	require.Equal(m, m.lines(first, first+1)[0], m.read(protocol.Selection{Timestamp: &m.times[from], Limit: new(int64(1))}))
+	require.Equal(m, m.lines(first, first+1)[0], m.read(flightrpc.Selection{Timestamp: &m.times[from], Limit: new(int64(1))}))
 }
 
 func (m *sortedModel) checkEngine() {
@@ -170,7 +171,7 @@ func TestAFilteredReadOfASortedFileSkipsRowGroupsAndResumesAfterItsLimit(t *test
 		require.Zero(r, r.inLogs())
 		var got []string
 		for next := int64(0); next < rows; {
-			selection := protocol.Selection{Offset: new(next), Filter: "day = 7", Limit: new(int64(30))}
+			selection := flightrpc.Selection{Offset: new(next), Filter: "day = 7", Limit: new(int64(30))}
 			before := len(got)
 			require.NoError(r, r.Scans.Read(r.ctx, r.plan(selection), func(rows arrow.RecordBatch, info protocol.Batch) error {
 				got = append(got, arrowtest.Lines(rows)...)
@@ -266,7 +267,7 @@ func TestAPrimaryKeyTableIsSortedByItsKeyUnlessToldOtherwise(t *testing.T) {
 func TestRowsThatOnlyASortedLakeHasAreOneEndpoint(t *testing.T) {
 	run(t, sortedOptions("day"), func(r *rig) {
 		const million = 1 << 20
-		plan := r.plan(protocol.Selection{})
+		plan := r.plan(flightrpc.Selection{})
 		plan.Tickets[0].Pinned = true
 		plan.Tickets[0].Offset = new(int64(0))
 		plan.Tickets[0].To = new(int64(3 * million))

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/auditlog"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/listener/httpapi/webhook"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/security"
@@ -201,13 +202,13 @@ func (s *Service) visible(ctx context.Context) (tokens []*policy.Token) {
 }
 
 // List describes the tokens that the caller may revoke, ordered by name.
-func (s *Service) List(ctx context.Context, _ struct{}) (protocol.Tokens, error) {
+func (s *Service) List(ctx context.Context, _ struct{}) (flightrpc.Tokens, error) {
 	all := []protocol.Token{}
 	for _, t := range s.visible(ctx) {
 		all = append(all, s.describe(t))
 	}
 	slices.SortFunc(all, func(a, b protocol.Token) int { return strings.Compare(a.Name, b.Name) })
-	return protocol.Tokens{Tokens: all}, nil
+	return flightrpc.Tokens{Tokens: all}, nil
 }
 
 // Revoke deletes a token. One that the caller may not list is not found.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/base/auditlog"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/format/table/routing"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/readlease"
@@ -24,51 +25,51 @@ const alterOptions = "alter_table options"
 
 // access has the right that each op and action needs. A call without a row is refused.
 var access = map[string]func(ctx context.Context, name string) error{
-	protocol.OpAppend:      onTable(auth.Write),
-	protocol.OpAppendTable: onTable(auth.Write),
-	protocol.OpRead:        onTable(auth.Describe),
-	protocol.OpScan:        onTable(auth.Read),
-	protocol.OpTail:        onTable(auth.Read),
-	protocol.OpLookup:      onTable(auth.Read),
+	flightrpc.OpAppend:      onTable(auth.Write),
+	flightrpc.OpAppendTable: onTable(auth.Write),
+	flightrpc.OpRead:        onTable(auth.Describe),
+	flightrpc.OpScan:        onTable(auth.Read),
+	flightrpc.OpTail:        onTable(auth.Read),
+	flightrpc.OpLookup:      onTable(auth.Read),
 
-	protocol.ActionInitWriter:     authorizeWriter,
-	protocol.ActionListOffsets:    onTable(auth.Describe),
-	protocol.ActionDescribeBucket: onTable(auth.Describe),
-	protocol.ActionFindLeader:     onTable(auth.Describe),
-	protocol.ActionTrim:           onTable(auth.Delete),
-	protocol.ActionCreateDatabase: func(ctx context.Context, name string) error { return auth.AuthorizeCreate(ctx, name+".") },
-	protocol.ActionDropDatabase: func(ctx context.Context, name string) error {
+	flightrpc.ActionInitWriter:     authorizeWriter,
+	flightrpc.ActionListOffsets:    onTable(auth.Describe),
+	flightrpc.ActionDescribeBucket: onTable(auth.Describe),
+	flightrpc.ActionFindLeader:     onTable(auth.Describe),
+	flightrpc.ActionTrim:           onTable(auth.Delete),
+	flightrpc.ActionCreateDatabase: func(ctx context.Context, name string) error { return auth.AuthorizeCreate(ctx, name+".") },
+	flightrpc.ActionDropDatabase: func(ctx context.Context, name string) error {
 		return auth.Authorize(ctx, auth.Delete, auth.Topic(name+"."))
 	},
-	protocol.ActionListDatabases:   filtered,
-	protocol.ActionListTables:      filtered,
-	protocol.ActionCreateTable:     func(ctx context.Context, name string) error { return auth.AuthorizeCreate(ctx, resourceName(name)) },
-	protocol.ActionDescribeTable:   onTable(auth.Describe),
-	protocol.ActionAlterTable:      onTable(auth.Alter),
-	alterOptions:                   onTable(auth.AlterConfigs),
-	protocol.ActionAddColumns:      onTable(auth.Write),
-	protocol.ActionDropTable:       onTable(auth.Delete),
-	protocol.ActionCreatePartition: onTable(auth.Write),
-	protocol.ActionPrepareDrop:     onTable(auth.Delete),
-	protocol.ActionDropPartition:   onTable(auth.Delete),
+	flightrpc.ActionListDatabases:   filtered,
+	flightrpc.ActionListTables:      filtered,
+	flightrpc.ActionCreateTable:     func(ctx context.Context, name string) error { return auth.AuthorizeCreate(ctx, resourceName(name)) },
+	flightrpc.ActionDescribeTable:   onTable(auth.Describe),
+	flightrpc.ActionAlterTable:      onTable(auth.Alter),
+	alterOptions:                    onTable(auth.AlterConfigs),
+	flightrpc.ActionAddColumns:      onTable(auth.Write),
+	flightrpc.ActionDropTable:       onTable(auth.Delete),
+	flightrpc.ActionCreatePartition: onTable(auth.Write),
+	flightrpc.ActionPrepareDrop:     onTable(auth.Delete),
+	flightrpc.ActionDropPartition:   onTable(auth.Delete),
 
-	protocol.ActionSyncTable:    onTable(auth.Write),
-	protocol.ActionRefreshLake:  onTable(auth.Read),
-	protocol.ActionDescribeLake: onTable(auth.Describe),
-	protocol.ActionWriteLake:    onCluster,
+	flightrpc.ActionSyncTable:    onTable(auth.Write),
+	flightrpc.ActionRefreshLake:  onTable(auth.Read),
+	flightrpc.ActionDescribeLake: onTable(auth.Describe),
+	flightrpc.ActionWriteLake:    onCluster,
 
-	protocol.ActionSealBucket:    onCluster,
-	protocol.ActionBucketSources: onCluster,
+	flightrpc.ActionSealBucket:    onCluster,
+	flightrpc.ActionBucketSources: onCluster,
 
-	protocol.ActionPlanFiles: onTable(auth.Read),
-	protocol.ActionHoldFiles: onTable(auth.Read),
-	protocol.OpReadFile:      onTable(auth.Read),
+	flightrpc.ActionPlanFiles: onTable(auth.Read),
+	flightrpc.ActionHoldFiles: onTable(auth.Read),
+	flightrpc.OpReadFile:      onTable(auth.Read),
 
-	protocol.ActionRepairTable:   onTable(auth.Delete),
-	protocol.ActionPurgeTable:    onTable(auth.Delete),
-	protocol.ActionDescribePurge: onTable(auth.Describe),
-	protocol.ActionRepairBucket:  onCluster,
-	protocol.ActionPurgePart:     onCluster,
+	flightrpc.ActionRepairTable:   onTable(auth.Delete),
+	flightrpc.ActionPurgeTable:    onTable(auth.Delete),
+	flightrpc.ActionDescribePurge: onTable(auth.Describe),
+	flightrpc.ActionRepairBucket:  onCluster,
+	flightrpc.ActionPurgePart:     onCluster,
 }
 
 // Access checks rights, finds the table that a call names, and writes the audit log. Every call of a client begins here.
@@ -82,7 +83,7 @@ type Access struct {
 
 // authorize is called before a name is looked up, so that a refusal does not tell whether it exists.
 func (s *Access) authorize(ctx context.Context, call, name string) error {
-	if call == protocol.ActionCreateDatabase || call == protocol.ActionDropDatabase {
+	if call == flightrpc.ActionCreateDatabase || call == flightrpc.ActionDropDatabase {
 		return authorizeNames(ctx, call, []string{name})
 	}
 	return authorizeNames(ctx, call, s.catalog.RightsNames(name))
@@ -116,10 +117,10 @@ func (s *Access) authorizeRead(ctx context.Context, call, name string) error {
 
 // authorizeFill asks for the rights to create a table and write to it.
 func (s *Access) authorizeFill(ctx context.Context, name string) error {
-	if err := s.authorize(ctx, protocol.ActionCreateTable, name); err != nil {
+	if err := s.authorize(ctx, flightrpc.ActionCreateTable, name); err != nil {
 		return err
 	}
-	return s.authorize(ctx, protocol.OpAppendTable, name)
+	return s.authorize(ctx, flightrpc.OpAppendTable, name)
 }
 
 // resourceName returns the topic resource of a table: "database.table", or the topic's own name.
@@ -248,7 +249,7 @@ func (s *Access) table(ctx context.Context, call, name string) (*tablecatalog.Ta
 // tableOf authorizes a call on a bucket and returns its table, which is nil for a topic.
 func (s *Access) tableOf(ctx context.Context, call string, b protocol.Bucket) (*tablecatalog.Table, error) {
 	if b.Topic != "" {
-		if call == protocol.OpAppend || call == protocol.OpLookup || call == protocol.ActionTrim || call == protocol.ActionPrepareDrop {
+		if call == flightrpc.OpAppend || call == flightrpc.OpLookup || call == flightrpc.ActionTrim || call == flightrpc.ActionPrepareDrop {
 			return nil, invalid("%s does not apply to a topic", call)
 		}
 		return nil, s.authorize(ctx, call, protocol.KafkaDatabase+"."+b.Topic)

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch/arrowtest"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -40,11 +41,11 @@ func TestAWriterAddsColumnsOnlyAfterSomeoneWhoMayAlterAllowsIt(t *testing.T) {
 	run(t, logByDay, func(t *testing.T, r *rig) {
 		wider := arrowtest.Schema("day int64, n int64, more bool")
 		add := func(ctx context.Context) error {
-			_, err := r.DDL.AddColumns(ctx, protocol.AddColumns{Named: tableT, Schema: protocol.Schema{Schema: wider}})
+			_, err := r.DDL.AddColumns(ctx, flightrpc.AddColumns{Named: tableT, Schema: protocol.Schema{Schema: wider}})
 			return err
 		}
 		allow := func(ctx context.Context) error {
-			_, err := r.DDL.AlterTable(ctx, protocol.AlterTable{Named: tableT, Alteration: protocol.Alteration{AddColumns: new(true)}})
+			_, err := r.DDL.AlterTable(ctx, flightrpc.AlterTable{Named: tableT, Alteration: protocol.Alteration{AddColumns: new(true)}})
 			return err
 		}
 		require.Equal(t, Invalid, KindOf(add(r.with(auth.Write))))
@@ -55,7 +56,7 @@ func TestAWriterAddsColumnsOnlyAfterSomeoneWhoMayAlterAllowsIt(t *testing.T) {
 
 		reader := r.with(auth.Read)
 		require.Equal(t, Denied, KindOf(add(reader)))
-		_, err := r.Writes.OpenWriter(reader, protocol.Put{Op: protocol.OpAppendTable, Path: []string{"t"}}, wider, WriterOptions{})
+		_, err := r.Writes.OpenWriter(reader, flightrpc.Put{Op: flightrpc.OpAppendTable, Path: []string{"t"}}, wider, WriterOptions{})
 		require.Equal(t, Denied, KindOf(err))
 		table, err := r.Catalog.DescribeTable(reader, tableT)
 		require.NoError(t, err)
@@ -65,7 +66,7 @@ func TestAWriterAddsColumnsOnlyAfterSomeoneWhoMayAlterAllowsIt(t *testing.T) {
 		table, err = r.Catalog.DescribeTable(reader, tableT)
 		require.NoError(t, err)
 		require.True(t, table.Schema().HasField("more"))
-		_, err = r.DDL.AlterTable(r.with(auth.Write), protocol.AlterTable{Named: tableT, Alteration: protocol.Alteration{Drop: []string{"more"}}})
+		_, err = r.DDL.AlterTable(r.with(auth.Write), flightrpc.AlterTable{Named: tableT, Alteration: protocol.Alteration{Drop: []string{"more"}}})
 		require.Equal(t, Denied, KindOf(err))
 	})
 }
@@ -79,15 +80,15 @@ func TestATypedTopicHasTheRightsOfItsTopic(t *testing.T) {
 func TestTrimmingNeedsDeleteAndCountingNeedsRead(t *testing.T) {
 	run(t, protocol.Options{}, func(t *testing.T, r *rig) {
 		r.write(r.tableWriter(), "[1,1] [1,2]")
-		trim := protocol.Trim{OnBucket: protocol.OnBucket{Bucket: r.firstBucket()}, Offset: 1}
+		trim := flightrpc.Trim{OnBucket: flightrpc.OnBucket{Bucket: r.firstBucket()}, Offset: 1}
 		_, err := r.Buckets.Trim(r.with(auth.Read, auth.Write, auth.Alter), trim)
 		require.Equal(t, Denied, KindOf(err))
 		_, err = r.Buckets.Trim(r.with(auth.Delete), trim)
 		require.NoError(t, err)
 
-		_, err = r.Plans.Count(r.with(auth.Describe, auth.Write), "t", protocol.Selection{})
+		_, err = r.Plans.Count(r.with(auth.Describe, auth.Write), "t", flightrpc.Selection{})
 		require.Equal(t, Denied, KindOf(err))
-		counted, err := r.Plans.Count(r.with(auth.Read), "t", protocol.Selection{})
+		counted, err := r.Plans.Count(r.with(auth.Read), "t", flightrpc.Selection{})
 		require.NoError(t, err)
 		require.EqualValues(t, 1, counted.Rows)
 	})
@@ -97,7 +98,7 @@ func TestAListHasOnlyTheTablesThatTheCallerMayDescribe(t *testing.T) {
 	run(t, protocol.Options{}, func(t *testing.T, r *rig) {
 		_, err := r.node.Catalog.Create(r.ctx, "hr.salaries", dayAndN, protocol.Options{})
 		require.NoError(t, err)
-		tables, err := r.Catalog.ListTables(r.with(auth.Describe), protocol.ListTables{})
+		tables, err := r.Catalog.ListTables(r.with(auth.Describe), flightrpc.ListTables{})
 		require.NoError(t, err)
 		require.Equal(t, []string{"default.t"}, tables.Names)
 		databases, err := r.Catalog.ListDatabases(r.with(auth.Describe))
@@ -110,7 +111,7 @@ func TestARenameGivesNobodyRowsThatTheyCouldNotRead(t *testing.T) {
 	run(t, protocol.Options{}, func(t *testing.T, r *rig) {
 		rename := func(onOldName ...auth.Operation) error {
 			ctx := r.withRights(map[string][]auth.Operation{"t": onOldName, "mine": {auth.All}})
-			_, err := r.DDL.RenameTable(ctx, protocol.RenameTable{Named: tableT, To: "mine"})
+			_, err := r.DDL.RenameTable(ctx, flightrpc.RenameTable{Named: tableT, To: "mine"})
 			return err
 		}
 		require.Equal(t, Denied, KindOf(rename(auth.Delete)))
@@ -121,7 +122,7 @@ func TestARenameGivesNobodyRowsThatTheyCouldNotRead(t *testing.T) {
 
 func TestAWriteCreatesItsTableOnlyWithTheRightToCreate(t *testing.T) {
 	run(t, protocol.Options{}, func(t *testing.T, r *rig) {
-		put := protocol.Put{Op: protocol.OpAppendTable, Path: []string{"new"}}
+		put := flightrpc.Put{Op: flightrpc.OpAppendTable, Path: []string{"new"}}
 		_, err := r.Writes.OpenWriter(r.withRights(map[string][]auth.Operation{"new": {auth.Write}}), put, dayAndN, WriterOptions{})
 		require.Equal(t, Denied, KindOf(err))
 		w, err := r.Writes.OpenWriter(r.withRights(map[string][]auth.Operation{"new": {auth.Write, auth.Create}}), put, dayAndN, WriterOptions{})

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/format/table/textnumbers"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
@@ -19,19 +20,19 @@ import (
 
 // AlterTable changes a table's columns or options. Before a column gets a type that may not hold all its values, they are read.
 // So are the times and decimals of a table that gets a lake.
-func (s *DDL) AlterTable(ctx context.Context, body protocol.AlterTable) (*protocol.Table, error) {
+func (s *DDL) AlterTable(ctx context.Context, body flightrpc.AlterTable) (*protocol.Table, error) {
 	return s.alterTable(ctx, body, false)
 }
 
 // alterTable involves the jobs that fill the table only for a client, since their own changes come here too.
-func (s *DDL) alterTable(ctx context.Context, body protocol.AlterTable, isForClient bool) (*protocol.Table, error) {
+func (s *DDL) alterTable(ctx context.Context, body flightrpc.AlterTable, isForClient bool) (*protocol.Table, error) {
 	wantsLake := valueOr(body.Lake, false)
 	if body.Widen.Schema == nil && !wantsLake {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, CallTimeout)
 		defer cancel()
 	}
-	call := protocol.ActionAlterTable
+	call := flightrpc.ActionAlterTable
 	if body.ChangesOptions() {
 		if err := s.access.authorize(ctx, alterOptions, body.Name); err != nil {
 			return nil, err
@@ -90,10 +91,10 @@ func (s *DDL) BeforeColumnRemoval(f func(context.Context, *tablecatalog.Table)) 
 }
 
 // AlterForClient is [DDL.AlterTable], but refuses a staged table, since the swap would put the change in place unchecked.
-func (s *DDL) AlterForClient(ctx context.Context, body protocol.AlterTable) (*protocol.Table, error) {
+func (s *DDL) AlterForClient(ctx context.Context, body flightrpc.AlterTable) (*protocol.Table, error) {
 	s.access.catchUp(ctx)
 	if t, err := s.catalog.Table(body.Name); err == nil && t.Lifecycle.Phase == tablecatalog.Staged {
-		if err := s.access.authorize(ctx, protocol.ActionDescribeTable, body.Name); err != nil {
+		if err := s.access.authorize(ctx, flightrpc.ActionDescribeTable, body.Name); err != nil {
 			return nil, err
 		}
 		return nil, Errorf(Precondition, "table %q is filled by a rebuild; alter %q", t.Name, t.Lifecycle.Owner)
@@ -102,13 +103,13 @@ func (s *DDL) AlterForClient(ctx context.Context, body protocol.AlterTable) (*pr
 }
 
 // AddColumns extends a table that has the option for it, so that it takes rows of the given schema.
-func (s *DDL) AddColumns(ctx context.Context, body protocol.AddColumns) (*protocol.Table, error) {
-	t, err := s.access.table(ctx, protocol.ActionAddColumns, body.Name)
+func (s *DDL) AddColumns(ctx context.Context, body flightrpc.AddColumns) (*protocol.Table, error) {
+	t, err := s.access.table(ctx, flightrpc.ActionAddColumns, body.Name)
 	if err != nil {
 		return nil, err
 	}
 	if body.Schema.Schema == nil {
-		return nil, invalid("%s needs a schema", protocol.ActionAddColumns)
+		return nil, invalid("%s needs a schema", flightrpc.ActionAddColumns)
 	}
 	if _, err := extend(ctx, s.catalog, t, body.Schema.Schema); err != nil {
 		return nil, err
@@ -138,7 +139,7 @@ func (s *DDL) checkValues(ctx context.Context, t *tablecatalog.Table, from, to a
 func (s *DDL) eachStored(ctx context.Context, t *tablecatalog.Table, columns arrowcast.Version, f func(meta.BucketID, arrow.RecordBatch) error) error {
 	ctx, cancel := context.WithCancel(ctx) // ends a relayed scan that is left early
 	defer cancel()
-	ticket := protocol.Scan{Op: protocol.OpScan, SchemaID: &columns.ID, MaxBytes: -1, Forward: true}
+	ticket := flightrpc.Scan{Op: flightrpc.OpScan, SchemaID: &columns.ID, MaxBytes: -1, Forward: true}
 	ticket.Columns = arrowcast.Names(columns.Schema)
 	// The second pass reads only what was written during the first, which can take long.
 	checked := map[meta.BucketID]*int64{}
@@ -164,7 +165,7 @@ func (s *DDL) eachStored(ctx context.Context, t *tablecatalog.Table, columns arr
 }
 
 // readStored reads a bucket's log and, if asked, its current rows. It returns the offset to go on from, or nil for the start.
-func (s *DDL) readStored(ctx context.Context, ticket protocol.Scan, current bool, f func(arrow.RecordBatch, protocol.Batch) error) (*int64, error) {
+func (s *DDL) readStored(ctx context.Context, ticket flightrpc.Scan, current bool, f func(arrow.RecordBatch, protocol.Batch) error) (*int64, error) {
 	log := decodingOutput(ticket, f)
 	if err := s.scans.scanResuming(ctx, log); err != nil || !current {
 		return log.rest.Offset, err

@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tidemark-io/tidemark/internal/base/warning"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
@@ -16,7 +17,7 @@ import (
 
 // CaptureOffsets is the result of capture_offsets.
 type CaptureOffsets struct {
-	protocol.CaptureOffsets
+	flightrpc.CaptureOffsets
 	// OutOfStep names the captured tables that do not have the same transactions as the others, with or without offsets.
 	OutOfStep []string `json:"out_of_step,omitempty"`
 	// Problems explains those.
@@ -31,10 +32,10 @@ func (s *Plans) GetCaptureOffsetsWith(get CaptureOffsetsFunc) { s.captureOffsets
 
 // CaptureOffsets returns the offsets at which captured tables have whole transactions, and views whole rounds. It leaves out the names of other tables.
 // It warns of a table that has no such offsets, which the capture knows before the metadata does.
-func (s *Plans) CaptureOffsets(ctx context.Context, body protocol.OnTables) (CaptureOffsets, error) {
+func (s *Plans) CaptureOffsets(ctx context.Context, body flightrpc.OnTables) (CaptureOffsets, error) {
 	var tables []*tablecatalog.Table
 	for _, name := range body.Names {
-		if err := s.access.authorize(ctx, protocol.ActionDescribeTable, name); err != nil {
+		if err := s.access.authorize(ctx, flightrpc.ActionDescribeTable, name); err != nil {
 			return CaptureOffsets{}, err
 		}
 		if t, err := s.catalog.Table(name); err == nil && (t.Keyed() || s.catalog.IsView(t.ID)) { // a read reports the error
@@ -42,7 +43,7 @@ func (s *Plans) CaptureOffsets(ctx context.Context, body protocol.OnTables) (Cap
 		}
 	}
 	if len(tables) == 0 || s.captureOffsets == nil {
-		return CaptureOffsets{CaptureOffsets: protocol.CaptureOffsets{Tables: map[string][]protocol.BucketOffset{}}}, nil
+		return CaptureOffsets{CaptureOffsets: flightrpc.CaptureOffsets{Tables: map[string][]protocol.BucketOffset{}}}, nil
 	}
 	offsets, err := s.captureOffsets(ctx, tables, body.Forwarded)
 	offsets.OutOfStep = slices.DeleteFunc(offsets.OutOfStep, func(name string) bool { return !s.access.May(ctx, auth.Read, name) })
@@ -58,7 +59,7 @@ func (s *Plans) CaptureOffsets(ctx context.Context, body protocol.OnTables) (Cap
 // includeClientWrites moves offsets past the changes that clients have made since, such as the removal of a soft-deleted row. Those
 // belong to no transaction of the source, and the capture takes new offsets only when it writes to the table itself. An offset
 // cannot pass an unfinished write of the capture, so only the deletes after such a write are included.
-func (s *Plans) includeClientWrites(ctx context.Context, offsets protocol.CaptureOffsets) {
+func (s *Plans) includeClientWrites(ctx context.Context, offsets flightrpc.CaptureOffsets) {
 	const concurrentCalls, timeout = 32, 2 * time.Second
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -98,7 +99,7 @@ func (s *Plans) nameAt(name string, at []protocol.BucketOffset) string {
 }
 
 // offsetsByBucket checks the offsets of a read. A bucket without one had no rows then.
-func (s *Plans) offsetsByBucket(table *protocol.Table, selection protocol.Selection) (map[meta.BucketID]protocol.BucketOffset, error) {
+func (s *Plans) offsetsByBucket(table *protocol.Table, selection flightrpc.Selection) (map[meta.BucketID]protocol.BucketOffset, error) {
 	switch {
 	case table.ID == 0:
 		return nil, invalid("at does not apply to a topic")
@@ -120,7 +121,7 @@ func (s *Plans) offsetsByBucket(table *protocol.Table, selection protocol.Select
 }
 
 // endAt makes the ticket of a bucket read its state at an offset.
-func endAt(t *protocol.Scan, at protocol.BucketOffset) {
+func endAt(t *flightrpc.Scan, at protocol.BucketOffset) {
 	t.At = nil
 	if t.Snapshot {
 		t.At = []protocol.BucketOffset{at}

@@ -15,6 +15,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/engine/kvtablet"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch/arrowtest"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/format/table/routing"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
@@ -33,7 +34,7 @@ func (r *rig) ends() (at []protocol.BucketOffset) {
 	return at
 }
 
-func (r *rig) countAt(selection protocol.Selection) (int64, error) {
+func (r *rig) countAt(selection flightrpc.Selection) (int64, error) {
 	counted, err := r.Plans.Count(r.ctx, "t", selection)
 	return counted.Rows, err
 }
@@ -42,7 +43,7 @@ func TestAPrimaryKeyTableAtOffsetsHasTheRowsThatItHadThen(t *testing.T) {
 	run(t, protocol.Options{PrimaryKey: []string{"day"}, Buckets: 2}, func(t *testing.T, r *rig) {
 		random := rand.New(rand.NewPCG(1, 2))
 		upserts := r.tableWriter()
-		deletes := r.writer(protocol.Put{Op: protocol.OpAppendTable, Path: []string{"t"}, Delete: true})
+		deletes := r.writer(flightrpc.Put{Op: flightrpc.OpAppendTable, Path: []string{"t"}, Delete: true})
 		rows := map[int]int{}
 		states := []map[int]int{{}}
 		offsets := [][]protocol.BucketOffset{r.ends()}
@@ -66,13 +67,13 @@ func TestAPrimaryKeyTableAtOffsetsHasTheRowsThatItHadThen(t *testing.T) {
 					large = append(large, fmt.Sprintf("[%d]", n))
 				}
 			}
-			require.ElementsMatch(t, all, strings.Fields(r.read(protocol.Selection{At: at})), step)
-			filtered := protocol.Selection{At: at, Columns: []string{"n"}, Filter: "n > 4 and day > 1"}
+			require.ElementsMatch(t, all, strings.Fields(r.read(flightrpc.Selection{At: at})), step)
+			filtered := flightrpc.Selection{At: at, Columns: []string{"n"}, Filter: "n > 4 and day > 1"}
 			require.ElementsMatch(t, large, strings.Fields(r.read(filtered)), step)
-			limited := strings.Fields(r.read(protocol.Selection{At: at, Limit: new(int64(2))}))
+			limited := strings.Fields(r.read(flightrpc.Selection{At: at, Limit: new(int64(2))}))
 			require.Len(t, limited, min(2, len(all)), step)
 			require.Subset(t, all, limited, step)
-			for want, selection := range map[*[]string]protocol.Selection{&all: {At: at}, &large: filtered} {
+			for want, selection := range map[*[]string]flightrpc.Selection{&all: {At: at}, &large: filtered} {
 				count, err := r.countAt(selection)
 				require.NoError(t, err)
 				require.EqualValues(t, len(*want), count, step)
@@ -90,15 +91,15 @@ func TestAReadAtOffsetsLeavesOutLaterRowsAndPartitions(t *testing.T) {
 			at := r.ends()
 			r.write(w, "[1,2] [2,1]")
 			r.node.Pass(10 * time.Minute) // the buckets close
-			require.Equal(t, "[1,1]", r.read(protocol.Selection{At: at}))
-			count, err := r.countAt(protocol.Selection{At: at})
+			require.Equal(t, "[1,1]", r.read(flightrpc.Selection{At: at}))
+			count, err := r.countAt(flightrpc.Selection{At: at})
 			require.NoError(t, err)
 			require.EqualValues(t, 1, count)
 
-			_, err = r.countAt(protocol.Selection{At: []protocol.BucketOffset{{Bucket: at[0].Bucket, Offset: 99}}})
+			_, err = r.countAt(flightrpc.Selection{At: []protocol.BucketOffset{{Bucket: at[0].Bucket, Offset: 99}}})
 			require.Equal(t, OutOfRange, KindOf(err))
 			r.drop("day=1")
-			_, err = r.countAt(protocol.Selection{At: at})
+			_, err = r.countAt(flightrpc.Selection{At: at})
 			require.ErrorContains(t, err, "has lost a partition")
 		})
 	}
@@ -112,20 +113,20 @@ func TestEarlierRowsThatCannotBeKnownAreAnError(t *testing.T) {
 		r.write(w, "[1,2]")
 		within := slices.Clone(at)
 		within[0].Offset++
-		_, err := r.countAt(protocol.Selection{At: within})
+		_, err := r.countAt(flightrpc.Selection{At: within})
 		require.ErrorContains(t, err, "between the two changes of an update")
 
 		limit := r.Scans.maxUndoBytes
 		r.Scans.maxUndoBytes = 1
-		_, err = r.countAt(protocol.Selection{At: at})
+		_, err = r.countAt(flightrpc.Selection{At: at})
 		require.Equal(t, Exhausted, KindOf(err))
 		r.Scans.maxUndoBytes = limit
 
-		_, err = r.Buckets.Trim(r.ctx, protocol.Trim{OnBucket: protocol.OnBucket{Bucket: at[0].Bucket}, Offset: r.ends()[0].Offset})
+		_, err = r.Buckets.Trim(r.ctx, flightrpc.Trim{OnBucket: flightrpc.OnBucket{Bucket: at[0].Bucket}, Offset: r.ends()[0].Offset})
 		require.NoError(t, err)
-		_, err = r.countAt(protocol.Selection{At: at})
+		_, err = r.countAt(flightrpc.Selection{At: at})
 		require.ErrorContains(t, err, "no longer reaches back")
-		require.Equal(t, "[1,2]", r.read(protocol.Selection{At: r.ends()}))
+		require.Equal(t, "[1,2]", r.read(flightrpc.Selection{At: r.ends()}))
 	})
 }
 
@@ -145,9 +146,9 @@ func TestARetractionInventsNoRowAtEarlierOffsets(t *testing.T) {
 		}})
 		require.NoError(t, err)
 		require.Greater(t, r.ends()[0].Offset, at[0].Offset)
-		require.Equal(t, "[1,1]", r.read(protocol.Selection{At: at}))
+		require.Equal(t, "[1,1]", r.read(flightrpc.Selection{At: at}))
 		r.write(upserts, "[2,5]", "[1,3]")
-		require.Equal(t, "[1,1]", r.read(protocol.Selection{At: at}))
+		require.Equal(t, "[1,1]", r.read(flightrpc.Selection{At: at}))
 	})
 }
 
@@ -168,16 +169,16 @@ func TestTheOffsetsOfACaptureIncludeWhatClientsHaveChangedSince(t *testing.T) {
 		capture(1, "[1,1] [2,1] [3,1]")
 		atCommit := r.ends()
 		r.Plans.GetCaptureOffsetsWith(func(context.Context, []*tablecatalog.Table, bool) (CaptureOffsets, error) {
-			offsets := protocol.CaptureOffsets{Tables: map[string][]protocol.BucketOffset{table.Name: slices.Clone(atCommit)}}
+			offsets := flightrpc.CaptureOffsets{Tables: map[string][]protocol.BucketOffset{table.Name: slices.Clone(atCommit)}}
 			return CaptureOffsets{CaptureOffsets: offsets}, nil
 		})
 		read := func() []string {
-			offsets, err := r.Plans.CaptureOffsets(r.ctx, protocol.OnTables{Names: []string{"t"}})
+			offsets, err := r.Plans.CaptureOffsets(r.ctx, flightrpc.OnTables{Names: []string{"t"}})
 			require.NoError(t, err)
-			return strings.Fields(r.read(protocol.Selection{At: offsets.Tables[table.Name]}))
+			return strings.Fields(r.read(flightrpc.Selection{At: offsets.Tables[table.Name]}))
 		}
 
-		deletes := r.writer(protocol.Put{Op: protocol.OpAppendTable, Path: []string{"t"}, Delete: true})
+		deletes := r.writer(flightrpc.Put{Op: flightrpc.OpAppendTable, Path: []string{"t"}, Delete: true})
 		r.write(deletes, "[2,0]", "[3,0]")
 		require.Equal(t, []string{"[1,1]"}, read())
 		_, err = r.Purges.PurgeTable(r.ctx, tableT)

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch/arrowtest"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -41,7 +42,7 @@ func TestAWriterWithAFullWindowDoesNotWaitForTheInterval(t *testing.T) {
 	run(t, protocol.Options{}, func(t *testing.T, r *rig) {
 		table, err := r.node.Catalog.Table("t")
 		require.NoError(t, err)
-		w := r.writer(protocol.Put{Op: protocol.OpAppend, Bucket: &protocol.Bucket{Table: uint64(table.ID)}, WriterID: new(int64(1))})
+		w := r.writer(flightrpc.Put{Op: flightrpc.OpAppend, Bucket: &protocol.Bucket{Table: uint64(table.ID)}, WriterID: new(int64(1))})
 		var sequence int32
 		r.flushTime(w, 2, &sequence, func() {})
 		require.Positive(t, r.flushTime(w, idempotentWindow-1, &sequence, func() {}))

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/warning"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/table/logstats"
@@ -27,8 +28,8 @@ type Buckets struct {
 }
 
 // ListOffsets finds an offset in a bucket that this node leads.
-func (s *Buckets) ListOffsets(ctx context.Context, body protocol.ListOffsets) (result protocol.Offset, err error) {
-	table, err := s.access.tableOf(ctx, protocol.ActionListOffsets, body.Bucket)
+func (s *Buckets) ListOffsets(ctx context.Context, body flightrpc.ListOffsets) (result flightrpc.Offset, err error) {
+	table, err := s.access.tableOf(ctx, flightrpc.ActionListOffsets, body.Bucket)
 	if err != nil {
 		return result, err
 	}
@@ -59,8 +60,8 @@ const heldEndKind = "held_end"
 
 // HeldEnd is [Transactional.HeldEnd] for a partition that any node leads. It is 0 if that node's release cannot tell.
 func (s *Buckets) HeldEnd(ctx context.Context, b protocol.Bucket) (int64, error) {
-	body := protocol.ListOffsets{OnBucket: protocol.OnBucket{Bucket: b}, Spec: protocol.OffsetSpec{Kind: heldEndKind}}
-	result, err := callLeader(ctx, s.nodes, b, protocol.ActionListOffsets, body, s.ListOffsets)
+	body := flightrpc.ListOffsets{OnBucket: flightrpc.OnBucket{Bucket: b}, Spec: flightrpc.OffsetSpec{Kind: heldEndKind}}
+	result, err := callLeader(ctx, s.nodes, b, flightrpc.ActionListOffsets, body, s.ListOffsets)
 	if err != nil && KindOf(err) == Invalid {
 		return 0, nil
 	}
@@ -68,8 +69,8 @@ func (s *Buckets) HeldEnd(ctx context.Context, b protocol.Bucket) (int64, error)
 }
 
 // DescribeBucket returns the offsets and size of a bucket that this node leads.
-func (s *Buckets) DescribeBucket(ctx context.Context, body protocol.OnBucket) (protocol.BucketState, error) {
-	if _, err := s.access.tableOf(ctx, protocol.ActionDescribeBucket, body.Bucket); err != nil {
+func (s *Buckets) DescribeBucket(ctx context.Context, body flightrpc.OnBucket) (protocol.BucketState, error) {
+	if _, err := s.access.tableOf(ctx, flightrpc.ActionDescribeBucket, body.Bucket); err != nil {
 		return protocol.BucketState{}, err
 	}
 	return s.stateAt(ctx, nil, body.Bucket)
@@ -88,8 +89,8 @@ func (s *Buckets) stateWithUsage(b protocol.Bucket, source Source) protocol.Buck
 }
 
 // FindLeader returns a bucket's leader. For a dropped partition that is this node, which takes its late batches.
-func (s *Buckets) FindLeader(ctx context.Context, body protocol.OnBucket) (protocol.Node, error) {
-	if _, err := s.access.tableOf(ctx, protocol.ActionFindLeader, body.Bucket); err != nil {
+func (s *Buckets) FindLeader(ctx context.Context, body flightrpc.OnBucket) (protocol.Node, error) {
+	if _, err := s.access.tableOf(ctx, flightrpc.ActionFindLeader, body.Bucket); err != nil {
 		return protocol.Node{}, err
 	}
 	leader, err := s.nodes.leader(body.Bucket)
@@ -100,8 +101,8 @@ func (s *Buckets) FindLeader(ctx context.Context, body protocol.OnBucket) (proto
 }
 
 // Trim deletes the log below an offset of a bucket that this node leads.
-func (s *Buckets) Trim(ctx context.Context, body protocol.Trim) (protocol.BucketState, error) {
-	t, err := s.access.tableOf(ctx, protocol.ActionTrim, body.Bucket)
+func (s *Buckets) Trim(ctx context.Context, body flightrpc.Trim) (protocol.BucketState, error) {
+	t, err := s.access.tableOf(ctx, flightrpc.ActionTrim, body.Bucket)
 	if err != nil {
 		return protocol.BucketState{}, err
 	}
@@ -124,7 +125,7 @@ func (s *Buckets) Trim(ctx context.Context, body protocol.Trim) (protocol.Bucket
 
 // BucketState is [Buckets.DescribeBucket] for a bucket that any node leads.
 func (s *Buckets) BucketState(ctx context.Context, b protocol.Bucket) (state protocol.BucketState, err error) {
-	if _, err := s.access.tableOf(ctx, protocol.ActionDescribeBucket, b); err != nil {
+	if _, err := s.access.tableOf(ctx, flightrpc.ActionDescribeBucket, b); err != nil {
 		return state, err
 	}
 	err = s.nodes.atLeader(ctx, b, func(peer Peer) (err error) {
@@ -148,7 +149,7 @@ func (s *Buckets) stateAt(ctx context.Context, peer Peer, b protocol.Bucket) (pr
 
 // OffsetForTimestamp returns the first offset that is not older than a time in ms since 1970, in a bucket that any node leads.
 func (s *Buckets) OffsetForTimestamp(ctx context.Context, b protocol.Bucket, ms int64) (offset int64, err error) {
-	if _, err := s.access.tableOf(ctx, protocol.ActionListOffsets, b); err != nil {
+	if _, err := s.access.tableOf(ctx, flightrpc.ActionListOffsets, b); err != nil {
 		return 0, err
 	}
 	err = s.nodes.atLeader(ctx, b, func(peer Peer) (err error) {
@@ -211,16 +212,16 @@ func (s *Buckets) LogStart(ctx context.Context, id meta.BucketID) (int64, error)
 }
 
 // SealBucket returns where a bucket of a sealed table ends. This node must lead it.
-func (s *Buckets) SealBucket(ctx context.Context, body protocol.OnBucket) (protocol.SealedBucket, error) {
-	t, err := s.access.tableOf(ctx, protocol.ActionSealBucket, body.Bucket)
+func (s *Buckets) SealBucket(ctx context.Context, body flightrpc.OnBucket) (flightrpc.SealedBucket, error) {
+	t, err := s.access.tableOf(ctx, flightrpc.ActionSealBucket, body.Bucket)
 	if err != nil {
-		return protocol.SealedBucket{}, err
+		return flightrpc.SealedBucket{}, err
 	}
 	if t == nil || !t.Lifecycle.Phase.IsSealed() {
-		return protocol.SealedBucket{}, Errorf(Aborted, "bucket %s is not sealed", body.Bucket)
+		return flightrpc.SealedBucket{}, Errorf(Aborted, "bucket %s is not sealed", body.Bucket)
 	}
 	final, rows, err := s.tablets.Final(ctx, bucketID(body.Bucket), t.Keyed())
-	result := protocol.SealedBucket{End: final.End, Rows: rows, ClientEnd: final.UnsourcedEnd}
+	result := flightrpc.SealedBucket{End: final.End, Rows: rows, ClientEnd: final.UnsourcedEnd}
 	for _, source := range final.Sources {
 		result.Sources = append(result.Sources, source.Text())
 	}
@@ -228,14 +229,14 @@ func (s *Buckets) SealBucket(ctx context.Context, body protocol.OnBucket) (proto
 }
 
 // SealAtLeader is [Buckets.SealBucket] for a bucket that any node leads.
-func (s *Buckets) SealAtLeader(ctx context.Context, id meta.BucketID) (protocol.SealedBucket, error) {
-	body := protocol.OnBucket{Bucket: WireBucket(id)}
-	return callLeader(ctx, s.nodes, body.Bucket, protocol.ActionSealBucket, body, s.SealBucket)
+func (s *Buckets) SealAtLeader(ctx context.Context, id meta.BucketID) (flightrpc.SealedBucket, error) {
+	body := flightrpc.OnBucket{Bucket: WireBucket(id)}
+	return callLeader(ctx, s.nodes, body.Bucket, flightrpc.ActionSealBucket, body, s.SealBucket)
 }
 
 // Sources returns the positions of the jobs that have written to a bucket which this node leads.
-func (s *Buckets) Sources(ctx context.Context, body protocol.OnBucket) (result protocol.BucketSources, err error) {
-	t, err := s.access.tableOf(ctx, protocol.ActionBucketSources, body.Bucket)
+func (s *Buckets) Sources(ctx context.Context, body flightrpc.OnBucket) (result flightrpc.BucketSources, err error) {
+	t, err := s.access.tableOf(ctx, flightrpc.ActionBucketSources, body.Bucket)
 	if err != nil {
 		return result, err
 	}
@@ -254,14 +255,14 @@ func (s *Buckets) Sources(ctx context.Context, body protocol.OnBucket) (result p
 }
 
 // SourcesAtLeader is [Buckets.Sources] for a bucket that any node leads.
-func (s *Buckets) SourcesAtLeader(ctx context.Context, id meta.BucketID) (protocol.BucketSources, error) {
-	body := protocol.OnBucket{Bucket: WireBucket(id)}
-	return callLeader(ctx, s.nodes, body.Bucket, protocol.ActionBucketSources, body, s.Sources)
+func (s *Buckets) SourcesAtLeader(ctx context.Context, id meta.BucketID) (flightrpc.BucketSources, error) {
+	body := flightrpc.OnBucket{Bucket: WireBucket(id)}
+	return callLeader(ctx, s.nodes, body.Bucket, flightrpc.ActionBucketSources, body, s.Sources)
 }
 
 // WriteLake does a task of a lake's owner for a bucket that this node leads.
-func (s *Buckets) WriteLake(ctx context.Context, body protocol.WriteLake) (json.RawMessage, error) {
-	t, err := s.access.tableOf(ctx, protocol.ActionWriteLake, body.Bucket)
+func (s *Buckets) WriteLake(ctx context.Context, body flightrpc.WriteLake) (json.RawMessage, error) {
+	t, err := s.access.tableOf(ctx, flightrpc.ActionWriteLake, body.Bucket)
 	if err != nil {
 		return nil, err
 	}
@@ -279,6 +280,6 @@ func (s *Buckets) WriteLake(ctx context.Context, body protocol.WriteLake) (json.
 
 // WriteLakeAtLeader is [Buckets.WriteLake] for a bucket that any node leads.
 func (s *Buckets) WriteLakeAtLeader(ctx context.Context, id meta.BucketID, task json.RawMessage) (json.RawMessage, error) {
-	body := protocol.WriteLake{OnBucket: protocol.OnBucket{Bucket: WireBucket(id)}, Task: task}
-	return callLeader(ctx, s.nodes, body.Bucket, protocol.ActionWriteLake, body, s.WriteLake)
+	body := flightrpc.WriteLake{OnBucket: flightrpc.OnBucket{Bucket: WireBucket(id)}, Task: task}
+	return callLeader(ctx, s.nodes, body.Bucket, flightrpc.ActionWriteLake, body, s.WriteLake)
 }

@@ -25,7 +25,7 @@ func (s *Buckets) DescribeBuckets(ctx context.Context, body flightrpc.DescribeBu
 		return result, err
 	}
 	result.States, err = describeEach(ctx, body.Buckets, func(ctx context.Context, b protocol.Bucket) (protocol.BucketState, error) {
-		return s.DescribeBucket(ctx, protocol.OnBucket{Bucket: b})
+		return s.DescribeBucket(ctx, flightrpc.OnBucket{Bucket: b})
 	})
 	return result, err
 }
@@ -37,7 +37,7 @@ func (s *Buckets) States(ctx context.Context, buckets []protocol.Bucket) ([]*pro
 	byLeader := map[protocol.Node][]int{}
 	for i, b := range buckets {
 		if i == 0 || b.Table != buckets[i-1].Table || b.Topic != buckets[i-1].Topic { // a peer does not check the caller's rights
-			if _, err := s.access.tableOf(ctx, protocol.ActionDescribeBucket, b); err != nil {
+			if _, err := s.access.tableOf(ctx, flightrpc.ActionDescribeBucket, b); err != nil {
 				return states, err
 			}
 		}

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch/arrowtest"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -16,7 +17,7 @@ import (
 func (r *rig) bulkWrite(w *Writer, batches, rows, flushEvery int) (objects int, waited time.Duration) {
 	input := Input{Rows: arrowtest.Rows(r.t, dayAndN, strings.Repeat("[1,1] ", rows))}
 	var last time.Time
-	w.options.Appended = func(protocol.Appended) {
+	w.options.Appended = func(flightrpc.Appended) {
 		if !time.Now().Equal(last) {
 			objects++
 		}
@@ -63,7 +64,7 @@ func TestOnlyLargeBatchesOfAWriterThatDoesNotWaitShareWALObjects(t *testing.T) {
 			run(t, protocol.Options{}, func(t *testing.T, r *rig) {
 				table, err := r.node.Catalog.Table("t")
 				require.NoError(t, err)
-				w := r.writer(protocol.Put{Op: protocol.OpAppend, Bucket: &protocol.Bucket{Table: uint64(table.ID)}, WriterID: c.writerID})
+				w := r.writer(flightrpc.Put{Op: flightrpc.OpAppend, Bucket: &protocol.Bucket{Table: uint64(table.ID)}, WriterID: c.writerID})
 				objects, waited := r.bulkWrite(w, batches, c.rows, c.flushEvery)
 				require.GreaterOrEqual(t, objects, c.minObjects)
 				require.LessOrEqual(t, objects, c.maxObjects)

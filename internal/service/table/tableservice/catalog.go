@@ -29,9 +29,9 @@ type Catalog struct {
 }
 
 // ListDatabases returns the databases that the caller may see.
-func (s *Catalog) ListDatabases(ctx context.Context) (protocol.Names, error) {
+func (s *Catalog) ListDatabases(ctx context.Context) (flightrpc.Names, error) {
 	s.access.catchUp(ctx)
-	return protocol.Names{Names: slices.DeleteFunc(s.catalog.Databases(), func(name string) bool { return !s.maySee(ctx, name) })}, nil
+	return flightrpc.Names{Names: slices.DeleteFunc(s.catalog.Databases(), func(name string) bool { return !s.maySee(ctx, name) })}, nil
 }
 
 // VisibleDatabases returns those of some names that [Catalog.ListDatabases] has.
@@ -76,12 +76,12 @@ func (s *Catalog) Namesakes(ctx context.Context, lowerCase ...string) []string {
 }
 
 // ListTables returns the tables that the caller may describe.
-func (s *Catalog) ListTables(ctx context.Context, body protocol.ListTables) (_ protocol.Names, err error) {
+func (s *Catalog) ListTables(ctx context.Context, body flightrpc.ListTables) (_ flightrpc.Names, err error) {
 	s.access.catchUp(ctx)
 	if body.Database != "" && mayDescribeDatabase(ctx, body.Database) {
 		err = s.catalog.CheckDatabase(body.Database)
 	}
-	listed := protocol.Names{Names: s.describable(ctx, s.allNames(body.Database))}
+	listed := flightrpc.Names{Names: s.describable(ctx, s.allNames(body.Database))}
 	for _, name := range listed.Names {
 		if s.IsSourceDropped(name) {
 			listed.SourceDropped = append(listed.SourceDropped, name)
@@ -117,7 +117,7 @@ func (s *Catalog) CountTables(ctx context.Context) (tables, views int) {
 	return tables, views + len(s.PlainViewNames(ctx, ""))
 }
 
-// IsSourceDropped reports whether a table is one of [protocol.Names.SourceDropped]. It checks no rights.
+// IsSourceDropped reports whether a table is one of [flightrpc.Names.SourceDropped]. It checks no rights.
 func (s *Catalog) IsSourceDropped(name string) bool {
 	return s.isSourceDropped != nil && s.isSourceDropped(s.meta.View(), protocol.FullName(name))
 }
@@ -140,7 +140,7 @@ func (s *Catalog) Definition(ctx context.Context, body protocol.Named) (*protoco
 
 // Describe is [Catalog.DescribeTable] with a bound on the buckets. The result has no warnings and no SQL columns.
 func (s *Catalog) Describe(ctx context.Context, body flightrpc.DescribeTable) (flightrpc.DescribedTable, error) {
-	if err := s.access.authorizeRead(ctx, protocol.ActionDescribeTable, body.Name); err != nil {
+	if err := s.access.authorizeRead(ctx, flightrpc.ActionDescribeTable, body.Name); err != nil {
 		return flightrpc.DescribedTable{}, err
 	}
 	t, omitted, err := s.describeNewest(body.Name, body.MaxBuckets)
@@ -153,12 +153,12 @@ func (s *Catalog) FindPartitions(ctx context.Context, body flightrpc.FindPartiti
 	if err := s.access.catchUpToRead(ctx, ""); err != nil {
 		return found, err
 	}
-	t, err := s.access.tableByID(ctx, protocol.ActionDescribeTable, body.Table)
+	t, err := s.access.tableByID(ctx, flightrpc.ActionDescribeTable, body.Table)
 	if err != nil {
 		return found, err
 	}
-	if len(body.Keys) > protocol.MaxPartitionKeys {
-		return found, invalid("%d keys, the limit is %d", len(body.Keys), protocol.MaxPartitionKeys)
+	if len(body.Keys) > flightrpc.MaxPartitionKeys {
+		return found, invalid("%d keys, the limit is %d", len(body.Keys), flightrpc.MaxPartitionKeys)
 	}
 	for _, key := range slices.Compact(slices.Sorted(slices.Values(body.Keys))) {
 		if p, exists := t.PartitionOf(key); exists {

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sync/semaphore"
 
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -21,7 +22,7 @@ const (
 )
 
 // CountRows is [Plans.Count] as an action, with the warnings of the read.
-func (s *Plans) CountRows(ctx context.Context, body protocol.CountRows) (protocol.Counted, error) {
+func (s *Plans) CountRows(ctx context.Context, body flightrpc.CountRows) (protocol.Counted, error) {
 	counted, err := s.Count(ctx, body.Name, body.Selection)
 	if err == nil {
 		s.feeds.Warn(ctx, body.Name, []string{}, body.Filter)
@@ -31,15 +32,15 @@ func (s *Plans) CountRows(ctx context.Context, body protocol.CountRows) (protoco
 
 // Count returns the number of rows that a read would return. The leaders of the buckets count them, and without a filter
 // the offsets of a table's log tell the number. It needs the right to read.
-func (s *Plans) Count(ctx context.Context, name string, selection protocol.Selection) (protocol.Counted, error) {
-	if err := s.access.authorize(ctx, protocol.OpScan, name); err != nil {
+func (s *Plans) Count(ctx context.Context, name string, selection flightrpc.Selection) (protocol.Counted, error) {
+	if err := s.access.authorize(ctx, flightrpc.OpScan, name); err != nil {
 		return protocol.Counted{}, err
 	}
 	p, err := s.Plan(ctx, name, selection)
 	if err != nil {
 		return protocol.Counted{}, err
 	}
-	if err := s.access.authorize(ctx, protocol.OpScan, name); err != nil { // the plan has brought this node up to date
+	if err := s.access.authorize(ctx, flightrpc.OpScan, name); err != nil { // the plan has brought this node up to date
 		return protocol.Counted{}, err
 	}
 	if err := s.Pin(ctx, p); err != nil {
@@ -87,7 +88,7 @@ func (s *Plans) countWeight(b protocol.Bucket) int64 {
 	return smallPerLarge
 }
 
-func (s *Plans) countTicket(ctx context.Context, ticket protocol.Scan) (protocol.Counted, error) {
+func (s *Plans) countTicket(ctx context.Context, ticket flightrpc.Scan) (protocol.Counted, error) {
 	ticket.Count = true
 	var out countingOutput
 	err := s.nodes.atLeader(ctx, ticket.Bucket, func(Peer) error {

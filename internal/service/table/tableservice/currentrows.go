@@ -11,6 +11,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/parallel"
 	"github.com/tidemark-io/tidemark/internal/engine/kvtablet"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/service/table/tablethost"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -32,7 +33,7 @@ func (sc *scanner) sendCurrentRows(ctx context.Context) error {
 	}
 	sc.sender.sentTo = sc.next
 	// A tail learns where the changes begin, and a scan without rows which offset it reflects.
-	if tail := sc.ticket.Op == protocol.OpTail; tail || (!sc.sender.sentRows && !sc.ticket.Count) {
+	if tail := sc.ticket.Op == flightrpc.OpTail; tail || (!sc.sender.sentRows && !sc.ticket.Count) {
 		return sc.sendPosition(!tail)
 	}
 	return nil

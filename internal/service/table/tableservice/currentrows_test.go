@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch/arrowtest"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -17,13 +18,13 @@ func TestCurrentRowsHaveTheColumnsAndRowsThatAreAskedFor(t *testing.T) {
 		schema := arrowtest.Schema("k int64, long string, n int64, s string")
 		_, err := r.node.Catalog.Create(r.ctx, "wide", schema, protocol.Options{PrimaryKey: []string{"k"}})
 		require.NoError(t, err)
-		w, err := r.Writes.OpenWriter(r.ctx, protocol.Put{Op: protocol.OpAppendTable, Path: []string{"wide"}}, schema, WriterOptions{})
+		w, err := r.Writes.OpenWriter(r.ctx, flightrpc.Put{Op: flightrpc.OpAppendTable, Path: []string{"wide"}}, schema, WriterOptions{})
 		require.NoError(t, err)
 		long := strings.Repeat("x", 127) // the first length that takes two bytes
 		require.NoError(t, w.Write(r.ctx, Input{Rows: arrowtest.Rows(t, schema, `[1,"`+long+`",10,"a"] [2,null,20,"b"] [3,"`+long[1:]+`",null,"c"] [4,"y",40,"d"]`)}))
 		require.NoError(t, w.Close())
 
-		for want, selection := range map[string]protocol.Selection{
+		for want, selection := range map[string]flightrpc.Selection{
 			`["a",1] ["b",2] ["c",3] ["d",4]`: {Columns: []string{"s", "k"}},
 			`["b"] ["d"]`:                     {Columns: []string{"s"}, Filter: "n >= 20"},
 			`[20,2]`:                          {Columns: []string{"n", "k"}, Filter: "n >= 20 and s <> 'a'", Limit: new(int64(1))},
@@ -57,7 +58,7 @@ func TestCurrentRowsOfManyFilesArriveInKeyOrder(t *testing.T) {
 			require.NoError(t, open.KV.Snapshot(r.ctx))
 			open.Release()
 		}
-		for want, selection := range map[string]protocol.Selection{
+		for want, selection := range map[string]flightrpc.Selection{
 			strings.Join(all, " "):       {},
 			strings.Join(odd, " "):       {Filter: "day = 1"},
 			strings.Join(all[3:10], " "): {Filter: "n between 3 and 9"},

@@ -11,6 +11,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/base/warning"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/format/table/textnumbers"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
@@ -38,7 +39,7 @@ type DDL struct {
 
 // CreateDatabase creates an empty database.
 func (s *DDL) CreateDatabase(ctx context.Context, body protocol.Named) error {
-	if err := s.access.authorize(ctx, protocol.ActionCreateDatabase, body.Name); err != nil {
+	if err := s.access.authorize(ctx, flightrpc.ActionCreateDatabase, body.Name); err != nil {
 		return err
 	}
 	return s.catalog.CreateDatabase(ctx, body.Name)
@@ -46,7 +47,7 @@ func (s *DDL) CreateDatabase(ctx context.Context, body protocol.Named) error {
 
 // DropDatabase removes a database without tables.
 func (s *DDL) DropDatabase(ctx context.Context, body protocol.Named) error {
-	if err := s.access.authorize(ctx, protocol.ActionDropDatabase, body.Name); err != nil {
+	if err := s.access.authorize(ctx, flightrpc.ActionDropDatabase, body.Name); err != nil {
 		return err
 	}
 	s.access.catchUp(ctx)
@@ -56,7 +57,7 @@ func (s *DDL) DropDatabase(ctx context.Context, body protocol.Named) error {
 
 // CreateTable creates a table, and its database if needed.
 func (s *DDL) CreateTable(ctx context.Context, body protocol.CreateTable) (*protocol.Table, error) {
-	if err := s.access.authorize(ctx, protocol.ActionCreateTable, body.Name); err != nil {
+	if err := s.access.authorize(ctx, flightrpc.ActionCreateTable, body.Name); err != nil {
 		return nil, err
 	}
 	if _, err := s.catalog.Create(ctx, body.Name, body.Schema.Schema, body.Options); err != nil {
@@ -68,7 +69,7 @@ func (s *DDL) CreateTable(ctx context.Context, body protocol.CreateTable) (*prot
 
 // DropTable removes a table and its rows.
 func (s *DDL) DropTable(ctx context.Context, body protocol.Named) error {
-	t, err := s.access.table(ctx, protocol.ActionDropTable, body.Name)
+	t, err := s.access.table(ctx, flightrpc.ActionDropTable, body.Name)
 	if err != nil {
 		return err
 	}
@@ -82,7 +83,7 @@ func (s *DDL) DropTable(ctx context.Context, body protocol.Named) error {
 // DropWithViews drops a table or plain view, and every view that reads it, also through other views. That is not atomic, so all rights are checked first.
 func (s *DDL) DropWithViews(ctx context.Context, body protocol.Named) error {
 	source := protocol.FullName(body.Name)
-	_, err := s.access.table(ctx, protocol.ActionDropTable, source)
+	_, err := s.access.table(ctx, flightrpc.ActionDropTable, source)
 	isPlainView := errors.Is(err, tablecatalog.ErrNotFound) && s.catalog.PlainViews()[source] != nil
 	if err != nil && !isPlainView {
 		return err
@@ -128,23 +129,23 @@ func (s *DDL) ReplaceTable(ctx context.Context, name string, schema *arrow.Schem
 
 // CheckRemoval fails as an action that removes rows would, and names the other tables that it would drop.
 func (s *DDL) CheckRemoval(ctx context.Context, body protocol.CheckRemoval) (result protocol.Removal, err error) {
-	action := cmp.Or(body.Action, protocol.ActionDropTable)
-	if !slices.Contains([]string{protocol.ActionDropTable, protocol.ActionDropPartition, protocol.ActionPurgeTable}, action) {
+	action := cmp.Or(body.Action, flightrpc.ActionDropTable)
+	if !slices.Contains([]string{flightrpc.ActionDropTable, flightrpc.ActionDropPartition, flightrpc.ActionPurgeTable}, action) {
 		return result, invalid("%.100q is no action that can be checked", action)
 	}
 	t, err := s.access.table(ctx, action, body.Name)
-	if err == nil && action != protocol.ActionDropTable {
+	if err == nil && action != flightrpc.ActionDropTable {
 		err = checkNotRebuilding(t)
 	}
-	if err == nil && action == protocol.ActionDropTable {
+	if err == nil && action == flightrpc.ActionDropTable {
 		err = s.checkUnused(ctx, t.Name)
 	}
-	if err != nil || action == protocol.ActionDropPartition {
+	if err != nil || action == flightrpc.ActionDropPartition {
 		return result, err
 	}
 	for _, owned := range s.catalog.Owned(t) {
 		l, _ := tablecatalog.FindLoad(s.access.meta.View(), owned.Name)
-		if action == protocol.ActionDropTable || !l.IsCommitted() {
+		if action == flightrpc.ActionDropTable || !l.IsCommitted() {
 			result.Tables = append(result.Tables, owned.Name)
 		}
 	}
@@ -164,8 +165,8 @@ func (s *DDL) checkUnused(ctx context.Context, name string) error {
 }
 
 // CreatePartition creates a partition unless it exists, and returns its first bucket.
-func (s *DDL) CreatePartition(ctx context.Context, body protocol.NamedPartition) (protocol.Bucket, error) {
-	t, err := s.access.table(ctx, protocol.ActionCreatePartition, body.Name)
+func (s *DDL) CreatePartition(ctx context.Context, body flightrpc.NamedPartition) (protocol.Bucket, error) {
+	t, err := s.access.table(ctx, flightrpc.ActionCreatePartition, body.Name)
 	if err != nil {
 		return protocol.Bucket{}, err
 	}
@@ -174,13 +175,13 @@ func (s *DDL) CreatePartition(ctx context.Context, body protocol.NamedPartition)
 }
 
 // CreatePartitions is [DDL.CreatePartition] for many keys.
-func (s *DDL) CreatePartitions(ctx context.Context, body protocol.NamedPartitions) (result protocol.Buckets, err error) {
-	t, err := s.access.table(ctx, protocol.ActionCreatePartition, body.Name)
+func (s *DDL) CreatePartitions(ctx context.Context, body flightrpc.NamedPartitions) (result flightrpc.Buckets, err error) {
+	t, err := s.access.table(ctx, flightrpc.ActionCreatePartition, body.Name)
 	if err != nil {
 		return result, err
 	}
-	if len(body.Keys) > protocol.MaxPartitionKeys {
-		return result, invalid("%d keys, the limit is %d", len(body.Keys), protocol.MaxPartitionKeys)
+	if len(body.Keys) > flightrpc.MaxPartitionKeys {
+		return result, invalid("%d keys, the limit is %d", len(body.Keys), flightrpc.MaxPartitionKeys)
 	}
 	partitions, err := s.catalog.EnsurePartitions(ctx, t.ID, body.Keys)
 	result.Buckets = make([]protocol.Bucket, len(partitions))
@@ -197,8 +198,8 @@ type PartitionDropFunc func(context.Context, *tablecatalog.Table, meta.Partition
 func (s *DDL) BeforePartitionDrop(prepare PartitionDropFunc) { s.beforePartitionDrop = prepare }
 
 // DropPartition removes a partition and its rows.
-func (s *DDL) DropPartition(ctx context.Context, body protocol.NamedPartition) error {
-	t, err := s.access.table(ctx, protocol.ActionDropPartition, body.Name)
+func (s *DDL) DropPartition(ctx context.Context, body flightrpc.NamedPartition) error {
+	t, err := s.access.table(ctx, flightrpc.ActionDropPartition, body.Name)
 	if err != nil {
 		return err
 	}
@@ -232,7 +233,7 @@ type RenameCheck func(context.Context, *tablecatalog.Table) error
 func (s *DDL) CheckRenamesWith(check RenameCheck) { s.checkRename = check }
 
 // RenameTable gives a table another name. ACLs stay with the names.
-func (s *DDL) RenameTable(ctx context.Context, body protocol.RenameTable) (*protocol.Table, error) {
+func (s *DDL) RenameTable(ctx context.Context, body flightrpc.RenameTable) (*protocol.Table, error) {
 	t, err := s.tableToRename(ctx, body.Name, body.To, body.TableID)
 	if err != nil {
 		return nil, err
@@ -248,7 +249,7 @@ func (s *DDL) RenameTable(ctx context.Context, body protocol.RenameTable) (*prot
 }
 
 // SwapTables exchanges the names of two tables in one step.
-func (s *DDL) SwapTables(ctx context.Context, body protocol.RenameTable) error {
+func (s *DDL) SwapTables(ctx context.Context, body flightrpc.RenameTable) error {
 	first, err := s.tableToRename(ctx, body.Name, body.To, body.TableID)
 	if err != nil {
 		return err
@@ -269,10 +270,10 @@ func (s *DDL) tableToRename(ctx context.Context, name, to string, id uint64) (*t
 	if err := s.access.authorizeFill(ctx, to); err != nil {
 		return nil, err
 	}
-	if err := s.access.authorize(ctx, protocol.OpScan, name); err != nil {
+	if err := s.access.authorize(ctx, flightrpc.OpScan, name); err != nil {
 		return nil, err
 	}
-	t, err := s.access.table(ctx, protocol.ActionDropTable, name)
+	t, err := s.access.table(ctx, flightrpc.ActionDropTable, name)
 	if err == nil && id != 0 && id != uint64(t.ID) {
 		return nil, Errorf(Aborted, "the name %q has gone to another table, perhaps by an earlier try of this call", t.Name)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/rowcodec"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/format/table/routing"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
@@ -49,8 +50,8 @@ func (s *Writes) OpenDraft(ctx context.Context, table protocol.CreateTable, inpu
 }
 
 // DraftOf returns the table that [Writes.OpenWriter] would create, or nil if there is none.
-func (s *Writes) DraftOf(ctx context.Context, command protocol.Put, schema *arrow.Schema) (*Draft, error) {
-	if command.Op != protocol.OpAppendTable || !s.autoCreates(command) {
+func (s *Writes) DraftOf(ctx context.Context, command flightrpc.Put, schema *arrow.Schema) (*Draft, error) {
+	if command.Op != flightrpc.OpAppendTable || !s.autoCreates(command) {
 		return nil, nil
 	}
 	name, err := NameOf(command.Path)

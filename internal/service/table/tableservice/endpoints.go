@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/tidemark-io/tidemark/internal/base/inorder"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/table/tablethost"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -28,7 +29,7 @@ const (
 
 // Endpoint is a part of a plan that a client fetches with one call.
 type Endpoint struct {
-	Ticket protocol.Scan
+	Ticket flightrpc.Scan
 	// Placement is nil if the ticket reads several buckets.
 	Placement *protocol.Placement
 	// Addresses has the leader and then another node. If it is empty, the client keeps the address that it used.
@@ -68,7 +69,7 @@ func (s *Plans) Endpoints(p *Plan) []Endpoint {
 
 // splitLarge divides the ranges of pinned tickets. One with a limit or of stored batches stays whole.
 func (s *Plans) splitLarge(p *Plan, whole []Endpoint) (split []Endpoint) {
-	rowsOf := func(t protocol.Scan) int64 {
+	rowsOf := func(t flightrpc.Scan) int64 {
 		if !t.Pinned || !t.Merge || t.Limit != nil {
 			return 0
 		}
@@ -94,7 +95,7 @@ func (s *Plans) splitLarge(p *Plan, whole []Endpoint) (split []Endpoint) {
 
 // splittableFrom returns the offset from which a pinned ticket may be divided. Rows that only a sorted lake has stay together, since
 // each part would decode the same files.
-func (s *Plans) splittableFrom(p *Plan, t protocol.Scan) int64 {
+func (s *Plans) splittableFrom(p *Plan, t flightrpc.Scan) int64 {
 	sortBy := p.Table.Options.SortBy
 	if len(sortBy) == 0 || tablecatalog.IsUnsorted(sortBy) {
 		return *t.Offset
@@ -135,7 +136,7 @@ func groupEndpoints(single []Endpoint) (grouped []Endpoint) {
 }
 
 // withoutRange returns a grouped ticket like t that has no bucket yet.
-func withoutRange(t protocol.Scan) protocol.Scan {
+func withoutRange(t flightrpc.Scan) flightrpc.Scan {
 	t.Bucket = protocol.Bucket{Table: t.Bucket.Table}
 	t.Offset = nil
 	t.To = nil
@@ -143,7 +144,7 @@ func withoutRange(t protocol.Scan) protocol.Scan {
 }
 
 // appendRange adds the bucket of a ticket to the ranges of a grouped one.
-func appendRange(ranges []byte, t protocol.Scan) []byte {
+func appendRange(ranges []byte, t flightrpc.Scan) []byte {
 	ranges = binary.AppendUvarint(ranges, uint64(valueOr(t.Bucket.Partition, -1)+1))
 	ranges = binary.AppendUvarint(ranges, uint64(t.Bucket.Bucket))
 	if t.Pinned {
@@ -154,7 +155,7 @@ func appendRange(ranges []byte, t protocol.Scan) []byte {
 }
 
 // nextRange removes the first range from a grouped ticket, and returns the ticket for its bucket.
-func nextRange(grouped *protocol.Scan) (protocol.Scan, error) {
+func nextRange(grouped *flightrpc.Scan) (flightrpc.Scan, error) {
 	fields := []uint64{0, 0}
 	if grouped.Pinned {
 		fields = []uint64{0, 0, 0, 0}
@@ -162,7 +163,7 @@ func nextRange(grouped *protocol.Scan) (protocol.Scan, error) {
 	for i := range fields {
 		value, n := binary.Uvarint(grouped.Ranges)
 		if n <= 0 || value > math.MaxInt64/2 || (i == 1 && value > math.MaxInt32) {
-			return protocol.Scan{}, invalid("the ranges of the ticket are malformed")
+			return flightrpc.Scan{}, invalid("the ranges of the ticket are malformed")
 		}
 		fields[i] = value
 		grouped.Ranges = grouped.Ranges[n:]
@@ -180,8 +181,8 @@ func nextRange(grouped *protocol.Scan) (protocol.Scan, error) {
 }
 
 // scanRanges sends the buckets of a grouped ticket one after the other.
-func (s *Scans) scanRanges(ctx context.Context, grouped protocol.Scan, out Output) error {
-	if grouped.Op != protocol.OpScan || grouped.SchemaID == nil || grouped.HasRange() || len(grouped.At) > 0 || grouped.Count || grouped.Explain {
+func (s *Scans) scanRanges(ctx context.Context, grouped flightrpc.Scan, out Output) error {
+	if grouped.Op != flightrpc.OpScan || grouped.SchemaID == nil || grouped.HasRange() || len(grouped.At) > 0 || grouped.Count || grouped.Explain {
 		return invalid("ranges is only for the tickets of GetFlightInfo")
 	}
 	joined := &joinedOutput{out: out}
@@ -190,7 +191,7 @@ func (s *Scans) scanRanges(ctx context.Context, grouped protocol.Scan, out Outpu
 		if grouped.Limit != nil { // each bucket's limit depends on the rows before it
 			atOnce = 1
 		}
-		var tickets []protocol.Scan
+		var tickets []flightrpc.Scan
 		for len(tickets) == 0 || (len(tickets) < atOnce && len(grouped.Ranges) > 0) {
 			t, err := nextRange(&grouped)
 			if err != nil {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/placement"
 	"github.com/tidemark-io/tidemark/internal/service/table/streamhost"
@@ -18,7 +19,7 @@ import (
 const relayWait, relayPause = 3 * time.Second, 100 * time.Millisecond
 
 // readRange returns a range of a lake's file. A node that has withdrawn from the store gets it from another.
-func (s *Lakes) readRange(ctx context.Context, r protocol.ReadFile) ([]byte, error) {
+func (s *Lakes) readRange(ctx context.Context, r flightrpc.ReadFile) ([]byte, error) {
 	data := make([]byte, r.Length)
 	var deadline time.Time // from the first failure, since the read may have waited for the store
 	for {
@@ -52,7 +53,7 @@ func (s *Nodes) withStore() (protocol.Node, bool) {
 	return others[rand.IntN(len(others))], true
 }
 
-func (s *Nodes) readFileAt(ctx context.Context, node protocol.Node, r protocol.ReadFile, data []byte) error {
+func (s *Nodes) readFileAt(ctx context.Context, node protocol.Node, r flightrpc.ReadFile, data []byte) error {
 	peer, err := s.peer(node)
 	if err != nil {
 		return err

@@ -12,6 +12,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/memory"
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -35,13 +36,13 @@ const (
 type Snapshot interface {
 	Version() int64
 	// Columns returns an error if the files cannot be read with the table's newest schema.
-	Columns(t *tablecatalog.Table) ([]protocol.FileColumn, error)
+	Columns(t *tablecatalog.Table) ([]flightrpc.FileColumn, error)
 	// End returns the first offset of a bucket that the files do not reflect.
 	End(id meta.BucketID) int64
 	// LogFiles returns the files with the offsets from start to End. complete is false if some of those are lost.
-	LogFiles(id meta.BucketID, start int64) (files []protocol.DataFile, complete bool)
+	LogFiles(id meta.BucketID, start int64) (files []flightrpc.DataFile, complete bool)
 	// KeyedFiles returns the files of a primary-key bucket. Those that a partition shares come with its first.
-	KeyedFiles(id meta.BucketID) []protocol.DataFile
+	KeyedFiles(id meta.BucketID) []flightrpc.DataFile
 	// Replaced returns the rows of a primary-key table that the changes from End up to some offsets update or delete, as ascending
 	// positions by the name of their file. The offsets were read after the snapshot was taken. It keeps ends, and the result is
 	// read-only. It fails rather than take long.
@@ -52,43 +53,43 @@ type Snapshot interface {
 
 // PlanFiles returns all rows that were acknowledged before the call, or those at its offsets, as files of the table's lake and ranges of its logs, and holds
 // those files for [FileHold].
-func (s *Lakes) PlanFiles(ctx context.Context, body protocol.PlanFiles) (protocol.FilePlan, error) {
-	forwarded := protocol.PlanFiles{OnLake: forwardedName(body.OnLake), At: body.At}
-	if err := s.access.authorize(ctx, protocol.ActionPlanFiles, body.Name); err != nil {
-		return protocol.FilePlan{}, err
+func (s *Lakes) PlanFiles(ctx context.Context, body flightrpc.PlanFiles) (flightrpc.FilePlan, error) {
+	forwarded := flightrpc.PlanFiles{OnLake: forwardedName(body.OnLake), At: body.At}
+	if err := s.access.authorize(ctx, flightrpc.ActionPlanFiles, body.Name); err != nil {
+		return flightrpc.FilePlan{}, err
 	}
-	return onOwner(ctx, s, protocol.ActionPlanFiles, body.OnLake, forwarded, func(id meta.TableID) (protocol.FilePlan, error) {
+	return onOwner(ctx, s, flightrpc.ActionPlanFiles, body.OnLake, forwarded, func(id meta.TableID) (flightrpc.FilePlan, error) {
 		return s.planFiles(ctx, id, body.At)
 	})
 }
 
-func withoutFiles(format string, args ...any) protocol.FilePlan {
-	return protocol.FilePlan{Reason: fmt.Sprintf(format, args...)}
+func withoutFiles(format string, args ...any) flightrpc.FilePlan {
+	return flightrpc.FilePlan{Reason: fmt.Sprintf(format, args...)}
 }
 
 // planFiles looks at the lake before the table, so that the schema and the ends of the logs are no older than the files.
-func (s *Lakes) planFiles(ctx context.Context, id meta.TableID, at []protocol.BucketOffset) (protocol.FilePlan, error) {
+func (s *Lakes) planFiles(ctx context.Context, id meta.TableID, at []protocol.BucketOffset) (flightrpc.FilePlan, error) {
 	if err := s.access.lease.Check(ctx); err != nil {
-		return protocol.FilePlan{}, err
+		return flightrpc.FilePlan{}, err
 	}
 	snapshot, err := s.lake.Snapshot(ctx, id)
 	if err != nil {
-		return protocol.FilePlan{}, err
+		return flightrpc.FilePlan{}, err
 	}
 	if snapshot == nil {
 		return withoutFiles("the lake has no commit yet"), nil
 	}
 	t, err := s.catalog.ByID(id)
 	if err != nil {
-		return protocol.FilePlan{}, err
+		return flightrpc.FilePlan{}, err
 	}
 	columns, err := snapshot.Columns(t)
 	if err != nil {
 		return withoutFiles("%v", err), nil
 	}
-	logs, err := s.plans.plan(t.Name, protocol.Selection{Changes: t.Keyed(), At: at})
+	logs, err := s.plans.plan(t.Name, flightrpc.Selection{Changes: t.Keyed(), At: at})
 	if err != nil {
-		return protocol.FilePlan{}, err
+		return flightrpc.FilePlan{}, err
 	}
 	if logs.Table.ID != uint64(id) || len(logs.Table.Schemas) != len(t.Versions) {
 		return withoutFiles("the table has just changed"), nil
@@ -100,12 +101,12 @@ func (s *Lakes) planFiles(ctx context.Context, id meta.TableID, at []protocol.Bu
 		return withoutFiles("rows were deleted after the offsets"), nil
 	}
 	if err := s.plans.Pin(ctx, logs); err != nil {
-		return protocol.FilePlan{}, err
+		return flightrpc.FilePlan{}, err
 	}
-	plan := protocol.FilePlan{
+	plan := flightrpc.FilePlan{
 		Table: uint64(id), Version: snapshot.Version(), HoldMs: FileHold.Milliseconds(), SchemaID: t.Newest().ID, Columns: columns,
 	}
-	var tail []protocol.Scan
+	var tail []flightrpc.Scan
 	for _, whole := range logs.Tickets {
 		files, rest, complete := splitAtLake(snapshot, whole)
 		if end, has := logs.at[bucketID(whole.Bucket)]; !complete || (has && *whole.To > end.Offset) {
@@ -131,7 +132,7 @@ func (s *Lakes) planFiles(ctx context.Context, id meta.TableID, at []protocol.Bu
 }
 
 // locateReplaced saves the client a join on the primary key, if the lake can say at once which rows the tail replaces.
-func locateReplaced(ctx context.Context, snapshot Snapshot, tail []protocol.Scan, plan *protocol.FilePlan) {
+func locateReplaced(ctx context.Context, snapshot Snapshot, tail []flightrpc.Scan, plan *flightrpc.FilePlan) {
 	ends := make(map[meta.BucketID]int64, len(tail))
 	for _, ticket := range tail {
 		ends[bucketID(ticket.Bucket)] = *ticket.To
@@ -147,7 +148,7 @@ func locateReplaced(ctx context.Context, snapshot Snapshot, tail []protocol.Scan
 }
 
 // splitAtLake divides the pinned ticket of a whole log or changelog into files and a ticket for what follows them.
-func splitAtLake(snapshot Snapshot, whole protocol.Scan) (files []protocol.DataFile, rest protocol.Scan, complete bool) {
+func splitAtLake(snapshot Snapshot, whole flightrpc.Scan) (files []flightrpc.DataFile, rest flightrpc.Scan, complete bool) {
 	id := bucketID(whole.Bucket)
 	start, end := *whole.Offset, snapshot.End(id)
 	if end > *whole.To {
@@ -162,7 +163,7 @@ func splitAtLake(snapshot Snapshot, whole protocol.Scan) (files []protocol.DataF
 	return files, rest, complete
 }
 
-func countFiles(files []protocol.DataFile) int {
+func countFiles(files []flightrpc.DataFile) int {
 	count := len(files)
 	for _, f := range files {
 		count += len(f.Deletes)
@@ -171,7 +172,7 @@ func countFiles(files []protocol.DataFile) int {
 }
 
 // joinTickets makes few tickets of many short ones, since each takes the client a call.
-func joinTickets(single []protocol.Scan) (joined []protocol.Scan) {
+func joinTickets(single []flightrpc.Scan) (joined []flightrpc.Scan) {
 	var rows int64
 	for _, t := range single {
 		if len(joined) == 0 || rows >= tailTicketRows || len(joined[len(joined)-1].Ranges) >= tailTicketBytes {
@@ -186,10 +187,10 @@ func joinTickets(single []protocol.Scan) (joined []protocol.Scan) {
 }
 
 // HoldFiles keeps the files of a plan for another [FileHold].
-func (s *Lakes) HoldFiles(ctx context.Context, body protocol.HoldFiles) error {
+func (s *Lakes) HoldFiles(ctx context.Context, body flightrpc.HoldFiles) error {
 	forwarded := body
 	forwarded.Forwarded = true
-	_, err := onOwner(ctx, s, protocol.ActionHoldFiles, body.OnLake, forwarded, func(id meta.TableID) (struct{}, error) {
+	_, err := onOwner(ctx, s, flightrpc.ActionHoldFiles, body.OnLake, forwarded, func(id meta.TableID) (struct{}, error) {
 		return struct{}{}, s.lake.HoldFiles(ctx, id, body.Version)
 	})
 	return err
@@ -198,11 +199,11 @@ func (s *Lakes) HoldFiles(ctx context.Context, body protocol.HoldFiles) error {
 var fileSchema = arrow.NewSchema([]arrow.Field{{Name: "bytes", Type: arrow.BinaryTypes.Binary}}, nil)
 
 // ReadFile sends a range of a data or delete file of a table's lake. Any node serves it.
-func (s *Lakes) ReadFile(ctx context.Context, ticket protocol.ReadFile, out Output) error {
+func (s *Lakes) ReadFile(ctx context.Context, ticket flightrpc.ReadFile, out Output) error {
 	if _, known := s.meta.View().TableByID(meta.TableID(ticket.Table)); !known {
 		s.access.catchUp(ctx)
 	}
-	t, err := s.access.tableByID(ctx, protocol.OpReadFile, ticket.Table)
+	t, err := s.access.tableByID(ctx, flightrpc.OpReadFile, ticket.Table)
 	if err != nil {
 		return err
 	}

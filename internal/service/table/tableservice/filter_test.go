@@ -10,15 +10,16 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/service/table/logstats"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-func (r *rig) where(filter string) string { return r.read(protocol.Selection{Filter: filter}) }
+func (r *rig) where(filter string) string { return r.read(flightrpc.Selection{Filter: filter}) }
 
 func (r *rig) counted(filter string) protocol.Counted {
 	r.t.Helper()
-	counted, err := r.Plans.Count(r.ctx, "t", protocol.Selection{Filter: filter})
+	counted, err := r.Plans.Count(r.ctx, "t", flightrpc.Selection{Filter: filter})
 	require.NoError(r.t, err)
 	return counted
 }
@@ -26,7 +27,7 @@ func (r *rig) counted(filter string) protocol.Counted {
 func TestFilterReadsColumnsThatAreNotSelected(t *testing.T) {
 	run(t, protocol.Options{}, func(t *testing.T, r *rig) {
 		r.write(r.tableWriter(), `[1, 10] [2, 20]`, `[1, 30] [1, 40] [2, 50] [1, 60]`)
-		selection := protocol.Selection{Filter: "day = 1", Columns: []string{"n"}}
+		selection := flightrpc.Selection{Filter: "day = 1", Columns: []string{"n"}}
 		require.Equal(t, `[10] [30] [40] [60]`, r.read(selection))
 		require.EqualValues(t, -1, r.pinned(selection).Rows)
 
@@ -36,7 +37,7 @@ func TestFilterReadsColumnsThatAreNotSelected(t *testing.T) {
 		selection.Offset = new(first.infos[len(first.infos)-1].LastOffset + 1)
 		require.Equal(t, `[60]`, r.read(selection))
 
-		_, err := r.Plans.Plan(r.ctx, "t", protocol.Selection{Filter: "dai = 1"})
+		_, err := r.Plans.Plan(r.ctx, "t", flightrpc.Selection{Filter: "dai = 1"})
 		require.Equal(t, Invalid, KindOf(err))
 		require.ErrorContains(t, err, `did you mean "day"`)
 	})
@@ -62,17 +63,17 @@ func TestFilterSkipsPartitionsBucketsAndKeys(t *testing.T) {
 
 		require.Empty(t, r.where("day = 9"))
 		require.Zero(t, r.counted("day = 9").Rows)
-		require.Len(t, r.Plans.Endpoints(r.pinned(protocol.Selection{Filter: "day = 9"})), 1)
+		require.Len(t, r.Plans.Endpoints(r.pinned(flightrpc.Selection{Filter: "day = 9"})), 1)
 	})
 }
 
 func TestFilterAppliesToEachChange(t *testing.T) {
 	run(t, protocol.Options{PrimaryKey: []string{"day"}}, func(t *testing.T, r *rig) {
 		r.write(r.tableWriter(), `[1, 10] [2, 5]`, `[1, 3]`, `[2, 20]`)
-		changes := r.scan(r.pinned(protocol.Selection{Changes: true, Columns: []string{"day"}, Filter: "n >= 10"}).Tickets[0])
+		changes := r.scan(r.pinned(flightrpc.Selection{Changes: true, Columns: []string{"day"}, Filter: "n >= 10"}).Tickets[0])
 		require.Equal(t, `[1,"+I"] [1,"-U"] [2,"+U"]`, changes.String())
 		require.Len(t, changes.infos[0].Changes, 3)
-		require.Equal(t, `[1,3,"+U"] [2,20,"+U"]`, r.read(protocol.Selection{Changes: true, Filter: "_change = '+U'"}))
+		require.Equal(t, `[1,3,"+U"] [2,20,"+U"]`, r.read(flightrpc.Selection{Changes: true, Filter: "_change = '+U'"}))
 	})
 }
 
@@ -91,7 +92,7 @@ func TestBusyTailWithoutMatchesTellsItsPosition(t *testing.T) {
 	run(t, protocol.Options{}, func(t *testing.T, r *rig) {
 		w, out := r.tableWriter(), &positions{}
 		r.write(w, `[1, 0]`)
-		ticket := protocol.Scan{Op: protocol.OpTail, Bucket: r.pinned(protocol.Selection{}).Tickets[0].Bucket, Selection: protocol.Selection{Filter: "day = 1"}}
+		ticket := flightrpc.Scan{Op: flightrpc.OpTail, Bucket: r.pinned(flightrpc.Selection{}).Tickets[0].Bucket, Selection: flightrpc.Selection{Filter: "day = 1"}}
 		ctx, cancel := context.WithCancel(r.ctx)
 		ended := make(chan error)
 		go func() { ended <- r.Scans.Scan(ctx, ticket, out) }()
@@ -123,7 +124,7 @@ func TestFilterSkipsRangesOfTheLog(t *testing.T) {
 }
 
 func TestLargeRangesAreSplitIntoEndpoints(t *testing.T) {
-	ticket := protocol.Scan{Pinned: true, Merge: true}
+	ticket := flightrpc.Scan{Pinned: true, Merge: true}
 	setRange(&ticket, 7, 7+3*splitRows+2)
 	s, plan := &Plans{}, &Plan{Table: &protocol.Table{}}
 	parts := s.splitLarge(plan, []Endpoint{{Ticket: ticket}})

@@ -90,7 +90,7 @@ func (s *Plans) describeForQuery(ctx context.Context, names []string, body FindT
 			Table: t, OmittedBuckets: omitted, SQLColumns: s.feeds.SQLColumns(name), ReadWarnings: s.feeds.ReadWarnings(ctx, name),
 		}
 	}
-	captured, err := s.CaptureOffsets(ctx, protocol.OnTables{Names: names})
+	captured, err := s.CaptureOffsets(ctx, flightrpc.OnTables{Names: names})
 	if err != nil {
 		return nil, nil, err
 	}

@@ -14,10 +14,10 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/engine/kvtablet"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/table/tablethost"
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // A partition's changelog goes with it, so its rows are deleted first if somebody follows it. A tail ends without an error
@@ -128,8 +128,8 @@ func (s *Followers) tellFollowers(ctx context.Context, t *tablecatalog.Table, ke
 
 // PrepareDrop deletes the rows of a primary-key bucket whose changelog is being followed on this node, and waits until the
 // tails and Kafka consumers have read the deletes.
-func (s *Followers) PrepareDrop(ctx context.Context, body protocol.OnBucket) error {
-	if _, err := s.access.tableOf(ctx, protocol.ActionPrepareDrop, body.Bucket); err != nil {
+func (s *Followers) PrepareDrop(ctx context.Context, body flightrpc.OnBucket) error {
+	if _, err := s.access.tableOf(ctx, flightrpc.ActionPrepareDrop, body.Bucket); err != nil {
 		return err
 	}
 	return s.prepareDrop(ctx, bucketID(body.Bucket))

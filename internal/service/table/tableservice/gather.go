@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/format/table/routing"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -33,8 +34,8 @@ const (
 type routedPart struct {
 	rows        arrow.RecordBatch
 	compression compression
-	result      *protocol.Routed // of the batch
-	last        bool             // of the batch
+	result      *flightrpc.Routed // of the batch
+	last        bool              // of the batch
 }
 
 // gathered holds the parts that are not routed yet.
@@ -90,7 +91,7 @@ func (w *Writer) hold(ctx context.Context, part routedPart, wanted bool) bool {
 }
 
 // endBatch reports the result of a batch once all its parts are durable.
-func (w *Writer) endBatch(result *protocol.Routed) error {
+func (w *Writer) endBatch(result *flightrpc.Routed) error {
 	if parts := w.gathered.parts; len(parts) > 0 && parts[len(parts)-1].result == result {
 		parts[len(parts)-1].last = true
 		return nil
@@ -101,7 +102,7 @@ func (w *Writer) endBatch(result *protocol.Routed) error {
 	return w.report(result)
 }
 
-func (w *Writer) report(result *protocol.Routed) error {
+func (w *Writer) report(result *flightrpc.Routed) error {
 	return w.acks.add(func() error {
 		if w.options.Routed != nil {
 			w.options.Routed(*result)
@@ -233,7 +234,7 @@ func (w *Writer) prepareBuckets(ctx context.Context, groups []routing.Group) {
 // origins finds the batch that a routed row came with.
 type origins struct {
 	ends    []int32 // of each part, among the rows of all
-	results []*protocol.Routed
+	results []*flightrpc.Routed
 }
 
 func newOrigins(parts []routedPart) (o origins) {

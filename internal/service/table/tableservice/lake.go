@@ -8,6 +8,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/engine/kvtablet"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/table/tablethost"
@@ -25,7 +26,7 @@ type Lake interface {
 	Refresh(ctx context.Context, id meta.TableID) error
 	// Has reports whether a table has a lake, which may be switched off. Repair and Purge are for those that this node owns.
 	Has(*tablecatalog.Table) bool
-	Repair(ctx context.Context, id meta.TableID, request protocol.RepairTable) (protocol.Repair, error)
+	Repair(ctx context.Context, id meta.TableID, request flightrpc.RepairTable) (protocol.Repair, error)
 	Purge(ctx context.Context, id meta.TableID) (protocol.Purge, error)
 	// KeyedRows returns the rows that the lake has of a primary-key bucket, or nil if the table has no lake.
 	KeyedRows(ctx context.Context, id meta.BucketID) (*kvtablet.Copy, error)
@@ -73,10 +74,10 @@ type Lakes struct {
 }
 
 // SyncTable returns once a table's lake has every row that was acknowledged before the call.
-func (s *Lakes) SyncTable(ctx context.Context, body protocol.OnLake) (protocol.LakeStatus, error) {
+func (s *Lakes) SyncTable(ctx context.Context, body flightrpc.OnLake) (protocol.LakeStatus, error) {
 	ctx, cancel := s.nodes.UntilStopped(ctx)
 	defer cancel()
-	return onOwner(ctx, s, protocol.ActionSyncTable, body, forwardedName(body), func(id meta.TableID) (protocol.LakeStatus, error) {
+	return onOwner(ctx, s, flightrpc.ActionSyncTable, body, forwardedName(body), func(id meta.TableID) (protocol.LakeStatus, error) {
 		if err := s.lake.Sync(ctx, id); err != nil {
 			return protocol.LakeStatus{}, err
 		}
@@ -86,17 +87,17 @@ func (s *Lakes) SyncTable(ctx context.Context, body protocol.OnLake) (protocol.L
 
 // RefreshLake returns once this node knows a version of a table's lake with every row that was acknowledged before the call, or
 // at once if the table has the option for stale reads. It needs only the right to read. The status has only the owner.
-func (s *Lakes) RefreshLake(ctx context.Context, body protocol.OnLake) (protocol.LakeStatus, error) {
+func (s *Lakes) RefreshLake(ctx context.Context, body flightrpc.OnLake) (protocol.LakeStatus, error) {
 	ctx, cancel := s.nodes.UntilStopped(ctx)
 	defer cancel()
-	t, err := s.lakeTable(ctx, protocol.ActionRefreshLake, body.Name)
+	t, err := s.lakeTable(ctx, flightrpc.ActionRefreshLake, body.Name)
 	if err != nil {
 		return protocol.LakeStatus{}, err
 	}
 	if t.Options.LakeStaleReads {
 		return protocol.LakeStatus{Owner: s.lake.Owner(t.Table)}, nil
 	}
-	status, err := onOwner(ctx, s, protocol.ActionRefreshLake, body, forwardedName(body), func(id meta.TableID) (protocol.LakeStatus, error) {
+	status, err := onOwner(ctx, s, flightrpc.ActionRefreshLake, body, forwardedName(body), func(id meta.TableID) (protocol.LakeStatus, error) {
 		return protocol.LakeStatus{Owner: s.nodes.self()}, s.lake.Refresh(ctx, id)
 	})
 	if err != nil || status.Owner == s.nodes.self() {
@@ -106,20 +107,20 @@ func (s *Lakes) RefreshLake(ctx context.Context, body protocol.OnLake) (protocol
 }
 
 // DescribeLake returns the lag, size and last error of a table's lake.
-func (s *Lakes) DescribeLake(ctx context.Context, body protocol.OnLake) (protocol.LakeStatus, error) {
-	return onOwner(ctx, s, protocol.ActionDescribeLake, body, forwardedName(body), func(id meta.TableID) (protocol.LakeStatus, error) {
+func (s *Lakes) DescribeLake(ctx context.Context, body flightrpc.OnLake) (protocol.LakeStatus, error) {
+	return onOwner(ctx, s, flightrpc.ActionDescribeLake, body, forwardedName(body), func(id meta.TableID) (protocol.LakeStatus, error) {
 		return s.lake.Status(ctx, id)
 	})
 }
 
-func forwardedName(body protocol.OnLake) protocol.OnLake {
-	return protocol.OnLake{Named: body.Named, Forwarded: true}
+func forwardedName(body flightrpc.OnLake) flightrpc.OnLake {
+	return flightrpc.OnLake{Named: body.Named, Forwarded: true}
 }
 
 // onOwner runs an action on the node that owns a table's lake, and repeats it while the owner changes. Another node gets forwarded
 // as the body.
 func onOwner[Result any](
-	ctx context.Context, s *Lakes, action string, body protocol.OnLake, forwarded any, local func(meta.TableID) (Result, error),
+	ctx context.Context, s *Lakes, action string, body flightrpc.OnLake, forwarded any, local func(meta.TableID) (Result, error),
 ) (status Result, err error) {
 	var deadline time.Time // from the first failure, since one attempt can take long
 	for {
@@ -154,7 +155,7 @@ func (s *Lakes) lakeTable(ctx context.Context, action, name string) (*tablecatal
 	if err != nil {
 		return nil, err
 	}
-	evenIfOff := action == protocol.ActionRepairTable || action == protocol.ActionPurgePart // it may still hold older rows
+	evenIfOff := action == flightrpc.ActionRepairTable || action == flightrpc.ActionPurgePart // it may still hold older rows
 	if s.lake == nil || (!t.Options.Lake && (!evenIfOff || !s.lake.Has(t))) {
 		return nil, Errorf(Precondition, "table %q does not have the option lake", t.Name)
 	}

@@ -8,9 +8,9 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/format/table/routing"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // A late batch names a bucket whose partition was dropped or removed by retention. Any node takes it, and stores it in the
@@ -43,7 +43,7 @@ func (w *Writer) submitToBucket(ctx context.Context, rows arrow.RecordBatch, bat
 	return w.submitLate(ctx, rows, batch.PutBatch, w.compressionOf(batch))
 }
 
-func (w *Writer) submitLate(ctx context.Context, rows arrow.RecordBatch, info protocol.PutBatch, c compression) (durable, error) {
+func (w *Writer) submitLate(ctx context.Context, rows arrow.RecordBatch, info flightrpc.PutBatch, c compression) (durable, error) {
 	groups, err := w.router.Route(rows)
 	if err != nil {
 		return nil, err
@@ -57,7 +57,7 @@ func (w *Writer) submitLate(ctx context.Context, rows arrow.RecordBatch, info pr
 	if w.leavesNothing(info) {
 		existing, err := w.inExistingPartitions(ctx, groups)
 		if err != nil || len(existing) == 0 {
-			return func() (protocol.Appended, error) { return protocol.Appended{LastOffset: -1}, nil }, err
+			return func() (flightrpc.Appended, error) { return flightrpc.Appended{LastOffset: -1}, nil }, err
 		}
 	}
 	to, wait, err := w.submitTo(ctx, target, func(to *sink) (durable, error) {
@@ -71,7 +71,7 @@ func (w *Writer) submitLate(ctx context.Context, rows arrow.RecordBatch, info pr
 		to.remote.SendWith(m, info)
 		return to.remote.Ack, nil
 	})
-	return func() (protocol.Appended, error) {
+	return func() (flightrpc.Appended, error) {
 		result, err := wait()
 		result.Bucket = new(valueOr(result.Bucket, to.bucket))
 		return result, err
@@ -79,7 +79,7 @@ func (w *Writer) submitLate(ctx context.Context, rows arrow.RecordBatch, info pr
 }
 
 // leavesNothing reports whether a batch would store nothing in a new partition.
-func (w *Writer) leavesNothing(info protocol.PutBatch) bool {
+func (w *Writer) leavesNothing(info flightrpc.PutBatch) bool {
 	onlyDeletes := w.command.Delete || (info.Changes != nil && !slices.ContainsFunc(info.Changes, storesRow))
 	return onlyDeletes && !w.table.Options.VersionedDeletes
 }

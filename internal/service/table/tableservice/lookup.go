@@ -3,8 +3,8 @@ package tableservice
 import (
 	"context"
 	"errors"
-	"slices"
 	"fmt"
+	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -12,6 +12,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/engine/kvtablet"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/format/table/routing"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
@@ -36,7 +37,7 @@ type Lookups struct {
 // Lookup finds the current rows of keys in a primary-key table. It is not safe for concurrent use.
 type Lookup struct {
 	lookups   *Lookups
-	command   protocol.Lookup
+	command   flightrpc.Lookup
 	table     *tablecatalog.Table
 	converter *arrowcast.Converter
 	router    *routing.Router
@@ -45,7 +46,7 @@ type Lookup struct {
 }
 
 // OpenLookup authorizes lookups in a table, or in a bucket that this node leads. Call [Lookup.MatchKeys] next.
-func (s *Lookups) OpenLookup(ctx context.Context, command protocol.Lookup) (*Lookup, error) {
+func (s *Lookups) OpenLookup(ctx context.Context, command flightrpc.Lookup) (*Lookup, error) {
 	l := &Lookup{lookups: s, command: command}
 	if err := l.findTable(ctx); err != nil {
 		return nil, err
@@ -104,9 +105,9 @@ func (l *Lookup) findTable(ctx context.Context) error {
 	case l.command.Bucket != nil && l.command.Path != nil:
 		err = invalid("a lookup takes a path or a bucket, not both")
 	case l.command.Bucket != nil:
-		l.table, err = l.lookups.access.tableOf(ctx, protocol.OpLookup, *l.command.Bucket)
+		l.table, err = l.lookups.access.tableOf(ctx, flightrpc.OpLookup, *l.command.Bucket)
 	case err == nil:
-		l.table, err = l.lookups.access.table(ctx, protocol.OpLookup, name)
+		l.table, err = l.lookups.access.table(ctx, flightrpc.OpLookup, name)
 	}
 	if err == nil && !l.table.Keyed() {
 		err = invalid("table %q has no primary key", l.table.Name)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/engine/logtablet"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/readlease"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
@@ -39,13 +40,13 @@ type Peer interface {
 	// Action runs an action of package protocol and decodes its result.
 	Action(ctx context.Context, name string, body, result any) error
 	// Scan returns once the node has accepted the ticket. The scan ends with ctx.
-	Scan(ctx context.Context, ticket protocol.Scan) (PeerScan, error)
+	Scan(ctx context.Context, ticket flightrpc.Scan) (PeerScan, error)
 	// ReadFile fills p, which has the ticket's length.
-	ReadFile(ctx context.Context, ticket protocol.ReadFile, p []byte) error
+	ReadFile(ctx context.Context, ticket flightrpc.ReadFile, p []byte) error
 	// Lookup fails with kvtablet.ErrResultTooLarge if the rows exceed maxBytes.
 	Lookup(ctx context.Context, b protocol.Bucket, keys arrow.RecordBatch, maxBytes int) (arrow.RecordBatch, error)
 	// OpenWriter starts a write to one bucket, which ends with ctx.
-	OpenWriter(ctx context.Context, command protocol.Put, schema *arrow.Schema) (PeerWriter, error)
+	OpenWriter(ctx context.Context, command flightrpc.Put, schema *arrow.Schema) (PeerWriter, error)
 }
 
 // PeerScan is a scan on another node.
@@ -60,9 +61,9 @@ type PeerWriter interface {
 	// Send keeps no reference to the message, and reports a failure through Ack.
 	Send(arrowbatch.Message)
 	// SendWith is Send for a batch with metadata.
-	SendWith(arrowbatch.Message, protocol.PutBatch)
+	SendWith(arrowbatch.Message, flightrpc.PutBatch)
 	// Ack waits for the oldest batch that is not acknowledged yet.
-	Ack() (protocol.Appended, error)
+	Ack() (flightrpc.Appended, error)
 	// Finish ends a write whose batches are all acknowledged, and Close abandons one.
 	Finish()
 	Close()

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/base/cmdline"
 	"github.com/tidemark-io/tidemark/internal/format/schema/decode"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -121,7 +122,7 @@ func (p *purge) findChangelogEnds(ctx context.Context) error {
 	for partition := range p.table.Partitions() {
 		for n := range partition.Buckets() {
 			id := meta.BucketID{Table: p.table.ID, Partition: partition.ID, Bucket: n}
-			p.buckets = append(p.buckets, protocol.PurgePart{OnLake: p.named, Part: purgeBucket, Bucket: WireBucket(id)})
+			p.buckets = append(p.buckets, flightrpc.PurgePart{OnLake: p.named, Part: purgeBucket, Bucket: WireBucket(id)})
 		}
 	}
 	if !p.table.Keyed() {
@@ -134,7 +135,7 @@ func (p *purge) purgeLake(ctx context.Context) error {
 	if p.purges.lake == nil || !p.purges.lake.Has(p.table) {
 		return nil
 	}
-	result, err := p.purges.PurgePart(ctx, protocol.PurgePart{OnLake: p.named, Part: purgeLake})
+	result, err := p.purges.PurgePart(ctx, flightrpc.PurgePart{OnLake: p.named, Part: purgeLake})
 	p.add("", result)
 	return err
 }

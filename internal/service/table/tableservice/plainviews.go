@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/tidemark-io/tidemark/internal/base/warning"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -100,7 +101,7 @@ func (s *Catalog) PlainViewNames(ctx context.Context, database string) []string 
 // DropPlainView removes a view, unless a materialized view reads it.
 func (s *DDL) DropPlainView(ctx context.Context, body protocol.Named) error {
 	name := protocol.FullName(body.Name)
-	if err := s.access.authorize(ctx, protocol.ActionDropTable, name); err != nil {
+	if err := s.access.authorize(ctx, flightrpc.ActionDropTable, name); err != nil {
 		return err
 	}
 	s.access.catchUp(ctx)

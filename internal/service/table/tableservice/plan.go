@@ -30,7 +30,7 @@ type Plan struct {
 	// Schema has the columns of the result.
 	Schema *arrow.Schema
 	// Tickets has the order of Table.Buckets. Any node serves them.
-	Tickets []protocol.Scan
+	Tickets []flightrpc.Scan
 	// Rows is the number of rows of the result, or -1 if it is unknown.
 	Rows int64
 
@@ -63,8 +63,8 @@ func (p *Plan) KeepStoredBatches() {
 }
 
 // Plan authorizes and checks a read. Its tickets read up to the high watermark that they find; see [Plans.Pin].
-func (s *Plans) Plan(ctx context.Context, name string, selection protocol.Selection) (*Plan, error) {
-	if err := s.access.authorizeRead(ctx, protocol.OpRead, name); err != nil {
+func (s *Plans) Plan(ctx context.Context, name string, selection flightrpc.Selection) (*Plan, error) {
+	if err := s.access.authorizeRead(ctx, flightrpc.OpRead, name); err != nil {
 		return nil, err
 	}
 	s.access.awaitLoadsToRead(ctx, protocol.FullName(name))
@@ -77,12 +77,12 @@ func (s *Plans) Plan(ctx context.Context, name string, selection protocol.Select
 
 // PlanAll calls f with a read of each table that [Catalog.ListTables] returns.
 func (s *Plans) PlanAll(ctx context.Context, database string, f func(*Plan) error) error {
-	tables, err := s.listing.ListTables(ctx, protocol.ListTables{Database: database})
+	tables, err := s.listing.ListTables(ctx, flightrpc.ListTables{Database: database})
 	if err != nil {
 		return err
 	}
 	for _, name := range tables.Names {
-		p, err := s.plan(name, protocol.Selection{})
+		p, err := s.plan(name, flightrpc.Selection{})
 		if err == nil {
 			err = f(p)
 		}
@@ -93,7 +93,7 @@ func (s *Plans) PlanAll(ctx context.Context, database string, f func(*Plan) erro
 	return nil
 }
 
-func (s *Plans) plan(name string, selection protocol.Selection) (*Plan, error) {
+func (s *Plans) plan(name string, selection flightrpc.Selection) (*Plan, error) {
 	table, err := s.listing.describe(name)
 	if err != nil {
 		return nil, err
@@ -106,8 +106,8 @@ func (s *Plans) plan(name string, selection protocol.Selection) (*Plan, error) {
 		return nil, err
 	}
 	keyed := len(table.Options.PrimaryKey) > 0
-	ticket := protocol.Scan{
-		Op: protocol.OpScan, Selection: selection, SchemaID: new(int16(len(table.Schemas) - 1)),
+	ticket := flightrpc.Scan{
+		Op: flightrpc.OpScan, Selection: selection, SchemaID: new(int16(len(table.Schemas) - 1)),
 		Snapshot: keyed && !selection.Changes, MaxBytes: -1, Forward: true, Merge: true,
 	}
 	ticket.At = nil
@@ -126,7 +126,7 @@ func (s *Plans) plan(name string, selection protocol.Selection) (*Plan, error) {
 	if len(p.buckets) == 0 && len(table.Buckets) > 0 { // many clients cannot make a result of no endpoints
 		p.at = nil
 		p.buckets = table.Buckets[:1]
-		ticket.Selection = protocol.Selection{Columns: selection.Columns, Changes: selection.Changes, Limit: new(int64(0))}
+		ticket.Selection = flightrpc.Selection{Columns: selection.Columns, Changes: selection.Changes, Limit: new(int64(0))}
 	}
 	for _, placement := range p.buckets {
 		ticket.Bucket = placement.Bucket
@@ -179,7 +179,7 @@ func (s *Plans) Pin(ctx context.Context, p *Plan) error {
 }
 
 // pinIdle pins a ticket from the metadata alone, if that describes its bucket and resolves its times.
-func (s *Plans) pinIdle(t *protocol.Scan) bool {
+func (s *Plans) pinIdle(t *flightrpc.Scan) bool {
 	id := bucketID(t.Bucket)
 	summary, epoch, idle := s.tablets.Idle(id)
 	if !idle {
@@ -209,13 +209,13 @@ func (s *Plans) pinIdle(t *protocol.Scan) bool {
 }
 
 // pinAt pins a ticket with the help of a peer, or of this node if that is nil.
-func (s *Plans) pinAt(ctx context.Context, peer Peer, t *protocol.Scan) error {
+func (s *Plans) pinAt(ctx context.Context, peer Peer, t *flightrpc.Scan) error {
 	offsetAt := func(ms int64) (int64, error) { return s.buckets.offsetAt(ctx, peer, t.Bucket, ms) }
 	return pin(t, s.now().UnixMilli(), offsetAt, func() (protocol.BucketState, error) { return s.buckets.stateAt(ctx, peer, t.Bucket) })
 }
 
 // pin replaces a ticket's times and open ends with offsets. After an error the ticket is unchanged.
-func pin(t *protocol.Scan, nowMs int64, offsetAt func(ms int64) (int64, error), describe func() (protocol.BucketState, error)) error {
+func pin(t *flightrpc.Scan, nowMs int64, offsetAt func(ms int64) (int64, error), describe func() (protocol.BucketState, error)) error {
 	start := t.Offset
 	if t.Timestamp != nil {
 		offset, err := offsetAt(*t.Timestamp)
@@ -241,7 +241,7 @@ func pin(t *protocol.Scan, nowMs int64, offsetAt func(ms int64) (int64, error), 
 	return nil
 }
 
-func setRange(t *protocol.Scan, from, to int64) {
+func setRange(t *flightrpc.Scan, from, to int64) {
 	t.Offset, t.Timestamp, t.To, t.ToTimestamp = &from, nil, &to, nil
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/engine/logtablet"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch/arrowtest"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/service/table/tablethost/hosttest"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -77,11 +78,11 @@ func TestOnlyWhatTheNodeCompressesByDefaultGetsBytePlanes(t *testing.T) {
 			r.writeAs(c.sent, strings.Join(rows, " "))
 			require.Equal(t, c.want, r.storedCodec(), name)
 			if c.options.PrimaryKey != nil {
-				require.Equal(t, `[1,998,"+U"] [1,998,"-U"] [1,999,"+U"]`, r.read(protocol.Selection{Changes: true, Filter: "n >= 998"}), name)
+				require.Equal(t, `[1,998,"+U"] [1,998,"-U"] [1,999,"+U"]`, r.read(flightrpc.Selection{Changes: true, Filter: "n >= 998"}), name)
 				return
 			}
-			require.ElementsMatch(t, rows[990:], strings.Fields(r.read(protocol.Selection{Filter: "n >= 990"})), name)
-			require.ElementsMatch(t, rows, strings.Fields(r.read(protocol.Selection{})), name)
+			require.ElementsMatch(t, rows[990:], strings.Fields(r.read(flightrpc.Selection{Filter: "n >= 990"})), name)
+			require.ElementsMatch(t, rows, strings.Fields(r.read(flightrpc.Selection{})), name)
 		})
 	}
 }
@@ -96,7 +97,7 @@ func TestATableWithBytePlanesStoresBatchesAsTheyAreSent(t *testing.T) {
 			require.NoError(t, err)
 			r.writeAs(sent, strings.Join(rows, " "))
 			require.Equal(t, sent, r.storedCodec())
-			require.ElementsMatch(t, rows, strings.Fields(r.read(protocol.Selection{})), sent)
+			require.ElementsMatch(t, rows, strings.Fields(r.read(flightrpc.Selection{})), sent)
 		})
 	}
 }
@@ -107,6 +108,6 @@ func TestMaxBytesCountsBytePlanesAsTheyAreSent(t *testing.T) {
 			r.writeAs(arrowbatch.None, strings.Join(numberedRows(0, 1000), " "))
 		}
 		require.Equal(t, arrowbatch.Planes, r.storedCodec())
-		require.Len(t, r.scan(protocol.Scan{Op: protocol.OpScan, Bucket: r.firstBucket(), MaxBytes: 40_000}).batches, 2)
+		require.Len(t, r.scan(flightrpc.Scan{Op: flightrpc.OpScan, Bucket: r.firstBucket(), MaxBytes: 40_000}).batches, 2)
 	})
 }

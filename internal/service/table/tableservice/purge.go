@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
@@ -57,7 +58,7 @@ type Purges struct {
 func (s *Purges) PurgeTable(ctx context.Context, body protocol.Named) (protocol.Purge, error) {
 	ctx, cancel := s.nodes.UntilStopped(ctx)
 	defer cancel()
-	t, err := s.access.table(ctx, protocol.ActionPurgeTable, body.Name)
+	t, err := s.access.table(ctx, flightrpc.ActionPurgeTable, body.Name)
 	if err != nil {
 		return protocol.Purge{}, err
 	}
@@ -65,7 +66,7 @@ func (s *Purges) PurgeTable(ctx context.Context, body protocol.Named) (protocol.
 		return protocol.Purge{}, err
 	}
 	s.access.audit(ctx, "purge table", t.Name, "")
-	p := &purge{purges: s, caller: ctx, table: t, named: protocol.OnLake{Named: body}}
+	p := &purge{purges: s, caller: ctx, table: t, named: flightrpc.OnLake{Named: body}}
 	err = p.run(auth.WithoutSession(ctx))
 	s.mu.Lock()
 	last := s.progress[p]
@@ -86,11 +87,11 @@ func (s *Purges) PurgeTable(ctx context.Context, body protocol.Named) (protocol.
 type purge struct {
 	purges *Purges
 	table  *tablecatalog.Table
-	named  protocol.OnLake
+	named  flightrpc.OnLake
 	caller context.Context // with the user's session, which the steps lack
 	// began and buckets are set before the first bucket is changed.
 	began   *meta.State
-	buckets []protocol.PurgePart
+	buckets []flightrpc.PurgePart
 	// etcdKeepsHistory is set once the metadata has erased what it can.
 	etcdKeepsHistory bool
 
@@ -158,7 +159,7 @@ func (p *purge) add(place string, part protocol.Purge) {
 }
 
 // eachBucket passes over those whose partition is dropped meanwhile.
-func (p *purge) eachBucket(ctx context.Context, f func(context.Context, *protocol.PurgePart) error) error {
+func (p *purge) eachBucket(ctx context.Context, f func(context.Context, *flightrpc.PurgePart) error) error {
 	parts := p.buckets
 	p.expect(len(parts))
 	calls, ctx := errgroup.WithContext(ctx)
@@ -183,15 +184,15 @@ func placeOf(t *tablecatalog.Table, b protocol.Bucket) string {
 	return fmt.Sprintf("bucket %d: ", b.Bucket)
 }
 
-func (p *purge) findChangelogEnd(ctx context.Context, part *protocol.PurgePart) error {
+func (p *purge) findChangelogEnd(ctx context.Context, part *flightrpc.PurgePart) error {
 	state, err := p.purges.buckets.BucketState(ctx, part.Bucket)
 	part.ChangelogEnd = state.HighWatermark
 	p.add("", protocol.Purge{TrimmedChanges: state.HighWatermark - state.LogStart})
 	return err
 }
 
-func (p *purge) purgeBucket(ctx context.Context, part *protocol.PurgePart) error {
-	result, err := callLeader(ctx, p.purges.nodes, part.Bucket, protocol.ActionPurgePart, *part, p.purges.PurgePart)
+func (p *purge) purgeBucket(ctx context.Context, part *flightrpc.PurgePart) error {
+	result, err := callLeader(ctx, p.purges.nodes, part.Bucket, flightrpc.ActionPurgePart, *part, p.purges.PurgePart)
 	p.add(placeOf(p.table, part.Bucket), result)
 	return err
 }
@@ -213,7 +214,7 @@ func (p *purge) eraseOnAllNodes(ctx context.Context) error {
 			p.leave(fmt.Sprintf("node %d is not running, and its data directory may hold copies; start or remove it, and purge again", node.ID))
 		}
 	}
-	part := protocol.PurgePart{OnLake: p.named, Part: purgeNode}
+	part := flightrpc.PurgePart{OnLake: p.named, Part: purgeNode}
 	for _, id := range nodes {
 		p.waitFor(fmt.Sprintf("node %d to empty its WAL and delete replaced objects and local files", id))
 		var result protocol.Purge
@@ -221,7 +222,7 @@ func (p *purge) eraseOnAllNodes(ctx context.Context) error {
 		if id == s.nodes.self() {
 			result, err = s.PurgePart(ctx, part)
 		} else {
-			err = s.nodes.CallNode(ctx, s.nodes.node(id), protocol.ActionPurgePart, part, &result)
+			err = s.nodes.CallNode(ctx, s.nodes.node(id), flightrpc.ActionPurgePart, part, &result)
 		}
 		if err != nil {
 			return err
@@ -232,10 +233,10 @@ func (p *purge) eraseOnAllNodes(ctx context.Context) error {
 }
 
 // PurgePart does a step of [Purges.PurgeTable].
-func (s *Purges) PurgePart(ctx context.Context, body protocol.PurgePart) (result protocol.Purge, err error) {
+func (s *Purges) PurgePart(ctx context.Context, body flightrpc.PurgePart) (result protocol.Purge, err error) {
 	ctx, cancel := s.nodes.UntilStopped(ctx)
 	defer cancel()
-	t, err := s.access.table(ctx, protocol.ActionPurgePart, body.Name)
+	t, err := s.access.table(ctx, flightrpc.ActionPurgePart, body.Name)
 	if err != nil {
 		return result, err
 	}
@@ -246,12 +247,12 @@ func (s *Purges) PurgePart(ctx context.Context, body protocol.PurgePart) (result
 	return result, err
 }
 
-func (s *Purges) purgePart(ctx context.Context, table meta.TableID, body protocol.PurgePart) (result protocol.Purge, err error) {
+func (s *Purges) purgePart(ctx context.Context, table meta.TableID, body flightrpc.PurgePart) (result protocol.Purge, err error) {
 	switch body.Part {
 	case purgeLake:
 		forwarded := body
 		forwarded.Forwarded = true
-		return onOwner(ctx, s.lakes, protocol.ActionPurgePart, body.OnLake, forwarded, func(id meta.TableID) (protocol.Purge, error) {
+		return onOwner(ctx, s.lakes, flightrpc.ActionPurgePart, body.OnLake, forwarded, func(id meta.TableID) (protocol.Purge, error) {
 			return s.lake.Purge(ctx, id)
 		})
 	case purgeBucket:

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -37,7 +38,7 @@ func (s *Purges) reportStore(table meta.TableID, outcome error) {
 
 // DescribePurge says what a purge of a table that was sent to this node is waiting for.
 func (s *Purges) DescribePurge(ctx context.Context, body protocol.Named) (protocol.PurgeProgress, error) {
-	t, err := s.access.table(ctx, protocol.ActionDescribePurge, body.Name)
+	t, err := s.access.table(ctx, flightrpc.ActionDescribePurge, body.Name)
 	if err != nil {
 		return protocol.PurgeProgress{}, err
 	}

@@ -44,7 +44,7 @@ type queryableList struct {
 }
 
 // Queryable returns the tables, plain views and topics that the caller may describe, without tables whose source was dropped
-// and those of [protocol.Names.Internal].
+// and those of [flightrpc.Names.Internal].
 func (s *Catalog) Queryable(ctx context.Context) ([]*QueryableTable, error) {
 	s.access.catchUp(ctx)
 	view := s.meta.View()

@@ -93,7 +93,7 @@ func (s scanned) passRows(count int64, f func(arrow.RecordBatch, protocol.Batch)
 }
 
 // decodingOutput passes all rows of a ticket's scan to f.
-func decodingOutput(ticket protocol.Scan, f func(arrow.RecordBatch, protocol.Batch) error) *bucketOutput {
+func decodingOutput(ticket flightrpc.Scan, f func(arrow.RecordBatch, protocol.Batch) error) *bucketOutput {
 	return newBucketOutput(ticket, func(next scanned, _ int64) error { return next.passRows(next.batch.Rows, f) })
 }
 
@@ -103,12 +103,12 @@ type bucketOutput struct {
 	cost   *flightrpc.ScanCost
 	schema *arrow.Schema
 	// rest is the ticket for what has not been emitted, unless inSnapshot is set.
-	rest       protocol.Scan
+	rest       flightrpc.Scan
 	inSnapshot bool
 	hasRows    bool
 }
 
-func newBucketOutput(ticket protocol.Scan, emit inorder.Emit[scanned]) *bucketOutput {
+func newBucketOutput(ticket flightrpc.Scan, emit inorder.Emit[scanned]) *bucketOutput {
 	return &bucketOutput{emit: emit, cost: flightrpc.NewScanCost(ticket), rest: ticket}
 }
 

@@ -8,12 +8,13 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch/arrowtest"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // writeToBucket writes one batch to the first bucket, and waits for the result.
-func (r *rig) writeToBucket(rows string, info protocol.PutBatch) error {
-	w, err := r.Writes.OpenWriter(r.ctx, protocol.Put{Op: protocol.OpAppend, Bucket: new(r.firstBucket())}, dayAndN, WriterOptions{})
+func (r *rig) writeToBucket(rows string, info flightrpc.PutBatch) error {
+	w, err := r.Writes.OpenWriter(r.ctx, flightrpc.Put{Op: flightrpc.OpAppend, Bucket: new(r.firstBucket())}, dayAndN, WriterOptions{})
 	require.NoError(r.t, err)
 	err = w.Write(r.ctx, Input{Rows: arrowtest.Rows(r.t, dayAndN, rows), PutBatch: info})
 	return cmp.Or(err, w.Close())
@@ -21,16 +22,16 @@ func (r *rig) writeToBucket(rows string, info protocol.PutBatch) error {
 
 func TestALogTableTakesNoDeletes(t *testing.T) {
 	run(t, protocol.Options{}, func(t *testing.T, r *rig) {
-		_, err := r.Writes.OpenWriter(r.ctx, protocol.Put{Op: protocol.OpAppendTable, Path: []string{"t"}, Delete: true}, dayAndN, WriterOptions{})
+		_, err := r.Writes.OpenWriter(r.ctx, flightrpc.Put{Op: flightrpc.OpAppendTable, Path: []string{"t"}, Delete: true}, dayAndN, WriterOptions{})
 		require.ErrorContains(t, err, "no primary key")
-		require.ErrorContains(t, r.writeToBucket("[1,1]", protocol.PutBatch{Changes: []byte{arrowbatch.Delete}}), "no primary key")
-		require.Empty(t, r.read(protocol.Selection{}))
+		require.ErrorContains(t, r.writeToBucket("[1,1]", flightrpc.PutBatch{Changes: []byte{arrowbatch.Delete}}), "no primary key")
+		require.Empty(t, r.read(flightrpc.Selection{}))
 	})
 }
 
 func TestADeleteCreatesNoTable(t *testing.T) {
 	run(t, protocol.Options{}, func(t *testing.T, r *rig) {
-		_, err := r.Writes.OpenWriter(r.ctx, protocol.Put{Op: protocol.OpAppendTable, Path: []string{"missing"}, Delete: true}, dayAndN, WriterOptions{})
+		_, err := r.Writes.OpenWriter(r.ctx, flightrpc.Put{Op: flightrpc.OpAppendTable, Path: []string{"missing"}, Delete: true}, dayAndN, WriterOptions{})
 		require.Equal(t, NotFound, KindOf(err))
 	})
 }
@@ -38,19 +39,19 @@ func TestADeleteCreatesNoTable(t *testing.T) {
 func TestABucketRefusesTheRowsOfAnotherPartition(t *testing.T) {
 	run(t, logByDay, func(t *testing.T, r *rig) {
 		r.write(r.tableWriter(), "[1,1] [2,1]")
-		require.ErrorContains(t, r.writeToBucket("[1,2] [2,2]", protocol.PutBatch{}), `partition "day=2"`)
-		require.Equal(t, "[1,1] [2,1]", r.read(protocol.Selection{}))
+		require.ErrorContains(t, r.writeToBucket("[1,2] [2,2]", flightrpc.PutBatch{}), `partition "day=2"`)
+		require.Equal(t, "[1,1] [2,1]", r.read(flightrpc.Selection{}))
 	})
 }
 
 func TestAnOpenWriterFailsAtAValueOfADroppedColumn(t *testing.T) {
 	run(t, protocol.Options{}, func(t *testing.T, r *rig) {
-		w := r.writer(protocol.Put{Op: protocol.OpAppend, Bucket: new(r.firstBucket())})
-		_, err := r.DDL.AlterTable(r.ctx, protocol.AlterTable{Named: tableT, Alteration: protocol.Alteration{Drop: []string{"n"}}})
+		w := r.writer(flightrpc.Put{Op: flightrpc.OpAppend, Bucket: new(r.firstBucket())})
+		_, err := r.DDL.AlterTable(r.ctx, flightrpc.AlterTable{Named: tableT, Alteration: protocol.Alteration{Drop: []string{"n"}}})
 		require.NoError(t, err)
 		r.write(w, "[1,null]")
 		require.Equal(t, Aborted, KindOf(w.Write(r.ctx, Input{Rows: arrowtest.Rows(t, dayAndN, "[2,7]")})))
-		require.Equal(t, "[1]", r.read(protocol.Selection{}))
+		require.Equal(t, "[1]", r.read(flightrpc.Selection{}))
 	})
 }
 
@@ -58,7 +59,7 @@ func TestAColumnGetsNoTypeThatLacksOneOfItsValues(t *testing.T) {
 	run(t, protocol.Options{}, func(t *testing.T, r *rig) {
 		widen := func(column string) error {
 			alteration := protocol.Alteration{Widen: protocol.Schema{Schema: arrowtest.Schema(column)}}
-			_, err := r.DDL.AlterTable(r.ctx, protocol.AlterTable{Named: tableT, Alteration: alteration})
+			_, err := r.DDL.AlterTable(r.ctx, flightrpc.AlterTable{Named: tableT, Alteration: alteration})
 			return err
 		}
 		r.write(r.tableWriter(), "[1,9007199254740993]")
@@ -73,7 +74,7 @@ func TestARepeatedSwapDoesNotSwapBack(t *testing.T) {
 		require.NoError(t, err)
 		table, err := r.Catalog.DescribeTable(r.ctx, tableT)
 		require.NoError(t, err)
-		swap := protocol.RenameTable{Named: tableT, To: "other", TableID: table.ID}
+		swap := flightrpc.RenameTable{Named: tableT, To: "other", TableID: table.ID}
 		require.NoError(t, r.DDL.SwapTables(r.ctx, swap))
 		require.Equal(t, Aborted, KindOf(r.DDL.SwapTables(r.ctx, swap)))
 	})

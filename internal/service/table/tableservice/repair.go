@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tidemark-io/tidemark/internal/engine/kvtablet"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
@@ -23,10 +24,10 @@ const (
 )
 
 // RepairTable examines a table's primary-key snapshots and its lake, and if asked to restores each from the other.
-func (s *Lakes) RepairTable(ctx context.Context, body protocol.RepairTable) (protocol.Repair, error) {
+func (s *Lakes) RepairTable(ctx context.Context, body flightrpc.RepairTable) (protocol.Repair, error) {
 	ctx, cancel := s.nodes.UntilStopped(ctx)
 	defer cancel()
-	t, err := s.access.table(ctx, protocol.ActionRepairTable, body.Name)
+	t, err := s.access.table(ctx, flightrpc.ActionRepairTable, body.Name)
 	if err != nil {
 		return protocol.Repair{}, err
 	}
@@ -45,7 +46,7 @@ func (s *Lakes) RepairTable(ctx context.Context, body protocol.RepairTable) (pro
 	}
 	forwarded := body
 	forwarded.Forwarded = true
-	ofLake, err := onOwner(ctx, s, protocol.ActionRepairTable, body.OnLake, forwarded, func(id meta.TableID) (protocol.Repair, error) {
+	ofLake, err := onOwner(ctx, s, flightrpc.ActionRepairTable, body.OnLake, forwarded, func(id meta.TableID) (protocol.Repair, error) {
 		return s.lake.Repair(ctx, id, body)
 	})
 	addSnapshotRepair(&ofLake, result)
@@ -63,7 +64,7 @@ func addSnapshotRepair(sum *protocol.Repair, part protocol.Repair) {
 }
 
 // repairSnapshots tries every bucket, also if one of them cannot be restored.
-func (s *Lakes) repairSnapshots(ctx context.Context, t *tablecatalog.Table, body protocol.RepairTable) (result protocol.Repair, err error) {
+func (s *Lakes) repairSnapshots(ctx context.Context, t *tablecatalog.Table, body flightrpc.RepairTable) (result protocol.Repair, err error) {
 	var (
 		mu    sync.Mutex
 		calls errgroup.Group
@@ -73,7 +74,7 @@ func (s *Lakes) repairSnapshots(ctx context.Context, t *tablecatalog.Table, body
 		for n := range partition.Buckets() {
 			bucket := WireBucket(meta.BucketID{Table: t.ID, Partition: partition.ID, Bucket: n})
 			calls.Go(func() error {
-				part, err := s.repairAtLeader(ctx, protocol.RepairBucket{OnBucket: protocol.OnBucket{Bucket: bucket}, Execute: body.Execute, Quick: body.Quick})
+				part, err := s.repairAtLeader(ctx, flightrpc.RepairBucket{OnBucket: flightrpc.OnBucket{Bucket: bucket}, Execute: body.Execute, Quick: body.Quick})
 				if err != nil && !s.access.partitionGone(ctx, bucket, err) {
 					return fmt.Errorf("%s%w", placeOf(t, bucket), err)
 				}
@@ -88,15 +89,15 @@ func (s *Lakes) repairSnapshots(ctx context.Context, t *tablecatalog.Table, body
 	return result, err
 }
 
-func (s *Lakes) repairAtLeader(ctx context.Context, body protocol.RepairBucket) (protocol.Repair, error) {
-	return callLeader(ctx, s.nodes, body.Bucket, protocol.ActionRepairBucket, body, s.RepairBucket)
+func (s *Lakes) repairAtLeader(ctx context.Context, body flightrpc.RepairBucket) (protocol.Repair, error) {
+	return callLeader(ctx, s.nodes, body.Bucket, flightrpc.ActionRepairBucket, body, s.RepairBucket)
 }
 
 // RepairBucket is the part of [Lakes.RepairTable] for the snapshot of a bucket that this node leads.
-func (s *Lakes) RepairBucket(ctx context.Context, body protocol.RepairBucket) (result protocol.Repair, err error) {
+func (s *Lakes) RepairBucket(ctx context.Context, body flightrpc.RepairBucket) (result protocol.Repair, err error) {
 	ctx, cancel := s.nodes.UntilStopped(ctx)
 	defer cancel()
-	t, err := s.access.tableOf(ctx, protocol.ActionRepairBucket, body.Bucket)
+	t, err := s.access.tableOf(ctx, flightrpc.ActionRepairBucket, body.Bucket)
 	if err != nil {
 		return result, err
 	}

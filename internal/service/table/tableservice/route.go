@@ -9,8 +9,8 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/memory"
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/format/table/routing"
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // maxRouteRows bounds the memory of an answer, which the size of a compressed batch does not.
@@ -33,12 +33,12 @@ type Router struct {
 }
 
 // OpenRouter authorizes a write to a table, and returns its router.
-func (s *Writes) OpenRouter(ctx context.Context, command protocol.Route) (*Router, error) {
+func (s *Writes) OpenRouter(ctx context.Context, command flightrpc.Route) (*Router, error) {
 	name, err := NameOf(command.Path)
 	if err != nil {
 		return nil, err
 	}
-	t, err := s.access.table(ctx, protocol.OpAppendTable, name)
+	t, err := s.access.table(ctx, flightrpc.OpAppendTable, name)
 	if err != nil {
 		return nil, err
 	}

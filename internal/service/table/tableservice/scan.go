@@ -15,6 +15,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/failing"
 	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/table/tablethost"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -59,24 +60,24 @@ type Scans struct {
 }
 
 // Scan sends the rows of a ticket to out. Unless the ticket allows forwarding, this node must lead the bucket.
-func (s *Scans) Scan(ctx context.Context, ticket protocol.Scan, out Output) (err error) {
+func (s *Scans) Scan(ctx context.Context, ticket flightrpc.Scan, out Output) (err error) {
 	if ticket.Ranges != nil {
 		return s.scanRanges(ctx, ticket, out)
 	}
-	if ticket.Op == protocol.OpTail {
+	if ticket.Op == flightrpc.OpTail {
 		var cancel context.CancelFunc
 		ctx, cancel = s.nodes.UntilStopped(ctx)
 		defer cancel()
 		defer func() { err = cmp.Or(context.Cause(ctx), err) }()
-	} else if ticket.Op != protocol.OpScan {
-		return invalid("unknown op %q: a ticket has %q or %q", ticket.Op, protocol.OpScan, protocol.OpTail)
+	} else if ticket.Op != flightrpc.OpScan {
+		return invalid("unknown op %q: a ticket has %q or %q", ticket.Op, flightrpc.OpScan, flightrpc.OpTail)
 	}
 	table, err := s.access.tableOf(ctx, ticket.Op, ticket.Bucket)
 	if err != nil {
 		return err
 	}
 	out = readableOutput(ctx, table, out)
-	if ticket.Pinned && ticket.Op == protocol.OpScan && ticket.Offset != nil && ticket.To != nil && *ticket.Offset == *ticket.To {
+	if ticket.Pinned && ticket.Op == flightrpc.OpScan && ticket.Offset != nil && ticket.To != nil && *ticket.Offset == *ticket.To {
 		columns, err := s.selectColumns(ctx, ticket, table)
 		if err != nil {
 			return err
@@ -110,7 +111,7 @@ func (s *Scans) Scan(ctx context.Context, ticket protocol.Scan, out Output) (err
 		if upstream != nil {
 			return relay(upstream, out)
 		}
-		if ticket.Op == protocol.OpTail && sc.table != nil && sc.table.Keyed() && sc.table.Partitioned {
+		if ticket.Op == flightrpc.OpTail && sc.table != nil && sc.table.Keyed() && sc.table.Partitioned {
 			return sc.tailChangelog(ctx, out)
 		}
 		return s.nodes.redirect(ticket.Bucket, sc.run(ctx, out))

@@ -11,6 +11,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/filter"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -39,7 +40,7 @@ type projection struct {
 }
 
 // selectColumns checks a ticket against the schema of its table, which is nil for a topic.
-func (s *Scans) selectColumns(ctx context.Context, t protocol.Scan, table *tablecatalog.Table) (*scanColumns, error) {
+func (s *Scans) selectColumns(ctx context.Context, t flightrpc.Scan, table *tablecatalog.Table) (*scanColumns, error) {
 	version, err := s.scannedVersion(ctx, t, table)
 	if err != nil {
 		return nil, err
@@ -60,7 +61,7 @@ func (s *Scans) selectColumns(ctx context.Context, t protocol.Scan, table *table
 	return c, nil
 }
 
-func (s *Scans) scannedVersion(ctx context.Context, t protocol.Scan, table *tablecatalog.Table) (arrowcast.Version, error) {
+func (s *Scans) scannedVersion(ctx context.Context, t flightrpc.Scan, table *tablecatalog.Table) (arrowcast.Version, error) {
 	if table != nil {
 		return s.access.version(ctx, table, t.SchemaID)
 	}
@@ -72,14 +73,14 @@ func (s *Scans) scannedVersion(ctx context.Context, t protocol.Scan, table *tabl
 }
 
 // checkScan returns the selected columns and the schema of the stream.
-func checkScan(t protocol.Scan, version arrowcast.Version, keyed bool) (arrowcast.Version, *arrow.Schema, error) {
+func checkScan(t flightrpc.Scan, version arrowcast.Version, keyed bool) (arrowcast.Version, *arrow.Schema, error) {
 	selected, err := version.Select(t.Columns)
 	if t.Count && len(t.Columns) == 0 {
 		selected = version.At(nil)
 	}
 	switch {
 	case err != nil:
-	case t.Count && t.Op != protocol.OpScan:
+	case t.Count && t.Op != flightrpc.OpScan:
 		err = invalid("only a scan can count")
 	case t.Offset != nil && t.Timestamp != nil, t.To != nil && t.ToTimestamp != nil:
 		err = invalid("each end of a range is an offset or a timestamp, not both")
@@ -91,11 +92,11 @@ func checkScan(t protocol.Scan, version arrowcast.Version, keyed bool) (arrowcas
 		err = invalid("only a primary-key table has current rows and changes")
 	case t.Snapshot && (t.HasRange() || t.MaxBytes > 0):
 		err = invalid("the current rows of a primary-key table have no offsets, times or max_bytes: read its changes")
-	case t.Deleted && (!t.Snapshot || t.Op != protocol.OpScan || t.Count || t.Changes):
+	case t.Deleted && (!t.Snapshot || t.Op != flightrpc.OpScan || t.Count || t.Changes):
 		err = invalid("deleted is for a scan with snapshot, and without count or changes")
 	case len(t.At) > 0 && (len(t.At) > 1 || bucketID(t.At[0].Bucket) != bucketID(t.Bucket) || t.At[0].Offset < 0):
 		err = invalid("in a ticket, at has one offset, of the ticket's bucket")
-	case len(t.At) > 0 && (!t.Snapshot || t.Op != protocol.OpScan || t.Deleted):
+	case len(t.At) > 0 && (!t.Snapshot || t.Op != flightrpc.OpScan || t.Deleted):
 		err = invalid("in a ticket, at is for a scan with snapshot; a log ends at to")
 	case t.Changes:
 		return selected, withChangeColumn(selected.Schema), nil
@@ -123,7 +124,7 @@ func (c *scanColumns) projection(table *tablecatalog.Table, schemaID int16) (pro
 }
 
 // compileFilter ties the filter of a read to a version of the schema. It returns nil if there is no filter.
-func compileFilter(selection protocol.Selection, schema *arrow.Schema, now time.Time) (*filter.Predicate, error) {
+func compileFilter(selection flightrpc.Selection, schema *arrow.Schema, now time.Time) (*filter.Predicate, error) {
 	if selection.Changes {
 		schema = withChangeColumn(schema)
 	}

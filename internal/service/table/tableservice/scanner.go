@@ -8,6 +8,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/engine/logtablet"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -15,7 +16,7 @@ import (
 // scanner is one scan or tail of a log that this node leads. It moves through the offsets; what goes out is up to its sender.
 type scanner struct {
 	scans   *Scans
-	ticket  protocol.Scan
+	ticket  flightrpc.Scan
 	table   *tablecatalog.Table // nil for a topic
 	log     Source
 	columns *scanColumns // nil until prepare has checked the ticket, as is sender
@@ -45,7 +46,7 @@ func (sc *scanner) run(ctx context.Context, out Output) error {
 		}
 	}
 	if sc.ticket.Snapshot {
-		if err := sc.sendCurrentRows(ctx); err != nil || sc.ticket.Op == protocol.OpScan {
+		if err := sc.sendCurrentRows(ctx); err != nil || sc.ticket.Op == flightrpc.OpScan {
 			return sc.finish(err)
 		}
 	}
@@ -63,7 +64,7 @@ func (sc *scanner) finish(err error) error {
 	}
 	passedRows := sc.columns.filter != nil && !sc.ticket.Snapshot && sc.sender.sentTo < sc.next
 	if err == nil && (passedRows || sc.ticket.Explain || sc.ticket.Count) {
-		err = sc.sendPosition(sc.ticket.Snapshot && sc.ticket.Op == protocol.OpScan)
+		err = sc.sendPosition(sc.ticket.Snapshot && sc.ticket.Op == flightrpc.OpScan)
 	}
 	return cmp.Or(err, sc.sender.flush())
 }
@@ -102,7 +103,7 @@ func (sc *scanner) prepare(ctx context.Context, out Output) (err error) {
 	}
 	sc.sender.sentTo = sc.next
 	sc.sender.highWatermark = state.HighWatermark
-	if t.Op == protocol.OpScan {
+	if t.Op == flightrpc.OpScan {
 		sc.to = min(sc.to, state.HighWatermark)
 	}
 	return nil
@@ -168,10 +169,10 @@ func (sc *scanner) refresh(ctx context.Context) (err error) {
 	if sc.table, err = sc.scans.catalog.ByID(sc.table.ID); err != nil {
 		return err
 	}
-	if sc.ticket.Op == protocol.OpTail && sc.ticket.SchemaID == nil && sc.table.Newest().ID != sc.columns.selected.ID {
+	if sc.ticket.Op == flightrpc.OpTail && sc.ticket.SchemaID == nil && sc.table.Newest().ID != sc.columns.selected.ID {
 		return ErrSchemaChanged
 	}
-	if sc.ticket.Op == protocol.OpTail && sc.table.Lifecycle.Phase == tablecatalog.Retired && sc.more() {
+	if sc.ticket.Op == flightrpc.OpTail && sc.table.Lifecycle.Phase == tablecatalog.Retired && sc.more() {
 		end, err := sc.log.WaitPast(ctx, sc.next, 0) // which is final now
 		if err != nil || sc.next < end {
 			return err

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -20,7 +21,7 @@ const maxHeldBatches = 32
 // sender filters or counts the rows of a scan, and passes them to its output within the ticket's limits.
 type sender struct {
 	out     Output
-	ticket  protocol.Scan
+	ticket  flightrpc.Scan
 	columns *scanColumns
 
 	// highWatermark is what each batch reports.
@@ -37,12 +38,12 @@ type sender struct {
 	heldBytes int
 }
 
-func newSender(out Output, t protocol.Scan, columns *scanColumns) *sender {
+func newSender(out Output, t flightrpc.Scan, columns *scanColumns) *sender {
 	s := &sender{out: out, ticket: t, columns: columns, rowsLeft: valueOr(t.Limit, math.MaxInt64), bytesLeft: math.MaxInt64}
 	hasEnd := t.To != nil || t.ToTimestamp != nil || t.Limit != nil || t.Snapshot
 	if t.MaxBytes > 0 {
 		s.bytesLeft = t.MaxBytes
-	} else if t.MaxBytes == 0 && t.Op == protocol.OpScan && !hasEnd {
+	} else if t.MaxBytes == 0 && t.Op == flightrpc.OpScan && !hasEnd {
 		s.bytesLeft = defaultScanBytes
 	}
 	return s

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch/arrowtest"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 	"github.com/tidemark-io/tidemark/internal/service/table/logstats"
@@ -56,7 +57,7 @@ func (r *rig) startService() {
 	r.t.Cleanup(r.Close)
 }
 
-func (r *rig) writer(command protocol.Put) *Writer {
+func (r *rig) writer(command flightrpc.Put) *Writer {
 	w, err := r.Writes.OpenWriter(r.ctx, command, dayAndN, WriterOptions{})
 	require.NoError(r.t, err)
 	r.t.Cleanup(func() { require.NoError(r.t, w.Close()) })
@@ -64,7 +65,7 @@ func (r *rig) writer(command protocol.Put) *Writer {
 }
 
 func (r *rig) tableWriter() *Writer {
-	return r.writer(protocol.Put{Op: protocol.OpAppendTable, Path: []string{"t"}})
+	return r.writer(flightrpc.Put{Op: flightrpc.OpAppendTable, Path: []string{"t"}})
 }
 
 func (r *rig) write(w *Writer, batches ...string) {
@@ -75,17 +76,17 @@ func (r *rig) write(w *Writer, batches ...string) {
 	require.NoError(r.t, w.Flush())
 }
 
-func (r *rig) pinned(selection protocol.Selection) *Plan {
+func (r *rig) pinned(selection flightrpc.Selection) *Plan {
 	p, err := r.Plans.Plan(r.ctx, "t", selection)
 	require.NoError(r.t, err)
 	require.NoError(r.t, r.Plans.Pin(r.ctx, p))
 	return p
 }
 
-func (r *rig) firstBucket() protocol.Bucket { return r.pinned(protocol.Selection{}).Tickets[0].Bucket }
+func (r *rig) firstBucket() protocol.Bucket { return r.pinned(flightrpc.Selection{}).Tickets[0].Bucket }
 
 func (r *rig) drop(key string) {
-	require.NoError(r.t, r.DDL.DropPartition(r.ctx, protocol.NamedPartition{Named: tableT, Key: key}))
+	require.NoError(r.t, r.DDL.DropPartition(r.ctx, flightrpc.NamedPartition{Named: tableT, Key: key}))
 }
 
 // collected is the result of a scan.
@@ -114,14 +115,14 @@ func (c *collected) Send(b Batch) error {
 
 func (c *collected) String() string { return strings.Join(c.batches, " ") }
 
-func (r *rig) scan(ticket protocol.Scan) *collected {
+func (r *rig) scan(ticket flightrpc.Scan) *collected {
 	r.t.Helper()
 	c := &collected{}
 	require.NoError(r.t, r.Scans.Scan(r.ctx, ticket, c))
 	return c
 }
 
-func (r *rig) read(selection protocol.Selection) string {
+func (r *rig) read(selection flightrpc.Selection) string {
 	r.t.Helper()
 	var batches []string
 	require.NoError(r.t, r.Scans.Read(r.ctx, r.pinned(selection), func(rows arrow.RecordBatch, _ protocol.Batch) error {
@@ -132,8 +133,8 @@ func (r *rig) read(selection protocol.Selection) string {
 }
 
 // tail follows the first bucket, and returns a function that waits for the end.
-func (r *rig) tail(selection protocol.Selection, out *collected) (wait func() error) {
-	ticket := protocol.Scan{Op: protocol.OpTail, Bucket: r.pinned(selection).Tickets[0].Bucket, Selection: selection}
+func (r *rig) tail(selection flightrpc.Selection, out *collected) (wait func() error) {
+	ticket := flightrpc.Scan{Op: flightrpc.OpTail, Bucket: r.pinned(selection).Tickets[0].Bucket, Selection: selection}
 	ended := make(chan error, 1)
 	go func() { ended <- r.Scans.Scan(r.ctx, ticket, out) }()
 	synctest.Wait()
@@ -147,18 +148,18 @@ func TestRightsAreCheckedBeforeANameIsLookedUp(t *testing.T) {
 		r.write(r.tableWriter(), "[1,1]")
 		stranger := auth.NewContext(r.ctx, auth.Nobody())
 		for _, name := range []string{"t", "missing"} {
-			_, planErr := r.Plans.Plan(stranger, name, protocol.Selection{})
-			_, writeErr := r.Writes.OpenWriter(stranger, protocol.Put{Op: protocol.OpAppendTable, Path: []string{name}}, dayAndN, WriterOptions{})
-			_, lookupErr := r.Lookups.OpenLookup(stranger, protocol.Lookup{Path: []string{name}})
-			_, countErr := r.Plans.Count(stranger, name, protocol.Selection{})
+			_, planErr := r.Plans.Plan(stranger, name, flightrpc.Selection{})
+			_, writeErr := r.Writes.OpenWriter(stranger, flightrpc.Put{Op: flightrpc.OpAppendTable, Path: []string{name}}, dayAndN, WriterOptions{})
+			_, lookupErr := r.Lookups.OpenLookup(stranger, flightrpc.Lookup{Path: []string{name}})
+			_, countErr := r.Plans.Count(stranger, name, flightrpc.Selection{})
 			for _, err := range []error{planErr, writeErr, lookupErr, countErr} {
 				require.Equal(t, Denied, KindOf(err))
 			}
 		}
-		ticket := r.pinned(protocol.Selection{}).Tickets[0]
+		ticket := r.pinned(flightrpc.Selection{}).Tickets[0]
 		require.Equal(t, Denied, KindOf(r.Scans.Scan(stranger, ticket, &collected{})))
-		require.Equal(t, Denied, KindOf(r.Followers.PrepareDrop(stranger, protocol.OnBucket{Bucket: ticket.Bucket})))
-		_, err := r.Plans.Plan(r.ctx, "missing", protocol.Selection{})
+		require.Equal(t, Denied, KindOf(r.Followers.PrepareDrop(stranger, flightrpc.OnBucket{Bucket: ticket.Bucket})))
+		_, err := r.Plans.Plan(r.ctx, "missing", flightrpc.Selection{})
 		require.Equal(t, NotFound, KindOf(err))
 	})
 }
@@ -171,12 +172,12 @@ func TestTimesSelectRowsWithoutOpeningOtherPartitions(t *testing.T) {
 		middle := r.node.Now().UnixMilli()
 		r.write(w, "[2,2] [3,1]")
 		r.node.Pass(2 * time.Minute)
-		require.EqualValues(t, 4, r.pinned(protocol.Selection{}).Rows)
+		require.EqualValues(t, 4, r.pinned(flightrpc.Selection{}).Rows)
 		require.Zero(t, r.openBuckets())
-		require.Equal(t, "[2,2] [3,1]", r.read(protocol.Selection{Timestamp: &middle}))
+		require.Equal(t, "[2,2] [3,1]", r.read(flightrpc.Selection{Timestamp: &middle}))
 		require.Zero(t, r.openBuckets())
-		require.Equal(t, "[1,1] [2,1]", r.read(protocol.Selection{ToTimestamp: &middle}))
-		require.Equal(t, "[1,1] [2,1]", r.read(protocol.Selection{Limit: new(int64(2))}))
+		require.Equal(t, "[1,1] [2,1]", r.read(flightrpc.Selection{ToTimestamp: &middle}))
+		require.Equal(t, "[1,1] [2,1]", r.read(flightrpc.Selection{Limit: new(int64(2))}))
 	})
 }
 
@@ -184,14 +185,14 @@ func TestATicketGivesItsRowsOrFails(t *testing.T) {
 	run(t, logByDay, func(t *testing.T, r *rig) {
 		w := r.tableWriter()
 		r.write(w, "[1,1] [1,2]")
-		ticket, empty := r.pinned(protocol.Selection{}).Tickets[0], r.pinned(protocol.Selection{Limit: new(int64(0))}).Tickets[0]
+		ticket, empty := r.pinned(flightrpc.Selection{}).Tickets[0], r.pinned(flightrpc.Selection{Limit: new(int64(0))}).Tickets[0]
 		r.write(w, "[1,3]")
 		require.Equal(t, "[1,1] [1,2]", r.scan(ticket).String())
 
 		beyond := ticket
 		beyond.To = new(int64(4))
 		require.Equal(t, OutOfRange, KindOf(r.Scans.Scan(r.ctx, beyond, &collected{})))
-		_, err := r.Buckets.Trim(r.ctx, protocol.Trim{OnBucket: protocol.OnBucket{Bucket: ticket.Bucket}, Offset: 1})
+		_, err := r.Buckets.Trim(r.ctx, flightrpc.Trim{OnBucket: flightrpc.OnBucket{Bucket: ticket.Bucket}, Offset: 1})
 		require.NoError(t, err)
 		require.Equal(t, OutOfRange, KindOf(r.Scans.Scan(r.ctx, ticket, &collected{})))
 		r.drop("day=1")
@@ -204,7 +205,7 @@ func TestSmallBatchesAreMergedInOrderUnlessStoredOnesAreAskedFor(t *testing.T) {
 	run(t, protocol.Options{}, func(t *testing.T, r *rig) {
 		large := strings.TrimSpace(strings.Repeat("[0,0] ", smallBatchRows+1))
 		r.write(r.tableWriter(), "[1,1] [1,2]", "[1,3]", "[1,4]", large, "[1,5]", "[1,6]", "[1,7] [1,8]")
-		p := r.pinned(protocol.Selection{Offset: new(int64(1)), To: new(int64(smallBatchRows + 8))})
+		p := r.pinned(flightrpc.Selection{Offset: new(int64(1)), To: new(int64(smallBatchRows + 8))})
 		merged := r.scan(p.Tickets[0])
 		require.Equal(t, []string{"[1,2]", "[1,3] [1,4]", large, "[1,5] [1,6]", "[1,7]"}, merged.batches)
 		require.Equal(t, [2]int64{2, 3}, [2]int64{merged.infos[1].BaseOffset, merged.infos[1].LastOffset})
@@ -216,7 +217,7 @@ func TestSmallBatchesAreMergedInOrderUnlessStoredOnesAreAskedFor(t *testing.T) {
 func TestMergedChangesKeepTheirTypes(t *testing.T) {
 	run(t, protocol.Options{PrimaryKey: []string{"day"}}, func(t *testing.T, r *rig) {
 		r.write(r.tableWriter(), "[1,1]", "[1,2]", "[2,1]")
-		changes := r.scan(r.pinned(protocol.Selection{Changes: true}).Tickets[0])
+		changes := r.scan(r.pinned(flightrpc.Selection{Changes: true}).Tickets[0])
 		require.Equal(t, []string{`[1,1,"+I"] [1,1,"-U"] [1,2,"+U"] [2,1,"+I"]`}, changes.batches)
 	})
 }
@@ -225,16 +226,16 @@ func TestWritersTailsAndLookupsOutliveTheClosingOfAnIdleBucket(t *testing.T) {
 	run(t, keyedByDay, func(t *testing.T, r *rig) {
 		routed := r.tableWriter()
 		r.write(routed, "[1,1]")
-		direct := r.writer(protocol.Put{Op: protocol.OpAppend, Bucket: &r.pinned(protocol.Selection{}).Tickets[0].Bucket})
+		direct := r.writer(flightrpc.Put{Op: flightrpc.OpAppend, Bucket: &r.pinned(flightrpc.Selection{}).Tickets[0].Bucket})
 		followed := &collected{}
-		wait := r.tail(protocol.Selection{}, followed)
+		wait := r.tail(flightrpc.Selection{}, followed)
 		for i, w := range []*Writer{routed, direct} {
 			r.node.Pass(2 * time.Minute)
 			require.Zero(t, r.openBuckets())
 			r.write(w, fmt.Sprintf("[1,%d]", i+2))
 		}
 		r.node.Pass(2 * time.Minute)
-		lookup, err := r.Lookups.OpenLookup(r.ctx, protocol.Lookup{Path: []string{"t"}})
+		lookup, err := r.Lookups.OpenLookup(r.ctx, flightrpc.Lookup{Path: []string{"t"}})
 		require.NoError(t, err)
 		require.NoError(t, lookup.MatchKeys(dayAndN))
 		found, err := lookup.Find(r.ctx, arrowtest.Rows(t, dayAndN, "[1,3] [1,4] [9,1]"), 0)
@@ -249,8 +250,8 @@ func TestWritersTailsAndLookupsOutliveTheClosingOfAnIdleBucket(t *testing.T) {
 func TestLogBucketsStayOpenWhileTheirBatchIsRouted(t *testing.T) {
 	run(t, logByDay, func(t *testing.T, r *rig) {
 		proceed := make(chan struct{})
-		w, err := r.Writes.OpenWriter(r.ctx, protocol.Put{Op: protocol.OpAppendTable, Path: []string{"t"}}, dayAndN, WriterOptions{
-			Routed: func(protocol.Routed) { <-proceed },
+		w, err := r.Writes.OpenWriter(r.ctx, flightrpc.Put{Op: flightrpc.OpAppendTable, Path: []string{"t"}}, dayAndN, WriterOptions{
+			Routed: func(flightrpc.Routed) { <-proceed },
 		})
 		require.NoError(t, err)
 		require.NoError(t, w.Write(r.ctx, Input{Rows: arrowtest.Rows(t, dayAndN, "[1,2]")}))
@@ -273,11 +274,11 @@ func TestLogBucketsStayOpenWhileTheirBatchIsRouted(t *testing.T) {
 func TestTailsDoNotOpenABucketThatIsBeingClosed(t *testing.T) {
 	run(t, logByDay, func(t *testing.T, r *rig) {
 		r.write(r.tableWriter(), "[1,1]")
-		id := bucketID(r.pinned(protocol.Selection{}).Tickets[0].Bucket)
+		id := bucketID(r.pinned(flightrpc.Selection{}).Tickets[0].Bucket)
 		before, _ := r.node.Meta.View().Bucket(id)
 		var waits []func() error
 		for range 8 {
-			waits = append(waits, r.tail(protocol.Selection{}, &collected{}))
+			waits = append(waits, r.tail(flightrpc.Selection{}, &collected{}))
 		}
 		r.node.Pass(2 * time.Minute)
 		after, _ := r.node.Meta.View().Bucket(id)
@@ -298,11 +299,11 @@ func TestALateRowCreatesItsPartitionAgain(t *testing.T) {
 		r.write(w, "[1,1]")
 		r.drop("day=1")
 		r.write(w, "[1,2]")
-		require.Equal(t, "[1,2]", r.read(protocol.Selection{}))
+		require.Equal(t, "[1,2]", r.read(flightrpc.Selection{}))
 		r.node.Pass(time.Minute)
-		require.Empty(t, r.pinned(protocol.Selection{}).Tickets)
+		require.Empty(t, r.pinned(flightrpc.Selection{}).Tickets)
 		r.write(w, "[1,3]")
-		require.Equal(t, "[1,3]", r.read(protocol.Selection{}))
+		require.Equal(t, "[1,3]", r.read(flightrpc.Selection{}))
 	})
 }
 
@@ -310,13 +311,13 @@ func TestATailOfADroppedPartitionGetsItsDeletesOrFails(t *testing.T) {
 	run(t, keyedByDay, func(t *testing.T, r *rig) {
 		r.write(r.tableWriter(), "[1,1] [1,2] [2,1]")
 		prompt, slow := &collected{}, &collected{stall: make(chan struct{})}
-		waitPrompt, waitSlow := r.tail(protocol.Selection{Changes: true}, prompt), r.tail(protocol.Selection{Changes: true}, slow)
+		waitPrompt, waitSlow := r.tail(flightrpc.Selection{Changes: true}, prompt), r.tail(flightrpc.Selection{Changes: true}, slow)
 		r.drop("day=1")
 		close(slow.stall)
 		require.NoError(t, waitPrompt())
 		require.Equal(t, `[1,1,"+I"] [1,2,"+I"] [1,1,"-D"] [1,2,"-D"]`, prompt.String())
 		require.Equal(t, NotFound, KindOf(waitSlow()))
-		require.Equal(t, "[2,1]", r.read(protocol.Selection{}))
+		require.Equal(t, "[2,1]", r.read(flightrpc.Selection{}))
 	})
 }
 
@@ -326,8 +327,8 @@ func TestATailEndsWithoutAnErrorWhenRetentionRemovesItsEmptyPartition(t *testing
 	run(t, options, func(t *testing.T, r *rig) {
 		r.write(r.tableWriter(), "[1,1]")
 		followed := &collected{}
-		wait := r.tail(protocol.Selection{Changes: true}, followed)
-		r.write(r.writer(protocol.Put{Op: protocol.OpAppendTable, Path: []string{"t"}, Delete: true}), "[1,1]")
+		wait := r.tail(flightrpc.Selection{Changes: true}, followed)
+		r.write(r.writer(flightrpc.Put{Op: flightrpc.OpAppendTable, Path: []string{"t"}, Delete: true}), "[1,1]")
 		r.node.Pass(time.Second)
 		r.node.Pass(time.Minute)
 		require.NoError(t, wait())
@@ -340,7 +341,7 @@ func TestManyBucketsShareEndpoints(t *testing.T) {
 	run(t, options, func(t *testing.T, r *rig) {
 		r.write(r.tableWriter(), "[1,1] [1,2] [2,1] [3,1]")
 		for _, pin := range []bool{true, false} {
-			p, err := r.Plans.Plan(r.ctx, "t", protocol.Selection{})
+			p, err := r.Plans.Plan(r.ctx, "t", flightrpc.Selection{})
 			require.NoError(t, err)
 			if pin {
 				require.NoError(t, r.Plans.Pin(r.ctx, p))
@@ -363,14 +364,14 @@ func TestAWriteIsRefusedWithoutSpace(t *testing.T) {
 	run(t, protocol.Options{}, func(t *testing.T, r *rig) {
 		r.Writes.spaceError = func() error { return errors.New("the disk is full") }
 		require.Equal(t, Exhausted, KindOf(r.tableWriter().Write(r.ctx, Input{Rows: arrowtest.Rows(t, dayAndN, "[1,1]")})))
-		require.Empty(t, r.read(protocol.Selection{}))
+		require.Empty(t, r.read(flightrpc.Selection{}))
 	})
 }
 
 func TestAReadFailsIfAPartitionWhoseRowsItPromisedIsDropped(t *testing.T) {
 	run(t, logByDay, func(t *testing.T, r *rig) {
 		r.write(r.tableWriter(), "[1,1] [2,1]")
-		p := r.pinned(protocol.Selection{})
+		p := r.pinned(flightrpc.Selection{})
 		r.drop("day=1")
 		require.Equal(t, NotFound, KindOf(r.Scans.Read(r.ctx, p, func(arrow.RecordBatch, protocol.Batch) error { return nil })))
 	})
@@ -379,7 +380,7 @@ func TestAReadFailsIfAPartitionWhoseRowsItPromisedIsDropped(t *testing.T) {
 func TestTheLimitOfACountIsForAllBucketsTogether(t *testing.T) {
 	run(t, logByDay, func(t *testing.T, r *rig) {
 		r.write(r.tableWriter(), "[1,1] [1,2] [2,1] [2,2]")
-		counted, err := r.Plans.Count(r.ctx, "t", protocol.Selection{Filter: "n > 0", Limit: new(int64(3))})
+		counted, err := r.Plans.Count(r.ctx, "t", flightrpc.Selection{Filter: "n > 0", Limit: new(int64(3))})
 		require.NoError(t, err)
 		require.EqualValues(t, 3, counted.Rows)
 	})
@@ -389,7 +390,7 @@ func TestALookupByAPrefixSearchesEveryBucketWithinItsByteLimit(t *testing.T) {
 	run(t, protocol.Options{PrimaryKey: []string{"day", "n"}, Buckets: 4}, func(t *testing.T, r *rig) {
 		r.write(r.tableWriter(), "[1,1] [1,2] [1,3] [1,4] [1,5] [1,6] [2,1]")
 		day := arrowtest.Schema("day int64")
-		lookup, err := r.Lookups.OpenLookup(r.ctx, protocol.Lookup{Path: []string{"t"}})
+		lookup, err := r.Lookups.OpenLookup(r.ctx, flightrpc.Lookup{Path: []string{"t"}})
 		require.NoError(t, err)
 		require.NoError(t, lookup.MatchKeys(day))
 		found, err := lookup.Find(r.ctx, arrowtest.Rows(t, day, "[1]"), 0)

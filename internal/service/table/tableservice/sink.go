@@ -12,6 +12,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/engine/kvtablet"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/format/table/routing"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/service/table/tablethost"
@@ -36,7 +37,7 @@ const staleAfter = 200 * time.Millisecond
 const sinkIdleTime = 5 * time.Minute
 
 // durable waits for a submitted batch. Those of a sink must be called in order.
-type durable func() (protocol.Appended, error)
+type durable func() (flightrpc.Appended, error)
 
 // sink returns the sink of a target. It follows a leader change if everything sent before was acknowledged.
 func (w *Writer) sink(ctx context.Context, target routing.Target) (*sink, error) {
@@ -79,8 +80,8 @@ func (w *Writer) sink(ctx context.Context, target routing.Target) (*sink, error)
 		if _, err := peer.DescribeBucket(wait, s.bucket); err != nil {
 			return err
 		}
-		s.remote, err = peer.OpenWriter(ctx, protocol.Put{
-			Op: protocol.OpAppend, Bucket: &s.bucket, SchemaID: &w.binding.columns.ID, WriterID: w.command.WriterID, Delete: w.command.Delete,
+		s.remote, err = peer.OpenWriter(ctx, flightrpc.Put{
+			Op: flightrpc.OpAppend, Bucket: &s.bucket, SchemaID: &w.binding.columns.ID, WriterID: w.command.WriterID, Delete: w.command.Delete,
 		}, w.binding.columns.Schema)
 		return err
 	})
@@ -177,17 +178,17 @@ func (s *sink) submitMessage(ctx context.Context, m arrowbatch.Message, c compre
 	}
 	defer s.local.Release()
 	if s.local.KV == nil {
-		return s.append(ctx, protocol.PutBatch{}, c, m)
+		return s.append(ctx, flightrpc.PutBatch{}, c, m)
 	}
 	rows, err := m.DecodeTrusted(s.writer.binding.columns.Schema)
 	if err != nil {
 		return nil, err
 	}
-	return s.upsert(ctx, rows, protocol.PutBatch{}, c.anew)
+	return s.upsert(ctx, rows, flightrpc.PutBatch{}, c.anew)
 }
 
 // submit takes a batch for a local bucket. It stays whole if it fits a tablet batch or is atomic.
-func (s *sink) submit(ctx context.Context, rows arrow.RecordBatch, info protocol.PutBatch, c compression) (durable, error) {
+func (s *sink) submit(ctx context.Context, rows arrow.RecordBatch, info flightrpc.PutBatch, c compression) (durable, error) {
 	if err := s.hold(ctx); err != nil {
 		return nil, err
 	}
@@ -210,7 +211,7 @@ func (s *sink) submit(ctx context.Context, rows arrow.RecordBatch, info protocol
 	return s.append(ctx, info, c, messages...)
 }
 
-func (s *sink) append(ctx context.Context, info protocol.PutBatch, c compression, messages ...arrowbatch.Message) (durable, error) {
+func (s *sink) append(ctx context.Context, info flightrpc.PutBatch, c compression, messages ...arrowbatch.Message) (durable, error) {
 	source, err := arrowbatch.ParseSource(info.Source)
 	if err != nil {
 		return nil, err
@@ -241,18 +242,18 @@ func (s *sink) append(ctx context.Context, info protocol.PutBatch, c compression
 			s.writer.writes.statistics.Offer(bucketID(s.bucket), batches[i], m, s.writer.table.Newest())
 		}
 	}
-	return func() (protocol.Appended, error) {
+	return func() (flightrpc.Appended, error) {
 		first, last := pending.Batches[0], pending.Batches[len(pending.Batches)-1]
 		err := pending.Wait(ctx)
 		if err == nil && s.writer.writes.statistics != nil {
 			s.writer.writes.statistics.Written(bucketID(s.bucket), first.First, last.Last+1)
 		}
-		return protocol.Appended{FirstOffset: first.First, LastOffset: last.Last, Duplicated: first.Duplicate, Overlap: first.Overlap.Text()}, err
+		return flightrpc.Appended{FirstOffset: first.First, LastOffset: last.Last, Duplicated: first.Duplicate, Overlap: first.Overlap.Text()}, err
 	}, nil
 }
 
 // upsert halves a batch that is not atomic until its changes fit a changelog batch.
-func (s *sink) upsert(ctx context.Context, rows arrow.RecordBatch, info protocol.PutBatch, codec arrowbatch.Codec) (durable, error) {
+func (s *sink) upsert(ctx context.Context, rows arrow.RecordBatch, info flightrpc.PutBatch, codec arrowbatch.Codec) (durable, error) {
 	source, err := arrowbatch.ParseSource(info.Source)
 	if err != nil {
 		return nil, err
@@ -271,8 +272,8 @@ func (s *sink) upsert(ctx context.Context, rows arrow.RecordBatch, info protocol
 	})
 	if err == nil {
 		s.writer.overlapped = pending.Overlap != nil
-		return func() (protocol.Appended, error) {
-			return protocol.Appended{FirstOffset: pending.First, LastOffset: pending.Last, Duplicated: pending.Duplicate, Overlap: pending.Overlap.Text()}, pending.Wait(ctx)
+		return func() (flightrpc.Appended, error) {
+			return flightrpc.Appended{FirstOffset: pending.First, LastOffset: pending.Last, Duplicated: pending.Duplicate, Overlap: pending.Overlap.Text()}, pending.Wait(ctx)
 		}, nil
 	}
 	if !errors.Is(err, arrowbatch.ErrTooLarge) || isAtomic(info) || n == 1 {
@@ -289,10 +290,10 @@ func (s *sink) upsert(ctx context.Context, rows arrow.RecordBatch, info protocol
 			return nil, err
 		}
 	}
-	return func() (protocol.Appended, error) {
+	return func() (flightrpc.Appended, error) {
 		first, firstErr := halves[0]()
 		second, err := halves[1]()
-		return protocol.Appended{FirstOffset: first.FirstOffset, LastOffset: second.LastOffset}, cmp.Or(firstErr, err)
+		return flightrpc.Appended{FirstOffset: first.FirstOffset, LastOffset: second.LastOffset}, cmp.Or(firstErr, err)
 	}, nil
 }
 

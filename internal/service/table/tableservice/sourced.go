@@ -8,30 +8,30 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/format/table/routing"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // SourcedBatch is rows that are stored as one batch, together with their position in a topic.
 type SourcedBatch struct {
 	// Rows has the table's newest schema.
 	Rows arrow.RecordBatch
-	// Changes and Omitted are those of protocol.PutBatch.
+	// Changes and Omitted are those of flightrpc.PutBatch.
 	Changes, Omitted []byte
 	Source           arrowbatch.Source
-	// UnchangedSince is that of protocol.PutBatch. Upserts do not count where they commute.
+	// UnchangedSince is that of flightrpc.PutBatch. Upserts do not count where they commute.
 	UnchangedSince *int64
-	// Verbatim is that of protocol.PutBatch.
+	// Verbatim is that of flightrpc.PutBatch.
 	Verbatim bool
 	// OfView marks the rows of a view's own round. Its table takes no others.
 	OfView bool
 }
 
-func (b SourcedBatch) info() protocol.PutBatch {
-	return protocol.PutBatch{Changes: b.Changes, Omitted: b.Omitted, Source: b.Source.Text(), UnchangedSince: b.UnchangedSince, Verbatim: b.Verbatim}
+func (b SourcedBatch) info() flightrpc.PutBatch {
+	return flightrpc.PutBatch{Changes: b.Changes, Omitted: b.Omitted, Source: b.Source.Text(), UnchangedSince: b.UnchangedSince, Verbatim: b.Verbatim}
 }
 
 // sourcedBatchesPerCall is within what a leader takes before its acknowledgements are read.
@@ -43,7 +43,7 @@ var errAfterOverlap = Errorf(Aborted, "an earlier batch of this write overlapped
 // a batch that does not begin after the bucket's durable positions, and returns those. So it may be repeated. After an
 // error, the first few batches may be stored. A batch that is too large is of kind [Invalid].
 func (s *Writes) AppendSourced(ctx context.Context, t *tablecatalog.Table, to routing.Target, batches []SourcedBatch) (*arrowbatch.Source, error) {
-	if err := authorizeNames(ctx, protocol.OpAppend, t.RightsNames()); err != nil {
+	if err := authorizeNames(ctx, flightrpc.OpAppend, t.RightsNames()); err != nil {
 		return nil, err
 	}
 	isForeign := len(batches) > 0 && !batches[0].OfView && t.Lifecycle.Phase != tablecatalog.Staged
@@ -67,7 +67,7 @@ func (s *Writes) appendAtLeader(ctx context.Context, t *tablecatalog.Table, to r
 			return nil, err
 		}
 		bucket := WireBucket(meta.BucketID{Table: t.ID, Partition: partition, Bucket: to.Bucket})
-		command := protocol.Put{Op: protocol.OpAppend, Bucket: &bucket, SchemaID: new(t.Newest().ID)}
+		command := flightrpc.Put{Op: flightrpc.OpAppend, Bucket: &bucket, SchemaID: new(t.Newest().ID)}
 		var overlap string
 		err = s.nodes.atLeader(ctx, bucket, func(peer Peer) (err error) {
 			if peer == nil {
@@ -86,8 +86,8 @@ func (s *Writes) appendAtLeader(ctx context.Context, t *tablecatalog.Table, to r
 	}
 }
 
-func (s *Writes) appendSourced(ctx context.Context, command protocol.Put, batches []SourcedBatch) (overlap string, err error) {
-	w, err := s.OpenWriter(ctx, command, batches[0].Rows.Schema(), WriterOptions{Appended: func(a protocol.Appended) { overlap = a.Overlap }})
+func (s *Writes) appendSourced(ctx context.Context, command flightrpc.Put, batches []SourcedBatch) (overlap string, err error) {
+	w, err := s.OpenWriter(ctx, command, batches[0].Rows.Schema(), WriterOptions{Appended: func(a flightrpc.Appended) { overlap = a.Overlap }})
 	if err != nil {
 		return "", err
 	}
@@ -101,7 +101,7 @@ func (s *Writes) appendSourced(ctx context.Context, command protocol.Put, batche
 	return overlap, err
 }
 
-func forwardSourced(ctx context.Context, peer Peer, command protocol.Put, batches []SourcedBatch) (overlap string, err error) {
+func forwardSourced(ctx context.Context, peer Peer, command flightrpc.Put, batches []SourcedBatch) (overlap string, err error) {
 	w, err := peer.OpenWriter(ctx, command, batches[0].Rows.Schema())
 	if err != nil {
 		return "", err
@@ -128,7 +128,7 @@ func forwardSourced(ctx context.Context, peer Peer, command protocol.Put, batche
 }
 
 // checkSource refuses the source of a client's batch, which could make an ingestion skip records.
-func (w *Writer) checkSource(ctx context.Context, info protocol.PutBatch) error {
+func (w *Writer) checkSource(ctx context.Context, info flightrpc.PutBatch) error {
 	switch session := auth.FromContext(ctx); {
 	case info.UnchangedSince != nil && (info.Source == "" || !w.table.Keyed()):
 		return invalid("unchanged_since needs a source and a primary key")
@@ -148,9 +148,9 @@ func (w *Writer) checkSource(ctx context.Context, info protocol.PutBatch) error 
 
 // isBarrier reports whether a batch of a source is one -U row. That changes nothing, so it may have the key of any bucket. It
 // is acknowledged once the bucket knows the source, and its earlier writes can be read.
-func isBarrier(info protocol.PutBatch) bool {
+func isBarrier(info flightrpc.PutBatch) bool {
 	return info.Source != "" && len(info.Changes) == 1 && info.Changes[0] == arrowbatch.UpdateBefore
 }
 
 // isAtomic reports whether a batch must be stored as one.
-func isAtomic(info protocol.PutBatch) bool { return info.Sequence != nil || info.Source != "" }
+func isAtomic(info flightrpc.PutBatch) bool { return info.Sequence != nil || info.Source != "" }

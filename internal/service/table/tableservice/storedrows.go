@@ -7,8 +7,8 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/engine/kvtablet"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // keysPerLookup bounds the result of one lookup, which has whole rows.
@@ -16,7 +16,7 @@ const keysPerLookup = 256
 
 // EachStored visits the rows that have any number of primary keys, or begin with them. The rows are valid only during the visit.
 func (s *Lookups) EachStored(ctx context.Context, table *tablecatalog.Table, keys arrow.RecordBatch, visit func(arrow.RecordBatch)) error {
-	lookup, err := s.OpenLookup(ctx, protocol.Lookup{Op: protocol.OpLookup, Path: []string{table.Name}})
+	lookup, err := s.OpenLookup(ctx, flightrpc.Lookup{Op: flightrpc.OpLookup, Path: []string{table.Name}})
 	if err != nil {
 		return err
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/format/table/routing"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
@@ -60,11 +61,11 @@ func TestATableThatAppearsDuringACallHasTheRightsOfItsOwner(t *testing.T) {
 			return err
 		},
 		"plan": func(ctx context.Context, r *rig) error {
-			_, err := r.Plans.Plan(ctx, stagedName, protocol.Selection{})
+			_, err := r.Plans.Plan(ctx, stagedName, flightrpc.Selection{})
 			return err
 		},
 		"count": func(ctx context.Context, r *rig) error {
-			_, err := r.Plans.Count(ctx, stagedName, protocol.Selection{})
+			_, err := r.Plans.Count(ctx, stagedName, flightrpc.Selection{})
 			return err
 		},
 		"drop": func(ctx context.Context, r *rig) error { return r.DDL.DropTable(ctx, named) },

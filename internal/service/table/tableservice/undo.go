@@ -14,6 +14,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/rowcodec"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/service/table/tablethost"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -76,9 +77,9 @@ func (sc *scanner) undoChanges(ctx context.Context, from, to int64) error {
 			columns = append(columns, name)
 		}
 	}
-	changes := protocol.Scan{
-		Op: protocol.OpScan, Bucket: sc.ticket.Bucket, SchemaID: &version.ID, Pinned: true, Merge: true, MaxBytes: -1, SkipRetractions: true,
-		Selection: protocol.Selection{Offset: &from, To: &to, Columns: columns, Changes: true},
+	changes := flightrpc.Scan{
+		Op: flightrpc.OpScan, Bucket: sc.ticket.Bucket, SchemaID: &version.ID, Pinned: true, Merge: true, MaxBytes: -1, SkipRetractions: true,
+		Selection: flightrpc.Selection{Offset: &from, To: &to, Columns: columns, Changes: true},
 	}
 	err = sc.findClientDeletes(ctx, changes)
 	if err == nil {
@@ -93,12 +94,12 @@ func (sc *scanner) undoChanges(ctx context.Context, from, to int64) error {
 }
 
 // findClientDeletes marks the keys whose last change by a client below the ticket's DeletesTo is a delete, so that no row is sent for them.
-func (sc *scanner) findClientDeletes(ctx context.Context, changes protocol.Scan) error {
+func (sc *scanner) findClientDeletes(ctx context.Context, changes flightrpc.Scan) error {
 	end := sc.ticket.At[0].DeletesTo
 	if end <= *changes.Offset {
 		return nil
 	}
-	changes.Selection = protocol.Selection{Offset: new(*changes.Offset), To: &end, Columns: sc.table.Options.PrimaryKey, Changes: true}
+	changes.Selection = flightrpc.Selection{Offset: new(*changes.Offset), To: &end, Columns: sc.table.Options.PrimaryKey, Changes: true}
 	changes.Merge = false
 	changes.MarkSource = true
 	return sc.scans.Scan(ctx, changes, decodingOutput(changes, func(rows arrow.RecordBatch, info protocol.Batch) error {

@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/table/streamhost"
@@ -59,8 +60,8 @@ func (s *Buckets) EnsureInDataStore(ctx context.Context, tables ...meta.TableID)
 }
 
 func (s *Buckets) uploadAtLeader(ctx context.Context, id meta.BucketID) error {
-	body := protocol.ListOffsets{OnBucket: protocol.OnBucket{Bucket: WireBucket(id)}, Spec: protocol.OffsetSpec{Kind: uploadedKind}}
-	_, err := callLeader(ctx, s.nodes, body.Bucket, protocol.ActionListOffsets, body, s.ListOffsets)
+	body := flightrpc.ListOffsets{OnBucket: flightrpc.OnBucket{Bucket: WireBucket(id)}, Spec: flightrpc.OffsetSpec{Kind: uploadedKind}}
+	_, err := callLeader(ctx, s.nodes, body.Bucket, flightrpc.ActionListOffsets, body, s.ListOffsets)
 	if _, exists := s.meta.View().Bucket(id); !exists || errors.Is(err, tablecatalog.ErrNotFound) {
 		return nil
 	}

@@ -117,7 +117,7 @@ func (s *Plans) IsSmall(ctx context.Context, t *protocol.Table, maxRows int64) b
 		return false
 	}
 	// The bound takes each change since the last snapshot for a new row, and a busy view has many changes of few rows.
-	counted, err := s.Count(ctx, t.Name, protocol.Selection{})
+	counted, err := s.Count(ctx, t.Name, flightrpc.Selection{})
 	return err == nil && counted.Rows <= maxRows
 }
 
@@ -147,7 +147,7 @@ func (s *Plans) AreUnchanged(ctx context.Context, names []string, fingerprint st
 		return false
 	}
 	for _, t := range found.Described {
-		if s.access.authorize(ctx, protocol.OpScan, t.Name) != nil { // so that an open cursor ends if the right is revoked
+		if s.access.authorize(ctx, flightrpc.OpScan, t.Name) != nil { // so that an open cursor ends if the right is revoked
 			return false
 		}
 	}

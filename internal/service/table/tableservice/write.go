@@ -14,6 +14,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/format/table/routing"
 	"github.com/tidemark-io/tidemark/internal/format/table/textnumbers"
 	"github.com/tidemark-io/tidemark/internal/meta"
@@ -49,8 +50,8 @@ type Writes struct {
 // not block.
 type WriterOptions struct {
 	// Appended and Routed are called in order for each durable batch: the first for a bucket, the second for a table.
-	Appended func(protocol.Appended)
-	Routed   func(protocol.Routed)
+	Appended func(flightrpc.Appended)
+	Routed   func(flightrpc.Routed)
 	// Failed is called when a submitted batch has failed. Write, Flush and Close then return the cause.
 	Failed func()
 	// Table, unless it is 0, takes the place of the name in a write to a table. The writer then fails if that table is replaced.
@@ -62,7 +63,7 @@ type Input struct {
 	Rows arrow.RecordBatch
 	// Received has the compression to store it with, unless the table has its own.
 	Received arrowbatch.Received
-	protocol.PutBatch
+	flightrpc.PutBatch
 	// Release, if set, is called before a write to one bucket waits for another node. The rows must stay valid.
 	Release func()
 	// More, if set, reports whether another batch has arrived. This one may then be held until the next Write, Flush or Close.
@@ -73,7 +74,7 @@ type Input struct {
 type Writer struct {
 	writes         *Writes
 	binding        binding
-	command        protocol.Put
+	command        flightrpc.Put
 	options        WriterOptions
 	table          *tablecatalog.Table
 	router         *routing.Router
@@ -96,13 +97,13 @@ type Writer struct {
 }
 
 // CheckPut returns an error unless the fields of a command go together.
-func CheckPut(c protocol.Put) error {
+func CheckPut(c flightrpc.Put) error {
 	switch {
-	case c.Op != protocol.OpAppend && c.Op != protocol.OpAppendTable:
-		return invalid("unknown op %q: DoPut takes %q or %q", c.Op, protocol.OpAppend, protocol.OpAppendTable)
-	case c.Op == protocol.OpAppend && (c.Bucket == nil || c.Path != nil):
+	case c.Op != flightrpc.OpAppend && c.Op != flightrpc.OpAppendTable:
+		return invalid("unknown op %q: DoPut takes %q or %q", c.Op, flightrpc.OpAppend, flightrpc.OpAppendTable)
+	case c.Op == flightrpc.OpAppend && (c.Bucket == nil || c.Path != nil):
 		return invalid("%s takes a bucket and no path", c.Op)
-	case c.Op == protocol.OpAppendTable && (c.Bucket != nil || c.WriterID != nil):
+	case c.Op == flightrpc.OpAppendTable && (c.Bucket != nil || c.WriterID != nil):
 		return invalid("%s takes no bucket and no writer_id", c.Op)
 	case valueOr(c.WriterID, 0) < 0:
 		return invalid("writer_id cannot be negative")
@@ -112,7 +113,7 @@ func CheckPut(c protocol.Put) error {
 
 // OpenWriter authorizes a write of batches with a schema to a table, which it creates if needed, or to a bucket that
 // this node leads or whose partition was dropped. ctx bounds only this call. The caller must close the writer.
-func (s *Writes) OpenWriter(ctx context.Context, command protocol.Put, schema *arrow.Schema, options WriterOptions) (_ *Writer, err error) {
+func (s *Writes) OpenWriter(ctx context.Context, command flightrpc.Put, schema *arrow.Schema, options WriterOptions) (_ *Writer, err error) {
 	if err := CheckPut(command); err != nil {
 		return nil, err
 	}
@@ -124,7 +125,7 @@ func (s *Writes) OpenWriter(ctx context.Context, command protocol.Put, schema *a
 		return nil, err
 	}
 	w.router = routing.New(w.table.Options)
-	if command.Op == protocol.OpAppend {
+	if command.Op == flightrpc.OpAppend {
 		local, err := s.openBucket(ctx, *command.Bucket)
 		if err == nil {
 			local.Release()
@@ -228,7 +229,7 @@ func (w *Writer) Close() error {
 
 func (w *Writer) findTable(ctx context.Context, schema *arrow.Schema) (*tablecatalog.Table, error) {
 	c := w.command
-	if c.Op == protocol.OpAppend {
+	if c.Op == flightrpc.OpAppend {
 		return w.writes.access.tableOf(ctx, c.Op, *c.Bucket)
 	}
 	if w.options.Table != 0 {
@@ -242,7 +243,7 @@ func (w *Writer) findTable(ctx context.Context, schema *arrow.Schema) (*tablecat
 	if !errors.Is(err, tablecatalog.ErrNotFound) || !w.writes.autoCreates(c) {
 		return t, err
 	}
-	if err := w.writes.access.authorize(ctx, protocol.ActionCreateTable, name); err != nil {
+	if err := w.writes.access.authorize(ctx, flightrpc.ActionCreateTable, name); err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, CallTimeout)
@@ -254,7 +255,7 @@ func (w *Writer) findTable(ctx context.Context, schema *arrow.Schema) (*tablecat
 }
 
 // autoCreates reports whether a write to a missing table creates it.
-func (s *Writes) autoCreates(c protocol.Put) bool {
+func (s *Writes) autoCreates(c flightrpc.Put) bool {
 	return !s.disableAutoCreate && c.SchemaID == nil && !c.Delete
 }
 
@@ -336,7 +337,7 @@ func (w *Writer) appendBatch(ctx context.Context, batch Input) error {
 	case batch.Rows.NumRows() == 0:
 		return invalid("the batch has no rows")
 	case info.Omitted != nil && (!w.table.Keyed() || w.command.SchemaID == nil ||
-		int64(len(info.Omitted)) != batch.Rows.NumRows()*int64(protocol.OmittedBytes(len(w.binding.columns.Fields)))):
+		int64(len(info.Omitted)) != batch.Rows.NumRows()*int64(flightrpc.OmittedBytes(len(w.binding.columns.Fields)))):
 		return invalid("omitted needs a primary key and schema_id, and has a bit for each column, in whole bytes for each row")
 	case info.Changes == nil:
 	case int64(len(info.Changes)) != batch.Rows.NumRows() || slices.Max(info.Changes) > arrowbatch.Delete || w.command.Delete:
@@ -390,9 +391,9 @@ func errMisrouted(b protocol.Bucket, found routing.Target) error {
 // route handles a batch for the table.
 func (w *Writer) route(ctx context.Context, batch Input) error {
 	if batch.Sequence != nil || batch.Changes != nil || batch.Omitted != nil || batch.Source != "" || batch.UnchangedSince != nil || batch.Verbatim {
-		return invalid("batch_sequence, changes, omitted and source need the op %q", protocol.OpAppend)
+		return invalid("batch_sequence, changes, omitted and source need the op %q", flightrpc.OpAppend)
 	}
-	result := &protocol.Routed{Buckets: []protocol.RoutedRows{}}
+	result := &flightrpc.Routed{Buckets: []protocol.RoutedRows{}}
 	err := w.binding.converter.Each(batch.Rows, func(rows arrow.RecordBatch) error {
 		return w.accept(ctx, routedPart{rows: rows, compression: w.compressionOf(batch), result: result}, batch.More)
 	})
@@ -437,8 +438,8 @@ func (w *Writer) routeGroup(ctx context.Context, group routing.Group, c compress
 }
 
 // InitWriter allocates the id of an idempotent writer.
-func (s *Writes) InitWriter(ctx context.Context) (w protocol.Writer, err error) {
-	if err = s.access.authorize(ctx, protocol.ActionInitWriter, ""); err == nil {
+func (s *Writes) InitWriter(ctx context.Context) (w flightrpc.Writer, err error) {
+	if err = s.access.authorize(ctx, flightrpc.ActionInitWriter, ""); err == nil {
 		w.ID, err = s.newWriterID(ctx)
 	}
 	return w, err

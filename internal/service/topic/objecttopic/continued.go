@@ -14,6 +14,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/readcache"
 	"github.com/tidemark-io/tidemark/internal/engine/partition"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/changelogmap"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
@@ -257,15 +258,15 @@ func (c *continued) scan(ctx context.Context, s span, from int64, maxBytes int) 
 	if err == nil {
 		out.stagedMs = t.Lifecycle.StagedMs
 		out.schema.table = c.log.Topic()
-		ticket := protocol.Scan{
-			Op: protocol.OpScan, Bucket: tableservice.WireBucket(s.bucket), SchemaID: new(t.Newest().ID), MaxBytes: int64(maxBytes), Forward: true,
-			Selection: protocol.Selection{Offset: new(from - s.base), To: new(min(s.end-s.base, state.HighWatermark))},
+		ticket := flightrpc.Scan{
+			Op: flightrpc.OpScan, Bucket: tableservice.WireBucket(s.bucket), SchemaID: new(t.Newest().ID), MaxBytes: int64(maxBytes), Forward: true,
+			Selection: flightrpc.Selection{Offset: new(from - s.base), To: new(min(s.end-s.base, state.HighWatermark))},
 		}
 		var rows tableservice.Output = out
 		if logEnd := s.base + state.HighWatermark; from >= logEnd {
 			ticket.Snapshot = true
 			ticket.MaxBytes = -1
-			ticket.Selection = protocol.Selection{Limit: new(min(from+deletesPerRead, s.end) - logEnd)}
+			ticket.Selection = flightrpc.Selection{Limit: new(min(from+deletesPerRead, s.end) - logEnd)}
 			rows = &rowDeletes{changeBatches: out, next: logEnd, from: from, commitMs: c.host.swappedMs(t)}
 		}
 		err = tables.Scans.Scan(ctx, ticket, rows)

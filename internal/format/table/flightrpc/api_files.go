@@ -1,4 +1,4 @@
-package protocol
+package flightrpc
 
 // The calls with which a client reads the Parquet files of a table's lake itself.
 const (
