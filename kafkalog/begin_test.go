@@ -20,7 +20,9 @@ func listed(t *testing.T, fsys vfs.FS) []string {
 	require.NoError(t, err)
 	names := []string{}
 	for _, e := range entries {
-		names = append(names, e.Name())
+		if e.Name() != logLockFile {
+			names = append(names, e.Name())
+		}
 	}
 	return names
 }

@@ -3,9 +3,11 @@ package kafkalog
 import (
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/tidemark-io/tidemark/batch"
 	"github.com/tidemark-io/tidemark/internal/format/kafka/index"
+	"github.com/tidemark-io/tidemark/internal/format/kafka/logfile"
 )
 
 // Finding is something that [Log.Check] found wrong.
@@ -33,7 +35,7 @@ type CheckCounts struct {
 }
 
 // Check reads the whole log and verifies its invariants: every batch matches its checksum and the offsets rise, every
-// index entry points to the right position, epochs and bounds agree with the records. It returns what is wrong, or
+// index entry points to the right position, aborted transactions, epochs and bounds agree with the records. It returns what is wrong, or
 // nothing. Appends and reads continue; truncation, syncs and Close wait.
 func (l *Log) Check() []Finding {
 	findings, _ := l.check(nil)
@@ -53,6 +55,9 @@ func (l *Log) check(progress func(bytes int64)) ([]Finding, CheckCounts) {
 	}
 	c := &checker{log: l, end: l.end.Load(), view: l.view.Load(), progress: progress}
 	_ = c.view.active().cache.Load().Drain() // after a failure the check finds the file short
+	c.audit = newAbortAudit(c.view.start, func(base int64, reason string) {
+		c.find(logfile.Path(l.dir, base, logfile.TxnIndexSuffix), 0, nil, "does not fit the records: %s", reason)
+	})
 	c.bounds()
 	for i := range c.view.segments {
 		c.segment(i)
@@ -67,6 +72,7 @@ type checker struct {
 	end      int64
 	findings []Finding
 	counts   CheckCounts
+	audit    *abortAudit
 	progress func(bytes int64)
 }
 
@@ -110,6 +116,7 @@ func (c *checker) segment(i int) {
 	if !s.unmade.Load() {
 		c.counts.Segments++
 	}
+	c.audit.beginSegment(s.base, c.aborts(s))
 	batches := c.records(i, &r)
 	if s.gone.Load() {
 		return
@@ -118,9 +125,21 @@ func (c *checker) segment(i int) {
 	c.length(i, &r)
 	c.offsetIndex(s, batches)
 	c.timeIndex(s, batches, i+1 < len(c.view.segments))
-	if err := s.txns.Verify(); err != nil && !s.gone.Load() {
+}
+
+// aborts returns the entries of a segment's transaction index, without those that were appended since the check began.
+func (c *checker) aborts(s *segment) (entries []AbortedTxn) {
+	err := s.txns.Verify()
+	if err == nil {
+		entries, _, err = s.txns.Collect(nil, 0, never)
+	}
+	if err != nil && !s.gone.Load() {
 		c.find(s.txns.File.Path(), 0, err, "is damaged")
 	}
+	if err != nil {
+		c.audit.start = max(c.audit.start, c.view.upperBound(c.view.find(s.base), c.end))
+	}
+	return slices.DeleteFunc(entries, func(t AbortedTxn) bool { return t.LastOffset >= c.end })
 }
 
 // records walks the batches and checks each.
@@ -139,8 +158,10 @@ func (c *checker) records(i int, r *segmentReader) []checkedBatch {
 		h, found, err := walk.next()
 		if err != nil {
 			c.find(path, at, err, "the batches end in the middle")
+			c.audit.lose(walk.least, never)
 		}
 		if err != nil || !found {
+			c.audit.pass(never)
 			return batches
 		}
 		b := make(batch.Batch, h.Size())
@@ -154,8 +175,14 @@ func (c *checker) records(i int, r *segmentReader) []checkedBatch {
 		if c.progress != nil {
 			c.progress(int64(len(b)))
 		}
-		if err := verify(b); err != nil {
-			c.find(path, at, err, "the batch at offset %d is damaged", h.BaseOffset)
+		damage := verify(b)
+		if damage != nil {
+			c.find(path, at, damage, "the batch at offset %d is damaged", h.BaseOffset)
+		}
+		if damage != nil || isFiller(&h) {
+			c.audit.lose(h.BaseOffset, h.NextOffset())
+		} else if t, ok := asTxnBatch(b, &h); ok && h.BaseOffset < c.end {
+			c.audit.take(&t)
 		}
 		if h.LastOffset() >= upper {
 			c.find(path, at, nil, "offset %d belongs to the next segment", h.LastOffset())

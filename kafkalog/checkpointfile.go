@@ -1,8 +1,10 @@
 package kafkalog
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io/fs"
 	"path"
 	"strconv"
@@ -49,16 +51,17 @@ func parseOffsetField(field string) (int64, error) {
 // The log start file of a partition directory, which is ours; Kafka keeps one file for a whole data directory under the
 // same name:
 //
-//	+---------------------+----+-----------------+----+
-//	| version, decimal: 0 | LF | offset, decimal | LF |
-//	+---------------------+----+-----------------+----+
+//	+---------------------+----+-----------------+----+----------------------------------------+----+
+//	| version, decimal: 0 | LF | offset, decimal | LF | CRC-32C of the two lines, 8 hex digits | LF |
+//	+---------------------+----+-----------------+----+----------------------------------------+----+
 //
-// Example, start 42: "0\n42\n". Unlike Kafka's checkpoints it has no empty form: a start that was lost would let
-// deleted records be read again. Lines after the second are ignored.
+// Unlike Kafka's checkpoints it has no empty form: a start that was lost would let deleted records be read again. Releases
+// before 0.11.0 write no third line, and ignore it.
 
 // formatLogStart returns the bytes of a log start file.
 func formatLogStart(offset int64) []byte {
-	return fmt.Appendf(nil, "%d\n%d\n", checkpoint.Version, offset)
+	data := fmt.Appendf(nil, "%d\n%d\n", checkpoint.Version, offset)
+	return fmt.Appendf(data, "%08x\n", crc32.Checksum(data, castagnoli))
 }
 
 // parseLogStart reads a log start file. The path is for errors.
@@ -73,6 +76,9 @@ func parseLogStart(path string, data []byte) (int64, error) {
 	offset, err := parseOffsetField(lines[0].Text)
 	if err != nil {
 		return 0, &CorruptionError{Path: path, Position: lines[0].Position, Reason: err.Error()}
+	}
+	if len(lines) > 1 && !bytes.Equal(data, formatLogStart(offset)) {
+		return 0, &CorruptionError{Path: path, Position: lines[1].Position, Reason: "wrong checksum"}
 	}
 	return offset, nil
 }

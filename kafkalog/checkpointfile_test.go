@@ -70,7 +70,7 @@ func TestACheckpointOfAnotherVersionIsRefusedWithBothVersions(t *testing.T) {
 	}, err)
 }
 
-func TestTheLogStartFileIsTwoLines(t *testing.T) {
+func TestTheLogStartFileIsTwoLinesAndTheirChecksum(t *testing.T) {
 	fsys := logtest.NewFS(t)
 	require.NoError(t, writeLogStart(fsys, logtest.Dir, 42))
 	require.Equal(t, logtest.FormatBytes(t, "log-start-offset-checkpoint"), logtest.StoredFile(t, fsys, logtest.Dir+"/log-start-offset-checkpoint"))
@@ -120,10 +120,12 @@ func TestAMissingLogStartFileIsNoneAndADamagedOneAnError(t *testing.T) {
 	require.ErrorAs(t, err, &version)
 }
 
-func TestLinesAfterTheLogStartAreIgnored(t *testing.T) {
-	offset, err := parseLogStart("x", []byte("0\n9223372036854775807\nanything\n"))
+func TestALogStartIsReadWithoutAChecksumButNotWithAWrongOne(t *testing.T) {
+	offset, err := parseLogStart("x", []byte("0\n9223372036854775807\n"))
 	require.NoError(t, err)
 	require.EqualValues(t, math.MaxInt64, offset)
+	_, err = parseLogStart("x", []byte("0\n43\n9b0aca07\n"))
+	require.ErrorAs(t, err, new(*CorruptionError))
 }
 
 func TestReplaceFileKeepsTheOldContentWhenAnyStepFails(t *testing.T) {

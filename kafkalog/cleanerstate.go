@@ -44,12 +44,14 @@ func (s cleanerState) encode() []byte {
 
 func decodeCleanerState(name string, data []byte) (cleanerState, error) {
 	be := binary.BigEndian
-	if len(data) >= 12 && string(data[:8]) == cleanerStateMagic && be.Uint32(data[8:]) != cleanerStateVersion {
+	end := len(data) - 4
+	isIntact := end >= 12 && string(data[:8]) == cleanerStateMagic && be.Uint32(data[end:]) == crc32.Checksum(data[:end], castagnoli)
+	if isIntact && be.Uint32(data[8:]) != cleanerStateVersion {
 		return cleanerState{}, &UnsupportedVersionError{
 			Artifact: "cleaner state", Path: name, Position: 8, Found: int64(be.Uint32(data[8:])), Supported: cleanerStateVersion,
 		}
 	}
-	if len(data) != cleanerStateSize || be.Uint32(data[36:]) != crc32.Checksum(data[:36], castagnoli) {
+	if !isIntact || len(data) != cleanerStateSize {
 		return cleanerState{}, &CorruptionError{Path: name, Reason: "wrong length or checksum"}
 	}
 	return cleanerState{int64(be.Uint64(data[12:])), int64(be.Uint64(data[20:])), int64(be.Uint64(data[28:]))}, nil

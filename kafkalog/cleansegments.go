@@ -3,6 +3,7 @@ package kafkalog
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math"
 	"strings"
 	"time"
@@ -121,6 +122,9 @@ func (c *segmentCleaner) clean(group []*segment) error {
 			// The last header stays: the last output's last offset tells Open which segments are replaced.
 			left -= int64(len(b))
 			kept, err := c.pass.Filter(b, h, left == 0)
+			if errors.Is(err, compact.ErrWrongAborts) {
+				return false, &CorruptionError{Path: s.txns.File.Path(), Reason: fmt.Sprintf("%v at offset %d", err, h.BaseOffset)}
+			}
 			if err != nil {
 				return false, batchError(h, err)
 			}
@@ -246,7 +250,7 @@ func (c *segmentCleaner) seal() error {
 	if err := s.env.fs.Chtimes(s.file.Path(), time.UnixMilli(modified)); err != nil {
 		return &IOError{Op: "set the time of", Path: s.file.Path(), Err: err}
 	}
-	s.openedAt = s.size.Load()
+	s.openedAt, s.recordsEnd = s.size.Load(), c.end
 	return errors.Join(s.syncRecords(), s.syncIndexes())
 }
 
@@ -295,17 +299,18 @@ func (c *segmentCleaner) scanFrom(s *segment, position int64, buf *[]byte, visit
 		switch h, err = decodeHeader(ahead, r.size-position); {
 		case err != nil:
 			return r.corrupt(position, err.Error(), "", "")
-		case h.Magic != batch.Magic:
-			return batchError(&h, &batch.MagicError{Magic: h.Magic})
-		case h.BaseOffset < least || h.LastOffset() >= next:
+		case h.BaseOffset < least || h.LastOffset() >= next || s.anchor.check(&h, position+int64(h.Size())) != nil:
 			return r.corrupt(position, "offsets out of order", "", "")
 		}
 		if err := fill(h.Size()); err != nil {
 			return err
 		}
 		b := batch.Batch(ahead[:h.Size()])
-		if crc, bad := errors.AsType[*batch.CRCError](b.VerifyCRC()); bad {
-			return &ChecksumError{Path: s.file.Path(), Position: position, Want: crc.Stored, Got: crc.Computed}
+		if err := r.verifyAt(b, position); err != nil {
+			return err
+		}
+		if h.Magic != batch.Magic {
+			return batchError(&h, &batch.MagicError{Magic: h.Magic})
 		}
 		if more, err := visit(b, &h, position); err != nil || !more {
 			return err

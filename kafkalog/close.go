@@ -1,11 +1,12 @@
 package kafkalog
 
 import (
+	"cmp"
 	"errors"
 )
 
 // Fence refuses every append from now on with [ErrFenced]. An append in progress completes first. Once it returns
-// nothing writes to the directory any more, so the directory may be renamed or removed; a Sync in progress completes
+// nothing writes to the directory any more, which is unlocked and may be renamed or removed; a Sync in progress completes
 // first, and later ones are refused as well. Reads continue from the open files. A second call does nothing.
 func (l *Log) Fence() {
 	l.syncMu.Lock()
@@ -16,12 +17,15 @@ func (l *Log) Fence() {
 	l.mu.Unlock()
 	l.env.roll.end(&l.rollJobs)
 	l.forgetSealed() // and waits for upkeep that is at it
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	_ = l.unlockDir() // nothing was written through the lock
 }
 
 // Close ends the log: it waits for the background flush, makes records and indexes durable, writes a pending log start
-// and a snapshot of the producers, and closes the files. For a clean stop call [Log.Sync] first, to learn whether
-// everything is durable. Plans and regions still held stay readable. A fenced log is closed without writing. A second
-// call does nothing.
+// and a snapshot of the producers, notes how far it is synced, and closes and unlocks the files. For a clean stop call
+// [Log.Sync] first, to learn whether everything is durable. Plans and regions still held stay readable. A fenced log is closed
+// without writing. A second call does nothing.
 //
 // A failure here loses no record: the next Open rebuilds indexes and producers from the log. It is reported to
 // Events.CloseFailed; only errors of closing a file are returned.
@@ -44,6 +48,11 @@ func (l *Log) Close() error {
 
 // letGoLocked ends the log and lets go of its files. The locks are held.
 func (l *Log) letGoLocked() error {
+	if l.mu.whole && !l.neverHeldRecords() {
+		if err := l.listOnClose(); err != nil {
+			l.env.events.CloseFailed(FailedEvent{Dir: l.dir, Err: err})
+		}
+	}
 	l.closed.Store(true)
 	l.env.forget(l)
 	v := l.view.Load()
@@ -58,7 +67,7 @@ func (l *Log) letGoLocked() error {
 		f.file.Close() // the file stays and the next Open removes it
 	}
 	l.mu.retired = nil
-	return first
+	return cmp.Or(first, l.unlockDir())
 }
 
 // writeOnClose writes what makes the next Open quick.

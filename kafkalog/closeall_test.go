@@ -45,7 +45,7 @@ func newFleetOf(t require.TestingT, n int, state func(i int) int) *fleet {
 	for i := range n {
 		require.NoError(t, vfs.EnsureDir(f.mem, manyDir(i)))
 	}
-	f.env = NewEnv(EnvOptions{FS: f.disk, Now: fleetTime, Volume: "data"})
+	f.env = NewEnv(EnvOptions{FS: f.disk, Now: fleetTime, Volume: "data", DataDir: "data"})
 	for i := range n {
 		l, err := Open(f.env, manyDir(i), Options{Config: smallSegments()})
 		require.NoError(t, err)

@@ -158,7 +158,7 @@ func (j *CompactionJob) plan() (bool, error) {
 		return false, err
 	}
 	j.rules = compact.Options{
-		From: c.from, To: c.to, Now: now, Horizon: addMs(now, j.config.DeleteRetentionMs),
+		From: c.from, To: c.to, LogStart: j.view.start, Now: now, Horizon: addMs(now, j.config.DeleteRetentionMs),
 		MapBytes: cmp.Or(j.options.MapBytes, DefaultCompactionMapBytes),
 		Limits:   batch.Limits{MaxRecordBytes: j.config.MaxDecompressedRecord}, Producers: l.ProducerStateSnapshot(),
 		KeepDeletions: l.cleaner.keepDeletions.Load(),
@@ -243,6 +243,9 @@ func (l *Log) FinishCompaction(j *CompactionJob) (CompactionResult, error) {
 	defer j.Abort()
 	// The markers that decided the pass may be in the active segment, and must survive a crash if its result does.
 	_, syncErr := l.flush(false)
+	if syncErr == nil {
+		syncErr = j.unlistInputs()
+	}
 
 	l.mu.Lock()
 	j.mu.Lock()
@@ -272,6 +275,20 @@ func (l *Log) FinishCompaction(j *CompactionJob) (CompactionResult, error) {
 	return j.result, err
 }
 
+// unlistInputs takes the segments that a job is about to replace off the manifest.
+func (j *CompactionJob) unlistInputs() error {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if j.ended || j.err != nil {
+		return nil
+	}
+	var inputs []*segment
+	for _, r := range j.replacements {
+		inputs = append(inputs, r.inputs...)
+	}
+	return j.log.unlist(inputs...)
+}
+
 // publish shows readers the outputs, under their temporary names. The writer's lock is held.
 func (j *CompactionJob) publish() {
 	v := j.log.view.Load()
@@ -288,7 +305,9 @@ func (j *CompactionJob) publish() {
 // crash never leaves a value without its tombstone or data without its marker.
 func (j *CompactionJob) swap() (retired []*filecache.Handle, err error) {
 	l := j.log
+	var outputs []*segment
 	for _, r := range j.replacements {
+		outputs = append(outputs, r.outputs...)
 		for _, s := range r.inputs {
 			s.gone.Store(true)
 		}
@@ -302,6 +321,7 @@ func (j *CompactionJob) swap() (retired []*filecache.Handle, err error) {
 		l.swapFailed.Store(true)
 		return retired, err
 	}
+	_, _ = l.listSynced(outputs, nil) // the next roll or Close tries again
 	return retired, l.updateCleanerState(func(s *cleanerState) {
 		s.cleanBelow, s.lastHorizon = j.result.CleanBelow, j.lastHorizon
 	})

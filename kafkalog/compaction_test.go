@@ -534,6 +534,9 @@ func TestCleanerStateFormat(t *testing.T) {
 	}
 	data[11] = 2
 	_, err = decodeCleanerState("f", data)
+	require.ErrorAs(t, err, new(*CorruptionError))
+	binary.BigEndian.PutUint32(data[36:], crc32.Checksum(data[:36], castagnoli))
+	_, err = decodeCleanerState("f", data)
 	require.ErrorAs(t, err, new(*UnsupportedVersionError))
 }
 

@@ -1,7 +1,9 @@
 package kafkalog
 
 import (
+	"io"
 	"math/rand/v2"
+	"path"
 	"sync"
 	"time"
 
@@ -18,6 +20,10 @@ type EnvOptions struct {
 	// Volume is a directory on the file system that the logs are on, mostly: [Env.CloseAll] makes young ones that are on it durable
 	// together, where FS is a [vfs.VolumeOpener]. Empty: each log is synced by itself.
 	Volume string
+	// DataDir is for a server with thousands of logs: the directory that holds their directories. The Env locks it once, at the first
+	// [Open] of such a log, so that no log needs a descriptor for a lock of its own. A log there with at most 64 KiB of records does not
+	// store how far it is synced either, so the caller must keep that and pass it as [Options].RecoveryPoint.
+	DataDir string
 	// Events receives notifications. See [Events] for what a callback may do.
 	Events Events
 	// MaxOpenFiles bounds the descriptors that are kept open beyond one for each log with unsynced records and those that
@@ -54,6 +60,7 @@ type Env struct {
 	stages  sync.Pool     // of *stage, empty ones
 	windows sync.Pool     // of *window
 	copies  sync.Pool     // of *copyBuffer
+	locks   dirLocks
 
 	reindexer    reindexer
 	paceColdRead func(took time.Duration) // may be nil
@@ -95,6 +102,10 @@ func NewEnv(o EnvOptions) *Env {
 	e.stages.New = func() any { return new(stage) }
 	e.windows.New = func() any { return new(window) }
 	e.copies.New = func() any { return new(copyBuffer) }
+	e.locks.fs, e.locks.held = e.fs, map[string]io.Closer{}
+	if o.DataDir != "" {
+		e.locks.dataDir = path.Clean(o.DataDir)
+	}
 	e.mu.logs = make(map[*Log]struct{})
 	return e
 }
@@ -120,6 +131,7 @@ func (e *Env) Close() error {
 	e.reindexer.ended.Wait()
 	e.roll.wait()
 	e.files.Close()
+	e.locks.close()
 	if e.volume != nil {
 		_ = e.volume.Close() // nothing was written through it
 		e.volume = nil

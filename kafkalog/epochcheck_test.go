@@ -32,6 +32,7 @@ func leaveReplica(t *testing.T, b *bench, runs []epochRun, file []EpochEntry) Op
 		}
 	}
 	summary := summarised(t, l)
+	forgetSynced(t, b.fs)
 	require.NoError(t, vfs.WriteFileAtomic(b.fs, path.Join(testDir, logfile.EpochFileName), formatEpochs(file)))
 	return Options{Config: smallSegments(), Replicated: true, Clean: true, Summary: summary}
 }

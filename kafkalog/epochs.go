@@ -48,6 +48,8 @@ type epochCache struct {
 	optional bool
 	// names learns of a new file whose name is not durable yet. Nil while the log is being opened.
 	names *dirNames
+	// beforeWrite, unless it is nil, gets the entries that the file is about to have. Its error prevents the write.
+	beforeWrite func([]EpochEntry) error
 }
 
 // newEpochCache returns an empty cache for a partition directory. It writes nothing.
@@ -303,7 +305,7 @@ func (c *epochCache) renew(entries []EpochEntry) error {
 	if c.names == nil {
 		return c.replace(entries)
 	}
-	if err := logfile.RenameOver(c.fs, c.path, formatEpochs(entries)); err != nil {
+	if err := c.store(logfile.RenameOver, entries); err != nil {
 		return err
 	}
 	c.names.changed.Add(1)
@@ -312,12 +314,21 @@ func (c *epochCache) renew(entries []EpochEntry) error {
 	return nil
 }
 
+func (c *epochCache) store(write func(vfs.FS, string, []byte) error, entries []EpochEntry) error {
+	if c.beforeWrite != nil {
+		if err := c.beforeWrite(entries); err != nil {
+			return err
+		}
+	}
+	return write(c.fs, c.path, formatEpochs(entries))
+}
+
 // noteWritten says that the file is equal to the list.
 func (c *epochCache) noteWritten() { c.unwritten, c.deferred, c.optional = false, false, false }
 
 // replace writes the entries and shows them to readers once they are durable.
 func (c *epochCache) replace(entries []EpochEntry) error {
-	if err := logfile.Replace(c.fs, c.path, formatEpochs(entries)); err != nil {
+	if err := c.store(logfile.Replace, entries); err != nil {
 		return err
 	}
 	c.list.Store(&entries)

@@ -2,6 +2,7 @@ package kafkalog
 
 import (
 	"github.com/tidemark-io/tidemark/internal/format/kafka/logerr"
+	"github.com/tidemark-io/tidemark/vfs"
 )
 
 // Classes of errors. A caller that only needs to choose a response matches these with errors.Is; the types below
@@ -31,6 +32,9 @@ var (
 
 	// ErrFenced is returned by every append after Fence. Reads continue.
 	ErrFenced = logerr.ErrFenced
+
+	// ErrLocked comes with [ErrStorage] and means that the log is open already, in this process or in another. It is [vfs.ErrLocked].
+	ErrLocked = vfs.ErrLocked
 
 	// ErrClosed is returned by a log, or an Env, that has been closed.
 	ErrClosed = logerr.ErrClosed

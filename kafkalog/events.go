@@ -1,10 +1,16 @@
 package kafkalog
 
-import "time"
+import (
+	"log"
+	"time"
+)
 
 // Events receives what happens in the logs of an [Env]. Every field may be nil. A callback may run under a log's lock
 // and on the goroutine of an append: it must return quickly and must not call the log. Nothing in the package depends on
 // an event being observed.
+//
+// PartialBatch, DamagedBatch, SetAside and LogEndBehind report damage. If none of the four is set, they are written to the standard
+// logger of package log.
 type Events struct {
 	// PartialBatch reports that recovery cut off a torn or corrupt tail, or what followed records that were lost.
 	PartialBatch func(PartialBatchEvent)
@@ -18,7 +24,8 @@ type Events struct {
 	// DamagedIndex reports, once for each index file of an opened log, that it cannot be used: reads work without it,
 	// more slowly, until IndexRebuilt.
 	DamagedIndex func(DamagedIndexEvent)
-	// IndexRebuilt reports the outcome of rebuilding the damaged indexes of a sealed segment in the background.
+	// IndexRebuilt reports the outcome of rebuilding the damaged indexes of a sealed segment in the background, and that Open has
+	// rebuilt a missing transaction index.
 	IndexRebuilt func(IndexRebuiltEvent)
 	// IndexTrimmed reports that zero padding, as Kafka leaves after a crash, was found in a sealed segment's index and cut off.
 	IndexTrimmed func(IndexTrimmedEvent)
@@ -48,6 +55,9 @@ type PartialBatchEvent struct {
 	Cut      int64  // bytes that were cut off; 0 if the file ends there and only later segments were removed
 	Offset   int64  // the log end after the cut
 	Reason   error  // why the batch at Position was refused
+
+	// Kept are the files in the log's directory `quarantine` with what was cut. There are none for the torn end of the last write.
+	Kept []string
 
 	// LostBatches is the number of whole batches with valid checksums that were lost with the cut, in this file and in
 	// later segments. After a power cut they are what the disk wrote ahead of a batch that it lost, and none of them
@@ -154,6 +164,9 @@ type FailedEvent struct {
 
 // withDefaults returns e with empty functions for nil ones.
 func (e Events) withDefaults() Events {
+	if e.PartialBatch == nil && e.DamagedBatch == nil && e.SetAside == nil && e.LogEndBehind == nil {
+		e.logDamage()
+	}
 	if e.PartialBatch == nil {
 		e.PartialBatch = func(PartialBatchEvent) {}
 	}
@@ -200,4 +213,17 @@ func (e Events) withDefaults() Events {
 		e.CloseFailed = func(FailedEvent) {}
 	}
 	return e
+}
+
+// logDamage makes sure that a caller without events learns of damage.
+func (e *Events) logDamage() {
+	e.PartialBatch = func(e PartialBatchEvent) {
+		log.Printf("kafkalog: %s is cut at position %d, and the log ends at offset %d: %v; intact batches lost: %d; kept: %q",
+			e.File, e.Position, e.Offset, e.Reason, e.LostBatches, e.Kept)
+	}
+	e.DamagedBatch = func(e DamagedBatchEvent) { log.Printf("%v; reads of offset %d fail", e.Err, e.Offset) }
+	e.SetAside = func(e SetAsideEvent) { log.Printf("kafkalog: %s is kept as %s: %v", e.File, e.Kept, e.Reason) }
+	e.LogEndBehind = func(e LogEndBehindEvent) {
+		log.Printf("kafkalog: %s ends at offset %d, and had reached %d", e.Dir, e.LogEnd, max(e.RecoveryPoint, e.HighWatermark))
+	}
 }

@@ -16,6 +16,8 @@ package kafkalog
 //	├── 00000000000000005000.snapshot    producers at the log end, from Close
 //	├── leader-epoch-checkpoint          which leader epoch began at which offset  epochs.go
 //	├── log-start-offset-checkpoint      the log start, once somebody moved it     checkpointfile.go
+//	├── tidemark.synced.deleted          what is synced; not a deleted file        manifest.go
+//	├── tidemark.lock                    empty; locked while the log is open       lock.go
 //	├── tidemark.cleaner-state           offset gaps and compaction progress       cleanerstate.go
 //	├── tidemark.complete-from.tmp       how far a replica may lack tombstones     completefrom.go
 //	├── tidemark.epochs-checked.tmp      a replica's epochs fit its batches        epochcheck.go
@@ -48,7 +50,7 @@ package kafkalog
 // Recovery reads from the highest base on that has a readable snapshot. The order that makes this right:
 //
 //	roll          new files ► seal indexes of the old segment ► readers see the new one
-//	background    fsync .log .index .timeindex .txnindex ► fsync directory ► write <new base>.snapshot ► recovery point
+//	background    fsync .log .index .timeindex .txnindex ► fsync directory ► recovery point ► manifest ► <new base>.snapshot
 //	recovery      read and cut a segment ► write again what may not be flushed ► fsync it ► write the snapshot at the next base ► next segment
-//	truncation    rename newer segments, the newest first ► cut the file ► epochs, producers ► fsync directory
-//	log start     write the log start file ► move the start ► drop segments
+//	truncation    manifest ► rename newer segments, the newest first ► cut the file ► epochs, producers ► fsync directory
+//	log start     write the log start file ► move the start ► manifest ► drop segments

@@ -45,7 +45,7 @@ func newFullDisk(t testing.TB) *fullDisk {
 func (d *fullDisk) inject(op faultfs.Op) faultfs.Fault {
 	if faultfs.Matching(faultfs.OpRemove, "*"+logfile.LogSuffix+logfile.DeletedSuffix)(op) {
 		if d.hollow--; d.hollow < 0 {
-			d.quota.Free(600)
+			d.quota.Free(800)
 		}
 	}
 	return d.quota.Inject(op)

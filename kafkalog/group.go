@@ -406,6 +406,7 @@ func (l *Log) commitStaged(c *Config) error {
 	l.mu.fresh = false
 	l.mu.hole = never
 	active.size.Add(st.bytes)
+	active.recordsEnd = st.end
 	l.producers.Lock()
 	l.producers.state.SetEnd(st.end)
 	l.producers.Unlock()

@@ -75,6 +75,7 @@ func TestALogAtRestKeepsNoMemoryOfItsAppends(t *testing.T) {
 func TestAYoungLogIsOneFile(t *testing.T) {
 	fsys := faultfs.New(memfs.New(), nil)
 	b := newBenchOn(t, fsys)
+	b.env.locks.dataDir = "data"
 	require.NoError(t, vfs.EnsureDir(fsys, testDir))
 	syncs := func() int { return fsys.Count(faultfs.OpSync, faultfs.OpSyncDir) }
 	before := syncs()
@@ -112,6 +113,7 @@ func TestAYoungLogIsOneFile(t *testing.T) {
 	require.NoError(t, l.Close())
 	require.Equal(t, []string{
 		logfile.Name(0, logfile.IndexSuffix), logfile.Name(0, logfile.LogSuffix), logfile.Name(0, logfile.TimeIndexSuffix), logfile.Name(10, logfile.SnapshotSuffix), logfile.EpochFileName,
+		manifestFile,
 	}, fileNames(t, fsys))
 	l = b.open(Options{Clean: true})
 	require.Equal(t, was, logState(t, l))

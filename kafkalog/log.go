@@ -29,6 +29,7 @@ type Log struct {
 	names     dirNames                // of the files on disk
 	rollJobs  rollQueue               // guarded by the roll flusher's own lock
 	sealed    sealedSegments          // has its own lock, taken after mu and held over fsyncs
+	synced    syncedState             // has its own lock
 
 	wasTailWanted atomic.Bool // [Log.UnsyncedTail] was called since the last step of syncEarly
 
@@ -63,6 +64,7 @@ type Log struct {
 		stage    *stage // nil while nobody appends
 		fresh    bool   // there was no record when the log was opened, and none was appended
 		whole    bool   // it was closed, and all of it is on disk
+		unlocked bool   // others may open its directory
 		retired  []retiredFile
 		stamps   stampState
 		frontier int64 // see ReconcileNextOffset

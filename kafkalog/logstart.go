@@ -54,7 +54,7 @@ func (l *Log) setStartLocked(offset int64) error {
 	if offset > l.end.Load() {
 		return &ArgumentError{Argument: "log start", Value: offset, Reason: "is above the log end"}
 	}
-	if err := writeLogStart(l.env.fs, l.dir, offset); err != nil {
+	if err := l.writeStart(offset); err != nil {
 		l.mu.lowerOwed = l.mu.lowerOwed || logfile.MayHaveReplaced(err)
 		return err
 	}
@@ -184,7 +184,7 @@ func (l *Log) FollowLeaderLogStart(leader int64) (int64, error) {
 	case leader == v.start && v.established:
 		return leader, nil
 	}
-	if err := writeLogStart(l.env.fs, l.dir, leader); err != nil {
+	if err := l.writeStart(leader); err != nil {
 		return v.start, err
 	}
 	l.mu.startOwed = -1
@@ -239,7 +239,7 @@ func (l *Log) flushStartLocked() error {
 	if l.mu.startOwed < 0 || l.fenced.Load() || l.closed.Load() {
 		return nil
 	}
-	if err := writeLogStart(l.env.fs, l.dir, l.view.Load().start); err != nil {
+	if err := l.writeStart(l.view.Load().start); err != nil {
 		return err
 	}
 	l.mu.startOwed = -1

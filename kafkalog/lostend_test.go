@@ -75,6 +75,7 @@ func TestF04_ASealedSegmentThatLostItsEndIsNotReadPast(t *testing.T) {
 		for _, o := range []Options{{Clean: true}, {}} {
 			t.Run(c.name, func(t *testing.T) {
 				fsys, bases, end := closedLog(t)
+				forgetSynced(t, fsys)
 				var size int
 				edit(t, fsys, logPath(bases[1]), func(b []byte) []byte {
 					for range c.keep {

@@ -167,6 +167,9 @@ func (l *Log) flushDue(now int64) int64 {
 // dropFirst takes the oldest n segments out of the log and retires their files. If the files of one cannot be renamed,
 // that segment and the later ones stay.
 func (l *Log) dropFirst(n int, reason string) error {
+	if err := l.unlist(l.view.Load().segments[:n]...); err != nil {
+		return err
+	}
 	for range n {
 		v := l.view.Load()
 		s := v.segments[0]
@@ -193,6 +196,9 @@ func (l *Log) retired(s *segment, reason string) {
 // that were renamed have their names back.
 func (l *Log) retireFiles(s *segment) ([]*filecache.Handle, error) {
 	if err := l.stopCompaction(); err != nil {
+		return nil, err
+	}
+	if err := l.unlist(s); err != nil {
 		return nil, err
 	}
 	snapshot := l.env.files.Open(logfile.Path(l.dir, s.base, logfile.SnapshotSuffix), vfs.ReadWrite)

@@ -2,6 +2,7 @@ package kafkalog
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"math"
 	"slices"
@@ -26,8 +27,8 @@ type Options struct {
 	// no record file is read at all. Otherwise it is not looked at.
 	Summary *Summary
 	// RecoveryPoint is an offset below which every record was flushed, such as [Log.RecoveryPoint] gave. 0 or less is
-	// unknown. Damage below it is never cut off. What recovery must read does not depend on it: the directory itself
-	// proves that, since the snapshot at a segment's base is written only once everything below is on disk.
+	// unknown. Damage below it is never cut off. Without it the log knows what was flushed up to its last Close and its last
+	// roll. What recovery must read does not depend on it.
 	RecoveryPoint int64
 	// HighWatermark is an offset below which readers may have seen records; 0 or less is unknown. It protects nothing:
 	// if a log follows the page cache, a power cut may take such records. A log that ends below it is reported to
@@ -51,13 +52,19 @@ type Options struct {
 
 // Open opens the log in a directory, or makes an empty one. It removes what interrupted operations left behind and
 // recovers: after an unclean stop every segment that may hold unflushed records is read and checked, a torn or corrupt
-// tail is cut off and reported to Events.PartialBatch, and what remains is made durable before Open returns. Damage in
-// what was flushed is never cut off: a batch with a wrong checksum stays and reads report it; where not even the next
-// batch can be found, Open fails with a [*CorruptionError].
+// tail is cut off and reported to Events.PartialBatch, and what remains is made durable before Open returns. What it cuts
+// is first copied to the directory `quarantine` in the log's own, unless it is only the torn end of the last write.
 //
-// A directory belongs to one Log at a time; the caller sees to that. Errors are of class [ErrStorage], and [ErrClosed]
-// of a closed Env.
-func Open(env *Env, dir string, o Options) (*Log, error) {
+// Damage in what was flushed is never cut off. A batch with a wrong checksum stays, and reads report it. Open fails with a
+// [*CorruptionError] if synced records are missing, if the next batch cannot be found, or if the damage may hide the end of a
+// transaction. [PlanRepair] then says what can be saved.
+//
+// Open locks the directory until [Log.Close] or [Log.Fence]. Meanwhile another Open of it, in any process, fails with [ErrLocked].
+// Errors are of class [ErrStorage], and [ErrClosed] of a closed Env.
+func Open(env *Env, dir string, o Options) (*Log, error) { return openRebuilding(env, dir, o, nil) }
+
+// openRebuilding is Open that also rebuilds the transaction indexes of the segments with the given base offsets.
+func openRebuilding(env *Env, dir string, o Options, wrongTxns []int64) (*Log, error) {
 	c := o.Config.normalised()
 	o.Config = c
 	l := &Log{env: env, dir: dir, contiguous: o.Contiguous, replicated: o.Replicated}
@@ -67,7 +74,13 @@ func Open(env *Env, dir string, o Options) (*Log, error) {
 	l.mu.cut = never
 	l.mu.lastFlush = env.nowMs()
 	l.producers.state = producer.NewState()
-	ld := &loader{log: l, env: env, dir: dir, options: o, config: &c}
+	ld := &loader{log: l, env: env, dir: dir, options: o, config: &c, wrongTxns: wrongTxns}
+	if err := ld.makeDir(); err != nil {
+		return nil, err
+	}
+	if err := env.locks.lock(dir); err != nil {
+		return nil, err
+	}
 	err := ld.load()
 	if err == nil {
 		err = l.recoverStamps()
@@ -93,11 +106,14 @@ type loader struct {
 	options Options
 	config  *Config
 
+	wrongTxns []int64 // bases of segments whose transaction index is known to be wrong
+
 	segments    []*segment
 	start       int64 // checkpointed log start
 	startFound  bool
 	end         int64
 	flushed     int64 // everything below is on disk
+	synced      int64 // likewise, by the manifest
 	epochs      *epochCache
 	noEpochs    bool     // the epoch file is missing or unreadable
 	unknownGaps bool     // offsets may be missing anywhere
@@ -112,13 +128,13 @@ type loader struct {
 // load brings the directory to one state and reads it. Each segment whose offsets do not fit its indexes is split, and the
 // loading begins again.
 func (ld *loader) load() error {
-	if err := ld.makeDir(); err != nil {
-		return err
-	}
 	for {
 		err := ld.loadSegments()
 		var overflow *overflowError
 		if !errors.As(err, &overflow) {
+			return err
+		}
+		if err := ld.log.unlist(overflow.segment); err != nil {
 			return err
 		}
 		if err := ld.split(overflow.segment); err != nil {
@@ -136,13 +152,16 @@ func (ld *loader) startAgain() (err error) {
 		err = errors.Join(err, s.close())
 	}
 	ld.log.producers.state = producer.NewState()
-	*ld = loader{log: ld.log, env: ld.env, dir: ld.dir, options: ld.options, config: ld.config}
+	*ld = loader{log: ld.log, env: ld.env, dir: ld.dir, options: ld.options, config: ld.config, wrongTxns: ld.wrongTxns}
 	return err
 }
 
 func (ld *loader) loadSegments() error {
 	names, err := ld.clean()
 	if err != nil {
+		return err
+	}
+	if err := ld.readManifest(names); err != nil {
 		return err
 	}
 	if err := ld.findSegments(names); err != nil {
@@ -161,7 +180,7 @@ func (ld *loader) loadSegments() error {
 	if err := ld.findEnd(); err != nil {
 		return err
 	}
-	if err := ld.repairTransactions(names); err != nil {
+	if err := ld.forgetRetiredTxns(); err != nil {
 		return err
 	}
 	if err := ld.honourStart(); err != nil {
@@ -185,6 +204,9 @@ func (ld *loader) loadSegments() error {
 	if err := ld.settleCompleteFrom(names); err != nil {
 		return err
 	}
+	if err := ld.settleManifest(); err != nil {
+		return err
+	}
 	return ld.install()
 }
 
@@ -193,6 +215,7 @@ func (ld *loader) abandon() {
 	for _, s := range ld.segments {
 		s.close() // the Open has failed already, with a better error
 	}
+	_ = ld.env.locks.unlock(ld.dir) // likewise
 }
 
 func (ld *loader) makeDir() error {
@@ -252,7 +275,7 @@ func (ld *loader) findSegments(names []string) error {
 	}
 	for _, name := range names {
 		base, ok := logfile.ParseOffset(name)
-		if !ok || !logfile.IsIndexName(name) || slices.Contains(names, logfile.Name(base, logfile.LogSuffix)) {
+		if !ok || !logfile.IsIndexName(name) || hasName(names, logfile.Name(base, logfile.LogSuffix)) {
 			continue
 		}
 		if err := ld.reportMissingSegment(name, base, names); err != nil {
@@ -275,14 +298,28 @@ func (ld *loader) attach(s *segment, end int64, names []string) error {
 		return &IOError{Op: "stat", Path: name, Err: err}
 	}
 	size := info.Size()
+	known := ld.log.synced.segments[s.base]
+	if size < known.bytes {
+		return shortenedFile(name, size, known.bytes)
+	}
 	s.size.Store(size)
 	s.openedAt = size
+	s.limit.Store(end)
+	s.anchor = anchor{position: known.bytes, next: known.next}
+	s.inherited = size
+	if end < math.MaxInt64 && size == known.bytes && known.largestNext > 0 {
+		s.max.set(known.largest, known.largestNext-1)
+	}
 	ld.modified = info.ModTime().UnixNano()
 	limits := index.Limits{End: end, Size: size}
-	s.needsIndex = !slices.Contains(names, logfile.Name(s.base, logfile.IndexSuffix)) ||
-		!slices.Contains(names, logfile.Name(s.base, logfile.TimeIndexSuffix))
+	s.needsIndex = !hasName(names, logfile.Name(s.base, logfile.IndexSuffix)) || !hasName(names, logfile.Name(s.base, logfile.TimeIndexSuffix))
 	s.file = ld.env.files.Open(name, vfs.ReadWrite)
-	s.txns = index.OpenTxn(ld.env.files.Open(logfile.Path(ld.dir, s.base, logfile.TxnIndexSuffix), vfs.ReadWrite), s.base)
+	txns := ld.env.files.Open(logfile.Path(ld.dir, s.base, logfile.TxnIndexSuffix), vfs.ReadWrite)
+	if hasName(names, logfile.Name(s.base, logfile.TxnIndexSuffix)) {
+		s.txns = index.OpenTxn(txns, s.base)
+	} else {
+		s.txns = index.NewTxn(txns, s.base)
+	}
 	ld.young = ld.young && size <= youngBytes
 	offsets, times := logfile.Path(ld.dir, s.base, logfile.IndexSuffix), logfile.Path(ld.dir, s.base, logfile.TimeIndexSuffix)
 	if s.needsIndex && (size == 0 || end == math.MaxInt64) {
@@ -340,6 +377,10 @@ func (ld *loader) readStart() error {
 // readEpochs reads the epoch file. One that is damaged, or missing beside records, is made anew from the batches.
 func (ld *loader) readEpochs() error {
 	cache, found, err := loadEpochCache(ld.env.fs, ld.dir)
+	cache.beforeWrite = ld.log.unlistEpochs
+	if found && err == nil {
+		err = ld.log.synced.checkEpochs(cache.path, cache.entries())
+	}
 	var corrupt *CorruptionError
 	if err != nil && !errors.As(err, &corrupt) {
 		return err
@@ -368,12 +409,13 @@ func (ld *loader) honourStart() error {
 	if ld.end >= ld.start || len(ld.segments) == 0 {
 		return nil
 	}
-	for len(ld.segments) > 0 {
-		last := len(ld.segments) - 1
-		if err := ld.discard(ld.segments[last]); err != nil {
-			return err
-		}
-		ld.segments = ld.segments[:last]
+	// The start may come from a file without a checksum.
+	reason := fmt.Errorf("the log ends at offset %d, below its start %d in %s", ld.end, ld.start, logfile.LogStartFileName)
+	if err := ld.setAsideRecords(ld.segments, ld.end, reason); err != nil {
+		return err
+	}
+	if err := ld.discardFrom(0); err != nil {
+		return err
 	}
 	ld.end, ld.flushed = ld.start, ld.start
 	ld.summary = nil // it is of what was just discarded
@@ -488,6 +530,7 @@ func (ld *loader) holdsNothing() bool {
 // the walk of its segment.
 func (ld *loader) rebuildEpochs() error {
 	ld.epochs = newEpochCache(ld.env.fs, ld.dir)
+	ld.epochs.beforeWrite = ld.log.unlistEpochs
 	if ld.young && ld.summary != nil {
 		known := cutEpochsFrom(ld.summary.epochs, ld.end)
 		ld.epochs.list.Store(&known)

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"math"
 	"sync/atomic"
+	"time"
 
 	"github.com/tidemark-io/tidemark/batch"
 )
@@ -25,6 +26,7 @@ type ReadPlan struct {
 	parts    []planPart
 	space    [2]planPart // for parts, mostly enough
 	released bool
+	verifies bool         // the reader checks the offsets of every batch itself
 	holders  atomic.Int32 // the plan and the regions made from it; the last one closes the files
 }
 
@@ -170,7 +172,7 @@ func (p *ReadPlan) Regions() (*Regions, error) {
 	out := &Regions{StartOffset: p.fetch, LastOffset: p.fetch - 1, plan: p}
 	p.holders.Add(1)
 	out.parts = out.space[:0]
-	sel := selection{fetch: p.fetch, limit: p.limit, budget: p.maxBytes}
+	sel := selection{fetch: p.fetch, limit: p.limit, budget: p.maxBytes, verifies: p.verifies}
 	for i := 0; !sel.done; i++ {
 		if i == len(p.parts) {
 			// What was held when the plan was made begins before the first batch, so there may be room for more.
@@ -227,6 +229,8 @@ type selection struct {
 	limit  int64
 	budget int64 // bytes left
 
+	verifies bool // see ReadPlan
+
 	found       bool // the first batch is taken
 	done        bool // nothing more belongs to the read
 	first, last int64
@@ -256,7 +260,10 @@ func (sel *selection) take(r *segmentReader) (start, end int64, err error) {
 		sel.include(&h)
 		start, end = at, walk.position
 	}
-	if err := sel.skipByIndex(r, &walk); err != nil {
+	if !sel.verifies && sel.budget >= skipAtLeast && r.segment.isUnwalked(walk.position, walk.position+sel.budget) {
+		began := r.segment.env.now()
+		defer func() { r.noteWalked(start, end, began) }()
+	} else if err := sel.skipByIndex(r, &walk); err != nil {
 		return 0, 0, err
 	}
 	for {
@@ -270,6 +277,25 @@ func (sel *selection) take(r *segmentReader) (start, end int64, err error) {
 			return start, end, nil
 		}
 		sel.include(&h)
+	}
+}
+
+// isUnwalked reports whether a range has batches whose offsets this process has not checked. A raw read must not skip their headers:
+// its reader can verify checksums, but would follow a damaged base offset past records that it has not read.
+func (s *segment) isUnwalked(from, to int64) bool {
+	walked := s.walked.Load()
+	return from < s.inherited && (walked == nil || from < walked.from || min(to, s.inherited) > walked.to)
+}
+
+// noteWalked remembers a range whose headers were checked. The walk has taken it from the device, so it is paced like a cold read.
+func (r *segmentReader) noteWalked(from, to int64, began time.Time) {
+	s, span := r.segment, byteSpan{from, to}
+	if old := s.walked.Load(); old != nil && from <= old.to && old.from <= to {
+		span = byteSpan{min(from, old.from), max(to, old.to)}
+	}
+	s.walked.Store(&span)
+	if _, isCold := (&region{reader: *r, from: from, length: to - from}).coldFile(); isCold {
+		s.env.paceColdRead(s.env.now().Sub(began))
 	}
 }
 

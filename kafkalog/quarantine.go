@@ -10,13 +10,13 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/kafka/logfile"
 )
 
-// Before Open rebuilds a damaged file it keeps a copy, in the directory `quarantine` of the log's own, for whoever
+// Before Open rebuilds a damaged file or cuts records, it keeps a copy, in the directory `quarantine` of the log's own, for whoever
 // wants to know what happened. Kafka ignores a directory there.
 //
 // Index files of records are not among it: each of their entries can be had from the records, and after a crash they are
 // rebuilt without being looked at.
 
-// Bounds of what Opens keep aside in one log: beyond either the oldest goes.
+// Bounds of what Opens keep aside in one log: beyond either the oldest goes, unless it holds records.
 const (
 	keptSets  = 16
 	keptBytes = 64 << 20
@@ -24,10 +24,19 @@ const (
 
 // setAside copies a damaged file that is about to be rebuilt.
 func (e *Env) setAside(dir, name string, reason error) error {
+	kept, err := e.keep(dir, func(set *quarantine.Set) error { return set.Copy(name, reason.Error()) })
+	if err == nil {
+		e.events.SetAside(SetAsideEvent{File: path.Join(dir, name), Kept: kept[0], Reason: reason})
+	}
+	return err
+}
+
+// keep durably puts what add names into a log's quarantine, and returns the paths there.
+func (e *Env) keep(dir string, add func(*quarantine.Set) error) ([]string, error) {
 	place := quarantine.In(e.fs, dir)
 	set, err := place.Begin(e.now(), quarantine.ByStart)
 	if err == nil {
-		err = set.Copy(name, reason.Error())
+		err = add(set)
 	}
 	if err == nil {
 		err = set.Commit()
@@ -36,10 +45,9 @@ func (e *Env) setAside(dir, name string, reason error) error {
 		err = place.Prune(keptSets, keptBytes)
 	}
 	if err != nil {
-		return &IOError{Op: "keep aside", Path: path.Join(dir, name), Err: err}
+		return nil, &IOError{Op: "keep aside what is damaged in", Path: dir, Err: err}
 	}
-	e.events.SetAside(SetAsideEvent{File: path.Join(dir, name), Kept: set.Paths()[0], Reason: reason})
-	return nil
+	return set.Paths(), nil
 }
 
 // withoutIndex drops the error of an index that cannot be used, as [ignoreUnusable] does, and reports a damaged one. So

@@ -52,7 +52,7 @@ func (l *Log) Read(offset int64, maxBytes int) (ReadResult, error) {
 }
 
 func (l *Log) readOnce(offset, limit int64, maxBytes int) (ReadResult, error) {
-	regions, err := l.ReadRegions(offset, limit, maxBytes)
+	regions, err := l.readRegions(offset, limit, maxBytes, true)
 	if err != nil {
 		return ReadResult{}, err
 	}
@@ -65,38 +65,57 @@ func (l *Log) readOnce(offset, limit int64, maxBytes int) (ReadResult, error) {
 		return ReadResult{}, err
 	}
 	result := ReadResult{StartOffset: regions.StartOffset}
-	for i := range regions.parts {
-		part := &regions.parts[i]
-		if err := result.split(data[:part.length], part); err != nil {
-			return result, err
+	err = regions.eachVerified(data, func(b batch.Batch) error {
+		result.Batches = append(result.Batches, b)
+		return nil
+	})
+	return result, err
+}
+
+// eachVerified cuts the bytes of the regions into batches, and passes each to visit once its checksum and offsets are checked.
+func (r *Regions) eachVerified(data []byte, visit func(batch.Batch) error) error {
+	for i := range r.parts {
+		part := &r.parts[i]
+		if err := part.eachVerified(data[:part.length], visit); err != nil {
+			return err
 		}
 		data = data[part.length:]
 	}
-	return result, nil
+	return nil
 }
 
-// split cuts the bytes of one region into batches and checks them.
-func (r *ReadResult) split(data []byte, part *region) error {
-	for position := part.from; len(data) > 0; {
+func (p *region) eachVerified(data []byte, visit func(batch.Batch) error) error {
+	least := p.reader.segment.base
+	for position := p.from; len(data) > 0; {
 		b, rest, err := batch.Next(data)
-		var magic *batch.MagicError
 		if err != nil {
-			if errors.As(err, &magic) && len(rest) < len(data) {
-				return &BatchError{Offset: legacyHeader(data).BaseOffset, Err: err}
-			}
-			return part.reader.corrupt(position, err.Error(), "", "")
+			return p.undecodable(data[:len(data)-len(rest)], position, err)
 		}
-		var crc *batch.CRCError
-		if err := b.VerifyCRC(); errors.As(err, &crc) {
-			return &ChecksumError{
-				Path: part.reader.segment.file.Path(), Position: position, Want: crc.Stored, Got: crc.Computed,
-			}
+		if err := p.reader.verifyAt(b, position); err != nil {
+			return err
 		}
-		r.Batches = append(r.Batches, b)
-		position += int64(len(b))
-		data = rest
+		if base := b.BaseOffset(); base < least {
+			err = fmt.Errorf("base offset is %d, want %d or more", base, least)
+		} else if base > least {
+			err = checkFollower(b.LastOffset(), least, rest)
+		}
+		if err != nil {
+			return p.reader.corrupt(position, err.Error(), "", "")
+		}
+		if err := visit(b); err != nil {
+			return err
+		}
+		position, least, data = position+int64(len(b)), b.NextOffset(), rest
 	}
 	return nil
+}
+
+// undecodable tells a batch of an old format from damage. framed is empty if not even its end is known.
+func (p *region) undecodable(framed []byte, position int64, err error) error {
+	if _, isOld := errors.AsType[*batch.MagicError](err); isOld && len(framed) > 0 && verify(framed) == nil {
+		return &BatchError{Offset: legacyHeader(framed).BaseOffset, Err: err}
+	}
+	return p.reader.corrupt(position, err.Error(), "", "")
 }
 
 // ReadRaw returns the bytes of whole batches from the one that holds or follows fetch: those whose base offset is below
@@ -123,11 +142,17 @@ func (l *Log) ReadRaw(fetch, limit int64, maxBytes int) (RawRead, error) {
 // ReadRegions is [Log.ReadRaw] without the copy: it returns the location of the bytes. The caller releases the
 // regions. It reads batch headers only.
 func (l *Log) ReadRegions(fetch, limit int64, maxBytes int) (*Regions, error) {
+	return l.readRegions(fetch, limit, maxBytes, false)
+}
+
+// readRegions is ReadRegions. verifies says that the caller checks the offsets of every batch itself.
+func (l *Log) readRegions(fetch, limit int64, maxBytes int, verifies bool) (*Regions, error) {
 	for {
 		plan, err := l.PlanRead(fetch, limit, maxBytes)
 		if err != nil {
 			return nil, err
 		}
+		plan.verifies = verifies
 		out, err := plan.Regions()
 		plan.Release()
 		if !errors.Is(err, ErrTruncated) {

@@ -50,9 +50,6 @@ func (ld *loader) cleanEnd() (bool, error) {
 	if active.needsIndex {
 		return false, nil
 	}
-	if err := ld.completeIndexes(ld.segments[:last]); err != nil {
-		return false, err
-	}
 	end, whole, err := active.endByIndex()
 	if err != nil || !whole {
 		return false, err
@@ -60,7 +57,10 @@ func (ld *loader) cleanEnd() (bool, error) {
 	if active.overflows(end - 1) {
 		return false, &overflowError{active}
 	}
-	ld.end, ld.flushed = end, end
+	if err := ld.completeIndexes(len(ld.segments)); err != nil {
+		return false, err
+	}
+	ld.end, ld.flushed, active.recordsEnd = end, end, end
 	ld.stopped = true
 	return true, nil
 }
@@ -99,9 +99,9 @@ func (ld *loader) recover() error {
 	if err != nil {
 		return err
 	}
-	ld.flushed = max(ld.options.RecoveryPoint, boundary)
+	ld.flushed = max(ld.options.RecoveryPoint, boundary, ld.synced)
 	from := ld.find(boundary)
-	if err := ld.completeIndexes(ld.segments[:from]); err != nil {
+	if err := ld.completeIndexes(from); err != nil {
 		return err
 	}
 	ahead, err := ld.rebuildProducersKeepingSnapshot(ld.segments[from].base)
@@ -158,10 +158,13 @@ func (ld *loader) find(offset int64) int {
 	return (&view{segments: ld.segments}).find(offset)
 }
 
-// completeIndexes makes the index files that are missing in segments that are flushed. The records are not checked, and
-// damage does not matter here: an index only saves time.
-func (ld *loader) completeIndexes(segments []*segment) error {
-	for _, s := range segments {
+// completeIndexes makes the missing index files of the first n segments, which are flushed. For the offset and time index the records
+// are not checked, and damage does not matter: those only save time.
+func (ld *loader) completeIndexes(n int) error {
+	if err := ld.repairTransactions(n); err != nil {
+		return err
+	}
+	for _, s := range ld.segments[:min(n, len(ld.segments)-1)] {
 		if !s.needsIndex {
 			continue
 		}
@@ -235,6 +238,9 @@ func (s *segment) clearIndexes() error {
 func (ld *loader) discardFrom(n int) error {
 	if len(ld.segments) <= n {
 		return nil
+	}
+	if err := ld.log.unlist(ld.segments[n:]...); err != nil {
+		return err
 	}
 	for len(ld.segments) > n {
 		last := len(ld.segments) - 1

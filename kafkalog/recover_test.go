@@ -59,6 +59,12 @@ func copyDir(t require.TestingT, from vfs.FS) *memfs.FS {
 	return to
 }
 
+// forgetSynced deletes the manifest, so that a test can forge what a crash, an earlier release or Kafka leaves.
+func forgetSynced(t require.TestingT, fsys vfs.FS) {
+	require.NoError(t, vfs.RemoveAll(fsys, path.Join(testDir, manifestFile)))
+	require.NoError(t, fsys.SyncDir(testDir))
+}
+
 // writable lets edit make files.
 type writable struct{ vfs.FS }
 
@@ -100,6 +106,7 @@ func TestF03_TornTailAtEveryByteOpens(t *testing.T) {
 	}
 	require.NoError(t, l.Sync())
 	require.NoError(t, l.Close())
+	forgetSynced(t, source.fs)
 	for _, clean := range []bool{false, true} {
 		for n := 1; n <= cuts; n++ {
 			fsys := copyDir(t, source.fs)
@@ -176,6 +183,7 @@ func TestF04_DamageInFlushedRecordsIsReportedAndNothingIsLost(t *testing.T) {
 
 	t.Run("active, not known to be flushed", func(t *testing.T) {
 		fsys := copyDir(t, source.fs)
+		forgetSynced(t, fsys)
 		last := bases[len(bases)-1]
 		edit(t, fsys, logPath(last), flip(100))
 		b := makeBench(t, fsys)
@@ -356,6 +364,7 @@ func TestF37_ACheckpointBeyondTheLogIsClampedAndAStartAboveItHonoured(t *testing
 	last := bases[len(bases)-1]
 	require.NoError(t, l.Close())
 	fsys := copyDir(t, source.fs)
+	forgetSynced(t, fsys)
 	for _, suffix := range segmentFiles {
 		_ = fsys.Remove(logfile.Path(testDir, last, suffix)) // the newest segment, by hand
 	}
@@ -629,6 +638,7 @@ func TestAnInterruptedSwapIsFinishedOrUndone(t *testing.T) {
 	replacement, err := l.ReadRaw(second-2, second, 1) // the last batch of the first segment
 	require.NoError(t, err)
 	require.NoError(t, l.Close())
+	forgetSynced(t, source.fs)
 	put := func(fsys vfs.FS, base int64, suffix string, content []byte) {
 		edit(t, writable{fsys}, logfile.Path(testDir, base, suffix), func([]byte) []byte { return content })
 	}

@@ -22,8 +22,11 @@ func (n *intactBatches) add(m intactBatches) {
 	n.offsets += m.offsets
 }
 
-// nothingBehind reports whether no whole batch is left behind the one at the position, in the file or in later segments.
+// nothingBehind reports whether no whole batch is left from the position on, in the file or in later segments.
 func (rec *recovery) nothingBehind() (bool, error) {
+	if isWhole, err := rec.isWholeButForLength(); isWhole || err != nil {
+		return false, err
+	}
 	behind, err := rec.intactBehind(rec.at+1, rec.reader.size, 1)
 	if err != nil || behind.batches > 0 {
 		return false, err

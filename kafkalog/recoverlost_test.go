@@ -14,6 +14,7 @@ func threeBatches(t *testing.T) (*bench, int) {
 	size := len(allBytes(t, l)) / 3
 	require.NoError(t, l.Sync())
 	require.NoError(t, l.Close())
+	forgetSynced(t, source.fs)
 	return source, size
 }
 
@@ -37,7 +38,8 @@ func TestF04_ACutTellsWhichWholeBatchesWentWithIt(t *testing.T) {
 			require.Equal(t, c.want.Offset, l.LogEnd())
 			cut := eventsOf[PartialBatchEvent](b)
 			require.Len(t, cut, 1)
-			cut[0].Reason = nil
+			require.Len(t, cut[0].Kept, c.want.LostBatches, "only a torn end is not set aside")
+			cut[0].Reason, cut[0].Kept = nil, nil
 			c.want.File = logPath(0)
 			require.Equal(t, c.want, cut[0])
 		})

@@ -32,6 +32,9 @@ type recovery struct {
 	bufAt  int64
 	bufLen int
 
+	// aborted replaces the transaction index once the segment is checked. If recovery fails, a repair needs the old one.
+	aborted []AbortedTxn
+
 	unproven int64 // position of the first checked batch that must be written again, -1 before there is one
 	modified int64 // ms: the file's time before one was, -1 if none was
 }
@@ -44,7 +47,7 @@ func (rec *recovery) run() (err error) {
 	if s.noIndexes && s.size.Load() == 0 && rec.limit == math.MaxInt64 {
 		return errors.Join(s.txns.Reset(), s.syncRecords()) // an empty log stays as it is
 	}
-	if err := errors.Join(s.clearIndexes(), s.txns.Reset()); err != nil {
+	if err := s.clearIndexes(); err != nil {
 		return err
 	}
 	if rec.reader, err = s.reader(); err != nil {
@@ -95,19 +98,45 @@ func (rec *recovery) next() (b batch.Batch, h batch.Header, bad, err error) {
 	default:
 		bad = verify(b)
 	}
-	if bad == nil && h.LastOffset() >= rec.limit {
+	if bad == nil {
+		bad, err = rec.misplaced(&h)
+	}
+	if bad == nil && err == nil && h.LastOffset() >= rec.limit {
 		bad, err = rec.outgrown(&h)
 	}
-	if bad == nil && rec.segment.overflows(h.LastOffset()) {
+	if bad == nil && err == nil && rec.segment.overflows(h.LastOffset()) {
 		bad, err = rec.overflow(&h)
 	}
 	return b, h, bad, err
 }
 
+// misplaced says what speaks against the base offset of the batch at the position, which its checksum does not cover. A gap before
+// a batch must fit what follows it, and what is known to have been flushed.
+func (rec *recovery) misplaced(h *batch.Header) (bad, err error) {
+	if bad := rec.segment.anchor.check(h, rec.at+int64(h.Size())); bad != nil || h.BaseOffset == rec.expect {
+		return bad, nil
+	}
+	next, found, err := rec.behind(h)
+	if !found {
+		next = rec.limit
+	}
+	overlapsNext := next > rec.expect && next <= h.LastOffset()
+	leavesFlushed := rec.expect < rec.proven && h.LastOffset() >= rec.proven && rec.forbidsGapBelow(h.BaseOffset)
+	if overlapsNext || leavesFlushed {
+		bad = fmt.Errorf("base offset is %d, and its place is that of %d", h.BaseOffset, rec.expect)
+	}
+	return bad, err
+}
+
+// forbidsGapBelow reports whether the log would have recorded a gap that ends at an offset, and has not.
+func (rec *recovery) forbidsGapBelow(up int64) bool {
+	return rec.contiguous && up > max(rec.loader.start, rec.loader.log.cleaner.state.gapsBelow)
+}
+
 // lost reports whether the offsets from the expected one up to the given one were written and are missing. Below the log
 // start, some of the segments that were deleted may be back after a power cut.
 func (rec *recovery) lost(up int64) bool {
-	return rec.contiguous && rec.expect >= rec.proven && up > rec.expect && up > max(rec.loader.start, rec.loader.log.cleaner.state.gapsBelow)
+	return rec.expect >= rec.proven && up > rec.expect && rec.forbidsGapBelow(up)
 }
 
 // verify checks the checksum of a batch of any version.
@@ -150,28 +179,49 @@ func (rec *recovery) bytes(n int) ([]byte, error) {
 }
 
 // judge decides about a bad batch. In what may not have been flushed it is the end of the log. In what was flushed it is
-// damage: a batch whose end is known is kept, for readers to find, and the scan continues behind it. Without that, a
-// log that simply ends in the middle of a batch is cut all the same, for nothing is lost that its files still hold;
-// anything else fails the Open.
+// damage: a batch whose end is known is kept, for readers to find, and the scan continues behind it. That is not so if it may be the
+// marker of an open transaction, which the producer's next marker would then decide. A log that ends in the middle of a batch is cut
+// if only the caller says that it was flushed, for nothing is lost that its files still hold. Anything else fails the Open.
 func (rec *recovery) judge(h *batch.Header, framed bool, bad error) (keep bool, err error) {
-	if rec.expect >= rec.proven {
+	isListed := rec.expect < rec.loader.synced || rec.at < rec.segment.anchor.position
+	if rec.expect >= rec.proven && !isListed {
 		return false, nil
 	}
 	var crc *batch.CRCError
-	if framed && errors.As(bad, &crc) && h.LastOffset() < rec.proven {
+	mayBeMarker := len(rec.state.Ongoing) > 0 && (h.IsControl() || h.Size() == markerBytes)
+	if framed && errors.As(bad, &crc) && !mayBeMarker {
+		if keep, err = rec.fitsItsPlace(h); err != nil {
+			return false, err
+		}
+	}
+	if keep {
 		rec.loader.env.events.DamagedBatch(DamagedBatchEvent{
 			File: rec.segment.file.Path(), Position: rec.at, Offset: h.BaseOffset,
 			Err: &ChecksumError{Path: rec.segment.file.Path(), Position: rec.at, Want: crc.Stored, Got: crc.Computed},
 		})
 		return true, nil
 	}
-	if errors.Is(bad, errPartial) {
+	if errors.Is(bad, errPartial) && !isListed {
 		nothing, err := rec.nothingBehind()
 		if err != nil || nothing {
 			return false, err
 		}
 	}
 	return false, rec.reader.corrupt(rec.at, "damage in flushed records: "+bad.Error(), "", "")
+}
+
+// fitsItsPlace reports whether the offsets and the length of a damaged batch agree with what follows it. Otherwise its offsets might be
+// assigned again, or it might cover intact batches.
+func (rec *recovery) fitsItsPlace(h *batch.Header) (bool, error) {
+	if h.Magic != batch.Magic || h.LastOffset() >= rec.proven || h.LastOffsetDelta < h.Count-1 ||
+		rec.segment.anchor.check(h, rec.at+int64(h.Size())) != nil {
+		return false, nil
+	}
+	next, found, err := rec.behind(h)
+	if !found {
+		next = min(rec.proven, rec.limit)
+	}
+	return next == h.NextOffset(), err
 }
 
 // take accounts for a batch that stays. b is nil for a damaged one, of which only the framing counts. A batch that does
@@ -191,13 +241,15 @@ func (rec *recovery) take(b batch.Batch, h *batch.Header) error {
 	if b == nil || h.Magic != batch.Magic {
 		return nil
 	}
-	rec.loader.epochs.replay(h.LeaderEpoch, h.BaseOffset)
+	if ld := rec.loader; h.BaseOffset >= ld.synced || ld.noEpochs { // below, the file is durable and the batch's epoch may be damaged
+		ld.epochs.replay(h.LeaderEpoch, h.BaseOffset)
+	}
 	done, closed, err := rec.state.Replay(b)
 	if err != nil {
 		return nil // records in the log are not refused any more
 	}
 	if closed && done.Aborted {
-		return s.txns.Append(done.AbortedTxn)
+		rec.aborted = append(rec.aborted, done.AbortedTxn)
 	}
 	return nil
 }
@@ -210,8 +262,12 @@ func (rec *recovery) outgrown(h *batch.Header) (bad, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if later.batches > 0 {
-		return fmt.Errorf("last offset is %d, the next segment begins at %d", h.LastOffset(), rec.limit), nil
+	bad = fmt.Errorf("last offset is %d, the next segment begins at %d", h.LastOffset(), rec.limit)
+	if later.batches > 0 || rec.limit <= rec.loader.synced {
+		return bad, nil
+	}
+	if err := rec.loader.setAsideRecords(rec.later, rec.limit, bad); err != nil {
+		return nil, err
 	}
 	rec.limit, rec.later = math.MaxInt64, nil
 	return nil, rec.discardLater()
@@ -226,14 +282,17 @@ func (rec *recovery) finish(bad error) error {
 		bad = fmt.Errorf("the next segment begins at %d, and what begins at %d was lost", rec.limit, rec.expect)
 	}
 	if cut > 0 || bad != nil {
-		if err := rec.cutOff(cut, bad); err != nil {
+		if err := rec.cutOff(bad); err != nil {
 			return err
 		}
 	}
-	if err := errors.Join(rec.writeAgain(), rec.keepTime()); err != nil {
+	if err := errors.Join(rec.writeAgain(), rec.keepTime(), s.rewriteTransactions(rec.aborted)); err != nil {
 		return err
 	}
-	s.openedAt = rec.at
+	s.openedAt, s.inherited = rec.at, 0
+	if rec.at > 0 {
+		s.recordsEnd = rec.expect
+	}
 	if rec.limit == math.MaxInt64 { // the active segment, whose index entries stay in memory
 		s.needsIndex = false
 		return s.syncRecords()
@@ -252,38 +311,15 @@ func (rec *recovery) finish(bad error) error {
 	return s.nameIndexes()
 }
 
-// cutOff removes what the segment holds after the position, and the later segments first. It reports how many whole
-// batches were removed with them.
-func (rec *recovery) cutOff(cut int64, bad error) error {
-	lost, err := rec.intactBehind(rec.at, lookAhead, math.MaxInt)
-	if err != nil {
+// rewriteTransactions fills the transaction index anew, in place: after a crash the segment is recovered again.
+func (s *segment) rewriteTransactions(aborted []AbortedTxn) error {
+	if err := s.txns.Reset(); err != nil {
 		return err
 	}
-	later, err := rec.laterIntact()
-	if err != nil {
-		return err
+	for _, t := range aborted {
+		if err := s.txns.Append(t); err != nil {
+			return err
+		}
 	}
-	lost.add(later)
-	if err := rec.discardLater(); err != nil {
-		return err
-	}
-	return rec.cutFile(cut, bad, lost)
-}
-
-func (rec *recovery) cutFile(cut int64, bad error, lost intactBatches) error {
-	s := rec.segment
-	file, err := s.file.Acquire()
-	if err != nil {
-		return err
-	}
-	defer s.file.Release()
-	if err := file.Truncate(rec.at); err != nil {
-		return &IOError{Op: "truncate", Path: s.file.Path(), Err: err}
-	}
-	s.size.Store(rec.at)
-	rec.loader.env.events.PartialBatch(PartialBatchEvent{
-		File: s.file.Path(), Position: rec.at, Cut: cut, Offset: rec.expect, Reason: bad,
-		LostBatches: lost.batches, LostBytes: lost.bytes, LostOffsets: lost.offsets,
-	})
 	return nil
 }

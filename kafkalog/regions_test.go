@@ -130,8 +130,8 @@ func TestReadersBesideTruncationsOnlySeeWholeBatches(t *testing.T) {
 
 // wholeBatches returns what is wrong with some bytes as a run of batches.
 func wholeBatches(data []byte) error {
-	var r ReadResult
-	return r.split(data, &region{reader: segmentReader{segment: &segment{}}})
+	part := region{reader: segmentReader{segment: &segment{}}}
+	return part.eachVerified(data, func(batch.Batch) error { return nil })
 }
 
 func TestForeignSnapshotsProveNothing(t *testing.T) {

@@ -143,6 +143,8 @@ func (l *Log) withEmptyIndexes(old *segment) *segment {
 	s.file, s.txns, s.older = old.file, old.txns, old
 	s.size.Store(old.size.Load())
 	s.openedAt = old.size.Load()
+	s.limit.Store(old.limit.Load())
+	s.anchor = old.anchor
 	name := func(suffix string) string { return logfile.Path(l.dir, s.base, suffix+logfile.TempSuffix) }
 	s.index = index.NewOffset(l.env.files.CreateLater(name(logfile.IndexSuffix)), s.base, math.MaxInt)
 	s.times = index.NewTime(l.env.files.CreateLater(name(logfile.TimeIndexSuffix)), s.base, math.MaxInt)

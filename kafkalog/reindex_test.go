@@ -49,6 +49,7 @@ func TestADamagedIndexOfASealedSegmentIsRebuiltInTheBackground(t *testing.T) {
 
 func TestAnIndexThatProvesALostEndIsNotRebuilt(t *testing.T) {
 	b, rebuilt := logToReindex(t)
+	forgetSynced(t, b.fs)
 	name := RecordFile(testDir, 0)
 	records := logtest.StoredFile(t, b.fs, name)
 	require.NoError(t, logfile.WriteSynced(b.fs, name, records[:len(data{records: 2, size: 40}.build(t))]))

@@ -3,8 +3,10 @@ package kafkalog
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"path"
+	"slices"
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/quarantine"
@@ -93,21 +95,30 @@ type Repair struct {
 	names      []string // of the files in the directory
 	recordsEnd int64    // End without the markers that are written behind it
 	remake     []string // index files to remove, so that they are rebuilt
+	manifest   manifest
+	wrongTxns  map[int64]string // by base offset, why a segment's transaction index does not fit the records
 }
 
-// PlanRepair reads all of a log and says what is wrong with it and what [Repair.Apply] would do. The log must not be open.
+// PlanRepair reads all of a log and says what is wrong with it and what [Repair.Apply] would do. If the log is open, it fails with
+// [ErrLocked].
 //
 // Interrupted operations are completed first, as by [Open]. Nothing else is written; to write nothing at all, pass a
 // file system that keeps changes in memory. Errors are of class [ErrStorage].
 func PlanRepair(fsys vfs.FS, dir string, o RepairOptions) (*Repair, error) {
 	r := &Repair{Dir: dir, Steps: []RepairStep{}, fs: fsys, options: o}
-	r.env = NewEnv(EnvOptions{FS: fsys, Now: o.Now})
+	r.env = r.newEnv()
 	defer r.env.Close() // nothing stays open in it
+	for _, lock := range []string{path.Join(dir, logLockFile), path.Join(dir, "..", dataDirLockFile)} {
+		if err := testLock(fsys, lock); err != nil {
+			return nil, lockError(dir, err)
+		}
+	}
 	names, err := r.loader().clean()
 	if err != nil {
 		return nil, err
 	}
 	r.names = names
+	r.readManifest(names)
 	if err := r.findSegments(names); err != nil {
 		return nil, err
 	}
@@ -130,6 +141,11 @@ func PlanRepair(fsys vfs.FS, dir string, o RepairOptions) (*Repair, error) {
 	return r, r.findSidecars(names)
 }
 
+// newEnv returns an environment that logs nothing, since the plan says what is wrong.
+func (r *Repair) newEnv() *Env {
+	return NewEnv(EnvOptions{FS: r.fs, Now: r.options.Now, Events: Events{SetAside: func(SetAsideEvent) {}}})
+}
+
 // loader is one that only tidies up.
 func (r *Repair) loader() *loader {
 	return &loader{log: &Log{env: r.env, dir: r.Dir}, env: r.env, dir: r.Dir, config: &Config{}}
@@ -137,6 +153,8 @@ func (r *Repair) loader() *loader {
 
 // findSegments finds the files of records. One whose name says nothing is set aside: its records have no offsets.
 func (r *Repair) findSegments(names []string) error {
+	missing := r.manifest.missingSegments(names)
+	bases := slices.Clone(missing)
 	for _, name := range names {
 		if !logfile.IsLogName(name) {
 			continue
@@ -146,7 +164,14 @@ func (r *Repair) findSegments(names []string) error {
 			r.add(RepairStep{Action: SetAside, File: name, Reason: "the name is not that of a segment"})
 			continue
 		}
-		s := &repairSegment{repair: r, name: name, base: base, limit: never}
+		bases = append(bases, base)
+	}
+	slices.Sort(bases)
+	for _, base := range bases {
+		s := &repairSegment{
+			repair: r, name: logfile.Name(base, logfile.LogSuffix), base: base, limit: never,
+			synced: r.manifest.segments[base], isMissing: slices.Contains(missing, base),
+		}
 		if n := len(r.segments); n > 0 {
 			r.segments[n-1].limit = base
 			s.before = r.segments[n-1]
@@ -194,8 +219,20 @@ func (r *Repair) Apply() (kept []string, err error) {
 	if !r.Changes() {
 		return nil, nil
 	}
-	r.env = NewEnv(EnvOptions{FS: r.fs, Now: r.options.Now})
+	r.env = r.newEnv()
 	defer func() { err = errors.Join(err, r.env.Close()) }()
+	if err := r.env.locks.lock(r.Dir); err != nil {
+		return nil, err
+	}
+	kept, err = r.change()
+	if err := errors.Join(err, r.env.locks.unlock(r.Dir)); err != nil {
+		return kept, err
+	}
+	return kept, r.finish()
+}
+
+// change sets aside what the log loses, and mends its files.
+func (r *Repair) change() (kept []string, err error) {
 	if kept, err = r.keep(); err != nil {
 		return nil, &IOError{Op: "keep aside what is in", Path: r.Dir, Err: err}
 	}
@@ -214,7 +251,8 @@ func (r *Repair) Apply() (kept []string, err error) {
 			return kept, err
 		}
 	}
-	return kept, r.finish()
+	// The manifest goes last: until the files are mended, it may be all that shows a loss.
+	return kept, r.loader().removeForGood([]string{manifestFile})
 }
 
 // startIsDamaged reports whether the log's own file of its start is among what is wrong.
@@ -255,7 +293,7 @@ func (r *Repair) keepOne(set *quarantine.Set, step RepairStep) error {
 		return nil
 	case step.Action == CutTail, step.Action == LeaveOut, step.Action == PutRight:
 		return set.Part(step.File, step.Position, step.Bytes, lost, step.Reason)
-	case step.stays():
+	case step.stays() || !hasName(r.names, step.File):
 		return r.copyIfThere(set, step)
 	}
 	return set.Move(step.File, lost, step.Reason)
@@ -264,7 +302,7 @@ func (r *Repair) keepOne(set *quarantine.Set, step RepairStep) error {
 // stays reports whether a file must be in its place until the new one takes it: without the one a log would start where it
 // started at first, without the others transactions would not be known to be aborted.
 func (step RepairStep) stays() bool {
-	return step.Action == MakeAgain && (step.File == logfile.LogStartFileName || isTxnIndexName(step.File)) || isRemade(step)
+	return step.Action == MakeAgain && (step.File == logfile.LogStartFileName || step.File == manifestFile || isTxnIndexName(step.File)) || isRemade(step)
 }
 
 // isRemade reports whether a step is about an index that is taken away once it is kept.
@@ -284,7 +322,7 @@ func (r *Repair) copyIfThere(set *quarantine.Set, step RepairStep) error {
 func (r *Repair) finish() error {
 	config := DefaultConfig()
 	config.SegmentMs = math.MaxInt64 // a marker begins no segment
-	l, err := Open(r.env, r.Dir, Options{RecoveryPoint: r.recordsEnd, Config: config})
+	l, err := openRebuilding(r.env, r.Dir, Options{RecoveryPoint: r.recordsEnd, Config: config}, slices.Collect(maps.Keys(r.wrongTxns)))
 	if err != nil {
 		return err
 	}

@@ -225,6 +225,7 @@ func TestU08_F04_DamageIsTakenOutAndWhatFollowsStaysAtItsOffsets(t *testing.T) {
 	}} {
 		t.Run(c.name, func(t *testing.T) {
 			fsys := copyDir(t, src.fs)
+			forgetSynced(t, fsys)
 			c.spoil(t, fsys)
 			before := files(t, fsys, testDir)
 			plan := planned(t, overlay.New(fsys), c.o)

@@ -17,7 +17,7 @@ func (r *Repair) cutUnproven(names []string) []string {
 	if r.options.Proven <= 0 {
 		return names
 	}
-	proven := max(r.options.Proven, r.boundary(names))
+	proven := max(r.options.Proven, r.boundary(names), r.manifest.end())
 	for i, s := range r.segments {
 		if at, found := s.firstHole(proven); found {
 			return r.cutBehind(i, at, names)
@@ -86,7 +86,7 @@ func (r *Repair) cutBehind(n int, at hole, names []string) []string {
 		r.add(RepairStep{Action: FillEnd, File: s.name, Position: s.size, First: at.first, Next: s.fillTo, Reason: at.reason})
 	}
 	s.batches = slices.DeleteFunc(s.batches, func(b repairBatch) bool { return b.position >= at.position })
-	s.txns = slices.DeleteFunc(s.txns, func(t repairTxn) bool { return t.header.BaseOffset >= at.first })
+	s.txns = slices.DeleteFunc(s.txns, func(t txnBatch) bool { return t.header.BaseOffset >= at.first })
 	s.end, s.epoch, s.limit = at.first, at.epoch, never
 	return names
 }

@@ -132,6 +132,7 @@ func TestARepairThatKnowsNothingOfTheStopKeepsWhatFollowsADamage(t *testing.T) {
 	first := all[last]
 	require.Less(t, first.batch.NextOffset(), src.end, "more follow in the segment")
 	wipe(t, src.fs, first)
+	forgetSynced(t, src.fs)
 	for _, o := range []RepairOptions{{}, {Proven: last + 1}, {Proven: src.end}} {
 		plan := planned(t, src.fs, o)
 		require.Len(t, plan.Steps, 1)

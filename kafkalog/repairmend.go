@@ -21,6 +21,11 @@ import (
 
 // mend brings the segment to what was planned. It is durable on return.
 func (s *repairSegment) mend() error {
+	if s.isMissing {
+		if err := logfile.Replace(s.repair.fs, path.Join(s.repair.Dir, s.name), nil); err != nil {
+			return err
+		}
+	}
 	if len(s.regions) == 0 && s.fillTo == 0 {
 		return nil
 	}

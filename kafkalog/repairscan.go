@@ -19,10 +19,14 @@ type repairSegment struct {
 	before *repairSegment // nil: it is the first one
 	limit  int64          // offsets of this segment lie below it; never: it is the last one
 
+	synced    syncedSegment // what the manifest says of it
+	isMissing bool          // the manifest lists it, and there is no file
+	filled    []offsetRange // that earlier repairs gave up
+
 	size    int64
 	regions []repairRegion
 	batches []repairBatch // the whole ones
-	txns    []repairTxn   // those of transactions
+	txns    []txnBatch    // those of transactions
 	end     int64         // the offset after the last whole batch, base without any
 	epoch   int32         // the leader epoch of that, or of the one before the segment; -1 without any
 	fillTo  int64         // where the segment has to end, if that is above the last whole batch
@@ -62,29 +66,33 @@ type repairBatch struct {
 
 // scan reads the file.
 func (s *repairSegment) scan() error {
+	s.end, s.epoch = s.base, -1
+	if s.before != nil {
+		s.epoch = s.before.epoch
+	}
+	if s.isMissing {
+		return nil
+	}
 	name := path.Join(s.repair.Dir, s.name)
 	f, size, err := openForReading(s.repair.fs, name)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	s.size, s.end = size, s.base
+	s.size = size
 	sc := &repairScanner{segment: s, name: name, file: f, size: size}
-	if s.epoch = -1; s.before != nil {
-		s.epoch = s.before.epoch
-	}
 	largest := int64(-1)
 	for at := int64(0); at < size; {
-		h, moved, err := sc.misplaced(at, s.end)
+		h, right, moved, err := sc.misplaced(at, s.end)
 		if err != nil {
 			return err
 		}
 		if moved {
 			s.regions = append(s.regions, repairRegion{
-				from: at, to: at + int64(h.Size()), first: s.end, next: s.end, epoch: s.epoch, records: int64(h.Count), misplaced: true,
-				reason: fmt.Sprintf("the base offset is %d, and its place is that of %d", h.BaseOffset, s.end),
+				from: at, to: at + int64(h.Size()), first: right, next: right, epoch: s.epoch, records: int64(h.Count), misplaced: true,
+				reason: fmt.Sprintf("the base offset is %d, and its place is that of %d", h.BaseOffset, right),
 			})
-			h.BaseOffset = s.end
+			h.BaseOffset = right
 			if err := sc.noteTransaction(at, h); err != nil {
 				return err
 			}
@@ -94,6 +102,9 @@ func (s *repairSegment) scan() error {
 			continue
 		}
 		h, reason, err := sc.whole(at, s.end)
+		if err == nil && reason == "" && h.BaseOffset > s.end {
+			reason, err = sc.overlapsFollower(at, &h, s.end)
+		}
 		if err != nil {
 			return err
 		}
@@ -128,6 +139,9 @@ func (s *repairSegment) scan() error {
 		}
 		if err := sc.noteTransaction(at, h); err != nil {
 			return err
+		}
+		if isFiller(&h) {
+			s.filled = append(s.filled, offsetRange{h.BaseOffset, h.NextOffset()})
 		}
 		s.epoch = max(s.epoch, h.LeaderEpoch)
 		largest = max(largest, h.MaxTimestamp)
@@ -195,25 +209,45 @@ func (sc *repairScanner) framed(at int64) (batch.Header, error, error) {
 }
 
 // misplaced reports whether at a position there is a batch with a right checksum, which its base offset is not under, and a wrong
-// base offset: the next batch, or segment, follows on it as if it had the given one.
-func (sc *repairScanner) misplaced(at, right int64) (batch.Header, bool, error) {
+// base offset, and returns the right one. That is what the manifest says, or else least if what follows fits that.
+func (sc *repairScanner) misplaced(at, least int64) (h batch.Header, right int64, moved bool, err error) {
 	h, bad, err := sc.framed(at)
-	if err != nil || bad != nil || h.Magic != batch.Magic || h.BaseOffset == right {
-		return h, false, err
+	if err != nil || bad != nil || h.Magic != batch.Magic {
+		return h, 0, false, err
 	}
-	end, next := at+int64(h.Size()), right+int64(h.LastOffsetDelta)+1
-	if end == sc.size {
-		if next != sc.segment.limit {
-			return h, false, nil
-		}
-	} else {
+	s, end, offsets := sc.segment, at+int64(h.Size()), int64(h.LastOffsetDelta)+1
+	right = least
+	switch next := least + offsets; {
+	case end == s.synced.bytes && s.synced.next >= next:
+		right, moved = s.synced.next-offsets, true
+	case h.BaseOffset == least:
+	case end == sc.size:
+		moved = next == s.limit || (s.limit == never && next == max(s.repair.options.Flushed, s.repair.options.Proven))
+	default:
 		follower, reason, err := sc.whole(end, next)
-		if err != nil || reason != "" || follower.BaseOffset != next {
-			return h, false, err
+		if err != nil {
+			return h, 0, false, err
 		}
+		moved = reason == "" && follower.BaseOffset == next
+	}
+	if !moved || h.BaseOffset == right {
+		return h, 0, false, nil
 	}
 	b, err := sc.bytes(at, h.Size())
-	return h, err == nil && verify(b) == nil, err
+	return h, right, err == nil && verify(b) == nil, err
+}
+
+// overlapsFollower says why a batch after a gap cannot stay: the next one is whole, and leaves it room only at lower offsets.
+func (sc *repairScanner) overlapsFollower(at int64, h *batch.Header, least int64) (reason string, err error) {
+	end := at + int64(h.Size())
+	if end == sc.size {
+		return "", nil
+	}
+	follower, wrong, err := sc.whole(end, least+int64(h.LastOffsetDelta)+1)
+	if err != nil || wrong != "" || follower.BaseOffset > h.LastOffset() {
+		return "", err
+	}
+	return fmt.Sprintf("the last offset is %d, the next batch begins at %d", h.LastOffset(), follower.BaseOffset), nil
 }
 
 // whole returns the header of the batch at a position, or why that is not one which belongs there: offsets from least on,
@@ -367,12 +401,9 @@ func (s *repairSegment) settle(last bool) {
 			Reason: "the file ends before what is known to have been on disk",
 		})
 	}
-	if !last && len(s.regions) == 0 && s.lostEnd() {
+	if lost := s.whyEndIsLost(); !last && lost != "" && s.fillTo == 0 && s.end < s.limit {
 		s.fillTo = min(s.limit, s.base+math.MaxInt32)
-		r.add(RepairStep{
-			Action: FillEnd, File: s.name, Position: s.size, First: s.end, Next: s.fillTo,
-			Reason: "the file ends before a batch that its index names",
-		})
+		r.add(RepairStep{Action: FillEnd, File: s.name, Position: s.size, First: s.end, Next: s.fillTo, Reason: lost})
 	} else if !last && len(s.regions) == 0 && s.end < s.limit {
 		s.settleGap()
 	}
@@ -391,6 +422,19 @@ func (s *repairSegment) settleGap() {
 		Action: FillEnd, File: s.name, Position: s.size, First: s.end, Next: s.fillTo,
 		Reason: fmt.Sprintf("the next segment, %s, is missing", missing),
 	})
+}
+
+// whyEndIsLost returns what shows that the file had more batches, or "".
+func (s *repairSegment) whyEndIsLost() string {
+	switch {
+	case s.isMissing:
+		return "the file is missing"
+	case len(s.regions) == 0 && s.end < s.limit && s.limit != never && s.lostEnd():
+		return "the file ends before a batch that its index names"
+	case s.size < s.synced.bytes:
+		return "the file ends before what is known to have been on disk"
+	}
+	return ""
 }
 
 // lostEnd reports whether an index names a batch between the last one and the next segment, see lostend.go.

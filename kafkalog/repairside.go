@@ -15,9 +15,33 @@ import (
 	"github.com/tidemark-io/tidemark/vfs"
 )
 
+// readManifest finds out what the log has synced.
+func (r *Repair) readManifest(names []string) {
+	var err error
+	r.manifest, err = readManifest(r.fs, r.Dir, names)
+	r.options.Flushed = max(r.options.Flushed, r.manifest.end())
+	if _, corrupt := errors.AsType[*CorruptionError](err); corrupt {
+		r.add(RepairStep{Action: MakeAgain, File: manifestFile, Reason: err.Error()})
+	} else if err != nil {
+		r.Unrepairable = append(r.Unrepairable, err)
+	}
+}
+
+// findOutdatedManifest finds a manifest for which Open would refuse a log that has no other fault, as after an interrupted repair.
+func (r *Repair) findOutdatedManifest() {
+	for _, s := range r.segments {
+		if len(r.Steps) == 0 && (s.isMissing || s.size < s.synced.bytes) {
+			r.add(RepairStep{Action: MakeAgain, File: manifestFile, Reason: s.name + " is missing, or shorter than it was"})
+		}
+	}
+}
+
 // findStart reads the log's own file of its start. Without it, deleted records of the first segment are readable again.
 func (r *Repair) findStart(names []string) error {
 	start, found, err := readLogStart(r.fs, r.Dir)
+	if err == nil && !found && r.manifest.hasStart {
+		err = missingFile(path.Join(r.Dir, logfile.LogStartFileName))
+	}
 	switch {
 	case err == nil && found:
 		r.Start = start
@@ -61,7 +85,10 @@ func (r *Repair) findSidecars(names []string) error {
 		case numbered && name == logfile.Name(base, logfile.SnapshotSuffix):
 			_, err = r.readSnapshot(name, base)
 		case name == logfile.EpochFileName:
-			_, err = ReadEpochFile(r.fs, full)
+			var epochs []EpochEntry
+			if epochs, err = ReadEpochFile(r.fs, full); err == nil {
+				err = r.manifest.checkEpochs(full, epochs)
+			}
 		default:
 			continue
 		}
@@ -73,6 +100,14 @@ func (r *Repair) findSidecars(names []string) error {
 			r.add(RepairStep{Action: MakeAgain, File: name, Reason: err.Error()})
 		}
 	}
+	for _, s := range r.segments {
+		name := logfile.Name(s.base, logfile.TxnIndexSuffix)
+		isPlanned := slices.ContainsFunc(r.Steps, func(step RepairStep) bool { return step.File == name })
+		if reason := r.wrongTxns[s.base]; reason != "" && !isPlanned {
+			r.add(RepairStep{Action: MakeAgain, File: name, Reason: reason})
+		}
+	}
+	r.findOutdatedManifest()
 	return nil
 }
 
@@ -111,6 +146,8 @@ func (s *repairSegment) checkOffsets(name string) error {
 		switch {
 		case e.Offset <= last.Offset || e.Position <= last.Position:
 			return fmt.Errorf("the entry for offset %d does not rise above the one before it", e.Offset)
+		case e.Offset >= s.limit:
+			return fmt.Errorf("it has offset %d, which is behind the segment", e.Offset)
 		case at == len(s.batches) || s.batches[at].position != e.Position:
 			return fmt.Errorf("offset %d is said to be at position %d, where no batch begins", e.Offset, e.Position)
 		case s.batches[at].base > e.Offset:

@@ -56,28 +56,56 @@ type RepairTransaction struct {
 	Reason string
 }
 
-// repairTxn is a batch of a transaction: records, or the marker of its end.
-type repairTxn struct {
-	header  batch.Header
-	control batch.ControlRecord
-	marker  bool
-}
-
 // noteTransaction remembers a whole batch if it is of a transaction.
 func (s *repairSegment) noteTransaction(b batch.Batch, h batch.Header) {
-	if h.Magic != batch.Magic || !h.HasProducer() || !h.IsTransactional() && !h.IsControl() {
-		return
+	if t, ok := asTxnBatch(b, &h); ok {
+		s.txns = append(s.txns, t)
 	}
-	t := repairTxn{header: h}
-	if h.IsControl() {
-		control, found, err := b.Control()
-		if err != nil || !found || !control.EndsTransaction() {
-			return
-		}
-		t.control, t.marker = control, true
-	}
-	s.txns = append(s.txns, t)
 }
+
+// auditAborts finds the transaction indexes that do not fit the records. The repair neither relies on those nor keeps them.
+func (r *Repair) auditAborts(names []string) {
+	r.wrongTxns = map[int64]string{}
+	audit := newAbortAudit(r.Start, func(base int64, reason string) { r.wrongTxns[base] = cmp.Or(r.wrongTxns[base], reason) })
+	for _, s := range r.segments {
+		entries, readable := r.abortedIn(s, names)
+		if !readable { // found with the other files
+			audit.start = max(audit.start, s.end)
+		} else if !r.hasSyncedAborts(s) {
+			audit.wrong(s.base, "it is not what was synced")
+		}
+		audit.beginSegment(s.base, entries)
+		lost := slices.Clone(s.filled)
+		for _, hole := range s.holes(true) {
+			lost = append(lost, offsetRange{hole.first, hole.next})
+		}
+		if s.limit == never { // after a crash its index may know of markers that the records have lost
+			lost = append(lost, offsetRange{s.end, never})
+		}
+		slices.SortFunc(lost, func(a, b offsetRange) int { return cmp.Compare(a.first, b.first) })
+		txns := s.txns
+		for _, l := range lost {
+			for ; len(txns) > 0 && txns[0].header.BaseOffset < l.first; txns = txns[1:] {
+				audit.take(&txns[0])
+			}
+			audit.lose(l.first, l.next)
+		}
+		for i := range txns {
+			audit.take(&txns[i])
+		}
+		audit.pass(never)
+	}
+}
+
+// hasSyncedAborts reports whether the transaction index of a segment begins with the entries that the manifest knows.
+func (r *Repair) hasSyncedAborts(s *repairSegment) bool {
+	file := r.env.files.Open(logfile.Path(r.Dir, s.base, logfile.TxnIndexSuffix), vfs.ReadOnly)
+	aborts, crc, err := index.OpenTxn(file, s.base).Checksum(s.synced.aborts)
+	return err == nil && aborts == s.synced.aborts && crc == s.synced.abortsCRC
+}
+
+// offsetRange is the offsets from first up to next.
+type offsetRange struct{ first, next int64 }
 
 // repairHole is a stretch of offsets that are lost, and the markers that are written into it.
 type repairHole struct {
@@ -136,6 +164,7 @@ type txnSurvey struct {
 // settleTransactions finds the markers that can be restored, and the transactions that are open afterwards. It follows
 // the log as the next opening will.
 func (r *Repair) settleTransactions(names []string) {
+	r.auditAborts(names)
 	v := &txnSurvey{repair: r, state: producer.NewState()}
 	v.readSnapshots(names)
 	for i, s := range r.segments {
@@ -144,6 +173,9 @@ func (r *Repair) settleTransactions(names []string) {
 			v.begin(s.base, names)
 		}
 		aborted, known := r.abortedIn(s, names)
+		if r.wrongTxns[s.base] != "" {
+			aborted, known = nil, false
+		}
 		v.segment(s, aborted, known)
 	}
 	v.advance(r.End)
@@ -255,7 +287,7 @@ func (v *txnSurvey) segment(s *repairSegment, aborted []AbortedTxn, known bool) 
 
 // take takes in a batch that is whole, given the transactions that the index of its segment says were aborted, by the offsets of
 // their markers.
-func (v *txnSurvey) take(s *repairSegment, t repairTxn, aborted map[int64]AbortedTxn) {
+func (v *txnSurvey) take(s *repairSegment, t txnBatch, aborted map[int64]AbortedTxn) {
 	v.advance(t.header.BaseOffset)
 	if !t.marker {
 		_, _ = v.state.Append(&t.header) // a batch that contradicts the state changes nothing, as when the log is opened

@@ -187,6 +187,9 @@ const syncEach = 8
 
 // dropOneByOne is dropFirst that makes what was dropped before durable, each time.
 func (l *Log) dropOneByOne(n int, reason string) error {
+	if err := l.unlist(l.view.Load().segments[:n]...); err != nil {
+		return err
+	}
 	for range n {
 		if err := l.syncNames(); err != nil {
 			return err

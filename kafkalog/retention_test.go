@@ -122,7 +122,7 @@ func TestRetiredFilesWaitAndAreReportedUntilTheyAreGone(t *testing.T) {
 	require.NoError(t, l.Tick(b.now(), l.LogEnd()))
 	deleted := func() (n int) {
 		for _, name := range fileNames(t, b.fs) {
-			if strings.HasSuffix(name, logfile.DeletedSuffix) {
+			if strings.HasSuffix(name, logfile.DeletedSuffix) && name != manifestFile {
 				n++
 			}
 		}

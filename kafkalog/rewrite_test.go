@@ -69,6 +69,7 @@ func TestRecoveryWritesAgainOnlyWhatMayNotBeFlushed(t *testing.T) {
 	require.NoError(t, l.Sync())
 	fill(t, l, 4)
 	require.NoError(t, source.env.Close())
+	forgetSynced(t, source.fs)
 	size := len(allOf(t, source.fs, logPath(0))) / 7
 	stamp := time.UnixMilli(epochMs - 60_000)
 	require.NoError(t, source.fs.Chtimes(logPath(0), stamp))

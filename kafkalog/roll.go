@@ -55,6 +55,7 @@ func (l *Log) rollLocked(base int64) error {
 		}
 		return err
 	}
+	l.listEpochs()
 	// What could not be flushed holds a snapshot in memory, so it does not become more and more.
 	if _, err := l.retrySealed(); err != nil {
 		return err
@@ -75,7 +76,7 @@ func (l *Log) rollLocked(base int64) error {
 	l.mu.tail.seal()
 	l.publish(append(v.segments[:len(v.segments):len(v.segments)], next), v.start, v.established)
 	l.names.changed.Add(1)
-	l.env.roll.submit(&l.rollJobs, rollJob{bytes: bytes, run: l.sealedFlush(old, base)})
+	l.env.roll.submit(&l.rollJobs, rollJob{bytes: bytes, run: l.sealedFlush(old, next)})
 	l.env.events.Rolled(RolledEvent{Dir: l.dir, Sealed: old.base, Base: base})
 	return nil
 }
@@ -119,8 +120,9 @@ func (l *Log) publish(segments []*segment, start int64, established bool) {
 // sealedFlush captures the producers as they are at the end of the sealed segment, and returns the job that makes the
 // segment durable and then, and only then, writes them as its boundary snapshot: the snapshot's existence proves that
 // everything below it is on disk. The job fails only if that is final.
-func (l *Log) sealedFlush(sealed *segment, base int64) func() error {
-	s := &sealedSegment{segment: sealed, base: base, snapshot: l.captureSnapshot(base)}
+func (l *Log) sealedFlush(sealed, next *segment) func() error {
+	base := next.base
+	s := &sealedSegment{segment: sealed, next: next, base: base, snapshot: l.captureSnapshot(base)}
 	l.mu.lastFlush = max(l.mu.lastFlush, l.env.nowMs())
 	return func() error {
 		began := l.env.now()
@@ -167,9 +169,9 @@ func (l *Log) settleStart() error {
 	}
 	var err error
 	if v := l.view.Load(); v.established {
-		err = writeLogStart(l.env.fs, l.dir, v.start)
+		err = l.writeStart(v.start)
 	} else {
-		err = removeLogStart(l.env.fs, l.dir)
+		err = l.removeStart()
 	}
 	l.mu.lowerOwed = err != nil
 	return err

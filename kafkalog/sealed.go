@@ -14,8 +14,9 @@ import (
 // sealedSegment is a segment that a roll left behind and that is not known to be durable.
 type sealedSegment struct {
 	segment  *segment
-	base     int64  // of the segment after it
-	snapshot []byte // the boundary snapshot at base, nil if there is none to write
+	next     *segment // the one after it
+	base     int64    // of that
+	snapshot []byte   // the boundary snapshot at base, nil if there is none to write
 }
 
 // sealedSegments is what the background flush of a log has to do and could not, because of a failure that may pass: no
@@ -88,6 +89,7 @@ func (l *Log) flushWaiting() (err error) {
 			return err
 		}
 		l.advanceFlushed(s.base)
+		_, _ = l.listSynced([]*segment{s.segment}, s.next) // the snapshot proves most of it, and the next roll or Close tries again
 		w.waiting = w.waiting[1:]
 		if s.snapshot == nil {
 			continue

@@ -2,6 +2,7 @@ package kafkalog
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"math"
 	"sync"
@@ -32,6 +33,15 @@ type segment struct {
 	synced               atomic.Int64 // bytes that a sync covered since this process opened or created the segment, see syncedSize
 	indexTold, timesTold atomic.Bool  // that the index cannot be used
 
+	// A batch's checksum leaves out its base offset, so readers compare that with what is known from elsewhere.
+	limit     atomic.Int64             // its offsets lie below this one
+	anchor    anchor                   // never changes once readers see the segment
+	inherited int64                    // bytes whose batches this process neither wrote nor recovered; likewise
+	walked    atomic.Pointer[byteSpan] // of those, what a read has walked
+
+	recordsEnd int64 // the offset after the last batch, 0 if that is not known
+	unlisted   bool  // it must not be in the manifest, whose lock guards this
+
 	rebuildTried atomic.Bool // see reindex.go
 
 	gone    atomic.Bool // its files are retired, so nothing in it has to become durable
@@ -55,6 +65,20 @@ type segment struct {
 
 	older *segment // what stood for these files before the last cut in place
 }
+
+// anchor says that the batch which ends at a position ends before the offset next. It says nothing if next is 0.
+type anchor struct{ position, next int64 }
+
+// check compares a batch that ends at a position with the anchor.
+func (a anchor) check(h *batch.Header, end int64) error {
+	if end != a.position || a.next == 0 || h.NextOffset() == a.next {
+		return nil
+	}
+	return fmt.Errorf("last offset is %d, and was %d when the batch was synced", h.LastOffset(), a.next-1)
+}
+
+// byteSpan is the positions from one up to another.
+type byteSpan struct{ from, to int64 }
 
 // unknownStamp is the first timestamp of a segment that nobody looked up.
 const unknownStamp = math.MinInt64
@@ -182,6 +206,7 @@ func (e *Env) unmake(dir string, files []*filecache.Handle) error {
 func (e *Env) newSegment(base int64, c *Config) *segment {
 	s := &segment{env: e, base: base, firstStamp: unknownStamp, created: e.nowMs()}
 	s.cutAt.Store(math.MaxInt64)
+	s.limit.Store(math.MaxInt64)
 	if spread := min(c.SegmentJitterMs, c.SegmentMs); spread > 0 {
 		s.jitter = e.jitter(spread)
 	}
@@ -259,11 +284,19 @@ func (r *segmentReader) claimedMax() (index.TimeEntry, bool, error) {
 		return last, false, err
 	}
 	defer walk.close()
-	h, _, found, err := walk.seek(last.Offset)
-	if err != nil {
+	h, at, found, err := walk.seek(last.Offset)
+	if err != nil || !found {
 		return last, false, err
 	}
-	return last, found && h.LastOffset() == last.Offset && h.MaxTimestamp == last.Timestamp, nil
+	if h.LastOffset() == last.Offset && h.MaxTimestamp == last.Timestamp {
+		return last, true, nil
+	}
+	// Retention deletes by this timestamp, so a header overrules the index only with a right checksum.
+	_, err = r.readVerified(nil, &h, at)
+	if _, isDamaged := errors.AsType[*ChecksumError](err); isDamaged {
+		return last, true, nil
+	}
+	return last, false, err
 }
 
 // age returns what time retention and look-ups compare: the largest record timestamp, or the file's modification time

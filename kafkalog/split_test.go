@@ -65,6 +65,7 @@ func newOverflowing(t require.TestingT, sealed bool) *overflowing {
 	}
 	require.NoError(t, l.Sync())
 	require.NoError(t, b.env.Close())
+	forgetSynced(t, o.fs)
 	o.join(t)
 	return o
 }

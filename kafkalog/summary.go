@@ -107,12 +107,13 @@ func (ld *loader) takeSummary() (bool, error) {
 	if agrees, err := ld.agreesWith(s); err != nil || !agrees {
 		return false, err
 	}
-	if err := ld.completeIndexes(ld.segments[:last]); err != nil {
+	active.anchor = anchor{position: s.size, next: s.end}
+	if err := ld.completeIndexes(len(ld.segments)); err != nil {
 		return false, err
 	}
 	active.max.set(s.maxTimestamp, s.maxOffset)
 	active.firstStamp = s.firstStamp
-	ld.end, ld.flushed = s.end, s.end
+	ld.end, ld.flushed, active.recordsEnd = s.end, s.end, s.end
 	ld.stopped, ld.summary = true, s
 	return true, nil
 }

@@ -389,6 +389,7 @@ func TestASummaryOfOtherFilesIsNotBelieved(t *testing.T) {
 			live(t, l)
 			s := summarised(t, l)
 			require.NoError(t, b.env.Close())
+			forgetSynced(t, fsys)
 			change(t, fsys)
 
 			// What an Open makes of it that has no summary.
@@ -413,6 +414,7 @@ func TestASummaryIsNotBelievedBesideAnOlderSegmentOfAnotherLength(t *testing.T) 
 	l := b.open(Options{Config: smallSegments()})
 	fill(t, l, 14)
 	s := summarised(t, l)
+	forgetSynced(t, disk)
 	edit(t, writable{disk}, logPath(0), func(b []byte) []byte { return b[:len(b)/2] })
 	read.Store(0)
 	b.open(Options{Config: smallSegments(), Clean: true, Summary: s})

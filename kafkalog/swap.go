@@ -28,6 +28,7 @@ func (ld *loader) clean() ([]string, error) {
 	for _, name := range names {
 		switch {
 		case ld.noteRetiredTxns(names, name):
+		case name == manifestFile && !ld.options.Foreign:
 		case (name == completeFromFile || name == epochsCheckedFile) && ld.options.Replicated:
 		case strings.HasSuffix(name, logfile.DeletedSuffix), strings.HasSuffix(name, logfile.TempSuffix):
 			err = ld.remove(name)
@@ -142,6 +143,11 @@ func (ld *loader) finishSwap(names, swaps []string) error {
 			return err
 		}
 		from, to = min(from, base), max(to, end)
+	}
+	if len(records) > 0 {
+		// No checksum covers the offsets that gave the end. Inputs leave the manifest before a swap, so a listed segment is none.
+		listed, _ := readManifest(ld.env.fs, ld.dir, names) // the caller reports a failure when it reads the file itself
+		to = min(to, listed.firstAbove(from))
 	}
 	var replaced []string
 	for _, name := range names {

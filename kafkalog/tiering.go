@@ -199,7 +199,7 @@ func (l *Log) adoptTier(start int64, state TierState) error {
 			return err
 		}
 	}
-	if err := errors.Join(l.epochs.write(), writeLogStart(l.env.fs, l.dir, start)); err != nil {
+	if err := errors.Join(l.epochs.write(), l.writeStart(start)); err != nil {
 		return err
 	}
 	if len(state.Snapshot) > 0 {

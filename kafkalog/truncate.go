@@ -2,6 +2,7 @@ package kafkalog
 
 import (
 	"errors"
+	"math"
 	"slices"
 
 	"github.com/tidemark-io/tidemark/internal/format/kafka/filecache"
@@ -54,6 +55,9 @@ func (l *Log) TruncateTo(offset int64) error {
 // writes.
 func (l *Log) beforeCut(offset int64) error {
 	if err := errors.Join(l.stopCompaction(), l.mu.tail.queue.Drain()); err != nil {
+		return err
+	}
+	if err := l.unlistFrom(offset); err != nil {
 		return err
 	}
 	v := l.view.Load()
@@ -147,6 +151,7 @@ func (l *Log) dropActive() error {
 
 // reactivate lets the indexes of a sealed segment take entries again.
 func (s *segment) reactivate() error {
+	s.limit.Store(math.MaxInt64)
 	err := s.index.Activate()
 	if unusableIndex(err) {
 		err = s.index.Reset()
@@ -171,6 +176,13 @@ func (l *Log) cutActive(offset int64) error {
 	next.file, next.index, next.times, next.txns = old.file, old.index, old.times, old.txns
 	next.size.Store(cut)
 	next.openedAt = min(old.openedAt, cut)
+	next.inherited = min(old.inherited, cut)
+	if old.anchor.position <= cut {
+		next.anchor = old.anchor
+	}
+	if kept > old.base {
+		next.recordsEnd = kept
+	}
 	next.directEnd.Store(min(old.directEnd.Load(), cut))
 	next.dirty = true
 	if cut > 0 {
@@ -252,7 +264,7 @@ func (l *Log) persistLoweredStart(offset int64, established bool) error {
 	if !established {
 		return nil
 	}
-	err := writeLogStart(l.env.fs, l.dir, offset)
+	err := l.writeStart(offset)
 	l.mu.lowerOwed = err != nil
 	return err
 }
@@ -285,6 +297,9 @@ func (l *Log) ResetTo(offset int64) error {
 func (l *Log) resetLocked(offset int64) error {
 	v := l.view.Load()
 	// Newest first, and each for good: a crash in between leaves a log that is shorter, never one with a hole that nobody made.
+	if err := l.unlist(v.segments...); err != nil {
+		return err
+	}
 	var retired []*filecache.Handle
 	for i := len(v.segments) - 1; i >= 0; i-- {
 		files, err := l.retireFiles(v.segments[i])
@@ -313,7 +328,7 @@ func (l *Log) resetLocked(offset int64) error {
 	l.producers.state.Reset(offset)
 	l.producers.Unlock()
 	l.mu.rebuildOwed, l.mu.lowerOwed = false, false
-	if err := removeLogStart(l.env.fs, l.dir); err != nil {
+	if err := l.removeStart(); err != nil {
 		l.fail(err) // the next Open would believe the file
 		return err
 	}

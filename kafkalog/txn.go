@@ -220,7 +220,7 @@ func (s *segment) replay(state *producer.State, from, end int64) error {
 		if err != nil || !found || h.BaseOffset >= end {
 			return err
 		}
-		if h.LastOffset() < from || h.Magic != batch.Magic {
+		if h.LastOffset() < from {
 			continue
 		}
 		if err := r.replayBatch(state, &h, at); err != nil {
@@ -230,19 +230,22 @@ func (s *segment) replay(state *producer.State, from, end int64) error {
 }
 
 // replayBatch takes in one batch. What the log holds is not refused any more: a batch that contradicts the state, or a
-// control record that does not decode, changes nothing.
-func (r *segmentReader) replayBatch(state *producer.State, h *batch.Header, at int64) error {
+// control record that does not decode, changes nothing. But a batch that may end a transaction must have a right checksum.
+func (r *segmentReader) replayBatch(state *producer.State, h *batch.Header, at int64) (err error) {
+	var b batch.Batch
+	switch {
+	case h.IsControl() || (h.Size() == markerBytes && len(state.Ongoing) > 0):
+		b, err = r.readVerified(nil, h, at)
+	case h.HasProducer():
+		b = make(batch.Batch, batch.HeaderSize) // all that replay looks at in a data batch
+		err = r.readAt(b, at)
+	}
+	if err != nil {
+		return err
+	}
 	if !h.HasProducer() {
 		state.SetEnd(h.NextOffset())
 		return nil
-	}
-	size := batch.HeaderSize // all that replay looks at in a data batch
-	if h.IsControl() {
-		size = h.Size()
-	}
-	b := make(batch.Batch, size)
-	if err := r.readAt(b, at); err != nil {
-		return err
 	}
 	if _, _, err := state.Replay(b); err != nil {
 		state.SetEnd(h.NextOffset())

@@ -2,63 +2,167 @@ package kafkalog
 
 import (
 	"errors"
+	"fmt"
+	"io/fs"
+	"math"
 	"slices"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/internal/format/kafka/index"
 	"github.com/tidemark-io/tidemark/internal/format/kafka/logerr"
 	"github.com/tidemark-io/tidemark/internal/format/kafka/logfile"
-	"github.com/tidemark-io/tidemark/internal/format/kafka/producer"
+	"github.com/tidemark-io/tidemark/vfs"
 )
 
-// repairTransactions makes the transaction indexes that cannot be right again from the records. names are the files in
-// the directory. A missing index is not found out: a segment without aborted transactions has none.
-//
-// The records are read from the oldest snapshot on, or from the first one, so this is slow; but readers of committed
-// records have no other way to know what was aborted.
-func (ld *loader) repairTransactions(names []string) error {
-	broken := make(map[*segment]bool)
-	last := 0
-	for i, s := range ld.segments {
-		if slices.Contains(ld.retiredTxns, s.base) {
-			broken[s], last = true, i
+// repairTransactions rebuilds the transaction indexes of the first n segments that are missing or wrong. Call it before their other
+// indexes are rebuilt, whose absence may be the only sign of a missing one.
+func (ld *loader) repairTransactions(n int) error {
+	var open openTxns
+	followed := 0 // how many segments open has taken in
+	for i, s := range ld.segments[:n] {
+		suspect, damage := ld.suspectsTransactions(s)
+		if damage != nil && !logerr.Damaged(damage) {
+			return damage
+		}
+		if !suspect {
 			continue
 		}
-		if !slices.Contains(names, logfile.Name(s.base, logfile.TxnIndexSuffix)) {
-			continue
-		}
-		err := s.txns.Verify()
-		if err == nil {
-			continue
-		}
-		if !logerr.Damaged(err) {
-			return err
-		}
-		if err := ld.env.setAside(ld.dir, logfile.Name(s.base, logfile.TxnIndexSuffix), err); err != nil {
-			return err
-		}
-		broken[s] = true
-		last = i
-	}
-	if len(broken) == 0 {
-		return nil
-	}
-	state, err := ld.oldestProducers()
-	if err != nil {
-		return err
-	}
-	for _, s := range ld.segments[:last+1] {
-		aborted, err := s.abortedSince(state)
+		from, atSnapshot, err := ld.openTxnsNear(followed, i)
 		if err != nil {
 			return err
 		}
-		if !broken[s] {
-			continue
+		if atSnapshot != nil {
+			open = atSnapshot
 		}
-		if err := s.remakeTransactions(aborted); err != nil {
+		var aborted []AbortedTxn
+		for _, before := range ld.segments[from : i+1] {
+			if aborted, err = before.followTransactions(open); err != nil {
+				return err
+			}
+		}
+		followed = i + 1
+		if err := ld.replaceTransactions(s, aborted, damage); err != nil {
 			return err
 		}
 	}
-	return ld.forgetRetiredTxns()
+	return nil
+}
+
+// suspectsTransactions reports whether the transaction index of a segment must be made from its records, and what is wrong with the
+// file if that is known. A segment without aborts has no such file. So where the manifest does not list the segment, the file counts
+// as missing only if another index is, which is Kafka's rule.
+func (ld *loader) suspectsTransactions(s *segment) (suspect bool, damage error) {
+	if err := s.txns.Verify(); err != nil {
+		return true, err
+	}
+	if slices.Contains(ld.retiredTxns, s.base) || slices.Contains(ld.wrongTxns, s.base) {
+		return true, nil
+	}
+	known := ld.log.synced.segments[s.base]
+	isWhole := known.bytes == s.size.Load()
+	most := known.aborts
+	if isWhole {
+		most = math.MaxInt
+	}
+	aborts, crc, err := s.txns.Checksum(most)
+	if err != nil {
+		return true, err
+	}
+	if aborts != known.aborts || crc != known.abortsCRC {
+		return true, &CorruptionError{Path: s.txns.File.Path(), Reason: "it is not what was synced"}
+	}
+	exists, err := s.txns.Exists()
+	return s.needsIndex && !exists && !isWhole, err
+}
+
+// openTxnsNear finds the last segment in [least, most] whose base has a snapshot, and returns it with the transactions that were
+// open there. Without one it returns least, and nil unless that is the first segment.
+func (ld *loader) openTxnsNear(least, most int) (int, openTxns, error) {
+	for i := most; i >= least; i-- {
+		base := ld.segments[i].base
+		if !ld.log.snapshots.Has(base) {
+			continue
+		}
+		entries, err := ld.log.snapshots.Read(base)
+		if logerr.Damaged(err) {
+			continue
+		}
+		open := openTxns{}
+		for _, e := range entries {
+			if e.TxnFirstOffset >= 0 {
+				open[e.ProducerID] = e.TxnFirstOffset
+			}
+		}
+		return i, open, err
+	}
+	if least == 0 {
+		return 0, openTxns{}, nil
+	}
+	return least, nil, nil
+}
+
+// followTransactions lets open take in the segment, and returns the transactions that it aborts. Any damage is an error, since it may
+// hide a marker.
+func (s *segment) followTransactions(open openTxns) (aborted []AbortedTxn, err error) {
+	r, err := s.reader()
+	if err != nil {
+		return nil, err
+	}
+	defer r.close()
+	walk := r.walk(0)
+	defer walk.close()
+	var b batch.Batch
+	for {
+		at := walk.position
+		h, found, err := walk.next()
+		if err != nil {
+			return nil, fmt.Errorf("rebuilding the index of aborted transactions: %w", err)
+		}
+		if !found {
+			return aborted, nil
+		}
+		if b, err = r.readVerified(b, &h, at); err != nil {
+			return nil, fmt.Errorf("rebuilding the index of aborted transactions: %w", err)
+		}
+		t, ok := asTxnBatch(b, &h)
+		if !ok {
+			continue
+		}
+		if entry, ended := open.follow(&t); ended && t.control.Type == batch.Abort {
+			aborted = append(aborted, entry)
+		}
+	}
+}
+
+// replaceTransactions gives a segment another transaction index, durably and in one step. damage is what was wrong with the old one,
+// which is then set aside; it may be nil.
+func (ld *loader) replaceTransactions(s *segment, aborted []AbortedTxn, damage error) error {
+	name := s.txns.File.Path()
+	_, err := ld.env.fs.Stat(name)
+	wasMissing := errors.Is(err, fs.ErrNotExist)
+	if wasMissing && len(aborted) == 0 {
+		return nil
+	}
+	if !wasMissing && damage != nil {
+		if err := ld.env.setAside(ld.dir, logfile.Name(s.base, logfile.TxnIndexSuffix), damage); err != nil {
+			return err
+		}
+	}
+	data := make([]byte, len(aborted)*index.TxnEntrySize)
+	for i, t := range aborted {
+		index.PutAbortedTxn(data[i*index.TxnEntrySize:], t)
+	}
+	if err := s.txns.File.Close(); err != nil {
+		return err
+	}
+	s.txns = index.OpenTxn(ld.env.files.Open(name, vfs.ReadWrite), s.base)
+	if err := logfile.Replace(ld.env.fs, name, data); err != nil {
+		return err
+	}
+	if wasMissing {
+		ld.env.events.IndexRebuilt(IndexRebuiltEvent{Dir: ld.dir, Base: s.base})
+	}
+	return nil
 }
 
 // noteRetiredTxns reports whether the name is that of the transaction index of a segment that was retired, whose records have
@@ -88,65 +192,4 @@ func (ld *loader) forgetRetiredTxns() error {
 		}
 	}
 	return nil
-}
-
-// oldestProducers returns the producers at the base of the first segment, as far as anyone knows.
-func (ld *loader) oldestProducers() (*producer.State, error) {
-	state := producer.NewState()
-	base := ld.segments[0].base
-	if !ld.log.snapshots.Has(base) {
-		return state, nil
-	}
-	entries, err := ld.log.snapshots.Read(base)
-	if err != nil {
-		if logerr.Damaged(err) {
-			return state, nil
-		}
-		return nil, err
-	}
-	state.Load(entries, 0, never)
-	return state, nil
-}
-
-// abortedSince lets the state take in the segment and returns the transactions that it aborts. Damage that readers will
-// meet ends the walk.
-func (s *segment) abortedSince(state *producer.State) (aborted []AbortedTxn, err error) {
-	r, err := s.reader()
-	if err != nil {
-		return nil, err
-	}
-	defer r.close()
-	walk := r.walk(0)
-	defer walk.close()
-	for {
-		at := walk.position
-		h, found, err := walk.next()
-		if err != nil || !found {
-			return aborted, ignoreUnusable(err)
-		}
-		if h.Magic != batch.Magic || !h.HasProducer() {
-			continue
-		}
-		b := make(batch.Batch, h.Size())
-		if err := r.readAt(b, at); err != nil {
-			return nil, err
-		}
-		done, closed, err := state.Replay(b)
-		if err == nil && closed && done.Aborted {
-			aborted = append(aborted, done.AbortedTxn)
-		}
-	}
-}
-
-// remakeTransactions replaces the transaction index. It is durable on return.
-func (s *segment) remakeTransactions(aborted []AbortedTxn) error {
-	if err := s.txns.Reset(); err != nil {
-		return err
-	}
-	for _, t := range aborted {
-		if err := s.txns.Append(t); err != nil {
-			return errors.Join(err, s.txns.Reset())
-		}
-	}
-	return s.txns.Sync()
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"slices"
 
 	"github.com/tidemark-io/tidemark/batch"
 	"github.com/tidemark-io/tidemark/internal/base/poison"
@@ -70,6 +71,23 @@ func (r *segmentReader) readAt(p []byte, position int64) error {
 	return r.failed(position+int64(n), err)
 }
 
+// readVerified reads the batch with a header at a position, into buf if that is large enough, and verifies its checksum.
+func (r *segmentReader) readVerified(buf []byte, h *batch.Header, position int64) (batch.Batch, error) {
+	b := batch.Batch(slices.Grow(buf[:0], h.Size())[:h.Size()])
+	if err := r.readAt(b, position); err != nil {
+		return nil, err
+	}
+	return b, r.verifyAt(b, position)
+}
+
+// verifyAt verifies the checksum of the batch at a position.
+func (r *segmentReader) verifyAt(b batch.Batch, position int64) error {
+	if crc, bad := errors.AsType[*batch.CRCError](verify(b)); bad {
+		return &ChecksumError{Path: r.segment.file.Path(), Position: position, Want: crc.Stored, Got: crc.Computed}
+	}
+	return nil
+}
+
 func (r *segmentReader) failed(position int64, err error) error {
 	return &ReadError{Path: r.segment.file.Path(), Position: position, Err: err}
 }
@@ -113,8 +131,8 @@ func (w *walker) next() (batch.Header, bool, error) {
 		return batch.Header{}, false, err
 	}
 	h, err := decodeHeader(head, w.reader.size-w.position)
-	if err == nil && h.BaseOffset < w.least {
-		err = fmt.Errorf("base offset is %d, want %d or more", h.BaseOffset, w.least)
+	if err == nil {
+		err = w.checkOffsets(&h)
 	}
 	if err != nil {
 		if w.reader.cut(w.reader.size) {
@@ -125,6 +143,39 @@ func (w *walker) next() (batch.Header, bool, error) {
 	w.position += int64(h.Size())
 	w.least = h.NextOffset()
 	return h, true, nil
+}
+
+// checkOffsets compares the offsets of the batch at the position with what stands around it, since no checksum covers them. A batch
+// whose base offset was raised has a gap before it, and overlaps the next batch or segment.
+func (w *walker) checkOffsets(h *batch.Header) error {
+	s, end := w.reader.segment, w.position+int64(h.Size())
+	if h.BaseOffset < w.least {
+		return fmt.Errorf("base offset is %d, want %d or more", h.BaseOffset, w.least)
+	}
+	if limit := s.limit.Load(); h.LastOffset() >= limit {
+		return fmt.Errorf("last offset is %d, the next segment begins at %d", h.LastOffset(), limit)
+	}
+	if h.BaseOffset > w.least && end < w.reader.size {
+		position := w.position
+		w.position = end
+		head, err := w.peek()
+		w.position = position
+		if err == nil { // otherwise the next step reports it
+			return errors.Join(s.anchor.check(h, end), checkFollower(h.LastOffset(), w.least, head))
+		}
+	}
+	return s.anchor.check(h, end)
+}
+
+// checkFollower fails if the bytes after a batch begin another one that overlaps it, but not the offsets below least.
+func checkFollower(last, least int64, following []byte) error {
+	if len(following) < batch.HeaderSize || following[16] != batch.Magic {
+		return nil
+	}
+	if next := batch.Batch(following).BaseOffset(); next > least && next <= last {
+		return fmt.Errorf("last offset is %d, the next batch begins at %d", last, next)
+	}
+	return nil
 }
 
 // seek moves to the first batch whose last offset is at or above the offset, and behind it.
@@ -155,8 +206,22 @@ func (r *segmentReader) walkFrom(offset int64) (walker, error) {
 	}
 	if !walk.beginsAtOrBelow(offset) {
 		walk.position = 0
+	} else if walk.skipsIndexed(offset) {
+		walk.close()
+		return r.walkFrom(offset - 1)
 	}
 	return walk, nil
+}
+
+// skipsIndexed reports whether the index puts the offset into the batch at the position, which ends below it. Its base offset may
+// have been lowered, which only the batch before it can show.
+func (w *walker) skipsIndexed(offset int64) bool {
+	head, err := w.peek()
+	if err != nil || len(head) < batch.HeaderSize || batch.Batch(head).LastOffset() >= offset {
+		return false
+	}
+	entry, err := w.reader.segment.index.Lookup(offset)
+	return err == nil && entry.Offset == offset
 }
 
 // headers calls visit with the header of each batch from the one that holds or follows the offset, until it returns false.

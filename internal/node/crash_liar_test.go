@@ -238,6 +238,9 @@ func TestTheLedgerNoticesWhateverADiskMayDoToRecordsAndOffsets(t *testing.T) {
 			l.Delete(0, 5, func() (int64, error) { return 5, deleteBelow(t, client(t, m), "loaded", 5) })
 			require.Empty(t, broken(t, m, l), "before")
 			m.Stop()
+			for _, name := range under(tree(t, m.FS, "data"), "tidemark.synced.deleted") { // or the server would notice first
+				require.NoError(t, m.FS.Remove(name))
+			}
 			row.tamper(t, m)
 			m.Start()
 			require.Equal(t, row.want, broken(t, m, l))

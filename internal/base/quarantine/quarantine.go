@@ -208,6 +208,9 @@ func (s *Set) Commit() error {
 		return err
 	}
 	if err := vfs.WriteFileAtomic(p.fs, p.Path(p.prefix+s.stamp+manifestSuffix), append(data, '\n')); err != nil {
+		if vfs.IsNoSpace(err) { // or every further attempt would leave another copy on the full disk
+			err = errors.Join(err, s.Discard())
+		}
 		return err
 	}
 	for _, f := range s.moves {
@@ -270,13 +273,14 @@ func (p Place) Sets() ([]Manifest, error) {
 }
 
 // Prune removes the oldest sets that starts made, until at most that many sets and bytes are left; the newest stays,
-// whatever its size. Sets of a repair, and ones that cannot be understood, stay.
+// whatever its size. Sets of a repair, sets with records of a log, and ones that cannot be understood, stay.
 func (p Place) Prune(sets int, bytes int64) error {
 	all, err := p.Sets()
 	if err != nil {
 		return err
 	}
-	starts := slices.DeleteFunc(all, func(m Manifest) bool { return m.By != ByStart })
+	hasRecords := func(f File) bool { return f.Offsets != nil }
+	starts := slices.DeleteFunc(all, func(m Manifest) bool { return m.By != ByStart || slices.ContainsFunc(m.Files, hasRecords) })
 	for i, m := range slices.Backward(starts) {
 		sets--
 		for _, f := range m.Files {

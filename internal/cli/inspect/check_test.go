@@ -3,6 +3,7 @@ package inspect
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -64,18 +65,60 @@ const (
 	secondIsLost  = "a segment is missing: " + secondSegment + "; offsets 2 to 3 are lost unless it is restored from a copy"
 )
 
-func TestAMissingSegmentIsAProblemUntilItIsRepaired(t *testing.T) {
-	dir := writeLog(t)
-	require.NoError(t, os.Remove(filepath.Join(dir, secondSegment)))
-	require.Equal(t, []string{secondIsLost}, CheckLog(vfs.OS(), dir, 8).Problems)
-	steps := repair(t, dir)
-	require.Len(t, steps, 1)
-	require.Equal(t, []int64{2, 4}, []int64{steps[0].First, steps[0].Next})
-	require.EqualValues(t, 6, CheckLog(vfs.OS(), dir, 8).Records)
+// withoutManifest makes a log one of an earlier release, which does not list its segments.
+func withoutManifest(t *testing.T, dir string) string {
+	require.NoError(t, os.Remove(filepath.Join(dir, "tidemark.synced.deleted")))
+	return dir
 }
 
-func TestAStartReportsAMissingSegmentAndTakesItBackLater(t *testing.T) {
-	dir := writeLog(t)
+func TestAMissingSegmentIsAProblemUntilItIsRepaired(t *testing.T) {
+	for dir, problem := range map[string]string{
+		writeLog(t):                     secondSegment + " is corrupt at position 0: the file was synced, and is missing",
+		withoutManifest(t, writeLog(t)): secondIsLost,
+	} {
+		require.NoError(t, os.Remove(filepath.Join(dir, secondSegment)))
+		problems := CheckLog(vfs.OS(), dir, 8).Problems
+		require.Len(t, problems, 1)
+		require.Contains(t, problems[0], problem)
+		steps := repair(t, dir)
+		require.Len(t, steps, 1)
+		require.Equal(t, []int64{2, 4}, []int64{steps[0].First, steps[0].Next})
+		require.EqualValues(t, 6, CheckLog(vfs.OS(), dir, 8).Records)
+	}
+}
+
+func TestACheckFindsAMissingTransactionIndexInAnySegment(t *testing.T) {
+	for _, base := range []int64{0, 2} {
+		for _, isListed := range []bool{true, false} {
+			dir := t.TempDir()
+			withLog(t, dir, func(l *kafkalog.Log) {
+				for producer := range int64(2) {
+					_, err := l.Roll()
+					require.NoError(t, err)
+					builder := batch.NewBuilder(batch.BuilderOptions{HasProducer: true, ProducerID: producer, Transactional: true})
+					builder.Add(1, nil, nil)
+					records, err := builder.Build()
+					require.NoError(t, err)
+					for _, b := range []batch.Batch{records, batch.EndMarker(batch.EndMarkerOptions{ProducerID: producer})} {
+						_, err = l.Append(b, kafkalog.AppendOptions{})
+						require.NoError(t, err)
+					}
+				}
+			})
+			require.True(t, CheckLog(vfs.OS(), dir, 4).ok())
+			if !isListed {
+				withoutManifest(t, dir)
+			}
+			index := logfile.Path(dir, base, logfile.TxnIndexSuffix)
+			require.NoError(t, os.Remove(index))
+			result := CheckLog(vfs.OS(), dir, 4)
+			require.Contains(t, strings.Join(append(result.Repairs, result.Problems...), "\n"), index)
+		}
+	}
+}
+
+func TestAStartReportsAMissingSegmentOfAnEarlierReleaseAndTakesItBackLater(t *testing.T) {
+	dir := withoutManifest(t, writeLog(t))
 	segment, elsewhere := filepath.Join(dir, secondSegment), filepath.Join(t.TempDir(), "copy")
 	require.NoError(t, os.Rename(segment, elsewhere))
 	quarantined := withLog(t, dir, func(l *kafkalog.Log) { require.EqualValues(t, 8, l.LogEnd()) })
@@ -96,7 +139,7 @@ func TestIndexesThatACrashCanLeaveAreNotTakenForALoss(t *testing.T) {
 		"within a segment":      func(dir string) error { return os.WriteFile(logfile.Path(dir, 3, logfile.IndexSuffix), nil, 0o600) },
 		"after the log end":     func(dir string) error { return os.WriteFile(logfile.Path(dir, 8, logfile.IndexSuffix), nil, 0o600) },
 	} {
-		dir := writeLog(t)
+		dir := withoutManifest(t, writeLog(t))
 		require.NoError(t, crash(dir))
 		require.Empty(t, CheckLog(vfs.OS(), dir, 8).Problems, name)
 		require.Empty(t, repair(t, dir), name)

@@ -26,6 +26,7 @@ func TestF04_F36_AFlippedBitBelowTheHighWatermarkCutsNothing(t *testing.T) {
 			require.Equal(t, int64(4), seen)
 			left := d.mem
 			require.NoError(t, d.stop())
+			require.NoError(t, left.Remove("data/orders-0/tidemark.synced.deleted")) // a crash would have left none
 			const name = "data/orders-0/00000000000000000000.log"
 			records, err := vfs.ReadFile(left, name)
 			require.NoError(t, err)

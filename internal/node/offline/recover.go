@@ -406,7 +406,8 @@ func (d *dataDir) afterReplay() (vfs.FS, error) {
 // readLog opens a log as a start would. If it does not open, its last leader epoch is still read.
 func (d *dataDir) readLog(logs vfs.FS, topic string, p *RecoveredPartition) error {
 	dir := d.PartitionPath(topic, p.Index)
-	env := kafkalog.NewEnv(kafkalog.EnvOptions{FS: overlay.New(logs)})
+	quiet := kafkalog.Events{SetAside: func(kafkalog.SetAsideEvent) {}} // nothing is really changed
+	env := kafkalog.NewEnv(kafkalog.EnvOptions{FS: overlay.New(logs), Events: quiet})
 	l, err := kafkalog.Open(env, dir, kafkalog.Options{RecoveryPoint: d.proven(logdir.Partition{Topic: topic, Index: p.Index})})
 	if err != nil {
 		if epochs, _ := kafkalog.ReadEpochFile(logs, dir+"/leader-epoch-checkpoint"); len(epochs) > 0 {

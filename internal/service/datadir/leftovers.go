@@ -17,6 +17,7 @@ const firstSegment = "00000000000000000000.log"
 // besideRecords are the suffixes of files that a log keeps beside its records, and can do without.
 var besideRecords = []string{
 	".index", ".timeindex", ".txnindex", ".snapshot", vfs.TempSuffix, "leader-epoch-checkpoint", "partition.metadata",
+	"tidemark.synced.deleted", "tidemark.lock",
 }
 
 // holdsNothing reports whether a directory belongs to a log that never held a record: it has no file but those of a new

@@ -126,7 +126,12 @@ func logCut(log *slog.Logger, e kafkalog.PartialBatchEvent) {
 	if e.LostBatches > 0 {
 		log.Error("recovery cut a log at a bad batch, and whole batches after it are gone", "file", e.File,
 			"position", e.Position, "cut_bytes", e.Cut, "log_end", e.Offset, "reason", e.Reason,
-			"lost_batches", e.LostBatches, "lost_bytes", e.LostBytes, "lost_offsets", e.LostOffsets)
+			"lost_batches", e.LostBatches, "lost_bytes", e.LostBytes, "lost_offsets", e.LostOffsets, "kept", e.Kept)
+		return
+	}
+	if len(e.Kept) > 0 {
+		log.Error("recovery cut a damaged batch from the end of a log", "file", e.File, "position", e.Position, "cut_bytes", e.Cut,
+			"log_end", e.Offset, "reason", e.Reason, "kept", e.Kept)
 		return
 	}
 	log.Warn("recovery cut the torn end of a log", "file", e.File, "position", e.Position, "cut_bytes", e.Cut,

@@ -13,6 +13,7 @@ import (
 // Options describe one pass. Times are ms since the Unix epoch.
 type Options struct {
 	From, To  int64 // the dirty offsets, [From, To)
+	LogStart  int64 // Aborted may lack transactions whose records lie below it
 	Now       int64
 	Horizon   int64 // the delete horizon for tombstones and markers that have none
 	MapBytes  int64
@@ -22,6 +23,9 @@ type Options struct {
 	// KeepDeletions keeps the tombstones and markers whose delete horizon has passed.
 	KeepDeletions bool
 }
+
+// ErrWrongAborts says that a marker contradicts [Options].Aborted, so the pass would remove the wrong records.
+var ErrWrongAborts = errors.New("the index of aborted transactions contradicts the marker")
 
 // Pass is the state of one compaction. It is for one goroutine.
 type Pass struct {
@@ -39,6 +43,7 @@ type Pass struct {
 	aborted   map[int64][]index.AbortedTxn
 	producers map[int64]producer.ProducerSnapshotEntry
 	hasData   map[int64]bool // producers whose current transaction has a batch in the input
+	isAborted map[int64]bool // of those, whether Options.Aborted covers the first such batch that can be read
 
 	kept    []bool // by index in the current batch
 	builder batch.Builder
@@ -55,7 +60,8 @@ type pendingKey struct {
 func NewPass(o Options) *Pass {
 	p := &Pass{
 		End: o.To, o: o, keys: newOffsetMap(o.MapBytes), aborted: map[int64][]index.AbortedTxn{},
-		producers: map[int64]producer.ProducerSnapshotEntry{}, hasData: map[int64]bool{}, pending: make([]pendingKey, 0, 256),
+		producers: map[int64]producer.ProducerSnapshotEntry{}, hasData: map[int64]bool{}, isAborted: map[int64]bool{},
+		pending: make([]pendingKey, 0, 256),
 	}
 	p.deletes = make(bitmap, min(o.To-o.From, p.keys.span())/64/64+1)
 	for _, t := range o.Aborted {
@@ -169,6 +175,11 @@ func (p *Pass) filterControl(b batch.Batch, h *batch.Header) (Filtered, error) {
 		return Filtered{Batch: b}, nil
 	case p.hasData[h.ProducerID]:
 		delete(p.hasData, h.ProducerID)
+		isAborted, isKnown := p.isAborted[h.ProducerID]
+		delete(p.isAborted, h.ProducerID)
+		if isKnown && isAborted != (control.Type == batch.Abort) {
+			return Filtered{}, ErrWrongAborts
+		}
 		return Filtered{Batch: b, Aborted: p.abortOf(h)}, nil
 	case p.expired(h):
 		p.ExpiredBelow = max(p.ExpiredBelow, h.NextOffset())
@@ -182,6 +193,9 @@ func (p *Pass) filterControl(b batch.Batch, h *batch.Header) (Filtered, error) {
 func (p *Pass) filterData(b batch.Batch, h *batch.Header) (Filtered, error) {
 	if h.IsTransactional() {
 		p.hasData[h.ProducerID] = true
+		if _, isKnown := p.isAborted[h.ProducerID]; !isKnown && h.Count > 0 && h.LastOffset() >= p.o.LogStart {
+			p.isAborted[h.ProducerID] = p.abortOf(h) != nil
+		}
 	}
 	if p.abortOf(h) != nil {
 		return Filtered{}, nil

@@ -3,6 +3,7 @@ package index
 import (
 	"encoding/binary"
 	"errors"
+	"hash/crc32"
 	"io"
 	"io/fs"
 	"sort"
@@ -207,6 +208,23 @@ func (x *Txn) Verify() error {
 		last = t.LastOffset
 		return nil
 	})
+}
+
+// Checksum returns the CRC-32C of the first entries, at most most of them, and their number.
+func (x *Txn) Checksum(most int) (entries int, crc uint32, err error) {
+	var entry [TxnEntrySize]byte
+	err = x.Each(func(i int, t AbortedTxn) error {
+		if i == most {
+			return errStop
+		}
+		PutAbortedTxn(entry[:], t)
+		entries, crc = i+1, crc32.Update(crc, crc32.MakeTable(crc32.Castagnoli), entry[:])
+		return nil
+	})
+	if err == errStop {
+		err = nil
+	}
+	return entries, crc, err
 }
 
 // Each calls f with every entry.

@@ -32,6 +32,13 @@ func (s *Set) keepsAside(events kafkalog.Events) kafkalog.Events {
 		s.data.NoteQuarantined(file)
 		told(e)
 	}
+	toldCut := events.PartialBatch
+	events.PartialBatch = func(e kafkalog.PartialBatchEvent) {
+		if len(e.Kept) > 0 {
+			s.data.NoteQuarantined(e.File + " (its end is cut off)")
+		}
+		toldCut(e)
+	}
 	return events
 }
 

@@ -57,7 +57,7 @@ func (s *Set) openEngine() {
 	s.topics = observe.NewTopics(s.env.Reg, s.observed)
 	s.logEnv = kafkalog.NewEnv(kafkalog.EnvOptions{
 		FS: s.data.FS, Now: s.env.Now, Events: s.env.Traces.KafkaLogs(s.keepsAside(observe.KafkaLogs(s.env.Reg, s.env.Log, s.topics))),
-		MaxOpenFiles: c.MaxOpenFiles, Volume: s.data.Path,
+		MaxOpenFiles: c.MaxOpenFiles, Volume: s.data.Path, DataDir: s.data.Path,
 		// A fixed pause would be a fixed rate, and could keep a follower from ever catching up.
 		PaceColdRead: func(took time.Duration) { backoff.Yield(s.AppendsWaiting(), took) },
 	})

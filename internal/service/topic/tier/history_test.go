@@ -20,6 +20,7 @@ func TestAnEpochFileWithALateStartHidesNoObject(t *testing.T) {
 		require.EqualValues(t, 3, h.offset(partition.EarliestLocal))
 		restartWith := func(epochs string) {
 			h.stop()
+			require.NoError(t, vfs.RemoveAll(h.fs, "t-0/tidemark.synced.deleted")) // as an earlier release does
 			require.NoError(t, vfs.WriteFileAtomic(h.fs, "t-0/leader-epoch-checkpoint", []byte(epochs)))
 			h.start()
 		}

@@ -62,6 +62,7 @@ func (h *history) delayEpochStart(disk *memfs.FS) bool {
 		text = fmt.Appendf(text, "%d %d\n", e.Epoch, e.Start)
 	}
 	_ = disk.Remove(path.Join(h.dir(), "tidemark.epochs-checked.tmp")) // it is not synced, so it may be missing
+	_ = disk.Remove(path.Join(h.dir(), "tidemark.synced.deleted"))     // as the earlier release does; a small log has none
 	return vfs.WriteFileAtomic(disk, h.epochFile(), text) == nil
 }
 
