@@ -49,8 +49,8 @@ func CheckLog(fsys vfs.FS, dir string, proven int64) CheckResult {
 		PartialBatch: func(e kafkalog.PartialBatchEvent) {
 			text := fmt.Sprintf("cut %s from %s at position %d, the log then ends at offset %d: %v", render.Size(e.Cut), e.File, e.Position,
 				e.Offset, e.Reason)
+			result.loses = result.loses || len(e.Kept) > 0
 			if e.LostBatches > 0 {
-				result.loses = true
 				text += fmt.Sprintf("; intact batches that would be cut too: %s; run 'tidemark log repair' before the server starts to keep them",
 					render.Count(e.LostBatches))
 			}
@@ -90,7 +90,8 @@ func CheckLog(fsys vfs.FS, dir string, proven int64) CheckResult {
 		result.Problems = append(result.Problems, err.Error())
 	}
 	result.Repairs = append(result.Repairs, wrong...)
-	l, err := kafkalog.Open(env, dir, kafkalog.Options{RecoveryPoint: proven})
+	// A server takes a gap above its checkpoint for a loss. Without a checkpoint, the gap may be the work of Kafka's compaction.
+	l, err := kafkalog.Open(env, dir, kafkalog.Options{RecoveryPoint: proven, Contiguous: proven > 0})
 	if err == nil {
 		result.Start, result.End, result.Bytes = l.LogStart(), l.LogEnd(), l.Size()
 		findings, counts := l.CheckCounted()
@@ -100,6 +101,7 @@ func CheckLog(fsys vfs.FS, dir string, proven int64) CheckResult {
 		}
 		result.transactions(l.ActiveProducers(), lost)
 		result.checkProducerFiles(fsys, recovered, reported)
+		result.checkAborts(fsys, recovered, proven)
 		err = l.Close()
 	}
 	if err = errors.Join(err, env.Close()); err != nil {
