@@ -17,6 +17,7 @@ func (l *Log) Fence() {
 	l.mu.Unlock()
 	l.env.roll.end(&l.rollJobs)
 	l.forgetSealed() // and waits for upkeep that is at it
+	l.progress.wake()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	_ = l.unlockDir() // nothing was written through the lock
@@ -54,6 +55,7 @@ func (l *Log) letGoLocked() error {
 		}
 	}
 	l.closed.Store(true)
+	l.progress.wake()
 	l.env.forget(l)
 	v := l.view.Load()
 	l.mu.tail.letGo()

@@ -6,20 +6,20 @@
 // An [Env] holds what the logs of a process share. [Open] opens or creates one log in a directory of its own.
 // This example appends a record and reads it back; must stands for the handling of an error:
 //
+//	ctx := context.Background()
 //	env := kafkalog.NewEnv(kafkalog.EnvOptions{FS: memfs.New()}) // without FS, the real file system
 //	defer env.Close()
 //	orders := must(kafkalog.Open(env, "orders-0", kafkalog.Options{}))
+//	defer orders.Close()
 //
-//	builder := batch.NewBuilder(batch.BuilderOptions{})
-//	builder.Add(time.Now().UnixMilli(), []byte("order-1"), []byte("two chairs"))
-//	appended := must(orders.Append(must(builder.Build()), kafkalog.AppendOptions{}))
-//	must(orders.SyncTo()) // durable from here on
+//	order := kafkalog.Record{Key: []byte("order-1"), Value: []byte("two chairs")}
+//	appended := must(orders.AppendRecords(ctx, kafkalog.AppendOptions{}, order)) // durable from here on
 //
-//	records := must(orders.Read(appended.BaseOffset, 1<<20)).Batches[0].Records(batch.Limits{})
-//	defer records.Close()
-//	for records.Next() {
-//		fmt.Printf("%s\n", records.Record().Value)
+//	for record, err := range orders.ReadRecords(ctx, appended.BaseOffset, kafkalog.End, kafkalog.ReadOptions{}) {
+//		fmt.Printf("%s\n", must(record, err).Value)
 //	}
+//
+// [Log.WaitPast] waits for further records. These three calls are all that most programs need. The others work on batches.
 //
 // [Log.Append] takes one batch of package batch, assigns the next offset and writes it. [Log.Read] and [Log.ReadRaw]
 // return batches from an offset onwards; [Log.ReadRegions] describes the same bytes as file ranges that can be sent
@@ -32,13 +32,13 @@
 // # What is promised
 //
 //   - An append is all or nothing: if it fails, the log, its indexes and its producer state are unchanged.
-//   - After a crash, [Open] keeps every batch of the unflushed tail up to the first that is torn or corrupt, and nothing
-//     after it; with [Options].Contiguous also nothing after one that is missing. Flushed data is never shortened:
-//     damage there is a [*CorruptionError] or [*ChecksumError] with the file and the position. What counts as flushed
-//     is given by [Options].RecoveryPoint and the snapshots at segment bases. Above that, a bad batch followed by good
-//     ones may be the result of a power cut that wrote them out of order, so the good ones are cut as well and no copy
-//     is kept: Events.PartialBatch reports how many whole batches, bytes and offsets were lost. Pass the highest offset
-//     known to be flushed, to keep that range short.
+//   - One [Log] at a time has a directory: [Open] locks it against this process and all others.
+//   - Flushed data is never shortened: damage there is a [*CorruptionError] or [*ChecksumError] with the file and the
+//     position. A log knows what it had flushed at its last Close and its last roll; [Options].RecoveryPoint can say more.
+//   - Above that, Open keeps every batch up to the first that is torn or corrupt, and nothing after it; with
+//     [Options].Contiguous also nothing after one that is missing. A bad batch followed by good ones may be the result of
+//     a power cut that wrote them out of order, so the good ones are cut as well. They are kept in the directory
+//     `quarantine`, and reported to Events.PartialBatch, or else to the standard logger.
 //   - A batch with a valid checksum is kept even if this package cannot decode it.
 //   - A failed fsync, a write of records that the device failed, or an append that could not be rolled back, is final.
 //     The log refuses appends from then on and must be reopened; reads continue. The next Open rewrites what it keeps
@@ -59,7 +59,7 @@
 //
 // An append reads the caller's batch until it returns and retains no reference. Owned appends ([Log.Append],
 // [Log.AppendAt]) write offset, leader epoch and append time into the caller's bytes; verbatim ones change nothing.
-// Bytes that a read returns belong to the caller.
+// Bytes that a read returns belong to the caller, except that [Log.ReadRecords] reuses its buffer.
 //
 // Sources: Apache Kafka's documented log format, and the rules in docs/design.md.
 package kafkalog

@@ -62,6 +62,9 @@ type Env struct {
 	copies  sync.Pool     // of *copyBuffer
 	locks   dirLocks
 
+	durableAppends sync.Pool // of *durableAppend
+	readBuffers    sync.Pool // of *[]byte
+
 	reindexer    reindexer
 	paceColdRead func(took time.Duration) // may be nil
 
@@ -102,6 +105,8 @@ func NewEnv(o EnvOptions) *Env {
 	e.stages.New = func() any { return new(stage) }
 	e.windows.New = func() any { return new(window) }
 	e.copies.New = func() any { return new(copyBuffer) }
+	e.durableAppends.New = newDurableAppend
+	e.readBuffers.New = func() any { return new([]byte) }
 	e.locks.fs, e.locks.held = e.fs, map[string]io.Closer{}
 	if o.DataDir != "" {
 		e.locks.dataDir = path.Clean(o.DataDir)

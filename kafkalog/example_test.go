@@ -2,6 +2,7 @@ package kafkalog_test
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"log"
 	"time"
@@ -60,21 +61,55 @@ func Example() {
 }
 
 func ExampleOpen() {
+	ctx := context.Background()
 	env := kafkalog.NewEnv(kafkalog.EnvOptions{FS: memfs.New()}) // without FS, the real file system
 	defer env.Close()
 	orders := must(kafkalog.Open(env, "orders-0", kafkalog.Options{}))
+	defer orders.Close()
 
-	builder := batch.NewBuilder(batch.BuilderOptions{})
-	builder.Add(time.Now().UnixMilli(), []byte("order-1"), []byte("two chairs"))
-	appended := must(orders.Append(must(builder.Build()), kafkalog.AppendOptions{}))
-	must(orders.SyncTo()) // durable from here on
+	order := kafkalog.Record{Key: []byte("order-1"), Value: []byte("two chairs")}
+	appended := must(orders.AppendRecords(ctx, kafkalog.AppendOptions{}, order)) // durable from here on
 
-	records := must(orders.Read(appended.BaseOffset, 1<<20)).Batches[0].Records(batch.Limits{})
-	defer records.Close()
-	for records.Next() {
-		fmt.Printf("%s\n", records.Record().Value)
+	for record, err := range orders.ReadRecords(ctx, appended.BaseOffset, kafkalog.End, kafkalog.ReadOptions{}) {
+		fmt.Printf("%s\n", must(record, err).Value)
 	}
 	// Output: two chairs
+}
+
+func ExampleLog_AppendRecords() {
+	ctx := context.Background()
+	env := kafkalog.NewEnv(kafkalog.EnvOptions{FS: memfs.New()})
+	defer env.Close()
+
+	orders := must(kafkalog.Open(env, "orders-0", kafkalog.Options{}))
+	defer orders.Close()
+	must(orders.AppendRecords(ctx, kafkalog.AppendOptions{}, kafkalog.Record{Value: []byte("paid")})) // durable from here on
+	for record, err := range orders.ReadRecords(ctx, 0, kafkalog.End, kafkalog.ReadOptions{}) {
+		fmt.Printf("%s\n", must(record, err).Value)
+	}
+	// Output: paid
+}
+
+// A reader follows the log until nothing has come for a while.
+func ExampleLog_WaitPast() {
+	ctx := context.Background()
+	env := kafkalog.NewEnv(kafkalog.EnvOptions{FS: memfs.New()})
+	defer env.Close()
+	orders := must(kafkalog.Open(env, "orders-0", kafkalog.Options{}))
+	defer orders.Close()
+	must(orders.AppendRecords(ctx, kafkalog.AppendOptions{}, kafkalog.Record{Value: []byte("paid")}))
+
+	for next := orders.LogStart(); ; {
+		end := must(orders.WaitPast(ctx, next, time.Millisecond))
+		if end <= next {
+			break
+		}
+		for record, err := range orders.ReadRecords(ctx, next, end, kafkalog.ReadOptions{}) {
+			fmt.Printf("%s\n", must(record, err).Value)
+		}
+		next = end
+	}
+	// Output: paid
 }
 
 func ExampleLog_SyncTo() {

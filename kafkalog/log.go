@@ -30,6 +30,8 @@ type Log struct {
 	rollJobs  rollQueue               // guarded by the roll flusher's own lock
 	sealed    sealedSegments          // has its own lock, taken after mu and held over fsyncs
 	synced    syncedState             // has its own lock
+	commits   commitQueue             // likewise
+	progress  broadcast               // of what WaitPast waits for
 
 	wasTailWanted atomic.Bool // [Log.UnsyncedTail] was called since the last step of syncEarly
 
@@ -122,6 +124,7 @@ type stickyError struct{ err error }
 func (l *Log) fail(err error) {
 	if l.sticky.CompareAndSwap(nil, &stickyError{err}) {
 		l.env.events.Failed(FailedEvent{Dir: l.dir, Err: err})
+		l.progress.wake()
 	}
 }
 
@@ -153,6 +156,7 @@ func (l *Log) advanceFlushed(offset int64) {
 	for {
 		old := l.flushed.Load()
 		if old >= offset || l.flushed.CompareAndSwap(old, offset) {
+			l.progress.wake()
 			return
 		}
 	}

@@ -72,6 +72,7 @@ func (l *Log) raiseStartLocked(offset int64) error {
 	l.producers.state.RaiseStart(offset, newest, found)
 	l.producers.state.LastSnap = max(l.producers.state.LastSnap, taken)
 	l.producers.Unlock()
+	l.progress.wake()
 	return l.epochs.truncateFromStart(offset, true)
 }
 

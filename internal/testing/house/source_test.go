@@ -24,6 +24,7 @@ var pureRooms = []string{
 // clockDefaults are the places where such a room falls back to the real clock when it is given none.
 var clockDefaults = map[string][]string{
 	"kafkalog/env.go":         {"time.Now"},
+	"kafkalog/readrecords.go": {"time.NewTimer"}, // the timeout of a caller's wait
 	"internal/meta/log.go":    {"time.Now"},
 	"internal/meta/member.go": {"time.NewTicker"}, // how often a member looks after its place and the cluster
 	"internal/meta/lease.go":  {"time.NewTimer"},  // for how long the lease is left to others
