@@ -30,6 +30,17 @@ func TestEveryOrderOfALoneLeaderThatRestarts(t *testing.T) {
 	})
 }
 
+func TestEveryOrderOfATruncationOfWhatACleanStopHadSynced(t *testing.T) {
+	nodes.Explore(t, nodes.Scene{
+		Topics: topicOnAll(nodes.Compacted),
+		Before: []nodes.Action{nodes.Write("t"), nodes.Compact("t")},
+		Steps: []nodes.Action{
+			nodes.Write("t"), nodes.Stop(1), nodes.WithoutFaults(nodes.Write("t")), nodes.Start(1), nodes.CutPower(1),
+			nodes.WithoutFaults(nodes.Start(1)),
+		},
+	})
+}
+
 func TestEveryOrderOfWritesUnderAlternatingLeaders(t *testing.T) {
 	nodes.Explore(t, nodes.Scene{
 		Topics: topicOnAll(nodes.Plain),
