@@ -12,7 +12,9 @@ import (
 
 func newClock(url string, objects objstore.Store) *clock.Clock {
 	sources := streamhost.StoreClocks(url, func() objstore.Store { return objects })
-	return clock.New(time.Now, func() []clock.Source { return sources })
+	c := clock.New(time.Now)
+	c.CompareWith(func() []clock.Source { return sources })
+	return c
 }
 
 // checkInBackground overlaps the first comparison with the other requests of [Open]. The start of the engine waits for it.

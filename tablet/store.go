@@ -207,7 +207,7 @@ func (o opener) run(ctx context.Context, m *metadata) (_ *Store, err error) {
 	s.life, s.stop = context.WithCancelCause(s.ownership)
 	s.working, s.stopWorking = context.WithCancel(s.ownership)
 	s.failures = slog.New(failureHandler{Handler: o.options.Logger.Handler(), store: s})
-	s.tables = tablecatalog.New(m.log, func(context.Context) error { return nil })
+	s.tables = tablecatalog.New(m.log, tablecatalog.Options{})
 	s.streams, err = streamhost.Open(ctx, m.log, m.member, o.config, streamhost.Options{
 		OpenStore: func(context.Context) (objstore.Store, error) { return borrowed{o.objects}, nil },
 		Fail:      s.stopFenced, Observe: s.observe, Exclusive: m.generation != 0, Probed: true, Log: s.failures,

@@ -31,7 +31,7 @@ func (e *RecordsElsewhereError) Error() string {
 }
 
 // checkRecordsAreHere refuses a data directory that is not the cluster's, in which every topic would start empty.
-func (n *Node) checkRecordsAreHere(metadata string) error {
+func (n *metaStage) checkRecordsAreHere(metadata string) error {
 	topics := n.meta.View().TopicCount()
 	if !cluster.RecordsElsewhere(n.meta.View(), n.config.NodeID, n.data) {
 		return nil
@@ -41,7 +41,7 @@ func (n *Node) checkRecordsAreHere(metadata string) error {
 
 // checkAlone makes sure that no other node is alive. If two start at the same time, each sees the other, because both
 // have written their liveness keys by then.
-func (n *Node) checkAlone(ctx context.Context) error {
+func (n *metaStage) checkAlone(ctx context.Context) error {
 	live, err := n.meta.Live(ctx)
 	if err != nil {
 		return err

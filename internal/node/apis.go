@@ -7,7 +7,7 @@ import (
 )
 
 // newAPIs returns the REST services of the HTTP listener. Each gets its handler from the step that opens its subsystem.
-func (n *Node) newAPIs() []*admin.API {
+func (n *adminStage) newAPIs() []*admin.API {
 	var apis []*admin.API
 	n.icebergAPI = &admin.API{Path: lakecatalog.Path, WriteError: lakecatalog.WriteError, Credentials: lakecatalog.Credentials}
 	apis = append(apis, n.icebergAPI)

@@ -12,8 +12,13 @@ import (
 
 // kafkaBackend is the node as the broker sees it.
 type kafkaBackend struct {
-	n *Node
+	n *topicStage
 	*topicadmin.Admin
+	topicSource
+}
+
+func (n *topicStage) newKafkaBackend() kafkaBackend {
+	return kafkaBackend{n: n, Admin: n.topics, topicSource: topicSource{n.partitionStage}}
 }
 
 var _ backend.Backend = kafkaBackend{}
@@ -33,16 +38,6 @@ func (b kafkaBackend) Nodes(via backend.Via) []backend.Node {
 	}
 	listener := slices.IndexFunc(b.n.kafka, func(l KafkaListener) bool { return l.Addr.String() == via.Listener.String() })
 	return b.n.cluster.Nodes(self, max(listener, 0))
-}
-
-// Topics is the newest state of the metadata log.
-func (b kafkaBackend) Topics() backend.Topics {
-	return b.n.catalog.View(b.n.meta.View())
-}
-
-// Partition finds a log.
-func (b kafkaBackend) Partition(topic backend.TopicID, index int32) (*partition.Log, error) {
-	return b.n.partitions.Find(topic, index)
 }
 
 // ResolveConfig applies the server's defaults.
@@ -67,4 +62,17 @@ func (b kafkaBackend) NodeConfigs() backend.NodeConfigs { return b.n.catalog.Nod
 func (b kafkaBackend) NextProducerID(ctx context.Context) (int64, error) {
 	id, err := b.n.producerIDs.Take(ctx)
 	return id, b.n.partitions.ClientError(err)
+}
+
+// topicSource finds topics and their logs.
+type topicSource struct{ n *partitionStage }
+
+// Topics is the newest state of the metadata log.
+func (b topicSource) Topics() backend.Topics {
+	return b.n.catalog.View(b.n.meta.View())
+}
+
+// Partition finds a log.
+func (b topicSource) Partition(topic backend.TopicID, index int32) (*partition.Log, error) {
+	return b.n.partitions.Find(topic, index)
 }

@@ -9,7 +9,7 @@ import (
 )
 
 // openCaptures runs this node's captures in the background, and adds the Flight actions that manage them.
-func (n *Node) openCaptures(actions map[string]flightserver.Action) {
+func (n *listenerStage) openCaptures(actions map[string]flightserver.Action) {
 	s := n.captures
 	n.runJobs("captures", s.Jobs().Reconcile, s.Jobs().Close)
 	observe.Captures(n.env.Reg, s.States)

@@ -10,7 +10,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/service/topic/cleaner"
 )
 
-func (n *Node) startCleaner(context.Context) error {
+func (n *topicStage) startCleaner(context.Context) error {
 	logs := func() iter.Seq[*partition.Log] {
 		return slices.Values(slices.AppendSeq(slices.Collect(n.partitions.All()), n.objectTopics.Compacted()))
 	}

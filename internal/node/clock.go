@@ -11,9 +11,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/job/ingest"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/service/observe"
-	"github.com/tidemark-io/tidemark/internal/service/table/streamhost"
 	"github.com/tidemark-io/tidemark/kafkalog"
-	"github.com/tidemark-io/tidemark/objstore"
 )
 
 const (
@@ -22,20 +20,8 @@ const (
 	rewindTimeout       = 10 * time.Second
 )
 
-// otherClocks returns what the machine's clock is compared with.
-func (n *Node) otherClocks() []clock.Source {
-	opened := func() objstore.Store {
-		if streams := n.clockedStreams.Load(); streams != nil {
-			return streams.OpenedStore()
-		}
-		return nil
-	}
-	return append(n.cluster.Clocks(), streamhost.StoreClocks(n.config.Store, opened)...)
-}
-
 // startClock comes before anything dates or expires records.
-func (n *Node) startClock(ctx context.Context) error {
-	n.clockedStreams.Store(n.streams)
+func (n *storageStage) startClock(ctx context.Context) error {
 	first, cancel := context.WithTimeout(ctx, firstComparisonTime)
 	defer cancel()
 	n.clock.Check(first)
@@ -55,7 +41,7 @@ func (n *Node) startClock(ctx context.Context) error {
 	return nil
 }
 
-func (n *Node) rewindMetaClock(ctx context.Context) {
+func (n *metaStage) rewindMetaClock(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, rewindTimeout)
 	defer cancel()
 	if step, _ := n.meta.RewindClock(ctx); step > 0 { // after an error the warning stays, and this is called again
@@ -63,7 +49,7 @@ func (n *Node) rewindMetaClock(ctx context.Context) {
 	}
 }
 
-func (n *Node) clockWarnings() (warnings []string) {
+func (n *metaStage) clockWarnings() (warnings []string) {
 	if warning := n.clock.State().Warning(); warning != "" {
 		warnings = append(warnings, warning)
 	}
@@ -81,7 +67,7 @@ type holds struct {
 	clock      *clock.Clock
 }
 
-func (n *Node) holds() holds {
+func (n *metaStage) holds() holds {
 	return holds{ingestions: ingest.NewHolds(n.meta, n.config.IngestHoldBytes), clock: n.clock}
 }
 

@@ -15,7 +15,9 @@ import (
 // If ctx ends first, connections are cut, and Close returns soon after with an error that names the step that a disk is
 // holding up. That step continues if the disk ever responds; until then there is no clean-shutdown marker, and the next
 // start checks the logs. A second call waits for the first and returns the same error.
-func (n *Node) Close(ctx context.Context) error {
+func (n *Node) Close(ctx context.Context) error { return n.stop(ctx) }
+
+func (n *baseStage) stop(ctx context.Context) error {
 	n.closing.once.Do(func() {
 		n.closing.err = n.close(ctx)
 		close(n.closing.done)
@@ -24,14 +26,14 @@ func (n *Node) Close(ctx context.Context) error {
 	return n.closing.err
 }
 
-func (n *Node) close(ctx context.Context) error {
+func (n *baseStage) close(ctx context.Context) error {
 	began := n.clock.Machine()
 	n.status.Enter("closing", len(n.closers))
 	n.env.Metrics.Ready.Set(0)
 	var step atomic.Value
 	closed := make(chan error, 1)
 	go func() {
-		closed <- n.cluster.Shutdown(func() error { return n.closeAll(ctx, &step) })
+		closed <- n.leaving.Shutdown(func() error { return n.closeAll(ctx, &step) })
 	}()
 	err := waitFor(ctx, closed, &step)
 	n.env.Cancel()
@@ -45,7 +47,7 @@ func (n *Node) close(ctx context.Context) error {
 }
 
 // closeAll undoes the steps of start-up in reverse order.
-func (n *Node) closeAll(ctx context.Context, step *atomic.Value) error {
+func (n *baseStage) closeAll(ctx context.Context, step *atomic.Value) error {
 	var errs []error
 	for _, c := range slices.Backward(n.closers) {
 		step.Store(c.name)

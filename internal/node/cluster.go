@@ -23,7 +23,7 @@ func storeKind(c Config) meta.StoreKind {
 }
 
 // awaitEtcd returns once the embedded etcd, if there is one, has a quorum.
-func (n *Node) awaitEtcd(ctx context.Context) error {
+func (n *baseStage) awaitEtcd(ctx context.Context) error {
 	voters := n.config.Cluster.Voters
 	if voters == nil {
 		return nil
@@ -40,28 +40,39 @@ func (n *Node) awaitEtcd(ctx context.Context) error {
 }
 
 // prepareCluster comes before the partitions are opened.
-func (n *Node) prepareCluster(ctx context.Context) (err error) {
+func (n *metaStage) prepareCluster(ctx context.Context) (err error) {
 	if !n.clustered {
 		return n.checkAlone(ctx)
 	}
 	c := n.config
 	n.cluster, err = cluster.Prepare(ctx, cluster.Options{
 		Config: c.Cluster, Env: n.env, Meta: n.meta, Member: n.member, Data: n.data, Catalog: n.catalog, Peers: n.peers,
-		Store: storeKind(c), Rack: c.Rack, RefreshPolicy: n.refreshPolicy,
-		OfflineBuckets: func() int { return n.tablets.Unserved() }, Abilities: n.abilities,
-		SavedMetadata: func(ctx context.Context) (*meta.State, error) { return n.streams.SavedMetadata(ctx) },
+		Store: storeKind(c), Rack: c.Rack,
 	})
+	n.leaving = n.cluster
 	if old, ok := errors.AsType[*meta.LevelError](err); ok && len(old.Behind) > 0 {
 		return &NotAloneError{Node: c.NodeID, Other: old.Behind[0].Node}
 	}
 	if err == nil {
+		n.clock.CompareWith(n.cluster.Clocks)
 		n.undo("the membership of the cluster", n.cluster.Close)
 	}
 	return err
 }
 
+// newClusterBroker returns nil outside a cluster.
+func (n *jobStage) newClusterBroker() *cluster.Broker {
+	if n.cluster == nil {
+		return nil
+	}
+	return cluster.NewBroker(n.cluster, cluster.Parts{
+		Partitions: n.partitions, Reconciled: n.partitionLoop, RefreshPolicy: n.refreshPolicy,
+		OfflineBuckets: n.tablets.Unserved, Abilities: n.abilities, SavedMetadata: n.streams.SavedMetadata,
+	})
+}
+
 // joinCluster is the last step of a start, so the handover is the first of a stop.
-func (n *Node) joinCluster(ctx context.Context) error {
+func (n *listenerStage) joinCluster(ctx context.Context) error {
 	if n.cluster == nil {
 		return nil
 	}
@@ -70,7 +81,7 @@ func (n *Node) joinCluster(ctx context.Context) error {
 		kafka = append(kafka, peerAddress(l.Advertised, l.Addr))
 	}
 	n.streams.Warm(ctx)
-	if err := n.cluster.Join(ctx, kafka, peerAddress(n.flightAdvertised, n.flightAddr)); err != nil {
+	if err := n.clusterBroker.Join(ctx, kafka, peerAddress(n.flightAdvertised, n.flightAddr)); err != nil {
 		return err
 	}
 	n.status.watchReplicas(n.cluster.Behind)
@@ -95,9 +106,9 @@ func peerAddress(advertised string, bound net.Addr) string {
 }
 
 // brokerCluster avoids an interface that holds a nil pointer.
-func (n *Node) brokerCluster() backend.Cluster {
+func (n *listenerStage) brokerCluster() backend.Cluster {
 	if n.cluster == nil {
 		return nil
 	}
-	return n.cluster
+	return n.clusterBroker
 }

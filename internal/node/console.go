@@ -26,13 +26,13 @@ func checkConsole(c Config) error {
 }
 
 // admitsLocalCallers reports whether callers on this machine need no login: they could do anything over the other listeners too.
-func (n *Node) admitsLocalCallers() bool {
+func (n *adminStage) admitsLocalCallers() bool {
 	c := n.config
 	return isLocal(n.httpAddr) && !n.security.EnforcesACLs() && !slices.ContainsFunc(c.Protocols(), c.Security.Authenticates)
 }
 
 // newConsole returns the console for the HTTP listener, or nil.
-func (n *Node) newConsole() *admin.Console {
+func (n *adminStage) newConsole() *admin.Console {
 	c := n.config
 	local := n.admitsLocalCallers()
 	switch login := c.Security.Authenticates(auth.ProtocolOf(c.HTTP)); {
@@ -49,7 +49,7 @@ func (n *Node) newConsole() *admin.Console {
 }
 
 // startConsole connects the console to the Kafka server and the table service.
-func (n *Node) startConsole(context.Context) error {
+func (n *listenerStage) startConsole(context.Context) error {
 	if n.console == nil {
 		return nil
 	}
@@ -75,7 +75,7 @@ func (n *Node) startConsole(context.Context) error {
 	return nil
 }
 
-func (n *Node) tieredBytes(topic [16]byte, index int32) int64 {
+func (n *partitionStage) tieredBytes(topic [16]byte, index int32) int64 {
 	l, err := n.partitions.Find(topic, index)
 	if err != nil {
 		return 0

@@ -11,15 +11,15 @@ import (
 	"github.com/tidemark-io/tidemark/internal/service/table/streamhost"
 )
 
-func (n *Node) coordinatorCluster() statetopic.Cluster {
-	b := kafkaBackend{n, n.topics}
+func (n *topicStage) coordinatorCluster() statetopic.Cluster {
+	b := n.newKafkaBackend()
 	ensure := func(ctx context.Context, name string, partitions int32, settings map[string]string) error {
 		return n.topics.Ensure(ctx, name, partitions, settings, b.CreateTopics)
 	}
 	return statetopic.Cluster{Env: n.env, Topics: b.Topics, Partition: b.Partition, Ensure: ensure, Request: n.peers.Request}
 }
 
-func (n *Node) openGroups(context.Context) error {
+func (n *topicStage) openGroups(context.Context) error {
 	if err := n.config.Groups.Validate(); err != nil {
 		return err
 	}
@@ -32,7 +32,7 @@ func (n *Node) openGroups(context.Context) error {
 	return nil
 }
 
-func (n *Node) openTransactions(context.Context) error {
+func (n *topicStage) openTransactions(context.Context) error {
 	lostFrom, lostAtMs := streamhost.TopicLosses(n.meta.View())
 	n.txns = grouphost.OpenTxns(grouphost.TxnOptions{
 		TxnConfig: n.config.Transactions, Cluster: n.coordinatorCluster(), Groups: n.groups.Runner(), Offsets: n.groups.Topic(),
@@ -48,7 +48,7 @@ func (n *Node) openTransactions(context.Context) error {
 const shardCheck = 2 * time.Second
 
 // followLeadership calls reconcile after every change of the metadata, and periodically.
-func (n *Node) followLeadership(name string, reconcile func()) {
+func (n *metaStage) followLeadership(name string, reconcile func()) {
 	loop := n.reconciler.Add(name, func(context.Context, *meta.State) error {
 		reconcile()
 		return nil

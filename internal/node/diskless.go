@@ -61,7 +61,7 @@ func topicDefaults(c Config) map[string]string {
 }
 
 // declareDiskless tells the other nodes whether this one has a durable disk. Without one, it refuses a cluster with disk topics.
-func (n *Node) declareDiskless(ctx context.Context) error {
+func (n *metaStage) declareDiskless(ctx context.Context) error {
 	if n.config.Diskless {
 		if err := topicview.CheckNoDiskTopics(n.meta.View()); err != nil {
 			return err

@@ -1,7 +1,10 @@
-// Package node puts the rooms together into one running server: it opens the data directory, the metadata log and the
+// Package node puts the packages together into one running server: it opens the data directory, the metadata log and the
 // partitions, serves clients, and closes everything in the reverse order.
 //
 // # Start
+//
+// stages.go has the order. Each stage is a struct that embeds the one before it. A part that an earlier one must call adds itself to
+// its hooks when it is made. The steps that matter most to an operator are:
 //
 //	lock the data directory      nobody else uses it
 //	HTTP listener                healthy, not ready; /readyz says what start-up waits for

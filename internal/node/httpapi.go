@@ -31,7 +31,7 @@ func checkOrigins(c Config) error {
 }
 
 // openTokens adds the Flight actions that manage API tokens.
-func (n *Node) openTokens(actions map[string]flightserver.Action) {
+func (n *listenerStage) openTokens(actions map[string]flightserver.Action) {
 	usage := tokens.StartTracker(n.meta, n.security.Policy().Tokens, n.config.Now, n.log)
 	n.security.ObserveTokens(usage.Note)
 	n.undo("the usage of tokens", usage.Close)
@@ -48,7 +48,7 @@ func (n *Node) openTokens(actions map[string]flightserver.Action) {
 	})
 }
 
-func (n *Node) newDataAPI() *admin.DataAPI {
+func (n *adminStage) newDataAPI() *admin.DataAPI {
 	refuse := func(w http.ResponseWriter, r *http.Request, status int, message string) {
 		n.security.NoteRefusal(r, message)
 		httpapi.WriteError(w, r, status, message)
@@ -57,12 +57,12 @@ func (n *Node) newDataAPI() *admin.DataAPI {
 }
 
 // openDataAPI serves the routes by which applications send events and read tables.
-func (n *Node) openDataAPI(context.Context) error {
+func (n *listenerStage) openDataAPI(context.Context) error {
 	c := n.config
 	if n.dataAPI == nil {
 		return nil
 	}
-	topics := kafkaBackend{n: n}.Topics
+	topics := topicSource{n.partitionStage}.Topics
 	life, end := context.WithCancel(context.Background())
 	buffers := bufpool.New(n.memory.Bytes(memplan.IdleBuffers) / 4) // bodies are smaller than Flight's batches
 	producer := produce.New(produce.Options{Life: life, NodeID: c.NodeID, Topics: topics, Broker: n.broker, Buffers: buffers, Peer: n.peers.At, Now: c.Now})

@@ -9,9 +9,8 @@ import (
 )
 
 // openIngestion runs this node's ingestions in the background, and adds the Flight actions that manage them.
-func (n *Node) openIngestion(actions map[string]flightserver.Action) {
+func (n *listenerStage) openIngestion(actions map[string]flightserver.Action) {
 	s := n.ingestions
-	n.undo("the searches of _rest", s.Reads.Close)
 	n.runJobs("ingestions", s.Host.Jobs().Reconcile, s.Host.Jobs().Close)
 	observe.Ingestions(n.env.Reg, s.Host.States)
 	maps.Copy(actions, map[string]flightserver.Action{
@@ -31,7 +30,7 @@ func (n *Node) openIngestion(actions map[string]flightserver.Action) {
 }
 
 // openRebuilds runs this node's rebuilds of tables in the background, and adds the Flight actions that manage them.
-func (n *Node) openRebuilds(actions map[string]flightserver.Action) {
+func (n *listenerStage) openRebuilds(actions map[string]flightserver.Action) {
 	s := n.rebuilds
 	n.runJobs("rebuilds", s.Jobs().Reconcile, s.Jobs().Close)
 	const shape = "{name, drop, rename, types, add, buckets, bucket_key, partition_by, primary_key, keep_old_ms}"

@@ -17,11 +17,12 @@ import (
 	"github.com/tidemark-io/tidemark/internal/service/datadir"
 	"github.com/tidemark-io/tidemark/internal/service/observe"
 	"github.com/tidemark-io/tidemark/internal/service/reconcile"
-	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
+	"github.com/tidemark-io/tidemark/internal/sql/sqlwrite"
 )
 
-// newTableJobs makes the services of rebuilds, ingestions, captures and views. They call each other, so all exist before any runs.
-func (n *Node) newTableJobs() {
+// newTableJobs makes the services of rebuilds, ingestions, captures, views and SQL. Each adds its hooks to those below it,
+// and a purge names their copies in this order.
+func (n *jobStage) newTableJobs() {
 	c := n.config
 	env := tablejob.Env{
 		NodeID: c.NodeID, Meta: n.meta, Catalog: n.tables, Tables: n.tableService, Identities: n.security, Prepare: n.prepareTables, Now: c.Now, Log: n.log,
@@ -34,35 +35,30 @@ func (n *Node) newTableJobs() {
 		Env: env, MemoryBytes: n.memory.Bytes(memplan.Rebuilds), Pool: n.memory.Pool(), Store: n.streams.RetryingBucket, SortDir: sortDir,
 		MayExpire: n.clock.MayExpire,
 	})
-	n.captures = capture.New(capture.Options{Env: env, Rebuilds: n.rebuilds, Keys: n.sealingKeys(), SortDir: sortDir})
-	n.views = view.New(view.Options{Env: env, Rebuilds: n.rebuilds, Captures: n.captures})
-	env.Prepare = n.prepareTables
 	n.ingestions = ingest.New(ingest.Options{
 		Env: env, Rebuilds: n.rebuilds, Schemas: n.schemas.Restricted(registryapi.Sees), MemoryBytes: n.memory.Bytes(memplan.Ingestion),
 		TopicConfig: n.catalog.Resolve, DialKafka: n.mirrors.local.Dial, SaveCatalog: n.streams.SaveCatalog, MirrorLag: n.mirrors.host.TopicLag,
 	})
-	n.rebuilds.Connect(map[rebuild.Kind]rebuild.Filler{rebuild.Capture: n.captures, rebuild.View: n.views.Refills, rebuild.Ingestion: n.ingestions.Refills})
-	n.tableService.DDL.CheckRenamesWith(n.captures.CheckRename)
-	n.tableService.Purges.ConnectJobs(tableservice.JobPlaces{
-		EraseRebuilds: n.rebuilds.Erase, EraseIngestionErrors: n.ingestions.Purges.EraseLastErrors,
-		Copies: []tableservice.CopyFinder{n.ingestions.Purges.Copies, n.captures.Copies},
-	})
-	n.tableService.DDL.CheckAlterationsWith(n.rebuilds.CheckAlteration)
-	n.tableService.DDL.BeforeColumnRemoval(n.ingestions.Waits.AwaitSavedProgress)
-	n.tableService.Plans.GetCaptureOffsetsWith(n.views.Reads.Offsets)
-	n.tableService.ConnectViews(n.views.Dependents)
-	n.tableService.DDL.BeforePartitionDrop(n.views.Dependents.BeforePartitionDrop)
-	n.tableService.Feeds.Connect(n.ingestions.Reads.Feeds, n.captures.Feeds, n.views.Reads.Feeds)
+	n.undo("the searches of _rest", n.ingestions.Reads.Close)
+	n.captures = capture.New(capture.Options{Env: env, Rebuilds: n.rebuilds, Keys: n.sealingKeys(), SortDir: sortDir})
+	n.sqlWorkers = n.newSQLWorkers()
+	workers := n.sqlWorkers
+	if workers == nil {
+		workers = n.forwardingPool(n.takesRemoteSQL())
+	}
+	names := sqlwrite.NewUnfinishedNames(c.NodeID)
+	n.views = view.New(view.Options{Env: env, Rebuilds: n.rebuilds, Captures: n.captures, SQL: workers, UnfinishedName: names.New})
+	n.newSQL(workers, names)
 }
 
 // runJobs keeps the workers of a kind of job in step with the metadata, until the node closes.
-func (n *Node) runJobs(name string, follow reconcile.Func, closeWorkers func(context.Context) error) {
+func (n *metaStage) runJobs(name string, follow reconcile.Func, closeWorkers func(context.Context) error) {
 	n.undo(name, closeWorkers)
 	n.undo("the reconciler of "+name, n.reconciler.Add(name, follow).Stop)
 }
 
-// listJobs gives the list of jobs its kinds, which are all open by now.
-func (n *Node) listJobs(context.Context) error {
+// listJobs makes the list of all kinds of job.
+func (n *jobStage) listJobs() {
 	rightsNames := func(view *meta.State, t *meta.Table) []string {
 		if tablecatalog.IsTopic(t.Name) {
 			return nil
@@ -72,14 +68,14 @@ func (n *Node) listJobs(context.Context) error {
 	tables := jobs.Tables{Offline: n.tablets.Offline, LacksStore: n.streams.IsUnreachable, RightsNames: rightsNames, Upstream: n.tableService.Feeds.Upstream}
 	tables.Maintenance = n.env.Failures
 	n.status.warnAnyone(n.env.Failures.Warnings)
-	n.jobs.Open(tables, n.ingestions.Host.Jobs(), n.captures.Jobs(), n.views.Host.Jobs(), n.rebuilds.Jobs(), n.mirrors.host.Jobs(), n.moves.Jobs(), n.lakes.Jobs(),
+	n.jobs = jobs.NewLister(n.config.NodeID, n.meta, n.peers.At, tables,
+		n.ingestions.Host.Jobs(), n.captures.Jobs(), n.views.Host.Jobs(), n.rebuilds.Jobs(), n.mirrors.host.Jobs(), n.moves.Jobs(), n.lakes.Jobs(),
 		n.sql.Writes().Jobs())
 	observe.Jobs(n.env.Reg, n.jobs.Count)
-	return nil
 }
 
 // propagate waits until the other nodes, if there are any, have applied this node's metadata.
-func (n *Node) propagate(ctx context.Context) {
+func (n *metaStage) propagate(ctx context.Context) {
 	if n.cluster != nil {
 		n.cluster.Propagate(ctx)
 	}

@@ -10,10 +10,11 @@ import (
 	"github.com/tidemark-io/tidemark/internal/service/datadir"
 	"github.com/tidemark-io/tidemark/internal/service/observe"
 	"github.com/tidemark-io/tidemark/internal/service/table/serverstore"
+	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 )
 
-// openLakes makes lakes readable, for the tablets and the table service.
-func (n *Node) openLakes() {
+// newLakeCache makes lakes readable for the tablets.
+func (n *storageStage) newLakeCache() *lakehost.Cache {
 	c := n.config
 	options := lakehost.Options{
 		NodeID: c.NodeID, Meta: n.meta, Catalog: n.tables, Standalone: !n.clustered, Store: n.streams.RetryingBucket,
@@ -28,15 +29,19 @@ func (n *Node) openLakes() {
 		options.IndexDir = filepath.Join(c.DataDir, datadir.LakeIndexDir)
 		options.SortDir = filepath.Join(c.DataDir, datadir.SortDir)
 	}
-	n.lakes = lakehost.New(options)
+	return lakehost.NewCache(options)
+}
+
+// newLakes is for the constructor of the table service.
+func (n *tableStage) newLakes(buckets *tableservice.Buckets) tableservice.Lake {
+	n.lakes = lakehost.New(n.lakeCache, n.tablets, buckets)
 	n.undo("lakes", n.lakes.Close)
-	n.tables.CheckLakesWith(n.lakes.CheckTable)
-	n.tables.RenumberLakesWith(n.lakes)
 	observe.Lakes(n.env.Reg, n.lakes.States)
+	return n.lakes
 }
 
 // startLakes starts the rounds of the lakes that this node owns. They end before the listeners and tablets that they use.
-func (n *Node) startLakes(context.Context) error {
+func (n *listenerStage) startLakes(context.Context) error {
 	n.runJobs("lakes", n.lakes.Reconcile, n.lakes.Close)
 	return nil
 }

@@ -33,7 +33,7 @@ func checkLakeCatalog(c Config) error {
 }
 
 // openLakeCatalog serves the Iceberg REST catalog, and starts publishing to an external one.
-func (n *Node) openLakeCatalog(ctx context.Context) error {
+func (n *listenerStage) openLakeCatalog(ctx context.Context) error {
 	c := n.config
 	tables := lakecatalog.Tables{Meta: n.meta, Catalog: n.tables, Store: n.streams.RetryingBucket}
 	if err := n.serveLakeCatalog(ctx, tables); err != nil {
@@ -53,7 +53,7 @@ func (n *Node) openLakeCatalog(ctx context.Context) error {
 	return nil
 }
 
-func (n *Node) serveLakeCatalog(ctx context.Context, tables lakecatalog.Tables) error {
+func (n *listenerStage) serveLakeCatalog(ctx context.Context, tables lakecatalog.Tables) error {
 	c := n.config
 	options := lakecatalog.Options{Tables: tables, StoreURL: c.Store, CountLoad: observe.LakeLoads(n.env.Reg)}
 	if n.httpGate == nil {

@@ -12,7 +12,6 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/base/network"
 	"github.com/tidemark-io/tidemark/internal/format/kafkaext/trafficapi"
-	"github.com/tidemark-io/tidemark/internal/job/jobs"
 	"github.com/tidemark-io/tidemark/internal/listener/admin"
 	"github.com/tidemark-io/tidemark/internal/listener/broker"
 	"github.com/tidemark-io/tidemark/internal/listener/broker/schemacheck"
@@ -28,7 +27,7 @@ import (
 const graceTime = time.Second
 
 // openAdmin starts the HTTP listener, which answers while everything else is still being opened.
-func (n *Node) openAdmin(ctx context.Context) error {
+func (n *adminStage) openAdmin(ctx context.Context) error {
 	apis := n.newAPIs()
 	if n.config.HTTP == "" {
 		return nil
@@ -41,14 +40,14 @@ func (n *Node) openAdmin(ctx context.Context) error {
 	n.dataAPI = n.newDataAPI()
 	gate := n.gate(security.HTTP, n.config.HTTP, l.Addr())
 	n.httpGate = gate
-	n.admin = admin.New(admin.Options{
+	server := admin.New(admin.Options{
 		Authenticator: gate,
 		Status:        n.status,
 		Metrics:       promhttp.HandlerFor(n.env.Reg, promhttp.HandlerOpts{CoalesceGather: true}), LogLevel: n.config.LevelVar, Log: n.log,
 		GroupMetrics: n.groupMetricsSwitch(), Console: n.newConsole(), MaxPendingConnections: n.config.MaxPendingConnections,
 		APIs: &admin.APIs{Services: apis, Local: n.admitsLocalCallers(), Hosts: n.config.Console.Hosts, Data: n.dataAPI},
 	})
-	n.serve("the HTTP listener", func() error { return n.admin.Serve(gate.ListenHTTP(l)) }, n.admin.Shutdown)
+	n.serve("the HTTP listener", func() error { return server.Serve(gate.ListenHTTP(l)) }, server.Shutdown)
 	n.show(func(s *shown) {
 		s.listeners = append(s.listeners, admin.Listener{Name: "http", Address: l.Addr().String()})
 	})
@@ -56,19 +55,39 @@ func (n *Node) openAdmin(ctx context.Context) error {
 	return nil
 }
 
-// openBroker starts the Kafka listeners. None takes a client before all are open.
-func (n *Node) openBroker(ctx context.Context) error {
-	c := n.config
-	open, err := listenAll(ctx, c)
+// bind takes an address. A start that fails before the socket is served releases it.
+func (n *baseStage) bind(ctx context.Context, address string) (net.Listener, error) {
+	l, err := listen(ctx, address)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	for i, l := range open {
-		n.kafka = append(n.kafka, KafkaListener{Addr: l.Addr(), Advertised: advertisedBy(c.Kafka[i], l.Addr())})
-		if p := auth.ProtocolOf(c.Kafka[i].Listen); p != auth.Plaintext {
-			n.kafka[i].Protocol = string(p)
+	n.undo("the socket "+l.Addr().String(), func(context.Context) error {
+		_ = l.Close() // its server has closed it, or no client knows of it
+		return nil
+	})
+	return l, nil
+}
+
+// bindKafka takes the addresses of the Kafka listeners.
+func (n *tableStage) bindKafka(ctx context.Context) error {
+	for _, wanted := range n.config.Kafka {
+		l, err := n.bind(ctx, wanted.Listen)
+		if err != nil {
+			return err
 		}
+		bound := KafkaListener{Addr: l.Addr(), Advertised: advertisedBy(wanted, l.Addr())}
+		if p := auth.ProtocolOf(wanted.Listen); p != auth.Plaintext {
+			bound.Protocol = string(p)
+		}
+		n.kafkaSockets = append(n.kafkaSockets, l)
+		n.kafka = append(n.kafka, bound)
 	}
+	return nil
+}
+
+// openBroker serves the Kafka listeners.
+func (n *listenerStage) openBroker(context.Context) error {
+	c := n.config
 	events := observe.Broker(n.history.Tap(n.env.Reg), n.log)
 	events = observe.Zones(n.env.Reg, c.Rack, events)
 	n.smallBatches = smallbatch.New(n.log)
@@ -81,20 +100,19 @@ func (n *Node) openBroker(ctx context.Context) error {
 			return meter.Flows(zonetraffic.Cluster{Topics: topics, Nodes: nodes, Settings: n.catalog.NodeConfigs().All})
 		}
 	}
-	n.jobs = jobs.NewLister(c.NodeID, n.meta, n.peers.At)
 	server, err := broker.New(broker.Options{
-		Backend:        kafkaBackend{n, n.topics},
+		Backend:        n.newKafkaBackend(),
 		Groups:         n.groups,
 		GroupConfigs:   n.groups.Settings(),
 		Cluster:        n.brokerCluster(),
 		Transactions:   n.txns,
 		CheckSchemas:   schemacheck.New(n.schemas),
-		Policy:         clusterPolicy{n.security.Policy(), n},
+		Policy:         clusterPolicy{n.security.Policy(), n.metaStage},
 		IsSuperUser:    n.security.IsSuperUser,
 		EnforcesACLs:   n.security.EnforcesACLs(),
 		Shares:         n.openShares(),
 		Jobs:           n.jobs.Handle,
-		Mirrors:        n.newMirrors(),
+		Mirrors:        n.mirrors.host.Handle,
 		Moves:          n.moves.Handle,
 		PlanTopic:      n.objectTopics.PlanTopic,
 		SlowProducers:  n.smallBatches.Topic,
@@ -109,14 +127,13 @@ func (n *Node) openBroker(ctx context.Context) error {
 		ServerSettings: c.ServerSettings,
 	})
 	if err != nil {
-		closeAll(open)
 		return err
 	}
 	n.broker = server
 	n.memory.Pool().Count(func() int64 { return server.Queue().Bytes + n.partitions.UnsyncedBytes() })
 	observe.Queue(n.env.Reg, server.Queue)
 	observe.FetchSessions(n.env.Reg, server.FetchSessions)
-	for i, l := range open {
+	for i, l := range n.kafkaSockets {
 		n.show(func(s *shown) {
 			s.listeners = append(s.listeners, admin.Listener{
 				Name: "kafka", Address: l.Addr().String(), Advertised: cmp.Or(n.kafka[i].Advertised, "what they have connected to"),
@@ -129,28 +146,8 @@ func (n *Node) openBroker(ctx context.Context) error {
 	return nil
 }
 
-// listenAll opens every Kafka listener, or none.
-func listenAll(ctx context.Context, c Config) (open []net.Listener, err error) {
-	for _, wanted := range c.Kafka {
-		l, err := listen(ctx, wanted.Listen)
-		if err != nil {
-			closeAll(open)
-			return nil, err
-		}
-		open = append(open, l)
-	}
-	return open, nil
-}
-
-// closeAll closes listeners that never accepted a client.
-func closeAll(open []net.Listener) {
-	for _, l := range open {
-		_ = l.Close() // no client knows of it
-	}
-}
-
 // serve runs a server until the node closes. A server that ends before that ends the node's work.
-func (n *Node) serve(name string, run func() error, shutdown func(ctx context.Context) error) {
+func (n *baseStage) serve(name string, run func() error, shutdown func(ctx context.Context) error) {
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
@@ -159,7 +156,7 @@ func (n *Node) serve(name string, run func() error, shutdown func(ctx context.Co
 		}
 	}()
 	n.undo(name, func(ctx context.Context) error {
-		grace, cancel := context.WithTimeout(ctx, n.cluster.Grace(graceTime))
+		grace, cancel := context.WithTimeout(ctx, n.leaving.Grace(graceTime))
 		defer cancel()
 		err := shutdown(grace)
 		<-ended

@@ -191,6 +191,21 @@ func TestClientsOfEveryListenerProduceAndConsumeAndStayThere(t *testing.T) {
 	}
 }
 
+func TestTheKafkaAddressIsReleasedWhenThatOfFlightIsTaken(t *testing.T) {
+	taken, err := net.Listen("tcp", nodetest.FreePort())
+	require.NoError(t, err)
+	defer taken.Close()
+	kafka := ports.Addr(t)
+	_, err = node.Open(t.Context(), node.Config{
+		DataDir: t.TempDir(), Kafka: []node.Listener{{Listen: kafka}}, Tables: node.TableConfig{Flight: node.Listener{Listen: taken.Addr().String()}},
+	})
+	require.ErrorContains(t, err, "opening the Flight listener")
+	ports.AwaitFree(kafka)
+	free, err := net.Listen("tcp", kafka)
+	require.NoError(t, err)
+	require.NoError(t, free.Close())
+}
+
 func TestNoListenerStaysOpenWhenOneCannotBeOpened(t *testing.T) {
 	taken, err := net.Listen("tcp", nodetest.FreePort())
 	require.NoError(t, err)

@@ -14,6 +14,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/service/cluster"
 	"github.com/tidemark-io/tidemark/internal/service/cluster/controller"
 	"github.com/tidemark-io/tidemark/internal/service/cluster/peer"
+	"github.com/tidemark-io/tidemark/internal/service/datadir"
 	"github.com/tidemark-io/tidemark/internal/service/observe"
 	"github.com/tidemark-io/tidemark/internal/service/reconcile"
 	"github.com/tidemark-io/tidemark/internal/service/table/serverstore"
@@ -21,14 +22,15 @@ import (
 
 // openMeta opens the metadata log, makes sure that it belongs to this data directory, registers the node in it, and
 // offers copies of it.
-func (n *Node) openMeta(ctx context.Context) error {
+func (n *metaStage) openMeta(ctx context.Context) error {
 	if err := n.awaitEtcd(ctx); err != nil {
 		return err
 	}
-	backend, err := n.openMetaLog(ctx)
+	log, backend, err := n.openMetaLog(ctx, n.data)
 	if err != nil {
 		return err
 	}
+	n.meta = log
 	if n.meta.View().Index() == 0 && len(n.data.Found.Partitions) > 0 {
 		return n.data.MetadataLost(backend.String(), nil)
 	}
@@ -57,7 +59,7 @@ func (n *Node) openMeta(ctx context.Context) error {
 	if err := n.register(ctx); err != nil {
 		return err
 	}
-	n.peers = peer.New(n.config.NodeID, n.meta.View)
+	n.peers = peer.New(n.config.NodeID, n.meta.View, n.security.Dial)
 	n.undo("connections to other nodes", n.peers.Close)
 	if err := n.prepareCluster(ctx); err != nil {
 		return err
@@ -80,7 +82,7 @@ func (n *Node) openMeta(ctx context.Context) error {
 }
 
 // upgradeMeta raises the metadata to the newest level. While a cluster has a node of the previous release, the controller does it later.
-func (n *Node) upgradeMeta(ctx context.Context) error {
+func (n *metaStage) upgradeMeta(ctx context.Context) error {
 	err := n.member.Upgrade(ctx)
 	if _, isBehind := errors.AsType[*meta.LevelError](err); isBehind && n.clustered {
 		n.log.Info("new features wait until every node is upgraded or removed", "reason", err)
@@ -89,68 +91,68 @@ func (n *Node) upgradeMeta(ctx context.Context) error {
 	return err
 }
 
-// openMetaLog opens the metadata log and returns its backend.
-func (n *Node) openMetaLog(ctx context.Context) (meta.Backend, error) {
-	backend, err := n.openMetaBackend(ctx)
+// openMetaLog opens the metadata log of a data directory, and returns it with its backend.
+func (n *baseStage) openMetaLog(ctx context.Context, data *datadir.Dir) (*meta.Log, meta.Backend, error) {
+	backend, err := n.openMetaBackend(ctx, data)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	n.meta, err = meta.Open(ctx, backend, meta.Options{
+	log, err := meta.Open(ctx, backend, meta.Options{
 		Now: n.config.Now, KnowsTime: n.clock.IsKnown, Node: n.config.NodeID, Events: n.metaEvents(),
 	})
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	n.undo("the metadata log", func(context.Context) error { return n.meta.Close() })
-	return backend, nil
+	n.undo("the metadata log", func(context.Context) error { return log.Close() })
+	return log, backend, nil
 }
 
 // openMetaBackend returns the configured backend, or one that the node closes: etcd's, or the one in the data directory.
-func (n *Node) openMetaBackend(ctx context.Context) (meta.Backend, error) {
+func (n *baseStage) openMetaBackend(ctx context.Context, data *datadir.Dir) (meta.Backend, error) {
 	switch {
 	case n.config.Meta != nil:
 		return n.config.Meta, nil
 	case n.config.MetaStore.URL != "":
-		return n.openMetaCluster(ctx)
+		return n.openMetaCluster(ctx, data)
 	}
 	file := path.Join(n.config.DataDir, metastore.File)
-	there, err := n.data.Exists(file)
+	there, err := data.Exists(file)
 	if err != nil {
 		return nil, err
 	}
-	clusterID := cmp.Or(n.data.Identity.ClusterID, n.config.ClusterID) // a restored directory has its own
+	clusterID := cmp.Or(data.Identity.ClusterID, n.config.ClusterID) // a restored directory has its own
 	if !there {
-		clusterID = n.data.ClusterID(n.config.ClusterID)
+		clusterID = data.ClusterID(n.config.ClusterID)
 	}
-	b, err := embedded.Open(file, embedded.Options{ClusterID: clusterID, MustExist: n.data.Used()})
+	b, err := embedded.Open(file, embedded.Options{ClusterID: clusterID, MustExist: data.Used()})
 	if err != nil {
-		return nil, n.data.Explain(file, err)
+		return nil, data.Explain(file, err)
 	}
-	n.data.MetaFile = b
+	data.MetaFile = b
 	n.undo("the metadata file", func(context.Context) error { return b.Close() })
 	return b, nil
 }
 
 // openMetaCluster opens the log in etcd. A data directory with a metadata log of its own is refused: its topics are in
 // there.
-func (n *Node) openMetaCluster(ctx context.Context) (meta.Backend, error) {
+func (n *baseStage) openMetaCluster(ctx context.Context, data *datadir.Dir) (meta.Backend, error) {
 	file := path.Join(n.config.DataDir, metastore.File)
-	if there, err := n.data.Exists(file); err != nil {
+	if there, err := data.Exists(file); err != nil {
 		return nil, err
 	} else if there {
 		return nil, &metastore.TwoMetadataLogsError{File: file, URL: n.config.MetaStore.URL}
 	}
-	b, err := metastore.OpenCluster(ctx, n.config.MetaStore, cmp.Or(n.data.Identity.ClusterID, n.config.ClusterID), n.data.Used(),
+	b, err := metastore.OpenCluster(ctx, n.config.MetaStore, cmp.Or(data.Identity.ClusterID, n.config.ClusterID), data.Used(),
 		cmp.Or(n.config.Cluster.SessionTimeout, cluster.DefaultSessionTimeout))
 	if err != nil {
-		return nil, n.data.Explain(n.config.MetaStore.URL, err)
+		return nil, data.Explain(n.config.MetaStore.URL, err)
 	}
 	n.undo("the connection to etcd", func(context.Context) error { return b.Close() })
 	return b, nil
 }
 
 // metaEvents reports to the observer, and ends the node's work when the metadata log stops.
-func (n *Node) metaEvents() meta.Events {
+func (n *baseStage) metaEvents() meta.Events {
 	e := observe.Meta(n.env.Reg, n.log)
 	liveness := e.Liveness
 	e.Liveness = func(err error) {
@@ -169,7 +171,7 @@ func (n *Node) metaEvents() meta.Events {
 const joinTime = 30 * time.Second
 
 // register takes the node's place in the metadata log: the liveness key, and an epoch that no earlier process had.
-func (n *Node) register(ctx context.Context) error {
+func (n *metaStage) register(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, joinTime+n.config.Cluster.SessionTimeout)
 	defer cancel()
 	var tick time.Duration

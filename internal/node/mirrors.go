@@ -6,7 +6,6 @@ import (
 	"github.com/tidemark-io/tidemark/internal/engine/partition"
 	"github.com/tidemark-io/tidemark/internal/job/mirror/mirrorhost"
 	"github.com/tidemark-io/tidemark/internal/job/mirror/mirrorstate"
-	"github.com/tidemark-io/tidemark/internal/listener/broker"
 	"github.com/tidemark-io/tidemark/internal/listener/console"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/service/backend"
@@ -27,29 +26,27 @@ func (b mirrorBackend) CreatePartitions(ctx context.Context, topics []backend.Cr
 	return b.n.objectTopics.CreatePartitions(ctx, topics)
 }
 
-func (n *Node) watchMirror(topic string, id meta.TopicID, index int32) func() partition.Mirror {
+func (n *metaStage) watchMirror(topic string, id meta.TopicID, index int32) func() partition.Mirror {
 	return mirrorstate.Watch(n.meta.View, topic, id, index)
 }
 
-func (n *Node) sealingKeys() sealing.Keys {
+func (n *baseStage) sealingKeys() sealing.Keys {
 	return sealing.Keys{Secret: n.config.MirrorSecret, FS: n.config.FS, DataDir: n.config.DataDir}
 }
 
-// newMirrors comes before the Kafka server, which passes requests on to it.
-func (n *Node) newMirrors() broker.MirrorHandler {
+func (n *jobStage) newMirrors() {
 	c := n.config
 	local := &console.Backend{Node: c.NodeID, View: n.meta.View, DialPeer: n.peers.Dial, Kafka: console.NewListener(n.kafka[0].Addr)}
 	n.mirrors = mirrors{local: local, host: mirrorhost.New(mirrorhost.Options{
-		Env: n.env, Meta: n.meta, Backend: mirrorBackend{kafkaBackend{n, n.topics}}, Policy: clusterPolicy{n.security.Policy(), n},
+		Env: n.env, Meta: n.meta, Backend: mirrorBackend{n.newKafkaBackend()}, Policy: clusterPolicy{n.security.Policy(), n.metaStage},
 		Keys: n.sealingKeys(), Replicas: c.DefaultReplicationFactor,
 		Peer: n.peers.At, Dial: local.Dial, Schemas: n.schemas, PinStorage: n.catalog.PinStorage,
 		IsSuperUser: n.security.IsSuperUser, ExportUsers: c.ExportUsers,
 		Propagate: n.propagate,
 	})}
-	return n.mirrors.host.Handle
 }
 
-func (n *Node) startMirrors(context.Context) error {
+func (n *listenerStage) startMirrors(context.Context) error {
 	n.serve("the mirrors' Kafka listener", func() error { return n.broker.Serve(n.mirrors.local.Kafka, nil) }, n.broker.Shutdown)
 	n.runJobs("mirrors", n.mirrors.host.Reconcile, n.mirrors.host.Close)
 	return nil

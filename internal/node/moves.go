@@ -7,7 +7,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/job/topicmove"
 )
 
-func (n *Node) startMoves(context.Context) error {
+func (n *topicStage) startMoves(context.Context) error {
 	n.moves = topicmove.New(topicmove.Options{
 		Env: n.env, Meta: n.meta, Catalog: n.catalog, Partition: n.partitions.Find, Tablet: n.tablets.Tablet,
 		Prepare: n.prepareObjectTopics, Writable: mirrorstate.CheckWritable,

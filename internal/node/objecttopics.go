@@ -13,17 +13,17 @@ import (
 	"github.com/tidemark-io/tidemark/internal/service/topic/staging"
 )
 
-func (n *Node) openObjectTopics(context.Context) error {
+func (n *topicStage) openObjectTopics(context.Context) error {
 	n.objectTopics = objecttopic.Open(objecttopic.Options{
 		Env: n.env, Meta: n.meta, Catalog: n.catalog, Tables: n.tables, Reconciler: n.reconciler, Admin: n.topics,
+		Externals: n.partitions.Externals(), TableService: n.tableService,
 		Tablet: n.tablets.Tablet, ClosedLog: n.tablets.ClosedLog, Mirror: n.watchMirror, Prepare: n.prepareObjectTopics, Holds: n.holds().OfPartition,
 		Events: n.partitions.LogEvents(), CacheBytes: n.memory.Bytes(memplan.ObjectTopicCache), RetentionCheck: n.config.RetentionCheck,
 		CompactionPause: n.config.Cleaner.WithDefaults(n.config.MemoryLimit).Backoff,
 	})
 	n.undo("object topics", n.objectTopics.Close)
-	n.partitions.Attach(n.objectTopics)
 	n.relay = relay.New(relay.Options{
-		Env: n.env, View: n.meta.View, Topics: kafkaBackend{n: n}.Topics, Leader: n.objectTopics, Peer: n.peers.At, Engine: n.streams.Engine,
+		Env: n.env, View: n.meta.View, Topics: topicSource{n.partitionStage}.Topics, Leader: n.objectTopics, Peer: n.peers.At, Engine: n.streams.Engine,
 		CacheBytes: n.memory.Bytes(memplan.ZoneReads),
 	})
 	n.memory.Pool().Count(n.relay.Bytes)
@@ -32,7 +32,7 @@ func (n *Node) openObjectTopics(context.Context) error {
 }
 
 // openForwarder returns nil on a node without peers.
-func (n *Node) openForwarder() broker.Forwarder {
+func (n *listenerStage) openForwarder() broker.Forwarder {
 	if n.cluster == nil {
 		return nil
 	}
@@ -46,7 +46,7 @@ func (n *Node) openForwarder() broker.Forwarder {
 	return f
 }
 
-func (n *Node) connectPeer(ctx context.Context, node int32) (broker.PeerConn, error) {
+func (n *metaStage) connectPeer(ctx context.Context, node int32) (broker.PeerConn, error) {
 	conn, err := n.peers.Connect(ctx, node)
 	if err != nil {
 		return nil, err
@@ -54,7 +54,7 @@ func (n *Node) connectPeer(ctx context.Context, node int32) (broker.PeerConn, er
 	return conn, nil
 }
 
-func (n *Node) prepareObjectTopics(ctx context.Context) error {
+func (n *storageStage) prepareObjectTopics(ctx context.Context) error {
 	if err := n.streams.CheckStore(); err != nil {
 		return err
 	}

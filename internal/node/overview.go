@@ -13,7 +13,7 @@ import (
 
 // overview describes the node for the status page. It may be called before the node is ready, and then returns what is
 // known so far.
-func (n *Node) overview() admin.Overview {
+func (n *baseStage) overview() admin.Overview {
 	o := admin.Overview{
 		Version: n.config.Version, Node: n.config.NodeID, Started: n.began, Now: n.clock.Machine(),
 		Healthy: n.status.Health() == nil, Readiness: n.status.Readiness(),
@@ -43,7 +43,7 @@ type shown struct {
 }
 
 // show updates what the status page knows.
-func (n *Node) show(change func(s *shown)) {
+func (n *baseStage) show(change func(s *shown)) {
 	n.shown.mu.Lock()
 	defer n.shown.mu.Unlock()
 	change(&n.shown)
@@ -61,7 +61,7 @@ func shownGroups(states []observe.GroupState) []admin.Group {
 }
 
 // groupMetricsSwitch lets administrators change how detailed the metrics of groups are.
-func (n *Node) groupMetricsSwitch() *admin.Switch {
+func (n *baseStage) groupMetricsSwitch() *admin.Switch {
 	s := &admin.Switch{
 		Get: func() string { return string(n.groupDetail.Get()) },
 		Set: func(word string) { n.groupDetail.Set(observe.GroupDetail(word)) },

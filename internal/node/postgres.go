@@ -25,7 +25,7 @@ func hasRemotePostgres(c Config) bool {
 }
 
 // openPostgres starts the listener for PostgreSQL clients, if there is one.
-func (n *Node) openPostgres(ctx context.Context) error {
+func (n *listenerStage) openPostgres(ctx context.Context) error {
 	c := n.config
 	address := c.Tables.PostgresListen
 	if address == "" {

@@ -9,7 +9,7 @@ import (
 )
 
 // openSchemas serves the schema registry. It follows the object store, whose catalog must have each change before it is used.
-func (n *Node) openSchemas(context.Context) error {
+func (n *storageStage) openSchemas(context.Context) error {
 	n.schemas = registry.New(n.meta, n.memory.Bytes(memplan.SchemaParsing))
 	n.memory.Pool().Count(n.schemas.HeldBytes)
 	n.registryAPI.Serve(registryapi.New(n.schemas, n.log))

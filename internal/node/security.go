@@ -16,7 +16,7 @@ import (
 )
 
 // openSecurity reads the certificates, which the first listener needs.
-func (n *Node) openSecurity(context.Context) (err error) {
+func (n *adminStage) openSecurity(context.Context) (err error) {
 	c := n.config
 	expiry := func() time.Time { return certs.FirstExpiry(n.security.CertificateExpiry(), c.MetaStore.Cert) }
 	n.security, err = security.New(security.Options{
@@ -31,11 +31,10 @@ func (n *Node) openSecurity(context.Context) (err error) {
 }
 
 // startSecurity loads users, ACLs and quotas, and keeps them current.
-func (n *Node) startSecurity(ctx context.Context) error {
+func (n *metaStage) startSecurity(ctx context.Context) error {
 	if err := n.security.Start(ctx, n.meta); err != nil {
 		return err
 	}
-	n.peers.Dial = n.security.Dial
 	loop := n.reconciler.Add("security", func(context.Context, *meta.State) error {
 		n.refreshPolicy()
 		return nil
@@ -44,14 +43,14 @@ func (n *Node) startSecurity(ctx context.Context) error {
 	return nil
 }
 
-func (n *Node) refreshPolicy() {
+func (n *adminStage) refreshPolicy() {
 	if err := n.security.Policy().Refresh(); err != nil {
 		n.fail(fmt.Errorf("node: reading users and ACLs: %w", err))
 	}
 }
 
 // gate returns the gate of a listener, and logs who may enter it.
-func (n *Node) gate(kind security.Kind, listener string, bound net.Addr) *security.Gate {
+func (n *adminStage) gate(kind security.Kind, listener string, bound net.Addr) *security.Gate {
 	gate := n.security.Gate(kind, auth.ProtocolOf(listener))
 	level, text := slog.LevelInfo, "listener access"
 	if n.security.EnforcesACLs() && !gate.EnforcesACLs() {
@@ -62,12 +61,12 @@ func (n *Node) gate(kind security.Kind, listener string, bound net.Addr) *securi
 }
 
 // Policy reads the users, ACLs and quotas of the data directory.
-func (s *Store) Policy() (*policy.Store, error) { return policy.Open(s.n.meta, s.n.log) }
+func (s *Store) Policy() (*policy.Store, error) { return policy.Open(s.meta, s.base.log) }
 
 // clusterPolicy waits until a change is in force on every live node, so that a new user can log in anywhere at once.
 type clusterPolicy struct {
 	*policy.Store
-	n *Node
+	n *metaStage
 }
 
 // Apply implements broker.Policy.

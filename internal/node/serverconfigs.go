@@ -11,7 +11,7 @@ import (
 )
 
 // logDir describes the data directory to administrators.
-func (n *Node) logDir() backend.LogDir {
+func (n *adminStage) logDir() backend.LogDir {
 	d := backend.LogDir{Path: n.absoluteDir(), Holds: n.data.Path, Total: -1, Usable: -1}
 	if space, ok := n.config.FS.(vfs.SpaceReporter); ok {
 		if free, total, err := space.Space(n.data.Path); err == nil {
@@ -22,7 +22,7 @@ func (n *Node) logDir() backend.LogDir {
 }
 
 // absoluteDir returns the absolute path of the data directory.
-func (n *Node) absoluteDir() string {
+func (n *baseStage) absoluteDir() string {
 	abs, err := filepath.Abs(n.config.DataDir)
 	if err != nil {
 		return n.config.DataDir // the working directory is unknown
@@ -31,7 +31,7 @@ func (n *Node) absoluteDir() string {
 }
 
 // settings lists the keys of the configuration, and what Kafka's tools expect under names that are no keys here.
-func (n *Node) settings() []backend.ServerConfig {
+func (n *tableStage) settings() []backend.ServerConfig {
 	id := strconv.Itoa(int(n.config.NodeID))
 	all := append(n.config.Describe(), []backend.ServerConfig{
 		{Name: "node.id", Value: id, Type: topicconfig.Int, Doc: "The id of this node."},

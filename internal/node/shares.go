@@ -7,7 +7,7 @@ import (
 )
 
 // openShares starts serving share groups on the partitions that this node leads.
-func (n *Node) openShares() *broker.Shares {
+func (n *listenerStage) openShares() *broker.Shares {
 	sessions := sharefetch.New(sharefetch.Options{
 		Coordinator: n.groups, Now: n.config.Now, Machine: n.clock.Machine, Log: n.log, Exhausted: observe.Shares(n.env.Reg),
 	})

@@ -26,36 +26,21 @@ func checkSQL(c config.SQL) error {
 }
 
 // takesRemoteSQL reports whether other machines can send statements.
-func (n *Node) takesRemoteSQL() bool {
+func (n *tableStage) takesRemoteSQL() bool {
 	remoteConsole := n.console != nil && (!isLocal(n.httpAddr) || len(n.config.Console.Hosts) > 0)
 	return remoteConsole || hasRemotePostgres(n.config) || !isLocal(n.flightAddr)
 }
 
-// openSQL starts the SQL server, the views, and the Flight server through which its workers read.
-func (n *Node) openSQL(ctx context.Context, finished func(call, code string, took time.Duration), actions map[string]flightserver.Action) {
+// newSQL makes the SQL servers. workers may be nil.
+func (n *jobStage) newSQL(workers *sqlpool.Pool, names *sqlwrite.UnfinishedNames) {
 	c := n.config
-	n.sqlWorkers = n.openSQLWorkers(finished)
-	workers := n.sqlWorkers
-	if workers == nil {
-		workers = n.forwardingPool(n.takesRemoteSQL())
-	} else if n.clustered {
-		workers.Monitor(ctx)
-	}
-	forwarded := sqlforward.Server{Pool: n.sqlWorkers, Security: n.security}
-	actions[sqlforward.Action] = flightserver.NewStreamAction("Run a statement for a node without SQL workers: {caller, statement}", forwarded.Serve)
 	writes := sqlwrite.New(sqlwrite.Options{
 		NodeID: n.config.NodeID, Meta: n.meta, Catalog: n.tables, Tables: n.tableService, Rebuilds: n.rebuilds, CaptureOf: n.captures.FillerOf, Log: n.log,
-		Views: n.views, Relations: n.views.Relations, Readers: n.views.Dependents.Readers, SaveCatalog: n.streams.SaveCatalog,
+		Views: n.views, Relations: n.views.Relations, Readers: n.views.Dependents.Readers, SaveCatalog: n.streams.SaveCatalog, Names: names,
 		Memory: sqlwrite.Memory{Rows: n.memory.Bound(memplan.SQLWrites), LargeRows: n.memory.Bound(memplan.SQLLargeRows)},
 	})
-	n.runJobs("loads", writes.Jobs().Reconcile, writes.Jobs().Close)
-	n.views.ConnectSQL(workers, writes.UnfinishedName)
-	n.openViews(actions)
-	n.undo("the reconciler of unfinished tables", n.reconciler.Add("unfinished tables", writes.DropAbandoned).Stop)
 	newServer := func(workers *sqlpool.Pool) *sqlserver.Server {
-		server := sqlserver.New(n.tableService, c.Version, workers)
-		server.EnableWrites(writes, n.security.Quotas())
-		return server
+		return sqlserver.New(sqlserver.Options{Tables: n.tableService, Version: c.Version, Workers: workers, Writes: writes, Quotas: n.security.Quotas()})
 	}
 	n.sql = newServer(workers)
 	n.remoteSQL = n.sql
@@ -64,8 +49,24 @@ func (n *Node) openSQL(ctx context.Context, finished func(call, code string, too
 	}
 }
 
+// openSQL runs the SQL workers, the loads and the views.
+func (n *listenerStage) openSQL(ctx context.Context, finished func(call, code string, took time.Duration), actions map[string]flightserver.Action) {
+	if n.sqlWorkers != nil {
+		n.serveSQLWorkers(finished)
+		if n.clustered {
+			n.sqlWorkers.Monitor(ctx)
+		}
+	}
+	forwarded := sqlforward.Server{Pool: n.sqlWorkers, Security: n.security}
+	actions[sqlforward.Action] = flightserver.NewStreamAction("Run a statement for a node without SQL workers: {caller, statement}", forwarded.Serve)
+	writes := n.sql.Writes()
+	n.runJobs("loads", writes.Jobs().Reconcile, writes.Jobs().Close)
+	n.openViews(actions)
+	n.undo("the reconciler of unfinished tables", n.reconciler.Add("unfinished tables", writes.DropAbandoned).Stop)
+}
+
 // drainSQLFirst makes a stop begin with the statements that have committed, while the node still leads its buckets.
-func (n *Node) drainSQLFirst(context.Context) error {
+func (n *listenerStage) drainSQLFirst(context.Context) error {
 	const drainTime = 8 * time.Second
 	n.undo("the statements that have committed", func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, n.cluster.Grace(drainTime))
@@ -77,7 +78,7 @@ func (n *Node) drainSQLFirst(context.Context) error {
 }
 
 // forwardingPool returns a pool that only uses the workers of other nodes, or nil outside a cluster.
-func (n *Node) forwardingPool(forOtherMachines bool) *sqlpool.Pool {
+func (n *tableStage) forwardingPool(forOtherMachines bool) *sqlpool.Pool {
 	if !n.clustered {
 		return nil
 	}
@@ -85,7 +86,7 @@ func (n *Node) forwardingPool(forOtherMachines bool) *sqlpool.Pool {
 }
 
 // forwardSQL returns nil outside a cluster. Statements from other machines need [config.SQL.Remote] on one of the two nodes.
-func (n *Node) forwardSQL(forOtherMachines bool) sqlpool.ForwardFunc {
+func (n *tableStage) forwardSQL(forOtherMachines bool) sqlpool.ForwardFunc {
 	if !n.clustered {
 		return nil
 	}
@@ -94,12 +95,12 @@ func (n *Node) forwardSQL(forOtherMachines bool) sqlpool.ForwardFunc {
 	}.Forward
 }
 
-func (n *Node) abilities() placement.Abilities {
+func (n *jobStage) abilities() placement.Abilities {
 	return placement.Abilities{SQL: n.sqlWorkers != nil && n.sqlWorkers.IsAvailable(), RemoteSQL: n.config.SQL.Remote, Loads: true}
 }
 
-// openSQLWorkers returns nil if they are off.
-func (n *Node) openSQLWorkers(finished func(call, code string, took time.Duration)) *sqlpool.Pool {
+// newSQLWorkers returns nil if they are off.
+func (n *jobStage) newSQLWorkers() *sqlpool.Pool {
 	c := n.config.SQL
 	if c.Disabled || (n.takesRemoteSQL() && !c.Remote) {
 		n.log.Info("SQL beyond simple selections is off; --sql turns it on")
@@ -115,7 +116,13 @@ func (n *Node) openSQLWorkers(finished func(call, code string, took time.Duratio
 	})
 	observe.SQLCache(n.env.Reg, func() observe.SQLCacheState { return observe.SQLCacheState(pool.CacheStats()) })
 	observe.SQLWorkers(n.env.Reg, func() observe.SQLState { return observe.SQLState(pool.Stats()) })
-	n.tableService.Purges.ConnectWorkers(pool.RetireWorkers)
+	n.tableService.Hooks.EraseCaches.Add(pool.RetireWorkers)
+	return pool
+}
+
+// serveSQLWorkers starts the Flight server through which the workers read.
+func (n *listenerStage) serveSQLWorkers(finished func(call, code string, took time.Duration)) {
+	pool := n.sqlWorkers
 	catalog := flightserver.NewAction("Get the tables of PostgreSQL's catalog: {known}", pgserver.CatalogTables(n.tableService))
 	reads := flightserver.NewForWorkers(flightserver.Options{
 		Tables: n.tableService, Meta: n.meta, Memory: n.memory, Finished: finished, Log: n.log,
@@ -126,5 +133,4 @@ func (n *Node) openSQLWorkers(finished func(call, code string, took time.Duratio
 		pool.Close()
 		return reads.Shutdown(ctx)
 	})
-	return pool
 }

@@ -16,7 +16,9 @@ import (
 // Store is a data directory and its metadata log without a server: for tools that add topics while no node runs on it. No
 // log is opened, and the directory's lock keeps nodes away. A Store is for one goroutine.
 type Store struct {
-	n     *Node
+	base  *baseStage
+	data  *datadir.Dir
+	meta  *meta.Log
 	fresh bool // the directory was new
 	begun bool
 }
@@ -36,35 +38,34 @@ const importKey = "node/importing"
 // DataDir, NodeID, ClusterID, the defaults of topics, FS, Now, Meta and Log. The caller closes the store. Errors are
 // those of [Open].
 func OpenStore(ctx context.Context, c Config) (*Store, error) {
-	s := &Store{n: newNode(c.WithDefaults())}
+	c = c.WithDefaults()
+	s := &Store{base: newBaseStage(c, clock.Unchecked(c.Now))} // neither the object store nor other nodes are opened
 	if err := s.open(ctx); err != nil {
 		return nil, errors.Join(fmt.Errorf("node: %w", err), s.Close())
 	}
 	return s, nil
 }
 
-func (s *Store) open(ctx context.Context) error {
-	n := s.n
-	n.clock = clock.Unchecked(n.clock.Machine) // neither the object store nor other nodes are opened
-	if err := n.lockData(ctx); err != nil {
+func (s *Store) open(ctx context.Context) (err error) {
+	if s.data, err = s.base.lockData(ctx); err != nil {
 		return err
 	}
-	if _, err := n.openMetaLog(ctx); err != nil {
+	if s.meta, _, err = s.base.openMetaLog(ctx, s.data); err != nil {
 		return err
 	}
-	s.fresh = n.meta.View().Index() == 0 && len(n.data.Found.Partitions) == 0
+	s.fresh = s.meta.View().Index() == 0 && len(s.data.Found.Partitions) == 0
 	return nil
 }
 
 // Dir returns the data directory. It belongs to the store.
-func (s *Store) Dir() *logdir.Dir { return s.n.data.Root }
+func (s *Store) Dir() *logdir.Dir { return s.data.Root }
 
 // View returns the current state of the metadata log.
-func (s *Store) View() *meta.State { return s.n.meta.View() }
+func (s *Store) View() *meta.State { return s.meta.View() }
 
 // CheckSettings reports whether a topic of this name may have these settings on a server with the store's defaults.
 func (s *Store) CheckSettings(name string, overrides map[string]string) error {
-	_, err := s.n.catalog.Resolve(name, overrides)
+	_, err := s.base.catalog.Resolve(name, overrides)
 	return err
 }
 
@@ -81,7 +82,7 @@ func (s *Store) Begin() error {
 		return nil
 	}
 	s.begun = true
-	if err := s.n.data.SettleIdentity(s.n.meta.ClusterID()); err != nil {
+	if err := s.data.SettleIdentity(s.meta.ClusterID()); err != nil {
 		return err
 	}
 	_, err := s.Dir().TakeCleanShutdown()
@@ -97,7 +98,7 @@ func (s *Store) BeginImport(ctx context.Context, source string, nextProducerID i
 // Place durably renames a partition's directory to where the server looks for it. A directory of another topic in its
 // place is moved aside. Repeating it when from is gone is no error.
 func (s *Store) Place(from, topic string, index int32, id logdir.UUID) error {
-	d := s.n.data
+	d := s.data
 	to := d.PartitionPath(topic, index)
 	there, err := d.Exists(from)
 	if err != nil {
@@ -149,7 +150,7 @@ func (s *Store) EndImport(ctx context.Context) error {
 
 // propose appends commands. One that was applied before is no error.
 func (s *Store) propose(ctx context.Context, commands ...meta.Command) error {
-	results, err := s.n.meta.Propose(ctx, commands...)
+	results, err := s.meta.Propose(ctx, commands...)
 	if err != nil {
 		return err
 	}
@@ -173,11 +174,11 @@ func (s *Store) Close() error {
 		}
 		errs = append(errs, err)
 	}
-	for _, c := range slices.Backward(s.n.closers) {
+	for _, c := range slices.Backward(s.base.closers) {
 		if err := c.close(context.Background()); err != nil {
 			errs = append(errs, fmt.Errorf("close %s: %w", c.name, err))
 		}
 	}
-	s.n.env.Cancel()
+	s.base.env.Cancel()
 	return errors.Join(errs...)
 }

@@ -11,29 +11,29 @@ import (
 )
 
 // lockData locks the data directory and reads its identity and the names of its partitions.
-func (n *Node) lockData(ctx context.Context) (err error) {
+func (n *baseStage) lockData(ctx context.Context) (*datadir.Dir, error) {
 	c := n.config
-	n.data, err = datadir.Lock(datadir.Options{
+	data, err := datadir.Lock(datadir.Options{
 		FS: c.FS, Path: c.DataDir, NodeID: c.NodeID, Log: c.Log, Now: c.Now, Quarantined: n.env.Metrics.FilesSetAside.Inc,
 	})
 	if err != nil {
-		return err
+		return nil, err
 	}
-	n.undo("the data directory", func(context.Context) error { return n.data.Close() })
-	if err := n.data.ReadIdentity(c.ClusterID, c.MetaStore.URL == ""); err != nil {
-		return err
+	n.undo("the data directory", func(context.Context) error { return data.Close() })
+	if err := data.ReadIdentity(c.ClusterID, c.MetaStore.URL == ""); err != nil {
+		return nil, err
 	}
-	return n.data.Scan(ctx, c.RecoveryThreads)
+	return data, data.Scan(ctx, c.RecoveryThreads)
 }
 
-func (n *Node) openData(ctx context.Context) error {
-	if err := n.lockData(ctx); err != nil {
+func (n *adminStage) openData(ctx context.Context) (err error) {
+	if n.data, err = n.lockData(ctx); err != nil {
 		return err
 	}
 	return n.data.LoadCheckpoints()
 }
 
-func (n *Node) openStreams(ctx context.Context) (err error) {
+func (n *storageStage) openStreams(ctx context.Context) (err error) {
 	c := n.config.StreamHost()
 	if n.cluster != nil {
 		c.CheckStore, c.FailoverCheck = n.cluster.CheckStore, controller.Tick
@@ -47,7 +47,7 @@ func (n *Node) openStreams(ctx context.Context) (err error) {
 	return nil
 }
 
-func (n *Node) openPartitions(ctx context.Context) error {
+func (n *partitionStage) openPartitions(ctx context.Context) error {
 	c := n.config
 	n.partitions = hosting.New(hosting.Options{
 		Env: n.env, Data: n.data, Meta: n.meta, Member: n.member, Catalog: n.catalog, Progress: n.status, Tier: n.tier,
@@ -63,10 +63,9 @@ func (n *Node) openPartitions(ctx context.Context) error {
 	if err := n.partitions.Open(ctx); err != nil {
 		return err
 	}
-	loop := n.reconciler.Add("partitions", n.partitions.Reconcile)
+	n.partitionLoop = n.reconciler.Add("partitions", n.partitions.Reconcile)
 	var propagate func(context.Context)
 	if n.cluster != nil {
-		n.cluster.Host(n.partitions, loop)
 		propagate = n.cluster.Propagate
 	}
 	n.topics = topicadmin.New(topicadmin.Options{

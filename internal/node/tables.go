@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"path/filepath"
 
 	"github.com/tidemark-io/tidemark/internal/base/memplan"
 	"github.com/tidemark-io/tidemark/internal/job/capture"
+	"github.com/tidemark-io/tidemark/internal/job/lake/lakehost"
 	"github.com/tidemark-io/tidemark/internal/listener/admin"
 	"github.com/tidemark-io/tidemark/internal/listener/flightserver"
 	"github.com/tidemark-io/tidemark/internal/listener/flightserver/grpcauth"
@@ -41,20 +41,22 @@ func checkFlight(c Config) error {
 }
 
 // openTables starts following the buckets in the metadata log. They open in the background.
-func (n *Node) openTables(context.Context) error {
+func (n *storageStage) openTables(context.Context) error {
 	c := n.config
-	n.tables = tablecatalog.New(n.meta, n.prepareTables)
-	n.openLakes()
+	var announce func()
+	if lease := n.cluster.ReadLease(); lease != nil {
+		announce = lease.Announce
+	}
+	rules := lakehost.Rules{Meta: n.meta}
+	n.tables = tablecatalog.New(n.meta, tablecatalog.Options{Prepare: n.prepareTables, CheckLake: rules.CheckTable, RenumberLake: rules, Announce: announce})
+	n.lakeCache = n.newLakeCache()
 	options := tablethost.Options{
 		NodeID: c.NodeID, NodeEpoch: n.member.Epoch, Meta: n.meta, Catalog: n.tables, Streams: n.streams, Standalone: !n.clustered,
 		Memory: n.memory, WriterTTL: c.Tables.WriterTTL, Now: c.Now, Log: n.log, Failures: n.env.Failures,
-		PurgeInterval: n.streams.CompactInterval(), Lake: n.lakes, RenewCatalog: n.streams.RenewCatalog, Hold: n.holds().OfChangelog,
+		PurgeInterval: n.streams.CompactInterval(), Lake: n.lakeCache, RenewCatalog: n.streams.RenewCatalog, Hold: n.holds().OfChangelog,
 		KVOpenFiles: c.MaxOpenFiles / 8, // by default, half of the descriptors that logs' caches and connections leave
 	}
-	if lease := n.cluster.ReadLease(); lease != nil {
-		n.tables.AnnounceWith(lease.Announce)
-		options.Announce = lease.Announce
-	}
+	options.Announce = announce
 	if datadir.OnHost(c.FS, c.DataDir) {
 		options.KVDir = filepath.Join(c.DataDir, datadir.KVDir)
 	}
@@ -70,7 +72,7 @@ func (n *Node) openTables(context.Context) error {
 }
 
 // prepareTables runs before a table is created.
-func (n *Node) prepareTables(ctx context.Context) error {
+func (n *storageStage) prepareTables(ctx context.Context) error {
 	if err := n.streams.CheckStore(); err != nil {
 		return fmt.Errorf("%w: %w", tablecatalog.ErrInvalid, err)
 	}
@@ -80,23 +82,32 @@ func (n *Node) prepareTables(ctx context.Context) error {
 	return n.member.RaiseLevel(ctx, meta.LevelTables)
 }
 
-// openFlight starts the table service, and its Flight listener if there is one.
-func (n *Node) openFlight(ctx context.Context) (err error) {
-	c := n.config
-	var l net.Listener
-	if address := c.Tables.Flight.Listen; address != "" {
-		switch l, err = listen(ctx, address); {
-		case err == nil:
-			n.flightAddr, n.flightAdvertised = l.Addr(), advertisedBy(c.Tables.Flight, l.Addr())
-		case c.Tables.FlightOptional:
-			n.log.Warn("tables are not served: the default Flight address is taken; set flight-listen", "address", address, "error", err)
-		default:
-			return err
-		}
+// bindFlight takes the address of the Flight listener, if there is one.
+func (n *tableStage) bindFlight(ctx context.Context) error {
+	c := n.config.Tables
+	if c.Flight.Listen == "" {
+		return nil
 	}
-	n.openTableService()
+	l, err := n.bind(ctx, c.Flight.Listen)
+	switch {
+	case err == nil:
+		n.flightSocket, n.flightAddr, n.flightAdvertised = l, l.Addr(), advertisedBy(c.Flight, l.Addr())
+	case c.FlightOptional:
+		n.log.Warn("tables are not served: the default Flight address is taken; set flight-listen", "address", c.Flight.Listen, "error", err)
+	default:
+		return err
+	}
+	return nil
+}
+
+// openFlight runs the jobs of tables, and serves their actions on the Flight listener if there is one.
+func (n *listenerStage) openFlight(ctx context.Context) error {
+	c, l := n.config, n.flightSocket
+	n.undo("the calls that wait in the table service", func(context.Context) error {
+		n.tableService.Stop()
+		return nil
+	})
 	actions := map[string]flightserver.Action{}
-	n.newTableJobs()
 	n.openIngestion(actions)
 	n.openRebuilds(actions)
 	n.openCaptures(actions)
@@ -120,16 +131,16 @@ func (n *Node) openFlight(ctx context.Context) (err error) {
 	return nil
 }
 
-func (n *Node) openTableService() {
+func (n *tableStage) openTableService(context.Context) error {
 	c := n.config
 	peers := flightserver.NewPeers(c.NodeID, n.peers.DialWhileAlive)
 	n.flightPeers = peers
 	options := tableservice.Options{
 		NodeID: c.NodeID, Meta: n.meta, Catalog: n.tables, Tablets: n.tablets, ReadLease: n.cluster.ReadLease(),
-		Topics:      topictable.New(kafkaBackend{n: n}, n.schemas, registryapi.Sees),
+		Topics:      topictable.New(topicSource{n.partitionStage}, n.schemas, registryapi.Sees),
 		NewWriterID: n.producerIDs.Take, Advertised: n.flightAdvertised, Address: n.flightAddressOf, Peers: peers,
 		DisableAutoCreate: c.Tables.DisableAutoCreate, LookupBytes: n.memory.Bytes(memplan.Lookups), Pool: n.memory.Pool(), Now: c.Now,
-		Log: n.log, LastConsumed: n.objectTopics.LastConsumed, Lake: n.lakes,
+		Log: n.log, NewLake: n.newLakes,
 	}
 	if c.Store == "" {
 		options.CheckSpace = n.partitions.CheckSpace
@@ -141,15 +152,14 @@ func (n *Node) openTableService() {
 	}
 	options.IsSourceDropped = capture.IsSourceDropped
 	n.tableService = tableservice.New(options)
-	n.lakes.Connect(n.tablets, n.tableService.Buckets)
-	n.objectTopics.Connect(n.tableService)
 	n.undo("the table service", func(context.Context) error {
 		n.tableService.Close()
 		return peers.Close()
 	})
+	return nil
 }
 
-func (n *Node) flightAddressOf(node int32) string {
+func (n *metaStage) flightAddressOf(node int32) string {
 	if b, ok := n.meta.View().Broker(node); ok && b.Alive() {
 		return b.Flight
 	}

@@ -13,7 +13,7 @@ import (
 )
 
 // openTier comes before the partitions, which read through it.
-func (n *Node) openTier(context.Context) error {
+func (n *partitionStage) openTier(context.Context) error {
 	c := n.config
 	n.tier = tier.New(tier.Options{
 		Meta: n.meta, Store: n.streams.MarkedBucket(), FS: c.FS, Now: n.env.Now,
@@ -26,19 +26,19 @@ func (n *Node) openTier(context.Context) error {
 		Interval: c.TierInterval, CopyBytesPerSecond: c.TierCopyRate, CacheBytes: n.memory.Bytes(memplan.TierCache),
 		EraseAfter: hosting.ErasureChecks * c.RetentionCheck, Events: observe.Tier(n.env.Reg, n.env.Log), Failures: n.env.Failures,
 	})
-	observe.TierUsage(n.env.Reg, n.tier.Usage)
 	n.undo("tiered storage", func(context.Context) error { n.tier.Close(); return nil })
 	return nil
 }
 
-func (n *Node) startTier(context.Context) error {
+func (n *partitionStage) startTier(context.Context) error {
+	observe.TierUsage(n.env.Reg, n.tier.Usage)
 	n.reconciler.Add("tiered storage", n.tier.Reconcile)
 	n.env.Go(func() { n.tier.Run(n.env.Life) })
 	return nil
 }
 
 // checkTier refuses tiering in a cluster that has no shared object store.
-func (n *Node) checkTier(c topicconfig.Config) error {
+func (n *storageStage) checkTier(c topicconfig.Config) error {
 	if !c.RemoteStorageEnable {
 		return nil
 	}

@@ -11,7 +11,7 @@ import (
 const traceTime = 2 * time.Second
 
 // openTraces opens the exporter of spans, if a receiver is configured. It is closed last, so that it can send every span.
-func (n *Node) openTraces() error {
+func (n *baseStage) openTraces() error {
 	c := n.config
 	traces, err := observe.NewTraces(n.env.Reg, n.log, observe.TraceOptions{
 		Endpoint: c.TraceEndpoint, Ratio: max(c.TraceSampleRatio, 0), Version: c.Version, Node: c.NodeID, Now: c.Now,

@@ -9,7 +9,7 @@ import (
 )
 
 // openViews runs this node's views in the background, and adds the Flight actions that manage them.
-func (n *Node) openViews(actions map[string]flightserver.Action) {
+func (n *listenerStage) openViews(actions map[string]flightserver.Action) {
 	s := n.views
 	n.runJobs("views", s.Host.Jobs().Reconcile, s.Host.Jobs().Close)
 	const spec = "{name, query, primary_key, buckets, lake, interval_ms}"

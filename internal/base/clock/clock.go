@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"sync/atomic"
 	"time"
+
+	"github.com/tidemark-io/tidemark/internal/base/hooks"
 )
 
 const (
@@ -20,7 +22,7 @@ const (
 // Clock is safe for concurrent use.
 type Clock struct {
 	machine func() time.Time
-	sources func() []Source
+	others  hooks.List[func() []Source]
 	verdict atomic.Pointer[verdict]
 	// comparing holds a token during a comparison. Only its holder replaces the verdict.
 	comparing chan struct{}
@@ -62,17 +64,27 @@ func (r reading) now() time.Time {
 
 func agree(a, b time.Time) bool { return a.Round(0).Sub(b).Abs() <= Tolerance }
 
-// New returns a clock whose time is not known before [Clock.Check]. sources returns the other clocks that exist at the moment, and
-// must not block.
-func New(machine func() time.Time, sources func() []Source) *Clock {
-	c := &Clock{machine: machine, sources: sources, comparing: make(chan struct{}, 1)}
+// New returns a clock whose time is not known before [Clock.Check]. Its other clocks are added with [Clock.CompareWith].
+func New(machine func() time.Time) *Clock {
+	c := &Clock{machine: machine, comparing: make(chan struct{}, 1)}
 	c.verdict.Store(&verdict{unknownSince: time.Now()})
 	return c
 }
 
+// CompareWith adds other clocks. sources returns those that exist at the moment, and must not block. A comparison without any takes
+// the machine's time as it is, so add them before the first.
+func (c *Clock) CompareWith(sources func() []Source) { c.others.Add(sources) }
+
+func (c *Clock) sources() (all []Source) {
+	for _, sources := range c.others.All() {
+		all = append(all, sources()...)
+	}
+	return all
+}
+
 // Unchecked returns a clock that takes the machine's time as it is.
 func Unchecked(machine func() time.Time) *Clock {
-	c := New(machine, func() []Source { return nil })
+	c := New(machine)
 	c.verdict.Store(&verdict{isKnown: true})
 	return c
 }

@@ -56,7 +56,8 @@ func watched(t *testing.T, machine, store *dial, peers ...*dial) *Clock {
 	for i, peer := range peers {
 		sources = append(sources, Source{Name: fmt.Sprint("node ", i+2), Read: peer.read})
 	}
-	c := New(machine.now, func() []Source { return sources })
+	c := New(machine.now)
+	c.CompareWith(func() []Source { return sources })
 	c.Check(t.Context())
 	var watching sync.WaitGroup
 	watching.Go(func() { c.Watch(t.Context(), slog.New(slog.DiscardHandler), func(context.Context) {}) })
@@ -179,7 +180,8 @@ func TestAReadingThatWasHeldUpDoesNotCount(t *testing.T) {
 			defer pass(t, time.Hour)
 			return time.Now(), nil
 		}
-		c := New(time.Now, func() []Source { return []Source{{IsStore: true, Read: paused}} })
+		c := New(time.Now)
+		c.CompareWith(func() []Source { return []Source{{IsStore: true, Read: paused}} })
 		c.Check(t.Context())
 		require.Zero(t, time.Until(c.Now()))
 	})
@@ -192,7 +194,8 @@ func TestASilentNodeDoesNotDelayAMajority(t *testing.T) {
 			return time.Time{}, ctx.Err()
 		}
 		began := time.Now()
-		c := New(time.Now, func() []Source { return []Source{{Read: silent}, {Read: ahead(0).read}} })
+		c := New(time.Now)
+		c.CompareWith(func() []Source { return []Source{{Read: silent}, {Read: ahead(0).read}} })
 		c.Check(t.Context())
 		require.True(t, c.MayExpire())
 		require.Zero(t, time.Since(began))

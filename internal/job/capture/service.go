@@ -50,6 +50,11 @@ func New(o Options) *Service {
 		TransientFor: transientTime,
 	}, jobs.Kind[string, *worker]{Name: "capture", AssignChanged: s.assignChanged, Start: s.start, Describe: s.describeJob})
 	s.lifecycle = s.newLifecycle()
+	o.Rebuilds.AddFiller(rebuild.Capture, s)
+	hooks := o.Tables.Hooks
+	hooks.Feeders.Add(s.Feeds)
+	hooks.CheckRename.Add(s.CheckRename)
+	hooks.Copies.Add(s.Copies)
 	return s
 }
 

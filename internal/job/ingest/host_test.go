@@ -1,7 +1,6 @@
 package ingest
 
 import (
-	"context"
 	"testing"
 	"testing/synctest"
 
@@ -39,7 +38,7 @@ func TestOnlyTheIngestionsThatAChangeTouchesAreAssignedAgain(t *testing.T) {
 	require.Len(t, changed(define("a", 0), define("b", 0)), 2)
 	require.Empty(t, changed(meta.PutKv{Key: "unrelated"}))
 
-	catalog := tablecatalog.New(log, func(context.Context) error { return nil })
+	catalog := tablecatalog.New(log, tablecatalog.Options{})
 	table, err := catalog.Create(t.Context(), "db.a", arrowtest.Schema("n int64"), protocol.Options{})
 	require.NoError(t, err)
 	byName := changed()

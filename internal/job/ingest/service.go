@@ -66,5 +66,13 @@ func New(options Options) *Service {
 	s.Refills = &Refills{o: o, definitions: s.definitions, errorsTables: s.errorsTables, progresses: s.progresses, checker: s.checker, host: s.Host}
 	s.Purges = &Purges{o: o, definitions: s.definitions, errorsTables: s.errorsTables, waits: s.Waits}
 	s.lifecycle = s.newLifecycle()
+	if o.Tables != nil { // tests of single parts have neither that nor rebuilds
+		o.Rebuilds.AddFiller(rebuild.Ingestion, s.Refills)
+		hooks := o.Tables.Hooks
+		hooks.Feeders.Add(s.Reads.Feeds)
+		hooks.BeforeColumnRemoval.Add(s.Waits.AwaitSavedProgress)
+		hooks.EraseErrors.Add(s.Purges.EraseLastErrors)
+		hooks.Copies.Add(s.Purges.Copies)
+	}
 	return s
 }

@@ -3,11 +3,9 @@ package jobs
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -31,8 +29,6 @@ const (
 
 const hiddenReason = "(shown to those who may read its source)"
 
-var errStarting = errors.New("the node is starting")
-
 // Metadata is the metadata log.
 type Metadata interface {
 	View() *meta.State
@@ -42,26 +38,16 @@ type Metadata interface {
 
 // Lister lists the jobs of a cluster. It is safe for concurrent use.
 type Lister struct {
-	node   int32
-	meta   Metadata
-	peer   func(node int32) kmsg.Requestor
-	opened atomic.Pointer[opened]
-}
-
-// opened is what [Lister.Open] has given.
-type opened struct {
+	node    int32
+	meta    Metadata
+	peer    func(node int32) kmsg.Requestor
 	tables  Tables
 	sources []Source
 }
 
-// NewLister returns a lister that refuses requests until [Lister.Open] is called. peer reaches another node with a node's rights.
-func NewLister(node int32, metadata Metadata, peer func(node int32) kmsg.Requestor) *Lister {
-	return &Lister{node: node, meta: metadata, peer: peer}
-}
-
-// Open gives the lister all kinds of job at once, so that no list lacks one.
-func (l *Lister) Open(tables Tables, sources ...Source) {
-	l.opened.Store(&opened{tables: tables, sources: sources})
+// NewLister returns a lister of the kinds of job in sources. peer reaches another node with a node's rights.
+func NewLister(node int32, metadata Metadata, peer func(node int32) kmsg.Requestor, tables Tables, sources ...Source) *Lister {
+	return &Lister{node: node, meta: metadata, peer: peer, tables: tables, sources: sources}
 }
 
 // Handle answers a client or another node. The caller's session comes from the context.
@@ -95,16 +81,12 @@ func (l *Lister) load(ctx context.Context) (*jobapi.Load, error) {
 	if err := auth.Authorize(ctx, auth.Describe, auth.Cluster()); err != nil {
 		return nil, err
 	}
-	opened := l.opened.Load()
-	if opened == nil {
-		return nil, errStarting
-	}
 	if err := l.catchUp(ctx); err != nil {
 		return nil, err
 	}
 	view := l.meta.View()
 	load := &jobapi.Load{}
-	for _, source := range opened.sources {
+	for _, source := range l.sources {
 		if err := source.addLoad(view, load); err != nil {
 			return nil, err
 		}
@@ -175,7 +157,7 @@ func (l *Lister) waitsForStore(view *meta.State, job definedJob, state jobapi.St
 	if !isActive || !job.needsStore || job.assignment.Idle {
 		return false
 	}
-	if lacksStore := l.opened.Load().tables.LacksStore; job.assignment.Owner == l.node && lacksStore != nil && lacksStore() {
+	if lacksStore := l.tables.LacksStore; job.assignment.Owner == l.node && lacksStore != nil && lacksStore() {
 		return true
 	}
 	return placement.StoreReportOf(view, job.assignment.Owner).Failing()
@@ -195,7 +177,7 @@ func (l *Lister) measureUpstream(ctx context.Context, defined []definedJob) map[
 	defer cancel()
 	measured := make([]jobapi.Status, len(ids))
 	_ = parallel.Each(ctx, len(ids), concurrentMeasurements, func(i int) { // the error is that of ctx
-		measured[i] = l.opened.Load().tables.Upstream(ctx, sources[i])
+		measured[i] = l.tables.Upstream(ctx, sources[i])
 	})
 	byID := map[string]jobapi.Status{}
 	for i, id := range ids {
@@ -212,7 +194,7 @@ func (l *Lister) Count(report func(kind, state string, jobs int)) {
 		return
 	}
 	counts := map[string]map[jobapi.State]int{}
-	for _, source := range l.opened.Load().sources {
+	for _, source := range l.sources {
 		counts[source.kindName()] = map[jobapi.State]int{}
 	}
 	for _, job := range defined {
@@ -254,11 +236,7 @@ func (l *Lister) catchUp(ctx context.Context) error {
 }
 
 func (l *Lister) defined(view *meta.State) (all []definedJob, err error) {
-	opened := l.opened.Load()
-	if opened == nil {
-		return nil, errStarting
-	}
-	for _, source := range opened.sources {
+	for _, source := range l.sources {
 		some, err := source.jobs(view)
 		if err != nil {
 			return nil, err

@@ -68,8 +68,7 @@ func startCluster(t *testing.T, assigned map[string]Assignment) *testCluster {
 		require.NoError(t, runner.Reconcile(t.Context(), c.view))
 		t.Cleanup(func() { require.NoError(t, runner.Close(context.Background())) })
 		c.runners[id] = runner
-		c.listers[id] = NewLister(id, c, func(node int32) kmsg.Requestor { return testPeer{cluster: c, node: node} })
-		c.listers[id].Open(Tables{}, runner)
+		c.listers[id] = NewLister(id, c, func(node int32) kmsg.Requestor { return testPeer{cluster: c, node: node} }, Tables{}, runner)
 	}
 	synctest.Wait()
 	return c
@@ -190,7 +189,7 @@ func TestAListHasTheFailingMaintenanceOfANodeWithoutJobs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startCluster(t, nil)
 		var tracker failing.Tracker
-		c.listers[3].Open(Tables{Maintenance: &tracker})
+		c.listers[3] = NewLister(3, c, c.listers[3].peer, Tables{Maintenance: &tracker})
 		for range 2 {
 			tracker.Report(failing.OfPartition(failing.Retention, "orders-0"), time.Minute, errors.New("denied"))
 			<-time.After(time.Minute)
@@ -207,9 +206,6 @@ func TestAListSaysIfItMayBeIncomplete(t *testing.T) {
 		require.NoError(t, err)
 		require.True(t, list.Stale)
 		require.Equal(t, []string{`totals unknown null "node 1 cannot reach etcd, or etcd has no quorum"`}, c.list(t, false))
-
-		_, err = NewLister(1, c, nil).List(t.Context(), true)
-		require.ErrorIs(t, err, errStarting)
 	})
 }
 

@@ -32,7 +32,7 @@ func (l *Lister) describeTask(ctx context.Context, view *meta.State, node int32,
 	if !exists {
 		return OfCluster(ctx, fmt.Sprint("node-", node))
 	}
-	names := l.opened.Load().tables.RightsNames(view, t)
+	names := l.tables.RightsNames(view, t)
 	if len(names) == 0 {
 		return OfCluster(ctx, t.Name)
 	}
@@ -40,11 +40,11 @@ func (l *Lister) describeTask(ctx context.Context, view *meta.State, node int32,
 }
 
 func (l *Lister) localMaintenance() []failing.Failure {
-	return l.opened.Load().tables.Maintenance.List()
+	return l.tables.Maintenance.List()
 }
 
 func (l *Lister) countMaintenance(report func(kind, state string, jobs int)) {
-	if l.opened.Load().tables.Maintenance == nil {
+	if l.tables.Maintenance == nil {
 		return
 	}
 	counts := map[failing.Kind]int{}

@@ -30,7 +30,7 @@ type outage struct {
 
 func (l *Lister) localOutages() map[uint64]string {
 	reasons := map[uint64]string{}
-	if offline := l.opened.Load().tables.Offline; offline != nil {
+	if offline := l.tables.Offline; offline != nil {
 		for id, reason := range offline() {
 			reasons[uint64(id)] = reason
 		}
@@ -58,7 +58,7 @@ func (l *Lister) offlineTables(view *meta.State, outages map[meta.TableID]outage
 		if !exists {
 			continue
 		}
-		names := l.opened.Load().tables.RightsNames(view, t)
+		names := l.tables.RightsNames(view, t)
 		if len(names) == 0 {
 			continue
 		}

@@ -120,7 +120,7 @@ func (r *rig) startService() {
 		MemoryBytes: cmp.Or(r.memoryBytes, 256), SortDir: r.sortDir,
 		Store: func(context.Context) (objstore.Store, error) { return r.node.Objects(), nil },
 	})
-	s.Connect(map[Kind]Filler{Ingestion: r.hooks})
+	s.AddFiller(Ingestion, r.hooks)
 	ctx, cancel := context.WithCancel(context.Background())
 	var following sync.WaitGroup
 	following.Go(func() {

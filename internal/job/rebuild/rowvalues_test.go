@@ -7,7 +7,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -62,7 +61,6 @@ func TestARebuildWhoseConditionIsLostStops(t *testing.T) {
 
 func TestTheRowsThatStoppedARebuildAreNotInTheMetadataAndGoWithAPurgeOrDrop(t *testing.T) {
 	run(t, "name string", protocol.Options{}, func(t *testing.T, r *rig) {
-		r.tables.Purges.ConnectJobs(tableservice.JobPlaces{EraseRebuilds: r.service.Erase})
 		r.write("name string", `["Erased"]`)
 		stop := func() {
 			r.start(protocol.Reshape{Types: columns("name int64")})

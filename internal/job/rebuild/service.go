@@ -46,9 +46,9 @@ type Service struct {
 	workers *jobs.Runner[meta.TableID, *worker]
 }
 
-// New returns a service that runs nothing until [Service.Connect] is called and [Service.Jobs] are reconciled.
+// New returns a service that runs nothing until [Service.Jobs] are reconciled. It adds its hooks to the table service.
 func New(o Options) *Service {
-	s := &Service{o: o, memory: o.Pool.NewBudget(o.MemoryBytes)}
+	s := &Service{o: o, fillers: map[Kind]Filler{}, memory: o.Pool.NewBudget(o.MemoryBytes)}
 	s.workers = jobs.NewRunner(o.NodeID, supervisor.Options{
 		Clock:        supervisor.Clock{Now: o.Now},
 		Log:          o.Log,
@@ -56,11 +56,13 @@ func New(o Options) *Service {
 		Transient:    tablejob.IsTransient,
 		TransientFor: 30 * time.Second,
 	}, jobs.Kind[meta.TableID, *worker]{Name: "rebuild", Assign: s.assign, AssignChanged: s.assignChanged, Start: s.start, Describe: s.describeJob})
+	o.Tables.Hooks.CheckAlteration.Add(s.CheckAlteration)
+	o.Tables.Hooks.EraseObjects.Add(s.Erase)
 	return s
 }
 
-// Connect gives the service the jobs that fill tables, which depend on it in turn. It must be called before any rebuild starts or runs.
-func (s *Service) Connect(fillers map[Kind]Filler) { s.fillers = fillers }
+// AddFiller is for the constructor of a kind of job that fills tables. It must not run concurrently with any other method.
+func (s *Service) AddFiller(kind Kind, filler Filler) { s.fillers[kind] = filler }
 
 // Jobs returns the rebuilds as jobs.
 func (s *Service) Jobs() jobs.Source { return s.workers }

@@ -2,7 +2,6 @@ package rebuild
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"log/slog"
 	"strings"
@@ -22,7 +21,7 @@ import (
 func newEnv(t *testing.T) (*tablejob.Env, *bytes.Buffer) {
 	var lines bytes.Buffer
 	log := registrytest.Log(t, meta.NewestLevel)
-	catalog := tablecatalog.New(log, func(context.Context) error { return nil })
+	catalog := tablecatalog.New(log, tablecatalog.Options{})
 	return &tablejob.Env{Meta: log, Catalog: catalog, Log: slog.New(slog.NewTextHandler(&lines, nil))}, &lines
 }
 

@@ -1,7 +1,6 @@
 package view
 
 import (
-	"context"
 	"fmt"
 	"testing"
 
@@ -16,7 +15,7 @@ import (
 
 func TestOnlyViewsThatHaveSeenLostRowsStartAgain(t *testing.T) {
 	log := logAtLevel(t, meta.NewestLevel)
-	tables := tablecatalog.New(log, func(context.Context) error { return nil })
+	tables := tablecatalog.New(log, tablecatalog.Options{})
 	create := func(name string) meta.TableID {
 		table, err := tables.Create(t.Context(), name, arrow.NewSchema([]arrow.Field{{Name: "n", Type: arrow.PrimitiveTypes.Int64}}, nil), protocol.Options{})
 		require.NoError(t, err)

@@ -103,7 +103,7 @@ func (s *Service) CreateAsWritten(ctx context.Context, spec protocol.ViewSpec, w
 	}
 	s.o.Audit(ctx, "create view", table.Name, "")
 	// The key of the definition has the table's id, so the table comes first. It gets its name together with the definition.
-	t, err := s.o.Catalog.CreateUnfinished(ctx, s.unfinishedName(table.Name), table.Name, table.Schema.Schema, table.Options)
+	t, err := s.o.Catalog.CreateUnfinished(ctx, s.o.UnfinishedName(table.Name), table.Name, table.Schema.Schema, table.Options)
 	if err != nil {
 		return nil, err
 	}

@@ -18,6 +18,10 @@ type Options struct {
 	tablejob.Env
 	Rebuilds *rebuild.Service
 	Captures Captures
+	// SQL is the workers, or nil if they are off. Long rounds take half of them, so that queries find the others free.
+	SQL *sqlpool.Pool
+	// UnfinishedName returns a temporary name for a new table, under which a restart of this node drops it.
+	UnfinishedName func(name string) string
 }
 
 // Captures are the jobs that fill tables from PostgreSQL.
@@ -46,16 +50,17 @@ type Service struct {
 	sql         *sqlWorkers
 	waits       *waits
 	lifecycle   *jobs.Lifecycle[editedView, *protocol.View]
-	// unfinishedName names a table that a restart of this node drops.
-	unfinishedName func(name string) string
 }
 
-// New returns a service that runs nothing until [Service.ConnectSQL] is called and [Host.Jobs] are reconciled. Each part calls only
+// New returns a service that runs nothing until [Host.Jobs] are reconciled, and adds its hooks to the table service. Each part calls only
 // those that are made before it.
 func New(options Options) *Service {
 	o := &options
 	s := &Service{o: o, definitions: &definitions{o: o}, observer: &observer{o: o}}
-	s.sql = &sqlWorkers{o: o, definitions: s.definitions}
+	s.sql = &sqlWorkers{o: o, definitions: s.definitions, pool: o.SQL, slots: &slots{ordinary: 1}}
+	if o.SQL != nil {
+		s.sql.slots.ordinary = max(o.SQL.Workers()/2, 1)
+	}
 	s.Refills = &Refills{o: o, definitions: s.definitions, observer: s.observer}
 	s.Host = &Host{o: o, definitions: s.definitions, observer: s.observer, sql: s.sql, refills: s.Refills}
 	s.Host.workers = s.Host.newRunner()
@@ -65,19 +70,13 @@ func New(options Options) *Service {
 	s.Relations = &Relations{o: o, definitions: s.definitions, observer: s.observer, sql: s.sql, waits: s.waits, dependents: s.Dependents}
 	s.Verifier = &Verifier{o: o, definitions: s.definitions, observer: s.observer, sql: s.sql}
 	s.lifecycle = s.newLifecycle()
+	o.Rebuilds.AddFiller(rebuild.View, s.Refills)
+	hooks := o.Tables.Hooks
+	hooks.Feeders.Add(s.Reads.Feeds)
+	hooks.Views.Add(s.Dependents)
+	hooks.CaptureOffsets.Add(s.Reads.Offsets)
+	hooks.BeforePartitionDrop.Add(s.Dependents.BeforePartitionDrop)
 	return s
-}
-
-// ConnectSQL gives the service the SQL workers, or nil if they are off. Long rounds take half of them, so that queries find the others free.
-// unfinishedName returns a temporary name for a new table, under which a restart of this node drops it.
-func (s *Service) ConnectSQL(pool *sqlpool.Pool, unfinishedName func(name string) string) {
-	s.sql.pool = pool
-	s.unfinishedName = unfinishedName
-	limit := 1
-	if pool != nil {
-		limit = max(pool.Workers()/2, 1)
-	}
-	s.sql.slots = &slots{ordinary: limit}
 }
 
 func invalid(format string, args ...any) error {

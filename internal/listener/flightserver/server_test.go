@@ -59,7 +59,7 @@ func run(t *testing.T, test func(*rig)) {
 			NewWriterID: func(context.Context) (int64, error) { return 1, nil },
 		})
 		defer tables.Close()
-		sql := sqlserver.New(tables, "test", nil)
+		sql := sqlserver.New(sqlserver.Options{Tables: tables, Version: "test"})
 		server := New(Options{Tables: tables, SQL: sql, Meta: n.Meta, Memory: memplan.New(1 << 30), Log: log, Actions: map[string]Action{
 			"panic": NewAction("Panics", func(context.Context, empty) (empty, error) { panic("unexpected input") }),
 		}})

@@ -31,7 +31,7 @@ func newAltered(t *testing.T, level meta.Level, schema string) altered {
 	t.Cleanup(func() { _ = log.Close() })
 	_, err = log.Do(t.Context(), meta.RegisterNode{Node: 1, ExpectedEpoch: -1, Incarnation: [16]byte{1}})
 	require.NoError(t, err)
-	a := altered{New(log, func(context.Context) error { return nil }), t}
+	a := altered{New(log, Options{}), t}
 	a.raise(level)
 	_, err = a.Create(t.Context(), "t", arrowtest.Schema(schema), protocol.Options{})
 	require.NoError(t, err)
@@ -88,7 +88,7 @@ func TestNestedFieldsKeepTheirIDsFromBeforeTheUpgrade(t *testing.T) {
 		require.NoError(t, a.alter(again))
 		want := fmt.Sprintf("m=2(key=3 value=4(c=6 a=%d)) l=7(item=8)", id)
 		require.Equal(t, want, idsOf(a.current().Newest()))
-		restarted := altered{New(a.log, nil), t}.current()
+		restarted := altered{New(a.log, Options{}), t}.current()
 		require.Equal(t, want, idsOf(restarted.Newest()))
 		require.EqualValues(t, id, restarted.fieldIDs.Last)
 	}

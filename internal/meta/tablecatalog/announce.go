@@ -2,10 +2,6 @@ package tablecatalog
 
 import "github.com/tidemark-io/tidemark/internal/meta"
 
-// AnnounceWith makes changes of tables call announce before they return. It returns once no other node answers reads without the
-// metadata that this one has. Call AnnounceWith before the catalog is used.
-func (c *Catalog) AnnounceWith(announce func()) { c.announce = announce }
-
 // AnnounceChanges announces the changes of tables that other nodes have made, and may still be announcing. Otherwise a write could
 // reach the new table of a name while another node reads the old one.
 func (c *Catalog) AnnounceChanges() {

@@ -1,7 +1,6 @@
 package tablecatalog
 
 import (
-	"context"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -12,9 +11,8 @@ import (
 func TestChangesOfATableAreAnnouncedWhereTheyAreMadeAndWhereTheyAreSeen(t *testing.T) {
 	a := newAltered(t, meta.NewestLevel, "n int32")
 	var madeAt, seenAt uint64
-	a.AnnounceWith(func() { madeAt = a.log.View().Index() })
-	other := New(a.log, func(context.Context) error { return nil })
-	other.AnnounceWith(func() { seenAt = a.log.View().Index() })
+	a.Catalog = New(a.log, Options{Announce: func() { madeAt = a.log.View().Index() }})
+	other := New(a.log, Options{Announce: func() { seenAt = a.log.View().Index() }})
 	other.AnnounceChanges()
 
 	table := a.current()

@@ -58,10 +58,28 @@ type Catalog struct {
 	plainViewsAsOf *meta.State
 }
 
-// New returns the catalog of a metadata log. prepare runs before a table is created, and raises the log to
-// [meta.LevelTables].
-func New(log *meta.Log, prepare func(context.Context) error) *Catalog {
-	return &Catalog{log: log, prepare: prepare, tables: map[meta.TableID]*Table{}, plainViews: map[string]*PlainView{}, plainViewsAsOf: meta.Empty()}
+// Options configure [New]. Each may be nil.
+type Options struct {
+	// Prepare runs before a table is created.
+	Prepare func(context.Context) error
+	// CheckLake refuses the changes that a table's lake cannot follow.
+	CheckLake LakeCheck
+	// RenumberLake finds the fields that the catalog records with each schema.
+	RenumberLake LakeRenumbering
+	// Announce is called before a change of a table returns. It returns once no other node answers reads without the metadata that
+	// this one has.
+	Announce func()
+}
+
+// New returns the catalog of a metadata log.
+func New(log *meta.Log, o Options) *Catalog {
+	if o.Prepare == nil {
+		o.Prepare = func(context.Context) error { return nil }
+	}
+	return &Catalog{
+		log: log, prepare: o.Prepare, lakeCheck: o.CheckLake, lakeRenumbering: o.RenumberLake, announce: o.Announce,
+		tables: map[meta.TableID]*Table{}, plainViews: map[string]*PlainView{}, plainViewsAsOf: meta.Empty(),
+	}
 }
 
 // IsTopic reports whether a table name is in the database of Kafka topics.

@@ -24,9 +24,6 @@ const (
 // after, only the options and the schemas are set.
 type LakeCheck func(before, after *Table) error
 
-// CheckLakesWith makes the catalog refuse the changes that check refuses. Call it before any other method.
-func (c *Catalog) CheckLakesWith(check LakeCheck) { c.lakeCheck = check }
-
 // LakeRenumbering finds the fields that need a new id in a lake.
 type LakeRenumbering interface {
 	// Unpromotable returns those whose new type Iceberg cannot promote to.
@@ -34,9 +31,6 @@ type LakeRenumbering interface {
 	// Unportable returns those that some engine cannot read unless they are renumbered.
 	Unportable(arrowcast.Version) []int32
 }
-
-// RenumberLakesWith makes the catalog record such fields with each schema. Call it before any other method.
-func (c *Catalog) RenumberLakesWith(renumbering LakeRenumbering) { c.lakeRenumbering = renumbering }
 
 // nextSchema returns the version that an alteration makes. Widened fields are renumbered whether or not the table has a lake, which
 // may be switched on at the same time.

@@ -23,7 +23,7 @@ func (a altered) putPlainView(name string) error {
 func TestAPlainViewIsStoredAndAnnounced(t *testing.T) {
 	a := newAltered(t, meta.NewestLevel, "n int32")
 	var announcedAt uint64
-	a.AnnounceWith(func() { announcedAt = a.log.View().Index() })
+	a.Catalog = New(a.log, Options{Announce: func() { announcedAt = a.log.View().Index() }})
 	require.NoError(t, a.putPlainView("marts.v"))
 	require.Equal(t, a.log.View().Index(), announcedAt)
 	require.ErrorContains(t, a.DropDatabase(t.Context(), "marts"), "not empty")

@@ -40,7 +40,7 @@ func TestTheTextOfAValueIsTheSameFromEveryVersion(t *testing.T) {
 	require.NoError(t, a.alter(widen("n float64, d duration(us), s.b string")))
 	require.NoError(t, a.alter(protocol.Alteration{Drop: []string{"s.secret"}, Rename: map[string]string{"s.a": "c"}}))
 	require.NoError(t, a.alter(widen("n string, d string, s string, l list<string>, raw string, p.ok string")))
-	table := altered{New(a.log, nil), t}.current()
+	table := altered{New(a.log, Options{}), t}.current()
 	first := arrowtest.Rows(t, table.Versions[0].Schema,
 		`[1000000000000000, 5, {"a":1,"secret":"x","b":"2026-01-31"}, ["10.00",null,"0.50"], "Yf8=", {"ok":true}] [null,null,null,null,null,null]`)
 	want := []string{

@@ -95,43 +95,51 @@ type Options struct {
 	Peers   *peer.Client
 	Store   meta.StoreKind
 	Rack    string
-
-	// RefreshPolicy puts the users and ACLs of the current metadata in force.
-	RefreshPolicy func()
-	// OfflineBuckets returns how many buckets the node leads and cannot serve. It is called from [Member.Join] on.
-	OfflineBuckets func() int
-	// Abilities returns what the node can run now. It is called from [Member.Join] on.
-	Abilities func() placement.Abilities
-	// SavedMetadata returns the newest metadata that can be had without etcd. It is called from [Member.Join] on.
-	SavedMetadata func(context.Context) (*meta.State, error)
 }
 
-// Member is a node's part in a cluster. Once [Member.Host] was called it is safe for concurrent use.
+// Member is a node's part in a cluster, from before its partitions are opened. It is safe for concurrent use.
 type Member struct {
-	o          Options
-	partitions *hosting.Set
-	reconciled *reconcile.Loop
-	epoch      uint64
-	position   position
-	outdated   bool // see [Member.Outdated]
-	disk       *diskMonitor
-	lease      *readlease.Lease
-	caughtUp   atomic.Bool // its replicas were all in sync at some time
-	isClosed   atomic.Bool // by [Member.Close]
+	o        Options
+	epoch    uint64
+	position position
+	outdated bool // see [Member.Outdated]
+	disk     *diskMonitor
+	lease    *readlease.Lease
+	caughtUp atomic.Bool // its replicas were all in sync at some time
+	isClosed atomic.Bool // by [Member.Close]
 
 	flightReached sync.Map // by node id, the Flight address at which it last answered
 }
 
-var _ backend.Cluster = (*Member)(nil)
-
-// Host gives the member the node's partitions and the loop that reconciles them.
-func (m *Member) Host(partitions *hosting.Set, loop *reconcile.Loop) {
-	m.partitions, m.reconciled = partitions, loop
+// Parts are what a node has opened since [Prepare].
+type Parts struct {
+	Partitions *hosting.Set
+	// Reconciled is the loop that reconciles the partitions.
+	Reconciled *reconcile.Loop
+	// RefreshPolicy puts the users and ACLs of the current metadata in force.
+	RefreshPolicy func()
+	// OfflineBuckets returns how many buckets the node leads and cannot serve.
+	OfflineBuckets func() int
+	// Abilities returns what the node can run now.
+	Abilities func() placement.Abilities
+	// SavedMetadata returns the newest metadata that can be had without etcd.
+	SavedMetadata func(context.Context) (*meta.State, error)
 }
+
+// Broker is a member whose parts are open, so that it can answer other nodes and join them. It is safe for concurrent use.
+type Broker struct {
+	*Member
+	parts Parts
+}
+
+var _ backend.Cluster = (*Broker)(nil)
+
+// NewBroker returns the broker of a member. It starts nothing before [Broker.Join].
+func NewBroker(m *Member, parts Parts) *Broker { return &Broker{Member: m, parts: parts} }
 
 // Join registers the node under its advertised addresses, and starts the controller and replication. When it returns, the
 // node leads the partitions of which it is the only replica.
-func (m *Member) Join(ctx context.Context, kafka []string, flight string) error {
+func (m *Broker) Join(ctx context.Context, kafka []string, flight string) error {
 	o := m.o
 	if err := checkAddress(o.Meta.View(), o.Env.NodeID, kafka[0]); err != nil {
 		return err
@@ -174,7 +182,7 @@ func (m *Member) Join(ctx context.Context, kafka []string, flight string) error 
 	})
 	o.Env.Go(func() {
 		replication.Run(replication.Options{
-			Env: o.Env, Meta: o.Meta, Catalog: o.Catalog, Partitions: m.partitions, Peers: o.Peers, Metrics: metrics,
+			Env: o.Env, Meta: o.Meta, Catalog: o.Catalog, Partitions: m.parts.Partitions, Peers: o.Peers, Metrics: metrics,
 			BrokerEpoch: m.epoch, MaxLag: cmp.Or(o.ReplicaLagMax, DefaultReplicaLagMax),
 		})
 	})
@@ -186,7 +194,7 @@ func (m *Member) Join(ctx context.Context, kafka []string, flight string) error 
 		o.Env.Go(func() { m.watchPeers(placement.MayRun, m.probeLink) })
 	}
 	o.Env.Go(m.reportRegularly)
-	return m.reconciled.Sync(ctx)
+	return m.parts.Reconciled.Sync(ctx)
 }
 
 func (m *Member) sessionTimeout() time.Duration {
@@ -288,8 +296,8 @@ func (m *Member) ControllerID() int32 {
 }
 
 // Replica implements [backend.Cluster].
-func (m *Member) Replica(topic backend.TopicID, index int32) (*partition.Log, error) {
-	return m.partitions.Replica(topic, index)
+func (m *Broker) Replica(topic backend.TopicID, index int32) (*partition.Log, error) {
+	return m.parts.Partitions.Replica(topic, index)
 }
 
 // Propagate waits briefly until the other nodes have applied what this one has, so that a client sees its change on
@@ -310,7 +318,7 @@ func (m *Member) Propagate(ctx context.Context) {
 }
 
 // Extend implements [backend.Cluster].
-func (m *Member) Extend(ctx context.Context, tag uint32, value []byte) []byte {
+func (m *Broker) Extend(ctx context.Context, tag uint32, value []byte) []byte {
 	switch {
 	case tag == kafkaext.StatusTag && string(value) == clusterstatus.CheckNodes:
 		encoded, _ := json.Marshal(m.checkedStatus(ctx)) // plain data
@@ -335,8 +343,8 @@ func (m *Member) Extend(ctx context.Context, tag uint32, value []byte) []byte {
 		ctx, cancel := context.WithTimeout(ctx, syncTimeout)
 		defer cancel()
 		if _, err := m.o.Meta.WaitApplied(ctx, binary.BigEndian.Uint64(value)); err == nil {
-			m.o.RefreshPolicy()
-			_ = m.reconciled.Sync(ctx) // the loop logs its errors
+			m.parts.RefreshPolicy()
+			_ = m.parts.Reconciled.Sync(ctx) // the loop logs its errors
 		}
 	}
 	return nil

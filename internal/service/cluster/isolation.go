@@ -71,9 +71,9 @@ func (m *Member) peerSaysFenced() bool {
 }
 
 // storeSaysFenced reads what other nodes have added to the copy of the metadata in the object store. A takeover saves that copy first.
-func (m *Member) storeSaysFenced() bool {
+func (m *Broker) storeSaysFenced() bool {
 	ctx, cancel := context.WithTimeout(m.o.Env.Life, askStoreTimeout)
 	defer cancel()
-	saved, err := m.o.SavedMetadata(ctx)
+	saved, err := m.parts.SavedMetadata(ctx)
 	return err == nil && !isActive(saved, m.o.Env.NodeID, m.epoch)
 }

@@ -20,7 +20,7 @@ const (
 )
 
 // reportRegularly keeps what the metadata says about this node current, until the node's life ends.
-func (m *Member) reportRegularly() {
+func (m *Broker) reportRegularly() {
 	life := m.o.Env.Life
 	for life.Err() == nil {
 		changed := m.o.Meta.Changes()
@@ -38,7 +38,7 @@ func (m *Member) reportRegularly() {
 }
 
 // report stores the node's state, position, offline buckets and abilities. What fails is tried again by the next call.
-func (m *Member) report(ctx context.Context) {
+func (m *Broker) report(ctx context.Context) {
 	if m.o.Member.Err() != nil || m.o.Member.Regaining() {
 		return
 	}
@@ -51,8 +51,8 @@ func (m *Member) report(ctx context.Context) {
 	}
 }
 
-func (m *Member) reportAbilities(ctx context.Context, view *meta.State) error {
-	report := placement.AbilityReport{Abilities: m.o.Abilities(), BrokerEpoch: m.epoch}
+func (m *Broker) reportAbilities(ctx context.Context, view *meta.State) error {
+	report := placement.AbilityReport{Abilities: m.parts.Abilities(), BrokerEpoch: m.epoch}
 	if m.epoch == 0 {
 		report.NodeEpoch = m.o.Member.Epoch()
 	}
@@ -71,8 +71,8 @@ func reportedOffline(view *meta.State, node int32) int {
 	return count
 }
 
-func (m *Member) reportOfflineBuckets(ctx context.Context, view *meta.State) error {
-	self, count := m.o.Env.NodeID, m.o.OfflineBuckets()
+func (m *Broker) reportOfflineBuckets(ctx context.Context, view *meta.State) error {
+	self, count := m.o.Env.NodeID, m.parts.OfflineBuckets()
 	if count == reportedOffline(view, self) {
 		return nil
 	}

@@ -75,13 +75,13 @@ func (g *Gate) apiToken(ctx context.Context, host netip.Addr, secret string) (*a
 	return session, nil
 }
 
-// ObserveTokens sets the function that is told whenever a listener accepts a stored token, and then with an empty reason, or refuses a
+// ObserveTokens adds a function that is told whenever a listener accepts a stored token, and then with an empty reason, or refuses a
 // request with one. It must not block.
-func (s *Service) ObserveTokens(observe func(name, reason string)) { s.tokenObserver.Store(&observe) }
+func (s *Service) ObserveTokens(observe func(name, reason string)) { s.tokenObservers.Add(observe) }
 
 func (s *Service) noteToken(name, reason string) {
-	if observe := s.tokenObserver.Load(); observe != nil {
-		(*observe)(name, reason)
+	for _, observe := range s.tokenObservers.All() {
+		observe(name, reason)
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/base/hooks"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 	"github.com/tidemark-io/tidemark/internal/service/security/certs"
 	"github.com/tidemark-io/tidemark/internal/service/security/oauth"
@@ -56,7 +57,7 @@ type Service struct {
 	identity   *nodeIdentity // nil if no listener is secured
 	store      atomic.Pointer[policy.Store]
 
-	tokenObserver atomic.Pointer[func(name, reason string)]
+	tokenObservers hooks.List[func(name, reason string)]
 }
 
 // New validates the settings and reads the files that they name. Until [Service.Start] only HTTP gates may be used, and they

@@ -36,9 +36,22 @@ type Server struct {
 	info    map[flightsql.SqlInfo]any
 }
 
-// New returns a server that reports the given version of Tidemark. Without workers, it answers only the statements of [sqlquery].
-func New(tables *tableservice.Service, version string, workers *sqlpool.Pool) *Server {
-	s := &Server{tables: tables, workers: workers, info: sqlInfo(version, workers != nil)}
+// Options configure [New].
+type Options struct {
+	Tables *tableservice.Service
+	// Version is that of Tidemark, which the server reports.
+	Version string
+	// Workers may be nil. The server then answers only the statements of [sqlquery].
+	Workers *sqlpool.Pool
+	// Writes stores the rows of statements. With nil, the server only reads.
+	Writes *sqlwrite.Service
+	// Quotas are what the rows of workers count against. It may be nil.
+	Quotas *quota.Limiter
+}
+
+// New returns a server.
+func New(o Options) *Server {
+	s := &Server{tables: o.Tables, workers: o.Workers, writes: o.Writes, quotas: o.Quotas, info: sqlInfo(o.Version, o.Workers != nil)}
 	s.Alloc = memory.DefaultAllocator
 	for id, value := range s.info {
 		if err := s.RegisterSqlInfo(id, value); err != nil {

@@ -52,13 +52,6 @@ func CommandTag(command string, rows int64) string {
 	return command
 }
 
-// EnableWrites gives the server what stores the rows of statements, and the quotas that those of workers count against, which may
-// be nil. Call it before the server takes calls.
-func (s *Server) EnableWrites(writes *sqlwrite.Service, quotas *quota.Limiter) {
-	s.writes = writes
-	s.quotas = quotas
-}
-
 // OpenWrite begins a statement whose rows the client has computed.
 func (s *Server) OpenWrite(ctx context.Context, r sqlwrite.Request, schema *arrow.Schema) (sqlwrite.Statement, error) {
 	if s.writes == nil {

@@ -47,7 +47,7 @@ func (s *Service) openCreation(ctx context.Context, r Request, schema *arrow.Sch
 	creating, cancel := detached(ctx)
 	defer cancel()
 	var err error
-	if c.unfinished, err = s.o.Catalog.CreateUnfinished(creating, s.UnfinishedName(r.Table), r.Table, schema, protocol.Options{}); err != nil {
+	if c.unfinished, err = s.o.Catalog.CreateUnfinished(creating, s.o.Names.New(r.Table), r.Table, schema, protocol.Options{}); err != nil {
 		return nil, err
 	}
 	if c.rows, err = s.newRowWrite(ctx, c.unfinished, schema, false); err != nil {
@@ -64,15 +64,26 @@ func detached(ctx context.Context) (context.Context, context.CancelFunc) {
 
 const unfinishedMark = "__new_n"
 
-// nodeMark is in the names of this node's unfinished tables, and processMark in those of this process.
-func (s *Service) nodeMark() string    { return fmt.Sprintf("%s%d_", unfinishedMark, s.o.NodeID) }
-func (s *Service) processMark() string { return fmt.Sprintf("%s%08x", s.nodeMark(), s.process) }
+// UnfinishedNames names the tables that are to get another name. If the process ends before that, the node's next one drops them.
+type UnfinishedNames struct {
+	node    int32
+	process uint32
+}
 
-// UnfinishedName returns a name for a table that is to get another one. If this process ends before that, the next one drops the table.
-func (s *Service) UnfinishedName(name string) string {
+// NewUnfinishedNames returns the names of a new process.
+func NewUnfinishedNames(node int32) *UnfinishedNames {
+	return &UnfinishedNames{node: node, process: rand.Uint32()}
+}
+
+// nodeMark is in the names of this node's unfinished tables, and processMark in those of this process.
+func (u *UnfinishedNames) nodeMark() string    { return fmt.Sprintf("%s%d_", unfinishedMark, u.node) }
+func (u *UnfinishedNames) processMark() string { return fmt.Sprintf("%s%08x", u.nodeMark(), u.process) }
+
+// New returns a temporary name for a table.
+func (u *UnfinishedNames) New(name string) string {
 	const maxStemBytes = 80
 	database, table := protocol.SplitName(name)
-	return fmt.Sprintf("%s.%s%s%08x", database, table[:min(len(table), maxStemBytes)], s.processMark(), rand.Uint32())
+	return fmt.Sprintf("%s.%s%s%08x", database, table[:min(len(table), maxStemBytes)], u.processMark(), rand.Uint32())
 }
 
 func (c *creation) Add(rows arrow.RecordBatch) error { return c.rows.Add(rows) }
@@ -136,7 +147,7 @@ func (s *Service) DropAbandoned(ctx context.Context, view *meta.State) error {
 	ctx, cancel := context.WithTimeout(ctx, tableservice.CallTimeout)
 	defer cancel()
 	for stored := range view.Tables() {
-		if !strings.Contains(stored.Name, s.nodeMark()) || strings.Contains(stored.Name, s.processMark()) {
+		if !strings.Contains(stored.Name, s.o.Names.nodeMark()) || strings.Contains(stored.Name, s.o.Names.processMark()) {
 			continue
 		}
 		if _, isLoad := tablecatalog.FindLoad(view, stored.Name); isLoad { // a user chose such a name for its database

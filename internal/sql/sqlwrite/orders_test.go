@@ -58,7 +58,7 @@ func (r *rig) connect(backend meta.Backend) *rig {
 	require.NoError(r.t, err)
 	r.t.Cleanup(func() { _, _ = log.Close(), backend.Close() })
 	log.AfterPropose(func(ctx context.Context, _ *meta.State, _ []meta.Command) error { return r.node.Meta.CatchUp(ctx) })
-	return newRig(r.t, r.node, log, tablecatalog.New(log, func(context.Context) error { return nil }))
+	return newRig(r.t, r.node, log, tablecatalog.New(log, tablecatalog.Options{}))
 }
 
 // takeOver runs the job of each load once.

@@ -11,7 +11,6 @@ import (
 	"context"
 	"encoding/json"
 	"log/slog"
-	"math/rand/v2"
 	"sync/atomic"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -81,14 +80,14 @@ type Options struct {
 	SaveCatalog func(context.Context) error
 	Memory      Memory
 	Log         *slog.Logger
+	// Names is shared with others that create unfinished tables in this process. It may be nil.
+	Names *UnfinishedNames
 }
 
 // Service is safe for concurrent use. [tableservice.KindOf] classifies its errors.
 type Service struct {
-	o Options
-	// process tells the unfinished tables of this process from those that the node had before.
-	process uint32
-	isTidy  atomic.Bool // those are dropped
+	o      Options
+	isTidy atomic.Bool // those are dropped
 
 	commits    *commits
 	statements statements
@@ -100,7 +99,10 @@ type Service struct {
 // New returns the service of a node, which should call [Service.DropAbandoned] once, and run [Service.Jobs].
 func New(o Options) *Service {
 	const resumedLoads = 2
-	s := &Service{o: o, process: rand.Uint32(), commits: newCommits(), resumed: budget.New(resumedLoads)}
+	if o.Names == nil {
+		o.Names = NewUnfinishedNames(o.NodeID)
+	}
+	s := &Service{o: o, commits: newCommits(), resumed: budget.New(resumedLoads)}
 	s.jobs = s.newJobs()
 	return s
 }

@@ -50,7 +50,7 @@ func newFilledTable(t testing.TB, spec protocol.IngestionSpec) *filledTable {
 		_, err := log.Do(t.Context(), c)
 		require.NoError(t, err)
 	}
-	return &filledTable{t: t, converter: New(spec, nil, 1<<30), catalog: tablecatalog.New(log, func(context.Context) error { return nil })}
+	return &filledTable{t: t, converter: New(spec, nil, 1<<30), catalog: tablecatalog.New(log, tablecatalog.Options{})}
 }
 
 // add stores values as one round.

@@ -10,6 +10,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/engine/lake/laketypes"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/format/table/routing"
+	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/lakestate"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 )
@@ -37,11 +38,14 @@ func (h *Host) definition(t *tablecatalog.Table) laketable.Definition {
 	return d
 }
 
+// Rules are what lakes require of the catalog of tables.
+type Rules struct{ Meta *meta.Log }
+
 // CheckTable is a [tablecatalog.LakeCheck]. It also holds for a lake that is switched off but still has rows of the table.
-func (h *Host) CheckTable(before, after *tablecatalog.Table) error {
+func (r Rules) CheckTable(before, after *tablecatalog.Table) error {
 	var state lakestate.State
 	if before != nil {
-		state, _ = lakestate.Get(h.o.Meta.View(), before.ID) // its rounds report the error
+		state, _ = lakestate.Get(r.Meta.View(), before.ID) // its rounds report the error
 	}
 	hasLake := state.Version != 0 && !state.Dropped
 	changed := before != nil && after.Newest().ID != before.Newest().ID
@@ -61,12 +65,12 @@ func (h *Host) CheckTable(before, after *tablecatalog.Table) error {
 }
 
 // Unpromotable implements [tablecatalog.LakeRenumbering].
-func (h *Host) Unpromotable(from, to arrowcast.Version) []int32 {
+func (Rules) Unpromotable(from, to arrowcast.Version) []int32 {
 	return laketypes.Unpromotable(from, to)
 }
 
 // Unportable implements [tablecatalog.LakeRenumbering].
-func (h *Host) Unportable(v arrowcast.Version) []int32 {
+func (Rules) Unportable(v arrowcast.Version) []int32 {
 	return laketypes.Unportable(v)
 }
 

@@ -73,7 +73,7 @@ func TestABucketWithoutALeaderDoesNotCostTheOthersTheirFreshness(t *testing.T) {
 	options.Buckets = 2
 	options.BucketKey = []string{"n"}
 	run(t, options, func(r *rig) {
-		r.host.Connect(r.node.Host, silentLeader{leaders: r.Buckets, bucket: 1})
+		r.host.leaders = silentLeader{leaders: r.Buckets, bucket: 1}
 		r.pass(5 * time.Minute)
 		seen := 0
 		for range 3 {

@@ -16,7 +16,6 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/base/budget"
-	"github.com/tidemark-io/tidemark/internal/base/lru"
 	"github.com/tidemark-io/tidemark/internal/engine/lake/laketable"
 	"github.com/tidemark-io/tidemark/internal/format/kafkaext/jobapi"
 	"github.com/tidemark-io/tidemark/internal/job/jobs"
@@ -39,7 +38,7 @@ const (
 	maxBackoff = time.Minute
 )
 
-// Options configure [New].
+// Options configure [NewCache] and its [Host].
 type Options struct {
 	NodeID  int32
 	Meta    *meta.Log
@@ -82,17 +81,15 @@ type Leaders interface {
 
 // Host is safe for concurrent use. It does no I/O while no table has a lake.
 type Host struct {
-	o       Options
+	*Cache
 	tablets *tablethost.Host
 	leaders Leaders
 	owners  *jobs.Runner[meta.TableID, *owner]
 	// cleaners has one worker while there are dropped lakes.
 	cleaners *supervisor.Supervisor[struct{}, *cleaner]
 	// work admits the tasks that encode rows. Large ones get at most half of the cores, which leaves the rest to appends.
-	work    *budget.Budget
-	reads   *budget.Budget
-	metrics *laketable.MetricsCache
-	sorts   *laketable.SortSpace
+	work  *budget.Budget
+	reads *budget.Budget
 	// starts paces the first rounds of new owners.
 	starts *rate.Limiter
 	// writes bounds the calls of WriteBucket that hold a bucket.
@@ -102,27 +99,19 @@ type Host struct {
 	// rounds counts the rounds under way.
 	rounds atomic.Int64
 
-	// listBytes is the sum over lakes. It changes under mu, and the pool reads it without.
-	listBytes atomic.Int64
-
 	// life ends with Close, which then waits for the calls that owners have made to this node.
 	life  context.Context
 	end   context.CancelFunc
 	calls sync.WaitGroup
 
-	mu    sync.Mutex
-	lakes map[meta.TableID]*cachedLake
-	open  lru.Cache[*cachedLake, struct{}] // those that have a table
-	index *laketable.Index                 // nil before its first use
-
+	// Guarded by mu.
 	reconciled *meta.State           // nil before the first call of Reconcile
 	orphans    map[meta.TableID]bool // the dropped tables that still have a lake in reconciled
 }
 
-// New returns a host that can read lakes. Call [Host.Connect] before any other use, [Host.Reconcile] after every change of
-// the metadata, and [Host.Close] at the end.
-func New(o Options) *Host {
-	o.Policy.Now = o.Now
+// New returns a host that takes over a cache. Call [Host.Reconcile] after every change of the metadata, and [Host.Close] at the end.
+func New(cache *Cache, tablets *tablethost.Host, leaders Leaders) *Host {
+	o := cache.o
 	tasks := max(int64(runtime.GOMAXPROCS(0))/2, 1)
 	workBytes := max(min(o.Memory, tasks*taskBytes), 1)
 	supervised := supervisor.Options{
@@ -131,31 +120,31 @@ func New(o Options) *Host {
 		Backoff: backoff.Policy{Min: minBackoff, Max: maxBackoff},
 	}
 	h := &Host{
-		o:        o,
+		Cache:    cache,
+		tablets:  tablets,
+		leaders:  leaders,
 		cleaners: supervisor.New[struct{}, *cleaner](supervised),
 		work:     o.Pool.NewBudget(workBytes),
 		writes:   semaphore.NewWeighted(max(workBytes/minTaskBytes, concurrentCalls)),
 		commits:  semaphore.NewWeighted(max(o.Memory/commitBytes, concurrentCalls)),
 		reads:    o.Pool.NewBudget(max(o.ReadBytes, 1)),
-		metrics:  laketable.NewMetricsCache(o.ManifestBytes),
-		sorts:    &laketable.SortSpace{Dir: o.SortDir},
 		starts:   rate.NewLimiter(startsPerSecond, startsPerSecond),
-		lakes:    map[meta.TableID]*cachedLake{},
 		orphans:  map[meta.TableID]bool{},
 	}
 	h.owners = jobs.NewRunner(o.NodeID, supervised, jobs.Kind[meta.TableID, *owner]{
 		Name: "lake", Assign: h.assign, AssignChanged: h.assignChanged, Start: h.start, Describe: h.describeJob,
 		Measure: func(ctx context.Context, o *owner) jobapi.Status { return jobapi.Status{Lag: h.measureLag(ctx, o)} },
 	})
-	o.Pool.Count(h.listBytes.Load)
 	h.life, h.end = context.WithCancel(context.Background())
+	cache.onFailure.Add(h.wakeOwner)
 	return h
 }
 
-// Connect gives the host the parts of the node that depend on it in turn.
-func (h *Host) Connect(tablets *tablethost.Host, leaders Leaders) {
-	h.tablets = tablets
-	h.leaders = leaders
+// wakeOwner starts a round, which reports the damage of a lake or repairs it.
+func (h *Host) wakeOwner(id meta.TableID) {
+	if o, running := h.owners.Get(id); running {
+		o.noteChange()
+	}
 }
 
 // Owner returns the node that commits to a table's lake, or [supervisor.NoOwner]. Without partitions that is the leader of the

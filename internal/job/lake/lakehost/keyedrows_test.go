@@ -62,10 +62,10 @@ func (r *rig) harmSnapshot(harm string) string {
 // restart stops the tablets and the lakes, calls f, and starts them with empty caches.
 func (r *rig) restart(f func()) {
 	require.NoError(r, r.host.Close(r.ctx))
-	r.host = r.newHost()
-	r.node.Lake = r.host
+	cache := r.newCache()
+	r.node.Lake = cache
 	r.node.WhileStopped(f)
-	r.Service = r.start(r.host)
+	r.host, r.Service = r.start(cache)
 }
 
 func (r *rig) sortedRows() string {

@@ -3,12 +3,40 @@ package lakehost
 import (
 	"context"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/base/hooks"
+	"github.com/tidemark-io/tidemark/internal/base/lru"
 	"github.com/tidemark-io/tidemark/internal/engine/lake/laketable"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/lakestate"
 )
+
+// Cache has the lakes that this node has used, and answers [Cache.End] for the tablets. It is safe for concurrent use.
+type Cache struct {
+	o       Options
+	metrics *laketable.MetricsCache
+	sorts   *laketable.SortSpace
+	// onFailure is told of each lake that cannot be loaded.
+	onFailure hooks.List[func(meta.TableID)]
+	// listBytes is the sum over lakes. It changes under mu, and the pool reads it without.
+	listBytes atomic.Int64
+
+	mu    sync.Mutex // also guards the fields of the [Host] that say so
+	lakes map[meta.TableID]*cachedLake
+	open  lru.Cache[*cachedLake, struct{}] // those that have a table
+	index *laketable.Index                 // nil before its first use
+}
+
+// NewCache returns an empty cache, for one [Host].
+func NewCache(o Options) *Cache {
+	o.Policy.Now = o.Now
+	c := &Cache{o: o, metrics: laketable.NewMetricsCache(o.ManifestBytes), sorts: &laketable.SortSpace{Dir: o.SortDir}, lakes: map[meta.TableID]*cachedLake{}}
+	o.Pool.Count(c.listBytes.Load)
+	return c
+}
 
 // cachedLake is the version of a lake that this node used last. The next one shares most of its manifests.
 type cachedLake struct {
@@ -16,11 +44,11 @@ type cachedLake struct {
 	storage laketable.Storage
 	loading chan struct{} // a lock that can be waited for under a context
 
-	// Guarded by Host.mu.
+	// Guarded by Cache.mu.
 	table *laketable.Table // nil before the first load, and after an eviction
 	// ends is set by an eviction, since the logs ask for these offsets much more often than anything needs the files.
 	ends  laketable.Ends
-	bytes int64 // of both, in Host.listBytes
+	bytes int64 // of both, in Cache.listBytes
 	used  time.Time
 }
 
@@ -48,7 +76,7 @@ func bucketID(t *meta.Table, b laketable.Bucket) meta.BucketID {
 	return meta.BucketID{Table: t.ID, Partition: meta.PartitionID(b.Partition), Bucket: b.Number}
 }
 
-func (h *Host) storage(ctx context.Context, prefix string) (laketable.Storage, error) {
+func (h *Cache) storage(ctx context.Context, prefix string) (laketable.Storage, error) {
 	store, err := h.o.Store(ctx)
 	if err != nil {
 		return laketable.Storage{}, err
@@ -58,7 +86,7 @@ func (h *Host) storage(ctx context.Context, prefix string) (laketable.Storage, e
 	return laketable.Storage{Store: store, Prefix: prefix, URL: location + prefix, Metrics: h.metrics, Sorts: h.sorts}, err
 }
 
-func (h *Host) cached(ctx context.Context, id meta.TableID, prefix string) (*cachedLake, error) {
+func (h *Cache) cached(ctx context.Context, id meta.TableID, prefix string) (*cachedLake, error) {
 	h.mu.Lock()
 	c := h.lakes[id]
 	h.mu.Unlock()
@@ -83,7 +111,7 @@ func (h *Host) cached(ctx context.Context, id meta.TableID, prefix string) (*cac
 }
 
 // load returns the lake that a stored state names.
-func (h *Host) load(ctx context.Context, id meta.TableID, s lakestate.State) (*laketable.Table, error) {
+func (h *Cache) load(ctx context.Context, id meta.TableID, s lakestate.State) (*laketable.Table, error) {
 	c, err := h.cached(ctx, id, s.Prefix)
 	if err != nil {
 		return nil, err
@@ -105,14 +133,16 @@ func (h *Host) load(ctx context.Context, id meta.TableID, s lakestate.State) (*l
 	}
 	if err == nil {
 		h.remember(id, s, lake)
-	} else if o, running := h.owners.Get(id); running && ctx.Err() == nil {
-		o.noteChange() // its next round reports the damage, or repairs it
+	} else if ctx.Err() == nil {
+		for _, notify := range h.onFailure.All() {
+			notify(id)
+		}
 	}
 	return lake, err
 }
 
 // remember saves the next load from reading a version that this node has.
-func (h *Host) remember(id meta.TableID, s lakestate.State, lake *laketable.Table) {
+func (h *Cache) remember(id meta.TableID, s lakestate.State, lake *laketable.Table) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	c := h.lakes[id]
@@ -130,13 +160,13 @@ func (h *Host) remember(id meta.TableID, s lakestate.State, lake *laketable.Tabl
 }
 
 // resize needs h.mu.
-func (h *Host) resize(c *cachedLake, bytes int64) {
+func (h *Cache) resize(c *cachedLake, bytes int64) {
 	h.listBytes.Add(bytes - c.bytes)
 	c.bytes = bytes
 }
 
 // evict closes lakes that are not in use until the others fit, the least recently used first. The caller holds h.mu.
-func (h *Host) evict(now time.Time) {
+func (h *Cache) evict(now time.Time) {
 	for c := range h.open.All() {
 		fits := h.o.FileListBytes <= 0 || h.listBytes.Load() <= h.o.FileListBytes
 		if fits || now.Sub(c.used) < inUseFor {
@@ -147,7 +177,7 @@ func (h *Host) evict(now time.Time) {
 }
 
 // closeIfManyAreOpen closes a lake whose owner has fallen asleep, so that thousands of idle ones do not fill the cache.
-func (h *Host) closeIfManyAreOpen(id meta.TableID) {
+func (h *Cache) closeIfManyAreOpen(id meta.TableID) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if c := h.lakes[id]; c != nil && c.table != nil && h.open.Len() > manyOpenLakes && c.bytes < smallLakeBytes {
@@ -156,7 +186,7 @@ func (h *Host) closeIfManyAreOpen(id meta.TableID) {
 }
 
 // closeLake keeps only the offsets of an open lake. The caller holds h.mu.
-func (h *Host) closeLake(c *cachedLake) {
+func (h *Cache) closeLake(c *cachedLake) {
 	h.open.Remove(c)
 	c.ends = c.table.Ends()
 	c.table = nil
@@ -164,7 +194,7 @@ func (h *Host) closeLake(c *cachedLake) {
 }
 
 // current returns a table's lake as of this node's metadata, or nil if it has none.
-func (h *Host) current(ctx context.Context, id meta.TableID) (*laketable.Table, error) {
+func (h *Cache) current(ctx context.Context, id meta.TableID) (*laketable.Table, error) {
 	s, err := lakestate.Get(h.o.Meta.View(), id)
 	if err != nil || !s.Published() {
 		return nil, err
@@ -173,7 +203,7 @@ func (h *Host) current(ctx context.Context, id meta.TableID) (*laketable.Table, 
 }
 
 // End returns the offset below which the lake has all retained rows of a bucket, as of this node's metadata.
-func (h *Host) End(ctx context.Context, id meta.BucketID) (int64, error) {
+func (h *Cache) End(ctx context.Context, id meta.BucketID) (int64, error) {
 	s, err := lakestate.Get(h.o.Meta.View(), id.Table)
 	if err != nil || !s.Published() {
 		return 0, err
@@ -189,7 +219,7 @@ func (h *Host) End(ctx context.Context, id meta.BucketID) (int64, error) {
 }
 
 // cachedEnds does not count as a use of the lake. It returns the zero value if nothing is cached.
-func (h *Host) cachedEnds(id meta.TableID, prefix string) laketable.Ends {
+func (h *Cache) cachedEnds(id meta.TableID, prefix string) laketable.Ends {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	c := h.lakes[id]
@@ -203,7 +233,7 @@ func (h *Host) cachedEnds(id meta.TableID, prefix string) laketable.Ends {
 }
 
 // forget frees what is cached of a lake. The caller holds h.mu.
-func (h *Host) forget(id meta.TableID) {
+func (h *Cache) forget(id meta.TableID) {
 	c := h.lakes[id]
 	if c == nil {
 		return

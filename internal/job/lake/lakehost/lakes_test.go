@@ -20,7 +20,7 @@ func TestListsOfFilesFillThePoolAndGiveWayToThoseInUse(t *testing.T) {
 		options := r.host.o
 		options.Pool = budget.NewPool(1000)
 		options.FileListBytes = 1
-		h := New(options) // which owns nothing, so that no round opens a lake
+		h := NewCache(options) // without a host, so that no round opens a lake
 		first, err := h.current(r.ctx, r.table().ID)
 		require.NoError(r, err)
 

@@ -75,19 +75,19 @@ func run(t *testing.T, options protocol.Options, test func(*rig)) {
 	resetZstd(t)
 	synctest.Test(t, func(t *testing.T) {
 		r := &rig{T: t, ctx: t.Context(), node: hosttest.Start(t, meta.NewestLevel), store: faultstore.New(mem.New(), nil)}
-		r.host = r.newHost()
-		r.node.Lake = r.host
+		rules := Rules{Meta: r.node.Meta}
+		r.node.Catalog = tablecatalog.New(r.node.Meta, tablecatalog.Options{CheckLake: rules.CheckTable, RenumberLake: rules})
+		cache := r.newCache()
+		r.node.Lake = cache
 		r.node.Restart()
-		r.node.Catalog.CheckLakesWith(r.host.CheckTable)
-		r.node.Catalog.RenumberLakesWith(r.host)
-		r.Service = r.start(r.host)
+		r.host, r.Service = r.start(cache)
 		r.create(options)
 		test(r)
 	})
 }
 
-func (r *rig) newHost() *Host {
-	return New(Options{
+func (r *rig) newCache() *Cache {
+	return NewCache(Options{
 		NodeID: hosttest.NodeID, Meta: r.node.Meta, Catalog: r.node.Catalog, Standalone: true, Memory: 64 << 20, ReadBytes: 1,
 		Store:    func(context.Context) (objstore.Store, error) { return r.store, nil },
 		Location: func() (string, error) { return "s3://bucket/", nil },
@@ -97,15 +97,18 @@ func (r *rig) newHost() *Host {
 	})
 }
 
-// start gives a host a table service, and makes it follow the metadata.
-func (r *rig) start(h *Host) *tableservice.Service {
+// start makes a host and its table service, and makes it follow the metadata.
+func (r *rig) start(cache *Cache) (h *Host, _ *tableservice.Service) {
 	n := r.node
 	n.Jump(time.Since(n.Now())) // the store dates its objects by the bubble's clock
 	service := tableservice.New(tableservice.Options{
-		NodeID: hosttest.NodeID, Meta: n.Meta, Catalog: n.Catalog, Tablets: n.Host, Lake: h, LookupBytes: 1 << 26, Now: n.Now,
+		NodeID: hosttest.NodeID, Meta: n.Meta, Catalog: n.Catalog, Tablets: n.Host, LookupBytes: 1 << 26, Now: n.Now,
 		Address: func(int32) string { return "" },
+		NewLake: func(buckets *tableservice.Buckets) tableservice.Lake {
+			h = New(cache, n.Host, buckets)
+			return h
+		},
 	})
-	h.Connect(n.Host, service.Buckets)
 	ctx, cancel := context.WithCancel(context.Background())
 	var following sync.WaitGroup
 	following.Go(func() {
@@ -123,7 +126,7 @@ func (r *rig) start(h *Host) *tableservice.Service {
 		following.Wait()
 		require.NoError(r, h.Close(context.Background()))
 	})
-	return service
+	return h, service
 }
 
 // pass lets time go by in steps, so that commit times and timers agree.

@@ -118,11 +118,11 @@ func TestABucketWithoutALeaderDoesNotHoldUpThoseThatShareItsFiles(t *testing.T) 
 		r.write(sequence(100, 150))
 		r.sync()
 		require.True(r, r.shares())
-		r.host.Connect(r.node.Host, silentLeader{leaders: r.Buckets, bucket: 1})
+		r.host.leaders = silentLeader{leaders: r.Buckets, bucket: 1}
 		r.write(sequence(150, 200))
 		r.pass(settle)
 		require.InDelta(r, 90, len(strings.Fields(r.inLake())), 9)
-		r.host.Connect(r.node.Host, r.Buckets)
+		r.host.leaders = r.Buckets
 		r.sync()
 		r.requireLakeHasCurrentRows()
 	})

@@ -137,7 +137,7 @@ func newFixture(t *testing.T) *fixture {
 	require.NoError(t, err)
 	t.Cleanup(member.Close)
 	require.NoError(t, member.RaiseLevel(t.Context(), meta.NewestLevel))
-	_, err = tablecatalog.New(log, func(context.Context) error { return nil }).Create(t.Context(), "db.t", arrowtest.Schema("n int64"), protocol.Options{})
+	_, err = tablecatalog.New(log, tablecatalog.Options{}).Create(t.Context(), "db.t", arrowtest.Schema("n int64"), protocol.Options{})
 	require.NoError(t, err)
 	f := &fixture{t: t, catalog: &mockCatalog{}}
 	server := httptest.NewServer(f.catalog)

@@ -15,7 +15,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tidemark-io/tidemark/internal/base/network"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/placement"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
@@ -34,10 +33,13 @@ const (
 // ErrUnavailable says that a node is unknown or not alive.
 var ErrUnavailable = errors.New("the node is not available")
 
+// DialFunc opens a connection to a listener of a node.
+type DialFunc = func(ctx context.Context, node int32, addr string) (net.Conn, error)
+
 // Client is a pool of connections to other nodes. It is safe for concurrent use.
 type Client struct {
-	// Dial opens a connection to a listener of a node. It may be replaced before the first request.
-	Dial func(ctx context.Context, node int32, addr string) (net.Conn, error)
+	// Dial is the function that [New] was given.
+	Dial DialFunc
 
 	self      int32
 	view      func() *meta.State
@@ -47,12 +49,10 @@ type Client struct {
 	idle map[int32][]*Conn // nil once closed
 }
 
-// New returns a client that dials plain TCP. The caller closes it.
-func New(self int32, view func() *meta.State) *Client {
+// New returns a client without connections. The caller closes it.
+func New(self int32, view func() *meta.State, dial DialFunc) *Client {
 	return &Client{
-		Dial: func(ctx context.Context, _ int32, addr string) (net.Conn, error) {
-			return network.Dial(ctx, "tcp", addr)
-		},
+		Dial:      dial,
 		self:      self,
 		view:      view,
 		formatter: kmsg.NewRequestFormatter(kmsg.FormatterClientID(fmt.Sprint(auth.NodeClientID, self))),

@@ -31,12 +31,11 @@ func clientOfHangingNode(t *testing.T) *peer.Client {
 	apply(meta.RaiseLevel{Level: meta.LevelCluster, Nodes: []int32{2}})
 	epoch := apply(meta.RegisterBroker{NodeEpoch: 1, Broker: meta.Broker{ID: 2, Kafka: []string{"unused:1"}}}).ID
 
-	c := peer.New(1, view.Load)
-	c.Dial = func(context.Context, int32, string) (net.Conn, error) {
+	c := peer.New(1, view.Load, func(context.Context, int32, string) (net.Conn, error) {
 		apply(meta.SetBrokerState{Node: 2, Epoch: epoch, State: meta.BrokerFenced})
 		unread, _ := net.Pipe()
 		return unread, nil
-	}
+	})
 	return c
 }
 
@@ -57,8 +56,7 @@ func TestAResponseMayTakeLongWhileItsBytesArrive(t *testing.T) {
 	for pause, arrives := range map[time.Duration]bool{20 * time.Second: true, 40 * time.Second: false} {
 		synctest.Test(t, func(t *testing.T) {
 			client, server := net.Pipe()
-			c := peer.New(1, meta.Empty)
-			c.Dial = func(context.Context, int32, string) (net.Conn, error) { return client, nil }
+			c := peer.New(1, meta.Empty, func(context.Context, int32, string) (net.Conn, error) { return client, nil })
 			conn, err := c.ConnectTo(t.Context(), meta.Broker{ID: 2, Kafka: []string{"unused:1"}})
 			require.NoError(t, err)
 			defer conn.Close()

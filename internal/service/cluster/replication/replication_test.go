@@ -48,12 +48,11 @@ type rig struct {
 func run(t *testing.T, test func(*rig)) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &rig{T: t, Node: hostingtest.Start(t, 1, 2), dialed: make(chan net.Conn, 100)}
-		peers := peer.New(1, r.Meta.View)
-		peers.Dial = func(context.Context, int32, string) (net.Conn, error) {
+		peers := peer.New(1, r.Meta.View, func(context.Context, int32, string) (net.Conn, error) {
 			client, server := net.Pipe()
 			r.dialed <- server
 			return client, nil
-		}
+		})
 		options := Options{
 			Env: r.Env, Meta: r.Meta, Catalog: r.Catalog, Partitions: r.Set, Peers: peers, BrokerEpoch: r.epochOf(1), MaxLag: maxLag,
 			Metrics: observe.NewCluster(r.Env.Reg, nil),

@@ -41,7 +41,7 @@ func OpenHost(ctx context.Context, env *service.Env, log *meta.Log, member *meta
 	}
 	return streamhost.Open(ctx, log, member, c, streamhost.Options{
 		UploadParts: parts, Fail: env.Fail, Log: env.Log, Failures: env.Failures, ProbeNow: c.Store != "" || c.WALStore != "",
-		OpenWALStore: openWAL, MonitorAlone: true, Clock: env.Clock,
+		OpenWALStore: openWAL, MonitorAlone: true, Clock: env.Clock, AddsStoreClock: true,
 		OpenStore: func(ctx context.Context) (objstore.Store, error) {
 			store, err := openStore(ctx, c, cloud.Options{PartBytes: partBytes, Replaces: warnOfReplacing})
 			if err != nil {

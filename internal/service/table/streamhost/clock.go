@@ -30,8 +30,8 @@ func StoreClocks(url string, opened func() objstore.Store) []clock.Source {
 	return []clock.Source{{Name: "the object store", IsStore: true, Read: read}}
 }
 
-// OpenedStore returns the store without any limit or guard, or nil if it is not open. It does not wait.
-func (s *Host) OpenedStore() objstore.Store {
+// openedStore returns the store without any limit or guard, or nil if it is not open. It does not wait.
+func (s *Host) openedStore() objstore.Store {
 	if store := s.reached.Load(); store != nil {
 		return *store
 	}

@@ -67,6 +67,8 @@ type Options struct {
 	Observe func(state func() State) Events
 	// Clock is checked before an engine starts, so that no batch gets the time of a wrong clock. Nil is the machine's, unchecked.
 	Clock *clock.Clock
+	// AddsStoreClock makes the host add the store's clock to those that Clock is compared with.
+	AddsStoreClock bool
 	// Exclusive is [storecatalog.Options.Exclusive].
 	Exclusive bool
 	// Lister is [storecatalog.Options.Lister].
@@ -85,6 +87,10 @@ func Open(ctx context.Context, log *meta.Log, member *meta.Member, c Config, o O
 	s, err := newHost(log, member, c, o)
 	if err != nil {
 		return nil, err
+	}
+	if o.AddsStoreClock {
+		sources := StoreClocks(c.Store, s.openedStore)
+		s.clock.CompareWith(func() []clock.Source { return sources })
 	}
 	if o.OpenWALStore == nil { // the refusal of a store that needs one costs no request
 		if err := s.reachWAL(ctx); err != nil {

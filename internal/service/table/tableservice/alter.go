@@ -49,7 +49,7 @@ func (s *DDL) alterTable(ctx context.Context, body flightrpc.AlterTable, isForCl
 	if err := checkNoView(s.catalog, t); err != nil && call != alterOptions && t.Lifecycle.Phase != tablecatalog.Staged {
 		return nil, err
 	}
-	if isForClient && s.checkAlteration != nil {
+	if isForClient {
 		if err := s.checkAlteration(ctx, t, body.Alteration); err != nil {
 			return nil, err
 		}
@@ -61,8 +61,10 @@ func (s *DDL) alterTable(ctx context.Context, body flightrpc.AlterTable, isForCl
 			return nil, err
 		}
 	}
-	if len(body.Drop)+len(body.Rename) > 0 && isForClient && s.beforeRemoval != nil {
-		s.beforeRemoval(ctx, t)
+	if len(body.Drop)+len(body.Rename) > 0 && isForClient {
+		for _, prepare := range s.hooks.BeforeColumnRemoval.All() {
+			prepare(ctx, t)
+		}
 		t, err = s.access.table(ctx, call, body.Name) // which may have gained columns meanwhile
 		if err != nil {
 			return nil, err
@@ -82,12 +84,13 @@ func (s *DDL) alterTable(ctx context.Context, body flightrpc.AlterTable, isForCl
 // AlterationCheck returns why a table must not be altered so. The context has the session of a user who may alter it.
 type AlterationCheck func(context.Context, *tablecatalog.Table, protocol.Alteration) error
 
-// CheckAlterationsWith has check called before each alteration by a client. Call it before the service takes calls.
-func (s *DDL) CheckAlterationsWith(check AlterationCheck) { s.checkAlteration = check }
-
-// BeforeColumnRemoval has f called before each alteration by a client that drops or renames a column. Call it before the service takes calls.
-func (s *DDL) BeforeColumnRemoval(f func(context.Context, *tablecatalog.Table)) {
-	s.beforeRemoval = f
+func (s *DDL) checkAlteration(ctx context.Context, t *tablecatalog.Table, a protocol.Alteration) error {
+	for _, check := range s.hooks.CheckAlteration.All() {
+		if err := check(ctx, t, a); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // AlterForClient is [DDL.AlterTable], but refuses a staged table, since the swap would put the change in place unchecked.

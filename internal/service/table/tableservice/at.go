@@ -27,9 +27,6 @@ type CaptureOffsets struct {
 // CaptureOffsetsFunc returns the offsets of some tables, and checks no rights. isForwarded forbids it to ask another node.
 type CaptureOffsetsFunc func(ctx context.Context, tables []*tablecatalog.Table, isForwarded bool) (CaptureOffsets, error)
 
-// GetCaptureOffsetsWith gives the service the captures and views. Call it before the service takes calls.
-func (s *Plans) GetCaptureOffsetsWith(get CaptureOffsetsFunc) { s.captureOffsets = get }
-
 // CaptureOffsets returns the offsets at which captured tables have whole transactions, and views whole rounds. It leaves out the names of other tables.
 // It warns of a table that has no such offsets, which the capture knows before the metadata does.
 func (s *Plans) CaptureOffsets(ctx context.Context, body flightrpc.OnTables) (CaptureOffsets, error) {
@@ -42,10 +39,11 @@ func (s *Plans) CaptureOffsets(ctx context.Context, body flightrpc.OnTables) (Ca
 			tables = append(tables, t)
 		}
 	}
-	if len(tables) == 0 || s.captureOffsets == nil {
+	getters := s.hooks.CaptureOffsets.All()
+	if len(tables) == 0 || len(getters) == 0 {
 		return CaptureOffsets{CaptureOffsets: flightrpc.CaptureOffsets{Tables: map[string][]protocol.BucketOffset{}}}, nil
 	}
-	offsets, err := s.captureOffsets(ctx, tables, body.Forwarded)
+	offsets, err := getters[0](ctx, tables, body.Forwarded)
 	offsets.OutOfStep = slices.DeleteFunc(offsets.OutOfStep, func(name string) bool { return !s.access.May(ctx, auth.Read, name) })
 	for _, name := range offsets.OutOfStep {
 		warning.Add(ctx, "%s", s.feeds.explain(ctx, []string{name}, offsets.Problems[name]))

@@ -168,7 +168,7 @@ func TestTheOffsetsOfACaptureIncludeWhatClientsHaveChangedSince(t *testing.T) {
 		}
 		capture(1, "[1,1] [2,1] [3,1]")
 		atCommit := r.ends()
-		r.Plans.GetCaptureOffsetsWith(func(context.Context, []*tablecatalog.Table, bool) (CaptureOffsets, error) {
+		r.Hooks.CaptureOffsets.Add(func(context.Context, []*tablecatalog.Table, bool) (CaptureOffsets, error) {
 			offsets := flightrpc.CaptureOffsets{Tables: map[string][]protocol.BucketOffset{table.Name: slices.Clone(atCommit)}}
 			return CaptureOffsets{CaptureOffsets: offsets}, nil
 		})

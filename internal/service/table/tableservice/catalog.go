@@ -22,8 +22,8 @@ type Catalog struct {
 	meta            *meta.Log
 	catalog         *tablecatalog.Catalog
 	tablets         *tablethost.Host
-	topics          Topics                                   // may be nil
-	views           Views                                    // may be nil
+	topics          Topics // may be nil
+	hooks           *Hooks
 	isSourceDropped func(view *meta.State, name string) bool // may be nil
 	queryable       atomic.Pointer[queryableList]
 }
@@ -271,8 +271,13 @@ func (s *Catalog) describeTopic(name string) (*protocol.Table, error) {
 
 // ViewQuery returns the query of a table that the caller has described, or "" if that is no view.
 func (s *Catalog) ViewQuery(id meta.TableID) string {
-	if s.views == nil || !s.catalog.IsView(id) {
+	if !s.catalog.IsView(id) {
 		return ""
 	}
-	return s.views.Query(id)
+	for _, views := range s.hooks.Views.All() {
+		if query := views.Query(id); query != "" {
+			return query
+		}
+	}
+	return ""
 }

@@ -21,20 +21,15 @@ import (
 
 // DDL creates, alters, renames and drops databases, tables and partitions. It owns the checks that jobs add to these.
 type DDL struct {
-	access        *Access
-	nodes         *Nodes
-	buckets       *Buckets
-	listing       *Catalog
-	scans         *Scans
-	followers     *Followers
-	catalog       *tablecatalog.Catalog
-	lake          Lake                                       // may be nil
-	views         Views                                      // may be nil
-	checkRename   RenameCheck                                // may be nil
-	beforeRemoval func(context.Context, *tablecatalog.Table) // may be nil
-
-	beforePartitionDrop PartitionDropFunc // may be nil
-	checkAlteration     AlterationCheck   // may be nil
+	access    *Access
+	nodes     *Nodes
+	buckets   *Buckets
+	listing   *Catalog
+	scans     *Scans
+	followers *Followers
+	catalog   *tablecatalog.Catalog
+	lake      Lake // may be nil
+	hooks     *Hooks
 }
 
 // CreateDatabase creates an empty database.
@@ -89,10 +84,12 @@ func (s *DDL) DropWithViews(ctx context.Context, body protocol.Named) error {
 		return err
 	}
 	var names []string
-	if s.views != nil {
-		if names, err = s.views.Readers(source); err != nil {
+	for _, views := range s.hooks.Views.All() {
+		readers, err := views.Readers(source)
+		if err != nil {
 			return err
 		}
+		names = append(names, readers...)
 	}
 	if slices.ContainsFunc(names, func(name string) bool { return !s.access.May(ctx, auth.Delete, name) }) {
 		return Errorf(Denied, "a view that you may not delete reads %q; nothing was dropped", source)
@@ -154,11 +151,10 @@ func (s *DDL) CheckRemoval(ctx context.Context, body protocol.CheckRemoval) (res
 }
 
 func (s *DDL) checkUnused(ctx context.Context, name string) error {
-	if s.views == nil {
-		return nil
-	}
-	if err := s.views.CheckUnused(ctx, name); err != nil {
-		return err
+	for _, views := range s.hooks.Views.All() {
+		if err := views.CheckUnused(ctx, name); err != nil {
+			return err
+		}
 	}
 	s.warnOfPlainViews(ctx, name)
 	return nil
@@ -194,9 +190,6 @@ func (s *DDL) CreatePartitions(ctx context.Context, body flightrpc.NamedPartitio
 // PartitionDropFunc prepares the jobs that read a table for a user's drop of a partition. Its error refuses that.
 type PartitionDropFunc func(context.Context, *tablecatalog.Table, meta.PartitionID) error
 
-// BeforePartitionDrop makes [DDL.DropPartition] call prepare. Call it before the service takes calls.
-func (s *DDL) BeforePartitionDrop(prepare PartitionDropFunc) { s.beforePartitionDrop = prepare }
-
 // DropPartition removes a partition and its rows.
 func (s *DDL) DropPartition(ctx context.Context, body flightrpc.NamedPartition) error {
 	t, err := s.access.table(ctx, flightrpc.ActionDropPartition, body.Name)
@@ -207,9 +200,11 @@ func (s *DDL) DropPartition(ctx context.Context, body flightrpc.NamedPartition) 
 		return err
 	}
 	s.access.audit(ctx, "drop partition", t.Name, fmt.Sprintf("%q", body.Key))
-	if p, exists := t.PartitionOf(body.Key); exists && s.beforePartitionDrop != nil {
-		if err := s.beforePartitionDrop(ctx, t, p.ID); err != nil {
-			return err
+	if p, exists := t.PartitionOf(body.Key); exists {
+		for _, prepare := range s.hooks.BeforePartitionDrop.All() {
+			if err := prepare(ctx, t, p.ID); err != nil {
+				return err
+			}
 		}
 	}
 	if err := s.followers.tellFollowers(ctx, t, body.Key); err != nil {
@@ -228,9 +223,6 @@ func checkNoView(catalog *tablecatalog.Catalog, t *tablecatalog.Table) error {
 
 // RenameCheck returns why the job that fills a table could not go on if the table had another name.
 type RenameCheck func(context.Context, *tablecatalog.Table) error
-
-// CheckRenamesWith makes the service refuse the renames and swaps that check refuses. Call it before the service takes calls.
-func (s *DDL) CheckRenamesWith(check RenameCheck) { s.checkRename = check }
 
 // RenameTable gives a table another name. ACLs stay with the names.
 func (s *DDL) RenameTable(ctx context.Context, body flightrpc.RenameTable) (*protocol.Table, error) {
@@ -280,8 +272,10 @@ func (s *DDL) tableToRename(ctx context.Context, name, to string, id uint64) (*t
 	if err == nil {
 		err = s.checkUnused(ctx, t.Name)
 	}
-	if err == nil && s.checkRename != nil {
-		err = s.checkRename(ctx, t)
+	for _, check := range s.hooks.CheckRename.All() {
+		if err == nil {
+			err = check(ctx, t)
+		}
 	}
 	return t, err
 }

@@ -7,6 +7,8 @@
 // The service has a part for each kind of call, such as [Writes], [Scans] and [DDL], and each part owns its state. All of them
 // use two more: [Access] checks rights and finds the table, and [Nodes] finds a bucket's leader and calls it.
 //
+// Jobs are built on the service, and it calls them only through [Hooks].
+//
 // # Invariants
 //
 //   - Every call of a client begins in [Access], and one that its table of rights lacks is refused. Rights are checked before a name is

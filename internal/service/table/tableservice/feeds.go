@@ -61,7 +61,7 @@ type Feeds struct {
 	access  *Access
 	meta    *meta.Log
 	catalog *tablecatalog.Catalog
-	feeders []Feeder
+	hooks   *Hooks
 	chains  atomic.Pointer[chainCache]
 }
 
@@ -78,9 +78,6 @@ type link struct {
 	// path names the tables from the first up to this one.
 	path []string
 }
-
-// Connect gives the service the kinds of job. Call it before the service takes calls.
-func (s *Feeds) Connect(feeders ...Feeder) { s.feeders = feeders }
 
 // chain returns a table and all that it depends on, each once and the nearest first. The result is shared.
 func (s *Feeds) chain(t *tablecatalog.Table) []link {
@@ -109,7 +106,7 @@ func (s *Feeds) chain(t *tablecatalog.Table) []link {
 }
 
 func (s *Feeds) feedsOf(view *meta.State, t *tablecatalog.Table) (feeds []Feed) {
-	for _, feeder := range s.feeders {
+	for _, feeder := range s.hooks.Feeders.All() {
 		feeds = append(feeds, feeder(view, t)...)
 	}
 	return feeds

@@ -42,10 +42,10 @@ type follower struct {
 
 // Followers owns the list of the tails on this node, and lets them see the deletes before a partition is dropped.
 type Followers struct {
-	access       *Access
-	nodes        *Nodes
-	tablets      *tablethost.Host
-	lastConsumed func(meta.BucketID) (asked, read time.Time)
+	access  *Access
+	nodes   *Nodes
+	tablets *tablethost.Host
+	hooks   *Hooks
 
 	mu       sync.Mutex
 	byBucket map[meta.BucketID]map[*follower]bool
@@ -133,6 +133,17 @@ func (s *Followers) PrepareDrop(ctx context.Context, body flightrpc.OnBucket) er
 		return err
 	}
 	return s.prepareDrop(ctx, bucketID(body.Bucket))
+}
+
+// lastConsumed returns zero times unless a Kafka client has asked for the bucket's changelog.
+func (s *Followers) lastConsumed(id meta.BucketID) (asked, read time.Time) {
+	for _, get := range s.hooks.LastConsumed.All() {
+		asked, read = get(id)
+		if !asked.IsZero() {
+			break
+		}
+	}
+	return asked, read
 }
 
 func (s *Followers) prepareDrop(ctx context.Context, id meta.BucketID) error {

@@ -69,8 +69,8 @@ type Lakes struct {
 	meta    *meta.Log
 	catalog *tablecatalog.Catalog
 	tablets *tablethost.Host
-	lake    Lake  // may be nil
-	views   Views // may be nil
+	lake    Lake // may be nil
+	hooks   *Hooks
 }
 
 // SyncTable returns once a table's lake has every row that was acknowledged before the call.

@@ -55,20 +55,6 @@ type Copy struct {
 // CopyFinder returns the copies of a table's rows that one kind of job knows of. ctx has the user's session.
 type CopyFinder func(context.Context, *tablecatalog.Table) ([]Copy, error)
 
-// JobPlaces reach the places that jobs own. Each may be nil.
-type JobPlaces struct {
-	EraseRebuilds        func(context.Context, meta.TableID) error
-	EraseIngestionErrors func(context.Context, *tablecatalog.Table) error
-	Copies               []CopyFinder
-}
-
-// ConnectJobs must be called before the service takes calls.
-func (s *Purges) ConnectJobs(jobs JobPlaces) { s.jobs = jobs }
-
-// ConnectWorkers gives a purge the function that ends this node's SQL workers, which keep small tables, and erases their cached
-// results. Call it before the service takes calls.
-func (s *Purges) ConnectWorkers(retire func()) { s.retireWorkers = retire }
-
 // EraseRowsCommand returns the command that deletes the rows of a primary-key table that match a filter, and purges it.
 func EraseRowsCommand(t *tablecatalog.Table, where string) string {
 	return cmdline.Join("tidemark", "read", t.Name, "--columns", cmdline.JoinList(t.Options.PrimaryKey...), "--format", "jsonl", "--where", where) +
@@ -108,12 +94,14 @@ func (p *purge) dropOwned(ctx context.Context, t *tablecatalog.Table) error {
 }
 
 func (p *purge) purgeViews(ctx context.Context) error {
-	if p.purges.views == nil {
-		return nil
+	for _, views := range p.purges.hooks.Views.All() {
+		left, err := views.Purge(ctx, p.table)
+		p.add("", protocol.Purge{Left: left})
+		if err != nil {
+			return err
+		}
 	}
-	left, err := p.purges.views.Purge(ctx, p.table)
-	p.add("", protocol.Purge{Left: left})
-	return err
+	return nil
 }
 
 // findChangelogEnds fixes what the later steps erase.
@@ -173,10 +161,12 @@ func (p *purge) purgeUnused(ctx context.Context) error {
 }
 
 func (p *purge) eraseIngestionErrors(ctx context.Context) error {
-	if p.purges.jobs.EraseIngestionErrors == nil {
-		return nil
+	for _, erase := range p.purges.hooks.EraseErrors.All() {
+		if err := erase(ctx, p.table); err != nil {
+			return err
+		}
 	}
-	return p.purges.jobs.EraseIngestionErrors(ctx, p.table)
+	return nil
 }
 
 func (p *purge) eraseUploads(ctx context.Context) error {
@@ -186,15 +176,17 @@ func (p *purge) eraseUploads(ctx context.Context) error {
 }
 
 func (p *purge) eraseRebuildObjects(ctx context.Context) error {
-	if p.purges.jobs.EraseRebuilds == nil {
-		return nil
+	for _, erase := range p.purges.hooks.EraseObjects.All() {
+		if err := erase(ctx, p.table.ID); err != nil {
+			return err
+		}
 	}
-	return p.purges.jobs.EraseRebuilds(ctx, p.table.ID)
+	return nil
 }
 
 func (p *purge) nameCopies(context.Context) error {
 	hasJobs := false
-	for _, find := range p.purges.jobs.Copies {
+	for _, find := range p.purges.hooks.Copies.All() {
 		copies, err := find(p.caller, p.table)
 		if err != nil {
 			return err

@@ -13,7 +13,8 @@ import (
 func TestAPurgeSaysThatEtcdKeepsTheErrorsOfJobs(t *testing.T) {
 	notes := func(etcdKeepsHistory bool, copies ...Copy) string {
 		find := func(context.Context, *tablecatalog.Table) ([]Copy, error) { return copies, nil }
-		p := &purge{purges: &Purges{jobs: JobPlaces{Copies: []CopyFinder{find}}}, caller: t.Context(), etcdKeepsHistory: etcdKeepsHistory}
+		p := &purge{purges: &Purges{hooks: new(Hooks)}, caller: t.Context(), etcdKeepsHistory: etcdKeepsHistory}
+		p.purges.hooks.Copies.Add(find)
 		require.NoError(t, p.nameCopies(t.Context()))
 		return strings.Join(p.result.Notes, "\n")
 	}

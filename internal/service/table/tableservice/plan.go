@@ -42,17 +42,17 @@ type Plan struct {
 
 // Plans turns a read of a table into tickets, fixes their ranges, and counts their rows.
 type Plans struct {
-	access         *Access
-	nodes          *Nodes
-	listing        *Catalog
-	feeds          *Feeds
-	buckets        *Buckets
-	scans          *Scans
-	meta           *meta.Log
-	catalog        *tablecatalog.Catalog
-	tablets        *tablethost.Host
-	now            func() time.Time
-	captureOffsets CaptureOffsetsFunc // may be nil
+	access  *Access
+	nodes   *Nodes
+	listing *Catalog
+	feeds   *Feeds
+	buckets *Buckets
+	scans   *Scans
+	meta    *meta.Log
+	catalog *tablecatalog.Catalog
+	tablets *tablethost.Host
+	now     func() time.Time
+	hooks   *Hooks
 }
 
 // KeepStoredBatches makes the tickets return each stored batch by itself instead of merging small ones.

@@ -44,10 +44,7 @@ type Purges struct {
 	tablets    *tablethost.Host
 	lake       Lake            // may be nil
 	statistics *logstats.Cache // may be nil
-	views      Views           // may be nil
-	jobs       JobPlaces
-	// retireWorkers may be nil.
-	retireWorkers func()
+	hooks      *Hooks
 
 	mu       sync.Mutex
 	progress map[*purge]*protocol.PurgeProgress
@@ -259,8 +256,8 @@ func (s *Purges) purgePart(ctx context.Context, table meta.TableID, body flightr
 		result.Left, err = s.tablets.Purge(ctx, bucketID(body.Bucket), body.ChangelogEnd)
 		return result, s.nodes.redirect(body.Bucket, err)
 	case purgeNode:
-		if s.retireWorkers != nil {
-			s.retireWorkers()
+		for _, erase := range s.hooks.EraseCaches.All() {
+			erase()
 		}
 		result.Left, err = s.tablets.Erase(ctx, table)
 		if err == nil && s.lake != nil {

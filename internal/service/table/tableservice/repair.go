@@ -37,8 +37,10 @@ func (s *Lakes) RepairTable(ctx context.Context, body flightrpc.RepairTable) (pr
 	var result protocol.Repair
 	if t.Keyed() && !body.Forwarded { // first, since the lake is repaired from the current rows
 		result, err = s.repairSnapshots(auth.WithoutSession(ctx), t, body)
-		if body.Execute && result.SnapshotsFromLake > 0 && s.views != nil {
-			err = errors.Join(err, s.views.Repaired(ctx, t))
+		if body.Execute && result.SnapshotsFromLake > 0 {
+			for _, views := range s.hooks.Views.All() {
+				err = errors.Join(err, views.Repaired(ctx, t))
+			}
 		}
 		if err != nil || s.lake == nil || !s.lake.Has(t) {
 			return result, err

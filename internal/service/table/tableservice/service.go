@@ -28,12 +28,10 @@ type Options struct {
 	ReadLease *readlease.Lease
 	// Topics may be nil.
 	Topics Topics
-	// LastConsumed returns when a Kafka client last asked for a bucket's changelog topic, and last read changes. It may be nil.
-	LastConsumed func(meta.BucketID) (asked, read time.Time)
 	// IsSourceDropped reports whether the table with a name is the copy of one that no longer exists. It may be nil.
 	IsSourceDropped func(view *meta.State, name string) bool
-	// Lake may be nil.
-	Lake Lake
+	// NewLake makes the lakes, whose rounds reach the leaders of buckets through the service. [New] calls it once. It may be nil.
+	NewLake func(*Buckets) Lake
 	// NewWriterID draws from the allocator of Kafka producer ids.
 	NewWriterID func(context.Context) (int64, error)
 	// Advertised is this node's HOST:PORT; if empty, clients keep the address that they used.
@@ -74,6 +72,8 @@ type Views interface {
 
 // Service holds the parts, which are safe for concurrent use. Each calls only those above it.
 type Service struct {
+	Hooks *Hooks
+
 	Access    *Access
 	Nodes     *Nodes
 	Catalog   *Catalog
@@ -91,32 +91,36 @@ type Service struct {
 
 // New returns the table service of a node.
 func New(o Options) *Service {
-	if o.LastConsumed == nil {
-		o.LastConsumed = func(meta.BucketID) (asked, read time.Time) { return asked, read }
-	}
+	hooks := new(Hooks)
 	life, stop := context.WithCancel(context.Background())
 	nodes := &Nodes{
 		meta: o.Meta, catalog: o.Catalog, tablets: o.Tablets, topics: o.Topics, lease: o.ReadLease,
 		nodeID: o.NodeID, advertised: o.Advertised, address: o.Address, peers: o.Peers, life: life, stop: stop,
 	}
 	access := &Access{meta: o.Meta, catalog: o.Catalog, lease: o.ReadLease, nodes: nodes, log: o.Log}
-	s := &Service{Access: access, Nodes: nodes}
+	s := &Service{Hooks: hooks, Access: access, Nodes: nodes}
 	s.Catalog = &Catalog{
 		access: access, nodes: nodes, meta: o.Meta, catalog: o.Catalog, tablets: o.Tablets, topics: o.Topics, isSourceDropped: o.IsSourceDropped,
+		hooks: hooks,
 	}
-	s.Feeds = &Feeds{access: access, meta: o.Meta, catalog: o.Catalog}
-	s.Buckets = &Buckets{access: access, nodes: nodes, meta: o.Meta, tablets: o.Tablets, topics: o.Topics, lake: o.Lake, now: o.Now}
+	s.Feeds = &Feeds{access: access, hooks: hooks, meta: o.Meta, catalog: o.Catalog}
+	s.Buckets = &Buckets{access: access, nodes: nodes, meta: o.Meta, tablets: o.Tablets, topics: o.Topics, now: o.Now}
+	var lake Lake
+	if o.NewLake != nil {
+		lake = o.NewLake(s.Buckets)
+	}
+	s.Buckets.lake = lake
 	if o.Statistics.MemoryBytes > 0 {
 		s.Buckets.statistics = logstats.New(statisticsLogs{buckets: s.Buckets, catalog: o.Catalog}, o.Statistics)
 	}
-	s.Followers = &Followers{access: access, nodes: nodes, tablets: o.Tablets, lastConsumed: o.LastConsumed, byBucket: map[meta.BucketID]map[*follower]bool{}}
+	s.Followers = &Followers{access: access, nodes: nodes, tablets: o.Tablets, hooks: hooks, byBucket: map[meta.BucketID]map[*follower]bool{}}
 	s.Scans = &Scans{
 		access: access, nodes: nodes, buckets: s.Buckets, followers: s.Followers,
 		catalog: o.Catalog, tablets: o.Tablets, topics: o.Topics, now: o.Now, maxUndoBytes: o.LookupBytes, log: o.Log,
 	}
 	s.Plans = &Plans{
 		access: access, nodes: nodes, listing: s.Catalog, buckets: s.Buckets, scans: s.Scans, meta: o.Meta, catalog: o.Catalog, tablets: o.Tablets, now: o.Now,
-		feeds: s.Feeds,
+		feeds: s.Feeds, hooks: hooks,
 	}
 	s.Lookups = &Lookups{
 		access: access, nodes: nodes, buckets: s.Buckets, feeds: s.Feeds, catalog: o.Catalog, tablets: o.Tablets,
@@ -124,16 +128,17 @@ func New(o Options) *Service {
 		bucketLookups: kvtablet.NewWorkspace(o.Pool.NewBudget(o.LookupBytes), smallLookupBytes),
 	}
 	s.Writes = &Writes{
-		access: access, nodes: nodes, meta: o.Meta, catalog: o.Catalog, tablets: o.Tablets, lake: o.Lake, statistics: s.Buckets.statistics,
+		access: access, nodes: nodes, meta: o.Meta, catalog: o.Catalog, tablets: o.Tablets, lake: lake, statistics: s.Buckets.statistics,
 		newWriterID: o.NewWriterID, spaceError: o.CheckSpace, disableAutoCreate: o.DisableAutoCreate, active: map[meta.TableID]int{},
 	}
 	s.DDL = &DDL{
-		access: access, nodes: nodes, buckets: s.Buckets, listing: s.Catalog, scans: s.Scans, followers: s.Followers, catalog: o.Catalog, lake: o.Lake,
+		access: access, nodes: nodes, buckets: s.Buckets, listing: s.Catalog, scans: s.Scans, followers: s.Followers, catalog: o.Catalog, lake: lake,
+		hooks: hooks,
 	}
-	s.Lakes = &Lakes{access: access, nodes: nodes, plans: s.Plans, meta: o.Meta, catalog: o.Catalog, tablets: o.Tablets, lake: o.Lake}
+	s.Lakes = &Lakes{access: access, nodes: nodes, plans: s.Plans, meta: o.Meta, catalog: o.Catalog, tablets: o.Tablets, lake: lake, hooks: hooks}
 	s.Purges = &Purges{
-		access: access, nodes: nodes, buckets: s.Buckets, lakes: s.Lakes, meta: o.Meta, catalog: o.Catalog, tablets: o.Tablets, lake: o.Lake,
-		ddl: s.DDL, statistics: s.Buckets.statistics, progress: map[*purge]*protocol.PurgeProgress{},
+		access: access, nodes: nodes, buckets: s.Buckets, lakes: s.Lakes, meta: o.Meta, catalog: o.Catalog, tablets: o.Tablets, lake: lake,
+		ddl: s.DDL, hooks: hooks, statistics: s.Buckets.statistics, progress: map[*purge]*protocol.PurgeProgress{},
 	}
 	return s
 }
@@ -148,11 +153,3 @@ func (s *Service) Close() {
 
 // Stop ends tails and waits for a leader with [ErrShutdown]. Other calls go on. It may be repeated.
 func (s *Service) Stop() { s.Nodes.stop() }
-
-// ConnectViews gives the service the views. Call it before the service takes calls.
-func (s *Service) ConnectViews(views Views) {
-	s.Catalog.views = views
-	s.DDL.views = views
-	s.Purges.views = views
-	s.Lakes.views = views
-}

@@ -1,8 +1,10 @@
 package hosting
 
 import (
+	"errors"
 	"iter"
 
+	"github.com/tidemark-io/tidemark/internal/base/hooks"
 	"github.com/tidemark-io/tidemark/internal/engine/partition"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/service/backend"
@@ -16,8 +18,8 @@ type External interface {
 	All() iter.Seq[*partition.Log]
 }
 
-// Attach adds external logs to [Set.Find], the metrics and the overview.
-func (s *Set) Attach(e External) { s.external.Store(&e) }
+// Externals has the logs that [Set.Find], the metrics and the overview know beside those on disk. Their host adds itself.
+func (s *Set) Externals() *hooks.List[External] { return &s.external }
 
 // LogEvents returns the events that external logs report to.
 func (s *Set) LogEvents() partition.Events { return s.logEvents }
@@ -27,15 +29,21 @@ func (s *Set) findExternal(id meta.TopicID, index int32, notOnDisk error) (*part
 	if t, ok := s.catalog.View(s.meta.View()).ByID(id); !ok || t.Config.Storage.OnDisk() {
 		return nil, notOnDisk
 	}
-	if e := s.external.Load(); e != nil {
-		return (*e).Find(id, index)
+	for _, e := range s.external.All() {
+		if l, err := e.Find(id, index); !errors.Is(err, backend.ErrNotLeader) {
+			return l, err
+		}
 	}
 	return nil, backend.ErrNotLeader
 }
 
 func (s *Set) externalLogs(yield func(*partition.Log) bool) {
-	if e := s.external.Load(); e != nil {
-		(*e).All()(yield)
+	for _, e := range s.external.All() {
+		for l := range e.All() {
+			if !yield(l) {
+				return
+			}
+		}
 	}
 }
 

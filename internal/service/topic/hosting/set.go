@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/base/hooks"
 	"github.com/tidemark-io/tidemark/internal/engine/partition"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/service"
@@ -79,7 +80,7 @@ type Set struct {
 	defaults   sync.RWMutex // taken before names
 	names      nameLocks
 	partitions *partitions
-	external   atomic.Pointer[External]
+	external   hooks.List[External]
 
 	logEnv          *kafkalog.Env
 	logEvents       partition.Events

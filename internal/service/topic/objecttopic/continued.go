@@ -149,10 +149,7 @@ func (c *continued) findEarlier(ctx context.Context, ts int64) (partition.Listed
 }
 
 func (c *continued) findIn(ctx context.Context, s span, ts int64) (partition.ListedOffset, error) {
-	tables := c.host.tables.Load()
-	if tables == nil { // the node is starting
-		return noOffset, partition.ErrNotLeader
-	}
+	tables := c.host.o.TableService
 	t, err := c.host.o.Tables.ByID(s.bucket.Table)
 	if err != nil {
 		return noOffset, c.translate(err)
@@ -242,10 +239,7 @@ func (c *continued) readEarlier(ctx context.Context, from int64, maxBytes int) (
 }
 
 func (c *continued) scan(ctx context.Context, s span, from int64, maxBytes int) ([]byte, error) {
-	tables := c.host.tables.Load()
-	if tables == nil { // the node is starting, and the client will ask again
-		return nil, partition.ErrNotLeader
-	}
+	tables := c.host.o.TableService
 	out := &changeBatches{base: s.base, epoch: c.epoch - 1, maxBytes: maxBytes}
 	t, err := c.host.o.Tables.ByID(s.bucket.Table)
 	if err == nil {

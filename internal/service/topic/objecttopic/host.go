@@ -5,9 +5,9 @@ import (
 	"errors"
 	"iter"
 	"sync"
-	"sync/atomic"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/base/hooks"
 	"github.com/tidemark-io/tidemark/internal/base/readcache"
 	"github.com/tidemark-io/tidemark/internal/engine/logtablet"
 	"github.com/tidemark-io/tidemark/internal/engine/partition"
@@ -19,6 +19,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/service/reconcile"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
+	"github.com/tidemark-io/tidemark/internal/service/topic/hosting"
 	"github.com/tidemark-io/tidemark/internal/service/topic/topicview"
 )
 
@@ -30,6 +31,10 @@ type Options struct {
 	Tables     *tablecatalog.Catalog
 	Reconciler *reconcile.Reconciler
 	Admin      Admin
+	// Externals is where the host adds its logs to those on disk.
+	Externals *hooks.List[hosting.External]
+	// TableService reads the changes of tables that rebuilds have replaced. The host adds a hook to it.
+	TableService *tableservice.Service
 
 	// Tablet waits for a bucket of this node to open. If it is open, it is returned even though ctx has ended.
 	Tablet func(ctx context.Context, id meta.BucketID) (*logtablet.Tablet, error)
@@ -55,7 +60,6 @@ type Host struct {
 	cache  *readcache.Cache
 	loop   *reconcile.Loop
 	noWait context.Context
-	tables atomic.Pointer[tableservice.Service] // nil before Connect
 
 	retention sync.Once
 
@@ -90,11 +94,10 @@ func Open(o Options) *Host {
 	cancel()
 	h := &Host{o: o, cache: readcache.New(o.CacheBytes), noWait: ended, logs: map[partitionID]*hosted{}, unnamed: map[meta.TableID]bool{}}
 	h.loop = o.Reconciler.Add("object topics", h.reconcile)
+	o.Externals.Add(h)
+	o.TableService.Hooks.LastConsumed.Add(h.LastConsumed)
 	return h
 }
-
-// Connect gives the host the table service, which depends on it in turn. That reads the changes of tables that rebuilds have replaced.
-func (h *Host) Connect(tables *tableservice.Service) { h.tables.Store(tables) }
 
 // Close ends reads. The tablets stay open.
 func (h *Host) Close(ctx context.Context) error {

@@ -85,7 +85,7 @@ func StartOn(t *testing.T, level meta.Level, metadata meta.Backend, store objsto
 	})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, n.streams.engine.Close(context.Background())) })
-	n.Catalog = tablecatalog.New(n.Meta, func(context.Context) error { return nil })
+	n.Catalog = tablecatalog.New(n.Meta, tablecatalog.Options{})
 	n.startHost()
 	t.Cleanup(func() { n.stop() })
 	return n
