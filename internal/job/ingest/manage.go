@@ -67,7 +67,8 @@ func (s *Service) Check(ctx context.Context, body protocol.CreateIngestion) (res
 	s.checker.warnOfUnorderedDeletes(ctx, *d, topic, start)
 	result, err = s.checker.preview(ctx, *d, topic, start)
 	d.TopicID = topic.ID
-	result.Warning = cmp.Or(result.Warning, s.checker.compactionWarning(d), s.checker.firstFlattenedWarning(ctx, *d, start))
+	result.Warning = cmp.Or(result.Warning, s.checker.compactionWarning(d), s.checker.firstFlattenedWarning(ctx, *d, start),
+		s.checker.previewExisting(ctx, *d, start))
 	return result, err
 }
 

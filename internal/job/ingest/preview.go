@@ -36,6 +36,11 @@ func (ck *checker) preview(ctx context.Context, d definition, topic *meta.Topic,
 	for err == nil && first == nil && len(records) > 0 {
 		var p plan
 		first, p, err = newRun(w, nil, 0).planTable(ctx, records)
+		if first != nil {
+			result.Warning = rejectionWarning(records, first.changes.Failures)
+		} else if p.batch != nil {
+			result.Warning = rejectionWarning(records, p.batch.Failures)
+		}
 		if p.change != nil {
 			p.change(&d)
 		} else {
@@ -43,7 +48,7 @@ func (ck *checker) preview(ctx context.Context, d definition, topic *meta.Topic,
 		}
 	}
 	if err != nil {
-		result.Warning = supervisor.Shorten(fmt.Sprint("the first records were not checked: ", err))
+		result.Warning = uncheckedWarning(err)
 	}
 	if first == nil {
 		return result, nil
@@ -65,6 +70,45 @@ func (ck *checker) preview(ctx context.Context, d definition, topic *meta.Topic,
 	}
 	result.Warning = misfit.Error()
 	return result, nil
+}
+
+// previewExisting returns a warning if the table of a new definition exists, and would not take the first records.
+func (ck *checker) previewExisting(ctx context.Context, d definition, start []position) string {
+	table := ck.definitions.tableOf(&d)
+	if table == nil {
+		return ""
+	}
+	ctx, cancel := context.WithTimeout(ctx, previewTimeout)
+	defer cancel()
+	d.bindToExisting(table)
+	d.Flexible = !d.Strict
+	dry := &dryRun{run: newRun(ck.dryWorker(&d), &draft{current: table}, 0)}
+	records, err := dry.run.input.first(ctx, start)
+	if err == nil {
+		err = dry.decode(ctx, records)
+	}
+	if err != nil {
+		return uncheckedWarning(err)
+	}
+	return dry.warning(len(records))
+}
+
+func uncheckedWarning(err error) string {
+	return supervisor.Shorten(fmt.Sprint("the first records were not checked: ", err))
+}
+
+func rejectionWarning(records []convert.Record, failures []convert.Failure) string {
+	var dry dryRun
+	dry.note(records, failures)
+	return dry.warning(len(records))
+}
+
+// warning is empty if all of the checked records fit.
+func (d *dryRun) warning(checked int) string {
+	if d.misfits == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%d of the first %s would not be stored; %s", d.misfits, recordsText(int64(checked)), d.findings[0])
 }
 
 // first returns about as many records from some positions on as a new table's types are inferred from.
