@@ -72,6 +72,17 @@ func (s *Service) Check(ctx context.Context, body protocol.CreateIngestion) (res
 	return result, err
 }
 
+// Permits reports whether the caller may pause, resume, replay and alter an ingestion, and whether it may delete it. It logs no denial.
+func (s *Service) Permits(ctx context.Context, name string) (mayChange, mayDelete bool) {
+	d, err := s.definitions.findKnown(ctx, name)
+	if err != nil {
+		return false, false
+	}
+	hasRights := auth.Allowed(ctx, auth.Read, auth.Topic(d.Topic)) && auth.Allowed(ctx, auth.Write, auth.Topic(d.Table))
+	mayChange = d.Topics != "" || (hasRights && d.checkNoRefill() == nil)
+	return mayChange, mayChange && !s.definitions.wouldReturn(d)
+}
+
 // CheckAhead returns what would keep the caller from creating an ingestion of a topic that does not exist yet.
 func (s *Service) CheckAhead(ctx context.Context, spec protocol.IngestionSpec) error {
 	d := &definition{IngestionSpec: spec}

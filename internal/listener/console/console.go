@@ -72,6 +72,7 @@ type Console struct {
 	backend atomic.Pointer[Backend]
 
 	views, downloads readers
+	statements       statements
 }
 
 const sampleInterval = 15 * time.Second

@@ -5,6 +5,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowtext"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/uuidtypes"
 	"github.com/tidemark-io/tidemark/internal/format/tableexport"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
@@ -42,7 +43,7 @@ func (d *download) Send(rows arrow.RecordBatch) error {
 	if err := d.request.session.Check(); err != nil {
 		return err
 	}
-	return d.file.Write(uuidtypes.Rows(d.schema, rows))
+	return d.file.Write(arrowtext.WithIntervalText(uuidtypes.Rows(d.schema, rows)))
 }
 
 // finish completes the file if reading ended without an error. It returns an error that came before the answer began.
@@ -64,6 +65,14 @@ func (r *request) downloadTable() (any, error) {
 	d, err := r.newDownload(r.name)
 	if err != nil {
 		return nil, err
+	}
+	if r.query.Has("key") {
+		return nil, d.finish(r.lookup(func(rows arrow.RecordBatch) error {
+			if err := d.Begin(rows.Schema()); err != nil {
+				return err
+			}
+			return d.Send(rows)
+		}))
 	}
 	plan, err := r.node.Tables.Plans.Plan(r.ctx, r.name, r.selection())
 	if err != nil {

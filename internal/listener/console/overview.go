@@ -20,6 +20,7 @@ func (r *request) getSession() (any, error) {
 		"version": o.Version, "node": o.Node, "user": "", "kafka": "", "flight": "",
 		"describe_cluster": r.session.Allowed(auth.Describe, auth.Cluster()),
 		"flight_tls":       r.node.FlightProtocol.TLS(), "flight_login": r.node.FlightProtocol.SASL(),
+		"may": r.sessionRights(),
 	}
 	if r.session != nil && r.session.Principal != auth.Anonymous {
 		answer["user"] = r.session.UserName()

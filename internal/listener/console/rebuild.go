@@ -19,7 +19,8 @@ func (r *request) getRebuild() (any, error) {
 	}
 	owner := t.Lifecycle.Owner
 	may := func(op auth.Operation) bool { return owner == "" && r.session.Allowed(op, auth.Topic(t.Name)) }
-	answer := object{"owner": owner, "may": object{"start": may(auth.Alter) && may(auth.Read) && may(auth.Write), "cancel": may(auth.Alter)}}
+	mayStart := !r.node.Catalog.IsView(t.ID) && may(auth.Alter) && may(auth.Read) && may(auth.Write)
+	answer := object{"owner": owner, "may": object{"start": mayStart, "cancel": may(auth.Alter)}}
 	if owner != "" {
 		return answer, nil
 	}

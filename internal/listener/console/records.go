@@ -3,11 +3,13 @@ package console
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math"
 	"net/http"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tidemark-io/tidemark/batch"
@@ -118,7 +120,11 @@ func (r *request) produce() (any, error) {
 		return nil, err
 	}
 	defer producer.Close()
-	if err := producer.ProduceSync(r.ctx, record).FirstErr(); err != nil {
+	err = producer.ProduceSync(r.ctx, record).FirstErr()
+	if errors.Is(err, kerr.InvalidRecord) && record.Key == nil && r.isCompacted() { // the client passes on only the code
+		return nil, invalid("%s is compacted, so a record needs a key", r.name)
+	}
+	if err != nil {
 		return nil, err
 	}
 	r.audit("produce", fmt.Sprintf("partition %d offset %d", record.Partition, record.Offset))

@@ -3,6 +3,7 @@ package console
 import (
 	"net/http"
 
+	"github.com/tidemark-io/tidemark/internal/listener/registryapi"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -44,6 +45,8 @@ var routes = []route{
 	{"GET", "tables", filtered, 0, (*request).listTables},
 	{"GET", "tables/counts", filtered, 0, (*request).countRows},
 	{"GET", "table", on(tableResource, auth.Describe), namesTable, (*request).getTable},
+	{"DELETE", "table", on(tableResource, auth.Delete), namesTable, (*request).deleteTable},
+	{"GET", "table/dependents", on(tableResource, auth.Describe), namesTable, (*request).listDependents},
 	{"GET", "table/buckets", on(tableResource, auth.Describe), namesTable, (*request).getBuckets},
 	{"GET", "table/lake", on(tableResource, auth.Describe), namesTable, (*request).getLake},
 	{"GET", "table/rows", on(tableResource, auth.Read), namesTable | readsData, (*request).getRows},
@@ -54,7 +57,11 @@ var routes = []route{
 	{"DELETE", "table/rebuild", on(tableResource, auth.Alter), namesTable, (*request).cancelRebuild},
 
 	{"POST", "sql", filtered, readsData | unbounded, (*request).querySQL},
+	{"POST", "sql/check", filtered, 0, (*request).checkSQL},
+	{"POST", "sql/cancel", filtered, 0, (*request).cancelSQL},
 	{"POST", "sql/download", filtered, readsData | unbounded, (*request).downloadSQL},
+
+	{"GET", "subject/rights", on(registryapi.ResourceOf, auth.Describe), 0, (*request).getSubjectRights},
 
 	{"GET", "ingestions", filtered, 0, (*request).listIngestions},
 	{"GET", "ingestion", filtered, 0, (*request).getIngestion},

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowtext"
@@ -46,7 +47,7 @@ func cellText(values arrow.Array, row int) (_ *string, shortened bool) {
 }
 
 func (g *grid) add(rows arrow.RecordBatch) {
-	rows = uuidtypes.Rows(uuidtypes.Schema(rows.Schema()), rows)
+	rows = arrowtext.WithIntervalText(uuidtypes.Rows(uuidtypes.Schema(rows.Schema()), rows))
 	first := min(g.skip, rows.NumRows())
 	g.skip -= first
 	for i := int(first); i < int(rows.NumRows()); i++ {
@@ -76,11 +77,12 @@ func (r *request) getRows() (any, error) {
 	ctx, warnings := warning.Collect(r.ctx)
 	r.node.Tables.Feeds.Warn(ctx, t.Name, selection.Columns, selection.Filter)
 	g.Warnings = warnings.Take()
-	if key := r.query["key"]; key != nil {
-		if selection.Filter != "" {
-			return nil, invalid("a lookup by key takes no filter")
-		}
-		return g, r.lookup(t, key, g)
+	if r.query.Has("key") {
+		return g, r.lookup(func(rows arrow.RecordBatch) error {
+			g.Columns = uuidtypes.Columns(rows.Schema())
+			g.add(rows)
+			return nil
+		})
 	}
 	var only *protocol.Bucket
 	if isLog := selection.Changes || len(t.Options.PrimaryKey) == 0; isLog && selection.Filter == "" && len(t.Buckets) > 0 {
@@ -114,7 +116,16 @@ func (r *request) getRows() (any, error) {
 	})
 }
 
-func (r *request) lookup(t *protocol.Table, values []string, g *grid) error {
+// lookup passes the chosen columns of the rows with the request's key to use, which must not keep them.
+func (r *request) lookup(use func(arrow.RecordBatch) error) error {
+	if r.query.Get("filter") != "" {
+		return invalid("a lookup by key takes no filter")
+	}
+	t, err := r.describeTable(r.name)
+	if err != nil {
+		return err
+	}
+	values := r.query["key"]
 	if len(values) > len(t.Options.PrimaryKey) {
 		return invalid("the primary key of %s has %d columns", t.Name, len(t.Options.PrimaryKey))
 	}
@@ -136,9 +147,13 @@ func (r *request) lookup(t *protocol.Table, values []string, g *grid) error {
 	if found.Release != nil {
 		defer found.Release()
 	}
-	g.Columns = slices.DeleteFunc(uuidtypes.Columns(lookup.Schema()), func(c arrowtext.Column) bool {
-		return r.query.Has("column") && !slices.Contains(r.query["column"], c.Name)
-	})
-	g.add(found.Rows)
-	return nil
+	var fields []arrow.Field
+	var columns []arrow.Array
+	for _, field := range lookup.Schema().Fields() {
+		if !r.query.Has("column") || slices.Contains(r.query["column"], field.Name) {
+			fields = append(fields, field)
+			columns = append(columns, found.Rows.Column(found.Rows.Schema().FieldIndices(field.Name)[0]))
+		}
+	}
+	return use(array.NewRecordBatch(arrow.NewSchema(fields, nil), columns, found.Rows.NumRows()))
 }

@@ -38,12 +38,20 @@ func withConfirmation[Result any](r *request, call func(context.Context, protoco
 }
 
 func (r *request) listIngestions() (any, error) { return r.node.Ingestions.List(r.ctx, struct{}{}) }
-func (r *request) getIngestion() (any, error)   { return r.node.Ingestions.Describe(r.ctx, r.named()) }
 func (r *request) pauseIngestion() (any, error) { return withoutBody(r, r.node.Ingestions.Pause) }
 func (r *request) deleteIngestion() (any, error) {
 	return withConfirmation(r, r.node.Ingestions.Delete)
 }
 func (r *request) replayIngestion() (any, error) { return withoutBody(r, r.node.Ingestions.Replay) }
+
+func (r *request) getIngestion() (any, error) {
+	i, err := r.node.Ingestions.Describe(r.ctx, r.named())
+	mayChange, mayDelete := r.node.Ingestions.Permits(r.ctx, r.name)
+	return struct {
+		*protocol.Ingestion
+		May object `json:"may"`
+	}{i, object{"change": mayChange, "delete": mayDelete}}, err
+}
 
 func (r *request) createIngestion() (any, error) {
 	var body protocol.CreateIngestion
@@ -123,10 +131,20 @@ func (r *request) resumeCapture() (any, error) {
 }
 
 func (r *request) listViews() (any, error)  { return r.node.Views.List(r.ctx, struct{}{}) }
-func (r *request) getView() (any, error)    { return r.node.Views.Describe(r.ctx, r.named()) }
 func (r *request) pauseView() (any, error)  { return withoutBody(r, r.node.Views.Pause) }
 func (r *request) deleteView() (any, error) { return withConfirmation(r, r.node.Views.Delete) }
 func (r *request) verifyView() (any, error) { return withoutBody(r, r.node.Views.Verifier.Verify) }
+
+func (r *request) getView() (any, error) {
+	v, err := r.node.Views.Describe(r.ctx, r.named())
+	if err != nil {
+		return nil, err
+	}
+	return struct {
+		*protocol.View
+		May object `json:"may"`
+	}{v, r.viewRights(v)}, nil
+}
 
 func (r *request) listPlainViews() (any, error) {
 	listed, err := r.node.Tables.Catalog.ListPlainViews(r.ctx, tableservice.ListPlainViews{})

@@ -69,33 +69,79 @@ func (res *result) Send(rows arrow.RecordBatch) error {
 	return nil
 }
 
-// runStatement runs the statement in the body with the caller's rights, until it is done or the caller hangs up.
-func (r *request) runStatement(ctx context.Context, out sqlserver.Output) error {
+func (r *request) decodeStatement() (string, error) {
 	var body struct {
 		Statement string `json:"statement"`
 	}
 	if err := r.decode(&body); err != nil {
-		return err
+		return "", err
 	}
 	if strings.TrimSpace(body.Statement) == "" {
-		return invalid("the statement is empty")
+		return "", invalid("the statement is empty")
+	}
+	return body.Statement, nil
+}
+
+// runStatement runs the statement in the body with the caller's rights, until it is done or the caller hangs up.
+func (r *request) runStatement(ctx context.Context, out sqlserver.Output) error {
+	statement, err := r.decodeStatement()
+	if err != nil {
+		return err
 	}
 	// Nothing is written for as long as the statement takes to yield a row.
 	_ = http.NewResponseController(r.w).SetWriteDeadline(time.Time{}) // a recorder has none
-	if err := r.node.SQL.Run(ctx, body.Statement, out); err != nil {
+	if err := r.node.SQL.Run(ctx, statement, out); err != nil {
 		return explained(err, tableservice.Message(err))
 	}
 	return nil
 }
 
+func (r *request) statementKey() statementKey { return statementKey{r.caller(), r.query.Get("id")} }
+
 func (r *request) querySQL() (any, error) {
-	res := &result{Columns: []arrowtext.Column{}, Rows: [][]*string{}}
 	ctx, warnings := warning.Collect(r.ctx)
+	if key := r.statementKey(); key.id != "" {
+		named, end, err := r.console.statements.begin(ctx, key)
+		if err != nil {
+			return nil, err
+		}
+		defer end()
+		ctx = named
+	}
+	res := &result{Columns: []arrowtext.Column{}, Rows: [][]*string{}}
 	if err := r.runStatement(sqlserver.WithWrites(ctx), res); err != nil && !res.More {
 		return nil, err
 	}
 	res.Warnings = warnings.Take()
 	return res, nil
+}
+
+// cancelSQL does not wait for the statement, whose own answer says what it has changed.
+func (r *request) cancelSQL() (any, error) {
+	if err := r.decode(&struct{}{}); err != nil {
+		return nil, err
+	}
+	return object{"found": r.console.statements.cancel(r.statementKey())}, nil
+}
+
+// checkSQL tells what a statement would do, so that the page can ask first.
+func (r *request) checkSQL() (any, error) {
+	statement, err := r.decodeStatement()
+	if err != nil {
+		return nil, err
+	}
+	effect, err := r.node.SQL.Writes().EffectOf(r.ctx, statement)
+	if err != nil {
+		return nil, err
+	}
+	removals := []object{}
+	var relations []string
+	for _, removal := range effect.Removals {
+		removals = append(removals, object{"command": removal.Command, "name": removal.Name})
+		relations = append(relations, removal.Relations...)
+	}
+	dependents, err := r.dependentsOf(relations)
+	return object{"writes": effect.Writes, "cancellable": effect.Cancellable, "removals": removals, "dependents": dependents}, err
 }
 
 // downloadSQL runs a statement a second time, so it does not write.

@@ -2,7 +2,6 @@ package console
 
 import (
 	"context"
-	"slices"
 	"sync"
 	"time"
 
@@ -61,9 +60,8 @@ func (r *request) countRows() (any, error) {
 	counts := map[string]int64{}
 	var group errgroup.Group
 	group.SetLimit(4)
-	isUnreadable := func(name string) bool { return !r.session.Allowed(auth.Read, tableResource(name)) }
 	for _, name := range names {
-		if database, _ := protocol.SplitName(name); database == protocol.KafkaDatabase || slices.ContainsFunc(r.node.Catalog.RightsNames(name), isUnreadable) {
+		if database, _ := protocol.SplitName(name); database == protocol.KafkaDatabase || !r.mayOnTable(name, auth.Read) {
 			continue
 		}
 		group.Go(func() error {
@@ -108,7 +106,16 @@ func (r *request) getTable() (any, error) {
 	for _, s := range t.Schemas {
 		schemas = append(schemas, uuidtypes.Columns(s.Schema))
 	}
-	return object{"name": t.Name, "options": t.Options, "schemas": schemas, "buckets": bucketsOf(t)}, nil
+	database, _ := protocol.SplitName(t.Name)
+	may := object{"read": r.mayOnTable(t.Name, auth.Read), "delete": database != protocol.KafkaDatabase && r.mayOnTable(t.Name, auth.Delete)}
+	return object{"id": t.ID, "name": t.Name, "options": t.Options, "schemas": schemas, "buckets": bucketsOf(t), "may": may}, nil
+}
+
+func (r *request) deleteTable() (any, error) {
+	if err := r.confirmed(); err != nil {
+		return nil, err
+	}
+	return object{"name": r.name}, r.node.Tables.DDL.DropTable(r.ctx, r.named())
 }
 
 func (r *request) getBuckets() (any, error) {

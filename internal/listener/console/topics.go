@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -15,7 +16,9 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/units"
 	"github.com/tidemark-io/tidemark/internal/format/kafkaext/producerapi"
 	"github.com/tidemark-io/tidemark/internal/format/topicconfig"
+	"github.com/tidemark-io/tidemark/internal/job/mirror/mirrorstate"
 	"github.com/tidemark-io/tidemark/internal/listener/broker"
+	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 )
 
@@ -116,10 +119,14 @@ func (r *request) getTopic() (any, error) {
 	}
 	s := r.summarize(kadm.TopicDetails{r.name: t})[0]
 	readOnly := t.IsInternal || r.storageOf(r.name) == topicconfig.StorageChangelog
+	isMirrored := mirrorstate.CheckWritable(r.node.View(), meta.TopicID(t.ID)) != nil
 	may := func(op auth.Operation) bool { return !readOnly && r.session.Allowed(op, auth.Topic(r.name)) }
 	return object{
-		"topic": s, "partitions": s.states, "slow_producers": r.slowProducers(t),
-		"may": object{"write": may(auth.Write), "configure": may(auth.AlterConfigs), "alter": may(auth.Alter), "delete": may(auth.Delete)},
+		"id": t.ID.String(), "topic": s, "partitions": s.states, "slow_producers": r.slowProducers(t),
+		"may": object{
+			"read": r.session.Allowed(auth.Read, auth.Topic(r.name)), "write": may(auth.Write) && !isMirrored,
+			"configure": may(auth.AlterConfigs), "alter": may(auth.Alter), "delete": may(auth.Delete),
+		},
 	}, nil
 }
 
@@ -168,6 +175,9 @@ func (r *request) createTopic() (any, error) {
 		return nil, explained(err, created.ErrMessage)
 	}
 	r.audit("create topic", "")
+	if nodes := max(r.node.View().BrokerCount(), 1); int(body.Replicas) > nodes {
+		r.warnings = append(r.warnings, fmt.Sprintf("%s has a replication factor of %d, not %d, because each replica needs a node of its own", r.name, nodes, body.Replicas))
+	}
 	return object{"name": r.name, "partitions": created.NumPartitions}, nil
 }
 
@@ -202,6 +212,15 @@ func (r *request) getSettings() (any, error) {
 		})
 	}
 	return object{"settings": settings}, nil
+}
+
+// isCompacted is false if the topic's settings cannot be read.
+func (r *request) isCompacted() bool {
+	all, _ := r.admin.DescribeTopicConfigs(r.ctx, r.name)
+	described, _ := all.On(r.name, nil)
+	return slices.ContainsFunc(described.Configs, func(c kadm.Config) bool {
+		return c.Key == "cleanup.policy" && strings.Contains(c.MaybeValue(), "compact")
+	})
 }
 
 func (r *request) alterSettings() (any, error) {

@@ -151,7 +151,7 @@ type call struct {
 
 func (c *call) run(r route) (answer any, err error) {
 	if r.needs != filtered {
-		if err := auth.Authorize(c.Context(), r.needs, resourceOf(c.subject)); err != nil {
+		if err := auth.Authorize(c.Context(), r.needs, ResourceOf(c.subject)); err != nil {
 			return nil, err
 		}
 		limit := maxRequestBytes
@@ -192,8 +192,8 @@ func (c *call) loadStateSoon() (err error) {
 	return err
 }
 
-// resourceOf returns whose ACLs a subject has.
-func resourceOf(subject string) auth.Resource {
+// ResourceOf returns whose ACLs a subject has.
+func ResourceOf(subject string) auth.Resource {
 	if subject == registry.Global {
 		return auth.Cluster()
 	}
@@ -207,7 +207,7 @@ func resourceOf(subject string) auth.Resource {
 
 // Sees reports whether the session of ctx may read the schemas of a subject.
 func Sees(ctx context.Context, subject string) bool {
-	return auth.Allowed(ctx, auth.Describe, resourceOf(subject))
+	return auth.Allowed(ctx, auth.Describe, ResourceOf(subject))
 }
 
 func (c *call) sees(subject string) bool { return Sees(c.Context(), subject) }

@@ -94,7 +94,7 @@ func (c *call) submitted() (schema.Version, error) {
 		return schema.Version{}, err
 	}
 	for _, ref := range document.References {
-		if err := auth.Authorize(c.Context(), auth.Describe, resourceOf(ref.Subject)); err != nil {
+		if err := auth.Authorize(c.Context(), auth.Describe, ResourceOf(ref.Subject)); err != nil {
 			return schema.Version{}, err
 		}
 	}

@@ -89,3 +89,75 @@ func TestConsole_ALargeResultIsCutAndSaysSo(t *testing.T) {
 	require.Equal(t, 10_002, strings.Count(whole, "\n"))
 	require.Contains(t, whole, strings.Repeat("é", 501))
 }
+
+func TestConsole_ACheckFindsTheStatementsThatRemoveAllRows(t *testing.T) {
+	c := openConsole(t, nil)
+	c.writeTable("shop.Pay", arrowtest.Schema("n int64"), protocol.Options{}, "[1]")
+	for text, command := range map[string]string{
+		"DROP TABLE IF EXISTS shop.pay CASCADE":                       "DROP TABLE",
+		"/* ; */ truncate tidemark.shop.pay;":                         "TRUNCATE",
+		"drop materialized view shop.pay":                             "DROP MATERIALIZED VIEW",
+		"alter table shop.pay replace with other":                     "ALTER TABLE",
+		"delete from shop.pay -- where n = 1":                         "DELETE",
+		"select ';'; delete from shop.pay where true":                 "DELETE",
+		"delete from shop.pay p where (1 = 1) returning n":            "DELETE",
+		"update shop.pay set n = (select 1 from t where n = 2), m=3":  "UPDATE",
+		"with a as (select 1), b as (from a) update shop.pay set n=1": "UPDATE",
+		"update shop.pay set n = s.n from s returning n":              "UPDATE",
+		"delete from shop.pay using s":                                "DELETE",
+
+		"merge into shop.pay p using a join b on a.n = b.n on true when matched then update set n = 1":                   "MERGE",
+		"merge into shop.pay p using s on p.n = s.n when matched then do nothing when not matched by source then delete": "MERGE",
+	} {
+		c.has("POST sql/check", statement(text), "[writes,removals]", `[true,[{"command":"`+command+`","name":"shop.Pay"}]]`)
+	}
+	c.has("POST sql/check", statement("drop schema shop cascade"), "removals.#.name", `["shop"]`)
+	c.has("POST sql/check", statement("drop table a, b"), "removals.#.name", `["default.a","default.b"]`)
+	for text, want := range map[string]string{
+		"select 'drop table pay', 'unclosed":             "[false,true,0]",
+		"with a as (select 1) select * from a":           "[false,true,0]",
+		"delete from pay where n = 1":                    "[true,true,0]",
+		`update pay set n = 1, m = 2 where true and "n"`: "[true,true,0]",
+		"create view v as select 1; select * from v;":    "[false,true,0]",
+		"create view v as select 1;":                     "[true,false,0]",
+		"insert into pay values (1)":                     "[true,true,0]",
+		"create table other as select 1":                 "[true,true,0]",
+		"create table other (n int)":                     "[true,false,0]",
+		"alter table pay rename to other":                "[true,false,0]",
+
+		"merge into pay p using s on (p.n = s.n) when matched then update set n = case when true then 1 end": "[true,true,0]",
+		"merge into pay using s using (n) when matched then delete when not matched then insert":             "[true,true,0]",
+		"merge into pay p using s on true when matched and p.n = 1 then delete":                              "[true,true,0]",
+		"merge into pay p using s on p.n = s.n when not matched by source and p.n > 1 then delete":           "[true,true,0]",
+	} {
+		c.has("POST sql/check", statement(text), "[writes,cancellable,removals.#]", want)
+	}
+	c.expect(400, "POST sql/check", statement("delete from 'pay'"))
+	c.has("GET tables/counts", "", "counts", `{"shop.Pay":1}`)
+}
+
+func TestConsole_AWriteIsNotRepeatedByItsRequestOrByADownload(t *testing.T) {
+	c := openConsole(t, nil)
+	c.writeTable("t", arrowtest.Schema("n int64"), protocol.Options{}, "[1]")
+	insert := statement("insert into t values (2)")
+	c.expect(200, "POST sql?id=a", insert)
+	require.Contains(t, c.expect(409, "POST sql?id=a", insert), "was not run again")
+	require.Contains(t, c.expect(409, "POST sql/download?format=csv", insert), "may only read")
+	c.has("GET tables/counts", "", "counts", `{"default.t":2}`)
+}
+
+func TestConsole_APreviewWarnsOfRecordsThatWouldNotBeStored(t *testing.T) {
+	c := openConsole(t, nil)
+	c.writeTable("keyed", arrowtest.Schema("id int64 not null"), protocol.Options{PrimaryKey: []string{"id"}}, "[1]")
+	c.writeTable("log", arrowtest.Schema("other int64"), protocol.Options{}, "[1]")
+	c.expect(200, "POST topic?name=t", `{}`)
+	c.expect(200, "POST topic/record?name=t", `{"value":"{\"n\": 1}"}`)
+	const check = "POST ingestion/check?name=i"
+	for _, settings := range []string{`"table":"new","format":"avro"`, `"table":"log","format":"avro"`, `"table":"keyed"`} {
+		require.Contains(t, c.expect(200, check, `{"topic":"t",`+settings+`}`), "1 of the first 1 record would not be stored", settings)
+	}
+	c.has(check, `{"topic":"t","table":"log"}`, "warning", `""`)
+	c.has("GET table?name=log", "", "schemas.#", "1")
+	c.expect(200, "POST topic/record?name=t", `{"value":"no JSON"}`)
+	require.Contains(t, c.expect(200, check, `{"topic":"t","table":"new"}`), "1 of the first 2 records would not be stored; partition 0, offset 1")
+}

@@ -295,7 +295,7 @@ func TestConsole_EveryCallObeysACLs(t *testing.T) {
 		anonymous.expect(401, route, "")
 		switch route {
 		case "GET session":
-			guest.has(route, "", "[user,describe_cluster]", `["guest",false]`)
+			guest.has(route, "", "[user,describe_cluster,may.read,may.write,may.create]", `["guest",false,false,false,false]`)
 		case "POST ingestion", "POST ingestion/check":
 			guest.expect(403, route+"?name=other", `{"topic":"secret","table":"rows"}`)
 		case "GET ingestion", "POST ingestion/pause", "POST ingestion/resume", "POST ingestion/replay", "PATCH ingestion", "DELETE ingestion",
@@ -309,6 +309,11 @@ func TestConsole_EveryCallObeysACLs(t *testing.T) {
 			guest.expect(403, route+"?name=other", `{"write":["secret"]}`)
 		case "DELETE token":
 			guest.expect(404, route+"?name=secret&confirm=secret", "")
+		case "POST sql/check":
+			admin.has(route, statement("drop table rows"), "dependents.#.name", `["secret"]`)
+			guest.has(route, statement("drop table rows"), "dependents", `[]`)
+		case "POST sql/cancel":
+			guest.has(route+"?id=1", `{}`, "found", "false")
 		case "POST sql", "POST sql/download":
 			admin.expect(200, route+"?format=csv", statement("select * from secret"))
 			guest.expect(403, route+"?format=csv", statement("select * from secret"))
@@ -325,6 +330,7 @@ func TestConsole_EveryCallObeysACLs(t *testing.T) {
 		kadm.NewACLs().Topics("open").Groups("secret").ResourcePatternType(kadm.ACLPatternLiteral).Allow("User:guest").Operations(kadm.OpRead))
 	require.NoError(t, err)
 	admin.has("GET access", "", "[users.#.name,acls.#.name]", `[["admin","guest"],["open","secret"]]`)
+	guest.has("GET session", "", "[may.read,may.write]", `[true,false]`)
 	guest.expect(200, "POST topic/search?name=open", `{}`)
 	guest.has("GET group?name=secret", "", "partitions.#.topic", `["open"]`)
 	guest.expect(403, "POST group/reset?name=secret", `{"topic":"secret","to":"end"}`)
@@ -401,4 +407,12 @@ func TestConsole_ADefaultQuotaSparesReplicationAndTheConsole(t *testing.T) {
 		require.NoError(t, client.ProduceSync(t.Context(), &kgo.Record{Topic: "t", Value: make([]byte, 1000)}).FirstErr())
 		c.expect(200, "GET topic/record?name=t&offset=0", "")
 	}
+}
+
+func TestConsole_OnlyACompactedTopicAsksForAKey(t *testing.T) {
+	c := openConsole(t, nil)
+	c.expect(200, "POST topic?name=compacted", `{"settings":{"cleanup.policy":"compact"}}`)
+	c.expect(200, "POST topic?name=validated", `{"settings":{"tidemark.value.schema.validation":"true"}}`)
+	require.Contains(t, c.expect(400, "POST topic/record?name=compacted", `{"value":"v"}`), "a record needs a key")
+	require.NotContains(t, c.expect(400, "POST topic/record?name=validated", `{"value":"v"}`), "compacted")
 }

@@ -22,7 +22,7 @@ func TestConsole_AChangelogTopicOffersNoActions(t *testing.T) {
 		code, _ := c.send("GET topic?name=default.t", "")
 		return code == 200
 	}, time.Minute, 20*time.Millisecond)
-	c.has("GET topic?name=default.t", "", "may", `{"alter":false,"configure":false,"delete":false,"write":false}`)
+	c.has("GET topic?name=default.t", "", "may", `{"alter":false,"configure":false,"delete":false,"read":true,"write":false}`)
 }
 
 func TestConsole_SettingsTakeUnitsAsOnTheCommandLine(t *testing.T) {

@@ -78,6 +78,8 @@ type Progress struct {
 // Result ends a search.
 type Result struct {
 	Progress
+	// TopicID changes if the topic is created again. The offsets of an earlier Result then no longer apply.
+	TopicID  string          `json:"topic_id"`
 	Rest     map[int32]Range `json:"rest"` // empty if everything was searched
 	Ends     map[int32]int64 `json:"ends"` // for Query.Since; held back by offsets that could not be read
 	Warnings []string        `json:"warnings,omitempty"`
@@ -117,7 +119,7 @@ func Search(ctx context.Context, client *kgo.Client, topic kadm.TopicDetail, q Q
 func run(ctx context.Context, admin *kadm.Client, broker brokers, topic kadm.TopicDetail, q Query, maxBytes int64, emit func(Event) error) error {
 	q.Limit, q.Oldest = cmp.Or(q.Limit, defaultLimit), q.Oldest || q.Offset != nil || q.Time != nil
 	s := &search{query: q, matcher: matcher{bytes.ToLower([]byte(q.Text))}, cursors: map[int32]*cursor{}}
-	s.result = Result{Rest: map[int32]Range{}, Ends: map[int32]int64{}}
+	s.result = Result{TopicID: topic.ID.String(), Rest: map[int32]Range{}, Ends: map[int32]int64{}}
 	s.decoder = NewDecoder(q.Schemas)
 	visit := func(partition int32, r *batch.Record) { s.visit(ctx, partition, r) }
 	s.fetcher = fetcher{broker, topic, q.Uncommitted, visit, s.skip}
