@@ -2,6 +2,8 @@
 declare namespace API {
   interface Session {
     version: string; node: number; user: string; describe_cluster: boolean; kafka: string; flight: string; flight_tls: boolean; flight_login: boolean;
+    /** The first three hold if there is any name with that right. */
+    may: { create: boolean; read: boolean; write: boolean; alter_cluster: boolean };
   }
   interface Problem { severity: "error" | "warning"; text: string }
   interface Node { id: number; address: string; rack: string; state: string; leaders: number; replicas: number }
@@ -28,7 +30,7 @@ declare namespace API {
     partition: number; offset: number; timestamp: number; key: Bytes; value: Bytes; headers: { key: Bytes; value: Bytes }[]; header_count: number;
   }
   interface Progress { records: number; bytes: number; total: number }
-  interface SearchResult extends Progress { rest: Record<string, { from: number; to: number }>; ends: Record<string, number>; warnings?: string[] }
+  interface SearchResult extends Progress { topic_id: string; rest: Record<string, { from: number; to: number }>; ends: Record<string, number>; warnings?: string[] }
   interface SearchEvent { record?: KafkaRecord; progress?: Progress; done?: SearchResult; error?: string }
 
   interface TableOptions {
@@ -46,7 +48,9 @@ declare namespace API {
     bytes?: number; live_bytes?: number; stored_bytes?: number;
   }
   interface TableSummary { name: string; columns: number; buckets: number; options: TableOptions; created: number }
-  interface Table { name: string; options: TableOptions; schemas: Column[][]; buckets: Bucket[] }
+  interface Table { id: number; name: string; options: TableOptions; schemas: Column[][]; buckets: Bucket[]; may: { read: boolean; delete: boolean } }
+  /** What reads or fills a table or topic. */
+  interface Dependent { kind: "ingestion" | "capture" | "view"; name: string }
   interface Rebuild {
     table_id: number; ingestion?: string; state: "running" | "done" | "stopped"; started_ms: number; done: number; total: number;
     reason?: string; findings?: string[]; notes?: string[]; old_table?: string; expires_ms?: number; left_out?: number;
@@ -55,15 +59,17 @@ declare namespace API {
   interface Rows { columns: Column[]; rows: (string | null)[][]; from: number; start: number; end: number; more: boolean; warnings?: string[] }
 
   /** `more` says that rows were left out, and `shortened` that a value was cut to 1,000 bytes. With `command`, the one cell counts written rows. */
-  interface Result { columns: Column[]; rows: (string | null)[][]; more: boolean; shortened: boolean; warnings?: string[]; command?: "INSERT" | "DELETE" | "CREATE TABLE AS" }
+  interface Result { columns: Column[]; rows: (string | null)[][]; more: boolean; shortened: boolean; warnings?: string[]; command?: string }
+  /** `removals` are what a statement drops, or of which it can delete or change all rows. `cancellable` says that its answer tells the outcome of a cancel. */
+  interface Effect { writes: boolean; cancellable: boolean; removals: { command: string; name: string }[]; dependents: Dependent[] }
 
   interface IngestionPartition { partition: number; offset: number; end: number }
   interface Ingestion {
-    topics?: string; members?: string[]; key_columns?: string[]; on_error: string; skippable?: boolean; replay?: { running: boolean; moved: number; kept: number; superseded?: number };
+    topics?: string; members?: string[]; key_columns?: string[]; on_error: string; skippable?: boolean; replay?: { running: boolean; moved: number; kept: number; superseded?: number; skipped?: number };
     name: string; topic: string; table: string; errors_table: string; format?: string; node: number; state: "running" | "paused" | "failing"; reason?: string;
     lag: number; records: number; errors: number; tombstones: number; missed: number; last_error?: string; partitions: IngestionPartition[];
     where?: string; exclude?: string[]; columns?: { name: string; path: string }[]; soft_deletes?: boolean; shared_keys?: boolean; filtered?: number; warning?: string;
-    skipped?: number; unmatched?: number;
+    skipped?: number; unmatched?: number; unresolved?: number;
     cut?: number; rest?: number; rest_paths?: { path: string; values: number }[];
     misfits?: { path: string; values: number; command: string }[];
   }
@@ -107,7 +113,10 @@ declare namespace API {
     "GET overview": Overview;
     "GET zone-traffic": { flows: Flow[]; complete: boolean };
     "GET topics": { topics: Topic[] };
-    "GET topic": { topic: Topic; partitions: Partition[]; slow_producers: SlowProducer[]; may: { write: boolean; configure: boolean; alter: boolean; delete: boolean } };
+    "GET topic": {
+      id: string; topic: Topic; partitions: Partition[]; slow_producers: SlowProducer[];
+      may: { read: boolean; write: boolean; configure: boolean; alter: boolean; delete: boolean };
+    };
     "POST topic": { name: string; partitions: number };
     "POST topic/partitions": { name: string; partitions: number };
     "DELETE topic": { name: string };
@@ -118,6 +127,8 @@ declare namespace API {
     "GET tables": { tables: TableSummary[] };
     "GET tables/counts": { counts: Record<string, number> };
     "GET table": Table;
+    "DELETE table": { name: string };
+    "GET table/dependents": { dependents: Dependent[] };
     "GET table/buckets": { buckets: Bucket[] };
     "GET table/lake": { lake: Lake };
     /** `owner` is empty unless the table is the old or the new one of that table's rebuild. */
@@ -129,8 +140,11 @@ declare namespace API {
     "POST ingestion/rebuild/check": RebuildCheck;
     "GET table/rows": Rows;
     "POST sql": Result;
+    "POST sql/check": Effect;
+    "POST sql/cancel": { found: boolean };
+    "GET subject/rights": { may: { write: boolean; configure: boolean; delete: boolean } };
     "GET ingestions": { ingestions: Ingestion[] };
-    "GET ingestion": Ingestion;
+    "GET ingestion": Ingestion & { may: { change: boolean; delete: boolean } };
     "POST ingestion": Ingestion;
     /** `columns` are those of the table that the first records would create, if they tell. */
     "POST ingestion/check": { columns?: Column[]; options?: TableOptions; topics?: string[] | null; warning: string };
@@ -164,7 +178,7 @@ declare namespace API {
     "DELETE capture": { left?: CaptureProblem[] };
     "GET plain-views": { views: PlainView[]; read_by: Record<string, string[]> };
     "GET views": { views: View[] };
-    "GET view": View;
+    "GET view": View & { may: { pause: boolean; change: boolean; verify: boolean; delete: boolean } };
     "POST view": View;
     "POST view/check": View;
     "POST view/pause": View;

@@ -2,7 +2,7 @@ import { APIError, call } from "./lib/api.js";
 import { fill, h } from "./lib/dom.js";
 import { message } from "./lib/format.js";
 import { href, View } from "./lib/view.js";
-import { heading, notice, select, toasts } from "./lib/widgets.js";
+import { button, heading, notice, select, toasts } from "./lib/widgets.js";
 import { access } from "./views/access.js";
 import { capture, captures } from "./views/captures.js";
 import { viewPage, views } from "./views/views.js";
@@ -83,9 +83,10 @@ async function render(url, signal) {
 /** @param {unknown} error @param {AbortSignal} signal */
 function failure(error, signal) {
   const status = error instanceof APIError ? error.status : 400;
-  if (status === 0 || status >= 500) setTimeout(() => signal.aborted || navigate(), 2000);
+  const mayPass = status === 0 || status === 404 || status >= 500;
+  if (mayPass) setTimeout(() => signal.aborted || navigate(), 2000);
   const title = { 400: "Cannot show this", 401: "Not signed in", 403: "Not allowed", 404: "Not found" }[status] ?? "Waiting for the server";
-  return [heading(title), notice("error", message(error))];
+  return [heading(title, status === 401 && button("Sign in again", () => location.reload(), "primary")), notice("error", message(error))];
 }
 
 async function navigate() {

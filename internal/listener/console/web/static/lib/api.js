@@ -27,15 +27,30 @@ function send(route, query, body, signal) {
   return request(method, apiURL(path, query), body, signal);
 }
 
-/** @param {string} method @param {string} url @param {object} [body] @param {AbortSignal} [signal] */
+/** Reports whether an error is an answer with one of some statuses. @param {unknown} error @param {...number} statuses */
+export const hasStatus = (error, ...statuses) => error instanceof APIError && statuses.includes(error.status);
+
+/** A refused login is not sent again, since each attempt counts as a wrong password. @type {APIError | undefined} */
+let refusedLogin;
+
+let pendingChanges = 0;
+addEventListener("beforeunload", (event) => pendingChanges > 0 && event.preventDefault());
+
+/** @param {string} method @param {string} url @param {object} [body] @param {AbortSignal} [signal] only for a request that changes nothing */
 async function request(method, url, body, signal) {
+  if (refusedLogin) throw refusedLogin;
+  const isChange = method !== "GET" && !signal && !new URL(url).pathname.endsWith("/check");
+  const silence = `The server does not answer.${isChange ? " The change may have been made all the same, so check before you repeat it." : ""}`;
   const headers = { "Content-Type": "application/json" };
-  const response = await fetch(url, { method, headers, body: JSON.stringify(body), signal }).catch(() => {
-    throw new APIError(0, "The server does not answer.");
-  });
-  if (response.ok) return response;
+  pendingChanges += Number(isChange);
+  const response = await fetch(url, { method, headers, body: JSON.stringify(body), signal }).catch(() => undefined);
+  pendingChanges -= Number(isChange);
+  if (response?.ok) return response;
+  if (!response || [502, 504].includes(response.status)) throw new APIError(0, silence); // those two come from a proxy
   const refusal = response.headers.get("Content-Type")?.endsWith("json") ? await response.json() : { error: await response.text() };
-  throw new APIError(response.status, refusal.error ?? refusal.message);
+  const error = new APIError(response.status, refusal.error ?? refusal.message);
+  if (error.status === 401) refusedLogin = error;
+  throw error;
 }
 
 /**

@@ -37,15 +37,18 @@ function nameAtEnd(text) {
 
 /**
  * Returns a row of offers for the name that is being typed: the tables, and the columns of those that the statement names.
+ * setTables gives it the tables, and makes it ask for their columns again.
  * Tab takes the marked one, the arrow keys mark another, and Escape closes the row.
  * @param {HTMLTextAreaElement} editor
- * @param {string[]} tableNames
  * @param {(table: string) => Promise<string[]>} columnsOf
  */
-export function completion(editor, tableNames, columnsOf) {
-  const tables = tableNames.map(parts), row = h("div", { className: "row offers", role: "listbox", ariaLabel: "Names" });
+export function completion(editor, columnsOf) {
+  /** @type {ReturnType<typeof parts>[]} */
+  let tables = [];
+  const row = h("div", { className: "row offers", role: "listbox", ariaLabel: "Names" });
   /** @type {Map<string, string[]>} */
   const columns = new Map();
+  const asked = new Set();
   /** @type {{label: string, text: string}[]} */
   let offers = [];
   let marked = 0, start = 0, isOpen = false;
@@ -71,12 +74,17 @@ export function completion(editor, tableNames, columnsOf) {
   function namedColumns() {
     const words = new Set(editor.value.toLowerCase().split(/[^\w-]+/));
     return tables.filter(({ table }) => words.has(table.toLowerCase())).slice(0, maxTables).flatMap(({ name }) => {
-      if (!columns.has(name)) {
-        columns.set(name, []);
-        columnsOf(name).then((found) => columns.set(name, found) && isOpen && offer(), () => columns.delete(name));
-      }
+      if (!asked.has(name)) loadColumns(name).catch(() => asked.delete(name));
       return columns.get(name) ?? [];
     });
+  }
+
+  /** @param {string} table */
+  async function loadColumns(table) {
+    asked.add(table);
+    const found = await columnsOf(table), hasChanged = String(found) !== String(columns.get(table));
+    columns.set(table, found);
+    if (hasChanged && isOpen) offer();
   }
 
   function offer() {
@@ -107,5 +115,9 @@ export function completion(editor, tableNames, columnsOf) {
     marked = (marked + step) % offers.length;
     show();
   });
-  return row;
+  const setTables = (/** @type {string[]} */ names) => {
+    tables = names.map(parts);
+    asked.clear();
+  };
+  return { row, setTables };
 }

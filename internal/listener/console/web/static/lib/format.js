@@ -33,7 +33,7 @@ export function time(ms) {
 
 /** Shows the characters that would hide or reorder text. @param {string} text */
 export const visible = (text) =>
-  text.replace(/(?![\t\n\r])[\p{Cc}\p{Bidi_Control}]/gu, (c) => `\\u${c.charCodeAt(0).toString(16).padStart(4, "0")}`);
+  text.replace(/(?![\t\n\r])[\p{Cc}\p{Bidi_Control}\u00ad\u200b\u2060\ufeff]/gu, (c) => `\\u${c.charCodeAt(0).toString(16).padStart(4, "0")}`);
 
 /** @param {unknown} error */
 export const message = (error) => (error instanceof Error ? error.message : String(error));

@@ -1,6 +1,6 @@
 import { fill, h } from "./dom.js";
 import { count, visible } from "./format.js";
-import { button } from "./widgets.js";
+import { button, spaced } from "./widgets.js";
 
 /** @import { Child } from "./dom.js" */
 /**
@@ -82,7 +82,7 @@ export class List {
     if (key) rows.sort((a, b) => this.#direction * (Number(key(a)) - Number(key(b)) || collator.compare(String(key(a)), String(key(b)))));
     const body = rows.slice(0, this.limit).map((row) => h("tr", {}, this.columns.map(({ cell, value, className = "" }) => {
       const content = cell ? cell(row) : value?.(row);
-      return typeof content === "string" ? h("td", { className, title: content.length > 40 ? content : "" }, visible(content)) : h("td", className, content);
+      return typeof content === "string" ? h("td", { className, title: content.length > 40 ? content : "" }, spaced(content)) : h("td", className, content);
     })));
     const none = h("tr", {}, h("td", { className: "empty", colSpan: this.columns.length }, this.rows.length ? "Nothing matches the filter." : this.empty));
     fill(this.#table, h("thead", {}, h("tr", {}, this.columns.map(this.#header))), h("tbody", {}, body.length ? body : none));

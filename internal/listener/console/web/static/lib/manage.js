@@ -2,9 +2,9 @@
 
 import { call } from "./api.js";
 import { fill, h } from "./dom.js";
-import { message } from "./format.js";
+import { message, visible } from "./format.js";
 import { go, href } from "./view.js";
-import { badge, button, dialog, notice, toast } from "./widgets.js";
+import { actionButton, badge, dialog, notice, toast } from "./widgets.js";
 
 /** @param {string} state of a job, or of one of its tables or topics */
 export function toneOf(state) {
@@ -14,9 +14,6 @@ export function toneOf(state) {
 
 /** @param {string} state */
 export const stateBadge = (state) => badge(toneOf(state), state);
-
-/** A button that reports the failure of its action. @param {string} label @param {() => Promise<unknown>} action */
-export const actionButton = (label, action) => button(label, () => action().catch((error) => toast(message(error))));
 
 /** A button that makes a call and loads the page again. @param {string} label @param {keyof API.Answers} route @param {string} name */
 export const callButton = (label, route, name, body = {}) => actionButton(label, () => call(route, { name }, body).then(() => go()));
@@ -30,14 +27,26 @@ export function offer(row, ...buttons) {
   if (row.textContent !== h("div", {}, buttons).textContent) fill(row, buttons);
 }
 
-/** Asks, deletes, and shows the list. @param {"ingestion" | "view" | "topic" | "group"} kind @param {string} name @param {string} consequence */
-export function confirmDelete(kind, name, consequence) {
+/** @param {API.Dependent[]} dependents */
+export const dependentList = (dependents) => dependents.length > 0 &&
+  h("div", "notice warning", "These depend on it:", h("ul", {}, dependents.map(({ kind, name }) => h("li", {}, visible(`${kind} ${name}`)))));
+
+/**
+ * A button that asks, deletes, and shows the list.
+ * @param {"ingestion" | "view" | "table" | "topic" | "group"} kind @param {string} name @param {string} consequence
+ */
+export function deleteButton(kind, name, consequence) {
+  const table = { ingestion: "", group: "", view: name, table: name, topic: `kafka.${name}` }[kind];
   const submit = async () => {
     await call(`DELETE ${kind}`, { name, confirm: name });
     toast(`Deleted ${name}`);
     go(href(`${kind}s`));
   };
-  dialog({ title: `Delete ${name}`, action: "Delete", confirm: name, submit }, notice("error", consequence));
+  const findDependents = () => call("GET table/dependents", { name: table })
+    .then(({ dependents }) => dependentList(dependents), (error) => notice("warning", `What depends on it is unknown: ${message(error)}`));
+  const ask = async () => dialog({ title: `Delete ${name}`, action: "Delete", confirm: name, submit },
+    notice("error", consequence), table && await findDependents());
+  return actionButton(`Delete ${kind}`, ask, "danger");
 }
 
 /** Returns a function that gives the settings which differ from what read gives now. @param {() => object} read */

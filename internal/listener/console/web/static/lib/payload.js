@@ -1,5 +1,6 @@
 import { h } from "./dom.js";
 import { visible } from "./format.js";
+import { spaced } from "./widgets.js";
 
 /**
  * Replaces the \uXXXX escapes of JSON with their characters, except those that would be invisible or change its syntax.
@@ -63,6 +64,7 @@ export function preview(bytes, sought = "") {
   if (bytes.hex) return h("code", {}, h("span", "soft", "hex "), bytes.data.replace(/../g, "$& "));
   const text = readable(bytes.data) + (bytes.truncated ? "…" : "");
   const at = sought ? text.toLowerCase().indexOf(sought.toLowerCase()) : -1, end = at + sought.length;
-  if (at < 0) return h("code", {}, text);
-  return h("code", {}, at > 70 ? `…${text.slice(at - 40, at)}` : text.slice(0, at), h("mark", {}, text.slice(at, end)), text.slice(end));
+  if (at < 0) return h("code", {}, spaced(text));
+  const before = at > 70 ? `…${text.slice(at - 40, at)}` : text.slice(0, at);
+  return h("code", {}, spaced(before, true), h("mark", {}, spaced(text.slice(at, end), true)), spaced(text.slice(end), true));
 }

@@ -7,7 +7,7 @@ import { check, field, notice, select } from "./widgets.js";
 /** @typedef {{y: number, text: string}} Value */
 /** A place on the horizontal axis, with a value for some of the series. `x` runs from 0 to 100. @typedef {{x: number, label: string, values: (Value | undefined)[]}} Mark */
 
-const maxBars = 60, maxSeries = 8;
+const maxBars = 60, maxSeries = 8, labelHeight = 14, letterWidth = 9;
 
 /**
  * Each column of values is a series, or one for each value of the column `split`. Rows of different series share a mark.
@@ -91,8 +91,13 @@ function plot(title, kind, names, marks, reading) {
   };
   const labelled = kind === "bars" ? marks : [marks[0], marks[marks.length - 1]];
   const tick = (/** @type {number} */ value) => h("span", {}, compact(value)), upper = (top - middle) / (top - bottom);
-  return h("div", "plot tall", h("div", "axis y", tick(top), spacer(upper), tick(middle), spacer(1 - upper), tick(bottom)), picture,
-    h("div", kind === "bars" ? "axis x labels" : "axis x", labelled.map(({ label }) => h("span", { title: label }, label))));
+  const labels = h("div", kind === "bars" ? "axis x labels" : "axis x", labelled.map(({ label }) => h("span", { title: label }, label)));
+  const element = h("div", "plot tall", h("div", "axis y", tick(top), spacer(upper), tick(middle), spacer(1 - upper), tick(bottom)), picture, labels);
+  if (kind === "bars" && marks.some(({ label }) => letterWidth * (label.length + 1) * marks.length > Math.min(innerWidth, 1440))) {
+    labels.classList.add("upright");
+    element.style.minWidth = `${labelHeight * (marks.length + 4)}px`;
+  }
+  return h("div", "plot-frame", element);
 }
 
 /** Reports whether a result has as many rows as a limit in its statement allows. @param {string} statement @param {number} rows */

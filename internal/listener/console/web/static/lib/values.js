@@ -11,6 +11,16 @@ const collator = new Intl.Collator("en", { numeric: true });
 /** @template T @param {T} a @param {T} b */
 const compare = (a, b) => Number(a > b) - Number(a < b);
 
+/** The length of an interval such as "1 year 2 days -01:30:00.5" in ns. As in SQL, a month has 30 days. @param {string} text */
+function nanoseconds(text) {
+  const amount = (/** @type {string} */ unit) => BigInt(text.match(`(-?\\d+)${unit}`)?.[1] ?? 0);
+  const [, sign, hours = 0, minutes = 0, seconds = 0, fraction = ""] = /(-?)(\d+):(\d+):(\d+)\.?(\d*)/.exec(text) ?? [];
+  const clock = BigInt(`${3600 * Number(hours) + 60 * Number(minutes) + Number(seconds)}${fraction.padEnd(9, "0")}`);
+  const days = 360n * amount(" year") + 30n * amount(" month") + amount(" day");
+  const longDuration = 1_000_000_000n * amount("s$") + 1_000_000n * amount("ms$") + 1000n * amount("us$");
+  return 86_400_000_000_000n * days + (sign ? -clock : clock) + longDuration;
+}
+
 /** @param {string} type @returns {(a: string, b: string) => number} */
 function comparator(type) {
   if (type.startsWith("float")) return (a, b) => compare(a === "NaN", b === "NaN") || compare(Number(a), Number(b));
@@ -18,6 +28,7 @@ function comparator(type) {
   if (isNumber(type)) return (a, b) => compare(Number(a), Number(b)) || compare(BigInt(a.replace(/\.|e.*/g, "")), BigInt(b.replace(/\.|e.*/g, "")));
   // Without the zone's letter, a whole second comes before its fractions.
   if (isInstant(type) || type.startsWith("time(")) return (a, b) => compare(a.replace("Z", ""), b.replace("Z", ""));
+  if (/^(duration|month_day_nano_interval)/.test(type)) return (a, b) => compare(nanoseconds(a), nanoseconds(b));
   return type === "uuid" ? compare : collator.compare;
 }
 

@@ -1,7 +1,7 @@
-import { call, queryString } from "./api.js";
+import { call, hasStatus, queryString } from "./api.js";
 import { fill, h } from "./dom.js";
-import { message, visible } from "./format.js";
-import { notice } from "./widgets.js";
+import { message } from "./format.js";
+import { notice, spaced, toasts } from "./widgets.js";
 
 /** @import { Query } from "./api.js" */
 
@@ -9,7 +9,7 @@ import { notice } from "./widgets.js";
 export const href = (page, query = {}) => `#/${page}${queryString(query)}`;
 
 /** A link to a topic, table or group. @param {string} page @param {string} name */
-export const link = (page, name) => h("a", { href: href(page, { name }), title: name }, visible(name));
+export const link = (page, name) => h("a", { href: href(page, { name }), title: name }, spaced(name));
 
 /** Shows a view, or loads the current one again. @param {string} [hash] */
 export function go(hash = location.hash) {
@@ -17,11 +17,17 @@ export function go(hash = location.hash) {
   else location.hash = hash;
 }
 
+const selectionNotice = toasts.appendChild(Object.assign(notice("soft", "The page is not updated while text is selected."), { hidden: true }));
+const hasSelection = () => getSelection()?.isCollapsed === false;
+document.addEventListener("selectionchange", () => (selectionNotice.hidden ||= !hasSelection()));
+
 /** One visit of a URL. Its requests and timers end when the user leaves. */
 export class View {
   notices = h("div", { className: "stack", role: "alert" });
   /** @type {Map<unknown, string[]>} */
   #warnings = new Map();
+  /** @type {string | undefined} */
+  #identity;
 
   /** @param {URL} url @param {API.Session} session @param {AbortSignal} signal */
   constructor(url, session, signal) {
@@ -66,23 +72,37 @@ export class View {
     return answer;
   }
 
-  /**
-   * Calls refresh from time to time, except while the tab is hidden or text is selected.
-   * @param {number} ms
-   * @param {() => Promise<unknown>} refresh
-   */
-  every(ms, refresh) {
-    setTimeout(async () => {
-      if (this.signal.aborted) return;
-      if (!document.hidden && getSelection()?.isCollapsed) {
-        await refresh().then(() => this.warn(refresh), (error) => this.warn(refresh, [`This view is out of date. ${message(error)}`]));
-      }
-      this.every(ms, refresh);
-    }, ms);
+  /** Loads the page again, unless that would close a dialog. */
+  reload() {
+    if (!this.signal.aborted && !document.querySelector("dialog")) go();
+  }
+
+  /** Loads the page again, and returns false, if its subject differs from that of the first call. @param {string} identity */
+  isStill(identity) {
+    this.#identity ??= identity;
+    if (identity !== this.#identity) this.reload();
+    return identity === this.#identity;
   }
 
   /**
-   * Shows an answer now and keeps it current.
+   * Calls refresh from time to time, except while the tab is hidden or text is selected.
+   * @param {number | (() => number)} ms
+   * @param {() => Promise<unknown>} refresh
+   * @param {() => void} [skip] is called in its place then
+   */
+  every(ms, refresh, skip) {
+    const fail = (/** @type {unknown} */ error) => this.warn(refresh, [`This view is out of date: ${message(error)}`]);
+    setTimeout(async () => {
+      if (this.signal.aborted) return;
+      selectionNotice.hidden = !hasSelection();
+      if (document.hidden || hasSelection()) skip?.();
+      else await refresh().then(() => this.warn(refresh), fail);
+      this.every(ms, refresh, skip);
+    }, typeof ms === "number" ? ms : ms());
+  }
+
+  /**
+   * Shows an answer now and keeps it current. Once the subject is gone or forbidden, the page is loaded again, and so says that.
    * @template {keyof API.Answers} R
    * @param {R} route
    * @param {(answer: API.Answers[R]) => void} show
@@ -90,7 +110,10 @@ export class View {
   async watch(route, show) {
     const first = await this.load(route);
     show(first);
-    this.every(3000, async () => show(await this.load(route)));
+    this.every(3000, () => this.load(route).then(show, (error) => {
+      if (hasStatus(error, 401, 403, 404)) this.reload();
+      throw error;
+    }));
     return first;
   }
 

@@ -8,7 +8,13 @@ import { message, visible } from "./format.js";
 export const badge = (tone, text) => h("span", `badge ${tone}`, text);
 
 /** @param {Tone} tone @param {string} text */
-export const notice = (tone, text) => h("p", `notice ${tone}`, visible(text.replace(/^[a-z](?=[a-z]* )/, (c) => c.toUpperCase())));
+export const notice = (tone, text) => h("p", `notice ${tone}`, visible(text));
+
+/** Text for one line, with a mark on all white space but single spaces within it. @param {string} text @param {boolean} [isPart] of a longer text */
+export function spaced(text, isPart = false) {
+  const parts = visible(text).split(isPart ? /(\s{2,}|[^\S ])/ : /(^\s+|\s{2,}|\s$|[^\S ])/);
+  return parts.map((part, i) => (i % 2 ? h("span", part.includes("\n") ? "space break" : "space", part) : part));
+}
 
 /** @param {string} text @param {...Child} actions */
 export const heading = (text, ...actions) => h("div", "row", h("h1", "grow", visible(text)), actions);
@@ -52,10 +58,59 @@ export function form(className, submit, ...children) {
 
 export const toasts = h("div", { className: "toast stack", role: "status" });
 
-/** @param {string} text */
+/** Reports a success for a few seconds. @param {string} text */
 export function toast(text) {
   const element = toasts.appendChild(notice("good", text));
   setTimeout(() => element.remove(), 5000);
+}
+
+/** Reports a problem until the user dismisses it. @param {"error" | "warning"} tone @param {string} text */
+export function alarm(tone, text) {
+  const element = h("div", { className: `notice row ${tone}`, role: "alert" }, h("span", "grow", visible(text)));
+  element.append(button("Dismiss", () => element.remove()));
+  toasts.append(element);
+}
+
+/** The action may have ended by the second click of a double click. @param {MouseEvent} event */
+const isRepeated = (event) => event.detail > 1;
+
+/**
+ * A button that runs its action once for a click or double click, is disabled meanwhile, and reports a failure.
+ * @param {string} label @param {() => Promise<unknown>} action @param {string} [className]
+ */
+export function actionButton(label, action, className = "") {
+  const element = h("button", { type: "button", className }, label);
+  element.onclick = async (event) => {
+    if (isRepeated(event) || element.ariaDisabled) return;
+    element.ariaDisabled = "true"; // unlike disabled, this keeps the focus
+    await action().catch((error) => alarm("error", `${label} failed: ${message(error)}`));
+    element.ariaDisabled = null;
+  };
+  return element;
+}
+
+/**
+ * A dialog's button that checks its inputs, and the element with the result. That is only shown until an input changes.
+ * @param {string} label @param {(signal: AbortSignal) => Promise<Child[]>} run
+ */
+export function checkButton(label, run) {
+  const result = h("div", { className: "stack", role: "status" });
+  let checking = new AbortController();
+  const forget = () => {
+    checking.abort();
+    fill(result);
+  };
+  const start = async () => {
+    forget();
+    const { signal } = (checking = new AbortController());
+    for (const event of ["input", "close"]) result.closest("dialog")?.addEventListener(event, forget);
+    fill(result, h("progress", { ariaLabel: "Checking" }));
+    const content = await run(signal).catch((error) => notice("error", message(error)));
+    if (signal.aborted) return;
+    fill(result, content);
+    result.scrollIntoView({ block: "nearest" });
+  };
+  return [h("div", "row", button(label, start), h("span", "soft", "Changes nothing.")), result];
 }
 
 /** Code with a button that copies it, or selects it where the browser has no clipboard for plain HTTP. @param {string} code */
@@ -72,25 +127,40 @@ export function snippet(code) {
 }
 
 /**
- * Opens a modal form, which stays open and shows the error if submit fails.
+ * Opens a modal form, which stays open and shows the error if submit fails. If it was closed meanwhile, the page shows the error.
  * @param {{title: string, action: string, confirm?: string, submit: () => Promise<unknown>}} options confirm is a name to type
  * @param {...Child} content
  */
 export function dialog({ title, action, confirm, submit }, ...content) {
-  const ok = h("button", { className: confirm ? "danger" : "primary", disabled: Boolean(confirm) }, action);
+  const ok = h("button", { className: confirm ? "danger" : "primary", onclick: (event) => !isRepeated(event) }, action);
   const typed = h("input", { autocomplete: "off", spellcheck: false });
-  typed.oninput = () => (ok.disabled = typed.value !== visible(confirm ?? ""));
   const problem = h("div", { role: "alert" });
   const element = h("dialog", { ariaLabel: title });
-  const run = async () => {
-    ok.disabled = true;
-    await submit().then(() => element.close(), (error) => fill(problem, notice("error", message(error))));
-    ok.disabled = false;
+  const leave = button("Cancel", () => element.close()), buttons = h("div", "row", h("span", "grow"), leave, ok);
+  let isRunning = false;
+  const update = () => {
+    ok.disabled = isRunning || typed.value !== visible(confirm ?? "");
+    leave.textContent = isRunning ? "Close" : "Cancel"; // a request that was sent goes on
   };
-  element.append(form("stack", run, h("h2", {}, visible(title)), content, confirm && field(`Type ${visible(confirm)} to confirm`, typed), problem,
-    h("div", "row", h("span", "grow"), button("Cancel", () => element.close()), ok)));
+  const fail = (/** @type {unknown} */ error) => {
+    if (!element.open) return alarm("error", `${title} failed: ${message(error)}`);
+    fill(problem, notice("error", message(error)));
+    buttons.scrollIntoView({ block: "nearest" });
+  };
+  const run = async () => {
+    isRunning = true;
+    update();
+    fill(problem);
+    await submit().then(() => element.close(), fail);
+    isRunning = false;
+    update();
+  };
+  typed.oninput = update;
+  update();
+  element.append(form("stack", run, h("h2", {}, visible(title)), content, confirm && field(`Type ${visible(confirm)} to confirm`, typed), problem, buttons));
   element.onclose = () => element.remove();
   document.body.appendChild(element).showModal();
+  return element;
 }
 
 /** The banners for the server's warnings about a result. @param {{warnings?: string[]}} result */

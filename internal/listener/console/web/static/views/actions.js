@@ -2,9 +2,8 @@
 
 import { call } from "../lib/api.js";
 import { h } from "../lib/dom.js";
-import { confirmDelete } from "../lib/manage.js";
 import { go, href } from "../lib/view.js";
-import { check, dialog, field, notice, optionalNumber, partitionSelect, toast } from "../lib/widgets.js";
+import { alarm, check, dialog, field, notice, optionalNumber, partitionSelect, toast } from "../lib/widgets.js";
 
 /** Reads lines of NAME=VALUE. @param {HTMLTextAreaElement} area */
 function pairs(area) {
@@ -20,19 +19,17 @@ export function createTopic() {
   const [partitions, replicas] = [0, 1].map(() => h("input", { type: "number", min: "1", placeholder: "server default" }));
   const settings = h("textarea", { rows: 3, placeholder: "retention.ms=7d", spellcheck: false });
   const submit = async () => {
-    const { name } = await call("POST topic", { name: input.value.trim() }, {
+    const { name, warnings = [] } = await call("POST topic", { name: input.value.trim() }, {
       partitions: optionalNumber(partitions),
       replicas: optionalNumber(replicas),
       settings: Object.fromEntries(pairs(settings).map(({ key, value }) => [key, value.trim()])),
     });
+    for (const warning of warnings) alarm("warning", warning);
     go(href("topic", { name }));
   };
   dialog({ title: "Create a topic", action: "Create", submit }, field("Name", input),
     h("div", "row", field("Partitions", partitions, "grow"), field("Replicas", replicas, "grow")), field("Settings, one per line", settings));
 }
-
-/** @param {string} name */
-export const deleteTopic = (name) => confirmDelete("topic", name, "All its records are deleted. This cannot be undone.");
 
 /** @param {string} name @param {API.Setting} setting */
 export function editSetting(name, setting) {

@@ -1,9 +1,9 @@
 import { fill, h } from "../lib/dom.js";
 import { count, offset, size, time, visible } from "../lib/format.js";
 import { List, numeric } from "../lib/list.js";
-import { actionButton, callButton, offer, pauseButton, stateBadge } from "../lib/manage.js";
+import { callButton, offer, pauseButton, stateBadge } from "../lib/manage.js";
 import { link } from "../lib/view.js";
-import { button, facts, heading, notice, snippet } from "../lib/widgets.js";
+import { actionButton, button, facts, heading, notice, snippet } from "../lib/widgets.js";
 import { alterCapture, createCapture, deleteCapture, verifyCapture } from "./captureedit.js";
 
 /** @param {number} bytes */
@@ -54,7 +54,8 @@ export async function captures(view) {
     fill(hint, captures.length === 0 && snippet("tidemark capture create shop --from postgres://reader@db/shop --tables 'public.*'"));
     list.show(captures);
   });
-  return [heading("Captures", view.filter("Filter captures", list.filter), button("Create capture", createCapture, "primary")), list.element, hint];
+  const create = view.session.may.alter_cluster && button("Create capture", createCapture, "primary");
+  return [heading("Captures", view.filter("Filter captures", list.filter), create), list.element, hint];
 }
 
 /** @param {import("../lib/view.js").View} view */
@@ -79,5 +80,5 @@ export async function capture(view) {
     fill(summary, summaryOf(c));
     list.show(c.captured);
   });
-  return [heading(name, view.filter("Filter tables", list.filter), actions), summary, list.element];
+  return [heading(name, view.filter("Filter tables", list.filter), view.session.may.alter_cluster && actions), summary, list.element];
 }

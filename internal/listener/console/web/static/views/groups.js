@@ -2,7 +2,7 @@ import { lagChart } from "../lib/chart.js";
 import { fill, h } from "../lib/dom.js";
 import { count, offset, plural } from "../lib/format.js";
 import { List, numeric } from "../lib/list.js";
-import { confirmDelete } from "../lib/manage.js";
+import { deleteButton } from "../lib/manage.js";
 import { href, link } from "../lib/view.js";
 import { badge, button, facts, heading, notice } from "../lib/widgets.js";
 import { resetOffsets } from "./reset.js";
@@ -61,12 +61,10 @@ function bar(share) {
   return element;
 }
 
-/** @param {string} name */
-const deleteGroup = (name) => confirmDelete("group", name, "Its offsets are deleted. Consumers that join it later start as a new group does.");
-
 /** @param {View} view */
 export async function group(view) {
-  const summary = h("div", "stack"), reset = button("Reset offsets", () => {}), remove = button("Delete group", () => deleteGroup(view.name), "danger");
+  const summary = h("div", "stack"), reset = button("Reset offsets", () => {});
+  const remove = deleteButton("group", view.name, "Its offsets are deleted. Consumers that join it later start as a new group does.");
   let worst = 1;
   /** @type {List<API.Member>} */
   const members = new List("Members", "No consumer is connected.", [

@@ -1,16 +1,22 @@
 import { call } from "../lib/api.js";
 import { fill, h } from "../lib/dom.js";
-import { count, message, offset } from "../lib/format.js";
+import { count, offset } from "../lib/format.js";
 import { List, numeric } from "../lib/list.js";
-import { actionButton, callButton, confirmDelete, offer, pauseButton, stateBadge, trackChanges } from "../lib/manage.js";
+import { callButton, deleteButton, offer, pauseButton, stateBadge, trackChanges } from "../lib/manage.js";
 import { go, href, link } from "../lib/view.js";
-import { badge, button, check, dialog, facts, field, heading, items, notice, select } from "../lib/widgets.js";
+import { actionButton, badge, button, check, checkButton, dialog, facts, field, heading, items, notice, select } from "../lib/widgets.js";
 import { watchRebuild } from "./rebuild.js";
 
 /** @import { View } from "../lib/view.js" */
 
 /** @param {API.Ingestion} i */
 const state = (i) => (i.reason && i.state !== "running" ? badge("error", i.state) : stateBadge(i.state));
+
+/** The server's counts do not include what replays have moved from the errors table into the table. @param {API.Ingestion} i */
+const storedRecords = (i) => i.records + (i.replay?.moved ?? 0);
+
+/** @param {API.Ingestion} i */
+const remainingErrors = (i) => Math.max(i.errors - (i.replay?.moved ?? 0) - (i.replay?.skipped ?? 0), (i.unresolved ?? 0) - i.missed, 0);
 
 function formatSelect() {
   return select([["", "Detect"], ["json", "JSON"], ["avro", "Avro"], ["protobuf", "Protobuf"], ["json-schema", "JSON Schema"], ["debezium", "Debezium"], ["otlp", "OpenTelemetry"], ["raw", "Raw bytes"]]);
@@ -60,8 +66,9 @@ function tablePreview({ columns, options, topics, warning }) {
     { title: "Type", cell: (c) => c.type },
     { title: "", cell: (c) => options?.primary_key?.includes(c.name) && badge("accent", "key") },
   ]);
-  const otherwise = topics ? `These topics match: ${topics.join(", ")}.` : "The settings are valid. The table exists, or the topic's records do not tell its columns yet.";
-  return [warning !== "" && notice("warning", warning), columns ? list.show(columns) : notice("soft", otherwise)];
+  const otherwise = topics ? `These topics match: ${topics.join(", ")}.` : warning === "" &&
+    "No fault was found. The table exists, or the topic has no records yet that tell its columns.";
+  return [warning !== "" && notice("warning", warning), columns ? list.show(columns) : otherwise && notice("soft", otherwise)];
 }
 
 /** @param {string} [ofTopic] */
@@ -86,11 +93,8 @@ function createIngestion(ofTopic = "") {
     ...chosen.read(),
     options: { primary_key: items(key), lake: lake.checked },
   });
-  const preview = h("div", { className: "stack", role: "status" });
-  const showPreview = async () => {
-    const checked = call("POST ingestion/check", { name: name.value.trim() }, definition());
-    fill(preview, await checked.then(tablePreview, (error) => notice("error", message(error))));
-  };
+  const preview = async (/** @type {AbortSignal} */ signal) =>
+    tablePreview(await call("POST ingestion/check", { name: name.value.trim() }, definition(), signal));
   const submit = async () => {
     const created = await call("POST ingestion", { name: name.value.trim() }, definition());
     go(href("ingestion", { name: created.name }));
@@ -101,8 +105,7 @@ function createIngestion(ofTopic = "") {
     h("div", "row", field("Format", format, "grow"), field("Start at", from, "grow")),
     field("Primary key", key), field("A record that does not fit", onError), ...chosen.fields,
     h("div", "row", parts.map(({ part, box }) => check(`_${part}`, box))), check("Also keep it as an Iceberg table", lake),
-    h("div", "row", button("Preview the table", showPreview)), preview);
-  preview.closest("form")?.addEventListener("input", () => preview.replaceChildren());
+    ...checkButton("Preview the table", preview));
 }
 
 /** @param {string} name */
@@ -136,23 +139,26 @@ function ingestionList() {
     { title: "Topic", value: (i) => i.topics ?? i.topic, cell: (i) => end(i, "topic") },
     { title: "Table", value: (i) => i.table, cell: (i) => end(i, "table") },
     numeric("Lag", (i) => i.lag),
-    numeric("Records", (i) => i.records),
-    numeric("Errors", (i) => i.errors),
+    numeric("Records", storedRecords),
+    numeric("Errors", remainingErrors),
   ]);
 }
 
-/** The ingestions of one topic. @param {View} view */
-export async function ingestionsTab(view) {
+/** @param {View} view @param {string} [topic] */
+const createButton = ({ session: { may } }, topic) => may.read && may.write && button("Create ingestion", () => createIngestion(topic), "primary");
+
+/** The ingestions of one topic. @param {View} view @param {boolean} mayRead */
+export async function ingestionsTab(view, mayRead) {
   const list = ingestionList();
   await view.watch("GET ingestions", ({ ingestions }) => list.show(ingestions.filter((i) => i.topic === view.name)));
-  return [h("div", "row", h("span", "grow"), button("Create ingestion", () => createIngestion(view.name), "primary")), list.element];
+  return [h("div", "row", h("span", "grow"), mayRead && createButton(view, view.name)), list.element];
 }
 
 /** @param {View} view */
 export async function ingestions(view) {
   const list = ingestionList();
   await view.watch("GET ingestions", ({ ingestions }) => list.show(ingestions));
-  return [heading("Ingestions", view.filter("Filter ingestions", list.filter), button("Create ingestion", () => createIngestion(), "primary")), list.element];
+  return [heading("Ingestions", view.filter("Filter ingestions", list.filter), createButton(view)), list.element];
 }
 
 /** @param {View} view */
@@ -167,15 +173,20 @@ export async function ingestion(view) {
   ]);
   const details = h("div", "stack", list.element);
   const first = await view.watch("GET ingestion", (i) => {
-    offer(actions, pauseButton("ingestion", name, i.state), Boolean(i.skippable) && callButton("Skip the record", "POST ingestion/resume", name, { skip: true }),
-      actionButton("Settings", () => alterIngestion(name)), i.errors > 0 && callButton("Replay errors", "POST ingestion/replay", name),
-      button("Delete ingestion", () => confirmDelete("ingestion", name, "Its position in the topic is lost. The topic and the table stay."), "danger"));
-    fill(summary, i.reason && notice(i.state === "running" ? "warning" : "error", i.reason), i.warning && notice("warning", i.warning), i.last_error && notice("warning", `Last error: ${i.last_error}`), facts({
+    const errors = remainingErrors(i), isMended = i.errors > 0 && errors === 0;
+    const changes = [
+      pauseButton("ingestion", name, i.state), Boolean(i.skippable) && callButton("Skip the record", "POST ingestion/resume", name, { skip: true }),
+      actionButton("Settings", () => alterIngestion(name)), errors > 0 && callButton("Replay errors", "POST ingestion/replay", name),
+    ];
+    offer(actions, ...(i.may.change ? changes : []),
+      i.may.delete && deleteButton("ingestion", name, "Its position in the topic is lost. The topic and the table stay."));
+    const lastError = !isMended && i.last_error && notice("warning", `Last error: ${i.last_error}`);
+    fill(summary, i.reason && notice(i.state === "running" ? "warning" : "error", i.reason), i.warning && notice("warning", i.warning), lastError, facts({
       State: state(i), Topic: end(i, "topic"), Table: end(i, "table"), Format: i.format || "detected", Node: offset(i.node),
       "Rows to store": i.where ?? false, "Excluded fields": i.exclude?.join(", ") ?? false, "Soft deletes": Boolean(i.soft_deletes) && "yes",
       "Columns from nested fields": i.columns?.map((c) => `${c.name}=${c.path}`).join(", ") ?? false, "Shared keys": Boolean(i.shared_keys) && "yes",
-      Lag: count(i.lag), Records: count(i.records), Filtered: Boolean(i.where || i.filtered) && count(i.filtered ?? 0),
-      Errors: i.errors > 0 && !i.topics ? h("a", { href: href("table", { name: i.errors_table }) }, count(i.errors)) : count(i.errors),
+      Lag: count(i.lag), Records: count(storedRecords(i)), Filtered: Boolean(i.where || i.filtered) && count(i.filtered ?? 0),
+      Errors: errors > 0 && !i.topics ? h("a", { href: href("table", { name: i.errors_table }) }, count(errors)) : count(errors),
       Replay: i.replay ? (i.replay.running ? "running" : `${count(i.replay.moved)} moved, ${count(i.replay.kept)} kept`) : false,
       "With values in _rest": Boolean(i.rest) && count(i.rest ?? 0),
       "With a time cut to microseconds": Boolean(i.cut) && count(i.cut ?? 0),
@@ -190,5 +201,5 @@ export async function ingestion(view) {
   });
   const refill = async () => ({ name, ...choices(await call("GET ingestion", { name })) });
   const rebuild = first.topics || name.startsWith("rebuild@") ? undefined : await watchRebuild(view, first.table, refill);
-  return [heading(name, rebuild?.actions, actions), rebuild?.status, summary, details];
+  return [heading(name, first.may.change && rebuild?.actions, actions), rebuild?.status, summary, details];
 }

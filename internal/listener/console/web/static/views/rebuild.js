@@ -1,9 +1,9 @@
-import { APIError, call } from "../lib/api.js";
+import { call, hasStatus } from "../lib/api.js";
 import { fill, h } from "../lib/dom.js";
 import { count, message, plural, size, time, visible } from "../lib/format.js";
-import { actionButton, offer } from "../lib/manage.js";
+import { offer } from "../lib/manage.js";
 import { go, link } from "../lib/view.js";
-import { button, check, dialog, field, items, notice, optionalNumber } from "../lib/widgets.js";
+import { actionButton, check, checkButton, dialog, field, items, notice, optionalNumber } from "../lib/widgets.js";
 
 /** @import { Child } from "../lib/dom.js" */
 /** @import { View } from "../lib/view.js" */
@@ -36,8 +36,8 @@ function checkResult(result, readsRows) {
   ];
 }
 
-/** @param {View} view @param {string} table @param {Refill} [refill] */
-async function rebuildDialog(view, table, refill) {
+/** @param {string} table @param {Refill} [refill] */
+async function rebuildDialog(table, refill) {
   const { options } = await call("GET table", { name: table }), name = refill?.name ?? table;
   /** @param {string} placeholder @param {string[]} [value] */
   const input = (placeholder, value = []) => h("input", { spellcheck: false, placeholder, defaultValue: value.join(", ") });
@@ -59,24 +59,8 @@ async function rebuildDialog(view, table, refill) {
     ...(refill && { set: refill.changed(), allow_loss: allowLoss.checked }),
   });
 
-  const result = h("div", { className: "stack", role: "status" });
-  let checking = new AbortController();
-  const forgetCheck = () => {
-    checking.abort();
-    fill(result);
-  };
-  const runCheck = async () => {
-    forgetCheck();
-    checking = new AbortController();
-    const signal = AbortSignal.any([checking.signal, view.signal]);
-    fill(result, h("progress", { ariaLabel: "Checking" }));
-    try {
-      fill(result, checkResult(await call(refill ? "POST ingestion/rebuild/check" : "POST table/rebuild/check", { name }, body(), signal), !refill));
-    } catch (error) {
-      if (!signal.aborted) fill(result, notice("error", message(error)));
-    }
-    result.scrollIntoView({ block: "nearest" });
-  };
+  const runCheck = async (/** @type {AbortSignal} */ signal) =>
+    checkResult(await call(refill ? "POST ingestion/rebuild/check" : "POST table/rebuild/check", { name }, body(), signal), !refill);
   const submit = async () => {
     await call(refill ? "POST ingestion/rebuild" : "POST table/rebuild", { name, confirm: typed.value }, body());
     go();
@@ -90,9 +74,7 @@ async function rebuildDialog(view, table, refill) {
     h("div", "row", field("Add columns", add, "grow"), field("Drop columns", drop, "grow")),
     h("div", "row", !refill && field("Keep only rows where", where, "grow"), field("Duplicates", keep, "grow")),
     ...(refill?.fields ?? []), refill && check("Swap even if the new table lacks rows of the old one", allowLoss), confirming,
-    h("div", "row", button("Check", runCheck), h("span", "soft", "Changes nothing.")), result);
-  // A result is only true for the inputs that it was asked for.
-  for (const event of ["input", "close"]) result.closest("dialog")?.addEventListener(event, forgetCheck);
+    ...checkButton("Check", runCheck));
 }
 
 /** @param {API.Rebuild} r */
@@ -121,16 +103,16 @@ function outcome(r) {
  */
 export async function watchRebuild(view, table, refill) {
   const actions = h("div", "row"), status = h("div", "stack");
-  const open = async () => rebuildDialog(view, table, await refill?.());
+  const open = async () => rebuildDialog(table, await refill?.());
   let tableID = 0, wasRunning = false;
   const cancel = () => call("DELETE table/rebuild", { name: table, table_id: tableID }).then(refresh);
   const refresh = async () => {
     const answer = await view.load("GET table/rebuild", { name: table }).catch((error) => {
-      if (!(error instanceof APIError) || error.status !== 404) throw error;
+      if (!hasStatus(error, 404)) throw error;
     });
     if (!answer) return;
     const { rebuild: r, may, owner } = answer, isRunning = r?.state === "running";
-    if (wasRunning && r?.state === "done") return go(); // the rest of the page shows the old table
+    if (wasRunning && r?.state === "done") return view.reload(); // the rest of the page shows the old table
     wasRunning = isRunning;
     tableID = r?.table_id ?? 0;
     offer(actions, isRunning ? may.cancel && actionButton("Cancel rebuild", cancel) : may.start && actionButton("Rebuild", open));

@@ -1,4 +1,4 @@
-import { APIError, apiURL, search } from "../lib/api.js";
+import { apiURL, hasStatus, search } from "../lib/api.js";
 import { fill, h } from "../lib/dom.js";
 import { count, message, plural, size, time } from "../lib/format.js";
 import { List } from "../lib/list.js";
@@ -83,42 +83,49 @@ export function browser(view, partitions) {
         left ? ` · ${count(left)} more to ${query.text ? "search" : "read"}` : " · that is all");
       fill(footer, left > 0 && !live && h("button", {}, query.text ? "Search further" : "Load more"));
       footer.onclick = (event) => event.target !== footer && load(done.rest);
-      if (live) tail(done.ends);
+      if (view.isStill(done.topic_id) && live) tail(done.ends);
     } catch (error) {
       list.empty = "The search did not finish.";
       fill(status, cancel.signal.aborted ? "Cancelled." : notice("error", message(error)));
       fill(footer);
+      if (live && !cancel.signal.aborted && !hasStatus(error, 400, 401, 403)) view.every(3000, async () => view.reload());
     }
     list.show(list.rows);
   }
 
   /** @param {API.SearchResult["ends"]} since */
   function tail(since) {
-    const showLive = () => fill(status, badge("good", "live"), "New records appear at the top.");
-    let failing = false, denied = false;
+    let shown = "", denied = false, hasGap = false;
+    /** @param {import("../lib/widgets.js").Tone} tone @param {string} state @param {string} text */
+    const show = (tone, state, text) => {
+      if (shown !== text) fill(status, badge(tone, state), text);
+      shown = text;
+    };
+    const showLive = () => (hasGap ? show("warning", "live", "Records arrived faster than they can be shown; some were passed over.")
+      : show("good", "live", "New records appear at the top."));
     /** @param {unknown} error @returns {never} */
     const fail = (error) => {
-      // A refused login is not tried again: each attempt would count as a wrong password.
-      [failing, denied] = [true, error instanceof APIError && [401, 403].includes(error.status)];
-      fill(status, badge("error", denied ? "stopped" : "interrupted"), denied ? message(error) : "Trying again.");
+      denied = hasStatus(error, 401, 403);
+      if (denied) show("error", "stopped", message(error));
+      else show("error", "interrupted", "Trying again.");
       throw error;
     };
-    showLive();
-    view.every(700, async () => {
+    const refresh = async () => {
       if (denied) return;
       /** @type {API.KafkaRecord[]} */
       const fresh = [];
       const done = await search(view.name, { ...query, since, limit: liveRows }, view.signal, (events) => fresh.push(...recordsOf(events))).catch(fail);
-      if (failing) showLive();
-      failing = false;
+      if (!view.isStill(done.topic_id)) return show("error", "stopped", "The topic was deleted and created again.");
       since = done.ends;
       view.warn(tail, done.warnings);
       // After a failed fetch a partition is read again from its old end, which can repeat records.
-      const unseen = fresh.filter((r) => !list.rows.some((shown) => shown.partition === r.partition && shown.offset === r.offset));
-      const passedOver = Object.entries(done.rest).some(([partition, range]) => range.from < done.ends[Number(partition)]);
+      const unseen = fresh.filter((r) => !list.rows.some((old) => old.partition === r.partition && old.offset === r.offset));
+      hasGap ||= Object.entries(done.rest).some(([partition, range]) => range.from < done.ends[Number(partition)]);
       if (unseen.length) list.show([...unseen, ...list.rows].slice(0, liveRows));
-      if (passedOver) fill(status, badge("warning", "live"), "Records arrived faster than they can be shown; some were passed over.");
-    });
+      showLive();
+    };
+    showLive();
+    view.every(700, refresh, () => denied || show("warning", "paused", "It goes on when no text is selected."));
   }
 
   load();

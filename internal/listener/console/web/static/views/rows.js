@@ -1,11 +1,11 @@
-import { apiURL } from "../lib/api.js";
-import { h } from "../lib/dom.js";
+import { apiURL, hasStatus } from "../lib/api.js";
+import { valueCell } from "../lib/cells.js";
+import { fill, h } from "../lib/dom.js";
 import { count, message } from "../lib/format.js";
 import { List } from "../lib/list.js";
-import { isNested, nestedCell } from "../lib/nested.js";
 import { isNumber } from "../lib/values.js";
 import { go } from "../lib/view.js";
-import { badge, button, check, field, form, notice, select, warningsOf } from "../lib/widgets.js";
+import { badge, button, check, field, form, notice, select } from "../lib/widgets.js";
 
 /** @import { View } from "../lib/view.js" */
 
@@ -53,12 +53,7 @@ function offsetForm(view, buckets) {
 function grid(view, { columns, rows, from, start, end, more }, isLog, changes, buckets) {
   /** @type {import("../lib/list.js").Column<number>[]} */
   const cells = columns.map(({ name, type }, c) => ({
-    title: name, note: type.split("<")[0], className: isNumber(type) ? "number" : "",
-    cell: (i) => {
-      const text = rows[i][c];
-      if (text === null) return h("i", "soft", "null");
-      return isNested(type) ? nestedCell(name, text) : text;
-    },
+    title: name, note: type.split("<")[0], className: isNumber(type) ? "number" : "", cell: (i) => valueCell(columns[c], rows[i][c]),
   }));
   if (changes) {
     cells.pop();
@@ -79,17 +74,29 @@ function grid(view, { columns, rows, from, start, end, more }, isLog, changes, b
 
 /** The rows or the changelog of a table. @param {View} view @param {API.Table} t */
 export async function rowsTab(view, t) {
+  if (!t.may.read) return [notice("soft", "You may not read the rows of this table.")];
   const changes = view.param("tab") === "changelog", key = changes ? undefined : t.options.primary_key;
   const filter = view.param("filter") || null;
-  const selection = { name: t.name, column: view.params.getAll("column"), changes: changes ? "true" : null, filter };
+  const selection = { name: t.name, column: view.params.getAll("column"), key: view.params.getAll("key"), changes: changes ? "true" : null, filter };
   const download = (/** @type {string} */ format) =>
     h("a", { className: "button", href: apiURL("table/download", { ...selection, format: format.toLowerCase() }), download: "" }, `Download ${format}`);
-  const content = await view.load("GET table/rows", { ...selection, key: view.params.getAll("key"), bucket: view.param("bucket"), from: view.param("from") })
-    .then((page) => [...warningsOf(page), ...grid(view, page, !key && !filter, changes, t.buckets.length)], (error) => [notice("error", message(error))]);
+  const content = h("div", "stack");
+  let shown = "", tookMs = 0;
+  const refresh = async () => {
+    const began = performance.now();
+    const page = await view.load("GET table/rows", { ...selection, bucket: view.param("bucket"), from: view.param("from") })
+      .finally(() => (tookMs = performance.now() - began));
+    if (JSON.stringify(page) !== shown) fill(content, grid(view, page, !key && !filter, changes, t.buckets.length));
+    shown = JSON.stringify(page);
+  };
+  const error = await refresh().catch((error) => error);
+  if (error) fill(content, notice("error", message(error)));
+  // A filter may have to read the whole table, so a slow page is asked for less often.
+  if (!hasStatus(error, 400)) view.every(() => Math.max(3000, 10 * tookMs), refresh);
   return [
     h("div", "row fields", key ? lookupForm(view, key) : !filter && offsetForm(view, t.buckets), h("span", "grow"),
       columnChoice(view, t.schemas.at(-1) ?? []), download("Parquet"), download("CSV")),
     filterForm(view),
-    ...content,
+    content,
   ];
 }

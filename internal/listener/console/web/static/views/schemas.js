@@ -64,7 +64,8 @@ export async function schemas(view) {
     numeric("Id", (s) => s.id, offset),
   ]);
   list.show(await registry("GET", ["schemas"], { latestOnly: "true" }, undefined, view.signal));
-  return [heading("Schemas", view.filter("Filter subjects", list.filter), button("Register a schema", () => register(), "primary")), list.element];
+  const create = view.session.may.write && button("Register a schema", () => register(), "primary");
+  return [heading("Schemas", view.filter("Filter subjects", list.filter), create), list.element];
 }
 
 /** @param {View} view */
@@ -73,10 +74,10 @@ export async function subject(view) {
   if (!name) throw new APIError(400, "The parameter name is missing.");
   /** @param {string[]} path @param {import("../lib/api.js").Query} [query] */
   const load = (path, query) => registry("GET", path, query, undefined, view.signal);
-  /** @type {[API.Schema, number[], {compatibilityLevel: string}]} */
-  const [schema, versions, { compatibilityLevel }] = await Promise.all([
+  /** @type {[API.Schema, number[], {compatibilityLevel: string}, API.Answers["GET subject/rights"]]} */
+  const [schema, versions, { compatibilityLevel }, { may }] = await Promise.all([
     load(["subjects", name, "versions", view.param("version") || "latest"]), load(["subjects", name, "versions"]),
-    load(["config", name], { defaultToGlobal: "true" }),
+    load(["config", name], { defaultToGlobal: "true" }), view.load("GET subject/rights"),
   ]);
   const version = select(versions.map((v) => [v, `Version ${v}`]), String(schema.version));
   version.ariaLabel = "Version";
@@ -88,8 +89,9 @@ export async function subject(view) {
     numeric("Version", (r) => r.version, offset),
   ]);
   return [
-    heading(name, version, button("New version", () => register(schema)), button("Compatibility", () => setCompatibility(name, compatibilityLevel)),
-      button("Delete subject", () => deleteSubject(name), "danger")),
+    heading(name, version, may.write && button("New version", () => register(schema)),
+      may.configure && button("Compatibility", () => setCompatibility(name, compatibilityLevel)),
+      may.delete && button("Delete subject", () => deleteSubject(name), "danger")),
     facts({ Type: types[schema.schemaType], Id: schema.id, Compatibility: compatibilityLevel, GUID: schema.guid }),
     h("pre", {}, shown(schema.schema)),
     ...(schema.references ? [h("h2", {}, "References"), references.show(schema.references)] : []),

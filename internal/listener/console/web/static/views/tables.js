@@ -1,6 +1,7 @@
 import { fill, h } from "../lib/dom.js";
 import { count, duration, message, offset, size, time } from "../lib/format.js";
 import { List, numeric } from "../lib/list.js";
+import { deleteButton } from "../lib/manage.js";
 import { go, href, link } from "../lib/view.js";
 import { badge, facts, field, heading, notice, select, snippet } from "../lib/widgets.js";
 import { lakeTab } from "./lake.js";
@@ -124,7 +125,8 @@ function connectTab(view, { name }) {
 
 /** @param {View} view */
 export async function table(view) {
-  const t = await view.load("GET table"), { options } = t;
+  const t = await view.watch("GET table", (t) => view.isStill(JSON.stringify([t.id, t.schemas.length, t.options, t.buckets.length])));
+  const { options } = t;
   const content = async () => {
     switch (view.param("tab")) {
       case "schema": return schemaTab(view, t);
@@ -138,7 +140,8 @@ export async function table(view) {
   if (!isTopic) watchCounts(view, (counts) => fill(rows, count(counts[t.name])));
   const rebuild = isTopic ? undefined : await watchRebuild(view, t.name);
   return [
-    heading(t.name, h("a", { className: "button", href: href("sql", { statement: firstRows(t.name) }) }, "Query with SQL"), rebuild?.actions),
+    heading(t.name, t.may.read && h("a", { className: "button", href: href("sql", { statement: firstRows(t.name) }) }, "Query with SQL"),
+      rebuild?.actions, t.may.delete && deleteButton("table", t.name, "All its rows are deleted. This cannot be undone.")),
     rebuild?.status,
     facts({
       "Rows": !isTopic && rows, "Primary key": options.primary_key?.join(", ") ?? "none", "Merge rule": mergeRule(options),

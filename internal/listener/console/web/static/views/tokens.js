@@ -74,5 +74,6 @@ export async function tokens(view) {
     },
   ]);
   await refresh();
-  return [heading("Tokens", view.filter("Filter tokens", list.filter), button("Create token", () => createToken(refresh), "primary")), latest, list.element];
+  const { may } = view.session, create = (may.read || may.write) && button("Create token", () => createToken(refresh), "primary");
+  return [heading("Tokens", view.filter("Filter tokens", list.filter), create), latest, list.element];
 }

@@ -1,9 +1,10 @@
 import { fill, h } from "../lib/dom.js";
 import { count, duration, message, offset, size } from "../lib/format.js";
 import { List, numeric } from "../lib/list.js";
+import { deleteButton } from "../lib/manage.js";
 import { href, link } from "../lib/view.js";
 import { badge, button, check, facts, heading, notice } from "../lib/widgets.js";
-import { addPartitions, createTopic, deleteTopic, editSetting, produce } from "./actions.js";
+import { addPartitions, createTopic, editSetting, produce } from "./actions.js";
 import { groupList } from "./groups.js";
 import { ingestionsTab } from "./ingestions.js";
 import { browser } from "./records.js";
@@ -39,8 +40,8 @@ export async function topics(view) {
     welcome.hidden = topics.some((t) => !t.internal) || !view.session.describe_cluster;
     show();
   });
-  const actions = [check("Internal topics", internal), view.filter("Filter topics", list.filter), button("Create topic", createTopic, "primary")];
-  return [heading("Topics", ...actions), list.element, welcome];
+  const create = view.session.may.create && button("Create topic", createTopic, "primary");
+  return [heading("Topics", check("Internal topics", internal), view.filter("Filter topics", list.filter), create), list.element, welcome];
 }
 
 /** A number of bytes or milliseconds in a unit that people read. @param {API.Setting} setting */
@@ -93,7 +94,8 @@ export async function topic(view) {
     numeric("On disk", (p) => p.bytes, size),
     numeric("Object store", (p) => p.tiered_bytes, sizeIfAny),
   ]);
-  const { may, partitions } = await view.watch("GET topic", ({ topic: t, partitions, slow_producers }) => {
+  const { may, partitions } = await view.watch("GET topic", ({ id, topic: t, partitions, slow_producers }) => {
+    view.isStill(id);
     fill(summary, facts({
       Records: count(t.records), "On disk": size(t.bytes), "Object store": sizeIfAny(t.tiered_bytes),
       Partitions: t.partitions, Replicas: t.replicas, State: health(t),
@@ -105,14 +107,14 @@ export async function topic(view) {
       case "partitions": return [list.element];
       case "settings": return settingsTab(view, may.configure);
       case "groups": return groupsTab(view);
-      case "ingestions": return ingestionsTab(view);
-      default: return browser(view, partitions.length);
+      case "ingestions": return ingestionsTab(view, may.read);
+      default: return may.read ? browser(view, partitions.length) : [notice("soft", "You may not read the records of this topic.")];
     }
   };
   return [
-    heading(name, may.write && button("Produce a record", () => produce(name, partitions.length)),
+    heading(name, may.write && button("Produce a record", () => produce(name, list.rows.length)),
       may.alter && button("Add partitions", () => addPartitions(name, list.rows.length)),
-      may.delete && button("Delete topic", () => deleteTopic(name), "danger")),
+      may.delete && deleteButton("topic", name, "All its records are deleted. This cannot be undone.")),
     summary,
     view.tabs("Records", "Partitions", "Settings", "Groups", "Ingestions"),
     ...(await content().catch((error) => [notice("error", message(error))])),

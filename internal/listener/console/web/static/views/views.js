@@ -2,9 +2,9 @@ import { call } from "../lib/api.js";
 import { fill, h } from "../lib/dom.js";
 import { count, message, offset, time, visible } from "../lib/format.js";
 import { List, numeric } from "../lib/list.js";
-import { actionButton, confirmDelete, offer, pauseButton, stateBadge, toneOf } from "../lib/manage.js";
+import { deleteButton, offer, pauseButton, stateBadge, toneOf } from "../lib/manage.js";
 import { go, href, link } from "../lib/view.js";
-import { button, dialog, facts, field, heading, notice, snippet } from "../lib/widgets.js";
+import { actionButton, button, checkButton, dialog, facts, field, heading, notice, snippet } from "../lib/widgets.js";
 import { Graph, lineageLink, loadPipelines } from "./pipelines.js";
 import { plainViewList } from "./plainviews.js";
 
@@ -18,11 +18,11 @@ const explain = (plan) => [
 const queryInput = (value) => h("textarea", { required: true, spellcheck: false, rows: 6, value });
 
 function createView() {
-  const name = h("input", { required: true, spellcheck: false }), query = queryInput(""), plan = h("div", "stack");
-  const showPlan = () => call("POST view/check", { name: name.value.trim() }, { query: query.value })
-    .then((v) => fill(plan, explain(v.plan)), (error) => fill(plan, notice("error", message(error))));
+  const name = h("input", { required: true, spellcheck: false }), query = queryInput("");
+  const showPlan = async (/** @type {AbortSignal} */ signal) =>
+    explain((await call("POST view/check", { name: name.value.trim() }, { query: query.value }, signal)).plan);
   const submit = async () => go(href("view", { name: (await call("POST view", { name: name.value.trim() }, { query: query.value })).name }));
-  dialog({ title: "Create a view", action: "Create", submit }, field("Name", name), field("Query", query), button("Show the plan", showPlan), plan);
+  dialog({ title: "Create a view", action: "Create", submit }, field("Name", name), field("Query", query), ...checkButton("Show the plan", showPlan));
 }
 
 /** @param {string} name */
@@ -72,7 +72,7 @@ export async function views(view) {
   });
   await refresh();
   view.every(3000, refresh);
-  const title = heading("Views", filter, button("Create view", createView, "primary"));
+  const { may } = view.session, title = heading("Views", filter, may.create && may.write && button("Create view", createView, "primary"));
   return [title, graph.element, list.element, example, h("h2", {}, "Plain views"), plain.element];
 }
 
@@ -81,11 +81,12 @@ export async function viewPage(view) {
   const { name } = view, summary = h("div", "stack"), actions = h("div", "row"), verified = h("div", { className: "stack", role: "status" });
   const verify = () => {
     fill(verified, notice("soft", "Comparing the view with its query…"));
-    return call("POST view/verify", { name }, {}).then((v) => fill(verified, verdict(v)), (error) => fill(verified, notice("error", message(error))));
+    return call("POST view/verify", { name }, {}, view.signal).then((v) => fill(verified, verdict(v)), (error) => fill(verified, notice("error", message(error))));
   };
   await view.watch("GET view", (v) => {
-    offer(actions, pauseButton("view", name, v.state), button("Verify", verify), actionButton("Change query", () => alterView(name)),
-      button("Delete view", () => confirmDelete("view", name, "Its rows are deleted. Its sources stay."), "danger"));
+    offer(actions, v.may.pause && pauseButton("view", name, v.state), v.may.verify && actionButton("Verify", verify),
+      v.may.change && actionButton("Change query", () => alterView(name)),
+      v.may.delete && deleteButton("view", name, "Its rows are deleted. Its sources stay."));
     fill(summary,
       facts({
         State: stateBadge(v.state), Lag: v.lag === undefined ? "unknown" : count(v.lag), Rows: link("table", v.name),
