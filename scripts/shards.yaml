@@ -582,7 +582,7 @@ shards:
       - tests: [interop/page/http_test.go, interop/heavy/collector_test.go, interop/heavy/openapi_test.go]
 
   - name: console
-    about: the console in a browser
+    about: the console in a browser, of one node, and of three with TLS behind a proxy with a path prefix
     steps:
       - tests: [interop/page]
         except: [interop/page/http_test.go]

@@ -5,6 +5,12 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"io"
+	"log"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"os"
 	"os/exec"
 	"regexp"
@@ -17,6 +23,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tidemark-io/tidemark/internal/service/security/authtest"
+	"github.com/tidemark-io/tidemark/interop/cluster"
 	"github.com/tidemark-io/tidemark/interop/harness"
 	"github.com/tidemark-io/tidemark/interop/server"
 )
@@ -68,8 +76,8 @@ func (r consoleRig) commit(admin *kadm.Client, group, topic string, offsets ...i
 	require.NoError(r, admin.CommitAllOffsets(r.Context(), group, all))
 }
 
-func (r consoleRig) browser(args ...string) []byte {
-	command, err := r.install.Browser("console.test.js", args...)
+func (r consoleRig) browser(script string, args ...string) []byte {
+	command, err := r.install.Browser(script+".test.js", args...)
 	require.NoError(r, err)
 	out, err := command.CombinedOutput()
 	require.NoError(r, err, "%s", out)
@@ -127,24 +135,91 @@ func (r consoleRig) fillTables(s *server.Server) {
 	}
 }
 
-func TestEveryFlowOfTheConsole(t *testing.T) {
+// deployment starts an empty installation, and returns one of its nodes and the console's URL.
+type deployment func(consoleRig) (_ *server.Server, url string)
+
+// withLogin returns the flags of a node whose console needs a login. Its other listeners do not, so that data can be written without one.
+func (r consoleRig) withLogin(protocol string) []string {
+	return []string{
+		"--http-listen", protocol + "://127.0.0.1:0", "--bootstrap-user", "admin:" + password, "--super.users", "User:admin",
+		"--group.initial.rebalance.delay.ms", "0", "--sql-python", r.install.Path("venv", "bin", "python"),
+	}
+}
+
+var consoleURL = regexp.MustCompile(`https?://127\.0\.0\.1:\d+`)
+
+func oneNode(r consoleRig) (*server.Server, string) {
+	s := r.start(append(r.withLogin("SASL_PLAINTEXT"), "--sql-workers", "1")...)
+	return s, consoleURL.FindString(s.Output())
+}
+
+// threeNodesBehindAProxy has TLS on both sides of a proxy, which strips a path prefix.
+func threeNodesBehindAProxy(r consoleRig) (*server.Server, string) {
+	const prefix = "/tools/tidemark"
+	ca := authtest.NewCA(r.TempDir())
+	identity := ca.Issue("node", authtest.Year)
+	args := append(r.withLogin("SASL_SSL"), "--sql-workers", "1", "--tls-cert", identity.File, "--tls-key", identity.File,
+		"--store", "file://"+r.TempDir(), "--store.shared")
+	nodes, err := cluster.Start(r.Context(), cluster.Options{Install: r.install, Binary: r.binary, Dir: r.TempDir(), Args: args})
+	require.NoError(r, err)
+	r.Cleanup(nodes.Close)
+
+	served := nodes.Nodes[1].Server
+	target, err := url.Parse(consoleURL.FindString(served.Output()))
+	require.NoError(r, err)
+	require.Equal(r, "https", target.Scheme)
+	forward := httputil.NewSingleHostReverseProxy(target)
+	forward.Transport = &http.Transport{TLSClientConfig: ca.Client()}
+	forward.ErrorLog = log.New(io.Discard, "", 0) // it logs each request that the browser cancels
+	proxy := httptest.NewUnstartedServer(http.StripPrefix(prefix, forward))
+	proxy.Config.ErrorLog = forward.ErrorLog // and this each handshake that the browser repeats for the certificate
+	proxy.EnableHTTP2 = true
+	proxy.StartTLS()
+	r.Cleanup(proxy.Close)
+	return served, proxy.URL + prefix
+}
+
+func testInBrowser(t *testing.T, deploy deployment) {
+	t.Run("first steps", func(t *testing.T) {
+		r := newConsoleRig(t)
+		_, url := deploy(r)
+		r.browser("console", "firstSteps", url, password)
+	})
+	t.Run("every flow", func(t *testing.T) {
+		r := newConsoleRig(t)
+		s, url := deploy(r)
+		r.fillTopics(s)
+		r.fillTables(s)
+		r.browser("console", "flows", url, password, markup)
+	})
+	t.Run("outcomes", func(t *testing.T) {
+		_, url := deploy(newConsoleRig(t))
+		for _, scenario := range []string{"writes", "failures", "liveness", "ingestions", "removals", "rights", "values", "smallThings"} {
+			t.Run(scenario, func(t *testing.T) {
+				in, err := server.Located()
+				require.NoError(t, err)
+				consoleRig{TB: t, install: in}.browser("outcomes", scenario, url, password)
+			})
+		}
+	})
+}
+
+func TestTheConsoleOfOneNode(t *testing.T) { testInBrowser(t, oneNode) }
+
+func TestTheConsoleOfThreeNodesWithTLSBehindAProxy(t *testing.T) {
+	testInBrowser(t, threeNodesBehindAProxy)
+}
+
+func TestTheConsoleNamesTheProblemsOfAServer(t *testing.T) {
 	r := newConsoleRig(t)
-	// Only HTTP needs a login, so that the data can be written without one.
-	s := r.start("--http-listen", "SASL_PLAINTEXT://127.0.0.1:0", "--bootstrap-user", "admin:"+password, "--super.users", "User:admin",
-		"--group.initial.rebalance.delay.ms", "0", "--sql-python", r.install.Path("venv", "bin", "python"), "--sql-workers", "1")
-	r.fillTopics(s)
-	r.fillTables(s)
-	full := r.start("--disk-reserve", fmt.Sprint(1<<50))
-	empty := r.start("--sql-python", "/absent/python")
-	r.browser("flows", regexp.MustCompile(`http://127\.0\.0\.1:\d+`).FindString(s.Output()), "http://"+empty.HTTPAddr(), password, markup,
-		"http://"+full.HTTPAddr())
+	s := r.start("--disk-reserve", fmt.Sprint(1<<50), "--sql-python", "/absent/python")
+	r.browser("console", "problems", "http://"+s.HTTPAddr())
 }
 
 func TestTheConsoleShowsAProjectOfAHundredModels(t *testing.T) {
 	r := newConsoleRig(t)
-	s := r.start("--http-listen", "SASL_PLAINTEXT://127.0.0.1:0", "--bootstrap-user", "admin:"+password, "--super.users", "User:admin",
-		"--sql-python", r.install.Path("venv", "bin", "python"))
-	r.browser("project", regexp.MustCompile(`http://127\.0\.0\.1:\d+`).FindString(s.Output()), "", password)
+	s := r.start(r.withLogin("SASL_PLAINTEXT")...)
+	r.browser("console", "project", consoleURL.FindString(s.Output()), password)
 }
 
 // BenchmarkConsole times views in Chromium with 5,000 partitions and 500 groups, and compares the idle CPU use of servers with
@@ -170,7 +245,7 @@ func BenchmarkConsole(b *testing.B) {
 	on, off := harness.CPU(b, with.PID()), harness.CPU(b, without.PID())
 	<-time.After(idle)
 	figures["idle-%"], figures["idle-without-%"] = 100*float64(harness.CPU(b, with.PID())-on)/float64(idle), 100*float64(harness.CPU(b, without.PID())-off)/float64(idle)
-	require.NoError(b, json.Unmarshal(r.browser("timing", "http://"+with.HTTPAddr()), &figures))
+	require.NoError(b, json.Unmarshal(r.browser("console", "timing", "http://"+with.HTTPAddr()), &figures))
 	for unit, value := range figures {
 		b.ReportMetric(value, unit)
 	}

@@ -1,52 +1,12 @@
-// Walks the console's flows in Chromium, for interop/page/console_test.go. SCREENSHOTS names a directory for a picture of each view.
+// Walks the console's flows, for interop/page/console_test.go.
 
 const assert = require("node:assert/strict");
-const { readFileSync } = require("node:fs");
-const { chromium } = require("playwright-core");
-
-const [scenario, url, emptyURL, password, markup, fullDiskURL] = process.argv.slice(2);
-const complaints = [];
-let browser, page;
-
-async function signIn(username) {
-  await page?.context().close();
-  const httpCredentials = username && { username, password };
-  page = await (await browser.newContext({ httpCredentials, viewport: { width: 1280, height: 800 }, timezoneId: "Asia/Kolkata" })).newPage();
-  page.setDefaultTimeout(60_000);
-  page.on("pageerror", (error) => complaints.push(error.stack));
-  page.on("console", (m) => m.type() === "error" && !m.text().startsWith("Failed to load resource") && complaints.push(m.text()));
-  page.on("request", (r) => [url, emptyURL, fullDiskURL].includes(new URL(r.url()).origin) || complaints.push(`requested ${r.url()}`));
-}
-
-const role = (kind, name) => page.getByRole(kind, { name, exact: true }).last();
-const click = (name) => role("button", name).click();
-const type = (label, text) => page.getByLabel(label, { exact: true }).fill(text);
-const see = (text) => page.getByText(text).filter({ visible: true }).first().waitFor();
-const cells = async (table, n) => (await role("table", table).locator(`tbody td:nth-child(${n})`).allTextContents()).map((text) => text.trim());
-
-/** Runs an action that loads a view, and waits for that view. */
-async function loading(action) {
-  await page.evaluate(() => document.querySelector("main")?.removeAttribute("aria-busy"));
-  await action();
-  await page.locator("main[aria-busy=false]:not(:has(progress))").waitFor();
-}
-const visit = (hash, origin = url) => loading(() => page.goto(`${origin}/#/${hash}`));
-const follow = (name) => loading(() => role("link", name).click());
-const submit = (name) => loading(() => click(name));
-
-async function download(name, kind = "link") {
-  const [file] = await Promise.all([page.waitForEvent("download"), role(kind, name).click()]);
-  return readFileSync(await file.path());
-}
-
-async function look(name) {
-  assert.equal(await page.locator("main img, dialog img").count(), 0, `markup became an element in ${name}`);
-  assert.ok(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), `${name} is wider than the window`);
-  if (process.env.SCREENSHOTS) await page.screenshot({ path: `${process.env.SCREENSHOTS}/${name}.png` });
-}
+const {
+  api, cells, click, deleteNamed, download, follow, loading, look, main, markup, page, password, role, run, see, signIn, submit, type, visit,
+} = require("./driver.js");
 
 async function firstSteps() {
-  await visit("", emptyURL);
+  await visit("");
   await see("tidemark produce hello");
   await look("empty");
   await follow("Tables");
@@ -65,7 +25,7 @@ async function firstSteps() {
   await look("produce");
   await submit("Produce");
   await submit("Live tail");
-  await page.request.post(`${emptyURL}/api/v1/topic/record?name=hello`, { data: { value: "just now" } });
+  await api("POST topic/record?name=hello", { value: "just now" });
   await see("just now");
   assert.deepEqual(await cells("Records", 5), ["just now", '{"n": 1}']);
   await page.route("**/topic/search*", (route) => route.fulfill({ status: 403, json: { error: "the right was revoked" } }));
@@ -74,22 +34,22 @@ async function firstSteps() {
   await page.unrouteAll();
 
   const escaped = String.raw`{"name":"Zo\u00eb M\u00fcller \ud83d\ude00","kept":"\\u0041 \u0022 \u202e","note":"a value that is longer than a phone is wide"}`;
-  await page.request.post(`${emptyURL}/api/v1/topic/record?name=hello`, { data: { key: "customer-0000000000017", value: escaped } });
+  await api("POST topic/record?name=hello", { key: "customer-0000000000017", value: escaped });
   await page.setViewportSize({ width: 390, height: 844 });
-  await visit("topic?name=hello", emptyURL);
+  await visit("topic?name=hello");
   for (const cell of await role("table", "Records").locator("td:is(.key, .wide)").all()) {
     const box = await cell.boundingBox();
     assert.ok(box.x + box.width <= 390 && box.width > 300, "a key or value is off a phone's screen");
   }
   await look("phone-records");
-  await visit("topic?name=hello&text=müller", emptyURL);
+  await visit("topic?name=hello&text=müller");
   assert.equal(await page.locator("mark").textContent(), "Müller");
   await loading(() => role("table", "Records").getByRole("link").first().click());
   await see('"Zoë Müller 😀"');
   await see(String.raw`"\\u0041 \u0022 \u202e"`);
   await look("phone-record");
   await page.setViewportSize({ width: 1280, height: 800 });
-  await visit("topic?name=hello", emptyURL);
+  await visit("topic?name=hello");
 
   await click("Produce a record");
   await type("Key", "gone");
@@ -127,29 +87,28 @@ async function firstSteps() {
   await click("Delete ingestion");
   await type("Type greetings to confirm", "greetings");
   await submit("Delete");
-  await visit("topic?name=hello", emptyURL);
+  await visit("topic?name=hello");
 
   await click("Delete topic");
   await type("Type hello to confirm", "hell");
   assert.ok(await role("button", "Delete").isDisabled());
   await type("Type hello to confirm", "hello");
   await submit("Delete");
-  await see("There are no topics yet.");
+  await see("There are no topics that you may see.");
 }
 
 async function valuesWithoutAColumn() {
-  const post = async (path, data) => assert.ok((await page.request.post(`${emptyURL}/api/v1/${path}`, { data })).ok(), path);
-  await post("topic?name=prices", { partitions: 1 });
-  for (const value of ['{"price": 1}', '{"price": {"net": 2}}', '{"price": 3}']) await post("topic/record?name=prices", { value });
-  await post("ingestion?name=prices", { topic: "prices", table: "prices" });
-  await visit("ingestion?name=prices", emptyURL);
+  await api("POST topic?name=prices", { partitions: 1 });
+  for (const value of ['{"price": 1}', '{"price": {"net": 2}}', '{"price": 3}']) await api("POST topic/record?name=prices", { value });
+  await api("POST ingestion?name=prices", { topic: "prices", table: "prices" });
+  await visit("ingestion?name=prices");
   const fact = (name) => page.locator(".facts div", { hasText: name }).locator("dd").textContent();
   assert.deepEqual([await fact("With values in _rest"), await fact("Commonest paths in _rest")], ["1", "price (1)"]);
   await look("rest");
 }
 
 async function rebuilds() {
-  await visit("table?name=prices", emptyURL);
+  await visit("table?name=prices");
   await click("Rebuild");
   await type("Primary key", "price");
   await click("Check");
@@ -159,7 +118,7 @@ async function rebuilds() {
   await see("The rebuild has stopped");
   await look("rebuild-stopped");
 
-  await visit("ingestion?name=prices", emptyURL);
+  await visit("ingestion?name=prices");
   await click("Rebuild");
   await type("Buckets", "2");
   await type("Columns from nested fields", "net=price.net");
@@ -311,12 +270,6 @@ async function tables() {
   await see("This bucket has no rows.");
 }
 
-async function run(statement) {
-  await type("Statement", statement);
-  await page.keyboard.press("Control+Enter");
-  await page.locator("main:not(:has(progress))").waitFor();
-}
-
 async function sql() {
   await visit("table?name=users");
   await follow("Query with SQL");
@@ -393,18 +346,6 @@ async function sql() {
   assert.match(await role("textbox", "Statement").inputValue(), /sin\(range\)/);
   await run("select 6 * 7");
   assert.deepEqual(await cells("Result", 1), ["42"]);
-
-  await visit("sql", emptyURL);
-  await run("select 1 + 1");
-  await page.getByRole("alert").getByText("pip install").first().waitFor();
-  await look("sql-without-python");
-}
-
-async function problems() {
-  await visit("", fullDiskURL);
-  await see("Needs attention");
-  await page.locator("main .notice").getByText(/disk/).first().waitFor();
-  await look("problem");
 }
 
 async function appearance() {
@@ -454,12 +395,6 @@ async function schemas() {
   await follow(markup);
   await deleteNamed("Delete subject", markup);
   await see("No schemas.");
-}
-
-async function deleteNamed(button, name) {
-  await click(button);
-  await type(`Type ${name} to confirm`, name);
-  await submit("Delete");
 }
 
 async function administration() {
@@ -559,8 +494,8 @@ async function withoutRights() {
   await visit("");
   assert.deepEqual(await cells("Topics", 1), ["orders"]);
   await follow("orders");
-  await see("User:guest is not authorized");
-  assert.equal(await page.getByRole("button", { name: /Produce|Delete/ }).count(), 0);
+  await see("You may not read the records");
+  assert.equal(await page.getByRole("button", { name: /Produce|Delete|Search/ }).count(), 0);
   await look("guest");
   await follow("SQL");
   await run("select id from users");
@@ -617,8 +552,7 @@ const scenarios = {
       for (let step = -1; step < 10; step++) {
         const kind = chain === 0 && step === 4 ? "materialized view" : "view", name = model(chain, step);
         const statement = step < 0 ? `create table ${name} (n int)` : `create ${kind} ${name} as select n from ${model(chain, step - 1)}`;
-        const answer = await page.request.post(`${url}/api/v1/sql`, { data: { statement } });
-        assert.ok(answer.ok(), await answer.text());
+        await api("POST sql", { statement });
       }
     }
     await visit("");
@@ -644,9 +578,28 @@ const scenarios = {
     await look("project-lineage");
   },
 
+  /** For an empty server. */
+  async firstSteps() {
+    await signIn("admin");
+    for (const flow of [firstSteps, valuesWithoutAColumn, rebuilds]) await flow();
+  },
+
   async flows() {
     await signIn("admin");
-    for (const flow of [firstSteps, valuesWithoutAColumn, rebuilds, records, groups, tables, sql, views, problems, appearance, schemas, administration, withoutRights]) await flow();
+    for (const flow of [records, groups, tables, sql, views, appearance, schemas, administration, withoutRights]) await flow();
+  },
+
+  /** For a server without a login, whose disk is full and that finds no Python. */
+  async problems() {
+    await signIn();
+    await visit("");
+    await see("Needs attention");
+    await page.locator("main .notice").getByText(/disk/).first().waitFor();
+    await look("problem");
+    await visit("sql");
+    await run("select 1 + 1");
+    await page.getByRole("alert").getByText("pip install").first().waitFor();
+    await look("sql-without-python");
   },
 
   /** Prints the median time from a change of the URL to the first frame with the complete view. */
@@ -673,16 +626,4 @@ const scenarios = {
   },
 };
 
-(async () => {
-  const args = ["--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking", "--disable-component-update", "--disable-sync"];
-  browser = await chromium.launch({ executablePath: process.env.CHROMIUM, args });
-  try {
-    await scenarios[scenario]();
-    assert.deepEqual(complaints, []);
-  } catch (error) {
-    console.error(error, complaints, page.url(), (await page.innerText("body")).slice(0, 2000));
-    process.exitCode = 1;
-  } finally {
-    await browser.close();
-  }
-})();
+main(scenarios);
