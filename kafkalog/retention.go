@@ -43,6 +43,23 @@ func (l *Log) HeldFrom(hold Hold) int64 {
 	return from
 }
 
+// SizeFrom estimates the bytes of the local segments from an offset on, as if the records of a segment had one size. It does not wait.
+func (l *Log) SizeFrom(offset int64) (bytes int64) {
+	end := l.LogEnd()
+	for _, s := range slices.Backward(l.view.Load().segments) {
+		if offset >= end {
+			break
+		}
+		size := s.size.Load()
+		if offset > s.base {
+			size = int64(float64(size) * float64(end-offset) / float64(end-s.base))
+		}
+		bytes += size
+		end = s.base
+	}
+	return bytes
+}
+
 // TickHolding is [Log.Tick] with a hold.
 func (l *Log) TickHolding(now time.Time, highWatermark int64, hold Hold) error {
 	before := l.view.Load().segments[0]

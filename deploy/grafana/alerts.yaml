@@ -302,6 +302,22 @@ groups:
           summary: "a background job of the kind {{ $labels.kind }} is failing or has no running node; tidemark jobs says which and why"
           runbook: docs/running-it/monitoring.md#a-job-is-failing
 
+      - alert: TidemarkJobHoldsRecords
+        # Writes are refused only once such jobs hold ten times as much. A paused job counts too.
+        expr: tidemark_job_held_bytes > on (job, instance) group_left () (tidemark_disk_free_bytes - tidemark_disk_reserve_bytes) / 10
+        for: 30m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.kind }} {{ $labels.name }} is far behind, and {{ $labels.instance }} keeps {{ $value | humanize1024 }}B for it; let it catch up, or delete it"
+          runbook: docs/running-it/monitoring.md#a-job-holds-records
+
+      - alert: TidemarkJobStopsWrites
+        expr: tidemark_job_stops_writes == 1
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.instance }} refuses writes to the source of {{ $labels.kind }} {{ $labels.name }}, whose unread records fill the disk"
+          runbook: docs/running-it/monitoring.md#a-job-holds-records
+
       - alert: TidemarkLakeFails
         expr: max by (job, table) (tidemark_lake_failing) > 0
         for: 5m

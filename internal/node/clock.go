@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/clock"
-	"github.com/tidemark-io/tidemark/internal/job/ingest"
+	"github.com/tidemark-io/tidemark/internal/job/holds"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/service/observe"
 	"github.com/tidemark-io/tidemark/kafkalog"
@@ -60,26 +60,26 @@ func (n *metaStage) clockWarnings() (warnings []string) {
 	return warnings
 }
 
-// holds keeps retention by age and compaction from the records that ingestions have not stored, and from all records while the clock
+// retentionHolds keeps retention by age and compaction from the records that jobs have yet to read, and from all records while the clock
 // is in doubt. It covers topics on disk, their tiers, object topics and the logs of tables.
-type holds struct {
-	ingestions *ingest.Holds
-	clock      *clock.Clock
+type retentionHolds struct {
+	jobs  *holds.Holds
+	clock *clock.Clock
 }
 
-func (n *metaStage) holds() holds {
-	return holds{ingestions: ingest.NewHolds(n.meta, n.config.IngestHoldBytes), clock: n.clock}
+func (n *metaStage) holds() retentionHolds {
+	return retentionHolds{jobs: holds.New(n.meta, n.config.IngestHoldBytes), clock: n.clock}
 }
 
-func (h holds) OfPartition(topic [16]byte, index int32) kafkalog.Hold {
-	return h.orAll(h.ingestions.OfPartition(topic, index))
+func (h retentionHolds) OfPartition(topic [16]byte, index int32) kafkalog.Hold {
+	return h.orAll(h.jobs.OfPartition(topic, index))
 }
 
-func (h holds) OfChangelog(id meta.BucketID) kafkalog.Hold {
-	return h.orAll(h.ingestions.OfChangelog(id))
+func (h retentionHolds) OfBucket(id meta.BucketID) kafkalog.Hold {
+	return h.orAll(h.jobs.OfBucket(id))
 }
 
-func (h holds) orAll(hold kafkalog.Hold) kafkalog.Hold {
+func (h retentionHolds) orAll(hold kafkalog.Hold) kafkalog.Hold {
 	if h.clock.MayExpire() {
 		return hold
 	}

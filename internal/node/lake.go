@@ -24,6 +24,7 @@ func (n *storageStage) newLakeCache() *lakehost.Cache {
 		FileListBytes: n.memory.Bytes(memplan.LakeFiles),
 		Policy:        laketable.Policy{SnapshotRetention: c.Tables.LakeSnapshotRetention, Grace: c.Streams.GCGrace, MayExpire: n.clock.MayExpire},
 	}
+	options.Hold = n.holds().OfBucket
 	options.Published = c.Tables.LakeCatalog != ""
 	if datadir.OnHost(c.FS, c.DataDir) {
 		options.IndexDir = filepath.Join(c.DataDir, datadir.LakeIndexDir)

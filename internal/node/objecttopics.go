@@ -18,6 +18,7 @@ func (n *topicStage) openObjectTopics(context.Context) error {
 		Env: n.env, Meta: n.meta, Catalog: n.catalog, Tables: n.tables, Reconciler: n.reconciler, Admin: n.topics,
 		Externals: n.partitions.Externals(), TableService: n.tableService,
 		Tablet: n.tablets.Tablet, ClosedLog: n.tablets.ClosedLog, Mirror: n.watchMirror, Prepare: n.prepareObjectTopics, Holds: n.holds().OfPartition,
+		Admit:  n.backlogs.AdmitRecords,
 		Events: n.partitions.LogEvents(), CacheBytes: n.memory.Bytes(memplan.ObjectTopicCache), RetentionCheck: n.config.RetentionCheck,
 		CompactionPause: n.config.Cleaner.WithDefaults(n.config.MemoryLimit).Backoff,
 	})

@@ -6,6 +6,7 @@ import (
 	"net"
 
 	"github.com/tidemark-io/tidemark/internal/job/capture"
+	"github.com/tidemark-io/tidemark/internal/job/holds"
 	"github.com/tidemark-io/tidemark/internal/job/ingest"
 	"github.com/tidemark-io/tidemark/internal/job/jobs"
 	"github.com/tidemark-io/tidemark/internal/job/lake/lakehost"
@@ -162,6 +163,7 @@ func openStorageStage(ctx context.Context, before *metaStage) (*storageStage, er
 type partitionStage struct {
 	*storageStage
 	tier          *tier.Manager
+	backlogs      *holds.Guard
 	partitions    *hosting.Set
 	partitionLoop *reconcile.Loop
 	topics        *topicadmin.Admin

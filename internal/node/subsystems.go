@@ -5,6 +5,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/service/cluster/controller"
 	"github.com/tidemark-io/tidemark/internal/service/datadir"
+	"github.com/tidemark-io/tidemark/internal/service/observe"
 	"github.com/tidemark-io/tidemark/internal/service/table/serverstore"
 	"github.com/tidemark-io/tidemark/internal/service/topic/hosting"
 	"github.com/tidemark-io/tidemark/internal/service/topic/topicadmin"
@@ -49,10 +50,11 @@ func (n *storageStage) openStreams(ctx context.Context) (err error) {
 
 func (n *partitionStage) openPartitions(ctx context.Context) error {
 	c := n.config
+	n.backlogs = n.newBacklogGuard()
 	n.partitions = hosting.New(hosting.Options{
 		Env: n.env, Data: n.data, Meta: n.meta, Member: n.member, Catalog: n.catalog, Progress: n.status, Tier: n.tier,
 		LogSettings: c.LogSettings, JournalFrom: c.JournalFrom, Mirror: n.watchMirror, Holds: n.holds().OfPartition,
-		Outdated: n.cluster != nil && n.cluster.Outdated(),
+		Outdated: n.cluster != nil && n.cluster.Outdated(), Admit: n.backlogs.AdmitRecords,
 	})
 	n.undo("partitions", n.partitions.Close)
 	n.undo("work in the background", n.env.Stop)
@@ -63,6 +65,8 @@ func (n *partitionStage) openPartitions(ctx context.Context) error {
 	if err := n.partitions.Open(ctx); err != nil {
 		return err
 	}
+	n.status.warn(n.backlogs.Warnings)
+	observe.Holds(n.env.Reg, n.backlogs.States)
 	n.partitionLoop = n.reconciler.Add("partitions", n.partitions.Reconcile)
 	var propagate func(context.Context)
 	if n.cluster != nil {

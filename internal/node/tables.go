@@ -53,7 +53,7 @@ func (n *storageStage) openTables(context.Context) error {
 	options := tablethost.Options{
 		NodeID: c.NodeID, NodeEpoch: n.member.Epoch, Meta: n.meta, Catalog: n.tables, Streams: n.streams, Standalone: !n.clustered,
 		Memory: n.memory, WriterTTL: c.Tables.WriterTTL, Now: c.Now, Log: n.log, Failures: n.env.Failures,
-		PurgeInterval: n.streams.CompactInterval(), Lake: n.lakeCache, RenewCatalog: n.streams.RenewCatalog, Hold: n.holds().OfChangelog,
+		PurgeInterval: n.streams.CompactInterval(), Lake: n.lakeCache, RenewCatalog: n.streams.RenewCatalog, Hold: n.holds().OfBucket,
 		KVOpenFiles: c.MaxOpenFiles / 8, // by default, half of the descriptors that logs' caches and connections leave
 	}
 	options.Announce = announce
@@ -144,6 +144,7 @@ func (n *tableStage) openTableService(context.Context) error {
 	}
 	if c.Store == "" {
 		options.CheckSpace = n.partitions.CheckSpace
+		options.Admit = n.backlogs.AdmitRows
 	}
 	options.Statistics = logstats.Options{MemoryBytes: n.memory.Bytes(memplan.Statistics), DiskBytes: statisticsDiskBytes, Log: n.log}
 	options.Statistics.Failures = n.env.Failures

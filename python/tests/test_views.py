@@ -3,6 +3,7 @@
 import datetime as dt
 import json
 import subprocess
+import time
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
@@ -401,6 +402,23 @@ class ViewTest(ServerTest):
     def trim(self, offset: int) -> None:
         bucket = self.db._connection.describe(self.named("@.orders")).placements[0]["bucket"]
         self.db._connection.action("trim", bucket=bucket, offset=offset)
+
+    def test_retention_waits_for_a_paused_view(self) -> None:
+        self.orders(partition_by="city", buckets=1, retention=dt.timedelta(milliseconds=1))
+        self.db.create_table(self.named("@.unread"), ORDERS, retention=dt.timedelta(milliseconds=1))
+        self.create("@.v", TOTALS)
+        self.write((1, "Bergen", 5))
+        self.assertEqual(self.rows("@.v"), [("Bergen", 5)])
+        self.db.views.pause(self.named("@.v"))
+        self.write((2, "Oslo", 7), (3, "Bergen", 1))
+        for _ in range(2):  # so that a whole round of retention has passed
+            self.db.write(self.named("@.unread"), pa.Table.from_pylist([{"id": 1, "at": EIGHT}], ORDERS))
+            deadline = time.monotonic() + 120
+            while self.db.table(self.named("@.unread")).count_rows():
+                self.assertLess(time.monotonic(), deadline)
+                time.sleep(0.1)
+        self.db.views.resume(self.named("@.v"))
+        self.assertEqual(self.rows("@.v"), [("Bergen", 6), ("Oslo", 7)])
 
     def test_totals_outlive_their_rows_but_no_unread_row_is_skipped(self) -> None:
         self.orders(buckets=1)

@@ -133,11 +133,11 @@ func (l *Log) Append(ctx context.Context, records []byte, o AppendOptions) (*App
 	if err := l.refusal(); err != nil {
 		return nil, err
 	}
-	if err := l.room(len(records)); err != nil && !o.UseReserve {
-		l.Replica().noteWriteFailure()
-		err = l.storageError("append", fmt.Errorf("%w: %w", ErrLowDisk, err), false)
-		l.refused(records, err)
-		return nil, err
+	if !o.UseReserve {
+		if err := l.checkRoom(len(records), false); err != nil {
+			l.refused(records, err)
+			return nil, err
+		}
 	}
 	s := l.settings.Load()
 	rules := s.rules(l.now(), o.ProduceVersion)
@@ -298,4 +298,18 @@ func (l *diskLog) appendError(err error) error {
 		l.syncer.fail(err)
 	}
 	return err
+}
+
+// checkRoom returns an [ErrLowDisk] unless the disk may take that many bytes of this log.
+func (l *Log) checkRoom(bytes int, isCopy bool) error {
+	err := l.room(bytes)
+	if err != nil {
+		l.Replica().noteWriteFailure()
+	} else if l.admitTopic != nil {
+		err = l.admitTopic(l.id, bytes, isCopy)
+	}
+	if err == nil {
+		return nil
+	}
+	return l.storageError("append", fmt.Errorf("%w: %w", ErrLowDisk, err), false)
 }

@@ -74,10 +74,9 @@ func (r *Replica) Append(w *Wakeups, at Position, records []byte, highWatermark,
 	l := r.log
 	if len(records) > 0 {
 		defer w.add(l, len(records))
-	}
-	if err := l.front.room(len(records)); err != nil && len(records) > 0 {
-		r.noteWriteFailure()
-		return l.front.storageError("append", fmt.Errorf("%w: %w", ErrLowDisk, err), false)
+		if err := l.front.checkRoom(len(records), true); err != nil {
+			return err
+		}
 	}
 	var items []kafkalog.GroupItem
 	for len(records) > 0 {

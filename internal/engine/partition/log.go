@@ -69,6 +69,9 @@ type Options struct {
 	// Holds is asked before retention by age or compaction deletes records. May be nil.
 	Holds Holds
 
+	// Admit may be nil.
+	Admit Admit
+
 	Events Events
 
 	// TierStart and TierEnd are the offsets that the tier holds, from the first up to the second. A log without local records
@@ -82,6 +85,10 @@ type Options struct {
 // Holds returns what retention by age and compaction have to keep of a partition. It must be quick and must not call the log.
 type Holds func(topicID [16]byte, index int32) kafkalog.Hold
 
+// Admit is called before each append, without any lock. Its error refuses the append as [ErrLowDisk]. Unlike that of [Options].Room it
+// concerns only one topic, so another replica would do no better as the leader. isCopy says that a follower appends.
+type Admit func(topicID [16]byte, bytes int, isCopy bool) error
+
 // Log is one topic partition: it appends, reads, and knows how far readers may read. All methods are safe for
 // concurrent use. The zero value is not usable; see [Open].
 type Log struct {
@@ -94,13 +101,14 @@ type Log struct {
 	disk    *diskLog // the backend of a log on disk, or nil
 	copier  copier   // the backend of any other log, or nil
 
-	events   *Events
-	changed  func()
-	room     func(bytes int) error
-	mirror   func() Mirror
-	move     func() MoveState // may be nil
-	holds    Holds            // may be nil
-	watchers watchers
+	events     *Events
+	changed    func()
+	room       func(bytes int) error
+	mirror     func() Mirror
+	move       func() MoveState // may be nil
+	holds      Holds            // may be nil
+	admitTopic Admit            // likewise
+	watchers   watchers
 
 	settings atomic.Pointer[settings]
 	epoch    atomic.Int32
@@ -153,16 +161,17 @@ func Open(o Options) (*Log, error) {
 // newFront returns the part of a Log that does not depend on its backend.
 func newFront(o Options, s *settings) *Log {
 	l := &Log{
-		topic:   o.Topic,
-		index:   o.Index,
-		id:      o.TopicID,
-		now:     o.Now,
-		events:  o.Events.withDefaults(),
-		changed: o.Changed,
-		room:    o.Room,
-		mirror:  o.Mirror,
-		move:    o.Move,
-		holds:   o.Holds,
+		topic:      o.Topic,
+		index:      o.Index,
+		id:         o.TopicID,
+		now:        o.Now,
+		events:     o.Events.withDefaults(),
+		changed:    o.Changed,
+		room:       o.Room,
+		mirror:     o.Mirror,
+		move:       o.Move,
+		holds:      o.Holds,
+		admitTopic: o.Admit,
 	}
 	if l.mirror == nil {
 		l.mirror = func() Mirror { return Mirror{} }

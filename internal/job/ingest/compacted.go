@@ -34,6 +34,5 @@ func (ck *checker) compactionWarning(d *definition) string {
 	if !ck.mergesCompacted(d, options) {
 		return ""
 	}
-	return "the topic is compacted, so the rows lack the records that it had lost before the ingestion began, " +
-		"or lost while that was further behind than ingest.retention_hold_bytes"
+	return "the topic is compacted, so the rows lack the records that it had lost before the ingestion began"
 }

@@ -23,7 +23,7 @@
 // while one is stored, since decoding changes nothing. Within a round, the buckets are written concurrently.
 //
 // worker.saving admits one save of the progress at a time, and is taken before the locks of tracker and of the supervisor's job.
-// Holds.mu is taken before that of its indexCache. write.mu is held while the topic is read, which bounds the memory of such reads.
+// Positions.mu is taken before that of its indexCache. write.mu is held while the topic is read, which bounds the memory of such reads.
 //
 // # Example: a crash in the middle of a round
 //

@@ -157,6 +157,8 @@ type checkpoint struct {
 	Outlives bool `json:"outlives,omitempty"`
 	Repairs  int  `json:"repairs,omitempty"`
 	Skips    int  `json:"skips,omitempty"`
+	// IsHeld says that it was stored from meta.LevelRelease0110 on, so no partition with later rows expires.
+	IsHeld bool `json:"held,omitempty"`
 	// Source is the id under which rounds write.
 	Source uint64 `json:"source,omitempty"`
 

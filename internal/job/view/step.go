@@ -148,7 +148,7 @@ func (s situation) dropBucket(p *step, name string, now observed, id meta.Bucket
 	}
 	p.isDue = true
 	p.next.Outlives = p.next.Outlives || before.End > 0
-	if retentionMs > 0 && s.unseen.Milliseconds() >= retentionMs { // it may have got rows since
+	if !s.last.IsHeld && retentionMs > 0 && s.unseen.Milliseconds() >= retentionMs { // it may have got rows since
 		s.lose(p, name)
 	}
 }

@@ -75,6 +75,9 @@ func TestAnExpiredPartitionMayHaveHadUnreadRowsOnlyAfterALongAbsence(t *testing.
 	require.Empty(t, s.step().lost+s.step().restart)
 	s.unseen = time.Hour
 	require.Equal(t, "t", s.step().lost)
+	held := s
+	held.last.IsHeld = true
+	require.Empty(t, held.step().lost, "retention has waited for the view")
 	s.def.Skips++
 	require.Empty(t, s.step().lost)
 }

@@ -87,6 +87,7 @@ func Reference() []Metric {
 	Ingestions(l, func() []IngestionState { return nil })
 	Captures(l, func() []CaptureState { return nil })
 	Jobs(l, nil)
+	Holds(l, nil)
 	Tier(l, quiet)
 	TierUsage(l, nil)
 	slices.SortFunc(l.metrics, func(a, b Metric) int { return cmp.Compare(a.Name, b.Name) })

@@ -2,19 +2,24 @@ package integration
 
 import (
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/apache/arrow-go/v18/arrow/memory"
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tidemark-io/tidemark/internal/node"
 	"github.com/tidemark-io/tidemark/internal/testing/simulation"
+	"github.com/tidemark-io/tidemark/tableclient"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
+	"github.com/tidemark-io/tidemark/vfs"
 )
 
 func (r *ingestRig) logStart(topic string) int64 {
@@ -108,6 +113,63 @@ func TestIngest_RetentionByAgeWaitsForUnreadRecordsUpToASize(t *testing.T) {
 				require.EqualValues(t, 3, i.Missed)
 				require.Equal(t, []string{`{"id":3}`}, r.read("rows", "id"))
 				r.awaitLogStart(held, 4)
+			})
+		})
+	}
+}
+
+// measuredDisk has 64 MiB, of which free are.
+type measuredDisk struct {
+	vfs.FS
+	free *atomic.Int64
+}
+
+func (d measuredDisk) Space(string) (free, total int64, err error) {
+	return d.free.Load(), 64 << 20, nil
+}
+
+func TestIngest_AStoppedIngestionStopsOnlyTheWritersOfItsSourceAndCatchesUp(t *testing.T) {
+	const reserve, recordBytes = 1 << 20, 100 << 10
+	t.Parallel()
+	for name, source := range map[string]expiringSource{
+		"disk": expiringTopics(), "object": expiringTopics("tidemark.storage=object"), "changelog": expiringChangelogs,
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulation.Run(t, func(t *testing.T) {
+				var free atomic.Int64
+				free.Store(32 << 20)
+				r := newIngestRig(t, 1, func(c *node.Config) { c.DiskReserve = reserve })
+				r.Stop()
+				r.Wrap = func(fs vfs.FS) vfs.FS { return measuredDisk{fs, &free} }
+				r.start()
+				held := source.create(r, "held")
+				source.create(r, "other")
+				r.must(r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{IngestionSpec: protocol.IngestionSpec{Name: "i", Topic: held, Table: "rows"}}))
+				r.must(r.tables.PauseIngestion(r.ctx, "i"))
+				for id := range 4 {
+					source.append(r, "held", id, incompressible(recordBytes))
+				}
+
+				free.Store(reserve + recordBytes)
+				<-time.After(2 * time.Second)
+				if name == "changelog" {
+					writer, err := r.tables.NewWriter(r.ctx, "held", tableclient.WriterOptions{})
+					require.NoError(t, err)
+					rows, _, err := array.RecordFromJSON(memory.DefaultAllocator, columns(t, "id int64").Schema, strings.NewReader(`[{"id":9}]`))
+					require.NoError(t, err)
+					require.ErrorContains(t, errors.Join(writer.Write(rows), writer.Close()), "has yet to read")
+				} else {
+					producer, err := newKafkaClient(kgo.SeedBrokers(r.Addr()), kgo.DisableIdempotentWrite(), kgo.RecordRetries(1))
+					require.NoError(t, err)
+					defer producer.Close()
+					require.ErrorIs(t, producer.ProduceSync(r.ctx, &kgo.Record{Topic: held}).FirstErr(), kerr.KafkaStorageError)
+				}
+				source.append(r, "other", 0, "")
+
+				r.resume(protocol.ResumeIngestion{})
+				require.EqualValues(t, 4, r.caughtUp().Records)
+				<-time.After(time.Minute) // for the progress to be saved
+				source.append(r, "held", 4, "")
 			})
 		})
 	}

@@ -24,6 +24,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/meta/supervisor"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/table/tablethost"
+	"github.com/tidemark-io/tidemark/kafkalog"
 	"github.com/tidemark-io/tidemark/objstore"
 )
 
@@ -67,8 +68,10 @@ type Options struct {
 	// SortDir holds the temporary files of large sorts. If it is empty, memory does.
 	SortDir string
 	Policy  laketable.Policy
-	Now     func() time.Time
-	Log     *slog.Logger
+	// Hold returns what retention by age has to keep of a log table's bucket. It may be nil.
+	Hold func(meta.BucketID) kafkalog.Hold
+	Now  func() time.Time
+	Log  *slog.Logger
 }
 
 // Leaders reaches the leaders of buckets, this node included.

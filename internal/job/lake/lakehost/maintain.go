@@ -147,12 +147,24 @@ func (r *round) expire(ctx context.Context, definition laketable.Definition, id 
 		nowMs := r.host.o.Now().UnixMilli()
 		start, _, err = r.lake.OffsetForTime(ctx, definition, bucketOf(id), nowMs-options.RetentionMs)
 		start = max(start, logtablet.StoredOffsetOlderThan(tablecatalog.Snapshots{Log: r.host.o.Meta}, id.WriterSnapshotKey(), options.RetentionMs, nowMs))
+		start = r.host.unlessHeld(id, start)
 	}
 	if options.RetentionBytes > 0 {
 		start = max(start, r.lake.OffsetForBytes(bucketOf(id), options.RetentionBytes))
 	}
 	start = notPastLost(r.lake, bucketOf(id), start)
 	return errors.Join(err, tablethost.RaiseExtent(ctx, r.host.o.Meta, id, tablethost.Extent{Start: min(start, extent.Evicted)}))
+}
+
+// unlessHeld lowers the offset up to which retention by age would expire a bucket.
+func (h *Host) unlessHeld(id meta.BucketID, offset int64) int64 {
+	if h.o.Hold == nil {
+		return offset
+	}
+	if hold := h.o.Hold(id); hold.Keeps(offset, 0) {
+		return hold.From
+	}
+	return offset
 }
 
 // sweep deletes the files that no snapshot uses.

@@ -1,6 +1,7 @@
 package lakehost
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -27,6 +28,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 	"github.com/tidemark-io/tidemark/internal/service/table/tablethost/hosttest"
 	"github.com/tidemark-io/tidemark/internal/testing/faultstore"
+	"github.com/tidemark-io/tidemark/kafkalog"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/objstore/mem"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -59,6 +61,8 @@ type rig struct {
 	// clockLead puts the clock of the lakes ahead. They remove nothing by age while isClockInDoubt.
 	clockLead      atomic.Int64
 	isClockInDoubt atomic.Bool
+	// hold, unless nil, is that of every bucket.
+	hold atomic.Pointer[kafkalog.Hold]
 }
 
 // resetZstd keeps arrow-go from using the channels of one bubble in the next: it makes its shared decoder outside of any, and
@@ -79,6 +83,7 @@ func run(t *testing.T, options protocol.Options, test func(*rig)) {
 		r.node.Catalog = tablecatalog.New(r.node.Meta, tablecatalog.Options{CheckLake: rules.CheckTable, RenumberLake: rules})
 		cache := r.newCache()
 		r.node.Lake = cache
+		r.node.Hold = cache.o.Hold
 		r.node.Restart()
 		r.host, r.Service = r.start(cache)
 		r.create(options)
@@ -92,6 +97,7 @@ func (r *rig) newCache() *Cache {
 		Store:    func(context.Context) (objstore.Store, error) { return r.store, nil },
 		Location: func() (string, error) { return "s3://bucket/", nil },
 		Policy:   laketable.Policy{SnapshotRetention: freshness, Grace: freshness, SortedFileBytes: 4 << 10, MayExpire: func() bool { return !r.isClockInDoubt.Load() }},
+		Hold:     func(meta.BucketID) kafkalog.Hold { return *cmp.Or(r.hold.Load(), &kafkalog.Hold{}) },
 		Now:      func() time.Time { return time.Now().Add(time.Duration(r.clockLead.Load())) },
 		Log:      slog.New(slog.NewTextHandler(r.Output(), nil)),
 	})

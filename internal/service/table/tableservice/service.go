@@ -44,6 +44,8 @@ type Options struct {
 	DisableAutoCreate bool
 	// CheckSpace, if set, refuses writes to a store that shares a nearly full disk.
 	CheckSpace func() error
+	// Admit, if set, refuses about that many bytes of rows for one table.
+	Admit func(table meta.TableID, bytes int) error
 	// Pool is what lookups draw on. It may be nil.
 	Pool *budget.Pool
 	// LookupBytes bounds the results of the large lookups in tables. Those in single buckets get as much again, and so do the
@@ -129,7 +131,7 @@ func New(o Options) *Service {
 	}
 	s.Writes = &Writes{
 		access: access, nodes: nodes, meta: o.Meta, catalog: o.Catalog, tablets: o.Tablets, lake: lake, statistics: s.Buckets.statistics,
-		newWriterID: o.NewWriterID, spaceError: o.CheckSpace, disableAutoCreate: o.DisableAutoCreate, active: map[meta.TableID]int{},
+		newWriterID: o.NewWriterID, spaceError: o.CheckSpace, admit: o.Admit, disableAutoCreate: o.DisableAutoCreate, active: map[meta.TableID]int{},
 	}
 	s.DDL = &DDL{
 		access: access, nodes: nodes, buckets: s.Buckets, listing: s.Catalog, scans: s.Scans, followers: s.Followers, catalog: o.Catalog, lake: lake,

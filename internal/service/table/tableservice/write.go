@@ -13,6 +13,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/tidemark-io/tidemark/internal/base/warning"
+	"github.com/tidemark-io/tidemark/internal/engine/kvtablet"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/format/table/routing"
@@ -38,7 +39,8 @@ type Writes struct {
 	lake              Lake            // may be nil
 	statistics        *logstats.Cache // may be nil
 	newWriterID       func(context.Context) (int64, error)
-	spaceError        func() error // may be nil
+	spaceError        func() error                  // may be nil
+	admit             func(meta.TableID, int) error // likewise
 	disableAutoCreate bool
 	gatheredBytes     atomic.Int64
 
@@ -149,6 +151,11 @@ func (s *Writes) OpenWriter(ctx context.Context, command flightrpc.Put, schema *
 func (w *Writer) Write(ctx context.Context, batch Input) error {
 	if err := w.writes.checkSpace(); err != nil {
 		return err
+	}
+	if admit := w.writes.admit; admit != nil {
+		if err := admit(w.table.ID, kvtablet.BatchBytes(batch.Rows)); err != nil {
+			return Errorf(Exhausted, "%v", err)
+		}
 	}
 	if batch.Source == "" {
 		if err := w.checkNotStaged(ctx); err != nil {

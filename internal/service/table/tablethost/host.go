@@ -50,7 +50,7 @@ type Options struct {
 	Streams   Streams
 	// Lake may be nil.
 	Lake Lake
-	// Hold returns what retention by age has to keep of a changelog. It may be nil.
+	// Hold returns what retention by age has to keep of a bucket's log. It may be nil.
 	Hold func(meta.BucketID) kafkalog.Hold
 	// RenewCatalog makes the object store's catalog forget what the metadata no longer has. It may be nil.
 	RenewCatalog func(context.Context) error

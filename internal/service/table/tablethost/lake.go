@@ -90,12 +90,15 @@ func (rt *retainer) trimLog(ctx context.Context, id meta.BucketID, log *logtable
 	return log.Trim(ctx, offset)
 }
 
-// evictCopied trims the log of rows that the lake has and that are older than the log retention.
+// evictCopied trims the log of rows that the lake has and that are older than the log retention. Held rows stay, since
+// [Host.BytesFrom] could not count them in the lake.
 func (rt *retainer) evictCopied(ctx context.Context, id meta.BucketID, log *logtablet.Tablet, r logtablet.Retention) error {
 	if r.CopyAge <= 0 || rt.o.Lake == nil {
 		return nil
 	}
 	offset, err := log.RetentionOffset(ctx, logtablet.Retention{Age: r.CopyAge})
+	hold := rt.hold(id)
+	offset = min(offset, log.HeldFrom(hold.From, hold.Bytes))
 	if err != nil || offset <= log.LogStart() {
 		return err
 	}
@@ -175,5 +178,5 @@ func (rt *retainer) hasCopiedRows(ctx context.Context, id meta.BucketID, s logta
 		return false
 	}
 	end, err := rt.o.Lake.End(ctx, id) // the lake's rounds report the error
-	return err == nil && end > s.LogStart
+	return err == nil && end > s.LogStart && !rt.hold(id).Keeps(s.LogStart+1, s.Bytes)
 }

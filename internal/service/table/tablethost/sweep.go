@@ -181,7 +181,7 @@ func (sw *sweeper) removeEmptied(ctx context.Context, id meta.TableID, t *tableS
 		if first, _ := p.Bucket(0); sw.o.leader(first) != sw.o.NodeID {
 			continue
 		}
-		if appended := sw.stored.emptiedRows(view, table, p); appended > 0 && isClosed(view, p) {
+		if appended := sw.stored.emptiedRows(view, table, p); appended > 0 && isClosed(view, p) && !sw.isHeld(view, id, p) {
 			command := meta.DropEmptyPartition{Table: id, Partition: p.ID, Appended: appended}
 			emptied[command] = true
 			if t.emptied[command] && lifecycle.Phase != tablecatalog.Staged {
@@ -200,6 +200,17 @@ func (sw *sweeper) removeEmptied(ctx context.Context, id meta.TableID, t *tableS
 		err = errors.Join(err, proposeErr)
 	}
 	return err
+}
+
+// isHeld reports whether a job has yet to reach the end of a partition. Without the partition, it could not tell what it has missed.
+func (sw *sweeper) isHeld(view *meta.State, table meta.TableID, p *meta.Partition) bool {
+	for n, b := range p.Buckets() {
+		s, _ := view.Stream(b.Stream)
+		if sw.retainer.hold(meta.BucketID{Table: table, Partition: p.ID, Bucket: n}).Keeps(s.End, 0) {
+			return true
+		}
+	}
+	return false
 }
 
 func isClosed(view *meta.State, p *meta.Partition) bool {

@@ -274,7 +274,7 @@ func (s *Set) logOptions(p logPlan) partition.Options {
 		mirror = s.config.Mirror(p.topic, p.id, p.index)
 	}
 	return s.withTier(p, partition.Options{
-		Mirror: mirror, Move: s.watchMove(p.id), Holds: s.config.Holds,
+		Mirror: mirror, Move: s.watchMove(p.id), Holds: s.config.Holds, Admit: s.config.Admit,
 		Env: s.logEnv, Flusher: s.flusher, Maintainer: s.maintainer, Now: s.env.Now,
 		Dir: p.dir, Topic: p.topic, Index: p.index, TopicID: p.id, Config: p.config, LeaderEpoch: p.epoch,
 		Clean: p.clean, Summary: p.summary, RecoveryPoint: p.recovered, HighWatermark: p.watermark, LogStart: p.start,

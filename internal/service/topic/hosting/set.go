@@ -35,6 +35,7 @@ type Options struct {
 	Progress Progress
 	Tier     partition.Tier
 	Holds    partition.Holds // may be nil
+	Admit    partition.Admit // likewise
 	// Mirror returns [partition.Options].Mirror for a log. It may be nil.
 	Mirror func(topic string, id meta.TopicID, index int32) func() partition.Mirror
 
@@ -137,15 +138,21 @@ func (s *Set) Failed() []string { return s.partitions.failed() }
 // CheckSpace returns an error while the disk has less free space than its reserve.
 func (s *Set) CheckSpace() error { return s.space.room(0) }
 
+// Disk returns the space of the disk, in which Free and Total are 0 if they are unknown.
+func (s *Set) Disk() backend.DiskSpace {
+	d := s.space.state()
+	return backend.DiskSpace{Free: d.Free, Total: d.Total, Reserve: d.Reserve}
+}
+
 // Overview describes the disk and the topics for the status page.
 func (s *Set) Overview() (backend.DiskSpace, []backend.TopicUsage) {
-	d, topics := s.space.state(), s.partitions.overview()
+	topics := s.partitions.overview()
 	s.countExternal(topics)
 	for i := range topics {
 		t := &topics[i]
 		t.WrittenRecords, t.WrittenBytes = s.topics.Appended(t.Name)
 	}
-	return backend.DiskSpace{Free: d.Free, Total: d.Total, Reserve: d.Reserve}, topics
+	return s.Disk(), topics
 }
 
 // OnDelete registers a function that is called after a topic was deleted. It must not block.

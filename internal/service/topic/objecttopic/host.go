@@ -46,6 +46,7 @@ type Options struct {
 	// Mirror returns [partition.Options].Mirror for a log. It may be nil.
 	Mirror func(topic string, id meta.TopicID, index int32) func() partition.Mirror
 	Holds  partition.Holds // may be nil
+	Admit  partition.Admit // likewise
 
 	Events         partition.Events
 	CacheBytes     int64
@@ -173,7 +174,7 @@ func bucketOf(view *meta.State, t *backend.Topic, index int32) meta.BucketID {
 func (h *Host) attachLocked(view *meta.State, t *backend.Topic, index int32, forClient bool) (*partition.Log, error) {
 	o := partition.Options{
 		Topic: t.Name, Index: index, TopicID: t.ID, Config: t.Config, LeaderEpoch: t.Partitions[index].LeaderEpoch,
-		Now: h.o.Env.Now, Events: h.o.Events, Holds: h.o.Holds,
+		Now: h.o.Env.Now, Events: h.o.Events, Holds: h.o.Holds, Admit: h.o.Admit,
 	}
 	if h.o.Mirror != nil {
 		o.Mirror = h.o.Mirror(t.Name, t.ID, index)

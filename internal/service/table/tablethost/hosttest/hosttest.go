@@ -23,6 +23,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/service/table/tablethost"
 	"github.com/tidemark-io/tidemark/internal/testing/faultstore"
 	_ "github.com/tidemark-io/tidemark/internal/testing/pebblepool" // tests run in bubbles
+	"github.com/tidemark-io/tidemark/kafkalog"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/objstore/mem"
 )
@@ -39,6 +40,8 @@ type Node struct {
 	Lake tablethost.Lake
 	// KVDir does too. While it is empty, the files of primary-key buckets are in memory.
 	KVDir string
+	// Hold does too.
+	Hold func(meta.BucketID) kafkalog.Hold
 	// MemoryLimit, in bytes, does too.
 	MemoryLimit int64
 
@@ -93,7 +96,7 @@ func StartOn(t *testing.T, level meta.Level, metadata meta.Backend, store objsto
 
 func (n *Node) startHost() {
 	host := tablethost.New(tablethost.Options{
-		NodeID: NodeID, NodeEpoch: n.member.Epoch, Meta: n.Meta, Catalog: n.Catalog, Streams: n.streams, Standalone: true,
+		NodeID: NodeID, NodeEpoch: n.member.Epoch, Meta: n.Meta, Catalog: n.Catalog, Streams: n.streams, Standalone: true, Hold: n.Hold,
 		Lake: n.Lake, KVDir: n.KVDir, Memory: memplan.New(n.MemoryLimit), Now: n.Now, Log: slog.New(slog.NewTextHandler(n.t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})),
 	})
 	ctx, cancel := context.WithCancel(context.Background())

@@ -1,0 +1,105 @@
+package view
+
+import (
+	"sync"
+
+	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/meta/jobrecord"
+	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
+)
+
+// Positions tells how far the views of a table have read it. It goes by their checkpoints in the metadata, so it also knows of those
+// that are paused or run on another node. It is safe for concurrent use.
+type Positions struct {
+	log *meta.Log
+
+	mu    sync.Mutex
+	state *meta.State
+	// readers has the views by the names of their sources, as of state.
+	readers map[string][]*sourceReader
+}
+
+// sourceReader is a view, and its checkpoint when that was last needed.
+type sourceReader struct {
+	table meta.TableID
+	last  checkpoint
+}
+
+// NewPositions reads nothing yet.
+func NewPositions(log *meta.Log) *Positions { return &Positions{log: log} }
+
+// In returns, by the names of the views, the first offset of a bucket that each has yet to read.
+func (ps *Positions) In(id meta.BucketID) map[string]int64 {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	state := ps.refreshLocked()
+	t, exists := state.TableByID(id.Table)
+	if !exists || len(ps.readers) == 0 {
+		return nil
+	}
+	source, phase := ownerOf(state, t)
+	offsets := map[string]int64{}
+	for _, r := range ps.readers[source] {
+		own, exists := state.TableByID(r.table)
+		if !exists {
+			continue
+		}
+		name, ownPhase := ownerOf(state, own)
+		read := r.checkpoint(state).Sources[source]
+		var next int64
+		switch {
+		case ownPhase == tablecatalog.Retired:
+			continue
+		case read.Table == t.ID:
+			next = read.Buckets[bucket{partition: id.Partition, number: id.Bucket}].End
+		case phase == tablecatalog.Retired: // the view has gone on to the table that replaced it
+			continue
+		}
+		if other, isBuiltAnew := offsets[name]; isBuiltAnew {
+			next = min(next, other)
+		}
+		offsets[name] = next
+	}
+	return offsets
+}
+
+// ownerOf returns the name that users know of a table, which differs for the staged and the replaced table of a rebuild.
+func ownerOf(state *meta.State, t *meta.Table) (string, tablecatalog.Phase) {
+	lifecycle, _ := tablecatalog.LifecycleOf(state, t) // without it, the table is taken for an ordinary one
+	if lifecycle.Owner == "" {
+		return t.Name, lifecycle.Phase
+	}
+	return lifecycle.Owner, lifecycle.Phase
+}
+
+// checkpoint is empty if the stored one cannot be read, so that the view holds everything.
+func (r *sourceReader) checkpoint(state *meta.State) checkpoint {
+	if stored, _ := state.Get(checkpointKey(r.table)); stored.Version != r.last.stored {
+		last, err := loadCheckpoint(state, r.table)
+		r.last = checkpoint{stored: stored.Version}
+		if err == nil {
+			r.last.Sources = last.Sources
+		}
+	}
+	return r.last
+}
+
+func (ps *Positions) refreshLocked() *meta.State {
+	earlier := ps.state
+	ps.state = ps.log.View()
+	if earlier != nil && len(jobrecord.ChangedNames(earlier, ps.state, tablecatalog.ViewPrefix)) == 0 {
+		return ps.state
+	}
+	ps.readers = map[string][]*sourceReader{}
+	for id := range definedIDs(ps.state) {
+		d, err := loadDefinition(ps.state, id)
+		if err != nil { // it does not run, and reports that itself
+			continue
+		}
+		r := &sourceReader{table: id}
+		for _, source := range d.Planned.Sources {
+			ps.readers[source] = append(ps.readers[source], r)
+		}
+	}
+	return ps.state
+}
