@@ -23,7 +23,9 @@ func (n *topicStage) openGroups(context.Context) error {
 	if err := n.config.Groups.Validate(); err != nil {
 		return err
 	}
-	n.groups = grouphost.Open(grouphost.Options{Cluster: n.coordinatorCluster(), Meta: n.meta, Groups: n.config.Groups, Backups: n.streams})
+	n.groups = grouphost.Open(grouphost.Options{
+		Cluster: n.coordinatorCluster(), Meta: n.meta, Groups: n.config.Groups, Backups: n.streams, RetainFromMs: n.mirroredUntil,
+	})
 	n.undo("the group coordinator", n.groups.Close)
 	n.partitions.OnDelete(n.groups.Runner().TopicsDeleted)
 	n.followLeadership("group shards", n.groups.Reconcile)

@@ -30,6 +30,10 @@ func (n *metaStage) watchMirror(topic string, id meta.TopicID, index int32) func
 	return mirrorstate.Watch(n.meta.View, topic, id, index)
 }
 
+func (n *metaStage) mirroredUntil(topic string) (ms int64) {
+	return mirrorstate.ReadOnlyUntil(n.meta.View(), topic)
+}
+
 func (n *baseStage) sealingKeys() sealing.Keys {
 	return sealing.Keys{Secret: n.config.MirrorSecret, FS: n.config.FS, DataDir: n.config.DataDir}
 }

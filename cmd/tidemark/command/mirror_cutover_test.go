@@ -82,6 +82,7 @@ func TestPromotionNamesAGroupThatIsAheadAndRecordsThatComeLater(t *testing.T) {
 	source.commit("billing", "orders", 1)
 	target.run("mirror", "create", "m", "--from", source.Addr(), "--topics", "orders.*", "--acls")
 	target.awaitEnd(mirrorapi.Mirroring, 3)
+	target.eventually(func(c *assert.CollectT) { require.EqualValues(c, 1, target.committed("billing", "orders").At) })
 	target.commit("billing", "orders", 3)
 	target.commit("trial", "orders", 2)
 	warnings := target.run("mirror", "promote", "m").Err

@@ -22,7 +22,8 @@ type Backend interface {
 // copier has the methods by which a mirror fills a [Backend]. The Log has checked the position. A log on disk has none, because its
 // mirrored batches join a sync under the lock that guards the position.
 type copier interface {
-	StartMirrorAt(offset int64) error
+	// StartMirrorAt first appends the markers, since a trim alone would leave their transactions open.
+	StartMirrorAt(offset int64, markers []batch.Batch) error
 	AppendMirrored(ctx context.Context, batches []batch.Batch) (Future, error)
 	LastBatch(ctx context.Context, end int64) (batch.Batch, error)
 }
@@ -85,7 +86,7 @@ func (a *Append) Expedite() {
 }
 
 // New returns a log over a backend, which it closes when it is closed. Of the options it uses Topic, Index, TopicID,
-// Config, LeaderEpoch, Now, Events and Mirror. The caller arranges that [Log.Wake] is called when the backend's offsets move.
+// Config, LeaderEpoch, Now, Events, Mirror, Holds and Admit. The caller arranges that [Log.Wake] is called when the backend's offsets move.
 func New(o Options, b Backend) *Log {
 	if o.Now == nil {
 		o.Now = time.Now

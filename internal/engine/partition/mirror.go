@@ -88,19 +88,24 @@ func (l *Log) checkMirrorLocked(at MirrorPosition, state MirrorState) error {
 	return nil
 }
 
-// StartMirrorAt durably makes a log that never held a record begin at offset. Errors are those of [Log.AppendMirrored].
-func (l *Log) StartMirrorAt(leaderEpoch int32, offset int64) error {
+// StartMirrorAt durably deletes all records of a log, and makes it begin at an offset above its end. Errors are those of
+// [Log.AppendMirrored].
+func (l *Log) StartMirrorAt(at MirrorPosition, offset int64) error {
 	defer l.moved()
 	l.appending.Lock()
 	defer l.appending.Unlock()
-	if err := l.checkMirrorLocked(MirrorPosition{LeaderEpoch: leaderEpoch}, Mirroring); err != nil {
+	if err := l.checkMirrorLocked(at, Mirroring); err != nil {
 		return err
 	}
 	if !l.OnDisk() {
-		return l.copier.StartMirrorAt(offset)
+		markers := l.closingMarkers(at, l.backend.Producers(), func(int64) bool { return false })
+		if int64(len(markers)) > offset-at.LogEnd {
+			return fmt.Errorf("%w: %d transactions are open", ErrInvalidTxnState, len(markers))
+		}
+		return l.copier.StartMirrorAt(offset, markers)
 	}
 	err := l.disk.cutLocked(func(files *kafkalog.Log) error {
-		return errors.Join(files.ResetTo(offset), files.AssignEpoch(leaderEpoch, offset))
+		return errors.Join(files.ResetTo(offset), files.AssignEpoch(at.LeaderEpoch, offset))
 	})
 	if err == nil {
 		l.disk.stored(offset)
@@ -118,9 +123,8 @@ func (l *Log) AppendMirrored(ctx context.Context, at MirrorPosition, batches []b
 		size += len(b)
 		records += b.Count()
 	}
-	if err := l.room(size); err != nil {
-		l.Replica().noteWriteFailure()
-		return nil, l.storageError("append", fmt.Errorf("%w: %w", ErrLowDisk, err), false)
+	if err := l.checkRoom(size, false); err != nil {
+		return nil, err
 	}
 	var held shares
 	if l.OnDisk() {
@@ -231,14 +235,7 @@ func (l *Log) EndMirroring(ctx context.Context, mayCollide func(producerID int64
 	producers := l.backend.Producers()
 	l.appending.Unlock()
 
-	var markers []batch.Batch
-	for _, p := range producers {
-		for _, epoch := range closingEpochs(p, mayCollide(p.ID)) {
-			b := batch.EndMarker(batch.EndMarkerOptions{ProducerID: p.ID, ProducerEpoch: epoch, Timestamp: l.now().UnixMilli()})
-			b.SetBaseOffset(at.LogEnd + int64(len(markers)))
-			markers = append(markers, b)
-		}
-	}
+	markers := l.closingMarkers(at, producers, mayCollide)
 	if _, err := l.writeMirrored(ctx, at, Promoting, markers, shares{}); err != nil {
 		return 0, err
 	}
@@ -257,6 +254,19 @@ func (l *Log) EndMirroring(ctx context.Context, mayCollide func(producerID int64
 		return 0, ErrNotLeader
 	}
 	return end, nil
+}
+
+// closingMarkers returns the abort markers of [closingEpochs], to be appended at a position.
+func (l *Log) closingMarkers(at MirrorPosition, producers []Producer, reset func(producerID int64) bool) (markers []batch.Batch) {
+	for _, p := range producers {
+		for _, epoch := range closingEpochs(p, reset(p.ID)) {
+			b := batch.EndMarker(batch.EndMarkerOptions{ProducerID: p.ID, ProducerEpoch: epoch, Timestamp: l.now().UnixMilli()})
+			b.SetBaseOffset(at.LogEnd + int64(len(markers)))
+			b.SetLeaderEpoch(at.LeaderEpoch)
+			markers = append(markers, b)
+		}
+	}
+	return markers
 }
 
 // closingEpochs returns the producer epochs of the abort markers that a producer of the source needs. A marker of another epoch

@@ -36,7 +36,7 @@ func (ReadOnly) Compact(context.Context, kafkalog.CompactionOptions) (kafkalog.C
 func (ReadOnly) Dense(int64) bool { return false }
 
 // StartMirrorAt fails with [ErrInvalidArgument].
-func (ReadOnly) StartMirrorAt(int64) error { return errNoMirror }
+func (ReadOnly) StartMirrorAt(int64, []batch.Batch) error { return errNoMirror }
 
 // AppendMirrored fails with [ErrInvalidArgument].
 func (ReadOnly) AppendMirrored(context.Context, []batch.Batch) (Future, error) {

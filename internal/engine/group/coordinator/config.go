@@ -32,6 +32,8 @@ type Config struct {
 
 	// MayExpire reports whether the clock can be trusted. No offset expires while it cannot. If it is nil, the clock always can.
 	MayExpire func() bool
+	// RetainFromMs returns the earliest time from which the retention of a topic's offsets counts, in ms since 1970. It may be nil.
+	RetainFromMs func(topic string) int64
 
 	MetadataMaxBytes int // offset.metadata.max.bytes, 4096
 

@@ -363,3 +363,18 @@ func TestAGroupWithOnlyPendingOffsetsCanBeDeleted(t *testing.T) {
 		r.restart()
 	}
 }
+
+func TestOffsetsOfAMirroredTopicExpireAWholeRetentionAfterItsPromotion(t *testing.T) {
+	from := map[string]int64{"t": 1 << 62}
+	r := newRig(t, func(c *coordinator.Config) {
+		c.RetentionMs, c.SweepMs = 60_000, 1_000
+		c.RetainFromMs = func(topic string) int64 { return from[topic] }
+	})
+	require.NoError(t, r.commit(committing("g", "", -1, "t", 0, 7)))
+	r.pass(600_000)
+	from["t"] = r.now
+	r.pass(59_000)
+	require.Equal(t, int64(7), r.committed("g", "t", 0))
+	r.pass(2_000)
+	require.Equal(t, int64(-1), r.committed("g", "t", 0))
+}

@@ -60,9 +60,10 @@ func (s *Shard) sweepGroup(g *group) (more bool) {
 	var records []OffsetRecord
 	left := 0
 	for _, topic := range slices.Sorted(maps.Keys(g.offsets)) {
+		isRetained := s.isRetained(topic)
 		for _, p := range slices.Sorted(maps.Keys(g.offsets[topic])) {
 			o := g.offsets[topic][p]
-			gone := !s.config.TopicExists(topic, o.TopicID) || expired(topic, o)
+			gone := !s.config.TopicExists(topic, o.TopicID) || (!isRetained && expired(topic, o))
 			switch {
 			case !gone || s.unstable(g.id, topic, p):
 				left++
@@ -120,6 +121,11 @@ func (g *group) expired() func(topic string, o *stored) bool {
 		return func(topic string, o *stored) bool { return !subscribed(topic) && over(o, o.lastCommitMs()) }
 	}
 	return func(string, *stored) bool { return false }
+}
+
+// isRetained reports whether no offset of a topic may expire yet.
+func (s *Shard) isRetained(topic string) bool {
+	return s.config.RetainFromMs != nil && s.config.RetainFromMs(topic) > max(s.wall()-s.config.RetentionMs, 0)
 }
 
 // emptySince returns when a group lost its last member, or -1 for one that never had any.

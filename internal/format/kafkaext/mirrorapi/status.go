@@ -55,6 +55,8 @@ type Partition struct {
 	SeenMs           int64  `json:"seen_ms,omitempty"`
 	OpenTransactions int    `json:"open_transactions,omitempty"`
 	Reason           string `json:"reason,omitempty"`
+	// ConfirmedAgoMs is how long ago the source's log was last found to continue this one. It is 0 if that is not known.
+	ConfirmedAgoMs int64 `json:"confirmed_ago_ms,omitempty"`
 }
 
 // NodeReport is what one node knows of one mirror.

@@ -17,6 +17,10 @@ func (d divergence) Error() string { return string(d) }
 
 func diverged(format string, args ...any) error { return divergence(fmt.Sprintf(format, args...)) }
 
+func otherRecords(offset int64) error {
+	return diverged("the source has other records at offset %d than were copied: it was truncated or re-created", offset)
+}
+
 // decodeLimits bound the few batches that are decompressed.
 var decodeLimits = batch.Limits{MaxRecordBytes: 128 << 20, MaxDecompressedBytes: 1 << 30}
 
@@ -91,7 +95,7 @@ func compare(ours, theirs batch.Batch, compacted bool) error {
 	if ours.BaseOffset() == theirs.BaseOffset() && ours.CRC() == theirs.CRC() {
 		return nil
 	}
-	differ := diverged("the source has other records at offset %d than were copied: it was truncated or re-created", ours.LastOffset())
+	differ := otherRecords(ours.LastOffset())
 	if theirs.BaseOffset() > ours.LastOffset() {
 		if compacted {
 			return nil

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/tidemark-io/tidemark/internal/engine/partition"
 	"github.com/tidemark-io/tidemark/internal/format/kafkaext/mirrorapi"
@@ -33,17 +34,24 @@ type Partition struct {
 	LeaderEpoch int32
 	// SourceID is the id that the topic had in the source when it was first mirrored, or zero.
 	SourceID [16]byte
+	// FirstEnd is where the partition ended in the source then, or 0. The copy up to there is the first copy.
+	FirstEnd int64
 }
 
 // Options are the dependencies of a [Copier]. The functions are called from several goroutines.
 type Options struct {
 	Source *kgo.Client
+	// Connections is a hook of Source.
+	Connections *Connections
 	// SourceCluster is the id that the source must have, unless it is empty.
 	SourceCluster string
 	// Diverged durably pauses a partition. The caller then leaves it out of the next assignment.
 	Diverged func(ctx context.Context, p Partition, reason string) error
-	Failed   func(Partition, error)
-	Fetched  func(bytes int)
+	// OwesKeyCheck reports whether the keys of a partition have yet to be compared with the source's. SetKeyCheck durably records that.
+	OwesKeyCheck func(Partition) bool
+	SetKeyCheck  func(ctx context.Context, p Partition, isOwed bool) error
+	Failed       func(Partition, error)
+	Fetched      func(bytes int)
 	// Log gets the stacks of panics.
 	Log *slog.Logger
 }
@@ -55,6 +63,8 @@ type Copier struct {
 	wake  chan struct{}
 	// job has the failures and the backoff of each partition. It logs nothing, since an outage of the source fails thousands.
 	job *supervisor.Job
+	// comparing lets one partition at a time compare its keys, which bounds the memory.
+	comparing *semaphore.Weighted
 
 	mu       sync.Mutex
 	assigned map[Partition]*status // replaced, never changed
@@ -63,7 +73,7 @@ type Copier struct {
 // New returns a copier without partitions.
 func New(o Options) *Copier {
 	job := supervisor.NewJob(supervisor.Options{Backoff: retryPolicy, Transient: func(error) bool { return true }, TransientFor: reportAfter})
-	return &Copier{o: o, wake: make(chan struct{}, 1), job: job}
+	return &Copier{o: o, wake: make(chan struct{}, 1), job: job, comparing: semaphore.NewWeighted(1)}
 }
 
 // Assign sets the partitions to copy, and how many bytes a second they may fetch together; 0 is no limit.
@@ -75,7 +85,7 @@ func (c *Copier) Assign(partitions []Partition, rate int64) {
 	for _, p := range partitions {
 		next[p] = c.assigned[p]
 		if next[p] == nil {
-			next[p] = &status{}
+			next[p] = c.newStatus(p)
 		}
 	}
 	for p := range c.assigned {
@@ -89,6 +99,32 @@ func (c *Copier) Assign(partitions []Partition, rate int64) {
 	}
 }
 
+func (c *Copier) newStatus(p Partition) *status {
+	s := &status{}
+	s.keys.store = func(ctx context.Context, isOwed bool) error {
+		ctx, cancel := context.WithTimeout(ctx, metadataTimeout)
+		defer cancel()
+		return c.o.SetKeyCheck(ctx, p, isOwed)
+	}
+	if c.o.OwesKeyCheck(p) {
+		s.keys.below = p.Log.Offsets().LogEnd
+	}
+	return s
+}
+
+// checkKeys compares the keys of a partition with the source's, after [keyCheck.begin] has returned below.
+func (c *Copier) checkKeys(ctx context.Context, r route, s *status, below int64) {
+	err := c.comparing.Acquire(ctx, 1)
+	if err == nil {
+		err = supervisor.Guard(c.o.Log, func() error { return compareKeys(ctx, r.partition.Log, c.readSource(r), maxSuspects) })
+		c.comparing.Release(1)
+	}
+	if errors.As(err, new(divergence)) {
+		c.fail(ctx, r.partition, s, err)
+	}
+	s.keys.end(ctx, below, err)
+}
+
 // Report adds what is known of the source to the description of a partition, if it is assigned.
 func (c *Copier) Report(p Partition, to *mirrorapi.Partition) {
 	s := c.assignment()[p]
@@ -96,6 +132,15 @@ func (c *Copier) Report(p Partition, to *mirrorapi.Partition) {
 		return
 	}
 	s.report(to)
+	isOwed, failure := s.keys.state()
+	switch {
+	case failure != nil:
+		to.State = mirrorapi.Failing
+		to.Reason = fmt.Sprintf("comparing the keys with the source's: %v", failure)
+	case isOwed && to.State == mirrorapi.Mirroring && to.Lag == 0:
+		to.State = mirrorapi.Starting
+		to.Reason = "comparing the keys with the source's, which was compacted before it was copied"
+	}
 	if err := c.job.Failure(p.Log.String()); err != nil {
 		to.State = mirrorapi.Failing
 		to.Reason = err.Error()
@@ -134,7 +179,7 @@ func (c *Copier) Run(ctx context.Context) error {
 	for incomplete := 0; ctx.Err() == nil; {
 		assigned := c.assignment()
 		routes := c.routes(ctx, assigned, cursors)
-		cursors = keepCursors(cursors, routes, assigned)
+		cursors = c.keepCursors(cursors, routes, assigned)
 		c.distribute(ctx, cursors, fetchers, &running)
 		wait := maxRefresh
 		if len(routes) < len(assigned) {
@@ -150,13 +195,13 @@ func (c *Copier) Run(ctx context.Context) error {
 }
 
 // keepCursors returns a cursor for each route: the previous one, unless the route or the assignment is new.
-func keepCursors(previous map[route]*cursor, routes []route, assigned map[Partition]*status) map[route]*cursor {
+func (c *Copier) keepCursors(previous map[route]*cursor, routes []route, assigned map[Partition]*status) map[route]*cursor {
 	next := map[route]*cursor{}
 	for _, r := range routes {
 		status := assigned[r.partition]
 		next[r] = previous[r]
 		if next[r] == nil || next[r].status != status {
-			next[r] = &cursor{route: r, log: r.partition.Log, status: status}
+			next[r] = &cursor{route: r, log: r.partition.Log, source: c.readSource(r), status: status, keys: &status.keys}
 		}
 	}
 	return next
@@ -180,7 +225,7 @@ func (c *Copier) distribute(ctx context.Context, cursors map[route]*cursor, fetc
 			continue
 		}
 		life, stop := context.WithCancel(ctx)
-		f := &fetcher{copier: c, broker: broker, stop: stop}
+		f := &fetcher{copier: c, broker: broker, stop: stop, running: running}
 		f.cursors.Store(&list)
 		fetchers[broker] = f
 		running.Go(func() { f.run(life) })

@@ -33,6 +33,7 @@ func TestASourceWithoutTopicIDsIsFetchedByName(t *testing.T) {
 	})
 	copier := New(Options{
 		Source: client, Log: slog.New(slog.DiscardHandler), Fetched: func(int) {}, Failed: func(Partition, error) {},
+		Connections: &Connections{}, OwesKeyCheck: func(Partition) bool { return false },
 	})
 	log := mirroredLog(t, "delete")
 	copier.Assign([]Partition{{Log: log}}, 0)

@@ -31,19 +31,45 @@ type route struct {
 	topicID     [16]byte
 }
 
-// cursor copies one partition along one route. Before its first append, and after every error, it fetches the last offset that
+func (r route) fetchFrom(offset int64, maxBytes int32) kmsg.FetchRequestTopicPartition {
+	p := kmsg.NewFetchRequestTopicPartition()
+	p.Partition = r.partition.Log.Index()
+	p.FetchOffset = offset
+	p.CurrentLeaderEpoch = r.sourceEpoch
+	p.PartitionMaxBytes = maxBytes
+	return p
+}
+
+// exchange is what a cursor has to know of a fetch besides the answer.
+type exchange struct {
+	sent time.Time
+	// connections is the count of those to the broker when the answer had arrived.
+	connections uint64
+	// isComplete says that the answer would have had records if there were any.
+	isComplete bool
+}
+
+// cursor copies one partition along one route. Before its first append, and after every error or new connection, it fetches the last offset that
 // the log has once more and compares the batches. Fetches name the source's leader epoch, so that an election there is such an error.
 type cursor struct {
 	route  route
 	log    *partition.Log // the route's
+	source readFunc
 	status *status
+	keys   *keyCheck // the status's
 
 	// The rest belongs to the fetcher of the route's broker.
-	positioned bool
-	end        int64       // of the log here
-	first      int64       // where to fetch while the log never had a record
-	unverified batch.Batch // the log's last batch, until the source has confirmed it
-	pending    *partition.Append
+	positioned  bool
+	end         int64       // of the log here
+	first       int64       // the source's start, if the log is to begin again there
+	unverified  batch.Batch // the log's last batch, until the source has confirmed it
+	pending     *partition.Append
+	connections uint64 // as of the confirmation, or 0
+	// upToDateAt is when the log was last known to have all that the source had, or to be empty. It is zero before that.
+	upToDateAt time.Time
+	goal       milestone
+	// lastWrittenAt is the timestamp of the log's last batch, or zero.
+	lastWrittenAt time.Time
 }
 
 // offset returns where to fetch from.
@@ -58,6 +84,11 @@ func (c *cursor) offset(ctx context.Context) (int64, error) {
 		}
 		c.unverified = last
 		c.positioned = true
+		c.first = 0
+		c.connections = 0
+		if last != nil {
+			c.lastWrittenAt = time.UnixMilli(last.MaxTimestamp())
+		}
 	}
 	if c.unverified != nil {
 		return c.end - 1, nil
@@ -70,6 +101,9 @@ func (c *cursor) outOfRange(start, end int64) error {
 	switch {
 	case c.end == 0:
 		c.first = start
+	case start > c.end && c.end < c.route.partition.FirstEnd: // a first copy begins in the segment that expires next
+		c.first = start
+		c.unverified = nil
 	case start > c.end:
 		return diverged("the source deleted offsets %d to %d before they were copied", c.end, start-1)
 	case end < c.end:
@@ -82,25 +116,32 @@ func (c *cursor) outOfRange(start, end int64) error {
 	return nil
 }
 
-// apply stores the source's answer. complete says that the answer would have had records if there were any.
-func (c *cursor) apply(ctx context.Context, p *kmsg.FetchResponseTopicPartition, complete bool) error {
+// apply stores the source's answer.
+func (c *cursor) apply(ctx context.Context, p *kmsg.FetchResponseTopicPartition, x exchange) error {
+	if c.connections != 0 && c.connections != x.connections {
+		c.positioned = false
+		return nil
+	}
 	batches, err := split(p.RecordBatches)
 	if err != nil {
 		return err
 	}
-	if err := c.verify(batches, complete && p.HighWatermark >= c.end); err != nil {
+	if err := c.verify(ctx, batches, x.isComplete && p.HighWatermark >= c.end); err != nil {
 		return err
 	}
 	if c.unverified == nil {
-		if err := c.store(ctx, batches, p.LogStartOffset); err != nil {
+		c.connections = x.connections
+		if err := c.store(ctx, batches, p.LogStartOffset, x.sent); err != nil {
 			return err
 		}
+		c.noteProgress(milestone{offset: p.HighWatermark, sent: x.sent})
+		c.status.confirmed(x.sent)
 	}
 	c.status.fetched(p.HighWatermark, c.end, c.unverified == nil)
 	return nil
 }
 
-func (c *cursor) verify(batches []batch.Batch, nothingThere bool) error {
+func (c *cursor) verify(ctx context.Context, batches []batch.Batch, nothingThere bool) error {
 	if c.unverified == nil {
 		return nil
 	}
@@ -112,24 +153,56 @@ func (c *cursor) verify(batches []batch.Batch, nothingThere bool) error {
 		if err := compare(c.unverified, b, compacted); err != nil {
 			return err
 		}
+		if b.BaseOffset() >= c.end {
+			return c.acceptCompacted(ctx)
+		}
 		c.unverified = nil
 		return nil
 	}
 	if compacted && nothingThere {
-		c.unverified = nil
+		return c.acceptCompacted(ctx)
 	}
 	return nil
 }
 
-func (c *cursor) store(ctx context.Context, batches []batch.Batch, sourceStart int64) error {
-	if start := max(c.first, sourceStart); c.end == 0 && start > 0 {
-		if err := c.log.StartMirrorAt(c.route.partition.LeaderEpoch, start); err != nil {
+// acceptCompacted goes on although the source no longer has the last batch. It may also have lost that batch, so the keys are compared.
+func (c *cursor) acceptCompacted(ctx context.Context) error {
+	err := c.keys.require(ctx, c.end)
+	if err == nil {
+		c.unverified = nil
+	}
+	return err
+}
+
+func (c *cursor) position() partition.MirrorPosition {
+	return partition.MirrorPosition{LeaderEpoch: c.route.partition.LeaderEpoch, LogEnd: c.end}
+}
+
+// startAt deletes the records of the log, all of which the source has deleted too.
+func (c *cursor) startAt(start int64) error {
+	err := c.log.StartMirrorAt(c.position(), start)
+	if errors.Is(err, partition.ErrInvalidTxnState) {
+		return diverged("the source deleted offsets %d to %d before they were copied: %v", c.end, start-1, err)
+	}
+	if err == nil {
+		c.end = start
+	}
+	return err
+}
+
+func (c *cursor) store(ctx context.Context, batches []batch.Batch, sourceStart int64, sent time.Time) error {
+	if start := max(c.first, sourceStart); c.first > c.end || (c.end == 0 && start > 0) {
+		if err := c.startAt(start); err != nil {
 			return err
 		}
-		c.end = start
 	}
 	batches, err := from(batches, c.end)
 	if err != nil {
+		return err
+	}
+	if c.log.Offsets().LogStart >= c.end { // no tombstone or marker concerns an empty log
+		c.upToDateAt = sent
+	} else if err := c.checkGap(ctx, batches, sourceStart); err != nil {
 		return err
 	}
 	if len(batches) > 0 {
@@ -156,12 +229,14 @@ func (c *cursor) append(ctx context.Context, batches []batch.Batch) (err error) 
 			return fmt.Errorf("waiting for the disk and the replicas here: %w", err)
 		}
 	}
-	c.pending, err = c.log.AppendMirrored(ctx, partition.MirrorPosition{LeaderEpoch: c.route.partition.LeaderEpoch, LogEnd: c.end}, batches)
+	c.pending, err = c.log.AppendMirrored(ctx, c.position(), batches)
 	if errors.Is(err, partition.ErrInvalidTxnState) {
 		return diverged("the source no longer has the marker of a transaction that was copied: %v", err)
 	}
 	if err == nil {
-		c.end = batches[len(batches)-1].NextOffset()
+		last := batches[len(batches)-1]
+		c.end = last.NextOffset()
+		c.lastWrittenAt = time.UnixMilli(last.MaxTimestamp())
 	}
 	return err
 }

@@ -1,9 +1,11 @@
 package mirrorfetch
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -46,7 +48,8 @@ type testCursor struct {
 }
 
 func newCursor(t *testing.T, log *partition.Log) testCursor {
-	return testCursor{t, &cursor{route: route{partition: Partition{Log: log}}, log: log, status: &status{}}}
+	s := &status{keys: keyCheck{store: func(context.Context, bool) error { return nil }}}
+	return testCursor{t, &cursor{route: route{partition: Partition{Log: log}}, log: log, source: sourceWith(), status: s, keys: &s.keys}}
 }
 
 // afterCopying returns a new cursor, as after a restart, on a log that has the batches.
@@ -64,9 +67,14 @@ func (c testCursor) next() int64 {
 
 // answer applies the answer of a source that has the offsets from start up to end.
 func (c testCursor) answer(start, end int64, batches ...batch.Batch) error {
+	return c.answerOn(1, start, end, batches...)
+}
+
+// answerOn is answer after so many connections to the source.
+func (c testCursor) answerOn(connections uint64, start, end int64, batches ...batch.Batch) error {
 	c.next()
 	p := &kmsg.FetchResponseTopicPartition{LogStartOffset: start, HighWatermark: end, RecordBatches: slices.Concat(batches...)}
-	err := c.cursor.apply(c.t.Context(), p, len(batches) == 0)
+	err := c.cursor.apply(c.t.Context(), p, exchange{sent: time.Now(), connections: connections, isComplete: len(batches) == 0})
 	if c.cursor.pending != nil {
 		require.NoError(c.t, c.cursor.pending.Wait(c.t.Context()))
 	}
@@ -148,4 +156,26 @@ func TestACorruptBatchIsNotStored(t *testing.T) {
 	damaged[len(damaged)-1]++
 	require.ErrorContains(t, c.answer(0, 4, build(t, 0, "ab"), damaged), "corrupt batch")
 	require.Zero(t, c.report().End)
+}
+
+func TestAFirstCopyGoesOnWhereTheSourceNowBegins(t *testing.T) {
+	c := afterCopying(t, "delete", transactional(t, 0, 1, "a=1"))
+	c.cursor.route.partition.FirstEnd = 7
+	c.next()
+	require.NoError(t, c.cursor.outOfRange(5, 9))
+	require.EqualValues(t, 5, c.next())
+	require.NoError(t, c.answer(5, 9, build(t, 5, "fg")))
+	at := c.cursor.log.Offsets()
+	require.Equal(t, []int64{5, 7, 7}, []int64{at.LogStart, at.LastStable, at.LogEnd})
+
+	requireDiverged(t, c.cursor.outOfRange(8, 9), "deleted offsets 7 to 7")
+}
+
+func TestACursorComparesTheLogsAgainAfterANewConnection(t *testing.T) {
+	c := newCursor(t, mirroredLog(t, "delete"))
+	require.NoError(t, c.answerOn(1, 0, 3, build(t, 0, "abc")))
+	require.NoError(t, c.answerOn(2, 0, 5, build(t, 3, "yz")), "the source was restored between two fetches")
+	require.EqualValues(t, 3, c.report().End)
+	require.EqualValues(t, 2, c.next())
+	requireDiverged(t, c.answerOn(2, 0, 5, build(t, 0, "awx"), build(t, 3, "yz")), "other records at offset 2")
 }

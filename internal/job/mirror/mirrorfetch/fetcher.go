@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -28,7 +29,8 @@ type fetcher struct {
 	broker  int32
 	cursors atomic.Pointer[[]*cursor]
 	stop    context.CancelFunc
-	turn    int // rotates the partitions, since a response is filled in the order of the request
+	running *sync.WaitGroup // of the copier, for comparisons of keys
+	turn    int             // rotates the partitions, since a response is filled in the order of the request
 }
 
 // wireKey names a partition in a response, which has either the name of a topic or its id.
@@ -47,9 +49,10 @@ func (f *fetcher) run(ctx context.Context) {
 			continue
 		}
 		err := supervisor.Guard(f.copier.o.Log, func() error {
-			resp, err := f.fetch(ctx, req)
+			sent := time.Now()
+			resp, err := f.copier.fetch(ctx, f.broker, req)
 			if err == nil {
-				f.copier.limit.pay(ctx, f.apply(ctx, resp, asked))
+				f.copier.limit.pay(ctx, f.apply(ctx, resp, asked, sent))
 			}
 			return err
 		})
@@ -71,14 +74,23 @@ type fetchByName struct{ *kmsg.FetchRequest }
 // MaxVersion bounds the version that the client negotiates.
 func (fetchByName) MaxVersion() int16 { return 12 }
 
-func (f *fetcher) fetch(ctx context.Context, req *kmsg.FetchRequest) (*kmsg.FetchResponse, error) {
+func newFetch(maxBytes int32) *kmsg.FetchRequest {
+	req := kmsg.NewPtrFetchRequest()
+	req.ReplicaID = -1
+	req.SessionEpoch = -1
+	req.MinBytes = 1
+	req.MaxBytes = maxBytes
+	return req
+}
+
+func (c *Copier) fetch(ctx context.Context, broker int32, req *kmsg.FetchRequest) (*kmsg.FetchResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	var sent kmsg.Request = req
 	if slices.ContainsFunc(req.Topics, func(t kmsg.FetchRequestTopic) bool { return t.TopicID == [16]byte{} }) {
 		sent = fetchByName{req}
 	}
-	answer, err := f.copier.o.Source.Broker(int(f.broker)).Request(ctx, sent)
+	answer, err := c.o.Source.Broker(int(broker)).Request(ctx, sent)
 	if err != nil {
 		return nil, err
 	}
@@ -91,11 +103,7 @@ func (f *fetcher) fetch(ctx context.Context, req *kmsg.FetchRequest) (*kmsg.Fetc
 
 // request asks for every partition that is not backing off, up to the high watermark: with open and aborted transactions.
 func (f *fetcher) request(ctx context.Context) (*kmsg.FetchRequest, map[wireKey]*cursor) {
-	req := kmsg.NewPtrFetchRequest()
-	req.ReplicaID = -1
-	req.SessionEpoch = -1
-	req.MinBytes = 1
-	req.MaxBytes = f.copier.limit.responseBytes(fetchBytes)
+	req := newFetch(f.copier.limit.responseBytes(fetchBytes))
 	asked := map[wireKey]*cursor{}
 	wait := fetchWait
 	all := *f.cursors.Load()
@@ -123,17 +131,12 @@ func (f *fetcher) request(ctx context.Context) (*kmsg.FetchRequest, map[wireKey]
 		c.status.asked()
 		name := c.log.Topic()
 		index := c.log.Index()
-		p := kmsg.NewFetchRequestTopicPartition()
-		p.Partition = index
-		p.FetchOffset = offset
-		p.CurrentLeaderEpoch = c.route.sourceEpoch
-		p.PartitionMaxBytes = partitionBytes
 		if _, ok := topics[name]; !ok {
 			topics[name] = len(req.Topics)
 			req.Topics = append(req.Topics, kmsg.FetchRequestTopic{Topic: name, TopicID: c.route.topicID})
 		}
 		t := &req.Topics[topics[name]]
-		t.Partitions = append(t.Partitions, p)
+		t.Partitions = append(t.Partitions, c.route.fetchFrom(offset, partitionBytes))
 		asked[wireKey{topic: name, index: index}] = c
 		asked[wireKey{id: c.route.topicID, index: index}] = c
 	}
@@ -142,7 +145,7 @@ func (f *fetcher) request(ctx context.Context) (*kmsg.FetchRequest, map[wireKey]
 }
 
 // apply stores a response and returns its size.
-func (f *fetcher) apply(ctx context.Context, resp *kmsg.FetchResponse, asked map[wireKey]*cursor) (bytes int) {
+func (f *fetcher) apply(ctx context.Context, resp *kmsg.FetchResponse, asked map[wireKey]*cursor, sent time.Time) (bytes int) {
 	for _, c := range asked {
 		c.status.answered()
 	}
@@ -152,7 +155,7 @@ func (f *fetcher) apply(ctx context.Context, resp *kmsg.FetchResponse, asked map
 		}
 	}
 	f.copier.o.Fetched(bytes)
-	complete := bytes == 0 && resp.ThrottleMillis == 0
+	x := exchange{sent: sent, connections: f.copier.o.Connections.to(f.broker), isComplete: bytes == 0 && resp.ThrottleMillis == 0}
 	for _, t := range resp.Topics {
 		for i := range t.Partitions {
 			p := &t.Partitions[i]
@@ -164,11 +167,22 @@ func (f *fetcher) apply(ctx context.Context, resp *kmsg.FetchResponse, asked map
 			case p.ErrorCode != 0:
 				f.outcome(ctx, c, fmt.Errorf("the source answers %w", kerr.ErrorForCode(p.ErrorCode)))
 			default:
-				f.outcome(ctx, c, supervisor.Guard(f.copier.o.Log, func() error { return c.apply(ctx, p, complete) }))
+				f.outcome(ctx, c, supervisor.Guard(f.copier.o.Log, func() error { return c.apply(ctx, p, x) }))
+				f.checkKeysIfDue(ctx, c)
 			}
 		}
 	}
 	return bytes
+}
+
+// checkKeysIfDue waits until the partition has caught up, since further gaps would make the comparison necessary again.
+func (f *fetcher) checkKeysIfDue(ctx context.Context, c *cursor) {
+	if !c.status.isCaughtUp(c.end) {
+		return
+	}
+	if below, isDue := c.keys.begin(c.log.Offsets().LastStable); isDue {
+		f.running.Go(func() { f.copier.checkKeys(ctx, c.route, c.status, below) })
+	}
 }
 
 func (f *fetcher) outOfRange(ctx context.Context, c *cursor) error {

@@ -16,13 +16,17 @@ const (
 
 // status is what the source last said of a partition. It outlives changes of the route, and is safe for concurrent use.
 type status struct {
+	keys keyCheck
+
 	mu        sync.Mutex
 	sourceEnd int64
 	seen      time.Time
 	// waitingSince is when the first fetch was sent that has got no answer, or zero.
 	waitingSince time.Time
 	// verified says that the log was found to continue in the source, and that nothing has failed since.
-	verified     bool
+	verified bool
+	// confirmedAt is when the last fetch was sent whose answer continued the log.
+	confirmedAt  time.Time
 	older, newer sample // at least half a rateWindow apart, once there are two
 }
 
@@ -45,6 +49,19 @@ func (s *status) fetched(sourceEnd, end int64, verified bool) {
 		s.older = s.newer
 		s.newer = now
 	}
+}
+
+func (s *status) confirmed(sent time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.confirmedAt = sent
+}
+
+// isCaughtUp reports whether a log that ends at an offset has what the source had at the last fetch.
+func (s *status) isCaughtUp(end int64) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.verified && end >= s.sourceEnd
 }
 
 func (s *status) asked() {
@@ -73,6 +90,7 @@ func (s *status) report(p *mirrorapi.Partition) {
 	defer s.mu.Unlock()
 	if s.verified {
 		p.State = mirrorapi.Mirroring
+		p.ConfirmedAgoMs = time.Since(s.confirmedAt).Milliseconds() + 1
 	}
 	if !s.waitingSince.IsZero() && time.Since(s.waitingSince) >= maxSilence {
 		p.State = mirrorapi.Failing

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/base/kgohook"
 	"github.com/tidemark-io/tidemark/internal/format/kafkaext/mirrorapi"
+	"github.com/tidemark-io/tidemark/internal/job/mirror/mirrorfetch"
 	"github.com/tidemark-io/tidemark/internal/job/mirror/mirrorstate"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 )
@@ -25,6 +26,8 @@ type connection struct {
 	secrets  *mirrorapi.Secrets
 	source   *kgo.Client
 	local    *kgo.Client // of this cluster
+	// sourceConnections is a hook of source.
+	sourceConnections *mirrorfetch.Connections
 }
 
 // connect makes no request yet. The caller closes the connection.
@@ -37,7 +40,8 @@ func (h *Host) connect(m *mirrorstate.Mirror) (*connection, error) {
 	if err != nil {
 		return nil, err
 	}
-	source, err := newSourceClient(m.Spec, secrets)
+	connections := &mirrorfetch.Connections{}
+	source, err := newSourceClient(m.Spec, secrets, connections)
 	if err != nil {
 		return nil, err
 	}
@@ -50,7 +54,7 @@ func (h *Host) connect(m *mirrorstate.Mirror) (*connection, error) {
 		source.Close()
 		return nil, err
 	}
-	return &connection{mirror: m, patterns: patterns, secrets: secrets, source: source, local: local}, nil
+	return &connection{mirror: m, patterns: patterns, secrets: secrets, source: source, local: local, sourceConnections: connections}, nil
 }
 
 func (c *connection) close() {
@@ -58,7 +62,7 @@ func (c *connection) close() {
 	c.local.Close()
 }
 
-func newSourceClient(spec mirrorapi.Spec, secrets *mirrorapi.Secrets) (*kgo.Client, error) {
+func newSourceClient(spec mirrorapi.Spec, secrets *mirrorapi.Secrets, hooks ...kgo.Hook) (*kgo.Client, error) {
 	opts, err := secrets.Kafka()
 	if err != nil {
 		return nil, err
@@ -66,6 +70,6 @@ func newSourceClient(spec mirrorapi.Spec, secrets *mirrorapi.Secrets) (*kgo.Clie
 	return kgo.NewClient(append(opts,
 		kgo.SeedBrokers(spec.Servers...), kgo.ClientID("tidemark-mirror"), kgo.DisableClientMetrics(),
 		kgo.DialTimeout(clientTimeout), kgo.RetryTimeout(clientTimeout/2), kgo.MetadataMinAge(metadataMinAge),
-		kgo.BrokerMaxReadBytes(256<<20), kgohook.DetectSilence(),
+		kgo.BrokerMaxReadBytes(256<<20), kgohook.DetectSilence(), kgo.WithHooks(hooks...),
 	)...)
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -66,6 +67,7 @@ func (p *pass) followGroups(ctx context.Context) error {
 	}
 	maps.DeleteFunc(listed, func(name string, _ kadm.ListedGroup) bool { return !p.conn.patterns.groups.Match(name) })
 	groups := p.sourceGroups(ctx, listed)
+	readAt := time.Now()
 	if p.thorough {
 		p.noteShareGroups(ctx, listed)
 		listErr = cmp.Or(listErr, p.noteOffsetsOnlyHere(ctx, groups))
@@ -77,12 +79,16 @@ func (p *pass) followGroups(ctx context.Context) error {
 		}
 		return listErr
 	}
+	var confirmed map[topicPartition]bool
+	if p.copies { // before the offsets here are read, or one that a consumer commits during the wait would be overwritten
+		confirmed = p.awaitConfirmed(ctx, groups, readAt)
+	}
 	if err := p.planCommits(ctx, groups); err != nil {
 		return fmt.Errorf("reading the offsets here: %w", err)
 	}
 	var commitErr error
 	if p.copies {
-		commitErr = parallel.Each(ctx, len(groups), commitsAtOnce, func(i int) { p.commit(ctx, groups[i]) })
+		commitErr = parallel.Each(ctx, len(groups), commitsAtOnce, func(i int) { p.commit(ctx, groups[i], confirmed) })
 	}
 	for _, g := range groups {
 		p.noteGroup(g)
@@ -111,6 +117,7 @@ func (p *pass) sourceGroups(ctx context.Context, listed kadm.ListedGroups) []*gr
 			t := p.mirrored[o.Topic]
 			switch {
 			case t == nil || t.Paused[o.Partition] != "":
+			case p.source[o.Topic] == nil || recreated(t, p.source[o.Topic]):
 			case o.Err != nil:
 				p.add(pending, groupPart(name), o.Topic, unreadable, name, o.Err)
 			default:
@@ -213,16 +220,22 @@ func (p *pass) planCommits(ctx context.Context, groups []*group) error {
 	return nil
 }
 
-// commit changes only g, so groups can be committed concurrently.
-func (p *pass) commit(ctx context.Context, g *group) {
-	if g.activeHere || len(g.commit) == 0 {
+// commit takes the offsets in the confirmed partitions. It changes only g, so groups can be committed concurrently.
+func (p *pass) commit(ctx context.Context, g *group, confirmed map[topicPartition]bool) {
+	var offsets kadm.Offsets
+	g.commit.Each(func(o kadm.Offset) {
+		if confirmed[topicPartition{o.Topic, o.Partition}] {
+			offsets.Add(o)
+		}
+	})
+	if g.activeHere || len(offsets) == 0 {
 		return
 	}
-	answers, err := kadm.NewClient(p.conn.local).CommitOffsets(ctx, g.name, g.commit)
+	answers, err := kadm.NewClient(p.conn.local).CommitOffsets(ctx, g.name, offsets)
 	err = cmp.Or(err, answers.Error())
 	switch {
 	case err == nil:
-		g.commit = nil
+		offsets.Each(func(o kadm.Offset) { g.commit.Delete(o.Topic, o.Partition) })
 	case errors.Is(err, kerr.UnknownMemberID): // the coordinator's refusal: a member has joined since the listing
 		g.activeHere = true
 	default:

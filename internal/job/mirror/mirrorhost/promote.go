@@ -182,6 +182,9 @@ func (p *promotion) describeLoss(ctx context.Context) error {
 				return waitFor("%s-%d has no leader here", t.Name, index)
 			}
 			p.warn("%s-%d: %s", t.Name, index, loss(at))
+			if _, isOwed := t.KeyChecks[index]; isOwed {
+				p.warn("%s-%d may have keys that the source has deleted", t.Name, index)
+			}
 		}
 	}
 	p.warn("offsets that groups committed in the source's last seconds may be missing, so they may read records again")
@@ -236,6 +239,7 @@ func (p *promotion) admitProducers(ctx context.Context) error {
 			t.Ends = append(t.Ends, at.End)
 		}
 		t.State = partition.Promoted
+		t.PromotedMs = p.host.options.Env.Now().UnixMilli()
 		if err := t.Save(ctx, p.host.options.Meta); err != nil {
 			return err
 		}

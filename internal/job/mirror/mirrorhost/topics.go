@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -232,6 +233,12 @@ func (p *pass) createTopic(ctx context.Context, source *kmsg.MetadataResponseTop
 	record := &mirrorstate.Topic{
 		Record: mirrorstate.Record{Name: *source.Topic}, Mirror: p.conn.mirror.Name, ID: meta.TopicID(logdir.NewUUID()), SourceID: source.TopicID,
 		State: partition.Mirroring, FirstEpoch: epoch + epochMargin,
+	}
+	// A partition without a leader there gets no end, and then pauses if its first copy is overtaken.
+	ends, _ := kadm.NewClient(p.conn.source).ListEndOffsets(ctx, record.Name)
+	for index := range int32(len(source.Partitions)) {
+		end, _ := ends.Lookup(record.Name, index)
+		record.FirstEnds = append(record.FirstEnds, max(end.Offset, 0))
 	}
 	if old != nil {
 		record.Version = old.Version

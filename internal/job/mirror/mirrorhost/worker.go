@@ -64,6 +64,7 @@ func (w *worker) Run(ctx context.Context) error {
 	limited := ratelog.New(w.log)
 	copier := mirrorfetch.New(mirrorfetch.Options{
 		Source: conn.source, SourceCluster: w.mirror.SourceCluster, Diverged: w.pausePartition, Log: w.log,
+		Connections: conn.sourceConnections, OwesKeyCheck: w.owesKeyCheck, SetKeyCheck: w.setKeyCheck,
 		Fetched: func(bytes int) { w.host.metrics.FetchedBytes.Add(float64(bytes)) },
 		Failed: func(p mirrorfetch.Partition, err error) {
 			w.host.metrics.Errors.Inc()
@@ -100,6 +101,22 @@ func (w *worker) pausePartition(ctx context.Context, p mirrorfetch.Partition, re
 		}
 		t.Paused[p.Log.Index()] = reason
 		return true
+	})
+}
+
+// owesKeyCheck is true if the record cannot be read.
+func (w *worker) owesKeyCheck(p mirrorfetch.Partition) bool {
+	t, _ := mirrorstate.GetTopic(w.host.options.Meta.View(), p.Log.Topic())
+	if t == nil {
+		return true
+	}
+	_, isOwed := t.KeyChecks[p.Log.Index()]
+	return isOwed
+}
+
+func (w *worker) setKeyCheck(ctx context.Context, p mirrorfetch.Partition, isOwed bool) error {
+	return mirrorstate.UpdateTopic(ctx, w.host.options.Meta, p.Log.Topic(), p.Log.TopicID(), func(t *mirrorstate.Topic) bool {
+		return t.State == partition.Mirroring && t.SetKeyCheck(p.Log.Index(), p.LeaderEpoch, isOwed)
 	})
 }
 
@@ -142,7 +159,11 @@ func (w *worker) assign(view *meta.State) (complete bool) {
 }
 
 func copied(t *mirrorstate.Topic, log *partition.Log) mirrorfetch.Partition {
-	return mirrorfetch.Partition{Log: log, LeaderEpoch: log.Offsets().LeaderEpoch, SourceID: t.SourceID}
+	p := mirrorfetch.Partition{Log: log, LeaderEpoch: log.Offsets().LeaderEpoch, SourceID: t.SourceID}
+	if int(log.Index()) < len(t.FirstEnds) {
+		p.FirstEnd = t.FirstEnds[log.Index()]
+	}
+	return p
 }
 
 // keepInSync follows the source while this node is the manager.

@@ -4,6 +4,7 @@ package mirrorstate
 import (
 	"context"
 	"errors"
+	"math"
 	"slices"
 	"sync/atomic"
 
@@ -58,10 +59,35 @@ type Topic struct {
 	FirstEpoch int32                 `json:"first_epoch"`
 	// Paused has the reason for each partition that no longer continues the source's log.
 	Paused map[int32]string `json:"paused,omitempty"`
+	// FirstEnds are the source's log ends when the topic was created here, by partition.
+	FirstEnds []int64 `json:"first_ends,omitempty"`
+	// KeyChecks has the partitions that may lack a tombstone, until their keys have been compared with the source's. The value is the
+	// leader epoch in which that was last noted.
+	KeyChecks map[int32]int32 `json:"key_checks,omitempty"`
+	// PromotedMs is when producers were admitted, in ms since 1970, or 0.
+	PromotedMs int64 `json:"promoted_ms,omitempty"`
 	// Ends are the log ends at the promotion, by partition.
 	Ends []int64 `json:"ends,omitempty"`
 	// SourceEnds are the source's at the promotion, unless it was forced. Ends are higher by the markers that it wrote.
 	SourceEnds []int64 `json:"source_ends,omitempty"`
+}
+
+// SetKeyCheck changes KeyChecks for the leader of an epoch, and reports whether the record must be stored. A former leader cannot
+// settle what its successor has noted. A note is stored even if it is there, so that no settlement under way can follow it.
+func (t *Topic) SetKeyCheck(index, leaderEpoch int32, isOwed bool) (mustStore bool) {
+	noted, isNoted := t.KeyChecks[index]
+	if noted > leaderEpoch {
+		return false
+	}
+	if !isOwed {
+		delete(t.KeyChecks, index)
+		return isNoted
+	}
+	if t.KeyChecks == nil {
+		t.KeyChecks = map[int32]int32{}
+	}
+	t.KeyChecks[index] = leaderEpoch
+	return true
 }
 
 // CopiedUpTo returns the offset of the source from which a partition of a promoted topic was not copied.
@@ -217,6 +243,21 @@ func CheckWritable(view *meta.State, id meta.TopicID) error {
 		return err
 	}
 	return &partition.MirroredError{Mirror: t.Mirror}
+}
+
+// ReadOnlyUntil returns when a topic that began as a mirror's copy got its first producers, in ms since 1970. It is 0 for other topics,
+// and the largest number until the promotion.
+func ReadOnlyUntil(view *meta.State, name string) (ms int64) {
+	t, err := GetTopic(view, name)
+	switch {
+	case err != nil:
+		return math.MaxInt64
+	case t == nil || t.Partitions(view) == 0:
+		return 0
+	case t.State != partition.Promoted:
+		return math.MaxInt64
+	}
+	return t.PromotedMs
 }
 
 // Watch returns [partition.Options].Mirror for one log. For an ordinary topic a call costs one lookup in the metadata.

@@ -64,6 +64,8 @@ type Options struct {
 	Groups GroupConfig
 	// Backups may be nil.
 	Backups Backups
+	// RetainFromMs is that of [coordinator.Config].
+	RetainFromMs func(topic string) int64
 }
 
 // Host is the node's group coordinator. It is safe for concurrent use.
@@ -102,6 +104,7 @@ func Open(o Options) *Host {
 		RetentionMs:      c.OffsetsRetention.Milliseconds(),
 		SweepMs:          c.OffsetsRetentionCheck.Milliseconds(),
 		MayExpire:        o.Env.Clock.MayExpire,
+		RetainFromMs:     o.RetainFromMs,
 		MetadataMaxBytes: c.OffsetMetadataMax,
 	}
 	options.Open = func(index int32) (runner.Log, error) {

@@ -261,11 +261,18 @@ func (s *Set) prepare(p logPlan) (logPlan, error) {
 	if err != nil || !missing {
 		return p, err
 	}
+	if s.isMirroring(p) { // it gets the same records at the same offsets again
+		p.recovered, p.watermark, p.trimmed = -1, -1, -1
+	}
 	p.start = max(p.recovered, p.watermark, p.trimmed)
 	s.env.Log.Error("the directory of a partition is gone: a new one begins where the old one is known to have ended",
 		"topic", p.topic, "partition", p.index, "dir", p.dir, "offset", max(p.start, 0))
 	_, err = s.data.MakePartition(p.topic, p.index, p.id)
 	return p, err
+}
+
+func (s *Set) isMirroring(p logPlan) bool {
+	return s.config.Mirror != nil && s.config.Mirror(p.topic, p.id, p.index)().State == partition.Mirroring
 }
 
 func (s *Set) logOptions(p logPlan) partition.Options {

@@ -9,7 +9,7 @@ import (
 // below a log start are deleted.
 func (s *Set) withTier(p logPlan, o partition.Options) partition.Options {
 	o.TierStart, o.TierEnd = s.tierToContinue(p)
-	if s.hasOneReplica(p) {
+	if s.hasOneReplica(p) && !s.isMirroring(p) {
 		o.LostEnd = max(p.recovered, p.watermark)
 	}
 	retained := max(o.TierStart, p.trimmed)

@@ -11,12 +11,15 @@ import (
 )
 
 // StartMirrorAt is called by [partition.Log.StartMirrorAt].
-func (b *tabletBackend) StartMirrorAt(offset int64) error {
+func (b *tabletBackend) StartMirrorAt(offset int64, markers []batch.Batch) error {
 	if b.readOnly() {
 		return errReadOnly
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), callTimeout)
 	defer cancel()
+	if _, err := b.AppendMirrored(ctx, markers); err != nil {
+		return err
+	}
 	err := b.awaitOffset(ctx, offset)
 	if err == nil {
 		err = b.tablet.Trim(storecatalog.SaveTrimsLater(ctx), offset)

@@ -1,0 +1,17 @@
+package mirrorstate
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestAFormerLeaderCannotSettleTheKeyCheckOfItsSuccessor(t *testing.T) {
+	var topic Topic
+	require.True(t, topic.SetKeyCheck(0, 7, true))
+	require.True(t, topic.SetKeyCheck(0, 8, true))
+	require.False(t, topic.SetKeyCheck(0, 7, false))
+	require.Contains(t, topic.KeyChecks, int32(0))
+	require.True(t, topic.SetKeyCheck(0, 9, false))
+	require.Empty(t, topic.KeyChecks)
+}
