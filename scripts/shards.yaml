@@ -192,6 +192,11 @@ shards:
     steps:
       - command: go run ./internal/testing/planted store/
 
+  - name: planted-restore
+    about: that the tests notice mistakes which are planted in what follows a restore
+    steps:
+      - command: go run ./internal/testing/planted restore/
+
   - name: planted-sql
     about: that the tests notice mistakes which are planted in the commit of INSERT and COPY
     steps:

@@ -88,7 +88,7 @@ func (c CreateTable) apply(t *transition) Result {
 	if r.Code != OK {
 		return r
 	}
-	t.next.lastTable++
+	t.next.lastTable = t.next.nextTableID()
 	table := &Table{
 		ID: t.next.lastTable, Name: c.Name, Kind: c.Kind, Partitioned: c.Partitioned, Buckets: int32(c.Buckets),
 		Options: cloned(c.Options), CreatedMs: t.next.clockMs,

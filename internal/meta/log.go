@@ -180,6 +180,17 @@ func (l *Log) Do(ctx context.Context, command Command) (Result, error) {
 	return results[0], results[0].Err()
 }
 
+// DoAll is [Log.Do] for any number of commands. One that is rejected does not keep the others from being applied.
+func (l *Log) DoAll(ctx context.Context, commands ...Command) error {
+	results, err := l.Propose(ctx, commands...)
+	for _, r := range results {
+		if err == nil {
+			err = r.Err()
+		}
+	}
+	return err
+}
+
 // Done returns a channel that is closed when the log has stopped, by Close or because of an error.
 func (l *Log) Done() <-chan struct{} { return l.done }
 

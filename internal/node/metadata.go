@@ -205,6 +205,6 @@ func (n *metaStage) register(ctx context.Context) error {
 		m.Close()
 		return nil
 	})
-	n.producerIDs = metastore.NewProducerIDs(n.meta, m)
+	n.producerIDs = metastore.NewProducerIDs(n.meta, m, n.config.Now)
 	return nil
 }

@@ -92,7 +92,8 @@ func (s *Store) Begin() error {
 // BeginImport durably keeps nodes from starting until [Store.EndImport], and makes sure that no producer id below the
 // given one is ever assigned.
 func (s *Store) BeginImport(ctx context.Context, source string, nextProducerID int64) error {
-	return s.propose(ctx, meta.PutKv{Key: importKey, Value: []byte(source)}, meta.RaiseProducerIDs{Next: uint64(max(nextProducerID, 1))})
+	inherit := s.View().InheritIDs(uint64(max(nextProducerID, 1)))
+	return s.propose(ctx, append(inherit, meta.PutKv{Key: importKey, Value: []byte(source)})...)
 }
 
 // Place durably renames a partition's directory to where the server looks for it. A directory of another topic in its

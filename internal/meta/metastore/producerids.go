@@ -2,6 +2,7 @@ package metastore
 
 import (
 	"context"
+	"time"
 
 	"github.com/tidemark-io/tidemark/internal/meta"
 )
@@ -14,20 +15,21 @@ const producerIDBlock = 1000
 type ProducerIDs struct {
 	log    *meta.Log
 	member *meta.Member
+	now    func() time.Time
 
 	turn       chan struct{} // holds one token; its holder may use the fields below
 	next, left uint64
 }
 
 // NewProducerIDs returns an allocator without a block.
-func NewProducerIDs(log *meta.Log, member *meta.Member) *ProducerIDs {
-	p := &ProducerIDs{log: log, member: member, turn: make(chan struct{}, 1)}
+func NewProducerIDs(log *meta.Log, member *meta.Member, now func() time.Time) *ProducerIDs {
+	p := &ProducerIDs{log: log, member: member, now: now, turn: make(chan struct{}, 1)}
 	p.turn <- struct{}{}
 	return p
 }
 
-// Take returns an id that was never assigned before. When the block is used up it waits for the metadata log, for as long
-// as ctx allows.
+// Take returns an id that was never assigned before, even if the metadata is an old copy. When the block is used up it waits for
+// the metadata log, for as long as ctx allows.
 func (p *ProducerIDs) Take(ctx context.Context) (int64, error) {
 	select {
 	case <-p.turn:
@@ -36,10 +38,13 @@ func (p *ProducerIDs) Take(ctx context.Context) (int64, error) {
 	}
 	defer func() { p.turn <- struct{}{} }()
 	if p.left == 0 {
-		block, err := p.log.Do(ctx, meta.AllocateProducerIDs{
-			Node: p.member.Node(), NodeEpoch: p.member.Epoch(), Count: producerIDBlock,
-		})
+		allocate := meta.AllocateProducerIDs{Node: p.member.Node(), NodeEpoch: p.member.Epoch(), Count: producerIDBlock}
+		results, err := p.log.Propose(ctx, append(p.log.View().PassProducerIDs(p.now()), allocate)...)
 		if err != nil {
+			return 0, err
+		}
+		block := results[len(results)-1]
+		if err := block.Err(); err != nil {
 			return 0, err
 		}
 		p.next, p.left = block.ID, block.Count

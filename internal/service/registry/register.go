@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 	"unicode"
@@ -228,14 +227,14 @@ func (r *Registry) planRegister(ctx context.Context, s *State, v schema.Version,
 	}
 	var record *schemaRecord
 	if e.ID == 0 {
-		if s.lastID == math.MaxInt32 {
-			return e, nil, wire.Errorf(wire.NotPermitted, "the largest schema id is taken")
-		}
 		definition := parsed.Definition
 		if normal := parsed.Normalized(); (normalize || *s.Effective(v.Subject).Normalize) && len(normal.Text) <= schema.MaxTextBytes {
 			definition = normal
 		}
-		e.ID = s.lastID + 1
+		e.ID, err = r.newID(s, digestOf(parsed))
+		if err != nil {
+			return e, nil, err
+		}
 		record = newSchemaRecord(parsed, definition)
 	}
 	writes, err := s.planVersion(v.Subject, e, record)

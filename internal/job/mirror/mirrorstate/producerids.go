@@ -32,15 +32,12 @@ func ReserveProducerIDs(ctx context.Context, log *meta.Log) (*ProducerIDs, error
 		if ids, err := get[ProducerIDs](log.View(), producerIDsKey, ""); ids != nil || err != nil {
 			return ids, err
 		}
-		// The first command changes nothing, and returns the first id that no node has taken.
-		results, err := log.Propose(ctx, meta.RaiseProducerIDs{}, meta.RaiseProducerIDs{Next: reservedIDs})
-		if err != nil {
+		view := log.View()
+		if err := log.DoAll(ctx, view.InheritIDs(reservedIDs)...); err != nil {
 			return nil, err
 		}
-		if err := results[1].Err(); err != nil {
-			return nil, err
-		}
-		ids := &ProducerIDs{From: int64(results[0].ID), To: int64(results[1].ID)}
+		counted := int64(view.CountedProducerIDs())
+		ids := &ProducerIDs{From: counted, To: max(counted, reservedIDs)}
 		if ids.From == 1 { // Kafka begins with 0, and this cluster with 1
 			ids.From = 0
 		}

@@ -53,9 +53,13 @@ func Outdated(view *meta.State, node int32, onDisk uint64) bool {
 
 // Detected reports whether the metadata may be older than a node's data directory, which has the given position.
 func Detected(view *meta.State, node int32, onDisk uint64) bool {
-	stored := Position(view, node)
+	return Position(view, node) < onDisk || IsMarked(view, node)
+}
+
+// IsMarked reports whether a node has not started since [Mark].
+func IsMarked(view *meta.State, node int32) bool {
 	_, restored := view.Get(restoredKey)
-	return stored < onDisk || (stored == 0 && restored)
+	return restored && Position(view, node) == 0
 }
 
 // Mark returns the state, one entry later, in which every node detects a regression at its next start. It is for tools that
@@ -80,7 +84,7 @@ func Mark(s *meta.State) (*meta.State, error) {
 func SkipProducerIDs(view *meta.State, now time.Time, detected bool) meta.Command {
 	next := max(view.NextProducerID(), uint64(max(now.UnixMilli(), 0)))
 	if detected {
-		next += skippedProducerIDs
+		next = max(next, meta.FirstProducerIDAt(now)) + skippedProducerIDs
 	}
 	return meta.RaiseProducerIDs{Next: next}
 }
