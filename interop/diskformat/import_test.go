@@ -58,7 +58,7 @@ func TestAnImportedKafkaDirectoryIsServedAsKafkaDid(t *testing.T) {
 	require.NoError(t, tidemark.Start(ctx))
 	got, err := kafkadir.Ask(ctx, tidemark.Addr())
 	require.NoError(t, err)
-	require.Equal(t, want, got)
+	requireImported(t, want, got)
 	require.NoError(t, tidemark.Stop(ctx))
 
 	// The source is still Kafka's own, and says the same.
@@ -80,8 +80,23 @@ func TestAnImportedKafkaDirectoryIsServedAsKafkaDid(t *testing.T) {
 	require.NoError(t, tidemark.Start(ctx))
 	got, err = kafkadir.Ask(ctx, tidemark.Addr())
 	require.NoError(t, err)
-	require.Equal(t, want, got)
+	requireImported(t, want, got)
 	require.NoError(t, tidemark.Stop(ctx))
+}
+
+// requireImported allows for the retention and policy that an import writes into topics which had the broker's.
+func requireImported(t *testing.T, want, got *kafkadir.State) {
+	t.Helper()
+	for name, topic := range want.Topics {
+		require.Contains(t, got.Topics, name)
+		for _, setting := range []string{"cleanup.policy", "retention.ms", "retention.bytes"} {
+			require.Contains(t, got.Topics[name].Configs, setting, name)
+			if _, isOwn := topic.Configs[setting]; !isOwn {
+				delete(got.Topics[name].Configs, setting)
+			}
+		}
+	}
+	require.Equal(t, want, got)
 }
 
 // requireEveryKind makes sure that what was written is what the test is about.

@@ -30,8 +30,9 @@ Without --execute nothing changes: the command lists what would be taken and wha
 recovered as Kafka would recover it, read and verified before the server can see any of it. To continue an interrupted
 import, run the same command again.
 
-Kafka's server.properties is not part of the directory. Name it with --server-properties to list its settings, none
-of which is carried over, with the flags that 'tidemark serve' needs to behave as Kafka did.`,
+Kafka's server.properties is not part of the directory. Name it with --server-properties, and each topic keeps the
+retention and cleanup policy that it had. Without it, topics that had the broker's keep every record. The file's other
+settings are listed with the flags that 'tidemark serve' needs to behave as Kafka did.`,
 		Example: `  tidemark import kafka-dir /var/lib/kafka --data-dir /var/lib/tidemark
   tidemark import kafka-dir /var/lib/kafka --data-dir /var/lib/tidemark --execute
   tidemark import kafka-dir /disk1/kafka /disk2/kafka --how link --exclude 'tmp-*' --execute`,
@@ -44,7 +45,7 @@ of which is carried over, with the flags that 'tidemark serve' needs to behave a
 	c.Flags().BoolVar(&execute, "execute", false, cli.ExecuteHelp)
 	c.Flags().StringArrayVar(&exclude, "exclude", nil, "leave out topics that match `PATTERN`; may be repeated")
 	cli.SplitAs(c.Flags(), "exclude", cmdline.Words)
-	c.Flags().StringVar(&properties, "server-properties", "", "Kafka's configuration `FILE`, to see which settings the server needs")
+	c.Flags().StringVar(&properties, "server-properties", "", "Kafka's configuration `FILE`, for the retention of its topics and the settings that the server needs")
 	output := cli.AddOutputFlag(c)
 	settings := serverconf.AddSettingFlags(c, "data-dir", "node.id")
 	c.RunE = func(c *cobra.Command, dirs []string) error {
@@ -195,7 +196,7 @@ func (r importReport) printLeft(w io.Writer) {
 	}
 }
 
-// printDefaults prints the settings that the server needs to keep records as long as Kafka did.
+// printDefaults prints the settings that the server needs to give topics Kafka's defaults.
 func (r importReport) printDefaults(w io.Writer) {
 	if len(r.TopicDefaults) == 0 {
 		return

@@ -7,20 +7,22 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/topicconfig"
 )
 
-// missingDefaults returns the topic defaults that the brokers had and the target's server does not. Settings made while
-// brokers ran override those of their files.
-func (im *Import) missingDefaults(dynamic map[string]string) map[string]string {
-	broker := maps.Clone(im.o.Properties)
-	if broker == nil {
-		broker = map[string]string{}
-	}
-	maps.Copy(broker, dynamic)
+// brokerSettings returns those of the Kafka node, as far as they are known. Settings made while it ran override those of its file.
+func (im *Import) brokerSettings() map[string]string {
+	broker := map[string]string{}
+	maps.Copy(broker, im.o.Properties)
+	maps.Copy(broker, im.source.image.brokerConfigs(im.source.meta.NodeID))
+	return broker
+}
+
+// missingDefaults returns the topic defaults that the brokers had and the target's server does not.
+func (im *Import) missingDefaults() map[string]string {
 	server, err := topicconfig.Default().With(im.o.TopicDefaults)
 	if err != nil {
 		server = topicconfig.Default() // the server itself refuses such defaults
 	}
 	missing := map[string]string{}
-	for name, value := range topicDefaults(broker) {
+	for name, value := range topicDefaults(im.brokerSettings()) {
 		config, err := server.With(map[string]string{name: value})
 		if err == nil && config.Value(name) != server.Value(name) {
 			missing[name] = value

@@ -81,13 +81,17 @@ type stateCommit struct {
 	Metadata    string `json:"metadata"`
 }
 
-// kafkaServed is what Kafka served of the fixture.
+// kafkaServed is what Kafka served of the fixture, with the settings that an import without server.properties gives its topics.
 func kafkaServed(t *testing.T) *state {
 	t.Helper()
 	text, err := os.ReadFile(path.Join(fixture, "state.json"))
 	require.NoError(t, err)
 	s := &state{}
 	require.NoError(t, json.Unmarshal(text, s))
+	policies := map[string]string{"topic-00": "compact", "topic-01": "", "topic-02": "", "topic-03": "delete", "topic-04": "delete", "topic-05": "delete"}
+	for name, topic := range s.Topics {
+		topic.Configs["cleanup.policy"], topic.Configs["retention.bytes"] = policies[name], "-1"
+	}
 	return s
 }
 

@@ -28,7 +28,7 @@ func (im *Import) survey(ctx context.Context) (*Plan, error) {
 		Target: im.o.Target, How: im.o.How, ClusterID: s.meta.ClusterID, NodeID: s.meta.NodeID, Clean: true,
 		BrokerConfigs: s.image.brokerConfigs(s.meta.NodeID), NextProducerID: s.image.nextProducerID,
 	}
-	p.TopicDefaults = im.missingDefaults(p.BrokerConfigs)
+	p.TopicDefaults = im.missingDefaults()
 	for _, d := range s.dirs {
 		p.Sources = append(p.Sources, d.path)
 		p.Clean = p.Clean && d.clean
@@ -108,6 +108,7 @@ func (im *Import) surveyConfigs(t *Topic) {
 		}
 		t.Configs[name] = all[name]
 	}
+	im.pinRetention(t)
 	if _, err := topicconfig.Parse(t.Configs); err != nil {
 		t.refuse("its settings contradict each other here: %v", err)
 	}
@@ -194,13 +195,17 @@ func (im *Import) leftover(e logdir.Entry) string {
 func (im *Import) surveyLogs(ctx context.Context, plan *Plan) error {
 	var mu sync.Mutex
 	var tasks []func()
+	shared, undecided := im.sharedProducerIDs(), map[*Topic]bool{}
 	for _, t := range plan.Taken() {
 		for i := range t.Partitions {
 			tasks = append(tasks, func() {
-				highest, err := im.surveyLog(t, &t.Partitions[i])
+				highest, isUndecided, err := im.surveyLog(t, &t.Partitions[i], shared)
 				mu.Lock()
 				defer mu.Unlock()
 				plan.NextProducerID = max(plan.NextProducerID, highest+1)
+				if isUndecided {
+					undecided[t] = true
+				}
 				if err != nil {
 					t.refuse("partition %d: %v", i, err)
 				}
@@ -212,6 +217,7 @@ func (im *Import) surveyLogs(ctx context.Context, plan *Plan) error {
 		tasks[i]()
 		im.step("survey", 1, total)
 	})
+	plan.refuseUndecided(undecided)
 	for _, t := range plan.Taken() {
 		t.noteLogs()
 	}
@@ -228,29 +234,30 @@ func (t *Topic) noteLogs() {
 	}
 }
 
-// surveyLog looks at one log. It returns the highest producer id in it.
-func (im *Import) surveyLog(t *Topic, p *Partition) (highest int64, err error) {
+// surveyLog looks at one log. It returns the highest producer id in it, and whether a transaction is open.
+func (im *Import) surveyLog(t *Topic, p *Partition, sharedProducerIDs int64) (highest int64, isUndecided bool, err error) {
 	m, err := logdir.ReadMetadata(im.source.fs, p.Dir)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 	case err != nil:
-		return 0, err
+		return 0, false, err
 	case m.TopicID != t.ID:
-		return 0, fmt.Errorf("the directory belongs to another topic, with id %s", m.TopicID)
+		return 0, false, fmt.Errorf("the directory belongs to another topic, with id %s", m.TopicID)
 	}
 	if err := p.measure(im.source.fs); err != nil {
-		return 0, err
+		return 0, false, err
 	}
 	l, env, err := im.openLog(overlay.New(im.source.fs), p.Dir, p)
 	if err != nil {
-		return 0, errors.Join(err, env.Close())
+		return 0, false, errors.Join(err, env.Close())
 	}
 	p.Start, p.End = l.LogStart(), l.LogEnd()
 	if epoch, ok := l.LatestEpoch(); ok {
 		p.LeaderEpoch = max(p.LeaderEpoch, epoch)
 	}
 	p.LeaderEpoch++ // a new leader begins a new term
-	return highestProducer(l), errors.Join(l.Close(), env.Close())
+	highest, isUndecided = highestProducer(l), hasOpenTransaction(l)
+	return highest, isUndecided, errors.Join(checkProducers(t.Name, l, sharedProducerIDs), l.Close(), env.Close())
 }
 
 func highestProducer(l *kafkalog.Log) int64 {
