@@ -148,6 +148,8 @@ type progress struct {
 	StartedMs       int64        `json:"started_ms,omitempty"`
 	RepartitionedMs int64        `json:"repartitioned_ms,omitempty"`
 	Caveats         caveatCounts `json:"caveats,omitempty"`
+	// PassedRewinds has the epoch of the latest rewind of each partition that was not below its position. It is replaced, never changed in place.
+	PassedRewinds map[int32]int32 `json:"passed_rewinds,omitempty"`
 	// Failure says why the definition of the version Failed makes no progress.
 	Failure string `json:"failure,omitempty"`
 	Failed  uint64 `json:"failed,omitempty"`

@@ -41,6 +41,8 @@ type follower struct {
 	// merged means that a [merger] reads the partitions. halted is then the first error that would hold one of them.
 	merged bool
 	halted error
+	// firstEnds has what [follower.hasPassedFirstEnd] has found.
+	firstEnds map[int32]int64
 	// numbers is used only within updates of the progress.
 	numbers textnumbers.Finder
 }
@@ -49,7 +51,7 @@ func newFollower(r *run) *follower {
 	f := &follower{
 		run: r, worker: r.worker, o: r.o, def: r.def, log: r.log,
 		ahead: r.newConverter(r.def.Truncation), queue: make(chan chunk, queuedChunks), held: map[int32]bool{},
-		pace: pace{awaited: r.worker.awaited},
+		pace: pace{awaited: r.worker.awaited}, firstEnds: map[int32]int64{},
 	}
 	if f.def.Refills == "" { // otherwise its table is being built already
 		r.mayWait = func(record *convert.Record) bool {
@@ -84,7 +86,7 @@ func (f *follower) follow(ctx context.Context) (err error) {
 	seen := f.o.Meta.Changes()
 	sampled := f.def.TableID != 0
 	for !f.run.redefined {
-		if err := f.check(ctx); err != nil {
+		if err := f.check(ctx); err != nil || f.run.redefined {
 			return err
 		}
 		select {
@@ -143,7 +145,7 @@ func (f *follower) storeRounds(ctx context.Context, first chunk) error {
 	return nil
 }
 
-// check fails if the ingestion cannot go on, and starts the readers of new partitions.
+// check fails if the ingestion cannot go on, redefines it after a rewind, and starts the readers of new partitions.
 func (f *follower) check(ctx context.Context) error {
 	if err := f.run.checkRights(ctx); err != nil {
 		return err
@@ -155,6 +157,9 @@ func (f *follower) check(ctx context.Context) error {
 	}
 	topic, err := f.run.input.topic()
 	if err != nil {
+		return err
+	}
+	if err := f.restartAfterRewinds(ctx, topic); err != nil || f.run.redefined {
 		return err
 	}
 	return f.startReaders(ctx, topic.Partitions())

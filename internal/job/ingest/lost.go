@@ -25,13 +25,7 @@ func (in input) verify(ctx context.Context, partition int32, offset int64, sum u
 	case offset >= state.HighWatermark:
 		return in.endsEarly(ctx, partition, offset+1)
 	}
-	var found uint32
-	err = in.records(ctx, partition, offset, offset+1, func(records []convert.Record) (bool, error) {
-		if len(records) > 0 {
-			found = checksum(&records[0])
-		}
-		return true, nil
-	})
+	found, err := in.checksumAt(ctx, partition, offset)
 	switch {
 	case err != nil || found == sum:
 		return err
@@ -42,6 +36,17 @@ func (in input) verify(ctx context.Context, partition int32, offset int64, sum u
 	}
 	// The offset is now that of a transaction's marker or of an aborted record.
 	return in.lose(ctx, partition, fmt.Sprintf("no longer has the record at offset %d that was stored", offset))
+}
+
+// checksumAt returns 0 if an offset has no record.
+func (in input) checksumAt(ctx context.Context, partition int32, offset int64) (sum uint32, err error) {
+	err = in.records(ctx, partition, offset, offset+1, func(records []convert.Record) (bool, error) {
+		if len(records) > 0 {
+			sum = checksum(&records[0])
+		}
+		return true, nil
+	})
+	return sum, err
 }
 
 func (in input) isCompacted() bool {

@@ -3,6 +3,7 @@ package ingest
 import (
 	"context"
 	"fmt"
+	"sync"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -76,6 +77,9 @@ func (r *reader) read(ctx context.Context) error {
 
 // prepare precedes the first read, and each one after a failure.
 func (r *reader) prepare(ctx context.Context) error {
+	if err := r.checkRewinds(ctx); err != nil {
+		return err
+	}
 	// This also waits for the partition to have a leader, without holding memory that the others need.
 	stored := r.worker.tracker.position(r.partition)
 	if err := r.input.verify(ctx, r.partition, stored.Last, stored.Sum); err != nil {
@@ -122,7 +126,11 @@ func (r *reader) scan(ctx context.Context, ticket flightrpc.Scan) (caughtUp bool
 	ticket.Offset = new(r.next)
 	caughtUp = true
 	part := readingPart(r.partition)
+	checkRewinds := sync.OnceValue(func() error { return r.checkRewinds(ctx) }) // each scan may reach a new leader
 	err = r.input.scan(ctx, r.partition, ticket, func(rows arrow.RecordBatch, b tableservice.Batch) (more bool, err error) {
+		if err := checkRewinds(); err != nil {
+			return false, err
+		}
 		r.worker.job.Report(part, nil)
 		r.worker.tracker.sawEnd(r.partition, b.Info.HighWatermark)
 		r.noteGap(b.Info)

@@ -15,6 +15,7 @@ var editReasons = map[tablecatalog.Edit]string{
 	tablecatalog.Trimmed:          "rows were trimmed from the table, and the topic may bring them back",
 	tablecatalog.PartitionDropped: "a partition of the table was dropped, and the topic may bring its rows back",
 	tablecatalog.LeftOut:          "a DELETE or an earlier rebuild has removed rows from the table, and the topic may bring them back",
+	tablecatalog.SourceLost:       "the topic has lost records whose rows the table has",
 	tablecatalog.OtherSource:      "another writer or ingestion has stored rows in the table, and the topic may not have them",
 }
 

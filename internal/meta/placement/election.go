@@ -7,6 +7,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/engine/partition/isr"
 	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/meta/rewindstate"
 )
 
 // Electable reports whether a node is running with every committed record of a partition.
@@ -90,6 +91,20 @@ func continuesOne(log meta.LogEnd, others []meta.LogEnd) bool {
 // no replica has reported its log.
 func ElectUnclean(view *meta.State, a meta.Assignment) (meta.Assignment, bool) {
 	return electLongest(view, a, logEnds(view, a, a.Replicas), 1) // the former candidates may diverge from it
+}
+
+// MarkRewind returns the commands that go with a change of an assignment whose new leader may lack committed records: it was no
+// candidate, or may have lost records itself.
+func MarkRewind(view *meta.State, t *meta.Topic, partition int32, next meta.Assignment) []meta.Command {
+	if view.Level() < meta.LevelRelease0110 { // it would be recorded only after the upgrade, and take readers back
+		return nil
+	}
+	a := t.Assignment(partition)
+	isIntact := slices.Contains(Candidates(a), next.Leader) && !slices.Contains(a.Suspect, next.Leader)
+	if next.Leader < 0 || isIntact || Electable(view, a, next.Leader) {
+		return nil
+	}
+	return []meta.Command{rewindstate.Mark{Topic: t.ID, Partition: partition, Epoch: t.LeaderEpoch(partition) + 1}.Put()}
 }
 
 // logEnds returns what the running processes of some replicas reported, in order of preference.

@@ -55,6 +55,7 @@ func Liveness(view *meta.State, live map[int32]meta.Live) (commands []meta.Comma
 // can bring the partition back.
 func Plan(view *meta.State, p Policy) []meta.Command {
 	var changes Changes
+	var marks []meta.Command
 	nodes := newPicker(view, p.Drained)
 	for t := range view.WritableTopics() {
 		for i, a := range t.Assignments() {
@@ -64,12 +65,13 @@ func Plan(view *meta.State, p Policy) []meta.Command {
 			}
 			if changed {
 				changes.AddEpoch(t.ID, i, next, ElectionGap(view, a, next))
+				marks = append(marks, MarkRewind(view, t, i, next)...)
 			} else if target := nodes.repair(a); target != nil {
 				changes.Add(t.ID, i, retarget(a, target))
 			}
 		}
 	}
-	return changes.Commands()
+	return append(marks, changes.Commands()...) // no node may lead before the mark exists
 }
 
 // Changes collects changes of partitions into commands. The zero value is empty.

@@ -21,6 +21,8 @@ const (
 	LeftOut Edit = "left_out"
 	// OtherSource means that the table has rows from before one of its ingestions, or from one that was deleted.
 	OtherSource Edit = "other_source"
+	// SourceLost means that the topic of an ingestion has lost records whose rows the table has.
+	SourceLost Edit = "source_lost"
 )
 
 // NoteEdit durably sets [Lifecycle.Edit], unless the table has one. Call it before the change.

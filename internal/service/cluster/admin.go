@@ -24,7 +24,7 @@ func (m *Member) change(ctx context.Context, ids []backend.PartitionID, f edit) 
 	errs, done := make([]error, len(ids)), make([]bool, len(ids))
 	for {
 		view := m.o.Meta.View()
-		var commands []meta.Command
+		var marks, commands []meta.Command
 		var proposed []int
 		seen := map[backend.PartitionID]bool{}
 		for i, id := range ids {
@@ -40,6 +40,9 @@ func (m *Member) change(ctx context.Context, ids []backend.PartitionID, f edit) 
 				a := t.Assignment(id.Index)
 				change.Assignment, errs[i] = f(view, i, a)
 				change.SkipEpochs = placement.ElectionGap(view, a, change.Assignment)
+				if errs[i] == nil {
+					marks = append(marks, placement.MarkRewind(view, t, id.Index, change.Assignment)...)
+				}
 			}
 			done[i] = errs[i] != nil
 			seen[id] = true
@@ -51,7 +54,10 @@ func (m *Member) change(ctx context.Context, ids []backend.PartitionID, f edit) 
 		if commands == nil {
 			return errs
 		}
-		results, err := m.o.Meta.Propose(ctx, commands...)
+		results, err := m.o.Meta.Propose(ctx, append(marks, commands...)...)
+		if err == nil {
+			results = results[len(marks):]
+		}
 		for j, i := range proposed {
 			errs[i] = err
 			if err == nil {

@@ -11,6 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/meta/rewindstate"
 	"github.com/tidemark-io/tidemark/internal/meta/storecatalog"
 	"github.com/tidemark-io/tidemark/internal/node/nodetest"
 	"github.com/tidemark-io/tidemark/internal/testing/simulation"
@@ -19,9 +21,14 @@ import (
 	"github.com/tidemark-io/tidemark/vfs/faultfs"
 )
 
-// loseRecords restarts the node with an empty partition 0.
+// loseRecords restarts the node with an empty partition 0, and without the checkpoint from which it would notice that.
 func (r *ingestRig) loseRecords() {
 	r.Stop()
+	require.NoError(r.t, r.FS.Remove(path.Join(nodetest.DataDir, "replication-offset-checkpoint")))
+	r.startWithEmptyPartition()
+}
+
+func (r *ingestRig) startWithEmptyPartition() {
 	directory := path.Join(nodetest.DataDir, "t-0")
 	files, err := r.FS.List(directory)
 	require.NoError(r.t, err)
@@ -71,6 +78,58 @@ func TestIngest_ALostPositionStaysLostUntilAPersonGivesAnother(t *testing.T) {
 		r.resume(protocol.ResumeIngestion{From: &protocol.Place{Offsets: &protocol.PartitionOffsets{0: 2}}})
 		r.caughtUp()
 		require.Equal(t, []string{`{"n":1}`, `{"n":2}`, `{"n":5}`, `{"n":4}`}, r.read("rows"))
+	})
+}
+
+func TestIngest_ItGoesOnWithTheNewRecordsAfterARewind(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		r := newIngestRig(t, 2)
+		r.produce(0, `{"n":1}`, `{"n":2}`)
+		r.produce(1, `{"n":3}`)
+		r.create(protocol.IngestionSpec{})
+		r.caughtUp()
+		r.must(r.tables.PauseIngestion(r.ctx, "i"))
+		r.Stop()
+		r.startWithEmptyPartition()
+		r.commit(`{"n":4}`)
+		r.commit(`{"n":5}`)
+		r.produce(1, `{"n":6}`)
+		r.resume(protocol.ResumeIngestion{})
+		r.caughtUp()
+		all := []string{`{"n":1}`, `{"n":2}`, `{"n":3}`, `{"n":4}`, `{"n":5}`, `{"n":6}`}
+		require.ElementsMatch(t, all, r.read("rows"))
+
+		r.Stop()
+		r.start()
+		r.caughtUp()
+		require.ElementsMatch(t, all, r.read("rows"), "a rewind applies once")
+		require.Contains(t, r.rebuild(protocol.RebuildIngestion{}, `{}`, protocol.RebuildStopped).Reason, "has lost records")
+	})
+}
+
+func TestIngest_ALateMarkOfARewindStoresNoRecordTwice(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		r := newIngestRig(t, 1)
+		r.create(protocol.IngestionSpec{})
+		r.CutPower(nodetest.Cut{Keep: 1}) // so that the records are in an epoch of their own
+		r.start()
+		r.produce(0, `{"n":1}`, `{"n":2}`)
+		r.caughtUp()
+		r.Stop()
+		backend, err := r.Meta.Open()
+		require.NoError(t, err)
+		log, err := meta.Open(r.ctx, backend, meta.Options{Node: 1})
+		require.NoError(t, err)
+		topic, _ := log.View().Topic("t")
+		require.Positive(t, topic.LeaderEpoch(0))
+		require.NoError(t, log.DoAll(r.ctx, rewindstate.Mark{Topic: topic.ID, Epoch: topic.LeaderEpoch(0)}.Put()))
+		require.NoError(t, log.Close())
+		require.NoError(t, backend.Close())
+		<-time.After(time.Second) // a rewind of the moment at which the ingestion began would not apply anyway
+		r.start()
+		r.produce(0, `{"n":3}`)
+		r.caughtUp()
+		require.ElementsMatch(t, []string{`{"n":1}`, `{"n":2}`, `{"n":3}`}, r.read("rows"))
 	})
 }
 

@@ -188,6 +188,21 @@ func TestEveryOrderOfAShareFetchAtAFormerLeader(t *testing.T) {
 	})
 }
 
+func TestEveryOrderOfALostOnlyReplicaBesideAGroup(t *testing.T) {
+	nodes.Explore(t, nodes.Scene{
+		Topics: []nodes.Topic{
+			{Name: nodes.Offsets, Replicas: []int32{2, 3}, Kind: nodes.Internal},
+			{Name: "t", Replicas: []int32{1}, CommitsAlone: true, ElectsUnclean: true},
+		},
+		Before: []nodes.Action{nodes.Write("t"), nodes.CommitOffset("t")},
+		Steps: []nodes.Action{
+			nodes.LoseOnlyReplica(1, "t"),
+			nodes.Wait(10 * time.Second), // an unclean election first waits for other replicas
+			nodes.Write("t"), nodes.WithoutFaults(nodes.Elect(nodes.Offsets, 3)),
+		},
+	})
+}
+
 func TestEveryOrderOfAnAbsenceBeyondTheRetentionOfDeletes(t *testing.T) {
 	nodes.Explore(t, nodes.Scene{
 		Topics: append(topicOnAll(nodes.Compacted), nodes.Topic{Name: nodes.Transactions, Replicas: []int32{2, 3}, Kind: nodes.Internal}),

@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"github.com/tidemark-io/tidemark/internal/engine/group/consumergroup"
+	"github.com/tidemark-io/tidemark/internal/engine/partition/rewind"
 )
 
 // Config holds the settings of a [Shard], in Kafka's units. Where a comment names a default, zero means that default.
@@ -12,6 +13,9 @@ type Config struct {
 	// TopicExists reports whether a topic exists; id is zero when it is not known. Offsets of missing topics are removed.
 	// If it is nil, every topic exists.
 	TopicExists func(name string, id [16]byte) bool
+
+	// Rewinds returns the history of a partition, by which stored positions are corrected. If it is nil, no partition has lost records.
+	Rewinds func(topic string, partition int32) rewind.History
 
 	MinSessionMs int32 // group.min.session.timeout.ms, 6000
 	MaxSessionMs int32 // group.max.session.timeout.ms, 1800000
@@ -50,6 +54,9 @@ type Config struct {
 func (c Config) withDefaults() Config {
 	if c.TopicExists == nil {
 		c.TopicExists = func(string, [16]byte) bool { return true }
+	}
+	if c.Rewinds == nil {
+		c.Rewinds = func(string, int32) rewind.History { return rewind.History{} }
 	}
 	if c.Topics == nil {
 		c.Topics = noTopics{}

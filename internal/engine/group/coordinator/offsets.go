@@ -133,7 +133,7 @@ func (s *Shard) fetch(r *Fetch) *FetchAnswer {
 			return &FetchAnswer{Err: err}
 		}
 	}
-	return s.fetchFrom(g, r)
+	return s.followRewinds(g, r, s.fetchFrom(g, r))
 }
 
 func (s *Shard) fetchFrom(g *group, r *Fetch) *FetchAnswer {

@@ -22,6 +22,10 @@ func (s *Shard) repeat(g *group, records []OffsetRecord) bool {
 		if renewed != *r.Offset || age < 0 || age >= s.renewalMs() {
 			return false
 		}
+		// With a leader epoch it is the position from before the rewind. Without one, the group may have read as far again.
+		if o.LeaderEpoch < 0 && s.isRewound(r, o) {
+			return false
+		}
 	}
 	for _, r := range records {
 		g.offsets[r.Topic][r.Partition].repeatedMs = r.Offset.CommitMs

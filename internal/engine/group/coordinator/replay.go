@@ -124,6 +124,7 @@ func (g *group) clearMembers() {
 // heard while there was no coordinator.
 func (s *Shard) Loaded(now int64) {
 	s.begin(now)
+	s.loadedAt = s.now
 	for _, g := range s.sortedGroups() {
 		g.assumeRepeats()
 		for _, m := range g.ordered() {

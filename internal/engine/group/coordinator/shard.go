@@ -32,6 +32,8 @@ type Shard struct {
 
 	position int64 // orders offset records: the log offset while replaying, counted on from there
 
+	loadedAt int64 // when the replay ended
+
 	now     int64
 	skew    int64  // of the wall clock against now
 	members uint64 // how many there ever were, for their order

@@ -19,6 +19,7 @@ func (s *Shard) newShareGroup(id string) *group {
 		Catalog: s.config.Topics, Timers: &s.timers, Now: func() int64 { return s.now },
 		Settings: func() consumergroup.Settings { return s.config.ShareSettings(id) },
 		NewToken: func() int32 { return int32(crc32.ChecksumIEEE([]byte(s.config.NewID()))) },
+		Rewinds:  s.shareRewinds,
 		Append:   func(r sharegroup.Record) { s.appendApplied(ShareRecord{id, r}) },
 	})
 	return g
@@ -76,6 +77,9 @@ func (s *Shard) handleShare(r *ShareRequest) Answer {
 	case ShareDescribe:
 		a.State, a.Epoch, a.Members, a.Offsets = g.shareState(), g.share.Epoch(), g.share.Members(), g.share.Offsets()
 	case ShareLoad:
+		if !s.shareRewinds(op.Partition).IsCompleteFor(op.LeaderEpoch) {
+			return r.Refuse(ErrLoading)
+		}
 		a.Loaded, a.Token, a.Err = g.share.Load(op.Partition, op.LeaderEpoch)
 	case ShareStore:
 		a.Err = g.share.Store(op.Partition, op.Token, op.Change)

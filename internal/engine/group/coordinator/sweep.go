@@ -99,14 +99,15 @@ func (s *Shard) sweepGroup(g *group) (more bool) {
 // expired returns the rule by which offsets of a group expire now (KIP-211). In a group without members they expire from
 // the time that it lost the last one or the offset was committed; in a group of consumers, if nobody reads the topic; in
 // other groups with members, never. An offset with an expiry time set by its client expires then, where it could expire
-// at all.
+// at all. Nobody could commit while there was no coordinator, and nothing says for how long, so no time counts from before the load.
 func (g *group) expired() func(topic string, o *stored) bool {
 	now, retention := g.shard.wall(), g.shard.config.RetentionMs
+	loadedFor := g.shard.now - g.shard.loadedAt
 	over := func(o *stored, since int64) bool {
 		if o.ExpireMs >= 0 {
-			return now >= o.ExpireMs
+			return now >= o.ExpireMs && loadedFor >= o.ExpireMs-o.CommitMs
 		}
-		return now-since >= retention
+		return min(now-since, loadedFor) >= retention
 	}
 	switch {
 	case g.shard.config.MayExpire != nil && !g.shard.config.MayExpire():

@@ -11,6 +11,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/engine/group/assignor"
 	"github.com/tidemark-io/tidemark/internal/engine/group/consumergroup"
 	"github.com/tidemark-io/tidemark/internal/engine/group/sharestate"
+	"github.com/tidemark-io/tidemark/internal/engine/partition/rewind"
 )
 
 // Host is what a group needs of its shard.
@@ -21,6 +22,8 @@ type Host struct {
 	Settings func() consumergroup.Settings
 	NewToken func() int32 // at random
 	Append   func(Record) // the group reflects the record already
+	// Rewinds returns the history of a partition. If it is nil, no partition has lost records.
+	Rewinds func(assignor.Partition) rewind.History
 }
 
 // Kind says what a record holds.
@@ -54,6 +57,9 @@ type Group struct {
 
 // New returns a group without records.
 func New(h Host) *Group {
+	if h.Rewinds == nil {
+		h.Rewinds = func(assignor.Partition) rewind.History { return rewind.History{} }
+	}
 	return &Group{host: h, members: map[string]*member{}, partitions: map[assignor.Partition]*progress{}, topics: map[[16]byte]int{}}
 }
 

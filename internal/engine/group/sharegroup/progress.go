@@ -62,7 +62,8 @@ func (g *Group) lookUp(id [16]byte) assignor.Topic {
 
 // setPosition also fences the leader that has loaded the partition.
 func (g *Group) setPosition(id assignor.Partition, next int64) {
-	g.write(Record{Kind: PositionKind, Partition: id, Value: Position{Next: next, Token: g.host.NewToken()}})
+	position := Position{Next: next, LeaderEpoch: g.host.Rewinds(id).Epoch(), Token: g.host.NewToken()} // no earlier rewind applies to it
+	g.write(Record{Kind: PositionKind, Partition: id, Value: position})
 }
 
 // Load hands the state of a partition to its leader, and fences everyone who loaded it before. The error is sharestate.ErrFenced.
@@ -73,7 +74,9 @@ func (g *Group) Load(id assignor.Partition, leaderEpoch int32) (state sharestate
 		if leaderEpoch < p.LeaderEpoch {
 			return state, 0, sharestate.ErrFenced
 		}
-		position.Next = p.Next
+		state = g.state(id, p)
+		g.writePages(id, p.pages, state.Pages)
+		position.Next = state.Next
 	}
 	g.write(Record{Kind: PositionKind, Partition: id, Value: position})
 	return sharestate.State{Next: position.Next, Pages: maps.Clone(g.partitions[id].pages)}, position.Token, nil
@@ -88,19 +91,33 @@ func (g *Group) Store(id assignor.Partition, token int32, change sharestate.Stat
 	case !change.Valid():
 		return sharestate.ErrInvalid
 	}
-	for _, page := range slices.Sorted(maps.Keys(change.Pages)) {
-		r, ranges := Record{Kind: PageKind, Partition: id, Page: page}, change.Pages[page]
-		if len(ranges) > 0 {
-			r.Value = ranges
-		}
-		if !slices.Equal(ranges, p.pages[page]) {
-			g.write(r)
-		}
-	}
+	g.writePages(id, change.Pages, change.Pages)
 	if change.Next != p.Next {
 		g.write(Record{Kind: PositionKind, Partition: id, Value: Position{change.Next, p.LeaderEpoch, token}})
 	}
 	return nil
+}
+
+// state returns the progress in a partition without the offsets that it has lost since the last load. The caller owns the map.
+func (g *Group) state(id assignor.Partition, p *progress) sharestate.State {
+	end := p.Next
+	if rewound, found := g.host.Rewinds(id).EndAfter(p.LeaderEpoch); found {
+		end = min(end, rewound)
+	}
+	return sharestate.State{Next: p.Next, Pages: p.pages}.Below(end)
+}
+
+// writePages gives the pages that are among the keys of which the ranges that they have in pages.
+func (g *Group) writePages(id assignor.Partition, which, pages map[int64][]sharestate.Range) {
+	for _, page := range slices.Sorted(maps.Keys(which)) {
+		r, ranges := Record{Kind: PageKind, Partition: id, Page: page}, pages[page]
+		if len(ranges) > 0 {
+			r.Value = ranges
+		}
+		if !slices.Equal(ranges, g.partitions[id].pages[page]) {
+			g.write(r)
+		}
+	}
 }
 
 // Reset makes every record from an offset on undelivered, and every earlier one finished.
@@ -176,8 +193,9 @@ func (g *Group) Offsets() (all []Offset) {
 			p = &progress{} // added, and not read yet
 		}
 		if name, exists := g.host.Catalog.NameOf(id.Topic); exists && p.Next >= 0 {
-			start, unfinished := sharestate.State{Next: p.Next, Pages: p.pages}.Progress()
-			all = append(all, Offset{name, id, start, p.Next, unfinished, p.LeaderEpoch})
+			state := g.state(id, p)
+			start, unfinished := state.Progress()
+			all = append(all, Offset{name, id, start, state.Next, unfinished, p.LeaderEpoch})
 		}
 	}
 	return all

@@ -39,6 +39,20 @@ func (s State) Valid() bool {
 	return s.Next >= 0
 }
 
+// Below returns a copy in which the offsets from end on were never looked at.
+func (s State) Below(end int64) State {
+	below := State{Next: min(s.Next, end), Pages: make(map[int64][]Range, len(s.Pages))}
+	for page, ranges := range s.Pages {
+		for _, r := range ranges {
+			r.Last = min(r.Last, below.Next-1)
+			if r.Len() > 0 {
+				below.Pages[page] = append(below.Pages[page], r)
+			}
+		}
+	}
+	return below
+}
+
 // Progress returns the first unfinished offset, and how many below Next are unfinished.
 func (s State) Progress() (start, unfinished int64) {
 	start = s.Next

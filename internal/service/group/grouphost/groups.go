@@ -9,7 +9,9 @@ import (
 	"github.com/tidemark-io/tidemark/internal/engine/group/coordinator"
 	"github.com/tidemark-io/tidemark/internal/engine/group/records"
 	"github.com/tidemark-io/tidemark/internal/engine/group/runner"
+	"github.com/tidemark-io/tidemark/internal/engine/partition/rewind"
 	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/meta/rewindstate"
 	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/service/group/statetopic"
 )
@@ -94,6 +96,7 @@ func Open(o Options) *Host {
 	options := h.topic.RunnerOptions()
 	options.Groups = coordinator.Config{
 		TopicExists:      h.topicExists,
+		Rewinds:          h.rewinds,
 		Topics:           &catalog{topics: o.Topics, meta: o.Meta},
 		ConsumerSettings: h.consumerSettings,
 		ShareSettings:    h.shareMembership,
@@ -142,6 +145,15 @@ func (h *Host) Topic() *statetopic.Topic { return h.topic }
 func (h *Host) topicExists(name string, id [16]byte) bool {
 	t, ok := h.config.Topics().ByName(name)
 	return ok && (id == [16]byte{} || id == t.ID)
+}
+
+func (h *Host) rewinds(topic string, partition int32) rewind.History {
+	view := h.config.Meta.View()
+	t, exists := view.Topic(topic)
+	if !exists {
+		return rewind.History{}
+	}
+	return rewindstate.Of(view, t, partition)
 }
 
 // Find creates the offsets topic if there is none, and returns the leader of the group's partition.

@@ -223,7 +223,7 @@ func (l recoveringLog) Replay(ctx context.Context, visit func(runner.Entry) erro
 	return l.Log.Replay(ctx, visit)
 }
 
-// restore appends the saved records whose keys the log lacks. So a log that has survived wins, and a restore can be repeated.
+// restore appends the saved positions that the log lacks. So a log that has survived wins, and a restore can be repeated.
 func (l recoveringLog) restore(ctx context.Context, value []byte) error {
 	var saved savedOffsets
 	if err := json.Unmarshal(value, &saved); err != nil {
@@ -232,19 +232,12 @@ func (l recoveringLog) restore(ctx context.Context, value []byte) error {
 	if saved.Version != backupVersion {
 		return fmt.Errorf("they have version %d, and this build reads version %d", saved.Version, backupVersion)
 	}
-	present := map[string]bool{}
-	err := l.Log.Replay(ctx, func(e runner.Entry) error {
-		present[string(e.Key)] = true
-		return nil
-	})
+	missing, err := saved.missingFrom(func(visit func(runner.Entry) error) error { return l.Log.Replay(ctx, visit) })
 	if err != nil {
 		return err
 	}
-	var missing []runner.KeyValue
-	for _, r := range saved.Records {
-		if !present[string(r.Key)] && l.OnDisk() { // a log that has moved to the object store lost nothing
-			missing = append(missing, runner.KeyValue{Key: r.Key, Value: r.Value})
-		}
+	if !l.OnDisk() { // a log that has moved to the object store lost nothing
+		missing = nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
@@ -256,6 +249,41 @@ func (l recoveringLog) restore(ctx context.Context, value []byte) error {
 	}
 	_, err = l.meta.Propose(ctx, storecatalog.Forget(l.meta.View(), l.name)...)
 	return err
+}
+
+// missingFrom returns the saved records to append to a log. Each position comes whole from one of the two: that of a share group has
+// several records, and a mixture of two times would count records as finished that were never delivered. A log whose records of a
+// position are all among the saved ones is the result of a restore that was interrupted, or loses nothing by getting the rest.
+func (s savedOffsets) missingFrom(replay func(visit func(runner.Entry) error) error) (missing []runner.KeyValue, _ error) {
+	values := map[string][]byte{}
+	for _, r := range s.Records {
+		values[string(r.Key)] = r.Value
+	}
+	present, survived := map[string]bool{}, map[string]bool{}
+	err := replay(func(e runner.Entry) error {
+		present[string(e.Key)] = true
+		if saved, isSaved := values[string(e.Key)]; !isSaved || !bytes.Equal(saved, e.Value) {
+			survived[positionOf(e.Key)] = true
+		}
+		return nil
+	})
+	for _, r := range s.Records {
+		if !present[string(r.Key)] && !survived[positionOf(r.Key)] {
+			missing = append(missing, runner.KeyValue{Key: r.Key, Value: r.Value})
+		}
+	}
+	return missing, err
+}
+
+// positionOf returns a text that the keys of all records of one position share.
+func positionOf(key []byte) string {
+	decoded, _ := records.Decode(key, nil) // the shard reports what cannot be read
+	if r, isShare := decoded.(coordinator.ShareRecord); isShare && r.Kind == sharegroup.PageKind {
+		key, _, _ = records.Encode(coordinator.ShareRecord{ // it was decoded from the same fields
+			Group: r.Group, Record: sharegroup.Record{Kind: sharegroup.PositionKind, Partition: r.Partition},
+		})
+	}
+	return string(key)
 }
 
 func (l recoveringLog) appendDurably(ctx context.Context, batch []runner.KeyValue) error {

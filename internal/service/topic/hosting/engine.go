@@ -15,6 +15,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/engine/partition"
 	"github.com/tidemark-io/tidemark/internal/format/topicconfig"
 	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/meta/rewindstate"
 	"github.com/tidemark-io/tidemark/internal/service/datadir"
 	"github.com/tidemark-io/tidemark/internal/service/observe"
 	"github.com/tidemark-io/tidemark/kafkalog"
@@ -40,8 +41,8 @@ func (s *Set) Open(ctx context.Context) error {
 	var err error
 	if view.Clustered() {
 		err = s.openReplicas(ctx, settled)
-	} else if err = s.raiseLeaderEpochs(ctx); err == nil {
-		err = s.openLogs(ctx, s.planLogs(s.meta.View()))
+	} else {
+		err = s.openAlone(ctx)
 	}
 	if err != nil {
 		return err
@@ -49,6 +50,26 @@ func (s *Set) Open(ctx context.Context) error {
 	s.opened = true
 	s.resumeDeletions(view)
 	return nil
+}
+
+// openAlone opens the logs of a node outside a cluster. It returns once the metadata has the rewinds of those that have lost records.
+func (s *Set) openAlone(ctx context.Context) error {
+	if err := s.raiseLeaderEpochs(ctx); err != nil {
+		return err
+	}
+	plans := s.planLogs(s.meta.View())
+	s.unverified.Store(true) // the checkpoints are the evidence of a loss
+	if err := s.openLogs(ctx, plans); err != nil {
+		return err
+	}
+	if err := s.markShortLogs(ctx, plans); err != nil {
+		return err
+	}
+	s.unverified.Store(false)
+	for mark := range rewindstate.Marks(s.meta.View()) {
+		s.Apply(mark.Topic) // which begins the marked epoch; nothing else uses the set yet
+	}
+	return s.recordRewinds(ctx)
 }
 
 // openEngine creates what all logs share. It opens nothing on disk.

@@ -2,16 +2,18 @@ package hosting
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/format/topicconfig"
 	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/meta/rewindstate"
 	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/service/datadir"
 )
 
 // Reconcile makes the set agree with the metadata log. It is a reconcile.Func, and never waits for the object store.
-func (s *Set) Reconcile(_ context.Context, view *meta.State) (err error) {
+func (s *Set) Reconcile(ctx context.Context, view *meta.State) (err error) {
 	if s.catalog.Outdated(view) {
 		unlock := s.LockAll()
 		err = s.applyDefaults()
@@ -35,7 +37,7 @@ func (s *Set) Reconcile(_ context.Context, view *meta.State) (err error) {
 			apply(id, t.Name)
 		}
 	}
-	return err
+	return errors.Join(err, s.recordRewinds(ctx))
 }
 
 // changedTopics returns the topics whose logs may not agree with the metadata, since either has changed after the last call.
@@ -138,7 +140,8 @@ func (s *Set) drop(id meta.TopicID) {
 		s.env.Log.Error("directories of a deleted topic could not be moved aside", "topic", h.name, "error", err)
 		return
 	}
-	s.removeLater(dirs, []string{datadir.DeletingKey(id)}, time.Duration(h.applied.Config.FileDeleteDelayMs)*time.Millisecond)
+	keys := append(rewindstate.Keys(s.meta.View(), id), datadir.DeletingKey(id))
+	s.removeLater(dirs, keys, time.Duration(h.applied.Config.FileDeleteDelayMs)*time.Millisecond)
 }
 
 // onObjectStore reports whether a topic's records are in tablets. The set holds no logs or directories for it.

@@ -121,6 +121,9 @@ func (s *Set) openReplicas(ctx context.Context, view *meta.State) error {
 	if s.config.Outdated {
 		s.markOutdated(present)
 	}
+	if err := s.markShortLogs(ctx, present); err != nil {
+		return err
+	}
 	err := reconcile.Settle(ctx, s.meta, func(view *meta.State) []meta.Command {
 		var changes placement.Changes
 		for _, p := range all {
@@ -152,6 +155,11 @@ func (s *Set) markOutdated(plans []logPlan) {
 	}
 }
 
+// isUnsynced reports whether the last process has left records in the page cache, which a power cut would have lost.
+func (p logPlan) isUnsynced() bool {
+	return !p.clean && (p.cached || p.config.Flush == topicconfig.FlushOS)
+}
+
 // lossOf compares a log that was just opened with what the last process recorded of it.
 func (s *Set) lossOf(p logPlan) placement.Loss {
 	var end int64
@@ -159,7 +167,7 @@ func (s *Set) lossOf(p logPlan) placement.Loss {
 	if err == nil {
 		end = l.Offsets().LogEnd
 	}
-	unsynced := !p.clean && (p.cached || p.config.Flush == topicconfig.FlushOS)
+	unsynced := p.isUnsynced()
 	switch {
 	case err != nil && err != errNoReplica:
 		return placement.PossibleLoss

@@ -98,6 +98,20 @@ func Wipe(node int32) Action {
 	return changeMachines("wipes and restarts", []int32{node}, func(m *machine) { m.wipe(nil) })
 }
 
+// LoseOnlyReplica is [Wipe] for the only replica of a topic, whose records are given up. The group's offset must then end up at 0,
+// so the scene must not commit again.
+func LoseOnlyReplica(node int32, topic string) Action {
+	return changeMachines("loses the only replica on", []int32{node}, func(m *machine) {
+		c := m.cluster
+		m.crash(orders.PowerCut)
+		c.update(func() {
+			clear(c.history(topic).fixed)
+			c.groupOffset, c.rewoundTopic = 0, topic
+		})
+		m.wipe(nil)
+	})
+}
+
 // WipeAndFailOnce is [Wipe], but the node's first start fails after it has reported the loss and before it registers.
 func WipeAndFailOnce(node int32) Action {
 	return changeMachines("wipes and twice restarts", []int32{node}, func(m *machine) {
@@ -145,6 +159,9 @@ func createTopics() Action {
 			}
 			if topic.CommitsAlone {
 				t.Configs = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: "min.insync.replicas", Value: new("1")})
+			}
+			if topic.ElectsUnclean {
+				t.Configs = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: "unclean.leader.election.enable", Value: new("true")})
 			}
 			request.Topics = append(request.Topics, t)
 		}

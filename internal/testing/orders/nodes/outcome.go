@@ -4,6 +4,8 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/tidemark-io/tidemark/batch"
 	"github.com/tidemark-io/tidemark/internal/meta/movestate"
 )
@@ -30,6 +32,26 @@ func (c *cluster) checkOutcome() {
 			continue
 		}
 		c.checkEachLeader(h, a)
+	}
+	if topic := locked(c, func() string { return c.rewoundTopic }); topic != "" {
+		c.checkGroupRewound(topic)
+	}
+}
+
+// checkGroupRewound asks as a consumer does, once the topic has new records at the lost offsets.
+func (c *cluster) checkGroupRewound(topic string) {
+	request := &kmsg.OffsetFetchRequest{Version: 5, Group: group, Topics: []kmsg.OffsetFetchRequestTopic{{Topic: topic, Partitions: []int32{0}}}}
+	offset := int64(-1)
+	c.retry(recoveryTime, func() bool {
+		response, err := request.RequestWith(c.life, c.at(c.leader(Offsets)))
+		if err != nil || response.ErrorCode != 0 {
+			return false
+		}
+		offset = response.Topics[0].Partitions[0].Offset
+		return true
+	})
+	if offset != 0 {
+		c.failf("the group goes on at offset %d of %s, whose new records begin at 0", offset, topic)
 	}
 }
 

@@ -49,6 +49,8 @@ type Topic struct {
 	Kind     TopicKind
 	// CommitsAlone sets min.insync.replicas to 1 instead of 2.
 	CommitsAlone bool
+	// ElectsUnclean lets a replica lead that has lost records.
+	ElectsUnclean bool
 }
 
 // TopicKind is how a topic keeps its records.
@@ -115,6 +117,7 @@ type cluster struct {
 	groupOffset  int64           // the highest whose commit was acknowledged
 	accepted     map[int64]bool  // the offsets whose acceptance by the share group was confirmed
 	shareEpochs  map[int32]int32 // of the next request of the session at each node
+	rewoundTopic string          // has lost the records below groupOffset
 	failures     map[string]bool
 }
 
