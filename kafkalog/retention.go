@@ -19,9 +19,19 @@ func (l *Log) Tick(now time.Time, highWatermark int64) error {
 }
 
 // Hold keeps retention by age and compaction from records that a reader still needs: those from the offset From on, as far as they are among the
-// log's newest Bytes. It does not limit retention by size. The zero value keeps nothing.
+// log's newest Bytes. The zero value keeps nothing.
 type Hold struct {
 	From, Bytes int64
+	// IgnoresSize stops retention by size altogether.
+	IgnoresSize bool
+}
+
+// SizeLimit returns the limit of size that applies under the hold, where -1 is none.
+func (h Hold) SizeLimit(configured int64) int64 {
+	if h.IgnoresSize {
+		return -1
+	}
+	return configured
 }
 
 // Keeps reports whether the hold covers a segment that ends before an offset, and that some bytes of the log follow.
@@ -86,7 +96,7 @@ func (l *Log) tick(now time.Time, highWatermark int64, hold Hold) error {
 	if !c.Policy.Has(PolicyDelete) || c.RemoteStorage {
 		return failed
 	}
-	failed = errors.Join(failed, l.retain(highWatermark, "size", l.overSize(c.RetentionBytes)))
+	failed = errors.Join(failed, l.retain(highWatermark, "size", l.overSize(hold.SizeLimit(c.RetentionBytes))))
 	return errors.Join(failed, l.retain(highWatermark, "time", l.unlessHeld(hold, l.overAge(c.RetentionMs, now.UnixMilli()))))
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/job/holds"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/service/observe"
+	"github.com/tidemark-io/tidemark/internal/service/topic/topicview"
 	"github.com/tidemark-io/tidemark/kafkalog"
 )
 
@@ -34,6 +35,7 @@ func (n *storageStage) startClock(ctx context.Context) error {
 		return nil
 	})
 	n.status.warn(n.clockWarnings)
+	n.status.warn(n.catalog.SuspensionWarnings)
 	observe.Clock(n.env.Reg, func() observe.ClockState {
 		s := n.clock.State()
 		return observe.ClockState{MayExpire: s.MayExpire, Lead: s.Lead, StoreLead: s.StoreLead, MetaLead: n.meta.ClockLead()}
@@ -63,12 +65,13 @@ func (n *metaStage) clockWarnings() (warnings []string) {
 // retentionHolds keeps retention by age and compaction from the records that jobs have yet to read, and from all records while the clock
 // is in doubt. It covers topics on disk, their tiers, object topics and the logs of tables.
 type retentionHolds struct {
-	jobs  *holds.Holds
-	clock *clock.Clock
+	jobs    *holds.Holds
+	clock   *clock.Clock
+	catalog *topicview.Catalog
 }
 
 func (n *metaStage) holds() retentionHolds {
-	return retentionHolds{jobs: holds.New(n.meta, n.config.IngestHoldBytes), clock: n.clock}
+	return retentionHolds{jobs: holds.New(n.meta, n.config.IngestHoldBytes), clock: n.clock, catalog: n.catalog}
 }
 
 func (h retentionHolds) OfPartition(topic [16]byte, index int32) kafkalog.Hold {
@@ -83,5 +86,5 @@ func (h retentionHolds) orAll(hold kafkalog.Hold) kafkalog.Hold {
 	if h.clock.MayExpire() {
 		return hold
 	}
-	return kafkalog.Hold{Bytes: math.MaxInt64}
+	return kafkalog.Hold{Bytes: math.MaxInt64, IgnoresSize: h.catalog.IsDeletionSuspended()}
 }

@@ -102,6 +102,7 @@ func newBaseStage(c Config, agreed *clock.Clock) *baseStage {
 	}
 	n.began, n.status.overview = c.Now(), n.overview
 	n.groupDetail.Set(observe.GroupDetail(c.GroupMetrics))
+	n.clock.SuspendExpiry(n.catalog.IsDeletionSuspended)
 	n.config.Now = n.clock.Now
 	n.env.Clock, n.env.Now, n.env.Fail = n.clock, n.clock.Now, n.fail
 	n.env.Metrics.PartitionsLimit.Set(float64(max(c.MaxPartitions, 0)))

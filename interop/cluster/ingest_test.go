@@ -286,7 +286,7 @@ func TestIngestionStoresEachCommittedRecordOnceThroughKillsAndAStaleOwner(t *tes
 	t.Logf("%d events, %d aborted", len(events), len(l.aborted))
 }
 
-func TestIngestionGoesOnAfterRecoveryFromTheStoreAndNoticesALostTopic(t *testing.T) {
+func TestIngestionGoesOnAfterRecoveryFromTheStoreAlsoWithALostTopic(t *testing.T) {
 	f := prepare(t, Options{Store: true}).startAll()
 	f.cli("", "topic", "create", "kept", "--partitions=1", "--config", "tidemark.storage=object")
 	f.cli("", "topic", "create", "lost", "--partitions=1")
@@ -294,10 +294,13 @@ func TestIngestionGoesOnAfterRecoveryFromTheStoreAndNoticesALostTopic(t *testing
 		f.cli(`{"N":1}`+"\n", "produce", name)
 		f.tables(f.Nodes, "ingest", "create", name, "--wait")
 	}
+	f.tables(f.Nodes, "ingest", "pause", "lost") // which saves its progress
+	f.tables(f.Nodes, "ingest", "resume", "lost")
 	for _, name := range []string{"kept", "lost"} { // the rows are stored, and most likely not the progress
 		f.cli(`{"N":2}`+"\n", "produce", name)
 		f.eventually("the row is stored", func() bool { return len(readRows[event](f, name)) == 2 })
 	}
+	f.cli("", "topic", "create", "later", "--config", "tidemark.storage=object") // which saves the catalog
 	f.loseAllButTheStore()
 	f.followManual(1, f.Nodes[0].DataDir())
 	f.must(f.Start(f.ctx, f.Nodes...))
@@ -307,8 +310,6 @@ func TestIngestionGoesOnAfterRecoveryFromTheStoreAndNoticesALostTopic(t *testing
 	require.Equal(t, []event{{N: 1}, {N: 2}, {N: 3}}, readRows[event](f, "kept"))
 
 	f.cli(`{"N":3}`+"\n"+`{"N":4}`+"\n"+`{"N":5}`+"\n", "produce", "lost")
-	f.eventually("the loss is reported", func() bool { return strings.Contains(f.ingestion(f.Nodes, "lost").Reason, "has lost records") })
-	f.tables(f.Nodes, "ingest", "resume", "lost", "--from=start")
-	f.awaitIngested("lost")
+	f.eventually("the new rows are stored", func() bool { return len(readRows[event](f, "lost")) >= 5 })
 	require.Equal(t, []event{{N: 1}, {N: 2}, {N: 3}, {N: 4}, {N: 5}}, readRows[event](f, "lost"))
 }

@@ -114,6 +114,28 @@ func TestARecoveryWithoutACatalogReadsTheWALStore(t *testing.T) {
 	require.Contains(t, c.run("", "check", "--deep"), "damage 0")
 }
 
+func TestGroupsGetTheRecordsThatFollowALostWALStore(t *testing.T) {
+	c, wal := newTwoStores(t), t.TempDir()
+	kafka := func(input string, args ...string) []string {
+		return strings.Fields(c.run(input, append(args, "--server", c.node.Addr())...))
+	}
+	consume := func() []string { return kafka("", "consume", "orders", "--group", "billing", "--until-end") }
+	c.useWALStore(wal)
+	require.NoError(t, c.node.Start(limited(t)))
+	kafka("", "topic", "create", "orders", "--partitions=1", "--config", "tidemark.storage=object")
+	kafka("1\n2\n", "produce", "orders")
+	require.Equal(t, []string{"1", "2"}, consume())
+	require.NoError(t, c.node.Kill())
+	require.NoError(t, os.RemoveAll(wal))
+	require.Contains(t, c.run("", "wal", "detach", "--lost", "--execute"), "may be lost")
+
+	c.useWALStore("")
+	require.NoError(t, c.node.Start(limited(t)))
+	kafka("3\n4\n5\n", "produce", "orders")
+	require.Equal(t, []string{"3", "4", "5"}, consume())
+	require.Empty(t, consume())
+}
+
 func TestOneCommandRecoversANodeThatLostItsDiskWithTheWALOnIt(t *testing.T) {
 	c, wal := newTwoStores(t), t.TempDir()
 	c.useWALStore(wal)

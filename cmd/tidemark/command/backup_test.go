@@ -43,7 +43,7 @@ func TestABackupPassesThroughStandardOutputAndInput(t *testing.T) {
 	cut := tidemark(t, got.Out[:len(got.Out)-1], "restore", "-", "--data-dir", fresh, "--execute")
 	require.Equal(t, ExitFailed, cut.Code)
 	require.Contains(t, cut.Err, "standard input: ")
-	done(t, got.Out, "restore", "-", "--data-dir", fresh, "--execute")
+	done(t, got.Out, "restore", "-", "--data-dir", fresh, "--skip-producer-ids", "0", "--execute")
 	topics := func(dir string) string {
 		_, list, _ := strings.Cut(done(t, "", "meta", "dump", "topics", "--data-dir", dir), "\n\n") // after the path and the index
 		return list

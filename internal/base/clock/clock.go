@@ -25,7 +25,8 @@ type Clock struct {
 	others  hooks.List[func() []Source]
 	verdict atomic.Pointer[verdict]
 	// comparing holds a token during a comparison. Only its holder replaces the verdict.
-	comparing chan struct{}
+	comparing   chan struct{}
+	isSuspended func() bool // may be nil
 }
 
 // verdict is the outcome of the comparisons so far. It is immutable.
@@ -116,11 +117,17 @@ func (c *Clock) IsKnown() bool { return c.verdict.Load().isKnown }
 
 // MayExpire reports whether the process may remove data because of its age: the time is known, and the machine has it too. The
 // second condition is needed because the other clocks may be the wrong ones, as when there is only the store's.
-func (c *Clock) MayExpire() bool { return c.State().MayExpire }
+// It is also false during a suspension.
+func (c *Clock) MayExpire() bool {
+	return c.State().MayExpire && (c.isSuspended == nil || !c.isSuspended())
+}
+
+// SuspendExpiry makes [Clock.MayExpire] false while isSuspended is true, which must not block. Call it before the clock is shared.
+func (c *Clock) SuspendExpiry(isSuspended func() bool) { c.isSuspended = isSuspended }
 
 // State describes a clock at one moment.
 type State struct {
-	// MayExpire is [Clock.MayExpire].
+	// MayExpire is [Clock.MayExpire], apart from a suspension.
 	MayExpire bool
 	// Lead and StoreLead are how far the machine and the store are ahead of the agreed time. Each is 0 within [Tolerance].
 	Lead, StoreLead time.Duration

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -90,6 +91,9 @@ func examine(ctx context.Context, server Server) []Finding {
 	all = append(all, examineData(s.DataDir)...)
 	all = append(all, examineJournal(ctx, s.DataDir)...)
 	all = append(all, examineDescriptors(server.Descriptors), examineMemory(s.MemoryLimit))
+	if !slices.Contains(all, journalInUse) {
+		all = append(all, examineSuspension(ctx, s.DataDir)...)
+	}
 	all = append(all, examineClock(s.DataDir, time.Now())...)
 	all = append(all, examineCertificates(ctx, server, time.Now())...)
 	all = append(all, examineEtcdCertificate(s, time.Now())...)

@@ -10,6 +10,8 @@ import (
 	"github.com/tidemark-io/tidemark/vfs"
 )
 
+var journalInUse = Okay("journal", "in use by a server")
+
 // examineJournal checks the journals of a data directory that no server is using. A running server watches its own
 // journal.
 func examineJournal(ctx context.Context, dataDir string) []Finding {
@@ -21,7 +23,7 @@ func examineJournal(ctx context.Context, dataDir string) []Finding {
 	data, err := offline.TakeStopped(ctx, dataDir, false, func(file, reason string) { left = append(left, file+": "+reason) })
 	switch {
 	case errors.Is(err, vfs.ErrLocked):
-		return []Finding{Okay(check, "in use by a server")}
+		return []Finding{journalInUse}
 	case err != nil:
 		return []Finding{fail(check, "%v", err)}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli/render"
 	"github.com/tidemark-io/tidemark/internal/cli/serverconf"
 	"github.com/tidemark-io/tidemark/internal/node/offline"
+	"github.com/tidemark-io/tidemark/internal/service/topic/topicview"
 )
 
 // NewRecover returns the command `tidemark recover`.
@@ -36,8 +37,12 @@ are set again. Streams are rebuilt from the objects in the store, without the na
 An object that is damaged, ambiguous or of an unknown version stops the recovery. --leave-out-damaged continues without it and
 lists what it left out. A damaged write-ahead log is kept under tidemark-salvaged/ until 'tidemark wal drop-salvaged'.
 
+After you have put back a copy of a single node's data directory, run it with --from-copy. Consumers that kept running then
+notice that the logs went back, and nothing is deleted until you have confirmed the copy's settings.
+
 Without --execute nothing changes: the command shows what would be rebuilt.`,
 		Example: `  tidemark recover --data-dir /var/lib/tidemark
+  tidemark recover --data-dir /var/lib/tidemark --from-copy --execute
   tidemark recover --store s3://bucket --data-dir /var/lib/tidemark --execute
   tidemark recover --store s3://bucket --data-dir /var/lib/tidemark --meta-url etcd://10.0.0.1:2379/prod --execute`,
 		Args: cli.NoArguments,
@@ -45,6 +50,7 @@ Without --execute nothing changes: the command shows what would be rebuilt.`,
 	var o offline.RecoverOptions
 	c.Flags().BoolVar(&o.Execute, "execute", false, cli.ExecuteHelp)
 	c.Flags().BoolVar(&o.LeaveOut, "leave-out-damaged", false, "rebuild streams without the objects and logs that are damaged or ambiguous")
+	c.Flags().BoolVar(&o.FromCopy, "from-copy", false, "the data directory is a copy that was put back; its metadata is intact, but old")
 	output := cli.AddOutputFlag(c)
 	c.Flags().StringVar(&o.ClusterID, "cluster-id", "", "the cluster to recover, if several share the store")
 	cli.NameValue(c.Flags(), "cluster-id", "ID")
@@ -205,7 +211,10 @@ func (r RecoverReport) print(w io.Writer) error {
 		text += "  no table or object topic comes back without a catalog: if there is a backup, use 'tidemark restore' instead\n"
 	}
 	if r.Replaced != "" {
-		text += fmt.Sprintf("  the existing metadata is older than the store; its backup is %s\n", r.Replaced)
+		text += fmt.Sprintf("  the existing metadata is outdated; its backup is %s\n", r.Replaced)
+	}
+	if r.DeletionSuspended {
+		text += "  " + topicview.SuspensionNotice + "\n"
 	}
 	if !r.Executed {
 		text += cli.NothingChanged + "\n"

@@ -15,6 +15,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli/serverconf"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/node/offline"
+	"github.com/tidemark-io/tidemark/internal/service/topic/topicview"
 )
 
 // skippedProducerIDs is how many producer ids a restore skips by default: more than servers assign between two backups.
@@ -33,8 +34,8 @@ directory and would start empty, and which directories the backup does not know 
 
 A backup that is older than the object store catches up from it, as 'tidemark recover' would; stop every node first. Without
 --store, that is the store in the data directory, or the one that the backup names. In a cluster that uses no store, changes
-made after the backup are lost. Producer ids that servers may have handed out since are skipped, and so are leader epochs that
-the logs in the data directory show to have begun since.`,
+made after the backup are lost, and nothing is deleted until you have confirmed its settings. Producer ids that servers may
+have handed out since are skipped, and so are leader epochs that the logs in the data directory show to have begun since.`,
 		Example: `  tidemark restore /backup/tidemark.meta --data-dir /var/lib/tidemark
   tidemark restore /backup/tidemark.meta --data-dir /var/lib/tidemark --execute
   tidemark restore /backup/tidemark.meta --data-dir /var/lib/tidemark --meta-url etcd://10.0.0.1:2379/prod --execute`,
@@ -43,7 +44,7 @@ the logs in the data directory show to have begun since.`,
 	var o offline.RestoreOptions
 	c.Flags().BoolVar(&o.Execute, "execute", false, cli.ExecuteHelp)
 	c.Flags().Uint64Var(&o.SkipProducerIDs, "skip-producer-ids", skippedProducerIDs,
-		"how many producer ids to skip; 0 restores exactly what was backed up, leader epochs included")
+		"how many producer ids to skip; 0 restores exactly what was backed up, with its leader epochs and without suspending deletion")
 	cli.NameValue(c.Flags(), "skip-producer-ids", "N")
 	output := cli.AddOutputFlag(c)
 	c.Flags().BoolVar(&o.LeaveOut, "leave-out-damaged", false, "catch up without the objects of the store that are damaged")
@@ -120,13 +121,16 @@ func (r RestoreReport) print(w io.Writer) error {
 	if r.Executed {
 		did = "restored"
 	}
-	text := fmt.Sprintf("%s %s: cluster %s, %s, %s, producer ids from %d\n", did, r.Target, r.ClusterID, render.Plural(r.Topics, "topic"),
-		render.Plural(r.Partitions, "partition"), r.NextProducerID)
+	text := fmt.Sprintf("%s %s: cluster %s, %s, %s\n", did, r.Target, r.ClusterID, render.Plural(r.Topics, "topic"),
+		render.Plural(r.Partitions, "partition"))
 	if r.Catalog != nil {
 		text += "  the backup is older than the object store, and catches up\n" + describeCatalog(r.Catalog)
 	} else {
 		text += "  users, passwords and ACLs are those of the backup: repeat any revocation made since\n"
-		text += "  so are schemas: import those registered since, or their ids are given to others\n"
+		text += "  so are schemas: records with those registered since cannot be decoded until you import them\n"
+	}
+	if r.DeletionSuspended {
+		text += "  " + topicview.SuspensionNotice + "\n"
 	}
 	if r.StoreUnchecked {
 		text += "  the cluster's object store was not found; name it with --store, since no node starts if it is newer than the backup\n"

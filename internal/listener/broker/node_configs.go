@@ -50,6 +50,8 @@ func nodeConfigOf(name string) (nodeConfig, bool) {
 		return nodeConfig{topicconfig.Int, "How many connections of one address may be open at a time.", checkNumber(name)}, true
 	case backend.ProducerIDExpiration:
 		return nodeConfig{topicconfig.Int, "How long a partition remembers a producer that writes nothing.", checkNumber(name)}, true
+	case backend.DeletionSuspended:
+		return nodeConfig{topicconfig.Boolean, "Whether retention, compaction and the expiry of offsets wait, as after a restore.", checkBoolean(name)}, true
 	}
 	if c, ok := clusterConfigOf(name); ok {
 		return c, true
@@ -67,6 +69,15 @@ func checkNumber(name string) func(string) error {
 			return &topicconfig.ValueError{Name: name, Value: value, Reason: "not a number of type INT"}
 		case n < 1:
 			return &topicconfig.ValueError{Name: name, Value: value, Reason: "value must be at least 1"}
+		}
+		return nil
+	}
+}
+
+func checkBoolean(name string) func(string) error {
+	return func(value string) error {
+		if word := strings.ToLower(strings.TrimSpace(value)); word != "true" && word != "false" {
+			return &topicconfig.ValueError{Name: name, Value: value, Reason: "neither true nor false"}
 		}
 		return nil
 	}

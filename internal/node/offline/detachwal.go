@@ -8,10 +8,14 @@ import (
 	"io/fs"
 	"log/slog"
 
+	"github.com/tidemark-io/tidemark/internal/format/topicconfig"
+	"github.com/tidemark-io/tidemark/internal/job/mirror/mirrorstate"
 	"github.com/tidemark-io/tidemark/internal/job/rebuild"
 	"github.com/tidemark-io/tidemark/internal/job/view"
 	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/meta/changelogmap"
 	"github.com/tidemark-io/tidemark/internal/meta/embedded"
+	"github.com/tidemark-io/tidemark/internal/meta/rewindstate"
 	"github.com/tidemark-io/tidemark/internal/service/table/serverstore"
 	"github.com/tidemark-io/tidemark/internal/service/table/streamhost"
 	"github.com/tidemark-io/tidemark/objstore"
@@ -234,9 +238,38 @@ func (s MetaSource) detachWAL(ctx context.Context, o DetachOptions, data, wal ob
 			if err := view.RestartAfterLoss(ctx, log); err != nil || !o.IsLost {
 				return err
 			}
+			if err := log.DoAll(ctx, rewindsAfterLoss(log.View())...); err != nil {
+				return err
+			}
 			return rebuild.RestartAfterLoss(ctx, log)
 		},
 	})
+}
+
+// rewindsAfterLoss returns the commands that record a rewind of each partition whose bucket was open in the WAL store that is being
+// given up. No node runs, so they need no marks.
+func rewindsAfterLoss(state *meta.State) (commands []meta.Command) {
+	lost, _ := streamhost.WALRecordOf(state) // the detachment has read it
+	for t := range state.Topics() {
+		if isOnDisk(t) || mirrorstate.CheckWritable(state, t.ID) != nil { // a mirror copies the same records again
+			continue
+		}
+		var shown changelogmap.Map
+		if table, isObjectTopic := state.ObjectTopicTable(t.ID); isObjectTopic {
+			shown.Table = table
+		} else if storage, _ := t.Config(topicconfig.StorageName); topicconfig.Storage(storage) == topicconfig.StorageChangelog {
+			shown = changelogmap.OfTopic(state, t.Name, t.ID)
+		}
+		for i := int32(0); shown.Table != nil && i < t.Partitions(); i++ {
+			p := shown.Partition(i)
+			bucket, exists := state.Bucket(p.Bucket)
+			if loss := streamhost.LossOf(state, p.Bucket); exists && loss.Change == lost.Change {
+				next := rewindstate.Mark{Topic: t.ID, Partition: i, Epoch: shown.Epoch + int32(bucket.LeaderEpoch) + 1}
+				commands = append(commands, next.Record(loss.AtMs, 0, p.Base+loss.End)...)
+			}
+		}
+	}
+	return commands
 }
 
 func (s MetaSource) openToWrite(ctx context.Context) (meta.Backend, error) {

@@ -12,14 +12,13 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/base/overlay"
 	"github.com/tidemark-io/tidemark/internal/engine/logdir"
-	"github.com/tidemark-io/tidemark/internal/format/topicconfig"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/embedded"
 	"github.com/tidemark-io/tidemark/internal/meta/etcd"
 	"github.com/tidemark-io/tidemark/internal/meta/metastore"
-	"github.com/tidemark-io/tidemark/internal/meta/placement/regression"
 	"github.com/tidemark-io/tidemark/internal/service/datadir"
 	"github.com/tidemark-io/tidemark/internal/service/table/streamhost"
+	"github.com/tidemark-io/tidemark/internal/service/topic/topicview"
 	"github.com/tidemark-io/tidemark/vfs"
 )
 
@@ -86,6 +85,8 @@ type RestorePlan struct {
 	Streams *RecoveredStreams `json:"streams,omitempty"`
 	// StoreUnchecked says that the cluster uses an object store which was not found. A node refuses to start if it is newer.
 	StoreUnchecked bool `json:"store_unchecked,omitempty"`
+	// DeletionSuspended says that nothing is deleted until the settings are confirmed.
+	DeletionSuspended bool `json:"deletion_suspended,omitempty"`
 }
 
 // RestoreOptions say how a backup is restored.
@@ -93,7 +94,8 @@ type RestoreOptions struct {
 	// Execute carries the restore out; without it nothing changes.
 	Execute bool
 	// SkipProducerIDs is how many producer ids to skip, because servers may have assigned them after the backup was
-	// taken. Leader epochs that began since, according to the logs, are then skipped too. 0 restores the state exactly.
+	// taken. Leader epochs that began since, according to the logs, are then skipped too, and deletion is suspended
+	// unless the backup catches up from the store. 0 restores the state exactly.
 	SkipProducerIDs uint64
 	// Store is the URL of the cluster's object store, from which an older backup catches up, whatever SkipProducerIDs says. If
 	// it is empty, the store in the data directory or the one that the backup names is used. No server may use the store.
@@ -140,9 +142,16 @@ func RestoreMeta(ctx context.Context, target MetaSource, b meta.Backup, o Restor
 	if err != nil {
 		return nil, err
 	}
+	if o.SkipProducerIDs > 0 && !r.hasCaughtUp() {
+		state, err = suspendDeletion(state)
+		if err != nil {
+			return nil, err
+		}
+	}
 	plan := &RestorePlan{
 		LeaderEpochsRaised: raised, Target: target.String(), ClusterID: b.ClusterID, Topics: state.TopicCount(), Partitions: state.PartitionCount(),
 		NextProducerID: state.NextProducerID(), StoreUnchecked: r == nil && streamhost.StoreInUse(state),
+		DeletionSuspended: topicview.SuspendsDeletion(state),
 	}
 	plan.Catalog, plan.Streams, plan.Problems = r.report(state)
 	plan.Problems = append(plan.Problems, d.problems...)
@@ -158,24 +167,6 @@ func RestoreMeta(ctx context.Context, target MetaSource, b meta.Backup, o Restor
 		return plan, err
 	}
 	return plan, target.install(ctx, b.ClusterID, state)
-}
-
-// skipAhead returns a state that may be older than the logs without the producer ids and leader epochs that may have been used
-// since, and by how much the epochs were raised. Nodes compare their logs when they start from it. With no ids to skip it
-// returns the state itself.
-func (d *dataDir) skipAhead(ctx context.Context, state *meta.State, producerIDs uint64) (*meta.State, int32, error) {
-	if producerIDs == 0 {
-		return state, 0, nil
-	}
-	state, err := skipProducerIDs(state, producerIDs)
-	if err != nil {
-		return nil, 0, err
-	}
-	state, err = regression.Mark(state)
-	if err != nil {
-		return nil, 0, err
-	}
-	return d.skipLeaderEpochs(ctx, state)
 }
 
 func existsError(there bool, s MetaSource) error {
@@ -274,7 +265,7 @@ func (d *dataDir) skipLeaderEpochs(ctx context.Context, s *meta.State) (*meta.St
 		return nil, 0, err
 	}
 	const most = 10_000 // unclean starts between two backups
-	by, raise := int32(0), meta.RaiseLeaderEpochs{}
+	by, raise := int32(1), meta.RaiseLeaderEpochs{}
 	for _, found := range topics {
 		topic, known := s.TopicByID(found.id)
 		for i := range found.Partitions {
@@ -333,7 +324,7 @@ func (d *dataDir) compare(s *meta.State) (missing, unknown []string, left []Left
 		found[p] = true
 	}
 	for topic := range s.Topics() {
-		if storage, set := topic.Config(topicconfig.StorageName); set && !topicconfig.Storage(storage).OnDisk() {
+		if !isOnDisk(topic) {
 			continue // its records are in the object store
 		}
 		for i := range topic.Partitions() {

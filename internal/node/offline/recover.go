@@ -40,8 +40,7 @@ type RecoverPlan struct {
 	Left []LeftDirectory `json:"left"`
 	// Problems are other faults of the data directory, and what the next start does about each.
 	Problems []string `json:"problems"`
-	// NextProducerID is the next producer id to be assigned. It is above all that earlier servers assigned, as long as
-	// they assigned fewer than a thousand a second since 1970.
+	// NextProducerID is the next producer id to be assigned, at least.
 	NextProducerID uint64 `json:"next_producer_id"`
 	// Catalog is the store's copy of the metadata; nil if it has none.
 	Catalog *RecoveredCatalog `json:"catalog,omitempty"`
@@ -51,6 +50,8 @@ type RecoverPlan struct {
 	Replaced string `json:"replaced,omitempty"`
 	// EmptyStore is the store that was named, if it is missing or holds no cluster's data.
 	EmptyStore string `json:"empty_store,omitempty"`
+	// DeletionSuspended says that nothing is deleted until the settings are confirmed.
+	DeletionSuspended bool `json:"deletion_suspended,omitempty"`
 
 	identity  string // the cluster's id by the directory; empty if it has none
 	recovered *meta.State
@@ -124,15 +125,18 @@ type RecoverOptions struct {
 	MetaStore metastore.MetaStore
 	// ClusterID chooses among clusters that share the store. It may be empty.
 	ClusterID string
+	// FromCopy says that the data directory is a copy that was put back. Its metadata is then replaced although it is intact.
+	FromCopy bool
 
-	isWALLost bool // the WALs then count as empty
+	isWALLost     bool // the WALs then count as empty
+	isKnownNewest bool // the store has nothing newer than the existing log
 }
 
 // RecoverMeta rebuilds a lost metadata log, in the data directory or in etcd. If the object store has a catalog, everything in
 // it comes back. Otherwise topic names and ids come from directories, leader epochs from the logs, and streams from the
 // objects; settings and whatever else was only in the metadata are then lost, as [RecoveredStreams] describes.
 //
-// An existing log is replaced only if it is empty or older than the store; a backup of it stays in the data directory. A crash
+// An existing log is replaced only if it is empty, a copy, or older than the store; a backup of it stays in the data directory. A crash
 // leaves the whole log or none. No server may use the store. It is written only with Execute, and only if streams are rebuilt
 // from their objects. Errors to match: [fs.ErrExist] when there is a log that is not replaced, [*StreamsLostError], with the
 // plan, vfs.ErrLocked when a server is using the directory, and [ErrNothingToRecover].
@@ -166,10 +170,15 @@ func RecoverMeta(ctx context.Context, name string, o RecoverOptions) (*RecoverPl
 		return nil, err
 	}
 	defer r.close()
+	if o.FromCopy && (known == nil || known.Clustered() || o.MetaStore.URL != "") {
+		return nil, fmt.Errorf("%s is not a copy of a single node's data directory with its metadata", name)
+	}
 	if known != nil {
-		if stale, err := r.isStale(ctx, known); err != nil || !stale {
+		stale, err := r.isStale(ctx, known)
+		if err != nil || (!stale && !o.FromCopy) {
 			return nil, cmp.Or(err, existsError(true, target))
 		}
+		o.isKnownNewest = !stale
 	}
 	if old != nil && o.Execute {
 		if err := target.awaitStopped(ctx); err != nil {
@@ -196,7 +205,7 @@ func RecoverMeta(ctx context.Context, name string, o RecoverOptions) (*RecoverPl
 	return plan, target.install(ctx, plan.ClusterID, state)
 }
 
-// recoverState completes the plan and returns the state to install. known is a stale state, or nil.
+// recoverState completes the plan and returns the state to install. known is the state that is replaced, or nil.
 func (d *dataDir) recoverState(
 	ctx context.Context, r *storeRecovery, o RecoverOptions, plan *RecoverPlan, known *meta.State,
 ) (*meta.State, error) {
@@ -204,12 +213,15 @@ func (d *dataDir) recoverState(
 	if err := d.readLogs(ctx, plan.Topics, o.Progress); err != nil {
 		return nil, err
 	}
+	if o.isKnownNewest {
+		return d.recoverFromStore(ctx, r, o, plan, known)
+	}
 	state, err := r.newest(ctx, known)
 	if err != nil {
 		return nil, err
 	}
 	if state != nil {
-		return d.recoverFromStore(ctx, r, plan, state)
+		return d.recoverFromStore(ctx, r, o, plan, state)
 	}
 	if r != nil && len(r.owners) > 1 {
 		return nil, fmt.Errorf("the object store %s is shared and has no catalog of cluster %s, so its objects cannot be told from "+
@@ -429,8 +441,10 @@ func (plan *RecoverPlan) state(nowMs int64) (*meta.State, error) {
 		s, results = s.Apply(index, meta.Entry{Node: plan.NodeID, NowMs: nowMs, Commands: []meta.Command{c}})
 		return results[0].Err()
 	}
-	if err := apply(meta.RaiseProducerIDs{Next: uint64(max(nowMs, 1))}); err != nil {
-		return nil, err
+	for _, c := range append(s.InheritIDs(uint64(max(nowMs, 1))), s.PassProducerIDs(time.UnixMilli(nowMs))...) {
+		if err := apply(c); err != nil {
+			return nil, err
+		}
 	}
 	epoch := plan.leaderEpoch()
 	for _, t := range plan.Topics {

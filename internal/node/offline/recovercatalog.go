@@ -6,19 +6,20 @@ import (
 	"errors"
 	"time"
 
-	"github.com/tidemark-io/tidemark/internal/format/topicconfig"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/objectstate"
 	"github.com/tidemark-io/tidemark/internal/meta/storecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/datadir"
 	"github.com/tidemark-io/tidemark/internal/service/table/streamhost"
+	"github.com/tidemark-io/tidemark/internal/service/topic/topicview"
 )
 
 // skippedProducerIDs is more than a cluster assigns between two saves of its catalog.
 const skippedProducerIDs = 1_000_000
 
-// recoverFromStore completes the plan for a state that has tables and topics already, and returns the state to install.
-func (d *dataDir) recoverFromStore(ctx context.Context, r *storeRecovery, plan *RecoverPlan, state *meta.State) (*meta.State, error) {
+// recoverFromStore completes the plan for a state that has tables and topics already, and returns the state to install. r is nil
+// for a copy without a store.
+func (d *dataDir) recoverFromStore(ctx context.Context, r *storeRecovery, o RecoverOptions, plan *RecoverPlan, state *meta.State) (*meta.State, error) {
 	state, err := r.complete(ctx, state)
 	if state != nil {
 		plan.Catalog, plan.Streams, plan.Problems = r.report(state)
@@ -30,7 +31,7 @@ func (d *dataDir) recoverFromStore(ctx context.Context, r *storeRecovery, plan *
 	switch {
 	case !state.Clustered():
 		state, err = d.adoptNewer(state, plan)
-	case r.o.MetaStore.URL == "", !d.Used() && state.BrokerCount() == 1: // without etcd no other node can join
+	case o.MetaStore.URL == "", !d.Used() && state.BrokerCount() == 1: // without etcd no other node can join
 		state, err = d.asOnlyNode(state)
 	default:
 		state, err = storecatalog.Apply(state, stopBrokers(state)...)
@@ -38,20 +39,36 @@ func (d *dataDir) recoverFromStore(ctx context.Context, r *storeRecovery, plan *
 	if err != nil {
 		return nil, err
 	}
-	state, _, err = d.skipAhead(ctx, state, skippedProducerIDs)
+	state, err = d.distrust(ctx, r, o, state)
 	if err != nil {
 		return nil, err
 	}
+	plan.DeletionSuspended = topicview.SuspendsDeletion(state)
 	plan.NextProducerID, plan.Problems = state.NextProducerID(), append(plan.Problems, d.problems...)
-	if !r.o.Execute {
+	if !o.Execute {
 		return state, nil
 	}
-	if r.o.MetaStore.URL != "" && !state.Clustered() {
+	if o.MetaStore.URL != "" && !state.Clustered() {
 		if err := d.makeMissingPartitions(state); err != nil {
 			return nil, err
 		}
 	}
 	return r.execute(ctx, state, d.Path)
+}
+
+// distrust allows for what may have happened after a recovered state.
+func (d *dataDir) distrust(ctx context.Context, r *storeRecovery, o RecoverOptions, state *meta.State) (_ *meta.State, err error) {
+	if o.FromCopy {
+		state, err = passUnknownEpochs(state, time.Now())
+		if err != nil {
+			return nil, err
+		}
+	}
+	state, _, err = d.skipAhead(ctx, state, skippedProducerIDs)
+	if err != nil || r.hasCaughtUp() {
+		return state, err
+	}
+	return suspendDeletion(state)
 }
 
 // adoptNewer adds the topics and partitions of a single node that were created after the state was saved, as their directories
@@ -108,7 +125,7 @@ func onOneNode(state *meta.State, node int32) (*meta.State, error) {
 // partitions are its own.
 func (d *dataDir) makeMissingPartitions(state *meta.State) error {
 	for t := range state.Topics() {
-		if storage, set := t.Config(topicconfig.StorageName); set && !topicconfig.Storage(storage).OnDisk() {
+		if !isOnDisk(t) {
 			continue
 		}
 		for i := range t.Partitions() {

@@ -45,11 +45,13 @@ type storeRecovery struct {
 	owners  []string
 	named   bool // by the operator, so that it may be written
 
-	catalog  *RecoveredCatalog // nil unless the state comes from it
-	streams  *streamRecovery   // nil unless streams are rebuilt from their objects
-	behind   bool              // the state lacks changes that a damaged catalog had
-	problems []string
-	succeed  []meta.Command // for a state that takes the place of an unreadable catalog
+	catalog *RecoveredCatalog // nil unless the state comes from it
+	streams *streamRecovery   // nil unless streams are rebuilt from their objects
+	behind  bool              // the state lacks changes that a damaged catalog had
+	// isComplete says that the state has every change that the catalog had.
+	isComplete bool
+	problems   []string
+	succeed    []meta.Command // for a state that takes the place of an unreadable catalog
 }
 
 // storeURL returns the configured store, or the one in the data directory if there is one.
@@ -149,6 +151,7 @@ func (r *storeRecovery) newest(ctx context.Context, known *meta.State) (*meta.St
 		return nil, err
 	}
 	r.behind = loaded.Damage != nil
+	r.isComplete = loaded.State != nil && !r.behind
 	if loaded.FromKnown {
 		return loaded.State, nil
 	}

@@ -112,5 +112,8 @@ var (
 	ErrConfigChanged     = errors.New("the settings have changed in the meantime")
 )
 
+// DeletionSuspended names the setting of nodes that stops retention, compaction and the expiry of offsets. A restore sets it.
+const DeletionSuspended = "tidemark.deletion.suspended"
+
 // ProducerIDExpiration names the setting of nodes for how long, in milliseconds and at least 1, an idle producer is remembered.
 const ProducerIDExpiration = "producer.id.expiration.ms"

@@ -35,6 +35,11 @@ func (m *Member) checkRegression(ctx context.Context) error {
 	if _, err := o.Meta.Do(ctx, regression.SkipProducerIDs(o.Meta.View(), o.Env.Now(), detected)); err != nil {
 		return err
 	}
+	if detected && !regression.IsMarked(o.Meta.View(), o.Env.NodeID) { // otherwise the tool has decided
+		if err := m.suspendDeletion(ctx); err != nil {
+			return err
+		}
+	}
 	if detected {
 		m.position.Regressed = true
 		m.storePosition()
@@ -43,6 +48,20 @@ func (m *Member) checkRegression(ctx context.Context) error {
 		}
 	}
 	return m.advancePosition(ctx)
+}
+
+// suspendDeletion keeps settings that may be outdated from deleting records.
+func (m *Member) suspendDeletion(ctx context.Context) error {
+	for !topicview.SuspendsDeletion(m.o.Meta.View()) {
+		suspend, err := topicview.SuspendDeletion(m.o.Meta.View())
+		if err != nil {
+			return err
+		}
+		if _, err := m.o.Meta.Do(ctx, suspend); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // compareLogs tells the metadata what the data directory holds, and that none of it may be led before the logs are compared.

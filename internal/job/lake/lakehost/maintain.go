@@ -149,7 +149,7 @@ func (r *round) expire(ctx context.Context, definition laketable.Definition, id 
 		start = max(start, logtablet.StoredOffsetOlderThan(tablecatalog.Snapshots{Log: r.host.o.Meta}, id.WriterSnapshotKey(), options.RetentionMs, nowMs))
 		start = r.host.unlessHeld(id, start)
 	}
-	if options.RetentionBytes > 0 {
+	if options.RetentionBytes > 0 && !r.host.o.Policy.IsExpiryPaused() {
 		start = max(start, r.lake.OffsetForBytes(bucketOf(id), options.RetentionBytes))
 	}
 	start = notPastLost(r.lake, bucketOf(id), start)

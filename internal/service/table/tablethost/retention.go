@@ -46,7 +46,7 @@ func (rt *retainer) retentionOffset(ctx context.Context, id meta.BucketID, log *
 	if err != nil || offset <= log.LogStart() {
 		return offset, err
 	}
-	bySize, err := log.RetentionOffset(ctx, logtablet.Retention{Bytes: r.Bytes})
 	hold := rt.hold(id)
+	bySize, err := log.RetentionOffset(ctx, logtablet.Retention{Bytes: max(hold.SizeLimit(r.Bytes), 0)})
 	return max(bySize, min(offset, log.HeldFrom(hold.From, hold.Bytes))), err
 }

@@ -79,7 +79,8 @@ func (b *tabletBackend) retentionOffset(ctx context.Context) (int64, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	bySize, err := b.offsetBySize(ctx, c.RetentionBytes)
+	hold := b.log.Hold()
+	bySize, err := b.offsetBySize(ctx, hold.SizeLimit(c.RetentionBytes))
 	if err != nil {
 		return 0, err
 	}
@@ -87,7 +88,6 @@ func (b *tabletBackend) retentionOffset(ctx context.Context) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	hold := b.log.Hold()
 	byAge = min(byAge, b.tablet.HeldFrom(hold.From, hold.Bytes))
 	due, err := b.AdvanceDeliveryWatermark(b.now())
 	return min(max(bySize, byAge), due.Watermark), err

@@ -41,7 +41,7 @@ type span struct{ end, bytes, timestamp int64 }
 func (l limits) exceeded(spans []span, size, nowMs int64, hold kafkalog.Hold) (end int64) {
 	for _, s := range spans {
 		size -= s.bytes
-		tooLarge := l.bytes >= 0 && size >= l.bytes
+		tooLarge := hold.SizeLimit(l.bytes) >= 0 && size >= l.bytes
 		tooOld := l.ms >= 0 && nowMs-s.timestamp >= l.ms && !hold.Keeps(s.end, size)
 		if !tooLarge && !tooOld {
 			break
