@@ -23,7 +23,8 @@
 //
 // A failed sync, or a write that the device failed, is final for its log until the log is reopened: the appends that
 // waited for it and all later ones get [ErrStorage], and readers keep seeing what was visible before. On a full disk
-// appends fail individually, until there is room.
+// appends fail individually, until there is room. A truncation or compaction that it interrupts ends the log too, which its owner
+// can then open again without a restart; see [Log.CloseToReopen].
 //
 // # Order of locks
 //

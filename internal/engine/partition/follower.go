@@ -2,6 +2,7 @@ package partition
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/tidemark-io/tidemark/batch"
@@ -75,7 +76,7 @@ func (r *Replica) Append(w *Wakeups, at Position, records []byte, highWatermark,
 	if len(records) > 0 {
 		defer w.add(l, len(records))
 		if err := l.front.checkRoom(len(records), true); err != nil {
-			return err
+			return errors.Join(err, r.Append(w, at, nil, highWatermark, logStart)) // the leader's deletions may free the space
 		}
 	}
 	var items []kafkalog.GroupItem

@@ -420,6 +420,9 @@ func (l *diskLog) settle() error {
 	switch ended := l.front.ended(); {
 	case errors.Is(ended, ErrDeleted):
 		return nil
+	case l.failedOnFullDisk(): // entries that were set aside could be replayed over the changes of the reopened log
+		l.syncer.kick()
+		return l.syncRecordFiles()
 	case errors.Is(ended, ErrClosed):
 		<-l.front.mu.closed
 		return l.front.mu.err

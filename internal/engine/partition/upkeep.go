@@ -150,7 +150,7 @@ func (l *diskLog) maintain(now time.Time) (next time.Time) {
 			l.upkeep.producers.Store(true)
 		}
 	}
-	if err := l.store.Maintain(now); err != nil {
+	if err := l.maintainFiles(now); err != nil {
 		l.upkeepFailed("delete old files", err)
 		l.pauseUpkeep(at)
 	}

@@ -112,7 +112,7 @@ func KafkaLogs(registry prometheus.Registerer, log *slog.Logger, topics *Topics)
 		},
 		Failed: func(e kafkalog.FailedEvent) {
 			m.failed.Inc()
-			log.Error("a log accepts no more appends until the server is restarted", "dir", e.Dir, "error", e.Err)
+			log.Error("a log accepts no more appends until it is opened again", "dir", e.Dir, "error", e.Err)
 		},
 		CloseFailed: func(e kafkalog.FailedEvent) {
 			m.closeFailed.Inc()

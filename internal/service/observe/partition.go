@@ -62,6 +62,10 @@ func Partitions(registry prometheus.Registerer, log *slog.Logger, topics *Topics
 		},
 		Failed: func(e partition.Failed) {
 			failed.Inc()
+			if partition.IsFullDisk(e.Err) {
+				log.Error("the partition accepts no more records until there is space on the disk", "topic", e.Topic, "partition", e.Partition, "error", e.Err)
+				return
+			}
 			log.Error("the partition accepts no more records until the server is restarted", "topic", e.Topic,
 				"partition", e.Partition, "error", e.Err)
 		},

@@ -67,6 +67,19 @@ func TestEveryOrderOfAReturnBelowTheLogStart(t *testing.T) {
 	})
 }
 
+func TestEveryOrderOfAResetOnAFullDisk(t *testing.T) {
+	nodes.Explore(t, nodes.Scene{
+		Topics: topicOnAll(nodes.Plain),
+		Before: []nodes.Action{
+			nodes.Write("t"), nodes.FillDisk(2), nodes.Attempt(nodes.Write("t")), nodes.Wait(time.Second), nodes.Write("t"),
+		},
+		Steps: []nodes.Action{
+			nodes.DeleteRecords("t", 2), nodes.Wait(time.Second), nodes.FreeDisk(2), nodes.Write("t"), nodes.WithoutFaults(nodes.Wait(3 * time.Second)),
+			nodes.WithoutFaults(nodes.Elect("t", 2)),
+		},
+	})
+}
+
 func TestEveryOrderOfAPowerCutOfAllNodes(t *testing.T) {
 	nodes.Explore(t, nodes.Scene{
 		Topics: topicOnAll(nodes.Plain),

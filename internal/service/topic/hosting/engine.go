@@ -99,6 +99,7 @@ func (s *Set) openEngine() {
 		task := failing.Task{Kind: failing.Retention, Topic: e.Topic, Part: fmt.Sprintf("partition %d (%s)", e.Partition, e.Doing)}
 		s.env.Failures.ReportPass(task, cmp.Or(c.RetentionCheck, 5*time.Minute), e.Err)
 	}
+	s.watchFullDisk()
 	observe.Hosting(s.env.Reg, s.partitions.hosting)
 	observe.Flusher(s.env.Reg, s.flusher.Stats)
 }
@@ -172,7 +173,8 @@ type logPlan struct {
 	cached bool // the watermark is of a log that followed the page cache
 	host   *hosted
 
-	summary *kafkalog.Summary // of the log when it was closed, or nil
+	summary   *kafkalog.Summary // of the log when it was closed, or nil
+	hasFailed bool              // this process had it open until it failed on a full disk
 
 	recovered, watermark, trimmed int64 // from the checkpoints, or -1
 	start                         int64 // where a log that is created begins, or -1 for an existing one

@@ -121,6 +121,7 @@ func (s *Set) raiseEpochs(h *hosted, want *backend.Topic) {
 		}
 		if err := l.RaiseLeaderEpoch(want.Partitions[i].LeaderEpoch); err != nil {
 			s.env.Log.Error("a leader epoch cannot begin", "partition", l.String(), "error", err)
+			s.applyLater(l.TopicID(), h.name)
 		}
 	}
 }

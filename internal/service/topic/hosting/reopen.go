@@ -36,7 +36,7 @@ func (s *Set) reopen(plans []logPlan) (left []logPlan) {
 		if s.env.Life.Err() != nil {
 			return nil
 		}
-		if s.reopenLog(p) {
+		if (p.hasFailed && !s.endFailedEpoch(p)) || s.reopenLog(p) {
 			left = append(left, plans[i])
 		}
 	}
@@ -59,6 +59,11 @@ func (s *Set) reopenLog(p logPlan) (again bool) {
 	}
 	p.config = config
 	l, err := s.tryLog(p)
+	if err == nil && p.hasFailed {
+		if err = s.lowerCheckpoints(l); err != nil {
+			l = nil
+		}
+	}
 	if lacksRoom(err) {
 		return true
 	}

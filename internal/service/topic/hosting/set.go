@@ -144,6 +144,9 @@ func (s *Set) Disk() backend.DiskSpace {
 	return backend.DiskSpace{Free: d.Free, Total: d.Total, Reserve: d.Reserve}
 }
 
+// CheckSpaceFor returns an error unless the reserve stays free after some bytes are written now, and owed more bytes later.
+func (s *Set) CheckSpaceFor(bytes, owed int64) error { return s.space.roomAfter(bytes, owed) }
+
 // Overview describes the disk and the topics for the status page.
 func (s *Set) Overview() (backend.DiskSpace, []backend.TopicUsage) {
 	topics := s.partitions.overview()

@@ -3,6 +3,7 @@ package hosting
 import (
 	"fmt"
 	"log/slog"
+	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -37,15 +38,20 @@ type space struct {
 
 	written atomic.Int64                 // since the last check
 	looked  atomic.Int64                 // when that was, in ns since 1970
+	free    atomic.Int64                 // bytes at that time
 	low     atomic.Pointer[lowDiskError] // nil when there is room
 	looking sync.Mutex
 	task    *partition.Task
 }
 
 // lowDiskError says how much is free. Clients see it too, so it reveals nothing about the server.
-type lowDiskError struct{ free, reserve int64 }
+type lowDiskError struct{ free, reserve, needed int64 }
 
 func (e *lowDiskError) Error() string {
+	if e.needed > 0 {
+		return fmt.Sprintf("%d MiB are free on the server's disk, of which the last %d MiB are reserved, and these and other recent rows "+
+			"need %d MiB: drop tables, delete topics, or add space", e.free>>20, e.reserve>>20, e.needed>>20+1)
+	}
 	return fmt.Sprintf("%d MiB are free on the server's disk, of which the last %d MiB are reserved for metadata and deletion: "+
 		"delete topics or records, shorten retention, or add space", e.free>>20, e.reserve>>20)
 }
@@ -70,6 +76,31 @@ func (s *space) room(bytes int) error {
 	return nil
 }
 
+// roomAfter is room for a writer that will later need some more bytes for what it has written, as for an upload.
+func (s *space) roomAfter(bytes, owed int64) error {
+	if err := s.room(int(bytes)); err != nil || s.disk == nil {
+		return err
+	}
+	needed := bytes + owed
+	if s.free.Load()-s.written.Load()-needed >= s.reserve || s.hasFree(s.reserve+needed) {
+		return nil
+	}
+	return &lowDiskError{free: s.free.Load(), reserve: s.reserve, needed: needed}
+}
+
+// hasFree checks the disk now. It reports true if the free space is unknown.
+func (s *space) hasFree(bytes int64) bool {
+	if s.disk == nil {
+		return true
+	}
+	free, _, err := s.disk.Space(s.dir)
+	if err != nil {
+		return true
+	}
+	s.free.Store(free)
+	return free >= bytes
+}
+
 // look checks the disk. Concurrent callers use the previous result.
 func (s *space) look() {
 	if s.disk == nil || !s.looking.TryLock() {
@@ -82,6 +113,7 @@ func (s *space) look() {
 	if err != nil {
 		return // writers will get the disk's error
 	}
+	s.free.Store(free)
 	was := s.low.Load()
 	switch {
 	case free < s.reserve, was != nil && free < s.reserve+s.reserve/roomToSpare:
@@ -153,6 +185,7 @@ func (s *Set) openSpace() {
 	if sp.disk == nil {
 		sp.reserve = 0
 	}
+	sp.free.Store(math.MaxInt64) // until the disk has answered
 	s.space = sp
 	observe.Disk(s.env.Reg, sp.state)
 	sp.look()

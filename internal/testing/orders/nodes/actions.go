@@ -119,6 +119,21 @@ func WipeAndFailOnce(node int32) Action {
 	})
 }
 
+// FillDisk makes a node's disk refuse every write, until [FreeDisk] or the node's next start.
+func FillDisk(node int32) Action { return setDiskFull("fills", node, true) }
+
+// FreeDisk ends [FillDisk].
+func FreeDisk(node int32) Action { return setDiskFull("frees", node, false) }
+
+func setDiskFull(verb string, node int32, isFull bool) Action {
+	return action(func(c *cluster) bool {
+		if p := locked(c, func() *process { return c.machine(node).process }); p != nil {
+			p.hasFullDisk.Store(isFull)
+		}
+		return true
+	}, "%s the disk of %d", verb, node)
+}
+
 // RestartWithLateEpoch restarts a node with an epoch file as releases before 0.10.0 could leave it. The replica needs two records
 // of an epoch that is not its first.
 func RestartWithLateEpoch(node int32, topic string) Action {

@@ -7,6 +7,8 @@ import (
 	"log/slog"
 	"path"
 	"strings"
+	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/engine/partition/journal"
@@ -15,6 +17,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/node/nodetest"
 	membership "github.com/tidemark-io/tidemark/internal/service/cluster"
 	"github.com/tidemark-io/tidemark/internal/service/topic/cleaner"
+	"github.com/tidemark-io/tidemark/internal/testing/fulldisk"
 	"github.com/tidemark-io/tidemark/internal/testing/orders"
 	"github.com/tidemark-io/tidemark/vfs/faultfs"
 	"github.com/tidemark-io/tidemark/vfs/memfs"
@@ -49,6 +52,7 @@ type process struct {
 	stop    context.CancelFunc
 
 	cannotListen bool // so its start fails before it registers
+	hasFullDisk  atomic.Bool
 	isReady      bool
 	idle         []*link // connections of clients
 }
@@ -143,6 +147,8 @@ func (p *process) config(disk *memfs.FS) node.Config {
 func (p *process) intercept(op faultfs.Op) faultfs.Fault {
 	isInStore := !strings.HasPrefix(op.Name, nodetest.DataDir)
 	switch {
+	case !isInStore && p.hasFullDisk.Load() && fulldisk.NeedsSpace(op):
+		return faultfs.Fault{Err: syscall.ENOSPC}
 	case op.Kind == faultfs.OpSync && !isInStore && holdsRecords(op.Name):
 		_ = p.call(p.life, orders.Request{Operation: "sync", Detail: op.Name, Kinds: []orders.Kind{orders.PowerCut, orders.Kill}}) // a dead disk fails by itself
 	case op.Kind == faultfs.OpLink && isInStore && hasObjectRecords(op.NewName):
