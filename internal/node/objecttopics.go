@@ -20,7 +20,7 @@ func (n *topicStage) openObjectTopics(context.Context) error {
 		Tablet: n.tablets.Tablet, ClosedLog: n.tablets.ClosedLog, Mirror: n.watchMirror, Prepare: n.prepareObjectTopics, Holds: n.holds().OfPartition,
 		Admit:  n.backlogs.AdmitRecords,
 		Events: n.partitions.LogEvents(), CacheBytes: n.memory.Bytes(memplan.ObjectTopicCache), RetentionCheck: n.config.RetentionCheck,
-		CompactionPause: n.config.Cleaner.WithDefaults(n.config.MemoryLimit).Backoff,
+		CompactionPause: n.config.Cleaner.WithDefaults(n.config.MemoryLimit).Backoff, CheckSpace: n.checkStoreSpace(),
 	})
 	n.undo("object topics", n.objectTopics.Close)
 	n.relay = relay.New(relay.Options{

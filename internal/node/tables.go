@@ -131,6 +131,16 @@ func (n *listenerStage) openFlight(ctx context.Context) error {
 	return nil
 }
 
+// checkStoreSpace returns nil unless the store is in the data directory. Rows are written there twice: to the WAL, and by their upload.
+func (n *tableStage) checkStoreSpace() func(bytes, later int64) error {
+	if n.config.Store != "" {
+		return nil
+	}
+	return func(bytes, later int64) error {
+		return n.partitions.CheckSpaceFor(bytes, bytes+later+n.streams.OwedBytes())
+	}
+}
+
 func (n *tableStage) openTableService(context.Context) error {
 	c := n.config
 	peers := flightserver.NewPeers(c.NodeID, n.peers.DialWhileAlive)
@@ -142,8 +152,8 @@ func (n *tableStage) openTableService(context.Context) error {
 		DisableAutoCreate: c.Tables.DisableAutoCreate, LookupBytes: n.memory.Bytes(memplan.Lookups), Pool: n.memory.Pool(), Now: c.Now,
 		Log: n.log, NewLake: n.newLakes,
 	}
+	options.CheckSpace = n.checkStoreSpace()
 	if c.Store == "" {
-		options.CheckSpace = n.partitions.CheckSpace
 		options.Admit = n.backlogs.AdmitRows
 	}
 	options.Statistics = logstats.Options{MemoryBytes: n.memory.Bytes(memplan.Statistics), DiskBytes: statisticsDiskBytes, Log: n.log}

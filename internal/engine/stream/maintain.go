@@ -18,6 +18,15 @@ func (e *Engine) Upload(ctx context.Context) error {
 	return e.uploader.force(ctx)
 }
 
+// OwedBytes estimates how much the stores must still take for the records so far: those in flight twice, and the acknowledged ones
+// until they are uploaded.
+func (e *Engine) OwedBytes() int64 {
+	e.gate.mu.Lock()
+	inFlight := e.gate.mu.reserved
+	e.gate.mu.Unlock()
+	return 2*inFlight + e.cache.Held()
+}
+
 // Compact runs a round of each kind of compaction now, in addition to those in the background (6.1 to 6.3): over the
 // stream-set objects of the node, until nothing is left to do, and over the objects of each open stream. With the catalog of
 // package meta at its newest level, that includes the closed streams that were last open here. Errors are

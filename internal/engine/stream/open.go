@@ -164,8 +164,9 @@ func (e *Engine) run(start int64, ended endedWAL) {
 	e.history.deleted = make(chan struct{}, 1)
 	e.trimmer = wal.NewTrimmer(wal.TrimEvents{Deleted: e.walDeleted, DeleteFailed: o.Events.WALDeleteFailed}, o.Config.WALTrimPersist, e.fail)
 	hooks := wal.Hooks{Proof: o.Proof, Stored: e.stored, Retried: o.Events.PutRetried, Hedged: o.Events.PutHedged}
+	e.uploadWanted = make(chan struct{}, 1)
+	hooks.Full = e.wakeUploadOnRequest
 	if o.SeparateWAL {
-		e.uploadWanted = make(chan struct{}, 1)
 		hooks.Slow = e.UploadSoon
 	}
 	e.wal = wal.NewWriter(o.WAL, e.prefix, e.node.Epoch, start, o.Config.walLimits(), hooks)
@@ -183,8 +184,8 @@ func (e *Engine) run(start int64, ended endedWAL) {
 	e.oldEpochsTried = make(chan struct{})
 	e.all.Go(func() { e.removeOldEpochs(e.ctx, e.node, e.prefix, ended) })
 	e.all.Go(func() { e.keepMovingStart(e.ctx) })
+	e.all.Go(e.uploadOnRequest)
 	if o.SeparateWAL {
-		e.all.Go(e.uploadOnRequest)
 		e.all.Go(e.keepReserve)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,6 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
+	"github.com/tidemark-io/tidemark/internal/testing/faultstore"
+	"github.com/tidemark-io/tidemark/objstore"
 )
 
 // Row F27 of the failure matrix.
@@ -204,6 +207,29 @@ func TestF26_TheStartThatANewOwnerShowsCanBeRead(t *testing.T) {
 		require.Equal(c, named(s, 33, 50), c.rows(again))
 		_, err := again.Fetch(c.Context(), FetchRequest{Start: 32, End: 50, MaxBytes: 100})
 		require.ErrorIs(c, err, ErrOffsetOutOfRange)
+		next.close()
+	})
+}
+
+func TestAnUploadThatKeepsFailingLeavesOutOnlyTheStreamsThatWereDeleted(t *testing.T) {
+	runCluster(t, func(c *cluster) {
+		p := c.start(5)
+		dropped, kept := p.stream(), p.stream()
+		c.append(dropped, strings.Repeat("x", 4000))
+		c.appendMany(kept, 2)
+		isLarge := func(op faultstore.Op) bool { return op.Len > 2000 }
+		p.data.SetInjector(faultstore.When(isLarge, faultstore.Always(faultstore.Fault{Err: objstore.ErrTransient})))
+		uploaded := make(chan error, 1)
+		go func() { uploaded <- p.Upload(c.Context()) }()
+		c.pass(time.Minute)
+		require.Empty(c, uploaded)
+		require.NoError(c, c.catalog.CloseStream(c.Context(), p.Node(), dropped.ID(), dropped.Epoch()))
+		require.NoError(c, c.catalog.DeleteStream(c.Context(), p.Node(), dropped.ID(), dropped.Epoch()))
+		c.pass(time.Minute)
+		require.Len(c, uploaded, 1)
+		require.NoError(c, <-uploaded)
+		next, again := c.reopenAfter(p, kept)
+		require.Equal(c, named(kept, 0, 2), c.rows(again))
 		next.close()
 	})
 }

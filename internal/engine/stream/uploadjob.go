@@ -4,6 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
+	"sync"
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
@@ -88,17 +91,23 @@ func (u *uploader) commitBlock(ctx context.Context, j *uploadJob) (objects int, 
 	if err := pace.Await(ctx, j.mayPrepare); err != nil {
 		return 0, err
 	}
-	if plan.objects() == 0 { // UP-10
-		close(j.prepared)
-		return 0, pace.Await(ctx, j.mayCommit)
-	}
-	first, err := u.prepare(ctx, plan.objects())
-	if err != nil {
-		return 0, err
-	}
-	close(j.prepared)
+	notePrepared := sync.OnceFunc(func() { close(j.prepared) })
 	for try := 0; ; try++ {
+		if plan.objects() == 0 { // UP-10
+			notePrepared()
+			return 0, pace.Await(ctx, j.mayCommit)
+		}
+		first, err := u.prepare(ctx, plan.objects())
+		if err != nil {
+			return 0, err
+		}
+		notePrepared()
 		commit, err := u.write(ctx, block, plan.assign(first))
+		if errors.Is(err, errStreamDeleted) {
+			block = u.withoutDeletedRuns(block)
+			plan = planUpload(block, u.cfg.UploadStreamSplit)
+			continue
+		}
 		if err != nil {
 			return 0, err
 		}
@@ -110,10 +119,34 @@ func (u *uploader) commitBlock(ctx context.Context, j *uploadJob) (objects int, 
 			return plan.objects(), err
 		}
 		u.events.uploadRetried(UploadRetriedEvent{Step: "commit", Try: try + 1, Err: err})
-		if first, err = u.prepare(ctx, plan.objects()); err != nil {
-			return 0, err
-		}
 	}
+}
+
+// errStreamDeleted ends the retries of a write whose block has records of a deleted stream. A full store may have space for the rest,
+// and the WAL frees those records only after the block.
+var errStreamDeleted = errors.New("a stream of the upload was deleted")
+
+// deletedStreams returns those of a block's streams that no longer exist. The view had each of them before its first record.
+func (u *uploader) deletedStreams(b *cache.Block) []catalog.StreamID {
+	view := u.catalog.View()
+	return slices.DeleteFunc(b.Streams(), func(id catalog.StreamID) bool {
+		_, exists := view.Stream(id)
+		return exists
+	})
+}
+
+// withoutDeletedRuns returns a copy of a block that has only the streams that exist.
+func (u *uploader) withoutDeletedRuns(b *cache.Block) *cache.Block {
+	deleted := u.deletedStreams(b)
+	left := cache.NewCacheBlock(b.Began)
+	maps.Copy(left.Runs, b.Runs)
+	for _, id := range deleted {
+		delete(left.Runs, id)
+	}
+	if u.gone != nil {
+		u.gone(deleted)
+	}
+	return left
 }
 
 // prepare reserves ids. A try whose reply was lost costs ids that expire unused.

@@ -26,17 +26,22 @@ func (u *uploader) writeObject(ctx context.Context, b *cache.Block, plan objectP
 	var written writtenObject
 	tries := 0
 	policy := storeretry.Policy{
-		Also: func(err error) bool { return !isDefinitive(err) && tries < uploadTries },
+		Also: func(err error) bool {
+			return !isDefinitive(err) && !errors.Is(err, errStreamDeleted) && tries < uploadTries
+		},
 		Retried: func(try int, delay time.Duration, err error) {
 			u.events.uploadRetried(UploadRetriedEvent{Step: "write", Key: key, Try: try, Delay: delay, Err: err})
 		},
 	}
 	err := policy.Do(ctx, func() (err error) {
 		tries++
+		if tries > 1 && len(u.deletedStreams(b)) > 0 {
+			return errStreamDeleted
+		}
 		written, err = u.writeOnce(ctx, key, b, plan)
 		return err
 	})
-	if err != nil && ctx.Err() == nil {
+	if err != nil && ctx.Err() == nil && !errors.Is(err, errStreamDeleted) {
 		return written, &UploadError{Key: key, Tries: tries, Err: err}
 	}
 	return written, err

@@ -30,13 +30,19 @@ func (e *Engine) UploadAcknowledged(ctx context.Context) error {
 
 // UploadSoon begins [Engine.UploadAcknowledged], and does not wait.
 func (e *Engine) UploadSoon() {
+	if e.options.SeparateWAL {
+		e.wakeUploadOnRequest()
+	}
+}
+
+func (e *Engine) wakeUploadOnRequest() {
 	select {
 	case e.uploadWanted <- struct{}{}:
 	default:
 	}
 }
 
-// uploadOnRequest serves [Engine.UploadSoon] until the engine stops.
+// uploadOnRequest serves [Engine.UploadSoon], and a WAL whose store is full, until the engine stops.
 func (e *Engine) uploadOnRequest() {
 	for {
 		select {

@@ -39,6 +39,8 @@ type load struct {
 	writing     context.Context
 	// end is the offset after the statement's last durable row. The writer's goroutine sets it, until the writer is closed.
 	end int64
+	// plainBytes is the size of the staged rows without compression.
+	plainBytes int64
 }
 
 func (s *Service) beginLoad(ctx context.Context, t *tablecatalog.Table, schema *arrow.Schema) (_ *load, err error) {
@@ -71,6 +73,7 @@ func (l *load) add(rows arrow.RecordBatch) error {
 	if err := l.precheck.Check(l.ctx, rows); err != nil {
 		return err
 	}
+	l.plainBytes += sizeOf(rows)
 	return l.explain(l.writer.Write(l.writing, tableservice.Input{Rows: rows}))
 }
 
@@ -108,6 +111,9 @@ func (l *load) commit(rows int64) error {
 	if l.end != rows { // only that many are appended, so rows after them do no harm
 		return tableservice.Errorf(tableservice.Aborted, "another client wrote to table %q, which is only for this statement's rows", l.name)
 	}
+	if err := l.checkSpace(); err != nil {
+		return err
+	}
 	for range maxLoadTries {
 		err = l.tryCommit(rows)
 		if !errors.Is(err, meta.ConfigConflict) {
@@ -115,6 +121,24 @@ func (l *load) commit(rows int64) error {
 		}
 	}
 	return err
+}
+
+// checkSpace refuses a load whose second copy does not fit on the disk. After the commit, the target would be left with a part of it.
+func (l *load) checkSpace() error {
+	const maxWALBytes = 256 << 20 // of rows that are in the WAL while they are uploaded
+	tables := l.service.o.Tables
+	if !tables.Writes.ChecksSpace() {
+		return nil
+	}
+	state, err := tables.Buckets.BucketState(l.ctx, tableservice.WireBucket(meta.BucketID{Table: l.staged.ID, Partition: meta.NoPartition}))
+	if err != nil {
+		return l.explain(err)
+	}
+	bytes := state.Bytes
+	if codec := l.target.Options.Compression; codec == "none" || codec == "lz4" { // the staged rows may be far smaller
+		bytes = l.plainBytes
+	}
+	return tables.Writes.CheckSpace(bytes + min(bytes, maxWALBytes))
 }
 
 func (l *load) tryCommit(rows int64) error {

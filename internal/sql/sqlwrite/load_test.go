@@ -81,7 +81,13 @@ func (r *rig) newProcess(step func() error) *process {
 	n := r.node
 	tables := tableservice.New(tableservice.Options{
 		NodeID: r.service.o.NodeID, Meta: n.Meta, Catalog: n.Catalog, Tablets: n.Host, LookupBytes: 1 << 26, Now: n.Now,
-		Address: func(int32) string { return "" }, CheckSpace: step,
+		Address: func(int32) string { return "" },
+		CheckSpace: func(bytes, _ int64) error {
+			if bytes == 0 { // no rows are written
+				return nil
+			}
+			return step()
+		},
 	})
 	r.t.Cleanup(tables.Close)
 	options := r.service.o

@@ -150,8 +150,12 @@ func TestIngest_AStoppedIngestionStopsOnlyTheWritersOfItsSourceAndCatchesUp(t *t
 					source.append(r, "held", id, incompressible(recordBytes))
 				}
 
-				free.Store(reserve + recordBytes)
-				<-time.After(2 * time.Second)
+				fillDisk := func() {
+					<-time.After(2 * time.Minute) // for the job's progress to be saved, and for uploads, which need space too
+					free.Store(reserve + recordBytes)
+					<-time.After(2 * time.Second)
+				}
+				fillDisk()
 				if name == "changelog" {
 					writer, err := r.tables.NewWriter(r.ctx, "held", tableclient.WriterOptions{})
 					require.NoError(t, err)
@@ -166,9 +170,10 @@ func TestIngest_AStoppedIngestionStopsOnlyTheWritersOfItsSourceAndCatchesUp(t *t
 				}
 				source.append(r, "other", 0, "")
 
+				free.Store(reserve + 8<<20) // for the job's rows
 				r.resume(protocol.ResumeIngestion{})
 				require.EqualValues(t, 4, r.caughtUp().Records)
-				<-time.After(time.Minute) // for the progress to be saved
+				fillDisk()
 				source.append(r, "held", 4, "")
 			})
 		})

@@ -338,3 +338,10 @@ func JoinRecords(a, b []format.Record) []format.Record {
 	}
 	return append(a[:len(a):len(a)], b...)
 }
+
+// Held returns the cost of the records that are not committed yet.
+func (c *LogCache) Held() int64 {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	return c.mu.held
+}

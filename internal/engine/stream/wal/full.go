@@ -44,14 +44,15 @@ func (q *walQueue) slowDown() { q.inflight = 1 }
 
 // noteFailure follows a PUT that will be retried. Stores differ in how they say that they are full, so any failure slows the log down.
 func (w *Writer) noteFailure(err error) {
-	if w.hooks.Slow == nil {
+	isFull := errors.Is(err, syscall.ENOSPC)
+	if w.hooks.Slow == nil && !isFull {
 		return
 	}
 	w.mu.Lock()
 	w.mu.queue.slowDown()
 	w.mu.Unlock()
-	if errors.Is(err, syscall.ENOSPC) { // no need to wait until it counts as slow
-		w.hooks.Slow()
+	if isFull && w.hooks.Full != nil { // no need to wait until it counts as slow
+		w.hooks.Full()
 	}
 }
 

@@ -53,9 +53,11 @@ type Hooks struct {
 	Stored func(g *Group)
 	// Retried reports a PUT that will be retried.
 	Retried func(e PutRetriedEvent)
-	// Slow reports a PUT that has found the store full, and once a second any that has not ended. It is set for a store that can free
-	// itself by uploads; the log then also slows down after a failure, see [walQueue.slowDown].
+	// Slow reports once a second a PUT that has not ended. It is set for a store that can free itself by uploads; the log then also
+	// slows down after any failure, see [walQueue.slowDown].
 	Slow func()
+	// Full reports a PUT that has found a disk full.
+	Full func()
 	// Hedged reports that the second request for a slow PUT has ended, and whether it was the first to succeed.
 	Hedged func(hasWon bool)
 }

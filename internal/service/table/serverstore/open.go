@@ -47,6 +47,9 @@ func OpenHost(ctx context.Context, env *service.Env, log *meta.Log, member *meta
 			if err != nil {
 				return nil, err
 			}
+			if root, isLocal, _ := localPath(c); isLocal { // openStore has checked the path
+				store = withReserve(store, c.FS, root)
+			}
 			return objstore.Observed(store, events()), nil
 		},
 		Observe: func(state func() streamhost.State) streamhost.Events {

@@ -41,6 +41,7 @@ type Host struct {
 	begun  int64          // the node epoch of the newest engine
 	closed bool
 
+	newest  atomic.Pointer[stream.Engine]  // is engine, for who does not have the turn
 	reached atomic.Pointer[objstore.Store] // is store, for who does not have the turn; nil: it is not open
 	// reachedWAL is the WAL store; nil if there is none, or it is not open. Only the holder of the token sets it.
 	reachedWAL atomic.Pointer[objstore.Store]
@@ -152,6 +153,7 @@ func (s *Host) Engine(ctx context.Context) (*stream.Engine, error) {
 		}
 	}
 	s.engine, err = s.withdrawal.start(ctx, s.start)
+	s.newest.Store(s.engine)
 	// An upload that the store refuses ends the engine, and each start tries it again.
 	if _, isUpload := errors.AsType[*stream.UploadError](err); isUpload || err == nil {
 		s.failures.Report(failing.Task{Kind: failing.Upload, Part: "recovered rows of the WAL"}, time.Minute, err)
@@ -210,6 +212,14 @@ func (s *Host) reach(ctx context.Context) error {
 		return err
 	}
 	return s.checkBucket(ctx)
+}
+
+// OwedBytes is [stream.Engine.OwedBytes], or 0 without an engine. It never waits.
+func (s *Host) OwedBytes() int64 {
+	if engine := s.newest.Load(); engine != nil {
+		return engine.OwedBytes()
+	}
+	return 0
 }
 
 // openStore opens the bucket and probes it for every required feature. The caller holds the token.
@@ -411,6 +421,7 @@ func (s *Host) Close(ctx context.Context) error {
 		errs = append(errs, (*wal).Close())
 	}
 	s.engine, s.store = nil, nil
+	s.newest.Store(nil)
 	s.reached.Store(nil)
 	s.owned.Store(nil)
 	return errors.Join(errs...)

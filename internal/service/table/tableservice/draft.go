@@ -9,6 +9,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 
+	"github.com/tidemark-io/tidemark/internal/engine/kvtablet"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/rowcodec"
@@ -69,7 +70,7 @@ func (s *Writes) DraftOf(ctx context.Context, command flightrpc.Put, schema *arr
 
 // Check returns the error that the table would give if rows were its first batch.
 func (d *Draft) Check(rows arrow.RecordBatch) error {
-	if err := d.writes.checkSpace(); err != nil {
+	if err := d.writes.CheckSpace(int64(kvtablet.BatchBytes(rows))); err != nil {
 		return err
 	}
 	rows, upserts, err := d.cutChanges(rows)

@@ -42,8 +42,9 @@ type Options struct {
 
 	// DisableAutoCreate makes a write to an unknown table fail.
 	DisableAutoCreate bool
-	// CheckSpace, if set, refuses writes to a store that shares a nearly full disk.
-	CheckSpace func() error
+	// CheckSpace, if set, refuses writes to a store that shares a nearly full disk. It gets the bytes that are written now, and
+	// those that will follow.
+	CheckSpace func(bytes, later int64) error
 	// Admit, if set, refuses about that many bytes of rows for one table.
 	Admit func(table meta.TableID, bytes int) error
 	// Pool is what lookups draw on. It may be nil.

@@ -362,7 +362,7 @@ func TestManyBucketsShareEndpoints(t *testing.T) {
 
 func TestAWriteIsRefusedWithoutSpace(t *testing.T) {
 	run(t, protocol.Options{}, func(t *testing.T, r *rig) {
-		r.Writes.spaceError = func() error { return errors.New("the disk is full") }
+		r.Writes.spaceError = func(_, _ int64) error { return errors.New("the disk is full") }
 		require.Equal(t, Exhausted, KindOf(r.tableWriter().Write(r.ctx, Input{Rows: arrowtest.Rows(t, dayAndN, "[1,1]")})))
 		require.Empty(t, r.read(flightrpc.Selection{}))
 	})

@@ -39,8 +39,8 @@ type Writes struct {
 	lake              Lake            // may be nil
 	statistics        *logstats.Cache // may be nil
 	newWriterID       func(context.Context) (int64, error)
-	spaceError        func() error                  // may be nil
-	admit             func(meta.TableID, int) error // likewise
+	spaceError        func(bytes, later int64) error // may be nil
+	admit             func(meta.TableID, int) error  // likewise
 	disableAutoCreate bool
 	gatheredBytes     atomic.Int64
 
@@ -149,11 +149,12 @@ func (s *Writes) OpenWriter(ctx context.Context, command flightrpc.Put, schema *
 // Write submits a batch without waiting until it is durable. ctx must last until Close: the wait and the streams to other
 // nodes run under it. After an error the writer must be closed.
 func (w *Writer) Write(ctx context.Context, batch Input) error {
-	if err := w.writes.checkSpace(); err != nil {
+	bytes := kvtablet.BatchBytes(batch.Rows)
+	if err := w.writes.checkSpace(int64(bytes), 0); err != nil {
 		return err
 	}
 	if admit := w.writes.admit; admit != nil {
-		if err := admit(w.table.ID, kvtablet.BatchBytes(batch.Rows)); err != nil {
+		if err := admit(w.table.ID, bytes); err != nil {
 			return Errorf(Exhausted, "%v", err)
 		}
 	}
@@ -188,11 +189,17 @@ func (w *Writer) Write(ctx context.Context, batch Input) error {
 	return w.endWhenDurable()
 }
 
-func (s *Writes) checkSpace() error {
+// ChecksSpace reports whether [Writes.CheckSpace] can fail.
+func (s *Writes) ChecksSpace() bool { return s.spaceError != nil }
+
+// CheckSpace fails if the store shares a disk whose reserve would not stay free after some more bytes.
+func (s *Writes) CheckSpace(bytes int64) error { return s.checkSpace(0, bytes) }
+
+func (s *Writes) checkSpace(bytes, later int64) error {
 	if s.spaceError == nil {
 		return nil
 	}
-	if err := s.spaceError(); err != nil {
+	if err := s.spaceError(bytes, later); err != nil {
 		return Errorf(Exhausted, "%v", err)
 	}
 	return nil

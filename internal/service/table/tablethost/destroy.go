@@ -3,6 +3,7 @@ package tablethost
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -22,9 +23,15 @@ func snapshotPrefix(cluster string, id catalog.StreamID) string {
 	return fmt.Sprintf("kv/%s/%d/", cluster, id)
 }
 
+// droppedCloseTime is how long the stream of a dropped bucket may take to close.
+const droppedCloseTime = 10 * time.Second
+
 // DestroyDropped deletes what is left of the dropped buckets whose streams are closed. In a cluster the holder of the
 // metadata lease does it. Call it after every change of the metadata, and again after an error.
 func (h *Host) DestroyDropped(ctx context.Context, view *meta.State) error {
+	if err := h.deleteUnclosed(ctx, view); err != nil {
+		return err
+	}
 	if !h.o.Standalone && !h.o.Meta.Leads() {
 		return nil
 	}
@@ -36,6 +43,41 @@ func (h *Host) DestroyDropped(ctx context.Context, view *meta.State) error {
 	err := group.Wait()
 	h.o.Failures.Report(failing.Task{Kind: failing.GarbageCollection, Part: "dropped buckets"}, maxBackoff, err)
 	return err
+}
+
+// deleteUnclosed deletes this node's streams of dropped buckets that do not close in time. Closing waits for the upload of their
+// last rows, which a full store takes only after something has been deleted.
+func (h *Host) deleteUnclosed(ctx context.Context, view *meta.State) error {
+	waiting, cancel := context.WithTimeout(ctx, droppedCloseTime)
+	defer cancel()
+	for d := range view.Dropped() {
+		s, isOpen := h.awaitClosed(waiting, d.Stream)
+		if !isOpen {
+			continue
+		}
+		closing := meta.CloseStream{Node: h.o.NodeID, NodeEpoch: h.o.NodeEpoch(), Stream: s.ID, Epoch: s.Epoch}
+		// In one call, since the engine goes on without a stream that was deleted, but takes one that was closed for a takeover.
+		if _, err := h.o.Meta.Propose(ctx, closing, meta.DeleteStream(closing)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// awaitClosed waits until a stream is not open on this node, or ctx ends.
+func (h *Host) awaitClosed(ctx context.Context, id catalog.StreamID) (s catalog.Stream, isOpen bool) {
+	for {
+		changed := h.o.Meta.Changes()
+		s, _ = h.o.Meta.View().Stream(id)
+		if !s.Opened || int32(s.Node) != h.o.NodeID {
+			return s, false
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return s, true
+		}
+	}
 }
 
 func (h *Host) destroy(ctx context.Context, d meta.DroppedBucket) error {

@@ -47,6 +47,8 @@ type Options struct {
 	Mirror func(topic string, id meta.TopicID, index int32) func() partition.Mirror
 	Holds  partition.Holds // may be nil
 	Admit  partition.Admit // likewise
+	// CheckSpace is [tableservice.Options].CheckSpace. It may be nil.
+	CheckSpace func(bytes, later int64) error
 
 	Events         partition.Events
 	CacheBytes     int64
@@ -175,6 +177,9 @@ func (h *Host) attachLocked(view *meta.State, t *backend.Topic, index int32, for
 	o := partition.Options{
 		Topic: t.Name, Index: index, TopicID: t.ID, Config: t.Config, LeaderEpoch: t.Partitions[index].LeaderEpoch,
 		Now: h.o.Env.Now, Events: h.o.Events, Holds: h.o.Holds, Admit: h.o.Admit,
+	}
+	if h.o.CheckSpace != nil && !topicview.InternalTopic(t.Name) {
+		o.Room = func(bytes int) error { return h.o.CheckSpace(int64(bytes), 0) }
 	}
 	if h.o.Mirror != nil {
 		o.Mirror = h.o.Mirror(t.Name, t.ID, index)
