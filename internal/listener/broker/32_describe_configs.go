@@ -3,6 +3,7 @@ package broker
 import (
 	"slices"
 
+	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/internal/service/backend"
@@ -41,26 +42,51 @@ func describeConfigsAPI() api {
 	}
 }
 
+// describeConfigs encodes one resource at a time, since a topic's settings take ten times as much memory before they are encoded.
 func (c *call) describeConfigs(req *kmsg.DescribeConfigsRequest) (answer, error) {
 	topics := c.server.backend.Topics()
 	resp := kmsg.NewPtrDescribeConfigsResponse()
-	resp.Resources = make([]kmsg.DescribeConfigsResponseResource, len(req.Resources))
-	for i, asked := range req.Resources {
-		entries, err := c.describeResource(topics, asked)
-		r := &resp.Resources[i]
-		r.ResourceType, r.ResourceName = asked.ResourceType, asked.ResourceName
-		if err != nil {
-			r.ErrorCode, r.ErrorMessage = codeByTopic(err, false), message(err)
-			continue
-		}
-		r.ErrorMessage = kmsg.StringPtr("") // as Kafka does; some clients take null for an error without a text
-		for _, e := range entries {
-			if len(asked.ConfigNames) == 0 || slices.Contains(asked.ConfigNames, e.name) {
-				r.Configs = append(r.Configs, e.described(req))
-			}
+	resp.SetVersion(c.version)
+	c.throttle.stamp(resp)
+	// A response is the throttle time, the length of the list, the resources and, if it is flexible, an empty set of tags.
+	const throttleBytes = 4
+	frame := frameStart(c.server.buffers.take(0), c.correlation, c.api.taggedResponseHeader(c.version))
+	frame = kbin.AppendInt32(frame, resp.ThrottleMillis)
+	var lengthBytes int // of a list of one
+	var tags []byte
+	if resp.IsFlexible() {
+		frame = kbin.AppendCompactArrayLen(frame, len(req.Resources))
+		lengthBytes, tags = 1, []byte{0}
+	} else {
+		frame = kbin.AppendArrayLen(frame, len(req.Resources))
+		lengthBytes = 4
+	}
+	var single []byte
+	for _, asked := range req.Resources {
+		resp.Resources = append(resp.Resources[:0], c.describedResource(topics, req, asked))
+		c.details.answers(resp)
+		single = resp.AppendTo(single[:0])
+		frame = append(frame, single[throttleBytes+lengthBytes:len(single)-len(tags)]...)
+	}
+	return &frameAnswer{frameEnd(append(frame, tags...), 0)}, nil
+}
+
+func (c *call) describedResource(
+	topics backend.Topics, req *kmsg.DescribeConfigsRequest, asked kmsg.DescribeConfigsRequestResource,
+) kmsg.DescribeConfigsResponseResource {
+	r := kmsg.DescribeConfigsResponseResource{ResourceType: asked.ResourceType, ResourceName: asked.ResourceName}
+	entries, err := c.describeResource(topics, asked)
+	if err != nil {
+		r.ErrorCode, r.ErrorMessage = codeByTopic(err, false), message(err)
+		return r
+	}
+	r.ErrorMessage = kmsg.StringPtr("") // as Kafka does; some clients take null for an error without a text
+	for _, e := range entries {
+		if len(asked.ConfigNames) == 0 || slices.Contains(asked.ConfigNames, e.name) {
+			r.Configs = append(r.Configs, e.described(req))
 		}
 	}
-	return c.reply(resp), nil
+	return r
 }
 
 // describeResource returns the settings of one resource.

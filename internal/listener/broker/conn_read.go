@@ -225,6 +225,10 @@ func (c *conn) execute(call *call, size int, decoded *budget.Budget) (*outgoing,
 		limit = maxLoginCost
 	}
 	cost, err := call.cost(limit)
+	if errors.Is(err, errInflated) && c.loggedIn() {
+		cost, err = call.cost(limit + costOfNaming(c.server.backend.Topics().All()))
+		cost = decoded.Share(cost) // it runs alone
+	}
 	if err != nil {
 		return nil, c.reportRefused(call.requestHeader, call.api, int64(size), err)
 	}

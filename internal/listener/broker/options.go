@@ -119,7 +119,8 @@ type ServerSettings struct {
 	//
 	// It is divided so that no kind of request can keep out another: half is for requests above 2 MiB, of any API; an eighth
 	// each for smaller Produce requests, smaller requests of all other APIs, decoded Produce requests, and other decoded
-	// requests. A request that would take more than its part when decoded is refused. At most a sixteenth is kept in buffers
+	// requests. A request that would take more than its part when decoded runs alone, or is refused if it also names much more than
+	// the topics and partitions that exist. At most a sixteenth is kept in buffers
 	// between requests. The default is 256 MiB, or twice SocketRequestMaxBytes if that is larger; Kafka's is no limit.
 	QueuedMaxRequestBytes int64
 

@@ -2,7 +2,10 @@ package broker
 
 import (
 	"errors"
+	"iter"
 	"math"
+
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 // shape is the layout of a request, in just enough detail to know how much memory it will take when decoded. A list may
@@ -63,6 +66,17 @@ const (
 	textCost = 32  // of a string or a pointer to one, without its bytes
 	tagCost  = 400 // of a map with one entry
 )
+
+// No request costs more than this for each topic and partition that it names, beside the topic's name.
+const namedTopicCost, namedPartitionCost = 7 << 10, 1 << 10
+
+// costOfNaming is what a request may cost beyond its budget, so that it can name everything that exists, however small the budget is.
+func costOfNaming(topics iter.Seq[*backend.Topic]) (cost int64) {
+	for t := range topics {
+		cost += namedTopicCost + int64(len(t.Name)) + namedPartitionCost*int64(len(t.Partitions))
+	}
+	return cost
+}
 
 var errInflated = errors.New("the request would take too much memory decoded")
 
