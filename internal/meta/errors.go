@@ -14,14 +14,14 @@ var (
 
 	// ErrOutcomeUnknown says that a reply was lost: the entry may be in the log, may not be, and may still arrive.
 	// [Log.Propose] returns it if it gave up before the outcome was known.
-	ErrOutcomeUnknown = errors.New("meta: outcome unknown")
+	ErrOutcomeUnknown = errors.New("it is unknown whether the metadata has changed")
 
 	// ErrUnavailable says that nothing happened and the same call may succeed later.
-	ErrUnavailable = errors.New("meta: backend is unavailable")
+	ErrUnavailable = errors.New("the metadata store is unavailable")
 
 	// ErrNoSpace says that there was no space for what was to be stored. Nothing was stored, and the same call may
 	// succeed once there is space again; there is no automatic retry.
-	ErrNoSpace = errors.New("meta: no space left")
+	ErrNoSpace = errors.New("there is no space left for the metadata")
 
 	// ErrTruncated says that the requested entries have been truncated; a snapshot replaces them.
 	ErrTruncated = errors.New("meta: entries were truncated")
@@ -30,7 +30,7 @@ var (
 	ErrClaimed = errors.New("meta: claimed by another holder")
 
 	// ErrClosed says that the log or backend was closed.
-	ErrClosed = errors.New("meta: closed")
+	ErrClosed = errors.New("the metadata is closed, because the server is shutting down or rejoining its cluster")
 )
 
 // ErrTooLarge says that one command does not fit in an entry. It was not proposed.

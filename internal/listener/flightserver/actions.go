@@ -144,7 +144,7 @@ func (s *service) ListActions(_ *flight.Empty, stream flight.FlightService_ListA
 
 func (s *service) DoAction(request *flight.Action, stream flight.FlightService_DoActionServer) error {
 	if sqlActions[request.Type] != "" || slices.Contains(unimplementedSQLActions, request.Type) {
-		return s.sql.Calls().DoAction(request, stream)
+		return withoutRedirect(s.sql.Calls().DoAction(request, stream))
 	}
 	a, ok := s.actions[request.Type]
 	if !ok {

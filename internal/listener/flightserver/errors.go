@@ -57,6 +57,9 @@ func toStatus(err error) error {
 
 // fromStatus is the inverse of toStatus, for the errors of other nodes.
 func fromStatus(err error) error {
+	if bucket, leader, isRedirect := flightrpc.ParseRedirect(err); isRedirect {
+		return &tableservice.NotLeaderError{Bucket: bucket, Leader: leader}
+	}
 	s, ok := status.FromError(err)
 	switch {
 	case err == nil || !ok:

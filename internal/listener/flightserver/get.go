@@ -22,7 +22,7 @@ import (
 
 func (s *service) DoGet(ticket *flight.Ticket, stream flight.FlightService_DoGetServer) error {
 	if sqlserver.IsCommand(ticket.Ticket) {
-		return s.getSQL(ticket, stream)
+		return withoutRedirect(s.getSQL(ticket, stream))
 	}
 	var tagged struct{ Op string }
 	_ = json.Unmarshal(ticket.Ticket, &tagged) // the scan reports a bad document

@@ -41,7 +41,8 @@ func (s *service) plan(ctx context.Context, descriptor *flight.FlightDescriptor)
 
 func (s *service) GetSchema(ctx context.Context, descriptor *flight.FlightDescriptor) (*flight.SchemaResult, error) {
 	if sqlserver.IsCommand(descriptor.Cmd) {
-		return s.sql.Calls().GetSchema(ctx, descriptor)
+		schema, err := s.sql.Calls().GetSchema(ctx, descriptor)
+		return schema, withoutRedirect(err)
 	}
 	p, err := s.plan(ctx, descriptor)
 	if err != nil {
@@ -52,7 +53,8 @@ func (s *service) GetSchema(ctx context.Context, descriptor *flight.FlightDescri
 
 func (s *service) GetFlightInfo(ctx context.Context, descriptor *flight.FlightDescriptor) (*flight.FlightInfo, error) {
 	if sqlserver.IsCommand(descriptor.Cmd) {
-		return s.sql.Calls().GetFlightInfo(ctx, descriptor)
+		info, err := s.sql.Calls().GetFlightInfo(ctx, descriptor)
+		return info, withoutRedirect(err)
 	}
 	ctx, warnings := warning.Collect(ctx)
 	p, err := s.plan(ctx, descriptor)

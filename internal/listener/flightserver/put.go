@@ -19,7 +19,7 @@ func (s *service) DoPut(stream flight.FlightService_DoPutServer) error {
 		return err
 	}
 	if sqlserver.IsCommand(first.FlightDescriptor.GetCmd()) {
-		return s.putSQL(ctx, cancel, stream, in, first)
+		return withoutRedirect(s.putSQL(ctx, cancel, stream, in, first))
 	}
 	var tagged struct{ Op string }
 	_ = json.Unmarshal(first.FlightDescriptor.GetCmd(), &tagged) // parsePut reports a bad document
@@ -27,7 +27,7 @@ func (s *service) DoPut(stream flight.FlightService_DoPutServer) error {
 		return s.checkRows(ctx, stream, in, first)
 	}
 	if tagged.Op == opSQLWrite {
-		return s.putSQLWrite(ctx, stream, in, first)
+		return withoutRedirect(s.putSQLWrite(ctx, stream, in, first))
 	}
 	command, err := parsePut(first.FlightDescriptor)
 	if err != nil {

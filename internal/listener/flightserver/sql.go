@@ -2,6 +2,7 @@ package flightserver
 
 import (
 	"context"
+	"errors"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
@@ -34,6 +35,17 @@ var unimplementedSQLActions = []string{
 	flightsql.EndSavepointActionType, flightsql.CreatePreparedSubstraitPlanActionType, flightsql.CancelQueryActionType,
 	flight.CancelFlightInfoActionType, flight.RenewFlightEndpointActionType, flight.GetSessionOptionsActionType,
 	flight.SetSessionOptionsActionType,
+}
+
+// withoutRedirect is for the errors of SQL, whose clients know nothing of buckets and cannot follow a redirect.
+func withoutRedirect(err error) error {
+	switch {
+	case tableservice.KindOf(err) == tableservice.NotLeader:
+		return tableservice.Errorf(tableservice.Unavailable, "%v; try again", err)
+	case errors.Is(err, tableservice.ErrSchemaChanged):
+		return tableservice.Errorf(tableservice.Unavailable, "%v", err)
+	}
+	return err
 }
 
 func (s *service) getSQL(ticket *flight.Ticket, stream flight.FlightService_DoGetServer) error {

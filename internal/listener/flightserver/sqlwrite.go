@@ -107,6 +107,6 @@ func (s *service) updatePreparedSQL(
 }
 
 func afterEarlierRows(err error, done int) error {
-	failed := status.Convert(toStatus(err))
+	failed := status.Convert(toStatus(withoutRedirect(err)))
 	return status.Error(failed.Code(), fmt.Sprintf("the statement was done for the first %d rows of parameters, and failed for the next: %s", done, failed.Message()))
 }

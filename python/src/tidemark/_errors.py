@@ -114,7 +114,9 @@ def _translate(cause: Exception) -> Error:
     text = str(cause.args[0]) if cause.args else ""
     prefix = _PREFIX.match(text)
     message = _SUFFIX.sub("", text[prefix.end() :] if prefix else text)
-    if message.startswith(("not_leader: ", "schema_changed: ")):
+    if message.startswith("not_leader: "):
+        return UnavailableError("a bucket of the table has moved to another node; try again")
+    if message.startswith("schema_changed: "):
         return UnavailableError(message)
     if message.startswith("table_replaced: "):
         return ReplacedError(message.removeprefix("table_replaced: "))

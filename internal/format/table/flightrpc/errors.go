@@ -21,6 +21,20 @@ func Redirect(bucket protocol.Bucket, to protocol.Node) error {
 	return status.Error(codes.FailedPrecondition, notLeader+string(JSON(map[string]any{"redirect": map[string]any{"bucket": bucket, "to": to}})))
 }
 
+// ParseRedirect returns the arguments of [Redirect], and false for any other error.
+func ParseRedirect(err error) (bucket protocol.Bucket, to protocol.Node, isRedirect bool) {
+	s := status.Convert(err)
+	text, hasPrefix := strings.CutPrefix(s.Message(), notLeader)
+	var document struct {
+		Redirect struct {
+			Bucket protocol.Bucket
+			To     protocol.Node
+		}
+	}
+	isRedirect = s.Code() == codes.FailedPrecondition && hasPrefix && json.Unmarshal([]byte(text), &document) == nil
+	return document.Redirect.Bucket, document.Redirect.To, isRedirect
+}
+
 // Retriable reports whether a call may succeed when it is made again, at the bucket's current leader.
 func Retriable(err error) bool {
 	s := status.Convert(err)

@@ -71,7 +71,7 @@ type NotLeaderError struct {
 }
 
 func (e *NotLeaderError) Error() string {
-	return fmt.Sprintf("node %d leads bucket %s", e.Leader.ID, e.Bucket)
+	return fmt.Sprintf("bucket %s has moved to node %d", e.Bucket, e.Leader.ID)
 }
 
 // kinds classifies the errors of other packages. The first match wins.
