@@ -156,6 +156,7 @@ func (n *tableStage) openTableService(context.Context) error {
 	if c.Store == "" {
 		options.Admit = n.backlogs.AdmitRows
 	}
+	options.LargeRowsBytes = n.memory.Bytes(memplan.LargeRows)
 	options.Statistics = logstats.Options{MemoryBytes: n.memory.Bytes(memplan.Statistics), DiskBytes: statisticsDiskBytes, Log: n.log}
 	options.Statistics.Failures = n.env.Failures
 	if datadir.OnHost(c.FS, c.DataDir) {

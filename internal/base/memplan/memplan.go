@@ -92,6 +92,10 @@ var (
 	PostgresStatements  = Share{divisor: 8} // prepared statements, and the values of their parameters
 )
 
+// LargeRows is for the batches above 4 MiB, or with rows of 1 MiB, that clients are reading; half as much again is for forwarded ones.
+// It counts against the pool, but does not wait for it.
+var LargeRows = Share{divisor: 4}
+
 // FlightWindow is what each Flight call may hold of a message that waits. It is in no sum, since calls are not counted.
 var FlightWindow = Share{divisor: 4096, least: 64 * kib, most: 4 * mib, unlimited: mib}
 

@@ -75,7 +75,7 @@ func (o output) Send(b tableservice.Batch) error {
 		info = flightrpc.WithWarnings(info, o.warnings.Take())
 	}
 	if b.Codec != arrowbatch.Planes || o.sendsPlanes {
-		return o.stream.SendMsg(flightrpc.BatchFrame(b.Message, info))
+		return sendBatch(o.stream, flightrpc.BatchFrame(b.Message, info), b.Rows)
 	}
 	space := o.buffers.Get(b.DecompressSpace())
 	plain, _, err := b.Decompress(space)
@@ -84,7 +84,30 @@ func (o output) Send(b tableservice.Batch) error {
 	}
 	frame := flightrpc.BatchFrame(plain, info)
 	frame.Sent = func() { o.buffers.Put(space) }
-	return o.stream.SendMsg(frame)
+	return sendBatch(o.stream, frame, b.Rows)
+}
+
+// sendBatch sends a frame with some rows. If it is large, it waits until gRPC has let go of it, so that the scan's reservation covers it.
+func sendBatch(stream grpc.ServerStream, frame *flightrpc.Frame, rows int64) error {
+	if !tableservice.IsLargeBatch(int64(frame.Size()), rows) {
+		return stream.SendMsg(frame)
+	}
+	sent, free := make(chan struct{}), frame.Sent
+	frame.Sent = func() {
+		if free != nil {
+			free()
+		}
+		close(sent)
+	}
+	if err := stream.SendMsg(frame); err != nil {
+		return err
+	}
+	select {
+	case <-sent:
+		return nil
+	case <-stream.Context().Done():
+		return stream.Context().Err()
+	}
 }
 
 // fileOutput sends bytes of a file, which have no place in a log.

@@ -79,7 +79,7 @@ func (o *sqlOutput) Send(rows arrow.RecordBatch) error {
 		return err
 	}
 	for _, m := range messages {
-		if err := o.stream.SendMsg(flightrpc.BatchFrame(m, flightrpc.WithWarnings(nil, o.warnings.Take()))); err != nil {
+		if err := sendBatch(o.stream, flightrpc.BatchFrame(m, flightrpc.WithWarnings(nil, o.warnings.Take())), m.Rows); err != nil {
 			return err
 		}
 	}

@@ -18,6 +18,8 @@ const (
 	// flushBytes is how much of a result is collected for one write, and idleBytes the largest buffer that an idle connection keeps.
 	flushBytes = 128 << 10
 	idleBytes  = 8 << 10
+	// keptBytes is the largest buffer that is kept between two writes. No budget covers it while the next row is awaited.
+	keptBytes = 1 << 20
 	// peekBytes is how much a client may send during a statement before its disconnection goes unnoticed.
 	peekBytes = 8 << 10
 	// watchDelay spares short statements the cost of watching the socket.
@@ -121,6 +123,9 @@ func (w *wire) flush() error {
 		_, w.err = w.conn.Write(w.out)
 	}
 	w.out = w.out[:0]
+	if cap(w.out) > keptBytes {
+		w.out = nil
+	}
 	return w.err
 }
 

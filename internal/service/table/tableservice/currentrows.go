@@ -77,11 +77,14 @@ func (sc *scanner) sendRowsOf(ctx context.Context, open *tablethost.Bucket) erro
 
 func (sc *scanner) sendPart(ctx context.Context, part *kvtablet.Scan) error {
 	for !part.Done() && sc.sender.rowsLeft > 0 {
-		step, err := sc.nextCurrentRows(ctx, part, sc.sender.maxRows())
+		err := sc.memory.step(func() error {
+			step, err := sc.nextCurrentRows(ctx, part, sc.sender.maxRows())
+			if err != nil {
+				return err
+			}
+			return sc.sendCurrentBatch(step)
+		})
 		if err != nil {
-			return err
-		}
-		if err := sc.sendCurrentBatch(step); err != nil {
 			return err
 		}
 	}
@@ -175,7 +178,7 @@ func (sc *scanner) sendWithReadAhead(ctx context.Context, parts []*kvtablet.Scan
 		return nil, err
 	}
 	for _, step := range ahead.decoded {
-		if err := sc.sendCurrentBatch(step); err != nil {
+		if err := sc.memory.step(func() error { return sc.sendCurrentBatch(step) }); err != nil {
 			return nil, err
 		}
 	}

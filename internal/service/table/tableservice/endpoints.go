@@ -203,7 +203,7 @@ func (s *Scans) scanRanges(ctx context.Context, grouped flightrpc.Scan, out Outp
 			tickets = append(tickets, t)
 		}
 		read := func(ctx context.Context, i int, emit inorder.Emit[scanned]) error {
-			return s.Scan(ctx, tickets[i], newBucketOutput(tickets[i], emit))
+			return s.Scan(withPart(ctx, i), tickets[i], newBucketOutput(tickets[i], emit))
 		}
 		if err := inorder.Each(ctx, len(tickets), read, joined.send); err != nil {
 			return err

@@ -22,9 +22,10 @@ type RemoteReader struct {
 type remoteReaderKey struct{}
 
 // WithRemoteReader makes the scans under ctx compress their batches for a reader. They also leave [arrowbatch.Planes] on batches
-// that the reader is to get uncompressed, since the listener decodes those into its own buffers.
+// that the reader is to get uncompressed, since the listener decodes those into its own buffers. They wait for the memory
+// of large batches.
 func WithRemoteReader(ctx context.Context, reader RemoteReader) context.Context {
-	return context.WithValue(ctx, remoteReaderKey{}, reader)
+	return context.WithValue(withRank(ctx, newRank()), remoteReaderKey{}, reader)
 }
 
 // readableOutput returns the output for a scan of t, which is nil for a topic.

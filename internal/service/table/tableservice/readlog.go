@@ -33,6 +33,9 @@ func (sc *scanner) read(ctx context.Context, to int64) error {
 	}
 	for _, b := range read.Stored {
 		sc.sender.counted.BytesRead += int64(len(b))
+		if err := sc.memory.cover(int64(len(b)), 0); err != nil { // a few of its columns keep all of it in memory
+			return err
+		}
 		if err := sc.sendBatch(ctx, b, read.Next, len(read.Stored) == 1); err != nil {
 			return err
 		}

@@ -21,6 +21,7 @@ func (s *Scans) Read(ctx context.Context, p *Plan, f func(arrow.RecordBatch, pro
 	if len(p.Tickets) == 0 {
 		return nil
 	}
+	ctx = withRank(ctx, newRank())
 	var left atomic.Int64 // rows
 	left.Store(valueOr(p.Tickets[0].Limit, math.MaxInt64))
 	read := func(ctx context.Context, i int, emit inorder.Emit[scanned]) error {
@@ -29,7 +30,7 @@ func (s *Scans) Read(ctx context.Context, p *Plan, f func(arrow.RecordBatch, pro
 			ticket.Limit = new(left.Load())
 		}
 		out := newBucketOutput(ticket, emit)
-		err := s.scanResuming(ctx, out)
+		err := s.scanResuming(withPart(ctx, i), out)
 		promisedRows := ticket.To != nil || out.hasRows
 		if err != nil && !promisedRows && s.access.partitionGone(ctx, ticket.Bucket, err) {
 			return nil

@@ -57,6 +57,8 @@ type Scans struct {
 	scansAhead   atomic.Int64 // that may hold rows which they have decoded ahead
 	undoBytes    atomic.Int64 // of the keys that reads at offsets hold
 	maxUndoBytes int64
+	// A forwarded scan waits for another node's largeRows, so it must not hold any of this node's.
+	largeRows, forwardedRows *largeRows
 }
 
 // Scan sends the rows of a ticket to out. Unless the ticket allows forwarding, this node must lead the bucket.
@@ -106,10 +108,13 @@ func (s *Scans) Scan(ctx context.Context, ticket flightrpc.Scan, out Output) (er
 	if err != nil {
 		return err
 	}
+	subject := scanSubject{table: ticket.Bucket.Table, topic: ticket.Bucket.Topic}
+	sc.memory = s.largeRows.open(ctx, subject)
+	defer sc.memory.release()
 	// out is guarded too, since it may be the first to decode a batch.
 	err = failing.Guard(s.log, func() error {
 		if upstream != nil {
-			return relay(upstream, out)
+			return relay(upstream, out, s.forwardedRows.open(ctx, subject))
 		}
 		if ticket.Op == flightrpc.OpTail && sc.table != nil && sc.table.Keyed() && sc.table.Partitioned {
 			return sc.tailChangelog(ctx, out)
@@ -122,20 +127,26 @@ func (s *Scans) Scan(ctx context.Context, ticket flightrpc.Scan, out Output) (er
 	return err
 }
 
-func relay(from PeerScan, to Output) error {
-	if err := to.Begin(from.Schema()); err != nil {
-		return err
+func relay(from PeerScan, to Output, memory *scanMemory) error {
+	err := to.Begin(from.Schema())
+	for isDone := false; err == nil && !isDone; {
+		err = memory.step(func() error {
+			batch, err := from.Next()
+			if errors.Is(err, io.EOF) {
+				isDone = true
+				return nil
+			}
+			if err != nil {
+				return err
+			}
+			if err := memory.cover(sizeInMemory(batch.Message), batch.Rows); err != nil {
+				return err
+			}
+			return to.Send(batch)
+		})
 	}
-	for {
-		batch, err := from.Next()
-		if errors.Is(err, io.EOF) {
-			return nil
-		}
-		if err != nil {
-			return err
-		}
-		if err := to.Send(batch); err != nil {
-			return err
-		}
-	}
+	return err
 }
+
+// sizeInMemory is that of a message once its reader has decoded it.
+func sizeInMemory(m arrowbatch.Message) int64 { return max(int64(m.Size()), int64(m.DecodedSize())) }

@@ -21,6 +21,7 @@ type scanner struct {
 	log     Source
 	columns *scanColumns // nil until prepare has checked the ticket, as is sender
 	sender  *sender
+	memory  *scanMemory // may be nil
 
 	// The offsets in [next, to) are still to be read.
 	next, to int64
@@ -75,6 +76,7 @@ func (sc *scanner) prepare(ctx context.Context, out Output) (err error) {
 		return err
 	}
 	sc.sender = newSender(out, sc.ticket, sc.columns)
+	sc.sender.memory = sc.memory
 	t := sc.ticket
 	if len(t.At) > 0 {
 		t.Pinned = true
@@ -96,6 +98,7 @@ func (sc *scanner) prepare(ctx context.Context, out Output) (err error) {
 		}
 	}
 	state := sc.log.State()
+	sc.memory.guess(state.Bytes, state.HighWatermark-state.LogStart)
 	sc.next = valueOr(t.Offset, state.LogStart)
 	sc.to = valueOr(t.To, math.MaxInt64)
 	if sc.next < state.LogStart || sc.next > state.HighWatermark {
@@ -126,7 +129,7 @@ func (sc *scanner) sendLog(ctx context.Context) (err error) {
 			return err
 		}
 		if sc.next < sc.sender.highWatermark {
-			err = sc.read(ctx, min(sc.to, sc.sender.highWatermark))
+			err = sc.memory.step(func() error { return sc.read(ctx, min(sc.to, sc.sender.highWatermark)) })
 		} else if len(sc.sender.held) == 0 {
 			err = sc.sendPosition(false)
 		}

@@ -23,6 +23,7 @@ type sender struct {
 	out     Output
 	ticket  flightrpc.Scan
 	columns *scanColumns
+	memory  *scanMemory // may be nil
 
 	// highWatermark is what each batch reports.
 	highWatermark int64
@@ -149,6 +150,11 @@ func (s *sender) encode(rows arrow.RecordBatch, info protocol.Batch) error {
 }
 
 func (s *sender) send(m arrowbatch.Message, info protocol.Batch) error {
+	if s.memory != nil {
+		if err := s.memory.cover(sizeInMemory(m), m.Rows); err != nil {
+			return err
+		}
+	}
 	info.HighWatermark = s.highWatermark
 	size := 0
 	if s.bytesLeft < math.MaxInt64 || s.ticket.MinBytes > 0 {

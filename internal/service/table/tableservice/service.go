@@ -52,7 +52,9 @@ type Options struct {
 	// LookupBytes bounds the results of the large lookups in tables. Those in single buckets get as much again, and so do the
 	// changed keys of reads at offsets.
 	LookupBytes int64
-	Now         func() time.Time
+	// LargeRowsBytes bounds the large batches that clients are reading, and half as much those that they read from other nodes. 0 is no bound.
+	LargeRowsBytes int64
+	Now            func() time.Time
 	// Statistics let filters skip ranges of logs. Without MemoryBytes there are none.
 	Statistics logstats.Options
 	// Log gets a line for each action that can lose data. It may be nil.
@@ -120,7 +122,9 @@ func New(o Options) *Service {
 	s.Scans = &Scans{
 		access: access, nodes: nodes, buckets: s.Buckets, followers: s.Followers,
 		catalog: o.Catalog, tablets: o.Tablets, topics: o.Topics, now: o.Now, maxUndoBytes: o.LookupBytes, log: o.Log,
+		largeRows: newLargeRows(o.LargeRowsBytes), forwardedRows: newLargeRows(o.LargeRowsBytes / 2),
 	}
+	o.Pool.Count(func() int64 { return s.Scans.largeRows.heldBytes() + s.Scans.forwardedRows.heldBytes() })
 	s.Plans = &Plans{
 		access: access, nodes: nodes, listing: s.Catalog, buckets: s.Buckets, scans: s.Scans, meta: o.Meta, catalog: o.Catalog, tablets: o.Tablets, now: o.Now,
 		feeds: s.Feeds, hooks: hooks,
