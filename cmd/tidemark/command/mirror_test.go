@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tidemark-io/tidemark/internal/format/kafkaext/mirrorapi"
+	"github.com/tidemark-io/tidemark/internal/meta/metatest"
 	"github.com/tidemark-io/tidemark/internal/node/nodetest"
 )
 
@@ -54,23 +55,28 @@ func TestMirrorCopiesBatchesAndOffsetsAndIsPromoted(t *testing.T) {
 	target.Start()
 
 	require.Equal(t, "promoted orders\npromoted orders2\n", target.run("mirror", "promote", "m").Out)
-	write(t, target.client(), "orders", 0, "e")
+	write(t, target.client(), "orders", 0, "e") // after three markers, since both clusters take their producer ids from the clock
 	write(t, target.client(), "orders", 2, "fourth")
-	require.Equal(t, []string{"0=a", "1=b", "4=c", "6=d", "7=e"}, target.readUntil("orders", kgo.NewOffset().AtStart(), "e"))
+	require.Equal(t, []string{"0=a", "1=b", "4=c", "6=d", "10=e"}, target.readUntil("orders", kgo.NewOffset().AtStart(), "e"))
 	committed := target.committed("g", "orders")
 	require.EqualValues(t, 6, committed.At)
 
 	target.run("topic", "alter", "orders2", "--partitions", "5")
 	target.run("mirror", "delete", "m")
 	for _, epoch := range []int32{0, 3, committed.LeaderEpoch} { // a client validates a position of the source's
-		require.Equal(t, []string{"6=d", "7=e"}, target.readUntil("orders", kgo.NewOffset().At(6).WithEpoch(epoch), "e"))
+		require.Equal(t, []string{"6=d", "10=e"}, target.readUntil("orders", kgo.NewOffset().At(6).WithEpoch(epoch), "e"))
 	}
 }
 
 func TestPromotionWaitsForOpenTransactionsAndForceAbortsThem(t *testing.T) {
 	t.Parallel()
-	source, target := newMirrorPair(t)
-	// Both clusters give their first producer the same id, and the source's has the higher epoch.
+	// At the same time, both clusters give their first producer the same id. The source's has the higher epoch.
+	now := time.Now()
+	from, to := nodetest.New(t), nodetest.New(t)
+	from.Meta = metatest.NewMemory("source")
+	from.Config.Now = func() time.Time { return now }
+	to.Config.Now = from.Config.Now
+	source, target := newMirrorSide(t, from), newMirrorSide(t, to)
 	target.run("topic", "create", "own")
 	ours := target.client(kgo.TransactionalID("ours"))
 	transact(t, ours, "own", kgo.TryCommit, "x")
