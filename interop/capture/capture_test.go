@@ -66,6 +66,19 @@ func TestInsertAndCopyStoreWhatARealPostgreSQLStores(t *testing.T) {
 	run(t, c)
 }
 
+func TestUpdateDeleteAndMergeChangeWhatARealPostgreSQLChanges(t *testing.T) {
+	t.Parallel()
+	older := python("", "postgres_changes.py")
+	newer := install.Python("postgres_changes.py")
+	newer.Env = older.Env
+	for name, c := range map[string]*exec.Cmd{"DuckDB 1": older, "DuckDB 2": newer} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			run(t, c)
+		})
+	}
+}
+
 func TestSQLOfPostgreSQLsClientsMeansWhatItDoesInARealPostgreSQL(t *testing.T) {
 	t.Parallel()
 	run(t, python("", "postgres_dialect.py"))

@@ -14,7 +14,8 @@ from typing import Any
 import psycopg
 import tidemark
 from capture_rig import Scene, hold_port
-from postgres_writes import SEED, VALUES, copy_out, text
+from postgres_values import VALUES, copy_out, text
+from postgres_writes import SEED
 
 CLIENTS = Path(os.environ["NEWEST_CLIENTS"])
 

@@ -1,4 +1,4 @@
-"""INSERT, DELETE and CREATE TABLE AS through db.sql."""
+"""INSERT, UPDATE, DELETE, MERGE and CREATE TABLE AS through db.sql."""
 
 import datetime as dt
 import uuid
@@ -126,7 +126,9 @@ class SQLWriteTest(ServerTest):
     def test_an_insert_names_its_columns_and_does_not_read_its_own_rows(self) -> None:
         self.db.write(f"{self.name}.t", {"k": [1], "a": ["x"], "b": ["y"]}, primary_key="k", buckets=3)
         self.db.sql(f"use {self.name}")
-        self.assertEqual(self.rows("insert into T (B, k) values (?, ?), ('z', 2)", ["it's", 1]), [(2,)])
+        self.assertEqual(self.rows("insert or replace into T (B, k) values (?, ?), ('z', 2)", ["it's", 1]), [(2,)])
+        with self.assertRaisesRegex(tidemark.InvalidError, "duplicate key"):
+            self.rows("insert into t (k) values (4), (1)")
         self.assertEqual(self.rows("insert or replace into tidemark.@.t by name select 'w' as a, 3 as k"), [(1,)])
         self.assertEqual(self.rows("from t order by k"), [(1, "x", "it's"), (2, None, "z"), (3, "w", None)])
         self.db.write(f"{self.name}.log", {"n": [0]})
@@ -190,9 +192,8 @@ class SQLWriteTest(ServerTest):
         self.assertEqual(self.rows("delete from @ where who not in (?, 'c') and n > 1 - 1", ["a"]), [(1,)])
         self.db.sql("set TimeZone = 'Asia/Tokyo'")
         self.assertEqual(self.rows("delete from @ where @.seen = '2026-01-01 12:00'"), [(1,)])
-        for condition in "year(seen) = 2026", "random() < 0.5", "length(who) = n", "@::varchar like '%a%'":
-            with self.subTest(condition), self.assertRaisesRegex(tidemark.InvalidError, "compare whole columns"):
-                self.rows(f"delete from @ where {condition}")
+        with self.assertRaisesRegex(tidemark.InvalidError, "whole row"):
+            self.rows("delete from @ where @::varchar like '%a%'")
         self.assertEqual(self.rows("select n from @"), [(0,), (1,)])
         with self.assertRaisesRegex(tidemark.InvalidError, "read-only"):
             self.rows(f"delete from {self.tables()[1]} where true")
@@ -255,10 +256,20 @@ class SQLWriteTest(ServerTest):
             self.assertEqual(self.rows(statement, parameters), want, condition)
         self.assertCountEqual(self.rows("from @"), reference.table(self.name).fetchall())
 
-    def test_a_delete_takes_no_column_for_a_function(self) -> None:
-        self.db.write(self.name, {"name": ["a"], "user": ["a"]})
-        with self.assertRaisesRegex(tidemark.InvalidError, "only on one column"):
-            self.rows("delete from @ where lower(name) <> lower(user)")
+    def test_a_merge_takes_a_frame_and_returns_its_rows(self) -> None:
+        new = pa.table({"k": [2, 3], "v": ["B", "c"]})
+        statement = """merge into @ t using new on t.k = new.k when matched then update set v = new.v || ?
+            when not matched then insert values (k, v) when not matched by source then delete returning t.*"""
+        for name, options in ("keyed", {"primary_key": "k", "buckets": 2}), ("log", {"partition_by": "k"}):
+            self.db.write(f"{self.name}_{name}", {"k": [1, 2], "v": ["a", "b"]}, **options)
+            self.assertCountEqual(self.rows(statement.replace("@", f"@_{name}"), ["!"], new=new), [(1, "a"), (2, "B!"), (3, "c")])
+            self.assertCountEqual(self.rows(f"from @_{name}"), [(2, "B!"), (3, "c")])
+
+    def test_an_update_sets_a_value_whatever_the_merge_rule(self) -> None:
+        self.db.write(self.name, {"k": [1, 1], "n": [2, 3]}, primary_key="k", aggregates={"n": "sum"})
+        self.rows("insert into @ values (1, 5)")
+        self.assertEqual(self.rows("update @ set n = n - 1 returning n"), [(9,)])
+        self.assertEqual(self.rows("from @"), [(1, 9)])
 
     def test_an_insert_misreads_no_constant_of_postgresql(self) -> None:
         self.db.create_table(self.name, {"raw": pa.binary(), "tags": pa.list_(pa.int32())})
@@ -270,11 +281,9 @@ class SQLWriteTest(ServerTest):
     def test_what_cannot_be_done_as_written_changes_nothing(self) -> None:
         self.db.write(self.name, {"k": [1]}, primary_key="k")
         for statement, reason in {
-            "delete from @": "WHERE true",
-            "delete from @ using range(2) where k = range": "USING",
-            "delete from @ where k = 1 returning k": "RETURNING",
+            "delete from @ where k = 2) or (true": "parentheses",
+            "update @ set k = 1.5": "does not fit",
             "delete from @ where k = '0.6'": "without quotes",
-            "insert into @ values (2) on conflict do nothing": "merge rule",
             "insert into @ (k, K) values (2, 3)": "twice",
             "insert into @ values (2, 3)": "need 1 values",
             "insert into kafka.@ values (2)": "topic",
@@ -283,8 +292,6 @@ class SQLWriteTest(ServerTest):
         }.items():
             with self.subTest(statement), self.assertRaisesRegex(tidemark.InvalidError, reason):
                 self.rows(statement)
-        with self.assertRaises(duckdb.ParserException):
-            self.rows("delete from @ where k = 2) or (true")
         self.assertEqual(self.rows("from @"), [(1,)])
 
     def test_a_temporary_table_stays_in_the_process(self) -> None:

@@ -200,6 +200,8 @@ type BucketState struct {
 	// Unapplied is how many of the changes below HighWatermark the current rows of a primary-key bucket do not show yet. Those are
 	// not acknowledged. It is 0 for other buckets.
 	Unapplied int64 `json:"unapplied,omitempty"`
+	// LastCommit changes before the table gets the first row of a SQL statement that has several batches.
+	LastCommit uint64 `json:"last_commit,omitempty"`
 }
 
 // Alteration changes a table. Its column changes make one schema version, in the order drop, rename, widen, add.

@@ -73,6 +73,9 @@ func (s *Scan) Count(ctx context.Context) (int64, error) {
 // Applied returns the first offset of the changelog that reads do not reflect.
 func (t *Tablet) Applied() int64 { return t.rows.position().offset }
 
+// AwaitSubmitted returns once the writes that were submitted so far are durable and applied.
+func (t *Tablet) AwaitSubmitted(ctx context.Context) error { return t.changelog.awaitSubmitted(ctx) }
+
 // CountSubmitted returns the number of rows once the writes that were submitted so far have been applied.
 func (t *Tablet) CountSubmitted(ctx context.Context) (int64, error) {
 	if err := t.changelog.awaitSubmitted(ctx); err != nil {

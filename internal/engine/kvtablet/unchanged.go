@@ -3,6 +3,7 @@ package kvtablet
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -17,7 +18,12 @@ type Unchanged struct {
 	Since int64
 	// OnlyDeletes disregards upserts, except for the rows that delete.
 	OnlyDeletes bool
+	// Refuses makes the whole write fail with [ErrChanged] instead.
+	Refuses bool
 }
+
+// ErrChanged says that a write was refused because one of its keys has changed.
+var ErrChanged = errors.New("a row has changed since it was read")
 
 // keyChange is what others have done to a key.
 type keyChange struct{ upserted, deleted bool }
@@ -42,6 +48,13 @@ func (c *changelog) withoutChanged(ctx context.Context, w Write, entries []entry
 		}
 		rest.Since = read.Next
 	}
+	w.Unchanged = &rest
+	if rest.Refuses {
+		if slices.ContainsFunc(changed, func(c keyChange) bool { return c.upserted || c.deleted }) {
+			return w, ErrChanged
+		}
+		return w, nil
+	}
 	changes := make([]byte, len(entryOf))
 	copy(changes, w.Changes)
 	for row, at := range entryOf {
@@ -51,7 +64,6 @@ func (c *changelog) withoutChanged(ctx context.Context, w Write, entries []entry
 		}
 	}
 	w.Changes = changes
-	w.Unchanged = &rest
 	return w, nil
 }
 

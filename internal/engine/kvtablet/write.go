@@ -31,6 +31,8 @@ type Write struct {
 	Source *arrowbatch.Source
 	// Unchanged, unless nil, is checked atomically with the write.
 	Unchanged *Unchanged
+	// Admit, unless nil, may refuse the write. [Tablet.AwaitSubmitted] waits for every write that it has admitted.
+	Admit func() error
 	// Verbatim makes upserts replace the stored rows and tombstones, whatever the merge rule.
 	Verbatim bool
 }
@@ -120,6 +122,11 @@ func distinctKeys(rows arrow.RecordBatch, columns []string) (entries []entry, en
 func (c *changelog) write(ctx context.Context, w Write, entries []entry, entryOf []int32) (pending *logtablet.Pending, err error) {
 	if err := c.o.Log.CheckUnsealed(); err != nil { // also a write that changes nothing here may change the table's successor
 		return nil, err
+	}
+	if w.Admit != nil {
+		if err := w.Admit(); err != nil {
+			return nil, err
+		}
 	}
 	w, err = c.withoutChanged(ctx, w, entries, entryOf)
 	if err != nil {

@@ -29,7 +29,7 @@ type storedCopy struct {
 
 // MakesCopy reports whether the new table will be a [Copy].
 func (p Plan) MakesCopy() bool {
-	return p.Refill == nil && p.Shape.Where == "" && len(p.Options.PrimaryKey) == 0
+	return p.Refill == nil && p.Shape.Where == "" && !p.ChangesRows && len(p.Options.PrimaryKey) == 0
 }
 
 // measureCopy returns nil unless a complete staged table is a [Copy].

@@ -42,6 +42,8 @@ type copier struct {
 	chunkBytes int64
 	// touched is set in a pass over a primary-key table whose duplicates are left out.
 	touched *touchedKeys
+	// hasAdded is set once the staged table has the rows that a statement adds.
+	hasAdded bool
 
 	observation *observation
 }
@@ -75,6 +77,9 @@ func (c *copier) catchUp(ctx context.Context) error {
 		ends, err := a.endsOfPass(ctx)
 		if err == nil {
 			err = c.pass(ctx, ends, true)
+		}
+		if err == nil {
+			err = c.copyAdded(ctx)
 		}
 		if err != nil || time.Since(began) < shortPass {
 			return err
@@ -212,6 +217,9 @@ func (c *copier) finish(ctx context.Context, sealed *sealedTable, swap *tablecat
 	if err := c.pass(ctx, sealed.ends, false); err != nil {
 		return err
 	}
+	if err := c.checkAllRemoved(); err != nil {
+		return err
+	}
 	got, err := a.stagedRows(ctx)
 	if err != nil {
 		return err
@@ -220,6 +228,9 @@ func (c *copier) finish(ctx context.Context, sealed *sealedTable, swap *tablecat
 	had := c.rows.Load()
 	if a.old.Keyed() {
 		had = sealed.rows
+	}
+	if changes := a.record.Changes; changes != nil {
+		had += changes.AddedRows
 	}
 	want := had - c.leftOut.Load()
 	least := want

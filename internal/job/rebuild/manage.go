@@ -137,7 +137,7 @@ func (s *Service) commitStart(ctx context.Context, old *tablecatalog.Table, r *r
 	change.SetPhase(old, tablecatalog.Copying)
 	s.o.Audit(ctx, "rebuild table", old.Name, "")
 	if r.HasWhere {
-		if err := s.putObject(ctx, r, whereObject, r.Shape.Where); err != nil {
+		if err := s.putObject(ctx, r, whereObject, r.condition()); err != nil {
 			return nil, err
 		}
 	}

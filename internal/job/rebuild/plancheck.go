@@ -21,6 +21,8 @@ type Plan struct {
 	// Schema and Options are those of the new table.
 	Schema  *arrow.Schema
 	Options protocol.Options
+	// ChangesRows is set for an UPDATE, DELETE or MERGE on a log.
+	ChangesRows bool
 	// IsInPlace is set for an alteration. Its Shape has only Drop, Rename and Types, which may name the fields of structs.
 	IsInPlace bool
 }
@@ -31,7 +33,7 @@ func (s *Service) checkPlan(ctx context.Context, r *record, old *tablecatalog.Ta
 	if err != nil {
 		return nil, err
 	}
-	planned := Plan{Table: old, Shape: r.Shape, Refill: r.Refill, Schema: p.schema, Options: options}
+	planned := Plan{Table: old, Shape: r.Shape, Refill: r.Refill, Schema: p.schema, Options: options, ChangesRows: r.Changes != nil}
 	notes := s.refillNotes(old, r.Refill)
 	more, err := s.askFillers(ctx, planned)
 	return append(notes, more...), err

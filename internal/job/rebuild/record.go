@@ -30,7 +30,9 @@ type record struct {
 	Table meta.TableID     `json:"table"`
 	Name  string           `json:"name"`
 	Shape protocol.Reshape `json:"shape"`
-	// HasWhere means that the shape has a condition, which is stored apart; see [Service.loadCondition].
+	// Changes is set if the rebuild carries out a statement.
+	Changes *RowChanges `json:"changes,omitempty"`
+	// HasWhere means that the shape or Changes has a condition, which is stored apart; see [Service.loadCondition].
 	HasWhere bool `json:"has_where,omitempty"`
 	// KeepWithColumn is stored in place of the shape's Keep if that has a KeepBy. Release 0.6.0 ignores both, so it stops at rows that
 	// would merge instead of choosing the wrong ones.
@@ -67,7 +69,7 @@ func (r *record) oldName() string    { return tablecatalog.RetiredName(r.Name, r
 
 // hasRequestOf reports whether two rebuilds were asked for in the same words.
 func (r *record) hasRequestOf(other *record) bool {
-	return r.KeepOldMs == other.KeepOldMs && bytes.Equal(jobrecord.Encode(r.Shape), jobrecord.Encode(other.Shape)) && bytes.Equal(jobrecord.Encode(r.Refill), jobrecord.Encode(other.Refill))
+	return r.Changes == nil && r.KeepOldMs == other.KeepOldMs && bytes.Equal(jobrecord.Encode(r.Shape), jobrecord.Encode(other.Shape)) && bytes.Equal(jobrecord.Encode(r.Refill), jobrecord.Encode(other.Refill))
 }
 
 // expect returns a change that applies only while the record is the stored one.

@@ -61,12 +61,24 @@ func (s *Service) getObject(ctx context.Context, r *record, name string, documen
 	})
 }
 
+// condition returns a pointer to what selects the rows.
+func (r *record) condition() any {
+	if r.Changes != nil {
+		return &r.Changes.Removed
+	}
+	return &r.Shape.Where
+}
+
+func (r *record) isConditionLoaded() bool {
+	return r.Shape.Where != "" || (r.Changes != nil && r.Changes.Removed != nil)
+}
+
 // loadCondition completes the shape of a running rebuild's record. Its error may be a [*StopError].
 func (s *Service) loadCondition(ctx context.Context, r *record) error {
-	if !r.HasWhere || r.Shape.Where != "" {
+	if !r.HasWhere || r.isConditionLoaded() {
 		return nil
 	}
-	if err := s.getObject(ctx, r, whereObject, &r.Shape.Where); err != nil || r.Shape.Where != "" {
+	if err := s.getObject(ctx, r, whereObject, r.condition()); err != nil || r.isConditionLoaded() {
 		return err
 	}
 	return &StopError{Reason: "its condition is no longer in the object store; run it again"}

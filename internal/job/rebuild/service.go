@@ -176,6 +176,9 @@ func (s *Service) takeSlot(ctx context.Context) (release func(), err error) {
 	return func() { s.memory.Release(s.slotBytes()) }, nil
 }
 
+// SortDir returns that of its options.
+func (s *Service) SortDir() string { return s.o.SortDir }
+
 func (s *Service) slotBytes() int64 { return s.o.MemoryBytes / concurrentRebuilds }
 
 // StopError ends a rebuild before its swap, because a person must decide.

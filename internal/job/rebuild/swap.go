@@ -250,8 +250,7 @@ func (a *attempt) commitSwap(ctx context.Context, old *tablecatalog.Table, seale
 		r.PausedMs = time.Since(began).Milliseconds()
 		r.ExpiresMs = nowMs + r.KeepOldMs
 	})
-	swap.Command.ExpectKeys = append(swap.Command.ExpectKeys, done.Command.ExpectKeys...)
-	swap.Command.Delete = append(swap.Command.Delete, done.Command.Delete...)
-	swap.Command.Put = append(swap.Command.Put, done.Command.Put...)
+	addKeys(swap, done)
+	a.shortenEarlierCopy(old, swap)
 	return a.o.Commit(ctx, swap)
 }

@@ -111,7 +111,7 @@ func (n numberedRows) ranges() (ranges []arrowbatch.SourceRange) {
 
 // convertAndWrite stores those rows of the old table that match the condition, and returns their positions.
 func (a *attempt) convertAndWrite(ctx context.Context, toRows *transform, all numberedRows, name func(row int64) string) ([]int32, error) {
-	rows, positions, err := a.plan.where.apply(ctx, all.rows)
+	rows, positions, err := a.selectRows(ctx, all)
 	if err != nil {
 		return nil, err
 	}
@@ -133,6 +133,13 @@ func (a *attempt) convertAndWrite(ctx context.Context, toRows *transform, all nu
 		}
 	}
 	return positions, nil
+}
+
+func (a *attempt) selectRows(ctx context.Context, all numberedRows) (arrow.RecordBatch, []int32, error) {
+	if changes := a.record.Changes; changes != nil {
+		return changes.Removed.apply(all)
+	}
+	return a.plan.where.apply(ctx, all.rows)
 }
 
 // write returns once rows with the staged table's schema are durable there.

@@ -185,6 +185,10 @@ func (rf *Refills) CheckPlan(ctx context.Context, plan rebuild.Plan) (notes []st
 		columns := v.def.Planned.Columns[plan.Table.Name]
 		effect := "is then computed again from all rows"
 		if rf.observer.outlives(v.def, v.checkpoint) {
+			if plan.ChangesRows {
+				return nil, invalid("table %q is read by %s, which would lose what it made of rows that have expired; drop the view first, "+
+					"or use 'tidemark table rebuild --where', which stops it", plan.Table.Name, rf.definitions.mention(ctx, v.name))
+			}
 			if err := rf.saveOutlives(ctx, v); err != nil {
 				return nil, err
 			}

@@ -99,6 +99,8 @@ func tableActions(s *tableservice.Service) map[string]Action {
 		flightrpc.ActionDescribeTables: NewAction("Describe a page of the tables: {database, after}", s.Catalog.DescribeTables),
 		tableservice.ActionFindTables:  NewAction("Find and describe the tables of a query: {names, check, small_rows, max_buckets}", s.Plans.FindTables),
 
+		tableservice.ActionBeginChange: NewAction("Get the offsets from which a statement's rows must be unchanged: {name}", s.Plans.BeginChange),
+
 		tableservice.ActionListPlainViews: NewAction("List the plain views, with their queries: {names}", s.Catalog.ListPlainViews),
 
 		flightrpc.ActionCreatePartitions: NewAction("Create the partitions that do not exist: {name, keys}", s.DDL.CreatePartitions),

@@ -49,9 +49,7 @@ func (s *service) putSQLWrite(ctx context.Context, stream flight.FlightService_D
 	err = s.guarded(func() error {
 		return in.each(ctx, false, func(batch input) error {
 			isComplete = string(batch.metadata) == lastBatch
-			if command.Command == sqlwrite.Insert { // which may wait for the memory of statements that need this for their next batch
-				batch.release()
-			}
+			batch.release() // the statement may wait for the memory of others, which need this for their next batch
 			return statement.Add(batch.rows)
 		})
 	})

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch/arrowtest"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlwrite"
@@ -67,6 +68,6 @@ func TestATableThatIsCreatedMeanwhileIsNotReplaced(t *testing.T) {
 		require.Equal(r, []string{"default.people"}, r.node.Catalog.Names(""))
 
 		_, err = writes.Open(r.Context(), sqlwrite.Request{Command: sqlwrite.Insert, Table: "people", TableID: 1 << 40}, columns)
-		require.Equal(r, tableservice.Aborted, tableservice.KindOf(err), "the rows were computed for another table")
+		require.True(r, flightrpc.HasReason(err, flightrpc.ReasonConflict), "the rows were computed for another table")
 	})
 }

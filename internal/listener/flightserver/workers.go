@@ -17,7 +17,7 @@ import (
 // workerActions are those that db.sql needs. They change no table.
 var workerActions = []string{
 	flightrpc.ActionListTables, flightrpc.ActionDescribeTable, flightrpc.ActionCountRows, flightrpc.ActionPlanFiles, flightrpc.ActionHoldFiles,
-	flightrpc.ActionCaptureOffsets, tableservice.ActionFindTables, tableservice.ActionListPlainViews,
+	flightrpc.ActionCaptureOffsets, tableservice.ActionFindTables, tableservice.ActionListPlainViews, tableservice.ActionBeginChange,
 }
 
 var errNotForWorkers = status.Error(codes.PermissionDenied, "a SQL worker may only read tables")

@@ -14,11 +14,11 @@ var commandVerbs = []string{
 	"begin", "start", "commit", "end", "rollback", "abort", "savepoint", "release", "set", "reset", "discard", "deallocate", "unlisten",
 	"declare", "move", "close", "copy",
 	"prepare", "execute", "listen", "notify", "lock", "do", "vacuum", "analyze", "use",
-	"update", "merge", "grant", "revoke", "comment", "alter", "drop",
+	"grant", "revoke", "comment", "alter", "drop",
 }
 
 func (st *statement) hasRows() bool {
-	return len(st.tokens) > 0 && !st.writes() && !slices.Contains(commandVerbs, st.verb)
+	return st.returns || (len(st.tokens) > 0 && !st.writes() && !slices.Contains(commandVerbs, st.verb))
 }
 
 // command runs a statement without rows, and returns its tag.

@@ -82,7 +82,7 @@ func messageCost(kind byte, size int) int64 {
 
 // keptBytes returns what the session's statements and portals need of [Memory.Statements], with some more bytes.
 func (c *session) keptBytes(more int) int64 {
-	bytes := c.statementBytes + more - includedBytes
+	bytes := c.statementBytes + c.batch.bytes + more - includedBytes
 	for _, p := range c.portals {
 		bytes += p.bytes
 	}

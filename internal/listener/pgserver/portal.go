@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/tidemark-io/tidemark/internal/format/postgres/pgtypes"
+	"github.com/tidemark-io/tidemark/internal/sql/sqlserver"
 )
 
 // maxPortals bounds the memory of a session, since each may hold two batches.
@@ -90,6 +91,8 @@ func (c *session) open(p *portal) (err error) {
 		if len(p.formats) == 0 {
 			p.formats = cursor.formats
 		}
+	case p.statement.returns:
+		p.rows, err = c.writeReturning(p)
 	default:
 		p.rows, err = c.startQuery(p.statement, p.values)
 	}
@@ -113,6 +116,13 @@ func (c *session) describePortal(p *portal, isExtended bool) error {
 			c.wire.send(&pgproto3.NoData{})
 		}
 		return nil
+	}
+	if p.statement.returns && isExtended && p.rows == nil { // only Execute may write
+		schema, err := c.describe(p.statement)
+		if err == nil {
+			c.announce(p.statement, schema, p.formats)
+		}
+		return err
 	}
 	if err := c.open(p); err != nil {
 		return err
@@ -159,14 +169,17 @@ func (c *session) execute(p *portal, maxRows int64) error {
 		c.wire.send(&pgproto3.PortalSuspended{})
 		return nil
 	}
-	c.wire.send(&pgproto3.CommandComplete{CommandTag: queryTag(st.verb, sent)})
+	c.wire.send(&pgproto3.CommandComplete{CommandTag: queryTag(st, sent)})
 	return nil
 }
 
-func queryTag(verb string, rows int64) []byte {
-	switch verb {
+func queryTag(st *statement, rows int64) []byte {
+	if st.returns {
+		return []byte(sqlserver.CommandTag(strings.ToUpper(st.tokens.changeVerb()), rows))
+	}
+	switch st.verb {
 	case "show", "explain":
-		return []byte(strings.ToUpper(verb))
+		return []byte(strings.ToUpper(st.verb))
 	case "fetch":
 		return strconv.AppendInt([]byte("FETCH "), rows, 10)
 	}

@@ -1,10 +1,13 @@
 package pgserver
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"iter"
 	"net"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -43,6 +46,7 @@ type session struct {
 	statementBytes int
 	portals        map[string]*portal
 	portalsOpened  int64
+	batch          batch
 	// These are of [Memory.Connections], [Memory.Statements] and [Memory.Messages].
 	connection, kept, message reservation
 	hasLargeMessage           bool
@@ -128,6 +132,12 @@ func (c *session) serve() error {
 		if err != nil {
 			return receiveError(err)
 		}
+		if _, ends := message.(*pgproto3.Terminate); !ends && !c.batch.isEmpty() && !c.continuesBatch(message) {
+			if err := c.runBatch(); err != nil {
+				c.fail(err)
+				skipsToSync = true
+			}
+		}
 		endsExchange := false
 		switch message := message.(type) {
 		case *pgproto3.Terminate:
@@ -150,6 +160,9 @@ func (c *session) serve() error {
 				err = c.handle(message)
 			}
 		}
+		if err != nil {
+			c.dropBatch()
+		}
 		if errors.Is(err, auth.ErrSessionEnded) || c.isOutOfStep {
 			return toSQLError(err)
 		}
@@ -163,7 +176,7 @@ func (c *session) serve() error {
 		if endsExchange {
 			skipsToSync = false
 			err = c.ready()
-		} else if err != nil || len(c.wire.out) >= flushBytes {
+		} else if c.batch.isEmpty() && (skipsToSync || len(c.wire.out) >= flushBytes) {
 			err = c.wire.flush()
 		}
 		if err != nil {
@@ -237,6 +250,9 @@ func (c *session) handle(message pgproto3.FrontendMessage) error {
 		if m.Portal != "" { // which may have been bound before the last Sync
 			c.activity.run(p.statement.text)
 		}
+		if p.statement.direct.ChangesRows() && len(p.values) > 0 && !p.hasRun && !p.statement.tokens.isLong() {
+			return c.addToBatch(p)
+		}
 		return c.execute(p, int64(int32(m.MaxRows)))
 	case *pgproto3.Close:
 		switch m.ObjectType {
@@ -264,7 +280,7 @@ func (c *session) query(text string) error {
 		return err
 	}
 	if count > 1 {
-		if err := checkDefinitions(text); err != nil {
+		if err := cmp.Or(checkDefinitions(text), c.checkOneChange(statements)); err != nil {
 			return err
 		}
 	}
@@ -292,6 +308,28 @@ func checkDefinitions(text string) error {
 		}
 	}
 	return nil
+}
+
+// checkOneChange refuses a query with several statements that change rows. In PostgreSQL, the failure of one would undo the others.
+func (c *session) checkOneChange(statements iter.Seq2[tokens, error]) error {
+	changes := 0
+	isAllowed := c.settings.values[autocommitWrites] == "on"
+	for t, err := range statements {
+		if err != nil {
+			return err
+		}
+		if t.begins("set") && t.findOutside(autocommitWrites) != "" {
+			isAllowed = isOn.MatchString(strings.ToLower(t[len(t)-1].value()))
+		}
+		if !isAllowed && (t.changeVerb() != "" || t.begins("truncate") || t.isCopyFrom()) {
+			changes++
+		}
+	}
+	if changes < 2 {
+		return nil
+	}
+	return errorf("25001", "a query cannot have several statements that change rows, since a failure of one could not undo the others; send each by itself, "+
+		"or let each take effect at once with SET %s = on, or with the connection option -c %[1]s=on. No statement of this query has run", autocommitWrites)
 }
 
 func (c *session) runStatement(t tokens) error {

@@ -25,6 +25,7 @@ type statement struct {
 	tokens tokens
 	verb   string // the first word
 	text   string // for pg_stat_activity
+	query  string // as it was prepared
 	// parameters has the OID of each. It is 0 until it is known.
 	parameters []uint32
 	// isInferred tells of each parameter whether the client has left its type to the server.
@@ -33,7 +34,9 @@ type statement struct {
 	announced []announcedColumn
 	lookup    *selection       // kept if it is one by key
 	direct    *sqlwrite.Direct // set if it writes without a worker
-	bytes     int
+	// returns is set for a write with RETURNING.
+	returns bool
+	bytes   int
 }
 
 type announcedColumn struct {
@@ -60,6 +63,7 @@ func newStatement(t tokens, declared []uint32) (*statement, error) {
 	if t.writes() || slices.Contains([]string{"alter", "drop", "comment", "grant", "revoke"}, st.verb) {
 		st.direct = sqlwrite.Parse(t.written(), true)
 	}
+	st.returns = t.changeVerb() != "" && t.findOutside("returning") != ""
 	if t.isLong() {
 		st.parameters = append(st.parameters, make([]uint32, max(st.direct.Parameters-len(st.parameters), 0))...)
 	}
@@ -79,9 +83,21 @@ func (t token) number() int {
 	return n - 1
 }
 
+// changeVerb returns insert, update, delete or merge for such a statement, also after WITH, and otherwise "".
+func (t tokens) changeVerb() string {
+	verb := t.at(0).value()
+	if t.begins("with") {
+		verb = t.findOutside("select", "values", "insert", "update", "delete", "merge")
+	}
+	if t.at(0).kind != wordToken || !slices.Contains([]string{"insert", "update", "delete", "merge"}, verb) {
+		return ""
+	}
+	return verb
+}
+
 // writes reports whether a statement may change a table.
 func (t tokens) writes() bool {
-	return t.begins("insert") || t.begins("delete") || t.begins("create") || t.begins("refresh", "materialized") || t.begins("drop", "view") ||
+	return t.changeVerb() != "" || t.begins("create") || t.begins("refresh", "materialized") || t.begins("drop", "view") ||
 		t.begins("drop", "materialized") || t.begins("drop", "table") || t.begins("drop", "schema") || t.begins("alter", "table") ||
 		t.begins("truncate") || t.isCopyFrom()
 }
@@ -141,6 +157,7 @@ func (c *session) parse(m *pgproto3.Parse) error {
 		return err
 	}
 	st.text = shownQuery(m.Query)
+	st.query = m.Query
 	st.bytes += len(m.Name) + len(m.Query)
 	if c.statementBytes+st.bytes > maxStatementBytes {
 		return errorf("54000", "the prepared statements of this session take more than %d bytes; deallocate some", maxStatementBytes)
@@ -150,6 +167,7 @@ func (c *session) parse(m *pgproto3.Parse) error {
 	}
 	c.statements[m.Name] = st
 	c.statementBytes += st.bytes
+	c.batch.noteParsed(m.Name)
 	c.wire.send(&pgproto3.ParseComplete{})
 	return nil
 }
@@ -200,7 +218,7 @@ func (c *session) describeIn(ctx context.Context, st *statement) (schema *arrow.
 		if d, err = parseDeclaration(st.tokens[1:]); err == nil {
 			_, err = c.describeQuery(ctx, &statement{tokens: d.query, parameters: st.parameters})
 		}
-	case st.writes() && st.hasUntypedParameters():
+	case st.writes() && !st.returns && st.hasUntypedParameters():
 		err = c.describeWrite(ctx, st)
 	case st.hasRows():
 		schema, err = c.describeQuery(ctx, st)

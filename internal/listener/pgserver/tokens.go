@@ -79,6 +79,22 @@ func (t tokens) begins(texts ...string) bool {
 	return true
 }
 
+// findOutside returns the first of some keywords that stands outside all parentheses, or "".
+func (t tokens) findOutside(keywords ...string) string {
+	depth := 0
+	for i, each := range t {
+		switch {
+		case each.is("("):
+			depth++
+		case each.is(")"):
+			depth--
+		case depth == 0 && !t.at(i-1).is(".") && slices.ContainsFunc(keywords, each.is):
+			return each.value()
+		}
+	}
+	return ""
+}
+
 // take removes the first tokens if they are these keywords or symbols.
 func (t *tokens) take(texts ...string) bool {
 	found := t.begins(texts...)

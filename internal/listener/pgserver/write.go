@@ -1,6 +1,7 @@
 package pgserver
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/apache/arrow-go/v18/arrow/array"
@@ -27,16 +28,42 @@ func (c *session) write(p *portal) (tag string, err error) {
 	default:
 		command, count, err = c.writeInWorker(p)
 	}
+	if err := c.countWrite(count, err); err != nil {
+		return "", err
+	}
+	return sqlserver.CommandTag(command, count), nil
+}
+
+// countWrite records the outcome of a write, and returns its error. That is not the cause of a cancellation alone, since it says
+// what was stored.
+func (c *session) countWrite(rows int64, err error) error {
 	if err != nil {
 		if sqlwrite.MayHaveChanged(err) {
 			c.tx.noteWrite(true)
 		}
-		return "", err // not the cause of a cancellation alone, since this says what was stored
+		return err
 	}
 	c.tx.noteWrite(false)
 	c.tx.writes++
-	c.tx.rows += count
-	return sqlserver.CommandTag(command, count), nil
+	c.tx.rows += rows
+	return nil
+}
+
+// writeReturning runs a statement with RETURNING. The caller closes the rows.
+func (c *session) writeReturning(p *portal) (*rows, error) {
+	if err := c.checkWrite(); err != nil {
+		return nil, err
+	}
+	c.isWriting.Store(true)
+	r, err := c.runInWorker(p)
+	if err != nil {
+		return nil, c.countWrite(0, err)
+	}
+	var count int64
+	for _, batch := range r.batches {
+		count += batch.NumRows()
+	}
+	return r, c.countWrite(count, nil)
 }
 
 func (c *session) writeSession(ctx context.Context) sqlwrite.Session {
@@ -68,24 +95,36 @@ func (c *session) writeDirectly(p *portal) (count int64, _ error) {
 }
 
 func (c *session) writeInWorker(p *portal) (command string, count int64, _ error) {
-	st := p.statement
-	if st.hasUntypedParameters() { // it must not be tried twice
-		if _, err := c.describe(st); err != nil {
-			return "", 0, err
-		}
-	}
-	r := &rows{call: c.newCall()}
-	defer r.close()
-	r.call.ctx = sqlserver.WithWrites(r.call.ctx)
-	err := c.work(r.call, func() error {
-		err := c.startInWorker(r, c.withoutDataClause(st.tokens), st.parameters, p.values)
-		r.readAhead()
-		return err
-	})
+	r, err := c.runInWorker(p)
 	if err != nil {
 		return "", 0, err
 	}
+	defer r.close()
 	return sqlserver.CommandOf(r.schema), r.batches[0].Column(0).(*array.Int64).Value(0), nil
+}
+
+// runInWorker returns the whole result of a write, which the caller closes.
+func (c *session) runInWorker(p *portal) (*rows, error) {
+	st := p.statement
+	if st.hasUntypedParameters() { // it must not be tried twice
+		if _, err := c.describe(st); err != nil {
+			return nil, err
+		}
+	}
+	r := &rows{call: c.newCall()}
+	r.call.ctx = sqlserver.WithWrites(r.call.ctx)
+	err := c.work(r.call, func() error {
+		err := c.startInWorker(r, c.withoutDataClause(st.tokens), st.parameters, p.values)
+		for r.next != nil {
+			r.receive()
+		}
+		return cmp.Or(err, r.err)
+	})
+	if err != nil {
+		r.close()
+		return nil, err
+	}
+	return r, nil
 }
 
 // describeWrite sets the types of the parameters that have none.

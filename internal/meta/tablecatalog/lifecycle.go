@@ -174,7 +174,7 @@ func (c *Change) SetPhase(t *Table, phase Phase) {
 // Drop removes a table, whatever has become of its columns and options.
 func (c *Change) Drop(t *Table) {
 	c.Command.Drop = append(c.Command.Drop, meta.DropTable{Table: t.ID})
-	for _, key := range []string{optionsKey(t.ID), changelogmap.Key(t.ID), lastLoadKey(t.ID)} {
+	for _, key := range []string{optionsKey(t.ID), changelogmap.Key(t.ID), lastLoadKey(t.ID), lockKey(t.ID), lastCommitKey(t.ID)} {
 		c.Command.Delete = append(c.Command.Delete, meta.DeleteKv{Key: key})
 	}
 }

@@ -19,11 +19,14 @@ const (
 	loadFormat = 1
 )
 
+// LoadMark is in the name of each staged table of a load.
+const LoadMark = "__load_"
+
 // lastLoadKey gets a new version whenever a load into a table begins.
 func lastLoadKey(target meta.TableID) string { return fmt.Sprint("tables/last-load/", target) }
 
-// Load is the record of an INSERT or COPY whose rows are in a staged table. Once it is committed, those rows are appended to its
-// target. It is removed together with the staged table.
+// Load is the record of a statement whose rows are in a staged table. Once it is committed, those rows are appended to its
+// target. It is removed together with the staged table. One that only holds a lock so far has no such table.
 type Load struct {
 	// Staged is the name of the staged table, which is never used again.
 	Staged string `json:"-"`
@@ -42,6 +45,11 @@ type Load struct {
 	Buckets  int32        `json:"buckets,omitempty"`
 	Rows     int64        `json:"rows,omitempty"`
 
+	// HasChanges means that the staged rows replace those of their keys, whatever the merge rule, and that a last column says
+	// which of them are deletes.
+	HasChanges bool `json:"changes,omitempty"`
+	// Locked is the table whose lock the load holds, or 0.
+	Locked meta.TableID `json:"locked,omitempty"`
 	// IsInterrupted means that the client no longer waits for the rows.
 	IsInterrupted bool `json:"interrupted,omitempty"`
 	// IsStopped means that the target has only some of the rows, and that a user must decide about the others.
@@ -93,9 +101,10 @@ func (c *Change) PutLoad(l Load) {
 	c.Command.Put = append(c.Command.Put, meta.PutKv{Key: loadPrefix + l.Staged, Value: value})
 }
 
-// deleteLoad removes the record of a load, provided that it has not changed since it was read.
+// deleteLoad removes the record of a load and its lock, provided that the record has not changed since it was read.
 func (c *Change) deleteLoad(l Load) {
 	c.expectLoad(l)
+	c.Unlock(&l)
 	c.Command.Delete = append(c.Command.Delete, meta.DeleteKv{Key: loadPrefix + l.Staged})
 }
 
@@ -112,7 +121,7 @@ func (c *Catalog) DropLoad(ctx context.Context, l Load) error {
 	return c.Commit(ctx, &change)
 }
 
-// BeginLoad durably creates a load and its staged table, a log with one bucket that has the rights of the target's present name.
+// BeginLoad durably stores a load and creates its staged table, a log with one bucket that has the rights of the target's present name.
 func (c *Catalog) BeginLoad(ctx context.Context, l Load, target meta.TableID, schema *arrow.Schema) (*Table, error) {
 	command, proposed, err := c.planCreate(l.Staged, schema, protocol.Options{})
 	if err != nil {
@@ -138,18 +147,20 @@ func (c *Catalog) BeginLoad(ctx context.Context, l Load, target meta.TableID, sc
 		if err == nil {
 			return c.Table(l.Staged)
 		}
-		if _, isTaken := c.log.View().Get(loadPrefix + l.Staged); isTaken || !errors.Is(err, meta.ConfigConflict) {
+		if stored, _ := c.log.View().Get(loadPrefix + l.Staged); stored.Version != l.Version || !errors.Is(err, meta.ConfigConflict) {
 			return nil, err
 		}
 	}
 }
 
-// IsStagingOnly reports whether a change does no more than begin a load, or drop one that has not stopped. A recovery may lose
-// such a change; see docs/developing/protocol.md.
+// IsStagingOnly reports whether a change does no more than begin a load, lock a table for it, or drop one that has not stopped.
+// A recovery may lose such a change; see docs/developing/protocol.md.
 func IsStagingOnly(before *meta.State, c meta.ChangeTables) bool {
 	switch {
-	case len(c.Rename) > 0 || len(c.Create)+len(c.Drop) != 1:
+	case len(c.Rename) > 0 || len(c.Create)+len(c.Drop) > 1:
 		return false
+	case len(c.Create)+len(c.Drop) == 0:
+		return isLockingOnly(before, c)
 	case len(c.Create) == 1:
 		return slices.ContainsFunc(c.Put, func(p meta.PutKv) bool { return p.Key == loadPrefix+c.Create[0].Name })
 	}

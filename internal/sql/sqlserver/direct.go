@@ -42,8 +42,9 @@ func (s *Server) parseDirect(query string, parameters []byte) *sqlwrite.Direct {
 
 func (s *Server) executeDirect(ctx context.Context, d *sqlwrite.Direct, query string) (int64, error) {
 	rows, err := s.writes.Run(ctx, d, s.NewSession(clientID(ctx)))
-	err = OrInWorker(err, func() (err error) {
-		rows, err = s.executeInWorker(ctx, sqlpool.Statement{Query: query})
+	err = OrInWorker(err, func() error {
+		done, err := s.executeInWorker(ctx, sqlpool.Statement{Query: query}, maxReturnedBytes)
+		rows = done.Rows
 		return err
 	})
 	return rows, err
@@ -57,5 +58,5 @@ func (s *Server) runDirect(ctx context.Context, d *sqlwrite.Direct, query string
 	if err != nil {
 		return err
 	}
-	return (&written{Command: d.Command, Rows: rows}).send(out)
+	return (&written{Command: d.Command, Rows: rows}).send(out, out)
 }

@@ -225,6 +225,9 @@ func (o *ordered) readAll(ctx context.Context, selection flightrpc.Selection) (a
 	if !plan.Table.Schema().Equal(o.statement.table) || !tables.Plans.IsSmall(ctx, plan.Table, maxSortedRows) {
 		return nil, errNotSorted
 	}
+	if err := tables.Plans.Pin(ctx, plan); err != nil {
+		return nil, err
+	}
 	converter, err := arrowcast.ByName(plan.Schema, o.read)
 	if err != nil {
 		return nil, err

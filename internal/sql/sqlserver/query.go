@@ -6,6 +6,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
+	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -24,7 +25,7 @@ func (s *Server) Query(ctx context.Context, ticket []byte, out Output) error {
 		return err
 	}
 	if h.Written != nil {
-		return h.Written.send(out)
+		return h.Written.send(&clientOutput{ctx: ctx, out: out}, out)
 	}
 	if h.MayWrite {
 		ctx = WithWrites(ctx)
@@ -118,7 +119,7 @@ func (s *Server) sendRows(ctx context.Context, st *statement, selection flightrp
 	if err != nil {
 		return err
 	}
-	plan, err := s.tables.Plans.Plan(ctx, st.Table, selection)
+	plan, err := s.planWhole(ctx, st.Table, selection)
 	if err != nil {
 		return err
 	}
@@ -134,4 +135,13 @@ func (s *Server) sendRows(ctx context.Context, st *statement, selection flightrp
 		return err
 	}
 	return s.tables.Scans.Read(ctx, plan, func(rows arrow.RecordBatch, _ protocol.Batch) error { return send(rows) })
+}
+
+// planWhole plans a read that has all rows of a statement or none.
+func (s *Server) planWhole(ctx context.Context, table string, selection flightrpc.Selection) (*tableservice.Plan, error) {
+	plan, err := s.tables.Plans.Plan(ctx, table, selection)
+	if err != nil || tablecatalog.IsTopic(protocol.FullName(table)) {
+		return plan, err
+	}
+	return plan, s.tables.Plans.Pin(ctx, plan)
 }

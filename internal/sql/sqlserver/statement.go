@@ -188,12 +188,12 @@ func (s *Server) statementInfo(ctx context.Context, h handle, d descriptor) (*fl
 		return nil, err
 	}
 	// A write runs now, because a driver may fetch its ticket twice or never.
-	if command := CommandOf(described.Result); command != "" {
-		rows, err := s.Execute(ctx, sqlpool.Statement{Query: h.Query, Parameters: h.Parameters})
+	if described.Write != nil || CommandOf(described.Result) != "" {
+		done, err := s.execute(ctx, sqlpool.Statement{Query: h.Query, Parameters: h.Parameters}, maxTicketBytes)
 		if err != nil {
 			return nil, err
 		}
-		h = handle{Written: &written{Command: command, Rows: rows}}
+		h = handle{Written: &done}
 	}
 	ticket, err := flightsql.CreateStatementQueryTicket(flightrpc.JSON(h))
 	if err != nil {

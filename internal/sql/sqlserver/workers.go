@@ -9,6 +9,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/ipc"
 
+	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/service/sqlpool"
 )
 
@@ -54,13 +55,13 @@ func (n *needsWorker) refusal(err error) error {
 
 func (s *Server) describeInWorker(ctx context.Context, h handle) (sqlpool.Description, error) {
 	d, err := s.describeStatement(ctx, sqlpool.Statement{Query: h.Query, Parameters: h.Parameters})
-	if err == nil && d.Write == nil {
+	if err == nil && CommandOf(d.Result) == "" {
 		d.Result = clientTypes(ctx, d.Result)
 	}
 	return d, err
 }
 
-// describeStatement asks a worker, and gives a write the schema of its count.
+// describeStatement asks a worker, and gives a write the schema of its count or of its RETURNING.
 func (s *Server) describeStatement(ctx context.Context, statement sqlpool.Statement) (sqlpool.Description, error) {
 	if s.workers == nil {
 		return sqlpool.Description{}, errWorkersOff
@@ -71,6 +72,9 @@ func (s *Server) describeStatement(ctx context.Context, statement sqlpool.Statem
 	}
 	request, err := parseWrite(d.Write)
 	d.Result = resultOfWrite(request.Command)
+	if err == nil && request.Returning != nil {
+		d.Result, err = arrowbatch.DecodeSchema(request.Returning)
+	}
 	return d, err
 }
 
@@ -86,11 +90,11 @@ func (s *Server) runStatement(ctx context.Context, statement sqlpool.Statement, 
 	if ctx.Value(writesKey{}) == nil {
 		return s.workers.Run(ctx, statement, result)
 	}
-	done, err := s.runOrWrite(ctx, statement, result)
+	done, err := s.runOrWrite(ctx, statement, result, maxReturnedBytes)
 	if err != nil || done == nil {
 		return err
 	}
-	return done.send(count)
+	return done.send(result, count)
 }
 
 // clientOutput gives a worker's result the types of [clientTypes].

@@ -33,7 +33,7 @@ func WithWrites(ctx context.Context) context.Context {
 }
 
 // CommandOf returns a command such as INSERT for the schema of a write's result, and "" for that of a query. A write's
-// result is one row with the number of rows as an int64, and is sent once they are durable.
+// result is one row with the number of rows as an int64, and is sent once they are durable. With RETURNING it is that of a query.
 func CommandOf(result *arrow.Schema) string {
 	command, _ := result.Metadata().GetValue(commandKey)
 	return command
@@ -44,7 +44,7 @@ func CommandTag(command string, rows int64) string {
 	switch command {
 	case sqlwrite.Insert:
 		return fmt.Sprint("INSERT 0 ", rows)
-	case sqlwrite.Delete, "COPY":
+	case sqlwrite.Update, sqlwrite.Delete, sqlwrite.Merge, "COPY":
 		return fmt.Sprint(command, " ", rows)
 	case sqlwrite.CreateTable, sqlwrite.CreateView:
 		return fmt.Sprint("SELECT ", rows)
@@ -62,25 +62,32 @@ func (s *Server) OpenWrite(ctx context.Context, r sqlwrite.Request, schema *arro
 
 // Execute runs a statement that writes, with or without [WithWrites], and returns the number of its rows. It refuses a query.
 func (s *Server) Execute(ctx context.Context, statement sqlpool.Statement) (rows int64, _ error) {
-	if d := s.parseDirect(statement.Query, statement.Parameters); d != nil {
-		return s.executeDirect(ctx, d, statement.Query)
-	}
-	rows, err := s.executeInWorker(ctx, statement)
-	return rows, (&needsWorker{reason: invalid(sqlquery.Supported)}).refusal(err)
+	done, err := s.execute(ctx, statement, maxReturnedBytes)
+	return done.Rows, err
 }
 
-func (s *Server) executeInWorker(ctx context.Context, statement sqlpool.Statement) (rows int64, _ error) {
+// execute refuses a statement whose RETURNING gives more than some bytes.
+func (s *Server) execute(ctx context.Context, statement sqlpool.Statement, maxReturned int) (written, error) {
+	if d := s.parseDirect(statement.Query, statement.Parameters); d != nil {
+		rows, err := s.executeDirect(ctx, d, statement.Query)
+		return written{Command: d.Command, Rows: rows}, err
+	}
+	done, err := s.executeInWorker(ctx, statement, maxReturned)
+	return done, (&needsWorker{reason: invalid(sqlquery.Supported)}).refusal(err)
+}
+
+func (s *Server) executeInWorker(ctx context.Context, statement sqlpool.Statement, maxReturned int) (written, error) {
 	if err := sqlquery.CheckText(statement.Query); err != nil {
-		return 0, classified(err)
+		return written{}, classified(err)
 	}
 	if s.workers == nil {
-		return 0, errWorkersOff
+		return written{}, errWorkersOff
 	}
-	done, err := s.runOrWrite(ctx, statement, noQuery{})
+	done, err := s.runOrWrite(ctx, statement, noQuery{}, maxReturned)
 	if err != nil {
-		return 0, err
+		return written{}, err
 	}
-	return done.Rows, nil
+	return *done, nil
 }
 
 // ExecutePrepared is [Server.Execute] for a prepared statement and one row of values, or nil.
@@ -106,23 +113,29 @@ func (noQuery) Begin(*arrow.Schema) error    { return errNoWrite }
 func (noQuery) Send(arrow.RecordBatch) error { return errNoWrite }
 
 // runOrWrite sends the result of a query to out and returns nil, or stores the rows of a write.
-func (s *Server) runOrWrite(ctx context.Context, statement sqlpool.Statement, out Output) (*written, error) {
-	w := &workerOutput{server: s, ctx: ctx, query: out}
-	err := s.workers.RunOrWrite(ctx, statement, w, w.beginWrite)
-	if w.write == nil {
-		return nil, err
-	}
-	rows, err := w.write.Finish(err) // after the worker is free, since a rebuild may take long
-	return &written{Command: w.request.Command, Rows: rows}, err
+func (s *Server) runOrWrite(ctx context.Context, statement sqlpool.Statement, out Output, maxReturned int) (done *written, err error) {
+	err = s.writes.Retry(ctx, func(ctx context.Context) error {
+		w := &workerOutput{server: s, ctx: ctx, query: out, maxReturned: maxReturned}
+		err := s.workers.RunOrWrite(ctx, statement, w, w.beginWrite)
+		if w.write == nil {
+			return err
+		}
+		done = &written{Command: w.request.Command, Returned: w.returned}
+		done.Rows, err = w.write.Finish(err) // after the worker is free, since a rebuild may take long
+		return err
+	})
+	return done, err
 }
 
 // workerOutput passes a worker's rows to the output of a query, or to a write.
 type workerOutput struct {
-	server  *Server
-	ctx     context.Context
-	query   Output
-	request *sqlwrite.Request // nil for a query
-	write   sqlwrite.Statement
+	server      *Server
+	ctx         context.Context
+	query       Output
+	request     *workerWrite // nil for a query
+	write       sqlwrite.Statement
+	returned    *returnedRows // nil without RETURNING
+	maxReturned int           // bytes
 }
 
 func (w *workerOutput) beginWrite(document []byte) error {
@@ -135,7 +148,12 @@ func (w *workerOutput) Begin(schema *arrow.Schema) (err error) {
 	if w.request == nil {
 		return w.query.Begin(schema)
 	}
-	w.write, err = w.server.OpenWrite(w.ctx, *w.request, schema)
+	if w.request.Returning != nil {
+		if w.returned, err = newReturnedRows(w.request.Returning, schema, w.maxReturned); err != nil {
+			return err
+		}
+	}
+	w.write, err = w.server.OpenWrite(w.ctx, w.request.Request, schema)
 	return err
 }
 
@@ -145,6 +163,11 @@ func (w *workerOutput) Send(rows arrow.RecordBatch) error {
 	}
 	if err := w.server.admit(w.ctx, clientID(w.ctx), rows); err != nil {
 		return err
+	}
+	if w.returned != nil {
+		if err := w.returned.add(rows); err != nil {
+			return err
+		}
 	}
 	return w.write.Add(rows)
 }
@@ -172,7 +195,14 @@ func (s *Server) admit(ctx context.Context, clientID string, rows arrow.RecordBa
 	return nil
 }
 
-func parseWrite(document []byte) (request sqlwrite.Request, _ error) {
+// workerWrite is what a worker says of a statement that writes.
+type workerWrite struct {
+	sqlwrite.Request
+	// Returning is the encoded schema of RETURNING, whose values are the last columns of the rows.
+	Returning []byte `json:"returning,omitempty"`
+}
+
+func parseWrite(document []byte) (request workerWrite, _ error) {
 	if err := json.Unmarshal(document, &request); err != nil {
 		return request, fmt.Errorf("the SQL worker sent an invalid write: %w", err)
 	}
@@ -181,8 +211,9 @@ func parseWrite(document []byte) (request sqlwrite.Request, _ error) {
 
 // written is the outcome of a statement that has written.
 type written struct {
-	Command string `json:"command"`
-	Rows    int64  `json:"rows"`
+	Command  string        `json:"command"`
+	Rows     int64         `json:"rows"`
+	Returned *returnedRows `json:"returned,omitempty"`
 }
 
 func resultOfWrite(command string) *arrow.Schema {
@@ -190,7 +221,11 @@ func resultOfWrite(command string) *arrow.Schema {
 	return arrow.NewSchema([]arrow.Field{{Name: "count", Type: arrow.PrimitiveTypes.Int64}}, &marks)
 }
 
-func (w *written) send(out Output) error {
+// send gives the rows of RETURNING to result, or else the count to out.
+func (w *written) send(result, out Output) error {
+	if w.Returned != nil {
+		return w.Returned.send(result)
+	}
 	schema := resultOfWrite(w.Command)
 	if err := out.Begin(schema); err != nil {
 		return err

@@ -1,12 +1,13 @@
 package sqlwrite
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
-	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
@@ -18,47 +19,41 @@ import (
 )
 
 const (
-	noRowStored = "No row was stored"
+	noRowStored  = "No row was stored"
+	noRowChanged = "No row was changed"
 	// noneOfTheRows is said once a statement has taken rows, in the form that programs read the number from.
 	noneOfTheRows = "Rows stored before that: 0"
-	// maxRestarts is how often a statement begins again because its table has changed.
-	maxRestarts = 3
 )
 
-var errTargetChanged = tableservice.Errorf(tableservice.Aborted, "the table was rebuilt or altered while the statement ran; run it again")
-
-// atomicInsert stores all rows of an INSERT or COPY, or none. If they make one batch for one bucket, it appends that.
-// Any others go through a [load].
-type atomicInsert struct {
-	service   *Service
-	ctx       context.Context
-	table     *tablecatalog.Table
-	converter *arrowcast.Converter
-	memory    reservation
-	rows      int64
-	restarts  int
+// atomicWrite stores all rows of a statement, or none. If they make one batch for one bucket, it appends that. Any others go
+// through a [load].
+type atomicWrite struct {
+	service *Service
+	ctx     context.Context
+	table   *tablecatalog.Table
+	// schema is that of the held and staged rows. With hasChanges it is a [changeSchema].
+	schema     *arrow.Schema
+	hasChanges bool
+	// keys is nil if the rows are appended or merged, whatever the table has.
+	keys   *keyCheck
+	memory reservation
+	rows   int64
 	// bytes is the size of all rows, and largestBytes that of the largest batch.
 	bytes, largestBytes int64
 
-	// The rows are held until they are too many for a batch. From then on they all go to load.
-	held []arrow.RecordBatch
+	// The rows are held until they are too many for a batch. From then on they are all staged.
+	held     []arrow.RecordBatch
+	isStaged bool
+	// load is nil until the statement stages its rows or locks its table.
 	load *load
 }
 
-// openInsert is [Service.Open] for an INSERT or COPY.
-func (s *Service) openInsert(ctx context.Context, t *tablecatalog.Table, schema *arrow.Schema) (*atomicInsert, error) {
+// openWrite checks a statement that adds rows with some of a table's columns. The write must be closed.
+func (s *Service) openWrite(ctx context.Context, t *tablecatalog.Table, schema *arrow.Schema) (*atomicWrite, error) {
 	if err := s.authorize(ctx, t.Name, auth.Write); err != nil {
 		return nil, err
 	}
 	if err := s.checkWritable(t); err != nil {
-		return nil, err
-	}
-	if err := arrowcast.CheckDefaults(schema, t.Newest().Schema); err != nil {
-		return nil, err
-	}
-	// SQL writes most constants as text or decimals, whatever their column is.
-	converter, err := arrowcast.Retype(schema, routing.WriteSchema(t.Options, t.Newest().Schema, schema))
-	if err != nil {
 		return nil, err
 	}
 	if err := s.o.Tables.Access.AwaitInterruptedLoads(ctx, t.Name); err != nil {
@@ -67,17 +62,48 @@ func (s *Service) openInsert(ctx context.Context, t *tablecatalog.Table, schema 
 	if stopped := s.stoppedLoads(t); len(stopped) > 0 { // this may be the client's retry
 		return nil, invalidAs("42000", "table %q has only a part of an earlier INSERT or COPY. %s", t.Name, s.stoppedAdvice(t.Name, stopped[0]))
 	}
-	return &atomicInsert{service: s, ctx: ctx, table: t, converter: converter, memory: reservation{budgets: s.o.Memory}}, nil
+	l := lockingLoad(ctx)
+	if l != nil && l.target.ID != t.ID {
+		return nil, conflict(t)
+	}
+	return &atomicWrite{service: s, ctx: ctx, table: t, schema: schema, memory: reservation{budgets: s.o.Memory}, load: l}, nil
 }
 
-func (w *atomicInsert) Add(rows arrow.RecordBatch) error {
+// openChanges is [Service.openWrite] for a statement that replaces and deletes rows of a primary-key table.
+func (s *Service) openChanges(ctx context.Context, t *tablecatalog.Table) (*atomicWrite, error) {
+	w, err := s.openWrite(ctx, t, changeSchema(t.Newest().Schema))
+	if err == nil {
+		w.hasChanges = true
+		w.keys = s.newKeyCheck(ctx, t)
+	}
+	return w, err
+}
+
+// replace takes rows with all columns of the table.
+func (w *atomicWrite) replace(rows arrow.RecordBatch) error {
+	return w.add(withChanges(rows, bytes.Repeat([]byte{arrowbatch.Insert}, int(rows.NumRows()))))
+}
+
+// remove takes the [identityOf] rows.
+func (w *atomicWrite) remove(keys arrow.RecordBatch) error {
+	rows := arrowcast.Pad(keys, w.table.Newest().Schema)
+	return w.add(withChanges(rows, bytes.Repeat([]byte{arrowbatch.Delete}, int(rows.NumRows()))))
+}
+
+// identityOf returns the columns that the delete of a row has.
+func identityOf(t *tablecatalog.Table) []string {
+	key := t.Options.PrimaryKey
+	if version := t.Options.VersionColumn; version != "" && !slices.Contains(key, version) {
+		return append(slices.Clone(key), version)
+	}
+	return key
+}
+
+// add takes rows with the write's schema, and does not keep them.
+func (w *atomicWrite) add(rows arrow.RecordBatch) error {
 	if rows.NumRows() == 0 {
 		return nil
 	}
-	return w.converter.Each(rows, w.addConverted)
-}
-
-func (w *atomicInsert) addConverted(rows arrow.RecordBatch) error {
 	size := sizeOf(rows)
 	w.bytes += size
 	w.largestBytes = max(w.largestBytes, size)
@@ -85,7 +111,12 @@ func (w *atomicInsert) addConverted(rows arrow.RecordBatch) error {
 		return err
 	}
 	w.rows += rows.NumRows()
-	if w.isHolding() && w.bytes <= routing.BatchBytes {
+	if w.keys != nil {
+		if err := w.keys.add(rows); err != nil {
+			return err
+		}
+	}
+	if !w.isStaged && w.bytes <= routing.BatchBytes {
 		kept, _, err := arrowbatch.Clone(rows)
 		if err == nil {
 			w.held = append(w.held, kept)
@@ -99,14 +130,12 @@ func (w *atomicInsert) addConverted(rows arrow.RecordBatch) error {
 }
 
 // reserve waits for the memory to work on the rows so far, and on a batch of some bytes.
-func (w *atomicInsert) reserve(batchBytes int64) error {
+func (w *atomicWrite) reserve(batchBytes int64) error {
 	return w.memory.cover(w.ctx, max(batchBytes, min(w.bytes, routing.BatchBytes)))
 }
 
-func (w *atomicInsert) isHolding() bool { return w.load == nil }
-
 // flush returns once the rows so far take no memory.
-func (w *atomicInsert) flush() error {
+func (w *atomicWrite) flush() error {
 	if w.rows == 0 {
 		return nil
 	}
@@ -124,107 +153,207 @@ func sizeOf(rows arrow.RecordBatch) (size int64) {
 }
 
 // heldRows returns them as one batch.
-func (w *atomicInsert) heldRows() arrow.RecordBatch {
-	w.held = []arrow.RecordBatch{arrowbatch.Concatenate(w.converter.Schema(), w.held)}
+func (w *atomicWrite) heldRows() arrow.RecordBatch {
+	w.held = []arrow.RecordBatch{arrowbatch.Concatenate(w.schema, w.held)}
 	return w.held[0]
 }
 
-// stageHeld begins the load, unless it has begun.
-func (w *atomicInsert) stageHeld() (err error) {
-	if !w.isHolding() {
+// eachBatch is a [rowSource], once all rows are held or durably staged.
+func (w *atomicWrite) eachBatch(visit func(arrow.RecordBatch) error) error {
+	if !w.isStaged {
+		return visit(w.heldRows())
+	}
+	ctx := auth.WithoutSession(w.ctx)
+	return w.load.explain(w.service.readLog(ctx, w.load.staged, w.rows, func(rows arrow.RecordBatch, _ int64) error { return visit(rows) }))
+}
+
+func (w *atomicWrite) beginLoad() {
+	if w.load == nil {
+		w.load = w.service.newLoad(w.ctx, w.table)
+	}
+}
+
+// stageHeld creates the staged table, unless it exists.
+func (w *atomicWrite) stageHeld() error {
+	if w.isStaged {
 		return nil
 	}
-	w.load, err = w.service.beginLoad(w.ctx, w.table, w.converter.Schema())
-	if err != nil || len(w.held) == 0 {
+	w.beginLoad()
+	if err := w.load.stage(w.table, w.schema, w.hasChanges); err != nil {
 		return err
+	}
+	w.isStaged = true
+	if len(w.held) == 0 {
+		return nil
 	}
 	rows := w.heldRows()
 	w.held = nil
 	return w.load.add(rows)
 }
 
-func (w *atomicInsert) Finish(cause error) (int64, error) {
-	err := w.finish(cause)
-	switch {
-	case err == nil:
-		return w.rows, nil
-	case MayHaveChanged(err):
-		return 0, err
-	case w.rows == 0:
-		return 0, failure(err, noRowStored, false)
-	}
-	return 0, failure(err, noneOfTheRows, false)
-}
-
-// finish has stored nothing if it fails, unless [MayHaveChanged] holds for its error.
-func (w *atomicInsert) finish(cause error) error {
-	defer w.memory.release()
-	defer func() {
-		if w.load != nil {
-			w.load.close()
-		}
-	}()
-	err := cause
-	if cause == nil && w.rows > 0 {
-		err = w.store()
-	}
-	if cause == nil && errors.Is(err, errTargetChanged) && w.restarts < maxRestarts {
-		return w.restart()
-	}
-	return err
-}
-
-func (w *atomicInsert) store() error {
-	if w.isHolding() && w.isOneBatch() {
-		return w.appendBatch()
-	}
+// stageAll returns once the staged table has all rows. They then take no memory, so a statement that waits for the lock keeps none
+// from its holder.
+func (w *atomicWrite) stageAll() error {
 	if err := w.stageHeld(); err != nil {
 		return err
 	}
-	if err := w.reserve(w.largestBytes); err != nil { // a COPY may have released it
+	defer w.memory.release()
+	return w.load.endStaging(w.rows)
+}
+
+// close drops the rows, unless they are committed.
+func (w *atomicWrite) close() {
+	w.memory.release()
+	if w.keys != nil {
+		w.keys.close()
+	}
+	if w.load != nil {
+		w.load.close()
+	}
+}
+
+// errNoBatch says that rows for one bucket need a load after all.
+var errNoBatch = errors.New("the changes do not fit one batch")
+
+// store has stored nothing if it fails, unless [MayHaveChanged] holds for its error. repeated makes the error for a key that
+// the statement has twice.
+func (w *atomicWrite) store(repeated func(key string) error) error {
+	if w.rows == 0 {
+		return nil
+	}
+	to, isOneBatch := w.onlyBucket()
+	if !isOneBatch {
+		if err := w.stageAll(); err != nil {
+			return err
+		}
+	}
+	if w.keys != nil {
+		key, err := w.keys.repeatedKey(w.eachBatch)
+		if err != nil {
+			return err
+		}
+		if key != "" {
+			return repeated(key)
+		}
+	}
+	if isOneBatch {
+		if err := w.appendBatch(to); !errors.Is(err, errNoBatch) {
+			return err
+		}
+		if err := w.stageAll(); err != nil {
+			return err
+		}
+	}
+	return w.commitLoad()
+}
+
+func (w *atomicWrite) commitLoad() (err error) {
+	if w.keys != nil {
+		err = w.load.lock()
+	} else { // the commit takes the lock
+		_, err = w.load.awaitLock()
+	}
+	if err != nil {
 		return err
+	}
+	if err := w.reserve(w.largestBytes); err != nil {
+		return err
+	}
+	if w.keys != nil {
+		if err := w.keys.checkUnchanged(w.eachBatch); err != nil {
+			return err
+		}
 	}
 	return w.load.commit(w.rows)
 }
 
-func (w *atomicInsert) isOneBatch() bool {
+// onlyBucket returns the bucket of held rows that make one batch.
+func (w *atomicWrite) onlyBucket() (_ routing.Target, isOneBatch bool) {
+	if w.isStaged {
+		return routing.Target{}, false
+	}
+	rows, _ := splitChanges(w.heldRows(), w.hasChanges)
 	router := routing.New(w.table.Options)
-	groups, err := router.Route(w.heldRows())
+	groups, err := router.Route(rows)
 	if err != nil || len(groups) > 1 {
-		return false
+		return routing.Target{}, false
 	}
 	messages, err := router.Split(groups[0].Rows, w.table.Newest().Schema)
-	return err == nil && len(messages) == 1
+	return groups[0].Target, err == nil && len(messages) == 1
 }
 
 // appendBatch needs no load, since a bucket stores a batch whole or not at all.
-func (w *atomicInsert) appendBatch() error {
-	if _, err := w.service.unpaused(w.ctx, w.table); err != nil {
+func (w *atomicWrite) appendBatch(to routing.Target) error {
+	s := w.service
+	if err := w.awaitWritable(); err != nil {
 		return err
 	}
-	ctx, leave, err := w.service.commits.enter(w.ctx)
+	ctx, leave, err := s.commits.enter(w.ctx)
 	if err != nil {
 		return err
 	}
 	defer leave()
-	writer, err := w.service.openWriter(ctx, w.table, w.converter.Schema(), nil)
+	rows, changes := splitChanges(w.heldRows(), w.hasChanges)
+	writer, err := s.openWriter(ctx, w.table, rows.Schema(), nil)
 	if err != nil {
 		return err
 	}
-	unsent := writer.Write(ctx, tableservice.Input{Rows: w.heldRows()})
+	var unsent error
+	if w.keys == nil {
+		unsent = writer.Write(ctx, tableservice.Input{Rows: rows})
+	} else {
+		unsent = writer.WriteIfUnchanged(ctx, to, rows, changes, w.keys.since[to], w.lockName())
+	}
 	writer.EndOfInput()
 	unconfirmed := writer.Close()
 	err = cmp.Or(unconfirmed, unsent)
-	if err == nil {
+	kind := tableservice.KindOf(err)
+	switch {
+	case err == nil:
 		return nil
-	}
-	isRefusal := tableservice.KindOf(err) == tableservice.Invalid || tableservice.KindOf(err) == tableservice.NotLeader
-	if tableservice.IsPartlyStored(err) || (unconfirmed != nil && !isRefusal) {
+	case flightrpc.HasReason(err, flightrpc.ReasonConflict):
+		return conflict(w.table)
+	case tableservice.IsPartlyStored(err), unconfirmed != nil && kind != tableservice.Invalid && kind != tableservice.NotLeader:
 		return failure(err, unknownOutcome(w.rows), true)
+	case w.keys != nil && w.rows > 1 && (errors.Is(err, arrowbatch.ErrTooLarge) || flightrpc.HasReason(err, flightrpc.ReasonTooLarge)):
+		return errNoBatch
 	}
-	if t, _ := w.service.o.Catalog.ByID(w.table.ID); t != nil && t.Lifecycle.Phase == tablecatalog.Retired {
-		return errTargetChanged
+	if t, _ := s.o.Catalog.ByID(w.table.ID); t != nil && t.Lifecycle.Phase == tablecatalog.Retired {
+		return conflict(w.table)
 	}
+	return err
+}
+
+func (w *atomicWrite) lockName() string {
+	if w.load == nil {
+		return ""
+	}
+	return w.load.name
+}
+
+// awaitWritable returns once a batch would not wait at its bucket, where a cancel could no longer tell its outcome.
+func (w *atomicWrite) awaitWritable() error {
+	s := w.service
+	if w.keys != nil {
+		if err := w.keys.checkTable(); err != nil {
+			return err
+		}
+	}
+	if w.load != nil {
+		_, err := w.load.awaitLock()
+		if err == nil && w.keys == nil {
+			err = w.load.unlock() // such a batch does not name the lock
+		}
+		return err
+	}
+	if w.table.Keyed() && tablecatalog.LockHolder(s.o.Meta.View(), w.table.ID) != "" {
+		w.memory.release() // the holder may need it
+		l := s.newLoad(w.ctx, w.table)
+		defer l.close()
+		_, err := l.awaitLock()
+		return err
+	}
+	_, err := s.unpaused(w.ctx, w.table)
 	return err
 }
 
@@ -234,7 +363,7 @@ func (s *Service) openWriter(ctx context.Context, t *tablecatalog.Table, schema 
 	return s.o.Tables.Writes.OpenWriter(ctx, put, schema, tableservice.WriterOptions{Table: t.ID, Routed: routed})
 }
 
-// unpaused returns a table as it is once no rebuild has paused its writes. It fails with errTargetChanged if one has replaced it.
+// unpaused returns a table as it is once no rebuild has paused its writes. It fails with a conflict if one has replaced it.
 func (s *Service) unpaused(ctx context.Context, t *tablecatalog.Table) (*tablecatalog.Table, error) {
 	for {
 		now, err := s.o.Catalog.ByID(t.ID)
@@ -242,7 +371,7 @@ func (s *Service) unpaused(ctx context.Context, t *tablecatalog.Table) (*tableca
 		case err != nil:
 			return nil, err
 		case now.Lifecycle.Phase == tablecatalog.Retired:
-			return nil, errTargetChanged
+			return nil, conflict(t)
 		case !now.Lifecycle.Phase.IsPaused():
 			return now, nil
 		}
@@ -250,39 +379,4 @@ func (s *Service) unpaused(ctx context.Context, t *tablecatalog.Table) (*tableca
 			return nil, err
 		}
 	}
-}
-
-// restart gives the rows to a new statement for the table as it is now, or for its successor. That converts and checks them again.
-func (w *atomicInsert) restart() error {
-	s := w.service
-	t, err := s.o.Catalog.ByID(w.table.ID)
-	if err != nil {
-		return err
-	}
-	var renames routing.Renames
-	if t.Lifecycle.Phase == tablecatalog.Retired {
-		if t, err = s.o.Catalog.Table(t.Lifecycle.Owner); err != nil {
-			return err
-		}
-		var follows bool
-		renames, follows = routing.RenamesSince(t.Lifecycle.Predecessors, uint64(w.table.ID))
-		if !follows {
-			return errTargetChanged
-		}
-	}
-	schema := renames.Schema(w.converter.Schema())
-	next, err := s.openInsert(w.ctx, t, schema)
-	if err != nil {
-		return err
-	}
-	next.restarts = w.restarts + 1
-	next.memory = w.memory
-	w.memory = reservation{}
-	add := func(rows arrow.RecordBatch) error {
-		return next.Add(array.NewRecordBatch(schema, rows.Columns(), rows.NumRows()))
-	}
-	if w.load == nil {
-		return next.finish(add(w.heldRows()))
-	}
-	return next.finish(s.readLog(w.ctx, w.load.staged, w.rows, func(rows arrow.RecordBatch, _ int64) error { return add(rows) }))
 }

@@ -22,7 +22,7 @@ func inserted(t *testing.T, columnType, constant string, isPostgres bool, parame
 	require.NotNil(t, d, constant)
 	zone, err := time.LoadLocation("Etc/GMT-2")
 	require.NoError(t, err)
-	rows, err := d.insertion.convert(columns, Session{Zone: zone, Parameters: parameters}, nil)
+	rows, err := d.insertion.convertOnce(columns, Session{Zone: zone, Parameters: parameters}, nil)
 	if err != nil {
 		return refused
 	}
@@ -120,7 +120,7 @@ func TestAParameterIsConvertedFromItsOwnType(t *testing.T) {
 func TestARepeatedParameterCannotMakeRowsOfAnySize(t *testing.T) {
 	columns := []arrow.Field{{Name: "a", Type: arrow.BinaryTypes.String}, {Name: "b", Type: arrow.BinaryTypes.String}}
 	large := pgtypes.Value{Text: strings.Repeat("x", 9<<20)}
-	_, err := Parse("insert into t values ($1, $1)", true).insertion.convert(columns, Session{Parameters: []pgtypes.Value{large}}, nil)
+	_, err := Parse("insert into t values ($1, $1)", true).insertion.convertOnce(columns, Session{Parameters: []pgtypes.Value{large}}, nil)
 	require.Equal(t, "54000", codeOf(err))
 }
 
@@ -128,10 +128,14 @@ func TestAnInsertPassesOnEachBatchBeforeItConvertsMoreRows(t *testing.T) {
 	columns := []arrow.Field{{Name: "a", Type: arrow.BinaryTypes.String}}
 	session := Session{Parameters: []pgtypes.Value{{Text: strings.Repeat("x", 1<<20)}}}
 	var taken []int64
-	_, err := Parse("insert into t values ($1), ($1), ($1), ($1), (null)", true).insertion.convert(columns, session, func(rows arrow.RecordBatch) error {
+	_, err := Parse("insert into t values ($1), ($1), ($1), ($1), (null)", true).insertion.convertOnce(columns, session, func(rows arrow.RecordBatch) error {
 		taken = append(taken, rows.NumRows())
 		return nil
 	})
 	require.Equal(t, "23502", codeOf(err))
 	require.Equal(t, []int64{2, 2}, taken)
+}
+
+func (i *insertion) convertOnce(columns []arrow.Field, session Session, take func(arrow.RecordBatch) error) (arrow.RecordBatch, error) {
+	return i.convert(columns, session, [][]pgtypes.Value{session.Parameters}, take)
 }

@@ -14,7 +14,8 @@ import (
 
 const notDeleted = "No row was deleted"
 
-// logDeletion rebuilds a log table without the rows that match a filter.
+// logDeletion rebuilds a log table without the rows that match a filter. That is the DELETE of release 0.10.0, whose Python package
+// sends it, as does this one's while the cluster has a node of that release.
 type logDeletion struct {
 	service *Service
 	ctx     context.Context

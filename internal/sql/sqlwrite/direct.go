@@ -36,7 +36,8 @@ func (s Session) skip(format string, args ...any) {
 	}
 }
 
-// Direct is a statement that needs no worker: a definition of tables or schemas, a TRUNCATE, or an INSERT of constants. It can run many times.
+// Direct is a statement that needs no worker: a definition of tables or schemas, a TRUNCATE, an INSERT of constants,
+// or an UPDATE or DELETE by key with constants. It can run many times.
 type Direct struct {
 	// Command is its first words, such as CREATE TABLE.
 	Command string
@@ -64,6 +65,12 @@ func Parse(text string, isPostgres bool) *Direct {
 	p := newParser(text, isPostgres)
 	if p.take("insert", "into") {
 		return parseInsertion(&p)
+	}
+	if p.take("update") {
+		return parseKeyedUpdate(&p)
+	}
+	if p.take("delete", "from") {
+		return parseKeyedDelete(&p)
 	}
 	isDefinition := p.is("create", "alter", "drop", "truncate") || (isPostgres && p.is("comment", "grant", "revoke"))
 	if !isDefinition || sqlquery.CheckText(text) != nil || hasQueryOrSuccessor(p) {
@@ -157,13 +164,26 @@ func (s *Service) Run(ctx context.Context, d *Direct, session Session) (rows int
 	case d.err != nil:
 		return 0, d.err
 	case d.insertion != nil:
-		return d.insertion.run(ctx, s, session)
+		counts, err := s.RunBatch(ctx, d, session, [][]pgtypes.Value{session.Parameters})
+		if err != nil {
+			return 0, err
+		}
+		return counts[0], nil
 	case d.movesRows:
 		return 0, d.definition.run(ctx, s, session)
 	}
 	ctx, cancel := context.WithTimeout(ctx, definitionTimeout)
 	defer cancel()
 	return 0, d.definition.run(ctx, s, session)
+}
+
+// ChangesRows reports whether [Service.RunBatch] takes the statement.
+func (d *Direct) ChangesRows() bool { return d != nil && d.insertion != nil }
+
+// RunBatch is [Service.Run] for a statement that runs once for each set of parameters, in their order. It makes all those changes
+// or none, and returns the number of rows for each set.
+func (s *Service) RunBatch(ctx context.Context, d *Direct, session Session, sets [][]pgtypes.Value) ([]int64, error) {
+	return d.insertion.run(ctx, s, session, sets)
 }
 
 // definitionTimeout leaves time to drop a schema with thousands of tables.

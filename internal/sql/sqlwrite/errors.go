@@ -40,6 +40,9 @@ func located(err error, place string, number int64) error {
 
 // failure adds to an error what was stored. It cuts the error's text, so that the protocols' limits leave the outcome whole.
 func failure(cause error, outcome string, mayHaveStored bool) error {
+	if isConflict(cause) && !mayHaveStored { // the statement is run again
+		return cause
+	}
 	kind := tableservice.KindOf(cause)
 	if mayHaveStored && (kind == tableservice.Unavailable || kind == tableservice.NotLeader) { // which clients would repeat
 		kind = tableservice.Aborted

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"slices"
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -50,28 +51,41 @@ func (d destination) find(ctx context.Context, s *Service, session Session) (*ta
 	return t, columns, err
 }
 
-// insertion is an INSERT whose VALUES are constants.
+// insertion is a statement whose values are constants: an INSERT, or an UPDATE or DELETE by key.
 type insertion struct {
-	into   destination
-	values parser // at the first row
+	into destination
+	// rows has a value for each column of into. Each is valid until the next.
+	rows       iter.Seq[[]constant]
+	isPostgres bool
+	isLong     bool // too long for a worker
+	// byKey is nil for a plain INSERT.
+	byKey *byKey
 }
 
 var errDefaultValue = unsupported("tables apply no defaults; give a value or NULL in place of DEFAULT")
 
 // parseInsertion returns nil for any other INSERT.
 func parseInsertion(p *parser) *Direct {
-	i := &insertion{into: p.destination()}
+	i := &insertion{into: p.destination(), isPostgres: p.isPostgres}
 	p.take("overriding", "system", "value") // which is all that a table does with an identity
 	if p.is("default") {
 		p.fail(errDefaultValue)
 	}
 	p.expect("values")
-	i.values = *p
+	values := *p
+	i.isLong = len(values.rest) > filter.MaxBytes
+	i.rows = func(yield func([]constant) bool) {
+		from := values
+		from.rows()(yield)
+	}
 	d := &Direct{Command: Insert, insertion: i}
 	for row := range p.rows() {
 		for _, c := range row {
 			d.Parameters = max(d.Parameters, c.parameter)
 		}
+	}
+	if p.take("on", "conflict") {
+		i.byKey = parseConflict(p)
 	}
 	p.end()
 	if errors.Is(p.err, errDefaultValue) { // which a worker would refuse too, without the reason
@@ -99,21 +113,33 @@ func (p *parser) rows() iter.Seq[[]constant] {
 	}
 }
 
-func (i *insertion) fitsWorker() bool { return len(i.values.rest) <= filter.MaxBytes }
-
 // decline leaves a statement to a worker, unless that cannot help.
 func (i *insertion) decline(err error) error {
-	if coded, ok := errors.AsType[codedError](err); ok && coded.code == sqlrows.NotNullViolation {
+	if coded, ok := errors.AsType[codedError](err); ok && coded.code == sqlrows.NotNullViolation && !i.byKey.selectsRows() {
 		return err
 	}
-	if i.fitsWorker() && (isMissing(err) || tableservice.KindOf(err) == tableservice.Invalid) {
+	if !i.isLong && (isMissing(err) || tableservice.KindOf(err) == tableservice.Invalid) {
 		return &DeclinedError{Reason: err}
 	}
 	return err
 }
 
-// run checks all rows first, since a worker may have to take the statement. It holds one batch at a time, so it converts the rows twice if they fill several.
-func (i *insertion) run(ctx context.Context, s *Service, session Session) (int64, error) {
+// run returns the number of rows for each set of parameters.
+func (i *insertion) run(ctx context.Context, s *Service, session Session, sets [][]pgtypes.Value) (counts []int64, err error) {
+	err = s.Retry(ctx, func(ctx context.Context) (err error) {
+		if i.byKey != nil {
+			counts, err = i.changeByKey(ctx, s, session, sets)
+			return err
+		}
+		rows, err := i.insert(ctx, s, session, sets)
+		counts = slices.Repeat([]int64{rows / int64(len(sets))}, len(sets))
+		return err
+	})
+	return counts, err
+}
+
+// insert checks all rows first, since a worker may have to take the statement. It holds one batch at a time, so it converts the rows twice if they fill several.
+func (i *insertion) insert(ctx context.Context, s *Service, session Session, sets [][]pgtypes.Value) (int64, error) {
 	t, columns, err := i.into.find(ctx, s, session)
 	if err != nil {
 		return 0, i.decline(err)
@@ -125,20 +151,20 @@ func (i *insertion) run(ctx context.Context, s *Service, session Session) (int64
 		return 0, err
 	}
 	hasSeveral := false
-	last, err := i.convert(columns, session, func(arrow.RecordBatch) error {
+	last, err := i.convert(columns, session, sets, func(arrow.RecordBatch) error {
 		hasSeveral = true
 		return context.Cause(ctx)
 	})
 	if err != nil {
 		return 0, i.decline(failure(err, noRowStored, false))
 	}
-	write, err := s.openInsert(ctx, t, last.Schema())
+	write, err := s.openInsert(ctx, t, last.Schema(), false)
 	if err != nil {
 		return 0, err
 	}
 	add := func(rows arrow.RecordBatch) error { return session.add(ctx, write, rows) }
 	if hasSeveral {
-		last, err = i.convert(columns, session, add)
+		last, err = i.convert(columns, session, sets, add)
 		if err != nil {
 			return write.Finish(err)
 		}
@@ -154,13 +180,13 @@ func (s Session) add(ctx context.Context, write Statement, rows arrow.RecordBatc
 }
 
 // convert passes each full batch to take, and returns the remaining rows, which may be none.
-func (i *insertion) convert(columns []arrow.Field, session Session, take func(arrow.RecordBatch) error) (arrow.RecordBatch, error) {
-	p := i.values
+func (i *insertion) convert(columns []arrow.Field, session Session, sets [][]pgtypes.Value, take func(arrow.RecordBatch) error) (arrow.RecordBatch, error) {
 	builder := sqlrows.NewBuilder(columns, session.Zone)
-	binder := binder{columns: columns, parameters: session.Parameters, isPostgres: p.isPostgres, assignments: map[typedColumn]assignment{}}
+	binder := binder{columns: columns, isPostgres: i.isPostgres, assignments: map[typedColumn]assignment{}}
 	var number int64
 	size := 0
-	for row := range p.rows() {
+	for parameters, row := range i.rowsOfSets(sets) {
+		binder.parameters = parameters
 		number++
 		texts, err := binder.bind(row)
 		if err == nil {
@@ -180,6 +206,19 @@ func (i *insertion) convert(columns []arrow.Field, session Session, take func(ar
 		}
 	}
 	return builder.Take(), nil
+}
+
+// rowsOfSets has the rows once for each set of parameters.
+func (i *insertion) rowsOfSets(sets [][]pgtypes.Value) iter.Seq2[[]pgtypes.Value, []constant] {
+	return func(yield func([]pgtypes.Value, []constant) bool) {
+		for _, parameters := range sets {
+			for row := range i.rows {
+				if !yield(parameters, row) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // binder turns rows of constants into the texts for their columns.
@@ -254,8 +293,7 @@ func (s *Service) TypeParameters(ctx context.Context, d *Direct, session Session
 	if err != nil {
 		return i.decline(err)
 	}
-	p := i.values
-	for row := range p.rows() {
+	for row := range i.rows {
 		for column, c := range row[:min(len(row), len(columns))] {
 			if c.parameter == 0 || oids[c.parameter-1] != 0 {
 				continue

@@ -24,16 +24,25 @@ const maxLoadTries = 10
 
 var errLoadDropped = tableservice.Errorf(tableservice.Aborted, "the statement's staged rows were dropped, as by a purge of the table; run it again")
 
-// load is a statement's part in a [tablecatalog.Load]: it stages the rows, commits them, and appends them to the target as APPEND FROM
-// does. Once it is closed, the [loadJob] does whatever is left. docs/developing/protocol.md has the invariants.
+// load is a statement's part in a [tablecatalog.Load]: it stages the rows, locks the target, commits the rows, and appends them as
+// APPEND FROM does. Once it is closed, the [loadJob] does whatever is left. docs/developing/protocol.md has the invariants.
 type load struct {
-	service  *Service
-	ctx      context.Context
-	name     string
-	target   *tablecatalog.Table // as the rows were checked against it
-	staged   *tablecatalog.Table
-	precheck *tableservice.Precheck
-	writer   *tableservice.Writer // nil once the rows are staged
+	service   *Service
+	ctx       context.Context
+	name      string
+	target    *tablecatalog.Table // as the rows were checked against it
+	hasRecord bool
+	isClosed  bool
+	// endTurn is set while the load has its node's turn at the lock.
+	endTurn func()
+	// giveUp, if set, cancels the statement. It is stopped at the commit.
+	giveUp *time.Timer
+
+	// stage sets the others.
+	staged     *tablecatalog.Table
+	hasChanges bool
+	precheck   *tableservice.Precheck
+	writer     *tableservice.Writer // nil once the rows are staged
 	// stopWriting ends the writer's waits.
 	stopWriting context.CancelFunc
 	writing     context.Context
@@ -43,24 +52,47 @@ type load struct {
 	plainBytes int64
 }
 
-func (s *Service) beginLoad(ctx context.Context, t *tablecatalog.Table, schema *arrow.Schema) (_ *load, err error) {
+// newLoad changes no metadata yet. The load must be closed.
+func (s *Service) newLoad(ctx context.Context, t *tablecatalog.Table) *load {
 	const maxStemBytes = 80
 	database, table := protocol.SplitName(t.Name)
-	name := fmt.Sprintf("%s.%s__load_%016x", database, table[:min(len(table), maxStemBytes)], rand.Uint64())
-	l := &load{service: s, ctx: ctx, name: name, target: t, precheck: s.o.Tables.NewPrecheck(t)}
+	name := fmt.Sprintf("%s.%s%s%016x", database, table[:min(len(table), maxStemBytes)], tablecatalog.LoadMark, rand.Uint64())
+	l := &load{service: s, ctx: ctx, name: name, target: t}
 	l.writing, l.stopWriting = context.WithCancel(ctx)
 	s.statements.add(ctx, name) // before the job can see the record
-	creating, cancel := context.WithTimeout(ctx, tableservice.CallTimeout)
-	defer cancel()
-	l.staged, err = s.o.Catalog.BeginLoad(creating, tablecatalog.Load{Staged: name, Node: s.o.NodeID}, t.ID, schema)
-	if err == nil {
-		l.writer, err = s.openWriter(ctx, l.staged, schema, l.noteEnd)
+	return l
+}
+
+// record returns the stored record, or a first one if there was none yet.
+func (l *load) record() (tablecatalog.Load, error) {
+	record, found := tablecatalog.FindLoad(l.service.o.Meta.View(), l.name)
+	switch {
+	case found:
+		return record, nil
+	case l.hasRecord:
+		return record, errLoadDropped
 	}
+	return tablecatalog.Load{Staged: l.name, Node: l.service.o.NodeID}, nil
+}
+
+// stage creates the staged table, for rows that were checked against t.
+func (l *load) stage(t *tablecatalog.Table, schema *arrow.Schema, hasChanges bool) error {
+	s := l.service
+	l.target = t
+	l.hasChanges = hasChanges
+	l.precheck = s.o.Tables.NewPrecheck(t)
+	record, err := l.record()
 	if err != nil {
-		l.close()
-		return nil, err
+		return err
 	}
-	return l, nil
+	creating, cancel := context.WithTimeout(l.ctx, tableservice.CallTimeout)
+	defer cancel()
+	if l.staged, err = s.o.Catalog.BeginLoad(creating, record, t.ID, schema); err != nil {
+		return err
+	}
+	l.hasRecord = true
+	l.writer, err = s.openWriter(l.ctx, l.staged, schema, l.noteEnd)
+	return err
 }
 
 func (l *load) noteEnd(routed flightrpc.Routed) {
@@ -70,7 +102,8 @@ func (l *load) noteEnd(routed flightrpc.Routed) {
 }
 
 func (l *load) add(rows arrow.RecordBatch) error {
-	if err := l.precheck.Check(l.ctx, rows); err != nil {
+	values, _ := splitChanges(rows, l.hasChanges)
+	if err := l.precheck.Check(l.ctx, values); err != nil {
 		return err
 	}
 	l.plainBytes += sizeOf(rows)
@@ -85,10 +118,16 @@ func (l *load) explain(err error) error {
 	return err
 }
 
-// close drops the staged rows, unless they are committed.
+// close drops the staged rows and frees the lock, unless the rows are committed. It may be repeated.
 func (l *load) close() {
+	if l.isClosed {
+		return
+	}
+	l.isClosed = true
 	s := l.service
 	defer s.statements.remove(l.name)
+	defer l.leaveTurn()
+	l.keepGoing()
 	l.stopWriting()
 	if l.writer != nil {
 		_ = l.writer.Close() // its rows are not needed
@@ -100,8 +139,15 @@ func (l *load) close() {
 	}
 }
 
-// commit returns once the target has the rows. If it fails, it has none and will get none, unless [MayHaveChanged] holds for the error.
-func (l *load) commit(rows int64) error {
+// keepGoing lifts the limit on the time for which the load holds its lock.
+func (l *load) keepGoing() {
+	if l.giveUp != nil {
+		l.giveUp.Stop()
+	}
+}
+
+// endStaging returns once the staged table has the rows.
+func (l *load) endStaging(rows int64) error {
 	l.writer.EndOfInput()
 	err := l.writer.Close()
 	l.writer = nil
@@ -111,16 +157,20 @@ func (l *load) commit(rows int64) error {
 	if l.end != rows { // only that many are appended, so rows after them do no harm
 		return tableservice.Errorf(tableservice.Aborted, "another client wrote to table %q, which is only for this statement's rows", l.name)
 	}
+	return nil
+}
+
+// commit returns once the target has the staged rows. If it fails, it has none and will get none, unless [MayHaveChanged] holds for the error.
+func (l *load) commit(rows int64) error {
 	if err := l.checkSpace(); err != nil {
 		return err
 	}
-	for range maxLoadTries {
-		err = l.tryCommit(rows)
-		if !errors.Is(err, meta.ConfigConflict) {
-			break
+	for deadline := time.Now().Add(conflictWait); time.Now().Before(deadline); {
+		if err := l.tryCommit(rows); !errors.Is(err, meta.ConfigConflict) {
+			return err
 		}
 	}
-	return err
+	return errTooManyConflicts
 }
 
 // checkSpace refuses a load whose second copy does not fit on the disk. After the commit, the target would be left with a part of it.
@@ -147,6 +197,7 @@ func (l *load) tryCommit(rows int64) error {
 	if err != nil {
 		return err
 	}
+	l.keepGoing()
 	ctx, leave, err := s.commits.enter(l.ctx)
 	if err != nil {
 		return err
@@ -172,14 +223,15 @@ func (l *load) tryCommit(rows int64) error {
 }
 
 // prepareCommit returns a change that applies only while the target is as the rows were checked against it, and not paused for a swap.
+// It takes the lock, unless the load holds that.
 func (l *load) prepareCommit(rows int64) (*tablecatalog.Change, error) {
 	s := l.service
-	t, err := s.unpaused(l.ctx, l.target)
+	t, err := l.awaitLock()
 	if err != nil {
 		return nil, err
 	}
 	if t.Newest().ID != l.target.Newest().ID || t.Options.Lake != l.target.Options.Lake {
-		return nil, errTargetChanged
+		return nil, conflict(t)
 	}
 	if err := s.authorize(l.ctx, t.Name, auth.Write); err != nil {
 		return nil, err
@@ -198,7 +250,14 @@ func (l *load) prepareCommit(rows int64) (*tablecatalog.Change, error) {
 	record.SchemaID = t.Newest().ID
 	record.Buckets = t.Buckets
 	record.Rows = rows
+	record.HasChanges = l.hasChanges
 	change := &tablecatalog.Change{}
+	if record.Locked == 0 && tablecatalog.HasLocks(s.o.Meta.View()) {
+		change.Lock(&record, t.ID)
+	}
+	if record.Locked != 0 {
+		change.NoteCommit(record)
+	}
 	change.PutLoad(record)
 	change.Expect(staged)
 	if t.Lifecycle.Edit == "" && s.o.Tables.Feeds.IsFed(t) { // buckets take the rows for a job's, so a refill would not notice them

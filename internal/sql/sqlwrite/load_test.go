@@ -226,6 +226,22 @@ func TestOnlyTheCommitOfALoadAndItsStopWaitForTheRecoveryCatalog(t *testing.T) {
 	})
 }
 
+func TestDroppingAStagedTableUploadsNoOtherStream(t *testing.T) {
+	withTables(t, func(t *testing.T, r *rig) {
+		id := r.create(protocol.Options{Buckets: 2, BucketKey: []string{"id"}}).ID
+		r.expect(threeRows, ok)
+		r.pass(time.Second)
+		view := r.node.Meta.View()
+		for n := range int32(2) {
+			b, _ := view.Bucket(meta.BucketID{Table: id, Partition: meta.NoPartition, Bucket: n})
+			stream, _ := view.Stream(b.Stream)
+			require.Zero(t, stream.End)
+		}
+		require.Zero(t, view.DroppedCount())
+		require.Equal(t, allThree, r.rows("t"))
+	})
+}
+
 func TestOneBatchForOneBucketIsNotStaged(t *testing.T) {
 	withTables(t, func(t *testing.T, r *rig) {
 		r.create(protocol.Options{Buckets: 3})
@@ -254,7 +270,7 @@ func TestALongLoadUsesAllBucketsAndKeepsThemWhenTheTableGetsMore(t *testing.T) {
 			}
 			return errors.Join(errors.New("no answer"), meta.NewTables(r.node.Meta).AddBuckets(r.ctx, target.ID, 2, 1))
 		})
-		write, err := p.openInsert(p.ctx, target, batch.Schema())
+		write, err := p.openInsert(p.ctx, target, batch.Schema(), false)
 		require.NoError(t, err)
 		for range batches {
 			require.NoError(t, write.Add(batch))
@@ -274,7 +290,8 @@ func TestARowThatTheTableWouldRefuseIsFoundBeforeTheCommit(t *testing.T) {
 		schema := arrowtest.Schema("id string, a int64, b int64")
 		fields := schema.Fields()
 		fields[2].Nullable = false
-		_, err := r.node.Catalog.Create(r.ctx, "t", arrow.NewSchema(fields, nil), protocol.Options{PrimaryKey: []string{"id"}, PartitionBy: []string{"id"}})
+		options := protocol.Options{PrimaryKey: []string{"id"}, PartitionBy: []string{"id"}, Aggregates: map[string]string{"a": "max"}}
+		_, err := r.node.Catalog.Create(r.ctx, "t", arrow.NewSchema(fields, nil), options)
 		require.NoError(t, err)
 		r.expect(
 			"insert into t values ('a', 1, 1), ('b', 2, 2)", ok,
@@ -431,7 +448,6 @@ func TestAReadWaitsForALoadThatHasLostItsClient(t *testing.T) {
 		p, finish := r.holdAt(threeRows, tablecatalog.Load.IsAppending)
 		r.service = p.Service
 		r.runJobs()
-		require.Empty(t, r.rows("t"), "the client still waits")
 		p.cancel()
 		synctest.Wait()
 		read := make(chan []string)
@@ -533,7 +549,14 @@ func TestNoRowIsAppendedBeforeTheRecoveryCatalogHasTheCommit(t *testing.T) {
 		})
 		r.runJobs()
 		r.expect(threeRows, ok)
-		require.Empty(t, r.rows("t"))
+		r.pass(time.Minute)
+		for p := range r.table().Partitions() {
+			for n := range p.Buckets() {
+				end, err := r.service.o.Tables.Buckets.HighWatermark(r.ctx, meta.BucketID{Table: r.table().ID, Partition: p.ID, Bucket: n})
+				require.NoError(t, err)
+				require.Zero(t, end)
+			}
+		}
 		isStoreBack.Store(true)
 		require.Equal(t, allThree, r.rows("t"))
 	})
@@ -721,7 +744,7 @@ func TestTheNextStatementWaitsForOneThatSucceededWithAWarning(t *testing.T) {
 			return nil
 		})
 		require.NoError(t, <-p.start(r, threeRows))
-		next := r.newProcess(func() error { return nil }).start(r, "insert into t values (1, 9)")
+		next := r.newProcess(func() error { return nil }).start(r, "update t set n = 9 where id = 1")
 		r.pass(time.Second)
 		r.runJobs()
 		require.NoError(t, <-next)

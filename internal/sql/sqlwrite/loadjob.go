@@ -210,7 +210,11 @@ func (s *Service) appendStaged(ctx context.Context, l tablecatalog.Load, staged,
 	if err != nil {
 		return err
 	}
-	if committed, err = committed.Select(arrowcast.Names(staged.Versions[0].Schema)); err != nil {
+	names := arrowcast.Names(staged.Versions[0].Schema)
+	if l.HasChanges {
+		names = names[:len(names)-1]
+	}
+	if committed, err = committed.Select(names); err != nil {
 		return err
 	}
 	newest := target.Newest()
@@ -218,6 +222,10 @@ func (s *Service) appendStaged(ctx context.Context, l tablecatalog.Load, staged,
 		newest = newest.At(newest.Shared(committed))
 	}
 	c := logAppend{service: s, table: target, source: staged, converter: arrowcast.ByID(committed, newest), rows: l.Rows, buckets: l.Buckets}
+	c.hasChanges = l.HasChanges
+	if l.Locked != 0 {
+		c.lock = l.Staged
+	}
 	return c.run(ctx)
 }
 
@@ -262,7 +270,10 @@ func (s *Service) loseLoad(ctx context.Context, l tablecatalog.Load, target *tab
 
 func (s *Service) stopLoad(ctx context.Context, l tablecatalog.Load, target *tablecatalog.Table, cause error) error {
 	l.IsStopped = true
-	if err := s.putLoad(ctx, l); err != nil {
+	change := &tablecatalog.Change{}
+	change.Unlock(&l)
+	change.PutLoad(l)
+	if err := s.commit(ctx, change); err != nil {
 		return err
 	}
 	s.o.Log.Error("a table has only a part of an INSERT or COPY; 'tidemark jobs' says what to do", "table", target.Name, "staged", l.Staged)

@@ -37,13 +37,21 @@ type logAppend struct {
 	rows int64
 	// buckets is how many take turns if the table has no bucket key. It must be the same in each attempt, although the table can get more.
 	buckets int32
+	// hasChanges and lock are those of a load.
+	hasChanges bool
+	lock       string
 	// admit may be nil.
 	admit func(context.Context, arrow.RecordBatch) error
 }
 
 func (c logAppend) run(ctx context.Context) error {
 	return c.service.readLog(ctx, c.source, c.rows, func(rows arrow.RecordBatch, first int64) error {
-		return c.converter.Each(rows, func(part arrow.RecordBatch) error {
+		values, changes := splitChanges(rows, c.hasChanges)
+		return c.converter.Each(values, func(part arrow.RecordBatch) error {
+			if c.hasChanges {
+				part = withChanges(part, changes[:part.NumRows()])
+				changes = changes[part.NumRows():]
+			}
 			first += part.NumRows()
 			return c.write(ctx, part, first-part.NumRows())
 		})
@@ -190,6 +198,7 @@ func (c logAppend) writeBucket(ctx context.Context, to routing.Target, rows arro
 
 // send cuts rows into the batches that any writer would store. Its result is that of AppendSourced.
 func (c logAppend) send(ctx context.Context, to routing.Target, rows arrow.RecordBatch, offsets []int64) (*arrowbatch.Source, error) {
+	rows, changes := splitChanges(rows, c.hasChanges)
 	messages, err := routing.New(c.table.Options).Split(rows, rows.Schema())
 	if err != nil {
 		return nil, err
@@ -199,7 +208,11 @@ func (c logAppend) send(ctx context.Context, to routing.Target, rows arrow.Recor
 	for _, m := range messages {
 		end := from + m.Rows
 		source := arrowbatch.Source{ID: tablecatalog.TableSource(c.source.ID), Ranges: []arrowbatch.SourceRange{{First: offsets[from], Last: offsets[end-1]}}}
-		batches = append(batches, tableservice.SourcedBatch{Rows: rows.NewSlice(from, end), Source: source})
+		batch := tableservice.SourcedBatch{Rows: rows.NewSlice(from, end), Source: source, Verbatim: c.hasChanges, Lock: c.lock}
+		if c.hasChanges {
+			batch.Changes = changes[from:end]
+		}
+		batches = append(batches, batch)
 		from = end
 	}
 	return c.service.o.Tables.Writes.AppendSourced(ctx, c.table, to, batches)

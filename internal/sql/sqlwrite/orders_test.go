@@ -1,8 +1,10 @@
 package sqlwrite
 
 import (
+	"cmp"
 	"context"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -50,6 +52,49 @@ func TestEveryOrderOfALoadAndItsTakeover(t *testing.T) {
 			w.Failf("without a fault: %v", answer)
 		}
 	})
+}
+
+// The client writes through the buckets' leader, whose view of the metadata decides whether it waits.
+func TestEveryOrderOfAnUpdateAClientsWriteAndATakeover(t *testing.T) {
+	orders.Explore(t, orders.DefaultBound(), func(w *orders.World) {
+		metadata := metatest.NewMemory("test")
+		var leader, first, second *rig
+		w.Prepare("the table is filled", func(context.Context) {
+			n := hosttest.StartOn(w.T, meta.NewestLevel, metadata.Join(), w.Store("A", mem.New()))
+			leader = newRig(w.T, n, n.Meta, n.Catalog)
+			leader.createNoted(protocol.Options{PrimaryKey: []string{"id"}, Buckets: 2})
+			first = leader.connect(w.Backend("A", metadata.Join()))
+			second = leader.connect(w.Backend("B", metadata.Join()))
+		})
+		var answer, written error
+		w.Step("A", "updates rows of two buckets", func(ctx context.Context) {
+			_, answer = first.service.Run(ctx, Parse(updateAll, true), first.session)
+		})
+		w.Step("C", "writes another column of one", func(ctx context.Context) { written = leader.writeNote(ctx, 1, "kept") })
+		w.Step("B", "takes the load over", second.takeOver)
+		w.Settle()
+		var stored string
+		w.Prepare("what is left is taken over, and the table is read", func(ctx context.Context) {
+			leader.takeOver(ctx)
+			stored = strings.Join(leader.rows("t"), " ")
+		})
+		switch updated := strings.Count(stored, ",9,"); {
+		case written == nil && !strings.Contains(stored, "kept"):
+			w.Failf("the client's write is lost: %s", stored)
+		case updated%6 != 0, updated == 0 && answer == nil, updated == 6 && answer != nil && !MayHaveChanged(answer):
+			w.Failf("the table has %s after the answer %v", stored, answer)
+		case tablecatalog.LockHolder(leader.node.Meta.View(), leader.table().ID) != "":
+			w.Failf("the table is still locked")
+		case cmp.Or(answer, written) != nil && !w.HasSchedule():
+			w.Failf("without a fault: %v, %v", answer, written)
+		}
+	})
+}
+
+func (r *rig) table() *tablecatalog.Table {
+	t, err := r.node.Catalog.Table("t")
+	require.NoError(r.t, err)
+	return t
 }
 
 // connect returns another process that writes to the rig's buckets. Their leader first applies its commands, as it does for a peer.

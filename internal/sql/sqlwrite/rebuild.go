@@ -26,7 +26,7 @@ type tableRebuild struct {
 	shape   protocol.Reshape
 	// keepOld is how long the old table stays. Zero is the default.
 	keepOld time.Duration
-	// unchanged is the sentence that ends an error if the table is as it was.
+	// unchanged is the sentence that ends an error if the table is as it was. If it is empty, the caller adds one.
 	unchanged string
 }
 
@@ -40,15 +40,20 @@ func (s *Service) authorizeRebuild(ctx context.Context, t *tablecatalog.Table) e
 
 // run returns the number of rows that the rebuild has left out. It cancels the rebuild if the caller goes.
 func (r tableRebuild) run(ctx context.Context) (leftOut int64, _ error) {
+	request := protocol.RebuildTable{Named: protocol.Named{Name: r.table.Name}, Reshape: r.shape, KeepOldMs: r.keepOld.Milliseconds()}
+	return r.runFrom(ctx, func(ctx context.Context) (*protocol.Rebuild, error) { return r.service.o.Rebuilds.Start(ctx, request) })
+}
+
+// runFrom is [tableRebuild.run] for a rebuild that start begins.
+func (r tableRebuild) runFrom(ctx context.Context, start func(context.Context) (*protocol.Rebuild, error)) (leftOut int64, _ error) {
 	starting, cancel := detached(ctx)
 	defer cancel()
-	request := protocol.RebuildTable{Named: protocol.Named{Name: r.table.Name}, Reshape: r.shape, KeepOldMs: r.keepOld.Milliseconds()}
-	started, err := r.service.o.Rebuilds.Start(starting, request)
+	started, err := start(starting)
 	if kind := tableservice.KindOf(err); err != nil && (kind == tableservice.Unavailable || kind == tableservice.TimedOut) {
 		return 0, r.unknown(err)
 	}
 	if err != nil {
-		return 0, failure(err, r.unchanged, false)
+		return 0, r.failed(err)
 	}
 	return r.await(ctx, started)
 }
@@ -67,11 +72,11 @@ func (r tableRebuild) await(ctx context.Context, state *protocol.Rebuild) (int64
 			return 0, r.cancel(ctx, named, err)
 		}
 		if state.StartedMs != startedMs { // which can follow only one that did not swap
-			return 0, failure(tableservice.Errorf(tableservice.Aborted, "the rebuild has stopped, and another has begun"), r.unchanged, false)
+			return 0, r.failed(tableservice.Errorf(tableservice.Aborted, "the rebuild has stopped, and another has begun"))
 		}
 	}
 	if state.State != protocol.RebuildDone {
-		return 0, failure(whyStopped(state), r.unchanged, false)
+		return 0, r.failed(whyStopped(state))
 	}
 	if r.table.Options.Lake {
 		warning.Add(ctx, "%s has rebuilt table %q, so its lake's history has ended: engines find a new Iceberg table under that name, "+
@@ -96,6 +101,13 @@ func (r tableRebuild) cancel(ctx context.Context, named flightrpc.OnRebuild, cau
 	defer cancel()
 	if _, err := r.service.o.Rebuilds.Cancel(ctx, named); err != nil {
 		return r.unknown(cause)
+	}
+	return r.failed(cause)
+}
+
+func (r tableRebuild) failed(cause error) error {
+	if r.unchanged == "" {
+		return cause
 	}
 	return failure(cause, r.unchanged, false)
 }

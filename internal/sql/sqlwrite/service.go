@@ -1,10 +1,13 @@
-// Package sqlwrite stores what INSERT, DELETE and CREATE TABLE AS have computed. DuckDB runs their queries, in a worker or in the
+// Package sqlwrite stores what statements such as INSERT, UPDATE and CREATE TABLE AS have computed. DuckDB runs their queries, in a worker or in the
 // Python package, and neither is trusted: each statement is checked here, with the rights of the session in its context.
 // The statements that have no query need no worker: see [Parse] and [Service.Copy].
 //
-// INSERT and COPY store all their rows or none: unless those make one batch, they are staged in a table, committed, and then appended.
-// The table of CREATE TABLE AS is filled under another name and then renamed, and a DELETE on a log is a rebuild. A listener must allow writing
-// for each call.
+// A statement stores all its rows or none: unless those make one batch, they are staged in a table, committed, and then appended.
+// On a primary-key table it commits only if its keys are unchanged since it read them, and otherwise [Service.Retry] runs it again.
+// On a log, removing rows is a rebuild. The table of CREATE TABLE AS is filled under another name and then renamed.
+// A listener must allow writing for each call.
+//
+// A statement takes, in this order: its node's turn at a table's lock, that lock, and memory for its rows.
 package sqlwrite
 
 import (
@@ -28,7 +31,9 @@ import (
 // The commands of a [Request].
 const (
 	Insert      = "INSERT"
+	Update      = "UPDATE"
 	Delete      = "DELETE"
+	Merge       = "MERGE"
 	CreateTable = "CREATE TABLE AS"
 	CreateView  = "CREATE MATERIALIZED VIEW"
 	RefreshView = "REFRESH MATERIALIZED VIEW"
@@ -39,8 +44,18 @@ const (
 type Request struct {
 	Command string `json:"command"`
 	Table   string `json:"table"`
-	// TableID is that of the table for which the rows of an INSERT or DELETE were computed.
+	// TableID is that of the table for which the rows were computed.
 	TableID uint64 `json:"table_id,omitempty"`
+	// Upserts lets an INSERT overwrite the rows of its keys.
+	Upserts bool `json:"upserts,omitempty"`
+	// Actions are those of a statement that changes rows. The next three go with them.
+	Actions []Action `json:"actions,omitempty"`
+	// Identity has the index of each column that names the row which an action removes: the table's key and version, or else
+	// the row's partition, bucket and offset.
+	Identity map[string]int `json:"identity,omitempty"`
+	// SchemaID is the version of the table's columns, and ReadAt that of [tableservice.ChangeStart], from before the query began.
+	SchemaID int16                   `json:"schema_id,omitempty"`
+	ReadAt   []protocol.BucketOffset `json:"read_at,omitempty"`
 	// IfNotExists makes a CREATE do nothing if the table exists.
 	IfNotExists bool `json:"if_not_exists,omitempty"`
 	// IfExists makes DROP MATERIALIZED VIEW do nothing if there is no such table.
@@ -58,7 +73,7 @@ type Request struct {
 	// Sources and ViewColumns are those of the [tablecatalog.PlainView] that CREATE VIEW stores.
 	Sources     []string        `json:"sources,omitempty"`
 	ViewColumns json.RawMessage `json:"view_columns,omitempty"`
-	// Where is the filter of a DELETE on a log table, whose one row has the values of the parameters. On a primary-key table
+	// Where is for a DELETE without Actions. It is the filter on a log table, whose one row has the values of the parameters. On a primary-key table
 	// the rows are the keys.
 	Where string `json:"where,omitempty"`
 }
@@ -79,7 +94,9 @@ type Options struct {
 	// SaveCatalog returns once the object store's copy of the metadata has everything that this node has applied.
 	SaveCatalog func(context.Context) error
 	Memory      Memory
-	Log         *slog.Logger
+	// SortDir holds the temporary files in which the keys of large statements are sorted. If it is empty, memory does.
+	SortDir string
+	Log     *slog.Logger
 	// Names is shared with others that create unfinished tables in this process. It may be nil.
 	Names *UnfinishedNames
 }
@@ -91,6 +108,7 @@ type Service struct {
 
 	commits    *commits
 	statements statements
+	turns      turns
 	jobs       jobs.Source
 	// resumed bounds the loads that are appended without a statement.
 	resumed *budget.Budget
@@ -138,8 +156,10 @@ func (s *Service) Open(ctx context.Context, r Request, schema *arrow.Schema) (St
 	switch {
 	case err != nil:
 		return nil, err
+	case len(r.Actions) > 0:
+		return s.openChange(ctx, t, r, schema)
 	case r.Command == Insert:
-		return asStatement(s.openInsert(ctx, t, schema))
+		return asStatement(s.openInsert(ctx, t, schema, r.Upserts))
 	}
 	// The query of a DELETE has waited already, and has chosen its rows. Another wait would not add those that it has missed.
 	if err := s.o.Tables.Access.CheckNoInterruptedLoad(ctx, t.Name); err != nil {
@@ -181,14 +201,14 @@ func (s *Service) table(ctx context.Context, name string) (*tablecatalog.Table, 
 	return s.o.Catalog.Table(name)
 }
 
-// target returns the table of an INSERT or DELETE, unless something else decides its rows.
+// target returns the table of a request, unless something else decides its rows.
 func (s *Service) target(ctx context.Context, r Request) (*tablecatalog.Table, error) {
 	t, err := s.table(ctx, r.Table)
 	if err != nil {
 		return nil, err
 	}
 	if uint64(t.ID) != r.TableID {
-		return nil, tableservice.Errorf(tableservice.Aborted, "table %q was replaced while the statement began; nothing was changed, so run it again", t.Name)
+		return nil, conflict(t)
 	}
 	return t, s.checkWritable(t)
 }

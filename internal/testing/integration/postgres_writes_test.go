@@ -45,7 +45,10 @@ func TestPostgres_AQueryRunsItsWritesInOrderAndSaysWhichStay(t *testing.T) {
 	t.Parallel()
 	f := startPostgres(t, nodetest.New(t))
 	long := "insert into notes values " + strings.Repeat("('"+strings.Repeat(";", 300)+"'), ", 1000) + "('last');"
-	_, err := f.db.Exec(f.ctx, "create table notes (note text);; -- a comment;\n"+long+long+"select 1")
+	query := "create table notes (note text);; -- a comment;\n" + long + long + "select 1"
+	_, err := f.db.Exec(f.ctx, query)
+	require.ErrorContains(t, err, "No statement of this query has run")
+	_, err = f.db.Exec(f.ctx, "set autocommit_writes = on;"+query)
 	require.NoError(t, err)
 	_, err = f.db.Exec(f.ctx, "insert into notes values ('a'); drop table absent; drop table notes")
 	require.ErrorContains(t, err, "not rolled back (statements that wrote: 1, rows: 1)")
@@ -86,7 +89,7 @@ func TestPostgres_TruncateEmptiesTablesAndKeepsTheirKeys(t *testing.T) {
 		"create table notes (n int)", "[]", "truncate notes", "[]", "insert into notes values (1), (null)", "[]",
 		"truncate notes, absent", "42P01", "select count(*) from notes", "[[2]]",
 		"truncate table only notes, t, notes restart identity", "[]", "select count(*) from notes", "[[0]]", "select count(*) from t", "[[0]]",
-		"insert into t values (1, 'a'), (1, 'b')", "[]", "select name from t", "[[b]]",
+		"insert into t values (1, 'a')", "[]", "insert into t values (1, 'b')", "23505", "select name from t", "[[a]]",
 	)
 }
 
@@ -105,8 +108,8 @@ func TestPostgres_ADumpLoadsWithItsKeysUnlessTheyRepeat(t *testing.T) {
 	_, err = f.db.Exec(f.ctx, "alter table public.city add primary key (name)")
 	require.Regexp(t, `"Oslo".* has all its rows, and no primary key \(SQLSTATE 23505`, err)
 	f.expect(
-		"alter table only public.city add constraint city_pkey primary key (id)", "[]", "insert into public.city values (2, 'Bergen')", "[]",
-		"insert into public.city (id) values (3)", "42000", "select name from public.city order by id", "[[Oslo] [Bergen]]", "show search_path", "[[]]",
+		"alter table only public.city add constraint city_pkey primary key (id)", "[]", "insert into public.city values (2, 'Bergen')", "23505",
+		"insert into public.city (id) values (3)", "42000", "select name from public.city order by id", "[[Oslo] [Oslo]]", "show search_path", "[[]]",
 	)
 }
 
@@ -168,10 +171,10 @@ func TestPostgres_CopyTakesItsDataInAnyMessagesAndSurvivesAFailure(t *testing.T)
 
 	answers := f.exchange(
 		&pgproto3.Parse{Query: "copy t (name, id) from stdin csv"}, &pgproto3.Bind{}, &pgproto3.Execute{}, &pgproto3.Sync{},
-		&pgproto3.CopyData{Data: []byte("\uFEFFAda,")}, &pgproto3.CopyData{Data: []byte("1\r\n")}, &pgproto3.CopyDone{},
+		&pgproto3.CopyData{Data: []byte("\uFEFFAda,")}, &pgproto3.CopyData{Data: []byte("99\r\n")}, &pgproto3.CopyDone{},
 	)
 	require.Equal(t, "12GCZ", answers)
-	f.expect("select name from t where id = 1", "[[Ada]]", "begin", "[]", "copy t from stdin", "25001")
+	f.expect("select name from t where id = 99", "[[Ada]]", "begin", "[]", "copy t from stdin", "25001")
 }
 
 func TestAccess_StatementsThatDefineAndFillTablesNeedTheRightsOfTheirOperations(t *testing.T) {

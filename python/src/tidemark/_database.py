@@ -164,7 +164,7 @@ class Database:
 
         parameters is a sequence for ?, or a mapping for $name. Keyword arguments name local data frames or earlier
         results. Views, temporary tables and settings hold for later calls.
-        INSERT, DELETE and CREATE TABLE AS change the server's tables before the call returns, and give a count of rows.
+        INSERT, UPDATE, DELETE, MERGE and CREATE TABLE AS change the server's tables before the call returns, and give a count of rows.
         """
         return self._engine.query(query, parameters, frames)
 

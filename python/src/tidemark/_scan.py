@@ -13,7 +13,7 @@ import pyarrow.compute as pc
 from pyarrow import flight
 
 from ._columns import is_exact_cast
-from ._connection import Connection, Document, command
+from ._connection import Connection, Document, command, encode
 from ._errors import AbortedError, InvalidError, UnavailableError, translated
 from ._progress import Progress
 from ._pushdown import Pushdown, both, translate
@@ -25,6 +25,9 @@ _OPEN_STREAMS = 4  # the server fills those that are not read yet, as far as flo
 _OPEN_SMALL_STREAMS = 40
 _SMALL_BYTES = 256 << 10
 _SMALL_OFFSETS = 1 << 14
+
+# The columns that tell where a row of a log is. The partition is its id, or -1.
+POSITION = ("tidemark:partition", "tidemark:bucket", "tidemark:offset")
 
 
 @dataclass(frozen=True)
@@ -191,6 +194,30 @@ class Scan:
         return cast
 
 
+class PositionScan(Scan):
+    """A read of a log whose source also has the columns of POSITION. The server's filter would lose those, so it only selects buckets."""
+
+    def to_batches(self) -> Iterator[pa.RecordBatch]:
+        source = self._source
+        tested = self._pushdown.columns if self._pushdown else ()
+        stored = [name for name in source.schema.names if name not in POSITION]
+        columns = [name for name in stored if tested is None or name in tested or name in self.projected_schema.names] or stored[:1]
+        try:
+            endpoints, _ = self._endpoints(columns, self.where, None)
+        except InvalidError:  # such as a filter on a position
+            endpoints, _ = self._endpoints(columns, source.where, None)
+        tickets = (json.loads(each.ticket.ticket) | {"filter": source.where} for each in endpoints)
+        whole = [flight.FlightEndpoint(encode(ticket), each.locations) for ticket, each in zip(tickets, endpoints, strict=True)]
+        with closing(fetch(source.connection, whole, with_positions=True)) as batches:
+            for received in batches:
+                batch = self._conform(received if self._filter is None else _filter(self._widen(received), self._filter))
+                if batch.num_rows:
+                    yield batch
+
+    def count_rows(self) -> int:
+        return sum(batch.num_rows for batch in self.to_batches())
+
+
 @dataclass(frozen=True)
 class _Plan:
     endpoints: list[flight.FlightEndpoint]
@@ -203,7 +230,9 @@ def _filter(batch: pa.RecordBatch, expression: pc.Expression) -> pa.RecordBatch:
     return kept[0] if kept else batch.slice(0, 0)
 
 
-def fetch(connection: Connection, endpoints: Sequence[flight.FlightEndpoint]) -> Generator[pa.RecordBatch, None, None]:
+def fetch(
+    connection: Connection, endpoints: Sequence[flight.FlightEndpoint], with_positions: bool = False
+) -> Generator[pa.RecordBatch, None, None]:
     """Yields the batches of the endpoints in order."""
     waiting = iter(endpoints)
     streams: deque[_Stream] = deque()
@@ -214,7 +243,8 @@ def fetch(connection: Connection, endpoints: Sequence[flight.FlightEndpoint]) ->
                 streams.append(_Stream(connection, endpoint))
             if not streams:
                 return
-            yield from streams[0].batches()
+            batches = streams[0].batches()
+            yield from map(streams[0].with_positions, batches) if with_positions else batches
             ended = streams.popleft()
             wanted = min(2 * wanted, _OPEN_SMALL_STREAMS) if ended.is_small() else _OPEN_STREAMS
     finally:
@@ -238,6 +268,20 @@ class _Stream:
         if self._bytes > _SMALL_BYTES:
             return False
         return not self._position or json.loads(self._position.to_pybytes()).get("last_offset", 0) < _SMALL_OFFSETS
+
+    def with_positions(self, batch: pa.RecordBatch) -> pa.RecordBatch:
+        """Takes the latest batch of a log that is read without a filter."""
+        assert self._position is not None
+        info = json.loads(self._position.to_pybytes())
+        first, rows = info["base_offset"], batch.num_rows
+        if info["last_offset"] != first + rows - 1:
+            raise AbortedError("the server has not told the offset of each row")
+        bucket = info.get("bucket") or json.loads(self._ticket.ticket)["bucket"]
+        partition = -1 if bucket.get("partition") is None else bucket["partition"]
+        columns = [pa.repeat(partition, rows), pa.repeat(bucket["bucket"], rows), pa.arange(first, first + rows)]
+        for name, column in zip(POSITION, columns, strict=True):
+            batch = batch.append_column(name, column)
+        return batch
 
     def _open(self) -> Reader:
         return self._connection.read(self._ticket, self._addresses)

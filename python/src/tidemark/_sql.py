@@ -16,12 +16,14 @@ import pyarrow as pa
 
 from ._connection import Description, Document
 from ._constants import check_constants
-from ._errors import Error, InvalidError
+from ._errors import AbortedError, Error, InvalidError
 from ._lake import Lakes
 from ._optional import is_instance
 from ._plainviews import PlainView, PlainViews, misfit, named_views, with_sources
 from ._pushdown import quote_name, quote_text
 from ._scan import Source
+from ._sqlchange import Change, begin_change, parse_change
+from ._sqlclauses import changed_table
 from ._sqlcollations import CollationCheck
 from ._sqlcolumns import for_columns
 from ._sqlhidden import unnamed
@@ -30,7 +32,7 @@ from ._sqlparameters import exact_parameters, run_with_parameters
 from ._sqlresult import Rows
 from ._sqlscan import register_handle, select_counted, select_nulls, select_plan, select_rows
 from ._sqltables import Tables, full_name, plain_names
-from ._sqltarget import CREATE, CREATE_PLAIN_VIEW, CREATE_VIEW, DELETE, VIEW_COMMANDS, resolve, target_of
+from ._sqltarget import CREATE, CREATE_PLAIN_VIEW, CREATE_VIEW, DELETE, VIEW_COMMANDS, Target, resolve, target_of
 from ._sqltypes import cut_nanoseconds, is_duckdb_1
 from ._sqlview import changed_settings, standalone_query, with_column_names
 from ._sqlwarnings import TextOrder, ordered_names, reads, server_warnings
@@ -46,6 +48,7 @@ _CUT_ACCEPTED = """set variable "cut_nanoseconds" = 'true'::boolean"""  # as _se
 _NEWEST_ROWS = """set variable "whole_transactions" = 'false'::boolean"""
 _INTERNAL_TABLE = re.compile("__(old|new|load)_")
 _TRANSACTION_WORDS = {"begin": True, "start": True, "commit": False, "end": False, "rollback": False, "abort": False}
+_MAX_ATTEMPTS = 20  # of a statement whose rows others change meanwhile
 _MISSING_TABLE = re.compile(r"Table with name (.*?) does not exist")
 
 _Opener = Callable[[str], tuple[Description, Source]]  # takes a name without the default database
@@ -58,7 +61,7 @@ def _mentions(query: str, name: str) -> bool:
 
 def _refuse_cut(reason: str) -> None:
     """With a cut value, a condition matches other rows, and a key is that of another row."""
-    raise InvalidError(f"{reason}, so DELETE could remove other rows. Use `tidemark delete` or `table rebuild --where`")
+    raise InvalidError(f"{reason}, so UPDATE could store other values, and DELETE could remove other rows. Use `tidemark delete` or `table rebuild --where`")
 
 
 def _uncut(frame: Any) -> Any:
@@ -122,41 +125,70 @@ class Engine:
         self._has_begun = False  # the user believes a transaction to be open
 
     def query(
-        self, query: str, parameters: Any, frames: Mapping[str, Any], for_delete: bool = False
+        self, query: str, parameters: Any, frames: Mapping[str, Any], is_exact: bool = False
     ) -> "duckdb.DuckDBPyRelation":
-        """Returns the result of the last statement, which gets the parameters. for_delete allows it no cut value."""
+        """Returns the result of the last statement, which gets the parameters. is_exact allows it no cut value."""
         frames = {name: _portable(frame) for name, frame in frames.items()}
         *first, last = split(query) or [Statement(query)]
         for statement in first:
             self._run(statement, None, frames)
-        return self._run(last, parameters, frames, for_delete)
+        return self._run(last, parameters, frames, is_exact)
 
-    def find_write(self, statement: Statement, frames: Mapping[str, Any]) -> Write | None:
-        """Returns None unless a statement writes to a table of the server. It runs nothing."""
-        target = target_of(statement)
-        if target is None or target.command == CREATE_PLAIN_VIEW:  # which only a worker stores
+    def find_change(self, statement: Statement, frames: Mapping[str, Any], types_parameters: bool = False) -> Change | None:
+        """Returns None unless a statement changes rows of a table of the server, other than by a plain INSERT. It runs nothing."""
+        target = changed_table(statement)
+        if target is None or (statement.words[:2] == ["insert", "into"] and {"conflict", "returning"}.isdisjoint(statement.words)):
             return None
+        name, exists, cursor = self._resolve(statement, target)
+        if not exists:
+            return None
+        table, source = self._open_table(name)
+        found = parse_change(statement, table)
+        if found.is_plain_insert:
+            return None
+        self._check_write(target, frames)
+        read_at = begin_change(source)
+        if read_at is not None:
+            return Change(found, (table, source), read_at, cursor, types_parameters)
+        if target.command == DELETE and found.condition and not (found.source or found.returning or found.named_queries):
+            return None  # `Write` has the DELETE of release 0.10.0
+        raise InvalidError("Not implemented Error: this statement needs every node of the cluster to run release 0.11.0 or later")
+
+    def _resolve(self, statement: Statement, target: Target) -> tuple[str, bool, "duckdb.DuckDBPyConnection"]:
+        """Returns the result of `resolve`, and a cursor with the settings."""
         with self._lock:
             cursor = self._cursor()
             for setting in self._settings:
                 cursor.execute(setting)
-            definitions = dict(self._definitions)
         tables = [*self._list_tables(None), *self._internal_tables([statement], {})]
-        is_view = target.command in VIEW_COMMANDS
-        if not is_view:
-            cursor.extract_statements(in_duckdb_terms(statement, tables).text)  # which raises errors of syntax
-        search_path = _search_path(cursor)
         views = self._list_views({part.lower() for part in target.path[-1:]})  # one may hide a table later in the search path
-        name, exists = resolve(target, [*map(full_name, tables), *views], search_path)
-        if target.command == CREATE_VIEW:
-            query = with_column_names(target.rest, target.path[-1], target.columns)
-            target.rest = standalone_query(query, cursor, search_path, {*definitions, *map(str.lower, frames)})
-        if target.command != CREATE and not is_view and not exists:
-            return None
+        return *resolve(target, [*map(full_name, tables), *views], _search_path(cursor)), cursor
+
+    def _check_write(self, target: Target, frames: Mapping[str, Any]) -> None:
         if self._has_begun:
             raise InvalidError("a statement that writes cannot be rolled back, so it is refused after BEGIN")
         if target.path[-1].lower() in map(str.lower, frames):
             raise InvalidError(f"{target.path[-1]} is both the table to write to and a keyword argument")
+
+    def find_write(self, statement: Statement, frames: Mapping[str, Any]) -> Write | Change | None:
+        """Returns None unless a statement writes to a table of the server. It runs nothing."""
+        if change := self.find_change(statement, frames):
+            return change
+        target = target_of(statement)
+        if target is None or target.command == CREATE_PLAIN_VIEW:  # which only a worker stores
+            return None
+        with self._lock:
+            definitions = dict(self._definitions)
+        is_view = target.command in VIEW_COMMANDS
+        name, exists, cursor = self._resolve(statement, target)
+        if not is_view:
+            cursor.extract_statements(in_duckdb_terms(statement, self._list_tables(None)).text)  # which raises errors of syntax
+        if target.command == CREATE_VIEW:
+            query = with_column_names(target.rest, target.path[-1], target.columns)
+            target.rest = standalone_query(query, cursor, _search_path(cursor), {*definitions, *map(str.lower, frames)})
+        if target.command != CREATE and not is_view and not exists:
+            return None
+        self._check_write(target, frames)
         handles = [frame.name for frame in [*frames.values(), *self._frames.values()] if isinstance(frame, Table)]
 
         def reads_table(query: str) -> bool:
@@ -165,7 +197,12 @@ class Engine:
                 return True
             return name in handles or any(each.computes_names() or _mentions(each.text, name.partition(".")[2]) for each in named)
 
-        return Write(target, name, None if target.command == CREATE or is_view else self._open_table(name)[0], reads_table)
+        if target.command == CREATE or is_view:
+            return Write(target, name, None, reads_table)
+        table, source = self._open_table(name)
+        write = Write(target, name, table, reads_table)
+        write.upserts = target.replaces and begin_change(source) is not None
+        return write
 
     def tables_for(self, statement: Statement) -> Tables:
         """Lists all of the caller's tables only if a statement may read some that it does not name."""
@@ -273,30 +310,52 @@ class Engine:
         """Returns a cursor in which a query's tables have only their columns. DuckDB shows no plan that scans Arrow."""
         return self._prepare(statement, self.tables_for(statement), {}, lambda _: None, has_rows=False)[0]
 
-    def _write(self, write: Write, parameters: Any, frames: Mapping[str, Any]) -> "duckdb.DuckDBPyRelation":
+    def _write(self, statement: Statement, write: Write | Change, parameters: Any, frames: Mapping[str, Any]) -> "duckdb.DuckDBPyRelation":
+        """Runs a change again if others have changed its rows meanwhile."""
         if self._store is None:
             raise InvalidError("a statement that writes must be the last of its call; nothing was changed")
-        if write.command == DELETE:
+        is_exact = isinstance(write, Change) or write.command == DELETE
+        if is_exact:
             frames = {name: _uncut(frame) for name, frame in frames.items()}
 
-        def run(text: str, values: Any) -> "duckdb.DuckDBPyRelation":
-            return self._run(Statement(text), values, frames, write.command == DELETE)
+        def run(text: str, values: Any, more: Mapping[str, Any] | None = None) -> "duckdb.DuckDBPyRelation":
+            return self._run(Statement(text), values, {**frames, **(more or {})}, is_exact)
 
-        rows = self._store(*write.compute(run, parameters))
+        for _ in range(_MAX_ATTEMPTS):
+            try:
+                return self._store_rows(self._store, write, *write.compute(run, parameters))
+            except InvalidError as error:
+                if "conflict" not in error.reasons:
+                    raise
+                change = self.find_change(statement, frames)
+                if change is None:
+                    raise AbortedError(str(error)) from None
+                write = change
+        raise AbortedError("other writes have kept changing the statement's rows, so it has changed none. `tidemark sql` can make them wait")
+
+    def _store_rows(
+        self, store: Callable[[Document, Rows], int], write: Write | Change, request: Document, rows: Rows
+    ) -> "duckdb.DuckDBPyRelation":
+        """Returns the rows of RETURNING, or else the count."""
         with self._lock:
             cursor = self._cursor()
-        return cursor.sql(f"SELECT {rows:d}::BIGINT AS count")
+        if not (isinstance(write, Change) and write.has_returning):
+            return cursor.sql(f"SELECT {store(request, rows):d}::BIGINT AS count")
+        schema, batches = rows
+        whole = pa.Table.from_batches(batches, schema)
+        store(request, (schema, iter(whole.to_batches())))
+        return cursor.from_arrow(whole.select(range(write.returned_from, len(schema))))
 
     def _run(
-        self, statement: Statement, parameters: Any, frames: Mapping[str, Any], for_delete: bool = False
+        self, statement: Statement, parameters: Any, frames: Mapping[str, Any], is_exact: bool = False
     ) -> "duckdb.DuckDBPyRelation":
         if write := self.find_write(statement, frames):
-            return self._write(write, parameters, frames)
+            return self._write(statement, write, parameters, frames)
         if statement.keyword(0) in _TRANSACTION_WORDS:
             self._has_begun = _TRANSACTION_WORDS[statement.keyword(0)]
         tables = self.tables_for(statement)
         text = _text_to_run(statement, tables.names_with_views)
-        report_cut = _refuse_cut if for_delete else self._cut_reporter()
+        report_cut = _refuse_cut if is_exact else self._cut_reporter()
         cursor, opened, collations, views = self._prepare(statement, tables, frames, report_cut)
         parameters = exact_parameters(cursor, parameters, report_cut)
         check_constants(statement, [source.schema for _, source in opened], parameters, self.reads_postgres)

@@ -16,7 +16,7 @@ from ._errors import Error
 from ._lakeplan import LakePlan
 from ._pinned import PinnedCount, PinnedState
 from ._pushdown import quote_name
-from ._scan import Scan, Source
+from ._scan import POSITION, PositionScan, Scan, Source
 from ._sqlnames import INTERNAL, ROW
 from ._sqltypes import cut_nanoseconds, readable, select_list, without_inexact_lists
 from ._table import Table
@@ -125,7 +125,8 @@ class _CountingTable(Table):
         names = self.schema.names if columns is None else list(columns)
         stored = [name for name in names if name != ROW]
         filter = without_inexact_lists(filter, self._rows.schema)
-        scan = self._state.scan(stored, filter) if self._state else Scan(self._rows, stored, filter)
+        kind = PositionScan if POSITION[0] in self._rows.schema.names else Scan
+        scan = self._state.scan(stored, filter) if self._state else kind(self._rows, stored, filter)
         return _DuckDBScan(scan, names.index(ROW) if ROW in names else None, self._check)
 
     def _check(self, batch: pa.RecordBatch) -> None:

@@ -62,11 +62,6 @@ class _Reader:
         self.at = start
         return None
 
-    def has_clause(self, *words: str) -> bool:
-        keyword = self.statement.keyword
-        starts = (at for at in self.statement.outside_parentheses() if at >= self.at)
-        return any(all(keyword(at) == word for at, word in enumerate(words, start)) for start in starts)
-
     def ends_with(self, *words: str) -> bool:
         start = len(self.statement.tokens) - len(words)
         return start >= self.at and all(self.statement.keyword(at) == word for at, word in enumerate(words, start))
@@ -95,16 +90,12 @@ def target_of(statement: Statement) -> Target | None:
         raise InvalidError(_CREATE_FORM)
     else:
         return None
-    if reader.has_clause("returning"):
-        target.refusal = "a statement that writes gives only the number of its rows; leave out RETURNING"
     target.rest = reader.statement.rest(reader.at)
     return target
 
 
 def _insert(reader: _Reader) -> Target:
     target = Target(INSERT, replaces=reader.take("or", "replace"))
-    if reader.take("or", "ignore") or reader.has_clause("on", "conflict"):
-        target.refusal = "the table's merge rule decides what happens to a key that exists; use a plain INSERT"
     reader.take("into")
     target.path = reader.names(".")
     if reader.take("as"):
@@ -119,10 +110,7 @@ def _delete(reader: _Reader) -> Target:
     target = Target(DELETE, reader.names("."))
     if reader.take("as") or reader.statement.keyword(reader.at) not in ("where", "using", "returning"):
         target.alias = "".join(reader.names("."))
-    if not reader.take("where"):
-        target.refusal = (
-            "write DELETE FROM table WHERE condition. WHERE true deletes all rows, and a subquery can replace USING"
-        )
+    reader.take("where")
     return target
 
 

@@ -1,4 +1,7 @@
-"""Computes the rows of INSERT, DELETE and CREATE TABLE AS. The server checks and stores them."""
+"""Computes the rows of a plain INSERT and of CREATE TABLE AS. The server checks and stores them.
+
+DELETE is here only for a cluster that has a node of release 0.10.0. Otherwise it is a `Change`.
+"""
 
 import json
 from collections.abc import Callable
@@ -37,6 +40,7 @@ class Write:
         self._name = name
         self._table = table
         self._reads_table = reads_table
+        self.upserts = False  # the server is told that an INSERT may overwrite rows
 
     def compute(self, run: Run, parameters: Any) -> tuple[Document, Rows]:
         """Returns the request to the server, and its rows. run gives the result of a query with parameters."""
@@ -52,6 +56,7 @@ class Write:
         table = self._table
         request["table_id"] = table.id
         if self.command == INSERT:
+            request |= {"upserts": True} if self.upserts else {}
             schema, batches = rows_of(self._inserted(run(self._query(), parameters), table))
             if self._reads_table(self._target.rest):  # a scan that begins late would find the new rows
                 batches = iter(list(batches))
@@ -87,7 +92,7 @@ class Write:
             raise InvalidError(
                 f"the columns ({', '.join(names)}) need {len(names)} values, but got {len(relation.columns)}"
             )
-        fields = [_field(table, name) for name in names]
+        fields = [field_of(table, name) for name in names]
         if len({field.name for field in fields}) < len(fields):
             raise InvalidError(f"the columns ({', '.join(names)}) name one twice")
         return _as_columns(relation, fields)
@@ -99,7 +104,7 @@ def _as_columns(relation: "duckdb.DuckDBPyRelation", fields: list[pa.Field]) -> 
     return relation.project(", ".join(values))
 
 
-def _field(table: Description, name: str) -> pa.Field:
+def field_of(table: Description, name: str) -> pa.Field:
     exact = [field for field in table.schema if field.name == name]
     similar = exact or [field for field in table.schema if field.name.lower() == name.lower()]
     if len(similar) != 1:

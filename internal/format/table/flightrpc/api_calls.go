@@ -73,8 +73,12 @@ type PutBatch struct {
 	Source string `json:"source,omitempty"`
 	// UnchangedSince goes with Source. Rows whose keys another writer has changed from that changelog offset on are ignored.
 	UnchangedSince *int64 `json:"unchanged_since,omitempty"`
-	// Verbatim goes with Source. Rows replace those of their keys, whatever the table's merge rule.
+	// IfUnchangedSince is for nodes. The whole batch is refused if one of its keys has changed from that changelog offset on.
+	IfUnchangedSince *int64 `json:"if_unchanged_since,omitempty"`
+	// Verbatim goes with Source or IfUnchangedSince. Rows replace those of their keys, whatever the table's merge rule.
 	Verbatim bool `json:"verbatim,omitempty"`
+	// Lock is for nodes. It names the statement that writes the batch, which then does not wait for that statement's lock.
+	Lock string `json:"lock,omitempty"`
 }
 
 // OmittedBytes returns the size of one row's bitmap in PutBatch.Omitted.
@@ -149,6 +153,8 @@ type Scan struct {
 	SchemaID *int16 `json:"schema_id,omitempty"`
 	// Snapshot reads the current rows of a primary-key table. A tail continues with the changes after them.
 	Snapshot bool `json:"snapshot,omitempty"`
+	// Planned keeps a statement that commits after GetFlightInfo out of the current rows.
+	Planned *Planned `json:"planned,omitempty"`
 	// Deleted makes a scan with Snapshot read the versioned deletes that the table remembers instead. Only their primary key and
 	// version have values.
 	Deleted bool `json:"deleted,omitempty"`
@@ -247,4 +253,10 @@ type Trim struct {
 // Writer is the result of init_writer.
 type Writer struct {
 	ID int64 `json:"writer_id"`
+}
+
+// Planned is the HighWatermark and the LastCommit of a [protocol.BucketState].
+type Planned struct {
+	Offset     int64  `json:"offset"`
+	LastCommit uint64 `json:"last_commit"`
 }

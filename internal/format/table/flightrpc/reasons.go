@@ -25,6 +25,7 @@ const (
 	ReasonPartlyStored = "partly_stored" // the bucket had taken a part of the batch
 	ReasonOversized    = "oversized"     // a topic's record is too large for a row; a read from the next offset succeeds
 	ReasonViewStopped  = "view_stopped"  // a view is paused, or cannot finish a round
+	ReasonConflict     = "conflict"      // rows that a write has read have changed, and it has stored nothing
 	ReasonNoSQL        = "no_sql"        // the node has no SQL worker
 )
 

@@ -184,6 +184,9 @@ func bucketID(b protocol.Bucket) meta.BucketID {
 	return id
 }
 
+// BucketID is the inverse of [WireBucket].
+func BucketID(b protocol.Bucket) meta.BucketID { return bucketID(b) }
+
 // WireBucket returns the form in which calls name a bucket.
 func WireBucket(id meta.BucketID) protocol.Bucket {
 	b := protocol.Bucket{Table: uint64(id.Table), Bucket: id.Bucket}

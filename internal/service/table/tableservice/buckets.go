@@ -84,6 +84,7 @@ func (s *Buckets) stateWithUsage(b protocol.Bucket, source Source) protocol.Buck
 		if open, _ := s.tablets.Peek(bucketID(b)); open != nil && open.KV != nil {
 			state.Unapplied = max(state.HighWatermark-open.KV.Applied(), 0)
 		}
+		state.LastCommit = tablecatalog.LastCommit(s.meta.View(), meta.TableID(b.Table)) // after the offsets, so that it covers their rows
 	}
 	return state
 }
@@ -139,6 +140,9 @@ func (s *Buckets) BucketState(ctx context.Context, b protocol.Bucket) (state pro
 func (s *Buckets) stateAt(ctx context.Context, peer Peer, b protocol.Bucket) (protocol.BucketState, error) {
 	if peer != nil {
 		return peer.DescribeBucket(ctx, b)
+	}
+	if err := s.settleIfLocked(ctx, b); err != nil {
+		return protocol.BucketState{}, err
 	}
 	source, err := s.openSource(ctx, b)
 	if err != nil {

@@ -21,7 +21,7 @@ func (sc *scanner) sendCurrentRows(ctx context.Context) error {
 	source := sc.log.(*bucketSource)
 	onlyCounts := sc.ticket.Count && sc.columns.filter == nil
 	rows, known := source.idleRows()
-	if len(sc.ticket.At) > 0 && sc.ticket.At[0].Offset != source.state.HighWatermark {
+	if offset, isEarlier := sc.earlierOffset(); isEarlier && offset != source.state.HighWatermark {
 		known = false
 	}
 	if known && !sc.ticket.Deleted && (rows == 0 || onlyCounts) {
@@ -50,8 +50,8 @@ func (sc *scanner) sendRowsOf(ctx context.Context, open *tablethost.Bucket) erro
 	}
 	sc.next = scan.Offset
 	sc.sender.highWatermark = open.Log.HighWatermark()
-	if at := sc.ticket.At; len(at) > 0 && at[0].Offset < scan.Offset {
-		sc.next = at[0].Offset
+	if offset, isEarlier := sc.earlierOffset(); isEarlier && offset < scan.Offset {
+		sc.next = offset
 		defer sc.endUndo()
 		if err := sc.undoChanges(ctx, sc.next, scan.Offset); err != nil {
 			return err

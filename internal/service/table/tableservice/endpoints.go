@@ -114,7 +114,7 @@ func fallback(nodes []string, leader string, turn int) []string {
 }
 
 // groupEndpoints joins the endpoints of each leader. Ranges has a uvarint each for the partition id plus 1 and the bucket
-// number, and in a pinned ticket for the first offset and the number of rows.
+// number, in a pinned ticket for the first offset and the number of rows, and in a planned one for its offset.
 func groupEndpoints(single []Endpoint) (grouped []Endpoint) {
 	perEndpoint := len(single)/groupedEndpoints + 1
 	filling, buckets := map[int32]int{}, map[int32]int{} // by leader
@@ -150,6 +150,8 @@ func appendRange(ranges []byte, t flightrpc.Scan) []byte {
 	if t.Pinned {
 		ranges = binary.AppendUvarint(ranges, uint64(*t.Offset))
 		ranges = binary.AppendUvarint(ranges, uint64(*t.To-*t.Offset))
+	} else if t.Planned != nil {
+		ranges = binary.AppendUvarint(ranges, uint64(t.Planned.Offset))
 	}
 	return ranges
 }
@@ -159,6 +161,8 @@ func nextRange(grouped *flightrpc.Scan) (flightrpc.Scan, error) {
 	fields := []uint64{0, 0}
 	if grouped.Pinned {
 		fields = []uint64{0, 0, 0, 0}
+	} else if grouped.Planned != nil {
+		fields = []uint64{0, 0, 0}
 	}
 	for i := range fields {
 		value, n := binary.Uvarint(grouped.Ranges)
@@ -176,6 +180,8 @@ func nextRange(grouped *flightrpc.Scan) (flightrpc.Scan, error) {
 	}
 	if t.Pinned {
 		setRange(&t, int64(fields[2]), int64(fields[2]+fields[3]))
+	} else if t.Planned != nil {
+		t.Planned = &flightrpc.Planned{Offset: int64(fields[2]), LastCommit: t.Planned.LastCommit}
 	}
 	return t, nil
 }

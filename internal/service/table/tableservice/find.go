@@ -60,7 +60,7 @@ func (s *Plans) FindTables(ctx context.Context, body FindTables) (FoundTables, e
 	body.Names = withSourceNames(body.Names, views)
 	matching := slices.DeleteFunc(s.listing.describable(ctx, s.catalog.Namesakes(body.Names...)), s.listing.IsSourceDropped)
 	for _, name := range matching {
-		s.access.awaitLoadsToRead(ctx, name)
+		_ = s.access.awaitLoadsToRead(ctx, name) // the read fails too, if the query needs this table
 	}
 	found := FoundTables{Names: append([]string{}, matching...), PlainViews: views}
 	for _, name := range body.Check {

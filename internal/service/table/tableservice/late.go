@@ -60,17 +60,7 @@ func (w *Writer) submitLate(ctx context.Context, rows arrow.RecordBatch, info fl
 			return func() (flightrpc.Appended, error) { return flightrpc.Appended{LastOffset: -1}, nil }, err
 		}
 	}
-	to, wait, err := w.submitTo(ctx, target, func(to *sink) (durable, error) {
-		if to.remote == nil {
-			return to.submit(ctx, rows, info, c)
-		}
-		m, err := arrowbatch.NewMessage(rows, c.codec)
-		if err != nil {
-			return nil, err
-		}
-		to.remote.SendWith(m, info)
-		return to.remote.Ack, nil
-	})
+	to, wait, err := w.submitTo(ctx, target, func(to *sink) (durable, error) { return to.submitAnywhere(ctx, rows, info, c) })
 	return func() (flightrpc.Appended, error) {
 		result, err := wait()
 		result.Bucket = new(valueOr(result.Bucket, to.bucket))

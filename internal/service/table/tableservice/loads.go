@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
@@ -63,7 +62,7 @@ func (s *Nodes) isUnreachable(ctx context.Context, id int32) bool {
 }
 
 func errInterruptedLoad(name string) error {
-	return Errorf(Unavailable, "table %q is still getting the rows of an INSERT or COPY that was interrupted after its commit", name)
+	return Errorf(Unavailable, "table %q is still getting the rows of a statement that was interrupted after its commit", name)
 }
 
 // CheckNoInterruptedLoad fails at once if [Access.AwaitInterruptedLoads] would wait.
@@ -86,9 +85,40 @@ func (s *Access) AwaitInterruptedLoads(ctx context.Context, name string) error {
 	return s.awaitLoads(ctx, loads)
 }
 
-// awaitLoadsToRead is [Access.AwaitInterruptedLoads] for a read, which goes on with a warning.
-func (s *Access) awaitLoadsToRead(ctx context.Context, name string) {
-	if err := s.AwaitInterruptedLoads(ctx, name); err != nil {
-		warning.Add(ctx, "%v", err)
+// awaitLoadsToRead returns once the loads into a table that this node knows as committed have ended. It gives up only on one that
+// has lost its client or its node.
+func (s *Access) awaitLoadsToRead(ctx context.Context, name string) error {
+	view := s.meta.View()
+	t, exists := view.Table(name)
+	if !exists {
+		return nil
 	}
+	for loads := s.appendingLoads(view, t.ID); len(loads) > 0; {
+		waiting, cancel := context.WithTimeout(ctx, interruptedLoadWait)
+		err := s.awaitLoads(waiting, loads)
+		cancel()
+		if err == nil || ctx.Err() != nil {
+			return err
+		}
+		if err := s.CheckNoInterruptedLoad(ctx, name); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// loadState is what a node knows of the loads into a table.
+type loadState struct {
+	lastCommit  uint64
+	isAppending bool
+}
+
+func (s *Access) loadStateOf(view *meta.State, id meta.TableID) loadState {
+	return loadState{lastCommit: tablecatalog.LastCommit(view, id), isAppending: len(s.appendingLoads(view, id)) > 0}
+}
+
+// isWhole takes the LastCommit of a bucket that was described later. It reports whether the bucket then had all rows of the loads
+// that the state knows, and none of any other.
+func (l loadState) isWhole(lastCommit uint64) bool {
+	return !l.isAppending && l.lastCommit == lastCommit
 }

@@ -3,14 +3,11 @@ package tableservice
 import (
 	"context"
 	"errors"
-	"math"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/tidemark-io/tidemark/internal/base/warning"
-	"github.com/tidemark-io/tidemark/internal/engine/logtablet"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/filter"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
@@ -20,9 +17,6 @@ import (
 	"github.com/tidemark-io/tidemark/internal/service/table/tablethost"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
-
-// concurrentPins is how many buckets are asked for their ranges at once. A search by time waits for the store at each step.
-const concurrentPins = 40
 
 // Plan is a read of a table or topic, as one ticket for each bucket that may have rows that match.
 type Plan struct {
@@ -34,10 +28,12 @@ type Plan struct {
 	// Rows is the number of rows of the result, or -1 if it is unknown.
 	Rows int64
 
-	snapshot bool
-	at       map[meta.BucketID]protocol.BucketOffset // nil unless the read is at offsets
-	buckets  []protocol.Placement                    // of the tickets
-	counters protocol.ScanCounters
+	selection flightrpc.Selection
+	loads     loadState // from before the table was described
+	snapshot  bool
+	at        map[meta.BucketID]protocol.BucketOffset // nil unless the read is at offsets
+	buckets   []protocol.Placement                    // of the tickets
+	counters  protocol.ScanCounters
 }
 
 // Plans turns a read of a table into tickets, fixes their ranges, and counts their rows.
@@ -67,7 +63,9 @@ func (s *Plans) Plan(ctx context.Context, name string, selection flightrpc.Selec
 	if err := s.access.authorizeRead(ctx, flightrpc.OpRead, name); err != nil {
 		return nil, err
 	}
-	s.access.awaitLoadsToRead(ctx, protocol.FullName(name))
+	if err := s.access.awaitLoadsToRead(ctx, protocol.FullName(name)); err != nil {
+		return nil, err
+	}
 	p, err := s.plan(s.nameAt(name, selection.At), selection)
 	if err == nil {
 		warning.AddAll(ctx, flightrpc.ChangelogWarnings(p.Table, selection.Timestamp, selection.ToTimestamp))
@@ -94,6 +92,7 @@ func (s *Plans) PlanAll(ctx context.Context, database string, f func(*Plan) erro
 }
 
 func (s *Plans) plan(name string, selection flightrpc.Selection) (*Plan, error) {
+	before := s.meta.View()
 	table, err := s.listing.describe(name)
 	if err != nil {
 		return nil, err
@@ -115,7 +114,8 @@ func (s *Plans) plan(name string, selection flightrpc.Selection) (*Plan, error) 
 	if err != nil {
 		return nil, err
 	}
-	p := &Plan{Table: table, Schema: schema, Rows: -1, snapshot: ticket.Snapshot}
+	p := &Plan{Table: table, Schema: schema, Rows: -1, snapshot: ticket.Snapshot, selection: selection}
+	p.loads = s.access.loadStateOf(before, meta.TableID(table.ID))
 	p.buckets, p.counters = routing.NewPruner(table, predicate).Prune(table.Buckets)
 	if len(selection.At) > 0 {
 		if p.at, err = s.offsetsByBucket(table, selection); err != nil {
@@ -136,120 +136,6 @@ func (s *Plans) plan(name string, selection flightrpc.Selection) (*Plan, error) 
 		p.Tickets = append(p.Tickets, ticket)
 	}
 	return p, nil
-}
-
-// Pin fixes each bucket's range, so that a ticket returns the same rows each time or fails. Current rows have no range.
-func (s *Plans) Pin(ctx context.Context, p *Plan) error {
-	if p.snapshot {
-		return nil
-	}
-	current := s.access.catchUp(ctx)
-	group, ctx := errgroup.WithContext(ctx)
-	group.SetLimit(concurrentPins)
-	for i := range p.Tickets {
-		t := &p.Tickets[i]
-		t.Pinned = true
-		if current && s.pinIdle(t) {
-			continue
-		}
-		group.Go(func() error {
-			err := s.nodes.atLeader(ctx, t.Bucket, func(peer Peer) error { return s.pinAt(ctx, peer, t) })
-			if s.access.partitionGone(ctx, t.Bucket, err) {
-				setRange(t, 0, 0)
-				return nil
-			}
-			return err
-		})
-	}
-	if err := group.Wait(); err != nil {
-		return err
-	}
-	if err := p.checkReached(); err != nil {
-		return err
-	}
-	if p.Table.ID == 0 || (len(p.Tickets) > 0 && p.Tickets[0].Filter != "") { // the offsets of a topic have gaps
-		return nil
-	}
-	p.Rows = 0
-	for _, t := range p.Tickets {
-		*t.To = *t.Offset + min(*t.To-*t.Offset, valueOr(t.Limit, math.MaxInt64)-p.Rows)
-		p.Rows += *t.To - *t.Offset
-	}
-	return nil
-}
-
-// pinIdle pins a ticket from the metadata alone, if that describes its bucket and resolves its times.
-func (s *Plans) pinIdle(t *flightrpc.Scan) bool {
-	id := bucketID(t.Bucket)
-	summary, epoch, idle := s.tablets.Idle(id)
-	if !idle {
-		return false
-	}
-	now := s.now().UnixMilli()
-	resolves := func(ms int64) bool {
-		extent, err := tablethost.ExtentOf(s.meta.View(), id)
-		inLog := err == nil && extent.Start == summary.LogStart
-		_, known := summary.OffsetForTimestamp(ms)
-		return known && inLog && ms <= now
-	}
-	if t.Timestamp != nil && !resolves(*t.Timestamp) {
-		return false
-	}
-	if t.ToTimestamp != nil && *t.ToTimestamp <= now && !resolves(*t.ToTimestamp) {
-		return false
-	}
-	offsetAt := func(ms int64) (int64, error) {
-		offset, _ := summary.OffsetForTimestamp(ms)
-		return offset, nil
-	}
-	describe := func() (protocol.BucketState, error) {
-		return s.buckets.withExtent(id, stateOf(summary, epoch, false)), nil
-	}
-	return pin(t, now, offsetAt, describe) == nil
-}
-
-// pinAt pins a ticket with the help of a peer, or of this node if that is nil.
-func (s *Plans) pinAt(ctx context.Context, peer Peer, t *flightrpc.Scan) error {
-	offsetAt := func(ms int64) (int64, error) { return s.buckets.offsetAt(ctx, peer, t.Bucket, ms) }
-	return pin(t, s.now().UnixMilli(), offsetAt, func() (protocol.BucketState, error) { return s.buckets.stateAt(ctx, peer, t.Bucket) })
-}
-
-// pin replaces a ticket's times and open ends with offsets. After an error the ticket is unchanged.
-func pin(t *flightrpc.Scan, nowMs int64, offsetAt func(ms int64) (int64, error), describe func() (protocol.BucketState, error)) error {
-	start := t.Offset
-	if t.Timestamp != nil {
-		offset, err := offsetAt(*t.Timestamp)
-		if err != nil {
-			return err
-		}
-		start = &offset
-	}
-	state, err := describe()
-	if err != nil {
-		return err
-	}
-	from, to := valueOr(start, state.LogStart), min(valueOr(t.To, math.MaxInt64), state.HighWatermark)
-	if t.ToTimestamp != nil && *t.ToTimestamp <= nowMs {
-		if to, err = offsetAt(*t.ToTimestamp); err != nil {
-			return err
-		}
-	}
-	if from < state.LogStart || from > state.HighWatermark {
-		return logtablet.OutOfRange(from, state.LogStart, state.HighWatermark)
-	}
-	setRange(t, from, max(from, to))
-	return nil
-}
-
-func setRange(t *flightrpc.Scan, from, to int64) {
-	t.Offset, t.Timestamp, t.To, t.ToTimestamp = &from, nil, &to, nil
-}
-
-func valueOr[T any](p *T, fallback T) T {
-	if p == nil {
-		return fallback
-	}
-	return *p
 }
 
 // fixFilter prepares a filter for the tickets of a plan, which any node may get.

@@ -11,6 +11,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/engine/kvtablet"
+	"github.com/tidemark-io/tidemark/internal/engine/logtablet"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/format/table/routing"
@@ -187,6 +188,19 @@ func (s *sink) submitMessage(ctx context.Context, m arrowbatch.Message, c compre
 	return s.upsert(ctx, rows, flightrpc.PutBatch{}, c.anew)
 }
 
+// submitAnywhere is [sink.submit] for a bucket that any node leads.
+func (s *sink) submitAnywhere(ctx context.Context, rows arrow.RecordBatch, info flightrpc.PutBatch, c compression) (durable, error) {
+	if s.remote == nil {
+		return s.submit(ctx, rows, info, c)
+	}
+	m, err := arrowbatch.NewMessage(rows, c.codec)
+	if err != nil {
+		return nil, err
+	}
+	s.remote.SendWith(m, info)
+	return s.remote.Ack, nil
+}
+
 // submit takes a batch for a local bucket. It stays whole if it fits a tablet batch or is atomic.
 func (s *sink) submit(ctx context.Context, rows arrow.RecordBatch, info flightrpc.PutBatch, c compression) (durable, error) {
 	if err := s.hold(ctx); err != nil {
@@ -266,10 +280,16 @@ func (s *sink) upsert(ctx context.Context, rows arrow.RecordBatch, info flightrp
 	if info.UnchangedSince != nil {
 		unchanged = &kvtablet.Unchanged{Since: *info.UnchangedSince, OnlyDeletes: s.writer.table.UpsertsCommute()}
 	}
-	pending, err := s.local.KV.Submit(ctx, kvtablet.Write{
+	if info.IfUnchangedSince != nil {
+		unchanged = &kvtablet.Unchanged{Since: *info.IfUnchangedSince, Refuses: true}
+	}
+	pending, err := s.submitUnlocked(ctx, kvtablet.Write{
 		Rows: rows, Columns: s.writer.binding.columns, Changes: info.Changes, Omitted: info.Omitted, Codec: codec, Source: source,
 		WriterID: valueOr(s.writer.command.WriterID, -1), Sequence: valueOr(info.Sequence, -1), Unchanged: unchanged, Verbatim: info.Verbatim,
-	})
+	}, info.Lock)
+	if info.IfUnchangedSince != nil && (errors.Is(err, kvtablet.ErrChanged) || errors.Is(err, logtablet.ErrOffsetOutOfRange)) {
+		return nil, conflict(err)
+	}
 	if err == nil {
 		s.writer.overlapped = pending.Overlap != nil
 		return func() (flightrpc.Appended, error) {

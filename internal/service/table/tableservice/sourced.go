@@ -26,12 +26,14 @@ type SourcedBatch struct {
 	UnchangedSince *int64
 	// Verbatim is that of flightrpc.PutBatch.
 	Verbatim bool
+	// Lock is that of flightrpc.PutBatch.
+	Lock string
 	// OfView marks the rows of a view's own round. Its table takes no others.
 	OfView bool
 }
 
 func (b SourcedBatch) info() flightrpc.PutBatch {
-	return flightrpc.PutBatch{Changes: b.Changes, Omitted: b.Omitted, Source: b.Source.Text(), UnchangedSince: b.UnchangedSince, Verbatim: b.Verbatim}
+	return flightrpc.PutBatch{Changes: b.Changes, Omitted: b.Omitted, Source: b.Source.Text(), UnchangedSince: b.UnchangedSince, Verbatim: b.Verbatim, Lock: b.Lock}
 }
 
 // sourcedBatchesPerCall is within what a leader takes before its acknowledgements are read.
@@ -132,9 +134,9 @@ func (w *Writer) checkSource(ctx context.Context, info flightrpc.PutBatch) error
 	switch session := auth.FromContext(ctx); {
 	case info.UnchangedSince != nil && (info.Source == "" || !w.table.Keyed()):
 		return invalid("unchanged_since needs a source and a primary key")
-	case info.Verbatim && info.Source == "":
+	case info.Verbatim && info.Source == "" && info.IfUnchangedSince == nil:
 		return invalid("verbatim needs a source")
-	case info.Source == "":
+	case !isForNodes(info):
 		return nil
 	case session != nil && !session.Node:
 		return Errorf(Denied, "only nodes may send a batch with a source")
@@ -146,6 +148,11 @@ func (w *Writer) checkSource(ctx context.Context, info flightrpc.PutBatch) error
 	return nil
 }
 
+// isForNodes reports whether a batch has a field that clients may not set.
+func isForNodes(info flightrpc.PutBatch) bool {
+	return info.Source != "" || info.UnchangedSince != nil || info.IfUnchangedSince != nil || info.Verbatim || info.Lock != ""
+}
+
 // isBarrier reports whether a batch of a source is one -U row. That changes nothing, so it may have the key of any bucket. It
 // is acknowledged once the bucket knows the source, and its earlier writes can be read.
 func isBarrier(info flightrpc.PutBatch) bool {
@@ -153,4 +160,6 @@ func isBarrier(info flightrpc.PutBatch) bool {
 }
 
 // isAtomic reports whether a batch must be stored as one.
-func isAtomic(info flightrpc.PutBatch) bool { return info.Sequence != nil || info.Source != "" }
+func isAtomic(info flightrpc.PutBatch) bool {
+	return info.Sequence != nil || info.Source != "" || info.IfUnchangedSince != nil
+}

@@ -20,16 +20,28 @@ func (s *Lookups) EachStored(ctx context.Context, table *tablecatalog.Table, key
 	if err != nil {
 		return err
 	}
-	if err := lookup.MatchKeys(keys.Schema()); err != nil {
-		return err
-	}
 	if !lookup.Schema().Equal(table.Newest().Schema) {
 		return Errorf(Aborted, "table %q was altered at the same time", table.Name)
 	}
-	for from, step := int64(0), int64(keysPerLookup); from < keys.NumRows(); {
+	return lookup.each(ctx, keys, keysPerLookup, visit)
+}
+
+// EachStoredIn is [Lookups.EachStored] for a statement that has checked its rights, and expects few rows or small ones. It fails with
+// [ErrSchemaChanged] if the table has other columns or another name by now.
+func (s *Lookups) EachStoredIn(ctx context.Context, table *tablecatalog.Table, keys arrow.RecordBatch, visit func(arrow.RecordBatch)) error {
+	lookup := &Lookup{lookups: s, table: table}
+	return lookup.each(ctx, keys, 16*keysPerLookup, visit)
+}
+
+// each looks up step keys at a time, or fewer if their rows are too large.
+func (l *Lookup) each(ctx context.Context, keys arrow.RecordBatch, step int64, visit func(arrow.RecordBatch)) error {
+	if err := l.MatchKeys(keys.Schema()); err != nil {
+		return err
+	}
+	for from := int64(0); from < keys.NumRows(); {
 		to := min(from+step, keys.NumRows())
 		call, cancel := context.WithTimeout(ctx, CallTimeout)
-		found, err := lookup.Find(call, keys.NewSlice(from, to), 0)
+		found, err := l.Find(call, keys.NewSlice(from, to), 0)
 		cancel()
 		isTooLarge := errors.Is(err, kvtablet.ErrResultTooLarge) || KindOf(err) == Invalid
 		if isTooLarge && step > 1 {

@@ -15,6 +15,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/rowcodec"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
+	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/table/tablethost"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -31,6 +32,18 @@ type undo struct {
 	key     arrowcast.Version // the columns of the primary key
 	changed map[string]struct{}
 	bytes   int64 // counted in Scans.undoBytes
+}
+
+// earlierOffset returns the offset whose rows a ticket must get, unless the newest will do. Call it after the scan has begun.
+func (sc *scanner) earlierOffset() (offset int64, isEarlier bool) {
+	if len(sc.ticket.At) > 0 {
+		return sc.ticket.At[0].Offset, true
+	}
+	planned := sc.ticket.Planned
+	if planned == nil || planned.LastCommit == tablecatalog.LastCommit(sc.scans.access.meta.View(), sc.table.ID) {
+		return 0, false
+	}
+	return planned.Offset, true
 }
 
 // scanFrom starts a scan of current rows that has all changes below the ticket's offset, if it has one.
@@ -95,10 +108,10 @@ func (sc *scanner) undoChanges(ctx context.Context, from, to int64) error {
 
 // findClientDeletes marks the keys whose last change by a client below the ticket's DeletesTo is a delete, so that no row is sent for them.
 func (sc *scanner) findClientDeletes(ctx context.Context, changes flightrpc.Scan) error {
-	end := sc.ticket.At[0].DeletesTo
-	if end <= *changes.Offset {
+	if len(sc.ticket.At) == 0 || sc.ticket.At[0].DeletesTo <= *changes.Offset {
 		return nil
 	}
+	end := sc.ticket.At[0].DeletesTo
 	changes.Selection = flightrpc.Selection{Offset: new(*changes.Offset), To: &end, Columns: sc.table.Options.PrimaryKey, Changes: true}
 	changes.Merge = false
 	changes.MarkSource = true

@@ -10,6 +10,8 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
+	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 	"github.com/tidemark-io/tidemark/internal/service/table/tablethost"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -54,14 +56,21 @@ func (s *Plans) versionOf(ctx context.Context, t *protocol.Table, at []protocol.
 	if err != nil || uint64(stored.ID) != t.ID {
 		return nil
 	}
+	loads := s.access.loadStateOf(s.meta.View(), stored.ID)
 	states, err := s.bucketStates(ctx, t)
 	if err != nil { // a bucket that does not answer must fail only the reads that need it
 		return nil
 	}
 	view := s.meta.View()
+	if now, exists := view.TableByID(stored.ID); !exists || !hasAllBuckets(t, now) { // a load may have added one
+		return nil
+	}
 	v := &TableVersion{}
 	identity := fmt.Appendln(nil, t.ID, t.CreatedMs, len(t.Schemas), stored.Revision())
 	for i, state := range states {
+		if !loads.isWhole(state.LastCommit) && tablecatalog.HasLocks(view) {
+			return nil
+		}
 		bucket := t.Buckets[i].Bucket
 		v.At = append(v.At, protocol.BucketOffset{Bucket: bucket, Offset: state.HighWatermark})
 		identity = fmt.Appendln(identity, bucketID(bucket), state.LeaderEpoch, state.LogStart, state.HighWatermark)
@@ -88,6 +97,17 @@ func (s *Plans) versionOf(ctx context.Context, t *protocol.Table, at []protocol.
 	}
 	v.Version = fmt.Sprintf("%x", sha256.Sum256(identity))
 	return v
+}
+
+func hasAllBuckets(described *protocol.Table, t *meta.Table) bool {
+	count := 0
+	for range t.Partitions() {
+		count += int(t.Buckets)
+		if count > len(described.Buckets) {
+			return false
+		}
+	}
+	return true
 }
 
 func (s *Plans) bucketStates(ctx context.Context, t *protocol.Table) ([]protocol.BucketState, error) {

@@ -90,6 +90,7 @@ type Writer struct {
 	sweptAt        time.Time    // when idle sinks were last closed
 	unacknowledged atomic.Int32 // batches of a write to one bucket
 	overlapped     bool         // a batch with a source was not stored
+	release        func()       // of the latest batch; may be nil
 	hasWarned      bool         // of numbers that the table compares as text
 
 	// Of a write to a table: the batches in Writes.active, and those of them whose end is not queued in acks.
@@ -137,7 +138,7 @@ func (s *Writes) OpenWriter(ctx context.Context, command flightrpc.Put, schema *
 		w.only = &sink{writer: w, bucket: *command.Bucket, local: local}
 	}
 	if command.Delete {
-		s.access.audit(ctx, "delete rows", w.table.Name, "")
+		s.access.AuditDelete(ctx, w.table.Name)
 	}
 	if command.WriterID != nil {
 		w.bulk.maxLingering = idempotentWindow / 2 // so that the writer can go on while an object is stored
@@ -149,14 +150,9 @@ func (s *Writes) OpenWriter(ctx context.Context, command flightrpc.Put, schema *
 // Write submits a batch without waiting until it is durable. ctx must last until Close: the wait and the streams to other
 // nodes run under it. After an error the writer must be closed.
 func (w *Writer) Write(ctx context.Context, batch Input) error {
-	bytes := kvtablet.BatchBytes(batch.Rows)
-	if err := w.writes.checkSpace(int64(bytes), 0); err != nil {
+	w.release = batch.Release
+	if err := w.admitRows(batch.Rows); err != nil {
 		return err
-	}
-	if admit := w.writes.admit; admit != nil {
-		if err := admit(w.table.ID, bytes); err != nil {
-			return Errorf(Exhausted, "%v", err)
-		}
 	}
 	if batch.Source == "" {
 		if err := w.checkNotStaged(ctx); err != nil {
@@ -187,6 +183,20 @@ func (w *Writer) Write(ctx context.Context, batch Input) error {
 		return err
 	}
 	return w.endWhenDurable()
+}
+
+// admitRows fails while the disk has no room for them.
+func (w *Writer) admitRows(rows arrow.RecordBatch) error {
+	bytes := kvtablet.BatchBytes(rows)
+	if err := w.writes.checkSpace(int64(bytes), 0); err != nil {
+		return err
+	}
+	if admit := w.writes.admit; admit != nil {
+		if err := admit(w.table.ID, bytes); err != nil {
+			return Errorf(Exhausted, "%v", err)
+		}
+	}
+	return nil
 }
 
 // ChecksSpace reports whether [Writes.CheckSpace] can fail.
@@ -404,7 +414,7 @@ func errMisrouted(b protocol.Bucket, found routing.Target) error {
 
 // route handles a batch for the table.
 func (w *Writer) route(ctx context.Context, batch Input) error {
-	if batch.Sequence != nil || batch.Changes != nil || batch.Omitted != nil || batch.Source != "" || batch.UnchangedSince != nil || batch.Verbatim {
+	if batch.Sequence != nil || batch.Changes != nil || batch.Omitted != nil || isForNodes(batch.PutBatch) {
 		return invalid("batch_sequence, changes, omitted and source need the op %q", flightrpc.OpAppend)
 	}
 	result := &flightrpc.Routed{Buckets: []protocol.RoutedRows{}}

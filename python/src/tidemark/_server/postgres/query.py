@@ -1,7 +1,7 @@
 """A request to a SQL worker from a session of the PostgreSQL listener, whose package pgserver describes it."""
 
 import json
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from functools import cache
 from itertools import chain, islice, product
 from typing import Any
@@ -64,7 +64,11 @@ class PostgresQuery(Query):
         self._counting_text = ""
         self._placeholders: dict[str, bool] | None = None  # unless the statement creates a table with the setting
         self._null_searches: list[str] = []
-        super().__init__(engine, self._rewritten({}))
+        is_described = not all("text" in each for each in self._parameters)
+        change = engine.find_change(Statement(self._written), {}, types_parameters=is_described)
+        if change:
+            self._written = change.text
+        super().__init__(engine, self._rewritten({}), change)
         self._numbers = list(map(number_of, self._names))
 
     def run(self, values: pa.Table | None) -> Rows:
@@ -179,10 +183,10 @@ class PostgresQuery(Query):
         named = (each for each in tables.names_with_views if each.rpartition(".")[2].lower() in names)
         return {name: self._engine.describe(name, tables) for name in map(full_name, named)}
 
-    def _relation(self, text: str, parameters: dict[str, Any] | None) -> duckdb.DuckDBPyRelation:
-        relation = self._catalog_relation(text) if self._objects.has_tables and not parameters else None
+    def _relation(self, text: str, parameters: dict[str, Any] | None, frames: Mapping[str, Any] | None = None) -> duckdb.DuckDBPyRelation:
+        relation = self._catalog_relation(text) if self._objects.has_tables and not parameters and not frames else None
         if relation is None:
-            relation = super()._relation(text, parameters)
+            relation = super()._relation(text, parameters, frames)
         if self._placeholders is not None:
             relation = widened(relation, self._placeholders)
         self._types = relation.types

@@ -1,6 +1,8 @@
 """The result, schema and parameters of one request to a SQL worker."""
 
+import base64
 import json
+from collections.abc import Mapping
 from typing import Any
 
 import duckdb
@@ -10,6 +12,8 @@ from ..._connection import Document
 from ..._errors import InvalidError, NotFoundError
 from ..._pushdown import quote_text
 from ..._sql import Engine, _views
+from ..._sqlchange import Change
+from ..._sqlclauses import changed_table
 from ..._sqlhidden import unnamed
 from ..._sqlnames import in_duckdb_terms, may_name_a_catalog
 from ..._sqlresult import Rows, check_types, rows_of, without_dictionaries
@@ -22,8 +26,8 @@ from .plainviews import PlainViewWrite
 _CHANGES = {"insert", "update", "delete", "merge", "truncate", "create", "alter", "drop"}
 _CHANGES |= {"set", "reset", "use", "begin", "start", "commit", "rollback"}
 _NO_QUERY = (
-    "the last statement must be a query, INSERT, DELETE or CREATE TABLE AS; settings, views and temporary tables "
-    "last for one call. To update a row, insert it again; send DROP TABLE or ALTER TABLE by itself. "
+    "the last statement must be a query, INSERT, UPDATE, DELETE, MERGE or CREATE TABLE AS; settings, views and temporary tables "
+    "last for one call. Send DROP TABLE or ALTER TABLE by itself. "
     "A view that lasts is made or changed by CREATE OR REPLACE [MATERIALIZED] VIEW, as the last statement"
 )
 # What a parameter may be if only its type tells which function is called, the likeliest first.
@@ -34,23 +38,25 @@ _MAX_GUESSES = 16
 class Query:
     """Statements of which the last gives the result and gets the parameters. Making one runs the others."""
 
-    def __init__(self, engine: Engine, text: str) -> None:
+    def __init__(self, engine: Engine, text: str, change: Change | None = None) -> None:
+        """With change, the text is the translation of that one's query."""
         statements = split(text)
         if not statements:
             raise InvalidError(_NO_QUERY)
         for statement in statements[:-1]:
             engine.query(statement.text, None, {})
-        self.write = PlainViewWrite.of(engine, statements[-1]) or engine.find_write(statements[-1], {})
+        self.write = change or PlainViewWrite.of(engine, statements[-1]) or engine.find_write(statements[-1], {})
         verb = statements[-1].keyword(0)
-        if self.write is None and verb in ("insert", "delete"):
+        if self.write is None and (verb in ("insert", "delete") or changed_table(statements[-1])):
             raise NotFoundError("the table to write to does not exist. SHOW TABLES lists the tables")
-        outer = [statements[-1].keyword(at) for at in statements[-1].outside_parentheses()]
-        if verb == "with" and ("insert" in outer or "delete" in outer) and "statements" not in statements[-1]._document:
-            raise InvalidError("a statement that writes must begin with INSERT or DELETE; move WITH into its query")
         if self.write is None and verb in _CHANGES:
             raise InvalidError(_NO_QUERY)
         self._engine = engine
         self._text = statements[-1].text
+        if change:
+            change.text = self._text
+        elif isinstance(self.write, Change):
+            self._text = self.write.text
         self._names: list[str] = []
         if not {"?", "$"}.isdisjoint(statements[-1].words):
             parsed = engine._cursor().extract_statements(self._text_for_duckdb())
@@ -65,6 +71,13 @@ class Query:
         """Returns what the server is to do, and the rows to do it with."""
         assert self.write is not None
         return self.write.compute(self._relation, self._bound(values))
+
+    def returning(self, values: pa.Table | None) -> Document:
+        """Returns what the server must know of a write's RETURNING."""
+        if not (isinstance(self.write, Change) and self.write.has_returning):
+            return {}
+        schema = pa.schema(list(self.schema(values))[self.write.returned_from :])
+        return {"returning": base64.b64encode(schema.serialize()).decode()}
 
     def schema(self, values: pa.Table | None) -> pa.Schema:
         """Reads no rows. Parameters without values are taken as null."""
@@ -156,9 +169,9 @@ class Query:
                 cursor.execute(f'DROP VIEW IF EXISTS {view}; CREATE TABLE {view} AS FROM "tidemark:empty"')
         return cursor
 
-    def _relation(self, text: str, parameters: dict[str, Any] | None) -> duckdb.DuckDBPyRelation:
-        for_delete = self.write is not None and self.write.command == DELETE
-        relation = self._engine.query(text, parameters, {}, for_delete)
+    def _relation(self, text: str, parameters: dict[str, Any] | None, frames: Mapping[str, Any] | None = None) -> duckdb.DuckDBPyRelation:
+        is_exact = isinstance(self.write, Change) or (self.write is not None and self.write.command == DELETE)
+        relation = self._engine.query(text, parameters, frames or {}, is_exact)
         if relation is None:
             raise InvalidError(_NO_QUERY)
         check_types(relation)

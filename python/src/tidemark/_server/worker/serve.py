@@ -182,12 +182,14 @@ class Worker:
         if request.get("parameters"):
             values = pa.ipc.open_stream(base64.b64decode(request["parameters"])).read_all()
         if query.write is not None and not request.get("may_write"):
-            self._send(b"W", encode({"command": query.write.command}))
+            returning = query.returning(values) if request.get("describe") else {}
+            self._send(b"W", encode({"command": query.write.command} | returning))
         elif request.get("describe"):
             self._send(b"S", query.schema(values).serialize())
         elif query.write is not None:
+            returning = query.returning(values)
             write, rows = query.run_write(values)
-            self._send(b"W", encode(write))
+            self._send(b"W", encode(write | returning))
             self._send_rows(*rows)
         else:
             self._send_rows(*query.run(values))

@@ -1,0 +1,180 @@
+package rebuild
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/bitutil"
+
+	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// An UPDATE, DELETE or MERGE on a log is a rebuild that leaves out the rows at some offsets, and adds those of a staged table.
+
+const (
+	// A page of an [OffsetSet] has a bit for each of pageOffsets offsets. maxPages bounds a set to about 100 MiB.
+	pageOffsets = 4096
+	maxPages    = 1 << 17
+)
+
+// OffsetSet names rows of a log table. It must not be nil to add to it.
+type OffsetSet map[offsetPage][]byte
+
+type offsetPage struct {
+	bucket meta.BucketID
+	number int64
+}
+
+const pageFormat = "%d/%d/%d/%d"
+
+// MarshalText implements [encoding.TextMarshaler].
+func (p offsetPage) MarshalText() ([]byte, error) {
+	return fmt.Appendf(nil, pageFormat, p.bucket.Table, p.bucket.Partition, p.bucket.Bucket, p.number), nil
+}
+
+// UnmarshalText implements [encoding.TextUnmarshaler].
+func (p *offsetPage) UnmarshalText(text []byte) error {
+	_, err := fmt.Sscanf(string(text), pageFormat, &p.bucket.Table, &p.bucket.Partition, &p.bucket.Bucket, &p.number)
+	return err
+}
+
+// Add reports false if the set has the row already.
+func (s OffsetSet) Add(b meta.BucketID, offset int64) (isNew bool, _ error) {
+	if offset < 0 {
+		return false, invalid("a row has the offset %d", offset)
+	}
+	page := offsetPage{bucket: b, number: offset / pageOffsets}
+	bits := s[page]
+	if bits == nil {
+		if len(s) == maxPages {
+			return false, invalid("the changed rows are spread over more than %d offsets; change fewer at once", maxPages*pageOffsets)
+		}
+		bits = make([]byte, pageOffsets/8)
+		s[page] = bits
+	}
+	isNew = !bitutil.BitIsSet(bits, int(offset%pageOffsets))
+	bitutil.SetBit(bits, int(offset%pageOffsets))
+	return isNew, nil
+}
+
+// apply returns the rows that the set lacks, and their positions.
+func (s OffsetSet) apply(all numberedRows) (arrow.RecordBatch, []int32, error) {
+	var positions []int32
+	var page offsetPage
+	var bits []byte
+	for row, o := range all.origins {
+		if next := (offsetPage{bucket: o.from.id, number: o.number / pageOffsets}); next != page {
+			page = next
+			bits = s[page]
+		}
+		if bits == nil || !bitutil.BitIsSet(bits, int(o.number%pageOffsets)) {
+			positions = append(positions, int32(row))
+		}
+	}
+	rows, err := take(all.rows, positions)
+	return rows, positions, err
+}
+
+// RowChanges is what a statement does to a log. It is stored with the rebuild.
+type RowChanges struct {
+	// Removed has RemovedRows rows. It is stored in the place of a condition.
+	Removed     OffsetSet `json:"-"`
+	RemovedRows int64     `json:"removed_rows"`
+	// Added is a log with one bucket whose first AddedRows rows have the version Schema of the old table's columns. The statement keeps
+	// it until the rebuild has ended, which stops without it.
+	Added     meta.TableID `json:"added,omitempty"`
+	AddedRows int64        `json:"added_rows,omitempty"`
+	Schema    int16        `json:"schema"`
+}
+
+// StartChanges is [Service.Start] for a statement. It fails with a [meta.ConfigConflict] if the table is no longer t, or is being rebuilt.
+func (s *Service) StartChanges(ctx context.Context, t *tablecatalog.Table, changes RowChanges) (*protocol.Rebuild, error) {
+	old, r, err := s.prepare(ctx, protocol.RebuildTable{Named: protocol.Named{Name: t.Name}}, nil)
+	if err != nil {
+		return nil, err
+	}
+	if old.ID != t.ID || old.Lifecycle.Phase.IsRebuilding() {
+		return nil, meta.ConfigConflict
+	}
+	if stopped, err := loadRecord(s.o.Meta.View(), old.ID); err == nil {
+		r.Version = stopped.Version
+	}
+	r.Changes = &changes
+	r.HasWhere = true
+	return s.commitStart(ctx, old, r, &tablecatalog.Change{})
+}
+
+// copyAdded writes the rows that a statement adds. The staged buckets take each once, as they do those of the old table.
+func (c *copier) copyAdded(ctx context.Context) error {
+	a := c.attempt
+	changes := a.record.Changes
+	if changes == nil || changes.AddedRows == 0 || c.hasAdded {
+		return nil
+	}
+	added, err := a.o.Catalog.ByID(changes.Added)
+	if err == nil {
+		err = c.copyFrom(ctx, added)
+	}
+	if kind := tableservice.KindOf(err); kind == tableservice.NotFound || kind == tableservice.OutOfRange {
+		return &StopError{Reason: "its statement was cut off, or has lost its rows"}
+	}
+	c.hasAdded = err == nil
+	return err
+}
+
+func (c *copier) copyFrom(ctx context.Context, added *tablecatalog.Table) error {
+	a := c.attempt
+	toOld := arrowcast.ByID(a.old.Versions[a.record.Changes.Schema], a.old.Newest())
+	toRows, err := a.plan.newTransform(a.old.Newest().Schema, a.staged.Newest().Schema)
+	if err != nil {
+		return err
+	}
+	from := slices.Collect(bucketsOf(added))[0]
+	var next int64
+	return a.service.scan(ctx, from.rangeTicket(added, 0, a.record.Changes.AddedRows), func(rows arrow.RecordBatch, _ protocol.Batch) error {
+		if rows.NumRows() == 0 {
+			return nil
+		}
+		return toOld.Each(rows, func(part arrow.RecordBatch) error {
+			all := numberedRows{rows: part, origins: appendOrigins(nil, origin{from: &from, number: next}, part.NumRows())}
+			next += part.NumRows()
+			_, err := a.convertAndWrite(ctx, toRows, all, func(int64) string { return "a row of the statement" })
+			return err
+		})
+	})
+}
+
+// checkAllRemoved keeps an update from bringing back a row that was trimmed or has expired since the statement read it.
+func (c *copier) checkAllRemoved() error {
+	changes := c.attempt.record.Changes
+	if changes == nil || changes.AddedRows == 0 || c.leftOut.Load() == changes.RemovedRows {
+		return nil
+	}
+	return &StopError{Reason: "rows that its statement changes were removed meanwhile; run that again"}
+}
+
+// shortenEarlierCopy keeps frequent statements from piling up old tables. Only that of the latest stays for the usual time.
+func (a *attempt) shortenEarlierCopy(old *tablecatalog.Table, swap *tablecatalog.Change) {
+	predecessors := old.Lifecycle.Predecessors
+	if a.record.Changes == nil || len(predecessors) == 0 {
+		return
+	}
+	earlier, err := loadRecord(a.o.Meta.View(), meta.TableID(predecessors[len(predecessors)-1].ID))
+	if err != nil || earlier.Changes == nil || earlier.State != protocol.RebuildDone || earlier.isSetAside() {
+		return
+	}
+	addKeys(swap, earlier.edited(func(r *record) { r.ExpiresMs += minKeepOld.Milliseconds() - r.KeepOldMs }))
+}
+
+// addKeys adds to a change what another expects of keys, and does to them.
+func addKeys(to, other *tablecatalog.Change) {
+	to.Command.ExpectKeys = append(to.Command.ExpectKeys, other.Command.ExpectKeys...)
+	to.Command.Delete = append(to.Command.Delete, other.Command.Delete...)
+	to.Command.Put = append(to.Command.Put, other.Command.Put...)
+}

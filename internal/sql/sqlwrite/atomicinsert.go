@@ -1,0 +1,130 @@
+package sqlwrite
+
+import (
+	"context"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+
+	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/format/table/routing"
+	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// atomicInsert is a plain INSERT or COPY. Its rows do not depend on the table, so after a conflict it needs no new ones.
+type atomicInsert struct {
+	*atomicWrite
+	converter *arrowcast.Converter
+	upserts   bool
+}
+
+// openInsert is [Service.Open] for an INSERT or COPY. Unless it upserts, or the table has a merge rule, the keys must be new.
+func (s *Service) openInsert(ctx context.Context, t *tablecatalog.Table, schema *arrow.Schema, upserts bool) (*atomicInsert, error) {
+	columns := routing.WriteSchema(t.Options, t.Newest().Schema, schema)
+	needsNewKeys := t.Keyed() && t.Options.Merge == protocol.MergeLast && !upserts && tablecatalog.HasLocks(s.o.Meta.View())
+	if needsNewKeys {
+		columns = t.Newest().Schema
+	}
+	w, err := s.openWrite(ctx, t, columns)
+	if err != nil {
+		return nil, err
+	}
+	converter, err := newRowConverter(schema, t, columns)
+	if err != nil {
+		return nil, err
+	}
+	if needsNewKeys {
+		w.keys = s.newKeyCheck(ctx, t)
+	}
+	return &atomicInsert{atomicWrite: w, converter: converter, upserts: upserts}, nil
+}
+
+// newRowConverter converts the values of new rows to some columns of a table.
+func newRowConverter(given *arrow.Schema, t *tablecatalog.Table, columns *arrow.Schema) (*arrowcast.Converter, error) {
+	if err := arrowcast.CheckDefaults(given, t.Newest().Schema); err != nil {
+		return nil, err
+	}
+	return arrowcast.Retype(given, columns) // SQL writes most constants as text or decimals, whatever their column is
+}
+
+func (w *atomicInsert) Add(rows arrow.RecordBatch) error {
+	if rows.NumRows() == 0 {
+		return nil
+	}
+	return w.converter.Each(rows, func(converted arrow.RecordBatch) error {
+		if err := w.add(converted); err != nil || w.keys == nil {
+			return err
+		}
+		err := w.keys.checkAbsent(converted)
+		if isConflict(err) { // the rest of the rows must be taken, and the commit notices the same
+			w.keys.isOutdated = true
+			return nil
+		}
+		return err
+	})
+}
+
+func (w *atomicInsert) Finish(cause error) (int64, error) {
+	defer w.close()
+	err := cause
+	if err == nil {
+		err = w.storeOrRestart()
+	}
+	switch {
+	case err == nil:
+		return w.rows, nil
+	case MayHaveChanged(err):
+		return 0, err
+	case w.rows == 0:
+		return 0, failure(err, noRowStored, false)
+	}
+	return 0, failure(err, noneOfTheRows, false)
+}
+
+func (w *atomicInsert) repeatedKey(key string) error {
+	return invalidAs(uniqueViolation, "duplicate key: the statement has several rows with %s", key)
+}
+
+func (w *atomicInsert) storeOrRestart() error {
+	err := w.store(w.repeatedKey)
+	if !isConflict(err) || lockingLoad(w.ctx) != nil { // then the attempt as a whole is repeated
+		return err
+	}
+	w.memory.release()
+	if w.load != nil {
+		if err := w.load.unlock(); err != nil {
+			return err
+		}
+	}
+	return w.service.retryAfter(w.ctx, err, w.restart)
+}
+
+// restart gives the rows to a new statement for the table as it is now, or for its successor. That converts and checks them again.
+func (w *atomicInsert) restart(ctx context.Context) error {
+	t, err := w.service.successor(w.table.ID)
+	if err != nil {
+		return err
+	}
+	var renames routing.Renames
+	if t.ID != w.table.ID {
+		var follows bool
+		renames, follows = routing.RenamesSince(t.Lifecycle.Predecessors, uint64(w.table.ID))
+		if !follows {
+			return errTooManyConflicts
+		}
+	}
+	schema := renames.Schema(w.schema)
+	next, err := w.service.openInsert(ctx, t, schema, w.upserts)
+	if err != nil {
+		return err
+	}
+	defer next.close()
+	err = w.eachBatch(func(rows arrow.RecordBatch) error {
+		return next.Add(array.NewRecordBatch(schema, rows.Columns(), rows.NumRows()))
+	})
+	if err != nil {
+		return err
+	}
+	return next.store(next.repeatedKey)
+}

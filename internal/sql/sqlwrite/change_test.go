@@ -1,0 +1,224 @@
+package sqlwrite
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch/arrowtest"
+	"github.com/tidemark-io/tidemark/internal/format/postgres/pgtypes"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
+	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
+	"github.com/tidemark-io/tidemark/internal/service/table/tablethost/hosttest"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+var (
+	oneBucket   = protocol.Options{PrimaryKey: []string{"id"}}
+	fourBuckets = protocol.Options{PrimaryKey: []string{"id"}, Buckets: 4}
+)
+
+// createNoted makes a table with the rows 1 to 6.
+func (r *rig) createNoted(options protocol.Options) *tablecatalog.Table {
+	t, err := r.node.Catalog.Create(r.ctx, "t", arrowtest.Schema("id int64, n int64, note string"), options)
+	require.NoError(r.t, err)
+	r.expect("insert into t (id, n) values (1, 0), (2, 0), (3, 0), (4, 0), (5, 0), (6, 0)", ok)
+	return t
+}
+
+// writeNote upserts one column, as a Flight client can.
+func (r *rig) writeNote(ctx context.Context, id int, note string) error {
+	rows := arrowtest.Rows(r.t, arrowtest.Schema("id int64, note string"), fmt.Sprintf("[%d,%q]", id, note))
+	put := flightrpc.Put{Op: flightrpc.OpAppendTable, Path: []string{"t"}}
+	w, err := r.service.o.Tables.Writes.OpenWriter(ctx, put, rows.Schema(), tableservice.WriterOptions{})
+	if err != nil {
+		return err
+	}
+	err = w.Write(ctx, tableservice.Input{Rows: rows})
+	w.EndOfInput()
+	return cmp.Or(w.Close(), err)
+}
+
+const updateAll = "update t set n = 9 where id in (1, 2, 3, 4, 5, 6)"
+
+func isLocking(l tablecatalog.Load) bool { return l.Locked != 0 && !l.IsCommitted() }
+
+func TestStatementsByKeyChangeRowsAsInPostgreSQL(t *testing.T) {
+	for _, options := range []protocol.Options{oneBucket, fourBuckets, keyed} {
+		withTables(t, func(t *testing.T, r *rig) {
+			r.createNoted(options)
+			r.expect(
+				"insert into t (id) values (7), (8), (1)", uniqueViolation,
+				"insert into t (id) values (7), (8), (7)", uniqueViolation,
+				"insert into t (id, n) values (7, 1), (7, 2) on conflict (id) do update set n = excluded.n", cardinalityViolation,
+			)
+			for _, step := range []struct {
+				statement string
+				rows      int64
+			}{
+				{"update t set note = 'a', n = 1 where t.id = 1", 1},
+				{"update t set note = 'b' where id in (2, 2, 3, 99)", 2},
+				{"delete from t where id in (3, 4, 5, 6, 99)", 4},
+				{"insert into t (id, n) values (1, 5), (7, 5), (7, 6) on conflict do nothing", 1},
+				{"insert into t values (2, 8, 'c'), (3, 8, 'c') on conflict (id) do update set n = excluded.n", 2},
+			} {
+				rows, err := r.service.Run(r.ctx, Parse(step.statement, true), r.session)
+				require.NoError(t, err, step.statement)
+				require.Equal(t, step.rows, rows, step.statement)
+			}
+			require.Equal(t, []string{`[1,1,"a"]`, `[2,8,"b"]`, `[3,8,"c"]`, `[7,5,null]`}, r.rows("t"))
+			r.requireNoLoad()
+		})
+	}
+}
+
+func TestAStatementThatDoesNotNameTheWholeKeyIsLeftToAWorker(t *testing.T) {
+	withTables(t, func(t *testing.T, r *rig) {
+		r.createNoted(oneBucket)
+		for _, statement := range []string{"delete from t where n = 0", "update t set id = 2 where id = 1", "delete from t where id = null"} {
+			_, err := r.service.Run(r.ctx, Parse(statement, true), r.session)
+			require.ErrorAs(t, err, new(*DeclinedError), statement)
+		}
+		require.Nil(t, Parse("delete from t where other.id = 1", true))
+		require.Len(t, r.rows("t"), 6)
+	})
+}
+
+func TestAWriteBetweenTheReadAndTheCommitOfAStatementIsNotLost(t *testing.T) {
+	for _, options := range []protocol.Options{oneBucket, fourBuckets} {
+		withTables(t, func(t *testing.T, r *rig) {
+			r.createNoted(options)
+			var once sync.Once
+			p := r.newProcess(func() (err error) { // its first step follows its lookups
+				once.Do(func() { err = r.writeNote(r.ctx, 1, "kept") })
+				return err
+			})
+			require.NoError(t, <-p.start(r, updateAll))
+			require.Equal(t, `[1,9,"kept"]`, r.rows("t")[0])
+			r.requireNoLoad()
+		})
+	}
+}
+
+func TestAKeyThatAnotherClientInsertsMeanwhileFailsTheWholeInsert(t *testing.T) {
+	withTables(t, func(t *testing.T, r *rig) {
+		r.createNoted(fourBuckets)
+		_, finish := r.holdAt("insert into t (id) values (7), (8), (9), (10)", isStaging)
+		require.NoError(t, r.writeNote(r.ctx, 8, "first"))
+		require.Equal(t, uniqueViolation, codeOf(finish()))
+		require.Equal(t, []string{`[8,null,"first"]`}, r.rows("t")[6:])
+		r.requireNoLoad()
+	})
+}
+
+func TestOtherWritersWaitForTheLockOfAStatement(t *testing.T) {
+	withTables(t, func(t *testing.T, r *rig) {
+		r.createNoted(fourBuckets)
+		_, finish := r.holdAt(updateAll, tablecatalog.Load.IsCommitted)
+		written := make(chan error, 1)
+		go func() { written <- r.writeNote(r.ctx, 1, "kept") }()
+		r.pass(time.Second)
+		require.Empty(t, written)
+		require.NoError(t, finish())
+		require.NoError(t, <-written)
+		require.Equal(t, `[1,9,"kept"]`, r.rows("t")[0])
+	})
+}
+
+func TestTheLockOfALostStatementIsFreedAndItCanNoLongerCommit(t *testing.T) {
+	withTables(t, func(t *testing.T, r *rig) {
+		r.createNoted(fourBuckets)
+		_, finish := r.holdAt(updateAll, isLocking)
+		r.takeOver(r.ctx)
+		require.NoError(t, r.writeNote(r.ctx, 1, "kept"))
+		err := finish()
+		require.Error(t, err)
+		require.False(t, MayHaveChanged(err))
+		require.Equal(t, `[1,0,"kept"]`, r.rows("t")[0])
+		r.requireNoLoad()
+	})
+}
+
+// pinned returns a function that reads the values of n in a plan from before its call.
+func (r *rig) pinned() (read func() []string) {
+	tables := r.service.o.Tables
+	plan, err := tables.Plans.Plan(r.ctx, "t", flightrpc.Selection{Columns: []string{"n"}})
+	require.NoError(r.t, err)
+	require.NoError(r.t, tables.Plans.Pin(r.ctx, plan))
+	return func() (lines []string) {
+		require.NoError(r.t, tables.Scans.Read(r.ctx, plan, func(rows arrow.RecordBatch, _ protocol.Batch) error {
+			lines = append(lines, arrowtest.Lines(rows)...)
+			return nil
+		}))
+		return lines
+	}
+}
+
+func TestAReadHasNoRowOfAStatementThatCommitsAfterItHasBegun(t *testing.T) {
+	withTables(t, func(t *testing.T, r *rig) {
+		r.createNoted(fourBuckets)
+		read := r.pinned()
+		r.expect(updateAll, ok)
+		require.Equal(t, slices.Repeat([]string{"[0]"}, 6), read())
+		require.Equal(t, slices.Repeat([]string{"[9]"}, 6), r.pinned()())
+	})
+}
+
+func TestAReadWaitsForAStatementThatCommitsBetweenItsPlanAndItsPin(t *testing.T) {
+	withTables(t, func(t *testing.T, r *rig) {
+		r.create(partitioned)
+		tables := r.service.o.Tables
+		plan, err := tables.Plans.Plan(r.ctx, "t", flightrpc.Selection{})
+		require.NoError(t, err)
+		_, finish := r.holdAt(threeRows, tablecatalog.Load.IsCommitted)
+		pinned := make(chan error, 1)
+		go func() { pinned <- tables.Plans.Pin(r.ctx, plan) }()
+		r.pass(time.Second)
+		require.Empty(t, pinned)
+		require.NoError(t, finish())
+		require.NoError(t, <-pinned)
+		require.EqualValues(t, 3, plan.Rows)
+	})
+}
+
+func TestABatchAppliesItsParametersInOrderAndCountsEach(t *testing.T) {
+	withTables(t, func(t *testing.T, r *rig) {
+		r.createNoted(fourBuckets)
+		sets := func(pairs ...string) (sets [][]pgtypes.Value) {
+			for pair := range slices.Chunk(pairs, 2) {
+				sets = append(sets, []pgtypes.Value{{Text: pair[0]}, {Text: pair[1]}})
+			}
+			return sets
+		}
+		upsert := Parse("insert into t (id, n) values ($1, $2) on conflict (id) do update set n = excluded.n", true)
+		counts, err := r.service.RunBatch(r.ctx, upsert, r.session, sets("7", "1", "1", "2", "7", "3"))
+		require.NoError(t, err)
+		require.Equal(t, []int64{1, 1, 1}, counts)
+		counts, err = r.service.RunBatch(r.ctx, Parse("update t set note = $2 where id = $1", true), r.session, sets("7", "a", "8", "b"))
+		require.NoError(t, err)
+		require.Equal(t, []int64{1, 0}, counts)
+		_, err = r.service.RunBatch(r.ctx, Parse("insert into t (id, n) values ($1, $2)", true), r.session, sets("8", "1", "2", "1"))
+		require.Equal(t, uniqueViolation, codeOf(err))
+		require.Equal(t, []string{`[7,3,"a"]`}, r.rows("t")[6:])
+	})
+}
+
+func TestBesideThePreviousReleaseAnInsertUpsertsAndAnUpdateIsRefused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := hosttest.Start(t, meta.LevelRelease0110-1)
+		r := newRig(t, n, n.Meta, n.Catalog)
+		r.createNoted(fourBuckets)
+		r.expect("insert into t (id, n) values (1, 1), (2, 1), (3, 1)", ok, updateAll, "0A000")
+		require.Equal(t, "[1,1,null]", r.rows("t")[0])
+	})
+}
