@@ -202,7 +202,7 @@ func (s *Stream) Close(ctx context.Context) error {
 		}
 		return err
 	}
-	if s.committedEnd() < s.Confirm() {
+	if row, exists := s.engine.options.Catalog.View().Stream(s.id); exists && row.End < s.Confirm() {
 		if err := s.engine.uploader.force(ctx); err != nil {
 			return err
 		}

@@ -3,6 +3,7 @@ package tablethost
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -55,13 +56,35 @@ func (h *Host) deleteUnclosed(ctx context.Context, view *meta.State) error {
 		if !isOpen {
 			continue
 		}
-		closing := meta.CloseStream{Node: h.o.NodeID, NodeEpoch: h.o.NodeEpoch(), Stream: s.ID, Epoch: s.Epoch}
-		// In one call, since the engine goes on without a stream that was deleted, but takes one that was closed for a takeover.
-		if _, err := h.o.Meta.Propose(ctx, closing, meta.DeleteStream(closing)); err != nil {
+		if err := h.o.deleteOpenStream(ctx, s); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// deleteOpenStream takes the stream of a dropped bucket that is open on this node.
+func (o *Options) deleteOpenStream(ctx context.Context, s catalog.Stream) error {
+	closing := meta.CloseStream{Node: o.NodeID, NodeEpoch: o.NodeEpoch(), Stream: s.ID, Epoch: s.Epoch}
+	// In one call, since the engine goes on without a stream that was deleted, but takes one that was closed for a takeover.
+	_, err := o.Meta.Propose(ctx, closing, meta.DeleteStream(closing))
+	return err
+}
+
+// discardStaged deletes the stream of a load's dropped table before it is closed. Closing it would upload the new rows of all of the
+// node's streams, for each statement. After a failure, the stream is closed as any other.
+func (rn *runner) discardStaged(id meta.BucketID) {
+	view := rn.o.Meta.View()
+	for d := range view.Dropped() {
+		if d.BucketID != id || !strings.Contains(d.Name, tablecatalog.LoadMark) {
+			continue
+		}
+		if s, _ := view.Stream(d.Stream); s.Opened && int32(s.Node) == rn.o.NodeID {
+			ctx, cancel := context.WithTimeout(rn.life, droppedCloseTime)
+			_ = rn.o.deleteOpenStream(ctx, s)
+			cancel()
+		}
+	}
 }
 
 // awaitClosed waits until a stream is not open on this node, or ctx ends.

@@ -75,6 +75,9 @@ func (rn *runner) close(id meta.BucketID, b *Bucket) {
 		}
 		err = errors.Join(err, b.KV.Close(), rn.discardUnwanted(id, b.KV))
 	}
+	if !exists {
+		rn.discardStaged(id)
+	}
 	if err = errors.Join(err, b.Log.Close(rn.life)); err != nil && exists && healthy {
 		rn.o.Log.Warn("bucket was not closed cleanly; its next open replays more of the log", "bucket", id, "error", err)
 	}
