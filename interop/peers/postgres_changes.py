@@ -167,6 +167,15 @@ class Changes(Scene):
             self.assertEqual(self.both(statement), code)
         self.both("select * from t")
 
+    def test_a_column_with_a_schema_is_never_taken_for_that_of_a_namesake(self) -> None:
+        for statement in "create schema old", "create table old.t as select 1 as id union all select 2", "create table t as select 1 as id":
+            self.both(statement)
+        with self.assertRaisesRegex(psycopg.NotSupportedError, "alias"):
+            self.ours.execute("delete from old.t where exists (select 1 from t where t.id = old.t.id)")
+        self.both("delete from old.t o where exists (select 1 from t where t.id = o.id)")
+        self.both("update old.t set id = old.t.id + 1 where old.t.id = 2")
+        self.both("select * from old.t")
+
     def test_parameters_get_the_types_of_their_columns(self) -> None:
         self.create("id")
         for statement in [
@@ -192,6 +201,7 @@ class Changes(Scene):
             ("insert into t (id, n) values (%s, %s) on conflict do nothing", [(1, 7), (31, 2), (31, 3)]),
             ("update t set note = %s where id = %s", [("a", 1), ("b", 99), ("c", 1)]),
             ("update t set n = n + %s where id = %s", [(1, 2), (1, 2)]),
+            ("insert into t (id, note) values (%s, %s)", [(40, 1.5), (41, 2.5)]),
             ("delete from t where id = %s", [(4,), (4,), (5,)]),
         ]:
             outcomes: list[Any] = []

@@ -20,16 +20,29 @@ type batch struct {
 	portals []*portal
 	// answerAt has the position in the session's output at which the answer to each belongs. That output is not sent meanwhile.
 	answerAt []int
-	// parsed has the names of the statements that were prepared since the first.
-	parsed []string
+	// parsed has the names of the statements that were prepared since the first, each with the number of portals before it.
+	parsed map[string]int
 	bytes  int
 }
 
 func (b *batch) isEmpty() bool { return len(b.portals) == 0 }
 
 func (b *batch) noteParsed(name string) {
-	if !b.isEmpty() && name != "" {
-		b.parsed = append(b.parsed, name)
+	if b.isEmpty() || name == "" {
+		return
+	}
+	if b.parsed == nil {
+		b.parsed = map[string]int{}
+	}
+	b.parsed[name] = len(b.portals)
+}
+
+// forgetParsed closes the statements that were prepared after a portal of a batch, which the client is about to learn has failed.
+func (c *session) forgetParsed(b batch, failed int) {
+	for name, before := range b.parsed {
+		if before > failed {
+			c.closeStatement(name)
+		}
 	}
 }
 
@@ -77,15 +90,13 @@ func (c *session) addToBatch(p *portal) error {
 	return c.kept.grow(c.life, c.keptBytes(0), statementWait, errNoStatementMemory)
 }
 
-// dropBatch forgets the messages since the first execution of the batch, which the client is about to learn has failed.
+// dropBatch forgets the messages since the first execution of the batch.
 func (c *session) dropBatch() {
 	if c.batch.isEmpty() {
 		return
 	}
 	c.wire.out = c.wire.out[:c.batch.answerAt[0]]
-	for _, name := range c.batch.parsed {
-		c.closeStatement(name)
-	}
+	c.forgetParsed(c.batch, 0)
 	c.batch = batch{}
 }
 
@@ -107,9 +118,7 @@ func (c *session) runBatch() error {
 			tag, err = c.write(p)
 		}
 		if err != nil {
-			for _, name := range b.parsed {
-				c.closeStatement(name)
-			}
+			c.forgetParsed(b, i)
 			return err
 		}
 		c.wire.send(&pgproto3.CommandComplete{CommandTag: []byte(tag)})
@@ -135,7 +144,7 @@ func (c *session) writeTogether(portals []*portal) (counts []int64, _ error) {
 		return err
 	})
 	if declined, isDeclined := errors.AsType[*sqlwrite.DeclinedError](err); isDeclined {
-		if portals[0].statement.direct.Command != sqlwrite.Insert {
+		if portals[0].statement.direct.Command != sqlwrite.Insert || !declined.IsBadValue() {
 			return nil, nil
 		}
 		err = declined.Reason // one by one, the rows before a bad value would stay

@@ -247,22 +247,22 @@ func (w *atomicWrite) store(repeated func(key string) error) error {
 	return w.commitLoad()
 }
 
-func (w *atomicWrite) commitLoad() (err error) {
-	if w.keys != nil {
-		err = w.load.lock()
-	} else { // the commit takes the lock
-		_, err = w.load.awaitLock()
-	}
-	if err != nil {
+// commitLoad waits for its memory before it takes the lock, for which all other writers may wait.
+func (w *atomicWrite) commitLoad() error {
+	if _, err := w.load.awaitLock(); err != nil {
 		return err
 	}
 	if err := w.reserve(w.largestBytes); err != nil {
 		return err
 	}
-	if w.keys != nil {
-		if err := w.keys.checkUnchanged(w.eachBatch); err != nil {
-			return err
-		}
+	if w.keys == nil { // the commit takes the lock
+		return w.load.commit(w.rows)
+	}
+	if err := w.load.lock(); err != nil {
+		return err
+	}
+	if err := w.keys.checkUnchanged(w.eachBatch); err != nil {
+		return err
 	}
 	return w.load.commit(w.rows)
 }

@@ -131,12 +131,19 @@ func (c *keyedChange) run(session Session, sets int, assigned []string) ([]int64
 	if err := session.Admit(w.ctx, c.given); err != nil {
 		return nil, err
 	}
+	isWhole, err := w.service.o.Tables.Access.BeginWholeRead(w.ctx, w.table)
+	if err != nil {
+		return nil, err
+	}
 	if err := c.lookUp(); err != nil {
 		return nil, err
 	}
+	if c.given.NumRows() > 1 && !isWhole() { // the commit does not check the keys that it leaves as they are
+		return nil, conflict(w.table)
+	}
 	counts := make([]int64, sets)
 	rowsPerSet := int(c.given.NumRows()) / sets
-	err := w.keys.eachKey(c.given, func(key []byte, row int) error {
+	err = w.keys.eachKey(c.given, func(key []byte, row int) error {
 		hasChanged, err := c.apply(key, row, row/rowsPerSet)
 		if hasChanged {
 			counts[row/rowsPerSet]++

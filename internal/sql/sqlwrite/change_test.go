@@ -174,6 +174,21 @@ func TestAReadHasNoRowOfAStatementThatCommitsAfterItHasBegun(t *testing.T) {
 	})
 }
 
+func TestAStatementByKeyWaitsForALoadThatGivesItsKeysTheirRows(t *testing.T) {
+	withTables(t, func(t *testing.T, r *rig) {
+		r.createNoted(fourBuckets)
+		_, finish := r.holdAt("insert into t (id) values (7), (8), (9), (10)", tablecatalog.Load.IsCommitted)
+		deleted := make(chan int64, 1)
+		go func() {
+			rows, _ := r.service.Run(r.ctx, Parse("delete from t where id in (7, 8, 9, 10)", true), r.session) // the count shows a failure
+			deleted <- rows
+		}()
+		r.pass(time.Second)
+		require.NoError(t, finish())
+		require.EqualValues(t, 4, <-deleted)
+	})
+}
+
 func TestAReadWaitsForAStatementThatCommitsBetweenItsPlanAndItsPin(t *testing.T) {
 	withTables(t, func(t *testing.T, r *rig) {
 		r.create(partitioned)

@@ -346,7 +346,9 @@ func (s *Service) resumeLoad(ctx context.Context, record tablecatalog.Load, targ
 		return tableservice.Errorf(tableservice.Precondition, "table %q belongs to a statement that is still running", staged.Name)
 	}
 	defer s.statements.remove(record.Staged)
-	target, err := s.unpaused(ctx, target)
+	turn := s.newLoad(ctx, target)
+	defer turn.close()
+	target, err := turn.awaitLock()
 	if err != nil {
 		return err
 	}
@@ -359,6 +361,10 @@ func (s *Service) resumeLoad(ctx context.Context, record tablecatalog.Load, targ
 	record.IsStopped = false
 	change := &tablecatalog.Change{}
 	change.Expect(target)
+	if tablecatalog.HasLocks(s.o.Meta.View()) {
+		change.Lock(&record, target.ID)
+		change.NoteCommit(record)
+	}
 	change.PutLoad(record)
 	if err := s.commit(ctx, change); err != nil {
 		return err

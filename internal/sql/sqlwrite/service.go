@@ -7,7 +7,8 @@
 // On a log, removing rows is a rebuild. The table of CREATE TABLE AS is filled under another name and then renamed.
 // A listener must allow writing for each call.
 //
-// A statement takes, in this order: its node's turn at a table's lock, that lock, and memory for its rows.
+// A statement takes, in this order: its node's turn at a table's lock, memory for its rows, and that lock. An attempt that locks before it
+// reads takes the memory last, and so has a time limit.
 package sqlwrite
 
 import (

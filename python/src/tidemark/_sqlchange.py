@@ -12,7 +12,7 @@ from ._pushdown import quote_name
 from ._scan import POSITION, Source
 from ._sqlcasts import for_column
 from ._sqlchangequery import END_MARK, TARGET, ChangeQuery
-from ._sqlclauses import Clauses, clauses_of
+from ._sqlclauses import Clauses, changed_table, clauses_of
 from ._sqlresult import Rows, rows_of
 from ._sqltypes import readable_schema
 from ._statement import Statement
@@ -45,7 +45,12 @@ def parse_change(statement: Statement, table: Description) -> Clauses:
     named = [at for at in range(2, len(statement.words)) if words[at] == name and words[at - 1] == "."]
     own = [at for at in named if words[at - 2] == schema or (schema, words[at - 2]) == ("default", "main")]
     qualified = [at for at in own if words[at + 1] == "."]
-    if qualified and own != named:
+    bare = [at for at in range(1, len(statement.words)) if words[at] == name and "." not in (words[at - 1], words[at + 1])]
+    if name in map(str.lower, table.schema.names):
+        bare = [at for at in bare if words[at - 1] in ("from", "join", "using", "with", "as", "update", "into", "only", ")")]
+    target = changed_table(statement)
+    is_target_bare = target is not None and len(target.path) == 1
+    if qualified and (own != named or len(bare) > is_target_bare):
         raise InvalidError(f"Not implemented Error: the statement has two tables called {name}; give the one that it changes an alias")
     texts: dict[int, str] = {}
     for at in qualified:

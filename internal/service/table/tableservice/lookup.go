@@ -77,7 +77,7 @@ func (l *Lookup) Find(ctx context.Context, keys arrow.RecordBatch, maxBytes int)
 	workspace := l.lookups.tableLookups
 	if l.command.Bucket != nil {
 		workspace = l.lookups.bucketLookups
-	} else if err := l.lookups.access.AwaitInterruptedLoads(ctx, l.table.Name); err != nil {
+	} else if err := l.lookups.access.awaitLoadsToRead(ctx, l.table.Name); err != nil {
 		return Found{}, err
 	}
 	var found Found

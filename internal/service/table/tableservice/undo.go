@@ -72,7 +72,7 @@ func (sc *scanner) scanFrom(ctx context.Context, open *tablethost.Bucket) (*kvta
 
 // undoChanges sends the rows that the changes in [from, to) have replaced, and sets sc.undo. Call endUndo afterwards, in any case.
 func (sc *scanner) undoChanges(ctx context.Context, from, to int64) error {
-	if sc.table.Options.VersionedDeletes { // their changes do not have the deleted row
+	if sc.table.Options.VersionedDeletes && len(sc.ticket.At) > 0 { // their changes do not have the deleted row
 		return invalid("table %q has versioned deletes, so its earlier rows cannot be read", sc.table.Name)
 	}
 	version, err := sc.scans.access.version(ctx, sc.table, &sc.columns.selected.ID)
@@ -159,6 +159,9 @@ func (sc *scanner) sendReplaced(ctx context.Context, changes arrow.RecordBatch) 
 		}
 		sc.undo.changed[string(key)] = struct{}{}
 		bytes += int64(len(key)) + keyOverhead
+		if sc.table.Options.VersionedDeletes && kinds.ValueStr(row) == arrowbatch.ChangeName(arrowbatch.Delete) {
+			return Errorf(Aborted, "rows of table %q were deleted during the read, and a versioned delete does not keep its row; read it again", sc.table.Name)
+		}
 		switch kinds.ValueStr(row) {
 		case arrowbatch.ChangeName(arrowbatch.UpdateBefore), arrowbatch.ChangeName(arrowbatch.Delete):
 			replaced = append(replaced, int32(row))
