@@ -314,7 +314,7 @@ func (l *Log) reduceManifest(remove func(*manifest)) error {
 	}
 	m.unwritten = true
 	err := l.writeManifest()
-	if err != nil && passing(err) {
+	if vfs.IsNoSpace(err) || passing(err) { // some file systems report a full disk only at the sync
 		name := path.Join(l.dir, manifestFile)
 		if err = l.env.fs.Remove(name); errors.Is(err, fs.ErrNotExist) {
 			err = nil

@@ -111,6 +111,26 @@ func TestTheOldestSegmentsMayBeDeletedByHandWithAllTheirFiles(t *testing.T) {
 	require.Equal(t, []int64{bases[1], end}, []int64{l.LogStart(), l.LogEnd()})
 }
 
+func TestRetentionFreesAFullDiskThatRefusesTheManifestAtItsWriteOrItsSync(t *testing.T) {
+	for _, kind := range []faultfs.Kind{faultfs.OpWriteAt, faultfs.OpSync} {
+		fsys, bases, end := closedLog(t)
+		full := faultfs.New(fsys, nil)
+		c := smallSegments()
+		c.RetentionBytes = 1
+		b := newBenchOn(t, full)
+		l := b.open(Options{Config: c})
+		full.SetInjector(faultfs.When(
+			func(op faultfs.Op) bool { return op.Kind == kind && strings.Contains(op.Name, manifestFile) },
+			func(faultfs.Op) faultfs.Fault { return faultfs.Fault{Err: syscall.ENOSPC} }))
+		require.NoError(t, l.Tick(b.now(), end), kind)
+		require.Greater(t, l.LogStart(), bases[0])
+
+		reopened := newBenchOn(t, fsys.CrashClean()).open(Options{Config: c})
+		require.Equal(t, []int64{l.LogStart(), end}, []int64{reopened.LogStart(), reopened.LogEnd()})
+		full.SetInjector(nil)
+	}
+}
+
 func TestWhatOpenCutsIsSetAsideFirstAndLoggedWithoutEvents(t *testing.T) {
 	source, size := threeBatches(t)
 	edit(t, source.fs, logPath(0), flip(size+80))

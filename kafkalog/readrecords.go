@@ -64,7 +64,7 @@ type recordCursor struct {
 	yield     func(Record, error) bool
 
 	buf     []byte
-	bufEnd  int64                  // the offset after the batches in buf
+	regions *Regions               // where the batches in buf are from
 	aborted map[int64][]AbortedTxn // among those batches, by producer; nil until one of a transaction is met
 	records batch.RecordReader
 }
@@ -94,11 +94,11 @@ func (c *recordCursor) step() (more bool, err error) {
 	if c.buf, err = regions.AppendTo(slices.Grow(c.buf[:0], int(regions.Len()))); err != nil {
 		return false, err
 	}
-	c.bufEnd, c.aborted = regions.LastOffset+1, nil
+	c.regions, c.aborted = regions, nil
 	if err := regions.eachVerified(c.buf, c.yieldBatch); err != nil {
 		return false, err
 	}
-	c.next = c.bufEnd
+	c.next = regions.LastOffset + 1
 	return c.next < c.end, nil
 }
 
@@ -142,13 +142,16 @@ func (c *recordCursor) isHidden(b batch.Batch) (bool, error) {
 }
 
 func (c *recordCursor) findAborted() error {
-	all, err := c.log.AbortedInRange(c.next, c.bufEnd)
+	all, err := c.log.AbortedInRange(c.next, c.regions.LastOffset+1)
 	if err != nil {
 		return err
 	}
-	// If retention has removed the buffer's records meanwhile, their aborts have gone with them.
-	if err := c.log.view.Load().checkFetch(c.next, c.end); err != nil {
-		return err
+	// If retention or compaction has removed the buffer's records meanwhile, their aborts may have gone with them.
+	v := c.log.view.Load()
+	for i := range c.regions.parts {
+		if s := c.regions.parts[i].reader.segment; v.segments[v.find(s.base)] != s {
+			return ErrTruncated // the loop reads again
+		}
 	}
 	c.aborted = map[int64][]AbortedTxn{}
 	for _, t := range all {

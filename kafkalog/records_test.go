@@ -162,6 +162,36 @@ func TestReadRecordsYieldsExactlyItsRangeOfDurableCommittedRecords(t *testing.T)
 	require.ErrorIs(t, errs[0], ErrOffsetOutOfRange)
 }
 
+func TestReadRecordsYieldsNoAbortedRecordThatIsCompactedAwayDuringTheLoop(t *testing.T) {
+	l := newBench(t).open(Options{Config: ledgerConfig()})
+	appendKey := func(key string) {
+		_, err := l.AppendRecords(t.Context(), AppendOptions{}, Record{Key: []byte(key), Value: []byte("v")})
+		require.NoError(t, err)
+	}
+	appendKey("before")
+	mustAppend(t, l, data{producer: 7, txn: true})
+	endTxn(t, l, 7, false)
+	mustAppend(t, l, data{producer: 7, sequence: 1}) // or the aborted batch would stay, as the producer's last
+	appendKey("after")
+
+	var offsets []int64
+	for r, err := range l.ReadRecords(t.Context(), 0, 3, ReadOptions{}) {
+		require.NoError(t, err)
+		offsets = append(offsets, r.Offset)
+		for pass := range 2 { // the first removes the records, and the second their entry in the index
+			appendKey(fmt.Sprint(pass))
+			_, err = l.Roll()
+			require.NoError(t, err)
+			_, err = l.Compact(t.Context(), CompactionOptions{LastStable: l.LogEnd()})
+			require.NoError(t, err)
+		}
+		aborted, err := l.AbortedInRange(0, 3)
+		require.NoError(t, err)
+		require.Empty(t, aborted)
+	}
+	require.Equal(t, []int64{0}, offsets)
+}
+
 func TestReadRecordsAllocatesNothingForEachRecordOrBatch(t *testing.T) {
 	l := newBench(t).open(Options{})
 	const batches = 4000 // several buffers
