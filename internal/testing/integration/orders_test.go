@@ -196,8 +196,11 @@ func TestEveryOrderOfAGroupsCommitBesideAnElection(t *testing.T) {
 func TestEveryOrderOfAShareFetchAtAFormerLeader(t *testing.T) {
 	nodes.Explore(t, nodes.Scene{
 		Topics: []nodes.Topic{{Name: nodes.Offsets, Replicas: []int32{3}, Kind: nodes.Internal}, {Name: "t", Replicas: []int32{1, 2}}},
-		Before: []nodes.Action{nodes.JoinShareGroup("t"), nodes.Attempt(nodes.Accept("t", 1)), nodes.Write("t"), nodes.Write("t")},
-		Steps:  []nodes.Action{nodes.Elect("t", 2), nodes.WithoutFaults(nodes.Sequence(nodes.Accept("t", 2), nodes.Attempt(nodes.Accept("t", 1))))},
+		Before: []nodes.Action{
+			nodes.Reassign("t", 2, 1), // or the election would do it, and the new leader epoch would make node 1 drop the group's state
+			nodes.JoinShareGroup("t"), nodes.Attempt(nodes.Accept("t", 1)), nodes.Write("t"), nodes.Write("t"),
+		},
+		Steps: []nodes.Action{nodes.Elect("t", 2), nodes.WithoutFaults(nodes.Sequence(nodes.Accept("t", 2), nodes.Attempt(nodes.Accept("t", 1))))},
 	})
 }
 

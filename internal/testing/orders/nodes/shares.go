@@ -1,7 +1,6 @@
 package nodes
 
 import (
-	"context"
 	"fmt"
 	"maps"
 
@@ -22,39 +21,50 @@ func JoinShareGroup(topic string) Action {
 }
 
 // Accept fetches records of the share group from a node, and accepts them. No record may come that was accepted before.
+// A fetch that the node holds back goes on beside the following steps, so that its late answer is checked too.
 func Accept(topic string, node int32) Action {
 	return action(func(c *cluster) bool {
-		ctx, cancel := context.WithTimeout(c.life, failoverPatience)
-		defer cancel()
-		accepted := locked(c, func() map[int64]bool { return maps.Clone(c.accepted) })
-		fetched := c.at(node).shareFetch(ctx, topic, nil)
-		if fetched == nil || len(fetched.AcquiredRecords) == 0 {
-			return false
-		}
-		r := fetched.AcquiredRecords[0]
-		for offset := r.FirstOffset; offset <= r.LastOffset; offset++ {
-			if accepted[offset] {
-				c.failf("node %d delivers offset %d of %s, although its acceptance was confirmed", node, offset, topic)
-			}
-		}
-		ack := acknowledgement{FirstOffset: r.FirstOffset, LastOffset: r.LastOffset, AcknowledgeTypes: []int8{sharepartition.Accept}}
-		answer := c.at(node).shareFetch(ctx, topic, []acknowledgement{ack})
-		if answer == nil || answer.AcknowledgeErrorCode != 0 {
-			return false
-		}
-		c.update(func() {
-			for offset := r.FirstOffset; offset <= r.LastOffset; offset++ {
-				c.accepted[offset] = true
-			}
+		var hasEnded, hasAccepted bool
+		c.background(func() {
+			isConfirmed := c.at(node).accept(topic)
+			c.update(func() { hasEnded, hasAccepted = true, isConfirmed })
 		})
-		return true
+		c.awaitFor(failoverPatience, func() bool { return hasEnded })
+		return locked(c, func() bool { return hasAccepted })
 	}, "accepts records of %s at %d", topic, node)
+}
+
+// accept reports whether it got records, and their acceptance was confirmed.
+func (cl client) accept(topic string) bool {
+	c := cl.cluster
+	accepted := locked(c, func() map[int64]bool { return maps.Clone(c.accepted) })
+	fetched := cl.shareFetch(topic, nil)
+	if fetched == nil || len(fetched.AcquiredRecords) == 0 {
+		return false
+	}
+	r := fetched.AcquiredRecords[0]
+	for offset := r.FirstOffset; offset <= r.LastOffset; offset++ {
+		if accepted[offset] {
+			c.failf("node %d delivers offset %d of %s, although its acceptance was confirmed", cl.node, offset, topic)
+		}
+	}
+	ack := acknowledgement{FirstOffset: r.FirstOffset, LastOffset: r.LastOffset, AcknowledgeTypes: []int8{sharepartition.Accept}}
+	answer := cl.shareFetch(topic, []acknowledgement{ack})
+	if answer == nil || answer.AcknowledgeErrorCode != 0 {
+		return false
+	}
+	c.update(func() {
+		for offset := r.FirstOffset; offset <= r.LastOffset; offset++ {
+			c.accepted[offset] = true
+		}
+	})
+	return true
 }
 
 type acknowledgement = kmsg.ShareFetchRequestTopicPartitionAcknowledgementBatch
 
 // shareFetch acknowledges records, or else acquires some. It returns nil if the session has failed, and the next call opens another.
-func (cl client) shareFetch(ctx context.Context, topic string, acks []acknowledgement) *kmsg.ShareFetchResponseTopicPartition {
+func (cl client) shareFetch(topic string, acks []acknowledgement) *kmsg.ShareFetchResponseTopicPartition {
 	c := cl.cluster
 	request := &kmsg.ShareFetchRequest{Version: 1, GroupID: new(shareGroup), MemberID: new(fmt.Sprint("at-", cl.node)), MaxBytes: 1 << 20}
 	if acks == nil {
@@ -67,7 +77,7 @@ func (cl client) shareFetch(ctx context.Context, topic string, acks []acknowledg
 		request.ShareSessionEpoch = c.shareEpochs[cl.node]
 		delete(c.shareEpochs, cl.node)
 	})
-	response, err := request.RequestWith(ctx, cl)
+	response, err := request.RequestWith(c.life, cl)
 	if err != nil || response.ErrorCode != 0 {
 		return nil
 	}
