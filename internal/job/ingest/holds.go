@@ -4,7 +4,9 @@ import (
 	"iter"
 	"sync"
 
+	"github.com/tidemark-io/tidemark/internal/engine/partition/rewind"
 	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/meta/rewindstate"
 )
 
 // Positions tells how far the ingestions of a topic have stored it. It goes by the saved progress in the metadata, so every replica
@@ -49,9 +51,26 @@ func (ps *Positions) readersOf(topic meta.TopicID) map[string]*progress {
 	}
 	readers := map[string]*progress{}
 	for _, d := range x.byTopic[topic] {
-		p, _ := loadProgress(x.view, d) // one that cannot be read holds everything
-		readers[d.Name] = &progress{Positions: p.Positions}
+		readers[d.Name] = &progress{Positions: unreadPositions(x.view, d)}
 	}
 	ps.readers[topic] = readers
 	return readers
+}
+
+// unreadPositions returns the saved positions, or lower ones where a partition has lost records: their offsets now have unread ones.
+func unreadPositions(view *meta.State, d *definition) (unread []position) {
+	saved, _ := loadProgress(view, d) // one that cannot be read holds everything
+	topic, exists := view.TopicByID(d.TopicID)
+	for partition := range int32(len(saved.Positions)) {
+		var history rewind.History
+		if exists && partition < topic.Partitions() {
+			history = rewindstate.Of(view, topic, partition)
+		}
+		next, _ := saved.rewoundTo(partition, saved.position(partition).Next, history)
+		if history.IsPending || d.Lost[partition] != "" {
+			next = 0
+		}
+		unread = append(unread, position{Next: next})
+	}
+	return unread
 }

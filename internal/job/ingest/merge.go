@@ -169,6 +169,9 @@ func (m *merger) readStretch(ctx context.Context, r *reader, s *stretch) error {
 		s.hasMore = s.next < b.Info.HighWatermark
 		return true, nil
 	})
+	if err := r.checkRewinds(ctx); err != nil { // each scan may reach a new leader
+		return err
+	}
 	if err == nil && s.next == r.next && s.next < s.end {
 		return m.passEmpty(ctx, r, s)
 	}

@@ -133,6 +133,43 @@ func TestIngest_ALateMarkOfARewindStoresNoRecordTwice(t *testing.T) {
 	})
 }
 
+func TestIngest_ARewindThatLostNothingIsPassedWhilePartitionsAreMerged(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		r := newIngestRig(t, 2)
+		r.create(debezium)
+		c := r.connector()
+		c.event("c", `"id":1`, `"n":1`)
+		c.stored()
+		tick()
+		topics, err := r.admin.ListTopics(r.ctx, "t")
+		require.NoError(t, err)
+		mark := rewindstate.Mark{Topic: meta.TopicID(topics["t"].ID), Epoch: 1}
+		r.appendMetadata(mark.Record(time.Now().UnixMilli(), 0, 1))
+		c.event("c", `"id":2`, `"n":1`)
+		c.stored()
+		r.deleteRecords(2) // so that no record shows any more that the position is right
+
+		r.Stop()
+		r.start()
+		c.event("c", `"id":3`, `"n":1`)
+		require.Zero(t, c.stored().Missed)
+		require.Len(t, r.read("rows"), 3)
+	})
+}
+
+// appendMetadata does what another node would.
+func (r *ingestRig) appendMetadata(commands []meta.Command) {
+	entry, err := meta.Entry{Node: 2, NowMs: time.Now().UnixMilli(), Commands: commands}.Encode()
+	require.NoError(r.t, err)
+	backend := r.Meta.Join()
+	require.Eventually(r.t, func() bool {
+		head, err := backend.Head(r.ctx)
+		return err == nil && backend.Append(r.ctx, head+1, entry) == nil
+	}, patience, poll)
+	require.NoError(r.t, backend.Close())
+	tick()
+}
+
 // The request races with the worker's first look at the topic, and must fail in either order.
 func TestIngest_AnEventAtTheOffsetOfALostRecordIsNotCalledStored(t *testing.T) {
 	simulation.Run(t, func(t *testing.T) {
