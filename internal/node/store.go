@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path"
 	"slices"
+	"strconv"
 
 	"github.com/tidemark-io/tidemark/internal/base/clock"
 	"github.com/tidemark-io/tidemark/internal/engine/logdir"
@@ -33,6 +34,9 @@ func (e *UnfinishedImportError) Error() string {
 
 // importKey exists while topics are being imported. Its value names the source.
 const importKey = "node/importing"
+
+// sharedIDsPrefix and the id of a Kafka cluster has the [ImportedIDs].Shared of the imports from there, in decimal.
+const sharedIDsPrefix = "ids/shared-with/"
 
 // OpenStore locks the data directory of c, creating it if it is missing, and opens its metadata log. It uses only
 // DataDir, NodeID, ClusterID, the defaults of topics, FS, Now, Meta and Log. The caller closes the store. Errors are
@@ -89,11 +93,25 @@ func (s *Store) Begin() error {
 	return err
 }
 
-// BeginImport durably keeps nodes from starting until [Store.EndImport], and makes sure that no producer id below the
-// given one is ever assigned.
-func (s *Store) BeginImport(ctx context.Context, source string, nextProducerID int64) error {
-	inherit := s.View().InheritIDs(uint64(max(nextProducerID, 1)))
-	return s.propose(ctx, append(inherit, meta.PutKv{Key: importKey, Value: []byte(source)})...)
+// ImportedIDs describes the producer ids of a Kafka cluster.
+type ImportedIDs struct {
+	Cluster string
+	// Next is above all of them. Those below Shared may also belong to other producers here.
+	Next, Shared int64
+}
+
+// BeginImport durably keeps nodes from starting until [Store.EndImport], and makes sure that none of the ids is ever assigned.
+func (s *Store) BeginImport(ctx context.Context, source string, ids ImportedIDs) error {
+	commands := []meta.Command{meta.PutKv{Key: sharedIDsPrefix + ids.Cluster, Value: strconv.AppendInt(nil, ids.Shared, 10)}}
+	commands = append(commands, s.View().InheritIDs(uint64(max(ids.Next, 1)))...)
+	return s.propose(ctx, append(commands, meta.PutKv{Key: importKey, Value: []byte(source)})...)
+}
+
+// SharedProducerIDs returns the [ImportedIDs].Shared of an earlier import from a cluster, if one has stored it.
+func (s *Store) SharedProducerIDs(cluster string) (shared int64, found bool) {
+	pair, _ := s.View().Get(sharedIDsPrefix + cluster)
+	shared, err := strconv.ParseInt(string(pair.Value), 10, 64)
+	return shared, err == nil
 }
 
 // Place durably renames a partition's directory to where the server looks for it. A directory of another topic in its

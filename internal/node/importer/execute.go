@@ -14,6 +14,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/parallel"
 	"github.com/tidemark-io/tidemark/internal/engine/logdir"
 	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/node"
 	"github.com/tidemark-io/tidemark/kafkalog"
 	"github.com/tidemark-io/tidemark/vfs"
 )
@@ -399,7 +400,8 @@ func (im *Import) verify(fsys vfs.FS, dir string, t *Topic, p *Partition, keep b
 func (im *Import) commit(ctx context.Context) error {
 	taken := im.plan.Taken()
 	next := max(im.plan.NextProducerID, im.highest.Load()+1)
-	if err := im.store.BeginImport(ctx, strings.Join(im.plan.Sources, ", "), next); err != nil {
+	ids := node.ImportedIDs{Cluster: im.plan.ClusterID, Next: next, Shared: im.plan.SharedProducerIDs}
+	if err := im.store.BeginImport(ctx, strings.Join(im.plan.Sources, ", "), ids); err != nil {
 		return err
 	}
 	if err := im.writeCheckpoints(taken); err != nil {

@@ -225,7 +225,7 @@ func TestAServerDoesNotStartWhileAnImportIsUnfinished(t *testing.T) {
 	require.NoError(t, im.openStore(ctx))
 	require.NoError(t, im.store.Begin())
 	require.NoError(t, im.stage(ctx))
-	require.NoError(t, im.store.BeginImport(ctx, "kafka", 1))
+	require.NoError(t, im.store.BeginImport(ctx, "kafka", node.ImportedIDs{}))
 	require.NoError(t, closeAll())
 	_, _, err = m.start()
 	var unfinished *node.UnfinishedImportError

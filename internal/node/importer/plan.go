@@ -52,6 +52,8 @@ type Plan struct {
 
 	// NextProducerID is above every id that Kafka has assigned.
 	NextProducerID int64 `json:"next_producer_id"`
+	// SharedProducerIDs is the id below which one of Kafka's may also be one of the target's.
+	SharedProducerIDs int64 `json:"shared_producer_ids,omitempty"`
 }
 
 // Topic is one topic of the source.

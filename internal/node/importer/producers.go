@@ -16,9 +16,12 @@ func (im *Import) sharedProducerIDs() int64 {
 	if im.store == nil || im.store.View().CountedProducerIDs() <= 1 {
 		return 0
 	}
+	if shared, found := im.store.SharedProducerIDs(im.source.meta.ClusterID); found { // that import has added Kafka's ids to the count
+		return shared
+	}
 	for _, t := range im.source.image.topics {
 		if _, isImported := im.store.View().TopicByID([16]byte(t.id)); isImported {
-			return 0 // the ids are this Kafka's own
+			return 0 // by an earlier release, so the ids are taken for this Kafka's own
 		}
 	}
 	return int64(im.store.View().CountedProducerIDs())

@@ -39,6 +39,10 @@ func TestKafkasProducersAreTakenOnlyIfNoneOfTheTargetHasTheirIDs(t *testing.T) {
 	require.NoError(t, log.Close())
 	require.NoError(t, backend.Close())
 	require.Contains(t, refusalOf(counting.mustPlan(nil), "topic-00"), "may be in use in the target too")
+
+	require.NotEmpty(t, counting.mustPlan(nil).Taken())
+	require.NoError(t, counting.run(nil))
+	require.Contains(t, refusalOf(counting.mustPlan(nil), "topic-00"), "may be in use in the target too", "also by the next import")
 }
 
 func TestAnOpenTransactionIsTakenOnlyWithItsCoordinator(t *testing.T) {

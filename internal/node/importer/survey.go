@@ -195,11 +195,12 @@ func (im *Import) leftover(e logdir.Entry) string {
 func (im *Import) surveyLogs(ctx context.Context, plan *Plan) error {
 	var mu sync.Mutex
 	var tasks []func()
-	shared, undecided := im.sharedProducerIDs(), map[*Topic]bool{}
+	plan.SharedProducerIDs = im.sharedProducerIDs()
+	undecided := map[*Topic]bool{}
 	for _, t := range plan.Taken() {
 		for i := range t.Partitions {
 			tasks = append(tasks, func() {
-				highest, isUndecided, err := im.surveyLog(t, &t.Partitions[i], shared)
+				highest, isUndecided, err := im.surveyLog(t, &t.Partitions[i], plan.SharedProducerIDs)
 				mu.Lock()
 				defer mu.Unlock()
 				plan.NextProducerID = max(plan.NextProducerID, highest+1)
