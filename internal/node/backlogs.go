@@ -12,7 +12,7 @@ import (
 func (n *partitionStage) newBacklogGuard() *holds.Guard {
 	logs := holds.Logs{
 		Topics: n.catalog, Tables: n.tables, Partitions: func() iter.Seq[*partition.Log] { return n.partitions.All() },
-		TierBytes: n.tier.Size, BucketBytes: n.tablets.BytesFrom, IsStoreOnDisk: n.config.Store == "",
+		TierBytes: n.tier.Size, BucketBytes: n.tablets.BytesFrom, IsStoreOnDisk: n.isStoreOnDisk,
 	}
 	return holds.NewGuard(n.holds().jobs, logs, func() backend.DiskSpace { return n.partitions.Disk() }, n.log)
 }

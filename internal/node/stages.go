@@ -147,6 +147,8 @@ type storageStage struct {
 	tables    *tablecatalog.Catalog
 	lakeCache *lakehost.Cache
 	tablets   *tablethost.Host
+
+	isStoreOnDisk bool // of the data directory
 }
 
 func openStorageStage(ctx context.Context, before *metaStage) (*storageStage, error) {

@@ -44,6 +44,7 @@ func (n *storageStage) openStreams(ctx context.Context) (err error) {
 		return err
 	}
 	n.undo("streams", n.streams.Close)
+	n.isStoreOnDisk = serverstore.SharesDisk(c)
 	n.status.warn(n.streams.Warnings)
 	return nil
 }

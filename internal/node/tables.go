@@ -131,9 +131,9 @@ func (n *listenerStage) openFlight(ctx context.Context) error {
 	return nil
 }
 
-// checkStoreSpace returns nil unless the store is in the data directory. Rows are written there twice: to the WAL, and by their upload.
+// checkStoreSpace returns nil unless the store is on the data directory's disk. Rows are written there twice: to the WAL, and by their upload.
 func (n *tableStage) checkStoreSpace() func(bytes, later int64) error {
-	if n.config.Store != "" {
+	if !n.isStoreOnDisk {
 		return nil
 	}
 	return func(bytes, later int64) error {
@@ -153,7 +153,7 @@ func (n *tableStage) openTableService(context.Context) error {
 		Log: n.log, NewLake: n.newLakes,
 	}
 	options.CheckSpace = n.checkStoreSpace()
-	if c.Store == "" {
+	if n.isStoreOnDisk {
 		options.Admit = n.backlogs.AdmitRows
 	}
 	options.LargeRowsBytes = n.memory.Bytes(memplan.LargeRows)
