@@ -25,8 +25,8 @@ func (l *diskLog) Cleanable(now time.Time) (kafkalog.Cleanable, error) {
 	if !l.compactable() {
 		return kafkalog.Cleanable{}, nil
 	}
-	if err := l.files().RollIfOverdue(now); err != nil && l.front.unreadable() == nil {
-		l.upkeepFailed("roll for compaction", err) // the sealed segments can be compacted all the same
+	if err := l.files().RollIfOverdue(now); l.front.unreadable() == nil {
+		l.reportUpkeep("roll for compaction", err) // the sealed segments can be compacted all the same
 	}
 	l.replica.protectCopies()
 	c, err := l.files().Cleanable(now, l.compactionLimit())

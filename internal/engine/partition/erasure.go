@@ -66,8 +66,8 @@ func (l *diskLog) erase(ctx context.Context) bool {
 		files.RestoreDeletions(due, l.front.now())
 	}
 	l.upkeep.erasureFailed.Store(err != nil)
-	if err != nil && l.front.unreadable() == nil && ctx.Err() == nil {
-		l.upkeepFailed("erase deleted records", err)
+	if l.front.unreadable() == nil && ctx.Err() == nil {
+		l.reportUpkeep("erase deleted records", err)
 	}
 	return err == nil && !isStale
 }

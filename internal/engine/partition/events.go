@@ -31,6 +31,9 @@ type Events struct {
 
 	// MaintenanceFailed is called after retention or other maintenance failed; it will be retried.
 	MaintenanceFailed func(MaintenanceFailed)
+
+	// Maintained is called after each success of such work. Its arguments are those of a [MaintenanceFailed].
+	Maintained func(topic string, partition int32, doing string)
 }
 
 // Appended describes a batch in the log.
@@ -114,6 +117,9 @@ func (e Events) withDefaults() *Events {
 	}
 	if e.MaintenanceFailed == nil {
 		e.MaintenanceFailed = func(MaintenanceFailed) {}
+	}
+	if e.Maintained == nil {
+		e.Maintained = func(string, int32, string) {}
 	}
 	return &e
 }

@@ -124,6 +124,8 @@ func TestUpkeepThatFailsIsTriedAgainAfterAPause(t *testing.T) {
 		defer b.close()
 		var failed []MaintenanceFailed
 		b.events.MaintenanceFailed = func(e MaintenanceFailed) { failed = append(failed, e) }
+		var succeeded []string
+		b.events.Maintained = func(_ string, _ int32, doing string) { succeeded = append(succeeded, doing) }
 		f := newFakeStore()
 		f.delay, f.upkeepErr = 0, errDevice // overdue
 		b.log(f, nil)
@@ -134,12 +136,14 @@ func TestUpkeepThatFailsIsTriedAgainAfterAPause(t *testing.T) {
 		synctest.Wait()
 		require.Equal(t, []string{"maintain"}, f.noted())
 		require.Equal(t, MaintenanceFailed{Topic: "orders", Doing: "delete old files", Err: errDevice}, failed[0])
+		require.Empty(t, succeeded)
 
 		f.mu.Lock()
 		f.upkeepErr = nil
 		f.mu.Unlock()
 		<-time.After(retryDelay)
 		synctest.Wait()
+		require.Equal(t, []string{"delete old files"}, succeeded)
 		require.Equal(t, []string{"maintain"}, f.noted())
 		<-time.After(time.Hour)
 		synctest.Wait()

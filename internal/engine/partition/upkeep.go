@@ -150,8 +150,9 @@ func (l *diskLog) maintain(now time.Time) (next time.Time) {
 			l.upkeep.producers.Store(true)
 		}
 	}
-	if err := l.maintainFiles(now); err != nil {
-		l.upkeepFailed("delete old files", err)
+	err := l.maintainFiles(now)
+	l.reportUpkeep("delete old files", err)
+	if err != nil {
 		l.pauseUpkeep(at)
 	}
 	// Last, and before the deadlines are set: an append that this look misses sets them itself. One that came during the look
@@ -188,9 +189,7 @@ func (l *Log) Hold() kafkalog.Hold {
 // retain deletes old segments.
 func (l *diskLog) retain(now time.Time) {
 	before := l.store.LogStart()
-	if err := l.store.TickHolding(now, l.hw.Load(), l.front.Hold()); err != nil {
-		l.upkeepFailed("retention", err)
-	}
+	l.reportUpkeep("retention", l.store.TickHolding(now, l.hw.Load(), l.front.Hold()))
 	if l.store.LogStart() != before {
 		l.front.moved()
 	}
@@ -202,7 +201,12 @@ func (l *diskLog) pauseUpkeep(now time.Time) {
 	l.upkeep.retry = now.Add(retryDelay)
 }
 
-func (l *diskLog) upkeepFailed(doing string, err error) {
+// reportUpkeep takes nil for a success.
+func (l *diskLog) reportUpkeep(doing string, err error) {
+	if err == nil {
+		l.front.events.Maintained(l.front.topic, l.front.index, doing)
+		return
+	}
 	l.front.events.MaintenanceFailed(MaintenanceFailed{Topic: l.front.topic, Partition: l.front.index, Doing: doing, Err: err})
 }
 

@@ -346,8 +346,8 @@ func (n *fullDiskNode) fillDuring(change diskChange, name string, step int) (has
 	}
 	_, report := readiness(n.t, n.machine)
 	require.NotContains(n.t, report, `"failed"`, name)
-	if strings.Contains(report, "keeps failing") { // retention reports no successes, so its failures must expire
-		n.pass(11 * time.Minute)
+	if strings.Contains(report, "keeps failing") { // until the next attempt to delete files
+		n.pass(time.Minute)
 		_, report = readiness(n.t, n.machine)
 	}
 	require.NotContains(n.t, report, `"warnings"`, name)

@@ -93,12 +93,16 @@ func (s *Set) openEngine() {
 	s.checkpoints = s.newCheckpoints()
 	s.openSpace()
 	s.logEvents = s.env.Traces.Partitions(observe.Partitions(s.env.Reg, s.env.Log, s.topics))
+	reportPass := func(topic string, index int32, doing string, err error) {
+		task := failing.Task{Kind: failing.Retention, Topic: topic, Part: fmt.Sprintf("partition %d (%s)", index, doing)}
+		s.env.Failures.ReportPass(task, cmp.Or(c.RetentionCheck, 5*time.Minute), err)
+	}
 	observeFailure := s.logEvents.MaintenanceFailed
 	s.logEvents.MaintenanceFailed = func(e partition.MaintenanceFailed) {
 		observeFailure(e)
-		task := failing.Task{Kind: failing.Retention, Topic: e.Topic, Part: fmt.Sprintf("partition %d (%s)", e.Partition, e.Doing)}
-		s.env.Failures.ReportPass(task, cmp.Or(c.RetentionCheck, 5*time.Minute), e.Err)
+		reportPass(e.Topic, e.Partition, e.Doing, e.Err)
 	}
+	s.logEvents.Maintained = func(topic string, index int32, doing string) { reportPass(topic, index, doing, nil) }
 	s.watchFullDisk()
 	observe.Hosting(s.env.Reg, s.partitions.hosting)
 	observe.Flusher(s.env.Reg, s.flusher.Stats)

@@ -58,6 +58,9 @@ func (h *Host) retainAll(ctx context.Context) {
 		if err == nil {
 			err = l.retainFrom(ctx, starts[i])
 		}
+		if err == nil && h.o.Events.Maintained != nil {
+			h.o.Events.Maintained(l.log.Topic(), l.log.Index(), "retention")
+		}
 		if err != nil && ctx.Err() == nil && l.tablet.Err() == nil && !errors.Is(err, logtablet.ErrOffsetOutOfRange) { // or a trim overtook it
 			h.o.Events.MaintenanceFailed(partition.MaintenanceFailed{Topic: l.log.Topic(), Partition: l.log.Index(), Doing: "retention", Err: err})
 		}
