@@ -232,6 +232,18 @@ func TestEveryOrderOfAnAbsenceBeyondTheRetentionOfDeletes(t *testing.T) {
 	})
 }
 
+func TestEveryOrderOfAHoldBesideARestartAndAnElection(t *testing.T) {
+	compact := nodes.WithoutFaults(nodes.Sequence(nodes.Compact("t"), nodes.Compact("t")))
+	nodes.Explore(t, nodes.Scene{
+		Topics: topicOnAll(nodes.Compacted),
+		Before: []nodes.Action{nodes.Hold("t"), nodes.Put("t", "k"), nodes.Put("t", "k"), nodes.Put("t", "k"), compact, nodes.Put("t", "k")},
+		Steps: []nodes.Action{
+			nodes.CutPower(2), nodes.Ingest("t", 1), nodes.Start(2), nodes.Elect("t", 2), compact,
+			nodes.WithoutFaults(nodes.Ingest("t", 4)), compact, nodes.ExpectCompacted(2, "t", 0),
+		},
+	})
+}
+
 func TestEveryOrderOfAnUploadBesideAnElection(t *testing.T) {
 	upload := nodes.Wait(300 * time.Millisecond)
 	nodes.Explore(t, nodes.Scene{

@@ -79,7 +79,7 @@ func readJournal(disk *memfs.FS) []byte {
 
 // mustBeOnDisk reports whether nothing but a fault can take a record from a replica's files.
 func (h *history) mustBeOnDisk(r record) bool {
-	mayBeCompacted := h.Kind == Compacted && (r.key != r.value || h.transactions[r.value] != nil)
+	mayBeCompacted := h.Kind == Compacted && r.offset < h.heldFrom && (r.key != r.value || h.transactions[r.value] != nil)
 	return h.Kind != Tiered && !mayBeCompacted && r.offset >= h.mayBeDeleted
 }
 

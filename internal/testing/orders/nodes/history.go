@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -32,10 +33,15 @@ type history struct {
 	tombstones   map[string]bool         // the keys for which one was sent
 	mayBeDeleted int64                   // a deletion below this offset was requested
 	deleted      int64                   // and below this one acknowledged
+	heldFrom     int64                   // an ingestion has yet to store the records from this offset on
 }
 
+const notHeld = math.MaxInt64
+
 func newHistory(topic Topic) *history {
-	return &history{Topic: topic, fixed: map[int64]record{}, transactions: map[string]*transaction{}, tombstones: map[string]bool{}}
+	return &history{
+		Topic: topic, fixed: map[int64]record{}, transactions: map[string]*transaction{}, tombstones: map[string]bool{}, heldFrom: notHeld,
+	}
 }
 
 func (c *cluster) history(topic string) *history {

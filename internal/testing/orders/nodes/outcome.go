@@ -31,6 +31,9 @@ func (c *cluster) checkOutcome() {
 			c.checkMoved(h)
 			continue
 		}
+		if locked(c, func() bool { return h.heldFrom != notHeld }) {
+			c.endHold(h, a)
+		}
 		c.checkEachLeader(h, a)
 	}
 	if topic := locked(c, func() string { return c.rewoundTopic }); topic != "" {
