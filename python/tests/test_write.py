@@ -1,4 +1,5 @@
 import datetime as dt
+import io
 import subprocess
 import sys
 import threading
@@ -13,6 +14,7 @@ import duckdb
 import pandas as pd
 import polars as pl
 import pyarrow as pa
+import pyarrow.csv
 from support import ServerTest, restart, shell
 
 import tidemark
@@ -40,6 +42,25 @@ class WriteTest(ServerTest):
         """
         subprocess.run([sys.executable, "-c", script], check=True)
         self.assertEqual(self.rows("n"), [{"n": n} for n in range(20)])
+
+    def test_a_frame_or_file_with_a_bad_value_stores_nothing(self) -> None:
+        self.db.create_table(self.name, pa.schema([("id", pa.int64()), pa.field("n", pa.int8(), False)]), primary_key="id")
+        count = 20_000  # which make several batches
+
+        def sources(last: int | None) -> list[Any]:
+            rows = pa.table({"id": range(count), "n": [*[1] * (count - 1), last]})
+            text = io.BytesIO()
+            pyarrow.csv.write_csv(rows, text)
+            return [rows, pl.from_arrow(rows), duckdb.from_arrow(rows), pyarrow.csv.open_csv(io.BytesIO(text.getvalue()))]
+
+        for bad in [*sources(300), *sources(None)]:
+            with self.assertRaisesRegex(tidemark.InvalidError, '"n"'):
+                self.db.write(self.name, bad)
+        text = io.BytesIO(b"id,n\n" + b"1,1\n" * 1000 + b"2,x\n")
+        with mock.patch.object(_write, "_GATHER_BYTES", 100), self.assertRaises(pa.ArrowInvalid):
+            self.db.write(self.name, pyarrow.csv.open_csv(text, pyarrow.csv.ReadOptions(block_size=256)))
+        self.assertEqual(self.rows("id"), [])
+        self.assertEqual([self.db.write(self.name, good) for good in sources(2)], [count] * 4)
 
     def test_a_dict_of_strings_is_not_split_into_characters(self) -> None:
         with self.assertRaisesRegex(tidemark.InvalidError, "for one row"):

@@ -48,6 +48,20 @@ func TestADirectoryIsWrittenWithTheColumnsOfItsFolders(t *testing.T) {
 	s.fails("write t "+dir, "", ExitFailed, "Delta Lake")
 }
 
+func TestAFileOfAnyFormatIsStoredWholeOrNotAtAll(t *testing.T) {
+	s := newTableShell(t)
+	s.run("write source --create --format csv", "n\n1\n2\n300\n")
+	for _, format := range []string{"csv", "jsonl", "arrow", "parquet"} {
+		path := filepath.Join(t.TempDir(), "rows")
+		s.run("table create "+format+" --schema n:int8", "")
+		require.NoError(t, os.WriteFile(path, []byte(s.run("read source --format "+format, "")), 0o600))
+		s.fails("write "+format+" "+path, "", ExitFailed, "\n0 rows stored")
+		require.NoError(t, os.WriteFile(path, []byte(s.run("read source --where n<3 --format "+format, "")), 0o600))
+		s.run("write "+format+" "+path, "")
+		require.Equal(t, []string{"1", "2"}, s.sorted("read "+format))
+	}
+}
+
 func TestARefusedInputCreatesNoTable(t *testing.T) {
 	s := newTableShell(t)
 	s.fails("write t --create --schema n:int8", "n\nx\n", ExitFailed, "not a valid int8")
@@ -82,7 +96,7 @@ func TestAChangelogAppliesToAnotherTable(t *testing.T) {
 	s.run("write parquet", s.run("read log --format parquet", ""))
 	require.Equal(t, []string{"3,c,1", "4,e,"}, s.sorted("read csv"))
 	require.Equal(t, []string{"3,c,1", "4,e,"}, s.sorted("read parquet"))
-	s.fails("write csv", "id,v,_change\n5,f,+I\n3,,gone\n", ExitFailed, "line 3, column \"_change\": \"gone\" is not +I, -U, +U or -D\n1 row stored")
+	s.fails("write csv", "id,v,_change\n5,f,+I\n3,,gone\n", ExitFailed, "line 3, column \"_change\": \"gone\" is not +I, -U, +U or -D\n0 rows stored")
 	s.fails("write csv", "id,v,_change\n,,-D\n3,x,-D\n", ExitFailed, `column "id": a value is required`)
 
 	create("sums", "--aggregate", "n=sum")

@@ -44,7 +44,7 @@ func NewWrite() *cobra.Command {
 header line and the spelling of numbers and dates are detected; columns are matched by name, and folders such as region=north add
 one. A table with a primary key updates the columns that the file has, and applies a column _change as 'read --changes' writes it.
 
-Rows are durable when the command ends. At a bad row it stops and says how many rows were stored; --dry-run finds it beforehand.
+Rows are durable when the command ends. Files are checked first, so a bad value stores nothing. From a pipe, the rows before it may be stored.
 
 ` + SchemaHelp,
 		Example: `  tidemark write flights flights.csv --create --null NA
@@ -215,6 +215,24 @@ func (w *writing) target(table *protocol.Table, file *tablefile.File) (*arrow.Sc
 	return arrow.NewSchema(fields, nil), missing, err
 }
 
+// checkFiles finds a bad value before anything is stored, so that the corrected files can be written again. It leaves out pipes.
+func (w *writing) checkFiles(table *protocol.Table) error {
+	if w.dryRun {
+		return nil
+	}
+	for _, file := range w.inputs.files {
+		target, _, err := w.target(table, file)
+		if err != nil {
+			return err
+		}
+		err = file.Check(target, func(rows arrow.RecordBatch) error { return checkSums(table.Options, file.Present(rows)) })
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 func (w *writing) writeAll(ctx context.Context, table *protocol.Table) (err error) {
 	if _, err := w.addColumns(ctx, table, w.inputs.files...); err != nil {
 		return err
@@ -237,6 +255,9 @@ func (w *writing) writeAll(ctx context.Context, table *protocol.Table) (err erro
 	}
 	if w.epoch && !slices.ContainsFunc(table.Schema().Fields(), mayHoldTime) {
 		return cli.Usagef(w.Command, "--epoch needs a timestamp or date column; with --create, declare one as in --schema 'at timestamptz'")
+	}
+	if err := w.checkFiles(table); err != nil {
+		return err
 	}
 	sending, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()

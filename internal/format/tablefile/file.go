@@ -98,7 +98,7 @@ func OpenPath(ctx context.Context, path Path, opts Options) (*File, error) {
 func open(in *input, err error, opts Options) (*File, error) {
 	name, note := in.name, opts.Note
 	opts.Note = func(text string) {
-		if note != nil {
+		if note != nil && !in.isChecking {
 			note(name + ": " + text)
 		}
 	}
@@ -228,6 +228,23 @@ func (f *File) Read(target *arrow.Schema, emit func(arrow.RecordBatch) error) er
 		return emitErr
 	}
 	return fmt.Errorf("%s: %w", f.in.name, err)
+}
+
+// Check is [File.Read] without notes, and may come before that. It does nothing for a pipe that can be read only once.
+func (f *File) Check(target *arrow.Schema, emit func(arrow.RecordBatch) error) error {
+	if f.in.pipe != nil {
+		return nil
+	}
+	f.in.isChecking = true
+	defer func() { f.in.isChecking = false }()
+	if err := f.Read(target, emit); err != nil {
+		return err
+	}
+	defer func() { _ = f.in.file.release() }()                                       // it was only read
+	if typed, isTyped := f.reader.(*typedFile); isTyped && typed.format == "arrow" { // whose reader cannot go back
+		return typed.guard(typed.open)
+	}
+	return nil
 }
 
 // Omitted tells, while Read emits a batch, which of its values were neither given nor needed: for some columns, a flag for each

@@ -37,6 +37,7 @@ type input struct {
 	changes    *changeRules // during the final pass
 	cleanup    []func() error
 	held       *heldRow // see File.Resumable
+	isChecking bool     // see File.Check
 }
 
 type readerFunc func([]byte) (int, error)

@@ -18,7 +18,7 @@ from . import _rebuild
 from ._capture import Captures
 from ._columns import convert, from_values, without_float16
 from ._connection import Connection, Description, Document, command, encode_schema
-from ._draft import check_first_rows
+from ._draft import check_first_rows, checked
 from ._errors import AbortedError, AlreadyExistsError, InvalidError, NotFoundError, UnavailableError
 from ._follow import Follower
 from ._frames import check_defaults, gather, to_reader
@@ -171,7 +171,8 @@ class Database:
     def write(self, name: str, data: Any, *, index: bool = True, **options: Any) -> int:
         """Appends rows, or upserts them by primary key. Returns their number once all are durable.
 
-        Each row is stored once, also if the server restarts meanwhile. After an error some may be stored.
+        Each row is stored once, also if the server restarts meanwhile. A frame or a file with a bad value stores nothing.
+        After another error, some rows may be stored.
         data is a frame of pandas, Polars, DuckDB or pyarrow, any Arrow stream, a dict of columns or a list of dicts.
         The rows of a slow stream are sent within about a second of their arrival.
         A missing table is created with the options, such as primary_key="id"; an existing one must have them.
@@ -192,7 +193,8 @@ class Database:
         writer = Writer(self._connection, self._writers, False, progress)
         if table is not None:
             check_options(table, wanted)
-            return writer.write(table, reader)
+            with checked(self._connection, table, data, reader, rows is not None) as whole:
+                return writer.write(table, whole)
         schema = reader.schema
         if wanted.get("primary_key") and "_change" in schema.names:
             schema = schema.remove(schema.get_field_index("_change"))
@@ -204,7 +206,8 @@ class Database:
             check_options(created, wanted)  # another writer may have been first
             return created
 
-        return writer.write_new(create, reader)
+        with checked(self._connection, None, data, reader, rows is not None) as whole:
+            return writer.write_new(create, whole)
 
     def get(self, name: str, *key: Any) -> dict[str, Any] | None:
         """Returns the row with a primary key, given as one value for each of its columns, or None."""

@@ -34,7 +34,11 @@ type Draft struct {
 // OpenDraft returns the error that creating a table and opening a writer of an input schema would give, other than that the
 // table exists. With a primary key, the input may have [protocol.ChangeColumn].
 func (s *Writes) OpenDraft(ctx context.Context, table protocol.CreateTable, input *arrow.Schema) (*Draft, error) {
-	if err := s.access.authorizeFill(ctx, table.Name); err != nil {
+	err := s.access.authorize(ctx, flightrpc.OpAppendTable, table.Name)
+	if _, exists := s.meta.View().Table(protocol.FullName(table.Name)); !exists || err != nil { // a table's writers may check their rows
+		err = s.access.authorizeFill(ctx, table.Name)
+	}
+	if err != nil {
 		return nil, err
 	}
 	schema, options, err := s.catalog.CheckCreate(table.Name, table.Schema.Schema, table.Options)
