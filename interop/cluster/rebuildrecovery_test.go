@@ -71,7 +71,10 @@ func TestRebuildsAndIngestionsGoOnAfterARecoveryFromTheStore(t *testing.T) {
 	stop()
 	load.Wait()
 
-	f.must(client.SwapTables(f.ctx, "sums", "events"))
+	for _, names := range [][2]string{{"sums", "aside"}, {"events", "sums"}, {"aside", "events"}} { // a swap would be refused
+		_, err := client.RenameTable(f.ctx, names[0], names[1])
+		f.must(err)
+	}
 	sums.name, events.name = events.name, sums.name
 	recoverCluster()
 	f.awaitIngested("events")

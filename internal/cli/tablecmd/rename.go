@@ -32,7 +32,7 @@ func newRename(server *fclient.Flags) *cobra.Command {
 func newSwap(server *fclient.Flags) *cobra.Command {
 	c := &cobra.Command{
 		Use: "swap TABLE OTHER", Short: "Exchange the names of two tables", Args: cli.Exactly("TABLE", "OTHER"),
-		Long:    "Exchange the names of two tables in one step, so that each name always has a table.\n\n" + renameHelp,
+		Long:    "Exchange the names of two tables in one step, so that each name always has a table. It is refused if an ingestion fills only one of them.\n\n" + renameHelp,
 		Example: "  tidemark table swap prices prices_next",
 	}
 	return server.Connected(c, func(ctx context.Context, c fclient.Call) error {

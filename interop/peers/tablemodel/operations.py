@@ -327,6 +327,6 @@ OPERATIONS = [
     # To a log or a sum, a repeated record is one more.
     Operation("repeat events", repeat_events, applies=lambda features: not has("writer", "capture", "log", "aggregate")(features)),
     Operation("rename", rename, is_refused=has("capture")),
-    Operation("swap", swap, is_refused=has("capture")),
+    Operation("swap", swap, is_refused=lambda features: "writer" not in features),
     Operation("purge", purge),
 ]

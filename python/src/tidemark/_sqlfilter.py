@@ -37,8 +37,8 @@ _REFUSAL = (
     "DELETE on a log table can compare whole columns with values by =, <, IN, BETWEEN, LIKE and IS NULL, so write a "
     "period as t >= '2026-01-01' AND t < '2026-02-01'. It tests lists with list_contains. "
     "Any other part of an AND must depend only on one column of "
-    f"text, integers, dates, UUIDs or booleans, and match at most {_MAX_LISTED} of its values. For other conditions, "
-    "make a table of the rows to keep with CREATE TABLE AS, and swap the two"
+    f"text, integers, dates, UUIDs or booleans, and match at most {_MAX_LISTED} of its values. Other conditions "
+    "need every node of the cluster to run release 0.11.0 or later"
 )
 
 

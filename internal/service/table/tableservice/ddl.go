@@ -27,6 +27,7 @@ type DDL struct {
 	listing   *Catalog
 	scans     *Scans
 	followers *Followers
+	feeds     *Feeds
 	catalog   *tablecatalog.Catalog
 	lake      Lake // may be nil
 	hooks     *Hooks
@@ -250,11 +251,23 @@ func (s *DDL) SwapTables(ctx context.Context, body flightrpc.RenameTable) error 
 	if err != nil {
 		return err
 	}
+	if err := cmp.Or(s.checkStaysFed(first, second), s.checkStaysFed(second, first)); err != nil {
+		return err
+	}
 	if err := s.buckets.EnsureInDataStore(ctx, first.ID, second.ID); err != nil { // either may be dropped next
 		return err
 	}
 	s.access.audit(ctx, "swap tables", first.Name, "with "+second.Name)
 	return s.catalog.Rename(ctx, map[*tablecatalog.Table]string{first: second.Name, second: first.Name})
+}
+
+// checkStaysFed refuses a swap after which the name of an ingested table would get no more rows, since an ingestion goes with its table.
+func (s *DDL) checkStaysFed(t, successor *tablecatalog.Table) error {
+	if s.catalog.IsView(t.ID) || !s.feeds.IsFed(t) || s.feeds.IsFed(successor) {
+		return nil
+	}
+	return Errorf(Precondition, "an ingestion fills table %q, and after the swap that name would get no more rows; "+
+		"change the table with UPDATE, DELETE or 'tidemark ingest rebuild', or delete the ingestion first", t.Name)
 }
 
 // tableToRename asks for the rights that a copy of the rows to the new name and a drop would need.

@@ -2,6 +2,7 @@ package tableservice
 
 import (
 	"cmp"
+	"context"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -9,6 +10,8 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch/arrowtest"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
+	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -65,6 +68,27 @@ func TestAColumnGetsNoTypeThatLacksOneOfItsValues(t *testing.T) {
 		r.write(r.tableWriter(), "[1,9007199254740993]")
 		require.ErrorContains(t, widen("n float64"), "outside the range")
 		require.NoError(t, widen("day float64"))
+	})
+}
+
+func TestASwapLeavesNoIngestedNameWithoutAJob(t *testing.T) {
+	run(t, protocol.Options{}, func(t *testing.T, r *rig) {
+		r.Hooks.Feeders.Add(func(_ *meta.State, table *tablecatalog.Table) []Feed {
+			if table.Name == "default.copy" {
+				return nil
+			}
+			return []Feed{{Problems: func(context.Context) []Problem { return nil }}}
+		})
+		for _, name := range []string{"copy", "ingested"} {
+			_, err := r.node.Catalog.Create(r.ctx, name, dayAndN, protocol.Options{})
+			require.NoError(t, err)
+		}
+		swap := func(name, other string) error {
+			return r.DDL.SwapTables(r.ctx, flightrpc.RenameTable{Named: protocol.Named{Name: name}, To: other})
+		}
+		require.ErrorContains(t, swap("t", "copy"), `an ingestion fills table "default.t"`)
+		require.ErrorContains(t, swap("copy", "t"), `an ingestion fills table "default.t"`)
+		require.NoError(t, swap("t", "ingested"))
 	})
 }
 

@@ -140,7 +140,7 @@ func New(o Options) *Service {
 	}
 	s.DDL = &DDL{
 		access: access, nodes: nodes, buckets: s.Buckets, listing: s.Catalog, scans: s.Scans, followers: s.Followers, catalog: o.Catalog, lake: lake,
-		hooks: hooks,
+		feeds: s.Feeds, hooks: hooks,
 	}
 	s.Lakes = &Lakes{access: access, nodes: nodes, plans: s.Plans, meta: o.Meta, catalog: o.Catalog, tablets: o.Tablets, lake: lake, hooks: hooks}
 	s.Purges = &Purges{
