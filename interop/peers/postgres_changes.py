@@ -13,7 +13,8 @@ from typing import Any
 
 import psycopg
 import pyarrow as pa
-from capture_rig import Scene, hold_port
+import tidemark
+from capture_rig import Scene, hold_port, until
 from postgres_values import COLUMNS, VALUES, copy_out
 
 SEED = int(os.environ.get("TEST_SEED") or "1")
@@ -127,6 +128,102 @@ class Changes(Scene):
             self.both(statement)
             with self.subTest(statement):
                 self.both("select * from t")
+
+    def test_temporary_tables_hide_others_until_they_are_dropped(self) -> None:
+        self.both("create table t (id int, note text)")
+        self.both("create table k (id int primary key, note text)")
+        self.both("insert into k values (1, 'lasting')")
+        for db in self.theirs, self.ours:
+            db.execute("select note from k where id = %s", [1], prepare=True)
+        for statement in [
+            "create temporary table k (id int not null, note text, primary key (id)) on commit preserve rows",
+            "create temp table k (id int)",
+            "create temp table if not exists k (id int)",
+            "insert into k values (1, 'a'), (2, 'b')",
+            "insert into k values (2, 'c')",
+            "create local temp table t as select id + 1 as id, note from k",
+            "update t set note = k.note || '!' from k where k.id = t.id",
+            "delete from pg_temp.k where id = 2",
+            "create table lasting as select * from t",
+            "create table plain (id int)",
+            "create view v as select * from lasting",
+            "create temp table information_schema.x (id int)",
+            "select * from pg_temp.t",
+            "select relname, relpersistence from pg_class where relnamespace = pg_my_temp_schema() and relkind = 'r'",
+            "select table_name from information_schema.tables where table_type = 'LOCAL TEMPORARY'",
+        ]:
+            self.both(statement)
+        self.both("select note from k where id = %s", [1])
+        for db in self.theirs, self.ours:
+            with db.cursor().copy("copy t from stdin") as copy:
+                copy.write_row((9, "copied"))
+        self.both("select * from t")
+        self.assertEqual(self.ours.execute("select current_schema()").fetchall(), [("default",)])
+        for refused in "create view w as select * from t", "create materialized view w as select * from pg_temp.t", "create temp table x (n int) on commit drop":
+            self.assertEqual(self.outcome(self.ours, refused, None), "0A000")
+        self.both("drop table t")
+        self.both("select * from t")
+        for discard in "discard temp", "discard all":
+            self.both("create temp table if not exists k (id int, note text)")
+            self.both(discard)
+            for table in "k", "lasting", "plain", "v":
+                self.both(f"select * from {table}")
+
+    def test_temporary_tables_are_invisible_to_others_and_end_with_their_session(self) -> None:
+        def create(db: psycopg.Connection[Any]) -> str:
+            db.execute("create temp table mine (id int primary key); insert into mine values (1); insert into mine values (2)")
+            self.assertEqual(db.execute("select sum(id) from mine").fetchall(), [(3,)])
+            [(schema,)] = db.execute("select nspname from pg_namespace where oid = pg_my_temp_schema()").fetchall()
+            self.assertEqual(self.db.table(f"{schema}.mine").to_arrow().num_rows, 2)
+            return f"{schema}.mine"
+
+        def is_gone(name: str) -> bool:
+            try:
+                self.db.table(name).to_arrow()
+            except tidemark.NotFoundError:
+                return True
+            return False
+
+        name = create(self.ours)
+        other = self.connect()
+        for table in "mine", name:
+            self.assertEqual(self.outcome(other, f"select sum(id) from {table}", None), "42P01")
+        for listing in "select nspname from pg_namespace", "select relname from pg_class":
+            self.assertNotRegex(str(other.execute(listing.encode()).fetchall()), "mine|pg_temp")
+        self.assertEqual(self.db.tables(), [])
+        others = create(other)
+        self.ours.close()
+        until("the table is dropped", lambda: is_gone(name))
+        self.assertFalse(is_gone(others))
+        self.server.kill()
+        self.server.start()
+        until("the table is dropped after the crash", lambda: is_gone(others))
+
+    def test_only_changes_of_lasting_tables_count_in_a_query(self) -> None:
+        self.ours.execute("create table t (id int)")
+        self.ours.execute("create temp table a (id int); insert into a values (1); with w as (select 1) update a set id = 2; insert into t select * from a")
+        twice = "insert into t values (3); insert into t values (4)"
+        for query in twice, f"create temp table t (id int); drop table t; {twice}", f"create temp table t (id int); discard temp; {twice}":
+            self.assertEqual(self.outcome(self.ours, query, None), "25001")
+        self.assertEqual(self.ours.execute("select * from t").fetchall(), [(2,)])
+
+    def test_for_update_is_accepted_only_outside_a_transaction(self) -> None:
+        self.create("id")
+        self.both("insert into t (id, n) values (1, 1), (2, 2)")
+        for clause in "limit 21 for update", "for no key update of t nowait", "for share skip locked limit 1", "for key share for update":
+            self.both(f"select id, n from t where id = %s {clause}", [1])
+        self.ours.execute("begin")
+        self.assertEqual(self.outcome(self.ours, "select * from t for update", None), "0A000")
+
+    def test_unnest_takes_several_arrays(self) -> None:
+        self.create("id")
+        self.both("select * from unnest(array[1, 2], array['a'], '{t,f,t}'::bool[]) with ordinality u(a, b, c, n)")
+        insert = "insert into t (id, note) select * from unnest(('{1,2}'::int4[])::integer[], ('{a,b}')::varchar[])"
+        self.both(insert)
+        self.both("insert into t (id, note) select * from unnest((%s)::integer[], (%s)::varchar[]) on conflict (id) do update set note = excluded.note", [[2, 3], ["x", "y"]])
+        self.both(f"{insert} on conflict do nothing")
+        self.both("select t.note, u.* from t, unnest(array[t.id, 0], array[t.note]) u(a, b)")
+        self.both("select relname, u.* from pg_catalog.pg_class, unnest(array[1], array[2, 3]) with ordinality u(a, b, n) where relname = 't'")
 
     def test_generated_statements_on_a_key_in_one_bucket(self) -> None:
         self.compare_generated("id")

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/tidemark-io/tidemark/internal/format/postgres/pgtypes"
+	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 	"github.com/tidemark-io/tidemark/internal/service/sqlpool"
 )
 
@@ -90,6 +91,12 @@ func (c *session) request(ctx context.Context, t tokens, parameters []any) (requ
 	request.Query = t.String()
 	state := sessionState{User: c.user, ID: c.key.ProcessID, Settings: c.settings.values, Parameters: parameters}
 	state.Schemas = c.existingSchemas(ctx)
+	if t.createsView() {
+		if err := c.temporaryNames().checkView(t); err != nil {
+			return request, err
+		}
+		state.Schemas = slices.DeleteFunc(slices.Clone(state.Schemas), auth.IsTemporary)
+	}
 	if t.begins("create") {
 		state.Written = t.written()
 	}

@@ -53,7 +53,7 @@ func (c *session) command(p *portal) (tag string, _ error) {
 	case "unlisten": // no session listens
 		return tag, nil
 	case "discard":
-		return "DISCARD " + strings.ToUpper(t.at(0).text), c.discard(t)
+		return "DISCARD " + strings.TrimSuffix(strings.ToUpper(t.at(0).text), "ORARY"), c.discard(t)
 	case "deallocate":
 		return c.deallocate(t)
 	case "declare":
@@ -69,14 +69,20 @@ func (c *session) command(p *portal) (tag string, _ error) {
 }
 
 func (c *session) discard(t tokens) error {
-	if t.take("plans") || t.take("sequences") || t.take("temp") { // a session keeps none of these
+	if t.take("plans") || t.take("sequences") { // a session keeps none of these
 		return t.end()
+	}
+	if len(t) == 1 && (t[0].is("temp") || t[0].is("temporary")) {
+		return c.dropTemporary()
 	}
 	if !t.take("all") || len(t) > 0 {
 		return t.unexpected()
 	}
 	if c.tx.kind != untilSync {
 		return errorf("25001", "DISCARD ALL cannot run inside a transaction block")
+	}
+	if err := c.dropTemporary(); err != nil {
+		return err
 	}
 	c.settings = c.initial
 	c.closePortals(func(*portal) bool { return true })

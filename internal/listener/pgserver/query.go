@@ -18,6 +18,9 @@ import (
 
 // startQuery runs a query up to its first rows. The caller closes them.
 func (c *session) startQuery(st *statement, values []pgtypes.Value) (*rows, error) {
+	if st.locksRows && c.tx.kind != untilSync {
+		return nil, errRowLocks
+	}
 	r := &rows{call: c.newCall(), memory: reservation{budget: c.server.o.Memory.Results}}
 	if err := c.work(r.call, func() error { return c.answer(r, st, values) }); err != nil {
 		err = cmp.Or(context.Cause(r.call.ctx), err)

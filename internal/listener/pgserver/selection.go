@@ -166,7 +166,7 @@ func (c *session) startOrdered(r *rows, s *selection, parameters arrow.RecordBat
 // qualify returns a statement in which the table at an index has its schema, if that is not the default one. A worker
 // follows the search path itself.
 func (c *session) qualify(ctx context.Context, t tokens, at int) (tokens, error) {
-	if !t.at(at).isName() || t.at(at+1).is(".") || isDefaultPath(c.settings.searchPath) {
+	if !t.at(at).isName() || t.at(at+1).is(".") || (isDefaultPath(c.settings.searchPath) && c.temporary == nil) {
 		return t, nil
 	}
 	namesakes := c.server.o.Tables.Catalog.Namesakes(ctx, strings.ToLower(t[at].value()))
@@ -193,9 +193,12 @@ func (c *session) qualify(ctx context.Context, t tokens, at int) (tokens, error)
 
 func isDefaultPath(path []string) bool { return len(path) == 1 && path[0] == protocol.DefaultDatabase }
 
-// existingSchemas returns the search path without the schemas that the caller cannot see. It is not nil.
+// existingSchemas returns the session's temporary database and its search path, without the schemas that the caller cannot see. It is not nil.
 func (c *session) existingSchemas(ctx context.Context) []string {
 	path := c.settings.searchPath
+	if c.temporary != nil {
+		path = append([]string{c.temporary.Database}, path...)
+	}
 	if isDefaultPath(path) {
 		return path
 	}

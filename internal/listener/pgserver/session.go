@@ -1,7 +1,6 @@
 package pgserver
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"iter"
@@ -41,6 +40,8 @@ type session struct {
 	reported *settings // what the client was told of them
 	tx       transaction
 	types    sqlwrite.UserTypes
+	// temporary is nil until a statement has named a temporary table.
+	temporary *sqlwrite.TemporaryTables
 
 	statements     map[string]*statement
 	statementBytes int
@@ -81,6 +82,9 @@ func (c *session) close() {
 	c.forgetServer()
 	c.end(errDisconnected)
 	c.closePortals(func(*portal) bool { return true })
+	if c.temporary != nil {
+		c.temporary.Close(c.server.lastCall)
+	}
 	c.server.o.Sessions.remove(c)
 	c.message.shrink(0)
 	c.kept.shrink(0)
@@ -280,7 +284,7 @@ func (c *session) query(text string) error {
 		return err
 	}
 	if count > 1 {
-		if err := cmp.Or(checkDefinitions(text), c.checkOneChange(statements)); err != nil {
+		if err := c.checkStatements(statements); err != nil {
 			return err
 		}
 	}
@@ -299,29 +303,29 @@ func (c *session) query(text string) error {
 	return nil
 }
 
-// checkDefinitions refuses a query before its first statement if a later CREATE or ALTER is wrong or unsupported. A loader that
+// checkStatements refuses a query before its first statement if a CREATE or ALTER is wrong or unsupported. A loader that
 // replaces a table would otherwise drop the old one, and then fail to make the new one.
-func checkDefinitions(text string) error {
-	for each := range statementTexts(text) {
-		if err := sqlwrite.CheckDefinition(each); err != nil {
-			return withOutcome(toSQLError(err), "No statement of this query has run")
-		}
-	}
-	return nil
-}
-
-// checkOneChange refuses a query with several statements that change rows. In PostgreSQL, the failure of one would undo the others.
-func (c *session) checkOneChange(statements iter.Seq2[tokens, error]) error {
+//
+// It also refuses several statements that change rows of tables that are not temporary. In PostgreSQL, the failure of one would undo the others.
+func (c *session) checkStatements(statements iter.Seq2[tokens, error]) error {
 	changes := 0
+	temporary := c.temporaryNames()
 	isAllowed := c.settings.values[autocommitWrites] == "on"
 	for t, err := range statements {
-		if err != nil {
-			return err
+		if err == nil {
+			t, err = c.withTemporaryDatabase(t)
 		}
+		if err == nil && (t.begins("create") || t.begins("alter")) {
+			err = sqlwrite.CheckDefinition(t.written())
+		}
+		if err != nil {
+			return withOutcome(toSQLError(err), "No statement of this query has run")
+		}
+		temporary = temporary.after(t)
 		if t.begins("set") && t.findOutside(autocommitWrites) != "" {
 			isAllowed = isOn.MatchString(strings.ToLower(t[len(t)-1].value()))
 		}
-		if !isAllowed && (t.changeVerb() != "" || t.begins("truncate") || t.isCopyFrom()) {
+		if !isAllowed && (t.changeVerb() != "" || t.begins("truncate") || t.isCopyFrom()) && !temporary.hasTarget(t) {
 			changes++
 		}
 	}
@@ -335,6 +339,10 @@ func (c *session) checkOneChange(statements iter.Seq2[tokens, error]) error {
 func (c *session) runStatement(t tokens) error {
 	if c.life.Err() != nil {
 		return errDisconnected
+	}
+	t, err := c.withTemporaryDatabase(t)
+	if err != nil {
+		return err
 	}
 	st, err := newStatement(t, nil)
 	if err != nil {
@@ -418,7 +426,7 @@ type call struct {
 
 func (c *session) newCall() *call {
 	ctx, cancel := context.WithCancelCause(c.life)
-	ctx, warnings := warning.Collect(auth.NewContext(ctx, c.identity))
+	ctx, warnings := warning.Collect(auth.NewContext(ctx, c.caller()))
 	return &call{ctx: ctx, cancel: cancel, warnings: warnings}
 }
 

@@ -36,7 +36,9 @@ type statement struct {
 	direct    *sqlwrite.Direct // set if it writes without a worker
 	// returns is set for a write with RETURNING.
 	returns bool
-	bytes   int
+	// locksRows is set for a query that was sent with FOR UPDATE or the like.
+	locksRows bool
+	bytes     int
 }
 
 type announcedColumn struct {
@@ -46,7 +48,8 @@ type announcedColumn struct {
 
 func newStatement(t tokens, declared []uint32) (*statement, error) {
 	const statementBytes, tokenBytes = 4 << 10, 48
-	st := &statement{tokens: t, verb: t.at(0).value(), parameters: slices.Clone(declared), bytes: statementBytes + tokenBytes*len(t)}
+	t, locksRows := withoutRowLocks(t)
+	st := &statement{tokens: t, verb: t.at(0).value(), locksRows: locksRows, parameters: slices.Clone(declared), bytes: statementBytes + tokenBytes*len(t)}
 	for i, each := range t {
 		if each.kind != parameterToken {
 			continue
@@ -149,7 +152,11 @@ func (c *session) parse(m *pgproto3.Parse) error {
 	case c.statements[m.Name] != nil:
 		return errorf("42P05", "prepared statement %.100q already exists", m.Name)
 	}
-	st, err := newStatement(slices.Concat(statements...), m.ParameterOIDs)
+	t, err := c.withTemporaryDatabase(slices.Concat(statements...))
+	if err != nil {
+		return err
+	}
+	st, err := newStatement(t, m.ParameterOIDs)
 	if err != nil {
 		return err
 	}

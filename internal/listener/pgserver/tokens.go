@@ -81,6 +81,11 @@ func (t tokens) begins(texts ...string) bool {
 
 // findOutside returns the first of some keywords that stands outside all parentheses, or "".
 func (t tokens) findOutside(keywords ...string) string {
+	return t.at(t.indexOutside(keywords...)).value()
+}
+
+// indexOutside is [tokens.findOutside] for the index, or -1.
+func (t tokens) indexOutside(keywords ...string) int {
 	depth := 0
 	for i, each := range t {
 		switch {
@@ -89,10 +94,10 @@ func (t tokens) findOutside(keywords ...string) string {
 		case each.is(")"):
 			depth--
 		case depth == 0 && !t.at(i-1).is(".") && slices.ContainsFunc(keywords, each.is):
-			return each.value()
+			return i
 		}
 	}
-	return ""
+	return -1
 }
 
 // take removes the first tokens if they are these keywords or symbols.

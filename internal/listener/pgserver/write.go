@@ -16,6 +16,9 @@ func (c *session) write(p *portal) (tag string, err error) {
 		return "", err
 	}
 	c.isWriting.Store(true)
+	if c.temporary != nil && (p.statement.verb == "create" || p.statement.verb == "alter") {
+		c.forgetLookups()
+	}
 	var command string
 	var count int64
 	switch st := p.statement; {

@@ -103,12 +103,18 @@ func CheckName(name string) error {
 
 // Databases returns the names of all databases in order.
 func (c *Catalog) Databases() []string {
-	names := []string{protocol.DefaultDatabase, protocol.KafkaDatabase}
-	for key := range c.log.View().List(databasePrefix) {
+	names := append(c.DatabasesWithPrefix(c.log.View(), ""), protocol.DefaultDatabase, protocol.KafkaDatabase)
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// DatabasesWithPrefix returns in order the names of some databases that were created, or have a table, in a state of the metadata.
+func (*Catalog) DatabasesWithPrefix(view *meta.State, prefix string) (names []string) {
+	for key := range view.List(databasePrefix + prefix) {
 		names = append(names, strings.TrimPrefix(key, databasePrefix))
 	}
-	for t := range c.log.View().Tables() {
-		if database, _ := protocol.SplitName(t.Name); database != names[len(names)-1] {
+	for t := range view.TablesWithPrefix(prefix) {
+		if database, _ := protocol.SplitName(t.Name); len(names) == 0 || database != names[len(names)-1] {
 			names = append(names, database)
 		}
 	}

@@ -49,11 +49,16 @@ func (s *Service) SessionOf(id Identity) *auth.Session {
 type Caller struct {
 	Identity Identity    `json:"identity"`
 	Scope    *auth.Scope `json:"scope,omitempty"`
+	// Temporary is that of the session.
+	Temporary string `json:"temporary,omitempty"`
 }
 
 // CallerOf describes a session, which may be nil.
 func (s *Service) CallerOf(session *auth.Session) Caller {
 	caller := Caller{Identity: s.Identify(session)}
+	if session != nil {
+		caller.Temporary = session.Temporary
+	}
 	if scope := session.TokenScope(); scope != nil {
 		caller.Scope = &auth.Scope{Token: scope.Token, Operation: scope.Operation, Names: scope.Names}
 	}
@@ -63,6 +68,9 @@ func (s *Service) CallerOf(session *auth.Session) Caller {
 // SessionFor is [Service.SessionOf] within the scope of the caller's token, if it has one.
 func (s *Service) SessionFor(caller Caller) *auth.Session {
 	session := s.SessionOf(caller.Identity)
+	if session != nil {
+		session.Temporary = caller.Temporary
+	}
 	if caller.Scope == nil {
 		return session
 	}

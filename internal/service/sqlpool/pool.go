@@ -252,10 +252,11 @@ func (p *Pool) use(ctx context.Context, s Statement, request func(w *worker, end
 }
 
 func userOf(ctx context.Context) string {
-	if session := auth.FromContext(ctx); session != nil {
-		return session.Actor()
+	session := auth.FromContext(ctx)
+	if session == nil || (session.Principal == auth.Anonymous && session.Unrestricted()) { // which have the same rights
+		return ""
 	}
-	return ""
+	return session.Actor()
 }
 
 // acquire returns an idle or new worker of a caller that has a slot. If it fails, the caller no longer has the slot.

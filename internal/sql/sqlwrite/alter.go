@@ -11,6 +11,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -142,13 +143,20 @@ func (a alteration) rename(ctx context.Context, s *Service, t *tablecatalog.Tabl
 
 // replace takes the first name as CREATE TABLE does, since nothing need have it.
 func (a alteration) replace(ctx context.Context, s *Service, session Session) error {
-	database, _, err := s.resolveSchema(ctx, a.table.schemas(session)[0])
+	database, _, err := s.resolveSchema(ctx, a.table.schemaForNew(session))
 	if err != nil {
 		return err
 	}
 	replacement, err := s.resolve(ctx, session, a.replacement)
 	if err != nil {
 		return err
+	}
+	replaced, err := s.resolve(ctx, session, a.table)
+	if err != nil {
+		return err
+	}
+	if auth.IsTemporary(replaced) || auth.IsTemporary(replacement) {
+		return unsupported("REPLACE WITH does not apply to temporary tables")
 	}
 	return s.o.Relations.ReplaceRelation(ctx, s.newName(ctx, database, a.table.table()), replacement)
 }

@@ -138,11 +138,11 @@ func (s *Service) dropUnfinished(ctx context.Context, t *tablecatalog.Table) err
 	return s.o.Catalog.Commit(ctx, &change)
 }
 
-// DropAbandoned removes the unfinished tables of this node's earlier processes. It is a reconciler's function, and does nothing
-// once it has succeeded.
+// DropAbandoned removes the unfinished tables of this node's earlier processes, and the temporary tables of sessions that have ended.
+// It is a reconciler's function.
 func (s *Service) DropAbandoned(ctx context.Context, view *meta.State) error {
-	if s.isTidy.Load() {
-		return nil
+	if err := s.dropEndedTemporary(ctx, view); err != nil || s.isTidy.Load() {
+		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, tableservice.CallTimeout)
 	defer cancel()

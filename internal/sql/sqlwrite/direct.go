@@ -18,7 +18,7 @@ import (
 
 // Session has what a statement depends on besides its text and its caller's rights.
 type Session struct {
-	// SearchPath has the databases that are searched before the default one. The first gets new tables.
+	// SearchPath has the databases that are searched before the default one. The first that is not temporary gets new tables.
 	SearchPath []string
 	// Zone is that of the times without an offset.
 	Zone *time.Location

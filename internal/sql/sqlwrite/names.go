@@ -7,6 +7,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -35,6 +36,15 @@ func (t tableName) schemas(session Session) (schemas []name) {
 		schemas = append(schemas, name{text: schema, isQuoted: true})
 	}
 	return schemas
+}
+
+// schemaForNew returns the one in which CREATE puts the table. A temporary table must name its own.
+func (t tableName) schemaForNew(session Session) name {
+	schemas := t.schemas(session)
+	if len(schemas) > 1 && auth.IsTemporary(schemas[0].text) {
+		return schemas[1]
+	}
+	return schemas[0]
 }
 
 // resolve returns the full name of the table that a query would read, except that a name in quotes must have the same case.

@@ -15,6 +15,7 @@ import (
 	"context"
 	"encoding/json"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -105,7 +106,9 @@ type Options struct {
 // Service is safe for concurrent use. [tableservice.KindOf] classifies its errors.
 type Service struct {
 	o      Options
-	isTidy atomic.Bool // those are dropped
+	isTidy atomic.Bool // what earlier processes have left is dropped
+	// openTemporary has the databases of [TemporaryTables] that are not closed.
+	openTemporary sync.Map
 
 	commits    *commits
 	statements statements

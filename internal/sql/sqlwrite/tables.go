@@ -59,7 +59,7 @@ func (c tableCreation) run(ctx context.Context, s *Service, session Session) err
 	if err != nil {
 		return err
 	}
-	database, _, err := s.resolveSchema(ctx, c.table.schemas(session)[0])
+	database, _, err := s.resolveSchema(ctx, c.table.schemaForNew(session))
 	if err != nil {
 		return err
 	}

@@ -41,7 +41,7 @@ func parseType(p *parser) (c typeCreation) {
 
 func (c typeCreation) run(ctx context.Context, _ *Service, session Session) error {
 	types := session.Types
-	full := c.name.schemas(session)[0].text + "." + c.name.table().text
+	full := c.name.schemaForNew(session).text + "." + c.name.table().text
 	base := session.withBaseType(c.definition.columns[0])
 	if len(types.byName) >= maxUserTypes || len(full)+len(base.declared.name) > maxTypeNameBytes {
 		return invalidAs("54000", "a connection declares at most %d types, with names of %d bytes", maxUserTypes, maxTypeNameBytes)

@@ -1,5 +1,6 @@
 """Finds the table that a statement writes to. DuckDB has no syntax tree of such a statement, so this reads its start."""
 
+import re
 from dataclasses import dataclass, field
 
 from ._errors import InvalidError
@@ -9,6 +10,9 @@ INSERT, DELETE, CREATE = "INSERT", "DELETE", "CREATE TABLE AS"
 CREATE_VIEW, REFRESH_VIEW, DROP_VIEW = (f"{verb} MATERIALIZED VIEW" for verb in ("CREATE", "REFRESH", "DROP"))
 VIEW_COMMANDS = (CREATE_VIEW, REFRESH_VIEW, DROP_VIEW)
 CREATE_PLAIN_VIEW = "CREATE VIEW"
+
+is_temporary = re.compile(r"pg_temp_\d+_[0-9a-f]{24}").fullmatch
+"""Tells the database with the temporary tables of a client of PostgreSQL. It is the first of that client's search path."""
 
 _CREATE_FORM = (
     "write CREATE TABLE [IF NOT EXISTS] name AS query. CREATE TABLE with columns must be the only statement of its call, "
@@ -168,7 +172,7 @@ def resolve(target: Target, tables: list[str], search_path: list[str]) -> tuple[
         return "", False
     databases = path[:-1] or [*search_path, "default"]
     if target.command in (CREATE, CREATE_VIEW, CREATE_PLAIN_VIEW):
-        databases = databases[:1]
+        databases = path[:-1] or [next(each for each in databases if not is_temporary(each))]
     if databases[0].lower() == "kafka":
         raise InvalidError("SQL cannot write to a topic; produce to it")
     name = ""

@@ -101,9 +101,9 @@ func Recheck(ctx context.Context) error {
 	return r.session.Check()
 }
 
-// Allowed is [Session.Allowed] for the session of a call.
+// Allowed is [Session.Lists] for the session of a call.
 func Allowed(ctx context.Context, op Operation, r Resource) bool {
-	return FromContext(ctx).Allowed(op, r)
+	return FromContext(ctx).Lists(op, r)
 }
 
 // AuthorizeCreate is [Session.AuthorizeCreate] for the session of a call.

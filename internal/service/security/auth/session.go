@@ -31,6 +31,7 @@ type Session struct {
 	Revoked    func() error // says why the credentials were revoked, if they were; may be nil
 	Authorizer *Authorizer  // nil: ACLs do not apply
 	Scope      *Scope       // nil unless the client has shown an API token; it needs an Authorizer
+	Temporary  string       // the database of its temporary tables, if any; see [Temporary]
 }
 
 // Nobody returns a session without any right.
@@ -103,6 +104,8 @@ func (s *Session) Allowed(op Operation, r Resource) bool {
 	}
 	r = r.governing()
 	switch {
+	case r.Type == TopicResource && IsTemporary(r.Name):
+		return s.Unrestricted() || (!s.isOthersTemporary(r) && s.MayCreate(TemporaryTables))
 	case s.Scope != nil && !s.Scope.permits(op, r):
 		return false
 	case s.isExempt():
@@ -124,7 +127,7 @@ func (s *Session) Authorize(op Operation, r Resource) error {
 
 // MayCreate reports whether the session may create a topic or table: it has Create on the cluster or on the name.
 func (s *Session) MayCreate(name string) bool {
-	return s.Allowed(Create, Cluster()) || s.Allowed(Create, Topic(name))
+	return (!IsTemporary(name) && s.Allowed(Create, Cluster())) || s.Allowed(Create, Topic(name))
 }
 
 // AuthorizeCreate is [Session.Authorize] for [Session.MayCreate].
@@ -137,7 +140,7 @@ func (s *Session) AuthorizeCreate(name string) error {
 
 // AuthorizeProducer authorizes the allocation of a producer id: Write on any topic, or IdempotentWrite on the cluster.
 func (s *Session) AuthorizeProducer() error {
-	if s.Allowed(Write, Topic(unnamed)) {
+	if s.Allowed(Write, Topic(unnamed)) || s.Temporary != "" {
 		return nil
 	}
 	if s.Scope == nil && s.Authorizer.ACLs().permitsAny(s.Principal, s.Host, Write, TopicResource) {

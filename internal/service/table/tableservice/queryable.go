@@ -33,7 +33,7 @@ type QueryableTable struct {
 // May is [Access.May] without looking up the table.
 func (t *QueryableTable) May(ctx context.Context, operation auth.Operation) bool {
 	session := auth.FromContext(ctx)
-	isDenied := func(r auth.Resource) bool { return !session.Allowed(operation, r) }
+	isDenied := func(r auth.Resource) bool { return !session.Lists(operation, r) }
 	return !isTopicForToken(ctx, t.Name) && !slices.ContainsFunc(t.resources, isDenied)
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/meta/changelogmap"
 	"github.com/tidemark-io/tidemark/internal/meta/movestate"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 	"github.com/tidemark-io/tidemark/internal/service/topic/topicview"
 )
 
@@ -183,7 +184,7 @@ func (h *Host) planTable(view *meta.State, id meta.TableID) meta.Command {
 		return nil
 	}
 	lifecycle, err := tablecatalog.LifecycleOf(view, table)
-	if err != nil || lifecycle.Owner != "" { // a topic of that name would not have the owner's ACLs
+	if err != nil || lifecycle.Owner != "" || auth.IsTemporary(table.Name) { // a topic of that name would not have the owner's ACLs
 		return nil
 	}
 	return meta.CreateTopic{

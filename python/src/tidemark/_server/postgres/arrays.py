@@ -1,4 +1,4 @@
-"""The pass for arrays that are cast to text."""
+"""The passes for arrays that are cast to text, or unnested side by side."""
 
 import re
 
@@ -21,6 +21,22 @@ _IN_BRACES = steps(
     f"texts := list_transform(CAST($1 AS VARCHAR[]), lambda {VARIABLE}: {_ELEMENT})",
     "if(len(@texts) = 0, '{}', '{' || list_aggregate(@texts, 'string_agg', ',') || '}')",
 )
+
+
+def unnest_together(tree: Tree, _: Session) -> None:
+    """In FROM, DuckDB unnests only one array. In a select list it fills the shorter ones with nulls, as PostgreSQL does."""
+    for table in tree.nodes:
+        if table.type != "TABLE_FUNCTION" or table.call.function != "unnest":
+            continue
+        arrays = table.call.arguments
+        if len(arrays) < 2 or any(each.alias for each in arrays):  # as in recursive := true
+            continue
+        operands = [f"${number}" for number in range(1, len(arrays) + 1)]
+        columns = [f"unnest({each}) AS unnest" for each in operands]
+        if table["with_ordinality"] == "WITH_ORDINALITY":
+            lengths = ", ".join(f"len({each})" for each in operands)
+            columns.append(f"unnest(range(1, 1 + greatest({lengths}))) AS ordinality")
+        tree.replace_table(table, f"(SELECT {', '.join(columns)})", *arrays)
 
 
 def print_arrays(tree: Tree, session: Session) -> None:

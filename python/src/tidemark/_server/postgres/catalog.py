@@ -11,6 +11,7 @@ import duckdb
 
 from ..._errors import NotFoundError
 from ..._pushdown import quote_name
+from ..._sqltarget import is_temporary
 from .known import KnownTables
 from .relations import RELATIONS
 
@@ -205,6 +206,7 @@ class Catalog:
                 "relnamespace": self.schemas[each.schema],
                 "relam": {"i": _BTREE, "v": 0}.get(each.kind, _HEAP),
                 "relhasindex": "key" in each.table and not each.is_index,
+                "relpersistence": "t" if is_temporary(each.schema) else "p",
                 "relkind": each.kind,
                 "relnatts": len(each.columns),
             }
@@ -320,6 +322,8 @@ class Catalog:
     def _information_schema_tables(self) -> Iterator[Row]:
         for each in self.tables:
             kind, is_insertable = ("VIEW", "NO") if each.kind == "v" else ("BASE TABLE", "YES")
+            if is_temporary(each.schema):
+                kind = "LOCAL TEMPORARY"
             yield _table_names(each) | {"table_type": kind, "is_insertable_into": is_insertable}
 
     def _information_schema_views(self) -> Iterator[Row]:

@@ -17,8 +17,7 @@ SCHEMAS = ("pg_catalog", "information_schema")
 
 _WITHOUT_PARENTHESES = {"current_user", "session_user", "current_role", "current_catalog", "current_schema"}
 _REGISTERED = ("regclass", "regtype", "regnamespace", "regproc")
-_OWN_HELPERS = {"words", "name_key", "if_caller", "table_oid", "type_oid", "function_oid", "no_oids"}
-_OWN_HELPERS |= {"regtypes", "unnest_two", "unnest_two_numbered"}
+_OWN_HELPERS = {"words", "name_key", "if_caller", "table_oid", "type_oid", "function_oid", "no_oids", "regtypes"}
 _MACROS = {*FUNCTIONS, *TABLE_FUNCTIONS} - _OWN_HELPERS
 # DuckDB's own versions of these have made-up results, or tell of its internal tables.
 _CATALOG_FUNCTION = re.compile(
@@ -194,6 +193,3 @@ class _CatalogRules:
             table["column_name_alias"] = [table.alias]
         if is_scalar:
             tree.replace_table(table, f"(SELECT $1 AS {quote_name(name)})", call)
-        elif name == "unnest" and len(call.arguments) == 2:
-            self._as_macro(call, "unnest_two" + "_numbered" * (table["with_ordinality"] == "WITH_ORDINALITY"))
-            table["with_ordinality"] = "WITHOUT_ORDINALITY"

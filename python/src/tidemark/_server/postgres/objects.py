@@ -11,6 +11,7 @@ import pyarrow as pa
 from ..._errors import NotFoundError
 from ..._pushdown import quote_name, quote_text
 from ..._sqlnames import INTERNAL
+from ..._sqltarget import is_temporary
 from .catalog import Catalog, name_parts, reserved_words
 from .relations import RELATIONS
 
@@ -51,7 +52,7 @@ FUNCTIONS: dict[str, list[str]] = {
     "current_schemas": ["(x) AS if(x, ['pg_catalog'] || {path}, {path})"],
     "pg_backend_pid": ["() AS {id}"],
     "pg_is_in_recovery": ["() AS false"],
-    "pg_my_temp_schema": ["() AS 0::UINTEGER"],
+    "pg_my_temp_schema": ["() AS {temporary_schema}::UINTEGER"],
     "pg_is_other_temp_schema": ["(x) AS false"],
     "pg_encoding_to_char": ["(x) AS if(x = 6, 'UTF8', '')"],
     "pg_get_userbyid": ["(x) AS if(x = 10, {user_name}, 'unknown (OID=' || x || ')')"],
@@ -131,8 +132,6 @@ TABLE_FUNCTIONS = {
     "pg_get_keywords": "() AS TABLE SELECT keyword_name AS word FROM duckdb_keywords()",
     "pg_partition_ancestors": "(x) AS TABLE SELECT 0::UINTEGER AS relid WHERE false",
     "pg_available_extensions": "() AS TABLE SELECT '' AS name, '' AS default_version, '' AS comment WHERE false",
-    "unnest_two": "(x, y) AS TABLE SELECT unnest(x), unnest(y)",
-    "unnest_two_numbered": "(x, y) AS TABLE SELECT unnest(x), unnest(y), unnest(range(1, 1 + greatest(len(x), len(y))))",
 }
 
 
@@ -262,7 +261,9 @@ class Objects:
             case "user_name":
                 return quote_text(self.catalog.user)
             case "path":
-                return f"({text_list(self.catalog.path)})"
+                return f"({text_list(each for each in self.catalog.path if not is_temporary(each))})"
+            case "temporary_schema":
+                return str(next((oid for name, oid in self.catalog.schemas.items() if is_temporary(name)), 0))
             case "settings":
                 settings = self.catalog.settings
                 return f"map({text_list(settings)}, {text_list(settings.values())})"

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from graphlib import TopologicalSorter
 
 from ..._tree import Tree
-from .arrays import print_arrays
+from .arrays import print_arrays, unnest_together
 from .calls import bin_times, expand_series, match_patterns, subtract_instants, supply_functions
 from .corrections import mark_written
 from .dialect import resolve_catalog
@@ -38,9 +38,10 @@ _NEEDS: dict[Pass, list[Pass]] = {
     read_arrays_and_bytes: [bind_parameters],
     index_scalars: [bind_parameters],
     resolve_catalog: [read_arrays_and_bytes, index_scalars],  # which read the types of casts as they were written
+    unnest_together: [resolve_catalog],  # which removes pg_catalog from the name
     cast_floats: [read_arrays_and_bytes],
     compare_rows: [read_arrays_and_bytes],  # which turns = ANY into IN
-    correct_calls: [resolve_catalog, compare_rows],  # the first removes pg_catalog from the names of functions and collations
+    correct_calls: [resolve_catalog, compare_rows, unnest_together],  # the first removes pg_catalog from the names of functions and collations
     match_patterns: [correct_calls],
     supply_functions: [correct_calls],
     expand_series: [correct_calls],
