@@ -372,6 +372,9 @@ func TestF45_AStreamThatIsDeletedDuringAnUploadIsLeftOut(t *testing.T) {
 					}
 					require.Equal(t, want, u.stored())
 					require.Subset(t, []catalog.StreamID{1}, u.deleted, "and nobody else is told to be gone")
+					if strings.HasPrefix(at, "before") {
+						require.Empty(t, u.retried, "a deletion is no failure")
+					}
 				})
 			})
 		}

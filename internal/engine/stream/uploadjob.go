@@ -189,7 +189,7 @@ var errWriteAgain = errors.New("reserved object ids have expired")
 // that were deleted since the block was written are left out: their records have nowhere to go, and all others continue
 // (F-45).
 func (u *uploader) commit(ctx context.Context, c catalog.Commit) error {
-	for try := 0; ; try++ {
+	for {
 		err := u.untilKnown(ctx, "commit", func() error { return u.catalog.Commit(ctx, u.node, c) })
 		switch {
 		case err == nil, errors.Is(err, catalog.ErrRedundant): // an earlier try was applied (UP-4)
@@ -207,7 +207,6 @@ func (u *uploader) commit(ctx context.Context, c catalog.Commit) error {
 			if len(gone) == 0 {
 				return &CommitRejectedError{Commit: c, Err: err}
 			}
-			u.events.uploadRetried(UploadRetriedEvent{Step: "commit", Try: try + 1, Err: err})
 			if u.gone != nil {
 				u.gone(gone)
 			}
