@@ -129,13 +129,17 @@ class Psycopg(unittest.TestCase):
         self.assertRaises(errors.InvalidTextRepresentation, self.db.execute, insert, ["4.5", "x"])
         with self.assertRaises(errors.ActiveSqlTransaction), self.db.transaction():
             self.db.execute(insert, [5, "y"])
-        self.assertRaises(errors.Error, self.db.execute, "with c as (select 6, 'z') insert into copied from c")
+        with self.assertRaises(errors.ActiveSqlTransaction), self.db.transaction():
+            self.db.execute("with c as (select 6, 'z') insert into copied select * from c")
         self.assertEqual(self.one("select count(*), max(id) from copied"), (4, 4))
 
     def test_a_failed_batch_says_what_it_has_stored(self) -> None:
         self.db.execute("create table batched as select 0::int as n")
+        rows = [[1], [2], [2**40]]
+        self.assertRaises(errors.NumericValueOutOfRange, self.db.cursor().executemany, "insert into batched values (%s::bigint)", rows)
+        self.assertEqual(self.one("select count(*) from batched"), (1,))
         with self.assertRaisesRegex(errors.Error, r"No row of this statement .* \(statements that wrote: 2, rows: 2\)"):
-            self.db.cursor().executemany("insert into batched values (%s::bigint)", [[1], [2], [2**40]])
+            self.db.cursor().executemany("insert into batched select %s::bigint", rows)
         self.assertEqual(self.one("select count(*) from batched"), (3,))
         self.assertEqual(self.db.execute("drop table batched").statusmessage, "DROP TABLE")
 
