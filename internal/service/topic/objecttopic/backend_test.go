@@ -219,7 +219,9 @@ func TestChangesBecomeDebeziumEvents(t *testing.T) {
 	schema := arrow.NewSchema([]arrow.Field{{Name: "v", Type: arrow.BinaryTypes.String}, {Name: "id", Type: arrow.PrimitiveTypes.Int64}}, nil)
 	f := &fixture{t: t, storage: tablettest.New(t, schema)}
 	f.storage.Options.Changelog = true
-	f.attach(&changelogFormat{describe: func(int16) (*changelogSchema, error) { return &changelogSchema{"db.t", schema, []int{1}}, nil }})
+	f.attach(&changelogFormat{newestID: func() int16 { return 0 }, describe: func(int16) (*changelogSchema, error) {
+		return &changelogSchema{table: "db.t", schema: schema, key: []int{1}}, nil
+	}})
 	const a, b = `{"v":"a","id":1}`, `{"v":"\"","id":1}`
 	rows, _, err := array.RecordFromJSON(memory.DefaultAllocator, schema, strings.NewReader("["+a+","+b+","+b+","+a+"]"))
 	require.NoError(t, err)

@@ -2,6 +2,7 @@ package objecttopic
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -10,7 +11,9 @@ import (
 
 	"github.com/tidemark-io/tidemark/batch"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowtext"
+	"github.com/tidemark-io/tidemark/internal/format/table/routing"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 )
@@ -20,6 +23,10 @@ type changelogSchema struct {
 	table  string // "database.table"
 	schema *arrow.Schema
 	key    []int // positions of the primary key's columns
+	// shown leaves out what the table has lost since. It is nil if that is nothing.
+	shown *arrowcast.Converter
+	// newestID is the version of the table by which shown was made.
+	newestID int16
 }
 
 func describeChangelog(tables *tablecatalog.Catalog, id meta.TableID, schemaID int16) (*changelogSchema, error) {
@@ -31,17 +38,55 @@ func describeChangelog(tables *tablecatalog.Catalog, id meta.TableID, schemaID i
 	if err != nil {
 		return nil, err
 	}
-	s := &changelogSchema{table: t.Name, schema: version.Schema}
+	s := newChangelogSchema(t, version)
+	s.show(version, version.Within(t.Newest()))
+	return s, nil
+}
+
+// describeReplaced returns the newest version of a table that rebuilds have replaced, as the topic of the present table shows it.
+func describeReplaced(old, present *tablecatalog.Table) *changelogSchema {
+	renames, _ := routing.RenamesSince(present.Lifecycle.Predecessors, uint64(old.ID))
+	version := old.Newest()
+	var positions []int
+	for _, f := range version.Schema.Fields() {
+		positions = append(positions, positionOfFirst(present, renames.Name(f.Name)))
+	}
+	s := newChangelogSchema(old, version)
+	s.table = present.Name
+	s.show(version, version.WithinOther(present.Newest(), positions, s.key))
+	return s
+}
+
+// positionOfFirst returns where a table now has the first column that had a name, or -1.
+func positionOfFirst(t *tablecatalog.Table, name string) int {
+	for _, version := range t.Versions {
+		if at := version.Schema.FieldIndices(name); len(at) > 0 {
+			return slices.Index(t.Newest().Fields, version.Fields[at[0]])
+		}
+	}
+	return -1
+}
+
+func newChangelogSchema(t *tablecatalog.Table, version arrowcast.Version) *changelogSchema {
+	s := &changelogSchema{table: t.Name, schema: version.Schema, newestID: t.Newest().ID}
 	for _, name := range t.Options.PrimaryKey { // key columns are never renamed
 		s.key = append(s.key, s.schema.FieldIndices(name)...)
 	}
-	return s, nil
+	return s
+}
+
+func (s *changelogSchema) show(stored, shown arrowcast.Version) {
+	if !shown.Has(stored) {
+		s.shown = arrowcast.ByID(stored, shown)
+	}
 }
 
 // changelogFormat shows the changes of a primary-key table as Debezium change events. The two rows of an update become
 // one record at the offset of the second.
 type changelogFormat struct {
 	describe func(schemaID int16) (*changelogSchema, error)
+	// newestID returns the table's present version.
+	newestID func() int16
 	versions sync.Map // int16 to *changelogSchema
 	// stagedMs is that of the table's lifecycle. No record is older.
 	stagedMs int64
@@ -52,7 +97,7 @@ func (f *changelogFormat) ceiling(b arrowbatch.Batch) (int64, error) {
 }
 
 func (f *changelogFormat) version(id int16) (*changelogSchema, error) {
-	if known, ok := f.versions.Load(id); ok {
+	if known, ok := f.versions.Load(id); ok && known.(*changelogSchema).newestID == f.newestID() {
 		return known.(*changelogSchema), nil
 	}
 	s, err := f.describe(id)
@@ -78,11 +123,18 @@ func (f *changelogFormat) build(builder *batch.Builder, b arrowbatch.Batch) erro
 
 // addEvents adds the changes of one commit, which begin at an offset.
 func (s *changelogSchema) addEvents(builder *batch.Builder, rows arrow.RecordBatch, changes []byte, offset, commitMs int64) error {
+	values := rows
+	if s.shown != nil {
+		var err error
+		if values, err = s.shown.Convert(rows); err != nil {
+			return err
+		}
+	}
 	appendRow := func(dst []byte, row int) []byte {
 		if row < 0 {
 			return append(dst, "null"...)
 		}
-		return arrowtext.AppendJSONRow(dst, rows, row)
+		return arrowtext.AppendJSONRow(dst, values, row)
 	}
 	var key, value []byte
 	source := s.source(commitMs)

@@ -223,6 +223,12 @@ func (c *continued) readEarlier(ctx context.Context, from int64, maxBytes int) (
 		bucket meta.BucketID
 		from   int64
 		epoch  int32
+		// schemaID is that of the present table.
+		schemaID int16
+	}
+	present, err := c.host.o.Tables.Table(c.log.Topic())
+	if err != nil {
+		return nil, c.translate(err)
 	}
 	for _, s := range c.earlier {
 		if from < s.base {
@@ -232,7 +238,7 @@ func (c *continued) readEarlier(ctx context.Context, from int64, maxBytes int) (
 			batches, err := c.scan(ctx, s, from, maxBytes)
 			return batches, int64(cap(batches)), err
 		}
-		request := readcache.Request[[]byte]{Key: key{s.bucket, from, c.epoch}, Size: int64(maxBytes), Load: load, Done: c.log.Wake}
+		request := readcache.Request[[]byte]{Key: key{s.bucket, from, c.epoch, present.Newest().ID}, Size: int64(maxBytes), Load: load, Done: c.log.Wake}
 		return readcache.Get(ctx, c.host.cache, request)
 	}
 	return nil, partition.ErrOffsetOutOfRange
@@ -241,17 +247,18 @@ func (c *continued) readEarlier(ctx context.Context, from int64, maxBytes int) (
 func (c *continued) scan(ctx context.Context, s span, from int64, maxBytes int) ([]byte, error) {
 	tables := c.host.o.TableService
 	out := &changeBatches{base: s.base, epoch: c.epoch - 1, maxBytes: maxBytes}
-	t, err := c.host.o.Tables.ByID(s.bucket.Table)
-	if err == nil {
-		out.schema, err = describeChangelog(c.host.o.Tables, t.ID, t.Newest().ID)
+	present, err := c.host.o.Tables.Table(c.log.Topic())
+	if err != nil {
+		return nil, c.translate(err)
 	}
+	t, err := c.host.o.Tables.ByID(s.bucket.Table)
 	var state protocol.BucketState
 	if err == nil {
 		state, err = tables.Buckets.BucketState(ctx, tableservice.WireBucket(s.bucket))
 	}
 	if err == nil {
 		out.stagedMs = t.Lifecycle.StagedMs
-		out.schema.table = c.log.Topic()
+		out.schema = describeReplaced(t, present)
 		ticket := flightrpc.Scan{
 			Op: flightrpc.OpScan, Bucket: tableservice.WireBucket(s.bucket), SchemaID: new(t.Newest().ID), MaxBytes: int64(maxBytes), Forward: true,
 			Selection: flightrpc.Selection{Offset: new(from - s.base), To: new(min(s.end-s.base, state.HighWatermark))},

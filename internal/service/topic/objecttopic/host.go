@@ -210,9 +210,18 @@ func (h *Host) attachLocked(view *meta.State, t *backend.Topic, index int32, for
 		if err != nil { // it was dropped meanwhile
 			return nil, backend.ErrNotLeader
 		}
-		b.format = &changelogFormat{stagedMs: table.Lifecycle.StagedMs, describe: func(schemaID int16) (*changelogSchema, error) {
-			return describeChangelog(h.o.Tables, id.Table, schemaID)
-		}}
+		b.format = &changelogFormat{
+			stagedMs: table.Lifecycle.StagedMs,
+			describe: func(schemaID int16) (*changelogSchema, error) {
+				return describeChangelog(h.o.Tables, id.Table, schemaID)
+			},
+			newestID: func() int16 {
+				if now, err := h.o.Tables.ByID(id.Table); err == nil {
+					return now.Newest().ID
+				}
+				return -1 // describe reports it
+			},
+		}
 	}
 	b.cleaning.pause = h.o.CompactionPause
 	b.open(o)

@@ -29,6 +29,8 @@ var builderPool = sync.Pool{New: func() any { return batch.NewBuilder(batch.Buil
 type readRange struct {
 	from, to int64
 	maxBytes int
+	// schemaID is the version of a changelog's table, so that no cache serves a column after it was dropped.
+	schemaID int16
 }
 
 // converted is a range of a tablet as Kafka batches.
@@ -45,7 +47,10 @@ func (b *tabletBackend) Read(ctx context.Context, from, to int64, iso partition.
 	if start := b.tablet.LogStart(); from < start { // a cache may still have the records, but their aborts may be forgotten
 		return partition.Records{}, nil, &partition.OffsetError{Offset: from, Start: start, End: b.tablet.LogEnd()}
 	}
-	r, uploaded := readRange{from, to, min(max(maxBytes, 1), maxReadBytes)}, b.stream().End
+	r, uploaded := readRange{from: from, to: to, maxBytes: min(max(maxBytes, 1), maxReadBytes)}, b.stream().End
+	if changelog, ok := b.format.(*changelogFormat); ok {
+		r.schemaID = changelog.newestID()
+	}
 	var read *converted
 	var err error
 	if from >= uploaded {
@@ -108,12 +113,13 @@ func (b *tabletBackend) request(r readRange) readcache.Request[*converted] {
 		backend    *tabletBackend
 		generation uint64
 		from       int64
+		schemaID   int16
 	}
 	load := func(ctx context.Context) (*converted, int64, error) {
 		read, err := b.convert(ctx, r, false)
 		return read, int64(cap(read.batches)), err
 	}
-	return readcache.Request[*converted]{Key: key{b, b.cleaning.generation.Load(), r.from}, Size: int64(r.maxBytes), Load: load, Done: b.log.Wake}
+	return readcache.Request[*converted]{Key: key{b, b.cleaning.generation.Load(), r.from, r.schemaID}, Size: int64(r.maxBytes), Load: load, Done: b.log.Wake}
 }
 
 func (b *tabletBackend) convert(ctx context.Context, r readRange, fast bool) (*converted, error) {
