@@ -34,7 +34,7 @@ FILTERS: list[tuple[str, tuple[Any, ...]]] = [
     ("where real_number > 1.5", ()),
     ("where single = 0.1 or price <= 1.5", ()),
     ("where word in ('a', 'é')", ()),
-    ("where zoned_us >= '2026-09-21 14:13:20' and born < '2026-09-22'", ()),
+    ("where zoned_us >= '2026-09-21 14:13:20Z' and born < '2026-09-22'", ()),
     ("where int64 > ?", (1,)),
     ("where word = ? or id < ?", ("a", 30)),
 ]

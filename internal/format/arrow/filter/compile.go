@@ -224,6 +224,9 @@ func (c *compiler) anyComparison(tested column, op string, operands []operand, n
 		if !ok {
 			return c.fail(o, "column %q is of type %s, so expected %s, not %.80q", tested.name(), tested.dataType, classExamples[tested.class], Unquote(o.String()))
 		}
+		if zone := zoneOf(tested.dataType); zone != "" && lacksOffset(o) { // writers mean that zone, and SQL means UTC
+			return c.fail(o, "column %q has the time zone %s, so %.80q needs an offset, as in '2013-03-01 10:00:00+01:00' or '2013-03-01 09:00:00Z'", tested.name(), zone, o.text)
+		}
 		if o.kind == stringOperand && tested.dataType.ID() == arrow.FIXED_SIZE_BINARY && tested.width() == 16 {
 			if uuid, isUUID := parseUUID(o.text); isUUID {
 				value.text = uuid

@@ -5,9 +5,12 @@ import (
 	"math"
 	"math/big"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
 )
 
 // class is a group of types whose values can be compared with each other.
@@ -106,9 +109,29 @@ func parseTime(text string) (time.Time, bool) {
 
 // parseTimeWithOffset is [parseTime] with the offset that was written.
 func parseTimeWithOffset(text string) (time.Time, bool) {
+	return parseTimeIn(text, "", "Z07:00", "Z07", "Z0700", " Z07:00", " UTC")
+}
+
+// zoneOf returns the zone of a timestamp, or "" for UTC and for any other type.
+func zoneOf(t arrow.DataType) string {
+	timestamp, ok := t.(*arrow.TimestampType)
+	if !ok || slices.Contains([]string{"UTC", "ETC/UTC", "GMT", "Z", "+00:00", "+0000"}, strings.ToUpper(timestamp.TimeZone)) {
+		return ""
+	}
+	return timestamp.TimeZone
+}
+
+// lacksOffset reports whether an instant is written without one. That of a date is ignored.
+func lacksOffset(o operand) bool {
+	_, isLocal := parseTimeIn(strings.TrimSpace(o.text), "")
+	return isLocal || o.kind == dateOperand
+}
+
+// parseTimeIn takes the layouts that the zone may have.
+func parseTimeIn(text string, zones ...string) (time.Time, bool) {
 	text = strings.Replace(text, "T", " ", 1)
 	for _, clock := range []string{"", " 15:04:05", " 15:04"} {
-		for _, zone := range []string{"", "Z07:00", "Z07", "Z0700", " Z07:00", " UTC"} {
+		for _, zone := range zones {
 			if t, err := time.Parse(time.DateOnly+clock+zone, text); err == nil {
 				return t, true
 			}

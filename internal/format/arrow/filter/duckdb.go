@@ -152,6 +152,9 @@ func (c column) isSafeWithInstant(o operand, value constant) bool {
 	if !every(o.shifts, func(s shift) bool { return isOneAmount(s.interval) }) {
 		return false
 	}
+	if zoneOf(c.dataType) != "" && lacksOffset(o) { // a filter refuses it, which shows only now for the value of a parameter
+		return false
+	}
 	if o.kind == nowOperand || o.parameter != nil {
 		return true
 	}

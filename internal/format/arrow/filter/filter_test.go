@@ -327,3 +327,22 @@ func FuzzFilter(f *testing.F) {
 	rows := sample(f)
 	f.Fuzz(func(t *testing.T, text string) { checkConsistent(t, text, rows) })
 }
+
+func TestATimeNeedsAnOffsetBesideAColumnWithAnotherZoneThanUTC(t *testing.T) {
+	schema := arrow.NewSchema([]arrow.Field{{Name: "at", Type: &arrow.TimestampType{Unit: arrow.Second, TimeZone: "Europe/Oslo"}}}, nil)
+	for text, isRefused := range map[string]bool{
+		"at = '2026-01-31 08:00:00'": true, "at < date '2026-01-31'": true, "at in ('2026-01-31 08:00Z', '2026-01-31')": true,
+		"at between timestamptz '2026-01-31 08:00' and now()": true,
+		"at = '2026-01-31 08:00:00+01:00'":                    false, "at < '2026-01-31T08:00:00Z'": false, "at > now() - interval '1 day'": false,
+	} {
+		e, err := Parse(text)
+		require.NoError(t, err)
+		_, err = e.Compile(schema, time.Unix(0, 0))
+		if !isRefused {
+			require.NoError(t, err, text)
+			continue
+		}
+		require.ErrorContains(t, err, "needs an offset", text)
+		require.True(t, e.MayDifferInDuckDB(schema), text)
+	}
+}
