@@ -21,12 +21,17 @@ func TestFlightSQLThroughJDBCAndSuperset(t *testing.T) {
 	}
 	s := startTidemark(t, "--sql-python", install.Path("venv", "bin", "python"))
 	run(t, install.Python("flight_sql_jdbc.py", "write", s.FlightAddr()))
-	url := "jdbc:arrow-flight-sql://" + s.FlightAddr() + "?useEncryption=false"
+	anyZone := "jdbc:arrow-flight-sql://" + s.FlightAddr() + "?useEncryption=false"
+	url := anyZone + "&jvm-time-zone=UTC"
 	jar := install.Path("flight-jdbc", "flight-sql-jdbc-driver-18.3.0.jar")
 
 	t.Run("driver", func(t *testing.T) {
 		run(t, exec.Command("java", "--add-opens=java.base/java.nio=ALL-UNNAMED", "-Duser.timezone=UTC", "-XX:TieredStopAtLevel=1",
 			"-cp", jar, install.Peer("FlightSql.java"), url))
+	})
+	t.Run("driver in another zone", func(t *testing.T) {
+		run(t, exec.Command("java", "--add-opens=java.base/java.nio=ALL-UNNAMED", "-Duser.timezone=America/New_York", "-XX:TieredStopAtLevel=1",
+			"-cp", jar, install.Peer("FlightSql.java"), anyZone))
 	})
 	t.Run("Superset", func(t *testing.T) { run(t, install.SupersetPython("superset_peer.py", s.FlightAddr())) })
 	t.Run("Spark", func(t *testing.T) { run(t, install.SparkPython("flight_sql_jdbc.py", "spark", url, jar)) })

@@ -4,6 +4,7 @@ import java.math.BigDecimal;
 import java.sql.*;
 import java.time.Instant;
 import java.util.*;
+import java.util.concurrent.Callable;
 
 /** Reads the table that flight_sql_jdbc.py has written with the Flight SQL JDBC driver. Its argument is the URL. */
 public class FlightSql {
@@ -119,8 +120,39 @@ public class FlightSql {
         equal(Arrays.asList(null, "2.25"), column(statement.executeQuery("select price from copied order by id"), "price"));
     }
 
+    /** Unless the URL names the JVM's zone, a time is text or an error, and never shifted. */
+    static void timesAsText(Connection connection) throws SQLException {
+        try (PreparedStatement query = connection.prepareStatement("select \"at\", day from shop.kinds where \"at\" = ?")) {
+            query.setString(1, "2026-01-31T03:00:00-05:00");
+            try (ResultSet rows = query.executeQuery()) {
+                equal(true, rows.next());
+                equal("2026-01-31T08:00:00Z", rows.getObject(1));
+                equal("2026-01-31", rows.getDate(2).toString());
+                refused(() -> rows.getTimestamp(1));
+            }
+            refused(() -> {
+                query.setTimestamp(1, Timestamp.from(Instant.parse("2026-01-31T08:00:00Z")));
+                return query.executeQuery();
+            });
+        }
+    }
+
+    static void refused(Callable<Object> call) {
+        Object result;
+        try {
+            result = call.call();
+        } catch (Exception expected) {
+            return;
+        }
+        throw new AssertionError("want an error, got " + result);
+    }
+
     public static void main(String[] args) throws SQLException, IllegalAccessException {
         try (Connection connection = DriverManager.getConnection(args[0]); Statement statement = connection.createStatement()) {
+            if (!args[0].contains("jvm-time-zone")) {
+                timesAsText(connection);
+                return;
+            }
             types(statement);
             parameters(connection);
             wholeSql(connection);

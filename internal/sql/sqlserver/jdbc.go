@@ -31,7 +31,21 @@ var jdbcTypes = map[arrow.Type]arrow.DataType{
 	arrow.FLOAT16: arrow.PrimitiveTypes.Float32,
 }
 
-func widened(t arrow.DataType) arrow.DataType { return cmp.Or(jdbcTypes[t.ID()], t) }
+// jvmZoneHeader is a property in the driver's URL, which it sends along with each call.
+const jvmZoneHeader = "jvm-time-zone"
+
+// jdbcConversion returns the type in which the driver gets the values of another. It shifts dates and times by the offset of the JVM's
+// zone, which it does not tell, so they are text unless the user says that this is UTC.
+func jdbcConversion(ctx context.Context) func(arrow.DataType) arrow.DataType {
+	isUTC := slices.Contains(metadata.ValueFromIncomingContext(ctx, jvmZoneHeader), "UTC")
+	return func(t arrow.DataType) arrow.DataType {
+		isShifted := slices.Contains([]arrow.Type{arrow.TIMESTAMP, arrow.DATE32, arrow.DATE64, arrow.TIME32, arrow.TIME64}, t.ID())
+		if isShifted && !isUTC {
+			return arrow.BinaryTypes.String
+		}
+		return cmp.Or(jdbcTypes[t.ID()], t)
+	}
+}
 
 // withoutZone leaves a timestamp in UTC, because the driver's getObject throws on one with a zone.
 func withoutZone(t arrow.DataType) arrow.DataType {
@@ -59,7 +73,7 @@ func clientTypes(ctx context.Context, schema *arrow.Schema) *arrow.Schema {
 	if !isJDBC(ctx) {
 		return schema
 	}
-	return arrow.NewSchema(mapTypes(mapTypes(schema.Fields(), widened), withoutZone), nil)
+	return arrow.NewSchema(mapTypes(mapTypes(schema.Fields(), jdbcConversion(ctx)), withoutZone), nil)
 }
 
 // parameterTypes is [clientTypes] for parameters. The driver puts a number of milliseconds into a time of any unit.
@@ -90,12 +104,12 @@ func toClientTypes(ctx context.Context, schema *arrow.Schema, send func(arrow.Re
 	converters := make([]*arrowcast.Converter, schema.NumFields())
 	for i, f := range schema.Fields() {
 		from := singleColumn(f.Type)
-		to := mapTypes(from.Fields(), widened)
+		to := mapTypes(from.Fields(), jdbcConversion(ctx))
 		if arrow.TypeEqual(to[0].Type, f.Type) {
 			continue
 		}
 		var err error
-		if converters[i], err = arrowcast.ByName(from, arrow.NewSchema(to, nil)); err != nil {
+		if converters[i], err = arrowcast.Retype(from, arrow.NewSchema(to, nil)); err != nil {
 			return nil, err
 		}
 	}

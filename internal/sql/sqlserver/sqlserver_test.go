@@ -40,6 +40,19 @@ func TestPatternsHaveWildcardsAndAnEscape(t *testing.T) {
 	}
 }
 
+func TestJavaClientsInAnUnknownZoneGetTimesAsText(t *testing.T) {
+	stored := arrowtest.Schema("at timestamp(s, Europe/Oslo), day date")
+	ctx := metadata.NewIncomingContext(t.Context(), metadata.Pairs("user-agent", "grpc-java-netty/1.71"))
+	var got []string
+	send, err := toClientTypes(ctx, stored, func(sent arrow.RecordBatch) error {
+		got = []string{sent.Column(0).(*array.String).Value(0), sent.Column(1).(*array.String).Value(0)}
+		return nil
+	})
+	require.NoError(t, err)
+	require.NoError(t, send(arrowtest.Rows(t, stored, `[60, 1]`)))
+	require.Equal(t, []string{"1970-01-01T00:01:00Z", "1970-01-02"}, got)
+}
+
 func TestOnlyJavaClientsGetOtherTypesWithTheSameValues(t *testing.T) {
 	rows := func(schema *arrow.Schema) arrow.RecordBatch {
 		const text = `[{}, {"n": 200, "in": [{"big": "18446744073709551615", "at": 1000}, null]}]`
@@ -53,7 +66,7 @@ func TestOnlyJavaClientsGetOtherTypesWithTheSameValues(t *testing.T) {
 		"grpc-java-netty/1.71": arrowtest.Schema("n int16, in list<struct<big decimal(20, 0), at timestamp(ms)>>"),
 	} {
 		var got arrow.RecordBatch
-		ctx := metadata.NewIncomingContext(t.Context(), metadata.Pairs("user-agent", agent))
+		ctx := metadata.NewIncomingContext(t.Context(), metadata.Pairs("user-agent", agent, jvmZoneHeader, "UTC"))
 		send, err := toClientTypes(ctx, stored, func(sent arrow.RecordBatch) error {
 			sent.Retain()
 			got = sent

@@ -117,8 +117,9 @@ function connectTab(view, { name }) {
   return [h("section", "card stack",
     h("h2", {}, "Python"), h("p", "soft", "Install the package from Tidemark's source: ", h("code", {}, "pip install './python[duckdb]'")), snippet(withPackage),
     h("h2", {}, "JDBC"),
-    h("p", "soft", "Use the driver ", h("code", {}, "org.apache.arrow:flight-sql-jdbc-driver"), login && ", your user name and password,", " and the JVM options ",
-      h("code", {}, "--add-opens=java.base/java.nio=ALL-UNNAMED -Duser.timezone=UTC")),
+    h("p", "soft", "Use the driver ", h("code", {}, "org.apache.arrow:flight-sql-jdbc-driver"), login && ", your user name and password,", " and the JVM option ",
+      h("code", {}, "--add-opens=java.base/java.nio=ALL-UNNAMED"), ". Dates and times are text, unless the JVM runs in UTC and you add ",
+      h("code", {}, "&jvm-time-zone=UTC"), "."),
     snippet(jdbc),
     h("h2", {}, "pyarrow"), snippet(python), h("h2", {}, "Command line"), snippet(shell))];
 }
