@@ -182,7 +182,7 @@ func TestClientsStayInTheirZoneDuringARollingUpgrade(t *testing.T) {
 // postWithIdempotencyKey sends the same request each time, until the node has stored it.
 func (f *fixture) postWithIdempotencyKey(n *Node, topic string) {
 	require.EventuallyWithT(f.t, func(c *assert.CollectT) {
-		request, err := http.NewRequestWithContext(f.ctx, "POST", "http://"+n.HTTPAddr()+"/v0/events?name="+topic, strings.NewReader("{}"))
+		request, err := http.NewRequestWithContext(f.ctx, "POST", "http://"+n.HTTPAddr()+"/v0/events?allow_no_table=true&name="+topic, strings.NewReader("{}"))
 		require.NoError(c, err)
 		request.Header.Set("Idempotency-Key", "once")
 		response, err := http.DefaultClient.Do(request)

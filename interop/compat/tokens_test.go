@@ -49,7 +49,7 @@ var httpWrites = []struct {
 	answer string
 }{
 	{"orders", "/v0/events?name=orders&wait=true", "", `{"note": "%s"}`, 200, `^{"successful_rows":1,"quarantined_rows":0}\n$`},
-	{"objects", "/v0/events?name=objects", "", `{"note": "%s"}`, 202, `^{"successful_rows":1,"quarantined_rows":0}\n$`},
+	{"objects", "/v0/events?name=objects&allow_no_table=true", "", `{"note": "%s"}`, 202, `^{"successful_rows":1,"quarantined_rows":0}\n$`},
 	{"otel_logs", "/v1/logs", "application/json", otlpLog, 200, `^{}\n?$`},
 	{
 		"clicks", "/topics/clicks", "application/vnd.kafka.json.v2+json", `{"records": [{"key": "a", "value": "%s"}]}`, 200,

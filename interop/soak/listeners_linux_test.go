@@ -85,7 +85,7 @@ func TestManyClientsOfEachListenerStayWithinAContainer(t *testing.T) {
 
 // postEvents takes a refusal for lack of memory as an answer.
 func (s *soak) postEvents(body []byte) error {
-	response, err := http.Post("http://"+s.server.HTTPAddr()+"/v0/events?name=events", "application/x-ndjson", bytes.NewReader(body))
+	response, err := http.Post("http://"+s.server.HTTPAddr()+"/v0/events?name=events&allow_no_table=true", "application/x-ndjson", bytes.NewReader(body))
 	if err != nil {
 		return s.server.Alive() // a refusal closes the connection, perhaps before the body is sent
 	}

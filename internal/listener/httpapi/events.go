@@ -139,10 +139,8 @@ func (r *request) storeEvents(d delivery, wait bool) (none ingest.Outcome, _ err
 	if err != nil {
 		return none, err
 	}
-	if wait {
-		if err := r.checkIngested(topic); err != nil {
-			return none, fmt.Errorf("nothing was stored: %w", err)
-		}
+	if err := r.checkIngested(topic, wait); err != nil {
+		return none, err
 	}
 	spans, err := r.store(topic, produce.AnyPartition, d.records, d.id)
 	if err != nil || !wait {
@@ -151,19 +149,30 @@ func (r *request) storeEvents(d delivery, wait bool) (none ingest.Outcome, _ err
 	return r.awaitRows(topic, spans, d.records)
 }
 
-// checkIngested returns an error unless new records of a topic will become rows.
-func (r *request) checkIngested(topic *backend.Topic) error {
+// checkIngested returns an error unless new records of a topic will become rows, or the sender does not ask for that.
+func (r *request) checkIngested(topic *backend.Topic, wait bool) error {
+	allowsNoTable, err := r.flag("allow_no_table")
+	if err != nil || (allowsNoTable && !wait) {
+		return err
+	}
 	if len(r.o.Ingestions.Waits.Formats(topic.ID)) == 0 {
 		ctx, cancel := context.WithTimeout(r.ctx, createTimeout)
 		defer cancel()
 		if err := r.o.Meta.CatchUp(ctx); err != nil { // another node may have just created one
-			return err
+			return fmt.Errorf("nothing was stored: %w", err)
 		}
 	}
 	if len(r.o.Ingestions.Waits.Formats(topic.ID)) == 0 {
-		return refusal(http.StatusConflict, "no ingestion reads topic %q; run 'tidemark ingest create %[1]s', resume one that fails, or leave out wait", topic.Name)
+		return refusal(http.StatusConflict, "nothing was stored: no ingestion reads topic %q; run 'tidemark ingest create %[1]s', "+
+			"or to store only records, send allow_no_table=true without wait", topic.Name)
 	}
-	return r.o.Ingestions.Waits.CheckRunning(topic.ID)
+	if !wait {
+		return nil
+	}
+	if err := r.o.Ingestions.Waits.CheckRunning(topic.ID); err != nil {
+		return fmt.Errorf("nothing was stored: %w", err)
+	}
+	return nil
 }
 
 // awaitRows fails with a status that senders do not retry, since the events are stored.

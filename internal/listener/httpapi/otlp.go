@@ -87,6 +87,9 @@ func (r *request) storeExport(name string, records []produce.Record, id []byte) 
 	if err != nil {
 		return err
 	}
+	if err := r.checkIngested(topic, false); err != nil {
+		return err
+	}
 	formats := r.o.Ingestions.Waits.Formats(topic.ID)
 	if len(formats) > 0 && !slices.Contains(formats, protocol.FormatOTLP) && !slices.Contains(formats, protocol.FormatRaw) {
 		return refusal(http.StatusConflict, "nothing was stored: the ingestion of topic %q does not read OTLP; give it --format otlp, or choose another topic with ?name=", name)

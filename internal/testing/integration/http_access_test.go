@@ -113,7 +113,7 @@ func TestHTTP_ATokenHasTheCurrentRightsOfItsCreator(t *testing.T) {
 	admin.expect(200, "POST acl", guestACL("write", "t"))
 	admin.expect(200, "POST acl", guestACL("write", "absent"))
 	token := guest.token("mine", `{"write": ["t", "absent"]}`)
-	route := "POST /v0/events?name=t&token=" + token
+	route := "POST /v0/events?name=t&allow_no_table=true&token=" + token
 	anonymous.expect(202, route, `{}`)
 	anonymous.expect(403, "POST /v0/events?name=absent&token="+token, `{}`)
 	guest.expect(409, "POST token?name=mine", `{"write": ["t"]}`)
@@ -235,11 +235,11 @@ func TestHTTP_ATokenShowsItsLastUseAndRefusalsAlsoAfterARestart(t *testing.T) {
 	token := c.token("page", `{"write": ["t"]}`)
 	c.has("GET tokens", "", "tokens.0.[last_used_ms,refusals]", "[]")
 	before := time.Now().UnixMilli()
-	c.expect(403, "POST /v0/events?name=t&token="+token, `{}`, "Origin", "https://other.example")
+	c.expect(403, "POST /v0/events?name=t&allow_no_table=true&token="+token, `{}`, "Origin", "https://other.example")
 	for range 2 {
 		c.expect(403, "POST /v0/events?name=other", `{}`, "Authorization", "Bearer "+token)
 	}
-	c.expect(202, "POST /v0/events?name=t&token="+token, `{}`)
+	c.expect(202, "POST /v0/events?name=t&allow_no_table=true&token="+token, `{}`)
 	listed := c.expect(200, "GET tokens", "")
 	require.GreaterOrEqual(t, gjson.Get(listed, "tokens.0.last_used_ms").Int(), before)
 	reasons := gjson.Get(listed, "tokens.0.refusals.#.reason").Array()

@@ -97,7 +97,9 @@ func TestHTTP_WaitingTellsWhatTheIngestionDid(t *testing.T) {
 	c := openConsole(t, nil)
 	c.expect(200, "POST topic?name=t", `{}`)
 	require.Contains(t, c.expect(409, "POST /v0/events?name=t&wait=true", `{"n": 0}`), "ingest create t")
-	c.expect(202, "POST /v0/events?name=t", `{"n": 1}`)
+	require.Contains(t, c.expect(409, "POST /v0/events?name=t", `{"n": 0}`), "allow_no_table")
+	c.expect(409, "POST /v1/logs?name=t", `{"resourceLogs": [{"scopeLogs": [{"logRecords": [{}]}]}]}`)
+	c.expect(202, "POST /v0/events?name=t&allow_no_table=true", `{"n": 1}`)
 	c.has("GET ingestions", "", "ingestions", "[]")
 
 	c.expect(200, "POST ingestion?name=strict", `{"topic": "t", "table": "rows", "strict": true}`)
@@ -185,7 +187,7 @@ func TestHTTP_EachTokenHasItsOwnIdempotencyKeys(t *testing.T) {
 	c.expect(200, "POST topic?name=t", `{}`)
 	first, second := c.token("first", `{"write": ["t"]}`), c.token("second", `{"write": ["t"]}`)
 	for _, token := range []string{first, second, first} {
-		c.expect(202, "POST /v0/events?name=t&token="+token, `{"n": 1}`, "Idempotency-Key", "1")
+		c.expect(202, "POST /v0/events?name=t&allow_no_table=true&token="+token, `{"n": 1}`, "Idempotency-Key", "1")
 	}
 	require.EqualValues(t, 2, c.endOf("t"))
 }
@@ -212,18 +214,18 @@ func TestHTTP_ARetryWithAKeyIsStoredOnce(t *testing.T) {
 		c := caller{t: t, node: m.Start()}
 		c.expect(200, "POST topic?name=t", `{"partitions": 3, "settings": {"max.message.bytes": "1000"}}`)
 		lines := strings.Repeat(`{"text": "in several batches"}`+"\n", 40)
-		c.expect(202, "POST /v0/events?name=t", lines, "Idempotency-Key", "a")
-		c.expect(202, "POST /v0/events?name=t", gzipped(lines), "Idempotency-Key", "a", "Content-Encoding", "gzip")
+		c.expect(202, "POST /v0/events?name=t&allow_no_table=true", lines, "Idempotency-Key", "a")
+		c.expect(202, "POST /v0/events?name=t&allow_no_table=true", gzipped(lines), "Idempotency-Key", "a", "Content-Encoding", "gzip")
 		m.CutPower(nodetest.Cut{})
 		c.node = m.Start()
-		c.expect(202, "POST /v0/events?name=t", lines, "Idempotency-Key", "a")
+		c.expect(202, "POST /v0/events?name=t&allow_no_table=true", lines, "Idempotency-Key", "a")
 		require.EqualValues(t, 40, c.endOf("t"))
 
-		c.expect(202, "POST /v0/events?name=t", `{"text": "another body"}`, "Idempotency-Key", "a")
-		c.expect(202, "POST /v0/events?name=t", `{"text": "another body"}`, "Idempotency-Key", "b")
+		c.expect(202, "POST /v0/events?name=t&allow_no_table=true", `{"text": "another body"}`, "Idempotency-Key", "a")
+		c.expect(202, "POST /v0/events?name=t&allow_no_table=true", `{"text": "another body"}`, "Idempotency-Key", "b")
 		require.EqualValues(t, 42, c.endOf("t"))
 
-		c.expect(413, "POST /v0/events?name=t", lines+`{"text": "`+strings.Repeat("x", 1000)+`"}`)
+		c.expect(413, "POST /v0/events?name=t&allow_no_table=true", lines+`{"text": "`+strings.Repeat("x", 1000)+`"}`)
 		require.EqualValues(t, 42, c.endOf("t"))
 	})
 }
@@ -287,8 +289,8 @@ func TestHTTP_ACallerBeyondTheQuotaIsToldWhenToRetry(t *testing.T) {
 		Entity: kadm.ClientQuotaEntity{{Type: "client-id", Name: new("http")}}, Ops: []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: 1}},
 	}})
 	require.NoError(t, err)
-	c.expect(202, "POST /v0/events?name=t", strings.Repeat("{}\n", 100))
-	response, err := withoutKeepAlive.Post("http://"+c.node.Addrs().HTTP.String()+"/v0/events?name=t", "", strings.NewReader("{}"))
+	c.expect(202, "POST /v0/events?name=t&allow_no_table=true", strings.Repeat("{}\n", 100))
+	response, err := withoutKeepAlive.Post("http://"+c.node.Addrs().HTTP.String()+"/v0/events?name=t&allow_no_table=true", "", strings.NewReader("{}"))
 	require.NoError(t, err)
 	require.NoError(t, response.Body.Close())
 	require.Equal(t, 429, response.StatusCode)
