@@ -17,8 +17,8 @@ import (
 type ExactRules struct {
 	// Epoch is as in [Style].
 	Epoch time.Duration
-	// Inferred takes only the values from which an exact [Profile] infers such a type: no number from a string, and no time in
-	// another form than that of ISO 8601.
+	// Inferred refuses the times that need a guess, since nobody has chosen the type for them: a number, a date as a timestamp, and
+	// a timestamp that has an offset while its type has no zone, or the reverse.
 	Inferred bool
 }
 
@@ -53,7 +53,7 @@ func NewExactParser(t arrow.FixedWidthDataType, rules ExactRules) FixedParser {
 func (r ExactRules) checkSpelling(t arrow.DataType, v Value) error {
 	var accepted bool
 	switch id := t.ID(); {
-	case v.Text != strings.TrimSpace(v.Text), r.Inferred && !infers(v, t):
+	case v.Text != strings.TrimSpace(v.Text), r.Inferred && needsGuess(v, t):
 	case id == arrow.BOOL:
 		accepted = v.Text == "true" || v.Text == "false" || (v.Kind == JSON && (v.Text == "0" || v.Text == "1"))
 	case arrow.IsFloating(id) && (v.Text == "NaN" || v.Text == "Infinity" || v.Text == "-Infinity"):
@@ -95,23 +95,30 @@ func isJSONNumber(s string) bool {
 	return s != "" && (s[0] == '-' || isDigit(s[0])) && isDigit(s[len(s)-1]) && gjson.Valid(s)
 }
 
-// infers reports whether a value is of the kind from which a type is inferred.
-func infers(v Value, t arrow.DataType) bool {
-	if t.ID() == arrow.BOOL {
-		return v.Kind == JSON && !isDigit(v.Text[0])
+// AsNumber returns the number that a string of JSON spells, such as "12.50", and any other value as it is.
+func (v Value) AsNumber() Value {
+	if v.Kind == String && isJSONNumber(v.Text) {
+		v.Kind = JSON
 	}
-	if IsNumber(t) {
-		return v.Kind == JSON
+	return v
+}
+
+// needsGuess reports whether a value is one of those that [ExactRules.Inferred] refuses.
+func needsGuess(v Value, t arrow.DataType) bool {
+	if t.ID() == arrow.BOOL || IsNumber(t) {
+		return false
+	}
+	if isJSONNumber(v.Text) {
+		return true
 	}
 	if t.ID() == arrow.TIME64 {
-		_, rest, ok := cutISOClock(v.Text)
-		return ok && rest == ""
+		return false
 	}
-	m, ok := scanISO(v.Text)
+	m, ok := scanMoment(v.Text)
 	if timestamp, isTimestamp := t.(*arrow.TimestampType); isTimestamp {
-		return ok && m.hasClock && m.hasZone == (timestamp.TimeZone != "")
+		return !ok || !m.hasClock || m.hasZone != (timestamp.TimeZone != "")
 	}
-	return ok && !m.hasClock
+	return !ok || m.hasClock
 }
 
 // keepsDigits reports whether a float, as Arrow stores it, gives back the number that it was read from.

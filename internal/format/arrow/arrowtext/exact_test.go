@@ -35,7 +35,12 @@ func TestJSONIsStoredExactlyOrRefused(t *testing.T) {
 		{dataType: "timestamp(s)", json: `1769846400`, refusal: "--epoch"},
 		{dataType: "date", json: `"03.04.2026"`, refusal: "day.month or month.day"},
 		{dataType: "int64", json: `"7"`},
-		{dataType: "int64", json: `"7"`, inferred: true, refusal: "not a valid int64"},
+		{dataType: "int64", json: `"7"`, inferred: true},
+		{dataType: "bool", json: `"true"`, inferred: true},
+		{dataType: "date", json: `"14 Mar 2026"`, inferred: true},
+		{dataType: "date", json: `20260131`, inferred: true, refusal: "not a valid date"},
+		{dataType: "timestamp(s, UTC)", json: `"2026-01-31T08:00Z"`, inferred: true},
+		{dataType: "timestamp(s, UTC)", json: `"2026-01-31T08:00:00"`, inferred: true, refusal: "not a valid timestamp"},
 		{dataType: "int64", json: `"007"`, refusal: "not a valid int64"},
 		{dataType: "int64", json: `"NA"`, refusal: "not a valid int64"},
 	} {

@@ -76,7 +76,7 @@ type jsonRules struct {
 	cuts bool
 	// flexible puts the values that do not fit into the input's rest.
 	flexible bool
-	// inferred takes only values of the kind that the type was inferred from. keepsOffsets also puts such a timestamp into the
+	// inferred means that the type comes from values, and takes none of another shape. keepsOffsets also puts such a timestamp into the
 	// rest if its offset would be lost.
 	inferred, keepsOffsets bool
 	epoch                  time.Duration

@@ -62,7 +62,9 @@ type shape struct {
 	// usual has those of scalars that fit one type other than text.
 	usual                *arrowtext.Profile
 	usualCount, oddCount int
-	element              *shape
+	// numbers has those that are numbers, also in quotes. It is nil if there is none.
+	numbers *arrowtext.Profile
+	element *shape
 	// hasElements means that some array had one that is not null.
 	hasElements bool
 	keys        []string
@@ -126,7 +128,7 @@ func (s *shapeSurvey) observeMisfit(n *jsonNode, v arrowtext.Value, text string)
 		if s.shapes[n] != nil {
 			before = s.shapes[n].scalars
 		}
-		if with := s.withValue(before, v); s.wider(n, &with) != nil {
+		if with := s.withValue(before, v.AsNumber()); s.wider(n, &with) != nil {
 			s.shapes[n] = &shape{path: n.path, scalars: &with}
 			return true
 		}
@@ -213,6 +215,9 @@ func (s *shapeSurvey) addScalar(to *shape, v arrowtext.Value) {
 		to.usualCount++
 	} else {
 		to.oddCount++
+	}
+	if with := s.withValue(cmp.Or(to.numbers, &arrowtext.Profile{Exact: true}), v.AsNumber()); arrowtext.IsNumber(with.Type(jsonStyle)) {
+		to.numbers = &with
 	}
 }
 
@@ -381,14 +386,20 @@ func KeyPattern(key string) string {
 }
 
 // scalarType ignores odd values if they are few, or if the column is ordered. A key holds them all, since their records would fail.
+// Numbers in quotes count for a column of numbers, and make an ordered column one.
 func (sh *shape) scalarType(uses Uses) arrow.DataType {
 	values := sh.scalars
 	ignoresOdd := sh.oddCount*textRatio < sh.usualCount+sh.oddCount && !slices.Contains(uses.Keys, sh.path.text)
-	ignoresOdd = ignoresOdd || (sh.usualCount > 0 && slices.Contains(uses.Ordered, sh.path.text))
+	isOrdered := slices.Contains(uses.Ordered, sh.path.text)
+	ignoresOdd = ignoresOdd || (sh.usualCount > 0 && isOrdered)
 	if ignoresOdd && values.Type(jsonStyle).ID() == arrow.STRING {
 		values = sh.usual
 	}
 	t := values.Type(jsonStyle)
+	if sh.numbers != nil && (arrowtext.IsNumber(t) || (isOrdered && t.ID() == arrow.STRING)) {
+		values = sh.numbers
+		t = values.Type(jsonStyle)
+	}
 	if t.ID() == arrow.UINT64 { // which would have to change for a negative number
 		return values.Wider(arrow.PrimitiveTypes.Int64, false)
 	}

@@ -169,7 +169,7 @@ func TestAnInferredColumnWidensAsFarAsItsValuesNeed(t *testing.T) {
 
 func TestMixedFirstValuesMakeTextAndLaterOnesLeaveTheTypeAlone(t *testing.T) {
 	for _, values := range [][]string{
-		{`1`, `"7"`}, {`1`, `"None"`}, {`true`, `1`}, {`1e-30`, `9007199254740993`}, {`1`, `1e400`},
+		{`1`, `"007"`}, {`1`, `"None"`}, {`true`, `2`}, {`1e-30`, `9007199254740993`}, {`1`, `1e400`},
 		{`"2026-01-31"`, `"2026-01-31T08:00:00"`}, {`"2026-01-31T08:00:00Z"`, `"2026-01-31T08:00:00"`},
 		{`"0001-01-01T00:00:00Z"`, `"2026-01-31T08:00:01.123456789Z"`},
 	} {
@@ -187,6 +187,15 @@ func TestMixedFirstValuesMakeTextAndLaterOnesLeaveTheTypeAlone(t *testing.T) {
 	for _, text := range valuesOfV(`"14 Mar 2026"`, `"NaN"`, `""`) {
 		require.Equal(t, "v string", newFilledTable(t, protocol.IngestionSpec{}).add(text).columns())
 	}
+}
+
+func TestAnInferredColumnTakesWhatADeclaredOneWould(t *testing.T) {
+	f := newFilledTable(t, protocol.IngestionSpec{}).trickle(valuesOfV(`10`, `"7"`, `"12.50"`)...)
+	require.Equal(t, []string{`{"v":10.0}`, `{"v":7.0}`, `{"v":12.5}`}, f.rows())
+
+	mostlyNumbers := valuesOfV(append([]string{`"12.50"`}, slices.Repeat([]string{`1`}, 10)...)...)
+	require.Equal(t, "v float64", newFilledTable(t, protocol.IngestionSpec{}).add(mostlyNumbers...).columns())
+	require.Equal(t, "v string", newFilledTable(t, protocol.IngestionSpec{}).add(valuesOfV(`"7"`)...).columns())
 }
 
 func TestAnOddValueNeitherDecidesATypeNorKeepsItFromWidening(t *testing.T) {

@@ -162,12 +162,18 @@ func (c comparison) same(want, got any) bool {
 		}
 		return ok
 	case json.Number:
+		if is, isBool := got.(bool); isBool {
+			return (is && want == "1") || (!is && want == "0")
+		}
 		return sameNumber(string(want), fmt.Sprint(got))
 	case bool:
 		return got == want || got == strconv.FormatBool(want)
 	case string:
+		if number, isNumber := got.(json.Number); isNumber {
+			return json.Valid([]byte(want)) && sameNumber(want, string(number))
+		}
 		text, ok := got.(string)
-		return ok && (text == want || c.sameTime(want, text))
+		return ok && (text == want || sameDate(want, text) || c.sameTime(want, text))
 	}
 	list, isList := got.([]any)
 	return got == nil || (c.emptyIsNull && isList && len(list) == 0)
@@ -191,6 +197,11 @@ func sameNumber(want, got string) bool {
 		}
 	}
 	return false
+}
+
+func sameDate(want, got string) bool {
+	date, err := time.Parse("2 Jan 2006", want)
+	return err == nil && date.Format(time.DateOnly) == got
 }
 
 // sameTime also compares the offsets.
