@@ -38,6 +38,7 @@ func (n *jobStage) newTableJobs() {
 	n.ingestions = ingest.New(ingest.Options{
 		Env: env, Rebuilds: n.rebuilds, Schemas: n.schemas.Restricted(registryapi.Sees), MemoryBytes: n.memory.Bytes(memplan.Ingestion),
 		TopicConfig: n.catalog.Resolve, DialKafka: n.mirrors.local.Dial, SaveCatalog: n.streams.SaveCatalog, MirrorLag: n.mirrors.host.TopicLag,
+		Originals: n.security.Originals(),
 	})
 	n.undo("the searches of _rest", n.ingestions.Reads.Close)
 	n.captures = capture.New(capture.Options{Env: env, Rebuilds: n.rebuilds, Keys: n.sealingKeys(), SortDir: sortDir})

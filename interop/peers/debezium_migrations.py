@@ -224,7 +224,8 @@ def await_marker(worker: subprocess.Popen[bytes], source: Source, ingestion: str
         assert worker.poll() is None, "Kafka Connect has ended"
         state = describe(ingestion)
         if advice := re.search(r"`(tidemark .*?)`", state.get("reason", "")):
-            if source.key not in read(ingestion).column_names:  # the reason outlasts its cause for a moment
+            columns = read(ingestion).column_names
+            if source.key not in columns or any(old in columns for old in source.renamed):  # the reason outlasts its cause for a moment
                 run(advice[1])
             return False
         if state["records"] == 0 or state["lag"] > 0:

@@ -46,6 +46,9 @@ type IngestionSpec struct {
 	Columns []IngestionColumn `json:"columns,omitempty"`
 	// Where is a filter. Rows that do not match are not stored; a Debezium event that does not match deletes its key.
 	Where string `json:"where,omitempty"`
+	// SkipUnmatched lets any other record that does not match leave the row of its key as it is. Without it, a filter is refused
+	// where that could keep an outdated row.
+	SkipUnmatched bool `json:"skip_unmatched,omitempty"`
 	// SoftDeletes makes a delete keep the row, and set its column _deleted_at.
 	SoftDeletes bool `json:"soft_deletes,omitempty"`
 	// SharedKeys lets the rows replace and delete those of other topics that fill the same primary-key table.

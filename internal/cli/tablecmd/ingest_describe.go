@@ -49,6 +49,7 @@ func printIngestion(c fclient.Call, i *protocol.Ingestion) error {
 	}
 	out.RowIf("where", i.Where, i.Where != "")
 	out.RowIf("soft-deletes", true, i.SoftDeletes)
+	out.RowIf("skip-unmatched", true, i.SkipUnmatched)
 	out.RowIf("shared-keys", true, i.SharedKeys)
 	out.RowIf("ignore-extra", true, i.IgnoreExtra)
 	out.RowIf("strict", true, i.Strict)

@@ -35,6 +35,7 @@ func addIngestSettings(c *cobra.Command, spec *protocol.IngestionSpec) *ingestSe
 	cli.SplitAs(flags, "exclude", cmdline.Paths)
 	cli.SplitAs(flags, "column", cmdline.Paths)
 	flags.StringVar(&spec.Where, "where", "", "store only the rows that match this `FILTER`")
+	flags.BoolVar(&spec.SkipUnmatched, "skip-unmatched", false, "with a primary key, let a record that --where leaves out keep the earlier row of its key")
 	flags.BoolVar(&spec.SoftDeletes, "soft-deletes", false, "keep a deleted row, with the time of its deletion in the column _deleted_at")
 	flags.BoolVar(&spec.SharedKeys, "shared-keys", false, "let rows replace and delete those that other topics have written to the same table")
 	flags.StringSliceVar(&spec.KeyColumns, "key-columns", nil, "take these columns from the record's key: its fields, or a plain key for one column")

@@ -21,6 +21,18 @@ func TestAnExclusionWithoutASchemaCoversAllOnlyInNewCaptures(t *testing.T) {
 	}
 }
 
+func TestAPartitionThatWasDetachedUnseenStaysOutWithItsTable(t *testing.T) {
+	table := func(oid uint32, name string) pgsource.Listed {
+		return pgsource.Listed{Relation: pgsource.Relation{OID: oid, Schema: "public", Name: name}, ColumnNames: []string{"id", "token"}}
+	}
+	s, err := newSelection(&definition{CaptureSpec: protocol.CaptureSpec{Tables: []string{"*"}, ExcludeTables: []string{"keys"}}})
+	require.NoError(t, err)
+	_, excluded := s.chooseFirst(pgsource.NewListing([]pgsource.Listed{table(1, "keys")}))
+	later := pgsource.NewListing([]pgsource.Listed{table(1, "keys"), table(2, "january")})
+	chosen, _ := s.chooseTables(later, excluded, func(pgsource.Relation) bool { return false })
+	require.Empty(t, chosen)
+}
+
 func TestANewCopyOfAnExcludedTableStaysOutUntilItIsNamed(t *testing.T) {
 	var tables []pgsource.Listed
 	create := func(name string, columns ...string) *pgsource.Listing {

@@ -179,7 +179,23 @@ func (ck *checker) checkChoices(d *definition) error {
 			return invalid("%v", err)
 		}
 	}
-	return d.checkSoftDeletes(t)
+	return cmp.Or(d.checkSoftDeletes(t), ck.checkUnmatched(d))
+}
+
+// checkUnmatched leaves a changelog to the run, which detects its format.
+func (ck *checker) checkUnmatched(d *definition) error {
+	if d.Format == "" && ck.definitions.index().isChangelog(d.Topic) {
+		return nil
+	}
+	return d.checkUnmatched(ck.definitions.tableOf(d))
+}
+
+// checkUnmatched takes the definition's table, or nil if that does not exist yet.
+func (d *definition) checkUnmatched(t *tablecatalog.Table) error {
+	if err := convert.CheckUnmatched(d.IngestionSpec, d.optionsIn(t)); err != nil {
+		return invalid("%v", err)
+	}
+	return nil
 }
 
 // checkEpoch takes the columns that the table has or is to get, which may be nil.

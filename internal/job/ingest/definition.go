@@ -36,6 +36,9 @@ type definition struct {
 	// Flexible is the opposite of Strict. Release 0.3.0 wrote neither, and its ingestions keep the strict rules.
 	Flexible bool `json:"flexible,omitempty"`
 
+	// ChoseUnmatched is set whenever a definition is stored. Release 0.10.0 lacks it and SkipUnmatched, and its filters always skipped.
+	ChoseUnmatched bool `json:"chose_unmatched,omitempty"`
+
 	// Truncation is the latest one since the ingestion was started at a place.
 	Truncation *truncation `json:"truncation,omitempty"`
 
@@ -242,6 +245,9 @@ func loadDefinition(view *meta.State, name string) (*definition, error) {
 		return nil, cmp.Or(err, fmt.Errorf("ingestion %.200q %w", name, tablecatalog.ErrNotFound))
 	}
 	d.Strict = !d.Flexible
+	if !d.ChoseUnmatched {
+		d.SkipUnmatched = d.Where != "" && d.Format != protocol.FormatDebezium
+	}
 	return &d, nil
 }
 

@@ -54,6 +54,28 @@ func (et *errorsTables) nameOf(d *definition) string {
 	return cmp.Or(et.freeErrorsName(d.errorsBase()), d.errorsBase())
 }
 
+// tablesOf returns the tables whose rejected records are in the table with a full name, or nothing if that is no errors table. Once
+// their ingestions are deleted, the name tells.
+func (et *errorsTables) tablesOf(name string) (tables []string) {
+	base := withoutErrorsNumber(name)
+	stem, isNamedSo := strings.CutSuffix(base, "_errors")
+	if !isNamedSo || !strings.Contains(stem, ".") {
+		return nil
+	}
+	if t, err := et.o.Catalog.Table(name); err != nil || !replay.IsErrorsTable(t) {
+		return nil
+	}
+	for _, d := range et.definitions.index().byErrors[base] {
+		if d.Refills == "" {
+			tables = append(tables, d.Table)
+		}
+	}
+	if len(tables) == 0 {
+		return []string{stem}
+	}
+	return tables
+}
+
 func (et *errorsTables) of(d *definition) replay.ErrorsTable {
 	name := func() string { return et.nameOf(d) }
 	return replay.ErrorsTable{Meta: et.o.Meta, Catalog: et.o.Catalog, Tables: et.o.Tables, Name: name, Topic: d.Topic, Ingestion: cmp.Or(d.Refills, d.Name)}

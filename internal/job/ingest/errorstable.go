@@ -69,7 +69,11 @@ func (w *worker) reject(ctx context.Context, records []convert.Record, failures 
 			}
 			record = replay.WithoutContent(record.Partition, record.Offset)
 		}
-		why := reason.Reason{Code: reason.CodeOf(cause), Text: supervisor.Shorten(tableservice.Message(cause))}
+		text := tableservice.Message(cause)
+		if originalChecksum(&record) != nil {
+			text = convert.RedactReason(text, record)
+		}
+		why := reason.Reason{Code: reason.CodeOf(cause), Text: supervisor.Shorten(text)}
 		if !replay.HasContent(&record) {
 			why.Code = reason.NoContent
 		}

@@ -134,15 +134,7 @@ func (r *run) planKeyChange(ctx context.Context, table *tablecatalog.Table, reco
 		}
 		return plan{batch: b}, nil
 	}
-	record := &records[0]
-	cause := fmt.Errorf("the record's key has the fields %q, but the table's primary key is %q; %s", change.Fields, table.Options.PrimaryKey, advice)
-	switch {
-	case r.mayWait(record):
-		return plan{}, r.worker.blockedByRecord(record.Partition, record.Offset, fmt.Errorf("offset %d: %w", record.Offset, cause))
-	case len(records) > 1:
-		return isolating(0), nil
-	}
-	return failing(cause), nil
+	return r.awaitDecision(records, fmt.Errorf("the record's key has the fields %q, but the table's primary key is %q; %s", change.Fields, table.Options.PrimaryKey, advice))
 }
 
 // mayAwaitRebuild reports whether the run can wait for a rebuild of the table. A replay cannot, because the swap waits for it.

@@ -155,7 +155,7 @@ func (st *starter) checkNewPattern(ctx context.Context, d *definition, from prot
 		return nil, err
 	}
 	err = cmp.Or(checkPlace(from), st.definitions.checkAbsent(d),
-		st.checker.checkOptions(d), st.checker.checkSubject(ctx, d), st.checkGroup(ctx, from.Group, members))
+		st.checker.checkOptions(d), st.checker.checkUnmatched(d), st.checker.checkSubject(ctx, d), st.checkGroup(ctx, from.Group, members))
 	if err != nil {
 		return nil, err
 	}

@@ -77,6 +77,9 @@ func (r *run) convert(ctx context.Context, g group) (plan, error) {
 	if p, err := r.planKeyChange(ctx, table, g.records, changes); err != nil || p.splitAt > 0 || p.batch != nil {
 		return p, err
 	}
+	if p, err := r.planRename(table, g.records, changes); err != nil || p.splitAt > 0 || p.batch != nil {
+		return p, err
+	}
 	return r.fit(ctx, table, g.records, changes)
 }
 

@@ -54,6 +54,9 @@ func (ck *checker) preview(ctx context.Context, d definition, topic *meta.Topic,
 		return result, nil
 	}
 	table := first.definition
+	if err := convert.CheckCompared(d.IngestionSpec, table.Schema.Schema, table.Options); err != nil {
+		return result, invalid("%v; give it a type with --schema, which may be string", err)
+	}
 	misfit := newRun(w, nil, 0).checkOptions(table.Options, table.Schema.Schema)
 	if misfit == nil {
 		result.NewTable = &table

@@ -104,7 +104,7 @@ func (rf *Refills) checkNoTruncatedRows(ctx context.Context, d *definition) erro
 	if err != nil || d.Truncation == nil || !t.Newest().Schema.HasField(softdelete.Column) {
 		return err
 	}
-	truncated := time.UnixMilli(d.Truncation.TimeMs).UTC().Format("2006-01-02 15:04:05.000")
+	truncated := time.UnixMilli(d.Truncation.TimeMs).UTC().Format("2006-01-02 15:04:05.000Z")
 	counted, err := rf.o.Tables.Plans.Count(ctx, d.Table, flightrpc.Selection{Filter: fmt.Sprintf("%s <= '%s'", softdelete.Column, truncated)})
 	if err != nil || counted.Rows == 0 {
 		return err
@@ -202,7 +202,7 @@ func (rf *Refills) checkRefill(ctx context.Context, d *definition, planned *prot
 	if err := convert.CheckTable(d.IngestionSpec, planned.Schema.Schema, planned.Options); err != nil {
 		return invalid("%v", err)
 	}
-	return cmp.Or(d.checkKeyed(t), d.checkSoftDeletes(t), d.checkEpoch(planned.Schema.Schema), rf.checker.checkSubject(ctx, d))
+	return cmp.Or(d.checkKeyed(t), d.checkSoftDeletes(t), d.checkUnmatched(t), d.checkEpoch(planned.Schema.Schema), rf.checker.checkSubject(ctx, d))
 }
 
 // refillStart returns where the records begin that the table was made of. It fails if the topic no longer has them.

@@ -181,6 +181,7 @@ func (rf *Refills) BeginRefill(ctx context.Context, refill rebuild.Refill, stage
 	d.bindTo(staged)
 	d.adoptShape(staged, r.settings.Renamed)
 	d.Flexible = !d.Strict
+	d.ChoseUnmatched = true
 	if d.Truncation != nil {
 		d.Truncation.Run = d.Source
 	}

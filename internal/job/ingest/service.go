@@ -12,6 +12,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/job/rebuild"
 	"github.com/tidemark-io/tidemark/internal/job/tablejob"
 	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -28,6 +29,8 @@ type Options struct {
 	DialKafka func(ctx context.Context, address string) (net.Conn, error)
 	// MirrorLag returns how many records of a topic a mirror has yet to copy, or why that is not known.
 	MirrorLag func(ctx context.Context, topic meta.TopicID, name string) (int64, error)
+	// Originals learns which tables an errors table belongs to.
+	Originals *auth.Originals
 	// MemoryBytes bounds the records that all ingestions of the node have read and not stored yet. Their rows take about as much again.
 	MemoryBytes int64
 }
@@ -68,6 +71,7 @@ func New(options Options) *Service {
 	s.lifecycle = s.newLifecycle()
 	if o.Tables != nil { // tests of single parts have neither that nor rebuilds
 		o.Rebuilds.AddFiller(rebuild.Ingestion, s.Refills)
+		o.Originals.Add(s.errorsTables.tablesOf)
 		hooks := o.Tables.Hooks
 		hooks.Feeders.Add(s.Reads.Feeds)
 		hooks.BeforeColumnRemoval.Add(s.Waits.AwaitSavedProgress)

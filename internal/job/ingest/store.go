@@ -89,6 +89,7 @@ var errChanged = tablejob.Conflict("the ingestion was changed at the same time; 
 // store replaces a definition, unless it has changed since it was loaded.
 func (ds *definitions) store(ctx context.Context, d *definition) error {
 	d.Flexible = !d.Strict
+	d.ChoseUnmatched = true
 	return jobrecord.Save(ctx, ds.o.Meta, d.key(), d, errChanged)
 }
 

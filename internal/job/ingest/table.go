@@ -1,6 +1,7 @@
 package ingest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -96,6 +97,9 @@ func (r *run) planTable(ctx context.Context, records []convert.Record) (*firstTa
 	if keyChange != nil && len(records) > 1 {
 		return nil, isolating(keyChange.Index), nil
 	}
+	if rename := r.findRename(nil, options.PrimaryKey, changes); rename != nil { // nor must a later name of another column
+		return nil, isolating(rename.index), nil
+	}
 	mixes, err := r.converter.MixesOrdered(ctx, records, schema)
 	if err != nil {
 		return nil, plan{}, err
@@ -120,6 +124,9 @@ func (r *run) checkOptions(options protocol.Options, schema *arrow.Schema) error
 	if _, err := tablecatalog.ResolveOptions(options, arrow.NewSchema(fields, nil)); err != nil {
 		return fmt.Errorf("the first records do not go with the options of table %q: %w", r.def.Table, err)
 	}
+	if err := convert.CheckCompared(r.def.IngestionSpec, schema, options); err != nil {
+		return fmt.Errorf("%w; give it a type with 'tidemark ingest alter %s --schema', which may be string", err, r.def.Name)
+	}
 	r.optionsFit = true
 	return nil
 }
@@ -138,7 +145,7 @@ func (r *run) withoutTable(changes *convert.Changes, reason error) plan {
 
 // fit changes the table so that it takes decoded rows, and plans to store them. Those that no change can make fit become failures.
 func (r *run) fit(ctx context.Context, table *tablecatalog.Table, records []convert.Record, changes *convert.Changes) (plan, error) {
-	if err := checkNoDefaults(table); err != nil {
+	if err := cmp.Or(checkNoDefaults(table), r.def.checkUnmatched(table)); err != nil {
 		return plan{}, tablejob.Lasting(err)
 	}
 	table, changes, err := r.widenForFailures(ctx, table, records, changes)

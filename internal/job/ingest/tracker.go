@@ -53,6 +53,13 @@ func (t *tracker) rest() ([]convert.Misfits, []protocol.RestPath) {
 	return t.progress.Misfits, t.progress.RestPaths
 }
 
+// sourceColumns returns a list that is not changed any more.
+func (t *tracker) sourceColumns() []convert.SourceColumn {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.progress.SourceColumns
+}
+
 func (t *tracker) counts() (protocol.IngestionCounts, caveatCounts) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -164,3 +164,6 @@ func (s *Service) CertificateExpiry() time.Time {
 	}
 	return s.certs.Bundle().Certificate.Leaf.NotAfter
 }
+
+// Originals is the list to which a part adds itself if it copies the data of one resource to another.
+func (s *Service) Originals() *auth.Originals { return &s.authorizer.Originals }

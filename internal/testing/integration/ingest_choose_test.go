@@ -85,7 +85,7 @@ func TestIngest_TheErrorsTableLacksExcludedFieldsAndAReplayTakesThemFromTheTopic
 				r.must(r.tables.CreateTable(r.ctx, "rows", columns(t, "id int64, n int8, _offset int64").Schema, protocol.Options{PrimaryKey: key}))
 				r.create(protocol.IngestionSpec{
 					Exclude: []string{"user"}, Columns: []protocol.IngestionColumn{{Name: "id", Path: "user.id"}}, Strict: true, IgnoreExtra: true,
-					Include: []string{"offset"}, Where: "_offset >= 0 and user.id > 0",
+					Include: []string{"offset"}, Where: "_offset >= 0 and user.id > 0", SkipUnmatched: true,
 				})
 				r.caughtUp()
 				require.Equal(t, []string{`{"n":1000}`, `{"n":1000}`, `{"n":1000}`}, r.errorValues())
@@ -175,5 +175,22 @@ func TestIngest_SoftDeletesCanBeSwitchedOnForATableWithAPrimaryKey(t *testing.T)
 		}
 		require.Zero(t, r.caughtUp().Errors)
 		require.Equal(t, `{"_deleted_at":"2021-01-02T03:04:05Z","k":"a","n":1}`, strings.Join(r.read("rows"), "T"))
+	})
+}
+
+func TestIngest_AFilterLeavesNoOutdatedRowUnlessThatIsChosen(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		r := newIngestRig(t, 1)
+		spec := protocol.IngestionSpec{Name: "i", Topic: "t", Table: "rows", Where: "status = 'open'", Options: protocol.Options{PrimaryKey: []string{"id"}}}
+		_, err := r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{IngestionSpec: spec})
+		require.ErrorContains(t, err, "outdated row")
+
+		spec.SkipUnmatched = true
+		r.create(spec)
+		r.produce(0, `{"id":1,"status":"open"}`, `{"id":1,"status":"closed"}`)
+		require.EqualValues(t, 1, r.caughtUp().Filtered)
+		require.ErrorContains(t, r.alter(`{"skip_unmatched":null}`), "outdated row")
+		require.NoError(t, r.alter(`{"skip_unmatched":null,"where":"id > 0"}`))
+		require.ErrorContains(t, r.alter(`{"where":"status = 'open'"}`), "outdated row")
 	})
 }

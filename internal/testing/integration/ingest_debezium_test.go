@@ -379,13 +379,42 @@ func TestIngest_DescribeNamesTheSourcesMigrations(t *testing.T) {
 		c.event("c", `"id":1`, `"n":1,"it's":"a"`)
 		c.fields = `{"field":"n","type":"int64"},{"field":"content","type":"string"}`
 		c.event("c", `"id":2`, `"n":1,"content":"b"`)
+		c.send()
+		r.stopped(protocol.IngestionFailing, "after a rename")
+		r.must(r.tables.AlterTable(r.ctx, "rows", protocol.Alteration{Add: columns(t, "content string")}))
 		require.Equal(t, []protocol.IngestionMigration{{
 			Offset: 1, Added: []string{"content"}, Dropped: []string{"it's"}, Retyped: []string{"n"},
 			IfRenamed: []string{`tidemark table rebuild default.rows --rename 'it'\''s=content'`},
 			IfDropped: []string{`tidemark table alter default.rows --drop 'it'\''s'`},
-		}}, c.stored().Migrations)
+		}}, r.caughtUp().Migrations)
 		r.must(r.tables.AlterTable(r.ctx, "rows", protocol.Alteration{Drop: []string{"it's"}}))
 		require.Empty(t, r.caughtUp().Migrations[0].IfDropped)
+	})
+}
+
+func TestIngest_AColumnThatMayBeRenamedWaitsForADecision(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		r := newIngestRig(t, 1)
+		c := r.connector()
+		c.event("c", `"id":1`, `"amount":5`)
+		c.event("c", `"id":2`, `"total":7`)
+		c.send()
+		r.create(debezium)
+		r.stopped(protocol.IngestionFailing, "`tidemark table alter default.rows --rename amount=total`")
+		r.CutPower(nodetest.Cut{})
+		r.start()
+		r.stopped(protocol.IngestionFailing, "--rename amount=total")
+		r.must(r.tables.AlterTable(r.ctx, "rows", protocol.Alteration{Rename: map[string]string{"amount": "total"}}))
+		r.caughtUp()
+		require.ElementsMatch(t, []string{`{"id":1,"total":5}`, `{"id":2,"total":7}`}, r.read("rows"))
+
+		c.event("c", `"id":3`, `"total":1,"note":"added"`)
+		c.event("c", `"id":4`, `"total":1,"city":"Oslo"`)
+		c.send()
+		r.stopped(protocol.IngestionFailing, "`tidemark table alter default.rows --drop note`")
+		r.must(r.tables.AlterTable(r.ctx, "rows", protocol.Alteration{Drop: []string{"note"}}))
+		require.Zero(t, r.caughtUp().Errors)
+		require.Equal(t, "id int64 not null, total int64, city string", r.columnTypes())
 	})
 }
 
@@ -542,7 +571,10 @@ func TestIngest_AReplayMendsThePlaceholderOfARenamedColumn(t *testing.T) {
 		c.event("c", `"id":1`, `"n":1,"body":"long"`)
 		c.event("u", `"id":1`, `"n":2,"content":`+placeholder)
 		c.event("c", `"id":2`, `"n":1,"content":"new"`)
-		require.EqualValues(t, 1, c.stored().Errors)
+		c.send()
+		r.stopped(protocol.IngestionFailing, "after a rename")
+		r.must(r.tables.AlterTable(r.ctx, "rows", protocol.Alteration{Add: columns(t, "content string")})) // the wrong decision
+		require.EqualValues(t, 1, r.caughtUp().Errors)
 		r.reshape(protocol.Reshape{Rename: map[string]string{"body": "content"}})
 		r.replay()
 		require.ElementsMatch(t, []string{`{"content":"long","id":1,"n":2}`, `{"content":"new","id":2,"n":1}`}, r.read("rows"))

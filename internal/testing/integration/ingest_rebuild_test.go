@@ -654,7 +654,7 @@ func TestIngest_ARebuildThatSelectsFewerRecordsDeletesTheOthersInTheChangelog(t 
 		r.create(protocol.IngestionSpec{Schema: columns(t, "k int64, n int64"), Options: protocol.Options{PrimaryKey: []string{"k"}}})
 		r.produce(0, `{"k":1,"n":1}`, `{"k":2,"n":2}`)
 		r.caughtUp()
-		r.rebuild(protocol.RebuildIngestion{}, `{"where":"n > 1"}`, protocol.RebuildDone)
+		r.rebuild(protocol.RebuildIngestion{}, `{"where":"k > 1"}`, protocol.RebuildDone)
 		copied := protocol.IngestionSpec{Name: "copy", Topic: "default.rows", Table: "events", Format: "json", Schema: columns(t, "op string")}
 		r.must(r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{IngestionSpec: copied}))
 		require.Eventually(t, func() bool {

@@ -41,6 +41,35 @@ func TestIngest_AVersionWidensAndStillComparesWithStoredRows(t *testing.T) {
 	})
 }
 
+func TestIngest_AVersionIsANumberIfItHasDigitsAndTextOnlyIfDeclared(t *testing.T) {
+	spec := protocol.IngestionSpec{Name: "i", Topic: "t", Table: "rows", Options: protocol.Options{PrimaryKey: []string{"k"}, VersionColumn: "v"}}
+	t.Run("digits", func(t *testing.T) {
+		simulation.Run(t, func(t *testing.T) {
+			r := newIngestRig(t, 1)
+			r.produce(0, `{"k":1,"v":"10"}`, `{"k":1,"v":"9"}`)
+			r.create(spec)
+			r.caughtUp()
+			require.Equal(t, []string{`{"k":1,"v":10}`}, r.jsonRows())
+		})
+	})
+	t.Run("text", func(t *testing.T) {
+		simulation.Run(t, func(t *testing.T) {
+			r := newIngestRig(t, 1)
+			r.create(spec)
+			r.produce(0, `{"k":1,"v":"01B"}`, `{"k":1,"v":"01A"}`)
+			r.stopped(protocol.IngestionFailing, "compared as text")
+			require.NoError(t, r.tables.DeleteIngestion(r.ctx, "i"))
+			_, err := r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{IngestionSpec: spec})
+			require.ErrorContains(t, err, "compared as text")
+			declared := spec
+			declared.Schema = columns(t, "k int64, v string")
+			r.create(declared)
+			r.caughtUp()
+			require.Equal(t, []string{`{"k":1,"v":"01B"}`}, r.jsonRows())
+		})
+	})
+}
+
 func TestIngest_AnOddFirstValueDoesNotMakeAStrictVersionText(t *testing.T) {
 	simulation.Run(t, func(t *testing.T) {
 		r := newIngestRig(t, 1)

@@ -324,7 +324,7 @@ func TestWarnings_NumbersThatAreKeptOrComparedAsTextAreAnnounced(t *testing.T) {
 		}), `the numbers in column "s.n" are kept`)
 
 		r.produce(0, `{"id": 1, "v": "9"}`, `{"id": 1, "v": "10"}`)
-		r.create(protocol.IngestionSpec{Options: options})
+		r.create(protocol.IngestionSpec{Schema: columnsOf("id int64, v string"), Options: options})
 		require.Contains(t, r.caughtUp().Warning, versioned)
 	})
 }

@@ -40,6 +40,32 @@ func CheckTable(spec protocol.IngestionSpec, table *arrow.Schema, options protoc
 	return err
 }
 
+// CheckUnmatched returns an error if the filter of a definition that passes [CheckSpec] could leave out an update of a stored row,
+// unless the definition allows that. options are those of its table.
+func CheckUnmatched(spec protocol.IngestionSpec, options protocol.Options) error {
+	replacesRows := len(options.PrimaryKey) > 0 && len(options.Aggregates) == 0 && options.Merge != protocol.MergeFirst
+	if spec.Where == "" || spec.SkipUnmatched || spec.Format == protocol.FormatDebezium || !replacesRows {
+		return nil
+	}
+	_, where, err := parseChoices(spec)
+	if err != nil {
+		return err
+	}
+	for _, f := range where.fields {
+		if !slices.Contains(options.PrimaryKey, f.inTable[0]) {
+			return fmt.Errorf("the filter reads %.100s, which is not in the primary key, so an update that does not match would leave an outdated row; "+
+				"filter in a view instead, give --skip-unmatched if such records are no updates, or --format debezium for its events", f.name)
+		}
+	}
+	return nil
+}
+
+// Excludes reports whether the definition leaves out a whole column.
+func (c *Converter) Excludes(column string) bool {
+	_, excluded := c.reshaping.excluded.field(column)
+	return excluded
+}
+
 // decodeChosen is [Converter.decode] for the rows and fields that the definition chooses.
 func (c *Converter) decodeChosen(ctx context.Context, records []Record, table *arrow.Schema, restraint decode.Restraint) (*Changes, error) {
 	records = c.withAttributes(records, table)

@@ -300,13 +300,42 @@ func TestSettingsThatCannotWorkAreRefused(t *testing.T) {
 func TestARedactedRecordLosesOnlyItsExcludedFields(t *testing.T) {
 	redactor := NewRedactor(protocol.IngestionSpec{Exclude: []string{"user.ssn"}, Format: protocol.FormatDebezium}, registry{})
 	for value, want := range map[string]string{
-		`{"n": 1}`: `{"n": 1}`, "\x00\x00\x00\x00\x09\x02": "\x00\x00\x00\x00\x09\x02", "no JSON": "no JSON",
-		"{\"user\":{\"ssn\":1,\"n\":1}}\nno JSON\n{\"user\":{\"ssn\":2}}":               "{\"user\":{\"n\":1}}\nno\nJSON\n{}",
+		`{"n": 1}`: `{"n": 1}`, "\x00\x00\x00\x00\x09\x02": "null",
+		`{"user":{"ssn":1},}`: "null", `{"user":{"ssn":1},"agent":"Mozil`: "null", "{\"n\":1}\nssn=1": "null",
+		"{\"user\":{\"ssn\":1,\"n\":1}}\n{\"user\":{\"ssn\":2}}":                        "{\"user\":{\"n\":1}}\n{}",
 		`{"after":"{\"user\":{\"ssn\":1},\"n\":1}","updateDescription":{"user.ssn":1}}`: `{"after":"{\"n\":1}"}`,
 	} {
 		redacted, changed, err := redactor.Redact(t.Context(), Record{Key: []byte(value), Value: []byte(value)})
 		require.NoError(t, err)
 		require.Equal(t, []any{want, want, want != value}, []any{string(redacted.Key), string(redacted.Value), changed})
+	}
+	redacted, _, err := redactor.Redact(t.Context(), Record{Key: []byte("plain key"), Value: []byte("ssn=1")})
+	require.NoError(t, err)
+	require.Equal(t, Record{Key: []byte("plain key"), Value: []byte("null")}, redacted)
+}
+
+func TestAReasonQuotesOnlyWhatTheRedactedRecordHas(t *testing.T) {
+	for reason, want := range map[string]string{
+		`field "n": "300" is out of range`:     `field "n": "300" is out of range`,
+		`field "ssn": "secret" is no number`:   `field "ssn": (redacted) is no number`,
+		`invalid JSON: "{\"ssn\":\"secret"...`: `invalid JSON: (redacted)...`,
+		`cut short: "secret`:                   `cut short: (redacted)`,
+	} {
+		require.Equal(t, want, RedactReason(reason, Record{Value: []byte(`{"n":300}`)}))
+	}
+}
+
+func TestAFilterThatCouldSkipAnUpdateIsRefused(t *testing.T) {
+	keyed := protocol.Options{PrimaryKey: []string{"id"}}
+	const open = "status = 'open'"
+	require.ErrorContains(t, CheckUnmatched(protocol.IngestionSpec{Where: "id > 1 and " + open}, keyed), "outdated row")
+	for _, spec := range []protocol.IngestionSpec{{Where: "id > 1"}, {Where: open, SkipUnmatched: true}, {Where: open, Format: protocol.FormatDebezium}} {
+		require.NoError(t, CheckUnmatched(spec, keyed))
+	}
+	for _, options := range []protocol.Options{
+		{}, {PrimaryKey: keyed.PrimaryKey, Merge: protocol.MergeFirst}, {PrimaryKey: keyed.PrimaryKey, Aggregates: map[string]string{"n": "sum"}},
+	} {
+		require.NoError(t, CheckUnmatched(protocol.IngestionSpec{Where: open}, options))
 	}
 }
 

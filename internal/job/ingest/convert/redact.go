@@ -3,8 +3,12 @@ package convert
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
+	"regexp"
 	"slices"
+	"strconv"
+	"sync"
 
 	"github.com/tidemark-io/tidemark/internal/format/jsonscan"
 	"github.com/tidemark-io/tidemark/internal/format/schema"
@@ -71,12 +75,15 @@ func (e exclusions) below(path []string) exclusions {
 }
 
 // Redact returns a record whose key and value are JSON without the excluded fields if they had any, and reports whether they had.
-// What cannot be decoded stays as it is. An error says that a schema could not be looked up.
+// What cannot be decoded may have them anywhere, so it becomes null, except for a plain key. An error says that a schema could not be looked up.
 func (r *Redactor) Redact(ctx context.Context, record Record) (redacted Record, changed bool, err error) {
 	redacted = record
 	redacted.Key, err = r.redact(ctx, r.keys, decode.Record{Data: record.Key, Headers: record.Headers})
 	if err != nil {
 		return record, false, err
+	}
+	if isPlainKey(record) {
+		redacted.Key = record.Key
 	}
 	redacted.Value, err = r.redact(ctx, r.values, decode.Record{Data: record.Value, Headers: record.Headers})
 	return redacted, !bytes.Equal(redacted.Key, record.Key) || !bytes.Equal(redacted.Value, record.Value), err
@@ -94,8 +101,8 @@ func (r *Redactor) redact(ctx context.Context, decoder *decode.Decoder, record d
 	changed := false
 	for rest := jsonscan.SkipSpace(text); len(rest) > 0; rest = jsonscan.SkipSpace(rest) {
 		value, after := jsonscan.Cut(rest)
-		if len(value) == 0 { // not JSON, so on to the next line
-			value, after, _ = bytes.Cut(rest, []byte("\n"))
+		if !json.Valid(value) {
+			return []byte("null"), nil
 		}
 		rest = after
 		value, shortened, err := r.excluded.fromJSON(value, 0)
@@ -109,4 +116,26 @@ func (r *Redactor) redact(ctx context.Context, decoder *decode.Decoder, record d
 		return record.Data, nil
 	}
 	return bytes.TrimSuffix(kept, []byte("\n")), nil
+}
+
+// isPlainKey reports whether a record's key cannot have fields.
+func isPlainKey(record Record) bool {
+	return !bytes.Contains(record.Key, []byte("{")) && isBareText(decode.Record{Data: record.Key, Headers: record.Headers})
+}
+
+// quotation matches a string as Go quotes it, along with a word that makes it a name.
+var quotation = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(field |column |table )?"(?:[^"\\]|\\.)*"?`) })
+
+// RedactReason returns the reason why a record failed, without the values that it quotes and that the redacted record lacks.
+func RedactReason(reason string, redacted Record) string {
+	return quotation().ReplaceAllStringFunc(reason, func(quoted string) string {
+		if quoted[0] != '"' {
+			return quoted
+		}
+		text, err := strconv.Unquote(quoted)
+		if err == nil && (bytes.Contains(redacted.Value, []byte(text)) || bytes.Contains(redacted.Key, []byte(text))) {
+			return quoted
+		}
+		return "(redacted)"
+	})
 }

@@ -2,6 +2,7 @@ package convert
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -61,6 +62,20 @@ func (c *Converter) MixesOrdered(ctx context.Context, records []Record, table *a
 	}
 	rows := first.Rows[0].Rows.Schema()
 	return slices.ContainsFunc(texts, func(name string) bool { return rows.HasField(name) && !hasTextColumn(rows, name) }), nil
+}
+
+// CheckCompared returns an error if a new table would compare versions, minimums or maximums as text, although the definition has not
+// declared that type. They may be numbers, and "9" would then beat "10".
+func CheckCompared(spec protocol.IngestionSpec, table *arrow.Schema, options protocol.Options) error {
+	for _, f := range table.Fields() {
+		aggregate := options.Aggregates[f.Name]
+		isCompared := f.Name == options.VersionColumn || aggregate == "min" || aggregate == "max"
+		isDeclared := spec.Schema.Schema != nil && spec.Schema.HasField(f.Name)
+		if isCompared && !isDeclared && hasTextColumn(table, f.Name) {
+			return fmt.Errorf("column %q would be compared as text, in which 9 is greater than 10", f.Name)
+		}
+	}
+	return nil
 }
 
 // newColumns returns the columns that a part gives a new table. If it has Debezium's rows without a schema, they get the source's

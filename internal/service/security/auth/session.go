@@ -7,6 +7,8 @@ import (
 	"net/netip"
 	"strings"
 	"time"
+
+	"github.com/tidemark-io/tidemark/internal/base/hooks"
 )
 
 // Authorizer is the policy that sessions are checked against. Its functions are safe for concurrent use and do not block.
@@ -19,7 +21,12 @@ type Authorizer struct {
 	AllowUnprotected bool
 	// Denied is told of each refused operation.
 	Denied func(*Session, *DeniedError)
+	// Originals name the topic resources whose data one with a name has a copy of. Reading the copy needs Read on them too.
+	Originals Originals
 }
+
+// Originals is the type of [Authorizer.Originals].
+type Originals = hooks.List[func(name string) []string]
 
 // Session is the identity of a client. It is immutable once in use. A nil Session is the anonymous client of a listener without
 // access control, and may do everything.
@@ -111,14 +118,36 @@ func (s *Session) Allowed(op Operation, r Resource) bool {
 	case s.isExempt():
 		return true
 	}
+	return s.aclsPermit(op, r) && s.unreadableOriginal(op, r) == ""
+}
+
+func (s *Session) aclsPermit(op Operation, r Resource) bool {
 	acls := s.Authorizer.ACLs()
 	return acls.decide(s.Principal, s.Host, r).permits(op) || (s.Authorizer.AllowUnprotected && !acls.protects(r))
+}
+
+// unreadableOriginal returns one of the [Authorizer.Originals] whose ACLs forbid an operation on its copy, or "".
+func (s *Session) unreadableOriginal(op Operation, r Resource) string {
+	if op != Read || r.Type != TopicResource {
+		return ""
+	}
+	for _, originals := range s.Authorizer.Originals.All() {
+		for _, name := range originals(r.Name) {
+			if !s.aclsPermit(Read, Topic(name).governing()) {
+				return name
+			}
+		}
+	}
+	return ""
 }
 
 // Authorize returns a [*DeniedError], and reports the denial, unless the session may do something. It does not retain r.Name.
 func (s *Session) Authorize(op Operation, r Resource) error {
 	if s.Allowed(op, r) {
 		return nil
+	}
+	if original := s.unreadableOriginal(op, r); original != "" && s.aclsPermit(op, r) { // the right that is missing
+		r.Name = original
 	}
 	err := &DeniedError{s.Actor(), op, Resource{r.Type, strings.Clone(r.Name)}}
 	s.Authorizer.Denied(s, err)

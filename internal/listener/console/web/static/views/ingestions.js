@@ -34,6 +34,7 @@ function choices(i) {
   const exclude = input("none, or such as user.email", i.exclude?.join(", "));
   const columns = input("none, or such as repo_id=repository.id", i.columns?.map((c) => `${c.name}=${c.path}`).join(", "));
   const softDeletes = h("input", { checked: Boolean(i.soft_deletes) }), sharedKeys = h("input", { checked: Boolean(i.shared_keys) });
+  const skipUnmatched = h("input", { checked: Boolean(i.skip_unmatched) });
   /** A comma within double quotes is part of a name. @param {HTMLInputElement} list */
   const paths = (list) => (list.value.match(/(?:"[^"]*"?|[^,"])+/g) ?? []).map((item) => item.trim()).filter(Boolean);
   /** @param {string} item */
@@ -43,10 +44,12 @@ function choices(i) {
   };
   const read = () => ({
     where: where.value.trim(), exclude: paths(exclude), columns: paths(columns).map(column), soft_deletes: softDeletes.checked, shared_keys: sharedKeys.checked,
+    skip_unmatched: skipUnmatched.checked,
   });
   return {
     fields: [field("Rows to store", where), field("Fields to exclude", exclude), field("Columns from nested fields", columns),
-      check("Keep deleted rows, with the time in _deleted_at", softDeletes), check("Rows may replace those of other topics", sharedKeys)],
+      check("Keep deleted rows, with the time in _deleted_at", softDeletes), check("Rows may replace those of other topics", sharedKeys),
+      check("Skip unmatched records, and keep the earlier row of their key", skipUnmatched)],
     read,
     changed: trackChanges(read),
   };

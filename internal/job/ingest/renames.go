@@ -1,0 +1,75 @@
+package ingest
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/tidemark-io/tidemark/internal/base/cmdline"
+	"github.com/tidemark-io/tidemark/internal/job/ingest/convert"
+	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
+)
+
+// Debezium's events cannot tell a renamed column from one that was dropped and another that was added. Either guess can leave wrong
+// rows, so the ingestion waits until a person has renamed, dropped or added a column of the table.
+
+// possibleRename is an event that lacks columns of the one before it, and has others that the table lacks.
+type possibleRename struct {
+	index        int32
+	lost, gained []string
+}
+
+// findRename returns the first one that the run can wait for, or nil. table is nil if it does not exist yet. At index 0, only the
+// columns that the table has count as lost; further on, the events before may yet add them.
+func (r *run) findRename(table *tablecatalog.Table, primaryKey []string, changes *convert.Changes) *possibleRename {
+	if !r.mayAwaitRebuild() || convert.IsDocumentKey(primaryKey) {
+		return nil
+	}
+	isStored := func(name string) bool { return table != nil && table.Newest().Schema.HasField(name) }
+	before := r.worker.tracker.sourceColumns()
+	for i := range changes.Events {
+		columns := changes.Events[i].Columns
+		if len(columns) == 0 || slices.Equal(columns, before) {
+			continue
+		}
+		m := compareColumns(before, columns)
+		before = columns
+		lost := slices.DeleteFunc(m.Dropped, func(name string) bool { return i == 0 && !isStored(name) })
+		gained := slices.DeleteFunc(m.Added, func(name string) bool { return isStored(name) || r.converter.Excludes(name) })
+		if len(lost) > 0 && len(gained) > 0 {
+			return &possibleRename{index: int32(i), lost: lost, gained: gained}
+		}
+	}
+	return nil
+}
+
+// planRename returns a zero plan if no record may have a renamed column.
+func (r *run) planRename(table *tablecatalog.Table, records []convert.Record, changes *convert.Changes) (plan, error) {
+	rename := r.findRename(table, table.Options.PrimaryKey, changes)
+	switch {
+	case rename == nil:
+		return plan{}, nil
+	case rename.index > 0:
+		return isolating(rename.index), nil
+	}
+	pairs := []string{"OLD=NEW"}
+	if len(rename.lost) == len(rename.gained) {
+		pairs = nil
+		for i, name := range rename.lost {
+			pairs = append(pairs, name+"="+rename.gained[i])
+		}
+	}
+	return r.awaitDecision(records, fmt.Errorf("the source lost %q and gained %q; after a rename run `%s`, and otherwise `%s`", rename.lost, rename.gained,
+		tableCommand("alter", table, "--rename", cmdline.JoinList(pairs...)), tableCommand("alter", table, "--drop", cmdline.JoinList(rename.lost...))))
+}
+
+// awaitDecision holds up the first of some records, or fails it if a person has decided to skip it.
+func (r *run) awaitDecision(records []convert.Record, cause error) (plan, error) {
+	record := &records[0]
+	switch {
+	case r.mayWait(record):
+		return plan{}, r.worker.blockedByRecord(record.Partition, record.Offset, fmt.Errorf("offset %d: %w", record.Offset, cause))
+	case len(records) > 1:
+		return isolating(0), nil
+	}
+	return failing(cause), nil
+}

@@ -1,0 +1,174 @@
+package integration
+
+import (
+	"bytes"
+	"context"
+	"encoding/base64"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/apache/arrow-go/v18/arrow/array"
+	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"google.golang.org/grpc/metadata"
+
+	"github.com/tidemark-io/tidemark/internal/node"
+	"github.com/tidemark-io/tidemark/internal/service/security/securitytest"
+	"github.com/tidemark-io/tidemark/internal/testing/simulation"
+	"github.com/tidemark-io/tidemark/tableclient"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// tables returns a client, and the context that logs it in.
+func (c caller) tables() (context.Context, *tableclient.Client) {
+	tables, err := tableclient.Dial(c.node.Addrs().Flight.String())
+	require.NoError(c.t, err)
+	c.t.Cleanup(func() { _ = tables.Close() })
+	return metadata.AppendToOutgoingContext(c.t.Context(), "authorization", securitytest.Basic(c.user, password)), tables
+}
+
+// readByFlight returns the rows, or the error.
+func (c caller) readByFlight(table string, options tableclient.ReadOptions) string {
+	ctx, tables := c.tables()
+	reader, err := tables.Read(ctx, table, options)
+	if err != nil {
+		return err.Error()
+	}
+	defer func() { _ = reader.Close() }()
+	var text bytes.Buffer
+	for reader.Next() {
+		require.NoError(c.t, array.RecordToJSON(reader.RecordBatch(), &text))
+	}
+	return fmt.Sprint(text.String(), reader.Err())
+}
+
+// consumeAll returns the values of a topic with one partition, or the error.
+func consumeAll(ctx context.Context, client *kgo.Client, topic string) string {
+	ends, err := kadm.NewClient(client).ListEndOffsets(ctx, topic)
+	if err != nil {
+		return err.Error()
+	}
+	end, _ := ends.Lookup(topic, 0)
+	client.AddConsumeTopics(topic)
+	defer client.PurgeTopicsFromClient(topic)
+	var text strings.Builder
+	for next := int64(0); next < end.Offset; {
+		fetches := client.PollFetches(ctx)
+		if err := fetches.Err(); err != nil {
+			return text.String() + err.Error()
+		}
+		fetches.EachRecord(func(r *kgo.Record) {
+			text.Write(r.Value)
+			next = r.Offset + 1
+		})
+	}
+	return text.String()
+}
+
+// readEverywhere returns what each interface answers for a primary-key table.
+func (c caller) readEverywhere(table string) map[string]string {
+	ctx := c.t.Context()
+	db, err := pgx.Connect(ctx, fmt.Sprintf("postgres://%s:%s@%s?sslmode=disable", c.user, password, c.node.Addrs().Postgres))
+	require.NoError(c.t, err)
+	defer func() { require.NoError(c.t, db.Close(ctx)) }()
+	topic := "default." + table
+	answers := map[string]string{
+		"Flight":            c.readByFlight(table, tableclient.ReadOptions{}),
+		"Flight, changes":   c.readByFlight(table, tableclient.ReadOptions{Changes: true}),
+		"Kafka":             consumeAll(ctx, c.kafka(), topic),
+		"PostgreSQL":        queryText(ctx, db, "select * from "+table),
+		"PostgreSQL, topic": queryText(ctx, db, `select value from kafka."`+topic+`"`),
+	}
+	for name, route := range map[string]string{
+		"HTTP, SQL":         sqlRoute("select * from " + table),
+		"HTTP, topic":       sqlRoute(`select value from kafka."` + topic + `"`),
+		"console, rows":     "GET table/rows?name=" + table,
+		"console, download": "GET table/download?format=csv&name=" + table,
+	} {
+		_, answers[name] = c.send(route, "")
+	}
+	_, answers["console, topic"] = c.send("POST topic/search?name="+topic, `{}`)
+	return answers
+}
+
+func TestCopies_NoInterfaceShowsADroppedColumnAnExcludedFieldOrTheRowsOfADeniedTable(t *testing.T) {
+	t.Parallel()
+	n := openConsole(t, func(c *node.Config) {
+		secured(c)
+		c.HTTP = c.Kafka[0].Listen
+		c.Tables.Flight.Listen = c.HTTP
+		c.Tables.PostgresListen = c.HTTP
+		c.SQL.Disabled = true
+	}).node
+	admin, guest := caller{t, n, "admin"}, caller{t, n, "guest"}
+	admin.expect(200, "POST user?name=guest", `{"password": "`+password+`"}`)
+	admin.expect(200, "POST acl", guestACL("read", "*"))
+	admin.expect(200, "POST topic?name=t", `{}`)
+	admin.expect(200, "POST ingestion?name=t", `{"topic": "t", "table": "staff", "exclude": ["password"], "options": {"primary_key": ["id"], "buckets": 1}}`)
+	const route = "POST /v0/events?name=t&wait=true"
+	admin.expect(200, route, `{"id": 1, "name": "still-kept", "salary": "dropped", "password": "excluded", "home": {"city": "Stavanger", "door": "dropped"}}`)
+	admin.expect(200, route, `{"id": "odd", "name": "still-kept", "password": "excluded"}
+		{"id": 2, "password": "excluded",}
+		{"id": 3, "password": "excluded", "agent": "Mozil`)
+	requireShown := func(c caller, table, marker string, want bool) {
+		t.Helper()
+		for way, answer := range c.readEverywhere(table) {
+			require.Equal(t, want, hasMarker(answer, marker), "%q in %s by %s: %s", marker, table, way, answer)
+		}
+	}
+	requireShown(guest, "staff", "dropped", true) // which also fills the caches
+	requireShown(guest, "staff_errors", "still-kept", true)
+
+	ctx, tables := admin.tables()
+	_, err := tables.AlterTable(ctx, "staff", protocol.Alteration{Drop: []string{"salary", "home.door"}})
+	require.NoError(t, err)
+	requireShown(guest, "staff", "Stavanger", true)
+	for _, table := range []string{"staff", "staff_errors"} {
+		requireShown(admin, table, "dropped", false)
+		requireShown(admin, table, "excluded", false)
+	}
+
+	admin.expect(200, "POST acl", strings.Replace(guestACL("read", "default.staff"), "allow", "deny", 1))
+	requireShown(guest, "staff", "still-kept", false)
+	requireShown(guest, "staff_errors", "still-kept", false)
+	require.Contains(t, guest.expect(403, "GET table/rows?name=staff_errors", ""), `default.staff`)
+	admin.expect(200, "DELETE ingestion?name=t&confirm=t", "")
+	requireShown(guest, "staff_errors", "still-kept", false)
+}
+
+// hasMarker also finds a marker in bytes that are shown as hexadecimal, base64 or a list of numbers.
+func hasMarker(answer, marker string) bool {
+	forms := []string{marker, fmt.Sprintf("%x", marker), strings.Trim(fmt.Sprint([]byte(marker)), "[]")}
+	for skipped := range 3 {
+		whole := marker[skipped:]
+		forms = append(forms, base64.StdEncoding.EncodeToString([]byte(whole[:len(whole)/3*3])))
+	}
+	return slices.ContainsFunc(forms, func(form string) bool { return form != "" && strings.Contains(answer, form) })
+}
+
+func TestCopies_TheChangesFromBeforeARebuildHaveOnlyThePresentColumns(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		r := newIngestRig(t, 1)
+		r.create(protocol.IngestionSpec{Options: protocol.Options{PrimaryKey: []string{"id"}, Buckets: 1}})
+		r.produce(0, `{"id":1,"a":"renamed","b":"dropped first","c":"dropped later"}`)
+		r.caughtUp()
+		r.must(nil, r.tables.DeleteIngestion(r.ctx, "i"))
+		first := func() string {
+			client, err := newKafkaClient(kgo.SeedBrokers(r.Addr()), kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{"default.rows": {0: kgo.NewOffset().At(0)}}))
+			require.NoError(t, err)
+			defer client.Close()
+			fetches := client.PollRecords(r.ctx, 1)
+			require.NoError(t, fetches.Err())
+			require.Zero(t, fetches.Records()[0].Offset)
+			return string(fetches.Records()[0].Value)
+		}
+		r.reshape(protocol.Reshape{Rename: map[string]string{"a": "z"}, Drop: []string{"b"}})
+		require.Contains(t, first(), `"after":{"id":1,"a":"renamed","c":"dropped later"}`)
+		r.must(r.tables.AlterTable(r.ctx, "rows", protocol.Alteration{Drop: []string{"c"}}))
+		require.Contains(t, first(), `"after":{"id":1,"a":"renamed"}`)
+	})
+}
