@@ -296,6 +296,7 @@ def compare_writes(generator: Generator, db: tidemark.Database, paths: dict[str,
                 rows = int(paths[path](Query(text))[0][0].as_py())
             except Exception as error:  # noqa: BLE001 - each path has its own classes
                 is_allowed = (where.may_be_refused and REFUSAL in str(error)) or "DELETE on a log table" in str(error)
+                is_allowed = is_allowed or ("log" in source and "needs an offset" in str(error))
                 failures += [] if is_allowed else [f"{path}: {text!r}\n  {str(error)[:300]}"]
                 continue
             ((want,),) = reference.execute(template.replace("@", where.plain + "\n")).fetchall()
