@@ -173,7 +173,9 @@ func BenchmarkHTTP(b *testing.B) {
 		}
 	}
 	single := fmt.Sprintf("wrk.method = 'POST'; wrk.body = '%s'", benchEvent)
-	b.Run("single/http-wrk", func(b *testing.B) { measureWithWrk(b, s.PID(), connections, url+"/v0/events?name=t&allow_no_table=true", single) })
+	b.Run("single/http-wrk", func(b *testing.B) {
+		measureWithWrk(b, s.PID(), connections, url+"/v0/events?name=t&allow_no_table=true", single)
+	})
 	b.Run("single/nothing-wrk", func(b *testing.B) { measureWithWrk(b, os.Getpid(), connections, idle.URL, single) })
 	b.Run("lookups/http", func(b *testing.B) {
 		measure(b, s.PID(), 16, 1, func(n int) error { return finish(client.Get(fmt.Sprint(url, "/v0/tables/users/rows?key=", n%keys))) })
