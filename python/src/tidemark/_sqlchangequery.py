@@ -117,10 +117,10 @@ class ChangeQuery:
         """Returns nothing if the table's rows do not matter."""
         found, table = self._found, self._table
         named = found.conflict_columns
-        if named and {each.name for each in self._fields(named)} != set(table.primary_key):
-            raise InvalidError(f"ON CONFLICT must name the primary key of {table.name}, which is ({', '.join(table.primary_key)})")
         if not table.primary_key and (named is not None or found.clauses):
             raise InvalidError(f"ON CONFLICT needs a primary key, and {table.name} has none")
+        if named and {each.name for each in self._fields(named)} != set(table.primary_key):
+            raise InvalidError(f"ON CONFLICT must name the primary key of {table.name}, which is ({', '.join(table.primary_key)})")
         if not found.has_conflict and table.options.get("merge", "last") != "last":
             raise InvalidError(f"{table.name} has a merge rule, so an INSERT with RETURNING or WITH needs ON CONFLICT")
         key = map(quote_name, table.primary_key if found.has_conflict else ())
