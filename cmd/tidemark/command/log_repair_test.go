@@ -114,6 +114,23 @@ func TestU08_ARepairIsToldFirstAndThrowsNothingAway(t *testing.T) {
 	require.Contains(t, got.Err, "stop the server that uses "+dataDir+" first")
 }
 
+func TestAReplicaOfAClusterGivesUpRecordsOnlyIfItIsTheOnlyCopy(t *testing.T) {
+	dataDir := storedLines(t, "zero", "one", "two")
+	require.NoError(t, os.WriteFile(filepath.Join(dataDir, "tidemark.metadata-position"), []byte(`{"position":1}`), 0o600))
+	segment := filepath.Join(dataDir, "t-0", "00000000000000000000.log")
+	whole, err := os.ReadFile(segment)
+	require.NoError(t, err)
+	flipAt(t, segment, strings.Index(string(whole), "one"))
+	before := onTree(t, filepath.Dir(segment))
+
+	got := tidemark(t, "", "log", "repair", dataDir, "--apply")
+	require.Equal(t, logcmd.ExitUnrepairable, got.Code, got.Err)
+	require.Contains(t, got.Out, "copies it from the leader")
+	require.Equal(t, before, onTree(t, filepath.Dir(segment)))
+
+	require.Contains(t, done(t, "", "log", "repair", dataDir, "--apply", "--only-copy"), "1 repaired")
+}
+
 func TestADirectoryInUseIsNotRepairedWhateverItIsCalled(t *testing.T) {
 	dataDir := storedLines(t, "a", "b", "c")
 	partition := filepath.Join(dataDir, "t-0")

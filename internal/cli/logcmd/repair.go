@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -41,6 +42,10 @@ Without --apply nothing is written. Each repair is one of these:
 
 Lost offsets are never reused. Consumers skip them without an error.
 
+In a cluster, a repair that loses offsets or aborts a transaction is refused, since the replica would then differ from the
+others. Move the partition's directory out of the data directory instead, and the node copies it from the leader. Add
+--only-copy if no other replica has the records.
+
 After a power cut, batches may stand behind one that the disk did not keep. Above the offset up to which the checkpoints prove
 a log, a start cuts it there, since nothing behind was acknowledged, and producers may send all of it again. So does a repair,
 which keeps the bytes and leaves the offsets unused. Where no checkpoint names the partition, what follows stays.
@@ -65,11 +70,12 @@ command failed.`,
   tidemark log repair /var/lib/tidemark --output json`,
 		Args: cli.AtLeastOne("PATH"),
 	}
-	var apply bool
+	var apply, onlyCopy bool
 	var abort []string
 	c.Flags().BoolVar(&apply, "apply", false, "the same as --execute")
 	c.Flags().BoolVar(&apply, "execute", false, cli.ExecuteHelp)
 	c.Flags().StringSliceVar(&abort, "abort", nil, "abort the open transactions of these `PRODUCER-ID,...`, or of all")
+	c.Flags().BoolVar(&onlyCopy, "only-copy", false, "in a cluster, give up damaged records because no other replica has them")
 	output := cli.AddOutputFlag(c)
 	c.RunE = func(c *cobra.Command, paths []string) error {
 		asJSON, err := output.JSON(c)
@@ -77,6 +83,7 @@ command failed.`,
 			return err
 		}
 		run := &repairRun{apply: apply, told: c.ErrOrStderr(), bar: render.NewBytesBar(c.ErrOrStderr()), repaired: []RepairedLog{}}
+		run.onlyCopy = onlyCopy
 		if run.abort, err = producersToAbort(c, abort); err != nil {
 			return err
 		}
@@ -156,6 +163,7 @@ type repairStep struct {
 // repairRun is one run of the command.
 type repairRun struct {
 	apply    bool
+	onlyCopy bool
 	abort    *abortChoice
 	told     io.Writer
 	bar      *render.BytesBar
@@ -242,6 +250,10 @@ func (r *repairRun) repair(dir string, data *offline.StoppedDir) RepairedLog {
 		result.State = repairUnrepairable
 	case !plan.Changes():
 		result.State = repairSound
+	case data != nil && data.IsOfCluster() && !r.onlyCopy && changesRecords(plan):
+		result.State = repairUnrepairable
+		result.Problems = append(result.Problems, "other replicas may have these records: move this directory out of the data directory "+
+			"and start the node, which copies it from the leader. If this is the only replica that is left, add --only-copy")
 	case !r.apply:
 		result.State = repairWouldChange
 	default:
@@ -261,6 +273,14 @@ func (r *repairRun) repair(dir string, data *offline.StoppedDir) RepairedLog {
 		result.State = RepairDone
 	}
 	return result
+}
+
+// changesRecords reports whether a log would afterwards differ from an undamaged replica. Replication compares only the ends of logs,
+// so such a replica would count as in sync, and pass its gap on.
+func changesRecords(plan *kafkalog.Repair) bool {
+	losesOffsets := slices.ContainsFunc(plan.Steps, func(s kafkalog.RepairStep) bool { return s.Next > s.First })
+	aborts := slices.ContainsFunc(plan.Transactions, func(t kafkalog.RepairTransaction) bool { return t.End == kafkalog.AbortAtEnd })
+	return losesOffsets || aborts
 }
 
 func newRepairedLog(dir string) RepairedLog {

@@ -12,6 +12,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/engine/partition"
 	"github.com/tidemark-io/tidemark/internal/engine/partition/journal"
 	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/service/datadir"
 	"github.com/tidemark-io/tidemark/vfs"
 )
 
@@ -163,6 +164,9 @@ func (s *StoppedDir) MayBeKafkas() bool {
 	_, err := s.data.FS.Stat(MetaSource{DataDir: s.data.Path}.file())
 	return err != nil
 }
+
+// IsOfCluster reports whether the partitions may have replicas on other nodes.
+func (s *StoppedDir) IsOfCluster() bool { return datadir.IsOfCluster(s.data.FS, s.data.Path) }
 
 // FS returns the files as they are now.
 func (s *StoppedDir) FS() vfs.FS { return s.data.FS }

@@ -20,6 +20,12 @@ type Position struct {
 	Regressed bool `json:"regressed,omitempty"`
 }
 
+// IsOfCluster reports whether a node of a cluster has used a data directory, so that its partitions may have other replicas.
+func IsOfCluster(fsys vfs.FS, dir string) bool {
+	_, err := fsys.Stat(path.Join(dir, positionFile))
+	return !errors.Is(err, fs.ErrNotExist)
+}
+
 // LoadPosition returns the recorded position, or zero if there is none. A corrupt file is kept aside and counts as none.
 func (d *Dir) LoadPosition() (Position, error) {
 	data, err := vfs.ReadFile(d.FS, path.Join(d.Path, positionFile))
