@@ -75,6 +75,9 @@ func (s *Service) describeAll(ctx context.Context, names []string) ([]protocol.I
 func (s *Service) describe(ctx context.Context, d *definition) (*protocol.Ingestion, error) {
 	p, err := s.progresses.of(d)
 	if err != nil {
+		if newer, _ := s.definitions.findKnown(ctx, d.Name); newer != nil && newer.Source != d.Source { // it has just started again
+			return s.describe(ctx, newer)
+		}
 		return nil, err
 	}
 	result := &protocol.Ingestion{

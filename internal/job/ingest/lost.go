@@ -58,17 +58,33 @@ func (in input) isCompacted() bool {
 	return err != nil || config.CleanupPolicy.Compacts()
 }
 
-// endsEarly explains a partition whose state ends before what was read. The state of a new leader can be behind for a moment, but
-// such a leader answers no search by time.
+// endsEarly explains a partition whose committed records end before what was read. That is no loss if the rest is behind an open
+// transaction, as after the restore of a copy that was taken in the middle of one.
 func (in input) endsEarly(ctx context.Context, partition int32, read int64) error {
-	end, err := in.worker.o.Tables.Buckets.OffsetForTimestamp(ctx, in.bucket(partition), math.MaxInt64)
+	if _, err := in.committedEnd(ctx, partition); err != nil { // a new leader's held end may be behind until it answers this
+		return err
+	}
+	held, err := in.worker.o.Tables.Buckets.HeldEnd(ctx, in.bucket(partition))
+	if err != nil {
+		return err
+	}
+	if held >= read {
+		return tableservice.Errorf(tableservice.Unavailable,
+			"an open transaction holds up partition %d before offset %d; see 'tidemark txn list'", partition, read)
+	}
+	end, err := in.committedEnd(ctx, partition) // a transaction may have ended meanwhile
 	switch {
 	case err != nil:
 		return err
 	case end >= read:
 		return errNotReached(partition, read)
 	}
-	return in.lose(ctx, partition, fmt.Sprintf("ended at offset %d, but was read up to %d", end, read))
+	return in.lose(ctx, partition, fmt.Sprintf("ended at offset %d, but was read up to %d", max(end, held), read))
+}
+
+// committedEnd searches by time. The state of a new leader can be behind for a moment, but such a leader answers no search.
+func (in input) committedEnd(ctx context.Context, partition int32) (int64, error) {
+	return in.worker.o.Tables.Buckets.OffsetForTimestamp(ctx, in.bucket(partition), math.MaxInt64)
 }
 
 func errNotReached(partition int32, offset int64) error {

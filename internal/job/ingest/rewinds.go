@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"time"
 
 	"github.com/tidemark-io/tidemark/internal/engine/partition/rewind"
 	"github.com/tidemark-io/tidemark/internal/meta"
@@ -105,8 +106,13 @@ func (f *follower) restartAfterRewinds(ctx context.Context, topic *meta.Topic) e
 			return err
 		}
 	}
+	// The new definition stops this worker, which has yet to remove the old source.
+	finishing, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	stop := context.AfterFunc(ctx, func() { time.AfterFunc(saveTimeout, cancel) })
+	defer stop()
 	restarted := *f.def
-	err := f.worker.starter.startAt(ctx, &restarted, topic, start)
+	err := f.worker.starter.startAt(finishing, &restarted, topic, start)
 	if err != nil && !errors.Is(err, errChanged) {
 		return err
 	}
@@ -132,7 +138,7 @@ func (f *follower) positionsAfterRewinds(ctx context.Context, topic *meta.Topic)
 			continue
 		}
 		isFailing := f.worker.job.Failure(storingPart(partition)) != nil || f.held[partition]
-		if isFailing || !f.hasPassedFirstEnd(ctx, partition, at.Next) {
+		if isFailing || !f.hasPassedFirstEnd(ctx, partition, at.Next, history) {
 			return nil, false
 		}
 		start = append(start, at)
@@ -140,8 +146,12 @@ func (f *follower) positionsAfterRewinds(ctx context.Context, topic *meta.Topic)
 	return start, true
 }
 
-// hasPassedFirstEnd reports whether an offset has reached the end that its partition had when this was first asked.
-func (f *follower) hasPassedFirstEnd(ctx context.Context, partition int32, offset int64) bool {
+// hasPassedFirstEnd reports whether an offset has reached the end that its partition had when this was first asked, and that of its
+// latest rewind. A transaction whose marker was lost is open again, and hides records that a bucket may have.
+func (f *follower) hasPassedFirstEnd(ctx context.Context, partition int32, offset int64, history rewind.History) bool {
+	if n := len(history.Rewinds); n > 0 && offset < history.Rewinds[n-1].End {
+		return false
+	}
 	if _, isKnown := f.firstEnds[partition]; !isKnown {
 		state, err := f.run.input.state(ctx, partition)
 		if err != nil {
