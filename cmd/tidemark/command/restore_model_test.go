@@ -26,6 +26,7 @@ type restoreModel struct {
 	deployment                   deployment
 	config, data, copied, backup string
 	kafka, flight, web           string
+	serverLog                    *lockedBuffer
 	stopServer                   func() int
 }
 
@@ -70,6 +71,7 @@ func TestEveryProcedureOfTheManualKeepsWhatIsAcknowledgedAfterIt(t *testing.T) {
 	for seed := range sweep.Seeds(t, sweep.Count(1, 3)) {
 		for _, d := range []deployment{allOnOneDisk, withOwnStore, withEtcd} {
 			t.Run(fmt.Sprintf("seed=%d,%s", seed, d), func(t *testing.T) {
+				t.Parallel() // it mostly waits for its paced writers
 				m, procedures := newRestoreModel(t, seed, d), d.procedures()
 				for _, i := range m.random.Perm(len(procedures)) {
 					t.Log(procedures[i].name)
@@ -114,7 +116,8 @@ func (m *restoreModel) startNewServer() {
 func (m *restoreModel) registry() string { return "http://" + m.web + "/registry" }
 
 func (m *restoreModel) startClients() {
-	m.ask("group", "config", "workers", "--config", "share.auto.offset.reset=earliest")
+	// Records whose delivery a stop has cut off come again only when their lock expires.
+	m.ask("group", "config", "workers", "--config", "share.auto.offset.reset=earliest", "--config", "share.record.lock.duration.ms=3000")
 	m.clients.start(m.kafka, m.registry())
 	m.t.Cleanup(m.clients.abort)
 	m.awaitWrites(1)
@@ -129,7 +132,7 @@ func unusedAddress(t *testing.T) string {
 }
 
 func (m *restoreModel) start() {
-	_, _, m.stopServer = serving(m.t,
+	_, m.serverLog, m.stopServer = serving(m.t,
 		"--config", m.config, "--kafka-listen", m.kafka, "--flight-listen", m.flight, "--http-listen", m.web, "--postgres-listen", "off",
 		"--sql=false", "--offsets.topic.num.partitions", "1", "--transaction.state.log.num.partitions", "1",
 		"--group.initial.rebalance.delay.ms", "0",
@@ -296,15 +299,20 @@ func (m *restoreModel) check() {
 			require.Empty(t, m.clients.unread(kind, fresh))
 		}, patience, 50*time.Millisecond, "the %s misses records", kind)
 	}
-	require.EventuallyWithT(m.t, func(t *assert.CollectT) {
-		rows := countEvents(tidemark(m.t, "", "read", "events", "--columns", "name,schema,schema_id", "--format", "jsonl", "--flight", m.flight).Out)
+	isIngested := assert.EventuallyWithT(m.t, func(t *assert.CollectT) {
+		table := tidemark(m.t, "", "read", "events", "--columns", "name,schema,schema_id", "--format", "jsonl", "--flight", m.flight)
+		require.Equal(t, ExitOK, table.Code, table.Err)
+		rows := countEvents(table.Out)
 		for _, event := range fresh {
 			require.Equal(t, 1, rows[event], "rows of %v", event)
 		}
 		for event := range kept {
 			require.Equal(t, 1, rows[event], "rows of the older %v", event)
 		}
-	}, patience, 500*time.Millisecond)
+	}, patience, 100*time.Millisecond)
+	if !isIngested {
+		m.t.Fatal(m.describeIngestion())
+	}
 
 	records := countEvents(m.ask("consume", "events", "--until-end"))
 	for event := range kept {
@@ -324,6 +332,13 @@ func (m *restoreModel) check() {
 			require.Equal(m.t, event.Schema, name, "the id of a lost record's schema went to another")
 		}
 	}
+}
+
+// describeIngestion returns what may explain a missing row. The ingestion, unlike the groups, waits for open transactions.
+func (m *restoreModel) describeIngestion() string {
+	ingestion := tidemark(m.t, "", "ingest", "describe", "events", "--flight", m.flight)
+	hanging := tidemark(m.t, "", "txn", "list", "--hanging", "--server", m.kafka)
+	return strings.Join([]string{ingestion.Out, ingestion.Err, hanging.Out, hanging.Err, m.serverLog.String()}, "\n")
 }
 
 func countEvents(lines string) map[modelEvent]int {
