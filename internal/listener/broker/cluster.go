@@ -98,7 +98,7 @@ func findPartition(topics backend.Topics, name string, index int32) (backend.Par
 	case index < 0 || int(index) >= len(t.Partitions):
 		return backend.PartitionID{}, backend.Partition{}, backend.ErrUnknownPartition
 	}
-	return backend.PartitionID{t.ID, index}, t.Partitions[index], nil
+	return backend.PartitionID{Topic: t.ID, Index: index}, t.Partitions[index], nil
 }
 
 // partitionsWhere lists the partitions of a topic that match.

@@ -32,7 +32,7 @@ func (f *fetchAnswer) routeToRelay(s *Server, t *backend.Topic, it *fetchItem, r
 	if f.follower || s.options.Relay == nil || !s.options.Relay.Serves(t) {
 		return false
 	}
-	if it.err == nil && holdsOffset(it, it.log) && f.redirects.allow(backend.PartitionID{t.ID, it.index}, it) {
+	if it.err == nil && holdsOffset(it, it.log) && f.redirects.allow(backend.PartitionID{Topic: t.ID, Index: it.index}, it) {
 		it.preferred = new(replica)
 	}
 	return errors.Is(it.err, backend.ErrNotLeader) && replica == s.backend.NodeID() && !f.zoned.isProxiedHere(t, it.index)

@@ -142,7 +142,7 @@ func (p *producing) route() error {
 			if checkPartition(found.topic, rp.Partition, nil) != nil {
 				continue
 			}
-			id, leader := backend.PartitionID{found.topic.ID, rp.Partition}, found.topic.Partitions[rp.Partition].Leader
+			id, leader := backend.PartitionID{Topic: found.topic.ID, Index: rp.Partition}, found.topic.Partitions[rp.Partition].Leader
 			former, known := state.leaders[id]
 			wasProxy := known && former == leader && leader != self // the client changes its path when it next asks for metadata
 			isForwarded := (wasProxy || p.proxied.isProxiedHere(found.topic, rp.Partition)) && checkRecords(rp.Records, p.version) == nil

@@ -158,7 +158,7 @@ func (p *producing) usePaths() (waiting []*producerPath) {
 			if state.paths == nil {
 				state.paths = map[backend.PartitionID]*producerPath{}
 			}
-			id := backend.PartitionID{found.topic.ID, rp.Partition}
+			id := backend.PartitionID{Topic: found.topic.ID, Index: rp.Partition}
 			own, mustWait := p.server.paths.use(state.paths[id], producerPartition{p.producerKey(), id}, proxy)
 			state.paths[id] = own
 			if mustWait {

@@ -29,9 +29,6 @@ import (
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-// toDecimal is a change that Iceberg cannot follow.
-var toDecimal = protocol.Alteration{Widen: protocol.Schema{Schema: arrowtest.Schema("n decimal(20, 0)")}}
-
 func TestRowsReachTheLakeWithinItsFreshness(t *testing.T) {
 	run(t, logOptions(), func(r *rig) {
 		require.Empty(r, r.inLake(), "the empty table is published at once")
