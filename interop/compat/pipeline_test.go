@@ -69,7 +69,7 @@ await '^3$' tidemark read events_errors --columns offset --format csv
 tidemark read events --format csv
 echo '"string"' >other.avsc
 tidemark schema register other-value other.avsc >&2
-tidemark schema get --id 3 | tr -d '\n'
+tidemark schema get other-value | tr -d '\n'
 `
 
 const mirrorContinuations = `

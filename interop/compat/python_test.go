@@ -54,6 +54,9 @@ func correctExpectations(t *testing.T, dir string) {
 	replaceInTest(t, filepath.Join(dir, "test_views.py"), `"a", "b", "_count", "_count_1"), [(5, 5, 1, 1)]`, `"a", "b"), [(5, 5)]`)
 	// Another: a failed INSERT left some of its rows.
 	replaceInTest(t, filepath.Join(dir, "test_sql_writes.py"), "self.assertGreater(stored, 0)", "self.assertEqual(stored, 0)")
+	// Another: an INSERT overwrote the row of an existing key.
+	replaceInTest(t, filepath.Join(dir, "test_sql_writes.py"), `["it's", 1]), [(2,)])`, `["it's", 0]), [(2,)])`)
+	replaceInTest(t, filepath.Join(dir, "test_sql_writes.py"), `[(1, "x", "it's"), (2,`, `[(0, None, "it's"), (1, "x", "y"), (2,`)
 	// This one tells from a bucket's size how rows were sent, which holds only for batches below 64 KiB.
 	replaceInTest(t, filepath.Join(dir, "test_write.py"), `["some text" * 20] * 1000`, `["some text" * 20] * 300`)
 }

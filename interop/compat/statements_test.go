@@ -144,6 +144,8 @@ func requireAnswers(t *testing.T, released, now string) {
 	// Up to 0.6.0, the catalog's columns were text where PostgreSQL has name or varchar.
 	corrected := strings.NewReplacer(
 		"column_name:25(", "column_name:19(", "matviewname:25(", "matviewname:19(", "data_type:25(", "data_type:1043(", "is_nullable:25(", "is_nullable:1043(",
+		// Up to 0.10.0, there was no UPDATE.
+		"count = 0\nerror 0A000", "count = 0\nUPDATE 3",
 	)
 	require.Equal(t, corrected.Replace(released), now)
 	for _, want := range []string{
