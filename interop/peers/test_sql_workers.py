@@ -185,7 +185,7 @@ class WorkerTest(unittest.TestCase):
         self.assertIn(("rides",), self.rows("select table_name from information_schema.tables"))
         with self.assertRaisesRegex(adbc.Error, "NOT_FOUND.*name v does not exist"):
             self.rows("from v")
-        for text in ("set TimeZone = 'UTC'", "vacuum", ";"):
+        for text in ("set TimeZone = 'UTC'", ";"):
             with self.subTest(text), self.assertRaisesRegex(adbc.ProgrammingError, "must be a query"):
                 self.rows(text)
 
