@@ -114,7 +114,7 @@ func commands(lines []string, i int) []Step {
 }
 
 // varying matches what differs from run to run: ids, checksums, times, durations, sizes and rates.
-var varying = regexp.MustCompile(`(_kafka_)?[\w-]{22}|\b[0-9a-f]{8}\b|entry \d+|\d{4}-\d\d-\d\d[T ]\d\d:\d\d[\d:.]*Z?|\b1\d{12}\b|` +
+var varying = regexp.MustCompile(`(_kafka_)?[\w-]{22}|\b[0-9a-f]{8}\b|(entry|producer) \d+|\d{4}-\d\d-\d\d[T ]\d\d:\d\d[\d:.]*Z?|\b1\d{12}\b|` +
 	`\b(\d+m)?\d[\d.,]* ?(ns|µs|ms|s|B|KiB|MiB|GiB|files?|rows/s)\b`)
 
 // Shows reports whether shown is what a page may show for the lines that were printed. Spacing and values that differ from run
