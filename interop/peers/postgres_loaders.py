@@ -73,6 +73,21 @@ class Loaders(Scene):
         self.assert_same(f"select {columns}, item from raw.orders o join raw.orders__lines l on l._dlt_parent_id = o._dlt_id order by id", 30)
         self.assert_same("select status from raw._dlt_loads", 4)
 
+    def test_dlt_merges_with_each_strategy(self) -> None:
+        for strategy, count in ("delete-insert", 30), ("upsert", 30), ("scd2", 40):
+            disposition: Any = {"disposition": "merge", "strategy": strategy}
+            dataset = strategy.replace("-", "_")
+            with self.subTest(strategy):
+                for at, url in enumerate(self.urls):
+                    destination = dlt.destinations.postgres(url)
+                    pipeline = dlt.pipeline(dataset, pipelines_dir=str(self.directory / str(at)), destination=destination, dataset_name=dataset)
+                    for first in 0, 10:
+                        rows = [order(n) | {"run": first, "lines": [{"item": n + first}]} for n in range(first, first + 20)]
+                        pipeline.run(rows, table_name="orders", write_disposition=disposition, primary_key="id")
+                is_current = "_dlt_valid_to is null" if strategy == "scd2" else "true"
+                joined = f"{dataset}.orders o full join {dataset}.orders__lines l on l._dlt_parent_id = o._dlt_id"
+                self.assert_same(f"select id, run, note, total, placed, item, {is_current} from {joined} order by id, run", count)
+
     def test_dlt_stores_no_row_of_a_file_that_has_a_bad_one(self) -> None:
         destination = dlt.destinations.postgres(self.urls[0])
         pipeline = dlt.pipeline("shop", pipelines_dir=str(self.directory), destination=destination, dataset_name="raw")
