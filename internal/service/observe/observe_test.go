@@ -129,7 +129,9 @@ func fire(t *testing.T, events any) {
 func TestEveryEventOfEveryRoomIsObserved(t *testing.T) {
 	r := newRig()
 	fire(t, KafkaLogs(r.registry, r.log, &Topics{}))
-	fire(t, Partitions(r.registry, r.log, NewTopics(r.registry, nothing)))
+	partitionEvents := Partitions(r.registry, r.log, NewTopics(r.registry, nothing))
+	partitionEvents.Maintained = func(string, int32, string) {} // package hosting sets it, to end a warning
+	fire(t, partitionEvents)
 	brokerEvents := Broker(r.registry, r.log)
 	blocked := smallbatch.New(r.log).Events(brokerEvents).ConsumerBlocked
 	brokerEvents.ConsumerBlocked = func(backend.ConsumerBlocked) { blocked(backend.ConsumerBlocked{Remote: &net.TCPAddr{}}) }
