@@ -67,9 +67,9 @@ class FlightSQLTest(unittest.TestCase):
             with self.subTest(wrong), self.assertRaises(adbc.ProgrammingError):
                 self.query("select id from {t} where id = ?", *wrong)
 
-    def test_mistakes_and_changes_are_refused_with_advice(self) -> None:
+    def test_mistakes_are_refused_with_advice(self) -> None:
         with self.assertRaisesRegex(adbc.ProgrammingError, "must be a query"):
-            self.query("update {t} set id = 1")
+            self.query("set TimeZone = 'UTC'")
         with self.assertRaisesRegex(adbc.ProgrammingError, "sent as an update"):
             self.cursor.executemany(f"select id from {self.name} where id = ?", [(1,), (2,)])
         with self.assertRaisesRegex(adbc.ProgrammingError, '"price"'):

@@ -37,8 +37,8 @@ func (c caller) with(op auth.Operation, r auth.Resource) caller {
 	index := auth.NewIndex([]auth.ACL{{
 		Type: r.Type, Name: r.Name, Pattern: auth.Literal, Principal: "User:u", Host: auth.Wildcard, Operation: op, Permission: auth.Allow,
 	}})
-	authorizer := *auth.Nobody().Authorizer
-	authorizer.ACLs = func() *auth.Index { return index }
+	nobody := auth.Nobody().Authorizer
+	authorizer := auth.Authorizer{ACLs: func() *auth.Index { return index }, IsSuper: nobody.IsSuper, Denied: nobody.Denied}
 	c.session = &auth.Session{Principal: "User:u", Authorizer: &authorizer}
 	return c
 }

@@ -25,8 +25,8 @@ func (r *rig) withTemporary(user *auth.Session) (*rig, *TemporaryTables) {
 
 func TestATemporaryTableHidesAnotherOnlyFromItsSession(t *testing.T) {
 	withTables(t, func(t *testing.T, r *rig) {
-		open := *auth.Nobody().Authorizer
-		open.AllowUnprotected = true
+		nobody := auth.Nobody().Authorizer
+		open := auth.Authorizer{ACLs: nobody.ACLs, IsSuper: nobody.IsSuper, Denied: nobody.Denied, AllowUnprotected: true}
 		owner, tables := r.withTemporary(&auth.Session{Principal: auth.User("ana"), Authorizer: &open})
 		owner.expect("create table t (id int8, n int8)", ok, "update t set n = 9 where id = 1", ok, "alter table t replace with u", "0A000")
 		require.Empty(t, r.rows("t"))

@@ -142,7 +142,7 @@ func TestCopies_NoInterfaceShowsADroppedColumnAnExcludedFieldOrTheRowsOfADeniedT
 
 // hasMarker also finds a marker in bytes that are shown as hexadecimal, base64 or a list of numbers.
 func hasMarker(answer, marker string) bool {
-	forms := []string{marker, fmt.Sprintf("%x", marker), strings.Trim(fmt.Sprint([]byte(marker)), "[]")}
+	forms := []string{marker, fmt.Sprintf("%x", marker), strings.Trim(fmt.Sprintf("%d", []byte(marker)), "[]")}
 	for skipped := range 3 {
 		whole := marker[skipped:]
 		forms = append(forms, base64.StdEncoding.EncodeToString([]byte(whole[:len(whole)/3*3])))

@@ -11,8 +11,8 @@ import (
 )
 
 func sessionUnder(acls ...ACL) *Session {
-	index, authorizer := NewIndex(acls), *Nobody().Authorizer
-	authorizer.ACLs = func() *Index { return index }
+	index, none := NewIndex(acls), Nobody().Authorizer
+	authorizer := Authorizer{ACLs: func() *Index { return index }, IsSuper: none.IsSuper, Denied: none.Denied}
 	return &Session{Principal: "User:a", Host: netip.MustParseAddr("10.0.0.1"), Authorizer: &authorizer}
 }
 

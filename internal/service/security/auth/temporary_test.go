@@ -13,8 +13,8 @@ func TestOnlyItsSessionHasRightsOnATemporaryTable(t *testing.T) {
 	require.Equal(t, Temporary{Database: database, Node: 7, Process: 0xab}, parsed)
 	require.False(t, IsTemporary("pg_temp_1.t") || IsTemporary(database+"0.t"))
 
-	open := *Nobody().Authorizer
-	open.AllowUnprotected = true
+	none := Nobody().Authorizer
+	open := Authorizer{ACLs: none.ACLs, IsSuper: none.IsSuper, Denied: none.Denied, AllowUnprotected: true}
 	user := &Session{Principal: User("ana"), Authorizer: &open}
 	require.True(t, user.WithTemporary(database).Lists(Write, table))
 	for _, other := range []*Session{user, user.WithTemporary(NewTemporaryDatabase(7, 0xab)), Nobody().WithTemporary(database)} {
