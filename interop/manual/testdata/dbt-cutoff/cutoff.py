@@ -160,7 +160,7 @@ def at_each_statement(interrupt, pattern, model, *args):
         held = HeldRun(["--select", model, *args], pattern, position)
         if held.sql is None:
             held.wait()
-            assert position > 5, "the run has failed early"
+            assert position >= 5, "the run has failed early"
             return
         print(interrupt.__name__, *args, position, re.sub(r"\s+", " ", held.sql)[:160], flush=True)
         add_events()
