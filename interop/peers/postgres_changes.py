@@ -23,6 +23,8 @@ STATEMENTS = int(os.environ.get("CHANGES_STATEMENTS") or "120")
 ROW = "id int not null, n bigint, price numeric(9, 2), note text"
 SCHEMA = pa.schema([pa.field("id", pa.int32(), False), ("n", pa.int64()), ("price", pa.decimal128(9, 2)), ("note", pa.string())])
 
+ADDS = "insert into t (id, n) values (%s, %s) on conflict (id) do update set n = t.n + excluded.n"
+
 
 class Generator:
     """Makes statements on t, whose results do not depend on the order of rows. The table s has each id once, and one twice."""
@@ -302,17 +304,37 @@ class Changes(Scene):
             ("update t set n = n + %s where id = %s", [(1, 2), (1, 2)]),
             ("insert into t (id, note) values (%s, %s)", [(40, 1.5), (41, 2.5)]),
             ("delete from t where id = %s", [(4,), (4,), (5,)]),
+            ("insert into t (id, n) values (%s, %s + 1)", [(50, 1), (51, 2), (52, 3)]),
+            ("insert into t (id, n) values (%s, %s + 1)", [(53, 1), (54, 2), (53, 3)]),
+            ("insert into t (id, n) values (%s, %s + 1)", [(55, 1), (56, 2), (50, 3)]),
+            ("insert into t (id, n) values (%s, %s + 1) on conflict do nothing", [(50, 7), (57, 2), (57, 3)]),
+            (ADDS, [(50, 1), (60, 2), (50, 3), (60, 4), (61, None), (61, 5)]),
+            (ADDS + " where t.n > 7", [(62, 7), (62, 1), (63, 8), (63, 1), (50, 1)]),
+            (ADDS + " returning id, n", [(64, 1), (64, 2), (50, 1)]),
+            ("insert into t (id, n) values (%s, %s) returning n", [(65, 1), (66, 2)]),
+            ("insert into t (id, n) values (%s, %s) returning n", [(67, 1), (68, 2), (67, 3)]),
         ]:
             outcomes: list[Any] = []
             for db in self.theirs, self.ours:
                 cursor = db.cursor()
                 try:
-                    cursor.executemany(statement.encode(), rows)
-                    outcomes.append(cursor.rowcount)
+                    cursor.executemany(statement.encode(), rows, returning="returning" in statement)
+                    outcomes.append([each.fetchall() for each in cursor.results()] if "returning" in statement else cursor.rowcount)
                 except psycopg.Error as error:
                     outcomes.append(error.sqlstate)
             self.assertEqual(outcomes[1], outcomes[0], statement)
             self.both("select * from t")
+
+    def test_a_batch_that_reads_its_own_table_is_refused_unless_each_write_may_take_effect_at_once(self) -> None:
+        self.create("id")
+        statement = "insert into t (id) select %(id)s::int where not exists (select 1 from t where id = %(id)s)"
+        rows = [{"id": 1}, {"id": 1}, {"id": 2}]
+        with self.assertRaisesRegex(psycopg.Error, "reads its own table"):
+            self.ours.cursor().executemany(statement, rows)
+        self.assertEqual(self.ours.execute("select id from t").fetchall(), [])
+        self.ours.execute("set autocommit_writes = on")
+        self.ours.cursor().executemany(statement, rows)
+        self.assertEqual(self.ours.execute("select id from t order by id").fetchall(), [(1,), (2,)])
 
     def test_a_query_with_several_changes_is_refused_before_the_first(self) -> None:
         self.create("id")

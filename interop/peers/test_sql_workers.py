@@ -121,8 +121,11 @@ class WorkerTest(unittest.TestCase):
         self.assertEqual(self.rows("insert into copies values (?, ?)", 4, 0.25), [(1,)])
         self.cursor.executemany("insert into copies (id) values (?)", [(5,), (6,)])
         self.assertEqual(self.cursor.rowcount, 2)
-        with self.assertRaisesRegex(adbc.ProgrammingError, "first 1 rows of parameters.*No row was stored"):
+        with self.assertRaisesRegex(adbc.ProgrammingError, "Rows stored before that: 0"):
             self.cursor.executemany("insert into copies values (7, ?)", [(1.0,), (0.001,)])
+        self.assertEqual(self.rows("select id from copies where id = 7"), [])
+        with self.assertRaisesRegex(adbc.ProgrammingError, "first 1 rows of parameters.*No row was changed"):
+            self.cursor.executemany("update copies set fare = ? where id = 5", [(0.5,), (0.001,)])
         self.assertEqual(self.rows("delete from copies where fare > ?", 1), [(3,)])
         self.assertEqual(command("sql", "insert into copies (id) values (8)", "--format", "csv").stdout, "count\n1\n")
         for text, reason in {

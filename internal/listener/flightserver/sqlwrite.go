@@ -3,8 +3,8 @@ package flightserver
 import (
 	"context"
 	"errors"
-	"fmt"
 
+	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/flight"
 	flightpb "github.com/apache/arrow-go/v18/arrow/flight/gen/flight"
 	"google.golang.org/grpc/status"
@@ -85,26 +85,15 @@ func (s *service) updatePreparedSQL(
 	if err != nil {
 		return nil, err
 	}
-	done := 0
-	err = in.each(ctx, false, func(batch input) error {
-		batch.release() // the write may need that memory on another node
-		for row := range batch.rows.NumRows() {
-			rows, err := s.sql.ExecutePrepared(ctx, command.PreparedStatementHandle, batch.rows.NewSlice(row, row+1))
-			if err != nil {
-				return err
-			}
-			result.RecordCount += rows
-			done++
-		}
-		return nil
+	result.RecordCount, err = s.sql.ExecutePrepared(ctx, command.PreparedStatementHandle, func(take func(arrow.RecordBatch) error) error {
+		return in.each(ctx, false, func(batch input) error {
+			batch.release() // the write may need that memory on another node
+			return take(batch.rows)
+		})
 	})
-	if err != nil && done > 0 {
-		return nil, afterEarlierRows(err, done)
+	if partial, is := errors.AsType[*sqlserver.PartialBatchError](err); is {
+		failed := status.Convert(toStatus(withoutRedirect(partial.Cause)))
+		return nil, status.Errorf(failed.Code(), "the statement was done for the first %d rows of parameters, and failed for the next: %s", partial.Done, failed.Message())
 	}
 	return result, err
-}
-
-func afterEarlierRows(err error, done int) error {
-	failed := status.Convert(toStatus(withoutRedirect(err)))
-	return status.Error(failed.Code(), fmt.Sprintf("the statement was done for the first %d rows of parameters, and failed for the next: %s", done, failed.Message()))
 }

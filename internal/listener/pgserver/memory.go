@@ -109,12 +109,13 @@ func (r *rows) releaseIfSmall() {
 	}
 }
 
-func isSmall(batches ...arrow.RecordBatch) bool {
-	var size uint64
+func isSmall(batches ...arrow.RecordBatch) bool { return sizeOf(batches) <= smallResultBytes }
+
+func sizeOf(batches []arrow.RecordBatch) (size uint64) {
 	for _, batch := range batches {
 		for _, column := range batch.Columns() {
 			size += column.Data().SizeInBytes()
 		}
 	}
-	return size <= smallResultBytes
+	return size
 }

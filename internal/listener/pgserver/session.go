@@ -254,7 +254,7 @@ func (c *session) handle(message pgproto3.FrontendMessage) error {
 		if m.Portal != "" { // which may have been bound before the last Sync
 			c.activity.run(p.statement.text)
 		}
-		if p.statement.direct.ChangesRows() && len(p.values) > 0 && !p.hasRun && !p.statement.tokens.isLong() {
+		if p.mayJoinBatch() && (m.MaxRows == 0 || !p.statement.returns) {
 			return c.addToBatch(p)
 		}
 		return c.execute(p, int64(int32(m.MaxRows)))

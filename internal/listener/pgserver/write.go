@@ -62,11 +62,7 @@ func (c *session) writeReturning(p *portal) (*rows, error) {
 	if err != nil {
 		return nil, c.countWrite(0, err)
 	}
-	var count int64
-	for _, batch := range r.batches {
-		count += batch.NumRows()
-	}
-	return r, c.countWrite(count, nil)
+	return r, c.countWrite(writtenRows(p.statement, r), nil)
 }
 
 func (c *session) writeSession(ctx context.Context) sqlwrite.Session {
@@ -103,31 +99,49 @@ func (c *session) writeInWorker(p *portal) (command string, count int64, _ error
 		return "", 0, err
 	}
 	defer r.close()
-	return sqlserver.CommandOf(r.schema), r.batches[0].Column(0).(*array.Int64).Value(0), nil
+	return sqlserver.CommandOf(r.schema), writtenRows(p.statement, r), nil
 }
 
 // runInWorker returns the whole result of a write, which the caller closes.
 func (c *session) runInWorker(p *portal) (*rows, error) {
-	st := p.statement
-	if st.hasUntypedParameters() { // it must not be tried twice
-		if _, err := c.describe(st); err != nil {
-			return nil, err
-		}
+	if err := c.typeParameters(p.statement); err != nil {
+		return nil, err
 	}
 	r := &rows{call: c.newCall()}
-	r.call.ctx = sqlserver.WithWrites(r.call.ctx)
-	err := c.work(r.call, func() error {
-		err := c.startInWorker(r, c.withoutDataClause(st.tokens), st.parameters, p.values)
-		for r.next != nil {
-			r.receive()
-		}
-		return cmp.Or(err, r.err)
-	})
-	if err != nil {
+	if err := c.work(r.call, func() error { return c.receiveWrite(r, p) }); err != nil {
 		r.close()
 		return nil, err
 	}
 	return r, nil
+}
+
+// typeParameters comes before a write, which must not be tried twice.
+func (c *session) typeParameters(st *statement) (err error) {
+	if st.hasUntypedParameters() {
+		_, err = c.describe(st)
+	}
+	return err
+}
+
+// receiveWrite runs a write in a worker, and gives r its whole result.
+func (c *session) receiveWrite(r *rows, p *portal) error {
+	r.call.ctx = sqlserver.WithWrites(r.call.ctx)
+	err := c.startInWorker(r, c.withoutDataClause(p.statement.tokens), p.statement.parameters, p.values)
+	for r.next != nil {
+		r.receive()
+	}
+	return cmp.Or(err, r.err)
+}
+
+// writtenRows takes the whole result of a write.
+func writtenRows(st *statement, r *rows) (count int64) {
+	if !st.returns {
+		return r.batches[0].Column(0).(*array.Int64).Value(0)
+	}
+	for _, batch := range r.batches {
+		count += batch.NumRows()
+	}
+	return count
 }
 
 // describeWrite sets the types of the parameters that have none.

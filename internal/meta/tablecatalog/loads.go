@@ -44,6 +44,8 @@ type Load struct {
 	SchemaID int16        `json:"schema_id,omitempty"`
 	Buckets  int32        `json:"buckets,omitempty"`
 	Rows     int64        `json:"rows,omitempty"`
+	// First is the offset of the first row. Those before it belong to earlier statements, which have ended.
+	First int64 `json:"first,omitempty"`
 
 	// HasChanges means that the staged rows replace those of their keys, whatever the merge rule, and that a last column says
 	// which of them are deletes.
@@ -60,6 +62,9 @@ type Load struct {
 
 // IsCommitted reports whether the target is to get the rows.
 func (l Load) IsCommitted() bool { return l.Rows > 0 }
+
+// HasCommitOf reports whether two records of one staged table are committed, and of the same statement.
+func (l Load) HasCommitOf(other Load) bool { return l.IsCommitted() && l.First == other.First }
 
 // IsAppending reports whether the rows are on their way to the target.
 func (l Load) IsAppending() bool { return l.IsCommitted() && !l.IsStopped }
@@ -153,7 +158,7 @@ func (c *Catalog) BeginLoad(ctx context.Context, l Load, target meta.TableID, sc
 	}
 }
 
-// IsStagingOnly reports whether a change does no more than begin a load, lock a table for it, or drop one that has not stopped.
+// IsStagingOnly reports whether a change does no more than begin a load, lock a table for it, or end one that has not stopped.
 // A recovery may lose such a change; see docs/developing/protocol.md.
 func IsStagingOnly(before *meta.State, c meta.ChangeTables) bool {
 	switch {

@@ -1,6 +1,7 @@
 package tablecatalog
 
 import (
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strconv"
@@ -52,7 +53,7 @@ func (c *Change) NoteCommit(l Load) {
 	c.Command.Put = append(c.Command.Put, meta.PutKv{Key: lastCommitKey(l.Target), Value: []byte(l.Staged)})
 }
 
-// isLockingOnly reports whether a change of keys only takes or frees the lock of a load that is not committed.
+// isLockingOnly reports whether a change of keys only takes or frees the lock of a load, which is then not committed.
 func isLockingOnly(before *meta.State, c meta.ChangeTables) bool {
 	var keys []string
 	for _, put := range c.Put {
@@ -66,5 +67,11 @@ func isLockingOnly(before *meta.State, c meta.ChangeTables) bool {
 		return false // a commit also has the key of LastCommit
 	}
 	l, _ := FindLoad(before, strings.TrimPrefix(keys[0], loadPrefix))
+	for _, put := range c.Put {
+		if put.Key == keys[0] {
+			l = Load{}
+			return json.Unmarshal(put.Value, &l) == nil && !l.IsCommitted()
+		}
+	}
 	return !l.IsCommitted()
 }

@@ -65,12 +65,20 @@ type Statement struct {
 	Parameters []byte `json:"parameters,omitempty"`
 	// Postgres has the settings and the catalog of a PostgreSQL session, as _server/postgres/query.py reads them, or is nil.
 	Postgres json.RawMessage `json:"postgres,omitempty"`
+	// Batch is set for one of several executions that are stored together.
+	Batch *Batch `json:"batch,omitempty"`
 	// View replaces all that with a task for a view, as _server/views/task.py reads it. The worker answers as it does for a write.
 	View json.RawMessage `json:"view,omitempty"`
 	// ReadsNoTable lets the statement have one worker beyond [Options.Workers], so that tools can connect during slow queries.
 	ReadsNoTable bool `json:"-"`
 	// OnBegin, unless nil, is called in the caller's goroutine once the statement has a worker that is ready.
 	OnBegin func() `json:"-"`
+}
+
+// Batch is what the earlier executions of a statement have written, and the table lacks so far.
+type Batch struct {
+	// Rows is an Arrow IPC stream of those that replace the rows of their keys, or nil.
+	Rows []byte `json:"rows,omitempty"`
 }
 
 // Description is what is known of a statement without running it.

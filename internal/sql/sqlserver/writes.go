@@ -90,21 +90,6 @@ func (s *Server) executeInWorker(ctx context.Context, statement sqlpool.Statemen
 	return *done, nil
 }
 
-// ExecutePrepared is [Server.Execute] for a prepared statement and one row of values, or nil.
-func (s *Server) ExecutePrepared(ctx context.Context, prepared []byte, values arrow.RecordBatch) (rows int64, _ error) {
-	h, err := parseHandle(prepared)
-	if err != nil {
-		return 0, err
-	}
-	bound := Binder{handle: h}
-	if values != nil {
-		if err := bound.keep(values); err != nil {
-			return 0, err
-		}
-	}
-	return s.Execute(ctx, sqlpool.Statement{Query: h.Query, Parameters: bound.handle.Parameters})
-}
-
 type noQuery struct{}
 
 var errNoWrite = invalid("the statement is a query, and was sent as an update")
@@ -114,6 +99,9 @@ func (noQuery) Send(arrow.RecordBatch) error { return errNoWrite }
 
 // runOrWrite sends the result of a query to out and returns nil, or stores the rows of a write.
 func (s *Server) runOrWrite(ctx context.Context, statement sqlpool.Statement, out Output, maxReturned int) (done *written, err error) {
+	if statement.Batch, err = batchOf(ctx); err != nil {
+		return nil, err
+	}
 	err = s.writes.Retry(ctx, func(ctx context.Context) error {
 		w := &workerOutput{server: s, ctx: ctx, query: out, maxReturned: maxReturned}
 		err := s.workers.RunOrWrite(ctx, statement, w, w.beginWrite)

@@ -46,6 +46,8 @@ type atomicWrite struct {
 	isStaged bool
 	// load is nil until the statement stages its rows or locks its table.
 	load *load
+	// pending, unless it is nil, takes the rows until the end of a [batch].
+	pending *pendingRows
 }
 
 // openWrite checks a statement that adds rows with some of a table's columns. The write must be closed.
@@ -103,6 +105,9 @@ func identityOf(t *tablecatalog.Table) []string {
 func (w *atomicWrite) add(rows arrow.RecordBatch) error {
 	if rows.NumRows() == 0 {
 		return nil
+	}
+	if w.pending != nil {
+		return w.pending.add(rows)
 	}
 	size := sizeOf(rows)
 	w.bytes += size
@@ -164,7 +169,8 @@ func (w *atomicWrite) eachBatch(visit func(arrow.RecordBatch) error) error {
 		return visit(w.heldRows())
 	}
 	ctx := auth.WithoutSession(w.ctx)
-	return w.load.explain(w.service.readLog(ctx, w.load.staged, w.rows, func(rows arrow.RecordBatch, _ int64) error { return visit(rows) }))
+	staged := stagedRows{first: w.load.first, count: w.rows}
+	return w.load.explain(w.service.readLog(ctx, w.load.staged, staged, func(rows arrow.RecordBatch, _ int64) error { return visit(rows) }))
 }
 
 func (w *atomicWrite) beginLoad() {
@@ -223,6 +229,9 @@ func (w *atomicWrite) store(repeated func(key string) error) error {
 	}
 	to, isOneBatch := w.onlyBucket()
 	if !isOneBatch {
+		if w.load == nil && w.bytes <= smallRowsBytes {
+			w.load = w.service.newSmallLoad(w.ctx, w.table, string(arrowbatch.EncodeSchema(w.schema)))
+		}
 		if err := w.stageAll(); err != nil {
 			return err
 		}

@@ -2,6 +2,7 @@ package sqlwrite
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -84,7 +85,7 @@ func (s selection) of(rows arrow.RecordBatch) (arrow.RecordBatch, error) {
 
 var errUpgrading = unsupported("this statement needs every node of the cluster to run release 0.11.0 or later")
 
-func (s *Service) openChange(ctx context.Context, t *tablecatalog.Table, r Request, schema *arrow.Schema) (_ Statement, err error) {
+func (s *Service) openChange(ctx context.Context, t *tablecatalog.Table, r Request, schema *arrow.Schema) (_ *change, err error) {
 	switch {
 	case !tablecatalog.HasLocks(s.o.Meta.View()):
 		return nil, errUpgrading
@@ -107,7 +108,7 @@ func (s *Service) openChange(ctx context.Context, t *tablecatalog.Table, r Reque
 	}
 	if !t.Keyed() {
 		c.write, err = s.openWrite(ctx, t, t.Newest().Schema)
-		return asStatement(c, err)
+		return c, err
 	}
 	if c.write, err = s.openChanges(ctx, t); err != nil {
 		return nil, err
@@ -207,7 +208,7 @@ func (c *change) apply(action changeAction, rows arrow.RecordBatch) (err error) 
 	case added == nil:
 		return w.remove(removed)
 	case removed == nil:
-		if err := w.keys.checkAbsent(added); err != nil {
+		if err := cmp.Or(w.pending.checkAbsent(added), w.keys.checkAbsent(added)); err != nil {
 			return err
 		}
 		return w.replace(added)

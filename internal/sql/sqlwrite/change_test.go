@@ -77,6 +77,8 @@ func TestStatementsByKeyChangeRowsAsInPostgreSQL(t *testing.T) {
 				require.Equal(t, step.rows, rows, step.statement)
 			}
 			require.Equal(t, []string{`[1,1,"a"]`, `[2,8,"b"]`, `[3,8,"c"]`, `[7,5,null]`}, r.rows("t"))
+			r.runJobs()
+			r.pass(2 * spareTime)
 			r.requireNoLoad()
 		})
 	}

@@ -2,9 +2,7 @@ package sqlwrite
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"strings"
 	"time"
 	"unicode/utf8"
 
@@ -159,13 +157,6 @@ func (e *DeclinedError) Error() string { return e.Reason.Error() }
 
 // Unwrap returns the reason.
 func (e *DeclinedError) Unwrap() error { return e.Reason }
-
-// IsBadValue reports whether the text of a value is wrong for its column, rather than of a type that only a worker converts.
-func (e *DeclinedError) IsBadValue() bool {
-	const dataException = "22"
-	coded, ok := errors.AsType[*pgtypes.Error](e.Reason)
-	return ok && strings.HasPrefix(coded.Code, dataException)
-}
 
 // Run returns the number of a statement's rows once the change is durable. Its error says what was changed, or is a [*DeclinedError].
 func (s *Service) Run(ctx context.Context, d *Direct, session Session) (rows int64, _ error) {

@@ -46,10 +46,17 @@ type load struct {
 	// stopWriting ends the writer's waits.
 	stopWriting context.CancelFunc
 	writing     context.Context
-	// end is the offset after the statement's last durable row. The writer's goroutine sets it, until the writer is closed.
-	end int64
+	// first is the offset of the statement's first row, and next follows its last durable one. The writer's goroutine sets next,
+	// until the writer is closed.
+	first, next int64
 	// plainBytes is the size of the staged rows without compression.
 	plainBytes int64
+
+	// spareKey is set for a small load. If that isFrequent, it may leave its table as a [spare], and then sets isSpare.
+	spareKey            spareKey
+	isFrequent, isSpare bool
+	// earlierBytes is what other statements have staged in the table.
+	earlierBytes int64
 }
 
 // newLoad changes no metadata yet. The load must be closed.
@@ -57,9 +64,13 @@ func (s *Service) newLoad(ctx context.Context, t *tablecatalog.Table) *load {
 	const maxStemBytes = 80
 	database, table := protocol.SplitName(t.Name)
 	name := fmt.Sprintf("%s.%s%s%016x", database, table[:min(len(table), maxStemBytes)], tablecatalog.LoadMark, rand.Uint64())
+	return s.loadNamed(ctx, t, name)
+}
+
+func (s *Service) loadNamed(ctx context.Context, t *tablecatalog.Table, name string) *load {
 	l := &load{service: s, ctx: ctx, name: name, target: t}
 	l.writing, l.stopWriting = context.WithCancel(ctx)
-	s.statements.add(ctx, name) // before the job can see the record
+	s.statements.replace(ctx, name) // before the job can see the record
 	return l
 }
 
@@ -75,7 +86,7 @@ func (l *load) record() (tablecatalog.Load, error) {
 	return tablecatalog.Load{Staged: l.name, Node: l.service.o.NodeID}, nil
 }
 
-// stage creates the staged table, for rows that were checked against t.
+// stage creates the staged table unless the load has a spare one, for rows that were checked against t.
 func (l *load) stage(t *tablecatalog.Table, schema *arrow.Schema, hasChanges bool) error {
 	s := l.service
 	l.target = t
@@ -85,10 +96,12 @@ func (l *load) stage(t *tablecatalog.Table, schema *arrow.Schema, hasChanges boo
 	if err != nil {
 		return err
 	}
-	creating, cancel := context.WithTimeout(l.ctx, tableservice.CallTimeout)
-	defer cancel()
-	if l.staged, err = s.o.Catalog.BeginLoad(creating, record, t.ID, schema); err != nil {
-		return err
+	if l.staged == nil {
+		creating, cancel := context.WithTimeout(l.ctx, tableservice.CallTimeout)
+		defer cancel()
+		if l.staged, err = s.o.Catalog.BeginLoad(creating, record, t.ID, schema); err != nil {
+			return err
+		}
 	}
 	l.hasRecord = true
 	l.writer, err = s.openWriter(l.ctx, l.staged, schema, l.noteEnd)
@@ -97,7 +110,7 @@ func (l *load) stage(t *tablecatalog.Table, schema *arrow.Schema, hasChanges boo
 
 func (l *load) noteEnd(routed flightrpc.Routed) {
 	for _, part := range routed.Buckets {
-		l.end = max(l.end, part.LastOffset+1)
+		l.next = max(l.next, part.LastOffset+1)
 	}
 }
 
@@ -125,10 +138,16 @@ func (l *load) close() {
 	}
 	l.isClosed = true
 	s := l.service
-	defer s.statements.remove(l.name)
 	defer l.leaveTurn()
 	l.keepGoing()
 	l.stopWriting()
+	if l.spareKey.target != 0 {
+		defer l.leaveSpare()
+	}
+	if l.isSpare {
+		return
+	}
+	defer s.statements.remove(l.name)
 	if l.writer != nil {
 		_ = l.writer.Close() // its rows are not needed
 	}
@@ -154,7 +173,7 @@ func (l *load) endStaging(rows int64) error {
 	if err != nil {
 		return l.explain(err)
 	}
-	if l.end != rows { // only that many are appended, so rows after them do no harm
+	if l.next != l.first+rows { // only that many are appended, so rows after them do no harm
 		return tableservice.Errorf(tableservice.Aborted, "another client wrote to table %q, which is only for this statement's rows", l.name)
 	}
 	return nil
@@ -219,7 +238,7 @@ func (l *load) tryCommit(rows int64) error {
 			return nil
 		}
 	}
-	return s.awaitAppended(ctx, l.name)
+	return s.awaitAppended(ctx, l.name, l.end)
 }
 
 // prepareCommit returns a change that applies only while the target is as the rows were checked against it, and not paused for a swap.
@@ -249,6 +268,7 @@ func (l *load) prepareCommit(rows int64) (*tablecatalog.Change, error) {
 	record.Target = t.ID
 	record.SchemaID = t.Newest().ID
 	record.Buckets = t.Buckets
+	record.First = l.first
 	record.Rows = rows
 	record.HasChanges = l.hasChanges
 	change := &tablecatalog.Change{}
@@ -294,11 +314,11 @@ func unknownOutcome(rows int64) string {
 	return fmt.Sprintf("Rows stored before that: at least 0, at most %d", rows)
 }
 
-// awaitAppended appends the rows of a committed load. If that takes too long, it leaves the rest to the job.
-func (s *Service) awaitAppended(ctx context.Context, name string) error {
+// awaitAppended is [Service.appendLoad] for a statement. If that takes too long, it leaves the rest to the job.
+func (s *Service) awaitAppended(ctx context.Context, name string, end loadEnd) error {
 	var err error
 	for try := range maxLoadTries {
-		err = s.appendLoad(auth.WithoutSession(ctx), name)
+		err = s.appendLoad(auth.WithoutSession(ctx), name, end)
 		if err == nil || MayHaveChanged(err) {
 			return err
 		}
@@ -324,7 +344,7 @@ func (s *Service) markInterrupted(ctx context.Context, name string) {
 	defer cancel()
 	for {
 		l, found := tablecatalog.FindLoad(s.o.Meta.View(), name)
-		if !found || l.IsInterrupted {
+		if !found || !l.IsCommitted() || l.IsInterrupted {
 			return
 		}
 		l.IsInterrupted = true
@@ -369,5 +389,5 @@ func (s *Service) resumeLoad(ctx context.Context, record tablecatalog.Load, targ
 	if err := s.commit(ctx, change); err != nil {
 		return err
 	}
-	return s.awaitAppended(ctx, record.Staged)
+	return s.awaitAppended(ctx, record.Staged, s.removeLoad)
 }

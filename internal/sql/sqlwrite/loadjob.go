@@ -82,8 +82,8 @@ func (s *Service) stoppedAdvice(table string, l tablecatalog.Load) string {
 		return fmt.Sprintf("%q.%q", database, table)
 	}
 	if !s.canResume(l) {
-		return fmt.Sprintf("Since the table was rebuilt, it is unknown which rows it lacks. Save what you need from %s, which has all rows of the statement, "+
-			"and then run DROP TABLE %[1]s", quoted(l.Staged))
+		return fmt.Sprintf("Since the table was rebuilt, it is unknown which rows it lacks. Save what you need from %s, whose last %d rows are those of the statement, "+
+			"and then run DROP TABLE %[1]s", quoted(l.Staged), l.Rows)
 	}
 	return fmt.Sprintf("To store its other rows, remove the cause and run ALTER TABLE %s APPEND FROM %s. To do without them, run DROP TABLE %[2]s",
 		quoted(table), quoted(l.Staged))
@@ -163,14 +163,17 @@ func (s *Service) appendAlone(ctx context.Context, name string) error {
 	if err := s.o.SaveCatalog(ctx); err != nil {
 		return err
 	}
-	return s.appendLoad(ctx, name)
+	return s.appendLoad(ctx, name, s.removeLoad)
 }
 
-// appendLoad gives the target of a committed load the rows that it lacks, and removes the load. After an error it may be repeated,
+// loadEnd is the last step of a load whose target has all its rows.
+type loadEnd func(context.Context, tablecatalog.Load) error
+
+// appendLoad gives the target of a committed load the rows that it lacks, and ends the load. After an error it may be repeated,
 // unless [MayHaveChanged] holds: the target then keeps a part of the rows.
-func (s *Service) appendLoad(ctx context.Context, name string) error {
+func (s *Service) appendLoad(ctx context.Context, name string, end loadEnd) error {
 	l, found := tablecatalog.FindLoad(s.o.Meta.View(), name)
-	if !found {
+	if !found || !l.IsCommitted() {
 		return nil
 	}
 	staged, stagedErr := s.o.Catalog.Table(name)
@@ -197,11 +200,11 @@ func (s *Service) appendLoad(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	l, found = tablecatalog.FindLoad(s.o.Meta.View(), name) // the job may have marked it meanwhile
-	if !found {
+	now, found := tablecatalog.FindLoad(s.o.Meta.View(), name) // the job may have marked it meanwhile
+	if !found || !now.HasCommitOf(l) {
 		return nil
 	}
-	return s.removeLoad(ctx, l)
+	return end(ctx, now)
 }
 
 // appendStaged matches the columns by their ids, so a later change of the target acts on these rows as on its stored ones.
@@ -221,7 +224,8 @@ func (s *Service) appendStaged(ctx context.Context, l tablecatalog.Load, staged,
 	if target.Keyed() { // whose other columns keep their values
 		newest = newest.At(newest.Shared(committed))
 	}
-	c := logAppend{service: s, table: target, source: staged, converter: arrowcast.ByID(committed, newest), rows: l.Rows, buckets: l.Buckets}
+	c := logAppend{service: s, table: target, source: staged, converter: arrowcast.ByID(committed, newest), buckets: l.Buckets}
+	c.staged = stagedRows{first: l.First, count: l.Rows}
 	c.hasChanges = l.HasChanges
 	if l.Locked != 0 {
 		c.lock = l.Staged
@@ -322,11 +326,25 @@ func (s *statements) add(ctx context.Context, name string) bool {
 	if _, exists := s.byName[name]; exists {
 		return false
 	}
+	s.setLocked(ctx, name)
+	return true
+}
+
+// replace gives a load another statement, or its first.
+func (s *statements) replace(ctx context.Context, name string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if earlier, exists := s.byName[name]; exists {
+		close(earlier.done)
+	}
+	s.setLocked(ctx, name)
+}
+
+func (s *statements) setLocked(ctx context.Context, name string) {
 	if s.byName == nil {
 		s.byName = map[string]runningStatement{}
 	}
 	s.byName[name] = runningStatement{done: make(chan struct{}), canceled: ctx.Done()}
-	return true
 }
 
 func (s *statements) remove(name string) {

@@ -50,6 +50,9 @@ var errTooManyConflicts = codedError{code: "40001", err: tableservice.Errorf(tab
 // Retry calls attempt, which runs one statement, and calls it again after a conflict. The first attempt locks nothing while it
 // reads. The others lock their table first, so that a busy table cannot starve them.
 func (s *Service) Retry(ctx context.Context, attempt func(context.Context) error) error {
+	if batchOf(ctx) != nil { // which is repeated as a whole
+		return attempt(ctx)
+	}
 	return s.retryAfter(ctx, attempt(ctx), attempt)
 }
 

@@ -33,8 +33,8 @@ type logAppend struct {
 	service       *Service
 	table, source *tablecatalog.Table
 	converter     *arrowcast.Converter
-	// rows is the argument of [Service.readLog].
-	rows int64
+	// staged is the argument of [Service.readLog].
+	staged stagedRows
 	// buckets is how many take turns if the table has no bucket key. It must be the same in each attempt, although the table can get more.
 	buckets int32
 	// hasChanges and lock are those of a load.
@@ -45,7 +45,7 @@ type logAppend struct {
 }
 
 func (c logAppend) run(ctx context.Context) error {
-	return c.service.readLog(ctx, c.source, c.rows, func(rows arrow.RecordBatch, first int64) error {
+	return c.service.readLog(ctx, c.source, c.staged, func(rows arrow.RecordBatch, first int64) error {
 		values, changes := splitChanges(rows, c.hasChanges)
 		return c.converter.Each(values, func(part arrow.RecordBatch) error {
 			if c.hasChanges {
@@ -58,9 +58,12 @@ func (c logAppend) run(ctx context.Context) error {
 	})
 }
 
-// readLog passes on the rows of a log with one bucket in large batches, with the offset of the first. If staged is not 0, it reads
-// that many rows from the start with the log's first columns, and fails if they are not all there.
-func (s *Service) readLog(ctx context.Context, log *tablecatalog.Table, staged int64, take func(rows arrow.RecordBatch, first int64) error) error {
+// stagedRows are those of one statement in a staged table.
+type stagedRows struct{ first, count int64 }
+
+// readLog passes on the rows of a log with one bucket in large batches, with the offset of the first. If staged has any, it reads
+// only those, with the log's first columns, and fails if they are not all there.
+func (s *Service) readLog(ctx context.Context, log *tablecatalog.Table, staged stagedRows, take func(rows arrow.RecordBatch, first int64) error) error {
 	var held []arrow.RecordBatch
 	var first, size, count int64
 	flush := func() error {
@@ -74,9 +77,10 @@ func (s *Service) readLog(ctx context.Context, log *tablecatalog.Table, staged i
 	}
 	bucket := tableservice.WireBucket(meta.BucketID{Table: log.ID, Partition: meta.NoPartition})
 	ticket := flightrpc.Scan{Op: flightrpc.OpScan, Bucket: bucket, SchemaID: new(log.Newest().ID), MaxBytes: -1, Merge: true}
-	if staged > 0 {
+	if staged.count > 0 {
 		ticket.SchemaID = new(int16(0))
-		ticket.Limit = &staged
+		ticket.Offset = &staged.first
+		ticket.Limit = &staged.count
 	}
 	err := rowscan.Bucket(ctx, s.o.Tables, ticket, nil, func(rows arrow.RecordBatch, batch tableservice.Batch) (bool, error) {
 		if rows.NumRows() == 0 {
@@ -95,10 +99,10 @@ func (s *Service) readLog(ctx context.Context, log *tablecatalog.Table, staged i
 	if err != nil {
 		return err
 	}
-	if err := flush(); err != nil || count >= staged {
+	if err := flush(); err != nil || count >= staged.count {
 		return err
 	}
-	return tableservice.Errorf(tableservice.DataLoss, "table %q has only %d of its %d rows", log.Name, count, staged)
+	return tableservice.Errorf(tableservice.DataLoss, "table %q has only %d of its %d rows", log.Name, count, staged.count)
 }
 
 // write returns once rows with consecutive offsets are durable.

@@ -50,6 +50,8 @@ type Request struct {
 	TableID uint64 `json:"table_id,omitempty"`
 	// Upserts lets an INSERT overwrite the rows of its keys.
 	Upserts bool `json:"upserts,omitempty"`
+	// ReadsTable is set in a batch if a query of the statement reads its table.
+	ReadsTable bool `json:"reads_table,omitempty"`
 	// Actions are those of a statement that changes rows. The next three go with them.
 	Actions []Action `json:"actions,omitempty"`
 	// Identity has the index of each column that names the row which an action removes: the table's key and version, or else
@@ -113,6 +115,7 @@ type Service struct {
 	commits    *commits
 	statements statements
 	turns      turns
+	spares     spares
 	jobs       jobs.Source
 	// resumed bounds the loads that are appended without a statement.
 	resumed *budget.Budget
@@ -160,8 +163,10 @@ func (s *Service) Open(ctx context.Context, r Request, schema *arrow.Schema) (St
 	switch {
 	case err != nil:
 		return nil, err
+	case batchOf(ctx) != nil:
+		return asStatement(batchOf(ctx).open(s, t, r, schema))
 	case len(r.Actions) > 0:
-		return s.openChange(ctx, t, r, schema)
+		return asStatement(s.openChange(ctx, t, r, schema))
 	case r.Command == Insert:
 		return asStatement(s.openInsert(ctx, t, schema, r.Upserts))
 	}

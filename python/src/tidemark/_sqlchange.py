@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     import duckdb
 
 _ROWS = "tidemark:rows"
+_PENDING = "tidemark:pending"
 
 RunWithFrames = Callable[[str, Any, Mapping[str, Any]], "duckdb.DuckDBPyRelation"]
 
@@ -76,6 +77,8 @@ class Change:
         types = (str(kind) for kind in cursor.from_arrow(schema.empty_table()).types)
         names = {name: kind.replace("FLOAT", "REAL", kind.startswith("FLOAT")) for name, kind in zip(schema.names, types, strict=True)}
         self._query = ChangeQuery(found, self._table, names, types_parameters)
+        self.name = self._table.name
+        self.pending: pa.Table | None = None  # rows that replace those of their keys, and that the table lacks so far
         self.command = found.target.command
         self.has_returning = bool(found.returning)
         self.returned_from = len(self._query.outputs)  # the index of RETURNING's first column
@@ -84,7 +87,10 @@ class Change:
     def compute(self, run: RunWithFrames, parameters: Any) -> tuple[Document, Rows]:
         """Returns the request to the server, and its rows. run gives the result of a query with parameters and frames."""
         table, query = self._table, self._query
-        relation = run(self._with_positions(), parameters, {_ROWS: self._rows()})
+        frames: dict[str, Any] = {_ROWS: self._rows()}
+        if self.pending:
+            frames[_PENDING] = self.pending.cast(readable_schema(table.schema))
+        relation = run(self._with_positions(), parameters, frames)
         if query.end_at and str(relation.types[query.end_at]) != END_MARK:
             raise InvalidError("Parser Error: INSERT has more values than columns")
         values = [f"#{at}" for at in range(1, len(relation.columns) + 1)]
@@ -118,5 +124,9 @@ class Change:
         statement = Statement(self.text)
         opening = statement.words.index("(", statement.words.index(TARGET))
         constants = "".join(f", 0::BIGINT AS {quote_name(name)}" for name in POSITION if self._source.keyed)
-        rows = f'(SELECT *{constants} FROM {quote_name(_ROWS)}), "tidemark:columns" AS '
+        source = quote_name(_ROWS)
+        if self.pending:
+            key = ", ".join(map(quote_name, self._table.primary_key))
+            source = f"(SELECT * FROM {source} ANTI JOIN {quote_name(_PENDING)} USING ({key}) UNION ALL BY NAME FROM {quote_name(_PENDING)})"
+        rows = f'(SELECT *{constants} FROM {source}), "tidemark:columns" AS '
         return statement.replaced({opening: rows + "("}).text

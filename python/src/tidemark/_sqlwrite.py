@@ -37,14 +37,14 @@ class Write:
             raise InvalidError(f"a new row does not always replace one of table {name}; leave out OR REPLACE")
         self.command = target.command
         self._target = target
-        self._name = name
+        self.name = name
         self._table = table
         self._reads_table = reads_table
         self.upserts = False  # the server is told that an INSERT may overwrite rows
 
     def compute(self, run: Run, parameters: Any) -> tuple[Document, Rows]:
         """Returns the request to the server, and its rows. run gives the result of a query with parameters."""
-        request: Document = {"command": self.command, "table": self._name}
+        request: Document = {"command": self.command, "table": self.name}
         if self.command in VIEW_COMMANDS:
             target = self._target
             request |= {"query": target.rest, "if_not_exists": target.if_not_exists, "if_exists": target.if_exists}

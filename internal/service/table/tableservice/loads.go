@@ -25,7 +25,7 @@ func (s *Access) appendingLoads(view *meta.State, id meta.TableID) []tablecatalo
 func (s *Access) awaitLoads(ctx context.Context, loads []tablecatalog.Load) error {
 	for len(loads) > 0 {
 		changed := s.meta.Changes()
-		if l, found := tablecatalog.FindLoad(s.meta.View(), loads[0].Staged); !found || !l.IsAppending() {
+		if l, found := tablecatalog.FindLoad(s.meta.View(), loads[0].Staged); !found || !l.IsAppending() || !l.HasCommitOf(loads[0]) {
 			loads = loads[1:]
 			continue
 		}

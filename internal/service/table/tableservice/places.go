@@ -1,6 +1,7 @@
 package tableservice
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -62,24 +63,27 @@ func EraseRowsCommand(t *tablecatalog.Table, where string) string {
 		" && " + cmdline.Join("tidemark", "table", "purge", t.Name, "--execute")
 }
 
+// dropOldTables leaves the tables that are created meanwhile, since nobody had deleted their rows when the purge began.
 func (p *purge) dropOldTables(ctx context.Context) error {
-	if err := p.purges.access.AwaitLoads(ctx, p.table.ID); err != nil {
-		return err
-	}
-	for _, old := range p.purges.catalog.Owned(p.table) {
-		err := p.dropOwned(ctx, old)
-		switch {
-		case errors.Is(err, meta.ConfigConflict), errors.Is(err, meta.TableNotExist): // such as by a load that has just ended
-			return p.dropOldTables(ctx)
-		case err != nil && !errors.Is(err, tablecatalog.ErrNotFound):
-			return err
+	for _, owned := range p.purges.catalog.Owned(p.table) {
+		for {
+			t, err := p.purges.catalog.ByID(owned.ID)
+			if err == nil {
+				err = p.dropOwned(ctx, t)
+			}
+			if err == nil || errors.Is(err, tablecatalog.ErrNotFound) {
+				break
+			}
+			if !errors.Is(err, meta.ConfigConflict) && !errors.Is(err, meta.TableNotExist) { // such as by a load that has just ended
+				return err
+			}
 		}
 	}
 	return nil
 }
 
-// dropOwned keeps the staged table of a committed load. One that is appending was committed after the purge began, so nobody had
-// deleted its rows. One that has stopped has the only copy of some rows, and keeps a retry from doubling the others.
+// dropOwned keeps the staged table of a committed load. It waits for one that is appending, and then gives a conflict, since the table
+// may stay for the next statement. One that has stopped has the only copy of some rows, and keeps a retry from doubling the others.
 func (p *purge) dropOwned(ctx context.Context, t *tablecatalog.Table) error {
 	l, isLoad := tablecatalog.FindLoad(p.purges.meta.View(), t.Name)
 	switch {
@@ -89,8 +93,9 @@ func (p *purge) dropOwned(ctx context.Context, t *tablecatalog.Table) error {
 		return p.purges.catalog.DropLoad(ctx, l)
 	case l.IsStopped:
 		p.leave(fmt.Sprintf("table %q has the rows of an INSERT or COPY that has stopped; do what 'tidemark jobs' says, and purge again", t.Name))
+		return nil
 	}
-	return nil
+	return cmp.Or(p.purges.access.awaitLoads(ctx, []tablecatalog.Load{l}), error(meta.ConfigConflict))
 }
 
 func (p *purge) purgeViews(ctx context.Context) error {

@@ -19,6 +19,7 @@ from ..._sqlnames import in_duckdb_terms, may_name_a_catalog
 from ..._sqlresult import Rows, check_types, rows_of, without_dictionaries
 from ..._sqltarget import DELETE
 from ..._sqltypes import readable
+from ..._sqlwrite import Write
 from ..._statement import Statement, split
 from ..._tree import scalar_type_name
 from .plainviews import PlainViewWrite
@@ -71,6 +72,21 @@ class Query:
         """Returns what the server is to do, and the rows to do it with."""
         assert self.write is not None
         return self.write.compute(self._relation, self._bound(values))
+
+    def join_batch(self, pending: pa.Table | None) -> bool:
+        """Takes what the earlier executions of an INSERT have written. Reports whether a query of it reads the table, and would miss that."""
+        own = 0
+        if isinstance(self.write, Change):
+            self.write.pending = pending
+            own = 1  # the rows for ON CONFLICT
+        assert isinstance(self.write, Change | Write)
+        statement = Statement(self._text)
+        if any(self.write.name in view.sources for view in self._engine._views_for([statement]).values()):
+            return True
+        database, _, table = self.write.name.lower().partition(".")
+        schemas = {"", database, *(("main", "public") if database == "default" else ())}
+        named = [node for node in statement.nodes if node.type == "BASE_TABLE" and node.table_name.lower() == table]
+        return statement.computes_names() or sum(node.get("schema_name", "").lower() in schemas for node in named) > own
 
     def returning(self, values: pa.Table | None) -> Document:
         """Returns what the server must know of a write's RETURNING."""

@@ -178,18 +178,18 @@ class Worker:
     def _answer(self, engine: Engine, request: dict[str, Any]) -> None:
         session = request.get("postgres")
         query = PostgresQuery(engine, request["query"], session, self._known) if session else Query(engine, request["query"])
-        values = None
-        if request.get("parameters"):
-            values = pa.ipc.open_stream(base64.b64decode(request["parameters"])).read_all()
+        values = _decoded(request.get("parameters"))
         if query.write is not None and not request.get("may_write"):
             returning = query.returning(values) if request.get("describe") else {}
             self._send(b"W", encode({"command": query.write.command} | returning))
         elif request.get("describe"):
             self._send(b"S", query.schema(values).serialize())
         elif query.write is not None:
-            returning = query.returning(values)
+            notes = query.returning(values)
+            if "batch" in request:
+                notes["reads_table"] = query.join_batch(_decoded(request["batch"].get("rows")))
             write, rows = query.run_write(values)
-            self._send(b"W", encode(write | returning))
+            self._send(b"W", encode(write | notes))
             self._send_rows(*rows)
         else:
             self._send_rows(*query.run(values))
@@ -244,6 +244,10 @@ class Worker:
         self._replies.write(kind + struct.pack("<Q", len(payload)))
         self._replies.write(payload)
         self._replies.flush()
+
+
+def _decoded(stream: str | None) -> pa.Table | None:
+    return pa.ipc.open_stream(base64.b64decode(stream)).read_all() if stream else None
 
 
 def _current_views(views: PlainViews, describe: Callable[[str], Description]) -> PlainViews:

@@ -1,0 +1,113 @@
+package sqlserver
+
+import (
+	"context"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/service/sqlpool"
+	"github.com/tidemark-io/tidemark/internal/sql/sqlrows"
+	"github.com/tidemark-io/tidemark/internal/sql/sqlwrite"
+)
+
+// Values passes on the parameters of a prepared statement, with a row for each execution. take does not keep them.
+type Values func(take func(arrow.RecordBatch) error) error
+
+// PartialBatchError says that the first executions of a batch have made their changes, and that the next has failed.
+type PartialBatchError struct {
+	Done  int
+	Cause error
+}
+
+func (e *PartialBatchError) Error() string { return e.Cause.Error() }
+
+// ExecutePrepared is [Server.Execute] for each row of values, or once if that is nil. An INSERT stores the rows of all executions or
+// none. Another statement may fail with a [*PartialBatchError].
+func (s *Server) ExecutePrepared(ctx context.Context, prepared []byte, values Values) (rows int64, _ error) {
+	h, err := parseHandle(prepared)
+	switch {
+	case err != nil:
+		return 0, err
+	case values == nil:
+		return s.Execute(ctx, sqlpool.Statement{Query: h.Query, Parameters: h.Parameters})
+	case sqlwrite.IsInsert(h.Query) && s.writes != nil:
+		return s.insertTogether(ctx, h, values)
+	}
+	done := 0
+	err = values(func(sets arrow.RecordBatch) error {
+		return s.executeEach(ctx, h, sets, func(count int64) {
+			rows += count
+			done++
+		})
+	})
+	if err != nil && done > 0 {
+		return 0, &PartialBatchError{Done: done, Cause: err}
+	}
+	return rows, err
+}
+
+func (s *Server) executeEach(ctx context.Context, h handle, sets arrow.RecordBatch, done func(rows int64)) error {
+	for row := range sets.NumRows() {
+		bound := Binder{handle: h}
+		if err := bound.keep(sets.NewSlice(row, row+1)); err != nil {
+			return err
+		}
+		rows, err := s.Execute(ctx, sqlpool.Statement{Query: h.Query, Parameters: bound.handle.Parameters})
+		if err != nil {
+			return err
+		}
+		done(rows)
+	}
+	return nil
+}
+
+// insertTogether keeps the values, since it needs them again after a conflict.
+func (s *Server) insertTogether(ctx context.Context, h handle, values Values) (rows int64, _ error) {
+	var all []arrow.RecordBatch
+	var size, executions int64
+	err := values(func(sets arrow.RecordBatch) error {
+		kept, bytes, err := arrowbatch.Clone(sets)
+		if err != nil {
+			return err
+		}
+		all = append(all, kept)
+		executions += kept.NumRows()
+		size += bytes
+		if size > sqlrows.MaxBytes {
+			return invalid("the parameters of a batch take more than %d bytes; send fewer rows at once, or ingest them", sqlrows.MaxBytes)
+		}
+		return nil
+	})
+	if err != nil {
+		return 0, err
+	}
+	runAll := func(ctx context.Context) error {
+		rows = 0
+		for _, sets := range all {
+			if err := s.executeEach(ctx, h, sets, func(count int64) { rows += count }); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	if executions == 1 {
+		err = runAll(ctx)
+	} else {
+		err = s.writes.Together(ctx, runAll)
+	}
+	return rows, err
+}
+
+// batchOf returns nil unless ctx is that of [sqlwrite.Service.Together].
+func batchOf(ctx context.Context) (*sqlpool.Batch, error) {
+	pending, isBatch := sqlwrite.BatchState(ctx)
+	switch {
+	case !isBatch:
+		return nil, nil
+	case pending == nil:
+		return &sqlpool.Batch{}, nil
+	}
+	rows, err := encodeParameters(pending)
+	return &sqlpool.Batch{Rows: rows}, err
+}
