@@ -28,7 +28,7 @@ as_figures() {
 }
 
 published=(
-	keys planes views large fluss sql load dashboard tpch topics flusher ingest replicas failover starts distant capture coldreads restore
+	keys planes views large fluss sql load statements dashboard tpch topics flusher ingest replicas failover starts distant capture coldreads restore
 	network coordinator zones sustained keyed
 )
 
@@ -49,6 +49,7 @@ run_capture() { python_bench venv-lake capture_bench.py rates latency; }
 run_views() { python_bench venv view_bench.py view flink; }
 run_sql() { peer_bench PostgresListener; }
 run_load() { python_bench venv postgres_load_bench.py 500000 3; }
+run_statements() { python_bench venv postgres_statements_bench.py 300 3; }
 run_dashboard() { python_bench venv small_bench.py dashboard; }
 run_tpch() { python_bench venv small_bench.py tpch; }
 run_coldreads() { program ./bench/coldreads; }
